@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -218,5 +219,35 @@ func TestAppendFollower(t *testing.T) {
 				t.Errorf("after a power cut the log ends at %d: %v", after.End(), err)
 			}
 		})
+	}
+}
+
+// TestBeginsInsideABatch: a replica whose leader deleted the first records of a batch begins where that batch does, and no
+// file of it has another offset in its name.
+func TestBeginsInsideABatch(t *testing.T) {
+	fs, opt := vfs.NewMem(), testOptions("/data")
+	l := createLog(t, openDirs(t, fs, opt), "t", opt.Config)
+	if err := l.TruncateFully(12); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	b := batch(5, 10, 1)
+	record.Batch(b).SetBaseOffset(10)
+	if _, err := l.AppendFollower(b); err != nil {
+		t.Fatal(err)
+	}
+	if err := l.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	files, err := fs.ReadDir(l.folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range files {
+		if name := f.Name; strings.HasPrefix(name, "0") && !strings.HasPrefix(name, "00000000000000000010.") {
+			t.Errorf("there is a file %s", name)
+		}
 	}
 }

@@ -104,8 +104,8 @@ func (t tail) replaceEmptyLocked(old *segment, base record.Offset) *segment {
 	}
 	l.env.fds.drop(old)
 	if old.onDisk {
-		// an empty segment that stays does no harm
-		_ = l.env.fs.Remove(old.file(l.folder, logSuffix))
+		// files of an empty segment that stay do no harm
+		_ = l.env.removeSegment(old, l.folder)
 	}
 	s := newSegment(base, l.env.nowMs())
 	s.jitter = old.jitter
