@@ -75,7 +75,7 @@ func flushBeside(t *testing.T, seed uint64, flush func(*Log) error, happens func
 			return nil
 		})
 	}, func(time.Duration) { moment() })
-	w.log.OnFlush(func(o record.Offset) { w.survives(o) })
+	w.log.SetOwner(Owner{Flushed: func(o record.Offset) { w.survives(o) }})
 	for range 8 {
 		w.append()
 	}

@@ -224,18 +224,23 @@ func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 	}
 }
 
-// OnFlush sets the function that is called, with no lock held, each time the flushed offset has
-// moved up.
-func (l *Log) OnFlush(f func(flushed record.Offset)) {
+// Owner is told what a log does by itself. Its functions are called with no lock held, and may be nil.
+type Owner struct {
+	Flushed  func(record.Offset) // the flushed offset has moved up
+	Retained func()              // retention has moved the log start offset up
+}
+
+// SetOwner replaces the log's owner.
+func (l *Log) SetOwner(o Owner) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.watch.owner = f
+	l.watch.owner = o
 }
 
 // flushWatch is who wants to know how far a log is flushed. Log.mu guards it.
 type flushWatch struct {
 	waiters []flushWaiter
-	owner   func(flushed record.Offset) // nil: there is none
+	owner   Owner
 }
 
 // reached wakes those who wait for an offset at or below o. What it returns tells the owner.
@@ -250,10 +255,10 @@ func (w *flushWatch) reached(o record.Offset) func() {
 	}
 	clear(w.waiters[len(kept):])
 	w.waiters = kept
-	if w.owner == nil {
+	if w.owner.Flushed == nil {
 		return func() {}
 	}
-	f := w.owner
+	f := w.owner.Flushed
 	return func() { f(o) }
 }
 

@@ -85,7 +85,7 @@ func TestGroupFlush(t *testing.T) {
 		cfg.FlushMessages = 1
 		l := createLog(t, d, "t", cfg)
 		var told atomic.Int64
-		l.OnFlush(func(o record.Offset) { told.Store(int64(o)) })
+		l.SetOwner(Owner{Flushed: func(o record.Offset) { told.Store(int64(o)) }})
 		for i := range 200 {
 			mustAppend(t, l, batch(1, 10, int64(i)))
 			if i%50 == 0 {

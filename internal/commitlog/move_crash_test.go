@@ -102,7 +102,7 @@ func moveWorkload(t *testing.T, fs *vfs.Mem, opt DirsOptions, seed uint64,
 		rnd := rand.New(rand.NewPCG(seed, 6))
 		d := openDirs(t, fs, opt)
 		l := createLog(t, d, "moved", opt.Config)
-		l.OnFlush(func(o record.Offset) { m.promise(fs, o, 0) })
+		l.SetOwner(Owner{Flushed: func(o record.Offset) { m.promise(fs, o, 0) }})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- d.Run(ctx) }()

@@ -121,6 +121,12 @@ func (r *removal) removeWhile(expired expiry) (int, error) {
 	n, after, err := r.removeFlushLocked(expired)
 	l.flushMu.Unlock()
 	after()
+	l.mu.Lock()
+	retained := l.watch.owner.Retained
+	l.mu.Unlock()
+	if n > 0 && retained != nil {
+		retained()
+	}
 	return n, err
 }
 

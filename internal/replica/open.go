@@ -117,7 +117,7 @@ func (r *Replicas) open(p *Partition, t *target, dir protocol.UUID) (log *commit
 	}
 	log, err := r.dirs.CreateIn(dir, p.tp(), p.TopicID, t.config.log)
 	if err == nil {
-		log.OnFlush(p.flushed)
+		log.SetOwner(owner(p))
 		return log, dir, false
 	}
 	if room, ok := r.room(append(t.tried, dir)); ok && !r.usable(dir) { // it is for the disk
@@ -142,7 +142,7 @@ func (r *Replicas) fail(p *Partition, why reason, text string, err error) {
 // unclean stop: the high watermark would wait for it until a producer comes, below what was
 // acknowledged and read before.
 func (r *Replicas) ready(p *Partition, log *commitlog.Log, cfg *topicConfig) {
-	log.OnFlush(p.flushed)
+	log.SetOwner(owner(p))
 	log.SetConfig(cfg.log)
 	if !cfg.log.Durable() || log.FlushedOffset() >= log.End() {
 		return

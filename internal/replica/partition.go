@@ -154,6 +154,17 @@ func (p *Partition) lastStableLocked() record.Offset {
 	return hw
 }
 
+// owner returns what a partition's log calls.
+func owner(p *Partition) commitlog.Owner {
+	return commitlog.Owner{Flushed: p.flushed, Retained: func() {
+		// A follower comes in sync only when it has deleted as much as its leader. So it has to hear of the new
+		// start, even if no record is written any more.
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.markLocked()
+	}}
+}
+
 // flushed is called by the log after a flush, with no lock held. In durable mode a leader counts
 // itself with what is flushed, and a follower fetches on from there.
 func (p *Partition) flushed(record.Offset) {

@@ -146,3 +146,31 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 		starts(7, away)
 	})
 }
+
+// TestAnEmptiedPartitionIsWholeAgain: retention removes all records, on each broker by itself, and then the followers
+// leave the ISR for a moment, as when they are fenced. They have to be in sync again though nothing is written: with one
+// replica in sync nobody may write.
+func TestAnEmptiedPartitionIsWholeAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		leader := w.three()
+		leader.write(10)
+		time.Sleep(time.Second) // the followers know that all is committed
+		for _, b := range w.alive() {
+			log := b.replica().Log()
+			cfg := log.Config()
+			cfg.Delete, cfg.RetentionAge = true, time.Millisecond
+			log.SetConfig(cfg)
+			if n, err := log.Retain(); n != 1 || err != nil || log.Start() != 10 {
+				t.Fatalf("broker %d removed %d segments, and its log starts at %d: %v", b.id, n, log.Start(), err)
+			}
+		}
+		c := protocol.NewPartitionChangeRecord()
+		c.PartitionId = 0
+		c.TopicId, c.Isr = w.store.Image().Topic("t").ID, []int32{int32(leader.id)}
+		if _, err := w.ProposeIn(t.Context(), 1, []metadata.Record{c}); err != nil {
+			t.Fatal(err)
+		}
+		w.until("whole", func() bool { return w.whole(1) })
+	})
+}
