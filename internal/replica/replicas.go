@@ -113,12 +113,15 @@ func (r *Replicas) Started(ctx context.Context) error {
 		if err == nil && p.Log() == log {
 			continue
 		}
-		if r.deleted[log.TopicID()] {
+		text := "a folder belongs to no topic: it is left alone"
+		switch {
+		case r.deleted[log.TopicID()]:
 			r.disown(log)
-		} else {
-			r.logger.Warn("a folder belongs to no topic: it is left alone", "partition", tp,
-				"dir", log.Dir(), "id", log.TopicID())
+			continue
+		case r.store.Image().TopicByID(log.TopicID()) != nil:
+			text = "a folder is of a partition that this broker has no replica of: it is left alone"
 		}
+		r.logger.Warn(text, "partition", tp, "dir", log.Dir(), "id", log.TopicID())
 	}
 	return nil
 }
