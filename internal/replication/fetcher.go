@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -166,6 +167,9 @@ func (f *fetcher) queue(of *following) {
 // send makes the fetches that can be made now: one that waits for news, and beside it one at a time that
 // only says something.
 func (f *fetcher) send(ctx context.Context) {
+	if f.epoch == math.MaxInt32 { // a busy follower gets there in days
+		f.restart(protocol.ErrFetchSessionIdNotFound)
+	}
 	if len(f.by) == 0 || time.Now().Before(f.until) {
 		return
 	}

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -41,7 +42,8 @@ func (s *sessions) close() {
 	}
 }
 
-// find returns a follower's session. Its first fetch begins it, and ends the one before.
+// find returns a follower's session. Its first fetch begins it, and ends the one before. A first fetch that comes
+// late, or twice, begins none.
 func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*session, error) {
 	s.mu.Lock()
 	old := s.by[from]
@@ -49,7 +51,7 @@ func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*sess
 	case s.replicas == nil:
 		s.mu.Unlock()
 		return nil, protocol.ErrNotLeaderOrFollower
-	case m.SessionEpoch != 0:
+	case m.SessionEpoch != 0, old != nil && !old.before(m):
 		s.mu.Unlock()
 		if old == nil || old.id != m.SessionId || old.brokerEpoch != m.ReplicaState.ReplicaEpoch {
 			return nil, protocol.ErrFetchSessionIdNotFound
@@ -84,7 +86,10 @@ func (r *Replication) answer(ctx context.Context, from metadata.BrokerID,
 		resp.ErrorCode = protocol.CodeOf(err)
 		return resp, nil
 	}
-	s.hear(m)
+	if !s.hear(m) {
+		resp.ErrorCode = int16(protocol.ErrInvalidFetchSessionEpoch)
+		return resp, nil
+	}
 	if m.MaxWaitMs == 0 {
 		return resp, nil
 	}
@@ -110,6 +115,9 @@ type session struct {
 
 	mu   sync.Mutex
 	said []report
+	// The follower sends one fetch that waits at a time, and one that doesn't. These are the lowest session epochs
+	// that the next ones may have.
+	nextPoll, nextTell int32
 
 	by map[partitionKey]*share // guarded by turn
 	// news are the shares of which there is nothing to tell but that more is committed.
@@ -134,9 +142,24 @@ type share struct {
 	rested    time.Time // when the throttle lets it be looked at again
 }
 
-// hear puts what a fetch says into the inbox.
-func (s *session) hear(m *protocol.FetchRequest) {
+// before reports whether the follower began this session before the one that a fetch names.
+func (s *session) before(m *protocol.FetchRequest) bool {
+	return cmp.Or(cmp.Compare(s.brokerEpoch, m.ReplicaState.ReplicaEpoch), cmp.Compare(s.id, m.SessionId)) < 0
+}
+
+// hear puts what a fetch says into the inbox, and reports whether the fetch is new. One that came before must not be
+// answered: the follower wouldn't read that answer, and would wait for its records for ever.
+func (s *session) hear(m *protocol.FetchRequest) bool {
+	next := &s.nextPoll
+	if m.MaxWaitMs == 0 {
+		next = &s.nextTell
+	}
 	s.mu.Lock()
+	if m.SessionEpoch < *next {
+		s.mu.Unlock()
+		return false
+	}
+	*next = m.SessionEpoch + 1
 	for i := range m.Topics {
 		for j := range m.Topics[i].Partitions {
 			s.said = append(s.said, reportOf(m, m.Topics[i].TopicId, &m.Topics[i].Partitions[j]))
@@ -144,6 +167,7 @@ func (s *session) hear(m *protocol.FetchRequest) {
 	}
 	s.mu.Unlock()
 	s.inbox.Mark()
+	return true
 }
 
 func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,

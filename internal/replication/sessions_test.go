@@ -57,9 +57,22 @@ func TestLateReports(t *testing.T) {
 		if resp := ask(fetch(metadata.TopicID{1}, 1, 3, 7, 0, 10)); len(resp.Responses) != 1 {
 			t.Errorf("an older epoch was answered: %+v", resp.Responses)
 		}
-		code := protocol.Error(ask(fetch(id, 1, 1, 8, 0, 10)).ErrorCode)
-		if code != protocol.ErrFetchSessionIdNotFound {
-			t.Errorf("another process of the follower: %v", code)
+		for _, late := range []struct {
+			what string
+			m    *protocol.FetchRequest
+			want protocol.Error
+		}{
+			{"another process of the follower", fetch(id, 1, 1, 8, 0, 10), protocol.ErrFetchSessionIdNotFound},
+			{"the last fetch again", fetch(id, 1, 3, 7, 0, 10), protocol.ErrInvalidFetchSessionEpoch},
+			{"the first fetch again", fetch(id, 1, 0, 7, 0, 0), protocol.ErrInvalidFetchSessionEpoch},
+			{"an older session", fetch(id, 0, 0, 7, 0, 10), protocol.ErrFetchSessionIdNotFound},
+			{"an older process", fetch(id, 9, 0, 6, 0, 10), protocol.ErrFetchSessionIdNotFound},
+			{"a report that overtakes", fetch(id, 1, 5, 7, 0, 0), 0},
+			{"the fetch that it overtook", fetch(id, 1, 4, 7, 0, 10), 0},
+		} {
+			if code := protocol.Error(ask(late.m).ErrorCode); code != late.want {
+				t.Errorf("%s: %v, want %v", late.what, code, late.want)
+			}
 		}
 	})
 }
