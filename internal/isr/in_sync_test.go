@@ -79,6 +79,25 @@ func TestWhoMayComeIn(t *testing.T) {
 	}
 }
 
+// TestWhoLagsStaysOut: a follower that was left out because it stopped fetching still has all that is committed.
+func TestWhoLagsStaysOut(t *testing.T) {
+	two, log := NewProgress(2, at(0)), &shortLog{end: 6, highWatermark: 5}
+	two.hear(7, 5, 5, at(0))
+	two.LogStart = 0
+	rules := &Rules{
+		MaxLag: 30 * time.Second, Alive: func(metadata.BrokerID, int64) bool { return true },
+		Now: func() time.Time { return at(31) },
+	}
+	l, s := &Leader{Others: []*Progress{two}}, State{Leader: 1, InSync: InSync{Agreed: []metadata.BrokerID{1}}}
+	if p, wanted := l.Propose(&s, log, rules); wanted {
+		t.Fatalf("it proposes %v", p.ISR)
+	}
+	two.hear(7, 6, 6, at(31))
+	if p, _ := l.Propose(&s, log, rules); len(p.ISR) != 2 {
+		t.Errorf("it proposes %v after the follower has caught up", p.ISR)
+	}
+}
+
 // TestProposals follows the ISR of a leader, 1, through proposals and their answers.
 func TestProposals(t *testing.T) {
 	two, three := NewProgress(2, at(0)), NewProgress(3, time.Time{})

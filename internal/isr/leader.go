@@ -167,8 +167,10 @@ func (l *Leader) Propose(s *State, log Log, rules *Rules) (p Proposal, wanted bo
 		}
 	}
 	for _, r := range l.Others {
+		// While too few are in sync the high watermark stands still. A replica that has stopped fetching has all
+		// that is committed then, and would come and go for ever.
 		if !slices.Contains(agreed, r.ID) && r.mayJoin(hw, l.Start) && !r.shows(log.Start()) &&
-			rules.Alive(r.ID, r.BrokerEpoch) {
+			!r.lags(end, now, rules.MaxLag) && rules.Alive(r.ID, r.BrokerEpoch) {
 			next = append(next, r.ID)
 		}
 	}

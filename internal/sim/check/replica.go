@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -251,6 +252,15 @@ func (r *replica) propose(lagging set) (a ask, wanted bool) {
 		}
 	}
 	l, log := r.leader, isr.Log(&r.disk)
+	// A state doesn't hold when a follower was answered. So any that is out of sync may have caught up a moment ago.
+	l.Others = nil
+	for _, o := range r.leader.Others {
+		other := *o
+		if !slices.Contains(r.state.InSync.Agreed, o.ID) {
+			other.CaughtUp = now
+		}
+		l.Others = append(l.Others, &other)
+	}
 	if r.m.without.epochStart {
 		l.Start = 0
 	}
