@@ -39,11 +39,12 @@ var checkpointFiles = [...]checkpointFile{
 }
 
 // startCheckpoint: a start offset that the first segment's name tells needs no line. Of a log that
-// is offline not all segments may be known.
+// is offline not all segments may be known. An empty log's first batch may begin below its start offset,
+// and give the segment another name.
 func startCheckpoint(l *Log) record.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if start := l.Start(); start > l.segments[0].base || l.err != nil && start > 0 {
+	if start := l.Start(); start > l.segments[0].base || start > 0 && (l.err != nil || start == l.End()) {
 		return start
 	}
 	return -1
@@ -128,6 +129,12 @@ func (c *checkpointer) writeNow(kinds checkpointKind) error {
 	}
 	moved := c.moved.Load()
 	logs := c.dir.list()
+	var starts []record.Offset // of logs, at most what is written below
+	if kinds&logStarts != 0 {
+		for _, l := range logs {
+			starts = append(starts, l.Start())
+		}
+	}
 	for _, f := range checkpointFiles {
 		if kinds&f.kind == 0 {
 			continue
@@ -154,6 +161,9 @@ func (c *checkpointer) writeNow(kinds checkpointKind) error {
 		c.written[f.kind] = b
 	}
 	if kinds&logStarts != 0 {
+		for i, start := range starts {
+			logs[i].startSaved.Store(int64(start))
+		}
 		c.saved.Store(moved)
 	}
 	return nil

@@ -50,10 +50,11 @@ type Log struct {
 	start, end, highWatermark, recoveryPoint, flushed atomic.Int64
 	changes                                           atomic.Int64 // see Generation
 
-	claimed   atomic.Bool  // a topic owns the log
-	rollBytes atomic.Int64 // see RollAt
-	cuts      atomic.Int64 // truncations
-	cleanedTo atomic.Int64 // where the cleaner stopped, for its checkpoint; -1: it never ran
+	claimed    atomic.Bool  // a topic owns the log
+	rollBytes  atomic.Int64 // see RollAt
+	cuts       atomic.Int64 // truncations
+	cleanedTo  atomic.Int64 // where the cleaner stopped, for its checkpoint; -1: it never ran
+	startSaved atomic.Int64 // the log start offset when its checkpoint was last written
 
 	queued flushKind // guarded by flusher.mu
 	served bool      // guarded by flusher.mu: a worker is at it
@@ -197,10 +198,6 @@ func (l *Log) End() record.Offset { return record.Offset(l.end.Load()) }
 
 // HighWatermark is what UpdateHighWatermark was told last.
 func (l *Log) HighWatermark() record.Offset { return record.Offset(l.highWatermark.Load()) }
-
-// RecoveredHighWatermark is the high watermark that the checkpoint of the last run told, within the
-// log's bounds.
-func (l *Log) RecoveredHighWatermark() record.Offset { return l.HighWatermark() }
 
 // RecoveryPoint is the offset below which everything, indexes included, is on disk.
 func (l *Log) RecoveryPoint() record.Offset { return record.Offset(l.recoveryPoint.Load()) }

@@ -47,6 +47,17 @@ func (l *Log) FlushStart() error {
 	return l.logDir().checkpointer.flushStarts()
 }
 
+// FlushedStart returns an offset below which no record shows again after a crash. It follows the log start offset
+// by itself, with the next checkpoint.
+func (l *Log) FlushedStart() record.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if c := l.dir.checkpointer; c.saved.Load() < c.moved.Load() {
+		return min(max(record.Offset(l.startSaved.Load()), l.segments[0].base), l.Start())
+	}
+	return l.Start()
+}
+
 // Retain removes what the configuration doesn't want kept: segments below the log start offset,
 // then, with cleanup.policy=delete, the oldest of what exceeds retention.bytes, then of what is
 // older than retention.ms. Only whole segments below the high watermark go. It returns how many

@@ -55,6 +55,8 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 		return isr.FetchPosition{}, false, err
 	}
 	at = isr.PositionOf(p.log)
+	// The leader tells clients by this that records are deleted. It answers again until the start is on disk.
+	at.LogStart = p.log.FlushedStart()
 	return at, p.ownEndLocked() >= at.Offset, nil
 }
 

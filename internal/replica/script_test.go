@@ -197,6 +197,7 @@ func (s *script) replicate(p *Partition, words []string, opt options) string {
 			return fmt.Sprint("high watermark ", hw)
 		}
 	case "next":
+		_ = p.FlushStart() // as the checkpointer does soon; without a log, NextFetch says so
 		at, ready, err := p.NextFetch(epoch)
 		if err != nil {
 			return name(err)

@@ -147,6 +147,29 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 	})
 }
 
+// TestFollowersRememberADeletion: a follower that is killed right after the answer has the new start on disk. Of two
+// deletions in a row, the second one waits for its checkpoint.
+func TestFollowersRememberADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		leader := w.three()
+		leader.write(10)
+		for _, to := range []record.Offset{4, 6} {
+			if _, err := leader.replica().DeleteRecords(to); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := leader.replica().AwaitDeleted(t.Context(), to, time.Now().Add(time.Second)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		id := leader.id%3 + 1
+		back := w.start(id, w.kill(id, vfs.Written))
+		if start := back.dirs.Get(commitlog.TP{Topic: "t"}).Start(); start != 6 {
+			t.Errorf("the follower's log starts at %d, want 6", start)
+		}
+	})
+}
+
 // TestAnEmptiedPartitionIsWholeAgain: retention removes all records, on each broker by itself, and then the followers
 // leave the ISR for a moment, as when they are fenced. They have to be in sync again though nothing is written: with one
 // replica in sync nobody may write.
