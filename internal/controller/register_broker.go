@@ -39,20 +39,24 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	m.LastProducerId, m.LaterEpochs = before.LastProducerID, before.Later
 	ctx, cancel := within(ctx, defaultTimeoutMs)
 	defer cancel()
-	refused := false // by another process of the id
+	var refused time.Time // when another process was last said to hold the id
 	err = cluster.Retry(ctx, func() (again bool, err error) {
 		resp, err := send[*protocol.BrokerRegistrationResponse](ctx, c, m, defaultTimeoutMs)
 		if err != nil {
 			return errors.Is(err, protocol.ErrRequestTimedOut), err
 		}
 		if resp.ErrorCode != 0 {
-			refused = protocol.Error(resp.ErrorCode) == protocol.ErrDuplicateBrokerRegistration
-			return refused, protocol.Error(resp.ErrorCode)
+			code := protocol.Error(resp.ErrorCode)
+			if again = code == protocol.ErrDuplicateBrokerRegistration; again {
+				refused = time.Now()
+			}
+			return again, code
 		}
 		epoch = resp.BrokerEpoch
 		return false, nil
 	})
-	if refused && errors.Is(err, protocol.ErrRequestTimedOut) {
+	// An older refusal was followed by a time without a controller, and may have been for this broker's last run.
+	if time.Since(refused) < time.Second && errors.Is(err, protocol.ErrRequestTimedOut) {
 		err = protocol.ErrDuplicateBrokerRegistration
 	}
 	if err != nil {

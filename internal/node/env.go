@@ -13,7 +13,9 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/cluster"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/serf"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -42,6 +44,9 @@ type Env struct {
 	Memory int64
 	// Files is how many files and connections the process may have open. 0 is what the system says.
 	Files int
+	// Observe shows a simulation the node's metadata and replicas. It is called once, before the first
+	// image is published, so it may subscribe. Nil: the node isn't observed.
+	Observe func(*metadata.Store, *replica.Replicas)
 }
 
 func (e Env) withDefaults() Env {

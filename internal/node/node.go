@@ -123,7 +123,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, parts.stop()) }()
 	n.metrics = n.newMetrics()
 	if err := n.start(ctx, parts); err != nil {
-		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+		if ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx))) {
 			return nil // it was told to stop while it waited, for its cluster perhaps
 		}
 		return err

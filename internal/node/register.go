@@ -1,11 +1,14 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -55,6 +58,27 @@ func (n *Node) register(ctx context.Context) error {
 		return fmt.Errorf("waiting for the broker's registration: %w", err)
 	}
 	return n.dirs.SetIdentity(n.store.Image().ClusterID(), int32(b.ID))
+}
+
+// insist repeats a step of the start for as long as it fails for want of a controller, or because the metadata has
+// moved on. A node that is alone (p is nil) has no other to wait for, and tries once.
+func (p *peers) insist(ctx context.Context, step func(context.Context) error) error {
+	if p == nil {
+		return step(ctx)
+	}
+	logged := false
+	err := cluster.Retry(ctx, func() (again bool, err error) {
+		err = step(ctx)
+		code, _ := errors.AsType[protocol.Error](err)
+		again = code.Retriable() && code != protocol.ErrKafkaStorageError || code == protocol.ErrStaleBrokerEpoch ||
+			errors.Is(err, context.DeadlineExceeded)
+		if again && !logged && ctx.Err() == nil {
+			logged = true
+			p.n.env.Logger.Warn("the start waits for the controller", "error", err)
+		}
+		return again, err
+	})
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // registration is what the cluster is told of this broker.

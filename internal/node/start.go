@@ -52,7 +52,7 @@ func (n *Node) start(ctx context.Context, parts *parts) error {
 		return err
 	}
 	n.says("the broker is starting: it registers")
-	if err := n.register(ctx); err != nil {
+	if err := n.peers.insist(ctx, n.register); err != nil {
 		return err
 	}
 	n.says("the broker is starting: it opens its partitions")
@@ -184,6 +184,9 @@ func (n *Node) build(parts *parts) {
 	}
 	n.server.Handle(n.broker)
 	n.images = newLateFollower(n.store.Image())
+	if n.env.Observe != nil {
+		n.env.Observe(n.store, n.replicas)
+	}
 	n.store.Subscribe(n.configure)
 	n.store.Subscribe(n.images.publish)
 	n.store.Subscribe(n.groups.Apply)
@@ -228,7 +231,7 @@ func (n *Node) serve(ctx context.Context, parts *parts) error {
 	if n.peers == nil {
 		parts.add("cordoned log dirs", cordon{n}.keep, nil)
 	}
-	if err := (assignments{n}).tell(ctx); err != nil {
+	if err := n.peers.insist(ctx, assignments{n}.tell); err != nil {
 		return err
 	}
 	if len(n.dirs.List()) > 1 {
