@@ -135,7 +135,7 @@ func electLeader(img *metadata.Image, s *spaces, topic string, index int32,
 	}
 	p := t.Partitions[index]
 	if kind == uncleanElection && allLost(img, p) { // the partition begins anew, without a record
-		return uncleanLeader(t, p, p.Replicas[0]), nil
+		return uncleanLeader(img, t, p, p.Replicas[0]), nil
 	}
 	if kind == uncleanElection {
 		return electUnclean(img, t, p, logs)
@@ -166,29 +166,28 @@ func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 	if p.Leader != metadata.NoLeader {
 		return nil, protocol.ErrElectionNotNeeded
 	}
-	next := metadata.NoLeader
 	// one that is being added may have nothing yet
-	for _, b := range slices.Concat(minus(p.Replicas, p.Adding), p.Adding) {
-		if !alive(img, b) || !inDirsOf(img.Broker(b))(p) {
-			continue
-		}
-		if next == metadata.NoLeader ||
-			logs.longer(replicaLog{t.ID, p.ID, b}, replicaLog{t.ID, p.ID, next}) {
-			next = b
-		}
-	}
-	if next == metadata.NoLeader {
+	candidates := living(img, present(img, p, slices.Concat(minus(p.Replicas, p.Adding), p.Adding)))
+	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable
 	}
-	return uncleanLeader(t, p, next), nil
+	return uncleanLeader(img, t, p, logs.longest(t.ID, p.ID, candidates)), nil
 }
 
-func uncleanLeader(t *metadata.Topic, p *metadata.Partition, next metadata.BrokerID) metadata.Record {
+// uncleanLeader gives up what the new leader lacks. Crashed replicas that were compared with it stay known, as in
+// electEligible.
+func uncleanLeader(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, next metadata.BrokerID) metadata.Record {
 	return &protocol.PartitionChangeRecord{
 		TopicId: t.ID, PartitionId: p.ID, Leader: int32(next), Isr: []int32{int32(next)},
 		LeaderRecoveryState:    1,
-		EligibleLeaderReplicas: []int32{}, LastKnownElr: []int32{},
+		EligibleLeaderReplicas: []int32{},
+		LastKnownElr:           metadata.WireIDs(living(img, present(img, p, without(p.LastKnownELR, next)))),
 	}
+}
+
+// living are the brokers among ids that are alive.
+func living(img *metadata.Image, ids []metadata.BrokerID) []metadata.BrokerID {
+	return slices.DeleteFunc(slices.Clone(ids), func(id metadata.BrokerID) bool { return !alive(img, id) })
 }
 
 // allLost tells whether no replica of a partition has a log any more. Each of them is alive and has said so.

@@ -112,16 +112,19 @@ func leave(img *metadata.Image, p *metadata.Partition, id metadata.BrokerID,
 	if wasInSync && (how == stopped || isOnly) {
 		elr = append(elr, id)
 	}
+	last := p.LastKnownELR
 	if wasInSync && len(isr) == 0 || how == crashed {
-		change.LastKnownElr = metadata.WireIDs(append(known, id))
+		last = append(known, id)
 	}
 	if p.Leader == id {
 		change.Leader = int32(firstAlive(img, p, isr))
 		if next := firstAlive(img, p, without(elr, id)); len(isr) == 0 && next != metadata.NoLeader {
 			change.Leader, change.Isr = int32(next), []int32{int32(next)}
-			elr = without(elr, next)
-			change.LastKnownElr = nil
+			elr, last = without(elr, next), minus(last, elr)
 		}
+	}
+	if !slices.Equal(last, p.LastKnownELR) {
+		change.LastKnownElr = metadata.WireIDs(last)
 	}
 	if !slices.Equal(elr, p.ELR) {
 		change.EligibleLeaderReplicas = metadata.WireIDs(elr)
@@ -152,12 +155,21 @@ func comeBack(p *metadata.Partition, id metadata.BrokerID) *protocol.PartitionCh
 	switch {
 	case len(p.ISR) == 1 && p.ISR[0] == id:
 	case len(p.ISR) == 0 && slices.Contains(p.ELR, id):
-		change.Isr, change.LastKnownElr = []int32{int32(id)}, []int32{}
-		change.EligibleLeaderReplicas = metadata.WireIDs(without(p.ELR, id))
+		return electEligible(p, id)
 	default:
 		return nil
 	}
 	return change
+}
+
+// electEligible makes an eligible replica the leader of a partition that has none in sync. Replicas that crashed stay
+// known until enough are in sync again: the new leader may crash too, and lose more than they did.
+func electEligible(p *metadata.Partition, id metadata.BrokerID) *protocol.PartitionChangeRecord {
+	return &protocol.PartitionChangeRecord{
+		PartitionId: p.ID, Leader: int32(id), LeaderRecoveryState: -1, Isr: []int32{int32(id)},
+		EligibleLeaderReplicas: metadata.WireIDs(without(p.ELR, id)),
+		LastKnownElr:           metadata.WireIDs(minus(p.LastKnownELR, p.ELR)),
+	}
 }
 
 // anywhere is for a broker that has its partitions, whichever log dir they are assigned to.

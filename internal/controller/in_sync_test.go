@@ -27,7 +27,7 @@ func TestWhoStaysEligible(t *testing.T) {
 		{ids{1}, ids{3}, 1, stopped, "-1 [] [3 1] [1]"},
 		{ids{1}, ids{3}, 1, crashed, "-1 [] [3] [1]"},
 		{ids{1}, ids{2}, 1, stopped, "2 [2] [1] []"}, // whoever is eligible and alive leads
-		{ids{1}, ids{2}, 1, crashed, "2 [2] [] []"},
+		{ids{1}, ids{2}, 1, crashed, "2 [2] [] [1]"}, // 2 may have crashed too, and lost more
 		{ids{}, ids{1, 3}, -1, stopped, "-1 [] [1 3] []"},
 		{ids{}, ids{1, 3}, -1, crashed, "-1 [] [3] [1]"},
 		{ids{}, ids{1}, -1, crashed, "-1 [] [1] []"},

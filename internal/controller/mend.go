@@ -17,11 +17,11 @@ type elections struct {
 	// The replicas that have most, as far as is known, where the topic allows it to lose records
 	// (unclean.leader.election.enable), and where all have crashed that were in sync.
 	unclean, crashed []metadata.Record
-	waits            bool // for replicas that may be back soon, and have more
+	waits            bool // for log dirs that may be back soon, and have more
 }
 
 // mend returns the elections that are due for partitions without a leader, of which a replica could lead by now. late
-// says that there was time for more replicas to come back.
+// says that there was time for missing log dirs to come back.
 func mend(img *metadata.Image, broker config.Lookup, logs replicaLogs, late bool) (due elections) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
@@ -36,9 +36,9 @@ func mend(img *metadata.Image, broker config.Lookup, logs replicaLogs, late bool
 			list := &due.unclean
 			if !allowsUnclean(img, t, broker) {
 				list = &due.crashed
-				some, all := crashedAlive(img, t, p, logs)
-				due.waits = due.waits || some && !all
-				if !some || !all && !late {
+				back, all := crashedAlive(img, t, p, logs)
+				due.waits = due.waits || back && !all
+				if !back || !all && !late {
 					continue
 				}
 			}
@@ -50,34 +50,32 @@ func mend(img *metadata.Image, broker config.Lookup, logs replicaLogs, late bool
 	return due
 }
 
-// crashedAlive reports whether some replicas are alive, and whether all are, that had everything when they
-// crashed. Each of them still has it, unless its machine crashed, too. So after a power failure the one with the
-// longest log can lead, and nothing is lost that another one has. If logs were asked for, all have to be known.
-func crashedAlive(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, logs replicaLogs) (some, all bool) {
-	here := slices.DeleteFunc(present(img, p, p.LastKnownELR), func(id metadata.BrokerID) bool { return !alive(img, id) })
-	for _, id := range here {
-		if _, ok := logs[replicaLog{t.ID, p.ID, id}]; logs != nil && !ok {
+// crashedAlive looks at the replicas that had everything when they left the ISR. Each still has it, unless its machine
+// crashed too. So the one with the longest log can lead, once all have said how much they have (decision 0022).
+//
+// back reports whether all are alive that may still have their logs; if logs were asked for, theirs have to be known.
+// all reports whether there are no others, whose log dirs are missing or whose brokers were removed.
+func crashedAlive(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, logs replicaLogs) (back, all bool) {
+	had := slices.Concat(p.ISR, p.ELR, p.LastKnownELR)
+	have := present(img, p, had)
+	for _, id := range have {
+		if _, ok := logs[replicaLog{t.ID, p.ID, id}]; !alive(img, id) || logs != nil && !ok {
 			return false, false
 		}
 	}
-	return len(here) > 0, len(here) == len(p.LastKnownELR) && len(minus(slices.Concat(p.ISR, p.ELR), here)) == 0
+	return len(have) > 0, len(have) == len(had)
 }
 
 // elect returns the election of a leader that has everything, nil if none such is alive.
 func elect(img *metadata.Image, p *metadata.Partition) *protocol.PartitionChangeRecord {
-	change := &protocol.PartitionChangeRecord{PartitionId: p.ID, LeaderRecoveryState: -1}
 	if next := firstAlive(img, p, present(img, p, p.ISR)); next != metadata.NoLeader {
-		change.Leader = int32(next)
-		return change
+		return &protocol.PartitionChangeRecord{PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1}
 	}
 	next := firstAlive(img, p, present(img, p, p.ELR))
 	if next == metadata.NoLeader || len(p.ISR) > 0 {
 		return nil
 	}
-	change.Leader, change.Isr = int32(next), []int32{int32(next)}
-	change.EligibleLeaderReplicas = metadata.WireIDs(without(p.ELR, next))
-	change.LastKnownElr = []int32{}
-	return change
+	return electEligible(p, next)
 }
 
 // present are the brokers among ids that have the log dir that their replica is in.
@@ -115,7 +113,7 @@ func balance(img *metadata.Image, s *spaces) (records []metadata.Record) {
 	return records
 }
 
-// returnTime is how long partitions wait for more of the replicas that had everything when they crashed.
+// returnTime is how long partitions wait for the missing log dir of a replica that had everything.
 const returnTime = 30 * time.Second
 
 // upkeep is the elections, and new replicas of coordinators' topics, that a term sees to by itself. One
@@ -205,8 +203,11 @@ func (u *upkeep) decideUnclean(ctx context.Context, t *term, img *metadata.Image
 	d := &decision{done: make(chan struct{})}
 	u.deciding = d
 	u.asking.Go(func() {
-		logs := t.c.askLogs(ctx, img)
+		logs, asked := t.c.askLogs(ctx, img), img.LastBrokerEpoch()
 		d.decide = func(img *metadata.Image) []metadata.Record {
+			if img.LastBrokerEpoch() != asked {
+				return nil // a broker may have crashed since its answer: the next look asks again
+			}
 			due := mend(img, t.c.Broker(img), logs, late)
 			if len(due.unclean) > 0 {
 				t.c.Logger.Error("leaders were elected that aren't in sync: records are lost",

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -30,11 +31,26 @@ type logEnd struct {
 // replicaLogs are the ends of logs, as far as they are known.
 type replicaLogs map[replicaLog]logEnd
 
-// longer tells whether one replica's log has more than another's: the later epoch counts, then the
-// offset. One that isn't known has least.
-func (r replicaLogs) longer(one, other replicaLog) bool {
-	a, b := r.end(one), r.end(other)
-	return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end)) > 0
+// longest returns the first of some brokers whose log of a partition has most: the later epoch counts, then the
+// offset. A log that isn't known has least.
+//
+// A log whose records were all deleted has no epoch. All below its end was committed, so shorter logs are behind it.
+func (r replicaLogs) longest(topic metadata.TopicID, partition int32, ids []metadata.BrokerID) metadata.BrokerID {
+	of := func(id metadata.BrokerID) logEnd { return r.end(replicaLog{topic, partition, id}) }
+	deleted := int64(-1)
+	for _, id := range ids {
+		if log := of(id); log.epoch < 0 {
+			deleted = max(deleted, log.end)
+		}
+	}
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id metadata.BrokerID) bool {
+		log := of(id)
+		return log.epoch >= 0 && log.end <= deleted
+	})
+	return slices.MaxFunc(ids, func(one, other metadata.BrokerID) int {
+		a, b := of(one), of(other)
+		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end))
+	})
 }
 
 func (r replicaLogs) end(of replicaLog) logEnd {

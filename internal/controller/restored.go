@@ -93,7 +93,13 @@ func AfterLoss(img *metadata.Image, left metadata.BrokerID) (records []metadata.
 		}
 		records = append(records, fenced...)
 	}
-	records = append(records, laterEpochs(img, func(*metadata.Topic, *metadata.Partition) int32 { return 0 })...)
+	for _, r := range laterEpochs(img, func(*metadata.Topic, *metadata.Partition) int32 { return 0 }) {
+		// If the broker that is left has crashed, its partitions would wait for the lost ones.
+		if p := r.(*protocol.PartitionRecord); p.Leader == int32(left) {
+			p.EligibleLeaderReplicas, p.LastKnownElr = nil, nil
+		}
+		records = append(records, r)
+	}
 	return append(records, &protocol.ProducerIdsRecord{
 		BrokerId: -1, BrokerEpoch: -1, NextProducerId: img.NextProducerID() + producerIDGap,
 	}), nil

@@ -22,9 +22,11 @@ type sessions struct {
 
 // session is that of one registration.
 type session struct {
-	epoch   int64
-	heard   time.Time // of its last heartbeat; before the first, when this term saw it first
-	applied uint64    // the index of the metadata log that it has
+	epoch     int64
+	heard     time.Time // of its last heartbeat; before the first, when this term saw it first
+	applied   uint64    // the index of the metadata log that it has
+	beats     bool      // it has sent a heartbeat in this term
+	restarted bool      // another process has asked for its id
 
 	// catchUp is the index that it has to apply before it is unfenced, 0 while it isn't fenced. It
 	// covers the entry that fenced it, so that it doesn't act on what it was before.
@@ -81,7 +83,7 @@ func (s *sessions) hear(img *metadata.Image, b *metadata.Broker, applied uint64,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.ofLocked(img, b, now)
-	own.heard, own.applied = now, applied
+	own.heard, own.applied, own.beats = now, applied, true
 	// A heartbeat may have been on its way when its sender died. It ends a suspicion only if a probe
 	// has looked since; and one that a probe's finding contradicts is looked into once more.
 	if own.dead {
@@ -111,8 +113,7 @@ func (s *sessions) mayGo(img *metadata.Image, b *metadata.Broker, now time.Time)
 
 // holds reports whether the process that registered b is alive, so that no other gets its id. One
 // that has the same log dirs as b could lock them: the old process has let them go, unless they are a
-// copy. So it needs only wait for a few heartbeats to stay out, not for the end of the session; and
-// for none if this term has heard of no such process.
+// copy. So it needs only wait for a few heartbeats to stay out, not for the end of the session.
 func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protocol.UUID,
 	now time.Time,
 ) bool {
@@ -122,7 +123,10 @@ func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protoco
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.ofLocked(img, b, now)
+	own.restarted = true
 	switch silence := now.Sub(own.heard); {
+	case s.leavesLaterLocked(img, own, now):
+		return true
 	case own.dead:
 		return false
 	case sharesDir(b.Dirs, dirs):
@@ -130,6 +134,21 @@ func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protoco
 	default:
 		return silence < s.timeout
 	}
+}
+
+// leavesLaterLocked reports whether a broker that is back after a crash stays in its ISRs for now, because this term
+// has yet to hear of another broker. That takes a session at most. Partitions wait for the replicas that left their
+// ISR last. So after an outage of all brokers, the ones that are still down have to leave first.
+func (s *sessions) leavesLaterLocked(img *metadata.Image, own *session, now time.Time) bool {
+	if own.beats || !own.restarted {
+		return false
+	}
+	for b := range img.Brokers() {
+		if other := s.ofLocked(img, b, now); !b.Fenced && !other.beats && !other.restarted {
+			return true
+		}
+	}
+	return false
 }
 
 // suspect notes that a broker may be dead. However often that is said, probes keep their pauses.
@@ -204,7 +223,7 @@ func (s *sessions) gone(img *metadata.Image, b *metadata.Broker, now time.Time) 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch own := s.ofLocked(img, b, now); {
-	case b.Fenced:
+	case b.Fenced, s.leavesLaterLocked(img, own, now):
 	case own.dead:
 		return "its process is gone"
 	case now.Sub(own.heard) > s.timeout:

@@ -20,14 +20,16 @@ func TestAllBrokersCrash(t *testing.T) {
 		"the one without records is last":    {0, 1, 2},
 	} {
 		for _, pause := range []time.Duration{0, 3 * time.Second} {
-			t.Run(fmt.Sprintf("%s, %v between two", name, pause), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { crashAll(t, back, pause) })
-			})
+			for _, silent := range []bool{false, true} { // a machine that is off refuses no connection
+				t.Run(fmt.Sprintf("%s, %v between two, silent=%v", name, pause, silent), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { crashAll(t, back, pause, silent) })
+				})
+			}
 		}
 	}
 }
 
-func crashAll(t *testing.T, back []int, pause time.Duration) {
+func crashAll(t *testing.T, back []int, pause time.Duration, silent bool) {
 	d, _ := newDamaged(t, 3, config.Map{"log.flush.interval.messages": "1000000"}, 0)
 	c := d.c
 	time.Sleep(5 * time.Second)
@@ -35,6 +37,11 @@ func crashAll(t *testing.T, back []int, pause time.Duration) {
 	c.Machines[0].Kill()
 	c.Machines[1].Kill()
 	c.Machines[2].CutPower()
+	for i, m := range c.Machines {
+		if silent && !slices.Contains(back, i) {
+			c.Net.Isolate(m.IP)
+		}
+	}
 	for _, i := range back {
 		c.Machines[i].Start()
 		time.Sleep(pause)
@@ -44,4 +51,72 @@ func crashAll(t *testing.T, back []int, pause time.Duration) {
 	if got := len(d.partition().ISR); got < len(back) {
 		t.Errorf("%d are in sync, and %v are back\n%s", got, slices.Sorted(slices.Values(back)), c.Log())
 	}
+}
+
+// TestOnePowerCutLosesNothing: two replicas have a partition's last records, and one of them loses them with its power.
+// The partition waits for the other one, whatever happens to that and however long it takes (I8).
+func TestOnePowerCutLosesNothing(t *testing.T) {
+	rest := func() { time.Sleep(5 * time.Second) }
+	for name, happens := range map[string]func(leader, follower, behind *Machine){
+		"the follower was stopped": func(leader, follower, _ *Machine) {
+			follower.Stop()
+			leader.CutPower()
+			leader.Start()
+		},
+		"the follower was killed twice": func(leader, follower, _ *Machine) {
+			follower.Kill()
+			leader.CutPower()
+			rest()
+			follower.Start()
+			rest()
+			follower.Kill()
+			leader.Start()
+		},
+		"the leader led again after the follower's crash": func(leader, follower, behind *Machine) {
+			leader.c.Net.Isolate(leader.IP)
+			rest()
+			follower.Kill()
+			follower.Start()
+			rest()
+			follower.Kill()
+			leader.c.Net.Rejoin(leader.IP)
+			leader.c.Net.Cut(behind.IP, leader.IP)
+			rest()
+			leader.CutPower()
+			leader.Start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, leader := newDamaged(t, 5, config.Map{}, 0)
+				replicas := d.partition().Replicas
+				follower, behind := d.c.Machines[replicas[1]-1], d.c.Machines[replicas[2]-1]
+				for _, m := range []*Machine{leader, follower} { // it still votes
+					d.c.Net.Cut(behind.IP, m.IP)
+				}
+				d.produce(0, 1)
+				d.produce(1, 20)
+				happens(leader, follower, behind)
+				time.Sleep(2 * time.Minute)
+				d.c.heal()
+				d.inSync()
+				d.consume(20)
+			})
+		})
+	}
+}
+
+// TestAStartOutlastsTheController: the others go away while a broker waits to be registered.
+func TestAStartOutlastsTheController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newDamaged(t, 3, config.Map{}, 1)
+		m := d.c.Controller()
+		m.Kill()
+		m.Start()
+		time.Sleep(700 * time.Millisecond) // its last run still holds the id
+		d.c.Net.Isolate(m.IP)
+		time.Sleep(2 * time.Minute)
+		d.c.heal()
+		d.c.serves(t)
+	})
 }

@@ -1,0 +1,29 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+)
+
+func TestLongestLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		ends []logEnd // of the brokers 1, 2 and 3
+		want metadata.BrokerID
+	}{
+		"none is known":                    {nil, 1},
+		"the first of equals":              {[]logEnd{{1, 4}, {1, 5}, {1, 5}}, 2},
+		"the epoch counts first":           {[]logEnd{{1, 9}, {2, 5}}, 2},
+		"one has lost everything":          {[]logEnd{{-1, 0}, {0, 1}}, 2},
+		"one has deleted all that it had":  {[]logEnd{{1, 5}, {-1, 9}, {2, 9}}, 2},
+		"another has records beyond those": {[]logEnd{{1, 5}, {-1, 9}, {2, 10}}, 3},
+	} {
+		logs := replicaLogs{}
+		for i, end := range c.ends {
+			logs[replicaLog{broker: metadata.BrokerID(i + 1)}] = end
+		}
+		if got := logs.longest(metadata.TopicID{}, 0, []metadata.BrokerID{1, 2, 3}); got != c.want {
+			t.Errorf("%s: broker %d, want %d", name, got, c.want)
+		}
+	}
+}
