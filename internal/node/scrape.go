@@ -181,8 +181,8 @@ func showPartition(emit metrics.Emit, p *replica.Partition, s replica.Stats) {
 	show := func(m *metrics.Metric, value float64) { emit(m, value, p.Topic, index) }
 	show(metrics.PartitionLeader, float64(s.Leader))
 	show(metrics.PartitionReplicas, float64(s.Replicas))
-	show(metrics.PartitionISR, float64(s.ISR))
-	show(metrics.PartitionUnderReplicated, metrics.Bool(s.ISR < s.Replicas))
+	show(metrics.PartitionISR, float64(len(s.InSync.Agreed)))
+	show(metrics.PartitionUnderReplicated, metrics.Bool(len(s.InSync.Agreed) < s.Replicas))
 	show(metrics.PartitionOffline, metrics.Bool(s.Leader < 0 || s.Offline))
 	if s.Log == nil {
 		return
@@ -213,13 +213,13 @@ func (c *replicaCounts) add(self metadata.BrokerID, s replica.Stats) {
 	if s.Leading {
 		c.leading++
 	}
-	if s.ISR < s.Replicas {
+	if len(s.InSync.Agreed) < s.Replicas {
 		c.underReplicated++
 	}
 	switch {
-	case s.ISR < s.MinISR:
+	case len(s.InSync.Agreed) < s.MinISR:
 		c.underMinISR++
-	case s.ISR == s.MinISR:
+	case len(s.InSync.Agreed) == s.MinISR:
 		c.atMinISR++
 	}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -12,7 +13,7 @@ type Stats struct {
 	Leading       bool              // this replica leads, and its log can be used
 	Offline       bool              // its log can't be used
 	Replicas      int               // beside those that are being added
-	ISR           int
+	InSync        isr.InSync
 	MinISR        int // in-sync replicas that acks=all needs
 	HighWatermark record.Offset
 	Waiting       int            // produce requests that wait for the high watermark
@@ -25,7 +26,7 @@ func (p *Partition) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := Stats{
-		Leader: p.state.Leader, Replicas: p.state.Settled, ISR: len(p.state.InSync.Agreed), MinISR: p.minISRLocked(),
+		Leader: p.state.Leader, Replicas: p.state.Settled, InSync: p.state.InSync, MinISR: p.minISRLocked(),
 		HighWatermark: p.highWatermarkLocked(), Log: p.log,
 	}
 	switch r := p.role.(type) {

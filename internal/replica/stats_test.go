@@ -11,7 +11,7 @@ func TestStats(t *testing.T) {
 	f.mustAppend(p, 3, 10)
 	s := p.Stats()
 	if !s.Leading || s.Offline || s.Leader != self || s.HighWatermark != 3 || s.Log != p.Log() ||
-		s.Replicas != 1 || s.ISR != 1 || s.MinISR != 1 || s.Waiting != 0 {
+		s.Replicas != 1 || len(s.InSync.Agreed) != 1 || s.MinISR != 1 || s.Waiting != 0 {
 		t.Errorf("a partition that serves: %+v", s)
 	}
 	if err := f.dirs.Delete(p.Log()); err != nil {

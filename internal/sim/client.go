@@ -138,14 +138,14 @@ func (c *Client) Produce(tp Partition, batch []byte, acks int16) (int64, error) 
 	return p.BaseOffset, codeError(p.ErrorCode)
 }
 
-// fetched is one answer of a fetch.
-type fetched struct {
-	start, high int64
-	records     []byte
+// Fetched is one answer of a fetch.
+type Fetched struct {
+	Start, High int64
+	Records     []byte
 }
 
 // Fetch reads batches from an offset on, without waiting for more.
-func (c *Client) Fetch(tp Partition, from int64, maxBytes int32) (fetched, error) {
+func (c *Client) Fetch(tp Partition, from int64, maxBytes int32) (Fetched, error) {
 	rq := protocol.FetchRequest{
 		ReplicaId: -1, MaxWaitMs: 0, MinBytes: 0, MaxBytes: maxBytes,
 		SessionEpoch: -1, Topics: []protocol.FetchRequestFetchTopic{{
@@ -158,15 +158,15 @@ func (c *Client) Fetch(tp Partition, from int64, maxBytes int32) (fetched, error
 	}
 	var rs protocol.FetchResponse
 	if err := c.Call(&rq, fetchVersion, &rs); err != nil {
-		return fetched{}, err
+		return Fetched{}, err
 	}
 	if rs.ErrorCode != 0 || len(rs.Responses) != 1 || len(rs.Responses[0].Partitions) != 1 {
-		return fetched{}, fmt.Errorf("fetch: code %d, %d topics", rs.ErrorCode, len(rs.Responses))
+		return Fetched{}, fmt.Errorf("fetch: code %d, %d topics", rs.ErrorCode, len(rs.Responses))
 	}
 	p := &rs.Responses[0].Partitions[0]
-	out := fetched{start: p.LogStartOffset, high: p.HighWatermark}
+	out := Fetched{Start: p.LogStartOffset, High: p.HighWatermark}
 	for _, r := range p.Records {
-		out.records = append(out.records, r.Bytes...)
+		out.Records = append(out.Records, r.Bytes...)
 	}
 	return out, codeError(p.ErrorCode)
 }
@@ -210,7 +210,7 @@ func (c *Client) readRecords(tp Partition, start, high int64) (all []ServedRecor
 			return all, fmt.Errorf("fetch at offset %d of %d to %d: %w", next, start, high, err)
 		}
 		from := len(all)
-		if all, err = appendSeen(all, f.records); err != nil {
+		if all, err = appendSeen(all, f.Records); err != nil {
 			return all, fmt.Errorf("fetch at offset %d: %w", next, err)
 		}
 		if len(all) == from {

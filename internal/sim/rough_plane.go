@@ -37,6 +37,11 @@ func roughPlane(env *node.Env) {
 	env.Calls = func(plane cluster.Caller) cluster.Caller { return &roughCaller{plane, faults} }
 }
 
+// RoughCalls returns a caller of which some calls come late, twice or out of order. It keeps r for itself.
+func RoughCalls(plane cluster.Caller, r *rand.Rand) cluster.Caller {
+	return &roughCaller{plane, &roughFaults{rnd: r}}
+}
+
 type roughFaults struct {
 	mu  sync.Mutex
 	rnd *rand.Rand

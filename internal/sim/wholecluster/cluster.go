@@ -41,6 +41,8 @@ type Cluster struct {
 	// Overheard is told each packet of gossip that a machine sends. It must not wait, and is set before
 	// the first start.
 	Overheard func([]byte)
+	// equip may change what a process is given. It is set before the first start.
+	equip func(*run, *node.Env)
 }
 
 // New returns a cluster of n machines that are down and have empty disks. Settings beside those that
@@ -101,12 +103,13 @@ type Machine struct {
 
 // run is a node's process.
 type run struct {
-	node   *node.Node
-	host   *virtualnet.Host
-	killed atomic.Bool
-	cancel context.CancelFunc
-	ended  chan struct{}
-	err    error // when ended is closed
+	node     *node.Node
+	host     *virtualnet.Host
+	killed   atomic.Bool
+	stopping atomic.Bool
+	cancel   context.CancelFunc
+	ended    chan struct{}
+	err      error // when ended is closed
 }
 
 // errKilled is what a process gets that isn't there any more.
@@ -126,7 +129,11 @@ func (m *Machine) Start() {
 	cfg := maps.Clone(m.c.configs)
 	cfg["listeners"] = "PLAINTEXT://" + m.Addr()
 	maps.Copy(cfg, m.Configs)
-	n, err := node.New(cfg, m.env(r))
+	env := m.env(r)
+	if m.c.equip != nil {
+		m.c.equip(r, &env)
+	}
+	n, err := node.New(cfg, env)
 	if err != nil {
 		m.c.t.Fatal(err)
 	}
@@ -226,6 +233,7 @@ func (m *Machine) crash(keeps vfs.Policy, seed uint64) {
 
 // Stop ends the process in order, and waits until it has ended.
 func (m *Machine) Stop() {
+	m.run.stopping.Store(true)
 	m.run.cancel()
 	<-m.run.ended
 	m.run = nil

@@ -37,14 +37,8 @@ func play(t *testing.T, seed uint64, history func(*testing.T, uint64, io.Writer)
 func campaign(t *testing.T, seed uint64, trace io.Writer) {
 	r := rand.New(rand.NewPCG(seed, 0))
 	c := New(t, seed, 3+2*r.IntN(2), config.Map{})
-	c.Net.Trace = trace
-	defer func() { fmt.Fprint(trace, c.Log()) }()
-	defer c.Close()
-	defer func() {
-		if t.Failed() {
-			t.Logf("seed %d:\n%s", seed, c.Log())
-		}
-	}()
+	defer c.traced(trace)()
+	c.judgeImages()
 	for _, m := range c.Machines {
 		m.Start()
 	}
@@ -59,6 +53,19 @@ func campaign(t *testing.T, seed uint64, trace io.Writer) {
 	l.Finish()
 	time.Sleep(10 * time.Second) // for a node that was cut off, and was ready all the time
 	l.Check(t)
+}
+
+// traced has all that happens written to trace. The function that it returns closes the cluster, and shows
+// the log of a bad history.
+func (c *Cluster) traced(trace io.Writer) (end func()) {
+	c.Net.Trace = trace
+	return func() {
+		if c.t.Failed() {
+			c.t.Logf("seed %d:\n%s", c.seed, c.Log())
+		}
+		c.Close()
+		fmt.Fprint(trace, c.Log())
+	}
 }
 
 // fault does one thing to one machine, or to what it sends to another.

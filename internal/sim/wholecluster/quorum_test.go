@@ -47,14 +47,8 @@ func quorumHistory(t *testing.T, seed uint64, total tally, trace io.Writer) {
 	c := New(t, seed, 3+2*r.IntN(2), config.Map{
 		"metadata.log.max.record.bytes.between.snapshots": fiftyEntries,
 	})
-	c.Net.Trace = trace
-	defer func() { fmt.Fprint(trace, c.Log()) }()
-	defer c.Close()
-	defer func() {
-		if t.Failed() {
-			t.Logf("seed %d:\n%s", seed, c.Log())
-		}
-	}()
+	defer c.traced(trace)()
+	c.judgeImages()
 	for _, m := range c.Machines {
 		m.Start()
 	}
