@@ -41,11 +41,11 @@ isolation:
 	go test ./internal/sim -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=20
 
 # Three brokers with 10,000 partitions: how long clients wait when one is killed, stopped or paused, 200 times each.
-# It takes four hours; FAILOVERS=10 is a shorter form. docs/faults.md keeps the results.
+# It takes four hours; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.
 FAILOVERS ?= 200
 failovers: build
 	go test ./internal/sim -run ManyPartitions -v -timeout 10h -faults.partitions=10000 \
-		-faults.failovers=$(FAILOVERS) -faults.jocko=$(CURDIR)/bin/jocko
+		-faults.failovers=$(FAILOVERS) -faults.ways=$(WAYS) -faults.jocko=$(CURDIR)/bin/jocko
 
 # Brokers that are killed, cut off both ways and one way, and paused for 2 to 60 seconds, 200 times each: ten minutes.
 # Whatever is asked of one after its fencing must be refused.
@@ -57,7 +57,7 @@ fencing: build
 restarts:
 	go test ./internal/sim/restart -run RestartCampaign -faults.restarts=2000 -faults.seed=$(SEED) -timeout 60m
 
-# SEEDS whole clusters and ten times as many histories of replicas alone, in virtual time, from SEED on. make again plays
+# SEEDS whole clusters of each kind and ten times as many histories of replicas alone, in virtual time, from SEED on. make again plays
 # the seed SEED a hundred times, and compares all that happened.
 SEEDS ?= 2000
 seeds:

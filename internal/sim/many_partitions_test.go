@@ -65,7 +65,7 @@ func TestManyPartitions(t *testing.T) {
 	}
 	for n := range max(*failoversFlag, 1) {
 		for _, d := range ways {
-			if (!d.all || n%4 == 0) && !endsSoon(t) {
+			if strings.HasPrefix(d.name, *waysFlag) && (!d.all || n%4 == 0) && !endsSoon(t) {
 				c.leave(d, n, probers, took)
 			}
 		}
