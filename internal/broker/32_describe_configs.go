@@ -62,10 +62,11 @@ func (b *Broker) configEntries(rq *Request,
 		if metadata.CheckTopicName(r.ResourceName) != nil {
 			return nil, protocol.ErrInvalidTopicException
 		}
-		if rq.Image.Topic(r.ResourceName) == nil {
+		t := rq.Image.Topic(r.ResourceName)
+		if t == nil {
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
-		entries := config.DescribeTopic(own, b.config(rq))
+		entries := config.DescribeTopic(own, b.config(rq), t.Partitions[0].Settled())
 		if len(r.ConfigurationKeys) > 0 && b.Derived != nil {
 			entries = append(entries, b.Derived(r.ResourceName)...)
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica"
 )
 
 // DescribeLogDirs (key 35, KIP-113)
@@ -14,6 +15,7 @@ import (
 //   - Lists the log dirs, and in each the size of the replicas asked for, all
 //     of them with a null list. A replica that is being moved shows in its new
 //     dir as a future one, with how many offsets it lags.
+//   - A follower lags by the committed records that it lacks.
 //   - A dir that failed answers KAFKA_STORAGE_ERROR and no replicas.
 //   - Tagged fields of ours tell what keeps the disk from filling up.
 //
@@ -45,7 +47,7 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 			out.ErrorCode, out.TotalBytes, out.UsableBytes = int16(protocol.ErrKafkaStorageError),
 				-1, -1
 		} else {
-			out.Topics = logDirTopics(b.Dirs, &dir, logs, wanted)
+			out.Topics = logDirTopics(b.Dirs, b.Replicas, &dir, logs, wanted)
 		}
 		resp.Results = append(resp.Results, out)
 	}
@@ -67,7 +69,7 @@ func wantedPartitions(m *protocol.DescribeLogDirsRequest) map[commitlog.TP]bool 
 }
 
 // logDirTopics lists the replicas in one dir; logs is in the order of topics and partitions.
-func logDirTopics(dirs *commitlog.Dirs, dir *commitlog.Dir, logs []*commitlog.Log,
+func logDirTopics(dirs *commitlog.Dirs, replicas *replica.Replicas, dir *commitlog.Dir, logs []*commitlog.Log,
 	wanted map[commitlog.TP]bool,
 ) []protocol.DescribeLogDirsResponseDescribeLogDirsTopic {
 	var topics []protocol.DescribeLogDirsResponseDescribeLogDirsTopic
@@ -87,9 +89,14 @@ func logDirTopics(dirs *commitlog.Dirs, dir *commitlog.Dir, logs []*commitlog.Lo
 			})
 	}
 	for _, l := range logs {
-		if l.DirID() == dir.ID {
-			add(l, 0, false)
+		if l.DirID() != dir.ID {
+			continue
 		}
+		lag := int64(0)
+		if p, err := replicas.ByID(l.TopicID(), l.TP().Partition); err == nil {
+			lag = p.Stats().Lag
+		}
+		add(l, lag, false)
 	}
 	for _, l := range dir.Futures {
 		if current := dirs.Get(l.TP()); current != nil {

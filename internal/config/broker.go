@@ -339,8 +339,9 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "min.insync.replicas", Type: TypeInt, Default: "1", Rule: atLeast(1),
 		Importance: High, Mode: ClusterWide,
-		Differs: "not set, it is 2 for partitions of three replicas or more, and 1 below; Kafka's is 1.",
-		Doc:     "In-sync replicas without which produce requests with acks=all are refused.",
+		Differs: "not set, it is 2 for partitions of three replicas or more, and 1 below; Kafka's is 1. " +
+			"The first node of a cluster that is started with it makes it the cluster-wide default, which counts from then on.",
+		Doc: "In-sync replicas without which produce requests with acks=all are refused.",
 	}),
 	declare(Brokers, Key{
 		Name: "unclean.leader.election.enable", Type: TypeBoolean, Default: "false",

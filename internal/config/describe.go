@@ -53,9 +53,17 @@ type Value struct {
 	Source Source
 }
 
-// DescribeTopic reports all configs of a topic that has the given values of its own.
-func DescribeTopic(own map[string]string, b *Broker) []Entry {
-	return describeInherited(Topics, SourceTopic, own, b)
+// DescribeTopic reports all configs of a topic that has the given values of its own. The default of
+// min.insync.replicas follows from the number of replicas.
+func DescribeTopic(own map[string]string, b *Broker, replicas int) []Entry {
+	entries := describeInherited(Topics, SourceTopic, own, b)
+	for i := range entries {
+		if e := &entries[i]; e.Name == MinInsyncReplicas.Name && e.Source == SourceDefault {
+			e.Value = new(strconv.Itoa(MinISR(0, replicas)))
+			e.Synonyms = []Value{{Name: e.Name, Value: e.Value, Source: SourceDefault}}
+		}
+	}
+	return entries
 }
 
 // DescribeGroup reports all configs of a group that has the given values of its own.

@@ -2,7 +2,7 @@ package config
 
 // The values in force where Kafka's default isn't ours. The controller and the brokers both need
 // them, of the same configs: a topic's own, the cluster's, and what the node that decides was
-// started with.
+// started with. A node that is started with min.insync.replicas makes that the cluster's.
 
 // MinISRSet is min.insync.replicas as it is set, 0 where it isn't.
 func MinISRSet(l Lookup) int {

@@ -205,17 +205,17 @@ func TestDescribe(t *testing.T) {
 		key     string
 		want    string
 	}{
-		{DescribeTopic(nil, b), "retention.ms", "6000000 5"},
+		{DescribeTopic(nil, b, 1), "retention.ms", "6000000 5"},
 		{
-			DescribeTopic(nil, b), "flush.ms",
+			DescribeTopic(nil, b, 1), "flush.ms",
 			"1000 4 log.flush.interval.ms=1000/4 log.flush.scheduler.interval.ms=5000/4 log.flush.scheduler.interval.ms=9223372036854775807/5",
 		},
 		{
-			DescribeTopic(nil, dynamic), "retention.ms",
+			DescribeTopic(nil, dynamic, 1), "retention.ms",
 			"777 2 log.retention.ms=777/2 log.retention.minutes=100/4 log.retention.hours=24/4 log.retention.hours=168/5",
 		},
 		{
-			DescribeTopic(map[string]string{"cleanup.policy": "compact"}, b), "cleanup.policy",
+			DescribeTopic(map[string]string{"cleanup.policy": "compact"}, b, 1), "cleanup.policy",
 			"compact 1 cleanup.policy=compact/1 log.cleanup.policy=delete/5",
 		},
 		{DescribeBroker(b), "log.retention.ms", "null 5"},

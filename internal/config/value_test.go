@@ -38,7 +38,7 @@ func TestListsHoldNothingTwice(t *testing.T) {
 	if got := CleanupPolicy.In(Map(own)); !slices.Equal(got, []string{"compact", "delete"}) {
 		t.Errorf("it is %v", got)
 	}
-	for _, e := range DescribeTopic(own, nil) {
+	for _, e := range DescribeTopic(own, nil, 1) {
 		if e.Name == "cleanup.policy" && *e.Value != "compact,delete" {
 			t.Errorf("it is shown as %s", *e.Value)
 		}

@@ -72,6 +72,8 @@ type Options struct {
 	// Nodes asks brokers how far their logs go, before an unclean election. Nil: the first living
 	// replica is elected, by preference.
 	Nodes cluster.Caller
+	// FailedOver is told how long after its last heartbeat a lost broker's fencing was committed. It may be nil.
+	FailedOver func(time.Duration)
 
 	Log    Proposer
 	Broker func(*metadata.Image) *config.Broker // the broker configs in force under an image

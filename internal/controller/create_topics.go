@@ -176,7 +176,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 		}
 		own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
 		return nil, createdTopic(t.Name, made.ID, len(made.Partitions), len(made.Partitions[0].Replicas),
-			createdConfigs(own, broker)), nil
+			createdConfigs(own, broker, made.Partitions[0].Settled())), nil
 	}
 	if other, found := collisions.with(t.Name); found {
 		return nil, none, protocol.Refuse(protocol.ErrInvalidTopicException,
@@ -202,7 +202,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 		records = append(records, newPartition(img, id, int32(p), replicas))
 	}
 	return records, createdTopic(t.Name, id, len(assignment), len(assignment[0]),
-		createdConfigs(values(configs), broker)), nil
+		createdConfigs(values(configs), broker, len(assignment[0]))), nil
 }
 
 func createdTopic(name string, id metadata.TopicID, partitions, replicas int,
@@ -258,10 +258,10 @@ func values(records []*protocol.ConfigRecord) map[string]string {
 // createdConfigs are the configs in force that the answer shows (KIP-525), the topic's own ones as
 // they came.
 func createdConfigs(own map[string]string,
-	broker *config.Broker,
+	broker *config.Broker, replicas int,
 ) []protocol.CreateTopicsResponseCreatableTopicConfigs {
 	out := []protocol.CreateTopicsResponseCreatableTopicConfigs{}
-	for _, e := range config.DescribeTopic(own, broker) {
+	for _, e := range config.DescribeTopic(own, broker, replicas) {
 		if v, ok := own[e.Name]; ok {
 			e.Value = &v
 		}

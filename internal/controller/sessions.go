@@ -218,6 +218,13 @@ func (s *sessions) found(b *metadata.Broker, dead bool) {
 	}
 }
 
+// lastHeard returns the time of the last heartbeat of a broker that has a session.
+func (s *sessions) lastHeard(id metadata.BrokerID) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.brokers[id].heard
+}
+
 // gone tells why a broker is to be fenced, "" if it isn't.
 func (s *sessions) gone(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
 	s.mu.Lock()

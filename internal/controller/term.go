@@ -32,9 +32,10 @@ type term struct {
 
 // A decision is one request on its way: decide runs on the term's goroutine, once or not at all.
 type decision struct {
-	decide func(*metadata.Image) []metadata.Record
-	err    error
-	done   chan struct{}
+	decide    func(*metadata.Image) []metadata.Record
+	committed func() // is called when the records are, before done is closed; may be nil
+	err       error
+	done      chan struct{}
 }
 
 const (
@@ -194,6 +195,8 @@ func (t *term) next(n int) *decision {
 
 // answer lets whoever asked go on, with an error or nil.
 func (d *decision) answer(err error) {
-	d.err = err
+	if d.err = err; err == nil && d.committed != nil {
+		d.committed()
+	}
 	close(d.done)
 }

@@ -136,7 +136,8 @@ func (t *term) fenceGone(img *metadata.Image, b *metadata.Broker,
 	if t.sessions.gone(img, b, time.Now()) == "" {
 		return
 	}
-	d := &decision{done: make(chan struct{}), decide: func(img *metadata.Image) []metadata.Record {
+	d := &decision{done: make(chan struct{})}
+	d.decide = func(img *metadata.Image) []metadata.Record {
 		now := img.Broker(b.ID)
 		if now == nil || now.Epoch != b.Epoch {
 			return nil
@@ -146,8 +147,11 @@ func (t *term) fenceGone(img *metadata.Image, b *metadata.Broker,
 			return nil
 		}
 		t.c.Logger.Warn("a broker is fenced", "broker", b.ID, "because", why)
+		if heard := t.sessions.lastHeard(b.ID); t.c.FailedOver != nil {
+			d.committed = func() { t.c.FailedOver(time.Since(heard)) }
+		}
 		return fenceBroker(img, now)
-	}}
+	}
 	select {
 	case t.urgent <- d:
 		fencing[b.ID] = d

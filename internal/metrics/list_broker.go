@@ -70,10 +70,13 @@ const replication section = "Replication"
 var (
 	ISRShrinks = replication.counter("jocko_isr_shrinks_total",
 		"kafka.server:type=ReplicaManager,name=IsrShrinksPerSec",
-		"Times a partition led here lost an in-sync replica.")
+		"Times a partition led here left out a replica that lagged. As in Kafka, replicas of fenced brokers aren't counted.")
 	ISRExpands = replication.counter("jocko_isr_expands_total",
 		"kafka.server:type=ReplicaManager,name=IsrExpandsPerSec",
 		"Times a partition led here won an in-sync replica.")
+	Failover = replication.histogram("jocko_failover_duration_seconds", "",
+		"Time from a lost broker's last heartbeat until other leaders were committed, while this node was the controller. "+
+			"If the controller was lost too, it begins with this node's election.")
 	ReplicaLagMax = replication.gauge("jocko_replica_lag_max_records",
 		"kafka.server:type=ReplicaFetcherManager,name=MaxLag,clientId=Replica",
 		"Records that this broker's replicas are behind their leaders, in the partition with most.")

@@ -26,8 +26,8 @@ func (n *Node) newMetrics() *metrics.Metrics {
 
 // metadataCounts is what happened to the metadata log since start.
 type metadataCounts struct {
-	proposed, applied metrics.Histogram
-	records           metrics.Counter
+	proposed, applied, failover metrics.Histogram
+	records                     metrics.Counter
 }
 
 func (c *metadataCounts) apply(took time.Duration, records int) {
@@ -61,6 +61,7 @@ func (n *Node) measureNode(start time.Duration) {
 // measureMetadata shows the metadata log, and the partitions that it knows.
 func (n *Node) measureMetadata() {
 	n.metrics.Histogram(metrics.MetadataPropose, &n.metadata.proposed)
+	n.metrics.Histogram(metrics.Failover, &n.metadata.failover)
 	n.metrics.Histogram(metrics.MetadataApply, &n.metadata.applied)
 	n.metrics.Collect(n.scrapeQuorum)
 	n.metrics.CollectSlowly(n.scrapeMetadataDisk)

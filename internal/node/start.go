@@ -55,6 +55,11 @@ func (n *Node) start(ctx context.Context, parts *parts) error {
 	if err := n.peers.insist(ctx, n.register); err != nil {
 		return err
 	}
+	if n.peers != nil {
+		if err := n.peers.insist(ctx, n.peers.shareMinISR); err != nil {
+			return err
+		}
+	}
 	n.says("the broker is starting: it opens its partitions")
 	return n.serve(ctx, parts)
 }
@@ -150,7 +155,7 @@ func (n *Node) build(parts *parts) {
 	_, session := config.BrokerSession(n.static)
 	n.controller = controller.New(controller.Options{
 		Alone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.plane,
-		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID,
+		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, FailedOver: n.metadata.failover.Observe,
 		Rand: n.random.placement, Space: func() controller.Space { return spaceOf(n) },
 	})
 	n.raft.OnLeadership(n.controller.Lead)

@@ -22,20 +22,22 @@ func (c *Cluster) Client(at []*Machine, opts ...kgo.Opt) *kgo.Client {
 	for _, m := range at {
 		seeds = append(seeds, m.Addr())
 	}
-	host := c.Net.Host("10.0.1.1")
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(seeds...),
 		kgo.RequestTimeoutOverhead(time.Second), kgo.MetadataMinAge(50 * time.Millisecond),
-		kgo.Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(ctx, time.Second)
-			defer cancel()
-			return host.Dial(ctx, network, addr)
-		}),
+		kgo.Dialer(c.dial),
 	}, opts...)...)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	return client
+}
+
+// dial connects from the clients' host.
+func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return c.Net.Host("10.0.1.1").Dial(ctx, network, addr)
 }
 
 // Load is what clients do beside the faults, and what they were promised.

@@ -14,6 +14,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/sim"
 )
 
+// connect returns a client that speaks to the machine's broker alone.
+func (m *Machine) connect() (*sim.Client, error) {
+	return sim.Connect(func() (net.Conn, error) { return m.c.dial(context.Background(), "tcp", m.Addr()) })
+}
+
 // stubbornClient stays with a broker for as long as that answers, whether it leads or only thinks so.
 type stubbornClient struct {
 	*replicated
@@ -33,12 +38,7 @@ func (c *stubbornClient) try(f func(*sim.Client) error) (err error) {
 		if leader := c.leader(c.tp.Index); leader != nil && c.r.IntN(4) > 0 {
 			to = leader
 		}
-		c.conn, err = sim.Connect(func() (net.Conn, error) {
-			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			defer cancel()
-			return c.Net.Host("10.0.1.1").Dial(ctx, "tcp", to.Addr())
-		})
-		if err != nil {
+		if c.conn, err = to.connect(); err != nil {
 			return err
 		}
 		c.conn.Patience = c.upTo(8*time.Second) + time.Second
