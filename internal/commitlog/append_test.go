@@ -238,6 +238,9 @@ func TestBeginsInsideABatch(t *testing.T) {
 	if _, err := l.AppendFollower(b); err != nil {
 		t.Fatal(err)
 	}
+	if start := openDirs(t, fs.Crash(vfs.Written, 0), opt).Get(l.TP()).Start(); start != 12 {
+		t.Errorf("after a kill the log starts at %d", start)
+	}
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}
