@@ -29,8 +29,9 @@ func TestCluster(t *testing.T) {
 			return nil
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
-			// stop N stops a broker, and returns when the cluster knows that it is gone.
-			"stop": func(s *testscript.TestScript, _ bool, args []string) {
+			// shut-down N stops a broker, and returns when the cluster knows that it is gone.
+			// The name "stop" is taken: it ends a script as passed.
+			"shut-down": func(s *testscript.TestScript, _ bool, args []string) {
 				id := number(s, args[0])
 				of(s).Brokers[id-1].Stop()
 				s.Check(await(of(s), func(ctx context.Context, adm client.Client) (bool, error) {
