@@ -59,7 +59,12 @@ type recovery struct {
 func (r recovery) print(w io.Writer) error {
 	next := "Nothing was changed. If most of these voters are lost for good, add --force."
 	if r.Recovered {
-		next = "This node is the only voter now. Start it."
+		next = `This node is the only voter now. Start it.
+
+Before you start any other node, change its configuration:
+  - set cluster.join to this node
+  - remove cluster.bootstrap.expect
+Otherwise empty nodes may find only each other, and begin a second cluster.`
 	}
 	_, err := fmt.Fprintf(w, "last term   %d\nlast entry  %d\nvoters      %s\n\n%s\n", r.LastTerm, r.LastEntry,
 		strings.Join(r.Voters, ", "), next)
