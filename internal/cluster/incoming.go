@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -118,7 +119,8 @@ func (in *incoming) next() (frame []byte, release func(), err error) {
 // answer carries a request out and sends the response. An error ends the connection.
 func (in *incoming) answer(frame []byte) error {
 	d := protocol.NewDecoder(frame)
-	var h protocol.CallHeader
+	own := in.plane.opt.Store.Image().ClusterID()
+	h := protocol.CallHeader{Cluster: own}
 	if err := h.Decode(d); err != nil {
 		return err
 	}
@@ -129,15 +131,29 @@ func (in *incoming) answer(frame []byte) error {
 	}
 	head := protocol.AnswerHeader{CorrelationID: h.CorrelationID}
 	var resp protocol.Message
-	var err error
-	if self := in.plane.opt.Store.Self(); h.To >= 0 && metadata.BrokerID(h.To) != self {
+	err := in.checkAddressee(&h, own)
+	if err != nil {
 		head.Elsewhere = true
-		err = protocol.Refuse(protocol.ErrNetworkException, fmt.Sprintf("node %d is there", self))
 	} else {
 		resp, err = in.carryOut(&h, from, d)
 	}
 	head.Applied = in.plane.opt.Store.Applied()
 	return in.respond(in.encode(head, &h, resp, err))
+}
+
+// checkAddressee refuses a call that is meant for another node. Ids are unique only within a cluster, so the
+// clusters must match too. Calls by address pass: JoinCluster has its own answer for another cluster.
+func (in *incoming) checkAddressee(h *protocol.CallHeader, own string) error {
+	switch self := in.plane.opt.Store.Self(); {
+	case h.To < 0:
+	case h.Cluster != "" && own != "" && h.Cluster != own:
+		in.plane.refused(in.conn.RemoteAddr().String(), refuse(metrics.RefusedCluster,
+			"it is a node of the cluster %s, and this cluster is %s", h.Cluster, own))
+		return protocol.Refuse(protocol.ErrNetworkException, fmt.Sprintf("a node of the cluster %s is there", own))
+	case metadata.BrokerID(h.To) != self:
+		return protocol.Refuse(protocol.ErrNetworkException, fmt.Sprintf("node %d is there", self))
+	}
+	return nil
 }
 
 // carryOut decodes a request and calls its handler.

@@ -94,6 +94,7 @@ func (p *Plane) header(key protocol.Key, version int16, id int32, to metadata.Br
 	h := &protocol.CallHeader{
 		Key: key, Version: version, CorrelationID: id, To: int32(to),
 		TimeoutMs: int32(min(timeout, time.Hour).Milliseconds()),
+		Cluster:   p.opt.Store.Image().ClusterID(),
 	}
 	if self := p.opt.Store.Self(); self >= 0 {
 		h.From = strconv.Itoa(int(self))

@@ -15,11 +15,12 @@ const (
 	RefusedByPeer                     // the other node refused this one
 	RefusedSlow                       // the handshake didn't end in time
 	RefusedCrowded                    // too many connections, or too many handshakes at a time
+	RefusedCluster                    // a call from a node of another cluster
 	refusals
 )
 
 var refusalNames = [refusals]string{
-	"no_tls", "protocol", "certificate", "secret", "clock", "refused_by_peer", "slow", "crowded",
+	"no_tls", "protocol", "certificate", "secret", "clock", "refused_by_peer", "slow", "crowded", "cluster",
 }
 
 // String returns the reason as its label and as logs print it.

@@ -5,6 +5,7 @@ package protocol
 const (
 	tagTo        = 10_000 // of a request: CallHeader.To
 	tagTimeout   = 10_001 // of a request: CallHeader.TimeoutMs
+	tagCluster   = 10_002 // of a request: CallHeader.Cluster
 	tagApplied   = 10_000 // of a response: AnswerHeader.Applied
 	tagErrorCode = 10_001 // of a response: AnswerHeader.ErrorCode
 	tagErrorText = 10_002 // of a response: AnswerHeader.ErrorText
@@ -20,6 +21,7 @@ type CallHeader struct {
 	From          string // the client id: the node that asks; "" for one that has no id yet
 	To            int32  // the node that is asked; -1: whoever is at the address
 	TimeoutMs     int32  // how long the answer is waited for; 0: as long as it takes
+	Cluster       string // the cluster of the node that asks; "" if it doesn't know yet
 }
 
 // Encode appends the header.
@@ -28,13 +30,17 @@ func (h *CallHeader) Encode(e *Encoder) {
 	e.Int16(h.Version)
 	e.Int32(h.CorrelationID)
 	e.string(false, h.From)
-	e.UVarint(2)
+	e.UVarint(3)
 	e.int32Tag(tagTo, h.To)
 	e.int32Tag(tagTimeout, h.TimeoutMs)
+	at := e.beginTag(tagCluster)
+	e.string(true, h.Cluster)
+	e.endTag(at)
 }
 
 // Decode reads a header. Its key may be one that has no schema here: a newer node may ask for it.
 func (h *CallHeader) Decode(d *Decoder) error {
+	expected := h.Cluster // reused if it is the same, which saves an allocation
 	*h = CallHeader{
 		Key: Key(d.Int16()), Version: d.Int16(), CorrelationID: d.Int32(),
 		From: d.string(false, h.From), To: -1,
@@ -45,6 +51,8 @@ func (h *CallHeader) Decode(d *Decoder) error {
 			h.To = d.Int32()
 		case tagTimeout:
 			h.TimeoutMs = d.Int32()
+		case tagCluster:
+			h.Cluster = d.string(true, expected)
 		default:
 			d.skipRest()
 		}

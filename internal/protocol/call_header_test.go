@@ -9,7 +9,7 @@ import (
 // TestCallHeader reads what was written, and Kafka's decoder finds its own header in it.
 func TestCallHeader(t *testing.T) {
 	for _, want := range []protocol.CallHeader{
-		{Key: protocol.Fetch, Version: 18, CorrelationID: 7, From: "3", To: 2, TimeoutMs: 500},
+		{Key: protocol.Fetch, Version: 18, CorrelationID: 7, From: "3", To: 2, TimeoutMs: 500, Cluster: "ours"},
 		{Key: protocol.Heartbeat, To: -1},
 		{Key: 999, Version: 1, To: -1},
 	} {
