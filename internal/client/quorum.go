@@ -107,7 +107,7 @@ func AddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) 
 	req.TimeoutMillis = 15_000
 	resp, err := req.RequestWith(ctx, adm.Wire)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("node %d may still get its vote, once it has been healthy for ten seconds: %w", node, err)
 	}
 	return &VoteChange{node, "added"}, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }

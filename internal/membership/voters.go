@@ -250,8 +250,7 @@ func (v *view) addressOf(s metadata.QuorumMember) string {
 // many there are.
 func (v *view) best() (best metadata.QuorumMember, stable int) {
 	for _, s := range v.quorum.Observers {
-		since := v.since[s.Directory]
-		if since.IsZero() || v.now.Sub(since) < stableFor || !v.mayVote(s) {
+		if !v.isStable(s) || !v.mayVote(s) {
 			continue
 		}
 		if stable++; stable == 1 || v.compare(s, best) < 0 {
@@ -259,6 +258,17 @@ func (v *view) best() (best metadata.QuorumMember, stable int) {
 		}
 	}
 	return best, stable
+}
+
+// isStable reports whether a server has been healthy for long enough to get a vote. A new leader knows no history.
+// If the number of voters is even, it trusts servers that were healthy from its start: one more voter needs no
+// larger majority.
+func (v *view) isStable(s metadata.QuorumMember) bool {
+	since := v.since[s.Directory]
+	if since.IsZero() {
+		return false
+	}
+	return v.now.Sub(since) >= stableFor || len(v.quorum.Voters)%2 == 0 && since.Sub(v.leads) <= healthyWithin
 }
 
 // worst is the voter to lose its vote next: a dead one, else one of the rack with the most voters. The
