@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -21,23 +22,54 @@ func (c *Client) UnregisterController(ctx context.Context,
 	return resp
 }
 
-// unregisterController decides on an UnregisterController request. A node that is alive would go on
-// without being a member, so it has to stop first.
+// RetireNode bars a node from voting because it is about to be removed. It returns the node's directory.
+func (c *Controller) RetireNode(ctx context.Context, id metadata.BrokerID) (protocol.UUID, error) {
+	type result struct {
+		directory protocol.UUID
+		refusal   error
+	}
+	r, err := ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, result) {
+		if err := checkRemovable(img, id); err != nil {
+			return nil, result{refusal: err}
+		}
+		node := *img.Node(id)
+		node.NoVote = true
+		return []metadata.Record{node.Record()}, result{directory: node.Directory}
+	})
+	return r.directory, cmp.Or(err, r.refusal)
+}
+
+// RemoveNode ends a node's membership.
+func (c *Controller) RemoveNode(ctx context.Context, id metadata.BrokerID) error {
+	refusal, err := ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) { return removeNode(img, id) })
+	return cmp.Or(err, refusal)
+}
+
+// unregisterController decides on an UnregisterController request to a node that is its own cluster.
+// In other clusters package membership answers, because the quorum changes too.
 func unregisterController(img *metadata.Image, m *protocol.UnregisterControllerRequest) (
 	[]metadata.Record, *protocol.UnregisterControllerResponse,
 ) {
-	refuse := func(code protocol.Error, text string) *protocol.UnregisterControllerResponse {
-		return &protocol.UnregisterControllerResponse{ErrorCode: int16(code), ErrorMessage: &text}
+	resp := &protocol.UnregisterControllerResponse{}
+	records, err := removeNode(img, metadata.BrokerID(m.ControllerId))
+	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+	return records, resp
+}
+
+func removeNode(img *metadata.Image, id metadata.BrokerID) ([]metadata.Record, error) {
+	if err := checkRemovable(img, id); err != nil {
+		return nil, err
 	}
-	id := metadata.BrokerID(m.ControllerId)
+	return []metadata.Record{&protocol.RemoveNodeRecord{NodeId: int32(id)}}, nil
+}
+
+// checkRemovable refuses unknown and living nodes. A living node would go on without being a member.
+func checkRemovable(img *metadata.Image, id metadata.BrokerID) error {
 	if img.Node(id) == nil {
-		return nil, refuse(protocol.ErrControllerIdNotRegistered,
-			fmt.Sprintf("the cluster has no node %d", id))
+		return protocol.Refuse(protocol.ErrControllerIdNotRegistered, fmt.Sprintf("the cluster has no node %d", id))
 	}
 	if b := img.Broker(id); b != nil && !b.Fenced {
-		return nil, refuse(protocol.ErrInvalidRequest,
-			fmt.Sprintf("node %d is alive: stop it before it is removed", id))
+		return protocol.Refuse(protocol.ErrInvalidRequest, fmt.Sprintf("node %d is alive: stop it before it is removed", id))
 	}
-	return []metadata.Record{&protocol.RemoveNodeRecord{NodeId: m.ControllerId}},
-		&protocol.UnregisterControllerResponse{}
+	return nil
 }

@@ -61,6 +61,10 @@ type Controller interface {
 		*protocol.JoinClusterResponse, error)
 	// ChooseVote notes whether a node may have a vote on the metadata.
 	ChooseVote(ctx context.Context, directory protocol.UUID, may bool) error
+	// RetireNode bars a stopped node from voting, and returns its directory.
+	RetireNode(ctx context.Context, id metadata.BrokerID) (protocol.UUID, error)
+	// RemoveNode ends the membership of a stopped node.
+	RemoveNode(ctx context.Context, id metadata.BrokerID) error
 }
 
 // Options are what New needs.
@@ -91,11 +95,13 @@ type Membership struct {
 	entered  Entered       // by Enter, for Run
 	refusal  string        // why no cluster took this node in the last round; Enter's
 	obstacle string        // why this node began no cluster when it last tried; Enter's
+
+	settled chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
 }
 
 // New returns a Membership that has read what this node promised in earlier runs.
 func New(o Options) (*Membership, error) {
-	m := &Membership{Options: o, changed: make(chan struct{}, 1)}
+	m := &Membership{Options: o, changed: make(chan struct{}, 1), settled: make(chan metadata.Quorum)}
 	if err := m.promises.load(o.FS, o.Dir, o.Self.Directory); err != nil {
 		return nil, err
 	}
@@ -107,6 +113,7 @@ func New(o Options) (*Membership, error) {
 func (m *Membership) Register(h cluster.Handlers) {
 	h.Handle(protocol.FoundCluster, m.answerFounding)
 	h.Handle(protocol.JoinCluster, m.answerJoin)
+	h.Handle(protocol.UnregisterController, m.answerRemoval)
 	m.registerVoters(h)
 }
 

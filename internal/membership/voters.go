@@ -60,6 +60,7 @@ func (m *Membership) Run(ctx context.Context) error {
 			now: now,
 		})
 		if c.kind == nothing {
+			m.offerSettled(status)
 			continue
 		}
 		if err := m.change(ctx, c); err != nil {

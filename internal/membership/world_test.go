@@ -285,6 +285,12 @@ func (m *machine) ChooseVote(context.Context, protocol.UUID, bool) error {
 	return protocol.ErrNotController
 }
 
+func (*machine) RetireNode(context.Context, metadata.BrokerID) (protocol.UUID, error) {
+	return protocol.UUID{}, errNotHere
+}
+
+func (*machine) RemoveNode(context.Context, metadata.BrokerID) error { return errNotHere }
+
 // JoinCluster is Controller.JoinCluster.
 func (m *machine) JoinCluster(_ context.Context, r *protocol.JoinClusterRequest, _ bool) (
 	*protocol.JoinClusterResponse, error,
