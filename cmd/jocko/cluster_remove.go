@@ -20,7 +20,7 @@ func newClusterRemove() *cobra.Command {
 metadata. Stop the node first. If it starts again with its data, it joins again.
 
 If partitions have their only copy on the node, their records are lost with it. --force is needed
-then.`,
+then, and also if a leaderless partition waits for the node as its last eligible replica.`,
 		Example: `  jocko cluster remove 3`,
 		Args:    cobra.MatchAll(needs("NODE"), atMost(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -146,30 +146,28 @@ func quorumNode(ctx context.Context, adm Client, node int32) (directory [16]byte
 type NodeRemoval struct {
 	Node   int32  `json:"node"`
 	Result string `json:"result"` // removed
-	// Lost are partitions that have no other copy.
+	// Lost are partitions that have no other complete copy.
 	Lost int `json:"lost_partitions"`
 }
 
 // RemoveNode takes a node that is gone for good out of the cluster: as a broker, and as one that has
 // the metadata log. It refuses while the node is alive, and without force also if partitions have their
-// only copy there.
+// only complete copy there.
 func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeRemoval, error) {
 	out := &NodeRemoval{Node: node, Result: "removed"}
-	topics, err := adm.ListTopicsWithInternal(ctx)
-	if err != nil {
+	only, awaited, err := dependents(ctx, adm, node)
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			if len(p.Replicas) == 1 && p.Replicas[0] == node {
-				out.Lost++
-			}
-		}
-	}
-	if out.Lost > 0 && !force {
+	case only > 0 && !force:
 		return nil, fmt.Errorf("node %d has the only copy of %s, and all records in it are lost with the "+
-			"node. --force removes it all the same", node, Plural(int64(out.Lost), "partition"))
+			"node. --force removes it all the same", node, Plural(int64(only), "partition"))
+	case awaited > 0 && !force:
+		return nil, fmt.Errorf("node %d is the only replica that may lead %s: the others may lack acknowledged "+
+			"records. Start the node until they are in sync. --force removes it all the same",
+			node, Plural(int64(awaited), "partition"))
 	}
+	out.Lost = only + awaited
 	controller, err := unregisterController(ctx, adm, node)
 	if err != nil {
 		return nil, err
