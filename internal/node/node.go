@@ -146,7 +146,7 @@ func (n *Node) openLogs(parts *parts) error {
 	cfg, began := n.static, time.Now()
 	dirs, err := commitlog.OpenDirs(n.env.FS, commitlog.DirsOptions{
 		Paths:              config.Dirs(cfg),
-		NodeID:             int32(n.store.Self()),
+		NodeID:             int32(idForDirs(n)),
 		RecoveryThreads:    config.NumRecoveryThreadsPerDataDir.In(cfg),
 		MaxOpenFiles:       logFiles(n.env.Files, cfg),
 		RetentionInterval:  config.LogRetentionCheckIntervalMs.In(cfg),

@@ -30,6 +30,7 @@ func (n *Node) checkOwnership() (raft.Found, error) {
 		return found, fmt.Errorf("%w. %s", explainDamage(found.Damage, n.raftDir(), n.peers == nil), untouched)
 	}
 	if !found.Begun && n.peers != nil {
+		n.peers.unnamed = !slices.ContainsFunc(dirs, func(d commitlog.Contents) bool { return d.NodeID >= 0 })
 		return found, n.checkFormer(dirs)
 	}
 	if !found.Begun {
@@ -103,6 +104,15 @@ func (n *Node) identify(dirs []commitlog.Contents, found raft.Found) metadata.Br
 		return m.ID
 	}
 	return metadata.Unknown
+}
+
+// idForDirs returns the id that new log dirs get when they are opened. A new node with peers stores its id only
+// after it has registered, because the cluster may refuse the id.
+func idForDirs(n *Node) metadata.BrokerID {
+	if n.peers != nil && n.peers.unnamed {
+		return metadata.Unknown
+	}
+	return n.store.Self()
 }
 
 // inspectDirs looks at the log dirs and the directory of the metadata log. Those that can't be read

@@ -29,11 +29,12 @@ type peers struct {
 	listener net.Listener
 	gossip   memberlist.Transport
 
-	former string // the cluster that the directories are of, "" if they are of none
-	self   membership.Member
-	plane  *cluster.Plane
-	serf   *serf.Serf
-	member *membership.Membership
+	former  string // the cluster that the directories are of, "" if they are of none
+	unnamed bool   // no directory had a node id at the start
+	self    membership.Member
+	plane   *cluster.Plane
+	serf    *serf.Serf
+	member  *membership.Membership
 
 	looks     chan struct{} // holds a token when the metadata log's leader may be dead
 	stopPlane func() error  // nil before runPlane
