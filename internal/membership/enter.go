@@ -178,6 +178,8 @@ func (m *Membership) askToJoin(ctx context.Context, address string,
 			return Entered{}, fmt.Errorf("%w: %s", errOther, text(resp.ErrorMessage))
 		case code == protocol.ErrInvalidRegistration:
 			return Entered{}, fmt.Errorf("%w: %s", errRefused, text(resp.ErrorMessage))
+		case code == codeHeld:
+			return Entered{}, m.whileHeld(text(resp.ErrorMessage))
 		case code == protocol.ErrDuplicateBrokerRegistration:
 			return Entered{}, fmt.Errorf("%w: %s", errTaken, text(resp.ErrorMessage))
 		}
@@ -186,7 +188,24 @@ func (m *Membership) askToJoin(ctx context.Context, address string,
 	return Entered{}, protocol.ErrNotController
 }
 
-// CheckCopy waits while a node with the same directories runs elsewhere: these are a copy, of a disk for
+// codeHeld says that the holder of an id has just answered the controller. DUPLICATE_BROKER_REGISTRATION says less:
+// the holder isn't fenced yet, but it may be dead.
+const codeHeld = protocol.ErrDuplicateResource
+
+// whileHeld returns the error for a node whose id has a living holder. The holder may be about to stop, so the node
+// waits for one session. After that the error is final, or the node would take the id at the holder's next restart.
+func (m *Membership) whileHeld(reason string) error {
+	if m.held.IsZero() {
+		m.held = time.Now()
+	}
+	if time.Since(m.held) > m.Session {
+		return fmt.Errorf("%w: %s. Give this node its own node.id and directories, or stop the other one first",
+			errRefused, reason)
+	}
+	return fmt.Errorf("%w: %s", errTaken, reason)
+}
+
+// CheckCopy waits, for one session, while a node with the same directories runs elsewhere: these are a copy, of a disk for
 // example. It is asked before the metadata log runs: the copy of a lone voter would lead at once, beside
 // the voter. A node that has only moved hears no objection.
 func (m *Membership) CheckCopy(ctx context.Context, id metadata.BrokerID) error {
@@ -281,7 +300,7 @@ func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterReq
 	if holder.Directory == r.DirectoryId {
 		what = "directories, as if they were copied"
 	}
-	return protocol.Refuse(protocol.ErrDuplicateBrokerRegistration, fmt.Sprintf(
+	return protocol.Refuse(codeHeld, fmt.Sprintf(
 		"node %d at %s is alive, and has the same %s", holder.ID, holder.Address, what))
 }
 

@@ -310,7 +310,7 @@ func TestHolder(t *testing.T) {
 		held.start()
 		time.Sleep(time.Second)
 		for _, r := range []*protocol.JoinClusterRequest{copied, sameID} {
-			if code := ask(r); code != protocol.ErrDuplicateBrokerRegistration {
+			if code := ask(r); code != codeHeld {
 				t.Errorf("node 2 is alive: %v", code)
 			}
 		}

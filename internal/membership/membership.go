@@ -77,6 +77,8 @@ type Options struct {
 	Expect int
 	// ClusterID is the cluster that the node's directories are of, "" if they are of none.
 	ClusterID string
+	// Session is how long this node waits for a living node with the same id to stop.
+	Session time.Duration
 
 	Store      *metadata.Store
 	Quorum     Quorum
@@ -95,6 +97,7 @@ type Membership struct {
 	entered  Entered       // by Enter, for Run
 	refusal  string        // why no cluster took this node in the last round; Enter's
 	obstacle string        // why this node began no cluster when it last tried; Enter's
+	held     time.Time     // when this node first heard that a living node has its id; Enter's
 
 	settled chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
 }

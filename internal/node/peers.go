@@ -229,10 +229,11 @@ func (p *peers) startMembership(parts *parts) error {
 	if err != nil {
 		return err
 	}
+	_, session := config.BrokerSession(p.n.static)
 	p.member, err = membership.New(membership.Options{
 		FS: p.n.env.FS, Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.former,
 		Store: p.n.store, Quorum: quorum{p.n}, Plane: p.plane, Gossip: p.serf,
-		Controller: p.n.controller, NewID: p.n.newID, Logger: p.n.env.Logger,
+		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
 	})
 	if err != nil {
 		return errors.Join(err, p.serf.Close())

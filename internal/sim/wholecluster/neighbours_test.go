@@ -23,9 +23,13 @@ func TestBadNeighbours(t *testing.T) {
 		{"the disk of another cluster", func(_, other *Cluster, bad *Machine) {
 			bad.CopyDisk(other.Machines[0])
 		}, "are of the cluster"},
-		{"a copied disk", func(c, _ *Cluster, bad *Machine) { bad.CopyDisk(c.Machines[1]) }, "copied"},
+		{"a copied disk", func(c, _ *Cluster, bad *Machine) {
+			bad.CopyDisk(c.Machines[1])
+			bad.MayRefuse = true
+		}, "copied"},
 		{"the id of another node", func(_, _ *Cluster, bad *Machine) {
 			bad.Configs = config.Map{"node.id": "2"}
+			bad.MayRefuse = true
 		}, "has the same node.id"},
 		{"a clock that is a year ahead", func(_, _ *Cluster, bad *Machine) {
 			bad.Clock = 365 * 24 * time.Hour
@@ -55,6 +59,16 @@ func TestBadNeighbours(t *testing.T) {
 				case <-bad.Ready():
 					t.Error("it serves")
 				case <-time.After(30 * time.Second):
+				}
+				select {
+				case <-bad.run.ended:
+					if err := bad.run.err; err == nil || !strings.Contains(err.Error(), test.says) {
+						t.Errorf("it ended with %v", err)
+					}
+				default:
+					if bad.MayRefuse {
+						t.Error("it still waits to take a member's place")
+					}
 				}
 				l.Finish()
 				time.Sleep(time.Second)
