@@ -85,6 +85,8 @@ func partitionState(p *client.Partition) string {
 		return "no leader"
 	case p.Error != "":
 		return p.Error
+	case p.End == nil: // the leader didn't tell its offsets
+		return "unavailable"
 	case len(p.ISR) < len(p.Replicas):
 		return "under-replicated"
 	}
