@@ -42,6 +42,7 @@ var usual = map[string]bool{
 	"failed to get previous log":                          true,
 	"failed to heartbeat to":                              true,
 	"failed to make requestVote RPC":                      true,
+	"failed to pipeline appendEntries":                    true,
 	"new leader elected, stepping down":                   true,
 	"not part of stable configuration, aborting election": true,
 	"peer has newer term, stopping replication":           true,
