@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -272,7 +273,28 @@ func (p *peers) startSession(ctx context.Context, parts *parts) error {
 	})
 	p.session.Store(session)
 	parts.add("session", session.Run, nil)
-	return session.Unfenced(ctx)
+	if err := session.Unfenced(ctx); err != nil {
+		return err
+	}
+	p.warnOfSharedAddresses()
+	return nil
+}
+
+// warnOfSharedAddresses logs each living broker that advertises an address of this one.
+func (p *peers) warnOfSharedAddresses() {
+	img := p.n.store.Image()
+	self := img.Broker(p.n.store.Self())
+	for other := range img.Brokers() {
+		if self == nil || other.ID == self.ID || other.Fenced {
+			continue
+		}
+		for _, l := range self.Listeners {
+			if slices.ContainsFunc(other.Listeners, func(o metadata.Listener) bool { return o.Host == l.Host && o.Port == l.Port }) {
+				p.n.env.Logger.Warn("another broker advertises the same address: check advertised.listeners",
+					"broker", other.ID, "host", l.Host, "port", l.Port)
+			}
+		}
+	}
 }
 
 // serving reports whether this broker may read and write its partitions.
