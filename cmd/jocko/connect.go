@@ -108,6 +108,9 @@ func (c *connection) admin(
 	adm := client.Of(cl)
 	adm.SetTimeoutMillis(c.timeoutMillis())
 	err = client.PlainError(f(deadline, adm))
+	if errors.Is(err, client.ErrNoController) {
+		return fmt.Errorf("%w: %s", err, noMajority)
+	}
 	if err != nil && deadline.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("no answer within %v (see --timeout): %w", c.timeout, err)
 	}

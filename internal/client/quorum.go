@@ -33,9 +33,19 @@ type QuorumNode struct {
 	CaughtUp int64 `json:"caught_up_timestamp"`
 }
 
+// ErrNoController says that the brokers know of no active controller.
+var ErrNoController = errors.New("the cluster has no controller")
+
 // DescribeVoters returns the nodes that have the metadata log, by id.
 func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
-	resp, err := askQuorum(ctx, adm)
+	before, err := adm.BrokerMetadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := askQuorum(ctx, adm) // which waits for an election
+	if err != nil && before.Controller < 0 {
+		return nil, ErrNoController // err may only tell of the last attempt, at a broker that is down
+	}
 	if err != nil {
 		return nil, err
 	}
