@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -67,8 +68,17 @@ func (l *Log) Retain() (int, error) {
 		return 0, nil
 	}
 	r := removal{l}
+	n, err := r.removeDue()
+	if errors.Is(err, errDeleted) {
+		return n, nil // the log was deleted after the caller listed it
+	}
+	return n, err
+}
+
+// removeDue removes segments by each rule of retention in turn.
+func (r *removal) removeDue() (int, error) {
 	n, err := r.removeWhile(r.belowStart())
-	if err != nil || !l.Config().Delete {
+	if err != nil || !r.log.Config().Delete {
 		return n, err
 	}
 	for _, expired := range []expiry{r.exceeding(), r.outdated()} {
