@@ -16,9 +16,11 @@ import (
 //     swapped in when it has caught up. Copying to the dir it lies in ends a
 //     copy under way.
 //   - A dir that isn't one: LOG_DIR_NOT_FOUND; one that is cordoned:
-//     INVALID_REPLICA_ASSIGNMENT; one that failed: KAFKA_STORAGE_ERROR; a partition that isn't here, whatever its name:
+//     INVALID_REPLICA_ASSIGNMENT; one that failed: KAFKA_STORAGE_ERROR; a partition that doesn't exist, whatever its name:
 //     UNKNOWN_TOPIC_OR_PARTITION; a name too long for the copy's folder:
 //     INVALID_TOPIC_EXCEPTION.
+//   - A partition without a replica here: REPLICA_NOT_AVAILABLE. A reassignment
+//     may be about to bring one, so Kafka's tool asks again.
 //
 // v2 flexible.
 func (b *Broker) alterReplicaLogDirs(_ context.Context, rq *Request,
@@ -74,9 +76,11 @@ func (b *Broker) moveReplica(rq *Request, tp commitlog.TP, path string) error {
 	case config.IsCordoned(b.config(rq), rooms[to].Path):
 		return protocol.ErrInvalidReplicaAssignment
 	}
-	log := b.Dirs.Get(tp)
-	if log == nil {
-		return protocol.ErrUnknownTopicOrPartition
+	if log := b.Dirs.Get(tp); log != nil {
+		return b.Dirs.Move(log, path)
 	}
-	return b.Dirs.Move(log, path)
+	if t := rq.Image.Topic(tp.Topic); t != nil && tp.Partition >= 0 && int(tp.Partition) < len(t.Partitions) {
+		return protocol.ErrReplicaNotAvailable
+	}
+	return protocol.ErrUnknownTopicOrPartition
 }
