@@ -241,7 +241,8 @@ func (p *placer) partitions(n, rf int, existing []*metadata.Partition) ([][]meta
 	}
 	if rf > len(p.brokers) {
 		return nil, protocol.Refuse(protocol.ErrInvalidReplicationFactor,
-			fmt.Sprintf("The target replication factor of %d cannot be reached because only %d broker(s) are registered.", rf, len(p.brokers)))
+			fmt.Sprintf("The target replication factor of %d cannot be reached because only %d broker(s) are registered "+
+				"or some brokers have all their log directories cordoned.", rf, len(p.brokers)))
 	}
 	p.begin(existing)
 	out := make([][]metadata.BrokerID, n)
