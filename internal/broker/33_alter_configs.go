@@ -14,9 +14,15 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
+	own := ownConfigs{b}
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
+		for _, c := range r.Configs {
+			if err == nil && own.isOwnResource(r.ResourceType, r.ResourceName) {
+				err = own.checkCordon(rq, c.Name, c.Value)
+			}
+		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
 			denied = append(denied, result{
@@ -30,6 +36,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 		return &protocol.AlterConfigsResponse{Responses: denied}
 	}
 	resp := b.Controller.AlterConfigs(ctx, m)
+	own.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -14,9 +15,15 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
+	own := ownConfigs{b}
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
+		for _, c := range r.Configs {
+			if err == nil && own.isOwnResource(r.ResourceType, r.ResourceName) && controller.AddsValue(c.ConfigOperation) {
+				err = own.checkCordon(rq, c.Name, c.Value)
+			}
+		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
 			denied = append(denied, result{
@@ -30,6 +37,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 		return &protocol.IncrementalAlterConfigsResponse{Responses: denied}
 	}
 	resp := b.Controller.IncrementalAlterConfigs(ctx, m)
+	own.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
 }

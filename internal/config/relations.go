@@ -71,7 +71,7 @@ func checkRelations(l Lookup) error {
 	}
 	for _, check := range []func(Lookup) error{
 		checkTimes, checkCleanerMemory, checkRequestMemory, checkConnections, checkCodecs,
-		checkLists, checkCordoned, checkEarlyListeners,
+		checkLists, CheckCordoned, checkEarlyListeners,
 	} {
 		errs = append(errs, check(l))
 	}
@@ -180,7 +180,8 @@ func IsCordoned(l Lookup, dir string) bool {
 	return slices.ContainsFunc(CordonedLogDirs.In(l), func(d string) bool { return d == "*" || d == dir })
 }
 
-func checkCordoned(l Lookup) error {
+// CheckCordoned returns an error if a cordoned path isn't a log dir.
+func CheckCordoned(l Lookup) error {
 	dirs := Dirs(l)
 	for _, d := range CordonedLogDirs.In(l) {
 		if d != "*" && !slices.Contains(dirs, d) {

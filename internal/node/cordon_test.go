@@ -1,7 +1,9 @@
 package node
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -58,4 +60,54 @@ func TestCordonedLogDirs(t *testing.T) {
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "u"); err != nil {
 		t.Errorf("a topic, with no log dir cordoned any more: %v", err)
 	}
+}
+
+// TestCordonHoldsOnceAnswered: a topic created right after the answer has no replica on the cordoned broker.
+func TestCordonHoldsOnceAnswered(t *testing.T) {
+	s := runSeveral(t, 3, nil)
+	adm := kadm.NewClient(s.client())
+	all := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "cordoned.log.dirs", Value: kadm.StringPtr("*")}}
+	for i, alter := range brokerAlterations(adm) {
+		left := int16(2 - i)
+		if resps, err := alter(within(t), all, int32(left+1)); err != nil || resps[0].Err != nil {
+			t.Fatal(err, resps)
+		}
+		resp, err := adm.CreateTopic(within(t), 1, left+1, nil, fmt.Sprint("t", i))
+		if !errors.Is(err, kerr.InvalidReplicationFactor) {
+			t.Errorf("%d replicas, with %d brokers left: %v %s", left+1, left, err, resp.ErrMessage)
+		}
+	}
+}
+
+// TestCordonOfUnknownDir: a mistyped path is refused, because it would cordon nothing.
+func TestCordonOfUnknownDir(t *testing.T) {
+	n := run(t, Env{FS: vfs.NewMem()}, config.Map{"log.dirs": "/data,/old"})
+	both := brokerAlterations(kadm.NewClient(client(t, n.Addr())))
+	for i, test := range []struct {
+		alter alteration
+		op    kadm.IncrementalOp
+		want  error
+	}{
+		{both[0], kadm.SetConfig, kerr.InvalidRequest},
+		{both[0], kadm.AppendConfig, kerr.InvalidRequest},
+		{both[0], kadm.SubtractConfig, nil},
+		{both[1], kadm.SetConfig, kerr.InvalidRequest},
+	} {
+		resps, err := test.alter(t.Context(), []kadm.AlterConfig{
+			{Op: test.op, Name: "cordoned.log.dirs", Value: kadm.StringPtr("/old,/nope")},
+		}, int32(n.store.Self()))
+		if err != nil || !errors.Is(resps[0].Err, test.want) {
+			t.Errorf("case %d: %v %v, want %v", i, err, resps, test.want)
+		}
+		if dirs := config.CordonedLogDirs.In(n.current.Load()); len(dirs) > 0 {
+			t.Errorf("case %d: %v are cordoned", i, dirs)
+		}
+	}
+}
+
+type alteration func(context.Context, []kadm.AlterConfig, ...int32) (kadm.AlterConfigsResponses, error)
+
+// brokerAlterations returns the calls that send IncrementalAlterConfigs and AlterConfigs.
+func brokerAlterations(adm *kadm.Client) []alteration {
+	return []alteration{adm.AlterBrokerConfigs, adm.AlterBrokerConfigsState}
 }

@@ -182,6 +182,7 @@ func (n *Node) build(parts *parts) {
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.forwarder(parts), Derived: n.disks.Derived,
+		AwaitCordon: cordon{n}.await,
 	})
 	n.broker.Register(n.plane)
 	if n.replicating != nil {
