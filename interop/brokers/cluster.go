@@ -49,16 +49,19 @@ func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker
 }
 
 // jockoCluster has the brokers find each other at the address of the first one.
+// It names every port, because the defaults follow the clients' port, where FreePort puts the next broker.
 func jockoCluster(opts []Options) error {
-	port, err := FreePort()
-	if err != nil {
-		return err
-	}
-	first := fmt.Sprintf("127.0.0.1:%d", port)
 	for _, o := range opts {
-		o.Config["cluster.join"], o.Config["cluster.bootstrap.expect"] = first, strconv.Itoa(len(opts))
+		for _, key := range []string{"serf.listener", "cluster.listener"} {
+			port, err := FreePort()
+			if err != nil {
+				return err
+			}
+			o.Config[key] = fmt.Sprintf("127.0.0.1:%d", port)
+		}
+		o.Config["cluster.join"] = opts[0].Config["serf.listener"]
+		o.Config["cluster.bootstrap.expect"] = strconv.Itoa(len(opts))
 	}
-	opts[0].Config["serf.listener"] = first
 	return nil
 }
 
