@@ -8,10 +8,14 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/interop/wire"
 )
 
 // StartCluster starts n brokers that form a cluster, each in a numbered folder of opt.Dir, and waits
-// until all accept connections. Each is a controller too. When one doesn't start, none is left.
+// until all serve. Each is a controller too. When one doesn't start, none is left.
 func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker, error) {
 	together := jockoCluster
 	if kind == Kafka {
@@ -37,7 +41,11 @@ func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker
 	for range n {
 		<-done
 	}
-	if err := errors.Join(errs...); err != nil {
+	err := errors.Join(errs...)
+	if err == nil {
+		err = awaitServing(ctx, all)
+	}
+	if err != nil {
 		for i, b := range all {
 			if errs[i] == nil {
 				b.Kill()
@@ -46,6 +54,28 @@ func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker
 		return nil, err
 	}
 	return all, nil
+}
+
+// awaitServing blocks until every broker lists all brokers. A broker listens before it is registered and unfenced.
+// A topic created in between has fewer replicas, or too few in sync for a write with acks=all.
+func awaitServing(ctx context.Context, all []*Broker) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	req := kmsg.NewPtrMetadataRequest()
+	req.SetVersion(12)
+	for _, b := range all {
+		err := wire.Retry(ctx, b.Addr, func(c *wire.Conn) (bool, error) {
+			resp, err := c.Do(req)
+			if err == nil && len(resp.(*kmsg.MetadataResponse).Brokers) < len(all) {
+				err = errors.New("some brokers don't serve yet")
+			}
+			return err != nil, err
+		})
+		if err != nil {
+			return fmt.Errorf("the cluster of the %s broker at %s: %w\n%s", b.Kind, b.Addr, err, b.logTail())
+		}
+	}
+	return nil
 }
 
 // jockoCluster has the brokers find each other at the address of the first one.
