@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 //   - Names the brokers, by the address of the listener the request came in on,
 //     and the partitions of the topics asked for: all with a null list (v0: an
 //     empty one), none with an empty one.
+//   - If the request has a topic id, its names are neither answered nor created.
 //   - A topic that doesn't exist is created if both the request and
 //     auto.create.topics.enable allow it, with the broker's defaults, before
 //     the answer: Kafka answers first and lets the client ask again.
@@ -101,6 +103,9 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 	create := rq.Version() < 4 || m.AllowAutoTopicCreation
 	asked := make(map[string]bool, len(m.Topics))
 	unknown := make(map[protocol.UUID]bool)
+	byID := slices.ContainsFunc(m.Topics, func(q protocol.MetadataRequestTopic) bool {
+		return q.TopicId != protocol.UUID{}
+	})
 	for i := range m.Topics {
 		q := &m.Topics[i]
 		if q.TopicId != (protocol.UUID{}) {
@@ -119,7 +124,7 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 			}
 			continue
 		}
-		if asked[*q.Name] {
+		if byID || asked[*q.Name] {
 			continue
 		}
 		asked[*q.Name] = true
