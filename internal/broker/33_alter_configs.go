@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -18,6 +19,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
+		if err == nil {
+			err = own.checkAddressee(r.ResourceType, r.ResourceName)
+		}
 		for _, c := range r.Configs {
 			if err == nil && own.isOwnResource(r.ResourceType, r.ResourceName) {
 				err = own.checkCordon(rq, c.Name, c.Value)
@@ -39,4 +43,13 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	own.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
+}
+
+// checkAddressee refuses a change of another broker's configs or loggers, as Kafka does.
+// Only that broker can check a value against its own configuration.
+func (b ownConfigs) checkAddressee(resourceType int8, name string) error {
+	if resourceType == metadata.BrokerLoggerResource || resourceType == metadata.BrokerResource && name != "" {
+		return b.isSelf(name)
+	}
+	return nil
 }

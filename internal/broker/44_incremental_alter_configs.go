@@ -19,6 +19,9 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
+		if err == nil {
+			err = own.checkAddressee(r.ResourceType, r.ResourceName)
+		}
 		for _, c := range r.Configs {
 			if err == nil && own.isOwnResource(r.ResourceType, r.ResourceName) && controller.AddsValue(c.ConfigOperation) {
 				err = own.checkCordon(rq, c.Name, c.Value)

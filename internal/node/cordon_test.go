@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -110,4 +111,22 @@ type alteration func(context.Context, []kadm.AlterConfig, ...int32) (kadm.AlterC
 // brokerAlterations returns the calls that send IncrementalAlterConfigs and AlterConfigs.
 func brokerAlterations(adm *kadm.Client) []alteration {
 	return []alteration{adm.AlterBrokerConfigs, adm.AlterBrokerConfigsState}
+}
+
+// TestCordonThroughAnotherBroker: only the broker itself knows its log dirs, so the others refuse.
+func TestCordonThroughAnotherBroker(t *testing.T) {
+	cl := runSeveral(t, 3, nil).client()
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "2",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			{Name: "cordoned.log.dirs", Value: kmsg.StringPtr("/nope")},
+		},
+	}}
+	for _, seed := range cl.SeedBrokers() {
+		resp, err := req.RequestWith(within(t), seed)
+		if err != nil || resp.Resources[0].ErrorCode != kerr.InvalidRequest.Code {
+			t.Errorf("%v %+v, want INVALID_REQUEST", err, resp)
+		}
+	}
 }
