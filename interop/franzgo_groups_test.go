@@ -97,9 +97,9 @@ func (c *franzGroups) leave(member string) error {
 
 type franzTransactions struct{ addr string }
 
-func (c franzTransactions) producer(id string) (*kgo.Client, error) {
-	return kgo.NewClient(kgo.SeedBrokers(strings.Split(c.addr, ",")...), kgo.TransactionalID(id),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+func (c franzTransactions) producer(id string, opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(append(opts, kgo.SeedBrokers(strings.Split(c.addr, ",")...), kgo.TransactionalID(id),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 
 func ending(end string) kgo.TransactionEndTry { return kgo.TransactionEndTry(end == "commit") }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -29,7 +30,8 @@ func admin(t *testing.T, f func(adm *kadm.Client)) {
 // openTransaction begins a transaction and writes n records to partition 0; it ends with the test.
 func openTransaction(t *testing.T, id, topic string, n int) *kgo.Client {
 	t.Helper()
-	cl, err := franzTransactions{target(t).Addr}.producer(id)
+	// Several tools start while it is open. On a busy machine they outlast the client's default of 40 s.
+	cl, err := franzTransactions{target(t).Addr}.producer(id, kgo.TransactionTimeout(10*time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
