@@ -3,6 +3,7 @@ package interop
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,6 +63,17 @@ func kind() brokers.Kind {
 // isCluster reports whether the tests run against three Jocko brokers.
 func isCluster() bool { return os.Getenv("INTEROP_TARGET") == "cluster" }
 
+// isReplicated reports whether topics have three replicas. INTEROP_REPLICAS=1 gives them one in a cluster too.
+func isReplicated() bool { return isCluster() && os.Getenv("INTEROP_REPLICAS") != "1" }
+
+// oneReplica holds the configs that give a cluster's topics one replica, the internal topics too.
+var oneReplica = map[string]string{
+	"default.replication.factor":               "1",
+	"offsets.topic.replication.factor":         "1",
+	"transaction.state.log.replication.factor": "1",
+	"transaction.state.log.min.isr":            "1",
+}
+
 // inCluster is what a tool prints of a lone broker, or "*" where any broker of a cluster may be in its
 // place.
 func inCluster(alone string) string {
@@ -112,6 +124,9 @@ func start(dir string, config map[string]string) (err error) {
 		shared.broker, err = brokers.Start(ctx, kind(), opt)
 		return err
 	}
+	if !isReplicated() {
+		maps.Copy(config, oneReplica)
+	}
 	all, err := brokers.StartCluster(ctx, brokers.Jocko, 3, opt)
 	if err != nil {
 		return err
@@ -122,7 +137,7 @@ func start(dir string, config map[string]string) (err error) {
 
 var topics atomic.Int32
 
-// newTopic creates a topic with a name of its own, deleted with the test. In a cluster it has three replicas.
+// newTopic creates a topic with a name of its own, deleted with the test. It has the default number of replicas.
 func newTopic(t *testing.T, partitions int32, configs ...string) string {
 	t.Helper()
 	b := target(t)

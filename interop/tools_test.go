@@ -34,9 +34,12 @@ func TestKafkaTools(t *testing.T) {
 			"retention.ms=3600000")...)
 		out := tool(t, "", "topics", with("--describe", "--topic", topic)...)
 		contains(t, out, "PartitionCount: 3", "retention.ms=3600000")
-		if isCluster() {
+		switch {
+		case isReplicated():
 			contains(t, out, "ReplicationFactor: 3")
-		} else {
+		case isCluster():
+			contains(t, out, "ReplicationFactor: 1")
+		default:
 			contains(t, out, "ReplicationFactor: 1", "Leader: 1", "Isr: 1")
 		}
 		tool(t, "", "topics", with("--alter", "--topic", topic, "--partitions", "4")...)
