@@ -345,17 +345,14 @@ func ended(err error) string {
 // tryNoAnswer sends a produce request with acks=0, which is answered only by closing the
 // connection, and another request behind it to see which it was.
 func (s *side) tryNoAnswer(c *wire.Conn, frame []byte) outcome {
+	defer s.drop() // its correlation ids no longer fit
 	if err := c.SendBytes(frame); err != nil {
-		s.drop()
 		return outcome{what: "closed"}
 	}
-	s.drop() // its correlation ids no longer fit
 	fence := kmsg.NewPtrApiVersionsRequest()
 	if _, err := c.Write(wire.Frame(fence, 7)); err != nil {
-		c.Close()
 		return outcome{what: "closed"}
 	}
-	defer c.Close()
 	var head [8]byte
 	if err := c.SetReadDeadline(time.Now().Add(15 * time.Second)); err != nil {
 		return outcome{what: err.Error()}
