@@ -102,7 +102,7 @@ lint:
 	go vet ./... && bin/staticcheck ./...
 
 # Other clients and Apache Kafka's tools against a broker of this tree; INTEROP_TARGET=cluster for the
-# same against three of them, INTEROP_TARGET=kafka against Apache Kafka.
+# same against three of them, INTEROP_TARGET=kafka against Apache Kafka. INTEROP_REPLICAS=1 gives a cluster's topics one replica.
 interop:
 	cd interop && go test -timeout 20m -parallel 4 ./...
 
@@ -114,7 +114,8 @@ kills:
 # Generated requests to this broker and to Apache Kafka, compared answer by answer: about ten minutes
 # for single requests, one for scenes of groups and transactions (-run TestDifferentialCoordinators).
 # Kafka's slow moments (topics made anew) are in it, so it is no part of .ci/run. INTEROP_TARGET=kafka
-# compares Apache Kafka with itself, which must show no difference between scenes.
+# compares Apache Kafka with itself, which must show no difference between scenes. INTEROP_TARGET=cluster
+# compares it with one of three brokers, which has all partitions and forwards to the controller.
 differential:
 	cd interop && go test -tags differential -timeout 60m -run TestDifferential -differential.requests $(REQUESTS) -differential.seed $(SEED) .
 

@@ -2,14 +2,37 @@
 
 package interop
 
-// accepted are the differences from Apache Kafka that are meant, each with its reason. Patterns are
-// regular expressions over the whole text; an empty one fits all.
-var accepted = []struct {
+// meant is a difference from Apache Kafka with its reason. Patterns are regular expressions over the
+// whole text; an empty one fits all.
+type meant struct {
 	api          string // as kmsg names it; empty for all
 	path         string
 	theirs, ours string
 	reason       string
-}{
+}
+
+// acceptedInCluster are the differences that follow from comparing three brokers with one.
+var acceptedInCluster = []meant{
+	{api: "Metadata", path: `\.Brokers\.[23]`, theirs: `absent`, reason: "the cluster has brokers 2 and 3 too"},
+	{api: "DescribeCluster", path: `\.Brokers\.[23]`, theirs: `absent`, reason: "the cluster has brokers 2 and 3 too"},
+	{
+		api: "ListConfigResources", path: `\.ConfigResources\.[23]/[48]`, theirs: `absent`,
+		reason: "the cluster has brokers 2 and 3 too",
+	},
+	{api: "Metadata", path: `\.ControllerID`, theirs: `1`, ours: `2|3`, reason: "another node is the controller"},
+	{api: "DescribeCluster", path: `\.ControllerID`, theirs: `1`, ours: `2|3`, reason: "another node is the controller"},
+}
+
+// accepted are the differences that are meant for every target.
+var accepted = []meant{
+	{
+		api: "Fetch", path: `.*\.EndsInPart`, theirs: `true`, ours: `false`,
+		reason: "Kafka fills the limit with a part of a batch, which clients drop; we send whole batches",
+	},
+	{
+		api: "CreateTopics", path: `.*\.Configs\.retention\.(min|percent|resize|topic)`, theirs: `absent`,
+		reason: "topics have keys for retention that Kafka lacks: docs/disks.md",
+	},
 	{
 		api: "ApiVersions", path: `\.ApiKeys\.\d+`, ours: `absent`,
 		reason: "only what works is advertised: no share and streams groups, SASL or quotas yet",

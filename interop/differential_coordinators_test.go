@@ -23,8 +23,8 @@ import (
 var (
 	coordinatorRequests = flag.Int("differential.coordinator-requests", 3200,
 		"how many requests TestDifferentialCoordinators sends at least")
-	coordinatorTrace = flag.Bool("differential.trace", false,
-		"log every step that TestDifferentialCoordinators takes")
+	differentialTrace = flag.Bool("differential.trace", false,
+		"log every request with both answers")
 )
 
 // TestDifferentialCoordinators plays the same scenes of group members, producers and administrators
@@ -221,7 +221,7 @@ func (c *coordinators) compareScenes(name string, round int, theirs, ours *playe
 			c.cut += len(theirs.steps) - i
 			return
 		}
-		if *coordinatorTrace {
+		if *differentialTrace {
 			c.t.Logf("%s: %.500s\n  Kafka: %s\n  ours:  %s", label, requestText(st.req), st,
 				ours.steps[i])
 		}

@@ -16,6 +16,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -71,6 +72,7 @@ type side struct {
 	conn   *wire.Conn
 	ids    map[string][16]byte // topic ids by name
 	names  map[[16]byte]string
+	led    map[[16]byte]int // how many partitions of a topic awaitLeaders has waited for
 }
 
 func startSide(t *testing.T, name string, kind brokers.Kind) *side {
@@ -85,19 +87,27 @@ func startSideWith(t *testing.T, name string, kind brokers.Kind, more map[string
 		// Nothing may happen by itself while answers are compared.
 		"log.retention.check.interval.ms": "36000000",
 		"log.cleaner.backoff.ms":          "36000000",
+		"log.initial.task.delay.ms":       "36000000",
 		"num.partitions":                  "2",
 		"message.timestamp.after.max.ms":  "3600000",
 	}
 	maps.Copy(config, more)
-	b, err := brokers.Start(t.Context(), kind, brokers.Options{
-		Dir: t.TempDir(), Heap: "512m",
-		Config: config,
-	})
+	opt := brokers.Options{Dir: t.TempDir(), Heap: "512m", Config: config}
+	if isCluster() && kind == brokers.Jocko {
+		return newSide(name, startFirstOfThree(t, opt))
+	}
+	b, err := brokers.Start(t.Context(), kind, opt)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(b.Kill)
-	return &side{name: name, broker: b, ids: map[string][16]byte{}, names: map[[16]byte]string{}}
+	return newSide(name, b)
+}
+
+func newSide(name string, b *brokers.Broker) *side {
+	return &side{
+		name: name, broker: b, ids: map[string][16]byte{}, names: map[[16]byte]string{}, led: map[[16]byte]int{},
+	}
 }
 
 // difference is one kind of difference: requests that differ alike are counted together.
@@ -260,6 +270,9 @@ func (d *differential) send(i int, p planned) {
 	ours := <-answered
 	if theirs.what == "closed" {
 		d.closed++
+	}
+	if *differentialTrace {
+		d.t.Logf("%s: %s\n  Kafka: %v\n  ours:  %v", label, requestText(req), theirs, ours)
 	}
 	before := d.diverged
 	d.compare(p, label, req, theirs, ours)
@@ -430,6 +443,11 @@ func beneathFailure(theirs, ours map[string]string, path string) bool {
 	if strings.HasSuffix(path, ".ErrorCode") {
 		return false
 	}
+	// Kafka refuses a whole request as corrupt before it looks at any record: decision 0013.
+	if part, _, ok := strings.Cut(path, ".ErrorRecords"); ok &&
+		theirs[part+".ErrorCode"] == "2" && ours[part+".ErrorCode"] != "2" {
+		return true
+	}
 	for i := len(path); i >= 0; i = strings.LastIndexByte(path[:i], '.') {
 		code := path[:i] + ".ErrorCode"
 		if theirs[code] == "-1" && ours[code] != "-1" {
@@ -552,6 +570,7 @@ func (d *differential) settle(label string) {
 			d.t.Fatalf("%s: %v", label, err)
 		}
 		if d.sameButKnown(theirs, ours) {
+			d.theirs.awaitLeaders(d.t, theirs)
 			return
 		}
 		if time.Now().After(deadline) {
@@ -562,6 +581,22 @@ func (d *differential) settle(label string) {
 			return
 		}
 		<-tick.C
+	}
+}
+
+// awaitLeaders blocks until the broker leads its new partitions. Kafka shows a partition a moment before that.
+func (s *side) awaitLeaders(t *testing.T, effects map[string]string) {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+	defer cancel()
+	for name, id := range s.ids {
+		n, err := strconv.Atoi(effects["effect."+name+".Partitions"])
+		if err != nil || n == s.led[id] { // deleted, or not new
+			continue
+		}
+		s.led[id] = n
+		if _, err := wire.EndOffsets(ctx, s.broker.Addr, name, int32(n)); err != nil {
+			t.Logf("%s: %v", s.name, err)
+		}
 	}
 }
 

@@ -26,10 +26,28 @@ func (s *side) flatten(req kmsg.Request, resp kmsg.Response) map[string]string {
 	if _, ok := req.(*kmsg.CreateTopicsRequest); ok {
 		n.newIDs = true
 	}
+	if fetched, ok := resp.(*kmsg.FetchResponse); ok {
+		fetched.Topics = joinTopics(fetched.Topics)
+	}
 	tree := n.value(reflect.ValueOf(resp).Elem(), "")
 	out := map[string]string{}
 	flattenInto(out, "", tree)
 	return out
+}
+
+// joinTopics gives each topic one entry. Kafka puts unknown partitions last, and names their topic again there.
+func joinTopics(topics []kmsg.FetchResponseTopic) (joined []kmsg.FetchResponseTopic) {
+	for _, t := range topics {
+		i := slices.IndexFunc(joined, func(j kmsg.FetchResponseTopic) bool {
+			return j.Topic == t.Topic && j.TopicID == t.TopicID
+		})
+		if i < 0 {
+			joined = append(joined, t)
+		} else {
+			joined[i].Partitions = append(joined[i].Partitions, t.Partitions...)
+		}
+	}
+	return joined
 }
 
 func flattenInto(out map[string]string, path string, v any) {
@@ -143,14 +161,14 @@ func byName(list []any) any {
 		var parts []string
 		for _, key := range []string{
 			"Name", "Topic", "ResourceType", "ResourceName", "Partition",
-			"ApiKey", "NodeID", "Dir",
+			"ApiKey", "NodeID", "Dir", "Type",
 		} {
 			if v, ok := m[key]; ok {
 				parts = append(parts, fmt.Sprint(v))
 			}
 		}
 		name := strings.Join(parts, "/")
-		if _, twice := out[name]; twice || name == "" {
+		if _, twice := out[name]; twice || len(parts) == 0 {
 			return list
 		}
 		out[name] = e
@@ -190,10 +208,7 @@ func (n normalizer) bytes(p []byte, name string) any {
 			return append(out, "bad: "+err.Error())
 		}
 		if b == nil {
-			if len(rest) == 0 && len(p) > 0 {
-				out = append(out, "a part of a batch")
-			}
-			return out
+			return map[string]any{"Batches": out, "EndsInPart": len(p) > 0}
 		}
 		facts := batchFacts(b)
 		if n.carried != nil {
@@ -254,7 +269,11 @@ type contrast struct {
 
 // acceptedReason returns why a difference is accepted, or nothing.
 func acceptedReason(c contrast) string {
-	for _, a := range accepted {
+	table := accepted
+	if isCluster() {
+		table = slices.Concat(accepted, acceptedInCluster)
+	}
+	for _, a := range table {
 		if a.api != "" && a.api != c.api {
 			continue
 		}
