@@ -81,6 +81,30 @@ func (p *peers) insist(ctx context.Context, step func(context.Context) error) er
 	return cmp.Or(context.Cause(ctx), err)
 }
 
+// awaitFounders keeps clients out of a new cluster until it has the brokers for a topic's default replicas. Otherwise
+// the first topic would keep fewer for good. A founder may have died, so the wait ends after two sessions.
+func (p *peers) awaitFounders(ctx context.Context) {
+	if p.n.epoch > int64(p.conf.Expect) { // the founders have the first broker epochs
+		return
+	}
+	_, session := config.BrokerSession(p.n.static)
+	ctx, cancel := context.WithTimeout(ctx, 2*session)
+	defer cancel()
+	wanted := min(p.conf.Expect, config.ReplicationFactor(p.n.static, p.conf.Expect))
+	err := p.n.images.await(ctx, func(img *metadata.Image) bool {
+		serving := 0
+		for b := range img.Brokers() {
+			if !b.Fenced {
+				serving++
+			}
+		}
+		return serving >= wanted || img.TopicCount() > 0
+	})
+	if errors.Is(err, context.DeadlineExceeded) {
+		p.n.env.Logger.Warn("a founder of the cluster is missing: new topics may get fewer replicas", "wanted", wanted)
+	}
+}
+
 // registration is what the cluster is told of this broker.
 func (n *Node) registration() (b metadata.Broker, err error) {
 	b = metadata.Broker{ID: n.store.Self(), Incarnation: n.newID(), Dirs: n.registeredDirs()}

@@ -233,6 +233,7 @@ func (n *Node) serve(ctx context.Context, parts *parts) error {
 		if err := n.peers.startSession(ctx, parts); err != nil {
 			return err
 		}
+		n.peers.awaitFounders(ctx)
 	}
 	if n.peers == nil {
 		parts.add("cordoned log dirs", cordon{n}.keep, nil)

@@ -89,3 +89,28 @@ func (m *Machine) metric(t *testing.T, name string) float64 {
 	}
 	return value
 }
+
+// TestTheFirstTopicIsWhole: a client that comes before the slowest founder gets three replicas, all in sync.
+func TestTheFirstTopicIsWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, 3, config.Map{})
+		defer c.Close()
+		for _, m := range c.Machines {
+			c.Net.Delay(c.Machines[1].IP, m.IP, 30*time.Millisecond)
+			m.Start()
+		}
+		first := c.Machines[0]
+		<-first.Ready()
+		conn, err := first.connect()
+		if err == nil {
+			defer conn.Close()
+			err = conn.CreateTopic("first", 1, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := first.run.node.Image().Topic("first").Partitions[0]; len(p.ISR) != 3 {
+			t.Error(describe(p))
+		}
+	})
+}
