@@ -93,6 +93,11 @@ func (l *Leader) Hear(log Log, r Report, now time.Time) (*Progress, *EpochEnd, e
 		if epoch < r.At.LastEpoch || end < r.At.Offset {
 			return nil, &EpochEnd{Epoch: epoch, End: end}, nil
 		}
+		// The follower's epoch ended among deleted records, so the logs may part there. Unless the follower knows
+		// that all its records are committed, it has to begin again.
+		if end == log.Start() && epoch < log.LatestEpoch() && r.At.HighWatermark < end {
+			return nil, nil, protocol.ErrOffsetOutOfRange
+		}
 	}
 	end := log.End()
 	if r.At.Offset < log.Start() || r.At.Offset > end {

@@ -95,7 +95,7 @@ func (a *answer) hear(sh *share, p *protocol.FetchResponsePartitionData) error {
 	switch {
 	case errors.Is(err, protocol.ErrOffsetOutOfRange):
 		switch start, end := sh.partition.Bounds(); {
-		case sh.At.Offset < start:
+		case sh.At.Offset <= start:
 			p.LogStartOffset = int64(start) // from where the follower begins anew
 		case sh.At.Offset > end:
 			p.DivergingEpoch.EndOffset = int64(end)

@@ -170,6 +170,34 @@ func TestFollowersRememberADeletion(t *testing.T) {
 	})
 }
 
+// TestLogsPartAmongDeletedRecords: a former leader's last records were never committed, and the next leader has deleted
+// all up to their end, which lies inside one of its batches.
+func TestLogsPartAmongDeletedRecords(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		former := w.three()
+		former.write(5)
+		w.isolate(former.id)
+		appendTo := func(b *broker, records int) {
+			t.Helper()
+			_, err := b.replica().Append(batch(records, 0, 0), nil, replica.AppendOptions{
+				Version: 12, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * testSession)
+		}
+		appendTo(former, 2)
+		appendTo(w.leader(), 3)
+		if _, err := w.leader().replica().DeleteRecords(7); err != nil {
+			t.Fatal(err)
+		}
+		w.heal(former.id)
+		w.until("whole", func() bool { return w.whole(1) })
+	})
+}
+
 // TestAnEmptiedPartitionIsWholeAgain: retention removes all records, on each broker by itself, and then the followers
 // leave the ISR for a moment, as when they are fenced. They have to be in sync again though nothing is written: with one
 // replica in sync nobody may write.
