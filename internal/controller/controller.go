@@ -219,7 +219,7 @@ func (c *Controller) Register(h cluster.Handlers) {
 	handle(c, h, c.decideCreatePartitions)
 	handle(c, h, c.decideAlterConfigs)
 	handle(c, h, c.decideIncrementalAlterConfigs)
-	handle(c, h, alterPartitionReassignments)
+	handle(c, h, c.decideReassignments)
 	handle(c, h, updateFeatures)
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, allocateProducerIDs)

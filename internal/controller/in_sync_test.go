@@ -55,6 +55,32 @@ func TestWhoStaysEligible(t *testing.T) {
 	}
 }
 
+// TestACancelKeepsEnoughCopies: broker 4 is being added to a partition of the brokers 1, 2 and 3.
+func TestACancelKeepsEnoughCopies(t *testing.T) {
+	type ids = []int32
+	for _, c := range []struct {
+		isr, elr ids
+		refused  bool
+	}{
+		{ids{1, 2, 4}, ids{}, false},
+		{ids{1}, ids{2}, false},
+		{ids{1, 4}, ids{}, true},
+		{ids{1}, ids{4}, true},
+	} {
+		img := applied(t, racks(t, "", "", "", ""), []metadata.Record{
+			&protocol.TopicRecord{Name: "a", TopicId: protocol.UUID{1}},
+			&protocol.PartitionRecord{
+				TopicId: protocol.UUID{1}, Replicas: ids{1, 2, 3, 4}, AddingReplicas: ids{4}, Isr: c.isr,
+				EligibleLeaderReplicas: c.elr, Leader: 1,
+			},
+		})
+		_, err := reassign(img, "a", &protocol.AlterPartitionReassignmentsRequestReassignablePartition{}, true, nil)
+		if (err != nil) != c.refused {
+			t.Errorf("%v in sync, %v eligible: %v", c.isr, c.elr, err)
+		}
+	}
+}
+
 // TestAStopHandsOverInParts: a broker that wants to stop may go when it leads nothing, and no entry moves so
 // many partitions that their clients notice.
 func TestAStopHandsOverInParts(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -25,9 +26,15 @@ func (c *Client) AlterPartitionReassignments(ctx context.Context,
 	return resp
 }
 
+func (c *Controller) decideReassignments(img *metadata.Image,
+	m *protocol.AlterPartitionReassignmentsRequest,
+) ([]metadata.Record, *protocol.AlterPartitionReassignmentsResponse) {
+	return alterPartitionReassignments(img, m, c.Broker(img))
+}
+
 // alterPartitionReassignments decides on an AlterPartitionReassignments request.
 func alterPartitionReassignments(img *metadata.Image,
-	m *protocol.AlterPartitionReassignmentsRequest) ([]metadata.Record,
+	m *protocol.AlterPartitionReassignmentsRequest, broker config.Lookup) ([]metadata.Record,
 	*protocol.AlterPartitionReassignmentsResponse,
 ) {
 	resp := &protocol.AlterPartitionReassignmentsResponse{
@@ -40,7 +47,7 @@ func alterPartitionReassignments(img *metadata.Image,
 		out := protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{Name: t.Name}
 		for j := range t.Partitions {
 			q := &t.Partitions[j]
-			record, err := reassign(img, t.Name, q, m.AllowReplicationFactorChange)
+			record, err := reassign(img, t.Name, q, m.AllowReplicationFactorChange, broker)
 			if record != nil {
 				records = append(records, record)
 			}
@@ -62,7 +69,7 @@ func alterPartitionReassignments(img *metadata.Image,
 // What is asked last counts: replicas that only an earlier reassignment wanted go at once.
 func reassign(img *metadata.Image, topic string,
 	q *protocol.AlterPartitionReassignmentsRequestReassignablePartition,
-	allowChange bool,
+	allowChange bool, broker config.Lookup,
 ) (metadata.Record, error) {
 	t := img.Topic(topic)
 	if t == nil {
@@ -90,9 +97,24 @@ func reassign(img *metadata.Image, topic string,
 		return nil, protocol.Refuse(protocol.ErrInvalidReplicaAssignment,
 			"The replicas that are in sync would all be removed.")
 	}
+	if err := checkCopies(p, replicas, minISR(img, t, p, broker)); err != nil {
+		return nil, err
+	}
 	change.TopicId = t.ID
 	change.AddingReplicas, change.RemovingReplicas = metadata.WireIDs(adding), metadata.WireIDs(removing)
 	return change, nil
+}
+
+// checkCopies refuses a list of replicas that leaves fewer copies of the committed records than were promised. A
+// replica that is being added counts for min.insync.replicas as soon as it is in sync.
+func checkCopies(p *metadata.Partition, replicas []metadata.BrokerID, promised int) error {
+	have := slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR, p.LastKnownELR))))
+	gone := minus(have, replicas)
+	if len(gone) == 0 || len(have)-len(gone) >= promised {
+		return nil
+	}
+	return protocol.Refuse(protocol.ErrInvalidReplicaAssignment, fmt.Sprintf("Without the new replicas %v, acknowledged "+
+		"records would have fewer copies than min.insync.replicas. Keep them in the list, or lower that config.", gone))
 }
 
 // wantedReplicas checks the replicas that a request gives a partition; nil are those that it had before

@@ -77,7 +77,7 @@ func (m *moves) step(r *rand.Rand) []metadata.Record {
 			q.Replicas = metadata.WireIDs(anyBrokers(r))
 		}
 		m.did = append(m.did, fmt.Sprint("move to ", q.Replicas))
-		if record, err := reassign(m.img, "a", q, true); err == nil && record != nil {
+		if record, err := reassign(m.img, "a", q, true, nil); err == nil && record != nil {
 			return []metadata.Record{record}
 		}
 	case do < 4 && !b.Fenced:

@@ -223,7 +223,7 @@ var decisions = map[string]scripted{
 		func(s *scriptState, m *protocol.AlterPartitionReassignmentsRequest) ([]metadata.Record,
 			*protocol.AlterPartitionReassignmentsResponse,
 		) {
-			return alterPartitionReassignments(s.image, m)
+			return alterPartitionReassignments(s.image, m, s.broker)
 		}),
 	"ListPartitionReassignments": request(of[protocol.ListPartitionReassignmentsRequest],
 		func(s *scriptState, m *protocol.ListPartitionReassignmentsRequest) ([]metadata.Record,

@@ -53,7 +53,7 @@ func widen(img *metadata.Image, broker config.Lookup, place *placer) (records []
 			}
 			record, err := reassign(img, n.topic.Name, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{
 				PartitionIndex: p.ID, Replicas: metadata.WireIDs(place.more(p.Replicas, n.factor)),
-			}, true)
+			}, true, broker)
 			if err == nil && record != nil {
 				records = append(records, record)
 			}
