@@ -68,6 +68,7 @@ func (ls *logStore) readEarly(first uint64) {
 		}
 	}
 	ls.early.Store(e)
+	ls.unsaved.Store(int64(size)) // earlier runs count, or a node that restarts often would never take a snapshot
 }
 
 func (ls *logStore) getEarly(index uint64, l *hraft.Log) bool {

@@ -416,3 +416,22 @@ func TestCommittedProposalsAreAnswered(t *testing.T) {
 		all.Wait()
 	})
 }
+
+// TestEarlierRunsCountForASnapshot: no single run writes enough for a snapshot. Without one, each start takes longer.
+func TestEarlierRunsCountForASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		o := options(memory(t), testDir)
+		o.SnapshotBytes = 20 << 10
+		for run := range 3 {
+			n := start(t, o)
+			set(t, n, fmt.Sprint(run), string(make([]byte, 8<<10)))
+			synctest.Wait()
+			s, err := n.DiskStats()
+			ok(t, err)
+			if taken := s.SnapshotIndex > 0; taken != (run == 2) {
+				t.Errorf("run %d: a snapshot was taken: %t", run, taken)
+			}
+			ok(t, n.Close())
+		}
+	})
+}
