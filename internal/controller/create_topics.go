@@ -2,10 +2,12 @@ package controller
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -26,7 +28,13 @@ func (c *Client) CreateTopics(ctx context.Context,
 	for i := range m.Topics {
 		m.Topics[i].TopicId = c.newID()
 	}
-	resp, err := send[*protocol.CreateTopicsResponse](ctx, c, m, m.TimeoutMs)
+	ctx, cancel := within(ctx, m.TimeoutMs)
+	defer cancel()
+	var resp *protocol.CreateTopicsResponse
+	err := cluster.Retry(ctx, func() (again bool, err error) {
+		resp, err = send[*protocol.CreateTopicsResponse](ctx, c, m, m.TimeoutMs)
+		return errors.Is(err, protocol.ErrRequestTimedOut), err // a connection broke, and there is time left
+	})
 	if err == nil {
 		return resp
 	}
