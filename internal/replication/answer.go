@@ -63,7 +63,7 @@ func (a *answer) lookAt(sh *share, news bool) {
 	p.PartitionIndex, p.CurrentLeader.LeaderEpoch = sh.key.index, int32(sh.Epoch)
 	err := a.hear(sh, &p)
 	switch {
-	case errors.Is(err, protocol.ErrUnknownLeaderEpoch):
+	case errors.Is(err, protocol.ErrUnknownLeaderEpoch) && !sh.partition.Gone(): // none begins for one that moved away
 		return // the epoch begins here soon: its metadata is on the way
 	case err != nil:
 		sh.leave() // whatever is there the next time

@@ -106,3 +106,34 @@ func TestKafka2143(t *testing.T) {
 		s.want(0, 5, 5)
 	})
 }
+
+// TestAPartitionComesBack: a partition moves away from its leader, and back. A follower's session outlives the
+// leader's first replica, and must not wait for that one to lead again.
+func TestAPartitionComesBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.three()
+		w.lead(1)
+		leader := w.leader()
+		ask := func(at int32) { // as broker 2, which says nothing in between
+			t.Helper()
+			resp, err := leader.handlers[protocol.Fetch](t.Context(), 2, fetch(leader.replica().TopicID, 1000, at,
+				w.store.Image().Broker(2).Epoch, int32(w.partition(0).LeaderEpoch), 100))
+			if err != nil || len(resp.(*protocol.FetchResponse).Responses) != 1 {
+				t.Fatalf("the follower gets no answer for the partition: %v", err)
+			}
+		}
+		ask(0)
+		for _, replicas := range [][]int32{{2, 3}, {1, 2, 3}} {
+			leader.client.AlterPartitionReassignments(t.Context(), &protocol.AlterPartitionReassignmentsRequest{
+				TimeoutMs: 1000, AllowReplicationFactorChange: true,
+				Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
+					Name: "t", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: replicas}},
+				}},
+			})
+			w.until("moved", func() bool { return len(w.partition(0).ISR) == len(replicas) })
+		}
+		w.lead(1)
+		ask(1)
+	})
+}
