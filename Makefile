@@ -41,7 +41,7 @@ isolation:
 	go test ./internal/sim -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=20
 
 # Three brokers with 10,000 partitions: how long clients wait when one is killed, stopped or paused, 200 times each.
-# It takes four hours; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.
+# It takes over an hour; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.
 FAILOVERS ?= 200
 failovers: build
 	go test ./internal/sim -run ManyPartitions -v -timeout 10h -faults.partitions=10000 \
