@@ -24,14 +24,15 @@ type assignments struct{ n *Node }
 // again without the log dir.
 func (a assignments) keep(ctx context.Context) error {
 	n := a.n
-	for seen, failed := n.store.Image().Index(), false; ; {
+	for seen, failed := uint64(0), false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(pulse.In(assignEvery)):
 		}
-		index := n.store.Image().Index()
-		if index == seen {
+		index := n.store.Applied()
+		// A new replica has no log dir until its log is made, which takes seconds if there are thousands.
+		if index == seen || n.replicas.Settle(ctx) != nil {
 			continue
 		}
 		err := a.tell(ctx)

@@ -2,6 +2,8 @@ package node
 
 import (
 	"runtime"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -13,9 +15,15 @@ import (
 )
 
 // TestTheMetadataKnowsWhereReplicasAre: of a broker with two log dirs, soon after a replica is made, and as soon as
-// a move is over.
+// a move is over. The disk takes longer to make the replica than the broker waits between two looks.
 func TestTheMetadataKnowsWhereReplicasAre(t *testing.T) {
-	env := Env{FS: vfs.NewVolatile()}
+	var slow sync.Once
+	env := Env{FS: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+		if op.Kind == vfs.OpMkdirAll && strings.Contains(op.Path, "t-0") {
+			slow.Do(func() { time.Sleep(2 * assignEvery) })
+		}
+		return nil
+	})}
 	cfg := config.Map{"log.dirs": "/a,/b"}
 	n := run(t, env, cfg)
 	create(t, n.Addr(), "t")
