@@ -6,6 +6,8 @@
 //
 // It copies a few files of the toolchain to DIR, changes some lines, and prints the name of the list that
 // go build and go test expect. It fails if a line isn't there: another toolchain needs other changes.
+//
+// It is for simulations alone: such a program believes every signature, and its TLS keeps nothing secret.
 package main
 
 import (
@@ -14,11 +16,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
-// changes are what makes two runs differ otherwise.
-var changes = []struct{ file, old, new string }{
+// change replaces some text in a file of the toolchain.
+type change struct{ file, old, new string }
+
+// repeatable changes what makes two runs differ otherwise.
+var repeatable = []change{
 	// The system gives each process other random numbers. Hashes of all kinds begin with them.
 	{"runtime/rand.go", "\tglobalRand.state.Init(*seed)\n", "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
 	// The order of maps, of ready cases of a select, and of timers for the same time have random numbers of
@@ -54,6 +60,26 @@ func drawn() uint64 {
 	{"runtime/proc.go", "const haveSysmon = GOARCH != \"wasm\"\n", "const haveSysmon = false\n"},
 }
 
+// quick leaves out work that is half of a history and decides nothing in it.
+var quick = []change{
+	// Nodes shake hands some hundred times. The messages stay, and the arithmetic of curves goes.
+	{"crypto/tls/defaults.go", "case tlsmlkem.Value() == \"0\":\n", "case true:\n"},
+	{"crypto/ecdh/x25519.go", "\tvar e [32]byte\n", `	for i := range dst {
+		dst[i] = scalar[i] ^ point[i]
+	}
+	return
+	var e [32]byte
+`},
+	{
+		"crypto/ed25519/ed25519.go",
+		"\treturn VerifyWithOptions(publicKey, message, sig, &Options{Hash: crypto.Hash(0)}) == nil\n", "\treturn true\n",
+	},
+	{"crypto/internal/fips140/ed25519/ed25519.go", "\tmh := sha512.New()\n", "\treturn signature\n\tmh := sha512.New()\n"},
+	// The runtime learns how large stacks get when it collects garbage, which it doesn't here.
+	{"runtime/stack.go", "var startingStackSize uint32 = fixedStack\n", "var startingStackSize uint32 = 16 << 10\n"},
+	{"runtime/stack.go", "\tstartingStackSize = uint32(round2(int32(avg)))\n", ""},
+}
+
 func main() {
 	if len(os.Args) != 2 {
 		fmt.Fprintln(os.Stderr, "usage: overlay DIR")
@@ -81,9 +107,9 @@ func write(dir string) (string, error) {
 		return "", err
 	}
 	replace := make(map[string]string) // names of the toolchain's files, and of the changed ones
-	for _, c := range changes {
+	for _, c := range slices.Concat(repeatable, quick) {
 		original := filepath.Join(strings.TrimSpace(string(root)), "src", c.file)
-		changed := filepath.Join(dir, filepath.Base(c.file))
+		changed := filepath.Join(dir, strings.ReplaceAll(c.file, "/", "-"))
 		from := original
 		if replace[original] != "" {
 			from = changed // for the second time
