@@ -36,9 +36,9 @@ histories:
 	go test ./internal/sim -run 'TestHistories$$' -v -timeout 0 -faults.histories=$(LASTS) -faults.nodes=$(NODES) -faults.seed=$(SEED) \
 		$(if $(QUIET),-faults.quiet) -artifacts -outputdir $(HISTORIES)
 
-# Brokers on hosts of their own that are cut off from the others, both ways and one way, 20 times each: ten minutes.
+# Brokers on hosts of their own with 10,000 partitions, cut off from the others both ways and one way, 204 times: half an hour.
 isolation:
-	go test ./internal/sim -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=20
+	go test ./internal/sim -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=34 -faults.partitions=10000
 
 # Three brokers with 10,000 partitions: how long clients wait when one is killed, stopped or paused, 200 times each.
 # It takes over an hour; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.

@@ -14,7 +14,7 @@ var (
 	RestartsFlag  = flag.Int("faults.restarts", 0, "restarts of TestRestartCampaign")
 	failoversFlag = flag.Int("faults.failovers", 0,
 		"controllers that TestFailover kills, and departures of each kind of TestManyPartitions")
-	partitionsFlag = flag.Int("faults.partitions", 0, "partitions of TestManyPartitions")
+	partitionsFlag = flag.Int("faults.partitions", 0, "partitions of TestManyPartitions and TestIsolation")
 	waysFlag       = flag.String("faults.ways", "", "how brokers leave in TestManyPartitions: kill, stop or pause; default: in all ways")
 	idleFlag       = flag.Duration("faults.idle", 0, "time that TestIdleCluster watches brokers")
 	busyFlag       = flag.Duration("faults.busy", 0, "time that TestBusyCluster watches brokers")

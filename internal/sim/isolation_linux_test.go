@@ -13,9 +13,9 @@ func TestIsolation(t *testing.T) {
 		return
 	}
 	h := newHosts(t, 3)
-	c := &crowd{h.cluster(t.TempDir(), 256<<20, config.Map{})}
+	c := &crowd{h.cluster(t.TempDir(), 2<<30, config.Map{})}
 	c.StartAll()
-	c.create("crowd", 1, 9)
+	c.populate()
 	c.settle()
 	// others has what a broker sends to the others arrive, and what they send to it.
 	others := func(sent, heard bool) func(*Process) {

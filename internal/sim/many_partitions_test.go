@@ -43,10 +43,8 @@ func departures(t *testing.T) []departure {
 // begin transactions. Each partition has replicas on all three brokers. With -faults.failovers it measures
 // how long clients wait, as often as -timeout allows: docs/faults.md.
 func TestManyPartitions(t *testing.T) {
-	topics := max(*partitionsFlag/100, 3)
-	each := max(*partitionsFlag/topics, 10)
 	c := &crowd{Cluster: NewCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3"})}
-	t.Logf("%d topics of %d partitions each take records after %v", topics, each, c.create("crowd", topics, each))
+	c.populate()
 	c.settle()
 	probers := c.probers("crowd-0")
 	stop := make(chan struct{})
@@ -202,6 +200,14 @@ func (c *crowd) spread(of func(name string) *prober) (all []*prober) {
 		}
 	}
 	return all
+}
+
+// populate creates as many partitions as -faults.partitions asks for, and 30 at least.
+func (c *crowd) populate() {
+	c.t.Helper()
+	topics := max(*partitionsFlag/100, 3)
+	each := max(*partitionsFlag/topics, 10)
+	c.t.Logf("%d topics of %d partitions each take records after %v", topics, each, c.create("crowd", topics, each))
 }
 
 // create creates topics in one request, and returns how long it took until all their partitions took a
