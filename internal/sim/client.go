@@ -142,12 +142,22 @@ func (c *Client) Produce(tp Partition, batch []byte, acks int16) (int64, error) 
 type Fetched struct {
 	Start, High int64
 	Records     []byte
+	Aborted     []protocol.FetchResponseAbortedTransaction
 }
 
 // Fetch reads batches from an offset on, without waiting for more.
 func (c *Client) Fetch(tp Partition, from int64, maxBytes int32) (Fetched, error) {
+	return c.fetch(tp, from, maxBytes, 0)
+}
+
+// FetchCommitted is Fetch with read_committed.
+func (c *Client) FetchCommitted(tp Partition, from int64, maxBytes int32) (Fetched, error) {
+	return c.fetch(tp, from, maxBytes, 1)
+}
+
+func (c *Client) fetch(tp Partition, from int64, maxBytes int32, isolation int8) (Fetched, error) {
 	rq := protocol.FetchRequest{
-		ReplicaId: -1, MaxWaitMs: 0, MinBytes: 0, MaxBytes: maxBytes,
+		ReplicaId: -1, MaxWaitMs: 0, MinBytes: 0, MaxBytes: maxBytes, IsolationLevel: isolation,
 		SessionEpoch: -1, Topics: []protocol.FetchRequestFetchTopic{{
 			Topic: tp.Topic, Partitions: []protocol.FetchRequestFetchPartition{{
 				Partition: tp.Index, CurrentLeaderEpoch: -1, FetchOffset: from,
@@ -164,7 +174,7 @@ func (c *Client) Fetch(tp Partition, from int64, maxBytes int32) (Fetched, error
 		return Fetched{}, fmt.Errorf("fetch: code %d, %d topics", rs.ErrorCode, len(rs.Responses))
 	}
 	p := &rs.Responses[0].Partitions[0]
-	out := Fetched{Start: p.LogStartOffset, High: p.HighWatermark}
+	out := Fetched{Start: p.LogStartOffset, High: p.HighWatermark, Aborted: p.AbortedTransactions}
 	for _, r := range p.Records {
 		out.Records = append(out.Records, r.Bytes...)
 	}

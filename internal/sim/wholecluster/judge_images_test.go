@@ -1,6 +1,7 @@
 package wholecluster
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -93,11 +94,11 @@ func (j *imageJudge) advanceLocked(next *metadata.Image) {
 	j.newest = next
 }
 
-// minInSync is what the topic asks for. The topics of these tests name it, or have one replica.
+// minInSync is what the topic asks for, or else two.
 func minInSync(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) int {
 	own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
 	n, _ := strconv.Atoi(own["min.insync.replicas"])
-	return min(max(n, 1), len(p.Replicas)-len(p.Adding))
+	return min(cmp.Or(n, 2), len(p.Replicas)-len(p.Adding))
 }
 
 // brokenBy returns the invariant that a change of a partition breaks, "" if it breaks none.

@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/sim"
 )
 
 // logJudge keeps a ledger of all that was committed in one topic. After each event it waits until all nodes are at
@@ -31,7 +32,7 @@ type logJudge struct {
 // ledger is what was committed in a partition, as any broker or client has learned it.
 type ledger struct {
 	batches   map[record.Offset]entry
-	sequences map[[2]int64]record.Offset // by producer id and sequence number
+	sequences map[[3]int64]record.Offset // by producer id, epoch and sequence number
 	end       record.Offset
 	// An administrator has asked to delete the records below mayStart, and was told that those below mustStart are gone.
 	mayStart, mustStart record.Offset
@@ -61,7 +62,7 @@ type cursor struct {
 func newLogJudge(images *imageJudge) *logJudge {
 	j := &logJudge{images: images, events: make(chan struct{}, 1)}
 	for i := range j.ledgers {
-		j.ledgers[i] = ledger{batches: map[record.Offset]entry{}, sequences: map[[2]int64]record.Offset{}}
+		j.ledgers[i] = ledger{batches: map[record.Offset]entry{}, sequences: map[[3]int64]record.Offset{}}
 	}
 	return j
 }
@@ -216,8 +217,8 @@ func (l *ledger) enter(batches []byte, next, until record.Offset) (record.Offset
 		if !known || was.epoch < 0 {
 			l.batches[at] = is
 		}
-		if b.HasProducerID() {
-			sequence := [2]int64{int64(b.ProducerID()), int64(b.BaseSequence())}
+		if b.HasProducerID() && !b.IsControl() {
+			sequence := [3]int64{int64(b.ProducerID()), int64(b.ProducerEpoch()), int64(b.BaseSequence())}
 			if first, ok := l.sequences[sequence]; ok && first != at {
 				return next, fmt.Errorf("one batch of an idempotent producer is at the offsets %d and %d", first, at)
 			}
@@ -244,4 +245,19 @@ func (j *logJudge) end(partition int32) record.Offset {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.ledgers[partition].end
+}
+
+// knowingLeader returns the leader of a partition if that has heard of its leader epoch, or else NoLeader.
+func (j *logJudge) knowingLeader(tp sim.Partition) metadata.BrokerID {
+	decided := j.images.image().Topic(tp.Topic).Partitions[tp.Index]
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, p := range j.processes {
+		if own, err := p.replicas.ByName(tp.Topic, tp.Index); err == nil && p.store.Self() == decided.Leader {
+			if _, epoch := own.Leader(); epoch == decided.LeaderEpoch {
+				return decided.Leader
+			}
+		}
+	}
+	return metadata.NoLeader
 }

@@ -25,20 +25,25 @@ type stubbornClient struct {
 	r    *rand.Rand
 	tp   sim.Partition
 	conn *sim.Client // nil: it has none
+	at   *Machine    // where conn goes
 }
 
 func (h *replicated) client(partition int32) *stubbornClient {
-	return &stubbornClient{replicated: h, r: h.stream(), tp: sim.TP(replicatedTopic, partition)}
+	return h.clientOf(sim.TP(replicatedTopic, partition))
+}
+
+func (h *replicated) clientOf(tp sim.Partition) *stubbornClient {
+	return &stubbornClient{replicated: h, r: h.stream(), tp: tp}
 }
 
 // try runs f on the client's connection. A new connection goes to the leader, or sometimes to another broker.
 func (c *stubbornClient) try(f func(*sim.Client) error) (err error) {
 	if c.conn == nil {
-		to := c.Machines[c.r.IntN(len(c.Machines))]
-		if leader := c.leader(c.tp.Index); leader != nil && c.r.IntN(4) > 0 {
-			to = leader
+		c.at = c.Machines[c.r.IntN(len(c.Machines))]
+		if leader := c.leader(c.tp); leader != nil && c.r.IntN(4) > 0 {
+			c.at = leader
 		}
-		if c.conn, err = to.connect(); err != nil {
+		if c.conn, err = c.at.connect(); err != nil {
 			return err
 		}
 		c.conn.Patience = c.upTo(8*time.Second) + time.Second
@@ -71,7 +76,7 @@ func (c *stubbornClient) batch(id int64, sequence int32) record.Batch {
 
 // produce sends each batch with acks=all until it is acknowledged. The producer is idempotent unless records are
 // deleted: a new replica doesn't know a producer whose batches are all gone.
-func (c *stubbornClient) produce(ctx context.Context) {
+func (c *stubbornClient) produce(ctx context.Context, acknowledged func()) {
 	defer c.close()
 	id, sequence := int64(-1), int32(0)
 	for c.tp.Index != trimmedPartition && id < 0 && wait(ctx, 100*time.Millisecond) {
@@ -92,13 +97,18 @@ func (c *stubbornClient) produce(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		b.SetBaseOffset(record.Offset(at))
-		b.SetLeaderEpoch(-1)
-		c.told(b, at)
-		c.acknowledged[c.tp.Index].Add(1)
+		c.acknowledged(b, at)
+		acknowledged()
 		sequence += b.Count()
 		b = c.batch(id, sequence)
 	}
+}
+
+// acknowledged enters a batch that this client has sent into the ledger.
+func (c *stubbornClient) acknowledged(b record.Batch, at int64) {
+	b.SetBaseOffset(record.Offset(at))
+	b.SetLeaderEpoch(-1)
+	c.told(b, at)
 }
 
 // told enters batches into the ledger, and returns the offset behind them.
@@ -122,13 +132,17 @@ func (c *stubbornClient) scribble(ctx context.Context) {
 	}
 }
 
-// consume reads from leaders and followers, and begins again now and then.
+// consume reads from leaders and followers in both isolation levels, and begins again now and then.
 func (c *stubbornClient) consume(ctx context.Context) {
 	defer c.close()
 	for next := int64(-1); wait(ctx, c.upTo(time.Second)); {
 		err := c.try(func(conn *sim.Client) (err error) {
 			if next < 0 {
 				next, err = conn.Offset(c.tp, -2)
+				return err
+			}
+			if c.r.IntN(4) > 0 {
+				next, err = c.readCommitted(conn, next)
 				return err
 			}
 			f, err := conn.Fetch(c.tp, next, 1<<20)
@@ -152,7 +166,11 @@ func (c *stubbornClient) administer(ctx context.Context) {
 
 // reassign gives a partition two replicas or more, or cancels that.
 func (c *stubbornClient) reassign(conn *sim.Client) error {
-	p := protocol.AlterPartitionReassignmentsRequestReassignablePartition{PartitionIndex: c.r.Int32N(replicatedPartitions)}
+	tp := sim.TP(replicatedTopic, c.r.Int32N(replicatedPartitions))
+	if c.r.IntN(4) == 0 {
+		tp = []sim.Partition{offsetsLog, transactionsLog}[c.r.IntN(2)]
+	}
+	p := protocol.AlterPartitionReassignmentsRequestReassignablePartition{PartitionIndex: tp.Index}
 	if n := []int{0, 2, 3, 3, 3, 4}[c.r.IntN(6)]; n <= len(c.Machines) {
 		for _, i := range c.r.Perm(len(c.Machines))[:n] {
 			p.Replicas = append(p.Replicas, int32(i+1))
@@ -161,7 +179,7 @@ func (c *stubbornClient) reassign(conn *sim.Client) error {
 	return conn.Call(&protocol.AlterPartitionReassignmentsRequest{
 		TimeoutMs: 1000, AllowReplicationFactorChange: true,
 		Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
-			Name: replicatedTopic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{p},
+			Name: tp.Topic, Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{p},
 		}},
 	}, 1, &protocol.AlterPartitionReassignmentsResponse{})
 }

@@ -3,6 +3,8 @@ package wholecluster
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"slices"
@@ -15,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/sim"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -25,9 +28,10 @@ const (
 	trimmedPartition     = 0 // the one whose records are deleted
 )
 
-// TestReplicatedCampaign disturbs clusters of three to five nodes whose partitions have replicas, while clients write and
-// read, and an administrator moves partitions. The invariants of docs/faults.md have to hold after every event. When
-// all is well again, all replicas have to come in sync, and all producers have to go on.
+// TestReplicatedCampaign disturbs clusters of three to five nodes whose partitions have replicas, while clients write, read
+// and commit offsets, in transactions and without, and an administrator moves partitions. The invariants of docs/faults.md
+// have to hold after every event. When all is well again, all replicas have to come in sync, all clients have to go on,
+// and all transactions have to end.
 func TestReplicatedCampaign(t *testing.T) {
 	for n := range uint64(cmp.Or(*sim.ClustersFlag, 8)) {
 		play(t, *sim.SeedFlag+n, replicatedHistory)
@@ -37,24 +41,32 @@ func TestReplicatedCampaign(t *testing.T) {
 // replicated is one history.
 type replicated struct {
 	*Cluster
-	r            *rand.Rand // of the faults
-	judge        *logJudge
-	acknowledged [replicatedPartitions]atomic.Int64
+	r         *rand.Rand // of the faults
+	judge     *logJudge
+	outcomes  *outcomes
+	successes map[string]*atomic.Int64 // by client
 
-	durable   bool     // the topic has flush.messages=1, so a power cut takes nothing that is committed
+	durable   bool     // all topics have flush.messages=1, so a power cut takes nothing that is committed
 	forgetful *Machine // has lost records, and wasn't seen in sync since; nil: none
 	wiped     bool     // a disk was lost. A second one could cost the majority of votes
 }
 
 func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	r := rand.New(rand.NewPCG(seed, 11))
-	h := &replicated{r: r, durable: r.IntN(4) == 0}
+	h := &replicated{r: r, durable: r.IntN(4) == 0, successes: map[string]*atomic.Int64{}}
 	h.Cluster = New(t, seed, []int{3, 3, 4, 5}[r.IntN(4)], config.Map{
 		"metadata.log.max.record.bytes.between.snapshots": []string{"1000", fiftyEntries}[r.IntN(2)],
 		"replica.lag.time.max.ms":                         []string{"2000", "30000"}[r.IntN(2)],
+		// The coordinators' logs are compacted several times in a history.
+		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
+		"log.roll.ms": "5000", "log.cleaner.backoff.ms": "2000", "log.cleaner.min.cleanable.ratio": "0.01",
 	})
+	if h.durable {
+		h.configs["log.flush.interval.messages"] = "1"
+	}
 	defer h.traced(trace)()
 	h.judge = newLogJudge(h.judgeImages())
+	h.outcomes = newOutcomes(h.judge.images.fail)
 	h.equip = h.roughen
 	h.startNumbered(t)
 	h.create()
@@ -64,12 +76,7 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	running.Go(func() { h.judge.watch(ctx) })
-	for i := range int32(replicatedPartitions) {
-		producer, scribbler, consumer := h.client(i), h.client(i), h.client(i)
-		running.Go(func() { producer.produce(ctx) })
-		running.Go(func() { scribbler.scribble(ctx) })
-		running.Go(func() { consumer.consume(ctx) })
-	}
+	h.startClients(ctx, &running)
 	disturbed, calm := context.WithCancel(ctx)
 	administrator := h.client(trimmedPartition)
 	running.Go(func() { administrator.administer(disturbed) })
@@ -87,9 +94,51 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	h.heal()
 	h.serves(t)
 	h.await("all replicas are in sync", h.whole)
-	for i := range h.acknowledged {
-		before := h.acknowledged[i].Load()
-		h.await("all producers go on", func() bool { return h.acknowledged[i].Load() > before })
+	for name, count := range h.successes {
+		before := count.Load()
+		h.await(name+" goes on", func() bool { return count.Load() > before })
+	}
+	for _, i := range transacted {
+		h.readEverywhere(i)
+	}
+}
+
+func (h *replicated) startClients(ctx context.Context, running *sync.WaitGroup) {
+	start := func(name string, run func(context.Context, func())) {
+		count := new(atomic.Int64)
+		h.successes[name] = count
+		running.Go(func() { run(ctx, func() { count.Add(1) }) })
+	}
+	for i := range int32(replicatedPartitions) {
+		start(fmt.Sprint("the producer of partition ", i), h.client(i).produce)
+		scribbler, consumer := h.client(i), h.client(i)
+		running.Go(func() { scribbler.scribble(ctx) })
+		running.Go(func() { consumer.consume(ctx) })
+	}
+	start("transactional producer a", h.transactor("a").run)
+	start("transactional producer b", h.transactor("b").run)
+	start("the group", h.clientOf(offsetsLog).commit)
+}
+
+// readEverywhere reads all that a partition has now from each of its replicas, with read_committed.
+func (h *replicated) readEverywhere(partition int32) {
+	c, end := h.client(partition), int64(h.judge.end(partition))
+	replicas := func() []metadata.BrokerID {
+		return h.judge.images.image().Topic(replicatedTopic).Partitions[partition].Replicas
+	}
+	for _, id := range replicas() {
+		c.at = h.Machines[id-1]
+		conn, err := c.at.connect()
+		sim.Must(h.t, err)
+		defer conn.Close()
+		next := int64(0)
+		h.await(fmt.Sprintf("all transactions of %v have ended at broker %d", c.tp, id), func() bool {
+			for from := int64(-1); from < next; {
+				from = next
+				next, _ = c.readCommitted(conn, from) // an error reads nothing
+			}
+			return next >= end || !slices.Contains(replicas(), id) // the administrator's last word may come late
+		})
 	}
 }
 
@@ -105,17 +154,19 @@ func (h *replicated) roughen(r *run, env *node.Env) {
 	h.judge.equip(r, env)
 }
 
+// create makes the topic, and has those of the coordinators made.
 func (h *replicated) create() {
-	configs := map[string]string{"min.insync.replicas": "2", "segment.ms": "5000"}
-	if h.durable {
-		configs["flush.messages"] = "1"
-	}
+	h.Note("the brokers have %v", h.configs)
 	c := h.client(0)
 	defer c.close()
-	h.await("the topic is there", func() bool {
-		err := c.try(func(conn *sim.Client) error { return conn.CreateTopic(replicatedTopic, replicatedPartitions, configs) })
-		h.Note("the topic is created with %v: %v", configs, err)
-		return h.leader(0) != nil
+	h.await("the topics are there", func() bool {
+		h.Note("the topics are created: %v", c.try(func(conn *sim.Client) error {
+			return errors.Join(
+				conn.CreateTopic(replicatedTopic, replicatedPartitions, map[string]string{"min.insync.replicas": "2"}),
+				conn.Call(&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"a"}}, 4, &protocol.FindCoordinatorResponse{}),
+				conn.Call(&protocol.FindCoordinatorRequest{CoordinatorKeys: []string{"a"}, KeyType: 1}, 4, &protocol.FindCoordinatorResponse{}))
+		}))
+		return h.leader(c.tp) != nil && h.leader(offsetsLog) != nil && h.leader(transactionsLog) != nil
 	})
 }
 
@@ -138,19 +189,24 @@ func (h *replicated) await(what string, is func() bool) {
 }
 
 // leader returns the machine that leads a partition, nil if none does.
-func (h *replicated) leader(partition int32) *Machine {
-	t := h.judge.images.image().Topic(replicatedTopic)
-	if t == nil || t.Partitions[partition].Leader == metadata.NoLeader {
+func (h *replicated) leader(tp sim.Partition) *Machine {
+	t := h.judge.images.image().Topic(tp.Topic)
+	if t == nil || t.Partitions[tp.Index].Leader == metadata.NoLeader {
 		return nil
 	}
-	return h.Machines[t.Partitions[partition].Leader-1]
+	return h.Machines[t.Partitions[tp.Index].Leader-1]
 }
 
 // whole reports whether all replicas are in sync, and no partition moves.
 func (h *replicated) whole() bool {
-	return !slices.ContainsFunc(h.judge.images.image().Topic(replicatedTopic).Partitions, func(p *metadata.Partition) bool {
-		return len(p.ISR) < len(p.Replicas) || len(p.Adding)+len(p.Removing) > 0
-	})
+	for t := range h.judge.images.image().Topics() {
+		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool {
+			return len(p.ISR) < len(p.Replicas) || len(p.Adding)+len(p.Removing) > 0
+		}) {
+			return false
+		}
+	}
+	return true
 }
 
 // disturb does one thing to a machine, or to the network.
