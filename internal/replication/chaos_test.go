@@ -5,8 +5,10 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -51,28 +53,65 @@ type history struct {
 	read  map[int32]map[int64]string
 }
 
+// idle waits until something is about to go wrong or the controller has decided something, and now and then
+// for less. Records that are written between such moments take time, and show nothing new.
+func (w *world) idle(ctx context.Context) bool {
+	w.mu.Lock()
+	decided, stirred := w.grown, w.stirred
+	w.mu.Unlock()
+	select {
+	case <-decided:
+		time.Sleep(time.Duration(w.n(40_000)) * time.Microsecond) // brokers hear of it meanwhile
+	case <-stirred:
+	case <-time.After(time.Duration(w.n([]int{5, 4000, 4000}[w.n(3)])) * time.Millisecond):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// stir wakes all clients, and returns while their records are on the way.
+func (w *world) stir() {
+	w.mu.Lock()
+	close(w.stirred)
+	w.stirred = make(chan struct{})
+	w.mu.Unlock()
+	time.Sleep(time.Duration(w.n(6000)) * time.Microsecond)
+}
+
+// seemingLeader is one of the replicas of a partition that believe that they lead, nil if none does.
+func (w *world) seemingLeader(index int32) *replica.Partition {
+	var all []*replica.Partition
+	for _, b := range w.alive() {
+		if p, err := b.replicas.ByName("t", index); err == nil && p.Stats().Leading {
+			all = append(all, p)
+		}
+	}
+	if len(all) == 0 {
+		return nil
+	}
+	return all[w.n(len(all))]
+}
+
 // produce writes records one after the other, to whoever seems to lead.
 func (w *world) produce(ctx context.Context, who int, partitions int, h *history) {
-	for i := 0; ctx.Err() == nil; i++ {
-		time.Sleep(time.Duration(w.n(20)) * time.Millisecond)
-		b, index := w.someone(), int32(w.n(partitions))
-		if b == nil {
-			continue
-		}
-		p, err := b.replicas.ByName("t", index)
-		if err != nil {
+	build := record.NewBuilder(record.None, 0)
+	for i := 0; w.idle(ctx); i++ {
+		index := int32(w.n(partitions))
+		p := w.seemingLeader(index)
+		if p == nil {
 			continue
 		}
 		value := fmt.Sprint(who, "-", i)
-		build := record.NewBuilder(record.None, 0)
+		all := w.n(4) > 0 // with acks=1 a leader takes records though too few are in sync
+		build.Reset()
 		build.Append(1000, nil, []byte(value))
-		a, err := p.Append(build.Build(), nil, replica.AppendOptions{
-			Version: 12, AllISR: true, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
+		a, err := p.Append(slices.Clone(build.Build()), nil, replica.AppendOptions{
+			Version: 12, AllISR: all, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
 		})
-		if err == nil {
-			err = p.AwaitCommitted(ctx, a, time.Now().Add(time.Duration(w.n(3000))*time.Millisecond))
+		if err != nil || !all {
+			continue
 		}
-		if err == nil {
+		if p.AwaitCommitted(ctx, a, time.Now().Add(time.Duration(w.n(3000))*time.Millisecond)) == nil {
 			h.mu.Lock()
 			h.acked[index][int64(a.First)] = value
 			h.mu.Unlock()
@@ -83,14 +122,10 @@ func (w *world) produce(ctx context.Context, who int, partitions int, h *history
 // consume reads what leaders show, and wants to see the same again later.
 func (w *world) consume(ctx context.Context, partitions int, h *history) {
 	at := make([]record.Offset, partitions)
-	for ctx.Err() == nil {
-		time.Sleep(time.Duration(w.n(50)) * time.Millisecond)
-		b, index := w.someone(), w.n(partitions)
-		if b == nil {
-			continue
-		}
-		p, err := b.replicas.ByName("t", int32(index))
-		if err != nil {
+	for w.idle(ctx) {
+		index := w.n(partitions)
+		p := w.seemingLeader(int32(index))
+		if p == nil {
 			continue
 		}
 		if w.n(20) == 0 {
@@ -162,9 +197,10 @@ func play(t *testing.T, seed uint64, trace io.Writer) {
 		clients.Go(func() { w.produce(ctx, who, partitions, h) })
 	}
 	clients.Go(func() { w.consume(ctx, partitions, h) })
+	clients.Go(func() { w.watch(ctx) })
 	w.faults(durable)
-	w.until("whole", func() bool { return w.whole(partitions) })
-	time.Sleep(2 * time.Second)
+	w.until("whole", func() bool { return w.whole(partitions) && w.allRegistered() })
+	w.stir()
 	cancel()
 	clients.Wait()
 	w.until("alike", w.alike)
@@ -175,21 +211,27 @@ func play(t *testing.T, seed uint64, trace io.Writer) {
 // lose their power. Of another only one replica may lose something at a time.
 func (w *world) faults(durable bool) {
 	off := make(map[int]*vfs.Mem)
+	forgetful := 0 // has lost its power, and wasn't seen in sync since
 	for range 12 {
-		time.Sleep(time.Duration(w.n(3000)) * time.Millisecond)
+		// Short pauses let a fault meet the election or the truncation that the last one has caused.
+		time.Sleep(time.Duration(w.n([]int{50, 500, 1000, 5000}[w.n(4)])) * time.Millisecond)
+		w.stir()
+		if w.whole(partitions) && w.allRegistered() {
+			forgetful = 0
+		}
 		id := 1 + w.n(3)
 		fs, dead := off[id]
 		switch what := w.n(10); {
 		case dead:
 			delete(off, id)
 			w.start(metadata.BrokerID(id), fs)
-		case durable && what < 6 || what < 3 && w.whole(partitions) && len(off) == 0:
+		case durable && what < 6 || what < 3 && (forgetful == 0 || forgetful == id):
 			policies := vfs.Policies()
-			off[id] = w.kill(metadata.BrokerID(id), policies[w.n(len(policies))])
+			off[id], forgetful = w.kill(metadata.BrokerID(id), policies[w.n(len(policies))]), id
+		case what < 5:
+			off[id] = w.kill(metadata.BrokerID(id), vfs.Written)
 		case what < 6:
-			if len(off) < 2 {
-				off[id] = w.kill(metadata.BrokerID(id), vfs.Written)
-			}
+			w.start(metadata.BrokerID(id), w.kill(metadata.BrokerID(id), vfs.Written))
 		case what < 7: // leaders move though nothing is wrong
 			if b := w.someone(); b != nil {
 				b.client.ElectLeaders(w.Context(), &protocol.ElectLeadersRequest{TimeoutMs: 1000})
@@ -205,6 +247,55 @@ func (w *world) faults(durable bool) {
 		w.heal(metadata.BrokerID(id))
 		if fs, dead := off[id]; dead {
 			w.start(metadata.BrokerID(id), fs)
+		}
+	}
+}
+
+// allRegistered tells whether all three brokers run, and the metadata speaks of their present processes.
+func (w *world) allRegistered() bool {
+	img := w.store.Image()
+	return len(slices.DeleteFunc(w.alive(), func(b *broker) bool { return !b.registeredIn(img) })) == 3
+}
+
+func (b *broker) registeredIn(img *metadata.Image) bool {
+	known := img.Broker(b.id)
+	return known != nil && known.Epoch == b.client.BrokerEpoch()
+}
+
+// judge wants a replica that may lead to have all that any replica has seen committed (I1, I2, I9), and the
+// leader to wait for it (I3).
+func (w *world) judge(committed *[partitions]record.Offset) {
+	img, alive := w.store.Image(), w.alive()
+	for i, decided := range img.Topic("t").Partitions {
+		candidates := slices.Concat(decided.ISR, decided.ELR)
+		for _, b := range alive {
+			p, err := b.replicas.ByName("t", decided.ID)
+			if err != nil || p.Log() == nil || !b.registeredIn(img) {
+				continue
+			}
+			s := p.Stats()
+			committed[i] = max(committed[i], s.HighWatermark)
+			if slices.Contains(candidates, b.id) && s.Log.End() < committed[i] {
+				w.Errorf("broker %d ends at %d, and all below %d is committed in %+v", b.id, s.Log.End(), committed[i], decided)
+			}
+			if _, epoch := p.Leader(); s.Leading && epoch == decided.LeaderEpoch &&
+				slices.ContainsFunc(candidates, func(id metadata.BrokerID) bool { return !s.InSync.Counts(id) }) {
+				w.Errorf("broker %d waits for %+v alone in %+v", b.id, s.InSync, decided)
+			}
+		}
+	}
+}
+
+// watch judges after each event, when all brokers are at rest, until ctx ends or a fault is found.
+func (w *world) watch(ctx context.Context) {
+	var committed [partitions]record.Offset
+	for !w.Failed() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.events:
+			synctest.Wait()
+			w.judge(&committed)
 		}
 	}
 }

@@ -37,6 +37,8 @@ type world struct {
 	rnd     *rand.Rand
 	entries [][]metadata.Record
 	grown   chan struct{} // closed when there is another entry
+	stirred chan struct{} // closed when something is about to go wrong
+	events  chan struct{} // has room for one: a call has ended, or there is another entry
 	brokers map[metadata.BrokerID]*broker
 	ended   sync.WaitGroup
 	logger  *slog.Logger
@@ -75,12 +77,17 @@ const (
 	testLag     = 4 * time.Second
 )
 
+// unread are the metrics of all brokers. Making them takes as long as the rest of a start.
+var unread = metrics.New(metrics.Options{
+	APIName: func(int16) string { return "" }, ErrorName: func(int16) string { return "" },
+})
+
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{
 		T: t, rnd: rand.New(rand.NewPCG(seed, 1)), store: metadata.NewStore(),
 		handlers: make(map[protocol.Key]cluster.Handler), grown: make(chan struct{}),
 		brokers: make(map[metadata.BrokerID]*broker), logger: slog.New(slog.DiscardHandler),
-		trace: io.Discard,
+		trace: io.Discard, stirred: make(chan struct{}), events: make(chan struct{}, 1),
 	}
 	if testing.Verbose() {
 		w.logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -138,7 +145,15 @@ func (w *world) ProposeIn(_ context.Context, _ uint64, records []metadata.Record
 	w.grown = make(chan struct{})
 	w.mu.Unlock()
 	w.store.Publish(next, delta, index)
+	w.event()
 	return index, nil
+}
+
+func (w *world) event() {
+	select {
+	case w.events <- struct{}{}:
+	default:
+	}
 }
 
 func (w *world) Barrier(context.Context) error                     { return nil }
@@ -195,9 +210,7 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	b.replicas = replica.New(replica.Options{
 		Store: b.store, Dirs: b.dirs, Broker: brokerConfig, Logger: w.logger, TailRing: 1 << 16,
 		Serving: b.session.Serving, MaxLag: testLag, Turned: b.moves.Turned,
-		Metrics: metrics.New(metrics.Options{
-			APIName: func(int16) string { return "" }, ErrorName: func(int16) string { return "" },
-		}),
+		Metrics: unread,
 	})
 	b.store.Subscribe(b.publish)
 	w.mu.Lock()
@@ -300,7 +313,8 @@ func (b *broker) learn() {
 func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (cluster.Answer,
 	error,
 ) {
-	lose := b.n(400)
+	defer b.event()
+	lose := b.n(100)
 	if b.calm.Load() {
 		lose = -1
 	}
