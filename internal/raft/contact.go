@@ -1,8 +1,10 @@
 package raft
 
 import (
+	"cmp"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	hraft "github.com/hashicorp/raft"
@@ -50,9 +52,47 @@ func (l *link) elect() {
 	}
 }
 
+// RequestPreVote asks whether a server would vote for this one. A server refuses while it believes in its leader. If it
+// gives that up and has less of the log, it is asked again. Otherwise both would wait for the next round, a second or two.
+func (l *link) RequestPreVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestPreVoteRequest,
+	resp *hraft.RequestPreVoteResponse,
+) error {
+	ask := func() error { return l.Transport.RequestPreVote(id, to, args, resp) }
+	before := l.follower(id).rival
+	if err := onNewWire(ask); err != nil || resp.Granted || resp.Term > args.Term {
+		return err
+	}
+	for over := time.After(l.round); ; {
+		news := l.answers.wait()
+		if rival := l.follower(id).rival; rival != nil && rival != before && hasLess(rival, args) {
+			return onNewWire(ask)
+		}
+		select {
+		case <-news:
+		case <-over:
+			return nil
+		case <-l.ending:
+			return nil
+		}
+	}
+}
+
+// hasLess reports whether one candidate's log is behind another one's.
+func hasLess(one, other *hraft.RequestPreVoteRequest) bool {
+	return cmp.Or(cmp.Compare(one.LastLogTerm, other.LastLogTerm), cmp.Compare(one.LastLogIndex, other.LastLogIndex)) < 0
+}
+
+// noteRival notes that another server wants to be elected.
+func (l *link) noteRival(m *hraft.RequestPreVoteRequest) {
+	defer l.answers.wake()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.peerLocked(hraft.ServerID(m.ID)).rival = m
+}
+
 // handOver has the voter that has the most of the log ask for votes, because this server leads no more. The others
 // may hear it though it doesn't hear them, and would wait for its heartbeats first.
-func (l *link) handOver(servers []hraft.Server, self hraft.ServerID) {
+func (l *link) handOver(servers []hraft.Server, self hraft.ServerID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var next hraft.Server
@@ -66,17 +106,34 @@ func (l *link) handOver(servers []hraft.Server, self hraft.ServerID) {
 		return
 	}
 	l.done.Go(func() {
-		_ = l.TimeoutNow(next.ID, next.Address, &hraft.TimeoutNowRequest{RPCHeader: hraft.RPCHeader{
-			ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(self), Addr: l.EncodePeer(self, l.LocalAddr()),
-		}}, new(hraft.TimeoutNowResponse)) // it is lost if nobody can be reached
+		_ = l.handOverTo(next, self, term) // it is lost if nobody can be reached
 	})
 }
 
-// mayHandOver reports whether the server that hands its leadership over to this one is its leader. The message may
-// have been on its way for long.
+// TimeoutNow is how Raft hands the leadership over by itself. It doesn't look at the answer.
+func (l *link) TimeoutNow(id hraft.ServerID, to hraft.ServerAddress, args *hraft.TimeoutNowRequest,
+	_ *hraft.TimeoutNowResponse,
+) error {
+	return l.handOverTo(hraft.Server{ID: id, Address: to}, hraft.ServerID(args.ID), l.raft.Load().CurrentTerm())
+}
+
+// handOverTo has a server ask for votes, unless a later term has begun. Raft's message has no field for a term, so
+// the term takes the place of the sender's address, which nobody reads.
+func (l *link) handOverTo(next hraft.Server, self hraft.ServerID, term uint64) error {
+	m := &hraft.TimeoutNowRequest{RPCHeader: hraft.RPCHeader{
+		ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(self), Addr: strconv.AppendUint(nil, term, 10),
+	}}
+	return onNewWire(func() error { return l.Transport.TimeoutNow(next.ID, next.Address, m, new(hraft.TimeoutNowResponse)) })
+}
+
+// mayHandOver reports whether the server that hands its leadership over to this one is its leader, and speaks of
+// this term. TCP may deliver the message long after its sender has given up, and that may lead again by then.
 func (l *link) mayHandOver(m *hraft.TimeoutNowRequest) bool {
 	r := l.raft.Load()
 	if r == nil {
+		return false
+	}
+	if term, err := strconv.ParseUint(string(m.Addr), 10, 64); err == nil && term < r.CurrentTerm() {
 		return false
 	}
 	_, leader := r.LeaderWithID()

@@ -41,11 +41,12 @@ type link struct {
 	leftBehind []protocol.UUID // voters that aren't heard: see isLost
 	log        *slog.Logger
 
-	raft atomic.Pointer[hraft.Raft] // nil until it runs
-	soon time.Duration              // until a server that doesn't answer is tried again
+	raft  atomic.Pointer[hraft.Raft] // nil until it runs
+	soon  time.Duration              // until a server that doesn't answer is tried again
+	round time.Duration              // Timing.Election
 
 	rpcs    chan hraft.RPC
-	answers signal        // a server has answered
+	answers signal        // a server has answered, or asks for votes
 	ending  chan struct{} // closed before Raft ends, so that it waits for no server
 	closing chan struct{} // closed when Raft has ended
 	once    sync.Once
@@ -73,6 +74,8 @@ type peer struct {
 	to       hraft.ServerAddress
 	last     hraft.AppendEntriesRequest // an empty append after the entry match
 	caughtUp time.Time                  // when its log was last seen to be as long as this one's; zero: never
+
+	rival *hraft.RequestPreVoteRequest // how it last asked whether it would be elected; nil: it hasn't
 }
 
 var errMuted = errors.New("the metadata leader is stuck and keeps quiet")
@@ -83,7 +86,7 @@ func newLink(t Transport, o *Options, s *storage, heard func(term, commit uint64
 	l := &link{
 		Transport: t, maxBytes: o.AppendBytes, last: s.logs.LastIndex, heard: heard, leftBehind: s.lostVoters(),
 		log:  o.Log,
-		soon: o.Timing.Beat / 2, rpcs: make(chan hraft.RPC),
+		soon: o.Timing.Beat / 2, round: o.Timing.Election, rpcs: make(chan hraft.RPC),
 		ending: make(chan struct{}), closing: make(chan struct{}),
 		peers: make(map[hraft.ServerID]*peer),
 	}
@@ -109,6 +112,9 @@ func (l *link) receive() {
 				l.heard(a.Term, a.LeaderCommitIndex)
 				// Raft would commit all that is here up to that index, also what the leader hasn't compared yet
 				a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
+			}
+			if m, ok := rpc.Command.(*hraft.RequestPreVoteRequest); ok {
+				l.noteRival(m)
 			}
 			if m, ok := rpc.Command.(*hraft.TimeoutNowRequest); ok && !l.mayHandOver(m) {
 				rpc.Respond(&hraft.TimeoutNowResponse{}, errNotLed)
@@ -274,25 +280,11 @@ func (l *link) InstallSnapshot(id hraft.ServerID, to hraft.ServerAddress,
 	return l.Transport.InstallSnapshot(id, to, args, resp, data)
 }
 
-// RequestPreVote asks whether a server would vote for this one.
-func (l *link) RequestPreVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestPreVoteRequest,
-	resp *hraft.RequestPreVoteResponse,
-) error {
-	return onNewWire(func() error { return l.Transport.RequestPreVote(id, to, args, resp) })
-}
-
 // RequestVote asks a server for its vote.
 func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestVoteRequest,
 	resp *hraft.RequestVoteResponse,
 ) error {
 	return onNewWire(func() error { return l.Transport.RequestVote(id, to, args, resp) })
-}
-
-// TimeoutNow has another server ask for votes.
-func (l *link) TimeoutNow(id hraft.ServerID, to hraft.ServerAddress, args *hraft.TimeoutNowRequest,
-	resp *hraft.TimeoutNowResponse,
-) error {
-	return onNewWire(func() error { return l.Transport.TimeoutNow(id, to, args, resp) })
 }
 
 // onNewWire calls send again while it fails for a broken connection. If the other server has started again since it

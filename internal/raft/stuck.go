@@ -57,7 +57,7 @@ func (n *Node) follow(inst *instance) {
 	case leader && !was:
 		inst.link.forget()
 	case was && !leader && now == term: // nobody else was elected
-		inst.link.handOver(inst.servers(), n.id)
+		inst.link.handOver(inst.servers(), n.id, term)
 	}
 	n.setLeader(leader, now)
 }

@@ -36,6 +36,29 @@ func TestALostLeaderIsReplacedSoon(t *testing.T) {
 	}
 }
 
+// TestALostLeaderIsReplacedByOneThatHasTheLog: that one may ask for votes first, while the other still believes in the
+// leader. The other gets no vote either, because it lacks the last entry.
+func TestALostLeaderIsReplacedByOneThatHasTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := newQuorum(t, 3, nil)
+		q.start()
+		for n := range 40 {
+			time.Sleep(5*time.Second + time.Duration(n)*17*time.Millisecond)
+			first := q.leader()
+			behind, has := q.followers(first)[n%2], q.followers(first)[1-n%2]
+			q.propose(first, fmt.Sprint("both have ", n), q.members...)
+			q.net.isolate(behind.addr)
+			q.propose(first, fmt.Sprint("one has ", n), first, has)
+			q.net.isolate(first.addr)
+			began := time.Now()
+			if q.leader(first); time.Since(began) > 1500*time.Millisecond {
+				t.Errorf("loss %d: another one led after %v", n, time.Since(began))
+			}
+			q.net.loses(nil)
+		}
+	})
+}
+
 // cutOff cuts a follower off for a while, in which the log grows. It has to have all of that within a second.
 func (q *quorum) cutOff(away, leader *member, pause time.Duration) {
 	q.t.Helper()
@@ -287,7 +310,7 @@ func TestALeaderThatHearsNobodySaysSo(t *testing.T) {
 	})
 }
 
-// TestAnOldLeaderHandsNothingOver: what it said was on its way while another one was elected.
+// TestAnOldLeaderHandsNothingOver: what it said was on its way while another one was elected, or it itself.
 func TestAnOldLeaderHandsNothingOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
@@ -303,7 +326,8 @@ func TestAnOldLeaderHandsNothingOver(t *testing.T) {
 			l.peerLocked(m.node.id).match = 1
 		}
 		l.mu.Unlock()
-		l.handOver(first.node.instance.servers(), first.node.id)
+		l.handOver(first.node.instance.servers(), first.node.id, term)
+		second.node.instance.link.handOver(second.node.instance.servers(), second.node.id, term-1)
 		time.Sleep(5 * time.Second)
 		if _, now := second.node.Leading(); now != term || !second.node.IsLeader() {
 			t.Errorf("term %d after %d", now, term)
