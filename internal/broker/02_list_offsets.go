@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica"
 )
 
 // ListOffsets (key 2)
@@ -19,6 +20,7 @@ import (
 //     -2, and -5 and -6 find nothing.
 //   - A new leader whose high watermark hasn't reached the start of its epoch answers
 //     OFFSET_NOT_AVAILABLE (before v5 LEADER_NOT_AVAILABLE) to what lies above it.
+//   - With the replica id -2 followers answer too, and the end is that of the log.
 //   - A partition named twice is refused (INVALID_REQUEST), and so are an
 //     isolation level that doesn't exist and a place that the request's version
 //     doesn't know (UNSUPPORTED_VERSION).
@@ -58,6 +60,9 @@ func (b *Broker) listOffsets(_ context.Context, rq *Request,
 // isolationKnown tells whether an isolation level exists: 0 is read_uncommitted, 1 read_committed.
 func isolationKnown(level int8) bool { return level == 0 || level == 1 }
 
+// debuggingReplica is the replica id of tools that compare replicas.
+const debuggingReplica = -2
+
 // specialSince is the version that brought each special timestamp.
 var specialSince = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
 
@@ -74,8 +79,12 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	if err != nil {
 		return err
 	}
-	found, err := part.ListOffset(p.Timestamp, record.LeaderEpoch(p.CurrentLeaderEpoch),
-		m.IsolationLevel == 1)
+	var found replica.OffsetAt
+	if epoch := record.LeaderEpoch(p.CurrentLeaderEpoch); m.ReplicaId == debuggingReplica {
+		found, err = replica.Feed{Partition: part}.ListOffset(p.Timestamp, epoch)
+	} else {
+		found, err = part.ListOffset(p.Timestamp, epoch, m.IsolationLevel == 1)
+	}
 	if err != nil || !found.Found {
 		return err
 	}

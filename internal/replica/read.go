@@ -177,6 +177,25 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 		v.end = p.lastStableLocked()
 	}
 	p.mu.Unlock()
+	return v.find(log, timestamp)
+}
+
+// ListOffset is Partition.ListOffset for tools that compare replicas: a follower answers too, and records count
+// that aren't committed.
+func (f Feed) ListOffset(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
+	p := f.Partition
+	p.mu.Lock()
+	err := p.readableLocked(ReadParams{CurrentEpoch: current, Anywhere: true})
+	log, epoch := p.log, p.state.Epoch
+	p.mu.Unlock()
+	if err != nil {
+		return OffsetAt{}, err
+	}
+	return visible{end: log.End(), epoch: epoch}.find(log, timestamp)
+}
+
+// find looks up a timestamp, or the place that a negative one names.
+func (v visible) find(log *commitlog.Log, timestamp int64) (OffsetAt, error) {
 	switch timestamp {
 	case -1:
 		return v.latest()

@@ -92,6 +92,9 @@ func TestReadingFromFollowers(t *testing.T) {
 		if _, err := p.ListOffset(-1, -1, false); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 			t.Errorf("a follower lists offsets: %v", err)
 		}
+		if at, err := (replica.Feed{Partition: p}).ListOffset(-1, -1); err != nil || at.Offset != 5 {
+			t.Errorf("a tool that compares replicas is told %+v, %v", at, err)
+		}
 
 		// It has what was deleted since, and isn't in sync any more.
 		if _, err := leader.replica().DeleteRecords(3); err != nil {
