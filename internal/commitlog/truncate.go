@@ -121,6 +121,7 @@ func (t *truncation) cut(to record.Offset) error {
 	if err := t.lowerRecoveryPoint(point, c.held); err != nil {
 		return err
 	}
+	committed := c.next < l.HighWatermark() // only after an unclean election
 	segments, folder := t.lowerEnd(c)
 	err = t.removeFrom(segments, c.i+1, folder)
 	if err == nil {
@@ -133,6 +134,9 @@ func (t *truncation) cut(to record.Offset) error {
 	}
 	if err == nil {
 		err = l.env.fs.SyncDir(folder)
+	}
+	if err == nil && committed { // the old checkpoints would call the next records deleted, or committed
+		err = l.logDir().checkpointer.writeNow(logStarts | highWatermarks)
 	}
 	if err != nil {
 		return t.failed(err)

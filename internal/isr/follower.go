@@ -15,6 +15,9 @@ type FetchPosition struct {
 	HighWatermark record.Offset
 }
 
+// Blank reports whether the log has neither records nor epochs. Then nothing tells which leader's offsets it counts in.
+func (p FetchPosition) Blank() bool { return p.LastEpoch < 0 && p.LogStart >= p.Offset }
+
 // PositionOf is where a follower with the log fetches next.
 func PositionOf(log Log) FetchPosition {
 	return FetchPosition{

@@ -81,6 +81,13 @@ type EpochEnd struct {
 	End   record.Offset
 }
 
+// MustBeginAgain reports whether a follower has to go back to the start of the leader's log. A blank one has deleted
+// all records below its offset, and after an unclean election the leader has other records there. A follower that is in sync
+// or eligible has missed no such election.
+func (s *State) MustBeginAgain(log Log, r Report) bool {
+	return r.At.Blank() && r.At.Offset > log.Start() && !s.InSync.Counts(r.Follower)
+}
+
 // Hear takes in how far a follower is, and returns what is known of it now. Where the logs part, it
 // says so and takes in nothing: what lies behind that point isn't the same here and there.
 // OFFSET_OUT_OF_RANGE says that this log doesn't have the follower's end.

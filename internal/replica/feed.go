@@ -28,6 +28,9 @@ func (f Feed) Hear(r isr.Report) (changes bool, diverging *isr.EpochEnd, err err
 	if err != nil {
 		return false, nil, err
 	}
+	if p.state.MustBeginAgain(p.log, r) {
+		return false, nil, protocol.ErrOffsetOutOfRange
+	}
 	start := l.LogStart(r.Follower)
 	of, diverging, err := l.Hear(p.log, r, time.Now())
 	if of == nil {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
@@ -70,6 +71,10 @@ type Fetched struct {
 	LogStart      record.Offset // the leader's log start offset
 }
 
+// ErrParted says that a follower's batches end inside its leader's first one. So the logs part among records that the
+// leader has deleted, where no epoch tells it any more. The follower has to BeginAgain.
+var ErrParted = errors.New("the logs part below the leader's log start offset")
+
 // AppendAsFollower takes over a leader's answer to a fetch that was made in the epoch. The records
 // come first, then the high watermark, as far as it lies within this log, and last the log start
 // offset, which lies below it. A refused answer changes nothing.
@@ -81,6 +86,10 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, a Fetched) error 
 		return err
 	}
 	f.ahead = a.HighWatermark
+	if len(a.Records) >= record.HeaderSize && p.log.End() == a.LogStart &&
+		record.Batch(a.Records).BaseOffset() < a.LogStart && p.log.Size() > 0 {
+		return ErrParted
+	}
 	if len(a.Records) > 0 {
 		if err := p.appendFetchedLocked(a.Records, a.Frame); err != nil {
 			p.logFailedLocked()

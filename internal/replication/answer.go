@@ -95,7 +95,7 @@ func (a *answer) hear(sh *share, p *protocol.FetchResponsePartitionData) error {
 	switch {
 	case errors.Is(err, protocol.ErrOffsetOutOfRange):
 		switch start, end := sh.partition.Bounds(); {
-		case sh.At.Offset <= start:
+		case sh.At.Offset <= start, sh.At.Blank():
 			p.LogStartOffset = int64(start) // from where the follower begins anew
 		case sh.At.Offset > end:
 			p.DivergingEpoch.EndOffset = int64(end)
@@ -139,14 +139,14 @@ func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bo
 	p.LogStartOffset, p.LastStableOffset = int64(res.LogStart), int64(res.LastStable)
 	a.room -= int(res.Bytes)
 	if counts {
-		a.Leading.Take(int(res.Bytes))
+		charge(&a.Leading, int(res.Bytes), waits)
 	}
 	sh.partition.Traffic.ReplicaBytesOut.Add(int(res.Bytes))
 	switch at := sh.At; {
 	case res.Bytes > 0 || news:
 		return true
 	case res.More && rest > 0:
-		sh.rest(rest)
+		return sh.rest(rest) // once in each rest it hears of the high watermark and the log start offset
 	case res.More: // there was no room for a batch
 		sh.watch.Mark()
 	case min(res.HighWatermark, at.Offset) > at.HighWatermark ||

@@ -341,9 +341,7 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	switch isr.StepAfter(code, record.Offset(a.LogStartOffset),
 		record.Offset(a.DivergingEpoch.EndOffset)) {
 	case isr.BeginAgain:
-		f.log.Warn("a replica begins anew where its leader's log does", "topic", p.Topic,
-			"partition", p.Index, "offset", a.LogStartOffset)
-		f.cut(of, func() error { return p.BeginAgain(epoch, record.Offset(a.LogStartOffset)) })
+		f.beginAgain(of, record.Offset(a.LogStartOffset))
 		return
 	case isr.Pause:
 		f.rest(of, code)
@@ -362,15 +360,25 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	if len(a.Records) > 0 {
 		fetched.Records, fetched.Frame = a.Records[0].Bytes, frame
 		p.Traffic.ReplicaBytesIn.Add(len(fetched.Records))
-		if counts, _ := (replica.Feed{Partition: p}).Throttled(f.Store.Self()); counts {
-			f.Following.Take(len(fetched.Records))
+		if counts, waits := (replica.Feed{Partition: p}).Throttled(f.Store.Self()); counts {
+			charge(&f.Following, len(fetched.Records), waits)
 		}
 	}
-	if err := p.AppendAsFollower(epoch, fetched); err != nil {
+	switch err := p.AppendAsFollower(epoch, fetched); {
+	case err == nil:
+		of.pause = 0
+	case errors.Is(err, replica.ErrParted):
+		f.beginAgain(of, fetched.LogStart)
+	default:
 		f.rest(of, err)
-		return
 	}
-	of.pause = 0
+}
+
+// beginAgain has a partition drop all that it has, and go on at its leader's log start offset.
+func (f *fetcher) beginAgain(of *following, start record.Offset) {
+	p, epoch := of.partition, of.epoch
+	f.log.Warn("a replica begins anew where its leader's log does", "topic", p.Topic, "partition", p.Index, "offset", start)
+	f.cut(of, func() error { return p.BeginAgain(epoch, start) })
 }
 
 // truncate drops what the leader hasn't. Only records are worth a line: often it is just an epoch in which this

@@ -28,10 +28,23 @@ func (f *fetcher) throttled(of *following) bool {
 	return d > 0
 }
 
-// rest has a partition looked at again after a while, once however often it grows meanwhile.
-func (sh *share) rest(d time.Duration) {
-	if now := time.Now(); !now.Before(sh.rested) {
-		sh.rested = now.Add(d)
-		time.AfterFunc(d, sh.watch.Mark)
+// rest has a partition looked at again after a while, once however often it grows meanwhile. It reports whether
+// the rest begins now.
+func (sh *share) rest(d time.Duration) bool {
+	now := time.Now()
+	if now.Before(sh.rested) {
+		return false
+	}
+	sh.rested = now.Add(d)
+	time.AfterFunc(d, sh.watch.Mark)
+	return true
+}
+
+// charge counts bytes that were copied to a replica which waits for a throttle, or to one in sync.
+func charge(rate *throttle.Rate, bytes int, waits bool) {
+	if waits {
+		rate.Take(bytes)
+	} else {
+		rate.Pass(bytes)
 	}
 }

@@ -60,6 +60,51 @@ func throttled(t *testing.T, key string, listed bool) {
 	w.until("in sync", func() bool { return len(w.partition(0).ISR) == 3 })
 }
 
+// TestAThrottleForgetsReplicasInSync: they have taken what the rate allows in an hour, and then one has to catch up.
+func TestAThrottleForgetsReplicasInSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		leader := w.three()
+		w.configure(leader, "leader.replication.throttled.replicas", "*")
+		w.configure(leader, "follower.replication.throttled.replicas", "*")
+		for _, b := range w.alive() {
+			b.moves.Leading.Set(10)
+			b.moves.Following.Set(10)
+		}
+		leader.write(500)
+		w.fallBehind(leader)
+		w.until("in sync", func() bool { return w.whole(1) })
+	})
+}
+
+// TestAThrottledFollowerHearsNews: it gets no records, but knows its lag, and deletes what its leader has deleted.
+func TestAThrottledFollowerHearsNews(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		leader := w.three()
+		w.configure(leader, "leader.replication.throttled.replicas", "*")
+		leader.write(10)
+		leader.moves.Leading.Set(0)
+		behind := w.fallBehind(leader).replica()
+		if _, err := leader.replica().DeleteRecords(5); err != nil {
+			t.Fatal(err)
+		}
+		w.until("told", func() bool { return behind.Log().Start() == 5 && behind.Stats().Lag == 1 })
+	})
+}
+
+// fallBehind has a follower leave the ISR and miss one record, and returns it.
+func (w *world) fallBehind(leader *broker) *broker {
+	w.Helper()
+	behind := w.alive()[leader.id%3]
+	w.isolate(behind.id)
+	w.until("without it", func() bool { return len(w.partition(0).ISR) == 2 })
+	leader.write(1)
+	time.Sleep(time.Second) // an answer to its last fetch is lost, too
+	w.heal(behind.id)
+	return behind
+}
+
 // configure sets a config of the topic that the tests write to.
 func (w *world) configure(b *broker, key, value string) {
 	w.Helper()

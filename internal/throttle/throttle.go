@@ -17,6 +17,9 @@ const Unbounded = math.MaxInt64
 // longestRest bounds a rest, so that a higher rate is soon noticed.
 const longestRest = time.Second
 
+// window is for how long bytes count that didn't wait. Kafka measures its rates over about as much.
+const window = 10 * time.Second
+
 // Rate bounds bytes a second. The zero value bounds nothing.
 type Rate struct {
 	mu      sync.Mutex
@@ -35,17 +38,23 @@ func (r *Rate) Set(bytes int64) {
 }
 
 // Take notes that bytes were taken.
-func (r *Rate) Take(bytes int) {
+func (r *Rate) Take(bytes int) { r.owe(bytes, math.MaxInt64/2) }
+
+// Pass notes that bytes were taken by somebody who never rests. However many they are, they hold up others for ten
+// seconds at most.
+func (r *Rate) Pass(bytes int) { r.owe(bytes, window) }
+
+// owe adds the time that bytes take to the debt, as far as that stays below most.
+func (r *Rate) owe(bytes int, most time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.bounded || r.bytes == 0 {
 		return
 	}
-	if now := time.Now(); r.paid.Before(now) {
-		r.paid = now
-	}
-	seconds := min(float64(bytes)/r.bytes, float64(math.MaxInt32)) // a Duration holds no more than 292 years
-	r.paid = r.paid.Add(time.Duration(seconds * float64(time.Second)))
+	now := time.Now()
+	debt := max(r.paid.Sub(now), 0)
+	seconds := min(float64(bytes)/r.bytes, max(most-debt, 0).Seconds())
+	r.paid = now.Add(debt + time.Duration(seconds*float64(time.Second)))
 }
 
 // Rest returns how long to wait before it is asked again; 0: more may be taken now.

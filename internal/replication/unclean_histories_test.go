@@ -1,0 +1,162 @@
+package replication
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/sim/replay"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// TestUncleanHistories plays histories in which any replica may be elected, and records are deleted. An unclean election
+// may lose what came before it. What is acknowledged after the last one has to stay on all replicas, whatever these
+// had committed or deleted at the same offsets.
+func TestUncleanHistories(t *testing.T) {
+	for seed := *first; seed < *first+uint64(max(*seeds, 200)); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			replay.Test(t, seed, func(t *testing.T, _ io.Writer) {
+				h := &uncleanHistory{world: newWorld(t, seed), off: map[metadata.BrokerID]*vfs.Mem{}, promised: map[int64]string{}}
+				h.play()
+			})
+		})
+	}
+}
+
+// uncleanHistory does one thing after the other to one partition.
+type uncleanHistory struct {
+	*world
+	off      map[metadata.BrokerID]*vfs.Mem // the disks of brokers that are down
+	promised map[int64]string               // values by offset
+}
+
+func (h *uncleanHistory) play() {
+	leader := h.three()
+	h.configure(leader, "min.insync.replicas", "1")
+
+	for range 3 {
+		for range 2 + h.n(3) {
+			h.work()
+			h.down(h.other(), h.n(2) == 0)
+			if h.n(3) == 0 {
+				h.up(h.other())
+			}
+		}
+		h.work()
+		h.usurp(h.other())
+		h.write(h.n(2) * 20) // the new log may end beyond the old ones
+		h.work()
+		for id := range metadata.BrokerID(3) {
+			h.up(id + 1)
+		}
+		h.compare()
+	}
+}
+
+// other is one of the brokers that don't lead.
+func (h *uncleanHistory) other() metadata.BrokerID {
+	return without(h.partition(0).Replicas, h.partition(0).Leader)[h.n(2)]
+}
+
+// down kills a broker, before or after its next checkpoint.
+func (h *uncleanHistory) down(id metadata.BrokerID, checkpoint bool) {
+	if h.off[id] != nil {
+		return
+	}
+	if checkpoint {
+		time.Sleep(2 * time.Second)
+	}
+	h.Logf("broker %d is killed", id)
+	h.off[id] = h.kill(id, vfs.Written)
+	h.until("fenced", func() bool { return h.store.Image().Broker(id).Fenced })
+}
+
+func (h *uncleanHistory) up(id metadata.BrokerID) {
+	if disk := h.off[id]; disk != nil {
+		h.Logf("broker %d starts", id)
+		delete(h.off, id)
+		h.until("serving", h.start(id, disk).session.Serving)
+	}
+}
+
+// usurp has a broker lead while the others are down.
+func (h *uncleanHistory) usurp(id metadata.BrokerID) {
+	for _, other := range without(h.partition(0).Replicas, id) {
+		h.down(other, h.n(2) == 0)
+	}
+	h.up(id)
+	if h.partition(0).Leader != id {
+		h.Logf("broker %d is elected, though it isn't in sync", id)
+		clear(h.promised)
+	}
+	h.until("elected", func() bool {
+		h.alive()[0].client.ElectLeaders(h.Context(), &protocol.ElectLeadersRequest{ElectionType: 1, TimeoutMs: 10_000})
+		return h.alive()[0].replica().Stats().Leading
+	})
+}
+
+func (h *uncleanHistory) write(batches int) {
+	p := h.leader().replica()
+	for range batches {
+		value, build := fmt.Sprint(h.n(1e9)), record.NewBuilder(record.None, 0)
+		for range 1 + h.n(4) {
+			build.Append(1000, nil, []byte(value))
+		}
+		a, err := p.Append(build.Build(), nil, replica.AppendOptions{
+			Version: 12, AllISR: true, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
+		})
+		if err == nil {
+			err = p.AwaitCommitted(h.Context(), a, time.Now().Add(time.Minute))
+		}
+		if err != nil {
+			h.Fatal(err)
+		}
+		h.Logf("broker %d has written %d to %d", h.leader().id, a.First, a.Last)
+		for o := a.First; o <= a.Last; o++ {
+			h.promised[int64(o)] = value
+		}
+	}
+}
+
+// work writes some batches, and may delete some records or all.
+func (h *uncleanHistory) work() {
+	h.write(h.n(5))
+	if h.n(2) == 0 {
+		return
+	}
+	p := h.leader().replica()
+	below := max(p.HighWatermark()-record.Offset(h.n(2)*h.n(10)), 0)
+	h.Logf("records below %d are deleted", below)
+	if _, err := p.DeleteRecords(below); err != nil {
+		h.Fatal(err)
+	}
+	maps.DeleteFunc(h.promised, func(o int64, _ string) bool { return o < int64(below) })
+}
+
+// compare waits until all replicas are in sync. Each has to show what is promised, also after a kill at this moment.
+func (h *uncleanHistory) compare() {
+	h.until("whole", func() bool { return h.whole(1) })
+	id := h.other()
+	h.down(id, false)
+	h.up(id)
+	h.until("whole again", func() bool { return h.whole(1) })
+	for _, b := range h.alive() {
+		log := b.replica().Log()
+		has, err := contents(log)
+		if err != nil {
+			h.Fatal(err)
+		}
+		for o, value := range h.promised {
+			if has[o] != value || o < int64(log.Start()) {
+				h.Fatalf("broker %d, whose log starts at %d, has %q at offset %d, want %q", b.id, log.Start(), has[o], o, value)
+			}
+		}
+	}
+}
