@@ -67,12 +67,15 @@ type checkpointer struct {
 	forgets diskLock // held while forget writes, so that who else forgets waits for it
 	mu      diskLock // held while files are written
 	written map[checkpointKind][]byte
+
+	asked  atomic.Int64             // calls of writeNow
+	served map[checkpointKind]int64 // of those, how many came before the last write of each file; guarded by mu
 }
 
 func newCheckpointer(d *logDir) *checkpointer {
 	return &checkpointer{
 		dir: d, wake: make(chan struct{}, 1), forgets: newDiskLock(), mu: newDiskLock(),
-		written: make(map[checkpointKind][]byte),
+		written: make(map[checkpointKind][]byte), served: make(map[checkpointKind]int64),
 	}
 }
 
@@ -120,13 +123,36 @@ func (c *checkpointer) flushStarts() error {
 	return c.writeNow(logStarts)
 }
 
-// writeNow writes the given checkpoints and returns when they are on disk.
+// writeNow writes the given checkpoints and returns when they are on disk. One write serves all callers that wait
+// when it begins: a broker that was away may truncate thousands of logs at once, and each file has a line for every log.
 func (c *checkpointer) writeNow(kinds checkpointKind) error {
+	ticket := c.asked.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.dir.Err(); err != nil {
 		return err
 	}
+	for _, f := range checkpointFiles {
+		if c.served[f.kind] >= ticket {
+			kinds &^= f.kind
+		}
+	}
+	if kinds == 0 {
+		return nil
+	}
+	waiting := c.asked.Load()
+	if err := c.writeLocked(kinds); err != nil {
+		return err
+	}
+	for _, f := range checkpointFiles {
+		if kinds&f.kind != 0 {
+			c.served[f.kind] = waiting
+		}
+	}
+	return nil
+}
+
+func (c *checkpointer) writeLocked(kinds checkpointKind) error {
 	moved := c.moved.Load()
 	logs := c.dir.list()
 	var starts []record.Offset // of logs, at most what is written below
