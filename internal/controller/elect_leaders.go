@@ -159,19 +159,26 @@ func electLeader(img *metadata.Image, s *spaces, topic string, index int32,
 
 // electUnclean makes the living replica with the longest log the leader of a partition that has none; what
 // only the others had is lost, which is what "unclean" says. Of logs that are equal, or not known, the
-// first by preference leads.
+// first of uncleanOrder leads.
 func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 	logs replicaLogs,
 ) (metadata.Record, error) {
 	if p.Leader != metadata.NoLeader {
 		return nil, protocol.ErrElectionNotNeeded
 	}
-	// one that is being added may have nothing yet
-	candidates := living(img, present(img, p, slices.Concat(minus(p.Replicas, p.Adding), p.Adding)))
+	candidates := living(img, present(img, p, uncleanOrder(p)))
 	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable
 	}
 	return uncleanLeader(img, t, p, logs.longest(t.ID, p.ID, candidates)), nil
+}
+
+// uncleanOrder is a partition's replicas by preference, with two exceptions. Those that were last in sync come first,
+// because another one may have missed a DeleteRecords. Those that are being added come last, because they may have nothing yet.
+func uncleanOrder(p *metadata.Partition) []metadata.BrokerID {
+	all := slices.Concat(minus(p.Replicas, p.Adding), p.Adding)
+	behind := minus(all, p.LastKnownELR)
+	return slices.Concat(minus(all, behind), behind)
 }
 
 // uncleanLeader gives up what the new leader lacks. Crashed replicas that were compared with it stay known, as in

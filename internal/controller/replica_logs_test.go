@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -25,5 +26,14 @@ func TestLongestLog(t *testing.T) {
 		if got := logs.longest(metadata.TopicID{}, 0, []metadata.BrokerID{1, 2, 3}); got != c.want {
 			t.Errorf("%s: broker %d, want %d", name, got, c.want)
 		}
+	}
+}
+
+// TestOfEqualLogsOneLeadsThatWasInSync: the others may still have records that were deleted.
+func TestOfEqualLogsOneLeadsThatWasInSync(t *testing.T) {
+	type ids = []metadata.BrokerID
+	got := uncleanOrder(&metadata.Partition{Replicas: ids{1, 2, 3, 4}, Adding: ids{1}, LastKnownELR: ids{4, 3}})
+	if want := (ids{3, 4, 2, 1}); !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
 	}
 }

@@ -57,6 +57,7 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	h.Cluster = New(t, seed, []int{3, 3, 4, 5}[r.IntN(4)], config.Map{
 		"metadata.log.max.record.bytes.between.snapshots": []string{"1000", fiftyEntries}[r.IntN(2)],
 		"replica.lag.time.max.ms":                         []string{"2000", "30000"}[r.IntN(2)],
+		"min.insync.replicas":                             "2", // also when the offsets' topic is moved to two replicas
 		// The coordinators' logs are compacted several times in a history.
 		"offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 		"log.roll.ms": "5000", "log.cleaner.backoff.ms": "2000", "log.cleaner.min.cleanable.ratio": "0.01",
