@@ -74,16 +74,23 @@ func (b *broker) replica() *replica.Partition {
 func (b *broker) write(n int) {
 	b.Helper()
 	for range n {
-		a, err := b.replica().Append(batch(1, 0, 0), nil, replica.AppendOptions{
-			Version: 12, AllISR: true, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
-		})
-		if err == nil {
-			err = b.replica().AwaitCommitted(b.Context(), a, time.Now().Add(time.Minute))
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
+		b.commit(batch(1, 0, 0))
 	}
+}
+
+// commit appends a batch, and waits until all replicas in sync have it.
+func (b *broker) commit(records []byte) replica.Appended {
+	b.Helper()
+	a, err := b.replica().Append(records, nil, replica.AppendOptions{
+		Version: 12, AllISR: true, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
+	})
+	if err == nil {
+		err = b.replica().AwaitCommitted(b.Context(), a, time.Now().Add(time.Minute))
+	}
+	if err != nil {
+		b.Fatal(err)
+	}
+	return a
 }
 
 // TestDeletedRecordsStayDeleted: whoever leads next, no record shows again that a client was told is

@@ -7,11 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/sim/replay"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -103,22 +101,14 @@ func (h *uncleanHistory) usurp(id metadata.BrokerID) {
 }
 
 func (h *uncleanHistory) write(batches int) {
-	p := h.leader().replica()
+	leader := h.leader()
 	for range batches {
 		value, build := fmt.Sprint(h.n(1e9)), record.NewBuilder(record.None, 0)
 		for range 1 + h.n(4) {
 			build.Append(1000, nil, []byte(value))
 		}
-		a, err := p.Append(build.Build(), nil, replica.AppendOptions{
-			Version: 12, AllISR: true, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
-		})
-		if err == nil {
-			err = p.AwaitCommitted(h.Context(), a, time.Now().Add(time.Minute))
-		}
-		if err != nil {
-			h.Fatal(err)
-		}
-		h.Logf("broker %d has written %d to %d", h.leader().id, a.First, a.Last)
+		a := leader.commit(build.Build())
+		h.Logf("broker %d has written %d to %d", leader.id, a.First, a.Last)
 		for o := a.First; o <= a.Last; o++ {
 			h.promised[int64(o)] = value
 		}

@@ -145,15 +145,8 @@ func (w *world) ProposeIn(_ context.Context, _ uint64, records []metadata.Record
 	w.grown = make(chan struct{})
 	w.mu.Unlock()
 	w.store.Publish(next, delta, index)
-	w.event()
+	signal(w.events)
 	return index, nil
-}
-
-func (w *world) event() {
-	select {
-	case w.events <- struct{}{}:
-	default:
-	}
 }
 
 func (w *world) Barrier(context.Context) error                     { return nil }
@@ -313,7 +306,7 @@ func (b *broker) learn() {
 func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (cluster.Answer,
 	error,
 ) {
-	defer b.event()
+	defer signal(b.events)
 	lose := b.n(100)
 	if b.calm.Load() {
 		lose = -1

@@ -104,8 +104,8 @@ func (c *Client) receive() ([]byte, error) {
 	return body, err
 }
 
-// codeError makes an error of a response's code.
-func codeError(n int16) error {
+// CodeError makes an error of a response's code.
+func CodeError(n int16) error {
 	if n == 0 {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (c *Client) Produce(tp Partition, batch []byte, acks int16) (int64, error) 
 		return -1, fmt.Errorf("produce: an answer for %d topics", len(rs.Responses))
 	}
 	p := rs.Responses[0].PartitionResponses[0]
-	return p.BaseOffset, codeError(p.ErrorCode)
+	return p.BaseOffset, CodeError(p.ErrorCode)
 }
 
 // Fetched is one answer of a fetch.
@@ -178,7 +178,7 @@ func (c *Client) fetch(tp Partition, from int64, maxBytes int32, isolation int8)
 	for _, r := range p.Records {
 		out.Records = append(out.Records, r.Bytes...)
 	}
-	return out, codeError(p.ErrorCode)
+	return out, CodeError(p.ErrorCode)
 }
 
 // Offset asks for the log start offset (-2) or the high watermark (-1).
@@ -194,7 +194,7 @@ func (c *Client) Offset(tp Partition, which int64) (int64, error) {
 		return -1, err
 	}
 	p := rs.Topics[0].Partitions[0]
-	return p.Offset, codeError(p.ErrorCode)
+	return p.Offset, CodeError(p.ErrorCode)
 }
 
 // ReadPartition reads a whole partition.
@@ -307,7 +307,7 @@ func (c *Client) CreateTopic(name string, partitions int32, configs map[string]s
 	if err := c.Call(&rq, 7, &rs); err != nil {
 		return err
 	}
-	return codeError(rs.Topics[0].ErrorCode)
+	return CodeError(rs.Topics[0].ErrorCode)
 }
 
 // DeleteTopic deletes a topic by name.
@@ -317,7 +317,7 @@ func (c *Client) DeleteTopic(name string) error {
 		5, &rs); err != nil {
 		return err
 	}
-	return codeError(rs.Responses[0].ErrorCode)
+	return CodeError(rs.Responses[0].ErrorCode)
 }
 
 // CreatePartitions raises the number of a topic's partitions to count.
@@ -333,7 +333,7 @@ func (c *Client) CreatePartitions(name string, count int32) error {
 	if err := c.Call(&rq, 3, &rs); err != nil {
 		return err
 	}
-	return codeError(rs.Results[0].ErrorCode)
+	return CodeError(rs.Results[0].ErrorCode)
 }
 
 const topicResource = 2
@@ -351,7 +351,7 @@ func (c *Client) SetConfig(topic, key, value string) error {
 	if err := c.Call(&rq, 1, &rs); err != nil {
 		return err
 	}
-	return codeError(rs.Responses[0].ErrorCode)
+	return CodeError(rs.Responses[0].ErrorCode)
 }
 
 // Config asks for the value of one config of a topic.
@@ -384,7 +384,7 @@ func (c *Client) DeleteRecords(tp Partition, before int64) (low int64, err error
 		return -1, err
 	}
 	p := rs.Topics[0].Partitions[0]
-	return p.LowWatermark, codeError(p.ErrorCode)
+	return p.LowWatermark, CodeError(p.ErrorCode)
 }
 
 // InitProducerID asks for the id of an idempotent producer.
@@ -394,5 +394,5 @@ func (c *Client) InitProducerID() (id int64, epoch int16, err error) {
 		&rs); err != nil {
 		return -1, -1, err
 	}
-	return rs.ProducerId, rs.ProducerEpoch, codeError(rs.ErrorCode)
+	return rs.ProducerId, rs.ProducerEpoch, CodeError(rs.ErrorCode)
 }

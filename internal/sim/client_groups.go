@@ -27,7 +27,7 @@ func (c *Client) Committed(group, topic string, partitions int32) ([]int64, erro
 	for _, t := range rs.Groups[0].Topics {
 		for _, p := range t.Partitions {
 			if p.ErrorCode != 0 {
-				return nil, codeError(p.ErrorCode)
+				return nil, CodeError(p.ErrorCode)
 			}
 			out[p.PartitionIndex] = p.CommittedOffset
 		}
@@ -50,7 +50,7 @@ func (c *Client) SetGroupConfig(group, key, value string) error {
 	if err := c.Call(&rq, 1, &rs); err != nil {
 		return err
 	}
-	return codeError(rs.Responses[0].ErrorCode)
+	return CodeError(rs.Responses[0].ErrorCode)
 }
 
 // DescribeGroup asks for a group of a kind.
@@ -75,7 +75,7 @@ func (c *Client) DescribeClassic(group string) (GroupView, error) {
 			Partitions: classicAssignment(m.MemberAssignment),
 		})
 	}
-	return v, codeError(g.ErrorCode)
+	return v, CodeError(g.ErrorCode)
 }
 
 // DescribeConsumer asks for a consumer group.
@@ -94,5 +94,5 @@ func (c *Client) DescribeConsumer(group string) (GroupView, error) {
 		}
 		v.Members = append(v.Members, w)
 	}
-	return v, codeError(g.ErrorCode)
+	return v, CodeError(g.ErrorCode)
 }

@@ -24,7 +24,7 @@ func (c *Client) OpenTransactions() ([]OpenTransaction, error) {
 		return nil, err
 	}
 	if list.ErrorCode != 0 || len(list.TransactionStates) == 0 {
-		return nil, codeError(list.ErrorCode)
+		return nil, CodeError(list.ErrorCode)
 	}
 	var names protocol.DescribeTransactionsRequest
 	for _, s := range list.TransactionStates {
@@ -90,5 +90,5 @@ func (c *Client) EndOffset(tp Partition, stable bool) (int64, error) {
 		return -1, err
 	}
 	p := rs.Topics[0].Partitions[0]
-	return p.Offset, codeError(p.ErrorCode)
+	return p.Offset, CodeError(p.ErrorCode)
 }

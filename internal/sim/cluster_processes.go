@@ -101,7 +101,7 @@ func (p *Process) quorum() (q protocol.DescribeQuorumResponsePartitionData, err 
 		}},
 	}, 2, &resp)
 	if err != nil || len(resp.Topics) == 0 {
-		return q, errors.Join(err, codeError(resp.ErrorCode))
+		return q, errors.Join(err, CodeError(resp.ErrorCode))
 	}
 	return resp.Topics[0].Partitions[0], nil
 }

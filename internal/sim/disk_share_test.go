@@ -248,5 +248,5 @@ func (f *flood) produceOnce(tp Partition) (waitMs int32, err error) {
 	if err := f.c.Call(&rq, produceVersion, &rs); err != nil {
 		return 0, err
 	}
-	return rs.ThrottleTimeMs, codeError(rs.Responses[0].PartitionResponses[0].ErrorCode)
+	return rs.ThrottleTimeMs, CodeError(rs.Responses[0].PartitionResponses[0].ErrorCode)
 }

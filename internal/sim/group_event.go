@@ -59,7 +59,7 @@ func (s *GroupEvent) String() string {
 		out += fmt.Sprint(" ", s.Offsets)
 	}
 	if s.Code != 0 {
-		out += fmt.Sprint(" ", codeError(s.Code))
+		out += fmt.Sprint(" ", CodeError(s.Code))
 	}
 	return out
 }

@@ -141,7 +141,7 @@ func (c *Client) produced() (int64, error) {
 		return -1, err
 	}
 	p := rs.Responses[0].PartitionResponses[0]
-	return p.BaseOffset, codeError(p.ErrorCode)
+	return p.BaseOffset, CodeError(p.ErrorCode)
 }
 
 func (w *IdempotentProducer) build() *sentBatch {

@@ -237,7 +237,7 @@ func (c *crowd) create(name string, topics, partitions int) time.Duration {
 	var rs protocol.CreateTopicsResponse
 	Must(c.t, client.Call(&rq, 7, &rs))
 	for i := range rs.Topics {
-		Must(c.t, codeError(rs.Topics[i].ErrorCode))
+		Must(c.t, CodeError(rs.Topics[i].ErrorCode))
 	}
 	return c.sweep(all, -1, began)
 }
@@ -319,7 +319,7 @@ func (c *Client) sendOne(to []Partition) (answers map[Partition]error, err error
 	answers = make(map[Partition]error, len(to))
 	for i := range rs.Responses {
 		for _, r := range rs.Responses[i].PartitionResponses {
-			answers[TP(rs.Responses[i].Name, r.Index)] = codeError(r.ErrorCode)
+			answers[TP(rs.Responses[i].Name, r.Index)] = CodeError(r.ErrorCode)
 		}
 	}
 	return answers, nil

@@ -163,7 +163,7 @@ func (c *Cluster) committer(group, topic string) *prober {
 			if err := client.Call(&rq, 8, &rs); err != nil {
 				return err
 			}
-			return codeError(rs.Topics[0].Partitions[0].ErrorCode)
+			return CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 		},
 	}
 }
@@ -180,7 +180,7 @@ func (c *Cluster) transactor(id string) *prober {
 			if err := client.Call(&rq, 4, &rs); err != nil {
 				return err
 			}
-			return codeError(rs.ErrorCode)
+			return CodeError(rs.ErrorCode)
 		},
 	}
 }
@@ -196,7 +196,7 @@ func findCoordinator(kind int8, key string) func(*Client) (int, error) {
 		case len(rs.Coordinators) != 1:
 			return -1, errors.New("there is no answer about the coordinator")
 		}
-		return int(rs.Coordinators[0].NodeId) - 1, codeError(rs.Coordinators[0].ErrorCode)
+		return int(rs.Coordinators[0].NodeId) - 1, CodeError(rs.Coordinators[0].ErrorCode)
 	}
 }
 

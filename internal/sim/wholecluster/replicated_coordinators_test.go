@@ -22,13 +22,6 @@ var (
 // transacted are the partitions that each transaction writes to.
 var transacted = [...]int32{1, 2}
 
-func refusal(code int16) error {
-	if code == 0 {
-		return nil
-	}
-	return protocol.Error(code)
-}
-
 // insist tries until there is an answer that another try won't change, or ctx ends.
 func (c *stubbornClient) insist(ctx context.Context, f func(*sim.Client) error) error {
 	for wait(ctx, c.upTo(200*time.Millisecond)) {
@@ -121,7 +114,7 @@ func (t *transactor) init(conn *sim.Client) error {
 		TransactionalId: &t.name, TransactionTimeoutMs: []int32{3000, 60_000}[t.coordinator.r.IntN(2)],
 		ProducerId: -1, ProducerEpoch: -1,
 	}, 5, &rs)
-	if err = cmp.Or(err, refusal(rs.ErrorCode)); err == nil {
+	if err = cmp.Or(err, sim.CodeError(rs.ErrorCode)); err == nil {
 		t.id, t.epoch = rs.ProducerId, rs.ProducerEpoch
 	}
 	return err
@@ -144,7 +137,7 @@ func (t *transactor) produce(c *stubbornClient, b record.Batch) func(*sim.Client
 		if p.ErrorCode == 0 {
 			c.acknowledged(b, p.BaseOffset)
 		}
-		return refusal(p.ErrorCode)
+		return sim.CodeError(p.ErrorCode)
 	}
 }
 
@@ -159,7 +152,7 @@ func (t *transactor) commitOffset(offset int64) func(*sim.Client) error {
 		if err := conn.Call(rq, 5, &rs); err != nil {
 			return err
 		}
-		return refusal(rs.Topics[0].Partitions[0].ErrorCode)
+		return sim.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 	}
 }
 
@@ -169,7 +162,7 @@ func (t *transactor) end(commit bool) func(*sim.Client) error {
 		err := conn.Call(&protocol.EndTxnRequest{
 			TransactionalId: t.name, ProducerId: t.id, ProducerEpoch: t.epoch, Committed: commit,
 		}, 5, &rs)
-		if err = cmp.Or(err, refusal(rs.ErrorCode)); err == nil {
+		if err = cmp.Or(err, sim.CodeError(rs.ErrorCode)); err == nil {
 			t.id, t.epoch = rs.ProducerId, rs.ProducerEpoch
 		}
 		return err
@@ -199,11 +192,11 @@ func (c *stubbornClient) stableOffset(group string) (offset int64, ok bool) {
 			GroupId: group, RequireStable: true,
 			Topics: []protocol.OffsetFetchRequestTopic{{Name: replicatedTopic, PartitionIndexes: []int32{0}}},
 		}, 7, &rs)
-		if err = cmp.Or(err, refusal(rs.ErrorCode)); err != nil {
+		if err = cmp.Or(err, sim.CodeError(rs.ErrorCode)); err != nil {
 			return err
 		}
 		offset = rs.Topics[0].Partitions[0].CommittedOffset
-		return refusal(rs.Topics[0].Partitions[0].ErrorCode)
+		return sim.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 	})
 	return offset, err == nil && c.at.Number == int(present)
 }
@@ -226,7 +219,7 @@ func (c *stubbornClient) commit(ctx context.Context, committed func()) {
 			if err := conn.Call(rq, 8, &rs); err != nil {
 				return err
 			}
-			return refusal(rs.Topics[0].Partitions[0].ErrorCode)
+			return sim.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 		})
 		if unknown[n] = err != nil; err == nil {
 			last = n

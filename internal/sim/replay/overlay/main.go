@@ -60,7 +60,7 @@ func drawn() uint64 {
 	{"runtime/proc.go", "const haveSysmon = GOARCH != \"wasm\"\n", "const haveSysmon = false\n"},
 }
 
-// quick leaves out work that is half of a history and decides nothing in it.
+// quick leaves out work that is a third of a history and decides nothing in it.
 var quick = []change{
 	// Nodes shake hands some hundred times. The messages stay, and the arithmetic of curves goes.
 	{"crypto/tls/defaults.go", "case tlsmlkem.Value() == \"0\":\n", "case true:\n"},
