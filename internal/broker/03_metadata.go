@@ -101,6 +101,7 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 	resp *protocol.MetadataResponse,
 ) {
 	create := rq.Version() < 4 || m.AllowAutoTopicCreation
+	tooMany := checkAutoCreation(b, rq, m)
 	asked := make(map[string]bool, len(m.Topics))
 	unknown := make(map[protocol.UUID]bool)
 	byID := slices.ContainsFunc(m.Topics, func(q protocol.MetadataRequestTopic) bool {
@@ -130,6 +131,9 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 		asked[*q.Name] = true
 		t := rq.Image.Topic(*q.Name)
 		err := rq.check(toDescribeTopic, *q.Name)
+		if t == nil && err == nil && create {
+			err = tooMany
+		}
 		if t == nil && err == nil {
 			t, err = b.autoCreate(ctx, rq, *q.Name, create)
 		}

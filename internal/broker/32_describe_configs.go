@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -26,13 +27,20 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 	m *protocol.DescribeConfigsRequest,
 ) *protocol.DescribeConfigsResponse {
 	resp := &protocol.DescribeConfigsResponse{Results: []protocol.DescribeConfigsResponseDescribeConfigsResult{}}
+	// Every group name has configs, so only the number of topics is limited by the cluster's size.
+	tooMany := controller.CheckLimit(len(m.Resources), rq.Image.TopicCount()+controller.MaxRecordsPerRequest, "resources")
 	for i := range m.Resources {
 		r := &m.Resources[i]
 		out := protocol.DescribeConfigsResponseDescribeConfigsResult{
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName,
 			Configs: []protocol.DescribeConfigsResponseDescribeConfigsResourceResult{},
 		}
-		entries, err := b.configEntries(rq, r)
+		var entries []config.Entry
+		err := tooMany
+		if err == nil {
+			entries, err = b.configEntries(rq, r)
+		}
+		slices.Sort(r.ConfigurationKeys)
 		if none := ""; err == nil { // Kafka's word for no error here
 			out.ErrorMessage = &none
 		} else {
@@ -115,13 +123,10 @@ func (b *Broker) isSelf(name string) error {
 }
 
 // wanted: a null list of keys asks for all, and so does an empty one.
+// keys must be sorted.
 func wanted(keys []string, name string) bool {
-	for _, k := range keys {
-		if k == name {
-			return true
-		}
-	}
-	return len(keys) == 0
+	_, found := slices.BinarySearch(keys, name)
+	return found || len(keys) == 0
 }
 
 func describeEntry(e *config.Entry, synonyms,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -16,16 +17,15 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
 	own := ownConfigs{b}
+	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
 		if err == nil {
 			err = own.checkAddressee(r.ResourceType, r.ResourceName)
 		}
-		for _, c := range r.Configs {
-			if err == nil && own.isOwnResource(r.ResourceType, r.ResourceName) {
-				err = own.checkCordon(rq, c.Name, c.Value)
-			}
+		if err == nil {
+			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)

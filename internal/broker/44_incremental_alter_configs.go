@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -16,16 +17,15 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
 	own := ownConfigs{b}
+	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
 		if err == nil {
 			err = own.checkAddressee(r.ResourceType, r.ResourceName)
 		}
-		for _, c := range r.Configs {
-			if err == nil && own.isOwnResource(r.ResourceType, r.ResourceName) && controller.AddsValue(c.ConfigOperation) {
-				err = own.checkCordon(rq, c.Name, c.Value)
-			}
+		if err == nil {
+			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)

@@ -151,6 +151,7 @@ func (c *cleaner) run(ctx context.Context) {
 		}
 		stop()
 		wg.Wait()
+		c.throttle.reset()
 	}
 }
 

@@ -89,6 +89,37 @@ func TestCleanerUncleanable(t *testing.T) {
 	}
 }
 
+func TestCleanerResumesAfterRateIsRaised(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		opt := testOptions("/data")
+		opt.Cleaner = DefaultCleanerOptions()
+		opt.Cleaner.MaxBytesPerSecond = 0.001
+		d := openDirs(t, vfs.NewMem(), opt)
+		l := createLog(t, d, "slow", compactConfig())
+		for i := range 1000 {
+			appendCommitted(t, l, keyedBatch(record.None, i, 1, 10, 1000))
+		}
+		if err := l.Roll(); err != nil {
+			t.Fatal(err)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = d.Run(ctx) })
+		time.Sleep(time.Minute)
+		opt.Cleaner.MaxBytesPerSecond = 1e6
+		d.SetCleaner(opt.Cleaner)
+		time.Sleep(time.Minute)
+		stop()
+		running.Wait()
+		if l.Size() > 20_000 {
+			t.Errorf("%d bytes are left", l.Size())
+		}
+		if err := d.Close(); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
 // TestCleanerRun: the background compacts what is dirty enough, the dirtiest first, and no faster
 // than it may.
 func TestCleanerRun(t *testing.T) {

@@ -35,6 +35,13 @@ func (t *cleanerThrottle) wait(ctx context.Context, n int64, rate float64) error
 	return sleep(ctx, pause)
 }
 
+// reset discards the accumulated delay, which can be years after a very low rate.
+func (t *cleanerThrottle) reset() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.free = time.Time{}
+}
+
 // sleep returns early, with an error, when ctx ends.
 func sleep(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)

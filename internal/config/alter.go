@@ -12,8 +12,9 @@ func (k *Key) Append(in Lookup, more string) string {
 	if strings.TrimSpace(more) == "" && len(list) > 0 {
 		list = append(list, "")
 	}
-	for _, e := range splitList(more) {
-		if !slices.Contains(list, e) {
+	present := setOf(list)
+	for _, e := range distinctStrings(splitList(more)) {
+		if !present[e] {
 			list = append(list, e)
 		}
 	}
@@ -22,9 +23,17 @@ func (k *Key) Append(in Lookup, more string) string {
 
 // Subtract returns the list that is in force without the elements of less.
 func (k *Key) Subtract(in Lookup, less string) string {
-	gone := splitList(less)
+	gone := setOf(splitList(less))
 	list := slices.DeleteFunc(splitList(k.raw(in)), func(e string) bool {
-		return slices.Contains(gone, e)
+		return gone[e]
 	})
 	return strings.Join(list, ",")
+}
+
+func setOf(list []string) map[string]bool {
+	set := make(map[string]bool, len(list))
+	for _, e := range list {
+		set[e] = true
+	}
+	return set
 }

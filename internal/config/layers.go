@@ -1,6 +1,9 @@
 package config
 
-import "strconv"
+import (
+	"strconv"
+	"strings"
+)
 
 // Broker is the configuration of one broker: what it was started with, and the dynamic configs over
 // that. It never changes; WithDynamic makes the next one.
@@ -8,6 +11,7 @@ type Broker struct {
 	static    Map
 	perBroker Map // dynamic, of this broker
 	cluster   Map // dynamic, the default of all brokers
+	ignored   []IgnoredValue
 }
 
 // NewBroker returns the configuration of a broker that was started with the given values, by their
@@ -63,7 +67,11 @@ func (h Inherited) Lookup(k *Key) (string, bool) {
 	}
 	for _, s := range k.Synonyms {
 		if v, ok := h.Broker.Lookup(Brokers.Get(s.Name)); ok {
-			return s.convert(v), true
+			v = s.convert(v)
+			if k == RetentionMs.Key && isNegative(v) {
+				v = "-1" // any negative broker default is unlimited, but the topic key only allows -1
+			}
+			return v, true
 		}
 	}
 	return "", false
@@ -71,9 +79,14 @@ func (h Inherited) Lookup(k *Key) (string, bool) {
 
 // convert turns a synonym's value into the unit of the key. -1, which means no limit, has no unit.
 func (s Synonym) convert(v string) string {
-	n, err := strconv.ParseInt(v, 10, 64)
+	n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
 	if s.Factor == 0 || err != nil || n == -1 {
 		return v
 	}
 	return strconv.FormatInt(n*s.Factor, 10)
+}
+
+func isNegative(v string) bool {
+	n, _ := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
+	return n < 0
 }

@@ -168,19 +168,31 @@ func setBy(err error, source string) error {
 	return err
 }
 
-func checkOne(name, value string) (notice string, err error) {
+// checkValue validates one broker config in isolation, static or dynamic. Unknown keys pass.
+func checkValue(name, value string) error {
 	if why := refusedNames(name); why != "" {
-		return "", fmt.Errorf("%s is set, but this version can't honour it: %s", name, why)
+		return fmt.Errorf("%s is set, but this version can't honour it: %s", name, why)
+	}
+	k := Brokers.Get(name)
+	if k == nil {
+		return nil
+	}
+	if k.Status == Refused && strings.TrimSpace(value) != k.Default {
+		return fmt.Errorf("%s is set, but this version can't honour it: %s", name, k.Why)
+	}
+	if err := k.Check(value); err != nil && !(k.Null && value == "" && !k.Type.isNumber()) {
+		return err
+	}
+	return nil
+}
+
+func checkOne(name, value string) (notice string, err error) {
+	if err := checkValue(name, value); err != nil {
+		return "", err
 	}
 	k := Brokers.Get(name)
 	if k == nil {
 		return unknownKey(name) + didYouMean(name), nil
-	}
-	if k.Status == Refused && strings.TrimSpace(value) != k.Default {
-		return "", fmt.Errorf("%s is set, but this version can't honour it: %s", name, k.Why)
-	}
-	if err := k.Check(value); err != nil && !(k.Null && value == "" && !k.Type.isNumber()) {
-		return "", err
 	}
 	if k.Status == Unsupported || k.Status == NotNeeded {
 		return k.Why, nil

@@ -62,38 +62,63 @@ func (r relation) check(l Lookup) error {
 		high)
 }
 
-// checkRelations checks what must hold between values, and of those that are derived from several
-// keys.
+// A constraint is a requirement on a broker's configuration as a whole. The same constraints apply
+// at startup, to dynamic changes, and to the dynamic values stored in the metadata.
+type constraint struct {
+	check func(Lookup) error
+	// keys include every dynamic key that check reads, in the order in which Resolve ignores them.
+	keys []string
+}
+
+var constraints = append(relationConstraints(), []constraint{
+	{checkRetentionTime, []string{"log.retention.ms"}},
+	minTime(SegmentMs, 1),
+	minTime(SegmentJitterMs, 0),
+	minTime(FlushMs, 0),
+	{checkCleanerMemory, []string{"log.cleaner.threads", "log.cleaner.dedupe.buffer.size"}},
+	{checkRequestMemory, nil},
+	{checkConnections, []string{"max.connections.per.ip", "max.connections.per.ip.overrides"}},
+	{checkCodecs, nil},
+	{checkLists, nil},
+	{checkCordoned, []string{"cordoned.log.dirs"}},
+	{checkEarlyListeners, nil},
+}...)
+
+// relationConstraints lists the upper bound first: ignoring the minimum compaction lag instead of
+// the maximum would remove records early.
+func relationConstraints() (out []constraint) {
+	for _, r := range relations {
+		out = append(out, constraint{r.check, []string{r.high, r.low}})
+	}
+	return out
+}
+
+// checkRelations returns the violations of all constraints.
 func checkRelations(l Lookup) error {
 	var errs []error
-	for _, r := range relations {
-		errs = append(errs, r.check(l))
-	}
-	for _, check := range []func(Lookup) error{
-		checkTimes, checkCleanerMemory, checkRequestMemory, checkConnections, checkCodecs,
-		checkLists, CheckCordoned, checkEarlyListeners,
-	} {
-		errs = append(errs, check(l))
+	for _, c := range constraints {
+		errs = append(errs, c.check(l))
 	}
 	return errors.Join(errs...)
 }
 
-// checkTimes checks the times that topics inherit, in the unit that they have there.
-func checkTimes(l Lookup) error {
+func checkRetentionTime(l Lookup) error {
 	if ms := inherited(RetentionMs.Key, l); ms == 0 {
 		return errors.New("log.retention.ms, which log.retention.minutes and log.retention.hours stand in for, is 0: it must be at least 1, " +
 			"or negative for no limit")
 	}
-	if ms := inherited(SegmentMs.Key, l); ms < 1 {
-		return fmt.Errorf("log.roll.ms, which log.roll.hours stands in for, is %d: it must be at least 1", ms)
-	}
-	if ms := inherited(SegmentJitterMs.Key, l); ms < 0 {
-		return fmt.Errorf("log.roll.jitter.ms, which log.roll.jitter.hours stands in for, is %d: it must be at least 0", ms)
-	}
-	if ms := inherited(FlushMs.Key, l); ms < 0 {
-		return fmt.Errorf("log.flush.interval.ms, which log.flush.scheduler.interval.ms stands in for, is %d: it must be at least 0", ms)
-	}
 	return nil
+}
+
+// minTime requires the broker default of a topic key with two synonyms to be at least low ms.
+func minTime(k Millis, low int64) constraint {
+	name, fallback := k.Synonyms[0].Name, k.Synonyms[1].Name
+	return constraint{keys: []string{name}, check: func(l Lookup) error {
+		if ms := inherited(k.Key, l); ms < low {
+			return fmt.Errorf("%s, which %s stands in for, is %d: it must be at least %d", name, fallback, ms, low)
+		}
+		return nil
+	}}
 }
 
 // inherited is a topic's number by the broker's keys, also where the topic's own bounds would
@@ -109,7 +134,10 @@ func inherited(k *Key, l Lookup) int64 {
 
 func checkCleanerMemory(l Lookup) error {
 	threads, memory := LogCleanerThreads.number(l), LogCleanerDedupeBufferSize.number(l)
-	if threads < 1 || memory/threads <= 1<<20 {
+	if threads < 1 {
+		return fmt.Errorf("log.cleaner.threads is %d: it must be at least 1", threads)
+	}
+	if memory/threads <= 1<<20 {
 		return fmt.Errorf("log.cleaner.dedupe.buffer.size is %d, and log.cleaner.threads is %d: each thread needs more than 1 MiB", memory, threads)
 	}
 	return nil
@@ -180,8 +208,8 @@ func IsCordoned(l Lookup, dir string) bool {
 	return slices.ContainsFunc(CordonedLogDirs.In(l), func(d string) bool { return d == "*" || d == dir })
 }
 
-// CheckCordoned returns an error if a cordoned path isn't a log dir.
-func CheckCordoned(l Lookup) error {
+// checkCordoned returns an error if a cordoned path isn't a log dir.
+func checkCordoned(l Lookup) error {
 	dirs := Dirs(l)
 	for _, d := range CordonedLogDirs.In(l) {
 		if d != "*" && !slices.Contains(dirs, d) {

@@ -82,11 +82,8 @@ func CheckBroker(values map[string]string, perBroker bool) error {
 		return requestError("Cannot update these configs at default cluster level, broker id must be specified: ", brokers)
 	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if k := Brokers.Get(name); k != nil {
-			if err := k.Check(values[name]); err != nil {
-				err.(*Error).Request = true
-				return err
-			}
+		if err := checkDynamicValue(name, values[name]); err != nil {
+			return &Error{Key: name, Text: err.Error(), Request: true}
 		}
 	}
 	return nil

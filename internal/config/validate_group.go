@@ -37,11 +37,9 @@ func checkGroupNames(own map[string]string, broker Lookup) error {
 			": DLQ topic name must not start with '__'")
 	}
 	tags := splitList(GroupStreamsRackAwareAssignmentTags.raw(Map(own)))
-	for i, tag := range tags {
-		if slices.Contains(tags[:i], tag) {
-			return groupError(GroupStreamsRackAwareAssignmentTags.Key,
-				" must not contain duplicate tag keys.")
-		}
+	if len(setOf(tags)) < len(tags) {
+		return groupError(GroupStreamsRackAwareAssignmentTags.Key,
+			" must not contain duplicate tag keys.")
 	}
 	assignors := splitList(Brokers.Get("group.streams.assignors").raw(broker))
 	if name, set := own[GroupStreamsAssignorName.Name]; set && !slices.Contains(assignors, name) {

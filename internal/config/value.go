@@ -217,8 +217,10 @@ func (k List) In(l Lookup) []string { return distinctStrings(splitList(k.raw(l))
 // distinctStrings leaves out what was there before.
 func distinctStrings(list []string) []string {
 	var out []string
+	seen := make(map[string]bool)
 	for _, s := range list {
-		if !slices.Contains(out, s) {
+		if !seen[s] {
+			seen[s] = true
 			out = append(out, s)
 		}
 	}

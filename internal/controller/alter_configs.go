@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -105,25 +106,32 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 		times[changes[i].resource]++
 	}
 	var records []metadata.Record
+	bytes := 0
 	results := make([]resourceResult, 0, len(changes))
 	for i := range changes {
 		ch := &changes[i]
-		rs, err := alterResource(img, ch, broker)
-		if times[ch.resource] > 1 {
-			rs, err = nil, protocol.Refuse(protocol.ErrInvalidRequest,
-				"Each resource must appear at most once.")
+		var after map[string]string
+		err := protocol.Refuse(protocol.ErrInvalidRequest, "Each resource must appear at most once.")
+		if times[ch.resource] == 1 {
+			after, err = alteredConfigs(img, ch, broker)
 		}
-		records = append(records, rs...)
+		if err == nil {
+			rs := configRecords(ch.resource, img.Config(ch.resource), after)
+			records, bytes = append(records, rs...), bytes+encodedSize(rs)
+		}
+		if err := checkRecords(len(records), bytes); err != nil {
+			return nil, refused(changes, err)
+		}
 		code, text := protocol.CodeAndText(err)
 		results = append(results, resourceResult{ch.resource, code, text})
 	}
 	return records, results
 }
 
-// alterResource makes the records that turn a resource's configs into what they are to be.
-func alterResource(img *metadata.Image, ch *resourceChange,
+// alteredConfigs validates a change and returns the resource's configs after it.
+func alteredConfigs(img *metadata.Image, ch *resourceChange,
 	broker *config.Broker,
-) ([]metadata.Record, error) {
+) (map[string]string, error) {
 	if err := checkOps(ch.ops); err != nil {
 		return nil, err
 	}
@@ -140,6 +148,15 @@ func alterResource(img *metadata.Image, ch *resourceChange,
 		if err := kind.apply(after, op, before, broker); err != nil {
 			return nil, err
 		}
+		if len(after[op.name]) > maxConfigValueBytes { // only APPEND can exceed it
+			return nil, protocol.Refuse(protocol.ErrInvalidConfig, fmt.Sprintf(
+				"The value of %s exceeds the maximum value size of %d bytes.", op.name, maxConfigValueBytes))
+		}
+	}
+	if len(after) > len(before) { // brokers accept unknown keys, which would accumulate
+		if err := CheckLimit(len(after), MaxRecordsPerRequest, "configs per resource"); err != nil {
+			return nil, err
+		}
 	}
 	if err := kind.check(after, ch, broker); err != nil {
 		return nil, refuseConfig(err)
@@ -149,7 +166,7 @@ func alterResource(img *metadata.Image, ch *resourceChange,
 			return nil, err
 		}
 	}
-	return configRecords(ch.resource, before, after), nil
+	return after, nil
 }
 
 // checkOps refuses what makes no sense whatever the resource is.

@@ -44,6 +44,10 @@ const defaultTimeoutMs = 30_000
 func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message,
 	timeoutMs int32,
 ) (R, error) {
+	var none R
+	if err := checkRequestSize(m); err != nil {
+		return none, err
+	}
 	ctx, cancel := within(ctx, timeoutMs)
 	defer cancel()
 	var resp cluster.Answer
@@ -54,7 +58,6 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	if err == nil {
 		err = c.store.WaitApplied(ctx, resp.Applied)
 	}
-	var none R
 	switch {
 	case err == nil:
 		return resp.Message.(R), nil

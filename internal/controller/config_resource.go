@@ -53,7 +53,7 @@ var (
 				return protocol.Refuse(protocol.ErrInvalidRequest,
 					"Subscription name can't be empty")
 			}
-			return config.CheckClientMetrics(after)
+			return config.CheckClientMetrics(ch.set(after))
 		},
 	}
 	loggerKind = &resourceKind{check: checkLoggers}

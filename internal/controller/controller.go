@@ -245,6 +245,9 @@ func handle[M, R protocol.Message](c *Controller, h cluster.Handlers,
 	h.Handle(kind.Key(), func(ctx context.Context, _ metadata.BrokerID,
 		request protocol.Message,
 	) (protocol.Message, error) {
+		if err := checkRequestSize(request); err != nil { // an older broker forwards it unchecked
+			return nil, err
+		}
 		return ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 			return decide(img, request.(M))
 		})

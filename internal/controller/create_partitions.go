@@ -18,7 +18,11 @@ func (c *Client) CreatePartitions(ctx context.Context,
 	if err == nil {
 		return resp
 	}
-	resp = &protocol.CreatePartitionsResponse{}
+	return rejectPartitions(m, err)
+}
+
+func rejectPartitions(m *protocol.CreatePartitionsRequest, err error) *protocol.CreatePartitionsResponse {
+	resp := &protocol.CreatePartitionsResponse{}
 	for i := range m.Topics {
 		resp.Results = append(resp.Results, partitionsResult(m.Topics[i].Name, err))
 	}
@@ -58,6 +62,9 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 	for i := range m.Topics {
 		times[m.Topics[i].Name]++
 	}
+	if err := CheckLimit(countAddedPartitions(img, m, times), maxPartitionsPerRequest, "new partitions"); err != nil {
+		return nil, rejectPartitions(m, err)
+	}
 	var records []metadata.Record
 	budget := newBudget(img, broker, place.spaces)
 	for i := range m.Topics {
@@ -88,6 +95,19 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 		}
 	}
 	return records, resp
+}
+
+// countAddedPartitions sums the new partitions of a request. It skips topics that are rejected
+// individually, as duplicates or for their own count.
+func countAddedPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest, times map[string]int) (sum int) {
+	for _, q := range m.Topics {
+		if t := img.Topic(q.Name); t != nil && times[q.Name] == 1 {
+			if n := int(q.Count) - len(t.Partitions); n > 0 && n <= maxPartitionsPerRequest {
+				sum += n
+			}
+		}
+	}
+	return sum
 }
 
 func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePartitionsTopic,

@@ -35,6 +35,9 @@ func (c *Client) ElectLeaders(ctx context.Context,
 func (c *Controller) handleElectLeaders(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
+	if err := checkRequestSize(request); err != nil { // an older broker forwards it unchecked
+		return nil, err
+	}
 	if _, err := c.leads(ctx); err != nil {
 		return nil, err
 	}
@@ -65,7 +68,10 @@ func electLeaders(img *metadata.Image,
 			if quiet && protocol.CodeOf(err) == int16(protocol.ErrElectionNotNeeded) {
 				continue
 			}
-			if record != nil {
+			if record != nil { // partitions over the limit fail individually, so a retry makes progress
+				err = CheckLimit(len(records)+1, MaxRecordsPerRequest, "elections")
+			}
+			if record != nil && err == nil {
 				records = append(records, record)
 			}
 			code, text := protocol.CodeAndText(err)
@@ -127,7 +133,7 @@ func electLeader(img *metadata.Image, s *spaces, topic string, index int32,
 	t := img.Topic(topic)
 	if t == nil {
 		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
-			fmt.Sprintf("No such topic as %s", topic))
+			fmt.Sprintf("No such topic as %.255s", topic)) // truncated: repeated for every partition
 	}
 	if index < 0 || int(index) >= len(t.Partitions) {
 		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,

@@ -17,9 +17,6 @@ const (
 	subtractConfig = 3
 )
 
-// AddsValue reports whether an operation puts its value into the config.
-func AddsValue(op int8) bool { return op == setConfig || op == appendConfig }
-
 // IncrementalAlterConfigs changes single configs of resources.
 func (c *Client) IncrementalAlterConfigs(ctx context.Context,
 	m *protocol.IncrementalAlterConfigsRequest,

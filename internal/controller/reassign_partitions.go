@@ -16,14 +16,20 @@ func (c *Client) AlterPartitionReassignments(ctx context.Context,
 ) *protocol.AlterPartitionReassignmentsResponse {
 	resp, err := send[*protocol.AlterPartitionReassignmentsResponse](ctx, c, m, m.TimeoutMs)
 	if err != nil {
-		code, text := protocol.CodeAndText(err)
-		return &protocol.AlterPartitionReassignmentsResponse{
-			AllowReplicationFactorChange: m.AllowReplicationFactorChange, ErrorCode: code,
-			ErrorMessage: text,
-			Responses:    []protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{},
-		}
+		return rejectReassignments(m, err)
 	}
 	return resp
+}
+
+func rejectReassignments(m *protocol.AlterPartitionReassignmentsRequest,
+	err error,
+) *protocol.AlterPartitionReassignmentsResponse {
+	code, text := protocol.CodeAndText(err)
+	return &protocol.AlterPartitionReassignmentsResponse{
+		AllowReplicationFactorChange: m.AllowReplicationFactorChange, ErrorCode: code,
+		ErrorMessage: text,
+		Responses:    []protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{},
+	}
 }
 
 func (c *Controller) decideReassignments(img *metadata.Image,
@@ -59,6 +65,9 @@ func alterPartitionReassignments(img *metadata.Image,
 		}
 		resp.Responses = append(resp.Responses, out)
 	}
+	if err := checkRecords(len(records), encodedSize(records)); err != nil {
+		return nil, rejectReassignments(m, err)
+	}
 	return records, resp
 }
 
@@ -74,7 +83,7 @@ func reassign(img *metadata.Image, topic string,
 	t := img.Topic(topic)
 	if t == nil {
 		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
-			fmt.Sprintf("Unable to find a topic named %s.", topic))
+			fmt.Sprintf("Unable to find a topic named %.255s.", topic)) // truncated: repeated for every partition
 	}
 	if q.PartitionIndex < 0 || int(q.PartitionIndex) >= len(t.Partitions) {
 		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,

@@ -44,6 +44,9 @@ const (
 	// maxEntryRecords bounds what is proposed as one entry of the log. A single decision may be
 	// larger: it is never split.
 	maxEntryRecords = 16 << 10
+	// maxEntryBytes closes an entry early enough for one more request (maxRecordBytes) to fit into the
+	// log's 16 MiB. An oversized entry would fail every decision in it, including a fencing.
+	maxEntryBytes = 4 << 20
 )
 
 func newTerm(c *Controller, number uint64) *term {
@@ -139,7 +142,8 @@ func (t *term) batch(ctx context.Context, first *decision) bool {
 	image := t.c.Log.Image()
 	var records []metadata.Record
 	var decided []*decision
-	for d := first; d != nil; d = t.next(len(records)) {
+	bytes := 0
+	for d := first; d != nil; d = t.next(len(records), bytes) {
 		rs, next, err := complete(image, d.decide(image), t.c.Broker)
 		if err != nil {
 			t.c.Logger.Error("a decision made records that can't be applied", "error", err)
@@ -147,6 +151,7 @@ func (t *term) batch(ctx context.Context, first *decision) bool {
 			continue
 		}
 		image, records, decided = next, append(records, rs...), append(decided, d)
+		bytes += encodedSize(rs)
 	}
 	err := t.commit(ctx, records)
 	if err != nil {
@@ -175,9 +180,10 @@ func (t *term) commit(ctx context.Context, records []metadata.Record) error {
 	return err
 }
 
-// next is the decision after one that left n records in the entry, nil when the entry is to go.
-func (t *term) next(n int) *decision {
-	if n >= maxEntryRecords {
+// next returns the next decision for an entry of n records and the given size, or nil if the entry
+// is full or no decision is queued.
+func (t *term) next(n, bytes int) *decision {
+	if n >= maxEntryRecords || bytes >= maxEntryBytes {
 		return nil
 	}
 	select {

@@ -110,12 +110,14 @@ func updateFeatures(img *metadata.Image,
 // lastUpdates are the updates of a request. Of several for one feature the last holds.
 func lastUpdates(m *protocol.UpdateFeaturesRequest,
 ) (out []protocol.UpdateFeaturesRequestFeatureUpdateKey) {
-	for _, u := range m.FeatureUpdates {
-		out = slices.DeleteFunc(out, func(o protocol.UpdateFeaturesRequestFeatureUpdateKey) bool {
-			return o.Feature == u.Feature
-		})
-		out = append(out, u)
+	seen := make(map[string]bool)
+	for _, u := range slices.Backward(m.FeatureUpdates) {
+		if !seen[u.Feature] {
+			seen[u.Feature] = true
+			out = append(out, u)
+		}
 	}
+	slices.Reverse(out)
 	return out
 }
 

@@ -236,7 +236,11 @@ func change(field *[]BrokerID, ids []int32) {
 
 func (b *builder) config(r *protocol.ConfigRecord) {
 	res := Resource{r.ResourceType, r.ResourceName}
-	next := maps.Clone(b.image.Config(res))
+	// Copy once per Apply: the map of a touched resource already belongs to this builder.
+	next := b.image.Config(res)
+	if !b.touched.configs[res] {
+		next = maps.Clone(next)
+	}
 	if next == nil {
 		next = make(map[string]string)
 	}

@@ -70,6 +70,7 @@ type Node struct {
 	server      *server.Server
 	ops         *ops.Server
 
+	resolved  configCache
 	current   atomic.Pointer[config.Broker]    // the configs in force under the newest image
 	following atomic.Pointer[replica.Replicas] // replicas, once they are there
 	ready     chan struct{}
@@ -153,7 +154,7 @@ func (n *Node) openLogs(parts *parts) error {
 		CheckpointInterval: config.ReplicaHighWatermarkCheckpointIntervalMs.In(cfg),
 		ProducerExpiry:     config.ProducerIDExpirationMs.In(cfg),
 		ExpiryInterval:     config.ProducerIDExpirationCheckIntervalMs.In(cfg),
-		Cleaner:            cleaner(cfg, n.env.Memory),
+		Cleaner:            capCleaner(cleaner(cfg, n.env.Memory), n.env.Memory),
 		Reserve:            config.DiskReserve(cfg),
 		Capacity:           config.LogDirCapacityBytes.In(cfg),
 		Now:                n.env.Now,
@@ -212,8 +213,8 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 		return
 	}
 	cfg := n.brokerConfig(next)
-	n.current.Store(cfg)
-	n.dirs.SetCleaner(cleaner(cfg, n.env.Memory))
+	logConfigProblems(&n.env, n.current.Swap(cfg), cfg)
+	n.dirs.SetCleaner(capCleaner(cleaner(cfg, n.env.Memory), n.env.Memory))
 	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
 		unbounded(config.MaxConnectionsPerIP.In(cfg)))
 	n.setLogLevel(next)
@@ -228,7 +229,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 func (n *Node) brokerConfig(img *metadata.Image) *config.Broker {
 	own := img.Config(metadata.Resource{Type: metadata.BrokerResource, Name: fmt.Sprint(n.store.Self())})
 	all := img.Config(metadata.Resource{Type: metadata.BrokerResource})
-	return n.static.WithDynamic(own, all)
+	return n.resolved.resolve(n.static, own, all)
 }
 
 // metadataDir is the directory that the metadata log's folder is in: metadata.log.dir, or the first

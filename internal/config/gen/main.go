@@ -43,6 +43,9 @@ be dangerous to ignore, stops the start.
 Keys that are *cluster-wide* can be changed while the broker runs, for one broker or as the default of all (` + "`jocko config`" + `, or
 any Kafka tool); *read-only* ones need a restart. A topic's own config goes over the broker's dynamic one, over the
 cluster's dynamic default, over the file, over the default.
+
+Dynamic changes are validated like the configuration at startup. See [limits.md](limits.md) for the rules, and for what a
+broker does with an invalid value that is already stored.
 `
 
 // page is the whole document.
