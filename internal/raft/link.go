@@ -291,12 +291,22 @@ func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraf
 // was asked last, all connections to it that were kept are broken. An election isn't to wait for that.
 func onNewWire(send func() error) (err error) {
 	for range keptWires + 1 {
-		err = send()
-		if !errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, io.EOF) {
+		if err = send(); !isBrokenConnection(err) {
 			break
 		}
 	}
 	return err
+}
+
+// isBrokenConnection reports whether err means that the peer closed or reset the connection.
+func isBrokenConnection(err error) bool {
+	// Raft's msgpack codec wraps I/O errors in a type that has Cause but no Unwrap.
+	var codec interface{ Cause() error }
+	if errors.As(err, &codec) {
+		err = codec.Cause()
+	}
+	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // Close ends the transport for good, once: the next instance opens another.

@@ -2,8 +2,11 @@ package raft
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"net"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -211,12 +214,16 @@ func TestVotesAreAskedForOverNewConnections(t *testing.T) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		ok(t, err)
 		at, dir := l.Addr().String(), protocol.UUID{byte(i + 1)}
+		// The duplicate descriptor reserves the port while the server is down.
+		socket, err := l.(*net.TCPListener).File()
+		ok(t, err)
+		t.Cleanup(func() { socket.Close() })
 		ok(t, l.Close())
 		voters = append(voters, Voter{ID: ServerID(dir), Address: Address(dir, at)})
 		o := options(memory(t), testDir)
 		o.DirectoryID = dir
 		o.Transport = Network(func() Streams {
-			l, err := net.Listen("tcp", at)
+			l, err := net.FileListener(socket)
 			ok(t, err)
 			return tcp{l}
 		}, func(protocol.UUID) string { return "" },
@@ -246,4 +253,49 @@ func TestVotesAreAskedForOverNewConnections(t *testing.T) {
 	ok(t, other.Close())
 	other = run(1)
 	ask()
+}
+
+// failingStreams dials connections that accept writes and fail every read with err.
+type failingStreams struct {
+	net.Listener
+	err   error
+	dials int
+}
+
+func (s *failingStreams) Dial(string, time.Duration) (net.Conn, error) {
+	s.dials++
+	conn, _ := net.Pipe()
+	return failingConn{conn, s.err}, nil
+}
+
+type failingConn struct {
+	net.Conn
+	err error
+}
+
+func (c failingConn) Read([]byte) (int, error)  { return 0, c.err }
+func (failingConn) Write(b []byte) (int, error) { return len(b), nil }
+
+// TestVoteRetriesOnlyBrokenConnections passes read errors through Raft's codec, which wraps them.
+func TestVoteRetriesOnlyBrokenConnections(t *testing.T) {
+	for cause, want := range map[error]int{
+		io.EOF:              keptWires + 1,
+		io.ErrUnexpectedEOF: keptWires + 1,
+		&net.OpError{Op: "read", Err: syscall.ECONNRESET}: keptWires + 1,
+		os.ErrDeadlineExceeded:                            1,
+	} {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		ok(t, err)
+		s := &failingStreams{Listener: listener, err: cause}
+		transport, err := Network(func() Streams { return s }, func(protocol.UUID) string { return "" },
+			Identity{Cluster: func() string { return "" }}, slog.New(slog.DiscardHandler))()
+		ok(t, err)
+		l := &link{Transport: transport}
+		err = l.RequestVote("peer", hraft.ServerAddress(Address(protocol.UUID{1}, "peer:1")),
+			new(hraft.RequestVoteRequest), new(hraft.RequestVoteResponse))
+		if err == nil || s.dials != want {
+			t.Errorf("%v: got %d attempts and error %v, want %d failed attempts", cause, s.dials, err, want)
+		}
+		ok(t, transport.Close())
+	}
 }

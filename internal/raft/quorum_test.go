@@ -626,16 +626,20 @@ func TestASnapshotIsInstalledIntoARunningServer(t *testing.T) {
 
 // TestOverTCP has the servers talk by way of sockets, and one of them come back on another.
 func TestOverTCP(t *testing.T) {
+	var reserved []net.Listener // held until all ports are chosen, so that they differ
 	q := newQuorum(t, 3, func(m *member) {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		ok(t, err)
 		m.addr = hraft.ServerAddress(l.Addr().String())
-		ok(t, l.Close())
+		reserved = append(reserved, l)
 		m.opt.Transport = func() (Transport, error) {
 			return hraft.NewTCPTransportWithLogger(string(m.addr), nil, 3, 10*time.Second,
 				newLogger(quiet))
 		}
 	})
+	for _, l := range reserved {
+		ok(t, l.Close())
+	}
 	var voters []Voter
 	for _, m := range q.members {
 		voters = append(voters, m.voter())
