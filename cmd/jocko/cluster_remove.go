@@ -19,8 +19,9 @@ func newClusterRemove() *cobra.Command {
 		Long: `Takes a node that is gone for good out of the cluster: its registration, its vote, and its copy of the
 metadata. Stop the node first. If it starts again with its data, it joins again.
 
-If partitions have their only copy on the node, their records are lost with it. --force is needed
-then, and also if a leaderless partition waits for the node as its last eligible replica.`,
+The removal is rejected while any partition has a replica on the node, and the error lists those
+partitions. Reassign them first. --force leaves them under-replicated, and loses the records of
+which the node had the only copy.`,
 		Example: `  jocko cluster remove 3`,
 		Args:    cobra.MatchAll(needs("NODE"), atMost(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -36,12 +37,16 @@ then, and also if a leaderless partition waits for the node as its last eligible
 				if format.json() {
 					return writeJSON(cmd.OutOrStdout(), done)
 				}
+				if done.UnderReplicated+done.Lost > 0 {
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s left under-replicated, %d without a complete copy\n",
+						client.Plural(int64(done.UnderReplicated), "partition"), done.Lost)
+				}
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "node %d removed\n", done.Node)
 				return err
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "remove it with partitions that exist nowhere else")
+	cmd.Flags().BoolVar(&force, "force", false, "remove the node even if partitions have replicas on it")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

@@ -2,36 +2,77 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// dependents counts the partitions whose only replica is a node, and the other leaderless ones that wait for it.
-func dependents(ctx context.Context, adm Client, node int32) (only, awaited int, err error) {
+// removalImpact describes the partitions that have a replica on a node.
+type removalImpact struct {
+	total   int    // all of them
+	only    int    // those without another replica
+	awaited int    // other leaderless ones that only this node may lead
+	listing string // a line for each topic, with its partition numbers; starts with a newline
+}
+
+// assessRemoval finds the partitions that would lose a replica if node were removed.
+func assessRemoval(ctx context.Context, adm Client, node int32) (impact removalImpact, err error) {
 	topics, err := adm.ListTopicsWithInternal(ctx)
 	if err != nil {
-		return 0, 0, err
+		return impact, err
 	}
 	leaderless := false
-	for _, t := range topics {
-		for _, p := range t.Partitions {
+	var listing strings.Builder
+	for _, t := range topics.Sorted() {
+		var numbers []string
+		for _, p := range t.Partitions.Sorted() {
 			switch {
 			case !slices.Contains(p.Replicas, node):
+				continue
 			case len(p.Replicas) == 1:
-				only++
+				impact.only++
 			case p.Leader < 0:
 				leaderless = true
 			}
+			numbers = append(numbers, strconv.Itoa(int(p.Partition)))
+		}
+		if len(numbers) > 0 {
+			impact.total += len(numbers)
+			fmt.Fprintf(&listing, "\n  %s: %s", t.Topic, strings.Join(numbers, ","))
 		}
 	}
+	impact.listing = listing.String()
 	if leaderless {
-		awaited, err = countAwaited(ctx, adm, node)
+		impact.awaited, err = countAwaited(ctx, adm, node)
 	}
 	if err != nil && IsTooOld(err) {
-		err = nil // the cluster doesn't tell which replicas are eligible
+		err = nil // the cluster does not report eligible leader replicas
 	}
-	return only, awaited, err
+	return impact, err
+}
+
+// check returns an error that names the worst consequence of removing node, or nil if it has no replicas.
+func (i removalImpact) check(node int32) error {
+	var reason string
+	switch {
+	case i.only > 0:
+		reason = fmt.Sprintf("node %d has the only copy of %s, and all records in it are lost with the node",
+			node, Plural(int64(i.only), "partition"))
+	case i.awaited > 0:
+		reason = fmt.Sprintf("node %d is the only replica that may lead %s: the others may lack acknowledged "+
+			"records. Start the node until they are in sync", node, Plural(int64(i.awaited), "partition"))
+	case i.total > 0:
+		reason = fmt.Sprintf("removing node %d would leave %s under-replicated; below min.insync.replicas, "+
+			"acks=all writes fail. Reassign its replicas first (kafka-reassign-partitions.sh), or replace it "+
+			"with an empty node that has node.id=%[1]d", node, Plural(int64(i.total), "partition"))
+	default:
+		return nil
+	}
+	return fmt.Errorf("%s. Use --force to remove it anyway.\nPartitions with a replica on node %d:%s",
+		reason, node, i.listing)
 }
 
 // countAwaited counts the leaderless partitions of several replicas that only one node may lead.

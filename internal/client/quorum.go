@@ -158,26 +158,23 @@ type NodeRemoval struct {
 	Result string `json:"result"` // removed
 	// Lost are partitions that have no other complete copy.
 	Lost int `json:"lost_partitions"`
+	// UnderReplicated counts the other partitions that lost a replica.
+	UnderReplicated int `json:"under_replicated_partitions"`
 }
 
-// RemoveNode takes a node that is gone for good out of the cluster: as a broker, and as one that has
-// the metadata log. It refuses while the node is alive, and without force also if partitions have their
-// only complete copy there.
+// RemoveNode permanently removes a node's broker registration and quorum membership. It fails while the
+// node is alive. Unless force is set, it also fails if any partition has a replica on the node; the error
+// lists those partitions.
 func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeRemoval, error) {
-	out := &NodeRemoval{Node: node, Result: "removed"}
-	only, awaited, err := dependents(ctx, adm, node)
-	switch {
-	case err != nil:
-		return nil, err
-	case only > 0 && !force:
-		return nil, fmt.Errorf("node %d has the only copy of %s, and all records in it are lost with the "+
-			"node. --force removes it all the same", node, Plural(int64(only), "partition"))
-	case awaited > 0 && !force:
-		return nil, fmt.Errorf("node %d is the only replica that may lead %s: the others may lack acknowledged "+
-			"records. Start the node until they are in sync. --force removes it all the same",
-			node, Plural(int64(awaited), "partition"))
+	impact, err := assessRemoval(ctx, adm, node)
+	if err == nil && !force {
+		err = impact.check(node)
 	}
-	out.Lost = only + awaited
+	if err != nil {
+		return nil, err
+	}
+	lost := impact.only + impact.awaited
+	out := &NodeRemoval{Node: node, Result: "removed", Lost: lost, UnderReplicated: impact.total - lost}
 	controller, err := unregisterController(ctx, adm, node)
 	if err != nil {
 		return nil, err

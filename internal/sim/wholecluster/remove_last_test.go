@@ -32,13 +32,16 @@ func TestRemovingTheLastEligibleReplica(t *testing.T) {
 				m.Stop()
 				time.Sleep(5 * time.Second)
 			}
-			if minISR == "2" { // both are eligible, so one of them may go
-				if err := c.remove(replicas[0], false); err != nil {
+			if minISR == "2" { // both are eligible, so removing one loses no records
+				if err := c.remove(replicas[0], false); err == nil || !strings.Contains(err.Error(), "under-replicated") {
+					t.Fatalf("first replica, without force: %v", err)
+				}
+				if err := c.remove(replicas[0], true); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Second)
 			}
-			if err := c.remove(replicas[1], false); err == nil || !strings.Contains(err.Error(), "--force") {
+			if err := c.remove(replicas[1], false); err == nil || !strings.Contains(err.Error(), "only replica that may lead") {
 				t.Fatalf("min.insync.replicas=%s, without force: %v", minISR, err)
 			}
 			if err := c.remove(replicas[1], true); err != nil {
