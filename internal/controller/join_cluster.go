@@ -70,9 +70,9 @@ func admit(img *metadata.Image, m *protocol.JoinClusterRequest, own bool) (*meta
 		node.ID, node.NoVote = known.ID, known.NoVote
 		return node, nil
 	}
-	if node.ID < 0 {
-		node.ID = freeID(img)
-		return node, nil
+	var err error
+	if node.ID, err = assignID(img, node.ID, m.Address); err != nil {
+		return nil, err
 	}
 	broker, other := img.Broker(node.ID), img.Node(node.ID)
 	if own && other == nil || broker == nil || broker.Fenced ||
@@ -85,6 +85,30 @@ func admit(img *metadata.Image, m *protocol.JoinClusterRequest, own bool) (*meta
 	}
 	return nil, protocol.Refuse(protocol.ErrDuplicateBrokerRegistration,
 		fmt.Sprintf("%s is node %d, and is alive", where, node.ID))
+}
+
+// assignID returns the id for a node with an unknown metadata directory. requested is negative if the
+// node has no id. A node at a member's address must replace a member: as an additional broker it would
+// appear healthy while the member's replicas are never rebuilt.
+func assignID(img *metadata.Image, requested metadata.BrokerID, address string) (metadata.BrokerID, error) {
+	var previous []metadata.BrokerID
+	for _, n := range img.NodesAt(address) {
+		previous = append(previous, n.ID)
+	}
+	switch {
+	case requested >= 0 && (len(previous) == 0 || img.Node(requested) != nil):
+		return requested, nil
+	case len(previous) == 0:
+		return freeID(img), nil
+	case len(previous) > 1:
+		return -1, protocol.Refuse(protocol.ErrInvalidRegistration, fmt.Sprintf(
+			"address %s belongs to nodes %v: set node.id to the one that this node replaces", address, previous))
+	case requested >= 0:
+		return -1, protocol.Refuse(protocol.ErrInvalidRegistration, fmt.Sprintf(
+			"node.id is %d, but address %s belongs to node %d: set node.id=%[3]d to take over its replicas, "+
+				"use another address, or run `jocko cluster remove %[3]d` first", requested, address, previous[0]))
+	}
+	return previous[0], nil
 }
 
 // freeID is an id that no node, broker or replica has.

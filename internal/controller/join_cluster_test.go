@@ -107,3 +107,38 @@ func TestJoinNewCluster(t *testing.T) {
 		t.Errorf("%+v, %v", resp, err)
 	}
 }
+
+// TestJoinAtMemberAddress: node 1 is alive, the others are fenced, and nodes 3 and 4 share an address.
+func TestJoinAtMemberAddress(t *testing.T) {
+	records := newCluster("c")
+	for i, address := range []string{"live", "fenced", "shared", "shared"} {
+		id := int32(i + 1)
+		node := metadata.Node{ID: metadata.BrokerID(id), Directory: protocol.UUID{byte(id)}, Address: address}
+		records = append(records, node.Record(),
+			&protocol.RegisterBrokerRecord{BrokerId: id, BrokerEpoch: int64(id), Fenced: id > 1})
+	}
+	img, _, err := metadata.Empty().Apply(records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		address  string
+		id, want int32
+		err      error
+	}{
+		{"fenced", -1, 2, nil},
+		{"fenced", 2, 2, nil},
+		{"fenced", 3, 3, nil},
+		{"fenced", 9, 0, protocol.ErrInvalidRegistration},
+		{"live", -1, 0, protocol.ErrDuplicateBrokerRegistration},
+		{"live", 9, 0, protocol.ErrInvalidRegistration},
+		{"shared", -1, 0, protocol.ErrInvalidRegistration},
+		{"shared", 4, 4, nil},
+	} {
+		req := &protocol.JoinClusterRequest{DirectoryId: protocol.UUID{9}, NodeId: test.id, Address: test.address}
+		_, resp, err := joinCluster(img, req, false, nil)
+		if !errors.Is(err, test.err) || err == nil && resp.NodeId != test.want {
+			t.Errorf("node.id %d at %s: got %+v, %v; want %d, %v", test.id, test.address, resp, err, test.want, test.err)
+		}
+	}
+}

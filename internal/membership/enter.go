@@ -37,11 +37,17 @@ type Entered struct {
 // was a member of before. It asks until then. An error is final: the cluster refuses this node.
 func (m *Membership) Enter(ctx context.Context, id metadata.BrokerID) (Entered, error) {
 	began, say := time.Now(), quiet
+	if m.isNew() {
+		say += m.BootstrapDelay
+	}
 	said := make(map[string]bool) // what was logged
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
 		in, err := m.join(ctx, id, said)
 		if err != nil || in.ClusterID != "" {
 			return in, err
+		}
+		if !m.isNew() && pause == lastPause {
+			m.advertiseCluster()
 		}
 		err = m.askFounder(ctx)
 		if err == nil && m.mayFound() {
@@ -256,12 +262,17 @@ func (m *Membership) answerJoin(ctx context.Context, _ metadata.BrokerID,
 ) (protocol.Message, error) {
 	r := request.(*protocol.JoinClusterRequest)
 	own := Member{r.DirectoryId, r.Address} == m.Self
+	before := m.Store.Image()
 	err := m.checkHolder(ctx, r)
 	resp := &protocol.JoinClusterResponse{}
 	if err == nil {
 		resp, err = m.Controller.JoinCluster(ctx, r, own)
 	}
 	if err == nil {
+		if old := before.Node(metadata.BrokerID(resp.NodeId)); old != nil && old.Directory != r.DirectoryId {
+			m.Logger.Warn("member replaced by a node with a new metadata directory", "node", old.ID,
+				"address", r.Address, "directory", r.DirectoryId, "previous_directory", old.Directory)
+		}
 		m.Look() // it needs the log now
 		return resp, nil
 	}
@@ -277,7 +288,7 @@ func (m *Membership) answerJoin(ctx context.Context, _ metadata.BrokerID,
 // holderTimeout bounds the question whether another node is there.
 const holderTimeout = time.Second
 
-// checkHolder refuses a node while another one is alive that has the same directories or the same id,
+// checkHolder refuses a node while another one is alive that has the same directories, id or address,
 // at the address that the cluster knows. Else a copied disk, or an id that was given to two nodes,
 // would take a member's place.
 func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterRequest) error {
@@ -286,7 +297,10 @@ func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterReq
 	if holder == nil && r.NodeId >= 0 {
 		holder = img.Node(metadata.BrokerID(r.NodeId))
 	}
-	if holder == nil || holder.Address == r.Address || !m.Quorum.Status().Leads ||
+	if at := img.NodesAt(r.Address); holder == nil && len(at) > 0 {
+		holder = at[0]
+	}
+	if holder == nil || holder.Directory == r.DirectoryId && holder.Address == r.Address || !m.Quorum.Status().Leads ||
 		r.ClusterId != "" && r.ClusterId != img.ClusterID() { // which is refused anyway
 		return nil
 	}
@@ -299,6 +313,8 @@ func (m *Membership) checkHolder(ctx context.Context, r *protocol.JoinClusterReq
 	what := "node.id"
 	if holder.Directory == r.DirectoryId {
 		what = "directories, as if they were copied"
+	} else if holder.Address == r.Address {
+		what = "address (cluster.advertised.host)"
 	}
 	return protocol.Refuse(codeHeld, fmt.Sprintf(
 		"node %d at %s is alive, and has the same %s", holder.ID, holder.Address, what))
@@ -317,7 +333,10 @@ func (m *Membership) waitsFor() string {
 			"empty the directories of the nodes that wait", p.address(p.founder))
 	case m.clusterID() != "":
 		return "no node of the cluster " + m.clusterID() + " answers"
-	case m.Expect > 0 && !slices.ContainsFunc(m.Gossip.Nodes(), isMember):
+	case slices.ContainsFunc(m.Gossip.Nodes(), isMember):
+		return "found an existing cluster but cannot reach its controller: start a majority of its voters, " +
+			"or see `jocko cluster recover` if they are permanently lost"
+	case m.Expect > 0:
 		all := m.candidates()
 		if len(all) >= m.Expect {
 			return m.founderWaits(all[0])

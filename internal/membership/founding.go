@@ -60,6 +60,9 @@ func (m *Membership) mayFound() bool {
 // found asks as many candidates as are needed for their promise, and begins the cluster if it gets
 // them all.
 func (m *Membership) found(ctx context.Context) error {
+	if err := m.awaitDiscovery(ctx); err != nil {
+		return err
+	}
 	members := m.candidates()
 	if len(members) < m.Expect {
 		return fmt.Errorf("%d of %d nodes are there", len(members), m.Expect)
@@ -178,6 +181,9 @@ func (m *Membership) promise(r *protocol.FoundClusterRequest) error {
 	case len(p.members) != m.Expect:
 		return fmt.Errorf("the node expects %d nodes, not %d: cluster.bootstrap.expect has to be the "+
 			"same everywhere", m.Expect, len(p.members))
+	}
+	if err := m.checkNoCluster(); err != nil {
+		return err
 	}
 	return m.promises.make(p)
 }

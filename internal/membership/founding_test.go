@@ -270,7 +270,10 @@ func TestBoundIsNotFree(t *testing.T) {
 		joins := w.add(3, 2)
 		joins.start() // and hears no answer
 		time.Sleep(time.Minute)
-		if err := ask(joins); !errors.Is(err, errJoins) {
+		if ask(joins) == nil {
+			t.Error("a node that sees a cluster has made a promise")
+		}
+		if err := joins.node.promises.make(&promise{founder: founder.self.Directory}); !errors.Is(err, errJoins) {
 			t.Errorf("a node that may be a member has made a promise: %v", err)
 		}
 	})
@@ -314,6 +317,12 @@ func TestHolder(t *testing.T) {
 				t.Errorf("node 2 is alive: %v", code)
 			}
 		}
+		sameAddress := &protocol.JoinClusterRequest{
+			DirectoryId: protocol.UUID{9}, NodeId: -1, Address: held.self.Address,
+		}
+		if code := ask(sameAddress); code != codeHeld {
+			t.Errorf("join with the address of a live node: %v", code)
+		}
 		held.kill()
 		held.self.Directory = protocol.UUID{8} // another node has its address now
 		held.start()
@@ -322,4 +331,25 @@ func TestHolder(t *testing.T) {
 			t.Errorf("node 2 has moved: %v", code)
 		}
 	})
+}
+
+// TestSlowSeedPreventsBootstrap: one of three empty nodes has a slow seed that is a cluster member.
+func TestSlowSeedPreventsBootstrap(t *testing.T) {
+	for slow := range 3 {
+		inWorld(t, 1, func(w *world) {
+			member, start := w.add(9, 1), time.Now()
+			w.sees = func(_, to *machine) bool { return to != member || time.Since(start) > 9*time.Second }
+			member.start()
+			empty := []*machine{w.add(1, 3), w.add(2, 3), w.add(3, 3)}
+			empty[slow].seedDelay = 10 * time.Second
+			for _, m := range empty {
+				m.start()
+			}
+			time.Sleep(time.Minute)
+			w.wantAll()
+			if len(w.clusters) != 1 {
+				t.Errorf("slow seed on node %d: got %d clusters, want 1", slow+1, len(w.clusters))
+			}
+		})
+	}
 }

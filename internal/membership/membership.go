@@ -52,6 +52,8 @@ type Plane interface {
 type Gossip interface {
 	Nodes() []serf.Node
 	Update(change func(*serf.Node)) error
+	// ContactSeeds starts an attempt to join every seed and returns a channel that is closed when it ends.
+	ContactSeeds() <-chan struct{}
 }
 
 // Controller decides who is a member: controller.Controller.
@@ -75,6 +77,9 @@ type Options struct {
 	Self Member
 	// Expect is with how many nodes this one begins a new cluster, itself included. 0: it begins none.
 	Expect int
+	// BootstrapDelay is how long the node waits to be contacted by an existing cluster before it
+	// bootstraps a new one.
+	BootstrapDelay time.Duration
 	// ClusterID is the cluster that the node's directories are of, "" if they are of none.
 	ClusterID string
 	// Session is how long this node waits for a living node with the same id to stop.
@@ -99,6 +104,9 @@ type Membership struct {
 	obstacle string        // why this node began no cluster when it last tried; Enter's
 	held     time.Time     // when this node first heard that a living node has its id; Enter's
 
+	seedsTried <-chan struct{} // closed once every seed has been tried; nil if Expect is 0
+	advertised time.Time       // of the last advertiseCluster; owned by Enter, then by Run
+
 	settled chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
 }
 
@@ -107,6 +115,9 @@ func New(o Options) (*Membership, error) {
 	m := &Membership{Options: o, changed: make(chan struct{}, 1), settled: make(chan metadata.Quorum)}
 	if err := m.promises.load(o.FS, o.Dir, o.Self.Directory); err != nil {
 		return nil, err
+	}
+	if o.Expect > 0 {
+		m.seedsTried = o.Gossip.ContactSeeds()
 	}
 	return m, nil
 }

@@ -46,6 +46,9 @@ func (m *Membership) Run(ctx context.Context) error {
 	var failed string   // the last error that was logged
 	for m.pause(ctx, pulse.In(lookEvery)) == nil {
 		status, now := m.Quorum.Status(), time.Now()
+		if isDegraded(status, m.Self.Directory, now) {
+			m.advertiseCluster()
+		}
 		if !status.Leads {
 			clear(since)
 			leads = time.Time{}
@@ -156,7 +159,8 @@ type view struct {
 //  1. A member that is no server gets the log.
 //  2. A server that is no member, and is gone, is removed.
 //  3. A voter whose vote an operator took loses it.
-//  4. While there are too many voters, one loses its vote: a dead one first.
+//  4. While there are too many voters, one loses its vote: a dead one first. An even number
+//     that includes a dead voter is too many if no candidate can make it odd.
 //  5. While there are too few, stable servers get a vote.
 //  6. A stable server gets a vote before a dead voter loses its own, or one in a crowded rack.
 //
@@ -179,27 +183,29 @@ func next(v view) change {
 		return change{demote, Member{Directory: s.Directory}}
 	}
 	have, want := len(v.quorum.Voters), voters(len(all))
-	if have > want {
+	best, candidates := v.best()
+	hasDead := slices.ContainsFunc(v.quorum.Voters, v.isDead)
+	if have > want || have%2 == 0 && hasDead && candidates == 0 {
 		if s, ok := v.worst(); ok {
 			return change{demote, Member{Directory: s.Directory}}
 		}
 		return change{}
 	}
-	best, others := v.best()
-	// An even number of voters is no safer than one less, so it isn't left like that.
-	if others == 0 || have < want && have%2 == 1 && others == 1 ||
-		have == want && !v.improves(best) || !v.mayLose(best) {
+	// An even number of voters is no safer than one less, so growing an odd quorum takes two candidates.
+	grows := have < want && (have%2 == 0 || candidates > 1)
+	replaces := hasDead || have == want && v.improvesRackSpread(best)
+	if candidates == 0 || !grows && !replaces || !v.mayLose(best) {
 		return change{}
 	}
 	return change{promote, Member{best.Directory, v.addressOf(best)}}
 }
 
-// improves reports whether a server is to vote instead of one that does: of a dead one, or of one
-// whose rack has more voters than the server's would have.
-func (v *view) improves(s metadata.QuorumMember) bool {
+// improvesRackSpread reports whether s should replace a voter whose rack has more voters than the rack
+// of s would have.
+func (v *view) improvesRackSpread(s metadata.QuorumMember) bool {
 	in := v.votersIn(s)
 	return slices.ContainsFunc(v.quorum.Voters, func(voter metadata.QuorumMember) bool {
-		return v.isDead(voter) || voter.Directory != v.self && v.votersIn(voter) > in+1
+		return voter.Directory != v.self && v.votersIn(voter) > in+1
 	})
 }
 

@@ -87,6 +87,8 @@ func TestNext(t *testing.T) {
 		{"1 2 3 4 5 | 6 7 8 9", "nothing", "five are enough"},
 		{"1 2 3- | 4", "promote 4", "a dead voter is replaced"},
 		{"1 2 3- 4 |", "demote 3", "and loses its vote then"},
+		{"1 2- 4 | 3- 5", "promote 5", "dead observers do not block a replacement"},
+		{"1 2- 4 5 | 3-", "demote 2", "nor the demotion that completes it"},
 		{"1 2 3- |", "nothing", "nobody is there instead"},
 		{"1 2- 3- | 4", "nothing", "a majority is gone: the log would take no change"},
 		{"1 2- 3- 4 |", "demote 3", "two of three are a majority again"},
@@ -206,10 +208,10 @@ func (v *view) checkSettled(t *testing.T, history string) {
 			t.Errorf("racks have %v voters: %s", racks, history)
 		}
 	}
-	if dead > 0 && spare > 1 {
+	if dead > 0 && spare > 0 {
 		t.Errorf("%d voters are dead and %d servers could replace them: %s", dead, spare, history)
 	}
-	if have := len(v.quorum.Voters); have > maxVoters || have%2 == 0 && spare > 0 {
+	if have := len(v.quorum.Voters); have > maxVoters || have%2 == 0 && spare+dead > 0 {
 		t.Errorf("%d voters: %s", have, history)
 	}
 }

@@ -52,6 +52,8 @@ type machine struct {
 	said    strings.Builder
 	ended   chan error
 	stop    context.CancelFunc
+
+	seedDelay time.Duration // how long ContactSeeds takes
 }
 
 // quorumModel is a cluster.
@@ -221,6 +223,17 @@ func (m *machine) Nodes() (out []serf.Node) {
 		}
 	}
 	return out
+}
+
+// ContactSeeds implements Gossip.
+func (m *machine) ContactSeeds() <-chan struct{} {
+	done := make(chan struct{})
+	if m.seedDelay == 0 {
+		close(done)
+	} else {
+		time.AfterFunc(m.seedDelay, func() { close(done) })
+	}
+	return done
 }
 
 func (m *machine) Update(func(*serf.Node)) error { return nil }

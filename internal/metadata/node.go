@@ -40,6 +40,16 @@ func (i *Image) Nodes() iter.Seq[*Node] {
 	}
 }
 
+// NodesAt returns the members whose last known cluster listener address is address (host:port).
+func (i *Image) NodesAt(address string) (nodes []*Node) {
+	for n := range i.Nodes() {
+		if n.Address == address {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
+}
+
 // NodeOf returns the member that has a directory, nil if none has.
 func (i *Image) NodeOf(directory protocol.UUID) *Node {
 	for n := range i.Nodes() {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/memberlist"
 
@@ -216,12 +218,15 @@ func (p *peers) startMembership(parts *parts) error {
 	if err != nil {
 		return err
 	}
+	ip := p.resolve(host)
 	p.serf, err = serf.Start(serf.Options{
-		Transport: p.gossip, AdvertiseIP: p.resolve(host), Key: serf.Key(p.secret),
+		Transport: p.gossip, AdvertiseIP: ip, Key: serf.Key(p.secret),
 		Join: p.conf.Join,
 		Self: serf.Node{
-			Directory: p.self.Directory, ID: int32(p.n.store.Self()), Cluster: p.former,
-			Rack: config.BrokerRack.In(p.n.static), Address: p.self.Address, Expect: p.conf.Expect,
+			Directory: p.self.Directory, ID: int32(p.n.store.Self()),
+			// A restarted member must be recognizable as one even while its cluster has no quorum.
+			Cluster: cmp.Or(p.n.store.Image().ClusterID(), p.former),
+			Rack:    config.BrokerRack.In(p.n.static), Address: p.self.Address, Expect: p.conf.Expect,
 		},
 		Changed: func() { p.member.Look() },
 		Failed:  func(node serf.Node) { p.suspect(metadata.BrokerID(node.ID)) },
@@ -235,6 +240,7 @@ func (p *peers) startMembership(parts *parts) error {
 		FS: p.n.env.FS, Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.former,
 		Store: p.n.store, Quorum: quorum{p.n}, Plane: p.plane, Gossip: p.serf,
 		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
+		BootstrapDelay: bootstrapDelay(p.conf, ip),
 	})
 	if err != nil {
 		return errors.Join(err, p.serf.Close())
@@ -244,6 +250,15 @@ func (p *peers) startMembership(parts *parts) error {
 		p.self.Address)
 	parts.add("serf", p.serf.Run, nil)
 	return nil
+}
+
+// bootstrapDelay returns membership.Options.BootstrapDelay for a node that advertises ip. Clusters on
+// loopback are for development and tests, so they start immediately.
+func bootstrapDelay(conf *config.Cluster, ip net.IP) time.Duration {
+	if conf.Expect == 0 || ip.IsLoopback() {
+		return 0
+	}
+	return membership.BootstrapDelay
 }
 
 // resolve returns the address that a host name has, nil where the name says nothing: gossip then

@@ -23,12 +23,16 @@ const (
 // join asks each address to join for the nodes it knows, until a node there is known and alive, and again
 // when that isn't so any more.
 func (s *Serf) join(ctx context.Context) {
-	if len(s.opt.Join) == 0 {
-		return
-	}
 	told := make(map[string]bool) // addresses whose failure was logged
 	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+		s.mu.Lock()
+		requested := s.requested
+		s.requested = nil
+		s.mu.Unlock()
 		known := s.reached()
+		if requested != nil {
+			known = map[string]bool{s.Addr(): true} // a seed that seems alive may have been replaced
+		}
 		for _, address := range s.opt.Join {
 			if ctx.Err() != nil {
 				return
@@ -37,15 +41,35 @@ func (s *Serf) join(ctx context.Context) {
 				s.joinOne(address, told)
 			}
 		}
-		if s.others() == 0 {
+		if requested != nil {
+			close(requested)
+		}
+		if len(s.opt.Join) > 0 && s.others() == 0 {
 			pause = min(pause, time.Second) // this node is alone: it may be the first one
 		}
 		select {
 		case <-ctx.Done():
 			return
+		case <-s.wake:
 		case <-time.After(pause):
 		}
 	}
+}
+
+// ContactSeeds requests an immediate exchange of member lists with every address in Options.Join. It
+// does not block. The returned channel is closed once each address has responded or failed in a round
+// that started after the call; it stays open if Run ends first.
+func (s *Serf) ContactSeeds() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.requested == nil {
+		s.requested = make(chan struct{})
+	}
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+	return s.requested
 }
 
 // reached are the addresses where living nodes gossip, this one among them. Names aren't looked up.

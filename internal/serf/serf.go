@@ -54,9 +54,11 @@ type Serf struct {
 	opt    Options
 	serf   *hserf.Serf
 	events chan hserf.Event
+	wake   chan struct{} // capacity 1: starts the next join round early
 
-	mu   sync.Mutex
-	self Node
+	mu        sync.Mutex
+	self      Node
+	requested chan struct{} // closed after the next join round; nil unless ContactSeeds is pending
 }
 
 // Listen binds the UDP and TCP ports of gossip. An empty host is every interface.
@@ -87,7 +89,7 @@ func Listen(addr string, l *slog.Logger) (memberlist.Transport, error) {
 
 // Start begins to answer other nodes. It looks for none before Run.
 func Start(o Options) (*Serf, error) {
-	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256)}
+	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256), wake: make(chan struct{}, 1)}
 	c := hserf.DefaultConfig()
 	c.NodeName = o.Self.Directory.String()
 	c.Tags = o.Self.tags()
