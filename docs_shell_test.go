@@ -57,7 +57,7 @@ func startShell(t *testing.T, home, dir string) *docShell {
 // docEnvironment is a fresh environment in which what was downloaded and compiled is found again.
 func docEnvironment(t *testing.T, home, dir string) []string {
 	path := os.Getenv("PATH")
-	if dir != home { // README tells to have it there
+	if dir != filepath.Join(home, "jocko") { // README tells to have it there
 		path += ":" + filepath.Join(home, "go", "bin")
 	}
 	env := []string{

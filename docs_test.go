@@ -24,11 +24,8 @@ const inNamespace = "JOCKO_DOCS_NAMESPACE"
 // docPorts are the ports that the pages use: the defaults of a broker.
 var docPorts = []string{"9092", "9192", "9292", "8080"}
 
-// repository is where README tells to clone from. The runner's Git takes this tree instead.
-const repository = "https://github.com/travisjeffery/jocko"
-
 // TestDocs runs README.md, then docs/tour.md and examples/cluster/README.md, as a newcomer would: in a
-// home directory with nothing in it, in the order printed, with Kafka's ports. docs_page_test.go says
+// home directory with only the checkout in it, in the order printed, with Kafka's ports. docs_page_test.go says
 // what a page looks like. It runs in a network namespace of its own; where the system has none, the machine's own
 // loopback serves if the ports are free.
 //
@@ -87,10 +84,10 @@ func requireFreePorts(t *testing.T) {
 	}
 }
 
-// newHome makes a home directory whose Git clones this tree, and returns its path.
+// newHome makes a home directory with a copy of this tree in ~/jocko, and returns its path.
 func newHome(t *testing.T) string {
 	home := filepath.Join(t.TempDir(), "you")
-	tree := filepath.Join(t.TempDir(), "jocko")
+	tree := filepath.Join(home, "jocko")
 	for _, dir := range []string{home, tree} {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -98,21 +95,15 @@ func newHome(t *testing.T) string {
 	}
 	snapshot := `git ls-files -z --cached --others --exclude-standard |
 		while IFS= read -r -d '' f; do [[ -e $f ]] && printf '%s\0' "$f"; done |
-		tar cf - --null -T - | tar xf - -C "$1"
-	cd "$1" && git init -q -b main && git add -A &&
-		git -c user.name=docs -c user.email=docs@localhost commit -q -m "This tree"`
+		tar cf - --null -T - | tar xf - -C "$1"`
 	out, err := exec.Command("bash", "-c", snapshot, "bash", tree).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	settings := fmt.Sprintf("[url %q]\n\tinsteadOf = %s\n", tree, repository)
-	if err := os.WriteFile(filepath.Join(home, ".gitconfig"), []byte(settings), 0o644); err != nil {
-		t.Fatal(err)
-	}
 	return home
 }
 
-// runPage runs the chapters of a page. README begins at home; each chapter of the tour begins in an
+// runPage runs the chapters of a page. README begins in the checkout; each chapter of the tour begins in an
 // empty directory, with what README has installed.
 func runPage(t *testing.T, home, path string) {
 	page, err := readPage(path)
@@ -120,7 +111,7 @@ func runPage(t *testing.T, home, path string) {
 		t.Fatal(err)
 	}
 	for i, c := range page.chapters {
-		dir := home
+		dir := filepath.Join(home, "jocko")
 		if path != "README.md" {
 			dir = filepath.Join(home, chapterFolder(path, i+1))
 			if err := os.Mkdir(dir, 0o755); err != nil {

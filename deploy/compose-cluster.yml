@@ -27,6 +27,7 @@ services:
       JOCKO_LISTENERS: PLAINTEXT://:9092,INSIDE://:29092
       JOCKO_ADVERTISED_LISTENERS: PLAINTEXT://localhost:9092,INSIDE://jocko-1:29092
       JOCKO_CLUSTER_ADVERTISED_HOST: jocko-1
+      JOCKO_NODE_ID: "1"
     ports:
       - 127.0.0.1:9092:9092
     volumes:
@@ -38,6 +39,7 @@ services:
       JOCKO_LISTENERS: PLAINTEXT://:9192,INSIDE://:29092
       JOCKO_ADVERTISED_LISTENERS: PLAINTEXT://localhost:9192,INSIDE://jocko-2:29092
       JOCKO_CLUSTER_ADVERTISED_HOST: jocko-2
+      JOCKO_NODE_ID: "2"
     ports:
       - 127.0.0.1:9192:9192
     volumes:
@@ -49,6 +51,7 @@ services:
       JOCKO_LISTENERS: PLAINTEXT://:9292,INSIDE://:29092
       JOCKO_ADVERTISED_LISTENERS: PLAINTEXT://localhost:9292,INSIDE://jocko-3:29092
       JOCKO_CLUSTER_ADVERTISED_HOST: jocko-3
+      JOCKO_NODE_ID: "3"
     ports:
       - 127.0.0.1:9292:9292
     volumes:

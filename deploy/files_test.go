@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -82,6 +83,14 @@ func checkSet(t *testing.T, set map[string]any, replicas int) {
 		at(t, c, "readinessProbe", "httpGet", "path") != "/readyz" {
 		t.Error("the probes ask for something else")
 	}
+	if at(t, c, "image") != "localhost/jocko:dev" || at(t, c, "imagePullPolicy") != "IfNotPresent" {
+		t.Error("the image must be the locally built one, not one from a public registry")
+	}
+	if replicas > 1 && !slices.ContainsFunc(at(t, c, "env").([]any), func(v any) bool {
+		return at(t, v, "name") == "JOCKO_NODE_ID"
+	}) {
+		t.Error("pods have no stable node.id")
+	}
 	mount := at(t, c, "volumeMounts", 0)
 	claim := at(t, set, "spec", "volumeClaimTemplates", 0, "metadata", "name")
 	if at(t, mount, "name") != claim || at(t, mount, "mountPath") != "/var/lib/jocko" {
@@ -96,6 +105,12 @@ func TestYAML(t *testing.T) {
 	documents(t, "prometheus/prometheus.yml")
 	if n := len(at(t, documents(t, "compose-cluster.yml")[0], "services").(map[string]any)); n != 3 {
 		t.Errorf("the cluster has %d services", n)
+	}
+	for _, id := range []string{"1", "2", "3"} {
+		got := at(t, documents(t, "compose-cluster.yml")[0], "services", "jocko-"+id, "environment", "JOCKO_NODE_ID")
+		if got != id {
+			t.Errorf("jocko-%s has node.id %v", id, got)
+		}
 	}
 	services := at(t, documents(t, "compose.yml")[0], "services").(map[string]any)
 	for name, s := range services {
@@ -123,7 +138,7 @@ func TestUnit(t *testing.T) {
 		t.Skip("systemd-analyze is not there")
 	}
 	text := strings.Replace(string(unit), "ExecStart=/usr/bin/jocko", "ExecStart=/bin/true", 1)
-	text = regexp.MustCompile(`man:\S+ `).ReplaceAllString(text, "") // not installed here
+	text = regexp.MustCompile(`man:\S+ ?`).ReplaceAllString(text, "") // not installed here
 	file := filepath.Join(t.TempDir(), "jocko.service")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

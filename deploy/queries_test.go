@@ -201,8 +201,8 @@ func TestAlertRules(t *testing.T) {
 		if s := r.Labels["severity"]; s != "page" && s != "ticket" {
 			t.Errorf("%s has the severity %q", r.Alert, s)
 		}
-		want := "/docs/runbook.md#" + strings.ToLower(r.Alert)
-		if !strings.HasSuffix(r.Annotations["runbook_url"], want) ||
+		want := "docs/runbook.md#" + strings.ToLower(r.Alert)
+		if r.Annotations["runbook_url"] != want ||
 			!strings.Contains(string(runbook), "\n## "+r.Alert+"\n") {
 			t.Errorf("the runbook has no section for %s, or %s is not its link", r.Alert,
 				r.Annotations["runbook_url"])

@@ -17,6 +17,11 @@
 //	cluster.Brokers[1].Kill()
 //	...
 //	cluster.Brokers[1].Start()
+//
+// This version is not published. Add these lines to your go.mod, with the path of your checkout:
+//
+//	require github.com/travisjeffery/jocko v0.0.0
+//	replace github.com/travisjeffery/jocko => ../jocko
 package jockotest
 
 import (

@@ -82,11 +82,16 @@ spec:
                   matchLabels: {app: jocko}
       containers:
         - name: jocko
-          image: jocko:latest
+          # No image is published: build this one as deploy/README.md describes.
+          image: localhost/jocko:dev
+          imagePullPolicy: IfNotPresent
           args: [server]
           env:
             - {name: JOCKO_LOG_DIRS, value: /var/lib/jocko}
             - {name: JOCKO_LISTENERS, value: "PLAINTEXT://:9092"}
+            # The pod's ordinal (Kubernetes 1.28 or later), so a pod with a new volume rebuilds its replicas.
+            - name: JOCKO_NODE_ID
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: JOCKO_ADVERTISED_LISTENERS, value: "PLAINTEXT://$(POD).jocko-nodes.default.svc:9092"}
             - {name: JOCKO_CLUSTER_ADVERTISED_HOST, value: "$(POD).jocko-nodes.default.svc"}

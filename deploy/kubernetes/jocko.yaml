@@ -55,7 +55,9 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: jocko
-          image: jocko:latest
+          # No image is published: build this one as deploy/README.md describes.
+          image: localhost/jocko:dev
+          imagePullPolicy: IfNotPresent
           args: [server]
           env:
             - {name: JOCKO_LOG_DIRS, value: /var/lib/jocko}
