@@ -44,6 +44,9 @@ type Env struct {
 	Memory int64
 	// Files is how many files and connections the process may have open. 0 is what the system says.
 	Files int
+	// SkipBootstrapDelay bootstraps a cluster without waiting to be contacted by an existing one. It is
+	// for in-memory networks on which every node is a seed.
+	SkipBootstrapDelay bool
 	// Observe shows a simulation the node's metadata and replicas. It is called once, before the first
 	// image is published, so it may subscribe. Nil: the node isn't observed.
 	Observe func(*metadata.Store, *replica.Replicas)

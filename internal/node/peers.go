@@ -240,7 +240,7 @@ func (p *peers) startMembership(parts *parts) error {
 		FS: p.n.env.FS, Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.former,
 		Store: p.n.store, Quorum: quorum{p.n}, Plane: p.plane, Gossip: p.serf,
 		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
-		BootstrapDelay: bootstrapDelay(p.conf, ip),
+		BootstrapDelay: p.bootstrapDelay(ip),
 	})
 	if err != nil {
 		return errors.Join(err, p.serf.Close())
@@ -254,8 +254,8 @@ func (p *peers) startMembership(parts *parts) error {
 
 // bootstrapDelay returns membership.Options.BootstrapDelay for a node that advertises ip. Clusters on
 // loopback are for development and tests, so they start immediately.
-func bootstrapDelay(conf *config.Cluster, ip net.IP) time.Duration {
-	if conf.Expect == 0 || ip.IsLoopback() {
+func (p *peers) bootstrapDelay(ip net.IP) time.Duration {
+	if p.conf.Expect == 0 || ip.IsLoopback() || p.n.env.SkipBootstrapDelay {
 		return 0
 	}
 	return membership.BootstrapDelay
