@@ -235,6 +235,8 @@ var firing = map[string]map[string]string{
 	"JockoRequestMemoryFull": {"jocko_request_memory_waiting_connections": "3x240"},
 	"JockoTransactionHangs":  {"jocko_transactions_oldest_seconds": "3000+60x240"},
 	"JockoDamage":            {"jocko_log_read_damage_total": "0x230 1x10"},
+	"JockoUncleanElection":   {"jocko_unclean_leader_elections_total": "1x230 2x10"},
+	"JockoQuarantinedLogs":   {`jocko_log_dir_quarantined_bytes{dir="/d"}`: "4096x240"},
 	"JockoPanics":            {"jocko_handler_panics_total": "0x230 1x10"},
 }
 
@@ -264,6 +266,8 @@ var healthy = map[string]string{
 	"jocko_transactions_oldest_seconds":                              "30x240",
 	"jocko_log_read_damage_total":                                    "0x240",
 	"jocko_log_middle_damage_total":                                  "0x240",
+	"jocko_unclean_leader_elections_total":                           "1x240",
+	`jocko_log_dir_quarantined_bytes{dir="/d"}`:                      "0x240",
 	"jocko_handler_panics_total":                                     "0x240",
 }
 

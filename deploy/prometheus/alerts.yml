@@ -153,6 +153,24 @@ groups:
           summary: "Damaged records at {{ $labels.instance }}"
           description: "Bytes on disk of {{ $labels.instance }} don't match their checksums."
           runbook_url: docs/runbook.md#jockodamage
+      - alert: JockoUncleanElection
+        # The second term covers an election between a restart and the first scrape.
+        expr: >-
+          increase(jocko_unclean_leader_elections_total[1h]) > 0
+          or (jocko_unclean_leader_elections_total > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
+        labels: {severity: page}
+        annotations:
+          summary: "Unclean leader election by {{ $labels.instance }}"
+          description: "Acknowledged records may be lost. The log of {{ $labels.instance }} names the partitions."
+          runbook_url: docs/runbook.md#jockouncleanelection
+      - alert: JockoQuarantinedLogs
+        expr: jocko_log_dir_quarantined_bytes > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "Quarantined logs use {{ $value | humanize1024 }}B on {{ $labels.instance }}"
+          description: "Retention does not delete the -stray directories in {{ $labels.dir }}."
+          runbook_url: docs/runbook.md#jockoquarantinedlogs
       - alert: JockoPanics
         expr: increase(jocko_handler_panics_total[1h]) > 0
         labels: {severity: ticket}

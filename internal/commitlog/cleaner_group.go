@@ -54,7 +54,10 @@ func (j *cleaning) cleanGroup(group []cleanSource, s *cleanSieve) (err error) {
 	for i, src := range group {
 		old[i] = src.seg
 	}
-	r := replacement{log: j.log, old: old, writers: o.writers}
+	if s.purgedTo > 0 && j.isBeingCopied() {
+		return errSegmentsChanged // the copy began during this pass; the next pass purges nothing
+	}
+	r := replacement{log: j.log, old: old, writers: o.writers, beforeSwap: s.recordRemovalsFlushLocked}
 	return r.run()
 }
 

@@ -20,6 +20,8 @@ type cleaning struct {
 	cfg LogConfig
 	now int64 // ms, when it began
 
+	truncations int64 // Log.cuts when it began
+
 	producers map[record.ProducerID]lastOfProducer
 	buf       []byte // for reading
 	out       []byte // for writing
@@ -38,7 +40,7 @@ const minCleanBuffer = 64 << 10
 func newCleaning(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *cleaning {
 	size := max(opt.IOBytes/int64(2*max(opt.Threads, 1)), minCleanBuffer)
 	j := &cleaning{
-		ctx: ctx, c: c, log: l, opt: opt, cfg: l.Config(), now: l.env.nowMs(),
+		ctx: ctx, c: c, log: l, opt: opt, cfg: l.Config(), now: l.env.nowMs(), truncations: l.cuts.Load(),
 		producers: make(map[record.ProducerID]lastOfProducer),
 		buf:       make([]byte, size), out: make([]byte, 0, size),
 	}
@@ -96,7 +98,7 @@ func (j *cleaning) pass(p *dirtyPart) error {
 	if err := j.log.logDir().checkpointer.writeNow(recoveryPoints); err != nil {
 		return err
 	}
-	s := &cleanSieve{cleaning: j, keys: keys, txns: newCleanTxns(aborted)}
+	s := &cleanSieve{cleaning: j, keys: keys, txns: newCleanTxns(aborted), mayPurge: !j.isBeingCopied()}
 	s.keepRecord = s.keep
 	for len(sources) > 0 {
 		n := j.groupSize(sources)

@@ -21,6 +21,9 @@ type cleanSieve struct {
 	keys *offsetMap
 	txns *cleanTxns
 
+	mayPurge bool          // expired tombstones and markers may be removed
+	purgedTo record.Offset // end of the last one removed from the current group of segments, or 0
+
 	keepRecord func(*record.Record) bool
 	expired    bool   // the batch's delete horizon has passed
 	count      int    // records of the batch
@@ -39,7 +42,7 @@ func (s *cleanSieve) pass(b record.Batch) (sieved, error) {
 	var out sieved
 	var unneeded, drop bool
 	horizon, has := b.DeleteHorizon()
-	s.expired = has && horizon <= s.now
+	s.expired = has && horizon <= s.now && s.mayPurge
 	control := b.IsControl()
 	if control {
 		var err error
@@ -47,6 +50,9 @@ func (s *cleanSieve) pass(b record.Batch) (sieved, error) {
 			return out, err
 		}
 		drop = unneeded && s.expired
+		if drop {
+			s.purgedTo = b.NextOffset()
+		}
 	} else {
 		drop = s.txns.data(b)
 	}
@@ -106,6 +112,9 @@ func (s *cleanSieve) decide(r *record.Record) bool {
 	}
 	if r.Key == nil || r.Offset < s.keys.get(r.Key) {
 		return false
+	}
+	if r.Value == nil && s.expired {
+		s.purgedTo = r.Offset + 1
 	}
 	return r.Value != nil || !s.expired
 }

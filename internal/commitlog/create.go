@@ -197,6 +197,8 @@ func (f logFolder) renameFlushLocked(kind folderKind) error {
 	l.changes.Add(1)
 	if kind == folderDeleted {
 		dir.trash.addFolder(name, l.Config().FileDeleteDelay)
+	} else {
+		dir.quarantined.Store(name, nil)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -224,6 +226,8 @@ func (f logFolder) leaveFlushLocked(kind folderKind) {
 		from.trash.rename(left.folder)
 		if kind == folderDeleted {
 			from.trash.addFolder(away, delay)
+		} else {
+			from.quarantined.Store(away, nil)
 		}
 		err = from.syncRoot()
 	}

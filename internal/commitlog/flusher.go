@@ -228,6 +228,8 @@ func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 type Owner struct {
 	Flushed  func(record.Offset) // the flushed offset has moved up
 	Retained func()              // retention has moved the log start offset up
+	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
+	CatchingUp func() bool
 }
 
 // SetOwner replaces the log's owner.

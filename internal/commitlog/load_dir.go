@@ -38,6 +38,8 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		switch {
 		case e.IsDir && ok && kind == folderDeleted:
 			dir.trash.addFolder(filepath.Join(dir.path, e.Name), d.opt.Config.FileDeleteDelay)
+		case e.IsDir && ok && kind == folderStray:
+			dir.quarantined.Store(filepath.Join(dir.path, e.Name), nil)
 		case !e.IsDir && isUnfinished(e.Name):
 			_ = d.env.fs.Remove(filepath.Join(dir.path, e.Name)) // it is overwritten by the next
 		case (e.IsDir || e.Link) && ok && kind != folderStray && !d.linksToOwn(dir, e):

@@ -56,6 +56,8 @@ type Log struct {
 	cleanedTo  atomic.Int64 // where the cleaner stopped, for its checkpoint; -1: it never ran
 	startSaved atomic.Int64 // the log start offset when its checkpoint was last written
 
+	compaction atomic.Pointer[CompactionState] // written under flushMu; nil is the zero state
+
 	queued flushKind // guarded by flusher.mu
 	served bool      // guarded by flusher.mu: a worker is at it
 	timed  bool      // guarded by flusher.mu: in flusher.timed

@@ -43,6 +43,7 @@ type logDir struct {
 	clean       bool        // the last run stopped in order
 	brokerEpoch int64       // that the last run had then, -1: unknown
 	vanished    map[TP]bool // see Dirs.HadRecords
+	quarantined sync.Map    // path of each -stray directory to its size (int64), or nil if not yet measured
 
 	mu      sync.Mutex
 	logs    map[TP]*Log

@@ -406,6 +406,9 @@ func (m *move) exchangeFlushLocked() (done bool, err error) {
 	l, f, from := m.log, m.future, m.log.logDir()
 	f.flushMu.Lock()
 	defer f.flushMu.Unlock()
+	if err := saveCompactionFlushLocked(f, Compaction(l)); err != nil {
+		return false, m.to.ioError("write "+compactionFile, err)
+	}
 	// no recovery point of the new files may get into the old directory's checkpoint
 	from.checkpointer.mu.Lock()
 	defer from.checkpointer.mu.Unlock()

@@ -56,6 +56,11 @@ func (o *opening) run() (err error) {
 	if err := o.completeEpochs(); err != nil {
 		return err
 	}
+	if t.files[compactionFile] {
+		if err := o.loadCompaction(); err != nil {
+			return err
+		}
+	}
 	if scanned {
 		o.points.clean = false
 	}

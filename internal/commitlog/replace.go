@@ -22,6 +22,8 @@ type replacement struct {
 	writers []*segmentWriter // of the new ones, by base offset; there may be none
 	folder  string
 	pins    []*handle // files of the new ones that readers need while their names change
+	// beforeSwap, if not nil, runs once the old segments are validated. An error cancels the replacement.
+	beforeSwap func() error
 }
 
 func (r *replacement) run() error {
@@ -30,6 +32,11 @@ func (r *replacement) run() error {
 	defer l.flushMu.Unlock()
 	if err := r.check(); err != nil {
 		return err
+	}
+	if r.beforeSwap != nil {
+		if err := r.beforeSwap(); err != nil {
+			return err
+		}
 	}
 	if err := l.env.fs.SyncDir(r.folder); err != nil {
 		return err

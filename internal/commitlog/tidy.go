@@ -195,6 +195,6 @@ func leftOver(name string, cleaned record.Offset) bool {
 // folder.
 func isPartitionFile(name string) bool {
 	_, suffix, ok := parseOffsetFile(name)
-	return name == epochFile || name == metadataFile ||
+	return name == epochFile || name == metadataFile || name == compactionFile ||
 		ok && (suffix == snapshotSuffix || slices.Contains(segmentSuffixes, suffix))
 }

@@ -116,7 +116,7 @@ func removeFolder(fsys vfs.FS, name string) error {
 	for _, e := range entries {
 		_, _, ours := parseOffsetFile(e.Name)
 		if e.IsDir || !ours && !strings.HasPrefix(e.Name, epochFile) &&
-			!strings.HasPrefix(e.Name, metadataFile) {
+			!strings.HasPrefix(e.Name, metadataFile) && !strings.HasPrefix(e.Name, compactionFile) {
 			continue
 		}
 		if err := fsys.Remove(filepath.Join(name, e.Name)); err != nil &&

@@ -32,6 +32,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster"
@@ -85,6 +86,9 @@ type Options struct {
 // Controller decides for the cluster while its node leads the metadata quorum.
 type Controller struct {
 	Options
+
+	// UncleanElections counts the unclean leader elections that this node has proposed.
+	UncleanElections atomic.Int64
 
 	mu      sync.Mutex
 	term    *term         // in which this node leads; nil while it doesn't

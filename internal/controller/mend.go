@@ -209,13 +209,6 @@ func (u *upkeep) decideUnclean(ctx context.Context, t *term, img *metadata.Image
 				return nil // a broker may have crashed since its answer: the next look asks again
 			}
 			due := mend(img, t.c.Broker(img), logs, late)
-			if len(due.unclean) > 0 {
-				t.c.Logger.Error("leaders were elected that aren't in sync: records are lost",
-					"partitions", len(due.unclean))
-			}
-			if len(due.crashed) > 0 {
-				t.c.Logger.Warn("all replicas in sync had crashed: those lead that have most", "partitions", len(due.crashed))
-			}
 			return append(due.unclean, due.crashed...)
 		}
 		select {

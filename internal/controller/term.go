@@ -142,6 +142,7 @@ func (t *term) batch(ctx context.Context, first *decision) bool {
 	image := t.c.Log.Image()
 	var records []metadata.Record
 	var decided []*decision
+	var unclean []uncleanResult
 	bytes := 0
 	for d := first; d != nil; d = t.next(len(records), bytes) {
 		rs, next, err := complete(image, d.decide(image), t.c.Broker)
@@ -150,10 +151,12 @@ func (t *term) batch(ctx context.Context, first *decision) bool {
 			d.answer(protocol.ErrUnknownServerError)
 			continue
 		}
+		unclean = append(unclean, findUncleanElections(image, rs)...)
 		image, records, decided = next, append(records, rs...), append(decided, d)
 		bytes += encodedSize(rs)
 	}
 	err := t.commit(ctx, records)
+	t.c.reportUncleanElections(unclean, err)
 	if err != nil {
 		t.c.Logger.Warn("the metadata log took no decision", "requests", len(decided), "error", err)
 	}

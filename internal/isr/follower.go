@@ -13,6 +13,10 @@ type FetchPosition struct {
 	LastEpoch     record.LeaderEpoch
 	LogStart      record.Offset
 	HighWatermark record.Offset
+	// CompactedTo is the end of the compacted range that the follower is still copying, or 0.
+	// CompactedEpoch is the leader epoch of the last offset in that range.
+	CompactedTo    record.Offset
+	CompactedEpoch record.LeaderEpoch
 }
 
 // Blank reports whether the log has neither records nor epochs. Then nothing tells which leader's offsets it counts in.

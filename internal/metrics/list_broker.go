@@ -74,6 +74,11 @@ var (
 	ISRExpands = replication.counter("jocko_isr_expands_total",
 		"kafka.server:type=ReplicaManager,name=IsrExpandsPerSec",
 		"Times a partition led here won an in-sync replica.")
+	UncleanElections = replication.counter("jocko_unclean_leader_elections_total",
+		"kafka.controller:type=ControllerStats,name=UncleanLeaderElectionsPerSec",
+		"Elections of a leader that may lack acknowledged records, while this node was the controller.")
+	ReplicaRebuilds = replication.counter("jocko_stale_replica_rebuilds_total", "",
+		"Stale replicas of compacted topics that this broker quarantined to rebuild them from the leader.")
 	Failover = replication.histogram("jocko_failover_duration_seconds", "",
 		"Time from a lost broker's last heartbeat until other leaders were committed, while this node was the controller. "+
 			"If the controller was lost too, it begins with this node's election.")

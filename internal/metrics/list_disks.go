@@ -27,6 +27,10 @@ var (
 		"Partitions with a log in a log directory.", "dir")
 	LogDirMoves = storage.gauge("jocko_log_dir_moves", "",
 		"Partitions that are being copied into a log directory.", "dir")
+	LogDirQuarantined = storage.gauge("jocko_log_dir_quarantined_logs", "",
+		"Quarantined partition directories (suffix -stray) in a log directory.", "dir")
+	LogDirQuarantinedBytes = storage.gauge("jocko_log_dir_quarantined_bytes", "",
+		"Size of the quarantined partition directories in a log directory. Retention does not free them.", "dir")
 	LogSegments = storage.gauge("jocko_log_segments",
 		"kafka.log:type=Log,name=NumLogSegments (summed)",
 		"Segments of all partitions on this broker.")

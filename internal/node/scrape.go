@@ -46,6 +46,8 @@ func (n *Node) seriesLimits() metrics.Limits {
 
 // measureNode shows who this is, how long its start took, and what its connections wait for.
 func (n *Node) measureNode(start time.Duration) {
+	n.count(metrics.UncleanElections, &n.controller.UncleanElections)
+	n.count(metrics.ReplicaRebuilds, &n.replicas.Rebuilds)
 	n.metrics.Collect(func(emit metrics.Emit) {
 		rack := config.BrokerRack.In(n.static)
 		emit(metrics.NodeInfo, 1, strconv.Itoa(int(n.store.Self())), n.ClusterID(), rack)

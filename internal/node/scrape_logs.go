@@ -88,6 +88,8 @@ func (n *Node) scrapeDirs(emit metrics.Emit) {
 		emit(metrics.LogDirLogBytes, float64(d.Bytes), d.Path)
 		emit(metrics.LogDirLogs, float64(d.Logs), d.Path)
 		emit(metrics.LogDirMoves, float64(len(d.Futures)), d.Path)
+		emit(metrics.LogDirQuarantined, float64(d.Quarantined), d.Path)
+		emit(metrics.LogDirQuarantinedBytes, float64(d.QuarantinedBytes), d.Path)
 		segments, producers = segments+d.Segments, producers+d.Producers
 		if d.Err != nil {
 			offline++

@@ -228,6 +228,9 @@ type FetchRequestFetchPartition struct {
 	PartitionMaxBytes  int32 // v0+
 	ReplicaDirectoryId UUID  // v17+, tag 0
 	HighWatermark      int64 // v18+, tag 1, default 9223372036854775807
+	// Jocko's own, between brokers: the follower's compaction state, if it extends beyond FetchOffset.
+	CompactedTo    int64 // v18+, tag 10000
+	CompactedEpoch int32 // v18+, tag 10001
 }
 
 // Default sets every field to Kafka's default.
@@ -257,6 +260,12 @@ func (m *FetchRequestFetchPartition) encode(e *Encoder, version int16) {
 		if version >= 18 && m.HighWatermark != 9223372036854775807 {
 			tags++
 		}
+		if version >= 18 && m.CompactedTo != 0 {
+			tags++
+		}
+		if version >= 18 && m.CompactedEpoch != 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if version >= 17 && m.ReplicaDirectoryId != (UUID{}) {
 			at := e.beginTag(0)
@@ -266,6 +275,16 @@ func (m *FetchRequestFetchPartition) encode(e *Encoder, version int16) {
 		if version >= 18 && m.HighWatermark != 9223372036854775807 {
 			at := e.beginTag(1)
 			e.Int64(m.HighWatermark)
+			e.endTag(at)
+		}
+		if version >= 18 && m.CompactedTo != 0 {
+			at := e.beginTag(10000)
+			e.Int64(m.CompactedTo)
+			e.endTag(at)
+		}
+		if version >= 18 && m.CompactedEpoch != 0 {
+			at := e.beginTag(10001)
+			e.Int32(m.CompactedEpoch)
 			e.endTag(at)
 		}
 	}
@@ -293,6 +312,8 @@ func (m *FetchRequestFetchPartition) decode(d *Decoder, version int16) {
 	m.PartitionMaxBytes = d.Int32()
 	m.ReplicaDirectoryId = UUID{}
 	m.HighWatermark = 9223372036854775807
+	m.CompactedTo = 0
+	m.CompactedEpoch = 0
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -301,6 +322,10 @@ func (m *FetchRequestFetchPartition) decode(d *Decoder, version int16) {
 				m.ReplicaDirectoryId = d.UUID()
 			case tag == 1 && version >= 18:
 				m.HighWatermark = d.Int64()
+			case tag == 10000 && version >= 18:
+				m.CompactedTo = d.Int64()
+			case tag == 10001 && version >= 18:
+				m.CompactedEpoch = d.Int32()
 			default:
 				d.skipRest()
 			}
@@ -512,6 +537,10 @@ type FetchResponsePartitionData struct {
 	AbortedTransactions  []FetchResponseAbortedTransaction // v4+, nullable
 	PreferredReadReplica int32                             // v11+, default -1
 	Records              Records                           // v0+, nullable
+	// Jocko's own, between brokers: the leader's compaction state, if it extends beyond FetchOffset.
+	CompactedTo    int64 // v18+, tag 10000
+	CompactedEpoch int32 // v18+, tag 10001
+	PurgedTo       int64 // v18+, tag 10002
 }
 
 // Default sets every field to Kafka's default.
@@ -547,6 +576,15 @@ func (m *FetchResponsePartitionData) encode(e *Encoder, version int16) {
 		if m.SnapshotId != (FetchResponseSnapshotId{EndOffset: -1, Epoch: -1}) {
 			tags++
 		}
+		if version >= 18 && m.CompactedTo != 0 {
+			tags++
+		}
+		if version >= 18 && m.CompactedEpoch != 0 {
+			tags++
+		}
+		if version >= 18 && m.PurgedTo != 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.DivergingEpoch != (FetchResponseEpochEndOffset{Epoch: -1, EndOffset: -1}) {
 			at := e.beginTag(0)
@@ -561,6 +599,21 @@ func (m *FetchResponsePartitionData) encode(e *Encoder, version int16) {
 		if m.SnapshotId != (FetchResponseSnapshotId{EndOffset: -1, Epoch: -1}) {
 			at := e.beginTag(2)
 			m.SnapshotId.encode(e, version)
+			e.endTag(at)
+		}
+		if version >= 18 && m.CompactedTo != 0 {
+			at := e.beginTag(10000)
+			e.Int64(m.CompactedTo)
+			e.endTag(at)
+		}
+		if version >= 18 && m.CompactedEpoch != 0 {
+			at := e.beginTag(10001)
+			e.Int32(m.CompactedEpoch)
+			e.endTag(at)
+		}
+		if version >= 18 && m.PurgedTo != 0 {
+			at := e.beginTag(10002)
+			e.Int64(m.PurgedTo)
 			e.endTag(at)
 		}
 	}
@@ -587,6 +640,9 @@ func (m *FetchResponsePartitionData) decode(d *Decoder, version int16) {
 		m.PreferredReadReplica = -1
 	}
 	m.Records = d.records(flex, true, m.Records)
+	m.CompactedTo = 0
+	m.CompactedEpoch = 0
+	m.PurgedTo = 0
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -597,6 +653,12 @@ func (m *FetchResponsePartitionData) decode(d *Decoder, version int16) {
 				m.CurrentLeader.decode(d, version)
 			case tag == 2:
 				m.SnapshotId.decode(d, version)
+			case tag == 10000 && version >= 18:
+				m.CompactedTo = d.Int64()
+			case tag == 10001 && version >= 18:
+				m.CompactedEpoch = d.Int32()
+			case tag == 10002 && version >= 18:
+				m.PurgedTo = d.Int64()
 			default:
 				d.skipRest()
 			}

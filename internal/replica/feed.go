@@ -3,6 +3,7 @@ package replica
 import (
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -30,6 +31,9 @@ func (f Feed) Hear(r isr.Report) (changes bool, diverging *isr.EpochEnd, err err
 	}
 	if p.state.MustBeginAgain(p.log, r) {
 		return false, nil, protocol.ErrOffsetOutOfRange
+	}
+	if lacksCompactedRange(p.log, r) && !p.state.InSync.Counts(r.Follower) {
+		return false, &isr.EpochEnd{Epoch: r.At.LastEpoch, End: r.At.Offset}, nil
 	}
 	start := l.LogStart(r.Follower)
 	of, diverging, err := l.Hear(p.log, r, time.Now())
@@ -64,6 +68,7 @@ func (f Feed) Read(out protocol.Records, r isr.Report, maxBytes int, minOne bool
 		return ReadResult{}, err
 	}
 	log, end := p.log, p.log.End()
+	catchingUp := !p.state.InSync.Counts(r.Follower)
 	l.Answer(r.Follower, end, time.Now())
 	res := ReadResult{
 		Records: out, HighWatermark: log.HighWatermark(), LastStable: p.lastStableLocked(),
@@ -76,6 +81,11 @@ func (f Feed) Read(out protocol.Records, r isr.Report, maxBytes int, minOne bool
 	err = p.readBatches(&res, log, log.Generation(), ReadParams{
 		Offset: r.At.Offset, MaxBytes: maxBytes, MinOne: minOne,
 	}, end)
+	// The state is loaded after the read, so it covers everything that the records lack.
+	s, committed := commitlog.Compaction(log), max(l.Start, log.HighWatermark())
+	if catchingUp && min(s.CompactedTo, committed) > r.At.Offset {
+		res.Compaction = limitCompaction(log, s, committed)
+	}
 	return res, err
 }
 

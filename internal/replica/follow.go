@@ -23,6 +23,8 @@ type follower struct {
 	cut chan struct{}
 	// ahead is the leader's high watermark when it last answered.
 	ahead record.Offset
+	// stale is the reason why the log must be rebuilt, or nil.
+	stale error
 }
 
 func (*follower) refusal() error { return protocol.ErrNotLeaderOrFollower }
@@ -37,6 +39,8 @@ func (p *Partition) followerLocked(epoch record.LeaderEpoch) (*follower, error) 
 	switch {
 	case ok && f.cut != nil:
 		return nil, fmt.Errorf("%w: a truncation is under way", protocol.ErrNotLeaderOrFollower)
+	case ok && f.stale != nil:
+		return nil, errStale
 	case ok:
 		return f, nil
 	}
@@ -56,6 +60,9 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 		return isr.FetchPosition{}, false, err
 	}
 	at = isr.PositionOf(p.log)
+	if s := commitlog.Compaction(p.log); s.CompactedTo > at.Offset && !isEmpty(p.log) {
+		at.CompactedTo, at.CompactedEpoch = s.CompactedTo, s.Epoch
+	}
 	// The leader tells clients by this that records are deleted. It answers again until the start is on disk.
 	at.LogStart = p.log.FlushedStart()
 	return at, p.ownEndLocked() >= at.Offset, nil
@@ -69,6 +76,8 @@ type Fetched struct {
 	Frame         *protocol.Frame
 	HighWatermark record.Offset // the leader's
 	LogStart      record.Offset // the leader's log start offset
+	// Compaction is the leader's state if it extends beyond the fetch offset, and zero otherwise.
+	Compaction commitlog.CompactionState
 }
 
 // ErrParted says that a follower's batches end inside its leader's first one. So the logs part among records that the
@@ -86,6 +95,9 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, a Fetched) error 
 		return err
 	}
 	f.ahead = a.HighWatermark
+	if err := checkCompactionLocked(p, f, a.Compaction); err != nil {
+		return err
+	}
 	if len(a.Records) >= record.HeaderSize && p.log.End() == a.LogStart &&
 		record.Batch(a.Records).BaseOffset() < a.LogStart && p.log.Size() > 0 {
 		return ErrParted
@@ -130,7 +142,11 @@ func (p *Partition) appendFetchedLocked(records []byte, frame *protocol.Frame) e
 // TruncateDiverging cuts off what this replica has and its leader in the epoch hasn't: diverging is
 // what the leader answered to a fetch. The next fetch may diverge again, where an epoch is known to
 // one side only (KIP-279). It blocks until what was cut off can't come back.
+// A replica that diverges within its compacted range is scheduled for a rebuild instead.
 func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.EpochEnd) error {
+	if markIfCompactionDiverged(p, epoch, diverging) {
+		return nil
+	}
 	return p.cut(epoch, func(log *commitlog.Log) error {
 		return log.Truncate(isr.Parting(log, diverging))
 	})

@@ -19,6 +19,9 @@ func (r *Replicas) carry(p *Partition, t *target, dir protocol.UUID) (protocol.U
 		r.end(p, t.end)
 		return dir, false
 	}
+	if r.quarantineIfStale(p, t.partition) { // the log is not in a missing directory, so a new one may be created
+		t, p.had = &target{partition: t.partition, config: t.config}, false
+	}
 	log := p.Log()
 	_, epoch := p.Leader()
 	fresh := log == nil || t.partition.LeaderEpoch > epoch
@@ -37,9 +40,11 @@ func (r *Replicas) carry(p *Partition, t *target, dir protocol.UUID) (protocol.U
 		dir = log.DirID()
 	}
 	p.settleCut()
-	defer p.mu.Unlock()
 	p.log = log
 	p.adoptLocked(t.partition)
+	p.mu.Unlock()
+	r.trimLeaderCompaction(p)
+	r.releaseQuarantined(p, t.partition)
 	return dir, false
 }
 
@@ -85,6 +90,7 @@ func (r *Replicas) end(p *Partition, e ending) {
 		if log = r.dirs.Get(p.tp()); log == nil || log.TopicID() != p.TopicID {
 			return
 		}
+		defer r.end(p, e) // another log directory may hold a second copy
 	}
 	give := r.dirs.Delete
 	if e == keep {

@@ -25,6 +25,8 @@ type Partition struct {
 
 	had bool // it had a log in an earlier run, which wasn't found at start
 
+	quarantined []quarantinedLog // accessed only by the queue worker
+
 	replicas *Replicas
 	job      job                         // guarded by Replicas.queue
 	config   atomic.Pointer[topicConfig] // in force; replaced as a whole
@@ -156,7 +158,8 @@ func (p *Partition) lastStableLocked() record.Offset {
 
 // owner returns what a partition's log calls.
 func owner(p *Partition) commitlog.Owner {
-	return commitlog.Owner{Flushed: p.flushed, Retained: func() {
+	catchingUp := func() bool { return hasCatchingUpReplica(p) }
+	return commitlog.Owner{Flushed: p.flushed, CatchingUp: catchingUp, Retained: func() {
 		// A follower comes in sync only when it has deleted as much as its leader. So it has to hear of the new
 		// start, even if no record is written any more.
 		p.mu.Lock()

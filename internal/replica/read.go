@@ -42,6 +42,9 @@ type ReadResult struct {
 	Nearer        metadata.BrokerID // its broker, if Elsewhere is set
 	More          bool              // there is more to read, which didn't fit or is in the next segment
 	next          record.Offset     // behind the records
+
+	// Compaction is set by Feed.Read for a follower that is catching up within the compacted range.
+	Compaction commitlog.CompactionState
 }
 
 // Read returns records from Offset on, up to the high watermark or the last stable offset. It

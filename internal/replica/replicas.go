@@ -19,6 +19,9 @@ import (
 // Replicas is the set of partitions this broker has a replica of. It follows the metadata: Apply is
 // one of the publishers of the image.
 type Replicas struct {
+	// Rebuilds counts the stale replicas that were quarantined to be rebuilt.
+	Rebuilds atomic.Int64
+
 	store   *metadata.Store
 	dirs    *commitlog.Dirs
 	broker  func(*metadata.Image) *config.Broker
@@ -101,7 +104,7 @@ func (r *Replicas) Settle(ctx context.Context) error { return r.queue.wait(ctx) 
 // all partitions of earlier runs are open, or can't be opened.
 //
 // Folders of topics whose deletion the metadata log tells of are deleted, see Deleted. Others that no topic owns
-// are left alone and named: the metadata may have lost the topic, or may not know yet that a replica was moved here.
+// are left alone and named: the metadata may have lost the topic or the partition.
 func (r *Replicas) Started(ctx context.Context) error {
 	if err := r.Settle(ctx); err != nil {
 		return err
@@ -119,7 +122,7 @@ func (r *Replicas) Started(ctx context.Context) error {
 			r.disown(log)
 			continue
 		case r.store.Image().TopicByID(log.TopicID()) != nil:
-			text = "a folder is of a partition that this broker has no replica of: it is left alone"
+			text = "unknown partition; ignoring its directory"
 		}
 		r.logger.Warn(text, "partition", tp, "dir", log.Dir(), "id", log.TopicID())
 	}
@@ -190,6 +193,7 @@ func (r *Replicas) All(f func(*Partition) bool) {
 func (r *Replicas) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	if prev == nil {
 		r.starting.Store(true)
+		r.quarantineUnassigned(next)
 	}
 	missing := r.starting.Load() && r.dirMissing(next)
 	for _, t := range delta.DeletedTopics {

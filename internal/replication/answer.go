@@ -137,6 +137,8 @@ func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bo
 	}
 	p.Records, p.HighWatermark = res.Records, int64(res.HighWatermark)
 	p.LogStartOffset, p.LastStableOffset = int64(res.LogStart), int64(res.LastStable)
+	p.CompactedTo, p.PurgedTo = int64(res.Compaction.CompactedTo), int64(res.Compaction.PurgedTo)
+	p.CompactedEpoch = int32(res.Compaction.Epoch)
 	a.room -= int(res.Bytes)
 	if counts {
 		charge(&a.Leading, int(res.Bytes), waits)

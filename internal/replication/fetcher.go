@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -215,6 +217,7 @@ func (f *fetcher) report(m *protocol.FetchRequest) {
 			FetchOffset: int64(at.Offset), LastFetchedEpoch: int32(at.LastEpoch),
 			LogStartOffset: int64(at.LogStart), PartitionMaxBytes: f.Limits.PartitionBytes,
 			HighWatermark: int64(at.HighWatermark),
+			CompactedTo:   int64(at.CompactedTo), CompactedEpoch: int32(at.CompactedEpoch),
 		}
 		if n := len(m.Topics); n > 0 && m.Topics[n-1].TopicId == of.partition.TopicID {
 			m.Topics[n-1].Partitions = append(m.Topics[n-1].Partitions, p)
@@ -356,6 +359,7 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	}
 	fetched := replica.Fetched{
 		HighWatermark: record.Offset(a.HighWatermark), LogStart: record.Offset(a.LogStartOffset),
+		Compaction: compactionOf(a),
 	}
 	if len(a.Records) > 0 {
 		fetched.Records, fetched.Frame = a.Records[0].Bytes, frame
@@ -367,6 +371,8 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	switch err := p.AppendAsFollower(epoch, fetched); {
 	case err == nil:
 		of.pause = 0
+	case errors.Is(err, replica.ErrCompactionChanged):
+		f.inheritAndAppend(of, fetched)
 	case errors.Is(err, replica.ErrParted):
 		f.beginAgain(of, fetched.LogStart)
 	default:
@@ -381,10 +387,37 @@ func (f *fetcher) beginAgain(of *following, start record.Offset) {
 	f.cut(of, func() error { return p.BeginAgain(epoch, start) })
 }
 
+func compactionOf(a *protocol.FetchResponsePartitionData) commitlog.CompactionState {
+	return commitlog.CompactionState{
+		CompactedTo: record.Offset(a.CompactedTo), Epoch: record.LeaderEpoch(a.CompactedEpoch),
+		PurgedTo: record.Offset(a.PurgedTo),
+	}
+}
+
+// inheritAndAppend stores the leader's compaction state and then appends, without blocking other partitions.
+// It keeps the records because the state may have changed again by the next fetch.
+func (f *fetcher) inheritAndAppend(of *following, fetched replica.Fetched) {
+	p, epoch := of.partition, of.epoch
+	fetched.Records, fetched.Frame = bytes.Clone(fetched.Records), nil
+	of.busy.Store(true)
+	f.tasks.Go(func() {
+		if err := replica.InheritCompaction(p, epoch, fetched.Compaction); err != nil {
+			f.log.Warn("failed to store compaction state", "topic", p.Topic, "partition", p.Index, "error", err)
+			time.AfterFunc(f.Limits.Backoff, of.again)
+			return
+		}
+		_ = p.AppendAsFollower(epoch, fetched) // an error recurs with the next fetch, where apply handles it
+		of.again()
+	})
+}
+
 // truncate drops what the leader hasn't. Only records are worth a line: often it is just an epoch in which this
 // broker led and wrote nothing.
 func (f *fetcher) truncate(p *replica.Partition, epoch record.LeaderEpoch, part isr.EpochEnd) error {
 	log := p.Log()
+	if log == nil { // quarantined since the response arrived
+		return nil
+	}
 	end := log.End()
 	err := p.TruncateDiverging(epoch, part)
 	if left := log.End(); left < end {

@@ -183,6 +183,7 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 				Offset:    record.Offset(p.FetchOffset),
 				LastEpoch: record.LeaderEpoch(p.LastFetchedEpoch),
 				LogStart:  record.Offset(p.LogStartOffset), HighWatermark: record.Offset(p.HighWatermark),
+				CompactedTo: record.Offset(p.CompactedTo), CompactedEpoch: record.LeaderEpoch(p.CompactedEpoch),
 			},
 		},
 	}

@@ -1,0 +1,117 @@
+package commitlog
+
+import (
+	"bytes"
+	"fmt"
+	"hash/crc32"
+	"path/filepath"
+
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+const (
+	compactionFile   = "jocko-compaction"
+	compactionFormat = "version: 0\ncompacted_to: %d\nepoch: %d\npurged_to: %d\n"
+)
+
+// CompactionState bounds what compaction has removed from a log, or from the log it was copied from.
+// Replication uses it to detect stale replicas (decision 0025). The offsets are exclusive, and exceed the
+// log end offset while a follower is copying a compacted range. The zero value means nothing was removed.
+type CompactionState struct {
+	// CompactedTo bounds the records in favor of which earlier records were removed.
+	CompactedTo record.Offset
+	// Epoch is the leader epoch of offset CompactedTo-1.
+	Epoch record.LeaderEpoch
+	// PurgedTo bounds the tombstones and transaction markers that were removed after delete.retention.ms.
+	// It is at most CompactedTo.
+	PurgedTo record.Offset
+}
+
+// Compaction returns the compaction state of l. It takes no lock.
+func Compaction(l *Log) CompactionState {
+	if s := l.compaction.Load(); s != nil {
+		return *s
+	}
+	return CompactionState{}
+}
+
+// UpdateCompaction replaces the compaction state of l with the result of update, and returns when that is
+// durable. The cleaner cannot change the state in between. After an error the state is unchanged.
+func UpdateCompaction(l *Log, update func(CompactionState) CompactionState) error {
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	return l.logDir().ioError("write "+compactionFile, saveCompactionFlushLocked(l, update(Compaction(l))))
+}
+
+func saveCompactionFlushLocked(l *Log, s CompactionState) error {
+	l.mu.Lock()
+	dir, err := l.folder, l.checkLocked()
+	l.mu.Unlock()
+	if err != nil || s == Compaction(l) {
+		return err
+	}
+	if err := vfs.WriteAtomic(l.env.fs, filepath.Join(dir, compactionFile), s.encode()); err != nil {
+		return err
+	}
+	l.compaction.Store(&s)
+	return nil
+}
+
+func (s CompactionState) encode() []byte {
+	b := fmt.Appendf(nil, compactionFormat, s.CompactedTo, s.Epoch, s.PurgedTo)
+	return fmt.Appendf(b, "crc32: %08x\n", crc32.ChecksumIEEE(b))
+}
+
+// loadCompaction reads the state file. If it is corrupt, any committed record may have been removed.
+func (o *opening) loadCompaction() error {
+	l := o.log
+	path := filepath.Join(l.folder, compactionFile)
+	b, err := vfs.ReadFile(l.env.fs, path)
+	if err != nil {
+		return err
+	}
+	var s CompactionState
+	_, err = fmt.Sscanf(string(b), compactionFormat, &s.CompactedTo, &s.Epoch, &s.PurgedTo)
+	if err != nil || !bytes.Equal(b, s.encode()) {
+		l.env.opt.Logger.Warn("corrupt compaction state; assuming compaction up to the high watermark", "file", path)
+		hw := l.HighWatermark()
+		s = CompactionState{CompactedTo: hw, Epoch: l.EpochFor(hw - 1), PurgedTo: hw}
+	}
+	l.compaction.Store(&s)
+	return nil
+}
+
+// isBeingCopied reports whether another replica or log directory is catching up with the log. Purging a
+// tombstone or marker that it has not reached would invalidate its copy.
+func (j *cleaning) isBeingCopied() bool {
+	l, d := j.log, j.c.dirs
+	d.mu.RLock()
+	m := d.moves[l.tp]
+	d.mu.RUnlock()
+	l.mu.Lock()
+	moving, catchingUp := m != nil && m.to != l.dir, l.watch.owner.CatchingUp
+	l.mu.Unlock()
+	return moving || catchingUp != nil && catchingUp()
+}
+
+// recordRemovalsFlushLocked extends the compaction state before a cleaned group of segments is swapped in.
+func (s *cleanSieve) recordRemovalsFlushLocked() error {
+	l := s.log
+	if l.cuts.Load() != s.truncations { // the key map may refer to truncated records
+		return errSegmentsChanged
+	}
+	state := Compaction(l)
+	if to := s.keys.latest + 1; to > state.CompactedTo {
+		state.CompactedTo, state.Epoch = to, l.EpochFor(to-1)
+	}
+	if s.purgedTo > 0 {
+		// Markers do not expire in offset order. Advance in any case, so that a partial copy sees the change.
+		state.PurgedTo = max(s.purgedTo, min(state.PurgedTo+1, state.CompactedTo))
+		if state.PurgedTo > state.CompactedTo { // a marker beyond a full key map
+			state.CompactedTo, state.Epoch = state.PurgedTo, l.EpochFor(state.PurgedTo-1)
+		}
+		s.purgedTo = 0
+	}
+	return saveCompactionFlushLocked(l, state)
+}
