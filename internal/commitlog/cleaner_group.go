@@ -57,7 +57,7 @@ func (j *cleaning) cleanGroup(group []cleanSource, s *cleanSieve) (err error) {
 	if s.purgedTo > 0 && j.isBeingCopied() {
 		return errSegmentsChanged // the copy began during this pass; the next pass purges nothing
 	}
-	r := replacement{log: j.log, old: old, writers: o.writers, beforeSwap: s.recordRemovalsFlushLocked}
+	r := replacement{log: j.log, old: old, writers: o.writers, sieve: s}
 	return r.run()
 }
 

@@ -21,9 +21,8 @@ type replacement struct {
 	old     []*segment
 	writers []*segmentWriter // of the new ones, by base offset; there may be none
 	folder  string
-	pins    []*handle // files of the new ones that readers need while their names change
-	// beforeSwap, if not nil, runs once the old segments are validated. An error cancels the replacement.
-	beforeSwap func() error
+	pins    []*handle   // files of the new ones that readers need while their names change
+	sieve   *cleanSieve // that produced the new ones, or nil
 }
 
 func (r *replacement) run() error {
@@ -33,8 +32,8 @@ func (r *replacement) run() error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	if r.beforeSwap != nil {
-		if err := r.beforeSwap(); err != nil {
+	if r.sieve != nil {
+		if err := r.sieve.recordRemovalsFlushLocked(); err != nil {
 			return err
 		}
 	}

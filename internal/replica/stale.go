@@ -25,6 +25,9 @@ var errStale = fmt.Errorf("%w: replica is stale", protocol.ErrNotLeaderOrFollowe
 // ErrCompactionChanged is returned by AppendAsFollower if the caller must call InheritCompaction first.
 var ErrCompactionChanged = errors.New("leader's compaction state must be stored before appending")
 
+// CompactionState is the compaction state that a leader sends to a follower that is catching up.
+type CompactionState = commitlog.CompactionState
+
 // quarantinedLog is a stale log that becomes redundant if its replacement joins the ISR in the same epoch.
 type quarantinedLog struct {
 	log   *commitlog.Log

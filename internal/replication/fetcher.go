@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -387,8 +386,8 @@ func (f *fetcher) beginAgain(of *following, start record.Offset) {
 	f.cut(of, func() error { return p.BeginAgain(epoch, start) })
 }
 
-func compactionOf(a *protocol.FetchResponsePartitionData) commitlog.CompactionState {
-	return commitlog.CompactionState{
+func compactionOf(a *protocol.FetchResponsePartitionData) replica.CompactionState {
+	return replica.CompactionState{
 		CompactedTo: record.Offset(a.CompactedTo), Epoch: record.LeaderEpoch(a.CompactedEpoch),
 		PurgedTo: record.Offset(a.PurgedTo),
 	}

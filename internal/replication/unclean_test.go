@@ -1,6 +1,9 @@
 package replication
 
 import (
+	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +18,9 @@ import (
 func TestUncleanElectionLosesLeast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
+		var logged strings.Builder
+		synctest.Wait()
+		w.active.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))
 		leader := w.three()
 		leader.write(5)
 		others := without(w.partition(0).Replicas, leader.id)
@@ -42,6 +48,10 @@ func TestUncleanElectionLosesLeast(t *testing.T) {
 		})
 		if p := w.partition(0); p.Leader != most {
 			t.Errorf("%d leads, which has less than %d: %+v", p.Leader, most, resp)
+		}
+		want := fmt.Sprintf("topic=t partition=0 leader=%d", most)
+		if n := w.active.UncleanElections.Load(); n != 1 || !strings.Contains(logged.String(), want) {
+			t.Errorf("%d unclean elections, want 1 logged with %q:\n%s", n, want, &logged)
 		}
 	})
 }

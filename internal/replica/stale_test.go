@@ -1,0 +1,99 @@
+package replica
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+const otherBroker = self + 1
+
+// newFollower returns an ISR member with five records, and its leader epoch.
+func newFollower(t *testing.T) (*fixture, *Partition, record.LeaderEpoch) {
+	f := newFixture(t, fixtureOptions{})
+	f.createOn("t", 1, []int32{self, otherBroker}, self)
+	p := f.partition("t", 0)
+	f.mustAppend(p, 5, 10)
+	f.lead(p, otherBroker)
+	_, epoch := p.Leader()
+	return f, p, epoch
+}
+
+func (f *fixture) setISR(p *Partition, isr []int32, elr ...int32) {
+	c := f.change(p)
+	c.Isr, c.EligibleLeaderReplicas = isr, append([]int32{}, elr...)
+	f.apply(c)
+}
+
+func (f *fixture) expectLog(when string, end record.Offset, quarantined int) {
+	f.Helper()
+	f.settle()
+	got, s := f.partition("t", 0).Log().End(), f.dirs.Stats()[0]
+	if got != end || s.Quarantined != quarantined {
+		f.Fatalf("%s: end offset %d, %d quarantined; want %d, %d", when, got, s.Quarantined, end, quarantined)
+	}
+}
+
+func TestStaleLogIsKeptWhileItMayBeNeeded(t *testing.T) {
+	f, p, _ := newFollower(t)
+	fetch := func() {
+		_, epoch := p.Leader()
+		err := p.AppendAsFollower(epoch, Fetched{Compaction: commitlog.CompactionState{CompactedTo: 9, PurgedTo: 6}})
+		if !errors.Is(err, errStale) {
+			t.Fatalf("got %v, want %v", err, errStale)
+		}
+	}
+	fetch()
+	f.expectLog("in the ISR", 5, 0)
+	f.setISR(p, []int32{otherBroker}, self)
+	f.expectLog("in the ELR", 5, 0)
+	c := f.change(p)
+	c.Leader, c.EligibleLeaderReplicas = -1, []int32{}
+	f.apply(c)
+	f.expectLog("without a leader", 5, 0)
+	f.lead(p, otherBroker)
+	fetch()
+	f.expectLog("with a leader", 0, 1)
+	f.lead(p, self)
+	f.setISR(p, []int32{self})
+	f.expectLog("elected during the rebuild", 0, 1)
+}
+
+func TestInheritedCompactionFollowsLeaderChanges(t *testing.T) {
+	f, p, epoch := newFollower(t)
+	err := commitlog.UpdateCompaction(p.Log(), func(commitlog.CompactionState) commitlog.CompactionState {
+		return commitlog.CompactionState{CompactedTo: 20, PurgedTo: 10}
+	})
+	if err = errors.Join(err, InheritCompaction(p, epoch, commitlog.CompactionState{})); err != nil {
+		t.Fatal(err)
+	}
+	if s := commitlog.Compaction(p.Log()); s.CompactedTo != 20 || s.PurgedTo != 5 {
+		t.Errorf("following an uncompacted leader: %+v", s)
+	}
+	f.lead(p, self)
+	if s := commitlog.Compaction(p.Log()); s.CompactedTo != 5 {
+		t.Errorf("as leader: %+v", s)
+	}
+}
+
+func TestUnassignedLogIsQuarantinedAtStartup(t *testing.T) {
+	f, p, _ := newFollower(t)
+	f.halt()
+	assign := func(ids ...int32) metadata.Record {
+		c := f.change(p)
+		c.Replicas, c.Isr, c.Directories = ids, []int32{otherBroker}, make([]metadata.TopicID, len(ids))
+		return c
+	}
+	img, _, err := f.image.Apply([]metadata.Record{assign(otherBroker)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f = newFixture(t, fixtureOptions{fs: f.fs})
+	f.image = img
+	f.replicas.Apply(nil, img, metadata.Diff(metadata.Empty(), img))
+	f.apply(assign(otherBroker, self))
+	f.expectLog("assigned again", 0, 1)
+}
