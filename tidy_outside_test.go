@@ -36,7 +36,7 @@ var outside = map[string][]string{
 		"internal/coordinator/group", "internal/coordinator/txn", "internal/node/env.go",
 		"internal/membership", "internal/node/node.go", "internal/pulse", "internal/replica/feed.go",
 		"internal/replica/lead.go", "internal/replica/queue.go", "internal/replication", "internal/throttle",
-		"internal/raft", "internal/retention/keeper", "internal/serf", "internal/server",
+		"internal/raft", "internal/diskmonitor", "internal/serf", "internal/server",
 		"internal/vfs",
 	},
 }

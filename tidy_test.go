@@ -42,9 +42,9 @@ var mayImport = map[string][]string{
 
 	"internal/retention":         {"internal/config"},
 	"internal/retention/outlook": {"internal/retention"},
-	"internal/retention/keeper": {
-		"internal/cluster", "internal/commitlog", "internal/config", "internal/metadata",
-		"internal/protocol", "internal/record", "internal/replica", "internal/retention",
+	"internal/diskmonitor": {
+		"internal/cluster", "internal/commitlog", "internal/config", "internal/coordinator/group", "internal/metadata",
+		"internal/protocol", "internal/record", "internal/replica", "internal/retention", "internal/vfs",
 	},
 
 	"internal/commitlog": {
@@ -93,7 +93,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/replication": {
-		"internal/cluster", "internal/isr", "internal/metadata", "internal/protocol",
+		"internal/commitlog", "internal/cluster", "internal/isr", "internal/metadata", "internal/protocol",
 		"internal/pulse", "internal/record", "internal/replica", "internal/throttle",
 	},
 
@@ -114,7 +114,7 @@ var mayImport = map[string][]string{
 		"internal/coordinator", "internal/coordinator/group", "internal/coordinator/txn",
 		"internal/membership",
 		"internal/metadata", "internal/metrics", "internal/protocol", "internal/pulse", "internal/raft",
-		"internal/replica", "internal/replication", "internal/retention", "internal/retention/keeper", "internal/serf", "internal/server", "internal/vfs",
+		"internal/replica", "internal/replication", "internal/retention", "internal/diskmonitor", "internal/serf", "internal/server", "internal/vfs",
 	},
 
 	"internal/script": {},

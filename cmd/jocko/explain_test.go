@@ -20,7 +20,7 @@ func TestWhyRecordsGo(t *testing.T) {
 	}
 	for want, change := range map[string]func(*outlook.Topic){
 		"t holds 1.0 GB in 1 partition, and 1.0 GB arrive a day.\n" +
-			"Its records last about 75 days: by then the disk of broker 2 with /a and /b is as full as it may be": func(*outlook.Topic) {},
+			"Its records last about 80 days: by then the disk of broker 2 with /a and /b reaches its ceiling": func(*outlook.Topic) {},
 		"Its records last 7 days: then retention.ms deletes them.":                                                               func(t *outlook.Topic) { t.Age = 7 * 24 * time.Hour },
 		"last about 3 days: retention.bytes lets a partition hold 3.0 GB, and partition 0":                                       func(t *outlook.Topic) { t.Bytes = 3e9 },
 		"last about 5 days: retention.topic.bytes=5000000000 gives it no more room on broker 2.":                                 func(t *outlook.Topic) { t.Rules.TopicBytes = 5e9 },
@@ -44,17 +44,17 @@ func TestDiskSentences(t *testing.T) {
 		Partitions: []outlook.Partition{{Rate: 1e9 / 86400.0, Replicas: []outlook.Replica{{}}}},
 	}
 	for _, test := range []struct {
-		ceiling int
-		age     time.Duration
-		spared  bool
-		want    string
+		ceiling    int
+		age        time.Duration
+		protection retention.Protection
+		want       string
 	}{
-		{80, -1, false, "It is that full in about 80 days: then the oldest records go."},
-		{100, -1, false, "It is that full in about 100 days: then producers are refused."},
-		{80, 24 * time.Hour, false, "It doesn't get that full: at most 1.0 GB will be in use."},
-		{80, 1000 * 24 * time.Hour, true, "More is to be kept than fits: producers are slowed down, then refused."},
+		{80, -1, "", "It will be that full in about 80 days. From that point, new records displace the oldest"},
+		{100, -1, "", "It will be that full in about 100 days. Early deletion is off, so further writes are rejected."},
+		{80, 24 * time.Hour, "", "It will not get that full: at most 1.0 GB will be in use."},
+		{80, 1000 * 24 * time.Hour, retention.LongRetention, "producers will be throttled, then rejected."},
 	} {
-		topic.Age, topic.Spared = test.age, test.spared
+		topic.Age, topic.Protection = test.age, test.protection
 		c := outlook.Cluster{
 			Disks:  []outlook.Disk{{Broker: 1, Disk: retention.Disk{Total: 100e9, Ceiling: test.ceiling}}},
 			Topics: []outlook.Topic{topic},
@@ -62,6 +62,35 @@ func TestDiskSentences(t *testing.T) {
 		if got := describeDisks(&c)[0].sentences(); !strings.Contains(got, test.want) {
 			t.Errorf("got  %s\nwant %s", got, test.want)
 		}
+	}
+}
+
+func TestExplainDiskStatus(t *testing.T) {
+	at := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
+	c := outlook.Cluster{
+		Disks: []outlook.Disk{{
+			Broker: 3, Disk: retention.Disk{Total: 100e9, Reserve: 5e9, Ceiling: 85},
+			Status: retention.DiskStatus{
+				Rejecting: true, Cause: retention.OpenTransaction, CauseTopic: "t", CauseBytes: 90e9,
+				Paused: []retention.PausedReplica{{Broker: 3, Topic: "t", Partition: 1, Needed: 2e9}},
+				Deletions: []retention.TopicDeletions{{
+					Broker: 3, Topic: "t", Reason: "pressure", Bytes: 1e9, First: at, Last: at,
+					Partitions: map[int32]retention.OffsetRange{0: {From: 10, To: 50}}, Unread: map[string]int64{"g": 7},
+				}},
+			},
+		}},
+		Topics: []outlook.Topic{{Name: "t", Partitions: []outlook.Partition{{Replicas: []outlook.Replica{{Held: 96e9}}}}}},
+	}
+	const want = `Broker 3 rejects writes: its disk is down to the reserve of 5.0 GB.
+Cause: an open transaction prevents deleting 90.0 GB of topic t.
+Replica t-1 on broker 3 is paused: it needs 2.0 GB, and 0 B are available.
+Add space, move the replica, or accept shorter retention with the broker config log.retention.disk.shorten.for.catchup=true.
+Deleted early: 1.0 GB of topic t, because of disk pressure on broker 3, between 2030-01-02T03:04:05Z and 2030-01-02T03:04:05Z.
+  Offsets 10-49 of partition 0.
+  Group "g" had not read 7 of these records.`
+	disk, topic := describeDisks(&c)[0].sentences(), describeTopics(&c)[0].sentences()
+	if !strings.HasSuffix(disk, want) || !strings.HasSuffix(topic, want) || !strings.Contains(disk, "96% full, with 4.0 GB free") {
+		t.Errorf("got\n%s\n\n%s", disk, topic)
 	}
 }
 

@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/outlook"
 )
 
@@ -24,8 +27,14 @@ type topicOutlook struct {
 	Broker      *int32   `json:"broker"`        // that keeps the least
 	Dirs        []string `json:"dirs,omitempty"`
 
+	Protection retention.Protection       `json:"protection,omitempty"`
+	Paused     []retention.PausedReplica  `json:"paused_replicas,omitempty"`
+	Deletions  []retention.TopicDeletions `json:"early_deletions,omitempty"`
+
 	source  *outlook.Topic
 	history outlook.History
+	// pressure describes the disks of its replicas that throttle or reject writes.
+	pressure []string
 }
 
 func describeTopics(c *outlook.Cluster) []topicOutlook {
@@ -35,7 +44,9 @@ func describeTopics(c *outlook.Cluster) []topicOutlook {
 		t, h := &c.Topics[i], seen.Topics[i]
 		out := topicOutlook{
 			Topic: t.Name, Partitions: len(t.Partitions), LimitedBy: h.Limit.String(), source: t, history: h,
+			Protection: t.Protection,
 		}
+		out.addDiskStatus(c.Disks)
 		for _, p := range t.Partitions {
 			out.BytesPerDay += math.Round(p.Rate * 86400)
 			for _, r := range p.Replicas {
@@ -64,6 +75,14 @@ func (t *topicOutlook) lasts() string {
 }
 
 func (t *topicOutlook) sentences() string {
+	lines := []string{t.describeForecast()}
+	if t.Protection != "" {
+		lines = append(lines, fmt.Sprintf("Disk pressure never shortens it (%s).", t.Protection))
+	}
+	return strings.Join(slices.Concat(lines, t.pressure, describePaused(t.Paused), describeDeletions(t.Deletions)), "\n")
+}
+
+func (t *topicOutlook) describeForecast() string {
 	held := fmt.Sprintf("%s holds %s in %s", t.Topic, humanBytes(t.Bytes), partitions(t.Partitions))
 	switch {
 	case t.source.Kept:
@@ -90,7 +109,7 @@ func (t *topicOutlook) why() string {
 	case outlook.Share:
 		return last + fmt.Sprintf("%s gives it no more room on %s.", t.shares(), where) + t.otherwise()
 	case outlook.Full:
-		return last + fmt.Sprintf("by then the disk of %s with %s is as full as it may be, and the oldest records of all topics on it go.",
+		return last + fmt.Sprintf("by then the disk of %s with %s reaches its ceiling, and new records displace the oldest records of the largest topics.",
 			where, strings.Join(t.Dirs, " and ")) + t.otherwise()
 	}
 	return "Nothing deletes its records: `jocko explain disk` tells when the disks are full."
@@ -128,6 +147,10 @@ type diskOutlook struct {
 	Holds   int64    `json:"holds"`           // bytes in use once nothing grows any more
 	Missing int64    `json:"missing"`         // bytes that are to be kept then and don't fit
 
+	Free        int64   `json:"free"` // bytes, including the reserve
+	UsedPercent float64 `json:"used_percent"`
+	retention.DiskStatus
+
 	source *outlook.Disk
 	fill   outlook.Fill
 }
@@ -140,6 +163,8 @@ func describeDisks(c *outlook.Cluster) []diskOutlook {
 		out := diskOutlook{
 			Broker: d.Broker, Dirs: d.Dirs, Total: d.Total, Used: f.Used, Others: d.Others,
 			Ceiling: d.Limit(), Holds: f.Holds, Missing: f.Missing, source: d, fill: f,
+			Free: max(d.Total-f.Used, 0), UsedPercent: math.Round(100 * float64(f.Used) / float64(max(d.Total, 1))),
+			DiskStatus: d.Status,
 		}
 		if f.In != outlook.Forever {
 			seconds := math.Round(f.In.Seconds())
@@ -151,27 +176,30 @@ func describeDisks(c *outlook.Cluster) []diskOutlook {
 }
 
 func (d *diskOutlook) sentences() string {
-	s := fmt.Sprintf("Broker %d has %s on a disk of %s. %s are in use, %s of them by other files than logs.\n",
-		d.Broker, strings.Join(d.Dirs, " and "), humanBytes(d.Total), humanBytes(d.Used), humanBytes(d.Others))
-	if d.source.Ceiling >= 100 {
-		s += "Nothing is deleted because the disk is full (log.retention.disk.usage.percent=100).\n"
-	} else {
-		s += fmt.Sprintf("Logs may fill it up to %s (log.retention.disk.usage.percent=%d).\n",
-			humanBytes(d.Ceiling), d.source.Ceiling)
+	lines := []string{
+		fmt.Sprintf("Broker %d has %s on a disk of %s. %s are in use, %s of them by files other than logs.",
+			d.Broker, strings.Join(d.Dirs, " and "), humanBytes(d.Total), humanBytes(d.Used), humanBytes(d.Others)),
+		fmt.Sprintf("It is %.0f%% full, with %s free.", d.UsedPercent, humanBytes(d.Free)),
+		fmt.Sprintf("Logs may fill it up to %s (log.retention.disk.usage.percent=%d).", humanBytes(d.Ceiling), d.source.Ceiling),
+		cmp.Or(describePressure(d.source), d.describeForecast()),
 	}
+	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")
+}
+
+func (d *diskOutlook) describeForecast() string {
 	when := "It is that full now"
 	if d.fill.In > 0 {
-		when = "It is that full in about " + span(d.fill.In)
+		when = "It will be that full in about " + span(d.fill.In)
 	}
 	switch {
 	case d.FullIn == nil:
-		return s + fmt.Sprintf("It doesn't get that full: at most %s will be in use.", humanBytes(max(d.Holds, d.Used)))
+		return fmt.Sprintf("It will not get that full: at most %s will be in use.", humanBytes(max(d.Holds, d.Used)))
 	case d.source.Ceiling >= 100:
-		return s + when + ": then producers are refused."
+		return when + ". Early deletion is off, so further writes are rejected."
 	case d.Missing > 0:
-		return s + when + ". More is to be kept than fits: producers are slowed down, then refused."
+		return when + ". The protected records will not fit: producers will be throttled, then rejected."
 	}
-	return s + when + ": then the oldest records go."
+	return when + ". From that point, new records displace the oldest records of the largest topics."
 }
 
 // span is a time that a person can take in, in its largest unit.

@@ -49,9 +49,9 @@ func (s *serving) sayReady(n *node.Node) {
 // room says what becomes of a disk that gets full. Kafka's users don't expect that records go for it.
 func room(ceiling int) string {
 	if ceiling >= 100 {
-		return "a full disk refuses records: log.retention.disk.usage.percent is 100"
+		return "early deletion is off (log.retention.disk.usage.percent=100); a full disk rejects writes"
 	}
-	return fmt.Sprintf("logs may fill %d %% of the disk, then the oldest records go", ceiling)
+	return fmt.Sprintf("above %d%% of the disk, new records displace the oldest of the largest unprotected topic", ceiling)
 }
 
 // absolutePaths are directories as they are found from anywhere.

@@ -127,6 +127,9 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	if p.request.Acks < -1 || p.request.Acks > 1 {
 		return cmp.Or(record.CheckShape(data.Records), error(protocol.ErrInvalidRequiredAcks))
 	}
+	if err := p.awaitSpace(part); err != nil {
+		return err
+	}
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, Now: now, Verified: check.verified,
@@ -147,6 +150,25 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 		p.pending = append(p.pending, pendingAppend{part, a, t, answer})
 	}
 	return nil
+}
+
+// awaitSpace applies backpressure to a producer that outpaces early deletion, for at most the
+// request's timeout. It blocks the connection's reader, which preserves the order of batches.
+func (p *produce) awaitSpace(part *replica.Partition) error {
+	if !p.b.Dirs.Reclaiming() {
+		return nil
+	}
+	log := part.Log()
+	if log == nil {
+		return nil // the append reports it
+	}
+	ctx, cancel := context.WithDeadline(p.rq.Conn.Context(), p.deadline())
+	defer cancel()
+	return log.Space().AwaitReclaim(ctx)
+}
+
+func (p *produce) deadline() time.Time {
+	return p.rq.Started.Add(time.Duration(p.request.TimeoutMs) * time.Millisecond)
 }
 
 // outOfTurn tells of a batch that the log refused because of what its producer wrote before: the
@@ -258,7 +280,7 @@ func (p *produce) leaderHint(t *protocol.ProduceRequestTopicProduceData, part *r
 // respond waits for what acks=-1 asks for and writes the response.
 func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.After {
 	defer p.release()
-	deadline := p.rq.Started.Add(time.Duration(p.request.TimeoutMs) * time.Millisecond)
+	deadline := p.deadline()
 	for i := range p.pending {
 		w := &p.pending[i]
 		await := w.partition.AwaitCommitted
@@ -271,12 +293,17 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 			p.fail(w.answer, err)
 		}
 	}
+	var after server.After
+	if ms := p.answer.ThrottleTimeMs; ms > 0 && !p.failed { // enforced for clients that ignore it (KIP-219)
+		after.PauseUntil = time.Now().Add(time.Duration(ms) * time.Millisecond)
+	}
 	if p.request.Acks == 0 {
 		p.b.end(p.rq)
-		return server.After{Close: p.failed}
+		after.Close = p.failed
+		return after
 	}
 	p.b.write(p.rq, &p.answer, out)
-	return server.After{}
+	return after
 }
 
 func (p *produce) release() {

@@ -43,6 +43,9 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 				out.Disk, out.CapacityBytes, out.ReserveBytes = int32(i), d.Capacity, d.Reserve
 			}
 		}
+		if m.IncludeDiskStatus && b.DiskStatus != nil {
+			out.DiskStatus = b.DiskStatus(dir.Path)
+		}
 		if dir.Err != nil {
 			out.ErrorCode, out.TotalBytes, out.UsableBytes = int16(protocol.ErrKafkaStorageError),
 				-1, -1

@@ -40,7 +40,8 @@ func init() {
 	why("needs quotas: a stored one would bound nothing", protocol.AlterClientQuotas)
 	why(betweenNodes, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.FoundCluster, protocol.AllocateProducerIds,
-		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo)
+		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
+		protocol.CountUnreadOffsets)
 }
 
 func TestEveryAPIHasARowOrAReason(t *testing.T) {

@@ -51,6 +51,8 @@ type Options struct {
 	Telemetry    *Forwarder // nil: clients aren't asked for metrics
 	// Derived are the sizes that follow from a topic's configs on this broker; nil: there are none.
 	Derived func(topic string) []config.Entry
+	// DiskStatus returns the DescribeLogDirs field of that name for a log directory. It may be nil.
+	DiskStatus func(dir string) []byte
 	// AwaitCordon blocks until the metadata has this broker's cordoned log dirs; nil: answers don't wait.
 	AwaitCordon func(context.Context)
 }

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/retention"
 )
 
 // LogDir is a directory in which a broker keeps logs.
@@ -25,6 +28,7 @@ type LogDir struct {
 type diskTags struct {
 	number, ceiling   int32
 	capacity, reserve int64
+	status            *retention.DiskStatus // set for one directory of each disk
 }
 
 func newDiskTags(tags *kmsg.Tags) diskTags {
@@ -39,6 +43,10 @@ func newDiskTags(tags *kmsg.Tags) diskTags {
 			d.reserve = int64(binary.BigEndian.Uint64(value))
 		case tag == 1003 && len(value) == 4:
 			d.ceiling = int32(binary.BigEndian.Uint32(value))
+		case tag == 1004:
+			if _, n := binary.Uvarint(value); n > 0 { // skips the length of the compact bytes
+				_ = json.Unmarshal(value[n:], &d.status) // another implementation may use the tag differently
+			}
 		}
 	})
 	return d
@@ -69,6 +77,7 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	topics map[string][]int32,
 ) ([]LogDir, error) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
+	req.UnknownTags.Set(1000, []byte{1}) // IncludeDiskStatus
 	for topic, partitions := range topics {
 		t := kmsg.NewDescribeLogDirsRequestTopic()
 		t.Topic, t.Partitions = topic, partitions

@@ -177,6 +177,10 @@ func (s *survey) addDir(d *LogDir) {
 	}
 	disk := &s.Disks[i]
 	disk.Dirs = append(disk.Dirs, d.Dir)
+	if status := d.disk.status; status != nil {
+		disk.Status, disk.Overhead, disk.Baseline = *status, status.Overhead, status.Baseline
+		disk.Others -= status.Overhead
+	}
 	for _, p := range d.Partitions {
 		if disk.Others -= p.Size; !p.Future {
 			s.replicas[replicaKey{d.Broker, p.Topic, p.Partition}] = outlook.Replica{Disk: i, Held: p.Size}

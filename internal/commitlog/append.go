@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -50,8 +51,9 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	if opt.Origin == OriginClient { // groups commit and transactions end on the reserve
+		l.space.wanted = true
 		if err := l.dir.checkSpace(); err != nil {
-			return Appended{Throttle: refusalThrottle}, err
+			return Appended{Throttle: rejectionThrottle}, err
 		}
 	}
 	if int64(len(buf)) > l.cfg.SegmentBytes {
@@ -70,7 +72,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	if err != nil {
 		return Appended{}, err
 	}
-	a.Throttle = time.Duration(l.dir.throttle.Load())
+	a.Throttle = l.space.policy.Throttle
 	return a, p.writeLocked(l, buf, &a)
 }
 
@@ -185,7 +187,7 @@ func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 	}
 	a.LogStart = l.Start()
 	for len(buf) > 0 {
-		n := runLength(buf, a)
+		n := runLength(buf, a, l.space.policy.RollBytes)
 		if err := l.appending.followLocked(l, buf[:n], &a); err != nil {
 			return Appended{}, err
 		}
@@ -208,16 +210,17 @@ func (p *appending) followLocked(l *Log, run []byte, a *Appended) error {
 	return err
 }
 
-// runLength is how many bytes of checked batches one segment can hold: all, but where compaction
-// has left a gap of 2^31 offsets between them.
-func runLength(buf []byte, a Appended) (n int) {
-	if a.Last-a.First <= math.MaxInt32 {
+// runLength returns how many bytes of the checked batches belong in one segment: at least one batch,
+// within 2^31 offsets and, if rollBytes is not 0, within that size.
+func runLength(buf []byte, a Appended, rollBytes int64) (n int) {
+	limit := cmp.Or(rollBytes, math.MaxInt64)
+	if a.Last-a.First <= math.MaxInt32 && int64(len(buf)) <= limit {
 		return len(buf)
 	}
 	first := record.Batch(buf).BaseOffset()
 	for rest := buf; len(rest) > 0; {
 		b, tail, err := record.Next(rest)
-		if err != nil || b.LastOffset()-first > math.MaxInt32 {
+		if err != nil || b.LastOffset()-first > math.MaxInt32 || n > 0 && int64(n+len(b)) > limit {
 			break
 		}
 		rest, n = tail, n+len(b)
@@ -266,7 +269,7 @@ func (p *appending) writeLocked(l *Log, buf []byte, a *Appended) error {
 		}
 		now = l.env.nowMs()
 	}
-	roll := l.rollBytes.Load()
+	roll := l.space.policy.RollBytes
 	if (roll > 0 && s.size > roll-int64(len(buf)) ||
 		s.full(l.cfg, int64(len(buf)), a.Last, a.MaxTimestamp, now)) &&
 		(s.size > 0 || !s.fits(a.Last)) {
@@ -279,7 +282,7 @@ func (p *appending) writeLocked(l *Log, buf []byte, a *Appended) error {
 	p.noteLocked(l, s)
 	l.setEndLocked(a.Last + 1)
 	a.Generation = l.Generation()
-	l.dir.grown(int64(len(buf)))
+	l.dir.recordAppend(int64(len(buf)))
 	l.dirty += int64(len(buf))
 	t.requestSaveLocked()
 	return nil

@@ -74,6 +74,7 @@ type cleaner struct {
 	dirs     *Dirs
 	throttle cleanerThrottle
 	counters CleanerCounters
+	wake     chan struct{} // ends the backoff of one thread
 
 	mu      sync.Mutex
 	opt     CleanerOptions
@@ -96,7 +97,7 @@ func newCleaner(d *Dirs, opt CleanerOptions) *cleaner {
 	opt.setDefaults()
 	return &cleaner{
 		dirs: d, opt: opt, changed: make(chan struct{}), busy: make(map[*Log]bool),
-		blocked: make(map[*Log]blockedLog),
+		blocked: make(map[*Log]blockedLog), wake: make(chan struct{}, 1),
 	}
 }
 
@@ -159,7 +160,11 @@ func (c *cleaner) work(ctx context.Context, backoff time.Duration) {
 	for ctx.Err() == nil {
 		l := c.next()
 		if l == nil {
-			_ = sleep(ctx, max(backoff, time.Millisecond)) // the loop looks at ctx
+			select {
+			case <-ctx.Done():
+			case <-c.wake:
+			case <-time.After(max(backoff, time.Millisecond)):
+			}
 			continue
 		}
 		_ = c.clean(ctx, l) // was judged and logged

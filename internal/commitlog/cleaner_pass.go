@@ -46,6 +46,9 @@ func newCleaning(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *c
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if roll := l.space.policy.RollBytes; roll > 0 { // bounds the temporary space for one output segment
+		j.cfg.SegmentBytes = min(j.cfg.SegmentBytes, roll)
+	}
 	for id, p := range l.producers.byID {
 		j.producers[id] = lastOfProducer{p.lastOffset(), p.epoch}
 	}
@@ -104,6 +107,9 @@ func (j *cleaning) pass(p *dirtyPart) error {
 		n := j.groupSize(sources)
 		if err := j.cleanGroup(sources[:n], s); err != nil {
 			return err
+		}
+		if dir := j.log.logDir(); dir.space.compact.Load() {
+			dir.emptyTrash(j.ctx) // the next group needs the space of the replaced segments
 		}
 		sources = sources[n:]
 	}

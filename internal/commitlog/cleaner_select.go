@@ -95,6 +95,9 @@ func (d dirtySearch) find() (dirtyPart, error) {
 	return p, err
 }
 
+// urgentDirtyRatio caps min.cleanable.dirty.ratio under DirPolicy.CompactUrgently.
+const urgentDirtyRatio = 0.1
+
 // stable lists the segments in which every offset is replicated and decided.
 func (d dirtySearch) stable() (dirtyPart, LogConfig) {
 	l := d.log
@@ -105,6 +108,9 @@ func (d dirtySearch) stable() (dirtyPart, LogConfig) {
 		stable = min(stable, first)
 	}
 	p := dirtyPart{from: record.Offset(l.cleanedTo.Load()), minRatio: l.cfg.MinCleanableRatio}
+	if l.dir.space.compact.Load() {
+		p.minRatio = min(p.minRatio, urgentDirtyRatio)
+	}
 	if begin := l.segments[0].base; p.from < begin || p.from > l.segments.active().base {
 		p.from = begin // never compacted, or the checkpoint speaks of records that are gone
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // Create makes a partition's log, in the online directory with the fewest logs, of those with space
@@ -189,6 +190,11 @@ func (f logFolder) renameFlushLocked(kind folderKind) error {
 	if err == nil {
 		err = l.env.fs.Rename(folder, name)
 	}
+	if kind == folderDeleted && vfs.IsNoSpace(err) {
+		// The longer name needs another directory block. Oldest segments go first, so a crash
+		// leaves a valid log, which the next start finds without an owner.
+		err = removeFolder(l.env.fs, folder)
+	}
 	if err != nil {
 		return dir.ioError("rename the folder of "+l.tp.String(), err)
 	}
@@ -197,6 +203,9 @@ func (f logFolder) renameFlushLocked(kind folderKind) error {
 	l.changes.Add(1)
 	if kind == folderDeleted {
 		dir.trash.addFolder(name, l.Config().FileDeleteDelay)
+		if dir.full.Load() {
+			signal(l.env.spaceWanted)
+		}
 	} else {
 		dir.quarantined.Store(name, nil)
 	}

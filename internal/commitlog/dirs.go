@@ -137,7 +137,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	}
 	d.env = &env{
 		fs: vfs.NewPatient(fsys, opt.Logger), hurried: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
-		indexes: newIndexCache(opt.IndexCacheBytes), grown: make(chan struct{}, 1),
+		indexes: newIndexCache(opt.IndexCacheBytes), spaceWanted: make(chan struct{}, 1),
 	}
 	d.cleaner = newCleaner(d, opt.Cleaner)
 	if err := d.open(); err != nil {

@@ -6,6 +6,8 @@ import (
 	"io/fs"
 	"slices"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // What is done to the files of a partition's folder without knowing its log.
@@ -116,6 +118,9 @@ func (e *env) retireFiles(s *segment, folder string, suffixes []string, trash *t
 	for _, suffix := range suffixes {
 		name := s.file(folder, suffix)
 		err := e.fs.Rename(name, name+deletedSuffix)
+		if vfs.IsNoSpace(err) { // the longer name needs another directory block
+			err = e.fs.Remove(name)
+		}
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

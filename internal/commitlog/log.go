@@ -42,6 +42,7 @@ type Log struct {
 	snapshots snapshotList // in the folder
 	watch     flushWatch
 	appending appending
+	space     LogSpace
 	dirty     int64 // bytes appended since the recovery point
 
 	verifications uint64 // begun so far
@@ -51,7 +52,6 @@ type Log struct {
 	changes                                           atomic.Int64 // see Generation
 
 	claimed    atomic.Bool  // a topic owns the log
-	rollBytes  atomic.Int64 // see RollAt
 	cuts       atomic.Int64 // truncations
 	cleanedTo  atomic.Int64 // where the cleaner stopped, for its checkpoint; -1: it never ran
 	startSaved atomic.Int64 // the log start offset when its checkpoint was last written
@@ -89,8 +89,9 @@ type env struct {
 	indexes  *indexCache
 	opt      *DirsOptions
 	counters Counters
-	queues   sync.Mutex    // of all flushers
-	grown    chan struct{} // see Dirs.Grown
+	queues   sync.Mutex // of all flushers
+
+	spaceWanted chan struct{} // see Dirs.SpaceWanted
 }
 
 func (e *env) nowMs() int64 { return e.now().UnixMilli() }
@@ -372,7 +373,7 @@ func (d *logDir) ioError(op string, err error) error {
 		return err // judged already
 	}
 	if vfs.IsNoSpace(err) {
-		d.noSpace()
+		d.markNoSpace()
 	}
 	if vfs.IsNoSpace(err) || vfs.IsNoFiles(err) {
 		return fmt.Errorf("%w: %s: %w", protocol.ErrKafkaStorageError, op, err)

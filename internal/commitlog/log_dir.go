@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -37,8 +37,7 @@ type logDir struct {
 	failed   atomic.Bool
 	full     atomic.Bool
 	polledAt atomic.Int64 // ns, when space was looked at last because it was short
-	growth   growth
-	throttle atomic.Int64 // ns, see Dirs.SetThrottle
+	space    dirSpace
 
 	clean       bool        // the last run stopped in order
 	brokerEpoch int64       // that the last run had then, -1: unknown
@@ -60,6 +59,7 @@ func newLogDir(e *env, path string) *logDir {
 		bygone: make(map[TP]bool), brokerEpoch: -1, vanished: make(map[TP]bool),
 	}
 	d.flusher, d.checkpointer = newFlusher(d), newCheckpointer(d)
+	d.space.copyBudget.Store(math.MaxInt64)
 	d.trash.wake = make(chan struct{}, 1)
 	return d
 }
@@ -143,87 +143,6 @@ func (d *logDir) syncRoot() error {
 	d.rootOld = max(d.rootOld, n)
 	return nil
 }
-
-var errNoSpace = fmt.Errorf("%w: the disk is full", protocol.ErrKafkaStorageError)
-
-// refusalThrottle is how long a producer is to wait that was refused for want of space. Most clients wait
-// for a while by themselves; those that don't would ask ten times a second, and give up sooner.
-const refusalThrottle = time.Second
-
-// spacePollPace is how often at most appends to a full disk ask whether it still is.
-const spacePollPace = 200 * time.Millisecond
-
-// checkSpace refuses what a producer sends to a disk that is nearly full: the rest is for coordinators,
-// replication, checkpoints and deletion. It lets go of itself when there is space again.
-func (d *logDir) checkSpace() error {
-	if !d.full.Load() {
-		return nil
-	}
-	now := time.Now().UnixNano()
-	if last := d.polledAt.Load(); now-last < int64(spacePollPace) ||
-		!d.polledAt.CompareAndSwap(last, now) {
-		return errNoSpace
-	}
-	d.lookAtSpace()
-	if d.full.Load() {
-		return errNoSpace
-	}
-	return nil
-}
-
-// noSpace notes that a write found the disk full.
-func (d *logDir) noSpace() {
-	d.polledAt.Store(time.Now().UnixNano())
-	d.setFull(true)
-}
-
-// pollSpace compares the free space with the reserve. No lock of a log may be held.
-func (d *logDir) pollSpace() {
-	if d.env.opt.Capacity > 0 {
-		d.growth.held.Store(d.size())
-	}
-	d.lookAtSpace()
-}
-
-// lookAtSpace is pollSpace for an append, which can't ask all logs for their sizes.
-func (d *logDir) lookAtSpace() {
-	total, free, err := d.env.fs.Usage(d.path)
-	if err != nil {
-		return // not known: writes will tell
-	}
-	if most := d.env.opt.Capacity; most > 0 && most < total {
-		total, free = most, min(free, most-d.growth.held.Load())
-	}
-	reserve := d.env.opt.Reserve(total)
-	d.growth.lookAfter(total, free-reserve)
-	d.setFull(free < reserve)
-}
-
-// size is the bytes of all logs in the directory.
-func (d *logDir) size() (n int64) {
-	for _, l := range d.list() {
-		n += l.Size()
-	}
-	return n
-}
-
-func (d *logDir) setFull(full bool) {
-	if d.full.Swap(full) == full {
-		return
-	}
-	if full {
-		d.env.opt.Logger.Warn("disk is nearly full: produce is refused until there is space", "dir",
-			d.path)
-		return
-	}
-	d.env.opt.Logger.Info("disk has space again", "dir", d.path)
-	if d.env.opt.OnSpace != nil {
-		go d.env.opt.OnSpace(d.path) // the caller may hold any lock
-	}
-}
-
-// defaultReserve is 5 % of the file system, at most 512 MiB.
-func defaultReserve(total int64) int64 { return min(total/20, 512<<20) }
 
 // cleanShutdown is the contents of .kafka_cleanshutdown.
 type cleanShutdown struct {

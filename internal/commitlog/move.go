@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,8 @@ import (
 // Truncations wait until 5, so it is the longer one too. So does FlushStart, and the old
 // directory's checkpoint keeps the log start offset until then.
 type move struct {
+	failures int // of run; accessed only by runMoves
+
 	dirs   *Dirs
 	log    *Log
 	future *Log // nil: there is nothing to copy, the log is assigned to where it is again
@@ -230,6 +233,7 @@ func (d *Dirs) runMoves(ctx context.Context) {
 			d.dropMove(m)
 			continue
 		}
+		m.failures++
 		retry := time.NewTimer(moveRetry)
 		select {
 		case <-ctx.Done():
@@ -253,8 +257,10 @@ func (d *Dirs) nextMove() *move {
 	if len(d.moves) == 0 {
 		return nil
 	}
-	tps := slices.SortedFunc(maps.Keys(d.moves), TP.compare)
-	return d.moves[tps[0]]
+	// A move that does not fit must not block the others, which may free the space it needs.
+	return slices.MinFunc(slices.Collect(maps.Values(d.moves)), func(a, b *move) int {
+		return cmp.Or(cmp.Compare(a.failures, b.failures), a.log.tp.compare(b.log.tp))
+	})
 }
 
 func (d *Dirs) dropMove(m *move) {
@@ -282,6 +288,8 @@ func (m *move) run(ctx context.Context) error {
 		}
 		from := m.future.End()
 		switch near := m.missing() <= moveTail; {
+		case !near && !m.fits():
+			return errDoesNotFit
 		case near && !m.assigned:
 			if err := m.assign(ctx); err != nil {
 				return err
@@ -306,6 +314,11 @@ func (m *move) run(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// fits reports whether the rest of the copy fits in the destination without shortening retention.
+func (m *move) fits() bool {
+	return m.log.space.LiveBytes()-m.future.Size() <= m.to.space.copyBudget.Load()
 }
 
 // rest waits as long as copied bytes take by the throttle of moves.

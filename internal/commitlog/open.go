@@ -14,6 +14,7 @@ import (
 func newLog(e *env, dir *logDir, tp TP, folder string, cfg LogConfig) *Log {
 	l := &Log{env: e, tp: tp, dir: dir, folder: folder, cfg: &cfg, flushMu: newDiskLock()}
 	l.cleanedTo.Store(-1)
+	l.space.log = l
 	return l
 }
 

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // SetStart moves the log start offset up, as DeleteRecords and a follower of one do: what lies
@@ -45,7 +47,17 @@ func (l *Log) FlushStart() error {
 				l.tp)
 		}
 	}
-	return l.logDir().checkpointer.flushStarts()
+	dir := l.logDir()
+	err := dir.checkpointer.flushStarts()
+	if !vfs.IsNoSpace(err) {
+		return err
+	}
+	// The checkpoint needs a free block, which the deleted records provide.
+	if _, err := l.Retain(); err != nil {
+		return err
+	}
+	dir.emptyTrash(context.Background())
+	return dir.checkpointer.flushStarts()
 }
 
 // FlushedStart returns an offset below which no record shows again after a crash. It follows the log start offset
@@ -176,6 +188,9 @@ func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err er
 		save := save{log: l}
 		after, err = save.allFlushLocked()
 	}
+	if n > 0 && vfs.IsNoSpace(err) && l.Err() == nil {
+		n, err = r.prepareWithoutSpace(n)
+	}
 	if err == nil {
 		err = r.dropSegments(n)
 	}
@@ -183,6 +198,22 @@ func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err er
 		return 0, after, l.logDir().ioError("remove segments of "+l.tp.String(), err)
 	}
 	return n, after, nil
+}
+
+// prepareWithoutSpace prepares the removal of up to n segments when nothing can be written, and
+// returns how many may be removed. It makes only the name of the new first segment durable. The
+// producer snapshot follows with the next flush; a crash before that forgets producers whose
+// records were all removed.
+func (r *removal) prepareWithoutSpace(n int) (int, error) {
+	l := r.log
+	l.mu.Lock()
+	for n > 0 && !l.segments[n].onDisk {
+		n--
+	}
+	folder := l.folder
+	l.dir.flusher.request(l, flushAll)
+	l.mu.Unlock()
+	return n, l.env.fs.SyncDir(folder)
 }
 
 func (r *removal) countExpiredLocked(expired expiry) int {

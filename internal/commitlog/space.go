@@ -2,28 +2,29 @@ package commitlog
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Disk is a file system with log directories on it.
+// Disk is a file system that holds log directories. Sizes are in bytes.
 type Disk struct {
-	Dirs  []string // their paths, of those that are online
-	Total int64    // bytes of the file system
-	Free  int64    // that this process may still fill
-	// Capacity are the bytes that the directories may hold: Total, or less by DirsOptions.Capacity.
-	Capacity int64
-	Reserve  int64 // out of Capacity, see DirsOptions.Reserve
+	Dirs     []string // paths of its online log directories
+	Device   uint64   // see vfs.FS.Device
+	Total    int64
+	Free     int64 // available to this process
+	Capacity int64 // Total, or less if DirsOptions.Capacity is set
+	Reserve  int64 // part of Capacity; see DirsOptions.Reserve
+	NoInodes bool  // too few inodes are free to accept writes
 }
 
-// Disks lists the file systems that log directories are on, in the order of the configuration. One
-// whose size can't be learnt is missing.
+// Disks lists the file systems of the online log directories, in configuration order. It omits
+// those whose size cannot be determined.
 func (d *Dirs) Disks() []Disk {
 	var disks []Disk
-	at := make(map[uint64]int)
+	index := make(map[uint64]int)
 	for _, dir := range d.dirs {
 		if dir.Err() != nil {
 			continue
@@ -36,106 +37,210 @@ func (d *Dirs) Disks() []Disk {
 		if err != nil {
 			continue
 		}
-		i, known := at[device]
+		i, known := index[device]
 		if !known {
-			i, at[device] = len(disks), len(disks)
-			disks = append(disks, Disk{Total: total, Free: free, Capacity: total})
+			i, index[device] = len(disks), len(disks)
+			disks = append(disks, Disk{
+				Device: device, Total: total, Free: free, Capacity: total, NoInodes: dir.lacksInodes(),
+			})
 		}
 		disks[i].Dirs = append(disks[i].Dirs, dir.path)
 	}
 	for i := range disks {
 		disk := &disks[i]
-		if most := d.opt.Capacity * int64(len(disk.Dirs)); most > 0 {
-			disk.Capacity = min(disk.Capacity, most)
+		if limit := d.opt.Capacity * int64(len(disk.Dirs)); limit > 0 {
+			disk.Capacity = min(disk.Capacity, limit)
 		}
 		disk.Reserve = d.opt.Reserve(disk.Capacity)
 	}
 	return disks
 }
 
-// growth is how much logs of a directory have grown since somebody looked at the disk. A small disk can
-// be full long before the next look by the clock.
-type growth struct {
-	held   atomic.Int64 // bytes of all logs, as far as they are known; only where DirsOptions.Capacity is set
-	unseen atomic.Int64 // bytes since the last look
-	most   atomic.Int64 // bytes after which the next one is due
+// defaultReserve is 5% of the file system, at most 512 MiB.
+func defaultReserve(total int64) int64 { return min(total/20, 512<<20) }
+
+// dirSpace tracks the free space of a log directory. Appends trigger measurements, because a small
+// disk can fill up between two timer ticks.
+type dirSpace struct {
+	logBytes   atomic.Int64 // approximate size of all logs; exact only if DirsOptions.Capacity is set
+	unmeasured atomic.Int64 // bytes appended since the last measurement
+	interval   atomic.Int64 // bytes after which the next measurement is due
+
+	headroom atomic.Int64 // free bytes above the reserve; negative inside it
+	critical atomic.Bool  // less than half of the reserve is free
+
+	waitBelow   atomic.Int64 // headroom below which writes wait for the disk monitor
+	reclaimable atomic.Bool  // DirPolicy.Reclaimable
+	compact     atomic.Bool  // DirPolicy.CompactUrgently
+	copyBudget  atomic.Int64 // DirPolicy.CopyBudget, minus what was appended since
 }
 
-// lookAfter says when to look again, at a disk with so much room for producers: after a fiftieth of the
-// disk, or half of the room.
-func (g *growth) lookAfter(total, room int64) {
-	g.unseen.Store(0)
-	g.most.Store(max(min(total/50, room/2), 64<<10))
+// DirPolicy is the disk monitor's decision for a log directory.
+type DirPolicy struct {
+	// Reclaimable reports whether deletion is expected to keep up. If so, writes wait for it
+	// instead of being rejected.
+	Reclaimable bool
+	// Margin is the free space above the reserve, in bytes, at which writes start to wait. They
+	// can always use half of the current headroom first.
+	Margin int64
+	// CompactUrgently lowers min.cleanable.dirty.ratio to at most 0.1 and skips the cleaner's backoff.
+	CompactUrgently bool
+	// CopyBudget is the number of bytes available to new replicas and to moves between directories.
+	CopyBudget int64
 }
 
-// grown notes that a log has become larger. Its lock is held.
-func (d *logDir) grown(n int64) {
-	d.growth.held.Add(n)
-	if d.growth.unseen.Add(n) < d.growth.most.Load() {
-		return
-	}
-	d.lookAtSpace()
-	select {
-	case d.env.grown <- struct{}{}:
-	default: // it is known
-	}
-}
-
-// Grown gets a value whenever logs have grown by a part of their disk that is worth a look.
-func (d *Dirs) Grown() <-chan struct{} { return d.env.grown }
-
-// EmptyTrash removes what was deleted and waits for file.delete.delay.ms: a disk that is too full can't
-// wait for it, and whoever still reads a file keeps it open.
-func (d *Dirs) EmptyTrash(ctx context.Context) {
-	for _, dir := range d.dirs {
-		if dir.Err() == nil {
-			dir.trash.removeDue(ctx, d.env.fs, d.opt.Logger, time.Now().AddDate(100, 0, 0))
-		}
-	}
-}
-
-// Expendable lists the segments of a log that could be deleted before their time: complete, replicated, and
-// without a part of an open transaction. active is the segment that is written to, if it could go as
-// soon as it is closed.
-func Expendable(l *Log) (closed []retention.Segment, active retention.Segment) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	bound := l.HighWatermark()
-	if first, open := l.producers.firstUnstable(); open {
-		bound = min(bound, first)
-	}
-	last := len(l.segments) - 1
-	closed = make([]retention.Segment, 0, last)
-	for i, s := range l.segments[:last] {
-		next := l.segments[i+1].base
-		if next > bound {
-			return closed, retention.Segment{}
-		}
-		closed = append(closed, s.expendable(next, s.modified))
-	}
-	if s := l.segments[last]; s.size > 0 && l.End() <= bound {
-		active = s.expendable(l.End(), l.env.nowMs())
-	}
-	return closed, active
-}
-
-func (s *segment) expendable(next record.Offset, written int64) retention.Segment {
-	newest := written
-	if s.maxTimestamp >= 0 {
-		newest = min(newest, s.maxTimestamp)
-	}
-	return retention.Segment{Bytes: s.size, Newest: newest, Next: int64(next)}
-}
-
-// RollAt has segments rolled at a size that may be smaller than segment.bytes, so that a topic's share
-// of a disk can be kept by whole segments. It refuses no batch. 0 is segment.bytes.
-func (l *Log) RollAt(bytes int64) { l.rollBytes.Store(bytes) }
-
-// SetThrottle says how long producers are to wait after each answer for partitions in a directory.
-func (d *Dirs) SetThrottle(path string, wait time.Duration) {
+// SetPolicy applies p to the log directory at path, measures its free space, and reports whether
+// it is down to its reserve and whether it rejects writes.
+func (d *Dirs) SetPolicy(path string, p DirPolicy) (atReserve, full bool) {
 	for _, dir := range d.dirs {
 		if dir.path == path {
-			dir.throttle.Store(int64(wait))
+			dir.space.reclaimable.Store(p.Reclaimable)
+			dir.space.compact.Store(p.CompactUrgently)
+			dir.space.copyBudget.Store(p.CopyBudget)
+			dir.pollSpace()
+			headroom := dir.space.headroom.Load()
+			dir.space.waitBelow.Store(max(min(p.Margin, headroom/2), 0))
+			atReserve, full = headroom < 0, dir.full.Load()
 		}
+	}
+	if p.CompactUrgently {
+		signal(d.cleaner.wake)
+	}
+	return atReserve, full
+}
+
+// SpaceWanted returns a channel that receives a value when the logs have grown by a significant
+// part of a disk, or a write is waiting for space.
+func (d *Dirs) SpaceWanted() <-chan struct{} { return d.env.spaceWanted }
+
+// Reclaiming reports whether writes to any directory should call [LogSpace.AwaitReclaim] first. It
+// does not block.
+func (d *Dirs) Reclaiming() bool {
+	for _, dir := range d.dirs {
+		if dir.reclaiming() {
+			return true
+		}
+	}
+	return false
+}
+
+func (d *logDir) reclaiming() bool {
+	s := &d.space
+	return s.headroom.Load() < s.waitBelow.Load() && s.reclaimable.Load() && !d.full.Load()
+}
+
+// EmptyTrash removes the deleted files in the log directory at path without waiting for
+// file.delete.delay.ms. Reads in flight keep their files open.
+func (d *Dirs) EmptyTrash(ctx context.Context, path string) {
+	for _, dir := range d.dirs {
+		if dir.path == path {
+			dir.emptyTrash(ctx)
+		}
+	}
+}
+
+func (d *logDir) emptyTrash(ctx context.Context) {
+	if d.Err() == nil {
+		d.trash.removeDue(ctx, d.env.fs, d.env.opt.Logger, time.Now().AddDate(100, 0, 0))
+	}
+}
+
+// Errors for lack of space. All wrap KAFKA_STORAGE_ERROR, which clients retry.
+var (
+	errNoSpace    = fmt.Errorf("%w: the disk is full", protocol.ErrKafkaStorageError)
+	errDoesNotFit = fmt.Errorf("%w: the replica does not fit on the disk without shortening retention",
+		protocol.ErrKafkaStorageError)
+	// ErrReclaiming means that the disk is full, but deletion is about to free space.
+	ErrReclaiming = fmt.Errorf("%w: waiting for disk space", protocol.ErrKafkaStorageError)
+)
+
+const (
+	// rejectionThrottle is the throttle time of a rejected write. Clients without a backoff of their
+	// own would otherwise exhaust their retries at once.
+	rejectionThrottle = time.Second
+	// spacePollInterval is the minimum time between measurements caused by rejected writes.
+	spacePollInterval = 200 * time.Millisecond
+)
+
+// checkSpace rejects a producer's write if only the reserve is free. The reserve is for
+// coordinators, followers, checkpoints and the metadata log.
+func (d *logDir) checkSpace() error {
+	if !d.full.Load() {
+		return nil
+	}
+	now := time.Now().UnixNano()
+	if last := d.polledAt.Load(); now-last >= int64(spacePollInterval) && d.polledAt.CompareAndSwap(last, now) {
+		d.measureSpace()
+		signal(d.env.spaceWanted)
+	}
+	if d.full.Load() {
+		return errNoSpace
+	}
+	return nil
+}
+
+// markNoSpace records that a write failed with ENOSPC.
+func (d *logDir) markNoSpace() {
+	d.polledAt.Store(time.Now().UnixNano())
+	d.space.critical.Store(true)
+	d.setFull(true)
+}
+
+// recordAppend accounts for n appended bytes. The caller holds the log's lock.
+func (d *logDir) recordAppend(n int64) {
+	d.space.logBytes.Add(n)
+	if d.space.unmeasured.Add(n) >= d.space.interval.Load() {
+		d.measureSpace()
+		signal(d.env.spaceWanted)
+	}
+}
+
+// pollSpace is measureSpace with exact log sizes. The caller must not hold any log's lock.
+func (d *logDir) pollSpace() {
+	if d.env.opt.Capacity > 0 {
+		var size int64
+		for _, l := range d.list() {
+			size += l.Size()
+		}
+		d.space.logBytes.Store(size)
+	}
+	d.measureSpace()
+}
+
+// measureSpace compares the free space with the reserve.
+func (d *logDir) measureSpace() {
+	s := &d.space
+	total, free, err := d.env.fs.Usage(d.path)
+	if err != nil {
+		return // a failing disk shows in the next write
+	}
+	if limit := d.env.opt.Capacity; limit > 0 && limit < total {
+		total, free = limit, min(free, limit-s.logBytes.Load())
+	}
+	reserve, noInodes := d.env.opt.Reserve(total), d.lacksInodes()
+	s.copyBudget.Add(-s.unmeasured.Swap(0))
+	s.interval.Store(max(min(total/50, (free-reserve)/8), 64<<10))
+	s.headroom.Store(free - reserve)
+	s.critical.Store(free < reserve/2 || noInodes)
+	d.setFull(free < reserve && !s.reclaimable.Load() || noInodes)
+}
+
+// lacksInodes reports whether fewer than 2% of the inodes, and fewer than 256, are free.
+func (d *logDir) lacksInodes() bool {
+	total, free, err := d.env.fs.Inodes(d.path)
+	return err == nil && total > 0 && free >= 0 && free < min(total/50, 256)
+}
+
+func (d *logDir) setFull(full bool) {
+	if d.full.Swap(full) == full {
+		return
+	}
+	if full {
+		d.env.opt.Logger.Warn("disk full; rejecting produce requests", "dir", d.path)
+		return
+	}
+	d.env.opt.Logger.Info("disk space available; accepting produce requests", "dir", d.path)
+	if d.env.opt.OnSpace != nil {
+		go d.env.opt.OnSpace(d.path) // the caller may hold any lock
 	}
 }

@@ -130,12 +130,13 @@ func (t tail) preallocateLocked(s *segment, f vfs.File, n int64) {
 	if s.size+n <= s.preallocated {
 		return
 	}
-	step := min(s.size, preallocationStep, preallocationBudget/max(l.dir.logCount.Load(), 1),
-		l.dir.growth.most.Load()) // never the disk's reserve
+	// The measurement interval is at most an eighth of the space above the reserve.
+	logs, budget := max(l.dir.logCount.Load(), 1), l.dir.space.interval.Load()
+	step := min(s.size, preallocationStep, min(budget, preallocationBudget)/logs)
 	if l.cfg.Preallocate {
-		step = max(l.cfg.SegmentBytes-s.size-n, 0)
+		step = min(l.cfg.SegmentBytes-s.size-n, budget/logs)
 	}
-	if roll := l.rollBytes.Load(); roll > 0 {
+	if roll := l.space.policy.RollBytes; roll > 0 {
 		step = min(step, roll-s.size-n)
 	}
 	if step < preallocationMin {

@@ -5,12 +5,12 @@ var (
 	LogRetentionDiskUsagePercent = Int{declare(Brokers, Key{
 		Name: "log.retention.disk.usage.percent", Type: TypeInt, Null: true, Rule: between(1, 100),
 		Importance: High, Mode: ClusterWide, Ours: true,
-		Doc: "How full logs may make a disk, in percent of what other files leave of it. Above that the oldest segments of topics go, before their time, except where log.retention.disk.override.explicit spares them. 100 turns it off. When not set: 85, and 100 with a configuration that has process.roles, which is one of Kafka's.",
+		Doc: "Percentage of the space left by other files that logs may use on each disk. Above it, new records displace the oldest records of the largest unprotected topic. 100 disables this early deletion. When not set: 85, or 100 if the configuration contains process.roles, as Kafka's files do.",
 	})}
-	LogRetentionDiskOverrideExplicit = Bool{declare(Brokers, Key{
-		Name: "log.retention.disk.override.explicit", Type: TypeBoolean, Default: "false",
+	LogRetentionDiskShortenForCatchup = Bool{declare(Brokers, Key{
+		Name: "log.retention.disk.shorten.for.catchup", Type: TypeBoolean, Default: "false",
 		Mode: ClusterWide, Ours: true,
-		Doc: "Whether a disk that is too full also shortens topics for which somebody has set retention.ms or retention.bytes, by the topic's configs or the broker's.",
+		Doc: "Whether a replica that is being added, rebuilt or caught up on this broker may delete records early, on all replicas, to fit on its disk. If false, a replica that does not fit pauses.",
 	})}
 	DiskBudgetCheck = Text{declare(Brokers, Key{
 		Name: "disk.budget.check", Type: TypeString, Default: "warn", Rule: oneOf("off", "warn", "refuse"),
@@ -72,9 +72,4 @@ func DiskReserve(l Lookup) func(total int64) int64 {
 	}
 	part := DiskReservePercent.In(l) / 100
 	return func(total int64) int64 { return int64(float64(total) * part) }
-}
-
-// Spared tells whether somebody has said how long a topic's records are kept, or how many.
-func Spared(topic, broker Lookup) bool {
-	return !LogRetentionDiskOverrideExplicit.In(broker) && (RetentionMs.IsSet(topic) || RetentionBytes.IsSet(topic))
 }

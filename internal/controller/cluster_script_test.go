@@ -66,6 +66,7 @@ func heartbeat(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		Offline, Cordoned []int
 		Full              []int // log dirs
 		GB                int64 // that logs may fill; 0: unknown
+		Disk              int64
 	}
 	if err := json.Unmarshal(body, &ask); err != nil {
 		return nil, nil, err
@@ -84,7 +85,7 @@ func heartbeat(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		return records, resp, nil
 	}
 	m.BrokerEpoch = b.Epoch
-	space := Space{LogBytes: ask.GB * 1e9, Full: scriptIDs(ask.Full)}
+	space := Space{LogBytes: ask.GB * 1e9, Full: scriptIDs(ask.Full), DiskID: ask.Disk}
 	if ask.GB == 0 {
 		space.LogBytes = -1
 	}

@@ -11,7 +11,8 @@ import (
 // Space is what a broker has for logs.
 type Space struct {
 	LogBytes int64           // that they may fill on its disks, the reserves apart; -1: nobody knows
-	Full     []protocol.UUID // log dirs that are down to their reserve, where producers are refused
+	Full     []protocol.UUID // log dirs that reject writes, or soon will because of other files
+	DiskID   int64           // identifies the disk that holds all log dirs, or is 0
 }
 
 // spaces are what the brokers have for logs, as they said last. No record holds it, so a new term
@@ -25,12 +26,12 @@ func (s *spaces) with(id metadata.BrokerID, now Space) *spaces {
 	next := &spaces{of: make(map[metadata.BrokerID]Space)}
 	if s != nil {
 		before, known := s.of[id]
-		if known && before.LogBytes == now.LogBytes && slices.Equal(before.Full, now.Full) {
+		if known && before.LogBytes == now.LogBytes && before.DiskID == now.DiskID && slices.Equal(before.Full, now.Full) {
 			return s
 		}
 		maps.Copy(next.of, s.of)
 	}
-	next.of[id] = Space{LogBytes: now.LogBytes, Full: slices.Clone(now.Full)}
+	next.of[id] = Space{LogBytes: now.LogBytes, Full: slices.Clone(now.Full), DiskID: now.DiskID}
 	return next
 }
 
@@ -76,6 +77,12 @@ func (s *spaces) refuses(img *metadata.Image, p *metadata.Partition, id metadata
 	return slices.Contains(full, dir) || b != nil && s.isFull(b)
 }
 
+// shareDisk reports whether two brokers keep their logs on the same disk. Moving leadership between
+// them cannot help, even if one has not yet reported that the disk is full.
+func (s *spaces) shareDisk(a, b metadata.BrokerID) bool {
+	return s.of[a].DiskID != 0 && s.of[a].DiskID == s.of[b].DiskID
+}
+
 // relieve returns elections that take the lead from replicas on full disks, where another one in sync
 // has room. The last one in sync keeps it: it refuses producers, and consumers still read.
 func relieve(img *metadata.Image, s *spaces) (records []metadata.Record) {
@@ -91,7 +98,7 @@ func relieve(img *metadata.Image, s *spaces) (records []metadata.Record) {
 				continue
 			}
 			roomy := slices.DeleteFunc(slices.Clone(p.ISR), func(id metadata.BrokerID) bool {
-				return s.refuses(img, p, id)
+				return s.refuses(img, p, id) || s.shareDisk(id, p.Leader)
 			})
 			if next := firstAlive(img, p, roomy); next != metadata.NoLeader {
 				records = append(records, &protocol.PartitionChangeRecord{

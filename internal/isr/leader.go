@@ -73,6 +73,8 @@ type Report struct {
 	BrokerEpoch int64              // of the follower's registration
 	Epoch       record.LeaderEpoch // in which it follows
 	At          FetchPosition
+	// Paused reports that the follower has no disk space for more records.
+	Paused bool
 }
 
 // EpochEnd is the largest leader epoch at or below one asked for, and the offset where it ends.
@@ -112,6 +114,9 @@ func (l *Leader) Hear(log Log, r Report, now time.Time) (*Progress, *EpochEnd, e
 	}
 	of := l.other(r.Follower)
 	of.hear(r.BrokerEpoch, r.At.Offset, end, now)
+	if r.Paused && of.End < end {
+		of.CaughtUp = time.Time{} // it will not catch up, so the ISR need not wait for it
+	}
 	of.LogStart = r.At.LogStart
 	return of, nil, nil
 }

@@ -55,15 +55,19 @@ const room section = "Room on the disks"
 // What keeps the disks from filling up, see docs/disks.md.
 var (
 	LogDirCeiling = room.gauge("jocko_log_dir_ceiling_bytes", "",
-		"Bytes in use on a log directory's file system above which the oldest records are deleted. The size of the file system if there is no ceiling.", "dir")
+		"Usage of a log directory's file system above which new records displace old ones. If early deletion is off, the usage at which writes are rejected.", "dir")
 	LogDirOver = room.gauge("jocko_log_dir_over_ceiling_bytes", "",
-		"Bytes above the ceiling that can't be deleted, because somebody asked to keep them.", "dir")
+		"Bytes above the ceiling that early deletion cannot remove. jocko explain disk names the cause.", "dir")
+	LogDirOtherFiles = room.gauge("jocko_log_dir_other_files_bytes", "",
+		"Bytes on a log directory's file system used by files other than this broker's logs.", "dir")
+	PausedReplicas = room.gauge("jocko_replicas_paused", "",
+		"Replicas that do not catch up because they do not fit on their disk without shortening retention.")
 	LogDirThrottle = room.gauge("jocko_log_dir_throttle_ratio", "",
 		"How much producers are slowed down, from 0 to 1. At 1 the disk is down to its reserve.", "dir")
 	LogDirFullIn = room.gauge("jocko_log_dir_full_seconds", "",
 		"Time until the ceiling is reached, at the pace of the last hour. +Inf: never.", "dir")
 	RetentionEarly = room.counter("jocko_retention_early_bytes_total", "",
-		"Bytes that were deleted before their time: because the topic held more than its share, or because the disk was too full (pressure).", "reason")
+		"Bytes deleted early for this broker, because a topic exceeded its share (share) or a disk its ceiling (pressure).", "reason")
 	TopicShare = room.gauge("jocko_topic_share_bytes", "",
 		"Bytes that a topic with retention.percent or retention.topic.bytes may hold on this broker.", "topic")
 	TopicHeld = room.gauge("jocko_topic_held_bytes", "",

@@ -22,13 +22,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/ops"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replication"
-	"github.com/travisjeffery/jocko/internal/retention/keeper"
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
@@ -66,7 +66,7 @@ type Node struct {
 	groups      *group.Coordinator
 	txns        *txn.Coordinator
 	broker      *broker.Broker
-	disks       *keeper.Keeper // keeps the log dirs from filling up
+	disks       *diskmonitor.Monitor // keeps the log dirs from filling up
 	server      *server.Server
 	ops         *ops.Server
 

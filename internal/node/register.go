@@ -117,9 +117,10 @@ func (n *Node) registration() (b metadata.Broker, err error) {
 
 // spaceOf is what a broker has for logs, as far as it is known without asking a disk.
 func spaceOf(n *Node) controller.Space {
-	s := controller.Space{LogBytes: n.disks.Budget()}
+	report := n.disks.Report()
+	s := controller.Space{LogBytes: report.Budget, DiskID: report.DiskID}
 	for _, d := range n.dirs.Rooms() {
-		if d.Full && d.Err == nil && d.ID != (protocol.UUID{}) {
+		if (d.Full || report.Crowded(d.Path)) && d.Err == nil && d.ID != (protocol.UUID{}) {
 			s.Full = append(s.Full, d.ID)
 		}
 	}

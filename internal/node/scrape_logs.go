@@ -1,13 +1,12 @@
 package node
 
 import (
-	"math"
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/keeper"
 )
 
 // measureLogs shows the log directories, what the start found on them, and what happened to the
@@ -53,27 +52,26 @@ func (n *Node) measureCleaner() {
 }
 
 // measureDisks shows what keeps the disks from filling up.
-func measureDisks(m *metrics.Metrics, disks *keeper.Keeper) {
+func measureDisks(m *metrics.Metrics, disks *diskmonitor.Monitor) {
 	m.Collect(func(emit metrics.Emit) {
-		r := disks.Report()
+		r, paused := disks.Report(), 0
 		for _, d := range r.Disks {
-			full := math.Inf(1)
-			if d.FullIn < math.MaxInt64 {
-				full = d.FullIn.Seconds()
-			}
 			for _, dir := range d.Dirs {
 				emit(metrics.LogDirCeiling, float64(d.Ceiling), dir)
-				emit(metrics.LogDirOver, float64(d.Missing), dir)
-				emit(metrics.LogDirThrottle, d.Throttle, dir)
-				emit(metrics.LogDirFullIn, full, dir)
+				emit(metrics.LogDirOver, float64(d.Excess), dir)
+				emit(metrics.LogDirOtherFiles, float64(d.Others), dir)
+				emit(metrics.LogDirThrottle, d.Status.Throttle, dir)
+				emit(metrics.LogDirFullIn, d.FullIn, dir)
 			}
+			paused += len(d.Status.Paused)
 		}
-		for _, why := range retention.Reasons {
-			emit(metrics.RetentionEarly, float64(r.Cut[why]), why.String())
+		emit(metrics.PausedReplicas, float64(paused))
+		for _, reason := range retention.Reasons {
+			emit(metrics.RetentionEarly, float64(disks.DeletedBytes(reason)), reason.String())
 		}
 		for _, t := range r.Topics[:min(len(r.Topics), m.Limits().Topics)] {
 			emit(metrics.TopicShare, float64(t.Limit), t.Name)
-			emit(metrics.TopicHeld, float64(t.Held), t.Name)
+			emit(metrics.TopicHeld, float64(t.Size), t.Name)
 		}
 	})
 }

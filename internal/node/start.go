@@ -10,9 +10,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
+	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
-	"github.com/travisjeffery/jocko/internal/retention/keeper"
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
@@ -168,9 +168,9 @@ func (n *Node) build(parts *parts) {
 	n.configure(nil, n.store.Image(), nil) // which the coordinators' configs come from
 	n.groups = n.newGroups()
 	n.txns = n.newTransactions(ids)
-	n.disks = keeper.New(keeper.Options{
+	n.disks = diskmonitor.New(diskmonitor.Options{
 		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.plane, Broker: n.brokerConfig,
-		Now: n.env.Now, Logger: logger,
+		FS: n.env.FS, Groups: n.groups, Now: n.env.Now, Logger: logger,
 	})
 	n.disks.Register(n.plane)
 	measureDisks(n.metrics, n.disks)
@@ -182,7 +182,7 @@ func (n *Node) build(parts *parts) {
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.forwarder(parts), Derived: n.disks.Derived,
-		AwaitCordon: cordon{n}.await,
+		DiskStatus: n.disks.DiskStatus, AwaitCordon: cordon{n}.await,
 	})
 	n.broker.Register(n.plane)
 	if n.replicating != nil {
@@ -224,6 +224,8 @@ func (n *Node) serve(ctx context.Context, parts *parts) error {
 	if err := n.replicas.Started(ctx); err != nil {
 		return fmt.Errorf("opening the partitions: %w", err)
 	}
+	n.disks.Pass(ctx) // replicas must not start copying before the space is known
+	parts.add("disks", n.disks.Run, nil)
 	if n.peers != nil {
 		parts.add("replication", func(ctx context.Context) error {
 			return n.replicating.Run(ctx, n.replicas)
@@ -244,7 +246,6 @@ func (n *Node) serve(ctx context.Context, parts *parts) error {
 	if len(n.dirs.List()) > 1 {
 		parts.add("assignments", assignments{n}.keep, nil)
 	}
-	parts.add("disks", n.disks.Run, nil)
 	parts.add("server", n.server.Run, nil)
 	// They end before the server does: requests that wait for other members are answered then, and
 	// don't hold it up.

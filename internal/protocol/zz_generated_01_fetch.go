@@ -541,6 +541,8 @@ type FetchResponsePartitionData struct {
 	CompactedTo    int64 // v18+, tag 10000
 	CompactedEpoch int32 // v18+, tag 10001
 	PurgedTo       int64 // v18+, tag 10002
+	// Jocko extension: the size of the leader's log, sent only to followers outside the ISR.
+	LeaderLogBytes int64 // v18+, tag 10003
 }
 
 // Default sets every field to Kafka's default.
@@ -585,6 +587,9 @@ func (m *FetchResponsePartitionData) encode(e *Encoder, version int16) {
 		if version >= 18 && m.PurgedTo != 0 {
 			tags++
 		}
+		if version >= 18 && m.LeaderLogBytes != 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.DivergingEpoch != (FetchResponseEpochEndOffset{Epoch: -1, EndOffset: -1}) {
 			at := e.beginTag(0)
@@ -616,6 +621,11 @@ func (m *FetchResponsePartitionData) encode(e *Encoder, version int16) {
 			e.Int64(m.PurgedTo)
 			e.endTag(at)
 		}
+		if version >= 18 && m.LeaderLogBytes != 0 {
+			at := e.beginTag(10003)
+			e.Int64(m.LeaderLogBytes)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -643,6 +653,7 @@ func (m *FetchResponsePartitionData) decode(d *Decoder, version int16) {
 	m.CompactedTo = 0
 	m.CompactedEpoch = 0
 	m.PurgedTo = 0
+	m.LeaderLogBytes = 0
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -659,6 +670,8 @@ func (m *FetchResponsePartitionData) decode(d *Decoder, version int16) {
 				m.CompactedEpoch = d.Int32()
 			case tag == 10002 && version >= 18:
 				m.PurgedTo = d.Int64()
+			case tag == 10003 && version >= 18:
+				m.LeaderLogBytes = d.Int64()
 			default:
 				d.skipRest()
 			}

@@ -63,6 +63,8 @@ func (m *DeleteRecordsRequest) decode(d *Decoder, version int16) {
 type DeleteRecordsRequestDeleteRecordsTopic struct {
 	Name       string                                       // v0+
 	Partitions []DeleteRecordsRequestDeleteRecordsPartition // v0+
+	// Jocko extension, used between brokers: protects a recreated topic from a delayed request.
+	TopicId UUID // v2+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -78,7 +80,16 @@ func (m *DeleteRecordsRequestDeleteRecordsTopic) encode(e *Encoder, version int1
 		m.Partitions[i].encode(e, version)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.TopicId != (UUID{}) {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.TopicId != (UUID{}) {
+			at := e.beginTag(1000)
+			e.UUID(m.TopicId)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -86,8 +97,18 @@ func (m *DeleteRecordsRequestDeleteRecordsTopic) decode(d *Decoder, version int1
 	flex := version >= 2
 	m.Name = d.string(flex, m.Name)
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(flex, false, 12), version)
+	m.TopicId = UUID{}
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.TopicId = d.UUID()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 

@@ -5,6 +5,8 @@ package protocol
 // DescribeLogDirsRequest is the request of API key 35, versions 1-5, flexible 2+.
 type DescribeLogDirsRequest struct {
 	Topics []DescribeLogDirsRequestDescribableLogDirTopic // v0+, nullable
+	// Jocko extension: requests DiskStatus.
+	IncludeDiskStatus bool // v2+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -44,15 +46,34 @@ func (m *DescribeLogDirsRequest) encode(e *Encoder, version int16) {
 		m.Topics[i].encode(e, version)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.IncludeDiskStatus {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.IncludeDiskStatus {
+			at := e.beginTag(1000)
+			e.Bool(m.IncludeDiskStatus)
+			e.endTag(at)
+		}
 	}
 }
 
 func (m *DescribeLogDirsRequest) decode(d *Decoder, version int16) {
 	flex := version >= 2
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(flex, true, 3), version)
+	m.IncludeDiskStatus = false
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.IncludeDiskStatus = d.Bool()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 
@@ -169,6 +190,8 @@ type DescribeLogDirsResponseDescribeLogDirsResult struct {
 	ReserveBytes  int64 // v2+, tag 1002, default -1
 	// log.retention.disk.usage.percent in force.
 	CeilingPercent int32 // v2+, tag 1003, default 100
+	// retention.DiskStatus as JSON, for the first directory of each disk.
+	DiskStatus []byte // v2+, tag 1004
 }
 
 // Default sets every field to Kafka's default.
@@ -207,6 +230,9 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) encode(e *Encoder, versio
 		if m.CeilingPercent != 100 {
 			tags++
 		}
+		if len(m.DiskStatus) > 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.Disk != -1 {
 			at := e.beginTag(1000)
@@ -226,6 +252,11 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) encode(e *Encoder, versio
 		if m.CeilingPercent != 100 {
 			at := e.beginTag(1003)
 			e.Int32(m.CeilingPercent)
+			e.endTag(at)
+		}
+		if len(m.DiskStatus) > 0 {
+			at := e.beginTag(1004)
+			e.bytes(true, false, m.DiskStatus)
 			e.endTag(at)
 		}
 	}
@@ -255,6 +286,7 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) decode(d *Decoder, versio
 	m.CapacityBytes = -1
 	m.ReserveBytes = -1
 	m.CeilingPercent = 100
+	m.DiskStatus = nil
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -267,6 +299,8 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) decode(d *Decoder, versio
 				m.ReserveBytes = d.Int64()
 			case tag == 1003:
 				m.CeilingPercent = d.Int32()
+			case tag == 1004:
+				m.DiskStatus = d.bytes(true, false)
 			default:
 				d.skipRest()
 			}

@@ -12,11 +12,13 @@ type BrokerHeartbeatRequest struct {
 	WantShutDown          bool   // v0+
 	OfflineLogDirs        []UUID // v1+, tag 0
 	CordonedLogDirs       []UUID // v2+, nullable, tag 1
-	// The next two are Jocko's own. Their tags are far above those that Kafka counts up.
+	// The next three are Jocko's own. Their tags are far above those that Kafka counts up.
 	// How many bytes logs may fill on the broker's disks, their reserves apart; -1 if nobody knows.
 	LogBytes int64 // v0+, tag 1000, default -1
-	// Log dirs that are down to their reserve, where producers are refused.
+	// Log dirs that reject writes, or soon will because other files fill their disk.
 	FullLogDirs []UUID // v0+, tag 1001
+	// Identifies the disk that holds all log dirs; 0 if there are several or it is unknown.
+	DiskId int64 // v0+, tag 1002
 }
 
 // Default sets every field to Kafka's default.
@@ -68,6 +70,9 @@ func (m *BrokerHeartbeatRequest) encode(e *Encoder, version int16) {
 	if len(m.FullLogDirs) > 0 {
 		tags++
 	}
+	if m.DiskId != 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if version >= 1 && len(m.OfflineLogDirs) > 0 {
 		at := e.beginTag(0)
@@ -92,6 +97,11 @@ func (m *BrokerHeartbeatRequest) encode(e *Encoder, version int16) {
 		e.uuids(m.FullLogDirs)
 		e.endTag(at)
 	}
+	if m.DiskId != 0 {
+		at := e.beginTag(1002)
+		e.Int64(m.DiskId)
+		e.endTag(at)
+	}
 }
 
 func (m *BrokerHeartbeatRequest) decode(d *Decoder, version int16) {
@@ -104,6 +114,7 @@ func (m *BrokerHeartbeatRequest) decode(d *Decoder, version int16) {
 	m.CordonedLogDirs = nil
 	m.LogBytes = -1
 	m.FullLogDirs = m.FullLogDirs[:0]
+	m.DiskId = 0
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -115,6 +126,8 @@ func (m *BrokerHeartbeatRequest) decode(d *Decoder, version int16) {
 			m.LogBytes = d.Int64()
 		case tag == 1001:
 			m.FullLogDirs = d.uuids(m.FullLogDirs, d.arrayLen(true, false, 16))
+		case tag == 1002:
+			m.DiskId = d.Int64()
 		default:
 			d.skipRest()
 		}

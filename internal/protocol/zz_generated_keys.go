@@ -23,6 +23,7 @@ const (
 	JoinCluster                           Key = 200
 	FoundCluster                          Key = 201
 	GetReplicaLogInfo                     Key = 202
+	CountUnreadOffsets                    Key = 203
 	DeleteTopics                          Key = 20
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
@@ -132,6 +133,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewFoundClusterRequest() }, func() Message { return NewFoundClusterResponse() }},
 	GetReplicaLogInfo: {"GetReplicaLogInfo", 0, 0, 0,
 		func() Message { return NewGetReplicaLogInfoRequest() }, func() Message { return NewGetReplicaLogInfoResponse() }},
+	CountUnreadOffsets: {"CountUnreadOffsets", 0, 0, 0,
+		func() Message { return NewCountUnreadOffsetsRequest() }, func() Message { return NewCountUnreadOffsetsResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,

@@ -44,7 +44,7 @@ func (f Feed) Hear(r isr.Report) (changes bool, diverging *isr.EpochEnd, err err
 		p.markLocked() // DeleteRecords may wait for it
 	}
 	p.advanceLocked(l)
-	return l.MayJoin(&p.state, p.log, of), nil, nil
+	return l.MayJoin(&p.state, p.log, of) || r.Paused && p.state.InSync.Counts(r.Follower), nil, nil
 }
 
 // leaderLocked returns the leader's role, if the follower is one of its epoch.
@@ -81,6 +81,9 @@ func (f Feed) Read(out protocol.Records, r isr.Report, maxBytes int, minOne bool
 	err = p.readBatches(&res, log, log.Generation(), ReadParams{
 		Offset: r.At.Offset, MaxBytes: maxBytes, MinOne: minOne,
 	}, end)
+	if catchingUp {
+		res.LogBytes = log.Space().LiveBytes()
+	}
 	// The state is loaded after the read, so it covers everything that the records lack.
 	s, committed := commitlog.Compaction(log), max(l.Start, log.HighWatermark())
 	if catchingUp && min(s.CompactedTo, committed) > r.At.Offset {

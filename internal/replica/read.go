@@ -45,6 +45,8 @@ type ReadResult struct {
 
 	// Compaction is set by Feed.Read for a follower that is catching up within the compacted range.
 	Compaction commitlog.CompactionState
+	// LogBytes is the size of the leader's log. It is set only for followers outside the ISR.
+	LogBytes int64
 }
 
 // Read returns records from Offset on, up to the high watermark or the last stable offset. It

@@ -118,7 +118,7 @@ func (a *answer) hear(sh *share, p *protocol.FetchResponsePartitionData) error {
 
 // read fills in what the follower lacks, and reports whether that is something.
 func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bool) bool {
-	first, room := len(a.out.Responses) == 0, min(sh.maxBytes, a.room)
+	first, room := len(a.out.Responses) == 0 && !sh.Paused, min(sh.maxBytes, a.room)
 	counts, waits := replica.Feed{Partition: sh.partition}.Throttled(sh.Follower)
 	rest := time.Duration(0)
 	if waits {
@@ -139,13 +139,14 @@ func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bo
 	p.LogStartOffset, p.LastStableOffset = int64(res.LogStart), int64(res.LastStable)
 	p.CompactedTo, p.PurgedTo = int64(res.Compaction.CompactedTo), int64(res.Compaction.PurgedTo)
 	p.CompactedEpoch = int32(res.Compaction.Epoch)
+	p.LeaderLogBytes = res.LogBytes
 	a.room -= int(res.Bytes)
 	if counts {
 		charge(&a.Leading, int(res.Bytes), waits)
 	}
 	sh.partition.Traffic.ReplicaBytesOut.Add(int(res.Bytes))
 	switch at := sh.At; {
-	case res.Bytes > 0 || news:
+	case res.Bytes > 0 || news || sh.Paused:
 		return true
 	case res.More && rest > 0:
 		return sh.rest(rest) // once in each rest it hears of the high watermark and the log start offset

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -72,6 +73,7 @@ type following struct {
 	epoch     record.LeaderEpoch
 	told      bool          // the leader knows how far it is, and hasn't answered
 	queued    bool          // in fetcher.say
+	noSpace   bool          // paused for lack of disk space; see checkSpace
 	pause     time.Duration // after the last error, 0 without one
 	busy      atomic.Bool   // it is truncated, or rests, or waits for the throttle
 }
@@ -214,9 +216,12 @@ func (f *fetcher) report(m *protocol.FetchRequest) {
 		p := protocol.FetchRequestFetchPartition{
 			Partition: of.partition.Index, CurrentLeaderEpoch: int32(of.epoch),
 			FetchOffset: int64(at.Offset), LastFetchedEpoch: int32(at.LastEpoch),
-			LogStartOffset: int64(at.LogStart), PartitionMaxBytes: f.Limits.PartitionBytes,
+			LogStartOffset: int64(at.LogStart), PartitionMaxBytes: max(f.Limits.PartitionBytes, 1),
 			HighWatermark: int64(at.HighWatermark),
 			CompactedTo:   int64(at.CompactedTo), CompactedEpoch: int32(at.CompactedEpoch),
+		}
+		if of.noSpace {
+			p.PartitionMaxBytes = 0
 		}
 		if n := len(m.Topics); n > 0 && m.Topics[n-1].TopicId == of.partition.TopicID {
 			m.Topics[n-1].Partitions = append(m.Topics[n-1].Partitions, p)
@@ -358,8 +363,12 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	}
 	fetched := replica.Fetched{
 		HighWatermark: record.Offset(a.HighWatermark), LogStart: record.Offset(a.LogStartOffset),
-		Compaction: compactionOf(a),
 	}
+	if err := of.checkSpace(a); err != nil {
+		f.rest(of, cmp.Or(p.AppendAsFollower(epoch, fetched), err)) // applies only the offsets
+		return
+	}
+	fetched.Compaction = compactionOf(a)
 	if len(a.Records) > 0 {
 		fetched.Records, fetched.Frame = a.Records[0].Bytes, frame
 		p.Traffic.ReplicaBytesIn.Add(len(fetched.Records))

@@ -179,6 +179,7 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 			Follower:    metadata.BrokerID(m.ReplicaState.ReplicaId),
 			BrokerEpoch: m.ReplicaState.ReplicaEpoch,
 			Epoch:       record.LeaderEpoch(p.CurrentLeaderEpoch),
+			Paused:      p.PartitionMaxBytes == 0,
 			At: isr.FetchPosition{
 				Offset:    record.Offset(p.FetchOffset),
 				LastEpoch: record.LeaderEpoch(p.LastFetchedEpoch),

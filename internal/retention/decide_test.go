@@ -1,245 +1,300 @@
 package retention
 
 import (
+	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 )
 
-// TestRandomStates judges plans for random brokers by the rules alone, and carries them out: what is
-// left has to obey the limits, or nothing more may be allowed to go.
+const mb = 1 << 20
+
+// TestRandomStates checks the plans for random brokers against the rules in docs/disks.md.
 func TestRandomStates(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
-	cut, closed, spared := 0, 0, 0
+	var deletions [2]int
+	paused, unrelieved := 0, 0
 	for n := range 100_000 {
 		s := randomState(r)
-		if s.Quiet() != isEmpty(Decide(s)) && s.Quiet() {
-			t.Fatalf("state %d is called quiet, and the plan isn't empty: %+v", n, Decide(s))
+		p := Decide(s)
+		if !s.OverLimit() && len(p.Deletions) > 0 {
+			t.Fatalf("state %d is within its limits, but the plan is %+v", n, p)
 		}
-		for round := 0; ; round++ {
-			p := Decide(s)
-			check(t, n, s, &p)
-			next := carryOut(t, s, &p)
-			for d := range s.Disks {
-				if p.Disks[d].Missing > 0 {
-					spared++
-					checkExhausted(t, n, next, d, len(p.Rolls) > 0)
-				}
+		for _, check := range []func(*State, *Plan) error{checkProtections, checkShares, checkPressure, checkAdmission} {
+			if err := check(s, &p); err != nil {
+				t.Fatalf("state %d: %v\n%+v\n%+v", n, err, s, p)
 			}
-			cut, closed = cut+len(p.Cuts), closed+len(p.Rolls)
-			if len(p.Cuts) == 0 && len(p.Rolls) == 0 {
-				break
-			}
-			if round == 3 {
-				t.Fatalf("state %d: there is always more to cut: %+v", n, p)
-			}
-			s = next
+		}
+		for _, d := range p.Deletions {
+			deletions[d.Reason]++
+		}
+		paused += len(p.Paused)
+		if p.Disks[0].Excess > 0 {
+			unrelieved++
 		}
 	}
-	if cut < 100_000 || closed < 10_000 || spared < 10_000 {
-		t.Errorf("%d cuts, %d closed segments and %d disks that stayed too full are too few to tell",
-			cut, closed, spared)
+	if min(deletions[Share], deletions[Pressure], paused, unrelieved) < 10_000 {
+		t.Errorf("too little coverage: %v deletions, %d pauses, %d unrelieved disks", deletions, paused, unrelieved)
 	}
-}
-
-func isEmpty(p Plan) bool {
-	for _, d := range p.Disks {
-		if d != (Outcome{}) {
-			return false
-		}
-	}
-	return len(p.Cuts) == 0 && len(p.Rolls) == 0
 }
 
 func randomState(r *rand.Rand) *State {
-	s := &State{Now: 1_000_000}
-	for range 1 + r.IntN(3) {
-		total := int64(1000 + r.IntN(100_000))
-		s.Disks = append(s.Disks, Disk{
-			Total: total, Reserve: total / 20, Ceiling: 50 + r.IntN(51), Arriving: r.Int64N(total / 20),
-			Others: r.Int64N(total),
-		})
-	}
+	s := &State{Now: 1_000_000, Disks: make([]Disk, 1+r.IntN(3))}
+	sometimes := func(n int64) int64 { return r.Int64N(n) * int64(r.IntN(3)/2) }
 	for range 1 + r.IntN(4) {
-		topic := Topic{Limit: Unlimited, Kept: r.IntN(8) == 0, Spared: r.IntN(5) == 0}
-		if r.IntN(3) == 0 {
-			topic.Limit = r.Int64N(20_000)
+		topic := Topic{
+			Limit: sometimes(20*mb) - 1, Kept: r.IntN(8) == 0, MinAge: sometimes(1_500_000), MinBytes: sometimes(10 * mb),
 		}
-		if r.IntN(3) == 0 {
-			topic.MinAge = r.Int64N(1_500_000)
-		}
-		if r.IntN(3) == 0 {
-			topic.MinBytes = r.Int64N(10_000)
+		if topic.Kept || r.IntN(5) == 0 {
+			topic.Protection = Compacted
 		}
 		s.Topics = append(s.Topics, topic)
 	}
 	for range r.IntN(12) {
-		l := Log{Topic: r.IntN(len(s.Topics)), Disk: r.IntN(len(s.Disks))}
-		for range r.IntN(12) {
-			// timestamps need not be in order
-			l.Closed = append(l.Closed, Segment{Bytes: 1 + r.Int64N(4000), Newest: r.Int64N(1_000_000)})
+		l := Log{
+			Topic: r.IntN(len(s.Topics)), Disk: r.IntN(len(s.Disks)), Bytes: sometimes(4 * mb),
+			Role: Role(sometimes(3)), Lag: r.Int64N(10 * mb),
 		}
-		if r.IntN(4) > 0 {
-			l.Active = Segment{Bytes: 1 + r.Int64N(4000), Newest: 1_000_000 - r.Int64N(1000)}
-		}
-		l.Bytes = l.Active.Bytes
-		for _, seg := range l.Closed {
-			l.Bytes += seg.Bytes
+		for range r.IntN(12) { // timestamps need not be in order
+			l.Closed = append(l.Closed, Segment{Bytes: 1 + r.Int64N(4*mb), Newest: r.Int64N(1_000_000)})
+			l.Bytes += l.Closed[len(l.Closed)-1].Bytes
 		}
 		s.Logs = append(s.Logs, l)
+	}
+	for i, size := range s.DiskSizes() {
+		others := sometimes(200 * mb)
+		total := others + size + 1 + r.Int64N(size/2+mb)
+		s.Disks[i] = Disk{
+			Total: total, Others: others, Reserve: total / 20, Ceiling: 50 + r.IntN(51), Baseline: sometimes(size + 1),
+			Demand: r.IntN(8) > 0, Growth: map[int]int64{r.IntN(len(s.Topics)): 100, r.IntN(len(s.Topics)): 1 + r.Int64N(100)},
+		}
 	}
 	return s
 }
 
-// check looks at each cut by itself: whether it is allowed, asked for, and needed.
-func check(t *testing.T, n int, s *State, p *Plan) {
-	t.Helper()
-	before, used := s.Used(), s.Used()
-	shared := make([]int64, len(s.Topics))
-	gone := make([]int, len(s.Logs))
-	lost := make([]int64, len(s.Logs))
-	for _, c := range p.Cuts {
-		l, size := &s.Logs[c.Log], int64(0)
-		topic := &s.Topics[l.Topic]
-		for _, seg := range l.Closed[gone[c.Log] : gone[c.Log]+c.Segments] {
-			size += seg.Bytes
-			if topic.MinAge > 0 && seg.Newest > s.Now-topic.MinAge {
-				t.Fatalf("state %d: a segment younger than retention.min.ms goes: %+v", n, c)
-			}
-		}
-		gone[c.Log] += c.Segments
-		lost[c.Log] += size
-		if size != c.Bytes || topic.Kept || l.Bytes-lost[c.Log] < topic.MinBytes ||
-			topic.Spared && c.Reason == Pressure {
-			t.Fatalf("state %d: cut %+v of %+v, topic %+v", n, c, l, topic)
-		}
-		if on := &s.Disks[l.Disk]; c.Reason == Pressure && lost[c.Log] == l.Bytes && before[l.Disk] <= on.Total-on.Reserve {
-			t.Fatalf("state %d: %+v empties a log, and nobody is refused", n, c)
-		}
-		used[l.Disk] -= size
-		if c.Reason == Share {
-			shared[l.Topic] += size
-		}
-	}
-	held := s.Held()
-	for _, c := range p.Cuts {
-		l := &s.Logs[c.Log]
-		end := gone[c.Log]
-		if c.Reason == Share { // the cuts for pressure lie behind it
-			for _, other := range p.Cuts {
-				if other.Log == c.Log && other.Reason == Pressure {
-					end -= other.Segments
-				}
-			}
-		}
-		last := l.Closed[end-1].Bytes
-		switch on := &s.Disks[l.Disk]; {
-		case c.Reason == Share && held[l.Topic]-shared[l.Topic]+last <= s.Topics[l.Topic].Limit:
-			t.Fatalf("state %d: the topic is within its share without the last segment of %+v", n, c)
-		case c.Reason == Pressure && used[l.Disk]+last+on.Arriving <= on.Limit() &&
-			used[l.Disk]+last <= min(on.Others+on.share(on.Ceiling-hysteresis), on.Total-on.Reserve):
-			t.Fatalf("state %d: the disk has room without the last segment of %+v", n, c)
-		}
-	}
-}
-
-// carryOut is the state after a plan.
-func carryOut(t *testing.T, s *State, p *Plan) *State {
-	t.Helper()
+// apply returns the state after the plan's deletions for the given reasons.
+func apply(s *State, p *Plan, reasons ...Reason) *State {
 	next := *s
-	next.Logs = append([]Log(nil), s.Logs...)
-	for _, c := range p.Cuts {
-		l := &next.Logs[c.Log]
-		l.Closed = l.Closed[c.Segments:]
-		l.Bytes -= c.Bytes
-	}
-	for _, log := range p.Rolls {
-		l := &next.Logs[log]
-		if l.Active.Bytes == 0 {
-			t.Fatal("an empty segment is closed")
+	next.Logs = slices.Clone(s.Logs)
+	for _, d := range p.Deletions {
+		if l := &next.Logs[d.Log]; slices.Contains(reasons, d.Reason) {
+			for _, seg := range l.Closed[:d.Segments] {
+				l.Bytes -= seg.Bytes
+			}
+			l.Closed = l.Closed[d.Segments:]
 		}
-		l.Closed = append(l.Closed[:len(l.Closed):len(l.Closed)], l.Active)
-		l.Active = Segment{}
 	}
 	return &next
 }
 
-// checkExhausted: a disk above its ceiling has no segment left that the rules let go. The last one of a log
-// goes only where producers are refused.
-func checkExhausted(t *testing.T, n int, s *State, disk int, rolled bool) {
-	t.Helper()
-	for i := range s.Logs {
-		l := &s.Logs[i]
+// sumLogs returns the size of the matching logs that are not new replicas. -1 matches anything.
+func sumLogs(s *State, disk, topic int) (bytes int64) {
+	for _, l := range s.Logs {
+		if l.Role != New && (disk < 0 || l.Disk == disk) && (topic < 0 || l.Topic == topic) {
+			bytes += l.Bytes
+		}
+	}
+	return bytes
+}
+
+func checkProtections(s *State, p *Plan) error {
+	after := apply(s, p, Share, Pressure)
+	for _, d := range p.Deletions {
+		l, rest := &s.Logs[d.Log], &after.Logs[d.Log]
 		topic := &s.Topics[l.Topic]
-		if l.Disk != disk || topic.Kept || topic.Spared || len(l.Closed) == 0 || rolled {
+		tooYoung := slices.ContainsFunc(l.Closed[:len(l.Closed)-len(rest.Closed)], func(seg Segment) bool {
+			return topic.MinAge > 0 && seg.Newest > s.Now-topic.MinAge
+		})
+		if tooYoung || topic.Kept || rest.Bytes < topic.MinBytes || l.Role != Established ||
+			d.Reason == Pressure && (topic.Protection != "" || rest.Bytes == 0) {
+			return fmt.Errorf("%+v removes protected records", d)
+		}
+	}
+	return nil
+}
+
+func checkShares(s *State, p *Plan) error {
+	after := apply(s, p, Share)
+	for _, d := range p.Deletions {
+		l := &s.Logs[d.Log]
+		if d.Reason == Share && sumLogs(after, -1, l.Topic)+l.Closed[d.Segments-1].Bytes <= s.Topics[l.Topic].Limit {
+			return fmt.Errorf("the last segment of %+v fits in the topic's share", d)
+		}
+	}
+	if again := Decide(after); slices.ContainsFunc(again.Deletions, func(d Deletion) bool { return d.Reason == Share }) {
+		return fmt.Errorf("a second plan deletes more: %+v", again)
+	}
+	return nil
+}
+
+func checkPressure(s *State, p *Plan) error {
+	before, after := apply(s, p, Share), apply(s, p, Share, Pressure)
+	for _, del := range p.Deletions {
+		if del.Reason != Pressure {
 			continue
 		}
-		least := topic.MinBytes
-		if on := &s.Disks[disk]; s.Used()[disk] <= on.Total-on.Reserve {
-			least = max(least, 1)
+		l := &s.Logs[del.Log]
+		d, size := &s.Disks[l.Disk], after.DiskSizes()[l.Disk]
+		var rounding int64
+		if before.DiskSizes()[l.Disk] > d.Thresholds().Throttle {
+			rounding = 4 * mb
 		}
-		if seg := l.Closed[0]; l.Bytes-seg.Bytes >= least &&
-			(topic.MinAge <= 0 || seg.Newest <= s.Now-topic.MinAge) {
-			t.Fatalf("state %d: disk %d is too full, and log %d could lose %+v", n, disk, i, seg)
+		switch {
+		case !d.Demand || d.Ceiling == 100:
+			return fmt.Errorf("%+v without demand or a ceiling", del)
+		case size+rounding < d.Baseline:
+			return fmt.Errorf("%+v makes room for other files", del)
+		case sumLogs(after, l.Disk, -1)+rounding < d.Thresholds().Ceiling:
+			return fmt.Errorf("%+v is unnecessary, or makes room for a new replica", del)
+		case d.Others+size+d.Reserve > d.Total:
+			return fmt.Errorf("%+v does not relieve the pressure", del)
+		}
+		for flood, growth := range d.Growth {
+			if len(d.Growth) == 1 && growth > 4*d.Growth[l.Topic] && sumLogs(after, l.Disk, l.Topic) < sumLogs(after, l.Disk, flood) {
+				return fmt.Errorf("%+v shortens an idle topic for a larger one", del)
+			}
+		}
+	}
+	return nil
+}
+
+func checkAdmission(s *State, p *Plan) error {
+	sizes, strictest := apply(s, p, Share, Pressure).DiskSizes(), make([]Role, len(s.Disks))
+	for i, l := range s.Logs {
+		if l.Role != Established && l.Lag > 0 && !slices.ContainsFunc(p.Paused, func(p Pause) bool { return p.Log == i }) {
+			sizes[l.Disk] += l.Lag
+			strictest[l.Disk] = max(strictest[l.Disk], l.Role)
+		}
+	}
+	for i, role := range strictest {
+		if limits := s.Disks[i].Thresholds(); role == Lagging && sizes[i] > limits.Reject || role == New && sizes[i] > limits.NewReplica {
+			return fmt.Errorf("the replicas admitted to disk %d need %d bytes", i, sizes[i])
+		}
+	}
+	return nil
+}
+
+func TestThresholdsAreOrdered(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for range 100_000 {
+		total := mb + r.Int64N(1<<(21+r.IntN(40)))
+		d := Disk{Total: total, Others: r.Int64N(total), Reserve: r.Int64N(total / 2), Ceiling: 1 + r.IntN(100)}
+		l := d.Thresholds()
+		strict := l.Ceiling < l.Throttle && l.Throttle < l.Reject
+		if !slices.IsSorted([]int64{0, l.Ceiling, l.NewReplica, l.Throttle, l.Reject, max(total-d.Others-d.Reserve, 0)}) ||
+			d.Ceiling < 100 && l.Reject > 1000 && !strict {
+			t.Fatalf("%+v has thresholds %+v", d, l)
 		}
 	}
 }
 
-// TestWhatStays: a plan takes no more than it has to.
-func TestWhatStays(t *testing.T) {
-	fives := func(n int) (closed []Segment) {
-		for i := range n {
-			closed = append(closed, Segment{Bytes: 5, Newest: int64(i)})
+// TestRandomHistories runs producers and a growing foreign file against one disk. Without the file,
+// no write is rejected. With it, the logs never shrink. A small topic stays intact either way.
+func TestRandomHistories(t *testing.T) {
+	for seed := range uint64(200) {
+		r := rand.New(rand.NewPCG(seed, 5))
+		s := &State{
+			Disks:  []Disk{{Total: 1000 * mb, Others: r.Int64N(800 * mb), Reserve: 50 * mb, Ceiling: 85}},
+			Topics: slices.Repeat([]Topic{{Limit: Unlimited}}, 3),
+			Logs:   []Log{{Bytes: 3 * mb, Closed: []Segment{{Bytes: mb}, {Bytes: mb}}}},
 		}
-		return closed
+		for range 1 + r.IntN(20) {
+			s.Logs = append(s.Logs, Log{Topic: 1 + r.IntN(2)})
+		}
+		d, crowded, active := &s.Disks[0], seed%2 == 1, make([]int64, len(s.Logs))
+		var peak int64 // largest size that was within the ceiling
+		for s.Now = 1; s.Now < 2000; s.Now++ {
+			previous, size := *d, s.DiskSizes()[0]
+			if crowded {
+				d.Others = min(d.Others+r.Int64N(mb), d.Total-size)
+			}
+			if d.Demand = r.IntN(4) > 0; size > d.Thresholds().Reject && !crowded {
+				t.Fatalf("seed %d: writes are rejected at step %d", seed, s.Now)
+			} else if i := 1 + r.IntN(len(s.Logs)-1); d.Demand && size <= d.Thresholds().Reject {
+				l, n := &s.Logs[i], r.Int64N(d.LogLimit()/200+1)
+				if active[i]+n > d.SegmentBytes(0, len(s.Logs), l.Bytes) {
+					l.Closed, active[i] = append(l.Closed, Segment{Bytes: active[i], Newest: s.Now}), 0
+				}
+				l.Bytes, active[i], size = l.Bytes+n, active[i]+n, size+n
+			}
+			peak = max(peak, min(size, d.Thresholds().Ceiling))
+			d.UpdateBaseline(&previous, size, 0)
+			p := Decide(s)
+			s = apply(s, &p, Pressure)
+			if size = s.DiskSizes()[0]; size < peak-d.Total/64 || s.Logs[0].Bytes != 3*mb {
+				t.Fatalf("seed %d, step %d: logs shrank from %d to %d, the small topic to %d", seed, s.Now, peak, size, s.Logs[0].Bytes)
+			}
+		}
 	}
+}
+
+// logOf returns a log with segments of the given size. Sizes are in MiB.
+func logOf(topic int, size, segment int64) Log {
+	return Log{Topic: topic, Bytes: size * mb, Closed: slices.Repeat([]Segment{{Bytes: segment * mb}}, int(size/segment))}
+}
+
+func TestPressure(t *testing.T) {
 	for _, test := range []struct {
-		name string
-		disk Disk
-		log  Log
-		left int64
+		name   string
+		logs   []Log
+		change func(*State)
+		want   []int64 // MiB left in each log
+		cause  CauseKind
 	}{
+		{name: "below the ceiling", logs: []Log{logOf(0, 80, 5)}, want: []int64{80}},
+		{name: "the largest topic pays", logs: []Log{logOf(0, 30, 1), logOf(1, 60, 1)}, want: []int64{30, 55}},
+		{name: "an idle topic pays only down to the size of the writer", logs: []Log{logOf(0, 45, 1), logOf(1, 46, 1)}, want: []int64{40, 45}},
+		{name: "an oversized segment is replaced", logs: []Log{logOf(0, 91, 80)}, want: []int64{11}},
+		{name: "the only segment stays", logs: []Log{logOf(0, 97, 97)}, want: []int64{97}, cause: NewestRecords},
 		{
-			"80 came at once, and more won't",
-			Disk{Total: 100, Reserve: 5, Ceiling: 85, Arriving: 160},
-			Log{Bytes: 80, Closed: fives(16)},
-			80,
+			name: "a protected flood", logs: []Log{logOf(0, 70, 1), logOf(1, 22, 1)}, want: []int64{70, 22},
+			change: func(s *State) { s.Topics[0].Protection = InfiniteRetention }, cause: ProtectedTopic,
 		},
 		{
-			"the ceiling was turned on over a log of one segment",
-			Disk{Total: 50, Reserve: 2, Ceiling: 50},
-			Log{Bytes: 30, Closed: []Segment{{Bytes: 30}}},
-			30,
+			name: "a flood beside a protected topic", logs: []Log{logOf(0, 22, 1), logOf(1, 70, 1)}, want: []int64{15, 70},
+			change: func(s *State) { s.Topics[1].Protection = InfiniteRetention },
 		},
 		{
-			"the same, and records have come since",
-			Disk{Total: 50, Reserve: 2, Ceiling: 50},
-			Log{Bytes: 31, Closed: []Segment{{Bytes: 30}}, Active: Segment{Bytes: 1}},
-			1,
+			name: "an open transaction", logs: []Log{{Bytes: 90 * mb, TxnBytes: 89 * mb}, logOf(1, 4, 1)},
+			want: []int64{90, 4}, cause: OpenTransaction,
 		},
 		{
-			"the same, and producers are refused",
-			Disk{Total: 50, Reserve: 2, Ceiling: 50},
-			Log{Bytes: 49, Closed: []Segment{{Bytes: 49}}},
-			0,
+			name: "retention.min.bytes", logs: []Log{logOf(0, 94, 1)}, want: []int64{92}, cause: MinRetention,
+			change: func(s *State) { s.Topics[0].MinBytes = 92 * mb },
+		},
+		{
+			name: "other files", logs: []Log{logOf(0, 42, 1)}, want: []int64{40}, cause: OtherFiles,
+			change: func(s *State) { s.Disks[0].Others, s.Disks[0].Baseline = 54*mb, 40*mb },
+		},
+		{
+			name: "a new replica", logs: []Log{logOf(0, 60, 1), logOf(1, 32, 1)}, want: []int64{60, 32}, cause: NewReplicas,
+			change: func(s *State) { s.Logs[1].Role = New },
 		},
 	} {
-		s := &State{Disks: []Disk{test.disk}, Topics: []Topic{{Limit: Unlimited}}, Logs: []Log{test.log}}
-		left := test.log.Bytes
-		for _, c := range Decide(s).Cuts {
-			left -= c.Bytes
+		s := &State{
+			Disks:  []Disk{{Total: 100 * mb, Reserve: 5 * mb, Ceiling: 85, Demand: true, Growth: map[int]int64{0: 1}}},
+			Topics: []Topic{{Limit: Unlimited}, {Limit: Unlimited}}, Logs: test.logs,
 		}
-		if left != test.left {
-			t.Errorf("%s: %d of %d stay, want %d", test.name, left, test.log.Bytes, test.left)
+		if test.change != nil {
+			test.change(s)
+		}
+		p := Decide(s)
+		var got []int64
+		for _, l := range apply(s, &p, Pressure).Logs {
+			got = append(got, l.Bytes/mb)
+		}
+		if !slices.Equal(got, test.want) || p.Disks[0].Cause.Kind != test.cause {
+			t.Errorf("%s: got %v and cause %q, want %v and %q", test.name, got, p.Disks[0].Cause.Kind, test.want, test.cause)
 		}
 	}
 }
 
 func BenchmarkDecide(b *testing.B) {
-	s := &State{Disks: []Disk{{Total: 1000 << 30, Others: 20 << 30, Ceiling: 85, Reserve: 1 << 29}}}
+	s := &State{Disks: []Disk{{Total: 1000 << 30, Others: 20 << 30, Ceiling: 85, Reserve: 1 << 29, Demand: true}}}
 	for t := range 1000 {
 		s.Topics = append(s.Topics, Topic{Limit: Unlimited})
 		for p := range 10 {
-			l := Log{Topic: t, Active: Segment{Bytes: 1 << 20, Newest: 1 << 40}}
+			l := Log{Topic: t}
 			for n := range 9 {
 				l.Closed = append(l.Closed, Segment{Bytes: 10 << 20, Newest: int64(n*10_000 + p*1000 + t)})
 			}
@@ -248,7 +303,7 @@ func BenchmarkDecide(b *testing.B) {
 		}
 	}
 	for b.Loop() {
-		if p := Decide(s); p.Disks[0].Missing > 0 || len(p.Cuts) == 0 {
+		if p := Decide(s); p.Disks[0].Excess > 0 || len(p.Deletions) == 0 {
 			b.Fatal(p.Disks)
 		}
 	}

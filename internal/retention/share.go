@@ -37,20 +37,6 @@ func SegmentBytes(limit int64, logs int) int64 {
 	return max(limit/int64(logs)/4, smallestSegment)
 }
 
-// SegmentBytes is the size at which a log on the disk begins new segments, where its topic's share asks
-// for so much, or for nothing with 0. A segment goes as a whole: one that is larger than what the cuts
-// aim below the ceiling would take more of the history with it than has to go.
-func (d *Disk) SegmentBytes(share int64) int64 {
-	if d.Ceiling >= 100 {
-		return share
-	}
-	most := max(percent(d.Total, hysteresis), smallestSegment)
-	if share > 0 {
-		return min(share, most)
-	}
-	return most
-}
-
 // Ramp lets a limit go down over a grace time (retention.resize.grace.ms), so that a topic that gets
 // more partitions, or a broker that leads fewer of them, doesn't lose days of records at once. A limit
 // that goes up holds at once. The zero value is a topic of which nothing is known yet.

@@ -69,11 +69,36 @@ func TestRamp(t *testing.T) {
 func TestThrottle(t *testing.T) {
 	d := Disk{Total: 1000, Reserve: 50, Ceiling: 85}
 	for used, want := range map[int64]float64{0: 0, 850: 0, 900: 0, 925: 0.5, 950: 1, 999: 1} {
-		if got := d.throttle(used); got != want {
+		if got := d.Thresholds().throttle(used); got != want {
 			t.Errorf("%d of 1000 bytes used: %v, want %v", used, got, want)
 		}
 	}
-	if d.Ceiling = 100; d.throttle(999) != 0 {
+	if d.Ceiling = 100; d.Thresholds().throttle(999) != 0 {
 		t.Error("without a ceiling nobody is slowed down")
+	}
+}
+
+func TestHeavyWriterIsThrottledFirst(t *testing.T) {
+	for size, want := range map[int64][2]float64{925: {0.5, 0}, 950: {1, 1}} {
+		o := Decide(&State{
+			Disks:  []Disk{{Total: 1000, Reserve: 50, Ceiling: 85, Growth: map[int]int64{0: 100, 1: 1}}},
+			Topics: []Topic{{Limit: Unlimited}, {Limit: Unlimited}}, Logs: []Log{{Bytes: size}, {Topic: 1}},
+		}).Disks[0]
+		if got := [2]float64{o.TopicThrottle(0), o.TopicThrottle(1)}; got != want {
+			t.Errorf("size %d: got %v, want %v", size, got, want)
+		}
+	}
+}
+
+// TestNewReplicaMustFitItsShare covers retention.percent, which is smaller on a smaller broker.
+func TestNewReplicaMustFitItsShare(t *testing.T) {
+	for lag, want := range map[int64]int{100 * mb: 0, 200 * mb: 1} {
+		p := Decide(&State{
+			Disks:  []Disk{{Total: 1000 * mb, Ceiling: 85}},
+			Topics: []Topic{{Limit: 100 * mb, LimitIsLocal: true}}, Logs: []Log{{Role: New, Lag: lag}},
+		})
+		if len(p.Paused) != want {
+			t.Errorf("lag %d: got %+v", lag, p.Paused)
+		}
 	}
 }

@@ -1,185 +1,170 @@
 package retention
 
-// State is what a broker knows of its disks and logs at one moment.
+// State is a snapshot of one broker's disks and logs.
 type State struct {
-	Now    int64 // ms since the epoch
+	Now    int64 // ms since the Unix epoch
 	Disks  []Disk
 	Topics []Topic
 	Logs   []Log
 }
 
-// Disk is a file system with log directories on it; several directories on one count once.
-type Disk struct {
-	Total int64 // bytes that it can hold
-	// Others are the bytes in use that aren't logs': of other programs, metadata, indexes.
-	Others  int64
-	Reserve int64 // bytes that producers don't get: for metadata, checkpoints and followers
-	// Ceiling is log.retention.disk.usage.percent: how much logs may take of what other files leave. So
-	// a disk that is full of other things doesn't cost the logs all they have. 100 is no ceiling.
-	Ceiling int
-	// Arriving are the bytes that are likely to be written until the next plan.
-	Arriving int64
-}
-
-// Topic is what holds for all logs of a topic on this broker.
+// Topic is the policy for all logs of a topic on this broker.
 type Topic struct {
-	// Limit are the bytes that they may hold together, see Share; Unlimited is none.
+	// Limit is the topic's share in bytes (see [Rules.Share]), or Unlimited.
 	Limit int64
-	// Kept: the topic is only compacted, or a coordinator's. Nothing of it is cut.
-	Kept bool
-	// Spared: somebody has said how long its records, or how many, are to be kept. A full disk doesn't
-	// shorten that unless log.retention.disk.override.explicit says so.
-	Spared   bool
-	MinAge   int64 // ms: retention.min.ms, younger segments stay
-	MinBytes int64 // of each log: retention.min.bytes, what remains is never less
+	// LimitIsLocal reports whether Limit depends on the size of this broker's disks.
+	LimitIsLocal bool
+	// Kept reports whether not even Limit applies: the topic is internal, or its cleanup policy
+	// does not include delete.
+	Kept       bool
+	Protection Protection
+	MinAge     int64 // retention.min.ms: younger segments are never deleted early
+	MinBytes   int64 // retention.min.bytes: early deletion leaves each log at least this size
 }
 
-// Unlimited is no limit.
+// Unlimited is the absence of a limit.
 const Unlimited = -1
 
-// Log is one replica's log.
+// Log is the log of one replica.
 type Log struct {
-	Topic, Disk int   // places in the State
-	Bytes       int64 // of all its segments
-	// Closed are the segments that could go: complete, replicated, and without a part of an open
-	// transaction. Oldest first.
+	Topic, Disk int   // indexes into the State
+	Bytes       int64 // size of all segments
+	Role        Role
+	// Lag is the number of bytes that a replica which is not Established still has to copy.
+	Lag int64
+	// Closed lists the sealed segments below the last stable offset, oldest first.
 	Closed []Segment
-	Active Segment // that is written to; Bytes are 0 if it can't be closed
+	// TxnBytes is the size of the sealed segments that an open transaction keeps out of Closed.
+	TxnBytes int64
 }
 
-// Segment is a part of a log that goes as a whole.
+// Role determines whether a replica may shorten retention.
+type Role uint8
+
+const (
+	// Established replicas may advance the log start offset to make room for new records.
+	Established Role = iota
+	// Lagging replicas have left the ISR. They catch up only into free space.
+	Lagging
+	// New replicas are being added or rebuilt. They are copied only if they fit below
+	// Thresholds.NewReplica, and their size never causes deletion.
+	New
+)
+
+// Segment is the unit of deletion.
 type Segment struct {
 	Bytes int64
-	// Newest is the age of its newest record as a time, ms since the epoch: the smaller of its largest
-	// timestamp and the time of the last write. Producers set timestamps, and one in the future must
-	// not keep a segment for ever.
+	// Newest is the earlier of the largest record timestamp and the time of the last write, in ms
+	// since the Unix epoch, so that a timestamp in the future does not pin the segment.
 	Newest int64
-	Next   int64 // the offset behind it, for whoever carries the plan out
+	Next   int64 // base offset of the following segment
 }
 
-// Plan is what is to be done.
+// Plan is the result of [Decide].
 type Plan struct {
-	Cuts  []Cut
-	Rolls []int     // logs whose active segment is to be closed
-	Disks []Outcome // for each disk of the State
+	Deletions []Deletion
+	Paused    []Pause
+	Disks     []Outcome // parallel to State.Disks
 }
 
-// Cut takes the oldest segments out of a log. A log with several cuts loses them one after the other.
-type Cut struct {
+// Deletion removes the oldest segments of a log. Deletions of one log apply in order.
+type Deletion struct {
 	Log      int
 	Segments int
 	Bytes    int64
-	Below    int64 // the offset that the log begins with then
+	NewStart int64 // resulting log start offset
 	Reason   Reason
 }
 
-// Reason is why something is cut.
+// Pause stops a replica from catching up, because its Lag exceeds the Available bytes.
+type Pause struct {
+	Log       int
+	Available int64
+}
+
+// Reason is the reason for an early deletion.
 type Reason uint8
 
-// The reasons, by the names that metrics and log lines use.
+// The reasons, in the order in which a plan applies them.
 const (
-	Share    Reason = iota // the topic holds more than its share
-	Pressure               // the disk is fuller than its ceiling
+	Share    Reason = iota // the topic exceeds its share
+	Pressure               // the logs exceed the disk's limit
 )
 
-// Reasons are all of them.
+// Reasons lists all reasons.
 var Reasons = []Reason{Share, Pressure}
 
+// String returns the name used in metrics and logs.
 func (r Reason) String() string { return [...]string{"share", "pressure"}[r] }
 
-// Outcome is how a disk is after the cuts.
+// Outcome describes a disk after the plan's deletions.
 type Outcome struct {
-	Cut int64 // bytes that go
-	// Missing are the bytes that should go, and that no rule allows to cut yet.
-	Missing int64
-	// Throttle is how much producers are to be slowed down: 0 not at all, 1 at the reserve.
+	Size int64 // bytes of the logs, overhead included
+	// Excess is the number of bytes above the ceiling that cannot be deleted. It is 0 while the
+	// logs exceed the ceiling by no more than the granularity of segments explains.
+	Excess int64
+	// Cause is the main reason for Excess, and the zero value if there is no excess.
+	Cause Cause
+	// Throttle ranges from 0 at the throttle threshold to 1 at the reserve.
 	Throttle float64
+	// CopyBudget is the number of bytes available for further new replicas.
+	CopyBudget int64
+
+	isHeavyWriter func(topic int) bool
 }
 
-// Limit are the bytes that may be in use on the disk.
-func (d *Disk) Limit() int64 { return d.Others + d.share(d.Ceiling) }
-
-// share is a percentage of what other files leave.
-func (d *Disk) share(p int) int64 { return percent(max(d.Total-d.Others, 0), p) }
-
-// percent of n, without an overflow for any disk there is.
-func percent(n int64, p int) int64 { return n/100*int64(p) + n%100*int64(p)/100 }
-
-// hysteresis is how far below its ceiling, in points, a plan goes once it cuts, so that the next ones
-// have nothing to do for a while.
-const hysteresis = 5
-
-// goal are the bytes in use that cuts aim at; ok is false where nothing has to be cut.
-func (d *Disk) goal(used int64) (goal int64, ok bool) {
-	if d.Ceiling >= 100 {
-		return 0, false
+// TopicThrottle returns the throttle, from 0 to 1, for producers of a topic. Topics that do not
+// cause the pressure are throttled only in the last quarter before the reserve.
+func (o *Outcome) TopicThrottle(topic int) float64 {
+	if o.Throttle == 0 || o.isHeavyWriter(topic) {
+		return o.Throttle
 	}
-	return d.Others + d.share(max(d.Ceiling-hysteresis, 0)), used+d.ahead() > d.Limit()
+	return max(4*o.Throttle-3, 0)
 }
 
-// ahead is how much is cut for what is likely to come. A burst, or a follower that catches up, isn't taken
-// for a pace that goes on: it is never more than the hysteresis.
-func (d *Disk) ahead() int64 { return min(d.Arriving, d.share(hysteresis)) }
-
-// Over tells whether something has to be cut on a disk with so many bytes in use.
-func (d *Disk) Over(used int64) bool {
-	_, over := d.goal(used)
-	return over
-}
-
-// full are the bytes in use above which producers are refused, and high those at which they are slowed
-// down.
-func (d *Disk) full() int64 { return d.Total - d.Reserve }
-func (d *Disk) high() int64 { return d.Limit() + (d.full()-d.Limit())/2 }
-
-// throttle tells how far a disk is on the way from its high mark, half way between ceiling and
-// reserve, to the reserve.
-func (d *Disk) throttle(used int64) float64 {
-	if d.Ceiling >= 100 {
-		return 0
-	}
-	full, high := d.full(), d.high()
-	if high >= full || used <= high { // the ceiling lies within the reserve: refusals come first
-		return 0
-	}
-	return min(float64(used-high)/float64(full-high), 1)
-}
-
-// Quiet tells that Decide would find nothing to do, from the sizes of disks and logs alone: no log
-// has to list its segments.
-func (s *State) Quiet() bool {
-	held, used := s.Held(), s.Used()
-	for i := range s.Topics {
-		if t := &s.Topics[i]; !t.Kept && t.Limit >= 0 && held[i] > t.Limit {
-			return false
+// OverLimit reports whether a topic exceeds its share or a disk its ceiling. If not, [Decide] does
+// not read Log.Closed.
+func (s *State) OverLimit() bool {
+	for i, size := range s.TopicSizes() {
+		if t := &s.Topics[i]; !t.Kept && t.Limit >= 0 && size > t.Limit {
+			return true
 		}
 	}
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if d.Over(used[i]) || d.throttle(used[i]) > 0 {
-			return false
+	for i, size := range s.DiskSizes() {
+		if size > s.Disks[i].Thresholds().Ceiling {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
-// Held are the bytes that each topic's logs hold.
-func (s *State) Held() []int64 {
-	held := make([]int64, len(s.Topics))
+// TopicSizes returns the bytes in each topic's logs.
+func (s *State) TopicSizes() []int64 {
+	sizes := make([]int64, len(s.Topics))
 	for i := range s.Logs {
-		held[s.Logs[i].Topic] += s.Logs[i].Bytes
+		sizes[s.Logs[i].Topic] += s.Logs[i].Bytes
 	}
-	return held
+	return sizes
 }
 
-// Used are the bytes in use on each disk.
-func (s *State) Used() []int64 {
-	used := make([]int64, len(s.Disks))
+// DiskSizes returns the bytes that logs use on each disk, overhead included.
+func (s *State) DiskSizes() []int64 {
+	sizes := make([]int64, len(s.Disks))
 	for i := range s.Disks {
-		used[i] = s.Disks[i].Others
+		sizes[i] = s.Disks[i].Overhead
 	}
 	for i := range s.Logs {
-		used[s.Logs[i].Disk] += s.Logs[i].Bytes
+		sizes[s.Logs[i].Disk] += s.Logs[i].Bytes
 	}
-	return used
+	return sizes
+}
+
+// LogCounts returns the number of logs of each topic and on each disk.
+func (s *State) LogCounts() (byTopic, byDisk []int) {
+	byTopic, byDisk = make([]int, len(s.Topics)), make([]int, len(s.Disks))
+	for i := range s.Logs {
+		byTopic[s.Logs[i].Topic]++
+		byDisk[s.Logs[i].Disk]++
+	}
+	return byTopic, byDisk
 }

@@ -25,9 +25,9 @@ type flood struct {
 
 func startFlood(t *testing.T, capacity int64, cfg config.Map) *flood {
 	f := &flood{t: t, m: vfs.NewVolatile(), sent: make(map[Partition]int32), rnd: rand.New(rand.NewPCG(1, 1))}
+	f.m.SetCapacity(capacity)
 	f.b = MustStartBroker(t, f.m, cfg)
 	f.c = f.b.Client(t)
-	f.m.SetCapacity(capacity)
 	return f
 }
 
@@ -81,7 +81,7 @@ func TestDiskNeverFills(t *testing.T) {
 		defer f.stop()
 		f.create("loud", 2, map[string]string{})
 		f.create("quiet", 1, map[string]string{})
-		f.create("asked", 1, map[string]string{"retention.ms": "3600000"})
+		f.create("asked", 1, map[string]string{"retention.ms": "2592000000"})
 		f.create("floor", 1, map[string]string{"retention.min.bytes": "1000000"})
 		for range 10 {
 			for _, topic := range []string{"quiet", "asked", "floor"} {
@@ -112,13 +112,13 @@ func TestDiskNeverFills(t *testing.T) {
 		if loud[0] < 500 || loud[1] < 500 || loud[0] > 2*loud[1] || loud[1] > 2*loud[0] {
 			t.Errorf("%v records of the loud topic's partitions are there", loud)
 		}
-		if n := f.check(TP("quiet", 0)); n > 60 {
-			t.Errorf("%d records are older than those that went", n)
+		if n := f.check(TP("quiet", 0)); n != 200 {
+			t.Errorf("%d of 200 records of a small topic are left", n)
 		}
 		if n := f.check(TP("asked", 0)); n != 200 {
-			t.Errorf("%d of 200 records are left that were to be kept for an hour", n)
+			t.Errorf("%d of 200 records are left that were to be kept for 30 days", n)
 		}
-		if n := f.check(TP("floor", 0)); n < 100 || n > 140 {
+		if n := f.check(TP("floor", 0)); n != 200 {
 			t.Errorf("%d records are left where 1 MB is to stay", n)
 		}
 	})
@@ -201,7 +201,7 @@ func TestTopicSizeStays(t *testing.T) {
 // and refused before it is full. With space they go on, without a restart.
 func TestProducersAreSlowedDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := startFlood(t, 48<<20, config.Map{"log.retention.ms": "3600000", "disk.reserve.percent": "4"})
+		f := startFlood(t, 48<<20, config.Map{"log.retention.ms": "-1", "disk.reserve.percent": "4"})
 		defer f.stop()
 		f.create("kept", 1, map[string]string{})
 		waits := int32(0)

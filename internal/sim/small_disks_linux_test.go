@@ -203,7 +203,7 @@ func (d *diskCluster) failOver(dies int) {
 	for _, s := range d.streams {
 		s.pause()
 	}
-	time.Sleep(5 * time.Second) // a pass of each keeper, and a fetch of each follower
+	time.Sleep(5 * time.Second) // a pass of each disk monitor, and a fetch of each follower
 	before := d.bounds()
 	d.Brokers[dies].Kill()
 	var after map[string][2]int64

@@ -42,7 +42,7 @@ func (d *diskCluster) begin(smallest int64) {
 	for topic, configs := range map[string]map[string]string{
 		"loud": {}, "ahead": {"message.timestamp.after.max.ms": "999999999999"},
 		"floor":     {"retention.min.bytes": strconv.FormatInt(floor, 10)},
-		"asked":     {"retention.ms": "86400000"},
+		"asked":     {"retention.ms": "2592000000"},
 		"compacted": {"cleanup.policy": "compact", "segment.ms": second, "max.compaction.lag.ms": second},
 		"txn":       {},
 	} {

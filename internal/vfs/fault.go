@@ -175,6 +175,13 @@ func (f *faultFS) Usage(dir string) (total, free int64, err error) {
 	return f.fs.Usage(dir)
 }
 
+func (f *faultFS) Inodes(dir string) (total, free int64, err error) {
+	if err := f.fails(OpUsage, dir); err != nil {
+		return 0, 0, err
+	}
+	return f.fs.Inodes(dir)
+}
+
 func (f *faultFS) Device(dir string) (id uint64, err error) {
 	if err := f.fails(OpStat, dir); err != nil {
 		return 0, err

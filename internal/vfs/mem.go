@@ -415,6 +415,8 @@ func (m *Mem) Usage(dir string) (total, free int64, err error) {
 	return total, max(0, total-m.used.Load()), nil
 }
 
+func (m *Mem) Inodes(string) (total, free int64, err error) { return 0, 0, nil }
+
 func (m *Mem) Device(dir string) (id uint64, err error) {
 	_, err = m.Stat(dir)
 	return 0, err

@@ -1,9 +1,12 @@
 package vfs
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 )
 
 // OS returns the real file system. Files are created with mode 0644, directories with 0755, before
@@ -88,7 +91,24 @@ func (l osLock) SyncAll() error { return syncAll(l.File) }
 
 func (osFS) Usage(dir string) (total, free int64, err error) { return usage(dir) }
 
-func (osFS) Device(dir string) (id uint64, err error) { return device(dir) }
+func (osFS) Inodes(dir string) (total, free int64, err error) { return inodes(dir) }
+
+func (osFS) Device(dir string) (id uint64, err error) {
+	id, err = device(dir)
+	return id ^ machineID(), err
+}
+
+// machineID identifies the running kernel. Containers share Linux's boot ID; other systems are
+// identified by their host name.
+var machineID = sync.OnceValue(func() uint64 {
+	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil {
+		name, _ := os.Hostname() // on error, device numbers are still unique within the process
+		id = []byte(name)
+	}
+	sum := sha256.Sum256(id)
+	return binary.BigEndian.Uint64(sum[:])
+})
 
 type osFile struct{ *os.File }
 

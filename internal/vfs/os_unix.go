@@ -30,19 +30,23 @@ func syncDir(name string) error {
 	return d.Close()
 }
 
-func usage(dir string) (total, free int64, err error) {
-	var st unix.Statfs_t
+func statfs(dir string) (st unix.Statfs_t, err error) {
 	for {
-		err = unix.Statfs(dir, &st)
-		if err != unix.EINTR {
-			break
+		if err = unix.Statfs(dir, &st); err != unix.EINTR {
+			return st, pathError("statfs", dir, err)
 		}
 	}
-	if err != nil {
-		return 0, 0, pathError("statfs", dir, err)
-	}
+}
+
+func usage(dir string) (total, free int64, err error) {
+	st, err := statfs(dir)
 	block := int64(st.Bsize)
-	return int64(st.Blocks) * block, int64(st.Bavail) * block, nil
+	return int64(st.Blocks) * block, int64(st.Bavail) * block, err
+}
+
+func inodes(dir string) (total, free int64, err error) {
+	st, err := statfs(dir)
+	return int64(st.Files), int64(st.Ffree), err
 }
 
 func device(dir string) (id uint64, err error) {

@@ -45,6 +45,8 @@ func usage(dir string) (total, free int64, err error) {
 	return int64(all), int64(mine), nil
 }
 
+func inodes(string) (total, free int64, err error) { return 0, 0, nil }
+
 func device(dir string) (id uint64, err error) {
 	name, err := windows.UTF16PtrFromString(dir)
 	if err != nil {

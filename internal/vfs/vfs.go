@@ -59,7 +59,11 @@ type FS interface {
 	// Usage tells the size in bytes of the file system that holds dir, and how many of them this
 	// process may still fill.
 	Usage(dir string) (total, free int64, err error)
-	// Device tells file systems apart: directories with the same id share their space.
+	// Inodes returns the total and free number of inodes of the file system that holds dir. total is
+	// 0 if the file system has no such limit.
+	Inodes(dir string) (total, free int64, err error)
+	// Device identifies the file system that holds dir: directories with the same id share their
+	// space. An id other than 0 is also comparable between processes and machines.
 	Device(dir string) (id uint64, err error)
 }
 

@@ -122,7 +122,7 @@ func (b *block) differs(prefix string, f schema.Field) string {
 		return x + " != nil"
 	case f.Array && b.nullable(f):
 		return fmt.Sprintf("(%s == nil || len(%s) > 0)", x, x)
-	case f.Array:
+	case f.Array, f.Type == "bytes":
 		return fmt.Sprintf("len(%s) > 0", x)
 	case f.Struct && b.nullable(f):
 		inner := b.plan.block(b.goElement(f))

@@ -3,6 +3,8 @@ package outlook
 import (
 	"cmp"
 	"slices"
+
+	"github.com/travisjeffery/jocko/internal/retention"
 )
 
 // Copy returns a cluster that can be changed without changing this one.
@@ -69,7 +71,7 @@ func (c *Cluster) AddBroker() {
 	}
 	for _, d := range slices.Clone(c.Disks) {
 		if d.Broker == least {
-			d.Broker, d.Others = last+1, 0
+			d.Broker, d.Others, d.Overhead, d.Baseline, d.Status = last+1, 0, 0, 0, retention.DiskStatus{}
 			c.Disks = append(c.Disks, d)
 		}
 	}

@@ -23,6 +23,7 @@ type Disk struct {
 	Broker int32
 	Dirs   []string
 	retention.Disk
+	Status retention.DiskStatus // as reported by the broker; zero for Apache Kafka
 }
 
 // Topic is a topic with what its configs say of its size.
@@ -97,7 +98,7 @@ func (c *Cluster) Foresee() Outlook {
 	}
 	horizon := c.horizons()
 	w := c.world(true, func(t *Topic, p *Partition, r *Replica) int64 {
-		return t.grows(p, r, horizon[r.Disk])
+		return t.grows(p, r, horizon(t, r.Disk))
 	})
 	growth, full := make([]float64, len(c.Disks)), make([]bool, len(c.Disks))
 	for _, h := range w.decide(out.Disks) {
@@ -110,7 +111,7 @@ func (c *Cluster) Foresee() Outlook {
 	}
 	for i := range out.Disks {
 		f := &out.Disks[i]
-		f.Used += c.Disks[i].Others
+		f.Used += c.Disks[i].Others + c.Disks[i].Overhead
 		f.In = Forever
 		if room := c.Disks[i].Limit() - f.Used; room <= 0 {
 			f.In = 0
@@ -162,24 +163,39 @@ func (c *Cluster) Of(id int32) *Cluster {
 // longest is how far ahead anybody looks.
 const longest = 100 * 365 * 24 * time.Hour
 
-// horizons are the times, in seconds, after which each disk would hold more than fits if nothing were
-// deleted for want of space, or nothing grows any more.
-func (c *Cluster) horizons() []float64 {
-	h := make([]float64, len(c.Disks))
-	for d := range h {
-		for h[d] = 3600; h[d] < longest.Seconds(); h[d] *= 2 {
+// horizons returns a function that gives the number of seconds for which to grow a topic on a disk
+// before planning deletions. Since the largest topic is shortened first, unprotected topics converge
+// to the same size. They are grown to a common size at which the disk overflows.
+func (c *Cluster) horizons() func(t *Topic, disk int) float64 {
+	type key struct {
+		topic *Topic
+		disk  int
+	}
+	rates, sizes := make(map[key]float64), make([]int64, len(c.Disks))
+	c.replicas(func(t *Topic, p *Partition, r *Replica) { rates[key{t, r.Disk}] += p.Rate })
+	horizon := func(t *Topic, disk int) float64 {
+		size := sizes[disk]
+		if t.Protection != "" {
+			size = 2 * c.Disks[disk].Total
+		}
+		seconds := float64(max(size, t.MinBytes*int64(len(t.Partitions)))) / rates[key{t, disk}]
+		return min(max(seconds, float64(t.MinAge)/1000), longest.Seconds())
+	}
+	for d := range sizes {
+		total := c.Disks[d].Total
+		for sizes[d] = total/int64(len(c.Topics)+1) + 1; sizes[d] < 1<<56; sizes[d] *= 2 {
 			sum := int64(0)
 			c.replicas(func(t *Topic, p *Partition, r *Replica) {
 				if r.Disk == d {
-					sum += t.grows(p, r, h[d])
+					sum += t.grows(p, r, horizon(t, d))
 				}
 			})
-			if sum > c.Disks[d].Total+c.Disks[d].Total/4 {
+			if sum > total+total/4 {
 				break
 			}
 		}
 	}
-	return h
+	return horizon
 }
 
 func (c *Cluster) replicas(f func(*Topic, *Partition, *Replica)) {

@@ -48,24 +48,24 @@ func TestForesee(t *testing.T) {
 	}{
 		{name: "nobody writes", disks: []Disk{disk(1)}, topic: topic(0, 0), lasts: Forever, on: -1},
 		{
-			name:  "a disk that only this topic fills, down to five points below its ceiling",
-			disks: []Disk{disk(1)}, topic: topic(1, 0), lasts: 75 * day, limit: Full,
+			name:  "a disk that only this topic fills, up to its ceiling",
+			disks: []Disk{disk(1)}, topic: topic(1, 0), lasts: 80 * day, limit: Full,
 		},
 		{
-			name:  "topics on one disk last as long as each other, whatever their pace",
-			disks: []Disk{disk(1)}, topic: topic(1, 0), more: []Topic{topic(14, 0)}, lasts: 5 * day, limit: Full,
+			name:  "topics on one disk get equal space, whatever their rate",
+			disks: []Disk{disk(1)}, topic: topic(1, 0), more: []Topic{topic(14, 0)}, lasts: 40 * day, limit: Full,
 		},
 		{
 			name:  "the disk with the least room decides",
 			disks: []Disk{disk(1), disk(2)}, topic: topic(1, 0, 1), more: []Topic{topic(14, 1)},
-			lasts: 5 * day, limit: Full, on: 1,
+			lasts: 40 * day, limit: Full, on: 1,
 		},
 		{
 			name: "time comes first", disks: []Disk{disk(1)}, lasts: 7 * day, limit: Time,
 			topic: with(topic(1, 0), func(t *Topic) { t.Age = 7 * day }),
 		},
 		{
-			name: "the disk comes before time", disks: []Disk{disk(1)}, lasts: 75 * day, limit: Full,
+			name: "the disk comes before time", disks: []Disk{disk(1)}, lasts: 80 * day, limit: Full,
 			topic: with(topic(1, 0), func(t *Topic) { t.Age = 700 * day }),
 		},
 		{
@@ -85,9 +85,9 @@ func TestForesee(t *testing.T) {
 			disks: []Disk{{Broker: 1, Disk: retention.Disk{Total: 100 * gb, Ceiling: 100}}},
 		},
 		{
-			name: "what is spared stays, at the expense of others", disks: []Disk{disk(1)}, lasts: 5 * day, limit: Full,
+			name: "a protected topic leaves the rest to others", disks: []Disk{disk(1)}, lasts: 10 * day, limit: Full,
 			topic: topic(1, 0),
-			more:  []Topic{with(topic(10, 0), func(t *Topic) { t.Age, t.Spared = 7*day, true })},
+			more:  []Topic{with(topic(10, 0), func(t *Topic) { t.Age, t.Protection = 7*day, retention.LongRetention })},
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -105,7 +105,7 @@ func TestForesee(t *testing.T) {
 func TestFill(t *testing.T) {
 	filled := topic(1, 0)
 	filled.Partitions[0].Replicas[0].Held = 70 * gb
-	spared := with(topic(1, 0), func(t *Topic) { t.Spared, t.Age = true, 200*day })
+	spared := with(topic(1, 0), func(t *Topic) { t.Protection, t.Age = retention.LongRetention, 200*day })
 	short := with(topic(1, 0), func(t *Topic) { t.Age = 7 * day })
 	for _, test := range []struct {
 		name    string

@@ -69,7 +69,9 @@ func (w *world) add(disk int) *broker {
 	}
 	b := w.brokers[i]
 	b.disks = append(b.disks, disk)
-	b.state.Disks = append(b.state.Disks, d.Disk)
+	model := d.Disk
+	model.Demand = true
+	b.state.Disks = append(b.state.Disks, model)
 	return b
 }
 
@@ -91,10 +93,7 @@ func (b *broker) limit(c *Cluster, grown bool) {
 	for i := range b.state.Disks {
 		budget += b.state.Disks[i].Total - b.state.Disks[i].Reserve
 	}
-	logs := make([]int, len(b.state.Topics))
-	for i := range b.state.Logs {
-		logs[b.state.Logs[i].Topic]++
-	}
+	logs, logsOnDisk := b.state.LogCounts()
 	segment := make([]int64, len(logs))
 	for i, place := range b.topics {
 		t := &c.Topics[i]
@@ -112,7 +111,8 @@ func (b *broker) limit(c *Cluster, grown bool) {
 			h.before = min(h.before, 2*limit) // more than its share goes anyway
 			l.Bytes = h.before
 		}
-		l.Closed = segments(l.Bytes, max(b.state.Disks[l.Disk].SegmentBytes(segment[l.Topic]), l.Bytes/most, 1), h.rate)
+		size := b.state.Disks[l.Disk].SegmentBytes(segment[l.Topic], logsOnDisk[l.Disk], l.Bytes)
+		l.Closed = segments(l.Bytes, max(size, l.Bytes/most, 1), h.rate)
 	}
 }
 
@@ -137,12 +137,12 @@ func segments(bytes, size int64, rate float64) (closed []retention.Segment) {
 // decide has the policy cut, and returns what becomes of each replica.
 func (w *world) decide(fills []Fill) (all []*held) {
 	for _, b := range w.brokers {
-		plan, used := retention.Decide(&b.state), b.state.Used()
+		plan := retention.Decide(&b.state)
 		for _, h := range b.copies {
 			h.left = h.before
 			h.until, h.limit = w.c.Topics[h.topic].natural(h)
 		}
-		for _, cut := range plan.Cuts {
+		for _, cut := range plan.Deletions {
 			h := b.copies[cut.Log]
 			h.left -= cut.Bytes
 			h.limit = Share
@@ -155,9 +155,8 @@ func (w *world) decide(fills []Fill) (all []*held) {
 		}
 		for i, disk := range b.disks {
 			if fills != nil {
-				f, d := &fills[disk], &b.state.Disks[i]
-				f.Holds = used[i] - plan.Disks[i].Cut
-				f.Missing = max(f.Holds-d.Limit(), 0)
+				fills[disk].Holds = b.state.Disks[i].Others + plan.Disks[i].Size
+				fills[disk].Missing = plan.Disks[i].Excess
 			}
 		}
 		all = append(all, b.copies...)

@@ -11,10 +11,10 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/retention/keeper"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -25,7 +25,7 @@ import (
 //
 //	go test -run '^$' -bench QuietPass .
 func BenchmarkQuietPass(b *testing.B) {
-	k, l := keeperOf(b, 1000, 10)
+	k, l := newMonitor(b, 1000, 10)
 	alone, stop := appends(b, l), time.Now().Add(time.Second)
 	for time.Now().Before(stop) {
 		time.Sleep(time.Millisecond)
@@ -53,8 +53,8 @@ func processorTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// keeperOf returns the keeper of a broker with so many topics, and one of its logs.
-func keeperOf(b *testing.B, topics, partitions int32) (*keeper.Keeper, *commitlog.Log) {
+// newMonitor returns the disk monitor of a broker with so many topics, and one of its logs.
+func newMonitor(b *testing.B, topics, partitions int32) (*diskmonitor.Monitor, *commitlog.Log) {
 	b.Helper()
 	fs := vfs.NewVolatile()
 	fs.SetCapacity(64 << 30)
@@ -81,8 +81,8 @@ func keeperOf(b *testing.B, topics, partitions int32) (*keeper.Keeper, *commitlo
 	store := metadata.NewStore()
 	store.Publish(img, delta, 1)
 	broker := config.NewBroker(nil)
-	return keeper.New(keeper.Options{
-		Store: store, Dirs: dirs, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+	return diskmonitor.New(diskmonitor.Options{
+		FS: fs, Store: store, Dirs: dirs, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
 		Broker: func(*metadata.Image) *config.Broker { return broker },
 	}), log
 }

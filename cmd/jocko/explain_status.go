@@ -1,0 +1,124 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/retention/outlook"
+)
+
+// addDiskStatus collects what the brokers report about the topic and the disks of its replicas.
+func (t *topicOutlook) addDiskStatus(disks []outlook.Disk) {
+	hasReplica := make([]bool, len(disks))
+	for _, p := range t.source.Partitions {
+		for _, r := range p.Replicas {
+			hasReplica[r.Disk] = true
+		}
+	}
+	for i := range disks {
+		if text := describePressure(&disks[i]); text != "" && hasReplica[i] {
+			t.pressure = append(t.pressure, text)
+		}
+		for _, p := range disks[i].Status.Paused {
+			if p.Topic == t.Topic {
+				t.Paused = append(t.Paused, p)
+			}
+		}
+		for _, d := range disks[i].Status.Deletions {
+			if d.Topic == t.Topic {
+				t.Deletions = append(t.Deletions, d)
+			}
+		}
+	}
+}
+
+// describePressure returns the effect and the cause of pressure that deletion cannot relieve, or "".
+func describePressure(d *outlook.Disk) string {
+	var effect string
+	switch s := &d.Status; {
+	case s.Cause == retention.Inodes:
+		effect = "rejects writes"
+	case s.Rejecting:
+		effect = fmt.Sprintf("rejects writes: its disk is down to the reserve of %s", humanBytes(d.Reserve))
+	case s.Throttle > 0:
+		effect = "throttles producers"
+	case s.Cause != "":
+		effect = "is above its disk ceiling"
+	default:
+		return ""
+	}
+	return fmt.Sprintf("Broker %d %s.\nCause: %s.", d.Broker, effect, describeCause(&d.Status))
+}
+
+func describeCause(s *retention.DiskStatus) string {
+	size := humanBytes(s.CauseBytes)
+	switch s.Cause {
+	case retention.OtherFiles:
+		return fmt.Sprintf("other files use %s, and records are never deleted to make room for them", size)
+	case retention.ProtectedTopic:
+		return fmt.Sprintf("topic %s uses %s and is protected (%s)", s.CauseTopic, size, s.Protection)
+	case retention.MinRetention:
+		return fmt.Sprintf("topic %s uses %s and is protected by retention.min.ms or retention.min.bytes", s.CauseTopic, size)
+	case retention.OpenTransaction:
+		return fmt.Sprintf("an open transaction prevents deleting %s of topic %s", size, s.CauseTopic)
+	case retention.NewReplicas:
+		return fmt.Sprintf("replicas that are being added or rebuilt use %s", size)
+	case retention.NewestRecords:
+		return fmt.Sprintf("topic %s uses %s in segments that are the newest of their partitions or not yet replicated",
+			s.CauseTopic, size)
+	case retention.Disabled:
+		return fmt.Sprintf("logs use %s and early deletion is off", size)
+	case retention.Inodes:
+		return "the file system has run out of inodes"
+	}
+	return "space could not be freed; see the broker's log"
+}
+
+// maxListed bounds the partitions in a list. JSON output has all of them.
+const maxListed = 5
+
+func describePaused(paused []retention.PausedReplica) (lines []string) {
+	for i, p := range paused {
+		if i == maxListed {
+			lines = append(lines, fmt.Sprintf("%d more replicas are paused.", len(paused)-i))
+			break
+		}
+		lines = append(lines, fmt.Sprintf("Replica %s-%d on broker %d is paused: it needs %s, and %s are available.",
+			p.Topic, p.Partition, p.Broker, humanBytes(p.Needed), humanBytes(p.Available)))
+	}
+	if len(paused) > 0 {
+		lines = append(lines, "Add space, move the replica, or accept shorter retention with the broker config "+
+			config.LogRetentionDiskShortenForCatchup.Name+"=true.")
+	}
+	return lines
+}
+
+func describeDeletions(deletions []retention.TopicDeletions) (lines []string) {
+	for _, d := range deletions {
+		reason := "disk pressure"
+		if d.Reason == retention.Share.String() {
+			reason = "its share"
+		}
+		lines = append(lines, fmt.Sprintf("Deleted early: %s of topic %s, because of %s on broker %d, between %s and %s.",
+			humanBytes(d.Bytes), d.Topic, reason, d.Broker, d.First.Format(time.RFC3339), d.Last.Format(time.RFC3339)))
+		var ranges []string
+		for i, partition := range slices.Sorted(maps.Keys(d.Partitions)) {
+			if i == maxListed {
+				ranges = append(ranges, fmt.Sprintf("and %d more", len(d.Partitions)-i))
+				break
+			}
+			r := d.Partitions[partition]
+			ranges = append(ranges, fmt.Sprintf("%d-%d of partition %d", r.From, r.To-1, partition))
+		}
+		lines = append(lines, "  Offsets "+strings.Join(ranges, ", ")+".")
+		for _, group := range slices.Sorted(maps.Keys(d.Unread)) {
+			lines = append(lines, fmt.Sprintf("  Group %q had not read %d of these records.", group, d.Unread[group]))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,100 @@
+package diskmonitor
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// checkpointFile is stored in the first log directory of each disk. It is optional: without it, the
+// baseline is the size of the logs at startup, so losing it deletes nothing.
+const checkpointFile = "jocko-disk-state.json"
+
+// checkpoint is the part of a diskState that survives restarts. See docs/format/log-dir.md.
+type checkpoint struct {
+	Settings    settings                   `json:"settings"`
+	Baseline    int64                      `json:"baseline,omitempty"`
+	Growth      map[string]int64           `json:"growth,omitempty"`
+	BoundedAt   int64                      `json:"bounded_at,omitempty"`
+	NewReplicas []string                   `json:"new_replicas,omitempty"`
+	Deletions   []retention.TopicDeletions `json:"early_deletions,omitempty"`
+}
+
+func encodeJSON(v any) []byte {
+	data, err := json.Marshal(v)
+	if err != nil {
+		panic("BUG: " + err.Error())
+	}
+	return data
+}
+
+// restore loads the checkpoints and registers the logs that exist at startup.
+func (m *Monitor) restore(disks []commitlog.Disk) {
+	newReplicas := make(map[string]bool)
+	for _, disk := range disks {
+		d, dir := m.trackDisk(disk), disk.Dirs[0]
+		c := checkpoint{Settings: d.settings}
+		data, err := vfs.ReadFile(m.FS, filepath.Join(dir, checkpointFile))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if d.saved = data; err == nil {
+			err = json.Unmarshal(data, &c)
+		}
+		if err != nil {
+			m.Logger.Warn("ignoring unreadable disk state", "dir", dir, "file", checkpointFile, "error", err)
+			continue
+		}
+		d.settings, d.model.Baseline, d.boundedAt = c.Settings, c.Baseline, c.BoundedAt
+		maps.Copy(d.growth, c.Growth)
+		for _, name := range c.NewReplicas {
+			newReplicas[name] = true
+		}
+		for _, t := range c.Deletions {
+			m.history.entries[historyKey{dir, t.TopicID, t.Reason}] = &historyEntry{TopicDeletions: t}
+		}
+	}
+	for _, l := range m.Dirs.Logs() {
+		m.logs[l] = &logState{
+			Log: l, dir: l.Dir(), usage: l.Space().Measure(), isNew: l.End() == 0 || newReplicas[l.TP().String()],
+		}
+	}
+}
+
+// saveCheckpoints writes the checkpoints that have changed. A failed write is retried by the next call.
+func (m *Monitor) saveCheckpoints() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, disk := range m.Report().Disks {
+		dir := disk.Dirs[0]
+		d := m.disks[dir]
+		c := checkpoint{Settings: d.settings, BoundedAt: d.boundedAt, Deletions: m.listDeletions(dir)}
+		// Well below the ceiling these change constantly and have no effect.
+		if d.size+d.size/20 > d.model.Thresholds().Ceiling {
+			c.Baseline, c.Growth = d.model.Baseline, d.growth
+		}
+		for _, l := range m.logs {
+			if l.isNew && l.End() > 0 && slices.Contains(d.Dirs, l.dir) {
+				c.NewReplicas = append(c.NewReplicas, l.TP().String())
+			}
+		}
+		slices.Sort(c.NewReplicas)
+		data := encodeJSON(c)
+		if bytes.Equal(data, d.saved) {
+			continue
+		}
+		if err := vfs.WriteAtomic(m.FS, filepath.Join(dir, checkpointFile), data); err == nil {
+			d.saved = data
+		} else if !vfs.IsNoSpace(err) {
+			m.Logger.Warn("saving disk state failed", "dir", dir, "error", err)
+		}
+	}
+}

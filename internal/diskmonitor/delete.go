@@ -1,0 +1,166 @@
+package diskmonitor
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/retention"
+)
+
+// deleteTimeout bounds a DeleteRecords request to a leader.
+const deleteTimeout = 2 * time.Second
+
+// deletion is a planned deletion and its result.
+type deletion struct {
+	retention.Deletion
+	log      *logState
+	oldStart int64
+	err      error
+}
+
+// applyDeletions advances the log start offsets, with one request per leader, and removes the
+// segments. The next pass retries what fails.
+func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retention.Plan) {
+	if len(plan.Deletions) == 0 {
+		return
+	}
+	all, byLeader := make([]deletion, len(plan.Deletions)), make(map[metadata.BrokerID][]*deletion)
+	for i, planned := range plan.Deletions {
+		l := s.logs[planned.Log]
+		all[i] = deletion{Deletion: planned, log: l, oldStart: int64(l.Start())}
+		if i > 0 && all[i-1].log == l {
+			all[i].oldStart = all[i-1].NewStart
+		}
+		leader := l.partition().Leader
+		byLeader[leader] = append(byLeader[leader], &all[i])
+	}
+	var wg sync.WaitGroup
+	for _, leader := range slices.Sorted(maps.Keys(byLeader)) {
+		wg.Go(func() { m.advanceLogStarts(ctx, leader, byLeader[leader]) })
+	}
+	wg.Wait()
+	var logs []*commitlog.Log
+	for i := range all {
+		del, disk := &all[i], s.state.Logs[all[i].Log].Disk
+		if del.err != nil {
+			m.history.logFailure(del)
+			continue
+		}
+		d := s.disks[disk]
+		if del.Reason == retention.Pressure {
+			d.boundedAt = d.model.LogLimit()
+		}
+		del.log.usage.Bytes -= del.Bytes // so that it does not offset the topic's growth
+		logs = append(logs, del.log.Log)
+		m.history.add(m.Store.Self(), d.Dirs[0], del, m.Now())
+	}
+	m.removeSegments(logs)
+	for _, d := range s.disks {
+		if d.underPressure() {
+			m.emptyTrash(ctx, d)
+		}
+	}
+}
+
+// advanceLogStarts applies deletions on their leader and then locally, and sets their err fields.
+func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID, deletions []*deletion) {
+	req := &protocol.DeleteRecordsRequest{TimeoutMs: int32(deleteTimeout.Milliseconds())}
+	for _, d := range deletions {
+		req.Topics = append(req.Topics, protocol.DeleteRecordsRequestDeleteRecordsTopic{
+			Name: d.log.topic.Name, TopicId: d.log.topic.ID,
+			Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{
+				{PartitionIndex: d.log.TP().Partition, Offset: d.NewStart},
+			},
+		})
+	}
+	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
+	defer cancel()
+	reply, err := m.Nodes.Call(ctx, leader, req)
+	for i, d := range deletions {
+		if d.err = err; err != nil {
+			continue
+		}
+		switch results := reply.Message.(*protocol.DeleteRecordsResponse).Topics; {
+		case i >= len(results) || len(results[i].Partitions) != 1:
+			d.err = errors.New("incomplete DeleteRecords response")
+		case results[i].Partitions[0].ErrorCode != 0:
+			d.err = protocol.Error(results[i].Partitions[0].ErrorCode)
+		default:
+			d.err = d.log.SetStart(record.Offset(d.NewStart))
+		}
+	}
+}
+
+// removeSegments applies ordinary retention to logs, which includes removing the segments below
+// their start offsets. Each log may wait for an fsync, so several run concurrently.
+func (m *Monitor) removeSegments(logs []*commitlog.Log) {
+	var g errgroup.Group
+	g.SetLimit(8)
+	for _, l := range logs {
+		g.Go(func() error {
+			if _, err := l.Retain(); err != nil && l.Err() == nil {
+				m.Logger.Warn("retention failed", "partition", l.TP().String(), "error", err)
+			}
+			return nil
+		})
+	}
+	_ = g.Wait() // errors were logged
+}
+
+func (m *Monitor) emptyTrash(ctx context.Context, d *diskState) {
+	for _, dir := range d.Dirs {
+		m.Dirs.EmptyTrash(ctx, dir)
+	}
+}
+
+// handleDeleteRecords advances the start offsets of partitions led here for a replica's disk.
+func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID, msg protocol.Message) (
+	protocol.Message, error,
+) {
+	img, resp := m.Store.Image(), &protocol.DeleteRecordsResponse{}
+	broker := m.Broker(img)
+	for _, t := range msg.(*protocol.DeleteRecordsRequest).Topics {
+		var policy *topicPolicy
+		// Earlier versions send no topic ID.
+		if found := img.Topic(t.Name); found != nil && (t.TopicId == found.ID || t.TopicId == protocol.UUID{}) {
+			policy = newTopicPolicy(img, broker, found)
+		}
+		result := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
+		for _, p := range t.Partitions {
+			err := m.deleteAsLeader(from, policy, p.PartitionIndex, record.Offset(p.Offset))
+			result.Partitions = append(result.Partitions, protocol.DeleteRecordsResponseDeleteRecordsPartitionResult{
+				PartitionIndex: p.PartitionIndex, LowWatermark: p.Offset, ErrorCode: protocol.CodeOf(err),
+			})
+		}
+		resp.Topics = append(resp.Topics, result)
+	}
+	return resp, nil
+}
+
+// deleteAsLeader validates a deletion against the leader's metadata and configs, which may be newer
+// than the requester's, and applies it. t is nil for an unknown topic.
+func (m *Monitor) deleteAsLeader(from metadata.BrokerID, t *topicPolicy, index int32, offset record.Offset) error {
+	switch {
+	case t == nil || index < 0 || int(index) >= len(t.Partitions):
+		return protocol.ErrUnknownTopicOrPartition
+	case !t.Partitions[index].HasReplica(from):
+		return protocol.ErrNotLeaderOrFollower
+	case t.policy.Kept, t.policy.Protection != "" && t.rules.Percent < 0 && t.rules.TopicBytes < 0:
+		return protocol.ErrPolicyViolation
+	}
+	p, err := m.Replicas.ByID(t.ID, index)
+	if err == nil {
+		_, err = p.DeleteRecords(offset)
+	}
+	return err
+}

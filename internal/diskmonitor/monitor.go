@@ -1,0 +1,226 @@
+// Package diskmonitor keeps a broker's disks from filling up. Each pass measures the disks and
+// logs, calls retention.Decide, and applies the plan: early deletion, segment sizes, producer
+// throttles and replica pauses.
+//
+// Only a partition's leader advances its log start offset. For a follower's log the monitor sends
+// DeleteRecords to the leader first, so all replicas agree on where the partition starts.
+package diskmonitor
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/cluster"
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// Options are the dependencies of a Monitor.
+type Options struct {
+	FS       vfs.FS
+	Store    *metadata.Store
+	Dirs     *commitlog.Dirs
+	Replicas *replica.Replicas
+	Groups   *group.Coordinator
+	Nodes    cluster.Caller
+	Broker   func(*metadata.Image) *config.Broker // returns the broker configs in effect
+	Now      func() time.Time                     // wall clock
+	Logger   *slog.Logger
+}
+
+// Monitor manages the disk space of one broker.
+type Monitor struct {
+	Options
+	history *history
+	report  atomic.Pointer[Report]
+
+	// mu is held for a whole pass, including I/O, and guards the fields below.
+	mu       sync.Mutex
+	disks    map[string]*diskState // by the path of the disk's first log directory
+	logs     map[*commitlog.Log]*logState
+	ramps    map[metadata.TopicID]*retention.Ramp
+	image    *metadata.Image // the source of policies
+	policies map[string]*topicPolicy
+}
+
+// New returns a Monitor with the state that the previous run saved. Call it before replication
+// starts, so that it can distinguish existing replicas from new ones.
+func New(o Options) *Monitor {
+	m := &Monitor{
+		Options: o, history: newHistory(o.Logger), disks: make(map[string]*diskState),
+		logs: make(map[*commitlog.Log]*logState), ramps: make(map[metadata.TopicID]*retention.Ramp),
+	}
+	disks := o.Dirs.Disks()
+	m.restore(disks)
+	m.report.Store(newReport(disks))
+	return m
+}
+
+// Register installs the handlers for requests from other brokers' monitors.
+func (m *Monitor) Register(h cluster.Handlers) {
+	h.Handle(protocol.DeleteRecords, m.handleDeleteRecords)
+	h.Handle(protocol.CountUnreadOffsets, m.handleCountUnreadOffsets)
+}
+
+const (
+	passInterval    = 3 * time.Second
+	minPassInterval = 20 * time.Millisecond // while logs grow fast
+	// reclaimTimeout is how long writes wait at the reserve without progress before they are rejected.
+	reclaimTimeout = 2 * time.Second
+	// maxThrottle is the throttle time at the reserve.
+	maxThrottle = time.Second
+)
+
+// Run performs a pass periodically and whenever the logs have grown significantly, until ctx ends.
+func (m *Monitor) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { m.trackUnreadOffsets(ctx) })
+	tick := time.NewTicker(passInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			m.history.logPending(0)
+			m.saveCheckpoints()
+			return nil
+		case <-tick.C:
+			m.Pass(ctx)
+			m.saveCheckpoints()
+		case <-m.Dirs.SpaceWanted():
+			m.Pass(ctx)
+		}
+		sleep(ctx, minPassInterval)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}
+
+// Pass measures all disks once and applies the resulting plan. Passes are serialized.
+func (m *Monitor) Pass(ctx context.Context) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.takeSnapshot()
+	if m.removeExpired(ctx, s) {
+		s = m.takeSnapshot()
+	}
+	if s.state.OverLimit() {
+		s.listSegments()
+	}
+	plan := retention.Decide(&s.state)
+	m.applyLogPolicies(s, &plan)
+	m.applyDeletions(ctx, s, &plan)
+	for i, d := range s.disks {
+		m.applyDirPolicy(s, d, &plan.Disks[i])
+	}
+	m.publishReport(s, &plan)
+	m.history.logPending(logInterval)
+}
+
+// removeExpired frees, on disks above their ceiling, what ordinary retention and topic deletion
+// have released, so that it goes before any live record. It reports whether there was such a disk.
+func (m *Monitor) removeExpired(ctx context.Context, s *snapshot) (found bool) {
+	for i, d := range s.disks {
+		if !d.underPressure() {
+			continue
+		}
+		found = true
+		checkAll := time.Since(d.lastRetention) >= passInterval
+		if checkAll {
+			d.lastRetention = time.Now()
+		}
+		var logs []*commitlog.Log
+		for j, l := range s.logs {
+			if s.state.Logs[j].Disk == i && (checkAll || l.usage.Expired > 0) {
+				logs = append(logs, l.Log)
+			}
+		}
+		m.removeSegments(logs)
+		m.emptyTrash(ctx, d)
+	}
+	return found
+}
+
+// minForcedRoll is the smallest active segment that is rolled so that it can be compacted.
+const minForcedRoll = 32 << 10
+
+// applyLogPolicies sets each log's segment size, throttle and permission to catch up. On a disk
+// that deletion cannot relieve, it also rolls compacted logs, since the cleaner skips active segments.
+func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
+	paused := make(map[int]retention.Pause, len(plan.Paused))
+	for _, p := range plan.Paused {
+		paused[p.Log] = p
+	}
+	_, counts := s.state.LogCounts()
+	for i, l := range s.logs {
+		log := &s.state.Logs[i]
+		outcome := &plan.Disks[log.Disk]
+		policy := commitlog.LogPolicy{
+			RollBytes: s.state.Disks[log.Disk].SegmentBytes(s.shareSegments[log.Topic], counts[log.Disk], log.Bytes),
+			Throttle:  time.Duration(outcome.TopicThrottle(log.Topic) * float64(maxThrottle)),
+		}
+		pause, isPaused := paused[i]
+		switch {
+		case isPaused:
+			policy.CatchUp = commitlog.CatchUpPaused
+		case log.Lag > 0:
+			policy.CatchUp = commitlog.CatchUpAllowed
+		}
+		if isPaused && l.policy.CatchUp != commitlog.CatchUpPaused {
+			m.Logger.Warn("replica paused: it does not fit on the disk without shortening retention",
+				"partition", l.TP().String(), "dir", l.Dir(), "needed_bytes", log.Lag, "available_bytes", pause.Available)
+		}
+		if policy != l.policy {
+			l.policy = policy
+			l.Space().SetPolicy(policy)
+		}
+		if outcome.Excess > 0 && l.usage.Active >= max(log.Bytes/10, minForcedRoll) && l.Config().Compact {
+			if err := l.Roll(); err != nil {
+				m.Logger.Warn("segment roll failed", "partition", l.TP().String(), "error", err)
+			}
+		}
+	}
+}
+
+// applyDirPolicy decides whether writes that reach the reserve wait for deletion or are rejected.
+func (m *Monitor) applyDirPolicy(s *snapshot, d *diskState, outcome *retention.Outcome) {
+	limits := d.model.Thresholds()
+	// Writes wait at the reserve only if the obstacle can disappear by itself, and not for long.
+	transient := outcome.Excess == 0 || outcome.Cause.Kind == retention.NewestRecords ||
+		outcome.Cause.Topic >= 0 && s.state.Topics[outcome.Cause.Topic].Protection == retention.Compacted
+	timedOut := !d.fullSince.IsZero() && time.Since(d.fullSince) >= reclaimTimeout
+	policy := commitlog.DirPolicy{
+		Reclaimable:     d.model.Ceiling < 100 && !timedOut && (transient || outcome.Size < limits.Reject),
+		Margin:          limits.Reject - limits.Throttle,
+		CompactUrgently: outcome.Excess > 0,
+		CopyBudget:      outcome.CopyBudget,
+	}
+	if s.shortenForCatchUp {
+		policy.CopyBudget = math.MaxInt64
+	}
+	fullSince := cmp.Or(d.fullSince, time.Now())
+	d.rejecting, d.fullSince = false, time.Time{}
+	for _, dir := range d.Dirs {
+		atReserve, full := m.Dirs.SetPolicy(dir, policy)
+		d.rejecting = d.rejecting || full
+		if atReserve {
+			d.fullSince = fullSince
+		}
+	}
+}

@@ -1,0 +1,184 @@
+package diskmonitor
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/retention"
+)
+
+// snapshot is the planner's input, with the objects that its indexes refer to.
+type snapshot struct {
+	state  retention.State
+	disks  []*diskState
+	logs   []*logState
+	topics []*topicPolicy
+	// shareSegments holds the segment size that each topic's share requires, or 0.
+	shareSegments     []int64
+	shortenForCatchUp bool // log.retention.disk.shorten.for.catchup
+}
+
+// topicPolicy caches a topic's parsed configs for one metadata image.
+type topicPolicy struct {
+	*metadata.Topic
+	policy retention.Topic
+	rules  retention.Rules
+	grace  time.Duration
+}
+
+func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topic) *topicPolicy {
+	configs := config.Inherited{
+		Own: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: broker,
+	}
+	return &topicPolicy{
+		Topic: t, policy: retention.TopicOf(metadata.IsInternal(t.Name), configs, broker),
+		rules: retention.RulesOf(configs), grace: config.RetentionResizeGraceMs.In(configs),
+	}
+}
+
+// findPolicy returns the policy of a log's topic, or nil if the image lacks the log's partition.
+func (m *Monitor) findPolicy(img *metadata.Image, broker *config.Broker, l *commitlog.Log) *topicPolicy {
+	if m.image != img {
+		m.image, m.policies = img, make(map[string]*topicPolicy)
+		maps.DeleteFunc(m.ramps, func(id metadata.TopicID, _ *retention.Ramp) bool { return img.TopicByID(id) == nil })
+	}
+	tp := l.TP()
+	p := m.policies[tp.Topic]
+	if p == nil {
+		t := img.Topic(tp.Topic)
+		if t == nil {
+			return nil
+		}
+		p = newTopicPolicy(img, broker, t)
+		m.policies[tp.Topic] = p
+	}
+	if p.ID != l.TopicID() || int(tp.Partition) >= len(p.Partitions) {
+		return nil
+	}
+	return p
+}
+
+// logState is what the monitor remembers about a log between passes.
+type logState struct {
+	*commitlog.Log
+	topic  *topicPolicy
+	dir    string
+	usage  commitlog.LogUsage
+	growth int64 // change of usage.Bytes since the previous snapshot
+	moved  bool  // it changed its log directory since the previous snapshot
+	policy commitlog.LogPolicy
+	inISR  bool
+	// isNew reports whether the log started empty and has not been in the ISR since.
+	isNew bool
+}
+
+func (l *logState) partition() *metadata.Partition { return l.topic.Partitions[l.TP().Partition] }
+
+// takeSnapshot measures the logs and then the disks. In this order, concurrent appends make other
+// files seem larger rather than smaller, which never raises a baseline.
+func (m *Monitor) takeSnapshot() *snapshot {
+	img := m.Store.Image()
+	broker := m.Broker(img)
+	logs := m.measureLogs(img, broker)
+	s := &snapshot{shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
+	s.state.Now = m.Now().UnixMilli()
+	s.logs, s.state.Logs = make([]*logState, 0, len(logs)), make([]retention.Log, 0, len(logs))
+	disks, diskOfDir := m.Dirs.Disks(), make(map[string]int)
+	for i, d := range disks {
+		s.disks = append(s.disks, m.trackDisk(d))
+		for _, dir := range d.Dirs {
+			diskOfDir[dir] = i
+		}
+	}
+	totals := make([]logTotals, len(disks))
+	for _, l := range logs {
+		if disk, online := diskOfDir[l.dir]; online {
+			role := s.addLog(l, disk, m.Store.Self())
+			totals[disk].add(l, role)
+		}
+	}
+	for i, d := range s.disks {
+		d.update(&totals[i], settingsOf(broker))
+		s.state.Disks = append(s.state.Disks, d.plannerInput(s.topics))
+	}
+	m.assignShares(s, max(budgetOf(disks), 0))
+	return s
+}
+
+// measureLogs returns the logs that belong to a topic, ordered by partition. Any other log counts
+// as other files.
+func (m *Monitor) measureLogs(img *metadata.Image, broker *config.Broker) []*logState {
+	all := m.Dirs.Logs()
+	logs := make([]*logState, 0, len(all))
+	for _, log := range all {
+		l := m.logs[log]
+		if l == nil {
+			l = &logState{Log: log, dir: log.Dir(), isNew: true}
+			m.logs[log] = l
+		}
+		if l.topic = m.findPolicy(img, broker, log); l.topic == nil {
+			continue
+		}
+		usage, dir := log.Space().Measure(), log.Dir()
+		l.growth, l.moved = usage.Bytes-l.usage.Bytes, dir != l.dir
+		l.usage, l.dir = usage, dir
+		logs = append(logs, l)
+	}
+	if len(m.logs) > len(all) {
+		maps.DeleteFunc(m.logs, func(log *commitlog.Log, _ *logState) bool { return m.Dirs.Get(log.TP()) != log })
+	}
+	return logs
+}
+
+// addLog adds a log to the snapshot and returns its role. Logs of one topic must be consecutive.
+func (s *snapshot) addLog(l *logState, disk int, self metadata.BrokerID) retention.Role {
+	if n := len(s.topics); n == 0 || s.topics[n-1] != l.topic {
+		s.topics, s.state.Topics = append(s.topics, l.topic), append(s.state.Topics, l.topic.policy)
+	}
+	log := retention.Log{Topic: len(s.topics) - 1, Disk: disk, Bytes: l.usage.Bytes, Lag: l.usage.Lag}
+	p := l.partition()
+	l.inISR = slices.Contains(p.ISR, self)
+	if l.inISR {
+		l.isNew, log.Lag = false, 0
+	}
+	switch {
+	case s.shortenForCatchUp:
+	case l.isNew || slices.Contains(p.Adding, self):
+		log.Role = retention.New
+	case !l.inISR && !s.disks[disk].boundsRetention():
+		log.Role = retention.Lagging
+	}
+	s.logs, s.state.Logs = append(s.logs, l), append(s.state.Logs, log)
+	return log.Role
+}
+
+// assignShares sets each topic's limit on this broker, and the segment size that fits it.
+func (m *Monitor) assignShares(s *snapshot, budget int64) {
+	sizes := s.state.TopicSizes()
+	counts, _ := s.state.LogCounts()
+	s.shareSegments = make([]int64, len(s.topics))
+	for i, t := range s.topics {
+		share := t.rules.Share(budget, counts[i], len(t.Partitions))
+		ramp := m.ramps[t.ID]
+		if ramp == nil {
+			ramp = new(retention.Ramp)
+			m.ramps[t.ID] = ramp
+		}
+		s.state.Topics[i].Limit = ramp.At(s.state.Now, share, sizes[i], t.grace)
+		s.state.Topics[i].LimitIsLocal = t.rules.Percent >= 0
+		s.shareSegments[i] = retention.SegmentBytes(share, counts[i])
+	}
+}
+
+// listSegments adds the deletable segments to the snapshot. A partition without a leader has none.
+func (s *snapshot) listSegments() {
+	for i, l := range s.logs {
+		if log := &s.state.Logs[i]; !l.topic.policy.Kept && l.partition().Leader != metadata.NoLeader {
+			log.Closed, log.TxnBytes = l.Space().ListDeletable()
+		}
+	}
+}
