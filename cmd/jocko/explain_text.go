@@ -142,7 +142,7 @@ type diskOutlook struct {
 	Total   int64    `json:"total"`           // bytes
 	Used    int64    `json:"used"`            // of them by whatever
 	Others  int64    `json:"others"`          // of them by other files than logs
-	Ceiling int64    `json:"ceiling"`         // bytes in use above which the oldest records go; Total if there is none
+	Ceiling int64    `json:"ceiling"`         // bytes in use above which records are deleted early or writes are rejected
 	FullIn  *float64 `json:"full_in_seconds"` // null: it never is
 	Holds   int64    `json:"holds"`           // bytes in use once nothing grows any more
 	Missing int64    `json:"missing"`         // bytes that are to be kept then and don't fit

@@ -37,7 +37,7 @@ func bannerOf(s *serverProcess, dir string) (banner, addr string) {
 func TestServerBanner(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	const head, tail = "Jocko dev is ready after S s.\n  clients  ADDR\n  data     DIR: ",
-		"\n  room     logs may fill 85 % of the disk, then the oldest records go\n  cluster  ID\nNext: jocko "
+		"\n  room     above 85% of the disk, new records displace the oldest of the largest unprotected topic\n  cluster  ID\nNext: jocko "
 	const create = "topic create greetings --partitions 3 --bootstrap ADDR\n"
 	const list = "topic list --bootstrap ADDR\n"
 	for i, c := range []struct {
@@ -78,7 +78,7 @@ func TestServerSaysWhichKeysAreOurs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newServerProcess(t, "exec", file)
-	if banner := s.ready(); !strings.Contains(banner, "  room     a full disk refuses records") {
+	if banner := s.ready(); !strings.Contains(banner, "  room     early deletion is off") {
 		t.Error(banner)
 	}
 	s.awaitLog("disk.reserve.percent")

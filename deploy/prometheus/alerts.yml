@@ -49,6 +49,29 @@ groups:
           summary: "{{ $labels.dir }} of {{ $labels.instance }} is full"
           description: "Producers to partitions in {{ $labels.dir }} are refused until there is space."
           runbook_url: docs/runbook.md#jockodiskfull
+      - alert: JockoDiskOverCeiling
+        expr: jocko_log_dir_over_ceiling_bytes > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.dir }} of {{ $labels.instance }} is above its ceiling"
+          description: "Early deletion cannot free the space. Producers will be throttled, then rejected."
+          runbook_url: docs/runbook.md#jockodiskoverceiling
+      - alert: JockoEarlyDeletion
+        expr: increase(jocko_retention_early_bytes_total{reason="pressure"}[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Records were deleted early for the disks of {{ $labels.instance }}"
+          description: "Topics retain less than their configured retention. jocko explain disk lists them."
+          runbook_url: docs/runbook.md#jockoearlydeletion
+      - alert: JockoReplicasPaused
+        expr: jocko_replicas_paused > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} replicas do not fit on {{ $labels.instance }}"
+          description: "They stay out of the ISR, because copying them would shorten retention."
+          runbook_url: docs/runbook.md#jockoreplicaspaused
       - alert: JockoDiskFillsSoon
         expr: >-
           predict_linear(jocko_log_dir_free_bytes[3h], 12 * 3600) < 0

@@ -151,13 +151,13 @@ func (s *LogSpace) AdmitFetch(n, leaderBytes int64) error {
 		}
 	}
 	switch {
-	case !dir.space.critical.Load():
-		return nil
 	case dir.reclaiming():
 		signal(l.env.spaceWanted)
 		return ErrReclaiming
+	case dir.space.critical.Load():
+		return dir.checkSpace()
 	}
-	return dir.checkSpace()
+	return nil
 }
 
 // reclaimPollInterval is how often AwaitReclaim checks for progress.

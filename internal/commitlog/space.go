@@ -150,7 +150,7 @@ var (
 	errNoSpace    = fmt.Errorf("%w: the disk is full", protocol.ErrKafkaStorageError)
 	errDoesNotFit = fmt.Errorf("%w: the replica does not fit on the disk without shortening retention",
 		protocol.ErrKafkaStorageError)
-	// ErrReclaiming means that the disk is full, but deletion is about to free space.
+	// ErrReclaiming means that the disk is nearly full, but deletion is about to free space.
 	ErrReclaiming = fmt.Errorf("%w: waiting for disk space", protocol.ErrKafkaStorageError)
 )
 

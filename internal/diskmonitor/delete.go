@@ -38,9 +38,6 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 	for i, planned := range plan.Deletions {
 		l := s.logs[planned.Log]
 		all[i] = deletion{Deletion: planned, log: l, oldStart: int64(l.Start())}
-		if i > 0 && all[i-1].log == l {
-			all[i].oldStart = all[i-1].NewStart
-		}
 		leader := l.partition().Leader
 		byLeader[leader] = append(byLeader[leader], &all[i])
 	}
@@ -96,6 +93,7 @@ func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID
 		case results[i].Partitions[0].ErrorCode != 0:
 			d.err = protocol.Error(results[i].Partitions[0].ErrorCode)
 		default:
+			d.oldStart = max(d.oldStart, results[i].Partitions[0].PreviousStartOffset)
 			d.err = d.log.SetStart(record.Offset(d.NewStart))
 		}
 	}
@@ -137,9 +135,10 @@ func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID,
 		}
 		result := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 		for _, p := range t.Partitions {
-			err := m.deleteAsLeader(from, policy, p.PartitionIndex, record.Offset(p.Offset))
+			previous, err := m.deleteAsLeader(from, policy, p.PartitionIndex, record.Offset(p.Offset))
 			result.Partitions = append(result.Partitions, protocol.DeleteRecordsResponseDeleteRecordsPartitionResult{
 				PartitionIndex: p.PartitionIndex, LowWatermark: p.Offset, ErrorCode: protocol.CodeOf(err),
+				PreviousStartOffset: int64(previous),
 			})
 		}
 		resp.Topics = append(resp.Topics, result)
@@ -148,19 +147,24 @@ func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID,
 }
 
 // deleteAsLeader validates a deletion against the leader's metadata and configs, which may be newer
-// than the requester's, and applies it. t is nil for an unknown topic.
-func (m *Monitor) deleteAsLeader(from metadata.BrokerID, t *topicPolicy, index int32, offset record.Offset) error {
+// than the requester's, applies it, and returns the previous log start offset. t is nil
+// for an unknown topic.
+func (m *Monitor) deleteAsLeader(from metadata.BrokerID, t *topicPolicy, index int32, offset record.Offset) (
+	record.Offset, error,
+) {
 	switch {
 	case t == nil || index < 0 || int(index) >= len(t.Partitions):
-		return protocol.ErrUnknownTopicOrPartition
+		return 0, protocol.ErrUnknownTopicOrPartition
 	case !t.Partitions[index].HasReplica(from):
-		return protocol.ErrNotLeaderOrFollower
+		return 0, protocol.ErrNotLeaderOrFollower
 	case t.policy.Kept, t.policy.Protection != "" && t.rules.Percent < 0 && t.rules.TopicBytes < 0:
-		return protocol.ErrPolicyViolation
+		return 0, protocol.ErrPolicyViolation
 	}
 	p, err := m.Replicas.ByID(t.ID, index)
-	if err == nil {
-		_, err = p.DeleteRecords(offset)
+	if err != nil {
+		return 0, err
 	}
-	return err
+	previous, _ := p.Bounds()
+	_, err = p.DeleteRecords(offset)
+	return previous, err
 }

@@ -235,6 +235,8 @@ type DeleteRecordsResponseDeleteRecordsPartitionResult struct {
 	PartitionIndex int32 // v0+
 	LowWatermark   int64 // v0+
 	ErrorCode      int16 // v0+
+	// Jocko extension, used between brokers: the leader's log start offset before the request.
+	PreviousStartOffset int64 // v2+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -248,7 +250,16 @@ func (m *DeleteRecordsResponseDeleteRecordsPartitionResult) encode(e *Encoder, v
 	e.Int64(m.LowWatermark)
 	e.Int16(m.ErrorCode)
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.PreviousStartOffset != 0 {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.PreviousStartOffset != 0 {
+			at := e.beginTag(1000)
+			e.Int64(m.PreviousStartOffset)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -257,7 +268,17 @@ func (m *DeleteRecordsResponseDeleteRecordsPartitionResult) decode(d *Decoder, v
 	m.PartitionIndex = d.Int32()
 	m.LowWatermark = d.Int64()
 	m.ErrorCode = d.Int16()
+	m.PreviousStartOffset = 0
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.PreviousStartOffset = d.Int64()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -460,7 +461,8 @@ func (f *fetcher) rest(of *following, err error) {
 	before := of.pause
 	of.pause = min(max(2*of.pause, firstPause), max(f.Limits.Backoff, firstPause))
 	level := slog.LevelDebug
-	if before < f.Limits.Backoff && of.pause == f.Limits.Backoff { // once: it doesn't pass by itself
+	lacksSpace := of.noSpace || errors.Is(err, commitlog.ErrReclaiming) // logged by the disk monitor
+	if !lacksSpace && before < f.Limits.Backoff && of.pause == f.Limits.Backoff { // once: it doesn't pass by itself
 		level = slog.LevelWarn
 	}
 	f.log.Log(context.Background(), level, "a partition can't be followed now", "topic",

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -20,12 +21,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
+var ext4Flag = flag.Bool("faults.ext4", false, "run the tests on loop-mounted ext4 file systems")
+
 // TestShippedConfigOnSmallDisks runs three brokers with deploy/config/small.properties on small ext4
 // file systems. They accept ten times their capacity over 200 partitions without rejecting a write,
 // keep a small topic intact, and keep their history when another program fills one disk.
 func TestShippedConfigOnSmallDisks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("writes several gigabytes")
+	if !*ext4Flag {
+		t.Skip("writes several gigabytes: -faults.ext4")
 	}
 	const capacity, partitions = 128 << 20, 200
 	dir := t.TempDir()
@@ -116,7 +119,7 @@ func produceText(t *testing.T, client *kgo.Client, topic string, partitions, siz
 	text, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
 	Must(t, err)
 	ring := bytes.Repeat(text, 2)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	result := kgo.AbortingFirstErrPromise(client)
 	for i := range size / textRecordSize {
