@@ -143,7 +143,7 @@ var mayImport = map[string][]string{
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/outlook",
-		"internal/vfs",
+		"internal/retention", "internal/vfs",
 	},
 }
 

@@ -237,6 +237,9 @@ var firing = map[string]map[string]string{
 	"JockoDamage":            {"jocko_log_read_damage_total": "0x230 1x10"},
 	"JockoUncleanElection":   {"jocko_unclean_leader_elections_total": "1x230 2x10"},
 	"JockoQuarantinedLogs":   {`jocko_log_dir_quarantined_bytes{dir="/d"}`: "4096x240"},
+	"JockoDiskOverCeiling":   {`jocko_log_dir_over_ceiling_bytes{dir="/d"}`: "4096x240"},
+	"JockoEarlyDeletion":     {`jocko_retention_early_bytes_total{reason="pressure"}`: "0x230 4096x10"},
+	"JockoReplicasPaused":    {"jocko_replicas_paused": "1x240"},
 	"JockoPanics":            {"jocko_handler_panics_total": "0x230 1x10"},
 }
 
@@ -265,6 +268,10 @@ var healthy = map[string]string{
 	"jocko_request_memory_waiting_connections":                       "0x240",
 	"jocko_transactions_oldest_seconds":                              "30x240",
 	"jocko_log_read_damage_total":                                    "0x240",
+	`jocko_log_dir_over_ceiling_bytes{dir="/d"}`:                     "0x240",
+	`jocko_retention_early_bytes_total{reason="pressure"}`:           "0x240",
+	`jocko_retention_early_bytes_total{reason="share"}`:              "0+4096x240",
+	"jocko_replicas_paused":                                          "0x240",
 	"jocko_log_middle_damage_total":                                  "0x240",
 	"jocko_unclean_leader_elections_total":                           "1x240",
 	`jocko_log_dir_quarantined_bytes{dir="/d"}`:                      "0x240",

@@ -102,7 +102,7 @@ func describeDeletions(deletions []retention.TopicDeletions) (lines []string) {
 	for _, d := range deletions {
 		reason := "disk pressure"
 		if d.Reason == retention.Share.String() {
-			reason = "its share"
+			reason = "retention.percent or retention.topic.bytes"
 		}
 		lines = append(lines, fmt.Sprintf("Deleted early: %s of topic %s, because of %s on broker %d, between %s and %s.",
 			humanBytes(d.Bytes), d.Topic, reason, d.Broker, d.First.Format(time.RFC3339), d.Last.Format(time.RFC3339)))

@@ -351,7 +351,7 @@ func on[T any, M message[T], R protocol.Message](h func(*Broker, context.Context
 		if err := rq.decode(m); err != nil {
 			return nil, err
 		}
-		limitRepeats(m)
+		limitDuplicates(m)
 		resp := h(b, ctx, rq, m)
 		b.logChange(rq, m, resp)
 		return resp, nil

@@ -11,13 +11,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// maxRepeats is how many duplicate entries of a describe request get their own result. An entry of
+// maxDuplicates is how many duplicate entries of a describe request get their own result. An entry of
 // a few bytes can have a result of megabytes, so unlimited duplicates would exhaust the memory.
-const maxRepeats = 100
+const maxDuplicates = 100
 
-// limitRepeats removes the duplicate entries of a describe request beyond maxRepeats. Every
+// limitDuplicates removes the duplicate entries of a describe request beyond maxDuplicates. Every
 // resource in the request still gets a result.
-func limitRepeats(request protocol.Message) {
+func limitDuplicates(request protocol.Message) {
 	switch m := request.(type) {
 	case *protocol.DescribeGroupsRequest:
 		m.Groups = slices.DeleteFunc(m.Groups, newRepeatFilter[string]())
@@ -49,7 +49,7 @@ func limitRepeats(request protocol.Message) {
 	}
 }
 
-// newRepeatFilter returns a function that reports whether a key is a duplicate beyond maxRepeats.
+// newRepeatFilter returns a function that reports whether a key is a duplicate beyond maxDuplicates.
 func newRepeatFilter[K comparable]() func(K) bool {
 	seen, repeats := make(map[K]bool), 0
 	return func(key K) bool {
@@ -58,7 +58,7 @@ func newRepeatFilter[K comparable]() func(K) bool {
 			return false
 		}
 		repeats++
-		return repeats > maxRepeats
+		return repeats > maxDuplicates
 	}
 }
 

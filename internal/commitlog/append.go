@@ -51,7 +51,7 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 		return Appended{}, err
 	}
 	if opt.Origin == OriginClient { // groups commit and transactions end on the reserve
-		l.space.wanted = true
+		l.space.writeAttempted = true
 		if err := l.dir.checkSpace(); err != nil {
 			return Appended{Throttle: rejectionThrottle}, err
 		}

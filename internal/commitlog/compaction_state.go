@@ -19,7 +19,7 @@ const (
 // Replication uses it to detect stale replicas (decision 0025). The offsets are exclusive, and exceed the
 // log end offset while a follower is copying a compacted range. The zero value means nothing was removed.
 type CompactionState struct {
-	// CompactedTo bounds the records in favor of which earlier records were removed.
+	// CompactedTo is the exclusive end offset of the cleaner's offset map.
 	CompactedTo record.Offset
 	// Epoch is the leader epoch of offset CompactedTo-1.
 	Epoch record.LeaderEpoch

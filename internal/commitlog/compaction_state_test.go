@@ -35,7 +35,7 @@ func TestPurgedMarkerIsRecorded(t *testing.T) {
 	cfg.DeleteRetention = 0
 	d := openDirs(t, fs, opt)
 	l := createLog(t, d, "t", cfg)
-	l.RollAt(1)
+	l.Space().SetPolicy(LogPolicy{RollBytes: 1})
 	marker := record.Marker{ProducerID: 1}.Batch()
 	marker.SetLeaderEpoch(0)
 	if _, err := l.AppendFollower(marker); err != nil {
@@ -58,7 +58,7 @@ func TestPurgedMarkerIsRecorded(t *testing.T) {
 func TestTruncationCancelsCompaction(t *testing.T) {
 	d := openDirs(t, vfs.NewMem(), testOptions("/a"))
 	l := createLog(t, d, "t", compactConfig())
-	l.RollAt(1)
+	l.Space().SetPolicy(LogPolicy{RollBytes: 1})
 	for range 5 {
 		appendCommitted(t, l, keyedBatch(0, 0, 1, 1, 1))
 	}

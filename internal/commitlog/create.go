@@ -204,7 +204,7 @@ func (f logFolder) renameFlushLocked(kind folderKind) error {
 	if kind == folderDeleted {
 		dir.trash.addFolder(name, l.Config().FileDeleteDelay)
 		if dir.full.Load() {
-			signal(l.env.spaceWanted)
+			signal(l.env.spaceChecks)
 		}
 	} else {
 		dir.quarantined.Store(name, nil)

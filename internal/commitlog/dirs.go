@@ -137,7 +137,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	}
 	d.env = &env{
 		fs: vfs.NewPatient(fsys, opt.Logger), hurried: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
-		indexes: newIndexCache(opt.IndexCacheBytes), spaceWanted: make(chan struct{}, 1),
+		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1),
 	}
 	d.cleaner = newCleaner(d, opt.Cleaner)
 	if err := d.open(); err != nil {
@@ -403,16 +403,16 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { dir.checkpointer.run(ctx, d.opt.CheckpointInterval) })
 		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger) })
 	}
-	wg.Go(func() { d.every(ctx, d.opt.RetentionInterval, d.retain) })
-	wg.Go(func() { d.every(ctx, d.opt.ExpiryInterval, d.expireProducers) })
-	wg.Go(func() { d.every(ctx, time.Second, d.pollSpace) })
+	wg.Go(func() { every(ctx, d.opt.RetentionInterval, d.retain) })
+	wg.Go(func() { every(ctx, d.opt.ExpiryInterval, d.expireProducers) })
+	wg.Go(func() { every(ctx, time.Second, d.pollSpace) })
 	wg.Go(func() { d.runMoves(ctx) })
 	wg.Go(func() { d.cleaner.run(ctx) })
 	wg.Wait()
 	return nil
 }
 
-func (d *Dirs) every(ctx context.Context, interval time.Duration, do func(context.Context)) {
+func every(ctx context.Context, interval time.Duration, do func(context.Context)) {
 	tick := time.NewTimer(pulse.In(interval))
 	defer tick.Stop()
 	for {

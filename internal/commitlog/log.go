@@ -91,7 +91,7 @@ type env struct {
 	counters Counters
 	queues   sync.Mutex // of all flushers
 
-	spaceWanted chan struct{} // see Dirs.SpaceWanted
+	spaceChecks chan struct{} // see Dirs.SpaceChecks
 }
 
 func (e *env) nowMs() int64 { return e.now().UnixMilli() }

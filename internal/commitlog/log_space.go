@@ -13,9 +13,9 @@ type LogSpace struct {
 	log    *Log
 	policy LogPolicy
 
-	wanted      bool  // see LogUsage.Wanted
-	catchingUp  bool  // see LogUsage.CatchingUp
-	leaderBytes int64 // size of the leader's log while this replica is outside the ISR, otherwise 0
+	writeAttempted bool  // see LogUsage.WriteAttempted
+	catchingUp     bool  // see LogUsage.CatchingUp
+	leaderBytes    int64 // size of the leader's log while this replica is outside the ISR, otherwise 0
 }
 
 // Space returns the log's disk space accounting.
@@ -54,8 +54,8 @@ type LogUsage struct {
 	Overhead int64 // preallocation, and an estimate of indexes, snapshots and partial blocks
 	Lag      int64 // left to copy from the leader, if the replica is outside the ISR
 
-	Wanted     bool // a write was attempted since the previous call of Measure
-	CatchingUp bool // the replica has fetched from outside the ISR since then
+	WriteAttempted bool // a write was attempted since the previous call of Measure
+	CatchingUp     bool // the replica has fetched from outside the ISR since then
 }
 
 // segmentOverhead estimates the fixed cost of a segment with 4 KiB blocks: two indexes, a producer
@@ -67,8 +67,8 @@ func (s *LogSpace) Measure() LogUsage {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	u := LogUsage{Active: l.segments.active().size, Wanted: s.wanted, CatchingUp: s.catchingUp}
-	s.wanted, s.catchingUp = false, false
+	u := LogUsage{Active: l.segments.active().size, WriteAttempted: s.writeAttempted, CatchingUp: s.catchingUp}
+	s.writeAttempted, s.catchingUp = false, false
 	for i, seg := range l.segments {
 		var overhead int64
 		if seg.indexed && seg.size > 0 {
@@ -138,7 +138,7 @@ func (s *LogSpace) AdmitFetch(n, leaderBytes int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	dir := l.dir
-	s.wanted, s.leaderBytes = true, 0
+	s.writeAttempted, s.leaderBytes = true, 0
 	if leaderBytes > 0 {
 		size := s.liveBytesLocked()
 		s.catchingUp, s.leaderBytes = true, max(leaderBytes, size+n)
@@ -146,13 +146,13 @@ func (s *LogSpace) AdmitFetch(n, leaderBytes int64) error {
 		case c == CatchUpPaused:
 			return errDoesNotFit
 		case c == CatchUpWithinBudget && s.leaderBytes-size > dir.space.copyBudget.Load():
-			signal(l.env.spaceWanted)
+			signal(l.env.spaceChecks)
 			return errDoesNotFit
 		}
 	}
 	switch {
 	case dir.reclaiming():
-		signal(l.env.spaceWanted)
+		signal(l.env.spaceChecks)
 		return ErrReclaiming
 	case dir.space.critical.Load():
 		return dir.checkSpace()
@@ -169,9 +169,9 @@ func (s *LogSpace) AwaitReclaim(ctx context.Context) error {
 	l := s.log
 	for l.logDir().reclaiming() {
 		l.mu.Lock()
-		s.wanted = true
+		s.writeAttempted = true
 		l.mu.Unlock()
-		signal(l.env.spaceWanted)
+		signal(l.env.spaceChecks)
 		if sleep(ctx, reclaimPollInterval) != nil {
 			return ErrReclaiming
 		}

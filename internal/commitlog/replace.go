@@ -22,7 +22,7 @@ type replacement struct {
 	writers []*segmentWriter // of the new ones, by base offset; there may be none
 	folder  string
 	pins    []*handle   // files of the new ones that readers need while their names change
-	sieve   *cleanSieve // that produced the new ones, or nil
+	sieve   *cleanSieve // filter that produced the replacement segments, or nil
 }
 
 func (r *replacement) run() error {

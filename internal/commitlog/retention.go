@@ -201,8 +201,8 @@ func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err er
 }
 
 // prepareWithoutSpace prepares the removal of up to n segments when nothing can be written, and
-// returns how many may be removed. It makes only the name of the new first segment durable. The
-// producer snapshot follows with the next flush; a crash before that forgets producers whose
+// returns how many may be removed. It makes only the new first segment's directory entry durable.
+// The producer snapshot follows with the next flush; a crash before that forgets producers whose
 // records were all removed.
 func (r *removal) prepareWithoutSpace(n int) (int, error) {
 	l := r.log

@@ -109,9 +109,9 @@ func (d *Dirs) SetPolicy(path string, p DirPolicy) (atReserve, full bool) {
 	return atReserve, full
 }
 
-// SpaceWanted returns a channel that receives a value when the logs have grown by a significant
+// SpaceChecks returns a channel that receives a value when the logs have grown by a significant
 // part of a disk, or a write is waiting for space.
-func (d *Dirs) SpaceWanted() <-chan struct{} { return d.env.spaceWanted }
+func (d *Dirs) SpaceChecks() <-chan struct{} { return d.env.spaceChecks }
 
 // Reclaiming reports whether writes to any directory should call [LogSpace.AwaitReclaim] first. It
 // does not block.
@@ -171,7 +171,7 @@ func (d *logDir) checkSpace() error {
 	now := time.Now().UnixNano()
 	if last := d.polledAt.Load(); now-last >= int64(spacePollInterval) && d.polledAt.CompareAndSwap(last, now) {
 		d.measureSpace()
-		signal(d.env.spaceWanted)
+		signal(d.env.spaceChecks)
 	}
 	if d.full.Load() {
 		return errNoSpace
@@ -191,7 +191,7 @@ func (d *logDir) recordAppend(n int64) {
 	d.space.logBytes.Add(n)
 	if d.space.unmeasured.Add(n) >= d.space.interval.Load() {
 		d.measureSpace()
-		signal(d.env.spaceWanted)
+		signal(d.env.spaceChecks)
 	}
 }
 

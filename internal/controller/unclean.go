@@ -10,7 +10,7 @@ type uncleanResult struct {
 	topic     string
 	partition int32
 	leader    int32
-	// allCrashed means that every last ISR member is back from an unclean shutdown (decision 0022).
+	// allCrashed means that all members of the last known ISR restarted after an unclean shutdown (decision 0022).
 	allCrashed bool
 }
 

@@ -20,12 +20,12 @@ const checkpointFile = "jocko-disk-state.json"
 
 // checkpoint is the part of a diskState that survives restarts. See docs/format/log-dir.md.
 type checkpoint struct {
-	Settings    settings                   `json:"settings"`
-	Baseline    int64                      `json:"baseline,omitempty"`
-	Growth      map[string]int64           `json:"growth,omitempty"`
-	BoundedAt   int64                      `json:"bounded_at,omitempty"`
-	NewReplicas []string                   `json:"new_replicas,omitempty"`
-	Deletions   []retention.TopicDeletions `json:"early_deletions,omitempty"`
+	Settings            settings                   `json:"settings"`
+	Baseline            int64                      `json:"baseline,omitempty"`
+	Growth              map[string]int64           `json:"growth,omitempty"`
+	LimitAtLastDeletion int64                      `json:"limit_at_last_deletion,omitempty"`
+	NewReplicas         []string                   `json:"new_replicas,omitempty"`
+	Deletions           []retention.TopicDeletions `json:"early_deletions,omitempty"`
 }
 
 func encodeJSON(v any) []byte {
@@ -41,7 +41,7 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 	newReplicas := make(map[string]bool)
 	for _, disk := range disks {
 		d, dir := m.trackDisk(disk), disk.Dirs[0]
-		c := checkpoint{Settings: d.settings}
+		var c checkpoint
 		data, err := vfs.ReadFile(m.FS, filepath.Join(dir, checkpointFile))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -53,7 +53,7 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 			m.Logger.Warn("ignoring unreadable disk state", "dir", dir, "file", checkpointFile, "error", err)
 			continue
 		}
-		d.settings, d.model.Baseline, d.boundedAt = c.Settings, c.Baseline, c.BoundedAt
+		d.settings, d.model.Baseline, d.limitAtLastDeletion = c.Settings, c.Baseline, c.LimitAtLastDeletion
 		maps.Copy(d.growth, c.Growth)
 		for _, name := range c.NewReplicas {
 			newReplicas[name] = true
@@ -64,7 +64,7 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 	}
 	for _, l := range m.Dirs.Logs() {
 		m.logs[l] = &logState{
-			Log: l, dir: l.Dir(), usage: l.Space().Measure(), isNew: l.End() == 0 || newReplicas[l.TP().String()],
+			Log: l, dir: l.Dir(), usage: l.Space().Measure(), isNew: l.Size() == 0 || newReplicas[l.TP().String()],
 		}
 	}
 }
@@ -76,13 +76,13 @@ func (m *Monitor) saveCheckpoints() {
 	for _, disk := range m.Report().Disks {
 		dir := disk.Dirs[0]
 		d := m.disks[dir]
-		c := checkpoint{Settings: d.settings, BoundedAt: d.boundedAt, Deletions: m.listDeletions(dir)}
+		c := checkpoint{Settings: d.settings, LimitAtLastDeletion: d.limitAtLastDeletion, Deletions: m.listDeletions(dir)}
 		// Well below the ceiling these change constantly and have no effect.
 		if d.size+d.size/20 > d.model.Thresholds().Ceiling {
 			c.Baseline, c.Growth = d.model.Baseline, d.growth
 		}
 		for _, l := range m.logs {
-			if l.isNew && l.End() > 0 && slices.Contains(d.Dirs, l.dir) {
+			if l.isNew && l.Size() > 0 && slices.Contains(d.Dirs, l.dir) {
 				c.NewReplicas = append(c.NewReplicas, l.TP().String())
 			}
 		}

@@ -11,14 +11,17 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/retention"
 )
 
-// deleteTimeout bounds a DeleteRecords request to a leader.
-const deleteTimeout = 2 * time.Second
+const (
+	deleteTimeout = 2 * time.Second // of a DeleteRecords request to a leader
+	deleteBackoff = time.Second
+)
 
 // deletion is a planned deletion and its result.
 type deletion struct {
@@ -29,7 +32,7 @@ type deletion struct {
 }
 
 // applyDeletions advances the log start offsets, with one request per leader, and removes the
-// segments. The next pass retries what fails.
+// segments. A later pass retries what fails.
 func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retention.Plan) {
 	if len(plan.Deletions) == 0 {
 		return
@@ -50,12 +53,13 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 	for i := range all {
 		del, disk := &all[i], s.state.Logs[all[i].Log].Disk
 		if del.err != nil {
+			del.log.retryAt = time.Now().Add(deleteBackoff)
 			m.history.logFailure(del)
 			continue
 		}
 		d := s.disks[disk]
 		if del.Reason == retention.Pressure {
-			d.boundedAt = d.model.LogLimit()
+			d.limitAtLastDeletion = d.model.LogLimit()
 		}
 		del.log.usage.Bytes -= del.Bytes // so that it does not offset the topic's growth
 		logs = append(logs, del.log.Log)
@@ -74,10 +78,12 @@ func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID
 	req := &protocol.DeleteRecordsRequest{TimeoutMs: int32(deleteTimeout.Milliseconds())}
 	for _, d := range deletions {
 		req.Topics = append(req.Topics, protocol.DeleteRecordsRequestDeleteRecordsTopic{
-			Name: d.log.topic.Name, TopicId: d.log.topic.ID,
-			Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{
-				{PartitionIndex: d.log.TP().Partition, Offset: d.NewStart},
-			},
+			Name: d.log.topic.Name, TopicId: d.log.topic.ID, ForPressure: d.Reason == retention.Pressure,
+			RetentionMinMs: d.log.topic.policy.MinAge, RetentionMinBytes: d.log.topic.policy.MinBytes,
+			Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{
+				PartitionIndex: d.log.TP().Partition, Offset: d.NewStart,
+				LastEpoch: int32(d.log.EpochFor(record.Offset(d.NewStart - 1))),
+			}},
 		})
 	}
 	ctx, cancel := context.WithTimeout(ctx, deleteTimeout)
@@ -128,14 +134,13 @@ func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID,
 	img, resp := m.Store.Image(), &protocol.DeleteRecordsResponse{}
 	broker := m.Broker(img)
 	for _, t := range msg.(*protocol.DeleteRecordsRequest).Topics {
-		var policy *topicPolicy
-		// Earlier versions send no topic ID.
-		if found := img.Topic(t.Name); found != nil && (t.TopicId == found.ID || t.TopicId == protocol.UUID{}) {
-			policy = newTopicPolicy(img, broker, found)
-		}
+		topic, topicErr := checkDeletion(img, broker, &t)
 		result := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{Name: t.Name}
 		for _, p := range t.Partitions {
-			previous, err := m.deleteAsLeader(from, policy, p.PartitionIndex, record.Offset(p.Offset))
+			previous, err := record.Offset(0), topicErr
+			if err == nil {
+				previous, err = m.deleteAsLeader(from, topic, &p)
+			}
 			result.Partitions = append(result.Partitions, protocol.DeleteRecordsResponseDeleteRecordsPartitionResult{
 				PartitionIndex: p.PartitionIndex, LowWatermark: p.Offset, ErrorCode: protocol.CodeOf(err),
 				PreviousStartOffset: int64(previous),
@@ -146,25 +151,44 @@ func (m *Monitor) handleDeleteRecords(_ context.Context, from metadata.BrokerID,
 	return resp, nil
 }
 
-// deleteAsLeader validates a deletion against the leader's metadata and configs, which may be newer
-// than the requester's, applies it, and returns the previous log start offset. t is nil
-// for an unknown topic.
-func (m *Monitor) deleteAsLeader(from metadata.BrokerID, t *topicPolicy, index int32, offset record.Offset) (
-	record.Offset, error,
+// checkDeletion returns the topic of a deletion request. It returns POLICY_VIOLATION if the leader's
+// configs, which may be newer than the requester's, protect more. Versions that deleted records
+// for other files send no topic ID, and get UNKNOWN_TOPIC_ID.
+func checkDeletion(img *metadata.Image, broker *config.Broker, req *protocol.DeleteRecordsRequestDeleteRecordsTopic) (
+	*metadata.Topic, error,
 ) {
-	switch {
-	case t == nil || index < 0 || int(index) >= len(t.Partitions):
-		return 0, protocol.ErrUnknownTopicOrPartition
-	case !t.Partitions[index].HasReplica(from):
-		return 0, protocol.ErrNotLeaderOrFollower
-	case t.policy.Kept, t.policy.Protection != "" && t.rules.Percent < 0 && t.rules.TopicBytes < 0:
-		return 0, protocol.ErrPolicyViolation
+	topic := img.TopicByID(req.TopicId)
+	if topic == nil {
+		return nil, protocol.ErrUnknownTopicId
 	}
-	p, err := m.Replicas.ByID(t.ID, index)
+	t := newTopicPolicy(img, broker, topic)
+	allowed := t.policy.Protection == ""
+	if !req.ForPressure {
+		allowed = !t.policy.Kept && (t.rules.Percent >= 0 || t.rules.TopicBytes >= 0)
+	}
+	if !allowed || t.policy.MinAge > req.RetentionMinMs || t.policy.MinBytes > req.RetentionMinBytes {
+		return nil, protocol.ErrPolicyViolation
+	}
+	return topic, nil
+}
+
+// deleteAsLeader advances a log start offset for a replica and returns the previous one. It returns
+// FENCED_LEADER_EPOCH if the replica's log has diverged, so that its offsets mean other records.
+func (m *Monitor) deleteAsLeader(from metadata.BrokerID, t *metadata.Topic,
+	req *protocol.DeleteRecordsRequestDeleteRecordsPartition,
+) (record.Offset, error) {
+	p, err := m.Replicas.ByID(t.ID, req.PartitionIndex)
 	if err != nil {
 		return 0, err
 	}
-	previous, _ := p.Bounds()
+	log, offset := p.Log(), record.Offset(req.Offset)
+	if log == nil || int(p.Index) >= len(t.Partitions) || !t.Partitions[p.Index].HasReplica(from) {
+		return 0, protocol.ErrNotLeaderOrFollower
+	}
+	epoch, previous := log.EpochFor(offset-1), log.Start()
+	if offset > previous && int32(epoch) != req.LastEpoch {
+		return 0, protocol.ErrFencedLeaderEpoch
+	}
 	_, err = p.DeleteRecords(offset)
 	return previous, err
 }

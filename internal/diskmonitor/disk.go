@@ -1,6 +1,7 @@
 package diskmonitor
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -13,13 +14,13 @@ import (
 type diskState struct {
 	commitlog.Disk
 	model    retention.Disk
-	settings settings
-	size     int64 // bytes of the logs, overhead included
-	expired  int64 // bytes of segments below a log start offset
+	settings settings // zero before the first pass, unless restored from a checkpoint
+	size     int64    // bytes of the logs, overhead included
+	expired  int64    // bytes of segments below a log start offset
 	// growth holds each topic's net growth in bytes. It halves with every 5% of the limit written.
 	growth map[string]int64
-	// boundedAt is the log limit at the last deletion for pressure, or 0 if there was none.
-	boundedAt int64
+	// limitAtLastDeletion is the log limit at the last deletion for pressure, or 0 if there was none.
+	limitAtLastDeletion int64
 
 	measured      time.Time // zero before the first pass
 	lastDemand    time.Time
@@ -54,8 +55,7 @@ func settingsOf(broker config.Lookup) settings {
 func (m *Monitor) trackDisk(disk commitlog.Disk) *diskState {
 	d := m.disks[disk.Dirs[0]]
 	if d == nil {
-		d = &diskState{settings: settingsOf(config.Map{}), growth: make(map[string]int64)}
-		d.saved = encodeJSON(checkpoint{Settings: d.settings})
+		d = &diskState{growth: make(map[string]int64)}
 		m.disks[disk.Dirs[0]] = d
 	}
 	d.Disk = disk
@@ -66,7 +66,7 @@ func (m *Monitor) trackDisk(disk commitlog.Disk) *diskState {
 type logTotals struct {
 	bytes, expired, overhead int64
 	copied                   int64 // growth from copying existing records
-	written                  int64 // growth from new records
+	written                  int64 // growth of all but new replicas
 	growth                   map[string]int64
 	demand                   bool
 }
@@ -81,13 +81,15 @@ func (t *logTotals) add(l *logState, role retention.Role) {
 		t.copied += l.usage.Bytes
 	case role != retention.Established || justJoined:
 		t.copied += max(l.growth, 0)
-	case l.growth != 0 || l.usage.Wanted:
+	default:
+		t.demand = t.demand || l.usage.WriteAttempted
+	}
+	if role != retention.New && l.growth != 0 {
 		if t.growth == nil {
 			t.growth = make(map[string]int64)
 		}
 		t.growth[l.topic.Name] += l.growth
 		t.written += max(l.growth, 0)
-		t.demand = t.demand || l.usage.Wanted
 	}
 }
 
@@ -108,7 +110,7 @@ func (d *diskState) update(logs *logTotals, current settings) {
 	if logs.demand {
 		d.lastDemand = time.Now()
 	}
-	if current != d.settings {
+	if d.settings = cmp.Or(d.settings, current); current != d.settings {
 		d.model.ResizeBaseline(d.settings.Ceiling)
 		d.settings, d.lastDemand = current, time.Now()
 	}
@@ -164,7 +166,7 @@ func (d *diskState) underPressure() bool {
 
 // boundsRetention reports whether this disk already limited retention when it offered about as much
 // space as now. Its replicas may then continue to do so while they catch up after an outage;
-// otherwise the tightest broker could never rejoin the ISR.
+// otherwise the broker with the least space could never rejoin the ISR.
 func (d *diskState) boundsRetention() bool {
-	return d.boundedAt > 0 && d.model.Ceiling < 100 && d.model.LogLimit() >= d.boundedAt-d.boundedAt/10
+	return d.limitAtLastDeletion > 0 && d.model.Ceiling < 100 && d.model.LogLimit() >= d.limitAtLastDeletion-d.limitAtLastDeletion/10
 }

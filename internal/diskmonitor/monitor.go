@@ -98,7 +98,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 		case <-tick.C:
 			m.Pass(ctx)
 			m.saveCheckpoints()
-		case <-m.Dirs.SpaceWanted():
+		case <-m.Dirs.SpaceChecks():
 			m.Pass(ctx)
 		}
 		sleep(ctx, minPassInterval)

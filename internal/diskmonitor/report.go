@@ -61,9 +61,9 @@ func budgetOf(disks []commitlog.Disk) (bytes int64) {
 // Report returns the result of the last pass. It does not block.
 func (m *Monitor) Report() *Report { return m.report.Load() }
 
-// Crowded reports whether other files have pushed a log directory's disk to the throttle threshold.
+// ThrottledByOtherFiles reports whether other files have pushed a log directory's disk to the throttle threshold.
 // Brokers with more space should then lead its partitions.
-func (r *Report) Crowded(dir string) bool {
+func (r *Report) ThrottledByOtherFiles(dir string) bool {
 	return slices.ContainsFunc(r.Disks, func(d Disk) bool {
 		return d.Status.Cause == retention.OtherFiles && d.Status.Throttle > 0 && slices.Contains(d.Dirs, dir)
 	})

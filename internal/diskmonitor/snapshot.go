@@ -72,6 +72,8 @@ type logState struct {
 	moved  bool  // it changed its log directory since the previous snapshot
 	policy commitlog.LogPolicy
 	inISR  bool
+	// retryAt is when the log becomes deletable again after a failed deletion.
+	retryAt time.Time
 	// isNew reports whether the log started empty and has not been in the ISR since.
 	isNew bool
 }
@@ -174,11 +176,13 @@ func (m *Monitor) assignShares(s *snapshot, budget int64) {
 	}
 }
 
-// listSegments adds the deletable segments to the snapshot. A partition without a leader has none.
+// listSegments adds the deletable segments to the snapshot. A log has none while its leader is
+// missing or failing, so that the plan does not count on that space.
 func (s *snapshot) listSegments() {
+	now := time.Now()
 	for i, l := range s.logs {
-		if log := &s.state.Logs[i]; !l.topic.policy.Kept && l.partition().Leader != metadata.NoLeader {
-			log.Closed, log.TxnBytes = l.Space().ListDeletable()
+		if !l.topic.policy.Kept && l.partition().Leader != metadata.NoLeader && !now.Before(l.retryAt) {
+			s.state.Logs[i].Closed, s.state.Logs[i].TxnBytes = l.Space().ListDeletable()
 		}
 	}
 }

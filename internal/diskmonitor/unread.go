@@ -27,7 +27,7 @@ func (m *Monitor) trackUnreadOffsets(ctx context.Context) {
 			return
 		case <-m.history.added:
 		}
-		req, entries := m.history.takeUnchecked()
+		req, entries := m.history.drainUncheckedRanges()
 		var wg sync.WaitGroup
 		for b := range m.Store.Image().Brokers() {
 			if !b.Fenced && len(entries) > 0 {
@@ -39,8 +39,8 @@ func (m *Monitor) trackUnreadOffsets(ctx context.Context) {
 	}
 }
 
-// takeUnchecked returns a request for the unchecked ranges, and the entry that each belongs to.
-func (h *history) takeUnchecked() (req *protocol.CountUnreadOffsetsRequest, entries []*historyEntry) {
+// drainUncheckedRanges returns a request for the unchecked ranges, and the entry that each belongs to.
+func (h *history) drainUncheckedRanges() (req *protocol.CountUnreadOffsetsRequest, entries []*historyEntry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	req = &protocol.CountUnreadOffsetsRequest{}

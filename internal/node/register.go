@@ -120,7 +120,7 @@ func spaceOf(n *Node) controller.Space {
 	report := n.disks.Report()
 	s := controller.Space{LogBytes: report.Budget, DiskID: report.DiskID}
 	for _, d := range n.dirs.Rooms() {
-		if (d.Full || report.Crowded(d.Path)) && d.Err == nil && d.ID != (protocol.UUID{}) {
+		if (d.Full || report.ThrottledByOtherFiles(d.Path)) && d.Err == nil && d.ID != (protocol.UUID{}) {
 			s.Full = append(s.Full, d.ID)
 		}
 	}

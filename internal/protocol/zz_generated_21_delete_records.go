@@ -63,8 +63,12 @@ func (m *DeleteRecordsRequest) decode(d *Decoder, version int16) {
 type DeleteRecordsRequestDeleteRecordsTopic struct {
 	Name       string                                       // v0+
 	Partitions []DeleteRecordsRequestDeleteRecordsPartition // v0+
-	// Jocko extension, used between brokers: protects a recreated topic from a delayed request.
-	TopicId UUID // v2+, tag 1000
+	TopicId    UUID                                         // v2+, tag 1000
+	// True for disk pressure, false for the topic's share.
+	ForPressure bool // v2+, tag 1001
+	// The minimums that the requester observed.
+	RetentionMinMs    int64 // v2+, tag 1002
+	RetentionMinBytes int64 // v2+, tag 1003
 }
 
 // Default sets every field to Kafka's default.
@@ -84,10 +88,34 @@ func (m *DeleteRecordsRequestDeleteRecordsTopic) encode(e *Encoder, version int1
 		if m.TopicId != (UUID{}) {
 			tags++
 		}
+		if m.ForPressure {
+			tags++
+		}
+		if m.RetentionMinMs != 0 {
+			tags++
+		}
+		if m.RetentionMinBytes != 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.TopicId != (UUID{}) {
 			at := e.beginTag(1000)
 			e.UUID(m.TopicId)
+			e.endTag(at)
+		}
+		if m.ForPressure {
+			at := e.beginTag(1001)
+			e.Bool(m.ForPressure)
+			e.endTag(at)
+		}
+		if m.RetentionMinMs != 0 {
+			at := e.beginTag(1002)
+			e.Int64(m.RetentionMinMs)
+			e.endTag(at)
+		}
+		if m.RetentionMinBytes != 0 {
+			at := e.beginTag(1003)
+			e.Int64(m.RetentionMinBytes)
 			e.endTag(at)
 		}
 	}
@@ -98,12 +126,21 @@ func (m *DeleteRecordsRequestDeleteRecordsTopic) decode(d *Decoder, version int1
 	m.Name = d.string(flex, m.Name)
 	m.Partitions = decodeStructs(d, m.Partitions, d.arrayLen(flex, false, 12), version)
 	m.TopicId = UUID{}
+	m.ForPressure = false
+	m.RetentionMinMs = 0
+	m.RetentionMinBytes = 0
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
 			switch {
 			case tag == 1000:
 				m.TopicId = d.UUID()
+			case tag == 1001:
+				m.ForPressure = d.Bool()
+			case tag == 1002:
+				m.RetentionMinMs = d.Int64()
+			case tag == 1003:
+				m.RetentionMinBytes = d.Int64()
 			default:
 				d.skipRest()
 			}
@@ -116,6 +153,9 @@ func (m *DeleteRecordsRequestDeleteRecordsTopic) decode(d *Decoder, version int1
 type DeleteRecordsRequestDeleteRecordsPartition struct {
 	PartitionIndex int32 // v0+
 	Offset         int64 // v0+
+	// The tagged fields are Jocko extensions for early deletion, used between brokers.
+	// The leader epoch of the record before Offset in the requester's log.
+	LastEpoch int32 // v2+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -128,7 +168,16 @@ func (m *DeleteRecordsRequestDeleteRecordsPartition) encode(e *Encoder, version 
 	e.Int32(m.PartitionIndex)
 	e.Int64(m.Offset)
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.LastEpoch != 0 {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.LastEpoch != 0 {
+			at := e.beginTag(1000)
+			e.Int32(m.LastEpoch)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -136,8 +185,18 @@ func (m *DeleteRecordsRequestDeleteRecordsPartition) decode(d *Decoder, version 
 	flex := version >= 2
 	m.PartitionIndex = d.Int32()
 	m.Offset = d.Int64()
+	m.LastEpoch = 0
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1000:
+				m.LastEpoch = d.Int32()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 

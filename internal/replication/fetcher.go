@@ -364,12 +364,12 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	}
 	fetched := replica.Fetched{
 		HighWatermark: record.Offset(a.HighWatermark), LogStart: record.Offset(a.LogStartOffset),
+		Compaction: compactionOf(a),
 	}
 	if err := of.checkSpace(a); err != nil {
 		f.rest(of, cmp.Or(p.AppendAsFollower(epoch, fetched), err)) // applies only the offsets
 		return
 	}
-	fetched.Compaction = compactionOf(a)
 	if len(a.Records) > 0 {
 		fetched.Records, fetched.Frame = a.Records[0].Bytes, frame
 		p.Traffic.ReplicaBytesIn.Add(len(fetched.Records))
@@ -461,7 +461,7 @@ func (f *fetcher) rest(of *following, err error) {
 	before := of.pause
 	of.pause = min(max(2*of.pause, firstPause), max(f.Limits.Backoff, firstPause))
 	level := slog.LevelDebug
-	lacksSpace := of.noSpace || errors.Is(err, commitlog.ErrReclaiming) // logged by the disk monitor
+	lacksSpace := of.noSpace || errors.Is(err, commitlog.ErrReclaiming)           // logged by the disk monitor
 	if !lacksSpace && before < f.Limits.Backoff && of.pause == f.Limits.Backoff { // once: it doesn't pass by itself
 		level = slog.LevelWarn
 	}

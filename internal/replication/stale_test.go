@@ -41,7 +41,7 @@ func newCompacted(t *testing.T) (w *world, leader *broker, followers []metadata.
 // put commits each "key=value", or tombstone "key", in a segment of its own.
 func (b *broker) put(entries ...string) {
 	b.Helper()
-	b.replica().Log().RollAt(1)
+	b.replica().Log().Space().SetPolicy(commitlog.LogPolicy{RollBytes: 1})
 	for _, e := range entries {
 		var value []byte
 		key, text, ok := strings.Cut(e, "=")

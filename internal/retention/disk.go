@@ -58,7 +58,7 @@ func (d *Disk) LogLimit() int64 { return max(d.Thresholds().Ceiling, d.Baseline)
 // catching up.
 //
 // The baseline follows the logs up to the ceiling and stays there when other files lower the
-// ceiling. It follows shrinking logs at a distance of 5%: when several brokers delete at once they
+// ceiling. It is capped at 105% of the current size, not 100%: when several brokers delete at once they
 // overshoot, and that must not lower the baseline step by step.
 func (d *Disk) UpdateBaseline(previous *Disk, size, copied int64) {
 	now := d.Thresholds()

@@ -104,7 +104,7 @@ func (p *planner) deleteForPressure(disk int) {
 
 // queueTopics returns the unprotected topics on a disk, largest first, with their floors.
 //
-// No topic is reduced below 1/16 of an equal part of the disk. A topic that does not cause the
+// No topic is reduced below the log limit / (16 * topic count). A topic that does not cause the
 // pressure is not reduced below the size of the one that does, even if that one is protected.
 func (p *planner) queueTopics(d *Disk, usage *diskUsage) *priorityQueue[*topicUsage] {
 	fastest, isHeavyWriter := d.heavyWriters()

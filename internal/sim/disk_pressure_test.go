@@ -76,6 +76,25 @@ func TestOtherFilesNeverShrinkLogs(t *testing.T) {
 	})
 }
 
+// TestLostDiskStateDeletesNothing also covers the first start after an upgrade.
+func TestLostDiskStateDeletesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := config.Map{"log.retention.disk.usage.percent": "50"}
+		f := startFlood(t, 64<<20, cfg)
+		defer func() { f.stop() }()
+		f.create("t", 1, map[string]string{})
+		Must(t, f.writeMB(tp0, 20))
+		FillDisk(t, f.m, 6<<20)
+		time.Sleep(time.Minute)
+		Must(t, f.m.Remove("/data/jocko-disk-state.json"))
+		f.restart(f.m, cfg)
+		time.Sleep(time.Minute)
+		if n := f.check(tp0); n != 2000 {
+			t.Errorf("%d of 2000 records are left", n)
+		}
+	})
+}
+
 func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 	for name, release := range map[string]func(*flood) error{
 		"delete topic":      func(f *flood) error { return f.c.DeleteTopic("flood") },
