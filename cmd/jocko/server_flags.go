@@ -30,7 +30,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	flags.Var(&f.port, "port", "Kafka listener on 127.0.0.1 at port `N`; 0 is any free one")
 	flags.Var(&f.data, "data", "keep the data in `DIR`")
 	flags.StringArrayVar(&f.join, "join", nil,
-		"join the cluster of the node at `HOST[:PORT]`, 7946 without a port; may be repeated")
+		"join the cluster of the node at `HOST[:PORT]` (default ports: own Serf port, 7946); may be repeated")
 	flags.Var(&f.expect, "bootstrap-expect",
 		"begin a new cluster as soon as `N` nodes see each other")
 	flags.Var(&f.logFormat, "log-format", "log lines of `text` or json")

@@ -38,7 +38,7 @@ var (
 	})}
 	InterBrokerListenerName = Text{declare(Brokers, Key{
 		Name: "inter.broker.listener.name", Type: TypeString, Null: true, Importance: Medium,
-		Doc: "Listener that brokers reach each other on.",
+		Doc: "Listener from which the defaults of cluster.listener and cluster.advertised.host are derived. Without it: the listener named PLAINTEXT, or else the first.",
 	})}
 	ListenerSecurityProtocolMap = Text{declare(Brokers, Key{
 		Name: "listener.security.protocol.map", Type: TypeString,

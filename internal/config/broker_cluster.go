@@ -12,11 +12,11 @@ import (
 var (
 	ClusterListener = Text{declare(Brokers, Key{
 		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "Address, host:port, on which the nodes of a cluster reach each other. Without it: the host of the first listener, and the port after its own (9093).",
+		Doc: "Address, host:port, on which the nodes of a cluster reach each other. Without it: the host of the inter-broker listener, and the next port that no client listener uses (9093).",
 	})}
 	ClusterAdvertisedHost = Text{declare(Brokers, Key{
 		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "Host name or address at which other nodes reach this one. Without it: the host of cluster.listener, or, where that is all interfaces, the host that clients are told.",
+		Doc: "Host name or address at which other nodes reach this one. Without it: the host of cluster.listener, or, where that is all interfaces, the advertised host of the inter-broker listener.",
 	})}
 	SerfListener = Text{declare(Brokers, Key{
 		Name: "serf.listener", Type: TypeString, Null: true, Importance: Medium, Ours: true,
@@ -24,7 +24,7 @@ var (
 	})}
 	ClusterJoin = List{declare(Brokers, Key{
 		Name: "cluster.join", Type: TypeList, Importance: High, Ours: true,
-		Doc: "Nodes of the cluster to join, host or host:port of their serf.listener (7946). One that answers is enough. A name may have several addresses. All nodes can have the same list. Also --join.",
+		Doc: "Nodes of the cluster to join, host or host:port of their serf.listener. Without a port, both 7946 and the port of this node's serf.listener are tried. One that answers is enough. A name may have several addresses. All nodes can have the same list. Also --join.",
 	})}
 	ClusterBootstrapExpect = Int{declare(Brokers, Key{
 		Name: "cluster.bootstrap.expect", Type: TypeInt, Default: "1", Rule: between(1, 100),
@@ -57,7 +57,7 @@ var (
 type Cluster struct {
 	Listen     Endpoint // of the cluster listener; its Name is empty
 	Gossip     Endpoint // of Serf; likewise
-	Advertised string   // host that other nodes are told, "": the one that clients are told
+	Advertised string   // host that other nodes are told, "": that of the inter-broker listener
 	Join       []string
 	// Expect is how many nodes begin a cluster together; 0: this one only joins.
 	Expect int
@@ -85,12 +85,18 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 		}
 	}
 	var err error
-	first := clients.Listen[0]
-	if c.Listen, err = address(l, ClusterListener, first, 1); err != nil {
+	inter := clients.Listen[clients.InterBrokerIndex()]
+	if c.Listen, err = address(l, ClusterListener, inter, 1); err != nil {
 		return nil, err
 	}
 	if c.Gossip, err = address(l, SerfListener, c.Listen, -1147); err != nil {
 		return nil, err
+	}
+	if ClusterListener.In(l) == "" {
+		c.Listen.Port = nextUnusedPort(c.Listen.Port, append(slices.Clip(clients.Listen), c.Gossip))
+	}
+	if SerfListener.In(l) == "" {
+		c.Gossip.Port = nextUnusedPort(c.Gossip.Port, append(slices.Clip(clients.Listen), c.Listen))
 	}
 	if c.Advertised == "" {
 		c.Advertised = c.Listen.Host
@@ -115,6 +121,15 @@ func address(l Lookup, key Text, beside Endpoint, by int) (Endpoint, error) {
 		return Endpoint{}, &Error{Key: key.Name, Value: value, Reason: "Want host:port"}
 	}
 	return everywhere(Endpoint{Host: host, Port: int(n)}), nil
+}
+
+// nextUnusedPort returns the lowest port at or above port that none of the listeners uses. It returns 0
+// (any free port) if port is 0 or there is no such port.
+func nextUnusedPort(port int, listeners []Endpoint) int {
+	for port != 0 && slices.ContainsFunc(listeners, func(e Endpoint) bool { return e.Port == port }) {
+		port = (port + 1) % (1 << 16)
+	}
+	return port
 }
 
 func isPort(s string) bool {

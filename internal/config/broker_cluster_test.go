@@ -26,3 +26,30 @@ func TestClusterAddresses(t *testing.T) {
 		}
 	}
 }
+
+func TestClusterAddressesFollowInterBrokerListener(t *testing.T) {
+	for listeners, want := range map[string]string{
+		"IN://:19092,OUT://:9092":                 ":19093 :17946",
+		"OUT://:9092,IN://:19092":                 ":19093 :17946",
+		"OUT://localhost:9092,IN://10.0.0.1:9093": "10.0.0.1:9094 10.0.0.1:7947",
+		"IN://:9092,OUT://:9093":                  ":9094 :7946",
+		"IN://:9092,OUT://:7946":                  ":9093 :7947",
+		"OUT://:0,IN://[::1]:0":                   "[::1]:0 [::1]:0",
+	} {
+		l := Map{
+			"listeners": listeners, "listener.security.protocol.map": "IN:PLAINTEXT,OUT:PLAINTEXT",
+			"inter.broker.listener.name": "IN", "cluster.join": "seed", "cluster.secret": "secret",
+		}
+		endpoints, err := ParseEndpoints(l)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := ParseCluster(l, endpoints)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.Listen.Addr() + " " + c.Gossip.Addr(); got != want {
+			t.Errorf("%s: got %s, want %s", listeners, got, want)
+		}
+	}
+}

@@ -30,6 +30,12 @@ type Endpoints struct {
 	InterBroker string
 }
 
+// InterBrokerIndex returns the index of the inter-broker listener in Listen and Advertised, or 0 if
+// InterBroker is unset.
+func (e *Endpoints) InterBrokerIndex() int {
+	return max(0, slices.IndexFunc(e.Listen, func(l Endpoint) bool { return l.Name == e.InterBroker }))
+}
+
 // plaintext is the only security protocol of this version.
 const plaintext = "PLAINTEXT"
 

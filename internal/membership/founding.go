@@ -102,7 +102,12 @@ func (m *Membership) askMembers(ctx context.Context, p *promise, question int8) 
 			continue
 		}
 		all.Go(func() {
-			if _, err := m.question(ctx, member.Address, request); err != nil {
+			who, err := m.question(ctx, member.Address, request)
+			if err == nil && who != member.Directory {
+				err = errors.New("a different node responded: each node must advertise its own address " +
+					"(inter.broker.listener.name, cluster.advertised.host)")
+			}
+			if err != nil {
 				errs[i] = fmt.Errorf("the node at %s: %w", member.Address, err)
 			}
 		})

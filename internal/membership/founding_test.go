@@ -35,6 +35,21 @@ func TestFiveNodesExpectThree(t *testing.T) {
 	})
 }
 
+// TestSharedAddressPreventsBootstrap: a founder that reaches itself at its peers' address has no promise from them.
+func TestSharedAddressPreventsBootstrap(t *testing.T) {
+	inWorld(t, 1, func(w *world) {
+		for n := range 3 {
+			m := w.add(n+1, 3)
+			w.change(func() { m.self.Address = "localhost:9093" })
+			m.start()
+		}
+		time.Sleep(10 * time.Second)
+		if log := w.machines[0].log(); len(w.clusters) != 0 || !strings.Contains(log, "its own address") {
+			t.Errorf("%d clusters; log:\n%s", len(w.clusters), log)
+		}
+	})
+}
+
 // TestTwoFounders: nodes 1 and 2 don't see each other, and both want node 3 and 4.
 func TestTwoFounders(t *testing.T) {
 	inWorld(t, 1, func(w *world) {

@@ -112,7 +112,7 @@ func (p *peers) open(parts *parts, directory protocol.UUID) error {
 		if err != nil {
 			return err
 		}
-		host = advertised[0].Host
+		host = advertised[p.n.endpoints.InterBrokerIndex()].Host
 	}
 	_, port, err := net.SplitHostPort(p.listener.Addr().String())
 	if err != nil {
@@ -218,7 +218,7 @@ func (p *peers) startMembership(parts *parts) error {
 	if err != nil {
 		return err
 	}
-	ip := p.resolve(host)
+	ip := serf.AdvertiseIP(host, p.gossip, p.n.env.Logger)
 	p.serf, err = serf.Start(serf.Options{
 		Transport: p.gossip, AdvertiseIP: ip, Key: serf.Key(p.secret),
 		Join: p.conf.Join,
@@ -259,21 +259,6 @@ func (p *peers) bootstrapDelay(ip net.IP) time.Duration {
 		return 0
 	}
 	return membership.BootstrapDelay
-}
-
-// resolve returns the address that a host name has, nil where the name says nothing: gossip then
-// takes the address of its listener.
-func (p *peers) resolve(host string) net.IP {
-	if ip := net.ParseIP(host); ip != nil {
-		return ip
-	}
-	addr, err := net.ResolveIPAddr("ip", host)
-	if err != nil {
-		p.n.env.Logger.Warn("the host that other nodes are told has no address here", "host", host,
-			"error", err)
-		return nil
-	}
-	return addr.IP
 }
 
 // startSession keeps the broker registered, from its first registration on, and returns when the

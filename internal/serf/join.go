@@ -31,14 +31,14 @@ func (s *Serf) join(ctx context.Context) {
 		s.mu.Unlock()
 		known := s.reached()
 		if requested != nil {
-			known = map[string]bool{s.Addr(): true} // a seed that seems alive may have been replaced
+			known = nil // a seed that seems alive may have been replaced
 		}
 		for _, address := range s.opt.Join {
 			if ctx.Err() != nil {
 				return
 			}
-			if !known[withPort(address)] {
-				s.joinOne(address, told)
+			if targets := joinTargets(address, s.Addr(), known); len(targets) > 0 {
+				s.joinOne(address, targets, told)
 			}
 		}
 		if requested != nil {
@@ -84,8 +84,8 @@ func (s *Serf) reached() map[string]bool {
 }
 
 // joinOne tries all addresses that a name has. A failure is logged once, until it works again.
-func (s *Serf) joinOne(address string, told map[string]bool) {
-	_, err := s.serf.Join([]string{withPort(address)}, true)
+func (s *Serf) joinOne(address string, targets []string, told map[string]bool) {
+	_, err := s.serf.Join(targets, true)
 	switch {
 	case err == nil && told[address]:
 		s.opt.Log.Info("a node to join answers", "address", address)
@@ -104,12 +104,23 @@ func (s *Serf) others() int {
 	return len(alive)
 }
 
-// withPort adds the port that an address lacks.
-func withPort(address string) string {
-	if _, _, err := net.SplitHostPort(address); err == nil {
-		return address
+// joinTargets returns the host:port addresses to contact for a seed, or none if it is a live peer already.
+// A seed without a port is tried on DefaultPort (several nodes on one host) and on the port of self, this
+// node's gossip address (identically configured hosts).
+func joinTargets(seed, self string, alive map[string]bool) []string {
+	targets := []string{seed}
+	if _, _, err := net.SplitHostPort(seed); err != nil {
+		host := strings.Trim(seed, "[]")
+		_, port, _ := net.SplitHostPort(self) // always host:port
+		targets = slices.Compact([]string{
+			net.JoinHostPort(host, port), net.JoinHostPort(host, strconv.Itoa(DefaultPort)),
+		})
 	}
-	return net.JoinHostPort(address, strconv.Itoa(DefaultPort))
+	targets = slices.DeleteFunc(targets, func(t string) bool { return t == self })
+	if slices.ContainsFunc(targets, func(t string) bool { return alive[t] }) {
+		return nil
+	}
+	return targets
 }
 
 // reason is why an address can't be joined, in one line.

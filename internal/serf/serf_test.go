@@ -227,3 +227,20 @@ func TestLinesOfTheLibraries(t *testing.T) {
 		}
 	})
 }
+
+func TestJoinTargets(t *testing.T) {
+	for _, c := range []struct{ seed, self, want string }{
+		{"a", "10.0.0.1:7946", "a:7946"},
+		{"a", "10.0.0.1:17946", "a:17946 a:7946"},
+		{"a:1", "10.0.0.1:17946", "a:1"},
+		{"[::2]", "[::1]:7946", "[::2]:7946"},
+		{"::2", "[::1]:7946", "[::2]:7946"},
+		{"127.0.0.1", "127.0.0.1:8046", "127.0.0.1:7946"},
+		{"10.0.0.2", "10.0.0.1:17946", ""},
+	} {
+		alive := map[string]bool{c.self: true, "10.0.0.2:17946": true}
+		if got := strings.Join(joinTargets(c.seed, c.self, alive), " "); got != c.want {
+			t.Errorf("seed %s from %s: got %q, want %q", c.seed, c.self, got, c.want)
+		}
+	}
+}
