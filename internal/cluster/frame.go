@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -18,15 +19,10 @@ const (
 	sendPiece  = 64 << 10 // what is read of a file at a time
 	maxRecord  = 16 << 10 // the most that TLS encrypts at a time
 
-	// A frame has transferTime to pass, and a second more for each slowest bytes.
-	transferTime = 10 * time.Second
-	slowest      = 1 << 20
+	// maxFetchFrame replaces Limits.FrameBytes for Fetch responses. The request bounds their size, except
+	// that the first batch is always returned whole (KIP-74), whatever limits applied when it was written.
+	maxFetchFrame = math.MaxInt32
 )
-
-// transfer is how long a frame of n bytes may take.
-func transfer(n int64) time.Duration {
-	return transferTime + time.Duration(n/slowest)*time.Second
-}
 
 // readSize reads the length that a frame begins with. An error of io.EOF says that the other side
 // closed the connection between two frames.
@@ -71,7 +67,7 @@ func send(ctx context.Context, conn *tls.Conn, e *protocol.Encoder) error {
 	defer e.Put()
 	size := e.Size() - 4
 	e.PatchInt32(0, int32(size))
-	_ = conn.SetWriteDeadline(time.Now().Add(transfer(size))) // an error shows at the write
+	_ = conn.SetWriteDeadline(time.Now().Add(stallTimeout)) // an error shows at the write
 	ranges := e.Ranges()
 	defer protocol.Records(ranges).Unpin()
 	if size < maxRecord {

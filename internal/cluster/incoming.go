@@ -107,8 +107,7 @@ func (in *incoming) next() (frame []byte, release func(), err error) {
 			p.memory.Release(claim)
 		}
 	}
-	_ = in.conn.SetReadDeadline(time.Now().Add(transfer(int64(n)))) // an error shows at the read
-	if frame, err = readBody(in.conn, n); err != nil {
+	if frame, err = readBody(stallReader{in.conn}, n); err != nil {
 		release()
 		return nil, nil, err
 	}
@@ -215,7 +214,11 @@ func (in *incoming) encodeResponse(e *protocol.Encoder, head *protocol.AnswerHea
 	}()
 	head.Encode(e)
 	resp.Encode(e, h.Version)
-	if e.Size() > int64(in.plane.limits.FrameBytes) {
+	limit := in.plane.limits.FrameBytes
+	if h.Key == protocol.Fetch {
+		limit = maxFetchFrame
+	}
+	if e.Size() > int64(limit) {
 		return protocol.Refuse(protocol.ErrMessageTooLarge, "the response is too large")
 	}
 	return nil

@@ -208,14 +208,21 @@ func (l *link) forget(o *outgoing) {
 func (p *Plane) callLink(ctx context.Context, l *link, to metadata.BrokerID,
 	request protocol.Message,
 ) (Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, p.limits.CallTimeout)
-	defer cancel()
+	tracker, _ := ctx.Value(progressKey{}).(*progress)
+	if tracker == nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, p.limits.CallTimeout)
+		defer cancel()
+	}
 	p.stats.Calls.Inc()
 	p.stats.InFlight.Add(1)
 	defer p.stats.InFlight.Add(-1)
 	conn, err := l.get(ctx)
 	var answer Answer
 	if err == nil {
+		if tracker != nil {
+			tracker.conn.Store(conn)
+		}
 		answer, err = conn.ask(ctx, to, request)
 	}
 	switch {

@@ -36,7 +36,7 @@ type Limits struct {
 	Handshakes int
 	// HandshakeTimeout is for a connection to be made, handshake included; default 5 s.
 	HandshakeTimeout time.Duration
-	FrameBytes       int32 // the largest request or response; default 100 MiB
+	FrameBytes       int32 // the largest request or response, except Fetch responses; default 100 MiB
 	// InFlightBytes bounds the memory of large requests that are read and not yet answered; default
 	// 256 MiB. Requests of up to 64 KiB never wait for it.
 	InFlightBytes int64

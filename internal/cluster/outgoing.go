@@ -39,6 +39,9 @@ type outgoing struct {
 	link     *link
 	heard    atomic.Uint64 // counts what comes
 
+	opened       time.Time
+	lastTransfer atomic.Int64 // when part of a large response last arrived, in nanoseconds since opened
+
 	mu      sync.Mutex
 	pending map[int32]*call // by correlation id; nil when the connection has ended
 	last    int32           // correlation id
@@ -69,7 +72,7 @@ func (l *link) open() (*outgoing, error) {
 	}
 	conn.NetConn().(*wire).readAhead()
 	return &outgoing{
-		plane: p, link: l, conn: conn, versions: versions,
+		plane: p, link: l, conn: conn, versions: versions, opened: time.Now(),
 		pending: make(map[int32]*call),
 		slots:   make(chan struct{}, p.limits.Requests),
 		queue:   make(chan *call, p.limits.Requests+urgentRequests),
@@ -117,13 +120,21 @@ func (o *outgoing) Read(b []byte) (int, error) {
 }
 
 func (o *outgoing) read() error {
+	limit := o.plane.limits.FrameBytes
+	if o.link.way.bulk {
+		limit = maxFetchFrame
+	}
 	for {
-		n, err := readSize(o, o.plane.limits.FrameBytes)
+		n, err := readSize(o, limit)
 		if err != nil {
 			return err
 		}
 		frame := protocol.GetFrame(n) // at once: this node has asked for it
-		if _, err := io.ReadFull(o, frame.Bytes()); err != nil {
+		var body io.Reader = o
+		if n > maxRecord { // keepalive responses are not progress
+			body = transferReader{o}
+		}
+		if _, err := io.ReadFull(body, frame.Bytes()); err != nil {
 			return fmt.Errorf("within a frame: %w", err)
 		}
 		id := int32(binary.BigEndian.Uint32(frame.Bytes()))

@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"bufio"
+	"errors"
 	"net"
+	"os"
 	"sync"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -49,13 +52,19 @@ func (w *wire) flush() error {
 	return err
 }
 
+// flushLocked writes the buffered bytes. It times out only if none is accepted for stallTimeout.
 func (w *wire) flushLocked() error {
-	if w.n == 0 {
-		return nil
-	}
-	_, err := w.Conn.Write(w.out.Bytes()[:w.n])
+	b := w.out.Bytes()[:w.n]
 	w.n = 0
-	return err
+	for len(b) > 0 {
+		_ = w.SetWriteDeadline(time.Now().Add(stallTimeout)) // Write reports a closed connection
+		n, err := w.Conn.Write(b)
+		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
+			return err
+		}
+		b = b[n:]
+	}
+	return nil
 }
 
 func (w *wire) Write(b []byte) (int, error) {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net"
 	"testing"
+	"time"
 )
 
 // calls notes what a connection is asked to write.
@@ -18,6 +19,8 @@ func (c *calls) Write(b []byte) (int, error) {
 	c.n++
 	return len(b), nil
 }
+
+func (c *calls) SetWriteDeadline(time.Time) error { return nil }
 
 func TestAWireWritesManyRecordsAtOnce(t *testing.T) {
 	var want []byte

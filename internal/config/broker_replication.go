@@ -40,7 +40,7 @@ var (
 	ReplicaFetchResponseMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "replica.fetch.response.max.bytes", Type: TypeInt, Default: "10485760",
 		Rule: atLeast(0), Importance: Medium,
-		Doc: "Bytes that a follower asks for at a time, of all partitions that a broker leads.",
+		Doc: "Maximum bytes of records in one fetch response to a follower; at most 64 MiB is used. A larger first batch is still returned.",
 	})}
 	FollowerReplicationThrottledRate = Bytes{declare(Brokers, Key{
 		Name: "follower.replication.throttled.rate", Internal: true, Type: TypeLong,

@@ -60,7 +60,7 @@ func (e Env) withDefaults() Env {
 		e.Listen = net.Listen
 	}
 	if e.Dial == nil {
-		e.Dial = new(net.Dialer).DialContext
+		e.Dial = (&cluster.Dialer{LookupHost: net.LookupHost, DialIP: new(net.Dialer).DialContext}).Dial
 	}
 	if e.Calls == nil {
 		e.Calls = func(plane cluster.Caller) cluster.Caller { return plane }

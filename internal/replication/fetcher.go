@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -22,7 +23,7 @@ import (
 // firstPause is the rest after the first error; it grows to Limits.Backoff.
 const firstPause = 20 * time.Millisecond
 
-// patience is how much longer than the leader may wait a fetch may take.
+// patience is how long a fetch may go without progress, in addition to its MaxWaitMs.
 const patience = 10 * time.Second
 
 // quietest bounds how long an idle leader waits: for Limits.Wait, and then twice as long each time.
@@ -184,7 +185,7 @@ func (f *fetcher) send(ctx context.Context) {
 	m.ReplicaState = protocol.FetchRequestReplicaState{
 		ReplicaId: int32(f.Store.Self()), ReplicaEpoch: f.Epoch(),
 	}
-	m.MaxBytes = f.Limits.Bytes
+	m.MaxBytes = clampResponseBytes(f.Limits.Bytes)
 	f.report(m)
 	if f.poll != nil && len(m.Topics) == 0 {
 		return
@@ -239,7 +240,7 @@ func (f *fetcher) report(m *protocol.FetchRequest) {
 
 // call sends a fetch.
 func (f *fetcher) call(ctx context.Context, m *protocol.FetchRequest) *call {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+patience)
+	ctx, cancel := cluster.WithProgressTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+patience)
 	c := &call{session: f.session, cancel: cancel, done: make(chan struct{})}
 	f.tasks.Go(func() {
 		defer close(c.done)

@@ -17,6 +17,14 @@ import (
 // records that come next.
 const newsDelay = 5 * time.Millisecond
 
+// maxResponseBytes caps the records in a response, except for its first batch. The follower buffers the
+// whole response, and older nodes reject frames above 100 MiB.
+const maxResponseBytes = 64 << 20
+
+// clampResponseBytes returns the effective MaxBytes of a fetch. A limit of 0 still admits one batch (KIP-74).
+// Leader and follower both apply it, because either may be the older node.
+func clampResponseBytes(n int32) int32 { return min(max(n, 1), maxResponseBytes) }
+
 // sessions are the followers that fetch from this broker: one session each.
 type sessions struct {
 	mu       sync.Mutex
@@ -224,7 +232,7 @@ func (s *session) wait(ctx context.Context, r *Replication, m *protocol.FetchReq
 	if s.by == nil {
 		return false
 	}
-	a := &answer{Replication: r, session: s, out: resp, room: int(m.MaxBytes)}
+	a := &answer{Replication: r, session: s, out: resp, room: int(clampResponseBytes(m.MaxBytes))}
 	end := time.NewTimer(time.Duration(m.MaxWaitMs) * time.Millisecond)
 	defer end.Stop()
 	for {

@@ -137,3 +137,19 @@ func TestAPartitionComesBack(t *testing.T) {
 		ask(1)
 	})
 }
+
+// TestZeroMaxBytes: replica.fetch.response.max.bytes=0 is valid and must not stall the follower.
+func TestZeroMaxBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		w.calm.Store(true)
+		b := w.start(1, vfs.NewMem())
+		time.Sleep(time.Second)
+		m := fetch(metadata.TopicID{1}, 1, 0, 7, 0, 10)
+		m.MaxBytes = 0
+		resp, err := b.handlers[protocol.Fetch](t.Context(), 2, m)
+		if err != nil || len(resp.(*protocol.FetchResponse).Responses) != 1 {
+			t.Errorf("got %+v, %v; want a response for the partition", resp, err)
+		}
+	})
+}
