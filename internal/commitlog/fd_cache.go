@@ -59,7 +59,19 @@ func (h *handle) Unpin() {
 	}
 	if n == 0 && h.retired.Load() {
 		h.tryClose()
+	} else if n == 0 && h.cache.overLimit() {
+		h.cache.retire(h)
 	}
+}
+
+// overLimit reports whether the cache exceeds its limit, which happens only while every file is pinned.
+func (c *fdCache) overLimit() bool {
+	if c.open.Load() <= int64(c.limit) {
+		return false
+	}
+	c.mu.Lock() // open also counts retired files and evictions in progress
+	defer c.mu.Unlock()
+	return len(c.ring) > c.limit
 }
 
 // tryClose closes the file if nobody holds it.
@@ -75,7 +87,7 @@ func (h *handle) tryClose() bool {
 
 // fdCache bounds the number of .log files that are open. A file is opened when it is needed; when
 // there are too many, one that wasn't used lately is closed (second chance: a clock hand clears the
-// marks it passes).
+// marks it passes). If all are pinned, it exceeds the limit and closes files as they are unpinned.
 type fdCache struct {
 	limit int
 	open  atomic.Int64 // files open, retired ones included

@@ -24,10 +24,29 @@ type Fetched struct {
 // batch may be larger than maxBytes. The caller unpins the range when it was sent or isn't wanted.
 // Offsets below the log's start and above its end are OFFSET_OUT_OF_RANGE. A range that wasn't read
 // since the log was opened is compared with its checksums first.
+//
+// While every cached descriptor is pinned, a read without minOne pins no further file: it returns a copy
+// of at most maxCopiedRange bytes, or nothing if the first batch is larger than that.
 func (l *Log) Read(dst protocol.Records, from record.Offset, maxBytes int, until record.Offset,
 	minOne bool,
 ) (Fetched, error) {
 	r := reading{log: l, from: from, until: until, maxBytes: maxBytes, minOne: minOne}
+	if minOne || !l.env.fds.overLimit() {
+		return r.retry(dst)
+	}
+	b, next, err := l.ReadBytes(nil, from, min(maxBytes, maxCopiedRange), until, false)
+	if len(b) > 0 {
+		dst = append(dst, protocol.Range{Bytes: b})
+	}
+	return Fetched{Records: dst, Bytes: len(b), Next: next}, err
+}
+
+// maxCopiedRange bounds the memory that replaces one pinned descriptor, in bytes.
+const maxCopiedRange = 32 << 10
+
+// retry runs the read, repeating it if it fails during a concurrent change of the log.
+func (r *reading) retry(dst protocol.Records) (Fetched, error) {
+	l, from := r.log, r.from
 	for {
 		changes := l.changes.Load()
 		f, err := r.run(dst)
@@ -392,10 +411,11 @@ func keepDamageLocked(l *Log, text string, err error) {
 func (l *Log) ReadBytes(dst []byte, from record.Offset, maxBytes int, until record.Offset,
 	minOne bool,
 ) ([]byte, record.Offset, error) {
+	read := reading{log: l, from: from, until: until, maxBytes: maxBytes, minOne: minOne}
 	for at := len(dst); ; dst = dst[:at] {
 		changes := l.changes.Load()
 		var ranges [1]protocol.Range
-		f, err := l.Read(ranges[:0], from, maxBytes, until, minOne)
+		f, err := read.retry(ranges[:0])
 		if err != nil || len(f.Records) == 0 {
 			return dst, f.Next, err
 		}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"os"
 	"sync"
 	"time"
 
@@ -88,7 +89,7 @@ func (e Env) withDefaults() Env {
 		e.Files = vfs.MaxFiles()
 	}
 	if e.Memory == 0 {
-		e.Memory = memorySize()
+		e.Memory = memorySize(os.DirFS("/"))
 	}
 	return e
 }

@@ -2,8 +2,12 @@ package node
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
+	"path"
+	"runtime/debug"
 	"strconv"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
 )
@@ -27,13 +31,9 @@ func requestMemory(memory int64, l config.Lookup) int64 {
 
 // memorySize is how many bytes of memory this process may use: the machine's, or its container's where
 // those are fewer. It is 0 if nobody tells.
-func memorySize() (size int64) {
-	for _, file := range []string{
-		"/sys/fs/cgroup/memory.max",                   // cgroups v2
-		"/sys/fs/cgroup/memory/memory.limit_in_bytes", // and v1
-		"/proc/meminfo",
-	} {
-		text, err := os.ReadFile(file)
+func memorySize(root fs.FS) (size int64) {
+	for _, file := range memoryFiles(root) {
+		text, err := fs.ReadFile(root, file)
 		if err != nil {
 			continue
 		}
@@ -42,6 +42,36 @@ func memorySize() (size int64) {
 		}
 	}
 	return size
+}
+
+// memoryFiles lists the files that may limit this process's memory. Without a cgroup namespace (systemd's
+// MemoryMax, for example) the limit is on the process's own cgroup or on any ancestor.
+func memoryFiles(root fs.FS) []string {
+	files := []string{"proc/meminfo"}
+	addCgroup := func(dir string) {
+		files = append(files, path.Join("sys/fs/cgroup", dir, "memory.max"), // v2
+			path.Join("sys/fs/cgroup/memory", dir, "memory.limit_in_bytes")) // v1
+	}
+	addCgroup("/")
+	cgroups, _ := fs.ReadFile(root, "proc/self/cgroup") // exists only on Linux
+	for line := range strings.Lines(string(cgroups)) {
+		fields := strings.SplitN(strings.TrimSpace(line), ":", 3) // hierarchy:controllers:path
+		if len(fields) == 3 && (fields[1] == "" || strings.Contains(fields[1], "memory")) {
+			for dir := path.Join("/", fields[2]); dir != "/"; dir = path.Dir(dir) {
+				addCgroup(dir)
+			}
+		}
+	}
+	return files
+}
+
+// setMemoryLimit sets the runtime's soft limit for a process that may use memory bytes (0 if unknown).
+// The reserve is for what the runtime does not count: the executable, socket buffers and dirty pages.
+func setMemoryLimit(memory int64) {
+	if memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		reserve := min(max(memory/10, 48<<20), memory/2)
+		debug.SetMemoryLimit(memory - reserve)
+	}
 }
 
 // memoryIn reads a limit in bytes, or /proc/meminfo; 0 if it is neither.

@@ -1,7 +1,10 @@
 package node
 
 import (
+	"math"
+	"runtime/debug"
 	"testing"
+	"testing/fstest"
 
 	"github.com/travisjeffery/jocko/internal/config"
 )
@@ -38,5 +41,43 @@ func TestSmallMemory(t *testing.T) {
 	}
 	if got := cleaner(config.Map{}, small).DedupeBytes; got != 32<<20 {
 		t.Errorf("%d bytes for the cleaner's map of keys", got)
+	}
+}
+
+func TestMemorySizeFromCgroup(t *testing.T) {
+	for file, cgroup := range map[string]string{
+		"memory.max":                       "0::/\n",
+		"a/b/memory.max":                   "0::/a/b\n",
+		"a/memory.max":                     "0::/a/b\n",
+		"memory/memory.limit_in_bytes":     "4:memory:/docker/c\n",
+		"memory/a/b/memory.limit_in_bytes": "5:cpu:/c\n4:memory:/a/b\n",
+	} {
+		if got := memorySize(fstest.MapFS{
+			"proc/meminfo":          {Data: []byte("MemTotal: 24576000 kB\n")},
+			"proc/self/cgroup":      {Data: []byte(cgroup)},
+			"sys/fs/cgroup/" + file: {Data: []byte("134217728\n")},
+		}); got != 128<<20 {
+			t.Errorf("%s: got %d bytes, want 128 MiB", file, got)
+		}
+	}
+}
+
+func TestSetMemoryLimit(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	for _, c := range []struct {
+		env          string
+		memory, want int64
+	}{
+		{"", 64 << 20, 32 << 20},
+		{"", 128 << 20, 80 << 20},
+		{"", 10 << 30, 9 << 30},
+		{"", 0, math.MaxInt64},
+		{"off", 128 << 20, math.MaxInt64},
+	} {
+		t.Setenv("GOMEMLIMIT", c.env)
+		setMemoryLimit(c.memory)
+		if got := debug.SetMemoryLimit(math.MaxInt64); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"os"
 	"path/filepath"
 	"runtime/debug"
 	"sync/atomic"
@@ -265,5 +266,9 @@ func socketBuffer(k config.Bytes, cfg config.Lookup) int {
 }
 
 // TuneRuntime sets the garbage collector for a process that is a broker: its heap is small and its
-// buffers are pooled, so it can grow before a collection.
-func TuneRuntime() { debug.SetGCPercent(200) }
+// buffers are pooled, so it can grow before a collection. Unless GOMEMLIMIT is set, it also derives the
+// runtime's soft memory limit from the memory of the cgroup or machine.
+func TuneRuntime() {
+	debug.SetGCPercent(200)
+	setMemoryLimit(memorySize(os.DirFS("/")))
+}

@@ -22,7 +22,7 @@ func newReplication(n *Node) *replication.Replication {
 			Wait:           config.ReplicaFetchWaitMaxMs.In(n.static),
 			Backoff:        config.ReplicaFetchBackoffMs.In(n.static),
 			PartitionBytes: int32(config.ReplicaFetchMaxBytes.In(n.static)),
-			Bytes:          int32(config.ReplicaFetchResponseMaxBytes.In(n.static)),
+			Bytes:          int32(memoryFor(n.env.Memory, 32, config.ReplicaFetchResponseMaxBytes, n.static)),
 		},
 	})
 }
