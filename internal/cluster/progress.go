@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -62,4 +65,59 @@ type stallReader struct{ conn net.Conn }
 func (r stallReader) Read(b []byte) (int, error) {
 	_ = r.conn.SetReadDeadline(time.Now().Add(stallTimeout)) // Read reports a closed connection
 	return r.conn.Read(b)
+}
+
+// progressConn postpones its deadlines by the time spent writing each full TLS record. Raft sets one
+// deadline for a whole AppendEntries exchange, which a large request on a slow link could never meet.
+type progressConn struct {
+	*tls.Conn
+
+	mu          sync.Mutex
+	read, write time.Time // deadlines; zero means none
+}
+
+func (c *progressConn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+
+func (c *progressConn) SetReadDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.read = t
+	return c.Conn.SetReadDeadline(t)
+}
+
+func (c *progressConn) SetWriteDeadline(t time.Time) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.write = t
+	return c.Conn.SetWriteDeadline(t)
+}
+
+func (c *progressConn) Write(b []byte) (written int, err error) {
+	for written < len(b) {
+		start := time.Now()
+		n, err := c.Conn.Write(b[written:min(len(b), written+maxRecord)])
+		if written += n; err != nil {
+			return written, err
+		}
+		if n == maxRecord {
+			c.postponeDeadlines(time.Since(start))
+		}
+	}
+	return written, nil
+}
+
+// postponeDeadlines ignores errors: the next Read or Write reports a closed connection.
+func (c *progressConn) postponeDeadlines(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.read.IsZero() {
+		c.read = c.read.Add(d)
+		_ = c.Conn.SetReadDeadline(c.read)
+	}
+	if !c.write.IsZero() {
+		c.write = c.write.Add(d)
+		_ = c.Conn.SetWriteDeadline(c.write)
+	}
 }

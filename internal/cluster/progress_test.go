@@ -3,7 +3,9 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -83,6 +85,32 @@ func TestProgressTimeoutIgnoresKeepalives(t *testing.T) {
 		_, err := one.Bulk().Call(ctx, 2, &protocol.JoinGroupRequest{})
 		if took := time.Since(start); !errors.Is(err, protocol.ErrRequestTimedOut) || took.Round(time.Second) != 10*time.Second {
 			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+func TestStreamDeadlineExcludesTransferTime(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		from, to := ps.start(1, "secret", slowLink).Streams(), ps.start(2, "secret").Streams()
+		defer from.Close()
+		defer to.Close()
+		go func() {
+			if conn, err := to.Accept(); err == nil {
+				io.Copy(io.Discard, conn)
+			}
+		}()
+		conn, err := from.Dial(ps.address(2), 3*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.SetDeadline(time.Now().Add(3 * time.Second))
+		if _, err := conn.Write(make([]byte, 256<<10)); err != nil {
+			t.Fatal(err)
+		}
+		start := time.Now()
+		_, err = conn.Read(make([]byte, 1))
+		if took := time.Since(start); !errors.Is(err, os.ErrDeadlineExceeded) || took != 3*time.Second {
+			t.Errorf("read ended after %v: %v", took, err)
 		}
 	})
 }

@@ -34,7 +34,7 @@ func (p *Plane) Streams() *Streams {
 
 // stream is one connection. Closing it doesn't wait for the other node, as TLS would.
 type stream struct {
-	*tls.Conn
+	*progressConn
 	of     *Streams
 	closed chan struct{}
 	once   sync.Once
@@ -53,7 +53,7 @@ func (c *stream) Close() error {
 
 // add wraps a connection; nil when the streams are closed.
 func (s *Streams) add(conn *tls.Conn) *stream {
-	c := &stream{Conn: conn, of: s, closed: make(chan struct{})}
+	c := &stream{progressConn: &progressConn{Conn: conn}, of: s, closed: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
