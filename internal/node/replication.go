@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -18,11 +19,17 @@ func newReplication(n *Node) *replication.Replication {
 		) {
 			return n.decisions.AlterPartition(ctx, m)
 		},
-		Limits: replication.Limits{
-			Wait:           config.ReplicaFetchWaitMaxMs.In(n.static),
-			Backoff:        config.ReplicaFetchBackoffMs.In(n.static),
-			PartitionBytes: int32(config.ReplicaFetchMaxBytes.In(n.static)),
-			Bytes:          int32(memoryFor(n.env.Memory, 32, config.ReplicaFetchResponseMaxBytes, n.static)),
-		},
+		Limits: replicationLimits(n.env.Memory, n.static),
 	})
+}
+
+// replicationLimits returns the fetch limits for a process that may use memory bytes. Kafka accepts a wait
+// time or partition size of 0, but between nodes those values request no records, so they are raised to 1.
+func replicationLimits(memory int64, l config.Lookup) replication.Limits {
+	return replication.Limits{
+		Wait:           max(config.ReplicaFetchWaitMaxMs.In(l), time.Millisecond),
+		Backoff:        config.ReplicaFetchBackoffMs.In(l),
+		PartitionBytes: int32(max(config.ReplicaFetchMaxBytes.In(l), 1)),
+		Bytes:          int32(memoryFor(memory, 32, config.ReplicaFetchResponseMaxBytes, l)),
+	}
 }
