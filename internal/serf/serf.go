@@ -53,6 +53,7 @@ type Options struct {
 type Serf struct {
 	opt    Options
 	serf   *hserf.Serf
+	addr   string // cached: memberlist's LocalNode is not safe to read while tags change
 	events chan hserf.Event
 	wake   chan struct{} // capacity 1: starts the next join round early
 
@@ -105,6 +106,9 @@ func Start(o Options) (*Serf, error) {
 	c.LogOutput, c.Logger = nil, log.New(newWriter(o.Log), "", 0)
 	m := memberlist.DefaultLANConfig()
 	m.Transport, m.SecretKey = o.Transport, o.Key
+	if o.Key != nil {
+		m.Transport = filterVersions(o.Transport, c.Logger)
+	}
 	m.TCPTimeout = streamTimeout
 	m.EnableCompression = false // of messages that are a few bytes long
 	m.LogOutput, m.Logger = nil, c.Logger
@@ -118,9 +122,11 @@ func Start(o Options) (*Serf, error) {
 	c.MemberlistConfig = m
 	var err error
 	if s.serf, err = hserf.Create(c); err != nil {
-		o.Transport.Shutdown()
+		m.Transport.Shutdown()
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
+	self := s.serf.LocalMember()
+	s.addr = net.JoinHostPort(self.Addr.String(), strconv.Itoa(int(self.Port)))
 	return s, nil
 }
 
@@ -166,10 +172,7 @@ func Key(secret []byte) []byte {
 }
 
 // Addr is the address that the others are told, host:port.
-func (s *Serf) Addr() string {
-	n := s.serf.Memberlist().LocalNode()
-	return net.JoinHostPort(n.Addr.String(), strconv.Itoa(int(n.Port)))
-}
+func (s *Serf) Addr() string { return s.addr }
 
 // Update changes what the others are told of this node.
 func (s *Serf) Update(change func(*Node)) error {

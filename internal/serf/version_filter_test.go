@@ -1,0 +1,50 @@
+package serf
+
+import (
+	"io"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// TestDowngradedMessagesAreRejected replays a packet and a stream of one node to another, with the
+// encryption version changed to 0. Without the filter, memberlist panics on some of them.
+func TestDowngradedMessagesAreRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := &village{t: t}
+		victim := v.start(1, Options{Key: secret})
+		peer := v.start(2, Options{Key: secret}, 1, 3)
+		attacker := v.net.open(3)
+
+		captured := <-attacker.streams
+		stream := make([]byte, 4096)
+		n, err := captured.Read(stream)
+		if err != nil {
+			t.Fatal(err)
+		}
+		captured.Close()
+		time.Sleep(time.Second)
+		stream[streamVersionOffset] = paddedVersion
+		conn, err := attacker.DialTimeout(address(1), time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		go func() { _, _ = conn.Write(stream[:n]) }()
+		_, _ = io.Copy(io.Discard, conn)
+		if victim.log.has(errPaddedVersion.Error()) != 1 {
+			t.Errorf("stream was not rejected: %q", victim.log.text)
+		}
+
+		intercepted := v.net.open(2) // receives what the victim sends to its peer
+		packet := (<-intercepted.packets).Buf
+		packet[0] = paddedVersion
+		_, _ = attacker.WriteTo(packet, address(1))
+		synctest.Wait()
+		if victim.log.has(errPaddedVersion.Error()) != 2 {
+			t.Errorf("packet was not rejected: %q", victim.log.text)
+		}
+		peer.stop()
+		victim.stop()
+		time.Sleep(10 * time.Second) // memberlist does not wait for its probes
+	})
+}
