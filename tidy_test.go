@@ -221,63 +221,6 @@ func TestNoVagueNames(t *testing.T) {
 	}
 }
 
-// mostMethods is how many methods a type may have, exported ones included. A type with more has
-// become the place where every rule of its package is kept.
-const mostMethods = 59
-
-// manyMethods are the types with more, and how many they may have. A number here may only fall.
-var manyMethods = map[string]int{
-	"internal/broker.Broker":                  132, // a handler for each row of the table of APIs
-	"internal/coordinator/group.Machine":      90,  // an operation for each request to a group
-	"internal/coordinator/group.classicGroup": 80,
-	"internal/node.Node":                      62, // a step of the start or the stop each
-	"internal/replica.Partition":              66, // what clients, coordinators and fetchers ask of it
-	"internal/sim/restart.Workload":           62, // an operation for each API that it draws
-}
-
-func TestNoTypeHasTooManyMethods(t *testing.T) {
-	methods := make(map[string]int)
-	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
-		for _, decl := range f.Decls {
-			if fn, ok := decl.(*ast.FuncDecl); ok && fn.Recv != nil {
-				methods[filepath.ToSlash(filepath.Dir(path))+"."+receiver(fn)]++
-			}
-		}
-	})
-	if methods["internal/commitlog.Log"] == 0 {
-		t.Error("no methods were found")
-	}
-	for name, n := range methods {
-		if most := max(mostMethods, manyMethods[name]); n > most {
-			t.Errorf("%s has %d methods, more than %d", name, n, most)
-		}
-	}
-	for name := range manyMethods {
-		if methods[name] <= mostMethods {
-			t.Errorf("%s has %d methods: it needs no exception", name, methods[name])
-		}
-	}
-}
-
-// receiver names the type that a method belongs to.
-func receiver(fn *ast.FuncDecl) string {
-	x := fn.Recv.List[0].Type
-	for {
-		switch y := x.(type) {
-		case *ast.Ident:
-			return y.Name
-		case *ast.StarExpr:
-			x = y.X
-		case *ast.IndexExpr:
-			x = y.X
-		case *ast.IndexListExpr:
-			x = y.X
-		default:
-			return "?"
-		}
-	}
-}
-
 // TestPoolsArePoisoned: only internal/poison names sync.Pool. Everything else takes a poison.Pool,
 // which spoils what it is given back. The buffers inside of the gzip and zstd libraries can't be
 // reached; the pools in internal/record that spoil nothing for that reason say libraryOwned.

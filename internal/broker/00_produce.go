@@ -21,7 +21,8 @@ import (
 //   - acks=0 has no response; an error then closes the connection, which is the
 //     only word the producer can get. acks=1 answers after the append, acks=-1
 //     when the high watermark has passed the batch or timeout.ms is over. In
-//     durable mode (flush.messages=1) acks=1 waits for this broker's disk.
+//     durable mode (flush.messages=1) acks=1 waits for this broker's disk. Without
+//     the controller's lease it waits for the followers (decision 0027).
 //   - Batches of idempotent producers are checked against the producer's last
 //     five: a known one answers with the offsets it got then, a gap is refused.
 //   - A batch that belongs to a transaction is appended if its partition is part
@@ -45,7 +46,7 @@ type produce struct {
 }
 
 // pendingAppend is a partition whose answer waits for the high watermark, or under acks=1 for the
-// disk.
+// disk or a leadership check.
 type pendingAppend struct {
 	partition *replica.Partition
 	appended  replica.Appended
@@ -132,7 +133,8 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	}
 	part.Traffic.BytesIn.Add(len(data.Records))
 	a, err := part.Append(data.Records, p.rq.Frame, replica.AppendOptions{
-		Version: p.rq.Version(), AllISR: p.request.Acks == -1, Now: now, Verified: check.verified,
+		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
+		Verified: check.verified,
 	})
 	p.answer.ThrottleTimeMs = max(p.answer.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
 	if err != nil {
@@ -146,7 +148,7 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 	}
 	answer.BaseOffset, answer.LogAppendTimeMs, answer.LogStartOffset = int64(a.First), a.AppendTime,
 		int64(a.LogStart)
-	if p.request.Acks == -1 && !a.Committed || p.request.Acks == 1 && a.Unflushed {
+	if p.request.Acks == -1 && !a.Committed || p.request.Acks == 1 && (a.Unflushed || a.Unconfirmed) {
 		p.pending = append(p.pending, pendingAppend{part, a, t, answer})
 	}
 	return nil
@@ -285,7 +287,7 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 		w := &p.pending[i]
 		await := w.partition.AwaitCommitted
 		if p.request.Acks == 1 {
-			await = w.partition.AwaitFlushed
+			await = w.partition.AwaitLeaderAck
 		}
 		if err := await(ctx, w.appended, deadline); err != nil {
 			w.answer.LogStartOffset = -1

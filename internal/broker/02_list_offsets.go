@@ -20,6 +20,8 @@ import (
 //     -2, and -5 and -6 find nothing.
 //   - A new leader whose high watermark hasn't reached the start of its epoch answers
 //     OFFSET_NOT_AVAILABLE (before v5 LEADER_NOT_AVAILABLE) to what lies above it.
+//   - Without the controller's lease, a result that depends on the log end waits until the followers
+//     confirm the leadership (decision 0027).
 //   - With the replica id -2 followers answer too, and the end is that of the log.
 //   - A partition named twice is refused (INVALID_REQUEST), and so are an
 //     isolation level that doesn't exist and a place that the request's version
@@ -27,11 +29,12 @@ import (
 //
 // v2 isolation level. v4 leader epochs. v5 OFFSET_NOT_AVAILABLE (KIP-207). v6 flexible. v7 -3
 // (KIP-734). v8 -4 (KIP-405). v9 -5 (KIP-1005). v10 timeout.ms (KIP-1075). v11 -6 (KIP-1023).
-func (b *Broker) listOffsets(_ context.Context, rq *Request,
+func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 	m *protocol.ListOffsetsRequest,
 ) *protocol.ListOffsetsResponse {
 	resp := &protocol.ListOffsetsResponse{}
 	twice := duplicates(m)
+	unconfirmed := b.confirmLeaders(ctx, m)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name}
@@ -46,6 +49,10 @@ func (b *Broker) listOffsets(_ context.Context, rq *Request,
 				isolationKnown(m.IsolationLevel) {
 				err = b.listOffset(rq, m, t.Name, p, &answer)
 			}
+			// A committed record that was found by its timestamp is the same on every leader.
+			if cause := unconfirmed[p]; cause != nil && err == nil && (p.Timestamp < 0 || answer.Offset < 0) {
+				err, answer.Offset, answer.Timestamp, answer.LeaderEpoch = cause, -1, -1, -1
+			}
 			if errors.Is(err, protocol.ErrOffsetNotAvailable) && rq.Version() < 5 {
 				err = protocol.ErrLeaderNotAvailable // which those clients know
 			}
@@ -55,6 +62,31 @@ func (b *Broker) listOffsets(_ context.Context, rq *Request,
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp
+}
+
+// confirmLeaders checks the leadership of the partitions whose result may depend on the log end, all at
+// once, and returns the errors. It returns immediately while the broker holds the controller's lease.
+func (b *Broker) confirmLeaders(ctx context.Context, m *protocol.ListOffsetsRequest,
+) map[*protocol.ListOffsetsRequestListOffsetsPartition]error {
+	if b.Replicas.Leased() || m.ReplicaId == debuggingReplica {
+		return nil
+	}
+	checks := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]replica.LeadershipCheck)
+	for i := range m.Topics {
+		t := &m.Topics[i]
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)
+			if earliest := p.Timestamp == -2 || p.Timestamp == -4; err == nil && !earliest {
+				checks[p] = part.CheckLeadership(record.LeaderEpoch(p.CurrentLeaderEpoch))
+			}
+		}
+	}
+	errs := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]error, len(checks))
+	for p, check := range checks {
+		errs[p] = check.Await(ctx)
+	}
+	return errs
 }
 
 // isolationKnown tells whether an isolation level exists: 0 is read_uncommitted, 1 read_committed.

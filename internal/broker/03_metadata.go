@@ -22,7 +22,9 @@ import (
 //   - If the request has a topic id, its names are neither answered nor created.
 //   - A topic that doesn't exist is created if both the request and
 //     auto.create.topics.enable allow it, with the broker's defaults, before
-//     the answer: Kafka answers first and lets the client ask again.
+//     the answer: Kafka answers first and lets the client ask again. The request
+//     waits for at most autoCreateTimeout, and not at all without a controller; the
+//     topic is then reported as UNKNOWN_TOPIC_OR_PARTITION.
 //   - A topic that was created a moment ago is shown once its partitions are open here, or after a
 //     second: the client that sees it may produce at once.
 //   - Operations the client may do are all of them while there is no authorizer,
@@ -102,6 +104,8 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 ) {
 	create := rq.Version() < 4 || m.AllowAutoTopicCreation
 	tooMany := checkAutoCreation(b, rq, m)
+	creating, cancel := context.WithTimeout(ctx, autoCreateTimeout)
+	defer cancel()
 	asked := make(map[string]bool, len(m.Topics))
 	unknown := make(map[protocol.UUID]bool)
 	byID := slices.ContainsFunc(m.Topics, func(q protocol.MetadataRequestTopic) bool {
@@ -135,7 +139,7 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 			err = tooMany
 		}
 		if t == nil && err == nil {
-			t, err = b.autoCreate(ctx, rq, *q.Name, create)
+			t, err = b.autoCreate(creating, rq, *q.Name, create)
 		}
 		if err != nil {
 			resp.Topics = append(resp.Topics, unknownTopic(q, protocol.Error(b.code(err))))
@@ -144,6 +148,9 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 		resp.Topics = append(resp.Topics, b.showTopic(ctx, rq, t))
 	}
 }
+
+// autoCreateTimeout bounds the time that one Metadata request spends creating topics.
+const autoCreateTimeout = 2 * time.Second
 
 // openPatience is how long a client is not told of a topic whose partitions aren't open yet.
 const openPatience = time.Second
@@ -230,6 +237,11 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	if !rq.may(toCreateInCluster, "") && !rq.may(toCreateTopic, name) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
+	if ctx.Err() != nil || b.Controller.Active() == metadata.NoLeader {
+		return nil, protocol.ErrUnknownTopicOrPartition
+	}
+	ctx, stop := b.Controller.WhileActive(ctx)
+	defer stop()
 	deleted := b.deletions.recent(name)
 	req := &protocol.CreateTopicsRequest{
 		TimeoutMs: 30_000,
@@ -238,8 +250,11 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 		},
 	}
 	resp := b.Controller.CreateTopics(ctx, req)
-	if code := protocol.Error(resp.Topics[0].ErrorCode); code != 0 &&
-		code != protocol.ErrTopicAlreadyExists {
+	switch code := protocol.Error(resp.Topics[0].ErrorCode); code {
+	case 0, protocol.ErrTopicAlreadyExists:
+	case protocol.ErrRequestTimedOut:
+		return nil, protocol.ErrUnknownTopicOrPartition
+	default:
 		return nil, code
 	}
 	t := b.created(ctx, rq, name)

@@ -70,6 +70,8 @@ func (b *Broker) createInternal(ctx context.Context, rq *Request,
 		req.Topics[0].Configs = append(req.Topics[0].Configs,
 			protocol.CreateTopicsRequestCreatableTopicConfig{Name: kv[0], Value: &kv[1]})
 	}
+	ctx, stop := b.Controller.WhileActive(ctx)
+	defer stop()
 	resp := b.Controller.CreateTopics(ctx, req)
 	if code := protocol.Error(resp.Topics[0].ErrorCode); code != 0 &&
 		code != protocol.ErrTopicAlreadyExists {

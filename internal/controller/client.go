@@ -70,39 +70,52 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 // moveCheck is how often a call that isn't answered looks for another controller.
 const moveCheck = 50 * time.Millisecond
 
-// call asks the active controller for as long as it is that. When another one is, while no answer has
-// come, the error is NOT_CONTROLLER: the old one may be paused or cut off.
+// call sends a request to the active controller. It returns NOT_CONTROLLER if another node becomes the
+// controller before the response arrives: the old one may be paused or partitioned.
 func (c *Client) call(ctx context.Context, active metadata.BrokerID,
 	m protocol.Message,
-) (answer cluster.Answer, err error) {
+) (cluster.Answer, error) {
 	to := active
 	if to < 0 {
 		to = c.store.Self()
 	}
-	during, cancel := context.WithCancelCause(ctx)
+	during, stop := while(ctx, func() bool { return c.active() == active })
+	defer stop()
+	answer, err := c.nodes.Call(during, to, m)
+	if err != nil && ctx.Err() == nil && during.Err() != nil {
+		err = context.Cause(during)
+	}
+	return answer, err
+}
+
+// WhileActive returns a context that is canceled shortly after this node knows of no active controller.
+// It is for requests that clients retry anyway, and that must not hold up their connection during a quorum
+// outage. The caller must call stop.
+func (c *Client) WhileActive(ctx context.Context) (_ context.Context, stop func()) {
+	return while(ctx, func() bool { return c.active() != metadata.NoLeader })
+}
+
+// while returns a context that is canceled with NOT_CONTROLLER when cond, which is polled, returns false.
+func while(ctx context.Context, cond func() bool) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
 	ended := make(chan struct{})
-	watch := time.AfterFunc(moveCheck, func() { // most calls are answered before
+	watch := time.AfterFunc(moveCheck, func() { // most calls complete before
 		defer close(ended)
 		tick := time.NewTicker(moveCheck)
 		defer tick.Stop()
-		for c.active() == active {
+		for cond() {
 			select {
-			case <-during.Done():
+			case <-ctx.Done():
 				return
 			case <-tick.C:
 			}
 		}
 		cancel(protocol.ErrNotController)
 	})
-	defer func() {
+	return ctx, func() {
 		cancel(nil)
 		if !watch.Stop() {
 			<-ended
 		}
-	}()
-	answer, err = c.nodes.Call(during, to, m)
-	if err != nil && ctx.Err() == nil && during.Err() != nil {
-		err = context.Cause(during)
 	}
-	return answer, err
 }

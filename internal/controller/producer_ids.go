@@ -45,8 +45,9 @@ func NewProducerIDs(c *Client) *ProducerIDs {
 	return p
 }
 
-// Next returns a producer id that nobody had before. Errors: REQUEST_TIMED_OUT, and the
-// controller's.
+// Next returns a producer id that was never used. If it needs a new block while there is no active
+// controller, it returns COORDINATOR_LOAD_IN_PROGRESS, as Kafka does. Other errors: REQUEST_TIMED_OUT,
+// and the controller's.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	select {
 	case <-p.turn:
@@ -64,10 +65,15 @@ func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 }
 
 func (p *ProducerIDs) allocate(ctx context.Context) error {
-	resp, err := send[*protocol.AllocateProducerIdsResponse](ctx, p.client,
+	active, stop := p.client.WhileActive(ctx)
+	defer stop()
+	resp, err := send[*protocol.AllocateProducerIdsResponse](active, p.client,
 		&protocol.AllocateProducerIdsRequest{
 			BrokerId: int32(p.client.store.Self()), BrokerEpoch: p.client.epoch.Load(),
 		}, defaultTimeoutMs)
+	if err != nil && ctx.Err() == nil && active.Err() != nil {
+		return fmt.Errorf("no active controller to allocate producer ids: %w", protocol.ErrCoordinatorLoadInProgress)
+	}
 	if err != nil {
 		return err
 	}

@@ -33,17 +33,17 @@ type SessionOptions struct {
 	Logger *slog.Logger
 }
 
-// Session keeps this broker registered: it tells the active controller regularly that the broker is
-// alive, and knows whether the broker may serve.
+// Session keeps this broker registered and holds its lease. It sends heartbeats to the active controller.
 //
-// Invariant: the broker serves only while a heartbeat is answered that was sent less than a session
-// ago. The controller gives its partitions to others later than that. So a broker that was paused or
-// cut off refuses reads and writes before it hears of its fencing.
+// Invariant: the broker holds the lease for one session from the time it sent a heartbeat that was
+// accepted, provided that it has applied the metadata that the controller had then. The controller fences
+// a silent broker later than that. So a broker that was paused or partitioned loses its lease before
+// another one leads its partitions. What a broker serves without a lease is decided in package replica.
 type Session struct {
 	SessionOptions
 
 	base  time.Time    // before any heartbeat
-	until atomic.Int64 // when the right to serve ends, as nanoseconds after base
+	until atomic.Int64 // when the lease ends, as nanoseconds after base
 
 	soon     chan struct{} // holds a token when a heartbeat is to go out now
 	leaving  atomic.Bool   // this broker wants to stop
@@ -71,9 +71,12 @@ func NewSession(o SessionOptions) *Session {
 	}
 }
 
-// Serving reports whether this broker may read and write its partitions. It is cheap enough to be
-// asked for every request.
-func (s *Session) Serving() bool { return int64(time.Since(s.base)) < s.until.Load() }
+// Lease returns the time left on the lease; 0 or less if the broker has none. It is cheap enough to be
+// called for every request.
+func (s *Session) Lease() time.Duration { return time.Duration(s.until.Load()) - time.Since(s.base) }
+
+// Serving reports whether the broker holds the lease.
+func (s *Session) Serving() bool { return s.Lease() > 0 }
 
 // Unfenced returns when the broker may serve for the first time, or with ctx's error.
 func (s *Session) Unfenced(ctx context.Context) error {
@@ -150,7 +153,7 @@ func (s *Session) beat(ctx context.Context, sent time.Time) bool {
 		s.until.Store(0)
 		return s.gone
 	}
-	if !s.Serving() && !s.upToDate(ctx, applied) {
+	if !s.upToDate(ctx, applied) {
 		return false
 	}
 	s.until.Store(int64(sent.Add(s.Timeout).Sub(s.base)))
@@ -197,16 +200,16 @@ func (s *Session) ask(ctx context.Context, m *protocol.BrokerHeartbeatRequest) (
 	return answer.Message.(*protocol.BrokerHeartbeatResponse), answer.Applied, nil
 }
 
-// upToDate waits until this node acts by the metadata that the controller had when it unfenced the
-// broker: it may lead less than before. A disk that hangs holds up its own partitions, and not the
-// broker, so roles are waited for no longer than an answer.
+// upToDate waits until this node has applied the metadata that the controller had when it responded, and
+// reports whether that happened in time. A broker without a lease may have lost leaderships, so it also waits
+// for its partitions to change roles, but only briefly: a hung disk must not cost the whole broker its lease.
 func (s *Session) upToDate(ctx context.Context, applied uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout/3)
 	defer cancel()
 	if s.Client.store.WaitApplied(ctx, applied) != nil {
 		return false
 	}
-	if s.Settle != nil {
+	if s.Settle != nil && !s.Serving() {
 		if err := s.Settle(ctx); err != nil {
 			s.Logger.Warn("the broker serves before all partitions have their roles", "error", err)
 		}
@@ -234,7 +237,7 @@ func (s *Session) complain(what string, err error) {
 	}
 }
 
-// report logs when the broker stops serving, and when it serves again.
+// report logs when the broker loses or acquires the lease.
 func (s *Session) report() {
 	serving := s.Serving()
 	if serving == s.served {
@@ -243,9 +246,9 @@ func (s *Session) report() {
 	s.served = serving
 	if serving {
 		s.trouble = ""
-		s.Logger.Info("the broker is unfenced: it serves its partitions")
+		s.Logger.Info("controller lease acquired")
 	} else {
-		s.Logger.Warn("the broker is fenced, or hears no controller: it serves no partition")
+		s.Logger.Warn("controller lease lost; serving committed records, and writes that the ISR confirms")
 	}
 }
 

@@ -22,11 +22,14 @@ type sessions struct {
 
 // session is that of one registration.
 type session struct {
-	epoch     int64
-	heard     time.Time // of its last heartbeat; before the first, when this term saw it first
-	applied   uint64    // the index of the metadata log that it has
-	beats     bool      // it has sent a heartbeat in this term
-	restarted bool      // another process has asked for its id
+	epoch   int64
+	heard   time.Time // of its last heartbeat; before the first, when this term saw it first
+	applied uint64    // the index of the metadata log that it has
+	// stalled is the time of the first heartbeat that reported applied while the controller was further,
+	// or zero if the broker is up to date.
+	stalled   time.Time
+	beats     bool // it has sent a heartbeat in this term
+	restarted bool // another process has asked for its id
 
 	// catchUp is the index that it has to apply before it is unfenced, 0 while it isn't fenced. It
 	// covers the entry that fenced it, so that it doesn't act on what it was before.
@@ -47,6 +50,10 @@ const (
 	firstProbePause = 100 * time.Millisecond
 	lastProbePause  = time.Second
 )
+
+// applyTimeout is how long a broker that is behind may go without applying any metadata before it is
+// fenced. It allows for three consecutive fsyncs of 3 s.
+const applyTimeout = 10 * time.Second
 
 func newSessions(timeout time.Duration) *sessions {
 	return &sessions{timeout: timeout, brokers: make(map[metadata.BrokerID]*session)}
@@ -83,6 +90,12 @@ func (s *sessions) hear(img *metadata.Image, b *metadata.Broker, applied uint64,
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	own := s.ofLocked(img, b, now)
+	switch {
+	case applied >= img.Index():
+		own.stalled = time.Time{}
+	case applied > own.applied || own.stalled.IsZero():
+		own.stalled = now
+	}
 	own.heard, own.applied, own.beats = now, applied, true
 	// A heartbeat may have been on its way when its sender died. It ends a suspicion only if a probe
 	// has looked since; and one that a probe's finding contradicts is looked into once more.
@@ -235,6 +248,8 @@ func (s *sessions) gone(img *metadata.Image, b *metadata.Broker, now time.Time) 
 		return "its process is gone"
 	case now.Sub(own.heard) > s.timeout:
 		return "it was silent for its session"
+	case !own.stalled.IsZero() && own.heard.Sub(own.stalled) > max(applyTimeout, s.timeout):
+		return "it does not apply the metadata log"
 	}
 	return ""
 }

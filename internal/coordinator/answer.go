@@ -99,6 +99,9 @@ func newAnswer[T any](s *Shard) *Answer[T] {
 
 func await[T any](ctx context.Context, a *Answer[T], o *op) (T, error) {
 	var none T
+	if a.shard.log.CheckLeadership(a.shard.Epoch).Await(ctx) != nil { // another broker may be the coordinator
+		return none, protocol.ErrNotCoordinator
+	}
 	if err := a.shard.post(ctx, o); err != nil {
 		return none, err
 	}

@@ -13,6 +13,8 @@ type Log interface {
 	// Writable tells whether enough replicas are in sync to append in the leader epoch, and where
 	// an append would begin. What it lets through is taken: AppendInternal doesn't ask again.
 	Writable(epoch record.LeaderEpoch) (end record.Offset, err error)
+	// CheckLeadership starts to confirm that no other broker leads in a later epoch.
+	CheckLeadership(epoch record.LeaderEpoch) replica.LeadershipCheck
 	// AppendInternal appends one batch. The error may be a refusal, after which the log is as it
 	// was.
 	AppendInternal(b record.Batch, epoch record.LeaderEpoch,

@@ -17,6 +17,7 @@ type Leader struct {
 	// much of them is committed.
 	Start  record.Offset
 	Others []*Progress // of the replicas that are in sync, or have fetched in this epoch
+	Round  Round       // the latest leadership check
 }
 
 // Begin begins the leadership: the log's end is where its epoch starts, and no follower was heard of.
@@ -75,6 +76,9 @@ type Report struct {
 	At          FetchPosition
 	// Paused reports that the follower has no disk space for more records.
 	Paused bool
+	// Round is the leader's round at the time of the last response that the follower received before
+	// this fetch, or 0.
+	Round Round
 }
 
 // EpochEnd is the largest leader epoch at or below one asked for, and the offset where it ends.
@@ -117,7 +121,7 @@ func (l *Leader) Hear(log Log, r Report, now time.Time) (*Progress, *EpochEnd, e
 	if r.Paused && of.End < end {
 		of.CaughtUp = time.Time{} // it will not catch up, so the ISR need not wait for it
 	}
-	of.LogStart = r.At.LogStart
+	of.LogStart, of.LastFetch, of.Round = r.At.LogStart, now, max(of.Round, r.Round)
 	return of, nil, nil
 }
 

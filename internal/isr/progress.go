@@ -19,6 +19,10 @@ type Progress struct {
 	// CaughtUp is the last time at which the replica was known to have all that the leader had. Of a
 	// replica that was in sync when the epoch began it is that time.
 	CaughtUp time.Time
+	// LastFetch is the time of the replica's last fetch in this epoch, and Round the latest leadership
+	// check that it has acknowledged.
+	LastFetch time.Time
+	Round     Round
 	// sent is the leader's end when the replica was last answered, and sentAt when that was: once the
 	// replica has it, it had everything then.
 	sent   record.Offset

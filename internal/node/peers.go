@@ -297,10 +297,12 @@ func (p *peers) warnOfSharedAddresses() {
 	}
 }
 
-// serving reports whether this broker may read and write its partitions.
-func (p *peers) serving() bool {
-	s := p.session.Load()
-	return s != nil && s.Serving()
+// lease returns the time left on the controller's lease; 0 or less if the broker has none.
+func (p *peers) lease() time.Duration {
+	if s := p.session.Load(); s != nil {
+		return s.Lease()
+	}
+	return 0
 }
 
 // runPlane lets other nodes in. It goes on until the metadata log is closed, which needs it.

@@ -145,14 +145,14 @@ func (n *Node) build(parts *parts) {
 		TailRing: memoryFor(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
 		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
 	}
+	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {
-		options.Serving = n.peers.serving
+		options.Lease, options.Session = n.peers.lease, session
 		n.replicating = newReplication(n)
 		options.Turned = n.replicating.Turned
 	}
 	n.replicas = replica.New(options)
 	parts.add("replicas", nil, n.replicas.Close)
-	_, session := config.BrokerSession(n.static)
 	n.controller = controller.New(controller.Options{
 		Alone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.plane,
 		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, FailedOver: n.metadata.failover.Observe,

@@ -24,11 +24,13 @@ type Appended struct {
 	// Unflushed: the topic is in durable mode and the records are not on disk yet, so that not even
 	// acks=1 may be answered.
 	Unflushed bool
+	// Unconfirmed: the broker has no lease, and acks=1 must wait until the followers confirm its leadership.
+	Unconfirmed bool
 	// Throttle is how long the producer is to wait before it sends more, refused or not.
 	Throttle time.Duration
 
 	epoch record.LeaderEpoch // that the records were appended in
-	wait  *wait              // until they are committed, where that was asked for
+	wait  *wait              // for the commit (acks=all) or the leadership check (acks=1)
 }
 
 // AppendOptions are what a producer's request says of its records.
@@ -36,7 +38,9 @@ type AppendOptions struct {
 	Version int16 // of the Produce request
 	// AllISR is acks=all: enough replicas must be in sync, and somebody will ask AwaitCommitted.
 	AllISR bool
-	Now    time.Time // wall clock
+	// LeaderAck is acks=1: the caller calls AwaitLeaderAck if the append is Unflushed or Unconfirmed.
+	LeaderAck bool
+	Now       time.Time // wall clock
 	// Verified is what BeginVerification returned before the transaction coordinator was asked, for
 	// a batch of a transaction. commitlog.NotOngoing refuses it unless the producer has the
 	// transaction open here; nil lets it pass in any case.
@@ -91,6 +95,10 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		p.Traffic.MessagesIn.Add(v.Records)
 	}
 	p.commitLocked(l, &out, o.AllISR)
+	if o.LeaderAck {
+		out.wait = p.checkLeadershipLocked(l)
+		out.Unconfirmed = out.wait != nil
+	}
 	out.Unflushed = cfg.log.Durable() && p.log.FlushedOffset() <= a.Last
 	return out, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -14,6 +15,7 @@ import (
 // leadership ends. An answer that is fetched late says the same.
 type wait struct {
 	offset record.Offset // the append is committed once the high watermark is at least this
+	round  isr.Round     // the leadership check that must also be confirmed, or 0
 	done   chan struct{} // closed once it is answered, after err was set
 	err    error         // why the append may be lost, nil if it is committed
 }
@@ -37,7 +39,7 @@ func (l *leader) wake(hw record.Offset) {
 	}
 	kept := l.waits[:0]
 	for _, w := range l.waits {
-		if w.offset > hw {
+		if w.offset > hw || w.round > l.confirmed {
 			kept = append(kept, w)
 			continue
 		}
@@ -80,29 +82,39 @@ func (p *Partition) AwaitCommitted(ctx context.Context, a Appended, deadline tim
 	if a.wait == nil {
 		panic("BUG: nothing was asked to wait for this append")
 	}
+	return p.await(ctx, a.wait, deadline)
+}
+
+// await blocks until w completes and returns its error, or REQUEST_TIMED_OUT.
+func (p *Partition) await(ctx context.Context, w *wait, deadline time.Time) error {
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
 	select {
-	case <-a.wait.done:
-		return a.wait.err
+	case <-w.done:
+		return w.err
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.forgetLocked(a.wait)
+	p.forgetLocked(w)
 	select {
-	case <-a.wait.done: // meanwhile
-		return a.wait.err
+	case <-w.done: // meanwhile
+		return w.err
 	default:
 		return protocol.ErrRequestTimedOut
 	}
 }
 
-// AwaitFlushed blocks until the append is on this broker's disk, which is all that acks=1 asks of
-// durable mode. A leadership that ends first may have taken the records with it:
-// NOT_LEADER_OR_FOLLOWER.
-func (p *Partition) AwaitFlushed(ctx context.Context, a Appended, deadline time.Time) error {
+// AwaitLeaderAck blocks until an append with acks=1 may be acknowledged: its leadership is confirmed if it
+// was Unconfirmed, and it is on this broker's disk if it was Unflushed. It returns NOT_LEADER_OR_FOLLOWER
+// if the leadership ends first, and REQUEST_TIMED_OUT after the deadline.
+func (p *Partition) AwaitLeaderAck(ctx context.Context, a Appended, deadline time.Time) error {
+	if a.Unconfirmed {
+		if err := p.await(ctx, a.wait, deadline); err != nil || !a.Unflushed {
+			return err
+		}
+	}
 	log := p.Log()
 	if log == nil {
 		return errNoLog

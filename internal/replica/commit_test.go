@@ -59,7 +59,7 @@ func TestFlushedMeansInItsEpoch(t *testing.T) {
 		f, p, g := durable(t)
 		a := f.mustAppend(p, 3, 10)
 		done := make(chan error, 1)
-		go func() { done <- p.AwaitFlushed(t.Context(), a, time.Now().Add(time.Minute)) }()
+		go func() { done <- p.AwaitLeaderAck(t.Context(), a, time.Now().Add(time.Minute)) }()
 		synctest.Wait()
 		f.lead(p, 2)
 		g.open()

@@ -45,7 +45,7 @@ func TestDuplicateWaitsForItsFlush(t *testing.T) {
 		}
 		done := make(chan error, 2)
 		deadline := time.Now().Add(time.Minute)
-		go func() { done <- p.AwaitFlushed(t.Context(), a, deadline) }()
+		go func() { done <- p.AwaitLeaderAck(t.Context(), a, deadline) }()
 		go func() { done <- p.AwaitCommitted(t.Context(), a, deadline) }()
 		synctest.Wait()
 		if len(done) != 0 {

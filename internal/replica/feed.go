@@ -12,7 +12,7 @@ import (
 
 // Feed is a partition as its followers see it, and who of them is in sync. It is a value: Feed{p}.
 //
-// It answers also while this broker hears no controller and serves no client: what followers get, and
+// It also responds while the leader is isolated: what followers get, and
 // what they have, is of one leader epoch, whoever leads in the next.
 type Feed struct{ Partition *Partition }
 
@@ -72,7 +72,7 @@ func (f Feed) Read(out protocol.Records, r isr.Report, maxBytes int, minOne bool
 	l.Answer(r.Follower, end, time.Now())
 	res := ReadResult{
 		Records: out, HighWatermark: log.HighWatermark(), LastStable: p.lastStableLocked(),
-		LogStart: log.Start(),
+		LogStart: log.Start(), Round: l.Round,
 	}
 	p.mu.Unlock()
 	if r.At.Offset >= end {
@@ -130,11 +130,17 @@ func (l *leader) grow(p *Partition, from record.Offset) {
 	if len(l.Others) > 0 {
 		l.Grow(from, time.Now())
 	}
-	if p.followed > 0 {
-		for _, wt := range p.watches {
-			if wt.Ends {
-				wt.Mark()
-			}
+	p.wakeFollowersLocked()
+}
+
+// wakeFollowersLocked marks the watches of the followers' fetch sessions.
+func (p *Partition) wakeFollowersLocked() {
+	if p.followed == 0 {
+		return
+	}
+	for _, wt := range p.watches {
+		if wt.Ends {
+			wt.Mark()
 		}
 	}
 }

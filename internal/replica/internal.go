@@ -43,7 +43,7 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 ) (Appended, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, err := p.leaderLocked(epoch)
+	l, err := p.localLeaderLocked(epoch)
 	if err != nil {
 		return Appended{}, err
 	}

@@ -13,6 +13,8 @@ type leader struct {
 	rules isr.Rules // for this partition
 	// waits are the appends that aren't committed yet and that somebody will ask about.
 	waits []*wait
+	// confirmed is the latest round that all possible successors have acknowledged.
+	confirmed isr.Round
 }
 
 func (*leader) refusal() error { return nil }
@@ -41,6 +43,7 @@ func (p *Partition) advanceLocked(l *leader) {
 		l.wake(p.log.HighWatermark())
 		p.markLocked()
 	}
+	p.confirmLocked(l)
 }
 
 // ownEndLocked is the end offset with which this replica counts. In durable mode (flush.messages=1)

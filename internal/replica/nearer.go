@@ -14,31 +14,32 @@ type Near struct {
 	Listener string // at which it reaches brokers
 }
 
-// readableLocked tells whether this replica may answer a client's fetch: as leader, or as follower for
-// clients that read from followers. Both ask for their own epoch (KIP-320).
-func (p *Partition) readableLocked(r ReadParams) error {
+// readableLocked returns an error unless this replica may serve a client's fetch: as leader, or as follower
+// for clients that read from followers. Both check the leader epoch (KIP-320). isolated reports that this
+// is an isolated leader, which serves only the committed records that it has.
+func (p *Partition) readableLocked(r ReadParams) (isolated bool, err error) {
 	f, ok := p.role.(*follower)
 	if !ok || !r.Anywhere {
-		_, err := p.leaderLocked(r.CurrentEpoch)
-		return err
+		l, err := p.localLeaderLocked(r.CurrentEpoch)
+		return err == nil && p.isolatedLocked(l), err
 	}
 	switch {
-	case !p.replicas.serving(): // it may be far behind, and not know who leads
-		return protocol.ErrNotLeaderOrFollower
+	case !p.replicas.Leased(): // it may be far behind, and not know who leads
+		return false, protocol.ErrNotLeaderOrFollower
 	case r.CurrentEpoch == -1 || r.CurrentEpoch == f.epoch:
-		return nil
+		return false, nil
 	case r.CurrentEpoch < f.epoch:
-		return protocol.ErrFencedLeaderEpoch
+		return false, protocol.ErrFencedLeaderEpoch
 	}
-	return protocol.ErrUnknownLeaderEpoch
+	return false, protocol.ErrUnknownLeaderEpoch
 }
 
 // nearerLocked returns the replica that a client reads from instead of this leader (KIP-392): one in
 // its rack that is alive, in sync, and has the offset. The one that has most comes first. There is none
-// if the leader is in the rack itself.
+// if the leader is in the rack itself, or has no lease: a follower without one sends clients back.
 func (p *Partition) nearerLocked(r ReadParams) (metadata.BrokerID, bool) {
 	l, ok := p.role.(*leader)
-	if !ok || r.Near == nil {
+	if !ok || r.Near == nil || !p.replicas.Leased() {
 		return metadata.NoLeader, false
 	}
 	img := p.replicas.store.Image()

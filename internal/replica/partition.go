@@ -114,18 +114,24 @@ func (p *Partition) HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, er
 	return -1, protocol.ErrNotLeaderOrFollower
 }
 
-// leaderLocked returns the leader's role if this replica may answer a request that was made in the
-// given leader epoch; -1 is a client that knows none (KIP-320).
+// leaderLocked is localLeaderLocked for requests that an isolated leader must reject.
 func (p *Partition) leaderLocked(current record.LeaderEpoch) (*leader, error) {
+	l, err := p.localLeaderLocked(current)
+	if err == nil && p.isolatedLocked(l) {
+		return nil, protocol.ErrNotLeaderOrFollower
+	}
+	return l, err
+}
+
+// localLeaderLocked returns the leader's role if this broker's metadata makes it the leader in the
+// request's leader epoch; -1 is a client that knows none (KIP-320).
+func (p *Partition) localLeaderLocked(current record.LeaderEpoch) (*leader, error) {
 	l, ok := p.role.(*leader)
 	if !ok {
 		if p.offlineLocked(uncreated) {
 			p.replicas.queue.again(p) // there may be room by now
 		}
 		return nil, p.role.refusal()
-	}
-	if !p.replicas.serving() {
-		return nil, protocol.ErrNotLeaderOrFollower
 	}
 	if current == -1 || current == l.Epoch {
 		return l, nil
@@ -136,11 +142,11 @@ func (p *Partition) leaderLocked(current record.LeaderEpoch) (*leader, error) {
 	return nil, protocol.ErrUnknownLeaderEpoch
 }
 
-// leaderLog returns the log if this replica may answer as leader.
+// leaderLog returns the log if this broker's metadata makes it the leader, even an isolated one.
 func (p *Partition) leaderLog(current record.LeaderEpoch) (*commitlog.Log, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, err := p.leaderLocked(current); err != nil {
+	if _, err := p.localLeaderLocked(current); err != nil {
 		return nil, err
 	}
 	return p.log, nil

@@ -47,6 +47,8 @@ type ReadResult struct {
 	Compaction commitlog.CompactionState
 	// LogBytes is the size of the leader's log. It is set only for followers outside the ISR.
 	LogBytes int64
+	// Round is the leader's latest leadership check. It is set only for followers.
+	Round isr.Round
 }
 
 // Read returns records from Offset on, up to the high watermark or the last stable offset. It
@@ -56,7 +58,8 @@ type ReadResult struct {
 // comes soon. OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
 func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error) {
 	p.mu.Lock()
-	if err := p.readableLocked(r); err != nil {
+	isolated, err := p.readableLocked(r)
+	if err != nil {
 		p.mu.Unlock()
 		return ReadResult{}, err
 	}
@@ -72,6 +75,15 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	}
 	p.mu.Unlock()
 
+	until := res.HighWatermark
+	if r.ReadCommitted {
+		until = res.LastStable
+	}
+	// Without a lease, a position beyond this log may come from a later leader. The client must not reset it.
+	beyond := r.Offset > end || r.LastFetchedEpoch >= 0 && r.LastFetchedEpoch > log.LatestEpoch()
+	if isolated && r.Offset >= until || beyond && !p.replicas.Leased() {
+		return ReadResult{}, protocol.ErrNotLeaderOrFollower
+	}
 	if r.LastFetchedEpoch >= 0 {
 		epoch, endOffset := log.EpochEnd(r.LastFetchedEpoch)
 		if endOffset < 0 {
@@ -85,14 +97,10 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	if r.Offset < res.LogStart || r.Offset > end {
 		return res, protocol.ErrOffsetOutOfRange
 	}
-	until := res.HighWatermark
-	if r.ReadCommitted {
-		until = res.LastStable
-	}
 	if r.Offset >= until {
 		return res, nil
 	}
-	err := p.readRecords(&res, log, r, until)
+	err = p.readRecords(&res, log, r, until)
 	if errors.Is(err, protocol.ErrCorruptMessage) && p.replaceable() {
 		err = fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
@@ -166,12 +174,13 @@ type OffsetAt struct {
 // ListOffset finds the first record at or after a timestamp, or the place that a negative one
 // names; broker.listOffsets says which. OFFSET_NOT_AVAILABLE: this leader is new and doesn't know
 // yet how much of what earlier leaders wrote is committed, so what it would answer might lie below
-// what a consumer was told before (KIP-207).
+// what a consumer was told before (KIP-207). A result that depends on the log end is current only after
+// a successful CheckLeadership.
 func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (
 	OffsetAt, error,
 ) {
 	p.mu.Lock()
-	l, err := p.leaderLocked(current)
+	l, err := p.localLeaderLocked(current)
 	if err != nil {
 		p.mu.Unlock()
 		return OffsetAt{}, err
@@ -190,7 +199,7 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 func (f Feed) ListOffset(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
 	p := f.Partition
 	p.mu.Lock()
-	err := p.readableLocked(ReadParams{CurrentEpoch: current, Anywhere: true})
+	_, err := p.readableLocked(ReadParams{CurrentEpoch: current, Anywhere: true})
 	log, epoch := p.log, p.state.Epoch
 	p.mu.Unlock()
 	if err != nil {
@@ -251,6 +260,9 @@ func (p *Partition) EpochEnd(current, epoch record.LeaderEpoch) (isr.EpochEnd, e
 	log, err := p.leaderLog(current)
 	if err != nil {
 		return isr.EpochEnd{}, err
+	}
+	if epoch > log.LatestEpoch() && !p.replicas.Leased() { // the client may have read from a later leader
+		return isr.EpochEnd{}, protocol.ErrNotLeaderOrFollower
 	}
 	e, end := log.EpochEnd(epoch)
 	return isr.EpochEnd{Epoch: e, End: end}, nil

@@ -28,7 +28,8 @@ type Replicas struct {
 	metrics *metrics.Metrics
 	logger  *slog.Logger
 	ring    *tailRing
-	serving func() bool
+	lease   func() time.Duration
+	session time.Duration
 	maxLag  time.Duration
 	turned  func(*Partition)
 
@@ -62,9 +63,11 @@ type Options struct {
 	Metrics  *metrics.Metrics
 	Logger   *slog.Logger
 	TailRing int64 // bytes of recent batches kept in memory for all partitions
-	// Serving reports whether this broker may act as a leader at all: one that the controller hasn't
-	// heard for a while may have been replaced. It is asked for each request. Nil: it always may.
-	Serving func() bool
+	// Lease returns the time left on the controller's lease, during which this broker cannot be fenced for
+	// missed heartbeats; 0 or less if it has none. It is called for each request. Nil: the broker is standalone.
+	Lease func() time.Duration
+	// Session is broker.session.timeout.ms, the length of a lease.
+	Session time.Duration
 	// MaxLag is replica.lag.time.max.ms: a replica that was without something that the leader has for
 	// longer isn't in sync.
 	MaxLag time.Duration
@@ -77,12 +80,9 @@ type Options struct {
 func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
-		ring: newTailRing(o.TailRing), serving: o.Serving,
+		ring: newTailRing(o.TailRing), lease: o.Lease, session: o.Session,
 		turned: o.Turned, maxLag: o.MaxLag,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
-	}
-	if r.serving == nil {
-		r.serving = func() bool { return true }
 	}
 	if r.turned == nil {
 		r.turned = func(*Partition) {}

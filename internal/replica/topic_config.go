@@ -16,6 +16,8 @@ type topicConfig struct {
 	log   commitlog.LogConfig
 	// insync is min.insync.replicas where it is set, 0 where the number of replicas decides.
 	insync int
+	// unclean is unclean.leader.election.enable.
+	unclean bool
 	// leading and following are the replicas whose sending and fetching is throttled.
 	leading, following throttledReplicas
 }
@@ -36,7 +38,7 @@ func newTopicConfig(l config.Lookup) *topicConfig {
 		c.rules.TimestampType = record.LogAppendTime
 	}
 	c.rules.Codec, c.rules.Level = codec(l)
-	c.insync = config.MinISRSet(l)
+	c.insync, c.unclean = config.MinISRSet(l), config.UncleanLeaderElectionEnable.In(l)
 	c.leading = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l))
 	c.following = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l))
 	return c

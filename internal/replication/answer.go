@@ -29,6 +29,10 @@ func (a *answer) look() {
 		} else if said.Epoch < sh.Epoch {
 			continue // it was overtaken by what the follower said later
 		}
+		if said.Epoch != sh.Epoch {
+			sh.sentRound = 0
+		}
+		said.Round = sh.sentRound
 		sh.report, sh.asked, sh.heard = said, true, false
 		sh.watch.Mark()
 	}
@@ -145,8 +149,9 @@ func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bo
 		charge(&a.Leading, int(res.Bytes), waits)
 	}
 	sh.partition.Traffic.ReplicaBytesOut.Add(int(res.Bytes))
+	sh.sentRound = res.Round
 	switch at := sh.At; {
-	case res.Bytes > 0 || news || sh.Paused:
+	case res.Bytes > 0 || news || sh.Paused || res.Round > sh.Round:
 		return true
 	case res.More && rest > 0:
 		return sh.rest(rest) // once in each rest it hears of the high watermark and the log start offset

@@ -34,6 +34,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
@@ -102,8 +103,24 @@ func (r *Replication) Run(ctx context.Context, replicas *replica.Replicas) error
 	r.sessions.open(replicas)
 	defer r.sessions.close()
 	tasks.Go(func() { r.propose(ctx, replicas) })
+	tasks.Go(func() { r.probe(ctx, replicas) })
 	r.follow(ctx, &tasks)
 	return nil
+}
+
+// probeInterval is half of the shortest broker session.
+const probeInterval = 500 * time.Millisecond
+
+// probe calls ProbeFollowers periodically until ctx ends.
+func (r *Replication) probe(ctx context.Context, replicas *replica.Replicas) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(pulse.In(probeInterval)):
+			replicas.ProbeFollowers()
+		}
+	}
 }
 
 // turned are the partitions that have another role or another epoch since somebody looked.

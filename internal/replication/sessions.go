@@ -148,6 +148,7 @@ type share struct {
 	news      bool      // it is in session.news
 	heard     bool      // how far it is was taken in
 	rested    time.Time // when the throttle lets it be looked at again
+	sentRound isr.Round // of the last response; the follower's next fetch acknowledges it
 }
 
 // before reports whether the follower began this session before the one that a fetch names.

@@ -202,7 +202,7 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	b.moves.Register(handlers(b.handlers))
 	b.replicas = replica.New(replica.Options{
 		Store: b.store, Dirs: b.dirs, Broker: brokerConfig, Logger: w.logger, TailRing: 1 << 16,
-		Serving: b.session.Serving, MaxLag: testLag, Turned: b.moves.Turned,
+		Lease: b.session.Lease, Session: testSession, MaxLag: testLag, Turned: b.moves.Turned,
 		Metrics: unread,
 	})
 	b.store.Subscribe(b.publish)

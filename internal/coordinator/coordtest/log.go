@@ -158,6 +158,11 @@ func (l *Log) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 	return l.end, l.refused
 }
 
+// CheckLeadership implements coordinator.Log. It always succeeds, as with a lease.
+func (l *Log) CheckLeadership(record.LeaderEpoch) replica.LeadershipCheck {
+	return replica.LeadershipCheck{}
+}
+
 // AppendInternal implements coordinator.Log. A producer's epoch isn't checked.
 func (l *Log) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt replica.InternalAppend) (
 	replica.Appended, error,

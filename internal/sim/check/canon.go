@@ -71,12 +71,13 @@ func (m *model) idles(s *state, id uint8) bool {
 }
 
 // isAlone tells whether a leader that was replaced can do nothing before it applies the newest metadata:
-// it has no followers left, will have no client, and waits for no answer.
+// it has no followers left, cannot confirm its leadership, and waits for no response. Without a lease it
+// could still append records that are never committed, but it could also have done so before it was replaced.
 func (m *model) isAlone(s *state, id uint8) bool {
 	n, newest := &s.nodes[id], m.newest(s)
 	epoch := m.versions.all[n.version].leaderEpoch
 	if newest.leader == id || newest.leaderEpoch == epoch || n.ask.isr != 0 || n.lost.isr != 0 ||
-		s.left.of(records) > 0 && m.serves(s, id) || m.without != (rules{}) {
+		s.left.of(records) > 0 && m.leased(s, id) || m.without != (rules{}) || m.confirms(s, id, 0) {
 		return false
 	}
 	for other := range s.nodes {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -38,8 +39,53 @@ func (m *model) judge(s *state) {
 		}
 		if m.leads(s, id) && m.versions.all[n.version].leaderEpoch == newest.leaderEpoch {
 			m.checkEnd(s, id)
+		} else if m.leads(s, id) {
+			m.checkReplaced(s, id)
 		}
 	}
+}
+
+// checkReplaced checks that a leader whose successor has been elected cannot confirm its leadership. The
+// check starts in this state, and every broker that is still in the leader's epoch acknowledges it, except
+// for the successor, which may apply the metadata first.
+func (m *model) checkReplaced(s *state, id uint8) {
+	epoch, successor := m.versions.all[s.nodes[id].version].leaderEpoch, m.newest(s).leader
+	replaced := successor != id && successor != brokers
+	var followers set
+	for other := range uint8(brokers) {
+		n := &s.nodes[other]
+		if other == id || n.process != running {
+			continue
+		}
+		switch own := m.versions.all[n.version].leaderEpoch; {
+		case own <= epoch && other != successor:
+			followers |= 1 << other
+		case own > epoch && m.leads(s, other):
+			replaced = true
+		}
+	}
+	if replaced && m.confirms(s, id, followers) {
+		m.fail("broker %d confirms its leadership after another leader was elected", id+1)
+	}
+}
+
+// confirms reports whether a leader's next round is confirmed if only the given followers acknowledge it.
+func (m *model) confirms(s *state, id uint8, followers set) bool {
+	r := m.open(s, id)
+	l, state := isr.Leader{Round: 1}, r.state
+	for other := range uint8(brokers) {
+		fetched := s.nodes[id].others[other].known && s.nodes[id].others[other].end >= 0
+		if followers.has(other) || m.without.rounds && fetched {
+			l.Others = append(l.Others, &isr.Progress{ID: brokerID(other), Round: l.Round})
+		}
+	}
+	if m.without.proposedConfirm {
+		state.InSync.Proposed = nil
+	}
+	if m.without.eligibleConfirm {
+		state.InSync.Eligible = nil
+	}
+	return l.ConfirmedRound(&state, false) == l.Round
 }
 
 // checkShown checks that what was committed at an offset stays what is there, on every broker.

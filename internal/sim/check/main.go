@@ -10,7 +10,7 @@
 // it; a leader commits nothing that fewer replicas have than min.insync.replicas asks for, and tells clients
 // no lower end than one before it; a leader epoch has one leader, and epochs don't go back; a broker isn't
 // in sync while it is fenced, nor eligible while enough others are in sync; a follower's truncation gets it
-// on.
+// on; a leader that has been replaced cannot confirm its leadership.
 //
 //	go run ./internal/sim/check                     everything once, up to 50 million states
 //	go run ./internal/sim/check -unknown 1 -stops 0 also a lost answer, but no orderly stop

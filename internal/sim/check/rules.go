@@ -19,6 +19,9 @@ type rules struct {
 	epochTruncation bool
 	uncleanRestart  bool
 	cleanElection   bool
+	rounds          bool
+	proposedConfirm bool
+	eligibleConfirm bool
 }
 
 // A rule can be done without.
@@ -103,6 +106,21 @@ var allRules = []rule{
 		"clean-election", "only a replica that is in sync, or eligible, is elected (KIP-966)",
 		rules{cleanElection: true},
 		some(records, shrinks, fences, fences),
+	},
+	{
+		"rounds", "leadership is confirmed by fetches that follow the request, not by recent ones",
+		rules{rounds: true},
+		some(fences),
+	},
+	{
+		"proposed-confirm", "a replica that may have joined the ISR must confirm the leadership",
+		rules{proposedConfirm: true},
+		some(records, shrinks, fences),
+	},
+	{
+		"eligible-confirm", "an eligible leader replica must confirm the leadership",
+		rules{eligibleConfirm: true},
+		some(records, shrinks, shrinks, fences),
 	},
 }
 

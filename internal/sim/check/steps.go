@@ -7,15 +7,15 @@ import (
 
 // The steps of a broker. Each returns false where it can't happen, and may have changed the state then.
 
-// serves tells whether clients are answered: a broker that is fenced knows it in time, because its session
-// is over before (controller.Session).
-func (m *model) serves(s *state, id uint8) bool {
+// leased reports whether a broker holds the controller's lease, which ends before the broker is fenced
+// (controller.Session). A leader accepts records with or without it.
+func (m *model) leased(s *state, id uint8) bool {
 	return s.nodes[id].process == running && !m.versions.all[s.nodes[id].version].brokers[id].fenced &&
 		!m.newest(s).brokers[id].fenced
 }
 
 func produce(m *model, s *state, id, _ uint8) bool {
-	if !m.serves(s, id) || !m.leads(s, id) || s.nodes[id].end == maxRecords {
+	if !m.leads(s, id) || s.nodes[id].end == maxRecords {
 		return false
 	}
 	next := uint8(0)
@@ -208,7 +208,7 @@ func (m *model) crash(s *state, id, left uint8, checkpoints bool) bool {
 }
 
 func beginStop(m *model, s *state, id, _ uint8) bool {
-	return m.serves(s, id) && !m.newest(s).brokers[id].leaving && s.left.spend(stops) &&
+	return m.leased(s, id) && !m.newest(s).brokers[id].leaving && s.left.spend(stops) &&
 		m.ask(s, question{kind: leave, from: id}).code == 0
 }
 

@@ -51,8 +51,8 @@ func (c *Cluster) eachOther(m *Machine, do func(*Machine)) {
 }
 
 // TestFencing has a cluster lose brokers, the active controller among them, while clients read and write at
-// the lost one without a pause. It has to be fenced within its bound, and from then on nobody may read or write
-// there, though it hears nothing of its fencing.
+// the lost one without a pause. It has to be fenced within its bound, and from then on it must neither acknowledge
+// a write nor report a latest offset, although it does not learn that it is fenced.
 func TestFencing(t *testing.T) {
 	for _, l := range losses {
 		t.Run(l.name, func(t *testing.T) {
@@ -156,8 +156,7 @@ func (f *fencing) lose(l loss, controller bool) (fenced, served time.Duration) {
 	stop := make(chan struct{})
 	var clients sync.WaitGroup
 	for _, do := range []func(*sim.Client) error{
-		func(c *sim.Client) error { _, err := c.Produce(tp, aRecord(), 1); return err },
-		func(c *sim.Client) error { _, err := c.Fetch(tp, 0, 1); return err },
+		produce(tp, 1), listOffset(tp, -1),
 	} {
 		clients.Go(func() { f.ask(m, do, stop) })
 	}

@@ -48,6 +48,7 @@ func crashAll(t *testing.T, back []int, pause time.Duration, silent bool) {
 	}
 	d.produce(20, 30)
 	d.consume(30)
+	time.Sleep(time.Second) // the client caches metadata
 	if got := len(d.partition().ISR); got < len(back) {
 		t.Errorf("%d are in sync, and %v are back\n%s", got, slices.Sorted(slices.Values(back)), c.Log())
 	}
