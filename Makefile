@@ -4,7 +4,7 @@ SEED ?= 1
 REQUESTS ?= 2400
 GOBIN := $(CURDIR)/bin
 
-.PHONY: build test race fuzz faults histories isolation failovers fencing restarts seeds again disks check gen rewrite docs plants mutants lint interop kills differential text bench bench-full examples release ci
+.PHONY: build test race fuzz faults histories isolation availability failovers fencing restarts seeds again disks check gen rewrite docs plants mutants lint interop kills differential text bench bench-full examples release ci
 
 build:
 	CGO_ENABLED=0 go build -trimpath -o bin/jocko ./cmd/jocko
@@ -40,6 +40,10 @@ histories:
 isolation:
 	go test ./internal/sim -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=34 -faults.partitions=10000
 
+# The longest read and write gaps under several faults, beside Apache Kafka: docs/availability.md. It needs root.
+availability:
+	cd bench && go run ./availability
+
 # Three brokers with 10,000 partitions: how long clients wait when one is killed, stopped or paused, 200 times each.
 # It takes over an hour; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.
 FAILOVERS ?= 200
@@ -48,7 +52,7 @@ failovers: build
 		-faults.failovers=$(FAILOVERS) -faults.ways=$(WAYS) -faults.jocko=$(CURDIR)/bin/jocko
 
 # Brokers that are killed, cut off both ways and one way, and paused for 2 to 60 seconds, 200 times each: ten minutes.
-# Whatever is asked of one after its fencing must be refused.
+# A fenced broker must neither acknowledge a write nor report a latest offset.
 fencing: build
 	go test ./internal/sim ./internal/sim/wholecluster -run 'TestFencing|TestPause' -v -parallel 16 -timeout 60m -faults.fencings=200 \
 		-faults.seed=$(SEED) -faults.jocko=$(CURDIR)/bin/jocko

@@ -12,7 +12,7 @@ var (
 	BrokerSessionTimeoutMs = Millis{declare(Brokers, Key{
 		Name: "broker.session.timeout.ms", Type: TypeInt, Default: "3000", Importance: Medium,
 		Differs: "3000; Kafka's is 9000.",
-		Doc:     "Time without a heartbeat after which a broker stops serving and the controller fences it. At least 1000 is in force. All brokers need the same value. A broker whose process is gone is fenced at once.",
+		Doc:     "Time without a heartbeat after which a broker loses its lease and the controller fences it. At least 1000 is in force. All brokers need the same value. A broker whose process is gone is fenced at once.",
 	})}
 )
 

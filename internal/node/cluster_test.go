@@ -40,7 +40,7 @@ func runThree(t *testing.T) (nodes []*running) {
 	return nodes
 }
 
-// TestReadyWithoutAMajority: a broker that serves nobody, because two of three voters are gone, says so.
+// TestReadyWithoutAMajority: a broker is not ready when two of three voters are gone.
 func TestReadyWithoutAMajority(t *testing.T) {
 	nodes := runThree(t)
 	if err := nodes[0].checkReady(); err != nil {

@@ -132,8 +132,8 @@ func (c *Cluster) nextTopic(at int, name string) time.Duration {
 	return 0
 }
 
-// TestPause stops processes for longer than their session. What was sent to one meanwhile must be refused
-// when it goes on: others may serve its partitions by then. The long form has pauses of 2 to 60 seconds, on
+// TestPause stops processes for longer than their session. Requests that need a current leader must be
+// rejected when one resumes. The long form has pauses of 2 to 60 seconds, on
 // some clusters at the same time because a paused process leaves the machine alone.
 func TestPause(t *testing.T) {
 	clusters, pauses := 1, 2
@@ -192,7 +192,7 @@ func (c *Cluster) pause(paused int, at []Partition, lasts time.Duration) (fenced
 		wrote <- err
 	}()
 	go func() {
-		_, err := reader.Fetch(at[paused], 0, 1<<20)
+		_, err := reader.Offset(at[paused], -1)
 		read <- err
 	}()
 	time.Sleep(100 * time.Millisecond) // until both have been sent
@@ -201,7 +201,7 @@ func (c *Cluster) pause(paused int, at []Partition, lasts time.Duration) (fenced
 		c.t.Errorf("after %v broker %d took a record that was sent after its fencing", lasts, paused+1)
 	}
 	if err := <-read; fenced > 0 && err == nil {
-		c.t.Errorf("after %v broker %d was read after its fencing", lasts, paused+1)
+		c.t.Errorf("after %v broker %d reported a latest offset after its fencing", lasts, paused+1)
 	}
 	c.Await((paused+1)%len(c.Brokers), paused, true)
 	return fenced
