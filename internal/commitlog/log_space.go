@@ -14,7 +14,6 @@ type LogSpace struct {
 	policy LogPolicy
 
 	writeAttempted bool  // see LogUsage.WriteAttempted
-	catchingUp     bool  // see LogUsage.CatchingUp
 	leaderBytes    int64 // size of the leader's log while this replica is outside the ISR, otherwise 0
 }
 
@@ -55,20 +54,19 @@ type LogUsage struct {
 	Lag      int64 // left to copy from the leader, if the replica is outside the ISR
 
 	WriteAttempted bool // a write was attempted since the previous call of Measure
-	CatchingUp     bool // the replica has fetched from outside the ISR since then
 }
 
 // segmentOverhead estimates the fixed cost of a segment with 4 KiB blocks: two indexes, a producer
 // snapshot and half a block of the log file.
 const segmentOverhead = 14 << 10
 
-// Measure returns the log's disk usage and resets its activity flags. It performs no I/O.
+// Measure returns the log's disk usage and resets LogUsage.WriteAttempted. It performs no I/O.
 func (s *LogSpace) Measure() LogUsage {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	u := LogUsage{Active: l.segments.active().size, WriteAttempted: s.writeAttempted, CatchingUp: s.catchingUp}
-	s.writeAttempted, s.catchingUp = false, false
+	u := LogUsage{Active: l.segments.active().size, WriteAttempted: s.writeAttempted}
+	s.writeAttempted = false
 	for i, seg := range l.segments {
 		var overhead int64
 		if seg.indexed && seg.size > 0 {
@@ -141,7 +139,7 @@ func (s *LogSpace) AdmitFetch(n, leaderBytes int64) error {
 	s.writeAttempted, s.leaderBytes = true, 0
 	if leaderBytes > 0 {
 		size := s.liveBytesLocked()
-		s.catchingUp, s.leaderBytes = true, max(leaderBytes, size+n)
+		s.leaderBytes = max(leaderBytes, size+n)
 		switch c := s.policy.CatchUp; {
 		case c == CatchUpPaused:
 			return errDoesNotFit

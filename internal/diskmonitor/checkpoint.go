@@ -22,6 +22,7 @@ const checkpointFile = "jocko-disk-state.json"
 type checkpoint struct {
 	Settings            settings                   `json:"settings"`
 	Baseline            int64                      `json:"baseline,omitempty"`
+	Overdraft           int64                      `json:"overdraft,omitempty"`
 	Growth              map[string]int64           `json:"growth,omitempty"`
 	LimitAtLastDeletion int64                      `json:"limit_at_last_deletion,omitempty"`
 	NewReplicas         []string                   `json:"new_replicas,omitempty"`
@@ -54,6 +55,7 @@ func (m *Monitor) restore(disks []commitlog.Disk) {
 			continue
 		}
 		d.settings, d.model.Baseline, d.limitAtLastDeletion = c.Settings, c.Baseline, c.LimitAtLastDeletion
+		d.overdraft = c.Overdraft
 		maps.Copy(d.growth, c.Growth)
 		for _, name := range c.NewReplicas {
 			newReplicas[name] = true
@@ -79,7 +81,7 @@ func (m *Monitor) saveCheckpoints() {
 		c := checkpoint{Settings: d.settings, LimitAtLastDeletion: d.limitAtLastDeletion, Deletions: m.listDeletions(dir)}
 		// Well below the ceiling these change constantly and have no effect.
 		if d.size+d.size/20 > d.model.Thresholds().Ceiling {
-			c.Baseline, c.Growth = d.model.Baseline, d.growth
+			c.Baseline, c.Overdraft, c.Growth = d.model.Baseline, d.overdraft, d.growth
 		}
 		for _, l := range m.logs {
 			if l.isNew && l.Size() > 0 && slices.Contains(d.Dirs, l.dir) {

@@ -21,6 +21,8 @@ type diskState struct {
 	growth map[string]int64
 	// limitAtLastDeletion is the log limit at the last deletion for pressure, or 0 if there was none.
 	limitAtLastDeletion int64
+	// overdraft is the part of the baseline that replicas added above the ceiling by catching up.
+	overdraft int64
 
 	measured      time.Time // zero before the first pass
 	lastDemand    time.Time
@@ -75,7 +77,9 @@ func (t *logTotals) add(l *logState, role retention.Role) {
 	t.bytes += l.usage.Bytes
 	t.expired += l.usage.Expired
 	t.overhead += l.usage.Overhead
-	justJoined := l.usage.CatchingUp && l.inISR
+	// The records that an established replica missed count as new records.
+	justJoined := l.role != retention.Established && l.inISR
+	l.role = role
 	switch {
 	case l.moved:
 		t.copied += l.usage.Bytes
@@ -106,7 +110,7 @@ func (d *diskState) update(logs *logTotals, current settings) {
 	if d.measured.IsZero() && previous.Baseline == 0 {
 		previous.Baseline = d.size
 	}
-	d.model.UpdateBaseline(&previous, d.size, logs.copied)
+	d.updateBaseline(previous, logs)
 	if logs.demand {
 		d.lastDemand = time.Now()
 	}
@@ -116,6 +120,23 @@ func (d *diskState) update(logs *logTotals, current settings) {
 	}
 	d.updateGrowth(logs)
 	d.updateFillRate(d.model.Others + d.size - previousUsed)
+}
+
+// repaymentRatio is the number of new bytes that reduce the overdraft by one byte.
+const repaymentRatio = 10
+
+// updateBaseline derives the baseline from the previous model. Replicas that catch up may raise it
+// above the ceiling, so that copying deletes nothing. New records then gradually undo that. Otherwise
+// the disk would stay just below the throttle threshold permanently.
+func (d *diskState) updateBaseline(previous retention.Disk, logs *logTotals) {
+	if logs.copied == 0 {
+		repaid := min(d.overdraft, logs.written/repaymentRatio)
+		previous.Baseline, d.overdraft = previous.Baseline-repaid, d.overdraft-repaid
+	}
+	d.model.UpdateBaseline(&previous, d.size, logs.copied)
+	ceiling := d.model.Thresholds().Ceiling
+	d.overdraft += max(d.model.Baseline-max(previous.LogLimit(), ceiling), 0)
+	d.overdraft = min(d.overdraft, max(d.model.Baseline-ceiling, 0))
 }
 
 func (d *diskState) updateGrowth(logs *logTotals) {

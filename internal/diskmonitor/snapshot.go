@@ -72,6 +72,7 @@ type logState struct {
 	moved  bool  // it changed its log directory since the previous snapshot
 	policy commitlog.LogPolicy
 	inISR  bool
+	role   retention.Role // in the previous snapshot
 	// retryAt is when the log becomes deletable again after a failed deletion.
 	retryAt time.Time
 	// isNew reports whether the log started empty and has not been in the ISR since.
@@ -119,7 +120,7 @@ func (m *Monitor) measureLogs(img *metadata.Image, broker *config.Broker) []*log
 	for _, log := range all {
 		l := m.logs[log]
 		if l == nil {
-			l = &logState{Log: log, dir: log.Dir(), isNew: true}
+			l = &logState{Log: log, dir: log.Dir(), isNew: true, role: retention.New}
 			m.logs[log] = l
 		}
 		if l.topic = m.findPolicy(img, broker, log); l.topic == nil {

@@ -58,6 +58,7 @@ func smallDisks(t *testing.T, seed uint64, cycles int, smallest int64) {
 	client := d.client()
 	defer client.Close()
 	d.admin = kadm.NewClient(client)
+	defer d.logStateOnFailure()
 	d.begin(smallest)
 	for n := 0; n < cycles && !t.Failed(); n++ {
 		d.cycle(n)
@@ -70,10 +71,28 @@ func smallDisks(t *testing.T, seed uint64, cycles int, smallest int64) {
 		sent += s.stop() * s.size
 	}
 	t.Logf("%d cycles, %d MB sent; after a disk was freed, all producers had gone on within %v", cycles, sent/1e6, d.slowest)
-	for i, b := range d.Brokers {
-		if t.Failed() {
-			t.Logf("broker %d:\n%s", i+1, Tail(b.Log.String()))
+}
+
+// logStateOnFailure logs the ISRs, the size of each log and the brokers' output if the test failed.
+func (d *diskCluster) logStateOnFailure() {
+	if !d.t.Failed() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	topics, _ := d.admin.ListTopics(ctx)
+	dirs, _ := d.admin.DescribeAllLogDirs(ctx, nil)
+	for _, s := range d.streams {
+		p, sizes := topics[s.topic].Partitions[s.partition], make(map[int32]int64)
+		for id, described := range dirs {
+			l, _ := described.LookupPartition(s.topic, s.partition)
+			sizes[id] = l.Size >> 10
 		}
+		d.t.Logf("%s: leader %d, ISR %v, KiB by broker %v", s.name(), p.Leader, p.ISR, sizes)
+	}
+	for i, b := range d.Brokers {
+		state, _ := os.ReadFile(filepath.Join(d.Dirs[i], "jocko-disk-state.json"))
+		d.t.Logf("broker %d, disk %d%% full, %.200s\n%s", i+1, d.usage(i), state, Tail(b.Log.String()))
 	}
 }
 
