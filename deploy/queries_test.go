@@ -219,6 +219,7 @@ var firing = map[string]map[string]string{
 	"JockoRestarts":          {`process_start_time_seconds{job="jocko"}`: "0x220 1 1 1 2 2 3 3 3"},
 	"JockoPartitionsOffline": {"jocko_partitions_offline": "2x240"},
 	"JockoLogDirOffline":     {`jocko_log_dir_offline{dir="/d"}`: "1x240"},
+	"JockoLogDirStalled":     {`jocko_log_dir_stalled{dir="/d"}`: "1x240"},
 	"JockoDiskFull":          {`jocko_log_dir_full{dir="/d"}`: "1x240"},
 	"JockoDiskFillsSoon":     {`jocko_log_dir_free_bytes{dir="/d"}`: "600-2x240"},
 	"JockoDiskHangs":         {"jocko_metrics_stale_sources": "1x240"},

@@ -42,6 +42,13 @@ groups:
           summary: "{{ $labels.dir }} of {{ $labels.instance }} failed"
           description: "An I/O error took the log directory {{ $labels.dir }} of {{ $labels.instance }} out of use."
           runbook_url: docs/runbook.md#jockologdiroffline
+      - alert: JockoLogDirStalled
+        expr: max_over_time(jocko_log_dir_stalled[5m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.dir }} of {{ $labels.instance }} has stalled"
+          description: "I/O in {{ $labels.dir }} stopped completing. Its replicas give up leadership and leave the ISR until it resumes."
+          runbook_url: docs/runbook.md#jockologdirstalled
       - alert: JockoDiskFull
         expr: jocko_log_dir_full > 0
         labels: {severity: page}

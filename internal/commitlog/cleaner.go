@@ -180,7 +180,7 @@ func (c *cleaner) next() *Log {
 	var best *Log
 	var ratio, dirtiest float64
 	for _, l := range logs {
-		if !l.Config().Compact || l.Err() != nil || !c.available(l) {
+		if l.Health().Stall() != 0 || !l.Config().Compact || l.Err() != nil || !c.available(l) {
 			continue
 		}
 		p, err := dirtySearch{l}.find()

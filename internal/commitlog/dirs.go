@@ -39,6 +39,12 @@ type DirsOptions struct {
 	ProducerExpiry     time.Duration // producer.id.expiration.ms: 24 h
 	ExpiryInterval     time.Duration // producer.id.expiration.check.interval.ms: 10 min
 
+	// StallTimeout is log.dir.stall.timeout.ms: how long I/O may make no progress before a directory
+	// counts as stalled. The default is 8 s.
+	StallTimeout time.Duration
+	// Probe enables periodic writes that detect stalled fsyncs, and stalls of idle directories.
+	Probe bool
+
 	// Reserve is the free space, out of a file system's total, below which leaders' appends are
 	// refused: 5 %, at most 512 MiB.
 	Reserve func(total int64) int64
@@ -62,6 +68,8 @@ type DirsOptions struct {
 	OnOffline func(path string, cause error)
 	// called on a goroutine of its own for a directory whose disk was full and has space again
 	OnSpace func(path string)
+	// OnStall is called when a directory has stalled. It must not block.
+	OnStall func()
 }
 
 func (o *DirsOptions) setDefaults() {
@@ -73,6 +81,7 @@ func (o *DirsOptions) setDefaults() {
 	setDefault(&o.CheckpointInterval, 5*time.Second)
 	setDefault(&o.ProducerExpiry, 24*time.Hour)
 	setDefault(&o.ExpiryInterval, 10*time.Minute)
+	setDefault(&o.StallTimeout, 8*time.Second)
 	o.Cleaner.setDefaults()
 	if o.Config == (LogConfig{}) {
 		o.Config = DefaultLogConfig()
@@ -135,9 +144,15 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 		brokerEpoch: -1,
 		moveWake:    make(chan struct{}, 1), metaMu: newDiskLock(),
 	}
+	health, activity := make(map[string]*DirHealth), make(map[string]*vfs.Activity)
+	for _, path := range opt.Paths {
+		h := &DirHealth{hasPeers: len(opt.Paths) > 1}
+		health[path], activity[path] = h, &h.activity
+	}
+	fsys = vfs.NewTracked(fsys, activity)
 	d.env = &env{
 		fs: vfs.NewPatient(fsys, opt.Logger), hurried: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
-		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1),
+		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1), health: health,
 	}
 	d.cleaner = newCleaner(d, opt.Cleaner)
 	if err := d.open(); err != nil {
@@ -402,10 +417,20 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { dir.flusher.run(ctx) })
 		wg.Go(func() { dir.checkpointer.run(ctx, d.opt.CheckpointInterval) })
 		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger) })
+		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.retain) })
+		wg.Go(func() { every(ctx, d.opt.ExpiryInterval, dir.expireProducers) })
+		wg.Go(func() {
+			every(ctx, time.Second, func(context.Context) {
+				if dir.Err() == nil {
+					dir.pollSpace()
+				}
+			})
+		})
+		wg.Go(func() { dir.watchStalls(ctx) })
+		if d.opt.Probe {
+			wg.Go(func() { dir.runProbe(ctx) })
+		}
 	}
-	wg.Go(func() { every(ctx, d.opt.RetentionInterval, d.retain) })
-	wg.Go(func() { every(ctx, d.opt.ExpiryInterval, d.expireProducers) })
-	wg.Go(func() { every(ctx, time.Second, d.pollSpace) })
 	wg.Go(func() { d.runMoves(ctx) })
 	wg.Go(func() { d.cleaner.run(ctx) })
 	wg.Wait()
@@ -428,39 +453,33 @@ func every(ctx context.Context, interval time.Duration, do func(context.Context)
 
 // retain makes one pass of retention over all claimed logs. Errors were logged with the directory
 // or log they took offline.
-func (d *Dirs) retain(ctx context.Context) {
-	for _, l := range d.Logs() {
+func (d *logDir) retain(ctx context.Context) {
+	logs := d.list()
+	sortLogs(logs)
+	for _, l := range logs {
 		if ctx.Err() != nil {
 			return
 		}
 		if n, err := l.Retain(); err != nil {
-			d.opt.Logger.Warn("retention failed", "partition", l.tp.String(), "error", err)
+			d.env.opt.Logger.Warn("retention failed", "partition", l.tp.String(), "error", err)
 		} else if n > 0 {
-			d.opt.Logger.Debug("segments removed", "partition", l.tp.String(), "segments", n,
+			d.env.opt.Logger.Debug("segments removed", "partition", l.tp.String(), "segments", n,
 				"start", int64(l.Start()))
 		}
 	}
 }
 
 // expireProducers forgets producers that were silent for too long, in all claimed logs.
-func (d *Dirs) expireProducers(context.Context) {
-	for _, l := range d.Logs() {
+func (d *logDir) expireProducers(context.Context) {
+	for _, l := range d.list() {
 		if !l.claimed.Load() {
 			continue
 		}
 		l.mu.Lock()
 		if len(l.producers.byID) > 0 {
-			l.producers.expire(d.env.nowMs() - d.opt.ProducerExpiry.Milliseconds())
+			l.producers.expire(d.env.nowMs() - d.env.opt.ProducerExpiry.Milliseconds())
 		}
 		l.mu.Unlock()
-	}
-}
-
-func (d *Dirs) pollSpace(context.Context) {
-	for _, dir := range d.dirs {
-		if dir.Err() == nil {
-			dir.pollSpace()
-		}
 	}
 }
 

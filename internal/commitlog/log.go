@@ -25,6 +25,9 @@ type Log struct {
 	// before mu.
 	flushMu diskLock
 
+	// home equals dir and can be read while a write holds mu.
+	home atomic.Pointer[logDir]
+
 	mu        sync.Mutex
 	dir       *logDir
 	folder    string // full path
@@ -91,7 +94,8 @@ type env struct {
 	counters Counters
 	queues   sync.Mutex // of all flushers
 
-	spaceChecks chan struct{} // see Dirs.SpaceChecks
+	spaceChecks chan struct{}         // see Dirs.SpaceChecks
+	health      map[string]*DirHealth // by path of the log directory
 }
 
 func (e *env) nowMs() int64 { return e.now().UnixMilli() }
@@ -110,6 +114,7 @@ type Counters struct {
 	DamagedLogs     atomic.Int64 // logs that Log.Damage told of, each at most twice
 	RebuiltIndexes  atomic.Int64
 	DeletedSegments atomic.Int64
+	Stalls          atomic.Int64 // times a log directory stalled
 }
 
 // TP names the partition.
@@ -128,11 +133,7 @@ func (l *Log) Dir() string { return l.logDir().path }
 // DirID is the id of the log directory that holds the log.
 func (l *Log) DirID() protocol.UUID { return l.logDir().id }
 
-func (l *Log) logDir() *logDir {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.dir
-}
+func (l *Log) logDir() *logDir { return l.home.Load() }
 
 // Config is the log's configuration.
 func (l *Log) Config() LogConfig {

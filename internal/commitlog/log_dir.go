@@ -32,6 +32,7 @@ type logDir struct {
 	flusher      *flusher
 	checkpointer *checkpointer
 	trash        trash
+	health       *DirHealth
 
 	logCount atomic.Int64
 	failed   atomic.Bool
@@ -55,7 +56,7 @@ type logDir struct {
 
 func newLogDir(e *env, path string) *logDir {
 	d := &logDir{
-		env: e, path: path, logs: make(map[TP]*Log), future: make(map[TP]*Log),
+		env: e, path: path, health: e.health[path], logs: make(map[TP]*Log), future: make(map[TP]*Log),
 		bygone: make(map[TP]bool), brokerEpoch: -1, vanished: make(map[TP]bool),
 	}
 	d.flusher, d.checkpointer = newFlusher(d), newCheckpointer(d)

@@ -492,6 +492,7 @@ func (m *move) exchangeLocked() {
 	l, f, from, gone := m.log, m.future, m.log.dir, m.log.segments
 	l.left = &leftFolder{from, l.folder}
 	l.dir, l.folder, l.snapshots = m.to, f.folder, f.snapshots
+	l.home.Store(m.to)
 	l.setSegmentsLocked(f.segments)
 	l.dirty = f.dirty
 	l.epochs.Unsure()

@@ -13,6 +13,7 @@ import (
 
 func newLog(e *env, dir *logDir, tp TP, folder string, cfg LogConfig) *Log {
 	l := &Log{env: e, tp: tp, dir: dir, folder: folder, cfg: &cfg, flushMu: newDiskLock()}
+	l.home.Store(dir)
 	l.cleanedTo.Store(-1)
 	l.space.log = l
 	return l

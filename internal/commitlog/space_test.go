@@ -77,7 +77,7 @@ func TestFullBeforeTheClock(t *testing.T) {
 		opt.Capacity, opt.Reserve = capacity, func(int64) int64 { return reserve }
 		d := openDirs(t, fs, opt)
 		l := createLog(t, d, "t", opt.Config)
-		d.pollSpace(t.Context())
+		d.dirs[0].pollSpace()
 		var err error
 		for err == nil {
 			_, err = l.AppendLeader(batch(1, 10_000, 0), 0, AppendOptions{})

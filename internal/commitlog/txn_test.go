@@ -77,7 +77,7 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 	}
 	l = d.Get(l.TP())
 	l.SetConfig(opt.Config) // its topic claims it
-	d.expireProducers(t.Context())
+	d.dirs[0].expireProducers(t.Context())
 	l.UpdateHighWatermark(l.End())
 	if p := l.Producers(); len(p) != 1 || p[0].ID != 1 || p[0].TxnStart != 3 ||
 		p[0].LastSequence != 1 {
@@ -102,7 +102,7 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 		t.Errorf("aborted transactions %v (%v)", got, err)
 	}
 	now = now.Add(2 * time.Hour)
-	d.expireProducers(t.Context())
+	d.dirs[0].expireProducers(t.Context())
 	if p := l.Producers(); len(p) != 0 {
 		t.Errorf("producers %v are there long after their transactions", p)
 	}

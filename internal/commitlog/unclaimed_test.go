@@ -175,13 +175,13 @@ func TestUnclaimedLogsKeepTheirProducers(t *testing.T) {
 	d = openDirs(t, fs, opt)
 	l = d.Get(l.TP())
 	now = now.Add(2 * time.Hour)
-	d.expireProducers(t.Context())
+	d.dirs[0].expireProducers(t.Context())
 	if a, err := l.AppendLeader(sent, 0, AppendOptions{}); err != nil || !a.Duplicate ||
 		a.First != 0 {
 		t.Errorf("a batch that was sent again: %+v, %v", a, err)
 	}
 	l.SetConfig(opt.Config)
-	d.expireProducers(t.Context())
+	d.dirs[0].expireProducers(t.Context())
 	if p := l.Producers(); len(p) != 0 {
 		t.Errorf("the log is claimed, and producers %v are there", p)
 	}

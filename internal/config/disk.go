@@ -25,6 +25,10 @@ var (
 		Name: "log.dir.capacity.bytes", Type: TypeLong, Default: "-1", Rule: dirCapacity, Ours: true,
 		Doc: "Bytes that each log directory may hold, where a quota or a shared volume allows less than the file system has. -1: what the file system has.",
 	})}
+	LogDirStallTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "log.dir.stall.timeout.ms", Type: TypeInt, Default: "8000", Rule: atLeast(100), Ours: true,
+		Doc: "Time without I/O progress after which a log directory counts as stalled. Its replicas then give up leadership and leave the ISR until I/O resumes.",
+	})}
 
 	RetentionPercent = Double{declare(Topics, Key{
 		Name: "retention.percent", Type: TypeDouble, Default: "-1.0", Rule: between(-1, 100),

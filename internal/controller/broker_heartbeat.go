@@ -74,7 +74,7 @@ func (c *Controller) handleHeartbeat(ctx context.Context, _ metadata.BrokerID,
 	caughtUp := false
 	if refused == nil {
 		caughtUp = t.sessions.hear(img, b, uint64(max(m.CurrentMetadataOffset, 0)), arrived)
-		t.hearSpace(b.ID, Space{LogBytes: m.LogBytes, Full: m.FullLogDirs, DiskID: m.DiskId})
+		t.hearSpace(b.ID, Space{LogBytes: m.LogBytes, Full: m.FullLogDirs, DiskID: m.DiskId, Stalled: m.StalledLogDirs})
 	}
 	if err := t.confirm(ctx); err != nil {
 		return nil, err

@@ -156,7 +156,7 @@ func (u *upkeep) look(ctx context.Context, t *term, img *metadata.Image, now tim
 			u.decideUnclean(ctx, t, img, late)
 			return
 		}
-		if len(relieve(img, s)) > 0 {
+		if len(leaveStalledDirs(img, broker, s)) > 0 || len(relieve(img, s)) > 0 {
 			u.decide(t, t.relieve)
 			return
 		}

@@ -167,7 +167,7 @@ func (s *Session) heartbeat() *protocol.BrokerHeartbeatRequest {
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(),
 		CurrentMetadataOffset: int64(c.store.Applied()),
 		WantShutDown:          s.leaving.Load(), OfflineLogDirs: s.OfflineDirs(), CordonedLogDirs: s.Cordoned(),
-		LogBytes: space.LogBytes, FullLogDirs: space.Full, DiskId: space.DiskID,
+		LogBytes: space.LogBytes, FullLogDirs: space.Full, DiskId: space.DiskID, StalledLogDirs: space.Stalled,
 	}
 }
 

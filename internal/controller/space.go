@@ -13,6 +13,7 @@ type Space struct {
 	LogBytes int64           // that they may fill on its disks, the reserves apart; -1: nobody knows
 	Full     []protocol.UUID // log dirs that reject writes, or soon will because of other files
 	DiskID   int64           // identifies the disk that holds all log dirs, or is 0
+	Stalled  []protocol.UUID // log dirs whose I/O has stalled; a subset of Full
 }
 
 // spaces are what the brokers have for logs, as they said last. No record holds it, so a new term
@@ -26,12 +27,13 @@ func (s *spaces) with(id metadata.BrokerID, now Space) *spaces {
 	next := &spaces{of: make(map[metadata.BrokerID]Space)}
 	if s != nil {
 		before, known := s.of[id]
-		if known && before.LogBytes == now.LogBytes && before.DiskID == now.DiskID && slices.Equal(before.Full, now.Full) {
+		if known && before.LogBytes == now.LogBytes && before.DiskID == now.DiskID && slices.Equal(before.Full, now.Full) &&
+			slices.Equal(before.Stalled, now.Stalled) {
 			return s
 		}
 		maps.Copy(next.of, s.of)
 	}
-	next.of[id] = Space{LogBytes: now.LogBytes, Full: slices.Clone(now.Full), DiskID: now.DiskID}
+	next.of[id] = Space{LogBytes: now.LogBytes, Full: slices.Clone(now.Full), DiskID: now.DiskID, Stalled: slices.Clone(now.Stalled)}
 	return next
 }
 
@@ -139,8 +141,12 @@ func (c *Controller) spaces(img *metadata.Image) (s *spaces) {
 	return s
 }
 
-// relieve decides who leads instead of brokers whose disks are full.
+// relieve decides who leads instead of brokers whose disks are stalled or full.
 func (t *term) relieve(img *metadata.Image) []metadata.Record {
+	if records := leaveStalledDirs(img, t.c.Broker(img), t.spaces.Load()); len(records) > 0 {
+		t.c.Logger.Warn("log directory stalled; moving leadership and shrinking ISRs", "partitions", len(records))
+		return records
+	}
 	records := relieve(img, t.spaces.Load())
 	if len(records) > 0 {
 		t.c.Logger.Warn("disks are full: other brokers lead partitions instead", "partitions", len(records))

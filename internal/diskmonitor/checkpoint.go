@@ -84,7 +84,10 @@ func (m *Monitor) saveCheckpoints() {
 			c.Baseline, c.Overdraft, c.Growth = d.model.Baseline, d.overdraft, d.growth
 		}
 		for _, l := range m.logs {
-			if l.isNew && l.Size() > 0 && slices.Contains(d.Dirs, l.dir) {
+			if !l.isNew || !slices.Contains(d.Dirs, l.dir) {
+				continue
+			}
+			if size, ok := callDir(m, l.Health(), l.Size); size > 0 || !ok {
 				c.NewReplicas = append(c.NewReplicas, l.TP().String())
 			}
 		}
@@ -93,9 +96,15 @@ func (m *Monitor) saveCheckpoints() {
 		if bytes.Equal(data, d.saved) {
 			continue
 		}
-		if err := vfs.WriteAtomic(m.FS, filepath.Join(dir, checkpointFile), data); err == nil {
+		err, ok := callDir(m, m.healthOf(dir), func() error {
+			return vfs.WriteAtomic(m.FS, filepath.Join(dir, checkpointFile), data)
+		})
+		switch {
+		case !ok:
+			d.saved = nil // the write may still complete
+		case err == nil:
 			d.saved = data
-		} else if !vfs.IsNoSpace(err) {
+		case !vfs.IsNoSpace(err):
 			m.Logger.Warn("saving disk state failed", "dir", dir, "error", err)
 		}
 	}

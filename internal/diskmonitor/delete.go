@@ -26,10 +26,13 @@ const (
 // deletion is a planned deletion and its result.
 type deletion struct {
 	retention.Deletion
-	log      *logState
-	oldStart int64
-	err      error
+	log       *logState
+	oldStart  int64
+	lastEpoch record.LeaderEpoch // of the last deleted record
+	err       error
 }
+
+var errDiskBlocked = errors.New("log directory is blocked")
 
 // applyDeletions advances the log start offsets, with one request per leader, and removes the
 // segments. A later pass retries what fails.
@@ -41,6 +44,13 @@ func (m *Monitor) applyDeletions(ctx context.Context, s *snapshot, plan *retenti
 	for i, planned := range plan.Deletions {
 		l := s.logs[planned.Log]
 		all[i] = deletion{Deletion: planned, log: l, oldStart: int64(l.Start())}
+		epoch, ok := callDir(m, l.Health(), func() record.LeaderEpoch {
+			return l.EpochFor(record.Offset(planned.NewStart - 1))
+		})
+		if all[i].lastEpoch = epoch; !ok {
+			all[i].err = errDiskBlocked
+			continue
+		}
 		leader := l.partition().Leader
 		byLeader[leader] = append(byLeader[leader], &all[i])
 	}
@@ -82,7 +92,7 @@ func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID
 			RetentionMinMs: d.log.topic.policy.MinAge, RetentionMinBytes: d.log.topic.policy.MinBytes,
 			Partitions: []protocol.DeleteRecordsRequestDeleteRecordsPartition{{
 				PartitionIndex: d.log.TP().Partition, Offset: d.NewStart,
-				LastEpoch: int32(d.log.EpochFor(record.Offset(d.NewStart - 1))),
+				LastEpoch: int32(d.lastEpoch),
 			}},
 		})
 	}
@@ -100,7 +110,11 @@ func (m *Monitor) advanceLogStarts(ctx context.Context, leader metadata.BrokerID
 			d.err = protocol.Error(results[i].Partitions[0].ErrorCode)
 		default:
 			d.oldStart = max(d.oldStart, results[i].Partitions[0].PreviousStartOffset)
-			d.err = d.log.SetStart(record.Offset(d.NewStart))
+			log, start := d.log.Log, record.Offset(d.NewStart)
+			var ok bool
+			if d.err, ok = callDir(m, log.Health(), func() error { return log.SetStart(start) }); !ok {
+				d.err = errDiskBlocked
+			}
 		}
 	}
 }
@@ -112,9 +126,11 @@ func (m *Monitor) removeSegments(logs []*commitlog.Log) {
 	g.SetLimit(8)
 	for _, l := range logs {
 		g.Go(func() error {
-			if _, err := l.Retain(); err != nil && l.Err() == nil {
-				m.Logger.Warn("retention failed", "partition", l.TP().String(), "error", err)
-			}
+			m.runOnDir(l.Health(), func() {
+				if _, err := l.Retain(); err != nil && l.Err() == nil {
+					m.Logger.Warn("retention failed", "partition", l.TP().String(), "error", err)
+				}
+			})
 			return nil
 		})
 	}
@@ -123,7 +139,7 @@ func (m *Monitor) removeSegments(logs []*commitlog.Log) {
 
 func (m *Monitor) emptyTrash(ctx context.Context, d *diskState) {
 	for _, dir := range d.Dirs {
-		m.Dirs.EmptyTrash(ctx, dir)
+		m.runOnDir(m.healthOf(dir), func() { m.Dirs.EmptyTrash(ctx, dir) })
 	}
 }
 

@@ -42,8 +42,9 @@ type Options struct {
 // Monitor manages the disk space of one broker.
 type Monitor struct {
 	Options
-	history *history
-	report  atomic.Pointer[Report]
+	history  *history
+	report   atomic.Pointer[Report]
+	isolator commitlog.Isolator
 
 	// mu is held for a whole pass, including I/O, and guards the fields below.
 	mu       sync.Mutex
@@ -61,6 +62,7 @@ func New(o Options) *Monitor {
 		Options: o, history: newHistory(o.Logger), disks: make(map[string]*diskState),
 		logs: make(map[*commitlog.Log]*logState), ramps: make(map[metadata.TopicID]*retention.Ramp),
 	}
+	m.isolator.Timeout = diskTimeout
 	disks := o.Dirs.Disks()
 	m.restore(disks)
 	m.report.Store(newReport(disks))
@@ -121,7 +123,7 @@ func (m *Monitor) Pass(ctx context.Context) {
 		s = m.takeSnapshot()
 	}
 	if s.state.OverLimit() {
-		s.listSegments()
+		m.listSegments(s)
 	}
 	plan := retention.Decide(&s.state)
 	m.applyLogPolicies(s, &plan)
@@ -186,15 +188,22 @@ func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 			m.Logger.Warn("replica paused: it does not fit on the disk without shortening retention",
 				"partition", l.TP().String(), "dir", l.Dir(), "needed_bytes", log.Lag, "available_bytes", pause.Available)
 		}
-		if policy != l.policy {
-			l.policy = policy
-			l.Space().SetPolicy(policy)
+		dir := l.Health()
+		if policy != l.policy || l.policyPending {
+			l.policy, l.policyPending = policy, !m.runOnDir(dir, func() { l.Space().SetPolicy(policy) })
 		}
-		if outcome.Excess > 0 && l.usage.Active >= max(log.Bytes/10, minForcedRoll) && l.Config().Compact {
-			if err := l.Roll(); err != nil {
-				m.Logger.Warn("segment roll failed", "partition", l.TP().String(), "error", err)
-			}
+		if outcome.Excess > 0 && l.usage.Active >= max(log.Bytes/10, minForcedRoll) {
+			m.runOnDir(dir, func() { m.rollIfCompacted(l.Log) })
 		}
+	}
+}
+
+func (m *Monitor) rollIfCompacted(l *commitlog.Log) {
+	if !l.Config().Compact {
+		return
+	}
+	if err := l.Roll(); err != nil {
+		m.Logger.Warn("segment roll failed", "partition", l.TP().String(), "error", err)
 	}
 }
 
@@ -217,9 +226,13 @@ func (m *Monitor) applyDirPolicy(s *snapshot, d *diskState, outcome *retention.O
 	fullSince := cmp.Or(d.fullSince, time.Now())
 	d.rejecting, d.fullSince = false, time.Time{}
 	for _, dir := range d.Dirs {
-		atReserve, full := m.Dirs.SetPolicy(dir, policy)
-		d.rejecting = d.rejecting || full
-		if atReserve {
+		type space struct{ atReserve, full bool }
+		now, _ := callDir(m, m.healthOf(dir), func() (s space) {
+			s.atReserve, s.full = m.Dirs.SetPolicy(dir, policy)
+			return s
+		})
+		d.rejecting = d.rejecting || now.full
+		if now.atReserve {
 			d.fullSince = fullSince
 		}
 	}

@@ -41,7 +41,7 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 }
 
 // findPolicy returns the policy of a log's topic, or nil if the image lacks the log's partition.
-func (m *Monitor) findPolicy(img *metadata.Image, broker *config.Broker, l *commitlog.Log) *topicPolicy {
+func (m *Monitor) findPolicy(img *metadata.Image, broker *config.Broker, l *logState) *topicPolicy {
 	if m.image != img {
 		m.image, m.policies = img, make(map[string]*topicPolicy)
 		maps.DeleteFunc(m.ramps, func(id metadata.TopicID, _ *retention.Ramp) bool { return img.TopicByID(id) == nil })
@@ -56,7 +56,7 @@ func (m *Monitor) findPolicy(img *metadata.Image, broker *config.Broker, l *comm
 		p = newTopicPolicy(img, broker, t)
 		m.policies[tp.Topic] = p
 	}
-	if p.ID != l.TopicID() || int(tp.Partition) >= len(p.Partitions) {
+	if p.ID != l.topicID || int(tp.Partition) >= len(p.Partitions) {
 		return nil
 	}
 	return p
@@ -65,14 +65,16 @@ func (m *Monitor) findPolicy(img *metadata.Image, broker *config.Broker, l *comm
 // logState is what the monitor remembers about a log between passes.
 type logState struct {
 	*commitlog.Log
-	topic  *topicPolicy
-	dir    string
-	usage  commitlog.LogUsage
-	growth int64 // change of usage.Bytes since the previous snapshot
-	moved  bool  // it changed its log directory since the previous snapshot
-	policy commitlog.LogPolicy
-	inISR  bool
-	role   retention.Role // in the previous snapshot
+	topic         *topicPolicy
+	dir           string
+	usage         commitlog.LogUsage
+	growth        int64 // change of usage.Bytes since the previous snapshot
+	moved         bool  // it changed its log directory since the previous snapshot
+	policy        commitlog.LogPolicy
+	topicID       metadata.TopicID
+	policyPending bool // the disk was blocked when policy was to be set
+	inISR         bool
+	role          retention.Role // in the previous snapshot
 	// retryAt is when the log becomes deletable again after a failed deletion.
 	retryAt time.Time
 	// isNew reports whether the log started empty and has not been in the ISR since.
@@ -112,6 +114,11 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	return s
 }
 
+type measurement struct {
+	topicID metadata.TopicID
+	usage   commitlog.LogUsage
+}
+
 // measureLogs returns the logs that belong to a topic, ordered by partition. Any other log counts
 // as other files.
 func (m *Monitor) measureLogs(img *metadata.Image, broker *config.Broker) []*logState {
@@ -123,10 +130,18 @@ func (m *Monitor) measureLogs(img *metadata.Image, broker *config.Broker) []*log
 			l = &logState{Log: log, dir: log.Dir(), isNew: true, role: retention.New}
 			m.logs[log] = l
 		}
-		if l.topic = m.findPolicy(img, broker, log); l.topic == nil {
+		now, ok := callDir(m, log.Health(), func() measurement {
+			return measurement{log.TopicID(), log.Space().Measure()}
+		})
+		if !ok { // a log on a blocked disk does not change
+			now = measurement{l.topicID, l.usage}
+			now.usage.WriteAttempted = false
+		}
+		l.topicID = now.topicID
+		if l.topic = m.findPolicy(img, broker, l); l.topic == nil {
 			continue
 		}
-		usage, dir := log.Space().Measure(), log.Dir()
+		usage, dir := now.usage, log.Dir()
 		l.growth, l.moved = usage.Bytes-l.usage.Bytes, dir != l.dir
 		l.usage, l.dir = usage, dir
 		logs = append(logs, l)
@@ -178,12 +193,16 @@ func (m *Monitor) assignShares(s *snapshot, budget int64) {
 }
 
 // listSegments adds the deletable segments to the snapshot. A log has none while its leader is
-// missing or failing, so that the plan does not count on that space.
-func (s *snapshot) listSegments() {
+// missing or failing or its disk is blocked, so that the plan does not count on that space.
+func (m *Monitor) listSegments(s *snapshot) {
 	now := time.Now()
 	for i, l := range s.logs {
 		if !l.topic.policy.Kept && l.partition().Leader != metadata.NoLeader && !now.Before(l.retryAt) {
-			s.state.Logs[i].Closed, s.state.Logs[i].TxnBytes = l.Space().ListDeletable()
+			found, _ := callDir(m, l.Health(), func() (log retention.Log) {
+				log.Closed, log.TxnBytes = l.Space().ListDeletable()
+				return log
+			})
+			s.state.Logs[i].Closed, s.state.Logs[i].TxnBytes = found.Closed, found.TxnBytes
 		}
 	}
 }

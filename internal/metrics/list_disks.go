@@ -14,6 +14,10 @@ var (
 		"1 if a log directory failed. A restart of the broker tries it again.", "dir")
 	LogDirFull = storage.gauge("jocko_log_dir_full", "",
 		"1 while a log directory has so little space that producers are refused.", "dir")
+	LogDirStalled = storage.gauge("jocko_log_dir_stalled", "",
+		"1 while I/O in a log directory has made no progress for log.dir.stall.timeout.ms.", "dir")
+	LogDirStalls = storage.counter("jocko_log_dir_stalls_total", "",
+		"Times that a log directory has stalled.")
 	LogDirTotal = storage.gauge("jocko_log_dir_total_bytes", "",
 		"Size of a log directory's file system.", "dir")
 	LogDirUsed = storage.gauge("jocko_log_dir_used_bytes", "",

@@ -20,13 +20,14 @@ const (
 	ClosedPanic                   // a panic of ours
 	ClosedShort                   // bytes of a response went away while it was sent
 	ClosedShutdown                // this broker stops
+	ClosedDiskStall               // a request was pending while a log directory stalled
 	RefusedIP                     // above max.connections.per.ip
 	closeReasons
 )
 
 var closeNames = [closeReasons]string{
 	"peer", "idle", "slow_request", "stalled_response", "bad_frame", "bad_request",
-	"handler", "panic", "short_file", "shutdown", "max_connections_per_ip",
+	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
 }
 
 // String returns the reason as its label and as logs print it.

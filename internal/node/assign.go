@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/pulse"
@@ -32,13 +33,17 @@ func (a assignments) keep(ctx context.Context) error {
 		}
 		index := n.store.Applied()
 		// A new replica has no log dir until its log is made, which takes seconds if there are thousands.
-		if index == seen || n.replicas.Settle(ctx) != nil {
+		if index == seen {
 			continue
 		}
+		// Replicas on a stalled disk never settle, and must not delay the others.
+		settling, cancel := context.WithTimeout(ctx, config.LogDirStallTimeoutMs.In(n.static))
+		settled := n.replicas.Settle(settling) == nil
+		cancel()
 		err := a.tell(ctx)
-		if err == nil {
+		if err == nil && settled {
 			seen = index
-		} else if !failed && ctx.Err() == nil {
+		} else if err != nil && !failed && ctx.Err() == nil {
 			n.env.Logger.Warn("the metadata isn't told yet where new replicas are", "error", err)
 		}
 		failed = err != nil
@@ -72,11 +77,14 @@ func (a assignments) tell(ctx context.Context) error {
 	var misplaced []controller.Placement
 	n.replicas.All(func(p *replica.Partition) bool {
 		log, t := p.Log(), image.TopicByID(p.TopicID)
-		if log == nil || log.Err() != nil || t == nil || int(p.Index) >= len(t.Partitions) {
+		if log == nil || t == nil || int(p.Index) >= len(t.Partitions) {
 			return true
 		}
 		assigned, ok := t.Partitions[p.Index].DirOf(n.store.Self())
 		if !ok || assigned == log.DirID() || one && assigned == (protocol.UUID{}) {
+			return true
+		}
+		if p.Health().Stall() == 0 && log.Err() != nil { // Err blocks during a stalled write
 			return true
 		}
 		misplaced = append(misplaced, controller.Placement{

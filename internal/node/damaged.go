@@ -56,6 +56,10 @@ func (n *Node) replaceDamaged(ctx context.Context) error {
 func faults(store *metadata.Store, replicas *replica.Replicas) (tell []controller.Placement, any bool) {
 	image := store.Image()
 	replicas.All(func(p *replica.Partition) bool {
+		if p.Health().Stall() != 0 {
+			any = true // check again later
+			return true
+		}
 		t, fault := image.TopicByID(p.TopicID), p.Fault()
 		if t == nil || int(p.Index) >= len(t.Partitions) {
 			return true

@@ -145,7 +145,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 
 // openLogs recovers the log dirs.
 func (n *Node) openLogs(parts *parts) error {
-	cfg, began := n.static, time.Now()
+	cfg, began, stalls := n.static, time.Now(), make(chan struct{}, 1)
 	dirs, err := commitlog.OpenDirs(n.env.FS, commitlog.DirsOptions{
 		Paths:              config.Dirs(cfg),
 		NodeID:             int32(idForDirs(n)),
@@ -168,7 +168,13 @@ func (n *Node) openLogs(parts *parts) error {
 				r.DirFailed(path, cause)
 			}
 		},
-		Assign: n.assignReplica,
+		Assign: n.assignReplica, StallTimeout: config.LogDirStallTimeoutMs.In(cfg), Probe: n.peers != nil,
+		OnStall: func() {
+			select {
+			case stalls <- struct{}{}:
+			default:
+			}
+		},
 		OnSpace: func(path string) {
 			if r := n.following.Load(); r != nil {
 				r.DirHasSpace(path)
@@ -180,6 +186,7 @@ func (n *Node) openLogs(parts *parts) error {
 	}
 	n.dirs = dirs
 	parts.add("log dirs", dirs.Run, dirs.Close)
+	parts.add("blocked connections", func(ctx context.Context) error { return closeBlockedConnections(ctx, n, stalls) }, nil)
 	n.measureLogs(time.Since(began))
 	return nil
 }

@@ -76,6 +76,9 @@ func (n *Node) checkReady() error {
 	if n.dirs.Online() == 0 {
 		return errors.New("every log dir is offline")
 	}
+	if !hasWorkingDir(n.dirs) {
+		return errors.New("every online log dir is stalled")
+	}
 	if n.peers != nil && n.peers.lease() <= 0 {
 		if n.raft.LeaderID() == metadata.NoLeader {
 			return errors.New("the cluster has no controller: a majority of the nodes that vote on its metadata has to be up")

@@ -120,7 +120,14 @@ func spaceOf(n *Node) controller.Space {
 	report := n.disks.Report()
 	s := controller.Space{LogBytes: report.Budget, DiskID: report.DiskID}
 	for _, d := range n.dirs.Rooms() {
-		if (d.Full || report.ThrottledByOtherFiles(d.Path)) && d.Err == nil && d.ID != (protocol.UUID{}) {
+		if d.Err != nil || d.ID == (protocol.UUID{}) {
+			continue
+		}
+		stalled := d.Health.Stall() != 0
+		if stalled {
+			s.Stalled = append(s.Stalled, d.ID)
+		}
+		if stalled || d.Full || report.ThrottledByOtherFiles(d.Path) {
 			s.Full = append(s.Full, d.ID)
 		}
 	}

@@ -20,7 +20,11 @@ func (n *Node) measureLogs(recovery time.Duration) {
 		emit(metrics.RecoveryLogs, float64(logs))
 		emit(metrics.RecoveryBytes, float64(c.RecoveredBytes.Load()))
 		emit(metrics.LogOpenFiles, float64(n.dirs.OpenFiles()))
+		for _, d := range n.dirs.Rooms() { // not in scrapeDirs, which blocks on a stalled disk
+			emit(metrics.LogDirStalled, metrics.Bool(d.Health.Stall() != 0), d.Path)
+		}
 	})
+	n.count(metrics.LogDirStalls, &c.Stalls)
 	n.count(metrics.RecoveryTornTails, &c.TornTails)
 	n.count(metrics.RecoveryDamage, &c.MiddleDamage)
 	n.count(metrics.RecoveryIndexes, &c.RebuiltIndexes)

@@ -12,13 +12,15 @@ type BrokerHeartbeatRequest struct {
 	WantShutDown          bool   // v0+
 	OfflineLogDirs        []UUID // v1+, tag 0
 	CordonedLogDirs       []UUID // v2+, nullable, tag 1
-	// The next three are Jocko's own. Their tags are far above those that Kafka counts up.
+	// The next four are Jocko's own. Their tags are far above those that Kafka counts up.
 	// How many bytes logs may fill on the broker's disks, their reserves apart; -1 if nobody knows.
 	LogBytes int64 // v0+, tag 1000, default -1
 	// Log dirs that reject writes, or soon will because other files fill their disk.
 	FullLogDirs []UUID // v0+, tag 1001
 	// Identifies the disk that holds all log dirs; 0 if there are several or it is unknown.
 	DiskId int64 // v0+, tag 1002
+	// Log dirs whose I/O has stalled. They are also in FullLogDirs, so that older controllers move leadership.
+	StalledLogDirs []UUID // v0+, tag 1003
 }
 
 // Default sets every field to Kafka's default.
@@ -73,6 +75,9 @@ func (m *BrokerHeartbeatRequest) encode(e *Encoder, version int16) {
 	if m.DiskId != 0 {
 		tags++
 	}
+	if len(m.StalledLogDirs) > 0 {
+		tags++
+	}
 	e.UVarint(tags)
 	if version >= 1 && len(m.OfflineLogDirs) > 0 {
 		at := e.beginTag(0)
@@ -102,6 +107,12 @@ func (m *BrokerHeartbeatRequest) encode(e *Encoder, version int16) {
 		e.Int64(m.DiskId)
 		e.endTag(at)
 	}
+	if len(m.StalledLogDirs) > 0 {
+		at := e.beginTag(1003)
+		e.arrayLen(true, len(m.StalledLogDirs), false)
+		e.uuids(m.StalledLogDirs)
+		e.endTag(at)
+	}
 }
 
 func (m *BrokerHeartbeatRequest) decode(d *Decoder, version int16) {
@@ -115,6 +126,7 @@ func (m *BrokerHeartbeatRequest) decode(d *Decoder, version int16) {
 	m.LogBytes = -1
 	m.FullLogDirs = m.FullLogDirs[:0]
 	m.DiskId = 0
+	m.StalledLogDirs = m.StalledLogDirs[:0]
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
@@ -128,6 +140,8 @@ func (m *BrokerHeartbeatRequest) decode(d *Decoder, version int16) {
 			m.FullLogDirs = d.uuids(m.FullLogDirs, d.arrayLen(true, false, 16))
 		case tag == 1002:
 			m.DiskId = d.Int64()
+		case tag == 1003:
+			m.StalledLogDirs = d.uuids(m.StalledLogDirs, d.arrayLen(true, false, 16))
 		default:
 			d.skipRest()
 		}

@@ -67,6 +67,9 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if v.Recompressed {
 		frame = nil // the bytes are their own
 	}
+	if err := p.checkAppendStall(o.AllISR, commitlog.StalledReads|commitlog.StalledWrites); err != nil {
+		return Appended{}, err
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l, err := p.leaderLocked(-1)
@@ -93,6 +96,9 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		l.grow(p, a.First)
 		p.advanceLocked(l)
 		p.Traffic.MessagesIn.Add(v.Records)
+	}
+	if err := p.checkAppendStall(o.AllISR, 0); err != nil { // leadership may have moved during the write
+		return Appended{}, err
 	}
 	p.commitLocked(l, &out, o.AllISR)
 	if o.LeaderAck {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -12,6 +13,9 @@ import (
 // It returns the offset below which all is deleted on request. The new start is on disk after
 // FlushStart, and on the other replicas after AwaitDeleted.
 func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
+	if err := p.checkStall(^commitlog.Stall(0)); err != nil {
+		return -1, err
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, err := p.leaderLocked(-1); err != nil {

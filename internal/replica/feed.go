@@ -135,9 +135,11 @@ func (l *leader) grow(p *Partition, from record.Offset) {
 
 // wakeFollowersLocked marks the watches of the followers' fetch sessions.
 func (p *Partition) wakeFollowersLocked() {
-	if p.followed == 0 {
+	if p.followed.Load() == 0 {
 		return
 	}
+	p.watchMu.Lock()
+	defer p.watchMu.Unlock()
 	for _, wt := range p.watches {
 		if wt.Ends {
 			wt.Mark()

@@ -24,6 +24,9 @@ type InternalAppend struct {
 // log's end; -1 is whatever epoch is in hand. NOT_ENOUGH_REPLICAS says that fewer replicas are in
 // sync than acks=all asks for.
 func (p *Partition) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
+	if err := p.checkStall(commitlog.StalledReads | commitlog.StalledWrites); err != nil {
+		return -1, err
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, err := p.leaderLocked(epoch); err != nil {

@@ -73,7 +73,9 @@ func (p *Partition) CheckLeadership(epoch record.LeaderEpoch) LeadershipCheck {
 	if p.replicas.Leased() {
 		return LeadershipCheck{}
 	}
-	p.mu.Lock()
+	if err := p.lockForRead(); err != nil {
+		return LeadershipCheck{err: err}
+	}
 	defer p.mu.Unlock()
 	l, err := p.leaderLocked(epoch)
 	if err != nil {

@@ -70,9 +70,8 @@ func (p *Partition) Fault() Fault {
 func (p *Partition) Offline() bool { return p.out.Load() }
 
 // Gone reports whether the Partition's role has ended for good. If there is a replica here again,
-// it is another Partition.
+// it is another Partition. It does not block.
 func (p *Partition) Gone() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.offlineLocked(deleted) || p.offlineLocked(stopped)
+	s := p.status.Load()
+	return s != nil && s.gone
 }

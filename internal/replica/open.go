@@ -41,6 +41,7 @@ func (r *Replicas) carry(p *Partition, t *target, dir protocol.UUID) (protocol.U
 	}
 	p.settleCut()
 	p.log = log
+	p.sharedLog.Store(log)
 	p.adoptLocked(t.partition)
 	p.mu.Unlock()
 	r.trimLeaderCompaction(p)
@@ -54,6 +55,7 @@ func (r *Replicas) giveUp(p *Partition, log *commitlog.Log) bool {
 	p.settleCut()
 	p.turnLocked(p.state.Epoch, &offline{why: opening})
 	p.log = nil
+	p.sharedLog.Store(nil)
 	p.mu.Unlock()
 	r.logger.Warn("a damaged replica begins anew with what the partition's leader has; its old folder is set aside",
 		"topic", p.Topic, "partition", p.Index, "dir", log.Dir(), "damage", log.Damage())
@@ -184,7 +186,7 @@ func (r *Replicas) room(tried []protocol.UUID) (best commitlog.Room, ok bool) {
 		if room.Err != nil || slices.Contains(tried, room.ID) {
 			continue
 		}
-		room.Full = room.Full || self != nil && slices.Contains(self.Cordoned, room.ID)
+		room.Full = room.Full || room.Health.Stall() != 0 || self != nil && slices.Contains(self.Cordoned, room.ID)
 		room.Logs += r.queue.placed(room.ID)
 		if !ok || compareRooms(room, best) < 0 {
 			best, ok = room, true
@@ -206,7 +208,7 @@ func compareRooms(a, b commitlog.Room) int {
 // usable reports whether new logs can be made in a log dir, as far as is known.
 func (r *Replicas) usable(dir protocol.UUID) bool {
 	return slices.ContainsFunc(r.dirs.Rooms(), func(room commitlog.Room) bool {
-		return room.ID == dir && room.Err == nil && !room.Full
+		return room.ID == dir && room.Err == nil && !room.Full && room.Health.Stall() == 0
 	})
 }
 

@@ -27,11 +27,19 @@ type Partition struct {
 
 	quarantined []quarantinedLog // accessed only by the queue worker
 
-	replicas *Replicas
-	job      job                         // guarded by Replicas.queue
-	config   atomic.Pointer[topicConfig] // in force; replaced as a whole
-	tail     tail                        // guarded by Replicas.ring
-	out      atomic.Bool                 // see Offline; written under mu
+	replicas  *Replicas
+	job       job                           // guarded by Replicas.queue
+	config    atomic.Pointer[topicConfig]   // in force; replaced as a whole
+	tail      tail                          // guarded by Replicas.ring
+	out       atomic.Bool                   // see Offline; written under mu
+	status    atomic.Pointer[status]        // written under mu; nil before the first role
+	sharedLog atomic.Pointer[commitlog.Log] // equals log, and can be read without mu
+
+	// watchMu guards watches, so that a fetch can add and remove one while a write holds mu. It comes after mu.
+	watchMu sync.Mutex
+	watches []*Watch
+	// followed counts the watches that want to know of appends.
+	followed atomic.Int32
 
 	mu sync.Mutex
 	// log is nil until it is open, and stays nil where it can't be had. It holds the high watermark
@@ -42,10 +50,7 @@ type Partition struct {
 	// state is the metadata that this replica has adopted.
 	state isr.State
 	// ended are the epochs in which this replica led last, newest last, at most keptEnds.
-	ended   []endedEpoch
-	watches []*Watch
-	// followed counts the watches that want to know of appends.
-	followed int
+	ended []endedEpoch
 }
 
 // endedEpoch is a leadership that is over, and the high watermark at its end: what is below was
@@ -64,19 +69,16 @@ func (p *Partition) tp() commitlog.TP {
 }
 
 // Leader returns who leads the partition and since which epoch, as far as this replica has applied
-// the metadata.
+// the metadata. It does not block.
 func (p *Partition) Leader() (metadata.BrokerID, record.LeaderEpoch) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.state.Leader, p.state.Epoch
+	if s := p.status.Load(); s != nil {
+		return s.leader, s.epoch
+	}
+	return metadata.NoLeader, record.NoLeaderEpoch
 }
 
-// Log returns the partition's log, nil while it has none.
-func (p *Partition) Log() *commitlog.Log {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.log
-}
+// Log returns the partition's log, nil while it has none. It does not block.
+func (p *Partition) Log() *commitlog.Log { return p.sharedLog.Load() }
 
 // HighWatermark returns the offset below which every record is committed, as far as this replica
 // knows, in whichever epoch.
@@ -144,7 +146,9 @@ func (p *Partition) localLeaderLocked(current record.LeaderEpoch) (*leader, erro
 
 // leaderLog returns the log if this broker's metadata makes it the leader, even an isolated one.
 func (p *Partition) leaderLog(current record.LeaderEpoch) (*commitlog.Log, error) {
-	p.mu.Lock()
+	if err := p.lockForRead(); err != nil {
+		return nil, err
+	}
 	defer p.mu.Unlock()
 	if _, err := p.localLeaderLocked(current); err != nil {
 		return nil, err

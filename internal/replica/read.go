@@ -57,7 +57,9 @@ type ReadResult struct {
 // A follower knows of less than its leader: what is committed may lie above its high watermark, and
 // comes soon. OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
 func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error) {
-	p.mu.Lock()
+	if err := p.lockForRead(); err != nil {
+		return ReadResult{}, err
+	}
 	isolated, err := p.readableLocked(r)
 	if err != nil {
 		p.mu.Unlock()
@@ -179,7 +181,9 @@ type OffsetAt struct {
 func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (
 	OffsetAt, error,
 ) {
-	p.mu.Lock()
+	if err := p.lockForRead(); err != nil {
+		return OffsetAt{}, err
+	}
 	l, err := p.localLeaderLocked(current)
 	if err != nil {
 		p.mu.Unlock()

@@ -170,6 +170,14 @@ func (t *topic) partition(index int32, unknown protocol.Error) (*Partition, erro
 	return t.partitions[index], nil
 }
 
+// Dirs returns the health of each log directory.
+func (r *Replicas) Dirs() (dirs []*commitlog.DirHealth) {
+	for _, room := range r.dirs.Rooms() {
+		dirs = append(dirs, room.Health)
+	}
+	return dirs
+}
+
 // All calls f for every partition until it returns false.
 func (r *Replicas) All(f func(*Partition) bool) {
 	r.mu.RLock()
@@ -363,6 +371,9 @@ func (r *Replicas) DirFailed(path string, cause error) {
 // DirHasSpace creates the logs for which there was no space. It returns before they are there.
 func (r *Replicas) DirHasSpace(string) {
 	r.All(func(p *Partition) bool {
+		if p.Log() != nil { // its lock may be held by a stalled write
+			return true
+		}
 		p.mu.Lock()
 		wants := p.offlineLocked(uncreated)
 		p.mu.Unlock()

@@ -23,6 +23,7 @@ func (p *Partition) turnLocked(from record.LeaderEpoch, next role) {
 	}
 	p.role = next
 	p.out.Store(p.offlineLocked(failed) || p.offlineLocked(lost))
+	p.publishStatusLocked()
 	switch r := next.(type) {
 	case *leader:
 		p.beginLocked(r)
@@ -42,6 +43,7 @@ func (p *Partition) adoptLocked(mp *metadata.Partition) {
 	if !current {
 		return
 	}
+	p.publishStatusLocked()
 	if turned || p.restlessLocked() {
 		if next := p.roleLocked(); next != p.role {
 			p.turnLocked(from, next)

@@ -157,6 +157,7 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 	log := p.log
 	p.turnLocked(p.state.Epoch, &offline{why: opening})
 	p.log = nil
+	p.sharedLog.Store(nil)
 	p.mu.Unlock()
 	r.logger.Warn("stale replica; quarantining log and rebuilding from leader", "topic", p.Topic, "partition", p.Index,
 		"leader", mp.Leader, "dir", log.Dir(), "end", log.End(), "bytes", log.Size(), "reason", f.stale)

@@ -27,8 +27,8 @@ type Watch struct {
 	watcher *Watcher
 	queued  bool // guarded by watcher.mu; true while in watcher.moved
 
-	partition *Partition // guarded by partition.mu once added
-	index     int        // place in partition.watches; guarded by partition.mu
+	partition *Partition // guarded by partition.watchMu once added
+	index     int        // place in partition.watches; guarded by partition.watchMu
 }
 
 // NewWatcher returns a Watcher without partitions.
@@ -68,22 +68,22 @@ func (w *Watcher) Take(buf []*Watch) []*Watch {
 
 // Watch makes p mark wt whenever it moves, until Unwatch. A watch watches one partition at a time.
 func (p *Partition) Watch(wt *Watch) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.watchMu.Lock()
+	defer p.watchMu.Unlock()
 	if wt.partition != nil {
 		panic("BUG: watch added to a second partition")
 	}
 	wt.partition, wt.index = p, len(p.watches)
 	p.watches = append(p.watches, wt)
 	if wt.Ends {
-		p.followed++
+		p.followed.Add(1)
 	}
 }
 
 // Unwatch ends Watch. It may be called for a watch that was never added.
 func (p *Partition) Unwatch(wt *Watch) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.watchMu.Lock()
+	defer p.watchMu.Unlock()
 	if wt.partition != p {
 		return
 	}
@@ -94,12 +94,14 @@ func (p *Partition) Unwatch(wt *Watch) {
 	p.watches = p.watches[:last]
 	wt.partition = nil
 	if wt.Ends {
-		p.followed--
+		p.followed.Add(-1)
 	}
 }
 
 // markLocked marks every watch.
 func (p *Partition) markLocked() {
+	p.watchMu.Lock()
+	defer p.watchMu.Unlock()
 	for _, wt := range p.watches {
 		wt.Mark()
 	}
@@ -107,7 +109,7 @@ func (p *Partition) markLocked() {
 
 // Watches counts the fetch sessions and fetches that watch the partition.
 func (p *Partition) Watches() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.watchMu.Lock()
+	defer p.watchMu.Unlock()
 	return len(p.watches)
 }

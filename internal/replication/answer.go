@@ -2,10 +2,14 @@ package replication
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
 // answer is the answer to a follower's fetch, in the making.
@@ -33,6 +37,7 @@ func (a *answer) look() {
 			sh.sentRound = 0
 		}
 		said.Round = sh.sentRound
+		sh.dropLateRead()
 		sh.report, sh.asked, sh.heard = said, true, false
 		sh.watch.Mark()
 	}
@@ -67,6 +72,8 @@ func (a *answer) lookAt(sh *share, news bool) {
 	p.PartitionIndex, p.CurrentLeader.LeaderEpoch = sh.key.index, int32(sh.Epoch)
 	err := a.hear(sh, &p)
 	switch {
+	case errors.Is(err, errDiskBlocked):
+		return
 	case errors.Is(err, protocol.ErrUnknownLeaderEpoch) && !sh.partition.Gone(): // none begins for one that moved away
 		return // the epoch begins here soon: its metadata is on the way
 	case err != nil:
@@ -94,9 +101,12 @@ func (a *answer) hear(sh *share, p *protocol.FetchResponsePartitionData) error {
 	if sh.heard {
 		return nil
 	}
-	feed := replica.Feed{Partition: sh.partition}
-	changes, diverging, err := feed.Hear(sh.Report)
-	switch {
+	dir := sh.partition.Health()
+	res, _, ok := commitlog.Isolate(a.session.disks, dir, sh.watch, updateFollower, followerPosition{sh.partition, sh.Report})
+	if !ok {
+		return errDiskBlocked
+	}
+	switch diverging, err := res.diverging, res.err; {
 	case errors.Is(err, protocol.ErrOffsetOutOfRange):
 		switch start, end := sh.partition.Bounds(); {
 		case sh.At.Offset <= start, sh.At.Blank():
@@ -114,24 +124,106 @@ func (a *answer) hear(sh *share, p *protocol.FetchResponsePartitionData) error {
 		return nil
 	}
 	sh.heard = true
-	if changes {
-		a.proposer.look(sh.partition)
+	if pr := a.proposers[dir]; res.changesISR && pr != nil {
+		pr.look(sh.partition)
 	}
 	return nil
 }
 
-// read fills in what the follower lacks, and reports whether that is something.
-func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bool) bool {
-	first, room := len(a.out.Responses) == 0 && !sh.Paused, min(sh.maxBytes, a.room)
-	counts, waits := replica.Feed{Partition: sh.partition}.Throttled(sh.Follower)
-	rest := time.Duration(0)
-	if waits {
-		if rest = a.Leading.Rest(); rest > 0 {
-			first, room = false, 0
+// errDiskBlocked means that a partition is skipped until its watch is marked. It is not sent.
+var errDiskBlocked = errors.New("log directory is blocked")
+
+type followerPosition struct {
+	partition *replica.Partition
+	report    isr.Report
+}
+
+type updateResult struct {
+	changesISR bool
+	diverging  *isr.EpochEnd
+	err        error
+}
+
+// updateFollower records a follower's position. It may block on the leader's disk.
+func updateFollower(f followerPosition) (res updateResult) {
+	res.changesISR, res.diverging, res.err = replica.Feed{Partition: f.partition}.Hear(f.report)
+	return res
+}
+
+type readRequest struct {
+	followerPosition
+	maxBytes int
+	minOne   bool // return the first batch even if it exceeds maxBytes
+	throttle *throttle.Rate
+}
+
+type readResult struct {
+	replica.ReadResult
+	err           error
+	counts, waits bool          // see replica.Feed.Throttled
+	rest          time.Duration // until the throttle admits more records
+}
+
+// readForFollower reads the records that a follower lacks. It may block on the leader's disk.
+func readForFollower(r readRequest) (res readResult) {
+	feed := replica.Feed{Partition: r.partition}
+	if res.counts, res.waits = feed.Throttled(r.report.Follower); res.waits {
+		if res.rest = r.throttle.Rest(); res.rest > 0 {
+			r.minOne, r.maxBytes = false, 0
 		}
 	}
-	res, err := replica.Feed{Partition: sh.partition}.Read(nil, sh.Report, room, first)
-	if err != nil {
+	res.ReadResult, res.err = feed.Read(nil, r.report, r.maxBytes, r.minOne)
+	if res.err == nil && r.partition.Health().NeedsIsolation() {
+		res.err = loadFileRanges(res.Records)
+	}
+	return res
+}
+
+// loadFileRanges replaces file ranges by their bytes. They would otherwise be read while the response
+// is sent, and a stalled disk would block the connection that all partitions share.
+func loadFileRanges(records protocol.Records) error {
+	for i, r := range records {
+		if r.File == nil {
+			continue
+		}
+		b := make([]byte, r.Len)
+		if n, err := r.File.ReadAt(b, r.Pos); n < len(b) {
+			records.Unpin()
+			return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+		}
+		records[i : i+1].Unpin()
+		records[i] = protocol.Range{Bytes: b}
+	}
+	return nil
+}
+
+// readIsolated returns the result of a read and reports whether there is one yet. A late result is
+// kept for a later response, so that replication makes progress on a slow disk.
+func (a *answer) readIsolated(sh *share) (res readResult, ok bool) {
+	first := len(a.out.Responses) == 0
+	if sh.late == nil {
+		res, sh.late, ok = commitlog.Isolate(a.session.disks, sh.partition.Health(), sh.watch, readForFollower,
+			readRequest{followerPosition{sh.partition, sh.Report}, min(sh.maxBytes, a.room), first && !sh.Paused, &a.Leading})
+		return res, ok
+	}
+	if !sh.late.Done() {
+		return res, false
+	}
+	sh.watch.Mark() // the log may have grown since the read
+	if res = sh.late.Wait(); !first && res.Bytes > int64(a.room) {
+		return res, false
+	}
+	sh.late = nil
+	return res, true
+}
+
+// read fills in what the follower lacks, and reports whether that is something.
+func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bool) bool {
+	res, ok := a.readIsolated(sh)
+	if !ok {
+		return false
+	}
+	if err := res.err; err != nil {
 		if errors.Is(err, protocol.ErrUnknownLeaderEpoch) {
 			return false
 		}
@@ -145,16 +237,16 @@ func (a *answer) read(sh *share, p *protocol.FetchResponsePartitionData, news bo
 	p.CompactedEpoch = int32(res.Compaction.Epoch)
 	p.LeaderLogBytes = res.LogBytes
 	a.room -= int(res.Bytes)
-	if counts {
-		charge(&a.Leading, int(res.Bytes), waits)
+	if res.counts {
+		charge(&a.Leading, int(res.Bytes), res.waits)
 	}
 	sh.partition.Traffic.ReplicaBytesOut.Add(int(res.Bytes))
 	sh.sentRound = res.Round
 	switch at := sh.At; {
 	case res.Bytes > 0 || news || sh.Paused || res.Round > sh.Round:
 		return true
-	case res.More && rest > 0:
-		return sh.rest(rest) // once in each rest it hears of the high watermark and the log start offset
+	case res.More && res.rest > 0:
+		return sh.rest(res.rest) // once in each rest it hears of the high watermark and the log start offset
 	case res.More: // there was no room for a batch
 		sh.watch.Mark()
 	case min(res.HighWatermark, at.Offset) > at.HighWatermark ||

@@ -26,6 +26,9 @@ const firstPause = 20 * time.Millisecond
 // patience is how long a fetch may go without progress, in addition to its MaxWaitMs.
 const patience = 10 * time.Second
 
+// diskTimeout is how long replication waits for one log directory before it continues with the others.
+const diskTimeout = 100 * time.Millisecond
+
 // quietest bounds how long an idle leader waits: for Limits.Wait, and then twice as long each time.
 const quietest = 3
 
@@ -39,6 +42,8 @@ type fetcher struct {
 	watcher *replica.Watcher
 	// inbox is marked when something was put.
 	inbox *replica.Watch
+
+	disks commitlog.Isolator
 
 	mu    sync.Mutex
 	given []assignment
@@ -94,6 +99,7 @@ func newFetcher(r *Replication, leader metadata.BrokerID, tasks *sync.WaitGroup)
 	f := &fetcher{
 		Replication: r, tasks: tasks, leader: leader, log: r.Logger.With("leader", leader),
 		watcher: replica.NewWatcher(), by: make(map[partitionKey]*following),
+		disks: commitlog.Isolator{Timeout: diskTimeout},
 	}
 	f.inbox = f.watcher.NewWatch(nil)
 	return f
@@ -207,11 +213,11 @@ func (f *fetcher) send(ctx context.Context) {
 func (f *fetcher) report(m *protocol.FetchRequest) {
 	for _, of := range f.say {
 		of.queued = false
-		if of.busy.Load() || of.told || f.by[keyOf(of.partition)] != of || f.throttled(of) {
+		if of.busy.Load() || of.told || f.by[keyOf(of.partition)] != of {
 			continue
 		}
-		at, ready, err := of.partition.NextFetch(of.epoch)
-		if err != nil || !ready { // it is looked at again when it turns, or is flushed
+		at, ready := f.nextPosition(of)
+		if !ready {
 			continue
 		}
 		of.told = true
@@ -236,6 +242,42 @@ func (f *fetcher) report(m *protocol.FetchRequest) {
 	}
 	clear(f.say)
 	f.say = f.say[:0]
+}
+
+// nextPosition returns the position from which a partition is fetched, and reports whether it can
+// be fetched now. If not, its watch is marked when that may have changed.
+func (f *fetcher) nextPosition(of *following) (isr.FetchPosition, bool) {
+	if of.partition.Suspended() {
+		of.busy.Store(true)
+		time.AfterFunc(max(f.Limits.Backoff, diskTimeout), of.again)
+		return isr.FetchPosition{}, false
+	}
+	next, _, ok := commitlog.Isolate(&f.disks, of.partition.Health(), of.watch, readPosition,
+		localReplica{of.partition, of.epoch, f.Store.Self()})
+	if !ok || next.throttled && f.throttled(of) {
+		return isr.FetchPosition{}, false
+	}
+	return next.at, next.ready
+}
+
+// localReplica identifies this broker's replica of a partition in one leader epoch.
+type localReplica struct {
+	partition *replica.Partition
+	epoch     record.LeaderEpoch
+	broker    metadata.BrokerID
+}
+
+type position struct {
+	at        isr.FetchPosition
+	ready     bool // false until the role changes or the log is flushed
+	throttled bool // subject to the replication throttle
+}
+
+// readPosition may block on the replica's disk.
+func readPosition(r localReplica) position {
+	_, throttled := replica.Feed{Partition: r.partition}.Throttled(r.broker)
+	at, ready, err := r.partition.NextFetch(r.epoch)
+	return position{at, ready && err == nil, throttled}
 }
 
 // call sends a fetch.
@@ -367,20 +409,28 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 		HighWatermark: record.Offset(a.HighWatermark), LogStart: record.Offset(a.LogStartOffset),
 		Compaction: compactionOf(a),
 	}
-	if err := of.checkSpace(a); err != nil {
-		f.rest(of, cmp.Or(p.AppendAsFollower(epoch, fetched), err)) // applies only the offsets
-		return
-	}
 	if len(a.Records) > 0 {
 		fetched.Records, fetched.Frame = a.Records[0].Bytes, frame
-		p.Traffic.ReplicaBytesIn.Add(len(fetched.Records))
-		if counts, waits := (replica.Feed{Partition: p}).Throttled(f.Store.Self()); counts {
-			charge(&f.Following, len(fetched.Records), waits)
-		}
 	}
-	switch err := p.AppendAsFollower(epoch, fetched); {
+	if fetched.Frame != nil {
+		frame.Retain() // for appendFetched
+	}
+	// If the disk is blocked, the result is dropped. The next fetch starts wherever the log then ends.
+	res, late, ok := commitlog.Isolate(&f.disks, p.Health(), of.watch, appendFetched, appendRequest{
+		localReplica{p, epoch, f.Store.Self()}, fetched, a.LeaderLogBytes, of.noSpace, &f.Throttles,
+	})
+	if !ok {
+		if late == nil && fetched.Frame != nil {
+			frame.Release()
+		}
+		return
+	}
+	of.noSpace = res.paused
+	switch err := res.err; {
 	case err == nil:
 		of.pause = 0
+	case res.rejected:
+		f.rest(of, err)
 	case errors.Is(err, replica.ErrCompactionChanged):
 		f.inheritAndAppend(of, fetched)
 	case errors.Is(err, replica.ErrParted):
@@ -388,6 +438,40 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 	default:
 		f.rest(of, err)
 	}
+}
+
+// appendRequest is one partition's part of a fetch response.
+type appendRequest struct {
+	localReplica
+	fetched     replica.Fetched // holds a reference to its Frame
+	leaderBytes int64           // FetchResponsePartitionData.LeaderLogBytes
+	paused      bool            // following.noSpace
+	throttles   *Throttles
+}
+
+type appendResult struct {
+	err      error
+	rejected bool // for lack of space
+	paused   bool // the new value of following.noSpace
+}
+
+// appendFetched writes fetched records if there is space. It may block on the replica's disk.
+func appendFetched(r appendRequest) appendResult {
+	p, size := r.partition, len(r.fetched.Records)
+	if r.fetched.Frame != nil {
+		defer r.fetched.Frame.Release()
+	}
+	if paused, err := checkSpace(p, int64(size), r.leaderBytes, r.paused); err != nil {
+		r.fetched.Records, r.fetched.Frame = nil, nil // apply only the offsets
+		return appendResult{cmp.Or(p.AppendAsFollower(r.epoch, r.fetched), err), true, paused}
+	}
+	if size > 0 {
+		p.Traffic.ReplicaBytesIn.Add(size)
+		if counts, waits := (replica.Feed{Partition: p}).Throttled(r.broker); counts {
+			charge(&r.throttles.Following, size, waits)
+		}
+	}
+	return appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}
 }
 
 // beginAgain has a partition drop all that it has, and go on at its leader's log start offset.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster"
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/pulse"
@@ -23,9 +24,10 @@ const (
 	proposalTimeout = 5 * time.Second
 )
 
-// proposer has the ISRs of partitions that this broker leads changed. One request is under way at a
-// time, with all that has come up since the last one.
+// proposer requests ISR changes for the partitions that this broker leads in one log directory, so
+// that a stalled disk does not delay those of others. It has at most one request in flight.
 type proposer struct {
+	dir  *commitlog.DirHealth
 	soon chan struct{} // holds a token when there are partitions to look at
 
 	mu         sync.Mutex
@@ -52,12 +54,15 @@ func (p *proposer) take() map[*replica.Partition]bool {
 }
 
 // propose asks the controller for other ISRs until ctx ends.
-func (r *Replication) propose(ctx context.Context, replicas *replica.Replicas) {
+func (r *Replication) propose(ctx context.Context, replicas *replica.Replicas, pr *proposer) {
 	tick := time.NewTimer(pulse.In(lookEvery))
 	defer tick.Stop()
 	for {
 		var changes []replica.Change
 		look := func(p *replica.Partition) bool {
+			if p.Health() != pr.dir {
+				return true
+			}
 			if c, wanted := (replica.Feed{Partition: p}).Propose(); wanted {
 				changes = append(changes, c)
 			}
@@ -69,8 +74,8 @@ func (r *Replication) propose(ctx context.Context, replicas *replica.Replicas) {
 		case <-tick.C:
 			tick.Reset(pulse.In(lookEvery))
 			replicas.All(look)
-		case <-r.proposer.soon:
-			for p := range r.proposer.take() {
+		case <-pr.soon:
+			for p := range pr.take() {
 				look(p)
 			}
 		}
@@ -83,7 +88,7 @@ func (r *Replication) propose(ctx context.Context, replicas *replica.Replicas) {
 		case <-time.After(proposalPause):
 		}
 		for i := range changes {
-			r.proposer.look(changes[i].Feed.Partition)
+			pr.look(changes[i].Feed.Partition)
 		}
 	}
 }

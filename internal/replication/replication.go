@@ -32,6 +32,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster"
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/pulse"
@@ -67,7 +68,8 @@ type Replication struct {
 
 	turned   turned
 	sessions sessions
-	proposer proposer
+	// proposers is set by Run before it accepts fetches, and not modified afterwards.
+	proposers map[*commitlog.DirHealth]*proposer
 
 	Counts
 	Throttles
@@ -82,7 +84,6 @@ type Counts struct {
 func New(o Options) *Replication {
 	return &Replication{
 		Options: o, turned: turned{soon: make(chan struct{}, 1)},
-		proposer: proposer{soon: make(chan struct{}, 1)},
 	}
 }
 
@@ -100,9 +101,14 @@ func (r *Replication) Register(h cluster.Handlers) {
 func (r *Replication) Run(ctx context.Context, replicas *replica.Replicas) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
+	r.proposers = make(map[*commitlog.DirHealth]*proposer)
+	for _, dir := range replicas.Dirs() {
+		p := &proposer{dir: dir, soon: make(chan struct{}, 1)}
+		r.proposers[dir] = p
+		tasks.Go(func() { r.propose(ctx, replicas, p) })
+	}
 	r.sessions.open(replicas)
 	defer r.sessions.close()
-	tasks.Go(func() { r.propose(ctx, replicas) })
 	tasks.Go(func() { r.probe(ctx, replicas) })
 	r.follow(ctx, &tasks)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -72,6 +73,9 @@ func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*sess
 		turn: make(chan struct{}, 1), over: make(chan struct{}),
 		by: make(map[partitionKey]*share),
 	}
+	if next.disks = (&commitlog.Isolator{Timeout: diskTimeout}); old != nil {
+		next.disks = old.disks
+	}
 	next.inbox = next.watcher.NewWatch(nil)
 	s.by[from] = next
 	s.mu.Unlock()
@@ -114,6 +118,10 @@ type session struct {
 	// brokerEpoch is the follower's: another process of it counts its sessions anew.
 	brokerEpoch int64
 
+	// disks is passed on to the follower's next session, so that a blocked call cannot overwrite a
+	// newer fetch position.
+	disks *commitlog.Isolator
+
 	replicas *replica.Replicas
 	watcher  *replica.Watcher
 	inbox    *replica.Watch // marked when something was said
@@ -149,6 +157,8 @@ type share struct {
 	heard     bool      // how far it is was taken in
 	rested    time.Time // when the throttle lets it be looked at again
 	sentRound isr.Round // of the last response; the follower's next fetch acknowledges it
+
+	late *commitlog.LateCall[readResult] // a read that exceeded diskTimeout, or nil
 }
 
 // before reports whether the follower began this session before the one that a fetch names.
@@ -210,7 +220,16 @@ func (s *session) end() {
 	s.by = nil
 }
 
+// dropLateRead releases the records of a late read, once it has returned.
+func (sh *share) dropLateRead() {
+	if late := sh.late; late != nil {
+		sh.late = nil
+		go func() { late.Wait().Records.Unpin() }()
+	}
+}
+
 func (sh *share) leave() {
+	sh.dropLateRead()
 	if sh.partition != nil {
 		sh.partition.Unwatch(sh.watch)
 		sh.partition = nil

@@ -5,28 +5,20 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// checkSpace returns an error if the follower has no disk space for the records in a fetch response,
-// and pauses or resumes the partition accordingly.
+// checkSpace returns an error if the follower has no disk space for size fetched bytes, and reports
+// whether the partition must pause. leaderBytes is the response's LeaderLogBytes.
 //
 // A paused partition is fetched with PartitionMaxBytes 0, once per backoff. The leader then removes
 // it from the ISR without waiting for replica.lag.time.max.ms, and responds with offsets only, so
 // that DeleteRecords still frees space here. Internal topics may use all of the reserve.
-func (of *following) checkSpace(resp *protocol.FetchResponsePartitionData) error {
-	var size int64
-	if len(resp.Records) > 0 {
-		size = int64(len(resp.Records[0].Bytes))
+func checkSpace(p *replica.Partition, size, leaderBytes int64, wasPaused bool) (paused bool, err error) {
+	log := p.Log() // if there is none, the append reports it
+	if log == nil || size == 0 && !wasPaused || metadata.IsInternal(p.Topic) {
+		return false, nil
 	}
-	if size == 0 && !of.noSpace || metadata.IsInternal(of.partition.Topic) {
-		return nil
-	}
-	log := of.partition.Log()
-	if log == nil {
-		return nil // the append reports it
-	}
-	err := log.Space().AdmitFetch(size, resp.LeaderLogBytes)
-	of.noSpace = err != nil && !errors.Is(err, commitlog.ErrReclaiming)
-	return err
+	err = log.Space().AdmitFetch(size, leaderBytes)
+	return err != nil && !errors.Is(err, commitlog.ErrReclaiming), err
 }

@@ -3,7 +3,6 @@ package replication
 import (
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
@@ -17,9 +16,6 @@ type Throttles struct {
 
 // throttled has a partition rest, and returns true, if it may not be fetched now.
 func (f *fetcher) throttled(of *following) bool {
-	if _, waits := (replica.Feed{Partition: of.partition}).Throttled(f.Store.Self()); !waits {
-		return false
-	}
 	d := f.Following.Rest()
 	if d > 0 {
 		of.busy.Store(true)

@@ -403,6 +403,8 @@ func (c *Conn) close(why metrics.Close, err error) {
 	c.log(why, err)
 	if tcp, ok := c.nc.(*net.TCPConn); ok && why == metrics.ClosedStalled {
 		_ = tcp.SetLinger(0) // the kernel drops what the client doesn't take
+	} else if ok && why == metrics.ClosedDiskStall {
+		_ = tcp.CloseWrite() // see Server.CloseBlocked
 	}
 	c.cancel()
 	_ = c.nc.Close()

@@ -243,6 +243,21 @@ func (s *Server) drain() {
 	}
 }
 
+// CloseBlocked closes the connections that have a request pending and have neither received a
+// request nor sent a response for at least age. It returns their number and does not block.
+func (s *Server) CloseBlocked(age time.Duration) (n int) {
+	now := s.clock.now()
+	s.each(func(c *Conn) {
+		if c.pending.Load() == 0 || time.Duration(now-c.active.Load()) < age || c.ctx.Err() != nil {
+			return
+		}
+		n++
+		// Close waits for a sendfile that is blocked on the disk. The shutdown reaches the client anyway.
+		go c.close(metrics.ClosedDiskStall, nil)
+	})
+	return n
+}
+
 // each calls f for every open connection, without the lock.
 func (s *Server) each(f func(*Conn)) {
 	s.mu.Lock()

@@ -1,0 +1,85 @@
+package replica
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+var errStalled = fmt.Errorf("%w: the log directory is stalled", protocol.ErrKafkaStorageError)
+
+// Health returns the health of the log directory that holds p, or nil if p has no log. It does
+// not block.
+func (p *Partition) Health() *commitlog.DirHealth { return p.Log().Health() }
+
+// assignment returns p's entry in the newest metadata image, or an empty one if it was deleted.
+// On a stalled disk, p's role can lag behind it indefinitely.
+func (p *Partition) assignment() *metadata.Partition {
+	if t := p.replicas.store.Image().TopicByID(p.TopicID); t != nil && int(p.Index) < len(t.Partitions) {
+		return t.Partitions[p.Index]
+	}
+	return &metadata.Partition{Leader: metadata.NoLeader}
+}
+
+// Suspended reports whether p's log directory is stalled and p is outside the ISR. Such a follower
+// must not fetch: if its partition is idle, that would readmit it. It does not block.
+func (p *Partition) Suspended() bool {
+	return p.Health().Stall() != 0 && !slices.Contains(p.assignment().ISR, p.replicas.store.Self())
+}
+
+// checkStall returns an error if p cannot serve a client because its log directory is stalled:
+// NOT_LEADER_OR_FOLLOWER if leadership has moved, and KAFKA_STORAGE_ERROR if one of the needed
+// operations has stalled. It does not block.
+func (p *Partition) checkStall(needed commitlog.Stall) error {
+	switch stall := p.Health().Stall(); {
+	case stall == 0:
+		return nil
+	case p.assignment().Leader != p.replicas.store.Self():
+		return protocol.ErrNotLeaderOrFollower
+	case stall&needed != 0:
+		return errStalled
+	}
+	return nil
+}
+
+// checkAppendStall is checkStall for an append. It also rejects appends without acks=all if another
+// replica may have been elected, which this broker does not learn if its metadata is on the same disk.
+func (p *Partition) checkAppendStall(allISR bool, needed commitlog.Stall) error {
+	if err := p.checkStall(needed); err != nil {
+		return err
+	}
+	if !allISR && p.Health().Stall() != 0 && len(p.assignment().ISR) > 1 {
+		return errStalled
+	}
+	return nil
+}
+
+// lockForRead acquires p.mu for a client's read, or returns an error as checkStall does. While only
+// writes have stalled, a leader serves reads unless one of those writes holds the lock.
+func (p *Partition) lockForRead() error {
+	if err := p.checkStall(commitlog.StalledReads); err != nil {
+		return err
+	}
+	if p.Health().Stall()&commitlog.StalledWrites == 0 {
+		p.mu.Lock()
+	} else if !p.mu.TryLock() {
+		return errStalled
+	}
+	return nil
+}
+
+// status is the part of a partition's state that can be read while a write holds its lock.
+type status struct {
+	leader metadata.BrokerID
+	epoch  record.LeaderEpoch
+	gone   bool
+}
+
+// publishStatusLocked must be called whenever the role, the leader or the leader epoch changes.
+func (p *Partition) publishStatusLocked() {
+	p.status.Store(&status{p.state.Leader, p.state.Epoch, p.offlineLocked(deleted) || p.offlineLocked(stopped)})
+}
