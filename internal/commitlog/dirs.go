@@ -68,7 +68,7 @@ type DirsOptions struct {
 	OnOffline func(path string, cause error)
 	// called on a goroutine of its own for a directory whose disk was full and has space again
 	OnSpace func(path string)
-	// OnStall is called when a directory has stalled. It must not block.
+	// OnStall is called when another kind of operation has stalled in a directory. It must not block.
 	OnStall func()
 }
 

@@ -107,18 +107,19 @@ func (d *logDir) watchStalls(ctx context.Context) {
 				stall |= 1 << i
 			}
 		}
-		switch previous := Stall(h.stall.Swap(uint32(stall))); {
+		previous := Stall(h.stall.Swap(uint32(stall)))
+		switch {
 		case previous == 0 && stall != 0:
 			began = time.Now()
 			d.env.counters.Stalls.Add(1)
 			d.env.opt.Logger.Warn("log directory stalled; I/O is not completing", "dir", d.path,
 				"operations", stall.String(), "timeout", timeout)
-			if d.env.opt.OnStall != nil {
-				d.env.opt.OnStall()
-			}
 		case previous != 0 && stall == 0:
 			d.env.opt.Logger.Info("log directory recovered from stall", "dir", d.path,
 				"duration", time.Since(began).Round(time.Millisecond))
+		}
+		if stall&^previous != 0 && d.env.opt.OnStall != nil {
+			d.env.opt.OnStall()
 		}
 	})
 }

@@ -186,7 +186,7 @@ func (n *Node) openLogs(parts *parts) error {
 	}
 	n.dirs = dirs
 	parts.add("log dirs", dirs.Run, dirs.Close)
-	parts.add("blocked connections", func(ctx context.Context) error { return closeBlockedConnections(ctx, n, stalls) }, nil)
+	parts.add("disk stalls", func(ctx context.Context) error { return redirectClients(ctx, n, stalls) }, nil)
 	n.measureLogs(time.Since(began))
 	return nil
 }

@@ -9,12 +9,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// closeBlockedConnections disconnects the clients whose requests are blocked on a stalled log
-// directory, until ctx ends. They then refresh their metadata and find the new leaders, instead of
-// waiting for their request timeout. stalls receives a value for each detected stall.
+// redirectClients wakes the consumers of stalled log directories and disconnects the clients whose
+// requests are blocked on one, until ctx ends. They then refresh their metadata and find the new
+// leaders, instead of waiting for their request timeout.
+// stalls receives a value for each detected stall.
 //
 // Requests that arrive after the detection are rejected, so two sweeps cover all blocked ones.
-func closeBlockedConnections(ctx context.Context, n *Node, stalls <-chan struct{}) error {
+func redirectClients(ctx context.Context, n *Node, stalls <-chan struct{}) error {
 	age := config.LogDirStallTimeoutMs.In(n.static) / 2
 	var again <-chan time.Time
 	for {
@@ -23,6 +24,9 @@ func closeBlockedConnections(ctx context.Context, n *Node, stalls <-chan struct{
 			return nil
 		case <-stalls:
 			again = time.After(age)
+			if replicas := n.following.Load(); replicas != nil {
+				replicas.WakeStalled()
+			}
 		case <-again:
 		}
 		if closed := n.server.CloseBlocked(age); closed > 0 {

@@ -256,6 +256,9 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, missing bool)
 		case p != nil && t.wanted[i] != mp:
 			r.queue.push(p, to)
 		}
+		if p != nil && t.wanted[i] != mp {
+			p.wakeIfStalled()
+		}
 		t.wanted[i] = mp
 	}
 	r.put(t)

@@ -72,6 +72,22 @@ func (p *Partition) lockForRead() error {
 	return nil
 }
 
+// WakeStalled makes fetch sessions read the partitions in stalled log directories again, so that
+// consumers at the log end receive the error. It does not block.
+func (r *Replicas) WakeStalled() {
+	r.All(func(p *Partition) bool {
+		p.wakeIfStalled()
+		return true
+	})
+}
+
+// wakeIfStalled stands in for the role change, which may be blocked, that would mark the watches.
+func (p *Partition) wakeIfStalled() {
+	if p.Health().Stall() != 0 {
+		p.markWatches()
+	}
+}
+
 // status is the part of a partition's state that can be read while a write holds its lock.
 type status struct {
 	leader metadata.BrokerID

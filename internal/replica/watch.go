@@ -98,8 +98,10 @@ func (p *Partition) Unwatch(wt *Watch) {
 	}
 }
 
-// markLocked marks every watch.
-func (p *Partition) markLocked() {
+// markLocked marks every watch after a change that was made under p.mu.
+func (p *Partition) markLocked() { p.markWatches() }
+
+func (p *Partition) markWatches() {
 	p.watchMu.Lock()
 	defer p.watchMu.Unlock()
 	for _, wt := range p.watches {

@@ -246,7 +246,7 @@ func (s *Server) drain() {
 // CloseBlocked closes the connections that have a request pending and have neither received a
 // request nor sent a response for at least age. It returns their number and does not block.
 func (s *Server) CloseBlocked(age time.Duration) (n int) {
-	now := s.clock.now()
+	now := int64(time.Since(s.clock.origin))
 	s.each(func(c *Conn) {
 		if c.pending.Load() == 0 || time.Duration(now-c.active.Load()) < age || c.ctx.Err() != nil {
 			return

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -326,14 +327,36 @@ func isWriteTo(dir string) func(vfs.Op) bool {
 	return func(op vfs.Op) bool { return op.Kind == vfs.OpWriteAt && strings.HasPrefix(op.Path, dir+"/") }
 }
 
-// TestStalledWriteFailsOver checks that a producer whose request is stuck in the write follows the new leader.
+// fetchCounter is a client hook that counts Fetch responses.
+type fetchCounter struct{ atomic.Int32 }
+
+func (c *fetchCounter) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo.BrokerE2E) {
+	if key == kmsg.Fetch.Int16() {
+		c.Add(1)
+	}
+}
+
+// TestStalledWriteFailsOver checks that a producer whose request is stuck in the write, and a consumer
+// at the log end, follow the new leader.
 func TestStalledWriteFailsOver(t *testing.T) {
 	s := newRealTimeStallTest(t, config.Map{"log.dir.stall.timeout.ms": "1000"})
 	s.create("t", 3, 1, 2)
+	var fetches fetchCounter
+	consumer := s.newClient(kgo.WithHooks(&fetches), kgo.ConsumeTopics("t"), kgo.FetchMaxWait(20*time.Millisecond))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	poll := func() {
+		t.Helper()
+		if err := consumer.PollFetches(ctx).Err(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	poll()
+	s.awaitCondition(func() bool { return fetches.Load() >= 3 }, "the consumer to wait at the log end")
 	_, resume := s.hang(3, isWriteTo("/data"))
 	s.produce("t")
 	s.await("t", 1, 1, 2)
-	s.consume("t")
+	poll()
 	resume()
 	s.await("t", 0, 1, 2, 3)
 	s.produce("t")
