@@ -21,7 +21,7 @@ var outside = map[string][]string{
 	"net.DialTimeout":        {},
 	"net.DialTCP":            {},
 	"net.Dialer":             {"internal/node/env.go"},
-	"net.Listen":             {"internal/node/env.go"},
+	"net.Listen":             {"internal/node/env.go", "internal/server/socket_linux.go", "internal/server/socket_other.go"}, // Env.Bind
 	"net.ListenTCP":          {},
 	"net.ListenConfig":       {},
 	"net/http.DefaultClient": {},

@@ -131,13 +131,13 @@ var mayImport = map[string][]string{
 	"internal/sim/virtualnet":     {},
 	"internal/sim/restart":        {"internal/config", "internal/sim", "internal/vfs"},
 	"internal/sim/wholecluster": {
-		"internal/config", "internal/node", "internal/sim/virtualnet", "internal/vfs",
+		"internal/config", "internal/node", "internal/server", "internal/sim/virtualnet", "internal/vfs",
 	},
 
 	"examples/transactions": {},
 
 	"jockotest": {
-		"internal/config", "internal/node", "internal/sim/virtualnet", "internal/vfs",
+		"internal/config", "internal/node", "internal/server", "internal/sim/virtualnet", "internal/vfs",
 	},
 	"cmd/jocko": {
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",

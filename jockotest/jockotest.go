@@ -129,7 +129,7 @@ func (b *Broker) env() (node.Env, *power) {
 		return node.Env{Logger: b.logger}, nil // files of the system are sent by sendfile
 	}
 	p := new(power)
-	env := node.Env{Logger: b.logger, Listen: p.listen, SkipBootstrapDelay: true}
+	env := node.Env{Logger: b.logger, Listen: p.listen, Bind: p.bind, SkipBootstrapDelay: true}
 	if b.site != nil {
 		p.host, p.held = b.site.host, &b.site.held
 		env.Dial, env.Gossip = p.dial, b.site.host.Gossip

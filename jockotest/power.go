@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
+	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sim/virtualnet"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -42,21 +43,50 @@ func (p *power) disk(fsys vfs.FS) vfs.FS {
 
 // listen binds an address whose connections end when the power is off.
 func (p *power) listen(network, addr string) (net.Listener, error) {
+	if p.host == nil || strings.HasPrefix(addr, "127.") {
+		return p.track(func() (net.Listener, error) { return net.Listen(network, addr) })
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.off.Load() {
 		return nil, errOff
 	}
-	if p.host != nil && !strings.HasPrefix(addr, "127.") {
-		return p.host.Listen(network, addr)
+	return p.host.Listen(network, addr)
+}
+
+// track opens a listener of the operating system that is closed when the power is cut.
+func (p *power) track(listen func() (net.Listener, error)) (net.Listener, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.off.Load() {
+		return nil, errOff
 	}
-	l, err := net.Listen(network, addr)
+	l, err := listen()
 	if err != nil {
 		return nil, err
 	}
 	p.listeners = append(p.listeners, l)
 	return &listener{l, p}, nil
 }
+
+// bind reserves the address of a client listener, whose connections end when the power is off.
+func (p *power) bind(addr string) (server.Socket, error) {
+	if p.host != nil && !strings.HasPrefix(addr, "127.") {
+		return server.Probe(p.listen, addr)
+	}
+	s, err := server.Bind(addr)
+	if err != nil {
+		return nil, err
+	}
+	return &socket{s, p}, nil
+}
+
+type socket struct {
+	server.Socket
+	power *power
+}
+
+func (s *socket) Listen() (net.Listener, error) { return s.power.track(s.Socket.Listen) }
 
 // dial connects to another broker.
 func (p *power) dial(ctx context.Context, network, addr string) (net.Conn, error) {

@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -25,7 +26,10 @@ import (
 type Env struct {
 	FS     vfs.FS
 	Listen func(network, addr string) (net.Listener, error)
-	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Bind reserves the address of a client listener, which refuses connections until the broker can
+	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
+	Bind func(addr string) (server.Socket, error)
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Calls returns what the node's parts ask other nodes by, given the plane between nodes.
 	Calls func(cluster.Caller) cluster.Caller
 	// Gossip opens the connection by which nodes find each other, on a host:port.
@@ -56,6 +60,9 @@ type Env struct {
 func (e Env) withDefaults() Env {
 	if e.FS == nil {
 		e.FS = vfs.OS()
+	}
+	if e.Listen == nil && e.Bind == nil {
+		e.Bind = server.Bind
 	}
 	if e.Listen == nil {
 		e.Listen = net.Listen

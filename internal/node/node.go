@@ -74,6 +74,7 @@ type Node struct {
 	resolved  configCache
 	current   atomic.Pointer[config.Broker]    // the configs in force under the newest image
 	following atomic.Pointer[replica.Replicas] // replicas, once they are there
+	rejoin    isrRejoin
 	ready     chan struct{}
 	state     atomic.Pointer[string] // why it isn't ready; "": it is
 }
@@ -98,7 +99,7 @@ func New(static config.Map, env Env) (*Node, error) {
 	return n, err
 }
 
-// Ready is closed when the broker serves.
+// Ready is closed when the broker serves clients. /readyz may fail for longer, while replicas catch up.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
 // Addr is the host:port of the first listener; valid once Ready.

@@ -85,5 +85,8 @@ func (n *Node) checkReady() error {
 		}
 		return errors.New("the broker is fenced: it hears no controller, or the controller doesn't hear it")
 	}
+	if n.peers != nil {
+		return n.rejoin.check(n.store.Image(), n.store.Self(), n.current.Load())
+	}
 	return nil
 }

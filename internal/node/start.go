@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/server"
@@ -78,11 +79,11 @@ func whileLogged(ctx context.Context, log *raft.Node) (context.Context, context.
 	return ctx, func() { cancel(nil) }
 }
 
-// bind takes the addresses of the listeners. Who connects waits until the server runs.
+// bind reserves the addresses of the client listeners. They refuse connections until serve opens them.
 func (n *Node) bind(parts *parts) (err error) {
 	cfg := n.static
 	n.server, err = server.Listen(server.Options{
-		Listen: n.env.Listen, Listeners: serverListeners(n.endpoints.Listen),
+		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: serverListeners(n.endpoints.Listen),
 		Metrics: &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{
 			MaxConnections:      maxConnections(n.env.Files, cfg),
@@ -198,6 +199,9 @@ func (n *Node) build(parts *parts) {
 	n.store.Subscribe(n.groups.Apply)
 	n.store.Subscribe(n.broker.Apply)
 	n.store.Subscribe(n.txns.Apply)
+	if n.peers != nil {
+		n.store.Subscribe(func(_, next *metadata.Image, _ *metadata.Delta) { n.rejoin.apply(next, n.store.Self()) })
+	}
 }
 
 // catchUp takes part in the metadata log and waits until the image has everything that was
@@ -245,6 +249,9 @@ func (n *Node) serve(ctx context.Context, parts *parts) error {
 	}
 	if len(n.dirs.List()) > 1 {
 		parts.add("assignments", assignments{n}.keep, nil)
+	}
+	if err := n.server.Open(); err != nil {
+		return err
 	}
 	parts.add("server", n.server.Run, nil)
 	// They end before the server does: requests that wait for other members are answered then, and

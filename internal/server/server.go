@@ -56,7 +56,10 @@ type Listener struct {
 
 // Options is all a server needs.
 type Options struct {
-	Listen    func(network, addr string) (net.Listener, error) // net.Listen, or a test's
+	// Bind reserves a listener's address until Server.Open. If it is nil, Listen is used instead, and
+	// connections are queued from the start.
+	Bind      func(addr string) (Socket, error)
+	Listen    func(network, addr string) (net.Listener, error)
 	Listeners []Listener
 	Handler   Handler
 	Limits    Limits
@@ -134,13 +137,15 @@ type Server struct {
 // listener is a bound Listener.
 type listener struct {
 	Listener
-	net   net.Listener
-	stats *metrics.Listener
-	open  int // guarded by Server.mu
+	addr   net.Addr
+	socket Socket       // nil without Options.Bind
+	net    net.Listener // nil while connections are refused
+	stats  *metrics.Listener
+	open   int // guarded by Server.mu
 }
 
-// Listen binds all listeners, so that their ports are known before anything is served; Run serves
-// them.
+// Listen binds all listeners, so that their ports are known before anything is served. Open starts
+// accepting connections, and Run serves them.
 func Listen(opt Options) (*Server, error) {
 	s := &Server{
 		opt:      opt,
@@ -154,17 +159,41 @@ func Listen(opt Options) (*Server, error) {
 	s.clock.start()
 	s.base, s.stopAll = context.WithCancel(context.Background())
 	for _, l := range opt.Listeners {
-		bound, err := opt.Listen("tcp", l.Addr)
-		if err != nil {
+		bound := &listener{Listener: l, stats: opt.Metrics.Listener(l.Name)}
+		if err := bound.bind(&opt); err != nil {
 			s.Close()
 			return nil, fmt.Errorf("listener %s at %s: %w", l.Name, l.Addr, err)
 		}
-		s.listeners = append(s.listeners, &listener{
-			Listener: l, net: bound,
-			stats: opt.Metrics.Listener(l.Name),
-		})
+		s.listeners = append(s.listeners, bound)
 	}
 	return s, nil
+}
+
+func (l *listener) bind(opt *Options) (err error) {
+	if opt.Bind == nil {
+		if l.net, err = opt.Listen("tcp", l.Addr); err == nil {
+			l.addr = l.net.Addr()
+		}
+	} else if l.socket, err = opt.Bind(l.Addr); err == nil {
+		l.addr = l.socket.Addr()
+	}
+	return err
+}
+
+// Open starts accepting connections on the addresses that Options.Bind reserved. It must succeed before
+// Run is called, unless Options.Bind is nil. After an error, the caller must call Close.
+func (s *Server) Open() error {
+	for _, l := range s.listeners {
+		if l.net != nil {
+			continue
+		}
+		opened, err := l.socket.Listen()
+		if err != nil {
+			return fmt.Errorf("listener %s at %s: %w", l.Name, l.addr, err)
+		}
+		l.net = opened
+	}
+	return nil
 }
 
 // Handle says who answers requests, where Options.Handler didn't: before Run.
@@ -174,7 +203,7 @@ func (s *Server) Handle(h Handler) { s.opt.Handler = h }
 func (s *Server) Addr(name string) net.Addr {
 	for _, l := range s.listeners {
 		if l.Name == name {
-			return l.net.Addr()
+			return l.addr
 		}
 	}
 	return nil
@@ -183,7 +212,11 @@ func (s *Server) Addr(name string) net.Addr {
 // Close gives the ports back. Run does it by itself: it is for a server that was never run.
 func (s *Server) Close() {
 	for _, l := range s.listeners {
-		_ = l.net.Close()
+		if l.net != nil {
+			_ = l.net.Close()
+		} else {
+			_ = l.socket.Close()
+		}
 	}
 	s.stopAll()
 }

@@ -24,6 +24,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/sim/virtualnet"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -151,6 +152,12 @@ func (m *Machine) Start() {
 // env is what a process has until it is killed.
 func (m *Machine) env(r *run) node.Env {
 	host := m.c.Net.Host(m.IP)
+	listen := func(network, addr string) (net.Listener, error) {
+		if err := r.alive(); err != nil {
+			return nil, err
+		}
+		return host.Listen(network, addr)
+	}
 	return node.Env{
 		FS: vfs.NewFault(m.disk, func(op vfs.Op) error {
 			if disturb := m.disturbed.Load(); disturb != nil {
@@ -160,12 +167,8 @@ func (m *Machine) env(r *run) node.Env {
 			}
 			return r.alive()
 		}),
-		Listen: func(network, addr string) (net.Listener, error) {
-			if err := r.alive(); err != nil {
-				return nil, err
-			}
-			return host.Listen(network, addr)
-		},
+		Listen: listen,
+		Bind:   func(addr string) (server.Socket, error) { return server.Probe(listen, addr) },
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			if err := r.alive(); err != nil {
 				return nil, err
