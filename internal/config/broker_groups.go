@@ -9,8 +9,8 @@ var (
 	})}
 	GroupConsumerAssignors = List{declare(Brokers, Key{
 		Name: "group.consumer.assignors", Type: TypeList, Default: "uniform,range",
-		Importance: Medium,
-		Doc:        "Assignors of consumer groups, the default first.",
+		Rule: consumerAssignors, Importance: Medium,
+		Doc: "Assignors of consumer groups, the default first. Custom assignors cannot be loaded.",
 	})}
 	DefaultGroupConsumerHeartbeatIntervalMs = Millis{declare(Brokers, Key{
 		Name: "group.consumer.heartbeat.interval.ms", Type: TypeInt, Default: "5000",

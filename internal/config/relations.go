@@ -179,7 +179,7 @@ func checkCodecs(l Lookup) error {
 
 // notEmpty are the lists that must have an element where they are set.
 var notEmpty = []string{
-	"advertised.listeners", "group.consumer.assignors", "group.coordinator.rebalance.protocols",
+	"advertised.listeners", "group.coordinator.rebalance.protocols",
 	"group.share.assignors",
 	"group.streams.assignors", "log.dirs", "process.roles",
 }

@@ -14,7 +14,6 @@ var otherStarts = map[string]string{
 	"security.providers":                              "the broker would be open",
 	"client.quota.callback.class":                     "no class is loaded, so none is looked for; its absence is named",
 	"group.streams.topology.description.plugin.class": "as before",
-	"group.consumer.assignors":                        "as before",
 	"group.share.assignors":                           "as before",
 	"group.streams.assignors":                         "as before",
 	"log.cleaner.io.buffer.load.factor":               "NaN is within no bounds",

@@ -70,7 +70,9 @@ func (m *Machine) replayClassic(k *protocol.GroupMetadataKey, v *protocol.GroupM
 	case m.loaded && g != nil:
 		g.confirm(v)
 	default:
-		g = m.readClassic(k.Group, v)
+		if g, m.downgraded = m.downgraded, nil; g == nil || g.name != k.Group {
+			g = m.readClassic(k.Group, v)
+		}
 		m.addClassic(g)
 		if m.loaded { // a group of another kind has become a classic one
 			g.touchAll()

@@ -206,7 +206,7 @@ func (m *Machine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequest,
 	case rq.ProtocolType != nil && *rq.ProtocolType != consumerType, rq.ProtocolName != nil &&
 		*rq.ProtocolName != mb.classicProtocol():
 		return protocol.ErrInconsistentGroupProtocol
-	case g.epoch > mb.epoch && mb.state != unrevokedPartitions:
+	case m.hasNewAssignment(g, mb) && mb.state != unrevokedPartitions:
 		m.expectJoin(g, mb)
 		return protocol.ErrRebalanceInProgress
 	}
@@ -224,6 +224,13 @@ func (m *Machine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequest,
 	return nil
 }
 
+// hasNewAssignment reports whether a JoinGroup would give a classic member a newer target assignment: one
+// exists, or the JoinGroup would compute it. A higher group epoch is not enough. While the assignment
+// interval (KIP-1263) delays the next assignment, the member would rejoin in a tight loop.
+func (m *Machine) hasNewAssignment(g *consumerGroup, mb *consumerMember) bool {
+	return mb.epoch < g.assignmentEpoch || g.assignmentEpoch < g.epoch && m.mayAssign(g)
+}
+
 func (m *Machine) touchClassic(g *consumerGroup, mb *consumerMember) {
 	m.touch(g.groupID, mb.id, time.Duration(mb.classic.SessionTimeoutMs)*time.Millisecond)
 }
@@ -239,8 +246,8 @@ func (m *Machine) heartbeatClassic(g *consumerGroup, rq *protocol.HeartbeatReque
 		return protocol.ErrIllegalGeneration
 	}
 	m.touchClassic(g, mb)
-	if mb.epoch < g.epoch || mb.state == unrevokedPartitions || mb.state == unreleasedPartition &&
-		!g.waits(mb) {
+	if m.hasNewAssignment(g, mb) || mb.state == unrevokedPartitions ||
+		mb.state == unreleasedPartition && !g.waits(mb) {
 		m.expectJoin(g, mb)
 		return protocol.ErrRebalanceInProgress
 	}

@@ -84,17 +84,17 @@ func (m *consumerMember) downgraded() *classicMember {
 	return mb
 }
 
-// install makes the classic group the machine's, in the place of the consumer group. It comes when
-// nothing can refuse the records any more: replayed, they find it, with the members' protocols,
-// which no record holds. rebalance, once they are replayed, lets the members join a generation of
-// their own.
+// install arranges for next to replace the consumer group when the downgrade's records are replayed. It must
+// only be called once the records can no longer be rejected. If rebalance is set, the classic group starts a
+// rebalance immediately after the replay.
+//
+// The group cannot be replaced earlier, because the same batch may first update the consumer group. It
+// cannot be rebuilt from its record, which has only one protocol per member.
 func (m *Machine) install(g *consumerGroup, next *classicGroup, rebalance bool) {
 	for id := range g.members {
 		m.endSession(g.groupID, id)
 	}
-	m.recount(g, counted{})
-	m.addClassic(next)
-	next.touchAll()
+	m.downgraded = next
 	if !rebalance {
 		return
 	}

@@ -76,7 +76,7 @@ func checkAssignor(name *string, cfg *config.Broker) error {
 	if name == nil {
 		return nil
 	}
-	allowed := config.GroupConsumerAssignors.In(cfg)
+	allowed := config.ConsumerAssignors(cfg)
 	for _, a := range allowed {
 		if a == *name {
 			return nil

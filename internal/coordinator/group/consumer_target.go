@@ -113,14 +113,5 @@ func (g *consumerGroup) preferredAssignor(votes map[string]int, cfg config.Looku
 	if best != "" {
 		return best
 	}
-	return defaultAssignor(cfg)
-}
-
-func defaultAssignor(cfg config.Lookup) string {
-	for _, name := range config.GroupConsumerAssignors.In(cfg) {
-		if _, ok := assignorByName(name); ok {
-			return name
-		}
-	}
-	return assignors[0].name
+	return config.ConsumerAssignors(cfg)[0]
 }

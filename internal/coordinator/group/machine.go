@@ -18,6 +18,7 @@ type Machine struct {
 	sessions    map[memberKey]*session
 	resolving   map[string]bool // groups whose regular expressions are being resolved
 	topicHashes topicHashes
+	downgraded  *classicGroup // between install and the replay of its record, else nil
 
 	// What Kinds lends for the records that there are most of.
 	offsetKey   protocol.OffsetCommitKey
