@@ -32,6 +32,7 @@ import (
 //   - A topic that is asked for in a way its version doesn't have, or in none,
 //     costs the whole request: INVALID_REQUEST, without brokers.
 //
+// v0 omits unreachable replicas.
 // v1 controller, rack, internal. v2 cluster id. v4 auto creation is the client's choice. v5 offline
 // replicas. v7 leader epochs. v8 authorized operations. v9 flexible. v10 topic ids in answers, v12
 // in questions. v13 top-level error.
@@ -216,8 +217,29 @@ func (b *Broker) describeTopic(rq *Request, t *metadata.Topic) protocol.Metadata
 			LeaderEpoch: int32(p.LeaderEpoch), ReplicaNodes: metadata.WireIDs(p.Replicas),
 			IsrNodes: metadata.WireIDs(p.ISR), OfflineReplicas: metadata.WireIDs(a.offline),
 		}
+		if rq.Version() == 0 {
+			omitUnreachableReplicas(rq, &out.Partitions[i])
+		}
 	}
 	return out
+}
+
+// omitUnreachableReplicas removes the replicas that are not in the response's broker list, as Metadata v0
+// requires. If it removes any, a partition without another error gets REPLICA_NOT_AVAILABLE.
+func omitUnreachableReplicas(rq *Request, p *protocol.MetadataResponsePartition) {
+	unreachable := func(id int32) bool {
+		br := rq.Image.Broker(metadata.BrokerID(id))
+		if br == nil || br.Fenced {
+			return true
+		}
+		_, ok := br.Listener(rq.Conn.Listener())
+		return !ok
+	}
+	if p.ErrorCode == 0 && slices.ContainsFunc(p.ReplicaNodes, unreachable) {
+		p.ErrorCode = int16(protocol.ErrReplicaNotAvailable)
+	}
+	p.ReplicaNodes = slices.DeleteFunc(p.ReplicaNodes, unreachable)
+	p.IsrNodes = slices.DeleteFunc(p.IsrNodes, unreachable)
 }
 
 // autoCreate creates a topic that a client asked about, with the broker's defaults, and returns it.

@@ -332,3 +332,30 @@ func TestFollowersDescribeProducers(t *testing.T) {
 		}
 	}
 }
+
+// TestMetadataV0OmitsUnreachableReplicas: v0 clients expect every replica to be in the broker list.
+func TestMetadataV0OmitsUnreachableReplicas(t *testing.T) {
+	elsewhere := *registered(4, false).(*protocol.RegisterBrokerRecord)
+	elsewhere.EndPoints[0].Name = "OTHER"
+	o := newOne(t, slices.Concat(
+		[]metadata.Record{registered(1, false), registered(2, false), registered(3, true), &elsewhere},
+		topicOf("a", 9, ledBy(2, 2, 1), ledBy(2, 2, 3, 4, 9), ledBy(-1, 3, 2)),
+	)...)
+	for version, wanted := range [][]struct {
+		err      protocol.Error
+		replicas []int32
+	}{
+		{{0, []int32{2, 1}}, {protocol.ErrReplicaNotAvailable, []int32{2}}, {protocol.ErrLeaderNotAvailable, []int32{2}}},
+		{{0, []int32{2, 1}}, {0, []int32{2, 3, 4, 9}}, {protocol.ErrLeaderNotAvailable, []int32{3, 2}}},
+	} {
+		var m protocol.MetadataResponse
+		o.ask(int16(version), &protocol.MetadataRequest{Topics: []protocol.MetadataRequestTopic{{Name: new("a")}}}, &m)
+		for i, want := range wanted {
+			p := m.Topics[0].Partitions[i]
+			if p.ErrorCode != int16(want.err) || !slices.Equal(p.ReplicaNodes, want.replicas) ||
+				!slices.Equal(p.IsrNodes, want.replicas) {
+				t.Errorf("v%d: got %+v, want %+v", version, p, want)
+			}
+		}
+	}
+}
