@@ -124,10 +124,8 @@ func DescribeBroker(b *Broker) []Entry {
 			entries = append(entries, k.ofBroker(b))
 		}
 	}
-	for _, l := range b.layers() {
-		entries = append(entries, unknownEntries(l)...)
-	}
-	return entries
+	layers := b.layers()
+	return append(entries, unknownEntries(layers[:]...)...)
 }
 
 func (k *Key) ofBroker(b *Broker) Entry {
@@ -207,16 +205,22 @@ func DescribeClusterDefault(cluster map[string]string) []Entry {
 }
 
 // unknownEntries reports values of keys that nothing is known of. They might be anyone's secrets,
-// so they are not shown.
-func unknownEntries(l layer) []Entry {
-	var entries []Entry
-	for _, name := range slices.Sorted(maps.Keys(l.values)) {
-		if Brokers.Get(name) == nil {
-			entries = append(entries, Entry{
-				Name: name, Source: l.source, ReadOnly: true,
-				Synonyms: []Value{{Name: name, Source: l.source}},
-			})
+// so they are not shown. The layers are in order of precedence. Each key has one entry, with a synonym for
+// every layer that sets it.
+func unknownEntries(layers ...layer) []Entry {
+	synonyms := make(map[string][]Value)
+	for _, l := range layers {
+		for name := range l.values {
+			if Brokers.Get(name) == nil {
+				synonyms[name] = append(synonyms[name], Value{Name: name, Source: l.source})
+			}
 		}
+	}
+	var entries []Entry
+	for _, name := range slices.Sorted(maps.Keys(synonyms)) {
+		entries = append(entries, Entry{
+			Name: name, Source: synonyms[name][0].Source, ReadOnly: true, Synonyms: synonyms[name],
+		})
 	}
 	return entries
 }

@@ -1,6 +1,9 @@
 package config
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // The messages are what Kafka 4.4 answers; "" is no error.
 func TestCheck(t *testing.T) {
@@ -266,4 +269,17 @@ func showEntry(e Entry) string {
 		s += " " + v.Name + "=" + value(v.Value) + "/" + string('0'+rune(v.Source))
 	}
 	return s
+}
+
+func TestUnknownKeyIsDescribedOnce(t *testing.T) {
+	b := NewBroker(Map{"typo": "1"}).WithDynamic(Map{"typo": "3"}, Map{"typo": "2"})
+	entries := slices.DeleteFunc(DescribeBroker(b), func(e Entry) bool { return e.Name != "typo" })
+	want := []Value{
+		{Name: "typo", Source: SourceDynamicBroker},
+		{Name: "typo", Source: SourceDynamicDefaultBroker},
+		{Name: "typo", Source: SourceStaticBroker},
+	}
+	if len(entries) != 1 || entries[0].Source != SourceDynamicBroker || !slices.Equal(entries[0].Synonyms, want) {
+		t.Errorf("got %+v, want one entry of the broker with synonyms %+v", entries, want)
+	}
 }
