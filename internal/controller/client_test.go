@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -176,7 +177,7 @@ func TestOldFormsReachAnotherController(t *testing.T) {
 				_, resp := deleteTopics(img, m)
 				return resp, nil
 			case *protocol.UpdateFeaturesRequest:
-				_, resp := updateFeatures(img, m)
+				_, resp := updateFeatures(img, m, config.NewBroker(nil))
 				return resp, nil
 			}
 			return nil, protocol.ErrUnsupportedVersion

@@ -87,7 +87,7 @@ func (ch *resourceChange) set(after map[string]string) map[string]string {
 // on: they are computed from it.
 func checkMinISR(img *metadata.Image, after map[string]string, ch *resourceChange) error {
 	key := config.MinInsyncReplicas.Name
-	if img.Feature("eligible.leader.replicas.version") == 0 {
+	if img.Feature(elrFeature) == 0 {
 		return nil
 	}
 	for _, op := range ch.ops {

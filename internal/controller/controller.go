@@ -224,7 +224,7 @@ func (c *Controller) Register(h cluster.Handlers) {
 	handle(c, h, c.decideAlterConfigs)
 	handle(c, h, c.decideIncrementalAlterConfigs)
 	handle(c, h, c.decideReassignments)
-	handle(c, h, updateFeatures)
+	handle(c, h, c.decideUpdateFeatures)
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, allocateProducerIDs)
 	handle(c, h, c.decideAssignReplicasToDirs)

@@ -35,6 +35,7 @@ func TestWhoStaysEligible(t *testing.T) {
 		{ids{2}, ids{}, 2, crashed, "2 [2] [] []"},
 	} {
 		img := applied(t, racks(t, "", ""), []metadata.Record{
+			enableELR[0],
 			(&metadata.Broker{ID: 3, Epoch: 3, Fenced: true}).Record(),
 			&protocol.TopicRecord{Name: "a", TopicId: protocol.UUID{1}},
 			&protocol.PartitionRecord{

@@ -25,7 +25,7 @@ func TestMovesKeepWhatIsCommitted(t *testing.T) {
 	ended := 0
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		m := &moves{img: metadata.Empty(), whole: map[metadata.BrokerID]bool{}}
+		m := &moves{img: applied(t, metadata.Empty(), enableELR), whole: map[metadata.BrokerID]bool{}}
 		var brokers []metadata.Record
 		for id := metadata.BrokerID(1); id <= 5; id++ {
 			b := metadata.Broker{ID: id, Epoch: int64(id), Dirs: []protocol.UUID{{1, byte(id)}}}

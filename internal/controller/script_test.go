@@ -44,6 +44,9 @@ func TestScripts(t *testing.T) {
 	})
 }
 
+// enableELR enables eligible leader replicas, as the first records of every cluster do.
+var enableELR = []metadata.Record{&protocol.FeatureLevelRecord{Name: elrFeature, FeatureLevel: 1}}
+
 // scriptState is the state of one script.
 type scriptState struct {
 	image  *metadata.Image
@@ -55,6 +58,8 @@ type scriptState struct {
 	now      time.Time
 	sessions *sessions
 	spaces   *spaces
+
+	setsELR bool // the script has set the ELR feature level; until then, ELR is treated as enabled
 }
 
 func (s *scriptState) newID() protocol.UUID {
@@ -97,7 +102,16 @@ func (s *scriptState) run(ask string) string {
 
 // show applies records and prints them, and a response if there is one.
 func (s *scriptState) show(records []metadata.Record, resp any) string {
-	records, _, err := complete(s.image, records, s.brokerConfig)
+	for _, r := range records {
+		if f, ok := r.(*protocol.FeatureLevelRecord); ok && f.Name == elrFeature {
+			s.setsELR = true
+		}
+	}
+	img := s.image
+	if !s.setsELR {
+		img, _, _ = img.Apply(enableELR)
+	}
+	records, _, err := complete(img, records, s.brokerConfig)
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -235,7 +249,7 @@ var decisions = map[string]scripted{
 		func(s *scriptState, m *protocol.UpdateFeaturesRequest) ([]metadata.Record,
 			*protocol.UpdateFeaturesResponse,
 		) {
-			return updateFeatures(s.image, m)
+			return updateFeatures(s.image, m, s.broker)
 		}),
 	"AlterConfigs": request(of[protocol.AlterConfigsRequest],
 		func(s *scriptState, m *protocol.AlterConfigsRequest) ([]metadata.Record, []resourceResult) {

@@ -5,12 +5,16 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // MetadataVersion is the feature that says which Kafka release the metadata is written for.
 const MetadataVersion = "metadata.version"
+
+// elrFeature enables eligible leader replicas (KIP-966) at level 1.
+const elrFeature = "eligible.leader.replicas.version"
 
 // A Feature is a feature this version knows, the levels it can work at, and the level that a new
 // cluster begins with.
@@ -23,7 +27,7 @@ type Feature struct {
 // Features are the features this version knows, by name. Those of coordinators that aren't there
 // are at 0, "off".
 var Features = []Feature{
-	{"eligible.leader.replicas.version", 0, 1, 1},
+	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
@@ -83,9 +87,26 @@ func setKinds(m *protocol.UpdateFeaturesRequest) {
 	}
 }
 
+// decideUpdateFeatures calls updateFeatures and logs the config changes that result from it.
+func (c *Controller) decideUpdateFeatures(img *metadata.Image,
+	m *protocol.UpdateFeaturesRequest,
+) ([]metadata.Record, *protocol.UpdateFeaturesResponse) {
+	records, resp := updateFeatures(img, m, c.Broker(img))
+	for _, r := range records {
+		switch r, _ := r.(*protocol.ConfigRecord); {
+		case r == nil:
+		case r.Value == nil:
+			c.Logger.Warn("removing per-broker min.insync.replicas to enable ELR", "broker", r.ResourceName)
+		default:
+			c.Logger.Info("setting cluster-wide min.insync.replicas to enable ELR", "value", *r.Value)
+		}
+	}
+	return records, resp
+}
+
 // updateFeatures decides on an UpdateFeatures request.
 func updateFeatures(img *metadata.Image,
-	m *protocol.UpdateFeaturesRequest,
+	m *protocol.UpdateFeaturesRequest, broker *config.Broker,
 ) ([]metadata.Record, *protocol.UpdateFeaturesResponse) {
 	resp := &protocol.UpdateFeaturesResponse{}
 	var records []metadata.Record
@@ -93,6 +114,9 @@ func updateFeatures(img *metadata.Image,
 		if err := checkUpdate(img, &u); err != nil {
 			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 			return nil, resp
+		}
+		if u.Feature == elrFeature && img.Feature(elrFeature) == 0 && u.MaxVersionLevel > 0 {
+			records = append(records, unifyMinISR(img, broker)...)
 		}
 		if img.Feature(u.Feature) != u.MaxVersionLevel {
 			records = append(records, &protocol.FeatureLevelRecord{
