@@ -154,6 +154,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 		fs: vfs.NewPatient(fsys, opt.Logger), hurried: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
 		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1), health: health,
 	}
+	d.SetProducerExpiry(opt.ProducerExpiry)
 	d.cleaner = newCleaner(d, opt.Cleaner)
 	if err := d.open(); err != nil {
 		d.unlock()
@@ -469,6 +470,11 @@ func (d *logDir) retain(ctx context.Context) {
 	}
 }
 
+// SetProducerExpiry changes DirsOptions.ProducerExpiry. It applies from the next expiration check.
+func (d *Dirs) SetProducerExpiry(expiry time.Duration) {
+	d.env.producerExpiryMs.Store(expiry.Milliseconds())
+}
+
 // expireProducers forgets producers that were silent for too long, in all claimed logs.
 func (d *logDir) expireProducers(context.Context) {
 	for _, l := range d.list() {
@@ -477,7 +483,7 @@ func (d *logDir) expireProducers(context.Context) {
 		}
 		l.mu.Lock()
 		if len(l.producers.byID) > 0 {
-			l.producers.expire(d.env.nowMs() - d.env.opt.ProducerExpiry.Milliseconds())
+			l.producers.expire(d.env.nowMs() - d.env.producerExpiryMs.Load())
 		}
 		l.mu.Unlock()
 	}

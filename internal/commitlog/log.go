@@ -94,6 +94,8 @@ type env struct {
 	counters Counters
 	queues   sync.Mutex // of all flushers
 
+	producerExpiryMs atomic.Int64 // see Dirs.SetProducerExpiry
+
 	spaceChecks chan struct{}         // see Dirs.SpaceChecks
 	health      map[string]*DirHealth // by path of the log directory
 }

@@ -65,7 +65,7 @@ func (p *producerLoad) loadSnapshot(limit record.Offset) (record.Offset, error) 
 	l.mu.Lock()
 	snapshots, start, folder := l.snapshots, l.segments[0].base, l.folder
 	l.mu.Unlock()
-	expired := l.env.nowMs() - l.env.opt.ProducerExpiry.Milliseconds()
+	expired := l.env.nowMs() - l.env.producerExpiryMs.Load()
 	for i := len(snapshots) - 1; i >= 0 && snapshots[i] >= start; i-- {
 		if snapshots[i] > limit {
 			continue

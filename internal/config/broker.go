@@ -269,7 +269,7 @@ var (
 	NumRecoveryThreadsPerDataDir = Int{declare(Brokers, Key{
 		Name: "num.recovery.threads.per.data.dir", Type: TypeInt, Default: "2", Rule: atLeast(1),
 		Importance: High, Mode: ClusterWide,
-		Doc: "Logs of one log dir that are recovered at a time, and flushed at a time when the broker stops.",
+		Doc: "Logs of one log dir that are recovered concurrently at startup. A dynamic value is accepted but has no effect, because logs are recovered before the metadata is read.",
 	})}
 	ProducerIDExpirationCheckIntervalMs = Millis{declare(Brokers, Key{
 		Name: "producer.id.expiration.check.interval.ms", Type: TypeInt, Default: "600000",
@@ -279,7 +279,7 @@ var (
 	ProducerIDExpirationMs = Millis{declare(Brokers, Key{
 		Name: "producer.id.expiration.ms", Type: TypeInt, Default: "86400000", Rule: atLeast(1),
 		Mode: ClusterWide,
-		Doc:  "Time after its last write at which a producer id is forgotten.",
+		Doc:  "Time after its last write at which a producer id is forgotten. Logs that are loaded at startup use the static value.",
 	})}
 	QueuedMaxRequestBytes = Bytes{declare(Brokers, Key{
 		Name: "queued.max.request.bytes", Type: TypeLong, Default: "-1", Importance: Medium,

@@ -397,7 +397,7 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "group.consumer.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Mode: ClusterWide, Internal: true,
-		Status: NotNeeded, Why: noThreads,
+		Status: NotNeeded, Why: noOffload,
 		Doc: "Whether assignments of consumer groups are computed apart from the coordinator's own goroutine.",
 	}),
 	declare(Brokers, Key{

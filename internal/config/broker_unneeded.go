@@ -3,6 +3,7 @@ package config
 const (
 	noKRaft     = "Metadata is kept by the Raft inside every node; there is no controller to configure."
 	noReporters = "Metrics are read from the admin listener's /metrics."
+	noOffload   = "Assignments are always computed by the goroutine of the group's coordinator shard."
 	noThreads   = "Requests are handled by goroutines and waiters are woken, not polled: there is nothing to size."
 )
 

@@ -11,7 +11,8 @@ var (
 		Name: "consumer.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.consumer.assignor.offload.enable"}},
-		Doc:      "Whether a consumer group's assignment is computed apart from the coordinator's own goroutine.",
+		Status:   NotNeeded, Why: noOffload,
+		Doc: "Whether a consumer group's assignment is computed apart from the coordinator's own goroutine.",
 	})}
 	GroupConsumerHeartbeatIntervalMs = Millis{declare(Groups, Key{
 		Name: "consumer.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),

@@ -9,10 +9,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -200,5 +202,23 @@ func TestBrokerRequestLimits(t *testing.T) {
 	}
 	if resp, err := req.RequestWith(within(t), broker); err != nil || resp.Resources[0].ErrorCode != int16(protocol.ErrPolicyViolation) {
 		t.Errorf("10,001 groups were not rejected: %v", err)
+	}
+}
+
+func TestDynamicProducerIDExpiration(t *testing.T) {
+	n := run(t, Env{}, config.Map{"producer.id.expiration.check.interval.ms": "10"})
+	cl := client(t, n.Addr())
+	produce(t, cl, "t", 0, 1)
+	log := n.dirs.Get(commitlog.TP{Topic: "t"})
+	if len(log.Producers()) != 1 {
+		t.Fatalf("producers: %v, want one", log.Producers())
+	}
+	if code, text := alterConfig(t, cl, "cluster", "producer.id.expiration.ms=1", false); code != 0 {
+		t.Fatal(code, text)
+	}
+	for ctx := within(t); len(log.Producers()) > 0; time.Sleep(10 * time.Millisecond) {
+		if ctx.Err() != nil {
+			t.Fatal("the producer did not expire")
+		}
 	}
 }

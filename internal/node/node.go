@@ -224,6 +224,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	cfg := n.brokerConfig(next)
 	logConfigProblems(&n.env, n.current.Swap(cfg), cfg)
 	n.dirs.SetCleaner(capCleaner(cleaner(cfg, n.env.Memory), n.env.Memory))
+	n.dirs.SetProducerExpiry(config.ProducerIDExpirationMs.In(cfg))
 	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
 		unbounded(config.MaxConnectionsPerIP.In(cfg)))
 	n.setLogLevel(next)
