@@ -68,6 +68,17 @@ func TestKubernetes(t *testing.T) {
 	}
 }
 
+// TestKubernetesColdStart: no pod is ready before a quorum exists, so pods must resolve each other earlier.
+func TestKubernetesColdStart(t *testing.T) {
+	for _, doc := range documents(t, "kubernetes/jocko-cluster.yaml") {
+		if doc["kind"] == "Service" && at(t, doc, "metadata", "name") == "jocko-nodes" &&
+			at(t, doc, "spec", "publishNotReadyAddresses") == true {
+			return
+		}
+	}
+	t.Error("no headless Service publishes the addresses of pods that are not ready")
+}
+
 func checkSet(t *testing.T, set map[string]any, replicas int) {
 	if n := at(t, set, "spec", "replicas"); n != replicas {
 		t.Errorf("%v replicas, want %d", n, replicas)

@@ -31,7 +31,8 @@ func newHealth() *cobra.Command {
 prints the answer. Exit codes: 0 yes, 1 no or no answer, 2 wrong usage.
 
 A broker is live as long as its process answers, also while it recovers its logs. It is ready while
-it serves clients. Restart a broker that isn't live; send nobody to one that isn't ready.`,
+it serves clients and has caught up after a restart. Restart a broker that isn't live. In a rolling
+update, wait until a broker is ready before stopping the next one.`,
 		Args: atMost(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

@@ -112,7 +112,8 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Ready: it serves clients. It isn't while it starts and stops, and when every log directory has failed.
+          # Ready: the broker serves clients, and its replicas have rejoined the ISR where min.insync.replicas depends on them.
+          # Rolling updates and the PodDisruptionBudget rely on this, so do not replace it with a TCP probe.
           readinessProbe:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 5

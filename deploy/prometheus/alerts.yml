@@ -17,7 +17,7 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} doesn't serve clients"
+          summary: "{{ $labels.instance }} is not ready"
           description: "/readyz of {{ $labels.instance }} has said no for ten minutes, and says why."
           runbook_url: docs/runbook.md#jockonotready
       - alert: JockoRestarts

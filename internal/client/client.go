@@ -151,7 +151,7 @@ func (e *UnreachableError) Error() string {
 	var dns *net.DNSError
 	switch {
 	case errors.Is(e.Err, syscall.ECONNREFUSED):
-		return none + ": is it running?"
+		return none + ": is it running, and has it finished starting?"
 	case errors.As(e.Err, &dns):
 		return fmt.Sprintf("%s: the host name %s is not known", none, dns.Name)
 	case errors.Is(e.Err, context.DeadlineExceeded), errors.Is(e.Err, os.ErrDeadlineExceeded):

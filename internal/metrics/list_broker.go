@@ -14,7 +14,7 @@ var (
 		"Always 1. The labels tell which node of which cluster this is.",
 		"node_id", "cluster_id", "rack")
 	Ready = health.gauge("jocko_ready", "kafka.server:type=KafkaServer,name=BrokerState",
-		"1 if the broker serves clients, as /readyz says.")
+		"1 if /readyz succeeds: the broker serves clients, and has caught up after a restart.")
 	StartDuration = health.gauge("jocko_start_duration_seconds", "",
 		"Time from the start of the broker until it served.")
 	HandlerPanics = health.counter("jocko_handler_panics_total", "",
