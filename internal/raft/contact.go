@@ -57,6 +57,12 @@ func (l *link) elect() {
 func (l *link) RequestPreVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestPreVoteRequest,
 	resp *hraft.RequestPreVoteResponse,
 ) error {
+	defer func() {
+		if resp.Granted { // Raft may start the ballot now, and cannot be notified during its writes
+			l.suspendElectionTimer(true)
+			time.Sleep(notifyDelay)
+		}
+	}()
 	ask := func() error { return l.Transport.RequestPreVote(id, to, args, resp) }
 	before := l.follower(id).rival
 	if err := onNewWire(ask); err != nil || resp.Granted || resp.Term > args.Term {

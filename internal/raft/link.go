@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -45,6 +46,10 @@ type link struct {
 	soon  time.Duration              // until a server that doesn't answer is tried again
 	round time.Duration              // Timing.Election
 
+	writing   *stopwatch // of this server's log and vote
+	ballot    ballot
+	announced atomic.Pointer[hraft.AppendEntriesRequest] // the last heartbeat that bypassed the fast path
+
 	rpcs    chan hraft.RPC
 	answers signal        // a server has answered, or asks for votes
 	ending  chan struct{} // closed before Raft ends, so that it waits for no server
@@ -85,7 +90,7 @@ var errMuted = errors.New("the metadata leader is stuck and keeps quiet")
 func newLink(t Transport, o *Options, s *storage, heard func(term, commit uint64)) *link {
 	l := &link{
 		Transport: t, maxBytes: o.AppendBytes, last: s.logs.LastIndex, heard: heard, leftBehind: s.lostVoters(),
-		log:  o.Log,
+		log: o.Log, writing: &s.writing,
 		soon: o.Timing.Beat / 2, round: o.Timing.Election, rpcs: make(chan hraft.RPC),
 		ending: make(chan struct{}), closing: make(chan struct{}),
 		peers: make(map[hraft.ServerID]*peer),
@@ -115,6 +120,10 @@ func (l *link) receive() {
 			}
 			if m, ok := rpc.Command.(*hraft.RequestPreVoteRequest); ok {
 				l.noteRival(m)
+				if l.rejectsPreVote(m) {
+					rpc.Respond(&hraft.RequestPreVoteResponse{Term: m.Term}, nil)
+					continue
+				}
 			}
 			if m, ok := rpc.Command.(*hraft.TimeoutNowRequest); ok && !l.mayHandOver(m) {
 				rpc.Respond(&hraft.TimeoutNowResponse{}, errNotLed)
@@ -280,13 +289,6 @@ func (l *link) InstallSnapshot(id hraft.ServerID, to hraft.ServerAddress,
 	return l.Transport.InstallSnapshot(id, to, args, resp, data)
 }
 
-// RequestVote asks a server for its vote.
-func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestVoteRequest,
-	resp *hraft.RequestVoteResponse,
-) error {
-	return onNewWire(func() error { return l.Transport.RequestVote(id, to, args, resp) })
-}
-
 // onNewWire calls send again while it fails for a broken connection. If the other server has started again since it
 // was asked last, all connections to it that were kept are broken. An election isn't to wait for that.
 func onNewWire(send func() error) (err error) {
@@ -300,13 +302,24 @@ func onNewWire(send func() error) (err error) {
 
 // isBrokenConnection reports whether err means that the peer closed or reset the connection.
 func isBrokenConnection(err error) bool {
-	// Raft's msgpack codec wraps I/O errors in a type that has Cause but no Unwrap.
-	var codec interface{ Cause() error }
-	if errors.As(err, &codec) {
-		err = codec.Cause()
-	}
+	err = unwrapCodec(err)
 	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// isTimeout reports whether err means that a connection or a response took too long.
+func isTimeout(err error) bool {
+	e, ok := errors.AsType[net.Error](unwrapCodec(err))
+	return ok && e.Timeout()
+}
+
+// unwrapCodec returns the I/O error behind an error of Raft's msgpack codec, which has Cause but no Unwrap.
+func unwrapCodec(err error) error {
+	var codec interface{ Cause() error }
+	if errors.As(err, &codec) {
+		return codec.Cause()
+	}
+	return err
 }
 
 // Close ends the transport for good, once: the next instance opens another.

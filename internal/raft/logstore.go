@@ -23,6 +23,10 @@ type logStore struct {
 	long      chan struct{} // unsaved is beyond limit; capacity 1
 
 	early atomic.Pointer[earlyLog]
+
+	// writer serializes appends and deletions; capacity 1. raft-wal does so too, but with a mutex that it holds
+	// across fsyncs, which would stop virtual time on a slow simulated disk.
+	writer chan struct{}
 }
 
 // earlyLog is the log behind the last snapshot, read in one go for the start, when it is gone
@@ -83,6 +87,7 @@ func (ls *logStore) getEarly(index uint64, l *hraft.Log) bool {
 func openLogStore(s *storage, w *wal.WAL, limit int64) (*logStore, error) {
 	ls := &logStore{
 		s: s, wal: w, limit: limit, long: make(chan struct{}, 1), applied: func() uint64 { return 0 },
+		writer: make(chan struct{}, 1),
 	}
 	last, err := ls.LastIndex()
 	if err != nil || last == 0 {
@@ -156,6 +161,8 @@ func (ls *logStore) StoreLogs(logs []*hraft.Log) error {
 	}
 	ls.s.writing.begin()
 	defer ls.s.writing.end()
+	ls.writer <- struct{}{}
+	defer func() { <-ls.writer }()
 	if err := ls.s.fail(ls.wal.StoreLogs(copies)); err != nil {
 		return err
 	}
@@ -181,6 +188,8 @@ func (ls *logStore) DeleteRange(first, last uint64) error {
 		return ls.s.fail(fmt.Errorf("entries %d to %d: %w", first, min(last, applied), ErrContradicted))
 	}
 	ls.early.Store(nil)
+	ls.writer <- struct{}{}
+	defer func() { <-ls.writer }()
 	return ls.s.fail(ls.wal.DeleteRange(first, last))
 }
 

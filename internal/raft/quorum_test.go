@@ -62,6 +62,7 @@ func TestAStuckLeaderIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, hold := newQuorum(t, 3, nil), make(map[*member]chan struct{})
 		for _, m := range q.members {
+			m.opt.Timing.Stuck = 2 * time.Second
 			m.opt.FS = vfs.NewFault(m.disk, func(op vfs.Op) error {
 				if op.Kind == vfs.OpDatasync {
 					q.mu.Lock()

@@ -64,7 +64,7 @@ func (n *Node) Status() Status {
 	}
 	r := inst.raft
 	s.Term, s.CommitIndex, s.LastIndex = r.CurrentTerm(), r.CommitIndex(), r.LastIndex()
-	if _, leader := r.LeaderWithID(); leader != "" {
+	if leader := inst.link.leader(r); leader != "" {
 		s.LeaderID, s.Leader = n.nodeOf(leader)
 	}
 	leads, _ := n.Leading()

@@ -7,12 +7,25 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// stopwatch tells for how long an operation has been in hand. One goroutine begins and ends them;
-// the zero value is ready.
-type stopwatch struct{ since atomic.Int64 } // Unix nanoseconds; 0: nothing in hand
+// stopwatch times operations that run one at a time. The zero value is ready.
+type stopwatch struct {
+	since atomic.Int64 // start of the running operation in Unix nanoseconds; 0: none
+	ended atomic.Int64 // end of the last operation in Unix nanoseconds
+	peak  atomic.Int64 // longest recent duration in nanoseconds; each faster operation reduces it by a quarter
+}
+
+// latencyExpiry is how long a measured latency is used if no further operation runs.
+const latencyExpiry = 5 * time.Minute
 
 func (s *stopwatch) begin() { s.since.Store(time.Now().UnixNano()) }
-func (s *stopwatch) end()   { s.since.Store(0) }
+
+func (s *stopwatch) end() {
+	s.peak.Store(int64(min(max(s.age(), s.latency()/4*3), maxBackoff)))
+	s.ended.Store(time.Now().UnixNano())
+	s.since.Store(0)
+}
+
+func (s *stopwatch) running() bool { return s.since.Load() != 0 }
 
 func (s *stopwatch) age() time.Duration {
 	if since := s.since.Load(); since != 0 {
@@ -21,13 +34,27 @@ func (s *stopwatch) age() time.Duration {
 	return 0
 }
 
+// latency returns the duration of the slowest recent operation, or 0 if there was none.
+func (s *stopwatch) latency() time.Duration {
+	if time.Duration(time.Now().UnixNano()-s.ended.Load()) > latencyExpiry {
+		return 0
+	}
+	return time.Duration(s.peak.Load())
+}
+
+// exceeds reports whether the running operation has taken longer than base plus twice the recent latency. If
+// all servers are slow, replacing the leader does not help; each successor has measured its own election.
+func (s *stopwatch) exceeds(base time.Duration) bool {
+	return s.age() > min(base+2*s.latency(), max(base, maxBackoff))
+}
+
 // look finds out whether this node leads and can't: a write of the log or vote, or the application
 // of an entry, has been in hand for too long. Raft doesn't notice: its heartbeats go on. The node is
 // muted then, so that the others elect another leader. When the operation ends, Raft finds itself
 // without its lease or in an old term; if nobody else was elected meanwhile, it may lead again.
 func (n *Node) look(inst *instance) {
 	age := max(inst.storage.writing.age(), n.fsm.applying.age())
-	stuck := age > n.opt.Timing.Stuck
+	stuck := inst.storage.writing.exceeds(n.opt.Timing.Stuck) || n.fsm.applying.exceeds(n.opt.Timing.Stuck)
 	n.mu.Lock()
 	was, leader := n.stuck, n.leader
 	n.mu.Unlock()

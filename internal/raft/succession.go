@@ -25,13 +25,22 @@ import (
 func (n *Node) lead(inst *instance) time.Duration {
 	n.look(inst)
 	t, r := &n.opt.Timing, inst.raft
+	if _, leader := r.LeaderWithID(); leader != "" {
+		inst.link.ballot.reset()
+	}
 	switch r.State() {
+	case hraft.Candidate:
+		inst.link.suspendElectionTimer(inst.link.inBallot())
 	case hraft.Leader:
-		t.set(r, t.leading())
+		if inst.storage.writing.running() { // lookNow has no effect during a write: Raft's own heartbeats take over
+			t.set(r, t.Heartbeat)
+		} else {
+			t.set(r, t.leading())
+		}
 		lookNow(r)
 		return pulse.In(t.Beat)
 	case hraft.Follower:
-		return min(n.followLeader(inst), t.Stuck/4)
+		return min(n.followLeader(inst), t.Heartbeat/2)
 	}
 	return t.Beat
 }
@@ -46,7 +55,9 @@ func (n *Node) followLeader(inst *instance) time.Duration {
 		if wait := turn - time.Since(lost.since); wait > 0 {
 			return wait
 		}
-		inst.link.elect()
+		if !inst.storage.writing.running() { // else it may be voting for another candidate
+			inst.link.elect()
+		}
 		return t.Beat
 	}
 	patience := t.Heartbeat + time.Duration(votersBefore(inst.servers(), leader, n.id))*t.Turn

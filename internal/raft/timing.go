@@ -19,7 +19,7 @@ type Timing struct {
 	// multiple of it, so two voters don't ask together if only one of them got the last heartbeat.
 	Turn time.Duration
 	// Election is for how long, at least, a candidate waits for votes before it asks again, at most
-	// twice as long: 1 s. A second round is rare.
+	// twice as long: 1 s. A second round is rare. It does not run while a ballot is in progress (election.go).
 	Election time.Duration
 	// Lease is how long a leader leads without hearing from a majority: 950 ms. It is less than
 	// Heartbeat, so that the old leader has stepped down when the next one is elected.
@@ -28,7 +28,8 @@ type Timing struct {
 	// committed: 1 s. It tells each follower at once (link.tell), and this is for what got lost.
 	Commit time.Duration
 	// Stuck is for how long a leader's write, or what it does with a committed entry, may take
-	// before another has to lead: 2 s. A disk that is only slow takes less.
+	// before another has to lead: 4 s, because on slow disks an election costs far more than one slow write.
+	// It backs off after slow operations (stopwatch.exceeds).
 	Stuck time.Duration
 }
 
@@ -39,7 +40,7 @@ func (t *Timing) setDefaults() {
 	setDefault(&t.Election, time.Second)
 	setDefault(&t.Lease, 950*time.Millisecond)
 	setDefault(&t.Commit, time.Second)
-	setDefault(&t.Stuck, 2*time.Second)
+	setDefault(&t.Stuck, 4*time.Second)
 }
 
 func (t *Timing) configure(c *hraft.Config) {
@@ -53,8 +54,9 @@ func (t *Timing) leading() time.Duration { return max(12*t.Beat, t.Heartbeat) }
 
 // set gives Raft another time-out for heartbeats, if it is another one.
 func (t *Timing) set(r *hraft.Raft, heartbeat time.Duration) {
-	if c := r.ReloadableConfig(); c.HeartbeatTimeout != heartbeat {
-		c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, max(t.Election, heartbeat)
+	election := max(t.Election, heartbeat)
+	if c := r.ReloadableConfig(); c.HeartbeatTimeout != heartbeat || c.ElectionTimeout != election {
+		c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election
 		reload(r, c)
 	}
 }

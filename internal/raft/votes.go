@@ -44,8 +44,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// votes is Raft's stable store: the current term and the vote cast in it. Raft's main goroutine sets them, and
-// so does the one that brings a heartbeat of a later term.
+// votes is Raft's stable store: the current term and the vote cast in it. Raft's main goroutine sets them.
+// Its heartbeat fast path can too, if the role changes just after link.SetHeartbeatHandler has checked it.
 type votes struct {
 	s *storage
 	f vfs.File

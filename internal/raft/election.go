@@ -1,0 +1,149 @@
+package raft
+
+import (
+	"sync"
+	"time"
+
+	hraft "github.com/hashicorp/raft"
+)
+
+// An election takes up to four sequential fsyncs: term and vote, on the candidate and then on a voter. On slow
+// disks a fixed election timeout would abandon every round before its votes arrive. So the timeout only runs while
+// no ballot is in progress, and a candidate does not endorse rivals during its ballot. See decision 0028.
+
+// maxBackoff bounds every timeout that backs off.
+const maxBackoff = 30 * time.Second
+
+// notifyDelay lets Raft's main loop handle a configuration change before the response that follows it. The loop
+// picks at random among ready events. If it picks the response first, one more election round may be needed.
+const notifyDelay = time.Millisecond
+
+// ballot tracks the RequestVote calls of this server's latest candidacy.
+type ballot struct {
+	mu       sync.Mutex
+	term     uint64
+	began    time.Time     // when the first request of term was sent; zero once a leader is known
+	inFlight int           // requests of term without a response
+	backoff  time.Duration // 0 for the first ballot after a leader was lost, then doubling from 2*base
+}
+
+// begin records a request. Each call is followed by one of end.
+func (b *ballot) begin(term uint64, base time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if term > b.term {
+		if !b.began.IsZero() {
+			b.backoff = min(2*max(b.backoff, base), maxBackoff)
+		}
+		b.term, b.began, b.inFlight = term, time.Now(), 0
+	}
+	if term == b.term {
+		b.inFlight++
+	}
+}
+
+func (b *ballot) end(term uint64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if term == b.term {
+		b.inFlight--
+	}
+}
+
+// reset clears the backoff. It is called while a leader is known.
+func (b *ballot) reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.began, b.backoff = time.Time{}, 0
+}
+
+// awaitsVotes reports whether responses are outstanding and may still arrive. A voter needs two writes. It is
+// given twice that, judging by this server's write latency, plus the backoff in case its disk is slower.
+func (b *ballot) awaitsVotes(writeLatency time.Duration) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.inFlight > 0 && time.Since(b.began) < min(4*writeLatency+b.backoff, maxBackoff)
+}
+
+// inBallot reports whether this server is a candidate that is persisting its term or vote, or waiting for votes.
+func (l *link) inBallot() bool {
+	r := l.raft.Load()
+	return r != nil && r.State() == hraft.Candidate &&
+		(l.writing.running() || l.ballot.awaitsVotes(l.writing.latency()))
+}
+
+// suspendElectionTimer stops or restarts a candidate's election timer. Raft restarts the timer when it is
+// notified of a changed election timeout.
+func (l *link) suspendElectionTimer(suspend bool) {
+	r := l.raft.Load()
+	if r == nil || r.State() != hraft.Candidate {
+		return
+	}
+	c := r.ReloadableConfig()
+	timeout := max(l.round, c.HeartbeatTimeout)
+	if suspend {
+		timeout += 2 * maxBackoff
+	}
+	if c.ElectionTimeout != timeout {
+		c.ElectionTimeout = timeout
+		reload(r, c)
+		lookNow(r)
+	}
+}
+
+// RequestVote requests a server's vote. A voter with a slow disk may need longer than the transport's timeout, so
+// the request, which is idempotent, is retried while the ballot is in progress.
+func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestVoteRequest,
+	resp *hraft.RequestVoteResponse,
+) error {
+	l.ballot.begin(args.Term, l.round)
+	defer l.ballot.end(args.Term)
+	for {
+		err := onNewWire(func() error { return l.Transport.RequestVote(id, to, args, resp) })
+		if !isTimeout(err) || !l.inBallot() || l.raft.Load().CurrentTerm() != args.Term {
+			return err
+		}
+	}
+}
+
+// rejectsPreVote reports whether a pre-vote request would interrupt this server's own ballot. A rival with a
+// longer log is never rejected, because it would not vote for this server.
+func (l *link) rejectsPreVote(m *hraft.RequestPreVoteRequest) bool {
+	last, err := l.last()
+	return err == nil && m.LastLogIndex <= last && l.inBallot()
+}
+
+// SetHeartbeatHandler installs Raft's fast path for heartbeats, which runs concurrently with its main loop.
+//
+// A heartbeat that changes the term or the role goes through the main loop instead. On the fast path its write
+// could queue behind that of a later term and overwrite it, and this server would follow a leader that it has
+// voted to replace.
+func (l *link) SetHeartbeatHandler(handle func(hraft.RPC)) {
+	l.Transport.SetHeartbeatHandler(func(rpc hraft.RPC) {
+		r := l.raft.Load()
+		a, ok := rpc.Command.(*hraft.AppendEntriesRequest)
+		if r != nil && ok {
+			if term := r.CurrentTerm(); a.Term < term || a.Term == term && r.State() == hraft.Follower {
+				handle(rpc)
+				return
+			}
+			l.announced.Store(a)
+		}
+		select {
+		case l.rpcs <- rpc:
+		case <-l.closing:
+			rpc.Respond(nil, hraft.ErrTransportShutdown)
+		}
+	})
+}
+
+// leader returns the current leader, or "" if none is known. Raft reports a new leader only after persisting its
+// term. The broker must not wait for that, or a slow disk would cost it its session.
+func (l *link) leader(r *hraft.Raft) hraft.ServerID {
+	_, leader := r.LeaderWithID()
+	a, term := l.announced.Load(), r.CurrentTerm()
+	if a != nil && l.writing.running() && (a.Term > term || a.Term == term && leader == "" && r.State() == hraft.Follower) {
+		return hraft.ServerID(a.ID)
+	}
+	return leader
+}
