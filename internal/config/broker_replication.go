@@ -12,7 +12,7 @@ var (
 	LeaderImbalanceCheckIntervalSeconds = Int{declare(Brokers, Key{
 		Name: "leader.imbalance.check.interval.seconds", Type: TypeLong, Default: "300",
 		Rule: atLeast(1), Importance: High,
-		Doc: "How often the controller has leadership return to preferred replicas that are in sync.",
+		Doc: "How often the controller has leadership return to preferred replicas that are in sync. Each check moves all of them, 500 at a time.",
 	})}
 	ReplicaLagTimeMaxMs = Millis{declare(Brokers, Key{
 		Name: "replica.lag.time.max.ms", Type: TypeLong, Default: "30000", Importance: High,

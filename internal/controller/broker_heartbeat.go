@@ -82,6 +82,10 @@ func (c *Controller) handleHeartbeat(ctx context.Context, _ metadata.BrokerID,
 	switch {
 	case refused != nil:
 		return refusedHeartbeat(refused), nil
+	case !b.Fenced && !m.WantFence && t.sessions.isStalling(b.ID):
+		return nil, protocol.ErrRequestTimedOut
+	case t.sessions.isExpiring(img, b): // no lease before the outcome is known
+		caughtUp = false
 	case nextStep(img, b, m, caughtUp) == stay:
 		return &protocol.BrokerHeartbeatResponse{
 			IsCaughtUp: caughtUp, IsFenced: b.Fenced, ShouldShutDown: m.WantShutDown &&

@@ -14,8 +14,9 @@ import (
 // Two controllers never both have a broker's word. A broker serves for a session from when it sent a
 // heartbeat that was answered. The answer came at most confirmedFor after the majority was asked, and
 // the next controller was elected after that. It fences nobody who is silent for less than a session
-// and confirmedFor, counted from its election. By then the broker has stopped serving by itself, also
-// if the old controller was paused and answered when it woke up.
+// and confirmedFor, counted from when it is ready, after its election. By then the broker has stopped serving
+// by itself, also if the old controller was paused and answered when it woke up. While a fencing is being
+// committed, the broker's heartbeats wait for the outcome (sessions.isExpiring).
 const confirmedFor = 100 * time.Millisecond
 
 // confirm returns when it is certain that this node has led within confirmedFor, or with an error to

@@ -333,3 +333,82 @@ func TestHeardInTime(t *testing.T) {
 		}
 	})
 }
+
+func TestSessionsStartWhenTheControllerIsReady(t *testing.T) {
+	joined(t, func(t *testing.T, s *several) {
+		s.mu.Lock()
+		s.barrierDelay = 3 * testSession
+		s.mu.Unlock()
+		before := s.written()
+		s.isolate(3)
+		s.elect(2)
+		s.nodes[2].active.Suspect(3) // creates its session before the controller is ready
+		time.Sleep(3*testSession + testSession/2)
+		s.heal(3)
+		time.Sleep(2 * testSession)
+		if n := s.written() - before; n != 0 {
+			t.Errorf("%d entries were written: a broker was fenced", n)
+		}
+	})
+}
+
+// TestNoLeaseWhileFencingCommits reconnects a broker after the decision to fence it. several checks that it does not
+// serve when that is committed.
+func TestNoLeaseWhileFencingCommits(t *testing.T) {
+	joined(t, func(t *testing.T, s *several) {
+		s.mu.Lock()
+		s.delay = 2 * time.Second
+		s.mu.Unlock()
+		s.isolate(3)
+		time.Sleep(testSession + 500*time.Millisecond)
+		s.heal(3)
+		s.within(func() bool { return s.isFenced(3) })
+		s.within(s.nodes[3].session.Serving)
+	})
+}
+
+func TestAllPreferredLeadersReturnInOneCheck(t *testing.T) {
+	joined(t, func(t *testing.T, s *several) {
+		const partitions = 3*maxBalanced + 1
+		s.topic("a", slices.Repeat([][]int32{{3, 1}}, partitions)...)
+		_, err := ask(t.Context(), s.nodes[1].active, func(img *metadata.Image) (records []metadata.Record, _ bool) {
+			for i := range int32(partitions) {
+				records = append(records, &protocol.PartitionChangeRecord{
+					TopicId: img.Topic("a").ID, PartitionId: i, Leader: 1, LeaderRecoveryState: -1,
+				})
+			}
+			return records, true
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(305 * time.Second) // leader.imbalance.check.interval.seconds is 300
+		for _, p := range s.nodes[1].store.Image().Topic("a").Partitions {
+			if p.Leader != 3 {
+				t.Fatalf("partition %d is led by broker %d", p.ID, p.Leader)
+			}
+		}
+	})
+}
+
+// TestNoLeaseBeforeStalledBrokerIsFenced checks that heartbeats with a stuck metadata offset stop being accepted a
+// full session before the broker is fenced.
+func TestNoLeaseBeforeStalledBrokerIsFenced(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, s *several) {
+		ctx, n := t.Context(), s.nodes[2]
+		if err := n.register(ctx, -1); err != nil {
+			t.Fatal(err)
+		}
+		stuck := n.session.heartbeat()
+		var accepted time.Time
+		for accepted.IsZero() || !s.isFenced(2) {
+			if resp, _, err := n.session.ask(ctx, stuck); err == nil && !resp.IsFenced {
+				accepted = time.Now()
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if since := time.Since(accepted); since < testSession {
+			t.Errorf("the broker was fenced %v after an accepted heartbeat", since)
+		}
+	})
+}

@@ -91,7 +91,8 @@ func allowsUnclean(img *metadata.Image, t *metadata.Topic, broker config.Lookup)
 	return config.UncleanLeaderElectionEnable.In(config.Inherited{Own: own, Broker: broker})
 }
 
-// maxBalanced bounds how many leaders move at a time: each costs its clients a retry.
+// maxBalanced bounds how many leaders move in one batch: each costs its clients a retry. Batches are
+// lookPause apart.
 const maxBalanced = 500
 
 // balance returns elections of preferred leaders, where they are in sync, have room for records, and
@@ -171,8 +172,11 @@ func (u *upkeep) look(ctx context.Context, t *term, img *metadata.Image, now tim
 	if u.balanced.IsZero() {
 		u.balanced = now
 	} else if u.every > 0 && now.Sub(u.balanced) >= u.every {
-		u.balanced = now
-		if len(balance(img, t.spaces.Load())) > 0 {
+		moves := len(balance(img, t.spaces.Load()))
+		if moves < maxBalanced { // otherwise the next batch follows as soon as this one is committed
+			u.balanced = now
+		}
+		if moves > 0 {
 			u.decide(t, func(img *metadata.Image) []metadata.Record {
 				return balance(img, t.spaces.Load())
 			})

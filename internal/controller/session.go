@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/pulse"
 )
@@ -60,7 +61,7 @@ const (
 	firstBeatPause = 10 * time.Millisecond
 	lastBeatPause  = 100 * time.Millisecond
 	// farewellTimeout bounds the last heartbeat of a broker that stops.
-	farewellTimeout = 250 * time.Millisecond
+	farewellTimeout = time.Second
 )
 
 // NewSession returns a session that begins with Run.
@@ -252,13 +253,18 @@ func (s *Session) report() {
 	}
 }
 
-// farewell says that this broker serves nothing any more.
+// farewell says that this broker serves nothing any more. It retries while a controller is known, because one
+// that has just taken over from this node may not be ready.
 func (s *Session) farewell(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, farewellTimeout)
 	defer cancel()
 	m := s.heartbeat()
 	m.WantFence = true
-	if _, _, err := s.ask(ctx, m); err != nil {
+	err := cluster.Retry(ctx, func() (again bool, err error) {
+		_, _, err = s.ask(ctx, m)
+		return cluster.Moved(err) && s.Client.Active() >= 0, err
+	})
+	if err != nil {
 		s.Logger.Info("the controller wasn't told that the broker is gone", "error", err)
 	}
 }

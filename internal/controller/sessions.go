@@ -18,6 +18,9 @@ type sessions struct {
 	looked  time.Time // the last time that look was called
 	due     time.Time // when it asked to be called again, at the latest
 	brokers map[metadata.BrokerID]*session
+	// expiredAt is the committed index at which the controller last decided to fence or replace each broker.
+	// Images up to this index do not show the outcome, so they must not be used to grant a lease.
+	expiredAt map[metadata.BrokerID]uint64
 }
 
 // session is that of one registration.
@@ -56,7 +59,9 @@ const (
 const applyTimeout = 10 * time.Second
 
 func newSessions(timeout time.Duration) *sessions {
-	return &sessions{timeout: timeout, brokers: make(map[metadata.BrokerID]*session)}
+	return &sessions{
+		timeout: timeout, brokers: make(map[metadata.BrokerID]*session), expiredAt: make(map[metadata.BrokerID]uint64),
+	}
 }
 
 // ofLocked is the session of a registration. An epoch that is new here begins with a full one.
@@ -82,6 +87,15 @@ func (s *sessions) begin(img *metadata.Image, b *metadata.Broker, now time.Time)
 	s.ofLocked(img, b, now)
 }
 
+// renewAll restarts every session at now. Extending a session never invalidates a broker's lease.
+func (s *sessions) renewAll(now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, own := range s.brokers {
+		own.heard = now
+	}
+}
+
 // hear notes a heartbeat that arrived at now, and reports whether the broker has applied what it
 // must before it may lead.
 func (s *sessions) hear(img *metadata.Image, b *metadata.Broker, applied uint64,
@@ -96,7 +110,10 @@ func (s *sessions) hear(img *metadata.Image, b *metadata.Broker, applied uint64,
 	case applied > own.applied || own.stalled.IsZero():
 		own.stalled = now
 	}
-	own.heard, own.applied, own.beats = now, applied, true
+	own.applied, own.beats = applied, true
+	if now.After(own.heard) {
+		own.heard = now
+	}
 	// A heartbeat may have been on its way when its sender died. It ends a suspicion only if a probe
 	// has looked since; and one that a probe's finding contradicts is looked into once more.
 	if own.dead {
@@ -129,12 +146,17 @@ func (s *sessions) mayGo(img *metadata.Image, b *metadata.Broker, now time.Time)
 // copy. So it needs only wait for a few heartbeats to stay out, not for the end of the session.
 func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protocol.UUID,
 	now time.Time,
-) bool {
+) (held bool) {
 	if b == nil {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	defer func() {
+		if !held {
+			s.expiredAt[b.ID] = img.Index()
+		}
+	}()
 	own := s.ofLocked(img, b, now)
 	own.restarted = true
 	switch silence := now.Sub(own.heard); {
@@ -242,13 +264,56 @@ func (s *sessions) lastHeard(id metadata.BrokerID) time.Time {
 func (s *sessions) gone(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	return s.goneLocked(img, b, now)
+}
+
+// expire is gone for a decision that fences the broker unless the result is "". img has the index of the last
+// committed image, as in every decision.
+func (s *sessions) expire(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if why = s.goneLocked(img, b, now); why != "" {
+		s.expiredAt[b.ID] = img.Index()
+	}
+	return why
+}
+
+// isExpiring reports whether b is unfenced in img, but a later decision may have fenced or replaced it.
+func (s *sessions) isExpiring(img *metadata.Image, b *metadata.Broker) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at, ok := s.expiredAt[b.ID]
+	return ok && !b.Fenced && img.Index() <= at
+}
+
+// stalledFor returns how long the broker's heartbeats have reported the same outdated metadata offset.
+func (own *session) stalledFor() time.Duration {
+	if own.stalled.IsZero() {
+		return 0
+	}
+	return own.heard.Sub(own.stalled)
+}
+
+// stallLimit is the value of stalledFor above which a broker is fenced.
+func (s *sessions) stallLimit() time.Duration { return max(applyTimeout, 2*s.timeout) }
+
+// isStalling reports whether a broker may be fenced within a session for not applying metadata. Its lease must not
+// be renewed: it could catch up just after the response, and hold the lease when it is fenced.
+func (s *sessions) isStalling(id metadata.BrokerID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	own := s.brokers[id]
+	return own != nil && own.stalledFor() > s.stallLimit()-s.timeout
+}
+
+func (s *sessions) goneLocked(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
 	switch own := s.ofLocked(img, b, now); {
 	case b.Fenced, s.leavesLaterLocked(img, own, now):
 	case own.dead:
 		return "its process is gone"
 	case now.Sub(own.heard) > s.timeout:
 		return "it was silent for its session"
-	case !own.stalled.IsZero() && own.heard.Sub(own.stalled) > max(applyTimeout, s.timeout):
+	case own.stalledFor() > s.stallLimit():
 		return "it does not apply the metadata log"
 	}
 	return ""

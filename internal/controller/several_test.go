@@ -36,6 +36,8 @@ type several struct {
 	latency time.Duration // at most, of a message
 	lose    bool          // the next answer of the log, which commits all the same
 	ids     byte
+
+	barrierDelay time.Duration
 }
 
 // one is a node. A node that is cut off reaches nobody, and hears nothing of it.
@@ -315,7 +317,16 @@ func (s *several) checkFenced(records []metadata.Record) {
 	}
 }
 
-func (n *one) Barrier(context.Context) error { return n.leads(0) }
+func (n *one) Barrier(context.Context) error {
+	if err := n.leads(0); err != nil {
+		return err
+	}
+	n.mu.Lock()
+	delay := n.barrierDelay
+	n.mu.Unlock()
+	time.Sleep(delay)
+	return n.leads(0)
+}
 
 func (n *one) Verify(context.Context, time.Time) (uint64, error) {
 	if err := n.leads(0); err != nil {

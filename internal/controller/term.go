@@ -15,7 +15,6 @@ import (
 type term struct {
 	c      *Controller
 	number uint64 // of Raft
-	since  time.Time
 	queue  chan *decision
 	urgent chan *decision // goes before queue: who is alive, and who leads instead
 	over   chan struct{}  // closed when the leadership is lost
@@ -51,7 +50,7 @@ const (
 
 func newTerm(c *Controller, number uint64) *term {
 	return &term{
-		c: c, number: number, since: time.Now(), over: make(chan struct{}),
+		c: c, number: number, over: make(chan struct{}),
 		queue: make(chan *decision, maxQueued), urgent: make(chan *decision, maxQueued),
 		began: make(chan struct{}), sessions: newSessions(c.Session + confirmedFor),
 		looks: make(chan struct{}, 1), changes: make(chan struct{}, 1),

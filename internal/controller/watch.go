@@ -69,7 +69,8 @@ func (t *term) rest(ctx context.Context, next time.Time) bool {
 }
 
 // begin waits until the image holds what was committed before the term. Then it suspects every
-// broker: one may have died together with the last controller. Their sessions run since the election.
+// broker: one may have died together with the last controller. Their sessions start now, because no
+// heartbeat was processed before.
 func (t *term) begin(ctx context.Context) bool {
 	nothing := func(*metadata.Image) []metadata.Record { return nil }
 	for t.do(ctx, t.urgent, nothing) != nil {
@@ -81,10 +82,11 @@ func (t *term) begin(ctx context.Context) bool {
 		case <-time.After(lookPause):
 		}
 	}
-	img := t.c.Log.Image()
+	img, ready := t.c.Log.Image(), time.Now()
 	for b := range img.Brokers() {
-		t.sessions.suspect(img, b, t.since)
+		t.sessions.suspect(img, b, ready)
 	}
+	t.sessions.renewAll(ready)
 	close(t.began)
 	return true
 }
@@ -142,7 +144,7 @@ func (t *term) fenceGone(img *metadata.Image, b *metadata.Broker,
 		if now == nil || now.Epoch != b.Epoch {
 			return nil
 		}
-		why := t.sessions.gone(img, now, time.Now())
+		why := t.sessions.expire(img, now, time.Now())
 		if why == "" {
 			return nil
 		}
