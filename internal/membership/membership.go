@@ -15,6 +15,7 @@ package membership
 import (
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/cluster"
@@ -108,6 +109,8 @@ type Membership struct {
 	advertised time.Time       // of the last advertiseCluster; owned by Enter, then by Run
 
 	settled chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
+
+	stopping atomic.Bool // set by AddSuccessor
 }
 
 // New returns a Membership that has read what this node promised in earlier runs.

@@ -60,7 +60,7 @@ func (m *Membership) Run(ctx context.Context) error {
 		observe(since, status, now)
 		c := next(view{
 			image: m.Store.Image(), quorum: status, self: m.Self.Directory, since: since, leads: leads,
-			now: now,
+			now: now, stopping: m.stopping.Load(),
 		})
 		if c.kind == nothing {
 			m.offerSettled(status)
@@ -152,13 +152,16 @@ type view struct {
 	since  map[protocol.UUID]time.Time // when each healthy server became so
 	leads  time.Time                   // since when self leads
 	now    time.Time
+
+	stopping bool // self has begun a clean shutdown
 }
 
 // next decides on one change, by rules in this order:
 //
 //  1. A member that is no server gets the log.
 //  2. A server that is no member, and is gone, is removed.
-//  3. A voter whose vote an operator took loses it.
+//  3. A voter whose vote an operator took loses it. So does one of two voters that is shutting down,
+//     and an only voter that is shutting down promotes a successor (shutdown.go).
 //  4. While there are too many voters, one loses its vote: a dead one first. An even number
 //     that includes a dead voter is too many if no candidate can make it odd.
 //  5. While there are too few, stable servers get a vote.
@@ -181,6 +184,9 @@ func next(v view) change {
 	}
 	if s, ok := v.barred(); ok {
 		return change{demote, Member{Directory: s.Directory}}
+	}
+	if c, ok := v.nextForShutdown(); ok {
+		return c
 	}
 	have, want := len(v.quorum.Voters), voters(len(all))
 	best, candidates := v.best()
@@ -257,7 +263,7 @@ func (v *view) addressOf(s metadata.QuorumMember) string {
 // many there are.
 func (v *view) best() (best metadata.QuorumMember, stable int) {
 	for _, s := range v.quorum.Observers {
-		if !v.isStable(s) || !v.mayVote(s) {
+		if !v.isStable(s) || !v.mayVote(s) || v.isStopping(s) {
 			continue
 		}
 		if stable++; stable == 1 || v.compare(s, best) < 0 {

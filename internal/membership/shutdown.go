@@ -1,0 +1,87 @@
+package membership
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+)
+
+// The only voter transfers its vote on a clean shutdown, in three steps:
+//
+//  1. It promotes another node (AddSuccessor).
+//  2. It transfers the Raft leadership to that node.
+//  3. The new leader demotes it (AwaitDemotion).
+//
+// If this is interrupted, both nodes are voters, and next reduces them to one when both are up. A leader must not
+// demote itself here: if it stopped before replicating that entry, it could neither campaign nor, having the
+// longer log, vote for the other node.
+
+// AddSuccessor starts a clean shutdown. If this node is the only voter, it blocks until another node is a voter
+// too. It returns nil at once if no healthy node may vote, and ctx's error if ctx ends. Run must be running.
+func (m *Membership) AddSuccessor(ctx context.Context) error {
+	m.stopping.Store(true)
+	m.Look()
+	return m.pollQuorum(ctx, func(q metadata.Quorum) bool {
+		v := view{image: m.Store.Image(), quorum: q, self: m.Self.Directory, now: time.Now(), stopping: true}
+		_, ok := v.successor()
+		return !q.Leads || !ok
+	})
+}
+
+// AwaitDemotion blocks while this node is one of exactly two voters, because the other one has no majority
+// without it. It returns ctx's error if ctx ends first.
+func (m *Membership) AwaitDemotion(ctx context.Context) error {
+	return m.pollQuorum(ctx, func(q metadata.Quorum) bool {
+		return len(q.Voters) != 2 || !has(q.Voters, m.Self.Directory)
+	})
+}
+
+func (m *Membership) pollQuorum(ctx context.Context, done func(metadata.Quorum) bool) error {
+	for !done(m.Quorum.Status()) {
+		select {
+		case <-time.After(firstPause):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+	return nil
+}
+
+// nextForShutdown returns the step of a vote transfer that is due. ok is false if the usual rules apply.
+func (v *view) nextForShutdown() (c change, ok bool) {
+	if s, ok := v.successor(); ok {
+		return change{promote, Member{s.Directory, v.addressOf(s)}}, true
+	}
+	if len(v.quorum.Voters) != 2 {
+		return change{}, false
+	}
+	for _, s := range v.quorum.Voters {
+		if s.Directory != v.self && v.isStopping(s) {
+			return change{demote, Member{Directory: s.Directory}}, true
+		}
+	}
+	return change{}, v.stopping // the successor keeps its vote
+}
+
+// successor returns the server that is to take over the vote, if the leader is the only voter and is stopping.
+func (v *view) successor() (s metadata.QuorumMember, ok bool) {
+	if !v.stopping || len(v.quorum.Voters) != 1 {
+		return s, false
+	}
+	i := slices.IndexFunc(v.quorum.Observers, func(s metadata.QuorumMember) bool {
+		b := v.image.Broker(s.ID)
+		return healthy(s, v.now) && v.mayVote(s) && b != nil && !b.Fenced && !b.InControlledShutdown
+	})
+	if i < 0 {
+		return s, false
+	}
+	return v.quorum.Observers[i], true
+}
+
+// isStopping reports whether a server's broker has begun a clean shutdown and has not registered again since.
+func (v *view) isStopping(s metadata.QuorumMember) bool {
+	b := v.image.Broker(s.ID)
+	return b != nil && b.InControlledShutdown
+}
