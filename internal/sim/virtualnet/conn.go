@@ -112,7 +112,7 @@ func (c *conn) take(b []byte) (n int, wait time.Duration, changed chan struct{},
 	if c.closed {
 		return 0, 0, nil, net.ErrClosed
 	}
-	if c.net.cut[p.way] {
+	if c.net.blockedLocked(p.way) {
 		return 0, 0, p.changed, nil
 	}
 	now := time.Now()
@@ -169,7 +169,7 @@ func (c *conn) put(b []byte) (n int, changed chan struct{}, err error) {
 	switch {
 	case c.closed:
 		return 0, nil, net.ErrClosed
-	case p.gone && !c.net.cut[p.way] && !c.net.cut[c.in.way]:
+	case p.gone && !c.net.blockedLocked(p.way) && !c.net.blockedLocked(c.in.way):
 		return c.toNobodyLocked(b)
 	}
 	n = min(len(b), window-p.size)

@@ -73,7 +73,7 @@ func (g *gossip) WriteTo(b []byte, to string) (time.Time, error) {
 	w := way{g.host.address, host}
 	other := n.hosts[host]
 	if g.host.gossip != g || other == nil || other.gossip == nil ||
-		strconv.Itoa(other.gossip.port) != port || n.cut[w] || n.losesLocked(w) {
+		strconv.Itoa(other.gossip.port) != port || n.blockedLocked(w) || n.losesLocked(w) {
 		return now, nil
 	}
 	n.countLocked(w, b)

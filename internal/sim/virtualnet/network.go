@@ -24,6 +24,7 @@ type Network struct {
 	mu      sync.Mutex // guards everything, and is never held over a wait
 	hosts   map[string]*Host
 	cut     map[way]bool
+	stalled map[string]bool // by host
 	delay   map[way]time.Duration
 	loss    map[way]int    // one in so many packets is lost
 	sent    map[way]uint64 // packets
@@ -44,7 +45,7 @@ type way struct{ from, to string }
 func New() *Network {
 	return &Network{
 		hosts: make(map[string]*Host), cut: make(map[way]bool), delay: make(map[way]time.Duration),
-		loss: make(map[way]int), sent: make(map[way]uint64),
+		loss: make(map[way]int), sent: make(map[way]uint64), stalled: make(map[string]bool),
 		conns: make(map[*conn]struct{}), changed: make(chan struct{}),
 		moments: make(map[string]int), latest: make(map[string]time.Time), Trace: io.Discard,
 	}
@@ -68,6 +69,12 @@ func (n *Network) Cut(from, to string) { n.set(func() { n.cut[way{from, to}] = t
 
 // Heal ends a Cut. What was sent meanwhile arrives.
 func (n *Network) Heal(from, to string) { n.set(func() { delete(n.cut, way{from, to}) }) }
+
+// Stall holds all traffic to and from a host, as if its process were suspended, or releases it. It is
+// independent of Cut and Heal.
+func (n *Network) Stall(address string, stalled bool) { n.set(func() { n.stalled[address] = stalled }) }
+
+func (n *Network) blockedLocked(w way) bool { return n.cut[w] || n.stalled[w.from] || n.stalled[w.to] }
 
 // Isolate cuts a host off from all others, both ways.
 func (n *Network) Isolate(address string) { n.eachWay(address, n.Cut) }
@@ -216,7 +223,7 @@ func (h *Host) connect(host string, port int) (c *conn, trip time.Duration, chan
 	defer n.mu.Unlock()
 	there, back := way{h.address, host}, way{host, h.address}
 	other := n.hosts[host]
-	if other == nil || n.cut[there] || n.cut[back] {
+	if other == nil || n.blockedLocked(there) || n.blockedLocked(back) {
 		return nil, 0, n.changed, nil
 	}
 	l := other.listeners[port]

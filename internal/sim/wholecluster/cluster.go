@@ -98,6 +98,8 @@ type Machine struct {
 	Clock   time.Duration
 	// disturbed is asked before each operation on the disk; nil: nobody disturbs them.
 	disturbed atomic.Pointer[func(vfs.Op) error]
+	// syncLatency is the duration of each fsync in nanoseconds. Unlike disturbed, it outlasts the process.
+	syncLatency atomic.Int64
 	// MayRefuse says that the nodes started from now on may end with an error.
 	MayRefuse bool
 }
@@ -160,6 +162,12 @@ func (m *Machine) env(r *run) node.Env {
 	}
 	return node.Env{
 		FS: vfs.NewFault(m.disk, func(op vfs.Op) error {
+			switch op.Kind {
+			case vfs.OpSync, vfs.OpDatasync, vfs.OpSyncDir, vfs.OpSyncAll:
+				if d := time.Duration(m.syncLatency.Load()); d > 0 && r.alive() == nil {
+					time.Sleep(d)
+				}
+			}
 			if disturb := m.disturbed.Load(); disturb != nil {
 				if err := (*disturb)(op); err != nil {
 					return err
@@ -216,6 +224,9 @@ func (l living) WriteTo(b []byte, to string) (time.Time, error) {
 
 // disturb has a function decide what becomes of each operation on the disk, until the process is ended.
 func (m *Machine) disturb(f func(vfs.Op) error) { m.disturbed.Store(&f) }
+
+// SlowDisk makes each fsync that starts from now on take d. 0 restores the disk.
+func (m *Machine) SlowDisk(d time.Duration) { m.syncLatency.Store(int64(d)) }
 
 // Kill ends the process as kill -9 does: what it wrote stays, synced or not.
 func (m *Machine) Kill() { m.crash(vfs.Written, 0) }

@@ -16,8 +16,8 @@ import (
 func TestMain(m *testing.M) { sim.Main(m) }
 
 // TestClusterCampaign kills, cuts off and slows down the nodes of clusters of three and five while
-// clients create topics and produce. When all is well again every node has to serve, and to have all
-// that was acknowledged.
+// clients create topics and produce. When all is well again every node has to serve, to make progress
+// under a slowdown, and to have all that was acknowledged.
 func TestClusterCampaign(t *testing.T) {
 	seeds := uint64(cmp.Or(*sim.ClustersFlag, 4))
 	for seed := *sim.SeedFlag; seed < *sim.SeedFlag+seeds; seed++ {
@@ -53,6 +53,7 @@ func campaign(t *testing.T, seed uint64, trace io.Writer) {
 	l.Finish()
 	time.Sleep(10 * time.Second) // for a node that was cut off, and was ready all the time
 	l.Check(t)
+	c.checkProgressWhileSlow(r)
 }
 
 // traced has all that happens written to trace. The function that it returns closes the cluster, and shows
@@ -68,10 +69,10 @@ func (c *Cluster) traced(trace io.Writer) (end func()) {
 	}
 }
 
-// fault does one thing to one machine, or to what it sends to another.
+// fault does one thing to one machine, to what it sends to another, or to the whole cluster.
 func (c *Cluster) fault(r *rand.Rand) {
 	m, o := c.Machines[r.IntN(len(c.Machines))], c.Machines[r.IntN(len(c.Machines))]
-	switch what := r.IntN(8); {
+	switch what := r.IntN(12); {
 	case !m.Up():
 		c.Note("machine %d starts", m.Number)
 		m.Start()
@@ -84,6 +85,18 @@ func (c *Cluster) fault(r *rand.Rand) {
 	case what < 5:
 		c.Note("machine %d is connected again", m.Number)
 		c.Net.Rejoin(m.IP)
+	case what == 8:
+		d := upTo(r, maxSyncLatency)
+		c.Note("fsyncs of machine %d take %v", m.Number, d)
+		m.SlowDisk(d)
+	case what == 9:
+		c.stall(upTo(r, 4*time.Second), m)
+	case what == 10:
+		stop := slowdowns[r.IntN(len(slowdowns))].start(c, r)
+		time.Sleep(upTo(r, 10*time.Second))
+		stop()
+	case what == 11:
+		c.loseQuorum(r)
 	case m == o:
 	case what == 5:
 		c.Note("what machine %d sends to %d doesn't arrive", m.Number, o.Number)
@@ -107,6 +120,7 @@ func (c *Cluster) heal() {
 			c.Net.Lose(m.IP, o.IP, 0)
 		}
 		c.Net.Rejoin(m.IP)
+		m.SlowDisk(0)
 		if !m.Up() {
 			m.Start()
 		}

@@ -31,7 +31,7 @@ const (
 // TestReplicatedCampaign disturbs clusters of three to five nodes whose partitions have replicas, while clients write, read
 // and commit offsets, in transactions and without, and an administrator moves partitions. The invariants of docs/faults.md
 // have to hold after every event. When all is well again, all replicas have to come in sync, all clients have to go on,
-// and all transactions have to end.
+// and all transactions have to end. Finally the cluster has to make progress under a slowdown.
 func TestReplicatedCampaign(t *testing.T) {
 	for n := range uint64(cmp.Or(*sim.ClustersFlag, 8)) {
 		play(t, *sim.SeedFlag+n, replicatedHistory)
@@ -102,6 +102,7 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	for _, i := range transacted {
 		h.readEverywhere(i)
 	}
+	h.checkProgressWhileSlow(r)
 }
 
 func (h *replicated) startClients(ctx context.Context, running *sync.WaitGroup) {
