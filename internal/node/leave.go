@@ -27,13 +27,12 @@ var errNobodyLeads = errors.New("nobody leads the metadata log")
 // of a stop. Those are partitions that other brokers have too, and then its role in the metadata quorum.
 // A cluster would else have to notice that its leader is gone.
 func (n *Node) leave() error {
-	if n.peers == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
-	defer cancel()
-	if err := n.peers.session.Load().Leave(n.whileLed(ctx)); err != nil {
-		n.env.Logger.Warn("the broker stops without the controller's word", "error", err)
+	if n.peers != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+		defer cancel()
+		if err := n.peers.session.Load().Leave(n.whileLed(ctx)); err != nil {
+			n.env.Logger.Warn("the broker stops without the controller's word", "error", err)
+		}
 	}
 	if err := n.leaveQuorum(); err != nil {
 		n.env.Logger.Warn("metadata quorum handover failed", "error", err)
@@ -50,6 +49,9 @@ func (n *Node) leaveQuorum() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), quorumHandoverTimeout)
 	defer cancel()
+	if n.peers == nil {
+		return n.raft.TransferLeadership(ctx)
+	}
 	if err := n.peers.member.AddSuccessor(ctx); err != nil {
 		return fmt.Errorf("promoting another voter: %w", err)
 	}
