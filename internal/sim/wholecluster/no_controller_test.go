@@ -1,7 +1,6 @@
 package wholecluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,8 +9,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -92,6 +89,18 @@ func listOffset(tp sim.Partition, timestamp int64) func(*sim.Client) error {
 
 func fetchOffsets(c *sim.Client) error { _, err := c.Committed("g", pairTP.Topic, 1); return err }
 
+func commitOffset(c *sim.Client) error {
+	var resp protocol.OffsetCommitResponse
+	req := protocol.NewOffsetCommitRequest()
+	req.GroupId, req.Topics = "g", []protocol.OffsetCommitRequestTopic{{
+		Name: pairTP.Topic, Partitions: []protocol.OffsetCommitRequestPartition{{CommittedOffset: 1}},
+	}}
+	if err := c.Call(req, 8, &resp); err != nil {
+		return err
+	}
+	return sim.CodeError(resp.Topics[0].Partitions[0].ErrorCode)
+}
+
 func readFromStart(tp sim.Partition) func(*sim.Client) error {
 	return func(c *sim.Client) error {
 		f, err := c.Fetch(tp, 0, 1)
@@ -124,11 +133,7 @@ func TestDataPathSurvivesQuorumLoss(t *testing.T) {
 				}
 			}
 		}
-		client := p.Client([]*Machine{p.leader})
-		defer client.Close()
-		var offsets kadm.Offsets
-		offsets.AddOffset(pairTP.Topic, 0, 1, -1)
-		if err := kadm.NewClient(client).CommitAllOffsets(context.Background(), "g", offsets); err != nil {
+		if err := p.request(p.leader, commitOffset); err != nil {
 			t.Errorf("OffsetCommit: %v", err)
 		}
 
