@@ -55,8 +55,9 @@ const (
 )
 
 // applyTimeout is how long a broker that is behind may go without applying any metadata before it is
-// fenced. It allows for three consecutive fsyncs of 3 s.
-const applyTimeout = 10 * time.Second
+// fenced. It allows for four consecutive fsyncs of 3 s: after an election, a follower writes its term, its
+// vote, the new leader's first entry, and then the entries to apply.
+const applyTimeout = 13 * time.Second
 
 func newSessions(timeout time.Duration) *sessions {
 	return &sessions{
