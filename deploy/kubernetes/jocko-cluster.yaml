@@ -11,6 +11,8 @@ metadata:
   name: jocko
   labels: {app: jocko}
 spec:
+  # Without a controller no broker is ready, but they all keep serving. A starting broker refuses connections.
+  publishNotReadyAddresses: true
   selector: {app: jocko}
   ports:
     - {name: kafka, port: 9092}

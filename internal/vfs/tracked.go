@@ -82,7 +82,7 @@ func (t *trackedFS) open(open func(string) (File, error), name string, writable 
 	return &trackedFile{f, a}, nil
 }
 
-func (t *trackedFS) Create(name string) (File, error) { return t.open(t.FS.Create, name, true) }
+func (t *trackedFS) Create(name string) (File, error)    { return t.open(t.FS.Create, name, true) }
 func (t *trackedFS) CreateNew(name string) (File, error) { return t.open(t.FS.CreateNew, name, true) }
 
 func (t *trackedFS) OpenWrite(name string) (File, error) { return t.open(t.FS.OpenWrite, name, true) }
