@@ -18,9 +18,9 @@ race:
 fuzz:
 	bash .ci/fuzz 60
 
-# The long forms of the fault tests of internal/sim, about two hours: docs/faults.md keeps their results.
+# The long forms of the fault tests of test/chaos, about two hours: docs/faults.md keeps their results.
 faults: build
-	go test -p 1 ./internal/sim ./internal/sim/restart ./internal/sim/wholecluster -v -timeout 5h -run "Campaign|Failover" -faults.seed=$(SEED) -faults.jocko=$(CURDIR)/bin/jocko \
+	go test -p 1 ./test/chaos ./test/restart ./test/sim -v -timeout 5h -run "Campaign|Failover" -faults.seed=$(SEED) -faults.jocko=$(CURDIR)/bin/jocko \
 		-faults.kills=200 -faults.states=10000 -faults.calls=500 -faults.cycles=200 -faults.input=5m \
 		-faults.transfers=5000000 -faults.rebalances=2000 -faults.restarts=2000 -faults.clusters=2000 \
 		-faults.quorum=2000 -faults.failovers=200
@@ -33,12 +33,12 @@ LASTS ?= 30m
 HISTORIES ?= $(CURDIR)/histories
 histories:
 	mkdir -p $(HISTORIES)
-	go test ./internal/sim -run 'TestHistories$$' -v -timeout 0 -faults.histories=$(LASTS) -faults.nodes=$(NODES) -faults.seed=$(SEED) \
+	go test ./test/chaos -run 'TestHistories$$' -v -timeout 0 -faults.histories=$(LASTS) -faults.nodes=$(NODES) -faults.seed=$(SEED) \
 		$(if $(QUIET),-faults.quiet) -artifacts -outputdir $(HISTORIES)
 
 # Brokers on hosts of their own with 10,000 partitions, cut off from the others both ways and one way, 204 times: half an hour.
 isolation:
-	go test ./internal/sim -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=34 -faults.partitions=10000
+	go test ./test/chaos -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=34 -faults.partitions=10000
 
 # The longest read and write gaps under several faults, beside Apache Kafka: docs/availability.md. It needs root.
 availability:
@@ -48,18 +48,18 @@ availability:
 # It takes over an hour; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.
 FAILOVERS ?= 200
 failovers: build
-	go test ./internal/sim -run ManyPartitions -v -timeout 10h -faults.partitions=10000 \
+	go test ./test/chaos -run ManyPartitions -v -timeout 10h -faults.partitions=10000 \
 		-faults.failovers=$(FAILOVERS) -faults.ways=$(WAYS) -faults.jocko=$(CURDIR)/bin/jocko
 
 # Brokers that are killed, cut off both ways and one way, and paused for 2 to 60 seconds, 200 times each: ten minutes.
 # A fenced broker must neither acknowledge a write nor report a latest offset.
 fencing: build
-	go test ./internal/sim ./internal/sim/wholecluster -run 'TestFencing|TestPause' -v -parallel 16 -timeout 60m -faults.fencings=200 \
+	go test ./test/chaos ./test/sim -run 'TestFencing|TestPause' -v -parallel 16 -timeout 60m -faults.fencings=200 \
 		-faults.seed=$(SEED) -faults.jocko=$(CURDIR)/bin/jocko
 
 # Stops, kills and power cuts of brokers under a random workload over all APIs, compared with what clients know: docs/faults.md.
 restarts:
-	go test ./internal/sim/restart -run RestartCampaign -faults.restarts=2000 -faults.seed=$(SEED) -timeout 60m
+	go test ./test/restart -run RestartCampaign -faults.restarts=2000 -faults.seed=$(SEED) -timeout 60m
 
 # SEEDS whole clusters of each kind and ten times as many histories of replicas alone, in virtual time, from SEED on. make again plays
 # the seed SEED a hundred times, and compares all that happened.
@@ -71,12 +71,12 @@ again:
 
 # Every state that the replication protocol can come to while a few things go wrong; an hour and 4 GiB.
 check:
-	go run ./internal/sim/check
+	go run ./test/modelcheck
 
 # Three brokers on disks of 256 MiB to 1 GiB, which are filled and freed 200 times under load: docs/faults.md. It mounts
 # file systems; without root, run it as unshare -rm make disks.
 disks: build
-	go test ./internal/sim -run SmallDisksCampaign -v -timeout 2h -faults.cycles=200 -faults.seed=$(SEED) \
+	go test ./test/chaos -run SmallDisksCampaign -v -timeout 2h -faults.cycles=200 -faults.seed=$(SEED) \
 		-faults.jocko=$(CURDIR)/bin/jocko
 
 gen:
@@ -88,13 +88,13 @@ rewrite:
 
 # Runs the commands of README.md and docs/tour.md; DOCS=-rewrite writes what they print.
 docs:
-	go test -count=1 -run 'TestDocs|TestLinks' -docs . $(DOCS)
+	go test -count=1 -run 'TestDocs|TestLinks' ./test/docs -docs $(DOCS)
 
-# Plants the faults of testdata/plants, one at a time and without touching the tree, and runs the tests that must notice.
+# Plants the faults of test/mutation/testdata, one at a time and without touching the tree, and runs the tests that must notice.
 # PLANTS is a pattern for their titles: make plants PLANTS=flush.
 PLANTS ?= .
 plants:
-	go test -count=1 -v -timeout 3h -run TestPlants -plants '$(PLANTS)' .
+	go test -count=1 -v -timeout 3h -run TestPlants ./test/mutation -plants '$(PLANTS)'
 
 # The plants that break one rule of docs/faults.md each, with the time until a test noticed.
 mutants:

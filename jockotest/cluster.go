@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/sim/virtualnet"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // A Cluster is several brokers that are one Kafka cluster.

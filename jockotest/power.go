@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/server"
-	"github.com/travisjeffery/jocko/internal/sim/virtualnet"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // power is what one run of a broker hangs on: its disk and its connections. Off, both are dead at

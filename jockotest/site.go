@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/sim/virtualnet"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // site is a broker's place in its cluster. It outlives the broker's runs.

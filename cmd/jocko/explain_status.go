@@ -9,11 +9,11 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/outlook"
+	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
 // addDiskStatus collects what the brokers report about the topic and the disks of its replicas.
-func (t *topicOutlook) addDiskStatus(disks []outlook.Disk) {
+func (t *topicOutlook) addDiskStatus(disks []forecast.Disk) {
 	hasReplica := make([]bool, len(disks))
 	for _, p := range t.source.Partitions {
 		for _, r := range p.Replicas {
@@ -38,7 +38,7 @@ func (t *topicOutlook) addDiskStatus(disks []outlook.Disk) {
 }
 
 // describePressure returns the effect and the cause of pressure that deletion cannot relieve, or "".
-func describePressure(d *outlook.Disk) string {
+func describePressure(d *forecast.Disk) string {
 	var effect string
 	switch s := &d.Status; {
 	case s.Cause == retention.Inodes:

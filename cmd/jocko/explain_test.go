@@ -6,31 +6,31 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/outlook"
+	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
 // TestWhyRecordsGo: each limit has its sentence, which names what to change and where.
 func TestWhyRecordsGo(t *testing.T) {
-	disk := outlook.Disk{
+	disk := forecast.Disk{
 		Broker: 2, Dirs: []string{"/a", "/b"}, Disk: retention.Disk{Total: 100e9, Ceiling: 80, Reserve: 5e9},
 	}
-	topic := outlook.Topic{
+	topic := forecast.Topic{
 		Name: "t", Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: -1, Bytes: -1, Segment: 1e8,
-		Partitions: []outlook.Partition{{Rate: 1e9 / 86400.0, Replicas: []outlook.Replica{{Held: 1e9}}}},
+		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{Held: 1e9}}}},
 	}
-	for want, change := range map[string]func(*outlook.Topic){
+	for want, change := range map[string]func(*forecast.Topic){
 		"t holds 1.0 GB in 1 partition, and 1.0 GB arrive a day.\n" +
-			"Its records last about 80 days: by then the disk of broker 2 with /a and /b reaches its ceiling": func(*outlook.Topic) {},
-		"Its records last 7 days: then retention.ms deletes them.":                                                               func(t *outlook.Topic) { t.Age = 7 * 24 * time.Hour },
-		"last about 3 days: retention.bytes lets a partition hold 3.0 GB, and partition 0":                                       func(t *outlook.Topic) { t.Bytes = 3e9 },
-		"last about 5 days: retention.topic.bytes=5000000000 gives it no more room on broker 2.":                                 func(t *outlook.Topic) { t.Rules.TopicBytes = 5e9 },
-		"last about 10 days: retention.percent=10 gives it no more room on broker 2.\nretention.ms would keep them for 30 days.": func(t *outlook.Topic) { t.Rules.Percent, t.Age = 10, 30*24*time.Hour },
-		"It is compacted":    func(t *outlook.Topic) { t.Kept = true },
-		"No records arrive,": func(t *outlook.Topic) { t.Partitions = []outlook.Partition{{}} },
+			"Its records last about 80 days: by then the disk of broker 2 with /a and /b reaches its ceiling": func(*forecast.Topic) {},
+		"Its records last 7 days: then retention.ms deletes them.":                                                               func(t *forecast.Topic) { t.Age = 7 * 24 * time.Hour },
+		"last about 3 days: retention.bytes lets a partition hold 3.0 GB, and partition 0":                                       func(t *forecast.Topic) { t.Bytes = 3e9 },
+		"last about 5 days: retention.topic.bytes=5000000000 gives it no more room on broker 2.":                                 func(t *forecast.Topic) { t.Rules.TopicBytes = 5e9 },
+		"last about 10 days: retention.percent=10 gives it no more room on broker 2.\nretention.ms would keep them for 30 days.": func(t *forecast.Topic) { t.Rules.Percent, t.Age = 10, 30*24*time.Hour },
+		"It is compacted":    func(t *forecast.Topic) { t.Kept = true },
+		"No records arrive,": func(t *forecast.Topic) { t.Partitions = []forecast.Partition{{}} },
 	} {
 		changed := topic
 		change(&changed)
-		c := outlook.Cluster{Disks: []outlook.Disk{disk}, Topics: []outlook.Topic{changed}}
+		c := forecast.Cluster{Disks: []forecast.Disk{disk}, Topics: []forecast.Topic{changed}}
 		if got := describeTopics(&c)[0].sentences(); !strings.Contains(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
@@ -39,9 +39,9 @@ func TestWhyRecordsGo(t *testing.T) {
 
 // TestDiskSentences: when a disk is full, and what happens then.
 func TestDiskSentences(t *testing.T) {
-	topic := outlook.Topic{
+	topic := forecast.Topic{
 		Name: "t", Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: -1, Bytes: -1, Segment: 1e8,
-		Partitions: []outlook.Partition{{Rate: 1e9 / 86400.0, Replicas: []outlook.Replica{{}}}},
+		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{}}}},
 	}
 	for _, test := range []struct {
 		ceiling    int
@@ -55,9 +55,9 @@ func TestDiskSentences(t *testing.T) {
 		{80, 1000 * 24 * time.Hour, retention.LongRetention, "producers will be throttled, then rejected."},
 	} {
 		topic.Age, topic.Protection = test.age, test.protection
-		c := outlook.Cluster{
-			Disks:  []outlook.Disk{{Broker: 1, Disk: retention.Disk{Total: 100e9, Ceiling: test.ceiling}}},
-			Topics: []outlook.Topic{topic},
+		c := forecast.Cluster{
+			Disks:  []forecast.Disk{{Broker: 1, Disk: retention.Disk{Total: 100e9, Ceiling: test.ceiling}}},
+			Topics: []forecast.Topic{topic},
 		}
 		if got := describeDisks(&c)[0].sentences(); !strings.Contains(got, test.want) {
 			t.Errorf("got  %s\nwant %s", got, test.want)
@@ -67,8 +67,8 @@ func TestDiskSentences(t *testing.T) {
 
 func TestExplainDiskStatus(t *testing.T) {
 	at := time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
-	c := outlook.Cluster{
-		Disks: []outlook.Disk{{
+	c := forecast.Cluster{
+		Disks: []forecast.Disk{{
 			Broker: 3, Disk: retention.Disk{Total: 100e9, Reserve: 5e9, Ceiling: 85},
 			Status: retention.DiskStatus{
 				Rejecting: true, Cause: retention.OpenTransaction, CauseTopic: "t", CauseBytes: 90e9,
@@ -79,7 +79,7 @@ func TestExplainDiskStatus(t *testing.T) {
 				}},
 			},
 		}},
-		Topics: []outlook.Topic{{Name: "t", Partitions: []outlook.Partition{{Replicas: []outlook.Replica{{Held: 96e9}}}}}},
+		Topics: []forecast.Topic{{Name: "t", Partitions: []forecast.Partition{{Replicas: []forecast.Replica{{Held: 96e9}}}}}},
 	}
 	const want = `Broker 3 rejects writes: its disk is down to the reserve of 5.0 GB.
 Cause: an open transaction prevents deleting 90.0 GB of topic t.

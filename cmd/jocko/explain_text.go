@@ -12,7 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/outlook"
+	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
 // topicOutlook is how long a topic's records last, as JSON shows it.
@@ -31,13 +31,13 @@ type topicOutlook struct {
 	Paused     []retention.PausedReplica  `json:"paused_replicas,omitempty"`
 	Deletions  []retention.TopicDeletions `json:"early_deletions,omitempty"`
 
-	source  *outlook.Topic
-	history outlook.History
+	source  *forecast.Topic
+	history forecast.History
 	// pressure describes the disks of its replicas that throttle or reject writes.
 	pressure []string
 }
 
-func describeTopics(c *outlook.Cluster) []topicOutlook {
+func describeTopics(c *forecast.Cluster) []topicOutlook {
 	all := []topicOutlook{}
 	seen := c.Foresee()
 	for i := range c.Topics {
@@ -53,7 +53,7 @@ func describeTopics(c *outlook.Cluster) []topicOutlook {
 				out.Bytes += r.Held
 			}
 		}
-		if h.Lasts != outlook.Forever {
+		if h.Lasts != forecast.Forever {
 			seconds := math.Round(h.Lasts.Seconds())
 			out.Lasts, out.Partition = &seconds, &h.Partition
 			out.Broker, out.Dirs = &c.Disks[h.Disk].Broker, c.Disks[h.Disk].Dirs
@@ -101,14 +101,14 @@ func (t *topicOutlook) why() string {
 	}
 	last := "Its records last about " + t.lasts() + ": "
 	switch t.history.Limit {
-	case outlook.Time:
+	case forecast.Time:
 		return "Its records last " + t.lasts() + ": then retention.ms deletes them."
-	case outlook.Size:
+	case forecast.Size:
 		return last + fmt.Sprintf("retention.bytes lets a partition hold %s, and partition %d gets that in this time.",
 			humanBytes(t.source.Bytes), *t.Partition)
-	case outlook.Share:
+	case forecast.Share:
 		return last + fmt.Sprintf("%s gives it no more room on %s.", t.shares(), where) + t.otherwise()
-	case outlook.Full:
+	case forecast.Full:
 		return last + fmt.Sprintf("by then the disk of %s with %s reaches its ceiling, and new records displace the oldest records of the largest topics.",
 			where, strings.Join(t.Dirs, " and ")) + t.otherwise()
 	}
@@ -151,11 +151,11 @@ type diskOutlook struct {
 	UsedPercent float64 `json:"used_percent"`
 	retention.DiskStatus
 
-	source *outlook.Disk
-	fill   outlook.Fill
+	source *forecast.Disk
+	fill   forecast.Fill
 }
 
-func describeDisks(c *outlook.Cluster) []diskOutlook {
+func describeDisks(c *forecast.Cluster) []diskOutlook {
 	all := []diskOutlook{}
 	seen := c.Foresee()
 	for i := range c.Disks {
@@ -166,7 +166,7 @@ func describeDisks(c *outlook.Cluster) []diskOutlook {
 			Free: max(d.Total-f.Used, 0), UsedPercent: math.Round(100 * float64(f.Used) / float64(max(d.Total, 1))),
 			DiskStatus: d.Status,
 		}
-		if f.In != outlook.Forever {
+		if f.In != forecast.Forever {
 			seconds := math.Round(f.In.Seconds())
 			out.FullIn = &seconds
 		}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -54,10 +54,10 @@ type pendingAppend struct {
 	answer    *protocol.ProduceResponsePartitionProduceResponse
 }
 
-var produces = poison.NewPool(nil, func(x *produce) {
+var produces = pool.NewPool(nil, func(x *produce) {
 	x.b = nil
-	poison.Fields(&x.request)
-	poison.Fields(x.answer.Responses)
+	pool.Fields(&x.request)
+	pool.Fields(x.answer.Responses)
 })
 
 func getProduce() *produce {

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -59,10 +59,10 @@ type fetchResult struct {
 	limited   bool // by what was left of the answer, below the partition's own limit
 }
 
-var fetches = poison.NewPool(nil, func(x *fetch) {
+var fetches = pool.NewPool(nil, func(x *fetch) {
 	x.b = nil
-	poison.Fields(&x.request)
-	poison.Fields(x.answer.Responses)
+	pool.Fields(&x.request)
+	pool.Fields(x.answer.Responses)
 })
 
 func getFetch() *fetch {

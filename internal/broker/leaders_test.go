@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -22,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -65,7 +65,7 @@ func newOne(t *testing.T, records ...metadata.Record) *one {
 	})
 	replicas.Apply(nil, img, delta)
 	_ = replicas.Started(t.Context())
-	plane := cluster.NewLocal(store)
+	plane := rpc.NewLocal(store)
 	active := func() metadata.BrokerID { return 1 }
 	o.b = New(Options{
 		Store: store, Config: cfg, Controller: controller.NewClient(plane, store, active, nil),

@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/server"
 )
@@ -129,7 +129,7 @@ func (b *Broker) end(rq *Request) {
 }
 
 // requests are reused, with the memory of their headers.
-var requests = poison.NewPool(nil, func(rq *Request) {
-	poison.Fields(&rq.Header)
+var requests = pool.NewPool(nil, func(rq *Request) {
+	pool.Fields(&rq.Header)
 	rq.decoder.Reset(nil)
 })

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -118,7 +118,7 @@ func (b *batcher) start(ctx context.Context, p *batchedPartition, at int) error 
 }
 
 // scratches holds what batches are compressed into.
-var scratches = poison.NewPool(nil, func(b *bytes.Buffer) { b.Reset(); poison.Bytes(b.Bytes()) })
+var scratches = pool.NewPool(nil, func(b *bytes.Buffer) { b.Reset(); pool.Bytes(b.Bytes()) })
 
 // send numbers the open batch and hands it on; sealing goes on beside.
 func (b *batcher) send(ctx context.Context, p *batchedPartition) error {
@@ -160,6 +160,6 @@ func (b *batcher) flush(ctx context.Context) error {
 
 // done gives a batch's memory back.
 func (b *batcher) done(sent *batch) {
-	poison.Bytes(sent.buf)
+	pool.Bytes(sent.buf)
 	b.free <- sent
 }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // chunkBytes is how much input is read at a time. A longer record makes its chunk grow.
@@ -155,7 +155,7 @@ func (r *chunkReader) send(ctx context.Context, c chunk) error {
 
 // done gives a chunk's memory back. Nothing may point into it any more.
 func (r *chunkReader) done(c chunk) {
-	poison.Bytes(c.buf)
+	pool.Bytes(c.buf)
 	r.free <- c.buf
 }
 

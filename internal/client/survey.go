@@ -12,12 +12,12 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
-	"github.com/travisjeffery/jocko/internal/retention/outlook"
+	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
 // Surveyed is a cluster with the configs that its topics have.
 type Surveyed struct {
-	*outlook.Cluster
+	*forecast.Cluster
 	topics []config.Map // of each topic what isn't at its default
 	broker config.Map   // of a broker, for new topics
 }
@@ -36,8 +36,8 @@ func Survey(ctx context.Context, adm Client) (*Surveyed, error) {
 		return nil, err
 	}
 	s := &survey{
-		Surveyed: Surveyed{Cluster: &outlook.Cluster{}}, now: time.Now(),
-		disks: make(map[diskKey]int), replicas: make(map[replicaKey]outlook.Replica),
+		Surveyed: Surveyed{Cluster: &forecast.Cluster{}}, now: time.Now(),
+		disks: make(map[diskKey]int), replicas: make(map[replicaKey]forecast.Replica),
 	}
 	for i := range dirs {
 		s.addDir(&dirs[i])
@@ -113,7 +113,7 @@ func (s *Surveyed) apply(topic int) {
 
 // AddTopic adds a topic; 0 partitions or replicas are as many as the cluster's defaults.
 func (s *Surveyed) AddTopic(name string, partitions, replicas int) {
-	s.Topics, s.topics = append(s.Topics, outlook.Topic{Name: name}), append(s.topics, config.Map{})
+	s.Topics, s.topics = append(s.Topics, forecast.Topic{Name: name}), append(s.topics, config.Map{})
 	if partitions == 0 {
 		partitions = config.NumPartitions.In(s.broker)
 	}
@@ -138,7 +138,7 @@ type survey struct {
 	Surveyed
 	now      time.Time
 	disks    map[diskKey]int
-	replicas map[replicaKey]outlook.Replica
+	replicas map[replicaKey]forecast.Replica
 }
 
 // diskKey is a disk of a broker by its number, or by the directory where brokers give none.
@@ -166,7 +166,7 @@ func (s *survey) addDir(d *LogDir) {
 	if !known {
 		i = len(s.Disks)
 		s.disks[key] = i
-		disk := outlook.Disk{Broker: d.Broker, Disk: retention.Disk{
+		disk := forecast.Disk{Broker: d.Broker, Disk: retention.Disk{
 			Total: *d.Total, Ceiling: int(d.disk.ceiling), Reserve: max(d.disk.reserve, 0),
 		}}
 		if d.disk.capacity >= 0 {
@@ -183,7 +183,7 @@ func (s *survey) addDir(d *LogDir) {
 	}
 	for _, p := range d.Partitions {
 		if disk.Others -= p.Size; !p.Future {
-			s.replicas[replicaKey{d.Broker, p.Topic, p.Partition}] = outlook.Replica{Disk: i, Held: p.Size}
+			s.replicas[replicaKey{d.Broker, p.Topic, p.Partition}] = forecast.Replica{Disk: i, Held: p.Size}
 		}
 	}
 	disk.Others = max(disk.Others, 0)
@@ -193,9 +193,9 @@ func (s *survey) addDir(d *LogDir) {
 const shortest = time.Minute
 
 func (s *survey) addTopic(t *kadm.TopicDetail, own config.Map, oldest kadm.ListedOffsets) {
-	out := outlook.Topic{Name: t.Topic, Internal: t.IsInternal}
+	out := forecast.Topic{Name: t.Topic, Internal: t.IsInternal}
 	for _, p := range t.Partitions.Sorted() {
-		part := outlook.Partition{}
+		part := forecast.Partition{}
 		most := int64(0)
 		for _, id := range p.Replicas {
 			if r, there := s.replicas[replicaKey{id, t.Topic, p.Partition}]; there {
@@ -215,5 +215,5 @@ func (s *survey) addTopic(t *kadm.TopicDetail, own config.Map, oldest kadm.Liste
 
 // Find returns the place of a topic, -1 if there is none.
 func (s *Surveyed) Find(topic string) int {
-	return slices.IndexFunc(s.Topics, func(t outlook.Topic) bool { return t.Name == topic })
+	return slices.IndexFunc(s.Topics, func(t forecast.Topic) bool { return t.Name == topic })
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/travisjeffery/jocko/internal/epochs"
+	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 

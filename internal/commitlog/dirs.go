@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/throttle"
+	"github.com/travisjeffery/jocko/internal/timing"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -439,14 +439,14 @@ func (d *Dirs) Run(ctx context.Context) error {
 }
 
 func every(ctx context.Context, interval time.Duration, do func(context.Context)) {
-	tick := time.NewTimer(pulse.In(interval))
+	tick := time.NewTimer(timing.In(interval))
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			tick.Reset(pulse.In(interval))
+			tick.Reset(timing.In(interval))
 			do(ctx)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/travisjeffery/jocko/internal/epochs"
+	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )

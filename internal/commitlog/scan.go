@@ -5,7 +5,7 @@ import (
 	"hash/crc32"
 	"io"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -22,11 +22,11 @@ var (
 	checkBuffers = newBuffers(checkBufferSize)
 )
 
-func newBuffers(size int) *poison.Pool[[]byte] {
-	return poison.NewPool(func() *[]byte {
+func newBuffers(size int) *pool.Pool[[]byte] {
+	return pool.NewPool(func() *[]byte {
 		b := make([]byte, size)
 		return &b
-	}, func(b *[]byte) { poison.Bytes(*b) })
+	}, func(b *[]byte) { pool.Bytes(*b) })
 }
 
 // scan walks the batches of a .log file without reading more of them than it must. It reads up to
@@ -34,7 +34,7 @@ func newBuffers(size int) *poison.Pool[[]byte] {
 type scan struct {
 	file  vfs.File
 	limit int64
-	pool  *poison.Pool[[]byte]
+	pool  *pool.Pool[[]byte]
 	buf   *[]byte
 	at    int64 // file position of the buffer's first byte
 	n     int   // bytes in the buffer

@@ -13,7 +13,7 @@ func (c *Client) BrokerEpoch() int64 { return c.epoch.Load() }
 
 // AlterPartition proposes other ISRs for partitions that this broker leads (KIP-497). It asks once: the
 // proposals may be out of date by the time it could ask again. After an error other than
-// cluster.ErrUnreachable nobody knows whether they were, or will be, carried out.
+// rpc.ErrUnreachable nobody knows whether they were, or will be, carried out.
 func (c *Client) AlterPartition(ctx context.Context,
 	m *protocol.AlterPartitionRequest,
 ) (*protocol.AlterPartitionResponse, error) {

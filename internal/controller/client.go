@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // Client asks the active controller, wherever it is: what the rest of a node knows of it. A node
@@ -16,7 +16,7 @@ import (
 // is over. So a request may be carried out twice, as if its client had sent it again: the second time
 // a topic to delete isn't there. Topics are created once, see CreateTopics.
 type Client struct {
-	nodes  cluster.Caller
+	nodes  rpc.Caller
 	store  *metadata.Store
 	active func() metadata.BrokerID
 	newID  func() protocol.UUID
@@ -25,7 +25,7 @@ type Client struct {
 
 // NewClient returns a client. active is the node that is the active controller as far as is known
 // here, NoLeader if it isn't; newID makes the ids of topics.
-func NewClient(nodes cluster.Caller, store *metadata.Store,
+func NewClient(nodes rpc.Caller, store *metadata.Store,
 	active func() metadata.BrokerID, newID func() protocol.UUID,
 ) *Client {
 	c := &Client{nodes: nodes, store: store, active: active, newID: newID}
@@ -50,10 +50,10 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	}
 	ctx, cancel := within(ctx, timeoutMs)
 	defer cancel()
-	var resp cluster.Answer
-	err := cluster.Retry(ctx, func() (again bool, err error) {
+	var resp rpc.Answer
+	err := rpc.Retry(ctx, func() (again bool, err error) {
 		resp, err = c.call(ctx, c.active(), m)
-		return cluster.Moved(err), err
+		return rpc.Moved(err), err
 	})
 	if err == nil {
 		err = c.store.WaitApplied(ctx, resp.Applied)
@@ -74,7 +74,7 @@ const moveCheck = 50 * time.Millisecond
 // controller before the response arrives: the old one may be paused or partitioned.
 func (c *Client) call(ctx context.Context, active metadata.BrokerID,
 	m protocol.Message,
-) (cluster.Answer, error) {
+) (rpc.Answer, error) {
 	to := active
 	if to < 0 {
 		to = c.store.Self()

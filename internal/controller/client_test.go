@@ -9,16 +9,16 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // two are two nodes, 1 and 2, behind one plane, and a client on node 1. Each node answers by itself.
 type two struct {
 	*Client
-	answer map[metadata.BrokerID]cluster.Handler
+	answer map[metadata.BrokerID]rpc.Handler
 	leader atomic.Int32 // as node 1 knows
 	asked  []metadata.BrokerID
 
@@ -26,17 +26,17 @@ type two struct {
 }
 
 func (n *two) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (
-	cluster.Answer, error,
+	rpc.Answer, error,
 ) {
 	n.asked = append(n.asked, to)
 	if h := n.answer[to]; h != nil {
 		resp, err := h(ctx, 1, onTheWire(m))
 		if err != nil {
-			return cluster.Answer{}, err
+			return rpc.Answer{}, err
 		}
-		return cluster.Answer{Message: onTheWire(resp), Applied: n.applied.Load()}, nil
+		return rpc.Answer{Message: onTheWire(resp), Applied: n.applied.Load()}, nil
 	}
-	return cluster.Answer{}, cluster.ErrUnreachable
+	return rpc.Answer{}, rpc.ErrUnreachable
 }
 
 // onTheWire is a message as it comes to another node, which gets the newest version: fields that only
@@ -57,14 +57,14 @@ func onTheWire(m protocol.Message) protocol.Message {
 func newTwo() *two {
 	store := metadata.NewStore()
 	store.SetSelf(1)
-	n := &two{answer: make(map[metadata.BrokerID]cluster.Handler)}
+	n := &two{answer: make(map[metadata.BrokerID]rpc.Handler)}
 	n.Client = NewClient(n, store, func() metadata.BrokerID {
 		return metadata.BrokerID(n.leader.Load())
 	}, randomID)
 	return n
 }
 
-func says(resp protocol.Message, err error) cluster.Handler {
+func says(resp protocol.Message, err error) rpc.Handler {
 	return func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
 		return resp, err
 	}

@@ -35,10 +35,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // Proposer is the metadata log, as the controller uses it.
@@ -66,13 +66,13 @@ type Options struct {
 	Space func() Space
 	// Session is broker.session.timeout.ms, the silence after which a broker is fenced.
 	Session time.Duration
-	// Probe asks whether a broker's process is there. cluster.ErrDead is the one answer that counts:
+	// Probe asks whether a broker's process is there. rpc.ErrDead is the one answer that counts:
 	// it must mean that nothing of the process still runs. Probe returns when ctx ends at the latest.
 	// It isn't called in a cluster of one node that is Alone.
 	Probe func(ctx context.Context, id metadata.BrokerID) error
 	// Nodes asks brokers how far their logs go, before an unclean election. Nil: the first living
 	// replica is elected, by preference.
-	Nodes cluster.Caller
+	Nodes rpc.Caller
 	// FailedOver is told how long after its last heartbeat a lost broker's fencing was committed. It may be nil.
 	FailedOver func(time.Duration)
 
@@ -217,7 +217,7 @@ func askIn[R any](ctx context.Context, t *term, queue chan<- *decision,
 }
 
 // Register has the controller answer what nodes ask of it.
-func (c *Controller) Register(h cluster.Handlers) {
+func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideCreateTopics)
 	handle(c, h, deleteTopics)
 	handle(c, h, c.decideCreatePartitions)
@@ -242,7 +242,7 @@ func (c *Controller) Register(h cluster.Handlers) {
 }
 
 // handle has requests of a type answered by a decision.
-func handle[M, R protocol.Message](c *Controller, h cluster.Handlers,
+func handle[M, R protocol.Message](c *Controller, h rpc.Handlers,
 	decide func(*metadata.Image, M) ([]metadata.Record, R),
 ) {
 	var kind M

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // memoryLog is a metadata log of one node that is never written down.
@@ -112,13 +112,13 @@ func newTestController(log *memoryLog) *Controller {
 type alone struct {
 	*Client
 	controller *Controller
-	plane      *cluster.Local
+	plane      *rpc.Local
 }
 
 func newAlone(log *memoryLog) *alone {
 	store := metadata.NewStore()
 	store.SetSelf(1)
-	n := &alone{controller: newTestController(log), plane: cluster.NewLocal(store)}
+	n := &alone{controller: newTestController(log), plane: rpc.NewLocal(store)}
 	n.controller.Register(n.plane)
 	n.controller.Lead(true, 1)
 	n.Client = NewClient(n.plane, store, func() metadata.BrokerID { return 1 }, randomID)

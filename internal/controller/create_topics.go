@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // maxPartitionsPerRequest bounds the partitions that one request may make, as in Kafka.
@@ -31,7 +31,7 @@ func (c *Client) CreateTopics(ctx context.Context,
 	ctx, cancel := within(ctx, m.TimeoutMs)
 	defer cancel()
 	var resp *protocol.CreateTopicsResponse
-	err := cluster.Retry(ctx, func() (again bool, err error) {
+	err := rpc.Retry(ctx, func() (again bool, err error) {
 		resp, err = send[*protocol.CreateTopicsResponse](ctx, c, m, m.TimeoutMs)
 		return errors.Is(err, protocol.ErrRequestTimedOut), err // a connection broke, and there is time left
 	})

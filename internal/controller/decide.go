@@ -12,7 +12,7 @@ import (
 // on how much the replicas have. broker is Options.Broker.
 //
 // It knows the requests that change leaders and in-sync replicas, for the model checker in
-// internal/sim/check. Any other request is refused with UNSUPPORTED_VERSION.
+// test/modelcheck. Any other request is refused with UNSUPPORTED_VERSION.
 func Decide(img *metadata.Image, request protocol.Message,
 	broker func(*metadata.Image) *config.Broker,
 ) (records []metadata.Record, answer protocol.Message, err error) {

@@ -4,19 +4,19 @@ import (
 	"context"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // losesAnAnswer is a plane whose connection breaks during the first call.
 type losesAnAnswer struct{ calls int }
 
-func (l *losesAnAnswer) Call(context.Context, metadata.BrokerID, protocol.Message) (cluster.Answer, error) {
+func (l *losesAnAnswer) Call(context.Context, metadata.BrokerID, protocol.Message) (rpc.Answer, error) {
 	if l.calls++; l.calls == 1 {
-		return cluster.Answer{}, protocol.ErrRequestTimedOut
+		return rpc.Answer{}, protocol.ErrRequestTimedOut
 	}
-	return cluster.Answer{Message: &protocol.CreateTopicsResponse{
+	return rpc.Answer{Message: &protocol.CreateTopicsResponse{
 		Topics: []protocol.CreateTopicsResponseCreatableTopicResult{{Name: "a"}},
 	}}, nil
 }

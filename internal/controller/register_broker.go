@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // Before is what a broker's disks say of its last run.
@@ -40,7 +40,7 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	ctx, cancel := within(ctx, defaultTimeoutMs)
 	defer cancel()
 	var refused time.Time // when another process was last said to hold the id
-	err = cluster.Retry(ctx, func() (again bool, err error) {
+	err = rpc.Retry(ctx, func() (again bool, err error) {
 		resp, err := send[*protocol.BrokerRegistrationResponse](ctx, c, m, defaultTimeoutMs)
 		if err != nil {
 			return errors.Is(err, protocol.ErrRequestTimedOut), err

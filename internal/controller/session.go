@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
+	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // SessionOptions are what NewSession needs.
@@ -123,7 +123,7 @@ func (s *Session) Run(ctx context.Context) error {
 		}
 		sent := time.Now()
 		if s.beat(ctx, sent) {
-			pause, next = firstBeatPause, pulse.In(s.Interval)
+			pause, next = firstBeatPause, timing.In(s.Interval)
 		} else {
 			next, pause = pause, min(2*pause, lastBeatPause)
 		}
@@ -260,9 +260,9 @@ func (s *Session) farewell(ctx context.Context) {
 	defer cancel()
 	m := s.heartbeat()
 	m.WantFence = true
-	err := cluster.Retry(ctx, func() (again bool, err error) {
+	err := rpc.Retry(ctx, func() (again bool, err error) {
 		_, _, err = s.ask(ctx, m)
-		return cluster.Moved(err) && s.Client.Active() >= 0, err
+		return rpc.Moved(err) && s.Client.Active() >= 0, err
 	})
 	if err != nil {
 		s.Logger.Info("the controller wasn't told that the broker is gone", "error", err)

@@ -12,10 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // several are nodes of one cluster, in a bubble: whole controllers, clients and sessions, behind a
@@ -48,7 +48,7 @@ type one struct {
 	active  *Controller
 	client  *Client
 	session *Session
-	handler map[protocol.Key]cluster.Handler
+	handler map[protocol.Key]rpc.Handler
 	offline []protocol.UUID
 
 	dead    bool          // by several.mu, as the following
@@ -84,7 +84,7 @@ func inCluster(t *testing.T, n int, test func(*testing.T, *several)) {
 func (s *several) start(id metadata.BrokerID) *one {
 	n := &one{
 		several: s, id: id, store: metadata.NewStore(),
-		handler: make(map[protocol.Key]cluster.Handler),
+		handler: make(map[protocol.Key]rpc.Handler),
 	}
 	n.store.SetSelf(id)
 	broker := config.NewBroker(nil)
@@ -211,11 +211,11 @@ func (n *one) leaderID() metadata.BrokerID {
 	return n.leader
 }
 
-// Handle implements cluster.Handlers.
-func (n *one) Handle(key protocol.Key, h cluster.Handler) { n.handler[key] = h }
+// Handle implements rpc.Handlers.
+func (n *one) Handle(key protocol.Key, h rpc.Handler) { n.handler[key] = h }
 
-// Call implements cluster.Caller.
-func (n *one) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (cluster.Answer,
+// Call implements rpc.Caller.
+func (n *one) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Answer,
 	error,
 ) {
 	n.mu.Lock()
@@ -228,17 +228,17 @@ func (n *one) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message
 	if to != n.id && cut != nil { // it may arrive late, when who asked has given up
 		select {
 		case <-ctx.Done():
-			return cluster.Answer{}, protocol.ErrRequestTimedOut
+			return rpc.Answer{}, protocol.ErrRequestTimedOut
 		case <-cut:
 		}
 	}
 	n.lag(ctx)
 	defer n.lag(ctx)
 	if gone {
-		return cluster.Answer{}, cluster.ErrUnreachable
+		return rpc.Answer{}, rpc.ErrUnreachable
 	}
 	resp, err := other.handler[m.Key()](ctx, n.id, m)
-	return cluster.Answer{Message: resp, Applied: other.store.Applied()}, err
+	return rpc.Answer{Message: resp, Applied: other.store.Applied()}, err
 }
 
 // lag is what a message takes.
@@ -262,7 +262,7 @@ func (n *one) probe(ctx context.Context, id metadata.BrokerID) error {
 	n.mu.Unlock()
 	switch {
 	case dead:
-		return cluster.ErrDead
+		return rpc.ErrDead
 	case cut:
 		<-ctx.Done()
 		return ctx.Err()

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
@@ -115,7 +115,7 @@ func signal(c chan<- struct{}) {
 func (t *term) probe(ctx context.Context, b *metadata.Broker) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	dead := errors.Is(t.c.Probe(ctx, b.ID), cluster.ErrDead)
+	dead := errors.Is(t.c.Probe(ctx, b.ID), rpc.ErrDead)
 	t.sessions.found(b, dead)
 	if dead {
 		t.lookNow()

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
@@ -20,9 +20,9 @@ type loadBuffers [2][loadBytes]byte
 
 // loadPool lends to those who load: a broker that becomes the leader of fifty partitions needs
 // buffers for each that loads at the time, not fifty.
-var loadPool = poison.NewPool(nil, func(b *loadBuffers) {
-	poison.Bytes(b[0][:])
-	poison.Bytes(b[1][:])
+var loadPool = pool.NewPool(nil, func(b *loadBuffers) {
+	pool.Bytes(b[0][:])
+	pool.Bytes(b[1][:])
 })
 
 // loadProgress is what others may see of a load.

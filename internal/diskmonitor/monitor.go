@@ -15,7 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
@@ -23,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -33,7 +33,7 @@ type Options struct {
 	Dirs     *commitlog.Dirs
 	Replicas *replica.Replicas
 	Groups   *group.Coordinator
-	Nodes    cluster.Caller
+	Nodes    rpc.Caller
 	Broker   func(*metadata.Image) *config.Broker // returns the broker configs in effect
 	Now      func() time.Time                     // wall clock
 	Logger   *slog.Logger
@@ -70,7 +70,7 @@ func New(o Options) *Monitor {
 }
 
 // Register installs the handlers for requests from other brokers' monitors.
-func (m *Monitor) Register(h cluster.Handlers) {
+func (m *Monitor) Register(h rpc.Handlers) {
 	h.Handle(protocol.DeleteRecords, m.handleDeleteRecords)
 	h.Handle(protocol.CountUnreadOffsets, m.handleCountUnreadOffsets)
 }

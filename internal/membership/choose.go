@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // An operator says which nodes may vote on the metadata. That is noted in the metadata, and the rules
@@ -16,7 +16,7 @@ import (
 // is given when there is a place for it.
 
 // registerVoters has the node answer operators that choose who votes.
-func (m *Membership) registerVoters(h cluster.Handlers) {
+func (m *Membership) registerVoters(h rpc.Handlers) {
 	h.Handle(protocol.AddRaftVoter, func(ctx context.Context, _ metadata.BrokerID,
 		request protocol.Message,
 	) (protocol.Message, error) {
@@ -37,7 +37,7 @@ func (m *Membership) registerVoters(h cluster.Handlers) {
 
 // elsewhere is the error if it says that another node has to be asked, else nil.
 func elsewhere(err error) error {
-	if cluster.Moved(err) {
+	if rpc.Moved(err) {
 		return err
 	}
 	return nil

@@ -9,28 +9,28 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // oneAnswer is a plane on which everybody says the same.
 type oneAnswer struct {
-	cluster.Handlers
+	rpc.Handlers
 	codes []protocol.Error // in turn; 0 after the last
 	err   error
 	asked []string
 }
 
 func (p *oneAnswer) CallAddress(_ context.Context, address string, _ protocol.Message) (
-	cluster.Answer, error,
+	rpc.Answer, error,
 ) {
 	p.asked = append(p.asked, address)
 	resp := &protocol.JoinClusterResponse{}
 	if len(p.codes) > 0 {
 		resp.ErrorCode, p.codes = int16(p.codes[0]), p.codes[1:]
 	}
-	return cluster.Answer{Message: resp}, p.err
+	return rpc.Answer{Message: resp}, p.err
 }
 
 // TestACopiedDiskIsNotedBeforeItLeads: the node at the address that the metadata log knows objects.
@@ -45,7 +45,7 @@ func TestACopiedDiskIsNotedBeforeItLeads(t *testing.T) {
 	}{
 		"in its place":        {known: "here:1"},
 		"never a member":      {},
-		"moved":               {known: "there:1", asked: 1, says: oneAnswer{err: cluster.ErrUnreachable}},
+		"moved":               {known: "there:1", asked: 1, says: oneAnswer{err: rpc.ErrUnreachable}},
 		"moved, another came": {known: "there:1", asked: 1},
 		"copied": {
 			known: "there:1", asked: 3, said: 1, says: oneAnswer{codes: []protocol.Error{

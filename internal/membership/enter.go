@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
 )
 
@@ -93,7 +93,7 @@ func (m *Membership) join(ctx context.Context, id metadata.BrokerID, said map[st
 				said[err.Error()] = true
 				m.Logger.Error("the node can't join", "address", address, "error", err)
 			}
-		case !errors.Is(err, cluster.ErrUnreachable):
+		case !errors.Is(err, rpc.ErrUnreachable):
 			unknown = true
 		}
 	}
@@ -278,7 +278,7 @@ func (m *Membership) answerJoin(ctx context.Context, _ metadata.BrokerID,
 	}
 	resp = &protocol.JoinClusterResponse{NodeId: -1}
 	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
-	if cluster.Moved(err) {
+	if rpc.Moved(err) {
 		resp.ErrorCode = int16(protocol.ErrNotController)
 		resp.ControllerAddress = m.Quorum.Status().LeaderAddress
 	}

@@ -18,9 +18,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -43,10 +43,10 @@ type Member struct {
 	Address   string // host:port of its cluster listener
 }
 
-// Plane is how other nodes are asked: cluster.Plane.
+// Plane is how other nodes are asked: rpc.Plane.
 type Plane interface {
-	cluster.Handlers
-	CallAddress(ctx context.Context, address string, request protocol.Message) (cluster.Answer, error)
+	rpc.Handlers
+	CallAddress(ctx context.Context, address string, request protocol.Message) (rpc.Answer, error)
 }
 
 // Gossip is who seems to be there: serf.Serf.
@@ -127,7 +127,7 @@ func New(o Options) (*Membership, error) {
 
 // Register has the node answer those that want to begin a cluster with it, or to join its own, and
 // operators that choose who votes.
-func (m *Membership) Register(h cluster.Handlers) {
+func (m *Membership) Register(h rpc.Handlers) {
 	h.Handle(protocol.FoundCluster, m.answerFounding)
 	h.Handle(protocol.JoinCluster, m.answerJoin)
 	h.Handle(protocol.UnregisterController, m.answerRemoval)

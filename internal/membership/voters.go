@@ -10,8 +10,8 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -44,7 +44,7 @@ func (m *Membership) Run(ctx context.Context) error {
 	since := make(map[protocol.UUID]time.Time)
 	var leads time.Time // since when this node leads; zero while it doesn't
 	var failed string   // the last error that was logged
-	for m.pause(ctx, pulse.In(lookEvery)) == nil {
+	for m.pause(ctx, timing.In(lookEvery)) == nil {
 		status, now := m.Quorum.Status(), time.Now()
 		if isDegraded(status, m.Self.Directory, now) {
 			m.advertiseCluster()

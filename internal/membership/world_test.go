@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -48,7 +48,7 @@ type machine struct {
 	entered Entered
 	node    *Membership // nil while it is down
 	runs    int         // starts and kills
-	handles map[protocol.Key]cluster.Handler
+	handles map[protocol.Key]rpc.Handler
 	said    strings.Builder
 	ended   chan error
 	stop    context.CancelFunc
@@ -100,7 +100,7 @@ func (w *world) add(n, expect int) *machine {
 func (m *machine) start() {
 	m.change(func() {
 		m.runs++
-		m.handles = make(map[protocol.Key]cluster.Handler)
+		m.handles = make(map[protocol.Key]rpc.Handler)
 	})
 	if err := m.disk.MkdirAll("/raft"); err != nil {
 		m.t.Fatal(err)
@@ -168,20 +168,20 @@ func (m *machine) newID() protocol.UUID {
 	return protocol.RandomUUID(m.rand)
 }
 
-func (m *machine) Handle(key protocol.Key, h cluster.Handler) { m.handles[key] = h }
+func (m *machine) Handle(key protocol.Key, h rpc.Handler) { m.handles[key] = h }
 
 // CallAddress is Plane.CallAddress.
 func (m *machine) CallAddress(ctx context.Context, address string, request protocol.Message) (
-	cluster.Answer, error,
+	rpc.Answer, error,
 ) {
 	if ctx.Err() != nil {
-		return cluster.Answer{}, ctx.Err()
+		return rpc.Answer{}, ctx.Err()
 	}
 	m.mu.Lock()
 	i := slices.IndexFunc(m.machines, func(o *machine) bool { return o.self.Address == address })
 	if i < 0 {
 		m.mu.Unlock()
-		return cluster.Answer{}, cluster.ErrUnreachable
+		return rpc.Answer{}, rpc.ErrUnreachable
 	}
 	there := m.machines[i]
 	took, arrives := m.travel(m, there)
@@ -204,9 +204,9 @@ func (m *machine) CallAddress(ctx context.Context, address string, request proto
 	}()
 	select {
 	case resp := <-answer:
-		return cluster.Answer{Message: resp}, nil
+		return rpc.Answer{Message: resp}, nil
 	case <-ctx.Done():
-		return cluster.Answer{}, protocol.ErrRequestTimedOut
+		return rpc.Answer{}, protocol.ErrRequestTimedOut
 	}
 }
 

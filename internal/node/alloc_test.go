@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -169,7 +169,7 @@ func (x *exchange) inSession() {
 // log and back, may allocate. The limits are what was measured and a little more; lower them when
 // it gets better.
 func TestAllocationsPerRequest(t *testing.T) {
-	if raceEnabled || poison.On {
+	if raceEnabled || pool.On {
 		t.Skip("the race detector allocates and empties pools, poison what they keep")
 	}
 	n, id := allocating(t)

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // assignEvery is how often this broker looks whether the metadata knows where its replicas are.
@@ -29,7 +29,7 @@ func (a assignments) keep(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pulse.In(assignEvery)):
+		case <-time.After(timing.In(assignEvery)):
 		}
 		index := n.store.Applied()
 		// A new replica has no log dir until its log is made, which takes seconds if there are thousands.

@@ -9,8 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -30,7 +30,7 @@ func (n *Node) replaceDamaged(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pulse.In(damageEvery)):
+		case <-time.After(timing.In(damageEvery)):
 		}
 		now, level := n.dirs.Counters().DamagedLogs.Load(), slog.LevelWarn
 		if now == met {

@@ -13,10 +13,10 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/travisjeffery/jocko/internal/auth"
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
 	"github.com/travisjeffery/jocko/internal/server"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -31,7 +31,7 @@ type Env struct {
 	Bind func(addr string) (server.Socket, error)
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Calls returns what the node's parts ask other nodes by, given the plane between nodes.
-	Calls func(cluster.Caller) cluster.Caller
+	Calls func(rpc.Caller) rpc.Caller
 	// Gossip opens the connection by which nodes find each other, on a host:port.
 	Gossip func(addr string) (memberlist.Transport, error)
 	Now    func() time.Time // wall clock, for record timestamps and retention only
@@ -68,10 +68,10 @@ func (e Env) withDefaults() Env {
 		e.Listen = net.Listen
 	}
 	if e.Dial == nil {
-		e.Dial = (&cluster.Dialer{LookupHost: net.LookupHost, DialIP: new(net.Dialer).DialContext}).Dial
+		e.Dial = (&rpc.Dialer{LookupHost: net.LookupHost, DialIP: new(net.Dialer).DialContext}).Dial
 	}
 	if e.Calls == nil {
-		e.Calls = func(plane cluster.Caller) cluster.Caller { return plane }
+		e.Calls = func(plane rpc.Caller) rpc.Caller { return plane }
 	}
 	if e.Now == nil {
 		e.Now = time.Now

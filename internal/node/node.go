@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/broker"
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -30,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replication"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
@@ -38,8 +38,8 @@ var Version = "dev"
 
 // plane is where the node's parts ask other nodes, and are asked.
 type plane interface {
-	cluster.Caller
-	cluster.Handlers
+	rpc.Caller
+	rpc.Handlers
 }
 
 // Node is one broker with its share of the metadata quorum.

@@ -13,13 +13,13 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/membership"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -35,7 +35,7 @@ type peers struct {
 	former  string // the cluster that the directories are of, "" if they are of none
 	unnamed bool   // no directory had a node id at the start
 	self    membership.Member
-	plane   *cluster.Plane
+	plane   *rpc.Plane
 	serf    *serf.Serf
 	member  *membership.Membership
 
@@ -91,17 +91,17 @@ func (p *peers) readSecret() ([]byte, error) {
 }
 
 // credentials are what this node shows to others, and asks them for.
-func (p *peers) credentials() (cluster.Credentials, error) {
-	files := cluster.Files{
+func (p *peers) credentials() (rpc.Credentials, error) {
+	files := rpc.Files{
 		Certificate: config.ClusterCertificateFile.In(p.n.static),
 		Key:         config.ClusterKeyFile.In(p.n.static),
 		Authorities: config.ClusterAuthoritiesFile.In(p.n.static),
 	}
 	if files.Certificate == "" {
-		return cluster.FromSecret(p.secret, p.self.Directory.String(), p.n.env.Now)
+		return rpc.FromSecret(p.secret, p.self.Directory.String(), p.n.env.Now)
 	}
 	read := func(path string) ([]byte, error) { return vfs.ReadFile(p.n.env.FS, path) }
-	return cluster.FromFiles(files, read, p.n.env.Now, p.n.env.Logger)
+	return rpc.FromFiles(files, read, p.n.env.Now, p.n.env.Logger)
 }
 
 // open makes the connection to other nodes. Nothing is answered yet.
@@ -123,13 +123,13 @@ func (p *peers) open(parts *parts, directory protocol.UUID) error {
 	if err != nil {
 		return err
 	}
-	p.plane = cluster.New(cluster.Options{
+	p.plane = rpc.New(rpc.Options{
 		Listener: p.listener, Dial: p.n.env.Dial, Credentials: credentials, Store: p.n.store,
 		Address: p.addressOfNode, Lost: p.suspect, Logger: p.n.env.Logger, Metrics: &p.n.metrics.Plane,
 	})
 	p.n.plane = struct {
-		cluster.Caller
-		cluster.Handlers
+		rpc.Caller
+		rpc.Handlers
 	}{p.n.env.Calls(p.plane), p.plane}
 	parts.add("cluster plane", nil, p.closePlane)
 	return nil
@@ -167,7 +167,7 @@ func (p *peers) probe(ctx context.Context, id metadata.BrokerID) error {
 	}
 	address := p.addressOfNode(id)
 	if address == "" {
-		return cluster.ErrUnreachable
+		return rpc.ErrUnreachable
 	}
 	return p.plane.Probe(ctx, address)
 }

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // registerTimeout bounds the first write to the metadata log.
@@ -67,7 +67,7 @@ func (p *peers) insist(ctx context.Context, step func(context.Context) error) er
 		return step(ctx)
 	}
 	logged := false
-	err := cluster.Retry(ctx, func() (again bool, err error) {
+	err := rpc.Retry(ctx, func() (again bool, err error) {
 		err = step(ctx)
 		code, _ := errors.AsType[protocol.Error](err)
 		again = code.Retriable() && code != protocol.ErrKafkaStorageError || code == protocol.ErrStaleBrokerEpoch ||

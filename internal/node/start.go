@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/broker"
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
@@ -14,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
@@ -161,7 +161,7 @@ func (n *Node) build(parts *parts) {
 	})
 	n.raft.OnLeadership(n.controller.Lead)
 	if n.peers == nil {
-		n.plane = cluster.NewLocal(n.store)
+		n.plane = rpc.NewLocal(n.store)
 	}
 	n.controller.Register(n.plane)
 	n.decisions = controller.NewClient(n.plane, n.store, n.raft.LeaderID, n.newID)

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
@@ -49,7 +49,7 @@ func (p *peers) watchLeader(ctx context.Context) error {
 			continue
 		}
 		err := p.probeLeader(ctx, leader)
-		if errors.Is(err, cluster.ErrDead) {
+		if errors.Is(err, rpc.ErrDead) {
 			p.n.raft.Gone(leader)
 			err = nil
 		}

@@ -5,7 +5,7 @@ import (
 	"math"
 	"unicode/utf8"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // Encoder builds a message: bytes of its own, cut where the ranges of Records go between them. It
@@ -27,7 +27,7 @@ const (
 	maxPooledRanges = 4096
 )
 
-var encoders = poison.NewPool(nil, (*Encoder).spoil)
+var encoders = pool.NewPool(nil, (*Encoder).spoil)
 
 // NewEncoder returns an empty Encoder.
 func NewEncoder() *Encoder { return new(Encoder) }
@@ -46,7 +46,7 @@ func (e *Encoder) Put() {
 
 // spoil overwrites what a reset Encoder has returned.
 func (e *Encoder) spoil() {
-	poison.Bytes(e.buf)
+	pool.Bytes(e.buf)
 	for i := range e.out[:cap(e.out)] {
 		e.out[:cap(e.out)][i] = Range{Bytes: e.buf[:cap(e.buf)]}
 	}

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"sync/atomic"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // Size classes of pooled frames are powers of two, from 1 KiB to 8 MiB. Larger frames are left to
@@ -16,10 +16,10 @@ const (
 
 var framePools = newFramePools()
 
-func newFramePools() (pools [maxFrameBits - minFrameBits + 1]*poison.Pool[Frame]) {
+func newFramePools() (pools [maxFrameBits - minFrameBits + 1]*pool.Pool[Frame]) {
 	for class := range pools {
 		fresh := func() *Frame { return &Frame{buf: make([]byte, 1<<(class+minFrameBits))} }
-		pools[class] = poison.NewPool(fresh, (*Frame).spoil)
+		pools[class] = pool.NewPool(fresh, (*Frame).spoil)
 	}
 	return pools
 }
@@ -84,7 +84,7 @@ func (f *Frame) Release() {
 	}
 }
 
-func (f *Frame) spoil() { poison.Bytes(f.buf) }
+func (f *Frame) spoil() { pool.Bytes(f.buf) }
 
 // Cache is Retain for the one cache that may keep frames, which calls it under its lock. first
 // reports whether it holds the frame only from now on: then Cap bytes are the cache's.

@@ -7,7 +7,7 @@ import (
 	hraft "github.com/hashicorp/raft"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // A follower notices by itself that its leader is silent, but only looks at random moments: after one
@@ -38,7 +38,7 @@ func (n *Node) lead(inst *instance) time.Duration {
 			t.set(r, t.leading())
 		}
 		lookNow(r)
-		return pulse.In(t.Beat)
+		return timing.In(t.Beat)
 	case hraft.Follower:
 		return min(n.followLeader(inst), t.Heartbeat/2)
 	}

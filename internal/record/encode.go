@@ -4,7 +4,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // An encoder compresses what is written to it into a sink, until Close. It is pooled.
@@ -44,7 +44,7 @@ type sink struct {
 // A sink that grew over keptSink isn't kept.
 const keptSink = 1 << 20
 
-var sinks = poison.NewPool(nil, (*sink).spoil)
+var sinks = pool.NewPool(nil, (*sink).spoil)
 
 // newSink begins a batch with a copy of b's header, to become at most limit bytes (0: any size).
 func newSink(b Batch, limit int) *sink {
@@ -84,4 +84,4 @@ func (s *sink) release() {
 	sinks.Put(s)
 }
 
-func (s *sink) spoil() { poison.Bytes(s.b) }
+func (s *sink) spoil() { pool.Bytes(s.b) }

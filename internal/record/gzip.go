@@ -5,7 +5,7 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 type gzipDecoder struct {
@@ -13,7 +13,7 @@ type gzipDecoder struct {
 	gzip.Reader
 }
 
-var gzipDecoders = poison.NewPool[gzipDecoder](nil, libraryOwned)
+var gzipDecoders = pool.NewPool[gzipDecoder](nil, libraryOwned)
 
 // libraryOwned spoils nothing: the buffers of a codec's library can't be reached. What it decodes
 // or encodes is copied into a stream or a sink, and these are spoiled.
@@ -34,13 +34,13 @@ func (d *gzipDecoder) release() {
 // gzipEncoder is pooled by its level.
 type gzipEncoder struct {
 	*gzip.Writer
-	pool *poison.Pool[gzipEncoder]
+	pool *pool.Pool[gzipEncoder]
 }
 
 // gzipEncoders holds the levels -1 (the codec's default) to 9.
-var gzipEncoders = func() (pools [gzip.BestCompression + 2]*poison.Pool[gzipEncoder]) {
+var gzipEncoders = func() (pools [gzip.BestCompression + 2]*pool.Pool[gzipEncoder]) {
 	for i := range pools {
-		pools[i] = poison.NewPool(func() *gzipEncoder {
+		pools[i] = pool.NewPool(func() *gzipEncoder {
 			return makeGzipEncoder(i - 1)
 		}, libraryOwned)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pierrec/lz4/v4"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // An LZ4 frame, little-endian:
@@ -57,7 +57,7 @@ type lz4Decoder struct {
 	sum         xxh32 // of the content
 }
 
-var lz4Decoders = poison.NewPool(nil, func(d *lz4Decoder) { *d = lz4Decoder{} })
+var lz4Decoders = pool.NewPool(nil, func(d *lz4Decoder) { *d = lz4Decoder{} })
 
 func (d *lz4Decoder) reset(src []byte, most int64) error {
 	*d = lz4Decoder{most: most}
@@ -248,7 +248,7 @@ type lz4Encoder struct {
 	block []byte
 }
 
-var lz4Encoders = poison.NewPool(func() *lz4Encoder {
+var lz4Encoders = pool.NewPool(func() *lz4Encoder {
 	return &lz4Encoder{plain: make([]byte, 0, lz4BlockSize), block: make([]byte, 4+lz4BlockSize)}
 }, (*lz4Encoder).spoil)
 
@@ -335,6 +335,6 @@ func (e *lz4Encoder) release() {
 }
 
 func (e *lz4Encoder) spoil() {
-	poison.Bytes(e.plain)
-	poison.Bytes(e.block)
+	pool.Bytes(e.plain)
+	pool.Bytes(e.block)
 }

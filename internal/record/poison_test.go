@@ -6,7 +6,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // TestClosedReadersRecordsArePoisoned: a record that is used after Close can't look right.
@@ -20,7 +20,7 @@ func TestClosedReadersRecordsArePoisoned(t *testing.T) {
 		}
 		value := r.Record().Value
 		r.Close()
-		if !bytes.Equal(value, bytes.Repeat([]byte{poison.Byte}, len("value"))) {
+		if !bytes.Equal(value, bytes.Repeat([]byte{pool.Byte}, len("value"))) {
 			t.Errorf("%s: after Close the value is %q", c, value)
 		}
 	}
@@ -48,7 +48,7 @@ func TestReleasedMemoryIsPoisoned(t *testing.T) {
 		enc.release()
 		out.release()
 		for i, p := range held {
-			if !bytes.Equal(p, bytes.Repeat([]byte{poison.Byte}, len(p))) {
+			if !bytes.Equal(p, bytes.Repeat([]byte{pool.Byte}, len(p))) {
 				t.Errorf("%s: buffer %d still holds %q", c, i, p[:min(len(p), 100)])
 			}
 		}

@@ -3,7 +3,7 @@ package record
 import (
 	"iter"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // Record is a view of one record. Key, Value and headers alias the reader's window: they are valid
@@ -71,7 +71,7 @@ type Reader struct {
 	err        error
 }
 
-var readers = poison.NewPool(nil, func(r *Reader) { poison.Fields(&r.rec) })
+var readers = pool.NewPool(nil, func(r *Reader) { pool.Fields(&r.rec) })
 
 // Read begins reading the records of b. Errors, of kind InvalidRecord, TooLarge or Undecodable,
 // come from Err.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // Snappy comes in two framings. franz-go and librdkafka send one raw block. Java and Python send
@@ -31,7 +31,7 @@ type snappyDecoder struct {
 	most   int64
 }
 
-var snappyDecoders = poison.NewPool(nil, func(d *snappyDecoder) { *d = snappyDecoder{} })
+var snappyDecoders = pool.NewPool(nil, func(d *snappyDecoder) { *d = snappyDecoder{} })
 
 func (d *snappyDecoder) reset(src []byte, most int64) error {
 	d.src, d.most = src, most
@@ -146,7 +146,7 @@ type snappyEncoder struct {
 	block []byte
 }
 
-var snappyEncoders = poison.NewPool(func() *snappyEncoder {
+var snappyEncoders = pool.NewPool(func() *snappyEncoder {
 	return &snappyEncoder{
 		plain: make([]byte, 0, xerialBlockSize),
 		block: make([]byte, 4+s2.MaxEncodedLen(xerialBlockSize)),
@@ -198,6 +198,6 @@ func (e *snappyEncoder) release() {
 }
 
 func (e *snappyEncoder) spoil() {
-	poison.Bytes(e.plain)
-	poison.Bytes(e.block)
+	pool.Bytes(e.plain)
+	pool.Bytes(e.block)
 }

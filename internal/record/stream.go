@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 // A decoder turns one compressed payload into a stream. It is pooled and reads src without copying
@@ -76,7 +76,7 @@ const (
 	maxEmptyReads = 100
 )
 
-var streams = poison.NewPool(nil, (*stream).spoil)
+var streams = pool.NewPool(nil, (*stream).spoil)
 
 func newStream() *stream { return streams.Get() }
 
@@ -125,7 +125,7 @@ func (s *stream) release() {
 	streams.Put(s)
 }
 
-func (s *stream) spoil() { poison.Bytes(s.own) }
+func (s *stream) spoil() { pool.Bytes(s.own) }
 
 // unread is what the window holds.
 func (s *stream) unread() []byte { return s.window[s.r:s.w] }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 )
 
 var (
@@ -48,7 +48,7 @@ type zstdWindow struct {
 	descriptor byte
 }
 
-var zstdDecoders = poison.NewPool(func() *zstdDecoder {
+var zstdDecoders = pool.NewPool(func() *zstdDecoder {
 	d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 		zstd.WithDecoderMaxWindow(zstdMaxWindow), zstd.WithDecoderMaxMemory(zstdMaxWindow))
 	if err != nil {
@@ -200,12 +200,12 @@ func (d *zstdDecoder) release() {
 // zstdEncoder is pooled by the library's level; it has four.
 type zstdEncoder struct {
 	*zstd.Encoder
-	pool *poison.Pool[zstdEncoder]
+	pool *pool.Pool[zstdEncoder]
 }
 
-var zstdEncoders = func() (pools [zstd.SpeedBestCompression + 1]*poison.Pool[zstdEncoder]) {
+var zstdEncoders = func() (pools [zstd.SpeedBestCompression + 1]*pool.Pool[zstdEncoder]) {
 	for speed := range pools {
-		pools[speed] = poison.NewPool(func() *zstdEncoder {
+		pools[speed] = pool.NewPool(func() *zstdEncoder {
 			return makeZstdEncoder(zstd.EncoderLevel(speed))
 		}, libraryOwned)
 	}

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // wait is one append's wait to be committed in the epoch of its leader. It is registered with the

@@ -4,10 +4,10 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // Feed is a partition as its followers see it, and who of them is in sync. It is a value: Feed{p}.

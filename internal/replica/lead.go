@@ -3,8 +3,8 @@ package replica
 import (
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // leader is the role of the replica that clients write to and read from. Guarded by Partition.mu.

@@ -3,9 +3,9 @@ package replica
 import (
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // Near is where a consumer is.

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // TestNearerReplicas: broker 1 leads from rack a; 2 and 3 are in b, 4 in c, 5 in d, where it is fenced,

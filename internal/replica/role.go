@@ -1,9 +1,9 @@
 package replica
 
 import (
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // A role is what this replica does for its partition in one leader epoch: *leader, *follower or

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite what the scripts expect")

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 

@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // firstPause is the rest after the first error; it grows to Limits.Backoff.
@@ -282,7 +282,7 @@ func readPosition(r localReplica) position {
 
 // call sends a fetch.
 func (f *fetcher) call(ctx context.Context, m *protocol.FetchRequest) *call {
-	ctx, cancel := cluster.WithProgressTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+patience)
+	ctx, cancel := rpc.WithProgressTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+patience)
 	c := &call{session: f.session, cancel: cancel, done: make(chan struct{})}
 	f.tasks.Go(func() {
 		defer close(c.done)

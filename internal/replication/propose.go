@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
-	"github.com/travisjeffery/jocko/internal/isr"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -55,7 +55,7 @@ func (p *proposer) take() map[*replica.Partition]bool {
 
 // propose asks the controller for other ISRs until ctx ends.
 func (r *Replication) propose(ctx context.Context, replicas *replica.Replicas, pr *proposer) {
-	tick := time.NewTimer(pulse.In(lookEvery))
+	tick := time.NewTimer(timing.In(lookEvery))
 	defer tick.Stop()
 	for {
 		var changes []replica.Change
@@ -72,7 +72,7 @@ func (r *Replication) propose(ctx context.Context, replicas *replica.Replicas, p
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			tick.Reset(pulse.In(lookEvery))
+			tick.Reset(timing.In(lookEvery))
 			replicas.All(look)
 		case <-pr.soon:
 			for p := range pr.take() {
@@ -181,7 +181,7 @@ func outcomeIn(resp *protocol.AlterPartitionResponse, at int) isr.Outcome {
 
 // outcomeOf is what an error says of a proposal.
 func outcomeOf(err error) isr.Outcome {
-	if errors.Is(err, cluster.ErrUnreachable) {
+	if errors.Is(err, rpc.ErrUnreachable) {
 		return isr.Refused
 	}
 	return isr.OutcomeOf(err)

@@ -31,23 +31,23 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/pulse"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Options are what New needs.
 type Options struct {
 	Store *metadata.Store
 	// Nodes asks leaders for records.
-	Nodes cluster.Caller
+	Nodes rpc.Caller
 	// Epoch is the epoch in which this broker is registered.
 	Epoch func() int64
 	// AlterPartition proposes ISRs to the active controller, once. After an error other than
-	// cluster.ErrUnreachable nobody knows what became of them.
+	// rpc.ErrUnreachable nobody knows what became of them.
 	AlterPartition func(context.Context, *protocol.AlterPartitionRequest) (
 		*protocol.AlterPartitionResponse, error)
 	Limits Limits
@@ -88,7 +88,7 @@ func New(o Options) *Replication {
 }
 
 // Register has this broker answer its followers, and the controller that looks for a leader.
-func (r *Replication) Register(h cluster.Handlers) {
+func (r *Replication) Register(h rpc.Handlers) {
 	h.Handle(protocol.Fetch, func(ctx context.Context, from metadata.BrokerID,
 		m protocol.Message,
 	) (protocol.Message, error) {
@@ -123,7 +123,7 @@ func (r *Replication) probe(ctx context.Context, replicas *replica.Replicas) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pulse.In(probeInterval)):
+		case <-time.After(timing.In(probeInterval)):
 			replicas.ProbeFollowers()
 		}
 	}

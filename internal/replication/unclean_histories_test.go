@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
-	"github.com/travisjeffery/jocko/internal/sim/replay"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/sim/replay"
 )
 
 // TestUncleanHistories plays histories in which any replica may be elected, and records are deleted. An unclean election

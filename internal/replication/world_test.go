@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -22,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -31,7 +31,7 @@ type world struct {
 	*testing.T
 	active   *controller.Controller
 	store    *metadata.Store // the controller's
-	handlers map[protocol.Key]cluster.Handler
+	handlers map[protocol.Key]rpc.Handler
 
 	mu      sync.Mutex
 	rnd     *rand.Rand
@@ -56,7 +56,7 @@ type broker struct {
 	client   *controller.Client
 	session  *controller.Session
 	replicas *replica.Replicas
-	handlers map[protocol.Key]cluster.Handler
+	handlers map[protocol.Key]rpc.Handler
 	stop     context.CancelFunc
 	base     context.Context
 
@@ -85,7 +85,7 @@ var unread = metrics.New(metrics.Options{
 func newWorld(t *testing.T, seed uint64) *world {
 	w := &world{
 		T: t, rnd: rand.New(rand.NewPCG(seed, 1)), store: metadata.NewStore(),
-		handlers: make(map[protocol.Key]cluster.Handler), grown: make(chan struct{}),
+		handlers: make(map[protocol.Key]rpc.Handler), grown: make(chan struct{}),
 		brokers: make(map[metadata.BrokerID]*broker), logger: slog.New(slog.DiscardHandler),
 		trace: io.Discard, stirred: make(chan struct{}), events: make(chan struct{}, 1),
 	}
@@ -109,9 +109,9 @@ func newWorld(t *testing.T, seed uint64) *world {
 
 func brokerConfig(*metadata.Image) *config.Broker { return config.NewBroker(nil) }
 
-type handlers map[protocol.Key]cluster.Handler
+type handlers map[protocol.Key]rpc.Handler
 
-func (h handlers) Handle(key protocol.Key, f cluster.Handler) { h[key] = f }
+func (h handlers) Handle(key protocol.Key, f rpc.Handler) { h[key] = f }
 
 func (w *world) newID() (id protocol.UUID) {
 	w.mu.Lock()
@@ -159,7 +159,7 @@ func (w *world) probe(ctx context.Context, id metadata.BrokerID) error {
 	w.mu.Unlock()
 	switch {
 	case dead:
-		return cluster.ErrDead
+		return rpc.ErrDead
 	case cut != nil:
 		<-ctx.Done()
 		return ctx.Err()
@@ -172,7 +172,7 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	w.Helper()
 	b := &broker{
 		world: w, id: id, fs: fs, store: metadata.NewStore(),
-		handlers: make(map[protocol.Key]cluster.Handler),
+		handlers: make(map[protocol.Key]rpc.Handler),
 	}
 	b.store.SetSelf(id)
 	b.images.last = metadata.Empty()
@@ -302,8 +302,8 @@ func (b *broker) learn() {
 	}
 }
 
-// Call implements cluster.Caller. The controller is node 0. What gets lost may have been carried out.
-func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (cluster.Answer,
+// Call implements rpc.Caller. The controller is node 0. What gets lost may have been carried out.
+func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Answer,
 	error,
 ) {
 	defer signal(b.events)
@@ -321,7 +321,7 @@ func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Mess
 		dead := other == nil || other.dead
 		b.mu.Unlock()
 		if dead {
-			return cluster.Answer{}, cluster.ErrUnreachable
+			return rpc.Answer{}, rpc.ErrUnreachable
 		}
 		handle, store = other.handlers[m.Key()], other.store
 	}
@@ -335,7 +335,7 @@ func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Mess
 	if !b.pass(ctx, b, to) || lose == 1 {
 		return b.lost(ctx)
 	}
-	return cluster.Answer{Message: resp, Applied: store.Applied()}, err
+	return rpc.Answer{Message: resp, Applied: store.Applied()}, err
 }
 
 // wired is a response as it comes by a connection.
@@ -351,11 +351,11 @@ func (w *world) wired(m protocol.Message) (protocol.Message, error) {
 	return out, out.Decode(protocol.NewDecoder(b), m.Key().MaxVersion())
 }
 
-func (b *broker) lost(ctx context.Context) (cluster.Answer, error) {
+func (b *broker) lost(ctx context.Context) (rpc.Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // as a connection that is silent
 	defer cancel()
 	<-ctx.Done()
-	return cluster.Answer{}, protocol.ErrRequestTimedOut
+	return rpc.Answer{}, protocol.ErrRequestTimedOut
 }
 
 // pass takes the time of a message and reports whether it gets through.

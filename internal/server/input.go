@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -26,7 +26,7 @@ const (
 )
 
 // scratch buffers are lent to connections while bytes lie unread in them.
-var scratchPool = poison.NewPool(nil, func(b *[scratchSize]byte) { poison.Bytes(b[:]) })
+var scratchPool = pool.NewPool(nil, func(b *[scratchSize]byte) { pool.Bytes(b[:]) })
 
 // frameError is a length that no request can have.
 type frameError struct{ size, limit int32 }

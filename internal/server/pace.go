@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/pulse"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // clock is a coarse clock that costs an atomic load: the sweep sets it.
@@ -100,12 +100,12 @@ func (l *Limits) sweepInterval() time.Duration {
 // takes the place of a deadline for each read and write, which would cost every request two changes
 // of a timer.
 func (s *Server) sweep(ctx context.Context) {
-	t := time.NewTimer(pulse.In(s.limits.sweepInterval()))
+	t := time.NewTimer(timing.In(s.limits.sweepInterval()))
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
-			t.Reset(pulse.In(s.limits.sweepInterval()))
+			t.Reset(timing.In(s.limits.sweepInterval()))
 		case <-ctx.Done():
 			return
 		}

@@ -6,7 +6,7 @@ import (
 	"io"
 	"math"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -57,7 +57,7 @@ func readFull(r *protocol.Range, p []byte, off int64) error {
 	return err
 }
 
-var copyPool = poison.NewPool(nil, func(b *[copySize]byte) { poison.Bytes(b[:]) })
+var copyPool = pool.NewPool(nil, func(b *[copySize]byte) { pool.Bytes(b[:]) })
 
 // copier writes ranges to a connection that takes only bytes: TLS, in memory, or a socket of a
 // system without a better way. It gathers them, so that a response is few writes.

@@ -5,7 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/travisjeffery/jocko/internal/poison"
+	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -43,7 +43,7 @@ type sender struct {
 	onFile func(fd uintptr) bool
 }
 
-var senders = poison.NewPool(func() *sender {
+var senders = pool.NewPool(func() *sender {
 	s := new(sender)
 	s.onVec, s.onFile = s.sendVec, s.sendFile
 	return s

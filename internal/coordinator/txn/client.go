@@ -5,21 +5,21 @@ import (
 	"errors"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // Client asks transaction coordinators, wherever they are: for brokers that append what belongs to
 // a transaction (KIP-890).
 type Client struct {
 	store *metadata.Store
-	nodes cluster.Caller
+	nodes rpc.Caller
 }
 
 // NewClient returns a Client.
-func NewClient(store *metadata.Store, nodes cluster.Caller) *Client {
+func NewClient(store *metadata.Store, nodes rpc.Caller) *Client {
 	return &Client{store: store, nodes: nodes}
 }
 

@@ -5,19 +5,19 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // MarkerClient writes markers at the brokers that lead their partitions.
 type MarkerClient struct {
 	store *metadata.Store
-	nodes cluster.Caller
+	nodes rpc.Caller
 }
 
 // NewMarkerClient returns a MarkerClient, whose Write is what Options.WriteMarkers asks for.
-func NewMarkerClient(store *metadata.Store, nodes cluster.Caller) *MarkerClient {
+func NewMarkerClient(store *metadata.Store, nodes rpc.Caller) *MarkerClient {
 	return &MarkerClient{store: store, nodes: nodes}
 }
 

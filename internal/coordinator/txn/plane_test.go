@@ -10,10 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/cluster"
 	"github.com/travisjeffery/jocko/internal/coordinator/coordtest"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // nodes are the nodes 1 and 2 behind a plane, seen from node 1. Each is what its handler is; one
@@ -54,17 +54,17 @@ func (n *nodes) apply(t *testing.T, records ...metadata.Record) {
 }
 
 func (n *nodes) Call(_ context.Context, to metadata.BrokerID, m protocol.Message) (
-	cluster.Answer, error,
+	rpc.Answer, error,
 ) {
 	n.mu.Lock()
 	h := n.is[to]
 	n.asked = append(n.asked, fmt.Sprintf("%d %s", to, partitionsOf(m)))
 	n.mu.Unlock()
 	if h == nil {
-		return cluster.Answer{}, cluster.ErrUnreachable
+		return rpc.Answer{}, rpc.ErrUnreachable
 	}
 	resp, err := h(m)
-	return cluster.Answer{Message: resp}, err
+	return rpc.Answer{Message: resp}, err
 }
 
 // partitionsOf names the partitions of a request.
@@ -179,7 +179,7 @@ func adding(codes ...protocol.Error) func(protocol.Message) (protocol.Message, e
 	return func(m protocol.Message) (protocol.Message, error) {
 		var code protocol.Error
 		if code, codes = codes[0], codes[1:]; code == protocol.ErrNetworkException {
-			return nil, cluster.ErrUnreachable
+			return nil, rpc.ErrUnreachable
 		}
 		t := m.(*protocol.AddPartitionsToTxnRequest).Transactions[0]
 		result := protocol.AddPartitionsToTxnResponseAddPartitionsToTxnResult{}

@@ -1,0 +1,72 @@
+package lint_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+)
+
+var (
+	logMethods = []string{"Debug", "Info", "Warn", "Error"}
+	// A message is a sentence in lower case, without a full stop and without anything to fill in.
+	logMessage = regexp.MustCompile(`^[a-z][^%\n]*[^.!?:%\s]$`)
+	logKey     = regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
+)
+
+// TestLogLines: every event of the log is a sentence that is always the same, with fields by names
+// that are the same everywhere: an error is "error".
+func TestLogLines(t *testing.T) {
+	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
+		ast.Inspect(f, func(n ast.Node) bool {
+			call, ok := n.(*ast.CallExpr)
+			if !ok {
+				return true
+			}
+			method, ok := call.Fun.(*ast.SelectorExpr)
+			if !ok || !slices.Contains(logMethods, method.Sel.Name) || len(call.Args) == 0 {
+				return true
+			}
+			message, ok := literal(call.Args[0])
+			if !ok {
+				return true // a method of another kind, such as that of an error
+			}
+			if !logMessage.MatchString(message) {
+				t.Errorf("%s: log message %q isn't a lower-case sentence", path, message)
+			}
+			checkLogFields(t, path, message, call)
+			return true
+		})
+	})
+}
+
+func checkLogFields(t *testing.T, path, message string, call *ast.CallExpr) {
+	t.Helper()
+	fields := call.Args[1:]
+	if call.Ellipsis != token.NoPos {
+		return // they were put together before
+	}
+	if len(fields)%2 != 0 {
+		t.Errorf("%s: %q has a field without a value", path, message)
+		return
+	}
+	for i := 0; i < len(fields); i += 2 {
+		key, ok := literal(fields[i])
+		if ok && (!logKey.MatchString(key) || key == "err") {
+			t.Errorf("%s: %q has a field %q", path, message, key)
+		}
+	}
+}
+
+// literal returns the value of a string constant that is written where it is used.
+func literal(x ast.Expr) (string, bool) {
+	lit, ok := x.(*ast.BasicLit)
+	if !ok || lit.Kind != token.STRING {
+		return "", false
+	}
+	s, err := strconv.Unquote(lit.Value)
+	return s, err == nil
+}

@@ -1,0 +1,104 @@
+package rpc_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// loopback starts planes at real sockets that know each other: nodes 0 to n-1.
+func loopback(tb testing.TB, n int) []*rpc.Plane {
+	tb.Helper()
+	secret, err := rpc.FromSecret([]byte("secret"), "n", time.Now)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	planes := make([]*rpc.Plane, n)
+	for i := range planes {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			tb.Fatal(err)
+		}
+		store := metadata.NewStore()
+		store.SetSelf(metadata.BrokerID(i))
+		planes[i] = rpc.New(rpc.Options{
+			Listener: l, Dial: new(net.Dialer).DialContext, Credentials: secret, Store: store,
+			Address: func(id metadata.BrokerID) string { return planes[id].Addr().String() },
+			Logger:  slog.New(slog.DiscardHandler), Metrics: new(metrics.Plane),
+		})
+		planes[i].Handle(protocol.Heartbeat, echo)
+	}
+	for _, p := range planes {
+		ctx, cancel := context.WithCancel(context.Background())
+		ended := make(chan error, 1)
+		go func() { ended <- p.Run(ctx) }()
+		tb.Cleanup(func() {
+			cancel()
+			if err := <-ended; err != nil {
+				tb.Error(err)
+			}
+		})
+	}
+	return planes
+}
+
+func BenchmarkCall(b *testing.B) {
+	planes := loopback(b, 2)
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, err := planes[0].Call(b.Context(), 1, beat(1)); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
+
+// BenchmarkRecords moves records as a follower fetches them.
+func BenchmarkRecords(b *testing.B) {
+	for _, size := range []int{16 << 10, 128 << 10, 1 << 20} {
+		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
+			planes := loopback(b, 2)
+			records := make([]byte, size)
+			planes[1].Handle(protocol.Fetch, func(context.Context, metadata.BrokerID, protocol.Message,
+			) (protocol.Message, error) {
+				resp := protocol.NewFetchResponse()
+				resp.Responses = []protocol.FetchResponseFetchableTopicResponse{{
+					Partitions: []protocol.FetchResponsePartitionData{{
+						Records: protocol.Records{{Bytes: records, Len: int64(size)}},
+					}},
+				}}
+				return resp, nil
+			})
+			b.SetBytes(int64(size))
+			var before, after syscall.Rusage
+			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
+			for b.Loop() {
+				answer, err := planes[0].Call(b.Context(), 1, protocol.NewFetchRequest())
+				if err != nil {
+					b.Fatal(err)
+				}
+				answer.Frame.Release()
+			}
+			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
+			spent := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
+			b.ReportMetric(float64(spent)/float64(size)/float64(b.N), "cpu-s/GB")
+		})
+	}
+}
+
+func BenchmarkHandshake(b *testing.B) {
+	planes := loopback(b, 2)
+	for b.Loop() {
+		if err := planes[0].Probe(b.Context(), planes[1].Addr().String()); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,434 @@
+package rpc_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// TestVersions: two releases speak the newest version that both have, and what the older one lacks
+// is refused without being sent.
+func TestVersions(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		got := make(chan protocol.Message, 1)
+		ps.handlers[protocol.SyncGroup] = func(_ context.Context, _ metadata.BrokerID,
+			m protocol.Message,
+		) (protocol.Message, error) {
+			got <- m
+			return &protocol.SyncGroupResponse{}, nil
+		}
+		ps.older = map[protocol.Key]int16{protocol.SyncGroup: 4}
+		ps.start(1, "secret")
+		ps.older, ps.handlers = nil, map[protocol.Key]rpc.Handler{
+			protocol.SyncGroup: ps.handlers[protocol.SyncGroup], protocol.JoinGroup: echo,
+		}
+		two := ps.start(2, "secret")
+		kind := "consumer"
+		req := &protocol.SyncGroupRequest{GroupId: "g", ProtocolType: &kind} // since version 5
+		if _, err := two.Call(t.Context(), 1, req); err != nil {
+			t.Fatal(err)
+		}
+		if m := (<-got).(*protocol.SyncGroupRequest); m.GroupId != "g" || m.ProtocolType != nil {
+			t.Errorf("the older node got %+v", m)
+		}
+		_, err := two.Call(t.Context(), 1, &protocol.JoinGroupRequest{})
+		if !errors.Is(err, protocol.ErrUnsupportedVersion) || rpc.Moved(err) {
+			t.Errorf("what the older node lacks: %v", err)
+		}
+	})
+}
+
+// gate is a handler that answers when it is told to.
+type gate struct {
+	begun  chan struct{}
+	open   chan struct{}
+	gaveUp chan time.Time // when a context ended before that
+}
+
+func newGate() *gate {
+	return &gate{
+		begun: make(chan struct{}, 1000), open: make(chan struct{}),
+		gaveUp: make(chan time.Time, 1000),
+	}
+}
+
+func (g *gate) handle(ctx context.Context, _ metadata.BrokerID, _ protocol.Message) (
+	protocol.Message, error,
+) {
+	g.begun <- struct{}{}
+	select {
+	case <-g.open:
+		return &protocol.JoinGroupResponse{}, nil
+	case <-ctx.Done():
+		g.gaveUp <- time.Now()
+		return nil, context.Cause(ctx)
+	}
+}
+
+// TestSlowCalls don't hold up quick ones. Above the limit ordinary ones wait, and heartbeats don't.
+func TestSlowCalls(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		ps.handlers[protocol.BrokerHeartbeat] = func(context.Context, metadata.BrokerID,
+			protocol.Message,
+		) (protocol.Message, error) {
+			return &protocol.BrokerHeartbeatResponse{}, nil
+		}
+		limit := func(opt *rpc.Options) { opt.Limits.Requests = 10 }
+		one, _ := ps.start(1, "secret", limit), ps.start(2, "secret", limit)
+		var calls sync.WaitGroup
+		call := func() {
+			calls.Go(func() {
+				if _, err := one.Call(t.Context(), 2, &protocol.JoinGroupRequest{}); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		for range 9 {
+			call()
+		}
+		synctest.Wait()
+		if err := callable(t, one, 2, 1); err != nil {
+			t.Error(err)
+		}
+		call()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := one.Call(ctx, 2, beat(1)); !errors.Is(err, rpc.ErrUnreachable) {
+			t.Errorf("above the limit: %v", err)
+		}
+		if _, err := one.Call(t.Context(), 2, &protocol.BrokerHeartbeatRequest{}); err != nil {
+			t.Errorf("a heartbeat above the limit: %v", err)
+		}
+		if n := one.stats.InFlight.Load(); n != 10 {
+			t.Errorf("%d calls in flight", n)
+		}
+		close(slow.open)
+		calls.Wait()
+		if err := callable(t, one, 2, 1); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestDeadlines: a caller waits no longer than it said, and the handler's context ends then.
+func TestDeadlines(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		one, _ := ps.start(1, "secret"), ps.start(2, "secret")
+		for _, to := range []metadata.BrokerID{2, 1} {
+			for timeout, want := range map[time.Duration]time.Duration{
+				time.Second: time.Second, time.Hour: time.Minute,
+			} {
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
+				begin := time.Now()
+				_, err := one.Call(ctx, to, &protocol.JoinGroupRequest{})
+				cancel()
+				if took := time.Since(begin); took != want ||
+					!errors.Is(err, protocol.ErrRequestTimedOut) {
+					t.Errorf("node %d, timeout %v: %v after %v", to, timeout, err, took)
+				}
+				if took := (<-slow.gaveUp).Sub(begin); took != want {
+					t.Errorf("node %d, timeout %v: its handler ended after %v", to, timeout, took)
+				}
+			}
+		}
+	})
+}
+
+func echoNothing(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
+	return &protocol.SyncGroupResponse{}, nil
+}
+
+// TestCallsThatWereNotSent can be sent again, and leave their place to others.
+func TestCallsThatWereNotSent(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		ps.handlers[protocol.SyncGroup] = echoNothing
+		one := ps.start(1, "secret", func(opt *rpc.Options) { opt.Limits.Requests = 2 })
+		ps.start(2, "secret")
+		if err := callable(t, one, 2, 1); err != nil {
+			t.Fatal(err)
+		}
+		ps.net.Cut(ip(1), ip(2))
+		large := make(chan error, 1)
+		go func() { // fills the connection
+			_, err := one.Call(t.Context(), 2, &protocol.SyncGroupRequest{
+				Assignments: []protocol.SyncGroupRequestAssignment{{Assignment: make([]byte, 1<<20)}},
+			})
+			large <- err
+		}()
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := one.Call(ctx, 2, beat(1)); !errors.Is(err, rpc.ErrUnreachable) {
+			t.Errorf("behind it: %v", err)
+		}
+		ps.net.Heal(ip(1), ip(2))
+		if err := <-large; err != nil {
+			t.Error(err)
+		}
+		for range 2 {
+			go one.Call(t.Context(), 2, &protocol.JoinGroupRequest{})
+		}
+		synctest.Wait()
+		if n := len(slow.begun); n != 2 {
+			t.Errorf("%d calls at a time afterwards, want 2", n)
+		}
+		close(slow.open)
+	})
+}
+
+// TestABrokenConnection: nobody knows the outcome of what was sent. What comes later finds another
+// connection, and says at once when there is none.
+func TestABrokenConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		one, two := ps.start(1, "secret"), ps.start(2, "secret")
+		failed := make(chan error, 1)
+		go func() {
+			_, err := one.Call(t.Context(), 2, &protocol.JoinGroupRequest{})
+			failed <- err
+		}()
+		<-slow.begun
+		two.host.Kill()
+		err := <-failed
+		if !errors.Is(err, protocol.ErrRequestTimedOut) || rpc.Moved(err) {
+			t.Errorf("in flight: %v", err)
+		}
+		if id := <-one.lost; id != 2 {
+			t.Errorf("node %d was lost", id)
+		}
+		begin := time.Now()
+		for range 100 {
+			if err := callable(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
+				t.Errorf("to a dead node: %v", err)
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+		if took := time.Since(begin); took != time.Second {
+			t.Errorf("100 calls to a dead node took %v", took)
+		}
+		if n := len(one.lost); n < 3 || n > 8 {
+			t.Errorf("%d attempts to connect within a second", n)
+		}
+		if one.stats.Unanswered.Load() != 1 || one.stats.Unreachable.Load() != 100 {
+			t.Error("counted otherwise")
+		}
+		two.stopDead()
+		ps.start(2, "secret")
+		time.Sleep(time.Second)
+		if err := callable(t, one, 2, 1); err != nil {
+			t.Errorf("to its next process: %v", err)
+		}
+	})
+}
+
+// TestLostHearsOfCallers: a node that this one never called is lost when its connection ends.
+func TestLostHearsOfCallers(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		one, two := ps.start(1, "secret"), ps.start(2, "secret")
+		if err := callable(t, two, 1, 1); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Hour)
+		if len(one.lost) > 0 {
+			t.Error("an idle connection was closed")
+		}
+		two.stop()
+		if id := <-one.lost; id != 2 {
+			t.Errorf("node %d was lost", id)
+		}
+		if len(two.lost) > 0 {
+			t.Error("a node that stops lost others")
+		}
+	})
+}
+
+// TestACut: calls end in time, the connection is given up, and the node is reached when the cut is
+// healed.
+func TestACut(t *testing.T) {
+	for _, way := range [][2]string{{ip(1), ip(2)}, {ip(2), ip(1)}} {
+		t.Run(way[0]+" to "+way[1], func(t *testing.T) {
+			inBubble(t, func(t *testing.T, ps *planes) {
+				one, _ := ps.start(1, "secret"), ps.start(2, "secret")
+				if err := callable(t, one, 2, 1); err != nil {
+					t.Fatal(err)
+				}
+				ps.net.Cut(way[0], way[1])
+				call := func(timeout time.Duration) (time.Duration, error) {
+					ctx, cancel := context.WithTimeout(t.Context(), timeout)
+					defer cancel()
+					begin := time.Now()
+					_, err := one.Call(ctx, 2, beat(1))
+					return time.Since(begin), err
+				}
+				took, err := call(time.Second)
+				if took != time.Second || !errors.Is(err, protocol.ErrRequestTimedOut) {
+					t.Errorf("%v after %v", err, took)
+				}
+				took, err = call(time.Minute)
+				if took > 7*time.Second || !errors.Is(err, protocol.ErrRequestTimedOut) {
+					t.Errorf("%v after %v", err, took)
+				}
+				if id := <-one.lost; id != 2 {
+					t.Errorf("node %d was lost", id)
+				}
+				took, err = call(time.Minute) // the first attempt to connect
+				if took > 5*time.Second || !errors.Is(err, rpc.ErrUnreachable) {
+					t.Errorf("%v after %v", err, took)
+				}
+				time.Sleep(time.Second)
+				took, err = call(time.Minute) // the next ones
+				if took > time.Second || !errors.Is(err, rpc.ErrUnreachable) {
+					t.Errorf("%v after %v", err, took)
+				}
+				ps.net.Heal(way[0], way[1])
+				if _, err = call(time.Minute); err != nil {
+					t.Errorf("healed: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// TestANodeMoves: it is found at its new address, the old connection ends when its calls have, and
+// a node that has another's address answers nothing in its place.
+func TestANodeMoves(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		one, two, _ := ps.start(1, "secret"), ps.start(2, "secret"), ps.start(3, "secret")
+		answered := make(chan error, 1)
+		go func() {
+			_, err := one.Call(t.Context(), 2, &protocol.JoinGroupRequest{})
+			answered <- err
+		}()
+		<-slow.begun
+		ps.move(2, ip(3)+":9093")
+		err := callable(t, one, 2, 1)
+		if !errors.Is(err, rpc.ErrUnreachable) ||
+			!strings.Contains(err.Error(), "node 3 is there") {
+			t.Errorf("another node has the address: %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		close(slow.open)
+		if err := <-answered; err != nil {
+			t.Errorf("a call in hand: %v", err)
+		}
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		if n := two.stats.Accepted.Load(); n != 0 {
+			t.Errorf("%d connections to the old address", n)
+		}
+		if len(one.lost) > 0 {
+			t.Error("a node that moved was lost")
+		}
+		ps.move(2, "")
+		if err := callable(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
+			t.Errorf("without an address: %v", err)
+		}
+	})
+}
+
+// TestAddressesOfNobody: connections to nodes without a known id end when they aren't used.
+func TestAddressesOfNobody(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		one, two := ps.start(1, "secret"), ps.start(2, "secret")
+		if _, err := one.CallAddress(t.Context(), ps.address(2), beat(1)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(59 * time.Second)
+		if n := two.stats.Accepted.Load(); n != 1 {
+			t.Errorf("%d connections", n)
+		}
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		if n := two.stats.Accepted.Load(); n != 0 {
+			t.Errorf("%d connections after a minute", n)
+		}
+		if _, err := one.CallAddress(t.Context(), ps.address(2), beat(1)); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestProbe(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		one, two := ps.start(1, "secret"), ps.start(2, "secret")
+		ps.start(3, "other")
+		probe := func(addr string) error {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			return one.Probe(ctx, addr)
+		}
+		if err := probe(ps.address(2)); err != nil {
+			t.Errorf("alive: %v", err)
+		}
+		if err := probe(ps.address(3)); err == nil || errors.Is(err, rpc.ErrDead) {
+			t.Errorf("another cluster's: %v", err)
+		}
+		ps.net.Isolate(ip(2))
+		if err := probe(ps.address(2)); err == nil || errors.Is(err, rpc.ErrDead) {
+			t.Errorf("isolated: %v", err)
+		}
+		ps.net.Rejoin(ip(2))
+		two.host.Kill()
+		if err := probe(ps.address(2)); !errors.Is(err, rpc.ErrDead) {
+			t.Errorf("dead: %v", err)
+		}
+		two.stopDead()
+		// A process that accepts and does nothing, as one that is stopped, is no dead one.
+		l, err := two.host.Listen("tcp", ":9093")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := probe(ps.address(2)); err == nil || errors.Is(err, rpc.ErrDead) {
+			t.Errorf("stopped: %v", err)
+		}
+		// One that dies while it is asked.
+		time.AfterFunc(time.Second/2, two.host.Kill)
+		if err := probe(ps.address(2)); !errors.Is(err, rpc.ErrDead) {
+			t.Errorf("dying: %v", err)
+		}
+		l.Close()
+		if n := one.stats.Dialled.Load(); n != 0 {
+			t.Errorf("%d connections are left", n)
+		}
+	})
+}
+
+// TestBulkCalls have a connection of their own: heartbeats and others don't wait behind records.
+func TestBulkCalls(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		limit := func(opt *rpc.Options) { opt.Limits.Requests = 1 }
+		one, _ := ps.start(1, "secret", limit), ps.start(2, "secret", limit)
+		var calls sync.WaitGroup
+		calls.Go(func() {
+			if _, err := one.Bulk().Call(t.Context(), 2, &protocol.JoinGroupRequest{}); err != nil {
+				t.Error(err)
+			}
+		})
+		<-slow.begun
+		if err := callable(t, one, 2, 1); err != nil {
+			t.Errorf("a call beside one with many records: %v", err)
+		}
+		close(slow.open)
+		calls.Wait()
+	})
+}

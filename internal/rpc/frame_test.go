@@ -1,0 +1,81 @@
+package rpc
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// FuzzFrame reads what may be no frame: an error or the frame, and no more memory than came.
+func FuzzFrame(f *testing.F) {
+	f.Add([]byte("\x00\x00\x00\x08eight by"))
+	f.Add([]byte("\x00\x00\x00\x09eight by"))
+	f.Add([]byte("\x00\x00\x00\x07seven b"))
+	f.Add([]byte("\xff\xff\xff\xff"))
+	f.Add([]byte("\x00"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		const most = 1 << 10
+		r := bytes.NewReader(b)
+		n, err := readSize(r, most)
+		if err != nil {
+			if len(b) >= 4 && binary.BigEndian.Uint32(b) >= minFrame &&
+				binary.BigEndian.Uint32(b) <= most {
+				t.Errorf("refused: %v", err)
+			}
+			return
+		}
+		frame, err := readBody(r, n)
+		if whole := len(b) >= 4+n; whole != (err == nil) ||
+			whole && !bytes.Equal(frame, b[4:4+n]) {
+			t.Errorf("%d bytes of %d: %x, %v", len(b), n, frame, err)
+		}
+	})
+}
+
+// TestLargeFrame grows piece by piece.
+func TestLargeFrame(t *testing.T) {
+	want := bytes.Repeat([]byte("0123456789abcdef"), 5<<16+1)
+	got, err := readBody(bytes.NewReader(want), len(want))
+	if err != nil || !bytes.Equal(got, want) {
+		t.Errorf("%d bytes, %v", len(got), err)
+	}
+	if n := testing.AllocsPerRun(1, func() {
+		if _, err := readBody(io.LimitReader(bytes.NewReader(want), 9), 1<<30); err == nil {
+			t.Error("9 bytes are a frame")
+		}
+	}); n > 10 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// TestGathered: pieces of all sizes come out as they went in, in fewer writes.
+func TestGathered(t *testing.T) {
+	var out bytes.Buffer
+	writes := 0
+	g := gathered{frame: protocol.GetFrame(sendPiece), w: writerFunc(func(b []byte) (int, error) {
+		writes++
+		return out.Write(b)
+	})}
+	defer g.frame.Release()
+	var want []byte
+	for i := range 1000 {
+		b := bytes.Repeat([]byte{byte(i)}, i*i%(sendPiece+100))
+		want = append(want, b...)
+		if n, err := g.Write(b); n != len(b) || err != nil {
+			t.Fatal(n, err)
+		}
+	}
+	if err := g.flush(); err != nil || !bytes.Equal(out.Bytes(), want) {
+		t.Errorf("%d bytes came out, not %d: %v", out.Len(), len(want), err)
+	}
+	if writes > 900 {
+		t.Errorf("%d writes", writes)
+	}
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }

@@ -1,0 +1,29 @@
+package rpc_test
+
+import (
+	"net"
+	"testing"
+)
+
+// TestThousandsOfHalfOpenSockets: beside them a node gets in at its first attempt, over real
+// sockets.
+func TestThousandsOfHalfOpenSockets(t *testing.T) {
+	strangers := 5000
+	if testing.Short() {
+		strangers = 700
+	}
+	planes := loopback(t, 2)
+	addr := planes[0].Addr().String()
+	for i := range strangers {
+		nc, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Skipf("%d connections are all there are: %v", i, err)
+		}
+		defer nc.Close()
+		if i%500 == 499 {
+			if err := planes[1].Probe(t.Context(), addr); err != nil {
+				t.Errorf("beside %d strangers: %v", i+1, err)
+			}
+		}
+	}
+}

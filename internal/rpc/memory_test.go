@@ -1,0 +1,191 @@
+package rpc_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// TestMemoryOfRequests: large requests wait for each other, small ones for nobody, and one that is
+// larger than the limit gets through.
+func TestMemoryOfRequests(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.SyncGroup] = func(ctx context.Context, from metadata.BrokerID,
+			m protocol.Message,
+		) (protocol.Message, error) {
+			_, err := slow.handle(ctx, from, m)
+			return &protocol.SyncGroupResponse{
+				Assignment: m.(*protocol.SyncGroupRequest).Assignments[0].Assignment,
+			}, err
+		}
+		one := ps.start(1, "secret", func(opt *rpc.Options) {
+			opt.Limits.InFlightBytes = 1 << 20
+		})
+		var calls sync.WaitGroup
+		for i := range 4 {
+			n := ps.start(metadata.BrokerID(i+2), "secret")
+			want := bytes.Repeat([]byte{byte(i)}, 600<<10*(1+i%2*2))
+			calls.Go(func() {
+				answer, err := n.Call(t.Context(), 1, &protocol.SyncGroupRequest{
+					Assignments: []protocol.SyncGroupRequestAssignment{{Assignment: want}},
+				})
+				if err != nil {
+					t.Error(err)
+				} else if !bytes.Equal(answer.Message.(*protocol.SyncGroupResponse).Assignment, want) {
+					t.Error("other bytes came back")
+				}
+			})
+		}
+		synctest.Wait()
+		if n := one.stats.InFlightBytes.Load(); len(slow.begun) != 1 || n < 600<<10 || n > 1<<20 {
+			t.Errorf("%d requests in hand with %d bytes", len(slow.begun), n)
+		}
+		if err := callable(t, ps.start(6, "secret"), 1, 1); err != nil {
+			t.Errorf("a small request: %v", err)
+		}
+		close(slow.open)
+		calls.Wait()
+		synctest.Wait()
+		if n := one.stats.InFlightBytes.Load(); n != 0 {
+			t.Errorf("%d bytes are left", n)
+		}
+	})
+}
+
+// file is a log's file; slots are its disk's.
+type file struct {
+	bytes.Reader
+	slots    chan struct{}
+	unpinned int
+}
+
+func (f *file) Fd() (uintptr, bool)  { return 0, false }
+func (f *file) Unpin()               { f.unpinned++ }
+func (f *file) Slots() chan struct{} { return f.slots }
+
+// TestRecordsFromFiles: a response may hold ranges of a log's file, which are read when it is their
+// turn, and are let go whatever happens.
+func TestRecordsFromFiles(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		want := bytes.Repeat([]byte("0123456789abcdef!"), 30000)
+		f := &file{slots: make(chan struct{}, 1)}
+		late := false
+		f.Reset(want)
+		length := int64(len(want) - 10)
+		ps.handlers[protocol.Fetch] = func(ctx context.Context, _ metadata.BrokerID,
+			_ protocol.Message,
+		) (protocol.Message, error) {
+			if late {
+				<-ctx.Done()
+			}
+			return &protocol.FetchResponse{Responses: []protocol.FetchResponseFetchableTopicResponse{{
+				Partitions: []protocol.FetchResponsePartitionData{{
+					Records: protocol.Records{{File: f, Pos: 5, Len: length, Pin: f}},
+				}},
+			}}}, nil
+		}
+		one, two := ps.start(1, "secret"), ps.start(2, "secret")
+		fetch := func() ([]byte, error) {
+			answer, err := two.Call(t.Context(), 1, &protocol.FetchRequest{})
+			if err != nil {
+				return nil, err
+			}
+			r := answer.Message.(*protocol.FetchResponse).Responses[0].Partitions[0].Records
+			return r[0].Bytes, nil
+		}
+		if got, err := fetch(); err != nil || !bytes.Equal(got, want[5:len(want)-5]) {
+			t.Errorf("%d bytes, %v", len(got), err)
+		}
+		length = int64(len(want) + 10) // a file that is shorter than it should be
+		if _, err := fetch(); !errors.Is(err, protocol.ErrRequestTimedOut) {
+			t.Errorf("of a short file: %v", err)
+		}
+		late = true
+		three := ps.start(3, "secret")
+		go three.Call(t.Context(), 1, &protocol.FetchRequest{})
+		synctest.Wait()
+		three.host.Kill() // before it has its answer
+		three.stopDead()
+		synctest.Wait()
+		late, length = false, 100
+		f.slots <- struct{}{} // the disk hangs
+		ended := make(chan error, 1)
+		go func() {
+			_, err := fetch()
+			ended <- err
+		}()
+		synctest.Wait()
+		one.stop()
+		if err := <-ended; err == nil {
+			t.Error("a disk that hangs gave an answer")
+		}
+		if f.unpinned != 4 {
+			t.Errorf("unpinned %d times, want 4", f.unpinned)
+		}
+	})
+}
+
+// TestFrameLimit: what is too large isn't sent, and costs its call only.
+func TestFrameLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		ps.handlers[protocol.SyncGroup] = func(context.Context, metadata.BrokerID, protocol.Message) (
+			protocol.Message, error,
+		) {
+			return &protocol.SyncGroupResponse{Assignment: make([]byte, 2000)}, nil
+		}
+		limit := func(opt *rpc.Options) { opt.Limits.FrameBytes = 1000 }
+		one, _ := ps.start(1, "secret", limit), ps.start(2, "secret", limit)
+		large := &protocol.HeartbeatRequest{GroupId: string(make([]byte, 2000))}
+		for _, req := range []protocol.Message{large, &protocol.SyncGroupRequest{}} {
+			if _, err := one.Call(t.Context(), 2, req); !errors.Is(err, protocol.ErrMessageTooLarge) {
+				t.Errorf("%v: %v", req.Key(), err)
+			}
+		}
+		if err := callable(t, one, 2, 1); err != nil || len(one.lost) > 0 {
+			t.Errorf("afterwards: %v", err)
+		}
+		// A node with a higher limit sends it all the same: that connection ends.
+		if _, err := ps.start(3, "secret").Call(t.Context(), 2, large); err == nil {
+			t.Error("a frame above the limit was taken")
+		}
+	})
+}
+
+// TestStop: requests in hand see their context end, and callers don't wait.
+func TestStop(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		slow := newGate()
+		ps.handlers[protocol.JoinGroup] = slow.handle
+		one, two := ps.start(1, "secret"), ps.start(2, "secret")
+		failed := make(chan error, 2)
+		for _, n := range []*node{one, two} {
+			go func() {
+				_, err := n.Call(t.Context(), 3-n.store.Self(), &protocol.JoinGroupRequest{})
+				failed <- err
+			}()
+			<-slow.begun
+		}
+		begin := time.Now()
+		one.stop()
+		for range 2 {
+			if err := <-failed; !errors.Is(err, protocol.ErrRequestTimedOut) {
+				t.Errorf("in flight: %v", err)
+			}
+		}
+		if err := callable(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
+			t.Errorf("from a plane that ended: %v", err)
+		}
+		if took := time.Since(begin); took > 0 {
+			t.Errorf("stopping took %v", took)
+		}
+	})
+}

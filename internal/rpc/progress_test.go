@@ -1,0 +1,116 @@
+package rpc_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// slowConn transfers about 10 kB/s in each direction.
+type slowConn struct{ net.Conn }
+
+func (c slowConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b[:min(len(b), 4096)])
+	time.Sleep(time.Duration(n) * 100 * time.Microsecond)
+	return n, err
+}
+
+func (c slowConn) Write(b []byte) (written int, err error) {
+	for written < len(b) && err == nil {
+		var n int
+		n, err = c.Conn.Write(b[written:min(len(b), written+4096)])
+		time.Sleep(time.Duration(n) * 100 * time.Microsecond)
+		written += n
+	}
+	return written, err
+}
+
+func slowLink(o *rpc.Options) {
+	dial := o.Dial
+	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := dial(ctx, network, addr)
+		return slowConn{conn}, err
+	}
+}
+
+// TestLargeFetchOnSlowLink transfers a response that exceeds FrameBytes and outlasts CallTimeout.
+func TestLargeFetchOnSlowLink(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		ps.handlers[protocol.Fetch] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
+			return &protocol.FetchResponse{Responses: []protocol.FetchResponseFetchableTopicResponse{{
+				Partitions: []protocol.FetchResponsePartitionData{{Records: protocol.Records{{Bytes: make([]byte, 2<<20)}}}},
+			}}}, nil
+		}
+		limit := func(o *rpc.Options) { o.Limits.FrameBytes = 1 << 20 }
+		one, _ := ps.start(1, "secret", limit, slowLink), ps.start(2, "secret", limit)
+		ctx, cancel := rpc.WithProgressTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		start := time.Now()
+		if _, err := one.Bulk().Call(ctx, 2, &protocol.FetchRequest{}); err != nil || time.Since(start) < time.Minute {
+			t.Errorf("after %v: %v", time.Since(start), err)
+		}
+	})
+}
+
+func TestLargeRequestOnSlowLink(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		one := ps.start(1, "secret", slowLink)
+		ps.handlers[protocol.SyncGroup] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
+			return &protocol.SyncGroupResponse{}, nil
+		}
+		ps.start(2, "secret")
+		if _, err := one.Call(t.Context(), 2, &protocol.SyncGroupRequest{
+			Assignments: []protocol.SyncGroupRequestAssignment{{Assignment: make([]byte, 400_000)}},
+		}); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestProgressTimeoutIgnoresKeepalives(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		ps.handlers[protocol.JoinGroup] = newGate().handle
+		one, _ := ps.start(1, "secret"), ps.start(2, "secret")
+		ctx, cancel := rpc.WithProgressTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		start := time.Now()
+		_, err := one.Bulk().Call(ctx, 2, &protocol.JoinGroupRequest{})
+		if took := time.Since(start); !errors.Is(err, protocol.ErrRequestTimedOut) || took.Round(time.Second) != 10*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+func TestStreamDeadlineExcludesTransferTime(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *planes) {
+		from, to := ps.start(1, "secret", slowLink).Streams(), ps.start(2, "secret").Streams()
+		defer from.Close()
+		defer to.Close()
+		go func() {
+			if conn, err := to.Accept(); err == nil {
+				io.Copy(io.Discard, conn)
+			}
+		}()
+		conn, err := from.Dial(ps.address(2), 3*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.SetDeadline(time.Now().Add(3 * time.Second))
+		if _, err := conn.Write(make([]byte, 256<<10)); err != nil {
+			t.Fatal(err)
+		}
+		start := time.Now()
+		_, err = conn.Read(make([]byte, 1))
+		if took := time.Since(start); !errors.Is(err, os.ErrDeadlineExceeded) || took != 3*time.Second {
+			t.Errorf("read ended after %v: %v", took, err)
+		}
+	})
+}

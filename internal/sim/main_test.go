@@ -1,5 +1,0 @@
-package sim
-
-import "testing"
-
-func TestMain(m *testing.M) { Main(m) }

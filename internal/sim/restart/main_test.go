@@ -1,9 +1,0 @@
-package restart
-
-import (
-	"testing"
-
-	"github.com/travisjeffery/jocko/internal/sim"
-)
-
-func TestMain(m *testing.M) { sim.Main(m) }

@@ -1,9 +1,0 @@
-//go:build !unix
-
-package sim
-
-import "os"
-
-// Without these signals no process is paused.
-func pauseProcess(*os.Process) error  { return nil }
-func resumeProcess(*os.Process) error { return nil }

@@ -1,0 +1,83 @@
+package chaos
+
+import (
+	"fmt"
+	"os/exec"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// oversubscribe gives this machine so many times the work that its processors can do, and four processes that
+// sync large files, until the test ends.
+func oversubscribe(t *testing.T, times int) {
+	work := []string{}
+	for range times * runtime.NumCPU() {
+		work = append(work, "while :; do :; done")
+	}
+	for range 4 {
+		work = append(work, fmt.Sprintf(
+			"while :; do dd if=/dev/zero of=%s/file bs=1M count=100 conv=fsync 2>/dev/null; done", t.TempDir()))
+	}
+	for _, w := range work {
+		cmd := exec.Command("sh", "-c", w)
+		Must(t, cmd.Start())
+		t.Cleanup(func() {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait() // it was killed
+		})
+	}
+}
+
+// TestBusyCluster counts how often the metadata log gets another leader, and a broker is fenced, on a machine that
+// has far too much to do. Nobody dies, so each is one too many.
+func TestBusyCluster(t *testing.T) {
+	if *busyFlag == 0 {
+		t.Skip("campaign: -faults.busy=4m")
+	}
+	c := NewCluster(t, t.TempDir(), 3, config.Map{"cluster.secret": "of this test alone"})
+	at := c.place("t")
+	count := func(what string) (n int) {
+		for _, p := range c.Brokers {
+			n += strings.Count(p.Log.String(), what)
+		}
+		return n
+	}
+	const leads, fenced = `msg="metadata leadership" leader=true`, `msg="a broker is fenced"`
+	before := count(leads)
+	oversubscribe(t, *timesFlag)
+	stop := make(chan struct{})
+	for i := range at {
+		for range 12 {
+			go c.flood(i, at[i], stop)
+		}
+	}
+	time.Sleep(*busyFlag)
+	close(stop)
+	t.Logf("%d times the work for %v: %d changes of the metadata leader, %d brokers fenced", *timesFlag, *busyFlag,
+		count(leads)-before, count(fenced))
+}
+
+// flood produces to a partition as fast as it can until stop is closed.
+func (c *Cluster) flood(at int, tp Partition, stop <-chan struct{}) {
+	for {
+		client, err := c.Brokers[at].dial()
+		for n := int32(0); err == nil; n++ {
+			select {
+			case <-stop:
+				client.Close()
+				return
+			default:
+				_, err = client.Produce(tp, oneRecord(n), -1)
+			}
+		}
+		select {
+		case <-stop:
+			return
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package chaos
+
+import (
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// Committed asks for the offsets of a group, -1 where there is none. Those of transactions that are
+// open don't count.
+func (c *Client) Committed(group, topic string, partitions int32) ([]int64, error) {
+	t := protocol.OffsetFetchRequestTopics{Name: topic}
+	for i := range partitions {
+		t.PartitionIndexes = append(t.PartitionIndexes, i)
+	}
+	rq := protocol.OffsetFetchRequest{Groups: []protocol.OffsetFetchRequestGroup{{
+		GroupId: group, MemberEpoch: -1, Topics: []protocol.OffsetFetchRequestTopics{t},
+	}}}
+	var rs protocol.OffsetFetchResponse
+	if err := c.Call(&rq, 8, &rs); err != nil {
+		return nil, err
+	}
+	if len(rs.Groups) != 1 || rs.Groups[0].ErrorCode != 0 {
+		return nil, fmt.Errorf("OffsetFetch of %s: %+v", group, rs)
+	}
+	out := make([]int64, partitions)
+	for _, t := range rs.Groups[0].Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode != 0 {
+				return nil, CodeError(p.ErrorCode)
+			}
+			out[p.PartitionIndex] = p.CommittedOffset
+		}
+	}
+	return out, nil
+}
+
+const groupResource = 32
+
+// SetGroupConfig sets one config of a group.
+func (c *Client) SetGroupConfig(group, key, value string) error {
+	var rs protocol.IncrementalAlterConfigsResponse
+	rq := protocol.IncrementalAlterConfigsRequest{Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
+		ResourceType: groupResource, ResourceName: group,
+		Configs: []protocol.IncrementalAlterConfigsRequestAlterableConfig{{
+			Name:  key,
+			Value: &value,
+		}},
+	}}}
+	if err := c.Call(&rq, 1, &rs); err != nil {
+		return err
+	}
+	return CodeError(rs.Responses[0].ErrorCode)
+}
+
+// DescribeGroup asks for a group of a kind.
+func (c *Client) DescribeGroup(group string, kind ProtocolKind) (GroupView, error) {
+	if kind == ConsumerGroup {
+		return c.DescribeConsumer(group)
+	}
+	return c.DescribeClassic(group)
+}
+
+// DescribeClassic asks for a classic group.
+func (c *Client) DescribeClassic(group string) (GroupView, error) {
+	var rs protocol.DescribeGroupsResponse
+	if err := c.Call(&protocol.DescribeGroupsRequest{Groups: []string{group}}, 5, &rs); err != nil {
+		return GroupView{}, err
+	}
+	g := rs.Groups[0]
+	v := GroupView{state: g.GroupState, Epoch: -1}
+	for _, m := range g.Members {
+		v.Members = append(v.Members, GroupMemberView{
+			ID:         m.MemberId,
+			Partitions: classicAssignment(m.MemberAssignment),
+		})
+	}
+	return v, CodeError(g.ErrorCode)
+}
+
+// DescribeConsumer asks for a consumer group.
+func (c *Client) DescribeConsumer(group string) (GroupView, error) {
+	var rs protocol.ConsumerGroupDescribeResponse
+	if err := c.Call(&protocol.ConsumerGroupDescribeRequest{GroupIds: []string{group}}, 0,
+		&rs); err != nil {
+		return GroupView{}, err
+	}
+	g := rs.Groups[0]
+	v := GroupView{state: g.GroupState, Epoch: g.GroupEpoch}
+	for _, m := range g.Members {
+		w := GroupMemberView{ID: m.MemberId, Epoch: m.MemberEpoch}
+		for _, t := range m.Assignment.TopicPartitions {
+			w.Partitions = append(w.Partitions, t.Partitions...)
+		}
+		v.Members = append(v.Members, w)
+	}
+	return v, CodeError(g.ErrorCode)
+}

@@ -1,0 +1,265 @@
+package chaos
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+func oneRecord(id int32) []byte {
+	b := record.NewBuilder(record.None, 0)
+	b.Append(1_700_000_000_000, nil, RecordID{0, id}.Value(100))
+	return clone(b.Build())
+}
+
+// place creates a topic with a partition on each broker, and returns the partition of each.
+func (c *Cluster) place(name string) []Partition {
+	c.t.Helper()
+	client, err := c.Brokers[0].dial()
+	Must(c.t, err)
+	defer client.Close()
+	Must(c.t, client.CreateTopic(name, int32(len(c.Brokers)), nil))
+	at := make([]Partition, len(c.Brokers))
+	for i, p := range c.Brokers {
+		own, err := p.dial()
+		Must(c.t, err)
+		began := time.Now()
+		for n := 0; at[i].Topic == ""; n++ { // it may not have heard of the topic yet
+			tp := TP(name, int32(n%len(c.Brokers)))
+			if _, err := own.Produce(tp, oneRecord(0), 1); err == nil {
+				at[i] = tp
+			} else if time.Since(began) > 10*time.Second {
+				c.t.Fatalf("broker %d leads no partition: %v", i+1, err)
+			}
+		}
+		own.Close()
+	}
+	return at
+}
+
+// gaps produces to a partition until stop is closed, and then yields the longest time without an
+// acknowledgement.
+func (c *Cluster) gaps(at int, tp Partition, stop <-chan struct{}) <-chan time.Duration {
+	longest := make(chan time.Duration, 1)
+	go func() {
+		var most time.Duration
+		var client *Client
+		last := time.Now()
+		for n := int32(1); ; n++ {
+			select {
+			case <-stop:
+				client.Close()
+				longest <- max(most, time.Since(last))
+				return
+			default:
+			}
+			var err error
+			if client == nil {
+				if client, err = c.Brokers[at].dial(); err != nil {
+					continue
+				}
+			}
+			if _, err = client.Produce(tp, oneRecord(n), -1); err != nil {
+				client.Close()
+				client = nil
+				continue
+			}
+			most, last = max(most, time.Since(last)), time.Now()
+			time.Sleep(2 * time.Millisecond)
+		}
+	}()
+	return longest
+}
+
+// TestFailover kills the active controller again and again. Another one has to create a topic soon, and
+// producers of other brokers notice nothing.
+func TestFailover(t *testing.T) {
+	kills := max(*failoversFlag, 3)
+	c := NewCluster(t, t.TempDir(), 3, config.Map{})
+	at := c.place("t")
+	var took, gaps []time.Duration
+	for n := range kills {
+		dies := c.Controller()
+		other := (dies + 1) % len(c.Brokers)
+		stop := make(chan struct{})
+		gap := c.gaps(other, at[other], stop)
+		time.Sleep(50 * time.Millisecond)
+		c.Brokers[dies].Kill()
+		took = append(took, c.nextTopic(other, fmt.Sprint("after-", n)))
+		c.Await(other, dies, false)
+		close(stop)
+		gaps = append(gaps, <-gap)
+		c.Brokers[dies].Start()
+		for i := range c.Brokers {
+			c.Await(i, dies, true)
+		}
+	}
+	slices.Sort(took)
+	slices.Sort(gaps)
+	t.Logf("%d kills of the active controller: the next topic after %v (median), %v (p99), %v (longest); "+
+		"producers of another broker waited %v (median), %v (longest)", kills, percentile(took, 50),
+		percentile(took, 99), percentile(took, 100), percentile(gaps, 50), percentile(gaps, 100))
+	if most := percentile(took, 100); most > 10*time.Second {
+		t.Errorf("the next topic was created after %v", most)
+	}
+}
+
+// nextTopic returns how long it takes until a topic is created.
+func (c *Cluster) nextTopic(at int, name string) time.Duration {
+	c.t.Helper()
+	began := time.Now()
+	var err error
+	for time.Since(began) < 30*time.Second {
+		var client *Client
+		if client, err = c.Brokers[at].dial(); err == nil {
+			err = client.CreateTopic(name, 1, nil)
+			client.Close()
+		}
+		if err == nil {
+			return time.Since(began)
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+	c.t.Fatalf("no topic in 30 s: %v\n%s", err, Tail(c.Brokers[at].Log.String()))
+	return 0
+}
+
+// TestPause stops processes for longer than their session. Requests that need a current leader must be
+// rejected when one resumes. The long form has pauses of 2 to 60 seconds, on
+// some clusters at the same time because a paused process leaves the machine alone.
+func TestPause(t *testing.T) {
+	clusters, pauses := 1, 2
+	if *FencingsFlag > 0 {
+		clusters, pauses = 16, (*FencingsFlag+15)/16
+	}
+	var mu sync.Mutex
+	var took []time.Duration
+	t.Run("clusters", func(t *testing.T) {
+		for i := range clusters {
+			t.Run(fmt.Sprint(i), func(t *testing.T) {
+				t.Parallel()
+				r := rand.New(rand.NewPCG(*SeedFlag, uint64(i)))
+				c := NewCluster(t, t.TempDir(), 3, config.Map{})
+				at := c.place("t")
+				for n := range pauses {
+					lasts := time.Duration(0)
+					if *FencingsFlag > 0 { // as many of 2 to 10 seconds as of 12 to 60
+						lasts = time.Duration(2 * math.Pow(30, r.Float64()) * float64(time.Second))
+					}
+					fenced := c.pause(n%len(c.Brokers), at, lasts)
+					if fenced > 0 {
+						mu.Lock()
+						took = append(took, fenced)
+						mu.Unlock()
+					}
+				}
+			})
+		}
+	})
+	slices.Sort(took)
+	t.Logf("%d pauses, %d of them fenced: after %v (median), %v (p99), %v (longest)", clusters*pauses, len(took),
+		percentile(took, 50), percentile(took, 99), percentile(took, 100))
+}
+
+// pause stops a broker for a while, or with 0 until it is fenced. It returns how long it took until it was
+// fenced, 0 if it wasn't.
+func (c *Cluster) pause(paused int, at []Partition, lasts time.Duration) (fenced time.Duration) {
+	c.t.Helper()
+	p, other := c.Brokers[paused], c.Brokers[(paused+1)%len(c.Brokers)]
+	writer, err := p.dial()
+	Must(c.t, err)
+	defer writer.Close()
+	reader, err := p.dial()
+	Must(c.t, err)
+	defer reader.Close()
+	Must(c.t, pauseProcess(p.cmd.Process))
+	for began := time.Now(); time.Since(began) < lasts || lasts+fenced == 0; time.Sleep(5 * time.Millisecond) {
+		if ids := other.alive(); fenced == 0 && ids != nil && !ids[int32(paused+1)] {
+			fenced = time.Since(began)
+		}
+	}
+	wrote, read := make(chan error, 1), make(chan error, 1)
+	go func() {
+		_, err := writer.Produce(at[paused], oneRecord(1), 1)
+		wrote <- err
+	}()
+	go func() {
+		_, err := reader.Offset(at[paused], -1)
+		read <- err
+	}()
+	time.Sleep(100 * time.Millisecond) // until both have been sent
+	Must(c.t, resumeProcess(p.cmd.Process))
+	if err := <-wrote; fenced > 0 && err == nil {
+		c.t.Errorf("after %v broker %d took a record that was sent after its fencing", lasts, paused+1)
+	}
+	if err := <-read; fenced > 0 && err == nil {
+		c.t.Errorf("after %v broker %d reported a latest offset after its fencing", lasts, paused+1)
+	}
+	c.Await((paused+1)%len(c.Brokers), paused, true)
+	return fenced
+}
+
+// TestClusterRestarts ends brokers one after the other, all at once, and without their disk.
+func TestClusterRestarts(t *testing.T) {
+	c := NewCluster(t, t.TempDir(), 3, config.Map{})
+	at := c.place("t")
+	check := func(when string, except int) {
+		t.Helper()
+		for i, p := range c.Brokers {
+			for j := range c.Brokers {
+				c.Await(i, j, true)
+			}
+			client, err := p.dial()
+			Must(t, err)
+			if v, err := client.ReadPartition(at[i]); i != except && (err != nil || len(v.Records) != 1) {
+				t.Errorf("%s: broker %d serves %d records, %v", when, i+1, len(v.Records), err)
+			}
+			client.Close()
+		}
+		c.nextTopic(0, fmt.Sprint("after ", when)[:5]+fmt.Sprint(time.Now().UnixNano()))
+	}
+	for _, p := range c.Brokers {
+		p.Stop()
+		p.Start()
+	}
+	check("after a rolling restart", -1)
+	for _, p := range c.Brokers {
+		p.Kill()
+	}
+	c.StartAll()
+	check("after all were killed", -1)
+	lost := c.Controller()
+	c.Brokers[lost].Kill()
+	Must(t, os.RemoveAll(c.Dirs[lost]))
+	t.Logf("a broker without its disk starts in %v", c.Brokers[lost].Start())
+	check("after a disk was lost", lost)
+}
+
+// TestIdleCluster measures what three brokers take that have nothing to do.
+func TestIdleCluster(t *testing.T) {
+	if *idleFlag == 0 {
+		t.Skip("campaign: -faults.idle=1m")
+	}
+	c := NewCluster(t, t.TempDir(), 3, config.Map{"cluster.secret": "of this test alone"})
+	c.place("t")
+	time.Sleep(20 * time.Second) // until the start is over
+	before := make([]time.Duration, len(c.Brokers))
+	for i, p := range c.Brokers {
+		before[i] = p.CPUTime()
+	}
+	time.Sleep(*idleFlag)
+	leads := c.Controller()
+	for i, p := range c.Brokers {
+		share := float64(p.CPUTime()-before[i]) / float64(*idleFlag)
+		t.Logf("broker %d, controller %v: %.2f %% of a core, %d MiB", i+1, i == leads, 100*share,
+			p.Memory()>>20)
+	}
+}

@@ -1,0 +1,97 @@
+package chaos
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// durable topics lose nothing that was acknowledged, whatever happens.
+func durable(configs map[string]string) bool { return configs["flush.messages"] == "1" }
+
+// TopicState is what the metadata says of a topic.
+type TopicState struct {
+	ID         protocol.UUID
+	Partitions int
+	retention  string
+	Starts     map[int32]int64
+}
+
+// ClusterView is everything a broker serves.
+type ClusterView struct {
+	Topics map[string]TopicState
+	Views  map[Partition]PartitionView
+}
+
+// ReadCluster reads everything.
+func ReadCluster(c *Client) (ClusterView, error) {
+	f := ClusterView{Topics: map[string]TopicState{}, Views: map[Partition]PartitionView{}}
+	topics, err := c.Topics()
+	if err != nil {
+		return f, err
+	}
+	for name, info := range topics {
+		t := TopicState{ID: info.id, Partitions: info.partitions, Starts: map[int32]int64{}}
+		if t.retention, err = c.Config(name, "retention.ms"); err != nil {
+			return f, err
+		}
+		for i := range int32(info.partitions) {
+			v, err := c.ReadPartition(Partition{name, i})
+			if err != nil {
+				return f, fmt.Errorf("%s-%d: %w", name, i, err)
+			}
+			f.Views[Partition{name, i}] = v
+			t.Starts[i] = v.Start
+		}
+		f.Topics[name] = t
+	}
+	return f, nil
+}
+
+// differences says what differs between what is served and each state that it may be.
+func differences(got map[string]TopicState, may []map[string]TopicState) string {
+	var out string
+	for i, want := range may {
+		for _, name := range slices.Sorted(maps.Keys(want)) {
+			if g, there := got[name]; !there || !sameTopics(map[string]TopicState{name: g},
+				map[string]TopicState{name: want[name]}) {
+				out += fmt.Sprintf(" [%d] %s is %v (there: %t), want %v;", i, name, g, there,
+					want[name])
+			}
+		}
+		for name := range got {
+			if _, there := want[name]; !there {
+				out += fmt.Sprintf(" [%d] %s is there;", i, name)
+			}
+		}
+	}
+	return out
+}
+
+// sameTopics tells whether what is served is one state of the metadata. A log start is never below
+// the acknowledged one.
+func sameTopics(got, want map[string]TopicState) bool {
+	return maps.EqualFunc(got, want, func(g, w TopicState) bool {
+		for i, start := range w.Starts {
+			if g.Starts[i] < start {
+				return false
+			}
+		}
+		return g.ID == w.ID && g.Partitions == w.Partitions && g.retention == w.retention
+	})
+}
+
+func sameFound(a, b ClusterView) bool {
+	return sameTopics(a.Topics, b.Topics) && sameTopics(b.Topics, a.Topics) &&
+		maps.EqualFunc(a.Views, b.Views, PartitionView.same)
+}
+
+func (v PartitionView) same(w PartitionView) bool {
+	return v.Start == w.Start && v.High == w.High && slices.EqualFunc(v.Records, w.Records,
+		func(r, s ServedRecord) bool {
+			return r.Offset == s.Offset && string(r.Value) == string(s.Value) &&
+				string(r.Key) == string(s.Key)
+		})
+}

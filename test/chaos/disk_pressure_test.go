@@ -1,0 +1,226 @@
+package chaos
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/retention"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// restart stops the broker and starts it on fs, which wraps the same disk.
+func (f *flood) restart(fs vfs.FS, cfg config.Map) {
+	f.stop()
+	f.b = MustStartBroker(f.t, fs, cfg)
+	f.c = f.b.Client(f.t)
+}
+
+// writeMB sends the given number of megabytes in batches of 100 kB, or until the first error.
+func (f *flood) writeMB(tp Partition, megabytes int) error {
+	for range 10 * megabytes {
+		if err := f.write(tp, 10, time.Now()); err != nil {
+			f.sent[tp] -= 10
+			return err
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	return nil
+}
+
+func (f *flood) diskStatus() (status retention.DiskStatus) {
+	f.t.Helper()
+	time.Sleep(4 * time.Second) // one pass of the disk monitor
+	var resp protocol.DescribeLogDirsResponse
+	Must(f.t, f.c.Call(&protocol.DescribeLogDirsRequest{IncludeDiskStatus: true}, 4, &resp))
+	Must(f.t, json.Unmarshal(resp.Results[0].DiskStatus, &status))
+	return status
+}
+
+func TestOtherFilesNeverShrinkLogs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 64<<20, config.Map{})
+		defer func() { f.stop() }()
+		tp := TP("orders", 0)
+		f.create("orders", 1, map[string]string{})
+		Must(t, f.writeMB(tp, 30))
+		FillDisk(t, f.m, 6<<20) // above the ceiling, below the throttle threshold
+		time.Sleep(time.Minute)
+		f.restart(f.m, config.Map{})
+		time.Sleep(time.Minute)
+		if n := f.check(tp); n != 3000 {
+			t.Fatalf("%d of 3000 records are left without a producer", n)
+		}
+		var err error
+		for free := int64(6 << 20); err == nil; free -= 200 << 10 {
+			FillDisk(t, f.m, free)
+			err = f.writeMB(tp, 1)
+		}
+		status := f.diskStatus()
+		if !errors.Is(err, protocol.ErrKafkaStorageError) || !status.Rejecting || status.Cause != retention.OtherFiles {
+			t.Errorf("got %v with status %+v", err, status)
+		}
+		if n := f.check(tp); n < 2900 {
+			t.Errorf("the log shrank from 3000 to %d records", n)
+		}
+		Must(t, f.m.Remove(ForeignFile))
+		time.Sleep(time.Second)
+		Must(t, f.writeMB(tp, 1))
+	})
+}
+
+// TestLostDiskStateDeletesNothing also covers the first start after an upgrade.
+func TestLostDiskStateDeletesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := config.Map{"log.retention.disk.usage.percent": "50"}
+		f := startFlood(t, 64<<20, cfg)
+		defer func() { f.stop() }()
+		f.create("t", 1, map[string]string{})
+		Must(t, f.writeMB(tp0, 20))
+		FillDisk(t, f.m, 6<<20)
+		time.Sleep(time.Minute)
+		Must(t, f.m.Remove("/data/jocko-disk-state.json"))
+		f.restart(f.m, cfg)
+		time.Sleep(time.Minute)
+		if n := f.check(tp0); n != 2000 {
+			t.Errorf("%d of 2000 records are left", n)
+		}
+	})
+}
+
+func TestProtectedFloodSparesOtherTopics(t *testing.T) {
+	for name, release := range map[string]func(*flood) error{
+		"delete topic":      func(f *flood) error { return f.c.DeleteTopic("flood") },
+		"remove protection": func(f *flood) error { return f.c.SetConfig("flood", "retention.ms", "86400000") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := startFlood(t, 48<<20, config.Map{})
+			defer func() { f.stop() }()
+			f.create("orders", 1, map[string]string{})
+			f.create("flood", 1, map[string]string{"retention.ms": "-1"})
+			Must(t, f.writeMB(TP("orders", 0), 10))
+			if err := f.writeMB(TP("flood", 0), 50); !errors.Is(err, protocol.ErrKafkaStorageError) {
+				t.Fatalf("flood: got %v", err)
+			}
+			f.restart(f.m, config.Map{})
+			err := f.writeMB(TP("orders", 0), 1)
+			if s := f.diskStatus(); err == nil || s.Cause != retention.ProtectedTopic || s.CauseTopic != "flood" {
+				t.Errorf("got %v with status %+v", err, s)
+			}
+			Must(t, release(f))
+			_ = f.writeMB(TP("orders", 0), 1) // the first attempt may precede the deletion
+			time.Sleep(time.Second)
+			if err := f.writeMB(TP("orders", 0), 1); err != nil || f.check(TP("orders", 0)) != int(f.sent[TP("orders", 0)]) {
+				t.Errorf("%s: got %v and %d records", name, err, f.check(TP("orders", 0)))
+			}
+		})
+	}
+}
+
+// TestEnablingTheCeiling frees a disk that filled up while early deletion was off. The history of
+// deletions survives a restart.
+func TestEnablingTheCeiling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 48<<20, config.Map{"log.retention.disk.usage.percent": "100"})
+		defer func() { f.stop() }()
+		f.create("t", 1, map[string]string{})
+		if err := f.writeMB(tp0, 50); err == nil || f.diskStatus().Cause != retention.Disabled {
+			t.Fatalf("got %v with status %+v", err, f.diskStatus())
+		}
+		f.restart(f.m, config.Map{})
+		Must(t, f.writeMB(tp0, 10))
+		if !strings.Contains(f.b.Log.String(), "records deleted early") {
+			t.Error("the deletion was not logged")
+		}
+		f.restart(f.m, config.Map{})
+		want := retention.OffsetRange{To: int64(int(f.sent[tp0]) - f.check(tp0))}
+		if d := f.diskStatus().Deletions; len(d) != 1 || d[0].Partitions[0] != want {
+			t.Errorf("got history %+v, want offsets %v", d, want)
+		}
+	})
+}
+
+// TestBurstWaitsForDeletion writes without any pause, so that the monitor runs only when a write waits.
+func TestBurstWaitsForDeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 32<<20, config.Map{})
+		defer f.stop()
+		Must(t, f.c.CreateTopic("wide", 20, nil))
+		time.Sleep(4 * time.Second)
+		for i := range int32(5000) {
+			Must(t, f.write(TP("wide", i%20), 2, time.Now()))
+			synctest.Wait() // lets the flusher write indexes; no time passes
+		}
+		time.Sleep(10 * time.Second)
+		for p, bytes := range f.held("wide", 20) {
+			if bytes < 500_000 {
+				t.Errorf("partition %d retains %d bytes", p, bytes)
+			}
+		}
+	})
+}
+
+func TestPressureTriggersCompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 32<<20, config.Map{"log.cleaner.backoff.ms": "3600000"})
+		defer f.stop()
+		Must(t, f.c.CreateTopic("state", 20, map[string]string{"cleanup.policy": "compact"}))
+		time.Sleep(4 * time.Second)
+		for i := range int32(4000) {
+			b := record.NewBuilder(record.None, 0)
+			b.Append(time.Now().UnixMilli(), []byte("key"), make([]byte, 20_000))
+			_, err := f.c.Produce(TP("state", i%20), b.Build(), 1)
+			Must(t, err)
+			synctest.Wait()
+		}
+	})
+}
+
+func TestDeleteRecordsWithoutFreeBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 32<<20, config.Map{})
+		defer f.stop()
+		f.create("t", 1, map[string]string{})
+		Must(t, f.writeMB(tp0, 10))
+		FillDisk(t, f.m, 0)
+		_, err := f.c.DeleteRecords(tp0, 1000)
+		Must(t, err)
+		time.Sleep(time.Second)
+		Must(t, f.writeMB(tp0, 1))
+		if n := f.check(tp0); n != 100 {
+			t.Errorf("got %d records, want 100", n)
+		}
+	})
+}
+
+// limitedInodes is a file system with an adjustable number of free inodes.
+type limitedInodes struct {
+	vfs.FS
+	free atomic.Int64
+}
+
+func (l *limitedInodes) Inodes(string) (total, free int64, err error) {
+	return 1000, l.free.Load(), nil
+}
+
+func TestInodeExhaustion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 32<<20, config.Map{})
+		defer func() { f.stop() }()
+		f.create("t", 1, map[string]string{})
+		fs := &limitedInodes{FS: f.m}
+		f.restart(fs, config.Map{})
+		if err := f.writeMB(tp0, 1); !errors.Is(err, protocol.ErrKafkaStorageError) || f.diskStatus().Cause != retention.Inodes {
+			t.Errorf("got %v with status %+v", err, f.diskStatus())
+		}
+		fs.free.Store(500)
+		Must(t, f.writeMB(tp0, 1))
+	})
+}

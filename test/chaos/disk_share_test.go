@@ -1,0 +1,252 @@
+package chaos
+
+import (
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// flood is a broker on a small disk, and how much was sent to whom.
+type flood struct {
+	t    *testing.T
+	m    *vfs.Mem
+	b    *Broker
+	c    *Client
+	sent map[Partition]int32
+	rnd  *rand.Rand
+}
+
+func startFlood(t *testing.T, capacity int64, cfg config.Map) *flood {
+	f := &flood{t: t, m: vfs.NewVolatile(), sent: make(map[Partition]int32), rnd: rand.New(rand.NewPCG(1, 1))}
+	f.m.SetCapacity(capacity)
+	f.b = MustStartBroker(t, f.m, cfg)
+	f.c = f.b.Client(t)
+	return f
+}
+
+func (f *flood) stop() {
+	f.c.Close()
+	if err := f.b.Stop(); err != nil || f.t.Failed() {
+		f.t.Errorf("ended with %v; the broker's log:\n%s", err, Tail(f.b.Log.String()))
+	}
+}
+
+func (f *flood) create(topic string, partitions int32, configs map[string]string) {
+	f.t.Helper()
+	configs["internal.segment.bytes"] = "600000"
+	Must(f.t, f.c.CreateTopic(topic, partitions, configs))
+}
+
+// write sends one batch of so many records of 10,000 bytes, at a time that the producer gives.
+func (f *flood) write(tp Partition, records int, at time.Time) error {
+	b := record.NewBuilder(record.None, 0)
+	for range records {
+		id := RecordID{0, f.sent[tp]}
+		b.Append(at.UnixMilli(), id.Key(), id.Value(10_000))
+		f.sent[tp]++
+	}
+	_, err := f.c.Produce(tp, b.Build(), 1)
+	return err
+}
+
+// check reads a partition: what is there is the end of what was sent, to the byte. It returns how many
+// records there are.
+func (f *flood) check(tp Partition) int {
+	f.t.Helper()
+	v, err := f.c.ReadPartition(tp)
+	Must(f.t, err)
+	if v.High != int64(f.sent[tp]) {
+		f.t.Errorf("%v ends at %d, %d records were acknowledged", tp, v.High, f.sent[tp])
+	}
+	for i, r := range v.Records {
+		if id, whole := r.Read(); !whole || int64(id.Number) != v.Start+int64(i) || r.Offset != v.Start+int64(i) {
+			f.t.Fatalf("%v: record %v at offset %d, start %d", tp, id, r.Offset, v.Start)
+		}
+	}
+	return len(v.Records)
+}
+
+// TestDiskNeverFills writes many times what a disk holds: the oldest records go, whatever the producers'
+// clocks say, nobody is refused, and what somebody asked to keep stays. Time is virtual.
+func TestDiskNeverFills(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 48<<20, config.Map{})
+		defer f.stop()
+		f.create("loud", 2, map[string]string{})
+		f.create("quiet", 1, map[string]string{})
+		f.create("asked", 1, map[string]string{"retention.ms": "2592000000"})
+		f.create("floor", 1, map[string]string{"retention.min.bytes": "1000000"})
+		for range 10 {
+			for _, topic := range []string{"quiet", "asked", "floor"} {
+				Must(t, f.write(TP(topic, 0), 20, time.Now()))
+			}
+			time.Sleep(time.Second)
+		}
+		fullest := int64(0)
+		for i := range 300 { // 300 MB
+			for p := range int32(2) {
+				at := time.Now()
+				if p == 1 {
+					at = at.Add(50 * time.Minute) // a producer's clock can't keep a segment for ever
+				}
+				if err := f.write(TP("loud", p), 50, at); err != nil {
+					t.Fatalf("after %d MB: %v", i, err)
+				}
+			}
+			time.Sleep(time.Second)
+			total, free, err := f.m.Usage("/")
+			Must(t, err)
+			fullest = max(fullest, 100*(total-free)/total)
+		}
+		if fullest > 90 {
+			t.Errorf("the disk was full to %d percent", fullest)
+		}
+		loud := [2]int{f.check(TP("loud", 0)), f.check(TP("loud", 1))}
+		if loud[0] < 500 || loud[1] < 500 || loud[0] > 2*loud[1] || loud[1] > 2*loud[0] {
+			t.Errorf("%v records of the loud topic's partitions are there", loud)
+		}
+		if n := f.check(TP("quiet", 0)); n != 200 {
+			t.Errorf("%d of 200 records of a small topic are left", n)
+		}
+		if n := f.check(TP("asked", 0)); n != 200 {
+			t.Errorf("%d of 200 records are left that were to be kept for 30 days", n)
+		}
+		if n := f.check(TP("floor", 0)); n != 200 {
+			t.Errorf("%d records are left where 1 MB is to stay", n)
+		}
+	})
+}
+
+// TestFastProducersFindRoom writes as much as the disk holds in a second, long before the next look by the
+// clock. It is cut in small steps, also where segment.bytes is more than the disk has.
+func TestFastProducersFindRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 48<<20, config.Map{})
+		defer f.stop()
+		Must(t, f.c.CreateTopic("fast", 1, map[string]string{}))
+		fullest, fewest := int64(0), int64(100)
+		for i := range 400 { // 200 MB
+			if err := f.write(TP("fast", 0), 50, time.Now()); err != nil {
+				t.Fatalf("after %d MB: %v", i/2, err)
+			}
+			time.Sleep(10 * time.Millisecond)
+			total, free, err := f.m.Usage("/")
+			Must(t, err)
+			full := 100 * (total - free) / total
+			if fullest = max(fullest, full); i > 100 {
+				fewest = min(fewest, full)
+			}
+		}
+		if fullest > 90 || fewest < 65 {
+			t.Errorf("the disk was full to between %d and %d percent", fewest, fullest)
+		}
+		time.Sleep(10 * time.Second) // nothing is cut any more while it is read
+		f.check(TP("fast", 0))
+	})
+}
+
+// held are the bytes that a partition serves, 10,000 for each record.
+func (f *flood) held(topic string, partitions int32) (bytes []int) {
+	for p := range partitions {
+		bytes = append(bytes, f.check(TP(topic, p))*10_000)
+	}
+	return bytes
+}
+
+// TestTopicSizeStays: a topic's size is shared by its partitions, whoever gets more keeps more, and it
+// stays the same when partitions are added; what that costs the others goes over the grace time.
+func TestTopicSizeStays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 1<<30, config.Map{"log.retention.disk.usage.percent": "100"})
+		defer f.stop()
+		f.create("sized", 2, map[string]string{"retention.topic.bytes": "20000000", "retention.resize.grace.ms": "60000"})
+		f.create("percent", 1, map[string]string{"retention.percent": "1", "retention.resize.grace.ms": "0"})
+		for range 50 {
+			Must(t, f.write(TP("sized", 0), 50, time.Now()))
+			Must(t, f.write(TP("sized", 1), 5, time.Now()))
+			Must(t, f.write(TP("percent", 0), 50, time.Now()))
+			time.Sleep(2 * time.Second)
+		}
+		time.Sleep(2 * time.Minute)
+		got := f.held("sized", 2)
+		if sum := got[0] + got[1]; sum < 18_000_000 || sum > 20_000_000 || got[0] < 15_000_000 || got[1] < 2_000_000 {
+			t.Errorf("the partitions hold %v bytes of 20 MB", got)
+		}
+		// a hundredth of 1 GiB without its reserve of 5 percent
+		if got := f.held("percent", 1)[0]; got < 9_000_000 || got > 10_200_000 {
+			t.Errorf("%d bytes are held where 10.2 MB are the topic's share", got)
+		}
+		Must(t, f.c.CreatePartitions("sized", 4))
+		Must(t, f.c.SetConfig("sized", "retention.topic.bytes", "8000000"))
+		time.Sleep(30 * time.Second)
+		got = f.held("sized", 4)
+		if sum := got[0] + got[1]; sum < 12_000_000 || sum > 16_000_000 {
+			t.Errorf("after half of the grace time the partitions hold %v bytes", got)
+		}
+		time.Sleep(40 * time.Second)
+		if got = f.held("sized", 4); got[0]+got[1] > 8_000_000 {
+			t.Errorf("after the grace time the partitions hold %v bytes of 8 MB", got)
+		}
+	})
+}
+
+// TestProducersAreSlowedDown: where nothing may be deleted, producers are told to wait as the disk fills,
+// and refused before it is full. With space they go on, without a restart.
+func TestProducersAreSlowedDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := startFlood(t, 48<<20, config.Map{"log.retention.ms": "-1", "disk.reserve.percent": "4"})
+		defer f.stop()
+		f.create("kept", 1, map[string]string{})
+		waits := int32(0)
+		refused := error(nil)
+		for range 100 {
+			var wait int32
+			if wait, refused = f.produceOnce(TP("kept", 0)); refused != nil {
+				if wait != 1000 { // some clients would ask again at once
+					t.Errorf("a refusal with a throttle of %d ms", wait)
+				}
+				break
+			}
+			if wait < waits {
+				t.Errorf("a throttle of %d ms after one of %d, with a fuller disk", wait, waits)
+			}
+			waits = wait
+			time.Sleep(3 * time.Second)
+		}
+		total, free, err := f.m.Usage("/")
+		Must(t, err)
+		if !errors.Is(refused, protocol.ErrKafkaStorageError) || waits < 500 || free < total*3/100 {
+			t.Errorf("%v after a throttle of %d ms, with %d of %d bytes free", refused, waits, free, total)
+		}
+		Must(t, f.c.SetConfig("kept", "retention.ms", "60000"))
+		time.Sleep(time.Minute)
+		if wait, err := f.produceOnce(TP("kept", 0)); err != nil || wait != 0 {
+			t.Errorf("with space: %v, a throttle of %d ms", err, wait)
+		}
+	})
+}
+
+// produceOnce sends half a megabyte and returns how long the producer is told to wait.
+func (f *flood) produceOnce(tp Partition) (waitMs int32, err error) {
+	b := record.NewBuilder(record.None, 0)
+	for range 50 {
+		b.Append(time.Now().UnixMilli(), nil, make([]byte, 10_000))
+	}
+	rq := protocol.ProduceRequest{
+		Acks: 1, TimeoutMs: 1000, TopicData: []protocol.ProduceRequestTopicProduceData{{
+			Name: tp.Topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: tp.Index, Records: b.Build()}},
+		}},
+	}
+	var rs protocol.ProduceResponse
+	if err := f.c.Call(&rq, produceVersion, &rs); err != nil {
+		return 0, err
+	}
+	return rs.ThrottleTimeMs, CodeError(rs.Responses[0].PartitionResponses[0].ErrorCode)
+}

@@ -1,0 +1,131 @@
+package chaos
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+var ext4Flag = flag.Bool("faults.ext4", false, "run the tests on loop-mounted ext4 file systems")
+
+// TestShippedConfigOnSmallDisks runs three brokers with deploy/config/small.properties on small ext4
+// file systems. They accept ten times their capacity over 200 partitions without rejecting a write,
+// keep a small topic intact, and keep their history when another program fills one disk.
+func TestShippedConfigOnSmallDisks(t *testing.T) {
+	if !*ext4Flag {
+		t.Skip("writes several gigabytes: -faults.ext4")
+	}
+	const capacity, partitions = 128 << 20, 200
+	dir := t.TempDir()
+	for i := range 3 {
+		mountExt4(t, filepath.Join(dir, fmt.Sprint("broker-", i+1)), capacity)
+	}
+	d := &diskCluster{Cluster: NewCluster(t, dir, 3, readShippedConfig(t, "small.properties"))}
+	client := d.client(kgo.MaxBufferedBytes(8 << 20))
+	defer client.Close()
+	d.admin = kadm.NewClient(client)
+	for topic, n := range map[string]int32{"small": 1, "flood": partitions} {
+		_, err := d.admin.CreateTopic(t.Context(), n, 3, nil, topic)
+		Must(t, err)
+	}
+	produceText(t, client, "small", 1, 11_000)
+	produceText(t, client, "flood", partitions, 10*capacity)
+	for i, b := range d.Brokers {
+		if log := b.Log.String(); strings.Contains(log, "rejecting produce requests") {
+			t.Fatalf("broker %d rejected writes:\n%s", i+1, Tail(log))
+		}
+	}
+	time.Sleep(5 * time.Second) // one pass of each disk monitor
+	before, retained := d.bounds(), int64(0)
+	for tp, b := range before {
+		if retained += (b[1] - b[0]) * textRecordSize; b[0] == b[1] || tp == "small-0" && b[0] != 0 {
+			t.Errorf("%s has offsets %v", tp, b)
+		}
+	}
+	if len(before) != partitions+1 || retained < capacity/3 {
+		t.Errorf("%d partitions retain %d bytes", len(before), retained)
+	}
+
+	foreign, err := os.Create(filepath.Join(d.Dirs[2], "foreign"))
+	Must(t, err)
+	defer foreign.Close()
+	for range 14 {
+		occupy(foreign, capacity)
+		time.Sleep(500 * time.Millisecond)
+	}
+	within(t, 20*time.Second, func() error {
+		if after := d.bounds(); !maps.Equal(before, after) {
+			return fmt.Errorf("a foreign file changed the offsets from %v to %v", before, after)
+		}
+		return nil
+	})
+	produceText(t, client, "small", 1, 11_000)
+
+	_, err = d.admin.DeleteTopic(t.Context(), "flood")
+	Must(t, err)
+	within(t, 30*time.Second, func() error {
+		if used := d.usage(2); used > 50 {
+			return fmt.Errorf("the disk is %d%% full after deleting the topic\n%s", used, Tail(d.Brokers[2].Log.String()))
+		}
+		return nil
+	})
+}
+
+// mountExt4 mounts a new ext4 file system of the given size at dir. It needs root and a loop device.
+func mountExt4(t *testing.T, dir string, size int64) {
+	image := dir + ".img"
+	Must(t, errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(image, nil, 0o600), os.Truncate(image, size)))
+	for _, args := range [][]string{{"mkfs.ext4", "-q", "-b", "4096", image}, {"mount", "-o", "loop", image, dir}} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			t.Skipf("%s: %v: %s", args[0], err, out)
+		}
+	}
+	t.Cleanup(func() { Must(t, syscall.Unmount(dir, 0)) })
+}
+
+// readShippedConfig returns a file of deploy/config without its addresses and paths.
+func readShippedConfig(t *testing.T, name string) config.Map {
+	data, err := os.ReadFile(filepath.Join("..", "..", "deploy", "config", name))
+	Must(t, err)
+	configs := config.Map{}
+	for line := range strings.Lines(string(data)) {
+		key, value, found := strings.Cut(strings.TrimSpace(line), "=")
+		if found && key[0] != '#' && key != "log.dirs" && !strings.Contains(key, "listener") {
+			configs[key] = value
+		}
+	}
+	return configs
+}
+
+const textRecordSize = 1000
+
+// produceText writes size bytes of prose, round-robin over the partitions.
+func produceText(t *testing.T, client *kgo.Client, topic string, partitions, size int) {
+	text, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
+	Must(t, err)
+	ring := bytes.Repeat(text, 2)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+	defer cancel()
+	result := kgo.AbortingFirstErrPromise(client)
+	for i := range size / textRecordSize {
+		value := ring[i*textRecordSize%len(text):][:textRecordSize]
+		client.Produce(ctx, &kgo.Record{Topic: topic, Partition: int32(i % partitions), Value: value}, result.Promise())
+	}
+	Must(t, client.Flush(ctx))
+	Must(t, result.Err())
+}

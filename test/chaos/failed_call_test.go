@@ -1,0 +1,211 @@
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// TestFailedCall fails each of the first calls of every kind once, under a whole broker (R19).
+func TestFailedCall(t *testing.T) {
+	calls := 6
+	if testing.Short() {
+		calls = 2
+	}
+	failCalls(t, calls, 7)
+}
+
+// TestFailedCallCampaign is TestFailedCall for many calls.
+func TestFailedCallCampaign(t *testing.T) {
+	if *CallsFlag == 0 {
+		t.Skip("campaign: -faults.calls=500")
+	}
+	failCalls(t, *CallsFlag, 1)
+}
+
+// failCalls fails the calls 1, 1+stride, ... of each kind.
+func failCalls(t *testing.T, calls, stride int) {
+	runs := 0
+	for _, kind := range CallKinds {
+		for _, failure := range []error{syscall.EIO, syscall.ENOSPC} {
+			if failure == syscall.ENOSPC && kind != vfs.OpWriteAt && kind != vfs.OpCreate &&
+				kind != vfs.OpSync && kind != vfs.OpMkdirAll {
+				continue // the others take no space
+			}
+			for i := range calls {
+				at, done := 1+i*stride, false
+				t.Run(fmt.Sprintf("%v/%v/%d", kind, failure, at), func(t *testing.T) {
+					done = failCall(t, FailCall(kind, at, failure))
+				})
+				runs++
+				if done || t.Failed() {
+					break
+				}
+			}
+		}
+	}
+	t.Logf("%d calls failed", runs)
+}
+
+// failCall runs a workload on a disk of which one call fails, and starts the broker anew on what is
+// left. done: there was no such call.
+func failCall(t *testing.T, f *FailingCall) (done bool) {
+	m := vfs.NewMem()
+	b, err := StartBroker(vfs.NewFault(m, f.Check), nil)
+	s := NewDiskWorkload(t, m, nil, 1)
+	unknown := map[string]bool{}
+	if err == nil {
+		s.attempt(b, unknown)
+		if op := f.What(); op != nil {
+			s.checkOffline(b, f, op)
+		}
+		_ = b.Stop() // may well be an error
+	} else if f.What() == nil {
+		t.Fatalf("without a failure: %v", err)
+	}
+	if f.What() == nil {
+		return true
+	}
+	for _, policy := range []vfs.Policy{vfs.Synced, vfs.Written} {
+		s.restart(t, m.Crash(policy, 1), unknown, policy == vfs.Synced || f.kind == vfs.OpSync ||
+			f.kind == vfs.OpDatasync)
+		if t.Failed() {
+			t.Logf("failed was %v, crash policy %v; the log then:\n%s", f.What(), policy,
+				Tail(b.Log.String()))
+			return false
+		}
+	}
+	return false
+}
+
+// attempt does a workload's steps as far as they go. It collects the topics of which it isn't known
+// what became of them.
+func (s *DiskWorkload) attempt(b *Broker, unknown map[string]bool) {
+	defer func() { s.c.Close() }()
+	do := func(step func() error) bool {
+		if s.c == nil {
+			c, err := Connect(b.Dial)
+			if err != nil {
+				return false
+			}
+			s.c = c
+		}
+		s.touched = ""
+		err := step()
+		if err == nil {
+			return true
+		}
+		if s.touched != "" {
+			unknown[s.touched] = true
+		}
+		if answered := protocol.Error(0); !errors.As(err, &answered) {
+			s.c.Close()
+			s.c = nil
+		}
+		return true
+	}
+	for _, name := range []string{"durable", "rolled", "both", "plain"} {
+		configs := map[string]string{}
+		if name == "durable" || name == "both" {
+			configs["flush.messages"] = "1"
+		}
+		if name == "rolled" || name == "both" {
+			configs["internal.segment.bytes"] = "8000"
+		}
+		if !do(func() error { return s.Create(name, 1, configs) }) {
+			return
+		}
+	}
+	for range 60 {
+		if len(s.writers) == 0 || !do(s.Step) {
+			return
+		}
+	}
+}
+
+// checkOffline: after a sync has failed, nothing durable is acknowledged any more, or the broker
+// has ended.
+func (s *DiskWorkload) checkOffline(b *Broker, f *FailingCall, op *vfs.Op) {
+	t := s.t
+	if f.kind != vfs.OpSync && f.kind != vfs.OpDatasync && f.kind != vfs.OpSyncDir ||
+		f.err == syscall.ENOSPC {
+		return
+	}
+	c, err := Connect(b.Dial)
+	if err != nil {
+		return // it has ended
+	}
+	defer c.Close()
+	s.c = c
+	if strings.Contains(op.Path, "__raft") {
+		if err := c.CreateTopic("after", 1, nil); err == nil {
+			t.Errorf("a topic was created after %v had failed", op)
+		}
+		return
+	}
+	for _, w := range s.writers {
+		if durable(s.names[w.s.to.Topic]) {
+			if err := s.Write(w); err == nil {
+				t.Errorf("a durable write was acknowledged after %v had failed", op)
+			}
+		}
+	}
+	s.c = nil
+}
+
+// restart boots on what is left and judges it. Of unknown topics only records are judged.
+func (s *DiskWorkload) restart(t *testing.T, m *vfs.Mem, unknown map[string]bool, lossy bool) {
+	b, err := StartBroker(m, nil)
+	if err != nil {
+		t.Errorf("refused to start: %v\n%s", err, b.Log)
+		return
+	}
+	c := b.Client(t)
+	f, err := ReadCluster(c)
+	if err != nil {
+		t.Errorf("reading after the restart: %v", err)
+	} else {
+		s.checkKnown(t, f, unknown, lossy)
+	}
+	c.Close()
+	if err := b.Stop(); err != nil {
+		t.Errorf("ended with %v", err)
+	}
+	if t.Failed() {
+		t.Logf("the restarted broker's log:\n%s", Tail(b.Log.String()))
+	}
+}
+
+func (s *DiskWorkload) checkKnown(t *testing.T, f ClusterView, unknown map[string]bool,
+	lossy bool,
+) {
+	want := maps.Clone(s.states[len(s.states)-1].topics)
+	got := maps.Clone(f.Topics)
+	for name := range unknown {
+		delete(want, name)
+		delete(got, name)
+	}
+	for tp, v := range f.Views {
+		if lossy && v.Start == v.High && f.Topics[tp.Topic].Starts != nil {
+			f.Topics[tp.Topic].Starts[tp.Index] = EndOfTime
+		}
+	}
+	if !sameTopics(got, want) {
+		t.Errorf("metadata: %s", differences(got, []map[string]TopicState{want}))
+	}
+	for tp, v := range f.Views {
+		if s.names[tp.Topic] == nil {
+			continue
+		}
+		for _, p := range s.history.Check(tp, v, Expectation{At: EndOfTime, Lossy: lossy &&
+			!durable(s.names[tp.Topic]), FreeStart: true}) {
+			t.Error(p)
+		}
+	}
+}

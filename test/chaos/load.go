@@ -1,0 +1,194 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+// Load is what clients do to a broker that is killed now and then. Between begin and pause its
+// workers run, until the broker is gone.
+type Load struct {
+	t       *testing.T
+	history *RecordHistory
+	dial    Dialer
+	addr    string // of a broker, or of several with commas between them
+	seed    uint64
+	options []kgo.Opt     // of franz-go's producers, beside those that all have
+	pace    time.Duration // they wait so long before each record
+
+	generation int
+	topics     []string // of this generation
+	workers    []worker
+	franz      []*FranzProducer
+	admin      *TopicChanger
+	extra      []string // topics whose records are not looked at
+
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	down   atomic.Bool   // the broker is being killed: errors are expected
+	failed chan struct{} // closed with the first error that was not
+	once   sync.Once
+
+	batches, repeats, adminOps atomic.Int64
+}
+
+// worker does something until ctx ends or the broker is gone, which is its error.
+type worker interface {
+	work(ctx context.Context) error
+}
+
+// NewLoad makes the topics and the workers of the first generation.
+func NewLoad(t *testing.T, l *RecordHistory, dial Dialer, addr string, seed uint64) *Load {
+	ld := &Load{t: t, history: l, dial: dial, addr: addr, seed: seed, failed: make(chan struct{})}
+	ld.admin = &TopicChanger{
+		l: ld, rnd: rand.New(rand.NewPCG(seed, 4)),
+		topics: map[string]*expectedTopic{},
+	}
+	ld.populate()
+	// also of a test that ended early: its workers would report to a test that is over, which is a
+	// panic
+	t.Cleanup(func() {
+		ld.ExpectErrors()
+		if ld.cancel != nil {
+			ld.Pause()
+		}
+		for _, f := range ld.franz {
+			f.client.Close()
+		}
+	})
+	return ld
+}
+
+// populate makes the topics of a generation and the workers that write to them. The broker is up
+// and nobody works.
+func (l *Load) populate() {
+	t := l.t
+	c, err := Connect(l.dial)
+	Must(t, err)
+	defer c.Close()
+	g := l.generation
+	plain, small, durable := fmt.Sprintf("plain-%d", g), fmt.Sprintf("small-%d", g),
+		fmt.Sprintf("durable-%d", g)
+	l.topics = []string{plain, small, durable}
+	Must(t, c.CreateTopic(plain, 2, nil))
+	Must(t, c.CreateTopic(small, 2, map[string]string{
+		"segment.bytes":        "1048576",
+		"index.interval.bytes": "1024",
+	}))
+	Must(t, c.CreateTopic(durable, 1, map[string]string{"flush.messages": "1"}))
+	l.workers = []worker{
+		l.newBatchProducer(Partition{plain, 0}, 1, false, record.None),
+		l.newBatchProducer(Partition{small, 0}, -1, false, record.Gzip, record.Snappy, record.LZ4,
+			record.Zstd),
+		l.newBatchProducer(Partition{plain, 1}, -1, true, record.None, record.LZ4),
+		l.newBatchProducer(Partition{small, 1}, 1, true, record.Zstd),
+		l.newBatchProducer(Partition{durable, 0}, -1, false, record.None),
+		l.newFranzProducer(true, Partition{plain, 0}, Partition{small, 1}),
+		l.newFranzProducer(false, Partition{plain, 1}),
+		l.admin,
+	}
+}
+
+// Rotate goes on with new topics and deletes the old ones. The broker is up and nobody works.
+func (l *Load) Rotate() {
+	t := l.t
+	l.flush()
+	c, err := Connect(l.dial)
+	Must(t, err)
+	defer c.Close()
+	for _, tp := range l.history.Partitions() {
+		if l.Running(tp.Topic) {
+			v, err := c.ReadPartition(tp)
+			Must(t, err)
+			for _, p := range l.history.Check(tp, v, Expectation{At: EndOfTime}) {
+				t.Error(p)
+			}
+		}
+	}
+	for _, name := range append(l.topics, l.extra...) {
+		Must(t, c.DeleteTopic(name))
+		l.history.Forget(name)
+	}
+	l.extra = nil
+	l.generation++
+	l.populate()
+}
+
+// flush waits until what franz-go has buffered is acknowledged, and ends these clients.
+func (l *Load) flush() {
+	ctx, cancel := context.WithTimeout(context.Background(), CallTimeout)
+	defer cancel()
+	for _, f := range l.franz {
+		if err := f.client.Flush(ctx); err != nil {
+			l.t.Errorf("franz-go could not send what it had: %v", err)
+		}
+		f.client.Close()
+	}
+	l.franz = nil
+}
+
+// Finish waits until everything sent is acknowledged.
+func (l *Load) Finish() { l.flush() }
+
+// Running tells whether records may still arrive in a topic by themselves.
+func (l *Load) Running(topic string) bool {
+	for _, name := range l.topics {
+		if name == topic {
+			return true
+		}
+	}
+	return false
+}
+
+// Unchecked names a topic whose records aren't looked at.
+func (l *Load) Unchecked(topic string) { l.extra = append(l.extra, topic) }
+
+// Begin starts the workers.
+func (l *Load) Begin() {
+	var ctx context.Context
+	ctx, l.cancel = context.WithCancel(context.Background())
+	l.down.Store(false)
+	for _, w := range l.workers {
+		l.wg.Go(func() {
+			if err := w.work(ctx); err != nil {
+				l.checkError(err)
+			}
+		})
+	}
+}
+
+// checkError tells whether an error is what a client of a killed broker sees.
+func (l *Load) checkError(err error) {
+	var answered protocol.Error
+	if l.down.Load() && !errors.As(err, &answered) {
+		return
+	}
+	l.t.Errorf("before the kill: %v", err)
+	l.once.Do(func() { close(l.failed) })
+}
+
+// ExpectErrors is called just before the broker is killed.
+func (l *Load) ExpectErrors() { l.down.Store(true) }
+
+// Pause waits until nobody works.
+func (l *Load) Pause() {
+	l.cancel()
+	l.wg.Wait()
+}
+
+// Summary tells how much was done.
+func (l *Load) Summary() string {
+	return fmt.Sprintf("%d batches, %d repeated after a kill, %d changes of topics",
+		l.batches.Load(), l.repeats.Load(), l.adminOps.Load())
+}

@@ -1,0 +1,144 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// TestMutants sends mutants of every API and version to a broker beside a healthy client (R24,
+// R25).
+func TestMutants(t *testing.T) {
+	d := 8 * time.Second
+	if testing.Short() {
+		d = 2 * time.Second
+	}
+	mutants(t, d, 1)
+}
+
+// TestMutantCampaign is TestMutants for long.
+func TestMutantCampaign(t *testing.T) {
+	if *inputFlag == 0 {
+		t.Skip("campaign: -faults.input=5m")
+	}
+	mutants(t, *inputFlag, *SeedFlag)
+}
+
+func mutants(t *testing.T, d time.Duration, seed uint64) {
+	p := NewProcess(t, t.TempDir(), map[string]string{"auto.create.topics.enable": "false"})
+	p.Start()
+	h := StartHealthyClient(t, p)
+	c, err := Connect(TCP(p.Addr))
+	Must(t, err)
+	var versions protocol.ApiVersionsResponse
+	Must(t, c.Call(&protocol.ApiVersionsRequest{
+		ClientSoftwareName:    "sim",
+		ClientSoftwareVersion: "1",
+	}, 3, &versions))
+	c.Close()
+	Must(t, err)
+	before := p.Memory()
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	defer cancel()
+	var sent, answered atomic.Int64
+	var wg sync.WaitGroup
+	for i := range uint64(4) {
+		m := &Mutator{rnd: rand.New(rand.NewPCG(seed, 10+i)), apis: harmless(versions.ApiKeys)}
+		wg.Go(func() { m.attack(ctx, p.Addr, &sent, &answered) })
+	}
+	wg.Wait()
+	grown := p.Memory() - before
+	latencies := h.Stop()
+	if grown > 192<<20 {
+		t.Errorf("the broker's memory grew by %d MiB", grown>>20)
+	}
+	if worst := percentile(latencies, 99); worst > time.Second {
+		t.Errorf("the healthy client's p99 was %v", worst)
+	}
+	if answered.Load() < sent.Load() { // an answer to every tenth, or so
+		t.Errorf("%d mutants got %d bytes of answers: they don't get far", sent.Load(),
+			answered.Load())
+	}
+	t.Logf("%d mutants, %d bytes of answers; healthy client: %d requests, p50 %v, p99 %v; memory grew by %d MiB", sent.Load(), answered.Load(), len(latencies),
+		percentile(latencies, 50), percentile(latencies, 99), grown>>20)
+}
+
+// TestAbusedConnections opens many connections that misbehave (R27 without SASL) beside a healthy
+// client.
+func TestAbusedConnections(t *testing.T) {
+	n := 400
+	if testing.Short() {
+		n = 100
+	}
+	p := NewProcess(t, t.TempDir(), nil)
+	p.Start()
+	h := StartHealthyClient(t, p)
+	before := p.Memory()
+	version := frame(&protocol.ApiVersionsRequest{
+		ClientSoftwareName:    "sim",
+		ClientSoftwareVersion: "1",
+	}, 3, 1)
+	kinds := []struct {
+		name   string
+		send   []byte
+		closed bool // at once
+	}{
+		{"slow-loris", version[:9], false},
+		{"half a length", []byte{0, 0}, false},
+		{"claims 100 MiB", []byte{0x06, 0x40, 0, 0, 0, 3, 0, 12}, false},
+		{"claims 2 GiB", []byte{0x7f, 0xff, 0xff, 0xff, 0, 3, 0, 12}, true},
+		{"claims less than nothing", []byte{0xff, 0xff, 0xff, 0xff}, true},
+		{"speaks HTTP", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), true},
+		{"opens and says nothing", nil, false},
+		{"asks once and stays", version, false},
+	}
+	var open []net.Conn
+	for i := range n {
+		k := kinds[i%len(kinds)]
+		nc, err := net.DialTimeout("tcp", p.Addr, CallTimeout)
+		Must(t, err)
+		open = append(open, nc)
+		if len(k.send) > 0 {
+			_, err = nc.Write(k.send)
+			Must(t, err)
+		}
+		if k.closed {
+			_ = nc.SetReadDeadline(time.Now().Add(CallTimeout))
+			if _, err := nc.Read(make([]byte, 1)); err == nil ||
+				errors.Is(err, os.ErrDeadlineExceeded) {
+				t.Errorf("%s: not closed: %v", k.name, err)
+			}
+		}
+	}
+	grown := p.Memory() - before
+	latencies := h.Stop()
+	for _, nc := range open {
+		nc.Close()
+	}
+	if grown > 64<<20 {
+		t.Errorf("%d connections took %d MiB", n, grown>>20)
+	}
+	if worst := percentile(latencies, 99); worst > time.Second {
+		t.Errorf("the healthy client's p99 was %v", worst)
+	}
+	t.Logf("%d connections; healthy client: %d requests, p50 %v, p99 %v; memory grew by %d MiB", n,
+		len(latencies),
+		percentile(latencies, 50), percentile(latencies, 99), grown>>20)
+}
+
+// harmless leaves out UnregisterBroker, which Kafka carries out too: a lone broker that is told to
+// leave its cluster is of no use to the healthy client until it is started again.
+func harmless(apis []protocol.ApiVersionsResponseApiVersion) []protocol.ApiVersionsResponseApiVersion {
+	return slices.DeleteFunc(apis, func(a protocol.ApiVersionsResponseApiVersion) bool {
+		return protocol.Key(a.ApiKey) == protocol.UnregisterBroker
+	})
+}

@@ -1,0 +1,221 @@
+package chaos
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// prober repeats one operation on a cluster, one at a time, and knows how long it went without success. It
+// is a client that loses no time: it asks another broker who serves it as soon as one refuses, is gone,
+// or is silent for clientPatience.
+type prober struct {
+	c    *Cluster
+	kind string
+	do   func(*Client) error        // does it once
+	find func(*Client) (int, error) // asks which broker serves it, as its number in the cluster
+
+	mu   sync.Mutex
+	at   int           // the broker that serves it
+	last time.Time     // of the last success
+	most time.Duration // the longest time between two since begin
+}
+
+const (
+	clientPatience = 500 * time.Millisecond
+	probeEvery     = 10 * time.Millisecond
+)
+
+// begin counts from now on, and returns the broker that serves the prober.
+func (p *prober) begin() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.last, p.most = time.Now(), 0
+	return p.at
+}
+
+// gap is the longest time without a success since begin, once there is one after a time.
+func (p *prober) gap(after time.Time) (time.Duration, error) {
+	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(probeEvery) {
+		p.mu.Lock()
+		last, most := p.last, p.most
+		p.mu.Unlock()
+		if last.After(after) {
+			return most, nil
+		}
+	}
+	return 0, fmt.Errorf("the %s did nothing for a minute", p.kind)
+}
+
+func (p *prober) succeeded() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.most, p.last = max(p.most, now.Sub(p.last)), now
+}
+
+// run does the operation until stop is closed.
+func (p *prober) run(stop <-chan struct{}) {
+	var client *Client
+	defer func() { client.Close() }()
+	for ask := 0; ; time.Sleep(probeEvery) {
+		select {
+		case <-stop:
+			return
+		default:
+		}
+		if client == nil {
+			if client = p.locate(ask); client == nil {
+				ask++
+				continue
+			}
+		}
+		if p.do(client) == nil {
+			p.succeeded()
+			continue
+		}
+		client.Close()
+		client = nil
+	}
+}
+
+// rest asks nobody until stop is closed. What it misses, the machine took from everyone.
+func (p *prober) rest(stop <-chan struct{}) {
+	for {
+		select {
+		case <-stop:
+			return
+		case <-time.After(probeEvery):
+			p.succeeded()
+		}
+	}
+}
+
+// locate asks a broker who serves the prober, and connects to that one. It returns nil if there is none.
+func (p *prober) locate(ask int) *Client {
+	c, err := p.c.Brokers[ask%len(p.c.Brokers)].dialWithin(clientPatience)
+	if err != nil {
+		return nil
+	}
+	at, err := p.find(c)
+	c.Close()
+	if err != nil || at < 0 {
+		return nil
+	}
+	p.mu.Lock()
+	p.at = at
+	p.mu.Unlock()
+	if c, err = p.c.Brokers[at].dialWithin(clientPatience); err != nil {
+		return nil
+	}
+	return c
+}
+
+// dialWithin connects to a broker, which has as long for this and for each answer.
+func (p *Process) dialWithin(patience time.Duration) (*Client, error) {
+	c, err := Connect(func() (net.Conn, error) { return net.DialTimeout("tcp", p.Addr, patience) })
+	if err != nil {
+		return nil, err
+	}
+	c.Patience = patience
+	return c, nil
+}
+
+// producer sends records to one partition, with acks=all.
+func (c *Cluster) producer(tp Partition) *prober {
+	n := int32(0)
+	return &prober{
+		c: c, kind: "producer",
+		do: func(client *Client) error {
+			n++
+			_, err := client.Produce(tp, oneRecord(n), -1)
+			return err
+		},
+		find: func(client *Client) (int, error) {
+			partitions, err := client.partitions(tp.Topic)
+			if p := partitions[tp]; p != nil {
+				return int(p.LeaderId) - 1, nil
+			}
+			return -1, err
+		},
+	}
+}
+
+// committer commits offsets of a group.
+func (c *Cluster) committer(group, topic string) *prober {
+	at := int64(0)
+	return &prober{
+		c: c, kind: "group", find: findCoordinator(0, group),
+		do: func(client *Client) error {
+			at++
+			p := protocol.OffsetCommitRequestPartition{CommittedOffset: at, CommittedLeaderEpoch: -1}
+			rq := protocol.OffsetCommitRequest{
+				GroupId: group, GenerationIdOrMemberEpoch: -1, RetentionTimeMs: -1,
+				Topics: []protocol.OffsetCommitRequestTopic{{
+					Name: topic, Partitions: []protocol.OffsetCommitRequestPartition{p},
+				}},
+			}
+			var rs protocol.OffsetCommitResponse
+			if err := client.Call(&rq, 8, &rs); err != nil {
+				return err
+			}
+			return CodeError(rs.Topics[0].Partitions[0].ErrorCode)
+		},
+	}
+}
+
+// transactor asks again and again for the next epoch of a transactional id.
+func (c *Cluster) transactor(id string) *prober {
+	return &prober{
+		c: c, kind: "transactional id", find: findCoordinator(1, id),
+		do: func(client *Client) error {
+			rq := protocol.InitProducerIdRequest{
+				TransactionalId: &id, TransactionTimeoutMs: 60_000, ProducerId: -1, ProducerEpoch: -1,
+			}
+			var rs protocol.InitProducerIdResponse
+			if err := client.Call(&rq, 4, &rs); err != nil {
+				return err
+			}
+			return CodeError(rs.ErrorCode)
+		},
+	}
+}
+
+// findCoordinator asks who coordinates a group, which is kind 0, or a transactional id, kind 1.
+func findCoordinator(kind int8, key string) func(*Client) (int, error) {
+	return func(client *Client) (int, error) {
+		var rs protocol.FindCoordinatorResponse
+		err := client.Call(&protocol.FindCoordinatorRequest{KeyType: kind, CoordinatorKeys: []string{key}}, 4, &rs)
+		switch {
+		case err != nil:
+			return -1, err
+		case len(rs.Coordinators) != 1:
+			return -1, errors.New("there is no answer about the coordinator")
+		}
+		return int(rs.Coordinators[0].NodeId) - 1, CodeError(rs.Coordinators[0].ErrorCode)
+	}
+}
+
+// partitions asks about all partitions of some topics, or of all.
+func (c *Client) partitions(topics ...string) (map[Partition]*protocol.MetadataResponsePartition, error) {
+	var rq protocol.MetadataRequest
+	for i := range topics {
+		rq.Topics = append(rq.Topics, protocol.MetadataRequestTopic{Name: &topics[i]})
+	}
+	var rs protocol.MetadataResponse
+	if err := c.Call(&rq, 12, &rs); err != nil {
+		return nil, err
+	}
+	out := make(map[Partition]*protocol.MetadataResponsePartition)
+	for i := range rs.Topics {
+		for j := range rs.Topics[i].Partitions {
+			p := &rs.Topics[i].Partitions[j]
+			out[TP(*rs.Topics[i].Name, p.PartitionIndex)] = p
+		}
+	}
+	return out, nil
+}

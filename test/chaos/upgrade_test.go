@@ -1,0 +1,183 @@
+package chaos
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// groupVersion is a feature whose last level has records of its own: those of the consumer protocol.
+const groupVersion = "group.version"
+
+// TestRollingUpgrade is what docs/cluster.md says of upgrades. Three brokers run a build that lacks the last
+// level of a feature, and are replaced one after the other by this one while a producer goes on. The
+// cluster gets the level when all know it, and from then on the old build is refused.
+func TestRollingUpgrade(t *testing.T) {
+	c := newCluster(t, t.TempDir(), 3, config.Map{
+		"default.replication.factor": "3", "min.insync.replicas": "2",
+	})
+	for _, p := range c.Brokers {
+		p.Lacks = groupVersion
+	}
+	c.StartAll()
+	at := c.place("t")
+	stop := make(chan struct{})
+	acked := c.write(at[0], stop)
+
+	for i, p := range c.Brokers {
+		c.awaitInSync("t")
+		if code := c.finalize(i, 1); code != protocol.ErrInvalidUpdateVersion {
+			t.Errorf("%d brokers are upgraded, and the new level is answered with %v", i, code)
+		}
+		if c.speaksConsumer(i) {
+			t.Errorf("%d brokers are upgraded, and the consumer protocol is there", i)
+		}
+		p.Stop()
+		p.Lacks = ""
+		p.Start()
+	}
+	c.awaitInSync("t")
+	if code := c.finalize(0, 1); code != 0 {
+		t.Fatalf("all brokers are upgraded, and the new level is answered with %v", code)
+	}
+	for i := range c.Brokers {
+		for end := time.Now().Add(10 * time.Second); !c.speaksConsumer(i); time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatalf("broker %d doesn't know the consumer protocol", i+1)
+			}
+		}
+	}
+
+	old := c.Brokers[2]
+	old.Stop()
+	old.Lacks = groupVersion
+	if _, err := old.TryStart(); err == nil {
+		t.Error("the old build starts, and may not understand what it finds")
+	}
+	why := "the cluster has the feature group.version at level 1, and this version goes up to 0"
+	if !strings.Contains(old.Log.String(), why) {
+		t.Errorf("the old build doesn't say why it stops:\n%s", Tail(old.Log.String()))
+	}
+	old.Lacks = ""
+	old.Start()
+	c.awaitInSync("t")
+	close(stop)
+	c.check(at[0], <-acked)
+}
+
+// finalize asks a broker for a level of groupVersion for the whole cluster.
+func (c *Cluster) finalize(at int, level int16) protocol.Error {
+	c.t.Helper()
+	client, err := c.Brokers[at].dial()
+	Must(c.t, err)
+	defer client.Close()
+	var resp protocol.UpdateFeaturesResponse
+	Must(c.t, client.Call(&protocol.UpdateFeaturesRequest{
+		TimeoutMs: 10_000, FeatureUpdates: []protocol.UpdateFeaturesRequestFeatureUpdateKey{{
+			Feature: groupVersion, MaxVersionLevel: level, UpgradeType: 1,
+		}},
+	}, 2, &resp))
+	return protocol.Error(resp.ErrorCode)
+}
+
+// speaksConsumer reports whether a broker knows the consumer protocol, whoever coordinates the group.
+func (c *Cluster) speaksConsumer(at int) bool {
+	c.t.Helper()
+	client, err := c.Brokers[at].dial()
+	Must(c.t, err)
+	defer client.Close()
+	var resp protocol.ConsumerGroupHeartbeatResponse
+	Must(c.t, client.Call(&protocol.ConsumerGroupHeartbeatRequest{GroupId: "g"}, 1, &resp))
+	return protocol.Error(resp.ErrorCode) != protocol.ErrUnsupportedVersion
+}
+
+// awaitInSync waits until all brokers are in sync in all partitions of a topic.
+func (c *Cluster) awaitInSync(topic string) {
+	c.t.Helper()
+	inSync := func() bool {
+		client, err := c.Brokers[0].dial()
+		if err != nil {
+			return false
+		}
+		defer client.Close()
+		var resp protocol.MetadataResponse
+		err = client.Call(&protocol.MetadataRequest{
+			Topics: []protocol.MetadataRequestTopic{{Name: &topic}},
+		}, 9, &resp)
+		return err == nil && len(resp.Brokers) == len(c.Brokers) && len(resp.Topics) == 1 &&
+			!slices.ContainsFunc(resp.Topics[0].Partitions,
+				func(p protocol.MetadataResponsePartition) bool {
+					return len(p.IsrNodes) < len(c.Brokers)
+				})
+	}
+	for end := time.Now().Add(time.Minute); !inSync(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(end) {
+			c.t.Fatalf("not all replicas are in sync:\n%s", Tail(c.Brokers[0].Log.String()))
+		}
+	}
+}
+
+// write sends records to a partition, whoever leads it, until stop is closed. Then it yields those that were
+// acknowledged, by their numbers.
+func (c *Cluster) write(tp Partition, stop <-chan struct{}) <-chan []int32 {
+	out := make(chan []int32, 1)
+	go func() {
+		var client *Client
+		var acked []int32
+		at := 0
+		for n := int32(1); ; n++ {
+			select {
+			case <-stop:
+				client.Close()
+				out <- acked
+				return
+			default:
+			}
+			err := errors.New("not connected")
+			if client == nil {
+				client, err = c.Brokers[at].dial()
+			}
+			if client != nil {
+				_, err = client.Produce(tp, oneRecord(n), -1)
+			}
+			if err == nil {
+				acked = append(acked, n)
+			} else {
+				client.Close()
+				client, at = nil, (at+1)%len(c.Brokers)
+			}
+			time.Sleep(2 * time.Millisecond)
+		}
+	}()
+	return out
+}
+
+// check wants every acknowledged record in a partition, in order.
+func (c *Cluster) check(tp Partition, acked []int32) {
+	c.t.Helper()
+	for _, p := range c.Brokers {
+		client, err := p.dial()
+		Must(c.t, err)
+		view, err := client.ReadPartition(tp)
+		client.Close()
+		if err != nil {
+			continue // it doesn't lead
+		}
+		next := 0
+		for _, r := range view.Records {
+			if next < len(acked) && slices.Equal(r.Value, RecordID{0, acked[next]}.Value(100)) {
+				next++
+			}
+		}
+		if next < len(acked) || next == 0 {
+			c.t.Errorf("of %d acknowledged records %d are there", len(acked), next)
+		}
+		return
+	}
+	c.t.Error("nobody leads the partition")
+}

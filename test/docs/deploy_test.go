@@ -1,0 +1,112 @@
+package docs_test
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// loadConfig reads a configuration, of which each key has to be honoured.
+func loadConfig(t *testing.T, in config.Input) config.Map {
+	t.Helper()
+	static, notices, err := config.Load(in)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range notices {
+		t.Errorf("%s has no effect: %s", n.Key, n.Text)
+	}
+	return static
+}
+
+// TestServerFiles starts a broker on each file, on free ports and in memory.
+func TestServerFiles(t *testing.T) {
+	files, err := filepath.Glob("deploy/config/*.properties")
+	if err != nil || len(files) != 4 {
+		t.Fatalf("%d files, %v", len(files), err)
+	}
+	for _, name := range files {
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			file, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			loadConfig(t, config.Input{File: file, FileName: name})
+			startBroker(t, loadConfig(t, config.Input{File: file, FileName: name, Overrides: []string{
+				"listeners=PLAINTEXT://127.0.0.1:0", "admin.listener=127.0.0.1:0",
+			}}))
+		})
+	}
+}
+
+// startBroker runs a broker until it serves, and stops it.
+func startBroker(t *testing.T, static config.Map) {
+	t.Helper()
+	n, err := node.New(static, node.Env{
+		FS: vfs.NewVolatile(), Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- n.Run(ctx) }()
+	select {
+	case <-n.Ready():
+	case err := <-ended:
+		t.Fatal(err)
+	}
+	stop()
+	if err := <-ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// TestDeployedVariables: what the image, compose and Kubernetes set are configs that are honoured.
+func TestDeployedVariables(t *testing.T) {
+	image := variables(t, "deploy/Dockerfile", `JOCKO_([A-Z_]+)=(\S+)`)
+	image = slices.DeleteFunc(image, func(v string) bool {
+		return strings.Contains(v, "//localhost") // of the example in a comment
+	})
+	if len(image) != 3 {
+		t.Errorf("the image sets %q", image)
+	}
+	loadConfig(t, config.Input{Environ: image})
+	for _, over := range [][]string{
+		variables(t, "deploy/compose.yml", `JOCKO_([A-Z_]+): (\S+)`),
+		variables(t, "deploy/kubernetes/jocko.yaml", `name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`),
+		variables(t, "deploy/systemd/cluster.env", `(?m)^JOCKO_([A-Z_]+)=(\S+)$`),
+		variables(t, "deploy/compose-cluster.yml", `JOCKO_([A-Z_]+): "?([^"\s]+)"?`),
+		append(variables(t, "deploy/kubernetes/jocko-cluster.yaml",
+			`name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`), "JOCKO_CLUSTER_SECRET=of the cluster"),
+	} {
+		if len(over) < 3 {
+			t.Errorf("only %q is set over the image", over)
+		}
+		loadConfig(t, config.Input{Environ: slices.Concat(image, over)})
+	}
+}
+
+// variables finds the variables that a file sets, by a pattern of name and value.
+func variables(t *testing.T, name, pattern string) []string {
+	t.Helper()
+	file, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out []string
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(file), -1) {
+		out = append(out, "JOCKO_"+m[1]+"="+strings.ReplaceAll(m[2], "$(POD)", "jocko-0"))
+	}
+	return out
+}

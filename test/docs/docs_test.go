@@ -1,0 +1,160 @@
+//go:build unix
+
+package docs_test
+
+import (
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/script"
+)
+
+var runDocs = flag.Bool("docs", false, "run the commands of README.md, docs/tour.md and examples/cluster")
+
+// inNamespace is set in the process that runs the commands in a network of its own.
+const inNamespace = "JOCKO_DOCS_NAMESPACE"
+
+// docPorts are the ports that the pages use: the defaults of a broker.
+var docPorts = []string{"9092", "9192", "9292", "8080"}
+
+// TestDocs runs README.md, then docs/tour.md and examples/cluster/README.md, as a newcomer would: in a
+// home directory with only the checkout in it, in the order printed, with Kafka's ports. docs_page_test.go says
+// what a page looks like. It runs in a network namespace of its own; where the system has none, the machine's own
+// loopback serves if the ports are free.
+//
+// With -rewrite it writes the output that differs into the pages.
+func TestDocs(t *testing.T) {
+	if !*runDocs {
+		t.Skip("runs the commands of the pages with -docs")
+	}
+	if os.Getenv(inNamespace) == "" {
+		if ran, err := rerunIsolated(t); ran {
+			if err != nil {
+				t.Fatal(err)
+			}
+			return
+		}
+		requireFreePorts(t)
+	} else if err := loopbackUp(); err != nil {
+		t.Fatal(err)
+	}
+	home := newHome(t)
+	runPage(t, home, "README.md")
+	if !t.Failed() {
+		runPage(t, home, "docs/tour.md")
+	}
+	if !t.Failed() {
+		runPage(t, home, "examples/cluster/README.md")
+	}
+}
+
+// rerunIsolated runs this test again in a network namespace. It reports whether it could.
+func rerunIsolated(t *testing.T) (ran bool, err error) {
+	self, err := os.Executable()
+	if err != nil {
+		return false, err
+	}
+	cmd := exec.Command(self, append(os.Args[1:], "-test.run=^TestDocs$")...)
+	if !isolate(cmd) {
+		return false, nil
+	}
+	cmd.Env = append(os.Environ(), inNamespace+"=1")
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	if err := cmd.Start(); err != nil {
+		t.Logf("no network namespace: %v", err)
+		return false, nil
+	}
+	return true, cmd.Wait()
+}
+
+func requireFreePorts(t *testing.T) {
+	for _, port := range docPorts {
+		l, err := net.Listen("tcp", "127.0.0.1:"+port)
+		if err != nil {
+			t.Fatalf("the pages' commands need port %s or a network namespace of their own: %v", port, err)
+		}
+		l.Close()
+	}
+}
+
+// newHome makes a home directory with a copy of this tree in ~/jocko, and returns its path.
+func newHome(t *testing.T) string {
+	home := filepath.Join(t.TempDir(), "you")
+	tree := filepath.Join(home, "jocko")
+	for _, dir := range []string{home, tree} {
+		if err := os.Mkdir(dir, 0o755); err != nil {
+			t.Fatal(err)
+		}
+	}
+	snapshot := `git ls-files -z --cached --others --exclude-standard |
+		while IFS= read -r -d '' f; do [[ -e $f ]] && printf '%s\0' "$f"; done |
+		tar cf - --null -T - | tar xf - -C "$1"`
+	out, err := exec.Command("bash", "-c", snapshot, "bash", tree).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return home
+}
+
+// runPage runs the chapters of a page. README begins in the checkout; each chapter of the tour begins in an
+// empty directory, with what README has installed.
+func runPage(t *testing.T, home, path string) {
+	page, err := readPage(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, c := range page.chapters {
+		dir := filepath.Join(home, "jocko")
+		if path != "README.md" {
+			dir = filepath.Join(home, chapterFolder(path, i+1))
+			if err := os.Mkdir(dir, 0o755); err != nil {
+				t.Fatal(err)
+			}
+		}
+		t.Run(filepath.Base(path)+"/"+c.title, func(t *testing.T) {
+			runChapter(t, home, dir, page, c)
+		})
+	}
+	if err := page.save(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// chapterFolder is the name of the directory in which a chapter begins.
+func chapterFolder(path string, chapter int) string {
+	if path == "docs/tour.md" {
+		return fmt.Sprintf("chapter-%d", chapter)
+	}
+	return fmt.Sprintf("%s-%d", filepath.Base(filepath.Dir(path)), chapter)
+}
+
+func runChapter(t *testing.T, home, dir string, page *docPage, c docChapter) {
+	s := startShell(t, home, dir)
+	defer s.close()
+	for _, step := range c.steps {
+		out, code, err := s.run(step)
+		if err != nil || code != step.exit {
+			t.Fatalf("%s:%d: exit code %d, want %d (%v)\n%s\n---- prints\n%s",
+				page.path, step.line, code, step.exit, err, step.commands, out)
+		}
+		if step.output == nil || sameOutput(step.output.text, out) {
+			continue
+		}
+		if script.Rewriting() && !strings.Contains(step.output.text, "...") {
+			page.replace(step.output, out)
+			continue
+		}
+		t.Errorf("%s:%d:\n%s\n---- want\n%s\n---- got\n%s",
+			page.path, step.line, step.commands, step.output.text, out)
+	}
+}
+
+// chapterLimit bounds a chapter's commands, README's compilation included.
+const chapterLimit = 4 * time.Minute

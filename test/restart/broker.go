@@ -1,0 +1,115 @@
+package restart
+
+import (
+	"fmt"
+	"net"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// Ending is how a broker ends before it is started again.
+type Ending int
+
+const (
+	stopped   Ending = iota // in order
+	killed                  // kill -9: what was written stays
+	powerless               // what was not synced may be gone
+)
+
+func (e Ending) String() string { return [...]string{"stop", "kill", "power cut"}[e] }
+
+// restartBroker is a broker that can be ended and started again.
+type restartBroker interface {
+	Dial() (net.Conn, error)
+	Restart(how Ending, seed uint64) error
+	Log() string
+	Close()
+}
+
+// brokerConfig is what all of them are configured with. Compaction runs at once, coordinators'
+// state lies in several partitions, and segments of their logs are compacted too.
+func brokerConfig() config.Map {
+	return config.Map{
+		"auto.create.topics.enable":            "false",
+		"offsets.topic.num.partitions":         fmt.Sprint(offsetsPartitions),
+		"transaction.state.log.num.partitions": "4", "group.initial.rebalance.delay.ms": "0",
+		"log.cleaner.backoff.ms":      "20",
+		"offsets.topic.segment.bytes": "1048576", "transaction.state.log.segment.bytes": "1048576",
+		"log.retention.check.interval.ms": "3600000", "log.segment.delete.delay.ms": "1000",
+		"group.consumer.assignment.interval.ms": "0",
+	}
+}
+
+const offsetsPartitions = 8
+
+// MemoryBroker is a broker of this process on a disk in memory. Its log of messages counts as
+// synced when it was acknowledged, if durable is set.
+type MemoryBroker struct {
+	configs config.Map
+	fs      *vfs.Mem
+	b       *chaos.Broker
+}
+
+// NewMemoryBroker starts a broker on a disk in memory.
+func NewMemoryBroker(durable bool) (*MemoryBroker, error) {
+	m := &MemoryBroker{configs: brokerConfig(), fs: vfs.NewMem()}
+	m.configs["log.dirs"] = "/data,/more"
+	if durable {
+		m.configs["log.flush.interval.messages"] = "1"
+	}
+	return m, m.boot()
+}
+
+func (m *MemoryBroker) boot() (err error) {
+	m.b, err = chaos.StartBroker(m.fs, m.configs)
+	return err
+}
+
+func (m *MemoryBroker) Dial() (net.Conn, error) { return m.b.Dial() }
+func (m *MemoryBroker) Log() string             { return m.b.Log.String() }
+func (m *MemoryBroker) Close()                  { _ = m.b.Stop() }
+
+// Restart ends the broker and starts it on what the ending leaves of its disk.
+func (m *MemoryBroker) Restart(how Ending, seed uint64) error {
+	after := m.fs
+	switch how {
+	case killed:
+		after = m.fs.Crash(vfs.Written, seed)
+	case powerless:
+		after = m.fs.Crash(vfs.Policies()[seed%uint64(len(vfs.Policies()))], seed)
+	}
+	if err := m.b.Stop(); err != nil {
+		return fmt.Errorf("stopping: %w", err)
+	}
+	m.fs = after
+	return m.boot()
+}
+
+// ProcessBroker is a broker in a process of its own, on the system's disk.
+type ProcessBroker struct{ p *chaos.Process }
+
+// NewProcessBroker starts a broker in a process of its own.
+func NewProcessBroker(t *testing.T) *ProcessBroker {
+	configs := brokerConfig()
+	p := chaos.NewProcess(t, t.TempDir()+","+t.TempDir(), configs)
+	p.Start()
+	return &ProcessBroker{p}
+}
+
+func (b *ProcessBroker) Dial() (net.Conn, error) { return chaos.TCP(b.p.Addr)() }
+func (b *ProcessBroker) Log() string             { return b.p.Log.String() }
+func (b *ProcessBroker) Close()                  { b.p.Kill() }
+
+// Restart ends the process and starts it again.
+func (b *ProcessBroker) Restart(how Ending, _ uint64) error {
+	if how == stopped {
+		b.p.Stop()
+	} else {
+		b.p.Kill()
+	}
+	b.p.Start()
+	return nil
+}

@@ -1,0 +1,44 @@
+package restart
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// TestRestart ends brokers in every way, again and again, and compares everything observable with
+// what clients know: before the end, and after the start.
+func TestRestart(t *testing.T) {
+	t.Parallel()
+	restarts := 40
+	if testing.Short() {
+		restarts = 10
+	}
+	runRestarts(t, 1, restarts)
+}
+
+// TestRestartCampaign is TestRestart for long.
+func TestRestartCampaign(t *testing.T) {
+	if *chaos.RestartsFlag == 0 {
+		t.Skip("campaign: -faults.restarts=2000")
+	}
+	runRestarts(t, *chaos.SeedFlag, *chaos.RestartsFlag)
+}
+
+func runRestarts(t *testing.T, seed uint64, restarts int) {
+	begin, done, histories := time.Now(), 0, 0
+	// Each history has a restart, unless -run leaves it out.
+	for last := seed + uint64(restarts); seed < last && done < restarts && !t.Failed(); seed++ {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
+			h := NewRun(t, seed)
+			defer h.Close()
+			h.Live()
+			done += h.restarts
+			histories++
+		})
+	}
+	t.Logf("%d restarts in %d histories took %v", done, histories,
+		time.Since(begin).Round(time.Millisecond))
+}

@@ -1,0 +1,180 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Client returns a client on a host of its own, which no fault reaches. It begins at some machines.
+func (c *Cluster) Client(at []*Machine, opts ...kgo.Opt) *kgo.Client {
+	c.t.Helper()
+	var seeds []string
+	for _, m := range at {
+		seeds = append(seeds, m.Addr())
+	}
+	client, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(seeds...),
+		kgo.RequestTimeoutOverhead(time.Second), kgo.MetadataMinAge(50 * time.Millisecond),
+		kgo.Dialer(c.dial),
+	}, opts...)...)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return client
+}
+
+// dial connects from the clients' host.
+func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return c.Net.Host("10.0.1.1").Dial(ctx, network, addr)
+}
+
+// Load is what clients do beside the faults, and what they were promised.
+type Load struct {
+	c      *Cluster
+	client *kgo.Client
+	stop   context.CancelFunc
+	loops  sync.WaitGroup
+	done   sync.WaitGroup // of records
+
+	mu      sync.Mutex
+	topics  []string         // whose creation was acknowledged
+	records map[string]int32 // acknowledged, with their partitions
+	failed  int
+}
+
+const loadTopic = "records"
+
+// NewLoad begins to create topics and to produce.
+func (c *Cluster) NewLoad() *Load {
+	ctx, cancel := context.WithCancel(context.Background())
+	l := &Load{
+		c: c, stop: cancel, records: make(map[string]int32),
+		client: c.Client(c.Machines, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
+			kgo.RecordDeliveryTimeout(5*time.Second), kgo.UnknownTopicRetries(-1),
+			// The client holds a lock while it asks for a producer id, so virtual time would stop.
+			kgo.DisableIdempotentWrite()),
+	}
+	l.create(ctx, loadTopic, int32(2*len(c.Machines)))
+	l.loops.Go(func() { l.createTopics(ctx) })
+	l.loops.Go(func() { l.produce(ctx) })
+	return l
+}
+
+func (l *Load) create(ctx context.Context, name string, partitions int32) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	resp, err := kadm.NewClient(l.client).CreateTopic(ctx, partitions, 1, nil, name)
+	if err == nil {
+		err = resp.Err
+	}
+	if errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) { // by Finish
+		return
+	}
+	if err != nil {
+		l.c.Note("the topic %s isn't created: %v", name, err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err == nil {
+		l.topics = append(l.topics, name)
+	} else {
+		l.failed++
+	}
+}
+
+func (l *Load) createTopics(ctx context.Context) {
+	for n := 0; wait(ctx, 200*time.Millisecond); n++ {
+		l.create(ctx, fmt.Sprint("topic-", n), 1)
+	}
+}
+
+func (l *Load) produce(ctx context.Context) {
+	for n := 0; wait(ctx, 50*time.Millisecond); n++ {
+		r := &kgo.Record{Topic: loadTopic, Value: fmt.Append(nil, n)}
+		l.done.Add(1)
+		l.client.Produce(ctx, r, func(r *kgo.Record, err error) {
+			defer l.done.Done()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if err == nil {
+				l.records[string(r.Value)] = r.Partition
+			} else if !errors.Is(err, context.Canceled) && !errors.Is(err, kgo.ErrClientClosed) {
+				l.failed++
+				l.c.Note("a record for partition %d isn't written: %v", r.Partition, err)
+			}
+		})
+	}
+}
+
+func wait(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// Finish ends the load.
+func (l *Load) Finish() {
+	l.stop()
+	l.loops.Wait()
+	l.client.Close()
+	l.done.Wait()
+}
+
+// Check looks for all that was acknowledged, at each machine. All of them serve.
+func (l *Load) Check(t *testing.T) {
+	t.Helper()
+	if len(l.topics) == 0 || len(l.records) == 0 {
+		t.Errorf("%d topics and %d records were acknowledged, and %d were not", len(l.topics),
+			len(l.records), l.failed)
+	}
+	for _, m := range l.c.Machines {
+		client := l.c.Client([]*Machine{m})
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		there, err := kadm.NewClient(client).ListTopics(ctx)
+		cancel()
+		client.Close()
+		if err != nil {
+			t.Errorf("machine %d: %v", m.Number, err)
+			continue
+		}
+		for _, name := range l.topics {
+			if !there.Has(name) {
+				t.Errorf("machine %d doesn't know the topic %s, whose creation was acknowledged", m.Number,
+					name)
+			}
+		}
+	}
+	l.readAll(t)
+}
+
+// readAll reads until every acknowledged record was seen.
+func (l *Load) readAll(t *testing.T) {
+	t.Helper()
+	client := l.c.Client(l.c.Machines, kgo.ConsumeTopics(loadTopic))
+	defer client.Close()
+	left := maps.Clone(l.records)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	for len(left) > 0 && ctx.Err() == nil {
+		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { delete(left, string(r.Value)) })
+	}
+	if len(left) > 0 {
+		t.Errorf("%d of %d acknowledged records are lost, of the partitions %v", len(left),
+			len(l.records), slices.Compact(slices.Sorted(maps.Values(left))))
+	}
+}

@@ -1,0 +1,115 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// TestFailover kills the active controller, and measures in virtual time how long it takes until
+// another one has created a topic: what the protocol takes, on machines that have nothing else to do.
+func TestFailover(t *testing.T) {
+	var took []time.Duration
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, 3, config.Map{})
+		defer c.Close()
+		for _, m := range c.Machines {
+			m.Start()
+		}
+		c.serves(t)
+		for n := range 15 {
+			time.Sleep(time.Duration(5000+n*17) * time.Millisecond)
+			dies := c.Controller()
+			if dies == nil {
+				t.Fatalf("there is no controller:\n%s", c.Log())
+			}
+			other := c.Machines[dies.Number%len(c.Machines)]
+			client := c.Client([]*Machine{other}, kgo.RetryBackoffFn(func(int) time.Duration {
+				return 10 * time.Millisecond
+			}))
+			c.Note("the controller, machine %d, dies", dies.Number)
+			dies.Kill()
+			began := time.Now()
+			for {
+				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+				resp, err := kadm.NewClient(client).CreateTopic(ctx, 1, 1, nil, fmt.Sprint("t", n))
+				cancel()
+				if err == nil && resp.Err == nil {
+					break
+				}
+				if time.Since(began) > time.Minute {
+					t.Fatalf("no topic: %v\n%s", err, c.Log())
+				}
+				time.Sleep(5 * time.Millisecond)
+			}
+			took = append(took, time.Since(began))
+			c.Note("the next topic after %v", time.Since(began))
+			client.Close()
+			dies.Start()
+			c.serves(t)
+		}
+		if testing.Verbose() {
+			fmt.Println(c.Log())
+		}
+	})
+	slices.Sort(took)
+	t.Logf("the next topic after %v (median), %v (longest)", took[len(took)/2], took[len(took)-1])
+	if most := took[len(took)-1]; most > 1500*time.Millisecond {
+		t.Errorf("the next topic was created after %v", most)
+	}
+}
+
+// TestAControllerThatIsBackSoon is killed, and started again before its silence is noticed. Its port answers again, but
+// the partitions that it led don't wait for it.
+func TestAControllerThatIsBackSoon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFencing(t, 1)
+		defer f.Close()
+		for range 10 {
+			f.settle()
+			time.Sleep(3 * time.Second)
+			m := f.Controller()
+			tp := chaos.TP("t", 0)
+			for _, p := range f.newest(nil).Topic("t").Partitions {
+				if int(p.Leader) == m.Number {
+					tp.Index = p.ID
+				}
+			}
+			f.Note("machine %d is killed, and back soon", m.Number)
+			m.Kill()
+			began := time.Now()
+			time.Sleep(50 * time.Millisecond)
+			m.Start()
+			for ; !f.isWritten(tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
+			}
+			if took := time.Since(began); took > 100*time.Millisecond {
+				t.Errorf("its partition took a record after %v\n%s", took, f.Log())
+			}
+			f.serves(t)
+		}
+	})
+}
+
+// isWritten reports whether the leader of a partition, as any machine knows it, takes a record.
+func (f *fencing) isWritten(tp chaos.Partition) bool {
+	leader := f.newest(nil).Topic(tp.Topic).Partitions[tp.Index].Leader
+	if leader < 1 {
+		return false
+	}
+	c := f.dial(f.Machines[leader-1])
+	if c == nil {
+		return false
+	}
+	defer c.Close()
+	_, err := c.Produce(tp, aRecord(), -1)
+	return err == nil
+}

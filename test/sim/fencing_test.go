@@ -1,0 +1,254 @@
+package sim
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// loss is a way in which a cluster loses a broker. Clients reach the broker all the time.
+type loss struct {
+	name string
+	// bound is the longest time until the broker is fenced, and another one takes records in its place.
+	bound time.Duration
+	begin func(*Cluster, *Machine)
+}
+
+// The bounds are a session, what the controller adds to it, and, where the controller itself is lost, an
+// election: controller/confirmation.go. One that hears nothing goes on sending heartbeats until its lease is over, and the
+// others may not get what it tells them then (raft.Timing): 3 s, 0.1 s, 0.95 s and 1.12 s.
+var losses = []loss{
+	{"killed", 1500 * time.Millisecond, func(_ *Cluster, m *Machine) { m.Kill() }},
+	{"cut off", 5 * time.Second, func(c *Cluster, m *Machine) {
+		c.eachOther(m, func(o *Machine) { c.Net.Cut(m.IP, o.IP); c.Net.Cut(o.IP, m.IP) })
+	}},
+	{"not heard", 5 * time.Second, func(c *Cluster, m *Machine) {
+		c.eachOther(m, func(o *Machine) { c.Net.Cut(m.IP, o.IP) })
+	}},
+	{"hears nothing", 5200 * time.Millisecond, func(c *Cluster, m *Machine) {
+		c.eachOther(m, func(o *Machine) { c.Net.Cut(o.IP, m.IP) })
+	}},
+}
+
+func (c *Cluster) eachOther(m *Machine, do func(*Machine)) {
+	for _, o := range c.Machines {
+		if o != m {
+			do(o)
+		}
+	}
+}
+
+// TestFencing has a cluster lose brokers, the active controller among them, while clients read and write at
+// the lost one without a pause. It has to be fenced within its bound, and from then on it must neither acknowledge
+// a write nor report a latest offset, although it does not learn that it is fenced.
+func TestFencing(t *testing.T) {
+	for _, l := range losses {
+		t.Run(l.name, func(t *testing.T) {
+			var fenced, served []time.Duration
+			for left, seed := max(*chaos.FencingsFlag, 3), *chaos.SeedFlag; left > 0; seed++ {
+				rounds := min(left, 20)
+				left -= rounds
+				synctest.Test(t, func(t *testing.T) {
+					f := newFencing(t, seed)
+					defer f.Close()
+					for n := range rounds {
+						a, b := f.lose(l, n%3 == 0)
+						fenced, served = append(fenced, a), append(served, b)
+					}
+				})
+				if t.Failed() {
+					t.Fatalf("seed %d: the next ones aren't run", seed)
+				}
+			}
+			for what, all := range map[string][]time.Duration{"fenced": fenced, "another leads": served} {
+				slices.Sort(all)
+				t.Logf("%d times %s, %s after %v (median), %v (p99), %v (longest)", len(all), l.name, what,
+					all[len(all)/2], all[len(all)*99/100], all[len(all)-1])
+			}
+		})
+	}
+}
+
+// fencing is a cluster that loses brokers. Machine i has the node id i, and leads partition i-1.
+type fencing struct {
+	*Cluster
+	t *testing.T
+	r *rand.Rand
+}
+
+func newFencing(t *testing.T, seed uint64) *fencing {
+	f := &fencing{New(t, seed, 3, config.Map{}), t, rand.New(rand.NewPCG(seed, 10))}
+	f.startNumbered(t)
+	client := f.Client(f.Machines)
+	defer client.Close()
+	resp, err := kadm.NewClient(client).CreateTopic(context.Background(), 3, 3, nil, "t")
+	if err != nil || resp.Err != nil {
+		t.Fatal(err, resp.Err)
+	}
+	return f
+}
+
+// newest is the newest image that another machine than m has.
+func (f *fencing) newest(m *Machine) (img *metadata.Image) {
+	f.eachOther(m, func(o *Machine) {
+		if own := o.run.node.Image(); img == nil || own.Index() > img.Index() {
+			img = own
+		}
+	})
+	return img
+}
+
+// fenced reports whether the others have fenced the broker of a machine.
+func (f *fencing) fenced(m *Machine) bool {
+	b := f.newest(m).Broker(metadata.BrokerID(m.Number))
+	return b == nil || b.Fenced
+}
+
+// settle waits until each machine leads its partition, and all replicas are in sync.
+func (f *fencing) settle() {
+	f.t.Helper()
+	client := f.Client(f.Machines)
+	defer client.Close()
+	for range 600 {
+		time.Sleep(100 * time.Millisecond)
+		good := 0
+		for _, p := range f.newest(nil).Topic("t").Partitions {
+			if len(p.ISR) == 3 && p.Leader == p.Replicas[0] {
+				good++
+			}
+		}
+		if good == 3 {
+			return
+		}
+		_, _ = kadm.NewClient(client).ElectLeaders(context.Background(), kadm.ElectPreferredReplica, nil)
+	}
+	f.t.Fatalf("not every machine leads its partition:\n%s", f.Log())
+}
+
+// lose loses a broker for a while. It returns how long it took until that was fenced, and until another one
+// took a record in its place.
+func (f *fencing) lose(l loss, controller bool) (fenced, served time.Duration) {
+	f.t.Helper()
+	f.settle()
+	time.Sleep(time.Duration(f.r.IntN(2000)) * time.Millisecond)
+	m := f.Controller()
+	if !controller {
+		m = f.Machines[(m.Number+f.r.IntN(2))%3]
+	}
+	tp := chaos.TP("t", 0)
+	for _, p := range f.newest(nil).Topic("t").Partitions {
+		if int(p.Leader) == m.Number {
+			tp.Index = p.ID
+		}
+	}
+	stop := make(chan struct{})
+	var clients sync.WaitGroup
+	for _, do := range []func(*chaos.Client) error{
+		produce(tp, 1), listOffset(tp, -1),
+	} {
+		clients.Go(func() { f.ask(m, do, stop) })
+	}
+	time.Sleep(100 * time.Millisecond)
+	f.Note("machine %d is lost: %s", m.Number, l.name)
+	began := time.Now()
+	l.begin(f.Cluster, m)
+	for ; !f.fenced(m) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
+	}
+	fenced = time.Since(began)
+	for ; !f.takes(m, tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
+	}
+	if served = time.Since(began); served > l.bound {
+		f.t.Errorf("machine %d is %s: it was fenced after %v, and another one took a record after %v\n%s", m.Number,
+			l.name, fenced, served, f.Log())
+	}
+	time.Sleep(time.Duration(f.r.IntN(20_000)) * time.Millisecond)
+	f.Note("machine %d comes back", m.Number)
+	f.heal()
+	time.Sleep(time.Second)
+	close(stop)
+	clients.Wait()
+	f.serves(f.t)
+	return fenced, served
+}
+
+// ask asks a machine until stop is closed. No answer may come while the machine is fenced.
+func (f *fencing) ask(m *Machine, do func(*chaos.Client) error, stop <-chan struct{}) {
+	var c *chaos.Client
+	answers := 0
+	defer func() {
+		c.Close()
+		if answers == 0 {
+			f.t.Errorf("machine %d never answered", m.Number)
+		}
+	}()
+	for ; ; time.Sleep(5 * time.Millisecond) {
+		select {
+		case <-stop:
+			return
+		default:
+		}
+		if c == nil {
+			if c = f.dial(m); c == nil {
+				continue
+			}
+		}
+		fenced := f.fenced(m)
+		switch err := do(c); {
+		case err != nil:
+			c.Close()
+			c = nil
+		case fenced && f.fenced(m):
+			f.t.Errorf("machine %d answered a client while it was fenced\n%s", m.Number, f.Log())
+			return
+		default:
+			answers++
+		}
+	}
+}
+
+// takes reports whether a machine that the others know as the leader of a partition takes a record.
+func (f *fencing) takes(lost *Machine, tp chaos.Partition) bool {
+	leader := f.newest(lost).Topic(tp.Topic).Partitions[tp.Index].Leader
+	if leader < 1 || int(leader) == lost.Number {
+		return false
+	}
+	c := f.dial(f.Machines[leader-1])
+	if c == nil {
+		return false
+	}
+	defer c.Close()
+	_, err := c.Produce(tp, aRecord(), -1)
+	return err == nil
+}
+
+// dial connects to a machine from a host that no fault reaches. It returns nil if there is no answer.
+func (f *fencing) dial(m *Machine) *chaos.Client {
+	c, err := chaos.Connect(func() (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+		defer cancel()
+		return f.Net.Host("10.0.1.1").Dial(ctx, "tcp", m.Addr())
+	})
+	if err != nil {
+		return nil
+	}
+	c.Patience = time.Second
+	return c
+}
+
+func aRecord() []byte {
+	b := record.NewBuilder(record.None, 0)
+	b.Append(time.Now().UnixMilli(), nil, []byte("a record"))
+	return slices.Clone(b.Build())
+}

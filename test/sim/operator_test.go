@@ -1,0 +1,116 @@
+package sim
+
+import (
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// TestOneMinISR: all brokers go by one min.insync.replicas and show it, whatever each was started with.
+func TestOneMinISR(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newDamaged(t, 3, config.Map{}, 0)
+		for i, step := range []struct{ static, want string }{{"", "2"}, {"3", "3"}, {"1", "3"}} {
+			if m := d.c.Machines[i]; step.static != "" {
+				m.Stop()
+				m.Configs["min.insync.replicas"] = step.static
+				m.Start()
+				d.c.serves(t)
+			}
+			time.Sleep(time.Second)
+			for _, m := range d.c.Machines {
+				conn, err := m.connect()
+				if err != nil {
+					t.Fatal(err)
+				}
+				got, err := conn.Config("damaged", "min.insync.replicas")
+				conn.Close()
+				if got != step.want {
+					t.Errorf("after a start with %q, broker %d has %q, want %s: %v", step.static, m.Number, got, step.want, err)
+				}
+			}
+		}
+		if !strings.Contains(d.c.Log(), "has no effect: the cluster-wide default counts node=1 cluster=3") {
+			t.Error("the log doesn't name the value that has no effect")
+		}
+	})
+}
+
+// TestALostBrokerShows: the controller's metrics have the time of the fail-over. When the broker is back, DescribeLogDirs
+// has its lag.
+func TestALostBrokerShows(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newDamaged(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
+		controller := d.c.Controller()
+		lost := d.c.Machines[controller.Number%3]
+		d.c.Net.Isolate(lost.IP)
+		d.produce(1, 100)
+		if took := controller.metric(t, "jocko_failover_duration_seconds_sum"); took < 3 || took > 4 {
+			t.Errorf("the fail-over took %v s, want a session", took)
+		}
+		for _, m := range d.c.Machines {
+			d.c.Net.Delay(m.IP, lost.IP, 200*time.Millisecond) // five records a second
+		}
+		d.c.Net.Rejoin(lost.IP)
+		time.Sleep(10 * time.Second)
+		dirs, err := kadm.NewClient(d.client).DescribeBrokerLogDirs(t.Context(), int32(lost.Number), nil)
+		if p, _ := dirs.LookupPartition("damaged", 0); err != nil || p.OffsetLag < 40 || p.OffsetLag > 99 {
+			t.Errorf("the follower lags by %d records: %v", p.OffsetLag, err)
+		}
+	})
+}
+
+// metric returns the value of a series without labels.
+func (m *Machine) metric(t *testing.T, name string) float64 {
+	t.Helper()
+	client := http.Client{Transport: &http.Transport{DialContext: m.c.dial, DisableKeepAlives: true}}
+	resp, err := client.Get("http://" + m.IP + ":8080/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	line := regexp.MustCompile(`(?m)^` + name + ` (.+)$`).FindSubmatch(page)
+	if line == nil {
+		t.Fatalf("there is no %s: %v", name, err)
+	}
+	value, err := strconv.ParseFloat(string(line[1]), 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+// TestTheFirstTopicIsWhole: a client that comes before the slowest founder gets three replicas, all in sync.
+func TestTheFirstTopicIsWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, 1, 3, config.Map{})
+		defer c.Close()
+		for _, m := range c.Machines {
+			c.Net.Delay(c.Machines[1].IP, m.IP, 30*time.Millisecond)
+			m.Start()
+		}
+		first := c.Machines[0]
+		<-first.Ready()
+		conn, err := first.connect()
+		if err == nil {
+			defer conn.Close()
+			err = conn.CreateTopic("first", 1, nil)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p := first.run.node.Image().Topic("first").Partitions[0]; len(p.ISR) != 3 {
+			t.Error(describe(p))
+		}
+	})
+}

@@ -1,0 +1,123 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// TestAllBrokersCrash kills all brokers at once. One of them has lost its power too, and with it what wasn't synced.
+// Two are enough to go on, and what was acknowledged is there, whoever comes back in which order.
+func TestAllBrokersCrash(t *testing.T) {
+	for name, back := range map[string][]int{
+		"two come back":                      {0, 1},
+		"two come back, one without records": {0, 2},
+		"the one without records is first":   {2, 1, 0},
+		"the one without records is last":    {0, 1, 2},
+	} {
+		for _, pause := range []time.Duration{0, 3 * time.Second} {
+			for _, silent := range []bool{false, true} { // a machine that is off refuses no connection
+				t.Run(fmt.Sprintf("%s, %v between two, silent=%v", name, pause, silent), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { crashAll(t, back, pause, silent) })
+				})
+			}
+		}
+	}
+}
+
+func crashAll(t *testing.T, back []int, pause time.Duration, silent bool) {
+	d, _ := newDamaged(t, 3, config.Map{"log.flush.interval.messages": "1000000"}, 0)
+	c := d.c
+	time.Sleep(5 * time.Second)
+	d.produce(0, 20)
+	c.Machines[0].Kill()
+	c.Machines[1].Kill()
+	c.Machines[2].CutPower()
+	for i, m := range c.Machines {
+		if silent && !slices.Contains(back, i) {
+			c.Net.Isolate(m.IP)
+		}
+	}
+	for _, i := range back {
+		c.Machines[i].Start()
+		time.Sleep(pause)
+	}
+	d.produce(20, 30)
+	d.consume(30)
+	time.Sleep(time.Second) // the client caches metadata
+	if got := len(d.partition().ISR); got < len(back) {
+		t.Errorf("%d are in sync, and %v are back\n%s", got, slices.Sorted(slices.Values(back)), c.Log())
+	}
+}
+
+// TestOnePowerCutLosesNothing: two replicas have a partition's last records, and one of them loses them with its power.
+// The partition waits for the other one, whatever happens to that and however long it takes (I8).
+func TestOnePowerCutLosesNothing(t *testing.T) {
+	rest := func() { time.Sleep(5 * time.Second) }
+	for name, happens := range map[string]func(leader, follower, behind *Machine){
+		"the follower was stopped": func(leader, follower, _ *Machine) {
+			follower.Stop()
+			leader.CutPower()
+			leader.Start()
+		},
+		"the follower was killed twice": func(leader, follower, _ *Machine) {
+			follower.Kill()
+			leader.CutPower()
+			rest()
+			follower.Start()
+			rest()
+			follower.Kill()
+			leader.Start()
+		},
+		"the leader led again after the follower's crash": func(leader, follower, behind *Machine) {
+			leader.c.Net.Isolate(leader.IP)
+			rest()
+			follower.Kill()
+			follower.Start()
+			rest()
+			follower.Kill()
+			leader.c.Net.Rejoin(leader.IP)
+			leader.c.Net.Cut(behind.IP, leader.IP)
+			rest()
+			leader.CutPower()
+			leader.Start()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, leader := newDamaged(t, 5, config.Map{}, 0)
+				replicas := d.partition().Replicas
+				follower, behind := d.c.Machines[replicas[1]-1], d.c.Machines[replicas[2]-1]
+				for _, m := range []*Machine{leader, follower} { // it still votes
+					d.c.Net.Cut(behind.IP, m.IP)
+				}
+				d.produce(0, 1)
+				d.produce(1, 20)
+				happens(leader, follower, behind)
+				time.Sleep(2 * time.Minute)
+				d.c.heal()
+				d.inSync()
+				d.consume(20)
+			})
+		})
+	}
+}
+
+// TestAStartOutlastsTheController: the others go away while a broker waits to be registered.
+func TestAStartOutlastsTheController(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newDamaged(t, 3, config.Map{}, 1)
+		m := d.c.Controller()
+		m.Kill()
+		m.Start()
+		time.Sleep(700 * time.Millisecond) // its last run still holds the id
+		d.c.Net.Isolate(m.IP)
+		time.Sleep(2 * time.Minute)
+		d.c.heal()
+		d.c.serves(t)
+	})
+}

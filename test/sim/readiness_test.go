@@ -1,0 +1,152 @@
+package sim
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// dialClientPort returns the error of a connection attempt to the machine's client listener.
+func (m *Machine) dialClientPort(t *testing.T) error {
+	conn, err := m.c.dial(t.Context(), "tcp", m.Addr())
+	if err == nil {
+		conn.Close()
+	}
+	return err
+}
+
+// awaitReadyz waits until the broker serves and /readyz succeeds.
+func (m *Machine) awaitReadyz(t *testing.T) {
+	t.Helper()
+	<-m.Ready()
+	for end := time.Now().Add(2 * time.Minute); m.metric(t, "jocko_ready") == 0; time.Sleep(250 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("machine %d is not ready\n%s", m.Number, m.c.Log())
+		}
+	}
+}
+
+func TestClientPortRefusesDuringStartup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, m := newDamaged(t, 3, config.Map{}, 1)
+		m.Stop()
+		d.c.Net.Cut(m.IP, d.c.Machines[m.Number%3].IP)
+		d.c.Net.Cut(m.IP, d.c.Machines[(m.Number+1)%3].IP)
+		m.Start()
+		time.Sleep(5 * time.Second)
+		if err := m.dialClientPort(t); !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Errorf("dial while the broker waits for its cluster: %v, want connection refused", err)
+		}
+		d.c.heal()
+		d.c.serves(t)
+		if err := m.dialClientPort(t); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// TestCreateTopicOnceAllPortsAccept starts a cluster the way a script with TCP checks does.
+func TestCreateTopicOnceAllPortsAccept(t *testing.T) {
+	for _, configs := range []config.Map{{}, {"default.replication.factor": "1"}} {
+		for slow := range 3 {
+			t.Run(fmt.Sprint(configs, slow), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { createTopicOnceAllPortsAccept(t, configs, slow) })
+			})
+		}
+	}
+}
+
+func createTopicOnceAllPortsAccept(t *testing.T, configs config.Map, slow int) {
+	c := New(t, 1, 3, configs)
+	defer c.Close()
+	for _, m := range c.Machines {
+		c.Net.Delay(c.Machines[slow].IP, m.IP, 30*time.Millisecond)
+		m.Start()
+	}
+	for _, m := range c.Machines {
+		for m.dialClientPort(t) != nil {
+			time.Sleep(5 * time.Millisecond)
+		}
+	}
+	client := c.Client(c.Machines)
+	defer client.Close()
+	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 3, 3, nil, "first"); err != nil {
+		t.Fatal(err)
+	}
+	for _, p := range c.Controller().run.node.Image().Topic("first").Partitions {
+		if len(p.ISR) != 3 {
+			t.Error(describe(p))
+		}
+	}
+}
+
+// TestRollingRestartKeepsMinISR restarts each broker as soon as the previous one is ready, while followers
+// need many seconds to catch up.
+func TestRollingRestartKeepsMinISR(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newDamaged(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
+		delay := func(to *Machine, by time.Duration) {
+			for _, from := range d.c.Machines {
+				d.c.Net.Delay(from.IP, to.IP, by)
+			}
+		}
+		for i, m := range d.c.Machines {
+			m.Stop()
+			d.produce(1+60*i, 61+60*i)
+			delay(m, 100*time.Millisecond) // ten records per second
+			m.Start()
+			m.awaitReadyz(t)
+			if p := m.run.node.Image().Topic("damaged").Partitions[0]; len(p.ISR) < 3 {
+				t.Fatalf("broker %d is ready, but stopping the next one would go below min ISR: %s", m.Number, describe(p))
+			}
+			delay(m, 0)
+		}
+	})
+}
+
+// TestColdStartBecomesReady starts the brokers after a power failure. Two of them become ready although a
+// partition has no leader until the third is back.
+func TestColdStartBecomesReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, _ := newDamaged(t, 3, config.Map{"admin.listener": "0.0.0.0:8080"}, 10)
+		first, last := d.c.Machines[:2], d.c.Machines[2]
+		// Only the last broker has all records of this topic.
+		rq := kmsg.NewPtrCreateTopicsRequest()
+		rq.Topics = []kmsg.CreateTopicsRequestTopic{{
+			Topic: "pair", NumPartitions: -1, ReplicationFactor: -1,
+			ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{3, 1}}},
+			Configs:           []kmsg.CreateTopicsRequestTopicConfig{{Name: "min.insync.replicas", Value: new("1")}},
+		}}
+		if resp, err := rq.RequestWith(t.Context(), d.client); err != nil || resp.Topics[0].ErrorCode != 0 {
+			t.Fatal(err, resp)
+		}
+		first[0].Stop()
+		time.Sleep(5 * time.Second)
+		for _, m := range d.c.Machines {
+			m.CutPower()
+		}
+		for _, m := range first {
+			m.Start()
+		}
+		time.Sleep(20 * time.Second)
+		if p := first[0].run.node.Image().Topic("pair").Partitions[0]; p.Leader >= 0 {
+			t.Fatalf("want a partition without a leader: %s", describe(p))
+		}
+		for _, m := range first {
+			m.awaitReadyz(t)
+		}
+		last.Start()
+		d.inSync()
+		for _, m := range d.c.Machines {
+			m.awaitReadyz(t)
+		}
+	})
+}

@@ -1,0 +1,236 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// The coordinators' topics have one partition each, so its leader is the coordinator.
+var (
+	offsetsLog      = chaos.TP("__consumer_offsets", 0)
+	transactionsLog = chaos.TP("__transaction_state", 0)
+)
+
+// transacted are the partitions that each transaction writes to.
+var transacted = [...]int32{1, 2}
+
+// insist tries until there is an answer that another try won't change, or ctx ends.
+func (c *stubbornClient) insist(ctx context.Context, f func(*chaos.Client) error) error {
+	for wait(ctx, c.upTo(200*time.Millisecond)) {
+		err := c.try(f)
+		if code, answered := errors.AsType[protocol.Error](err); err == nil || answered && !code.Retriable() {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+// transactor is a producer of transactions, version 2 (KIP-890). Each one has a number. It writes a record to
+// two partitions, and commits its number as an offset of a group that has the producer's name.
+type transactor struct {
+	name                string
+	coordinator, groups *stubbornClient
+	partitions          [len(transacted)]*stubbornClient
+
+	id    int64 // -1: it has to begin as a new process would
+	epoch int16
+}
+
+func (h *replicated) transactor(name string) *transactor {
+	t := &transactor{name: name, coordinator: h.clientOf(transactionsLog), groups: h.clientOf(offsetsLog), id: -1}
+	for i, index := range transacted {
+		t.partitions[i] = h.client(index)
+	}
+	return t
+}
+
+// run commits, aborts and abandons transactions until ctx ends.
+func (t *transactor) run(ctx context.Context, committed func()) {
+	c := t.coordinator
+	for _, c := range append(t.partitions[:], t.coordinator, t.groups) {
+		defer c.close()
+	}
+	// A transaction that has timed out is refused with one of these.
+	fenced := []error{
+		protocol.ErrProducerFenced, protocol.ErrInvalidProducerEpoch, protocol.ErrInvalidTxnState,
+		protocol.ErrTransactionAbortable,
+	}
+	for n := int64(0); ctx.Err() == nil; n++ {
+		txn := transaction{t.name, n}
+		err := t.write(ctx, txn)
+		switch fate := c.r.IntN(8); {
+		case err != nil:
+		case fate == 0:
+			t.id = -1
+		case fate < 3:
+			err = c.insist(ctx, t.end(false))
+		default:
+			c.outcomes.mayCommit(txn)
+			if err = c.insist(ctx, t.end(true)); err == nil {
+				c.outcomes.learn(txn, true, "its coordinator")
+				committed()
+			}
+		}
+		if err != nil && ctx.Err() == nil {
+			c.Note("transaction %v of producer %d in epoch %d fails: %v", txn, t.id, t.epoch, err)
+			if !slices.Contains(fenced, err) {
+				c.judge.images.fail("transaction %v is refused for good: %v", txn, err)
+			}
+			t.id = -1
+		}
+		t.checkOffset()
+	}
+}
+
+// write does all of a transaction but its end.
+func (t *transactor) write(ctx context.Context, txn transaction) error {
+	if t.id < 0 {
+		if err := t.coordinator.insist(ctx, t.init); err != nil {
+			return fmt.Errorf("InitProducerId: %w", err)
+		}
+	}
+	for _, c := range t.partitions {
+		b := record.NewBuilder(record.None, 0)
+		b.SetProducer(record.ProducerID(t.id), record.ProducerEpoch(t.epoch), 0, true)
+		b.Append(time.Now().UnixMilli(), []byte(txn.producer), fmt.Append(nil, txn.number))
+		if err := c.insist(ctx, t.produce(c, b.Build())); err != nil {
+			return err
+		}
+	}
+	return t.groups.insist(ctx, t.commitOffset(txn.number))
+}
+
+func (t *transactor) init(conn *chaos.Client) error {
+	var rs protocol.InitProducerIdResponse
+	err := conn.Call(&protocol.InitProducerIdRequest{
+		TransactionalId: &t.name, TransactionTimeoutMs: []int32{3000, 60_000}[t.coordinator.r.IntN(2)],
+		ProducerId: -1, ProducerEpoch: -1,
+	}, 5, &rs)
+	if err = cmp.Or(err, chaos.CodeError(rs.ErrorCode)); err == nil {
+		t.id, t.epoch = rs.ProducerId, rs.ProducerEpoch
+	}
+	return err
+}
+
+func (t *transactor) produce(c *stubbornClient, b record.Batch) func(*chaos.Client) error {
+	return func(conn *chaos.Client) error {
+		var rs protocol.ProduceResponse
+		if err := conn.Call(&protocol.ProduceRequest{
+			TransactionalId: &t.name, Acks: -1, TimeoutMs: 5000,
+			TopicData: []protocol.ProduceRequestTopicProduceData{{
+				Name: c.tp.Topic, PartitionData: []protocol.ProduceRequestPartitionProduceData{{
+					Index: c.tp.Index, Records: b,
+				}},
+			}},
+		}, 12, &rs); err != nil {
+			return err
+		}
+		p := rs.Responses[0].PartitionResponses[0]
+		if p.ErrorCode == 0 {
+			c.acknowledged(b, p.BaseOffset)
+		}
+		return chaos.CodeError(p.ErrorCode)
+	}
+}
+
+func (t *transactor) commitOffset(offset int64) func(*chaos.Client) error {
+	return func(conn *chaos.Client) error {
+		var rs protocol.TxnOffsetCommitResponse
+		rq := protocol.NewTxnOffsetCommitRequest()
+		rq.TransactionalId, rq.GroupId, rq.ProducerId, rq.ProducerEpoch = t.name, t.name, t.id, t.epoch
+		rq.Topics = []protocol.TxnOffsetCommitRequestTopic{{
+			Name: replicatedTopic, Partitions: []protocol.TxnOffsetCommitRequestPartition{{CommittedOffset: offset}},
+		}}
+		if err := conn.Call(rq, 5, &rs); err != nil {
+			return err
+		}
+		return chaos.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
+	}
+}
+
+func (t *transactor) end(commit bool) func(*chaos.Client) error {
+	return func(conn *chaos.Client) error {
+		var rs protocol.EndTxnResponse
+		err := conn.Call(&protocol.EndTxnRequest{
+			TransactionalId: t.name, ProducerId: t.id, ProducerEpoch: t.epoch, Committed: commit,
+		}, 5, &rs)
+		if err = cmp.Or(err, chaos.CodeError(rs.ErrorCode)); err == nil {
+			t.id, t.epoch = rs.ProducerId, rs.ProducerEpoch
+		}
+		return err
+	}
+}
+
+// checkOffset wants the group's offset to be the number of the last transaction that was committed.
+func (t *transactor) checkOffset() {
+	c := t.groups
+	least := c.outcomes.lastCommitted(t.name)
+	offset, ok := c.stableOffset(t.name)
+	switch {
+	case ok && offset < least:
+		c.judge.images.fail("group %s has the offset %d, and transaction %d was committed", t.name, offset, least)
+	case ok && offset >= 0:
+		c.outcomes.learn(transaction{t.name, offset}, true, "its group")
+	}
+}
+
+// stableOffset asks for a group's offset, which is -1 if it has none. Only the answer of the present coordinator counts:
+// as in Kafka, one that was replaced a moment ago doesn't know that yet.
+func (c *stubbornClient) stableOffset(group string) (offset int64, ok bool) {
+	present := c.judge.knowingLeader(offsetsLog)
+	err := c.try(func(conn *chaos.Client) error {
+		var rs protocol.OffsetFetchResponse
+		err := conn.Call(&protocol.OffsetFetchRequest{
+			GroupId: group, RequireStable: true,
+			Topics: []protocol.OffsetFetchRequestTopic{{Name: replicatedTopic, PartitionIndexes: []int32{0}}},
+		}, 7, &rs)
+		if err = cmp.Or(err, chaos.CodeError(rs.ErrorCode)); err != nil {
+			return err
+		}
+		offset = rs.Topics[0].Partitions[0].CommittedOffset
+		return chaos.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
+	})
+	return offset, err == nil && c.at.Number == int(present)
+}
+
+// commit commits offsets outside of transactions, each once. The group has to have the last one that was
+// acknowledged, or one whose fate the client doesn't know.
+func (c *stubbornClient) commit(ctx context.Context, committed func()) {
+	defer c.close()
+	last, unknown := int64(-1), map[int64]bool{}
+	for n := int64(0); wait(ctx, c.upTo(time.Second)); n++ {
+		if offset, ok := c.stableOffset("plain"); ok && offset != last && !unknown[offset] {
+			c.judge.images.fail("a group has the offset %d, and %d was committed", offset, last)
+		}
+		err := c.try(func(conn *chaos.Client) error {
+			var rs protocol.OffsetCommitResponse
+			rq := protocol.NewOffsetCommitRequest()
+			rq.GroupId, rq.Topics = "plain", []protocol.OffsetCommitRequestTopic{{
+				Name: replicatedTopic, Partitions: []protocol.OffsetCommitRequestPartition{{CommittedOffset: n}},
+			}}
+			if err := conn.Call(rq, 8, &rs); err != nil {
+				return err
+			}
+			return chaos.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
+		})
+		if unknown[n] = err != nil; err == nil {
+			last = n
+			committed()
+		}
+	}
+}
+
+// readCommitted asks a broker for all that read_committed shows from an offset on, and returns the offset behind that.
+func (c *stubbornClient) readCommitted(conn *chaos.Client, from int64) (next int64, err error) {
+	f, err := conn.FetchCommitted(c.tp, from, 1<<20)
+	c.outcomes.read(f, fmt.Sprintf("broker %d, read from offset %d of %v,", c.at.Number, from, c.tp))
+	return c.told(f.Records, from), err
+}

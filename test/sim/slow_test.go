@@ -1,0 +1,265 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+const (
+	maxSyncLatency = 3 * time.Second
+	// progressBound is how long a metadata change or an acks=all write may take under a slowdown. It allows for
+	// several election rounds and a few commits: 40 sequential fsyncs.
+	progressBound = 40 * maxSyncLatency
+)
+
+// slowdown is a fault of all machines that may slow a cluster but must not stop it.
+type slowdown struct {
+	name string
+	// step runs in a loop for each machine, and must sleep.
+	step func(ctx context.Context, m *Machine, r *rand.Rand)
+}
+
+var slowdowns = []slowdown{
+	{"slow disks", func(ctx context.Context, m *Machine, _ *rand.Rand) {
+		m.SlowDisk(maxSyncLatency)
+		<-ctx.Done()
+		m.SlowDisk(0)
+	}},
+	{"erratic disks", func(ctx context.Context, m *Machine, r *rand.Rand) {
+		m.SlowDisk(upTo(r, maxSyncLatency))
+		wait(ctx, upTo(r, 5*time.Second))
+		m.SlowDisk(0)
+	}},
+	{"slow links", func(ctx context.Context, m *Machine, r *rand.Rand) {
+		m.c.eachOther(m, func(o *Machine) { m.c.Net.Delay(m.IP, o.IP, 100*time.Millisecond+upTo(r, 100*time.Millisecond)) })
+		<-ctx.Done()
+		m.c.eachOther(m, func(o *Machine) { m.c.Net.Delay(m.IP, o.IP, 0) })
+	}},
+	{"simultaneous stalls", func(ctx context.Context, m *Machine, _ *rand.Rand) {
+		m.c.stall(time.Second, m)
+		wait(ctx, 500*time.Millisecond)
+	}},
+	{"independent stalls", func(ctx context.Context, m *Machine, r *rand.Rand) {
+		if wait(ctx, time.Second+upTo(r, 2*time.Second)) {
+			m.c.stall(time.Second, m)
+		}
+	}},
+}
+
+// start begins the slowdown, and returns a function that ends it.
+func (s slowdown) start(c *Cluster, r *rand.Rand) (stop func()) {
+	c.Note("slowdown starts: %s", s.name)
+	ctx, cancel := context.WithCancel(context.Background())
+	var loops sync.WaitGroup
+	for _, m := range c.Machines {
+		own := rand.New(rand.NewPCG(r.Uint64(), 0))
+		loops.Go(func() {
+			for ctx.Err() == nil {
+				s.step(ctx, m, own)
+			}
+		})
+	}
+	time.Sleep(time.Millisecond) // until every loop has begun
+	return func() {
+		cancel()
+		loops.Wait()
+		c.Note("slowdown ends: %s", s.name)
+	}
+}
+
+func upTo(r *rand.Rand, d time.Duration) time.Duration { return time.Duration(r.Int64N(int64(d))) }
+
+// stall suspends the traffic of machines for d, including that of clients. Goroutines cannot be suspended, so
+// their timers fire during the stall instead of at its end.
+func (c *Cluster) stall(d time.Duration, machines ...*Machine) {
+	for _, m := range machines {
+		c.Note("machine %d stalls for %v", m.Number, d)
+		c.Net.Stall(m.IP, true)
+		defer c.Net.Stall(m.IP, false)
+	}
+	time.Sleep(d)
+}
+
+// loseQuorum stalls a majority of the machines for longer than a broker session.
+func (c *Cluster) loseQuorum(r *rand.Rand) {
+	var majority []*Machine
+	for _, i := range r.Perm(len(c.Machines))[:len(c.Machines)/2+1] {
+		majority = append(majority, c.Machines[i])
+	}
+	c.stall(4*time.Second+upTo(r, 8*time.Second), majority...)
+}
+
+// retry runs a request against the running machines in turn until it succeeds, and fails the test if that
+// takes longer than progressBound.
+func (c *Cluster) retry(what string, request func(*chaos.Client) error) {
+	c.t.Helper()
+	began, up := time.Now(), c.running()
+	for n := 0; ; n++ {
+		conn, err := up[n%len(up)].connect()
+		if err == nil {
+			conn.Patience = progressBound / 3
+			err = request(conn)
+			conn.Close()
+		}
+		if time.Since(began) > progressBound {
+			c.t.Fatalf("%s: not completed within %v; last error: %v", what, progressBound, err)
+		}
+		if err == nil {
+			c.Note("%s: completed after %v", what, time.Since(began))
+			return
+		}
+		time.Sleep(130 * time.Millisecond)
+	}
+}
+
+const progressTopic = "progress"
+
+// createProgressTopic creates the topic for checkProgress, with one partition per machine.
+func (c *Cluster) createProgressTopic() {
+	c.t.Helper()
+	c.retry("CreateTopics", func(conn *chaos.Client) error {
+		var resp protocol.CreateTopicsResponse
+		err := conn.Call(&protocol.CreateTopicsRequest{TimeoutMs: 30_000, Topics: []protocol.CreateTopicsRequestCreatableTopic{{
+			Name: progressTopic, NumPartitions: int32(len(c.Machines)), ReplicationFactor: int16(min(len(c.Machines), 3)),
+		}}}, 7, &resp)
+		if err != nil {
+			return err
+		}
+		if code := protocol.Error(resp.Topics[0].ErrorCode); code != 0 && !errors.Is(code, protocol.ErrTopicAlreadyExists) {
+			return code
+		}
+		return nil
+	})
+	c.checkProgress()
+}
+
+// checkProgress requires a metadata change, and an acks=all write to each partition of progressTopic.
+func (c *Cluster) checkProgress() {
+	c.t.Helper()
+	value := fmt.Sprint(time.Now().UnixMilli())
+	c.retry("config change", func(conn *chaos.Client) error { return conn.SetConfig(progressTopic, "retention.ms", value) })
+	for i := range int32(len(c.Machines)) {
+		c.retry(fmt.Sprint("write to partition ", i), func(conn *chaos.Client) error {
+			_, err := conn.Produce(chaos.TP(progressTopic, i), aRecord(), -1)
+			return err
+		})
+	}
+}
+
+// checkProgressWhileSlow requires progress from a healthy cluster under a random slowdown.
+func (c *Cluster) checkProgressWhileSlow(r *rand.Rand) {
+	c.t.Helper()
+	c.createProgressTopic()
+	defer slowdowns[r.IntN(len(slowdowns))].start(c, r)()
+	time.Sleep(5 * time.Second)
+	c.checkProgress()
+}
+
+// TestSlowCluster checks that a cluster makes progress under each slowdown, also if its controller dies before or
+// after the nodes have noticed the slowdown, and that no healthy broker is fenced.
+func TestSlowCluster(t *testing.T) {
+	for i, s := range slowdowns {
+		t.Run(s.name, func(t *testing.T) {
+			for n := range uint64(max(*chaos.ClustersFlag, 2)) {
+				play(t, *chaos.SeedFlag+n, func(t *testing.T, seed uint64, trace io.Writer) {
+					r := rand.New(rand.NewPCG(seed, uint64(i)))
+					c := New(t, seed, 3+2*r.IntN(2), nil)
+					defer c.traced(trace)()
+					c.judgeImages()
+					c.startNumbered(t)
+					time.Sleep(15 * time.Second)
+					c.createProgressTopic()
+					defer s.start(c, r)()
+					if seed%2 == 0 {
+						c.checkProgress()
+						time.Sleep(upTo(r, 20*time.Second))
+					}
+					dead, began := c.Controller(), time.Now()
+					c.Note("the controller, machine %d, dies", dead.Number)
+					dead.Kill()
+					c.checkProgress()
+					t.Logf("seed %d, %d nodes: progress %v after the controller died", seed, len(c.Machines), time.Since(began))
+					c.checkProgress()
+					for line := range strings.Lines(c.Log()) {
+						if strings.Contains(line, "a broker is fenced") && !strings.Contains(line, fmt.Sprintf("broker=%d ", dead.Number)) {
+							t.Errorf("a healthy broker was fenced: %s", line)
+						}
+					}
+				})
+			}
+		})
+	}
+}
+
+// TestFailoverAfterSlowdown checks that a past slowdown does not delay failover.
+func TestFailoverAfterSlowdown(t *testing.T) {
+	for _, l := range losses[:2] {
+		t.Run(l.name, func(t *testing.T) {
+			play(t, *chaos.SeedFlag, func(t *testing.T, seed uint64, trace io.Writer) {
+				f := newFencing(t, seed)
+				defer f.traced(trace)()
+				f.createProgressTopic()
+				func() {
+					defer slowdowns[0].start(f.Cluster, f.r)()
+					f.checkProgress()
+				}()
+				time.Sleep(maxSyncLatency)
+				f.lose(l, true)
+			})
+		})
+	}
+}
+
+// TestSlowVoters checks that a candidate with a fast disk waits for voters with slow ones.
+func TestSlowVoters(t *testing.T) {
+	for seed := range uint64(3) {
+		operate(t, seed, 3, func(t *testing.T, c *Cluster) {
+			c.createProgressTopic()
+			dead := c.Controller()
+			slow := c.Machines[(dead.Number+int(seed%2))%3]
+			slow.SlowDisk(maxSyncLatency)
+			dead.Kill()
+			c.checkProgress()
+		})
+	}
+}
+
+// TestSlowFollowerKeepsItsSession checks that a broker finds the new controller while its own disk is still
+// persisting the new term.
+func TestSlowFollowerKeepsItsSession(t *testing.T) {
+	operate(t, 1, 5, func(t *testing.T, c *Cluster) {
+		dead := c.Controller()
+		slow := c.Machines[dead.Number%5]
+		slow.SlowDisk(maxSyncLatency)
+		dead.Kill()
+		time.Sleep(30 * time.Second)
+		if strings.Contains(c.Log(), fmt.Sprintf("a broker is fenced broker=%d ", slow.Number)) {
+			t.Errorf("the broker with the slow disk was fenced:\n%s", c.Log())
+		}
+	})
+}
+
+// TestSlowDisksKeepTheController checks that slow disks alone cause no election and cost no broker its lease.
+func TestSlowDisksKeepTheController(t *testing.T) {
+	operate(t, 1, 3, func(t *testing.T, c *Cluster) {
+		c.createProgressTopic()
+		before := len(c.Log())
+		defer slowdowns[0].start(c, rand.New(rand.NewPCG(1, 1)))()
+		for range 5 {
+			c.checkProgress()
+		}
+		if log := c.Log()[before:]; strings.Contains(log, "metadata leadership") || strings.Contains(log, "fenced") {
+			t.Errorf("the slowdown disrupted the cluster:\n%s", log)
+		}
+	})
+}

@@ -1,0 +1,76 @@
+package sim
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+// operate runs a test on n numbered machines whose votes have settled.
+func operate(t *testing.T, seed uint64, n int, test func(*testing.T, *Cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := New(t, seed, n, nil)
+		defer c.Close()
+		c.startNumbered(t)
+		time.Sleep(15 * time.Second)
+		test(t, c)
+	})
+}
+
+// running returns the machines that are up.
+func (c *Cluster) running() (up []*Machine) {
+	for _, m := range c.Machines {
+		if m.Up() {
+			up = append(up, m)
+		}
+	}
+	return up
+}
+
+// command runs f like a command of jocko: with a new client, for at most five seconds.
+func (c *Cluster) command(f func(context.Context, client.Client) error) error {
+	wire := c.Client(c.running())
+	defer wire.Close()
+	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
+	defer cancel()
+	return f(ctx, client.Of(wire))
+}
+
+// changeVote runs client.AddVoter or client.RemoveVoter as a command.
+func (c *Cluster) changeVote(m *Machine,
+	change func(context.Context, client.Client, int32) (*client.VoteChange, error),
+) error {
+	return c.command(func(ctx context.Context, adm client.Client) error {
+		_, err := change(ctx, adm, int32(m.Number))
+		return err
+	})
+}
+
+// TestVoteIsGivenBack: a healthy node gets its vote back at once, also from a new controller. A node that has just
+// started has to wait, and the command says so.
+func TestVoteIsGivenBack(t *testing.T) {
+	operate(t, 1, 5, func(t *testing.T, c *Cluster) {
+		m := c.Controller()
+		if err := c.changeVote(m, client.RemoveVoter); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * time.Second)
+		if err := c.changeVote(m, client.AddVoter); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.changeVote(m, client.RemoveVoter); err != nil {
+			t.Fatal(err)
+		}
+		m.Stop()
+		time.Sleep(5 * time.Second)
+		m.Start()
+		c.serves(t)
+		if err := c.changeVote(m, client.AddVoter); err == nil || !strings.Contains(err.Error(), "may still") {
+			t.Errorf("after a start: %v", err)
+		}
+	})
+}
