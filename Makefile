@@ -94,7 +94,7 @@ docs:
 # PLANTS is a pattern for their titles: make plants PLANTS=flush.
 PLANTS ?= .
 plants:
-	go test -count=1 -v -timeout 3h -run TestPlants ./test/mutation -plants '$(PLANTS)'
+	go test -count=1 -v -timeout 3h -run TestMutants ./test/mutation -plants '$(PLANTS)'
 
 # The plants that break one rule of docs/faults.md each, with the time until a test noticed.
 mutants:

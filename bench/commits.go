@@ -13,15 +13,15 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// committer commits the offsets of one group on a connection of its own, one request at a time. The
-// request is made once and the offsets are patched in: the client must cost less than the broker.
+// committer commits one group's offsets on its own connection, one request at a time. It encodes the request once
+// and patches in the offsets, so that the client costs less than the broker.
 type committer struct {
-	c     *wire.Conn
-	req   *kmsg.OffsetCommitRequest
-	frame []byte // req
-	at    []int  // where frame has its offsets
-	good  []byte // the first answer without an error, behind its correlation id: all are the same
-	last  int64  // the offset that was last acknowledged
+	c               *wire.Conn
+	req             *kmsg.OffsetCommitRequest
+	frame           []byte // encoded req
+	offsetPositions []int  // positions of the offsets in frame
+	okResponse      []byte // first successful response, without its correlation ID; all are identical
+	last            int64  // last acknowledged offset
 }
 
 func newCommitter(c *wire.Conn, group, topic string, parts int32) *committer {
@@ -32,15 +32,15 @@ func newCommitter(c *wire.Conn, group, topic string, parts int32) *committer {
 	marked := binary.BigEndian.AppendUint64(nil, mark)
 	for i := range co.frame {
 		if bytes.HasPrefix(co.frame[i:], marked) {
-			co.at = append(co.at, i)
+			co.offsetPositions = append(co.offsetPositions, i)
 		}
 	}
 	return co
 }
 
 func (co *committer) next() error {
-	for _, at := range co.at {
-		binary.BigEndian.PutUint64(co.frame[at:], uint64(co.last+1))
+	for _, pos := range co.offsetPositions {
+		binary.BigEndian.PutUint64(co.frame[pos:], uint64(co.last+1))
 	}
 	if err := co.c.SendFrame(co.frame); err != nil {
 		return err
@@ -49,11 +49,11 @@ func (co *committer) next() error {
 	if err != nil {
 		return err
 	}
-	if co.good == nil || !bytes.Equal(resp[4:], co.good) {
-		if err := commitOK(co.req, resp); err != nil {
+	if co.okResponse == nil || !bytes.Equal(resp[4:], co.okResponse) {
+		if err := checkCommitResponse(co.req, resp); err != nil {
 			return err
 		}
-		co.good = bytes.Clone(resp[4:])
+		co.okResponse = bytes.Clone(resp[4:])
 	}
 	co.last++
 	return nil
@@ -61,19 +61,19 @@ func (co *committer) next() error {
 
 func (co *committer) closedLoop(ctx context.Context, h *histogram) error {
 	for ctx.Err() == nil {
-		began := time.Now()
+		start := time.Now()
 		if err := co.next(); err != nil {
 			return err
 		}
-		h.add(int64(time.Since(began)))
+		h.add(int64(time.Since(start)))
 	}
 	return nil
 }
 
-// verify checks that the broker holds what it acknowledged.
+// verify checks that the broker has stored the offsets it acknowledged.
 func (co *committer) verify() error {
 	n := 0
-	err := committed(co.c, co.req.Group, func(topic string, p int32, offset int64) error {
+	err := fetchCommitted(co.c, co.req.Group, func(topic string, p int32, offset int64) error {
 		if n++; offset != co.last {
 			return fmt.Errorf("VOID: %s has offset %d of %s/%d, want %d", co.req.Group, offset,
 				topic, p, co.last)
@@ -86,7 +86,7 @@ func (co *committer) verify() error {
 	return err
 }
 
-// committers are many groups that commit at once.
+// committers is a set of groups that commit concurrently.
 type committers []*committer
 
 func newCommitters(ctx context.Context, addr, topic string, parts int32,
@@ -104,7 +104,7 @@ func newCommitters(ctx context.Context, addr, topic string, parts int32,
 		}
 		co := newCommitter(c, group, topic, parts)
 		all = append(all, co)
-		if err := untilLoaded(ctx, co.next); err != nil {
+		if err := retryWhileLoading(ctx, co.next); err != nil {
 			return all, err
 		}
 	}
@@ -117,7 +117,7 @@ func (cs committers) close() {
 	}
 }
 
-// run lets every group commit until the context ends and returns the merged latencies.
+// run commits for every group until ctx ends and returns the merged latencies.
 func (cs committers) run(ctx context.Context) (*histogram, error) {
 	hists := make([]histogram, len(cs))
 	errs := make(chan error)
@@ -147,8 +147,7 @@ func (cs committers) verify() error {
 	return deleteGroups(cs[0].c, names...)
 }
 
-// offsetCommits measures groups that each commit the offsets of a topic's partitions as fast as the
-// broker acknowledges.
+// offsetCommits measures groups that each commit offsets for all of a topic's partitions in a closed loop.
 func offsetCommits(groups int, parts int32) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr

@@ -9,8 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// prebuiltRun measures a produce load that was made in advance: the broker is the bottleneck, not
-// the client.
+// prebuiltRun measures producing with pre-encoded requests, so that the broker is the bottleneck rather than the
+// client.
 func prebuiltRun(codec int8, acks int16) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr
@@ -41,11 +41,11 @@ func prebuiltRun(codec int8, acks int16) func(context.Context, *env) (values, er
 	}
 }
 
-// tail measures a consumer that follows a producer of a fixed rate, by difference: first the
-// producer alone, then with the consumer.
+// tail measures a consumer that tails a fixed-rate producer. Its cost is the difference between runs with and
+// without the consumer.
 func tail(mbPerSecond float64) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		alone, _, err := tailPhase(ctx, e, e.topic+"-alone", mbPerSecond*mb, 0)
+		producerOnly, _, err := tailPhase(ctx, e, e.topic+"-alone", mbPerSecond*mb, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -54,22 +54,22 @@ func tail(mbPerSecond float64) func(context.Context, *env) (values, error) {
 			return nil, err
 		}
 		return values{
-			"consume CPU s/GB": max(0.001, both["CPU s/GB"]-alone["CPU s/GB"]),
-			"produce CPU s/GB": alone["CPU s/GB"], "total CPU s/GB": both["CPU s/GB"],
+			"consume CPU s/GB": max(0.001, both["CPU s/GB"]-producerOnly["CPU s/GB"]),
+			"produce CPU s/GB": producerOnly["CPU s/GB"], "total CPU s/GB": both["CPU s/GB"],
 			"produced MB/s": both["MB/s"], "consumed MB/s": read,
 			"lag %": 100 * (1 - read/both["MB/s"]),
 		}, nil
 	}
 }
 
-// fanOut measures many readers that follow one producer, each reading everything.
+// fanOut measures many readers that each consume all records of one producer.
 func fanOut(readers int, mbPerSecond float64) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		both, read, err := tailPhase(ctx, e, e.topic, mbPerSecond*mb, readers)
 		if err != nil {
 			return nil, err
 		}
-		cpu := both["CPU s/GB"] * both["MB/s"] // ms of CPU a second
+		cpu := both["CPU s/GB"] * both["MB/s"] // CPU ms per second
 		return values{
 			"CPU s/GB out": cpu / (read * float64(readers)), "MB/s out": read * float64(readers),
 			"produced MB/s": both["MB/s"], "broker CPU %": both["broker CPU %"],
@@ -78,8 +78,8 @@ func fanOut(readers int, mbPerSecond float64) func(context.Context, *env) (value
 	}
 }
 
-// tailPhase runs one producer at a rate and some readers for the length of the run. It returns the
-// broker's figures per produced byte, and what each reader got in MB/s until the producer ended.
+// tailPhase runs a fixed-rate producer and the given number of readers. It returns the broker's measurements per
+// produced byte, and each reader's throughput in MB/s until the producer finished.
 func tailPhase(ctx context.Context, e *env, topic string, bytesPerSecond float64,
 	readers int,
 ) (values, float64, error) {
@@ -92,7 +92,7 @@ func tailPhase(ctx context.Context, e *env, topic string, bytesPerSecond float64
 	if err != nil {
 		return nil, 0, err
 	}
-	var t tails
+	var t tailReaders
 	if err := t.start(ctx, addr, topic, readers); err != nil {
 		return nil, 0, err
 	}
@@ -102,7 +102,7 @@ func tailPhase(ctx context.Context, e *env, topic string, bytesPerSecond float64
 	}
 	sent, err := b.produce(ctx, int64(bytesPerSecond*e.length().Seconds()))
 	if err != nil {
-		return nil, 0, errors.Join(err, t.abandon())
+		return nil, 0, errors.Join(err, t.abort())
 	}
 	var n int64
 	for _, s := range sent {
@@ -110,27 +110,27 @@ func tailPhase(ctx context.Context, e *env, topic string, bytesPerSecond float64
 	}
 	v, err := perSize(m, n*1024, n)
 	if err != nil {
-		return nil, 0, errors.Join(err, t.abandon())
+		return nil, 0, errors.Join(err, t.abort())
 	}
 	got, err := t.finish(sent)
 	wall := float64(n*1024) / (v["MB/s"] * mb)
 	return v, got * 1024 / wall / mb, err
 }
 
-// tails are readers that follow a topic's end.
-type tails struct {
+// tailReaders is a set of readers that tail a topic.
+type tailReaders struct {
 	readers []*reader
 	mu      sync.Mutex
-	ends    []int64 // set at the end; readers stop there
+	ends    []int64 // final end offsets, at which the readers stop; nil until finish
 	errs    chan error
 }
 
-func (t *tails) start(ctx context.Context, addr, topic string, n int) error {
+func (t *tailReaders) start(ctx context.Context, addr, topic string, n int) error {
 	t.errs = make(chan error, n)
 	for range n {
 		r, err := newReader(addr, topic, partitions)
 		if err != nil {
-			return errors.Join(err, t.abandon())
+			return errors.Join(err, t.abort())
 		}
 		t.readers = append(t.readers, r)
 		go func() { t.errs <- t.follow(ctx, r) }()
@@ -138,7 +138,7 @@ func (t *tails) start(ctx context.Context, addr, topic string, n int) error {
 	return nil
 }
 
-func (t *tails) follow(ctx context.Context, r *reader) error {
+func (t *tailReaders) follow(ctx context.Context, r *reader) error {
 	defer r.close()
 	for ctx.Err() == nil {
 		t.mu.Lock()
@@ -154,12 +154,12 @@ func (t *tails) follow(ctx context.Context, r *reader) error {
 	return ctx.Err()
 }
 
-// finish lets the readers read to the end; it returns the mean number of records they had when it
-// was called.
-func (t *tails) finish(ends []int64) (float64, error) {
-	var had int64
+// finish waits for the readers to reach ends. It returns the mean number of records they had read when it was
+// called.
+func (t *tailReaders) finish(ends []int64) (float64, error) {
+	var total int64
 	for _, r := range t.readers {
-		had += r.records.Load()
+		total += r.records.Load()
 	}
 	t.mu.Lock()
 	t.ends = ends
@@ -168,10 +168,10 @@ func (t *tails) finish(ends []int64) (float64, error) {
 	for range t.readers {
 		errs = append(errs, <-t.errs)
 	}
-	return float64(had) / float64(max(1, len(t.readers))), errors.Join(errs...)
+	return float64(total) / float64(max(1, len(t.readers))), errors.Join(errs...)
 }
 
-func (t *tails) abandon() error {
+func (t *tailReaders) abort() error {
 	for _, r := range t.readers {
 		r.close()
 	}
@@ -202,7 +202,7 @@ func (r *reader) readToEnds(ctx context.Context, ends []int64) error {
 	return ctx.Err()
 }
 
-// catchUp measures n consumers that each read a topic that is in the page cache, from its start.
+// catchUp measures n consumers that each read a topic from the beginning, out of the page cache.
 func catchUp(n int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr

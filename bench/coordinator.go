@@ -12,16 +12,16 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// coordinatorConfig gives both brokers internal topics of the default size: the harness makes them
-// small, which would leave Kafka's coordinators one thread each.
+// coordinatorConfig restores the default partition counts of the internal topics. The harness reduces them, which
+// would limit each of Kafka's coordinators to one thread.
 var coordinatorConfig = map[string]string{
 	"offsets.topic.num.partitions":         "50",
 	"transaction.state.log.num.partitions": "50",
 	"group.initial.rebalance.delay.ms":     "0",
 }
 
-// findCoordinator asks for a group's coordinator until there is one. The first such request makes
-// the broker create its internal topic.
+// findCoordinator retries FindCoordinator until the group has a coordinator. The first request makes the broker
+// create the offsets topic.
 func findCoordinator(ctx context.Context, addr, group string) error {
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	req.SetVersion(4)
@@ -40,24 +40,24 @@ func findCoordinator(ctx context.Context, addr, group string) error {
 	})
 }
 
-// untilLoaded repeats do while it says that the coordinator isn't ready yet.
-func untilLoaded(ctx context.Context, do func() error) error {
+// retryWhileLoading retries do while it fails because the coordinator is not ready.
+func retryWhileLoading(ctx context.Context, do func() error) error {
 	for {
 		err := do()
-		if !loading(err) || ctx.Err() != nil {
+		if !isLoading(err) || ctx.Err() != nil {
 			return err
 		}
 		sleepUntil(ctx, time.Now().Add(5*time.Millisecond))
 	}
 }
 
-func loading(err error) bool {
+func isLoading(err error) bool {
 	return errors.Is(err, kerr.CoordinatorLoadInProgress) || errors.Is(err, kerr.NotCoordinator) ||
 		errors.Is(err, kerr.CoordinatorNotAvailable)
 }
 
-// keepTopic creates a topic unless it is there: for topics that all runs share.
-func keepTopic(ctx context.Context, addr, topic string, parts int32) error {
+// ensureTopic creates a topic if it does not exist. It is for topics shared by all runs.
+func ensureTopic(ctx context.Context, addr, topic string, parts int32) error {
 	err := wire.CreateTopic(ctx, addr, topic, parts, nil)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
@@ -65,8 +65,7 @@ func keepTopic(ctx context.Context, addr, topic string, parts int32) error {
 	return err
 }
 
-// commitRequest makes an OffsetCommit of a consumer outside any group's membership, for the first
-// parts partitions of a topic.
+// commitRequest builds a non-member OffsetCommit request for the first parts partitions of a topic.
 func commitRequest(group, topic string, parts int32) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.SetVersion(9)
@@ -91,8 +90,8 @@ func setOffset(req *kmsg.OffsetCommitRequest, offset int64) {
 	}
 }
 
-// commitOK looks for errors in the answer to a commit.
-func commitOK(req *kmsg.OffsetCommitRequest, frame []byte) error {
+// checkCommitResponse returns the first error in an OffsetCommit response.
+func checkCommitResponse(req *kmsg.OffsetCommitRequest, frame []byte) error {
 	resp, err := wire.Decode(req, frame)
 	if err != nil {
 		return err
@@ -108,8 +107,8 @@ func commitOK(req *kmsg.OffsetCommitRequest, frame []byte) error {
 	return nil
 }
 
-// committed asks for all offsets of a group and calls each with them.
-func committed(c *wire.Conn, group string, each func(topic string, partition int32,
+// fetchCommitted fetches all committed offsets of a group and calls visit for each.
+func fetchCommitted(c *wire.Conn, group string, visit func(topic string, partition int32,
 	offset int64) error,
 ) error {
 	req := kmsg.NewPtrOffsetFetchRequest()
@@ -133,7 +132,7 @@ func committed(c *wire.Conn, group string, each func(topic string, partition int
 			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 				return err
 			}
-			if err := each(t.Topic, p.Partition, p.Offset); err != nil {
+			if err := visit(t.Topic, p.Partition, p.Offset); err != nil {
 				return err
 			}
 		}
@@ -141,7 +140,7 @@ func committed(c *wire.Conn, group string, each func(topic string, partition int
 	return nil
 }
 
-// deleteGroups deletes groups that have no members any more.
+// deleteGroups deletes empty groups.
 func deleteGroups(c *wire.Conn, groups ...string) error {
 	req := kmsg.NewPtrDeleteGroupsRequest()
 	req.SetVersion(2)

@@ -18,42 +18,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// BenchmarkQuietPass is the look that a broker takes at its disks every three seconds, with 10,000
-// partitions and nothing to delete. Its goals: 20 ms of processor time, and no acknowledgement that
-// waits for more than 5 ms. An append is what an acknowledgement waits for; worst-append-ms is the
-// longest while passes are made, and worst-alone-ms without them.
+// BenchmarkQuietPass measures the disk monitor pass that a broker runs every three seconds, with 10,000 partitions
+// and nothing to delete. The goals are 20 ms of CPU time and no acknowledgement delayed by more than 5 ms.
+// Acknowledgements wait for appends, so worst-append-ms reports the slowest append during passes, and worst-alone-ms
+// the slowest without them.
 //
 //	go test -run '^$' -bench QuietPass .
 func BenchmarkQuietPass(b *testing.B) {
-	k, l := newMonitor(b, 1000, 10)
-	alone, stop := appends(b, l), time.Now().Add(time.Second)
+	monitor, l := newMonitor(b, 1000, 10)
+	stopBaseline, stop := startAppends(b, l), time.Now().Add(time.Second)
 	for time.Now().Before(stop) {
 		time.Sleep(time.Millisecond)
 	}
-	quiet := alone()
-	k.Pass(context.Background()) // the first one makes what the next ones use again
-	beside := appends(b, l)
+	baseline := stopBaseline()
+	monitor.Pass(context.Background()) // the first pass builds state that later ones reuse
+	stopAppends := startAppends(b, l)
 	for b.Loop() {
-		k.Pass(context.Background())
+		monitor.Pass(context.Background())
 	}
-	b.ReportMetric(quiet.Seconds()*1e3, "worst-alone-ms")
-	b.ReportMetric(beside().Seconds()*1e3, "worst-append-ms")
-	before := processorTime()
+	b.ReportMetric(baseline.Seconds()*1e3, "worst-alone-ms")
+	b.ReportMetric(stopAppends().Seconds()*1e3, "worst-append-ms")
+	before := cpuTime()
 	const passes = 20
 	for range passes {
-		k.Pass(context.Background())
+		monitor.Pass(context.Background())
 	}
-	b.ReportMetric((processorTime()-before).Seconds()*1e3/passes, "cpu-ms/pass")
+	b.ReportMetric((cpuTime()-before).Seconds()*1e3/passes, "cpu-ms/pass")
 }
 
-// processorTime is what this process has used.
-func processorTime() time.Duration {
+// cpuTime returns the CPU time used by this process.
+func cpuTime() time.Duration {
 	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it has no other error than a wrong argument
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails only for an invalid argument
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// newMonitor returns the disk monitor of a broker with so many topics, and one of its logs.
+// newMonitor returns the disk monitor of a broker with the given topics and partitions, and one of its logs.
 func newMonitor(b *testing.B, topics, partitions int32) (*diskmonitor.Monitor, *commitlog.Log) {
 	b.Helper()
 	fs := vfs.NewVolatile()
@@ -87,13 +87,13 @@ func newMonitor(b *testing.B, topics, partitions int32) (*diskmonitor.Monitor, *
 	}), log
 }
 
-// appends writes to a log every 100 µs, until the function it returns is called, which tells the longest
-// time that one append took.
-func appends(b *testing.B, l *commitlog.Log) (stop func() time.Duration) {
+// startAppends appends to a log every 100 µs. The returned function stops it and returns the longest append
+// duration.
+func startAppends(b *testing.B, l *commitlog.Log) (stop func() time.Duration) {
 	var ended atomic.Bool
 	worst := make(chan time.Duration)
 	go func() {
-		most := time.Duration(0)
+		longest := time.Duration(0)
 		for !ended.Load() {
 			batch := record.NewBuilder(record.None, 0)
 			batch.Append(time.Now().UnixMilli(), nil, make([]byte, 100))
@@ -103,10 +103,10 @@ func appends(b *testing.B, l *commitlog.Log) (stop func() time.Duration) {
 				b.Error(err)
 				break
 			}
-			most = max(most, time.Since(began))
+			longest = max(longest, time.Since(began))
 			time.Sleep(100 * time.Microsecond)
 		}
-		worst <- most
+		worst <- longest
 	}()
 	return func() time.Duration {
 		ended.Store(true)

@@ -19,11 +19,11 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// startOwn starts a broker for this run alone.
-func startOwn(ctx context.Context, e *env) (*brokers.Broker, error) { return e.start(ctx, e.dir) }
+// startDedicated starts a broker that only this run uses.
+func startDedicated(ctx context.Context, e *env) (*brokers.Broker, error) { return e.start(ctx, e.dir) }
 
-// createMany creates topics of perTopic partitions until there are n, and returns the topics.
-func createMany(ctx context.Context, addr string, n, perTopic int) ([]string, error) {
+// createTopics creates n partitions in topics of perTopic partitions each, and returns the topic names.
+func createTopics(ctx context.Context, addr string, n, perTopic int) ([]string, error) {
 	var topics []string
 	for i := range n / perTopic {
 		topics = append(topics, fmt.Sprintf("many-%d", i))
@@ -34,9 +34,9 @@ func createMany(ctx context.Context, addr string, n, perTopic int) ([]string, er
 	return topics, nil
 }
 
-// idleMemory measures a broker with ten topics that does nothing.
+// idleMemory measures an idle broker with ten topics.
 func idleMemory(ctx context.Context, e *env) (values, error) {
-	b, err := startOwn(ctx, e)
+	b, err := startDedicated(ctx, e)
 	if err != nil {
 		return nil, err
 	}
@@ -46,15 +46,15 @@ func idleMemory(ctx context.Context, e *env) (values, error) {
 		if err := wire.CreateTopic(ctx, b.Addr, topic, 1, nil); err != nil {
 			return nil, err
 		}
-		if err := produceSome(ctx, b.Addr, topic, 100); err != nil {
+		if err := produceRecords(ctx, b.Addr, topic, 100); err != nil {
 			return nil, err
 		}
 	}
-	return idle(ctx, b, 10*time.Second, 20*time.Second)
+	return measureIdle(ctx, b, 10*time.Second, 20*time.Second)
 }
 
-// idle lets the broker settle and measures what it uses while nothing happens.
-func idle(ctx context.Context, b *brokers.Broker, settle, length time.Duration) (values, error) {
+// measureIdle waits for settle and then measures the idle broker's resource usage for length.
+func measureIdle(ctx context.Context, b *brokers.Broker, settle, length time.Duration) (values, error) {
 	sleepUntil(ctx, time.Now().Add(settle))
 	before, err := b.CPU()
 	if err != nil {
@@ -72,8 +72,8 @@ func idle(ctx context.Context, b *brokers.Broker, settle, length time.Duration) 
 	}, nil
 }
 
-func produceSome(ctx context.Context, addr, topic string, n int) error {
-	s, err := newSingle(addr, topic, 0, 1, 1024, 0)
+func produceRecords(ctx context.Context, addr, topic string, n int) error {
+	s, err := newSingleProducer(addr, topic, 0, 1, 1024, 0)
 	if err != nil {
 		return err
 	}
@@ -86,10 +86,10 @@ func produceSome(ctx context.Context, addr, topic string, n int) error {
 	return nil
 }
 
-// firstAck measures the time from starting the process of an empty node to the first acknowledged
-// record. Kafka's folder is formatted before.
+// firstAck measures the time from starting an empty node's process to the first acknowledged record. Kafka's storage
+// is formatted beforehand.
 func firstAck(ctx context.Context, e *env) (values, error) {
-	b, err := startOwn(ctx, e)
+	b, err := startDedicated(ctx, e)
 	if err != nil {
 		return nil, err
 	}
@@ -97,14 +97,15 @@ func firstAck(ctx context.Context, e *env) (values, error) {
 	if err := wire.CreateTopic(ctx, b.Addr, e.topic, 1, nil); err != nil {
 		return nil, err
 	}
-	if err := produceSome(ctx, b.Addr, e.topic, 1); err != nil {
+	if err := produceRecords(ctx, b.Addr, e.topic, 1); err != nil {
 		return nil, err
 	}
 	return values{"start ms": float64(time.Since(b.Started).Microseconds()) / 1e3}, nil
 }
 
-// firstAckOfAll measures from the start of the last of three nodes until all have a record.
-func firstAckOfAll(ctx context.Context, e *env) (values, error) {
+// firstAckInCluster measures the time from starting the last of three nodes until a record is replicated to all of
+// them.
+func firstAckInCluster(ctx context.Context, e *env) (values, error) {
 	all, err := e.cluster(ctx, e.dir)
 	if err != nil {
 		return nil, err
@@ -115,7 +116,7 @@ func firstAckOfAll(ctx context.Context, e *env) (values, error) {
 		}
 	}()
 	addr := all[0].Addr
-	for { // until the others are there
+	for { // until all brokers have registered
 		err := wire.CreateReplicated(ctx, addr, e.topic, 1, int16(len(all)), nil)
 		if err == nil {
 			break
@@ -144,17 +145,17 @@ func firstAckOfAll(ctx context.Context, e *env) (values, error) {
 	return values{"start ms": float64(time.Since(last.Started).Microseconds()) / 1e3}, nil
 }
 
-// shape is a set of partitions with as many bytes each.
+// shape describes a set of equally sized partitions.
 type shape struct {
 	topics, parts int
 	bytes         int64 // per partition
 }
 
-// restart measures the time from starting the process over a log of the given shapes until every
-// partition tells its end offset, after a clean stop or kill -9.
+// restart measures the time from process start until every partition returns its end offset, after a clean shutdown
+// or kill -9 with logs of the given shapes.
 func restart(kill bool, shapes ...shape) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startOwn(ctx, e)
+		b, err := startDedicated(ctx, e)
 		if err != nil {
 			return nil, err
 		}
@@ -186,7 +187,7 @@ func restart(kill bool, shapes ...shape) func(context.Context, *env) (values, er
 			bytes += l.bytes
 		}
 		took := time.Since(b.Started)
-		if err := produceSome(ctx, b.Addr, want[0].topic, 1); err != nil {
+		if err := produceRecords(ctx, b.Addr, want[0].topic, 1); err != nil {
 			return nil, err
 		}
 		return values{
@@ -196,22 +197,22 @@ func restart(kill bool, shapes ...shape) func(context.Context, *env) (values, er
 	}
 }
 
-// loaded says what a topic was filled with.
-type loaded struct {
+// loadedTopic describes the data written to a topic.
+type loadedTopic struct {
 	topic string
 	parts int
 	end   int64 // of each partition
 	bytes int64
 }
 
-func loadShapes(ctx context.Context, e *env, addr string, shapes []shape) ([]loaded, error) {
-	var all []loaded
+func loadShapes(ctx context.Context, e *env, addr string, shapes []shape) ([]loadedTopic, error) {
+	var all []loadedTopic
 	for i, s := range shapes {
 		if e.short {
 			s.bytes /= 10
 		}
 		for t := range s.topics {
-			l := loaded{topic: fmt.Sprintf("shape-%d-%d", i, t), parts: s.parts}
+			l := loadedTopic{topic: fmt.Sprintf("shape-%d-%d", i, t), parts: s.parts}
 			if err := wire.CreateTopic(ctx, addr, l.topic, int32(s.parts), nil); err != nil {
 				return nil, err
 			}
@@ -231,19 +232,19 @@ func loadShapes(ctx context.Context, e *env, addr string, shapes []shape) ([]loa
 	return all, nil
 }
 
-// batchFor returns how many records of 1 KiB a batch should have to fill a partition with bytes.
+// batchFor returns the number of 1 KiB records per batch for filling a partition with the given bytes.
 func batchFor(bytes int64) int { return int(min(124, max(1, bytes/1024))) }
 
-// manyPartitions measures creating n partitions, and what they cost while idle.
+// manyPartitions measures the time to create n partitions and their idle resource usage.
 func manyPartitions(n int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startOwn(ctx, e)
+		b, err := startDedicated(ctx, e)
 		if err != nil {
 			return nil, err
 		}
 		defer b.Kill()
 		began := time.Now()
-		if _, err := createMany(ctx, b.Addr, e.scaled(n), 100); err != nil {
+		if _, err := createTopics(ctx, b.Addr, e.scaled(n), 100); err != nil {
 			return nil, err
 		}
 		took := time.Since(began)
@@ -251,7 +252,7 @@ func manyPartitions(n int) func(context.Context, *env) (values, error) {
 		if e.short {
 			length /= 3
 		}
-		v, err := idle(ctx, b, length/2, length)
+		v, err := measureIdle(ctx, b, length/2, length)
 		if err != nil {
 			return nil, err
 		}
@@ -260,41 +261,40 @@ func manyPartitions(n int) func(context.Context, *env) (values, error) {
 	}
 }
 
-// idleConnections measures what n connections cost that have said who they are and then do nothing.
+// idleConnections measures the memory used by n connections that are idle after an ApiVersions request.
 func idleConnections(n int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startOwn(ctx, e)
+		b, err := startDedicated(ctx, e)
 		if err != nil {
 			return nil, err
 		}
 		defer b.Kill()
-		// first use of everything
+		// Warm up, so that one-time allocations are not counted.
 		if err := holdConnections(b.Addr, 100, func() error { return nil }); err != nil {
 			return nil, err
 		}
-		before, err := idle(ctx, b, 3*time.Second, time.Second)
+		before, err := measureIdle(ctx, b, 3*time.Second, time.Second)
 		if err != nil {
 			return nil, err
 		}
 		var with values
 		err = holdConnections(b.Addr, n, func() error {
 			var err error
-			with, err = idle(ctx, b, 3*time.Second, time.Second)
+			with, err = measureIdle(ctx, b, 3*time.Second, time.Second)
 			return err
 		})
 		if err != nil {
 			return nil, err
 		}
 		return values{
-			// a heap may shrink meanwhile
+			// The heap may shrink between the two measurements.
 			"KiB/connection": max(0.01, (with["PSS MiB"]-before["PSS MiB"])*1024/float64(n)),
 			"PSS MiB":        with["PSS MiB"],
 		}, nil
 	}
 }
 
-// holdConnections opens n connections, asks each for the API versions, and calls f while they
-// stand.
+// holdConnections opens n connections, sends ApiVersions on each, and calls f while they are open.
 func holdConnections(addr string, n int, f func() error) error {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(0)
@@ -322,7 +322,7 @@ func holdConnections(addr string, n int, f func() error) error {
 	return f()
 }
 
-// binarySize measures Jocko's binary, stripped and static.
+// binarySize measures the size of Jocko's stripped, static binary.
 func binarySize(ctx context.Context, e *env) (values, error) {
 	if e.kind != brokers.Jocko {
 		return jarSize(ctx)
@@ -349,7 +349,7 @@ func binarySize(ctx context.Context, e *env) (values, error) {
 	return values{"MiB": float64(info.Size()) / mib}, nil
 }
 
-// jarSize is what Kafka's broker needs beside a JVM.
+// jarSize measures the size of the Kafka broker's jars, excluding the JVM.
 func jarSize(ctx context.Context) (values, error) {
 	dir, err := brokers.ServerJars.Dir(ctx)
 	if err != nil {

@@ -15,26 +15,26 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// variants is how many different requests a prebuilt load goes through.
+// variants is the number of distinct requests that a prebuilt load cycles through.
 const variants = 8
 
-// prebuilt is a load of produce requests made in advance, so that the client costs next to nothing:
-// each holds one batch for every partition.
+// prebuilt is a set of pre-encoded Produce requests, which minimizes client cost. Each request has one batch per
+// partition.
 type prebuilt struct {
 	frames  [][]byte
-	crcs    [][]uint32 // by variant and partition: the batch's checksum
+	crcs    [][]uint32 // batch checksums, by variant and partition
 	records int64      // per batch
-	plain   int64      // bytes of values per request
+	plain   int64      // uncompressed value bytes per request
 }
 
-// prebuild makes the requests. Values are text when there is a codec.
+// prebuild encodes the requests. If a codec is set, the values are compressible text.
 func prebuild(topic string, parts int32, codec int8, valueSize, perBatch int,
 	acks int16,
 ) *prebuilt {
 	return prebuildFrom(topic, 0, parts, codec, valueSize, perBatch, acks)
 }
 
-// prebuildRange makes plain requests for the partitions from first on.
+// prebuildRange encodes uncompressed requests for parts partitions starting at first.
 func prebuildRange(topic string, first, parts int32, valueSize, perBatch int) *prebuilt {
 	return prebuildFrom(topic, first, parts, 0, valueSize, perBatch, 1)
 }
@@ -77,7 +77,7 @@ func prebuildFrom(topic string, first, parts int32, codec int8, valueSize, perBa
 	return b
 }
 
-// send sends n requests on one connection with some in flight and checks every answer.
+// send pipelines n requests on one connection and checks every response.
 func (b *prebuilt) send(ctx context.Context, addr string, n, inFlight int) error {
 	c, err := wire.Dial(addr)
 	if err != nil {
@@ -87,39 +87,39 @@ func (b *prebuilt) send(ctx context.Context, addr string, n, inFlight int) error
 	return pipeline(ctx, c, n, inFlight, func(i int) []byte { return b.frames[i%variants] })
 }
 
-// pipeline sends n produce requests with some in flight and checks every answer.
+// pipeline sends n Produce requests, at most inFlight at a time, and checks every response.
 func pipeline(ctx context.Context, c *wire.Conn, n, inFlight int, frame func(i int) []byte) error {
 	slots := make(chan struct{}, inFlight)
-	answered := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		req := kmsg.NewPtrProduceRequest()
 		req.SetVersion(9)
 		for range n {
-			if err := producedOK(c, req); err != nil {
-				answered <- err
+			if err := receiveProduceResponse(c, req); err != nil {
+				done <- err
 				c.Close()
 				return
 			}
 			<-slots
 		}
-		answered <- nil
+		done <- nil
 	}()
 	for i := range n {
 		select {
 		case slots <- struct{}{}:
-		case err := <-answered:
+		case err := <-done:
 			return err
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		if err := c.SendFrame(frame(i)); err != nil {
-			return errors.Join(err, <-answered)
+			return errors.Join(err, <-done)
 		}
 	}
-	return <-answered
+	return <-done
 }
 
-func producedOK(c *wire.Conn, req *kmsg.ProduceRequest) error {
+func receiveProduceResponse(c *wire.Conn, req *kmsg.ProduceRequest) error {
 	resp, err := c.Receive(req)
 	if err != nil {
 		return err
@@ -156,8 +156,8 @@ func (b *prebuilt) verify(ctx context.Context, addr, topic string, parts int32, 
 	return r.readTo(ctx, int64(n)*b.records)
 }
 
-// reader fetches a topic's partitions with raw requests, and checks checksums and that offsets are
-// dense. It is the cheapest client that still looks at every byte.
+// reader fetches a topic's partitions with raw requests, and verifies checksums and that offsets are contiguous. It
+// is the cheapest client that still reads every byte.
 type reader struct {
 	c       *wire.Conn
 	topic   string
@@ -195,7 +195,7 @@ func (r *reader) readTo(ctx context.Context, end int64) error {
 	return ctx.Err()
 }
 
-// fetch sends one request for all partitions and takes its answer.
+// fetch sends one request for all partitions and processes the response.
 func (r *reader) fetch() error {
 	offsets := make(map[int32]int64, len(r.offsets))
 	for p, o := range r.offsets {
@@ -213,7 +213,7 @@ func (r *reader) fetch() error {
 				return fmt.Errorf("fetch %s/%d at %d: %w", r.topic, p.Partition,
 					r.offsets[p.Partition], err)
 			}
-			if err := r.take(p.Partition, p.RecordBatches); err != nil {
+			if err := r.processBatches(p.Partition, p.RecordBatches); err != nil {
 				return err
 			}
 		}
@@ -221,7 +221,7 @@ func (r *reader) fetch() error {
 	return nil
 }
 
-func (r *reader) take(p int32, data []byte) error {
+func (r *reader) processBatches(p int32, data []byte) error {
 	for {
 		s, rest, err := wire.Next(data)
 		if err != nil {

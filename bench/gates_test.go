@@ -15,28 +15,27 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// costs are counters of a broker since its start, or what one request may add to them.
+// costs holds a broker's counters since startup, or the limits per request.
 type costs struct {
-	syscalls float64 // read-like and write-like ones
+	syscalls float64 // reads and writes
 	mallocs  float64 // heap objects
 	bytes    float64 // heap bytes
 }
 
-// gates are the requests whose cost is bounded. The times of a shared machine say little about a
-// small change; these counts say it exactly.
+// gates lists the requests whose cost is bounded. Timings on a shared machine cannot detect a small regression, but
+// these counts can.
 var gates = []struct {
-	name string
-	open func(t *testing.T, addr string) (request func() error)
-	most costs
+	name  string
+	open  func(t *testing.T, addr string) (request func() error)
+	limit costs
 }{
-	// The frame itself counts as heap bytes until the tail ring is full and gives frames back.
+	// The frame counts as heap bytes until the tail ring is full and starts recycling frames.
 	{"produce", gateProduce, costs{5, 6, 4096}},
-	// Measured: 2.9 to 3.2 calls (read, append, write), 26.3 objects, 1.3 KB. A third of the
-	// objects are the answer and its way to the coordinator's goroutine and back, the rest the
-	// request's strings and the response.
+	// Measured: 2.9 to 3.2 calls (read, append, write), 26.3 objects, 1.3 KB. A third of the objects are for the
+	// round trip to the coordinator's goroutine. The rest are the request's strings and the response.
 	{"OffsetCommit", gateOffsetCommit, costs{4, 28, 1600}},
-	// Measured: 1.9 to 2.1 calls (read, write), 13.3 objects, 0.55 KB; the member's session timer,
-	// which is armed anew, is four of them.
+	// Measured: 1.9 to 2.1 calls (read, write), 13.3 objects, 0.55 KB. Resetting the member's session timer accounts
+	// for four objects.
 	{"Heartbeat", gateHeartbeat, costs{3, 15, 700}},
 }
 
@@ -72,17 +71,17 @@ func TestCostPerRequest(t *testing.T) {
 					}
 				}
 			}
-			repeat(1000) // pools and files come into being
+			repeat(1000) // warm up pools and create files
 			const n = 20_000
 			before := countCosts(t, b, admin)
 			repeat(n)
-			compareCosts(t, n, before, countCosts(t, b, admin), g.most)
+			compareCosts(t, n, before, countCosts(t, b, admin), g.limit)
 		})
 	}
 }
 
 func gateProduce(t *testing.T, addr string) func() error {
-	s, err := newSingle(addr, "gate", 0, 1, 1024, 0)
+	s, err := newSingleProducer(addr, "gate", 0, 1, 1024, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +103,7 @@ func gateOffsetCommit(t *testing.T, addr string) func() error {
 	return cs[0].next
 }
 
-// gateHeartbeat is the heartbeat of a group's only member.
+// gateHeartbeat returns a function that sends a heartbeat for a group's only member.
 func gateHeartbeat(t *testing.T, addr string) func() error {
 	if err := findCoordinator(t.Context(), addr, "gate"); err != nil {
 		t.Fatal(err)
@@ -121,23 +120,23 @@ func gateHeartbeat(t *testing.T, addr string) func() error {
 	if _, err := m.rejoin(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	return m.beat
+	return m.sendHeartbeat
 }
 
-func compareCosts(t *testing.T, n float64, before, after, most costs) {
+func compareCosts(t *testing.T, n float64, before, after, limit costs) {
 	t.Helper()
 	for _, c := range []struct {
-		name           string
-		from, to, most float64
+		name            string
+		from, to, limit float64
 	}{
-		{"system calls", before.syscalls, after.syscalls, most.syscalls},
-		{"heap objects", before.mallocs, after.mallocs, most.mallocs},
-		{"heap bytes", before.bytes, after.bytes, most.bytes},
+		{"system calls", before.syscalls, after.syscalls, limit.syscalls},
+		{"heap objects", before.mallocs, after.mallocs, limit.mallocs},
+		{"heap bytes", before.bytes, after.bytes, limit.bytes},
 	} {
 		per := (c.to - c.from) / n
 		t.Logf("%s per request: %.2f", c.name, per)
-		if per > c.most {
-			t.Errorf("%.2f %s per request, at most %.0f are allowed", per, c.name, c.most)
+		if per > c.limit {
+			t.Errorf("%.2f %s per request, at most %.0f are allowed", per, c.name, c.limit)
 		}
 		if per <= 0 {
 			t.Errorf("%s did not change: the count is wrong", c.name)

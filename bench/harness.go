@@ -30,16 +30,16 @@ type result struct {
 	pairs     []pair
 }
 
-// pair is one run of each broker, with the probes around them.
+// pair is one run of each broker, with the machine probes taken before and after.
 type pair struct {
-	ours, theirs  values
+	jocko, kafka  values
 	before, after probes
 }
 
-func (p pair) noisy() bool { return p.before.differ(p.after) > 0.15 }
+func (p pair) noisy() bool { return p.before.maxDifference(p.after) > 0.15 }
 
-// workload runs one workload in one placement, pairs times.
-func (h *harness) workload(ctx context.Context, w *workload, placement string) error {
+// runWorkload runs the configured number of pairs of one workload in one placement.
+func (h *harness) runWorkload(ctx context.Context, w *workload, placement string) error {
 	fmt.Printf("== %s %s (%s)\n", w.id, w.title, placement)
 	restore, err := place(placement)
 	if err != nil {
@@ -62,29 +62,29 @@ func (h *harness) workload(ctx context.Context, w *workload, placement string) e
 	}
 	res := result{w: w, placement: placement}
 	for i := range h.opt.pairs {
-		p, err := h.pair(ctx, runners, i)
+		p, err := h.runPair(ctx, runners, i)
 		if err != nil {
-			return errors.Join(err, h.keep(res))
+			return errors.Join(err, h.addResult(res))
 		}
 		if h.opt.strict && p.noisy() {
 			fmt.Printf("   pair %d dropped: the machine's probes differ by %.0f %%\n", i+1,
-				100*p.before.differ(p.after))
+				100*p.before.maxDifference(p.after))
 			continue
 		}
 		res.pairs = append(res.pairs, p)
 	}
-	return h.keep(res)
+	return h.addResult(res)
 }
 
-func (h *harness) keep(res result) error {
+func (h *harness) addResult(res result) error {
 	if len(res.pairs) > 0 {
 		h.results = append(h.results, res)
 	}
 	return nil
 }
 
-// pair runs each broker once; which one is first alternates.
-func (h *harness) pair(ctx context.Context, runners map[brokers.Kind]*runner, i int) (pair, error) {
+// runPair runs each broker once, alternating which goes first.
+func (h *harness) runPair(ctx context.Context, runners map[brokers.Kind]*runner, i int) (pair, error) {
 	var p pair
 	var err error
 	if p.before, err = probe(h.opt.dir); err != nil {
@@ -95,15 +95,15 @@ func (h *harness) pair(ctx context.Context, runners map[brokers.Kind]*runner, i 
 		slices.Reverse(order)
 	}
 	for _, kind := range order {
-		v, err := runners[kind].once(ctx, false)
+		v, err := runners[kind].runOnce(ctx, false)
 		if err != nil {
 			return p, fmt.Errorf("%s: %w", kind, err)
 		}
 		fmt.Printf("   %d %-5s %s\n", i+1, kind, v)
 		if kind == brokers.Jocko {
-			p.ours = v
+			p.jocko = v
 		} else {
-			p.theirs = v
+			p.kafka = v
 		}
 	}
 	p.after, err = probe(h.opt.dir)
@@ -114,7 +114,7 @@ func (h *harness) pair(ctx context.Context, runners map[brokers.Kind]*runner, i 
 func (v values) String() string {
 	var parts []string
 	for _, k := range slices.Sorted(maps.Keys(v)) {
-		parts = append(parts, fmt.Sprintf("%s=%s", k, number(v[k])))
+		parts = append(parts, fmt.Sprintf("%s=%s", k, formatNumber(v[k])))
 	}
 	return strings.Join(parts, "  ")
 }
@@ -126,13 +126,13 @@ type runner struct {
 	kind      brokers.Kind
 	placement string
 	dir       string
-	brokers   []*brokers.Broker // none when the workload starts its own
+	brokers   []*brokers.Broker // nil if the workload starts its own
 	runs      int
 }
 
 // open starts the broker, unless the workload starts its own, and warms it up.
 func (r *runner) open(ctx context.Context) error {
-	if r.w.own {
+	if r.w.ownBrokers {
 		return nil
 	}
 	var err error
@@ -146,10 +146,10 @@ func (r *runner) open(ctx context.Context) error {
 		r.brokers = nil
 		return err
 	}
-	if err := settle(ctx, r.brokers); err != nil {
+	if err := awaitReady(ctx, r.brokers); err != nil {
 		return err
 	}
-	return r.warm(ctx)
+	return r.warmUp(ctx)
 }
 
 func (r *runner) start(ctx context.Context, dir string) (*brokers.Broker, error) {
@@ -176,9 +176,9 @@ func (r *runner) options(dir string) brokers.Options {
 	switch {
 	case r.kind == brokers.Jocko:
 		maps.Copy(opt.Config, r.h.opt.config)
-	case !r.w.own:
-		// While it is stopped it sends its controller no heartbeats. A broker that is restarted
-		// needs the default: it waits for its former session to end.
+	case !r.w.ownBrokers:
+		// A suspended broker sends no heartbeats to its controller. Workloads that restart a broker need the
+		// default, because the broker waits for its previous session to expire.
 		opt.Config["broker.session.timeout.ms"] = "3600000"
 	}
 	maps.Copy(opt.Config, r.w.config)
@@ -188,8 +188,8 @@ func (r *runner) options(dir string) brokers.Options {
 	return opt
 }
 
-// warm repeats the workload until the broker had its time: the JVM compiles as it runs.
-func (r *runner) warm(ctx context.Context) error {
+// warmUp repeats the workload for the warm-up period, so that the JVM can JIT-compile.
+func (r *runner) warmUp(ctx context.Context) error {
 	length := r.h.opt.warm
 	if r.kind == brokers.Jocko {
 		length /= 10
@@ -207,8 +207,8 @@ func (r *runner) warm(ctx context.Context) error {
 	return r.pause()
 }
 
-// once runs the workload once while the other broker stands still.
-func (r *runner) once(ctx context.Context, warming bool) (values, error) {
+// runOnce runs the workload once while the other broker is suspended.
+func (r *runner) runOnce(ctx context.Context, warming bool) (values, error) {
 	if r.brokers == nil {
 		return r.measure(ctx, warming)
 	}
@@ -238,16 +238,16 @@ func (r *runner) measure(ctx context.Context, warming bool) (values, error) {
 	return r.w.run(ctx, e)
 }
 
-// pause stops the broker's process without ending it, so that its upkeep costs the other nothing.
+// pause suspends the broker processes, so that their background work does not affect the other broker.
 func (r *runner) pause() error { return r.signal(syscall.SIGSTOP) }
 
-// resume continues the broker and waits until it has settled: a broker that stood still finds that
-// its session with its controller has run out, and registers again.
+// resume continues the broker processes and waits until they are ready. A suspended broker's controller session may
+// have expired, in which case it registers again.
 func (r *runner) resume(ctx context.Context) error {
 	if err := r.signal(syscall.SIGCONT); err != nil {
 		return err
 	}
-	return settle(ctx, r.brokers)
+	return awaitReady(ctx, r.brokers)
 }
 
 func (r *runner) signal(s syscall.Signal) error {
@@ -259,7 +259,7 @@ func (r *runner) signal(s syscall.Signal) error {
 }
 
 func (r *runner) close() {
-	_ = r.signal(syscall.SIGCONT) // they may have ended
+	_ = r.signal(syscall.SIGCONT) // they may have exited
 	for _, b := range r.brokers {
 		b.Kill()
 	}

@@ -10,57 +10,56 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// idleMembers is how many members, and partitions to share, an idle group has.
+// idleMembers is the number of members in an idle group, and of partitions that they share.
 const idleMembers = 3
 
-// crew is a share of the idle groups. Their first members are on its first connection, their second
-// on its second, and so on: a JoinGroup holds its connection up until the other members have
-// joined.
-type crew struct {
+// groupPool is a subset of the idle groups that share connections. Member i of every group uses connection i,
+// because a JoinGroup blocks its connection until the other members have joined.
+type groupPool struct {
 	conns   []*wire.Conn
 	members [][]member // by connection
 }
 
-func newCrew(addr string) (*crew, error) {
-	cr := &crew{members: make([][]member, idleMembers)}
+func newGroupPool(addr string) (*groupPool, error) {
+	pool := &groupPool{members: make([][]member, idleMembers)}
 	for range idleMembers {
 		c, err := wire.Dial(addr)
 		if err != nil {
-			cr.close()
+			pool.close()
 			return nil, err
 		}
-		cr.conns = append(cr.conns, c)
+		pool.conns = append(pool.conns, c)
 	}
-	return cr, nil
+	return pool, nil
 }
 
-func (cr *crew) close() {
-	for _, c := range cr.conns {
+func (pool *groupPool) close() {
+	for _, c := range pool.conns {
 		c.Close()
 	}
 }
 
-// form brings a group together and ends its members' loops once it is stable.
-func (cr *crew) form(ctx context.Context, group, topic string, r recruit) error {
+// formGroup joins a group's members and stops their loops once the group is stable.
+func (pool *groupPool) formGroup(ctx context.Context, group, topic string, r memberFactory) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	b, p := newBoard(), newPace(r.pace)
-	met := b.expect(share{idleMembers, idleMembers, 1})
+	b, p := newAssignmentTracker(), newPacer(r.interval)
+	stable := b.expect(stableState{idleMembers, idleMembers, 1})
 	errs := make(chan error, idleMembers)
-	for i, c := range cr.conns {
+	for i, c := range pool.conns {
 		m := r.new(c, p, i, group, []string{topic}, idleMembers)
-		cr.members[i] = append(cr.members[i], m)
+		pool.members[i] = append(pool.members[i], m)
 		go func() { errs <- m.run(ctx, b) }()
 	}
 	var err error
 	ended := 0
 	select {
-	case <-met:
+	case <-stable:
 	case err = <-errs:
 		ended = 1
-		cr.close() // the others may wait for this member
+		pool.close() // the others may wait for this member
 	case <-ctx.Done():
-		cr.close()
+		pool.close()
 	}
 	cancel()
 	for range idleMembers - ended {
@@ -72,43 +71,41 @@ func (cr *crew) form(ctx context.Context, group, topic string, r recruit) error 
 	return b.verify()
 }
 
-// keepAlive sends the heartbeats of the members of each connection, evenly over the interval, until
-// the context ends.
-func (cr *crew) keepAlive(ctx context.Context, interval time.Duration) error {
+// keepAlive sends the heartbeats of each connection's members, spread evenly over interval, until ctx ends.
+func (pool *groupPool) keepAlive(ctx context.Context, interval time.Duration) error {
 	errs := make(chan error)
-	for _, members := range cr.members {
-		go func() { errs <- beatInTurn(ctx, members, interval/time.Duration(len(members))) }()
+	for _, members := range pool.members {
+		go func() { errs <- heartbeatRoundRobin(ctx, members, interval/time.Duration(len(members))) }()
 	}
 	var err error
-	for range cr.members {
+	for range pool.members {
 		err = errors.Join(err, <-errs)
 	}
 	return err
 }
 
-func beatInTurn(ctx context.Context, members []member, every time.Duration) error {
-	due := time.Now().Add(rand.N(every)) // not at once with the other connections
+func heartbeatRoundRobin(ctx context.Context, members []member, interval time.Duration) error {
+	due := time.Now().Add(rand.N(interval)) // stagger the connections
 	for i := 0; ; i++ {
-		due = due.Add(every)
+		due = due.Add(interval)
 		sleepUntil(ctx, due)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := members[i%len(members)].beat(); err != nil {
+		if err := members[i%len(members)].sendHeartbeat(); err != nil {
 			return fmt.Errorf("heartbeat of an idle member: %w", err)
 		}
 	}
 }
 
-// idleGroups measures what many groups cost whose members do nothing but send heartbeats. Their
-// 3,000 members share 120 connections, so that the client costs little and connections, which F17
-// measures, nothing.
-func idleGroups(groups int, r recruit,
+// idleGroups measures the cost of many groups whose members only send heartbeats. The 3,000 members share 120
+// connections, which keeps the client cheap and excludes the cost of connections, measured by another workload.
+func idleGroups(groups int, r memberFactory,
 	interval time.Duration,
 ) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		const crews = 40
-		b, err := startOwn(ctx, e)
+		const pools = 40
+		b, err := startDedicated(ctx, e)
 		if err != nil {
 			return nil, err
 		}
@@ -120,10 +117,10 @@ func idleGroups(groups int, r recruit,
 			return nil, err
 		}
 		began := time.Now()
-		all, err := formCrews(ctx, b.Addr, e.topic, crews, groups/crews, r)
+		all, err := formGroupPools(ctx, b.Addr, e.topic, pools, groups/pools, r)
 		defer func() {
-			for _, cr := range all {
-				cr.close()
+			for _, pool := range all {
+				pool.close()
 			}
 		}()
 		if err != nil {
@@ -134,8 +131,8 @@ func idleGroups(groups int, r recruit,
 		if e.short {
 			length /= 3
 		}
-		v, err := idleWith(ctx, all, interval, func(ctx context.Context) (values, error) {
-			return idle(ctx, b, length/2, length)
+		v, err := withHeartbeats(ctx, all, interval, func(ctx context.Context) (values, error) {
+			return measureIdle(ctx, b, length/2, length)
 		})
 		if err != nil {
 			return nil, err
@@ -145,22 +142,22 @@ func idleGroups(groups int, r recruit,
 	}
 }
 
-// formCrews makes the crews, and lets them form their groups at the same time.
-func formCrews(ctx context.Context, addr, topic string, n, groups int, r recruit) ([]*crew, error) {
-	var all []*crew
+// formGroupPools creates n pools, which form their groups concurrently.
+func formGroupPools(ctx context.Context, addr, topic string, n, groups int, r memberFactory) ([]*groupPool, error) {
+	var all []*groupPool
 	for range n {
-		cr, err := newCrew(addr)
+		pool, err := newGroupPool(addr)
 		if err != nil {
 			return all, err
 		}
-		all = append(all, cr)
+		all = append(all, pool)
 	}
 	errs := make(chan error)
-	for i, cr := range all {
+	for i, pool := range all {
 		go func() {
 			var err error
 			for g := 0; g < groups && err == nil; g++ {
-				err = cr.form(ctx, fmt.Sprintf("idle-%d-%d", i, g), topic, r)
+				err = pool.formGroup(ctx, fmt.Sprintf("idle-%d-%d", i, g), topic, r)
 			}
 			errs <- err
 		}()
@@ -172,16 +169,16 @@ func formCrews(ctx context.Context, addr, topic string, n, groups int, r recruit
 	return all, err
 }
 
-// idleWith calls f while all members send heartbeats. The first error of either ends both.
-func idleWith(ctx context.Context, all []*crew, interval time.Duration,
+// withHeartbeats calls f while all members send heartbeats. The first error from either stops both.
+func withHeartbeats(ctx context.Context, all []*groupPool, interval time.Duration,
 	f func(context.Context) (values, error),
 ) (values, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	errs := make(chan error)
-	for _, cr := range all {
+	for _, pool := range all {
 		go func() {
-			err := cr.keepAlive(ctx, interval)
+			err := pool.keepAlive(ctx, interval)
 			if err != nil {
 				cancel()
 			}

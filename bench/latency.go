@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// endToEnd measures the time from when a record should be sent to when a consumer has it: one
-// pipelining producer connection at a fixed rate, one consumer.
+// endToEnd measures the latency from a record's scheduled send time until it is consumed, with one pipelined
+// fixed-rate producer connection and one consumer.
 func endToEnd(perSecond int, acks int16) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr
@@ -32,7 +32,7 @@ func endToEnd(perSecond int, acks int16) func(context.Context, *env) (values, er
 			return nil, err
 		}
 		n := int(e.length().Seconds() * float64(perSecond))
-		p, err := newPulse(leader[0], e.topic, n, acks)
+		p, err := newLatencyProbe(leader[0], e.topic, n, acks)
 		if err != nil {
 			return nil, err
 		}
@@ -48,21 +48,21 @@ func endToEnd(perSecond int, acks int16) func(context.Context, *env) (values, er
 	}
 }
 
-// pulse is one producer connection that sends a record at each tick, and one consumer connection. A
-// record carries its sequence number; due tells when it should have been sent.
-type pulse struct {
-	producer *single
+// latencyProbe is a producer connection that sends one record per tick, and a consumer connection. Each record
+// carries its sequence number, from which due derives its scheduled send time.
+type latencyProbe struct {
+	producer *singleProducer
 	consumer *reader
 	n        int
 	start    time.Time
-	every    time.Duration
+	interval time.Duration
 	acked    histogram
 	read     histogram
 	failed   atomic.Bool
 }
 
-func newPulse(addr, topic string, n int, acks int16) (*pulse, error) {
-	s, err := newSingle(addr, topic, 0, acks, 1024, 0)
+func newLatencyProbe(addr, topic string, n int, acks int16) (*latencyProbe, error) {
+	s, err := newSingleProducer(addr, topic, 0, acks, 1024, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -71,18 +71,18 @@ func newPulse(addr, topic string, n int, acks int16) (*pulse, error) {
 		s.close()
 		return nil, err
 	}
-	return &pulse{producer: s, consumer: r, n: n}, nil
+	return &latencyProbe{producer: s, consumer: r, n: n}, nil
 }
 
-func (p *pulse) close() {
+func (p *latencyProbe) close() {
 	p.producer.close()
 	p.consumer.close()
 }
 
-func (p *pulse) due(seq int) time.Time { return p.start.Add(time.Duration(seq) * p.every) }
+func (p *latencyProbe) due(seq int) time.Time { return p.start.Add(time.Duration(seq) * p.interval) }
 
-func (p *pulse) run(ctx context.Context, every time.Duration) error {
-	p.every, p.start = every, time.Now().Add(200*time.Millisecond)
+func (p *latencyProbe) run(ctx context.Context, interval time.Duration) error {
+	p.interval, p.start = interval, time.Now().Add(200*time.Millisecond)
 	errs := make(chan error, 3)
 	for _, part := range []func(context.Context) error{p.sendAll, p.ackAll, p.readAll} {
 		go func() {
@@ -97,8 +97,8 @@ func (p *pulse) run(ctx context.Context, every time.Duration) error {
 	return errors.Join(<-errs, <-errs, <-errs)
 }
 
-// sendAll runs on a thread of its own: Go's timers are too coarse for a tick of 100 us.
-func (p *pulse) sendAll(ctx context.Context) error {
+// sendAll runs on a dedicated thread, because Go's timers are too coarse for a 100 us tick.
+func (p *latencyProbe) sendAll(ctx context.Context) error {
 	defer preciseSleep()()
 	for i := range p.n {
 		if d := time.Until(p.due(i)); d > 0 {
@@ -114,7 +114,7 @@ func (p *pulse) sendAll(ctx context.Context) error {
 	return nil
 }
 
-func (p *pulse) ackAll(context.Context) error {
+func (p *latencyProbe) ackAll(context.Context) error {
 	for i := range p.n {
 		if err := p.producer.ack(); err != nil {
 			return fmt.Errorf("record %d: %w", i, err)
@@ -124,7 +124,7 @@ func (p *pulse) ackAll(context.Context) error {
 	return nil
 }
 
-func (p *pulse) readAll(ctx context.Context) error {
+func (p *latencyProbe) readAll(ctx context.Context) error {
 	seq := 0
 	p.consumer.batch = func(_ int32, s *wire.Stored) error {
 		now := time.Now()
@@ -148,7 +148,7 @@ func (p *pulse) readAll(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// onlyValue returns the value of a batch of one plain record.
+// onlyValue returns the value in an uncompressed single-record batch.
 func onlyValue(s *wire.Stored) ([]byte, error) {
 	if s.Records != 1 || s.Codec != 0 {
 		return nil, fmt.Errorf("VOID: a batch of %d records with codec %d", s.Records, s.Codec)
@@ -163,15 +163,15 @@ func onlyValue(s *wire.Stored) ([]byte, error) {
 	return rec.Value, nil
 }
 
-// wakeUp measures single messages after the broker was idle, beside many idle partitions.
+// wakeUp measures the latency of single records after an idle period, on a broker with many idle partitions.
 func wakeUp(parts int, idle time.Duration, times int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startOwn(ctx, e)
+		b, err := startDedicated(ctx, e)
 		if err != nil {
 			return nil, err
 		}
 		defer b.Kill()
-		if _, err := createMany(ctx, b.Addr, e.scaled(parts), 100); err != nil {
+		if _, err := createTopics(ctx, b.Addr, e.scaled(parts), 100); err != nil {
 			return nil, err
 		}
 		if err := wire.CreateTopic(ctx, b.Addr, e.topic, 1, nil); err != nil {
@@ -181,18 +181,18 @@ func wakeUp(parts int, idle time.Duration, times int) func(context.Context, *env
 		if e.short {
 			idle, times = idle/4, times/2
 		}
-		p, err := newPulse(b.Addr, e.topic, times+20, 1)
+		p, err := newLatencyProbe(b.Addr, e.topic, times+20, 1)
 		if err != nil {
 			return nil, err
 		}
 		defer p.close()
 		var h histogram
 		for i := range times + 20 {
-			pause := 20 * time.Millisecond // the first ones open files and connections
+			pause := 20 * time.Millisecond // the first records open files and connections
 			if i >= 20 {
 				pause = idle
 			}
-			took, err := p.one(ctx, pause, i)
+			took, err := p.measureOne(ctx, pause, i)
 			if err != nil {
 				return nil, err
 			}
@@ -208,8 +208,8 @@ func wakeUp(parts int, idle time.Duration, times int) func(context.Context, *env
 	}
 }
 
-// one lets the consumer wait, sends one record after the pause and returns when it was read.
-func (p *pulse) one(ctx context.Context, pause time.Duration, seq int) (time.Duration, error) {
+// measureOne starts a fetch, sends one record after pause, and returns its end-to-end latency.
+func (p *latencyProbe) measureOne(ctx context.Context, pause time.Duration, seq int) (time.Duration, error) {
 	got := make(chan error, 1)
 	var at time.Time
 	p.consumer.batch = func(int32, *wire.Stored) error { at = time.Now(); return nil }
@@ -262,14 +262,14 @@ func stalls(length time.Duration) func(context.Context, *env) (values, error) {
 			return nil, err
 		}
 		defer f.close()
-		around, stop := context.WithTimeout(ctx, length+10*time.Second)
+		background, stop := context.WithTimeout(ctx, length+10*time.Second)
 		defer stop()
 		errs := make(chan error, 3)
-		go func() { errs <- bulkLoad(around, addr, e.topic+"-bulk", 20*mb) }()
-		go func() { errs <- keyedLoad(around, addr, e.topic+"-compact", 2000) }()
-		go func() { errs <- churn(around, addr, e.topic+"-churn", 1000) }()
+		go func() { errs <- bulkLoad(background, addr, e.topic+"-bulk", 20*mb) }()
+		go func() { errs <- keyedLoad(background, addr, e.topic+"-compact", 2000) }()
+		go func() { errs <- churn(background, addr, e.topic+"-churn", 1000) }()
 		start := time.Now().Add(5 * time.Second)
-		h, err := f.run(func(i int, s *single, h *histogram) error {
+		h, err := f.run(func(i int, s *singleProducer, h *histogram) error {
 			return s.openLoop(ctx, start.Add(time.Duration(i)*time.Millisecond), start.Add(length),
 				5*time.Millisecond, h)
 		})
@@ -318,7 +318,7 @@ func keyedLoad(ctx context.Context, addr, topic string, perSecond int) error {
 	return nil
 }
 
-// churn creates and deletes a topic of many partitions again and again.
+// churn repeatedly creates and deletes a topic with many partitions.
 func churn(ctx context.Context, addr, name string, parts int32) error {
 	for i := 0; ctx.Err() == nil; i++ {
 		topic := fmt.Sprintf("%s-%d", name, i)

@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// loadingConfig keeps the cleaner off what the run has written, and puts everything in a number of
-// partitions.
+// loadingConfig sets the partition count of the offsets topic and prevents the cleaner from compacting what the run
+// writes.
 func loadingConfig(parts int32) map[string]string {
 	return map[string]string{
 		"offsets.topic.num.partitions":      itoa(int(parts)),
@@ -17,11 +17,11 @@ func loadingConfig(parts int32) map[string]string {
 	}
 }
 
-// loadOffsets measures the time from starting the process over an internal topic full of superseded
-// commits until the groups' offsets can be fetched, and the most memory it took.
+// loadOffsets measures the time from process start until committed offsets can be fetched, and peak memory, when the
+// offsets topic is full of superseded commits.
 func loadOffsets(parts int32) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startOwn(ctx, e)
+		b, err := startDedicated(ctx, e)
 		if err != nil {
 			return nil, err
 		}
@@ -66,16 +66,16 @@ func loadOffsets(parts int32) func(context.Context, *env) (values, error) {
 	}
 }
 
-// verify waits until a group's offsets can be fetched and checks that they are the last ones.
+// verify waits until a group's offsets can be fetched and checks that they are the latest ones.
 func (l *offsetsLog) verify(ctx context.Context, addr, group string) error {
 	c, err := wire.Dial(addr)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	return untilLoaded(ctx, func() error {
+	return retryWhileLoading(ctx, func() error {
 		n := 0
-		err := committed(c, group, func(topic string, p int32, offset int64) error {
+		err := fetchCommitted(c, group, func(topic string, p int32, offset int64) error {
 			if n++; offset != wantOffset(lastRound, p) {
 				return fmt.Errorf("VOID: %s has offset %d of %s/%d, want %d", group, offset, topic,
 					p, wantOffset(lastRound, p))

@@ -11,10 +11,10 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// machine says what the numbers were taken on.
+// machine describes the host on which the results were measured.
 type machine struct {
-	when                                 time.Time
-	cpu, cores, memory, kernel, java, at string
+	when                                     time.Time
+	cpu, cores, memory, kernel, java, commit string
 }
 
 func describeMachine(ctx context.Context) machine {
@@ -24,7 +24,7 @@ func describeMachine(ctx context.Context) machine {
 	m.kernel = output(ctx, "", "uname", "-sr")
 	m.java, _, _ = strings.Cut(output(ctx, "", "java", "-version"), "\n")
 	if root, err := brokers.Root(); err == nil {
-		m.at = output(ctx, root, "git", "describe", "--always", "--dirty")
+		m.commit = output(ctx, root, "git", "describe", "--always", "--dirty")
 	}
 	return m
 }
@@ -39,7 +39,7 @@ func output(ctx context.Context, dir, name string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// lineValue returns what follows key and a colon in a file of such lines.
+// lineValue returns the value for key in a file of "key: value" lines.
 func lineValue(name, key string) string {
 	data, err := os.ReadFile(name)
 	if err != nil {

@@ -1,13 +1,13 @@
-// Command bench runs Jocko and Apache Kafka in turn on the same work with the same client, and
-// prints the ratios with their 95 % intervals beside what the machine itself can do.
+// Command bench runs Jocko and Apache Kafka alternately with the same workload and client. It prints the ratios with
+// their 95% confidence intervals, along with the machine's baseline performance.
 //
 //	go run . -list
 //	go run . -only P1,P9 -pairs 3 -short
 //	go run . -only P1 -brokers jocko -config admin.listener=127.0.0.1:8080   # to take a profile
 //
-// The rules: both brokers alternate on the same machine and the same file system, with a fresh
-// topic each time; the machine is probed around every pair; Kafka is warmed up first; every run
-// reads back what it wrote and checks count, order and checksums, and one wrong byte voids it.
+// Both brokers run on the same machine and file system, with a new topic for each run. The machine is probed before
+// and after every pair of runs, and Kafka is warmed up first. Every run reads back its records and verifies count,
+// order and checksums. Any mismatch invalidates the run.
 package main
 
 import (
@@ -62,7 +62,7 @@ func run() error {
 		}
 		return nil
 	}
-	picked, err := pick(opt.only, opt.short)
+	picked, err := selectWorkloads(opt.only, opt.short)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func run() error {
 	var errs []error
 	for _, w := range picked {
 		for _, p := range placements(w, opt.placement) {
-			if err := h.workload(ctx, w, p); err != nil {
+			if err := h.runWorkload(ctx, w, p); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", w.id, err))
 			}
 			if ctx.Err() != nil {
@@ -103,20 +103,20 @@ func parse() (opt options, list bool, err error) {
 	flag.StringVar(&kinds, "brokers", "kafka,jocko",
 		"which brokers to run; with one there are no ratios")
 	flag.DurationVar(&opt.warm, "warm", 60*time.Second,
-		"how long Kafka is warmed up; Jocko gets a tenth")
-	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "length of a timed run")
-	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes of a run that is measured by size")
+		"warm-up time for Kafka; Jocko gets a tenth of it")
+	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run")
+	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes written by a size-based run")
 	flag.Int64Var(&opt.steady, "steady-bytes", 20e9,
-		"bytes of a run in the steady state (P1s, P2s, P7as to P7ds)")
+		"bytes written by a steady-state run (P1s, P2s, P7as to P7ds)")
 	flag.Int64Var(&opt.logBytes, "log-bytes", 5e9, "bytes of the internal topic that G2 loads")
 	flag.StringVar(&opt.dir, "dir", "",
-		"folder for the brokers' data; default the system's temporary folder")
+		"directory for broker data (default: the system's temporary directory)")
 	flag.StringVar(&opt.out, "out", "",
 		"append the table to this file; default docs/benchmarks.md when all pairs have both brokers, - for none")
-	flag.StringVar(&opt.heap, "heap", "1g", "Kafka's heap")
+	flag.StringVar(&opt.heap, "heap", "1g", "JVM heap size for Kafka")
 	flag.BoolVar(&opt.strict, "strict", false,
 		"drop a pair when the probes around it differ by more than 15 %")
-	flag.Func("config", "key=value for Jocko's configuration; may be given again",
+	flag.Func("config", "Jocko config as key=value; may be repeated",
 		func(s string) error {
 			k, v, ok := strings.Cut(s, "=")
 			if !ok {
@@ -129,7 +129,7 @@ func parse() (opt options, list bool, err error) {
 	set := map[string]bool{}
 	flag.Visit(func(f *flag.Flag) { set[f.Name] = true })
 	if opt.short {
-		shorten(&opt, set)
+		applyShortDefaults(&opt, set)
 	}
 	for k := range strings.SplitSeq(kinds, ",") {
 		opt.kinds = append(opt.kinds, brokers.Kind(k))
@@ -150,8 +150,8 @@ func parse() (opt options, list bool, err error) {
 	return opt, list, nil
 }
 
-// shorten sets the short form's figures where the command line says nothing else.
-func shorten(opt *options, set map[string]bool) {
+// applyShortDefaults applies the -short defaults to the options not set on the command line.
+func applyShortDefaults(opt *options, set map[string]bool) {
 	if !set["pairs"] {
 		opt.pairs = 3
 	}
@@ -169,7 +169,7 @@ func shorten(opt *options, set map[string]bool) {
 	}
 }
 
-func pick(only string, short bool) ([]*workload, error) {
+func selectWorkloads(only string, short bool) ([]*workload, error) {
 	if only == "" {
 		return slices.DeleteFunc(slices.Clone(workloads), func(w *workload) bool {
 			return short && w.long
@@ -182,29 +182,29 @@ func pick(only string, short bool) ([]*workload, error) {
 		}
 		n := len(picked)
 		for _, w := range workloads {
-			// P3 stands for P3a, P3b and P3c; P1 for itself, not for P10.
+			// P3 selects P3a, P3b and P3c. P1 does not select P10.
 			if strings.EqualFold(w.id, id) || strings.EqualFold(strings.TrimRight(w.id, "abcd"),
 				id) {
 				picked = append(picked, w)
 			}
 		}
 		if len(picked) == n {
-			return nil, fmt.Errorf("no workload %q; -list shows them", id)
+			return nil, fmt.Errorf("unknown workload %q; see -list", id)
 		}
 	}
 	return picked, nil
 }
 
-// measuredWith names the rows that measure another goal too.
+// measuredWith maps an ID without a workload of its own to the workload that measures it.
 var measuredWith = map[string]string{"F2": "P1", "F13": "F12"}
 
-func placements(w *workload, asked string) []string {
-	switch asked {
+func placements(w *workload, requested string) []string {
+	switch requested {
 	case "":
 		return []string{w.placement}
 	case "both":
 		return []string{pinned, free}
 	default:
-		return []string{asked}
+		return []string{requested}
 	}
 }

@@ -11,42 +11,43 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// member is one member of a group. Two kinds exist: one of each group protocol. A member is a bare
-// protocol loop that consumes nothing: a real client would add its metadata, offset and fetch
-// requests, and the CPU time of a thousand clients beside the broker's.
+// member is a group member, with one implementation per group protocol. It runs only the membership protocol and
+// consumes nothing. Real clients would add metadata, offset and fetch requests, and a thousand of them would compete
+// with the broker for CPU.
 type member interface {
-	// run joins the group and stays in it until the context ends. It tells the board what it holds.
-	run(ctx context.Context, b *board) error
-	// beat sends one heartbeat. It is an error that the group has something new to say.
-	beat() error
-	// leave leaves the group. It uses any connection, since run has ended and may have closed its
-	// own.
+	// run joins the group and remains a member until ctx ends. It reports its assignments to b.
+	run(ctx context.Context, b *assignmentTracker) error
+	// sendHeartbeat sends one heartbeat. It returns an error if the group rebalances or the assignment changes.
+	sendHeartbeat() error
+	// leave leaves the group using c, since the member's own connection may be closed after run returns.
 	leave(c *wire.Conn) error
 }
 
-// pace is how long the members of a group wait between heartbeats. A member hears of a rebalance by
-// its next one: with the default of 3 or 5 s the clock would measure that alone, and with a short
-// one all the time a group at rest would keep the broker busy.
-type pace struct {
-	mu      sync.Mutex
-	every   time.Duration
-	changed chan struct{} // closed when every changes
+// pacer controls a group's heartbeat interval. Members learn of a rebalance from their next heartbeat, so the
+// default of 3 or 5 s would dominate the measurement, while a permanently short interval would keep the broker busy
+// for a stable group.
+type pacer struct {
+	mu       sync.Mutex
+	interval time.Duration
+	changed  chan struct{} // closed when interval changes
 }
 
-func newPace(every time.Duration) *pace { return &pace{every: every, changed: make(chan struct{})} }
+func newPacer(interval time.Duration) *pacer {
+	return &pacer{interval: interval, changed: make(chan struct{})}
+}
 
-// set changes the pace. Every member that waits sends a heartbeat at once.
-func (p *pace) set(every time.Duration) {
+// set changes the interval. All waiting members send a heartbeat immediately.
+func (p *pacer) set(interval time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.every = every
+	p.interval = interval
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
 
-func (p *pace) wait(ctx context.Context) {
+func (p *pacer) wait(ctx context.Context) {
 	p.mu.Lock()
-	timer, changed := time.NewTimer(p.every), p.changed
+	timer, changed := time.NewTimer(p.interval), p.changed
 	p.mu.Unlock()
 	defer timer.Stop()
 	select {
@@ -56,76 +57,78 @@ func (p *pace) wait(ctx context.Context) {
 	}
 }
 
-// board keeps what each member of one group holds.
-type board struct {
-	mu    sync.Mutex
-	holds map[int]holding // by the member's index
-	want  share
-	met   chan struct{} // closed when the group is as wanted
+// assignmentTracker tracks the assignments of one group's members.
+type assignmentTracker struct {
+	mu          sync.Mutex
+	assignments map[int]assignment // by member index
+	want        stableState
+	stable      chan struct{} // closed when the group reaches want
 }
 
-// holding is what a member holds, and since which generation or member epoch.
-type holding struct {
+// assignment is a member's partitions, with its generation or member epoch.
+type assignment struct {
 	epoch int32
 	parts []string // one for each partition
 }
 
-// share is what makes a group stable: so many members in one generation or epoch hold so many
-// partitions, and none of them more than most.
-type share struct{ members, partitions, most int }
+// stableState defines when a group is stable: all members are in the same generation or epoch, all partitions are
+// assigned, and no member has more than maxPerMember.
+type stableState struct{ members, partitions, maxPerMember int }
 
-func newBoard() *board { return &board{holds: map[int]holding{}} }
+func newAssignmentTracker() *assignmentTracker {
+	return &assignmentTracker{assignments: map[int]assignment{}}
+}
 
-func (b *board) report(i int, h holding) {
+func (b *assignmentTracker) report(i int, h assignment) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.holds[i] = h
-	b.look()
+	b.assignments[i] = h
+	b.checkStable()
 }
 
 // remove forgets a member that is about to leave.
-func (b *board) remove(i int) {
+func (b *assignmentTracker) remove(i int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	delete(b.holds, i)
+	delete(b.assignments, i)
 }
 
-// expect returns a channel that is closed when the group is as wanted.
-func (b *board) expect(s share) <-chan struct{} {
+// expect returns a channel that is closed when the group reaches state s.
+func (b *assignmentTracker) expect(s stableState) <-chan struct{} {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.want, b.met = s, make(chan struct{})
-	met := b.met
-	b.look()
-	return met
+	b.want, b.stable = s, make(chan struct{})
+	stable := b.stable
+	b.checkStable()
+	return stable
 }
 
-// look closes met when it is time.
-func (b *board) look() {
-	if b.met == nil || len(b.holds) != b.want.members {
+// checkStable closes b.stable if the group has reached the expected state. The caller must hold b.mu.
+func (b *assignmentTracker) checkStable() {
+	if b.stable == nil || len(b.assignments) != b.want.members {
 		return
 	}
 	sum, epochs := 0, map[int32]bool{}
-	for _, h := range b.holds {
+	for _, h := range b.assignments {
 		sum += len(h.parts)
 		epochs[h.epoch] = true
-		if len(epochs) > 1 || len(h.parts) > b.want.most {
+		if len(epochs) > 1 || len(h.parts) > b.want.maxPerMember {
 			return
 		}
 	}
 	if sum == b.want.partitions {
-		close(b.met)
-		b.met = nil
+		close(b.stable)
+		b.stable = nil
 	}
 }
 
-// verify checks that no two members hold the same partition.
-func (b *board) verify() error {
+// verify checks that no partition is assigned to two members.
+func (b *assignmentTracker) verify() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	owner := map[string]int{}
-	for _, i := range slices.Sorted(maps.Keys(b.holds)) {
-		for _, p := range b.holds[i].parts {
+	for _, i := range slices.Sorted(maps.Keys(b.assignments)) {
+		for _, p := range b.assignments[i].parts {
 			if j, taken := owner[p]; taken {
 				return fmt.Errorf("VOID: members %d and %d both hold %s", j, i, p)
 			}

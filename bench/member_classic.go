@@ -17,18 +17,18 @@ import (
 // with one of kgo's balancers.
 type classicMember struct {
 	c        *wire.Conn
-	pace     *pace
+	pace     *pacer
 	index    int
 	group    string
-	topics   map[string]int32 // what it subscribes to, with the number of partitions
+	topics   map[string]int32 // subscribed topics and their partition counts
 	balancer kgo.GroupBalancer
 
 	id         string
 	generation int32
-	held       map[string][]int32
+	owned      map[string][]int32
 }
 
-func (m *classicMember) run(ctx context.Context, b *board) error {
+func (m *classicMember) run(ctx context.Context, b *assignmentTracker) error {
 	for ctx.Err() == nil {
 		assigned, err := m.rejoin(ctx)
 		if errors.Is(err, kerr.RebalanceInProgress) {
@@ -37,22 +37,22 @@ func (m *classicMember) run(ctx context.Context, b *board) error {
 		if err != nil {
 			return fmt.Errorf("member %d: %w", m.index, err)
 		}
-		lost := m.take(assigned)
-		b.report(m.index, m.holding())
-		if lost && m.balancer.IsCooperative() {
-			continue // so that others get what it gave up
+		revoked := m.applyAssignment(assigned)
+		b.report(m.index, m.currentAssignment())
+		if revoked && m.balancer.IsCooperative() {
+			continue // rejoin, so that the revoked partitions can be reassigned
 		}
-		if err := m.stay(ctx); err != nil {
+		if err := m.heartbeatUntilRebalance(ctx); err != nil {
 			return fmt.Errorf("member %d: %w", m.index, err)
 		}
 	}
 	return nil
 }
 
-// rejoin goes through JoinGroup and SyncGroup once.
+// rejoin performs one JoinGroup and SyncGroup round.
 func (m *classicMember) rejoin(ctx context.Context) (assigned map[string][]int32, err error) {
 	var joined *kmsg.JoinGroupResponse
-	err = untilLoaded(ctx, func() error {
+	err = retryWhileLoading(ctx, func() error {
 		joined, err = m.join()
 		return err
 	})
@@ -80,7 +80,7 @@ func (m *classicMember) rejoin(ctx context.Context) (assigned map[string][]int32
 	return m.balancer.ParseSyncAssignment(synced.MemberAssignment)
 }
 
-// join sends JoinGroup, twice when the broker first gives the member an id.
+// join sends JoinGroup, and repeats it if the broker responds with MEMBER_ID_REQUIRED.
 func (m *classicMember) join() (*kmsg.JoinGroupResponse, error) {
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.SetVersion(9)
@@ -88,7 +88,7 @@ func (m *classicMember) join() (*kmsg.JoinGroupResponse, error) {
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 45_000, 60_000
 	p := kmsg.NewJoinGroupRequestProtocol()
 	p.Name = m.balancer.ProtocolName()
-	p.Metadata = m.balancer.JoinGroupMetadata(m.subscription(), m.held, m.generation)
+	p.Metadata = m.balancer.JoinGroupMetadata(m.subscription(), m.owned, m.generation)
 	req.Protocols = append(req.Protocols, p)
 	for {
 		req.MemberID = m.id
@@ -128,20 +128,20 @@ func (m *classicMember) assign(members []kmsg.JoinGroupResponseMember) ([]kmsg.S
 	return plan.IntoSyncAssignment(), nil
 }
 
-// take makes what was assigned what the member holds, and says whether it lost something by it.
-func (m *classicMember) take(assigned map[string][]int32) (lost bool) {
-	for t, parts := range m.held {
+// applyAssignment stores a new assignment and reports whether any partition was revoked.
+func (m *classicMember) applyAssignment(assigned map[string][]int32) (revoked bool) {
+	for t, parts := range m.owned {
 		for _, p := range parts {
-			lost = lost || !slices.Contains(assigned[t], p)
+			revoked = revoked || !slices.Contains(assigned[t], p)
 		}
 	}
-	m.held = assigned
-	return lost
+	m.owned = assigned
+	return revoked
 }
 
-func (m *classicMember) holding() holding {
-	h := holding{epoch: m.generation}
-	for t, parts := range m.held {
+func (m *classicMember) currentAssignment() assignment {
+	h := assignment{epoch: m.generation}
+	for t, parts := range m.owned {
 		for _, p := range parts {
 			h.parts = append(h.parts, fmt.Sprintf("%s-%d", t, p))
 		}
@@ -149,14 +149,14 @@ func (m *classicMember) holding() holding {
 	return h
 }
 
-// stay sends heartbeats until the group rebalances or the context ends.
-func (m *classicMember) stay(ctx context.Context) error {
+// heartbeatUntilRebalance sends heartbeats until the group rebalances or ctx ends.
+func (m *classicMember) heartbeatUntilRebalance(ctx context.Context) error {
 	for {
 		m.pace.wait(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err := m.beat(); errors.Is(err, kerr.RebalanceInProgress) {
+		if err := m.sendHeartbeat(); errors.Is(err, kerr.RebalanceInProgress) {
 			return nil
 		} else if err != nil {
 			return err
@@ -164,7 +164,7 @@ func (m *classicMember) stay(ctx context.Context) error {
 	}
 }
 
-func (m *classicMember) beat() error {
+func (m *classicMember) sendHeartbeat() error {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.SetVersion(4)
 	req.Group, req.Generation, req.MemberID = m.group, m.generation, m.id

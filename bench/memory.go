@@ -7,7 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// memorySampler keeps the highest memory of all brokers together while something runs.
+// memorySampler tracks the peak total memory of a set of brokers.
 type memorySampler struct {
 	quit chan struct{}
 	peak chan float64
@@ -19,7 +19,7 @@ func sampleMemory(all []*brokers.Broker) *memorySampler {
 	go func() {
 		tick := time.NewTicker(500 * time.Millisecond)
 		defer tick.Stop()
-		var most int64
+		var peak int64
 		for {
 			var now int64
 			for _, b := range all {
@@ -27,11 +27,11 @@ func sampleMemory(all []*brokers.Broker) *memorySampler {
 					now += u.PSS
 				}
 			}
-			most = max(most, now)
+			peak = max(peak, now)
 			select {
 			case <-tick.C:
 			case <-s.quit:
-				s.peak <- float64(most) / mib
+				s.peak <- float64(peak) / mib
 				return
 			}
 		}
@@ -45,7 +45,7 @@ func (s *memorySampler) stop() float64 {
 	return <-s.peak
 }
 
-// selfCPU is what this process, the client, has used.
+// selfCPU returns the CPU time used by this process, which is the client.
 func selfCPU() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {

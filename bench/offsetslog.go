@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// The keys of the internal topic that G2 loads: each of the groups has committed offsets of so many
-// partitions.
+// The shape of the offsets topic in the coordinator loading workloads. Every group has committed offsets for all
+// partitions of all topics.
 const (
 	logGroups     = 100
 	logTopics     = 10
@@ -22,9 +22,8 @@ const (
 
 const offsetsTopic = "__consumer_offsets"
 
-// offsetsLog is __consumer_offsets as years of commits without a cleaner would leave it: in each
-// round every key is committed once more. A round is a list of produce requests made in advance,
-// and the last round alone has the offsets that count.
+// offsetsLog generates an uncompacted __consumer_offsets topic. Each round is a list of pre-encoded Produce requests
+// that commits every key once. Only the last round's offsets are current.
 type offsetsLog struct {
 	rounds [logVariants][][]byte
 	bytes  [logVariants]int64 // of a round's batches
@@ -32,7 +31,7 @@ type offsetsLog struct {
 	groups []string
 }
 
-// lastRound is the variant that is sent at the end; the others take turns before it.
+// lastRound is the variant sent last. The earlier rounds cycle through the other variants.
 const lastRound = logVariants - 1
 
 func newOffsetsLog(parts int32) *offsetsLog {
@@ -46,13 +45,12 @@ func newOffsetsLog(parts int32) *offsetsLog {
 	return l
 }
 
-// wantOffset is what a partition's offset is in a round.
+// wantOffset returns the offset committed for a partition in the given round variant.
 func wantOffset(variant int, partition int32) int64 {
 	return int64(variant+1)*1_000_000 + int64(partition)
 }
 
-// round makes the requests of one round: each has at most one batch for every partition of the
-// internal topic, as Produce wants it.
+// round encodes the requests of one round. Produce allows at most one batch per partition in each request.
 func (l *offsetsLog) round(variant int) (frames [][]byte, size int64) {
 	waiting := make([][][]byte, l.parts)
 	for _, g := range l.groups {
@@ -84,13 +82,13 @@ func (l *offsetsLog) round(variant int) (frames [][]byte, size int64) {
 	}
 }
 
-// adminFrame makes a frame of the one client id whose records Kafka takes for internal topics.
+// adminFrame encodes req with the only client ID that Kafka allows to produce to internal topics.
 func adminFrame(req kmsg.Request) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("__admin_client")).AppendRequest(nil,
 		req, 0)
 }
 
-// commitBatches makes the batches of one commit of all of a group's partitions.
+// commitBatches encodes the batches that commit all of a group's partitions once.
 func commitBatches(group string, variant int) [][]byte {
 	var batches [][]byte
 	now := time.Now().UnixMilli()
@@ -116,13 +114,14 @@ func commitRecord(group, topic string, partition int32, variant int, now int64) 
 	return r
 }
 
-// partitionOf is Kafka's: the absolute value of the hash of a Java string.
+// partitionOf returns a group's offsets partition as Kafka computes it, from the absolute value of Java's
+// String.hashCode.
 func partitionOf(group string, parts int32) int32 {
 	var h int32
 	for _, c := range group { // ASCII
 		h = 31*h + c
 	}
-	return max(h, -h, 0) % parts // the least number has no negative, and counts as 0
+	return max(h, -h, 0) % parts // MinInt32 cannot be negated and maps to 0
 }
 
 // write fills the internal topic with at least n bytes and returns how many records it sent.

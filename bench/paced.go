@@ -13,19 +13,20 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// paced is a load at a fixed rate: one producer with franz-go's settings and the usual linger of 5 ms, one
-// consumer group of one member. Each record goes to the next partition.
+// paced is a fixed-rate load: one franz-go producer with the usual linger of 5 ms, and a consumer group with one
+// member. Records are distributed round-robin over the partitions.
 type paced struct {
 	perSecond int
 	topics    int
-	parts     int32 // of each topic
+	parts     int32 // per topic
 	valueSize int
 }
 
-// settled is how long a load runs before it is measured: the consumer has to find its place in every partition.
-const settled = 3 * time.Second
+// settleTime is how long a load runs before measurement starts, so that the consumer has a position in every
+// partition.
+const settleTime = 3 * time.Second
 
-// run measures the time from when a record should be sent until it is acknowledged, and until the consumer has it.
+// run measures the latency from a record's scheduled send time until it is acknowledged and until it is consumed.
 func (l paced) run(ctx context.Context, e *env) (values, error) {
 	var topics []string
 	for i := range l.topics {
@@ -43,10 +44,10 @@ func (l paced) run(ctx context.Context, e *env) (values, error) {
 	}
 	defer cl.Close()
 
-	n := int((settled + e.length()).Seconds() * float64(l.perSecond))
-	f := &pacedRun{start: time.Now(), every: time.Second / time.Duration(l.perSecond), first: int(settled.Seconds()) * l.perSecond}
+	n := int((settleTime + e.length()).Seconds() * float64(l.perSecond))
+	f := &pacedRun{start: time.Now(), interval: time.Second / time.Duration(l.perSecond), first: int(settleTime.Seconds()) * l.perSecond}
 	consumed := make(chan error, 1)
-	limited, cancel := context.WithTimeout(ctx, 4*(settled+e.length())+time.Minute)
+	limited, cancel := context.WithTimeout(ctx, 4*(settleTime+e.length())+time.Minute)
 	defer cancel()
 	go func() { consumed <- f.consume(limited, cl, n) }()
 	f.produce(limited, cl, l, topics, f.first)
@@ -64,7 +65,7 @@ func (l paced) run(ctx context.Context, e *env) (values, error) {
 	return v, err
 }
 
-// client joins the group, and returns when it has all partitions.
+// client joins the group and returns once the partitions are assigned.
 func (l paced) client(ctx context.Context, e *env, topics []string) (*kgo.Client, error) {
 	assigned := make(chan struct{})
 	var once sync.Once
@@ -89,21 +90,21 @@ func (l paced) client(ctx context.Context, e *env, topics []string) (*kgo.Client
 	return nil, err
 }
 
-// pacedRun is the state of one run. Records before the first that counts only prepare the others.
+// pacedRun is the state of one run. Records with sequence numbers below first are warm-up.
 type pacedRun struct {
-	start time.Time
-	every time.Duration
-	first int
-	next  int
+	start    time.Time
+	interval time.Duration
+	first    int
+	next     int
 
-	acked  histogram // used by promises, which run one at a time, as is failed
+	acked  histogram // acked and failed are accessed only by promises, which run serially
 	failed error
 	read   histogram
 }
 
-func (f *pacedRun) due(seq int) time.Time { return f.start.Add(time.Duration(seq) * f.every) }
+func (f *pacedRun) due(seq int) time.Time { return f.start.Add(time.Duration(seq) * f.interval) }
 
-// produce sends records as they are due until n were sent.
+// produce sends records on schedule until n have been sent in total.
 func (f *pacedRun) produce(ctx context.Context, cl *kgo.Client, l paced, topics []string, n int) {
 	body := randomBody(l.valueSize, 1)
 	for ctx.Err() == nil && f.next < n {
@@ -125,13 +126,13 @@ func (f *pacedRun) produce(ctx context.Context, cl *kgo.Client, l paced, topics 
 	}
 }
 
-// consume reads n records, each of which must come once.
+// consume reads n records and checks that none was written twice.
 func (f *pacedRun) consume(ctx context.Context, cl *kgo.Client, n int) error {
-	seen := make([]int64, n) // the offset, and one more
-	for left := n; left > 0; {
+	seen := make([]int64, n) // offset + 1, or 0 if not yet seen
+	for remaining := n; remaining > 0; {
 		fetches := cl.PollFetches(ctx)
 		if err := fetches.Err0(); err != nil {
-			return fmt.Errorf("%d of %d records read: %w", n-left, n, err)
+			return fmt.Errorf("%d of %d records read: %w", n-remaining, n, err)
 		}
 		now := time.Now()
 		for r := range fetches.RecordsAll() {
@@ -141,13 +142,13 @@ func (f *pacedRun) consume(ctx context.Context, cl *kgo.Client, n int) error {
 			}
 			switch seen[seq] {
 			case 0:
-			case r.Offset + 1: // the group moved, and began again where it had committed
+			case r.Offset + 1: // redelivered from the committed offset after a rebalance
 				continue
 			default:
 				return fmt.Errorf("VOID: record %d is at %s/%d offset %d, and at %d", seq, r.Topic, r.Partition, r.Offset, seen[seq]-1)
 			}
 			seen[seq] = r.Offset + 1
-			left--
+			remaining--
 			if int(seq) >= f.first {
 				f.read.add(int64(now.Sub(f.due(int(seq)))))
 			}

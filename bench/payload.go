@@ -18,7 +18,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // bytes but its own.
 const valueHeader = 16
 
-// randomBody returns n bytes that don't compress.
+// randomBody returns n incompressible bytes.
 func randomBody(n int, seed uint64) []byte {
 	rnd := rand.New(rand.NewPCG(seed, 7))
 	p := make([]byte, n)
@@ -46,7 +46,7 @@ func textBody(n int, seed uint64) []byte {
 	return p[:n]
 }
 
-// stamp writes the header of a value whose body is already there.
+// stamp writes the header of a value whose body is already filled in.
 func stamp(value []byte, producer uint32, seq uint64) {
 	binary.BigEndian.PutUint32(value, producer)
 	binary.BigEndian.PutUint64(value[4:], seq)
@@ -71,7 +71,7 @@ type source struct {
 
 func newChecker() *checker { return &checker{next: map[source]uint64{}} }
 
-// check verifies one value: its checksum, and that it is its producer's next in this partition.
+// check verifies a value's checksum, and that it has its producer's next sequence number in this partition.
 func (c *checker) check(partition int32, offset int64, value []byte) error {
 	if len(value) < valueHeader {
 		return fmt.Errorf("partition %d offset %d: a value of %d bytes", partition, offset,

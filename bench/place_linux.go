@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// place puts this process, all its threads, where the placement wants the client, and returns what
-// undoes it. Threads that come later inherit it.
+// place sets the CPU affinity of all threads of this process as the placement requires, and returns a function that
+// restores it. New threads inherit the affinity.
 func place(placement string) (restore func(), err error) {
 	if placement != pinned {
 		return func() {}, nil
@@ -19,7 +19,7 @@ func place(placement string) (restore func(), err error) {
 	}
 	runtime.GOMAXPROCS(1)
 	return func() {
-		_ = setCPUs("0-" + strconv.Itoa(runtime.NumCPU()-1)) // it worked a moment ago
+		_ = setCPUs("0-" + strconv.Itoa(runtime.NumCPU()-1)) // the same call succeeded above
 		runtime.GOMAXPROCS(runtime.NumCPU())
 	}, nil
 }

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// probes are what the machine does at this moment, without any broker. The first three decide
-// whether a pair was measured on a steady machine; the disk's own figures vary too much for that.
+// probes measure the machine's current performance without a broker. The first three determine whether the machine
+// was stable during a pair. The disk measurements vary too much for that.
 type probes struct {
 	memcpy   float64 // GB/s, 64 MiB
 	crc      float64 // GB/s, CRC32C of 64 KiB
@@ -23,7 +23,7 @@ type probes struct {
 	fsync    float64 // ms, median of fdatasync after 4 KiB
 }
 
-// probe takes about a second.
+// probe measures the machine. It takes about a second.
 func probe(dir string) (probes, error) {
 	var p probes
 	var err error
@@ -36,8 +36,8 @@ func probe(dir string) (probes, error) {
 	return p, err
 }
 
-// differ returns the largest relative difference of the steady probes.
-func (p probes) differ(q probes) float64 {
+// maxDifference returns the largest relative difference between the CPU and network probes of p and q.
+func (p probes) maxDifference(q probes) float64 {
 	d := 0.0
 	for _, v := range [][2]float64{{p.memcpy, q.memcpy}, {p.crc, q.crc}, {p.loopback, q.loopback}} {
 		d = max(d, math.Abs(v[0]-v[1])/max(v[0], v[1]))
@@ -45,7 +45,7 @@ func (p probes) differ(q probes) float64 {
 	return d
 }
 
-// rate repeats f, which handles n bytes, for 150 ms and returns the best GB/s of 5 stretches.
+// rate calls f, which processes n bytes, for five periods of 30 ms and returns the best rate in GB/s.
 func rate(n int, f func()) float64 {
 	best := 0.0
 	for range 5 {
@@ -62,7 +62,7 @@ func rate(n int, f func()) float64 {
 func probeMemcpy() float64 {
 	a, b := make([]byte, 64*mib), make([]byte, 64*mib)
 	for i := range b {
-		b[i] = byte(i) // untouched pages would all be the same one
+		b[i] = byte(i) // untouched pages would all map to the zero page
 	}
 	copy(a, b)
 	return rate(len(a), func() { copy(a, b) })
@@ -134,7 +134,7 @@ func probeDisk(dir string) (appendRate, fsyncMs float64, err error) {
 		}
 	}
 	appendRate = total / time.Since(began).Seconds() / gb
-	if err := f.Truncate(0); err != nil { // before it costs the disk anything
+	if err := f.Truncate(0); err != nil { // before the pages are written back
 		return 0, 0, err
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -156,7 +156,7 @@ func probeDisk(dir string) (appendRate, fsyncMs float64, err error) {
 
 func (p probes) String() string {
 	return fmt.Sprintf("memcpy %s GB/s, CRC32C %s GB/s, loopback %s GB/s, append %s GB/s, fdatasync %s ms",
-		number(p.memcpy), number(p.crc), number(p.loopback), number(p.append), number(p.fsync))
+		formatNumber(p.memcpy), formatNumber(p.crc), formatNumber(p.loopback), formatNumber(p.append), formatNumber(p.fsync))
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }

@@ -14,31 +14,31 @@ import (
 
 const partitions = 6
 
-// chunk is how many records a producer's free list hands around at a time.
+// chunk is the number of records in each entry of a producer's free list.
 const chunk = 256
 
-// bulk is a closed-loop kgo producer: it always has records waiting.
+// bulk is a closed-loop kgo producer that always has records queued.
 type bulk struct {
 	addr, topic string
 	valueSize   int
 	batchBytes  int32
-	rate        float64 // bytes per second; 0 is as fast as it goes
-	safety      safety
+	rate        float64 // bytes per second; 0 is unlimited
+	ackMode     ackMode
 }
 
-// safety is how much a producer wants to be sure of.
-type safety int
+// ackMode is a producer's delivery guarantee.
+type ackMode int
 
 const (
-	byLeader   safety = iota // acks=1
-	byAll                    // acks=all
-	idempotent               // acks=all, and none twice: the clients' default
+	acksLeader ackMode = iota // acks=1
+	acksAll                   // acks=all
+	idempotent                // acks=all with idempotence, the clients' default
 )
 
-// options are kgo's, with five requests in flight.
-func (s safety) options() []kgo.Opt {
+// options returns the kgo options for the mode, with five requests in flight.
+func (s ackMode) options() []kgo.Opt {
 	switch s {
-	case byAll:
+	case acksAll:
 		return []kgo.Opt{
 			kgo.RequiredAcks(kgo.AllISRAcks()), kgo.DisableIdempotentWrite(),
 			kgo.MaxProduceRequestsInflightPerBroker(5),
@@ -53,10 +53,10 @@ func (s safety) options() []kgo.Opt {
 	}
 }
 
-// produce sends n bytes, or until the context ends, and returns the records acknowledged per
-// partition. An error of any record is an error of the run.
+// produce sends n bytes, stopping early if ctx ends, and returns the number of acknowledged records per partition.
+// It fails if any record fails.
 func (b bulk) produce(ctx context.Context, n int64) ([]int64, error) {
-	cl, err := kgo.NewClient(append(b.safety.options(),
+	cl, err := kgo.NewClient(append(b.ackMode.options(),
 		kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(b.topic),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(b.batchBytes),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.MaxBufferedRecords(1<<20),
@@ -72,17 +72,17 @@ func (b bulk) produce(ctx context.Context, n int64) ([]int64, error) {
 	return p.sent, p.run(ctx, b, n/int64(b.valueSize), perBatch)
 }
 
-// bulkRun is the state of one produce: records go round between the free list and the client.
+// bulkRun is the state of one produce call. Records circulate between the free list and the client.
 type bulkRun struct {
 	cl   *kgo.Client
 	free chan []*kgo.Record
-	// acknowledged, fewer than a chunk; used by promises, which run one at a time
+	// done holds acknowledged records until they fill a chunk. Only promises access it, and they run serially.
 	done   []*kgo.Record
 	sent   []int64 // per partition
 	failed atomic.Pointer[error]
 }
 
-// fill makes the records: 48 MiB of them, at least 4 chunks.
+// fill allocates about 48 MiB of records, and at least 4 chunks unless the values are large.
 func (r *bulkRun) fill(valueSize int) {
 	body := randomBody(valueSize, 1)
 	chunks := max(4, 48*mib/(valueSize+200)/chunk)
@@ -156,21 +156,21 @@ func sleepUntil(ctx context.Context, t time.Time) {
 	}
 }
 
-// readBack reads the whole topic with kgo and checks every record; sent is what each partition must
-// hold, or nil to take the broker's word.
+// readBack reads the whole topic with kgo and verifies every record. sent is the expected record count per
+// partition, or nil to trust the broker's end offsets.
 func readBack(ctx context.Context, addr, topic string, n int32, sent []int64) (*checker, error) {
 	ends, err := wire.EndOffsets(ctx, addr, topic, n)
 	if err != nil {
 		return nil, err
 	}
 	from := map[int32]kgo.Offset{}
-	left := n
+	remaining := n
 	for p, end := range ends {
 		if sent != nil && end != sent[p] {
 			return nil, fmt.Errorf("partition %d ends at %d, want %d", p, end, sent[p])
 		}
 		if end == 0 {
-			left--
+			remaining--
 			continue
 		}
 		from[int32(p)] = kgo.NewOffset().At(0)
@@ -186,7 +186,7 @@ func readBack(ctx context.Context, addr, topic string, n int32, sent []int64) (*
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()
 	next := make([]int64, n)
-	for left > 0 {
+	for remaining > 0 {
 		fetches := cl.PollFetches(ctx)
 		if errs := fetches.Errors(); len(errs) > 0 {
 			return nil, fmt.Errorf("read back %s/%d: %w", errs[0].Topic, errs[0].Partition,
@@ -204,7 +204,7 @@ func readBack(ctx context.Context, addr, topic string, n int32, sent []int64) (*
 			}
 			bad = c.check(r.Partition, r.Offset, r.Value)
 			if next[r.Partition]++; next[r.Partition] == ends[r.Partition] {
-				left--
+				remaining--
 			}
 		})
 		if bad != nil {
@@ -214,8 +214,8 @@ func readBack(ctx context.Context, addr, topic string, n int32, sent []int64) (*
 	return c, nil
 }
 
-// produceRun measures one bulk produce by size and reads it back.
-func produceRun(valueSize int, batchBytes int32, safe safety) func(context.Context, *env) (values, error) {
+// produceRun measures producing a fixed number of bytes, and verifies them by reading them back.
+func produceRun(valueSize int, batchBytes int32, acks ackMode) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr
 		if err := e.create(ctx, partitions, map[string]string{"max.message.bytes": "4194304"}); err != nil {
@@ -228,7 +228,7 @@ func produceRun(valueSize int, batchBytes int32, safe safety) func(context.Conte
 		}
 		mem := sampleMemory(e.brokers)
 		client := selfCPU()
-		b := bulk{addr: addr, topic: e.topic, valueSize: valueSize, batchBytes: batchBytes, safety: safe}
+		b := bulk{addr: addr, topic: e.topic, valueSize: valueSize, batchBytes: batchBytes, ackMode: acks}
 		sent, err := b.produce(ctx, e.size())
 		peak := mem.stop()
 		if err != nil {

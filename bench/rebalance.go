@@ -11,22 +11,22 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// The paces of heartbeats: while a group rebalances, and while it is at rest. In a consumer group
-// all members go on with them during a rebalance, so they are slower.
+// Heartbeat intervals during a rebalance and in a stable group. Members of a consumer group keep sending heartbeats
+// during a rebalance, so their interval is longer.
 const (
-	classicPace  = 20 * time.Millisecond
-	consumerPace = 50 * time.Millisecond
-	restingPace  = 3 * time.Second
+	classicHeartbeatInterval  = 20 * time.Millisecond
+	consumerHeartbeatInterval = 50 * time.Millisecond
+	stableHeartbeatInterval   = 3 * time.Second
 )
 
-// recruit makes a member of a group that subscribes to topics of as many partitions each.
-type recruit struct {
-	pace time.Duration
-	new  func(c *wire.Conn, p *pace, i int, group string, topics []string, parts int32) member
+// memberFactory creates group members that subscribe to topics with equal partition counts.
+type memberFactory struct {
+	interval time.Duration
+	new      func(c *wire.Conn, p *pacer, i int, group string, topics []string, parts int32) member
 }
 
-func classic(balancer kgo.GroupBalancer) recruit {
-	return recruit{classicPace, func(c *wire.Conn, p *pace, i int, group string, topics []string,
+func classic(balancer kgo.GroupBalancer) memberFactory {
+	return memberFactory{classicHeartbeatInterval, func(c *wire.Conn, p *pacer, i int, group string, topics []string,
 		parts int32,
 	) member {
 		counts := map[string]int32{}
@@ -41,8 +41,8 @@ func classic(balancer kgo.GroupBalancer) recruit {
 	}}
 }
 
-func consumer() recruit {
-	return recruit{consumerPace, func(c *wire.Conn, p *pace, i int, group string, topics []string,
+func consumer() memberFactory {
+	return memberFactory{consumerHeartbeatInterval, func(c *wire.Conn, p *pacer, i int, group string, topics []string,
 		_ int32,
 	) member {
 		return &consumerMember{
@@ -52,23 +52,23 @@ func consumer() recruit {
 	}}
 }
 
-// team is the members of one group while they run, each on a connection of its own.
-type team struct {
-	group   string
-	busy    time.Duration // the pace of a rebalance
-	pace    *pace
-	board   *board
-	control *wire.Conn
-	conns   []*wire.Conn
-	members []member
-	cancels []context.CancelFunc
-	ended   []chan struct{}
-	failed  chan error
+// runningGroup is the set of running members of one group, each with its own connection.
+type runningGroup struct {
+	group             string
+	rebalanceInterval time.Duration // heartbeat interval during a rebalance
+	pace              *pacer
+	tracker           *assignmentTracker
+	control           *wire.Conn
+	conns             []*wire.Conn
+	members           []member
+	cancels           []context.CancelFunc
+	ended             []chan struct{}
+	failed            chan error
 }
 
-func newTeam(addr, group string, n int, topics []string, parts int32, r recruit) (*team, error) {
-	t := &team{
-		group: group, busy: r.pace, pace: newPace(r.pace), board: newBoard(),
+func newRunningGroup(addr, group string, n int, topics []string, parts int32, r memberFactory) (*runningGroup, error) {
+	t := &runningGroup{
+		group: group, rebalanceInterval: r.interval, pace: newPacer(r.interval), tracker: newAssignmentTracker(),
 		failed: make(chan error, n),
 	}
 	var err error
@@ -87,26 +87,26 @@ func newTeam(addr, group string, n int, topics []string, parts int32, r recruit)
 	return t, nil
 }
 
-// start lets all members join.
-func (t *team) start(ctx context.Context) {
+// start makes all members join.
+func (t *runningGroup) start(ctx context.Context) {
 	for _, m := range t.members {
-		own, cancel := context.WithCancel(ctx)
+		memberCtx, cancel := context.WithCancel(ctx)
 		ended := make(chan struct{})
 		t.cancels, t.ended = append(t.cancels, cancel), append(t.ended, ended)
 		go func() {
 			defer close(ended)
-			if err := m.run(own, t.board); err != nil && own.Err() == nil {
+			if err := m.run(memberCtx, t.tracker); err != nil && memberCtx.Err() == nil {
 				t.failed <- err
 			}
 		}()
 	}
 }
 
-// await waits until the group is as wanted and checks that nothing is held twice.
-func (t *team) await(ctx context.Context, met <-chan struct{}) error {
+// await waits until the group is stable and checks that no partition is assigned twice.
+func (t *runningGroup) await(ctx context.Context, stable <-chan struct{}) error {
 	select {
-	case <-met:
-		return t.board.verify()
+	case <-stable:
+		return t.tracker.verify()
 	case err := <-t.failed:
 		return err
 	case <-ctx.Done():
@@ -114,19 +114,19 @@ func (t *team) await(ctx context.Context, met <-chan struct{}) error {
 	}
 }
 
-// halt ends a member's loop without a word to the broker.
-func (t *team) halt(i int) {
+// stopMember stops a member's loop without notifying the broker.
+func (t *runningGroup) stopMember(i int) {
 	t.cancels[i]()
 	t.conns[i].Close()
 	<-t.ended[i]
 }
 
-// disband ends all members, lets them leave, and deletes the group.
-func (t *team) disband() error {
+// shutdown stops all members, makes them leave, and deletes the group.
+func (t *runningGroup) shutdown() error {
 	defer t.close()
 	var errs []error
 	for i := range t.cancels {
-		t.halt(i)
+		t.stopMember(i)
 	}
 	for i := range t.cancels {
 		if t.members[i] != nil {
@@ -136,20 +136,20 @@ func (t *team) disband() error {
 	return errors.Join(append(errs, deleteGroups(t.control, t.group))...)
 }
 
-func (t *team) close() {
+func (t *runningGroup) close() {
 	t.control.Close()
 	for _, c := range t.conns {
 		c.Close()
 	}
 }
 
-// shares are what makes a group stable when it is whole, and without one member.
-type shares struct{ whole, less share }
+// stableStates holds a group's stable state with all members and after one has left.
+type stableStates struct{ full, afterLeave stableState }
 
 // rebalance measures a group from the first join until it is stable, and from when one member
 // leaves until it is stable again.
-func rebalance(r recruit, topics int, parts int32,
-	s shares,
+func rebalance(r memberFactory, topics int, parts int32,
+	s stableStates,
 ) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (v values, err error) {
 		ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
@@ -157,49 +157,49 @@ func rebalance(r recruit, topics int, parts int32,
 		var names []string
 		for i := range topics {
 			names = append(names, fmt.Sprintf("rebalance-%d", i))
-			if err := keepTopic(ctx, e.broker.Addr, names[i], parts); err != nil {
+			if err := ensureTopic(ctx, e.broker.Addr, names[i], parts); err != nil {
 				return nil, err
 			}
 		}
 		if err := findCoordinator(ctx, e.broker.Addr, e.topic); err != nil {
 			return nil, err
 		}
-		t, err := newTeam(e.broker.Addr, e.topic, s.whole.members, names, parts, r)
+		t, err := newRunningGroup(e.broker.Addr, e.topic, s.full.members, names, parts, r)
 		if err != nil {
 			return nil, err
 		}
-		defer func() { err = errors.Join(err, t.disband()) }()
+		defer func() { err = errors.Join(err, t.shutdown()) }()
 		v = values{}
 		err = e.timed(v, "join", func() error {
-			met := t.board.expect(s.whole)
+			stable := t.tracker.expect(s.full)
 			t.start(ctx)
-			return t.await(ctx, met)
+			return t.await(ctx, stable)
 		})
 		if err != nil {
 			return nil, err
 		}
-		t.pace.set(restingPace)
+		t.pace.set(stableHeartbeatInterval)
 		sleepUntil(ctx, time.Now().Add(time.Second))
-		return v, e.timed(v, "leave", func() error { return t.dismiss(ctx, s.less) })
+		return v, e.timed(v, "leave", func() error { return t.removeLastMember(ctx, s.afterLeave) })
 	}
 }
 
-// dismiss lets the last member leave and waits until the others have what it held.
-func (t *team) dismiss(ctx context.Context, less share) error {
+// removeLastMember makes the last member leave and waits until its partitions are reassigned.
+func (t *runningGroup) removeLastMember(ctx context.Context, afterLeave stableState) error {
 	last := len(t.members) - 1
-	t.halt(last)
-	t.board.remove(last)
-	met := t.board.expect(less)
+	t.stopMember(last)
+	t.tracker.remove(last)
+	stable := t.tracker.expect(afterLeave)
 	leaving := t.members[last]
 	t.members[last] = nil
 	if err := leaving.leave(t.control); err != nil {
 		return err
 	}
-	t.pace.set(t.busy) // all members hear of it now
-	return t.await(ctx, met)
+	t.pace.set(t.rebalanceInterval) // triggers an immediate heartbeat from every member
+	return t.await(ctx, stable)
 }
 
-// timed runs f and adds its seconds, and those of the broker's and of this process's CPU.
+// timed runs f and adds its wall time and the broker's and client's CPU time to v.
 func (e *env) timed(v values, name string, f func() error) error {
 	m, err := e.meter()
 	if err != nil {

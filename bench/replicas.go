@@ -12,9 +12,9 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// returning measures how fast the last broker copies what it missed: it is stopped, a topic is filled, and it
-// starts again. One client goes on writing a record every 10 ms meanwhile.
-func returning(ctx context.Context, e *env) (values, error) {
+// replicaCatchUp measures how fast a restarted broker catches up on records written while it was stopped. Meanwhile,
+// one client writes a record every 10 ms.
+func replicaCatchUp(ctx context.Context, e *env) (values, error) {
 	if err := e.create(ctx, partitions, nil); err != nil {
 		return nil, err
 	}
@@ -24,11 +24,11 @@ func returning(ctx context.Context, e *env) (values, error) {
 	if err := last.Stop(); err != nil {
 		return nil, err
 	}
-	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, safety: byAll}
+	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: acksAll}
 	if _, err := b.produce(ctx, e.size()); err != nil {
 		return nil, errors.Join(err, last.Restart(ctx))
 	}
-	before, err := beside(ctx, addr, e.topic, func() error { sleepUntil(ctx, time.Now().Add(3*time.Second)); return nil })
+	before, err := measureAcksDuring(ctx, addr, e.topic, func() error { sleepUntil(ctx, time.Now().Add(3*time.Second)); return nil })
 	if err != nil {
 		return nil, errors.Join(err, last.Restart(ctx))
 	}
@@ -39,7 +39,7 @@ func returning(ctx context.Context, e *env) (values, error) {
 	if err != nil {
 		return nil, err
 	}
-	during, err := beside(ctx, addr, e.topic, func() error { return awaitInSync(ctx, addr, e.topic, len(e.brokers)) })
+	during, err := measureAcksDuring(ctx, addr, e.topic, func() error { return awaitInSync(ctx, addr, e.topic, len(e.brokers)) })
 	if err != nil {
 		return nil, err
 	}
@@ -49,13 +49,14 @@ func returning(ctx context.Context, e *env) (values, error) {
 	return v, err
 }
 
-// beside writes a record every 10 ms with acks=all while do runs, and returns how long acknowledgements took.
-func beside(ctx context.Context, addr, topic string, do func() error) (*histogram, error) {
+// measureAcksDuring writes a record every 10 ms with acks=all while do runs, and returns the acknowledgement
+// latencies.
+func measureAcksDuring(ctx context.Context, addr, topic string, do func() error) (*histogram, error) {
 	leaders, err := wire.Leaders(ctx, addr, topic, 1)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSingle(leaders[0], topic, 0, -1, 1024, 0)
+	s, err := newSingleProducer(leaders[0], topic, 0, -1, 1024, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +70,7 @@ func beside(ctx context.Context, addr, topic string, do func() error) (*histogra
 	return h, errors.Join(err, <-written)
 }
 
-// awaitInSync returns when all partitions of a topic have so many replicas in sync.
+// awaitInSync waits until every partition of a topic has at least the given ISR size.
 func awaitInSync(ctx context.Context, addr, topic string, replicas int) error {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(9)
@@ -95,7 +96,7 @@ func awaitInSync(ctx context.Context, addr, topic string, replicas int) error {
 	})
 }
 
-// manyTopics measures creating n topics of three partitions, one after the other, until each partition answers.
+// manyTopics measures creating n topics of three partitions sequentially, until every partition serves requests.
 func manyTopics(n int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		began := time.Now()

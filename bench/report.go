@@ -14,11 +14,11 @@ import (
 // row is one line of the table: one value of one workload.
 type row struct {
 	id, placement, value string
-	ours, theirs         float64 // medians
+	jocko, kafka         float64 // medians
 	ratio, lo, hi        float64
 	pairs, noisy         int
 	goal                 goal
-	judged               bool
+	hasGoal              bool
 }
 
 func (h *harness) rows() []row {
@@ -35,7 +35,7 @@ func (h *harness) rows() []row {
 func (res result) names() []string {
 	all := map[string]bool{}
 	for _, p := range res.pairs {
-		for _, v := range []values{p.ours, p.theirs} {
+		for _, v := range []values{p.jocko, p.kafka} {
 			for k := range v {
 				all[k] = true
 			}
@@ -53,15 +53,15 @@ func (res result) names() []string {
 
 func (res result) row(name string) row {
 	r := row{id: res.w.id, placement: res.placement, value: name}
-	var ours, theirs, ratios []float64
+	var jocko, kafka, ratios []float64
 	for _, p := range res.pairs {
-		a, okA := p.ours[name]
-		b, okB := p.theirs[name]
+		a, okA := p.jocko[name]
+		b, okB := p.kafka[name]
 		if okA {
-			ours = append(ours, a)
+			jocko = append(jocko, a)
 		}
 		if okB {
-			theirs = append(theirs, b)
+			kafka = append(kafka, b)
 		}
 		if okA && okB && b > 0 {
 			ratios = append(ratios, a/b)
@@ -71,39 +71,40 @@ func (res result) row(name string) row {
 		}
 	}
 	r.pairs = len(res.pairs)
-	r.ours, r.theirs, r.ratio = median(ours), median(theirs), median(ratios)
+	r.jocko, r.kafka, r.ratio = median(jocko), median(kafka), median(ratios)
 	r.lo, r.hi = interval(ratios)
 	for _, g := range res.w.goals {
 		if g.value == name {
-			r.goal, r.judged = g, true
+			r.goal, r.hasGoal = g, true
 		}
 	}
 	return r
 }
 
-// verdict compares a bound with the interval: reached only with the whole interval beyond it.
+// verdict compares a bound with the confidence interval. The bound is reached only if the whole interval satisfies
+// it.
 func (r row) verdict(bound float64) string {
 	switch {
 	case bound == 0:
 		return ""
 	case math.IsNaN(r.ratio):
 		return "?"
-	case r.goal.less && r.hi <= bound, !r.goal.less && r.lo >= bound:
+	case r.goal.lowerIsBetter && r.hi <= bound, !r.goal.lowerIsBetter && r.lo >= bound:
 		return "reached"
-	case r.goal.less && r.lo > bound, !r.goal.less && r.hi < bound:
+	case r.goal.lowerIsBetter && r.lo > bound, !r.goal.lowerIsBetter && r.hi < bound:
 		return "missed"
 	}
 	return "unclear"
 }
 
 func (r row) absolute() string {
-	if r.goal.abs == 0 || math.IsNaN(r.ours) {
+	if r.goal.abs == 0 || math.IsNaN(r.jocko) {
 		return ""
 	}
-	if r.ours <= r.goal.abs {
-		return fmt.Sprintf("<= %s reached", number(r.goal.abs))
+	if r.jocko <= r.goal.abs {
+		return fmt.Sprintf("<= %s reached", formatNumber(r.goal.abs))
 	}
-	return fmt.Sprintf("<= %s missed", number(r.goal.abs))
+	return fmt.Sprintf("<= %s missed", formatNumber(r.goal.abs))
 }
 
 func (r row) bound(b float64) string {
@@ -111,27 +112,27 @@ func (r row) bound(b float64) string {
 		return ""
 	}
 	sign := ">="
-	if r.goal.less {
+	if r.goal.lowerIsBetter {
 		sign = "<="
 	}
-	return fmt.Sprintf("%s %sx %s", sign, number(b), r.verdict(b))
+	return fmt.Sprintf("%s %sx %s", sign, formatNumber(b), r.verdict(b))
 }
 
 // print writes the table as Markdown.
 func (h *harness) print(w io.Writer) {
 	m := h.machine
-	fmt.Fprintf(w, "\n## %s, commit %s\n\n", m.when.Format("2006-01-02 15:04"), m.at)
+	fmt.Fprintf(w, "\n## %s, commit %s\n\n", m.when.Format("2006-01-02 15:04"), m.commit)
 	fmt.Fprintf(w, "%s, %s CPUs, %s memory, %s, %s. Kafka 4.4.0 with a heap of %s, warmed up for %s. %d pairs",
 		m.cpu, m.cores, m.memory, m.kernel, m.java, h.opt.heap, h.opt.warm, h.opt.pairs)
-	fmt.Fprintf(w, "; runs of %s or %s MiB%s.\n", h.opt.seconds, number(float64(h.opt.bytes)/mib),
+	fmt.Fprintf(w, "; runs of %s or %s MiB%s.\n", h.opt.seconds, formatNumber(float64(h.opt.bytes)/mib),
 		map[bool]string{true: ", short form"}[h.opt.short])
 	fmt.Fprintf(w, "Probes (median): %s.\n\n", h.medianProbes())
 	fmt.Fprintln(w, "| id | placement | value | Jocko | Kafka | ratio | 95 % | pairs (noisy) | floor | goal | absolute |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|---|")
 	for _, r := range h.rows() {
 		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s | %s to %s | %d (%d) | %s | %s | %s |\n",
-			r.id, r.placement, r.value, number(r.ours), number(r.theirs), number(r.ratio),
-			number(r.lo), number(r.hi), r.pairs, r.noisy, r.bound(r.goal.floor),
+			r.id, r.placement, r.value, formatNumber(r.jocko), formatNumber(r.kafka), formatNumber(r.ratio),
+			formatNumber(r.lo), formatNumber(r.hi), r.pairs, r.noisy, r.bound(r.goal.floor),
 			r.bound(r.goal.goal), r.absolute())
 	}
 }
@@ -143,7 +144,7 @@ func (h *harness) medianProbes() probes {
 			all = append(all, p.before, p.after)
 		}
 	}
-	of := func(f func(probes) float64) float64 {
+	medianOf := func(f func(probes) float64) float64 {
 		var xs []float64
 		for _, p := range all {
 			xs = append(xs, f(p))
@@ -151,11 +152,11 @@ func (h *harness) medianProbes() probes {
 		return median(xs)
 	}
 	return probes{
-		memcpy:   of(func(p probes) float64 { return p.memcpy }),
-		crc:      of(func(p probes) float64 { return p.crc }),
-		loopback: of(func(p probes) float64 { return p.loopback }),
-		append:   of(func(p probes) float64 { return p.append }),
-		fsync:    of(func(p probes) float64 { return p.fsync }),
+		memcpy:   medianOf(func(p probes) float64 { return p.memcpy }),
+		crc:      medianOf(func(p probes) float64 { return p.crc }),
+		loopback: medianOf(func(p probes) float64 { return p.loopback }),
+		append:   medianOf(func(p probes) float64 { return p.append }),
+		fsync:    medianOf(func(p probes) float64 { return p.fsync }),
 	}
 }
 

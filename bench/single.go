@@ -12,20 +12,20 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// single sends one-record produce requests on a connection of its own. The request is made once;
-// for each record the sequence number and the checksums are patched in.
-type single struct {
+// singleProducer sends single-record Produce requests on its own connection. It encodes the request once, and
+// patches in the sequence number and checksums for each record.
+type singleProducer struct {
 	c            *wire.Conn
 	frame        []byte
-	batch, value []byte // parts of frame
+	batch, value []byte // slices of frame
 	producer     uint32
 	seq          uint64
-	codeAt       int // where a response has its error code
+	errorCodePos int // position of the error code in a response
 }
 
-func newSingle(addr, topic string, partition int32, acks int16, valueSize int,
+func newSingleProducer(addr, topic string, partition int32, acks int16, valueSize int,
 	producer uint32,
-) (*single, error) {
+) (*singleProducer, error) {
 	c, err := wire.Dial(addr)
 	if err != nil {
 		return nil, err
@@ -36,36 +36,36 @@ func newSingle(addr, topic string, partition int32, acks int16, valueSize int,
 	batch := wire.Values(0, time.Now().UnixMilli(), value).Encode()
 	frame := wire.Frame(wire.ProduceRequest(9, acks, topic, partition, batch), 0)
 	at := bytes.Index(frame, batch)
-	s := &single{c: c, frame: frame, batch: frame[at : at+len(batch)], producer: producer}
+	s := &singleProducer{c: c, frame: frame, batch: frame[at : at+len(batch)], producer: producer}
 	at = bytes.Index(s.batch, value)
 	s.value = s.batch[at : at+valueSize]
 	// correlation id, header tags, topic count, topic name with its length, partition count, index
-	s.codeAt = 4 + 1 + 1 + 1 + len(topic) + 1 + 4
+	s.errorCodePos = 4 + 1 + 1 + 1 + len(topic) + 1 + 4
 	return s, nil
 }
 
-func (s *single) close() { s.c.Close() }
+func (s *singleProducer) close() { s.c.Close() }
 
-func (s *single) send() error {
+func (s *singleProducer) send() error {
 	stamp(s.value, s.producer, s.seq)
 	wire.SetCRC(s.batch)
 	s.seq++
 	return s.c.SendFrame(s.frame)
 }
 
-func (s *single) ack() error {
+func (s *singleProducer) ack() error {
 	resp, err := s.c.ReceiveFrame()
 	if err != nil {
 		return err
 	}
-	if len(resp) < s.codeAt+2 {
+	if len(resp) < s.errorCodePos+2 {
 		return fmt.Errorf("a produce response of %d bytes", len(resp))
 	}
-	return kerr.ErrorForCode(int16(binary.BigEndian.Uint16(resp[s.codeAt:])))
+	return kerr.ErrorForCode(int16(binary.BigEndian.Uint16(resp[s.errorCodePos:])))
 }
 
-// closedLoop sends until the context ends, each record after the acknowledgement of the one before.
-func (s *single) closedLoop(ctx context.Context, h *histogram) error {
+// closedLoop sends records until ctx ends, each after the previous one is acknowledged.
+func (s *singleProducer) closedLoop(ctx context.Context, h *histogram) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		if err := s.send(); err != nil {
@@ -79,12 +79,12 @@ func (s *single) closedLoop(ctx context.Context, h *histogram) error {
 	return nil
 }
 
-// openLoop sends a record every interval from start until end, and takes the time from when each
-// should have been sent. An acknowledgement that is late delays the following ones, and counts.
-func (s *single) openLoop(ctx context.Context, start, end time.Time, every time.Duration,
+// openLoop sends a record every interval from start until end, and measures latency from each scheduled send time. A
+// late acknowledgement delays the following records, and that delay is included.
+func (s *singleProducer) openLoop(ctx context.Context, start, end time.Time, interval time.Duration,
 	h *histogram,
 ) error {
-	for due := start; due.Before(end) && ctx.Err() == nil; due = due.Add(every) {
+	for due := start; due.Before(end) && ctx.Err() == nil; due = due.Add(interval) {
 		sleepUntil(ctx, due)
 		if err := s.send(); err != nil {
 			return err
@@ -97,11 +97,11 @@ func (s *single) openLoop(ctx context.Context, start, end time.Time, every time.
 	return nil
 }
 
-// fleet is many singles at once.
+// fleet is a set of concurrent single-record producers.
 type fleet struct {
-	singles []*single
-	topic   string
-	parts   int32
+	producers []*singleProducer
+	topic     string
+	parts     int32
 }
 
 func newFleet(ctx context.Context, addr, topic string, parts int32, n int, acks int16, valueSize int) (*fleet, error) {
@@ -111,31 +111,31 @@ func newFleet(ctx context.Context, addr, topic string, parts int32, n int, acks 
 	}
 	f := &fleet{topic: topic, parts: parts}
 	for i := range n {
-		s, err := newSingle(leaders[int32(i)%parts], topic, int32(i)%parts, acks, valueSize, uint32(i))
+		s, err := newSingleProducer(leaders[int32(i)%parts], topic, int32(i)%parts, acks, valueSize, uint32(i))
 		if err != nil {
 			f.close()
 			return nil, err
 		}
-		f.singles = append(f.singles, s)
+		f.producers = append(f.producers, s)
 	}
 	return f, nil
 }
 
 func (f *fleet) close() {
-	for _, s := range f.singles {
+	for _, s := range f.producers {
 		s.close()
 	}
 }
 
-// run calls do for each single at once and returns the merged latencies.
-func (f *fleet) run(do func(i int, s *single, h *histogram) error) (*histogram, error) {
-	hists := make([]histogram, len(f.singles))
+// run calls do concurrently for each producer and returns the merged latencies.
+func (f *fleet) run(do func(i int, s *singleProducer, h *histogram) error) (*histogram, error) {
+	hists := make([]histogram, len(f.producers))
 	errs := make(chan error)
-	for i, s := range f.singles {
+	for i, s := range f.producers {
 		go func() { errs <- do(i, s, &hists[i]) }()
 	}
 	var err error
-	for range f.singles {
+	for range f.producers {
 		if e := <-errs; e != nil && err == nil {
 			err = e
 		}
@@ -147,14 +147,13 @@ func (f *fleet) run(do func(i int, s *single, h *histogram) error) (*histogram, 
 	return all, err
 }
 
-// verify reads the topic back and checks that it holds each single's records in order and no
-// others.
+// verify reads the topic back and checks that it holds exactly each producer's records, in order.
 func (f *fleet) verify(ctx context.Context, addr string) error {
 	c, err := readBack(ctx, addr, f.topic, f.parts, nil)
 	if err != nil {
 		return err
 	}
-	for i, s := range f.singles {
+	for i, s := range f.producers {
 		if got := c.next[source{int32(i) % f.parts, s.producer}]; got != s.seq {
 			return fmt.Errorf("VOID: producer %d's records: %d, want %d", i, got, s.seq)
 		}
@@ -162,8 +161,7 @@ func (f *fleet) verify(ctx context.Context, addr string) error {
 	return nil
 }
 
-// unbatched measures n clients that each wait for the acknowledgement of one record before the
-// next.
+// unbatched measures n clients that each have one record in flight.
 func unbatched(n int, parts int32, acks int16,
 	topicConfig map[string]string,
 ) func(context.Context, *env) (values, error) {
@@ -184,7 +182,7 @@ func unbatched(n int, parts int32, acks int16,
 		}
 		timed, cancel := context.WithTimeout(ctx, e.length())
 		defer cancel()
-		h, err := f.run(func(_ int, s *single, h *histogram) error {
+		h, err := f.run(func(_ int, s *singleProducer, h *histogram) error {
 			return s.closedLoop(timed, h)
 		})
 		if err != nil {
@@ -204,7 +202,7 @@ func unbatched(n int, parts int32, acks int16,
 	}
 }
 
-// smallProducers measures n producers with a fixed rate each, an open loop.
+// smallProducers measures n open-loop producers, each with a fixed rate.
 func smallProducers(n int, parts int32, perSecond int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr
@@ -222,12 +220,12 @@ func smallProducers(n int, parts int32, perSecond int) func(context.Context, *en
 		if err != nil {
 			return nil, err
 		}
-		every := time.Second / time.Duration(perSecond)
+		interval := time.Second / time.Duration(perSecond)
 		start := time.Now().Add(100 * time.Millisecond)
 		end := start.Add(e.length())
-		h, err := f.run(func(i int, s *single, h *histogram) error {
-			phase := every * time.Duration(i) / time.Duration(n)
-			return s.openLoop(ctx, start.Add(phase), end, every, h)
+		h, err := f.run(func(i int, s *singleProducer, h *histogram) error {
+			phase := interval * time.Duration(i) / time.Duration(n)
+			return s.openLoop(ctx, start.Add(phase), end, interval, h)
 		})
 		peak := mem.stop()
 		if err != nil {

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// preciseSleep binds the goroutine to its thread and tells the kernel to wake it on time; the
-// function it returns undoes that.
+// preciseSleep locks the goroutine to its thread and minimizes the thread's timer slack. It returns a function that
+// undoes both.
 func preciseSleep() func() {
 	runtime.LockOSThread()
 	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, 1, 0, 0, 0) // without it sleeps end 50 us late
@@ -20,5 +20,5 @@ func preciseSleep() func() {
 
 func sleepPrecisely(d time.Duration) {
 	ts := unix.NsecToTimespec(int64(d))
-	_ = unix.Nanosleep(&ts, nil) // a signal ends it early; the caller looks at the clock
+	_ = unix.Nanosleep(&ts, nil) // a signal may end the sleep early; the caller checks the clock
 }

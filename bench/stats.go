@@ -40,8 +40,8 @@ func interval(xs []float64) (lo, hi float64) {
 	return medians[resamples*25/1000], medians[resamples*975/1000-1]
 }
 
-// number prints x with three or four digits that mean something.
-func number(x float64) string {
+// formatNumber formats x with three or four significant digits.
+func formatNumber(x float64) string {
 	switch a := math.Abs(x); {
 	case math.IsNaN(x):
 		return "-"

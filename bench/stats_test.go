@@ -28,7 +28,7 @@ func TestHistogramQuantilesAreWithinTwoPercent(t *testing.T) {
 	}
 }
 
-func TestBucketsMeet(t *testing.T) {
+func TestBucketsAreContiguous(t *testing.T) {
 	last := -1
 	for ns := int64(0); ns < 1<<20; ns++ {
 		i := bucket(ns)
@@ -42,7 +42,7 @@ func TestBucketsMeet(t *testing.T) {
 	}
 }
 
-func TestIntervalHoldsTheMedian(t *testing.T) {
+func TestIntervalContainsMedian(t *testing.T) {
 	xs := []float64{1.0, 1.1, 1.2, 1.3, 1.4, 1.5, 9}
 	lo, hi := interval(xs)
 	if m := median(xs); m != 1.3 || lo > m || hi < m || lo == hi {

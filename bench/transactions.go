@@ -11,27 +11,27 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// The shape of a transaction: as many records to each of as many partitions.
+// The shape of a transaction: txnRecords records to each of txnPartitions partitions.
 const (
 	txnPartitions = 4
 	txnRecords    = 100 // per partition
 	txnValue      = 1024
 )
 
-// transactor is one transactional producer. It makes one transaction after the other.
-type transactor struct {
+// txnProducer is a transactional producer that runs transactions sequentially.
+type txnProducer struct {
 	cl      *kgo.Client
 	records []*kgo.Record
 	number  uint32
 	seq     uint64 // of the next record, the same in each partition
 	done    int64  // committed
 	commits histogram
-	whole   histogram // from begin to committed
+	total   histogram // from begin to committed
 }
 
-// newTransactor makes a producer whose batches hold all of a transaction's records of a partition:
-// nothing is sent before Flush asks for it.
-func newTransactor(addr, topic string, number int) (*transactor, error) {
+// newTxnProducer returns a producer that sends nothing before Flush, so that one batch holds all of a transaction's
+// records for a partition.
+func newTxnProducer(addr, topic string, number int) (*txnProducer, error) {
 	cl, err := kgo.NewClient(
 		kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic),
 		kgo.TransactionalID(fmt.Sprintf("%s-txn-%d", topic, number)),
@@ -42,7 +42,7 @@ func newTransactor(addr, topic string, number int) (*transactor, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &transactor{cl: cl, number: uint32(number)}
+	t := &txnProducer{cl: cl, number: uint32(number)}
 	body := randomBody(txnValue, uint64(number))
 	for range txnPartitions * txnRecords {
 		v := make([]byte, txnValue)
@@ -52,8 +52,8 @@ func newTransactor(addr, topic string, number int) (*transactor, error) {
 	return t, nil
 }
 
-// once makes one transaction and waits until it is committed.
-func (t *transactor) once(ctx context.Context) error {
+// runTransaction runs one transaction and waits until it is committed.
+func (t *txnProducer) runTransaction(ctx context.Context) error {
 	began := time.Now()
 	if err := t.cl.BeginTransaction(); err != nil {
 		return err
@@ -72,22 +72,22 @@ func (t *transactor) once(ctx context.Context) error {
 		return err
 	}
 	t.commits.add(int64(time.Since(flushed)))
-	t.whole.add(int64(time.Since(began)))
+	t.total.add(int64(time.Since(began)))
 	t.seq += txnRecords
 	t.done++
 	return nil
 }
 
-func (t *transactor) closedLoop(ctx context.Context, until time.Time) error {
+func (t *txnProducer) closedLoop(ctx context.Context, until time.Time) error {
 	for time.Now().Before(until) && ctx.Err() == nil {
-		if err := t.once(ctx); err != nil {
+		if err := t.runTransaction(ctx); err != nil {
 			return fmt.Errorf("transaction %d of producer %d: %w", t.done, t.number, err)
 		}
 	}
 	return ctx.Err()
 }
 
-// transactions measures producers that each make one transaction after the other.
+// transactions measures producers that each run transactions in a closed loop.
 func transactions(producers int) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
 		addr := e.broker.Addr
@@ -95,7 +95,7 @@ func transactions(producers int) func(context.Context, *env) (values, error) {
 			return nil, err
 		}
 		defer wire.DeleteTopic(context.WithoutCancel(ctx), addr, e.topic) //nolint:errcheck // the next run has its own topic
-		ts, err := newTransactors(ctx, addr, e.topic, producers)
+		ts, err := newTxnProducers(ctx, addr, e.topic, producers)
 		defer func() {
 			for _, t := range ts {
 				t.cl.Close()
@@ -112,25 +112,25 @@ func transactions(producers int) func(context.Context, *env) (values, error) {
 	}
 }
 
-// newTransactors makes the producers and lets each make a transaction: the first ones find the
-// coordinator and get their producer ids.
-func newTransactors(ctx context.Context, addr, topic string, n int) ([]*transactor, error) {
-	var ts []*transactor
+// newTxnProducers creates the producers and runs one unmeasured transaction on each, which finds the coordinator and
+// obtains the producer ID.
+func newTxnProducers(ctx context.Context, addr, topic string, n int) ([]*txnProducer, error) {
+	var ts []*txnProducer
 	for i := range n {
-		t, err := newTransactor(addr, topic, i)
+		t, err := newTxnProducer(addr, topic, i)
 		if err != nil {
 			return ts, err
 		}
 		ts = append(ts, t)
-		if err := t.once(ctx); err != nil {
+		if err := t.runTransaction(ctx); err != nil {
 			return ts, err
 		}
-		t.commits, t.whole = histogram{}, histogram{}
+		t.commits, t.total = histogram{}, histogram{}
 	}
 	return ts, nil
 }
 
-func measureTransactions(ctx context.Context, e *env, ts []*transactor) (values, error) {
+func measureTransactions(ctx context.Context, e *env, ts []*txnProducer) (values, error) {
 	m, err := e.meter()
 	if err != nil {
 		return nil, err
@@ -153,10 +153,10 @@ func measureTransactions(ctx context.Context, e *env, ts []*transactor) (values,
 	if err != nil {
 		return nil, err
 	}
-	var commits, whole histogram
+	var commits, total histogram
 	for _, t := range ts {
 		commits.merge(&t.commits)
-		whole.merge(&t.whole)
+		total.merge(&t.total)
 	}
 	n := float64(commits.n)
 	v := values{
@@ -165,13 +165,13 @@ func measureTransactions(ctx context.Context, e *env, ts []*transactor) (values,
 		"client CPU us/txn": (selfCPU() - client).Seconds() * 1e6 / n,
 	}
 	commits.fill(v, "commit ")
-	whole.fill(v, "txn ")
+	total.fill(v, "txn ")
 	return v, nil
 }
 
-// verifyTransactions reads the topic back as a consumer that reads what is committed, and checks
-// that it holds all records of all transactions in order and nothing else.
-func verifyTransactions(ctx context.Context, addr, topic string, ts []*transactor) error {
+// verifyTransactions reads the topic with read_committed and checks that it holds exactly the records of all
+// transactions, in order.
+func verifyTransactions(ctx context.Context, addr, topic string, ts []*txnProducer) error {
 	var done int64
 	for _, t := range ts {
 		done += t.done
@@ -179,11 +179,11 @@ func verifyTransactions(ctx context.Context, addr, topic string, ts []*transacto
 	if err := readCommitted(ctx, addr, topic, done*txnPartitions*txnRecords); err != nil {
 		return err
 	}
-	return onlyCommitted(ctx, addr, topic, done)
+	return verifyEndOffsets(ctx, addr, topic, done)
 }
 
-// readCommitted reads n records and checks them. All of them can be read when all markers are
-// there: the broker may write those after it has answered EndTxn.
+// readCommitted reads and verifies n records. They become readable once all markers are written, which may be after
+// the EndTxn response.
 func readCommitted(ctx context.Context, addr, topic string, n int64) error {
 	from := map[int32]kgo.Offset{}
 	for p := range int32(txnPartitions) {
@@ -219,9 +219,8 @@ func readCommitted(ctx context.Context, addr, topic string, n int64) error {
 	return nil
 }
 
-// onlyCommitted checks that every partition has the records and the one marker of each transaction,
-// and nothing beside them.
-func onlyCommitted(ctx context.Context, addr, topic string, done int64) error {
+// verifyEndOffsets checks that every partition holds exactly the records and one marker of each transaction.
+func verifyEndOffsets(ctx context.Context, addr, topic string, done int64) error {
 	ends, err := wire.EndOffsets(ctx, addr, topic, txnPartitions)
 	if err != nil {
 		return err

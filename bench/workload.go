@@ -11,63 +11,63 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// The placements of broker and client on CPUs.
+// The CPU placements of broker and client.
 const (
 	pinned = "pinned" // broker on CPU 0, client on CPU 1
-	free   = "free"   // the kernel decides
+	free   = "free"   // no CPU affinity
 )
 
-// values are what one run measured, by name: "MB/s", "CPU s/GB", "p99 ms", ...
+// values holds the measurements of one run by name, such as "MB/s", "CPU s/GB" or "p99 ms".
 type values map[string]float64
 
-// workload is one row of the goals. run measures once; the harness repeats it, in turn with the
-// other broker.
+// workload is one benchmark with its goals. run measures it once. The harness repeats it, alternating between the
+// brokers.
 type workload struct {
-	id, title string
-	placement string            // the default
-	brokers   int               // that form a cluster, to which topics are replicated; 0 is one
-	config    map[string]string // broker configuration
-	long      bool              // not part of the short form, unless asked for
-	own       bool              // run starts and stops brokers itself; none is kept between runs
-	run       func(ctx context.Context, e *env) (values, error)
-	goals     []goal
+	id, title  string
+	placement  string            // the default
+	brokers    int               // cluster size and replication factor; 0 means 1
+	config     map[string]string // broker configuration
+	long       bool              // skipped by -short unless selected explicitly
+	ownBrokers bool              // run starts and stops its own brokers
+	run        func(ctx context.Context, e *env) (values, error)
+	goals      []goal
 }
 
-// goal is what a value must reach: as a ratio to Kafka's, or in itself.
+// goal is a target for a value, either as a ratio to Kafka's or absolute.
 type goal struct {
-	value string  // which value
-	less  bool    // lower is better
-	floor float64 // ratio, 0 for none
-	goal  float64 // ratio, 0 for none
-	abs   float64 // bound on our own value, 0 for none
+	value         string  // name of the value
+	lowerIsBetter bool    // lower is better
+	floor         float64 // ratio, 0 for none
+	goal          float64 // ratio, 0 for none
+	abs           float64 // upper bound on Jocko's value, 0 for none
 }
 
-func more(value string, floor, aim float64) goal {
-	return goal{value: value, floor: floor, goal: aim}
+func higher(value string, floor, target float64) goal {
+	return goal{value: value, floor: floor, goal: target}
 }
 
-func less(value string, floor, aim float64) goal {
-	return goal{value: value, less: true, floor: floor, goal: aim}
+func lower(value string, floor, target float64) goal {
+	return goal{value: value, lowerIsBetter: true, floor: floor, goal: target}
 }
 
 func (g goal) atMost(abs float64) goal { g.abs = abs; return g }
 
-// env is what a run gets.
+// env is the environment of one run.
 type env struct {
 	kind      brokers.Kind
-	broker    *brokers.Broker // running, unless the workload starts its own; the first of a cluster
+	broker    *brokers.Broker // the first of brokers; nil if the workload starts its own
 	brokers   []*brokers.Broker
 	start     func(ctx context.Context, dir string) (*brokers.Broker, error)
 	cluster   func(ctx context.Context, dir string) ([]*brokers.Broker, error)
-	dir       string // fresh folder of this run
-	topic     string // fresh topic name of this run
+	dir       string // new directory for this run
+	topic     string // new topic name for this run
 	placement string
-	warming   bool // the result is thrown away
+	warming   bool // warm-up run whose result is discarded
 	short     bool
 	seconds   time.Duration
 	bytes     int64
-	steady    int64 // of a run in the steady state
-	logBytes  int64 // of an internal topic that is loaded
+	steady    int64 // bytes written by a steady-state run
+	logBytes  int64 // size of the offsets topic to load
 }
 
 // scaled returns full, or one tenth of it in the short form.
@@ -92,8 +92,7 @@ func (e *env) length() time.Duration {
 	return e.seconds
 }
 
-// create makes the run's topic, with a replica on each broker. With three, two must have a record before it
-// is acknowledged.
+// create creates the run's topic with a replica on each broker. With three brokers, it sets min.insync.replicas=2.
 func (e *env) create(ctx context.Context, partitions int32, config map[string]string) error {
 	if len(e.brokers) > 2 {
 		config = maps.Clone(config)
@@ -105,7 +104,7 @@ func (e *env) create(ctx context.Context, partitions int32, config map[string]st
 	return wire.CreateReplicated(ctx, e.broker.Addr, e.topic, partitions, int16(len(e.brokers)), config)
 }
 
-// meter measures the brokers' CPU time over a stretch of work.
+// meter measures the brokers' CPU time over a period.
 type meter struct {
 	brokers []*brokers.Broker
 	cpu     time.Duration
@@ -125,7 +124,7 @@ func totalCPU(all []*brokers.Broker) (sum time.Duration, err error) {
 	return sum, err
 }
 
-// stop returns the CPU seconds and the seconds since the meter was made.
+// stop returns the CPU time and wall time, in seconds, since the meter was created.
 func (m *meter) stop() (cpu, wall float64, err error) {
 	took := time.Since(m.began)
 	now, err := totalCPU(m.brokers)
@@ -138,7 +137,7 @@ const (
 	mib = 1 << 20
 )
 
-// perSize fills the values of a run that moved n bytes in records records.
+// perSize returns the values of a run that transferred n bytes in the given number of records.
 func perSize(m *meter, n int64, records int64) (values, error) {
 	cpu, wall, err := m.stop()
 	if err != nil {

@@ -8,40 +8,39 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// workloads are the rows, in the order they run. Their ids, floors and goals are those of the
-// project's list of performance goals.
+// workloads lists the workloads in the order in which they run, with the project's performance goals.
 var workloads = []*workload{
 	{
-		id: "P1", title: "produce acks=1, 1 KiB values, 128 KiB batches, 6 partitions (and F2: memory under it)",
-		placement: pinned, run: produceRun(1024, 128<<10, byLeader),
+		id: "P1", title: "produce acks=1, 1 KiB values, 128 KiB batches, 6 partitions (and F2: memory under load)",
+		placement: pinned, run: produceRun(1024, 128<<10, acksLeader),
 		goals: []goal{
-			more("MB/s", 1.2, 1.5), less("CPU s/GB", 0.4, 0.2).atMost(0.8),
-			less("PSS MiB", 0.5, 0.2).atMost(250),
+			higher("MB/s", 1.2, 1.5), lower("CPU s/GB", 0.4, 0.2).atMost(0.8),
+			lower("PSS MiB", 0.5, 0.2).atMost(250),
 		},
 	},
 	{
-		id: "P1R", title: "P1 with requests made in advance: the broker is the bottleneck",
+		id: "P1R", title: "P1 with pre-encoded requests, so that the broker is the bottleneck",
 		placement: pinned,
 		run:       prebuiltRun(0, 1),
-		goals:     []goal{more("MB/s", 1.2, 1.5), less("CPU s/GB", 0.4, 0.2).atMost(0.8)},
+		goals:     []goal{higher("MB/s", 1.2, 1.5), lower("CPU s/GB", 0.4, 0.2).atMost(0.8)},
 	},
 	{
-		id: "P2", title: "P1 with 100 B values", placement: pinned, run: produceRun(100, 128<<10, byLeader),
-		goals: []goal{more("records/s", 1, 1.3), less("CPU s/GB", 0, 0.25)},
+		id: "P2", title: "P1 with 100 B values", placement: pinned, run: produceRun(100, 128<<10, acksLeader),
+		goals: []goal{higher("records/s", 1, 1.3), lower("CPU s/GB", 0, 0.25)},
 	},
 	{
 		id: "P3a", title: "P1 with 10 KiB values", placement: pinned, run: produceRun(10<<10,
-			128<<10, byLeader),
-		goals: []goal{more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.6)},
+			128<<10, acksLeader),
+		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
 	{
 		id: "P3b", title: "P1 with 100 KiB values", placement: pinned, run: produceRun(100<<10,
-			256<<10, byLeader),
-		goals: []goal{more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.6)},
+			256<<10, acksLeader),
+		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
 	{
-		id: "P3c", title: "P1 with 1 MiB values", placement: pinned, run: produceRun(1<<20, 2<<20, byLeader),
-		goals: []goal{more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.6)},
+		id: "P3c", title: "P1 with 1 MiB values", placement: pinned, run: produceRun(1<<20, 2<<20, acksLeader),
+		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
 	compressed("P7a", "gzip", 1),
 	compressed("P7b", "snappy", 2),
@@ -55,138 +54,138 @@ var workloads = []*workload{
 	sentBy("P7rb", "snappy", "librdkafka", rdkafkaSender),
 	sentBy("P7rc", "lz4", "librdkafka", rdkafkaSender),
 	sentBy("P7rd", "zstd", "librdkafka", rdkafkaSender),
-	steady("P1s", "P1", produceRun(1024, 128<<10, byLeader), more("MB/s", 1.2, 1.5),
-		less("CPU s/GB", 0.4, 0.2)),
-	steady("P2s", "P2", produceRun(100, 128<<10, byLeader), more("records/s", 1, 1.3),
-		less("CPU s/GB", 0, 0.25)),
-	steady("P7as", "P7a (gzip)", prebuiltRun(1, 1), more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.7)),
-	steady("P7bs", "P7b (snappy)", prebuiltRun(2, 1), more("MB/s", 1, 1.2),
-		less("CPU s/GB", 0, 0.7)),
-	steady("P7cs", "P7c (lz4)", prebuiltRun(3, 1), more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.7)),
-	steady("P7ds", "P7d (zstd)", prebuiltRun(4, 1), more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.7)),
+	steady("P1s", "P1", produceRun(1024, 128<<10, acksLeader), higher("MB/s", 1.2, 1.5),
+		lower("CPU s/GB", 0.4, 0.2)),
+	steady("P2s", "P2", produceRun(100, 128<<10, acksLeader), higher("records/s", 1, 1.3),
+		lower("CPU s/GB", 0, 0.25)),
+	steady("P7as", "P7a (gzip)", prebuiltRun(1, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
+	steady("P7bs", "P7b (snappy)", prebuiltRun(2, 1), higher("MB/s", 1, 1.2),
+		lower("CPU s/GB", 0, 0.7)),
+	steady("P7cs", "P7c (lz4)", prebuiltRun(3, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
+	steady("P7ds", "P7d (zstd)", prebuiltRun(4, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
 	{
 		id: "P8", title: "fsync before the acknowledgement (flush.messages=1), 64 producers, acks=all", placement: free,
 		run:   unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
-		goals: []goal{more("records/s", 2, 5), less("p99 ms", 0.5, 0.2)},
+		goals: []goal{higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)},
 	},
 	cluster("P4", "produce, 1 KiB values, 128 KiB batches, 6 partitions", nil,
-		produceRun(1024, 128<<10, byAll), more("MB/s", 2, 5), less("CPU s/GB", 0, 0.12), less("PSS MiB", 0.5, 0.2)),
+		produceRun(1024, 128<<10, acksAll), higher("MB/s", 2, 5), lower("CPU s/GB", 0, 0.12), lower("PSS MiB", 0.5, 0.2)),
 	cluster("P5", "P4 with an idempotent producer", nil,
-		produceRun(1024, 128<<10, idempotent), more("MB/s", 2, 5)),
+		produceRun(1024, 128<<10, idempotent), higher("MB/s", 2, 5)),
 	cluster("P8b", "P8", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
-		more("records/s", 2, 5), less("p99 ms", 0.5, 0.2)),
+		higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)),
 	cluster("L1", "end to end at 1,000 records/s", nil, endToEnd(1000, -1),
-		less("p50 ms", 0.8, 0.5).atMost(0.6), less("p99 ms", 0.8, 0.4), less("p99.9 ms", 0, 0.3)),
-	cluster("L2", "end to end at 28 MB/s, half of what Kafka takes in P4 on two CPUs", nil,
+		lower("p50 ms", 0.8, 0.5).atMost(0.6), lower("p99 ms", 0.8, 0.4), lower("p99.9 ms", 0, 0.3)),
+	cluster("L2", "end to end at 28 MB/s, 50% of Kafka's P4 throughput on two CPUs", nil,
 		paced{perSecond: 28_000, topics: 1, parts: partitions, valueSize: 1000}.run,
-		less("p99 ms", 0.8, 0.4), less("p99.9 ms", 0, 0.25)),
-	cluster("L3", "end to end at 45 MB/s, four fifths of what Kafka takes", nil,
-		paced{perSecond: 45_000, topics: 1, parts: partitions, valueSize: 1000}.run, less("p99 ms", 0.6, 0.2)),
-	cluster("P16", "a broker that was away copies what was written meanwhile", briefSession, returning,
-		more("MB/s", 1, 1.5), less("ack p99 over usual", 0, 0).atMost(2)),
-	cluster("F12b", "create 1,000 topics of three partitions", nil, manyTopics(1000), less("create s", 0.5, 0.2)),
+		lower("p99 ms", 0.8, 0.4), lower("p99.9 ms", 0, 0.25)),
+	cluster("L3", "end to end at 45 MB/s, 80% of Kafka's P4 throughput", nil,
+		paced{perSecond: 45_000, topics: 1, parts: partitions, valueSize: 1000}.run, lower("p99 ms", 0.6, 0.2)),
+	cluster("P16", "replica catch-up after a broker restart", defaultSessionTimeout, replicaCatchUp,
+		higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)),
+	cluster("F12b", "create 1,000 topics of three partitions", nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
 	{
 		id: "P9", title: "unbatched: 64 clients, 1 record, 1 in flight", placement: pinned,
 		run:   unbatched(64, 16, 1, nil),
-		goals: []goal{more("records/s", 1.2, 2.5), less("CPU us/record", 0, 0.35)},
+		goals: []goal{higher("records/s", 1.2, 2.5), lower("CPU us/record", 0, 0.35)},
 	},
 	{
-		id: "P10", title: "1,000 producers of 10 records/s, 200 partitions (and F2: memory under it)", placement: free,
+		id: "P10", title: "1,000 producers of 10 records/s, 200 partitions (and F2: memory under load)", placement: free,
 		run: smallProducers(1000, 200, 10),
 		goals: []goal{
-			less("CPU us/record", 0.6, 0.3), less("p99 ms", 1, 0.4),
-			less("PSS MiB", 0.5, 0.2).atMost(250),
+			lower("CPU us/record", 0.6, 0.3), lower("p99 ms", 1, 0.4),
+			lower("PSS MiB", 0.5, 0.2).atMost(250),
 		},
 	},
 	{
-		id: "P11", title: "tail consume at 100 MB/s; CPU by difference to the producer alone",
+		id: "P11", title: "tail consume at 100 MB/s; CPU relative to a producer-only run",
 		placement: pinned,
-		run:       tail(100), goals: []goal{less("consume CPU s/GB", 1, 0.6)},
+		run:       tail(100), goals: []goal{lower("consume CPU s/GB", 1, 0.6)},
 	},
-	catchUpRow("P12a", 1, more("MB/s", 1, 0)),
-	catchUpRow("P12b", 4, more("MB/s", 1, 0)),
-	catchUpRow("P12c", 16, more("MB/s", 1, 1.2)),
+	catchUpRow("P12a", 1, higher("MB/s", 1, 0)),
+	catchUpRow("P12b", 4, higher("MB/s", 1, 0)),
+	catchUpRow("P12c", 16, higher("MB/s", 1, 1.2)),
 	{
 		id: "P14a", title: "fan-out 1 to 20 at 20 MB/s in", placement: pinned, run: fanOut(20, 20),
-		goals: []goal{less("CPU s/GB out", 0.8, 0.5)},
+		goals: []goal{lower("CPU s/GB out", 0.8, 0.5)},
 	},
 	{
 		id: "P14b", title: "fan-out 1 to 100 at 5 MB/s in", placement: pinned, run: fanOut(100, 5),
-		goals: []goal{less("CPU s/GB out", 0.8, 0.5)},
+		goals: []goal{lower("CPU s/GB out", 0.8, 0.5)},
 	},
 	transactionsRow("P6a", 1),
 	transactionsRow("P6b", 8),
 	{
-		id: "P18", title: "100 groups that commit the offsets of 10 partitions, each as fast as it can", placement: pinned,
+		id: "P18", title: "100 groups committing offsets for 10 partitions in a closed loop", placement: pinned,
 		config: coordinatorConfig, run: offsetCommits(100, 10),
-		goals: []goal{more("commits/s", 1.5, 3)},
+		goals: []goal{higher("commits/s", 1.5, 3)},
 	},
 	{
 		id: "L4", title: "end to end at 10,000 records/s, acks=1", placement: free,
 		run:   endToEnd(10_000, 1),
-		goals: []goal{less("p50 ms", 0.8, 0.4).atMost(0.15)},
+		goals: []goal{lower("p50 ms", 0.8, 0.4).atMost(0.15)},
 	},
 	{
-		id: "L5", title: "longest wait for an acknowledgement beside rolls, retention, compaction and topic churn", placement: free,
+		id: "L5", title: "maximum acknowledgement latency during segment rolls, retention, compaction and topic churn", placement: free,
 		config: map[string]string{"log.retention.check.interval.ms": "5000"},
-		run:    stalls(5 * time.Minute), goals: []goal{less("max ms", 1, 0).atMost(20)},
+		run:    stalls(5 * time.Minute), goals: []goal{lower("max ms", 1, 0).atMost(20)},
 	},
 	{
 		id: "L6", title: "one record after 60 s idle, 10,000 idle partitions", placement: free,
-		own: true,
-		run: wakeUp(10_000, 60*time.Second, 5), goals: []goal{less("p50 ms", 0.8, 0.3)},
+		ownBrokers: true,
+		run:        wakeUp(10_000, 60*time.Second, 5), goals: []goal{lower("p50 ms", 0.8, 0.3)},
 	},
 	{
-		id: "F1", title: "idle memory with 10 topics", placement: free, own: true, run: idleMemory,
-		goals: []goal{less("PSS MiB", 0.3, 0.1).atMost(40)},
+		id: "F1", title: "idle memory with 10 topics", placement: free, ownBrokers: true, run: idleMemory,
+		goals: []goal{lower("PSS MiB", 0.3, 0.1).atMost(40)},
 	},
 	{
 		id: "F4", title: "start of an empty node to the first acknowledgement", placement: free,
-		own: true, run: firstAck,
-		goals: []goal{less("start ms", 0.4, 0.06).atMost(250)},
+		ownBrokers: true, run: firstAck,
+		goals: []goal{lower("start ms", 0.4, 0.06).atMost(250)},
 	},
 	{
 		id: "F5", title: "start of three empty nodes to the first acknowledgement by all", placement: free,
-		own: true, brokers: 3, run: firstAckOfAll,
-		goals: []goal{less("start ms", 0.5, 0.25).atMost(2000)},
+		ownBrokers: true, brokers: 3, run: firstAckInCluster,
+		goals: []goal{lower("start ms", 0.5, 0.25).atMost(2000)},
 	},
 	{
-		id: "F6", title: "clean restart, 10 GB in 1,000 partitions", placement: free, own: true,
+		id: "F6", title: "clean restart, 10 GB in 1,000 partitions", placement: free, ownBrokers: true,
 		run:   restart(false, shape{topics: 10, parts: 100, bytes: 10_000_000}),
-		goals: []goal{less("restart s", 0.5, 0.2).atMost(1)},
+		goals: []goal{lower("restart s", 0.5, 0.2).atMost(1)},
 	},
 	{
 		id: "F7", title: "restart after kill -9, 50 x 100 MB and 5 x 1 GB", placement: free,
-		own: true,
+		ownBrokers: true,
 		run: restart(true, shape{topics: 1, parts: 50, bytes: 100_000_000},
 			shape{topics: 1, parts: 5, bytes: 1_000_000_000}),
-		goals: []goal{less("restart s", 0.5, 0.15).atMost(2)},
+		goals: []goal{lower("restart s", 0.5, 0.15).atMost(2)},
 	},
 	{
 		id: "F12", title: "create 10,000 partitions, 100 topics of 100 (and F13: idle)",
-		placement: free, own: true,
+		placement: free, ownBrokers: true,
 		run: manyPartitions(10_000),
 		goals: []goal{
-			less("create s", 0.5, 0.2).atMost(5), less("PSS MiB", 0.5, 0).atMost(150),
-			less("idle CPU %", 0.5, 0).atMost(2),
-			less("FDs", 0, 0).atMost(4000),
+			lower("create s", 0.5, 0.2).atMost(5), lower("PSS MiB", 0.5, 0).atMost(150),
+			lower("idle CPU %", 0.5, 0).atMost(2),
+			lower("FDs", 0, 0).atMost(4000),
 		},
 	},
 	{
-		id: "F14", title: "10,000 partitions of which each gets 10 records of 100 B a second, one group", placement: free,
+		id: "F14", title: "10,000 partitions with 10 records/s of 100 B each, one group", placement: free,
 		run:   paced{perSecond: 100_000, topics: 100, parts: 100, valueSize: 100}.run,
-		goals: []goal{more("records/s", 1, 0), less("CPU us/record", 0.8, 0.4), less("p99 ms", 0, 0.3)},
+		goals: []goal{higher("records/s", 1, 0), lower("CPU us/record", 0.8, 0.4), lower("p99 ms", 0, 0.3)},
 	},
 	{
-		id: "F17", title: "10,000 idle connections", placement: free, own: true,
+		id: "F17", title: "10,000 idle connections", placement: free, ownBrokers: true,
 		run:   idleConnections(10_000),
-		goals: []goal{less("KiB/connection", 0.5, 0).atMost(8)},
+		goals: []goal{lower("KiB/connection", 0.5, 0).atMost(8)},
 	},
 	rebalanceRow("F19a", "classic, range", classic(kgo.RangeBalancer()), 20),
 	rebalanceRow("F19b", "classic, cooperative-sticky", classic(kgo.CooperativeStickyBalancer()),
 		11),
 	rebalanceRow("F19c", "consumer, uniform", consumer(), 11),
-	unpaced(rebalanceRow("F19d", "consumer, uniform, group.consumer.assignment.interval.ms=0",
+	withoutAssignmentInterval(rebalanceRow("F19d", "consumer, uniform, group.consumer.assignment.interval.ms=0",
 		consumer(), 11)),
 	idleGroupsRow("G1a", "classic protocol, a heartbeat each 3 s", classic(kgo.RangeBalancer()),
 		3*time.Second),
@@ -194,16 +193,17 @@ var workloads = []*workload{
 	loadingRow("G2a", 1),
 	loadingRow("G2b", 50),
 	{
-		id: "F21", title: "size of the binary, or of the jars", placement: free, own: true,
+		id: "F21", title: "size of the binary, or of the jars", placement: free, ownBrokers: true,
 		run:   binarySize,
-		goals: []goal{less("MiB", 0, 0).atMost(40)},
+		goals: []goal{lower("MiB", 0, 0).atMost(40)},
 	},
 }
 
-// cluster is a row of three brokers and as many replicas, acks=all, at least two in sync.
-// briefSession is Kafka's default: one of its brokers that starts again waits for its former session to end.
-var briefSession = map[string]string{"broker.session.timeout.ms": "9000"}
+// defaultSessionTimeout restores Kafka's default, because a restarted Kafka broker waits for its previous session to
+// expire.
+var defaultSessionTimeout = map[string]string{"broker.session.timeout.ms": "9000"}
 
+// cluster returns a workload with three brokers, replication factor 3, acks=all and min.insync.replicas=2.
 func cluster(id, title string, config map[string]string,
 	run func(context.Context, *env) (values, error), goals ...goal,
 ) *workload {
@@ -217,7 +217,7 @@ func compressed(id, codec string, number int8) *workload {
 	return &workload{
 		id: id, title: "produce of " + codec +
 			" batches as franz-go makes them, in advance, sizes uncompressed", placement: pinned,
-		run: prebuiltRun(number, 1), goals: []goal{more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.7)},
+		run: prebuiltRun(number, 1), goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)},
 	}
 }
 
@@ -225,17 +225,17 @@ func sentBy(id, codec, client string, send sender) *workload {
 	return &workload{
 		id: id, title: "produce of " + codec + " batches that " + client +
 			" made, sizes uncompressed", placement: pinned,
-		run: sentRun(send, codec), goals: []goal{more("MB/s", 1, 1.2), less("CPU s/GB", 0, 0.7)},
+		run: externalClientRun(send, codec), goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)},
 	}
 }
 
-// steady is a row once more over -steady-bytes: by then the page cache is full, and the disk takes
-// what comes in.
-func steady(id, of string, run func(context.Context, *env) (values, error),
+// steady returns a variant of a workload that writes -steady-bytes, enough to fill the page cache so that the disk
+// limits throughput.
+func steady(id, base string, run func(context.Context, *env) (values, error),
 	goals ...goal,
 ) *workload {
 	return &workload{
-		id: id, title: of + " in the steady state, 20 GB", placement: pinned, long: true,
+		id: id, title: base + " in the steady state, 20 GB", placement: pinned, long: true,
 		goals: goals,
 		run: func(ctx context.Context, e *env) (values, error) {
 			if !e.warming {
@@ -250,7 +250,7 @@ func catchUpRow(id string, consumers int, throughput goal) *workload {
 	return &workload{
 		id: id, title: "catch-up from the page cache, " + itoa(consumers) + " consumers",
 		placement: pinned,
-		run:       catchUp(consumers), goals: []goal{throughput, less("CPU s/GB", 0, 0.65)},
+		run:       catchUp(consumers), goals: []goal{throughput, lower("CPU s/GB", 0, 0.65)},
 	}
 }
 
@@ -259,45 +259,45 @@ func transactionsRow(id string, producers int) *workload {
 		id: id, title: "transactions of 100 records of 1 KiB to each of 4 partitions, " +
 			itoa(producers) + " producers", placement: pinned,
 		config: coordinatorConfig, run: transactions(producers),
-		goals: []goal{more("txn/s", 1, 2), less("commit p99 ms", 0, 0.4)},
+		goals: []goal{higher("txn/s", 1, 2), lower("commit p99 ms", 0, 0.4)},
 	}
 }
 
-// rebalanceRow is a group of 200 members that subscribe to 10 topics of 200 partitions: with 20 of
-// 100, range would leave half of the members without any. most is what a member may hold when one
-// of them is gone.
-func rebalanceRow(id, protocol string, r recruit, most int) *workload {
+// rebalanceRow returns a workload with 200 members that subscribe to 10 topics of 200 partitions. With 20 topics of
+// 100, the range assignor would leave half of the members idle. maxPerMember is the largest allowed assignment after
+// one member has left.
+func rebalanceRow(id, protocol string, r memberFactory, maxPerMember int) *workload {
 	return &workload{
 		id: id, title: "a group of 200 members and 2,000 partitions from join to stable, and after one leaves: " + protocol, placement: pinned,
-		config: coordinatorConfig, run: rebalance(r, 10, 200, shares{
-			share{200, 2000, 10},
-			share{199, 2000, most},
+		config: coordinatorConfig, run: rebalance(r, 10, 200, stableStates{
+			stableState{200, 2000, 10},
+			stableState{199, 2000, maxPerMember},
 		}),
-		goals: []goal{less("join s", 1, 0.4), less("leave s", 1, 0.4)},
+		goals: []goal{lower("join s", 1, 0.4), lower("leave s", 1, 0.4)},
 	}
 }
 
-// unpaced has assignments computed whenever a group changes. By default both brokers do so once a
-// second for a group, and a group that forms takes no less than that second.
-func unpaced(w *workload) *workload {
+// withoutAssignmentInterval makes the brokers compute assignments on every group change. By default both do so at
+// most once per second per group, so forming a group takes at least a second.
+func withoutAssignmentInterval(w *workload) *workload {
 	w.config = maps.Clone(w.config)
 	w.config["group.consumer.assignment.interval.ms"] = "0"
 	return w
 }
 
-func idleGroupsRow(id, protocol string, r recruit, interval time.Duration) *workload {
+func idleGroupsRow(id, protocol string, r memberFactory, interval time.Duration) *workload {
 	return &workload{
-		id: id, title: "1,000 idle groups of 3 members: " + protocol, placement: free, own: true,
+		id: id, title: "1,000 idle groups of 3 members: " + protocol, placement: free, ownBrokers: true,
 		config: coordinatorConfig, run: idleGroups(1000, r, interval),
-		goals: []goal{less("idle CPU %", 0, 0.3), less("RSS MiB", 0, 0.2)},
+		goals: []goal{lower("idle CPU %", 0, 0.3), lower("RSS MiB", 0, 0.2)},
 	}
 }
 
 func loadingRow(id string, parts int32) *workload {
 	return &workload{
-		id: id, title: "start over 5 GB of committed offsets (500 MB in the short form), 100,000 keys, in " + itoa(int(parts)) + " partitions", placement: free, own: true,
+		id: id, title: "start over 5 GB of committed offsets (500 MB in the short form), 100,000 keys, in " + itoa(int(parts)) + " partitions", placement: free, ownBrokers: true,
 		config: loadingConfig(parts), run: loadOffsets(parts),
-		goals: []goal{less("all groups s", 0, 0).atMost(15), less("peak RSS MiB", 0,
+		goals: []goal{lower("all groups s", 0, 0).atMost(15), lower("peak RSS MiB", 0,
 			0).atMost(256)},
 	}
 }

@@ -1,3 +1,3 @@
-// Package deploy holds the files that a broker is deployed with, and the tests that keep them true.
-// It is a module of its own: the tests need Prometheus' parser and engine.
+// Package deploy contains the deployment files and the tests that check them against the broker. It is a separate
+// module because the tests depend on the Prometheus parser and query engine.
 package deploy

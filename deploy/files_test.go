@@ -36,7 +36,7 @@ func documents(t *testing.T, name string) []map[string]any {
 	}
 }
 
-// at walks down a document: a string is a key, a number an index.
+// at returns the value at a path in a document. A string is a map key and an int is a list index.
 func at(t *testing.T, doc any, path ...any) any {
 	t.Helper()
 	for _, step := range path {
@@ -53,13 +53,13 @@ func at(t *testing.T, doc any, path ...any) any {
 	return doc
 }
 
-// TestKubernetes: what the manifests can't be without.
+// TestKubernetes checks the essential settings of the manifests.
 func TestKubernetes(t *testing.T) {
 	for name, replicas := range map[string]int{"jocko.yaml": 1, "jocko-cluster.yaml": 3} {
 		t.Run(name, func(t *testing.T) {
 			for _, doc := range documents(t, "kubernetes/"+name) {
 				if doc["kind"] == "StatefulSet" {
-					checkSet(t, doc, replicas)
+					checkStatefulSet(t, doc, replicas)
 					return
 				}
 			}
@@ -68,7 +68,8 @@ func TestKubernetes(t *testing.T) {
 	}
 }
 
-// TestKubernetesColdStart: no pod is ready before a quorum exists, so pods must resolve each other earlier.
+// TestKubernetesColdStart checks that pods can resolve each other before they are ready, since none is ready until a
+// quorum exists.
 func TestKubernetesColdStart(t *testing.T) {
 	for _, doc := range documents(t, "kubernetes/jocko-cluster.yaml") {
 		if doc["kind"] == "Service" && at(t, doc, "metadata", "name") == "jocko-nodes" &&
@@ -79,20 +80,20 @@ func TestKubernetesColdStart(t *testing.T) {
 	t.Error("no headless Service publishes the addresses of pods that are not ready")
 }
 
-func checkSet(t *testing.T, set map[string]any, replicas int) {
+func checkStatefulSet(t *testing.T, set map[string]any, replicas int) {
 	if n := at(t, set, "spec", "replicas"); n != replicas {
 		t.Errorf("%v replicas, want %d", n, replicas)
 	}
 	if replicas > 1 && at(t, set, "spec", "podManagementPolicy") != "Parallel" {
-		t.Error("the first broker waits for others that aren't started before it is ready")
+		t.Error("podManagementPolicy must be Parallel, or the first broker waits forever for its peers")
 	}
 	if at(t, set, "spec", "template", "spec", "enableServiceLinks") != false {
-		t.Error("the variables of the Service jocko would be taken for configs")
+		t.Error("enableServiceLinks must be false, or the Service's variables are read as configs")
 	}
 	c := at(t, set, "spec", "template", "spec", "containers", 0)
 	if at(t, c, "livenessProbe", "httpGet", "path") != "/healthz" ||
 		at(t, c, "readinessProbe", "httpGet", "path") != "/readyz" {
-		t.Error("the probes ask for something else")
+		t.Error("the probes must use /healthz and /readyz")
 	}
 	if at(t, c, "image") != "localhost/jocko:dev" || at(t, c, "imagePullPolicy") != "IfNotPresent" {
 		t.Error("the image must be the locally built one, not one from a public registry")
@@ -105,11 +106,11 @@ func checkSet(t *testing.T, set map[string]any, replicas int) {
 	mount := at(t, c, "volumeMounts", 0)
 	claim := at(t, set, "spec", "volumeClaimTemplates", 0, "metadata", "name")
 	if at(t, mount, "name") != claim || at(t, mount, "mountPath") != "/var/lib/jocko" {
-		t.Error("the disk isn't where the broker keeps its data")
+		t.Error("the volume is not mounted at the broker's data directory")
 	}
 }
 
-// TestYAML: the files that nothing else reads parse, and name files that are there.
+// TestYAML checks that the otherwise untested files parse and that the files they mount exist.
 func TestYAML(t *testing.T) {
 	documents(t, "grafana/provisioning/datasources/prometheus.yml")
 	documents(t, "grafana/provisioning/dashboards/jocko.yml")
@@ -138,15 +139,15 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestUnit has systemd read the unit, where there is one.
-func TestUnit(t *testing.T) {
+// TestSystemdUnit verifies the unit file with systemd-analyze, if it is installed.
+func TestSystemdUnit(t *testing.T) {
 	unit, err := os.ReadFile("systemd/jocko.service")
 	if err != nil {
 		t.Fatal(err)
 	}
 	analyze, err := exec.LookPath("systemd-analyze")
 	if err != nil {
-		t.Skip("systemd-analyze is not there")
+		t.Skip("systemd-analyze is not installed")
 	}
 	text := strings.Replace(string(unit), "ExecStart=/usr/bin/jocko", "ExecStart=/bin/true", 1)
 	text = regexp.MustCompile(`man:\S+ ?`).ReplaceAllString(text, "") // not installed here

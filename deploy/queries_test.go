@@ -21,8 +21,8 @@ import (
 	"github.com/prometheus/prometheus/promql/promqltest"
 )
 
-// declared are the metrics of docs/metrics.md, which is made from their declarations and compared
-// with a scrape: their kinds and labels.
+// declared holds the kinds and labels of the metrics in the metrics reference, which is generated from their
+// declarations and checked against a scrape.
 var declared = func() map[string]declaration {
 	page, err := os.ReadFile("../docs/metrics.md")
 	if err != nil {
@@ -42,8 +42,8 @@ type declaration struct {
 	labels []string
 }
 
-// known are the names of all series that a broker has, or Prometheus makes of a scrape, with the
-// declarations behind them.
+// known maps the name of every series that a broker exposes, or that Prometheus adds to a scrape, to its
+// declaration.
 var known = func() map[string]declaration {
 	names := map[string]declaration{"up": {}}
 	for name, d := range declared {
@@ -70,7 +70,7 @@ var known = func() map[string]declaration {
 
 func newParser() parser.Parser { return parser.NewParser(parser.Options{}) }
 
-// checkQuery parses a query and looks its metrics, and the labels they are chosen by, up.
+// checkQuery parses a query and checks that its metrics and matched labels exist.
 func checkQuery(t *testing.T, where, query string) {
 	t.Helper()
 	expr, err := newParser().ParseExpr(strings.ReplaceAll(query, "$__rate_interval", "5m"))
@@ -85,7 +85,7 @@ func checkQuery(t *testing.T, where, query string) {
 		}
 		d, ok := known[s.Name]
 		if !ok {
-			t.Errorf("%s: no broker has %s", where, s.Name)
+			t.Errorf("%s: unknown metric %s", where, s.Name)
 		}
 		for _, m := range s.LabelMatchers {
 			if m.Name != "__name__" && d.labels != nil && !slices.Contains(d.labels, m.Name) {
@@ -96,7 +96,7 @@ func checkQuery(t *testing.T, where, query string) {
 	})
 }
 
-// panel is what the tests look at of a dashboard.
+// panel holds the fields of a dashboard panel that the tests check.
 type panel struct {
 	ID         int    `json:"id"`
 	Type       string `json:"type"`
@@ -129,7 +129,7 @@ func TestDashboard(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.Templating.List[0].Type != "datasource" {
-		t.Error("whoever imports the dashboard can't choose the data source")
+		t.Error("the dashboard has no data source variable")
 	}
 	for _, v := range d.Templating.List[1:] {
 		inner := strings.TrimSuffix(strings.TrimPrefix(v.Definition, "label_values("), ")")
@@ -143,13 +143,13 @@ func TestDashboard(t *testing.T) {
 	var used [300][24]string
 	for _, p := range d.Panels {
 		if ids[p.ID] || p.Title == "" {
-			t.Errorf("panel %d %q: the id is taken, or it has no title", p.ID, p.Title)
+			t.Errorf("panel %d %q has a duplicate ID or no title", p.ID, p.Title)
 		}
 		ids[p.ID] = true
 		for y := p.GridPos.Y; y < p.GridPos.Y+p.GridPos.H; y++ {
 			for x := p.GridPos.X; x < p.GridPos.X+p.GridPos.W; x++ {
 				if used[y][x] != "" {
-					t.Fatalf("%q lies over %q", p.Title, used[y][x])
+					t.Fatalf("%q overlaps %q", p.Title, used[y][x])
 				}
 				used[y][x] = p.Title
 			}
@@ -159,7 +159,7 @@ func TestDashboard(t *testing.T) {
 			continue
 		}
 		if p.Datasource.UID != "${datasource}" || len(p.Targets) == 0 {
-			t.Errorf("%s: no query, or to a data source of its own", p.Title)
+			t.Errorf("%s has no query or uses a fixed data source", p.Title)
 		}
 		for _, target := range p.Targets {
 			checkQuery(t, "panel "+p.Title, target.Expr)
@@ -185,7 +185,8 @@ func rules(t *testing.T) []rulefmt.Rule {
 	return out
 }
 
-// TestAlertRules: each rule is complete, its metrics exist, and the runbook has its section.
+// TestAlertRules checks that each rule is complete, that its metrics exist, and that the runbook has a section for
+// it.
 func TestAlertRules(t *testing.T) {
 	runbook, err := os.ReadFile("../docs/runbook.md")
 	if err != nil {
@@ -210,9 +211,8 @@ func TestAlertRules(t *testing.T) {
 	}
 }
 
-// firing is, for each alert, series under which it fires. The numbers are Prometheus' notation: a
-// value each minute, 0+1x240 is 0, 1, 2 and so on. The broker's are the ones of healthy, except
-// these.
+// firing holds, for each alert, the series that trigger it when they replace those in healthy. Values use
+// Prometheus' test notation with one sample per minute: 0+1x240 is 0, 1, 2 and so on.
 var firing = map[string]map[string]string{
 	"JockoDown":              {`up{job="jocko"}`: "0x240"},
 	"JockoNotReady":          {"jocko_ready": "0x240"},
@@ -235,7 +235,7 @@ var firing = map[string]map[string]string{
 	},
 	"JockoRequestMemoryFull": {"jocko_request_memory_waiting_connections": "3x240"},
 	"JockoTransactionHangs":  {"jocko_transactions_oldest_seconds": "3000+60x240"},
-	"JockoDamage":            {"jocko_log_read_damage_total": "0x230 1x10"},
+	"JockoDamage":            {"jocko_log_corrupt_reads_total": "0x230 1x10"},
 	"JockoUncleanElection":   {"jocko_unclean_leader_elections_total": "1x230 2x10"},
 	"JockoQuarantinedLogs":   {`jocko_log_dir_quarantined_bytes{dir="/d"}`: "4096x240"},
 	"JockoDiskOverCeiling":   {`jocko_log_dir_over_ceiling_bytes{dir="/d"}`: "4096x240"},
@@ -244,7 +244,7 @@ var firing = map[string]map[string]string{
 	"JockoPanics":            {"jocko_handler_panics_total": "0x230 1x10"},
 }
 
-// healthy are the series of a broker that is well, busy and growing a little.
+// healthy holds the series of a healthy, busy broker whose logs grow slowly.
 var healthy = map[string]string{
 	`up{job="jocko"}`: "1x240", "jocko_ready": "1x240",
 	`process_start_time_seconds{job="jocko"}`:                        "1000x240",
@@ -262,24 +262,25 @@ var healthy = map[string]string{
 	`jocko_group_lag_records{group="g",topic="t"}`:                   "5000-10x240",
 	`jocko_group_lag_records{group="idle",topic="t"}`:                "2000x240",
 	"jocko_cleaner_uncleanable_partitions":                           "0x240",
-	"jocko_cleaner_last_look_timestamp_seconds":                      "0+60x240",
+	"jocko_cleaner_last_scan_timestamp_seconds":                      "0+60x240",
 	`jocko_request_duration_seconds_bucket{api="Produce",le="0.25"}`: "0+1000x240",
 	`jocko_request_duration_seconds_bucket{api="Produce",le="1"}`:    "0+1001x240",
 	`jocko_request_duration_seconds_bucket{api="Produce",le="+Inf"}`: "0+1001x240",
 	"jocko_request_memory_waiting_connections":                       "0x240",
 	"jocko_transactions_oldest_seconds":                              "30x240",
-	"jocko_log_read_damage_total":                                    "0x240",
+	"jocko_log_corrupt_reads_total":                                  "0x240",
 	`jocko_log_dir_over_ceiling_bytes{dir="/d"}`:                     "0x240",
 	`jocko_retention_early_bytes_total{reason="pressure"}`:           "0x240",
 	`jocko_retention_early_bytes_total{reason="share"}`:              "0+4096x240",
 	"jocko_replicas_paused":                                          "0x240",
-	"jocko_log_middle_damage_total":                                  "0x240",
+	"jocko_log_corrupt_recoveries_total":                             "0x240",
 	"jocko_unclean_leader_elections_total":                           "1x240",
 	`jocko_log_dir_quarantined_bytes{dir="/d"}`:                      "0x240",
 	"jocko_handler_panics_total":                                     "0x240",
 }
 
-// fires evaluates an expression four hours in, over the healthy series with some replaced.
+// fires reports whether an expression has a result at the four-hour mark, over the healthy series with some
+// replaced.
 func fires(t *testing.T, expr string, replaced map[string]string) bool {
 	t.Helper()
 	var load strings.Builder
@@ -306,7 +307,7 @@ func fires(t *testing.T, expr string, replaced map[string]string) bool {
 	return len(vector) > 0
 }
 
-// TestAlertsFire: each alert fires under its fault and under no other, and none while all is well.
+// TestAlertsFire checks that each alert fires only for its own fault, and that none fires for a healthy broker.
 func TestAlertsFire(t *testing.T) {
 	all := rules(t)
 	for _, r := range all {
@@ -314,11 +315,11 @@ func TestAlertsFire(t *testing.T) {
 			t.Errorf("no fault makes %s fire", r.Alert)
 		}
 		if fires(t, r.Expr, nil) {
-			t.Errorf("%s fires at a healthy broker", r.Alert)
+			t.Errorf("%s fires for a healthy broker", r.Alert)
 		}
 		for series := range firing[r.Alert] {
 			if _, ok := healthy[series]; !ok {
-				t.Errorf("%s: %s is no series of the healthy broker", r.Alert, series)
+				t.Errorf("%s: %s is not among the healthy series", r.Alert, series)
 			}
 		}
 		for fault, series := range firing {

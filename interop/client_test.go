@@ -14,14 +14,14 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// client is what every client library is put through. Records are those of key and value, each with
-// the header h=v; a client whose offers say so leaves something out.
+// client is the set of operations tested with every client library. Records come from the key and value functions
+// and have the header h=v. A client may omit the operations that its capabilities exclude.
 type client interface {
 	// produce sends records 0 to n-1 to a partition.
 	produce(topic string, partition int32, codec, acks string, idempotent bool, n int) error
-	// consume reads n records of an assigned partition from an offset on.
+	// consume reads n records from an assigned partition, starting at offset.
 	consume(topic string, partition int32, offset int64, n int) ([]rec, error)
-	// consumeAt asks for the offset of a timestamp in milliseconds and reads n records from there.
+	// consumeAt looks up the offset for a timestamp in milliseconds and reads n records from there.
 	consumeAt(topic string, partition int32, timestamp int64, n int) ([]rec, error)
 
 	createTopic(topic string, partitions int32, configs map[string]string) error
@@ -39,8 +39,8 @@ type rec struct {
 	key, value        string
 }
 
-// offers says what a client can do.
-type offers struct {
+// capabilities lists the features that a client supports.
+type capabilities struct {
 	codecs      []string
 	idempotence bool
 	consumes    bool
@@ -49,45 +49,44 @@ type offers struct {
 
 var (
 	allVerbs = []string{"create", "describe", "set", "config", "grow", "deleteRecords", "delete"}
-	anyAcks  = []string{"0", "1", "all"}
+	allAcks  = []string{"0", "1", "all"}
 )
 
-const perJob = 60
+const recordsPerJob = 60
 
-// exercise puts a client through everything it offers.
-func exercise(t *testing.T, c client, o offers) {
+// testClient tests every feature that a client supports.
+func testClient(t *testing.T, c client, o capabilities) {
 	t.Helper()
 	for _, codec := range o.codecs {
-		for _, acks := range anyAcks {
+		for _, acks := range allAcks {
 			if acks != "all" && codec != "none" && codec != "lz4" {
-				continue // one process a job makes each combination costly
+				continue // each combination starts a process, which is slow
 			}
 			t.Run("produce/"+codec+"/acks="+acks, func(t *testing.T) {
-				produceJob(t, c, codec, acks, false)
+				testProduce(t, c, codec, acks, false)
 			})
 		}
 		if o.idempotence {
 			t.Run("produce/"+codec+"/idempotent", func(t *testing.T) {
-				produceJob(t, c, codec, "all", true)
+				testProduce(t, c, codec, "all", true)
 			})
 		}
 	}
 	if o.consumes {
-		t.Run("consume", func(t *testing.T) { consumeJobs(t, c) })
+		t.Run("consume", func(t *testing.T) { testConsume(t, c) })
 	}
 	if len(o.admin) > 0 {
-		t.Run("admin", func(t *testing.T) { adminJobs(t, c, o.admin) })
+		t.Run("admin", func(t *testing.T) { testAdmin(t, c, o.admin) })
 	}
 }
 
-// produceJob lets the client produce and looks at what the broker has stored: the codec, the
-// producer id and each record.
-func produceJob(t *testing.T, c client, codec, acks string, idempotent bool) {
+// testProduce produces with the client and checks the stored codec, producer ID and records.
+func testProduce(t *testing.T, c client, codec, acks string, idempotent bool) {
 	topic := newTopic(t, 2)
-	if err := c.produce(topic, 1, codec, acks, idempotent, perJob); err != nil {
+	if err := c.produce(topic, 1, codec, acks, idempotent, recordsPerJob); err != nil {
 		t.Fatal(err)
 	}
-	for _, b := range stored(t, topic, 1, perJob) {
+	for _, b := range stored(t, topic, 1, recordsPerJob) {
 		if got := codecs[b.Codec]; got != codec {
 			t.Errorf("batch at %d: stored with codec %s, want %s", b.FirstOffset, got, codec)
 		}
@@ -96,7 +95,7 @@ func produceJob(t *testing.T, c client, codec, acks string, idempotent bool) {
 				idempotent)
 		}
 	}
-	for i, r := range readAll(t, topic, 1, perJob) {
+	for i, r := range readAll(t, topic, 1, recordsPerJob) {
 		if r.Offset != int64(i) || string(r.Key) != key(i) || string(r.Value) != value(i) {
 			t.Fatalf("record %d: offset %d key %q value %.40q", i, r.Offset, r.Key, r.Value)
 		}
@@ -108,13 +107,13 @@ func produceJob(t *testing.T, c client, codec, acks string, idempotent bool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Equal(ends, []int64{0, perJob}) {
-		t.Errorf("end offsets %v, want [0 %d]", ends, perJob)
+	if !slices.Equal(ends, []int64{0, recordsPerJob}) {
+		t.Errorf("end offsets %v, want [0 %d]", ends, recordsPerJob)
 	}
 }
 
-// consumeJobs lets the client read a topic that holds batches in every codec.
-func consumeJobs(t *testing.T, c client) {
+// testConsume consumes a topic that has batches in every codec.
+func testConsume(t *testing.T, c client) {
 	topic := newTopic(t, 1)
 	const n = 500
 	seed(t, topic, n)
@@ -158,8 +157,8 @@ func checkSeeded(t *testing.T, got []rec, from, n int) {
 	}
 }
 
-// adminJobs lets the client administer one topic through its life.
-func adminJobs(t *testing.T, c client, verbs []string) {
+// testAdmin takes one topic through its life cycle with the client's admin API.
+func testAdmin(t *testing.T, c client, verbs []string) {
 	can := func(v string) bool { return slices.Contains(verbs, v) }
 	topic := topicName(t)
 	addr := target(t).Addr
@@ -186,7 +185,7 @@ func adminJobs(t *testing.T, c client, verbs []string) {
 			checkConfig(t, c, topic, "retention.ms", "987654321")
 		}
 		if err := c.setConfig(topic, "retention.ms", "not a number"); err == nil {
-			t.Error("a bad value was taken")
+			t.Error("an invalid value was accepted")
 		}
 	}
 	if can("grow") {
@@ -217,13 +216,13 @@ func adminJobs(t *testing.T, c client, verbs []string) {
 		if err := c.deleteTopic(topic); err != nil {
 			t.Fatal(err)
 		}
-		// Asked of the broker itself: some clients create a topic by asking for it.
-		eventually(t, func() error { return gone(t, topic) })
+		// Query the broker directly, because some clients auto-create a topic when they request its metadata.
+		eventually(t, func() error { return checkDeleted(t, topic) })
 	}
 }
 
-// gone returns an error while the topic exists.
-func gone(t *testing.T, topic string) error {
+// checkDeleted returns an error if the topic still exists.
+func checkDeleted(t *testing.T, topic string) error {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(9)
 	rt := kmsg.NewMetadataRequestTopic()
@@ -250,8 +249,8 @@ func checkConfig(t *testing.T, c client, topic, key, want string) {
 	})
 }
 
-// eventually tries f again for up to five seconds: a Kafka broker learns what its controller has
-// decided a moment later.
+// eventually retries f for up to five seconds, because a Kafka broker applies its controller's changes
+// asynchronously.
 func eventually(t *testing.T, f func() error) {
 	t.Helper()
 	tick := time.NewTicker(20 * time.Millisecond)
@@ -270,8 +269,8 @@ func eventually(t *testing.T, f func() error) {
 	}
 }
 
-// pairs renders configs as k=v in order.
-func pairs(configs map[string]string) string {
+// formatConfigs formats configs as sorted k=v pairs.
+func formatConfigs(configs map[string]string) string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(configs)) {
 		out = append(out, k+"="+configs[k])

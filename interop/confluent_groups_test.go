@@ -20,14 +20,14 @@ func TestConfluentKafkaGoGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			share(t, &librdGroups{target(t).Addr, map[string]*librdMember{}}, s)
+			testGroup(t, &librdGroups{target(t).Addr, map[string]*librdMember{}}, s)
 		})
 	}
 }
 
 func TestConfluentKafkaGoTransactions(t *testing.T) {
 	t.Parallel()
-	exactlyOnce(t, librd{target(t).Addr})
+	testTransactions(t, librd{target(t).Addr})
 }
 
 type librdGroups struct {
@@ -50,7 +50,7 @@ func (c *librdGroups) join(member, group, topic string, s settings) error {
 		"auto.offset.reset":  "earliest", "fetch.wait.max.ms": 200,
 	}
 	if s["protocol"] == "consumer" {
-		conf["group.protocol"] = "consumer" // the broker says how often to send a heartbeat
+		conf["group.protocol"] = "consumer" // the broker sets the heartbeat interval
 	} else {
 		conf["heartbeat.interval.ms"], conf["session.timeout.ms"] = 200, 6000
 	}
@@ -80,7 +80,7 @@ func (m *librdMember) run() {
 		}
 		switch e := m.cons.Poll(100).(type) {
 		case *kafka.Message:
-			m.add(placed{
+			m.add(consumedRecord{
 				*e.TopicPartition.Topic, e.TopicPartition.Partition,
 				int64(e.TopicPartition.Offset), string(e.Value),
 			})
@@ -90,7 +90,7 @@ func (m *librdMember) run() {
 	}
 }
 
-func (c *librdGroups) read(member string) ([]placed, error) { return c.members[member].take() }
+func (c *librdGroups) read(member string) ([]consumedRecord, error) { return c.members[member].drain() }
 
 func (c *librdGroups) commit(member string) error {
 	_, err := c.members[member].cons.Commit()
@@ -113,7 +113,7 @@ func (c librd) transactional(ctx context.Context, id string) (*kafka.Producer, e
 		return nil, err
 	}
 	go func() {
-		for range p.Events() { // what was not delivered fails the commit
+		for range p.Events() { // a delivery failure also fails the commit
 			continue
 		}
 	}()
@@ -243,9 +243,9 @@ func (c librd) fenced(id, topic string) error {
 		return err
 	}
 	err = first.CommitTransaction(ctx)
-	var told kafka.Error
-	if !errors.As(err, &told) || !told.IsFatal() || told.Code() != kafka.ErrFenced {
-		return fmt.Errorf("the first producer was told %v", err)
+	var kafkaErr kafka.Error
+	if !errors.As(err, &kafkaErr) || !kafkaErr.IsFatal() || kafkaErr.Code() != kafka.ErrFenced {
+		return fmt.Errorf("the first producer got %v", err)
 	}
 	return nil
 }

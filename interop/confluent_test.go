@@ -14,7 +14,7 @@ import (
 type librd struct{ addr string }
 
 func TestConfluentKafkaGo(t *testing.T) {
-	exercise(t, librd{target(t).Addr}, offers{
+	testClient(t, librd{target(t).Addr}, capabilities{
 		codecs: codecs, idempotence: true, consumes: true,
 		admin: allVerbs,
 	})
@@ -120,8 +120,8 @@ func (c librd) admin(f func(context.Context, *kafka.AdminClient) error) error {
 	return f(ctx, adm)
 }
 
-// failed turns librdkafka's error value into an error.
-func failed(e kafka.Error) error {
+// asError converts librdkafka's error value to an error, or nil if it indicates success.
+func asError(e kafka.Error) error {
 	if e.Code() == kafka.ErrNoError {
 		return nil
 	}
@@ -136,7 +136,7 @@ func (c librd) createTopic(topic string, partitions int32, configs map[string]st
 		if err != nil {
 			return err
 		}
-		return failed(res[0].Error)
+		return asError(res[0].Error)
 	})
 }
 
@@ -147,7 +147,7 @@ func (c librd) partitions(topic string) (n int, err error) {
 			return err
 		}
 		n = len(res.TopicDescriptions[0].Partitions)
-		return failed(res.TopicDescriptions[0].Error)
+		return asError(res.TopicDescriptions[0].Error)
 	})
 	return n, err
 }
@@ -164,7 +164,7 @@ func (c librd) setConfig(topic, key, value string) error {
 		if err != nil {
 			return err
 		}
-		return failed(res[0].Error)
+		return asError(res[0].Error)
 	})
 }
 
@@ -178,7 +178,7 @@ func (c librd) config(topic, key string) (value string, err error) {
 			return err
 		}
 		value = res[0].Config[key].Value
-		return failed(res[0].Error)
+		return asError(res[0].Error)
 	})
 	return value, err
 }
@@ -192,7 +192,7 @@ func (c librd) addPartitions(topic string, total int32) error {
 		if err != nil {
 			return err
 		}
-		return failed(res[0].Error)
+		return asError(res[0].Error)
 	})
 }
 
@@ -216,6 +216,6 @@ func (c librd) deleteTopic(topic string) error {
 		if err != nil {
 			return err
 		}
-		return failed(res[0].Error)
+		return asError(res[0].Error)
 	})
 }

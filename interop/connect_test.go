@@ -17,36 +17,36 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// connectDeadline bounds each step of Connect, whose workers take their time to start on a busy machine.
-const connectDeadline = 3 * time.Minute
+// connectTimeout bounds each step of the test. Connect workers start slowly on a busy machine.
+const connectTimeout = 3 * time.Minute
 
-// TestConnect copies a file into a topic, exactly once, and the topic into another file, with two
-// distributed workers of which one is stopped in the middle.
+// TestConnect copies a file to a topic exactly once, and the topic to another file. It uses two distributed workers
+// and stops one midway.
 func TestConnect(t *testing.T) {
 	t.Parallel()
 	topic := newTopic(t, 1)
 	workers := map[string]*daemon{} // by the address of its REST API
-	var rest string                 // of a worker that runs
+	var restAddr string             // REST address of a running worker
 	for i := range 2 {
 		addr := freeAddr(t)
 		workers[addr] = startTool(t, fmt.Sprintf("worker-%d", i), "connect-distributed",
-			writeProperties(t, worker(target(t).Addr, topic, addr)))
-		rest = addr
+			writeProperties(t, workerConfig(target(t).Addr, topic, addr)))
+		restAddr = addr
 	}
 	in, out := filepath.Join(t.TempDir(), "in"), filepath.Join(t.TempDir(), "out")
 	want := appendLines(t, in, 0, 100)
-	putConnector(t, rest, topic+"-source", map[string]string{
+	putConnector(t, restAddr, topic+"-source", map[string]string{
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector",
 		"tasks.max":       "1",
 		"file":            in, "topic": topic, "exactly.once.support": "required",
 	})
-	putConnector(t, rest, topic+"-sink", map[string]string{
+	putConnector(t, restAddr, topic+"-sink", map[string]string{
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector",
 		"tasks.max":       "1",
 		"file":            out, "topics": topic,
 	})
 	waitFile(t, out, want)
-	busy := runsOn(t, rest, topic+"-source")
+	busy := taskWorker(t, restAddr, topic+"-source")
 	if err := workers[busy].Stop(); err != nil {
 		t.Error(err)
 	}
@@ -56,8 +56,8 @@ func TestConnect(t *testing.T) {
 		if addr == busy {
 			continue
 		}
-		within(t, connectDeadline, func() error {
-			if now := runsOn(t, addr, topic+"-source"); now != addr {
+		retryFor(t, connectTimeout, func() error {
+			if now := taskWorker(t, addr, topic+"-source"); now != addr {
 				return fmt.Errorf("the task runs on %s", now)
 			}
 			return nil
@@ -66,11 +66,11 @@ func TestConnect(t *testing.T) {
 	sameValues(t, readValues(t, topic, kgo.ReadCommitted(), 200), strings.Fields(want))
 }
 
-// worker is the configuration of a distributed worker.
-func worker(addr, name, rest string) map[string]string {
+// workerConfig returns the configuration of a distributed worker.
+func workerConfig(addr, name, restAddr string) map[string]string {
 	return map[string]string{
 		"bootstrap.servers": addr, "group.id": name + "-connect", "listeners": "http://" +
-			rest,
+			restAddr,
 		"plugin.discovery": "service_load", "exactly.once.source.support": "enabled",
 		"key.converter":        "org.apache.kafka.connect.storage.StringConverter",
 		"value.converter":      "org.apache.kafka.connect.storage.StringConverter",
@@ -128,7 +128,7 @@ func appendLines(t *testing.T, name string, from, to int) string {
 // waitFile waits until a file has this content.
 func waitFile(t *testing.T, name, want string) {
 	t.Helper()
-	within(t, connectDeadline, func() error {
+	retryFor(t, connectTimeout, func() error {
 		got, err := os.ReadFile(name)
 		if err != nil {
 			return err
@@ -142,8 +142,8 @@ func waitFile(t *testing.T, name, want string) {
 	})
 }
 
-// call does a request of Connect's REST API and decodes the answer into out when there is one.
-func call(t *testing.T, method, url string, body, out any) error {
+// callREST calls Connect's REST API and decodes the response into out, unless out is nil.
+func callREST(t *testing.T, method, url string, body, out any) error {
 	t.Helper()
 	data, err := json.Marshal(body)
 	if err != nil {
@@ -159,31 +159,31 @@ func call(t *testing.T, method, url string, body, out any) error {
 		return err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(resp.Body)
+	respBody, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return err
 	}
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("%s %s: %s\n%s", method, url, resp.Status, answer)
+		return fmt.Errorf("%s %s: %s\n%s", method, url, resp.Status, respBody)
 	}
 	if out == nil {
 		return nil
 	}
-	return json.Unmarshal(answer, out)
+	return json.Unmarshal(respBody, out)
 }
 
-func putConnector(t *testing.T, rest, name string, config map[string]string) {
+func putConnector(t *testing.T, restAddr, name string, config map[string]string) {
 	t.Helper()
-	// while the worker starts and while the group rebalances
-	within(t, connectDeadline, func() error {
-		return call(t, http.MethodPut, "http://"+rest+"/connectors/"+name+"/config", config, nil)
+	// Retry while the worker starts or the group rebalances.
+	retryFor(t, connectTimeout, func() error {
+		return callREST(t, http.MethodPut, "http://"+restAddr+"/connectors/"+name+"/config", config, nil)
 	})
 }
 
-// runsOn returns the worker that runs a connector's only task.
-func runsOn(t *testing.T, rest, name string) (worker string) {
+// taskWorker returns the worker that runs a connector's only task.
+func taskWorker(t *testing.T, restAddr, name string) (worker string) {
 	t.Helper()
-	within(t, connectDeadline, func() error {
+	retryFor(t, connectTimeout, func() error {
 		var status struct {
 			Tasks []struct {
 				State  string
@@ -191,7 +191,7 @@ func runsOn(t *testing.T, rest, name string) (worker string) {
 				Trace  string
 			}
 		}
-		if err := call(t, http.MethodGet, "http://"+rest+"/connectors/"+name+"/status", nil,
+		if err := callREST(t, http.MethodGet, "http://"+restAddr+"/connectors/"+name+"/status", nil,
 			&status); err != nil {
 			return err
 		}

@@ -10,14 +10,13 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// daemon is a program that runs beside a test and writes to a log.
+// daemon is a background process whose output goes to a log file.
 type daemon struct {
 	*brokers.Child
 	log string
 }
 
-// startDaemon starts a program; it ends with the test, and its log is told when the test has
-// failed.
+// startDaemon starts a process that is stopped when the test ends. Its log is printed if the test fails.
 func startDaemon(t *testing.T, name string, cmd *exec.Cmd) *daemon {
 	t.Helper()
 	d := &daemon{log: filepath.Join(t.TempDir(), name+".log")}
@@ -62,6 +61,6 @@ func startTool(t *testing.T, daemonName, name string, args ...string) *daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The test's context ends before its cleanups, and it would kill.
+	// Do not use the test's context: it is canceled before the cleanups run, which would kill the process.
 	return startDaemon(t, daemonName, exec.Command(cmd.Path, cmd.Args[1:]...))
 }

@@ -2,9 +2,9 @@
 
 package interop
 
-// meant is a difference from Apache Kafka with its reason. Patterns are regular expressions over the
-// whole text; an empty one fits all.
-type meant struct {
+// acceptedDifference is an intentional difference from Apache Kafka, with its reason. Patterns are regular
+// expressions that must match the whole text. An empty pattern matches anything.
+type acceptedDifference struct {
 	api          string // as kmsg names it; empty for all
 	path         string
 	theirs, ours string
@@ -12,7 +12,7 @@ type meant struct {
 }
 
 // acceptedInCluster are the differences that follow from comparing three brokers with one.
-var acceptedInCluster = []meant{
+var acceptedInCluster = []acceptedDifference{
 	{api: "Metadata", path: `\.Brokers\.[23]`, theirs: `absent`, reason: "the cluster has brokers 2 and 3 too"},
 	{api: "DescribeCluster", path: `\.Brokers\.[23]`, theirs: `absent`, reason: "the cluster has brokers 2 and 3 too"},
 	{
@@ -23,19 +23,19 @@ var acceptedInCluster = []meant{
 	{api: "DescribeCluster", path: `\.ControllerID`, theirs: `1`, ours: `2|3`, reason: "another node is the controller"},
 }
 
-// accepted are the differences that are meant for every target.
-var accepted = []meant{
+// accepted lists the intentional differences that apply to every target.
+var accepted = []acceptedDifference{
 	{
 		api: "Fetch", path: `.*\.EndsInPart`, theirs: `true`, ours: `false`,
-		reason: "Kafka fills the limit with a part of a batch, which clients drop; we send whole batches",
+		reason: "Kafka fills the size limit with a partial batch, which clients drop; Jocko sends only whole batches",
 	},
 	{
 		api: "CreateTopics", path: `.*\.Configs\.retention\.(min|percent|resize|topic)`, theirs: `absent`,
-		reason: "topics have keys for retention that Kafka lacks: docs/disks.md",
+		reason: "topics have retention configs that Kafka lacks",
 	},
 	{
 		api: "ApiVersions", path: `\.ApiKeys\.\d+`, ours: `absent`,
-		reason: "only what works is advertised: no share and streams groups, SASL or quotas yet",
+		reason: "only implemented APIs are advertised: no share groups, streams groups, SASL or quotas yet",
 	},
 	{
 		api: "ApiVersions", path: `\.(Finalized|Supported)Features.*`,
@@ -43,7 +43,7 @@ var accepted = []meant{
 	},
 	{
 		api: "Produce", path: ``, theirs: `no answer`,
-		reason: "Kafka leaves a produce request with null records without an answer",
+		reason: "Kafka never responds to a Produce request with null records",
 	},
 	{
 		api: "Fetch", path: `.*epsilon.*`, theirs: `.*crc.*`, ours: `.*crc.*`,
@@ -55,61 +55,66 @@ var accepted = []meant{
 	},
 	{
 		api: "GetTelemetrySubscriptions", theirs: `answer`, ours: `closed`,
-		reason: "without a receiver neither advertises it; Kafka answers nevertheless, we treat it as any unknown key",
+		reason: "neither advertises it without a receiver; Kafka responds anyway, Jocko treats it as an unknown key",
 	},
 	{
 		api: "PushTelemetry", theirs: `answer`, ours: `closed`,
-		reason: "without a receiver neither advertises it; Kafka answers nevertheless, we treat it as any unknown key",
+		reason: "neither advertises it without a receiver; Kafka responds anyway, Jocko treats it as an unknown key",
 	},
 	{
 		api: "FindCoordinator", path: `.*`, theirs: `15|-1|`,
-		reason: "the coordinator's topic is in the answer that created it; Kafka says COORDINATOR_NOT_AVAILABLE first",
+		reason: "Jocko returns the coordinator from the request that creates its topic; Kafka first returns " +
+			"COORDINATOR_NOT_AVAILABLE",
 	},
 	{
 		api: "AddPartitionsToTxn", theirs: `no answer`, ours: `answer`,
-		reason: "Kafka never answers a request of brokers without transactions; we say that there are none",
+		reason: "Kafka never responds to an inter-broker request without transactions; Jocko returns an empty result",
 	},
 	{
 		api: "WriteTxnMarkers", theirs: `no answer`, ours: `answer`,
-		reason: "Kafka counts markers that it has nothing to write for twice, or not at all, and never answers then; we answer for what was asked",
+		reason: "Kafka miscounts markers for which it has nothing to write, and then never responds; Jocko responds " +
+			"for each marker",
 	},
 	{
 		api: "Produce", path: `.*\.ErrorCode`, theirs: `45`, ours: `0`,
-		reason: "a batch of a later epoch was refused: Kafka refuses the next one of the open transaction for it, which we take",
+		reason: "after rejecting a batch with a later epoch, Kafka also rejects the open transaction's next batch; " +
+			"Jocko accepts it",
 	},
 	{
 		api: "Produce", path: `.*\.BaseOffset`, theirs: `-1`, ours: `\d+`,
-		reason: "a batch of a later epoch was refused: Kafka refuses the next one of the open transaction for it, which we take",
+		reason: "after rejecting a batch with a later epoch, Kafka also rejects the open transaction's next batch; " +
+			"Jocko accepts it",
 	},
 	{
 		api: "AddPartitionsToTxn", path: `\.Transactions\[\d*\]\.Topics\..*`,
 		theirs: `absent|present`, ours: `absent|present`,
-		reason: "a transactional id that is named twice: Kafka answers for the partitions of the last one twice, we for each",
+		reason: "duplicate transactional ID: Kafka returns the last entry's partitions twice; Jocko returns each entry's",
 	},
 	{
 		api: "AddPartitionsToTxn", path: `\.Transactions\[\d*\]\.Topics\..*\.ErrorCode`, theirs: `49`, ours: `3`,
-		reason: "a transactional id that is named several times: Kafka answers for one of them with another's error",
+		reason: "duplicate transactional ID: Kafka returns one entry's error for another",
 	},
 	{
 		path: `.*\.ErrorCode`, theirs: `-1`,
-		reason: "Kafka fails with an exception where we say what is wrong, or take a harmless oddity",
+		reason: "Kafka throws an exception where Jocko returns a specific error or accepts a harmless irregularity",
 	},
 	{
 		api: "Metadata", path: `\.Topics.*`, theirs: `3|5|absent|present|no id`,
-		reason: "an automatically created topic is in the answer that created it; Kafka says UNKNOWN_TOPIC_OR_PARTITION first",
+		reason: "Jocko returns an auto-created topic from the request that creates it; Kafka first returns " +
+			"UNKNOWN_TOPIC_OR_PARTITION",
 	},
 	{
 		api: "CreateTopics", path: `\.Topics.*min\.insync\.replicas\.Source`, theirs: `3`,
 		ours:   `5`,
-		reason: "with ELR Kafka writes min.insync.replicas into the cluster's dynamic default when it formats the folder",
+		reason: "with ELR, Kafka sets min.insync.replicas as a dynamic cluster default when it formats its storage",
 	},
 	{
 		api: "DescribeConfigs", path: `.*min\.insync\.replicas\..*`,
-		reason: "with ELR Kafka writes min.insync.replicas into the cluster's dynamic default when it formats the folder",
+		reason: "with ELR, Kafka sets min.insync.replicas as a dynamic cluster default when it formats its storage",
 	},
 	{
 		api: "CreateTopics", path: `.*\.TopicID`, theirs: `a new id`, ours: `no id`,
-		reason: "with validateOnly no topic is made, so it has no id; Kafka invents one",
+		reason: "with validateOnly no topic is created, so it has no ID; Kafka generates one",
 	},
 	{
 		api: "CreateACLs", theirs: `closed`, ours: `answer`,
@@ -125,23 +130,23 @@ var accepted = []meant{
 	},
 	{
 		api: "InitProducerID", theirs: `14|-1`, ours: `0|producer id`,
-		reason: "Kafka's first answer is COORDINATOR_LOAD_IN_PROGRESS while it fetches a block of ids; we wait for it",
+		reason: "Kafka returns COORDINATOR_LOAD_IN_PROGRESS while it fetches a block of producer IDs; Jocko waits for the block",
 	},
 	{
 		api: "ApiVersions", path: `\.ZkMigrationReady|\.FinalizedFeaturesEpoch`,
-		reason: "says nothing about a broker without ZooKeeper",
+		reason: "meaningless for a broker without ZooKeeper",
 	},
 	{
 		api: "Fetch", path: `.*\.ErrorCode`, theirs: `6`,
-		reason: "Kafka leads a new partition a moment after it has shown it",
+		reason: "Kafka lists a new partition shortly before it becomes the leader",
 	},
 	{
 		api: "DescribeConfigs", path: `\.Resources\..*\.(ErrorCode|Configs.*)|\.Resources\[\d*\]\.(ErrorCode|Configs.*)`, theirs: `42|0|absent|present`, ours: `0|3|17|\d+|absent|present`,
-		reason: "a resource of a type that doesn't exist: Kafka refuses the others of the request for it",
+		reason: "unknown resource type: Kafka also rejects the request's other resources",
 	},
 	{
 		api: "DescribeTopicPartitions", path: `\.NextCursor.*`, theirs: `null`,
-		reason: "Kafka fails with an exception where we say what is wrong, or take a harmless oddity",
+		reason: "Kafka throws an exception where Jocko returns a specific error or accepts a harmless irregularity",
 	},
 	{
 		path: `.*RecordBatches.*|log\..*`, theirs: `.*attributes [34],.*`,
@@ -150,37 +155,37 @@ var accepted = []meant{
 	},
 	{
 		api: "Produce", path: `.*\.ErrorCode`, theirs: `0|32|47`, ours: `87`,
-		reason: "a producer id with epoch -1 is nobody's; Kafka takes its batches: decision 0003",
+		reason: "a producer ID with epoch -1 is invalid; Kafka accepts its batches: decision 0003",
 	},
 	{
 		api: "Produce", path: `.*\.BaseOffset`, theirs: `\d+`, ours: `-1`,
-		reason: "a batch that Kafka takes and decision 0003 refuses has no offset",
+		reason: "a batch that Kafka accepts and decision 0003 rejects has no offset",
 	},
 	{
 		api: "Produce", path: `.*\.LogAppendTime`, theirs: `time`, ours: `-1`,
-		reason: "a batch that Kafka takes and decision 0003 refuses has no time",
+		reason: "a batch that Kafka accepts and decision 0003 rejects has no append time",
 	},
 	{
 		api: "Produce", path: `.*\.ErrorCode`, theirs: `0`, ours: `32`,
-		reason: "a producer can't set the timestamp type LogAppendTime; Kafka takes that in most places: decision 0003",
+		reason: "producers may not set the timestamp type LogAppendTime; Kafka usually accepts it: decision 0003",
 	},
 	{
 		api: "Produce", path: `.*\.ErrorCode`, theirs: `87`, ours: `32`,
-		reason: "a producer can't set the timestamp type LogAppendTime; Kafka takes that in most places: decision 0003",
+		reason: "producers may not set the timestamp type LogAppendTime; Kafka usually accepts it: decision 0003",
 	},
 	{
 		api: "Produce", path: `.*\.ErrorRecords(\.len|\[\d+\].*)`, theirs: `\d+|present`,
 		ours:   `0|absent`,
-		reason: "a producer can't set the timestamp type LogAppendTime: the batch is refused, Kafka names each record",
+		reason: "producers may not set the timestamp type LogAppendTime: Jocko rejects the batch, Kafka lists each record",
 	},
 	{
 		api: "Produce", path: `.*\.ErrorCode`, theirs: `2`, ours: `0|3|10|32|45|87|100`,
-		reason: "bytes that can't be a batch: Kafka refuses the other partitions of the request for them: decision 0013",
+		reason: "malformed batch: Kafka also rejects the request's other partitions: decision 0013",
 	},
 	{
 		api: "Produce", path: `.*\.(BaseOffset|LogStartOffset|LogAppendTime)`, theirs: `-1`,
 		ours:   `\d+|time`,
-		reason: "bytes that can't be a batch: Kafka refuses the other partitions of the request for them: decision 0013",
+		reason: "malformed batch: Kafka also rejects the request's other partitions: decision 0013",
 	},
 	{
 		api: "Produce", path: `\.Topics\[\d+\]\.TopicID`,

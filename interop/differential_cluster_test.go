@@ -48,15 +48,16 @@ func startFirstOfThree(t *testing.T, opt brokers.Options) *brokers.Broker {
 	return first
 }
 
-// askUntil repeats a request until check accepts the answer, for a minute at most. It works in a cleanup too.
-func askUntil[R kmsg.Response](t *testing.T, b *brokers.Broker, req kmsg.Request, check func(R) error) (resp R) {
+// requestUntil retries a request for up to a minute until check accepts the response. It can be called from a
+// cleanup.
+func requestUntil[R kmsg.Response](t *testing.T, b *brokers.Broker, req kmsg.Request, check func(R) error) (resp R) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	err := wire.Retry(ctx, b.Addr, func(c *wire.Conn) (bool, error) {
-		answer, err := c.Do(req)
+		msg, err := c.Do(req)
 		if err == nil {
-			resp = answer.(R)
+			resp = msg.(R)
 			err = check(resp)
 		}
 		return err != nil, err
@@ -70,7 +71,7 @@ func askUntil[R kmsg.Response](t *testing.T, b *brokers.Broker, req kmsg.Request
 // brokerOne returns the broker with the id 1.
 func brokerOne(t *testing.T, all []*brokers.Broker) *brokers.Broker {
 	t.Helper()
-	resp := askUntil(t, all[0], kmsg.NewPtrMetadataRequest(), func(*kmsg.MetadataResponse) error { return nil })
+	resp := requestUntil(t, all[0], kmsg.NewPtrMetadataRequest(), func(*kmsg.MetadataResponse) error { return nil })
 	for _, known := range resp.Brokers {
 		for _, b := range all {
 			if known.NodeID == 1 && strings.HasSuffix(b.Addr, fmt.Sprint(":", known.Port)) {
@@ -89,7 +90,7 @@ func activeController(t *testing.T, b *brokers.Broker) int32 {
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{
 		{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)},
 	}
-	return askUntil(t, b, req, func(r *kmsg.DescribeQuorumResponse) error {
+	return requestUntil(t, b, req, func(r *kmsg.DescribeQuorumResponse) error {
 		if r.ErrorCode != 0 {
 			return kerr.ErrorForCode(r.ErrorCode)
 		}
@@ -97,7 +98,7 @@ func activeController(t *testing.T, b *brokers.Broker) int32 {
 	}).Topics[0].Partitions[0].LeaderID
 }
 
-// cordonOthers cordons brokers 2 and 3, and blocks until the controller has room for only one replica.
+// cordonOthers cordons brokers 2 and 3, and blocks until the controller can place only one replica.
 func cordonOthers(t *testing.T, first *brokers.Broker) {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(first.Addr))
@@ -113,7 +114,7 @@ func cordonOthers(t *testing.T, first *brokers.Broker) {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.ValidateOnly = 5, true
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "two", NumPartitions: 1, ReplicationFactor: 2}}
-	askUntil(t, first, req, func(r *kmsg.CreateTopicsResponse) error {
+	requestUntil(t, first, req, func(r *kmsg.CreateTopicsResponse) error {
 		if code := r.Topics[0].ErrorCode; code != kerr.InvalidReplicationFactor.Code {
 			return fmt.Errorf("a topic with two replicas gets the code %d", code)
 		}

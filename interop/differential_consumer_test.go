@@ -10,26 +10,26 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerScenes are those of groups whose coordinator assigns partitions (KIP-848).
-var consumerScenes = []scene{
-	{"consumer-life", consumerLife},
+// consumerScenarios cover consumer groups, whose coordinator computes the assignment (KIP-848).
+var consumerScenarios = []scenario{
+	{"consumer-life", consumerLifecycle},
 	{"consumer-epochs", consumerEpochs},
-	{"consumer-odd", consumerOdd},
+	{"consumer-odd", consumerInvalidHeartbeats},
 	{"consumer-regex", consumerRegex},
-	{"consumer-two", consumerTwo},
+	{"consumer-two", consumerTwoMembers},
 	{"consumer-static", consumerStatic},
 	{"consumer-offsets", consumerOffsets},
-	{"consumer-full", consumerFull},
-	{"consumer-enormous", consumerEnormous},
+	{"consumer-full", consumerGroupFull},
+	{"consumer-enormous", consumerLargeSubscription},
 	{"consumer-expired", consumerExpired},
 	{"upgrade", consumerUpgrade},
 	{"mixed", consumerMixed},
 	{"types", consumerTypes},
 }
 
-// consumer is a member of a consumer group as one player sees it.
+// consumer is a runner's state for one member of a consumer group.
 type consumer struct {
-	p         *player
+	p         *runner
 	group, id string
 	instance  *string
 	epoch     int32
@@ -37,9 +37,9 @@ type consumer struct {
 	assignor  *string
 }
 
-// newConsumer makes a member that has not joined yet. From version 1 on members make their own ids:
-// these are the same against both brokers.
-func (p *player) newConsumer(group string) *consumer {
+// newConsumer returns a member that has not joined yet. From version 1 on, members generate their own IDs, so both
+// brokers see the same one.
+func (p *runner) newConsumer(group string) *consumer {
 	var id [16]byte
 	for i := range id {
 		id[i] = byte(p.rnd.Uint32())
@@ -47,17 +47,17 @@ func (p *player) newConsumer(group string) *consumer {
 	return &consumer{p: p, group: group, id: base64.RawURLEncoding.EncodeToString(id[:])}
 }
 
-// beating makes a heartbeat that changes nothing.
-func (c *consumer) beating() *kmsg.ConsumerGroupHeartbeatRequest {
+// heartbeatRequest builds a heartbeat that changes nothing.
+func (c *consumer) heartbeatRequest() *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = c.group, c.id, c.epoch, c.instance
 	req.RebalanceTimeoutMillis = -1
 	return anyVersion(c.p, req)
 }
 
-// full makes a heartbeat that says everything, as the first one does.
-func (c *consumer) full(topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
-	req := c.beating()
+// fullHeartbeatRequest builds a heartbeat with all fields set, like a member's first.
+func (c *consumer) fullHeartbeatRequest(topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
+	req := c.heartbeatRequest()
 	req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.ServerAssignor = 8_000, topics,
 		c.assignor
 	req.Topics = c.owned
@@ -67,7 +67,7 @@ func (c *consumer) full(topics ...string) *kmsg.ConsumerGroupHeartbeatRequest {
 	return req
 }
 
-func (c *consumer) heard(resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.ConsumerGroupHeartbeatResponse {
+func (c *consumer) handleResponse(resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.ConsumerGroupHeartbeatResponse {
 	if resp.ErrorCode != 0 {
 		return resp
 	}
@@ -87,123 +87,123 @@ func (c *consumer) heard(resp *kmsg.ConsumerGroupHeartbeatResponse) *kmsg.Consum
 }
 
 func (c *consumer) send(req *kmsg.ConsumerGroupHeartbeatRequest) *kmsg.ConsumerGroupHeartbeatResponse {
-	return c.heard(ask[*kmsg.ConsumerGroupHeartbeatResponse](c.p, req))
+	return c.handleResponse(request[*kmsg.ConsumerGroupHeartbeatResponse](c.p, req))
 }
 
-// join joins the group. At version 0 the broker makes the member's id, if the member has none.
+// join joins the group. At version 0, the broker generates the member ID if it is empty.
 func (c *consumer) join(topics ...string) {
-	req := c.full(topics...)
+	req := c.fullHeartbeatRequest(topics...)
 	if req.Version == 0 && c.p.rnd.IntN(2) == 0 {
 		req.MemberID = ""
 	}
 	c.send(req)
 }
 
-func (c *consumer) beat() { c.send(c.beating()) }
+func (c *consumer) heartbeat() { c.send(c.heartbeatRequest()) }
 
-// owns tells the coordinator which partitions the member has.
-func (c *consumer) owns() {
-	req := c.beating()
+// ackAssignment reports the member's owned partitions to the coordinator.
+func (c *consumer) ackAssignment() {
+	req := c.heartbeatRequest()
 	req.Topics = c.owned
 	c.send(req)
 }
 
-// leave leaves at the epoch -1, or -2 for a static member that will be back.
+// leave sends epoch -1, or -2 for a static member that will rejoin.
 func (c *consumer) leave(epoch int32) {
-	req := c.beating()
+	req := c.heartbeatRequest()
 	req.MemberEpoch = epoch
-	c.p.tell(req)
+	c.p.send(req)
 }
 
-func (p *player) consumerDescribing(groups ...string) *kmsg.ConsumerGroupDescribeRequest {
+func (p *runner) consumerGroupDescribeRequest(groups ...string) *kmsg.ConsumerGroupDescribeRequest {
 	req := kmsg.NewPtrConsumerGroupDescribeRequest()
 	req.Groups = groups
 	return anyVersion(p, req)
 }
 
-// readConsumers reads what a consumer group has come to.
-func (p *player) readConsumers(group string) {
-	p.tell(p.consumerDescribing(group))
-	p.tell(p.offsets(group, false))
+// readConsumerGroup reads a consumer group's members and offsets.
+func (p *runner) readConsumerGroup(group string) {
+	p.send(p.consumerGroupDescribeRequest(group))
+	p.send(p.offsetFetchRequest(group, false))
 }
 
-func consumerLife(p *player) {
-	c := p.newConsumer(p.own("g"))
+func consumerLifecycle(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
 	c.assignor = oneOf(p, nil, kmsg.StringPtr("uniform"), kmsg.StringPtr("range"))
 	c.join("alpha")
-	c.owns()
-	c.beat()
-	p.tell(p.consumerDescribing(c.group))
-	p.tell(c.committing("alpha", 1, 5))
-	p.tell(p.offsets(c.group, true, "alpha"))
-	more := c.beating()
+	c.ackAssignment()
+	c.heartbeat()
+	p.send(p.consumerGroupDescribeRequest(c.group))
+	p.send(c.commitRequest("alpha", 1, 5))
+	p.send(p.offsetFetchRequest(c.group, true, "alpha"))
+	more := c.heartbeatRequest()
 	more.SubscribedTopicNames = []string{"alpha", "beta"}
 	c.send(more)
-	c.owns()
-	p.tell(p.consumerDescribing(c.group))
-	less := c.beating()
+	c.ackAssignment()
+	p.send(p.consumerGroupDescribeRequest(c.group))
+	less := c.heartbeatRequest()
 	less.SubscribedTopicNames = []string{"beta"}
 	c.send(less)
-	c.owns()
-	c.beat()
-	p.readConsumers(c.group)
-	p.tell(p.describing(c.group))
+	c.ackAssignment()
+	c.heartbeat()
+	p.readConsumerGroup(c.group)
+	p.send(p.describeGroupsRequest(c.group))
 	c.leave(-1)
-	c.beat()
-	p.readConsumers(c.group)
-	p.tell(p.deleting(c.group))
-	p.readConsumers(c.group)
+	c.heartbeat()
+	p.readConsumerGroup(c.group)
+	p.send(p.deleteGroupsRequest(c.group))
+	p.readConsumerGroup(c.group)
 }
 
-// committing makes the member's commit of one offset.
-func (c *consumer) committing(topic string, partition int32,
+// commitRequest builds the member's commit of one offset.
+func (c *consumer) commitRequest(topic string, partition int32,
 	offset int64,
 ) *kmsg.OffsetCommitRequest {
-	req := c.p.commitOf(c.group, topic, partition, offset)
+	req := c.p.simpleCommitRequest(c.group, topic, partition, offset)
 	req.MemberID, req.Generation, req.InstanceID = c.id, c.epoch, c.instance
 	return req
 }
 
-// consumerEpochs heartbeats and commits with every epoch but the right one.
-func consumerEpochs(p *player) {
-	c := p.newConsumer(p.own("g"))
+// consumerEpochs sends heartbeats and commits with various wrong epochs.
+func consumerEpochs(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
 	c.join("alpha")
-	c.owns()
-	bump := c.beating()
+	c.ackAssignment()
+	bump := c.heartbeatRequest()
 	bump.SubscribedTopicNames = []string{"alpha", "gamma"}
 	c.send(bump)
 	for _, epoch := range []int32{c.epoch - 1, c.epoch + 1, c.epoch - 2, -3, 1000, -1 << 31} {
 		other := *c
 		other.epoch = epoch
-		switch req := other.beating(); p.rnd.IntN(3) {
+		switch req := other.heartbeatRequest(); p.rnd.IntN(3) {
 		case 0:
-			p.tell(req)
+			p.send(req)
 		case 1:
 			req.Topics = c.owned
-			p.tell(req)
+			p.send(req)
 		default:
-			p.tell(other.full("alpha"))
+			p.send(other.fullHeartbeatRequest("alpha"))
 		}
-		p.tell(other.committing("alpha", 0, 4))
-		as := p.offsets(c.group, true, "alpha")
+		p.send(other.commitRequest("alpha", 0, 4))
+		as := p.offsetFetchRequest(c.group, true, "alpha")
 		as.Groups[0].MemberID, as.Groups[0].MemberEpoch = &c.id, epoch
-		p.tell(at(p, as, 9, 10))
+		p.send(withVersion(p, as, 9, 10))
 	}
-	stranger := p.newConsumer(c.group)
-	stranger.epoch = c.epoch
-	stranger.beat()
-	p.tell(stranger.committing("alpha", 0, 4))
+	unknown := p.newConsumer(c.group)
+	unknown.epoch = c.epoch
+	unknown.heartbeat()
+	p.send(unknown.commitRequest("alpha", 0, 4))
 	rejoin := *c
 	rejoin.epoch = 0
-	rejoin.send(rejoin.full("alpha", "gamma"))
-	c.beat()
-	p.readConsumers(c.group)
+	rejoin.send(rejoin.fullHeartbeatRequest("alpha", "gamma"))
+	c.heartbeat()
+	p.readConsumerGroup(c.group)
 }
 
-// consumerOdd sends heartbeats that are wrong in themselves.
-func consumerOdd(p *player) {
-	c := p.newConsumer(p.own("g"))
-	spoil := []func(*kmsg.ConsumerGroupHeartbeatRequest){
+// consumerInvalidHeartbeats sends heartbeats with invalid fields.
+func consumerInvalidHeartbeats(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
+	mutations := []func(*kmsg.ConsumerGroupHeartbeatRequest){
 		func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.Group = oneOf(p, "", " ") },
 		func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.MemberID = "" },
 		func(r *kmsg.ConsumerGroupHeartbeatRequest) {
@@ -235,30 +235,30 @@ func consumerOdd(p *player) {
 		},
 		func(r *kmsg.ConsumerGroupHeartbeatRequest) { r.SubscribedTopicRegex = kmsg.StringPtr("") },
 	}
-	for i, wrong := range spoil {
-		one := p.newConsumer(p.own(fmt.Sprint("g", i)))
-		req := one.full("alpha")
-		wrong(req)
-		p.tell(req)
-		p.tell(p.consumerDescribing(one.group))
+	for i, mutate := range mutations {
+		one := p.newConsumer(p.scoped(fmt.Sprint("g", i)))
+		req := one.fullHeartbeatRequest("alpha")
+		mutate(req)
+		p.send(req)
+		p.send(p.consumerGroupDescribeRequest(one.group))
 	}
 	c.join("alpha")
 	for range 4 {
-		req := c.beating()
-		spoil[2+p.rnd.IntN(len(spoil)-2)](req)
-		p.tell(req)
+		req := c.heartbeatRequest()
+		mutations[2+p.rnd.IntN(len(mutations)-2)](req)
+		p.send(req)
 	}
-	p.readConsumers(c.group)
+	p.readConsumerGroup(c.group)
 }
 
-// consumerRegex subscribes by regular expressions, good ones and bad ones.
-func consumerRegex(p *player) {
+// consumerRegex subscribes with valid and invalid regular expressions.
+func consumerRegex(p *runner) {
 	for i, regex := range []string{
 		"alpha|beta", "al.*", "^gamma$", ".*nothing.*", "(", "[a-", "(a+)+$", "(?=alpha)a.*",
 		`\p{L}lpha`, "a{1,5000}", "", "(?i)ALPHA",
 	} {
-		c := p.newConsumer(p.own(fmt.Sprint("g", i)))
-		req := c.full()
+		c := p.newConsumer(p.scoped(fmt.Sprint("g", i)))
+		req := c.fullHeartbeatRequest()
 		req.Version, req.SubscribedTopicNames, req.SubscribedTopicRegex = 1, nil, &regex
 		if i > 2 && p.rnd.IntN(4) == 0 {
 			req.SubscribedTopicNames = []string{"delta"}
@@ -267,131 +267,131 @@ func consumerRegex(p *player) {
 		if resp.ErrorCode != 0 || i > 2 {
 			continue
 		}
-		until(p, c.beating(), func(r *kmsg.ConsumerGroupHeartbeatResponse) bool {
-			c.heard(r)
+		requestUntilReady(p, c.heartbeatRequest(), func(r *kmsg.ConsumerGroupHeartbeatResponse) bool {
+			c.handleResponse(r)
 			return len(c.owned) > 0
 		})
-		c.owns()
-		p.tell(at(p, p.consumerDescribing(c.group), 1, 1))
-		change := c.beating()
+		c.ackAssignment()
+		p.send(withVersion(p, p.consumerGroupDescribeRequest(c.group), 1, 1))
+		change := c.heartbeatRequest()
 		change.Version, change.SubscribedTopicRegex = 1, kmsg.StringPtr(oneOf(p, "", "bet.", "["))
 		c.send(change)
 	}
 }
 
-// consumerTwo moves partitions from one member to another.
-func consumerTwo(p *player) {
-	a, b := p.newConsumer(p.own("g")), p.newConsumer(p.own("g"))
+// consumerTwoMembers moves partitions from one member to another.
+func consumerTwoMembers(p *runner) {
+	a, b := p.newConsumer(p.scoped("g")), p.newConsumer(p.scoped("g"))
 	a.assignor = oneOf(p, kmsg.StringPtr("uniform"), kmsg.StringPtr("range"))
 	b.assignor = a.assignor
-	a.send(a.full("alpha"))
-	a.owns()
-	b.send(b.full("alpha"))
-	p.tell(p.consumerDescribing(a.group))
-	b.beat()
-	a.beat()
-	p.tell(b.committing("alpha", 0, 2))
-	p.tell(a.committing("alpha", 0, 3))
-	a.owns()
-	p.tell(p.consumerDescribing(a.group))
-	b.beat()
-	b.owns()
-	a.beat()
-	p.readConsumers(a.group)
+	a.send(a.fullHeartbeatRequest("alpha"))
+	a.ackAssignment()
+	b.send(b.fullHeartbeatRequest("alpha"))
+	p.send(p.consumerGroupDescribeRequest(a.group))
+	b.heartbeat()
+	a.heartbeat()
+	p.send(b.commitRequest("alpha", 0, 2))
+	p.send(a.commitRequest("alpha", 0, 3))
+	a.ackAssignment()
+	p.send(p.consumerGroupDescribeRequest(a.group))
+	b.heartbeat()
+	b.ackAssignment()
+	a.heartbeat()
+	p.readConsumerGroup(a.group)
 	oneOf(p, a, b).leave(-1)
-	a.beat()
-	b.beat()
-	a.beat()
-	b.beat()
-	p.readConsumers(a.group)
+	a.heartbeat()
+	b.heartbeat()
+	a.heartbeat()
+	b.heartbeat()
+	p.readConsumerGroup(a.group)
 }
 
-// consumerStatic lets static members go for a while, come back and be fenced.
-func consumerStatic(p *player) {
-	a := p.newConsumer(p.own("g"))
+// consumerStatic has static members leave temporarily, rejoin and get fenced.
+func consumerStatic(p *runner) {
+	a := p.newConsumer(p.scoped("g"))
 	a.instance = kmsg.StringPtr("one")
-	a.send(a.full("alpha"))
-	a.owns()
-	twin := p.newConsumer(a.group)
-	twin.instance = a.instance
-	twin.send(twin.full("alpha"))
-	wrong := *a
-	wrong.id = twin.id
-	wrong.beat()
-	p.tell(wrong.committing("alpha", 0, 1))
+	a.send(a.fullHeartbeatRequest("alpha"))
+	a.ackAssignment()
+	duplicate := p.newConsumer(a.group)
+	duplicate.instance = a.instance
+	duplicate.send(duplicate.fullHeartbeatRequest("alpha"))
+	impostor := *a
+	impostor.id = duplicate.id
+	impostor.heartbeat()
+	p.send(impostor.commitRequest("alpha", 0, 1))
 	noInstance := *a
 	noInstance.instance = nil
-	noInstance.beat()
+	noInstance.heartbeat()
 	unknown := *a
 	unknown.instance = kmsg.StringPtr("two")
-	unknown.beat()
-	p.tell(unknown.committing("alpha", 0, 1))
-	p.tell(p.consumerDescribing(a.group))
+	unknown.heartbeat()
+	p.send(unknown.commitRequest("alpha", 0, 1))
+	p.send(p.consumerGroupDescribeRequest(a.group))
 	a.leave(-2)
-	p.tell(p.consumerDescribing(a.group))
-	a.beat()
-	twin.send(twin.full("alpha"))
-	twin.owns()
-	a.beat()
-	p.tell(a.committing("alpha", 0, 7))
-	p.tell(twin.committing("alpha", 0, 8))
-	p.readConsumers(a.group)
+	p.send(p.consumerGroupDescribeRequest(a.group))
+	a.heartbeat()
+	duplicate.send(duplicate.fullHeartbeatRequest("alpha"))
+	duplicate.ackAssignment()
+	a.heartbeat()
+	p.send(a.commitRequest("alpha", 0, 7))
+	p.send(duplicate.commitRequest("alpha", 0, 8))
+	p.readConsumerGroup(a.group)
 	dynamic := p.newConsumer(a.group)
 	dynamic.leave(-2)
-	twin.leave(oneOf[int32](p, -1, -2))
-	p.readConsumers(a.group)
+	duplicate.leave(oneOf[int32](p, -1, -2))
+	p.readConsumerGroup(a.group)
 }
 
-// consumerOffsets commits from within, from outside and from beside a consumer group.
-func consumerOffsets(p *player) {
-	c := p.newConsumer(p.own("g"))
+// consumerOffsets commits to a consumer group as a member and as a non-member, and sends it classic requests.
+func consumerOffsets(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
 	c.join("alpha")
-	c.owns()
+	c.ackAssignment()
 	for range 4 {
-		p.tell(c.committing("alpha", oneOf[int32](p, 0, 1, 2, 3), oneOf[int64](p, 1, -1, 50)))
-		p.tell(p.commitOf(c.group, "alpha", 0, 3))
-		as := p.offsets(c.group, p.rnd.IntN(2) == 0, "alpha")
+		p.send(c.commitRequest("alpha", oneOf[int32](p, 0, 1, 2, 3), oneOf[int64](p, 1, -1, 50)))
+		p.send(p.simpleCommitRequest(c.group, "alpha", 0, 3))
+		as := p.offsetFetchRequest(c.group, p.rnd.IntN(2) == 0, "alpha")
 		as.Groups[0].MemberID, as.Groups[0].MemberEpoch = &c.id, c.epoch
-		p.tell(at(p, as, 9, 10))
+		p.send(withVersion(p, as, 9, 10))
 	}
 	classic := p.newMember(c.group)
 	classic.id, classic.generation = c.id, c.epoch
-	classic.beat()
-	p.tell(classic.syncing(nil))
-	p.tell(p.offsetDeleting(c.group, "alpha", 0))
-	p.tell(p.offsetDeleting(c.group, "beta", 0))
+	classic.heartbeat()
+	p.send(classic.syncRequest(nil))
+	p.send(p.offsetDeleteRequest(c.group, "alpha", 0))
+	p.send(p.offsetDeleteRequest(c.group, "beta", 0))
 	c.leave(-1)
-	p.tell(p.commitOf(c.group, "alpha", 0, 44))
-	p.tell(p.offsetDeleting(c.group, "alpha", 1))
-	p.readConsumers(c.group)
+	p.send(p.simpleCommitRequest(c.group, "alpha", 0, 44))
+	p.send(p.offsetDeleteRequest(c.group, "alpha", 1))
+	p.readConsumerGroup(c.group)
 }
 
-// consumerFull goes beyond group.consumer.max.size.
-func consumerFull(p *player) {
+// consumerGroupFull exceeds group.consumer.max.size.
+func consumerGroupFull(p *runner) {
 	var last *consumer
 	for range 5 {
-		last = p.newConsumer(p.own("g"))
-		last.send(last.full("alpha"))
+		last = p.newConsumer(p.scoped("g"))
+		last.send(last.fullHeartbeatRequest("alpha"))
 	}
-	last.beat()
-	p.tell(p.consumerDescribing(last.group))
+	last.heartbeat()
+	p.send(p.consumerGroupDescribeRequest(last.group))
 }
 
-// consumerEnormous subscribes to up to a megabyte of topics that don't exist.
-func consumerEnormous(p *player) {
-	c := p.newConsumer(p.own("g"))
+// consumerLargeSubscription subscribes to up to a megabyte of nonexistent topic names.
+func consumerLargeSubscription(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
 	for _, n := range []int{1000, 3500, 4400} {
 		names := []string{"alpha"}
 		for i := range n {
 			names = append(names, fmt.Sprintf("%s-%d", strings.Repeat("t", 230), i))
 		}
-		c.send(c.full(names...))
-		c.beat()
+		c.send(c.fullHeartbeatRequest(names...))
+		c.heartbeat()
 	}
-	p.tell(p.consumerDescribing(c.group))
+	p.send(p.consumerGroupDescribeRequest(c.group))
 	c.leave(-1)
-	long := p.newConsumer(p.own("long"))
+	long := p.newConsumer(p.scoped("long"))
 	long.id = strings.Repeat("i", oneOf(p, 100, 5_000, 32_000))
-	long.send(long.full("alpha"))
-	p.tell(p.consumerDescribing(long.group))
+	long.send(long.fullHeartbeatRequest("alpha"))
+	p.send(p.consumerGroupDescribeRequest(long.group))
 }

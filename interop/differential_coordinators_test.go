@@ -22,44 +22,43 @@ import (
 
 var (
 	coordinatorRequests = flag.Int("differential.coordinator-requests", 3200,
-		"how many requests TestDifferentialCoordinators sends at least")
+		"minimum number of requests that TestDifferentialCoordinators sends")
 	differentialTrace = flag.Bool("differential.trace", false,
-		"log every request with both answers")
+		"log every request with both responses")
 )
 
-// TestDifferentialCoordinators plays the same scenes of group members, producers and administrators
-// against Apache Kafka and the broker under test and compares every answer. A scene is a short
-// sequence of requests, right and wrong ones, over groups and transactional ids of its own. What a
-// broker makes itself (member ids, producer ids, epochs, topic ids) is carried into the requests
-// that follow on that broker, and is compared by the name it gets when it is first seen. Effects
-// are read back by the scene itself. After a request that only one of the brokers took, the rest of
-// a scene is not compared: it would differ for that reason alone.
+// TestDifferentialCoordinators runs the same scenarios of group members, producers and administrators against Apache
+// Kafka and the broker under test, and compares every response. A scenario is a short sequence of valid and invalid
+// requests on its own groups and transactional IDs. Values that a broker generates (member IDs, producer IDs,
+// epochs, topic IDs) are used in later requests to that broker, and are compared by the alias they get when first
+// seen. Each scenario reads back its own effects. After a request that only one broker accepted, the rest of the
+// scenario is not compared, because it would differ for that reason alone.
 //
-// Against Apache Kafka itself (INTEROP_TARGET=kafka) it shows what differs from run to run.
+// With INTEROP_TARGET=kafka, it shows what differs between two runs of Apache Kafka.
 func TestDifferentialCoordinators(t *testing.T) {
 	d := &differential{
 		t: t, found: map[string]*difference{}, took: map[int16]time.Duration{},
-		least: *coordinatorRequests,
+		minRequests: *coordinatorRequests,
 	}
 	d.theirs = startCoordinators(t, "kafka", brokers.Kafka)
 	d.ours = startCoordinators(t, "ours", kind())
-	d.apis = d.theirs.served(t)
+	d.apis = d.theirs.fetchAPIVersions(t)
 	d.prepare()
 	d.findCoordinators()
 	defer d.report()
-	c := &coordinators{differential: d, asked: map[version]int{}}
-	played := c.scenes()
+	c := &coordinatorTest{differential: d, sentByVersion: map[version]int{}}
+	all := c.scenarios()
 	for round := 0; d.sent < *coordinatorRequests; round++ {
 		if end, ok := t.Deadline(); ok && time.Until(end) < time.Minute {
 			t.Errorf("stopped after %d requests: no time is left for more", d.sent)
 			break
 		}
-		c.round(round, played)
+		c.runRound(round, all)
 	}
-	c.coverage()
+	c.checkCoverage()
 }
 
-// startCoordinators starts a broker on which nothing waits longer than a scene lasts.
+// startCoordinators starts a broker whose delays are all shorter than a scenario.
 func startCoordinators(t *testing.T, name string, kind brokers.Kind) *side {
 	t.Helper()
 	return startSideWith(t, name, kind, map[string]string{
@@ -79,18 +78,18 @@ func startCoordinators(t *testing.T, name string, kind brokers.Kind) *side {
 	})
 }
 
-// findCoordinators makes both brokers create their internal topics, and waits until these are led.
+// findCoordinators makes both brokers create their internal topics, and waits until these have leaders.
 func (d *differential) findCoordinators() {
 	for _, s := range []*side{d.theirs, d.ours} {
-		p := &player{
+		p := &runner{
 			s: s, apis: d.apis, name: "first", rnd: rand.New(rand.NewPCG(0, 0)),
-			carried: newCarried(),
+			aliases: newIDAliases(),
 		}
 		for kind := range int8(2) {
 			req := kmsg.NewPtrFindCoordinatorRequest()
 			req.SetVersion(3)
 			req.CoordinatorKey, req.CoordinatorType = "first", kind
-			for tries := 0; ask[*kmsg.FindCoordinatorResponse](p, req).ErrorCode != 0 &&
+			for tries := 0; request[*kmsg.FindCoordinatorResponse](p, req).ErrorCode != 0 &&
 				tries < 5; tries++ {
 				continue
 			}
@@ -103,93 +102,93 @@ func (d *differential) findCoordinators() {
 // version is an API at one of its versions.
 type version struct{ key, version int16 }
 
-type coordinators struct {
+type coordinatorTest struct {
 	*differential
-	asked  map[version]int
-	played int
-	cut    int // steps that were not compared
+	sentByVersion map[version]int
+	scenariosRun  int
+	skipped       int // steps that were not compared
 }
 
-// scene is one kind of scene. How it goes follows from the player's random numbers alone, so that
-// it goes alike against both brokers for as long as they answer alike.
-type scene struct {
+// scenario is a named request sequence. It depends only on the runner's random numbers, so both brokers get the same
+// requests as long as their responses agree.
+type scenario struct {
 	name string
-	play func(p *player)
+	run  func(p *runner)
 }
 
-// alone says whether a scene is played while no other of its kind is: Kafka verifies the partitions
-// of several producers in one request at once, by the version of the first of them.
-func (s scene) alone() bool { return strings.HasPrefix(s.name, "txn-") }
+// isSerial reports whether the scenario must not overlap with other transaction scenarios. Kafka batches the
+// partition verification of several producers into one request, using the first producer's version.
+func (s scenario) isSerial() bool { return strings.HasPrefix(s.name, "txn-") }
 
-func (c *coordinators) scenes() []scene {
-	all := slices.Concat(classicScenes, offsetScenes, consumerScenes, transactionScenes,
-		groupScenes, oddScenes)
+func (c *coordinatorTest) scenarios() []scenario {
+	all := slices.Concat(classicScenarios, offsetScenarios, consumerScenarios, transactionScenarios,
+		groupScenarios, randomScenarios)
 	if *differentialOnly == "" {
 		return all
 	}
-	all = slices.DeleteFunc(all, func(s scene) bool { return s.name != *differentialOnly })
+	all = slices.DeleteFunc(all, func(s scenario) bool { return s.name != *differentialOnly })
 	if len(all) == 0 {
-		c.t.Skipf("no scene %q", *differentialOnly)
+		c.t.Skipf("unknown scenario %q", *differentialOnly)
 	}
 	return all
 }
 
-// atOnce is how many scenes are played at a time beside one of transactions: many only wait for a
-// time-out.
-const atOnce = 3
+// concurrentScenarios is how many scenarios run at once in addition to a transaction scenario. Many of them mostly
+// wait for timeouts.
+const concurrentScenarios = 3
 
-// round plays every scene once, on partitions of a topic of their own, and compares them in order.
-func (c *coordinators) round(round int, scenes []scene) {
-	ledger := fmt.Sprintf("ledger-%d", round)
+// runRound runs every scenario once, each on its own partition of a new topic, and compares the results in order.
+func (c *coordinatorTest) runRound(round int, scenarios []scenario) {
+	topic := fmt.Sprintf("ledger-%d", round)
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	for _, s := range []*side{c.theirs, c.ours} {
-		if err := wire.CreateTopic(ctx, s.broker.Addr, ledger, int32(len(scenes)),
+		if err := wire.CreateTopic(ctx, s.broker.Addr, topic, int32(len(scenarios)),
 			nil); err != nil {
 			c.t.Fatal(err)
 		}
 	}
-	c.settle(ledger)
-	pairs := make([][2]*player, len(scenes))
-	slots := make(chan struct{}, atOnce)
+	c.awaitSameState(topic)
+	pairs := make([][2]*runner, len(scenarios))
+	slots := make(chan struct{}, concurrentScenarios)
 	var all sync.WaitGroup
 	all.Go(func() {
-		for i, sc := range scenes {
-			if sc.alone() {
-				pairs[i] = c.perform(sc, round, ledger, int32(i))
+		for i, sc := range scenarios {
+			if sc.isSerial() {
+				pairs[i] = c.runScenario(sc, round, topic, int32(i))
 			}
 		}
 	})
-	for i, sc := range scenes {
-		if sc.alone() {
+	for i, sc := range scenarios {
+		if sc.isSerial() {
 			continue
 		}
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
-			pairs[i] = c.perform(sc, round, ledger, int32(i))
+			pairs[i] = c.runScenario(sc, round, topic, int32(i))
 		})
 	}
 	all.Wait()
 	for i, pair := range pairs {
-		c.compareScenes(scenes[i].name, round, pair[0], pair[1])
+		c.compareScenarios(scenarios[i].name, round, pair[0], pair[1])
 	}
 }
 
-// perform plays a scene against both brokers at the same time.
-func (c *coordinators) perform(sc scene, round int, ledger string, partition int32) [2]*player {
-	var pair [2]*player
+// runScenario runs a scenario against both brokers concurrently.
+func (c *coordinatorTest) runScenario(sc scenario, round int, topic string, partition int32) [2]*runner {
+	var pair [2]*runner
 	var both sync.WaitGroup
 	for i, s := range []*side{c.theirs, c.ours} {
 		both.Go(func() {
-			p := &player{
+			p := &runner{
 				s: s, apis: c.apis, name: fmt.Sprintf("%s-%d", sc.name, round), round: round,
-				ledger: ledger, partition: partition,
+				topic: topic, partition: partition,
 				rnd: rand.New(rand.NewPCG(*differentialSeed,
-					uint64(round)<<32|uint64(checksum(sc.name)))), carried: newCarried(),
+					uint64(round)<<32|uint64(checksum(sc.name)))), aliases: newIDAliases(),
 			}
 			defer p.close()
-			sc.play(p)
+			sc.run(p)
 			pair[i] = p
 		})
 	}
@@ -197,28 +196,27 @@ func (c *coordinators) perform(sc scene, round int, ledger string, partition int
 	return pair
 }
 
-// compareScenes compares two recordings of a scene, up to a request that one broker took and the
-// other did not.
-func (c *coordinators) compareScenes(name string, round int, theirs, ours *player) {
-	c.played++
-	found := total(c.found)
+// compareScenarios compares two recordings of a scenario, up to the first request that only one broker accepted.
+func (c *coordinatorTest) compareScenarios(name string, round int, theirs, ours *runner) {
+	c.scenariosRun++
+	found := countDifferences(c.found)
 	c.sent += len(theirs.steps)
 	for _, st := range theirs.steps {
-		c.asked[version{st.req.Key(), st.req.GetVersion()}]++
+		c.sentByVersion[version{st.req.Key(), st.req.GetVersion()}]++
 		c.took[st.req.Key()] += st.took
 	}
 	for i, st := range theirs.steps {
 		api, v := kmsg.NameForKey(st.req.Key()), st.req.GetVersion()
 		label := fmt.Sprintf("%s/%d (seed %d), step %d: %s v%d", name, round, *differentialSeed, i,
 			api, v)
-		if st.got.what == "closed" {
+		if st.got.status == "closed" {
 			c.closed++
 		}
 		if i >= len(ours.steps) || ours.steps[i].req.Key() != st.req.Key() {
-			if total(c.found) == found {
-				c.differ(api, v, false, "", "this request", "another request", label, st.req)
+			if countDifferences(c.found) == found {
+				c.recordDifference(api, v, false, "", "this request", "another request", label, st.req)
 			}
-			c.cut += len(theirs.steps) - i
+			c.skipped += len(theirs.steps) - i
 			return
 		}
 		if *differentialTrace {
@@ -226,16 +224,16 @@ func (c *coordinators) compareScenes(name string, round int, theirs, ours *playe
 				ours.steps[i])
 		}
 		before := c.diverged
-		c.compare(planned{key: st.req.Key(), version: v}, label, st.req, st.got, ours.steps[i].got)
+		c.compare(plannedRequest{key: st.req.Key(), version: v}, label, st.req, st.got, ours.steps[i].got)
 		if c.diverged > before {
-			c.cut += len(theirs.steps) - i - 1
+			c.skipped += len(theirs.steps) - i - 1
 			return
 		}
 	}
 }
 
-// total is how often anything has differed.
-func total(found map[string]*difference) int {
+// countDifferences returns the total number of differences found.
+func countDifferences(found map[string]*difference) int {
 	n := 0
 	for _, f := range found {
 		n += f.count
@@ -251,26 +249,26 @@ func requestText(req kmsg.Request) string {
 	return string(text)
 }
 
-// coverage fails the test for a version of the coordinators' APIs that no scene has asked for.
-func (c *coordinators) coverage() {
-	c.t.Logf("%d scenes played; %d requests in them not compared, behind one that only one broker took", c.played, c.cut)
+// checkCoverage fails the test if no scenario used some version of a coordinator API.
+func (c *coordinatorTest) checkCoverage() {
+	c.t.Logf("ran %d scenarios; skipped %d requests that followed one that only one broker accepted", c.scenariosRun, c.skipped)
 	if *differentialOnly != "" {
 		return
 	}
 	for _, key := range coordinatorAPIs {
 		total := 0
 		for v := c.apis[key][0]; v <= c.apis[key][1]; v++ {
-			if c.asked[version{key, v}] == 0 {
-				c.t.Errorf("no scene has sent %s v%d", kmsg.NameForKey(key), v)
+			if c.sentByVersion[version{key, v}] == 0 {
+				c.t.Errorf("no scenario sent %s v%d", kmsg.NameForKey(key), v)
 			}
-			total += c.asked[version{key, v}]
+			total += c.sentByVersion[version{key, v}]
 		}
 		c.t.Logf("%s v%d to %d: %d requests", kmsg.NameForKey(key), c.apis[key][0], c.apis[key][1],
 			total)
 	}
 }
 
-// coordinatorAPIs are those that must be asked at every version that Kafka and kmsg have.
+// coordinatorAPIs must be tested at every version that both Kafka and kmsg support.
 var coordinatorAPIs = keysOf(
 	kmsg.FindCoordinator, kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup,
 	kmsg.OffsetCommit, kmsg.OffsetFetch,

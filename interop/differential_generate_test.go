@@ -25,7 +25,7 @@ func keysOf(ks ...kmsg.Key) []int16 {
 	return out
 }
 
-// comparedAPIs are those a single node without groups and transactions serves.
+// comparedAPIs are the APIs that a single node serves without groups and transactions.
 var (
 	comparedAPIs = keysOf(
 		kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.Metadata, kmsg.FindCoordinator,
@@ -45,13 +45,13 @@ var (
 	busyAPIs = keysOf(kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.CreateTopics,
 		kmsg.IncrementalAlterConfigs,
 		kmsg.CreatePartitions, kmsg.DeleteRecords)
-	changingAPIs = keysOf(kmsg.Metadata, kmsg.CreateTopics, kmsg.DeleteTopics,
+	mutatingAPIs = keysOf(kmsg.Metadata, kmsg.CreateTopics, kmsg.DeleteTopics,
 		kmsg.CreatePartitions, kmsg.AlterConfigs,
 		kmsg.IncrementalAlterConfigs)
 )
 
-// build makes the request that was planned. Both brokers get the same, but for topic ids and paths.
-func build(p planned, s *side) kmsg.Request {
+// build generates the planned request. It is the same for both brokers, except for topic IDs and paths.
+func build(p plannedRequest, s *side) kmsg.Request {
 	req := kmsg.RequestForKey(p.key)
 	req.SetVersion(p.version)
 	g := &generator{
@@ -62,16 +62,16 @@ func build(p planned, s *side) kmsg.Request {
 		d.Default()
 	}
 	g.fill(reflect.ValueOf(req).Elem(), "")
-	mend(req)
+	sanitizeRequest(req)
 	return req
 }
 
-// mend takes out what would only show what the same few oddities do again and again.
-func mend(req kmsg.Request) {
+// sanitizeRequest removes field combinations that would only trigger the same few known differences repeatedly.
+func sanitizeRequest(req kmsg.Request) {
 	switch req := req.(type) {
 	case *kmsg.FetchRequest:
-		// kmsg writes these tags at any version; before their own one Kafka closes the connection,
-		// while we pass over tags that a version does not know.
+		// kmsg writes these tags at every version. Kafka closes the connection if the version predates them, whereas
+		// Jocko skips unknown tags.
 		for i := range req.Topics {
 			for j := range req.Topics[i].Partitions {
 				p := &req.Topics[i].Partitions[j]
@@ -99,8 +99,7 @@ func mend(req kmsg.Request) {
 	}
 }
 
-// generator fills requests: what a field gets is decided by its name. It draws the same numbers
-// whichever broker the request is for.
+// generator fills requests with values chosen by field name. It draws the same random numbers for either broker.
 type generator struct {
 	rnd     *rand.Rand
 	s       *side
@@ -170,8 +169,8 @@ func (g *generator) slice(v reflect.Value, name string) {
 	if name == "ReplicaAssignment" || name == "Assignment" || name == "ForgottenTopics" {
 		n = mostly(g, 0, 1, 2)
 	}
-	if n == 0 && name == "Partitions" && slices.Contains(onceEach, kmsg.Key(g.key)) {
-		n = 1 // a topic without partitions is left out of some of Kafka's answers, and is in ours
+	if n == 0 && name == "Partitions" && slices.Contains(noDuplicatesAPIs, kmsg.Key(g.key)) {
+		n = 1 // Kafka omits a topic without partitions from some responses, and Jocko does not
 	}
 	if n == 0 && g.rnd.IntN(2) == 0 {
 		return // null, or empty where there is no null
@@ -180,21 +179,21 @@ func (g *generator) slice(v reflect.Value, name string) {
 	for i := range n {
 		g.fill(v.Index(i), singular(name))
 	}
-	if slices.Contains(onceEach, kmsg.Key(g.key)) {
-		v.Set(g.withoutTwins(v))
+	if slices.Contains(noDuplicatesAPIs, kmsg.Key(g.key)) {
+		v.Set(g.dedupe(v))
 	}
 }
 
-// onceEach are the APIs whose requests name a topic or partition once: of one that is named twice
-// Kafka keeps one, which depends on its hash tables, where we answer each.
-var onceEach = []kmsg.Key{
+// noDuplicatesAPIs lists the APIs whose requests must name each topic or partition once. Given duplicates, Kafka
+// keeps one, depending on hash table order, whereas Jocko responds to each.
+var noDuplicatesAPIs = []kmsg.Key{
 	kmsg.Produce, kmsg.Fetch, kmsg.ListOffsets, kmsg.DeleteRecords, kmsg.ElectLeaders,
 	kmsg.AlterReplicaLogDirs, kmsg.Metadata,
 	kmsg.OffsetForLeaderEpoch, kmsg.DescribeLogDirs,
 }
 
-// withoutTwins drops the elements that name the same as one before them.
-func (g *generator) withoutTwins(v reflect.Value) reflect.Value {
+// dedupe drops elements that name the same topic or partition as an earlier one.
+func (g *generator) dedupe(v reflect.Value) reflect.Value {
 	fields := []string{"Topic", "Partition"}
 	if (g.key == int16(kmsg.Produce) || g.key == int16(kmsg.Fetch)) && g.version >= 13 {
 		fields[0] = "TopicID"
@@ -225,7 +224,7 @@ func (g *generator) withoutTwins(v reflect.Value) reflect.Value {
 	return out
 }
 
-// singular names the elements of a list of plain values: Partitions holds numbers of partitions.
+// singular returns the field name for the elements of a list, such as Partition for Partitions.
 func singular(name string) string { return strings.TrimSuffix(name, "s") }
 
 var (
@@ -233,7 +232,7 @@ var (
 		"alpha", "alpha", "alpha", "alpha", "beta", "gamma", "delta", "epsilon", "zeta", "t-0",
 		"t-1", "t-2", "t-3", "t-4", "t-5",
 	}
-	strangeNames = []string{
+	unusualNames = []string{
 		"missing", "", "bad/name", "..", ".", "sp ace", "ünïcode",
 		strings.Repeat("x", 249), strings.Repeat("x", 250), "a.b", "a_b", "__x",
 	}
@@ -245,13 +244,13 @@ var (
 
 func (g *generator) topic() string {
 	if g.api == "CreateTopics" || g.api == "DeleteTopics" {
-		return mostly(g, pick(g, newNames[:10]...), append(strangeNames, "alpha")...)
+		return mostly(g, pick(g, newNames[:10]...), append(unusualNames, "alpha")...)
 	}
-	return mostly(g, pick(g, topicNames...), strangeNames...)
+	return mostly(g, pick(g, topicNames...), unusualNames...)
 }
 
 func (g *generator) topicID() [16]byte {
-	// The name decides: topics that exist on both sides have ids on both.
+	// Choose by name, because each broker has its own ID for a topic.
 	name := pick(g, topicNames...)
 	if g.api == "DeleteTopics" {
 		name = pick(g, "t-0", "t-1", "t-2")
@@ -310,94 +309,93 @@ var (
 	}
 )
 
-// number returns a field's number; false leaves its default.
+// number returns the value for a numeric field, or false to keep its default.
 func (g *generator) number(name string) (int64, bool) {
-	of := func(usual int64, others ...int64) (int64, bool) {
+	choose := func(usual int64, others ...int64) (int64, bool) {
 		return mostly(g, usual, others...), true
 	}
 	switch name {
 	case "Partition":
-		return of(0, 0, 1, 2, 3, 7, -1, 1<<31-1)
+		return choose(0, 0, 1, 2, 3, 7, -1, 1<<31-1)
 	case "NumPartitions":
-		return of(1, 2, 3, 0, -1, -2, 5)
+		return choose(1, 2, 3, 0, -1, -2, 5)
 	case "Count":
-		return of(int64(1+g.rnd.IntN(6)), 0, -1, 3)
+		return choose(int64(1+g.rnd.IntN(6)), 0, -1, 3)
 	case "ReplicationFactor":
-		return of(1, -1, 0, 2, -2, 32767)
+		return choose(1, -1, 0, 2, -2, 32767)
 	case "Replica":
-		return of(1, 2, 1, -1)
+		return choose(1, 2, 1, -1)
 	case "Acks":
-		return of(-1, 1, 1, 0, 2, -2)
+		return choose(-1, 1, 1, 0, 2, -2)
 	case "TimeoutMillis":
 		return 10_000, true
 	case "MaxWaitMillis":
-		return of(0, 20, -1)
+		return choose(0, 20, -1)
 	case "MinBytes":
-		return of(1, 0, 1_000_000, -1)
+		return choose(1, 0, 1_000_000, -1)
 	case "MaxBytes":
-		return of(1<<20, 1<<20, 1, 0, 200, -1)
+		return choose(1<<20, 1<<20, 1, 0, 200, -1)
 	case "PartitionMaxBytes":
-		return of(1<<20, 1<<20, 1, 0, 500, -1)
+		return choose(1<<20, 1<<20, 1, 0, 500, -1)
 	case "IsolationLevel":
-		return of(0, 1)
+		return choose(0, 1)
 	case "SessionEpoch":
-		return of(-1, 0, 3)
+		return choose(-1, 0, 3)
 	case "SessionID":
-		return of(0, 12345)
+		return choose(0, 12345)
 	case "ReplicaID":
-		return of(-1, -1, -2)
+		return choose(-1, -1, -2)
 	case "CurrentLeaderEpoch", "LastFetchedEpoch":
-		return of(-1, -1, 100, -2)
+		return choose(-1, -1, 100, -2)
 	case "LeaderEpoch":
-		return of(0, 0, 1, -1, 100)
+		return choose(0, 0, 1, -1, 100)
 	case "FetchOffset", "Offset":
-		return of(int64(g.rnd.IntN(20)), 0, -1, 1, 1<<40, -2)
+		return choose(int64(g.rnd.IntN(20)), 0, -1, 1, 1<<40, -2)
 	case "LogStartOffset":
 		return -1, true
 	case "Timestamp":
-		return of(batchTime+int64(g.rnd.IntN(100))*10, -1, -2, -3, -4, -5, -6, -7, 0, 1<<60)
+		return choose(batchTime+int64(g.rnd.IntN(100))*10, -1, -2, -3, -4, -5, -6, -7, 0, 1<<60)
 	case "MaxNumOffsets":
 		return 1, true
 	case "ResourceType":
 		if g.api == "DescribeConfigs" || g.api == "AlterConfigs" ||
 			g.api == "IncrementalAlterConfigs" {
-			return of(2, 2, 4, 8, 16, 32, 0, 1, 99, -1)
+			return choose(2, 2, 4, 8, 16, 32, 0, 1, 99, -1)
 		}
-		return of(2, 1, 3, 0, 99)
+		return choose(2, 1, 3, 0, 99)
 	case "Op":
-		return of(0, 1, 2, 3, 4, -1)
+		return choose(0, 1, 2, 3, 4, -1)
 	case "ConfigResourceType":
-		return of(2, 4, 8, 16, 32, 0, 99)
+		return choose(2, 4, 8, 16, 32, 0, 99)
 	case "CoordinatorType":
 		return pick[int64](g, 3, -1, 99), true // valid ones would create internal topics
 	case "MaxVersionLevel":
-		return of(33, 34, 0, -1, 2)
+		return choose(33, 34, 0, -1, 2)
 	case "UpgradeType":
-		return of(1, 2, 3, 0, 9)
+		return choose(1, 2, 3, 0, 9)
 	case "ElectionType":
-		return of(0, 1, 5, -1)
+		return choose(0, 1, 5, -1)
 	case "EndpointType":
-		return of(1, 2, 0, 9)
+		return choose(1, 2, 0, 9)
 	case "ResponsePartitionLimit":
-		return of(2000, 1, 2, 0, -1)
+		return choose(2000, 1, 2, 0, -1)
 	case "TransactionTimeoutMillis":
-		return of(60_000, 0, -1)
+		return choose(60_000, 0, -1)
 	case "ProducerID", "ProducerEpoch":
-		return of(-1, -1, 5)
+		return choose(-1, -1, 5)
 	case "Operation", "PermissionType", "ResourcePatternType":
-		return of(3, 1, 2, 0, 99)
+		return choose(3, 1, 2, 0, 99)
 	}
 	return 0, false
 }
 
-// batchTime is the timestamp of all generated batches; one that is near enough for every limit.
+// batchTime is the timestamp of all generated batches. It is recent enough for every timestamp limit.
 var batchTime = time.Now().UnixMilli() / 1000 * 1000
 
-// batch makes the records field of a produce request: mostly a good batch, else one of many bad
-// ones.
+// batch generates the records field of a Produce request: a valid batch or one of many invalid ones.
 func (g *generator) batch() []byte {
-	b := g.goodBatch()
-	at := func(f func([]byte)) []byte {
+	b := g.validBatch()
+	patched := func(f func([]byte)) []byte {
 		p := b.Encode()
 		f(p)
 		wire.SetCRC(p)
@@ -409,29 +407,29 @@ func (g *generator) batch() []byte {
 		p[len(p)-1] ^= 1 // wrong checksum
 		return p
 	case 1:
-		return at(func(p []byte) { p[16] = 1 }) // magic
+		return patched(func(p []byte) { p[16] = 1 }) // magic
 	case 2:
-		return at(func(p []byte) { p[16] = 3 })
+		return patched(func(p []byte) { p[16] = 3 })
 	case 3:
-		return at(func(p []byte) { binary.BigEndian.PutUint32(p[57:], 1000) }) // record count
+		return patched(func(p []byte) { binary.BigEndian.PutUint32(p[57:], 1000) }) // record count
 	case 4:
-		return at(func(p []byte) { binary.BigEndian.PutUint32(p[23:], 1000) }) // last offset delta
+		return patched(func(p []byte) { binary.BigEndian.PutUint32(p[23:], 1000) }) // last offset delta
 	case 5:
-		return at(func(p []byte) { p[22] |= 0x20 }) // control batch
+		return patched(func(p []byte) { p[22] |= 0x20 }) // control batch
 	case 6:
-		return at(func(p []byte) { p[22] |= 0x10 }) // transactional
+		return patched(func(p []byte) { p[22] |= 0x10 }) // transactional
 	case 7:
 		// codecs that don't exist
-		return at(func(p []byte) { p[22] = p[22]&^7 | 5 + byte(g.rnd.IntN(3)) })
+		return patched(func(p []byte) { p[22] = p[22]&^7 | 5 + byte(g.rnd.IntN(3)) })
 	case 8:
-		// another codec than the bytes
-		return at(func(p []byte) { p[22] = p[22]&^7 | 1 + byte(g.rnd.IntN(4)) })
+		// a codec that does not match the data
+		return patched(func(p []byte) { p[22] = p[22]&^7 | 1 + byte(g.rnd.IntN(4)) })
 	case 9:
 		return []byte{}
 	case 10:
 		return nil
 	case 11:
-		return append(b.Encode(), g.goodBatch().Encode()...) // two batches
+		return append(b.Encode(), g.validBatch().Encode()...) // two batches
 	case 12:
 		p := b.Encode()
 		return p[:len(p)-3]
@@ -439,7 +437,7 @@ func (g *generator) batch() []byte {
 		return append(b.Encode(), 1, 2, 3)
 	case 14:
 		// base timestamp far ahead
-		return at(func(p []byte) { binary.BigEndian.PutUint64(p[27:], 1<<62) })
+		return patched(func(p []byte) { binary.BigEndian.PutUint64(p[27:], 1<<62) })
 	case 15:
 		b.Timestamp = batchTime - 400*24*3600*1000
 		return b.Encode()
@@ -451,7 +449,7 @@ func (g *generator) batch() []byte {
 		return b.Encode()
 	case 18:
 		// base offset: brokers set it
-		return at(func(p []byte) { binary.BigEndian.PutUint64(p, 77) })
+		return patched(func(p []byte) { binary.BigEndian.PutUint64(p, 77) })
 	case 19:
 		b.Attributes = 8 // append time, from a client
 		return b.Encode()
@@ -466,16 +464,16 @@ func (g *generator) batch() []byte {
 		b.ProducerID, b.ProducerEpoch, b.FirstSequence = 7, -1, 0
 		return b.Encode()
 	case 24:
-		return at(func(p []byte) { p[len(p)-1] = 0x7f }) // inside the last record
+		return patched(func(p []byte) { p[len(p)-1] = 0x7f }) // inside the last record
 	case 25:
-		return at(func(p []byte) { binary.BigEndian.PutUint32(p[8:], 10) }) // batch length
+		return patched(func(p []byte) { binary.BigEndian.PutUint32(p[8:], 10) }) // batch length
 	case 26:
-		return at(func(p []byte) { binary.BigEndian.PutUint32(p[57:], 0) })
+		return patched(func(p []byte) { binary.BigEndian.PutUint32(p[57:], 0) })
 	}
 	return b.Encode()
 }
 
-func (g *generator) goodBatch() *wire.Batch {
+func (g *generator) validBatch() *wire.Batch {
 	codec := int8(mostly(g, 0, 1, 2, 3, 4))
 	b := wire.Values(codec, batchTime+int64(g.rnd.IntN(100))*10)
 	for i := range 1 + g.rnd.IntN(4) {
@@ -493,22 +491,21 @@ func (g *generator) goodBatch() *wire.Batch {
 	return b
 }
 
-// spoilers make a request's bytes wrong. A frame is a size, a key, a version, a correlation id, and
-// so on.
-var spoilers = []func([]byte, *rand.Rand) []byte{
-	// Cut off within the body, with the size that fits.
+// frameCorruptors corrupt an encoded request. A frame starts with the size, API key, version and correlation ID.
+var frameCorruptors = []func([]byte, *rand.Rand) []byte{
+	// Truncated body with a matching size.
 	func(p []byte, rnd *rand.Rand) []byte { return resized(p[:max(14, len(p)-1-rnd.IntN(8))]) },
-	// More bytes than the message has.
+	// Trailing bytes.
 	func(p []byte, _ *rand.Rand) []byte { return resized(append(p, 0, 0, 0)) },
-	// A version above and one below all there are.
+	// Versions above and below the supported range.
 	func(p []byte, _ *rand.Rand) []byte { binary.BigEndian.PutUint16(p[6:], 99); return p },
 	func(p []byte, _ *rand.Rand) []byte { binary.BigEndian.PutUint16(p[6:], 0xffff); return p },
-	// Keys that never existed or exist no more.
+	// API keys that never existed or were removed.
 	func(p []byte, rnd *rand.Rand) []byte {
 		binary.BigEndian.PutUint16(p[4:], []uint16{4, 5, 6, 7, 95, 1000, 0xffff}[rnd.IntN(7)])
 		return p
 	},
-	// Sizes that no frame has.
+	// Invalid frame sizes.
 	func(p []byte, _ *rand.Rand) []byte { binary.BigEndian.PutUint32(p, 0xffffffff); return p },
 	func(p []byte, _ *rand.Rand) []byte { binary.BigEndian.PutUint32(p, 0x7fffffff); return p },
 	func(p []byte, _ *rand.Rand) []byte { binary.BigEndian.PutUint32(p, 0); return p[:4] },

@@ -6,9 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// classicMember is a member of a classic group as one player sees it.
+// classicMember is a runner's state for one member of a classic group.
 type classicMember struct {
-	p          *player
+	p          *runner
 	group, id  string
 	instance   *string
 	generation int32
@@ -17,15 +17,15 @@ type classicMember struct {
 	protocols  []kmsg.JoinGroupRequestProtocol
 }
 
-// newMember makes a member that has not joined yet. Its time-outs are longer than a scene.
-func (p *player) newMember(group string) *classicMember {
+// newMember returns a member that has not joined yet. Its timeouts outlast a scenario.
+func (p *runner) newMember(group string) *classicMember {
 	return &classicMember{
 		p: p, group: group, generation: -1, rebalance: 8_000, session: 30_000,
 		protocols: protocolsOf(subscription("alpha"), "range", "roundrobin"),
 	}
 }
 
-func (p *player) newStatic(group, instance string) *classicMember {
+func (p *runner) newStatic(group, instance string) *classicMember {
 	m := p.newMember(group)
 	m.instance = &instance
 	return m
@@ -57,45 +57,45 @@ func assignment(topic string, partitions ...int32) []byte {
 	return a.AppendTo(nil)
 }
 
-// joining makes the member's JoinGroup at any version that has what the member needs.
-func (m *classicMember) joining() *kmsg.JoinGroupRequest {
+// joinRequest builds the member's JoinGroup at a random version that supports its fields.
+func (m *classicMember) joinRequest() *kmsg.JoinGroupRequest {
 	req := kmsg.NewPtrJoinGroupRequest()
 	req.Group, req.MemberID, req.InstanceID = m.group, m.id, m.instance
 	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = m.session, m.rebalance
 	req.ProtocolType, req.Protocols = "consumer", m.protocols
 	if m.instance != nil {
-		return at(m.p, req, 5, 9)
+		return withVersion(m.p, req, 5, 9)
 	}
-	return at(m.p, req, 1, 9)
+	return withVersion(m.p, req, 1, 9)
 }
 
-// join joins the group, twice where a member id is asked for first.
+// join joins the group, repeating the request after MEMBER_ID_REQUIRED.
 func (m *classicMember) join() *kmsg.JoinGroupResponse {
-	resp := ask[*kmsg.JoinGroupResponse](m.p, m.joining())
-	m.joined(resp)
+	resp := request[*kmsg.JoinGroupResponse](m.p, m.joinRequest())
+	m.handleJoinResponse(resp)
 	if resp.ErrorCode == 79 {
-		again := m.joining()
-		again.Version = max(again.Version, 4)
-		resp = ask[*kmsg.JoinGroupResponse](m.p, again)
-		m.joined(resp)
+		retry := m.joinRequest()
+		retry.Version = max(retry.Version, 4)
+		resp = request[*kmsg.JoinGroupResponse](m.p, retry)
+		m.handleJoinResponse(resp)
 	}
 	return resp
 }
 
-// beginJoin begins a join that waits for other members; an id is asked for before.
-func (m *classicMember) beginJoin() *pending {
-	req := m.joining()
+// beginJoin obtains a member ID if necessary and starts a join that waits for other members.
+func (m *classicMember) beginJoin() *pendingRequest {
+	req := m.joinRequest()
 	if m.id == "" && m.instance == nil {
 		req.Version = max(req.Version, 4)
-		m.joined(ask[*kmsg.JoinGroupResponse](m.p, req))
-		again := m.joining()
-		again.Version = req.Version
-		return m.p.begin(again)
+		m.handleJoinResponse(request[*kmsg.JoinGroupResponse](m.p, req))
+		retry := m.joinRequest()
+		retry.Version = req.Version
+		return m.p.begin(retry)
 	}
 	return m.p.begin(req)
 }
 
-func (m *classicMember) joined(resp *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
+func (m *classicMember) handleJoinResponse(resp *kmsg.JoinGroupResponse) *kmsg.JoinGroupResponse {
 	if resp.ErrorCode == 79 || resp.ErrorCode == 0 {
 		m.id = resp.MemberID
 	}
@@ -105,8 +105,8 @@ func (m *classicMember) joined(resp *kmsg.JoinGroupResponse) *kmsg.JoinGroupResp
 	return resp
 }
 
-// syncing makes the member's SyncGroup; a leader gives assignments to all members.
-func (m *classicMember) syncing(to map[string][]byte) *kmsg.SyncGroupRequest {
+// syncRequest builds the member's SyncGroup. A leader passes the assignments of all members.
+func (m *classicMember) syncRequest(to map[string][]byte) *kmsg.SyncGroupRequest {
 	req := kmsg.NewPtrSyncGroupRequest()
 	req.Group, req.MemberID, req.Generation, req.InstanceID = m.group, m.id, m.generation,
 		m.instance
@@ -117,67 +117,67 @@ func (m *classicMember) syncing(to map[string][]byte) *kmsg.SyncGroupRequest {
 		req.GroupAssignment = append(req.GroupAssignment, ga)
 	}
 	if m.instance != nil {
-		return at(m.p, req, 3, 5)
+		return withVersion(m.p, req, 3, 5)
 	}
 	return anyVersion(m.p, req)
 }
 
-// syncAll syncs a group of this member alone.
+// syncAll syncs a single-member group, assigning all partitions to the member.
 func (m *classicMember) syncAll() {
-	m.p.tell(m.syncing(map[string][]byte{m.id: assignment("alpha", 0, 1, 2)}))
+	m.p.send(m.syncRequest(map[string][]byte{m.id: assignment("alpha", 0, 1, 2)}))
 }
 
-// stable makes the member the only one of a stable group.
-func (m *classicMember) stable() {
+// joinAndSync makes the member the only member of a stable group.
+func (m *classicMember) joinAndSync() {
 	m.join()
 	m.syncAll()
 }
 
-func (m *classicMember) beating() *kmsg.HeartbeatRequest {
+func (m *classicMember) heartbeatRequest() *kmsg.HeartbeatRequest {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group, req.MemberID, req.Generation, req.InstanceID = m.group, m.id, m.generation,
 		m.instance
 	if m.instance != nil {
-		return at(m.p, req, 3, 4)
+		return withVersion(m.p, req, 3, 4)
 	}
 	return anyVersion(m.p, req)
 }
 
-func (m *classicMember) beat() { m.p.tell(m.beating()) }
+func (m *classicMember) heartbeat() { m.p.send(m.heartbeatRequest()) }
 
-// beatUntilRebalance heartbeats until the member hears of a rebalance.
-func (m *classicMember) beatUntilRebalance() {
-	until(m.p, m.beating(), func(r *kmsg.HeartbeatResponse) bool { return r.ErrorCode == 27 })
+// heartbeatUntilRebalance sends heartbeats until one returns REBALANCE_IN_PROGRESS.
+func (m *classicMember) heartbeatUntilRebalance() {
+	requestUntilReady(m.p, m.heartbeatRequest(), func(r *kmsg.HeartbeatResponse) bool { return r.ErrorCode == 27 })
 }
 
-func (m *classicMember) leaving() *kmsg.LeaveGroupRequest {
+func (m *classicMember) leaveRequest() *kmsg.LeaveGroupRequest {
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group, req.MemberID = m.group, m.id
 	one := kmsg.NewLeaveGroupRequestMember()
 	one.MemberID, one.InstanceID = m.id, m.instance
 	req.Members = append(req.Members, one)
 	if m.instance != nil {
-		return at(m.p, req, 3, 5)
+		return withVersion(m.p, req, 3, 5)
 	}
 	return anyVersion(m.p, req)
 }
 
-func (m *classicMember) leave() { m.p.tell(m.leaving()) }
+func (m *classicMember) leave() { m.p.send(m.leaveRequest()) }
 
-// committing makes the member's commit of one offset.
-func (m *classicMember) committing(topic string, partition int32,
+// commitRequest builds the member's commit of one offset.
+func (m *classicMember) commitRequest(topic string, partition int32,
 	offset int64,
 ) *kmsg.OffsetCommitRequest {
-	req := m.p.commitOf(m.group, topic, partition, offset)
+	req := m.p.simpleCommitRequest(m.group, topic, partition, offset)
 	req.MemberID, req.Generation, req.InstanceID = m.id, m.generation, m.instance
 	if m.instance != nil {
-		return at(m.p, req, 7, 10)
+		return withVersion(m.p, req, 7, 10)
 	}
 	return req
 }
 
-// commitOf makes a commit of one offset from outside any group.
-func (p *player) commitOf(group, topic string, partition int32,
+// simpleCommitRequest builds a non-member commit of one offset.
+func (p *runner) simpleCommitRequest(group, topic string, partition int32,
 	offset int64,
 ) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
@@ -192,17 +192,17 @@ func (p *player) commitOf(group, topic string, partition int32,
 	return anyVersion(p, req)
 }
 
-// topicID returns the id the broker gave a topic; of an unknown one, an id that no topic has.
-func (p *player) topicID(topic string) [16]byte {
+// topicID returns the broker's ID for a topic, or an unused ID if the topic is unknown.
+func (p *runner) topicID(topic string) [16]byte {
 	if id, known := p.s.ids[topic]; known {
 		return id
 	}
 	return [16]byte{0xde, 0xad, 0xbe, 0xef, 3}
 }
 
-// offsets reads a group's committed offsets of some partitions of topics, of all of them when none
-// is named.
-func (p *player) offsets(group string, stable bool, topics ...string) *kmsg.OffsetFetchRequest {
+// offsetFetchRequest builds a request for a group's committed offsets in partitions 0 to 2 of the given topics, or
+// for all offsets if no topic is given.
+func (p *runner) offsetFetchRequest(group string, stable bool, topics ...string) *kmsg.OffsetFetchRequest {
 	req := kmsg.NewPtrOffsetFetchRequest()
 	req.Group, req.RequireStable = group, stable
 	g := kmsg.NewOffsetFetchRequestGroup()
@@ -217,30 +217,30 @@ func (p *player) offsets(group string, stable bool, topics ...string) *kmsg.Offs
 	}
 	req.Groups = append(req.Groups, g)
 	if len(topics) == 0 {
-		return at(p, req, 2, 10) // before, null meant none
+		return withVersion(p, req, 2, 10) // before version 2, null means no topics
 	}
 	return anyVersion(p, req)
 }
 
-// readBack reads what a group has come to: its members and its offsets.
-func (p *player) readBack(group string) {
-	p.tell(p.describing(group))
-	p.tell(p.offsets(group, false))
+// readGroup reads a group's members and offsets.
+func (p *runner) readGroup(group string) {
+	p.send(p.describeGroupsRequest(group))
+	p.send(p.offsetFetchRequest(group, false))
 }
 
-func (p *player) describing(groups ...string) *kmsg.DescribeGroupsRequest {
+func (p *runner) describeGroupsRequest(groups ...string) *kmsg.DescribeGroupsRequest {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = groups
 	return anyVersion(p, req)
 }
 
-func (p *player) deleting(groups ...string) *kmsg.DeleteGroupsRequest {
+func (p *runner) deleteGroupsRequest(groups ...string) *kmsg.DeleteGroupsRequest {
 	req := kmsg.NewPtrDeleteGroupsRequest()
 	req.Groups = groups
 	return anyVersion(p, req)
 }
 
-func (p *player) listing(states, types []string) *kmsg.ListGroupsRequest {
+func (p *runner) listGroupsRequest(states, types []string) *kmsg.ListGroupsRequest {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
 	return anyVersion(p, req)

@@ -6,59 +6,59 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// consumerExpired lets a consumer member's session end, by the shortest one that a group may have.
-func consumerExpired(p *player) {
-	c := p.newConsumer(p.own("g"))
+// consumerExpired lets a consumer member's session time out, using the minimum session timeout.
+func consumerExpired(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
 	c.join("alpha")
-	c.shortSession()
-	until(p, p.consumerDescribing(c.group), func(r *kmsg.ConsumerGroupDescribeResponse) bool {
+	c.useShortSession()
+	requestUntilReady(p, p.consumerGroupDescribeRequest(c.group), func(r *kmsg.ConsumerGroupDescribeResponse) bool {
 		return r.Groups[0].State == "Empty"
 	})
-	c.beat()
-	p.tell(c.committing("alpha", 0, 1))
-	p.readConsumers(c.group)
+	c.heartbeat()
+	p.send(c.commitRequest("alpha", 0, 1))
+	p.readConsumerGroup(c.group)
 }
 
-// consumerUpgrade makes a classic group a consumer group, and back.
-func consumerUpgrade(p *player) {
-	group := p.own("g")
+// consumerUpgrade converts a classic group to a consumer group and back.
+func consumerUpgrade(p *runner) {
+	group := p.scoped("g")
 	m := p.newMember(group)
-	m.stable()
-	p.tell(m.committing("alpha", 0, 5))
+	m.joinAndSync()
+	p.send(m.commitRequest("alpha", 0, 5))
 	c := p.newConsumer(group)
 	if p.rnd.IntN(2) == 0 {
 		m.leave()
-		c.send(c.full("alpha"))
-		p.readConsumers(group)
-		c.owns()
+		c.send(c.fullHeartbeatRequest("alpha"))
+		p.readConsumerGroup(group)
+		c.ackAssignment()
 		c.leave(-1)
-		p.tell(p.describing(group))
+		p.send(p.describeGroupsRequest(group))
 		back := p.newMember(group)
-		back.stable()
-		p.readBack(group)
+		back.joinAndSync()
+		p.readGroup(group)
 		return
 	}
-	c.send(c.full("alpha"))
-	p.tell(p.consumerDescribing(group))
-	m.beatUntilRebalance()
+	c.send(c.fullHeartbeatRequest("alpha"))
+	p.send(p.consumerGroupDescribeRequest(group))
+	m.heartbeatUntilRebalance()
 	m.join()
-	p.tell(m.syncing(nil))
-	c.beat()
-	c.owns()
-	m.beat()
-	p.tell(p.consumerDescribing(group))
-	p.tell(m.committing("alpha", 0, 6))
+	p.send(m.syncRequest(nil))
+	c.heartbeat()
+	c.ackAssignment()
+	m.heartbeat()
+	p.send(p.consumerGroupDescribeRequest(group))
+	p.send(m.commitRequest("alpha", 0, 6))
 	c.leave(-1)
-	p.tell(p.describing(group))
-	m.beat()
-	p.readBack(group)
+	p.send(p.describeGroupsRequest(group))
+	m.heartbeat()
+	p.readGroup(group)
 }
 
 // consumerMixed lets a classic member join a consumer group.
-func consumerMixed(p *player) {
-	c := p.newConsumer(p.own("g"))
-	c.send(c.full("alpha"))
-	c.owns()
+func consumerMixed(p *runner) {
+	c := p.newConsumer(p.scoped("g"))
+	c.send(c.fullHeartbeatRequest("alpha"))
+	c.ackAssignment()
 	m := p.newMember(c.group)
 	switch p.rnd.IntN(4) {
 	case 0:
@@ -67,52 +67,52 @@ func consumerMixed(p *player) {
 		m.protocols = protocolsOf(subscription("alpha", "beta"), "other")
 	}
 	m.join()
-	p.tell(m.syncing(nil))
-	m.beat()
-	c.beat()
-	c.owns()
-	m.beat()
+	p.send(m.syncRequest(nil))
+	m.heartbeat()
+	c.heartbeat()
+	c.ackAssignment()
+	m.heartbeat()
 	m.join()
-	p.tell(m.syncing(nil))
-	p.tell(m.committing("alpha", 0, 3))
+	p.send(m.syncRequest(nil))
+	p.send(m.commitRequest("alpha", 0, 3))
 	wrong := *m
 	wrong.generation++
-	wrong.beat()
-	p.tell(wrong.committing("alpha", 0, 3))
-	p.tell(wrong.syncing(nil))
-	p.readConsumers(c.group)
+	wrong.heartbeat()
+	p.send(wrong.commitRequest("alpha", 0, 3))
+	p.send(wrong.syncRequest(nil))
+	p.readConsumerGroup(c.group)
 	m.leave()
-	c.beat()
-	p.readConsumers(c.group)
+	c.heartbeat()
+	p.readConsumerGroup(c.group)
 }
 
-// consumerTypes speaks one protocol to a group of the other.
-func consumerTypes(p *player) {
-	classic, simple := p.newMember(p.own("connect")), p.own("simple")
-	req := classic.joining()
+// consumerTypes sends requests of each group protocol to a group that uses the other.
+func consumerTypes(p *runner) {
+	classic, simple := p.newMember(p.scoped("connect")), p.scoped("simple")
+	req := classic.joinRequest()
 	req.ProtocolType = "connect"
-	at(p, req, 1, 3)
-	classic.joined(ask[*kmsg.JoinGroupResponse](p, req))
-	p.tell(p.commitOf(simple, "alpha", 0, 1))
-	for _, group := range []string{classic.group, simple, p.own("none")} {
+	withVersion(p, req, 1, 3)
+	classic.handleJoinResponse(request[*kmsg.JoinGroupResponse](p, req))
+	p.send(p.simpleCommitRequest(simple, "alpha", 0, 1))
+	for _, group := range []string{classic.group, simple, p.scoped("none")} {
 		c := p.newConsumer(group)
 		c.epoch = oneOf[int32](p, 1, -1)
-		c.beat()
+		c.heartbeat()
 		c.epoch = 0
-		c.send(c.full("alpha"))
-		p.tell(p.consumerDescribing(group))
+		c.send(c.fullHeartbeatRequest("alpha"))
+		p.send(p.consumerGroupDescribeRequest(group))
 	}
-	consumer := p.newConsumer(p.own("consumer"))
+	consumer := p.newConsumer(p.scoped("consumer"))
 	consumer.join("beta")
 	m := p.newMember(consumer.group)
-	wrong := m.joining()
+	wrong := m.joinRequest()
 	wrong.ProtocolType = oneOf(p, "connect", "")
-	p.tell(wrong)
+	p.send(wrong)
 	m.id, m.generation = "nobody", 1
-	m.beat()
-	p.tell(m.syncing(nil))
+	m.heartbeat()
+	p.send(m.syncRequest(nil))
 	m.leave()
 	m.id, m.generation = consumer.id, consumer.epoch
 	m.leave()
-	p.readConsumers(consumer.group)
+	p.readConsumerGroup(consumer.group)
 }

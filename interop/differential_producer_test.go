@@ -8,28 +8,27 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// producer is a transactional producer as one player sees it. One of the second version of
-// transactions (KIP-890) adds partitions by producing to them and gets an epoch for each
-// transaction.
+// producer is a runner's state for one transactional producer. With transaction version 2 (KIP-890), producing adds
+// partitions implicitly, and each transaction gets a new epoch.
 type producer struct {
-	p        *player
+	p        *runner
 	txn      string
-	second   bool
+	v2       bool
 	id       int64
 	epoch    int16
 	sequence int32
 	timeout  int32 // ms
 }
 
-func (p *player) newProducer(txn string) *producer {
+func (p *runner) newProducer(txn string) *producer {
 	return &producer{
-		p: p, txn: p.own(txn), second: p.rnd.IntN(2) == 0, id: -1, epoch: -1,
+		p: p, txn: p.scoped(txn), v2: p.rnd.IntN(2) == 0, id: -1, epoch: -1,
 		timeout: 60_000,
 	}
 }
 
-// initing makes the producer's InitProducerId.
-func (x *producer) initing() *kmsg.InitProducerIDRequest {
+// initRequest builds the producer's InitProducerId request.
+func (x *producer) initRequest() *kmsg.InitProducerIDRequest {
 	req := kmsg.NewPtrInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMillis = &x.txn, x.timeout
 	req.ProducerID, req.ProducerEpoch = -1, -1
@@ -37,39 +36,39 @@ func (x *producer) initing() *kmsg.InitProducerIDRequest {
 }
 
 func (x *producer) init() *kmsg.InitProducerIDResponse {
-	resp := ask[*kmsg.InitProducerIDResponse](x.p, x.initing())
+	resp := request[*kmsg.InitProducerIDResponse](x.p, x.initRequest())
 	if resp.ErrorCode == 0 {
 		x.id, x.epoch, x.sequence = resp.ProducerID, resp.ProducerEpoch, 0
 	}
 	return resp
 }
 
-// versions of an API for this producer's version of transactions: below and from the given one.
+// versionFor sets req to a random version: at least from for transaction version 2, and below from otherwise.
 func versionFor[R kmsg.Request](x *producer, req R, from int16) R {
-	if x.second {
-		return at(x.p, req, from, 1000)
+	if x.v2 {
+		return withVersion(x.p, req, from, 1000)
 	}
-	return at(x.p, req, 0, from-1)
+	return withVersion(x.p, req, 0, from-1)
 }
 
-// adding makes an AddPartitionsToTxn as clients send it, up to version 3.
-func (x *producer) adding(topic string, partitions ...int32) *kmsg.AddPartitionsToTxnRequest {
+// addPartitionsRequest builds the client form of AddPartitionsToTxn, up to version 3.
+func (x *producer) addPartitionsRequest(topic string, partitions ...int32) *kmsg.AddPartitionsToTxnRequest {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch = x.txn, x.id, x.epoch
 	t := kmsg.NewAddPartitionsToTxnRequestTopic()
 	t.Topic, t.Partitions = topic, partitions
 	req.Topics = append(req.Topics, t)
-	return at(x.p, req, 0, 3)
+	return withVersion(x.p, req, 0, 3)
 }
 
-// begin adds the scene's partition to the transaction, where producing to it does not.
+// begin adds the scenario's partition to the transaction, unless producing does so implicitly.
 func (x *producer) begin() {
-	if !x.second {
-		x.p.tell(x.adding(x.p.ledger, x.p.partition))
+	if !x.v2 {
+		x.p.send(x.addPartitionsRequest(x.p.topic, x.p.partition))
 	}
 }
 
-// batch makes the producer's next batch of n records.
+// batch builds the producer's next batch of n records.
 func (x *producer) batch(n int) *wire.Batch {
 	b := wire.Values(0, batchTime)
 	for i := range n {
@@ -81,56 +80,55 @@ func (x *producer) batch(n int) *wire.Batch {
 	return b
 }
 
-// producing makes a transactional Produce of a batch to the scene's partition.
-func (x *producer) producing(b *wire.Batch) *kmsg.ProduceRequest {
-	req := wire.ProduceRequest(9, -1, x.p.ledger, x.p.partition, b.Encode())
+// produceRequest builds a transactional Produce request for the scenario's partition.
+func (x *producer) produceRequest(b *wire.Batch) *kmsg.ProduceRequest {
+	req := wire.ProduceRequest(9, -1, x.p.topic, x.p.partition, b.Encode())
 	req.TransactionID = &x.txn
-	req.Topics[0].TopicID = x.p.topicID(x.p.ledger)
+	req.Topics[0].TopicID = x.p.topicID(x.p.topic)
 	return versionFor(x, req, 12)
 }
 
 // produce produces the next n records.
 func (x *producer) produce(n int) {
-	resp := ask[*kmsg.ProduceResponse](x.p, x.producing(x.batch(n)))
+	resp := request[*kmsg.ProduceResponse](x.p, x.produceRequest(x.batch(n)))
 	if len(resp.Topics) == 1 && resp.Topics[0].Partitions[0].ErrorCode == 0 {
 		x.sequence += int32(n)
 	}
 }
 
-func (x *producer) ending(commit bool) *kmsg.EndTxnRequest {
+func (x *producer) endTxnRequest(commit bool) *kmsg.EndTxnRequest {
 	req := kmsg.NewPtrEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = x.txn, x.id, x.epoch,
 		commit
 	return versionFor(x, req, 5)
 }
 
-// end commits or aborts, and goes on with the epoch that the second version gives out.
+// end commits or aborts the transaction, and adopts the new epoch that transaction version 2 returns.
 func (x *producer) end(commit bool) *kmsg.EndTxnResponse {
-	resp := ask[*kmsg.EndTxnResponse](x.p, x.ending(commit))
+	resp := request[*kmsg.EndTxnResponse](x.p, x.endTxnRequest(commit))
 	if resp.ErrorCode == 0 && resp.Version >= 5 && resp.ProducerID >= 0 {
 		x.id, x.epoch, x.sequence = resp.ProducerID, resp.ProducerEpoch, 0
 	}
 	return resp
 }
 
-// ended waits until the coordinator has written all markers, and reads what became of the
-// partition.
-func (x *producer) ended() {
-	x.settled()
-	x.p.readLedger()
+// awaitEndAndRead waits until the coordinator has written all markers, and reads the partition.
+func (x *producer) awaitEndAndRead() {
+	x.awaitMarkers()
+	x.p.readPartition()
 }
 
-// settled waits until no transaction of the producer's is being ended.
-func (x *producer) settled() { x.p.tell(x.p.describingTxns(x.txn)) }
+// awaitMarkers waits until the producer's transaction is no longer in a Prepare state.
+func (x *producer) awaitMarkers() { x.p.send(x.p.describeTransactionsRequest(x.txn)) }
 
-func (x *producer) addingOffsets(group string) *kmsg.AddOffsetsToTxnRequest {
+func (x *producer) addOffsetsRequest(group string) *kmsg.AddOffsetsToTxnRequest {
 	req := kmsg.NewPtrAddOffsetsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = x.txn, x.id, x.epoch, group
-	return at(x.p, req, 0, 4)
+	return withVersion(x.p, req, 0, 4)
 }
 
-// committingOffset makes a TxnOffsetCommit of one offset.
-func (x *producer) committingOffset(group, topic string, partition int32,
+// txnOffsetCommitRequest builds a TxnOffsetCommit request for one offset.
+func (x *producer) txnOffsetCommitRequest(group, topic string, partition int32,
 	offset int64,
 ) *kmsg.TxnOffsetCommitRequest {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
@@ -146,35 +144,35 @@ func (x *producer) committingOffset(group, topic string, partition int32,
 	return versionFor(x, req, 5)
 }
 
-// commitOffset commits an offset within the transaction, to which the group is added before where
-// the commit itself does not.
+// commitOffset commits an offset within the transaction. It first adds the group, unless the commit does so
+// implicitly.
 func (x *producer) commitOffset(group, topic string, partition int32, offset int64) {
-	if !x.second {
-		x.p.tell(x.addingOffsets(group))
+	if !x.v2 {
+		x.p.send(x.addOffsetsRequest(group))
 	}
-	x.p.tell(x.committingOffset(group, topic, partition, offset))
+	x.p.send(x.txnOffsetCommitRequest(group, topic, partition, offset))
 }
 
-func (p *player) describingTxns(names ...string) *kmsg.DescribeTransactionsRequest {
+func (p *runner) describeTransactionsRequest(names ...string) *kmsg.DescribeTransactionsRequest {
 	req := kmsg.NewPtrDescribeTransactionsRequest()
 	req.TransactionalIDs = names
 	return anyVersion(p, req)
 }
 
-func (p *player) listingTxns(states []string, ids []int64) *kmsg.ListTransactionsRequest {
+func (p *runner) listTransactionsRequest(states []string, ids []int64) *kmsg.ListTransactionsRequest {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.StateFilters, req.ProducerIDFilters, req.DurationFilterMillis = states, ids, -1
 	return anyVersion(p, req)
 }
 
-// fetching reads the scene's partition from its start.
-func (p *player) fetching(isolation int8) *kmsg.FetchRequest {
-	req := wire.FetchRequest(11, p.ledger, map[int32]int64{p.partition: 0}, 0, 1, 1<<20)
+// fetchRequest builds a Fetch for the scenario's partition from offset 0.
+func (p *runner) fetchRequest(isolation int8) *kmsg.FetchRequest {
+	req := wire.FetchRequest(11, p.topic, map[int32]int64{p.partition: 0}, 0, 1, 1<<20)
 	req.IsolationLevel = isolation
-	return at(p, req, 4, 12)
+	return withVersion(p, req, 4, 12)
 }
 
-func (p *player) describingProducers(topic string,
+func (p *runner) describeProducersRequest(topic string,
 	partitions ...int32,
 ) *kmsg.DescribeProducersRequest {
 	req := kmsg.NewPtrDescribeProducersRequest()
@@ -184,18 +182,19 @@ func (p *player) describingProducers(topic string,
 	return anyVersion(p, req)
 }
 
-// readLedger reads the scene's partition: all records, the committed ones, its ends and producers.
-func (p *player) readLedger() {
-	p.tell(p.fetching(0))
-	p.tell(p.fetching(1))
+// readPartition reads the scenario's partition: its records at both isolation levels, its last stable offset and its
+// producers.
+func (p *runner) readPartition() {
+	p.send(p.fetchRequest(0))
+	p.send(p.fetchRequest(1))
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.ReplicaID, req.IsolationLevel = -1, 1
 	t := kmsg.NewListOffsetsRequestTopic()
-	t.Topic = p.ledger
+	t.Topic = p.topic
 	part := kmsg.NewListOffsetsRequestTopicPartition()
 	part.Partition, part.Timestamp, part.CurrentLeaderEpoch = p.partition, -1, -1
 	t.Partitions = append(t.Partitions, part)
 	req.Topics = append(req.Topics, t)
-	p.tell(at(p, req, 2, 10))
-	p.tell(p.describingProducers(p.ledger, p.partition))
+	p.send(withVersion(p, req, 2, 10))
+	p.send(p.describeProducersRequest(p.topic, p.partition))
 }

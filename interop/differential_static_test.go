@@ -6,37 +6,37 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// classicStatic replaces a static member by one with the same instance id (KIP-345).
-func classicStatic(p *player) {
-	group := p.own("g")
+// classicStatic replaces a static member with one that has the same instance ID (KIP-345).
+func classicStatic(p *runner) {
+	group := p.scoped("g")
 	a := p.newStatic(group, "one")
-	a.stable()
-	a.beat()
-	p.tell(p.describing(group))
-	again := p.newStatic(group, "one")
+	a.joinAndSync()
+	a.heartbeat()
+	p.send(p.describeGroupsRequest(group))
+	replacement := p.newStatic(group, "one")
 	if p.rnd.IntN(2) == 0 {
-		again.protocols = protocolsOf(subscription("beta"), "range") // this rebalances
+		replacement.protocols = protocolsOf(subscription("beta"), "range") // this rebalances
 	}
-	again.join()
-	again.beat()
-	p.tell(p.describing(group))
-	again.syncAll()
-	again.beat()
-	a.beat()
-	p.tell(a.committing("alpha", 0, 1))
-	p.tell(a.syncing(nil))
-	p.tell(again.committing("alpha", 0, 2))
-	p.readBack(group)
+	replacement.join()
+	replacement.heartbeat()
+	p.send(p.describeGroupsRequest(group))
+	replacement.syncAll()
+	replacement.heartbeat()
+	a.heartbeat()
+	p.send(a.commitRequest("alpha", 0, 1))
+	p.send(a.syncRequest(nil))
+	p.send(replacement.commitRequest("alpha", 0, 2))
+	p.readGroup(group)
 	a.leave()
-	again.leave()
-	p.readBack(group)
+	replacement.leave()
+	p.readGroup(group)
 }
 
 // classicStaticFenced uses instance ids with the ids of other members.
-func classicStaticFenced(p *player) {
-	group := p.own("g")
+func classicStaticFenced(p *runner) {
+	group := p.scoped("g")
 	a := p.newStatic(group, "one")
-	a.stable()
+	a.joinAndSync()
 	for _, wrong := range []struct {
 		id       string
 		instance *string
@@ -49,55 +49,55 @@ func classicStaticFenced(p *player) {
 	} {
 		m := *a
 		m.id, m.instance = wrong.id, wrong.instance
-		m.beat()
-		p.tell(m.committing("alpha", 0, 5))
-		p.tell(m.syncing(nil))
+		m.heartbeat()
+		p.send(m.commitRequest("alpha", 0, 5))
+		p.send(m.syncRequest(nil))
 		if wrong.id != "" {
 			m.rebalance = 300
 			if m.instance != nil && p.rnd.IntN(2) == 0 {
-				p.tell(m.joining())
+				p.send(m.joinRequest())
 			} else {
 				m.leave()
 			}
 		}
 	}
-	a.beat()
-	p.readBack(group)
+	a.heartbeat()
+	p.readGroup(group)
 }
 
-// classicStaticLeaves lets static members leave by instance id alone, as an administrator does.
-func classicStaticLeaves(p *player) {
-	group := p.own("g")
+// classicStaticLeaves removes static members by instance ID only, as an administrator does.
+func classicStaticLeaves(p *runner) {
+	group := p.scoped("g")
 	a := p.newStatic(group, "one")
-	a.stable()
+	a.joinAndSync()
 	byInstance := func(id string, instance *string) {
 		m := *a
 		m.id, m.instance = id, instance
-		p.tell(at(p, m.leaving(), 3, 5))
+		p.send(withVersion(p, m.leaveRequest(), 3, 5))
 	}
 	byInstance("", kmsg.StringPtr("two"))
 	byInstance("nobody", kmsg.StringPtr("one"))
 	byInstance(a.id, kmsg.StringPtr("two"))
-	p.readBack(group)
+	p.readGroup(group)
 	byInstance("", kmsg.StringPtr("one"))
-	p.readBack(group)
-	a.beat()
+	p.readGroup(group)
+	a.heartbeat()
 	byInstance("", kmsg.StringPtr("one"))
 	b := p.newStatic(group, "one")
-	b.stable()
-	p.readBack(group)
+	b.joinAndSync()
+	p.readGroup(group)
 }
 
 // classicBatchLeave names several members in one LeaveGroup, and the same one twice.
-func classicBatchLeave(p *player) {
-	group := p.own("g")
+func classicBatchLeave(p *runner) {
+	group := p.scoped("g")
 	a := p.newStatic(group, "one")
-	a.stable()
+	a.joinAndSync()
 	b := p.newStatic(group, "two")
 	joinB := b.beginJoin()
-	a.beatUntilRebalance()
+	a.heartbeatUntilRebalance()
 	a.join()
-	b.joined(end[*kmsg.JoinGroupResponse](joinB))
+	b.handleJoinResponse(await[*kmsg.JoinGroupResponse](joinB))
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group = group
 	for _, m := range []struct {
@@ -114,11 +114,11 @@ func classicBatchLeave(p *player) {
 		one.MemberID, one.InstanceID, one.Reason = m.id, m.instance, kmsg.StringPtr("batch")
 		req.Members = append(req.Members, one)
 	}
-	p.tell(at(p, req, 3, 5))
-	p.readBack(group)
-	for _, name := range []string{group, p.own("none")} {
-		nobody := kmsg.NewPtrLeaveGroupRequest()
-		nobody.Group = name
-		p.tell(at(p, nobody, 3, 5))
+	p.send(withVersion(p, req, 3, 5))
+	p.readGroup(group)
+	for _, name := range []string{group, p.scoped("none")} {
+		empty := kmsg.NewPtrLeaveGroupRequest()
+		empty.Group = name
+		p.send(withVersion(p, empty, 3, 5))
 	}
 }

@@ -35,24 +35,24 @@ var (
 	differentialSeed = flag.Uint64("differential.seed", 1,
 		"seed of TestDifferential's requests")
 	differentialOnly = flag.String("differential.only", "",
-		"send requests of this API alone, as kmsg names it")
+		"send only requests of this API, by its kmsg name")
 )
 
-// TestDifferential sends the same generated requests, good, odd and wrong ones, to Apache Kafka and
-// to the broker under test, and compares the answers: error codes, shapes, values, and whether the
-// connection is closed. After each request that changes something, and at the end, the effects are
-// compared too: topics, partitions, configs, offsets and the stored batches. A difference must be
-// in the table of differential_accepted_test.go, with its reason, or the test fails.
+// TestDifferential sends the same generated valid, unusual and invalid requests to Apache Kafka and the broker under
+// test. It compares the responses' error codes, structure and values, and whether the connection is closed. After
+// each mutating request and at the end, it also compares the effects: topics, partitions, configs, offsets and
+// stored batches. The test fails on any difference that is not listed, with a reason, in
+// differential_accepted_test.go.
 //
-// Against Apache Kafka itself (INTEROP_TARGET=kafka) it shows what differs from run to run.
+// With INTEROP_TARGET=kafka, it shows what differs between two runs of Apache Kafka.
 func TestDifferential(t *testing.T) {
 	d := &differential{
 		t: t, found: map[string]*difference{}, took: map[int16]time.Duration{},
-		least: min(2000, *differentialRequests),
+		minRequests: min(2000, *differentialRequests),
 	}
 	d.theirs = startSide(t, "kafka", brokers.Kafka)
 	d.ours = startSide(t, "ours", kind())
-	d.apis = d.theirs.served(t)
+	d.apis = d.theirs.fetchAPIVersions(t)
 	d.prepare()
 	defer d.report()
 	for i, rq := range d.plan() {
@@ -80,18 +80,18 @@ func startSide(t *testing.T, name string, kind brokers.Kind) *side {
 	return startSideWith(t, name, kind, nil)
 }
 
-// startSideWith starts a broker with more configs than those of every side.
-func startSideWith(t *testing.T, name string, kind brokers.Kind, more map[string]string) *side {
+// startSideWith starts a broker with extra configs in addition to the common ones.
+func startSideWith(t *testing.T, name string, kind brokers.Kind, extra map[string]string) *side {
 	t.Helper()
 	config := map[string]string{
-		// Nothing may happen by itself while answers are compared.
+		// Disable background work, which would change state during the comparison.
 		"log.retention.check.interval.ms": "36000000",
 		"log.cleaner.backoff.ms":          "36000000",
 		"log.initial.task.delay.ms":       "36000000",
 		"num.partitions":                  "2",
 		"message.timestamp.after.max.ms":  "3600000",
 	}
-	maps.Copy(config, more)
+	maps.Copy(config, extra)
 	opt := brokers.Options{Dir: t.TempDir(), Heap: "512m", Config: config}
 	if isCluster() && kind == brokers.Jocko {
 		return newSide(name, startFirstOfThree(t, opt))
@@ -110,7 +110,7 @@ func newSide(name string, b *brokers.Broker) *side {
 	}
 }
 
-// difference is one kind of difference: requests that differ alike are counted together.
+// difference is one kind of difference. Requests that differ in the same way are counted together.
 type difference struct {
 	count  int
 	first  string // the first request
@@ -123,16 +123,15 @@ type differential struct {
 	apis         map[int16][2]int16 // what Kafka serves: lowest and highest version
 	found        map[string]*difference
 	sent         int
-	least        int // requests that must have been sent
+	minRequests  int // minimum number of requests to send
 	closed       int
-	diverged     int // requests that one broker took and the other did not
+	diverged     int // requests that only one broker accepted
 	took         map[int16]time.Duration
-	known        [2]map[string]string // theirs and ours where effects were found to differ
+	known        [2]map[string]string // Kafka's and Jocko's effects when they were last found to differ
 }
 
-// served asks which versions the broker serves; the request of an API exists here at those that
-// kmsg knows too.
-func (s *side) served(t *testing.T) map[int16][2]int16 {
+// fetchAPIVersions returns the version range of each API that both the broker and kmsg support.
+func (s *side) fetchAPIVersions(t *testing.T) map[int16][2]int16 {
 	t.Helper()
 	req := kmsg.NewPtrApiVersionsRequest()
 	c, err := s.connection()
@@ -149,7 +148,7 @@ func (s *side) served(t *testing.T) map[int16][2]int16 {
 			out[k.ApiKey] = [2]int16{k.MinVersion, min(k.MaxVersion, r.MaxVersion())}
 		}
 	}
-	// 0 is advertised for librdkafka alone
+	// Version 0 is advertised only for librdkafka.
 	out[int16(kmsg.Produce)] = [2]int16{3, out[int16(kmsg.Produce)][1]}
 	return out
 }
@@ -163,15 +162,15 @@ func (s *side) connection() (*wire.Conn, error) {
 	return s.conn, err
 }
 
-func (s *side) drop() {
+func (s *side) disconnect() {
 	if s.conn != nil {
 		s.conn.Close()
 		s.conn = nil
 	}
 }
 
-// standing are the topics that exist from the start.
-var standing = []struct {
+// initialTopics are created before the first request.
+var initialTopics = []struct {
 	name       string
 	partitions int32
 	configs    map[string]string
@@ -188,58 +187,58 @@ func (d *differential) prepare() {
 	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 	defer cancel()
 	for _, s := range []*side{d.theirs, d.ours} {
-		for _, topic := range standing {
+		for _, topic := range initialTopics {
 			if err := wire.CreateTopic(ctx, s.broker.Addr, topic.name, topic.partitions,
 				topic.configs); err != nil {
 				d.t.Fatal(err)
 			}
 		}
 	}
-	d.settle("prepare")
+	d.awaitSameState("prepare")
 }
 
-// planned is a request to be: what it is follows from its seed alone.
-type planned struct {
+// plannedRequest is a request whose contents are derived from its seed.
+type plannedRequest struct {
 	key     int16
 	version int16
 	seed    uint64
-	wrong   func(frame []byte, rnd *rand.Rand) []byte // what spoils its bytes; nil leaves them
+	corrupt func(frame []byte, rnd *rand.Rand) []byte // corrupts the encoded request; may be nil
 }
 
 // plan visits every version of every API about equally often, and the busy APIs three times as
 // much.
-func (d *differential) plan() []planned {
+func (d *differential) plan() []plannedRequest {
 	rnd := rand.New(rand.NewPCG(*differentialSeed, 77))
-	type at struct{ key, version int16 }
-	var all []at
+	type apiVersion struct{ key, version int16 }
+	var all []apiVersion
 	for _, key := range comparedAPIs {
 		if *differentialOnly != "" && kmsg.NameForKey(key) != *differentialOnly {
 			continue
 		}
 		r, ok := d.apis[key]
 		if !ok {
-			r = [2]int16{0, 0} // not advertised: both must refuse it alike
+			r = [2]int16{0, 0} // not advertised: both must reject it in the same way
 		}
 		if key == int16(kmsg.FindCoordinator) {
-			r[0] = 1 // version 0 asks for a group's, for which Kafka creates an internal topic
+			r[0] = 1 // version 0 is for groups only, for which Kafka creates an internal topic
 		}
 		for v := r[0]; v <= r[1]; v++ {
-			all = append(all, at{key, v})
+			all = append(all, apiVersion{key, v})
 			if slices.Contains(busyAPIs, key) {
-				all = append(all, at{key, v}, at{key, v})
+				all = append(all, apiVersion{key, v}, apiVersion{key, v})
 			}
 		}
 	}
 	if len(all) == 0 {
 		d.t.Fatalf("no API %q", *differentialOnly)
 	}
-	var out []planned
+	var out []plannedRequest
 	for len(out) < *differentialRequests {
 		rnd.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		for _, a := range all {
-			p := planned{key: a.key, version: a.version, seed: rnd.Uint64()}
+			p := plannedRequest{key: a.key, version: a.version, seed: rnd.Uint64()}
 			if rnd.IntN(10) == 0 {
-				p.wrong = spoilers[rnd.IntN(len(spoilers))]
+				p.corrupt = frameCorruptors[rnd.IntN(len(frameCorruptors))]
 			}
 			out = append(out, p)
 		}
@@ -247,28 +246,28 @@ func (d *differential) plan() []planned {
 	return out[:*differentialRequests]
 }
 
-// outcome is what a broker did with a request.
+// outcome is a broker's reaction to a request.
 type outcome struct {
-	what string // "answer", "no answer", "closed"
-	tree map[string]string
+	status string // "answer", "no answer", "closed"
+	tree   map[string]string
 }
 
 // send sends one request to both brokers and compares what they do.
-func (d *differential) send(i int, p planned) {
+func (d *differential) send(i int, p plannedRequest) {
 	d.sent++
 	began := time.Now()
 	defer func() { d.took[p.key] += time.Since(began) }()
 	req := build(p, d.theirs)
 	label := fmt.Sprintf("request %d (seed %d): %s v%d", i, *differentialSeed,
 		kmsg.NameForKey(p.key), p.version)
-	if p.wrong != nil {
+	if p.corrupt != nil {
 		label += " spoiled"
 	}
-	answered := make(chan outcome)
-	go func() { answered <- d.ours.try(p, build(p, d.ours)) }()
-	theirs := d.theirs.try(p, req)
-	ours := <-answered
-	if theirs.what == "closed" {
+	done := make(chan outcome)
+	go func() { done <- d.ours.roundTrip(p, build(p, d.ours)) }()
+	theirs := d.theirs.roundTrip(p, req)
+	ours := <-done
+	if theirs.status == "closed" {
 		d.closed++
 	}
 	if *differentialTrace {
@@ -276,44 +275,44 @@ func (d *differential) send(i int, p planned) {
 	}
 	before := d.diverged
 	d.compare(p, label, req, theirs, ours)
-	if pr, ok := req.(*kmsg.ProduceRequest); ok && (pr.Acks == 0 && theirs.what == "closed" ||
-		recordsMissing(req)) {
-		d.diverged++ // no answer says which partitions were appended to
+	if pr, ok := req.(*kmsg.ProduceRequest); ok && (pr.Acks == 0 && theirs.status == "closed" ||
+		hasNullRecords(req)) {
+		d.diverged++ // there is no response to show which partitions were appended to
 	}
 	if d.diverged > before && (p.key == int16(kmsg.Produce) || p.key == int16(kmsg.DeleteRecords)) {
-		d.again(req)
+		d.recreateTopics(req)
 	}
-	if slices.Contains(changingAPIs, p.key) {
-		d.settle(label)
+	if slices.Contains(mutatingAPIs, p.key) {
+		d.awaitSameState(label)
 	}
 }
 
-func (s *side) try(p planned, req kmsg.Request) outcome {
+func (s *side) roundTrip(p plannedRequest, req kmsg.Request) outcome {
 	c, err := s.connection()
 	if err != nil {
-		return outcome{what: "no connection: " + err.Error()}
+		return outcome{status: "no connection: " + err.Error()}
 	}
 	frame := wire.Frame(req, 0)
-	if p.wrong != nil {
-		frame = p.wrong(slices.Clone(frame), rand.New(rand.NewPCG(p.seed, 5)))
-		return s.trySpoiled(frame, req)
+	if p.corrupt != nil {
+		frame = p.corrupt(slices.Clone(frame), rand.New(rand.NewPCG(p.seed, 5)))
+		return s.sendCorrupted(frame, req)
 	}
 	if pr, ok := req.(*kmsg.ProduceRequest); ok && pr.Acks == 0 {
-		return s.tryNoAnswer(c, frame)
+		return s.sendWithoutAcks(c, frame)
 	}
 	if err := c.SendFrame(frame); err != nil {
-		s.drop()
-		return outcome{what: "closed"}
+		s.disconnect()
+		return outcome{status: "closed"}
 	}
 	c.Timeout = 15 * time.Second
-	if recordsMissing(req) {
-		c.Timeout = 2 * time.Second // Kafka doesn't answer
+	if hasNullRecords(req) {
+		c.Timeout = 2 * time.Second // Kafka does not respond
 	}
 	return s.receive(c, req)
 }
 
-// recordsMissing says whether the request is a produce request with null records.
-func recordsMissing(req kmsg.Request) bool {
+// hasNullRecords reports whether req is a Produce request with null records.
+func hasNullRecords(req kmsg.Request) bool {
 	pr, ok := req.(*kmsg.ProduceRequest)
 	if !ok {
 		return false
@@ -331,19 +330,19 @@ func recordsMissing(req kmsg.Request) bool {
 func (s *side) receive(c *wire.Conn, req kmsg.Request) outcome {
 	frame, err := c.ReceiveFrame()
 	if err != nil {
-		s.drop()
-		return outcome{what: ended(err)}
+		s.disconnect()
+		return outcome{status: failureStatus(err)}
 	}
 	resp, err := wire.Decode(req, frame)
 	if err != nil {
-		s.drop()
-		return outcome{what: "an answer that can't be read: " + err.Error()}
+		s.disconnect()
+		return outcome{status: "an answer that can't be read: " + err.Error()}
 	}
-	return outcome{what: "answer", tree: s.flatten(req, resp)}
+	return outcome{status: "answer", tree: s.flatten(req, resp)}
 }
 
-// ended says how a connection ended; both ways of closing one are alike.
-func ended(err error) string {
+// failureStatus returns the outcome status for a read error. It treats EOF and a reset alike.
+func failureStatus(err error) string {
 	var timeout net.Error
 	switch {
 	case errors.As(err, &timeout) && timeout.Timeout():
@@ -355,60 +354,60 @@ func ended(err error) string {
 	return err.Error()
 }
 
-// tryNoAnswer sends a produce request with acks=0, which is answered only by closing the
-// connection, and another request behind it to see which it was.
-func (s *side) tryNoAnswer(c *wire.Conn, frame []byte) outcome {
-	defer s.drop() // its correlation ids no longer fit
+// sendWithoutAcks sends a Produce request with acks=0, for which the broker signals an error only by closing the
+// connection. A second request detects whether it did.
+func (s *side) sendWithoutAcks(c *wire.Conn, frame []byte) outcome {
+	defer s.disconnect() // the correlation IDs are now out of step
 	if err := c.SendBytes(frame); err != nil {
-		return outcome{what: "closed"}
+		return outcome{status: "closed"}
 	}
 	fence := kmsg.NewPtrApiVersionsRequest()
 	if _, err := c.Write(wire.Frame(fence, 7)); err != nil {
-		return outcome{what: "closed"}
+		return outcome{status: "closed"}
 	}
 	var head [8]byte
 	if err := c.SetReadDeadline(time.Now().Add(15 * time.Second)); err != nil {
-		return outcome{what: err.Error()}
+		return outcome{status: err.Error()}
 	}
 	if _, err := io.ReadFull(c, head[:]); err != nil {
-		return outcome{what: ended(err)}
+		return outcome{status: failureStatus(err)}
 	}
 	if id := binary.BigEndian.Uint32(head[4:]); id != 7 {
-		return outcome{what: fmt.Sprintf("an answer with correlation id %d", id)}
+		return outcome{status: fmt.Sprintf("an answer with correlation id %d", id)}
 	}
-	return outcome{what: "no answer"}
+	return outcome{status: "no answer"}
 }
 
-// trySpoiled sends bytes that may not be a request at all, on a connection of their own.
-func (s *side) trySpoiled(frame []byte, req kmsg.Request) outcome {
+// sendCorrupted sends a possibly malformed frame on a separate connection.
+func (s *side) sendCorrupted(frame []byte, req kmsg.Request) outcome {
 	c, err := wire.Dial(s.broker.Addr)
 	if err != nil {
-		return outcome{what: "no connection: " + err.Error()}
+		return outcome{status: "no connection: " + err.Error()}
 	}
 	defer c.Close()
 	c.Timeout = 2 * time.Second
 	if err := c.SendBytes(frame); err != nil {
-		return outcome{what: "closed"}
+		return outcome{status: "closed"}
 	}
-	answer, err := c.ReceiveFrame()
+	respFrame, err := c.ReceiveFrame()
 	if err != nil {
-		return outcome{what: ended(err)}
+		return outcome{status: failureStatus(err)}
 	}
-	resp, err := wire.Decode(req, answer)
+	resp, err := wire.Decode(req, respFrame)
 	if err != nil {
-		// An answer at another version than asked for, as ApiVersions gives: its first code
-		// decides.
-		return outcome{what: fmt.Sprintf("an answer that begins with %x",
-			answer[4:min(len(answer), 6)])}
+		// The response has a different version than the request, as with ApiVersions. Compare only its leading error
+		// code.
+		return outcome{status: fmt.Sprintf("an answer that begins with %x",
+			respFrame[4:min(len(respFrame), 6)])}
 	}
-	return outcome{what: "answer", tree: s.flatten(req, resp)}
+	return outcome{status: "answer", tree: s.flatten(req, resp)}
 }
 
 // compare records each difference of two outcomes.
-func (d *differential) compare(p planned, label string, req kmsg.Request, theirs, ours outcome) {
+func (d *differential) compare(p plannedRequest, label string, req kmsg.Request, theirs, ours outcome) {
 	api := kmsg.NameForKey(p.key)
-	if theirs.what != ours.what {
-		d.differ(api, p.version, p.wrong != nil, "", theirs.what, ours.what, label, req)
+	if theirs.status != ours.status {
+		d.recordDifference(api, p.version, p.corrupt != nil, "", theirs.status, ours.status, label, req)
 		return
 	}
 	paths := map[string]bool{}
@@ -423,27 +422,26 @@ func (d *differential) compare(p planned, label string, req kmsg.Request, theirs
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
 		a, okA := theirs.tree[path]
 		b, okB := ours.tree[path]
-		// What is missing on one side is one difference, whatever is inside it on the other.
+		// A subtree missing on one side counts as one difference, regardless of its contents.
 		if !okA {
 			path, a, b = missingPart(path, inTheirs), "absent", "present"
 		} else if !okB {
 			path, a, b = missingPart(path, inOurs), "present", "absent"
 		}
-		if a != b && !beneathFailure(theirs.tree, ours.tree, path) && !seen[path+a] {
+		if a != b && !followsFromException(theirs.tree, ours.tree, path) && !seen[path+a] {
 			seen[path+a] = true
-			d.differ(api, p.version, p.wrong != nil, path, a, b, label, req)
+			d.recordDifference(api, p.version, p.corrupt != nil, path, a, b, label, req)
 		}
 	}
 }
 
-// beneathFailure tells of a field beside or below an ErrorCode of -1, Kafka's word for an
-// exception, where the broker under test says something else: that code is the difference, and what
-// stands beside it follows from it.
-func beneathFailure(theirs, ours map[string]string, path string) bool {
+// followsFromException reports whether path is beside or below an ErrorCode that is -1 (an exception) only in
+// Kafka's response. The code is then the difference, and the other fields follow from it.
+func followsFromException(theirs, ours map[string]string, path string) bool {
 	if strings.HasSuffix(path, ".ErrorCode") {
 		return false
 	}
-	// Kafka refuses a whole request as corrupt before it looks at any record: decision 0013.
+	// Kafka rejects a whole request as corrupt before it validates any record (decision 0013).
 	if part, _, ok := strings.Cut(path, ".ErrorRecords"); ok &&
 		theirs[part+".ErrorCode"] == "2" && ours[part+".ErrorCode"] != "2" {
 		return true
@@ -482,11 +480,11 @@ func missingPart(path string, in map[string]bool) string {
 var instances = regexp.MustCompile(
 	`\.(Topics|Partitions|Resources|ApiKeys|Configs)\.(?:[A-Z]+/)?[^.]*(?:\.\.[^.]*|-\d+)?`)
 
-func (d *differential) differ(api string, version int16, spoiled bool, path, theirs, ours,
+func (d *differential) recordDifference(api string, version int16, corrupted bool, path, theirs, ours,
 	label string, req kmsg.Request,
 ) {
-	c := contrast{
-		api: api, version: version, spoiled: spoiled, path: path, theirs: theirs,
+	c := mismatch{
+		api: api, version: version, corrupted: corrupted, path: path, theirs: theirs,
 		ours: ours,
 	}
 	short := indexes.ReplaceAllString(path, "[]")
@@ -494,7 +492,7 @@ func (d *differential) differ(api string, version int16, spoiled bool, path, the
 		short = instances.ReplaceAllString(short, ".$1.*")
 	}
 	id := fmt.Sprintf("%s%s: Kafka %.80s, ours %.80s", api, short, theirs, ours)
-	if spoiled {
+	if corrupted {
 		id = "spoiled " + id
 	}
 	f := d.found[id]
@@ -508,15 +506,15 @@ func (d *differential) differ(api string, version int16, spoiled bool, path, the
 		d.found[id] = f
 	}
 	f.count++
-	taken := strings.HasSuffix(path, ".ErrorCode") && (theirs == "0") != (ours == "0")
-	if taken || (path == "" && theirs != "no answer") {
+	acceptedByOne := strings.HasSuffix(path, ".ErrorCode") && (theirs == "0") != (ours == "0")
+	if acceptedByOne || (path == "" && theirs != "no answer") {
 		d.diverged++
 	}
 }
 
-// again makes the topics of a request anew on both sides, so that logs that came to differ do not
-// make every later answer differ.
-func (d *differential) again(req kmsg.Request) {
+// recreateTopics recreates a request's topics on both brokers, so that diverged logs do not make every later
+// response differ.
+func (d *differential) recreateTopics(req kmsg.Request) {
 	var named []string
 	switch req := req.(type) {
 	case *kmsg.ProduceRequest:
@@ -540,26 +538,26 @@ func (d *differential) again(req kmsg.Request) {
 			}
 		}
 	}
-	d.settle("deleting topics")
-	for _, topic := range standing {
+	d.awaitSameState("deleting topics")
+	for _, topic := range initialTopics {
 		if !slices.Contains(named, topic.name) {
 			continue
 		}
 		for _, s := range both {
 			if err := wire.CreateTopic(ctx, s.broker.Addr, topic.name, topic.partitions,
 				topic.configs); err != nil {
-				d.t.Logf("%s, %s made anew after %s v%d: %v", s.name, topic.name,
+				d.t.Logf("%s: recreate %s after %s v%d: %v", s.name, topic.name,
 					kmsg.NameForKey(req.Key()), req.GetVersion(), err)
 			}
 		}
 	}
-	d.settle("making topics anew")
+	d.awaitSameState("recreating topics")
 }
 
-// settle waits until both brokers show the same topics, partitions and configs: a broker of Kafka
-// learns what its controller has decided a moment later. What is still different after three
-// seconds is a difference of effects.
-func (d *differential) settle(label string) {
+// awaitSameState waits until both brokers show the same topics, partitions and configs, because a Kafka broker
+// applies its controller's changes asynchronously. Anything that still differs after three seconds is recorded as a
+// difference.
+func (d *differential) awaitSameState(label string) {
 	deadline := time.Now().Add(3 * time.Second)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
@@ -569,15 +567,15 @@ func (d *differential) settle(label string) {
 		if err := errors.Join(err1, err2); err != nil {
 			d.t.Fatalf("%s: %v", label, err)
 		}
-		if d.sameButKnown(theirs, ours) {
+		if d.sameExceptKnown(theirs, ours) {
 			d.theirs.awaitLeaders(d.t, theirs)
 			return
 		}
 		if time.Now().After(deadline) {
 			// reported once, not after every request from here on
 			d.known = [2]map[string]string{theirs, ours}
-			d.compare(planned{key: int16(kmsg.Metadata), version: 12}, "effects of "+label, nil,
-				outcome{what: "answer", tree: theirs}, outcome{what: "answer", tree: ours})
+			d.compare(plannedRequest{key: int16(kmsg.Metadata), version: 12}, "effects of "+label, nil,
+				outcome{status: "answer", tree: theirs}, outcome{status: "answer", tree: ours})
 			return
 		}
 		<-tick.C
@@ -600,8 +598,8 @@ func (s *side) awaitLeaders(t *testing.T, effects map[string]string) {
 	}
 }
 
-// sameButKnown says whether the effects are the same, but for differences that were reported.
-func (d *differential) sameButKnown(theirs, ours map[string]string) bool {
+// sameExceptKnown reports whether the effects are equal, ignoring differences that were already recorded.
+func (d *differential) sameExceptKnown(theirs, ours map[string]string) bool {
 	same := func(a, b map[string]string) bool {
 		for k, v := range a {
 			was, now := d.known[0][k] != d.known[1][k], b[k] != v
@@ -614,7 +612,7 @@ func (d *differential) sameButKnown(theirs, ours map[string]string) bool {
 	return same(theirs, ours) && same(ours, theirs)
 }
 
-// effects returns what the broker has: topics with their partitions and the configs set on them.
+// effects returns the broker's topics with their partition counts and dynamic configs.
 func (s *side) effects() (map[string]string, error) {
 	c, err := s.connection()
 	if err != nil {
@@ -624,7 +622,7 @@ func (s *side) effects() (map[string]string, error) {
 	req.SetVersion(12)
 	resp, err := c.Do(req)
 	if err != nil {
-		s.drop()
+		s.disconnect()
 		return nil, err
 	}
 	meta := resp.(*kmsg.MetadataResponse)
@@ -643,7 +641,7 @@ func (s *side) effects() (map[string]string, error) {
 	}
 	resp, err = c.Do(describe)
 	if err != nil {
-		s.drop()
+		s.disconnect()
 		return nil, err
 	}
 	for _, r := range resp.(*kmsg.DescribeConfigsResponse).Resources {
@@ -663,12 +661,12 @@ func (d *differential) compareLogs() {
 	if err := errors.Join(err1, err2); err != nil {
 		d.t.Fatal(err)
 	}
-	d.compare(planned{key: int16(kmsg.Fetch), version: 11}, "logs at the end", nil,
-		outcome{what: "answer", tree: theirs}, outcome{what: "answer", tree: ours})
+	d.compare(plannedRequest{key: int16(kmsg.Fetch), version: 11}, "logs at the end", nil,
+		outcome{status: "answer", tree: theirs}, outcome{status: "answer", tree: ours})
 	d.t.Logf("logs: %d facts compared", len(theirs))
 }
 
-// logs reads all topics whole.
+// logs reads all topics in full.
 func (s *side) logs(t *testing.T) (map[string]string, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(12)
@@ -723,7 +721,7 @@ func (s *side) batches(c *wire.Conn, topic string, p int32, next, end int64, at 
 				break
 			}
 			data, next = rest, b.LastOffset+1
-			out[fmt.Sprintf("%s@%d", at, b.FirstOffset)] = batchFacts(b)
+			out[fmt.Sprintf("%s@%d", at, b.FirstOffset)] = describeStoredBatch(b)
 		}
 		if next == before {
 			return fmt.Errorf("%s: no batch at %d", at, next)
@@ -732,9 +730,10 @@ func (s *side) batches(c *wire.Conn, topic string, p int32, next, end int64, at 
 	return nil
 }
 
-// batchFacts describes a stored batch. Bytes the broker has written anew (another codec, its own
-// time) are compared by what they say, the others to the byte, but for the leader epoch.
-func batchFacts(b *wire.Stored) string {
+// describeStoredBatch describes a stored batch for comparison. A batch that the broker rewrote (with another codec
+// or the append time) is compared by its header fields. Others are compared byte for byte, except for the leader
+// epoch.
+func describeStoredBatch(b *wire.Stored) string {
 	crc := fmt.Sprintf("%08x", binary.BigEndian.Uint32(b.Bytes[17:]))
 	attributes := binary.BigEndian.Uint16(b.Bytes[21:])
 	if attributes&8 != 0 {
@@ -759,7 +758,7 @@ func (d *differential) report() {
 			d.t.Errorf("%d x %s\n  first: %s", f.count, id, f.first)
 		}
 	}
-	d.t.Logf("%d requests sent to each, %d of them answered by closing the connection; %d kinds of differences accepted, %d not",
+	d.t.Logf("sent %d requests to each broker, of which %d closed the connection; %d kinds of differences accepted, %d not",
 		d.sent, d.closed, accepted, bad)
 	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
 		d.t.Logf("accepted %d times: %s", reasons[reason], reason)
@@ -769,7 +768,7 @@ func (d *differential) report() {
 			d.t.Logf("%s took %.0f s", kmsg.NameForKey(key), d.took[key].Seconds())
 		}
 	}
-	if d.sent < d.least && *differentialOnly == "" {
+	if d.sent < d.minRequests && *differentialOnly == "" {
 		d.t.Errorf("only %d requests", d.sent)
 	}
 	if bad > 0 && strings.EqualFold(os.Getenv("INTEROP_KEEP"), "true") {

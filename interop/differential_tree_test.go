@@ -18,9 +18,8 @@ import (
 
 var indexes = regexp.MustCompile(`\[\d+\]`)
 
-// flatten writes a response as paths and values, in a form in which two brokers' answers can be
-// compared: ids that brokers invent become the names of what they stand for, lists whose order
-// means nothing are sorted, and texts are left out.
+// flatten converts a response to paths and values that can be compared between brokers. It replaces generated IDs
+// with the names they stand for, sorts unordered lists, and omits free text.
 func (s *side) flatten(req kmsg.Request, resp kmsg.Response) map[string]string {
 	n := normalizer{s: s, api: kmsg.NameForKey(resp.Key())}
 	if _, ok := req.(*kmsg.CreateTopicsRequest); ok {
@@ -71,16 +70,16 @@ type normalizer struct {
 	api    string
 	newIDs bool // topic ids in it are new
 
-	carried *carried // of a scene; nil for the answer of a single request
+	aliases *idAliases // the scenario's aliases; nil for a standalone request
 }
 
-// left lists the fields that are not compared.
-var left = map[string]string{
-	"Version":        "what we asked for",
+// ignoredFields lists the fields that are not compared, with the reason.
+var ignoredFields = map[string]string{
+	"Version":        "set by the request",
 	"UnknownTags":    "none are expected",
-	"ErrorMessage":   "the words are each broker's own",
+	"ErrorMessage":   "wording differs between brokers",
 	"ThrottleMillis": "no quotas are set",
-	"Documentation":  "the words are each broker's own",
+	"Documentation":  "wording differs between brokers",
 	"LeaderEpoch":    "elections differ: a topic's first leader epoch may be any",
 }
 
@@ -105,7 +104,7 @@ func (n normalizer) structure(v reflect.Value) any {
 	out := map[string]any{}
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
-		if !f.IsExported() || n.leaves(f.Name) {
+		if !f.IsExported() || n.ignores(f.Name) {
 			continue
 		}
 		out[f.Name] = n.value(v.Field(i), f.Name)
@@ -113,11 +112,11 @@ func (n normalizer) structure(v reflect.Value) any {
 	return out
 }
 
-// leaves says whether a field is not compared. The leader epoch in a group's answers is what was
-// committed, not what was elected.
-func (n normalizer) leaves(name string) bool {
-	_, left := left[name]
-	return left && (n.carried == nil || name != "LeaderEpoch")
+// ignores reports whether a field is excluded from comparison. In scenarios, LeaderEpoch is compared because it is a
+// committed value rather than the result of an election.
+func (n normalizer) ignores(name string) bool {
+	_, ignored := ignoredFields[name]
+	return ignored && (n.aliases == nil || name != "LeaderEpoch")
 }
 
 func (n normalizer) slice(v reflect.Value, name string) any {
@@ -137,7 +136,7 @@ func (n normalizer) slice(v reflect.Value, name string) any {
 		out[i] = n.value(v.Index(i), name)
 		text, err := json.Marshal(out[i])
 		if err != nil {
-			panic(err) // maps, slices and strings alone
+			panic(err) // the tree holds only maps, slices and strings
 		}
 		keys[i], order[i] = string(text), i
 	}
@@ -149,8 +148,8 @@ func (n normalizer) slice(v reflect.Value, name string) any {
 	return byName(sorted)
 }
 
-// byName turns a list of things with different names into a map, so that one more or less of them
-// does not shift all others.
+// byName converts a list of uniquely named elements to a map, so that an extra or missing element does not shift the
+// others.
 func byName(list []any) any {
 	out := map[string]any{}
 	for _, e := range list {
@@ -193,10 +192,10 @@ func (n normalizer) id(id [16]byte) any {
 
 func (n normalizer) bytes(p []byte, name string) any {
 	if name != "RecordBatches" {
-		if n.carried != nil && name == "MemberAssignment" {
+		if n.aliases != nil && name == "MemberAssignment" {
 			p = sortedAssignment(p)
 		}
-		if n.carried != nil && len(p) > 64 {
+		if n.aliases != nil && len(p) > 64 {
 			return fmt.Sprintf("%d bytes, checksum %08x", len(p), crc32.ChecksumIEEE(p))
 		}
 		return fmt.Sprintf("%x", p)
@@ -210,19 +209,19 @@ func (n normalizer) bytes(p []byte, name string) any {
 		if b == nil {
 			return map[string]any{"Batches": out, "EndsInPart": len(p) > 0}
 		}
-		facts := batchFacts(b)
-		if n.carried != nil {
-			facts = n.carried.facts(b)
+		facts := describeStoredBatch(b)
+		if n.aliases != nil {
+			facts = n.aliases.describeBatch(b)
 		}
 		out = append(out, fmt.Sprintf("%d %s", b.FirstOffset, facts))
 		p = rest
 	}
 }
 
-// scalar normalizes what brokers choose themselves.
+// scalar normalizes values that each broker chooses independently.
 func (n normalizer) scalar(v reflect.Value, name string) any {
-	if n.carried != nil {
-		if out, ok := n.carriedScalar(v, name); ok {
+	if n.aliases != nil {
+		if out, ok := n.aliasScalar(v, name); ok {
 			return out
 		}
 	}
@@ -258,17 +257,17 @@ func (n normalizer) scalar(v reflect.Value, name string) any {
 	return v.Interface()
 }
 
-// contrast is one difference.
-type contrast struct {
+// mismatch is one difference between two responses.
+type mismatch struct {
 	api          string
 	version      int16
-	spoiled      bool
+	corrupted    bool
 	path         string
 	theirs, ours string
 }
 
-// acceptedReason returns why a difference is accepted, or nothing.
-func acceptedReason(c contrast) string {
+// acceptedReason returns the reason why a difference is accepted, or "" if it is not.
+func acceptedReason(c mismatch) string {
 	table := accepted
 	if isCluster() {
 		table = slices.Concat(accepted, acceptedInCluster)
@@ -277,13 +276,13 @@ func acceptedReason(c contrast) string {
 		if a.api != "" && a.api != c.api {
 			continue
 		}
-		if fits(a.path, c.path) && fits(a.theirs, c.theirs) && fits(a.ours, c.ours) {
+		if matchesPattern(a.path, c.path) && matchesPattern(a.theirs, c.theirs) && matchesPattern(a.ours, c.ours) {
 			return a.reason
 		}
 	}
 	return ""
 }
 
-func fits(pattern, s string) bool {
+func matchesPattern(pattern, s string) bool {
 	return pattern == "" || regexp.MustCompile("^(?:"+pattern+")$").MatchString(s)
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// transactionScenes are those of transactional producers and their coordinator.
-var transactionScenes = []scene{
-	{"txn-life", txnLife},
-	{"txn-orders", txnOrders},
+// transactionScenarios cover transactional producers and their coordinator.
+var transactionScenarios = []scenario{
+	{"txn-life", txnLifecycle},
+	{"txn-orders", txnRandomOrder},
 	{"txn-retries", txnRetries},
 	{"txn-fenced", txnFenced},
 	{"txn-init", txnInit},
@@ -18,17 +18,17 @@ var transactionScenes = []scene{
 	{"txn-offsets", txnOffsets},
 	{"txn-members", txnMembers},
 	{"txn-pending", txnPending},
-	{"txn-odd-partitions", txnOddPartitions},
+	{"txn-odd-partitions", txnInvalidPartitions},
 	{"txn-batched", txnBatched},
-	{"txn-odd-produce", txnOddProduce},
+	{"txn-odd-produce", txnInvalidProduce},
 	{"txn-sequences", txnSequences},
 	{"txn-markers", txnMarkers},
 	{"txn-list", txnList},
 	{"txn-switch", txnSwitch},
 }
 
-// txnLife commits and aborts transactions one after the other.
-func txnLife(p *player) {
+// txnLifecycle commits and aborts transactions in sequence.
+func txnLifecycle(p *runner) {
 	x := p.newProducer("t")
 	x.init()
 	for i := range 3 {
@@ -36,18 +36,18 @@ func txnLife(p *player) {
 		x.produce(1 + i)
 		x.produce(1)
 		if i == 0 {
-			p.tell(p.describingTxns(x.txn))
-			p.readLedger()
+			p.send(p.describeTransactionsRequest(x.txn))
+			p.readPartition()
 		}
 		x.end(p.rnd.IntN(2) == 0)
-		x.settled()
+		x.awaitMarkers()
 	}
-	p.readLedger()
-	p.tell(p.listingTxns(nil, nil))
+	p.readPartition()
+	p.send(p.listTransactionsRequest(nil, nil))
 }
 
-// txnOrders does the steps of transactions in any order.
-func txnOrders(p *player) {
+// txnRandomOrder sends the requests of a transaction in random order.
+func txnRandomOrder(p *runner) {
 	x := p.newProducer("t")
 	if p.rnd.IntN(4) > 0 {
 		x.init()
@@ -61,20 +61,20 @@ func txnOrders(p *player) {
 		case 3, 4:
 			x.produce(2)
 		case 5:
-			p.tell(x.addingOffsets(p.own("g")))
+			p.send(x.addOffsetsRequest(p.scoped("g")))
 		case 6:
-			p.tell(x.committingOffset(p.own("g"), "alpha", 0, 3))
+			p.send(x.txnOffsetCommitRequest(p.scoped("g"), "alpha", 0, 3))
 		default:
 			x.end(p.rnd.IntN(2) == 0)
-			x.settled()
+			x.awaitMarkers()
 		}
 	}
-	x.ended()
-	p.tell(p.offsets(p.own("g"), false, "alpha"))
+	x.awaitEndAndRead()
+	p.send(p.offsetFetchRequest(p.scoped("g"), false, "alpha"))
 }
 
-// txnRetries sends EndTxn again, with the epoch before and after, to the same end and to the other.
-func txnRetries(p *player) {
+// txnRetries retries EndTxn with the old and the new epoch, and with the same and the opposite result.
+func txnRetries(p *runner) {
 	x := p.newProducer("t")
 	x.init()
 	for range 2 {
@@ -83,22 +83,22 @@ func txnRetries(p *player) {
 		before := *x
 		commit := p.rnd.IntN(2) == 0
 		x.end(commit)
-		x.settled()
-		p.tell(before.ending(commit))
-		p.tell(before.ending(!commit))
-		p.tell(x.ending(commit))
-		x.settled()
-		p.tell(before.producing(before.batch(1)))
-		x.settled()
+		x.awaitMarkers()
+		p.send(before.endTxnRequest(commit))
+		p.send(before.endTxnRequest(!commit))
+		p.send(x.endTxnRequest(commit))
+		x.awaitMarkers()
+		p.send(before.produceRequest(before.batch(1)))
+		x.awaitMarkers()
 	}
 	x.init()
-	p.tell(x.ending(true))
-	p.tell(x.ending(false))
-	x.ended()
+	p.send(x.endTxnRequest(true))
+	p.send(x.endTxnRequest(false))
+	x.awaitEndAndRead()
 }
 
-// txnFenced goes on with the epoch of before another producer was started.
-func txnFenced(p *player) {
+// txnFenced keeps using an old epoch after another producer has initialized the transactional ID.
+func txnFenced(p *runner) {
 	x := p.newProducer("t")
 	x.init()
 	old := *x
@@ -107,7 +107,7 @@ func txnFenced(p *player) {
 		x.produce(1)
 		old = *x
 	}
-	x.init() // this aborts what is open
+	x.init() // aborts the open transaction
 	for range 6 {
 		wrong := old
 		wrong.epoch += oneOf[int16](p, 0, 0, 5, -10)
@@ -116,58 +116,58 @@ func txnFenced(p *player) {
 		}
 		switch p.rnd.IntN(6) {
 		case 0:
-			p.tell(wrong.adding(p.ledger, p.partition))
+			p.send(wrong.addPartitionsRequest(p.topic, p.partition))
 		case 1:
-			p.tell(wrong.producing(wrong.batch(1)))
+			p.send(wrong.produceRequest(wrong.batch(1)))
 		case 2:
-			p.tell(wrong.addingOffsets(p.own("g")))
+			p.send(wrong.addOffsetsRequest(p.scoped("g")))
 		case 3:
-			p.tell(wrong.committingOffset(p.own("g"), "alpha", 0, 3))
+			p.send(wrong.txnOffsetCommitRequest(p.scoped("g"), "alpha", 0, 3))
 		case 4:
-			p.tell(wrong.ending(true))
+			p.send(wrong.endTxnRequest(true))
 		default:
-			req := wrong.initing()
+			req := wrong.initRequest()
 			req.ProducerID, req.ProducerEpoch = wrong.id, wrong.epoch
-			p.tell(at(p, req, 3, 5))
+			p.send(withVersion(p, req, 3, 5))
 		}
 	}
 	x.begin()
 	x.produce(1)
 	x.end(true)
-	x.ended()
+	x.awaitEndAndRead()
 }
 
-// txnInit asks for producer ids in odd ways.
-func txnInit(p *player) {
+// txnInit sends InitProducerId with unusual and invalid values.
+func txnInit(p *runner) {
 	for _, timeout := range []int32{0, -1, 1, 900_000, 900_001, 1<<31 - 1} {
 		x := p.newProducer("t")
 		x.timeout = timeout
-		p.tell(x.initing())
+		p.send(x.initRequest())
 	}
 	x := p.newProducer("u")
 	for _, name := range []*string{nil, kmsg.StringPtr("")} {
-		req := x.initing()
+		req := x.initRequest()
 		req.TransactionalID = name
-		p.tell(req)
+		p.send(req)
 	}
 	for range 5 {
-		req := x.initing()
+		req := x.initRequest()
 		req.ProducerID, req.ProducerEpoch = oneOf[int64](p, -1, 5, 1<<40, -2),
 			oneOf[int16](p, -1, 0, 7, -2)
 		req.TransactionalID = oneOf(p, nil, &x.txn)
-		p.tell(at(p, req, 3, 5))
+		p.send(withVersion(p, req, 3, 5))
 	}
-	p.tell(p.describingTxns(p.own("t"), x.txn))
+	p.send(p.describeTransactionsRequest(p.scoped("t"), x.txn))
 }
 
-// txnRecovers bumps its epoch by InitProducerId with the id and epoch it has (KIP-360).
-func txnRecovers(p *player) {
+// txnRecovers bumps the epoch by sending InitProducerId with the current ID and epoch (KIP-360).
+func txnRecovers(p *runner) {
 	x := p.newProducer("t")
 	x.init()
 	bump := func(id int64, epoch int16) {
-		req := x.initing()
+		req := x.initRequest()
 		req.ProducerID, req.ProducerEpoch = id, epoch
-		resp := ask[*kmsg.InitProducerIDResponse](p, at(p, req, 3, 5))
+		resp := request[*kmsg.InitProducerIDResponse](p, withVersion(p, req, 3, 5))
 		if resp.ErrorCode == 0 {
 			x.id, x.epoch, x.sequence = resp.ProducerID, resp.ProducerEpoch, 0
 		}
@@ -181,76 +181,75 @@ func txnRecovers(p *player) {
 	x.begin()
 	x.produce(1)
 	bump(x.id, x.epoch)
-	x.settled()
+	x.awaitMarkers()
 	x.begin()
 	x.produce(1)
 	x.end(true)
-	x.ended()
+	x.awaitEndAndRead()
 }
 
 // txnTimeout lets the coordinator abort a transaction that takes too long.
-func txnTimeout(p *player) {
+func txnTimeout(p *runner) {
 	x := p.newProducer("t")
 	x.timeout = 300
 	x.init()
 	x.begin()
 	x.produce(2)
-	until(p, p.describingTxns(x.txn), func(r *kmsg.DescribeTransactionsResponse) bool {
+	requestUntilReady(p, p.describeTransactionsRequest(x.txn), func(r *kmsg.DescribeTransactionsResponse) bool {
 		return r.TransactionStates[0].State == "CompleteAbort"
 	})
 	x.produce(1)
-	p.tell(x.ending(true))
-	p.tell(x.addingOffsets(p.own("g")))
+	p.send(x.endTxnRequest(true))
+	p.send(x.addOffsetsRequest(p.scoped("g")))
 	x.timeout = 60_000
 	x.init()
 	x.begin()
 	x.produce(1)
 	x.end(true)
-	x.ended()
+	x.awaitEndAndRead()
 }
 
 // txnOffsets commits offsets in transactions that are committed and aborted.
-func txnOffsets(p *player) {
-	x, group := p.newProducer("t"), p.own("g")
+func txnOffsets(p *runner) {
+	x, group := p.newProducer("t"), p.scoped("g")
 	x.init()
 	for i := range 2 {
 		x.commitOffset(group, "alpha", 0, int64(10+i))
 		x.commitOffset(group, "beta", 0, int64(20+i))
-		p.tell(p.offsets(group, false, "alpha"))
+		p.send(p.offsetFetchRequest(group, false, "alpha"))
 		if i == 0 {
-			p.tell(p.describingTxns(x.txn))
+			p.send(p.describeTransactionsRequest(x.txn))
 		}
 		x.end(p.rnd.IntN(2) == 0)
-		x.settled()
-		p.tell(p.offsets(group, true))
+		x.awaitMarkers()
+		p.send(p.offsetFetchRequest(group, true))
 	}
 	for range 3 {
-		p.tell(x.committingOffset(oneOf(p, group, "", p.own("other")), oneOf(p, "alpha", "missing",
+		p.send(x.txnOffsetCommitRequest(oneOf(p, group, "", p.scoped("other")), oneOf(p, "alpha", "missing",
 			""), oneOf[int32](p, 0, 9, -1), oneOf[int64](p, 1, -1, -5)))
 	}
-	long := x.committingOffset(group, "alpha", 1, 5)
+	long := x.txnOffsetCommitRequest(group, "alpha", 1, 5)
 	long.Topics[0].Partitions[0].Metadata = kmsg.StringPtr(string(make([]byte, 5000)))
-	p.tell(long)
+	p.send(long)
 	unknown := *x
-	unknown.txn = oneOf(p, p.own("none"), "")
-	p.tell(unknown.addingOffsets(group))
-	p.tell(unknown.committingOffset(group, "alpha", 0, 1))
+	unknown.txn = oneOf(p, p.scoped("none"), "")
+	p.send(unknown.addOffsetsRequest(group))
+	p.send(unknown.txnOffsetCommitRequest(group, "alpha", 0, 1))
 	x.end(true)
-	x.settled()
-	p.tell(p.offsets(group, true))
-	p.tell(p.deleting(group))
+	x.awaitMarkers()
+	p.send(p.offsetFetchRequest(group, true))
+	p.send(p.deleteGroupsRequest(group))
 }
 
-// txnMembers commits offsets in a transaction with the right and wrong members of groups of both
-// types.
-func txnMembers(p *player) {
+// txnMembers commits transactional offsets with valid and invalid member IDs and generations, for both group types.
+func txnMembers(p *runner) {
 	x := p.newProducer("t")
 	x.init()
-	m := p.newMember(p.own("classic"))
-	m.stable()
-	c := p.newConsumer(p.own("consumer"))
+	m := p.newMember(p.scoped("classic"))
+	m.joinAndSync()
+	c := p.newConsumer(p.scoped("consumer"))
 	c.join("alpha")
-	c.owns()
+	c.ackAssignment()
 	for i, as := range []struct {
 		group, id  string
 		generation int32
@@ -267,61 +266,61 @@ func txnMembers(p *player) {
 		{c.group, c.id, c.epoch - 1, nil},
 		{c.group, "nobody", c.epoch, nil},
 		{c.group, "", -1, nil},
-		{p.own("none"), "nobody", 3, nil},
+		{p.scoped("none"), "nobody", 3, nil},
 	} {
-		if !x.second {
-			p.tell(x.addingOffsets(as.group))
+		if !x.v2 {
+			p.send(x.addOffsetsRequest(as.group))
 		}
-		req := x.committingOffset(as.group, "alpha", 0, int64(i))
+		req := x.txnOffsetCommitRequest(as.group, "alpha", 0, int64(i))
 		req.MemberID, req.Generation, req.InstanceID = as.id, as.generation, as.instance
-		p.tell(req)
+		p.send(req)
 	}
 	x.end(true)
-	x.settled()
-	p.readBack(m.group)
-	p.readConsumers(c.group)
+	x.awaitMarkers()
+	p.readGroup(m.group)
+	p.readConsumerGroup(c.group)
 }
 
-// txnPending looks at offsets of a transaction that is still open.
-func txnPending(p *player) {
-	x, group := p.newProducer("t"), p.own("g")
+// txnPending fetches and modifies offsets that have a pending transactional commit.
+func txnPending(p *runner) {
+	x, group := p.newProducer("t"), p.scoped("g")
 	x.init()
-	p.tell(p.commitOf(group, "alpha", 0, 1))
+	p.send(p.simpleCommitRequest(group, "alpha", 0, 1))
 	x.commitOffset(group, "alpha", 0, 2)
 	x.commitOffset(group, "alpha", 1, 3)
-	p.tell(at(p, p.offsets(group, true, "alpha", "beta"), 7, 10))
-	p.tell(at(p, p.offsets(group, true), 7, 10))
-	p.tell(p.offsets(group, false, "alpha"))
-	p.tell(p.offsetDeleting(group, "alpha", 0))
-	p.tell(p.commitOf(group, "alpha", 1, 9))
-	p.tell(p.deleting(group))
+	p.send(withVersion(p, p.offsetFetchRequest(group, true, "alpha", "beta"), 7, 10))
+	p.send(withVersion(p, p.offsetFetchRequest(group, true), 7, 10))
+	p.send(p.offsetFetchRequest(group, false, "alpha"))
+	p.send(p.offsetDeleteRequest(group, "alpha", 0))
+	p.send(p.simpleCommitRequest(group, "alpha", 1, 9))
+	p.send(p.deleteGroupsRequest(group))
 	y := p.newProducer("y")
 	y.init()
 	y.commitOffset(group, "alpha", 1, 30)
 	x.end(p.rnd.IntN(2) == 0)
-	x.settled()
-	p.tell(at(p, p.offsets(group, true, "alpha"), 7, 10))
+	x.awaitMarkers()
+	p.send(withVersion(p, p.offsetFetchRequest(group, true, "alpha"), 7, 10))
 	y.end(true)
-	y.settled()
-	p.tell(at(p, p.offsets(group, true, "alpha"), 7, 10))
-	p.readBack(group)
+	y.awaitMarkers()
+	p.send(withVersion(p, p.offsetFetchRequest(group, true, "alpha"), 7, 10))
+	p.readGroup(group)
 }
 
-// txnSwitch changes between the versions of transactions from one transaction to the next.
-func txnSwitch(p *player) {
+// txnSwitch switches the transaction version between transactions.
+func txnSwitch(p *runner) {
 	x := p.newProducer("t")
 	x.init()
 	for range 4 {
 		x.begin()
 		x.produce(1)
-		x.commitOffset(p.own("g"), "alpha", 0, int64(x.epoch))
+		x.commitOffset(p.scoped("g"), "alpha", 0, int64(x.epoch))
 		if p.rnd.IntN(4) == 0 {
-			x.second = !x.second // in the middle of one
+			x.v2 = !x.v2 // in the middle of a transaction
 		}
 		x.end(p.rnd.IntN(2) == 0)
-		x.settled()
-		x.second = !x.second
+		x.awaitMarkers()
+		x.v2 = !x.v2
 	}
-	x.ended()
-	p.tell(p.offsets(p.own("g"), true))
+	x.awaitEndAndRead()
+	p.send(p.offsetFetchRequest(p.scoped("g"), true))
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// TestDumpLog lets Kafka's own dump tool read what the broker wrote: segments, both indexes and
-// producer snapshots, before and after compaction.
+// TestDumpLog runs Kafka's dump tool on the broker's segments, indexes and producer snapshots, before and after
+// compaction.
 func TestDumpLog(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -35,28 +35,28 @@ func TestDumpLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { b.Kill() }()
-	create(t, b, "plain", map[string]string{
+	createTopicOn(t, b, "plain", map[string]string{
 		"segment.bytes":        "1048576",
 		"index.interval.bytes": "512",
 	})
-	create(t, b, "compacted", map[string]string{
+	createTopicOn(t, b, "compacted", map[string]string{
 		"segment.bytes": "1048576", "index.interval.bytes": "512", "cleanup.policy": "compact",
 		"min.compaction.lag.ms": "3600000",
 	})
 	const n = 12_000
-	fill(ctx, t, b, "plain", n, n)
-	fill(ctx, t, b, "compacted", n, 500)
-	if err := b.Stop(); err != nil { // an index in use is longer than what it holds
+	produceInAllCodecs(ctx, t, b, "plain", n, n)
+	produceInAllCodecs(ctx, t, b, "compacted", n, 500)
+	if err := b.Stop(); err != nil { // an active index is preallocated beyond its entries
 		t.Fatal(err)
 	}
-	before := dump(t, b, "compacted")
+	before := dumpLog(t, b, "compacted")
 	if before.records != n || before.segments < 3 || before.snapshots < 1 {
 		t.Errorf("compacted, before: %+v, want %d records in at least 3 segments", before, n)
 	}
 	if err := b.Restart(ctx); err != nil {
 		t.Fatal(err)
 	}
-	setTopic(ctx, t, b, "compacted", map[string]string{
+	alterTopicConfigs(ctx, t, b, "compacted", map[string]string{
 		"min.compaction.lag.ms":     "0",
 		"min.cleanable.dirty.ratio": "0.01",
 	})
@@ -64,24 +64,24 @@ func TestDumpLog(t *testing.T) {
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
 	}
-	after := dump(t, b, "compacted")
+	after := dumpLog(t, b, "compacted")
 	if after.records >= before.records/2 || after.records < 500 {
 		t.Errorf("compacted, after: %d records of %d", after.records, before.records)
 	}
-	if plain := dump(t, b, "plain"); plain.records != n || plain.snapshots < 1 {
+	if plain := dumpLog(t, b, "plain"); plain.records != n || plain.snapshots < 1 {
 		t.Errorf("plain: %+v, want %d records", plain, n)
 	}
 }
 
-func create(t *testing.T, b *brokers.Broker, topic string, configs map[string]string) {
+func createTopicOn(t *testing.T, b *brokers.Broker, topic string, configs map[string]string) {
 	t.Helper()
 	if err := wire.CreateTopic(t.Context(), b.Addr, topic, 1, configs); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// fill produces n records over some keys with an idempotent producer for each codec.
-func fill(ctx context.Context, t *testing.T, b *brokers.Broker, topic string, n, keys int) {
+// produceInAllCodecs produces n records with the given number of keys, using an idempotent producer for each codec.
+func produceInAllCodecs(ctx context.Context, t *testing.T, b *brokers.Broker, topic string, n, keys int) {
 	t.Helper()
 	for _, codec := range []kgo.CompressionCodec{
 		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(),
@@ -111,7 +111,7 @@ func fill(ctx context.Context, t *testing.T, b *brokers.Broker, topic string, n,
 	}
 }
 
-// randomText returns n characters that hardly compress, the same for the same seed.
+// randomText returns n nearly incompressible characters, determined by seed.
 func randomText(seed, n int) string {
 	x := uint64(seed)*2654435761 + 88172645463325252
 	p := make([]byte, n)
@@ -124,7 +124,7 @@ func randomText(seed, n int) string {
 	return string(p)
 }
 
-func setTopic(ctx context.Context, t *testing.T, b *brokers.Broker, topic string,
+func alterTopicConfigs(ctx context.Context, t *testing.T, b *brokers.Broker, topic string,
 	configs map[string]string,
 ) {
 	t.Helper()
@@ -143,20 +143,20 @@ func setTopic(ctx context.Context, t *testing.T, b *brokers.Broker, topic string
 	}
 }
 
-// waitCompacted waits until the topic's segments hold fewer bytes than half of what they did.
-func waitCompacted(ctx context.Context, t *testing.T, b *brokers.Broker, topic string, most int) {
+// waitCompacted waits until the topic's segments are smaller than maxRecords values of 500 bytes.
+func waitCompacted(ctx context.Context, t *testing.T, b *brokers.Broker, topic string, maxRecords int) {
 	t.Helper()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		n := int64(0)
-		for _, f := range files(t, b, topic, ".log") {
+		for _, f := range partitionFiles(t, b, topic, ".log") {
 			info, err := os.Stat(f)
 			if err == nil {
 				n += info.Size()
 			}
 		}
-		if n < int64(most)*500 {
+		if n < int64(maxRecords)*500 {
 			return
 		}
 		select {
@@ -167,7 +167,7 @@ func waitCompacted(ctx context.Context, t *testing.T, b *brokers.Broker, topic s
 	}
 }
 
-func files(t *testing.T, b *brokers.Broker, topic, ext string) []string {
+func partitionFiles(t *testing.T, b *brokers.Broker, topic, ext string) []string {
 	t.Helper()
 	var out []string
 	err := filepath.WalkDir(filepath.Join(b.DataDir, topic+"-0"), func(name string, _ fs.DirEntry,
@@ -184,31 +184,31 @@ func files(t *testing.T, b *brokers.Broker, topic, ext string) []string {
 	return out
 }
 
-// dumped is what the dump tool found.
-type dumped struct{ segments, records, snapshots int }
+// dumpSummary counts what the dump tool found.
+type dumpSummary struct{ segments, records, snapshots int }
 
 var (
-	countPattern = regexp.MustCompile(`(?m)^baseOffset: .* count: (\d+) .*$`)
-	complaint    = regexp.MustCompile(
+	countPattern   = regexp.MustCompile(`(?m)^baseOffset: .* count: (\d+) .*$`)
+	problemPattern = regexp.MustCompile(
 		`(?im)^.*(mismatch|isvalid: false|not found in the log|corrupt|invalid|exception|Found timestamp).*$`)
 )
 
-// dump runs the tool over all files of a topic's partition and fails the test if it complains.
-func dump(t *testing.T, b *brokers.Broker, topic string) dumped {
+// dumpLog runs the tool on all files of a topic's partition and fails the test if it reports a problem.
+func dumpLog(t *testing.T, b *brokers.Broker, topic string) dumpSummary {
 	t.Helper()
-	var d dumped
-	logs := files(t, b, topic, ".log")
+	var d dumpSummary
+	logs := partitionFiles(t, b, topic, ".log")
 	d.segments = len(logs)
 	out := tool(t, "", "dump-log", "--deep-iteration", "--print-data-log", "--files",
 		strings.Join(logs, ","))
-	// Data lines hold values, which may hold any word: batches and messages of the tool alone.
-	var own strings.Builder
+	// Skip record lines, because values may contain any word.
+	var toolLines strings.Builder
 	for line := range strings.SplitSeq(out, "\n") {
 		if !strings.HasPrefix(line, "|") {
-			own.WriteString(line + "\n")
+			toolLines.WriteString(line + "\n")
 		}
 	}
-	complain(t, own.String())
+	checkNoProblems(t, toolLines.String())
 	for _, m := range countPattern.FindAllStringSubmatch(out, -1) {
 		n, err := strconv.Atoi(m[1])
 		if err != nil {
@@ -216,24 +216,24 @@ func dump(t *testing.T, b *brokers.Broker, topic string) dumped {
 		}
 		d.records += n
 	}
-	indexes := append(files(t, b, topic, ".index"), files(t, b, topic, ".timeindex")...)
-	complain(t, tool(t, "", "dump-log", "--index-sanity-check", "--files",
+	indexes := append(partitionFiles(t, b, topic, ".index"), partitionFiles(t, b, topic, ".timeindex")...)
+	checkNoProblems(t, tool(t, "", "dump-log", "--index-sanity-check", "--files",
 		strings.Join(indexes, ",")))
-	complain(t, tool(t, "", "dump-log", "--verify-index-only", "--files",
+	checkNoProblems(t, tool(t, "", "dump-log", "--verify-index-only", "--files",
 		strings.Join(indexes, ",")))
-	snapshots := files(t, b, topic, ".snapshot")
+	snapshots := partitionFiles(t, b, topic, ".snapshot")
 	d.snapshots = len(snapshots)
 	if len(snapshots) > 0 {
 		out := tool(t, "", "dump-log", "--files", strings.Join(snapshots, ","))
-		complain(t, out)
+		checkNoProblems(t, out)
 		contains(t, out, "producerId: ", "producerEpoch: 0", "lastSequence: ")
 	}
 	return d
 }
 
-func complain(t *testing.T, out string) {
+func checkNoProblems(t *testing.T, out string) {
 	t.Helper()
-	if found := complaint.FindAllString(out, 5); len(found) > 0 {
-		t.Errorf("Kafka's dump tool complains:\n%s", strings.Join(found, "\n"))
+	if found := problemPattern.FindAllString(out, 5); len(found) > 0 {
+		t.Errorf("Kafka's dump tool reported problems:\n%s", strings.Join(found, "\n"))
 	}
 }

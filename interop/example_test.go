@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestSaramaExample runs examples/sarama and compares what it prints with what its README says.
+// TestSaramaExample runs examples/sarama and checks that it prints the output shown in its README.
 func TestSaramaExample(t *testing.T) {
 	cmd := exec.Command("go", "run", ".", target(t).Addr)
 	cmd.Dir = "../examples/sarama"

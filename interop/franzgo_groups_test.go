@@ -19,14 +19,14 @@ func TestFranzGoGroups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			share(t, &franzGroups{addr: target(t).Addr, members: map[string]*franzMember{}}, s)
+			testGroup(t, &franzGroups{addr: target(t).Addr, members: map[string]*franzMember{}}, s)
 		})
 	}
 }
 
 func TestFranzGoTransactions(t *testing.T) {
 	t.Parallel()
-	exactlyOnce(t, franzTransactions{target(t).Addr})
+	testTransactions(t, franzTransactions{target(t).Addr})
 }
 
 type franzGroups struct {
@@ -75,12 +75,12 @@ func (m *franzMember) run() {
 			m.fail(err)
 		}
 		f.EachRecord(func(r *kgo.Record) {
-			m.add(placed{r.Topic, r.Partition, r.Offset, string(r.Value)})
+			m.add(consumedRecord{r.Topic, r.Partition, r.Offset, string(r.Value)})
 		})
 	}
 }
 
-func (c *franzGroups) read(member string) ([]placed, error) { return c.members[member].take() }
+func (c *franzGroups) read(member string) ([]consumedRecord, error) { return c.members[member].drain() }
 
 func (c *franzGroups) commit(member string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), clientTimeout)
@@ -102,7 +102,7 @@ func (c franzTransactions) producer(id string, opts ...kgo.Opt) (*kgo.Client, er
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 
-func ending(end string) kgo.TransactionEndTry { return kgo.TransactionEndTry(end == "commit") }
+func endTry(end string) kgo.TransactionEndTry { return kgo.TransactionEndTry(end == "commit") }
 
 func (c franzTransactions) transact(id, topic, prefix string, n int, end string) error {
 	cl, err := c.producer(id)
@@ -125,7 +125,7 @@ func (c franzTransactions) transact(id, topic, prefix string, n int, end string)
 	if err := cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
 		return err
 	}
-	return cl.EndTransaction(ctx, ending(end))
+	return cl.EndTransaction(ctx, endTry(end))
 }
 
 func (c franzTransactions) move(id, group, from, to string, n int, end string) error {
@@ -156,7 +156,7 @@ func (c franzTransactions) move(id, group, from, to string, n int, end string) e
 	if err := s.ProduceSync(ctx, recs...).FirstErr(); err != nil {
 		return err
 	}
-	committed, err := s.End(ctx, ending(end))
+	committed, err := s.End(ctx, endTry(end))
 	if err == nil && committed != (end == "commit") {
 		err = fmt.Errorf("the transaction was to %s, committed: %v", end, committed)
 	}
@@ -206,7 +206,7 @@ func (c franzTransactions) fenced(id, topic string) error {
 	}
 	err = first.EndTransaction(ctx, kgo.TryCommit)
 	if !errors.Is(err, kerr.InvalidProducerEpoch) && !errors.Is(err, kerr.ProducerFenced) {
-		return fmt.Errorf("the first producer was told %v", err)
+		return fmt.Errorf("the first producer got %v", err)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ const clientTimeout = 30 * time.Second
 type franz struct{ addr string }
 
 func TestFranzGo(t *testing.T) {
-	exercise(t, franz{target(t).Addr}, offers{
+	testClient(t, franz{target(t).Addr}, capabilities{
 		codecs: codecs, idempotence: true, consumes: true,
 		admin: allVerbs,
 	})

@@ -10,9 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// row fails the test unless a line of a tool's output has these columns, the first ones of the
-// line; "*" stands for any.
-func row(t *testing.T, out string, columns ...string) {
+// expectRow fails the test unless a line of a tool's output starts with the given columns. "*" matches any column.
+func expectRow(t *testing.T, out string, columns ...string) {
 	t.Helper()
 	var parts []string
 	for _, c := range columns {
@@ -33,16 +32,16 @@ func TestGroupTools(t *testing.T) {
 	for protocol, kind := range map[string]string{"classic": "Classic", "consumer": "Consumer"} {
 		t.Run(protocol, func(t *testing.T) {
 			t.Parallel()
-			groupTools(t, protocol, kind)
+			testGroupTools(t, protocol, kind)
 		})
 	}
 }
 
-func groupTools(t *testing.T, protocol, kind string) {
+func testGroupTools(t *testing.T, protocol, kind string) {
 	t.Helper()
 	addr := target(t).Addr
 	topic := newTopic(t, groupPartitions)
-	s := newSharing(t, &franzGroups{addr: addr, members: map[string]*franzMember{}}, topic)
+	s := newGroupTest(t, &franzGroups{addr: addr, members: map[string]*franzMember{}}, topic)
 	member, group := s.group+"-a", s.group
 	groups := func(args ...string) string {
 		t.Helper()
@@ -50,19 +49,19 @@ func groupTools(t *testing.T, protocol, kind string) {
 			args...)...)
 	}
 	s.join(member, settings{"protocol": protocol})
-	s.owned(member)
+	s.awaitAssignment(member)
 	s.write(20)
 	s.readAll(member)
 	s.commit(member)
 
-	row(t, groups("--list", "--state", "--type"), group, kind, "Stable")
-	row(t, tool(t, "", "groups", "--bootstrap-server", addr, "--list"), group, kind, "consumer")
-	row(t, groups("--describe", "--group", group), group, topic, "0", "20", "20", "0", "*",
+	expectRow(t, groups("--list", "--state", "--type"), group, kind, "Stable")
+	expectRow(t, tool(t, "", "groups", "--bootstrap-server", addr, "--list"), group, kind, "consumer")
+	expectRow(t, groups("--describe", "--group", group), group, topic, "0", "20", "20", "0", "*",
 		"/127.0.0.1", member)
-	row(t, groups("--describe", "--group", group, "--members", "--verbose"), group, "*",
+	expectRow(t, groups("--describe", "--group", group, "--members", "--verbose"), group, "*",
 		"/127.0.0.1", member, "4")
 	strategy := map[string]string{"classic": "cooperative-sticky", "consumer": "uniform"}[protocol]
-	row(t, groups("--describe", "--group", group, "--state"), group, inCluster(addr), inCluster("(1)"),
+	expectRow(t, groups("--describe", "--group", group, "--state"), group, inCluster(addr), inCluster("(1)"),
 		strategy,
 		"Stable", "1")
 	all := []string{"--group", group, "--topic", topic}
@@ -71,19 +70,19 @@ func groupTools(t *testing.T, protocol, kind string) {
 	checkOffsets(t, group, topic, [groupPartitions]int64{20, 20, 20, 20})
 	s.leave(member)
 
-	row(t, groups("--list", "--state", "Empty", "--type", protocol), group, kind, "Empty")
-	row(t, groups(append(all, "--reset-offsets", "--to-offset", "5", "--dry-run")...), group, topic,
+	expectRow(t, groups("--list", "--state", "Empty", "--type", protocol), group, kind, "Empty")
+	expectRow(t, groups(append(all, "--reset-offsets", "--to-offset", "5", "--dry-run")...), group, topic,
 		"2", "5")
 	checkOffsets(t, group, topic, [groupPartitions]int64{20, 20, 20, 20})
-	row(t, groups(append(all, "--reset-offsets", "--shift-by", "-7", "--execute")...), group, topic,
+	expectRow(t, groups(append(all, "--reset-offsets", "--shift-by", "-7", "--execute")...), group, topic,
 		"1", "13")
 	checkOffsets(t, group, topic, [groupPartitions]int64{13, 13, 13, 13})
 	groups("--group", group, "--topic", topic+":1,3", "--reset-offsets", "--to-datetime",
 		"2020-01-01T00:00:00.000", "--execute")
 	checkOffsets(t, group, topic, [groupPartitions]int64{13, 0, 13, 0})
-	row(t, groups("--describe", "--group", group), group, topic, "0", "13", "20", "7", "-", "-",
+	expectRow(t, groups("--describe", "--group", group), group, topic, "0", "13", "20", "7", "-", "-",
 		"-")
-	row(t, groups("--group", group, "--topic", topic+":0", "--delete-offsets"), topic, "0",
+	expectRow(t, groups("--group", group, "--topic", topic+":0", "--delete-offsets"), topic, "0",
 		"Successful")
 	checkOffsets(t, group, topic, [groupPartitions]int64{-1, 0, 13, 0})
 	contains(t, groups("--delete", "--group", group), "was successful")
@@ -92,8 +91,7 @@ func groupTools(t *testing.T, protocol, kind string) {
 	}
 }
 
-// checkOffsets fails the test unless the group has committed these offsets, by partition; -1 is
-// none.
+// checkOffsets fails the test unless the group's committed offsets, by partition, equal want. -1 means no offset.
 func checkOffsets(t *testing.T, group, topic string, want [groupPartitions]int64) {
 	t.Helper()
 	got := [groupPartitions]int64{}
@@ -114,8 +112,8 @@ func checkOffsets(t *testing.T, group, topic string, want [groupPartitions]int64
 	}
 }
 
-// TestConsoleGroup lets the console consumer read in a group of each protocol, and go on where its
-// last run stopped.
+// TestConsoleGroup runs the console consumer in a group of each protocol, and checks that a second run resumes where
+// the first stopped.
 func TestConsoleGroup(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range []string{"classic", "consumer"} {

@@ -15,13 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// groupClient is a client library that consumes in groups. A member reads in the background from
-// the moment it joined; its name is its client id, by which the broker tells who owns what.
+// groupClient is a client library that consumes in groups. A member reads in the background once it has joined. Its
+// name is its client ID, which identifies it in the broker's group descriptions.
 type groupClient interface {
 	join(member, group, topic string, s settings) error
-	// read returns what the member has read since it was last asked.
-	read(member string) ([]placed, error)
-	// commit commits the offsets of all that the member has read.
+	// read returns the records that the member has consumed since the last call.
+	read(member string) ([]consumedRecord, error)
+	// commit commits the offsets of all records that the member has consumed.
 	commit(member string) error
 	leave(member string) error
 }
@@ -30,8 +30,8 @@ type groupClient interface {
 // member's id), pattern (true: the topic is a regular expression).
 type settings map[string]string
 
-// placed is a record and where it was read.
-type placed struct {
+// consumedRecord is a record's value and position.
+type consumedRecord struct {
 	topic     string
 	partition int32
 	offset    int64
@@ -40,43 +40,43 @@ type placed struct {
 
 const (
 	groupPartitions = 4
-	// groupDeadline bounds each step of a group: a rebalance of a loaded machine's JVMs.
-	groupDeadline = 30 * time.Second
+	// groupTimeout bounds each step of a group test. It allows for a rebalance of JVMs on a loaded machine.
+	groupTimeout = 30 * time.Second
 )
 
-// sharing is a group whose two members share the partitions of a topic.
-type sharing struct {
-	t       *testing.T
-	c       groupClient
-	group   string
-	topics  []string
-	adm     *kadm.Client
-	cl      *kgo.Client
-	joins   map[string]settings
-	written map[string]bool // values that no member has read yet
-	next    int
+// groupTest tests a group whose members share the partitions of a topic.
+type groupTest struct {
+	t      *testing.T
+	c      groupClient
+	group  string
+	topics []string
+	adm    *kadm.Client
+	cl     *kgo.Client
+	joins  map[string]settings
+	unread map[string]bool // values that no member has read yet
+	next   int
 }
 
-// share puts a client's groups through a life: two members own the partitions between them and read
-// each record once, one leaves and the other goes on where it stopped, and another run of the
-// application sees what is new alone. The members a, b and c join by the settings of their place.
-func share(t *testing.T, c groupClient, each ...settings) {
+// testGroup runs a client through a group's life cycle. Two members share the partitions and read each record once.
+// One leaves, and the other resumes from its offsets. A later member then sees only new records. memberSettings
+// apply to members a, b and c in order.
+func testGroup(t *testing.T, c groupClient, memberSettings ...settings) {
 	t.Helper()
-	s := newSharing(t, c, newTopic(t, groupPartitions))
-	s.settle(each)
-	s.life()
+	s := newGroupTest(t, c, newTopic(t, groupPartitions))
+	s.configureMembers(memberSettings)
+	s.runLifecycle()
 }
 
-func newSharing(t *testing.T, c groupClient, topics ...string) *sharing {
+func newGroupTest(t *testing.T, c groupClient, topics ...string) *groupTest {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(target(t).Addr),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &sharing{
+	s := &groupTest{
 		t: t, c: c, group: topicName(t) + "-group", topics: topics, adm: kadm.NewClient(cl), cl: cl,
-		joins: map[string]settings{}, written: map[string]bool{},
+		joins: map[string]settings{}, unread: map[string]bool{},
 	}
 	t.Cleanup(func() {
 		for m := range s.joins {
@@ -89,42 +89,42 @@ func newSharing(t *testing.T, c groupClient, topics ...string) *sharing {
 	return s
 }
 
-// settle sets how the members a, b and c join; the last settings hold for the rest.
-func (s *sharing) settle(each []settings) {
+// configureMembers sets the settings of members a, b and c. The last entry applies to any remaining members.
+func (s *groupTest) configureMembers(memberSettings []settings) {
 	for i, m := range []string{"a", "b", "c"} {
 		st := settings{}
-		if len(each) > 0 {
-			st = each[min(i, len(each)-1)]
+		if len(memberSettings) > 0 {
+			st = memberSettings[min(i, len(memberSettings)-1)]
 		}
 		s.joins[s.group+"-"+m] = st
 	}
 }
 
-func (s *sharing) life() {
+func (s *groupTest) runLifecycle() {
 	s.t.Helper()
 	a, b, c := s.group+"-a", s.group+"-b", s.group+"-c"
-	how := maps.Clone(s.joins)
+	memberSettings := maps.Clone(s.joins)
 	clear(s.joins)
-	s.join(a, how[a])
-	s.join(b, how[b])
-	s.owned(a, b)
+	s.join(a, memberSettings[a])
+	s.join(b, memberSettings[b])
+	s.awaitAssignment(a, b)
 	s.write(25)
 	s.readAll(a, b)
 	s.commit(a, b)
 	s.leave(b)
-	s.owned(a)
+	s.awaitAssignment(a)
 	s.write(10)
 	s.readAll(a)
 	s.commit(a)
-	s.committed(35)
+	s.checkCommitted(35)
 	s.leave(a)
-	s.join(c, how[c])
-	s.owned(c)
+	s.join(c, memberSettings[c])
+	s.awaitAssignment(c)
 	s.write(1)
 	s.readAll(c)
 }
 
-func (s *sharing) join(member string, st settings) {
+func (s *groupTest) join(member string, st settings) {
 	s.t.Helper()
 	topic := s.topics[0]
 	if st["pattern"] != "" {
@@ -136,7 +136,7 @@ func (s *sharing) join(member string, st settings) {
 	s.joins[member] = st
 }
 
-func (s *sharing) leave(member string) {
+func (s *groupTest) leave(member string) {
 	s.t.Helper()
 	delete(s.joins, member)
 	if err := s.c.leave(member); err != nil {
@@ -144,7 +144,7 @@ func (s *sharing) leave(member string) {
 	}
 }
 
-func (s *sharing) commit(members ...string) {
+func (s *groupTest) commit(members ...string) {
 	s.t.Helper()
 	for _, m := range members {
 		if err := s.c.commit(m); err != nil {
@@ -154,7 +154,7 @@ func (s *sharing) commit(members ...string) {
 }
 
 // write adds n records to each partition.
-func (s *sharing) write(n int) {
+func (s *groupTest) write(n int) {
 	s.t.Helper()
 	var recs []*kgo.Record
 	for range n {
@@ -162,12 +162,12 @@ func (s *sharing) write(n int) {
 			for p := range int32(groupPartitions) {
 				v := fmt.Sprintf("value-%d", s.next)
 				s.next++
-				s.written[v] = true
+				s.unread[v] = true
 				recs = append(recs, &kgo.Record{Topic: topic, Partition: p, Value: []byte(v)})
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), groupDeadline)
+	ctx, cancel := context.WithTimeout(s.t.Context(), groupTimeout)
 	defer cancel()
 	if err := s.cl.ProduceSync(ctx, recs...).FirstErr(); err != nil {
 		s.t.Fatal(err)
@@ -176,22 +176,22 @@ func (s *sharing) write(n int) {
 
 // readAll waits until the members have read all that was written, each record once and by the
 // partition's owner.
-func (s *sharing) readAll(members ...string) {
+func (s *groupTest) readAll(members ...string) {
 	s.t.Helper()
-	owner := map[string]string{} // topic/partition -> who read there
-	within(s.t, groupDeadline, func() error {
+	owner := map[string]string{} // topic/partition -> member that read it
+	retryFor(s.t, groupTimeout, func() error {
 		for _, m := range members {
 			recs, err := s.c.read(m)
 			if err != nil {
 				s.t.Fatalf("%s reads: %v", m, err)
 			}
 			for _, r := range recs {
-				s.take(m, r, owner)
+				s.checkRecord(m, r, owner)
 			}
 		}
-		if len(s.written) > 0 {
-			return fmt.Errorf("%d records are not read yet, one is %s", len(s.written),
-				first(s.written))
+		if len(s.unread) > 0 {
+			return fmt.Errorf("%d records are not read yet, one is %s", len(s.unread),
+				anyKey(s.unread))
 		}
 		return nil
 	})
@@ -202,12 +202,12 @@ func (s *sharing) readAll(members ...string) {
 	}
 }
 
-func (s *sharing) take(member string, r placed, owner map[string]string) {
+func (s *groupTest) checkRecord(member string, r consumedRecord, owner map[string]string) {
 	s.t.Helper()
-	if !s.written[r.value] {
+	if !s.unread[r.value] {
 		s.t.Fatalf("%s read %+v, which was read before", member, r)
 	}
-	delete(s.written, r.value)
+	delete(s.unread, r.value)
 	tp := fmt.Sprintf("%s/%d", r.topic, r.partition)
 	if o, ok := owner[tp]; ok && o != member {
 		s.t.Fatalf("both %s and %s read %s", o, member, tp)
@@ -215,15 +215,15 @@ func (s *sharing) take(member string, r placed, owner map[string]string) {
 	owner[tp] = member
 }
 
-func first(m map[string]bool) string {
+func anyKey(m map[string]bool) string {
 	for k := range m {
 		return k
 	}
 	return ""
 }
 
-// committed fails the test unless the group has committed the offset in every partition.
-func (s *sharing) committed(offset int64) {
+// checkCommitted fails the test unless the group has committed the offset in every partition.
+func (s *groupTest) checkCommitted(offset int64) {
 	s.t.Helper()
 	got, err := s.adm.FetchOffsets(s.t.Context(), s.group)
 	if err != nil {
@@ -238,67 +238,67 @@ func (s *sharing) committed(offset int64) {
 	}
 }
 
-// owned waits until the broker says that the group is stable, and that its members are these and
-// own all partitions between them, each its fair part.
-func (s *sharing) owned(members ...string) map[string][]string {
+// awaitAssignment waits until the group is stable with exactly these members and a balanced assignment of all
+// partitions.
+func (s *groupTest) awaitAssignment(members ...string) map[string][]string {
 	s.t.Helper()
 	var got map[string][]string
-	within(s.t, groupDeadline, func() error {
+	retryFor(s.t, groupTimeout, func() error {
 		for m := range s.joins {
 			if recs, err := s.c.read(m); err != nil || len(recs) > 0 {
-				s.t.Fatalf("%s reads %d records where there is nothing new, %v", m, len(recs), err)
+				s.t.Fatalf("%s read %d unexpected records, %v", m, len(recs), err)
 			}
 		}
-		state, owns, err := s.describe()
+		state, assignments, err := s.describe()
 		if err != nil {
 			return err
 		}
-		got = owns
-		if state != "Stable" || !fair(owns, members, len(s.topics)*groupPartitions) {
+		got = assignments
+		if state != "Stable" || !isBalanced(assignments, members, len(s.topics)*groupPartitions) {
 			return fmt.Errorf("the group is %s and its members own %v, not yet shared by %q", state,
-				owns, members)
+				assignments, members)
 		}
 		return nil
 	})
 	return got
 }
 
-// fair says whether the members, and no others, own all partitions, and none twice.
-func fair(owns map[string][]string, members []string, partitions int) bool {
+// isBalanced reports whether exactly these members own all partitions, in equal numbers and without overlap.
+func isBalanced(assignments map[string][]string, members []string, partitions int) bool {
 	all := map[string]bool{}
 	n := 0
-	for _, tps := range owns {
+	for _, tps := range assignments {
 		n += len(tps)
 		for _, tp := range tps {
 			all[tp] = true
 		}
 	}
-	if len(owns) != len(members) || n != partitions || len(all) != partitions {
+	if len(assignments) != len(members) || n != partitions || len(all) != partitions {
 		return false
 	}
 	for _, m := range members {
-		if len(owns[m]) != partitions/len(members) {
+		if len(assignments[m]) != partitions/len(members) {
 			return false
 		}
 	}
 	return true
 }
 
-// describe returns the group's state and the partitions of each client id, as the broker tells.
-func (s *sharing) describe() (string, map[string][]string, error) {
+// describe returns the group's state and the partitions of each client ID, as reported by the broker.
+func (s *groupTest) describe() (string, map[string][]string, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), 10*time.Second)
 	defer cancel()
-	owns := map[string][]string{}
-	if s.byEpoch() {
+	assignments := map[string][]string{}
+	if s.usesConsumerProtocol() {
 		gs, err := s.adm.DescribeConsumerGroups(ctx, s.group)
 		if err != nil {
 			return "", nil, err
 		}
 		g := gs[s.group]
 		for _, m := range g.Members {
-			owns[m.ClientID] = partitionNames(m.Assignment)
+			assignments[m.ClientID] = partitionNames(m.Assignment)
 		}
-		return g.State, owns, g.Err
+		return g.State, assignments, g.Err
 	}
 	gs, err := s.adm.DescribeGroups(ctx, s.group)
 	if err != nil {
@@ -312,14 +312,14 @@ func (s *sharing) describe() (string, map[string][]string, error) {
 				set.Add(t.Topic, t.Partitions...)
 			}
 		}
-		owns[m.ClientID] = partitionNames(set)
+		assignments[m.ClientID] = partitionNames(set)
 	}
-	return g.State, owns, g.Err
+	return g.State, assignments, g.Err
 }
 
-// byEpoch says whether the group is one of the consumer protocol: it is while it has a member that
-// is.
-func (s *sharing) byEpoch() bool {
+// usesConsumerProtocol reports whether the group is a consumer group, which it is while any member uses that
+// protocol.
+func (s *groupTest) usesConsumerProtocol() bool {
 	for _, st := range s.joins {
 		if st["protocol"] == "consumer" {
 			return true
@@ -339,8 +339,8 @@ func partitionNames(set kadm.TopicsSet) []string {
 	return out
 }
 
-// within tries f again until it succeeds; past the deadline its error ends the test.
-func within(t *testing.T, d time.Duration, f func() error) {
+// retryFor retries f until it succeeds, and fails the test with its last error after d.
+func retryFor(t *testing.T, d time.Duration, f func() error) {
 	t.Helper()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -357,14 +357,14 @@ func within(t *testing.T, d time.Duration, f func() error) {
 	}
 }
 
-// inbox keeps what a member of a Go client has read, and how its reading ended.
+// inbox collects the records that a Go client's member has consumed, and its first error.
 type inbox struct {
 	mu   sync.Mutex
-	recs []placed
+	recs []consumedRecord
 	err  error
 }
 
-func (b *inbox) add(r placed) {
+func (b *inbox) add(r consumedRecord) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.recs = append(b.recs, r)
@@ -378,7 +378,7 @@ func (b *inbox) fail(err error) {
 	}
 }
 
-func (b *inbox) take() ([]placed, error) {
+func (b *inbox) drain() ([]consumedRecord, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	recs := b.recs
@@ -386,7 +386,7 @@ func (b *inbox) take() ([]placed, error) {
 	return recs, b.err
 }
 
-// processGroups is a groupClient that runs in a process, by these commands:
+// processGroups is a groupClient in a subprocess, driven by these commands:
 //
 //	join MEMBER GROUP TOPIC K=V,...
 //	read MEMBER                        -> placed TOPIC PARTITION OFFSET VALUE ...
@@ -395,19 +395,19 @@ func (b *inbox) take() ([]placed, error) {
 type processGroups struct{ *process }
 
 func (p processGroups) join(member, group, topic string, s settings) error {
-	return p.run("join %s %s %s %s", member, group, topic, pairs(s))
+	return p.run("join %s %s %s %s", member, group, topic, formatConfigs(s))
 }
 
-func (p processGroups) read(member string) ([]placed, error) {
+func (p processGroups) read(member string) ([]consumedRecord, error) {
 	lines, err := p.do("read %s", member)
 	if err != nil {
 		return nil, err
 	}
-	var out []placed
+	var out []consumedRecord
 	for _, line := range lines {
 		f := strings.Fields(line)
 		if len(f) != 5 || f[0] != "placed" {
-			return nil, fmt.Errorf("unexpected answer %q", line)
+			return nil, fmt.Errorf("unexpected response %q", line)
 		}
 		partition, err := strconv.ParseInt(f[2], 10, 32)
 		if err != nil {
@@ -417,7 +417,7 @@ func (p processGroups) read(member string) ([]placed, error) {
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, placed{f[1], int32(partition), offset, f[4]})
+		out = append(out, consumedRecord{f[1], int32(partition), offset, f[4]})
 	}
 	return out, nil
 }

@@ -1,6 +1,6 @@
-// Package interop runs other people's clients, and Apache Kafka itself, against a Jocko broker.
+// Package interop tests a Jocko broker with third-party clients and against Apache Kafka.
 //
-// It has tests alone: each client does the same work (see client in client_test.go), and what it
-// left in the log is read with raw requests. INTEROP_TARGET=kafka runs the same tests against
-// Apache Kafka, which must pass them too.
+// It contains only tests. Each client performs the same operations (see client in client_test.go), and the resulting
+// log is verified with raw requests. INTEROP_TARGET=kafka runs the same tests against Apache Kafka, which must also
+// pass them.
 package interop

@@ -12,13 +12,13 @@ import (
 
 // TestJava runs the clients of the 4.4.0 release.
 func TestJava(t *testing.T) {
-	exercise(t, javaClient(t, target(t).Addr), offers{
+	testClient(t, javaClient(t, target(t).Addr), capabilities{
 		codecs: codecs, idempotence: true, consumes: true,
 		admin: allVerbs,
 	})
 }
 
-// compiled is the folder of the compiled client; the first test that needs it compiles it.
+// compiled holds the directory of the compiled Java client. The first test that needs it compiles it.
 var compiled struct {
 	sync.Once
 	dir string
@@ -34,7 +34,7 @@ func javaClient(t *testing.T, addr string) *process {
 	compiled.Do(func() {
 		if compiled.dir, compiled.err = os.MkdirTemp("",
 			"jocko-interop-java-"); compiled.err == nil {
-			_, compiled.err = try(exec.Command("javac", "-cp", jars, "-d", compiled.dir,
+			_, compiled.err = tryOutput(exec.Command("javac", "-cp", jars, "-d", compiled.dir,
 				"java/Client.java", "java/Members.java", "java/Transactions.java"), "")
 		}
 	})

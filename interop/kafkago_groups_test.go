@@ -12,7 +12,7 @@ import (
 
 func TestKafkaGoGroups(t *testing.T) {
 	t.Parallel()
-	share(t, &kafkaGoGroups{target(t).Addr, map[string]*kafkaGoMember{}})
+	testGroup(t, &kafkaGoGroups{target(t).Addr, map[string]*kafkaGoMember{}})
 }
 
 type kafkaGoGroups struct {
@@ -51,7 +51,7 @@ func (m *kafkaGoMember) run() {
 		}
 		m.mu.Lock()
 		m.last[msg.Partition] = msg
-		m.recs = append(m.recs, placed{
+		m.recs = append(m.recs, consumedRecord{
 			msg.Topic, int32(msg.Partition), msg.Offset,
 			string(msg.Value),
 		})
@@ -59,7 +59,9 @@ func (m *kafkaGoMember) run() {
 	}
 }
 
-func (c *kafkaGoGroups) read(member string) ([]placed, error) { return c.members[member].take() }
+func (c *kafkaGoGroups) read(member string) ([]consumedRecord, error) {
+	return c.members[member].drain()
+}
 
 func (c *kafkaGoGroups) commit(member string) error {
 	m := c.members[member]
@@ -81,9 +83,8 @@ func (c *kafkaGoGroups) leave(member string) error {
 	return err
 }
 
-// TestKafkaGoTransactions commits and aborts offsets with single requests. kafka-go has no
-// transactional producer, and its reader, told to read committed records, still shows aborted ones
-// and markers, of Apache Kafka too.
+// TestKafkaGoTransactions commits and aborts offsets with individual requests. kafka-go has no transactional
+// producer, and with read_committed its reader still returns aborted records and markers, even from Apache Kafka.
 func TestKafkaGoTransactions(t *testing.T) {
 	t.Parallel()
 	topic := newTopic(t, 1)
@@ -94,18 +95,18 @@ func TestKafkaGoTransactions(t *testing.T) {
 		commit bool
 		want   int64
 	}{{10, true, 10}, {20, false, 10}, {30, true, 30}} {
-		within(t, groupDeadline, func() error {
+		retryFor(t, groupTimeout, func() error {
 			err := commitOffset(t.Context(), c, id, group, topic, tx.offset, tx.commit)
 			var code kafka.Error
 			if errors.As(err, &code) && (code.Temporary() || code == kafka.ConcurrentTransactions) {
-				return err // the library leaves it to its caller to try again
+				return err // the library leaves retries to its caller
 			}
 			if err != nil {
 				t.Fatalf("offset %d, commit %v: %v", tx.offset, tx.commit, err)
 			}
 			return nil
 		})
-		within(t, groupDeadline, func() error { // EndTxn answers before the markers are written
+		retryFor(t, groupTimeout, func() error { // EndTxn responds before the markers are written
 			if got := groupOffsets(t, group, topic); got != tx.want {
 				return fmt.Errorf("committed offset %d, want %d", got, tx.want)
 			}
@@ -119,7 +120,7 @@ func commitOffset(ctx context.Context, c *kafka.Client, id, group, topic string,
 	commit bool,
 ) error {
 	init, err := c.InitProducerID(ctx, &kafka.InitProducerIDRequest{
-		// none yet
+		// No producer ID or epoch yet.
 		TransactionalID: id, TransactionTimeoutMs: 30_000, ProducerID: -1, ProducerEpoch: -1,
 	})
 	if err == nil {

@@ -13,7 +13,7 @@ import (
 type kafkaGo struct{ addr string }
 
 func TestKafkaGo(t *testing.T) {
-	exercise(t, kafkaGo{target(t).Addr}, offers{
+	testClient(t, kafkaGo{target(t).Addr}, capabilities{
 		codecs: codecs, consumes: true, // it has neither an idempotent producer nor DeleteRecords
 		admin: []string{"create", "describe", "set", "config", "grow", "delete"},
 	})
@@ -30,7 +30,7 @@ func (c kafkaGo) produce(topic string, partition int32, codec, acks string, _ bo
 			"gzip": kafka.Gzip, "snappy": kafka.Snappy, "lz4": kafka.Lz4, "zstd": kafka.Zstd,
 		}[codec],
 		Balancer: kafka.BalancerFunc(func(kafka.Message, ...int) int { return int(partition) }),
-		// The default one, shared by all, remembers for seconds which topics there are.
+		// The shared default transport caches the topic list for several seconds.
 		Transport: new(kafka.Transport),
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), clientTimeout)

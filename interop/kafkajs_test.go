@@ -9,22 +9,22 @@ import (
 )
 
 func TestKafkaJS(t *testing.T) {
-	exercise(t, kafkaJS(t), offers{codecs: codecs, idempotence: true, admin: allVerbs})
+	testClient(t, kafkaJS(t), capabilities{codecs: codecs, idempotence: true, admin: allVerbs})
 }
 
 func TestKafkaJSGroups(t *testing.T) {
 	t.Parallel()
-	share(t, processGroups{kafkaJS(t)})
+	testGroup(t, processGroups{kafkaJS(t)})
 }
 
 func TestKafkaJSTransactions(t *testing.T) {
 	t.Parallel()
-	exactlyOnce(t, processTransactions{kafkaJS(t)})
+	testTransactions(t, processTransactions{kafkaJS(t)})
 }
 
 var npm sync.Mutex
 
-// kafkaJS starts the client, and installs its packages first when they aren't there.
+// kafkaJS starts the client, installing its packages first if necessary.
 func kafkaJS(t *testing.T) *process {
 	t.Helper()
 	npm.Lock()

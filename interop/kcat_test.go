@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// kcat is Debian's kcat, over the distribution's librdkafka. It doesn't administer.
+// kcat is Debian's kcat, which uses the distribution's librdkafka. It has no admin operations.
 type kcat struct{ addr string }
 
 func TestKcat(t *testing.T) {
@@ -18,11 +18,11 @@ func TestKcat(t *testing.T) {
 		t.Skip("kcat is not installed: apt-get install kcat")
 	}
 	c := kcat{target(t).Addr}
-	exercise(t, c, offers{codecs: codecs, idempotence: true, consumes: true})
+	testClient(t, c, capabilities{codecs: codecs, idempotence: true, consumes: true})
 	t.Run("list", func(t *testing.T) {
 		topic := newTopic(t, 4)
 		eventually(t, func() error {
-			out, err := try(exec.Command("kcat", "-b", c.addr, "-L", "-t", topic), "")
+			out, err := tryOutput(exec.Command("kcat", "-b", c.addr, "-L", "-t", topic), "")
 			if err != nil || !strings.Contains(out, fmt.Sprintf("topic %q with 4 partitions",
 				topic)) {
 				return fmt.Errorf("%w\n%s", err, out)
@@ -49,7 +49,7 @@ func (c kcat) produce(topic string, partition int32, codec, acks string, idempot
 	for i := range n {
 		fmt.Fprintf(&in, "%s\t%s\n", key(i), value(i))
 	}
-	_, err := try(exec.Command("kcat", "-b", c.addr, "-P", "-t", topic, "-p",
+	_, err := tryOutput(exec.Command("kcat", "-b", c.addr, "-P", "-t", topic, "-p",
 		strconv.Itoa(int(partition)), "-K", "\t",
 		"-z", codec, "-H", "h=v", "-X", "acks="+acks, "-X", fmt.Sprintf("enable.idempotence=%v",
 			idempotent),
@@ -66,7 +66,7 @@ func (c kcat) consumeAt(topic string, partition int32, timestamp int64, n int) (
 }
 
 func (c kcat) read(topic string, partition int32, from string, n int) ([]rec, error) {
-	out, err := try(exec.Command("kcat", "-b", c.addr, "-C", "-t", topic, "-p",
+	out, err := tryOutput(exec.Command("kcat", "-b", c.addr, "-C", "-t", topic, "-p",
 		strconv.Itoa(int(partition)),
 		"-o", from, "-c", strconv.Itoa(n), "-e", "-q", "-f", "record %o %T %k\t%s\n"), "")
 	if err != nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-type franzSteady struct{}
+type franzContinuous struct{}
 
-func (franzSteady) write(ctx context.Context, l *ledger) error {
+func (franzContinuous) write(ctx context.Context, l *ledger) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(l.addrs, ",")...), kgo.DefaultProduceTopic(l.topic))
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func (franzSteady) write(ctx context.Context, l *ledger) error {
 	l.send(ctx, func(value string) {
 		cl.Produce(context.Background(), kgo.StringRecord(value), func(r *kgo.Record, err error) {
 			if err != nil {
-				l.tell("value "+value, err)
+				l.recordError("value "+value, err)
 				return
 			}
 			l.ack(r.Partition, r.Offset, value)
@@ -37,7 +37,7 @@ func (franzSteady) write(ctx context.Context, l *ledger) error {
 	return cl.Flush(ctx)
 }
 
-func (franzSteady) read(ctx context.Context, l *ledger) error {
+func (franzContinuous) read(ctx context.Context, l *ledger) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(l.addrs, ",")...), kgo.ConsumerGroup(l.group),
 		kgo.ConsumeTopics(l.topic), kgo.FetchIsolationLevel(l.level))
 	if err != nil {
@@ -49,16 +49,15 @@ func (franzSteady) read(ctx context.Context, l *ledger) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		l.tell("a consumer", f.Err())
-		f.EachRecord(func(r *kgo.Record) { l.got(r.Partition, r.Offset, string(r.Value)) })
+		l.recordError("a consumer", f.Err())
+		f.EachRecord(func(r *kgo.Record) { l.recordRead(r.Partition, r.Offset, string(r.Value)) })
 	}
 }
 
-// saramaSteady is Sarama, whose producer isn't idempotent unless it is told to be, and waits for the leader
-// alone.
-type saramaSteady struct{ idempotent bool }
+// saramaContinuous is Sarama, whose producer by default is not idempotent and uses acks=1.
+type saramaContinuous struct{ idempotent bool }
 
-func (c saramaSteady) write(ctx context.Context, l *ledger) error {
+func (c saramaContinuous) write(ctx context.Context, l *ledger) error {
 	conf := sarama.NewConfig()
 	conf.Producer.RequiredAcks, conf.Producer.Return.Successes = sarama.WaitForAll, true
 	if c.idempotent {
@@ -68,14 +67,14 @@ func (c saramaSteady) write(ctx context.Context, l *ledger) error {
 	if err != nil {
 		return err
 	}
-	var answers sync.WaitGroup
-	answers.Go(func() {
+	var results sync.WaitGroup
+	results.Go(func() {
 		for m := range p.Successes() {
 			l.ack(m.Partition, m.Offset, m.Metadata.(string))
 		}
 	})
-	answers.Go(func() {
-		for range p.Errors() { // it gives up after three tries in 0.3 s, which an election may outlast
+	results.Go(func() {
+		for range p.Errors() { // Sarama gives up after three retries in 0.3 s, which an election may outlast
 			continue
 		}
 	})
@@ -85,11 +84,11 @@ func (c saramaSteady) write(ctx context.Context, l *ledger) error {
 		}
 	})
 	p.AsyncClose()
-	answers.Wait()
+	results.Wait()
 	return nil
 }
 
-func (saramaSteady) read(ctx context.Context, l *ledger) error {
+func (saramaContinuous) read(ctx context.Context, l *ledger) error {
 	conf := sarama.NewConfig()
 	conf.Consumer.Offsets.Initial = sarama.OffsetOldest
 	if l.level == kgo.ReadCommitted() {
@@ -99,9 +98,9 @@ func (saramaSteady) read(ctx context.Context, l *ledger) error {
 	if err != nil {
 		return err
 	}
-	for ctx.Err() == nil { // Consume returns at each rebalance, and when its coordinator is dead
+	for ctx.Err() == nil { // Consume returns on every rebalance and when its coordinator fails
 		if err := g.Consume(ctx, []string{l.topic}, saramaReader{l}); ctx.Err() == nil {
-			l.tell("a consumer's session", err)
+			l.recordError("a consumer's session", err)
 		}
 	}
 	return g.Close()
@@ -114,22 +113,22 @@ func (saramaReader) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
 func (r saramaReader) ConsumeClaim(s sarama.ConsumerGroupSession, c sarama.ConsumerGroupClaim) error {
 	for m := range c.Messages() {
-		r.l.got(m.Partition, m.Offset, string(m.Value))
+		r.l.recordRead(m.Partition, m.Offset, string(m.Value))
 		s.MarkMessage(m, "")
 	}
 	return nil
 }
 
-// javaSteady is Kafka's verifiable producer and consumer.
-type javaSteady struct{}
+// javaContinuous is Kafka's verifiable producer and consumer.
+type javaContinuous struct{}
 
-func (c javaSteady) write(ctx context.Context, l *ledger) error {
+func (c javaContinuous) write(ctx context.Context, l *ledger) error {
 	// The tool sets retries to 0, which isn't the producer's own default.
 	return c.run(ctx, l, "verifiable-producer", map[string]string{"retries": "2147483647"},
-		"--throughput", strconv.Itoa(int(time.Second/pace)))
+		"--throughput", strconv.Itoa(int(time.Second/sendInterval)))
 }
 
-func (c javaSteady) read(ctx context.Context, l *ledger) error {
+func (c javaContinuous) read(ctx context.Context, l *ledger) error {
 	config := map[string]string{}
 	if l.level == kgo.ReadCommitted() {
 		config["isolation.level"] = "read_committed"
@@ -137,8 +136,8 @@ func (c javaSteady) read(ctx context.Context, l *ledger) error {
 	return c.run(ctx, l, "verifiable-consumer", config, "--group-id", l.group, "--verbose", "--enable-autocommit")
 }
 
-// run runs a tool until the context ends, and takes the events that it writes into the books.
-func (javaSteady) run(ctx context.Context, l *ledger, name string, config map[string]string, args ...string) error {
+// run runs a tool until ctx ends and records its events in the ledger.
+func (javaContinuous) run(ctx context.Context, l *ledger, name string, config map[string]string, args ...string) error {
 	cmd, err := brokers.Tool(context.Background(), name, append(args, "--topic", l.topic, "--command-config",
 		writeProperties(l.t, config), "--bootstrap-server")...)
 	if err != nil {
@@ -160,10 +159,10 @@ func (javaSteady) run(ctx context.Context, l *ledger, name string, config map[st
 			l.ack(e.Partition, e.Offset, e.Value)
 			l.sent++
 		case "producer_send_error":
-			l.tell("value "+e.Value, errors.New(e.Message))
+			l.recordError("value "+e.Value, errors.New(e.Message))
 			l.sent++
 		case "record_data":
-			l.got(e.Partition, e.Offset, e.Value)
+			l.recordRead(e.Partition, e.Offset, e.Value)
 		}
 	}
 	if ctx.Err() == nil {

@@ -13,17 +13,17 @@ import (
 )
 
 func init() {
-	workloads["librdkafka"] = writeAndRead(librdSteady{idempotent: true}, true)
-	longWorkloads["librdkafka-plain"] = writeAndRead(librdSteady{}, false)
-	workloads["librdkafka-transactions"] = transactions(librdSteady{}, func(_ *testing.T, addrs string) transactor {
+	workloads["librdkafka"] = writeAndRead(librdContinuous{idempotent: true}, true)
+	longWorkloads["librdkafka-plain"] = writeAndRead(librdContinuous{}, false)
+	workloads["librdkafka-transactions"] = transactions(librdContinuous{}, func(_ *testing.T, addrs string) transactor {
 		return librd{addrs}
 	})
 }
 
-// librdSteady is librdkafka, whose producer isn't idempotent unless it is told to be.
-type librdSteady struct{ idempotent bool }
+// librdContinuous is librdkafka, whose producer is not idempotent by default.
+type librdContinuous struct{ idempotent bool }
 
-func (c librdSteady) write(ctx context.Context, l *ledger) error {
+func (c librdContinuous) write(ctx context.Context, l *ledger) error {
 	p, err := kafka.NewProducer(&kafka.ConfigMap{
 		"bootstrap.servers": l.addrs, "enable.idempotence": c.idempotent, "log_level": 0,
 	})
@@ -36,7 +36,7 @@ func (c librdSteady) write(ctx context.Context, l *ledger) error {
 			switch e := e.(type) {
 			case *kafka.Message:
 				if at := e.TopicPartition; at.Error != nil {
-					l.tell("value "+string(e.Value), at.Error)
+					l.recordError("value "+string(e.Value), at.Error)
 				} else {
 					l.ack(at.Partition, int64(at.Offset), string(e.Value))
 				}
@@ -46,7 +46,7 @@ func (c librdSteady) write(ctx context.Context, l *ledger) error {
 		}
 	})
 	l.send(ctx, func(value string) {
-		l.tell("value "+value, p.Produce(&kafka.Message{
+		l.recordError("value "+value, p.Produce(&kafka.Message{
 			TopicPartition: kafka.TopicPartition{Topic: &l.topic, Partition: kafka.PartitionAny},
 			Value:          []byte(value),
 		}, nil))
@@ -60,15 +60,15 @@ func (c librdSteady) write(ctx context.Context, l *ledger) error {
 	return nil
 }
 
-// librdError notes an error, unless it tells only that a broker can't be reached, which is so while it is dead.
-func (l *ledger) librdError(who string, err kafka.Error) {
+// librdError records an error, except for the transport errors that are expected while a broker is down.
+func (l *ledger) librdError(source string, err kafka.Error) {
 	if err.IsFatal() || err.Code() != kafka.ErrTransport && err.Code() != kafka.ErrAllBrokersDown {
-		l.tell(who, err)
+		l.recordError(source, err)
 	}
 }
 
-// read is read_committed by default.
-func (librdSteady) read(ctx context.Context, l *ledger) error {
+// read uses librdkafka's default isolation level, read_committed.
+func (librdContinuous) read(ctx context.Context, l *ledger) error {
 	c, err := kafka.NewConsumer(&kafka.ConfigMap{
 		"bootstrap.servers": l.addrs, "group.id": l.group, "auto.offset.reset": "earliest", "log_level": 0,
 	})
@@ -79,7 +79,7 @@ func (librdSteady) read(ctx context.Context, l *ledger) error {
 	for err == nil && ctx.Err() == nil {
 		switch e := c.Poll(100).(type) {
 		case *kafka.Message:
-			l.got(e.TopicPartition.Partition, int64(e.TopicPartition.Offset), string(e.Value))
+			l.recordRead(e.TopicPartition.Partition, int64(e.TopicPartition.Offset), string(e.Value))
 		case kafka.Error:
 			l.librdError("a consumer", e)
 		}

@@ -14,91 +14,91 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// steady is a client library whose producer and consumers go on while brokers are killed. They have the
-// settings that the library comes with, but acks=all, and a group begins with the oldest records.
-type steady interface {
-	// write sends values until the context ends, and waits until all are acknowledged or given up.
+// continuousClient is a client library whose producer and consumers keep running while brokers are killed. It uses
+// the library's defaults, except for acks=all and starting at the earliest offset.
+type continuousClient interface {
+	// write sends values until ctx ends, and waits until each has been acknowledged or has failed.
 	write(ctx context.Context, l *ledger) error
 	// read reads the topic as a member of l.group until the context ends.
 	read(ctx context.Context, l *ledger) error
 }
 
-// pace is the time from one record to the next.
-const pace = 5 * time.Millisecond
+// sendInterval is the time between two records.
+const sendInterval = 5 * time.Millisecond
 
-// ledger is what an application knows of a topic: it has sent the values 0, 1, 2 and so on, and was told where
-// some of them are stored; the members of its group have read some.
+// ledger is an application's view of a topic: the values 0, 1, 2, ... that it has sent, the positions that were
+// acknowledged, and the records that its group has read.
 type ledger struct {
 	t                   *testing.T
 	addrs, topic, group string
 	level               kgo.IsolationLevel // of the group
-	begun               func()             // called when a record was read
+	started             func()             // called when a record was read
 
 	mu          sync.Mutex
 	sent        int
-	acked, read map[place]string
-	again       int           // records that were read more than once
-	last        time.Time     // when a value was acknowledged
-	longest     time.Duration // without an acknowledgement
-	told        []string      // errors that the client showed to the application
+	acked, read map[position]string
+	reread      int           // records that were read more than once
+	lastAck     time.Time     // time of the last acknowledgement
+	longestGap  time.Duration // longest time between two acknowledgements
+	errs        []string      // errors that the client reported to the application
 }
 
-// place is where a record is stored.
-type place struct {
+// position is a record's partition and offset.
+type position struct {
 	partition int32
 	offset    int64
 }
 
-func newLedger(t *testing.T, addrs string, partitions int32, level kgo.IsolationLevel, begun func()) *ledger {
+func newLedger(t *testing.T, addrs string, partitions int32, level kgo.IsolationLevel, started func()) *ledger {
 	t.Helper()
-	topic := newReplicated(t, addrs, partitions)
+	topic := newReplicatedTopic(t, addrs, partitions)
 	return &ledger{
-		t: t, addrs: addrs, topic: topic, group: topic + "-group", level: level, begun: begun,
-		acked: map[place]string{}, read: map[place]string{},
+		t: t, addrs: addrs, topic: topic, group: topic + "-group", level: level, started: started,
+		acked: map[position]string{}, read: map[position]string{},
 	}
 }
 
-// writeAndRead lets two members of a group read what a producer writes. The values of an idempotent one are
-// stored once, and in the order in which they were sent.
-func writeAndRead(c steady, idempotent bool) workload {
-	return func(ctx context.Context, t *testing.T, addrs string, begun func()) string {
-		l := newLedger(t, addrs, 6, kgo.ReadUncommitted(), begun)
-		log := l.readBy(c, func() { l.tell("the producer ended", c.write(ctx, l)) })
+// writeAndRead returns a workload in which a two-member group consumes a producer's records. An idempotent
+// producer's values must be stored once and in order.
+func writeAndRead(c continuousClient, idempotent bool) workload {
+	return func(ctx context.Context, t *testing.T, addrs string, started func()) string {
+		l := newLedger(t, addrs, 6, kgo.ReadUncommitted(), started)
+		log := l.runWithConsumers(c, func() { l.recordError("the producer ended", c.write(ctx, l)) })
 		l.checkWritten(log, idempotent)
 		if len(l.acked) < l.sent*9/10 {
-			t.Errorf("the producer gave up %d of %d values", l.sent-len(l.acked), l.sent)
+			t.Errorf("%d of %d values failed to be produced", l.sent-len(l.acked), l.sent)
 		}
-		return fmt.Sprintf("%d sent, %d acknowledged, after %.1f s without at most; %d read again",
-			l.sent, len(l.acked), l.longest.Seconds(), l.again)
+		return fmt.Sprintf("%d sent, %d acknowledged, longest gap %.1f s; %d reread",
+			l.sent, len(l.acked), l.longestGap.Seconds(), l.reread)
 	}
 }
 
-// readBy lets two members of a group read what is written, and returns what the topic holds in the end.
-func (l *ledger) readBy(c steady, write func()) (log map[int32][]*kgo.Record) {
+// runWithConsumers calls write while a two-member group consumes, and returns the topic's final contents.
+func (l *ledger) runWithConsumers(c continuousClient, write func()) (log map[int32][]*kgo.Record) {
 	l.t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	defer stop()
 	for range 2 {
-		readers.Go(func() { l.tell("a consumer ended", c.read(ctx, l)) })
+		readers.Go(func() { l.recordError("a consumer ended", c.read(ctx, l)) })
 	}
 	readers.Go(func() { l.watchCommitted(ctx) })
 	write()
-	log = contents(l.t, l.addrs, l.topic, l.level)
-	within(l.t, time.Minute, func() error { return l.allRead(log) })
+	log = readTopic(l.t, l.addrs, l.topic, l.level)
+	retryFor(l.t, time.Minute, func() error { return l.allRead(log) })
 	stop()
 	readers.Wait()
 	l.compare(log, l.read, "read")
-	for _, s := range l.told[:min(20, len(l.told))] {
-		l.t.Error("the application was told:", s)
+	for _, s := range l.errs[:min(20, len(l.errs))] {
+		l.t.Error("the client reported an error:", s)
 	}
 	return log
 }
 
 // send calls f with the values 0, 1 and so on until the context ends.
 func (l *ledger) send(ctx context.Context, f func(value string)) {
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(sendInterval)
 	defer tick.Stop()
 	for ; ctx.Err() == nil; <-tick.C {
 		f(strconv.Itoa(l.sent))
@@ -109,20 +109,20 @@ func (l *ledger) send(ctx context.Context, f func(value string)) {
 func (l *ledger) ack(partition int32, offset int64, value string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.acked[place{partition, offset}] = value
-	if !l.last.IsZero() {
-		l.longest = max(l.longest, time.Since(l.last))
+	l.acked[position{partition, offset}] = value
+	if !l.lastAck.IsZero() {
+		l.longestGap = max(l.longestGap, time.Since(l.lastAck))
 	}
-	l.last = time.Now()
+	l.lastAck = time.Now()
 }
 
-func (l *ledger) got(partition int32, offset int64, value string) {
-	l.begun()
+func (l *ledger) recordRead(partition int32, offset int64, value string) {
+	l.started()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at := place{partition, offset}
+	at := position{partition, offset}
 	if before, ok := l.read[at]; ok {
-		l.again++
+		l.reread++
 		if before != value {
 			l.t.Errorf("%v: value %s was read, and then %s", at, before, value)
 		}
@@ -130,23 +130,23 @@ func (l *ledger) got(partition int32, offset int64, value string) {
 	l.read[at] = value
 }
 
-// tell notes an error that an application should not have seen. That a dead broker can't be reached is news, and
-// no error.
-func (l *ledger) tell(what string, err error) {
+// recordError records an error that the application should not have seen. It ignores refused connections, which are
+// expected while a broker is down.
+func (l *ledger) recordError(what string, err error) {
 	if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.told = append(l.told, fmt.Sprintf("%s %s: %v", time.Now().Format("15:04:05.000"), what, err))
+	l.errs = append(l.errs, fmt.Sprintf("%s %s: %v", time.Now().Format("15:04:05.000"), what, err))
 }
 
-// watchCommitted fails the test when a committed offset of the group goes back, until the context ends.
+// watchCommitted fails the test if a committed offset of the group decreases before ctx ends.
 func (l *ledger) watchCommitted(ctx context.Context) {
 	before := make(map[int32]int64)
 	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		cl := newClient(l.t, l.addrs)
-		offsets, _ := kadm.NewClient(cl).FetchOffsets(ctx, l.group) // without an answer there are none
+		offsets, _ := kadm.NewClient(cl).FetchOffsets(ctx, l.group) // empty on error
 		cl.Close()
 		offsets.Each(func(o kadm.OffsetResponse) {
 			if o.Err == nil && o.At < before[o.Partition] {
@@ -163,7 +163,7 @@ func (l *ledger) allRead(log map[int32][]*kgo.Record) error {
 	defer l.mu.Unlock()
 	for p, recs := range log {
 		for _, r := range recs {
-			if _, ok := l.read[place{p, r.Offset}]; !ok {
+			if _, ok := l.read[position{p, r.Offset}]; !ok {
 				return fmt.Errorf("%d/%d was not read", p, r.Offset)
 			}
 		}
@@ -171,16 +171,16 @@ func (l *ledger) allRead(log map[int32][]*kgo.Record) error {
 	return nil
 }
 
-// compare fails the test when a record of the books isn't in the topic.
-func (l *ledger) compare(log map[int32][]*kgo.Record, books map[place]string, what string) {
+// compare fails the test if an expected record is not in the topic.
+func (l *ledger) compare(log map[int32][]*kgo.Record, expected map[position]string, what string) {
 	l.t.Helper()
-	stored := make(map[place]string)
+	stored := make(map[position]string)
 	for p, recs := range log {
 		for _, r := range recs {
-			stored[place{p, r.Offset}] = string(r.Value)
+			stored[position{p, r.Offset}] = string(r.Value)
 		}
 	}
-	for at, value := range books {
+	for at, value := range expected {
 		if stored[at] != value {
 			l.t.Errorf("%v: value %s was %s, and there is %q", at, value, what, stored[at])
 		}

@@ -17,30 +17,30 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-var kills = flag.Int("kills", 3, "how many brokers TestKills kills, one every ten seconds; more than 3 is the long form")
+var kills = flag.Int("kills", 3, "number of broker kills in TestKills, one every ten seconds; more than 3 enables the long workloads")
 
-// workload is what an application does while brokers are killed. It works until the context ends, completes
-// what it has begun, and checks what came of it. It calls begun when its first records have come through.
-type workload func(ctx context.Context, t *testing.T, addrs string, begun func()) (result string)
+// workload is an application that runs while brokers are killed. It runs until ctx ends, finishes its pending work,
+// and verifies the result. It calls started once its first records have been consumed.
+type workload func(ctx context.Context, t *testing.T, addrs string, started func()) (result string)
 
 var workloads = map[string]workload{
-	"java":                  writeAndRead(javaSteady{}, true),
-	"franz-go":              writeAndRead(franzSteady{}, true),
-	"sarama":                writeAndRead(saramaSteady{idempotent: true}, true),
-	"franz-go-transactions": transactions(franzSteady{}, franzTransactionsOf),
-	"sarama-transactions":   transactions(saramaSteady{}, saramaTransactionsOf),
+	"java":                  writeAndRead(javaContinuous{}, true),
+	"franz-go":              writeAndRead(franzContinuous{}, true),
+	"sarama":                writeAndRead(saramaContinuous{idempotent: true}, true),
+	"franz-go-transactions": transactions(franzContinuous{}, franzTransactionsOf),
+	"sarama-transactions":   transactions(saramaContinuous{}, saramaTransactionsOf),
 	"streams":               countWords,
 }
 
-// longWorkloads are in the long form only.
+// longWorkloads run only if -kills is above 3.
 var longWorkloads = map[string]workload{
-	"sarama-plain":      writeAndRead(saramaSteady{}, false),
-	"java-transactions": transactions(javaSteady{}, javaTransactions),
+	"sarama-plain":      writeAndRead(saramaContinuous{}, false),
+	"java-transactions": transactions(javaContinuous{}, javaTransactions),
 	"connect":           connectAndMirror,
 }
 
-// TestKills lets applications work on three brokers, with three replicas of everything, of which one is
-// killed every ten seconds and started again. The next one is killed when all replicas are in sync.
+// TestKills runs applications against three brokers with replication factor 3, while one broker is killed and
+// restarted every ten seconds. Each kill waits until all replicas are in the ISR.
 func TestKills(t *testing.T) {
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "jocko-kills-")
@@ -63,7 +63,7 @@ func TestKills(t *testing.T) {
 			b.Kill()
 		}
 		if t.Failed() {
-			t.Log("the brokers' folders are kept:", dir)
+			t.Log("broker directories kept in:", dir)
 			return
 		}
 		os.RemoveAll(dir)
@@ -77,10 +77,10 @@ func TestKills(t *testing.T) {
 	}
 	for name, work := range workloads {
 		begin.Add(1)
-		begun := sync.OnceFunc(begin.Done)
+		started := sync.OnceFunc(begin.Done)
 		working.Go(func() {
-			defer begun()
-			t.Run(name, func(t *testing.T) { t.Log(work(ctx, t, strings.Join(addrs, ","), begun)) })
+			defer started()
+			t.Run(name, func(t *testing.T) { t.Log(work(ctx, t, strings.Join(addrs, ","), started)) })
 		})
 	}
 	begin.Wait()
@@ -88,10 +88,10 @@ func TestKills(t *testing.T) {
 	defer tick.Stop()
 	for i := range *kills {
 		<-tick.C
-		inSync(t, addrs)
+		awaitFullISR(t, addrs)
 		b := all[i%len(all)]
 		b.Kill()
-		if i%2 == 1 { // the others come back before anybody has noticed
+		if i%2 == 1 { // the other kills restart before the failure is detected
 			time.Sleep(3 * time.Second)
 		}
 		if err := b.Restart(t.Context()); err != nil {
@@ -99,14 +99,14 @@ func TestKills(t *testing.T) {
 		}
 	}
 	<-tick.C
-	inSync(t, addrs)
+	awaitFullISR(t, addrs)
 }
 
-// inSync waits until all replicas of all partitions are in sync.
-func inSync(t *testing.T, addrs []string) {
+// awaitFullISR waits until all replicas of all partitions are in the ISR.
+func awaitFullISR(t *testing.T, addrs []string) {
 	t.Helper()
 	adm := kadm.NewClient(clientOf(t, strings.Join(addrs, ",")))
-	within(t, 2*time.Minute, func() error {
+	retryFor(t, 2*time.Minute, func() error {
 		topics, err := adm.ListTopicsWithInternal(t.Context())
 		if err != nil {
 			return err
@@ -114,7 +114,7 @@ func inSync(t *testing.T, addrs []string) {
 		for _, topic := range topics {
 			for _, p := range topic.Partitions {
 				if p.Err != nil || len(p.ISR) < len(addrs) {
-					return fmt.Errorf("%s/%d: in sync are %v, %w", p.Topic, p.Partition, p.ISR, p.Err)
+					return fmt.Errorf("%s/%d: ISR is %v, %w", p.Topic, p.Partition, p.ISR, p.Err)
 				}
 			}
 		}
@@ -122,19 +122,19 @@ func inSync(t *testing.T, addrs []string) {
 	})
 }
 
-// newReplicated creates a topic with as many replicas as the cluster gives it.
-func newReplicated(t *testing.T, addrs string, partitions int32) string {
+// newReplicatedTopic creates a topic with the cluster's default replication factor.
+func newReplicatedTopic(t *testing.T, addrs string, partitions int32) string {
 	t.Helper()
 	name := topicName(t)
-	within(t, time.Minute, func() error {
+	retryFor(t, time.Minute, func() error {
 		_, err := kadm.NewClient(clientOf(t, addrs)).CreateTopic(t.Context(), partitions, -1, nil, name)
 		return err
 	})
 	return name
 }
 
-// contents reads the records that a topic holds, those of each partition in order.
-func contents(t *testing.T, addrs, topic string, level kgo.IsolationLevel) map[int32][]*kgo.Record {
+// readTopic returns all records of a topic, in order within each partition.
+func readTopic(t *testing.T, addrs, topic string, level kgo.IsolationLevel) map[int32][]*kgo.Record {
 	t.Helper()
 	cl := clientOf(t, addrs, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(level), kgo.KeepControlRecords())
 	ends, err := kadm.NewClient(cl).ListEndOffsets(t.Context(), topic)
@@ -144,26 +144,26 @@ func contents(t *testing.T, addrs, topic string, level kgo.IsolationLevel) map[i
 	if err != nil {
 		t.Fatal(err)
 	}
-	left := make(map[int32]int64)
+	remaining := make(map[int32]int64)
 	ends.Each(func(o kadm.ListedOffset) {
 		if o.Offset > 0 {
-			left[o.Partition] = o.Offset
+			remaining[o.Partition] = o.Offset
 		}
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	log := make(map[int32][]*kgo.Record)
-	for len(left) > 0 {
+	for len(remaining) > 0 {
 		f := cl.PollFetches(ctx)
 		if err := f.Err(); err != nil {
-			t.Fatalf("%s: to be read are partitions up to %v: %v", topic, left, err)
+			t.Fatalf("%s: unread partitions and their end offsets: %v: %v", topic, remaining, err)
 		}
 		f.EachRecord(func(r *kgo.Record) {
 			if !r.Attrs.IsControl() {
 				log[r.Partition] = append(log[r.Partition], r)
 			}
-			if r.Offset+1 >= left[r.Partition] {
-				delete(left, r.Partition)
+			if r.Offset+1 >= remaining[r.Partition] {
+				delete(remaining, r.Partition)
 			}
 		})
 	}

@@ -23,21 +23,22 @@ func saramaTransactionsOf(_ *testing.T, addrs string) transactor {
 	return saramaTransactions{saramaClient{addrs}}
 }
 
-// transactions lets a group read one transaction after another, of which every third is aborted.
-func transactions(c steady, of func(t *testing.T, addrs string) transactor) workload {
-	return func(ctx context.Context, t *testing.T, addrs string, begun func()) string {
-		l, writer := newLedger(t, addrs, 2, kgo.ReadCommitted(), begun), of(t, addrs)
+// transactions returns a workload in which a group consumes a sequence of transactions, every third of which is
+// aborted.
+func transactions(c continuousClient, newTransactor func(t *testing.T, addrs string) transactor) workload {
+	return func(ctx context.Context, t *testing.T, addrs string, started func()) string {
+		l, writer := newLedger(t, addrs, 2, kgo.ReadCommitted(), started), newTransactor(t, addrs)
 		ends, slowest := make(map[string]string), time.Duration(0)
-		log := l.readBy(c, func() {
+		log := l.runWithConsumers(c, func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				time.Sleep(perTransaction * pace)
+				time.Sleep(perTransaction * sendInterval)
 				name, end := fmt.Sprint(i), "commit"
 				if i%3 == 2 {
 					end = "abort"
 				}
 				began := time.Now()
 				if err := writer.transact(l.topic+"-id", l.topic, name, perTransaction, end); err != nil {
-					l.tell(end+" of "+name, err)
+					l.recordError(end+" of "+name, err)
 					end = "either"
 				}
 				slowest = max(slowest, time.Since(began))
@@ -57,37 +58,37 @@ func transactions(c steady, of func(t *testing.T, addrs string) transactor) work
 				t.Errorf("transaction %s, %s: %d records are there", name, end, n)
 			}
 		}
-		return fmt.Sprintf("%d transactions, of %.1f s at most; %d read again", len(ends), slowest.Seconds(), l.again)
+		return fmt.Sprintf("%d transactions, slowest %.1f s; %d reread", len(ends), slowest.Seconds(), l.reread)
 	}
 }
 
 // countWords is a Streams application that counts exactly once.
-func countWords(ctx context.Context, t *testing.T, addrs string, begun func()) string {
-	w := newWordCount(t, addrs, newReplicated(t, addrs, 2), newReplicated(t, addrs, 2))
+func countWords(ctx context.Context, t *testing.T, addrs string, started func()) string {
+	w := newWordCount(t, addrs, newReplicatedTopic(t, addrs, 2), newReplicatedTopic(t, addrs, 2))
 	w.start("application")
-	for ; ctx.Err() == nil; time.Sleep(20 * pace) {
+	for ; ctx.Err() == nil; time.Sleep(20 * sendInterval) {
 		w.write(10)
 		w.read(w.words / 2)
-		begun()
+		started()
 	}
 	w.read(w.words)
-	w.counted()
+	w.checkCounts()
 	return fmt.Sprintf("%d words", w.words)
 }
 
 // connectAndMirror copies lines from a file to a topic, from there to another with MirrorMaker's connector, both
 // exactly once, and from there to a file.
-func connectAndMirror(ctx context.Context, t *testing.T, addrs string, begun func()) string {
-	topic, rest := newReplicated(t, addrs, 1), freeAddr(t)
-	startTool(t, "worker", "connect-distributed", writeProperties(t, worker(addrs, topic, rest)))
+func connectAndMirror(ctx context.Context, t *testing.T, addrs string, started func()) string {
+	topic, restAddr := newReplicatedTopic(t, addrs, 1), freeAddr(t)
+	startTool(t, "worker", "connect-distributed", writeProperties(t, workerConfig(addrs, topic, restAddr)))
 	in, out := filepath.Join(t.TempDir(), "in"), filepath.Join(t.TempDir(), "out")
 	want := appendLines(t, in, 0, 10)
 	const byteArrays = "org.apache.kafka.connect.converters.ByteArrayConverter"
-	putConnector(t, rest, topic+"-source", map[string]string{
+	putConnector(t, restAddr, topic+"-source", map[string]string{
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSourceConnector",
 		"file":            in, "topic": topic, "exactly.once.support": "required",
 	})
-	putConnector(t, rest, topic+"-mirror", map[string]string{
+	putConnector(t, restAddr, topic+"-mirror", map[string]string{
 		"connector.class":      "org.apache.kafka.connect.mirror.MirrorSourceConnector",
 		"source.cluster.alias": "here", "source.cluster.bootstrap.servers": addrs,
 		"target.cluster.alias": "there", "target.cluster.bootstrap.servers": addrs,
@@ -95,18 +96,18 @@ func connectAndMirror(ctx context.Context, t *testing.T, addrs string, begun fun
 		"key.converter": byteArrays, "value.converter": byteArrays,
 		"exactly.once.support": "required", "consumer.isolation.level": "read_committed",
 	})
-	putConnector(t, rest, topic+"-sink", map[string]string{
+	putConnector(t, restAddr, topic+"-sink", map[string]string{
 		"connector.class": "org.apache.kafka.connect.file.FileStreamSinkConnector",
 		"file":            out, "topics": "here." + topic, "consumer.override.isolation.level": "read_committed",
 	})
 	waitFile(t, out, want)
-	begun()
+	started()
 	n := 10
 	for ; ctx.Err() == nil; n += 10 {
-		time.Sleep(20 * pace)
+		time.Sleep(20 * sendInterval)
 		want += appendLines(t, in, n, n+10)
 	}
-	within(t, time.Minute, func() error {
+	retryFor(t, time.Minute, func() error {
 		got, err := os.ReadFile(out)
 		if err == nil && !bytes.HasSuffix(got, []byte(want[len(want)-20:])) {
 			err = fmt.Errorf("the sink has %d lines, want %d", bytes.Count(got, []byte("\n")), n)
@@ -114,12 +115,12 @@ func connectAndMirror(ctx context.Context, t *testing.T, addrs string, begun fun
 		return err
 	})
 	copied, err := os.ReadFile(out)
-	if err != nil || withoutRepeated(string(copied)) != want {
+	if err != nil || dedupeLines(string(copied)) != want {
 		t.Errorf("%v: not all of %d lines are in the sink, in their order", err, n)
 	}
 	for _, name := range []string{topic, "here." + topic} {
 		var got strings.Builder
-		for _, r := range contents(t, addrs, name, kgo.ReadCommitted())[0] {
+		for _, r := range readTopic(t, addrs, name, kgo.ReadCommitted())[0] {
 			fmt.Fprintln(&got, string(r.Value))
 		}
 		if got.String() != want {
@@ -129,8 +130,8 @@ func connectAndMirror(ctx context.Context, t *testing.T, addrs string, begun fun
 	return fmt.Sprintf("%d lines", n)
 }
 
-// withoutRepeated leaves each line out that was there before: a sink begins again after the last committed offset.
-func withoutRepeated(text string) string {
+// dedupeLines removes repeated lines, because a sink restarts from its last committed offset.
+func dedupeLines(text string) string {
 	var first strings.Builder
 	seen := make(map[string]bool)
 	for line := range strings.Lines(text) {

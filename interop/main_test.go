@@ -20,8 +20,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// shared is the broker under test; the first test that needs it starts it. Of a cluster it is the
-// first of its brokers, and others are the rest.
+// shared is the broker under test, started by the first test that needs it. In a cluster, broker is the first node
+// and others are the rest.
 var shared struct {
 	once   sync.Once
 	broker *brokers.Broker
@@ -45,14 +45,14 @@ func TestMain(m *testing.M) {
 		if code == 0 {
 			os.RemoveAll(shared.broker.Dir)
 		} else {
-			fmt.Fprintln(os.Stderr, "the broker's folder is kept:", shared.broker.Dir)
+			fmt.Fprintln(os.Stderr, "broker directory kept in:", shared.broker.Dir)
 		}
 	}
 	os.RemoveAll(compiled.dir)
 	os.Exit(code)
 }
 
-// kind is which broker the tests run against.
+// kind returns which broker the tests run against.
 func kind() brokers.Kind {
 	if k := os.Getenv("INTEROP_TARGET"); k != "" && !isCluster() {
 		return brokers.Kind(k)
@@ -74,13 +74,13 @@ var oneReplica = map[string]string{
 	"transaction.state.log.min.isr":            "1",
 }
 
-// inCluster is what a tool prints of a lone broker, or "*" where any broker of a cluster may be in its
-// place.
-func inCluster(alone string) string {
+// inCluster returns the column that a tool prints for a standalone broker, or "*" in a cluster, where it could name
+// any broker.
+func inCluster(standalone string) string {
 	if isCluster() {
 		return "*"
 	}
-	return alone
+	return standalone
 }
 
 // target returns the broker under test.
@@ -98,7 +98,7 @@ func target(t *testing.T) *brokers.Broker {
 			"log.initial.task.delay.ms":       "500",
 			"log.retention.check.interval.ms": "1000",
 
-			// Groups that move at once, and few partitions of the internal topics to load.
+			// Make groups rebalance quickly, and keep the internal topics small.
 			"group.initial.rebalance.delay.ms":                            "0",
 			"group.min.session.timeout.ms":                                "1000",
 			"group.consumer.min.heartbeat.interval.ms":                    "100",
@@ -137,7 +137,7 @@ func start(dir string, config map[string]string) (err error) {
 
 var topics atomic.Int32
 
-// newTopic creates a topic with a name of its own, deleted with the test. It has the default number of replicas.
+// newTopic creates a uniquely named topic with the default replication factor, and deletes it when the test ends.
 func newTopic(t *testing.T, partitions int32, configs ...string) string {
 	t.Helper()
 	b := target(t)
@@ -169,8 +169,7 @@ func topicName(t *testing.T) string {
 	return fmt.Sprintf("%s-%d", base, topics.Add(1))
 }
 
-// baseTime is the timestamp of every seeded topic's first record; the next ones follow by a second
-// each.
+// baseTime is the timestamp of a seeded topic's first record. Later records follow at one-second intervals.
 var baseTime = time.Now().Add(-30 * time.Minute).Truncate(time.Second)
 
 const valueText = " the quick brown fox jumps over the lazy dog and then does so again, and again, and once more; "
@@ -178,11 +177,11 @@ const valueText = " the quick brown fox jumps over the lazy dog and then does so
 func key(i int) string   { return fmt.Sprintf("key-%d", i) }
 func value(i int) string { return fmt.Sprintf("value-%d", i) + valueText + valueText }
 
-// codecs are the compression types by the number that a batch carries.
+// codecs lists the compression types, indexed by their number in a batch's attributes.
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// seed fills partition 0 of a topic with n records, the batches in all codecs in turn, and waits
-// for nothing else: what is read from it must be key(i), value(i) at baseTime + i seconds.
+// seed writes n records to partition 0 of a topic, in batches that cycle through the codecs. Record i has key(i),
+// value(i) and the timestamp baseTime + i seconds.
 func seed(t *testing.T, topic string, n int) {
 	t.Helper()
 	c := dialLeader(t, topic, 0)
@@ -291,7 +290,7 @@ func readAll(t *testing.T, topic string, partition int32, n int) []*kgo.Record {
 	return all
 }
 
-// cacheDir returns a folder in the user's cache for what a client needs installed.
+// cacheDir returns a directory in the user's cache for a client's dependencies.
 func cacheDir(t *testing.T, name string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()

@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// TestMirrorMaker lets MirrorMaker 2 mirror a topic and a group from Apache Kafka to the broker
-// under test, and others the other way.
+// TestMirrorMaker uses MirrorMaker 2 to mirror a topic and a group in each direction between Apache Kafka and the
+// broker under test.
 func TestMirrorMaker(t *testing.T) {
 	t.Parallel()
 	here := target(t).Addr
@@ -28,31 +28,31 @@ func TestMirrorMaker(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(peer.Kill)
-	const partitions, each = 2, 50
+	const partitions, perPartition = 2, 50
 	topic := topicName(t)
 	incoming, outgoing := topic+"-in", topic+"-out"
 	for name, addr := range map[string]string{incoming: peer.Addr, outgoing: here} {
 		if err := wire.CreateReplicated(t.Context(), addr, name, partitions, -1, nil); err != nil {
 			t.Fatal(err)
 		}
-		writeTo(t, addr, name, partitions, each)
-		commitAll(t, addr, name+"-group", name, partitions*each)
+		writeTo(t, addr, name, partitions, perPartition)
+		commitAll(t, addr, name+"-group", name, partitions*perPartition)
 	}
 	startTool(t, "mirror-maker", "connect-mirror",
-		writeProperties(t, mirror(here, peer.Addr, topic)))
+		writeProperties(t, mirrorMakerConfig(here, peer.Addr, topic)))
 
-	mirrored(t, here, "peer."+incoming, partitions, each)
-	mirrored(t, peer.Addr, "here."+outgoing, partitions, each)
-	groupMirrored(t, here, incoming+"-group", "peer."+incoming, partitions, each)
-	groupMirrored(t, peer.Addr, outgoing+"-group", "here."+outgoing, partitions, each)
-	writeTo(t, peer.Addr, incoming, partitions, each)
-	commitAll(t, peer.Addr, incoming+"-group", incoming, partitions*each)
-	mirrored(t, here, "peer."+incoming, partitions, 2*each)
-	groupMirrored(t, here, incoming+"-group", "peer."+incoming, partitions, 2*each)
+	awaitMirrored(t, here, "peer."+incoming, partitions, perPartition)
+	awaitMirrored(t, peer.Addr, "here."+outgoing, partitions, perPartition)
+	awaitGroupMirrored(t, here, incoming+"-group", "peer."+incoming, partitions, perPartition)
+	awaitGroupMirrored(t, peer.Addr, outgoing+"-group", "here."+outgoing, partitions, perPartition)
+	writeTo(t, peer.Addr, incoming, partitions, perPartition)
+	commitAll(t, peer.Addr, incoming+"-group", incoming, partitions*perPartition)
+	awaitMirrored(t, here, "peer."+incoming, partitions, 2*perPartition)
+	awaitGroupMirrored(t, here, incoming+"-group", "peer."+incoming, partitions, 2*perPartition)
 }
 
-// mirror is MirrorMaker's configuration.
-func mirror(here, peer, topic string) map[string]string {
+// mirrorMakerConfig returns MirrorMaker's configuration.
+func mirrorMakerConfig(here, peer, topic string) map[string]string {
 	properties := map[string]string{
 		"clusters": "here,peer", "here.bootstrap.servers": here, "peer.bootstrap.servers": peer,
 		"peer->here.enabled": "true", "peer->here.topics": topic + "-in",
@@ -78,7 +78,7 @@ func mirror(here, peer, topic string) map[string]string {
 	return properties
 }
 
-// clientOf returns a client that ends with the test; addr may name several brokers.
+// clientOf returns a client that is closed when the test ends. addr may list several brokers.
 func clientOf(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	cl := newClient(t, addr, opts...)
@@ -97,10 +97,10 @@ func newClient(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 }
 
 // writeTo writes records to each partition of a topic.
-func writeTo(t *testing.T, addr, topic string, partitions, each int) {
+func writeTo(t *testing.T, addr, topic string, partitions, perPartition int) {
 	t.Helper()
 	var recs []*kgo.Record
-	for i := range partitions * each {
+	for i := range partitions * perPartition {
 		recs = append(recs, &kgo.Record{
 			Topic: topic, Partition: int32(i % partitions),
 			Value: fmt.Appendf(nil, "value-%d", i/partitions),
@@ -111,13 +111,13 @@ func writeTo(t *testing.T, addr, topic string, partitions, each int) {
 	}
 }
 
-// commitAll lets a group's only member read n records of a topic and commit their offsets.
+// commitAll has a single-member group read n records of a topic and commit their offsets.
 func commitAll(t *testing.T, addr, group, topic string, n int) {
 	t.Helper()
 	cl := clientOf(t, addr, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic),
 		kgo.DisableAutoCommit(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	ctx, cancel := context.WithTimeout(t.Context(), groupDeadline)
+	ctx, cancel := context.WithTimeout(t.Context(), groupTimeout)
 	defer cancel()
 	for got := 0; got < n; {
 		f := cl.PollFetches(ctx)
@@ -129,20 +129,20 @@ func commitAll(t *testing.T, addr, group, topic string, n int) {
 	if err := cl.CommitUncommittedOffsets(ctx); err != nil {
 		t.Fatal(err)
 	}
-	cl.Close() // a group with members is not mirrored over
+	cl.Close() // MirrorMaker does not sync offsets to an active group
 }
 
-// mirrored waits until a topic holds each partition's records, in order.
-func mirrored(t *testing.T, addr, topic string, partitions, each int) {
+// awaitMirrored waits until a topic holds each partition's records, in order.
+func awaitMirrored(t *testing.T, addr, topic string, partitions, perPartition int) {
 	t.Helper()
-	within(t, connectDeadline, func() error { // the topic is created by the mirror
+	retryFor(t, connectTimeout, func() error { // the topic is created by the mirror
 		ends, err := wire.EndOffsets(t.Context(), addr, topic, int32(partitions))
 		if err != nil {
 			return err
 		}
 		for p, end := range ends {
-			if end != int64(each) {
-				return fmt.Errorf("%s/%d has %d records, want %d", topic, p, end, each)
+			if end != int64(perPartition) {
+				return fmt.Errorf("%s/%d has %d records, want %d", topic, p, end, perPartition)
 			}
 		}
 		return nil
@@ -150,12 +150,12 @@ func mirrored(t *testing.T, addr, topic string, partitions, each int) {
 	cl := clientOf(t, addr, kgo.ConsumeTopics(topic),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	next := make([]int, partitions)
-	ctx, cancel := context.WithTimeout(t.Context(), groupDeadline)
+	ctx, cancel := context.WithTimeout(t.Context(), groupTimeout)
 	defer cancel()
-	for n := 0; n < partitions*each; {
+	for n := 0; n < partitions*perPartition; {
 		f := cl.PollFetches(ctx)
 		if err := f.Err(); err != nil {
-			t.Fatalf("%d of %d records of %s: %v", n, partitions*each, topic, err)
+			t.Fatalf("%d of %d records of %s: %v", n, partitions*perPartition, topic, err)
 		}
 		f.EachRecord(func(r *kgo.Record) {
 			if want := fmt.Sprintf("value-%d", next[r.Partition]%50); string(r.Value) != want {
@@ -167,11 +167,11 @@ func mirrored(t *testing.T, addr, topic string, partitions, each int) {
 	}
 }
 
-// groupMirrored waits until a mirrored group has committed an offset in each partition.
-func groupMirrored(t *testing.T, addr, group, topic string, partitions, offset int) {
+// awaitGroupMirrored waits until a mirrored group has committed the given offset in every partition.
+func awaitGroupMirrored(t *testing.T, addr, group, topic string, partitions, offset int) {
 	t.Helper()
 	adm := kadm.NewClient(clientOf(t, addr))
-	within(t, connectDeadline, func() error {
+	retryFor(t, connectTimeout, func() error {
 		got, err := adm.FetchOffsets(t.Context(), group)
 		if err != nil {
 			return err

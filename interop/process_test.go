@@ -16,8 +16,8 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// process is a client in another language: a program that reads one command a line on standard
-// input and answers with lines, the last of which is "ok" or "error MESSAGE".
+// process is a client written in another language. It reads one command per line from standard input and responds
+// with lines, the last of which is "ok" or "error MESSAGE".
 //
 //	produce TOPIC PARTITION CODEC ACKS IDEMPOTENT COUNT
 //	consume TOPIC PARTITION OFFSET COUNT           -> record OFFSET TIMESTAMP KEY<tab>VALUE ...
@@ -30,20 +30,20 @@ import (
 //	delete-records TOPIC PARTITION OFFSET
 //	delete TOPIC
 //
-// Those of groups are at processGroups, those of transactions at processTransactions. Tests that
-// run at once may share a process: it does one command at a time.
+// See processGroups and processTransactions for the other commands. Parallel tests may share a process, which runs
+// one command at a time.
 type process struct {
-	mu     sync.Mutex // held while a command is done
+	mu     sync.Mutex // held while a command runs
 	child  *brokers.Child
 	in     io.WriteCloser
 	lines  chan string
-	stderr *tail
+	stderr *tailBuffer
 }
 
-// tail keeps the end of what a program wrote to standard error.
-type tail struct{ data []byte }
+// tailBuffer keeps the end of a program's standard error.
+type tailBuffer struct{ data []byte }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	t.data = append(t.data, p...)
 	if len(t.data) > 8<<10 {
 		t.data = t.data[len(t.data)-4<<10:]
@@ -51,18 +51,17 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// startProcess starts the program with the bootstrap address as its last argument; it ends with the
-// test.
+// startProcess starts the program with the bootstrap address as its last argument, and stops it when the test ends.
 func startProcess(t *testing.T, addr string, cmd *exec.Cmd) *process {
 	t.Helper()
 	cmd.Args = append(cmd.Args, addr)
-	p := &process{stderr: new(tail), lines: make(chan string, 1000)}
+	p := &process{stderr: new(tailBuffer), lines: make(chan string, 1000)}
 	cmd.Stderr = p.stderr
 	var err error
 	if p.in, err = cmd.StdinPipe(); err != nil {
 		t.Fatal(err)
 	}
-	// not the command's own, which is closed when the process ends, read or not
+	// Do not use cmd.StdoutPipe, which is closed when the process exits even if output is unread.
 	out, end, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +89,7 @@ func startProcess(t *testing.T, addr string, cmd *exec.Cmd) *process {
 		for range p.lines {
 			continue
 		}
-		_ = p.child.Wait() // what it did was checked by its answers
+		_ = p.child.Wait() // its responses have already been checked
 	})
 	return p
 }
@@ -110,7 +109,7 @@ func (p *process) do(format string, args ...any) ([]string, error) {
 		case line, open := <-p.lines:
 			switch {
 			case !open:
-				return nil, fmt.Errorf("the client ended\n%s", p.stderr.data)
+				return nil, fmt.Errorf("the client exited\n%s", p.stderr.data)
 			case line == "ok":
 				return out, nil
 			case strings.HasPrefix(line, "error "):
@@ -118,7 +117,7 @@ func (p *process) do(format string, args ...any) ([]string, error) {
 			}
 			out = append(out, line)
 		case <-timeout:
-			return nil, fmt.Errorf("no answer within %s\n%s", commandTimeout, p.stderr.data)
+			return nil, fmt.Errorf("no response within %s\n%s", commandTimeout, p.stderr.data)
 		}
 	}
 }
@@ -151,13 +150,13 @@ func records(lines []string, err error) ([]rec, error) {
 	for _, line := range lines {
 		f := strings.SplitN(line, " ", 4)
 		if len(f) != 4 || f[0] != "record" {
-			return nil, fmt.Errorf("unexpected answer %q", line)
+			return nil, fmt.Errorf("unexpected response %q", line)
 		}
 		offset, err1 := strconv.ParseInt(f[1], 10, 64)
 		timestamp, err2 := strconv.ParseInt(f[2], 10, 64)
 		k, v, ok := strings.Cut(f[3], "\t")
 		if err := errors.Join(err1, err2); err != nil || !ok {
-			return nil, fmt.Errorf("unexpected answer %q: %w", line, err)
+			return nil, fmt.Errorf("unexpected response %q: %w", line, err)
 		}
 		out = append(out, rec{offset, timestamp, k, v})
 	}
@@ -165,23 +164,23 @@ func records(lines []string, err error) ([]rec, error) {
 }
 
 func (p *process) createTopic(topic string, partitions int32, configs map[string]string) error {
-	return p.run("create %s %d %s", topic, partitions, pairs(configs))
+	return p.run("create %s %d %s", topic, partitions, formatConfigs(configs))
 }
 
-// one parses an answer of one line "WORD REST".
-func (p *process) one(word, format string, args ...any) (string, error) {
+// query runs a command whose response is the single line "WORD REST", and returns REST.
+func (p *process) query(word, format string, args ...any) (string, error) {
 	lines, err := p.do(format, args...)
 	if err != nil {
 		return "", err
 	}
 	if len(lines) != 1 || !strings.HasPrefix(lines[0], word+" ") {
-		return "", fmt.Errorf("unexpected answer %q", lines)
+		return "", fmt.Errorf("unexpected response %q", lines)
 	}
 	return strings.TrimPrefix(lines[0], word+" "), nil
 }
 
 func (p *process) partitions(topic string) (int, error) {
-	s, err := p.one("partitions", "describe %s", topic)
+	s, err := p.query("partitions", "describe %s", topic)
 	if err != nil {
 		return 0, err
 	}
@@ -193,7 +192,7 @@ func (p *process) setConfig(topic, key, value string) error {
 }
 
 func (p *process) config(topic, key string) (string, error) {
-	return p.one("config", "config %s %s", topic, key)
+	return p.query("config", "config %s %s", topic, key)
 }
 
 func (p *process) addPartitions(topic string, total int32) error {
@@ -206,18 +205,18 @@ func (p *process) deleteRecords(topic string, partition int32, before int64) err
 
 func (p *process) deleteTopic(topic string) error { return p.run("delete %s", topic) }
 
-// output runs a command to its end and returns its standard output.
+// output runs a command to completion and returns its standard output.
 func output(t *testing.T, cmd *exec.Cmd, stdin string) string {
 	t.Helper()
-	out, err := try(cmd, stdin)
+	out, err := tryOutput(cmd, stdin)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return out
 }
 
-func try(cmd *exec.Cmd, stdin string) (string, error) {
-	errs := new(tail)
+func tryOutput(cmd *exec.Cmd, stdin string) (string, error) {
+	errs := new(tailBuffer)
 	cmd.Stderr = errs
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.Output()

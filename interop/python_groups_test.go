@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// pythonClients are the Python libraries, each with the ways its members can join.
+// pythonClients lists the Python libraries and the group settings to test with each.
 var pythonClients = []struct {
 	name, program string
 	groups        map[string]settings
@@ -32,7 +32,7 @@ func TestPythonGroups(t *testing.T) {
 			for name, s := range c.groups {
 				t.Run(name, func(t *testing.T) {
 					t.Parallel()
-					share(t, p, s)
+					testGroup(t, p, s)
 				})
 			}
 		})
@@ -44,7 +44,7 @@ func TestPythonTransactions(t *testing.T) {
 	for _, c := range pythonClients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			exactlyOnce(t, processTransactions{startProcess(t, target(t).Addr, exec.Command(python(t), c.program))})
+			testTransactions(t, processTransactions{startProcess(t, target(t).Addr, exec.Command(python(t), c.program))})
 		})
 	}
 }

@@ -10,18 +10,18 @@ import (
 
 func TestKafkaPython(t *testing.T) {
 	c := startProcess(t, target(t).Addr, exec.Command(python(t), "python/kafka_python.py"))
-	exercise(t, c, offers{codecs: codecs, idempotence: true, consumes: true, admin: allVerbs})
+	testClient(t, c, capabilities{codecs: codecs, idempotence: true, consumes: true, admin: allVerbs})
 }
 
 func TestAiokafka(t *testing.T) {
 	c := startProcess(t, target(t).Addr, exec.Command(python(t), "python/aio_kafka.py"))
-	exercise(t, c, offers{codecs: codecs, idempotence: true, consumes: true, admin: allVerbs})
+	testClient(t, c, capabilities{codecs: codecs, idempotence: true, consumes: true, admin: allVerbs})
 }
 
 var venv sync.Mutex
 
-// python returns the interpreter of a virtual environment in the user's cache that has the clients,
-// and makes it first when it isn't there or its requirements changed.
+// python returns the interpreter of a cached virtual environment that has the clients installed. It creates the
+// environment if it is missing or its requirements have changed.
 func python(t *testing.T) string {
 	t.Helper()
 	venv.Lock()
@@ -39,7 +39,7 @@ func python(t *testing.T) string {
 	return interpreter
 }
 
-// installOnce calls install unless dir holds a copy of the file that says what is installed.
+// installOnce calls install unless dir has a marker with the current contents of the dependency file.
 func installOnce(t *testing.T, dir, file string, install func()) {
 	t.Helper()
 	want, err := os.ReadFile(file)

@@ -17,14 +17,14 @@ func TestSaramaGroups(t *testing.T) {
 	for name, s := range map[string]settings{"range": {}, "sticky": {"assignor": "sticky"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			share(t, &saramaGroups{saramaClient{target(t).Addr}, map[string]*saramaMember{}}, s)
+			testGroup(t, &saramaGroups{saramaClient{target(t).Addr}, map[string]*saramaMember{}}, s)
 		})
 	}
 }
 
 func TestSaramaTransactions(t *testing.T) {
 	t.Parallel()
-	exactlyOnce(t, saramaTransactions{saramaClient{target(t).Addr}})
+	testTransactions(t, saramaTransactions{saramaClient{target(t).Addr}})
 }
 
 type saramaGroups struct {
@@ -39,7 +39,7 @@ type saramaMember struct {
 	stop    context.CancelFunc
 	done    chan struct{}
 	mu      sync.Mutex
-	session sarama.ConsumerGroupSession // the last one that began
+	session sarama.ConsumerGroupSession // the latest session
 }
 
 func (c saramaClient) groupSettings() *sarama.Config {
@@ -99,14 +99,16 @@ func (m *saramaMember) ConsumeClaim(s sarama.ConsumerGroupSession,
 ) error {
 	for msg := range claim.Messages() {
 		s.MarkMessage(msg, "")
-		m.add(placed{msg.Topic, msg.Partition, msg.Offset, string(msg.Value)})
+		m.add(consumedRecord{msg.Topic, msg.Partition, msg.Offset, string(msg.Value)})
 	}
 	return nil
 }
 
-func (c *saramaGroups) read(member string) ([]placed, error) { return c.members[member].take() }
+func (c *saramaGroups) read(member string) ([]consumedRecord, error) {
+	return c.members[member].drain()
+}
 
-// commit commits what was marked; what goes wrong comes on the group's channel of errors.
+// commit commits the marked offsets. Errors arrive on the group's error channel.
 func (c *saramaGroups) commit(member string) error {
 	m := c.members[member]
 	m.mu.Lock()
@@ -119,8 +121,8 @@ func (c *saramaGroups) leave(member string) error {
 	m := c.members[member]
 	m.stop()
 	<-m.done
-	_, failed := m.take()
-	return errors.Join(m.group.Close(), failed)
+	_, consumeErr := m.drain()
+	return errors.Join(m.group.Close(), consumeErr)
 }
 
 type saramaTransactions struct{ saramaClient }
@@ -131,13 +133,13 @@ func (c saramaTransactions) producer(id string) (sarama.SyncProducer, error) {
 	conf.Producer.Partitioner = sarama.NewManualPartitioner
 	conf.Producer.RequiredAcks = sarama.WaitForAll
 	conf.Producer.Idempotent = true
-	conf.Producer.Retry.Max = 100 // the three of the default are over in 0.3 s, an election may not be
+	conf.Producer.Retry.Max = 100 // the default of three lasts 0.3 s, which an election may outlast
 	conf.Producer.Transaction.ID = id
 	conf.Producer.Transaction.Timeout = 30 * time.Second
 	return sarama.NewSyncProducer(strings.Split(c.addr, ","), conf)
 }
 
-func finish(p sarama.SyncProducer, end string) error {
+func endSaramaTxn(p sarama.SyncProducer, end string) error {
 	if end == "commit" {
 		return p.CommitTxn()
 	}
@@ -162,7 +164,7 @@ func (c saramaTransactions) transact(id, topic, prefix string, n int, end string
 	if err := p.SendMessages(msgs); err != nil {
 		return errors.Join(err, p.Close())
 	}
-	return errors.Join(finish(p, end), p.Close())
+	return errors.Join(endSaramaTxn(p, end), p.Close())
 }
 
 // mover reads n messages of a group in one session and moves them in one transaction.
@@ -197,7 +199,7 @@ func (c saramaTransactions) move(id, group, from, to string, n int, end string) 
 		return err
 	}
 	go func() {
-		for range g.Errors() { // a lost session shows in what was not moved
+		for range g.Errors() { // a lost session shows up as records that were not moved
 			continue
 		}
 	}()
@@ -239,7 +241,7 @@ func (m *mover) move(ctx context.Context) error {
 			return fmt.Errorf("%d of %d records: %w", i, m.n, ctx.Err())
 		}
 	}
-	return finish(p, m.end)
+	return endSaramaTxn(p, m.end)
 }
 
 func (c saramaTransactions) committed(topic string, n int) ([]string, error) {
@@ -294,7 +296,7 @@ func (c saramaTransactions) fenced(id, topic string) error {
 	err = first.CommitTxn()
 	if !errors.Is(err, sarama.ErrInvalidProducerEpoch) &&
 		!errors.Is(err, sarama.ErrProducerFenced) {
-		return fmt.Errorf("the first producer was told %v", err)
+		return fmt.Errorf("the first producer got %v", err)
 	}
 	return nil
 }

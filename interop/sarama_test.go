@@ -11,7 +11,7 @@ import (
 type saramaClient struct{ addr string }
 
 func TestSarama(t *testing.T) {
-	exercise(t, saramaClient{target(t).Addr}, offers{
+	testClient(t, saramaClient{target(t).Addr}, capabilities{
 		codecs: codecs, idempotence: true,
 		consumes: true, admin: allVerbs,
 	})
@@ -162,7 +162,7 @@ func (c saramaClient) config(topic, key string) (value string, err error) {
 		}
 		entries := res[0].Configs
 		if len(entries) != 1 || entries[0].Name != key {
-			return fmt.Errorf("asked for %s alone, got %v", key, entries)
+			return fmt.Errorf("requested only %s, got %v", key, entries)
 		}
 		value = entries[0].Value
 		return nil

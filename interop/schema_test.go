@@ -19,7 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// definition is a message definition as Kafka's jars carry it.
+// definition is a message definition from Kafka's jars.
 type definition struct {
 	Key        *int16            `json:"apiKey"`
 	Type       string            `json:"type"`
@@ -61,8 +61,8 @@ func TestSchemas(t *testing.T) {
 	}
 	have := map[string]bool{}
 	for _, m := range ours {
-		if m.Kind == schema.Metadata || protocol.Key(m.Key).IsOwn() && (m.Kind == schema.Request || m.Kind == schema.Response) {
-			continue // the cluster's own records and requests, which nobody else reads
+		if m.Kind == schema.Metadata || protocol.Key(m.Key).IsInternal() && (m.Kind == schema.Request || m.Kind == schema.Response) {
+			continue // Jocko's internal records and requests
 		}
 		have[m.Name] = true
 		d, ok := theirs[m.Name]
@@ -73,22 +73,22 @@ func TestSchemas(t *testing.T) {
 		t.Run(m.Name, func(t *testing.T) { compareMessage(t, m, d) })
 	}
 	for _, name := range slices.Sorted(maps.Keys(theirs)) {
-		if !have[name] && wanted(theirs, name) {
+		if !have[name] && isRequired(theirs, name) {
 			t.Errorf("%s: not in our schemas", name)
 		}
 	}
 	t.Logf("%d messages compared, of %d definitions", len(have), len(theirs))
 }
 
-// wanted says whether we must have the message: APIs of the broker listener and coordinators'
+// isRequired reports whether Jocko must define the message. That applies to broker listener APIs and coordinator
 // records.
-func wanted(all map[string]definition, name string) bool {
+func isRequired(all map[string]definition, name string) bool {
 	d := all[name]
 	switch d.Type {
 	case "request":
 		return slices.Contains(d.Listeners, "broker") && d.Valid != "none"
 	case "response":
-		return wanted(all, strings.TrimSuffix(name, "Response")+"Request")
+		return isRequired(all, strings.TrimSuffix(name, "Response")+"Request")
 	case "coordinator-key", "coordinator-value":
 		return d.Valid != "none"
 	}
@@ -150,7 +150,7 @@ func readDefinition(t *testing.T, f *zip.File) definition {
 	return d
 }
 
-// fillVersions gives a field that has only tagged versions those as its versions.
+// fillVersions sets the versions of a field that specifies only tagged versions.
 func fillVersions(fields []definitionField) {
 	for i := range fields {
 		if fields[i].Versions == "" {
@@ -185,15 +185,15 @@ type comparison struct {
 	d definition
 }
 
-// ownTags is where the tags of Jocko's own fields begin. Who doesn't know a tag skips it.
-const ownTags = 1000
+// firstJockoTag is the lowest tag of Jocko's own fields. Other implementations skip unknown tags.
+const firstJockoTag = 1000
 
 // fields compares the fields that exist in some version of within, in order.
 func (c comparison) fields(where string, ours []schema.Field, theirs []definitionField,
 	within schema.Versions,
 ) {
 	ours = slices.DeleteFunc(slices.Clone(ours), func(f schema.Field) bool {
-		return f.Versions.Intersect(within).Empty() || f.Tag >= ownTags
+		return f.Versions.Intersect(within).Empty() || f.Tag >= firstJockoTag
 	})
 	theirs = slices.DeleteFunc(slices.Clone(theirs), func(f definitionField) bool {
 		return versions(f.Versions).Intersect(within).Empty()
@@ -218,12 +218,12 @@ func names[T any](all []T, name func(T) string) []string {
 	return out
 }
 
-// facts is what of a field must be the same, in a form that can be compared.
-type facts struct {
-	name, typ, fallback string
-	versions, nullable  schema.Versions
-	tagged              schema.Versions
-	tag                 int
+// fieldSpec holds the properties of a field that must match, in comparable form.
+type fieldSpec struct {
+	name, typ, defaultValue string
+	versions, nullable      schema.Versions
+	tagged                  schema.Versions
+	tag                     int
 }
 
 func (c comparison) field(where string, f schema.Field, d definitionField, within schema.Versions) {
@@ -232,11 +232,11 @@ func (c comparison) field(where string, f schema.Field, d definitionField, withi
 		typ = "[]" + typ
 	}
 	vs := f.Versions.Intersect(within)
-	got := facts{
-		f.Name, typ, fallback(typ, f.Default, f.HasDefault), vs, f.Nullable.Intersect(vs),
+	got := fieldSpec{
+		f.Name, typ, normalizeDefault(typ, f.Default, f.HasDefault), vs, f.Nullable.Intersect(vs),
 		f.Tagged.Intersect(vs), f.Tag,
 	}
-	want := theirFacts(d, within)
+	want := kafkaFieldSpec(d, within)
 	if got.tagged.Empty() {
 		got.tag = -1
 	}
@@ -256,29 +256,28 @@ func (c comparison) field(where string, f schema.Field, d definitionField, withi
 	}
 }
 
-func theirFacts(d definitionField, within schema.Versions) facts {
+func kafkaFieldSpec(d definitionField, within schema.Versions) fieldSpec {
 	vs := versions(d.Versions).Intersect(within)
-	out := facts{
+	out := fieldSpec{
 		name: d.Name, typ: d.Type, versions: vs, nullable: versions(d.Nullable).Intersect(vs),
 		tagged: versions(d.Tagged).Intersect(vs), tag: -1,
 	}
 	if d.Tag != nil && !out.tagged.Empty() {
 		out.tag = *d.Tag
 	}
-	// The string "null" is a default. A bare null is none: Kafka's generator makes an empty value
-	// of it.
+	// The string "null" is a default, but a bare null is not: Kafka's generator turns it into an empty value.
 	given := len(d.Default) > 0 && string(d.Default) != "null"
 	text := ""
 	if given {
 		text = strings.Trim(string(d.Default), `"`)
 	}
-	out.fallback = fallback(d.Type, text, given)
+	out.defaultValue = normalizeDefault(d.Type, text, given)
 	return out
 }
 
-// fallback writes a default in one form: numbers in decimal, and what a type has by itself when
-// there is none.
-func fallback(typ, text string, given bool) string {
+// normalizeDefault returns a default in canonical form: numbers in decimal, and the type's zero value if none is
+// given.
+func normalizeDefault(typ, text string, given bool) string {
 	switch {
 	case typ == "float64":
 		x, err := strconv.ParseFloat(text, 64)

@@ -28,24 +28,24 @@ func TestStreams(t *testing.T) {
 	second := w.start("second", quick...)
 	w.write(100)
 	w.read(w.words)
-	w.counted()
+	w.checkCounts()
 	if err := second.Stop(); err != nil {
 		t.Error(err)
 	}
 	w.reset()
 }
 
-// wordCount is the application and what it has counted.
+// wordCount is the Streams application and its results.
 type wordCount struct {
 	t             *testing.T
 	addr          string
 	id, state     string
 	input, output string
 	classes, jars string
-	cl            *kgo.Client // writes the input and reads the output, committed records alone
+	cl            *kgo.Client // writes the input and reads the output with read_committed
 	words         int         // written so far
 	want          map[string]int
-	got           map[string][]int // the counts of each word as they came
+	got           map[string][]int // each word's counts, in the order received
 	records       int
 }
 
@@ -101,7 +101,7 @@ func (w *wordCount) write(n int) {
 // read waits until the output holds n records or more.
 func (w *wordCount) read(n int) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), connectDeadline)
+	ctx, cancel := context.WithTimeout(w.t.Context(), connectTimeout)
 	defer cancel()
 	for w.records < n {
 		f := w.cl.PollFetches(ctx)
@@ -119,8 +119,8 @@ func (w *wordCount) read(n int) {
 	}
 }
 
-// counted fails the test unless each word was counted up from one without a gap or a repetition.
-func (w *wordCount) counted() {
+// checkCounts fails the test unless each word's counts run from 1 without gaps or duplicates.
+func (w *wordCount) checkCounts() {
 	w.t.Helper()
 	for word, n := range w.want {
 		counts := w.got[word]
@@ -139,7 +139,7 @@ func (w *wordCount) counted() {
 	}
 }
 
-// reset runs the reset tool: the input is to be read again, and the application's topics go.
+// reset runs the reset tool and checks that it rewinds the input and deletes the application's internal topics.
 func (w *wordCount) reset() {
 	t := w.t
 	t.Helper()
@@ -147,9 +147,9 @@ func (w *wordCount) reset() {
 	if before == 0 {
 		t.Error("the application has committed nothing")
 	}
-	// The threads of an application don't leave its group when it stops: their sessions must end.
+	// Streams threads do not leave the group on shutdown, so wait for their sessions to expire.
 	admin(t, func(adm *kadm.Client) {
-		within(t, groupDeadline, func() error {
+		retryFor(t, groupTimeout, func() error {
 			groups, err := adm.DescribeGroups(t.Context(), w.id)
 			if err == nil && groups[w.id].State != "Empty" {
 				err = fmt.Errorf("the group is %s", groups[w.id].State)
@@ -163,7 +163,7 @@ func (w *wordCount) reset() {
 		t.Errorf("offsets of %d input records are committed after the reset", after)
 	}
 	admin(t, func(adm *kadm.Client) {
-		within(t, groupDeadline, func() error {
+		retryFor(t, groupTimeout, func() error {
 			topics, err := adm.ListTopics(t.Context())
 			if err != nil {
 				return err

@@ -27,7 +27,7 @@ func admin(t *testing.T, f func(adm *kadm.Client)) {
 	f(kadm.NewClient(cl))
 }
 
-// openTransaction begins a transaction and writes n records to partition 0; it ends with the test.
+// openTransaction begins a transaction and writes n records to partition 0. The client is closed when the test ends.
 func openTransaction(t *testing.T, id, topic string, n int) *kgo.Client {
 	t.Helper()
 	// Several tools start while it is open. On a busy machine they outlast the client's default of 40 s.
@@ -55,7 +55,7 @@ func transactionsTool(t *testing.T, args ...string) string {
 		args...)...)
 }
 
-// TestTransactionTools looks at an open transaction, and ends one from outside.
+// TestTransactionTools inspects an open transaction and force-terminates it.
 func TestTransactionTools(t *testing.T) {
 	t.Parallel()
 	topic := newTopic(t, 2)
@@ -67,20 +67,20 @@ func TestTransactionTools(t *testing.T) {
 	}
 	producer := strconv.FormatInt(pid, 10)
 
-	row(t, transactionsTool(t, "list"), id, inCluster("1"), producer, "Ongoing")
-	row(t, transactionsTool(t, "list", "--transactional-id-pattern", id+".*"), id, inCluster("1"), producer,
+	expectRow(t, transactionsTool(t, "list"), id, inCluster("1"), producer, "Ongoing")
+	expectRow(t, transactionsTool(t, "list", "--transactional-id-pattern", id+".*"), id, inCluster("1"), producer,
 		"Ongoing")
-	none(t, transactionsTool(t, "list", "--duration-filter", "3600000"), id)
-	row(t, transactionsTool(t, "describe", "--transactional-id", id), inCluster("1"), id, producer, "*",
+	expectAbsent(t, transactionsTool(t, "list", "--duration-filter", "3600000"), id)
+	expectRow(t, transactionsTool(t, "describe", "--transactional-id", id), inCluster("1"), id, producer, "*",
 		"Ongoing", "*", "*", "*", topic+"-0")
-	row(t, transactionsTool(t, "describe-producers", "--topic", topic, "--partition", "0"),
+	expectRow(t, transactionsTool(t, "describe-producers", "--topic", topic, "--partition", "0"),
 		producer, "*", "*", "2", "*", "0")
-	none(t, transactionsTool(t, "find-hanging", "--broker-id", "1", "--max-transaction-timeout",
+	expectAbsent(t, transactionsTool(t, "find-hanging", "--broker-id", "1", "--max-transaction-timeout",
 		"0"), topic)
 
 	transactionsTool(t, "forceTerminateTransaction", "--transactionalId", id)
-	// as after InitProducerId, which the tool sends
-	row(t, transactionsTool(t, "list"), id, inCluster("1"), producer, "Empty")
+	// The tool sends InitProducerId, which leaves the state Empty.
+	expectRow(t, transactionsTool(t, "list"), id, inCluster("1"), producer, "Empty")
 	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
 		t.Error("the terminated transaction could be committed")
 	}
@@ -90,40 +90,40 @@ func TestTransactionTools(t *testing.T) {
 	}
 }
 
-// TestHangingTransaction finds and ends a transaction that its coordinator knows nothing of.
+// TestHangingTransaction finds and aborts a transaction that its coordinator does not know about.
 func TestHangingTransaction(t *testing.T) {
 	t.Parallel()
 	topic := newTopic(t, 1)
-	pid, epoch := hang(t, topic)
+	pid, epoch := createHangingTransaction(t, topic)
 	producer := strconv.FormatInt(pid, 10)
 	hanging := func() string {
 		t.Helper()
 		return transactionsTool(t, "find-hanging", "--broker-id", "1", "--topic", topic,
 			"--max-transaction-timeout", "0")
 	}
-	row(t, hanging(), topic, "0", producer, strconv.Itoa(int(epoch)), "*", "0")
-	if stable := lastStable(t, topic); stable != 0 {
+	expectRow(t, hanging(), topic, "0", producer, strconv.Itoa(int(epoch)), "*", "0")
+	if stable := lastStableOffset(t, topic); stable != 0 {
 		t.Errorf("last stable offset %d before, want 0", stable)
 	}
 	transactionsTool(t, "abort", "--topic", topic, "--partition", "0", "--start-offset", "0")
-	none(t, hanging(), topic)
-	row(t, transactionsTool(t, "describe-producers", "--topic", topic, "--partition", "0"),
+	expectAbsent(t, hanging(), topic)
+	expectRow(t, transactionsTool(t, "describe-producers", "--topic", topic, "--partition", "0"),
 		producer, "*", "*", "*", "*", "None")
-	if stable := lastStable(t, topic); stable != 3 { // two records and a marker
+	if stable := lastStableOffset(t, topic); stable != 3 { // two records and a marker
 		t.Errorf("last stable offset %d after, want 3", stable)
 	}
 }
 
-func none(t *testing.T, out, word string) {
+func expectAbsent(t *testing.T, out, word string) {
 	t.Helper()
 	if strings.Contains(out, word) {
 		t.Errorf("%q is in:\n%s", word, out)
 	}
 }
 
-// hang writes two records of a transaction to a partition that was never added to it, which takes a
-// broker that doesn't verify that, and returns the producer.
-func hang(t *testing.T, topic string) (pid int64, epoch int16) {
+// createHangingTransaction writes two transactional records to a partition that was never added to the transaction,
+// with verification disabled. It returns the producer ID and epoch.
+func createHangingTransaction(t *testing.T, topic string) (pid int64, epoch int16) {
 	t.Helper()
 	id := topicName(t) + "-id"
 	if err := (franzTransactions{target(t).Addr}).transact(id, newTopic(t, 2), "other", 2,
@@ -138,8 +138,8 @@ func hang(t *testing.T, topic string) (pid int64, epoch int16) {
 	if pid, epoch, err = cl.ProducerID(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	verify(t, "false")
-	defer verify(t, "true")
+	setPartitionVerification(t, "false")
+	defer setPartitionVerification(t, "true")
 	b := wire.Values(0, baseTime.UnixMilli(), []byte("lost-0"), []byte("lost-1"))
 	b.ProducerID, b.ProducerEpoch, b.FirstSequence = pid, epoch, 0
 	b.Attributes = 1 << 4 // transactional
@@ -156,8 +156,8 @@ func hang(t *testing.T, topic string) (pid int64, epoch int16) {
 	return pid, epoch
 }
 
-// verify sets whether brokers verify that a partition is in its producer's transaction.
-func verify(t *testing.T, value string) {
+// setPartitionVerification sets whether brokers verify that a partition belongs to its producer's transaction.
+func setPartitionVerification(t *testing.T, value string) {
 	t.Helper()
 	admin(t, func(adm *kadm.Client) {
 		res, err := adm.AlterBrokerConfigs(context.Background(), []kadm.AlterConfig{
@@ -169,7 +169,7 @@ func verify(t *testing.T, value string) {
 		if err := res[0].Err; err != nil {
 			t.Fatal(err, res[0].ErrMessage)
 		}
-		within(t, groupDeadline, func() error {
+		retryFor(t, groupTimeout, func() error {
 			known := 0
 			for id := range 1 + len(shared.others) {
 				got, err := adm.DescribeBrokerConfigs(context.Background(), int32(id+1))
@@ -190,8 +190,8 @@ func verify(t *testing.T, value string) {
 	})
 }
 
-// lastStable returns partition 0's last stable offset.
-func lastStable(t *testing.T, topic string) (offset int64) {
+// lastStableOffset returns partition 0's last stable offset.
+func lastStableOffset(t *testing.T, topic string) (offset int64) {
 	t.Helper()
 	admin(t, func(adm *kadm.Client) {
 		offsets, err := adm.ListCommittedOffsets(t.Context(), topic)
@@ -234,8 +234,8 @@ func TestConsoleIsolation(t *testing.T) {
 		"first-0\nfirst-2\nsecond-0\nsecond-2\n"; got != want {
 		t.Errorf("read_committed: %q, want %q", got, want)
 	}
-	// six records and three markers lie before the open transaction
-	if stable := lastStable(t, topic); stable != 9 {
+	// Six records and three markers precede the open transaction.
+	if stable := lastStableOffset(t, topic); stable != 9 {
 		t.Errorf("last stable offset %d, want 9", stable)
 	}
 }

@@ -21,15 +21,15 @@ type transactor interface {
 	move(id, group, from, to string, n int, end string) error
 	// committed returns the values of the first n records that a read_committed consumer sees.
 	committed(topic string, n int) ([]string, error)
-	// fenced begins a transaction, lets a second producer take its id, and returns an error unless
-	// the first one is told that it is fenced.
+	// fenced begins a transaction, starts a second producer with the same ID, and returns an error unless the first
+	// producer is fenced.
 	fenced(id, topic string) error
 }
 
 const perTransaction = 20
 
-// exactlyOnce puts a client through its transactions.
-func exactlyOnce(t *testing.T, c transactor) {
+// testTransactions tests a client's transactions.
+func testTransactions(t *testing.T, c transactor) {
 	t.Helper()
 	t.Run("commit and abort", func(t *testing.T) {
 		topic, id := newTopic(t, 2), topicName(t)+"-id"
@@ -78,7 +78,7 @@ func exactlyOnce(t *testing.T, c transactor) {
 	})
 }
 
-// values are those of the transactions with these prefixes.
+// values returns the values written by the transactions with these prefixes.
 func values(prefixes ...string) []string {
 	var out []string
 	for _, p := range prefixes {
@@ -89,7 +89,8 @@ func values(prefixes ...string) []string {
 	return out
 }
 
-// sameValues fails the test unless both hold the same values, in any order: partitions have none.
+// sameValues fails the test unless got and want hold the same values. Order is ignored because there is none across
+// partitions.
 func sameValues(t *testing.T, got, want []string) {
 	t.Helper()
 	got, want = slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))
@@ -121,7 +122,7 @@ func readValues(t *testing.T, topic string, level kgo.IsolationLevel, n int) []s
 	return out
 }
 
-// groupOffsets returns the sum of a group's committed offsets in a topic, pending ones awaited.
+// groupOffsets returns the sum of a group's committed offsets in a topic, waiting for pending commits.
 func groupOffsets(t *testing.T, group, topic string) int64 {
 	t.Helper()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(target(t).Addr))
@@ -145,7 +146,7 @@ func groupOffsets(t *testing.T, group, topic string) int64 {
 	return n
 }
 
-// processTransactions is a transactor that runs in a process, by these commands:
+// processTransactions is a transactor in a subprocess, driven by these commands:
 //
 //	transact ID TOPIC PREFIX COUNT commit|abort
 //	move ID GROUP FROM TO COUNT commit|abort
@@ -162,7 +163,7 @@ func (p processTransactions) move(id, group, from, to string, n int, end string)
 }
 
 func (p processTransactions) committed(topic string, n int) ([]string, error) {
-	s, err := p.one("values", "committed %s %d", topic, n)
+	s, err := p.query("values", "committed %s %d", topic, n)
 	return strings.Fields(s), err
 }
 

@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// TestVerifiable lets two verifiable consumers of each protocol share what a verifiable producer
-// writes.
+// TestVerifiable has two verifiable consumers share a verifiable producer's records, with each group protocol.
 func TestVerifiable(t *testing.T) {
 	t.Parallel()
 	const n = 600
@@ -25,9 +24,9 @@ func TestVerifiable(t *testing.T) {
 					"verifiable-consumer",
 					append(server, "--group-id", group, "--group-protocol", protocol)...))
 			}
-			within(t, groupDeadline, func() error {
+			retryFor(t, groupTimeout, func() error {
 				for _, d := range both {
-					if e := events(d); e.assigned != groupPartitions/len(both) {
+					if e := summarizeEvents(d); e.assigned != groupPartitions/len(both) {
 						return fmt.Errorf("a consumer has %d partitions", e.assigned)
 					}
 				}
@@ -36,7 +35,7 @@ func TestVerifiable(t *testing.T) {
 			out := tool(t, "", "verifiable-producer", append(server, "--max-messages",
 				strconv.Itoa(n), "--acks", "-1", "--repeating-keys", "50")...)
 			contains(t, out, fmt.Sprintf(`"sent":%d,"acked":%d`, n, n))
-			within(t, groupDeadline, func() error {
+			retryFor(t, groupTimeout, func() error {
 				if sum := groupOffsets(t, group, topic); sum < n {
 					return fmt.Errorf("offsets of %d records committed, want %d", sum, n)
 				}
@@ -46,12 +45,12 @@ func TestVerifiable(t *testing.T) {
 				if err := d.Stop(); err != nil {
 					t.Error(err)
 				}
-				e := events(d)
+				e := summarizeEvents(d)
 				if e.consumed == 0 || !e.complete {
 					t.Errorf("a consumer's events: %+v", e)
 				}
 			}
-			if a, b := events(both[0]), events(both[1]); a.consumed+b.consumed != n {
+			if a, b := summarizeEvents(both[0]), summarizeEvents(both[1]); a.consumed+b.consumed != n {
 				t.Errorf("%d and %d records consumed, want %d together", a.consumed, b.consumed, n)
 			}
 			if sum := groupOffsets(t, group, topic); sum != n {
@@ -61,14 +60,14 @@ func TestVerifiable(t *testing.T) {
 	}
 }
 
-// consumed sums up a verifiable consumer's events.
-type consumed struct {
-	assigned int // partitions it has now
+// consumerSummary summarizes a verifiable consumer's events.
+type consumerSummary struct {
+	assigned int // currently assigned partitions
 	consumed int
 	complete bool // it has shut down
 }
 
-func events(d *daemon) (sum consumed) {
+func summarizeEvents(d *daemon) (sum consumerSummary) {
 	for line := range strings.SplitSeq(d.text(), "\n") {
 		var e struct {
 			Name       string
@@ -76,7 +75,7 @@ func events(d *daemon) (sum consumed) {
 			Partitions []struct{}
 		}
 		if json.Unmarshal([]byte(line), &e) != nil {
-			continue // a line of its log
+			continue // a log line
 		}
 		switch e.Name {
 		case "partitions_assigned":

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// missing are the keys of a Kafka 4.4 broker that Jocko doesn't serve: docs/apis.md says why. A
-// plain Kafka has no receiver for clients' metrics either, and so leaves out the first two.
-var missing = []int16{
+// unsupportedKeys are the API keys of a Kafka 4.4 broker that Jocko does not serve. Kafka also omits the first two
+// unless it has a client metrics receiver.
+var unsupportedKeys = []int16{
 	int16(kmsg.GetTelemetrySubscriptions), int16(kmsg.PushTelemetry),
 
 	int16(kmsg.AlterClientQuotas), int16(kmsg.AlterUserSCRAMCredentials),
@@ -30,7 +30,7 @@ var missing = []int16{
 	int16(kmsg.AddRaftVoter), int16(kmsg.RemoveRaftVoter), int16(kmsg.UnregisterController),
 }
 
-// TestVersionGuess asks the clients that guess a broker's version from its ApiVersions.
+// TestVersionGuess tests the clients that infer a broker's version from ApiVersions.
 func TestVersionGuess(t *testing.T) {
 	t.Run("franz-go", func(t *testing.T) {
 		req := kmsg.NewPtrApiVersionsRequest()
@@ -41,7 +41,7 @@ func TestVersionGuess(t *testing.T) {
 			t.Fatal(err)
 		}
 		versions := kversion.FromApiVersionsResponse(resp.(*kmsg.ApiVersionsResponse))
-		if got := versions.VersionGuess(kversion.SkipKeys(missing...)); got != "v4.4" {
+		if got := versions.VersionGuess(kversion.SkipKeys(unsupportedKeys...)); got != "v4.4" {
 			t.Errorf("guesses %s", got)
 		}
 		t.Log("with every key:", versions.VersionGuess())

@@ -14,10 +14,10 @@ import (
 )
 
 var recordFrames = flag.Bool("record", false,
-	"write the frames that the broker under test answers with, which should be Apache Kafka")
+	"record the response frames of the broker under test, which should be Apache Kafka")
 
-// framesFile is what Apache Kafka answered, byte for byte. The tests of internal/broker hold Jocko
-// to it without Kafka.
+// framesFile holds Apache Kafka's exact responses. The tests of internal/broker compare Jocko against it without
+// running Kafka.
 const framesFile = "../internal/broker/testdata/kafka/without_security.frames"
 
 const framesPreface = "" +
@@ -26,13 +26,12 @@ const framesPreface = "" +
 #   cd interop && INTEROP_TARGET=kafka go test -run TestWithoutSecurity -record
 `
 
-// unsecured are the requests that a broker without security answers without storing anything, with
-// a name for each.
-func unsecured() []named {
-	var all []named
+// securityRequests returns named requests that a broker without security handles without storing anything.
+func securityRequests() []namedRequest {
+	var all []namedRequest
 	add := func(name string, requests ...kmsg.Request) {
 		for _, r := range requests {
-			all = append(all, named{name, r})
+			all = append(all, namedRequest{name, r})
 		}
 	}
 	for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", ""} {
@@ -54,73 +53,73 @@ func unsecured() []named {
 	return all
 }
 
-type named struct {
+type namedRequest struct {
 	name    string
 	request kmsg.Request
 }
 
-// quotaRequests describe quotas by filters, right and wrong.
-func quotaRequests() []named {
+// quotaRequests describe quotas with valid and invalid filters.
+func quotaRequests() []namedRequest {
 	const exact, byDefault, specified = 0, 1, 2
 	type part = kmsg.DescribeClientQuotasRequestComponent
-	of := func(entity string, match int8, name *string) part {
+	component := func(entity string, match int8, name *string) part {
 		return part{EntityType: entity, MatchType: kmsg.QuotasMatchType(match), Match: name}
 	}
-	var all []named
+	var all []namedRequest
 	for _, c := range []struct {
 		name  string
 		parts []part
 	}{
 		{"all", nil},
-		{"user", []part{of("user", exact, new("alice"))}},
-		{"user null", []part{of("user", exact, nil)}},
-		{"user empty", []part{of("user", exact, new(""))}},
-		{"default", []part{of("user", byDefault, nil)}},
-		{"default named", []part{of("user", byDefault, new("alice"))}},
-		{"any", []part{of("client-id", specified, nil)}},
-		{"any named", []part{of("client-id", specified, new("alice"))}},
-		{"match 3", []part{of("user", 3, new("alice"))}},
-		{"match -1", []part{of("user", -1, nil)}},
-		{"no type", []part{of("", exact, new("alice"))}},
-		{"other type", []part{of("planet", exact, new("mars"))}},
-		{"other type null", []part{of("planet", exact, nil)}},
-		{"other type any", []part{of("planet", specified, nil)}},
-		{"other type match 3", []part{of("planet", 3, nil)}},
-		{"two", []part{of("user", exact, new("a")), of("client-id", exact, new("b"))}},
-		{"twice", []part{of("user", exact, new("a")), of("user", specified, nil)}},
-		{"twice match 3", []part{of("user", exact, new("a")), of("user", 3, nil)}},
-		{"ip", []part{of("ip", exact, new("1.2.3.4"))}},
-		{"ip name", []part{of("ip", exact, new("host"))}},
-		{"ip any", []part{of("ip", specified, nil)}},
-		{"ip and user", []part{of("ip", exact, new("1.2.3.4")), of("user", specified, nil)}},
-		{"client and ip", []part{of("client-id", byDefault, nil), of("ip", specified, nil)}},
-		{"wrong then twice", []part{of("user", 9, nil), of("user", 9, nil)}},
-		{"other then match 9", []part{of("planet", specified, nil), of("user", 9, nil)}},
+		{"user", []part{component("user", exact, new("alice"))}},
+		{"user null", []part{component("user", exact, nil)}},
+		{"user empty", []part{component("user", exact, new(""))}},
+		{"default", []part{component("user", byDefault, nil)}},
+		{"default named", []part{component("user", byDefault, new("alice"))}},
+		{"any", []part{component("client-id", specified, nil)}},
+		{"any named", []part{component("client-id", specified, new("alice"))}},
+		{"match 3", []part{component("user", 3, new("alice"))}},
+		{"match -1", []part{component("user", -1, nil)}},
+		{"no type", []part{component("", exact, new("alice"))}},
+		{"other type", []part{component("planet", exact, new("mars"))}},
+		{"other type null", []part{component("planet", exact, nil)}},
+		{"other type any", []part{component("planet", specified, nil)}},
+		{"other type match 3", []part{component("planet", 3, nil)}},
+		{"two", []part{component("user", exact, new("a")), component("client-id", exact, new("b"))}},
+		{"twice", []part{component("user", exact, new("a")), component("user", specified, nil)}},
+		{"twice match 3", []part{component("user", exact, new("a")), component("user", 3, nil)}},
+		{"ip", []part{component("ip", exact, new("1.2.3.4"))}},
+		{"ip name", []part{component("ip", exact, new("host"))}},
+		{"ip any", []part{component("ip", specified, nil)}},
+		{"ip and user", []part{component("ip", exact, new("1.2.3.4")), component("user", specified, nil)}},
+		{"client and ip", []part{component("client-id", byDefault, nil), component("ip", specified, nil)}},
+		{"wrong then twice", []part{component("user", 9, nil), component("user", 9, nil)}},
+		{"other then match 9", []part{component("planet", specified, nil), component("user", 9, nil)}},
 		{"other then twice", []part{
-			of("planet", specified, nil), of("user", specified, nil), of("user", specified, nil),
+			component("planet", specified, nil), component("user", specified, nil), component("user", specified, nil),
 		}},
 		{"other then ip and user", []part{
-			of("planet", exact, new("mars")), of("ip", specified, nil), of("user", specified, nil),
+			component("planet", exact, new("mars")), component("ip", specified, nil), component("user", specified, nil),
 		}},
 		{"ip then user then other", []part{
-			of("ip", specified, nil), of("user", specified, nil), of("planet", specified, nil),
+			component("ip", specified, nil), component("user", specified, nil), component("planet", specified, nil),
 		}},
-		{"ip and other", []part{of("ip", specified, nil), of("planet", specified, nil)}},
-		{"no type then match 9", []part{of("", exact, nil), of("user", 9, nil)}},
+		{"ip and other", []part{component("ip", specified, nil), component("planet", specified, nil)}},
+		{"no type then match 9", []part{component("", exact, nil), component("user", 9, nil)}},
 	} {
 		for _, strict := range []bool{false, true} {
 			r := kmsg.NewDescribeClientQuotasRequest()
 			r.Components, r.Strict = c.parts, strict
-			all = append(all, named{fmt.Sprintf("quotas %s, strict %v", c.name, strict), &r})
+			all = append(all, namedRequest{fmt.Sprintf("quotas %s, strict %v", c.name, strict), &r})
 		}
 	}
 	return all
 }
 
-// scramRequests describe the credentials of users. A request never has two answers in it, because
-// their order is that of Java's hash table.
-func scramRequests() []named {
-	var all []named
+// scramRequests describe users' credentials. No request has more than one result, because their order would depend
+// on Java's hash table.
+func scramRequests() []namedRequest {
+	var all []namedRequest
 	lists := [][]string{nil, {}, {"alice"}, {""}, {"alice", "alice"}, {"a", "a", "a"}}
 	for _, users := range lists {
 		r := kmsg.NewDescribeUserSCRAMCredentialsRequest()
@@ -130,14 +129,14 @@ func scramRequests() []named {
 		for _, user := range users {
 			r.Users = append(r.Users, kmsg.DescribeUserSCRAMCredentialsRequestUser{Name: user})
 		}
-		all = append(all, named{fmt.Sprintf("scram %q", users), &r})
+		all = append(all, namedRequest{fmt.Sprintf("scram %q", users), &r})
 	}
 	return all
 }
 
-// tokenRequests ask for delegation tokens and about them.
-func tokenRequests() []named {
-	var all []named
+// tokenRequests create, renew, expire and describe delegation tokens.
+func tokenRequests() []namedRequest {
+	var all []namedRequest
 	for _, owner := range [][2]*string{
 		{},
 		{new("User"), new("bob")},
@@ -155,12 +154,12 @@ func tokenRequests() []named {
 		r.Renewers = []kmsg.CreateDelegationTokenRequestRenewer{
 			{PrincipalType: "Group", PrincipalName: "x"},
 		}
-		all = append(all, named{"create a token for " + text(owner[0]) + ":" + text(owner[1]), &r})
+		all = append(all, namedRequest{"create a token for " + stringOrNull(owner[0]) + ":" + stringOrNull(owner[1]), &r})
 	}
 	renew, expire := kmsg.NewRenewDelegationTokenRequest(), kmsg.NewExpireDelegationTokenRequest()
 	renew.HMAC, renew.RenewTimeMillis = []byte("x"), 1000
 	expire.HMAC, expire.ExpiryPeriodMillis = []byte{}, -1
-	all = append(all, named{"renew", &renew}, named{"expire", &expire})
+	all = append(all, namedRequest{"renew", &renew}, namedRequest{"expire", &expire})
 	owners := []kmsg.DescribeDelegationTokenRequestOwner{
 		{PrincipalType: "User", PrincipalName: "bob"},
 	}
@@ -169,28 +168,28 @@ func tokenRequests() []named {
 		if i > 0 {
 			r.Owners = owners[:i-1]
 		}
-		all = append(all, named{"describe tokens: " + name, &r})
+		all = append(all, namedRequest{"describe tokens: " + name, &r})
 	}
 	return all
 }
 
-func text(s *string) string {
+func stringOrNull(s *string) string {
 	if s == nil {
 		return "null"
 	}
 	return *s
 }
 
-// TestWithoutSecurity asks what a broker without security answers to requests about security and
-// quotas, in every version, and compares the bytes with those that Apache Kafka answered.
+// TestWithoutSecurity sends security and quota requests at every version to a broker without security, and compares
+// the response bytes with Apache Kafka's.
 func TestWithoutSecurity(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(framesPreface)
-	for _, n := range unsecured() {
+	for _, n := range securityRequests() {
 		for v := int16(0); v <= n.request.MaxVersion(); v++ {
 			n.request.SetVersion(v)
 			frame := wire.Frame(n.request, 7)[4:]
-			fmt.Fprintf(&b, "%s v%d|%x|%s\n", n.name, v, frame, answerTo(t, frame))
+			fmt.Fprintf(&b, "%s v%d|%x|%s\n", n.name, v, frame, responseTo(t, frame))
 		}
 	}
 	if *recordFrames {
@@ -210,8 +209,8 @@ func TestWithoutSecurity(t *testing.T) {
 	}
 }
 
-// answerTo sends one frame on a connection of its own and returns the response's frame in hex.
-func answerTo(t *testing.T, frame []byte) string {
+// responseTo sends one frame on a new connection and returns the response frame in hex.
+func responseTo(t *testing.T, frame []byte) string {
 	t.Helper()
 	c := dial(t)
 	defer c.Close()
@@ -219,9 +218,9 @@ func answerTo(t *testing.T, frame []byte) string {
 	if err := c.SendBytes(sized); err != nil {
 		t.Fatal(err)
 	}
-	answer, err := c.ReceiveFrame()
-	if len(answer) == 0 && err != nil {
+	resp, err := c.ReceiveFrame()
+	if len(resp) == 0 && err != nil {
 		return "closed"
 	}
-	return hex.EncodeToString(answer)
+	return hex.EncodeToString(resp)
 }

@@ -15,13 +15,13 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestClusterDescribesItself: all brokers tell the same, also of one that is gone. Clients are sent to
-// brokers that serve, and to no other.
+// All brokers return the same view of the cluster, including a stopped broker. Clients are sent only to live
+// brokers.
 func TestClusterDescribesItself(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3, jockotest.Config("offsets.topic.num.partitions", "6"))
-	spread(t, c)
-	find(t, client(t, c.Addrs()[0])) // the coordinators' topic is there before one of them is gone
+	createSpreadTopic(t, c)
+	countCoordinators(t, client(t, c.Addrs()[0])) // creates the offsets topic before a broker stops
 	c.Brokers[2].Stop()
 	awaitLeaders(t, c.Addrs()[0], 4)
 	awaitLeaders(t, c.Addrs()[1], 4)
@@ -30,7 +30,7 @@ func TestClusterDescribesItself(t *testing.T) {
 		rq := kmsg.NewPtrDescribeClusterRequest()
 		for _, fenced := range []bool{false, true} {
 			rq.IncludeFencedBrokers = fenced
-			resp, err := rq.RequestWith(within(t), cl)
+			resp, err := rq.RequestWith(testContext(t), cl)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,63 +46,63 @@ func TestClusterDescribesItself(t *testing.T) {
 				t.Errorf("brokers, fenced: %v", states)
 			}
 		}
-		meta, err := kadm.NewClient(cl).Metadata(within(t), "t")
+		meta, err := kadm.NewClient(cl).Metadata(testContext(t), "t")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if ids := meta.Brokers.NodeIDs(); !slices.Equal(ids, []int32{1, 2}) || meta.Controller == 3 {
 			t.Errorf("brokers %v, controller %d", ids, meta.Controller)
 		}
-		gone := 0
+		offline := 0
 		for _, p := range meta.Topics["t"].Partitions {
 			if p.Replicas[0] == 3 {
-				gone++
+				offline++
 				if !errors.Is(p.Err, kerr.LeaderNotAvailable) || p.Leader != -1 ||
 					!slices.Equal(p.OfflineReplicas, []int32{3}) {
 					t.Errorf("%+v", p)
 				}
 			}
 		}
-		if gone != 2 {
-			t.Errorf("%d partitions were on the broker that is gone", gone)
+		if offline != 2 {
+			t.Errorf("%d partitions were on the broker that is gone", offline)
 		}
-		if by := find(t, cl); by[3] > 0 || by[1] == 0 || by[2] == 0 {
-			t.Errorf("coordinators, by broker: %v", by)
+		if byBroker := countCoordinators(t, cl); byBroker[3] > 0 || byBroker[1] == 0 || byBroker[2] == 0 {
+			t.Errorf("coordinators, by broker: %v", byBroker)
 		}
 	}
 }
 
-// find looks for the coordinators of many groups, and counts them by broker; -1 has none.
-func find(t *testing.T, cl *kgo.Client) map[int32]int {
+// countCoordinators looks up many groups and counts their coordinators by broker. Failures count as -1.
+func countCoordinators(t *testing.T, cl *kgo.Client) map[int32]int {
 	t.Helper()
-	by := make(map[int32]int)
+	byBroker := make(map[int32]int)
 	rq := kmsg.NewPtrFindCoordinatorRequest()
 	for i := range 50 {
 		rq.CoordinatorKeys = append(rq.CoordinatorKeys, fmt.Sprint("g", i))
 	}
-	// a seed broker is asked: the client itself would ask again until there is a coordinator
-	resp, err := cl.SeedBrokers()[0].Request(within(t), rq)
+	// Use a seed broker, because the client itself would retry until there is a coordinator.
+	resp, err := cl.SeedBrokers()[0].Request(testContext(t), rq)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range resp.(*kmsg.FindCoordinatorResponse).Coordinators {
 		if c.ErrorCode != 0 {
-			by[-1]++
+			byBroker[-1]++
 		} else {
-			by[c.NodeID]++
+			byBroker[c.NodeID]++
 		}
 	}
-	return by
+	return byBroker
 }
 
-// TestClusterConfigs: a config that one broker was told is in force on all, or on the one it is for.
+// A config set through one broker takes effect on all brokers, or on the one it targets.
 func TestClusterConfigs(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	adm := kadm.NewClient(client(t, c.Addrs()[0]))
 	set := func(value string, brokers ...int32) {
 		t.Helper()
-		resp, err := adm.AlterBrokerConfigs(within(t), []kadm.AlterConfig{{
+		resp, err := adm.AlterBrokerConfigs(testContext(t), []kadm.AlterConfig{{
 			Name: "message.max.bytes", Value: &value,
 		}}, brokers...)
 		if err != nil || resp[0].Err != nil {
@@ -111,7 +111,7 @@ func TestClusterConfigs(t *testing.T) {
 	}
 	set("2000000")
 	set("3000000", 2)
-	for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		configs, err := adm.DescribeBrokerConfigs(ctx, 1, 2, 3)
 		if err != nil {
 			t.Fatal(err)
@@ -128,17 +128,17 @@ func TestClusterConfigs(t *testing.T) {
 			}
 		}
 		if fmt.Sprint(values) == "map[1:2000000 2:3000000 3:2000000]" {
-			return // brokers hear of it one after the other
+			return // brokers apply it at different times
 		}
 	}
 }
 
-// TestClusterLogDirs: each broker tells of its own partitions.
+// Each broker reports its own partitions.
 func TestClusterLogDirs(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
-	spread(t, c)
-	dirs, err := kadm.NewClient(client(t, c.Addrs()[1])).DescribeAllLogDirs(within(t), nil)
+	createSpreadTopic(t, c)
+	dirs, err := kadm.NewClient(client(t, c.Addrs()[1])).DescribeAllLogDirs(testContext(t), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,13 +151,13 @@ func TestClusterLogDirs(t *testing.T) {
 	}
 }
 
-// TestClusterHints: a client that asks the wrong broker is told the right one, and its address.
-func TestClusterHints(t *testing.T) {
+// A request to a non-leader returns the leader and its address.
+func TestClusterLeaderHints(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
-	spread(t, c)
+	createSpreadTopic(t, c)
 	cl := client(t, c.Addrs()[0])
-	topics, err := kadm.NewClient(cl).ListTopics(within(t), "t")
+	topics, err := kadm.NewClient(cl).ListTopics(testContext(t), "t")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -170,7 +170,7 @@ func TestClusterHints(t *testing.T) {
 	partition.PartitionMaxBytes = 1000
 	topic.Partitions = append(topic.Partitions, partition)
 	fetch.Topics, fetch.MaxBytes, fetch.SessionEpoch = append(fetch.Topics, topic), 1000, -1
-	resp, err := cl.Broker(int(wrong)).Request(within(t), fetch)
+	resp, err := cl.Broker(int(wrong)).Request(testContext(t), fetch)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,28 +183,28 @@ func TestClusterHints(t *testing.T) {
 	}
 }
 
-// TestClusterGroups: it doesn't matter which broker coordinates a group, and which ones have its data.
+// Groups work whichever broker coordinates them and whichever hold their data.
 func TestClusterGroups(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
-	spread(t, c)
+	createSpreadTopic(t, c)
 	for i := range 6 {
 		group := fmt.Sprint("group-", i)
 		cl := client(t, c.Addrs()[i%3], kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"),
 			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit())
 		for got := 0; got < 6; {
-			fs := cl.PollFetches(within(t))
+			fs := cl.PollFetches(testContext(t))
 			if err := fs.Err(); err != nil {
 				t.Fatal(err)
 			}
 			got += fs.NumRecords()
 		}
-		if err := cl.CommitUncommittedOffsets(within(t)); err != nil {
+		if err := cl.CommitUncommittedOffsets(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	adm := kadm.NewClient(client(t, c.Addrs()[2]))
-	groups, err := adm.ListGroups(within(t))
+	groups, err := adm.ListGroups(testContext(t))
 	if err != nil || len(groups) != 6 {
 		t.Fatal(err, groups)
 	}
@@ -215,7 +215,7 @@ func TestClusterGroups(t *testing.T) {
 	if len(coordinators) < 2 {
 		t.Errorf("all groups are coordinated by the same broker: %v", coordinators)
 	}
-	lags, err := adm.Lag(within(t), groups.Groups()...)
+	lags, err := adm.Lag(testContext(t), groups.Groups()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,9 +231,9 @@ func TestClusterGroups(t *testing.T) {
 func TestClusterTransactions(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
-	spread(t, c)
+	createSpreadTopic(t, c)
 	adm := kadm.NewClient(client(t, c.Addrs()[0]))
-	if _, err := adm.CreateTopic(within(t), 6, 1, nil, "out"); err != nil {
+	if _, err := adm.CreateTopic(testContext(t), 6, 1, nil, "out"); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 4 {
@@ -247,7 +247,7 @@ func TestClusterTransactions(t *testing.T) {
 		}
 		t.Cleanup(session.Close)
 		for moved := 0; moved < 6; {
-			fs := session.PollFetches(within(t))
+			fs := session.PollFetches(testContext(t))
 			if err := fs.Err(); err != nil {
 				t.Fatal(err)
 			}
@@ -255,26 +255,26 @@ func TestClusterTransactions(t *testing.T) {
 				t.Fatal(err)
 			}
 			for r := range fs.RecordsAll() {
-				session.Produce(within(t), &kgo.Record{
+				session.Produce(testContext(t), &kgo.Record{
 					Topic: "out", Partition: r.Partition, Value: r.Value,
 				}, nil)
 			}
-			committed, err := session.End(within(t), kgo.TryCommit)
+			committed, err := session.End(testContext(t), kgo.TryCommit)
 			if err != nil || !committed {
 				t.Fatal(committed, err)
 			}
 			moved += fs.NumRecords()
 		}
 	}
-	listed, err := adm.ListTransactions(within(t), nil, nil)
+	listed, err := adm.ListTransactions(testContext(t), nil, nil)
 	if err != nil || len(listed) != 4 {
 		t.Fatal(err, listed)
 	}
-	described, err := adm.DescribeTransactions(within(t), listed.TransactionalIDs()...)
+	described, err := adm.DescribeTransactions(testContext(t), listed.TransactionalIDs()...)
 	if err != nil || len(described) != 4 {
 		t.Error(err, described)
 	}
-	producers, err := adm.DescribeProducers(within(t), kadm.TopicsSet{"out": {0: {}, 1: {}, 2: {}}})
+	producers, err := adm.DescribeProducers(testContext(t), kadm.TopicsSet{"out": {0: {}, 1: {}, 2: {}}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,30 +13,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
-// A Cluster is several brokers that are one Kafka cluster.
+// A Cluster is a set of brokers that form one Kafka cluster.
 type Cluster struct {
-	// Brokers has the broker with the id 1 first. The slice isn't changed.
+	// Brokers is ordered by ID, starting at 1. The slice never changes.
 	Brokers []*Broker
 
 	tb testing.TB
 }
 
-// StartCluster starts n brokers that form a cluster, and stops them when the test ends. The options
-// are for each of them; Dir gets a directory for each in it. Clients reach every broker at a port of
-// 127.0.0.1. The brokers reach each other through memory, where Isolate and Pause can cut them off.
+// StartCluster starts a cluster of n brokers and stops it when the test ends. The options apply to every broker;
+// with Dir, each gets a subdirectory. Clients connect to the brokers on 127.0.0.1. The brokers connect to each other
+// over an in-memory network, which Isolate and Pause can partition.
 //
-// A majority of the brokers has to run, or nothing about topics and groups can be changed.
+// Topics and groups can be changed only while a majority of the brokers is running.
 func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 	tb.Helper()
 	c := &Cluster{tb: tb}
 	network := virtualnet.New()
 	var join []string
 	for id := 1; id <= n; id++ {
-		s := &site{network: network, address: fmt.Sprintf("10.0.%d.%d", id/250, id%250+1)}
+		s := &brokerHost{network: network, address: fmt.Sprintf("10.0.%d.%d", id/250, id%250+1)}
 		s.host = network.Host(s.address)
 		join = append(join, s.address)
 		b := newBroker(tb, opts)
-		b.site = s
+		b.host = s
 		for key, value := range map[string]string{
 			"node.id":                  strconv.Itoa(id),
 			"cluster.listener":         s.address + ":9093",
@@ -59,10 +59,10 @@ func StartCluster(tb testing.TB, n int, opts ...Option) *Cluster {
 	return c
 }
 
-// Start starts all brokers that don't run, at once: none is ready before a majority is there.
+// Start starts all stopped brokers concurrently, because none becomes ready without a majority.
 func (c *Cluster) Start() {
 	c.tb.Helper()
-	if err := c.each((*Broker).startAgain); err != nil {
+	if err := c.forEachBroker((*Broker).startIfStopped); err != nil {
 		c.tb.Fatalf("jockotest: %v", err)
 	}
 }
@@ -70,28 +70,28 @@ func (c *Cluster) Start() {
 // Stop stops all brokers cleanly. It may be called more than once.
 func (c *Cluster) Stop() {
 	c.tb.Helper()
-	err := c.each(func(b *Broker) error { return b.end(func(*power) {}) })
+	err := c.forEachBroker(func(b *Broker) error { return b.stopAndWait(func(*killSwitch) {}) })
 	if err != nil {
-		c.tb.Errorf("jockotest: a broker ended with: %v", err)
+		c.tb.Errorf("jockotest: broker exited with error: %v", err)
 	}
 }
 
-// each does something with all brokers at once.
-func (c *Cluster) each(do func(*Broker) error) error {
+// forEachBroker calls f for all brokers concurrently.
+func (c *Cluster) forEachBroker(f func(*Broker) error) error {
 	errs := make([]error, len(c.Brokers))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, b := range c.Brokers {
-		all.Go(func() {
-			if err := do(b); err != nil {
+		wg.Go(func() {
+			if err := f(b); err != nil {
 				errs[i] = fmt.Errorf("broker %d: %w", i+1, err)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// Addrs are the host:port of all brokers for clients.
+// Addrs returns the client host:port of every broker.
 func (c *Cluster) Addrs() []string {
 	var out []string
 	for _, b := range c.Brokers {
@@ -100,60 +100,59 @@ func (c *Cluster) Addrs() []string {
 	return out
 }
 
-// startAgain starts a broker unless it runs.
-func (b *Broker) startAgain() error {
+// startIfStopped starts the broker unless it is running.
+func (b *Broker) startIfStopped() error {
 	b.mu.Lock()
-	runs := b.stop != nil
+	running := b.stop != nil
 	b.mu.Unlock()
-	if runs {
+	if running {
 		return nil
 	}
 	return b.start()
 }
 
-// Isolate cuts a broker of a cluster off from the others, until Rejoin. Clients still reach it.
+// Isolate partitions a broker from the rest of its cluster until Rejoin. Clients can still reach it.
 func (b *Broker) Isolate() {
 	b.tb.Helper()
-	b.inCluster().isolate(true)
+	b.clusterHost().isolate(true)
 }
 
-// Rejoin ends Isolate. What the brokers sent to each other meanwhile arrives.
+// Rejoin undoes Isolate. Data that the brokers sent each other in the meantime is delivered.
 func (b *Broker) Rejoin() {
 	b.tb.Helper()
-	b.inCluster().isolate(false)
+	b.clusterHost().isolate(false)
 }
 
-// Pause holds up a broker of a cluster until Resume: clients and the other brokers hear nothing from
-// it, though their connections stay, and its disk does nothing. Its timers go on, unlike those of a
-// process that the system has stopped.
+// Pause freezes a cluster broker until Resume. Its connections stay open, but it sends nothing to clients or other
+// brokers and its disk I/O blocks. Unlike in a suspended process, its timers keep running.
 func (b *Broker) Pause() {
 	b.tb.Helper()
-	b.inCluster().pause()
+	b.clusterHost().pause()
 }
 
-// Resume ends Pause.
+// Resume undoes Pause.
 func (b *Broker) Resume() {
 	b.tb.Helper()
-	b.inCluster().resume()
+	b.clusterHost().resume()
 }
 
-// LoseDisk gives a broker that doesn't run an empty disk. It is for brokers in memory. One of a cluster
-// comes back as itself, and gets from the others what they have copies of.
+// LoseDisk replaces a stopped in-memory broker's disk with an empty one. A cluster broker restarts with the same ID
+// and copies its replicas from the other brokers.
 func (b *Broker) LoseDisk() {
 	b.tb.Helper()
-	_ = b.awaitEnd() // of a run that was killed, which found its disk gone
+	_ = b.awaitExit() // a killed run exits with a disk error
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stop != nil || b.memory == nil {
-		b.tb.Fatal("jockotest: only a broker in memory that doesn't run can lose its disk")
+		b.tb.Fatal("jockotest: LoseDisk requires a stopped in-memory broker")
 	}
 	b.memory = vfs.NewVolatile()
 }
 
-func (b *Broker) inCluster() *site {
+func (b *Broker) clusterHost() *brokerHost {
 	b.tb.Helper()
-	if b.site == nil {
-		b.tb.Fatal("jockotest: the broker is alone: there is nothing to cut it off from")
+	if b.host == nil {
+		b.tb.Fatal("jockotest: broker is not part of a cluster")
 	}
-	return b.site
+	return b.host
 }

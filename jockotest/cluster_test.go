@@ -12,22 +12,22 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-func within(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// TestClusterThroughEveryBroker: it doesn't matter which broker a client knows.
+// A client can bootstrap from any broker.
 func TestClusterThroughEveryBroker(t *testing.T) {
 	t.Parallel()
-	began := time.Now()
+	start := time.Now()
 	c := jockotest.StartCluster(t, 3)
-	t.Log("ready after", time.Since(began))
+	t.Log("ready after", time.Since(start))
 	for i, addr := range c.Addrs() {
 		topic := fmt.Sprint("by-way-of-", i+1)
 		adm := kadm.NewClient(client(t, addr))
-		if _, err := adm.CreateTopic(within(t), 6, 1, nil, topic); err != nil {
+		if _, err := adm.CreateTopic(testContext(t), 6, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
 		for j, other := range c.Addrs() {
@@ -35,7 +35,7 @@ func TestClusterThroughEveryBroker(t *testing.T) {
 			for k := range 6 {
 				r := record(fmt.Sprint("value ", j, k))
 				r.Topic = topic
-				if err := cl.ProduceSync(within(t), r).FirstErr(); err != nil {
+				if err := cl.ProduceSync(testContext(t), r).FirstErr(); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -48,7 +48,7 @@ func TestClusterThroughEveryBroker(t *testing.T) {
 func readAll(t *testing.T, addr, topic string, n int) {
 	t.Helper()
 	cl := client(t, addr, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	ctx := within(t)
+	ctx := testContext(t)
 	for got := 0; got < n; {
 		fs := cl.PollFetches(ctx)
 		if err := fs.Err(); err != nil {
@@ -58,26 +58,26 @@ func readAll(t *testing.T, addr, topic string, n int) {
 	}
 }
 
-// spread makes a topic with two partitions on each broker, and writes a record to each of them.
-func spread(t *testing.T, c *jockotest.Cluster) {
+// createSpreadTopic creates a topic with two partitions per broker and writes one record to each.
+func createSpreadTopic(t *testing.T, c *jockotest.Cluster) {
 	t.Helper()
 	cl := client(t, c.Addrs()[0], kgo.RecordPartitioner(kgo.ManualPartitioner()))
-	if _, err := kadm.NewClient(cl).CreateTopic(within(t), 6, 1, nil, "t"); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 6, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	for p := range int32(6) {
 		r := &kgo.Record{Topic: "t", Partition: p, Value: fmt.Append(nil, p)}
-		if err := cl.ProduceSync(within(t), r).FirstErr(); err != nil {
+		if err := cl.ProduceSync(testContext(t), r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// awaitLeaders waits until as many partitions of the topic have a leader, as a broker sees it.
+// awaitLeaders waits until the broker at addr reports want partitions with a leader.
 func awaitLeaders(t *testing.T, addr string, want int) {
 	t.Helper()
 	adm := kadm.NewClient(client(t, addr))
-	for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		topics, err := adm.ListTopics(ctx, "t")
 		if err != nil {
 			t.Fatal(err)
@@ -94,8 +94,7 @@ func awaitLeaders(t *testing.T, addr string, want int) {
 	}
 }
 
-// TestClusterFaults: a broker that is gone, in whichever way, takes its partitions with it, and brings
-// them back with all that they had.
+// Whatever the fault, a broker's partitions go offline with it and return with all their records.
 func TestClusterFaults(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]struct{ begin, end func(*jockotest.Broker) }{
@@ -107,7 +106,7 @@ func TestClusterFaults(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := jockotest.StartCluster(t, 3)
-			spread(t, c)
+			createSpreadTopic(t, c)
 			fault.begin(c.Brokers[1])
 			awaitLeaders(t, c.Addrs()[0], 4)
 			fault.end(c.Brokers[1])
@@ -117,11 +116,11 @@ func TestClusterFaults(t *testing.T) {
 	}
 }
 
-// TestClusterStartsAgain stops and kills a whole cluster.
-func TestClusterStartsAgain(t *testing.T) {
+// TestClusterRestart stops and then kills a whole cluster.
+func TestClusterRestart(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
-	spread(t, c)
+	createSpreadTopic(t, c)
 	c.Stop()
 	c.Start()
 	readAll(t, c.Addrs()[1], "t", 6)
@@ -132,14 +131,14 @@ func TestClusterStartsAgain(t *testing.T) {
 	readAll(t, c.Addrs()[2], "t", 6)
 }
 
-// TestClusterInDirectories has the brokers' data in directories.
+// TestClusterInDirectories stores the brokers' data on disk.
 func TestClusterInDirectories(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for range 2 {
 		c := jockotest.StartCluster(t, 3, jockotest.Dir(dir))
 		cl := client(t, c.Addrs()[0])
-		if err := cl.ProduceSync(within(t), record("v")).FirstErr(); err != nil {
+		if err := cl.ProduceSync(testContext(t), record("v")).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 		c.Stop()
@@ -148,32 +147,32 @@ func TestClusterInDirectories(t *testing.T) {
 	readAll(t, c.Addrs()[1], "t", 2)
 }
 
-// TestClusterLostDisk: a broker whose disk is replaced by an empty one is in sync again by itself.
+// A broker whose disk is replaced with an empty one rejoins the ISR automatically.
 func TestClusterLostDisk(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	cl := client(t, c.Addrs()[0])
 	adm := kadm.NewClient(cl)
-	if _, err := adm.CreateTopic(within(t), 6, 3, nil, "t"); err != nil {
+	if _, err := adm.CreateTopic(testContext(t), 6, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	for range 20 {
-		if err := cl.ProduceSync(within(t), record("v")).FirstErr(); err != nil {
+		if err := cl.ProduceSync(testContext(t), record("v")).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	c.Brokers[1].Kill()
-	awaitInSync(t, adm, 2)
+	awaitISRSize(t, adm, 2)
 	c.Brokers[1].LoseDisk()
 	c.Brokers[1].Start()
-	awaitInSync(t, adm, 3)
+	awaitISRSize(t, adm, 3)
 	readAll(t, c.Addrs()[1], "t", 20)
 }
 
-// awaitInSync waits until each partition of the topic has as many replicas in sync.
-func awaitInSync(t *testing.T, adm *kadm.Client, want int) {
+// awaitISRSize waits until every partition of the topic has want in-sync replicas.
+func awaitISRSize(t *testing.T, adm *kadm.Client, want int) {
 	t.Helper()
-	for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		topics, err := adm.ListTopics(ctx, "t")
 		if err != nil {
 			t.Fatal(err)

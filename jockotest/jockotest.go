@@ -3,13 +3,11 @@
 //	broker := jockotest.Start(t)
 //	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()))
 //
-// Its main type is Broker. Every broker is on its own: its own port, its own data, in memory unless
-// a directory is given, its own limits. So a process can run any number of them; they share its
-// processors, and with them the bound on batches that are decompressed at a time. A broker can be
-// stopped or killed and started again on what it left. It ends with its test.
+// Each Broker has its own port, limits and data, which is kept in memory unless a directory is given. A process can
+// run any number of them; they share its CPUs and the limit on concurrent batch decompression. A broker can be
+// stopped or killed and then restarted on the same data. It stops when its test ends.
 //
-// StartCluster starts several brokers that are one cluster. Each can be stopped, killed, paused or cut
-// off from the others:
+// StartCluster starts a cluster of brokers. Each can be stopped, killed, paused or isolated from the others:
 //
 //	cluster := jockotest.StartCluster(t, 3)
 //	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Addrs()...))
@@ -44,18 +42,18 @@ type Broker struct {
 	tb     testing.TB
 	config config.Map
 	logger *slog.Logger
-	memory vfs.FS // nil: the data is in a directory
-	site   *site  // its place in a cluster; nil: it is alone
+	memory vfs.FS      // nil if the data is in a directory
+	host   *brokerHost // nil for a standalone broker
 
-	mu    sync.Mutex
-	addr  string // once it is known
-	node  *node.Node
-	power *power             // of the run
-	stop  context.CancelFunc // nil: it doesn't run
-	done  chan error         // nil: no run is left that may still end
+	mu         sync.Mutex
+	addr       string // set by the first start
+	node       *node.Node
+	killSwitch *killSwitch        // of the current run
+	stop       context.CancelFunc // nil if not running
+	done       chan error         // nil once the last run's exit was awaited
 }
 
-// An Option changes what Start starts.
+// An Option configures a broker.
 type Option func(*options)
 
 type options struct {
@@ -64,7 +62,7 @@ type options struct {
 	logger    *slog.Logger
 }
 
-// Dir keeps the data in a directory, which outlives the broker, instead of in memory.
+// Dir stores the data in a directory, which outlives the broker, instead of in memory.
 func Dir(dir string) Option { return func(o *options) { o.dir = dir } }
 
 // Config sets a key of server.properties.
@@ -72,15 +70,15 @@ func Config(key, value string) Option {
 	return func(o *options) { o.overrides = append(o.overrides, key+"="+value) }
 }
 
-// Logger gives the broker's log a place; without it there is none.
+// Logger sets the broker's logger. By default logs are discarded.
 func Logger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
 
 // startTimeout bounds the start of a broker, recovery included.
 const startTimeout = 30 * time.Second
 
-// Start starts a broker on a free port of 127.0.0.1 and stops it when the test ends. A broker that
-// can't start fails the test. A group's first generation doesn't wait for more members
-// (group.initial.rebalance.delay.ms is 0); all else is as on any broker.
+// Start starts a broker on a free port of 127.0.0.1 and stops it when the test ends. It fails the test if the broker
+// cannot start. The configuration is the default, except that group.initial.rebalance.delay.ms is 0, so a new group
+// does not wait for more members.
 func Start(tb testing.TB, opts ...Option) *Broker {
 	tb.Helper()
 	b := newBroker(tb, opts)
@@ -89,7 +87,7 @@ func Start(tb testing.TB, opts ...Option) *Broker {
 	return b
 }
 
-// newBroker makes a broker that doesn't run yet.
+// newBroker creates a broker without starting it.
 func newBroker(tb testing.TB, opts []Option) *Broker {
 	o := options{logger: slog.New(slog.DiscardHandler)}
 	for _, opt := range opts {
@@ -105,7 +103,7 @@ func newBroker(tb testing.TB, opts []Option) *Broker {
 		"listeners":      "PLAINTEXT://127.0.0.1:0",
 		"admin.listener": "",
 		"log.dirs":       dir,
-		// A test's consumers all come at once, or it waits for them itself.
+		// A test starts its consumers together or waits for them itself.
 		"group.initial.rebalance.delay.ms": "0",
 	}
 	for _, kv := range o.overrides {
@@ -115,7 +113,7 @@ func newBroker(tb testing.TB, opts []Option) *Broker {
 	return b
 }
 
-// Start starts a broker that was stopped or killed, on the data that it left and at its address.
+// Start restarts a stopped or killed broker with the same data and address.
 func (b *Broker) Start() {
 	b.tb.Helper()
 	if err := b.start(); err != nil {
@@ -123,16 +121,16 @@ func (b *Broker) Start() {
 	}
 }
 
-// env is the outside of one run.
-func (b *Broker) env() (node.Env, *power) {
-	if b.memory == nil && b.site == nil {
-		return node.Env{Logger: b.logger}, nil // files of the system are sent by sendfile
+// env returns the environment for one run, and its kill switch if it has one.
+func (b *Broker) env() (node.Env, *killSwitch) {
+	if b.memory == nil && b.host == nil {
+		return node.Env{Logger: b.logger}, nil // unwrapped OS files allow sendfile
 	}
-	p := new(power)
+	p := new(killSwitch)
 	env := node.Env{Logger: b.logger, Listen: p.listen, Bind: p.bind, SkipBootstrapDelay: true}
-	if b.site != nil {
-		p.host, p.held = b.site.host, &b.site.held
-		env.Dial, env.Gossip = p.dial, b.site.host.Gossip
+	if b.host != nil {
+		p.host, p.pauseGate = b.host.host, &b.host.pauseGate
+		env.Dial, env.Gossip = p.dial, b.host.host.Gossip
 	}
 	if b.memory != nil {
 		env.FS = p.disk(b.memory)
@@ -141,10 +139,10 @@ func (b *Broker) env() (node.Env, *power) {
 }
 
 func (b *Broker) start() error {
-	_ = b.awaitEnd() // of a run that was killed, which found its disk gone
+	_ = b.awaitExit() // a killed run exits with a disk error
 	ctx, stop := context.WithCancel(context.Background())
-	env, power := b.env()
-	n, err := node.New(maps.Clone(b.config), env) // ours changes while the broker reads its own
+	env, ks := b.env()
+	n, err := node.New(maps.Clone(b.config), env) // b.config is modified while the node runs
 	if err != nil {
 		stop()
 		return err
@@ -157,71 +155,71 @@ func (b *Broker) start() error {
 	case <-n.Ready():
 	case err := <-done:
 		stop()
-		return fmt.Errorf("the broker ended at once: %w", err)
+		return fmt.Errorf("broker exited during startup: %w", err)
 	case <-timeout.C:
 		stop()
-		return fmt.Errorf("the broker was not ready within %v", startTimeout)
+		return fmt.Errorf("broker not ready within %v", startTimeout)
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.node, b.power, b.stop, b.done, b.addr = n, power, stop, done, n.Addr()
+	b.node, b.killSwitch, b.stop, b.done, b.addr = n, ks, stop, done, n.Addr()
 	b.config["listeners"] = "PLAINTEXT://" + b.addr
 	return nil
 }
 
-// Addr is the broker's host:port for clients.
+// Addr returns the broker's client host:port.
 func (b *Broker) Addr() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.addr
 }
 
-// Stop stops the broker cleanly. It may be called more than once. One that is paused goes on first.
+// Stop shuts the broker down cleanly, resuming it first if it is paused. It may be called more than once.
 func (b *Broker) Stop() {
 	b.tb.Helper()
-	if err := b.end(func(*power) {}); err != nil {
-		b.tb.Errorf("jockotest: the broker ended with: %v", err)
+	if err := b.stopAndWait(func(*killSwitch) {}); err != nil {
+		b.tb.Errorf("jockotest: broker exited with error: %v", err)
 	}
 }
 
-// Kill ends the broker at once, as kill -9 does: its connections break, what it has written stays,
-// and nothing is put in order. It is for brokers in memory, and may be called more than once.
+// Kill terminates an in-memory broker like kill -9: its connections break, written data is kept, and there is no
+// clean shutdown. It may be called more than once.
 func (b *Broker) Kill() {
 	b.tb.Helper()
 	if b.memory == nil {
-		b.tb.Fatal("jockotest: a broker with a directory can't be killed")
+		b.tb.Fatal("jockotest: Kill requires an in-memory broker")
 	}
-	b.leave((*power).cut) // its parts find their disk gone, and end while the test goes on
+	b.signalStop((*killSwitch).kill) // the components fail on disk errors and exit in the background
 }
 
-// end ends a run, if there is one, and waits until nothing of it is left.
-func (b *Broker) end(first func(*power)) error {
-	if b.leave(first) {
-		return b.awaitEnd()
+// stopAndWait stops the current run, if any, and waits for it to exit.
+func (b *Broker) stopAndWait(beforeStop func(*killSwitch)) error {
+	if b.signalStop(beforeStop) {
+		return b.awaitExit()
 	}
-	_ = b.awaitEnd() // it was killed, and found its disk gone
+	_ = b.awaitExit() // a killed run exits with a disk error
 	return nil
 }
 
-// leave tells a run to end, and reports whether there is one.
-func (b *Broker) leave(first func(*power)) bool {
+// signalStop cancels the current run and reports whether there was one.
+func (b *Broker) signalStop(beforeStop func(*killSwitch)) bool {
 	b.mu.Lock()
-	stop, power := b.stop, b.power
+	stop, ks := b.stop, b.killSwitch
 	b.stop = nil
 	b.mu.Unlock()
 	if stop == nil {
 		return false
 	}
-	first(power)
-	if b.site != nil {
-		b.site.resume()
+	beforeStop(ks)
+	if b.host != nil {
+		b.host.resume()
 	}
 	stop()
 	return true
 }
 
-// awaitEnd waits for the end of the last run, and returns what it ended with.
-func (b *Broker) awaitEnd() error {
+// awaitExit waits for the last run to exit and returns its error.
+func (b *Broker) awaitExit() error {
 	b.mu.Lock()
 	done := b.done
 	b.done = nil

@@ -64,7 +64,7 @@ func TestProduceAndConsume(t *testing.T) {
 	produceConsume(t, jockotest.Start(t), 1000)
 }
 
-func TestARestartKeepsEverything(t *testing.T) {
+func TestRestartKeepsData(t *testing.T) {
 	b := jockotest.Start(t, jockotest.Dir(t.TempDir()))
 	produceConsume(t, b, 100)
 	b.Restart()

@@ -21,40 +21,40 @@ func (b *Broker) client(opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-// stoppedInOrder tells whether the last run left the mark of a clean stop.
-func (b *Broker) stoppedInOrder() bool {
+// shutDownCleanly reports whether the last run left the clean shutdown marker.
+func (b *Broker) shutDownCleanly() bool {
 	_, err := b.memory.Stat("/jocko/.kafka_cleanshutdown")
 	return err == nil
 }
 
-// TestKill kills a broker while a producer writes. Whatever was acknowledged is there when it is
-// started again, and nothing was put in order.
+// TestKill kills a broker while a producer writes. There is no clean shutdown, and every acknowledged record
+// survives the restart.
 func TestKill(t *testing.T) {
 	b := Start(t)
 	addr := b.Addr()
 	acked := make(map[string]bool)
-	for life := range 4 {
-		for _, value := range produceUntil(b, life, (*Broker).Kill) {
+	for round := range 4 {
+		for _, value := range produceUntil(b, round, (*Broker).Kill) {
 			acked[value] = true
 		}
-		if b.stoppedInOrder() {
-			t.Error("a broker that was killed left the mark of a clean stop")
+		if b.shutDownCleanly() {
+			t.Error("killed broker left a clean shutdown marker")
 		}
 		b.Kill()
 		b.Start()
 		if b.Addr() != addr {
 			t.Fatalf("the address went from %s to %s", addr, b.Addr())
 		}
-		wantAll(b, acked)
+		expectValues(b, acked)
 	}
 	b.Stop()
-	if !b.stoppedInOrder() {
-		t.Error("a broker that was stopped left no mark of it")
+	if !b.shutDownCleanly() {
+		t.Error("stopped broker left no clean shutdown marker")
 	}
 }
 
-// produceUntil writes, ends the broker meanwhile, and returns what was acknowledged.
-func produceUntil(b *Broker, life int, end func(*Broker)) (acked []string) {
+// produceUntil calls end while producing and returns the acknowledged values.
+func produceUntil(b *Broker, round int, end func(*Broker)) (acked []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	cl := b.client()
@@ -62,7 +62,7 @@ func produceUntil(b *Broker, life int, end func(*Broker)) (acked []string) {
 	var producer sync.WaitGroup
 	producer.Go(func() {
 		for i := 0; ; i++ {
-			value := fmt.Sprintf("%d of life %d", i, life)
+			value := fmt.Sprintf("%d of life %d", i, round)
 			r := &kgo.Record{Topic: "t", Value: []byte(value)}
 			if cl.ProduceSync(ctx, r).FirstErr() != nil {
 				return
@@ -78,8 +78,8 @@ func produceUntil(b *Broker, life int, end func(*Broker)) (acked []string) {
 	return acked
 }
 
-// wantAll reads until it has seen all values.
-func wantAll(b *Broker, want map[string]bool) {
+// expectValues consumes until it has seen all of want.
+func expectValues(b *Broker, want map[string]bool) {
 	b.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
@@ -101,27 +101,27 @@ func wantAll(b *Broker, want map[string]bool) {
 	}
 }
 
-// TestClosedConnectionsAreForgotten: a broker in a test may see any number of them.
-func TestClosedConnectionsAreForgotten(t *testing.T) {
+// A broker in a test may accept any number of connections.
+func TestClosedConnectionsAreReleased(t *testing.T) {
 	b := Start(t)
 	for range 1000 {
 		c, err := net.Dial("tcp", b.Addr())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err = c.Write(make([]byte, 4)); err == nil { // no request has no bytes
-			_, _ = c.Read(make([]byte, 1)) // until the broker hangs up
+		if _, err = c.Write(make([]byte, 4)); err == nil { // a zero-length request is invalid
+			_, _ = c.Read(make([]byte, 1)) // wait for the broker to disconnect
 		}
 		c.Close()
 	}
-	b.power.mu.Lock()
-	defer b.power.mu.Unlock()
-	if n := len(b.power.conns); n > 200 {
+	b.killSwitch.mu.Lock()
+	defer b.killSwitch.mu.Unlock()
+	if n := len(b.killSwitch.conns); n > 200 {
 		t.Errorf("%d connections are kept", n)
 	}
 }
 
-// TestStopAndStart: there is nothing at the address in between.
+// The address is unreachable while the broker is stopped.
 func TestStopAndStart(t *testing.T) {
 	b := Start(t)
 	acked := make(map[string]bool)
@@ -131,21 +131,21 @@ func TestStopAndStart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	if err := b.client().Ping(ctx); err == nil {
-		t.Error("a broker that was stopped answers")
+		t.Error("stopped broker still responds")
 	}
 	b.Start()
-	wantAll(b, acked)
+	expectValues(b, acked)
 }
 
-// TestKillRefuses: once a broker is killed, its port lets nobody in. Clients take a connection that
-// ends before the first answer for one that wanted TLS, and give up.
-func TestKillRefuses(t *testing.T) {
+// A killed broker must refuse connections. Clients interpret a connection that closes before the first response as a
+// TLS mismatch and give up.
+func TestKilledBrokerRefusesConnections(t *testing.T) {
 	b := Start(t)
 	for range 20 {
 		b.Kill()
 		if c, err := net.Dial("tcp", b.Addr()); err == nil {
 			c.Close()
-			t.Fatal("a broker that was killed took a connection")
+			t.Fatal("killed broker accepted a connection")
 		}
 		b.Start()
 	}

@@ -15,9 +15,8 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// Every broker of these tests must be gone when they are over, with all its goroutines. Gossip's library
-// doesn't wait for what it has begun: a probe, or an exchange with another node, which ends by itself
-// within seconds.
+// No broker goroutine may outlive the tests. The exception is memberlist, which does not wait for in-flight probes
+// and state exchanges; they end on their own within seconds.
 func TestMain(m *testing.M) {
 	const gossip = "github.com/hashicorp/memberlist.(*Memberlist)."
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(gossip+"triggerFunc"),
@@ -25,19 +24,18 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction(gossip+"handleConn"))
 }
 
-// TestFiftyInParallel has fifty brokers in the process at one time, each with a topic of the same
-// name and data of its own.
+// TestFiftyInParallel runs fifty brokers at once, each with its own data in a topic of the same name.
 func TestFiftyInParallel(t *testing.T) {
 	const brokers = 50
-	var all, done sync.WaitGroup
-	all.Add(brokers)
+	var started, done sync.WaitGroup
+	started.Add(brokers)
 	addrs := make([]string, brokers)
 	for i := range brokers {
 		done.Go(func() {
 			b := jockotest.Start(t)
 			addrs[i] = b.Addr()
-			all.Done()
-			all.Wait() // nobody produces before everybody is there
+			started.Done()
+			started.Wait() // produce only when all brokers are running
 			ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 			defer cancel()
 			cl := client(t, b.Addr())
@@ -68,7 +66,7 @@ func TestFiftyInParallel(t *testing.T) {
 	}
 }
 
-// TestDirKeepsTheData looks at the files that Dir asks for, and at none without.
+// Dir stores the data in files that a later broker can use.
 func TestDirKeepsTheData(t *testing.T) {
 	dir := t.TempDir()
 	b := jockotest.Start(t, jockotest.Dir(dir))
@@ -92,7 +90,7 @@ func TestDirKeepsTheData(t *testing.T) {
 	consume(t, produced, 10)
 }
 
-// TestConfigReachesTheBroker: a key that Start was given is in force.
+// A config passed to Start takes effect.
 func TestConfigReachesTheBroker(t *testing.T) {
 	b := jockotest.Start(t, jockotest.Config("auto.create.topics.enable", "false"))
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
@@ -102,7 +100,7 @@ func TestConfigReachesTheBroker(t *testing.T) {
 		Topic: "t",
 		Value: []byte("v"),
 	}).FirstErr(); err == nil {
-		t.Error("the topic was created by itself")
+		t.Error("the topic was auto-created")
 	}
 }
 

@@ -12,15 +12,15 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// quorumOf asks a broker for the metadata quorum.
-func quorumOf(t *testing.T, cl *kgo.Client) *kmsg.DescribeQuorumResponse {
+// describeQuorum sends DescribeQuorum for the metadata log.
+func describeQuorum(t *testing.T, cl *kgo.Client) *kmsg.DescribeQuorumResponse {
 	t.Helper()
 	rq := kmsg.NewPtrDescribeQuorumRequest()
 	topic := kmsg.NewDescribeQuorumRequestTopic()
 	topic.Topic = "__cluster_metadata"
 	topic.Partitions = append(topic.Partitions, kmsg.NewDescribeQuorumRequestTopicPartition())
 	rq.Topics = append(rq.Topics, topic)
-	resp, err := rq.RequestWith(within(t), cl)
+	resp, err := rq.RequestWith(testContext(t), cl)
 	if err == nil {
 		err = kerr.ErrorForCode(resp.ErrorCode)
 	}
@@ -30,7 +30,7 @@ func quorumOf(t *testing.T, cl *kgo.Client) *kmsg.DescribeQuorumResponse {
 	return resp
 }
 
-// voterIDs are the nodes that vote.
+// voterIDs returns the sorted IDs of the voters.
 func voterIDs(resp *kmsg.DescribeQuorumResponse) (ids []int32) {
 	for _, v := range resp.Topics[0].Partitions[0].CurrentVoters {
 		ids = append(ids, v.ReplicaID)
@@ -39,12 +39,12 @@ func voterIDs(resp *kmsg.DescribeQuorumResponse) (ids []int32) {
 	return ids
 }
 
-// TestClusterQuorum: every broker knows what only the leader of the quorum knows.
+// Every broker can describe the quorum, although only the leader has that state.
 func TestClusterQuorum(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	for _, addr := range c.Addrs() {
-		resp := quorumOf(t, client(t, addr))
+		resp := describeQuorum(t, client(t, addr))
 		p := resp.Topics[0].Partitions[0]
 		if ids := voterIDs(resp); !slices.Equal(ids, []int32{1, 2, 3}) || len(p.Observers) > 0 ||
 			!slices.Contains(ids, p.LeaderID) || len(resp.Nodes) != 3 {
@@ -64,12 +64,12 @@ func TestClusterQuorum(t *testing.T) {
 	}
 }
 
-// TestClusterVoters takes the vote of a broker, also of the one that leads, and gives it back.
+// TestClusterVoters removes the quorum leader as a voter and adds it back.
 func TestClusterVoters(t *testing.T) {
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	cl := client(t, c.Addrs()[0])
-	before := quorumOf(t, cl).Topics[0].Partitions[0]
+	before := describeQuorum(t, cl).Topics[0].Partitions[0]
 	at := slices.IndexFunc(before.CurrentVoters,
 		func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool {
 			return v.ReplicaID == before.LeaderID
@@ -77,30 +77,30 @@ func TestClusterVoters(t *testing.T) {
 	leader := before.CurrentVoters[at]
 	remove := kmsg.NewPtrRemoveRaftVoterRequest()
 	remove.VoterID, remove.VoterDirectoryID = leader.ReplicaID, leader.ReplicaDirectoryID
-	removed, err := remove.RequestWith(within(t), cl)
+	removed, err := remove.RequestWith(testContext(t), cl)
 	if err != nil || removed.ErrorCode != 0 {
 		t.Fatal(err, removed)
 	}
-	if ids := voterIDs(quorumOf(t, cl)); len(ids) != 2 || slices.Contains(ids, leader.ReplicaID) {
+	if ids := voterIDs(describeQuorum(t, cl)); len(ids) != 2 || slices.Contains(ids, leader.ReplicaID) {
 		t.Fatalf("%v vote after %d lost its vote", ids, leader.ReplicaID)
 	}
 	unknown := kmsg.NewPtrRemoveRaftVoterRequest()
 	unknown.VoterID = leader.ReplicaID
-	if resp, err := unknown.RequestWith(within(t), cl); err != nil ||
+	if resp, err := unknown.RequestWith(testContext(t), cl); err != nil ||
 		kerr.ErrorForCode(resp.ErrorCode) != kerr.VoterNotFound {
 		t.Error(err, resp)
 	}
 	add := kmsg.NewPtrAddRaftVoterRequest()
 	add.VoterID, add.VoterDirectoryID = leader.ReplicaID, leader.ReplicaDirectoryID
 	add.TimeoutMillis, add.AckWhenCommitted = 25_000, true
-	added, err := add.RequestWith(within(t), cl)
+	added, err := add.RequestWith(testContext(t), cl)
 	if err != nil || added.ErrorCode != 0 {
 		t.Fatal(err, added)
 	}
-	if ids := voterIDs(quorumOf(t, cl)); len(ids) != 3 {
+	if ids := voterIDs(describeQuorum(t, cl)); len(ids) != 3 {
 		t.Errorf("%v vote", ids)
 	}
-	again, err := add.RequestWith(within(t), cl)
+	again, err := add.RequestWith(testContext(t), cl)
 	if err != nil || kerr.ErrorForCode(again.ErrorCode) != kerr.DuplicateVoter {
 		t.Error(err, again)
 	}

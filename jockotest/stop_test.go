@@ -11,8 +11,8 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// A consumer that waits for records must not hold up the broker's end: its wait is a minute, the
-// server's patience five seconds.
+// A waiting consumer must not delay shutdown. Its fetch waits for a minute, and the server's shutdown timeout is
+// five seconds.
 func TestStopDoesNotWaitForConsumers(t *testing.T) {
 	b := jockotest.Start(t)
 	produceConsume(t, b, 1)
@@ -32,7 +32,7 @@ func TestStopDoesNotWaitForConsumers(t *testing.T) {
 	}
 }
 
-// hookFunc calls a function when the first fetch request was written.
+// hookFunc is called whenever a fetch request has been written.
 type hookFunc func()
 
 func (f hookFunc) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration,

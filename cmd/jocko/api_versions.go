@@ -17,10 +17,10 @@ func newAPIVersions() *cobra.Command {
 	broker := int32(-1)
 	cmd := &cobra.Command{
 		Use:   "api-versions",
-		Short: "Show the APIs and features of a broker beside those of Kafka " + kafkaVersion,
+		Short: "Compare a broker's APIs and features with those of Kafka " + kafkaVersion,
 		Example: `  jocko api-versions
   jocko api-versions --broker 2 --format json`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var v *client.Versions
 			err := conn.admin(
@@ -39,7 +39,7 @@ func newAPIVersions() *cobra.Command {
 			return printVersions(cmd.OutOrStdout(), v)
 		},
 	}
-	cmd.Flags().Int32Var(&broker, "broker", -1, "ask the broker with this `id` (default any)")
+	cmd.Flags().Int32Var(&broker, "broker", -1, "`id` of the broker to query (default any)")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
@@ -69,7 +69,7 @@ func printVersions(out io.Writer, v *client.Versions) error {
 	return writeTable(out, []string{"FEATURE", "SUPPORTED", "LEVEL"}, rows)
 }
 
-// difference says in a word how a broker differs from Kafka in one API.
+// difference summarizes how the broker's version range for an API differs from Kafka's.
 func difference(a *client.APIVersion) string {
 	switch b, k := a.Broker, a.Kafka; {
 	case b == nil:
@@ -83,5 +83,5 @@ func difference(a *client.APIVersion) string {
 	case b.Max > k.Max:
 		return "newer"
 	}
-	return "other lowest version"
+	return "different min version"
 }

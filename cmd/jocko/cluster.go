@@ -12,7 +12,7 @@ import (
 )
 
 func newCluster() *cobra.Command {
-	return group("cluster", "Look at the cluster as a whole", newClusterDescribe(),
+	return commandGroup("cluster", "Inspect and manage the cluster", newClusterDescribe(),
 		newClusterVoters(), newClusterRemove(), newClusterRecover())
 }
 
@@ -22,7 +22,7 @@ func newClusterDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe",
 		Short: "Show the cluster's id, controller, metadata quorum, features and brokers",
-		Args:  atMost(0),
+		Args:  maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				d, err := client.DescribeCluster(ctx, adm)
@@ -64,7 +64,7 @@ func printCluster(w io.Writer, d *client.Cluster) error {
 		case b.Fenced:
 			state = "fenced"
 		case d.Controller < 0:
-			state = "unknown" // nobody could fence it
+			state = "unknown" // There is no controller to fence it.
 		}
 		rows = append(rows, []string{
 			strconv.Itoa(int(b.ID)), b.Host, strconv.Itoa(int(b.Port)),

@@ -16,21 +16,21 @@ func newClusterRecover() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "recover [DIR]",
-		Short: "Go on with one node after most voters were lost for good",
-		Long: `Makes a node that is left the only one that votes on the metadata. It is for a cluster that can't
-elect a controller any more, because the disks of most voters are lost for good. Stop the node first.
+		Short: "Recover the cluster from one node after losing a majority of voters",
+		Long: `Make a surviving node the only voter of the metadata quorum. Use this when the cluster cannot elect
+a controller because a majority of voters have permanently lost their disks. Stop the node first.
 
-DIR is the node's metadata.log.dir, or its first log dir (default ./jocko-data). Without --force the
-command says how much of the metadata is there, and changes nothing. If several nodes are left, choose
-the one with the latest term, and among those the one with the latest entry: what only the others know
-is lost.
+DIR is the node's metadata.log.dir, or its first log directory (default ./jocko-data). Without
+--force, the command prints the last term and entry of the metadata log and changes nothing. If
+several nodes survive, choose the one with the highest term, then the highest entry. Metadata that
+exists only on the other nodes is lost.
 
-docs/cluster.md says what to do before and after.`,
+See the cluster operations guide for the steps before and after recovery.`,
 		Example: `  jocko cluster recover /var/lib/jocko
   jocko cluster recover /var/lib/jocko --force`,
-		Args: atMost(1),
+		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			dir := metadataFolder(vfs.OS(), args)
+			dir := metadataDir(vfs.OS(), args)
 			found, err := node.Recover(vfs.OS(), dir, force)
 			if err != nil {
 				return err
@@ -42,29 +42,29 @@ docs/cluster.md says what to do before and after.`,
 			return r.print(cmd.OutOrStdout())
 		},
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "do it")
+	cmd.Flags().BoolVar(&force, "force", false, "perform the recovery (default is a dry run)")
 	format.addFlag(cmd)
 	return cmd
 }
 
-// recovery is what the command found, and did.
+// recovery is the result of `jocko cluster recover`.
 type recovery struct {
 	Directory string   `json:"directory"`
 	LastTerm  uint64   `json:"last_term"`
 	LastEntry uint64   `json:"last_entry"`
-	Voters    []string `json:"voters"` // before
+	Voters    []string `json:"voters"` // before recovery
 	Recovered bool     `json:"recovered"`
 }
 
 func (r recovery) print(w io.Writer) error {
-	next := "Nothing was changed. If most of these voters are lost for good, add --force."
+	next := "Nothing was changed. If a majority of these voters are permanently lost, add --force."
 	if r.Recovered {
-		next = `This node is the only voter now. Start it.
+		next = `This node is now the only voter. Start it.
 
 Before you start any other node, change its configuration:
   - set cluster.join to this node
   - remove cluster.bootstrap.expect
-Otherwise empty nodes may find only each other, and begin a second cluster.`
+Otherwise, empty nodes may discover only each other and bootstrap a second cluster.`
 	}
 	_, err := fmt.Fprintf(w, "last term   %d\nlast entry  %d\nvoters      %s\n\n%s\n", r.LastTerm, r.LastEntry,
 		strings.Join(r.Voters, ", "), next)

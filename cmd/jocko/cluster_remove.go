@@ -15,15 +15,15 @@ func newClusterRemove() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Take a node that is gone for good out of the cluster",
-		Long: `Takes a node that is gone for good out of the cluster: its registration, its vote, and its copy of the
-metadata. Stop the node first. If it starts again with its data, it joins again.
+		Short: "Permanently remove a node from the cluster",
+		Long: `Permanently remove a node: unregister it, remove it from the metadata quorum and stop replicating
+metadata to it. Stop the node first. If it restarts with its data, it rejoins the cluster.
 
 The removal is rejected while any partition has a replica on the node, and the error lists those
-partitions. Reassign them first. --force leaves them under-replicated, and loses the records of
-which the node had the only copy.`,
+partitions. Reassign them first. --force leaves them under-replicated, and loses any records that
+exist only on this node.`,
 		Example: `  jocko cluster remove 3`,
-		Args:    cobra.MatchAll(needs("NODE"), atMost(1)),
+		Args:    cobra.MatchAll(requireArgs("NODE"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := parseNodeID(args[0])
 			if err != nil {

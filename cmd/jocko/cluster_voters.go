@@ -18,22 +18,22 @@ func newClusterVoters() *cobra.Command {
 	var add, remove nodeID
 	cmd := &cobra.Command{
 		Use:   "voters",
-		Short: "Show who votes on the metadata, or change that",
-		Long: `Shows the nodes that have the cluster's metadata. A majority of the voters has to agree on each
-change of it. One of them leads. An observer has a copy and no vote.
+		Short: "Show or change the voters of the metadata quorum",
+		Long: `Show the nodes that replicate the cluster metadata. One voter is the leader, and a majority of
+voters must acknowledge each change. Observers replicate the metadata but do not vote.
 
-The cluster chooses 1, 3 or 5 voters by itself, and replaces one that is gone. --remove takes a
-node's vote until --add gives it back. It may get it later, when another voter is gone.`,
+The cluster automatically chooses 1, 3 or 5 voters and replaces failed ones. --remove demotes a
+voter until --add promotes it again. The promotion may be deferred until another voter leaves.`,
 		Example: `  jocko cluster voters
   jocko cluster voters --remove 3`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				if !add.given && !remove.given {
+				if !add.isSet && !remove.isSet {
 					return showVoters(ctx, cmd.OutOrStdout(), adm, format)
 				}
 				change, id := client.AddVoter, add.id
-				if remove.given {
+				if remove.isSet {
 					change, id = client.RemoveVoter, remove.id
 				}
 				done, err := change(ctx, adm, id)
@@ -48,8 +48,8 @@ node's vote until --add gives it back. It may get it later, when another voter i
 			})
 		},
 	}
-	cmd.Flags().Var(&add, "add", "give the node `N` a vote")
-	cmd.Flags().Var(&remove, "remove", "take the vote of the node `N`")
+	cmd.Flags().Var(&add, "add", "promote node `N` to voter")
+	cmd.Flags().Var(&remove, "remove", "demote node `N` to observer")
 	cmd.MarkFlagsMutuallyExclusive("add", "remove")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
@@ -67,7 +67,7 @@ func showVoters(ctx context.Context, w io.Writer, adm client.Client, format outp
 	var rows [][]string
 	for _, n := range nodes {
 		id := strconv.Itoa(int(n.Node))
-		if n.Node < 0 { // it is no member any more, and is about to go
+		if n.Node < 0 { // The node has left the cluster and is about to be removed.
 			id = "-"
 		}
 		rows = append(rows, []string{
@@ -78,22 +78,22 @@ func showVoters(ctx context.Context, w io.Writer, adm client.Client, format outp
 	return writeTable(w, []string{"NODE", "ROLE", "LAG", "CAUGHT-UP", "ADDRESS", "DIRECTORY"}, rows)
 }
 
-// sinceCaughtUp says how long ago a node had all of the metadata.
+// sinceCaughtUp formats the time since the node was last caught up with the metadata log.
 func sinceCaughtUp(n client.QuorumNode) string {
 	if n.CaughtUp < 0 {
 		return "-"
 	}
 	ago := time.Since(time.UnixMilli(n.CaughtUp)).Round(time.Second)
-	if ago < 2*time.Second { // the leader hears of each node several times a second
+	if ago < 2*time.Second { // The leader contacts each node several times a second.
 		return "now"
 	}
 	return ago.String() + " ago"
 }
 
-// nodeID is a flag that takes the id of a node.
+// nodeID is a flag value that holds a node ID.
 type nodeID struct {
 	id    int32
-	given bool
+	isSet bool
 }
 
 func (n *nodeID) String() string { return "" }
@@ -101,14 +101,14 @@ func (n *nodeID) Type() string   { return "node" }
 
 func (n *nodeID) Set(s string) error {
 	id, err := parseNodeID(s)
-	n.id, n.given = id, true
+	n.id, n.isSet = id, true
 	return err
 }
 
 func parseNodeID(s string) (int32, error) {
 	id, err := strconv.ParseInt(s, 10, 32)
 	if err != nil || id < 0 {
-		return 0, fmt.Errorf("want the number of a node, as in jocko cluster voters, not %q", s)
+		return 0, fmt.Errorf("want a node ID, as shown by jocko cluster voters, not %q", s)
 	}
 	return int32(id), nil
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// completionTimeout bounds how long a press of the tab key waits for the cluster.
+// completionTimeout limits how long shell completion waits for the cluster.
 const completionTimeout = time.Second
 
-// completeTopics offers the cluster's topics for the first limit arguments (0: for every one).
+// completeTopics completes topic names for the first limit arguments, or for all if limit is 0.
 func completeTopics(c *connection, limit int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion,
 		cobra.ShellCompDirective,
@@ -21,12 +21,12 @@ func completeTopics(c *connection, limit int) cobra.CompletionFunc {
 		if limit > 0 && len(args) >= limit {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return namesWith(prefix, args, c.topicNames(cmd.Context())),
+		return filterByPrefix(prefix, args, c.topicNames(cmd.Context())),
 			cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// topicNames returns the topics of the cluster, and none when it doesn't answer at once.
+// topicNames returns the cluster's topics, or nil if it does not respond within completionTimeout.
 func (c *connection) topicNames(ctx context.Context) []string {
 	var names []string
 	quick := connection{bootstrap: c.bootstrap, timeout: completionTimeout}
@@ -38,8 +38,8 @@ func (c *connection) topicNames(ctx context.Context) []string {
 	return names
 }
 
-// namesWith returns the names that begin with prefix and weren't given yet.
-func namesWith(prefix string, given, names []string) []string {
+// filterByPrefix returns the names that start with prefix and are not in given.
+func filterByPrefix(prefix string, given, names []string) []string {
 	seen := make(map[string]bool, len(given))
 	for _, g := range given {
 		seen[g] = true
@@ -53,9 +53,9 @@ func namesWith(prefix string, given, names []string) []string {
 	return found
 }
 
-// completeWords offers fixed words for a flag.
-func completeWords(cmd *cobra.Command, flag string, words ...string) {
-	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words,
+// completeValues registers a fixed list of completions for a flag.
+func completeValues(cmd *cobra.Command, flag string, values ...string) {
+	if err := cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values,
 		cobra.ShellCompDirectiveNoFileComp)); err != nil {
 		panic("BUG: " + err.Error())
 	}

@@ -12,25 +12,25 @@ import (
 )
 
 func newConfig() *cobra.Command {
-	cmd := group("config",
+	cmd := commandGroup("config",
 		"Describe and change the configs of topics, brokers, groups and client metrics",
 		newConfigDescribe(), newConfigSet(), newConfigUnset())
 	cmd.Long = cmd.Short + `.
 
-TYPE NAME says whose configs: topic NAME, broker ID, broker-logger ID, group NAME,
-client-metrics NAME. The type cluster has no name: it is the default of all brokers.`
+TYPE NAME selects the resource: topic NAME, broker ID, broker-logger ID, group NAME or
+client-metrics NAME. The type cluster takes no name and holds the defaults for all brokers.`
 	return cmd
 }
 
-// parseResource reads TYPE [NAME] from the front of args and returns what follows.
+// parseResource parses TYPE [NAME] from the start of args and returns the remaining arguments.
 func parseResource(args []string) (client.ConfigResource, []string, error) {
 	if len(args) == 0 {
-		return client.ConfigResource{}, nil, usagef("say whose configs: TYPE NAME")
+		return client.ConfigResource{}, nil, usagef("missing resource: TYPE NAME")
 	}
 	kind, ok := client.ConfigKinds[args[0]]
 	if !ok {
 		return client.ConfigResource{}, nil, usagef("unknown type %q: want one of %s", args[0],
-			strings.Join(kindWords(), ", "))
+			strings.Join(resourceTypeNames(), ", "))
 	}
 	if args[0] == "cluster" {
 		return client.ConfigResource{Kind: kind, Name: ""}, args[1:], nil
@@ -41,40 +41,40 @@ func parseResource(args []string) (client.ConfigResource, []string, error) {
 	return client.ConfigResource{Kind: kind, Name: args[1]}, args[2:], nil
 }
 
-func kindWords() []string {
-	var words []string
+func resourceTypeNames() []string {
+	var names []string
 	for w := range client.ConfigKinds {
-		words = append(words, w)
+		names = append(names, w)
 	}
-	slices.Sort(words)
-	return words
+	slices.Sort(names)
+	return names
 }
 
-// completeResource offers types, then topics' names, then the keys of the resource.
+// completeResource completes the resource type, then the topic name, then the config keys.
 func completeResource(conn *connection, suffix string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion,
 		cobra.ShellCompDirective,
 	) {
 		none := cobra.ShellCompDirectiveNoFileComp
 		if len(args) == 0 {
-			return namesWith(prefix, nil, kindWords()), none
+			return filterByPrefix(prefix, nil, resourceTypeNames()), none
 		}
 		r, given, err := parseResource(args)
 		if err != nil {
 			if len(args) == 1 && args[0] == "topic" {
-				return namesWith(prefix, nil, conn.topicNames(cmd.Context())), none
+				return filterByPrefix(prefix, nil, conn.topicNames(cmd.Context())), none
 			}
 			return nil, none
 		}
 		if suffix != "" {
 			none |= cobra.ShellCompDirectiveNoSpace
 		}
-		return namesWith(prefix, given, conn.configKeys(cmd.Context(), r, suffix)), none
+		return filterByPrefix(prefix, given, conn.configKeys(cmd.Context(), r, suffix)), none
 	}
 }
 
-// configKeys returns the keys of a resource, each with a suffix, and none when the cluster doesn't
-// answer at once.
+// configKeys returns the resource's config keys with suffix appended, or nil if the cluster does not respond within
+// completionTimeout.
 func (c *connection) configKeys(
 	ctx context.Context,
 	r client.ConfigResource,
@@ -94,7 +94,7 @@ func (c *connection) configKeys(
 	return keys
 }
 
-// changeConfigs is the common part of set and unset.
+// changeConfigs implements both `config set` and `config unset`.
 func changeConfigs(
 	cmd *cobra.Command,
 	conn *connection,
@@ -140,7 +140,7 @@ func printChanges(
 	changes []client.ConfigChange,
 	validate bool,
 ) error {
-	result := configResult{Type: r.Word(), Name: r.Name, Result: "altered"}
+	result := configResult{Type: r.TypeName(), Name: r.Name, Result: "altered"}
 	if validate {
 		result.Result = "valid"
 	}

@@ -23,19 +23,19 @@ func newConfigDescribe() *cobra.Command {
 	var c configDescribe
 	cmd := &cobra.Command{
 		Use:   "describe TYPE [NAME] [KEY...]",
-		Short: "Show configs that were set; with --all or a key also defaults",
+		Short: "Show config overrides, or defaults too with --all or a key",
 		Example: `  jocko config describe topic orders
   jocko config describe topic orders retention.ms --synonyms
   jocko config describe broker 1 --all
   jocko config describe cluster`,
-		Args:              needs("TYPE"),
+		Args:              requireArgs("TYPE"),
 		ValidArgsFunction: completeResource(&c.conn, ""),
 		RunE:              c.run,
 	}
 	f := cmd.Flags()
-	f.BoolVarP(&c.all, "all", "a", false, "show the defaults as well")
-	f.BoolVar(&c.synonyms, "synonyms", false, "show where else a value is looked for, in order")
-	f.BoolVar(&c.docs, "docs", false, "show what each key means")
+	f.BoolVarP(&c.all, "all", "a", false, "include defaults")
+	f.BoolVar(&c.synonyms, "synonyms", false, "show each config's synonyms in order of precedence")
+	f.BoolVar(&c.docs, "docs", false, "show each config's documentation")
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
@@ -77,7 +77,7 @@ func (c *configDescribe) run(cmd *cobra.Command, args []string) error {
 	})
 }
 
-// missingKeys reports the keys that the broker doesn't know for this kind of resource.
+// missingKeys returns an error listing the keys that the broker does not know for this resource.
 func missingKeys(r client.ConfigResource, keys []string, found []client.ConfigEntry) error {
 	var missing []string
 	for _, key := range keys {
@@ -94,7 +94,7 @@ func missingKeys(r client.ConfigResource, keys []string, found []client.ConfigEn
 
 func (c *configDescribe) print(w io.Writer, d client.Configs) error {
 	if len(d.Configs) == 0 {
-		_, err := fmt.Fprintln(w, "nothing is set: --all shows the defaults")
+		_, err := fmt.Fprintln(w, "no configs are set: use --all to show the defaults")
 		return err
 	}
 	header := []string{"KEY", "VALUE", "SOURCE"}
@@ -102,7 +102,7 @@ func (c *configDescribe) print(w io.Writer, d client.Configs) error {
 		header = append(header, "SYNONYMS")
 	}
 	if c.docs {
-		header = append(header, "MEANING")
+		header = append(header, "DESCRIPTION")
 	}
 	var rows [][]string
 	for _, e := range d.Configs {

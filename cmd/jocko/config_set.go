@@ -22,7 +22,7 @@ func newConfigSet() *cobra.Command {
 		Example: `  jocko config set topic orders retention.ms=3600000 cleanup.policy=compact
   jocko config set topic orders --append cleanup.policy=delete
   jocko config set cluster log.retention.ms=86400000`,
-		Args:              needs("TYPE"),
+		Args:              requireArgs("TYPE"),
 		ValidArgsFunction: completeResource(&conn, "="),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, words, err := parseResource(args)
@@ -37,22 +37,22 @@ func newConfigSet() *cobra.Command {
 				return &usageError{err}
 			}
 			if changes == nil {
-				return usagef("say what to set: KEY=VALUE")
+				return usagef("missing KEY=VALUE")
 			}
 			return changeConfigs(cmd, &conn, format, r, changes, validate)
 		},
 	}
 	f := cmd.Flags()
-	f.StringArrayVar(&appends, "append", nil, "add to a list: `key=value`; may be repeated")
-	f.StringArrayVar(&removes, "remove", nil, "take out of a list: `key=value`; may be repeated")
-	f.BoolVar(&validate, "validate-only", false, "check the request and change nothing")
+	f.StringArrayVar(&appends, "append", nil, "append `key=value` to a list config; may be repeated")
+	f.StringArrayVar(&removes, "remove", nil, "remove `key=value` from a list config; may be repeated")
+	f.BoolVar(&validate, "validate-only", false, "validate the request without applying it")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
-// parseChanges reads KEY=VALUE words that set, that add to lists, and that take out of lists.
+// parseChanges parses KEY=VALUE arguments into set, append and subtract operations.
 func parseChanges(set, appends, removes []string) ([]client.ConfigChange, error) {
 	var changes []client.ConfigChange
 	for _, part := range []struct {

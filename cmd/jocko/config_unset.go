@@ -14,9 +14,9 @@ func newConfigUnset() *cobra.Command {
 	var force force
 	cmd := &cobra.Command{
 		Use:               "unset TYPE [NAME] KEY...",
-		Short:             "Take configs back to their defaults",
+		Short:             "Reset configs to their defaults",
 		Example:           "  jocko config unset topic orders retention.ms",
-		Args:              needs("TYPE"),
+		Args:              requireArgs("TYPE"),
 		ValidArgsFunction: completeResource(&conn, ""),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, keys, err := parseResource(args)
@@ -27,7 +27,7 @@ func newConfigUnset() *cobra.Command {
 				return err
 			}
 			if len(keys) == 0 {
-				return usagef("say what to unset: KEY")
+				return usagef("missing KEY")
 			}
 			var changes []client.ConfigChange
 			for _, key := range keys {
@@ -39,7 +39,7 @@ func newConfigUnset() *cobra.Command {
 			return changeConfigs(cmd, &conn, format, r, changes, validate)
 		},
 	}
-	cmd.Flags().BoolVar(&validate, "validate-only", false, "check the request and change nothing")
+	cmd.Flags().BoolVar(&validate, "validate-only", false, "validate the request without applying it")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

@@ -22,12 +22,12 @@ const (
 	defaultTimeout   = 5 * time.Second
 )
 
-// connection holds the flags of a command that talks to a cluster, and opens its clients.
+// connection holds the connection flags of a command and opens its clients.
 type connection struct {
-	// comma separated host:port; empty: $JOCKO_BOOTSTRAP, then defaultBootstrap
+	// bootstrap is a comma-separated list of host:port. If empty, $JOCKO_BOOTSTRAP is used, then defaultBootstrap.
 	bootstrap string
-	timeout   time.Duration  // for one request, dialling and retries included
-	cmd       *cobra.Command // whose error stream tells of a wait; nil: nothing is said
+	timeout   time.Duration  // per request, including dialing and retries
+	cmd       *cobra.Command // its stderr receives warnings; nil disables them
 }
 
 func (c *connection) addFlags(cmd *cobra.Command) {
@@ -35,7 +35,7 @@ func (c *connection) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.bootstrap, "bootstrap", "",
 		"`host:port` of one or more brokers, comma separated (default $"+bootstrapEnv+" or "+
 			defaultBootstrap+")")
-	cmd.Flags().DurationVar(&c.timeout, "timeout", defaultTimeout, "how long a request may take")
+	cmd.Flags().DurationVar(&c.timeout, "timeout", defaultTimeout, "request timeout")
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 }
 
@@ -57,14 +57,14 @@ func (c *connection) addresses() []string {
 	return addrs
 }
 
-// open returns a client of a cluster that has answered. The caller closes it.
+// open connects to the cluster and returns a client once a broker responds. The caller closes it.
 func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, error) {
 	if c.timeout <= 0 {
-		return nil, usagef("--timeout %v leaves no time for an answer", c.timeout)
+		return nil, usagef("--timeout %v: must be positive", c.timeout)
 	}
 	o := client.Options{
 		Seeds: c.addresses(), Timeout: c.timeout, Name: "jocko-cli", Version: kafkaVersion,
-		OnSilence: c.saySilence,
+		OnNoResponse: c.warnNoResponse,
 	}
 	cl, err := client.Open(ctx, o, opts...)
 	var seeds *client.SeedError
@@ -77,23 +77,23 @@ func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, er
 	return cl.Wire, nil
 }
 
-// saySilence tells a person who waits what for, and how to wait for something else.
-func (c *connection) saySilence() {
+// warnNoResponse tells the user that no broker has responded yet and how to select another.
+func (c *connection) warnNoResponse() {
 	if c.cmd == nil {
 		return
 	}
-	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: no broker answers at %s yet, trying for %v in all; "+
-		"--bootstrap host:port or $%s names another\n",
+	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: no response from %s yet, retrying for up to %v; use --bootstrap "+
+		"host:port or $%s to select another broker\n",
 		strings.Join(c.addresses(), ", "), c.timeout, bootstrapEnv)
 }
 
-// sayLost tells a person who follows a topic why nothing comes.
-func (c *connection) sayLost() {
-	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: no broker of %s answers any more, still trying\n",
+// warnConnectionLost tells a user who is following a topic that the brokers stopped responding.
+func (c *connection) warnConnectionLost() {
+	fmt.Fprintf(c.cmd.ErrOrStderr(), "jocko: lost connection to all brokers of %s, still retrying\n",
 		strings.Join(c.addresses(), ", "))
 }
 
-// admin runs f with an admin client, under one deadline for all that f does.
+// admin runs f with an admin client. A single deadline covers all of f.
 func (c *connection) admin(
 	ctx context.Context,
 	f func(context.Context, client.Client) error,
@@ -105,68 +105,61 @@ func (c *connection) admin(
 	defer cl.Close()
 	deadline, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	adm := client.Of(cl)
+	adm := client.Wrap(cl)
 	adm.SetTimeoutMillis(c.timeoutMillis())
-	err = client.PlainError(f(deadline, adm))
+	err = client.FlattenShardErrors(f(deadline, adm))
 	if errors.Is(err, client.ErrNoController) {
 		return fmt.Errorf("%w: %s", err, noMajority)
 	}
 	if err != nil && deadline.Err() != nil && ctx.Err() == nil {
-		return fmt.Errorf("no answer within %v (see --timeout): %w", c.timeout, err)
+		return fmt.Errorf("timed out after %v (see --timeout): %w", c.timeout, err)
 	}
 	return err
 }
 
-// timeoutMillis is the timeout as requests carry it.
+// timeoutMillis returns the value for the timeout field of requests.
 func (c *connection) timeoutMillis() int32 { return int32(min(c.timeout.Milliseconds(), 1<<30)) }
 
-// hints says what to do about an error code of the broker.
+// hints maps broker error codes to suggested next steps.
 var hints = map[*kerr.Error]string{
-	kerr.UnknownTopicOrPartition: "See what exists with `jocko topic list`, or create it with " +
-		"`jocko topic create`.",
-	kerr.TopicAlreadyExists: "Add --if-not-exists to accept that, or change it with " +
-		"`jocko topic alter`.",
+	kerr.UnknownTopicOrPartition: "List topics with `jocko topic list`, or create it with `jocko topic create`.",
+	kerr.TopicAlreadyExists:      "Add --if-not-exists to ignore this, or change the topic with `jocko topic alter`.",
 	kerr.InvalidReplicationFactor: "There must be at least as many live brokers as replicas: " +
 		"see `jocko cluster describe`.",
-	kerr.InvalidPartitions: "A topic has at least one partition, and never fewer than " +
-		"before: see `jocko topic describe`.",
+	kerr.InvalidPartitions: "The partition count must be at least 1 and cannot decrease: see `jocko topic describe`.",
 	kerr.MessageTooLarge: "Raise the topic's limit with `jocko config set topic NAME " +
 		"max.message.bytes=BYTES`.",
-	kerr.NotEnoughReplicas: "Fewer replicas are in sync than min.insync.replicas asks " +
-		"for: see `jocko topic describe`.",
+	kerr.NotEnoughReplicas: "The ISR is smaller than min.insync.replicas: see `jocko topic describe`.",
 	kerr.LeaderNotAvailable: "A partition has no leader: see `jocko topic describe` and " +
 		"`jocko cluster describe`.",
 	kerr.UnsupportedVersion: "The cluster is too old, or too new, for this request.",
-	kerr.OffsetOutOfRange: "See which offsets each partition has with `jocko partition " +
-		"offsets TOPIC`; --partition reads one.",
-	kerr.KafkaStorageError: "The broker's disk is full or has failed: see its log.",
-	kerr.GroupIDNotFound:   "See what exists with `jocko group list`.",
-	kerr.NonEmptyGroup: "Stop its members first: `jocko group describe GROUP` names " +
-		"them.",
-	kerr.GroupSubscribedToTopic:  "Its members still read that topic: stop them first.",
-	kerr.TransactionalIDNotFound: "See what exists with `jocko txn list`.",
-	kerr.InvalidConfig: "See the keys that exist with `jocko config describe TYPE " +
-		"NAME --all`.",
+	kerr.OffsetOutOfRange: "List each partition's offsets with `jocko partition offsets TOPIC`; --partition reads a " +
+		"single partition.",
+	kerr.KafkaStorageError:       "The broker's disk is full or has failed: see its log.",
+	kerr.GroupIDNotFound:         "List groups with `jocko group list`.",
+	kerr.NonEmptyGroup:           "Stop the group's members first: `jocko group describe GROUP` lists them.",
+	kerr.GroupSubscribedToTopic:  "The group's members are still subscribed to that topic: stop them first.",
+	kerr.TransactionalIDNotFound: "List transactional IDs with `jocko txn list`.",
+	kerr.InvalidConfig:           "List valid keys with `jocko config describe TYPE NAME --all`.",
 }
 
-// hintFor returns a next step to take after err, or nothing.
+// hintFor returns a suggested next step for err, or "".
 func hintFor(err error) string {
 	var unreachable *client.UnreachableError
 	if errors.As(err, &unreachable) {
-		return "Start one with `jocko server`, or name another with --bootstrap host:port or $" +
+		return "Start a broker with `jocko server`, or select another with --bootstrap host:port or $" +
 			bootstrapEnv + "."
 	}
 	var code *kerr.Error
 	if errors.As(err, &code) {
 		return hints[code]
 	}
-	if client.IsTooOld(err) {
-		return "This cluster doesn't offer that request."
+	if client.IsUnsupported(err) {
+		return "This cluster does not support that request."
 	}
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "dial" {
-		return "That broker is down, or the cluster names an address for it that can't be " +
-			"reached from here: see its advertised.listeners."
+		return "That broker is down, or its advertised address is unreachable from this host: check its advertised.listeners."
 	}
 	return ""
 }

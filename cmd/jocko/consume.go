@@ -14,32 +14,32 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const consumeLong = `Read records of topics and print them, from given partitions and offsets,
-or as a member of a group.
+const consumeLong = `Consume records from topics and print them, either from given partitions and
+offsets or as a member of a consumer group.
 
-/EXPRESSION/ in place of a name, or --regex for all of them, stands for the topics that exist
-when the command starts and whose whole names match it (RE2), the cluster's own apart.
+A topic written as /EXPRESSION/, or every topic with --regex, is a regular expression (RE2). It
+must match the whole name, is evaluated once at startup, and never matches internal topics.
 
-Each value is printed as it is, byte for byte, with --delimiter after it: also after the last
-one, whatever the input of jocko produce ended with. --raw prints values alone. Records of one
-partition come in order; those of several partitions come as they arrive. Without --exit,
---until or --count it waits for more records until it is interrupted.
+Each value is printed unchanged and followed by --delimiter, including the last one, regardless
+of how the input to jocko produce ended. --raw prints values without delimiters. Records are
+ordered within a partition and interleaved across partitions. Without --exit, --until or --count,
+the command waits for more records until it is interrupted.
 
---offset says where to begin in each partition, --until where to stop: --offset 100 --until 200
-prints the records 100 to 199, --offset 2h --until 1h those of an hour.
+--offset sets the start position in each partition and --until the end: --offset 100 --until 200
+prints records 100 to 199, and --offset 2h --until 1h prints one hour of records.
 
-With --group it joins a group, prints what it is assigned, and commits what it has printed:
-every five seconds, when partitions are taken away, and in the end. --offset then says where to
-begin in partitions of which the group has no offset. With --exit or --until it ends when the
-group has read so far: its own partitions by what was printed, those of other members by what
-they have committed.
+With --group, the command joins the group, consumes its assignment, and commits the offsets of
+printed records every five seconds, when partitions are revoked, and on exit. --offset then
+applies only to partitions without a committed offset. With --exit or --until, the command exits
+when the whole group has reached the end: it has printed its own partitions, and the other
+members have committed theirs.
 
---format json prints an object a line and keeps every byte: what isn't UTF-8 comes as base64, in
-key_base64 instead of key. Every other output prints bytes as they are, so that a delimiter, a
-comma or the text of null may be part of a record too. Any other --format is a template:
+--format json prints one object per line and is lossless: data that is not UTF-8 is base64-encoded,
+for example in key_base64 instead of key. Other formats do not escape bytes, so a record may itself
+contain a delimiter, a comma or the null text. Any other --format value is a template:
 ` + client.FormatHelp
 
-// printBytes is how much text is collected before it is written.
+// printBytes is the size of the output buffer.
 const printBytes = 256 << 10
 
 type consume struct {
@@ -64,7 +64,7 @@ func newConsume() *cobra.Command {
 	var c consume
 	cmd := &cobra.Command{
 		Use:   "consume TOPIC...",
-		Short: "Read records and print them",
+		Short: "Consume records and print them",
 		Long:  consumeLong,
 		Example: `  jocko consume orders
   jocko consume orders --offset -10 --exit
@@ -73,31 +73,30 @@ func newConsume() *cobra.Command {
   jocko consume orders --format '%p/%o %k: %s\n'
   jocko consume orders --exit --format json | jq .value
   jocko consume orders --group payments --group-protocol consumer`,
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
 	}
 	f := cmd.Flags()
-	f.StringVarP(&c.offset, "offset", "o", "beginning", "where to begin: "+startHelp)
+	f.StringVarP(&c.offset, "offset", "o", "beginning", "start position: "+startHelp)
 	f.StringVar(&c.until, "until", "",
-		"where to stop: before an offset, or before the first record at "+
-			"or after a TIME that has passed; also end, and -N (N before it)")
+		"end position (exclusive): an offset, the first record at or after a past TIME, end, or -N (N before the end)")
 	f.BoolVar(&c.regex, "regex", false,
-		"read each TOPIC as a regular expression (RE2) for whole names")
+		"treat each TOPIC as a regular expression (RE2) that must match the whole name")
 	f.Int32SliceVarP(&c.partitions, "partition", "p", nil, "partitions to read (default all)")
-	f.BoolVarP(&c.exit, "exit", "e", false, "stop at what is the end when the command starts")
-	f.Int64VarP(&c.count, "count", "c", 0, "stop after this many records (0: never)")
+	f.BoolVarP(&c.exit, "exit", "e", false, "exit at the end offsets observed at startup")
+	f.Int64VarP(&c.count, "count", "c", 0, "exit after this many records (0: no limit)")
 	f.StringVarP(&c.format, "format", "f", "", "`json`, or a template like '%k %s\\n'")
 	f.StringVarP(&c.delimiter, "delimiter", "D", `\n`,
-		`what to print after each record; escapes: \n \r \t \0 \xHH`)
+		`text to print after each record; escapes: \n \r \t \0 \xHH`)
 	f.StringVarP(&c.keyDelimiter, "key-delimiter", "K", "",
-		"print keys, and this between key and value")
-	f.StringVar(&c.null, "null", "", "what to print for a null key or value")
-	f.BoolVar(&c.raw, "raw", false, "print values and nothing between them")
+		"print keys, with this text between key and value")
+	f.StringVar(&c.null, "null", "", "text to print for a null key or value")
+	f.BoolVar(&c.raw, "raw", false, "print values without delimiters")
 	f.BoolVar(&c.committed, "committed", false,
-		"hide records of transactions that are open or aborted")
+		"skip records of open and aborted transactions (read_committed)")
 	f.DurationVar(&c.maxWait, "max-wait", 500*time.Millisecond,
-		"how long a broker waits for records before it answers that there are none")
+		"maximum time a broker waits for records before responding to a fetch")
 	addJSONFlag(cmd, &c.format)
 	for _, format := range []string{"format", "json"} {
 		cmd.MarkFlagsMutuallyExclusive(format, "delimiter", "raw")
@@ -106,14 +105,14 @@ func newConsume() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("format", "json")
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
 	c.group.addFlags(cmd, &c.conn)
-	completeWords(cmd, "format", "json")
-	completeWords(cmd, "offset", "beginning", "end")
-	completeWords(cmd, "until", "end", "now")
+	completeValues(cmd, "format", "json")
+	completeValues(cmd, "offset", "beginning", "end")
+	completeValues(cmd, "until", "end", "now")
 	c.conn.addFlags(cmd)
 	return cmd
 }
 
-// Formatter returns what the flags say about how records are printed.
+// formatter returns the record formatter selected by the flags.
 func (c *consume) formatter() (client.Formatter, error) {
 	null := []byte(c.null)
 	switch {
@@ -148,7 +147,7 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
-	start, end, err := c.points(time.Now())
+	start, end, err := c.parseRange(time.Now())
 	if err != nil {
 		return err
 	}
@@ -163,7 +162,7 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 		return c.runMember(cmd, wanted, start, end, format)
 	}
 	if c.group.Instance != "" {
-		return usagef("--group-instance-id goes with --group")
+		return usagef("--group-instance-id requires --group")
 	}
 	cl, err := c.conn.open(cmd.Context(), kgo.BrokerMaxReadBytes(1<<30))
 	if err != nil {
@@ -174,16 +173,16 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	widen(cmd.OutOrStdout())
+	growPipe(cmd.OutOrStdout())
 	err = c.print(cmd.Context(), cmd.OutOrStdout(), f, format)
 	if errors.Is(err, context.Canceled) && cmd.Context().Err() != nil {
-		return nil // an interrupt is how following ends
+		return nil // An interrupt is the normal way to stop following.
 	}
 	return err
 }
 
-// points reads where to begin and where to stop.
-func (c *consume) points(now time.Time) (start client.Start, end client.End, err error) {
+// parseRange parses the start and end positions from the flags.
+func (c *consume) parseRange(now time.Time) (start client.Start, end client.End, err error) {
 	if start, err = parseStart(c.offset, now); err != nil {
 		return start, end, usagef("--offset: %w", err)
 	}
@@ -199,12 +198,12 @@ func (c *consume) points(now time.Time) (start client.Start, end client.End, err
 	return start, end, nil
 }
 
-func (c *consume) newFetcher(ctx context.Context, cl *kgo.Client, wanted client.TopicChoice,
+func (c *consume) newFetcher(ctx context.Context, cl *kgo.Client, wanted client.TopicSelector,
 	start client.Start, end client.End,
 ) (*client.Fetcher, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
-	topics, err := wanted.Find(ctx, client.Of(cl), c.partitions)
+	topics, err := wanted.Find(ctx, client.Wrap(cl), c.partitions)
 	if err != nil {
 		return nil, err
 	}
@@ -215,11 +214,11 @@ func (c *consume) newFetcher(ctx context.Context, cl *kgo.Client, wanted client.
 func (c *consume) fetchOptions() client.FetchOptions {
 	return client.FetchOptions{
 		Committed: c.committed, MaxWait: c.maxWait, Timeout: c.conn.timeout,
-		OnSilence: c.conn.sayLost,
+		OnNoResponse: c.conn.warnConnectionLost,
 	}
 }
 
-// print runs the fetcher and writes what it brings.
+// print runs the fetcher and writes the fetched records to w.
 func (c *consume) print(
 	ctx context.Context,
 	w io.Writer,
@@ -231,7 +230,7 @@ func (c *consume) print(
 	failed := make(chan error, 1)
 	go func() { failed <- f.Run(ctx) }()
 
-	p := printer{w: w, format: format, left: c.count, decoder: client.Decoder{
+	p := printer{w: w, format: format, remaining: c.count, decoder: client.Decoder{
 		Committed: c.committed, Decompressor: kgo.DefaultDecompressor(),
 	}}
 	for in := range f.Out {
@@ -247,16 +246,16 @@ func (c *consume) print(
 	return <-failed
 }
 
-// printer turns batches into text.
+// printer decodes batches and writes formatted records.
 type printer struct {
-	w       io.Writer
-	format  client.Formatter
-	decoder client.Decoder
-	left    int64 // records until it is enough; 0: no limit
-	text    []byte
+	w         io.Writer
+	format    client.Formatter
+	decoder   client.Decoder
+	remaining int64 // records left to print; 0 means no limit
+	text      []byte
 }
 
-// print prints a partition's batches up to their end. It returns ErrStop when enough was printed.
+// print prints a partition's batches up to their end offset. It returns client.ErrStop when --count is reached.
 func (p *printer) print(in client.Batches, flush bool) error {
 	err := p.decoder.Decode(in, func(r *client.Record) (err error) {
 		if p.text, err = p.format(p.text, r); err != nil {
@@ -267,8 +266,8 @@ func (p *printer) print(in client.Batches, flush bool) error {
 				return err
 			}
 		}
-		if p.left > 0 {
-			if p.left--; p.left == 0 {
+		if p.remaining > 0 {
+			if p.remaining--; p.remaining == 0 {
 				return client.ErrStop
 			}
 		}
@@ -284,7 +283,7 @@ func (p *printer) print(in client.Batches, flush bool) error {
 
 func (p *printer) flush() error {
 	if len(p.text) == 0 {
-		return nil // a pipe may block even so
+		return nil // Even an empty write to a pipe may block.
 	}
 	_, err := p.w.Write(p.text)
 	p.text = p.text[:0]

@@ -12,37 +12,35 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// groupProtocols are the ways to be a member.
+// groupProtocols are the valid values of --group-protocol.
 var groupProtocols = []string{client.GroupAuto, client.GroupClassic, client.GroupConsumer}
 
-// groupFlags are the flags of a consumer that is a member of a group.
+// groupFlags holds the flags for consuming as a group member.
 type groupFlags struct{ client.GroupOptions }
 
 func (g *groupFlags) addFlags(cmd *cobra.Command, conn *connection) {
 	f := cmd.Flags()
-	f.StringVarP(&g.ID, "group", "g", "", "join this `group`, and commit what was printed")
+	f.StringVarP(&g.ID, "group", "g", "", "join this `group` and commit the offsets of printed records")
 	f.StringVar(
 		&g.Protocol,
 		"group-protocol",
 		client.GroupAuto,
-		"how to be a member: classic, consumer (KIP-848), or `auto`: consumer where the "+
-			"cluster serves "+
-			"it and the group has no classic members",
+		"group protocol: classic, consumer (KIP-848), or `auto`, which uses consumer if the cluster supports it and "+
+			"the group has no classic members",
 	)
 	f.StringVar(
 		&g.Instance,
 		"group-instance-id",
 		"",
-		"be the static member with this `id`, which keeps its partitions until its session "+
-			"times out",
+		"join as a static member with this `id`, which keeps its partitions until its session times out",
 	)
 	cmd.MarkFlagsMutuallyExclusive("group", "partition")
-	completeWords(cmd, "group-protocol", client.GroupAuto, client.GroupClassic,
+	completeValues(cmd, "group-protocol", client.GroupAuto, client.GroupClassic,
 		client.GroupConsumer)
 	complete := func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion,
 		cobra.ShellCompDirective,
 	) {
-		return namesWith(prefix, nil, conn.groupNames(cmd.Context())),
+		return filterByPrefix(prefix, nil, conn.groupNames(cmd.Context())),
 			cobra.ShellCompDirectiveNoFileComp
 	}
 	if err := cmd.RegisterFlagCompletionFunc("group", complete); err != nil {
@@ -62,11 +60,11 @@ func (g *groupFlags) check(start client.Start) error {
 	return nil
 }
 
-// runMember reads as a member of a group. One client reads, another keeps up the membership: which
-// records go out, and what is committed, is then as exact as without a group.
+// runMember consumes as a group member. One client fetches and another maintains the membership, which gives exact
+// control over the records printed and the offsets committed.
 func (c *consume) runMember(
 	cmd *cobra.Command,
-	wanted client.TopicChoice,
+	wanted client.TopicSelector,
 	start client.Start,
 	end client.End,
 	format client.Formatter,
@@ -76,14 +74,14 @@ func (c *consume) runMember(
 		return err
 	}
 	defer cl.Close()
-	p := &printer{w: cmd.OutOrStdout(), format: format, left: c.count, decoder: client.Decoder{
+	p := &printer{w: cmd.OutOrStdout(), format: format, remaining: c.count, decoder: client.Decoder{
 		Committed: c.committed, Decompressor: kgo.DefaultDecompressor(),
 	}}
 	m, err := c.prepareMember(cmd.Context(), cl, wanted, start, end, p)
 	if err != nil {
 		return err
 	}
-	widen(cmd.OutOrStdout())
+	growPipe(cmd.OutOrStdout())
 	membership, err := c.conn.open(cmd.Context(), m.Options()...)
 	if err != nil {
 		return err
@@ -92,31 +90,30 @@ func (c *consume) runMember(
 	return m.Run(cmd.Context(), membership)
 }
 
-// prepareMember looks up what must be known before the group is joined, so that no member is
-// disturbed for nothing.
-func (c *consume) prepareMember(ctx context.Context, cl *kgo.Client, wanted client.TopicChoice,
+// prepareMember does all lookups before joining the group, so that a failure does not cause a needless rebalance.
+func (c *consume) prepareMember(ctx context.Context, cl *kgo.Client, wanted client.TopicSelector,
 	start client.Start, end client.End, p *printer,
 ) (*client.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.conn.timeout)
 	defer cancel()
 	group := c.group.GroupOptions
-	if err := group.Choose(ctx, cl); err != nil {
+	if err := group.ResolveProtocol(ctx, cl); err != nil {
 		return nil, err
 	}
-	topics, err := wanted.Find(ctx, client.Of(cl), nil)
+	topics, err := wanted.Find(ctx, client.Wrap(cl), nil)
 	if err != nil {
 		return nil, err
 	}
 	m := client.NewMember(cl, group, topics, start.At, c.fetchOptions(),
-		client.MemberSink{Take: p.takeBatches, Flush: p.flush})
+		client.MemberSink{Write: p.printBatches, Flush: p.flush})
 	if end.Now || end.Until != nil {
 		err = m.StopAt(ctx, topics, end)
 	}
 	return m, err
 }
 
-// takeBatches prints batches, and returns the offset after the last record printed.
-func (p *printer) takeBatches(in client.Batches, last bool) (next int64, err error) {
+// printBatches prints batches and returns the offset after the last record printed.
+func (p *printer) printBatches(in client.Batches, last bool) (next int64, err error) {
 	err = p.print(in, last)
 	switch {
 	case errors.Is(err, client.ErrStop):

@@ -10,15 +10,14 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestGroupProtocol: a member takes the consumer protocol where the group is new, and the classic
-// one where the group has classic members.
+// TestGroupProtocol checks that auto selects the consumer protocol, unless the group has classic members.
 func TestGroupProtocol(t *testing.T) {
 	b := jockotest.Start(t, jockotest.Config("group.initial.rebalance.delay.ms", "0"))
 	t.Setenv(bootstrapEnv, b.Addr())
 	mustRun(t, "topic", "create", "t")
 	_, wait := startCommand(t, strings.NewReader("a\n"), io.Discard, "produce", "t")
-	if said, err := wait(); err != nil {
-		t.Fatal(err, said)
+	if stderr, err := wait(); err != nil {
+		t.Fatal(err, stderr)
 	}
 	for _, protocol := range []string{client.GroupAuto, client.GroupClassic} {
 		group := "g-" + protocol
@@ -39,12 +38,12 @@ func TestGroupProtocol(t *testing.T) {
 			client.GroupAuto:    client.GroupConsumer,
 			client.GroupClassic: client.GroupClassic,
 		}[protocol]
-		if err := g.Choose(t.Context(), cl); err != nil || g.Protocol != want {
-			t.Errorf("beside a member of %s: %s, %v", protocol, g.Protocol, err)
+		if err := g.ResolveProtocol(t.Context(), cl); err != nil || g.Protocol != want {
+			t.Errorf("with an existing %s member: got %s, %v", protocol, g.Protocol, err)
 		}
 		interrupt()
-		if said, err := wait(); err != nil {
-			t.Error(err, said)
+		if stderr, err := wait(); err != nil {
+			t.Error(err, stderr)
 		}
 		out.Close()
 	}

@@ -9,11 +9,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const startHelp = "beginning, end, an offset N, -N (the last N), or a TIME (the first at or " +
-	"after " +
-	"it; @ before milliseconds; see jocko help times)"
+const startHelp = "beginning, end, an offset N, -N (the last N records), or a TIME (the first record at or after it; " +
+	"prefix milliseconds with @; see jocko help times)"
 
-// parseStart reads --offset.
+// parseStart parses --offset.
 func parseStart(s string, now time.Time) (client.Start, error) {
 	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
 		if strings.HasPrefix(s, "-") {
@@ -28,15 +27,15 @@ func parseStart(s string, now time.Time) (client.Start, error) {
 	return client.Start{At: at}, nil
 }
 
-// parseUntil reads --until, which takes what --offset does. A time that is still to come is
-// refused: which record is the first at or after it can't be known.
+// parseUntil parses --until, which has the same syntax as --offset. It rejects future times, because the first
+// record at or after them is not yet known.
 func parseUntil(s string, now time.Time) (*client.Start, error) {
 	p, err := parseStart(s, now)
 	if err != nil {
 		return nil, err
 	}
 	if !p.Absolute && p.At > now.UnixMilli() {
-		return nil, fmt.Errorf("%s is still to come: want a time that has passed", s)
+		return nil, fmt.Errorf("%s is in the future: want a past time", s)
 	}
 	return &p, nil
 }

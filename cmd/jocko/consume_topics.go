@@ -11,18 +11,17 @@ import (
 
 var topicName = regexp.MustCompile(`^[a-zA-Z0-9._-]+$`)
 
-// parseTopics reads names and /EXPRESSIONS/, or expressions alone. An expression is for whole
-// names.
-func parseTopics(words []string, regex bool) (client.TopicChoice, error) {
-	var c client.TopicChoice
-	for _, w := range words {
+// parseTopics parses topic names and /EXPRESSIONS/. If regex is set, every argument is an expression. Expressions
+// must match the whole name.
+func parseTopics(args []string, regex bool) (client.TopicSelector, error) {
+	var c client.TopicSelector
+	for _, w := range args {
 		bare := w
 		if len(w) > 1 && strings.HasPrefix(w, "/") && strings.HasSuffix(w, "/") {
 			bare = w[1 : len(w)-1]
 		} else if !regex {
 			if !topicName.MatchString(w) {
-				return c, fmt.Errorf("no topic can have the name %q: put an expression between "+
-					"slashes, /%s/", w, w)
+				return c, fmt.Errorf("invalid topic name %q: put a regular expression between slashes, /%s/", w, w)
 			}
 			if !slices.Contains(c.Names, w) {
 				c.Names = append(c.Names, w)
@@ -31,7 +30,7 @@ func parseTopics(words []string, regex bool) (client.TopicChoice, error) {
 		}
 		re, err := regexp.Compile("^(?:" + bare + ")$")
 		if err != nil {
-			return c, fmt.Errorf("%s is no regular expression", w)
+			return c, fmt.Errorf("invalid regular expression %s", w)
 		}
 		c.Patterns = append(c.Patterns, re)
 	}

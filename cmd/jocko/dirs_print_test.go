@@ -7,7 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// TestLogDirs prints a directory with a log that is moved into it, and one that is offline.
+// TestLogDirs prints a directory with a future log, and an offline directory.
 func TestLogDirs(t *testing.T) {
 	total, usable := int64(5_000_000), int64(1_000_000)
 	dirs := []client.LogDir{
@@ -51,16 +51,16 @@ func TestAPIDifference(t *testing.T) {
 		{r(0, 3), nil, "not in Kafka 4.4"},
 		{r(0, 2), r(0, 3), "older"},
 		{r(1, 4), r(0, 3), "newer"},
-		{r(1, 3), r(0, 3), "other lowest version"},
+		{r(1, 3), r(0, 3), "different min version"},
 	} {
 		a := client.APIVersion{Broker: test.broker, Kafka: test.kafka}
 		if got := difference(&a); got != test.want {
-			t.Errorf("%v beside %v: %s; want %s", test.broker, test.kafka, got, test.want)
+			t.Errorf("broker %v, Kafka %v: got %s; want %s", test.broker, test.kafka, got, test.want)
 		}
 	}
 }
 
-// TestKafkaRelease: the library compares brokers with the release that the binary follows.
+// TestKafkaRelease checks that the client package and the binary refer to the same Kafka release.
 func TestKafkaRelease(t *testing.T) {
 	if client.KafkaRelease != kafkaVersion {
 		t.Errorf("the library has %s, the binary %s", client.KafkaRelease, kafkaVersion)

@@ -11,27 +11,23 @@ import (
 	"github.com/spf13/cobra"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what the tests got over what they want")
+var rewrite = flag.Bool("rewrite", false, "update the golden files")
 
 const docsFile = "../../docs/cli.md"
 
-const docsPreface = `# The command line
+const docsPreface = "# The command line\n\n<!-- Generated from the --help text by go test ./cmd/jocko -run TestDocs " +
+	"-rewrite. Do not edit. -->\n" +
+	"\nThis page lists every `jocko` command and its flags. The same text is available with `--help`:\n\n   " +
+	" jocko topic create --help\n" +
+	"\nAll commands except `server`, `health`, `dump-log`, `dump-metadata` and `version` use the Kafka " +
+	"protocol to connect to\n" +
+	"`--bootstrap` (default `$JOCKO_BOOTSTRAP` or 127.0.0.1:9092), so they work against any\n" +
+	"Kafka cluster. Results go to standard output and diagnostics to standard error. Exit codes: 0\n" +
+	"success, 1 failure, 2 usage error. `--json` is short for `--format json`.\n" +
+	"\nTo enable tab completion, including topic names, run `source <(jocko completion bash)`. zsh, fish " +
+	"and powershell are also supported.\n"
 
-<!-- Written by go test ./cmd/jocko -run TestDocs -rewrite from what each command says with --help. -->
-
-Every command of ` + "`jocko`" + `, with its flags. Each one also tells of itself:
-
-    jocko topic create --help
-
-All but ` + "`server`, `health`, `dump-log`, `dump-metadata` and `version`" + ` speak the Kafka protocol to
-` + "`--bootstrap`" + ` (or ` + "`$JOCKO_BOOTSTRAP`" + `, or 127.0.0.1:9092), so they work against any
-Kafka. Results go to standard output, and messages for a person go to standard error. Exit codes: 0
-done, 1 failed, 2 wrong usage. ` + "`--json`" + ` is short for ` + "`--format json`" + `.
-
-Tab completion, of topics too: ` + "`source <(jocko completion bash)`" + `, or zsh, fish, powershell.
-`
-
-// TestDocs holds docs/cli.md to what the commands say.
+// TestDocs checks that the CLI reference matches the commands' help text.
 func TestDocs(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString(docsPreface)
@@ -47,7 +43,7 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(have, b.Bytes()) {
-		t.Errorf("%s is old: go test ./cmd/jocko -run TestDocs -rewrite", docsFile)
+		t.Errorf("%s is out of date: run go test ./cmd/jocko -run TestDocs -rewrite", docsFile)
 	}
 }
 

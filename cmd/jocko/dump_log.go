@@ -17,22 +17,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-const dumpLogLong = `Print segments, indexes, producer snapshots and checkpoints, in the form of
-Kafka's own dump tool.
+const dumpLogLong = `Print segments, indexes, producer snapshots and checkpoints in the format of
+Kafka's kafka-dump-log tool.
 
-A DIR stands for the files of a partition in it. Nothing is locked or changed, so the broker may
-run; the end of a segment that is being written may then look torn.
+DIR selects all files of the partition in that directory. Nothing is locked or changed, so the
+broker may be running; the tail of an active segment may then appear incomplete.
 
-With --data, the records of the cluster's own topics (__consumer_offsets, __transaction_state,
-__share_group_state) are printed as JSON, which their directory's name tells; for files that lie
-elsewhere there are the flags of Kafka's tool.`
+With --data, records of internal topics (__consumer_offsets, __transaction_state,
+__share_group_state) are decoded as JSON. The topic is inferred from the directory name; for
+files stored elsewhere, use one of the decoder flags.`
 
 type dumpLog struct {
 	opt     commitlog.DumpOptions
 	decoder map[string]*bool // by topic
 }
 
-// decoderFlags are the names that Kafka's tool gives to the decoders of internal topics.
+// decoderFlags maps each internal topic to its decoder flag, named as in kafka-dump-log.
 var decoderFlags = map[string]string{
 	"__consumer_offsets":  "offsets-decoder",
 	"__transaction_state": "transaction-log-decoder",
@@ -49,16 +49,16 @@ func newDumpLog() *cobra.Command {
   jocko dump-log --data jocko-data/__consumer_offsets-12
   jocko dump-log --offsets-decoder /backup/00000000000000000000.log
   jocko dump-log --verify-index jocko-data/orders-0/*.index`,
-		Args: needs("FILE"),
+		Args: requireArgs("FILE"),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
 	f.BoolVarP(&c.opt.Records, "records", "r", false,
-		"a line for each record, not only for each batch")
+		"print a line for each record, not only for each batch")
 	f.BoolVarP(&c.opt.Data, "data", "d", false, "print keys and values; implies --records")
-	f.Int64Var(&c.opt.MaxBytes, "max-bytes", 0, "how much of each segment to read (0: all)")
+	f.Int64Var(&c.opt.MaxBytes, "max-bytes", 0, "maximum bytes to read from each segment (0: all)")
 	f.BoolVar(&c.opt.VerifyIndex, "verify-index", false,
-		"of an index, print only what is wrong with it")
+		"verify indexes and print only their errors")
 	for topic, flag := range decoderFlags {
 		c.decoder[topic] = f.Bool(flag, false,
 			"decode records as those of "+topic+"; implies --data")
@@ -89,7 +89,7 @@ func (c *dumpLog) run(cmd *cobra.Command, args []string) error {
 	return errors.Join(failed...)
 }
 
-// options are those for one file, whose records may need a decoder.
+// options returns the dump options for a file, with a record decoder if its topic has one.
 func (c *dumpLog) options(file string) commitlog.DumpOptions {
 	opt := c.opt
 	topic := topicOf(file)
@@ -107,13 +107,13 @@ func (c *dumpLog) options(file string) commitlog.DumpOptions {
 	return opt
 }
 
-// topicOf returns the topic of the partition in whose directory a file lies, by its name.
+// topicOf infers a file's topic from the name of its partition directory.
 func topicOf(file string) string {
 	dir := filepath.Base(filepath.Dir(absolute(file)))
 	return dir[:max(strings.LastIndexByte(dir, '-'), 0)]
 }
 
-// Absolute returns the name as it is where the working directory isn't known.
+// absolute returns the absolute path of name, or name itself if the working directory is unknown.
 func absolute(name string) string {
 	if abs, err := filepath.Abs(name); err == nil {
 		return abs
@@ -121,8 +121,7 @@ func absolute(name string) string {
 	return name
 }
 
-// logFiles returns a file itself, and what belongs to the log in a partition's directory, by
-// offset.
+// logFiles returns name if it is a file. For a partition directory, it returns the log files sorted by base offset.
 func logFiles(fs vfs.FS, name string) ([]string, error) {
 	info, err := fs.Stat(name)
 	if err != nil {
@@ -147,7 +146,7 @@ func logFiles(fs vfs.FS, name string) ([]string, error) {
 			slices.Index(order, path.Ext(b))))
 	})
 	if len(files) == 0 {
-		return nil, fmt.Errorf("%s holds no file of a log: name a partition's directory, like %s",
+		return nil, fmt.Errorf("%s contains no log files: specify a partition directory, such as %s",
 			name, filepath.Join(name, "orders-0"))
 	}
 	return files, nil

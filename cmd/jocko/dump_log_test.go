@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestDumpLog prints what a running broker wrote, by file and by directory.
+// TestDumpLog dumps the logs of a running broker, by file and by directory.
 func TestDumpLog(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv(bootstrapEnv, jockotest.Start(t, jockotest.Dir(dir)).Addr())
@@ -57,12 +57,12 @@ func TestDumpLog(t *testing.T) {
 	}
 	if out, err := dump("--transaction-log-decoder", segment); err != nil ||
 		!strings.Contains(out, "key: Unknown record type 27441 at offset 0, skipping.\n") {
-		t.Errorf("keys that aren't of the topic: %v\n%s", err, out)
+		t.Errorf("with the wrong decoder: %v\n%s", err, out)
 	}
 	if _, err := dump(dir); err == nil || !strings.Contains(err.Error(), "orders-0") {
 		t.Errorf("a directory of partitions: %v", err)
 	}
 	if _, err := dump(filepath.Join(dir, "none")); err == nil {
-		t.Error("a file that isn't there is no error")
+		t.Error("want an error for a missing file")
 	}
 }

@@ -17,34 +17,34 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// raftDirectory is where a log dir holds the Raft log.
+// raftDirectory is the subdirectory of a log directory that holds the Raft log.
 const raftDirectory = "__raft"
 
-// dumpedRecord is one line of the output, and an object with these fields in JSON.
+// dumpedRecord is one line of text output, or one JSON object.
 type dumpedRecord struct {
 	Index, Term uint64
-	// empty: an entry without records, which is Raft's own or was discarded
+	// Type is empty for an entry without records: a Raft-internal or discarded entry.
 	Type   string
-	Record metadata.Record // nil: as Type
+	Record metadata.Record // nil if Type is empty
 }
 
 func newDumpMetadata() *cobra.Command {
 	var format outputFormat
 	cmd := &cobra.Command{
 		Use:   "dump-metadata [DIR]",
-		Short: "Print the metadata records of a node's disk",
-		Long: `Print the records of the last metadata snapshot and of the Raft log behind it,
-one a line, with index and term.
+		Short: "Print the metadata records stored on a node's disk",
+		Long: `Print the records of the latest metadata snapshot and of the Raft log after it,
+one per line, with index and term.
 
-DIR is metadata.log.dir, or the first log dir (default ./jocko-data). Nothing is locked or
-changed, so the broker may run. Whether the last entries are committed can't be told from one
-node's disk.`,
+DIR is metadata.log.dir, or the first log directory (default ./jocko-data). Nothing is locked or
+changed, so the broker may be running. The last entries may be uncommitted: a single node's disk
+does not show whether they are.`,
 		Example: `  jocko dump-metadata /var/lib/jocko
   jocko dump-metadata --format json | jq 'select(.type == "TopicRecord").record.Name'`,
-		Args: atMost(1),
+		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			out := bufio.NewWriter(cmd.OutOrStdout())
-			if err := dumpMetadata(out, format, vfs.OS(), metadataFolder(vfs.OS(), args)); err != nil {
+			if err := dumpMetadata(out, format, vfs.OS(), metadataDir(vfs.OS(), args)); err != nil {
 				return err
 			}
 			return out.Flush()
@@ -54,8 +54,8 @@ node's disk.`,
 	return cmd
 }
 
-// metadataFolder is where the Raft log is of a node whose log dir may be the argument.
-func metadataFolder(fs vfs.FS, args []string) string {
+// metadataDir returns the Raft log directory for the optional DIR argument, which may be a log directory.
+func metadataDir(fs vfs.FS, args []string) string {
 	dir := "jocko-data"
 	if len(args) > 0 {
 		dir = args[0]
@@ -100,7 +100,7 @@ func dumpRecord(w io.Writer, format outputFormat, d dumpedRecord) error {
 	return err
 }
 
-// recordJSON prints a record as encoding/json does, except that ids look as Kafka prints them.
+// recordJSON encodes a record like encoding/json, except that UUIDs use Kafka's format.
 func recordJSON(dst []byte, v reflect.Value) (_ []byte, err error) {
 	switch v.Kind() {
 	case reflect.Invalid:

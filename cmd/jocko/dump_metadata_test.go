@@ -55,6 +55,6 @@ func TestDumpMetadata(t *testing.T) {
 	}
 	_, wait = startCommand(t, nil, io.Discard, "dump-metadata", dir+"/none")
 	if _, err := wait(); err == nil {
-		t.Error("a directory that isn't there is no error")
+		t.Error("want an error for a missing directory")
 	}
 }

@@ -13,16 +13,16 @@ import (
 )
 
 func newExplain() *cobra.Command {
-	cmd := group("explain", "Say how long records last, what limits that, and how full disks get",
+	cmd := commandGroup("explain", "Forecast record retention and disk usage",
 		newExplainTopic(), newExplainDisk(), newExplainBroker())
-	cmd.Long = `Say in plain sentences how long records last, what limits that, and how full disks get.
+	cmd.Long = `Explain how long records are retained, what limits their retention, and how full disks will get.
 
-All of it holds if records arrive as they did since the oldest ones there are, by their
-timestamps. jocko simulate shows what another topic, pace or broker would change.`
+Forecasts assume that records keep arriving at the average rate since the oldest retained record,
+based on timestamps. Use jocko simulate to see the effect of another topic, rate or broker.`
 	return cmd
 }
 
-// explain is what its commands have in common.
+// explain holds the flags shared by the explain subcommands.
 type explain struct {
 	conn   connection
 	format outputFormat
@@ -33,8 +33,8 @@ func (c *explain) addFlags(cmd *cobra.Command) {
 	c.format.addFlag(cmd)
 }
 
-// survey looks at the cluster.
-func (c *explain) survey(ctx context.Context) (found *client.Surveyed, err error) {
+// survey collects the cluster state that forecasts are based on.
+func (c *explain) survey(ctx context.Context) (found *client.ClusterModel, err error) {
 	err = c.conn.admin(ctx, func(ctx context.Context, adm client.Client) error {
 		found, err = client.Survey(ctx, adm)
 		return err
@@ -42,17 +42,17 @@ func (c *explain) survey(ctx context.Context) (found *client.Surveyed, err error
 	return found, err
 }
 
-// tell prints what is known of topics and disks.
-func (c *explain) tell(w io.Writer, topics []topicOutlook, disks []diskOutlook) error {
+// print writes the topic and disk forecasts.
+func (c *explain) print(w io.Writer, topics []topicForecast, disks []diskForecast) error {
 	if c.format.json() {
 		return writeJSON(w, map[string]any{"topics": topics, "disks": disks})
 	}
 	var paragraphs []string
 	for i := range topics {
-		paragraphs = append(paragraphs, topics[i].sentences())
+		paragraphs = append(paragraphs, topics[i].describe())
 	}
 	for i := range disks {
-		paragraphs = append(paragraphs, disks[i].sentences())
+		paragraphs = append(paragraphs, disks[i].describe())
 	}
 	_, err := fmt.Fprintln(w, strings.Join(paragraphs, "\n\n"))
 	return err
@@ -62,9 +62,9 @@ func newExplainTopic() *cobra.Command {
 	var c explain
 	cmd := &cobra.Command{
 		Use:               "topic TOPIC...",
-		Short:             "Say how long the records of topics last, and why",
+		Short:             "Explain how long topics retain records, and why",
 		Example:           "  jocko explain topic orders",
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			found, err := c.survey(cmd.Context())
@@ -72,15 +72,15 @@ func newExplainTopic() *cobra.Command {
 				return err
 			}
 			all := describeTopics(found.Cluster)
-			var topics []topicOutlook
+			var topics []topicForecast
 			for _, name := range names {
 				at := found.Find(name)
 				if at < 0 {
-					return noTopic(name)
+					return unknownTopicError(name)
 				}
 				topics = append(topics, all[at])
 			}
-			return c.tell(cmd.OutOrStdout(), topics, []diskOutlook{})
+			return c.print(cmd.OutOrStdout(), topics, []diskForecast{})
 		},
 	}
 	c.addFlags(cmd)
@@ -91,15 +91,15 @@ func newExplainDisk() *cobra.Command {
 	var c explain
 	cmd := &cobra.Command{
 		Use:     "disk",
-		Short:   "Say how full the brokers' disks are, when they are full, and what happens then",
+		Short:   "Explain how full the brokers' disks are, when they will fill up, and what happens then",
 		Example: "  jocko explain disk",
-		Args:    atMost(0),
+		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			found, err := c.survey(cmd.Context())
 			if err != nil {
 				return err
 			}
-			return c.tell(cmd.OutOrStdout(), []topicOutlook{}, describeDisks(found.Cluster))
+			return c.print(cmd.OutOrStdout(), []topicForecast{}, describeDisks(found.Cluster))
 		},
 	}
 	c.addFlags(cmd)
@@ -110,45 +110,45 @@ func newExplainBroker() *cobra.Command {
 	var c explain
 	cmd := &cobra.Command{
 		Use:     "broker ID",
-		Short:   "Say how full a broker's disks are, and how long the records of its topics last there",
+		Short:   "Explain a broker's disk usage and the retention of its topics",
 		Example: "  jocko explain broker 2",
-		Args:    needs("ID"),
+		Args:    requireArgs("ID"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := strconv.ParseInt(args[0], 10, 32)
 			if err != nil || len(args) > 1 {
-				return usagef("want one broker's id, as `jocko cluster describe` shows it")
+				return usagef("want one broker ID, as shown by `jocko cluster describe`")
 			}
 			found, err := c.survey(cmd.Context())
 			if err != nil {
 				return err
 			}
-			own := found.Of(int32(id))
-			if len(own.Disks) == 0 {
-				return fmt.Errorf("there is no broker %d, or none of its disks can be used: "+
-					"see `jocko cluster describe` and `jocko log-dirs`", id)
+			brokerView := found.ForBroker(int32(id))
+			if len(brokerView.Disks) == 0 {
+				return fmt.Errorf("broker %d does not exist or has no usable disk: see `jocko cluster describe` and "+
+					"`jocko log-dirs`", id)
 			}
-			topics, disks := describeTopics(own), describeDisks(own)
+			topics, disks := describeTopics(brokerView), describeDisks(brokerView)
 			if c.format.json() {
-				return c.tell(cmd.OutOrStdout(), topics, disks)
+				return c.print(cmd.OutOrStdout(), topics, disks)
 			}
-			if err := c.tell(cmd.OutOrStdout(), nil, disks); err != nil || len(topics) == 0 {
+			if err := c.print(cmd.OutOrStdout(), nil, disks); err != nil || len(topics) == 0 {
 				return err
 			}
 			fmt.Fprintln(cmd.OutOrStdout())
-			return printOutlooks(cmd.OutOrStdout(), topics)
+			return printForecasts(cmd.OutOrStdout(), topics)
 		},
 	}
 	c.addFlags(cmd)
 	return cmd
 }
 
-func printOutlooks(w io.Writer, topics []topicOutlook) error {
+func printForecasts(w io.Writer, topics []topicForecast) error {
 	var rows [][]string
 	for i := range topics {
 		t := &topics[i]
 		rows = append(rows, []string{
-			t.Topic, humanBytes(t.Bytes), humanBytes(int64(t.BytesPerDay)), t.lasts(), t.LimitedBy,
+			t.Topic, humanBytes(t.Bytes), humanBytes(int64(t.BytesPerDay)), t.retentionText(), t.LimitedBy,
 		})
 	}
-	return writeTable(w, []string{"TOPIC", "SIZE", "A DAY", "LASTS", "LIMITED BY"}, rows)
+	return writeTable(w, []string{"TOPIC", "SIZE", "PER DAY", "RETENTION", "LIMITED BY"}, rows)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // addDiskStatus collects what the brokers report about the topic and the disks of its replicas.
-func (t *topicOutlook) addDiskStatus(disks []forecast.Disk) {
+func (t *topicForecast) addDiskStatus(disks []forecast.Disk) {
 	hasReplica := make([]bool, len(disks))
 	for _, p := range t.source.Partitions {
 		for _, r := range p.Replicas {
@@ -59,7 +59,7 @@ func describeCause(s *retention.DiskStatus) string {
 	size := humanBytes(s.CauseBytes)
 	switch s.Cause {
 	case retention.OtherFiles:
-		return fmt.Sprintf("other files use %s, and records are never deleted to make room for them", size)
+		return fmt.Sprintf("other files use %s, and records are never deleted to free space for them", size)
 	case retention.ProtectedTopic:
 		return fmt.Sprintf("topic %s uses %s and is protected (%s)", s.CauseTopic, size, s.Protection)
 	case retention.MinRetention:
@@ -79,7 +79,7 @@ func describeCause(s *retention.DiskStatus) string {
 	return "space could not be freed; see the broker's log"
 }
 
-// maxListed bounds the partitions in a list. JSON output has all of them.
+// maxListed limits the partitions listed in text output. JSON output includes all of them.
 const maxListed = 5
 
 func describePaused(paused []retention.PausedReplica) (lines []string) {

@@ -9,36 +9,36 @@ import (
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
-// TestWhyRecordsGo: each limit has its sentence, which names what to change and where.
-func TestWhyRecordsGo(t *testing.T) {
+// TestExplainRetentionLimit checks that each limit's explanation names the config and the broker involved.
+func TestExplainRetentionLimit(t *testing.T) {
 	disk := forecast.Disk{
 		Broker: 2, Dirs: []string{"/a", "/b"}, Disk: retention.Disk{Total: 100e9, Ceiling: 80, Reserve: 5e9},
 	}
 	topic := forecast.Topic{
 		Name: "t", Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: -1, Bytes: -1, Segment: 1e8,
-		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{Held: 1e9}}}},
+		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{Size: 1e9}}}},
 	}
 	for want, change := range map[string]func(*forecast.Topic){
 		"t holds 1.0 GB in 1 partition, and 1.0 GB arrive a day.\n" +
-			"Its records last about 80 days: by then the disk of broker 2 with /a and /b reaches its ceiling": func(*forecast.Topic) {},
-		"Its records last 7 days: then retention.ms deletes them.":                                                               func(t *forecast.Topic) { t.Age = 7 * 24 * time.Hour },
+			"Records are retained for about 80 days: by then the disk of broker 2 with /a and /b reaches its ceiling": func(*forecast.Topic) {},
+		"Records are retained for 7 days: then retention.ms deletes them.":                                                               func(t *forecast.Topic) { t.Age = 7 * 24 * time.Hour },
 		"last about 3 days: retention.bytes lets a partition hold 3.0 GB, and partition 0":                                       func(t *forecast.Topic) { t.Bytes = 3e9 },
-		"last about 5 days: retention.topic.bytes=5000000000 gives it no more room on broker 2.":                                 func(t *forecast.Topic) { t.Rules.TopicBytes = 5e9 },
-		"last about 10 days: retention.percent=10 gives it no more room on broker 2.\nretention.ms would keep them for 30 days.": func(t *forecast.Topic) { t.Rules.Percent, t.Age = 10, 30*24*time.Hour },
+		"last about 5 days: retention.topic.bytes=5000000000 limits its size on broker 2.":                                 func(t *forecast.Topic) { t.Rules.TopicBytes = 5e9 },
+		"last about 10 days: retention.percent=10 limits its size on broker 2.\nretention.ms would keep them for 30 days.": func(t *forecast.Topic) { t.Rules.Percent, t.Age = 10, 30*24*time.Hour },
 		"It is compacted":    func(t *forecast.Topic) { t.Kept = true },
 		"No records arrive,": func(t *forecast.Topic) { t.Partitions = []forecast.Partition{{}} },
 	} {
 		changed := topic
 		change(&changed)
 		c := forecast.Cluster{Disks: []forecast.Disk{disk}, Topics: []forecast.Topic{changed}}
-		if got := describeTopics(&c)[0].sentences(); !strings.Contains(got, want) {
+		if got := describeTopics(&c)[0].describe(); !strings.Contains(got, want) {
 			t.Errorf("got  %s\nwant %s", got, want)
 		}
 	}
 }
 
-// TestDiskSentences: when a disk is full, and what happens then.
-func TestDiskSentences(t *testing.T) {
+// TestExplainDiskForecast checks the explanation of when a disk fills up and what happens then.
+func TestExplainDiskForecast(t *testing.T) {
 	topic := forecast.Topic{
 		Name: "t", Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: -1, Bytes: -1, Segment: 1e8,
 		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{}}}},
@@ -49,9 +49,9 @@ func TestDiskSentences(t *testing.T) {
 		protection retention.Protection
 		want       string
 	}{
-		{80, -1, "", "It will be that full in about 80 days. From that point, new records displace the oldest"},
-		{100, -1, "", "It will be that full in about 100 days. Early deletion is off, so further writes are rejected."},
-		{80, 24 * time.Hour, "", "It will not get that full: at most 1.0 GB will be in use."},
+		{80, -1, "", "It will reach that limit in about 80 days. From that point, new records displace the oldest"},
+		{100, -1, "", "It will reach that limit in about 100 days. Early deletion is off, so further writes are rejected."},
+		{80, 24 * time.Hour, "", "It will not reach that limit: at most 1.0 GB will be in use."},
 		{80, 1000 * 24 * time.Hour, retention.LongRetention, "producers will be throttled, then rejected."},
 	} {
 		topic.Age, topic.Protection = test.age, test.protection
@@ -59,7 +59,7 @@ func TestDiskSentences(t *testing.T) {
 			Disks:  []forecast.Disk{{Broker: 1, Disk: retention.Disk{Total: 100e9, Ceiling: test.ceiling}}},
 			Topics: []forecast.Topic{topic},
 		}
-		if got := describeDisks(&c)[0].sentences(); !strings.Contains(got, test.want) {
+		if got := describeDisks(&c)[0].describe(); !strings.Contains(got, test.want) {
 			t.Errorf("got  %s\nwant %s", got, test.want)
 		}
 	}
@@ -79,7 +79,7 @@ func TestExplainDiskStatus(t *testing.T) {
 				}},
 			},
 		}},
-		Topics: []forecast.Topic{{Name: "t", Partitions: []forecast.Partition{{Replicas: []forecast.Replica{{Held: 96e9}}}}}},
+		Topics: []forecast.Topic{{Name: "t", Partitions: []forecast.Partition{{Replicas: []forecast.Replica{{Size: 96e9}}}}}},
 	}
 	const want = `Broker 3 rejects writes: its disk is down to the reserve of 5.0 GB.
 Cause: an open transaction prevents deleting 90.0 GB of topic t.
@@ -88,7 +88,7 @@ Add space, move the replica, or accept shorter retention with the broker config 
 Deleted early: 1.0 GB of topic t, because of disk pressure on broker 3, between 2030-01-02T03:04:05Z and 2030-01-02T03:04:05Z.
   Offsets 10-49 of partition 0.
   Group "g" had not read 7 of these records.`
-	disk, topic := describeDisks(&c)[0].sentences(), describeTopics(&c)[0].sentences()
+	disk, topic := describeDisks(&c)[0].describe(), describeTopics(&c)[0].describe()
 	if !strings.HasSuffix(disk, want) || !strings.HasSuffix(topic, want) || !strings.Contains(disk, "96% full, with 4.0 GB free") {
 		t.Errorf("got\n%s\n\n%s", disk, topic)
 	}

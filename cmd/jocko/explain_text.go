@@ -15,16 +15,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
-// topicOutlook is how long a topic's records last, as JSON shows it.
-type topicOutlook struct {
+// topicForecast is a topic's retention forecast. It is also the JSON output.
+type topicForecast struct {
 	Topic       string   `json:"topic"`
 	Partitions  int      `json:"partitions"`
-	Bytes       int64    `json:"bytes"` // of all copies
+	Bytes       int64    `json:"bytes"` // across all replicas
 	BytesPerDay float64  `json:"bytes_per_day"`
-	Lasts       *float64 `json:"lasts_seconds"` // null: nothing deletes them
+	Lasts       *float64 `json:"lasts_seconds"` // null if retention is unlimited
 	LimitedBy   string   `json:"limited_by"`    // none, time, size, share or disk
-	Partition   *int     `json:"partition"`     // that keeps the least, where something limits it
-	Broker      *int32   `json:"broker"`        // that keeps the least
+	Partition   *int     `json:"partition"`     // with the shortest retention, if limited
+	Broker      *int32   `json:"broker"`        // with the shortest retention
 	Dirs        []string `json:"dirs,omitempty"`
 
 	Protection retention.Protection       `json:"protection,omitempty"`
@@ -32,17 +32,17 @@ type topicOutlook struct {
 	Deletions  []retention.TopicDeletions `json:"early_deletions,omitempty"`
 
 	source  *forecast.Topic
-	history forecast.History
-	// pressure describes the disks of its replicas that throttle or reject writes.
+	history forecast.TopicForecast
+	// pressure describes the replicas' disks that throttle or reject writes.
 	pressure []string
 }
 
-func describeTopics(c *forecast.Cluster) []topicOutlook {
-	all := []topicOutlook{}
-	seen := c.Foresee()
+func describeTopics(c *forecast.Cluster) []topicForecast {
+	all := []topicForecast{}
+	predicted := c.Forecast()
 	for i := range c.Topics {
-		t, h := &c.Topics[i], seen.Topics[i]
-		out := topicOutlook{
+		t, h := &c.Topics[i], predicted.Topics[i]
+		out := topicForecast{
 			Topic: t.Name, Partitions: len(t.Partitions), LimitedBy: h.Limit.String(), source: t, history: h,
 			Protection: t.Protection,
 		}
@@ -50,11 +50,11 @@ func describeTopics(c *forecast.Cluster) []topicOutlook {
 		for _, p := range t.Partitions {
 			out.BytesPerDay += math.Round(p.Rate * 86400)
 			for _, r := range p.Replicas {
-				out.Bytes += r.Held
+				out.Bytes += r.Size
 			}
 		}
-		if h.Lasts != forecast.Forever {
-			seconds := math.Round(h.Lasts.Seconds())
+		if h.Retention != forecast.Forever {
+			seconds := math.Round(h.Retention.Seconds())
 			out.Lasts, out.Partition = &seconds, &h.Partition
 			out.Broker, out.Dirs = &c.Disks[h.Disk].Broker, c.Disks[h.Disk].Dirs
 		}
@@ -63,18 +63,18 @@ func describeTopics(c *forecast.Cluster) []topicOutlook {
 	return all
 }
 
-func noTopic(name string) error {
-	return client.PlainError(fmt.Errorf("topic %s: %w", name, kerr.UnknownTopicOrPartition))
+func unknownTopicError(name string) error {
+	return client.FlattenShardErrors(fmt.Errorf("topic %s: %w", name, kerr.UnknownTopicOrPartition))
 }
 
-func (t *topicOutlook) lasts() string {
+func (t *topicForecast) retentionText() string {
 	if t.Lasts == nil {
 		return "forever"
 	}
-	return span(t.history.Lasts)
+	return humanDuration(t.history.Retention)
 }
 
-func (t *topicOutlook) sentences() string {
+func (t *topicForecast) describe() string {
 	lines := []string{t.describeForecast()}
 	if t.Protection != "" {
 		lines = append(lines, fmt.Sprintf("Disk pressure never shortens it (%s).", t.Protection))
@@ -82,41 +82,41 @@ func (t *topicOutlook) sentences() string {
 	return strings.Join(slices.Concat(lines, t.pressure, describePaused(t.Paused), describeDeletions(t.Deletions)), "\n")
 }
 
-func (t *topicOutlook) describeForecast() string {
-	held := fmt.Sprintf("%s holds %s in %s", t.Topic, humanBytes(t.Bytes), partitions(t.Partitions))
+func (t *topicForecast) describeForecast() string {
+	held := fmt.Sprintf("%s holds %s in %s", t.Topic, humanBytes(t.Bytes), partitionCount(t.Partitions))
 	switch {
 	case t.source.Kept:
-		return held + ".\nIt is compacted: the last record of each key stays for ever."
+		return held + ".\nIt is compacted: the last record of each key is retained indefinitely."
 	case t.BytesPerDay == 0:
-		return held + ".\nNo records arrive, so nothing can be said of how long they would last."
+		return held + ".\nNo records are arriving, so retention cannot be forecast."
 	}
-	return fmt.Sprintf("%s, and %s arrive a day.\n%s", held, humanBytes(int64(t.BytesPerDay)), t.why())
+	return fmt.Sprintf("%s, and receives %s per day.\n%s", held, humanBytes(int64(t.BytesPerDay)), t.describeLimit())
 }
 
-// why says what ends the life of the records first.
-func (t *topicOutlook) why() string {
+// describeLimit explains which retention limit is reached first.
+func (t *topicForecast) describeLimit() string {
 	where := ""
 	if t.Broker != nil {
 		where = fmt.Sprintf("broker %d", *t.Broker)
 	}
-	last := "Its records last about " + t.lasts() + ": "
+	last := "Records are retained for about " + t.retentionText() + ": "
 	switch t.history.Limit {
 	case forecast.Time:
-		return "Its records last " + t.lasts() + ": then retention.ms deletes them."
+		return "Records are retained for " + t.retentionText() + ": then retention.ms deletes them."
 	case forecast.Size:
-		return last + fmt.Sprintf("retention.bytes lets a partition hold %s, and partition %d gets that in this time.",
+		return last + fmt.Sprintf("retention.bytes limits a partition to %s, which partition %d receives in that time.",
 			humanBytes(t.source.Bytes), *t.Partition)
 	case forecast.Share:
-		return last + fmt.Sprintf("%s gives it no more room on %s.", t.shares(), where) + t.otherwise()
+		return last + fmt.Sprintf("%s limits its size on %s.", t.quotaConfigs(), where) + t.describeTimeRetention()
 	case forecast.Full:
 		return last + fmt.Sprintf("by then the disk of %s with %s reaches its ceiling, and new records displace the oldest records of the largest topics.",
-			where, strings.Join(t.Dirs, " and ")) + t.otherwise()
+			where, strings.Join(t.Dirs, " and ")) + t.describeTimeRetention()
 	}
-	return "Nothing deletes its records: `jocko explain disk` tells when the disks are full."
+	return "Its records are never deleted: `jocko explain disk` shows when the disks will be full."
 }
 
-// shares names the configs that give a topic its share.
-func (t *topicOutlook) shares() string {
+// quotaConfigs lists the configs that set the topic's disk quota.
+func (t *topicForecast) quotaConfigs() string {
 	var keys []string
 	if t.source.Rules.TopicBytes >= 0 {
 		keys = append(keys, "retention.topic.bytes="+fmt.Sprint(t.source.Rules.TopicBytes))
@@ -127,47 +127,47 @@ func (t *topicOutlook) shares() string {
 	return strings.Join(keys, " with ")
 }
 
-// otherwise says how long Kafka's own rule would keep the records.
-func (t *topicOutlook) otherwise() string {
+// describeTimeRetention states how long retention.ms alone would keep the records.
+func (t *topicForecast) describeTimeRetention() string {
 	if t.source.Age < 0 {
 		return ""
 	}
-	return "\nretention.ms would keep them for " + span(t.source.Age) + "."
+	return "\nretention.ms would keep them for " + humanDuration(t.source.Age) + "."
 }
 
-// diskOutlook is how full a disk gets, as JSON shows it.
-type diskOutlook struct {
+// diskForecast is a disk's usage forecast. It is also the JSON output.
+type diskForecast struct {
 	Broker  int32    `json:"broker"`
 	Dirs    []string `json:"dirs"`
 	Total   int64    `json:"total"`           // bytes
-	Used    int64    `json:"used"`            // of them by whatever
-	Others  int64    `json:"others"`          // of them by other files than logs
+	Used    int64    `json:"used"`            // bytes used by all files
+	Others  int64    `json:"others"`          // bytes used by files other than logs
 	Ceiling int64    `json:"ceiling"`         // bytes in use above which records are deleted early or writes are rejected
-	FullIn  *float64 `json:"full_in_seconds"` // null: it never is
-	Holds   int64    `json:"holds"`           // bytes in use once nothing grows any more
-	Missing int64    `json:"missing"`         // bytes that are to be kept then and don't fit
+	FullIn  *float64 `json:"full_in_seconds"` // null if it never fills up
+	Holds   int64    `json:"holds"`           // bytes used in the steady state
+	Missing int64    `json:"missing"`         // bytes that must be retained but will not fit
 
 	Free        int64   `json:"free"` // bytes, including the reserve
 	UsedPercent float64 `json:"used_percent"`
 	retention.DiskStatus
 
 	source *forecast.Disk
-	fill   forecast.Fill
+	fill   forecast.DiskForecast
 }
 
-func describeDisks(c *forecast.Cluster) []diskOutlook {
-	all := []diskOutlook{}
-	seen := c.Foresee()
+func describeDisks(c *forecast.Cluster) []diskForecast {
+	all := []diskForecast{}
+	predicted := c.Forecast()
 	for i := range c.Disks {
-		d, f := &c.Disks[i], seen.Disks[i]
-		out := diskOutlook{
+		d, f := &c.Disks[i], predicted.Disks[i]
+		out := diskForecast{
 			Broker: d.Broker, Dirs: d.Dirs, Total: d.Total, Used: f.Used, Others: d.Others,
-			Ceiling: d.Limit(), Holds: f.Holds, Missing: f.Missing, source: d, fill: f,
+			Ceiling: d.Limit(), Holds: f.FinalSize, Missing: f.Shortfall, source: d, fill: f,
 			Free: max(d.Total-f.Used, 0), UsedPercent: math.Round(100 * float64(f.Used) / float64(max(d.Total, 1))),
 			DiskStatus: d.Status,
 		}
-		if f.In != forecast.Forever {
-			seconds := math.Round(f.In.Seconds())
+		if f.FullIn != forecast.Forever {
+			seconds := math.Round(f.FullIn.Seconds())
 			out.FullIn = &seconds
 		}
 		all = append(all, out)
@@ -175,7 +175,7 @@ func describeDisks(c *forecast.Cluster) []diskOutlook {
 	return all
 }
 
-func (d *diskOutlook) sentences() string {
+func (d *diskForecast) describe() string {
 	lines := []string{
 		fmt.Sprintf("Broker %d has %s on a disk of %s. %s are in use, %s of them by files other than logs.",
 			d.Broker, strings.Join(d.Dirs, " and "), humanBytes(d.Total), humanBytes(d.Used), humanBytes(d.Others)),
@@ -186,14 +186,14 @@ func (d *diskOutlook) sentences() string {
 	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")
 }
 
-func (d *diskOutlook) describeForecast() string {
-	when := "It is that full now"
-	if d.fill.In > 0 {
-		when = "It will be that full in about " + span(d.fill.In)
+func (d *diskForecast) describeForecast() string {
+	when := "It is at that limit now"
+	if d.fill.FullIn > 0 {
+		when = "It will reach that limit in about " + humanDuration(d.fill.FullIn)
 	}
 	switch {
 	case d.FullIn == nil:
-		return fmt.Sprintf("It will not get that full: at most %s will be in use.", humanBytes(max(d.Holds, d.Used)))
+		return fmt.Sprintf("It will not reach that limit: at most %s will be in use.", humanBytes(max(d.Holds, d.Used)))
 	case d.source.Ceiling >= 100:
 		return when + ". Early deletion is off, so further writes are rejected."
 	case d.Missing > 0:
@@ -202,8 +202,8 @@ func (d *diskOutlook) describeForecast() string {
 	return when + ". From that point, new records displace the oldest records of the largest topics."
 }
 
-// span is a time that a person can take in, in its largest unit.
-func span(d time.Duration) string {
+// humanDuration formats d rounded to its largest suitable unit.
+func humanDuration(d time.Duration) string {
 	for _, u := range []struct {
 		size, from time.Duration
 		name       string

@@ -9,28 +9,27 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// internalTopics are those in which a cluster keeps what it must not lose: the offsets of groups,
-// transactions, the state of share groups.
+// internalTopics store group offsets, transaction state and share group state.
 var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state"}
 
-// force is the flag of commands that change topics: without it they leave the cluster's own alone.
+// force is the --force flag, which commands require before they modify an internal topic.
 type force bool
 
 func (f *force) addFlag(cmd *cobra.Command) {
-	cmd.Flags().BoolVar((*bool)(f), "force", false, "do it to the cluster's own topics too")
+	cmd.Flags().BoolVar((*bool)(f), "force", false, "allow the operation on internal topics")
 }
 
-// check refuses the cluster's own topics; what says what is not to be done to one.
-func (f force) check(what string, topics ...string) error {
+// check returns an error if a topic is internal and --force is not set. action is the verb for the error message.
+func (f force) check(action string, topics ...string) error {
 	for _, topic := range topics {
 		if !bool(f) && slices.Contains(internalTopics, topic) {
-			return usagef("%s is the cluster's own topic: --force is needed to %s it", topic, what)
+			return usagef("%s is an internal topic: --force is required to %s it", topic, action)
 		}
 	}
 	return nil
 }
 
-// checkConfigs refuses the configs of the cluster's own topics.
+// checkConfigs applies check to a config change on a topic.
 func (f force) checkConfigs(r client.ConfigResource) error {
 	if r.Kind != kmsg.ConfigResourceTypeTopic {
 		return nil

@@ -12,32 +12,32 @@ import (
 )
 
 func newGroup() *cobra.Command {
-	return group("group", "List and describe groups, reset and delete their offsets, delete them",
+	return commandGroup("group", "List, describe and delete groups, and manage their offsets",
 		newGroupList(), newGroupDescribe(), newGroupLag(), newGroupResetOffsets(),
 		newGroupDeleteOffsets(), newGroupDelete())
 }
 
-// groupChoice is how a command is told which groups it is about: by name, or all of them.
-type groupChoice struct{ all bool }
+// groupSelector selects groups by name or with --all-groups.
+type groupSelector struct{ all bool }
 
-func (g *groupChoice) addFlag(cmd *cobra.Command) {
+func (g *groupSelector) addFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&g.all, "all-groups", false,
-		"take every classic and consumer group of the cluster")
+		"select all classic and consumer groups")
 }
 
-// args checks that there are names or --all-groups, not both.
-func (g *groupChoice) args(_ *cobra.Command, args []string) error {
+// args requires either group names or --all-groups, but not both.
+func (g *groupSelector) args(_ *cobra.Command, args []string) error {
 	switch {
 	case g.all && len(args) > 0:
-		return fmt.Errorf("--all-groups goes without names")
+		return fmt.Errorf("--all-groups cannot be combined with group names")
 	case !g.all && len(args) == 0:
-		return fmt.Errorf("GROUP is missing: name one or give --all-groups")
+		return fmt.Errorf("GROUP is missing: specify a group or --all-groups")
 	}
 	return nil
 }
 
-// Names returns the groups chosen, each once, in the order given or sorted.
-func (g *groupChoice) names(
+// names returns the selected groups without duplicates, in argument order, or sorted for --all-groups.
+func (g *groupSelector) names(
 	ctx context.Context,
 	adm client.Client,
 	args []string,
@@ -54,28 +54,28 @@ func (g *groupChoice) names(
 	return names, nil
 }
 
-const topicScopeHelp = "`topic`, or topic:0,1,2 for some of its partitions; may be repeated"
+const topicScopeHelp = "`topic`, or topic:0,1,2 for specific partitions; may be repeated"
 
-func parseTopicScopes(words []string) ([]client.TopicScope, error) {
+func parseTopicScopes(args []string) ([]client.TopicScope, error) {
 	var scopes []client.TopicScope
-	for _, w := range words {
-		topic, list, some := strings.Cut(w, ":")
+	for _, w := range args {
+		topic, list, hasPartitions := strings.Cut(w, ":")
 		s := client.TopicScope{Topic: topic}
-		if some {
+		if hasPartitions {
 			var err error
 			if s.Partitions, err = parsePartitions(strings.Split(list, ",")); err != nil {
 				return nil, fmt.Errorf("%q: %w", w, err)
 			}
 		}
 		if topic == "" {
-			return nil, fmt.Errorf("%q names no topic", w)
+			return nil, fmt.Errorf("%q: missing topic name", w)
 		}
 		scopes = append(scopes, s)
 	}
 	return scopes, nil
 }
 
-// completeGroups offers the cluster's groups for the first limit arguments (0: for every one).
+// completeGroups completes group names for the first limit arguments, or for all if limit is 0.
 func completeGroups(c *connection, limit int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion,
 		cobra.ShellCompDirective,
@@ -83,12 +83,12 @@ func completeGroups(c *connection, limit int) cobra.CompletionFunc {
 		if limit > 0 && len(args) >= limit {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return namesWith(prefix, args, c.groupNames(cmd.Context())),
+		return filterByPrefix(prefix, args, c.groupNames(cmd.Context())),
 			cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// groupNames returns the groups of the cluster, and none when it doesn't answer at once.
+// groupNames returns the cluster's groups, or nil if it does not respond within completionTimeout.
 func (c *connection) groupNames(ctx context.Context) []string {
 	var names []string
 	quick := connection{bootstrap: c.bootstrap, timeout: completionTimeout}
@@ -102,12 +102,12 @@ func (c *connection) groupNames(ctx context.Context) []string {
 	return names
 }
 
-// completeTopicFlag offers the cluster's topics for a flag.
+// completeTopicFlag registers topic name completion for a flag.
 func completeTopicFlag(cmd *cobra.Command, c *connection, flag string) {
 	complete := func(cmd *cobra.Command, _ []string, prefix string) ([]cobra.Completion,
 		cobra.ShellCompDirective,
 	) {
-		return namesWith(prefix, nil, c.topicNames(cmd.Context())),
+		return filterByPrefix(prefix, nil, c.topicNames(cmd.Context())),
 			cobra.ShellCompDirectiveNoFileComp
 	}
 	if err := cmd.RegisterFlagCompletionFunc(flag, complete); err != nil {

@@ -13,11 +13,11 @@ import (
 func newGroupDelete() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var choice groupChoice
+	var choice groupSelector
 	var ifExists bool
 	cmd := &cobra.Command{
 		Use:               "delete GROUP...",
-		Short:             "Delete groups that have no members, and all of their offsets",
+		Short:             "Delete empty groups and their offsets",
 		Args:              choice.args,
 		ValidArgsFunction: completeGroups(&conn, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -39,7 +39,7 @@ func newGroupDelete() *cobra.Command {
 	}
 	choice.addFlag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false,
-		"do nothing, successfully, for a group that doesn't exist")
+		"ignore groups that do not exist")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd

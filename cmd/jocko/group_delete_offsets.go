@@ -17,10 +17,10 @@ func newGroupDeleteOffsets() *cobra.Command {
 	var topics []string
 	cmd := &cobra.Command{
 		Use:   "delete-offsets GROUP",
-		Short: "Delete a group's offsets of topics that it isn't subscribed to",
+		Short: "Delete a group's offsets for topics it is not subscribed to",
 		Example: `  jocko group delete-offsets payments --topic orders
   jocko group delete-offsets payments --topic orders:0,3`,
-		Args:              cobra.MatchAll(needs("GROUP"), atMost(1)),
+		Args:              cobra.MatchAll(requireArgs("GROUP"), maxArgs(1)),
 		ValidArgsFunction: completeGroups(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			scopes, err := parseTopicScopes(topics)
@@ -28,7 +28,7 @@ func newGroupDeleteOffsets() *cobra.Command {
 				return usagef("--topic: %w", err)
 			}
 			if len(scopes) == 0 {
-				return usagef("say which offsets: --topic")
+				return usagef("--topic is required")
 			}
 			var done []client.OffsetDeletion
 			err = conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {

@@ -17,7 +17,7 @@ import (
 func newGroupDescribe() *cobra.Command {
 	var conn connection
 	var format outputFormat
-	var choice groupChoice
+	var choice groupSelector
 	cmd := &cobra.Command{
 		Use:   "describe GROUP...",
 		Short: "Show groups with their state, members, assignments, offsets and lag",
@@ -73,7 +73,7 @@ func printGroup(w io.Writer, d *client.Group) error {
 		"group        %s\ntype         %s\nstate        %s\ncoordinator  %d\nassignor     %s\n",
 		oneLine(d.Group), d.Type, d.State, d.Coordinator, orDash(d.Assignor))
 	if d.Epoch != nil {
-		fmt.Fprintf(w, "epoch        %d, of the assignment %d\n", *d.Epoch, *d.AssignmentEpoch)
+		fmt.Fprintf(w, "epoch        %d, assignment epoch %d\n", *d.Epoch, *d.AssignmentEpoch)
 	}
 	fmt.Fprintf(w, "members      %d\n", len(d.Members))
 	if len(d.Members) > 0 {
@@ -89,7 +89,7 @@ func printGroup(w io.Writer, d *client.Group) error {
 	}
 	var rows [][]string
 	for _, p := range d.Partitions {
-		rows = append(rows, append(standingCells(&p), orDash(p.Member)))
+		rows = append(rows, append(offsetCells(&p), orDash(p.Member)))
 	}
 	return writeTable(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "MEMBER"}, rows)
 }
@@ -120,8 +120,7 @@ func subscription(m *client.GroupMember) string {
 	return orDash(strings.Join(words, ","))
 }
 
-// assignmentText prints what the member has, and what it is still to get or give up when that is
-// something else.
+// assignmentText formats the member's current assignment, followed by its target assignment if they differ.
 func assignmentText(m *client.GroupMember) string {
 	have, target := partitionsText(m.Assignment), partitionsText(m.Target)
 	if have == target {

@@ -16,15 +16,15 @@ func newGroupLag() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	var by string
-	var choice groupChoice
+	var choice groupSelector
 	cmd := &cobra.Command{
 		Use:   "lag [GROUP...]",
-		Short: "Show how many records groups have still to read (without names: all groups)",
+		Short: "Show the consumer lag of groups (default all groups)",
 		Example: `  jocko group lag payments
   jocko group lag --by group`,
 		ValidArgsFunction: completeGroups(&conn, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !slices.Contains(lagWords, by) {
+			if !slices.Contains(lagLevels, by) {
 				return usagef("--by %s: want partition, topic or group", by)
 			}
 			choice.all = len(args) == 0
@@ -48,17 +48,17 @@ func newGroupLag() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&by, "by", "partition",
-		"a line for each `partition`, or the sums: topic or group")
-	completeWords(cmd, "by", lagWords...)
+		"report lag per `partition`, or summed by topic or group")
+	completeValues(cmd, "by", lagLevels...)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
 }
 
-var lagWords = []string{"partition", "topic", "group"}
+var lagLevels = []string{"partition", "topic", "group"}
 
-// standingCells are the columns that describe and lag share.
-func standingCells(p *client.Standing) []string {
+// offsetCells returns the columns shared by `group describe` and `group lag`.
+func offsetCells(p *client.GroupOffset) []string {
 	return []string{
 		p.Topic, strconv.Itoa(int(p.Partition)), offsetOrDash(p.Current),
 		offsetOrDash(p.End), offsetOrDash(p.Lag),

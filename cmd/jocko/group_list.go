@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// The words that --state and --type take, as Kafka spells them.
+// Valid values of --state and --type, in Kafka's spelling.
 var (
 	groupStates = []string{
 		"Assigning", "CompletingRebalance", "Dead", "Empty", "NotReady",
@@ -33,11 +33,11 @@ func newGroupList() *cobra.Command {
 	var c groupList
 	cmd := &cobra.Command{
 		Use:   "list [PATTERN]",
-		Short: "List groups, one name a line",
+		Short: "List groups, one per line",
 		Example: `  jocko group list
   jocko group list --long 'payments-*'
   jocko group list --state empty,dead --type consumer`,
-		Args:              atMost(1),
+		Args:              maxArgs(1),
 		ValidArgsFunction: completeGroups(&c.conn, 1),
 		RunE:              c.run,
 	}
@@ -48,8 +48,8 @@ func newGroupList() *cobra.Command {
 		strings.Join(groupTypes, ", "))
 	f.BoolVarP(&c.long, "long", "l", false,
 		"print a table with type, state, protocol type and coordinator")
-	completeWords(cmd, "state", groupStates...)
-	completeWords(cmd, "type", groupTypes...)
+	completeValues(cmd, "state", groupStates...)
+	completeValues(cmd, "type", groupTypes...)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
@@ -63,11 +63,11 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 	if _, err := path.Match(pattern, ""); err != nil {
 		return usagef("PATTERN %q: %w", pattern, err)
 	}
-	states, err := wordsOf(c.states, groupStates)
+	states, err := canonicalNames(c.states, groupStates)
 	if err != nil {
 		return usagef("--state: %w", err)
 	}
-	types, err := wordsOf(c.types, groupTypes)
+	types, err := canonicalNames(c.types, groupTypes)
 	if err != nil {
 		return usagef("--type: %w", err)
 	}
@@ -86,20 +86,19 @@ func (c *groupList) run(cmd *cobra.Command, args []string) error {
 	return c.print(cmd, groups)
 }
 
-// wordsOf finds each given word among the known ones, whatever its case, and returns it as Kafka
-// spells it.
-func wordsOf(given, known []string) ([]string, error) {
-	var words []string
+// canonicalNames matches each given name against known, ignoring case, and returns Kafka's spelling.
+func canonicalNames(given, known []string) ([]string, error) {
+	var names []string
 	for _, g := range given {
 		i := slices.IndexFunc(known, func(k string) bool {
 			return strings.EqualFold(k, strings.TrimSpace(g))
 		})
 		if i < 0 {
-			return nil, fmt.Errorf("unknown word %q: want %s", g, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown value %q: want %s", g, strings.Join(known, ", "))
 		}
-		words = append(words, known[i])
+		names = append(names, known[i])
 	}
-	return words, nil
+	return names, nil
 }
 
 func (c *groupList) print(cmd *cobra.Command, groups []client.GroupSummary) error {

@@ -21,11 +21,10 @@ func TestParseTopicScopes(t *testing.T) {
 	}
 }
 
-// TestPrintLags prints the lag of a group with a partition of every kind: read, never committed, of
-// a topic that is gone; and its sums.
+// TestPrintLags prints per-partition and summed lag for committed, uncommitted and deleted partitions.
 func TestPrintLags(t *testing.T) {
 	n := func(v int64) *int64 { return &v }
-	g := client.Group{Group: "g", Partitions: []client.Standing{
+	g := client.Group{Group: "g", Partitions: []client.GroupOffset{
 		{Topic: "gone", Current: n(3)},
 		{Topic: "t", Current: n(7), End: n(10), Lag: n(3)},
 		{Topic: "t", Partition: 1, Current: n(4), End: n(10), Lag: n(6), Member: "m"},
@@ -34,7 +33,7 @@ func TestPrintLags(t *testing.T) {
 	var text strings.Builder
 	for i := range g.Partitions {
 		p := &g.Partitions[i]
-		text.WriteString(strings.Join(append(standingCells(p), orDash(p.Member)), " ") + "\n")
+		text.WriteString(strings.Join(append(offsetCells(p), orDash(p.Member)), " ") + "\n")
 	}
 	want := "gone 0 3 - - -\nt 0 7 10 3 -\nt 1 4 10 6 m\nt 2 - 10 - -\n"
 	if text.String() != want {

@@ -14,16 +14,15 @@ import (
 
 const groupResetLong = `Change the committed offsets of groups that have no members.
 
-Without --execute nothing is changed: the plan is printed, and --export prints it as a file that
---from-file takes. Its lines are topic,partition,offset for one group, and
-group,topic,partition,offset for several. An offset that is outside of the log becomes the log's
-first or last one. Where no record is as late as the time asked for, the end is taken. A group
-that doesn't exist is created by its first offset.`
+Without --execute, the command only prints the plan. --export prints it as CSV for --from-file:
+topic,partition,offset for one group, or group,topic,partition,offset for several. An offset
+outside the log is clamped to the log start or end offset. If no record is at or after the
+requested time, the end offset is used. A group that does not exist is created.`
 
 type groupReset struct {
 	conn      connection
 	format    outputFormat
-	choice    groupChoice
+	choice    groupSelector
 	to        resetFlags
 	topics    []string
 	allTopics bool
@@ -49,9 +48,9 @@ func newGroupResetOffsets() *cobra.Command {
 	c.choice.addFlag(cmd)
 	c.to.addFlags(cmd)
 	f.StringArrayVar(&c.topics, "topic", nil, topicScopeHelp)
-	f.BoolVar(&c.allTopics, "all-topics", false, "every partition that the group has committed")
+	f.BoolVar(&c.allTopics, "all-topics", false, "select every partition with a committed offset")
 	f.BoolVar(&c.execute, "execute", false, "commit the new offsets")
-	f.Bool("dry-run", false, "change nothing, which is the default")
+	f.Bool("dry-run", false, "print the plan without applying it (default)")
 	f.BoolVar(&c.export, "export", false, "print the plan as CSV, for --from-file")
 	cmd.MarkFlagsMutuallyExclusive("execute", "dry-run")
 	cmd.MarkFlagsMutuallyExclusive("topic", "all-topics", "from-file")
@@ -113,9 +112,9 @@ func (c *groupReset) run(cmd *cobra.Command, args []string) error {
 	return errors.Join(c.print(cmd, resets, len(args) == 1), failed)
 }
 
-// print shows the plan, or what was done, and on the error stream what is worth knowing about it.
-// one: only one group was named.
-func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, one bool) error {
+// print writes the plan or the result to stdout, and notes about it to stderr. singleGroup is true if exactly one
+// group was named.
+func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, singleGroup bool) error {
 	for _, r := range resets {
 		if r.Note != "" {
 			fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s/%d: %s\n", r.Group, r.Topic, r.Partition, r.Note)
@@ -123,7 +122,7 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, one 
 	}
 	switch {
 	case c.export:
-		return client.WriteResetPlan(cmd.OutOrStdout(), resets, one)
+		return client.WriteResetPlan(cmd.OutOrStdout(), resets, singleGroup)
 	case c.format.json():
 		return writeJSON(cmd.OutOrStdout(), resets)
 	case len(resets) == 0:
@@ -143,7 +142,7 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, one 
 		return err
 	}
 	if !c.execute {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Nothing was changed: --execute does it.")
+		fmt.Fprintln(cmd.ErrOrStderr(), "Nothing was changed: add --execute to apply the plan.")
 	}
 	return nil
 }

@@ -7,8 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// readResetPlan reads a file that --export wrote. Lines of three columns are about the only group
-// named.
+// readResetPlan reads a file written by --export. Three-column lines apply to the single group named.
 func readResetPlan(name string, groups []string) (client.ResetPlan, error) {
 	f, err := os.Open(name)
 	if err != nil {

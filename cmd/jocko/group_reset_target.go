@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// resetFlags are the flags of which reset-offsets takes one, with Kafka's names.
+// resetFlags holds the mutually exclusive target flags of reset-offsets, named as in Kafka.
 type resetFlags struct {
 	earliest, latest, current bool
 	datetime, duration, file  string
@@ -24,28 +24,27 @@ var resetFlagNames = []string{
 
 func (r *resetFlags) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.BoolVar(&r.earliest, "to-earliest", false, "to the first offset of the log")
-	f.BoolVar(&r.latest, "to-latest", false, "to the end of the log")
+	f.BoolVar(&r.earliest, "to-earliest", false, "reset to the log start offset")
+	f.BoolVar(&r.latest, "to-latest", false, "reset to the log end offset")
 	f.BoolVar(&r.current, "to-current", false,
-		"to the committed offset, or the end where there is none")
-	f.Int64Var(&r.offset, "to-offset", 0, "to this `offset`")
+		"reset to the committed offset, or to the end if there is none")
+	f.Int64Var(&r.offset, "to-offset", 0, "reset to this `offset`")
 	f.Int64Var(&r.shift, "shift-by", 0,
-		"by this `number` of offsets, forward or, if negative, back")
+		"shift by this `number` of offsets; negative shifts backward")
 	f.StringVar(
 		&r.datetime,
 		"to-datetime",
 		"",
-		"to the first record at or after a `time` like 2006-01-02T15:04:05.000 (see jocko help "+
-			"times)",
+		"reset to the first record at or after a `time` like 2006-01-02T15:04:05.000 (see jocko help times)",
 	)
 	f.StringVar(&r.duration, "by-duration", "",
-		"to the first record of the last `duration`, like PT1H30M, P2D or 90m")
-	f.StringVar(&r.file, "from-file", "", "to the offsets in a CSV `file` that --export wrote")
+		"reset to the first record within the last `duration`, like PT1H30M, P2D or 90m")
+	f.StringVar(&r.file, "from-file", "", "reset to the offsets in a CSV `file` written by --export")
 	cmd.MarkFlagsMutuallyExclusive(resetFlagNames...)
 	cmd.MarkFlagsOneRequired(resetFlagNames...)
 }
 
-// Target reads the flag that is given; cobra sees to it that it is one.
+// target returns the reset target. Cobra ensures that exactly one target flag is set.
 func (r *resetFlags) target(flags *pflag.FlagSet, now time.Time) (client.ResetTarget, error) {
 	switch {
 	case r.earliest:

@@ -15,25 +15,24 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// adminVariable is the variable of the key admin.listener.
-const adminVariable = "JOCKO_ADMIN_LISTENER"
+// adminListenerEnv is the environment variable for admin.listener.
+const adminListenerEnv = "JOCKO_ADMIN_LISTENER"
 
-// newHealth asks a broker how it is, for supervisors that run a command: a container of the binary
-// alone has no other client of HTTP.
+// newHealth returns the health command, for exec probes in containers that have no other HTTP client.
 func newHealth() *cobra.Command {
 	var addr string
 	var live bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "health",
-		Short: "Ask a broker whether it serves",
-		Long: `Asks the admin endpoint of a broker for /readyz, or with --live for /healthz, and
-prints the answer. Exit codes: 0 yes, 1 no or no answer, 2 wrong usage.
+		Short: "Check whether a broker is ready",
+		Long: `Request /readyz, or /healthz with --live, from a broker's admin endpoint and print
+the response. Exit codes: 0 healthy, 1 unhealthy or no response, 2 usage error.
 
-A broker is live as long as its process answers, also while it recovers its logs. It is ready while
-it serves clients and has caught up after a restart. Restart a broker that isn't live. In a rolling
-update, wait until a broker is ready before stopping the next one.`,
-		Args: atMost(0),
+A broker is live as long as its process responds, including during log recovery. It is ready when
+it serves clients and has caught up after a restart. Restart a broker that is not live. In a
+rolling update, wait until a broker is ready before stopping the next one.`,
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
@@ -41,25 +40,24 @@ update, wait until a broker is ready before stopping the next one.`,
 			if live {
 				path = "/healthz"
 			}
-			answer, err := askHealth(ctx, adminAddress(addr), path)
+			status, err := probeHealth(ctx, adminAddress(addr), path)
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintln(cmd.OutOrStdout(), answer)
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), status)
 			return err
 		},
 	}
 	cmd.Flags().StringVar(&addr, "admin", "",
-		"the broker's admin.listener, `host:port`; default $"+adminVariable+" or 127.0.0.1:8080")
-	cmd.Flags().BoolVar(&live, "live", false, "whether the process answers, not whether it serves")
-	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Second, "how long to wait for an answer")
+		"the broker's admin.listener, `host:port`; default $"+adminListenerEnv+" or 127.0.0.1:8080")
+	cmd.Flags().BoolVar(&live, "live", false, "check liveness instead of readiness")
+	cmd.Flags().DurationVar(&timeout, "timeout", 2*time.Second, "how long to wait for a response")
 	return cmd
 }
 
-// adminAddress completes an address as admin.listener has it: no host, or that of all interfaces,
-// is this host's own.
+// adminAddress resolves an admin.listener value to an address to dial. An empty or wildcard host becomes localhost.
 func adminAddress(addr string) string {
-	addr = cmp.Or(addr, os.Getenv(adminVariable), "127.0.0.1:8080")
+	addr = cmp.Or(addr, os.Getenv(adminListenerEnv), "127.0.0.1:8080")
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return addr
@@ -70,24 +68,24 @@ func adminAddress(addr string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// maxHealthAnswer bounds what is read of an answer.
-const maxHealthAnswer = 4 << 10
+// maxHealthResponse limits the bytes read from a response body.
+const maxHealthResponse = 4 << 10
 
-// askHealth returns the text of a good answer, and makes an error of any other.
-func askHealth(ctx context.Context, addr, path string) (string, error) {
+// probeHealth returns the body of a 200 response. Any other status is an error.
+func probeHealth(ctx context.Context, addr, path string) (string, error) {
 	rq, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
 	if err != nil {
-		return "", usagef("--admin %s is no address", addr)
+		return "", usagef("--admin %s: invalid address", addr)
 	}
 	rsp, err := http.DefaultClient.Do(rq)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "", fmt.Errorf("%s did not answer in time", addr)
+		return "", fmt.Errorf("timed out waiting for %s", addr)
 	}
 	if err != nil {
-		return "", fmt.Errorf("%s does not answer: no broker has its admin.listener there", addr)
+		return "", fmt.Errorf("cannot connect to %s: no broker has its admin.listener there", addr)
 	}
 	defer rsp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(rsp.Body, maxHealthAnswer))
+	body, err := io.ReadAll(io.LimitReader(rsp.Body, maxHealthResponse))
 	if err != nil {
 		return "", err
 	}

@@ -9,24 +9,24 @@ import (
 	"testing"
 )
 
-// TestHealth asks a stand-in for the admin endpoint, as a supervisor would.
+// TestHealth probes a fake admin endpoint.
 func TestHealth(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/healthz", func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("ok\n"))
 	})
 	mux.HandleFunc("/readyz", func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "the broker is starting: it opens its logs", http.StatusServiceUnavailable)
+		http.Error(w, "broker is starting: opening logs", http.StatusServiceUnavailable)
 	})
 	s := httptest.NewServer(mux)
 	defer s.Close()
 	addr := strings.TrimPrefix(s.URL, "http://")
 	_, port, _ := net.SplitHostPort(addr)
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	unresponsive, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer silent.Close()
+	defer unresponsive.Close()
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -34,10 +34,10 @@ func TestHealth(t *testing.T) {
 	closed.Close()
 
 	for _, tc := range []struct {
-		args     []string
-		variable string
-		code     int
-		says     string
+		args []string
+		env  string
+		code int
+		want string
 	}{
 		{[]string{"--live", "--admin", addr}, "", exitOK, "ok"},
 		{[]string{"--admin", addr}, "", exitError, "not ready: the broker is starting: it opens"},
@@ -46,17 +46,17 @@ func TestHealth(t *testing.T) {
 		{[]string{"--live"}, "0.0.0.0:" + port, exitOK, "ok"},
 		{[]string{"--admin", closed.Addr().String()}, "", exitError, "does not answer"},
 		{
-			[]string{"--timeout", "50ms", "--admin", silent.Addr().String()},
+			[]string{"--timeout", "50ms", "--admin", unresponsive.Addr().String()},
 			"", exitError, "did not answer in time",
 		},
 		{[]string{"--admin", "a b:1"}, "", exitUsage, "no address"},
 		{[]string{"extra"}, "", exitUsage, "extra"},
 	} {
-		t.Setenv(adminVariable, tc.variable)
+		t.Setenv(adminListenerEnv, tc.env)
 		var out, errOut bytes.Buffer
 		code := run(append([]string{"health"}, tc.args...), strings.NewReader(""), &out, &errOut)
-		if said := out.String() + errOut.String(); code != tc.code || !strings.Contains(said, tc.says) {
-			t.Errorf("%v with %q: %d %q, want %d %q", tc.args, tc.variable, code, said, tc.code, tc.says)
+		if output := out.String() + errOut.String(); code != tc.code || !strings.Contains(output, tc.want) {
+			t.Errorf("%v with %q: %d %q, want %d %q", tc.args, tc.env, code, output, tc.code, tc.want)
 		}
 	}
 }

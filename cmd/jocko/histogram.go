@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// subBits sets the histogram's precision: a power of two is cut into 1<<subBits buckets, so a value
-// read back is off by less than one part in 256.
+// subBits sets the precision. Each power of two is split into 1<<subBits buckets, so the relative error is below
+// 1/256.
 const subBits = 7
 
-// histogram counts durations in buckets whose width grows with the value: exact below 128 ns, then
-// within 0.4 %. It takes 58 KiB whatever it counts, and never forgets the largest value.
+// histogram counts durations in log-linear buckets: exact below 128 ns and within 0.4% above. It has a fixed size of
+// 58 KiB and tracks the exact maximum.
 type histogram struct {
 	counts [(64 - subBits) << subBits]int64
 	total  int64
@@ -18,7 +18,7 @@ type histogram struct {
 	max    time.Duration
 }
 
-// bucketOf returns the bucket of v, which isn't negative.
+// bucketOf returns the bucket index of v.
 func bucketOf(v uint64) int {
 	exp := bits.Len64(v) - 1 - subBits
 	if exp <= 0 {
@@ -36,7 +36,7 @@ func bucketMiddle(i int) uint64 {
 	return uint64(i-exp<<subBits)<<exp + 1<<(exp-1)
 }
 
-// Record counts d; a negative one counts as zero.
+// record counts d. Negative durations count as zero.
 func (h *histogram) record(d time.Duration) {
 	d = max(d, 0)
 	h.counts[bucketOf(uint64(d))]++
@@ -45,7 +45,7 @@ func (h *histogram) record(d time.Duration) {
 	h.max = max(h.max, d)
 }
 
-// merge adds what another histogram counted.
+// merge adds the counts of o to h.
 func (h *histogram) merge(o *histogram) {
 	for i, n := range o.counts {
 		h.counts[i] += n
@@ -55,7 +55,7 @@ func (h *histogram) merge(o *histogram) {
 	h.max = max(h.max, o.max)
 }
 
-// quantile returns the value that the fraction q of all values doesn't exceed; 0 if there are none.
+// quantile returns the q-quantile, or 0 if the histogram is empty.
 func (h *histogram) quantile(q float64) time.Duration {
 	if h.total == 0 {
 		return 0

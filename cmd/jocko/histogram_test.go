@@ -88,8 +88,8 @@ func TestHistogramMergeAndEmpty(t *testing.T) {
 	}
 }
 
-func TestPace(t *testing.T) {
-	p := pace{start: time.Unix(1000, 0), rate: 3}
+func TestPacerDueTimes(t *testing.T) {
+	p := pacer{start: time.Unix(1000, 0), rate: 3}
 	for i, want := range map[int64]time.Duration{
 		0: 0, 1: 333333333, 2: 666666666, 3: time.Second,
 		3_000_000_000: 1_000_000_000 * time.Second,
@@ -100,11 +100,10 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestPaceKeepsSchedule stalls between records: those that follow are due at their old times, not
-// later.
-func TestPaceKeepsSchedule(t *testing.T) {
+// TestPacerKeepsScheduleAfterStall checks that a stall does not shift the due times of later records.
+func TestPacerKeepsScheduleAfterStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := pace{start: time.Now(), rate: 100, nap: time.Sleep}
+		p := pacer{start: time.Now(), rate: 100, sleep: time.Sleep}
 		var late histogram
 		for i := range int64(200) {
 			due, err := p.wait(t.Context(), i)
@@ -120,7 +119,7 @@ func TestPaceKeepsSchedule(t *testing.T) {
 			}
 		}
 		if got := time.Since(p.start); got != 1990*time.Millisecond {
-			t.Errorf("it took %v; want 1.99s: time lost is made up for", got)
+			t.Errorf("took %v; want 1.99s, because the pacer catches up after the stall", got)
 		}
 		if got := late.max; got != 490*time.Millisecond {
 			t.Errorf("the latest record was %v late; want 490ms", got)
@@ -128,23 +127,23 @@ func TestPaceKeepsSchedule(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if _, err := p.wait(ctx, 1000); err == nil || time.Since(p.start) != 2990*time.Millisecond {
-			t.Errorf("an interrupted wait says %v after %v", err, time.Since(p.start))
+			t.Errorf("interrupted wait returned %v after %v", err, time.Since(p.start))
 		}
 	})
 }
 
-// TestPreciseNap would fail with Go's own timers, which are up to a millisecond late.
-func TestPreciseNap(t *testing.T) {
-	nap, done := preciseNaps()
+// TestPreciseSleep would fail with Go's timers, which can be a millisecond late.
+func TestPreciseSleep(t *testing.T) {
+	sleep, done := preciseSleeper()
 	defer done()
-	var over histogram
+	var overshoot histogram
 	for range 200 {
 		began := time.Now()
-		nap(100 * time.Microsecond)
-		over.record(time.Since(began) - 100*time.Microsecond)
+		sleep(100 * time.Microsecond)
+		overshoot.record(time.Since(began) - 100*time.Microsecond)
 	}
-	// The best tenth is what the clock can do; the rest tells how busy the machine is.
-	if slept := over.quantile(0.1); runtime.GOOS == "linux" && slept > 500*time.Microsecond {
-		t.Errorf("nine in ten naps last more than %v too long", slept)
+	// The 10th percentile reflects the timer's precision; the rest reflects machine load.
+	if slept := overshoot.quantile(0.1); runtime.GOOS == "linux" && slept > 500*time.Microsecond {
+		t.Errorf("nine in ten sleeps overshoot by more than %v", slept)
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"os"
 )
 
-// process is another process that has what is wanted: a lock, a port.
+// process identifies the process that holds a file lock or a port.
 type process struct {
 	pid     int
-	command string // "" if that isn't known
+	command string // empty if unknown
 }
 
-func (p process) own() bool { return p.pid == os.Getpid() }
+func (p process) isSelf() bool { return p.pid == os.Getpid() }
 
 func (p process) String() string {
 	if p.command == "" {

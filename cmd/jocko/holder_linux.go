@@ -11,9 +11,8 @@ import (
 	"strings"
 )
 
-// lockHolder finds the process that holds the lock on a file. /proc/locks names no process for a
-// lock of an open file, so this looks for the process that has the file open and locked. Processes
-// of other users can't be looked into, unless this one is root.
+// lockHolder finds the process that holds the lock on a file. /proc/locks has no PID for open file description
+// locks, so it scans for a process that has the file open and locked. Only root can inspect other users' processes.
 func lockHolder(path string) (process, bool) {
 	file, err := os.Stat(path)
 	if err != nil {
@@ -29,7 +28,7 @@ func lockHolder(path string) (process, bool) {
 	})
 }
 
-// portHolder finds the process that listens on a port of an address, or of all addresses.
+// portHolder finds the process that listens on addr's port, on any interface.
 func portHolder(addr net.Addr) (process, bool) {
 	tcp, ok := addr.(*net.TCPAddr)
 	if !ok {
@@ -37,7 +36,7 @@ func portHolder(addr net.Addr) (process, bool) {
 	}
 	sockets := make(map[string]bool)
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		listening(table, tcp.Port, sockets)
+		addListeningSockets(table, tcp.Port, sockets)
 	}
 	return eachDescriptor(func(proc, fd string) bool {
 		target, err := os.Readlink(filepath.Join(proc, "fd", fd))
@@ -45,8 +44,9 @@ func portHolder(addr net.Addr) (process, bool) {
 	})
 }
 
-// listening adds the sockets of a table that listen on a port, as descriptors link to them.
-func listening(table string, port int, sockets map[string]bool) {
+// addListeningSockets adds the sockets in a /proc/net table that listen on port, keyed by their /proc/PID/fd link
+// target.
+func addListeningSockets(table string, port int, sockets map[string]bool) {
 	const listen = "0A"
 	f, err := os.Open(table)
 	if err != nil {
@@ -62,14 +62,14 @@ func listening(table string, port int, sockets map[string]bool) {
 	}
 }
 
-// eachDescriptor calls f with the folder of each process and the number of each of its open files
-// until f returns true.
+// eachDescriptor calls f with the /proc directory and each file descriptor of every process. It returns the first
+// process for which f returns true.
 func eachDescriptor(f func(proc, fd string) bool) (process, bool) {
 	processes, _ := filepath.Glob("/proc/[0-9]*")
 	for _, proc := range processes {
 		fds, err := os.ReadDir(filepath.Join(proc, "fd"))
 		if err != nil {
-			continue // another user's, or it has ended
+			continue // The process has exited or belongs to another user.
 		}
 		for _, fd := range fds {
 			if f(proc, fd.Name()) {
@@ -80,7 +80,7 @@ func eachDescriptor(f func(proc, fd string) bool) (process, bool) {
 	return process{}, false
 }
 
-// maxCommand bounds how much of a command line is shown, in bytes.
+// maxCommand limits the displayed command line, in bytes.
 const maxCommand = 60
 
 func processAt(proc string) (process, bool) {
@@ -95,7 +95,7 @@ func processAt(proc string) (process, bool) {
 	if len(command) > maxCommand {
 		command = command[:maxCommand] + "..."
 	}
-	if command == "." { // a process that has ended, or one of the kernel's
+	if command == "." { // An exited process or a kernel thread.
 		command = ""
 	}
 	return process{pid, command}, true

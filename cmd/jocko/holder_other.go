@@ -4,7 +4,7 @@ package main
 
 import "net"
 
-// lockHolder and portHolder don't know: only Linux tells without asking another program.
+// lockHolder and portHolder always fail here: only Linux exposes this without an external program.
 
 func lockHolder(string) (process, bool) { return process{}, false }
 

@@ -17,8 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// startCommand runs a command line in this process until its context is cancelled, as an interrupt
-// does.
+// startCommand runs a command line in this process. interrupt cancels its context, as a signal would.
 func startCommand(t *testing.T, in io.Reader, out io.Writer,
 	args ...string,
 ) (interrupt func(), wait func() (stderr string, err error)) {
@@ -40,8 +39,8 @@ func startCommand(t *testing.T, in io.Reader, out io.Writer,
 	}
 }
 
-// TestInterrupt interrupts a producer whose input goes on, and a consumer that follows: what was
-// read is sent, what was sent is printed, and both say so in the end.
+// TestInterrupt interrupts a producer with open input and a following consumer. The producer sends what it has read
+// and prints a summary; the consumer exits cleanly.
 func TestInterrupt(t *testing.T) {
 	t.Setenv(bootstrapEnv, testCluster(t))
 	topic := "cli-" + strings.ToLower(rand.Text()[:8])
@@ -68,11 +67,11 @@ func TestInterrupt(t *testing.T) {
 	interruptProducer()
 	if stderr, err := waitProducer(); !errors.Is(err, context.Canceled) ||
 		!strings.HasPrefix(stderr, "sent 2 records, 6 B, to "+topic) {
-		t.Errorf("the producer ended with %v and said %q", err, stderr)
+		t.Errorf("producer exited with %v, stderr %q", err, stderr)
 	}
 	interruptConsumer()
 	if stderr, err := waitConsumer(); err != nil || stderr != "" {
-		t.Errorf("the consumer ended with %v and said %q", err, stderr)
+		t.Errorf("consumer exited with %v, stderr %q", err, stderr)
 	}
 	_, wait = startCommand(t, nil, io.Discard, "topic", "delete", topic)
 	if stderr, err := wait(); err != nil {
@@ -80,8 +79,7 @@ func TestInterrupt(t *testing.T) {
 	}
 }
 
-// TestInterruptMember interrupts a member that follows: what it printed is committed, and it has
-// left the group.
+// TestInterruptMember checks that an interrupted member commits what it printed and leaves the group.
 func TestInterruptMember(t *testing.T) {
 	t.Setenv(bootstrapEnv, testCluster(t))
 	topic := "cli-" + strings.ToLower(rand.Text()[:8])
@@ -109,19 +107,19 @@ func TestInterruptMember(t *testing.T) {
 		}
 		interrupt()
 		if stderr, err := wait(); err != nil || stderr != "" {
-			t.Errorf("%s: ended with %v and said %q", protocol, err, stderr)
+			t.Errorf("%s: exited with %v, stderr %q", protocol, err, stderr)
 		}
 		if got := do("", "group", "lag", group, "--by", "group"); !strings.HasSuffix(got,
 			group+"  0\n") {
 			t.Errorf("%s: the lag is\n%s", protocol, got)
 		}
-		do("", "group", "delete", group) // which an active one refuses
+		do("", "group", "delete", group) // would fail if the group still had members
 	}
 	do("", "topic", "delete", topic)
 }
 
-// TestNoSuchTopic produces to a topic that doesn't exist, on a cluster that doesn't make it.
-func TestNoSuchTopic(t *testing.T) {
+// TestProduceToUnknownTopic produces to a missing topic with auto-creation disabled.
+func TestProduceToUnknownTopic(t *testing.T) {
 	t.Setenv(bootstrapEnv, jockotest.Start(t, jockotest.Config("auto.create.topics.enable",
 		"false")).Addr())
 	_, wait := startCommand(t, strings.NewReader("a"), io.Discard, "produce", "nowhere")
@@ -132,16 +130,16 @@ func TestNoSuchTopic(t *testing.T) {
 	}
 }
 
-// TestLostBroker: whoever follows a topic is told that its broker has gone, and gets what comes after
-// the broker is back.
-func TestLostBroker(t *testing.T) {
+// TestConsumeSurvivesBrokerRestart checks that a following consumer warns when its broker stops, and resumes after
+// the restart.
+func TestConsumeSurvivesBrokerRestart(t *testing.T) {
 	b := jockotest.Start(t)
 	t.Setenv(bootstrapEnv, b.Addr())
 	mustRun(t, "topic", "create", "t")
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	printed, out := io.Pipe()
-	said, errOut := io.Pipe()
+	stderr, errOut := io.Pipe()
 	defer errOut.Close()
 	consumer := newRoot()
 	consumer.SetArgs([]string{"consume", "t"})
@@ -164,10 +162,10 @@ func TestLostBroker(t *testing.T) {
 	produce("before")
 	b.Stop()
 	want := "jocko: no broker of " + b.Addr() + " answers any more, still trying"
-	if told := bufio.NewScanner(said); !told.Scan() || told.Text() != want {
-		t.Errorf("it said %q, want %q", told.Text(), want)
+	if warnings := bufio.NewScanner(stderr); !warnings.Scan() || warnings.Text() != want {
+		t.Errorf("got %q, want %q", warnings.Text(), want)
 	}
-	go func() { _, _ = io.Copy(io.Discard, said) }() // a slow restart may be told of again
+	go func() { _, _ = io.Copy(io.Discard, stderr) }() // A slow restart may repeat the warning.
 	b.Restart()
 	produce("after")
 	interrupt()

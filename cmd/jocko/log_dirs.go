@@ -24,24 +24,24 @@ func newLogDirs() *cobra.Command {
 	var c logDirs
 	cmd := &cobra.Command{
 		Use:   "log-dirs",
-		Short: "Show brokers' log directories, and how much of which partition is there",
-		Long: `Show brokers' log directories with the sizes of the partitions in them, and the
-room on their disks.
+		Short: "Show brokers' log directories and partition sizes",
+		Long: `Show brokers' log directories, the sizes of their partitions, and the free space
+on their disks.
 
-The lag of a log is how far its end is behind the high watermark; that of a future log, which is
-being moved into the directory, how far it is behind the log that it will replace. An offline
-directory makes the command fail, after it has printed what it knows.`,
+A log's lag is how far its end offset is behind the high watermark. For a future log, which is
+being moved into the directory, it is the distance to the log it will replace. If a directory is
+offline, the command prints the available information and then fails.`,
 		Example: `  jocko log-dirs
   jocko log-dirs --topics orders --topics refunds:0,3 --long
   jocko log-dirs --brokers 1,2 --format json`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&c.topics, "topics", nil,
-		"only these `topics`: topic, or topic:0,1,2 for some of its partitions; may be repeated")
-	f.Int32SliceVar(&c.brokers, "brokers", nil, "ask these brokers, by `ids` (default all)")
-	f.BoolVarP(&c.long, "long", "l", false, "print a line for each partition as well")
+		"only these `topics`: topic, or topic:0,1,2 for specific partitions; may be repeated")
+	f.Int32SliceVar(&c.brokers, "brokers", nil, "`ids` of the brokers to query (default all)")
+	f.BoolVarP(&c.long, "long", "l", false, "also print a line for each partition")
 	completeTopicFlag(cmd, &c.conn, "topics")
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)

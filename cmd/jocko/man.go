@@ -13,15 +13,15 @@ import (
 
 //go:generate go run . man ../../deploy/man
 
-// newMan writes the manual pages, for those who make packages.
+// newMan returns the command that writes manual pages for packagers.
 func newMan() *cobra.Command {
 	return &cobra.Command{
 		Use:   "man DIR",
 		Short: "Write manual pages into a directory",
-		Long: `Writes a manual page for each command into DIR, which is made if it isn't there. Pages that
-were there under the names jocko*.1 are removed first.`,
+		Long: `Write a manual page for each command into DIR, creating it if necessary. Existing files
+that match jocko*.1 are removed first.`,
 		Hidden: true,
-		Args:   cobra.MatchAll(needs("DIR"), atMost(1)),
+		Args:   cobra.MatchAll(requireArgs("DIR"), maxArgs(1)),
 		RunE:   func(cmd *cobra.Command, args []string) error { return writeMan(cmd.Root(), args[0]) },
 	}
 }
@@ -39,27 +39,27 @@ func writeMan(root *cobra.Command, dir string) error {
 			return err
 		}
 	}
-	return eachManual(root, func(cmd *cobra.Command) error {
+	return walkManCommands(root, func(cmd *cobra.Command) error {
 		name := filepath.Join(dir, manName(cmd)+".1")
 		return os.WriteFile(name, manPage(cmd), 0o644)
 	})
 }
 
-// eachManual calls f for every command that help lists, parents first.
-func eachManual(cmd *cobra.Command, f func(*cobra.Command) error) error {
+// walkManCommands calls f for every command listed in help, parents first.
+func walkManCommands(cmd *cobra.Command, f func(*cobra.Command) error) error {
 	if err := f(cmd); err != nil {
 		return err
 	}
 	for _, child := range manChildren(cmd) {
-		if err := eachManual(child, f); err != nil {
+		if err := walkManCommands(child, f); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// manChildren are the subcommands that have pages. Those that cobra adds when it runs a command,
-// for help and completion, aren't among them: they differ by how the tree was begun.
+// manChildren returns the subcommands that get a page. It omits help and completion, which cobra adds only when it
+// executes a command.
 func manChildren(cmd *cobra.Command) []*cobra.Command {
 	var out []*cobra.Command
 	for _, child := range cmd.Commands() {
@@ -73,7 +73,7 @@ func manChildren(cmd *cobra.Command) []*cobra.Command {
 
 func manName(cmd *cobra.Command) string { return strings.ReplaceAll(cmd.CommandPath(), " ", "-") }
 
-// manPage is a command's page in roff, man(7). It has no date: the same tree makes the same page.
+// manPage renders a command's page in man(7) format. It omits the date to keep the output reproducible.
 func manPage(cmd *cobra.Command) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, ".\\\" Written by jocko man.\n.TH %s 1 \"\" Jocko \"User Commands\"\n",
@@ -96,7 +96,7 @@ func manPage(cmd *cobra.Command) []byte {
 	return b.Bytes()
 }
 
-// manText writes paragraphs. Lines that are indented stay as they are.
+// manText writes paragraphs, keeping indented lines verbatim.
 func manText(b *bytes.Buffer, text string) {
 	for i, paragraph := range strings.Split(strings.TrimSpace(text), "\n\n") {
 		if i > 0 {
@@ -127,7 +127,7 @@ func manLiteral(b *bytes.Buffer, lines []string) {
 	b.WriteString(".fi\n")
 }
 
-// manFlags lists the flags that a command takes, its own and those of its parents.
+// manFlags writes the OPTIONS section for a command's flags.
 func manFlags(b *bytes.Buffer, cmd *cobra.Command) {
 	first := true
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -151,7 +151,8 @@ func manFlags(b *bytes.Buffer, cmd *cobra.Command) {
 	})
 }
 
-// manDefault says a flag's default where it is worth a word.
+// manDefault returns a flag's "(default ...)" suffix, or "" if the default is a zero value or the usage already
+// states it.
 func manDefault(f *pflag.Flag) string {
 	switch f.DefValue {
 	case "", "false", "[]", "0", "0s":
@@ -174,7 +175,7 @@ func manCommands(b *bytes.Buffer, cmd *cobra.Command) {
 	}
 }
 
-// manSeeAlso names the parent, or for a root nothing beyond its commands.
+// manSeeAlso links to the parent command, if there is one.
 func manSeeAlso(b *bytes.Buffer, cmd *cobra.Command) {
 	if parent := cmd.Parent(); parent != nil {
 		fmt.Fprintf(b, ".SH SEE ALSO\n.BR %s (1)\n", roff(manName(parent)))
@@ -184,7 +185,7 @@ func manSeeAlso(b *bytes.Buffer, cmd *cobra.Command) {
 var roffEscapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`,
 	"~", `\(ti`)
 
-// roff escapes a line of text: nothing in it is a request or a special character.
+// roff escapes a line so that roff interprets none of it as a request or special character.
 func roff(s string) string {
 	s = roffEscapes.Replace(s)
 	if strings.HasPrefix(s, ".") {

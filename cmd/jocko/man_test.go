@@ -12,10 +12,10 @@ import (
 
 const manDir = "../../deploy/man"
 
-// TestManPages compares the pages with the commands, and has groff read them where it is there.
+// TestManPages checks that the pages are up to date, and validates them with groff if it is installed.
 func TestManPages(t *testing.T) {
 	want := make(map[string]bool)
-	err := eachManual(newRoot(), func(cmd *cobra.Command) error {
+	err := walkManCommands(newRoot(), func(cmd *cobra.Command) error {
 		name := manName(cmd) + ".1"
 		want[name] = true
 		have, err := os.ReadFile(filepath.Join(manDir, name))
@@ -33,7 +33,7 @@ func TestManPages(t *testing.T) {
 	}
 	for _, file := range files {
 		if !want[filepath.Base(file)] {
-			t.Errorf("%s is the page of no command", file)
+			t.Errorf("%s does not belong to any command", file)
 		}
 	}
 	groff, err := exec.LookPath("groff")
@@ -47,7 +47,7 @@ func TestManPages(t *testing.T) {
 	}
 }
 
-// TestRoff: text is text, whatever it begins with.
+// TestRoff checks that roff requests and special characters are escaped.
 func TestRoff(t *testing.T) {
 	for text, want := range map[string]string{
 		"plain":       "plain",

@@ -11,8 +11,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// outputFormat is the --format of a command that prints a result: a table for people, or JSON with
-// a stable schema.
+// outputFormat is the value of --format: a human-readable table, or JSON with a stable schema.
 type outputFormat string
 
 const (
@@ -39,12 +38,12 @@ func (f *outputFormat) addFlag(cmd *cobra.Command) {
 	cmd.Flags().Var(f, "format", "output `format`: table or json")
 	addJSONFlag(cmd, (*string)(f))
 	cmd.MarkFlagsMutuallyExclusive("format", "json")
-	completeWords(cmd, "format", "table", "json")
+	completeValues(cmd, "format", "table", "json")
 }
 
-// addJSONFlag adds --json, which sets a format.
+// addJSONFlag adds --json as a shorthand for --format json.
 func addJSONFlag(cmd *cobra.Command, format *string) {
-	cmd.Flags().BoolFunc("json", "the same as --format json", func(string) error {
+	cmd.Flags().BoolFunc("json", "shorthand for --format json", func(string) error {
 		*format = string(formatJSON)
 		return nil
 	})
@@ -57,7 +56,7 @@ func writeJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// writeTable prints rows under a header, in columns.
+// writeTable prints a header and rows in aligned columns.
 func writeTable(w io.Writer, header []string, rows [][]string) error {
 	tw := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(tw, strings.Join(header, "\t"))
@@ -74,7 +73,7 @@ func orDash(s string) string {
 	return s
 }
 
-// oneLine makes a value fit into a table's cell.
+// oneLine quotes s if it contains tabs or line breaks, so that it fits in a table cell.
 func oneLine(s string) string {
 	if strings.ContainsAny(s, "\t\n\r") {
 		return strconv.Quote(s)
@@ -82,7 +81,7 @@ func oneLine(s string) string {
 	return s
 }
 
-// humanBytes prints a byte count with a decimal unit, as disks and networks are measured.
+// humanBytes formats a byte count with a decimal (SI) unit.
 func humanBytes(n int64) string {
 	const units = "kMGTPE"
 	if n < 1000 {

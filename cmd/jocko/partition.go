@@ -16,7 +16,7 @@ import (
 )
 
 func newPartition() *cobra.Command {
-	return group("partition", "Look at partitions", newPartitionOffsets())
+	return commandGroup("partition", "Inspect partitions", newPartitionOffsets())
 }
 
 type partitionOffsets struct {
@@ -30,22 +30,21 @@ func newPartitionOffsets() *cobra.Command {
 	var c partitionOffsets
 	cmd := &cobra.Command{
 		Use:   "offsets TOPIC [PARTITION...]",
-		Short: "Show a topic's offsets: first, last, or by time",
+		Short: "Show a topic's offsets: earliest, latest, or by timestamp",
 		Example: `  jocko partition offsets orders
   jocko partition offsets orders 0 3 --at latest
   jocko partition offsets orders --at 24h
   jocko partition offsets orders --at 2026-01-02T15:04:05Z`,
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
 	}
 	f := cmd.Flags()
 	f.StringSliceVar(&c.at, "at", []string{"earliest", "latest"},
-		"which offset: `earliest`, latest, max-timestamp (of the newest record), or the first "+
-			"at or after a TIME (see jocko help times)")
+		"offset to show: `earliest`, latest, max-timestamp, or the first at or after a TIME (see jocko help times)")
 	f.BoolVar(&c.committed, "committed", false,
-		"latest is the last stable offset, behind every open transaction")
-	completeWords(cmd, "at", "earliest", "latest", "max-timestamp")
+		"report the last stable offset as latest (read_committed)")
+	completeValues(cmd, "at", "earliest", "latest", "max-timestamp")
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
@@ -91,7 +90,7 @@ func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
 	return c.print(cmd, found)
 }
 
-// parseAt reads --at.
+// parseAt parses --at.
 func parseAt(s string, now time.Time) (int64, error) {
 	if s == "max-timestamp" {
 		return client.AtMaxTimestamp, nil
@@ -99,10 +98,10 @@ func parseAt(s string, now time.Time) (int64, error) {
 	return parseTime(s, now)
 }
 
-// parsePartitions reads partition numbers, sorts them and drops duplicates.
-func parsePartitions(words []string) ([]int32, error) {
+// parsePartitions parses partition numbers and returns them sorted, without duplicates.
+func parsePartitions(args []string) ([]int32, error) {
 	var ids []int32
-	for _, w := range words {
+	for _, w := range args {
 		id, err := strconv.ParseInt(w, 10, 32)
 		if err != nil || id < 0 {
 			return nil, fmt.Errorf("%q is not a partition number", w)

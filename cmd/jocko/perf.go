@@ -11,12 +11,11 @@ import (
 )
 
 func newPerf() *cobra.Command {
-	return group("perf", "Measure throughput and latency of a cluster", newPerfProduce(),
+	return commandGroup("perf", "Measure throughput and latency of a cluster", newPerfProduce(),
 		newPerfConsume(), newPerfLatency())
 }
 
-// perfResult is what a perf command prints with --format json. Fields that don't apply are left
-// out.
+// perfResult is the JSON output of a perf command. Fields that do not apply are omitted.
 type perfResult struct {
 	Test             string         `json:"test"` // produce, consume or latency
 	Topic            string         `json:"topic"`
@@ -27,7 +26,7 @@ type perfResult struct {
 	BytesPerSecond   float64        `json:"bytes_per_second"`
 	Failed           int64          `json:"failed,omitempty"`
 	Latency          *latencyResult `json:"latency_ms,omitempty"`
-	// how long after its time a record was handed to the client
+	// Late is the delay between a record's scheduled time and its submission to the client.
 	Late *latencyResult `json:"late_ms,omitempty"`
 }
 

@@ -13,9 +13,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const perfConsumeLong = `Read a topic, check and decode every record, and print the throughput.
+const perfConsumeLong = `Consume a topic, validate and decode every record, and print the throughput.
 
-Without --records or --duration it reads what is there when it starts.`
+Without --records or --duration, it stops at the end offsets observed at startup.`
 
 type perfConsume struct {
 	conn       connection
@@ -30,20 +30,20 @@ func newPerfConsume() *cobra.Command {
 	var c perfConsume
 	cmd := &cobra.Command{
 		Use:   "consume TOPIC",
-		Short: "Read records; print throughput",
+		Short: "Measure consumer throughput",
 		Long:  perfConsumeLong,
 		Example: `  jocko perf consume bench
   jocko perf consume bench --offset end --duration 1m`,
-		Args:              cobra.MatchAll(needs("TOPIC"), atMost(1)),
+		Args:              cobra.MatchAll(requireArgs("TOPIC"), maxArgs(1)),
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
 	}
 	f := cmd.Flags()
 	f.Int64VarP(&c.records, "records", "n", 0,
-		"stop after this many records, waiting for them if need be")
+		"stop after this many records, waiting for them if necessary")
 	f.DurationVarP(&c.duration, "duration", "d", 0,
 		"stop after this long, waiting for more records until then")
-	f.StringVarP(&c.offset, "offset", "o", "beginning", "where to begin: "+startHelp)
+	f.StringVarP(&c.offset, "offset", "o", "beginning", "start position: "+startHelp)
 	f.Int32SliceVarP(&c.partitions, "partition", "p", nil, "partitions to read (default all)")
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
@@ -65,7 +65,7 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 	defer cl.Close()
 	source := consume{conn: c.conn, partitions: c.partitions, exit: c.records == 0 &&
 		c.duration == 0, maxWait: 500 * time.Millisecond}
-	f, err := source.newFetcher(cmd.Context(), cl, client.TopicChoice{Names: args}, start,
+	f, err := source.newFetcher(cmd.Context(), cl, client.TopicSelector{Names: args}, start,
 		client.End{Now: source.exit})
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 	began := time.Now()
 	stop := showProgress(cmd.ErrOrStderr(), func() string {
 		return fmt.Sprintf("%s, %s (%s)", client.Plural(records.Load(), "record"),
-			humanBytes(bytes.Load()), rate(records.Load(), bytes.Load(), time.Since(began)))
+			humanBytes(bytes.Load()), formatRate(records.Load(), bytes.Load(), time.Since(began)))
 	})
 	err = c.count(cmd.Context(), f, &records, &bytes)
 	took := time.Since(began)
@@ -86,7 +86,7 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 		took).print(cmd.OutOrStdout(), c.format)
 }
 
-// count reads until there is nothing more to read, enough was read or the time is up.
+// count consumes and counts records until the end offsets, --records or --duration is reached.
 func (c *perfConsume) count(
 	ctx context.Context,
 	f *client.Fetcher,

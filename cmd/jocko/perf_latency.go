@@ -15,35 +15,35 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const perfLatencyLong = `Produce at a fixed rate, consume the same records, and print the time
-between.
+const perfLatencyLong = `Produce at a fixed rate, consume the same records, and print the end-to-end
+latency.
 
-End-to-end latency runs from the time a record was due in the schedule, whether or not the
-client could take it then, to the moment it was read back; "late" says how long after its time
-the client took it.`
+Latency is measured from a record's scheduled send time, even if the client could not accept it
+then, until it is consumed. "late" is the delay between the scheduled time and the client
+accepting the record.`
 
-// stampBytes are those of a value that carry the run's number and when the record was due.
+// stampBytes is the size of the value prefix that holds the run ID and the record's due time.
 const stampBytes = 16
 
-// arrivalPatience is how long to wait for records that were acknowledged.
-const arrivalPatience = 5 * time.Second
+// arrivalTimeout is how long to wait for acknowledged records to be consumed.
+const arrivalTimeout = 5 * time.Second
 
 func newPerfLatency() *cobra.Command {
 	load := perfLoad{rate: 1000}
 	cmd := &cobra.Command{
 		Use:   "latency TOPIC",
-		Short: "Produce at a fixed rate and consume; print end-to-end latency",
+		Short: "Measure end-to-end latency at a fixed rate",
 		Long:  perfLatencyLong,
 		Example: `  jocko perf latency bench --rate 1000 --duration 1m
   jocko perf latency bench --rate 10000 --acks 1 --size 100 --format json`,
-		Args:              cobra.MatchAll(needs("TOPIC"), atMost(1)),
+		Args:              cobra.MatchAll(requireArgs("TOPIC"), maxArgs(1)),
 		ValidArgsFunction: completeTopics(&load.conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := load.check(stampBytes); err != nil {
 				return &usageError{err}
 			}
 			if load.rate == 0 {
-				return usagef("--rate: latency is measured at a rate, so it can't be 0")
+				return usagef("--rate: must be above 0 to measure latency")
 			}
 			opts, err := load.options(cmd, args[0])
 			if err != nil {
@@ -63,32 +63,31 @@ func measureLatency(cmd *cobra.Command, load *perfLoad, topic string, opts []kgo
 		return err
 	}
 	defer cl.Close()
-	// A connection of its own, so that a fetch that waits doesn't stand in the way of a produce
-	// request.
+	// Use a separate connection so that a waiting fetch does not block produce requests.
 	reader, err := load.conn.open(ctx)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
 	source := consume{conn: load.conn, maxWait: 500 * time.Millisecond}
-	creating, cancel := context.WithTimeout(ctx, load.conn.timeout)
+	createCtx, cancel := context.WithTimeout(ctx, load.conn.timeout)
 	defer cancel()
-	if _, err := client.AwaitTopic(creating, cl, topic); err != nil {
+	if _, err := client.AwaitTopic(createCtx, cl, topic); err != nil {
 		return err
 	}
-	f, err := source.newFetcher(ctx, reader, client.TopicChoice{Names: []string{topic}},
+	f, err := source.newFetcher(ctx, reader, client.TopicSelector{Names: []string{topic}},
 		client.Start{At: client.AtLatest}, client.End{})
 	if err != nil {
 		return err
 	}
 	a := &arrivals{run: rand.Uint64(), epoch: time.Now(), changed: make(chan struct{}, 1)}
-	// what was sent is still read back
-	reading, stopReading := context.WithCancel(context.WithoutCancel(ctx))
+	// Keep consuming the records already sent, even after an interrupt.
+	readCtx, stopReading := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopReading()
 	failed := make(chan error, 1)
-	go func() { failed <- a.read(reading, f) }()
+	go func() { failed <- a.read(readCtx, f) }()
 
-	pool := newValues(load.size)
+	pool := newValuePool(load.size)
 	run := &loadRun{load: load, client: cl, value: func(i int64, due time.Time) []byte {
 		return a.stamp(pool.at(i), due)
 	}}
@@ -112,10 +111,10 @@ func measureLatency(cmd *cobra.Command, load *perfLoad, topic string, opts []kgo
 	return err
 }
 
-// arrivals collects when the records of a run were read back.
+// arrivals records the end-to-end latency of a run's records as they are consumed.
 type arrivals struct {
-	run     uint64    // tells this run's records from others in the topic
-	epoch   time.Time // stamps count from here
+	run     uint64    // distinguishes this run's records from others in the topic
+	epoch   time.Time // origin of the stamped times
 	changed chan struct{}
 
 	mu      sync.Mutex
@@ -123,7 +122,7 @@ type arrivals struct {
 	count   int64
 }
 
-// stamp returns a copy of value that says which run it is of and when it was due.
+// stamp returns a copy of value that starts with the run ID and the due time.
 func (a *arrivals) stamp(value []byte, due time.Time) []byte {
 	v := append([]byte(nil), value...)
 	binary.BigEndian.PutUint64(v, a.run)
@@ -131,10 +130,10 @@ func (a *arrivals) stamp(value []byte, due time.Time) []byte {
 	return v
 }
 
-// read takes records until ctx is done.
+// read consumes records until ctx is done.
 func (a *arrivals) read(ctx context.Context, f *client.Fetcher) error {
-	fetching := make(chan error, 1)
-	go func() { fetching <- f.Run(ctx) }()
+	fetchErr := make(chan error, 1)
+	go func() { fetchErr <- f.Run(ctx) }()
 	d := client.Decoder{Decompressor: kgo.DefaultDecompressor()}
 	var failure error
 	for in := range f.Out {
@@ -156,13 +155,13 @@ func (a *arrivals) read(ctx context.Context, f *client.Fetcher) error {
 		default:
 		}
 	}
-	return errors.Join(failure, <-fetching)
+	return errors.Join(failure, <-fetchErr)
 }
 
 // await waits until count records have arrived.
 func (a *arrivals) await(count int64, failed <-chan error) error {
-	patience := time.NewTimer(arrivalPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(arrivalTimeout)
+	defer timeout.Stop()
 	for {
 		a.mu.Lock()
 		have := a.count
@@ -174,9 +173,9 @@ func (a *arrivals) await(count int64, failed <-chan error) error {
 		case <-a.changed:
 		case err := <-failed:
 			return err
-		case <-patience.C:
+		case <-timeout.C:
 			return fmt.Errorf("%s acknowledged but not read back within %v",
-				client.Plural(count-have, "record"), arrivalPatience)
+				client.Plural(count-have, "record"), arrivalTimeout)
 		}
 	}
 }

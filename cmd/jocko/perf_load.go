@@ -15,7 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// perfLoad holds the flags of the tests that produce.
+// perfLoad holds the flags of the perf commands that produce.
 type perfLoad struct {
 	conn       connection
 	format     outputFormat
@@ -40,38 +40,38 @@ func (l *perfLoad) addFlags(cmd *cobra.Command, linger time.Duration) {
 	f.DurationVarP(&l.duration, "duration", "d", 10*time.Second,
 		"stop after this long, unless --records is given")
 	f.Int64VarP(&l.rate, "rate", "r", l.rate,
-		"records a second, on a fixed schedule (0: as fast as possible)")
-	f.IntVarP(&l.size, "size", "s", 1024, "bytes of each record's value")
-	f.Int32VarP(&l.partition, "partition", "p", -1, "the only partition to use (-1: all)")
+		"records per second, on a fixed schedule (0: as fast as possible)")
+	f.IntVarP(&l.size, "size", "s", 1024, "size of each record's value in bytes")
+	f.Int32VarP(&l.partition, "partition", "p", -1, "produce to this partition only (-1: all)")
 	f.StringVarP(&l.codec, "codec", "z", "none", "compression: `none`, gzip, snappy, lz4 or zstd")
-	f.StringVarP(&l.acks, "acks", "a", "all", "`all`, 1 or 0")
-	f.BoolVar(&l.idempotent, "idempotent", true, "idempotent producer; needs --acks all")
-	f.Int32Var(&l.batchBytes, "batch-bytes", 1<<20, "largest batch")
+	f.StringVarP(&l.acks, "acks", "a", "all", "required acks: `all`, 1 or 0")
+	f.BoolVar(&l.idempotent, "idempotent", true, "use an idempotent producer; requires --acks all")
+	f.Int32Var(&l.batchBytes, "batch-bytes", 1<<20, "maximum batch size in bytes")
 	f.DurationVar(&l.linger, "linger", linger, "how long to wait for a batch to fill")
-	f.IntVar(&l.inFlight, "in-flight", 5, "requests under way at a time, per broker")
+	f.IntVar(&l.inFlight, "in-flight", 5, "maximum in-flight requests per broker")
 	f.IntVar(&l.buffered, "buffered", 100_000,
-		"records that wait in the client before the next one has to")
-	completeWords(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
-	completeWords(cmd, "acks", "all", "1", "0")
+		"maximum records buffered in the client before producing blocks")
+	completeValues(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
+	completeValues(cmd, "acks", "all", "1", "0")
 	l.force.addFlag(cmd)
 	l.conn.addFlags(cmd)
 	l.format.addFlag(cmd)
 }
 
-// check refuses values that make no sense.
-func (l *perfLoad) check(least int) error {
+// check validates the flags. minSize is the smallest allowed --size.
+func (l *perfLoad) check(minSize int) error {
 	switch {
-	case l.size < least:
-		return fmt.Errorf("--size: want at least %d", least)
+	case l.size < minSize:
+		return fmt.Errorf("--size: want at least %d", minSize)
 	case l.records < 0 || l.rate < 0:
 		return errors.New("--records and --rate can't be negative")
 	case l.records == 0 && l.duration <= 0:
-		return errors.New("say how long: --records or --duration")
+		return errors.New("a positive --records or --duration is required")
 	}
 	return nil
 }
 
-// options are those of the client that produces.
+// options returns the options of the producer client.
 func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) {
 	if err := l.force.check("produce to", topic); err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) 
 	}
 	switch {
 	case acks != -1 && cmd.Flags().Changed("idempotent") && l.idempotent:
-		return nil, errors.New("--idempotent needs --acks all")
+		return nil, errors.New("--idempotent requires --acks all")
 	case acks == 0:
 		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()))
 	case acks == 1:
@@ -114,51 +114,51 @@ func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) 
 	return opts, nil
 }
 
-// values makes record values of random bytes, which don't compress, without making new bytes for
-// each.
-type values struct {
+// valuePool provides random, incompressible record values as slices of one buffer, to avoid an allocation per
+// record.
+type valuePool struct {
 	pool []byte
 	size int
 }
 
-// valueVariety is how many different values there are.
-const valueVariety = 4096
+// distinctValues is the number of different values in a valuePool.
+const distinctValues = 4096
 
-func newValues(size int) *values {
-	pool := make([]byte, size+8*valueVariety)
+func newValuePool(size int) *valuePool {
+	pool := make([]byte, size+8*distinctValues)
 	random := rand.NewPCG(1, 2)
 	for i := 0; i+8 <= len(pool); i += 8 {
 		binary.LittleEndian.PutUint64(pool[i:], random.Uint64())
 	}
-	return &values{pool, size}
+	return &valuePool{pool, size}
 }
 
-func (v *values) at(i int64) []byte {
-	from := int(i%valueVariety) * 8
+func (v *valuePool) at(i int64) []byte {
+	from := int(i%distinctValues) * 8
 	return v.pool[from : from+v.size : from+v.size]
 }
 
-// loadRun hands records to a client on schedule and collects what became of them.
+// loadRun produces records on schedule and collects the results.
 type loadRun struct {
 	load   *perfLoad
 	client *kgo.Client
 	value  func(i int64, due time.Time) []byte
 
 	mu      sync.Mutex
-	latency histogram // from the time a record was due to its acknowledgement
+	latency histogram // from a record's due time to its acknowledgement
 	late    histogram
 	acked   int64
 	failed  int64
-	failure error // the first one
+	failure error // first error
 	last    time.Time
 }
 
-// Run sends all records, waits for their acknowledgements and returns how long that took. An
-// interrupt ends it early.
+// run sends all records, waits for their acknowledgements and returns the elapsed time. It stops early if ctx is
+// canceled.
 func (r *loadRun) run(ctx context.Context) time.Duration {
-	nap, done := preciseNaps()
+	sleep, done := preciseSleeper()
 	defer done()
-	p := pace{start: time.Now(), rate: r.load.rate, nap: nap}
+	p := pacer{start: time.Now(), rate: r.load.rate, sleep: sleep}
 	for i := int64(0); r.load.records == 0 || i < r.load.records; i++ {
 		due, err := p.wait(ctx, i)
 		if err != nil || r.load.records == 0 && due.Sub(p.start) >= r.load.duration {
@@ -207,7 +207,7 @@ func (r *loadRun) progress(started time.Time) func() string {
 		defer r.mu.Unlock()
 		bytes := r.acked * int64(r.load.size)
 		return fmt.Sprintf("%s, %s (%s), p99 %.2f ms", client.Plural(r.acked, "record"),
-			humanBytes(bytes), rate(r.acked, bytes, time.Since(started)),
+			humanBytes(bytes), formatRate(r.acked, bytes, time.Since(started)),
 			float64(r.latency.quantile(0.99))/1e6)
 	}
 }

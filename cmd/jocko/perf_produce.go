@@ -9,23 +9,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const perfProduceLong = `Produce random records and print throughput and the latency of
-acknowledgements.
+const perfProduceLong = `Produce random records and print the throughput and acknowledgement latency.
 
-Latency is counted from the time a record was due. With --rate that is its place in a fixed
-schedule, whether or not the client could take it then; "late" says how long after that time it
-did. Without --rate records are due when the client takes them, and their latency is mostly the
-queue that such a run builds up.`
+With --rate, latency is measured from a record's scheduled send time, even if the client could
+not accept it then; "late" is the delay until the client accepted it. Without --rate, latency is
+measured from the moment the record is submitted, and mostly reflects queueing in the client.`
 
 func newPerfProduce() *cobra.Command {
 	var load perfLoad
 	cmd := &cobra.Command{
 		Use:   "produce TOPIC",
-		Short: "Produce random records; print throughput and latency of acknowledgements",
+		Short: "Measure producer throughput and acknowledgement latency",
 		Long:  perfProduceLong,
 		Example: `  jocko perf produce bench --records 1000000 --size 1024
   jocko perf produce bench --rate 10000 --duration 1m --linger 0`,
-		Args:              cobra.MatchAll(needs("TOPIC"), atMost(1)),
+		Args:              cobra.MatchAll(requireArgs("TOPIC"), maxArgs(1)),
 		ValidArgsFunction: completeTopics(&load.conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := load.check(1); err != nil {
@@ -40,7 +38,7 @@ func newPerfProduce() *cobra.Command {
 				return err
 			}
 			defer cl.Close()
-			pool := newValues(load.size)
+			pool := newValuePool(load.size)
 			run := &loadRun{load: &load, client: cl, value: func(i int64, _ time.Time) []byte {
 				return pool.at(i)
 			}}

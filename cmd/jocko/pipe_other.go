@@ -2,5 +2,5 @@
 
 package main
 
-// widen does nothing here: a pipe's size can't be asked for.
-func widen(any) {}
+// growPipe does nothing, because this platform cannot resize pipes.
+func growPipe(any) {}

@@ -7,6 +7,5 @@ import (
 	"syscall"
 )
 
-// isClosedPipe tells that the reader of our output went away: it has seen enough, which is no
-// failure.
+// isClosedPipe reports whether err means that the reader closed our output, which is not a failure.
 func isClosedPipe(err error) bool { return errors.Is(err, syscall.EPIPE) }

@@ -5,14 +5,13 @@ import (
 	"syscall"
 )
 
-// Windows says that a pipe's reader went away in two ways.
+// Windows reports a closed pipe with either of these errors.
 const (
 	errorBrokenPipe = syscall.Errno(109)
 	errorNoData     = syscall.Errno(232)
 )
 
-// isClosedPipe tells that the reader of our output went away: it has seen enough, which is no
-// failure.
+// isClosedPipe reports whether err means that the reader closed our output, which is not a failure.
 func isClosedPipe(err error) bool {
 	return errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData)
 }

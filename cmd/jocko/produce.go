@@ -14,21 +14,21 @@ import (
 
 const produceLong = `Produce records from files or standard input.
 
-The input is cut at each --delimiter; the delimiter isn't part of a record. What follows the last
-one is a record too, so "a\nb" and "a\nb\n" are the same two records. Everything else is taken as
-it is, byte for byte. With --raw the input is cut after every --raw-bytes bytes instead, so that
-jocko consume --raw returns the very same stream. With --whole each file is one record.
+The input is split at each --delimiter, which is not part of the record. Data after the last
+delimiter is also a record, so "a\nb" and "a\nb\n" produce the same two records. All other bytes
+are sent unchanged. With --raw, the input is split every --raw-bytes bytes instead, so that
+jocko consume --raw reproduces the stream exactly. With --whole, each file is one record.
 
-With --format json each line is an object as jocko consume --format json writes them, with a key or
-a value at least. A line that isn't, or has other fields, ends the input: the lines before it are
-sent, nothing of it is.
+With --format json, each line is an object as written by jocko consume --format json, with at
+least a key or a value. An invalid line or an unknown field ends the input: the preceding lines
+are sent and that line is not.
 
-Records with a key go where Kafka's own clients put that key. Records without one are dealt out:
-one to each partition, then two to each, then four, up to a batch each. So a few lines spread over
-all partitions, and many fill whole batches. Kafka's producer fills a batch from the first record
-on, and so keeps a few lines in one partition. Order is kept within a partition.
+Records with a key are partitioned as in Kafka's own clients. Records without a key are assigned
+round-robin in growing runs: one per partition, then two, then four, up to a full batch. Small
+inputs therefore spread over all partitions, unlike with Kafka's sticky partitioner, and large
+inputs fill whole batches. Order is preserved within a partition.
 
-An interrupt ends the input, sends what was read and says how much it was.`
+On interrupt, the command stops reading, sends the records it has read, and prints a summary.`
 
 type produce struct {
 	conn         connection
@@ -63,7 +63,7 @@ func newProduce() *cobra.Command {
   jocko produce orders --key-delimiter : --codec zstd < orders.txt
   jocko produce images --whole *.png
   jocko consume orders --exit --format json | jocko produce copy --format json`,
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: c.complete,
 		RunE:              c.run,
 	}
@@ -72,9 +72,9 @@ func newProduce() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("raw", "whole", "delimiter")
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
 	cmd.MarkFlagsMutuallyExclusive("whole", "key-delimiter")
-	completeWords(cmd, "format", "lines", "json")
-	completeWords(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
-	completeWords(cmd, "acks", "all", "1", "0")
+	completeValues(cmd, "format", "lines", "json")
+	completeValues(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
+	completeValues(cmd, "acks", "all", "1", "0")
 	c.force.addFlag(cmd)
 	c.conn.addFlags(cmd)
 	return cmd
@@ -83,21 +83,21 @@ func newProduce() *cobra.Command {
 func (c *produce) addFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	addJSONFlag(cmd, &c.format)
-	f.StringVarP(&c.format, "format", "f", "lines", "what the input is: `lines` or json")
+	f.StringVarP(&c.format, "format", "f", "lines", "input format: `lines` or json")
 	f.StringVarP(&c.delimiter, "delimiter", "D", `\n`,
-		`what parts records; escapes: \n \r \t \0 \xHH`)
+		`record delimiter; escapes: \n \r \t \0 \xHH`)
 	f.StringVarP(&c.keyDelimiter, "key-delimiter", "K", "",
-		"what parts a record's key from its value; a record without it has no key")
-	f.StringVarP(&c.key, "key", "k", "", "key of every record that has none")
+		"delimiter between key and value; a record without it has no key")
+	f.StringVarP(&c.key, "key", "k", "", "default key for records without one")
 	f.StringVar(&c.null, "null", "",
-		"a key or value that equals this is null (default: none is; '' makes empty ones null)")
+		"treat a key or value equal to this text as null (default none; '' makes empty ones null)")
 	f.StringArrayVarP(&c.headers, "header", "H", nil,
-		"header of every record as `key=value`; may be repeated")
+		"add a `key=value` header to every record; may be repeated")
 	f.Int32VarP(&c.partition, "partition", "p", -1,
-		"partition of every record (-1: by the key, or any)")
-	f.BoolVar(&c.raw, "raw", false, "cut the input by size alone")
-	f.IntVar(&c.rawBytes, "raw-bytes", 1<<19, "size of the records that --raw makes")
-	f.BoolVar(&c.whole, "whole", false, "make one record of each file, or of standard input")
+		"partition to produce to (-1: by key, or round-robin)")
+	f.BoolVar(&c.raw, "raw", false, "split the input by size instead of by delimiter")
+	f.IntVar(&c.rawBytes, "raw-bytes", 1<<19, "record size for --raw")
+	f.BoolVar(&c.whole, "whole", false, "send each file, or standard input, as one record")
 	f.StringVarP(&c.codec, "codec", "z", "none", "compression: `none`, gzip, snappy, lz4 or zstd")
 	f.IntVar(&c.level, "level", 0, "compression level (0: the codec's default)")
 	f.StringVarP(
@@ -105,24 +105,22 @@ func (c *produce) addFlags(cmd *cobra.Command) {
 		"acks",
 		"a",
 		"all",
-		"who must have a record before it counts as sent: `all` in-sync replicas, 1 (the "+
-			"leader), 0 (nobody)",
+		"required acks: `all` in-sync replicas, 1 (leader only) or 0 (none)",
 	)
 	f.BoolVar(&c.idempotent, "idempotent", true,
-		"keep order, without duplicates, when requests are sent again; needs --acks all")
+		"preserve order and avoid duplicates on retries; requires --acks all")
 	f.IntVar(&c.inFlight, "in-flight", 0,
-		"requests under way at a time, per partition (0: 5 if idempotent, else 1 so that order "+
-			"is kept)")
+		"maximum in-flight requests per partition (0: 5 if idempotent, otherwise 1 to preserve order)")
 	f.IntVar(&c.batchBytes, "batch-bytes", 0,
-		"largest batch, and so record (0: the topic's max.message.bytes)")
+		"maximum batch and record size (0: the topic's max.message.bytes)")
 	f.DurationVar(&c.linger, "linger", 5*time.Millisecond,
-		"how long to wait for more input before a batch is sent that isn't full")
+		"how long to wait for more input before sending a partial batch")
 	f.DurationVar(&c.deadline, "delivery-timeout", 30*time.Second,
-		"how long to go on sending records that aren't acknowledged")
-	f.BoolVarP(&c.quiet, "quiet", "q", false, "say nothing when all went well")
+		"how long to retry unacknowledged records")
+	f.BoolVarP(&c.quiet, "quiet", "q", false, "print nothing on success")
 }
 
-// complete offers topics first, files after.
+// complete completes a topic for the first argument and files for the rest.
 func (c *produce) complete(cmd *cobra.Command, args []string,
 	prefix string,
 ) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -133,13 +131,13 @@ func (c *produce) complete(cmd *cobra.Command, args []string,
 }
 
 func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
-	p := &client.Plan{Parser: client.LineParser{Partition: c.partition, Json: c.format == "json"}}
+	p := &client.Plan{Parser: client.LineParser{Partition: c.partition, JSON: c.format == "json"}}
 	if c.format != "json" && c.format != "lines" {
 		return nil, fmt.Errorf("--format %s: want lines or json", c.format)
 	}
-	if p.Parser.Json && (c.raw || c.whole || c.keyDelimiter != "" || c.null != "") {
+	if p.Parser.JSON && (c.raw || c.whole || c.keyDelimiter != "" || c.null != "") {
 		return nil, errors.New(
-			"--format json goes without --raw, --whole, --key-delimiter and --null")
+			"--format json cannot be combined with --raw, --whole, --key-delimiter or --null")
 	}
 	delimiter, err := client.Unescape(c.delimiter)
 	if err != nil {
@@ -147,7 +145,7 @@ func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
 	}
 	if delimiter == "" {
 		return nil, errors.New(
-			"--delimiter is empty: --raw cuts the input by size, --whole not at all")
+			"--delimiter is empty: use --raw to split by size, or --whole not to split")
 	}
 	p.Delimiter = []byte(delimiter)
 	keyDelimiter, err := client.Unescape(c.keyDelimiter)
@@ -170,7 +168,7 @@ func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
 	if p.Acks, err = parseAcks(c.acks); err != nil {
 		return nil, fmt.Errorf("--acks: %w", err)
 	}
-	if err := c.settle(cmd, p.Acks); err != nil {
+	if err := c.resolveFlags(cmd, p.Acks); err != nil {
 		return nil, err
 	}
 	p.InFlight, p.Linger, p.Deadline, p.Timeout = c.inFlight, c.linger, c.deadline, c.conn.timeout
@@ -181,11 +179,11 @@ func (c *produce) plan(cmd *cobra.Command) (*client.Plan, error) {
 	return p, nil
 }
 
-// settle fills in what follows from other flags, and refuses what doesn't go together.
-func (c *produce) settle(cmd *cobra.Command, acks int16) error {
+// resolveFlags applies the defaults that depend on other flags and rejects invalid combinations.
+func (c *produce) resolveFlags(cmd *cobra.Command, acks int16) error {
 	if acks != -1 {
 		if cmd.Flags().Changed("idempotent") && c.idempotent {
-			return errors.New("--idempotent needs --acks all")
+			return errors.New("--idempotent requires --acks all")
 		}
 		c.idempotent = false
 	}
@@ -231,7 +229,7 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer closeInputs()
-	opts := []kgo.Opt{kgo.BrokerMaxWriteBytes(2 * client.LargestBatch)}
+	opts := []kgo.Opt{kgo.BrokerMaxWriteBytes(2 * client.MaxBatchBytes)}
 	if plan.Acks == 0 {
 		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
 	}
@@ -245,7 +243,7 @@ func (c *produce) run(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if !c.quiet && len(args) == 1 && isTerminal(cmd.InOrStdin()) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "one record a line; Ctrl-D ends")
+		fmt.Fprintln(cmd.ErrOrStderr(), "enter one record per line; Ctrl-D to finish")
 	}
 	pipeline := &client.Pipeline{
 		Plan: plan, Client: cl, Target: target, Names: inputNames(args[1:]),

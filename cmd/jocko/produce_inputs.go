@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// inputNames names the inputs that openInputs opens.
+// inputNames returns display names for the inputs that openInputs opens.
 func inputNames(files []string) []string {
 	if len(files) == 0 {
 		files = []string{"-"}
@@ -20,7 +20,7 @@ func inputNames(files []string) []string {
 	return names
 }
 
-// openInputs opens the files, or takes standard input when there are none.
+// openInputs opens the named files. It uses stdin for "-" or if there are no names.
 func openInputs(stdin io.Reader, names []string) (inputs []io.Reader, closeAll func(), err error) {
 	var files []*os.File
 	closeAll = func() {
@@ -28,7 +28,7 @@ func openInputs(stdin io.Reader, names []string) (inputs []io.Reader, closeAll f
 			f.Close()
 		}
 	}
-	widen(stdin)
+	growPipe(stdin)
 	if len(names) == 0 {
 		return []io.Reader{stdin}, closeAll, nil
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// progress says how far a pipeline has come.
+// progress returns the progress line of a running pipeline.
 func progress(p *client.Pipeline, started time.Time) string {
 	records, bytes := p.Sent.Load(), p.Bytes.Load()
 	return fmt.Sprintf("sent %s, %s (%s)", client.Plural(records, "record"), humanBytes(bytes),
-		rate(records, bytes, time.Since(started)))
+		formatRate(records, bytes, time.Since(started)))
 }
 
-// summary says how far a pipeline came.
+// summary returns the final totals of a pipeline.
 func summary(p *client.Pipeline, started time.Time) string {
 	records, bytes, took := p.Sent.Load(), p.Bytes.Load(), time.Since(started)
 	return fmt.Sprintf(
@@ -23,6 +23,6 @@ func summary(p *client.Pipeline, started time.Time) string {
 		humanBytes(bytes),
 		p.Target.Topic,
 		took.Round(time.Millisecond),
-		rate(records, bytes, took),
+		formatRate(records, bytes, took),
 	)
 }

@@ -10,17 +10,17 @@ import (
 	"golang.org/x/term"
 )
 
-// progressPeriod is how often a progress line is drawn.
+// progressPeriod is how often the progress line is redrawn.
 const progressPeriod = 500 * time.Millisecond
 
-// isTerminal tells whether a person looks at, or types into, the stream.
+// isTerminal reports whether stream is a terminal.
 func isTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// showProgress draws line over and over at the foot of a terminal, until stop is called; stop wipes
-// it away. On anything but a terminal it does nothing.
+// showProgress periodically redraws a progress line until stop is called, which erases it. It does nothing if w is
+// not a terminal.
 func showProgress(w io.Writer, line func() string) (stop func()) {
 	if !isTerminal(w) {
 		return func() {}
@@ -46,8 +46,8 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 	})
 }
 
-// rate describes an amount per time for people.
-func rate(records, bytes int64, d time.Duration) string {
+// formatRate formats throughput in bytes and records per second.
+func formatRate(records, bytes int64, d time.Duration) string {
 	seconds := max(d.Seconds(), 1e-9)
 	return fmt.Sprintf("%s/s, %.0f records/s", humanBytes(int64(float64(bytes)/seconds)),
 		float64(records)/seconds)

@@ -3,5 +3,5 @@ package main
 import "github.com/spf13/cobra"
 
 func newRecords() *cobra.Command {
-	return group("records", "Delete records", newRecordsTrim())
+	return commandGroup("records", "Delete records", newRecordsTrim())
 }

@@ -14,12 +14,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const recordsTrimLong = `Delete the records of partitions below an offset or a time, at once and
-for good: the log start offset rises, and segments below it go.
+const recordsTrimLong = `Permanently delete the records before an offset or a time. This advances the
+log start offset and deletes the segments below it.
 
---before latest deletes all that is committed. A TIME stands for the first record at or after
-it, and for the end where no record is that late. --from-file takes the file of
-kafka-delete-records instead:
+--before latest deletes all committed records. A TIME selects the first record at or after it, or
+the end of the log if there is none. Alternatively, --from-file reads the JSON format of
+kafka-delete-records:
 {"partitions":[{"topic":"orders","partition":0,"offset":100}],"version":1}, where offset -1 is
 the high watermark.`
 
@@ -36,7 +36,7 @@ func newRecordsTrim() *cobra.Command {
 	var c recordsTrim
 	cmd := &cobra.Command{
 		Use:   "trim TOPIC[:PARTITION,...]...",
-		Short: "Delete the records of partitions below an offset or a time",
+		Short: "Delete the records before an offset or a time",
 		Long:  recordsTrimLong,
 		Example: `  jocko records trim orders --before 7d
   jocko records trim orders:0,3 --before 1204 --dry-run
@@ -46,12 +46,12 @@ func newRecordsTrim() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&c.before, "before", "",
-		"delete what is below this `OFFSET|TIME` (@ before milliseconds; see jocko help times)")
-	f.StringVar(&c.file, "from-file", "", "take partitions and offsets from a JSON `file`")
-	f.BoolVar(&c.dryRun, "dry-run", false, "print the plan and delete nothing")
+		"delete records before this `OFFSET|TIME` (prefix milliseconds with @; see jocko help times)")
+	f.StringVar(&c.file, "from-file", "", "read partitions and offsets from a JSON `file`")
+	f.BoolVar(&c.dryRun, "dry-run", false, "print the plan without deleting anything")
 	cmd.MarkFlagsMutuallyExclusive("before", "from-file")
 	cmd.MarkFlagsOneRequired("before", "from-file")
-	completeWords(cmd, "before", "latest")
+	completeValues(cmd, "before", "latest")
 	c.force.addFlag(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
@@ -78,7 +78,7 @@ func (c *recordsTrim) run(cmd *cobra.Command, args []string) error {
 	return errors.Join(c.print(cmd.OutOrStdout(), lines), failed)
 }
 
-// planner reads what the command line says, and returns how to make a plan of it.
+// planner validates the arguments and returns a function that builds the plan.
 func (c *recordsTrim) planner(args []string) (
 	func(context.Context, client.Client) ([]client.Trim, error), error,
 ) {
@@ -115,7 +115,7 @@ func (c *recordsTrim) fromFile(args []string) (
 	func(context.Context, client.Client) ([]client.Trim, error), error,
 ) {
 	if len(args) > 0 {
-		return nil, usagef("--from-file goes without TOPIC")
+		return nil, usagef("--from-file cannot be combined with TOPIC")
 	}
 	file, err := os.Open(c.file)
 	if err != nil {
@@ -132,7 +132,7 @@ func (c *recordsTrim) fromFile(args []string) (
 		}
 	}
 	return func(ctx context.Context, adm client.Client) ([]client.Trim, error) {
-		return lines, client.AddStarts(ctx, adm, lines)
+		return lines, client.AddStartOffsets(ctx, adm, lines)
 	}, nil
 }
 

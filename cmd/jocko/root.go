@@ -8,14 +8,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newRoot builds the command tree. A new subcommand is one line in the list.
+// newRoot builds the command tree. To add a subcommand, add its constructor to the list.
 func newRoot() *cobra.Command {
-	root := group("jocko", "A Kafka broker and its tools in one binary")
-	root.Long = `Jocko is a Kafka broker in one binary, with the tools to use and look after it.
+	root := commandGroup("jocko", "A Kafka broker and its tools in one binary")
+	root.Long = `Jocko is a Kafka-compatible broker and its client and admin tools in one binary.
 
-The tools speak the Kafka protocol and work against any Kafka. They connect to --bootstrap,
-which defaults to $JOCKO_BOOTSTRAP or 127.0.0.1:9092. Exit codes: 0 done, 1 failed, 2 wrong
-usage.`
+The tools use the Kafka protocol and work against any Kafka cluster. They connect to --bootstrap,
+which defaults to $JOCKO_BOOTSTRAP or 127.0.0.1:9092. Exit codes: 0 success, 1 failure, 2 usage
+error.`
 	for _, construct := range []func() *cobra.Command{
 		newServer,
 		newHealth,
@@ -44,13 +44,13 @@ usage.`
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.CompletionOptions.HiddenDefaultCmd = false
-	markFailures(root)
+	wrapRunErrors(root)
 	return root
 }
 
-// Group returns a command that only holds others: alone it prints its help, with an unknown word it
-// fails.
-func group(use, short string, commands ...*cobra.Command) *cobra.Command {
+// commandGroup returns a command that only holds subcommands. It prints its help if run without arguments and fails
+// on an unknown subcommand.
+func commandGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -67,18 +67,18 @@ func group(use, short string, commands ...*cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func unknownCommand(cmd *cobra.Command, word string) error {
-	near := cmd.SuggestionsFor(word)
-	if len(near) == 0 {
-		return fmt.Errorf("unknown command %q for %q", word, cmd.CommandPath())
+func unknownCommand(cmd *cobra.Command, name string) error {
+	suggestions := cmd.SuggestionsFor(name)
+	if len(suggestions) == 0 {
+		return fmt.Errorf("unknown command %q for %q", name, cmd.CommandPath())
 	}
-	slices.Sort(near)
-	return fmt.Errorf("unknown command %q for %q: did you mean %s?", word, cmd.CommandPath(),
-		strings.Join(near, " or "))
+	slices.Sort(suggestions)
+	return fmt.Errorf("unknown command %q for %q: did you mean %s?", name, cmd.CommandPath(),
+		strings.Join(suggestions, " or "))
 }
 
-// needs checks that at least the named arguments are there: needs("TOPIC") wants one or more.
-func needs(names ...string) cobra.PositionalArgs {
+// requireArgs requires at least the named arguments: requireArgs("TOPIC") accepts one or more.
+func requireArgs(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) < len(names) {
 			return fmt.Errorf("%s is missing", names[len(args)])
@@ -87,8 +87,8 @@ func needs(names ...string) cobra.PositionalArgs {
 	}
 }
 
-// atMost refuses more than n arguments.
-func atMost(n int) cobra.PositionalArgs {
+// maxArgs rejects more than n arguments.
+func maxArgs(n int) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) > n {
 			return fmt.Errorf("unexpected argument %q", args[n])
@@ -97,7 +97,7 @@ func atMost(n int) cobra.PositionalArgs {
 	}
 }
 
-// usageError is a wrong command line that only the command itself could notice.
+// usageError is a command-line error detected by the command rather than by cobra.
 type usageError struct{ err error }
 
 func (e *usageError) Error() string { return e.err.Error() }
@@ -105,15 +105,15 @@ func (e *usageError) Unwrap() error { return e.err }
 
 func usagef(format string, args ...any) error { return &usageError{fmt.Errorf(format, args...)} }
 
-// runError is a failure of a command that had begun. What cobra itself refuses isn't one, and so
-// counts as usage.
+// runError wraps an error returned by a command's RunE. Errors from cobra itself are not wrapped, and so count as
+// usage errors.
 type runError struct{ err error }
 
 func (e *runError) Error() string { return e.err.Error() }
 func (e *runError) Unwrap() error { return e.err }
 
-// markFailures wraps the errors of every command of the tree in runError.
-func markFailures(cmd *cobra.Command) {
+// wrapRunErrors wraps the errors of every command in the tree in runError.
+func wrapRunErrors(cmd *cobra.Command) {
 	if runE := cmd.RunE; runE != nil {
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			if err := runE(cmd, args); err != nil {
@@ -123,6 +123,6 @@ func markFailures(cmd *cobra.Command) {
 		}
 	}
 	for _, child := range cmd.Commands() {
-		markFailures(child)
+		wrapRunErrors(child)
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 const schemasFile = "testdata/schemas.golden"
 
-// TestSchemas holds the JSON that commands print to what it was: scripts rely on it. A new field is
-// fine, with -rewrite.
+// TestSchemas checks that the JSON output, which scripts rely on, has not changed. Run it with -rewrite after adding
+// a field.
 func TestSchemas(t *testing.T) {
 	value, offset, epoch, partition := "v", int64(7), int32(3), int32(0)
 	assigned := []client.TopicPartitions{{Topic: "t", Partitions: []int32{0, 1}}}
@@ -91,7 +91,7 @@ func TestSchemas(t *testing.T) {
 				TopicRegex: &value,
 				Assignment: assigned, Target: assigned,
 			}},
-			Partitions: []client.Standing{
+			Partitions: []client.GroupOffset{
 				{
 					Topic: "t", Partition: 0, Current: &offset, End: &offset, Lag: &offset,
 					Metadata: "meta", Member: "m", Error: "",
@@ -136,7 +136,7 @@ func TestSchemas(t *testing.T) {
 			Topic: "t", Partition: 0, ProducerID: 1, ProducerEpoch: 2,
 			CoordinatorEpoch: 3, Result: "aborted",
 		}},
-		{"txn find-hanging", []client.Hanging{{
+		{"txn find-hanging", []client.HangingTransaction{{
 			Topic: "t", Partition: 0, ProducerID: 1,
 			ProducerEpoch: 2, CoordinatorEpoch: 3, StartOffset: 4, LastTimestamp: 5,
 		}}},

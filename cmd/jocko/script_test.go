@@ -11,15 +11,15 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// bootstrapTestEnv names the cluster that the scripts in testdata/broker run against, any Kafka.
-// Without it they run against a broker in this process.
+// bootstrapTestEnv selects an external Kafka cluster for the scripts in testdata/broker. If it is unset, they use an
+// in-process broker.
 const bootstrapTestEnv = "JOCKO_TEST_BOOTSTRAP"
 
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"jocko": main, "transact": transact})
 }
 
-// TestScript runs what needs no broker: parsing, errors, completion.
+// TestScript runs the scripts that need no broker: parsing, errors and completion.
 func TestScript(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/script",

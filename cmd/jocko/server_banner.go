@@ -11,50 +11,51 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 )
 
-// sayReady says what was found and what listens where, and what to do next.
-func (s *serving) sayReady(n *node.Node) {
-	r, took := n.Report(), time.Since(s.began)
-	s.logger.Info("broker ready", "seconds", inSeconds(took), "listeners", advertised(r.Listeners),
+// reportReady logs that the broker is ready and prints the startup banner.
+func (s *serverRun) reportReady(n *node.Node) {
+	r, took := n.Report(), time.Since(s.started)
+	s.logger.Info("broker ready", "seconds", inSeconds(took), "listeners", advertisedAddrs(r.Listeners),
 		"admin", n.AdminAddr(), "dirs", strings.Join(r.Dirs, ","), "partitions", r.Partitions,
-		"bytes", r.Bytes, "clean_stop_before", r.Clean, "disk_usage_percent", r.Ceiling, "cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
-	open := beyondLoopback(r.Listeners)
-	if open != "" {
-		s.logger.Warn("whoever reaches a listener may read, write and delete everything",
-			"listeners", open)
+		"bytes", r.Bytes, "clean_shutdown", r.Clean, "disk_usage_percent", r.Ceiling, "cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
+	exposed := exposedAddrs(r.Listeners)
+	if exposed != "" {
+		s.logger.Warn("unauthenticated listener is exposed; any client can read, write and delete all data",
+			"listeners", exposed)
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Jocko %s is ready after %.1f s.\n", buildVersion().Version, took.Seconds())
-	fmt.Fprintf(&b, "  clients  %s\n", advertised(r.Listeners))
-	fmt.Fprintf(&b, "  data     %s: %s\n", absolutePaths(r.Dirs), found(r))
+	fmt.Fprintf(&b, "  clients  %s\n", advertisedAddrs(r.Listeners))
+	fmt.Fprintf(&b, "  data     %s: %s\n", absolutePaths(r.Dirs), describeLogs(r))
 	for _, dir := range r.Offline {
-		fmt.Fprintf(&b, "           %s can't be used: see the log\n", dir)
+		fmt.Fprintf(&b, "           %s is offline: see the log\n", dir)
 	}
-	fmt.Fprintf(&b, "  room     %s\n", room(r.Ceiling))
+	fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
 	if admin := n.AdminAddr(); admin != "" {
 		fmt.Fprintf(&b, "  admin    http://%s/metrics\n", admin)
 	}
 	fmt.Fprintf(&b, "  cluster  %s\n", n.ClusterID())
 	if r.Cluster != "" {
-		fmt.Fprintf(&b, "  node     %d, one of %d; the others reach it at %s\n", r.Node, r.Nodes,
+		fmt.Fprintf(&b, "  node     %d, one of %d; inter-node address %s\n", r.Node, r.Nodes,
 			r.Cluster)
 	}
-	if open != "" {
-		fmt.Fprintf(&b, "Warning: whoever reaches %s may read, write and delete everything. "+
-			"This version has neither TLS nor passwords.\n", open)
+	if exposed != "" {
+		fmt.Fprintf(&b, "Warning: any client that can reach %s can read, write and delete all data. This version "+
+			"supports neither TLS nor authentication.\n", exposed)
 	}
 	fmt.Fprintf(&b, "Next: %s\n", nextCommand(r))
 	fmt.Fprint(s.out, b.String())
 }
 
-// room says what becomes of a disk that gets full. Kafka's users don't expect that records go for it.
-func room(ceiling int) string {
+// describeDiskPolicy describes what happens when a disk fills up. Kafka users do not expect records to be deleted to
+// free space.
+func describeDiskPolicy(ceiling int) string {
 	if ceiling >= 100 {
 		return "early deletion is off (log.retention.disk.usage.percent=100); a full disk rejects writes"
 	}
-	return fmt.Sprintf("above %d%% of the disk, new records displace the oldest of the largest unprotected topic", ceiling)
+	return fmt.Sprintf("above %d%% usage, the oldest records of the largest unprotected topic are deleted", ceiling)
 }
 
-// absolutePaths are directories as they are found from anywhere.
+// absolutePaths returns the absolute paths of dirs, comma separated.
 func absolutePaths(dirs []string) string {
 	var all []string
 	for _, dir := range dirs {
@@ -63,28 +64,28 @@ func absolutePaths(dirs []string) string {
 	return strings.Join(all, ", ")
 }
 
-// found says what a start found in the log dirs.
-func found(r node.Report) string {
+// describeLogs summarizes the contents of the log directories at startup.
+func describeLogs(r node.Report) string {
 	switch {
 	case r.Partitions == 0:
 		return "no partitions yet"
 	case r.Clean:
-		return fmt.Sprintf("%s, %s, stopped in order", partitions(r.Partitions),
+		return fmt.Sprintf("%s, %s, loaded after a clean shutdown", partitionCount(r.Partitions),
 			humanBytes(r.Bytes))
 	}
-	return fmt.Sprintf("%s, %s, checked after a stop that wasn't in order",
-		partitions(r.Partitions), humanBytes(r.Bytes))
+	return fmt.Sprintf("%s, %s, recovered after an unclean shutdown",
+		partitionCount(r.Partitions), humanBytes(r.Bytes))
 }
 
-func partitions(n int) string {
+func partitionCount(n int) string {
 	if n == 1 {
 		return "1 partition"
 	}
 	return fmt.Sprintf("%d partitions", n)
 }
 
-// advertised are the addresses that clients are told.
-func advertised(listeners []node.ListenerReport) string {
+// advertisedAddrs returns the advertised addresses, comma separated.
+func advertisedAddrs(listeners []node.ListenerReport) string {
 	var all []string
 	for _, l := range listeners {
 		all = append(all, l.Advertised)
@@ -92,42 +93,42 @@ func advertised(listeners []node.ListenerReport) string {
 	return strings.Join(all, ", ")
 }
 
-// beyondLoopback are the addresses of listeners that other machines may reach, "" if none can.
-func beyondLoopback(listeners []node.ListenerReport) string {
-	var open []string
+// exposedAddrs lists the listeners that are not bound to loopback, or returns "" if there are none.
+func exposedAddrs(listeners []node.ListenerReport) string {
+	var exposed []string
 	for _, l := range listeners {
 		ip := net.ParseIP(l.Host)
 		if l.Host != "localhost" && (ip == nil || !ip.IsLoopback()) {
-			open = append(open, fmt.Sprintf("%s (bound to %s)", l.Advertised,
+			exposed = append(exposed, fmt.Sprintf("%s (bound to %s)", l.Advertised,
 				cmp.Or(l.Host, "all interfaces")))
 		}
 	}
-	return strings.Join(open, ", ")
+	return strings.Join(exposed, ", ")
 }
 
-// nextCommand is what to type next: a new broker wants a topic.
+// nextCommand suggests a command to run next: creating a topic if the broker has none.
 func nextCommand(r node.Report) string {
 	command := "jocko topic list"
 	if r.Partitions == 0 {
 		command = "jocko topic create greetings --partitions 3"
 	}
-	usual := cmp.Or(os.Getenv(bootstrapEnv), defaultBootstrap)
-	if at := r.Listeners[0].Advertised; at != usual {
+	defaultAddr := cmp.Or(os.Getenv(bootstrapEnv), defaultBootstrap)
+	if at := r.Listeners[0].Advertised; at != defaultAddr {
 		command += " --bootstrap " + at
 	}
 	return command
 }
 
-// sayStopping says that the broker was told to stop.
-func (s *serving) sayStopping(cause error) {
+// reportStopping reports that shutdown has started.
+func (s *serverRun) reportStopping(cause error) {
 	s.logger.Info("broker stopping", "reason", cause)
-	fmt.Fprintln(s.out, "Stopping. A second Ctrl-C ends it at once.")
+	fmt.Fprintln(s.out, "Stopping. Press Ctrl-C again to exit immediately.")
 }
 
-func (s *serving) sayStopped(took time.Duration) {
+func (s *serverRun) reportStopped(took time.Duration) {
 	s.logger.Info("broker stopped", "seconds", inSeconds(took))
 	fmt.Fprintf(s.out, "Stopped after %.1f s.\n", took.Seconds())
 }
 
-// inSeconds is a duration as a number of seconds with three decimals.
+// inSeconds returns d in seconds, truncated to milliseconds.
 func inSeconds(d time.Duration) float64 { return float64(d.Milliseconds()) / 1000 }

@@ -9,83 +9,85 @@ import (
 	"time"
 )
 
-// newServerLog returns a broker's log: one line for each event, a sentence with fields.
+// newServerLog returns the broker's structured, rate-limited logger.
 func newServerLog(w io.Writer, json bool, level slog.Leveler) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level, ReplaceAttr: logValue}
 	if json {
-		return slog.New(&limited{to: slog.NewJSONHandler(w, options), lines: new(lineCounts)})
+		return slog.New(&rateLimitedHandler{next: slog.NewJSONHandler(w, options), lines: new(lineCounts)})
 	}
-	return slog.New(&limited{to: slog.NewTextHandler(w, options), lines: new(lineCounts)})
+	return slog.New(&rateLimitedHandler{next: slog.NewTextHandler(w, options), lines: new(lineCounts)})
 }
 
-// logValue writes an error for a person, not for a programmer, and what has a text of its own as
-// that text: JSON would show a topic's id as a list of numbers.
+// logValue formats errors without operation names, and Stringers as their text. Otherwise JSON would show a topic ID
+// as an array of numbers.
 func logValue(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() != slog.KindAny {
 		return a
 	}
 	switch v := a.Value.Any().(type) {
 	case error:
-		return slog.String(a.Key, plain(v))
+		return slog.String(a.Key, withoutOpName(v))
 	case fmt.Stringer:
 		return slog.String(a.Key, v.String())
 	}
 	return a
 }
 
-// A message is logged this often at once, and then at this pace. Clients can provoke many events,
-// and a full disk of log lines would be their doing.
+// Each message may be logged in a burst of lineBurst lines, then once per lineInterval. This keeps clients that
+// trigger many events from filling the disk with log lines.
 const (
-	lineBurst = 100
-	linePace  = 100 * time.Millisecond
-	// maxMessages bounds what is remembered. Our messages are constants, those of libraries may
-	// not be.
+	lineBurst    = 100
+	lineInterval = 100 * time.Millisecond
+	// maxMessages limits the distinct messages tracked. Our messages are constants, but those of libraries may not
+	// be.
 	maxMessages = 1000
 )
 
-// limited hands lines on to a handler unless there are too many of one message. The next line of
-// that message tells how many were left out.
-type limited struct {
-	to    slog.Handler
+// rateLimitedHandler forwards records to another handler, rate limited per message. The next line logged for a
+// message reports how many were suppressed.
+type rateLimitedHandler struct {
+	next  slog.Handler
 	lines *lineCounts
 }
 
-func (h *limited) Enabled(ctx context.Context, l slog.Level) bool { return h.to.Enabled(ctx, l) }
-
-func (h *limited) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &limited{h.to.WithAttrs(attrs), h.lines}
+func (h *rateLimitedHandler) Enabled(ctx context.Context, l slog.Level) bool {
+	return h.next.Enabled(ctx, l)
 }
 
-func (h *limited) WithGroup(name string) slog.Handler {
-	return &limited{h.to.WithGroup(name), h.lines}
+func (h *rateLimitedHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &rateLimitedHandler{h.next.WithAttrs(attrs), h.lines}
 }
 
-func (h *limited) Handle(ctx context.Context, r slog.Record) error {
-	leftOut, ok := h.lines.take(r.Message, r.Time)
+func (h *rateLimitedHandler) WithGroup(name string) slog.Handler {
+	return &rateLimitedHandler{h.next.WithGroup(name), h.lines}
+}
+
+func (h *rateLimitedHandler) Handle(ctx context.Context, r slog.Record) error {
+	suppressed, ok := h.lines.allow(r.Message, r.Time)
 	if !ok {
 		return nil
 	}
-	if leftOut > 0 {
+	if suppressed > 0 {
 		r = r.Clone()
-		r.AddAttrs(slog.Int("left_out", leftOut))
+		r.AddAttrs(slog.Int("suppressed", suppressed))
 	}
-	return h.to.Handle(ctx, r)
+	return h.next.Handle(ctx, r)
 }
 
-// lineCounts is how often each message was logged lately.
+// lineCounts holds the rate limiter state of each message.
 type lineCounts struct {
 	mu        sync.Mutex
 	byMessage map[string]*lineCount
 }
 
 type lineCount struct {
-	due     time.Time // when as many lines as were logged would be due at the pace
-	leftOut int
+	due        time.Time // when the lines logged so far would end at one per lineInterval
+	suppressed int
 }
 
-// take counts a line and reports whether it is to be logged, and how many of its message were left
-// out since the last one that was.
-func (c *lineCounts) take(message string, now time.Time) (leftOut int, ok bool) {
+// allow reports whether a line may be logged, and how many lines with the same message were suppressed since the
+// last one logged.
+func (c *lineCounts) allow(message string, now time.Time) (suppressed int, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.byMessage == nil || len(c.byMessage) >= maxMessages {
@@ -99,11 +101,11 @@ func (c *lineCounts) take(message string, now time.Time) (leftOut int, ok bool) 
 	if count.due.Before(now) {
 		count.due = now
 	}
-	if count.due.Sub(now) >= lineBurst*linePace {
-		count.leftOut++
+	if count.due.Sub(now) >= lineBurst*lineInterval {
+		count.suppressed++
 		return 0, false
 	}
-	count.due = count.due.Add(linePace)
-	leftOut, count.leftOut = count.leftOut, 0
-	return leftOut, true
+	count.due = count.due.Add(lineInterval)
+	suppressed, count.suppressed = count.suppressed, 0
+	return suppressed, true
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// TestLogIsLimited: of one message no more lines come than its burst and its pace allow, the next
-// one tells how many were left out, and other messages aren't held up.
-func TestLogIsLimited(t *testing.T) {
+// TestLogRateLimit checks that each message is limited independently to its burst and rate, and that the next line
+// reports the suppressed count.
+func TestLogRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b bytes.Buffer
 		log := newServerLog(&b, false, slog.LevelInfo)
@@ -36,7 +36,7 @@ func TestLogIsLimited(t *testing.T) {
 		if n := lines(); n != 1 {
 			t.Errorf("%d lines of another message", n)
 		}
-		time.Sleep(linePace)
+		time.Sleep(lineInterval)
 		log.Info("topic created")
 		if got := b.String(); !strings.Contains(got, "left_out=900\n") {
 			t.Errorf("got %q", got)
@@ -44,30 +44,30 @@ func TestLogIsLimited(t *testing.T) {
 		b.Reset()
 		log.Info("topic created")
 		if n := lines(); n != 0 {
-			t.Errorf("%d lines ahead of the pace", n)
+			t.Errorf("%d lines above the rate limit", n)
 		}
 		time.Sleep(time.Hour)
 		for range 1000 {
 			log.Info("topic created")
 		}
 		if n := lines(); n != lineBurst {
-			t.Errorf("%d lines after a rest, want %d", n, lineBurst)
+			t.Errorf("%d lines after an idle period, want %d", n, lineBurst)
 		}
 	})
 }
 
-// TestLogRemembersLittle: messages that are all different take no memory without bound.
-func TestLogRemembersLittle(t *testing.T) {
+// TestLogLimiterStateIsBounded checks that distinct messages cannot grow the limiter without bound.
+func TestLogLimiterStateIsBounded(t *testing.T) {
 	var c lineCounts
 	for i := range 10 * maxMessages {
-		c.take(fmt.Sprint(i), time.Unix(0, 0))
+		c.allow(fmt.Sprint(i), time.Unix(0, 0))
 	}
 	if len(c.byMessage) > maxMessages {
 		t.Errorf("%d messages are remembered", len(c.byMessage))
 	}
 }
 
-// TestLogWritesIDs: an id is the same text in both formats.
+// TestLogWritesIDs checks that an ID has the same text in both formats.
 func TestLogWritesIDs(t *testing.T) {
 	id, err := protocol.ParseUUID("Vb58OW0QR8CQDFTpM3KlRw")
 	if err != nil {
@@ -82,8 +82,8 @@ func TestLogWritesIDs(t *testing.T) {
 	}
 }
 
-// TestLogWordsErrors: an error in the log is worded for people.
-func TestLogWordsErrors(t *testing.T) {
+// TestLogSimplifiesErrors checks that logged errors omit the operation name.
+func TestLogSimplifiesErrors(t *testing.T) {
 	var b bytes.Buffer
 	log := newServerLog(&b, false, slog.LevelInfo)
 	cause := &fs.PathError{Op: "open", Path: "/data/a", Err: syscall.EACCES}

@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// serverArgs makes the test's program run the command line in it, one argument a line.
+// serverArgs is the environment variable that makes the test binary run a command line, given one argument per line.
 const serverArgs = "TEST_SERVER_ARGS"
 
-// TestServerProcess is not a test: it is the process of the tests that run a broker in one.
+// TestServerProcess is not a test. It is the entry point of the broker subprocesses.
 func TestServerProcess(t *testing.T) {
 	args := os.Getenv(serverArgs)
 	if args == "" {
@@ -27,17 +27,17 @@ func TestServerProcess(t *testing.T) {
 	os.Exit(run(strings.Split(args, "\n"), os.Stdin, os.Stdout, os.Stderr))
 }
 
-// serverProcess is `jocko server` in a process of its own, with a free port and without the admin
-// endpoint unless its arguments say otherwise. It is killed at the end of the test.
+// serverProcess is a `jocko server` subprocess. By default it uses a free port and no admin endpoint. It is killed
+// at the end of the test.
 type serverProcess struct {
 	t      *testing.T
 	cmd    *exec.Cmd
-	in     *os.File // the other end of its standard output
+	in     *os.File // write end of its stdout pipe
 	out    *bufio.Reader
 	stderr *logReader
 }
 
-// newServerProcess starts the process by a line of shell, which is followed by the command.
+// newServerProcess starts the process through sh, with shell as a prefix to the command.
 func newServerProcess(t *testing.T, shell string, args ...string) *serverProcess {
 	t.Helper()
 	args = append([]string{"server", "--override", "admin.listener="}, args...)
@@ -70,30 +70,30 @@ func newServerProcess(t *testing.T, shell string, args ...string) *serverProcess
 	return s
 }
 
-// ready reads what the process says until it is ready.
-func (s *serverProcess) ready() string {
+// awaitReady reads stdout up to the end of the startup banner and returns it.
+func (s *serverProcess) awaitReady() string {
 	s.t.Helper()
-	var said strings.Builder
+	var output strings.Builder
 	for {
 		line, err := s.out.ReadString('\n')
-		said.WriteString(line)
+		output.WriteString(line)
 		if err != nil {
-			s.t.Fatalf("it said %q and no more: %v\n%s", said.String(), err, s.stderr.text())
+			s.t.Fatalf("stdout ended after %q: %v\n%s", output.String(), err, s.stderr.text())
 		}
 		if strings.HasPrefix(line, "Next: ") {
-			return said.String()
+			return output.String()
 		}
 	}
 }
 
-// rest reads what the process says until it ends.
-func (s *serverProcess) rest() string {
+// remainingOutput reads stdout until the process exits.
+func (s *serverProcess) remainingOutput() string {
 	s.in.Close()
-	said, err := io.ReadAll(s.out)
+	output, err := io.ReadAll(s.out)
 	if err != nil {
 		s.t.Error(err)
 	}
-	return string(said)
+	return string(output)
 }
 
 func (s *serverProcess) signal(sig syscall.Signal) {
@@ -103,14 +103,14 @@ func (s *serverProcess) signal(sig syscall.Signal) {
 	}
 }
 
-// wait waits for the end and returns the exit code.
+// wait waits for the process to exit and returns its exit code.
 func (s *serverProcess) wait() int {
-	_ = s.cmd.Wait() // the code says more
+	_ = s.cmd.Wait() // the exit code is checked instead
 	return s.cmd.ProcessState.ExitCode()
 }
 
-// logged checks that a line of the log contains text.
-func (s *serverProcess) logged(text string) {
+// assertLogged checks that the log contains text.
+func (s *serverProcess) assertLogged(text string) {
 	s.t.Helper()
 	if !strings.Contains(s.stderr.text(), text) {
 		s.t.Errorf("%q is not in the log:\n%s", text, s.stderr.text())
@@ -133,7 +133,7 @@ func (s *serverProcess) awaitLog(text string) {
 	}
 }
 
-// fillOutput fills the pipe that the process says everything to, so that it blocks there.
+// fillOutput fills the stdout pipe so that the process blocks on its next write.
 func (s *serverProcess) fillOutput() {
 	s.t.Helper()
 	fd := int(s.in.Fd())
@@ -150,25 +150,25 @@ func (s *serverProcess) fillOutput() {
 	}
 }
 
-// logReader keeps a process's log, and hands its lines out.
+// logReader collects a process's log and sends each line to a channel.
 type logReader struct {
-	mu    sync.Mutex
-	all   bytes.Buffer
-	part  string
-	lines chan string
+	mu      sync.Mutex
+	all     bytes.Buffer
+	partial string
+	lines   chan string
 }
 
 func (r *logReader) Write(p []byte) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.all.Write(p)
-	r.part += string(p)
+	r.partial += string(p)
 	for {
-		line, rest, ok := strings.Cut(r.part, "\n")
+		line, rest, ok := strings.Cut(r.partial, "\n")
 		if !ok {
 			return len(p), nil
 		}
-		r.part = rest
+		r.partial = rest
 		r.lines <- line
 	}
 }

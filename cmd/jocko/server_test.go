@@ -15,14 +15,14 @@ import (
 	"testing"
 )
 
-// holdersAreKnown: the process that has a lock or a port is named.
-const holdersAreKnown = runtime.GOOS == "linux"
+// canIdentifyHolder is true where errors name the process that holds a lock or a port.
+const canIdentifyHolder = runtime.GOOS == "linux"
 
-// bannerOf starts a broker, returns what it said when it was ready, with the values that differ
-// from run to run as names, and its address.
+// bannerOf waits for a broker's startup banner. It returns the banner, with variable values replaced by
+// placeholders, and the broker's address.
 func bannerOf(s *serverProcess, dir string) (banner, addr string) {
 	s.t.Helper()
-	banner = s.ready()
+	banner = s.awaitReady()
 	m := regexp.MustCompile(`(?m)^  clients  (.*)$`).FindStringSubmatch(banner)
 	if m == nil {
 		s.t.Fatalf("no address in %q", banner)
@@ -33,7 +33,7 @@ func bannerOf(s *serverProcess, dir string) (banner, addr string) {
 	return banner, m[1]
 }
 
-// TestServerBanner: a broker says what it found: nothing, a stop in order, or a kill.
+// TestServerBanner checks the banner on first start, after a clean shutdown, and after a kill.
 func TestServerBanner(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	const head, tail = "Jocko dev is ready after S s.\n  clients  ADDR\n  data     DIR: ",
@@ -45,16 +45,16 @@ func TestServerBanner(t *testing.T) {
 		end  syscall.Signal
 	}{
 		{head + "no partitions yet" + tail + create, syscall.SIGTERM},
-		{head + "2 partitions, 0 B, stopped in order" + tail + list, syscall.SIGKILL},
+		{head + "2 partitions, 0 B, loaded after a clean shutdown" + tail + list, syscall.SIGKILL},
 		{
-			head + "2 partitions, 0 B, checked after a stop that wasn't in order" + tail + list,
+			head + "2 partitions, 0 B, recovered after an unclean shutdown" + tail + list,
 			syscall.SIGKILL,
 		},
 	} {
 		s := newServerProcess(t, "exec", "--data", dir)
 		got, addr := bannerOf(s, dir)
 		if got != c.want {
-			t.Errorf("start %d said\n%s\nwant\n%s", i, got, c.want)
+			t.Errorf("start %d printed\n%s\nwant\n%s", i, got, c.want)
 		}
 		if i == 0 {
 			_, wait := startCommand(t, nil, io.Discard, "topic", "create", "a", "--partitions", "2",
@@ -68,9 +68,9 @@ func TestServerBanner(t *testing.T) {
 	}
 }
 
-// TestServerSaysWhichKeysAreOurs: somebody who comes from Apache Kafka learns what is on beside its own
-// rules, and that a file of Kafka's keeps its meaning.
-func TestServerSaysWhichKeysAreOurs(t *testing.T) {
+// TestServerLogsJockoOnlyKeys checks that Jocko-specific keys are logged, and that a Kafka configuration file keeps
+// early deletion off.
+func TestServerLogsJockoOnlyKeys(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "server.properties")
 	if err := os.WriteFile(file, []byte("process.roles=broker,controller\nnode.id=1\n"+
@@ -78,18 +78,18 @@ func TestServerSaysWhichKeysAreOurs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newServerProcess(t, "exec", file)
-	if banner := s.ready(); !strings.Contains(banner, "  room     early deletion is off") {
+	if banner := s.awaitReady(); !strings.Contains(banner, "  room     early deletion is off") {
 		t.Error(banner)
 	}
 	s.awaitLog("disk.reserve.percent")
 }
 
-// TestServerWarnsWhenReachable: a listener beyond loopback is open to everybody.
+// TestServerWarnsWhenReachable checks the warning for a listener that is not bound to loopback.
 func TestServerWarnsWhenReachable(t *testing.T) {
 	s := newServerProcess(t, "exec", "--data", filepath.Join(t.TempDir(), "data"), "--override",
 		"listeners=PLAINTEXT://:0",
 		"--override", "advertised.listeners=PLAINTEXT://example.org:9092")
-	banner := s.ready()
+	banner := s.awaitReady()
 	for _, want := range []string{
 		"  clients  example.org:9092\n",
 		"Warning: whoever reaches example.org:9092 (bound to all interfaces) may read, write and " +
@@ -103,7 +103,7 @@ func TestServerWarnsWhenReachable(t *testing.T) {
 	s.awaitLog("level=WARN")
 }
 
-// TestServerInUse: a second broker on a directory or a port names the first one, and fails.
+// TestServerInUse checks that a second broker on the same directory or port fails and names the first.
 func TestServerInUse(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	first := newServerProcess(t, "exec", "--data", dir)
@@ -140,21 +140,21 @@ func TestServerInUse(t *testing.T) {
 			}
 			lines := strings.Split(strings.TrimSpace(s.stderr.text()), "\n")
 			last := lines[len(lines)-1]
-			if !strings.HasPrefix(last, c.want) || holdersAreKnown && !strings.Contains(last, pid) {
+			if !strings.HasPrefix(last, c.want) || canIdentifyHolder && !strings.Contains(last, pid) {
 				t.Errorf("it ends with %q, want %q and %q", last, c.want, pid)
 			}
 		})
 	}
 }
 
-// TestServerLogJSON: with JSON every line is an object, and nothing else is said.
+// TestServerLogJSON checks that every log line is a JSON object and that stdout stays empty.
 func TestServerLogJSON(t *testing.T) {
 	s := newServerProcess(t, "exec", "--data", filepath.Join(t.TempDir(), "data"), "--log-format",
 		"json")
 	s.awaitLog(`"msg":"broker ready"`)
 	s.signal(syscall.SIGTERM)
-	if said := s.rest(); said != "" {
-		t.Errorf("said %q", said)
+	if stdout := s.remainingOutput(); stdout != "" {
+		t.Errorf("unexpected stdout %q", stdout)
 	}
 	s.wait()
 	for line := range strings.Lines(s.stderr.text()) {
@@ -164,22 +164,22 @@ func TestServerLogJSON(t *testing.T) {
 			t.Errorf("%v in %q", err, line)
 		}
 	}
-	s.logged(`"msg":"broker stopped"`)
+	s.assertLogged(`"msg":"broker stopped"`)
 }
 
-// TestServerLogLevel: a flag or a variable says how much is logged.
+// TestServerLogLevel sets the log level by flag and by environment variable.
 func TestServerLogLevel(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	s := newServerProcess(t, "exec", "--data", dir, "--log-level", "warn")
-	s.ready()
+	s.awaitReady()
 	s.signal(syscall.SIGTERM)
 	s.wait()
 	if log := s.stderr.text(); log != "" {
 		t.Errorf("logged %q", log)
 	}
 	s = newServerProcess(t, "JOCKO_LOGGER_LEVEL=debug exec", "--data", dir)
-	s.ready()
+	s.awaitReady()
 	s.signal(syscall.SIGTERM)
 	s.wait()
-	s.logged("level=DEBUG")
+	s.assertLogged("level=DEBUG")
 }

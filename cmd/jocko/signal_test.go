@@ -11,11 +11,11 @@ import (
 	"testing"
 )
 
-// TestSignals: a broker that is told to stop, or whose terminal is closed, stops in order and says
-// so. Where SIGHUP is ignored it goes on.
+// TestSignals checks that SIGINT, SIGTERM and SIGHUP cause a clean, logged shutdown, and that an ignored SIGHUP
+// stays ignored.
 func TestSignals(t *testing.T) {
-	// Children ignore what this process ignores, as it does with SIGHUP under nohup. What it listens
-	// for has its usual effect on them.
+	// Children inherit ignored signals, such as SIGHUP under nohup. Handling it here restores its default effect in
+	// them.
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	t.Cleanup(func() { signal.Stop(hangUps) })
@@ -25,30 +25,30 @@ func TestSignals(t *testing.T) {
 		code    int
 		reason  string
 	}{
-		"interrupted":        {"exec", []syscall.Signal{syscall.SIGINT}, 0, "interrupt"},
-		"told to stop":       {"exec", []syscall.Signal{syscall.SIGTERM}, 0, "terminated"},
-		"the terminal's end": {"exec", []syscall.Signal{syscall.SIGHUP}, 129, "hangup"},
-		"that is not looked at": {
+		"SIGINT":  {"exec", []syscall.Signal{syscall.SIGINT}, 0, "interrupt"},
+		"SIGTERM": {"exec", []syscall.Signal{syscall.SIGTERM}, 0, "terminated"},
+		"SIGHUP":  {"exec", []syscall.Signal{syscall.SIGHUP}, 129, "hangup"},
+		"ignored SIGHUP": {
 			`trap "" HUP; exec`, []syscall.Signal{syscall.SIGHUP, syscall.SIGTERM}, 0, "terminated",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
 			s := newServerProcess(t, c.shell, "--data", dir)
-			s.ready()
+			s.awaitReady()
 			for _, signal := range c.signals {
 				s.signal(signal)
 			}
-			out := s.rest()
+			out := s.remainingOutput()
 			if code := s.wait(); code != c.code {
 				t.Errorf("exit code %d, want %d", code, c.code)
 			}
-			const want = "Stopping. A second Ctrl-C ends it at once.\nStopped after "
+			const want = "Stopping. Press Ctrl-C again to exit immediately.\nStopped after "
 			if !strings.HasPrefix(out, want) {
-				t.Errorf("said %q", out)
+				t.Errorf("got stdout %q", out)
 			}
-			s.logged(`msg="broker stopping" reason=` + c.reason)
-			s.logged(`msg="broker stopped" seconds=`)
+			s.assertLogged(`msg="broker stopping" reason=` + c.reason)
+			s.assertLogged(`msg="broker stopped" seconds=`)
 			if _, err := os.Stat(filepath.Join(dir, ".kafka_cleanshutdown")); err != nil {
 				t.Error(err)
 			}
@@ -56,11 +56,10 @@ func TestSignals(t *testing.T) {
 	}
 }
 
-// TestSecondSignal: a broker that doesn't come to an end, because nobody reads what it says, is
-// ended by a second signal.
+// TestSecondSignal checks that a second signal kills a broker whose shutdown is blocked on a full stdout pipe.
 func TestSecondSignal(t *testing.T) {
 	s := newServerProcess(t, "exec", "--data", filepath.Join(t.TempDir(), "data"))
-	s.ready()
+	s.awaitReady()
 	s.fillOutput()
 	s.signal(syscall.SIGINT)
 	s.awaitLog("broker stopping")

@@ -29,28 +29,28 @@ func newSimulate() *cobra.Command {
 	var c simulate
 	cmd := &cobra.Command{
 		Use:   "simulate",
-		Short: "Show how long records would last with another topic, pace or broker",
-		Long: `Show how long records would last, how full disks would get, and what would be deleted soon,
-if there were another topic, more partitions, records at another pace, other configs or another
-number of brokers. Nothing is changed.
+		Short: "Forecast retention after a change of topics, rates or brokers",
+		Long: `Forecast retention, disk usage and imminent deletions after a hypothetical change: a new topic,
+more partitions, a different produce rate, different configs, or a different number of brokers.
+Nothing is changed.
 
-Brokers that are added have disks like the smallest broker's; after a change of brokers all replicas
-are spread evenly.`,
+Added brokers are assumed to have the same disks as the smallest broker. After brokers are added or
+removed, replicas are assumed to be evenly balanced.`,
 		Example: `  jocko simulate --topic clicks --partitions 12 --rate 5MB
   jocko simulate --topic orders --partitions 24
   jocko simulate --topic orders --config retention.topic.bytes=500000000000
   jocko simulate --add-brokers 2`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.topic, "topic", "", "the `topic` that changes, or that there would be")
-	f.IntVarP(&c.partitions, "partitions", "p", 0, "its number of partitions")
-	f.IntVarP(&c.replicas, "replicas", "r", 0, "replicas of each of its partitions, if it is new")
-	f.StringVar(&c.rate, "rate", "", "`bytes` a second that arrive for it, such as 500kB, 5MB")
-	f.StringArrayVarP(&c.configs, "config", "c", nil, "config of it as `key=value`; may be repeated")
-	f.IntVar(&c.addBrokers, "add-brokers", 0, "how `many` brokers are added")
-	f.Int32SliceVar(&c.removeBrokers, "remove-brokers", nil, "the brokers, by `ids`, that are taken away")
+	f.StringVar(&c.topic, "topic", "", "`topic` to change or add")
+	f.IntVarP(&c.partitions, "partitions", "p", 0, "number of partitions of the topic")
+	f.IntVarP(&c.replicas, "replicas", "r", 0, "replication factor, for a new topic")
+	f.StringVar(&c.rate, "rate", "", "produce rate of the topic in `bytes` per second, such as 500kB or 5MB")
+	f.StringArrayVarP(&c.configs, "config", "c", nil, "topic config as `key=value`; may be repeated")
+	f.IntVar(&c.addBrokers, "add-brokers", 0, "`number` of brokers to add")
+	f.Int32SliceVar(&c.removeBrokers, "remove-brokers", nil, "`ids` of the brokers to remove")
 	cmd.MarkFlagsOneRequired("topic", "add-brokers", "remove-brokers")
 	completeTopicFlag(cmd, &c.conn, "topic")
 	c.changed = f.Changed
@@ -69,7 +69,7 @@ func (c *simulate) run(cmd *cobra.Command, _ []string) error {
 	}
 	for _, flag := range []string{"partitions", "replicas", "rate", "config"} {
 		if c.changed(flag) && c.topic == "" {
-			return usagef("--%s is a topic's: --topic names it", flag)
+			return usagef("--%s requires --topic", flag)
 		}
 	}
 	if err := c.checkNumbers(); err != nil {
@@ -91,24 +91,24 @@ func (c *simulate) run(cmd *cobra.Command, _ []string) error {
 	return c.compare(cmd.OutOrStdout(), now, then)
 }
 
-// checkNumbers refuses what no cluster would take.
+// checkNumbers rejects counts that are out of range.
 func (c *simulate) checkNumbers() error {
 	for _, n := range []struct {
-		flag        string
-		value, most int
+		flag         string
+		value, limit int
 	}{{"partitions", c.partitions, 10_000}, {"replicas", c.replicas, 100}, {"add-brokers", c.addBrokers, 100}} {
-		if c.changed(n.flag) && (n.value < 1 || n.value > n.most) {
-			return usagef("--%s %d: want a number from 1 to %d", n.flag, n.value, n.most)
+		if c.changed(n.flag) && (n.value < 1 || n.value > n.limit) {
+			return usagef("--%s %d: want a number from 1 to %d", n.flag, n.value, n.limit)
 		}
 	}
 	return nil
 }
 
-func (c *simulate) changeTopic(then *client.Surveyed, rate float64, set map[string]string) error {
+func (c *simulate) changeTopic(then *client.ClusterModel, rate float64, set map[string]string) error {
 	at := then.Find(c.topic)
 	if at < 0 {
 		if rate == 0 {
-			return usagef("there is no topic %s yet: --rate says how much would arrive for it", c.topic)
+			return usagef("topic %s does not exist: set its produce rate with --rate", c.topic)
 		}
 		if err := metadata.CheckTopicName(c.topic); err != nil {
 			return usagef("--topic: %v", err)
@@ -116,9 +116,9 @@ func (c *simulate) changeTopic(then *client.Surveyed, rate float64, set map[stri
 		at = len(then.Topics)
 		then.AddTopic(c.topic, c.partitions, c.replicas)
 	} else if have := len(then.Topics[at].Partitions); c.partitions > have {
-		then.Grow(at, c.partitions, len(then.Topics[at].Partitions[0].Replicas))
+		then.AddPartitions(at, c.partitions, len(then.Topics[at].Partitions[0].Replicas))
 	} else if c.partitions > 0 && c.partitions < have {
-		return usagef("--partitions %d: %s has %d, and a topic never gets fewer", c.partitions, c.topic, have)
+		return usagef("--partitions %d: %s has %d, and the partition count cannot decrease", c.partitions, c.topic, have)
 	}
 	if c.rate != "" {
 		then.Topics[at].SetRate(rate)
@@ -126,13 +126,13 @@ func (c *simulate) changeTopic(then *client.Surveyed, rate float64, set map[stri
 	return then.Configure(at, set)
 }
 
-func (c *simulate) changeBrokers(then *client.Surveyed) error {
+func (c *simulate) changeBrokers(then *client.ClusterModel) error {
 	for _, id := range c.removeBrokers {
-		if len(then.Of(id).Disks) == 0 {
-			return usagef("--remove-brokers: there is no broker %d", id)
+		if len(then.ForBroker(id).Disks) == 0 {
+			return usagef("--remove-brokers: broker %d does not exist", id)
 		}
 		if then.RemoveBroker(id); len(then.Disks) == 0 {
-			return usagef("--remove-brokers: one must be left")
+			return usagef("--remove-brokers: at least one broker must remain")
 		}
 	}
 	for range c.addBrokers {
@@ -141,22 +141,22 @@ func (c *simulate) changeBrokers(then *client.Surveyed) error {
 	return nil
 }
 
-// comparison is how a topic fares before and after, as JSON shows it.
+// comparison is a topic's forecast before and after the change. It is also the JSON output.
 type comparison struct {
-	Topic string        `json:"topic"`
-	Now   *topicOutlook `json:"now"` // null: there is no such topic yet
-	Then  *topicOutlook `json:"then"`
-	Lost  int64         `json:"deleted_soon"` // bytes of all copies, once retention.resize.grace.ms is over
+	Topic string         `json:"topic"`
+	Now   *topicForecast `json:"now"` // null for a new topic
+	Then  *topicForecast `json:"then"`
+	Lost  int64          `json:"deleted_soon"` // bytes across all replicas, after retention.resize.grace.ms
 }
 
-func (c *simulate) compare(w io.Writer, now, then *client.Surveyed) error {
+func (c *simulate) compare(w io.Writer, now, then *client.ClusterModel) error {
 	before, after := describeTopics(now.Cluster), describeTopics(then.Cluster)
-	goes, gone := now.Loses(), then.Loses()
+	lostBefore, lostAfter := now.EarlyDeletions(), then.EarlyDeletions()
 	topics := []comparison{}
 	for i := range after {
-		t := comparison{Topic: after[i].Topic, Then: &after[i], Lost: gone[i]}
+		t := comparison{Topic: after[i].Topic, Then: &after[i], Lost: lostAfter[i]}
 		if i < len(before) {
-			t.Now, t.Lost = &before[i], max(gone[i]-goes[i], 0)
+			t.Now, t.Lost = &before[i], max(lostAfter[i]-lostBefore[i], 0)
 		}
 		topics = append(topics, t)
 	}
@@ -166,41 +166,41 @@ func (c *simulate) compare(w io.Writer, now, then *client.Surveyed) error {
 	}
 	var rows [][]string
 	for _, t := range topics {
-		lasts := "-"
+		retentionNow := "-"
 		if t.Now != nil {
-			lasts = t.Now.lasts()
+			retentionNow = t.Now.retentionText()
 		}
 		if t.Then.source.Kept || t.Then.BytesPerDay == 0 {
 			continue
 		}
 		rows = append(rows, []string{
-			t.Topic, lasts, t.Then.lasts(), t.Then.LimitedBy, humanBytes(t.Lost),
+			t.Topic, retentionNow, t.Then.retentionText(), t.Then.LimitedBy, humanBytes(t.Lost),
 		})
 	}
-	if err := writeTable(w, []string{"TOPIC", "LASTS NOW", "THEN", "LIMITED BY", "DELETED SOON"}, rows); err != nil {
+	if err := writeTable(w, []string{"TOPIC", "RETENTION", "SIMULATED", "LIMITED BY", "DELETED SOON"}, rows); err != nil {
 		return err
 	}
 	fmt.Fprintln(w)
 	return printDisks(w, disks)
 }
 
-func printDisks(w io.Writer, disks []diskOutlook) error {
+func printDisks(w io.Writer, disks []diskForecast) error {
 	var rows [][]string
 	for i := range disks {
 		d := &disks[i]
 		full := "never"
 		if d.FullIn != nil {
-			full = span(d.fill.In)
+			full = humanDuration(d.fill.FullIn)
 		}
 		rows = append(rows, []string{
 			strconv.Itoa(int(d.Broker)), strings.Join(d.Dirs, ","), humanBytes(d.Used), humanBytes(d.Ceiling),
 			full, humanBytes(d.Missing),
 		})
 	}
-	return writeTable(w, []string{"BROKER", "DIRS", "USED", "CEILING", "REACHED IN", "DOESN'T FIT"}, rows)
+	return writeTable(w, []string{"BROKER", "DIRS", "USED", "CEILING", "REACHED IN", "SHORTFALL"}, rows)
 }
 
-// parseBytes reads a number of bytes with a decimal unit, as humanBytes prints it, or a binary one.
+// parseBytes parses a byte count with an optional decimal or binary unit.
 func parseBytes(s string) (int64, error) {
 	s = strings.TrimSuffix(strings.TrimSpace(s), "/s")
 	if s == "" {
@@ -216,13 +216,13 @@ func parseBytes(s string) (int64, error) {
 	n, err := strconv.ParseFloat(digits, 64)
 	power := slices.Index(units, strings.Replace(unit, "K", "k", 1))
 	if err != nil || !(n >= 0) || power < 0 {
-		return 0, fmt.Errorf("%q is no number of bytes: want 1500000, 1500kB or 1.5MB", s)
+		return 0, fmt.Errorf("invalid byte count %q: want 1500000, 1500kB or 1.5MB", s)
 	}
 	for range power {
 		n *= step
 	}
 	if n > 1<<60 {
-		return 0, fmt.Errorf("%q is too much", s)
+		return 0, fmt.Errorf("%q is too large", s)
 	}
 	return int64(n), nil
 }

@@ -24,7 +24,7 @@ func TestUnescape(t *testing.T) {
 	}
 }
 
-// TestParseTime: each way to write a time, with the milliseconds that it comes to.
+// TestParseTime checks every accepted time format.
 func TestParseTime(t *testing.T) {
 	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
 	local := time.Local
@@ -68,7 +68,7 @@ func TestParseTime(t *testing.T) {
 	}
 }
 
-// TestTimesHelp: what the page of help shows is read.
+// TestTimesHelp checks that every example in the help text parses.
 func TestTimesHelp(t *testing.T) {
 	examples := 0
 	for line := range strings.Lines(timesHelp) {
@@ -178,12 +178,12 @@ func TestWriteTable(t *testing.T) {
 	}
 }
 
-func TestWordsOf(t *testing.T) {
-	if got, err := wordsOf([]string{"stable", " EMPTY"}, groupStates); err != nil ||
+func TestCanonicalNames(t *testing.T) {
+	if got, err := canonicalNames([]string{"stable", " EMPTY"}, groupStates); err != nil ||
 		strings.Join(got, " ") != "Stable Empty" {
 		t.Errorf("got %v, %v", got, err)
 	}
-	if got, err := wordsOf([]string{"stabel"}, groupStates); err == nil {
+	if got, err := canonicalNames([]string{"stabel"}, groupStates); err == nil {
 		t.Errorf("got %v", got)
 	}
 }

@@ -12,32 +12,32 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// timesHelp is the page of `jocko help times`: every flag that takes a TIME reads it so.
-const timesHelp = `Every flag that takes a TIME reads it in the same way:
+// timesHelp is the text of `jocko help times`.
+const timesHelp = `Every flag that takes a TIME accepts these formats:
 
-  2026-01-02T15:04:05Z      a date and time (RFC 3339); fractions of a second and offsets like
-                            +02:00 may follow, T may be a space
-  2026-01-02T15:04:05       in UTC where no offset follows, as all times that jocko prints
-  2026-01-02                the beginning of a day
-  90m, 24h, 7d, PT1H30M     that long ago; so do -90m, -24h, -7d, -PT1H30M
-  1767366245000             milliseconds since 1970
+  2026-01-02T15:04:05Z      RFC 3339, with optional fractional seconds and a zone offset like
+                            +02:00; a space may replace the T
+  2026-01-02T15:04:05       without a zone offset, UTC, like all times that jocko prints
+  2026-01-02                the start of that day
+  90m, 24h, 7d, PT1H30M     that long ago; so are -90m, -24h, -7d, -PT1H30M
+  1767366245000             Unix time in milliseconds
   now                       the time at which the command starts
-  earliest, latest          the two ends of each log; also beginning and end
+  earliest, latest          the start and end of each log; also beginning and end
 
-Flags that take OFFSET|TIME read a whole number as an offset: put @ before milliseconds, as in
-@1767366245000. An @ may stand before every other TIME too.`
+Flags that take OFFSET|TIME treat an integer as an offset. Prefix milliseconds with @, as in
+@1767366245000. The @ prefix is optional for every other TIME.`
 
-// newTimes is a page of help, not a command.
+// newTimes returns a help topic, which is not runnable.
 func newTimes() *cobra.Command {
-	return &cobra.Command{Use: "times", Short: "How flags take times", Long: timesHelp}
+	return &cobra.Command{Use: "times", Short: "Time formats accepted by flags", Long: timesHelp}
 }
 
-// timeWords says what a time may look like where one is wrong.
-const timeWords = "want a date and time like 2026-01-02T15:04:05Z, an age like 90m or 7d, " +
+// timeSyntaxHint is appended to the error for an invalid time.
+const timeSyntaxHint = "want a date and time like 2026-01-02T15:04:05Z, an age like 90m or 7d, " +
 	"milliseconds since 1970, now, earliest or latest (see `jocko help times`)"
 
-// timeLayouts are the ways to write a moment, beside milliseconds and ages. Without a zone it is
-// in UTC, as Kafka's own tools have it. A fraction of a second may follow each.
+// timeLayouts are the accepted date formats. A time without a zone is UTC, as in Kafka's tools. Seconds may have a
+// fraction.
 var timeLayouts = func() []string {
 	var list []string
 	for _, zone := range []string{"Z07:00", "Z0700", "Z07", ""} {
@@ -48,8 +48,7 @@ var timeLayouts = func() []string {
 	return append(list, "2006-01-02")
 }()
 
-// parseTime reads a TIME and returns it as ListOffsets wants it: milliseconds since 1970, or
-// AtEarliest or AtLatest.
+// parseTime parses a TIME into a ListOffsets timestamp: Unix milliseconds, client.AtEarliest or client.AtLatest.
 func parseTime(s string, now time.Time) (int64, error) {
 	s = strings.TrimPrefix(s, "@")
 	switch s {
@@ -71,10 +70,10 @@ func parseTime(s string, now time.Time) (int64, error) {
 			return t.UnixMilli(), nil
 		}
 	}
-	return 0, fmt.Errorf("%q is not a time: %s", s, timeWords)
+	return 0, fmt.Errorf("%q is not a time: %s", s, timeSyntaxHint)
 }
 
-// parseDuration reads the argument of a flag that takes an age and nothing else.
+// parseDuration parses a duration flag, which may be negative.
 func parseDuration(s string) (time.Duration, error) {
 	if age, ok := parseAge(strings.TrimPrefix(s, "-")); ok {
 		if strings.HasPrefix(s, "-") {
@@ -91,19 +90,19 @@ var (
 		`(?:([-+]?[0-9]+)M)?(?:([-+]?[0-9]+(?:\.[0-9]{0,9})?)S)?)?$`)
 )
 
-// parseAge reads a duration: Go's, with days before it, or Java's PnDTnHnMn.nS. Durations above
-// 31 years are refused.
+// parseAge parses a Go duration with an optional days prefix, or Java's PnDTnHnMn.nS. It rejects durations above 31
+// years.
 func parseAge(s string) (time.Duration, bool) {
 	days, rest := 0.0, s
 	if m := dayAge.FindStringSubmatch(s); m != nil {
-		days, _ = strconv.ParseFloat(m[1], 64) // digits alone
+		days, _ = strconv.ParseFloat(m[1], 64) // digits only
 		rest = m[2]
 	}
 	if rest == "" && s != "" {
-		return seconds(days * 24 * 60 * 60)
+		return secondsToDuration(days * 24 * 60 * 60)
 	}
 	if d, err := time.ParseDuration(rest); err == nil && !strings.HasPrefix(rest, "-") {
-		return seconds(days*24*60*60 + d.Seconds())
+		return secondsToDuration(days*24*60*60 + d.Seconds())
 	}
 	m := isoDuration.FindStringSubmatch(s)
 	if m == nil || m[1]+m[3]+m[4]+m[5] == "" || strings.EqualFold(m[2], "T") {
@@ -115,10 +114,11 @@ func parseAge(s string) (time.Duration, bool) {
 			sum += n * unit
 		}
 	}
-	return seconds(sum)
+	return secondsToDuration(sum)
 }
 
-// seconds is a duration, if it is shorter than 31 years: a time.Duration ends at 292.
-func seconds(n float64) (time.Duration, bool) {
+// secondsToDuration converts n seconds and reports whether the result is within 31 years, well below the 292 years
+// at which time.Duration overflows.
+func secondsToDuration(n float64) (time.Duration, bool) {
 	return time.Duration(n * float64(time.Second)), n <= 1e9 && n >= -1e9
 }

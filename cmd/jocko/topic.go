@@ -11,7 +11,7 @@ import (
 )
 
 func newTopic() *cobra.Command {
-	return group("topic", "Create, list, describe, alter and delete topics",
+	return commandGroup("topic", "Create, list, describe, alter and delete topics",
 		newTopicCreate(), newTopicList(), newTopicDescribe(), newTopicAlter(), newTopicDelete())
 }
 
@@ -23,10 +23,10 @@ type topicChange struct {
 	Replicas   int16  `json:"replicas,omitempty"`
 	Result     string `json:"result"` // created, exists, altered, deleted, missing, valid, failed
 	Error      string `json:"error,omitempty"`
-	Warning    string `json:"warning,omitempty"` // what the broker says of a change that worked
+	Warning    string `json:"warning,omitempty"` // broker's message on success
 }
 
-// topicChanges collects what happened to each topic named on the command line.
+// topicChanges collects the outcome for each topic on the command line.
 type topicChanges struct {
 	list []topicChange
 	errs []error
@@ -40,7 +40,7 @@ func (t *topicChanges) add(c topicChange, err error) {
 	t.list = append(t.list, c)
 }
 
-// print shows the changes made, and returns what failed.
+// print prints the changes and returns the joined errors of those that failed.
 func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
 	if format.json() {
 		if err := writeJSON(cmd.OutOrStdout(), t.list); err != nil {
@@ -68,16 +68,16 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
 	return errors.Join(t.errs...)
 }
 
-// parseSettings reads key=value words. A key may be given once.
-func parseSettings(words []string) (map[string]string, error) {
-	settings := make(map[string]string, len(words))
-	for _, w := range words {
+// parseSettings parses key=value arguments and rejects duplicate keys.
+func parseSettings(args []string) (map[string]string, error) {
+	settings := make(map[string]string, len(args))
+	for _, w := range args {
 		key, value, ok := strings.Cut(w, "=")
 		key = strings.TrimSpace(key)
 		if !ok || key == "" {
 			return nil, fmt.Errorf("%q is not of the form key=value", w)
 		}
-		if _, twice := settings[key]; twice {
+		if _, duplicate := settings[key]; duplicate {
 			return nil, fmt.Errorf("%s is set twice", key)
 		}
 		settings[key] = value

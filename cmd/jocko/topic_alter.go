@@ -25,17 +25,17 @@ func newTopicAlter() *cobra.Command {
 		Short: "Add partitions to topics, and change their configs",
 		Example: `  jocko topic alter orders --partitions 24
   jocko topic alter orders --config retention.ms=3600000 --unset cleanup.policy`,
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
 	}
 	f := cmd.Flags()
-	f.Int32VarP(&c.partitions, "partitions", "p", 0, "the new, larger number of partitions")
+	f.Int32VarP(&c.partitions, "partitions", "p", 0, "increase the number of partitions to this total")
 	f.StringArrayVarP(&c.configs, "config", "c", nil,
 		"topic config to set as `key=value`; may be repeated")
 	f.StringArrayVar(&c.unset, "unset", nil,
-		"topic config `key` to take back to its default; may be repeated")
-	f.BoolVar(&c.validate, "validate-only", false, "check the request and change nothing")
+		"topic config `key` to reset to its default; may be repeated")
+	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
 	cmd.MarkFlagsOneRequired("partitions", "config", "unset")
 	c.force.addFlag(cmd)
 	c.conn.addFlags(cmd)
@@ -80,8 +80,8 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	return changes.print(cmd, c.format)
 }
 
-// addPartitions asks for the new number of partitions of each topic whose config change worked, and notes
-// what the broker says of it.
+// addPartitions increases the partition count of each topic that is not in failed, and adds the broker's errors to
+// failed and its messages to warnings.
 func (c *topicAlter) addPartitions(ctx context.Context, adm client.Client, topics []string,
 	failed map[string]error, warnings map[string]string,
 ) error {

@@ -36,7 +36,7 @@ func newTopicCreate() *cobra.Command {
 		Example: `  jocko topic create orders
   jocko topic create orders --partitions 12 --replicas 3 --config retention.ms=86400000
   jocko topic create orders --assign 1,2:2,3`,
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 		RunE:              c.run,
 	}
@@ -44,19 +44,18 @@ func newTopicCreate() *cobra.Command {
 	f.Int32VarP(&c.partitions, "partitions", "p", -1,
 		"number of partitions (-1: the cluster's num.partitions)")
 	f.Int16VarP(&c.replicas, "replicas", "r", -1,
-		"replicas of each partition (-1: the cluster's default.replication.factor)")
+		"replication factor (-1: the cluster's default.replication.factor)")
 	f.StringVar(
 		&c.assignment,
 		"assign",
 		"",
-		"`brokers` that hold each partition: 1,2:2,3 puts partition 0 on 1 and 2, partition 1 "+
-			"on 2 and 3",
+		"assign replicas to `brokers`: 1,2:2,3 puts partition 0 on 1 and 2, partition 1 on 2 and 3",
 	)
 	f.StringArrayVarP(&c.configs, "config", "c", nil,
 		"topic config as `key=value`; may be repeated")
 	f.BoolVar(&c.ifNotExists, "if-not-exists", false,
-		"do nothing, successfully, for a topic that exists")
-	f.BoolVar(&c.validate, "validate-only", false, "check the request and change nothing")
+		"ignore topics that already exist")
+	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
 	cmd.MarkFlagsMutuallyExclusive("assign", "partitions")
 	cmd.MarkFlagsMutuallyExclusive("assign", "replicas")
 	c.conn.addFlags(cmd)
@@ -132,8 +131,8 @@ func (c *topicCreate) outcome(t *kmsg.CreateTopicsResponseTopic) (topicChange, e
 	return change, err
 }
 
-// parseAssignment reads brokers of partitions 0, 1, 2...: brokers are parted by commas, partitions
-// by colons.
+// parseAssignment parses a replica assignment. Colons separate partitions, starting at 0, and commas separate
+// brokers.
 func parseAssignment(s string) ([]kmsg.CreateTopicsRequestTopicReplicaAssignment, error) {
 	if s == "" {
 		return nil, nil
@@ -142,10 +141,10 @@ func parseAssignment(s string) ([]kmsg.CreateTopicsRequestTopicReplicaAssignment
 	for brokers := range strings.SplitSeq(s, ":") {
 		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 		a.Partition = int32(len(partitions))
-		for word := range strings.SplitSeq(brokers, ",") {
-			id, err := strconv.ParseInt(strings.TrimSpace(word), 10, 32)
+		for field := range strings.SplitSeq(brokers, ",") {
+			id, err := strconv.ParseInt(strings.TrimSpace(field), 10, 32)
 			if err != nil || id < 0 {
-				return nil, fmt.Errorf("%q is not a broker id", word)
+				return nil, fmt.Errorf("%q is not a broker id", field)
 			}
 			a.Replicas = append(a.Replicas, int32(id))
 		}

@@ -18,7 +18,7 @@ func newTopicDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "delete TOPIC...",
 		Short:             "Delete topics and all of their records",
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			if err := force.check("delete", topics...); err != nil {
@@ -43,7 +43,7 @@ func newTopicDelete() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false,
-		"do nothing, successfully, for a topic that doesn't exist")
+		"ignore topics that do not exist")
 	force.addFlag(cmd)
 	conn.addFlags(cmd)
 	format.addFlag(cmd)

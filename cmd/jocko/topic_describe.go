@@ -18,7 +18,7 @@ func newTopicDescribe() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "describe TOPIC...",
 		Short:             "Show topics with their partitions, replicas, offsets and configs",
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, names []string) error {
 			var found []client.Topic
@@ -78,14 +78,14 @@ func partitionRows(d *client.Topic) [][]string {
 	return rows
 }
 
-// partitionState names what is wrong with a partition, if anything.
+// partitionState returns the partition's problem, or "ok".
 func partitionState(p *client.Partition) string {
 	switch {
 	case p.Leader < 0:
 		return "no leader"
 	case p.Error != "":
 		return p.Error
-	case p.End == nil: // the leader didn't tell its offsets
+	case p.End == nil: // The leader did not return its offsets.
 		return "unavailable"
 	case len(p.ISR) < len(p.Replicas):
 		return "under-replicated"
@@ -101,10 +101,10 @@ func offsetText(o *int64) string {
 }
 
 func joinConfigs(configs map[string]string) string {
-	words := make([]string, 0, len(configs))
+	pairs := make([]string, 0, len(configs))
 	for k, v := range configs {
-		words = append(words, k+"="+oneLine(v))
+		pairs = append(pairs, k+"="+oneLine(v))
 	}
-	slices.Sort(words)
-	return strings.Join(words, " ")
+	slices.Sort(pairs)
+	return strings.Join(pairs, " ")
 }

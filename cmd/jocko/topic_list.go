@@ -17,10 +17,10 @@ func newTopicList() *cobra.Command {
 	var internal, long bool
 	cmd := &cobra.Command{
 		Use:   "list [PATTERN]",
-		Short: "List topics, one name a line",
+		Short: "List topics, one per line",
 		Example: `  jocko topic list
   jocko topic list --long 'orders-*'`,
-		Args:              atMost(1),
+		Args:              maxArgs(1),
 		ValidArgsFunction: completeTopics(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			pattern := "*"
@@ -43,7 +43,7 @@ func newTopicList() *cobra.Command {
 			return printTopics(cmd, format, long, topics)
 		},
 	}
-	cmd.Flags().BoolVar(&internal, "internal", false, "list the cluster's own topics as well")
+	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
 	cmd.Flags().BoolVarP(&long, "long", "l", false,
 		"print a table with partitions, replicas and topic id")
 	conn.addFlags(cmd)

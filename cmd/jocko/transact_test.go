@@ -16,38 +16,38 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Who and when `transact hang` is: a producer that no coordinator knows, longer ago than any
-// time-out.
+// The producer ID and timestamp of `transact hang`: a producer unknown to any coordinator, and a time older than any
+// timeout.
 const (
 	hangingProducer  = 1 << 40
 	hangingTimestamp = 1_000_000_000_000
 )
 
-// transact is a program of the scripts: `transact open|commit TOPIC ID` writes a record in a
-// transaction to partition 0, and leaves it open, or commits it. `transact hang TOPIC ID` does what
-// a transaction needs of a partition without its coordinator, so that it is one that hangs.
+// transact is a helper command for the scripts. `transact open|commit TOPIC ID` writes a transactional record to
+// partition 0 and leaves the transaction open or commits it. `transact hang TOPIC ID` bypasses the coordinator to
+// create a hanging transaction.
 func transact() {
-	how := map[string]func(ctx context.Context, topic, id string) error{
+	modes := map[string]func(ctx context.Context, topic, id string) error{
 		"open": func(ctx context.Context, topic, id string) error {
-			return transactThrough(ctx, topic, id, false)
+			return produceTransaction(ctx, topic, id, false)
 		},
 		"commit": func(ctx context.Context, topic, id string) error {
-			return transactThrough(ctx, topic, id, true)
+			return produceTransaction(ctx, topic, id, true)
 		},
-		"hang": transactAround,
+		"hang": produceHangingTransaction,
 	}
-	if len(os.Args) != 4 || how[os.Args[1]] == nil {
+	if len(os.Args) != 4 || modes[os.Args[1]] == nil {
 		fmt.Fprintln(os.Stderr, "transact: want open, commit or hang, TOPIC and ID")
 		os.Exit(exitUsage)
 	}
-	if err := how[os.Args[1]](context.Background(), os.Args[2], os.Args[3]); err != nil {
+	if err := modes[os.Args[1]](context.Background(), os.Args[2], os.Args[3]); err != nil {
 		fmt.Fprintln(os.Stderr, "transact:", err)
 		os.Exit(exitError)
 	}
 }
 
-// transactThrough uses the coordinator, as every producer does.
-func transactThrough(ctx context.Context, topic, id string, commit bool) error {
+// produceTransaction runs a normal transaction through the coordinator.
+func produceTransaction(ctx context.Context, topic, id string, commit bool) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(bootstrapEnv)), kgo.TransactionalID(id),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
@@ -60,15 +60,14 @@ func transactThrough(ctx context.Context, topic, id string, commit bool) error {
 		Topic: topic,
 		Value: []byte(id),
 	}).FirstErr(); err != nil || !commit {
-		return err // and nothing is closed: that would end the transaction
+		return err // The client stays open, because closing it would end the transaction.
 	}
 	return cl.EndTransaction(ctx, kgo.TryCommit)
 }
 
-// transactAround sends a batch of a transaction that was never begun. Brokers take it only in the
-// versions of Produce from before they began transactions by themselves (KIP-890), and without
-// transaction.partition.verification.enable.
-func transactAround(ctx context.Context, topic, id string) error {
+// produceHangingTransaction sends a batch of a transaction that was never started. Brokers accept it only with a
+// Produce version that predates KIP-890, and with transaction.partition.verification.enable=false.
+func produceHangingTransaction(ctx context.Context, topic, id string) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(bootstrapEnv)),
 		kgo.MaxVersions(kversion.V3_7_0()))
 	if err != nil {
@@ -97,7 +96,7 @@ func transactAround(ctx context.Context, topic, id string) error {
 		if !errors.Is(err, kerr.InvalidProducerIDMapping) && !errors.Is(err, kerr.InvalidTxnState) {
 			return err
 		}
-		select { // the config is on its way to the broker
+		select { // The config change has not reached the broker yet.
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():
 			return err

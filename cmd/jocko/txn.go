@@ -11,19 +11,18 @@ import (
 )
 
 func newTxn() *cobra.Command {
-	return group("txn", "List, describe and abort transactions, find those that hang",
+	return commandGroup("txn", "List, describe and abort transactions, and find hanging ones",
 		newTxnList(), newTxnDescribe(), newTxnDescribeProducers(), newTxnAbort(),
 		newTxnFindHanging(), newTxnForceTerminate())
 }
 
-// txnStates are the states of a transaction, as Kafka spells them.
+// txnStates are the transaction states, in Kafka's spelling.
 var txnStates = []string{
 	"CompleteAbort", "CompleteCommit", "Dead", "Empty", "Ongoing", "PrepareAbort", "PrepareCommit",
 	"PrepareEpochFence",
 }
 
-// completeTransactions offers the cluster's transactional ids for the first limit arguments (0: for
-// every one).
+// completeTransactions completes transactional IDs for the first limit arguments, or for all if limit is 0.
 func completeTransactions(c *connection, limit int) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion,
 		cobra.ShellCompDirective,
@@ -41,11 +40,11 @@ func completeTransactions(c *connection, limit int) cobra.CompletionFunc {
 			}
 			return err
 		})
-		return namesWith(prefix, args, names), cobra.ShellCompDirectiveNoFileComp
+		return filterByPrefix(prefix, args, names), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
-// timeText prints milliseconds since 1970 as a date, in UTC; -1, no time, as "-".
+// timeText formats Unix milliseconds as a UTC time, or "-" if ms is negative.
 func timeText(ms int64) string {
 	if ms < 0 {
 		return "-"
@@ -53,8 +52,7 @@ func timeText(ms int64) string {
 	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
-// ageText prints how long ago a moment in milliseconds since 1970 was, to the second; -1, no time,
-// as "-".
+// ageText formats the time since ms (Unix milliseconds) in whole seconds, or "-" if ms is negative.
 func ageText(ms int64, now time.Time) string {
 	if ms < 0 {
 		return "-"
@@ -62,8 +60,8 @@ func ageText(ms int64, now time.Time) string {
 	return now.Sub(time.UnixMilli(ms)).Truncate(time.Second).String()
 }
 
-// orMinus prints an offset, and -1, which stands for none, as "-".
-func orMinus(n int64) string {
+// dashIfNegative formats n, or "-" if n is negative, which means none.
+func dashIfNegative(n int64) string {
 	if n < 0 {
 		return "-"
 	}

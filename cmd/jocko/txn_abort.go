@@ -9,12 +9,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const txnAbortLong = `Abort a transaction that hangs in a partition, by writing the marker that
-its coordinator never will.
+const txnAbortLong = `Abort a hanging transaction by writing an abort marker directly to the
+partition.
 
-Only for what jocko txn find-hanging names: it goes around the coordinator (KIP-664). The
-transaction is known by the offset at which it starts in the partition; brokers older than 3.0,
-which can't say who that is, need producer id, producer epoch and coordinator epoch instead.`
+Use this only for transactions reported by jocko txn find-hanging, because it bypasses the
+coordinator (KIP-664). Identify the transaction by its start offset in the partition. Brokers older
+than Kafka 3.0 require the producer ID, producer epoch and coordinator epoch instead.`
 
 type txnAbort struct {
 	conn             connection
@@ -29,11 +29,11 @@ func newTxnAbort() *cobra.Command {
 	var c txnAbort
 	cmd := &cobra.Command{
 		Use:   "abort TOPIC PARTITION",
-		Short: "Abort a transaction that hangs in a partition",
+		Short: "Abort a hanging transaction in a partition",
 		Long:  txnAbortLong,
 		Example: `  jocko txn abort orders 3 --start-offset 1204
   jocko txn abort orders 3 --producer-id 17 --producer-epoch 2 --coordinator-epoch 5`,
-		Args:              cobra.MatchAll(needs("TOPIC", "PARTITION"), atMost(2)),
+		Args:              cobra.MatchAll(requireArgs("TOPIC", "PARTITION"), maxArgs(2)),
 		ValidArgsFunction: completeTopics(&c.conn, 1),
 		RunE:              c.run,
 	}
@@ -43,7 +43,7 @@ func newTxnAbort() *cobra.Command {
 	f.Int64Var(&c.producerID, "producer-id", 0, "the producer's `id`")
 	f.Int16Var(&c.producerEpoch, "producer-epoch", 0, "the producer's `epoch`")
 	f.Int32Var(&c.coordinatorEpoch, "coordinator-epoch", 0,
-		"the `epoch` of the coordinator's last marker (below 0: there was none)")
+		"coordinator `epoch` of the last marker (negative: none)")
 	cmd.MarkFlagsOneRequired("start-offset", "producer-id")
 	cmd.MarkFlagsMutuallyExclusive("start-offset", "producer-id")
 	cmd.MarkFlagsRequiredTogether("producer-id", "producer-epoch", "coordinator-epoch")
@@ -57,8 +57,8 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
-	// A producer that never ended a transaction here has no epoch: 0 is below any that a
-	// coordinator may have.
+	// A producer that never ended a transaction in this partition has no coordinator epoch. Use 0, the lowest valid
+	// epoch.
 	t := client.Aborted{
 		Topic: args[0], Partition: only[0], ProducerID: c.producerID,
 		ProducerEpoch: c.producerEpoch, CoordinatorEpoch: max(c.coordinatorEpoch, 0),
@@ -82,7 +82,7 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 		return writeJSON(cmd.OutOrStdout(), t)
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(),
-		"%s/%d: the transaction of producer %d, epoch %d, is aborted\n", t.Topic, t.Partition,
+		"%s/%d: aborted the transaction of producer %d, epoch %d\n", t.Topic, t.Partition,
 		t.ProducerID, t.ProducerEpoch)
 	return err
 }

@@ -19,7 +19,7 @@ func newTxnDescribe() *cobra.Command {
 		Use: "describe TRANSACTIONAL-ID...",
 		Short: "Show the state of transactional ids and the partitions in their " +
 			"transactions",
-		Args:              needs("TRANSACTIONAL-ID"),
+		Args:              requireArgs("TRANSACTIONAL-ID"),
 		ValidArgsFunction: completeTransactions(&conn, 0),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			var found []client.Transaction
@@ -66,7 +66,7 @@ func printTransactions(out io.Writer, format outputFormat, found []client.Transa
 	return nil
 }
 
-// txnAge tells how long the transaction has been open.
+// txnAge formats how long the transaction has been open, or "-" if it is not open.
 func txnAge(t *client.Transaction, now time.Time) string {
 	switch t.State {
 	case "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence":

@@ -17,10 +17,10 @@ func newTxnDescribeProducers() *cobra.Command {
 	broker := int32(-1)
 	cmd := &cobra.Command{
 		Use:   "describe-producers TOPIC [PARTITION...]",
-		Short: "Show the producers that partitions know, and their open transactions",
+		Short: "Show the active producers of partitions and their open transactions",
 		Example: `  jocko txn describe-producers orders
   jocko txn describe-producers orders 3 --broker 2`,
-		Args:              needs("TOPIC"),
+		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			only, err := parsePartitions(args[1:])
@@ -34,9 +34,9 @@ func newTxnDescribeProducers() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				answers, err := client.DescribeProducers(ctx, adm,
+				responses, err := client.DescribeProducers(ctx, adm,
 					map[string][]int32{args[0]: partitions}, broker)
-				for _, a := range answers {
+				for _, a := range responses {
 					found = append(found, a.States()...)
 					failed = errors.Join(failed, a.Failure())
 				}
@@ -49,7 +49,7 @@ func newTxnDescribeProducers() *cobra.Command {
 		},
 	}
 	cmd.Flags().Int32Var(&broker, "broker", -1,
-		"ask the replica on this broker `id` (default the leader)")
+		"query the replica on this broker `id` (default the leader)")
 	conn.addFlags(cmd)
 	format.addFlag(cmd)
 	return cmd
@@ -64,8 +64,8 @@ func printProducers(out io.Writer, format outputFormat, found []client.ProducerS
 		rows = append(rows, []string{
 			strconv.Itoa(int(p.Partition)), strconv.FormatInt(p.ProducerID, 10),
 			strconv.Itoa(int(p.ProducerEpoch)),
-			orMinus(int64(p.CoordinatorEpoch)), orMinus(int64(p.LastSequence)),
-			timeText(p.LastTimestamp), orMinus(p.TxnStartOffset),
+			dashIfNegative(int64(p.CoordinatorEpoch)), dashIfNegative(int64(p.LastSequence)),
+			timeText(p.LastTimestamp), dashIfNegative(p.TxnStartOffset),
 		})
 	}
 	return writeTable(out, []string{

@@ -11,12 +11,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-const txnFindHangingLong = `Find transactions that are open in a partition although no
-coordinator knows of them, so that no one ends them and read_committed
-consumers wait forever. jocko txn abort TOPIC PARTITION --start-offset OFFSET ends one.
+const txnFindHangingLong = `Find transactions that are open in a partition but unknown to any
+coordinator. They never complete, and so block read_committed consumers indefinitely. Abort one
+with jocko txn abort TOPIC PARTITION --start-offset OFFSET.
 
-Only transactions older than --max-timeout are looked at: it should be no less than the brokers'
-transaction.max.timeout.ms. The age of a transaction is that of the producer's last record in
+Only transactions older than --max-timeout are checked; set it to at least the brokers'
+transaction.max.timeout.ms. A transaction's age is measured from the producer's last record in
 the partition.`
 
 type txnFindHanging struct {
@@ -32,20 +32,20 @@ func newTxnFindHanging() *cobra.Command {
 	var c txnFindHanging
 	cmd := &cobra.Command{
 		Use:   "find-hanging",
-		Short: "Find transactions that no coordinator will ever end",
+		Short: "Find hanging transactions",
 		Long:  txnFindHangingLong,
 		Example: `  jocko txn find-hanging --broker 1
   jocko txn find-hanging --topic orders --partition 3 --max-timeout 1h`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
-	f.StringVar(&c.topic, "topic", "", "look at this `topic`")
-	f.Int32Var(&c.partition, "partition", -1, "look at this `partition` of the topic (default all)")
+	f.StringVar(&c.topic, "topic", "", "check this `topic`")
+	f.Int32Var(&c.partition, "partition", -1, "check this `partition` of the topic (default all)")
 	f.Int32Var(&c.broker, "broker", -1,
-		"look at the partitions that have a replica on this broker `id`")
+		"check the partitions that have a replica on this broker `id`")
 	f.DurationVar(&c.maxTimeout, "max-timeout", 15*time.Minute,
-		"the longest timeout that a transaction may have")
+		"maximum transaction timeout")
 	cmd.MarkFlagsOneRequired("topic", "broker")
 	completeTopicFlag(cmd, &c.conn, "topic")
 	c.conn.addFlags(cmd)
@@ -55,10 +55,10 @@ func newTxnFindHanging() *cobra.Command {
 
 func (c *txnFindHanging) run(cmd *cobra.Command, _ []string) error {
 	if cmd.Flags().Changed("partition") && (c.topic == "" || c.partition < 0) {
-		return usagef("--partition needs --topic, and a number from 0")
+		return usagef("--partition requires --topic and must not be negative")
 	}
 	now := time.Now()
-	var hanging []client.Hanging
+	var hanging []client.HangingTransaction
 	scope := client.PartitionScope{Topic: c.topic, Partition: c.partition, Broker: c.broker}
 	err := c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) (err error) {
 		hanging, err = client.FindHanging(ctx, adm, scope, now.Add(-c.maxTimeout).UnixMilli())
@@ -73,7 +73,7 @@ func (c *txnFindHanging) run(cmd *cobra.Command, _ []string) error {
 func printHanging(
 	out io.Writer,
 	format outputFormat,
-	hanging []client.Hanging,
+	hanging []client.HangingTransaction,
 	now time.Time,
 ) error {
 	if format.json() {
@@ -84,7 +84,7 @@ func printHanging(
 		rows = append(rows, []string{
 			t.Topic, strconv.Itoa(int(t.Partition)), strconv.FormatInt(t.ProducerID, 10),
 			strconv.Itoa(int(t.ProducerEpoch)),
-			orMinus(int64(t.CoordinatorEpoch)), strconv.FormatInt(t.StartOffset, 10),
+			dashIfNegative(int64(t.CoordinatorEpoch)), strconv.FormatInt(t.StartOffset, 10),
 			timeText(t.LastTimestamp), ageText(t.LastTimestamp, now),
 		})
 	}

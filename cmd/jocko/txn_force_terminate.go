@@ -15,10 +15,10 @@ func newTxnForceTerminate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "force-terminate TRANSACTIONAL-ID",
 		Short: "Abort the open transaction of a transactional id and fence its producer",
-		Long: `Abort the open transaction of a transactional id through its coordinator, and
-fence its producer: the next thing that it does fails. A new producer with the same id does
-this, too.`,
-		Args:              cobra.MatchAll(needs("TRANSACTIONAL-ID"), atMost(1)),
+		Long: `Abort the open transaction of a transactional ID through its coordinator, and fence
+its producer so that its next request fails. Starting a new producer with the same ID has the
+same effect.`,
+		Args:              cobra.MatchAll(requireArgs("TRANSACTIONAL-ID"), maxArgs(1)),
 		ValidArgsFunction: completeTransactions(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			t := client.Terminated{TransactionalID: args[0], Result: "terminated"}

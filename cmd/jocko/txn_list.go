@@ -23,11 +23,11 @@ func newTxnList() *cobra.Command {
 	c := txnList{filter: client.TransactionFilter{LongerThan: -1}}
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "List transactional ids, one a line",
+		Short: "List transactional IDs, one per line",
 		Example: `  jocko txn list --long
   jocko txn list --state ongoing --longer-than 15m
   jocko txn list --pattern 'payments-.*'`,
-		Args: atMost(0),
+		Args: maxArgs(0),
 		RunE: c.run,
 	}
 	f := cmd.Flags()
@@ -38,16 +38,16 @@ func newTxnList() *cobra.Command {
 	f.DurationVar(&c.filter.LongerThan, "longer-than", -time.Millisecond,
 		"only transactions that have been open for longer than this `duration` (negative: any)")
 	f.StringVar(&c.filter.Pattern, "pattern", "",
-		"only transactional ids that match a regular `expression` (RE2) as a whole")
+		"only transactional IDs that fully match a regular `expression` (RE2)")
 	f.BoolVarP(&c.long, "long", "l", false, "print a table with coordinator, producer id and state")
-	completeWords(cmd, "state", txnStates...)
+	completeValues(cmd, "state", txnStates...)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 	return cmd
 }
 
 func (c *txnList) run(cmd *cobra.Command, _ []string) error {
-	states, err := wordsOf(c.filter.States, txnStates)
+	states, err := canonicalNames(c.filter.States, txnStates)
 	if err != nil {
 		return usagef("--state: %w", err)
 	}

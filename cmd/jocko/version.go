@@ -13,22 +13,22 @@ import (
 // kafkaVersion is the Apache Kafka release whose protocol and behaviour the broker follows.
 const kafkaVersion = "4.4"
 
-// commit and date are what the linker's -X main.commit and -X main.date say, for builds without
-// git. Else the Go tool stamps them.
+// commit and date are set with -X main.commit and -X main.date in builds without git. Otherwise the Go tool's VCS
+// stamps are used.
 var commit, date string
 
 type versionInfo struct {
 	Version  string `json:"version"`
 	Commit   string `json:"commit,omitempty"`
 	Date     string `json:"date,omitempty"`     // of the commit
-	Modified bool   `json:"modified,omitempty"` // the tree had changes that aren't in the commit
+	Modified bool   `json:"modified,omitempty"` // the tree had uncommitted changes
 	Kafka    string `json:"kafka"`
 	Go       string `json:"go"`
 	OS       string `json:"os"`
 	Arch     string `json:"arch"`
 }
 
-// String is the version in a line.
+// String formats the version on one line.
 func (v versionInfo) String() string {
 	s := fmt.Sprintf("jocko %s (Kafka %s, %s, %s/%s", v.Version, v.Kafka, v.Go, v.OS, v.Arch)
 	if v.Commit != "" {
@@ -48,7 +48,7 @@ func newVersion() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this binary",
-		Args:  atMost(0),
+		Args:  maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := buildVersion()
 			if format.json() {
@@ -62,7 +62,7 @@ func newVersion() *cobra.Command {
 	return cmd
 }
 
-// buildVersion reads what the build, or the Go tool, stamped into the binary.
+// buildVersion returns the version information embedded in the binary.
 func buildVersion() versionInfo {
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
@@ -71,7 +71,7 @@ func buildVersion() versionInfo {
 	return versionOf(info)
 }
 
-// versionOf puts what the linker was told over what the Go tool found.
+// versionOf combines the build info with the linker flags, which take precedence.
 func versionOf(info *debug.BuildInfo) versionInfo {
 	v := versionInfo{
 		Version: node.Version, Kafka: kafkaVersion, Go: runtime.Version(),

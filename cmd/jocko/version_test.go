@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestVersion: the linker's word goes over the Go tool's, and what isn't known is left out.
+// TestVersion checks that linker flags override the build info and that unknown fields are omitted.
 func TestVersion(t *testing.T) {
 	stamped := &debug.BuildInfo{
 		Main: debug.Module{Version: "v1.2.3"},

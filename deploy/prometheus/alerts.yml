@@ -142,8 +142,8 @@ groups:
       - alert: JockoCompactionStuck
         expr: >-
           jocko_cleaner_uncleanable_partitions > 0
-          or (time() - jocko_cleaner_last_look_timestamp_seconds > 6 * 3600
-          and jocko_cleaner_last_look_timestamp_seconds > 0)
+          or (time() - jocko_cleaner_last_scan_timestamp_seconds > 6 * 3600
+          and jocko_cleaner_last_scan_timestamp_seconds > 0)
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -177,7 +177,7 @@ groups:
           description: "Consumers that read committed records don't get past it."
           runbook_url: docs/runbook.md#jockotransactionhangs
       - alert: JockoDamage
-        expr: increase(jocko_log_read_damage_total[1h]) > 0 or jocko_log_middle_damage_total > 0
+        expr: increase(jocko_log_corrupt_reads_total[1h]) > 0 or jocko_log_corrupt_recoveries_total > 0
         labels: {severity: ticket}
         annotations:
           summary: "Damaged records at {{ $labels.instance }}"

@@ -1,5 +1,5 @@
-// Command sarama produces ten records to a broker with IBM's sarama client and consumes them again.
-// With an address as its argument it uses that broker, and else one on 127.0.0.1:9092.
+// Command sarama produces ten records with IBM's sarama client and consumes them. The optional argument is the
+// broker address, which defaults to 127.0.0.1:9092.
 package main
 
 import (
@@ -67,8 +67,7 @@ func produce(client sarama.Client) (first int64, err error) {
 	return first, nil
 }
 
-// consume reads the records that produce sent from the one partition an automatically created topic
-// has by default.
+// consume reads the produced records from partition 0, the only partition that an auto-created topic has by default.
 func consume(client sarama.Client, first int64) error {
 	consumer, err := sarama.NewConsumerFromClient(client)
 	if err != nil {

@@ -1,9 +1,9 @@
-// Transactions is a producer of transactions for the tour (docs/tour.md), on franz-go:
+// Transactions is a franz-go transactional producer used by the tour:
 //
 //	transactions commit TOPIC ID VALUE...   produces the values to partition 0 and commits
-//	transactions abort TOPIC ID VALUE...    the same, and aborts
-//	transactions open TOPIC ID VALUE...     the same, and ends without a word to the broker
-//	transactions hang TOPIC ID VALUE...     writes as a producer whose transaction is over
+//	transactions abort TOPIC ID VALUE...    produces them and aborts
+//	transactions open TOPIC ID VALUE...     produces them and exits with the transaction open
+//	transactions hang TOPIC ID VALUE...     creates a hanging transaction
 package main
 
 import (
@@ -27,14 +27,14 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: transactions commit|abort|open|hang TOPIC ID VALUE...")
 		os.Exit(2)
 	}
-	how, topic, id, values := os.Args[1], os.Args[2], os.Args[3], os.Args[4:]
+	mode, topic, id, values := os.Args[1], os.Args[2], os.Args[3], os.Args[4:]
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	var err error
-	if how == "hang" {
+	if mode == "hang" {
 		err = hang(ctx, topic, id, values)
 	} else {
-		err = produce(ctx, how, topic, id, values)
+		err = produce(ctx, mode, topic, id, values)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "transactions:", err)
@@ -42,14 +42,14 @@ func main() {
 	}
 }
 
-// connect returns a client of the broker that the command line talks to.
+// connect returns a client for the same broker that the jocko command uses.
 func connect(opts ...kgo.Opt) (*kgo.Client, error) {
 	addr := cmp.Or(os.Getenv("JOCKO_BOOTSTRAP"), "127.0.0.1:9092")
 	return kgo.NewClient(append(opts, kgo.SeedBrokers(addr))...)
 }
 
-// produce writes the values in one transaction, as every producer does.
-func produce(ctx context.Context, how, topic, id string, values []string) error {
+// produce writes the values in one ordinary transaction.
+func produce(ctx context.Context, mode, topic, id string, values []string) error {
 	client, err := connect(kgo.TransactionalID(id),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
@@ -65,42 +65,42 @@ func produce(ctx context.Context, how, topic, id string, values []string) error 
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		return err
 	}
-	switch how {
+	switch mode {
 	case "commit":
 		return client.EndTransaction(ctx, kgo.TryCommit)
 	case "abort":
 		return client.EndTransaction(ctx, kgo.TryAbort)
-	case "open": // and the client isn't closed: that would end the transaction
+	case "open": // do not close the client, which would end the transaction
 		return nil
 	}
-	return fmt.Errorf("%q is not commit, abort, open or hang", how)
+	return fmt.Errorf("%q is not commit, abort, open or hang", mode)
 }
 
-// hang sends a batch of a transaction that no coordinator knows. Kafka's brokers take it only from
-// clients older than KIP-890, and only with transaction.partition.verification.enable=false.
+// hang sends a transactional batch that no coordinator knows about. Brokers accept it only from clients that predate
+// KIP-890, and only with transaction.partition.verification.enable=false.
 func hang(ctx context.Context, topic, id string, values []string) error {
 	client, err := connect(kgo.MaxVersions(kversion.V3_7_0()))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	rq := kmsg.NewPtrProduceRequest()
-	rq.TransactionID, rq.Acks, rq.TimeoutMillis = &id, -1, 5000
+	req := kmsg.NewPtrProduceRequest()
+	req.TransactionID, req.Acks, req.TimeoutMillis = &id, -1, 5000
 	p := kmsg.NewProduceRequestTopicPartition()
 	p.Records = batch(values)
 	t := kmsg.NewProduceRequestTopic()
 	t.Topic, t.Partitions = topic, append(t.Partitions, p)
-	rq.Topics = append(rq.Topics, t)
+	req.Topics = append(req.Topics, t)
 	for {
-		rs, err := rq.RequestWith(ctx, client)
+		resp, err := req.RequestWith(ctx, client)
 		if err != nil {
 			return err
 		}
-		err = kerr.ErrorForCode(rs.Topics[0].Partitions[0].ErrorCode)
+		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 		if !errors.Is(err, kerr.InvalidProducerIDMapping) && !errors.Is(err, kerr.InvalidTxnState) {
 			return err
 		}
-		select { // the config is on its way to the broker
+		select { // the config change may not have reached the broker yet
 		case <-time.After(50 * time.Millisecond):
 		case <-ctx.Done():
 			return err
@@ -108,12 +108,12 @@ func hang(ctx context.Context, topic, id string, values []string) error {
 	}
 }
 
-// batch returns a transactional record batch of a producer from long ago.
+// batch returns a transactional record batch with an unknown producer ID and an old timestamp.
 func batch(values []string) []byte {
-	const producerID, longAgo = 4711, 1_000_000_000_000
+	const producerID, oldTimestamp = 4711, 1_000_000_000_000
 	b := kmsg.RecordBatch{
 		PartitionLeaderEpoch: -1, Magic: 2, Attributes: 1 << 4,
-		LastOffsetDelta: int32(len(values) - 1), FirstTimestamp: longAgo, MaxTimestamp: longAgo,
+		LastOffsetDelta: int32(len(values) - 1), FirstTimestamp: oldTimestamp, MaxTimestamp: oldTimestamp,
 		ProducerID: producerID, NumRecords: int32(len(values)),
 	}
 	for i, v := range values {

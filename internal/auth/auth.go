@@ -1,18 +1,18 @@
-// Package auth has the words for who asks and what for: principals, operations and resources, with
-// Kafka's names and codes. Its main type is Authorizer, which decides. The invariant: nothing here
-// knows a request. The API table of package broker says what a request asks for.
+// Package auth defines principals, operations and resources with Kafka's names and codes, and the Authorizer
+// interface. It knows nothing about requests: the API table of package broker declares the permissions that each one
+// needs.
 package auth
 
-// Principal is who a connection belongs to.
+// Principal is the identity of a connection.
 type Principal struct{ Type, Name string }
 
-// Anonymous is the principal of a connection that didn't say who it is.
+// Anonymous is the principal of an unauthenticated connection.
 var Anonymous = Principal{Type: "User", Name: "ANONYMOUS"}
 
-// String is the principal as ACLs name it.
+// String returns the principal in ACL notation.
 func (p Principal) String() string { return p.Type + ":" + p.Name }
 
-// Operation is what a principal does with a resource, as in Kafka's ACLs.
+// Operation is an operation on a resource, as in Kafka's ACLs.
 type Operation int8
 
 // The operations.
@@ -35,13 +35,13 @@ var operations = map[Operation]string{
 	AlterConfigs: "ALTER_CONFIGS", IdempotentWrite: "IDEMPOTENT_WRITE",
 }
 
-// String is Kafka's name of the operation.
+// String returns Kafka's name for the operation.
 func (o Operation) String() string { return operations[o] }
 
 // ResourceType is a kind of resource, as in Kafka's ACLs.
 type ResourceType int8
 
-// The kinds of resources.
+// The resource types.
 const (
 	Topic           ResourceType = 2
 	Group           ResourceType = 3
@@ -53,29 +53,29 @@ var resourceTypes = map[ResourceType]string{
 	Topic: "TOPIC", Group: "GROUP", Cluster: "CLUSTER", TransactionalID: "TRANSACTIONAL_ID",
 }
 
-// String is Kafka's name of the kind.
+// String returns Kafka's name for the resource type.
 func (t ResourceType) String() string { return resourceTypes[t] }
 
 // ClusterName is the name of the one resource of type Cluster.
 const ClusterName = "kafka-cluster"
 
-// Resource is what an operation is done with.
+// Resource is the target of an operation.
 type Resource struct {
 	Type ResourceType
 	Name string
 }
 
-// Client is who asks, and from where.
+// Client is the principal and address that a request comes from.
 type Client struct {
 	Principal Principal
 	Host      string // an IP address
 }
 
-// Authorizer decides. Its methods are called for each resource of each request, so they return
-// soon.
+// Authorizer makes authorization decisions. Its methods are called for every resource of every request and must be
+// fast.
 type Authorizer interface {
-	// Allows reports whether a client may do something with a resource.
+	// Allows reports whether c may perform op on r.
 	Allows(c Client, op Operation, r Resource) bool
-	// AllowsAny reports whether there may be a resource of a type that Allows it (KIP-679).
+	// AllowsAny reports whether c may perform op on at least one resource of type t (KIP-679).
 	AllowsAny(c Client, op Operation, t ResourceType) bool
 }

@@ -17,47 +17,43 @@ import (
 
 // Produce (key 0)
 //
-//   - Appends each partition's batch as its leader; partitions fail one by one.
-//   - acks=0 has no response; an error then closes the connection, which is the
-//     only word the producer can get. acks=1 answers after the append, acks=-1
-//     when the high watermark has passed the batch or timeout.ms is over. In
-//     durable mode (flush.messages=1) acks=1 waits for this broker's disk. Without
-//     the controller's lease it waits for the followers (decision 0027).
-//   - Batches of idempotent producers are checked against the producer's last
-//     five: a known one answers with the offsets it got then, a gap is refused.
-//   - A batch that belongs to a transaction is appended if its partition is part
-//     of it, see verifyTxn.
-//   - Topics of coordinators are theirs alone: INVALID_TOPIC_EXCEPTION.
+//   - Appends each partition's batch on its leader. Partitions fail independently.
+//   - acks=0 has no response, so an error closes the connection. acks=1 responds after the append, and acks=-1 when
+//     the high watermark passes the batch or timeout.ms expires. In durable mode (flush.messages=1), acks=1 waits
+//     for the local flush. Without the controller's lease, it waits for the followers (decision 0027).
+//   - A batch from an idempotent producer is checked against that producer's last five. A duplicate returns its
+//     original offsets, and a sequence gap is rejected.
+//   - A transactional batch is appended only if its partition is in the transaction; see verifyTxn.
+//   - Writes to coordinator topics fail with INVALID_TOPIC_EXCEPTION.
 //
-// v3 batches of magic 2, transactional id. v5 log start offset. v7 zstd. v8 errors of single
-// records. v9 flexible. v10 the leader to go to (KIP-951). v11 TRANSACTION_ABORTABLE. v12
-// partitions are added to the transaction (KIP-890). v13 topic ids.
+// v3 magic 2 batches, transactional ID. v5 log start offset. v7 zstd. v8 per-record errors. v9 flexible. v10 current
+// leader (KIP-951). v11 TRANSACTION_ABORTABLE. v12 partitions are added to the transaction (KIP-890). v13 topic IDs.
 type produce struct {
-	b       *Broker
-	rq      *Request
-	request protocol.ProduceRequest
-	answer  protocol.ProduceResponse
-	pending []pendingAppend
-	checks  []txnCheck // of the partitions in order; none without a transaction
-	next    int        // in checks
-	refused error      // for all partitions
-	failed  bool
-	finish  server.Finish // finish0, bound once
+	b          *Broker
+	rq         *Request
+	request    protocol.ProduceRequest
+	response   protocol.ProduceResponse
+	pending    []pendingAppend
+	checks     []txnCheck // one per partition, in order; empty without a transaction
+	next       int        // index into checks
+	requestErr error      // fails all partitions
+	failed     bool
+	finish     server.Finish // respond, bound once
 }
 
-// pendingAppend is a partition whose answer waits for the high watermark, or under acks=1 for the
-// disk or a leadership check.
+// pendingAppend is an append whose response waits for the high watermark or, with acks=1, for a flush or a
+// leadership check.
 type pendingAppend struct {
 	partition *replica.Partition
 	appended  replica.Appended
 	topic     *protocol.ProduceRequestTopicProduceData
-	answer    *protocol.ProduceResponsePartitionProduceResponse
+	response  *protocol.ProduceResponsePartitionProduceResponse
 }
 
 var produces = pool.NewPool(nil, func(x *produce) {
 	x.b = nil
-	pool.Fields(&x.request)
-	pool.Fields(x.answer.Responses)
+	pool.PoisonFields(&x.request)
+	pool.PoisonFields(x.response.Responses)
 })
 
 func getProduce() *produce {
@@ -75,13 +71,13 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 		p.release()
 		return nil, err
 	}
-	p.refused = p.verifyTxn()
+	p.requestErr = p.verifyTxn()
 	now := b.Now()
 	topics := p.request.TopicData
-	p.answer.Responses = grow(p.answer.Responses, len(topics))
-	p.answer.NodeEndpoints, p.answer.ThrottleTimeMs = nil, 0
+	p.response.Responses = grow(p.response.Responses, len(topics))
+	p.response.NodeEndpoints, p.response.ThrottleTimeMs = nil, 0
 	for i := range topics {
-		p.topic(&topics[i], &p.answer.Responses[i], now)
+		p.topic(&topics[i], &p.response.Responses[i], now)
 	}
 	if len(p.pending) == 0 {
 		rq.Conn.NoWait()
@@ -95,34 +91,34 @@ func (p *produce) topic(t *protocol.ProduceRequestTopicProduceData,
 ) {
 	out.Name, out.TopicId = t.Name, t.TopicId
 	out.PartitionResponses = grow(out.PartitionResponses, len(t.PartitionData))
-	denied := p.denied(t)
+	authErr := p.authorize(t)
 	for i := range t.PartitionData {
-		data, answer := &t.PartitionData[i], &out.PartitionResponses[i]
-		answer.Default()
-		answer.Index, answer.BaseOffset = data.Index, -1
-		check := txnCheck{verified: commitlog.NotOngoing, err: p.refused}
+		data, result := &t.PartitionData[i], &out.PartitionResponses[i]
+		result.Default()
+		result.Index, result.BaseOffset = data.Index, -1
+		check := txnCheck{verified: commitlog.NotOngoing, err: p.requestErr}
 		if len(p.checks) > 0 {
 			check = p.checks[p.next]
 			p.next++
 		}
 		if check.err == nil {
-			check.err = denied
+			check.err = authErr
 		}
-		if err := p.partition(t, data, &check, answer, now); err != nil {
-			p.fail(answer, err)
+		if err := p.partition(t, data, &check, result, now); err != nil {
+			p.fail(result, err)
 		}
 	}
 }
 
 func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *protocol.ProduceRequestPartitionProduceData, check *txnCheck,
-	answer *protocol.ProduceResponsePartitionProduceResponse, now time.Time,
+	response *protocol.ProduceResponsePartitionProduceResponse, now time.Time,
 ) error {
 	if check.err != nil {
 		return check.err
 	}
 	part, err := p.find(t, data.Index)
 	if err != nil {
-		p.leaderHint(t, part, answer, err)
+		p.leaderHint(t, part, response, err)
 		return corruptOr(err, data.Records)
 	}
 	if p.request.Acks < -1 || p.request.Acks > 1 {
@@ -136,20 +132,20 @@ func (p *produce) partition(t *protocol.ProduceRequestTopicProduceData, data *pr
 		Version: p.rq.Version(), AllISR: p.request.Acks == -1, LeaderAck: p.request.Acks == 1, Now: now,
 		Verified: check.verified,
 	})
-	p.answer.ThrottleTimeMs = max(p.answer.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
+	p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, int32(a.Throttle.Milliseconds()))
 	if err != nil {
 		part.Traffic.ProduceFailed.Inc()
-		p.leaderHint(t, part, answer, err)
-		if outOfTurn(err) || judged(err, data.Records) {
+		p.leaderHint(t, part, response, err)
+		if isProducerStateError(err) || isRecordValidationError(err, data.Records) {
 			start, _ := part.Bounds()
-			answer.LogStartOffset = int64(start)
+			response.LogStartOffset = int64(start)
 		}
 		return err
 	}
-	answer.BaseOffset, answer.LogAppendTimeMs, answer.LogStartOffset = int64(a.First), a.AppendTime,
+	response.BaseOffset, response.LogAppendTimeMs, response.LogStartOffset = int64(a.First), a.AppendTime,
 		int64(a.LogStart)
 	if p.request.Acks == -1 && !a.Committed || p.request.Acks == 1 && (a.Unflushed || a.Unconfirmed) {
-		p.pending = append(p.pending, pendingAppend{part, a, t, answer})
+		p.pending = append(p.pending, pendingAppend{part, a, t, response})
 	}
 	return nil
 }
@@ -173,17 +169,17 @@ func (p *produce) deadline() time.Time {
 	return p.rq.Started.Add(time.Duration(p.request.TimeoutMs) * time.Millisecond)
 }
 
-// outOfTurn tells of a batch that the log refused because of what its producer wrote before: the
-// answer says where the log starts, which may be why.
-func outOfTurn(err error) bool {
+// isProducerStateError reports whether a batch was rejected because of its producer's state. The response then
+// includes the log start offset, which may explain the error.
+func isProducerStateError(err error) bool {
 	return errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) ||
 		errors.Is(err, protocol.ErrInvalidProducerEpoch) ||
 		errors.Is(err, protocol.ErrInvalidTxnState)
 }
 
-// judged tells of a batch whose records the partition refused; Kafka says where the log starts then
-// too. Bytes that are no single batch don't come that far.
-func judged(err error, records []byte) bool {
+// isRecordValidationError reports whether a well-formed batch was rejected because of its records. Kafka returns the
+// log start offset in that case too.
+func isRecordValidationError(err error, records []byte) bool {
 	var e *record.Error
 	if !errors.As(err, &e) {
 		return false
@@ -195,8 +191,7 @@ func judged(err error, records []byte) bool {
 	return false
 }
 
-// corruptOr returns why a partition can't be written to, unless the bytes meant for it can't be a
-// batch: that comes first.
+// corruptOr returns a corruption error if records cannot be a batch, and otherwise err.
 func corruptOr(err error, records []byte) error {
 	var e *record.Error
 	if shape := record.CheckShape(records); errors.As(shape, &e) && e.Kind == record.Corrupt {
@@ -205,15 +200,15 @@ func corruptOr(err error, records []byte) error {
 	return err
 }
 
-// denied is the error for a topic that the client may not write to.
-func (p *produce) denied(t *protocol.ProduceRequestTopicProduceData) error {
+// authorize returns an error if the client may not write to the topic.
+func (p *produce) authorize(t *protocol.ProduceRequestTopicProduceData) error {
 	if p.rq.Version() >= 13 {
 		return p.rq.checkTopicID(toWriteTopic, t.TopicId)
 	}
 	return p.rq.check(toWriteTopic, t.Name)
 }
 
-// find looks a partition up that a client may write to.
+// find returns the partition if clients may write to it.
 func (p *produce) find(t *protocol.ProduceRequestTopicProduceData,
 	index int32,
 ) (*replica.Partition, error) {
@@ -230,48 +225,48 @@ func (p *produce) find(t *protocol.ProduceRequestTopicProduceData,
 	return part, err
 }
 
-// fail writes an error into a partition's answer, but for the log start offset.
-func (p *produce) fail(answer *protocol.ProduceResponsePartitionProduceResponse, err error) {
+// fail sets the error in a partition's response. It leaves the log start offset unchanged.
+func (p *produce) fail(response *protocol.ProduceResponsePartitionProduceResponse, err error) {
 	p.failed = true
-	answer.ErrorCode = p.b.code(err)
-	p.b.byKey[protocol.Produce].metrics.Error(answer.ErrorCode)
-	answer.BaseOffset, answer.LogAppendTimeMs = -1, -1
+	response.ErrorCode = p.b.code(err)
+	p.b.byKey[protocol.Produce].metrics.CountError(response.ErrorCode)
+	response.BaseOffset, response.LogAppendTimeMs = -1, -1
 	if text, ok := protocol.TextOf(err); ok {
-		answer.ErrorMessage = &text
+		response.ErrorMessage = &text
 	}
 	var invalid *record.Error
 	if !errors.As(err, &invalid) {
 		return
 	}
 	message := invalid.Error()
-	answer.ErrorMessage = &message
+	response.ErrorMessage = &message
 	for _, r := range invalid.Records {
 		text := r.Message
-		answer.RecordErrors = append(answer.RecordErrors,
+		response.RecordErrors = append(response.RecordErrors,
 			protocol.ProduceResponseBatchIndexAndErrorMessage{
 				BatchIndex: int32(r.Index), BatchIndexErrorMessage: &text,
 			})
 	}
 }
 
-// leaderHint says who leads instead, and where (KIP-951).
+// leaderHint adds the current leader and its endpoint to the response (KIP-951).
 func (p *produce) leaderHint(t *protocol.ProduceRequestTopicProduceData, part *replica.Partition,
-	answer *protocol.ProduceResponsePartitionProduceResponse, err error,
+	response *protocol.ProduceResponsePartitionProduceResponse, err error,
 ) {
 	if p.rq.Version() < 10 || errors.Is(err, protocol.ErrFencedLeaderEpoch) {
 		return
 	}
 	key := topicKey{name: t.Name, id: t.TopicId}
-	at, moved := p.rq.movedTo(err, key, p.rq.Version() >= 13, answer.Index, part)
+	at, moved := p.rq.currentLeader(err, key, p.rq.Version() >= 13, response.Index, part)
 	if !moved {
 		return
 	}
-	answer.CurrentLeader.LeaderId, answer.CurrentLeader.LeaderEpoch = int32(at.leader),
+	response.CurrentLeader.LeaderId, response.CurrentLeader.LeaderEpoch = int32(at.leader),
 		int32(at.epoch)
-	known := slices.ContainsFunc(p.answer.NodeEndpoints,
+	known := slices.ContainsFunc(p.response.NodeEndpoints,
 		func(e protocol.ProduceResponseNodeEndpoint) bool { return e.NodeId == int32(at.leader) })
 	if at.address.Port != 0 && !known {
-		p.answer.NodeEndpoints = append(p.answer.NodeEndpoints,
+		p.response.NodeEndpoints = append(p.response.NodeEndpoints,
 			protocol.ProduceResponseNodeEndpoint{
 				NodeId: int32(at.leader), Host: at.address.Host, Port: at.address.Port,
 				Rack: at.rack,
@@ -279,7 +274,7 @@ func (p *produce) leaderHint(t *protocol.ProduceRequestTopicProduceData, part *r
 	}
 }
 
-// respond waits for what acks=-1 asks for and writes the response.
+// respond waits for pending acknowledgments and writes the response.
 func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.After {
 	defer p.release()
 	deadline := p.deadline()
@@ -290,13 +285,13 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 			await = w.partition.AwaitLeaderAck
 		}
 		if err := await(ctx, w.appended, deadline); err != nil {
-			w.answer.LogStartOffset = -1
-			p.leaderHint(w.topic, w.partition, w.answer, err)
-			p.fail(w.answer, err)
+			w.response.LogStartOffset = -1
+			p.leaderHint(w.topic, w.partition, w.response, err)
+			p.fail(w.response, err)
 		}
 	}
 	var after server.After
-	if ms := p.answer.ThrottleTimeMs; ms > 0 && !p.failed { // enforced for clients that ignore it (KIP-219)
+	if ms := p.response.ThrottleTimeMs; ms > 0 && !p.failed { // enforced for clients that ignore it (KIP-219)
 		after.PauseUntil = time.Now().Add(time.Duration(ms) * time.Millisecond)
 	}
 	if p.request.Acks == 0 {
@@ -304,7 +299,7 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 		after.Close = p.failed
 		return after
 	}
-	p.b.write(p.rq, &p.answer, out)
+	p.b.write(p.rq, &p.response, out)
 	return after
 }
 
@@ -313,11 +308,11 @@ func (p *produce) release() {
 	p.pending = p.pending[:0]
 	clear(p.checks)
 	p.checks, p.next = p.checks[:0], 0
-	p.rq, p.refused = nil, nil
+	p.rq, p.requestErr = nil, nil
 	produces.Put(p)
 }
 
-// grow returns s with length n, keeping what its elements hold for reuse.
+// grow resizes s to n elements, keeping their contents for reuse.
 func grow[T any](s []T, n int) []T {
 	if n <= cap(s) {
 		return s[:n]

@@ -15,54 +15,50 @@ import (
 
 // Fetch (key 1)
 //
-//   - Reads up to the high watermark, or to the last stable offset with
-//     isolation level read_committed, which also gets the aborted transactions.
-//   - Answers when min.bytes are there, a partition has an error, or max.wait.ms
-//     is over. At least one batch comes whole, however small the limits.
-//   - min.bytes counts what is there to read, not the whole batches that fit: up
-//     to its limit for each partition, and all of it where the answer is as large
-//     as max.bytes allows, or a position lies below the last segment.
-//   - Inside a session (KIP-227) only partitions that moved are looked at. One
-//     that got records goes behind all others, so that each has its turn.
-//   - A consumer that tells its rack is sent to a replica there, if
-//     replica.selector.class asks for it (KIP-392). A follower answers whatever
-//     consumer comes, up to its own high watermark.
-//   - The log is read when it is the request's turn to answer, so that a
-//     response that waited never holds stale file ranges.
+//   - Reads up to the high watermark. With read_committed it reads up to the last stable offset and also returns the
+//     aborted transactions.
+//   - Responds when min.bytes are available, a partition has an error, or max.wait.ms expires. At least one complete
+//     batch is returned, however small the limits.
+//   - min.bytes counts the bytes available, not the complete batches that fit, up to each partition's limit. It is
+//     satisfied if the response has reached max.bytes or a fetch offset lies before the last segment.
+//   - Within a session (KIP-227), only changed partitions are read. A partition that returned records moves to the
+//     back, so that none starves.
+//   - A consumer that sends its rack is redirected to a replica in that rack, if replica.selector.class is set
+//     (KIP-392). A follower serves any consumer, up to its own high watermark.
+//   - The log is read only when the request is next to respond, so a delayed response never holds stale file ranges.
 //
-// v7 sessions. v9 leader epochs. v11 rack and preferred replica. v12 flexible, diverging epoch. v13
-// topic ids. v15 replica state. v16 the leader to go to (KIP-951). v17 replica directory. v18 high
-// watermark of the follower.
+// v7 sessions. v9 leader epochs. v11 rack and preferred replica. v12 flexible, diverging epoch. v13 topic IDs. v15
+// replica state. v16 current leader (KIP-951). v17 replica directory. v18 follower's high watermark.
 type fetch struct {
 	b          *Broker
 	rq         *Request
 	request    protocol.FetchRequest
-	answer     protocol.FetchResponse
+	response   protocol.FetchResponse
 	session    *fetchSession
-	temporary  bool // the session is this request's own
-	full       bool // every partition is answered, moved or not
-	looked     bool // the results are those of the look that Start took
+	temporary  bool // the session lasts only for this request
+	full       bool // the response includes unchanged partitions
+	polled     bool // Start's poll already produced the results
 	sessionErr error
 
 	watches    []*replica.Watch
 	candidates []*fetchPartition
 	results    []fetchResult
-	near       replica.Near  // where the client is, if that matters
-	finish     server.Finish // respond, bound once
+	near       replica.ClientLocation // the client's location, for replica selection
+	finish     server.Finish          // respond, bound once
 }
 
-// fetchResult is what reading one candidate gave.
+// fetchResult is the outcome of reading one candidate.
 type fetchResult struct {
 	replica.ReadResult
-	partition *replica.Partition // nil where it wasn't found
+	partition *replica.Partition // nil if not found
 	err       error
-	limited   bool // by what was left of the answer, below the partition's own limit
+	limited   bool // the response's remaining budget was below the partition's limit
 }
 
 var fetches = pool.NewPool(nil, func(x *fetch) {
 	x.b = nil
-	pool.Fields(&x.request)
-	pool.Fields(x.answer.Responses)
+	pool.PoisonFields(&x.request)
+	pool.PoisonFields(x.response.Responses)
 })
 
 func getFetch() *fetch {
@@ -86,28 +82,27 @@ func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 		return nil, err
 	}
 	f.openSession()
-	if rq.Conn.Idle() && f.ready() {
+	if rq.Conn.Idle() && f.tryImmediate() {
 		rq.Conn.NoWait()
 	}
 	return f.finish, nil
 }
 
-// ready takes the first look at once, where it is the request's turn to answer anyway, and tells
-// whether it was enough.
-func (f *fetch) ready() bool {
+// tryImmediate polls once and reports whether the request can respond without waiting. No earlier request of the
+// connection may be pending.
+func (f *fetch) tryImmediate() bool {
 	if f.sessionErr == nil {
-		if f.looked = f.look(); !f.looked {
-			f.drop()
+		if f.polled = f.poll(); !f.polled {
+			f.unpin()
 		}
 	}
-	return f.looked || f.sessionErr != nil
+	return f.polled || f.sessionErr != nil
 }
 
-// openSession finds or makes the session the request belongs to and enters what the request says
-// into it.
+// openSession finds or creates the request's session and applies the request's partition changes to it.
 func (f *fetch) openSession() {
-	// every partition is refused; no session hears of it
-	if !isolationKnown(f.request.IsolationLevel) {
+	// Every partition will be rejected, so no session is updated.
+	if !validIsolationLevel(f.request.IsolationLevel) {
 		f.request.SessionId, f.request.SessionEpoch = 0, finalFetchEpoch
 	}
 	id, epoch := f.request.SessionId, f.request.SessionEpoch
@@ -118,13 +113,13 @@ func (f *fetch) openSession() {
 		}
 		s := newFetchSession(usesIDs)
 		f.session, f.temporary, f.full = s, true, true
-		f.enter(s)
+		f.addPartitions(s)
 		if epoch == initialFetchEpoch && f.b.sessions.add(s, f.rq.Started) {
 			f.temporary, s.epoch = false, 1
 		}
 		return
 	}
-	s := f.b.sessions.use(id, f.rq.Started)
+	s := f.b.sessions.touch(id, f.rq.Started)
 	if s == nil {
 		f.sessionErr = protocol.ErrFetchSessionIdNotFound
 		return
@@ -146,12 +141,12 @@ func (f *fetch) openSession() {
 		s.epoch = 1
 	}
 	f.session = s
-	f.enter(s)
+	f.addPartitions(s)
 	f.forget(s)
 	f.b.sessions.resize(s, s.partitions)
 }
 
-func (f *fetch) enter(s *fetchSession) {
+func (f *fetch) addPartitions(s *fetchSession) {
 	for i := range f.request.Topics {
 		t := &f.request.Topics[i]
 		key := f.key(t.Topic, t.TopicId)
@@ -161,7 +156,7 @@ func (f *fetch) enter(s *fetchSession) {
 	}
 }
 
-// forget drops what the request names as forgotten. A full fetch has nothing to forget.
+// forget removes the request's forgotten topics from the session. It is not called for a full fetch.
 func (f *fetch) forget(s *fetchSession) {
 	for i := range f.request.ForgottenTopicsData {
 		t := &f.request.ForgottenTopicsData[i]
@@ -183,44 +178,44 @@ func readParams(fp *protocol.FetchRequestFetchPartition) replica.ReadParams {
 	return replica.ReadParams{
 		Offset:   record.Offset(fp.FetchOffset),
 		MaxBytes: int(fp.PartitionMaxBytes),
-		// others below 0 fence only other APIs
+		// Epochs below -1 cause fencing only in other APIs.
 		CurrentEpoch:     record.LeaderEpoch(max(fp.CurrentLeaderEpoch, -1)),
 		LastFetchedEpoch: record.LeaderEpoch(fp.LastFetchedEpoch),
 	}
 }
 
-// respond looks, waits and looks again until there is an answer.
+// respond waits until the fetch can complete and writes the response.
 func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After {
 	defer f.release()
-	responses := f.answer.Responses[:0]
-	f.answer.Default()
-	f.answer.Responses = responses
+	responses := f.response.Responses[:0]
+	f.response.Default()
+	f.response.Responses = responses
 	if f.sessionErr != nil {
-		f.answer.ErrorCode = protocol.CodeOf(f.sessionErr)
-		f.b.byKey[protocol.Fetch].metrics.Error(f.answer.ErrorCode)
-		f.b.write(f.rq, &f.answer, out)
+		f.response.ErrorCode = protocol.CodeOf(f.sessionErr)
+		f.b.byKey[protocol.Fetch].metrics.CountError(f.response.ErrorCode)
+		f.b.write(f.rq, &f.response, out)
 		return server.After{}
 	}
 	if !f.temporary {
-		f.answer.SessionId = f.session.id
+		f.response.SessionId = f.session.id
 	}
-	if !isolationKnown(f.request.IsolationLevel) {
-		f.answer.ErrorCode = int16(protocol.ErrInvalidRequest)
+	if !validIsolationLevel(f.request.IsolationLevel) {
+		f.response.ErrorCode = int16(protocol.ErrInvalidRequest)
 	}
-	f.gather(ctx)
+	f.awaitData(ctx)
 	f.session.mu.Lock()
-	f.build()
+	f.buildResponse()
 	f.session.mu.Unlock()
-	f.b.write(f.rq, &f.answer, out)
+	f.b.write(f.rq, &f.response, out)
 	return server.After{}
 }
 
-// gather leaves in candidates and results what the response is made of.
-func (f *fetch) gather(ctx context.Context) {
+// awaitData polls until there is enough data or the wait ends, leaving the outcome in candidates and results.
+func (f *fetch) awaitData(ctx context.Context) {
 	deadline := f.rq.Started.Add(time.Duration(f.request.MaxWaitMs) * time.Millisecond)
 	var timer *time.Timer
 	stopping := f.rq.Conn.Stopping()
-	for !f.looked && !f.look() {
+	for !f.polled && !f.poll() {
 		left := time.Until(deadline)
 		if left <= 0 || ctx.Err() != nil || stopping == nil {
 			return
@@ -229,49 +224,49 @@ func (f *fetch) gather(ctx context.Context) {
 			timer = time.NewTimer(left)
 			defer timer.Stop()
 		}
-		f.drop() // nothing stays pinned over a wait
+		f.unpin() // do not pin segments while waiting
 		f.b.waitingFetches.Add(1)
 		select {
 		case <-f.session.watcher.C:
 		case <-timer.C:
 		case <-ctx.Done():
 		case <-stopping:
-			stopping = nil // one more look, then what there is
+			stopping = nil // poll once more, then respond
 		}
 		f.b.waitingFetches.Add(-1)
 	}
 }
 
-// look reads everything that may have something and tells whether that is enough to answer with.
-func (f *fetch) look() bool {
+// poll reads all partitions that may have data and reports whether the fetch can complete.
+func (f *fetch) poll() bool {
 	s := f.session
 	select {
-	case <-s.watcher.C: // whatever it announced is taken now
+	case <-s.watcher.C: // this poll covers any pending notification
 	default:
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f.choose()
+	f.collectCandidates()
 	return f.read()
 }
 
-// choose adds the partitions that moved to the candidates.
-func (f *fetch) choose() {
-	f.watches = f.session.watcher.Take(f.watches[:0])
+// collectCandidates adds the changed partitions to the candidates.
+func (f *fetch) collectCandidates() {
+	f.watches = f.session.watcher.Drain(f.watches[:0])
 	for _, w := range f.watches {
 		p := w.Tag.(*fetchPartition)
-		if p.topic == nil || p.chosen {
+		if p.topic == nil || p.isCandidate {
 			continue
 		}
-		p.chosen = true
+		p.isCandidate = true
 		f.candidates = append(f.candidates, p)
 	}
 }
 
-// read reads every candidate within the response's limit and tells whether the response can go.
+// read reads the candidates within the response size limit and reports whether the fetch can complete.
 func (f *fetch) read() (enough bool) {
 	f.results = grow(f.results, len(f.candidates))
-	near := f.nearClient()
+	near := f.clientLocation()
 	budget := int(min(int64(f.request.MaxBytes), f.b.fetchMaxBytes.Load()))
 	var total int64
 	enough = f.request.MinBytes <= 0 || len(f.candidates) == 0 && f.session.partitions == 0
@@ -280,7 +275,7 @@ func (f *fetch) read() (enough bool) {
 		*r = fetchResult{ReadResult: replica.ReadResult{Records: r.Records[:0]}}
 		params := p.read
 		params.ReadCommitted = f.request.IsolationLevel == 1
-		params.Anywhere, params.Near = f.rq.Version() >= 11, near
+		params.AllowFollower, params.Client = f.rq.Version() >= 11, near
 		params.MinOne = total == 0
 		params.MaxBytes = max(min(params.MaxBytes, budget), 0)
 		part, err := f.find(p)
@@ -292,7 +287,7 @@ func (f *fetch) read() (enough bool) {
 			r.err, enough = err, true
 			continue
 		}
-		if r.Diverging != nil || r.Elsewhere {
+		if r.Diverging != nil || r.HasPreferredReplica {
 			enough = true
 		}
 		r.limited = params.MaxBytes < p.read.MaxBytes
@@ -303,9 +298,9 @@ func (f *fetch) read() (enough bool) {
 		f.available() >= int64(f.request.MinBytes)
 }
 
-// available is how many bytes the candidates have for the fetch: more than were read where the next
-// batch didn't fit. It is without bound where waiting brings nothing: no more fits into the answer,
-// or a partition's end is in a later segment, where its position on disk doesn't matter.
+// available returns the bytes available to the fetch, which exceeds the bytes read if the next batch did not fit. It
+// returns MaxInt64 if waiting cannot help: the response is full, or a partition's end is in a later segment than its
+// fetch offset.
 func (f *fetch) available() (total int64) {
 	for i, p := range f.candidates {
 		r := &f.results[i]
@@ -316,7 +311,7 @@ func (f *fetch) available() (total int64) {
 		if p.read.Offset >= until {
 			continue
 		}
-		if r.More && r.limited || r.partition.BelowSegmentOf(p.read.Offset, until) {
+		if r.More && r.limited || r.partition.InOlderSegment(p.read.Offset, until) {
 			return math.MaxInt64
 		}
 		n := r.Bytes
@@ -328,16 +323,16 @@ func (f *fetch) available() (total int64) {
 	return total
 }
 
-// find returns the candidate's partition, watching it from now on. A partition that was deleted, or
-// made again under its name, is looked up anew.
+// find returns the candidate's partition and watches it. A partition that was deleted or recreated is looked up
+// again.
 func (f *fetch) find(p *fetchPartition) (*replica.Partition, error) {
-	if f.byReplica() {
-		return nil, protocol.ErrNotLeaderOrFollower // this broker has no followers
+	if f.isFromReplica() {
+		return nil, protocol.ErrNotLeaderOrFollower // followers fetch over inter-node RPC
 	}
-	if !isolationKnown(f.request.IsolationLevel) {
+	if !validIsolationLevel(f.request.IsolationLevel) {
 		return nil, protocol.ErrInvalidRequest
 	}
-	if err := f.denied(p.topic.key); err != nil {
+	if err := f.authorize(p.topic.key); err != nil {
 		return nil, err
 	}
 	if p.partition != nil && !p.partition.Gone() {
@@ -348,7 +343,7 @@ func (f *fetch) find(p *fetchPartition) (*replica.Partition, error) {
 	if err != nil {
 		return nil, err
 	}
-	// evicted meanwhile: this fetch still answers, and nobody would end the watch
+	// If the session was evicted, this fetch still completes, but nothing would remove the watch.
 	if !f.session.closed {
 		part.Watch(p.watch)
 		p.partition = part
@@ -356,41 +351,40 @@ func (f *fetch) find(p *fetchPartition) (*replica.Partition, error) {
 	return part, nil
 }
 
-// byReplica tells of a fetch that claims to be a follower's. No listener for clients takes one.
-func (f *fetch) byReplica() bool {
+// isFromReplica reports whether the fetch claims to come from a follower. Client listeners reject those.
+func (f *fetch) isFromReplica() bool {
 	return f.request.ReplicaId >= 0 || f.request.ReplicaState.ReplicaId >= 0
 }
 
-// denied is the error for a topic that the client may not read.
-func (f *fetch) denied(key topicKey) error {
+// authorize returns an error if the client may not read the topic.
+func (f *fetch) authorize(key topicKey) error {
 	if f.session.usesIDs {
 		return f.rq.checkTopicID(toReadTopic, key.id)
 	}
 	return f.rq.check(toReadTopic, key.name)
 }
 
-// drop releases what read pinned.
-func (f *fetch) drop() {
+// unpin releases the segments that read pinned.
+func (f *fetch) unpin() {
 	for i := range f.results {
 		f.results[i].Records.Unpin()
 		f.results[i].Records = f.results[i].Records[:0]
 	}
 }
 
-// build makes the response out of the results and marks again what the next fetch of the session
-// must look at: a partition with data or an error is one, because the client may ask for the same
-// again. Partitions that got records are marked last: the next fetch begins with those that got
-// none.
-func (f *fetch) build() {
+// buildResponse builds the response from the results and marks the partitions that the session's next fetch must
+// read. Those include every partition with data or an error, because the client may repeat its request. Partitions
+// that returned records are marked last, so the next fetch starts with the others.
+func (f *fetch) buildResponse() {
 	for i, p := range f.candidates {
 		r := &f.results[i]
-		p.chosen = false
-		if p.topic == nil { // forgotten by another request meanwhile
+		p.isCandidate = false
+		if p.topic == nil { // removed by a concurrent request
 			r.Records.Unpin()
 			continue
 		}
 		hw, start := int64(r.HighWatermark), int64(r.LogStart)
-		unread := r.err != nil || r.Diverging != nil || r.Elsewhere
+		unread := r.err != nil || r.Diverging != nil || r.HasPreferredReplica
 		if unread || r.Bytes > 0 || hw != p.sentHW || start != p.sentLogStart || f.full {
 			f.add(p, r)
 			p.sentHW, p.sentLogStart = hw, start
@@ -413,13 +407,13 @@ func (f *fetch) build() {
 func (f *fetch) add(p *fetchPartition, r *fetchResult) {
 	t := p.topic
 	if t.slot == 0 {
-		f.answer.Responses = grow(f.answer.Responses, len(f.answer.Responses)+1)
-		t.slot = len(f.answer.Responses)
-		topic := &f.answer.Responses[t.slot-1]
+		f.response.Responses = grow(f.response.Responses, len(f.response.Responses)+1)
+		t.slot = len(f.response.Responses)
+		topic := &f.response.Responses[t.slot-1]
 		topic.Topic, topic.TopicId = t.key.name, t.key.id
 		topic.Partitions = topic.Partitions[:0]
 	}
-	topic := &f.answer.Responses[t.slot-1]
+	topic := &f.response.Responses[t.slot-1]
 	topic.Partitions = grow(topic.Partitions, len(topic.Partitions)+1)
 	out := &topic.Partitions[len(topic.Partitions)-1]
 	out.Default()
@@ -432,8 +426,8 @@ func (f *fetch) add(p *fetchPartition, r *fetchResult) {
 	r.partition.Traffic.BytesOut.Add(int(r.Bytes))
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = int64(r.HighWatermark),
 		int64(r.LastStable), int64(r.LogStart)
-	if r.Elsewhere {
-		out.PreferredReadReplica = int32(r.Nearer)
+	if r.HasPreferredReplica {
+		out.PreferredReadReplica = int32(r.PreferredReplica)
 	}
 	if r.Diverging != nil {
 		out.DivergingEpoch.Epoch, out.DivergingEpoch.EndOffset = int32(r.Diverging.Epoch),
@@ -456,24 +450,24 @@ func (f *fetch) addError(p *fetchPartition, out *protocol.FetchResponsePartition
 	r *fetchResult,
 ) {
 	out.ErrorCode = f.b.code(r.err)
-	f.b.byKey[protocol.Fetch].metrics.Error(out.ErrorCode)
+	f.b.byKey[protocol.Fetch].metrics.CountError(out.ErrorCode)
 	if r.partition != nil {
 		r.partition.Traffic.FetchFailed.Inc()
 	}
 	out.HighWatermark, out.LastStableOffset, out.LogStartOffset = -1, -1, -1
 	out.Records = nil
-	if f.rq.Version() < 12 || f.byReplica() {
+	if f.rq.Version() < 12 || f.isFromReplica() {
 		return
 	}
-	at, moved := f.rq.movedTo(r.err, p.topic.key, f.session.usesIDs, p.index, r.partition)
+	at, moved := f.rq.currentLeader(r.err, p.topic.key, f.session.usesIDs, p.index, r.partition)
 	if !moved {
 		return
 	}
 	out.CurrentLeader.LeaderId, out.CurrentLeader.LeaderEpoch = int32(at.leader), int32(at.epoch)
-	known := slices.ContainsFunc(f.answer.NodeEndpoints,
+	known := slices.ContainsFunc(f.response.NodeEndpoints,
 		func(e protocol.FetchResponseNodeEndpoint) bool { return e.NodeId == int32(at.leader) })
 	if at.address.Port != 0 && !known {
-		f.answer.NodeEndpoints = append(f.answer.NodeEndpoints, protocol.FetchResponseNodeEndpoint{
+		f.response.NodeEndpoints = append(f.response.NodeEndpoints, protocol.FetchResponseNodeEndpoint{
 			NodeId: int32(at.leader), Host: at.address.Host, Port: at.address.Port, Rack: at.rack,
 		})
 	}
@@ -486,7 +480,7 @@ func (f *fetch) release() {
 	clear(f.candidates)
 	clear(f.watches)
 	f.candidates, f.watches = f.candidates[:0], f.watches[:0]
-	f.rq, f.session, f.sessionErr, f.temporary, f.full, f.looked = nil, nil, nil, false, false,
+	f.rq, f.session, f.sessionErr, f.temporary, f.full, f.polled = nil, nil, nil, false, false,
 		false
 	fetches.Put(f)
 }

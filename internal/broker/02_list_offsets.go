@@ -11,53 +11,51 @@ import (
 
 // ListOffsets (key 2)
 //
-//   - Finds, per partition, the first record at or after a timestamp, or one of
-//     the places that negative timestamps name: -1 the end (the high watermark,
-//     or the last stable offset for read_committed), -2 the log start offset,
-//     -3 the record with the largest timestamp (decision 10), -4 the start of the local log,
-//     -5 the end of the tiered one, -6 the earliest offset not uploaded.
-//   - Nothing found is offset -1 without an error. Without tiered storage -4 is
-//     -2, and -5 and -6 find nothing.
-//   - A new leader whose high watermark hasn't reached the start of its epoch answers
-//     OFFSET_NOT_AVAILABLE (before v5 LEADER_NOT_AVAILABLE) to what lies above it.
-//   - Without the controller's lease, a result that depends on the log end waits until the followers
-//     confirm the leadership (decision 0027).
-//   - With the replica id -2 followers answer too, and the end is that of the log.
-//   - A partition named twice is refused (INVALID_REQUEST), and so are an
-//     isolation level that doesn't exist and a place that the request's version
-//     doesn't know (UNSUPPORTED_VERSION).
+//   - Returns, per partition, the first record at or after a timestamp. Negative timestamps are special: -1 is the
+//     end (the high watermark, or the last stable offset for read_committed), -2 the log start offset, -3 the record
+//     with the largest timestamp (decision 10), -4 the start of the local log, -5 the end of the tiered log, and -6
+//     the earliest offset not uploaded.
+//   - If nothing matches, the offset is -1 without an error. Without tiered storage, -4 equals -2, and -5 and -6
+//     match nothing.
+//   - Until a new leader's high watermark reaches the start of its epoch, results above it fail with
+//     OFFSET_NOT_AVAILABLE (LEADER_NOT_AVAILABLE before v5).
+//   - Without the controller's lease, a result that depends on the log end waits until the followers confirm the
+//     leadership (decision 0027).
+//   - With replica ID -2, followers also respond, and the end is the log end offset.
+//   - A duplicate partition or an unknown isolation level fails with INVALID_REQUEST. A special timestamp that the
+//     request's version lacks fails with UNSUPPORTED_VERSION.
 //
-// v2 isolation level. v4 leader epochs. v5 OFFSET_NOT_AVAILABLE (KIP-207). v6 flexible. v7 -3
-// (KIP-734). v8 -4 (KIP-405). v9 -5 (KIP-1005). v10 timeout.ms (KIP-1075). v11 -6 (KIP-1023).
+// v2 isolation level. v4 leader epochs. v5 OFFSET_NOT_AVAILABLE (KIP-207). v6 flexible. v7 -3 (KIP-734). v8 -4
+// (KIP-405). v9 -5 (KIP-1005). v10 timeout.ms (KIP-1075). v11 -6 (KIP-1023).
 func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 	m *protocol.ListOffsetsRequest,
 ) *protocol.ListOffsetsResponse {
 	resp := &protocol.ListOffsetsResponse{}
-	twice := duplicates(m)
+	duplicate := duplicates(m)
 	unconfirmed := b.confirmLeaders(ctx, m)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name}
-		denied := rq.check(toDescribeTopic, t.Name)
+		authErr := rq.check(toDescribeTopic, t.Name)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
-			answer := protocol.ListOffsetsResponseListOffsetsPartitionResponse{PartitionIndex: p.PartitionIndex, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
+			result := protocol.ListOffsetsResponseListOffsetsPartitionResponse{PartitionIndex: p.PartitionIndex, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 			err := error(protocol.ErrInvalidRequest)
-			if denied != nil {
-				err = denied
-			} else if !twice[topicPartition{t.Name, p.PartitionIndex}] &&
-				isolationKnown(m.IsolationLevel) {
-				err = b.listOffset(rq, m, t.Name, p, &answer)
+			if authErr != nil {
+				err = authErr
+			} else if !duplicate[topicPartition{t.Name, p.PartitionIndex}] &&
+				validIsolationLevel(m.IsolationLevel) {
+				err = b.listOffset(rq, m, t.Name, p, &result)
 			}
 			// A committed record that was found by its timestamp is the same on every leader.
-			if cause := unconfirmed[p]; cause != nil && err == nil && (p.Timestamp < 0 || answer.Offset < 0) {
-				err, answer.Offset, answer.Timestamp, answer.LeaderEpoch = cause, -1, -1, -1
+			if cause := unconfirmed[p]; cause != nil && err == nil && (p.Timestamp < 0 || result.Offset < 0) {
+				err, result.Offset, result.Timestamp, result.LeaderEpoch = cause, -1, -1, -1
 			}
 			if errors.Is(err, protocol.ErrOffsetNotAvailable) && rq.Version() < 5 {
-				err = protocol.ErrLeaderNotAvailable // which those clients know
+				err = protocol.ErrLeaderNotAvailable // the equivalent that older clients know
 			}
-			answer.ErrorCode = b.code(err)
-			out.Partitions = append(out.Partitions, answer)
+			result.ErrorCode = b.code(err)
+			out.Partitions = append(out.Partitions, result)
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
@@ -89,21 +87,21 @@ func (b *Broker) confirmLeaders(ctx context.Context, m *protocol.ListOffsetsRequ
 	return errs
 }
 
-// isolationKnown tells whether an isolation level exists: 0 is read_uncommitted, 1 read_committed.
-func isolationKnown(level int8) bool { return level == 0 || level == 1 }
+// validIsolationLevel reports whether level is read_uncommitted (0) or read_committed (1).
+func validIsolationLevel(level int8) bool { return level == 0 || level == 1 }
 
 // debuggingReplica is the replica id of tools that compare replicas.
 const debuggingReplica = -2
 
-// specialSince is the version that brought each special timestamp.
-var specialSince = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
+// specialTimestampMinVersion maps each special timestamp to the version that introduced it.
+var specialTimestampMinVersion = map[int64]int16{-1: 1, -2: 1, -3: 7, -4: 8, -5: 9, -6: 11}
 
 func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic string,
 	p *protocol.ListOffsetsRequestListOffsetsPartition,
 	out *protocol.ListOffsetsResponseListOffsetsPartitionResponse,
 ) error {
 	if p.Timestamp < 0 {
-		if since, ok := specialSince[p.Timestamp]; !ok || rq.Version() < since {
+		if since, ok := specialTimestampMinVersion[p.Timestamp]; !ok || rq.Version() < since {
 			return protocol.ErrUnsupportedVersion
 		}
 	}
@@ -113,7 +111,7 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	}
 	var found replica.OffsetAt
 	if epoch := record.LeaderEpoch(p.CurrentLeaderEpoch); m.ReplicaId == debuggingReplica {
-		found, err = replica.Feed{Partition: part}.ListOffset(p.Timestamp, epoch)
+		found, err = replica.Feed{Partition: part}.ListOffsetUncommitted(p.Timestamp, epoch)
 	} else {
 		found, err = part.ListOffset(p.Timestamp, epoch, m.IsolationLevel == 1)
 	}
@@ -130,14 +128,14 @@ type topicPartition struct {
 	index int32
 }
 
-// duplicates finds the partitions that a request names more than once.
+// duplicates maps each partition of the request to whether it appears more than once.
 func duplicates(m *protocol.ListOffsetsRequest) map[topicPartition]bool {
 	seen := make(map[topicPartition]bool)
 	for i := range m.Topics {
 		for j := range m.Topics[i].Partitions {
 			tp := topicPartition{m.Topics[i].Name, m.Topics[i].Partitions[j].PartitionIndex}
-			_, again := seen[tp]
-			seen[tp] = again
+			_, repeated := seen[tp]
+			seen[tp] = repeated
 		}
 	}
 	return seen

@@ -16,31 +16,27 @@ import (
 
 // Metadata (key 3)
 //
-//   - Names the brokers, by the address of the listener the request came in on,
-//     and the partitions of the topics asked for: all with a null list (v0: an
-//     empty one), none with an empty one.
-//   - If the request has a topic id, its names are neither answered nor created.
-//   - A topic that doesn't exist is created if both the request and
-//     auto.create.topics.enable allow it, with the broker's defaults, before
-//     the answer: Kafka answers first and lets the client ask again. The request
-//     waits for at most autoCreateTimeout, and not at all without a controller; the
-//     topic is then reported as UNKNOWN_TOPIC_OR_PARTITION.
-//   - A topic that was created a moment ago is shown once its partitions are open here, or after a
-//     second: the client that sees it may produce at once.
-//   - Operations the client may do are all of them while there is no authorizer,
-//     on a topic that doesn't exist too.
-//   - A topic that is asked for in a way its version doesn't have, or in none,
-//     costs the whole request: INVALID_REQUEST, without brokers.
+//   - Returns the brokers, with their addresses on the request's listener, and the partitions of the requested
+//     topics. A null list (in v0, an empty one) means all topics, and an empty list none.
+//   - If the request contains a topic ID, topics given by name are neither returned nor created.
+//   - A missing topic is created with the broker's defaults if both the request and auto.create.topics.enable allow
+//     it. This happens before the response, whereas Kafka responds first and lets the client retry. The request
+//     waits for at most autoCreateTimeout, and not at all without a controller; the topic is then reported as
+//     UNKNOWN_TOPIC_OR_PARTITION.
+//   - A new topic is returned once its local partitions are open, or after a second, so that the client can produce
+//     immediately.
+//   - Without an authorizer, all operations are reported as authorized, even for a missing topic.
+//   - A topic with neither name nor ID, or identified in a way that the version lacks, fails the whole request with
+//     INVALID_REQUEST and no brokers.
 //
-// v0 omits unreachable replicas.
-// v1 controller, rack, internal. v2 cluster id. v4 auto creation is the client's choice. v5 offline
-// replicas. v7 leader epochs. v8 authorized operations. v9 flexible. v10 topic ids in answers, v12
-// in questions. v13 top-level error.
+// v0 omits unreachable replicas. v1 controller, rack, internal. v2 cluster ID. v4 the client controls auto-creation.
+// v5 offline replicas. v7 leader epochs. v8 authorized operations. v9 flexible. v10 topic IDs in responses, v12 in
+// requests. v13 top-level error.
 func (b *Broker) metadata(ctx context.Context, rq *Request,
 	m *protocol.MetadataRequest,
 ) *protocol.MetadataResponse {
-	if misnamed(m, rq.Version()) {
-		return refusedMetadata(m, protocol.ErrInvalidRequest)
+	if hasInvalidTopicRef(m, rq.Version()) {
+		return metadataError(m, protocol.ErrInvalidRequest)
 	}
 	img := rq.Image
 	resp := &protocol.MetadataResponse{
@@ -59,17 +55,17 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 		}
 	}
 	if m.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperationsOf(rq)
+		resp.ClusterAuthorizedOperations = authorizedClusterOperations(rq)
 	}
 	all := m.Topics == nil || rq.Version() == 0 && len(m.Topics) == 0
 	if all {
 		for t := range img.Topics() {
-			if rq.may(toDescribeTopic, t.Name) {
-				resp.Topics = append(resp.Topics, b.showTopic(ctx, rq, t))
+			if rq.authorized(toDescribeTopic, t.Name) {
+				resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
 			}
 		}
 	} else {
-		b.namedTopics(ctx, rq, m, resp)
+		b.describeRequestedTopics(ctx, rq, m, resp)
 	}
 	if m.IncludeTopicAuthorizedOperations {
 		for i := range resp.Topics {
@@ -82,8 +78,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	return resp
 }
 
-// What Kafka answers where nothing is forbidden: the bits of the operations that exist for a topic,
-// for a group and for the cluster.
+// Bit sets of the operations defined for each resource type. Kafka returns them when everything is allowed.
 const (
 	noOperations      = -1 << 31
 	topicOperations   = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
@@ -91,23 +86,24 @@ const (
 	clusterOperations = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
 )
 
-// clusterOperationsOf is what a client may do with the cluster, nothing if it may not even ask.
-func clusterOperationsOf(rq *Request) int32 {
-	if !rq.may(toDescribeCluster, "") {
+// authorizedClusterOperations returns the client's operations on the cluster, or none if it may not describe the
+// cluster.
+func authorizedClusterOperations(rq *Request) int32 {
+	if !rq.authorized(toDescribeCluster, "") {
 		return 0
 	}
 	return rq.operations(clusterOperations, auth.Cluster, "")
 }
 
-// namedTopics answers for the topics the request names.
-func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.MetadataRequest,
+// describeRequestedTopics adds the topics listed in the request to resp.
+func (b *Broker) describeRequestedTopics(ctx context.Context, rq *Request, m *protocol.MetadataRequest,
 	resp *protocol.MetadataResponse,
 ) {
 	create := rq.Version() < 4 || m.AllowAutoTopicCreation
 	tooMany := checkAutoCreation(b, rq, m)
 	creating, cancel := context.WithTimeout(ctx, autoCreateTimeout)
 	defer cancel()
-	asked := make(map[string]bool, len(m.Topics))
+	seen := make(map[string]bool, len(m.Topics))
 	unknown := make(map[protocol.UUID]bool)
 	byID := slices.ContainsFunc(m.Topics, func(q protocol.MetadataRequestTopic) bool {
 		return q.TopicId != protocol.UUID{}
@@ -120,20 +116,20 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 			case t == nil && !unknown[q.TopicId]:
 				unknown[q.TopicId] = true
 				resp.Topics = append(resp.Topics, unknownTopic(q, protocol.ErrUnknownTopicId))
-			case t != nil && !asked[t.Name] && !rq.may(toDescribeTopic, t.Name):
-				asked[t.Name] = true
+			case t != nil && !seen[t.Name] && !rq.authorized(toDescribeTopic, t.Name):
+				seen[t.Name] = true
 				resp.Topics = append(resp.Topics,
 					unknownTopic(q, protocol.ErrTopicAuthorizationFailed))
-			case t != nil && !asked[t.Name]:
-				asked[t.Name] = true
-				resp.Topics = append(resp.Topics, b.showTopic(ctx, rq, t))
+			case t != nil && !seen[t.Name]:
+				seen[t.Name] = true
+				resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
 			}
 			continue
 		}
-		if byID || asked[*q.Name] {
+		if byID || seen[*q.Name] {
 			continue
 		}
-		asked[*q.Name] = true
+		seen[*q.Name] = true
 		t := rq.Image.Topic(*q.Name)
 		err := rq.check(toDescribeTopic, *q.Name)
 		if t == nil && err == nil && create {
@@ -146,27 +142,26 @@ func (b *Broker) namedTopics(ctx context.Context, rq *Request, m *protocol.Metad
 			resp.Topics = append(resp.Topics, unknownTopic(q, protocol.Error(b.code(err))))
 			continue
 		}
-		resp.Topics = append(resp.Topics, b.showTopic(ctx, rq, t))
+		resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
 	}
 }
 
 // autoCreateTimeout bounds the time that one Metadata request spends creating topics.
 const autoCreateTimeout = 2 * time.Second
 
-// openPatience is how long a client is not told of a topic whose partitions aren't open yet.
-const openPatience = time.Second
+// partitionOpenTimeout bounds how long a response waits for a topic's partitions to open.
+const partitionOpenTimeout = time.Second
 
-// showTopic describes a topic to a client that may use it at once.
-func (b *Broker) showTopic(ctx context.Context, rq *Request,
+// describeOpenTopic describes a topic after waiting for its local partitions to open.
+func (b *Broker) describeOpenTopic(ctx context.Context, rq *Request,
 	t *metadata.Topic,
 ) protocol.MetadataResponseTopic {
-	b.Replicas.Wait(ctx, t.ID, openPatience)
+	b.Replicas.Wait(ctx, t.ID, partitionOpenTimeout)
 	return b.describeTopic(rq, t)
 }
 
-// misnamed tells whether the request asks for a topic without a name, or before version 12 with an
-// id.
-func misnamed(m *protocol.MetadataRequest, version int16) bool {
+// hasInvalidTopicRef reports whether a topic has neither name nor ID or, before v12, has an ID.
+func hasInvalidTopicRef(m *protocol.MetadataRequest, version int16) bool {
 	for i := range m.Topics {
 		q := &m.Topics[i]
 		byID := q.TopicId != (protocol.UUID{})
@@ -177,8 +172,8 @@ func misnamed(m *protocol.MetadataRequest, version int16) bool {
 	return false
 }
 
-// refusedMetadata is the answer to a request that is refused as a whole.
-func refusedMetadata(m *protocol.MetadataRequest, err protocol.Error) *protocol.MetadataResponse {
+// metadataError returns a response that fails the whole request.
+func metadataError(m *protocol.MetadataRequest, err protocol.Error) *protocol.MetadataResponse {
 	resp := &protocol.MetadataResponse{
 		ErrorCode: int16(err), ControllerId: -1, ClusterAuthorizedOperations: noOperations,
 		Brokers: []protocol.MetadataResponseBroker{}, Topics: []protocol.MetadataResponseTopic{},
@@ -199,7 +194,7 @@ func unknownTopic(q *protocol.MetadataRequestTopic,
 	}
 }
 
-// describeTopic lists a topic's partitions. One whose leader can't be reached says so.
+// describeTopic lists a topic's partitions. Those whose leader is unreachable get an error.
 func (b *Broker) describeTopic(rq *Request, t *metadata.Topic) protocol.MetadataResponseTopic {
 	name := t.Name
 	out := protocol.MetadataResponseTopic{
@@ -208,7 +203,7 @@ func (b *Broker) describeTopic(rq *Request, t *metadata.Topic) protocol.Metadata
 		Partitions:                make([]protocol.MetadataResponsePartition, len(t.Partitions)),
 	}
 	for i, p := range t.Partitions {
-		a := b.available(rq, t, p)
+		a := b.partitionAvailability(rq, t, p)
 		if errors.Is(a.err, protocol.ErrListenerNotFound) && rq.Version() < 6 {
 			a.err = protocol.ErrLeaderNotAvailable
 		}
@@ -242,9 +237,8 @@ func omitUnreachableReplicas(rq *Request, p *protocol.MetadataResponsePartition)
 	p.IsrNodes = slices.DeleteFunc(p.IsrNodes, unreachable)
 }
 
-// autoCreate creates a topic that a client asked about, with the broker's defaults, and returns it.
-// Of one that was deleted a moment ago the answer is that it doesn't exist, as Kafka's always is:
-// clients look in this way whether it is gone.
+// autoCreate creates a topic with the broker's defaults and returns it. A recently deleted topic is reported as
+// unknown, as it always is in Kafka, because clients use Metadata to confirm a deletion.
 func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	allowed bool,
 ) (*metadata.Topic, error) {
@@ -253,10 +247,10 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	}
 	if metadata.IsInternal(name) || !allowed ||
 		!config.AutoCreateTopicsEnable.In(b.config(rq)) {
-		// a coordinator creates its topic, with a shape of its own
+		// Coordinators create their own topics, with their own settings.
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
-	if !rq.may(toCreateInCluster, "") && !rq.may(toCreateTopic, name) {
+	if !rq.authorized(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
 	if ctx.Err() != nil || b.Controller.Active() == metadata.NoLeader {
@@ -279,7 +273,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	default:
 		return nil, code
 	}
-	t := b.created(ctx, rq, name)
+	t := b.awaitCreatedTopic(ctx, rq, name)
 	if t == nil {
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
@@ -292,23 +286,23 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	return nil, protocol.ErrUnknownTopicOrPartition
 }
 
-// deletions remembers the topics that were deleted lately.
+// deletions tracks recently deleted topics.
 type deletions struct {
 	mu sync.Mutex
 	at map[string]time.Time
 }
 
-// deletionMemory is how long a deletion counts as recent: longer than a client takes to look,
-// shorter than people take to use the name again.
-const deletionMemory = 5 * time.Second
+// recentDeletionWindow is longer than a client takes to confirm a deletion, and shorter than a user takes to reuse
+// the name.
+const recentDeletionWindow = 5 * time.Second
 
-// note remembers topics that are gone, and forgets those of earlier times.
-func (d *deletions) note(topics []*metadata.Topic) {
+// record adds deleted topics and expires old entries.
+func (d *deletions) record(topics []*metadata.Topic) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(d.at, func(_ string, at time.Time) bool {
-		return now.Sub(at) >= deletionMemory
+		return now.Sub(at) >= recentDeletionWindow
 	})
 	if d.at == nil {
 		d.at = make(map[string]time.Time)
@@ -322,5 +316,5 @@ func (d *deletions) recent(name string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	at, ok := d.at[name]
-	return ok && time.Since(at) < deletionMemory
+	return ok && time.Since(at) < recentDeletionWindow
 }

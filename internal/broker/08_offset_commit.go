@@ -11,18 +11,17 @@ import (
 
 // OffsetCommit (key 8)
 //
-//   - Commits offsets of a group, each on its own, and answers when they are
-//     committed in the group's partition of __consumer_offsets.
-//   - A member says its generation or epoch and is refused when that isn't the
-//     group's: ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH,
-//     FENCED_INSTANCE_ID, REBALANCE_IN_PROGRESS. Without one (-1) anybody may
-//     commit for a group that has no members.
-//   - A topic or partition that doesn't exist: UNKNOWN_TOPIC_OR_PARTITION.
-//     Metadata above offset.metadata.max.bytes: OFFSET_METADATA_TOO_LARGE. A topic
-//     without partitions isn't answered.
+//   - Commits each offset independently, and responds once they are committed in the group's partition of
+//     __consumer_offsets.
+//   - A member's generation or epoch must match the group's: ILLEGAL_GENERATION, UNKNOWN_MEMBER_ID,
+//     STALE_MEMBER_EPOCH, FENCED_INSTANCE_ID, REBALANCE_IN_PROGRESS. With -1, any client may commit for a group that
+//     has no members.
+//   - An unknown topic or partition fails with UNKNOWN_TOPIC_OR_PARTITION, and metadata above
+//     offset.metadata.max.bytes with OFFSET_METADATA_TOO_LARGE. A topic without partitions is omitted from the
+//     response.
 //
-// v2 to v4 retention time. v6 leader epoch. v7 static members. v8 flexible. v9 member epochs
-// (KIP-848). v10 topic ids.
+// v2 to v4 retention time. v6 leader epoch. v7 static members. v8 flexible. v9 member epochs (KIP-848). v10 topic
+// IDs.
 func (b *Broker) offsetCommit(ctx context.Context, rq *Request,
 	m *protocol.OffsetCommitRequest,
 ) *protocol.OffsetCommitResponse {
@@ -35,15 +34,15 @@ func (b *Broker) offsetCommit(ctx context.Context, rq *Request,
 	if rq.Version() <= 4 {
 		r.RetentionMs = m.RetentionTimeMs
 	}
-	c := commits{request: r, denied: rq.check(toReadGroup, m.GroupId)}
+	c := commitBatch{request: r, authErr: rq.check(toReadGroup, m.GroupId)}
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		topic, err := b.committedTopic(rq, 10, t.Name, t.TopicId)
-		err = c.deny(rq, topic, t.Name, err)
+		err = c.authorize(rq, topic, t.Name, err)
 		if err == nil && len(t.Partitions) == 0 {
 			continue
 		}
-		c.refused = c.refused || err != nil
+		c.anyRejected = c.anyRejected || err != nil
 		out := protocol.OffsetCommitResponseTopic{
 			Name: t.Name, TopicId: t.TopicId,
 			Partitions: make([]protocol.OffsetCommitResponsePartition, len(t.Partitions)),
@@ -60,25 +59,25 @@ func (b *Broker) offsetCommit(ctx context.Context, rq *Request,
 		resp.Topics = append(resp.Topics, out)
 	}
 	b.commitOffsets(ctx, rq, r, c.codes)
-	if c.refused {
-		resp.Topics = mergeTopics(resp.Topics, committedTo, joinCommitted)
+	if c.anyRejected {
+		resp.Topics = mergeTopics(resp.Topics, commitTopicKey, mergeCommitTopic)
 	}
 	return resp
 }
 
-// commits gathers what of a request is worth asking the coordinator for, and where the codes of its
-// answer go.
-type commits struct {
-	request *group.CommitRequest
-	codes   []*int16
-	denied  error // for all of the request
-	refused bool  // some of the request isn't
+// commitBatch collects the valid offsets of a request for the coordinator, with pointers to their error codes in the
+// response.
+type commitBatch struct {
+	request     *group.CommitRequest
+	codes       []*int16
+	authErr     error // fails the whole request
+	anyRejected bool  // some offsets failed validation
 }
 
-// deny is the reason for which nothing may be committed for a topic: err, or that it is denied.
-func (c *commits) deny(rq *Request, t *metadata.Topic, name string, err error) error {
-	if c.denied != nil {
-		return c.denied
+// authorize returns the topic's authorization error if there is one, and otherwise err.
+func (c *commitBatch) authorize(rq *Request, t *metadata.Topic, name string, err error) error {
+	if c.authErr != nil {
+		return c.authErr
 	}
 	if t != nil {
 		name = t.Name
@@ -91,35 +90,35 @@ func (c *commits) deny(rq *Request, t *metadata.Topic, name string, err error) e
 	return err
 }
 
-func (c *commits) grow(n int) {
+func (c *commitBatch) grow(n int) {
 	c.codes, c.request.Offsets = slices.Grow(c.codes, n), slices.Grow(c.request.Offsets, n)
 }
 
-// add takes an offset of a topic, or of one that err says there isn't.
-func (c *commits) add(b *Broker, topic *metadata.Topic, err error, code *int16, o group.Commit) {
+// add validates an offset and adds it to the batch. A non-nil err is the topic's error.
+func (c *commitBatch) add(b *Broker, topic *metadata.Topic, err error, code *int16, o group.Commit) {
 	if *code = b.checkCommitted(topic, err, o.Partition); *code != 0 {
-		c.refused = true
+		c.anyRejected = true
 		return
 	}
 	o.Topic, o.TopicID = topic.Name, topic.ID
 	c.codes, c.request.Offsets = append(c.codes, code), append(c.request.Offsets, o)
 }
 
-// topicName is a topic in a request that names topics, or has their ids.
+// topicName identifies a topic by name or ID, depending on the request version.
 type topicName struct {
 	name string
 	id   protocol.UUID
 }
 
-func committedTo(t *protocol.OffsetCommitResponseTopic) topicName {
+func commitTopicKey(t *protocol.OffsetCommitResponseTopic) topicName {
 	return topicName{t.Name, t.TopicId}
 }
 
-func joinCommitted(into, from *protocol.OffsetCommitResponseTopic) {
+func mergeCommitTopic(into, from *protocol.OffsetCommitResponseTopic) {
 	into.Partitions = append(into.Partitions, from.Partitions...)
 }
 
-// committedTopic finds the topic that an offset is committed for, by its id from version byID on.
+// committedTopic looks up a topic by name, or by ID from version byID on.
 func (b *Broker) committedTopic(rq *Request, byID int16, name string,
 	id protocol.UUID,
 ) (*metadata.Topic, error) {
@@ -140,7 +139,7 @@ func (b *Broker) checkCommitted(t *metadata.Topic, err error, partition int32) i
 	return b.code(err)
 }
 
-// commitOffsets commits what is worth asking the coordinator for and writes the codes.
+// commitOffsets sends the valid offsets to the coordinator and fills in their error codes.
 func (b *Broker) commitOffsets(ctx context.Context, rq *Request, r *group.CommitRequest,
 	codes []*int16,
 ) {

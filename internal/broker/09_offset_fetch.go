@@ -9,16 +9,14 @@ import (
 
 // OffsetFetch (key 9)
 //
-//   - Answers with the offsets that groups have committed: of the partitions
-//     asked for, or of all for null topics. A partition without one has offset
-//     -1 and no error, also in a group that doesn't exist.
-//   - RequireStable refuses, with UNSTABLE_OFFSET_COMMIT, to tell an offset that
-//     an open transaction may replace (KIP-447).
-//   - A member that says its epoch is refused when it isn't the group's:
-//     UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH.
+//   - Returns the committed offsets of the requested partitions, or of all partitions if topics is null. A partition
+//     without an offset returns -1 and no error, even if the group does not exist.
+//   - With RequireStable, an offset that an open transaction may replace fails with UNSTABLE_OFFSET_COMMIT
+//     (KIP-447).
+//   - A member's epoch, if given, must match the group's: UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH.
 //
-// v2 all topics, an error for the group. v5 leader epoch. v6 flexible. v8 many groups (KIP-709). v9
-// member epoch (KIP-848). v10 topic ids.
+// v2 all topics, group-level error. v5 leader epoch. v6 flexible. v8 multiple groups (KIP-709). v9 member epoch
+// (KIP-848). v10 topic IDs.
 func (b *Broker) offsetFetch(ctx context.Context, rq *Request,
 	m *protocol.OffsetFetchRequest,
 ) *protocol.OffsetFetchResponse {
@@ -33,7 +31,7 @@ func (b *Broker) offsetFetch(ctx context.Context, rq *Request,
 	return resp
 }
 
-// offsetFetchOne answers in the form of versions 1 to 7.
+// offsetFetchOne handles the single-group format of versions 1 to 7.
 func (b *Broker) offsetFetchOne(ctx context.Context, rq *Request,
 	m *protocol.OffsetFetchRequest,
 ) *protocol.OffsetFetchResponse {
@@ -60,7 +58,7 @@ func (b *Broker) offsetFetchOne(ctx context.Context, rq *Request,
 			t.Partitions = append(t.Partitions, protocol.OffsetFetchResponsePartition(p))
 		}
 	}
-	if out.ErrorCode != 0 && rq.Version() < 2 { // which has no error for the group
+	if out.ErrorCode != 0 && rq.Version() < 2 { // v1 has no group-level error
 		resp.Topics = failedOffsets(&g, out.ErrorCode)
 	}
 	return resp
@@ -84,7 +82,7 @@ func failedOffsets(g *protocol.OffsetFetchRequestGroup,
 	return topics
 }
 
-// fetchGroupOffsets answers for one group.
+// fetchGroupOffsets fills in the response for one group.
 func (b *Broker) fetchGroupOffsets(ctx context.Context, rq *Request,
 	g *protocol.OffsetFetchRequestGroup, out *protocol.OffsetFetchResponseGroup, stable bool,
 ) {
@@ -100,10 +98,10 @@ func (b *Broker) fetchGroupOffsets(ctx context.Context, rq *Request,
 	if g.Topics != nil {
 		r.Partitions = []group.FetchPartition{}
 	}
-	refused := make([]error, len(g.Topics))
+	topicErrs := make([]error, len(g.Topics))
 	for i := range g.Topics {
 		name, id, err := b.fetchedTopic(rq, &g.Topics[i])
-		refused[i] = err
+		topicErrs[i] = err
 		for _, index := range g.Topics[i].PartitionIndexes {
 			if err == nil {
 				r.Partitions = append(r.Partitions, group.FetchPartition{
@@ -120,12 +118,12 @@ func (b *Broker) fetchGroupOffsets(ctx context.Context, rq *Request,
 	case g.Topics == nil:
 		out.Topics = b.allOffsets(rq, offsets)
 	default:
-		out.Topics = b.offsetsAsked(g, refused, offsets)
+		out.Topics = b.requestedOffsets(g, topicErrs, offsets)
 	}
 }
 
-// fetchedTopic is the name and the id of a topic asked for; the error says that there is no topic
-// of an id, or that it is denied.
+// fetchedTopic resolves the name and ID of a requested topic. It fails if the ID is unknown or the client is not
+// authorized.
 func (b *Broker) fetchedTopic(rq *Request,
 	t *protocol.OffsetFetchRequestTopics,
 ) (name string, id protocol.UUID, err error) {
@@ -141,7 +139,7 @@ func (b *Broker) fetchedTopic(rq *Request,
 	return t.Name, id, rq.check(toDescribeTopic, t.Name)
 }
 
-func (b *Broker) offsetsAsked(g *protocol.OffsetFetchRequestGroup, refused []error,
+func (b *Broker) requestedOffsets(g *protocol.OffsetFetchRequestGroup, topicErrs []error,
 	offsets []group.FetchedOffset,
 ) []protocol.OffsetFetchResponseTopics {
 	topics := make([]protocol.OffsetFetchResponseTopics, len(g.Topics))
@@ -153,9 +151,9 @@ func (b *Broker) offsetsAsked(g *protocol.OffsetFetchRequestGroup, refused []err
 		for j, index := range t.PartitionIndexes {
 			o := group.FetchedOffset{
 				Partition: index, Offset: -1, LeaderEpoch: -1,
-				Err: refused[i],
+				Err: topicErrs[i],
 			}
-			if refused[i] == nil {
+			if topicErrs[i] == nil {
 				o, offsets = offsets[0], offsets[1:]
 			}
 			topics[i].Partitions[j] = b.fetchedOffset(&o)
@@ -164,7 +162,7 @@ func (b *Broker) offsetsAsked(g *protocol.OffsetFetchRequestGroup, refused []err
 	return topics
 }
 
-// allOffsets groups offsets by topic. A topic that is gone has no id to be told by.
+// allOffsets groups offsets by topic. From v10 on it omits deleted topics, which have no ID.
 func (b *Broker) allOffsets(rq *Request,
 	offsets []group.FetchedOffset,
 ) []protocol.OffsetFetchResponseTopics {
@@ -174,7 +172,7 @@ func (b *Broker) allOffsets(rq *Request,
 		o := &offsets[i]
 		if len(topics) == 0 || o.Topic != last {
 			topic := rq.Image.Topic(o.Topic)
-			if topic == nil && rq.Version() >= 10 || !rq.may(toDescribeTopic, o.Topic) {
+			if topic == nil && rq.Version() >= 10 || !rq.authorized(toDescribeTopic, o.Topic) {
 				continue
 			}
 			t := protocol.OffsetFetchResponseTopics{Name: o.Topic}

@@ -19,14 +19,13 @@ const (
 
 // FindCoordinator (key 10)
 //
-//   - Names the broker that leads the partition of an internal topic that a
-//     group, or a transactional id, belongs to.
-//   - The topic is created when it is first needed, before the answer: Kafka
-//     answers COORDINATOR_NOT_AVAILABLE first and lets the client ask again.
-//   - There is no share coordinator: COORDINATOR_NOT_AVAILABLE, for what its keys
-//     are: a group, a topic id and a partition.
+//   - Returns the leader of the internal topic partition that a group or transactional ID maps to.
+//   - The topic is created on first use, before the response. Kafka instead returns COORDINATOR_NOT_AVAILABLE and
+//     lets the client retry.
+//   - There is no share coordinator: a valid share key (group, topic ID and partition) returns
+//     COORDINATOR_NOT_AVAILABLE.
 //
-// v1 key types, error text. v4 many keys at once (KIP-699). v6 share groups.
+// v1 key types, error message. v4 multiple keys (KIP-699). v6 share groups.
 func (b *Broker) findCoordinator(ctx context.Context, rq *Request,
 	m *protocol.FindCoordinatorRequest,
 ) *protocol.FindCoordinatorResponse {
@@ -35,7 +34,7 @@ func (b *Broker) findCoordinator(ctx context.Context, rq *Request,
 		id, l, err := b.coordinatorOf(ctx, rq, m.KeyType, m.CoordinatorKey)
 		code, text := protocol.CodeAndText(err)
 		if err == nil {
-			none := "NONE" // what Kafka's error without an error says
+			none := "NONE" // Kafka's message for success
 			text = &none
 		}
 		resp.ErrorCode, resp.ErrorMessage, resp.NodeId, resp.Host, resp.Port = code, text,
@@ -53,20 +52,20 @@ func (b *Broker) findCoordinator(ctx context.Context, rq *Request,
 	return resp
 }
 
-// coordinatorOf finds who coordinates a key, and its address for the client.
+// coordinatorOf returns the coordinator of key and its address on the client's listener.
 func (b *Broker) coordinatorOf(ctx context.Context, rq *Request, keyType int8,
 	key string,
 ) (metadata.BrokerID, metadata.Listener, error) {
 	none := metadata.Listener{Port: -1}
-	var shape internalTopic
-	var denied error
+	var spec internalTopic
+	var authErr error
 	switch cfg := b.config(rq); {
 	case keyType == groupCoordinator:
-		shape, denied = offsetsTopic(cfg), rq.check(toDescribeGroup, key)
+		spec, authErr = offsetsTopic(cfg), rq.check(toDescribeGroup, key)
 	case keyType == transactionCoordinator:
-		shape, denied = transactionTopic(cfg), rq.check(toDescribeTxnID, key)
-	case keyType == shareCoordinator && !rq.may(toClusterAction, ""):
-		denied = protocol.ErrClusterAuthorizationFailed
+		spec, authErr = transactionTopic(cfg), rq.check(toDescribeTxnID, key)
+	case keyType == shareCoordinator && !rq.authorized(toClusterAction, ""):
+		authErr = protocol.ErrClusterAuthorizationFailed
 	case keyType == shareCoordinator && rq.Version() >= 6:
 		if !isShareKey(key) {
 			return -1, none, protocol.ErrInvalidRequest
@@ -75,31 +74,30 @@ func (b *Broker) coordinatorOf(ctx context.Context, rq *Request, keyType int8,
 	default:
 		return -1, none, protocol.ErrInvalidRequest
 	}
-	if denied != nil {
-		return -1, none, denied
+	if authErr != nil {
+		return -1, none, authErr
 	}
-	t := rq.Image.Topic(shape.name)
+	t := rq.Image.Topic(spec.name)
 	if t == nil {
 		var err error
-		if t, err = b.createInternal(ctx, rq, shape); err != nil {
+		if t, err = b.createInternal(ctx, rq, spec); err != nil {
 			return -1, none, err
 		}
 	}
 	p := t.Partitions[coordinator.PartitionFor(key, len(t.Partitions))]
-	if a := b.available(rq, t, p); a.err == nil {
+	if a := b.partitionAvailability(rq, t, p); a.err == nil {
 		return a.leader, a.address, nil
 	}
 	return -1, none, protocol.ErrCoordinatorNotAvailable
 }
 
-// isShareKey tells whether a key is a share coordinator's, group:topic-id:partition. Colons may be
-// in the group.
+// isShareKey reports whether key has the form group:topic-id:partition. The group may contain colons.
 func isShareKey(key string) bool {
 	rest, index := cutLast(key)
 	group, id := cutLast(rest)
-	_, noID := protocol.ParseUUID(id)
-	_, noIndex := strconv.ParseInt(index, 10, 32)
-	return strings.TrimSpace(group) != "" && noID == nil && noIndex == nil
+	_, idErr := protocol.ParseUUID(id)
+	_, indexErr := strconv.ParseInt(index, 10, 32)
+	return strings.TrimSpace(group) != "" && idErr == nil && indexErr == nil
 }
 
 // cutLast cuts a string at its last colon.

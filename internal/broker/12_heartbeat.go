@@ -8,10 +8,9 @@ import (
 
 // Heartbeat (key 12)
 //
-//   - Lets a member's session begin anew. REBALANCE_IN_PROGRESS: it is to join
-//     again.
-//   - INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION.
-//     While the coordinator loads, all is said to be well.
+//   - Renews a member's session. REBALANCE_IN_PROGRESS tells the member to rejoin.
+//   - Errors: INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION. Heartbeats succeed while
+//     the coordinator is loading.
 //
 // v3 static members (KIP-345). v4 flexible.
 func (b *Broker) heartbeat(ctx context.Context, rq *Request,

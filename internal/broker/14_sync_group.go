@@ -9,13 +9,11 @@ import (
 
 // SyncGroup (key 14)
 //
-//   - Hands in the assignment, from the generation's leader, and answers each
-//     member with its own, once it is recorded. Members that the leader doesn't
-//     name get an empty one. In a stable group the answer comes at once.
-//   - INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID,
-//     ILLEGAL_GENERATION, INCONSISTENT_GROUP_PROTOCOL for another protocol than
-//     the generation's, REBALANCE_IN_PROGRESS when the next generation begins.
-//     An assignment that no record has room for is UNKNOWN_SERVER_ERROR to all.
+//   - Accepts the assignment from the generation's leader and, once it is persisted, returns each member's part.
+//     Members that the leader omits get an empty assignment. A stable group responds immediately.
+//   - Errors: INVALID_GROUP_ID, UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
+//     INCONSISTENT_GROUP_PROTOCOL if the protocol is not the generation's, and REBALANCE_IN_PROGRESS if the next
+//     rebalance has begun. If the assignment does not fit in a record, all members get UNKNOWN_SERVER_ERROR.
 //
 // v3 static members (KIP-345). v4 flexible. v5 protocol type and name, both mandatory (KIP-559).
 func (b *Broker) syncGroup(ctx context.Context, rq *Request,
@@ -28,7 +26,7 @@ func (b *Broker) syncGroup(ctx context.Context, rq *Request,
 		return &protocol.SyncGroupResponse{ErrorCode: b.code(err)}
 	}
 	for i := range m.Assignments {
-		m.Assignments[i].Assignment = bytes.Clone(m.Assignments[i].Assignment) // of the frame
+		m.Assignments[i].Assignment = bytes.Clone(m.Assignments[i].Assignment) // must outlive the request frame
 	}
 	return b.Groups.SyncGroup(ctx, m)
 }

@@ -9,12 +9,12 @@ import (
 
 // DescribeGroups (key 15)
 //
-//   - Describes classic groups: state, protocol, members; what members say and
-//     have been assigned while the group is stable.
-//   - A group that doesn't exist, or is of another kind, is Dead. v6 says
-//     GROUP_ID_NOT_FOUND of it, with a text; older versions can't.
+//   - Returns the state, protocol and members of classic groups. Member metadata and assignments are included only
+//     while the group is stable.
+//   - A group that does not exist or has another type is reported as Dead. v6 also returns GROUP_ID_NOT_FOUND with a
+//     message.
 //
-// v3 authorized operations. v4 static members (KIP-345). v5 flexible. v6 error text (KIP-1043).
+// v3 authorized operations. v4 static members (KIP-345). v5 flexible. v6 error message (KIP-1043).
 func (b *Broker) describeGroups(ctx context.Context, rq *Request,
 	m *protocol.DescribeGroupsRequest,
 ) *protocol.DescribeGroupsResponse {

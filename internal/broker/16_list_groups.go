@@ -8,9 +8,8 @@ import (
 
 // ListGroups (key 16)
 //
-//   - Lists the groups whose coordinator this broker is, of all kinds, by state
-//     and by type if asked; upper and lower case are the same in both.
-//   - COORDINATOR_LOAD_IN_PROGRESS while some aren't known yet.
+//   - Lists the groups of all types that this broker coordinates. The state and type filters are case-insensitive.
+//   - Returns COORDINATOR_LOAD_IN_PROGRESS while any partition is loading.
 //
 // v3 flexible. v4 states (KIP-518). v5 types (KIP-848).
 func (b *Broker) listGroups(ctx context.Context, rq *Request,
@@ -21,9 +20,9 @@ func (b *Broker) listGroups(ctx context.Context, rq *Request,
 		ErrorCode: b.code(err),
 		Groups:    make([]protocol.ListGroupsResponseListedGroup, 0, len(groups)),
 	}
-	all := rq.may(toDescribeCluster, "")
+	all := rq.authorized(toDescribeCluster, "")
 	for _, g := range groups {
-		if !all && !rq.may(toDescribeGroup, g.ID) {
+		if !all && !rq.authorized(toDescribeGroup, g.ID) {
 			continue
 		}
 		resp.Groups = append(resp.Groups, protocol.ListGroupsResponseListedGroup{

@@ -8,10 +8,9 @@ import (
 
 // SaslHandshake (key 17)
 //
-//   - ILLEGAL_SASL_STATE on a listener without SASL, whatever the mechanism, and no mechanisms. The
-//     connection stays open.
+//   - On a listener without SASL, returns ILLEGAL_SASL_STATE and no mechanisms. The connection stays open.
 //
-// v1 the client goes on with SaslAuthenticate.
+// v1 the client continues with SaslAuthenticate.
 func (b *Broker) saslHandshake(context.Context, *Request,
 	*protocol.SaslHandshakeRequest,
 ) *protocol.SaslHandshakeResponse {

@@ -10,14 +10,12 @@ import (
 
 // ApiVersions (key 18)
 //
-//   - Lists what this broker serves, out of the table in apis.go, and the
-//     features it supports and has finalized.
-//   - A version it doesn't know is answered in version 0 with
-//     UNSUPPORTED_VERSION and the list, so that the client can ask again
-//     (KIP-511). The response header never has tagged fields.
+//   - Lists the APIs in the table in apis.go, and the supported and finalized features.
+//   - An unknown version gets a v0 response with UNSUPPORTED_VERSION and the supported range, so that the client can
+//     retry (KIP-511). The response header never has tagged fields.
 //
-// v3 client software name and version, features. v4 features whose minimum is
-// 0. v5 the cluster and node the client thinks it talks to (KIP-1242).
+// v3 client software name and version, features. v4 features whose minimum is 0. v5 the cluster and node that the
+// client expects (KIP-1242).
 func (b *Broker) apiVersions(_ context.Context, rq *Request,
 	m *protocol.ApiVersionsRequest,
 ) *protocol.ApiVersionsResponse {
@@ -28,7 +26,7 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 		resp.ApiKeys = []protocol.ApiVersionsResponseApiVersion{}
 		return resp
 	}
-	// a client knows both or neither
+	// The cluster ID and node ID must be given together.
 	if rq.Version() >= 5 && (m.ClusterId != nil) != (m.NodeId != -1) {
 		resp.ErrorCode = int16(protocol.ErrInvalidRequest)
 		resp.ApiKeys = []protocol.ApiVersionsResponseApiVersion{}
@@ -44,7 +42,7 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 	img := rq.Image
 	for _, f := range controller.Features {
 		if rq.Version() < 4 && f.Min == 0 {
-			continue // v3 clients take a minimum of 0 for a broken answer
+			continue // v3 clients reject a minimum of 0
 		}
 		resp.SupportedFeatures = append(resp.SupportedFeatures,
 			protocol.ApiVersionsResponseSupportedFeatureKey{
@@ -65,16 +63,16 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 	return resp
 }
 
-// softwareName is what a client may call itself (KIP-511).
+// softwareName matches valid client software names and versions (KIP-511).
 var softwareName = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?$`)
 
-// misrouted tells that the client meant another cluster or another node.
+// misrouted reports whether the client expected a different cluster or node.
 func (b *Broker) misrouted(rq *Request, m *protocol.ApiVersionsRequest) bool {
 	return m.ClusterId != nil && *m.ClusterId != rq.Image.ClusterID() || m.NodeId >= 0 &&
 		m.NodeId != int32(b.Store.Self())
 }
 
-// versions is the table of what is served, as ApiVersions shows it.
+// versions returns the API table in ApiVersions format.
 func (b *Broker) versions() []protocol.ApiVersionsResponseApiVersion {
 	var keys []protocol.ApiVersionsResponseApiVersion
 	for i := range b.apis {
@@ -87,7 +85,7 @@ func (b *Broker) versions() []protocol.ApiVersionsResponseApiVersion {
 	return keys
 }
 
-// unsupportedAPIVersions answers an ApiVersions request of an unknown version.
+// unsupportedAPIVersions returns the response to an ApiVersions request of an unknown version.
 func unsupportedAPIVersions(b *Broker) *protocol.ApiVersionsResponse {
 	a := b.lookup(protocol.ApiVersions)
 	return &protocol.ApiVersionsResponse{

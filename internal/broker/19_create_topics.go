@@ -8,19 +8,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// CreateTopics (key 19): the controller decides, see controller.createTopics.
+// CreateTopics (key 19) is forwarded to the controller; see controller.createTopics.
 //
-//   - Answers when the topics are in the metadata and their partitions are open here, so a client
-//     may produce at once. A slow disk delays the answer until timeout.ms at most: the topic is
-//     created then too.
-//   - A topic that asks for more bytes than a broker's disks have left is created with a message beside
-//     code 0, which clients ignore, or refused with POLICY_VIOLATION: disk.budget.check.
+//   - Responds when the topics are in the metadata and their local partitions are open, so a client can produce
+//     immediately. A slow disk delays the response by at most timeout.ms; the topic is created regardless.
+//   - Depending on disk.budget.check, a topic that needs more space than a broker has left is either created with a
+//     message and error code 0, which clients ignore, or rejected with POLICY_VIOLATION.
 //
-// v2 to v7; v5 answers with the configs in force (KIP-525), v7 with topic ids.
+// v2 to v7. v5 returns the effective configs (KIP-525), v7 topic IDs.
 func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	m *protocol.CreateTopicsRequest,
 ) *protocol.CreateTopicsResponse {
-	denied := denyCreation(rq, m)
+	denied := filterUnauthorizedCreates(rq, m)
 	resp := &protocol.CreateTopicsResponse{}
 	if len(m.Topics) > 0 || len(denied) == 0 {
 		resp = b.Controller.CreateTopics(ctx, m)
@@ -38,19 +37,19 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	return resp
 }
 
-// denyCreation takes the topics that the client may not create out of the request and answers for
-// them. One that is named twice is refused for that.
-func denyCreation(rq *Request, m *protocol.CreateTopicsRequest,
+// filterUnauthorizedCreates removes the topics that the client may not create from the request and returns their
+// results. Duplicates stay, to be rejected as such.
+func filterUnauthorizedCreates(rq *Request, m *protocol.CreateTopicsRequest,
 ) (denied []protocol.CreateTopicsResponseCreatableTopicResult) {
-	if rq.may(toCreateInCluster, "") {
+	if rq.authorized(toCreateInCluster, "") {
 		return nil
 	}
-	named := make(map[string]int)
+	counts := make(map[string]int)
 	for i := range m.Topics {
-		named[m.Topics[i].Name]++
+		counts[m.Topics[i].Name]++
 	}
 	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreateTopicsRequestCreatableTopic) bool {
-		if named[t.Name] > 1 || rq.may(toCreateTopic, t.Name) {
+		if counts[t.Name] > 1 || rq.authorized(toCreateTopic, t.Name) {
 			return false
 		}
 		text := "Authorization failed."
@@ -64,10 +63,10 @@ func denyCreation(rq *Request, m *protocol.CreateTopicsRequest,
 	return denied
 }
 
-// hideConfigs takes out of the response what the client may not know of its topics (KIP-525).
+// hideConfigs removes the configs that the client may not describe from the response (KIP-525).
 func hideConfigs(rq *Request, resp *protocol.CreateTopicsResponse) {
 	for i := range resp.Topics {
-		if t := &resp.Topics[i]; t.ErrorCode == 0 && !rq.may(toDescribeTopicConfigs, t.Name) {
+		if t := &resp.Topics[i]; t.ErrorCode == 0 && !rq.authorized(toDescribeTopicConfigs, t.Name) {
 			t.TopicConfigErrorCode = int16(protocol.ErrTopicAuthorizationFailed)
 			t.NumPartitions, t.ReplicationFactor = -1, -1
 			t.Configs = []protocol.CreateTopicsResponseCreatableTopicConfigs{}

@@ -8,16 +8,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DeleteTopics (key 20): the controller decides, see controller.deleteTopics.
+// DeleteTopics (key 20) is forwarded to the controller; see controller.deleteTopics.
 //
-// v1 to v6; v5 error texts, v6 by topic id.
+// v1 to v6. v5 error messages, v6 topic IDs.
 func (b *Broker) deleteTopics(ctx context.Context, rq *Request,
 	m *protocol.DeleteTopicsRequest,
 ) *protocol.DeleteTopicsResponse {
 	if !config.DeleteTopicEnable.In(b.config(rq)) {
 		return deletionDisabled(rq, m)
 	}
-	denied := denyDeletion(rq, m)
+	denied := filterUnauthorizedDeletes(rq, m)
 	resp := &protocol.DeleteTopicsResponse{}
 	if len(m.Topics)+len(m.TopicNames) > 0 || len(denied) == 0 {
 		resp = b.Controller.DeleteTopics(ctx, m)
@@ -26,7 +26,7 @@ func (b *Broker) deleteTopics(ctx context.Context, rq *Request,
 	return resp
 }
 
-// deletionDisabled answers where delete.topic.enable is false: v1 and v2 have no code for it.
+// deletionDisabled returns the response for delete.topic.enable=false. v1 and v2 have no dedicated error code.
 func deletionDisabled(rq *Request, m *protocol.DeleteTopicsRequest) *protocol.DeleteTopicsResponse {
 	code := protocol.ErrTopicDeletionDisabled
 	if rq.Version() < 3 {
@@ -51,11 +51,11 @@ func deletionDisabled(rq *Request, m *protocol.DeleteTopicsRequest) *protocol.De
 	return resp
 }
 
-// denyDeletion takes the topics that the client may not delete out of the request and answers for
-// them. The name of a topic that was named by its id is told to who may describe it.
-func denyDeletion(rq *Request, m *protocol.DeleteTopicsRequest,
+// filterUnauthorizedDeletes removes the topics that the client may not delete from the request and returns their
+// results. The name of a topic given by ID is revealed only to a client that may describe it.
+func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 ) (denied []protocol.DeleteTopicsResponseDeletableTopicResult) {
-	if rq.may(toDeleteInCluster, "") {
+	if rq.authorized(toDeleteInCluster, "") {
 		return nil
 	}
 	deny := func(name *string, id protocol.UUID) bool {
@@ -66,21 +66,21 @@ func denyDeletion(rq *Request, m *protocol.DeleteTopicsRequest,
 		return true
 	}
 	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool {
-		return !rq.may(toDeleteTopic, name) && deny(&name, protocol.UUID{})
+		return !rq.authorized(toDeleteTopic, name) && deny(&name, protocol.UUID{})
 	})
 	m.Topics = slices.DeleteFunc(m.Topics,
 		func(t protocol.DeleteTopicsRequestDeleteTopicState) bool {
 			if t.Name != nil {
-				return !rq.may(toDeleteTopic, *t.Name) && deny(t.Name, t.TopicId)
+				return !rq.authorized(toDeleteTopic, *t.Name) && deny(t.Name, t.TopicId)
 			}
 			topic := rq.Image.TopicByID(t.TopicId)
 			switch {
 			case topic == nil:
 				return false
-			case !rq.may(toDescribeTopic, topic.Name):
+			case !rq.authorized(toDescribeTopic, topic.Name):
 				return deny(nil, t.TopicId)
 			}
-			return !rq.may(toDeleteTopic, topic.Name) && deny(&topic.Name, t.TopicId)
+			return !rq.authorized(toDeleteTopic, topic.Name) && deny(&topic.Name, t.TopicId)
 		})
 	return denied
 }

@@ -12,24 +12,22 @@ import (
 
 // DeleteRecords (key 21, KIP-107)
 //
-//   - Moves each partition's log start offset up to the offset given, or to the
-//     high watermark for -1. Segments wholly below it go with the next retention
-//     pass.
-//   - Answers when the new start is on disk, so that a crash doesn't bring
-//     deleted records back (Kafka writes it within a minute), and when all living
-//     replicas have it, so that a fail-over doesn't either. The answer is the low
-//     watermark: the smallest log start offset among them.
-//   - After timeout.ms: REQUEST_TIMED_OUT, with the low watermark so far. The
-//     records are deleted all the same, as soon as the replicas hear of it.
-//   - Beyond the high watermark: OFFSET_OUT_OF_RANGE. A topic that is only
-//     compacted: POLICY_VIOLATION. An internal topic: INVALID_TOPIC_EXCEPTION.
+//   - Advances each partition's log start offset to the given offset, or to the high watermark for -1. The next
+//     retention pass deletes the segments entirely below it.
+//   - Responds when the new start offset is on disk (Kafka writes it within a minute) and all live replicas have it,
+//     so that neither a crash nor a failover restores deleted records. The response has the low watermark, the
+//     smallest log start offset among those replicas.
+//   - After timeout.ms it returns REQUEST_TIMED_OUT with the current low watermark. The replicas still delete the
+//     records when they learn the new offset.
+//   - Errors: OFFSET_OUT_OF_RANGE beyond the high watermark, POLICY_VIOLATION for a compact-only topic,
+//     INVALID_TOPIC_EXCEPTION for an internal topic.
 //
 // v2 flexible.
 func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 	m *protocol.DeleteRecordsRequest,
 ) *protocol.DeleteRecordsResponse {
 	resp := &protocol.DeleteRecordsResponse{}
-	var begun []deletion
+	var pending []deletion
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.DeleteRecordsResponseDeleteRecordsTopicResult{
@@ -37,43 +35,42 @@ func (b *Broker) deleteRecords(ctx context.Context, rq *Request,
 			Partitions: make([]protocol.DeleteRecordsResponseDeleteRecordsPartitionResult, len(t.Partitions)),
 		}
 		for j := range t.Partitions {
-			answer := &out.Partitions[j]
-			answer.PartitionIndex, answer.LowWatermark = t.Partitions[j].PartitionIndex, -1
+			result := &out.Partitions[j]
+			result.PartitionIndex, result.LowWatermark = t.Partitions[j].PartitionIndex, -1
 			err := rq.check(toDeleteTopic, t.Name)
 			if err == nil {
-				d := deletion{answer: answer}
+				d := deletion{result: result}
 				if d.part, d.offset, err = b.deletePartitionRecords(t.Name, &t.Partitions[j]); err == nil {
-					begun = append(begun, d)
+					pending = append(pending, d)
 				}
 			}
-			answer.ErrorCode = b.code(err)
+			result.ErrorCode = b.code(err)
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
-	b.finishDeletions(ctx, begun, rq.Started.Add(time.Duration(m.TimeoutMs)*time.Millisecond))
+	b.finishDeletions(ctx, pending, rq.Started.Add(time.Duration(m.TimeoutMs)*time.Millisecond))
 	return resp
 }
 
-// deletion is a partition whose log start offset was moved.
+// deletion is a partition whose log start offset was advanced.
 type deletion struct {
 	part   *replica.Partition
-	offset record.Offset // below which records are deleted
-	answer *protocol.DeleteRecordsResponseDeleteRecordsPartitionResult
+	offset record.Offset // records below this offset are deleted
+	result *protocol.DeleteRecordsResponseDeleteRecordsPartitionResult
 }
 
-// finishDeletions returns when the new log start offsets are on disk, and on the other replicas. It
-// comes after all were moved: one write serves a whole log dir, and the replicas take them in beside
-// each other.
-func (b *Broker) finishDeletions(ctx context.Context, begun []deletion, deadline time.Time) {
-	for _, d := range begun {
+// finishDeletions waits until the new log start offsets are on disk and on the other replicas. It runs after all
+// offsets were advanced, so that one write covers a whole log dir and the replicas catch up concurrently.
+func (b *Broker) finishDeletions(ctx context.Context, pending []deletion, deadline time.Time) {
+	for _, d := range pending {
 		if err := d.part.FlushStart(); err != nil {
-			d.answer.ErrorCode = b.code(err)
+			d.result.ErrorCode = b.code(err)
 		}
 	}
-	for _, d := range begun {
-		if d.answer.ErrorCode == 0 {
+	for _, d := range pending {
+		if d.result.ErrorCode == 0 {
 			low, err := d.part.AwaitDeleted(ctx, d.offset, deadline)
-			d.answer.LowWatermark, d.answer.ErrorCode = int64(low), b.code(err)
+			d.result.LowWatermark, d.result.ErrorCode = int64(low), b.code(err)
 		}
 	}
 }

@@ -11,12 +11,12 @@ import (
 
 // InitProducerId (key 22)
 //
-//   - Gives a producer without a transactional id a producer id that nobody had
-//     before, in epoch 0, from a block of 1,000 that the controller handed out.
-//   - With a transactional id, the transaction coordinator gives the id's
-//     producer id in a new epoch, see txn.Coordinator.InitProducerID.
+//   - Without a transactional ID, returns an unused producer ID with epoch 0, from a block of 1,000 allocated by the
+//     controller.
+//   - With a transactional ID, the transaction coordinator returns its producer ID with a new epoch; see
+//     txn.Coordinator.InitProducerID.
 //
-// v2 flexible. v3 the producer's id and epoch, to bump it (KIP-360). v4 PRODUCER_FENCED instead of
+// v2 flexible. v3 current producer ID and epoch, for an epoch bump (KIP-360). v4 PRODUCER_FENCED instead of
 // INVALID_PRODUCER_EPOCH. v5 transactions version 2 (KIP-890).
 func (b *Broker) initProducerID(ctx context.Context, rq *Request,
 	m *protocol.InitProducerIdRequest,
@@ -26,7 +26,7 @@ func (b *Broker) initProducerID(ctx context.Context, rq *Request,
 		p = txn.NoProducer
 	}
 	if rq.Version() < 4 {
-		err = beforeFenced(err)
+		err = legacyFencedError(err)
 	}
 	return &protocol.InitProducerIdResponse{
 		ProducerId: int64(p.ID), ProducerEpoch: int16(p.Epoch),
@@ -37,7 +37,7 @@ func (b *Broker) initProducerID(ctx context.Context, rq *Request,
 func (b *Broker) newProducer(ctx context.Context, rq *Request,
 	m *protocol.InitProducerIdRequest,
 ) (txn.Producer, error) {
-	if err := mayInit(rq, m.TransactionalId); err != nil {
+	if err := authorizeInitProducerID(rq, m.TransactionalId); err != nil {
 		return txn.NoProducer, err
 	}
 	switch {
@@ -55,13 +55,13 @@ func (b *Broker) newProducer(ctx context.Context, rq *Request,
 	return producer(id, 0), nil
 }
 
-// mayInit says why a client may not have a producer id: the right to write to any topic is enough
-// for one without a transactional id (KIP-679).
-func mayInit(rq *Request, transactionalID *string) error {
+// authorizeInitProducerID returns an error if the client may not obtain a producer ID. Without a transactional ID,
+// write access to any topic suffices (KIP-679).
+func authorizeInitProducerID(rq *Request, transactionalID *string) error {
 	switch {
 	case transactionalID != nil:
 		return rq.check(toWriteTxnID, *transactionalID)
-	case !rq.may(toIdempotentWrite, "") && !rq.mayAny(toWriteTopic):
+	case !rq.authorized(toIdempotentWrite, "") && !rq.authorizedForAny(toWriteTopic):
 		return protocol.ErrClusterAuthorizationFailed
 	}
 	return nil
@@ -71,8 +71,8 @@ func producer(id int64, epoch int16) txn.Producer {
 	return txn.Producer{ID: record.ProducerID(id), Epoch: record.ProducerEpoch(epoch)}
 }
 
-// beforeFenced is what clients were told before there was PRODUCER_FENCED.
-func beforeFenced(err error) error {
+// legacyFencedError maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for older clients.
+func legacyFencedError(err error) error {
 	if errors.Is(err, protocol.ErrProducerFenced) {
 		return protocol.ErrInvalidProducerEpoch
 	}

@@ -11,9 +11,8 @@ import (
 
 // AddOffsetsToTxn (key 25)
 //
-//   - Makes the partition of committed offsets that a group belongs to part of a
-//     transaction, before TxnOffsetCommit. Clients of transactions version 2 leave
-//     that to TxnOffsetCommit.
+//   - Adds the group's offsets partition to a transaction, ahead of TxnOffsetCommit. With transactions version 2,
+//     TxnOffsetCommit does this itself.
 //
 // v2 PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH. v3 flexible. v4 TRANSACTION_ABORTABLE.
 func (b *Broker) addOffsetsToTxn(ctx context.Context, rq *Request,
@@ -21,7 +20,7 @@ func (b *Broker) addOffsetsToTxn(ctx context.Context, rq *Request,
 ) *protocol.AddOffsetsToTxnResponse {
 	err := b.addOffsets(ctx, rq, m)
 	if rq.Version() < 2 {
-		err = beforeFenced(err)
+		err = legacyFencedError(err)
 	}
 	return &protocol.AddOffsetsToTxnResponse{ErrorCode: b.code(err)}
 }
@@ -46,8 +45,8 @@ func (b *Broker) addOffsets(ctx context.Context, rq *Request,
 		m.ProducerEpoch), []txn.Partition{p}, 0)
 }
 
-// offsetsPartition is the partition that a group's committed offsets are in. Its topic is created
-// if need be: an application may add to a transaction before it looks for the group's coordinator.
+// offsetsPartition returns the partition that stores a group's offsets. It creates the topic if necessary, because a
+// client may get here before calling FindCoordinator for the group.
 func (b *Broker) offsetsPartition(ctx context.Context, rq *Request,
 	groupID string,
 ) (txn.Partition, error) {

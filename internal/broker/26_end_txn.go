@@ -9,17 +9,17 @@ import (
 
 // EndTxn (key 26)
 //
-//   - Commits or aborts a transaction, see txn.Coordinator.EndTxn. It is answered
-//     when that is decided; the markers follow.
+//   - Commits or aborts a transaction; see txn.Coordinator.EndTxn. It responds once the outcome is decided, and the
+//     markers are written afterwards.
 //
-// v2 PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH. v3 flexible. v4 TRANSACTION_ABORTABLE. v5
-// transactions version 2: the producer goes on with the id and the epoch of the answer.
+// v2 PRODUCER_FENCED instead of INVALID_PRODUCER_EPOCH. v3 flexible. v4 TRANSACTION_ABORTABLE. v5 transactions
+// version 2: the producer continues with the ID and epoch in the response.
 func (b *Broker) endTxn(ctx context.Context, rq *Request,
 	m *protocol.EndTxnRequest,
 ) *protocol.EndTxnResponse {
 	p, err := b.endTransaction(ctx, rq, m)
 	if rq.Version() < 2 {
-		err = beforeFenced(err)
+		err = legacyFencedError(err)
 	}
 	if err != nil {
 		p = txn.NoProducer

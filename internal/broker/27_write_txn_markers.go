@@ -15,38 +15,38 @@ import (
 
 // WriteTxnMarkers (key 27)
 //
-//   - Ends transactions in partitions that this broker leads. A coordinator asks,
-//     or an administrator who aborts a transaction that hangs.
-//   - Committed offsets end with the group coordinator, which holds them back. The
-//     transaction coordinator's own topic takes no markers: INVALID_TOPIC_EXCEPTION.
-//   - Markers of one producer id are answered together.
+//   - Ends transactions in partitions that this broker leads. The sender is a coordinator, or an administrator
+//     aborting a hanging transaction.
+//   - Markers for offsets go through the group coordinator, which holds the pending offsets. The transaction state
+//     topic accepts no markers: INVALID_TOPIC_EXCEPTION.
+//   - Results are grouped by producer ID.
 //
-// v1 flexible. v2 the version of the transaction (KIP-1228).
+// v1 flexible. v2 transaction version (KIP-1228).
 func (b *Broker) writeTxnMarkers(ctx context.Context, rq *Request,
 	m *protocol.WriteTxnMarkersRequest,
 ) *protocol.WriteTxnMarkersResponse {
-	if rq.may(toAlterCluster, "") || rq.may(toClusterAction, "") {
+	if rq.authorized(toAlterCluster, "") || rq.authorized(toClusterAction, "") {
 		return b.writeMarkers(ctx, m)
 	}
-	return b.answerMarkers(ctx, allMarkers(m), refuseMarkers(protocol.ErrClusterAuthorizationFailed))
+	return b.markersResponse(ctx, allMarkers(m), rejectMarkers(protocol.ErrClusterAuthorizationFailed))
 }
 
 func (b *Broker) writeMarkers(ctx context.Context,
 	m *protocol.WriteTxnMarkersRequest,
 ) *protocol.WriteTxnMarkersResponse {
-	markers, write := allMarkers(m), b.endInPartitions
+	markers, write := allMarkers(m), b.appendMarkers
 	for i := range markers {
-		if b.unwritable(&markers[i]) {
-			write = refuseMarkers(errNobodysMarker)
+		if b.lacksProducer(&markers[i]) {
+			write = rejectMarkers(errMarkerNoProducer)
 		}
 	}
-	return b.answerMarkers(ctx, markers, write)
+	return b.markersResponse(ctx, markers, write)
 }
 
-// refuseMarkers writes no marker.
-func refuseMarkers(err error) func(context.Context, txn.Markers) []error {
+// rejectMarkers returns a write function that fails every partition with err.
+func rejectMarkers(err error) func(context.Context, txn.Markers) []error {
 	return func(_ context.Context, m txn.Markers) []error {
-		return forAll(make([]error, len(m.Partitions)), err)
+		return fillErrors(make([]error, len(m.Partitions)), err)
 	}
 }
 
@@ -58,27 +58,27 @@ func allMarkers(m *protocol.WriteTxnMarkersRequest) []txn.Markers {
 	return markers
 }
 
-// answerMarkers writes markers and answers for each producer id.
-func (b *Broker) answerMarkers(ctx context.Context, markers []txn.Markers,
+// markersResponse writes markers with write and groups the results by producer ID.
+func (b *Broker) markersResponse(ctx context.Context, markers []txn.Markers,
 	write func(context.Context, txn.Markers) []error,
 ) *protocol.WriteTxnMarkersResponse {
 	resp := &protocol.WriteTxnMarkersResponse{}
-	answers := make(map[record.ProducerID]*partitionCodes, len(markers))
+	results := make(map[record.ProducerID]*partitionCodes, len(markers))
 	for i := range markers {
 		if len(markers[i].Partitions) == 0 {
 			continue
 		}
 		id := markers[i].Producer.ID
-		if answers[id] == nil {
-			answers[id] = newPartitionCodes()
+		if results[id] == nil {
+			results[id] = newPartitionCodes()
 			resp.Markers = append(resp.Markers,
 				protocol.WriteTxnMarkersResponseWritableTxnMarkerResult{ProducerId: int64(id)})
 		}
-		answers[id].put(markers[i].Partitions, b.codes(write(ctx, markers[i])))
+		results[id].put(markers[i].Partitions, b.codes(write(ctx, markers[i])))
 	}
 	for i := range resp.Markers {
 		resp.Markers[i].Topics = markedTopics(
-			answers[record.ProducerID(resp.Markers[i].ProducerId)].topics)
+			results[record.ProducerID(resp.Markers[i].ProducerId)].topics)
 	}
 	return resp
 }
@@ -114,18 +114,17 @@ func markedTopics(topics []topicCodes) []protocol.WriteTxnMarkersResponseWritabl
 	return out
 }
 
-// Markers that can't be made. What Kafka fails on there has no code of its own.
+// Errors for invalid markers. Kafka has no dedicated error code for them.
 var (
-	errNobodysMarker = protocol.Refuse(protocol.ErrUnknownServerError,
+	errMarkerNoProducer = protocol.Reject(protocol.ErrUnknownServerError,
 		"a marker needs a producer id and an epoch")
-	errNoVersion = protocol.Refuse(protocol.ErrUnknownServerError,
+	errMarkerNoVersion = protocol.Reject(protocol.ErrUnknownServerError,
 		"a marker needs the version of its transaction")
 )
 
-// unwritable tells whether a marker has no producer, which fails its whole request, before anything
-// is written; unless it is to go nowhere, or only to the group coordinator, which refuses it by
-// itself.
-func (b *Broker) unwritable(m *txn.Markers) bool {
+// lacksProducer reports whether a marker has no producer, which fails the whole request before anything is written.
+// It exempts markers that target no local partition or only the group coordinator, which rejects them itself.
+func (b *Broker) lacksProducer(m *txn.Markers) bool {
 	if m.Producer.ID != record.NoProducerID && m.Producer.Epoch != record.NoProducerEpoch {
 		return false
 	}
@@ -139,8 +138,8 @@ func (b *Broker) unwritable(m *txn.Markers) bool {
 // does.
 const markerTimeout = 30 * time.Second
 
-// endInPartitions writes markers and waits until they are committed.
-func (b *Broker) endInPartitions(ctx context.Context, m txn.Markers) []error {
+// appendMarkers appends markers and waits until they are committed.
+func (b *Broker) appendMarkers(ctx context.Context, m txn.Markers) []error {
 	marker := record.Marker{
 		Type: record.Abort, CoordinatorEpoch: int32(m.CoordinatorEpoch),
 		ProducerID: m.Producer.ID, ProducerEpoch: m.Producer.Epoch, Timestamp: b.Now().UnixMilli(),
@@ -154,14 +153,14 @@ func (b *Broker) endInPartitions(ctx context.Context, m txn.Markers) []error {
 	waits := make([]pendingAppend, len(m.Partitions))
 	for i, p := range m.Partitions {
 		if p.Topic != group.Topic {
-			waits[i], errs[i] = b.endInPartition(p, marker, m.TransactionVersion)
+			waits[i], errs[i] = b.appendMarker(p, marker, m.TransactionVersion)
 		}
 	}
 	deadline := time.Now().Add(markerTimeout)
 	for i, p := range m.Partitions {
 		switch w := &waits[i]; {
 		case p.Topic == group.Topic:
-			errs[i] = b.endOffsets(ctx, p, marker, m.TransactionVersion)
+			errs[i] = b.endOffsetsTxn(ctx, p, marker, m.TransactionVersion)
 		case errs[i] == nil && !w.appended.Committed:
 			errs[i] = w.partition.AwaitCommitted(ctx, w.appended, deadline)
 		}
@@ -169,8 +168,8 @@ func (b *Broker) endInPartitions(ctx context.Context, m txn.Markers) []error {
 	return errs
 }
 
-// endInPartition appends a marker, if enough replicas are in sync.
-func (b *Broker) endInPartition(p txn.Partition, m record.Marker, version int16) (pendingAppend,
+// appendMarker appends a marker if enough replicas are in sync.
+func (b *Broker) appendMarker(p txn.Partition, m record.Marker, version int16) (pendingAppend,
 	error,
 ) {
 	part, err := b.Replicas.ByName(p.Topic, p.Index)
@@ -188,23 +187,23 @@ func (b *Broker) endInPartition(p txn.Partition, m record.Marker, version int16)
 	return pendingAppend{partition: part, appended: a}, err
 }
 
-// checkMarker refuses a marker that would do harm where it is written. Nothing of the transaction
-// coordinator's topic is part of a transaction, and its log is written by the coordinator alone.
+// checkMarker rejects invalid markers. The transaction state topic is never part of a transaction, and only its
+// coordinator writes to it.
 func checkMarker(p txn.Partition, m record.Marker, version int16) error {
 	switch {
 	case p.Topic == txn.Topic:
 		return protocol.ErrInvalidTopicException
 	case m.ProducerID == record.NoProducerID, m.ProducerEpoch == record.NoProducerEpoch:
-		return errNobodysMarker
+		return errMarkerNoProducer
 	case version == -1:
-		return errNoVersion
+		return errMarkerNoVersion
 	}
 	return nil
 }
 
-// endOffsets ends a transaction's committed offsets. Where their coordinator isn't, or not yet, its
-// partition isn't led, as far as who asks is concerned.
-func (b *Broker) endOffsets(ctx context.Context, p txn.Partition, m record.Marker,
+// endOffsetsTxn completes a transaction's pending offsets. If the group coordinator is elsewhere or still loading,
+// it returns NOT_LEADER_OR_FOLLOWER.
+func (b *Broker) endOffsetsTxn(ctx context.Context, p txn.Partition, m record.Marker,
 	version int16,
 ) error {
 	if _, err := b.Replicas.ByName(p.Topic, p.Index); err != nil {

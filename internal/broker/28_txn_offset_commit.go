@@ -15,16 +15,13 @@ import (
 
 // TxnOffsetCommit (key 28)
 //
-//   - Commits offsets of a group as part of a producer's transaction: they hold
-//     once that is committed. What the group refuses is as in OffsetCommit, before
-//     v6 with ILLEGAL_GENERATION for a stale epoch.
-//   - Before v5 the group's partition of __consumer_offsets must have been added
-//     to the transaction with AddOffsetsToTxn, which is checked; v5 adds it.
-//   - v6 knows about member epochs: STALE_MEMBER_EPOCH, and GROUP_ID_NOT_FOUND
-//     for a member of a group that isn't there.
+//   - Commits a group's offsets within a transaction; they take effect when it commits. Group errors are as in
+//     OffsetCommit, except that a stale epoch is ILLEGAL_GENERATION before v6.
+//   - Before v5, the group's partition of __consumer_offsets must have been added with AddOffsetsToTxn, which is
+//     verified. v5 adds it implicitly.
+//   - v6 supports member epochs: STALE_MEMBER_EPOCH, and GROUP_ID_NOT_FOUND for a member of an unknown group.
 //
-// v2 leader epoch. v3 flexible, members. v5 transactions version 2 (KIP-890). v6 topic ids
-// (KIP-1319).
+// v2 leader epoch. v3 flexible, members. v5 transactions version 2 (KIP-890). v6 topic IDs (KIP-1319).
 func (b *Broker) txnOffsetCommit(ctx context.Context, rq *Request,
 	m *protocol.TxnOffsetCommitRequest,
 ) *protocol.TxnOffsetCommitResponse {
@@ -36,18 +33,18 @@ func (b *Broker) txnOffsetCommit(ctx context.Context, rq *Request,
 		Epoch: m.GenerationIdOrMemberEpoch, RetentionMs: -1,
 		Txn: &coordinator.Txn{ProducerID: p.ID, ProducerEpoch: p.Epoch},
 	}
-	c := commits{request: r, denied: rq.check(toWriteTxnID, m.TransactionalId)}
-	if c.denied == nil {
-		c.denied = rq.check(toReadGroup, m.GroupId)
+	c := commitBatch{request: r, authErr: rq.check(toWriteTxnID, m.TransactionalId)}
+	if c.authErr == nil {
+		c.authErr = rq.check(toReadGroup, m.GroupId)
 	}
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		topic, err := b.committedTopic(rq, 6, t.Name, t.TopicId)
-		err = c.deny(rq, topic, t.Name, err)
+		err = c.authorize(rq, topic, t.Name, err)
 		if err == nil && len(t.Partitions) == 0 {
 			continue
 		}
-		c.refused = c.refused || err != nil
+		c.anyRejected = c.anyRejected || err != nil
 		out := protocol.TxnOffsetCommitResponseTopic{
 			Name: t.Name, TopicId: t.TopicId,
 			Partitions: make([]protocol.TxnOffsetCommitResponsePartition, len(t.Partitions)),
@@ -63,21 +60,21 @@ func (b *Broker) txnOffsetCommit(ctx context.Context, rq *Request,
 		resp.Topics = append(resp.Topics, out)
 	}
 	b.commitInTxn(ctx, rq, m, r, c.codes)
-	if c.refused {
-		resp.Topics = mergeTopics(resp.Topics, txnCommittedTo, joinTxnCommitted)
+	if c.anyRejected {
+		resp.Topics = mergeTopics(resp.Topics, txnCommitTopicKey, mergeTxnCommitTopic)
 	}
 	return resp
 }
 
-func txnCommittedTo(t *protocol.TxnOffsetCommitResponseTopic) topicName {
+func txnCommitTopicKey(t *protocol.TxnOffsetCommitResponseTopic) topicName {
 	return topicName{t.Name, t.TopicId}
 }
 
-func joinTxnCommitted(into, from *protocol.TxnOffsetCommitResponseTopic) {
+func mergeTxnCommitTopic(into, from *protocol.TxnOffsetCommitResponseTopic) {
 	into.Partitions = append(into.Partitions, from.Partitions...)
 }
 
-// commitInTxn makes the group's offsets part of the transaction, commits them and writes the codes.
+// commitInTxn verifies the transaction, commits the offsets and fills in their error codes.
 func (b *Broker) commitInTxn(ctx context.Context, rq *Request, m *protocol.TxnOffsetCommitRequest,
 	r *group.CommitRequest, codes []*int16,
 ) {
@@ -85,20 +82,20 @@ func (b *Broker) commitInTxn(ctx context.Context, rq *Request, m *protocol.TxnOf
 		return
 	}
 	var err error
-	if r.Txn.Verified, err = b.joinTxn(ctx, rq, m, producer(m.ProducerId,
+	if r.Txn.Verified, err = b.verifyOffsetsTxn(ctx, rq, m, producer(m.ProducerId,
 		m.ProducerEpoch)); err != nil {
 		for _, code := range codes {
-			*code = b.code(coordinator.AnswerFor(err))
+			*code = b.code(coordinator.ClientError(err))
 		}
 		return
 	}
 	b.commitOffsets(ctx, rq, r, codes)
 }
 
-// joinTxn makes sure that a group's partition of __consumer_offsets is part of a producer's
-// transaction, as produce.verifyTxn does for other partitions. What it returns lets the first
-// records of the transaction pass there, unless it has ended in between.
-func (b *Broker) joinTxn(ctx context.Context, rq *Request, m *protocol.TxnOffsetCommitRequest,
+// verifyOffsetsTxn ensures that the group's partition of __consumer_offsets is in the producer's transaction, as
+// produce.verifyTxn does for other partitions. The returned guard admits the transaction's first records, unless it
+// has ended in the meantime.
+func (b *Broker) verifyOffsetsTxn(ctx context.Context, rq *Request, m *protocol.TxnOffsetCommitRequest,
 	p txn.Producer,
 ) (commitlog.Verified, error) {
 	if m.GroupId == "" {
@@ -129,7 +126,7 @@ func (b *Broker) joinTxn(ctx context.Context, rq *Request, m *protocol.TxnOffset
 			verified = v
 		}
 	}
-	err = b.askForOffsets(ctx, m.TransactionalId, p, txn.Partition{
+	err = b.addOrVerifyPartition(ctx, m.TransactionalId, p, txn.Partition{
 		Topic: group.Topic,
 		Index: index,
 	}, implicit, begin)
@@ -139,9 +136,9 @@ func (b *Broker) joinTxn(ctx context.Context, rq *Request, m *protocol.TxnOffset
 	return verified, verificationError(err, rq.Version() >= 4)
 }
 
-// askForOffsets adds a partition to a transaction, or asks whether it is part of it. begin is
-// called before the coordinator is asked.
-func (b *Broker) askForOffsets(ctx context.Context, id string, p txn.Producer,
+// addOrVerifyPartition adds a partition to a transaction, or verifies that it was added. It calls begin before
+// contacting the coordinator.
+func (b *Broker) addOrVerifyPartition(ctx context.Context, id string, p txn.Producer,
 	partition txn.Partition, add bool, begin func(),
 ) error {
 	partitions := []txn.Partition{partition}

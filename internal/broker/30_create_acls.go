@@ -11,7 +11,7 @@ func (b *Broker) createACLs(_ context.Context, rq *Request,
 	m *protocol.CreateAclsRequest,
 ) *protocol.CreateAclsResponse {
 	resp := &protocol.CreateAclsResponse{Results: []protocol.CreateAclsResponseAclCreationResult{}}
-	code, text := aclsRefused(rq, toAlterCluster)
+	code, text := aclError(rq, toAlterCluster)
 	for range m.Creations {
 		resp.Results = append(resp.Results, protocol.CreateAclsResponseAclCreationResult{
 			ErrorCode: code, ErrorMessage: text,

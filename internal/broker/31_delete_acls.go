@@ -11,7 +11,7 @@ func (b *Broker) deleteACLs(_ context.Context, rq *Request,
 	m *protocol.DeleteAclsRequest,
 ) *protocol.DeleteAclsResponse {
 	resp := &protocol.DeleteAclsResponse{FilterResults: []protocol.DeleteAclsResponseDeleteAclsFilterResult{}}
-	code, text := aclsRefused(rq, toAlterCluster)
+	code, text := aclError(rq, toAlterCluster)
 	for range m.Filters {
 		resp.FilterResults = append(resp.FilterResults,
 			protocol.DeleteAclsResponseDeleteAclsFilterResult{

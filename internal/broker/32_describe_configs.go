@@ -13,14 +13,12 @@ import (
 
 // DescribeConfigs (key 32)
 //
-//   - Shows the configs in force of topics, brokers, broker loggers, client
-//     metrics and groups: value, where it comes from, and with synonyms asked
-//     for, which other values lie below it. Secrets have no value.
+//   - Returns the effective configs of topics, brokers, broker loggers, client metrics and groups: value, source
+//     and, on request, the synonyms that it overrides. Sensitive values are omitted.
 //   - A broker resource without a name is the cluster-wide default.
-//   - Only this broker's own configs and loggers can be asked for here.
-//   - Sizes that follow from a topic's configs are shown to whoever asks for them
-//     by name: effective.retention.bytes, effective.segment.bytes. Tools that
-//     compare a topic with a file, or copy it, would stumble over them.
+//   - A broker describes only its own configs and loggers.
+//   - The derived sizes effective.retention.bytes and effective.segment.bytes are returned only when requested by
+//     name, because they would confuse tools that diff or copy topic configs.
 //
 // v1 synonyms. v3 types and documentation. v4 flexible.
 func (b *Broker) describeConfigs(_ context.Context, rq *Request,
@@ -41,13 +39,13 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 			entries, err = b.configEntries(rq, r)
 		}
 		slices.Sort(r.ConfigurationKeys)
-		if none := ""; err == nil { // Kafka's word for no error here
+		if none := ""; err == nil { // Kafka sends an empty message on success
 			out.ErrorMessage = &none
 		} else {
 			out.ErrorCode, out.ErrorMessage = protocol.CodeAndText(err)
 		}
 		for j := range entries {
-			if e := &entries[j]; wanted(r.ConfigurationKeys, e.Name) {
+			if e := &entries[j]; keyRequested(r.ConfigurationKeys, e.Name) {
 				out.Configs = append(out.Configs, describeEntry(e, m.IncludeSynonyms,
 					m.IncludeDocumentation))
 			}
@@ -61,7 +59,7 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 func (b *Broker) configEntries(rq *Request,
 	r *protocol.DescribeConfigsRequestDescribeConfigsResource,
 ) ([]config.Entry, error) {
-	if err := rq.checkConfigs(r.ResourceType, r.ResourceName, describeConfigAsks); err != nil {
+	if err := rq.checkConfigs(r.ResourceType, r.ResourceName, describeConfigPermissions); err != nil {
 		return nil, err
 	}
 	own := rq.Image.Config(metadata.Resource{Type: r.ResourceType, Name: r.ResourceName})
@@ -74,7 +72,7 @@ func (b *Broker) configEntries(rq *Request,
 		if t == nil {
 			return nil, protocol.ErrUnknownTopicOrPartition
 		}
-		entries := config.DescribeTopic(own, b.config(rq), t.Partitions[0].Settled())
+		entries := config.DescribeTopic(own, b.config(rq), t.Partitions[0].EstablishedReplicas())
 		if len(r.ConfigurationKeys) > 0 && b.Derived != nil {
 			entries = append(entries, b.Derived(r.ResourceName)...)
 		}
@@ -83,48 +81,47 @@ func (b *Broker) configEntries(rq *Request,
 		if r.ResourceName == "" {
 			return config.DescribeClusterDefault(own), nil
 		}
-		if err := b.isSelf(r.ResourceName); err != nil {
+		if err := b.checkSelf(r.ResourceName); err != nil {
 			return nil, err
 		}
 		return config.DescribeBroker(b.config(rq)), nil
 	case metadata.BrokerLoggerResource:
-		if err := b.isSelf(r.ResourceName); err != nil {
+		if err := b.checkSelf(r.ResourceName); err != nil {
 			return nil, err
 		}
 		return b.loggerEntries(), nil
 	case metadata.ClientMetricsResource:
 		if r.ResourceName == "" {
-			return nil, protocol.Refuse(protocol.ErrInvalidRequest,
+			return nil, protocol.Reject(protocol.ErrInvalidRequest,
 				"Client metrics subscription name must not be empty")
 		}
 		return config.DescribeClientMetrics(own), nil
 	case metadata.GroupResource:
 		if r.ResourceName == "" {
-			return nil, protocol.Refuse(protocol.ErrInvalidRequest, "Group name must not be empty")
+			return nil, protocol.Reject(protocol.ErrInvalidRequest, "Group name must not be empty")
 		}
 		return config.DescribeGroup(own, b.config(rq)), nil
 	}
-	return nil, protocol.Refuse(protocol.ErrInvalidRequest, "Unsupported resource type: "+
+	return nil, protocol.Reject(protocol.ErrInvalidRequest, "Unsupported resource type: "+
 		strconv.Itoa(int(r.ResourceType)))
 }
 
-// isSelf checks that a resource's name is this broker's id.
-func (b *Broker) isSelf(name string) error {
+// checkSelf returns an error unless name is this broker's ID.
+func (b *Broker) checkSelf(name string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
-		return protocol.Refuse(protocol.ErrInvalidRequest,
+		return protocol.Reject(protocol.ErrInvalidRequest,
 			"Broker id must be an integer, but it is: "+name)
 	}
 	if metadata.BrokerID(id) != b.Store.Self() {
-		return protocol.Refuse(protocol.ErrInvalidRequest, "Unexpected broker id, expected "+
+		return protocol.Reject(protocol.ErrInvalidRequest, "Unexpected broker id, expected "+
 			strconv.Itoa(int(b.Store.Self()))+", but received "+name)
 	}
 	return nil
 }
 
-// wanted: a null list of keys asks for all, and so does an empty one.
-// keys must be sorted.
-func wanted(keys []string, name string) bool {
+// keyRequested reports whether name is in keys, which must be sorted. A null or empty list matches every name.
+func keyRequested(keys []string, name string) bool {
 	_, found := slices.BinarySearch(keys, name)
 	return found || len(keys) == 0
 }
@@ -154,7 +151,7 @@ func describeEntry(e *config.Entry, synonyms,
 	return out
 }
 
-// loggerEntries are the levels of this broker's loggers (KIP-412): one, for everything.
+// loggerEntries returns the broker's logger levels (KIP-412). There is only the root logger.
 func (b *Broker) loggerEntries() []config.Entry {
 	level := b.LogLevel()
 	return []config.Entry{{

@@ -9,20 +9,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// AlterConfigs (key 33): replaces what is set on resources; the controller decides, see
+// AlterConfigs (key 33) replaces the configs of resources. It is forwarded to the controller; see
 // controller.alterConfigs.
 func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	m *protocol.AlterConfigsRequest,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-	own := ownConfigs{b}
+	own := localConfigs{b}
 	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
-		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
+		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
 		if err == nil {
-			err = own.checkAddressee(r.ResourceType, r.ResourceName)
+			err = own.checkTargetBroker(r.ResourceType, r.ResourceName)
 		}
 		if err == nil {
 			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
@@ -45,11 +45,11 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 	return resp
 }
 
-// checkAddressee refuses a change of another broker's configs or loggers, as Kafka does.
-// Only that broker can check a value against its own configuration.
-func (b ownConfigs) checkAddressee(resourceType int8, name string) error {
+// checkTargetBroker rejects changes to another broker's configs or loggers, as Kafka does. Only that broker can
+// validate a value against its own configuration.
+func (b localConfigs) checkTargetBroker(resourceType int8, name string) error {
 	if resourceType == metadata.BrokerLoggerResource || resourceType == metadata.BrokerResource && name != "" {
-		return b.isSelf(name)
+		return b.checkSelf(name)
 	}
 	return nil
 }

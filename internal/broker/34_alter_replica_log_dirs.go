@@ -12,36 +12,34 @@ import (
 
 // AlterReplicaLogDirs (key 34, KIP-113)
 //
-//   - Begins to copy each replica to another log dir of this broker; it is
-//     swapped in when it has caught up. Copying to the dir it lies in ends a
-//     copy under way.
-//   - A dir that isn't one: LOG_DIR_NOT_FOUND; one that is cordoned:
-//     INVALID_REPLICA_ASSIGNMENT; one that failed: KAFKA_STORAGE_ERROR; a partition that doesn't exist, whatever its name:
-//     UNKNOWN_TOPIC_OR_PARTITION; a name too long for the copy's folder:
-//     INVALID_TOPIC_EXCEPTION.
-//   - A partition without a replica here: REPLICA_NOT_AVAILABLE. A reassignment
-//     may be about to bring one, so Kafka's tool asks again.
+//   - Starts copying each replica to another log dir of this broker. The copy replaces it after catching up. Naming
+//     the current dir cancels a move in progress.
+//   - Errors: LOG_DIR_NOT_FOUND for an unknown dir, INVALID_REPLICA_ASSIGNMENT for a cordoned one,
+//     KAFKA_STORAGE_ERROR for a failed one, UNKNOWN_TOPIC_OR_PARTITION for an unknown partition, and
+//     INVALID_TOPIC_EXCEPTION if the copy's directory name would be too long.
+//   - A partition without a local replica returns REPLICA_NOT_AVAILABLE. A reassignment may be about to create one,
+//     so Kafka's tool retries.
 //
 // v2 flexible.
 func (b *Broker) alterReplicaLogDirs(_ context.Context, rq *Request,
 	m *protocol.AlterReplicaLogDirsRequest,
 ) *protocol.AlterReplicaLogDirsResponse {
 	resp := &protocol.AlterReplicaLogDirsResponse{}
-	denied := rq.check(toAlterCluster, "")
-	place := make(map[string]int)
+	authErr := rq.check(toAlterCluster, "")
+	topicIndex := make(map[string]int)
 	for i := range m.Dirs {
 		d := &m.Dirs[i]
 		for j := range d.Topics {
 			t := &d.Topics[j]
-			at, ok := place[t.Name]
+			at, ok := topicIndex[t.Name]
 			if !ok {
 				at = len(resp.Results)
-				place[t.Name] = at
+				topicIndex[t.Name] = at
 				resp.Results = append(resp.Results,
 					protocol.AlterReplicaLogDirsResponseAlterReplicaLogDirTopicResult{TopicName: t.Name})
 			}
 			for _, index := range t.Partitions {
-				err := denied
+				err := authErr
 				if err == nil {
 					err = b.moveReplica(rq, commitlog.TP{Topic: t.Name, Partition: index}, d.Path)
 				}
@@ -55,25 +53,25 @@ func (b *Broker) alterReplicaLogDirs(_ context.Context, rq *Request,
 	return resp
 }
 
-// The copy's folder has the partition's name and a tail: a point, 32 digits and "-future". A name
-// that it would make too long for a file can't be moved.
+// A future replica's directory name is the partition's name plus a dot, 32 hex digits and "-future". A replica
+// cannot be moved if that exceeds the file name limit.
 const (
-	futureTail  = 1 + 32 + len("-future")
-	maxFileName = 255
+	futureSuffixLen = 1 + 32 + len("-future")
+	maxFileName     = 255
 )
 
 func (b *Broker) moveReplica(rq *Request, tp commitlog.TP, path string) error {
-	if len(tp.String())+futureTail > maxFileName {
+	if len(tp.String())+futureSuffixLen > maxFileName {
 		return protocol.ErrInvalidTopicException
 	}
-	rooms := b.Dirs.Rooms()
-	to := slices.IndexFunc(rooms, func(d commitlog.Room) bool {
+	dirs := b.Dirs.Statuses()
+	to := slices.IndexFunc(dirs, func(d commitlog.DirStatus) bool {
 		return filepath.Clean(d.Path) == filepath.Clean(path)
 	})
 	switch {
 	case to < 0:
 		return protocol.ErrLogDirNotFound
-	case config.IsCordoned(b.config(rq), rooms[to].Path):
+	case config.IsCordoned(b.config(rq), dirs[to].Path):
 		return protocol.ErrInvalidReplicaAssignment
 	}
 	if log := b.Dirs.Get(tp); log != nil {

@@ -12,19 +12,17 @@ import (
 
 // DescribeLogDirs (key 35, KIP-113)
 //
-//   - Lists the log dirs, and in each the size of the replicas asked for, all
-//     of them with a null list. A replica that is being moved shows in its new
-//     dir as a future one, with how many offsets it lags.
-//   - A follower lags by the committed records that it lacks.
-//   - A dir that failed answers KAFKA_STORAGE_ERROR and no replicas.
-//   - Tagged fields of ours tell what keeps the disk from filling up.
+//   - Lists the log dirs with the sizes of the requested replicas, or of all replicas for a null list. A replica
+//     being moved also appears in its new dir as a future replica, with its offset lag.
+//   - A follower's lag is the number of committed records that it lacks.
+//   - A failed dir returns KAFKA_STORAGE_ERROR and no replicas.
+//   - Jocko-specific tagged fields report the disk monitor's status.
 //
-// v2 flexible. v3 top-level error. v4 the file system's size (KIP-827). v5 cordoned dirs
-// (KIP-1066).
+// v2 flexible. v3 top-level error. v4 file system size (KIP-827). v5 cordoned dirs (KIP-1066).
 func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 	m *protocol.DescribeLogDirsRequest,
 ) *protocol.DescribeLogDirsResponse {
-	if code, _ := rq.denied(toDescribeCluster); code != 0 {
+	if code, _ := rq.authError(toDescribeCluster); code != 0 {
 		return &protocol.DescribeLogDirsResponse{ErrorCode: code}
 	}
 	wanted := wantedPartitions(m)
@@ -57,7 +55,7 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 	return resp
 }
 
-// wantedPartitions is what the request asks for, nil for everything.
+// wantedPartitions returns the requested partitions, or nil for all.
 func wantedPartitions(m *protocol.DescribeLogDirsRequest) map[commitlog.TP]bool {
 	if m.Topics == nil {
 		return nil
@@ -71,7 +69,7 @@ func wantedPartitions(m *protocol.DescribeLogDirsRequest) map[commitlog.TP]bool 
 	return wanted
 }
 
-// logDirTopics lists the replicas in one dir; logs is in the order of topics and partitions.
+// logDirTopics lists the replicas in one dir. logs must be sorted by topic and partition.
 func logDirTopics(dirs *commitlog.Dirs, replicas *replica.Replicas, dir *commitlog.Dir, logs []*commitlog.Log,
 	wanted map[commitlog.TP]bool,
 ) []protocol.DescribeLogDirsResponseDescribeLogDirsTopic {

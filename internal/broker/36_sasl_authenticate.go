@@ -6,19 +6,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// authenticatedAlready is Kafka's text for a client that authenticates on a listener where nothing
-// is left to authenticate.
-const authenticatedAlready = "SaslAuthenticate request received after successful authentication"
+// alreadyAuthenticated is Kafka's message for SaslAuthenticate on a connection that needs no further authentication.
+const alreadyAuthenticated = "SaslAuthenticate request received after successful authentication"
 
 // SaslAuthenticate (key 36, KIP-152)
 //
-//   - ILLEGAL_SASL_STATE on a listener without SASL, whatever the bytes.
+//   - Always returns ILLEGAL_SASL_STATE on a listener without SASL.
 //
-// v1 the session's lifetime.
+// v1 session lifetime.
 func (b *Broker) saslAuthenticate(context.Context, *Request,
 	*protocol.SaslAuthenticateRequest,
 ) *protocol.SaslAuthenticateResponse {
-	text := authenticatedAlready
+	text := alreadyAuthenticated
 	return &protocol.SaslAuthenticateResponse{
 		ErrorCode: int16(protocol.ErrIllegalSaslState), ErrorMessage: &text, AuthBytes: []byte{},
 	}

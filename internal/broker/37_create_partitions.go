@@ -8,22 +8,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// CreatePartitions (key 37): the controller decides, see controller.createPartitions. It answers
-// when the new partitions are open here, as CreateTopics does.
+// CreatePartitions (key 37) is forwarded to the controller; see controller.createPartitions. Like CreateTopics, it
+// responds when the new local partitions are open.
 //
-// Bytes that the disks don't have are answered as by CreateTopics. With validateOnly a message beside code
-// 0 also says which broker will keep less of a topic whose size is given in all (retention.topic.bytes).
+// Insufficient disk space is handled as in CreateTopics. With validateOnly, a message with error code 0 also names
+// the broker that will retain less of a topic that has retention.topic.bytes.
 func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 	m *protocol.CreatePartitionsRequest,
 ) *protocol.CreatePartitionsResponse {
-	named := make(map[string]int)
+	counts := make(map[string]int)
 	for i := range m.Topics {
-		named[m.Topics[i].Name]++
+		counts[m.Topics[i].Name]++
 	}
 	var denied []protocol.CreatePartitionsResponseCreatePartitionsTopicResult
 	m.Topics = slices.DeleteFunc(m.Topics,
 		func(t protocol.CreatePartitionsRequestCreatePartitionsTopic) bool {
-			if named[t.Name] > 1 || rq.may(toAlterTopic, t.Name) {
+			if counts[t.Name] > 1 || rq.authorized(toAlterTopic, t.Name) {
 				return false
 			}
 			denied = append(denied, protocol.CreatePartitionsResponseCreatePartitionsTopicResult{

@@ -6,28 +6,27 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Every client is this principal while no listener authenticates.
+// The principal of every client, since no listener authenticates.
 const (
 	userPrincipal = "User"
 	anonymous     = "ANONYMOUS"
 )
 
-// noTokens is the answer to all requests about delegation tokens: a client that didn't authenticate
-// may not ask for them.
-const noTokens = int16(protocol.ErrDelegationTokenRequestNotAllowed)
+// tokenRequestNotAllowed is the error for all delegation token requests, which require an authenticated client.
+const tokenRequestNotAllowed = int16(protocol.ErrDelegationTokenRequestNotAllowed)
 
 // CreateDelegationToken (key 38, KIP-48)
 //
-//   - DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to a client that didn't authenticate. The answer names
-//     the owner and the client all the same.
-//   - Kafka fails on an owner whose name comes without a type, with UNKNOWN_SERVER_ERROR.
+//   - Returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to an unauthenticated client. The response still names the owner
+//     and the requester.
+//   - As in Kafka, an owner name without a type fails with UNKNOWN_SERVER_ERROR.
 //
-// v3 a token for another owner (KIP-373).
+// v3 tokens for another owner (KIP-373).
 func (b *Broker) createDelegationToken(_ context.Context, _ *Request,
 	m *protocol.CreateDelegationTokenRequest,
 ) *protocol.CreateDelegationTokenResponse {
 	resp := &protocol.CreateDelegationTokenResponse{
-		ErrorCode:     noTokens,
+		ErrorCode:     tokenRequestNotAllowed,
 		PrincipalType: userPrincipal, PrincipalName: anonymous,
 		TokenRequesterPrincipalType: userPrincipal, TokenRequesterPrincipalName: anonymous,
 		IssueTimestampMs: -1, ExpiryTimestampMs: -1, MaxTimestampMs: -1,

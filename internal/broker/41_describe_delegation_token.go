@@ -6,15 +6,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DescribeDelegationToken (key 41, KIP-48): DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to a client that
-// didn't authenticate, whichever owners it asks for.
+// DescribeDelegationToken (key 41, KIP-48) returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to an unauthenticated
+// client.
 //
-// v3 who asked for a token (KIP-373).
+// v3 token requester (KIP-373).
 func (b *Broker) describeDelegationToken(context.Context, *Request,
 	*protocol.DescribeDelegationTokenRequest,
 ) *protocol.DescribeDelegationTokenResponse {
 	return &protocol.DescribeDelegationTokenResponse{
-		ErrorCode: noTokens,
+		ErrorCode: tokenRequestNotAllowed,
 		Tokens:    []protocol.DescribeDelegationTokenResponseDescribedDelegationToken{},
 	}
 }

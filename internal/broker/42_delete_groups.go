@@ -8,10 +8,10 @@ import (
 
 // DeleteGroups (key 42)
 //
-//   - Deletes groups that have no members, with their offsets, each on its own:
-//     NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND. A group named twice is answered once.
+//   - Deletes empty groups and their offsets. Per-group errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND. A duplicate
+//     group gets one result.
 //
-// v2 flexible. v3 error text (KIP-1331).
+// v2 flexible. v3 error message (KIP-1331).
 func (b *Broker) deleteGroups(ctx context.Context, rq *Request,
 	m *protocol.DeleteGroupsRequest,
 ) *protocol.DeleteGroupsResponse {

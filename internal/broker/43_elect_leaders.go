@@ -6,18 +6,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ElectLeaders (key 43, KIP-460): the controller decides, see controller.electLeaders.
+// ElectLeaders (key 43, KIP-460) is forwarded to the controller; see controller.electLeaders.
 func (b *Broker) electLeaders(ctx context.Context, rq *Request,
 	m *protocol.ElectLeadersRequest,
 ) *protocol.ElectLeadersResponse {
-	if code, text := rq.denied(toAlterCluster); code != 0 {
-		return refusedElection(m, code, text)
+	if code, text := rq.authError(toAlterCluster); code != 0 {
+		return electLeadersError(m, code, text)
 	}
 	return b.Controller.ElectLeaders(ctx, m)
 }
 
-// refusedElection is the answer to a request that is denied: for it, and for each partition.
-func refusedElection(m *protocol.ElectLeadersRequest, code int16,
+// electLeadersError returns a response with the error at the top level and on each partition.
+func electLeadersError(m *protocol.ElectLeadersRequest, code int16,
 	text *string,
 ) *protocol.ElectLeadersResponse {
 	resp := &protocol.ElectLeadersResponse{

@@ -9,20 +9,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// IncrementalAlterConfigs (key 44, KIP-339): sets, deletes, appends to and subtracts from single
-// configs; the controller decides, see controller.alterConfigs.
+// IncrementalAlterConfigs (key 44, KIP-339) sets, deletes, appends to and subtracts from individual configs. It is
+// forwarded to the controller; see controller.alterConfigs.
 func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 	m *protocol.IncrementalAlterConfigsRequest,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	own := ownConfigs{b}
+	own := localConfigs{b}
 	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
-		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigAsks)
+		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
 		if err == nil {
-			err = own.checkAddressee(r.ResourceType, r.ResourceName)
+			err = own.checkTargetBroker(r.ResourceType, r.ResourceName)
 		}
 		if err == nil {
 			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]

@@ -6,12 +6,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// AlterPartitionReassignments (key 45, KIP-455): the controller decides, see
+// AlterPartitionReassignments (key 45, KIP-455) is forwarded to the controller; see
 // controller.alterPartitionReassignments.
 func (b *Broker) alterPartitionReassignments(ctx context.Context, rq *Request,
 	m *protocol.AlterPartitionReassignmentsRequest,
 ) *protocol.AlterPartitionReassignmentsResponse {
-	if code, text := rq.denied(toAlterCluster); code != 0 {
+	if code, text := rq.authError(toAlterCluster); code != 0 {
 		return &protocol.AlterPartitionReassignmentsResponse{
 			AllowReplicationFactorChange: m.AllowReplicationFactorChange, ErrorCode: code,
 			ErrorMessage: text,

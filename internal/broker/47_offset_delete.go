@@ -9,11 +9,10 @@ import (
 
 // OffsetDelete (key 47, KIP-496)
 //
-//   - Deletes committed offsets of a group, but those of topics its members are
-//     subscribed to: GROUP_SUBSCRIBED_TO_TOPIC. A partition without an offset is
-//     no error; one that doesn't exist is UNKNOWN_TOPIC_OR_PARTITION.
-//   - A group with members of another protocol type than "consumer":
-//     NON_EMPTY_GROUP. One that doesn't exist: GROUP_ID_NOT_FOUND.
+//   - Deletes a group's committed offsets, except for subscribed topics (GROUP_SUBSCRIBED_TO_TOPIC). A partition
+//     without an offset succeeds, and an unknown one returns UNKNOWN_TOPIC_OR_PARTITION.
+//   - A non-empty group whose protocol type is not "consumer" returns NON_EMPTY_GROUP, and an unknown group
+//     GROUP_ID_NOT_FOUND.
 func (b *Broker) offsetDelete(ctx context.Context, rq *Request,
 	m *protocol.OffsetDeleteRequest,
 ) *protocol.OffsetDeleteResponse {
@@ -27,7 +26,7 @@ func (b *Broker) offsetDelete(ctx context.Context, rq *Request,
 	}
 	var partitions []group.FetchPartition
 	var codes []*int16
-	refused := false
+	anyRejected := false
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		topic, err := b.committedTopic(rq, 1, t.Name, protocol.UUID{})
@@ -37,7 +36,7 @@ func (b *Broker) offsetDelete(ctx context.Context, rq *Request,
 		if err == nil && len(t.Partitions) == 0 {
 			continue
 		}
-		refused = refused || err != nil
+		anyRejected = anyRejected || err != nil
 		out := protocol.OffsetDeleteResponseTopic{
 			Name:       t.Name,
 			Partitions: make([]protocol.OffsetDeleteResponsePartition, len(t.Partitions)),
@@ -52,7 +51,7 @@ func (b *Broker) offsetDelete(ctx context.Context, rq *Request,
 					Partition: index,
 				})
 			} else {
-				refused = true
+				anyRejected = true
 			}
 		}
 		resp.Topics = append(resp.Topics, out)
@@ -64,14 +63,14 @@ func (b *Broker) offsetDelete(ctx context.Context, rq *Request,
 	for i, code := range codes {
 		*code = b.code(errs[i])
 	}
-	if refused {
+	if anyRejected {
 		resp.Topics = mergeTopics(resp.Topics, func(t *protocol.OffsetDeleteResponseTopic) string {
 			return t.Name
-		}, joinDeleted)
+		}, mergeDeleteTopic)
 	}
 	return resp
 }
 
-func joinDeleted(into, from *protocol.OffsetDeleteResponseTopic) {
+func mergeDeleteTopic(into, from *protocol.OffsetDeleteResponseTopic) {
 	into.Partitions = append(into.Partitions, from.Partitions...)
 }

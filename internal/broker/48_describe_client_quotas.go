@@ -7,14 +7,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The kinds of entities that have quotas.
+// Quota entity types.
 const (
 	userQuotas   = "user"
 	clientQuotas = "client-id"
 	ipQuotas     = "ip"
 )
 
-// How a part of a filter matches an entity (KIP-546).
+// Match types of a filter component (KIP-546).
 const (
 	matchExact     = 0
 	matchDefault   = 1
@@ -23,15 +23,14 @@ const (
 
 // DescribeClientQuotas (key 48, KIP-546)
 //
-//   - Lists nothing: no quota can be set in this version.
-//   - Judges the filter all the same. Its parts are looked at in their order, and the first that is
-//     wrong is answered with no list.
+//   - Returns no entries, because this version does not support quotas.
+//   - Still validates the filter's components in order, and returns the first error.
 //
 // v1 flexible.
 func (b *Broker) describeClientQuotas(_ context.Context, rq *Request,
 	m *protocol.DescribeClientQuotasRequest,
 ) *protocol.DescribeClientQuotasResponse {
-	if code, text := rq.denied(toDescribeClusterConfigs); code != 0 {
+	if code, text := rq.authError(toDescribeClusterConfigs); code != 0 {
 		return &protocol.DescribeClientQuotasResponse{ErrorCode: code, ErrorMessage: text}
 	}
 	if err := checkQuotaFilter(m.Components); err != nil {
@@ -45,52 +44,52 @@ func (b *Broker) describeClientQuotas(_ context.Context, rq *Request,
 	}
 }
 
-// checkQuotaFilter refuses a filter that could match nothing.
-func checkQuotaFilter(parts []protocol.DescribeClientQuotasRequestComponentData) error {
+// checkQuotaFilter validates the components of a filter.
+func checkQuotaFilter(components []protocol.DescribeClientQuotasRequestComponentData) error {
 	seen := make(map[string]bool)
-	for i := range parts {
-		part := &parts[i]
+	for i := range components {
+		component := &components[i]
 		switch {
-		case part.EntityType == "":
-			return protocol.Refuse(protocol.ErrInvalidRequest, "Invalid empty entity type.")
-		case seen[part.EntityType]:
-			return protocol.Refuse(protocol.ErrInvalidRequest, fmt.Sprintf(
-				"Entity type %s cannot appear more than once in the filter.", part.EntityType))
-		case part.EntityType != userQuotas && part.EntityType != clientQuotas &&
-			part.EntityType != ipQuotas:
-			return protocol.Refuse(protocol.ErrUnsupportedVersion,
-				"Unsupported entity type "+part.EntityType)
+		case component.EntityType == "":
+			return protocol.Reject(protocol.ErrInvalidRequest, "Invalid empty entity type.")
+		case seen[component.EntityType]:
+			return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf(
+				"Entity type %s cannot appear more than once in the filter.", component.EntityType))
+		case component.EntityType != userQuotas && component.EntityType != clientQuotas &&
+			component.EntityType != ipQuotas:
+			return protocol.Reject(protocol.ErrUnsupportedVersion,
+				"Unsupported entity type "+component.EntityType)
 		}
-		if why := mismatched(part); why != "" {
-			return protocol.Refuse(protocol.ErrInvalidRequest, why)
+		if reason := matchTypeError(component); reason != "" {
+			return protocol.Reject(protocol.ErrInvalidRequest, reason)
 		}
-		seen[part.EntityType] = true
+		seen[component.EntityType] = true
 	}
 	if seen[ipQuotas] && len(seen) > 1 {
-		return protocol.Refuse(protocol.ErrInvalidRequest,
+		return protocol.Reject(protocol.ErrInvalidRequest,
 			"Invalid entity filter component combination. IP filter component should not be used "+
 				"with user or clientId filter component.")
 	}
 	return nil
 }
 
-// mismatched tells why a part's name doesn't go with its way of matching, "" when it does.
-func mismatched(part *protocol.DescribeClientQuotasRequestComponentData) string {
-	switch part.MatchType {
+// matchTypeError returns a message if a component's match string conflicts with its match type, and otherwise "".
+func matchTypeError(component *protocol.DescribeClientQuotasRequestComponentData) string {
+	switch component.MatchType {
 	case matchExact:
-		if part.Match == nil {
+		if component.Match == nil {
 			return "Request specified MATCH_TYPE_EXACT, but set match string to null."
 		}
 	case matchDefault:
-		if part.Match != nil {
+		if component.Match != nil {
 			return "Request specified MATCH_TYPE_DEFAULT, but also specified a match string."
 		}
 	case matchSpecified:
-		if part.Match != nil {
+		if component.Match != nil {
 			return "Request specified MATCH_TYPE_SPECIFIED, but also specified a match string."
 		}
 	default:
-		return fmt.Sprintf("Unknown match type %d", part.MatchType)
+		return fmt.Sprintf("Unknown match type %d", component.MatchType)
 	}
 	return ""
 }

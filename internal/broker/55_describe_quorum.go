@@ -16,17 +16,16 @@ const clusterMetadataTopic = "__cluster_metadata"
 
 // DescribeQuorum (key 55, KIP-595, KIP-853)
 //
-//   - Describes the metadata quorum out of Raft's own state: leader, term as
-//     leader epoch, commit index as high watermark, voters and observers. It
-//     answers for partition 0 of __cluster_metadata and for nothing else.
-//   - Only the leader knows how far the others are, so any other node asks it.
+//   - Describes the metadata quorum from Raft's state: the leader, the term as leader epoch, the commit index as
+//     high watermark, voters and observers. Only partition 0 of __cluster_metadata is valid.
+//   - Only the leader knows the progress of the others, so other nodes forward the request to it.
 //
-// v1 fetch times (KIP-836). v2 error texts, directories, nodes.
+// v1 fetch times (KIP-836). v2 error messages, directories, nodes.
 func (b *Broker) describeQuorum(ctx context.Context, rq *Request,
 	m *protocol.DescribeQuorumRequest,
 ) *protocol.DescribeQuorumResponse {
 	resp := &protocol.DescribeQuorumResponse{}
-	if resp.ErrorCode, resp.ErrorMessage = rq.denied(toDescribeCluster); resp.ErrorCode != 0 {
+	if resp.ErrorCode, resp.ErrorMessage = rq.authError(toDescribeCluster); resp.ErrorCode != 0 {
 		return resp
 	}
 	if len(m.Topics) != 1 || m.Topics[0].TopicName != clusterMetadataTopic ||
@@ -34,15 +33,15 @@ func (b *Broker) describeQuorum(ctx context.Context, rq *Request,
 		resp.Topics = unknownQuorums(m)
 		return resp
 	}
-	led, err := b.Controller.DescribeQuorum(ctx, m)
+	leaderResp, err := b.Controller.DescribeQuorum(ctx, m)
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 		return resp
 	}
-	return led
+	return leaderResp
 }
 
-// unknownQuorums says of each partition that it has no quorum.
+// unknownQuorums returns UNKNOWN_TOPIC_OR_PARTITION for each requested partition.
 func unknownQuorums(m *protocol.DescribeQuorumRequest) (
 	topics []protocol.DescribeQuorumResponseTopicData,
 ) {
@@ -60,10 +59,10 @@ func unknownQuorums(m *protocol.DescribeQuorumRequest) (
 	return topics
 }
 
-// ledQuorum describes the quorum that this node leads. The error is that of a node that doesn't.
-func ledQuorum(b *Broker) (*protocol.DescribeQuorumResponse, error) {
+// describeQuorumAsLeader describes the quorum. It returns ErrNotController if this node is not the leader.
+func describeQuorumAsLeader(b *Broker) (*protocol.DescribeQuorumResponse, error) {
 	st := b.Quorum()
-	if !st.Leads {
+	if !st.IsLeader {
 		return nil, protocol.ErrNotController
 	}
 	data := protocol.DescribeQuorumResponsePartitionData{
@@ -92,11 +91,10 @@ func ledQuorum(b *Broker) (*protocol.DescribeQuorumResponse, error) {
 	return resp, nil
 }
 
-// clusterListenerName is what the listener for other nodes is called. It has no name of its own.
+// clusterListenerName is the name reported for the inter-node listener, which has no configured name.
 const clusterListenerName = "CLUSTER"
 
-// clusterListener is where other nodes reach a server of the quorum. A node that is alone has no such
-// listener.
+// clusterListener returns the inter-node listener of a quorum member, or nil for a standalone node.
 func clusterListener(img *metadata.Image,
 	s metadata.QuorumMember,
 ) []protocol.DescribeQuorumResponseListener {
@@ -132,7 +130,7 @@ func (b *Broker) quorumMember(s metadata.QuorumMember,
 	return out
 }
 
-// timestamp is a time of this process by the broker's wall clock, -1 for none.
+// timestamp converts a monotonic time to Unix milliseconds on the broker's wall clock. The zero time becomes -1.
 func timestamp(b *Broker, t time.Time) int64 {
 	if t.IsZero() {
 		return -1

@@ -6,11 +6,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// UpdateFeatures (key 57, KIP-584): the controller decides, see controller.updateFeatures.
+// UpdateFeatures (key 57, KIP-584) is forwarded to the controller; see controller.updateFeatures.
 func (b *Broker) updateFeatures(ctx context.Context, rq *Request,
 	m *protocol.UpdateFeaturesRequest,
 ) *protocol.UpdateFeaturesResponse {
-	if code, text := rq.denied(toAlterCluster); code != 0 {
+	if code, text := rq.authError(toAlterCluster); code != 0 {
 		return &protocol.UpdateFeaturesResponse{ErrorCode: code, ErrorMessage: text}
 	}
 	return b.Controller.UpdateFeatures(ctx, m, rq.Version())

@@ -8,8 +8,8 @@ import (
 
 // DescribeCluster (key 60, KIP-700)
 //
-//   - Names the cluster, its brokers and the active controller.
-//   - Endpoint type 2 asks for controllers, which no broker listener answers.
+//   - Returns the cluster ID, the brokers and the active controller.
+//   - Endpoint type 2 (controllers) is rejected on a broker listener.
 //
 // v1 endpoint type (KIP-919). v2 fenced brokers on request (KIP-1073).
 func (b *Broker) describeCluster(_ context.Context, rq *Request,
@@ -31,7 +31,7 @@ func (b *Broker) describeCluster(_ context.Context, rq *Request,
 	}
 	resp.ClusterId, resp.ControllerId = rq.Image.ClusterID(), int32(b.controllerID())
 	if m.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperationsOf(rq)
+		resp.ClusterAuthorizedOperations = authorizedClusterOperations(rq)
 	}
 	for br := range rq.Image.Brokers() {
 		l, ok := br.Listener(rq.Conn.Listener())

@@ -10,8 +10,8 @@ import (
 
 // DescribeProducers (key 61, KIP-664)
 //
-//   - Lists the producers that the leader of each partition remembers: id,
-//     epoch, last sequence and time, and where an open transaction began.
+//   - Lists the producers known to each partition's leader: ID, epoch, last sequence, last timestamp and the start
+//     offset of any open transaction.
 func (b *Broker) describeProducers(_ context.Context, rq *Request,
 	m *protocol.DescribeProducersRequest,
 ) *protocol.DescribeProducersResponse {
@@ -19,10 +19,10 @@ func (b *Broker) describeProducers(_ context.Context, rq *Request,
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.DescribeProducersResponseTopicResponse{Name: t.Name}
-		denied := rq.check(toReadTopic, t.Name)
+		authErr := rq.check(toReadTopic, t.Name)
 		for _, index := range t.PartitionIndexes {
 			out.Partitions = append(out.Partitions,
-				b.describePartitionProducers(t.Name, index, denied))
+				b.describePartitionProducers(t.Name, index, authErr))
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
@@ -30,14 +30,14 @@ func (b *Broker) describeProducers(_ context.Context, rq *Request,
 }
 
 func (b *Broker) describePartitionProducers(topic string,
-	index int32, denied error,
+	index int32, authErr error,
 ) protocol.DescribeProducersResponsePartitionResponse {
 	out := protocol.DescribeProducersResponsePartitionResponse{
 		PartitionIndex:  index,
 		ActiveProducers: []protocol.DescribeProducersResponseProducerState{},
 	}
-	if denied != nil {
-		out.ErrorCode, out.ErrorMessage = protocol.CodeAndText(denied)
+	if authErr != nil {
+		out.ErrorCode, out.ErrorMessage = protocol.CodeAndText(authErr)
 		return out
 	}
 	if metadata.CheckTopicName(topic) != nil {

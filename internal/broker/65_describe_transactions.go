@@ -8,8 +8,8 @@ import (
 
 // DescribeTransactions (key 65, KIP-664)
 //
-//   - Tells where transactional ids stand that this broker coordinates, and which
-//     partitions their open transactions have.
+//   - Returns the state of transactional IDs that this broker coordinates, and the partitions of their open
+//     transactions.
 func (b *Broker) describeTransactions(ctx context.Context, rq *Request,
 	m *protocol.DescribeTransactionsRequest,
 ) *protocol.DescribeTransactionsResponse {
@@ -44,7 +44,7 @@ func (b *Broker) describeTransaction(ctx context.Context, rq *Request,
 		d.TimeoutMs, d.StartMs
 	out.ProducerId, out.ProducerEpoch = int64(d.Producer.ID), int16(d.Producer.Epoch)
 	for _, p := range d.Partitions { // sorted
-		if !rq.may(toDescribeTopic, p.Topic) {
+		if !rq.authorized(toDescribeTopic, p.Topic) {
 			continue
 		}
 		if n := len(out.Topics); n == 0 || out.Topics[n-1].Topic != p.Topic {

@@ -9,11 +9,10 @@ import (
 
 // ListTransactions (key 66, KIP-664)
 //
-//   - Lists the transactional ids that this broker coordinates and that pass all
-//     of the filters. Names of states that don't exist come back.
+//   - Lists the transactional IDs that this broker coordinates and that match all filters. Unknown state filters are
+//     echoed in the response.
 //
-// v1 filter by the age of the transaction (KIP-994). v2 by a regular expression, RE2, of the whole
-// id (KIP-1152).
+// v1 duration filter (KIP-994). v2 RE2 pattern that must match the whole ID (KIP-1152).
 func (b *Broker) listTransactions(ctx context.Context, rq *Request,
 	m *protocol.ListTransactionsRequest,
 ) *protocol.ListTransactionsResponse {
@@ -33,7 +32,7 @@ func (b *Broker) listTransactions(ctx context.Context, rq *Request,
 		TransactionStates: []protocol.ListTransactionsResponseTransactionState{},
 	}
 	for _, l := range ids {
-		if !rq.may(toDescribeTxnID, l.TransactionalID) {
+		if !rq.authorized(toDescribeTxnID, l.TransactionalID) {
 			continue
 		}
 		resp.TransactionStates = append(resp.TransactionStates,

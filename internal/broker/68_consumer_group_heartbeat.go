@@ -10,21 +10,19 @@ import (
 
 // ConsumerGroupHeartbeat (key 68, KIP-848)
 //
-//   - A member joins with epoch 0, says what it subscribes to and owns, is told
-//     its epoch and its assignment, and leaves with -1, or with -2 when it is
-//     static and comes back.
-//   - FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID: it gives up all it has and joins
-//     again. UNRELEASED_INSTANCE_ID, FENCED_INSTANCE_ID: another member has its
-//     instance id. UNSUPPORTED_ASSIGNOR, GROUP_MAX_SIZE_REACHED,
-//     INVALID_REGULAR_EXPRESSION.
-//   - UNSUPPORTED_VERSION where the protocol isn't enabled: group.version is 0,
-//     or group.coordinator.rebalance.protocols lacks consumer.
+//   - A member joins with epoch 0, sends its subscription and owned partitions, and receives its epoch and
+//     assignment. It leaves with epoch -1, or -2 if it is static and will return.
+//   - On FENCED_MEMBER_EPOCH or UNKNOWN_MEMBER_ID, the member releases its partitions and rejoins.
+//     UNRELEASED_INSTANCE_ID and FENCED_INSTANCE_ID mean that another member holds its instance ID. Other errors:
+//     UNSUPPORTED_ASSIGNOR, GROUP_MAX_SIZE_REACHED, INVALID_REGULAR_EXPRESSION.
+//   - Returns UNSUPPORTED_VERSION if group.version is 0 or group.coordinator.rebalance.protocols does not include
+//     consumer.
 //
-// v1 subscription by regular expression; the member makes its id.
+// v1 regular expression subscriptions; the member generates its ID.
 func (b *Broker) consumerGroupHeartbeat(ctx context.Context, rq *Request,
 	m *protocol.ConsumerGroupHeartbeatRequest,
 ) *protocol.ConsumerGroupHeartbeatResponse {
-	if !b.consumerProtocol(rq) {
+	if !b.consumerProtocolEnabled(rq) {
 		return &protocol.ConsumerGroupHeartbeatResponse{ErrorCode: int16(
 			protocol.ErrUnsupportedVersion)}
 	}
@@ -40,8 +38,8 @@ func (b *Broker) consumerGroupHeartbeat(ctx context.Context, rq *Request,
 	return b.Groups.ConsumerGroupHeartbeat(ctx, rq.client(), m)
 }
 
-// consumerProtocol tells whether groups may use the consumer protocol.
-func (b *Broker) consumerProtocol(rq *Request) bool {
+// consumerProtocolEnabled reports whether groups may use the consumer protocol.
+func (b *Broker) consumerProtocolEnabled(rq *Request) bool {
 	return rq.Image.Feature("group.version") >= 1 &&
 		slices.Contains(config.GroupCoordinatorRebalanceProtocols.In(b.config(rq)), "consumer")
 }

@@ -10,30 +10,29 @@ import (
 
 // ConsumerGroupDescribe (key 69, KIP-848)
 //
-//   - Describes consumer groups: state, epochs, assignor, members with what they
-//     have and what they are to have. GROUP_ID_NOT_FOUND for those that don't
-//     exist or are of another kind, INVALID_GROUP_ID without a name.
-//   - UNSUPPORTED_VERSION where the protocol isn't enabled.
+//   - Returns the state, epochs, assignor and members of consumer groups, with current and target assignments. A
+//     group that does not exist or has another type returns GROUP_ID_NOT_FOUND, and an empty ID INVALID_GROUP_ID.
+//   - Returns UNSUPPORTED_VERSION if the protocol is disabled.
 //
-// v1 types of members (KIP-1099).
+// v1 member types (KIP-1099).
 func (b *Broker) consumerGroupDescribe(ctx context.Context, rq *Request,
 	m *protocol.ConsumerGroupDescribeRequest,
 ) *protocol.ConsumerGroupDescribeResponse {
 	resp := &protocol.ConsumerGroupDescribeResponse{}
-	enabled := b.consumerProtocol(rq)
+	enabled := b.consumerProtocolEnabled(rq)
 	for _, id := range m.GroupIds {
-		refused := protocol.Error(0)
+		code := protocol.Error(0)
 		switch {
-		case !rq.may(toDescribeGroup, id):
-			refused = protocol.ErrGroupAuthorizationFailed
+		case !rq.authorized(toDescribeGroup, id):
+			code = protocol.ErrGroupAuthorizationFailed
 		case !enabled:
-			refused = protocol.ErrUnsupportedVersion
+			code = protocol.ErrUnsupportedVersion
 		case id == "":
-			refused = protocol.ErrInvalidGroupId
+			code = protocol.ErrInvalidGroupId
 		}
-		if refused != 0 {
+		if code != 0 {
 			resp.Groups = append(resp.Groups, protocol.ConsumerGroupDescribeResponseDescribedGroup{
-				GroupId: id, ErrorCode: int16(refused), AuthorizedOperations: noOperations,
+				GroupId: id, ErrorCode: int16(code), AuthorizedOperations: noOperations,
 			})
 			continue
 		}
@@ -48,11 +47,11 @@ func (b *Broker) consumerGroupDescribe(ctx context.Context, rq *Request,
 	return resp
 }
 
-// hideMembers refuses to describe a group of which the client may not know all topics.
+// hideMembers replaces the members with an error unless the client may describe all of their topics.
 func hideMembers(rq *Request, d *protocol.ConsumerGroupDescribeResponseDescribedGroup) {
 	for i := range d.Members {
 		m := &d.Members[i]
-		if !mayKnow(rq, &m.Assignment) || !mayKnow(rq, &m.TargetAssignment) {
+		if !canDescribeAssignment(rq, &m.Assignment) || !canDescribeAssignment(rq, &m.TargetAssignment) {
 			text := "The group has described topic(s) that the client is not authorized to describe."
 			d.ErrorCode, d.ErrorMessage = int16(protocol.ErrTopicAuthorizationFailed), &text
 			d.Members = nil
@@ -61,9 +60,9 @@ func hideMembers(rq *Request, d *protocol.ConsumerGroupDescribeResponseDescribed
 	}
 }
 
-func mayKnow(rq *Request, a *protocol.ConsumerGroupDescribeResponseAssignment) bool {
+func canDescribeAssignment(rq *Request, a *protocol.ConsumerGroupDescribeResponseAssignment) bool {
 	return !slices.ContainsFunc(a.TopicPartitions,
 		func(t protocol.ConsumerGroupDescribeResponseTopicPartitions) bool {
-			return !rq.may(toDescribeTopic, t.TopicName)
+			return !rq.authorized(toDescribeTopic, t.TopicName)
 		})
 }

@@ -10,12 +10,10 @@ import (
 
 // GetTelemetrySubscriptions (key 71, KIP-714)
 //
-//   - Served, like PushTelemetry, only where client.telemetry.otlp.endpoint is
-//     set.
-//   - Tells a client which metrics to push and how often: everything that the
-//     client-metrics configs matching it ask for, at the shortest interval. A
-//     client without an id gets one.
-//   - Asking again before the interval is over: THROTTLING_QUOTA_EXCEEDED.
+//   - Like PushTelemetry, it is served only if client.telemetry.otlp.endpoint is set.
+//   - Returns the union of the metrics of all matching client-metrics configs, with their shortest interval. A
+//     client without an ID is assigned one.
+//   - Repeating the request within the interval returns THROTTLING_QUOTA_EXCEEDED.
 func (b *Broker) getTelemetrySubscriptions(_ context.Context, rq *Request,
 	m *protocol.GetTelemetrySubscriptionsRequest,
 ) *protocol.GetTelemetrySubscriptionsResponse {
@@ -29,15 +27,15 @@ func (b *Broker) getTelemetrySubscriptions(_ context.Context, rq *Request,
 	b.telemetry.mu.Lock()
 	defer b.telemetry.mu.Unlock()
 	c := b.telemetry.clients[id]
-	if c != nil && c.subscription == s.id && now.Sub(c.asked) < c.interval &&
-		now.Sub(c.pushed) < c.interval {
+	if c != nil && c.subscription == s.id && now.Sub(c.lastSubscribed) < c.interval &&
+		now.Sub(c.lastPushed) < c.interval {
 		resp.ErrorCode = int16(protocol.ErrThrottlingQuotaExceeded)
 		return resp
 	}
 	if c == nil {
 		c = b.telemetry.addLocked(id, now)
 	}
-	c.subscription, c.interval, c.asked = s.id, s.interval, now
+	c.subscription, c.interval, c.lastSubscribed = s.id, s.interval, now
 	resp.ClientInstanceId, resp.SubscriptionId, resp.PushIntervalMs = id, s.id,
 		int32(s.interval/time.Millisecond)
 	resp.AcceptedCompressionTypes, resp.DeltaTemporality, resp.RequestedMetrics = []int8{telemetryGzip}, true, s.metrics

@@ -9,11 +9,9 @@ import (
 
 // PushTelemetry (key 72, KIP-714)
 //
-//   - Passes a client's metrics, OTLP as they are, to the receiver.
-//   - Refused are another subscription than the client's
-//     (UNKNOWN_SUBSCRIPTION_ID), more than telemetry.max.bytes
-//     (TELEMETRY_TOO_LARGE), a compression that wasn't offered, a push before
-//     its time, and one after the last (INVALID_REQUEST).
+//   - Forwards a client's OTLP metrics unchanged to the receiver.
+//   - Rejects a wrong subscription (UNKNOWN_SUBSCRIPTION_ID), more than telemetry.max.bytes (TELEMETRY_TOO_LARGE), a
+//     compression type that was not offered, an early push, and a push after the terminating one (INVALID_REQUEST).
 func (b *Broker) pushTelemetry(_ context.Context, rq *Request,
 	m *protocol.PushTelemetryRequest,
 ) *protocol.PushTelemetryResponse {

@@ -11,16 +11,15 @@ import (
 
 // ListConfigResources (key 74, KIP-1142)
 //
-//   - Names the resources that have configs or could: every topic and broker,
-//     and the client metrics and groups for which something is set.
-//   - v0 lists client metrics subscriptions and nothing else (KIP-1000).
+//   - Lists every topic and broker, and the client metrics subscriptions and groups that have configs.
+//   - v0 lists only client metrics subscriptions (KIP-1000).
 //
-// v1 other types.
+// v1 other resource types.
 func (b *Broker) listConfigResources(_ context.Context, rq *Request,
 	m *protocol.ListConfigResourcesRequest,
 ) *protocol.ListConfigResourcesResponse {
 	resp := &protocol.ListConfigResourcesResponse{ConfigResources: []protocol.ListConfigResourcesResponseConfigResource{}}
-	if code, _ := rq.denied(toDescribeClusterConfigs); code != 0 {
+	if code, _ := rq.authError(toDescribeClusterConfigs); code != 0 {
 		resp.ErrorCode = code
 		return resp
 	}

@@ -12,11 +12,9 @@ import (
 
 // DescribeTopicPartitions (key 75, KIP-966)
 //
-//   - Describes topics in the order of their names, all of them for an empty
-//     list, up to the smaller of the request's limit and
-//     max.request.partition.size.limit partitions; then a cursor says where the
-//     next request goes on.
-//   - Shows the eligible leader replicas beside the ISR.
+//   - Describes topics in name order, or all topics for an empty list. The number of partitions is capped by the
+//     request's limit and by max.request.partition.size.limit; a cursor marks where the next request continues.
+//   - Returns the eligible leader replicas as well as the ISR.
 func (b *Broker) describeTopicPartitions(_ context.Context, rq *Request,
 	m *protocol.DescribeTopicPartitionsRequest,
 ) *protocol.DescribeTopicPartitionsResponse {
@@ -45,10 +43,10 @@ func (b *Broker) describeTopicPartitions(_ context.Context, rq *Request,
 	left := min(max(m.ResponsePartitionLimit, 1),
 		int32(config.MaxRequestPartitionSizeLimit.In(b.config(rq))))
 	for _, name := range names {
-		t, denied := rq.Image.Topic(name), !rq.may(toDescribeTopic, name)
+		t, denied := rq.Image.Topic(name), !rq.authorized(toDescribeTopic, name)
 		if t == nil || denied {
 			if !all {
-				resp.Topics = append(resp.Topics, undescribed(rq, name, denied))
+				resp.Topics = append(resp.Topics, topicErrorResult(rq, name, denied))
 			}
 			from = 0
 			continue
@@ -75,7 +73,7 @@ func (b *Broker) describeTopicPartitions(_ context.Context, rq *Request,
 	return resp
 }
 
-func undescribed(rq *Request, name string,
+func topicErrorResult(rq *Request, name string,
 	denied bool,
 ) protocol.DescribeTopicPartitionsResponseTopic {
 	code := protocol.ErrUnknownTopicOrPartition
@@ -106,7 +104,7 @@ func (b *Broker) describePartitions(rq *Request, t *metadata.Topic, from,
 	}
 	for i := from; i < to; i++ {
 		p := t.Partitions[i]
-		a := b.available(rq, t, p)
+		a := b.partitionAvailability(rq, t, p)
 		out.Partitions = append(out.Partitions, protocol.DescribeTopicPartitionsResponsePartition{
 			PartitionIndex: p.ID, LeaderId: int32(a.leader),
 			LeaderEpoch:  int32(p.LeaderEpoch),

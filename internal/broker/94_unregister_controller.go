@@ -6,12 +6,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// UnregisterController (key 94): the controller decides, see
-// controller.unregisterController.
+// UnregisterController (key 94) is forwarded to the controller; see controller.unregisterController.
 func unregisterController(b *Broker, ctx context.Context, rq *Request,
 	m *protocol.UnregisterControllerRequest,
 ) *protocol.UnregisterControllerResponse {
-	if code, text := rq.denied(toAlterCluster); code != 0 {
+	if code, text := rq.authError(toAlterCluster); code != 0 {
 		return &protocol.UnregisterControllerResponse{ErrorCode: code, ErrorMessage: text}
 	}
 	return b.Controller.UnregisterController(ctx, m)

@@ -11,129 +11,129 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// access is what a row of the API table says of authorization: what its handler may ask for, or why
-// it asks for nothing. The zero value says neither, and such a row isn't served.
+// access declares an API's authorization: the permissions that its handler may check, or why it checks none. An API
+// with the zero value is not served.
 type access struct {
-	asks   []ask
-	silent string // the reason for which who is denied gets no error
-	open   string // the reason for which everybody may
+	permissions  []permission
+	silentReason string // why unauthorized clients get filtered results instead of an error
+	publicReason string // why the API needs no authorization
 }
 
-// An ask is an operation on one kind of resource.
-type ask struct {
-	op auth.Operation
-	on auth.ResourceType
+// A permission is an operation on a resource type.
+type permission struct {
+	op       auth.Operation
+	resource auth.ResourceType
 }
 
-func (a ask) String() string { return a.op.String() + " " + a.on.String() }
+func (a permission) String() string { return a.op.String() + " " + a.resource.String() }
 
-// What requests ask for.
+// Permissions that handlers check.
 var (
-	toReadTopic            = ask{auth.Read, auth.Topic}
-	toWriteTopic           = ask{auth.Write, auth.Topic}
-	toCreateTopic          = ask{auth.Create, auth.Topic}
-	toDeleteTopic          = ask{auth.Delete, auth.Topic}
-	toAlterTopic           = ask{auth.Alter, auth.Topic}
-	toDescribeTopic        = ask{auth.Describe, auth.Topic}
-	toDescribeTopicConfigs = ask{auth.DescribeConfigs, auth.Topic}
-	toAlterTopicConfigs    = ask{auth.AlterConfigs, auth.Topic}
+	toReadTopic            = permission{auth.Read, auth.Topic}
+	toWriteTopic           = permission{auth.Write, auth.Topic}
+	toCreateTopic          = permission{auth.Create, auth.Topic}
+	toDeleteTopic          = permission{auth.Delete, auth.Topic}
+	toAlterTopic           = permission{auth.Alter, auth.Topic}
+	toDescribeTopic        = permission{auth.Describe, auth.Topic}
+	toDescribeTopicConfigs = permission{auth.DescribeConfigs, auth.Topic}
+	toAlterTopicConfigs    = permission{auth.AlterConfigs, auth.Topic}
 
-	toReadGroup            = ask{auth.Read, auth.Group}
-	toDeleteGroup          = ask{auth.Delete, auth.Group}
-	toDescribeGroup        = ask{auth.Describe, auth.Group}
-	toDescribeGroupConfigs = ask{auth.DescribeConfigs, auth.Group}
-	toAlterGroupConfigs    = ask{auth.AlterConfigs, auth.Group}
+	toReadGroup            = permission{auth.Read, auth.Group}
+	toDeleteGroup          = permission{auth.Delete, auth.Group}
+	toDescribeGroup        = permission{auth.Describe, auth.Group}
+	toDescribeGroupConfigs = permission{auth.DescribeConfigs, auth.Group}
+	toAlterGroupConfigs    = permission{auth.AlterConfigs, auth.Group}
 
-	toWriteTxnID    = ask{auth.Write, auth.TransactionalID}
-	toDescribeTxnID = ask{auth.Describe, auth.TransactionalID}
+	toWriteTxnID    = permission{auth.Write, auth.TransactionalID}
+	toDescribeTxnID = permission{auth.Describe, auth.TransactionalID}
 
-	toCreateInCluster        = ask{auth.Create, auth.Cluster}
-	toDeleteInCluster        = ask{auth.Delete, auth.Cluster}
-	toAlterCluster           = ask{auth.Alter, auth.Cluster}
-	toDescribeCluster        = ask{auth.Describe, auth.Cluster}
-	toClusterAction          = ask{auth.ClusterAction, auth.Cluster}
-	toDescribeClusterConfigs = ask{auth.DescribeConfigs, auth.Cluster}
-	toAlterClusterConfigs    = ask{auth.AlterConfigs, auth.Cluster}
-	toIdempotentWrite        = ask{auth.IdempotentWrite, auth.Cluster}
+	toCreateInCluster        = permission{auth.Create, auth.Cluster}
+	toDeleteInCluster        = permission{auth.Delete, auth.Cluster}
+	toAlterCluster           = permission{auth.Alter, auth.Cluster}
+	toDescribeCluster        = permission{auth.Describe, auth.Cluster}
+	toClusterAction          = permission{auth.ClusterAction, auth.Cluster}
+	toDescribeClusterConfigs = permission{auth.DescribeConfigs, auth.Cluster}
+	toAlterClusterConfigs    = permission{auth.AlterConfigs, auth.Cluster}
+	toIdempotentWrite        = permission{auth.IdempotentWrite, auth.Cluster}
 )
 
-// asks is the access of a row whose handler asks the authorizer.
-func asks(a ...ask) access { return access{asks: a} }
+// requires declares the permissions that a handler checks.
+func requires(a ...permission) access { return access{permissions: a} }
 
-// silently is the access of a row that leaves out of its answers what is denied, and why.
-func (a access) silently(why string) access {
-	a.silent = why
+// filtered declares that the API omits unauthorized items from its response instead of failing.
+func (a access) filtered(reason string) access {
+	a.silentReason = reason
 	return a
 }
 
-// open is the access of a row that everybody may use, and why.
-func open(why string) access { return access{open: why} }
+// public declares that the API needs no authorization.
+func public(reason string) access { return access{publicReason: reason} }
 
-// stated reports whether the row says something of authorization.
-func (a access) stated() bool { return len(a.asks) > 0 || a.open != "" }
+// declared reports whether the API declares its authorization.
+func (a access) declared() bool { return len(a.permissions) > 0 || a.publicReason != "" }
 
-// String lists what the row asks for.
+// String lists the declared permissions.
 func (a access) String() string {
-	if a.open != "" {
-		return "nothing: " + a.open
+	if a.publicReason != "" {
+		return "nothing: " + a.publicReason
 	}
 	var names []string
-	for _, ask := range a.asks {
-		names = append(names, ask.String())
+	for _, p := range a.permissions {
+		names = append(names, p.String())
 	}
 	list := strings.Join(names, ", ")
-	if a.silent != "" {
-		list += ": " + a.silent
+	if a.silentReason != "" {
+		list += ": " + a.silentReason
 	}
 	return list
 }
 
-// may reports whether the client is allowed to do something with a resource; the cluster's name is
-// left out. Every check of every handler goes through here. A check that the row of the API doesn't
-// list is a bug: the table would not tell what the API checks.
-func (rq *Request) may(a ask, name string) bool {
-	rq.checkStated(a)
+// authorized reports whether the client has a permission on the named resource. name is ignored for the cluster. All
+// authorization goes through here. It panics if the API does not declare the permission, which keeps the table
+// accurate.
+func (rq *Request) authorized(a permission, name string) bool {
+	rq.checkDeclared(a)
 	return rq.allows(a, name)
 }
 
-func (rq *Request) allows(a ask, name string) bool {
+func (rq *Request) allows(a permission, name string) bool {
 	if rq.authorizer == nil {
 		return true
 	}
-	if a.on == auth.Cluster {
+	if a.resource == auth.Cluster {
 		name = auth.ClusterName
 	}
-	return rq.authorizer.Allows(rq.asker, a.op, auth.Resource{Type: a.on, Name: name})
+	return rq.authorizer.Allows(rq.identity, a.op, auth.Resource{Type: a.resource, Name: name})
 }
 
-// operations is what an answer tells of what the client may do: the operations out of a set of bits
-// that are allowed with a resource. Nothing is granted or denied by that, so no row lists it.
+// operations returns the subset of the bit set all that the client may perform on a resource. The result is only
+// informational, so APIs need not declare these checks.
 func (rq *Request) operations(all int32, t auth.ResourceType, name string) int32 {
 	if rq.authorizer == nil {
 		return all
 	}
 	allowed := int32(0)
 	for op := range auth.Operation(31) {
-		if all>>op&1 != 0 && rq.allows(ask{op, t}, name) {
+		if all>>op&1 != 0 && rq.allows(permission{op, t}, name) {
 			allowed |= 1 << op
 		}
 	}
 	return allowed
 }
 
-// mayAny reports whether the client is allowed to do something with any resource of a kind.
-func (rq *Request) mayAny(a ask) bool {
-	rq.checkStated(a)
-	return rq.authorizer == nil || rq.authorizer.AllowsAny(rq.asker, a.op, a.on)
+// authorizedForAny reports whether the client has a permission on any resource of its type.
+func (rq *Request) authorizedForAny(a permission) bool {
+	rq.checkDeclared(a)
+	return rq.authorizer == nil || rq.authorizer.AllowsAny(rq.identity, a.op, a.resource)
 }
 
-func (rq *Request) checkStated(a ask) {
-	if !slices.Contains(rq.api.auth.asks, a) {
-		panic(fmt.Sprintf("BUG: the row of %v doesn't say that it asks for %v", rq.api.key, a))
+func (rq *Request) checkDeclared(a permission) {
+	if !slices.Contains(rq.api.auth.permissions, a) {
+		panic(fmt.Sprintf("BUG: API table entry of %v does not declare permission %v", rq.api.key, a))
 	}
 }
 
-// authClient is who asks, for the authorizer.
+// authClient returns the client's identity for the authorizer.
 func (rq *Request) authClient() auth.Client {
 	host, _, err := net.SplitHostPort(rq.Conn.RemoteAddr().String())
 	if err != nil {
@@ -142,7 +142,7 @@ func (rq *Request) authClient() auth.Client {
 	return auth.Client{Principal: rq.connection().principal, Host: host}
 }
 
-// deniedCode is the error for a resource of a kind.
+// deniedCode maps a resource type to its authorization error.
 var deniedCode = map[auth.ResourceType]protocol.Error{
 	auth.Topic:           protocol.ErrTopicAuthorizationFailed,
 	auth.Group:           protocol.ErrGroupAuthorizationFailed,
@@ -150,17 +150,16 @@ var deniedCode = map[auth.ResourceType]protocol.Error{
 	auth.TransactionalID: protocol.ErrTransactionalIdAuthorizationFailed,
 }
 
-// check is may as an error: nil, or the code that says which kind of resource is denied.
-func (rq *Request) check(a ask, name string) error {
-	if rq.may(a, name) {
+// check is like authorized, but returns the resource type's authorization error or nil.
+func (rq *Request) check(a permission, name string) error {
+	if rq.authorized(a, name) {
 		return nil
 	}
-	return deniedCode[a.on]
+	return deniedCode[a.resource]
 }
 
-// checkTopicID is check for a topic that is named by its id. One that doesn't exist is denied to
-// nobody.
-func (rq *Request) checkTopicID(a ask, id metadata.TopicID) error {
+// checkTopicID is like check for a topic ID. It returns nil for an unknown ID.
+func (rq *Request) checkTopicID(a permission, id metadata.TopicID) error {
 	if rq.authorizer == nil {
 		return nil
 	}
@@ -170,44 +169,43 @@ func (rq *Request) checkTopicID(a ask, id metadata.TopicID) error {
 	return nil
 }
 
-// configAsks are what a request asks for with the configs of each type of resource.
-type configAsks struct{ topic, group, cluster ask }
+// configPermissions holds the permission needed for the configs of each resource type.
+type configPermissions struct{ topic, group, cluster permission }
 
 var (
-	describeConfigAsks = configAsks{
+	describeConfigPermissions = configPermissions{
 		toDescribeTopicConfigs, toDescribeGroupConfigs, toDescribeClusterConfigs,
 	}
-	alterConfigAsks = configAsks{
+	alterConfigPermissions = configPermissions{
 		toAlterTopicConfigs, toAlterGroupConfigs, toAlterClusterConfigs,
 	}
 )
 
-// checkConfigs is check for the configs of a resource; a type that doesn't exist is refused for
-// that, elsewhere.
-func (rq *Request) checkConfigs(kind int8, name string, asks configAsks) error {
+// checkConfigs is like check for the configs of a resource. Unknown resource types pass and are rejected elsewhere.
+func (rq *Request) checkConfigs(kind int8, name string, perms configPermissions) error {
 	switch kind {
 	case metadata.TopicResource:
-		return rq.check(asks.topic, name)
+		return rq.check(perms.topic, name)
 	case metadata.GroupResource:
-		return rq.check(asks.group, name)
+		return rq.check(perms.group, name)
 	case metadata.BrokerResource, metadata.BrokerLoggerResource, metadata.ClientMetricsResource:
-		return rq.check(asks.cluster, "")
+		return rq.check(perms.cluster, "")
 	}
 	return nil
 }
 
-// denied is the code and the text for a request that is denied as a whole, 0 and nil if it isn't.
-func (rq *Request) denied(a ask) (int16, *string) {
-	if rq.may(a, "") {
+// authError returns the error code and message if the client lacks a cluster permission, and otherwise 0 and nil.
+func (rq *Request) authError(a permission) (int16, *string) {
+	if rq.authorized(a, "") {
 		return 0, nil
 	}
-	return protocol.CodeAndText(deniedCode[a.on])
+	return protocol.CodeAndText(deniedCode[a.resource])
 }
 
-// connection is what the broker knows of a connection: its State. Only Start touches it.
+// connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
 	principal auth.Principal
-	software  software // what the client said of itself with ApiVersions
+	software  software // as reported in ApiVersions
 }
 
 // connection returns the state of the request's connection.

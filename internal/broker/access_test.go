@@ -17,43 +17,43 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestAccess runs the scripts in testdata/access against brokers with an authorizer, which denies
-// what "deny TOPIC GROUP" says: all operations on resources of these types, or "all", or "nothing".
-// The error codes in denied.txt are those of Apache Kafka 4.4 to the same requests.
+// TestAccess runs the scripts in testdata/access against brokers with an authorizer. "deny TOPIC GROUP" denies all
+// operations on those resource types; "all" and "nothing" are also accepted. The error codes in denied.txt are
+// Apache Kafka 4.4's for the same requests.
 //
-// Every row of the API table must ask for all that it says, and answer a denial with an error
-// unless it says why not.
+// Every API must check all the permissions that it declares, and return an error on denial unless it declares why
+// not.
 func TestAccess(t *testing.T) {
-	refused, asked := make(map[protocol.Key]bool), make(map[protocol.Key][]string)
+	rejected, checked := make(map[protocol.Key]bool), make(map[protocol.Key][]string)
 	script.Run(t, "testdata/access/*.txt", func(t *testing.T, file *script.Script) {
-		g := &guarded{denied: make(map[string]bool), asked: asked, refused: refused}
+		g := &authorizingBroker{denied: make(map[string]bool), checked: checked, rejected: rejected}
 		runScript(t, file, func(...jockotest.Option) server { return g.start(t) })
 	})
 	for _, row := range broker.Rows() {
-		for _, ask := range row.Asks {
-			if !slices.Contains(asked[row.Key], ask) {
-				t.Errorf("%v is never seen to ask for %s", row.Key, ask)
+		for _, perm := range row.Permissions {
+			if !slices.Contains(checked[row.Key], perm) {
+				t.Errorf("%v never checked %s", row.Key, perm)
 			}
 		}
-		if len(row.Asks) > 0 && refused[row.Key] == row.Silent {
-			t.Errorf("%v answers a denial with an error: %v, and says that it doesn't: %v", row.Key,
-				refused[row.Key], row.Silent)
+		if len(row.Permissions) > 0 && rejected[row.Key] == row.Silent {
+			t.Errorf("%v returns an error on denial: %v, but is declared silent: %v", row.Key,
+				rejected[row.Key], row.Silent)
 		}
 	}
 }
 
-// guarded is a broker with an authorizer.
-type guarded struct {
-	node    *node.Node
-	refused map[protocol.Key]bool
+// authorizingBroker is a broker with an authorizer.
+type authorizingBroker struct {
+	node     *node.Node
+	rejected map[protocol.Key]bool
 
-	mu     sync.Mutex
-	denied map[string]bool // types of resources, or "all"
-	key    protocol.Key    // of the request in hand
-	asked  map[protocol.Key][]string
+	mu      sync.Mutex
+	denied  map[string]bool // types of resources, or "all"
+	key     protocol.Key    // of the current request
+	checked map[protocol.Key][]string
 }
 
-func (g *guarded) start(t *testing.T) *guarded {
+func (g *authorizingBroker) start(t *testing.T) *authorizingBroker {
 	n, err := node.New(config.Map{
 		"listeners": "PLAINTEXT://127.0.0.1:0", "admin.listener": "", "log.dirs": "/jocko",
 	}, node.Env{
@@ -80,26 +80,26 @@ func (g *guarded) start(t *testing.T) *guarded {
 	return g
 }
 
-func (g *guarded) Addr() string { return g.node.Addr() }
-func (g *guarded) Restart()     { panic("BUG: it isn't started again") }
+func (g *authorizingBroker) Addr() string { return g.node.Addr() }
+func (g *authorizingBroker) Restart()     { panic("BUG: Restart is not supported") }
 
-func (g *guarded) deny(what []string) {
+func (g *authorizingBroker) deny(types []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	clear(g.denied)
-	for _, w := range what {
+	for _, w := range types {
 		g.denied[w] = true
 	}
 }
 
-// asks says which request comes next.
-func (g *guarded) asks(key protocol.Key) {
+// setCurrentAPI records the API of the next request.
+func (g *authorizingBroker) setCurrentAPI(key protocol.Key) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.key = key
 }
 
-func (g *guarded) Allows(c auth.Client, op auth.Operation, r auth.Resource) bool {
+func (g *authorizingBroker) Allows(c auth.Client, op auth.Operation, r auth.Resource) bool {
 	if c.Principal != auth.Anonymous || c.Host != "127.0.0.1" {
 		panic("asked for " + c.Principal.String() + " at " + c.Host)
 	}
@@ -109,9 +109,9 @@ func (g *guarded) Allows(c auth.Client, op auth.Operation, r auth.Resource) bool
 	return g.AllowsAny(c, op, r.Type)
 }
 
-func (g *guarded) AllowsAny(_ auth.Client, op auth.Operation, t auth.ResourceType) bool {
+func (g *authorizingBroker) AllowsAny(_ auth.Client, op auth.Operation, t auth.ResourceType) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.asked[g.key] = append(g.asked[g.key], op.String()+" "+t.String())
+	g.checked[g.key] = append(g.checked[g.key], op.String()+" "+t.String())
 	return !g.denied["all"] && !g.denied[t.String()]
 }

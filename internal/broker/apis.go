@@ -8,344 +8,344 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// An api is one row of the table of what is served.
+// An api is an entry in the table of supported APIs.
 type api struct {
 	key protocol.Key
-	min int16 // what ApiVersions says
-	// served is the lowest version really served: Produce says 0 and serves 3 (librdkafka takes a
-	// broker without Produce v0 for one without codecs, KAFKA-18659).
-	served int16
-	max    int16
+	min int16 // as advertised by ApiVersions
+	// minServed is the lowest version actually served. Produce advertises 0 but serves 3, because librdkafka
+	// disables compression for a broker without Produce v0 (KAFKA-18659).
+	minServed int16
+	max       int16
 
-	// handle answers at once, after every earlier request of the connection was answered. An error
-	// ends the connection.
+	// handle serves a request after all earlier requests of the connection have been answered. An error closes the
+	// connection.
 	handle func(context.Context, *Broker, *Request) (protocol.Message, error)
-	// overlapping begins a request whose waiting may overlap with that of the requests after it:
-	// Produce and Fetch alone (design decision 21).
+	// overlapping starts a request that may wait concurrently with later requests. Only Produce and Fetch use it
+	// (design decision 21).
 	overlapping func(*Broker, *Request) (server.Finish, error)
 
-	auth access // what the handler asks the authorizer; the zero value: the row isn't served
+	auth access // permissions that the handler checks; the API is not served without it
 
-	telemetry bool // served only where client metrics have a receiver
+	telemetry bool // served only if client metrics have a receiver
 
 	metrics *metrics.API
 }
 
-// table is what is served, in the order of the keys. ApiVersions, the request metrics and
-// docs/apis.md come from it.
+// table returns the supported APIs in key order. ApiVersions, the request metrics and the API reference are derived
+// from it.
 func table() []api {
 	return []api{
 		{
-			key: protocol.Produce, min: 0, served: 3, max: 13, overlapping: (*Broker).produce,
-			auth: asks(toWriteTxnID, toWriteTopic),
+			key: protocol.Produce, min: 0, minServed: 3, max: 13, overlapping: (*Broker).produce,
+			auth: requires(toWriteTxnID, toWriteTopic),
 		},
 		{
-			key: protocol.Fetch, min: 4, served: 4, max: 18, overlapping: (*Broker).fetch,
-			auth: asks(toReadTopic),
+			key: protocol.Fetch, min: 4, minServed: 4, max: 18, overlapping: (*Broker).fetch,
+			auth: requires(toReadTopic),
 		},
 		{
-			key: protocol.ListOffsets, min: 1, served: 1, max: 11,
-			handle: on((*Broker).listOffsets),
-			auth:   asks(toDescribeTopic),
+			key: protocol.ListOffsets, min: 1, minServed: 1, max: 11,
+			handle: handlerFor((*Broker).listOffsets),
+			auth:   requires(toDescribeTopic),
 		},
 		{
-			key: protocol.Metadata, min: 0, served: 0, max: 13, handle: on((*Broker).metadata),
-			auth: asks(toDescribeTopic, toCreateInCluster, toCreateTopic, toDescribeCluster),
+			key: protocol.Metadata, min: 0, minServed: 0, max: 13, handle: handlerFor((*Broker).metadata),
+			auth: requires(toDescribeTopic, toCreateInCluster, toCreateTopic, toDescribeCluster),
 		},
 		{
-			key: protocol.OffsetCommit, min: 2, served: 2, max: 10,
-			handle: on((*Broker).offsetCommit),
-			auth:   asks(toReadGroup, toReadTopic),
+			key: protocol.OffsetCommit, min: 2, minServed: 2, max: 10,
+			handle: handlerFor((*Broker).offsetCommit),
+			auth:   requires(toReadGroup, toReadTopic),
 		},
 		{
-			key: protocol.OffsetFetch, min: 1, served: 1, max: 10,
-			handle: on((*Broker).offsetFetch),
-			auth:   asks(toDescribeGroup, toDescribeTopic),
+			key: protocol.OffsetFetch, min: 1, minServed: 1, max: 10,
+			handle: handlerFor((*Broker).offsetFetch),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
 		},
 		{
-			key: protocol.FindCoordinator, min: 0, served: 0, max: 6,
-			handle: on((*Broker).findCoordinator),
-			auth:   asks(toDescribeGroup, toDescribeTxnID, toClusterAction),
+			key: protocol.FindCoordinator, min: 0, minServed: 0, max: 6,
+			handle: handlerFor((*Broker).findCoordinator),
+			auth:   requires(toDescribeGroup, toDescribeTxnID, toClusterAction),
 		},
 		{
-			key: protocol.JoinGroup, min: 0, served: 0, max: 9, handle: on((*Broker).joinGroup),
-			auth: asks(toReadGroup),
+			key: protocol.JoinGroup, min: 0, minServed: 0, max: 9, handle: handlerFor((*Broker).joinGroup),
+			auth: requires(toReadGroup),
 		},
 		{
-			key: protocol.Heartbeat, min: 0, served: 0, max: 4, handle: on((*Broker).heartbeat),
-			auth: asks(toReadGroup),
+			key: protocol.Heartbeat, min: 0, minServed: 0, max: 4, handle: handlerFor((*Broker).heartbeat),
+			auth: requires(toReadGroup),
 		},
 		{
-			key: protocol.LeaveGroup, min: 0, served: 0, max: 5, handle: on((*Broker).leaveGroup),
-			auth: asks(toReadGroup),
+			key: protocol.LeaveGroup, min: 0, minServed: 0, max: 5, handle: handlerFor((*Broker).leaveGroup),
+			auth: requires(toReadGroup),
 		},
 		{
-			key: protocol.SyncGroup, min: 0, served: 0, max: 5, handle: on((*Broker).syncGroup),
-			auth: asks(toReadGroup),
+			key: protocol.SyncGroup, min: 0, minServed: 0, max: 5, handle: handlerFor((*Broker).syncGroup),
+			auth: requires(toReadGroup),
 		},
 		{
-			key: protocol.DescribeGroups, min: 0, served: 0, max: 6,
-			handle: on((*Broker).describeGroups),
-			auth:   asks(toDescribeGroup),
+			key: protocol.DescribeGroups, min: 0, minServed: 0, max: 6,
+			handle: handlerFor((*Broker).describeGroups),
+			auth:   requires(toDescribeGroup),
 		},
 		{
-			key: protocol.ListGroups, min: 0, served: 0, max: 5, handle: on((*Broker).listGroups),
-			auth: asks(toDescribeCluster, toDescribeGroup).
-				silently("lists what may be described"),
+			key: protocol.ListGroups, min: 0, minServed: 0, max: 5, handle: handlerFor((*Broker).listGroups),
+			auth: requires(toDescribeCluster, toDescribeGroup).
+				filtered("lists only authorized resources"),
 		},
 		{
-			key: protocol.SaslHandshake, min: 0, served: 0, max: 1,
-			handle: on((*Broker).saslHandshake),
-			auth:   open("clients ask before they say who they are"),
+			key: protocol.SaslHandshake, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).saslHandshake),
+			auth:   public("sent before authentication"),
 		},
 		{
-			key: protocol.ApiVersions, min: 0, served: 0, max: 5, handle: on((*Broker).apiVersions),
-			auth: open("clients ask before they say who they are"),
+			key: protocol.ApiVersions, min: 0, minServed: 0, max: 5, handle: handlerFor((*Broker).apiVersions),
+			auth: public("sent before authentication"),
 		},
 		{
-			key: protocol.CreateTopics, min: 2, served: 2, max: 7,
-			handle: on((*Broker).createTopics),
-			auth:   asks(toCreateInCluster, toCreateTopic, toDescribeTopicConfigs),
+			key: protocol.CreateTopics, min: 2, minServed: 2, max: 7,
+			handle: handlerFor((*Broker).createTopics),
+			auth:   requires(toCreateInCluster, toCreateTopic, toDescribeTopicConfigs),
 		},
 		{
-			key: protocol.DeleteTopics, min: 1, served: 1, max: 6,
-			handle: on((*Broker).deleteTopics),
-			auth:   asks(toDeleteInCluster, toDeleteTopic, toDescribeTopic),
+			key: protocol.DeleteTopics, min: 1, minServed: 1, max: 6,
+			handle: handlerFor((*Broker).deleteTopics),
+			auth:   requires(toDeleteInCluster, toDeleteTopic, toDescribeTopic),
 		},
 		{
-			key: protocol.DeleteRecords, min: 0, served: 0, max: 2,
-			handle: on((*Broker).deleteRecords),
-			auth:   asks(toDeleteTopic),
+			key: protocol.DeleteRecords, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).deleteRecords),
+			auth:   requires(toDeleteTopic),
 		},
 		{
-			key: protocol.InitProducerId, min: 0, served: 0, max: 5,
-			handle: on((*Broker).initProducerID),
-			auth:   asks(toWriteTxnID, toIdempotentWrite, toWriteTopic),
+			key: protocol.InitProducerId, min: 0, minServed: 0, max: 5,
+			handle: handlerFor((*Broker).initProducerID),
+			auth:   requires(toWriteTxnID, toIdempotentWrite, toWriteTopic),
 		},
 		{
-			key: protocol.OffsetForLeaderEpoch, min: 2, served: 2, max: 4,
-			handle: on((*Broker).offsetForLeaderEpoch),
-			auth:   asks(toClusterAction, toDescribeTopic),
+			key: protocol.OffsetForLeaderEpoch, min: 2, minServed: 2, max: 4,
+			handle: handlerFor((*Broker).offsetForLeaderEpoch),
+			auth:   requires(toClusterAction, toDescribeTopic),
 		},
 		{
-			key: protocol.AddPartitionsToTxn, min: 0, served: 0, max: 5,
-			handle: on((*Broker).addPartitionsToTxn),
-			auth:   asks(toClusterAction, toWriteTxnID, toWriteTopic),
+			key: protocol.AddPartitionsToTxn, min: 0, minServed: 0, max: 5,
+			handle: handlerFor((*Broker).addPartitionsToTxn),
+			auth:   requires(toClusterAction, toWriteTxnID, toWriteTopic),
 		},
 		{
-			key: protocol.AddOffsetsToTxn, min: 0, served: 0, max: 4,
-			handle: on((*Broker).addOffsetsToTxn),
-			auth:   asks(toWriteTxnID, toReadGroup),
+			key: protocol.AddOffsetsToTxn, min: 0, minServed: 0, max: 4,
+			handle: handlerFor((*Broker).addOffsetsToTxn),
+			auth:   requires(toWriteTxnID, toReadGroup),
 		},
 		{
-			key: protocol.EndTxn, min: 0, served: 0, max: 5, handle: on((*Broker).endTxn),
-			auth: asks(toWriteTxnID),
+			key: protocol.EndTxn, min: 0, minServed: 0, max: 5, handle: handlerFor((*Broker).endTxn),
+			auth: requires(toWriteTxnID),
 		},
 		{
-			key: protocol.WriteTxnMarkers, min: 1, served: 1, max: 2,
-			handle: on((*Broker).writeTxnMarkers),
-			auth:   asks(toAlterCluster, toClusterAction),
+			key: protocol.WriteTxnMarkers, min: 1, minServed: 1, max: 2,
+			handle: handlerFor((*Broker).writeTxnMarkers),
+			auth:   requires(toAlterCluster, toClusterAction),
 		},
 		{
-			key: protocol.TxnOffsetCommit, min: 0, served: 0, max: 6,
-			handle: on((*Broker).txnOffsetCommit),
-			auth:   asks(toWriteTxnID, toReadGroup, toReadTopic),
+			key: protocol.TxnOffsetCommit, min: 0, minServed: 0, max: 6,
+			handle: handlerFor((*Broker).txnOffsetCommit),
+			auth:   requires(toWriteTxnID, toReadGroup, toReadTopic),
 		},
 		{
-			key: protocol.DescribeAcls, min: 1, served: 1, max: 3,
-			handle: on((*Broker).describeACLs),
-			auth:   asks(toDescribeCluster),
+			key: protocol.DescribeAcls, min: 1, minServed: 1, max: 3,
+			handle: handlerFor((*Broker).describeACLs),
+			auth:   requires(toDescribeCluster),
 		},
 		{
-			key: protocol.CreateAcls, min: 1, served: 1, max: 3, handle: on((*Broker).createACLs),
-			auth: asks(toAlterCluster),
+			key: protocol.CreateAcls, min: 1, minServed: 1, max: 3, handle: handlerFor((*Broker).createACLs),
+			auth: requires(toAlterCluster),
 		},
 		{
-			key: protocol.DeleteAcls, min: 1, served: 1, max: 3, handle: on((*Broker).deleteACLs),
-			auth: asks(toAlterCluster),
+			key: protocol.DeleteAcls, min: 1, minServed: 1, max: 3, handle: handlerFor((*Broker).deleteACLs),
+			auth: requires(toAlterCluster),
 		},
 		{
-			key: protocol.DescribeConfigs, min: 1, served: 1, max: 4,
-			handle: on((*Broker).describeConfigs),
-			auth:   asks(toDescribeTopicConfigs, toDescribeClusterConfigs, toDescribeGroupConfigs),
+			key: protocol.DescribeConfigs, min: 1, minServed: 1, max: 4,
+			handle: handlerFor((*Broker).describeConfigs),
+			auth:   requires(toDescribeTopicConfigs, toDescribeClusterConfigs, toDescribeGroupConfigs),
 		},
 		{
-			key: protocol.AlterConfigs, min: 0, served: 0, max: 2,
-			handle: on((*Broker).alterConfigs),
-			auth:   asks(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs),
+			key: protocol.AlterConfigs, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).alterConfigs),
+			auth:   requires(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs),
 		},
 		{
-			key: protocol.AlterReplicaLogDirs, min: 1, served: 1, max: 2,
-			handle: on((*Broker).alterReplicaLogDirs),
-			auth:   asks(toAlterCluster),
+			key: protocol.AlterReplicaLogDirs, min: 1, minServed: 1, max: 2,
+			handle: handlerFor((*Broker).alterReplicaLogDirs),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.DescribeLogDirs, min: 1, served: 1, max: 5,
-			handle: on((*Broker).describeLogDirs),
-			auth:   asks(toDescribeCluster),
+			key: protocol.DescribeLogDirs, min: 1, minServed: 1, max: 5,
+			handle: handlerFor((*Broker).describeLogDirs),
+			auth:   requires(toDescribeCluster),
 		},
 		{
-			key: protocol.SaslAuthenticate, min: 0, served: 0, max: 2,
-			handle: on((*Broker).saslAuthenticate),
-			auth:   open("clients ask before they say who they are"),
+			key: protocol.SaslAuthenticate, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).saslAuthenticate),
+			auth:   public("sent before authentication"),
 		},
 		{
-			key: protocol.CreatePartitions, min: 0, served: 0, max: 3,
-			handle: on((*Broker).createPartitions),
-			auth:   asks(toAlterTopic),
+			key: protocol.CreatePartitions, min: 0, minServed: 0, max: 3,
+			handle: handlerFor((*Broker).createPartitions),
+			auth:   requires(toAlterTopic),
 		},
 		{
-			key: protocol.CreateDelegationToken, min: 1, served: 1, max: 3,
-			handle: on((*Broker).createDelegationToken),
-			auth:   open("tokens are refused to every client that has not authenticated"),
+			key: protocol.CreateDelegationToken, min: 1, minServed: 1, max: 3,
+			handle: handlerFor((*Broker).createDelegationToken),
+			auth:   public("always rejected for unauthenticated clients"),
 		},
 		{
-			key: protocol.RenewDelegationToken, min: 1, served: 1, max: 2,
-			handle: on((*Broker).renewDelegationToken),
-			auth:   open("tokens are refused to every client that has not authenticated"),
+			key: protocol.RenewDelegationToken, min: 1, minServed: 1, max: 2,
+			handle: handlerFor((*Broker).renewDelegationToken),
+			auth:   public("always rejected for unauthenticated clients"),
 		},
 		{
-			key: protocol.ExpireDelegationToken, min: 1, served: 1, max: 2,
-			handle: on((*Broker).expireDelegationToken),
-			auth:   open("tokens are refused to every client that has not authenticated"),
+			key: protocol.ExpireDelegationToken, min: 1, minServed: 1, max: 2,
+			handle: handlerFor((*Broker).expireDelegationToken),
+			auth:   public("always rejected for unauthenticated clients"),
 		},
 		{
-			key: protocol.DescribeDelegationToken, min: 1, served: 1, max: 3,
-			handle: on((*Broker).describeDelegationToken),
-			auth:   open("tokens are refused to every client that has not authenticated"),
+			key: protocol.DescribeDelegationToken, min: 1, minServed: 1, max: 3,
+			handle: handlerFor((*Broker).describeDelegationToken),
+			auth:   public("always rejected for unauthenticated clients"),
 		},
 		{
-			key: protocol.DeleteGroups, min: 0, served: 0, max: 3,
-			handle: on((*Broker).deleteGroups),
-			auth:   asks(toDeleteGroup),
+			key: protocol.DeleteGroups, min: 0, minServed: 0, max: 3,
+			handle: handlerFor((*Broker).deleteGroups),
+			auth:   requires(toDeleteGroup),
 		},
 		{
-			key: protocol.ElectLeaders, min: 0, served: 0, max: 2,
-			handle: on((*Broker).electLeaders),
-			auth:   asks(toAlterCluster),
+			key: protocol.ElectLeaders, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).electLeaders),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.IncrementalAlterConfigs, min: 0, served: 0, max: 1,
-			handle: on((*Broker).incrementalAlterConfigs),
-			auth:   asks(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs),
+			key: protocol.IncrementalAlterConfigs, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).incrementalAlterConfigs),
+			auth:   requires(toAlterTopicConfigs, toAlterClusterConfigs, toAlterGroupConfigs),
 		},
 		{
-			key: protocol.AlterPartitionReassignments, min: 0, served: 0, max: 1,
-			handle: on((*Broker).alterPartitionReassignments),
-			auth:   asks(toAlterCluster),
+			key: protocol.AlterPartitionReassignments, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).alterPartitionReassignments),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.ListPartitionReassignments, min: 0, served: 0, max: 0,
-			handle: on((*Broker).listPartitionReassignments),
-			auth:   asks(toDescribeCluster),
+			key: protocol.ListPartitionReassignments, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).listPartitionReassignments),
+			auth:   requires(toDescribeCluster),
 		},
 		{
-			key: protocol.OffsetDelete, min: 0, served: 0, max: 0,
-			handle: on((*Broker).offsetDelete),
-			auth:   asks(toDeleteGroup, toReadTopic),
+			key: protocol.OffsetDelete, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).offsetDelete),
+			auth:   requires(toDeleteGroup, toReadTopic),
 		},
 		{
-			key: protocol.DescribeClientQuotas, min: 0, served: 0, max: 1,
-			handle: on((*Broker).describeClientQuotas),
-			auth:   asks(toDescribeClusterConfigs),
+			key: protocol.DescribeClientQuotas, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).describeClientQuotas),
+			auth:   requires(toDescribeClusterConfigs),
 		},
 		{
-			key: protocol.DescribeUserScramCredentials, min: 0, served: 0, max: 0,
-			handle: on((*Broker).describeUserScramCredentials),
-			auth:   asks(toDescribeCluster),
+			key: protocol.DescribeUserScramCredentials, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).describeUserScramCredentials),
+			auth:   requires(toDescribeCluster),
 		},
 		{
-			key: protocol.DescribeQuorum, min: 0, served: 0, max: 2,
-			handle: on((*Broker).describeQuorum),
-			auth:   asks(toDescribeCluster),
+			key: protocol.DescribeQuorum, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).describeQuorum),
+			auth:   requires(toDescribeCluster),
 		},
 		{
-			key: protocol.UpdateFeatures, min: 0, served: 0, max: 2,
-			handle: on((*Broker).updateFeatures),
-			auth:   asks(toAlterCluster),
+			key: protocol.UpdateFeatures, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).updateFeatures),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.DescribeCluster, min: 0, served: 0, max: 2,
-			handle: on((*Broker).describeCluster),
-			auth: asks(toDescribeCluster).
-				silently("without it no operations are told"),
+			key: protocol.DescribeCluster, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).describeCluster),
+			auth: requires(toDescribeCluster).
+				filtered("only needed for authorized operations"),
 		},
 		{
-			key: protocol.DescribeProducers, min: 0, served: 0, max: 0,
-			handle: on((*Broker).describeProducers),
-			auth:   asks(toReadTopic),
+			key: protocol.DescribeProducers, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).describeProducers),
+			auth:   requires(toReadTopic),
 		},
 		{
-			key: protocol.UnregisterBroker, min: 0, served: 0, max: 0,
-			handle: on((*Broker).unregisterBroker),
-			auth:   asks(toAlterCluster),
+			key: protocol.UnregisterBroker, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).unregisterBroker),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.DescribeTransactions, min: 0, served: 0, max: 0,
-			handle: on((*Broker).describeTransactions),
-			auth:   asks(toDescribeTxnID, toDescribeTopic),
+			key: protocol.DescribeTransactions, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).describeTransactions),
+			auth:   requires(toDescribeTxnID, toDescribeTopic),
 		},
 		{
-			key: protocol.ListTransactions, min: 0, served: 0, max: 2,
-			handle: on((*Broker).listTransactions),
-			auth:   asks(toDescribeTxnID).silently("lists what may be described"),
+			key: protocol.ListTransactions, min: 0, minServed: 0, max: 2,
+			handle: handlerFor((*Broker).listTransactions),
+			auth:   requires(toDescribeTxnID).filtered("lists only authorized resources"),
 		},
 		{
-			key: protocol.ConsumerGroupHeartbeat, min: 0, served: 0, max: 1,
-			handle: on((*Broker).consumerGroupHeartbeat),
-			auth:   asks(toReadGroup, toDescribeTopic),
+			key: protocol.ConsumerGroupHeartbeat, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).consumerGroupHeartbeat),
+			auth:   requires(toReadGroup, toDescribeTopic),
 		},
 		{
-			key: protocol.ConsumerGroupDescribe, min: 0, served: 0, max: 1,
-			handle: on((*Broker).consumerGroupDescribe),
-			auth:   asks(toDescribeGroup, toDescribeTopic),
+			key: protocol.ConsumerGroupDescribe, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).consumerGroupDescribe),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
 		},
 		{
-			key: protocol.GetTelemetrySubscriptions, min: 0, served: 0, max: 0,
-			handle: on((*Broker).getTelemetrySubscriptions), telemetry: true,
-			auth: open("every client may send its metrics, as in Kafka"),
+			key: protocol.GetTelemetrySubscriptions, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).getTelemetrySubscriptions), telemetry: true,
+			auth: public("any client may push its metrics, as in Kafka"),
 		},
 		{
-			key: protocol.PushTelemetry, min: 0, served: 0, max: 0,
-			handle: on((*Broker).pushTelemetry), telemetry: true,
-			auth: open("every client may send its metrics, as in Kafka"),
+			key: protocol.PushTelemetry, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).pushTelemetry), telemetry: true,
+			auth: public("any client may push its metrics, as in Kafka"),
 		},
 		{
-			key: protocol.ListConfigResources, min: 0, served: 0, max: 1,
-			handle: on((*Broker).listConfigResources),
-			auth:   asks(toDescribeClusterConfigs),
+			key: protocol.ListConfigResources, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).listConfigResources),
+			auth:   requires(toDescribeClusterConfigs),
 		},
 		{
-			key: protocol.DescribeTopicPartitions, min: 0, served: 0, max: 0,
-			handle: on((*Broker).describeTopicPartitions),
-			auth:   asks(toDescribeTopic),
+			key: protocol.DescribeTopicPartitions, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).describeTopicPartitions),
+			auth:   requires(toDescribeTopic),
 		},
 		{
-			key: protocol.AddRaftVoter, min: 0, served: 0, max: 1,
-			handle: on(addRaftVoter),
-			auth:   asks(toAlterCluster),
+			key: protocol.AddRaftVoter, min: 0, minServed: 0, max: 1,
+			handle: handlerFor(addRaftVoter),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.RemoveRaftVoter, min: 0, served: 0, max: 0,
-			handle: on(removeRaftVoter),
-			auth:   asks(toAlterCluster),
+			key: protocol.RemoveRaftVoter, min: 0, minServed: 0, max: 0,
+			handle: handlerFor(removeRaftVoter),
+			auth:   requires(toAlterCluster),
 		},
 		{
-			key: protocol.UnregisterController, min: 0, served: 0, max: 0,
-			handle: on(unregisterController),
-			auth:   asks(toAlterCluster),
+			key: protocol.UnregisterController, min: 0, minServed: 0, max: 0,
+			handle: handlerFor(unregisterController),
+			auth:   requires(toAlterCluster),
 		},
 	}
 }
 
-// message is a generated request type: a pointer to T that decodes.
+// message is a pointer to a generated request type T.
 type message[T any] interface {
 	*T
 	protocol.Message
 }
 
-// on makes a row's handle out of a method that takes the decoded request.
-func on[T any, M message[T], R protocol.Message](h func(*Broker, context.Context, *Request, M) R) func(context.Context, *Broker, *Request) (protocol.Message, error) {
+// handlerFor adapts a method that takes a decoded request to api.handle.
+func handlerFor[T any, M message[T], R protocol.Message](h func(*Broker, context.Context, *Request, M) R) func(context.Context, *Broker, *Request) (protocol.Message, error) {
 	return func(ctx context.Context, b *Broker, rq *Request) (protocol.Message, error) {
 		m := M(new(T))
 		if err := rq.decode(m); err != nil {

@@ -15,36 +15,36 @@ import (
 
 var rewriteDocs = flag.Bool("rewrite-docs", false, "rewrite docs/apis.md")
 
-// betweenNodes is the reason of APIs that brokers' clients never see.
-const betweenNodes = "between nodes only"
+// interNodeOnly is the reason given for APIs that are not on client listeners.
+const interNodeOnly = "between nodes only"
 
-// unserved are Kafka 4.4's broker APIs that have no row, with the reason.
+// unserved maps the Kafka 4.4 broker APIs that are not in the table to the reason.
 var unserved = map[protocol.Key]string{}
 
 func init() {
-	why := func(reason string, keys ...protocol.Key) {
+	exclude := func(reason string, keys ...protocol.Key) {
 		for _, k := range keys {
 			unserved[k] = reason
 		}
 	}
-	why("needs share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
+	exclude("needs share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
 		protocol.ShareFetch, protocol.ShareAcknowledge,
 		protocol.InitializeShareGroupState, protocol.ReadShareGroupState,
 		protocol.WriteShareGroupState, protocol.DeleteShareGroupState,
 		protocol.ReadShareGroupStateSummary, protocol.DescribeShareGroupOffsets,
 		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
-	why("needs streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
+	exclude("needs streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)
-	why("needs SASL: a stored credential would protect nothing",
+	exclude("needs SASL: a stored credential would protect nothing",
 		protocol.AlterUserScramCredentials)
-	why("needs quotas: a stored one would bound nothing", protocol.AlterClientQuotas)
-	why(betweenNodes, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
+	exclude("needs quotas: a stored one would bound nothing", protocol.AlterClientQuotas)
+	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.FoundCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
 		protocol.CountUnreadOffsets)
 }
 
-func TestEveryAPIHasARowOrAReason(t *testing.T) {
+func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 	rows := make(map[protocol.Key]bool)
 	last := protocol.Key(-1)
 	for _, a := range table() {
@@ -52,12 +52,12 @@ func TestEveryAPIHasARowOrAReason(t *testing.T) {
 			t.Errorf("%v is out of order", a.key)
 		}
 		last, rows[a.key] = a.key, true
-		if a.max != a.key.MaxVersion() || a.served != a.key.MinVersion() {
-			t.Errorf("%v is served at %d-%d, Kafka 4.4 serves %d-%d", a.key, a.served, a.max,
+		if a.max != a.key.MaxVersion() || a.minServed != a.key.MinVersion() {
+			t.Errorf("%v is served at %d-%d, Kafka 4.4 serves %d-%d", a.key, a.minServed, a.max,
 				a.key.MinVersion(), a.key.MaxVersion())
 		}
-		if !a.auth.stated() || (len(a.auth.asks) > 0) == (a.auth.open != "") {
-			t.Errorf("%v says not, or says twice, what it asks the authorizer", a.key)
+		if !a.auth.declared() || (len(a.auth.permissions) > 0) == (a.auth.publicReason != "") {
+			t.Errorf("%v must declare either permissions or that it is public", a.key)
 		}
 		if (a.handle == nil) == (a.overlapping == nil) {
 			t.Errorf("%v needs one handler", a.key)
@@ -70,15 +70,14 @@ func TestEveryAPIHasARowOrAReason(t *testing.T) {
 	}
 }
 
-// TestKafka18659: librdkafka takes a broker that doesn't advertise the first version of Produce for one
-// without codecs.
+// librdkafka disables compression for a broker that does not advertise Produce v0.
 func TestKafka18659(t *testing.T) {
 	if a := table()[protocol.Produce]; a.key != protocol.Produce || a.min != 0 {
 		t.Errorf("%v is advertised from version %d on", a.key, a.min)
 	}
 }
 
-// TestDocs compares docs/apis.md with the table.
+// TestDocs compares the API reference with the table.
 func TestDocs(t *testing.T) {
 	const path = "../../docs/apis.md"
 	var b bytes.Buffer
@@ -94,15 +93,15 @@ func TestDocs(t *testing.T) {
 	for _, k := range protocol.Keys() {
 		a, ok := served[k]
 		switch {
-		case unserved[k] == betweenNodes: // not of this listener
+		case unserved[k] == interNodeOnly: // not of this listener
 		case !ok:
 			fmt.Fprintf(&b, "| %d | %v | | | %s |\n", k, k, unserved[k])
 		case a.telemetry:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | with `client.telemetry.otlp.endpoint` |\n",
 				k, k, a.min, a.max, a.auth)
-		case a.min != a.served:
+		case a.min != a.minServed:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | advertised from %d, as Kafka does "+
-				"(KAFKA-18659) |\n", k, k, a.served, a.max, a.auth, a.min)
+				"(KAFKA-18659) |\n", k, k, a.minServed, a.max, a.auth, a.min)
 		default:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | |\n", k, k, a.min, a.max, a.auth)
 		}
@@ -118,23 +117,23 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-// TestARowThatSaysNothingOfAuthorizationIsntServed: forgetting the column opens nothing.
-func TestARowThatSaysNothingOfAuthorizationIsntServed(t *testing.T) {
+// Forgetting to declare an API's authorization must not make it public.
+func TestAPIWithoutDeclaredAccessIsNotServed(t *testing.T) {
 	e := protocol.NewEncoder()
 	h := protocol.RequestHeader{Key: protocol.Heartbeat, Version: 1}
 	h.Encode(e)
 	frame := protocol.GetFrame(int(e.Size()))
 	copy(frame.Bytes(), e.Bytes())
-	row := &api{key: protocol.Heartbeat, max: 4, handle: on((*Broker).heartbeat)}
+	row := &api{key: protocol.Heartbeat, max: 4, handle: handlerFor((*Broker).heartbeat)}
 	b := &Broker{byKey: make([]*api, protocol.Heartbeat+1)}
 	b.byKey[protocol.Heartbeat] = row
-	if _, err := b.Start(nil, frame); !errors.Is(err, errUnservable) {
+	if _, err := b.Start(nil, frame); !errors.Is(err, errUnsupportedRequest) {
 		t.Errorf("it is served: %v", err)
 	}
 }
 
-// TestEveryAPIHasAFile: an API is found by its key and name, as the generated messages are.
-func TestEveryAPIHasAFile(t *testing.T) {
+// Each API has a file named after its key and name, like the generated messages.
+func TestEveryAPIHasSourceFile(t *testing.T) {
 	capital := regexp.MustCompile("[A-Z]")
 	for _, a := range table() {
 		name := capital.ReplaceAllStringFunc(a.key.String(), func(s string) string {

@@ -1,10 +1,10 @@
-// Package broker answers the requests of Kafka's protocol. It has the table of the APIs served, and
-// one file for each API. Its main type is Broker. A handler translates between the wire and the
-// packages below, and asks the authorizer what its row of the table says.
+// Package broker serves the Kafka protocol. It has the table of supported APIs and one file per API. A handler
+// translates between the wire format and the packages below, and checks the permissions that its table entry
+// declares.
 //
-// Two invariants hold. A request sees one metadata image: the newest when it came, or one with the
-// topic that it has created itself. All state that outlives a request is in three types with locks
-// of their own: fetchSessions, deletions and telemetry. Handlers have no locks.
+// Two invariants hold. A request sees a single metadata image: the latest when it arrived, or a later one with a
+// topic that it created. All state that outlives a request is in fetchSessions, deletions and telemetry, which have
+// their own locks; handlers have none.
 package broker
 
 import (
@@ -27,60 +27,60 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// Options are what New needs.
+// Options configures a Broker.
 type Options struct {
 	Store      *metadata.Store
-	Config     func(*metadata.Image) *config.Broker // the broker configs in force under an image
-	Quorum     func() metadata.Quorum               // of the metadata log
-	Controller *controller.Client                   // the active controller, wherever it is
-	// ProducerIDs are those of producers without a transactional id.
+	Config     func(*metadata.Image) *config.Broker // effective broker config under an image
+	Quorum     func() metadata.Quorum               // status of the metadata quorum
+	Controller *controller.Client                   // sends requests to the active controller
+	// ProducerIDs allocates IDs for producers without a transactional ID.
 	ProducerIDs *controller.ProducerIDs
 	Replicas    *replica.Replicas
 	Groups      *group.Coordinator
-	// Transactions coordinates transactional ids.
+	// Transactions is the local transaction coordinator.
 	Transactions *txn.Coordinator
-	TxnClient    *txn.Client // asks their coordinators, wherever they are
+	TxnClient    *txn.Client // sends requests to any transaction coordinator
 	Dirs         *commitlog.Dirs
-	Authorizer   auth.Authorizer // nil: everything is allowed
+	Authorizer   auth.Authorizer // nil allows everything
 	Metrics      *metrics.Metrics
 	Logger       *slog.Logger
-	LogLevel     func() string    // of the root logger, in Kafka's words
+	LogLevel     func() string    // Kafka's name for the root logger's level
 	Now          func() time.Time // wall clock
 	NewID        func() protocol.UUID
-	Rand         *rand.Rand // ids of fetch sessions; for any number of goroutines
-	Telemetry    *Forwarder // nil: clients aren't asked for metrics
-	// Derived are the sizes that follow from a topic's configs on this broker; nil: there are none.
+	Rand         *rand.Rand // generates fetch session IDs; must be safe for concurrent use
+	Telemetry    *Forwarder // nil disables client telemetry
+	// Derived returns the sizes derived from a topic's configs on this broker. It may be nil.
 	Derived func(topic string) []config.Entry
 	// DiskStatus returns the DescribeLogDirs field of that name for a log directory. It may be nil.
 	DiskStatus func(dir string) []byte
-	// AwaitCordon blocks until the metadata has this broker's cordoned log dirs; nil: answers don't wait.
+	// AwaitCordon blocks until the metadata has this broker's cordoned log dirs. If nil, responses do not wait.
 	AwaitCordon func(context.Context)
 }
 
-// Broker answers requests.
+// Broker handles Kafka requests.
 type Broker struct {
 	Options
 	apis      []api
-	byKey     []*api // by key, nil where nothing is served
+	byKey     []*api // indexed by API key; nil for unsupported APIs
 	sessions  *fetchSessions
 	deletions deletions
 	telemetry *telemetry // nil without a receiver
 
-	// byRack: consumers are sent to replicas in their rack (replica.selector.class).
-	byRack bool
+	// rackAware redirects consumers to replicas in their rack (replica.selector.class).
+	rackAware bool
 
-	fetchMaxBytes  atomic.Int64 // fetch.max.bytes in force: read for every fetch
-	waitingFetches atomic.Int64 // fetches that wait for records now
+	fetchMaxBytes  atomic.Int64 // effective fetch.max.bytes, read by every fetch
+	waitingFetches atomic.Int64 // fetches currently waiting for records
 }
 
-// New returns a Broker; it is a server.Handler.
+// New returns a Broker, which implements server.Handler.
 func New(o Options) *Broker {
 	cfg := o.Config(o.Store.Image())
 	b := &Broker{
 		Options: o,
 		sessions: newFetchSessions(config.MaxIncrementalFetchSessionCacheSlots.In(cfg),
 			fetchSessionEviction, o.Rand),
-		byRack: config.ReplicaSelectorClass.In(cfg) == config.RackAware,
+		rackAware: config.ReplicaSelectorClass.In(cfg) == config.RackAware,
 	}
 	b.configure(cfg)
 	if o.Telemetry != nil {
@@ -104,13 +104,13 @@ func New(o Options) *Broker {
 	return b
 }
 
-// Apply follows a change of the metadata.
+// Apply applies a metadata change.
 func (b *Broker) Apply(_, next *metadata.Image, delta *metadata.Delta) {
 	if len(delta.ChangedConfigs) > 0 {
 		b.configure(b.Config(next))
 	}
 	if len(delta.DeletedTopics) > 0 {
-		b.deletions.note(delta.DeletedTopics)
+		b.deletions.record(delta.DeletedTopics)
 	}
 }
 
@@ -118,10 +118,10 @@ func (b *Broker) configure(cfg *config.Broker) {
 	b.fetchMaxBytes.Store(config.FetchMaxBytes.In(cfg))
 }
 
-// fetchSessionEviction is how long a session that nobody uses keeps its place from others.
+// fetchSessionEviction is how long an idle session is protected from eviction.
 const fetchSessionEviction = 2 * time.Minute
 
-// lookup returns the row of an API, nil where it isn't served.
+// lookup returns an API's table entry, or nil if it is not served.
 func (b *Broker) lookup(k protocol.Key) *api {
 	if k < 0 || int(k) >= len(b.byKey) {
 		return nil
@@ -131,13 +131,13 @@ func (b *Broker) lookup(k protocol.Key) *api {
 
 func (b *Broker) image() *metadata.Image { return b.Store.Image() }
 
-// config is the broker's configuration as the request sees it.
+// config returns the broker's configuration under the request's image.
 func (b *Broker) config(rq *Request) *config.Broker { return b.Config(rq.Image) }
 
-// controllerID is the active controller.
+// controllerID returns the ID of the active controller.
 func (b *Broker) controllerID() metadata.BrokerID { return b.Controller.Active() }
 
-// lookupPartition finds a partition by what a client calls its topic.
+// lookupPartition finds a partition by topic ID or name.
 func (b *Broker) lookupPartition(key topicKey, byID bool, index int32) (*replica.Partition, error) {
 	if byID {
 		return b.Replicas.ByID(key.id, index)

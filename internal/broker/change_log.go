@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// logChange logs what a request changed in the metadata, a line for each thing, and who asked. The
-// log leaves lines out where a client makes too many.
+// logChange logs each metadata change that a request made, with the client that sent it. The logger rate-limits
+// these lines.
 func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
 	switch m := request.(type) {
 	case *protocol.CreateTopicsRequest:
@@ -22,7 +22,7 @@ func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
 		b.logDeleted(rq, response.(*protocol.DeleteTopicsResponse))
 	case *protocol.CreatePartitionsRequest:
 		if !m.ValidateOnly {
-			b.logGrown(rq, m, response.(*protocol.CreatePartitionsResponse))
+			b.logPartitionsAdded(rq, m, response.(*protocol.CreatePartitionsResponse))
 		}
 	case *protocol.AlterConfigsRequest:
 		if !m.ValidateOnly {
@@ -34,28 +34,28 @@ func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
 		}
 	case *protocol.UnregisterBrokerRequest:
 		if response.(*protocol.UnregisterBrokerResponse).ErrorCode == 0 {
-			b.asked(rq).Warn("broker unregistered: it leads nothing until it starts again",
+			b.clientLogger(rq).Warn("broker unregistered; it will lead no partitions until it restarts",
 				"broker", m.BrokerId)
 		}
 	case *protocol.AddRaftVoterRequest:
 		if response.(*protocol.AddRaftVoterResponse).ErrorCode == 0 {
-			b.asked(rq).Warn("a node may vote on the metadata", "node", m.VoterId, "directory",
+			b.clientLogger(rq).Warn("metadata quorum voter added", "node", m.VoterId, "directory",
 				m.VoterDirectoryId)
 		}
 	case *protocol.RemoveRaftVoterRequest:
 		if response.(*protocol.RemoveRaftVoterResponse).ErrorCode == 0 {
-			b.asked(rq).Warn("a node no longer votes on the metadata", "node", m.VoterId, "directory",
+			b.clientLogger(rq).Warn("metadata quorum voter removed", "node", m.VoterId, "directory",
 				m.VoterDirectoryId)
 		}
 	case *protocol.UnregisterControllerRequest:
 		if response.(*protocol.UnregisterControllerResponse).ErrorCode == 0 {
-			b.asked(rq).Warn("a node was removed from the cluster", "node", m.ControllerId)
+			b.clientLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
 		}
 	}
 }
 
-// asked is the log with who sent a request.
-func (b *Broker) asked(rq *Request) *slog.Logger {
+// clientLogger returns a logger with the client ID and address of the request.
+func (b *Broker) clientLogger(rq *Request) *slog.Logger {
 	return b.Logger.With("client", rq.ClientID(), "address", rq.Conn.RemoteAddr().String())
 }
 
@@ -70,25 +70,25 @@ func (b *Broker) logCreated(rq *Request, resp *protocol.CreateTopicsResponse) {
 			fields = append(fields, "partitions", len(topic.Partitions), "replication_factor",
 				len(topic.Partitions[0].Replicas))
 		}
-		b.asked(rq).Info("topic created", fields...)
+		b.clientLogger(rq).Info("topic created", fields...)
 	}
 }
 
-// logAutoCreated logs a topic that came into being because a client asked about it.
+// logAutoCreated logs a topic that a Metadata request created.
 func (b *Broker) logAutoCreated(rq *Request, t *metadata.Topic) {
-	b.asked(rq).Info("topic created automatically", "topic", t.Name, "id", t.ID,
+	b.clientLogger(rq).Info("topic created automatically", "topic", t.Name, "id", t.ID,
 		"partitions", len(t.Partitions))
 }
 
 func (b *Broker) logDeleted(rq *Request, resp *protocol.DeleteTopicsResponse) {
 	for i := range resp.Responses {
 		if t := &resp.Responses[i]; t.ErrorCode == 0 && t.Name != nil {
-			b.asked(rq).Info("topic deleted", "topic", *t.Name, "id", t.TopicId)
+			b.clientLogger(rq).Info("topic deleted", "topic", *t.Name, "id", t.TopicId)
 		}
 	}
 }
 
-func (b *Broker) logGrown(rq *Request, m *protocol.CreatePartitionsRequest,
+func (b *Broker) logPartitionsAdded(rq *Request, m *protocol.CreatePartitionsRequest,
 	resp *protocol.CreatePartitionsResponse,
 ) {
 	counts := make(map[string]int32)
@@ -97,7 +97,7 @@ func (b *Broker) logGrown(rq *Request, m *protocol.CreatePartitionsRequest,
 	}
 	for i := range resp.Results {
 		if r := &resp.Results[i]; r.ErrorCode == 0 {
-			b.asked(rq).Info("topic altered", "topic", r.Name, "partitions", counts[r.Name])
+			b.clientLogger(rq).Info("topic altered", "topic", r.Name, "partitions", counts[r.Name])
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (b *Broker) logReplacedConfigs(rq *Request, m *protocol.AlterConfigsRequest
 		r := &m.Resources[i]
 		set := make([]string, 0, len(r.Configs))
 		for j := range r.Configs {
-			set = append(set, setting(r.ResourceType, r.Configs[j].Name, "=", r.Configs[j].Value))
+			set = append(set, formatConfigChange(r.ResourceType, r.Configs[j].Name, "=", r.Configs[j].Value))
 		}
 		changes[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}] = set
 	}
@@ -133,7 +133,7 @@ func (b *Broker) logAlteredConfigs(rq *Request, m *protocol.IncrementalAlterConf
 		for j := range r.Configs {
 			c := &r.Configs[j]
 			set = append(set,
-				setting(r.ResourceType, c.Name, operators[c.ConfigOperation], c.Value))
+				formatConfigChange(r.ResourceType, c.Name, operators[c.ConfigOperation], c.Value))
 		}
 		changes[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}] = set
 	}
@@ -146,11 +146,11 @@ func (b *Broker) logAlteredConfigs(rq *Request, m *protocol.IncrementalAlterConf
 	}
 }
 
-// operators are what IncrementalAlterConfigs does with a value, as its log line writes it.
+// operators maps IncrementalAlterConfigs operations to their notation in the log.
 var operators = map[int8]string{0: "=", 1: " deleted", 2: "+=", 3: "-="}
 
-// setting writes one change of a config. The values of passwords are not written.
-func setting(resource int8, name, operator string, value *string) string {
+// formatConfigChange formats one config change. It hides passwords and the values of unknown keys.
+func formatConfigChange(resource int8, name, operator string, value *string) string {
 	sets := map[int8]*config.Set{
 		metadata.TopicResource: config.Topics, metadata.BrokerResource: config.Brokers,
 		metadata.GroupResource: config.Groups, metadata.ClientMetricsResource: config.Clients,
@@ -167,15 +167,15 @@ func setting(resource int8, name, operator string, value *string) string {
 	return s + *value
 }
 
-// resourceWords are what configs belong to, in words.
-var resourceWords = map[int8]string{
+// resourceLogKeys maps config resource types to log field keys.
+var resourceLogKeys = map[int8]string{
 	metadata.TopicResource: "topic", metadata.BrokerResource: "broker",
 	metadata.BrokerLoggerResource: "broker_logger", metadata.GroupResource: "group",
 	metadata.ClientMetricsResource: "client_metrics",
 }
 
-func (b *Broker) logConfigs(rq *Request, kind int8, name, how string, set []string) {
+func (b *Broker) logConfigs(rq *Request, kind int8, name, changesKey string, set []string) {
 	slices.Sort(set)
-	what := resourceWords[kind]
-	b.asked(rq).Info("configs altered", what, name, how, strings.Join(set, " "))
+	resourceKey := resourceLogKeys[kind]
+	b.clientLogger(rq).Info("configs altered", resourceKey, name, changesKey, strings.Join(set, " "))
 }

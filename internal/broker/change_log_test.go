@@ -16,8 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestChangesAreLogged: what clients change is logged once it is done, with who asked. What was
-// refused or only tried is not.
+// Completed changes are logged with the client that requested them. Rejected and validate-only requests are not.
 func TestChangesAreLogged(t *testing.T) {
 	log := new(changeLog)
 	broker := jockotest.Start(t, jockotest.Logger(slog.New(slog.NewTextHandler(log, nil))))
@@ -28,7 +27,7 @@ func TestChangesAreLogged(t *testing.T) {
 	defer cl.Close()
 	adm := kadm.NewClient(cl)
 	for _, step := range []struct {
-		what string
+		name string
 		do   func(context.Context) error
 		want string
 	}{
@@ -68,8 +67,8 @@ func TestChangesAreLogged(t *testing.T) {
 			}, 1)
 			return err
 		}, `level=INFO msg="configs altered" WHO broker=1 replaced_by="log.cleaner.threads=2"`},
-		{"ask about another", askFor(cl, "auto"), `level=INFO msg="topic created automatically" WHO topic=auto id=ID partitions=1`},
-		{"ask about it again", askFor(cl, "auto"), ""},
+		{"auto-create", requestMetadata(cl, "auto"), `level=INFO msg="topic created automatically" WHO topic=auto id=ID partitions=1`},
+		{"auto-create again", requestMetadata(cl, "auto"), ""},
 		{"delete", func(ctx context.Context) error {
 			_, err := adm.DeleteTopics(ctx, "a")
 			return err
@@ -83,21 +82,21 @@ func TestChangesAreLogged(t *testing.T) {
 			req.BrokerID = 1
 			_, err := req.RequestWith(ctx, cl)
 			return err
-		}, `level=WARN msg="broker unregistered: it leads nothing until it starts again" ` +
+		}, `level=WARN msg="broker unregistered; it will lead no partitions until it restarts" ` +
 			`WHO broker=1`},
 	} {
-		log.take()
+		log.drain()
 		if err := step.do(t.Context()); err != nil {
-			t.Fatal(step.what, err)
+			t.Fatal(step.name, err)
 		}
-		if got := log.take(); got != step.want {
-			t.Errorf("%s: logged\n%s\nwant\n%s", step.what, got, step.want)
+		if got := log.drain(); got != step.want {
+			t.Errorf("%s: logged\n%s\nwant\n%s", step.name, got, step.want)
 		}
 	}
 }
 
-// askFor asks for the metadata of a topic, which creates it.
-func askFor(cl *kgo.Client, topic string) func(context.Context) error {
+// requestMetadata requests a topic's metadata, which creates the topic.
+func requestMetadata(cl *kgo.Client, topic string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		req := kmsg.NewPtrMetadataRequest()
 		req.AllowAutoTopicCreation = true
@@ -107,8 +106,7 @@ func askFor(cl *kgo.Client, topic string) func(context.Context) error {
 	}
 }
 
-// changeLog is the log of a broker, without what differs from run to run, and without lines that
-// name no client.
+// changeLog captures the log lines that name a client, with their variable parts normalized.
 type changeLog struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -121,19 +119,19 @@ func (l *changeLog) Write(p []byte) (int, error) {
 }
 
 var (
-	logTime = regexp.MustCompile(`^time=\S+ `)
-	logWho  = regexp.MustCompile(`client=a-tool address=127\.0\.0\.1:\d+`)
-	logID   = regexp.MustCompile(`id="?[\w-]{22}"?`)
+	logTime   = regexp.MustCompile(`^time=\S+ `)
+	logClient = regexp.MustCompile(`client=a-tool address=127\.0\.0\.1:\d+`)
+	logID     = regexp.MustCompile(`id="?[\w-]{22}"?`)
 )
 
-func (l *changeLog) take() string {
+func (l *changeLog) drain() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var out []string
 	for line := range strings.Lines(l.b.String()) {
 		if strings.Contains(line, "client=") {
 			line = logTime.ReplaceAllString(strings.TrimSpace(line), "")
-			out = append(out, logID.ReplaceAllString(logWho.ReplaceAllString(line, "WHO"), "id=ID"))
+			out = append(out, logID.ReplaceAllString(logClient.ReplaceAllString(line, "WHO"), "id=ID"))
 		}
 	}
 	l.b.Reset()

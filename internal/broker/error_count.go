@@ -8,18 +8,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// countErrors counts the error codes in a response that was made as a whole. Produce and Fetch
-// count theirs one by one.
+// countErrors counts the error codes in a complete response. Produce and Fetch count theirs as they go.
 func countErrors(a *metrics.API, m protocol.Message) {
 	v := reflect.ValueOf(m).Elem()
 	errorFieldsOf(v.Type()).count(a, v)
 }
 
-// errorFields are the fields of a message's struct that error codes are in: so that the count looks
-// at nothing else, however large the response.
+// errorFields lists the fields of a message struct that can hold error codes, so that counting skips the rest of a
+// large response.
 type errorFields struct {
-	codes []int // ErrorCode itself
-	lists []int // slices of structs with error codes somewhere
+	codes []int // indexes of ErrorCode fields
+	lists []int // indexes of struct slices that contain error codes
 	elem  []*errorFields
 }
 
@@ -47,7 +46,7 @@ func errorFieldsOf(t reflect.Type) *errorFields {
 
 func (e *errorFields) count(a *metrics.API, v reflect.Value) {
 	for _, i := range e.codes {
-		a.Error(int16(v.Field(i).Int()))
+		a.CountError(int16(v.Field(i).Int()))
 	}
 	for k, i := range e.lists {
 		list := v.Field(i)

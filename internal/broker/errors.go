@@ -15,13 +15,12 @@ var codeOfKind = map[record.Kind]protocol.Error{
 	record.UnsupportedCompression: protocol.ErrUnsupportedCompressionType,
 	record.UnsupportedFormat:      protocol.ErrUnsupportedForMessageFormat,
 	record.TooLarge:               protocol.ErrMessageTooLarge,
-	// what Kafka answers to compressed data that isn't
+	// Kafka's error for data that fails to decompress.
 	record.Undecodable: protocol.ErrUnknownServerError,
 }
 
-// code is protocol.CodeOf for what handlers meet beside errors with codes: records that are
-// refused, and errors without a code, which are ours. They are logged here, once, and answered as
-// UNKNOWN_SERVER_ERROR.
+// code extends protocol.CodeOf with record validation errors. Any other error without a code is an internal error:
+// it is logged here and returned as UNKNOWN_SERVER_ERROR.
 func (b *Broker) code(err error) int16 {
 	if err == nil {
 		return 0
@@ -38,6 +37,6 @@ func (b *Broker) code(err error) int16 {
 		}
 		return int16(code)
 	}
-	b.Logger.Error("a request failed for a reason that has no error code", "error", err)
+	b.Logger.Error("request failed with unexpected error", "error", err)
 	return int16(protocol.ErrUnknownServerError)
 }

@@ -2,20 +2,20 @@ package broker
 
 import "github.com/travisjeffery/jocko/internal/protocol"
 
-// A Row is a row of the API table, as tests see it.
+// A Row is an API table entry, exported for tests.
 type Row struct {
-	Key    protocol.Key
-	Asks   []string // what the handler may ask the authorizer
-	Silent bool     // who is denied gets no error
+	Key         protocol.Key
+	Permissions []string // the permissions that the handler may check
+	Silent      bool     // a denial filters the response instead of failing
 }
 
-// Rows is the API table.
+// Rows returns the API table.
 func Rows() []Row {
 	var out []Row
 	for _, a := range table() {
-		r := Row{Key: a.key, Silent: a.auth.silent != ""}
-		for _, ask := range a.auth.asks {
-			r.Asks = append(r.Asks, ask.String())
+		r := Row{Key: a.key, Silent: a.auth.silentReason != ""}
+		for _, perm := range a.auth.permissions {
+			r.Permissions = append(r.Permissions, perm.String())
 		}
 		out = append(out, r)
 	}

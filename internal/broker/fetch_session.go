@@ -10,17 +10,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// A fetchSession remembers which partitions a consumer reads and from where, so that a request
-// names only what changed and a response only what moved (KIP-227). Between two fetches an idle
-// partition costs nothing: its replica marks the session's watcher when there is something to look
-// at.
+// A fetchSession holds a consumer's partitions and fetch offsets, so that requests and responses carry only changes
+// (KIP-227). An idle partition costs nothing, because its replica marks the session's watcher when it changes.
 //
-// A fetch outside any session uses one of its own and closes it at the end.
+// A sessionless fetch uses a temporary session and closes it afterwards.
 type fetchSession struct {
 	id      int32
-	usesIDs bool // named by topic id (v13) or by name; a session is one or the other
+	usesIDs bool // topics are identified by ID (v13) instead of by name; fixed per session
 
-	mu         sync.Mutex // guards all below; held while a fetch looks, not while it waits
+	mu         sync.Mutex // guards the fields below; held while a fetch polls, not while it waits
 	epoch      int32      // the epoch the next request must carry
 	topics     map[topicKey]*fetchTopic
 	partitions int
@@ -34,7 +32,7 @@ type fetchSession struct {
 	size     int
 }
 
-// topicKey names a topic the way the client did.
+// topicKey identifies a topic as the client did, by name or by ID.
 type topicKey struct {
 	name string
 	id   protocol.UUID
@@ -43,7 +41,7 @@ type topicKey struct {
 type fetchTopic struct {
 	key        topicKey
 	partitions map[int32]*fetchPartition
-	slot       int // 1 + its place in the response being built, 0 outside one
+	slot       int // 1-based index in the response being built, or 0
 }
 
 // fetchPartition is one partition of a session.
@@ -51,13 +49,13 @@ type fetchPartition struct {
 	topic *fetchTopic
 	index int32
 
-	partition *replica.Partition // nil while it can't be found
+	partition *replica.Partition // nil until found
 	watch     *replica.Watch
 	read      replica.ReadParams
 
-	chosen bool // among the candidates of the fetch in hand
+	isCandidate bool // is a candidate of the current fetch
 
-	// What the last response said, to leave out what hasn't changed.
+	// The values in the last response, used to omit unchanged partitions.
 	sentHW, sentLogStart int64
 }
 
@@ -68,8 +66,7 @@ func newFetchSession(usesIDs bool) *fetchSession {
 	}
 }
 
-// put adds a partition or changes where it is read from, and marks it: a fetch position that moved
-// needs a look.
+// put adds a partition or updates its fetch parameters, and marks it to be read.
 func (s *fetchSession) put(key topicKey, fp *protocol.FetchRequestFetchPartition) {
 	t := s.topics[key]
 	if t == nil {
@@ -87,7 +84,7 @@ func (s *fetchSession) put(key topicKey, fp *protocol.FetchRequestFetchPartition
 	p.watch.Mark()
 }
 
-// forget takes a partition out of the session.
+// forget removes a partition from the session.
 func (s *fetchSession) forget(key topicKey, index int32) {
 	t := s.topics[key]
 	if t == nil {
@@ -98,7 +95,7 @@ func (s *fetchSession) forget(key topicKey, index int32) {
 		return
 	}
 	p.unwatch()
-	p.topic = nil // a mark that is still queued finds a partition of no topic
+	p.topic = nil // makes a queued mark a no-op
 	delete(t.partitions, index)
 	s.partitions--
 	if len(t.partitions) == 0 {
@@ -106,7 +103,7 @@ func (s *fetchSession) forget(key topicKey, index int32) {
 	}
 }
 
-// close ends every watch. A fetch that still holds the session finds nothing.
+// close removes all watches. A fetch that still holds the session finds no new data.
 func (s *fetchSession) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,28 +125,27 @@ func (p *fetchPartition) unwatch() {
 	}
 }
 
-// fetchSessions is the broker's cache of sessions, bounded by
-// max.incremental.fetch.session.cache.slots. A full cache gives a new session the place of one that
-// was idle longer than min.incremental.fetch.session.eviction.ms, or of a smaller one that is older
-// than that; else the fetch is served without a session.
+// fetchSessions is the broker's session cache, bounded by max.incremental.fetch.session.cache.slots. When it is
+// full, a new session evicts one that has been idle for longer than min.incremental.fetch.session.eviction.ms, or a
+// smaller one older than that. Otherwise the fetch is served without a session.
 type fetchSessions struct {
 	mu       sync.Mutex
 	slots    int
 	eviction time.Duration
-	rand     *rand.Rand // ids of sessions
+	rand     *rand.Rand // generates session IDs
 	byID     map[int32]*fetchSession
-	byUse    *list.List // least recently used first
-	evicted  int        // sessions that gave their place to others
+	lru      *list.List // least recently used first
+	evicted  int        // number of evictions
 }
 
 func newFetchSessions(slots int, eviction time.Duration, ids *rand.Rand) *fetchSessions {
 	return &fetchSessions{
 		slots: slots, eviction: eviction, rand: ids, byID: make(map[int32]*fetchSession),
-		byUse: list.New(),
+		lru: list.New(),
 	}
 }
 
-// add gives the session an id and a place, if there is one.
+// add assigns the session an ID and caches it. It reports whether a slot was available.
 func (c *fetchSessions) add(s *fetchSession, now time.Time) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -161,12 +157,12 @@ func (c *fetchSessions) add(s *fetchSession, now time.Time) bool {
 	}
 	s.created, s.lastUsed, s.size = now, now, s.partitions
 	c.byID[s.id] = s
-	s.element = c.byUse.PushBack(s)
+	s.element = c.lru.PushBack(s)
 	return true
 }
 
 func (c *fetchSessions) evictForLocked(s *fetchSession, now time.Time) bool {
-	front := c.byUse.Front()
+	front := c.lru.Front()
 	if front == nil {
 		return false
 	}
@@ -186,18 +182,18 @@ func (c *fetchSessions) evictForLocked(s *fetchSession, now time.Time) bool {
 	}
 	c.removeLocked(oldest)
 	c.evicted++
-	go oldest.close() // its lock may be held by a fetch in hand, which must not wait for ours
+	go oldest.close() // an in-flight fetch may hold its lock while waiting for c.mu
 	return true
 }
 
-// use finds a session and marks it as used now.
-func (c *fetchSessions) use(id int32, now time.Time) *fetchSession {
+// touch returns the session with the given ID, or nil, and marks it as recently used.
+func (c *fetchSessions) touch(id int32, now time.Time) *fetchSession {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.byID[id]
 	if s != nil {
 		s.lastUsed = now
-		c.byUse.MoveToBack(s.element)
+		c.lru.MoveToBack(s.element)
 	}
 	return s
 }
@@ -209,7 +205,7 @@ func (c *fetchSessions) resize(s *fetchSession, partitions int) {
 	s.size = partitions
 }
 
-// remove takes a session out and ends it.
+// remove removes a session from the cache and closes it.
 func (c *fetchSessions) remove(id int32) {
 	c.mu.Lock()
 	s := c.byID[id]
@@ -224,5 +220,5 @@ func (c *fetchSessions) remove(id int32) {
 
 func (c *fetchSessions) removeLocked(s *fetchSession) {
 	delete(c.byID, s.id)
-	c.byUse.Remove(s.element)
+	c.lru.Remove(s.element)
 }

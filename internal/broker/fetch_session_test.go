@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// TestSessionsAreCounted: a session that takes the place of an idle one evicts it, one that is
-// refused or that its client ends evicts nothing.
+// Replacing an idle session counts as an eviction. Rejecting or closing a session does not.
 func TestSessionsAreCounted(t *testing.T) {
 	c := newFetchSessions(1, time.Minute, rand.New(rand.NewPCG(1, 1)))
 	check := func(sessions, partitions, evicted int) {
@@ -26,7 +25,7 @@ func TestSessionsAreCounted(t *testing.T) {
 	c.add(second, now.Add(2*time.Minute))
 	check(1, 5, 1)
 	if c.add(third, now.Add(2*time.Minute)) {
-		t.Error("a session that was used just now lost its place")
+		t.Error("a recently used session was evicted")
 	}
 	c.resize(second, 7)
 	check(1, 7, 1)

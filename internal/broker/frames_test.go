@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestFrames sends the frames of testdata/kafka and compares each answer with Apache Kafka's, byte
-// for byte. Interop's TestWithoutSecurity asks Kafka itself.
+// TestFrames sends the frames in testdata/kafka and compares each response with Apache Kafka's, byte for byte.
+// TestWithoutSecurity in interop sends them to Kafka itself.
 func TestFrames(t *testing.T) {
 	text, err := os.ReadFile("testdata/kafka/without_security.frames")
 	if err != nil {
@@ -27,7 +27,7 @@ func TestFrames(t *testing.T) {
 			continue
 		}
 		fields := strings.Split(strings.TrimSpace(line), "|")
-		if got := answerTo(t, addr, fields[1]); got != fields[2] {
+		if got := exchangeFrame(t, addr, fields[1]); got != fields[2] {
 			t.Errorf("%s\ngot  %s\nwant %s", fields[0], got, fields[2])
 		}
 		n++
@@ -37,9 +37,8 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-// answerTo sends a frame in hex on a connection of its own and returns the response's, "closed" if
-// there is none.
-func answerTo(t *testing.T, addr, frame string) string {
+// exchangeFrame sends a hex frame on a new connection and returns the response in hex, or "closed".
+func exchangeFrame(t *testing.T, addr, frame string) string {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// internalTopic is the shape of a coordinator's topic.
+// internalTopic is the specification of a coordinator's topic.
 type internalTopic struct {
 	name              string
 	partitions        int
@@ -20,7 +20,7 @@ type internalTopic struct {
 	configs           [][2]string
 }
 
-// offsetsTopic and transactionTopic have the configs that Kafka gives them.
+// offsetsTopic and transactionTopic use the same configs as Kafka.
 func offsetsTopic(cfg config.Lookup) internalTopic {
 	return internalTopic{
 		name:              group.Topic,
@@ -50,12 +50,11 @@ func transactionTopic(cfg config.Lookup) internalTopic {
 	}
 }
 
-// internalTopicTimeout bounds the creation of a coordinator's topic, for which the first client
-// that needs it waits.
+// internalTopicTimeout bounds the creation of a coordinator's topic, which blocks the first client that needs it.
 const internalTopicTimeout = 30_000 // ms
 
-// createInternal creates a coordinator's topic and returns it. It has as many replicas as it should
-// have, or as there are brokers, whether they are up now or not: Kafka would wait for more to come.
+// createInternal creates a coordinator's topic and returns it. The replication factor is capped at the number of
+// registered brokers, live or not, whereas Kafka would wait for more brokers.
 func (b *Broker) createInternal(ctx context.Context, rq *Request,
 	t internalTopic,
 ) (*metadata.Topic, error) {
@@ -75,19 +74,19 @@ func (b *Broker) createInternal(ctx context.Context, rq *Request,
 	resp := b.Controller.CreateTopics(ctx, req)
 	if code := protocol.Error(resp.Topics[0].ErrorCode); code != 0 &&
 		code != protocol.ErrTopicAlreadyExists {
-		b.Logger.Warn("a coordinator's topic could not be created", "topic", t.name, "error", code)
+		b.Logger.Warn("internal topic creation failed", "topic", t.name, "error", code)
 		return nil, protocol.ErrCoordinatorNotAvailable
 	}
-	if topic := b.created(ctx, rq, t.name); topic != nil {
+	if topic := b.awaitCreatedTopic(ctx, rq, t.name); topic != nil {
 		b.Replicas.Wait(ctx, topic.ID, internalTopicTimeout*time.Millisecond)
 		return topic, nil
 	}
 	return nil, protocol.ErrCoordinatorNotAvailable
 }
 
-// created waits until a topic that was just created is in the image here, with which the request
-// goes on, and returns it; nil if it doesn't come, or is deleted again.
-func (b *Broker) created(ctx context.Context, rq *Request, name string) *metadata.Topic {
+// awaitCreatedTopic waits until a new topic is in the local image, switches the request to that image, and returns
+// the topic. It returns nil on timeout or if the topic was deleted again.
+func (b *Broker) awaitCreatedTopic(ctx context.Context, rq *Request, name string) *metadata.Topic {
 	ctx, cancel := context.WithTimeout(ctx, internalTopicTimeout*time.Millisecond)
 	defer cancel()
 	for {
@@ -96,8 +95,8 @@ func (b *Broker) created(ctx context.Context, rq *Request, name string) *metadat
 			rq.Image = img
 			return img.Topic(name)
 		}
-		here := b.Controller.Active() == b.Store.Self() // it is gone again, if it isn't there
-		if here || b.Store.WaitApplied(ctx, applied+1) != nil {
+		isController := b.Controller.Active() == b.Store.Self() // on the controller, a missing topic was deleted
+		if isController || b.Store.WaitApplied(ctx, applied+1) != nil {
 			return nil
 		}
 	}

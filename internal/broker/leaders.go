@@ -10,18 +10,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// availability is what clients are told of a partition's leader and replicas: whom they reach.
+// availability describes which of a partition's replicas a client can reach.
 type availability struct {
-	leader  metadata.BrokerID // NoLeader where err says why
+	leader  metadata.BrokerID // NoLeader if err is set
 	err     error             // LEADER_NOT_AVAILABLE or LISTENER_NOT_FOUND
 	address metadata.Listener // of the leader
 	offline []metadata.BrokerID
 }
 
-// available looks at a partition as a client of the request's listener. A replica is offline if its
-// broker isn't registered, or is fenced, if its log dir isn't one that its broker has, or, of this
-// broker's, if its log can't be used.
-func (b *Broker) available(rq *Request, t *metadata.Topic, p *metadata.Partition) availability {
+// partitionAvailability returns a partition's availability on the request's listener. A replica is offline if its
+// broker is unregistered or fenced or lacks its log dir, or if it is local and its log is unusable.
+func (b *Broker) partitionAvailability(rq *Request, t *metadata.Topic, p *metadata.Partition) availability {
 	a := availability{leader: p.Leader, offline: b.offlineReplicas(rq, t, p)}
 	br := rq.Image.Broker(p.Leader)
 	if br == nil || slices.Contains(a.offline, p.Leader) {
@@ -50,33 +49,33 @@ func (b *Broker) offlineReplicas(rq *Request, t *metadata.Topic,
 	return out
 }
 
-// logOffline reports whether this broker has the partition, and its log can't be used. One that is
-// about to get its log can be: requests ask again. Nothing here may wait for a disk: who asks where
-// partitions are asks about all of them.
+// logOffline reports whether the local replica exists and its log is unusable. A log that is still being created is
+// not offline, because clients retry. It must not block on disk I/O, since one Metadata request may cover every
+// partition.
 func (b *Broker) logOffline(t *metadata.Topic, index int32) bool {
 	part, err := b.Replicas.ByID(t.ID, index)
 	return err == nil && part.Offline()
 }
 
-// A place is who leads a partition, since when, and where.
-type place struct {
+// leaderInfo is a partition's leader with its epoch and address.
+type leaderInfo struct {
 	leader  metadata.BrokerID
 	epoch   record.LeaderEpoch
-	address metadata.Listener // port 0: the client's listener isn't there
+	address metadata.Listener // port 0 if the leader lacks the client's listener
 	rack    *string
 }
 
-// movedTo returns where a partition is led whose leader the client was wrong about (KIP-951), false
-// for other errors. The replica here may know of a later leader than the request's image, or of
-// none. part is nil where there is no replica.
-func (rq *Request) movedTo(err error, key topicKey, byID bool, index int32,
+// currentLeader returns a partition's leader if err means that the client's leader is stale (KIP-951), and false for
+// other errors. The local replica, part, may be nil. It takes precedence if it has a later epoch than the request's
+// image.
+func (rq *Request) currentLeader(err error, key topicKey, byID bool, index int32,
 	part *replica.Partition,
-) (place, bool) {
+) (leaderInfo, bool) {
 	if !errors.Is(err, protocol.ErrNotLeaderOrFollower) &&
 		!errors.Is(err, protocol.ErrFencedLeaderEpoch) {
-		return place{}, false
+		return leaderInfo{}, false
 	}
-	at := place{leader: metadata.NoLeader, epoch: -1}
+	at := leaderInfo{leader: metadata.NoLeader, epoch: -1}
 	t := rq.Image.Topic(key.name)
 	if byID {
 		t = rq.Image.TopicByID(key.id)

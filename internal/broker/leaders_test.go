@@ -26,16 +26,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// one is broker 1 of the cluster that records describe, and a connection to it.
-type one struct {
+// testBroker is broker 1 of a cluster described by metadata records, with a connection to it.
+type testBroker struct {
 	t    *testing.T
 	b    *Broker
 	conn net.Conn
 
-	broken atomic.Bool // the disk: nothing can be written any more
+	broken atomic.Bool // makes disk writes fail
 }
 
-func newOne(t *testing.T, records ...metadata.Record) *one {
+func newTestBroker(t *testing.T, records ...metadata.Record) *testBroker {
 	logger := slog.New(slog.DiscardHandler)
 	store := metadata.NewStore()
 	store.SetSelf(1)
@@ -44,7 +44,7 @@ func newOne(t *testing.T, records ...metadata.Record) *one {
 		t.Fatal(err)
 	}
 	store.Load(img, 1)
-	o := &one{t: t}
+	o := &testBroker{t: t}
 	dirs, err := commitlog.OpenDirs(
 		vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 			if o.broken.Load() && op.Kind == vfs.OpWriteAt {
@@ -64,18 +64,18 @@ func newOne(t *testing.T, records ...metadata.Record) *one {
 		Store: store, Dirs: dirs, Broker: cfg, Metrics: m, Logger: logger,
 	})
 	replicas.Apply(nil, img, delta)
-	_ = replicas.Started(t.Context())
-	plane := rpc.NewLocal(store)
+	_ = replicas.FinishStartup(t.Context())
+	transport := rpc.NewLocal(store)
 	active := func() metadata.BrokerID { return 1 }
 	o.b = New(Options{
-		Store: store, Config: cfg, Controller: controller.NewClient(plane, store, active, nil),
+		Store: store, Config: cfg, Controller: controller.NewClient(transport, store, active, nil),
 		Replicas: replicas, Dirs: dirs, Metrics: m, Logger: logger, Now: time.Now,
 	})
 	o.serve(m, logger)
 	return o
 }
 
-func (o *one) serve(m *metrics.Metrics, logger *slog.Logger) {
+func (o *testBroker) serve(m *metrics.Metrics, logger *slog.Logger) {
 	s, err := server.Listen(server.Options{
 		Listen:  net.Listen,
 		Handler: o.b, Metrics: &m.Server, Log: logger,
@@ -98,8 +98,8 @@ func (o *one) serve(m *metrics.Metrics, logger *slog.Logger) {
 	o.t.Cleanup(func() { o.conn.Close() })
 }
 
-// ask sends a request and decodes the response.
-func (o *one) ask(version int16, m protocol.Message, resp protocol.Message) {
+// call sends a request and decodes the response.
+func (o *testBroker) call(version int16, m protocol.Message, resp protocol.Message) {
 	o.t.Helper()
 	e := protocol.NewEncoder()
 	at := e.Reserve(4)
@@ -128,7 +128,7 @@ func (o *one) ask(version int16, m protocol.Message, resp protocol.Message) {
 	}
 }
 
-func registered(id int32, fenced bool, dirs ...protocol.UUID) metadata.Record {
+func brokerRecord(id int32, fenced bool, dirs ...protocol.UUID) metadata.Record {
 	b := metadata.Broker{ID: metadata.BrokerID(id), Epoch: int64(id), Fenced: fenced, Dirs: dirs}
 	b.Listeners = []metadata.Listener{{Name: "PLAINTEXT", Host: "host", Port: 9000 + id}}
 	rack := "rack"
@@ -136,7 +136,7 @@ func registered(id int32, fenced bool, dirs ...protocol.UUID) metadata.Record {
 	return b.Record()
 }
 
-func topicOf(name string, id byte, partitions ...protocol.PartitionRecord) []metadata.Record {
+func topicRecords(name string, id byte, partitions ...protocol.PartitionRecord) []metadata.Record {
 	records := []metadata.Record{&protocol.TopicRecord{Name: name, TopicId: protocol.UUID{id}}}
 	for i := range partitions {
 		p := &partitions[i]
@@ -150,8 +150,8 @@ func ledBy(leader int32, replicas ...int32) protocol.PartitionRecord {
 	return protocol.PartitionRecord{Leader: leader, Replicas: replicas, Isr: replicas}
 }
 
-// produce is a request for partition 0 of topic a.
-func (o *one) produce() *protocol.ProduceRequest {
+// produce returns a request for partition 0 of topic a.
+func (o *testBroker) produce() *protocol.ProduceRequest {
 	p := protocol.NewProduceRequest()
 	p.Acks, p.TimeoutMs = 1, 1000
 	b := record.NewBuilder(record.None, 0)
@@ -163,14 +163,14 @@ func (o *one) produce() *protocol.ProduceRequest {
 	return p
 }
 
-// TestWhoAsksTheWrongBrokerIsToldTheRight: who leads, since when and at which address (KIP-951).
-func TestWhoAsksTheWrongBrokerIsToldTheRight(t *testing.T) {
-	o := newOne(t, slices.Concat([]metadata.Record{registered(1, false), registered(2, false)},
-		topicOf("a", 9, ledBy(2, 1, 2)))...)
+// The error includes the leader, its epoch and its address (KIP-951).
+func TestNonLeaderReturnsCurrentLeader(t *testing.T) {
+	o := newTestBroker(t, slices.Concat([]metadata.Record{brokerRecord(1, false), brokerRecord(2, false)},
+		topicRecords("a", 9, ledBy(2, 1, 2)))...)
 	p := o.produce()
 	for _, version := range []int16{10, 12, 13} {
 		var resp protocol.ProduceResponse
-		o.ask(version, p, &resp)
+		o.call(version, p, &resp)
 		got := resp.Responses[0].PartitionResponses[0]
 		if got.ErrorCode != int16(protocol.ErrNotLeaderOrFollower) ||
 			got.CurrentLeader.LeaderId != 2 || got.CurrentLeader.LeaderEpoch != 7 {
@@ -191,9 +191,9 @@ func TestWhoAsksTheWrongBrokerIsToldTheRight(t *testing.T) {
 		},
 	}}
 	var resp protocol.FetchResponse
-	o.ask(16, f, &resp)
+	o.call(16, f, &resp)
 	got := resp.Responses[0].Partitions[0]
-	// a follower answers whoever knows its epoch
+	// A follower serves any consumer that has the current epoch.
 	if got.ErrorCode != int16(protocol.ErrFencedLeaderEpoch) || got.CurrentLeader.LeaderId != 2 {
 		t.Errorf("Fetch: %v of %+v", protocol.Error(got.ErrorCode), got.CurrentLeader)
 	}
@@ -202,31 +202,31 @@ func TestWhoAsksTheWrongBrokerIsToldTheRight(t *testing.T) {
 	}
 }
 
-// want is what clients are told of a partition.
-type want struct {
+// partitionView is what clients see of a partition.
+type partitionView struct {
 	leader  int32
 	err     error
 	offline []int32
 }
 
-// TestALeaderThatCantBeReachedIsNone: clients that are told of it would go there for nothing.
-func TestALeaderThatCantBeReachedIsNone(t *testing.T) {
+// Clients must not be sent to a leader that they cannot reach.
+func TestUnreachableLeaderIsReportedAsNone(t *testing.T) {
 	dir, lost := protocol.UUID{0xd}, protocol.UUID{0xe}
 	inDir := ledBy(2, 2)
 	inDir.Directories = []protocol.UUID{dir}
 	inLost := ledBy(2, 2)
 	inLost.Directories = []protocol.UUID{lost}
-	elsewhere := *registered(4, false).(*protocol.RegisterBrokerRecord)
-	elsewhere.EndPoints[0].Name = "OTHER"
-	o := newOne(t, slices.Concat(
+	otherListener := *brokerRecord(4, false).(*protocol.RegisterBrokerRecord)
+	otherListener.EndPoints[0].Name = "OTHER"
+	o := newTestBroker(t, slices.Concat(
 		[]metadata.Record{
-			registered(1, false), registered(2, false, dir), registered(3, true), &elsewhere,
+			brokerRecord(1, false), brokerRecord(2, false, dir), brokerRecord(3, true), &otherListener,
 		},
-		topicOf("a", 9, ledBy(1, 1), ledBy(2, 2), ledBy(3, 3, 2), ledBy(9, 9), ledBy(-1, 3),
+		topicRecords("a", 9, ledBy(1, 1), ledBy(2, 2), ledBy(3, 3, 2), ledBy(9, 9), ledBy(-1, 3),
 			inDir, inLost, ledBy(4, 4)),
 	)...)
 	notAvailable := error(protocol.ErrLeaderNotAvailable)
-	wanted := []want{
+	wanted := []partitionView{
 		{1, nil, nil},
 		{2, nil, nil},
 		{-1, notAvailable, []int32{3}},
@@ -236,33 +236,33 @@ func TestALeaderThatCantBeReachedIsNone(t *testing.T) {
 		{-1, notAvailable, []int32{2}},
 		{-1, protocol.ErrListenerNotFound, nil},
 	}
-	o.describes(wanted)
+	o.expectPartitions(wanted)
 	o.broken.Store(true)
-	o.ask(12, o.produce(), new(protocol.ProduceResponse))
-	wanted[0] = want{-1, notAvailable, []int32{1}}
-	o.describes(wanted)
+	o.call(12, o.produce(), new(protocol.ProduceResponse))
+	wanted[0] = partitionView{-1, notAvailable, []int32{1}}
+	o.expectPartitions(wanted)
 }
 
-// describes compares what Metadata and DescribeTopicPartitions say of all partitions. The latter
-// has no error for a partition without a leader, as in Kafka.
-func (o *one) describes(wanted []want) {
+// expectPartitions checks all partitions in Metadata and DescribeTopicPartitions. As in Kafka, the latter has no
+// error for a leaderless partition.
+func (o *testBroker) expectPartitions(wanted []partitionView) {
 	o.t.Helper()
 	var m protocol.MetadataResponse
-	o.ask(12, &protocol.MetadataRequest{}, &m)
-	var got, described []want
+	o.call(12, &protocol.MetadataRequest{}, &m)
+	var got, described []partitionView
 	for i := range m.Topics {
 		for _, p := range m.Topics[i].Partitions {
-			got = append(got, want{p.LeaderId, errorOf(p.ErrorCode), p.OfflineReplicas})
+			got = append(got, partitionView{p.LeaderId, errorOf(p.ErrorCode), p.OfflineReplicas})
 		}
 	}
 	var d protocol.DescribeTopicPartitionsResponse
-	o.ask(0, &protocol.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 100}, &d)
+	o.call(0, &protocol.DescribeTopicPartitionsRequest{ResponsePartitionLimit: 100}, &d)
 	for i := range d.Topics {
 		for _, p := range d.Topics[i].Partitions {
-			described = append(described, want{p.LeaderId, errorOf(p.ErrorCode), p.OfflineReplicas})
+			described = append(described, partitionView{p.LeaderId, errorOf(p.ErrorCode), p.OfflineReplicas})
 		}
 	}
-	same := func(a, b want) bool {
+	same := func(a, b partitionView) bool {
 		return a.leader == b.leader && errors.Is(a.err, b.err) && slices.Equal(a.offline, b.offline)
 	}
 	if !slices.EqualFunc(got, wanted, same) {
@@ -284,13 +284,13 @@ func errorOf(code int16) error {
 	return protocol.Error(code)
 }
 
-func TestAFencedCoordinatorIsNotNamed(t *testing.T) {
-	o := newOne(t, slices.Concat([]metadata.Record{registered(1, false), registered(3, true)},
-		topicOf("__consumer_offsets", 9, ledBy(3, 3)),
-		topicOf("__transaction_state", 8, ledBy(1, 1)))...)
+func TestFencedCoordinatorIsNotReturned(t *testing.T) {
+	o := newTestBroker(t, slices.Concat([]metadata.Record{brokerRecord(1, false), brokerRecord(3, true)},
+		topicRecords("__consumer_offsets", 9, ledBy(3, 3)),
+		topicRecords("__transaction_state", 8, ledBy(1, 1)))...)
 	for kind, want := range []protocol.Error{protocol.ErrCoordinatorNotAvailable, 0} {
 		var resp protocol.FindCoordinatorResponse
-		o.ask(4, &protocol.FindCoordinatorRequest{
+		o.call(4, &protocol.FindCoordinatorRequest{
 			KeyType: int8(kind), CoordinatorKeys: []string{"k"},
 		}, &resp)
 		if got := protocol.Error(resp.Coordinators[0].ErrorCode); got != want {
@@ -299,11 +299,11 @@ func TestAFencedCoordinatorIsNotNamed(t *testing.T) {
 	}
 }
 
-// TestTransactionsFindTheGroupsCoordinator: only NOT_COORDINATOR has a producer look for it again. With any other
-// error that passes it would ask this broker until its time is over.
-func TestTransactionsFindTheGroupsCoordinator(t *testing.T) {
-	o := newOne(t, slices.Concat([]metadata.Record{registered(1, false), registered(2, false)},
-		topicOf("a", 8, ledBy(1, 1)), topicOf("__consumer_offsets", 9, ledBy(2, 1, 2)))...)
+// Only NOT_COORDINATOR makes a producer look up the coordinator again. On any other retriable error it would retry
+// this broker until it times out.
+func TestTxnOffsetCommitReturnsNotCoordinator(t *testing.T) {
+	o := newTestBroker(t, slices.Concat([]metadata.Record{brokerRecord(1, false), brokerRecord(2, false)},
+		topicRecords("a", 8, ledBy(1, 1)), topicRecords("__consumer_offsets", 9, ledBy(2, 1, 2)))...)
 	for version := int16(0); version <= 5; version++ {
 		m := protocol.NewTxnOffsetCommitRequest()
 		m.TransactionalId, m.GroupId = "t", "g"
@@ -311,19 +311,19 @@ func TestTransactionsFindTheGroupsCoordinator(t *testing.T) {
 			Name: "a", Partitions: []protocol.TxnOffsetCommitRequestPartition{{}},
 		}}
 		var resp protocol.TxnOffsetCommitResponse
-		o.ask(version, m, &resp)
+		o.call(version, m, &resp)
 		if got := protocol.Error(resp.Topics[0].Partitions[0].ErrorCode); got != protocol.ErrNotCoordinator {
 			t.Errorf("v%d: %v", version, got)
 		}
 	}
 }
 
-// TestFollowersDescribeProducers: the tool that finds hanging transactions asks one broker for all its replicas.
+// The tool that finds hanging transactions queries one broker for all of its replicas.
 func TestFollowersDescribeProducers(t *testing.T) {
-	o := newOne(t, slices.Concat([]metadata.Record{registered(1, false), registered(2, false)},
-		topicOf("a", 9, ledBy(2, 1, 2), ledBy(2, 2)))...)
+	o := newTestBroker(t, slices.Concat([]metadata.Record{brokerRecord(1, false), brokerRecord(2, false)},
+		topicRecords("a", 9, ledBy(2, 1, 2), ledBy(2, 2)))...)
 	var resp protocol.DescribeProducersResponse
-	o.ask(0, &protocol.DescribeProducersRequest{Topics: []protocol.DescribeProducersRequestTopicRequest{{
+	o.call(0, &protocol.DescribeProducersRequest{Topics: []protocol.DescribeProducersRequestTopicRequest{{
 		Name: "a", PartitionIndexes: []int32{0, 1},
 	}}}, &resp)
 	for i, want := range []protocol.Error{0, protocol.ErrNotLeaderOrFollower} {
@@ -335,11 +335,11 @@ func TestFollowersDescribeProducers(t *testing.T) {
 
 // TestMetadataV0OmitsUnreachableReplicas: v0 clients expect every replica to be in the broker list.
 func TestMetadataV0OmitsUnreachableReplicas(t *testing.T) {
-	elsewhere := *registered(4, false).(*protocol.RegisterBrokerRecord)
-	elsewhere.EndPoints[0].Name = "OTHER"
-	o := newOne(t, slices.Concat(
-		[]metadata.Record{registered(1, false), registered(2, false), registered(3, true), &elsewhere},
-		topicOf("a", 9, ledBy(2, 2, 1), ledBy(2, 2, 3, 4, 9), ledBy(-1, 3, 2)),
+	otherListener := *brokerRecord(4, false).(*protocol.RegisterBrokerRecord)
+	otherListener.EndPoints[0].Name = "OTHER"
+	o := newTestBroker(t, slices.Concat(
+		[]metadata.Record{brokerRecord(1, false), brokerRecord(2, false), brokerRecord(3, true), &otherListener},
+		topicRecords("a", 9, ledBy(2, 2, 1), ledBy(2, 2, 3, 4, 9), ledBy(-1, 3, 2)),
 	)...)
 	for version, wanted := range [][]struct {
 		err      protocol.Error
@@ -349,7 +349,7 @@ func TestMetadataV0OmitsUnreachableReplicas(t *testing.T) {
 		{{0, []int32{2, 1}}, {0, []int32{2, 3, 4, 9}}, {protocol.ErrLeaderNotAvailable, []int32{3, 2}}},
 	} {
 		var m protocol.MetadataResponse
-		o.ask(int16(version), &protocol.MetadataRequest{Topics: []protocol.MetadataRequestTopic{{Name: new("a")}}}, &m)
+		o.call(int16(version), &protocol.MetadataRequest{Topics: []protocol.MetadataRequestTopic{{Name: new("a")}}}, &m)
 		for i, want := range wanted {
 			p := m.Topics[0].Partitions[i]
 			if p.ErrorCode != int16(want.err) || !slices.Equal(p.ReplicaNodes, want.replicas) ||

@@ -4,7 +4,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 )
 
-// codes are the codes of errors, in their order.
+// codes maps errs to their error codes.
 func (b *Broker) codes(errs []error) []int16 {
 	out := make([]int16, len(errs))
 	for i, err := range errs {
@@ -13,12 +13,12 @@ func (b *Broker) codes(errs []error) []int16 {
 	return out
 }
 
-// partitionCodes is what became of partitions, by topic and in the order in which they came first:
-// a topic or a partition that a request names several times has one answer, the last.
+// partitionCodes collects per-partition results by topic, in order of first appearance. A duplicate partition keeps
+// only its last result.
 type partitionCodes struct {
-	topics []topicCodes
-	topic  map[string]int // its place in topics
-	place  map[txn.Partition]*partitionCode
+	topics      []topicCodes
+	topic       map[string]int // index into topics
+	byPartition map[txn.Partition]*partitionCode
 }
 
 type topicCodes struct {
@@ -33,15 +33,15 @@ type partitionCode struct {
 
 func newPartitionCodes() *partitionCodes {
 	return &partitionCodes{
-		topic: make(map[string]int),
-		place: make(map[txn.Partition]*partitionCode),
+		topic:       make(map[string]int),
+		byPartition: make(map[txn.Partition]*partitionCode),
 	}
 }
 
 // put adds the codes of partitions.
 func (c *partitionCodes) put(partitions []txn.Partition, codes []int16) {
 	for i, p := range partitions {
-		if known := c.place[p]; known != nil {
+		if known := c.byPartition[p]; known != nil {
 			known.code = codes[i]
 			continue
 		}
@@ -50,7 +50,7 @@ func (c *partitionCodes) put(partitions []txn.Partition, codes []int16) {
 			at = len(c.topics)
 			c.topics, c.topic[p.Topic] = append(c.topics, topicCodes{topic: p.Topic}), at
 		}
-		c.place[p] = &partitionCode{p.Index, codes[i]}
-		c.topics[at].partitions = append(c.topics[at].partitions, c.place[p])
+		c.byPartition[p] = &partitionCode{p.Index, codes[i]}
+		c.topics[at].partitions = append(c.topics[at].partitions, c.byPartition[p])
 	}
 }

@@ -12,30 +12,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// txnCheck is what is known of one partition's batch before it is appended.
+// txnCheck is the transaction verification state of one partition's batch.
 type txnCheck struct {
-	partition *replica.Partition // asked about at the transaction coordinator, else nil
-	sequence  int32              // the batch's first
+	partition *replica.Partition // set if the coordinator must be consulted
+	sequence  int32              // the batch's base sequence
 	verified  commitlog.Verified
 	err       error
 }
 
-// verifyTxn finds out whether the request's batches may go into their transactions, and leaves in
-// checks what that is for each partition, in the order of the request; nothing at all where no
-// batch belongs to a transaction. The error is one for all partitions.
+// verifyTxn checks whether the request's batches may be appended to their transaction. It stores one result per
+// partition in checks, in request order, or none if no batch is transactional. The returned error applies to all
+// partitions.
 //
-// It waits for the transaction coordinator, on the connection's reader: a batch must not be
-// overtaken by the next. A partition that has the producer's transaction open needs neither.
+// It blocks the connection's reader while waiting for the transaction coordinator, which preserves the order of
+// batches. A partition where the transaction is already open needs no coordinator call.
 func (p *produce) verifyTxn() error {
 	producer, found, err := p.txnProducer()
 	if !found || err != nil {
 		return err
 	}
-	asked := p.beginTxnChecks()
-	if len(asked) == 0 {
+	partitions := p.beginTxnChecks()
+	if len(partitions) == 0 {
 		return nil
 	}
-	errs, err := p.askTxnCoordinator(producer, asked)
+	errs, err := p.callTxnCoordinator(producer, partitions)
 	for i := range p.checks {
 		c := &p.checks[i]
 		if c.partition == nil {
@@ -50,8 +50,7 @@ func (p *produce) verifyTxn() error {
 	return nil
 }
 
-// txnProducer is the producer of the transaction that batches of the request belong to. All of them
-// belong to the same one.
+// txnProducer returns the producer of the request's transactional batches, which must all have the same one.
 func (p *produce) txnProducer() (producer txn.Producer, found bool, err error) {
 	topics := p.request.TopicData
 	for i := range topics {
@@ -61,35 +60,35 @@ func (p *produce) txnProducer() (producer txn.Producer, found bool, err error) {
 			case !ok:
 				continue
 			case p.request.TransactionalId == nil,
-				!p.rq.may(toWriteTxnID, *p.request.TransactionalId):
+				!p.rq.authorized(toWriteTxnID, *p.request.TransactionalId):
 				return producer, false, protocol.ErrTransactionalIdAuthorizationFailed
 			case !b.HasProducerID():
 				continue
 			}
-			this := txn.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch()}
-			if found && this != producer {
-				return producer, true, protocol.Refuse(protocol.ErrInvalidProducerIdMapping,
+			current := txn.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch()}
+			if found && current != producer {
+				return producer, true, protocol.Reject(protocol.ErrInvalidProducerIdMapping,
 					"Transactional records contained more than one producer ID")
 			}
-			producer, found = this, true
+			producer, found = current, true
 		}
 	}
 	return producer, found, nil
 }
 
-// txnBatch returns the batch if it says that it belongs to a transaction. What isn't a batch is
-// found out later, and so is one without a producer id.
+// txnBatch returns the batch and whether it is transactional. Malformed batches and missing producer IDs are
+// rejected later.
 func txnBatch(records []byte) (record.Batch, bool) {
 	b, _, err := record.Next(records)
 	return b, err == nil && b.IsTransactional()
 }
 
-// supportsEpochBump: clients of transactions version 2 leave it to the broker to add partitions to
-// their transaction (KIP-890).
+// supportsEpochBump reports whether the client uses transactions version 2, in which the broker adds partitions to
+// the transaction (KIP-890).
 func (p *produce) supportsEpochBump() bool { return p.rq.Version() >= 12 }
 
-// beginTxnChecks looks at each partition and returns those to ask about.
-func (p *produce) beginTxnChecks() (ask []txn.Partition) {
+// beginTxnChecks creates a check for each partition and returns those that need the coordinator.
+func (p *produce) beginTxnChecks() (partitions []txn.Partition) {
 	needed := p.supportsEpochBump() ||
 		config.TransactionPartitionVerificationEnable.In(p.b.config(p.rq))
 	topics := p.request.TopicData
@@ -101,22 +100,21 @@ func (p *produce) beginTxnChecks() (ask []txn.Partition) {
 				p.beginTxnCheck(&c, &topics[i], data.Index, b, needed)
 			}
 			if c.partition != nil {
-				ask = append(ask, txn.Partition{Topic: c.partition.Topic, Index: c.partition.Index})
+				partitions = append(partitions, txn.Partition{Topic: c.partition.Topic, Index: c.partition.Index})
 			}
 			p.checks = append(p.checks, c)
 		}
 	}
-	return ask
+	return partitions
 }
 
-// beginTxnCheck looks at one partition. Errors that have nothing to do with transactions come with
-// the append.
+// beginTxnCheck prepares one partition's check. It leaves errors unrelated to transactions to the append.
 func (p *produce) beginTxnCheck(c *txnCheck, t *protocol.ProduceRequestTopicProduceData,
 	index int32, b record.Batch, needed bool,
 ) {
 	part, err := p.find(t, index)
 	if err == nil {
-		err = p.denied(t)
+		err = p.authorize(t)
 	}
 	if err != nil || p.request.Acks < -1 || p.request.Acks > 1 {
 		return
@@ -131,8 +129,8 @@ func (p *produce) beginTxnCheck(c *txnCheck, t *protocol.ProduceRequestTopicProd
 	c.partition, c.sequence = part, b.BaseSequence()
 }
 
-// beginVerifications tells the partitions that the coordinator is asked about them now. One that
-// isn't led here any more says so when the batch is appended.
+// beginVerifications starts verification on each partition, just before the coordinator call. If leadership has
+// moved, the append reports it.
 func (p *produce) beginVerifications(producer txn.Producer) {
 	for i := range p.checks {
 		c := &p.checks[i]
@@ -148,9 +146,9 @@ func (p *produce) beginVerifications(producer txn.Producer) {
 	}
 }
 
-// askTxnCoordinator adds partitions to the transaction, or asks whether they are part of it. There
-// is either an error for all of them or one for each.
-func (p *produce) askTxnCoordinator(producer txn.Producer, asked []txn.Partition) ([]error, error) {
+// callTxnCoordinator adds partitions to the transaction, or verifies that they were added. It returns either one
+// error per partition or a single error for all.
+func (p *produce) callTxnCoordinator(producer txn.Producer, partitions []txn.Partition) ([]error, error) {
 	ctx, id := p.rq.Conn.Context(), *p.request.TransactionalId
 	switch {
 	case p.rq.Image.Topic(txn.Topic) == nil:
@@ -158,47 +156,47 @@ func (p *produce) askTxnCoordinator(producer txn.Producer, asked []txn.Partition
 	case id == "":
 		return nil, protocol.ErrInvalidRequest
 	case p.supportsEpochBump():
-		return nil, p.b.TxnClient.AddPartitions(ctx, id, producer, asked, func() {
+		return nil, p.b.TxnClient.AddPartitions(ctx, id, producer, partitions, func() {
 			p.beginVerifications(producer)
 		})
 	}
 	p.beginVerifications(producer)
-	return p.b.TxnClient.Verify(ctx, id, producer, asked)
+	return p.b.TxnClient.Verify(ctx, id, producer, partitions)
 }
 
-// txnError is what a producer is told: errors that producers of its version know what to do with.
-// NOT_ENOUGH_REPLICAS makes them send the batch again, and nothing else.
+// txnError maps a verification error to one that the producer's version can handle. NOT_ENOUGH_REPLICAS makes it
+// retry the batch with no other effect.
 func (p *produce) txnError(err error) error {
 	switch protocol.Error(protocol.CodeOf(err)) {
 	case protocol.ErrConcurrentTransactions:
 		if !p.supportsEpochBump() {
-			return unverified(err)
+			return unverifiedError(err)
 		}
 	case protocol.ErrNotCoordinator, protocol.ErrCoordinatorNotAvailable,
 		protocol.ErrCoordinatorLoadInProgress, protocol.ErrRequestTimedOut,
 		protocol.ErrNetworkException:
-		return unverified(err)
+		return unverifiedError(err)
 	}
 	return verificationError(err, p.rq.Version() >= 11)
 }
 
-// verificationError is what a client is told that never asked the transaction coordinator itself.
-// abortable: it knows TRANSACTION_ABORTABLE.
+// verificationError maps a coordinator error for a client that did not call the coordinator itself. abortable means
+// that the client supports TRANSACTION_ABORTABLE.
 func verificationError(err error, abortable bool) error {
 	switch {
 	case errors.Is(err, protocol.ErrProducerFenced):
 		return protocol.ErrInvalidProducerEpoch
 	case errors.Is(err, protocol.ErrTransactionAbortable) && !abortable:
-		return protocol.Refuse(protocol.ErrInvalidTxnState,
+		return protocol.Reject(protocol.ErrInvalidTxnState,
 			"Partition was not added to the transaction")
 	}
 	return err
 }
 
-func unverified(err error) error {
+func unverifiedError(err error) error {
 	var code protocol.Error
 	errors.As(err, &code)
-	return protocol.Refuse(protocol.ErrNotEnoughReplicas,
+	return protocol.Reject(protocol.ErrNotEnoughReplicas,
 		"Unable to verify the partition has been added to the transaction. Underlying error: "+
 			code.Name())
 }
@@ -206,7 +204,7 @@ func unverified(err error) error {
 // adminClient is the client id that may write to internal topics.
 const adminClient = "__admin_client"
 
-// checkInternal refuses what clients send to the topics of coordinators.
+// checkInternal rejects client writes to coordinator topics.
 func (p *produce) checkInternal(part *replica.Partition) error {
 	if metadata.IsInternal(part.Topic) && p.rq.ClientID() != adminClient {
 		return protocol.ErrInvalidTopicException

@@ -14,20 +14,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// A Request is one request on its way through the broker. It sees one metadata image from beginning
-// to end.
+// A Request is a request being handled. It sees a single metadata image throughout.
 type Request struct {
 	Header protocol.RequestHeader
 	Conn   *server.Conn
-	// Frame holds the request's bytes, which decoded byte fields alias. The connection drops its
-	// reference when Start returns: what lives longer retains it.
+	// Frame holds the request's bytes, which decoded byte fields alias. The connection releases its reference when
+	// Start returns, so anything that outlives Start must retain it.
 	Frame   *protocol.Frame
 	Image   *metadata.Image
 	Started time.Time
 
 	api        *api
-	authorizer auth.Authorizer // nil where everything is allowed
-	asker      auth.Client     // for the authorizer
+	authorizer auth.Authorizer // nil allows everything
+	identity   auth.Client     // for the authorizer
 
 	decoder protocol.Decoder
 }
@@ -35,7 +34,7 @@ type Request struct {
 // Version is the API version the client chose.
 func (rq *Request) Version() int16 { return rq.Header.Version }
 
-// ClientID is the client's name for itself, "" when it gave none.
+// ClientID returns the request's client ID, or "" if it is null.
 func (rq *Request) ClientID() string {
 	if rq.Header.ClientID == nil {
 		return ""
@@ -43,7 +42,7 @@ func (rq *Request) ClientID() string {
 	return *rq.Header.ClientID
 }
 
-// client is who asks, as coordinators remember it.
+// client returns the client's identity as coordinators store it.
 func (rq *Request) client() group.Client {
 	return group.Client{
 		ID: rq.ClientID(), Host: javaAddress(rq.Conn.RemoteAddr()),
@@ -51,7 +50,7 @@ func (rq *Request) client() group.Client {
 	}
 }
 
-// decode reads the body into m ; like Kafka, it doesn't mind bytes behind it.
+// decode decodes the body into m. Like Kafka, it ignores trailing bytes.
 func (rq *Request) decode(m protocol.Message) error {
 	if err := m.Decode(&rq.decoder, rq.Header.Version); err != nil {
 		return fmt.Errorf("%v v%d: %w", rq.Header.Key, rq.Header.Version, err)
@@ -59,11 +58,10 @@ func (rq *Request) decode(m protocol.Message) error {
 	return nil
 }
 
-// errUnservable ends the connection without a word, as Kafka does for a request it can't read or a
-// version it doesn't serve.
-var errUnservable = errors.New("request of an unknown API or an unsupported version")
+// errUnsupportedRequest closes the connection without a response, as Kafka does for an unknown API or version.
+var errUnsupportedRequest = errors.New("unknown API or unsupported version")
 
-// Start reads the header of one request, finds its API and begins it. It implements server.Handler.
+// Start decodes a request's header and dispatches it to its API. It implements server.Handler.
 func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()
@@ -73,22 +71,22 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	}
 	a := b.lookup(rq.Header.Key)
 	if a == nil {
-		return nil, fmt.Errorf("%w: key %d", errUnservable, rq.Header.Key)
+		return nil, fmt.Errorf("%w: key %d", errUnsupportedRequest, rq.Header.Key)
 	}
-	if v := rq.Header.Version; v < a.served || v > a.max {
+	if v := rq.Header.Version; v < a.minServed || v > a.max {
 		if rq.Header.Key != protocol.ApiVersions {
-			return nil, fmt.Errorf("%w: %v v%d", errUnservable, rq.Header.Key, v)
+			return nil, fmt.Errorf("%w: %v v%d", errUnsupportedRequest, rq.Header.Key, v)
 		}
-		// KIP-511: the answer is in the oldest form, and says which versions there are
+		// KIP-511: respond in v0 with the supported versions.
 		rq.Header.Version = 0
 		return b.respond(rq, unsupportedAPIVersions(b)), nil
 	}
-	if !a.auth.stated() {
-		return nil, fmt.Errorf("%w: %v says nothing of who may use it", errUnservable, a.key)
+	if !a.auth.declared() {
+		return nil, fmt.Errorf("%w: %v declares no authorization", errUnsupportedRequest, a.key)
 	}
 	rq.Image, rq.api, rq.authorizer = b.image(), a, b.Authorizer
 	if b.Authorizer != nil {
-		rq.asker = rq.authClient()
+		rq.identity = rq.authClient()
 	}
 	if a.overlapping != nil {
 		return a.overlapping(b, rq)
@@ -113,23 +111,22 @@ func (b *Broker) respond(rq *Request, m protocol.Message) server.Finish {
 	}
 }
 
-// write encodes a response, counts the request and ends it.
+// write encodes a response and ends the request.
 func (b *Broker) write(rq *Request, m protocol.Message, out *protocol.Encoder) {
 	protocol.EncodeResponseHeader(out, rq.Header.Key, rq.Header.Version, rq.Header.CorrelationID)
 	m.Encode(out, rq.Header.Version)
 	b.end(rq)
 }
 
-// end counts a request that is answered, or that has no answer. The Request is somebody else's
-// then.
+// end records a request's latency and returns it to the pool. rq must not be used afterwards.
 func (b *Broker) end(rq *Request) {
 	b.byKey[rq.Header.Key].metrics.Observe(time.Since(rq.Started))
 	rq.Conn, rq.Frame, rq.Image, rq.authorizer = nil, nil, nil, nil
 	requests.Put(rq)
 }
 
-// requests are reused, with the memory of their headers.
+// requests pools Requests, including the memory of their headers.
 var requests = pool.NewPool(nil, func(rq *Request) {
-	pool.Fields(&rq.Header)
+	pool.PoisonFields(&rq.Header)
 	rq.decoder.Reset(nil)
 })

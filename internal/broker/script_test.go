@@ -22,18 +22,17 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestScripts runs the scripts in testdata. A script is a list of requests and the responses of a
-// broker of its own:
+// TestScripts runs the scripts in testdata. A script is a list of requests and expected responses, run against its
+// own broker:
 //
 //	Metadata v9
 //	{"Topics": [{"Name": "a"}]}
 //	----
 //	{...}
 //
-// A request and a response are the message's fields as JSON; fields at Kafka's default are left
-// out. Ids, ports and times, which differ from run to run, have names. A batch of records is
-// written batch(v1, k2=v2, ...), with flags in front: batch(zstd, ts=1000, pid=7:0:3, v1).
-// "Metadata v9 as x" is sent by a client of that name.
+// Requests and responses are the message's fields as JSON, omitting fields that have Kafka's default. IDs, ports and
+// times, which vary between runs, are replaced by names. A record batch is written batch(v1, k2=v2, ...), with
+// optional flags first: batch(zstd, ts=1000, pid=7:0:3, v1). "Metadata v9 as x" is sent with client ID x.
 func TestScripts(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		t.Parallel()
@@ -51,55 +50,54 @@ type server interface {
 
 func runScript(t *testing.T, file *script.Script, start func(...jockotest.Option) server) {
 	s := &scriptState{t: t, start: start, names: make(map[string]string)}
-	defer func() { s.hangUp() }()
-	file.Play(t, func(b script.Block) string { return s.run(strings.Join(b.Lines, "\n")) })
+	defer func() { s.disconnect() }()
+	file.Run(t, func(b script.Block) string { return s.run(strings.Join(b.Lines, "\n")) })
 }
 
-// scriptState is the state of one script: a connection, and the names of values that differ from
-// run to run.
+// scriptState is the state of one script: its connection and the names of values that vary between runs.
 type scriptState struct {
 	t      *testing.T
 	start  func(...jockotest.Option) server
-	opts   []jockotest.Option // of the broker, until it is started
+	opts   []jockotest.Option // broker options, collected until it starts
 	broker server
 	conn   net.Conn
-	client string            // sends the next request
+	client string            // client ID of the next request
 	names  map[string]string // value -> name
 }
 
-func (s *scriptState) hangUp() {
+func (s *scriptState) disconnect() {
 	if s.conn != nil {
 		s.conn.Close()
 		s.conn = nil
 	}
 }
 
-var head = regexp.MustCompile(`^(\w+) v(\d+)(?: as (\w+))?$`)
+var requestLine = regexp.MustCompile(`^(\w+) v(\d+)(?: as (\w+))?$`)
 
 // run sends one request and prints the response.
-func (s *scriptState) run(ask string) string {
-	first, body, _ := strings.Cut(ask, "\n")
-	if s.configure(ask) {
+func (s *scriptState) run(input string) string {
+	first, body, _ := strings.Cut(input, "\n")
+	if s.configure(input) {
 		return ""
 	}
 	if s.broker == nil {
 		s.broker = s.start(s.opts...)
 	}
 	if first == "restart" {
-		s.hangUp()
+		s.disconnect()
 		s.broker.Restart()
 		return "ok"
 	}
-	guard, _ := s.broker.(*guarded)
+	authz, _ := s.broker.(*authorizingBroker)
 	if args, ok := strings.CutPrefix(first, "deny "); ok {
-		guard.deny(strings.Fields(args))
+		authz.deny(strings.Fields(args))
 		return "ok"
 	}
-	m := head.FindStringSubmatch(first)
+	m := requestLine.FindStringSubmatch(first)
 	if m == nil {
 		return "error: not a request: " + first
 	}
-	key, ok := keyNamed(m[1])
+	key, ok := keyByName(m[1])
 	version, err := strconv.ParseInt(m[2], 10, 16)
 	if !ok || err != nil {
 		return "error: no API " + first
@@ -110,18 +108,18 @@ func (s *scriptState) run(ask string) string {
 		return "error: " + err.Error()
 	}
 	s.client = m[3]
-	if guard != nil {
-		guard.asks(key)
+	if authz != nil {
+		authz.setCurrentAPI(key)
 	}
 	resp, err := s.send(key, int16(version), req)
 	if err != nil {
-		s.hangUp()
+		s.disconnect()
 		return err.Error()
 	}
-	s.learn(reflect.ValueOf(resp))
+	s.nameVariables(reflect.ValueOf(resp))
 	text := render(reflect.ValueOf(resp).Elem(), reflect.ValueOf(defaultOf(resp)).Elem())
-	if guard != nil && strings.Contains(text, "AUTHORIZATION_FAILED") {
-		guard.refused[key] = true
+	if authz != nil && strings.Contains(text, "AUTHORIZATION_FAILED") {
+		authz.rejected[key] = true
 	}
 	for value, name := range s.names {
 		text = strings.ReplaceAll(text, value, name)
@@ -129,13 +127,13 @@ func (s *scriptState) run(ask string) string {
 	return text
 }
 
-// configure takes lines "config KEY=VALUE", which come before the first request. It reports whether
-// the lines are such.
-func (s *scriptState) configure(ask string) bool {
-	if !strings.HasPrefix(ask, "config ") {
+// configure handles "config KEY=VALUE" lines, which precede the first request. It reports whether input consists of
+// such lines.
+func (s *scriptState) configure(input string) bool {
+	if !strings.HasPrefix(input, "config ") {
 		return false
 	}
-	for line := range strings.SplitSeq(ask, "\n") {
+	for line := range strings.SplitSeq(input, "\n") {
 		key, value, ok := strings.Cut(strings.TrimPrefix(line, "config "), "=")
 		if !ok || s.broker != nil {
 			s.t.Fatalf("not a config, or too late: %s", line)
@@ -145,7 +143,7 @@ func (s *scriptState) configure(ask string) bool {
 	return true
 }
 
-func keyNamed(name string) (protocol.Key, bool) {
+func keyByName(name string) (protocol.Key, bool) {
 	for _, k := range protocol.Keys() {
 		if k.String() == name {
 			return k, true
@@ -220,7 +218,7 @@ var (
 	idCall    = regexp.MustCompile(`"<([^>]+)>"`)
 )
 
-// expand puts bytes in the place of batch(...) and ids in the place of their names.
+// expand replaces batch(...) with bytes and names with their IDs.
 func (s *scriptState) expand(body string) string {
 	if body == "" {
 		return "{}"
@@ -245,7 +243,7 @@ func (s *scriptState) expand(body string) string {
 	})
 }
 
-// makeBatch makes the bytes of batch(...).
+// makeBatch returns the bytes for batch(args).
 func makeBatch(args string) []byte {
 	codec, ts := record.None, int64(1_000)
 	pid, epoch, seq, txn := record.ProducerID(-1), record.ProducerEpoch(-1), int32(-1), false
@@ -285,8 +283,8 @@ func bytesOf(s *string) []byte {
 	return []byte(*s)
 }
 
-// learn gives names to what differs from run to run.
-func (s *scriptState) learn(v reflect.Value) {
+// nameVariables assigns names to the values of a response that vary between runs.
+func (s *scriptState) nameVariables(v reflect.Value) {
 	switch m := v.Interface().(type) {
 	case *protocol.CreateTopicsResponse:
 		for _, t := range m.Topics {
@@ -346,7 +344,7 @@ func (s *scriptState) name(id protocol.UUID, topic string) {
 	}
 }
 
-// render prints a message, leaving out what is at its default.
+// render formats a message, omitting fields that have their default.
 func render(v, def reflect.Value) string {
 	var b bytes.Buffer
 	renderStruct(&b, v, def, "")

@@ -2,7 +2,7 @@ package broker
 
 import "github.com/travisjeffery/jocko/internal/metrics"
 
-// collect shows a scrape what fetches have and wait for.
+// collect emits the metrics of fetch sessions and waiting fetches.
 func (b *Broker) collect(emit metrics.Emit) {
 	sessions, partitions, evicted := b.sessions.stats()
 	emit(metrics.FetchSessions, float64(sessions))
@@ -11,7 +11,7 @@ func (b *Broker) collect(emit metrics.Emit) {
 	emit(metrics.PurgatoryRequests, float64(b.waitingFetches.Load()), "Fetch")
 }
 
-// stats counts the sessions, the partitions in them, and the sessions that lost their place.
+// stats returns the number of sessions, of their partitions, and of evictions.
 func (c *fetchSessions) stats() (sessions, partitions, evicted int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

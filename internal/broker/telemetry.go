@@ -13,18 +13,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// What clients may compress their metrics with: what an OTLP receiver takes.
+// The compression types offered to clients, which are those that an OTLP receiver accepts.
 const (
 	telemetryPlain = 0
 	telemetryGzip  = 1
 )
 
-// maxTelemetryClients bounds the clients that are remembered, as in Kafka; a client that was
-// forgotten asks for its subscription again.
+// maxTelemetryClients bounds the number of tracked clients, as in Kafka. An evicted client requests its subscription
+// again.
 const maxTelemetryClients = 16_384
 
-// telemetry remembers which clients push metrics, and when they last did, so that each keeps to its
-// interval.
+// telemetry tracks the clients that push metrics, to enforce their push intervals.
 type telemetry struct {
 	forward func(terminating bool, gzipped bool, metrics []byte) error
 
@@ -34,24 +33,24 @@ type telemetry struct {
 
 // telemetryClient is one client instance.
 type telemetryClient struct {
-	subscription int32
-	interval     time.Duration
-	asked        time.Time // for its subscription
-	pushed       time.Time
-	terminating  bool
+	subscription   int32
+	interval       time.Duration
+	lastSubscribed time.Time // last GetTelemetrySubscriptions
+	lastPushed     time.Time
+	terminating    bool
 }
 
-// software is what a client said of itself with ApiVersions; a connection keeps it in its State.
+// software is the name and version that a client sent in ApiVersions. It is stored in the connection's State.
 type software struct{ name, version string }
 
-// subscription is what a client is to push.
+// subscription specifies the metrics that a client pushes.
 type subscription struct {
 	id       int32
 	interval time.Duration
 	metrics  []string
 }
 
-// admit checks that a push is of a known client, for its subscription, and due.
+// admit checks that a push comes from a known client, matches its subscription, and is due.
 func (t *telemetry) admit(m *protocol.PushTelemetryRequest, s subscription, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -61,19 +60,19 @@ func (t *telemetry) admit(m *protocol.PushTelemetryRequest, s subscription, now 
 		return protocol.ErrUnknownSubscriptionId
 	case c.terminating:
 		return protocol.ErrInvalidRequest
-	case !m.Terminating && now.Sub(c.pushed) < c.interval:
+	case !m.Terminating && now.Sub(c.lastPushed) < c.interval:
 		return protocol.ErrThrottlingQuotaExceeded
 	}
-	c.pushed, c.terminating = now, m.Terminating
+	c.lastPushed, c.terminating = now, m.Terminating
 	return nil
 }
 
-// addLocked makes room by forgetting the clients that were silent for three intervals; where none
-// were, all are asked to subscribe again.
+// addLocked adds a client. If the table is full, it evicts the clients that have been idle for three intervals or,
+// if there are none, all clients.
 func (t *telemetry) addLocked(id protocol.UUID, now time.Time) *telemetryClient {
 	if len(t.clients) >= maxTelemetryClients {
 		for other, c := range t.clients {
-			if now.Sub(c.asked) > 3*c.interval && now.Sub(c.pushed) > 3*c.interval {
+			if now.Sub(c.lastSubscribed) > 3*c.interval && now.Sub(c.lastPushed) > 3*c.interval {
 				delete(t.clients, other)
 			}
 		}
@@ -86,7 +85,8 @@ func (t *telemetry) addLocked(id protocol.UUID, now time.Time) *telemetryClient 
 	return c
 }
 
-// subscriptionOf puts together what the configs ask of a client. Its id changes when that does.
+// subscriptionOf merges the client-metrics configs that match a client. The subscription ID changes whenever the
+// result does.
 func (b *Broker) subscriptionOf(rq *Request, id protocol.UUID) subscription {
 	s := subscription{interval: config.ClientIntervalMs.In(nil), metrics: []string{}}
 	matched := false
@@ -105,14 +105,14 @@ func (b *Broker) subscriptionOf(rq *Request, id protocol.UUID) subscription {
 	slices.Sort(s.metrics)
 	s.metrics = slices.Compact(s.metrics)
 	if slices.Contains(s.metrics, "*") {
-		s.metrics = []string{""} // an empty prefix is all metrics
+		s.metrics = []string{""} // an empty prefix matches all metrics
 	}
 	s.id = int32(crc32.ChecksumIEEE([]byte(id.String() + s.interval.String() +
 		strings.Join(s.metrics, ","))))
 	return s
 }
 
-// matches tells whether every pattern of a subscription fits the client.
+// matches reports whether the client matches every pattern of a subscription.
 func matches(patterns []string, rq *Request, id protocol.UUID) bool {
 	for _, p := range patterns {
 		name, pattern, _ := strings.Cut(p, "=")
@@ -125,7 +125,7 @@ func matches(patterns []string, rq *Request, id protocol.UUID) bool {
 }
 
 func clientAttribute(name string, rq *Request, id protocol.UUID) string {
-	said := rq.connection().software
+	sw := rq.connection().software
 	host, port, _ := net.SplitHostPort(rq.Conn.RemoteAddr().String())
 	switch name {
 	case "client_instance_id":
@@ -133,9 +133,9 @@ func clientAttribute(name string, rq *Request, id protocol.UUID) string {
 	case "client_id":
 		return rq.ClientID()
 	case "client_software_name":
-		return said.name
+		return sw.name
 	case "client_software_version":
-		return said.version
+		return sw.version
 	case "client_source_address":
 		return host
 	case "client_source_port":

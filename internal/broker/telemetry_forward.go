@@ -14,18 +14,17 @@ import (
 )
 
 const (
-	// maxTelemetryQueued bounds the pushes that wait for the receiver. A push that finds no place
-	// is refused, and the client's next one has the numbers.
+	// maxTelemetryQueued bounds the pushes queued for the receiver. Further pushes are rejected, and the client's
+	// next push covers them.
 	maxTelemetryQueued = 256
 	// telemetryTimeout bounds one request to the receiver.
 	telemetryTimeout = 10 * time.Second
-	// telemetryIdle is how long the connection to the receiver stays open without a push.
-	telemetryIdle = 90 * time.Second
+	// telemetryIdleTimeout is how long an idle connection to the receiver stays open.
+	telemetryIdleTimeout = 90 * time.Second
 )
 
-// Forwarder passes clients' metrics on to an OTLP/HTTP receiver. What clients push, OTLP's
-// MetricsData, is on the wire what a receiver takes, an ExportMetricsServiceRequest: both are a
-// list of resource metrics in field 1.
+// Forwarder forwards client metrics to an OTLP/HTTP receiver. Clients push OTLP MetricsData, which has the same wire
+// format as the receiver's ExportMetricsServiceRequest: both are a list of resource metrics in field 1.
 type Forwarder struct {
 	url    string
 	queue  chan push
@@ -41,13 +40,12 @@ type push struct {
 // Dialer opens a connection.
 type Dialer func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// NewForwarder returns a Forwarder to a URL, by way of the proxy that the environment names, if
-// any; Run makes it work.
+// NewForwarder returns a Forwarder for url that honors the environment's proxy settings. Call Run to start it.
 func NewForwarder(url string, dial Dialer, logger *slog.Logger) *Forwarder {
 	transport := &http.Transport{
 		DialContext: dial, Proxy: http.ProxyFromEnvironment,
 		ForceAttemptHTTP2: true, TLSHandshakeTimeout: telemetryTimeout,
-		MaxIdleConns: 1, IdleConnTimeout: telemetryIdle,
+		MaxIdleConns: 1, IdleConnTimeout: telemetryIdleTimeout,
 	}
 	return &Forwarder{
 		url: url, queue: make(chan push, maxTelemetryQueued),
@@ -65,8 +63,7 @@ func (f *Forwarder) forward(_, gzipped bool, metrics []byte) error {
 	}
 }
 
-// Run sends what is queued until ctx ends. A receiver that fails is logged when it begins to, not
-// for each push.
+// Run sends queued pushes until ctx ends. It logs only the first of consecutive failures.
 func (f *Forwarder) Run(ctx context.Context) error {
 	defer f.client.CloseIdleConnections()
 	failing := false
@@ -77,7 +74,7 @@ func (f *Forwarder) Run(ctx context.Context) error {
 		case p := <-f.queue:
 			err := f.send(ctx, p)
 			if err != nil && !failing {
-				f.logger.Warn("client metrics can't be passed on", "endpoint", f.url, "error", err)
+				f.logger.Warn("client metrics forwarding failed", "endpoint", f.url, "error", err)
 			}
 			failing = err != nil
 		}
@@ -102,7 +99,7 @@ func (f *Forwarder) send(ctx context.Context, p push) error {
 		return err
 	}
 	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("the receiver answered %s", resp.Status)
+		return fmt.Errorf("receiver returned %s", resp.Status)
 	}
 	return nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-func ask[R protocol.Message](t *testing.T, s *scriptState, key protocol.Key, version int16,
+func call[R protocol.Message](t *testing.T, s *scriptState, key protocol.Key, version int16,
 	req protocol.Message,
 ) R {
 	t.Helper()
@@ -31,9 +31,9 @@ func TestClientMetricsReachTheReceiver(t *testing.T) {
 	defer receiver.Close()
 	s := &scriptState{broker: jockotest.Start(t, jockotest.Config("client.telemetry.otlp.endpoint",
 		receiver.URL))}
-	defer s.hangUp()
+	defer s.disconnect()
 	value := func(v string) *string { return &v }
-	ask[*protocol.IncrementalAlterConfigsResponse](t, s, protocol.IncrementalAlterConfigs, 1,
+	call[*protocol.IncrementalAlterConfigsResponse](t, s, protocol.IncrementalAlterConfigs, 1,
 		&protocol.IncrementalAlterConfigsRequest{
 			Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
 				ResourceType: 16, ResourceName: "all",
@@ -44,7 +44,7 @@ func TestClientMetricsReachTheReceiver(t *testing.T) {
 			}},
 		})
 
-	sub := ask[*protocol.GetTelemetrySubscriptionsResponse](t, s,
+	sub := call[*protocol.GetTelemetrySubscriptionsResponse](t, s,
 		protocol.GetTelemetrySubscriptions, 0, &protocol.GetTelemetrySubscriptionsRequest{})
 	if sub.ErrorCode != 0 || sub.ClientInstanceId == (protocol.UUID{}) ||
 		len(sub.RequestedMetrics) != 1 || sub.RequestedMetrics[0] != "" ||
@@ -78,7 +78,7 @@ func TestClientMetricsReachTheReceiver(t *testing.T) {
 	for _, step := range steps {
 		p := *push
 		step.change(&p)
-		if resp := ask[*protocol.PushTelemetryResponse](t, s, protocol.PushTelemetry, 0,
+		if resp := call[*protocol.PushTelemetryResponse](t, s, protocol.PushTelemetry, 0,
 			&p); protocol.Error(resp.ErrorCode) != step.want {
 			t.Errorf("%s: %v, want %v", step.name, protocol.Error(resp.ErrorCode), step.want)
 		}
@@ -90,8 +90,8 @@ func TestClientMetricsReachTheReceiver(t *testing.T) {
 
 func TestNoReceiverNoTelemetry(t *testing.T) {
 	s := &scriptState{broker: jockotest.Start(t)}
-	defer s.hangUp()
-	resp := ask[*protocol.ApiVersionsResponse](t, s, protocol.ApiVersions, 0,
+	defer s.disconnect()
+	resp := call[*protocol.ApiVersionsResponse](t, s, protocol.ApiVersions, 0,
 		&protocol.ApiVersionsRequest{})
 	for _, k := range resp.ApiKeys {
 		if k.ApiKey == int16(protocol.GetTelemetrySubscriptions) ||

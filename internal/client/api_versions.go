@@ -11,15 +11,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Versions is what one broker serves, beside what Kafka's of the release KafkaRelease do.
+// Versions compares the APIs of one broker with those of Kafka at KafkaRelease.
 type Versions struct {
-	Broker   *int32       `json:"broker"` // null: any one that answered
-	Kafka    string       `json:"kafka"`  // the release compared with
+	Broker   *int32       `json:"broker"` // null if any broker was queried
+	Kafka    string       `json:"kafka"`  // release used for the comparison
 	APIs     []APIVersion `json:"apis"`
 	Features []Feature    `json:"features"`
 }
 
-// APIVersion is one API. A range that is null isn't served.
+// APIVersion holds the version ranges of one API. A nil range means unsupported.
 type APIVersion struct {
 	Key    int16         `json:"key"`
 	Name   string        `json:"name"`
@@ -33,7 +33,7 @@ type VersionRange struct {
 	Max int16 `json:"max"`
 }
 
-// String returns lowest-highest, one number where both are the same, and - for nil.
+// String returns "min-max", a single number if both are equal, or "-" for nil.
 func (r *VersionRange) String() string {
 	switch {
 	case r == nil:
@@ -44,15 +44,15 @@ func (r *VersionRange) String() string {
 	return strconv.Itoa(int(r.Min)) + "-" + strconv.Itoa(int(r.Max))
 }
 
-// Feature is a feature of the cluster with the levels that the broker knows.
+// Feature is a cluster feature and the range of levels that the broker supports.
 type Feature struct {
 	Name  string `json:"name"`
 	Min   int16  `json:"min"`
 	Max   int16  `json:"max"`
-	Level *int16 `json:"level"` // that is in force; null: none is
+	Level *int16 `json:"level"` // finalized level; null if none
 }
 
-// DescribeVersions asks one broker, or any (negative), what it serves.
+// DescribeVersions returns the APIs and features of a broker, or of any broker if the ID is negative.
 func DescribeVersions(ctx context.Context, adm Client, broker int32) (*Versions, error) {
 	v := &Versions{Kafka: KafkaRelease}
 	var from kmsg.Requestor = adm.Wire
@@ -75,7 +75,7 @@ func DescribeVersions(ctx context.Context, adm Client, broker int32) (*Versions,
 	return v, nil
 }
 
-// compareAPIs lists the APIs that the broker or Kafka's serves, by key.
+// compareAPIs lists the APIs that either the broker or Kafka supports, sorted by key.
 func compareAPIs(resp *kmsg.ApiVersionsResponse) []APIVersion {
 	found := map[int16]*APIVersion{}
 	at := func(key int16) *APIVersion {
@@ -88,12 +88,12 @@ func compareAPIs(resp *kmsg.ApiVersionsResponse) []APIVersion {
 		at(k.ApiKey).Broker = &VersionRange{k.MinVersion, k.MaxVersion}
 	}
 	for _, k := range protocol.Keys() {
-		if k.IsOwn() {
+		if k.IsInternal() {
 			continue
 		}
 		r := &VersionRange{k.MinVersion(), k.MaxVersion()}
 		if k == protocol.Produce {
-			r.Min = 0 // advertised, though not served, for the sake of librdkafka (KAFKA-18659)
+			r.Min = 0 // Advertised but not served, for librdkafka (KAFKA-18659).
 		}
 		at(int16(k)).Kafka = r
 	}
@@ -105,7 +105,7 @@ func compareAPIs(resp *kmsg.ApiVersionsResponse) []APIVersion {
 	return list
 }
 
-// apiName is Kafka's name of an API, or that of a client library that knows more of them.
+// apiName returns Kafka's name for an API key, falling back to kmsg for unknown keys.
 func apiName(key int16) string {
 	if k := protocol.Key(key); k.Valid() {
 		return k.String()

@@ -11,10 +11,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// batch is a record batch (RecordBatch v2) being filled, and then on its way to one partition.
-// Records are encoded where they will be sent from, so a record costs one copy and no allocation;
-// client libraries, which carry each record as an object with a promise, are several times slower
-// on short lines.
+// batch is a v2 record batch for one partition, either being filled or in flight. Records are encoded directly into
+// the send buffer, so each costs one copy and no allocation. Client libraries that keep an object and a promise per
+// record are several times slower on short lines.
 type batch struct {
 	partition int32
 	buf       []byte // record.HeaderSize bytes for the header, then records
@@ -23,14 +22,14 @@ type batch struct {
 	maxTime   int64
 	sequence  int32
 	codec     int16         // of buf; set by seal
-	sealed    chan struct{} // closed when buf is as it will be sent
-	bytes     int64         // of input, for the totals
+	sealed    chan struct{} // closed when buf is ready to send
+	bytes     int64         // input bytes, for the totals
 }
 
-// maxBatchRecords keeps offset deltas far inside their 32 bits.
+// maxBatchRecords keeps offset deltas well within 32 bits.
 const maxBatchRecords = 1 << 24
 
-// Size returns how many bytes m would add to the batch, as its length prefix says and with it.
+// size returns the encoded size of m without its length prefix (body) and with it (total).
 func (b *batch) size(m *Message) (body, total int) {
 	body = 1 + record.VarintSize(b.timeDelta(m)) + record.VarintSize(
 		int64(b.count),
@@ -52,7 +51,7 @@ func (b *batch) timeDelta(m *Message) int64 {
 	return m.timestamp - b.baseTime
 }
 
-// add appends a record whose body size was given by size.
+// add appends a record. body is the body size returned by size.
 func (b *batch) add(m *Message, body int) {
 	delta := b.timeDelta(m)
 	if b.count == 0 {
@@ -74,7 +73,7 @@ func (b *batch) add(m *Message, body int) {
 	b.count++
 }
 
-// The batch header's fields that a producer fills in, by position. record.Batch reads them back.
+// Positions of the batch header fields that a producer sets. record.Batch decodes them.
 const (
 	posLength        = 8
 	posMagic         = 16
@@ -91,7 +90,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// ProducerIdentity is what the cluster gave an idempotent producer; id -1: none.
+// ProducerIdentity is the producer ID and epoch of an idempotent producer. The ID is -1 if there is none.
 type ProducerIdentity struct {
 	id    int64
 	epoch int16
@@ -100,28 +99,28 @@ type ProducerIdentity struct {
 // seal compresses the records, unless that makes the batch longer than limit, and writes the
 // header.
 func (b *batch) seal(compressor kgo.Compressor, scratch *bytes.Buffer, limit int,
-	who ProducerIdentity,
+	producer ProducerIdentity,
 ) {
 	b.codec = 0
 	if compressor != nil {
 		scratch.Reset()
-		if packed, codec := compressor.Compress(scratch, b.buf[record.HeaderSize:]); codec > 0 &&
-			record.HeaderSize+len(packed) <= limit {
+		if compressed, codec := compressor.Compress(scratch, b.buf[record.HeaderSize:]); codec > 0 &&
+			record.HeaderSize+len(compressed) <= limit {
 			b.codec = int16(codec)
-			b.buf = append(b.buf[:record.HeaderSize], packed...)
+			b.buf = append(b.buf[:record.HeaderSize], compressed...)
 		}
 	}
 	h := b.buf
 	clear(h[:record.HeaderSize])
 	binary.BigEndian.PutUint32(h[posLength:], uint32(len(h)-posLength-4))
-	binary.BigEndian.PutUint32(h[12:], 1<<32-1) // partition leader epoch: the broker's to fill in
+	binary.BigEndian.PutUint32(h[12:], 1<<32-1) // partition leader epoch, set by the broker
 	h[posMagic] = 2
 	binary.BigEndian.PutUint16(h[posAttributes:], uint16(b.codec))
 	binary.BigEndian.PutUint32(h[posLastDelta:], uint32(b.count-1))
 	binary.BigEndian.PutUint64(h[posBaseTimestamp:], uint64(b.baseTime))
 	binary.BigEndian.PutUint64(h[posMaxTimestamp:], uint64(b.maxTime))
-	binary.BigEndian.PutUint64(h[posProducerID:], uint64(who.id))
-	binary.BigEndian.PutUint16(h[posProducerEpoch:], uint16(who.epoch))
+	binary.BigEndian.PutUint64(h[posProducerID:], uint64(producer.id))
+	binary.BigEndian.PutUint16(h[posProducerEpoch:], uint16(producer.epoch))
 	binary.BigEndian.PutUint32(h[posSequence:], uint32(b.sequence))
 	binary.BigEndian.PutUint32(h[posCount:], uint32(b.count))
 	binary.BigEndian.PutUint32(h[posCRC:], crc32.Checksum(h[posAttributes:], castagnoli))
@@ -141,7 +140,7 @@ func appendBytes(dst, b []byte, null bool) []byte {
 	return append(record.AppendVarint(dst, int64(len(b))), b...)
 }
 
-// NewCompressor returns nil for no compression. level 0: the codec's default.
+// NewCompressor returns the compressor for a codec name, or nil for "none". Level 0 selects the codec's default.
 func NewCompressor(name string, level int) (kgo.Compressor, error) {
 	codecs := map[string]kgo.CompressionCodec{
 		"gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),

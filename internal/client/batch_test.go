@@ -14,11 +14,11 @@ import (
 )
 
 func randomMessages(rnd *rand.Rand, n int) []Message {
-	bytesOrNull := func(most int) []byte {
+	bytesOrNull := func(maxLen int) []byte {
 		if rnd.IntN(5) == 0 {
 			return nil
 		}
-		b := make([]byte, rnd.IntN(most))
+		b := make([]byte, rnd.IntN(maxLen))
 		for i := range b {
 			b[i] = byte(rnd.IntN(4))
 		}
@@ -43,7 +43,7 @@ func newBatch(list []Message) *batch {
 		before := len(b.buf)
 		b.add(&list[i], body)
 		if len(b.buf)-before != total {
-			panic("a record's size isn't what was announced")
+			panic("encoded record size differs from batch.size")
 		}
 	}
 	return b
@@ -51,8 +51,8 @@ func newBatch(list []Message) *batch {
 
 func sameBytes(a, b []byte) bool { return (a == nil) == (b == nil) && bytes.Equal(a, b) }
 
-// TestBatchDecodes encodes random records with each codec; kmsg reads the plain ones, our own
-// consumer all of them, and the broker's validation accepts them.
+// TestBatchDecodes encodes random records with each codec. The Decoder and the broker's validation must accept all
+// batches, and kmsg the uncompressed ones.
 func TestBatchDecodes(t *testing.T) {
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		t.Run(codec, func(t *testing.T) {
@@ -101,7 +101,7 @@ func checkHeader(t *testing.T, b *batch, codec string, list []Message) {
 		AfterMax: 1 << 62, Now: time.Now(), AllowZstd: true,
 	}
 	if _, err := record.Validate(append([]byte(nil), b.buf...), &rules); err != nil {
-		t.Fatalf("the broker would refuse it: %v", err)
+		t.Fatalf("broker validation failed: %v", err)
 	}
 }
 
@@ -144,7 +144,7 @@ func sameHeaders(a, b []Header) bool {
 	return true
 }
 
-// checkOracle reads a plain batch with franz-go's message code.
+// checkOracle decodes an uncompressed batch with kmsg.
 func checkOracle(t *testing.T, b *batch, list []Message) {
 	t.Helper()
 	var rb kmsg.RecordBatch
@@ -226,7 +226,7 @@ func TestBatcher(t *testing.T) {
 		t.Errorf("got %v records", counts)
 	}
 	if err := b.add(t.Context(), &Message{partition: 0, value: make([]byte, 2000)}); err == nil {
-		t.Error("a record above the limit was taken")
+		t.Error("a record above the limit was accepted")
 	}
 }
 

@@ -14,33 +14,31 @@ import (
 )
 
 const (
-	// batchFill is how full a batch gets before it is sent, when the topic allows it.
+	// batchFill is the target batch size, if the topic allows it.
 	batchFill = 1 << 20
-	// openBytes bounds the batches being filled: with many partitions each gets a smaller one.
+	// openBytes limits the total size of open batches. With many partitions, each batch is smaller.
 	openBytes = 64 << 20
-	// spareBatches are those on their way beside the ones being filled, for all partitions
-	// together.
+	// spareBatches is the number of in-flight batches allowed in addition to the open ones, across all partitions.
 	spareBatches = 16
 )
 
-// batcher deals records out to partitions and hands full batches to their senders. One goroutine
-// uses it.
+// batcher assigns records to partitions and passes full batches to their senders. It is not safe for concurrent use.
 type batcher struct {
 	partitions []batchedPartition
-	byKey      kgo.TopicPartitioner // Kafka's: murmur2 of the key
-	keyed      kgo.Record           // what byKey looks at
-	deal       deal                 // where records without a key go
-	fill       int                  // bytes after which a batch is sent
-	limit      int                  // bytes no batch may exceed: the topic's max.message.bytes
+	byKey      kgo.TopicPartitioner  // Kafka's default: murmur2 of the key
+	keyed      kgo.Record            // reusable argument for byKey
+	roundRobin roundRobinPartitioner // partitioner for records without a key
+	fill       int                   // size at which a batch is sent
+	limit      int                   // maximum batch size: the topic's max.message.bytes
 	compressor kgo.Compressor
 	identity   ProducerIdentity
 	free       chan *batch
-	records    int64 // given to add
+	records    int64 // records added so far
 }
 
 type batchedPartition struct {
-	open     *batch // nil: nothing waits
-	sequence int32  // of its next record
+	open     *batch // nil if no records are buffered
+	sequence int32  // of the next record
 	out      chan<- *batch
 }
 
@@ -51,8 +49,8 @@ func newBatcher(topic string, outs []chan<- *batch, limit int, compressor kgo.Co
 		byKey: kgo.StickyKeyPartitioner(nil).ForTopic(topic),
 		fill:  min(batchFill, limit, max(openBytes/len(outs), 16<<10)), limit: limit,
 		compressor: compressor, identity: identity,
-		free: make(chan *batch, len(outs)+spareBatches),
-		deal: newDeal(rand.IntN(len(outs))),
+		free:       make(chan *batch, len(outs)+spareBatches),
+		roundRobin: newRoundRobinPartitioner(rand.IntN(len(outs))),
 	}
 	for range cap(b.free) {
 		b.free <- &batch{}
@@ -63,9 +61,9 @@ func newBatcher(topic string, outs []chan<- *batch, limit int, compressor kgo.Co
 	return b
 }
 
-// add puts a record into its partition's batch. It waits while too many batches are on their way.
+// add appends a record to its partition's batch. It blocks while too many batches are in flight.
 func (b *batcher) add(ctx context.Context, m *Message) error {
-	at := b.choose(m)
+	at := b.choosePartition(m)
 	p := &b.partitions[at]
 	if p.open == nil {
 		if err := b.start(ctx, p, at); err != nil {
@@ -77,13 +75,13 @@ func (b *batcher) add(ctx context.Context, m *Message) error {
 		if err := b.send(ctx, p); err != nil {
 			return err
 		}
-		if at == b.deal.current {
-			b.deal.pass(len(b.partitions))
+		if at == b.roundRobin.current {
+			b.roundRobin.advance(len(b.partitions))
 		}
 		return b.add(ctx, m)
 	}
 	if need := record.HeaderSize + total; need > b.limit {
-		return fmt.Errorf("record %d takes %d bytes, more than the limit of %d: %w", b.records+1,
+		return fmt.Errorf("record %d is %d bytes, above the limit of %d: %w", b.records+1,
 			need, b.limit, kerr.MessageTooLarge)
 	}
 	p.open.add(m, body)
@@ -92,12 +90,12 @@ func (b *batcher) add(ctx context.Context, m *Message) error {
 	return nil
 }
 
-func (b *batcher) choose(m *Message) int {
+func (b *batcher) choosePartition(m *Message) int {
 	switch {
 	case m.partition >= 0:
 		return int(m.partition)
 	case m.key == nil:
-		return b.deal.next(len(b.partitions))
+		return b.roundRobin.next(len(b.partitions))
 	}
 	b.keyed.Key = m.key
 	return b.byKey.Partition(&b.keyed, len(b.partitions))
@@ -117,10 +115,10 @@ func (b *batcher) start(ctx context.Context, p *batchedPartition, at int) error 
 	return nil
 }
 
-// scratches holds what batches are compressed into.
-var scratches = pool.NewPool(nil, func(b *bytes.Buffer) { b.Reset(); pool.Bytes(b.Bytes()) })
+// scratchPool holds compression buffers.
+var scratchPool = pool.NewPool(nil, func(b *bytes.Buffer) { b.Reset(); pool.PoisonBytes(b.Bytes()) })
 
-// send numbers the open batch and hands it on; sealing goes on beside.
+// send assigns the open batch its sequence number and passes it to the sender. The batch is sealed concurrently.
 func (b *batcher) send(ctx context.Context, p *batchedPartition) error {
 	full := p.open
 	p.open = nil
@@ -130,9 +128,9 @@ func (b *batcher) send(ctx context.Context, p *batchedPartition) error {
 		p.sequence = record.AddSequence(p.sequence, full.count)
 	}
 	go func() {
-		scratch := scratches.Get()
+		scratch := scratchPool.Get()
 		full.seal(b.compressor, scratch, b.limit, b.identity)
-		scratches.Put(scratch)
+		scratchPool.Put(scratch)
 		close(full.sealed)
 	}()
 	select {
@@ -143,9 +141,9 @@ func (b *batcher) send(ctx context.Context, p *batchedPartition) error {
 	}
 }
 
-// flush sends every batch that holds a record.
+// flush sends every non-empty batch.
 func (b *batcher) flush(ctx context.Context) error {
-	b.deal.pause(len(b.partitions))
+	b.roundRobin.onFlush(len(b.partitions))
 	for i := range b.partitions {
 		p := &b.partitions[i]
 		if p.open == nil || p.open.count == 0 {
@@ -158,8 +156,8 @@ func (b *batcher) flush(ctx context.Context) error {
 	return nil
 }
 
-// done gives a batch's memory back.
-func (b *batcher) done(sent *batch) {
-	pool.Bytes(sent.buf)
+// release returns a batch to the free list.
+func (b *batcher) release(sent *batch) {
+	pool.PoisonBytes(sent.buf)
 	b.free <- sent
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// BenchmarkInputToBatches runs all of produce but the sending, on short lines.
+// BenchmarkInputToBatches measures the produce pipeline on short lines, excluding the send.
 func BenchmarkInputToBatches(b *testing.B) {
 	text := bytes.Repeat([]byte(
 		"\treturn append(dst, b[n:], true)\n\n}\nfunc short(a int) string {\n"), 1<<14)
@@ -19,7 +19,7 @@ func BenchmarkInputToBatches(b *testing.B) {
 		go func() {
 			for full := range out {
 				<-full.sealed
-				batches.done(full)
+				batches.release(full)
 			}
 		}()
 		r := newChunkReader([]byte("\n"), 1<<20)
@@ -35,7 +35,7 @@ func BenchmarkInputToBatches(b *testing.B) {
 			}); err != nil {
 				b.Fatal(err)
 			}
-			r.done(c)
+			r.release(c)
 		}
 		if err := batches.flush(b.Context()); err != nil {
 			b.Fatal(err)

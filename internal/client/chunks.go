@@ -10,29 +10,29 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// chunkBytes is how much input is read at a time. A longer record makes its chunk grow.
+// chunkBytes is the read size. A chunk grows to fit a longer record.
 const chunkBytes = 1 << 20
 
-// chunkDepth is how many chunks are in use: one is read while another becomes batches.
+// chunkDepth is the number of chunk buffers, so that reading overlaps with batching.
 const chunkDepth = 3
 
-// chunk is a piece of the input that holds whole records: each ends with the delimiter, except the
-// input's last one.
+// chunk is a piece of input that contains only complete records. Each ends with the delimiter, except the last of an
+// input.
 type chunk struct {
 	data  []byte
-	buf   []byte // data's memory, to be used again
-	input int    // the place of its input in the list, from 0
+	buf   []byte // backing buffer of data, for reuse
+	input int    // index of the input
 }
 
-// chunkReader cuts a stream into chunks on a goroutine of its own, so that whoever makes batches of
-// them isn't held up by a slow input, and isn't deaf to an interrupt while it waits for one.
+// chunkReader splits input into chunks on its own goroutine, so that a slow input neither blocks batching nor delays
+// the handling of an interrupt.
 type chunkReader struct {
-	delimiter []byte // empty: the input is cut after every max bytes, or not at all
-	entire    bool   // each input is one record
-	max       int    // the longest record, without its delimiter
-	chunks    chan chunk
-	free      chan []byte
-	err       error // why the input ended, nil at its end; valid once chunks is closed
+	delimiter  []byte // if empty, input is split every max bytes, or not at all
+	wholeInput bool   // each input is one record
+	max        int    // maximum record size, excluding the delimiter
+	chunks     chan chunk
+	free       chan []byte
+	err        error // nil at EOF; valid once chunks is closed
 }
 
 func newChunkReader(delimiter []byte, max int) *chunkReader {
@@ -46,15 +46,14 @@ func newChunkReader(delimiter []byte, max int) *chunkReader {
 	return r
 }
 
-// newWholeReader makes a reader that makes one record of each input.
+// newWholeReader returns a reader that treats each input as one record.
 func newWholeReader(max int) *chunkReader {
 	r := newChunkReader(nil, max)
-	r.entire = true
+	r.wholeInput = true
 	return r
 }
 
-// Run reads inputs, one after the other, until the last one's end. A record never spans two of
-// them.
+// run reads the inputs in order. A record never spans two inputs.
 func (r *chunkReader) run(ctx context.Context, inputs []io.Reader) {
 	defer close(r.chunks)
 	for i, in := range inputs {
@@ -69,29 +68,29 @@ func (r *chunkReader) read(ctx context.Context, input int, in io.Reader) error {
 	if err != nil {
 		return err
 	}
-	held := 0 // bytes at the front of buf that were read and aren't sent: the start of a record
+	pending := 0 // unsent bytes at the start of buf: a partial record
 	for {
-		n, err := in.Read(buf[held:])
-		whole := r.whole(buf[:held+n], held)
-		held += n
+		n, err := in.Read(buf[pending:])
+		complete := r.completeBytes(buf[:pending+n], pending)
+		pending += n
 		switch {
 		case err == io.EOF:
-			return r.send(ctx, chunk{buf[:held], buf, input})
+			return r.send(ctx, chunk{buf[:pending], buf, input})
 		case err != nil:
-			return fmt.Errorf("reading the input: %w", err)
-		case whole > 0:
+			return fmt.Errorf("read input: %w", err)
+		case complete > 0:
 			next, err := r.buffer(ctx)
 			if err != nil {
 				return err
 			}
-			next = withRoom(next, held-whole)
-			copy(next, buf[whole:held])
-			if err := r.send(ctx, chunk{buf[:whole], buf, input}); err != nil {
+			next = ensureSpace(next, pending-complete)
+			copy(next, buf[complete:pending])
+			if err := r.send(ctx, chunk{buf[:complete], buf, input}); err != nil {
 				return err
 			}
-			buf, held = next, held-whole
-		case held == len(buf):
-			if held > r.max+len(r.delimiter) {
+			buf, pending = next, pending-complete
+		case pending == len(buf):
+			if pending > r.max+len(r.delimiter) {
 				return fmt.Errorf("a record is longer than %d bytes: %w", r.max, errRecordTooLong)
 			}
 			buf = append(buf, make([]byte, len(buf))...)
@@ -100,23 +99,22 @@ func (r *chunkReader) read(ctx context.Context, input int, in io.Reader) error {
 	}
 }
 
-// errRecordTooLong says what can be done about a record above the topic's limit.
+// errRecordTooLong suggests remedies for a record above the topic's limit.
 var errRecordTooLong = errors.New(
-	"raise the topic's max.message.bytes, or --batch-bytes, or cut the input with another " +
-		"--delimiter or --raw",
+	"raise the topic's max.message.bytes or --batch-bytes, or split the input with another --delimiter or --raw",
 )
 
-// Whole returns how many of b's bytes are whole records; the first held of them are known to
-// contain no delimiter.
-func (r *chunkReader) whole(b []byte, held int) int {
+// completeBytes returns the length of the prefix of b that consists of complete records. The first pending bytes are
+// known to contain no delimiter.
+func (r *chunkReader) completeBytes(b []byte, pending int) int {
 	n := len(r.delimiter)
-	if r.entire {
+	if r.wholeInput {
 		return 0
 	}
 	if n == 0 {
 		return len(b) / r.max * r.max
 	}
-	from := max(held-n+1, 0) // a delimiter may have arrived in parts
+	from := max(pending-n+1, 0) // A delimiter may span two reads.
 	at := bytes.LastIndex(b[from:], r.delimiter)
 	if at < 0 {
 		return 0
@@ -124,12 +122,12 @@ func (r *chunkReader) whole(b []byte, held int) int {
 	return from + at + n
 }
 
-// withRoom returns a buffer that can be read into behind held bytes.
-func withRoom(buf []byte, held int) []byte {
-	if len(buf) > held {
+// ensureSpace returns buf, or a new buffer if buf is not longer than pending bytes.
+func ensureSpace(buf []byte, pending int) []byte {
+	if len(buf) > pending {
 		return buf
 	}
-	return make([]byte, 2*held)
+	return make([]byte, 2*pending)
 }
 
 func (r *chunkReader) buffer(ctx context.Context) ([]byte, error) {
@@ -153,16 +151,16 @@ func (r *chunkReader) send(ctx context.Context, c chunk) error {
 	}
 }
 
-// done gives a chunk's memory back. Nothing may point into it any more.
-func (r *chunkReader) done(c chunk) {
-	pool.Bytes(c.buf)
+// release returns a chunk's buffer for reuse. The caller must not retain references into it.
+func (r *chunkReader) release(c chunk) {
+	pool.PoisonBytes(c.buf)
 	r.free <- c.buf
 }
 
 // split calls f with each record of a chunk, without the delimiter.
 func (r *chunkReader) split(c chunk, f func(record []byte) error) error {
 	data := c.data
-	if r.entire {
+	if r.wholeInput {
 		return f(data)
 	}
 	for len(data) > 0 {

@@ -11,7 +11,7 @@ import (
 	"testing/iotest"
 )
 
-// readAll returns the records a chunkReader cuts the inputs into.
+// readAll returns the records into which r splits the inputs.
 func readAll(t *testing.T, r *chunkReader, inputs ...io.Reader) (records []string, err error) {
 	t.Helper()
 	go r.run(t.Context(), inputs)
@@ -22,8 +22,8 @@ func readAll(t *testing.T, r *chunkReader, inputs ...io.Reader) (records []strin
 		}); splitErr != nil {
 			t.Fatal(splitErr)
 		}
-		clear(c.buf) // whoever keeps a slice of it would notice
-		r.done(c)
+		clear(c.buf) // exposes any retained reference to the buffer
+		r.release(c)
 	}
 	return records, r.err
 }
@@ -41,7 +41,7 @@ func TestChunkReader(t *testing.T) {
 		{"nothing", "\n", 9, []string{""}, nil},
 		{"long delimiter", "ab", 9, []string{"1ab2aabb"}, []string{"1", "2a", "b"}},
 		{"carriage returns stay", "\n", 9, []string{"a\r\n"}, []string{"a\r"}},
-		{"two files are apart", "\n", 9, []string{"a\nb", "c\n"}, []string{"a", "b", "c"}},
+		{"records do not span files", "\n", 9, []string{"a\nb", "c\n"}, []string{"a", "b", "c"}},
 		{"raw", "", 3, []string{"1234567"}, []string{"123", "456", "7"}},
 		{"raw, exact", "", 3, []string{"123456"}, []string{"123", "456"}},
 	} {
@@ -66,9 +66,9 @@ func TestChunkReaderWhole(t *testing.T) {
 	}
 }
 
-// TestChunkReaderPieces cuts random inputs that arrive in random pieces, and compares with
+// TestChunkReaderShortReads splits random inputs delivered in random pieces and compares the result with
 // strings.Split.
-func TestChunkReaderPieces(t *testing.T) {
+func TestChunkReaderShortReads(t *testing.T) {
 	for seed := range uint64(300) {
 		rnd := rand.New(rand.NewPCG(seed, 7))
 		delimiter := []string{"\n", "\x00", "ab", "aab", "\r\n"}[rnd.IntN(5)]
@@ -84,7 +84,7 @@ func TestChunkReaderPieces(t *testing.T) {
 		if want[len(want)-1] == "" {
 			want = want[:len(want)-1]
 		}
-		var in io.Reader = &pieces{rnd, bytes.NewReader(input)}
+		var in io.Reader = &shortReader{rnd, bytes.NewReader(input)}
 		if rnd.IntN(3) == 0 {
 			in = iotest.DataErrReader(in)
 		}
@@ -100,18 +100,18 @@ func TestChunkReaderPieces(t *testing.T) {
 	}
 }
 
-// pieces reads a little at a time, and sometimes nothing.
-type pieces struct {
+// shortReader returns reads of random length, including empty ones.
+type shortReader struct {
 	rnd *rand.Rand
 	r   io.Reader
 }
 
-func (p *pieces) Read(b []byte) (int, error) {
-	most := p.rnd.IntN(100)
+func (p *shortReader) Read(b []byte) (int, error) {
+	limit := p.rnd.IntN(100)
 	if p.rnd.IntN(4) == 0 {
-		most = 1 << 22
+		limit = 1 << 22
 	}
-	return p.r.Read(b[:min(most, len(b))])
+	return p.r.Read(b[:min(limit, len(b))])
 }
 
 func TestChunkReaderErrors(t *testing.T) {

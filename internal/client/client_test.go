@@ -17,49 +17,47 @@ import (
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
-// TestOpenWaits: a broker that doesn't answer is waited for until the timeout, and whoever waits is
-// told after a second, once.
-func TestOpenWaits(t *testing.T) {
+// TestOpenTimesOut checks that Open waits until the timeout and calls OnNoResponse once, after a second.
+func TestOpenTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		began, told := time.Now(), []time.Duration{}
-		deaf := kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+		began, notified := time.Now(), []time.Duration{}
+		blockingDialer := kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
 		_, err := Open(t.Context(), Options{
 			Seeds: []string{"broker:9092"}, Timeout: 5 * time.Second, Name: "test", Version: "1",
-			OnSilence: func() { told = append(told, time.Since(began)) },
-		}, deaf)
+			OnNoResponse: func() { notified = append(notified, time.Since(began)) },
+		}, blockingDialer)
 		var unreachable *UnreachableError
 		if !errors.As(err, &unreachable) || time.Since(began) != 5*time.Second {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}
-		if len(told) != 1 || told[0] != Silence {
-			t.Errorf("told at %v", told)
+		if len(notified) != 1 || notified[0] != NoResponseDelay {
+			t.Errorf("OnNoResponse called at %v", notified)
 		}
 	})
 }
 
-// TestOpenTriesAgain: a broker that starts meanwhile is found, and the reason that is given in the
-// end is that of the attempts, not of the timeout.
-func TestOpenTriesAgain(t *testing.T) {
+// TestOpenRetries checks that Open retries, and reports the dial error rather than the timeout.
+func TestOpenRetries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		attempts := 0
-		refuse := errors.New("no such broker yet")
+		errDial := errors.New("no such broker yet")
 		_, err := Open(t.Context(), Options{
 			Seeds: []string{"broker:9092"}, Timeout: time.Second, Name: "test", Version: "1",
 		}, kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 			attempts++
-			return nil, refuse
+			return nil, errDial
 		}))
-		if !errors.Is(err, refuse) || attempts < 5 {
+		if !errors.Is(err, errDial) || attempts < 5 {
 			t.Errorf("after %d attempts: %v", attempts, err)
 		}
 	})
 }
 
-// TestOpenForeign: what answers in another protocol never becomes a broker, so Open doesn't wait.
-func TestOpenForeign(t *testing.T) {
+// TestOpenFailsFastOnNonKafkaPeer checks that Open does not retry a peer that speaks another protocol.
+func TestOpenFailsFastOnNonKafkaPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		_, err := Open(t.Context(), Options{
@@ -89,7 +87,7 @@ func TestOpenSeeds(t *testing.T) {
 	}
 }
 
-// connect returns a client of a broker in this process.
+// connect starts an in-process broker and returns a client for it.
 func connect(t *testing.T, config ...string) Client {
 	t.Helper()
 	var opts []jockotest.Option
@@ -107,8 +105,8 @@ func connect(t *testing.T, config ...string) Client {
 	return c
 }
 
-// fill creates a topic and writes records to one of its partitions.
-func fill(t *testing.T, c Client, topic string, partitions, partition int32, records int) {
+// fillTopic creates a topic and writes records to one of its partitions.
+func fillTopic(t *testing.T, c Client, topic string, partitions, partition int32, records int) {
 	t.Helper()
 	_, err := c.CreateTopic(t.Context(), partitions, 1, nil, topic)
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
@@ -132,11 +130,10 @@ func fill(t *testing.T, c Client, topic string, partitions, partition int32, rec
 	}
 }
 
-// TestLagAndReset: a group's lag is the distance between what it committed and what was written,
-// before and after its offsets are reset.
+// TestLagAndReset checks a group's lag before and after an offset reset.
 func TestLagAndReset(t *testing.T) {
 	c, ctx := connect(t), t.Context()
-	fill(t, c, "t", 2, 1, 10)
+	fillTopic(t, c, "t", 2, 1, 10)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("t", 1, 4, -1)
 	if err := c.CommitAllOffsets(ctx, "g", offsets); err != nil {
@@ -177,10 +174,10 @@ func TestLagAndReset(t *testing.T) {
 	}
 }
 
-// TestTrim: records below a point are gone, those above it aren't, and a plan changes nothing.
+// TestTrim checks that planning changes nothing and that a trim advances the log start offset.
 func TestTrim(t *testing.T) {
 	c, ctx := connect(t), t.Context()
-	fill(t, c, "t", 2, 0, 10)
+	fillTopic(t, c, "t", 2, 0, 10)
 	partitions := map[string][]int32{"t": {0, 1}}
 	plan, err := PlanTrims(ctx, c, partitions, TrimPoint{At: AtLatest})
 	if err != nil || len(plan) != 2 || plan[0].Before != 10 || plan[1].Before != 0 {
@@ -201,12 +198,12 @@ func TestTrim(t *testing.T) {
 	}
 }
 
-// TestReadRange: a Fetcher brings the records between two points, of several topics.
+// TestReadRange checks that a Fetcher returns the requested range from several topics.
 func TestReadRange(t *testing.T) {
 	c, ctx := connect(t), t.Context()
-	fill(t, c, "a", 1, 0, 10)
-	fill(t, c, "b", 1, 0, 6)
-	choice := TopicChoice{Names: []string{"a", "b"}}
+	fillTopic(t, c, "a", 1, 0, 10)
+	fillTopic(t, c, "b", 1, 0, 6)
+	choice := TopicSelector{Names: []string{"a", "b"}}
 	topics, err := choice.Find(ctx, c, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -239,10 +236,10 @@ func TestReadRange(t *testing.T) {
 	}
 }
 
-// TestHangingNeedsAge: an open transaction that its coordinator knows doesn't hang.
-func TestHangingNeedsAge(t *testing.T) {
+// TestKnownTransactionIsNotHanging checks that an open transaction known to its coordinator is not reported.
+func TestKnownTransactionIsNotHanging(t *testing.T) {
 	c, ctx := connect(t), t.Context()
-	fill(t, c, "t", 1, 0, 1)
+	fillTopic(t, c, "t", 1, 0, 1)
 	producer, err := kgo.NewClient(kgo.SeedBrokers(c.Wire.OptValue(kgo.SeedBrokers).([]string)...),
 		kgo.TransactionalID("x"), kgo.DefaultProduceTopic("t"))
 	if err != nil {
@@ -261,16 +258,16 @@ func TestHangingNeedsAge(t *testing.T) {
 	if err != nil || len(hanging) != 0 {
 		t.Errorf("hanging: %+v, %v", hanging, err)
 	}
-	answers, err := DescribeProducers(ctx, c, map[string][]int32{"t": {0}}, -1)
+	responses, err := DescribeProducers(ctx, c, map[string][]int32{"t": {0}}, -1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if open, err := openTransactions(answers, later); err != nil || len(open) != 1 {
+	if open, err := openTransactions(responses, later); err != nil || len(open) != 1 {
 		t.Errorf("open: %+v, %v", open, err)
 	}
 }
 
-// inputs makes texts the inputs of a pipeline.
+// inputs returns a reader for each text.
 func inputs(texts ...string) []io.Reader {
 	var list []io.Reader
 	for _, text := range texts {

@@ -10,18 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// Cluster is what `cluster describe --format json` prints.
+// Cluster is the output of `cluster describe --format json`.
 type Cluster struct {
 	ClusterID  string `json:"cluster_id"`
-	Controller int32  `json:"controller"` // -1: none is known
-	// the Kafka release whose protocol the answering broker speaks
+	Controller int32  `json:"controller"` // -1 if unknown
+	// Protocol is the Kafka release that matches the responding broker's API versions.
 	Protocol string           `json:"protocol"`
 	Brokers  []Broker         `json:"brokers"`
 	Features map[string]int16 `json:"features"`
-	Quorum   *Quorum          `json:"quorum"` // null: the cluster doesn't tell
+	Quorum   *Quorum          `json:"quorum"` // null if the cluster does not report it
 }
 
-// Broker is one broker as the cluster knows it.
+// Broker describes a registered broker.
 type Broker struct {
 	ID     int32  `json:"id"`
 	Host   string `json:"host"`
@@ -39,7 +39,7 @@ type Quorum struct {
 	Observers     []int32 `json:"observers"`
 }
 
-// DescribeCluster asks for the brokers, the features and the metadata quorum of the cluster.
+// DescribeCluster returns the cluster's brokers, features and metadata quorum.
 func DescribeCluster(ctx context.Context, adm Client) (*Cluster, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
@@ -83,8 +83,7 @@ func (d *Cluster) addVersions(ctx context.Context, adm Client) error {
 	return nil
 }
 
-// protocolRelease guesses the Kafka release from the versions of the APIs that the broker has,
-// whichever those are.
+// protocolRelease guesses the Kafka release from the broker's API versions, ignoring the APIs it does not support.
 func protocolRelease(resp *kmsg.ApiVersionsResponse) string {
 	served := map[int16]bool{}
 	for _, k := range resp.ApiKeys {
@@ -100,10 +99,9 @@ func protocolRelease(resp *kmsg.ApiVersionsResponse) string {
 	return strings.ReplaceAll(guess, "v", "")
 }
 
-// describeQuorum returns nil when the cluster doesn't answer: it may be old, or the caller may not
-// be allowed to ask.
+// describeQuorum returns nil if the request fails, because the cluster may be too old or the caller unauthorized.
 func describeQuorum(ctx context.Context, adm Client) *Quorum {
-	resp, err := askQuorum(ctx, adm)
+	resp, err := requestQuorum(ctx, adm)
 	if err != nil {
 		return nil
 	}

@@ -11,8 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ConfigKinds are the words for the things that have configs. "cluster" is a broker resource with
-// an empty name.
+// ConfigKinds maps command-line names to config resource types. "cluster" is a broker resource with an empty name.
 var ConfigKinds = map[string]kmsg.ConfigResourceType{
 	"topic":          kmsg.ConfigResourceTypeTopic,
 	"broker":         kmsg.ConfigResourceTypeBroker,
@@ -22,26 +21,26 @@ var ConfigKinds = map[string]kmsg.ConfigResourceType{
 	"client-metrics": kmsg.ConfigResourceTypeClientMetrics,
 }
 
-// ConfigResource names one thing that has configs.
+// ConfigResource identifies a resource that has configs.
 type ConfigResource struct {
 	Kind kmsg.ConfigResourceType
 	Name string
 }
 
-// Word is the resource's type as the command line spells it.
-func (r ConfigResource) Word() string {
+// TypeName returns the command-line name of the resource's type.
+func (r ConfigResource) TypeName() string {
 	if r.Kind == kmsg.ConfigResourceTypeBroker && r.Name == "" {
 		return "cluster"
 	}
-	for word, kind := range ConfigKinds {
-		if kind == r.Kind && word != "cluster" {
-			return word
+	for name, kind := range ConfigKinds {
+		if kind == r.Kind && name != "cluster" {
+			return name
 		}
 	}
 	return r.Kind.String()
 }
 
-func (r ConfigResource) String() string { return strings.TrimSpace(r.Word() + " " + r.Name) }
+func (r ConfigResource) String() string { return strings.TrimSpace(r.TypeName() + " " + r.Name) }
 
 // ConfigChange is one operation on one key.
 type ConfigChange struct {
@@ -49,8 +48,7 @@ type ConfigChange struct {
 	Key, Value string
 }
 
-// AlterConfigs makes the same changes to each resource. The error of a resource is found under its
-// name.
+// AlterConfigs applies the same changes to each resource. It returns per-resource errors keyed by resource name.
 func AlterConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 	changes []ConfigChange, validate bool,
 ) (map[string]error, error) {
@@ -82,8 +80,7 @@ func AlterConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 	return failed, nil
 }
 
-// DescribeConfigs returns the configs of each resource, in the order asked for; keys nil: all of
-// them.
+// DescribeConfigs returns the configs of each resource, in request order. If keys is nil, it returns all keys.
 func DescribeConfigs(ctx context.Context, adm Client, resources []ConfigResource,
 	keys []string, docs bool,
 ) ([]Configs, error) {
@@ -115,13 +112,13 @@ func DescribeConfigs(ctx context.Context, adm Client, resources []ConfigResource
 	return found, errors.Join(errs...)
 }
 
-// derivedKeys are sizes that Jocko's brokers tell of a topic when they are asked for them by name, and
-// derivedSource is where they come from: other configs.
+// derivedKeys are topic sizes that Jocko brokers compute from other configs and return only when requested by name.
+// Their config source is derivedSource.
 var derivedKeys = []string{"effective.retention.bytes", "effective.segment.bytes"}
 
 const derivedSource = 100
 
-// DescribeDerived returns the sizes that follow from a topic's configs. Apache Kafka has none.
+// DescribeDerived returns the sizes derived from a topic's configs. Apache Kafka returns none.
 func DescribeDerived(ctx context.Context, adm Client, topic ConfigResource) ([]ConfigEntry, error) {
 	found, err := DescribeConfigs(ctx, adm, []ConfigResource{topic}, derivedKeys, true)
 	if err != nil {
@@ -130,17 +127,17 @@ func DescribeDerived(ctx context.Context, adm Client, topic ConfigResource) ([]C
 	return found[0].Configs, nil
 }
 
-// Configs is what `config describe --format json` prints.
+// Configs is the output of `config describe --format json`.
 type Configs struct {
 	Type    string        `json:"type"`
 	Name    string        `json:"name"`
 	Configs []ConfigEntry `json:"configs"`
 }
 
-// ConfigEntry is one key of a resource, with its value and where that is from.
+// ConfigEntry is one config of a resource, with its value and source.
 type ConfigEntry struct {
 	Key       string          `json:"key"`
-	Value     *string         `json:"value"` // null: unset, or sensitive
+	Value     *string         `json:"value"` // null if unset or sensitive
 	Type      string          `json:"type"`
 	Source    string          `json:"source"`
 	ReadOnly  bool            `json:"read_only"`
@@ -149,19 +146,19 @@ type ConfigEntry struct {
 	Doc       string          `json:"doc,omitempty"`
 }
 
-// ConfigSynonym is one of the places where a value is looked for.
+// ConfigSynonym is one of the configs from which a value can be inherited.
 type ConfigSynonym struct {
 	Key    string  `json:"key"`
 	Value  *string `json:"value"`
 	Source string  `json:"source"`
 }
 
-// IsDefault tells that nobody has set the value on the resource itself nor in a broker's file.
+// IsDefault reports whether the value is the built-in default.
 func (e *ConfigEntry) IsDefault() bool {
 	return e.Source == kmsg.ConfigSourceDefaultConfig.String()
 }
 
-// ValueText returns the value, and what stands for one that is sensitive.
+// ValueText returns the value, or "(hidden)" if it is sensitive.
 func (e *ConfigEntry) ValueText() string {
 	switch {
 	case e.Sensitive:
@@ -175,7 +172,7 @@ func (e *ConfigEntry) ValueText() string {
 func newConfigDescription(r ConfigResource,
 	configs []kmsg.DescribeConfigsResponseResourceConfig,
 ) Configs {
-	d := Configs{Type: r.Word(), Name: r.Name, Configs: []ConfigEntry{}}
+	d := Configs{Type: r.TypeName(), Name: r.Name, Configs: []ConfigEntry{}}
 	for _, c := range configs {
 		e := ConfigEntry{
 			Key: c.Name, Value: c.Value, Type: c.ConfigType.String(), Source: c.Source.String(),

@@ -10,31 +10,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Record is one record as a formatter sees it. Its slices are good until the next one.
+// Record is a decoded record. Its slices are valid until the next record is decoded.
 type Record struct {
 	topic       string
 	partition   int32
 	Offset      int64
-	timestamp   int64 // ms since 1970
-	appendTime  bool  // the timestamp is the broker's
+	timestamp   int64 // Unix milliseconds
+	appendTime  bool  // the timestamp type is LogAppendTime
 	Key, Value  []byte
 	headerCount int
 	rawHeaders  []byte // encoded; see eachHeader
 }
 
-var errMalformed = errors.New("a record doesn't fit its batch")
+var errMalformed = errors.New("malformed record in batch")
 
-// ErrStop ends decoding early, successfully.
-var ErrStop = errors.New("enough")
+// ErrStop stops decoding early. It does not indicate a failure.
+var ErrStop = errors.New("stop requested")
 
-// Decoder makes records of fetched batches, checksum first.
+// Decoder verifies the checksums of fetched batches and decodes their records.
 type Decoder struct {
-	Committed    bool // hide aborted transactions
+	Committed    bool // skip aborted transactions
 	Decompressor kgo.Decompressor
 	Record       Record
 }
 
-// Decode calls f with each record of a partition from offset from up to, but not including, end.
+// Decode calls f for each record in the offset range [in.from, in.End).
 func (d *Decoder) Decode(in Batches, f func(*Record) error) error {
 	transactions := abortedTransactions{list: in.aborted, open: map[int64]bool{}}
 	for rest := in.records; len(rest) > 0; {
@@ -96,7 +96,7 @@ func (d *Decoder) batch(b record.Batch, in Batches, f func(*Record) error) error
 	return nil
 }
 
-// Next decodes the record that b begins with into d.record, and returns what follows it.
+// next decodes the first record of b into d.Record and returns the remaining bytes.
 func (d *Decoder) next(b []byte, base, timestamp int64) ([]byte, error) {
 	size, b, ok := record.CutVarint(b)
 	if !ok || size < 1 || size > int64(len(b)) {
@@ -135,7 +135,7 @@ func (r *Record) eachHeader(f func(key, value []byte)) error {
 	return nil
 }
 
-// cutBytes returns nil for null, and an empty slice for none.
+// cutBytes decodes a length-prefixed byte string. It returns nil for null and an empty slice for length 0.
 func cutBytes(b []byte) (v, rest []byte, ok bool) {
 	n, b, ok := record.CutVarint(b)
 	switch {
@@ -147,9 +147,8 @@ func cutBytes(b []byte) (v, rest []byte, ok bool) {
 	return b[:n:n], b[n:], true
 }
 
-// abortedTransactions knows which batches of a read_committed fetch belong to transactions that
-// were aborted. The response lists them by producer and first offset; the control batch that ended
-// one is in the log behind its records.
+// abortedTransactions identifies the batches of aborted transactions in a read_committed fetch. The response lists
+// each by producer ID and first offset, and a control batch later in the log ends it.
 type abortedTransactions struct {
 	list []kmsg.FetchResponseTopicPartitionAbortedTransaction
 	open map[int64]bool // by producer id

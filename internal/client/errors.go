@@ -11,15 +11,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// PlainError drops kadm's words on how it split a request among brokers, and keeps what they said,
-// each thing once.
-func PlainError(err error) error {
-	var split *kadm.ShardErrors
-	if !errors.As(err, &split) || len(split.Errs) == 0 {
+// FlattenShardErrors replaces a kadm.ShardErrors with its distinct underlying errors. It returns other errors
+// unchanged.
+func FlattenShardErrors(err error) error {
+	var sharded *kadm.ShardErrors
+	if !errors.As(err, &sharded) || len(sharded.Errs) == 0 {
 		return err
 	}
 	var errs []error
-	for _, e := range split.Errs {
+	for _, e := range sharded.Errs {
 		if !slices.ContainsFunc(errs, func(known error) bool {
 			return known.Error() == e.Err.Error()
 		}) {
@@ -29,10 +29,10 @@ func PlainError(err error) error {
 	return errors.Join(errs...)
 }
 
-// IsTooOld tells that the cluster doesn't know the request, an error for which kgo has no name.
-func IsTooOld(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
+// IsUnsupported reports whether the cluster does not support the request. kgo does not export this error.
+func IsUnsupported(err error) bool { return strings.Contains(err.Error(), "broker is too old") }
 
-// CodeError turns an error code of a response, and the broker's words for it, into an error.
+// CodeError converts a response's error code and optional message to an error. It returns nil for code 0.
 func CodeError(code int16, message *string) error {
 	if message == nil {
 		return kerr.ErrorForCode(code)
@@ -40,7 +40,7 @@ func CodeError(code int16, message *string) error {
 	return WithMessage(kerr.ErrorForCode(code), *message)
 }
 
-// brokerError is an error code with the broker's own explanation of this case.
+// brokerError is an error code with the broker's error message.
 type brokerError struct {
 	code    *kerr.Error
 	message string
@@ -50,7 +50,7 @@ func (e *brokerError) Error() string { return e.code.Message + ": " + e.message 
 
 func (e *brokerError) Unwrap() error { return e.code }
 
-// WithMessage adds the broker's explanation to an error code that kadm parsed.
+// WithMessage adds the broker's message to a Kafka error returned by kadm.
 func WithMessage(err error, message string) error {
 	var known *kerr.Error
 	if message == "" || !errors.As(err, &known) {
@@ -59,7 +59,7 @@ func WithMessage(err error, message string) error {
 	return &brokerError{known, message}
 }
 
-// Plural returns 1 noun or N nouns.
+// Plural returns "1 noun" or "N nouns".
 func Plural(n int64, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -67,7 +67,7 @@ func Plural(n int64, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// JoinIDs prints ids as 1,2,3, and an empty list as "-".
+// JoinIDs formats ids as "1,2,3", or "-" if there are none.
 func JoinIDs(ids []int32) string {
 	if len(ids) == 0 {
 		return "-"

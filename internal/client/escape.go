@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Unescape reads the escapes of a delimiter or a format: \n \r \t \0 \\ \a \b \f \v \e and \xHH.
+// Unescape expands the escapes in a delimiter or format: \n \r \t \0 \\ \a \b \f \v \e and \xHH.
 func Unescape(s string) (string, error) {
 	if !strings.Contains(s, `\`) {
 		return s, nil
@@ -27,11 +27,11 @@ func Unescape(s string) (string, error) {
 	return b.String(), nil
 }
 
-// escapeAt reads the escape that s begins with, and returns its byte and its length.
+// escapeAt decodes the escape at the start of s and returns its byte and its length.
 func escapeAt(s string) (c byte, size int, err error) {
 	const letters, bytes = `nrt0\abfve`, "\n\r\t\x00\\\a\b\f\v\x1b"
 	if len(s) < 2 {
-		return 0, 0, fmt.Errorf(`a lone \ at the end: write \\ for a backslash`)
+		return 0, 0, fmt.Errorf(`trailing \: write \\ for a backslash`)
 	}
 	if at := strings.IndexByte(letters, s[1]); at >= 0 {
 		return bytes[at], 2, nil

@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	fetchMaxBytes     = 16 << 20
-	fetchPartition    = 4 << 20
-	fetchPatience     = 30 * time.Second // how long fetching may fail without a success in between
-	fetchBackoff      = 100 * time.Millisecond
-	fetchQueueBatches = 4 // responses' parts that wait to be printed
+	fetchMaxBytes          = 16 << 20
+	fetchPartitionMaxBytes = 4 << 20
+	fetchRetryTimeout      = 30 * time.Second // how long fetches may fail without progress
+	fetchBackoff           = 100 * time.Millisecond
+	fetchQueueBatches      = 4 // capacity of Fetcher.Out
 )
 
-// Batches is what one response held of one partition: whole batches, in order. The first may begin
-// before from, and the last may go on past the end that the reader wants.
+// Batches holds the complete batches of one partition from one fetch response, in order. The first may start before
+// from, and the last may extend past End.
 type Batches struct {
 	topic     string
 	partition int32
-	End       int64 // -1: none
+	End       int64 // exclusive; -1 if unbounded
 	from      int64
-	Next      int64 // the offset after records
+	Next      int64 // offset after the last batch
 	records   []byte
 	aborted   []kmsg.FetchResponseTopicPartitionAbortedTransaction
 }
 
-// Fetcher reads partitions of topics from their leaders. Positions move when their bytes are
-// handed to out, so fetching goes on where it was after a leader changed or a connection broke.
+// Fetcher reads partitions from their leaders. A position advances only when its batches are sent to Out, so
+// fetching resumes correctly after a leader change or a connection failure.
 type Fetcher struct {
 	client    *kgo.Client
 	isolation int8
@@ -45,22 +45,21 @@ type Fetcher struct {
 	positions []*Position
 	Out       chan Batches
 
-	onSilence func()
-	silent    bool // onSilence was called, and no broker has answered since
+	onNoResponse func()
+	unresponsive bool // onNoResponse was called and no broker has responded since
 }
 
-// FetchOptions say how a Fetcher asks.
+// FetchOptions configures a Fetcher.
 type FetchOptions struct {
-	Committed bool          // hide records of transactions that are open or aborted
+	Committed bool          // skip records of open and aborted transactions
 	MaxWait   time.Duration // how long a broker waits for records
-	Timeout   time.Duration // of a request for leaders
-	// OnSilence is called when the brokers have gone and none has answered for Silence: once, and
-	// again only after one has. nil: not called.
-	OnSilence func()
+	Timeout   time.Duration // for metadata requests
+	// OnNoResponse, if not nil, is called when no broker has responded for NoResponseDelay. It is not called again
+	// until a broker has responded.
+	OnNoResponse func()
 }
 
-// NewFetcher returns a Fetcher of topics from one point to another, once it has asked the cluster
-// what those come to.
+// NewFetcher resolves start and end to offsets and returns a Fetcher for that range.
 func NewFetcher(ctx context.Context, wire *kgo.Client, topics []ReadTopic, start Start, end End,
 	o FetchOptions,
 ) (*Fetcher, error) {
@@ -79,7 +78,7 @@ func NewFetcher(ctx context.Context, wire *kgo.Client, topics []ReadTopic, start
 func newFetcher(wire *kgo.Client, o FetchOptions) *Fetcher {
 	return &Fetcher{
 		client: wire, isolation: o.isolation(), maxWait: o.MaxWait, timeout: o.Timeout,
-		Out: make(chan Batches, fetchQueueBatches), onSilence: o.OnSilence,
+		Out: make(chan Batches, fetchQueueBatches), onNoResponse: o.OnNoResponse,
 	}
 }
 
@@ -90,7 +89,7 @@ func (o *FetchOptions) isolation() int8 {
 	return 0
 }
 
-// Run fetches until every position has reached its end, and closes out.
+// Run fetches until every position has reached its end, then closes Out.
 func (f *Fetcher) Run(ctx context.Context) error {
 	defer close(f.Out)
 	lastProgress := time.Now()
@@ -99,25 +98,25 @@ func (f *Fetcher) Run(ctx context.Context) error {
 		if len(todo) == 0 {
 			return nil
 		}
-		before := total(f.positions)
+		before := sumOffsets(f.positions)
 		began := time.Now()
-		err := f.round(ctx, todo)
+		err := f.fetchRound(ctx, todo)
 		switch {
 		case err == nil:
 			continue
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		case !retriable(err) && !errors.Is(err, context.Canceled):
-			// A request that is cancelled takes its connection along, and with it whoever else
-			// waits there: that was not this fetcher, whose context is alive.
+			// Canceling a request closes its connection and fails the other requests on it. This fetcher's context
+			// is still live, so context.Canceled came from another request and is retriable.
 			return err
 		}
-		// A round that lasted is one that worked, even if nothing new had come.
-		if total(f.positions) > before || time.Since(began) > fetchPatience {
+		// A long round counts as progress even if no new records arrived.
+		if sumOffsets(f.positions) > before || time.Since(began) > fetchRetryTimeout {
 			lastProgress = time.Now()
 		}
-		if time.Since(lastProgress) > fetchPatience {
-			return fmt.Errorf("gave up after %v: %w", fetchPatience, err)
+		if time.Since(lastProgress) > fetchRetryTimeout {
+			return fmt.Errorf("gave up after %v: %w", fetchRetryTimeout, err)
 		}
 		select {
 		case <-time.After(fetchBackoff):
@@ -137,15 +136,15 @@ func pending(positions []*Position) []*Position {
 	return list
 }
 
-func total(positions []*Position) (sum int64) {
+func sumOffsets(positions []*Position) (sum int64) {
 	for _, p := range positions {
 		sum += p.offset
 	}
 	return sum
 }
 
-// round finds the leaders and fetches from them until all is read or something fails.
-func (f *Fetcher) round(ctx context.Context, todo []*Position) error {
+// fetchRound looks up the leaders and fetches from them until all positions are done or an error occurs.
+func (f *Fetcher) fetchRound(ctx context.Context, todo []*Position) error {
 	leaders, err := f.leaders(ctx, todo)
 	if err != nil {
 		return err
@@ -160,12 +159,12 @@ func (f *Fetcher) round(ctx context.Context, todo []*Position) error {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for leader, positions := range byLeader {
-		g.Go(func() error { return f.follow(ctx, f.client.Broker(int(leader)), positions) })
+		g.Go(func() error { return f.fetchFrom(ctx, f.client.Broker(int(leader)), positions) })
 	}
 	return g.Wait()
 }
 
-// leaders asks who leads the topics' partitions.
+// leaders returns the leader of each partition of the topics in todo.
 func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[TopicPartition]int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
@@ -175,14 +174,14 @@ func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[TopicParti
 			names = append(names, p.topic.Name)
 		}
 	}
-	waiting := Options{Timeout: f.timeout, OnSilence: f.tellSilence}
-	answered := waiting.watchSilence()
+	waiting := Options{Timeout: f.timeout, OnNoResponse: f.notifyNoResponse}
+	stopWatch := waiting.watchNoResponse()
 	topics, err := requestTopics(ctx, f.client, names, false)
-	answered()
+	stopWatch()
 	if err != nil {
 		return nil, err
 	}
-	f.silent = false
+	f.unresponsive = false
 	leaders := map[TopicPartition]int32{}
 	for i, t := range topics {
 		for _, p := range t.Partitions {
@@ -192,15 +191,15 @@ func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[TopicParti
 	return leaders, nil
 }
 
-func (f *Fetcher) tellSilence() {
-	if f.onSilence != nil && !f.silent {
-		f.silent = true
-		f.onSilence()
+func (f *Fetcher) notifyNoResponse() {
+	if f.onNoResponse != nil && !f.unresponsive {
+		f.unresponsive = true
+		f.onNoResponse()
 	}
 }
 
-// follow fetches from one broker until its partitions are read to their ends.
-func (f *Fetcher) follow(ctx context.Context, broker *kgo.Broker, positions []*Position) error {
+// fetchFrom fetches from one broker until all of its positions reach their ends.
+func (f *Fetcher) fetchFrom(ctx context.Context, broker *kgo.Broker, positions []*Position) error {
 	for {
 		positions = pending(positions)
 		if len(positions) == 0 {
@@ -213,10 +212,10 @@ func (f *Fetcher) follow(ctx context.Context, broker *kgo.Broker, positions []*P
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
 			return err
 		}
-		if err := f.takeAll(ctx, positions, resp); err != nil {
+		if err := f.handleResponse(ctx, positions, resp); err != nil {
 			return err
 		}
-		// Each gets its turn at being first: a response's limit favours the first partition.
+		// Rotate the partitions, because the response size limit favors the first.
 		positions = append(positions[1:], positions[0])
 	}
 }
@@ -234,7 +233,7 @@ func (f *Fetcher) request(positions []*Position) *kmsg.FetchRequest {
 		}
 		t := &req.Topics[i]
 		rp := kmsg.NewFetchRequestTopicPartition()
-		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.partition, p.offset, fetchPartition
+		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.partition, p.offset, fetchPartitionMaxBytes
 		t.Partitions = append(t.Partitions, rp)
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.maxWait.Milliseconds()), 1,
@@ -243,9 +242,8 @@ func (f *Fetcher) request(positions []*Position) *kmsg.FetchRequest {
 	return req
 }
 
-// takeAll hands on what a response holds of each position. It names topics by id, or, where the
-// cluster has no ids, by name.
-func (f *Fetcher) takeAll(ctx context.Context, positions []*Position,
+// handleResponse delivers each partition of a fetch response. Topics are matched by ID, or by name before Fetch v13.
+func (f *Fetcher) handleResponse(ctx context.Context, positions []*Position,
 	resp *kmsg.FetchResponse,
 ) error {
 	type key struct {
@@ -271,7 +269,7 @@ func (f *Fetcher) takeAll(ctx context.Context, positions []*Position,
 		for j := range t.Partitions {
 			k.partition = t.Partitions[j].Partition
 			if p := waiting[k]; p != nil {
-				if err := f.take(ctx, p, &t.Partitions[j]); err != nil {
+				if err := f.handlePartition(ctx, p, &t.Partitions[j]); err != nil {
 					return err
 				}
 			}
@@ -280,8 +278,8 @@ func (f *Fetcher) takeAll(ctx context.Context, positions []*Position,
 	return nil
 }
 
-// take hands a partition's batches on and moves its position behind them.
-func (f *Fetcher) take(ctx context.Context, p *Position,
+// handlePartition sends a partition's batches to Out and advances its position past them.
+func (f *Fetcher) handlePartition(ctx context.Context, p *Position,
 	part *kmsg.FetchResponseTopicPartition,
 ) error {
 	if err := kerr.ErrorForCode(part.ErrorCode); err != nil {
@@ -292,16 +290,16 @@ func (f *Fetcher) take(ctx context.Context, p *Position,
 		}
 		return fmt.Errorf("%s: %w", p, err)
 	}
-	whole, next, err := wholeBatches(part.RecordBatches, p.offset)
+	complete, next, err := completeBatches(part.RecordBatches, p.offset)
 	if err != nil {
 		return fmt.Errorf("%s at offset %d: %w", p, p.offset, err)
 	}
-	if len(whole) == 0 {
+	if len(complete) == 0 {
 		return nil
 	}
 	select {
 	case f.Out <- Batches{
-		p.topic.Name, p.partition, p.end, p.offset, next, whole, part.AbortedTransactions,
+		p.topic.Name, p.partition, p.end, p.offset, next, complete, part.AbortedTransactions,
 	}:
 		p.offset = next
 		return nil
@@ -310,9 +308,8 @@ func (f *Fetcher) take(ctx context.Context, p *Position,
 	}
 }
 
-// wholeBatches returns the batches that b holds entirely, and the offset after them. A broker may
-// cut the last one.
-func wholeBatches(b []byte, offset int64) (whole []byte, next int64, err error) {
+// completeBatches returns the complete batches in b and the offset after them. A broker may truncate the last batch.
+func completeBatches(b []byte, offset int64) (complete []byte, next int64, err error) {
 	rest := b
 	for len(rest) > 0 {
 		batch, after, err := record.Next(rest)

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestTakeAll: answers find their position by topic id, and by name where a cluster has no ids.
-func TestTakeAll(t *testing.T) {
+// TestHandleResponseMatchesTopics checks matching by topic ID, and by name before Fetch v13.
+func TestHandleResponseMatchesTopics(t *testing.T) {
 	for _, version := range []int16{12, 13} {
 		a := &Position{topic: &TopicRef{Name: "a", id: [16]byte{1}}, offset: 5, end: -1}
 		b := &Position{topic: &TopicRef{Name: "b", id: [16]byte{2}}, offset: 5, end: -1}
@@ -27,7 +27,7 @@ func TestTakeAll(t *testing.T) {
 			topic.Partitions = append(topic.Partitions, part)
 			resp.Topics = append(resp.Topics, topic)
 		}
-		if err := f.takeAll(t.Context(), []*Position{a, b}, resp); err != nil {
+		if err := f.handleResponse(t.Context(), []*Position{a, b}, resp); err != nil {
 			t.Fatal(err)
 		}
 		if a.offset != 6 || b.offset != 7 {

@@ -9,14 +9,15 @@ import (
 	"unicode/utf8"
 )
 
+// FormatHelp describes the template syntax of NewTemplate.
 const FormatHelp = `%s value, %S its length, %R its length as 4 big-endian bytes, %k key, %K its
-length, %h headers, %t topic, %p partition, %o offset, %T timestamp (ms), %% a percent sign; \n
-\r \t \0 \\ \xHH as usual. The length of null is -1.`
+length, %h headers, %t topic, %p partition, %o offset, %T timestamp (ms), %% a percent sign, and
+the escapes \n \r \t \0 \\ \xHH. The length of null is -1.`
 
 // Formatter appends a record's text to dst.
 type Formatter func(dst []byte, r *Record) ([]byte, error)
 
-// NewTemplate compiles a printf-like format. Null keys and values are printed as null.
+// NewTemplate compiles a printf-like format. Null keys and values are printed as the null argument.
 func NewTemplate(format string, null []byte) (Formatter, error) {
 	var parts []Formatter
 	var text []byte
@@ -47,7 +48,7 @@ func NewTemplate(format string, null []byte) (Formatter, error) {
 			literal()
 			i++
 			if i == len(format) {
-				return nil, fmt.Errorf("a lone %% at the end: write %%%% for a percent sign")
+				return nil, fmt.Errorf("trailing %%: write %%%% for a percent sign")
 			}
 			part := verb(format[i], null)
 			if part == nil {
@@ -67,31 +68,31 @@ func NewTemplate(format string, null []byte) (Formatter, error) {
 	}, nil
 }
 
-// verb returns what a letter after % prints, nil if it means nothing.
+// verb returns the formatter for a % verb, or nil if the verb is unknown.
 func verb(letter byte, null []byte) Formatter {
-	plain := func(f func(dst []byte, r *Record) []byte) Formatter {
+	infallible := func(f func(dst []byte, r *Record) []byte) Formatter {
 		return func(dst []byte, r *Record) ([]byte, error) { return f(dst, r), nil }
 	}
 	number := func(f func(r *Record) int64) Formatter {
-		return plain(func(dst []byte, r *Record) []byte {
+		return infallible(func(dst []byte, r *Record) []byte {
 			return strconv.AppendInt(dst, f(r), 10)
 		})
 	}
 	switch letter {
 	case 's':
-		return plain(func(dst []byte, r *Record) []byte { return appendOr(dst, r.Value, null) })
+		return infallible(func(dst []byte, r *Record) []byte { return appendOr(dst, r.Value, null) })
 	case 'k':
-		return plain(func(dst []byte, r *Record) []byte { return appendOr(dst, r.Key, null) })
+		return infallible(func(dst []byte, r *Record) []byte { return appendOr(dst, r.Key, null) })
 	case 'S':
 		return number(func(r *Record) int64 { return length(r.Value) })
 	case 'K':
 		return number(func(r *Record) int64 { return length(r.Key) })
 	case 'R':
-		return plain(func(dst []byte, r *Record) []byte {
+		return infallible(func(dst []byte, r *Record) []byte {
 			return binary.BigEndian.AppendUint32(dst, uint32(length(r.Value)))
 		})
 	case 't':
-		return plain(func(dst []byte, r *Record) []byte { return append(dst, r.topic...) })
+		return infallible(func(dst []byte, r *Record) []byte { return append(dst, r.topic...) })
 	case 'p':
 		return number(func(r *Record) int64 { return int64(r.partition) })
 	case 'o':
@@ -118,8 +119,7 @@ func length(b []byte) int64 {
 	return int64(len(b))
 }
 
-// appendHeaders prints headers as key=value,key=value, as they are: a comma may stand between two
-// of them or in one. AppendJSON tells these apart.
+// appendHeaders appends headers as key=value,key=value without escaping, so commas are ambiguous. AppendJSON is not.
 func appendHeaders(dst []byte, r *Record, null []byte) ([]byte, error) {
 	first := true
 	err := r.eachHeader(func(key, value []byte) {
@@ -133,8 +133,8 @@ func appendHeaders(dst []byte, r *Record, null []byte) ([]byte, error) {
 	return dst, err
 }
 
-// NewDelimited prints values, behind their keys if there is a key delimiter, with a delimiter after
-// each record.
+// NewDelimited returns a formatter that prints each value followed by delimiter. If keyDelimiter is not empty, the
+// key and keyDelimiter precede the value.
 func NewDelimited(keyDelimiter, delimiter string, null []byte) Formatter {
 	return func(dst []byte, r *Record) ([]byte, error) {
 		if keyDelimiter != "" {
@@ -144,8 +144,8 @@ func NewDelimited(keyDelimiter, delimiter string, null []byte) Formatter {
 	}
 }
 
-// AppendJSON prints a record as an object on a line of its own. Nothing is lost: bytes that aren't
-// UTF-8 come as base64, in a field whose name ends in _base64 and stands in for the plain one.
+// AppendJSON appends a record as one line of JSON. It is lossless: data that is not UTF-8 is base64-encoded in a
+// field with the suffix _base64, which replaces the plain field.
 func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	dst = append(dst, `{"topic":`...)
 	dst = appendJSONString(dst, []byte(r.topic))

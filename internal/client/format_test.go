@@ -80,12 +80,11 @@ func TestJSONSchema(t *testing.T) {
 	}
 }
 
-// TestJSONRoundTrip prints random records as JSON, in UTF-8 and in other bytes, and reads them back
-// the way produce does. Another program would read the line too: it is UTF-8, and its fields say
-// the same to encoding/json.
+// TestJSONRoundTrip formats random text and binary records as JSON and parses them as produce does. Each line must
+// also be valid JSON and UTF-8.
 func TestJSONRoundTrip(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
-	odd := 0
+	nonUTF8 := 0
 	for range 5000 {
 		m := anyMessage(rnd)
 		line, err := AppendJSON(nil, newConsumed(t, m))
@@ -93,7 +92,7 @@ func TestJSONRoundTrip(t *testing.T) {
 			bytes.IndexByte(line, '\n') != len(line)-1 {
 			t.Fatalf("%q: %v", line, err)
 		}
-		p := LineParser{Json: true, Partition: -1}
+		p := LineParser{JSON: true, Partition: -1}
 		var got Message
 		if err := p.parse(line, &got); err != nil {
 			t.Fatal(err)
@@ -104,19 +103,18 @@ func TestJSONRoundTrip(t *testing.T) {
 		}
 		for _, h := range m.headers {
 			if !utf8.ValidString(h.key) {
-				odd++
+				nonUTF8++
 			}
 		}
 	}
-	if odd < 500 {
-		t.Errorf("only %d header keys that aren't UTF-8", odd)
+	if nonUTF8 < 500 {
+		t.Errorf("only %d header keys that aren't UTF-8", nonUTF8)
 	}
 }
 
-// anyMessage is a record of random bytes, in which null, empty, text and other bytes are about as
-// frequent, in every place where they can be.
+// anyMessage returns a random record whose fields are null, empty, text or binary with similar probability.
 func anyMessage(rnd *rand.Rand) Message {
-	some := func() []byte {
+	randomBytes := func() []byte {
 		b := make([]byte, 1+rnd.IntN(12))
 		for i := range b {
 			b[i] = byte(rnd.IntN(256))
@@ -133,7 +131,7 @@ func anyMessage(rnd *rand.Rand) Message {
 		case 1:
 			return []byte{}
 		}
-		return some()
+		return randomBytes()
 	}
 	m := Message{
 		key: orNull(), value: orNull(), timestamp: rnd.Int64() - rnd.Int64(),
@@ -142,7 +140,7 @@ func anyMessage(rnd *rand.Rand) Message {
 	for range rnd.IntN(4) {
 		h := Header{value: orNull()}
 		if rnd.IntN(4) > 0 {
-			h.key = string(some())
+			h.key = string(randomBytes())
 		}
 		m.headers = append(m.headers, h)
 	}
@@ -173,7 +171,7 @@ func TestLineParser(t *testing.T) {
 			t.Errorf("%+v: %q is %q %q, %v", test.p, test.line, m.key, m.value, err)
 		}
 	}
-	p := LineParser{Json: true}
+	p := LineParser{JSON: true}
 	for _, line := range []string{
 		"", "x", `{"value":1}`, `{"value_base64":"?"}`, `[]`,
 		`{"headers":[{"key_base64":"?"}]}`,
@@ -184,8 +182,8 @@ func TestLineParser(t *testing.T) {
 	}
 }
 
-// TestDecodeHostile feeds damaged batches to the decoder: it may refuse them, nothing else.
-func TestDecodeHostile(t *testing.T) {
+// TestDecodeCorruptRecords checks that the decoder never panics on corrupt records.
+func TestDecodeCorruptRecords(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 9))
 	for range 3000 {
 		b := newBatch(randomMessages(rnd, 3)).buf[61:]

@@ -10,15 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// GroupChange is the outcome of the deletion of one group, as printed with --format json.
+// GroupChange is the outcome of deleting one group, as printed with --format json.
 type GroupChange struct {
 	Group  string `json:"group"`
 	Result string `json:"result"` // deleted, missing, failed
 	Error  string `json:"error,omitempty"`
 }
 
-// DeleteGroups returns what happened to each group; failed: the groups that couldn't be deleted,
-// joined.
+// DeleteGroups deletes groups and returns the outcome for each. failed joins the per-group errors.
 func DeleteGroups(ctx context.Context, adm Client, names []string,
 	ifExists bool,
 ) (changes []GroupChange, failed, err error) {
@@ -26,8 +25,8 @@ func DeleteGroups(ctx context.Context, adm Client, names []string,
 	changes = []GroupChange{}
 	var errs []error
 	for _, name := range names {
-		r, answered := responses[name]
-		if !answered {
+		r, responded := responses[name]
+		if !responded {
 			continue
 		}
 		c := GroupChange{Group: name, Result: "deleted"}
@@ -44,7 +43,7 @@ func DeleteGroups(ctx context.Context, adm Client, names []string,
 	return changes, errors.Join(errs...), err
 }
 
-// OffsetDeletion is one answer of `group delete-offsets --format json`.
+// OffsetDeletion is one element of `group delete-offsets --format json`.
 type OffsetDeletion struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic"`
@@ -53,9 +52,8 @@ type OffsetDeletion struct {
 	Error     string `json:"error,omitempty"`
 }
 
-// DeleteOffsets deletes a group's offsets. The partitions of a topic that is named alone are looked
-// up; those that are named are sent as they are, so that offsets of partitions that are gone can be
-// deleted where the broker allows it.
+// DeleteOffsets deletes a group's offsets. For a scope without partitions, it looks them up. Explicit partitions are
+// sent unchecked, so that offsets of deleted partitions can be removed if the broker allows it.
 func DeleteOffsets(ctx context.Context, adm Client, group string,
 	scopes []TopicScope,
 ) ([]OffsetDeletion, error) {

@@ -17,26 +17,26 @@ type Group struct {
 	Coordinator  int32  `json:"coordinator"`
 	ProtocolType string `json:"protocol_type"`
 	Assignor     string `json:"assignor"`
-	Epoch        *int32 `json:"epoch"` // null: not a consumer group
-	// of the target; null: not a consumer group
+	Epoch        *int32 `json:"epoch"` // null unless it is a consumer group
+	// AssignmentEpoch is the epoch of the target assignment, or null unless it is a consumer group.
 	AssignmentEpoch *int32        `json:"assignment_epoch"`
 	Members         []GroupMember `json:"members"`
-	Partitions      []Standing    `json:"partitions"`
+	Partitions      []GroupOffset `json:"partitions"`
 }
 
 // GroupMember is one member of a group.
 type GroupMember struct {
 	Member   string  `json:"member"`
-	Instance *string `json:"instance"` // group.instance.id; null: not a static member
+	Instance *string `json:"instance"` // group.instance.id; null for a dynamic member
 	Client   string  `json:"client"`
 	Host     string  `json:"host"`
-	// classic or consumer: in a consumer group there may be both
+	// Protocol is classic or consumer. A consumer group can have members of both.
 	Protocol   string            `json:"protocol"`
-	Epoch      *int32            `json:"epoch"`  // null: not in a consumer group
+	Epoch      *int32            `json:"epoch"`  // null unless in a consumer group
 	Topics     []string          `json:"topics"` // subscribed
 	TopicRegex *string           `json:"topic_regex"`
 	Assignment []TopicPartitions `json:"assignment"`
-	// where the assignment is going; the same as that in a classic group
+	// Target is the target assignment. In a classic group it equals Assignment.
 	Target []TopicPartitions `json:"target"`
 }
 
@@ -73,7 +73,7 @@ func newClassicDescription(g kadm.DescribedGroup) Group {
 	return d
 }
 
-// The types of the members of a consumer group (ConsumerGroupDescribe 1, KIP-1099).
+// memberTypeClassic is the member type of a classic member (ConsumerGroupDescribe v1, KIP-1099).
 const memberTypeClassic int8 = 0
 
 func newConsumerDescription(g kadm.DescribedConsumerGroup) Group {

@@ -8,32 +8,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-// Standing is where a group stands in one partition: of those that are assigned, and of those
-// it has committed.
-type Standing struct {
+// GroupOffset is a group's position in a partition that it is assigned or has committed.
+type GroupOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Current   *int64 `json:"current"` // the committed offset; null: none
-	// the high watermark; null: the leader didn't tell, or the topic is gone
+	Current   *int64 `json:"current"` // committed offset; null if none
+	// End is the high watermark, or null if the leader did not return it or the topic was deleted.
 	End      *int64 `json:"end"`
-	Lag      *int64 `json:"lag"` // null: one of the two is missing
+	Lag      *int64 `json:"lag"` // null if Current or End is null
 	Metadata string `json:"metadata"`
-	Member   string `json:"member"` // that it is assigned to; empty: nobody
+	Member   string `json:"member"` // assigned member; empty if none
 	Error    string `json:"error,omitempty"`
 }
 
-// Lag is one answer of `group lag --format json`. What is summed up has no topic, or no partition.
+// Lag is one element of `group lag --format json`. Sums omit the partition, or both topic and partition.
 type Lag struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic,omitempty"`
 	Partition *int32 `json:"partition,omitempty"`
 	Current   *int64 `json:"current,omitempty"`
 	End       *int64 `json:"end,omitempty"`
-	Lag       *int64 `json:"lag"` // null: unknown; a sum leaves out the partitions of which it is
+	Lag       *int64 `json:"lag"` // null if unknown; sums skip unknown partitions
 }
 
-// AddGroupOffsets finds out where each group stands: in its committed partitions, and in those its
-// members have.
+// AddGroupOffsets fills in each group's offsets and lag for its committed and assigned partitions.
 func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 	if len(groups) == 0 {
 		return nil
@@ -50,7 +48,7 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 		if fetched.Err != nil {
 			return fmt.Errorf("group %s: %w", g.Group, fetched.Err)
 		}
-		g.Partitions = standings(fetched.Fetched, g.Members)
+		g.Partitions = groupOffsets(fetched.Fetched, g.Members)
 		for _, p := range g.Partitions {
 			topics.Add(p.Topic, p.Partition)
 		}
@@ -70,8 +68,8 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 	return nil
 }
 
-// standings lists the partitions that are committed or assigned, sorted, without their ends.
-func standings(committed kadm.OffsetResponses, members []GroupMember) []Standing {
+// groupOffsets lists the committed or assigned partitions, sorted, without end offsets.
+func groupOffsets(committed kadm.OffsetResponses, members []GroupMember) []GroupOffset {
 	owners := map[string]map[int32]string{}
 	for _, m := range members {
 		for _, t := range m.Assignment {
@@ -83,9 +81,9 @@ func standings(committed kadm.OffsetResponses, members []GroupMember) []Standing
 			}
 		}
 	}
-	list := []Standing{}
+	list := []GroupOffset{}
 	committed.Each(func(o kadm.OffsetResponse) {
-		p := Standing{
+		p := GroupOffset{
 			Topic: o.Topic, Partition: o.Partition, Metadata: o.Metadata,
 			Member: owners[o.Topic][o.Partition],
 		}
@@ -100,16 +98,16 @@ func standings(committed kadm.OffsetResponses, members []GroupMember) []Standing
 	})
 	for topic, partitions := range owners {
 		for partition, member := range partitions {
-			list = append(list, Standing{Topic: topic, Partition: partition, Member: member})
+			list = append(list, GroupOffset{Topic: topic, Partition: partition, Member: member})
 		}
 	}
-	slices.SortFunc(list, func(a, b Standing) int {
+	slices.SortFunc(list, func(a, b GroupOffset) int {
 		return compareTopicPartitions(a.Topic, a.Partition, b.Topic, b.Partition)
 	})
 	return list
 }
 
-func (p *Standing) addEnd(ends kadm.ListedOffsets) {
+func (p *GroupOffset) addEnd(ends kadm.ListedOffsets) {
 	end, ok := ends.Lookup(p.Topic, p.Partition)
 	if !ok || end.Err != nil {
 		return

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// OffsetReset is one line of a plan, as printed with --format json.
+// OffsetReset is one entry of a reset plan, as printed with --format json.
 type OffsetReset struct {
 	Group     string `json:"group"`
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Current   *int64 `json:"current"` // null: none is committed
-	Offset    int64  `json:"offset"`  // the new one
+	Current   *int64 `json:"current"` // null if none is committed
+	Offset    int64  `json:"offset"`  // new offset
 	Note      string `json:"note,omitempty"`
 	Result    string `json:"result"` // planned, reset, failed
 	Error     string `json:"error,omitempty"`
@@ -28,16 +28,16 @@ type Resetter struct {
 	Adm    Client
 	Group  string
 	Target ResetTarget
-	Scopes []TopicScope // nil, without a file: all that is committed
+	Scopes []TopicScope // if nil and File is nil, all committed partitions
 	File   map[string]map[int32]int64
 }
 
-// Run plans, and executes when it is to. found is the group, or nil when it doesn't exist, which
-// missing then says.
-func (r *Resetter) Run(ctx context.Context, found *Group, missing error,
+// Run plans the reset and, if execute is set, commits it. found is the group, or nil if the lookup failed with
+// lookupErr.
+func (r *Resetter) Run(ctx context.Context, found *Group, lookupErr error,
 	execute bool,
 ) ([]OffsetReset, error) {
-	if err := r.allowed(found, missing); err != nil {
+	if err := r.checkAllowed(found, lookupErr); err != nil {
 		return nil, err
 	}
 	committed := kadm.OffsetResponses{}
@@ -65,15 +65,14 @@ func (r *Resetter) Run(ctx context.Context, found *Group, missing error,
 	return plan, err
 }
 
-// allowed refuses groups with members, and groups that don't exist unless the scope names what is
-// to be committed.
-func (r *Resetter) allowed(found *Group, missing error) error {
+// checkAllowed rejects a group that has members, and a missing group unless the partitions are given explicitly.
+func (r *Resetter) checkAllowed(found *Group, lookupErr error) error {
 	switch {
 	case r.Target.Kind == ResetFromFile && len(r.File) == 0:
-		return fmt.Errorf("group %s: the file has no offsets of it", r.Group)
-	case found == nil && (!errors.Is(missing, kerr.GroupIDNotFound) || r.Scopes == nil &&
+		return fmt.Errorf("group %s: the file has no offsets for this group", r.Group)
+	case found == nil && (!errors.Is(lookupErr, kerr.GroupIDNotFound) || r.Scopes == nil &&
 		r.File == nil):
-		return missing
+		return lookupErr
 	case found != nil && found.State != "Empty" && found.State != "Dead":
 		return fmt.Errorf("group %s is in state %s and has %s: %w",
 			r.Group, found.State, Plural(int64(len(found.Members)), "member"), kerr.NonEmptyGroup)
@@ -81,7 +80,7 @@ func (r *Resetter) allowed(found *Group, missing error) error {
 	return nil
 }
 
-// Partitions returns what is to be reset, by topic.
+// partitions returns the partitions to reset, by topic.
 func (r *Resetter) partitions(ctx context.Context,
 	committed kadm.OffsetResponses,
 ) (map[string][]int32, error) {
@@ -134,7 +133,7 @@ func (r *Resetter) planTopic(ctx context.Context, topic string, partitions []int
 	return plan, nil
 }
 
-// commit sends the plan, and writes into it what became of each line.
+// commit commits the plan and records each entry's result in it.
 func (r *Resetter) commit(ctx context.Context, plan []OffsetReset) error {
 	if len(plan) == 0 {
 		return nil
@@ -152,7 +151,7 @@ func (r *Resetter) commit(ctx context.Context, plan []OffsetReset) error {
 		line := &plan[i]
 		o, ok := done.Lookup(line.Topic, line.Partition)
 		if !ok {
-			o.Err = errors.New("the broker doesn't answer for it")
+			o.Err = errors.New("partition is missing from the response")
 		}
 		if line.Result = "reset"; o.Err != nil {
 			line.Result, line.Error = "failed", o.Err.Error()

@@ -11,8 +11,8 @@ import (
 // ResetPlan holds offsets by group, topic and partition.
 type ResetPlan map[string]map[string]map[int32]int64
 
-// ParseResetPlan reads lines of group,topic,partition,offset, or, where groups is one, of the
-// latter three. An error names the line.
+// ParseResetPlan parses CSV lines of group,topic,partition,offset. If groups has exactly one element, the group
+// column is optional. Errors include the line number.
 func ParseResetPlan(in io.Reader, groups []string) (ResetPlan, error) {
 	r := csv.NewReader(in)
 	r.FieldsPerRecord, r.TrimLeadingSpace, r.ReuseRecord = -1, true, true
@@ -37,7 +37,7 @@ func ParseResetPlan(in io.Reader, groups []string) (ResetPlan, error) {
 
 func (p ResetPlan) add(fields []string, groups int) error {
 	if len(fields) == 3 {
-		return fmt.Errorf("topic,partition,offset goes with one GROUP, not %d", groups)
+		return fmt.Errorf("topic,partition,offset requires exactly one GROUP, not %d", groups)
 	}
 	if len(fields) != 4 {
 		return fmt.Errorf("want topic,partition,offset or group,topic,partition,offset, not %s",
@@ -58,23 +58,23 @@ func (p ResetPlan) add(fields []string, groups int) error {
 	if p[group][topic] == nil {
 		p[group][topic] = map[int32]int64{}
 	}
-	if _, twice := p[group][topic][int32(partition)]; twice {
-		return fmt.Errorf("%s/%d is there twice", topic, partition)
+	if _, duplicate := p[group][topic][int32(partition)]; duplicate {
+		return fmt.Errorf("%s/%d is listed twice", topic, partition)
 	}
 	p[group][topic][int32(partition)] = offset
 	return nil
 }
 
-// WriteResetPlan writes the file that readResetPlan and Kafka's own tool read. one: only one group
-// was named.
-func WriteResetPlan(w io.Writer, plan []OffsetReset, one bool) error {
+// WriteResetPlan writes a plan in the format read by ParseResetPlan and kafka-consumer-groups. If singleGroup is
+// set, it omits the group column.
+func WriteResetPlan(w io.Writer, plan []OffsetReset, singleGroup bool) error {
 	out := csv.NewWriter(w)
 	for _, r := range plan {
 		fields := []string{
 			r.Group, r.Topic, strconv.Itoa(int(r.Partition)),
 			strconv.FormatInt(r.Offset, 10),
 		}
-		if one {
+		if singleGroup {
 			fields = fields[1:]
 		}
 		if err := out.Write(fields); err != nil {

@@ -2,7 +2,7 @@ package client
 
 import "fmt"
 
-// resetKind is the way to find a new offset.
+// resetKind selects how the new offset is chosen.
 type resetKind int
 
 const (
@@ -15,13 +15,13 @@ const (
 	ResetFromFile
 )
 
-// ResetTarget says where offsets go.
+// ResetTarget is the target of an offset reset.
 type ResetTarget struct {
 	Kind resetKind
-	N    int64 // the offset, the shift, or the time in milliseconds since 1970
+	N    int64 // offset, shift, or time in Unix milliseconds
 }
 
-// offsetBounds is what is known of a partition when its new offset is chosen. -1: there is none.
+// offsetBounds holds the offsets from which a partition's new offset is chosen. -1 means none.
 type offsetBounds struct {
 	current    int64 // committed
 	start, end int64
@@ -29,7 +29,7 @@ type offsetBounds struct {
 	planned    int64 // from the file
 }
 
-// resolve returns the new offset, and what a person should know about it.
+// resolve returns the new offset, and a note for the user if it had to be adjusted.
 func (t ResetTarget) resolve(b offsetBounds) (offset int64, note string, err error) {
 	switch t.Kind {
 	case ResetToEarliest:
@@ -38,17 +38,17 @@ func (t ResetTarget) resolve(b offsetBounds) (offset int64, note string, err err
 		return b.end, "", nil
 	case ResetToCurrent:
 		if b.current < 0 {
-			return b.end, "no offset is committed, so the end is taken", nil
+			return b.end, "no committed offset; using the end offset", nil
 		}
 		return b.current, "", nil
 	case ResetToTime:
 		if b.byTime < 0 {
-			return b.end, "no record is that late, so the end is taken", nil
+			return b.end, "no record at or after that time; using the end offset", nil
 		}
 		return b.byTime, "", nil
 	case ResetShiftBy:
 		if b.current < 0 {
-			return 0, "", fmt.Errorf("no offset is committed that could be shifted")
+			return 0, "", fmt.Errorf("no committed offset to shift")
 		}
 		return b.clamp(b.current + t.N)
 	case ResetFromFile:
@@ -60,9 +60,9 @@ func (t ResetTarget) resolve(b offsetBounds) (offset int64, note string, err err
 func (b offsetBounds) clamp(offset int64) (int64, string, error) {
 	switch {
 	case offset > b.end:
-		return b.end, fmt.Sprintf("%d is behind the end, so %d is taken", offset, b.end), nil
+		return b.end, fmt.Sprintf("%d is after the end offset; using %d", offset, b.end), nil
 	case offset < b.start:
-		return b.start, fmt.Sprintf("%d is before the start, so %d is taken", offset, b.start), nil
+		return b.start, fmt.Sprintf("%d is before the start offset; using %d", offset, b.start), nil
 	}
 	return offset, "", nil
 }

@@ -42,7 +42,7 @@ func TestResetTarget(t *testing.T) {
 		}
 	}
 	if got, _, err := (ResetTarget{ResetShiftBy, 1}).resolve(fresh); err == nil {
-		t.Errorf("an offset that isn't there was shifted to %d", got)
+		t.Errorf("a missing offset was shifted to %d", got)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestResetPlan(t *testing.T) {
 		"t,-1,1":                   `"-1" is not a partition number`,
 		"t,0,-1":                   `"-1" is not an offset`,
 		"t,0,later":                `"later" is not an offset`,
-		"t,0,1\ng,t,0,2":           "t/0 is there twice",
+		"t,0,1\ng,t,0,2":           "t/0 is listed twice",
 		"t,0,1,2,3":                "not 5 fields",
 		"t,0,99999999999999999999": "is not an offset",
 		`"t,0,1`:                   "line 1",
@@ -73,7 +73,7 @@ func TestResetPlan(t *testing.T) {
 		}
 	}
 	if _, err := ParseResetPlan(strings.NewReader("t,0,1"), []string{"g", "h"}); err == nil {
-		t.Error("three columns were taken for two groups")
+		t.Error("three columns were accepted for two groups")
 	}
 
 	var out strings.Builder
@@ -91,7 +91,7 @@ func TestResetPlan(t *testing.T) {
 	}
 }
 
-func TestHoldsOffsets(t *testing.T) {
+func TestCommitsOffsets(t *testing.T) {
 	for g, want := range map[GroupSummary]bool{
 		{Type: "classic", ProtocolType: "consumer"}:  true,
 		{Type: "consumer", ProtocolType: "consumer"}: true,
@@ -99,13 +99,13 @@ func TestHoldsOffsets(t *testing.T) {
 		{Type: "classic", ProtocolType: "connect"}: false,
 		{Type: "share", ProtocolType: "share"}:     false, {Type: "streams"}: false,
 	} {
-		if got := g.holdsOffsets(); got != want {
+		if got := g.commitsOffsets(); got != want {
 			t.Errorf("%+v holds offsets: %v", g, got)
 		}
 	}
 }
 
-func TestBeginAt(t *testing.T) {
+func TestStartOffset(t *testing.T) {
 	for _, test := range []struct{ committed, start, end, reset, want int64 }{
 		{-1, 0, 10, 0, 0},
 		{-1, 0, 10, 10, 10},
@@ -116,15 +116,14 @@ func TestBeginAt(t *testing.T) {
 		{4, 5, 10, 5, 5},
 		{0, 0, 0, 0, 0},
 	} {
-		if got := beginAt(test.committed, test.start, test.end, test.reset); got != test.want {
+		if got := startOffset(test.committed, test.start, test.end, test.reset); got != test.want {
 			t.Errorf("%+v: got %d", test, got)
 		}
 	}
 }
 
-// TestStandings lists the partitions of a group of every kind: read, never committed, of a topic
-// that is gone, assigned.
-func TestStandings(t *testing.T) {
+// TestGroupOffsets covers committed, uncommitted, deleted and assigned partitions.
+func TestGroupOffsets(t *testing.T) {
 	committed := kadm.OffsetResponses{}
 	for p, at := range []int64{7, 4, -1} {
 		committed.Add(kadm.OffsetResponse{
@@ -144,7 +143,7 @@ func TestStandings(t *testing.T) {
 		return *p
 	}
 	var got []string
-	for _, s := range standings(committed, []GroupMember{{Member: "m", Assignment: assigned}}) {
+	for _, s := range groupOffsets(committed, []GroupMember{{Member: "m", Assignment: assigned}}) {
 		s.addEnd(ends)
 		got = append(got, fmt.Sprintf("%s/%d %d %d %d %s", s.Topic, s.Partition, n(s.Current),
 			n(s.End), n(s.Lag), s.Member))

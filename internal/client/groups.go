@@ -12,31 +12,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The types of groups that have committed offsets, as ListGroups names them.
+// Group types that have committed offsets, as named by ListGroups.
 const (
 	GroupClassic  = "classic"
 	GroupConsumer = "consumer" // KIP-848
 )
 
-// ConsumerGroups returns the groups of consumers, sorted. Groups of Connect workers, of share
-// consumers and of Streams keep no offsets in the way of consumers, and groups of no protocol are
-// those that only ever committed.
+// ConsumerGroups returns the sorted names of the groups that commit consumer offsets, including groups without a
+// protocol type, which have only ever committed. It omits Connect, share and Streams groups.
 func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 	groups, err := ListGroups(ctx, adm, nil, nil)
 	var names []string
 	for _, g := range groups {
-		if g.holdsOffsets() {
+		if g.commitsOffsets() {
 			names = append(names, g.Group)
 		}
 	}
 	return names, err
 }
 
-// LookUpGroups describes classic and consumer groups, in the order asked for, without their
-// offsets. The error of a group that can't be described is found under its name.
+// LookUpGroups describes classic and consumer groups in request order, without their offsets. failed holds per-group
+// errors by name.
 //
-// A group is asked for as a consumer group first. One that isn't there, or is of the other type, is
-// then asked for as a classic group; so does Kafka's own client.
+// Like Kafka's admin client, it first describes each group as a consumer group, and falls back to the classic API if
+// the group is not found or has the other type.
 func LookUpGroups(ctx context.Context, adm Client,
 	names []string,
 ) (found []Group, failed map[string]error, err error) {
@@ -44,26 +43,26 @@ func LookUpGroups(ctx context.Context, adm Client,
 		return nil, nil, nil
 	}
 	consumer, err := adm.DescribeConsumerGroups(ctx, names...)
-	if err != nil && !IsTooOld(err) {
+	if err != nil && !IsUnsupported(err) {
 		return nil, nil, err
 	}
-	var rest []string
+	var classicNames []string
 	for _, name := range names {
 		g, ok := consumer[name]
 		if !ok || errors.Is(g.Err, kerr.GroupIDNotFound) ||
 			errors.Is(g.Err, kerr.UnsupportedVersion) {
-			rest = append(rest, name)
+			classicNames = append(classicNames, name)
 		}
 	}
 	var classic kadm.DescribedGroups
-	if len(rest) > 0 {
-		if classic, err = adm.DescribeGroups(ctx, rest...); err != nil {
+	if len(classicNames) > 0 {
+		if classic, err = adm.DescribeGroups(ctx, classicNames...); err != nil {
 			return nil, nil, err
 		}
 	}
 	failed = map[string]error{}
 	for _, name := range names {
-		d, err := oneGroup(name, consumer, classic)
+		d, err := groupFromResponses(name, consumer, classic)
 		if err != nil {
 			failed[name] = fmt.Errorf("group %s: %w", name, err)
 			continue
@@ -73,14 +72,14 @@ func LookUpGroups(ctx context.Context, adm Client,
 	return found, failed, nil
 }
 
-func oneGroup(name string, consumer kadm.DescribedConsumerGroups,
+func groupFromResponses(name string, consumer kadm.DescribedConsumerGroups,
 	classic kadm.DescribedGroups,
 ) (Group, error) {
 	if g, ok := classic[name]; ok {
 		switch {
 		case g.Err != nil:
 			return Group{}, WithMessage(g.Err, g.ErrMessage)
-		case g.State == "Dead": // what brokers before 4.0 say of a group that they don't know
+		case g.State == "Dead": // Brokers before 4.0 report an unknown group as Dead.
 			return Group{}, kerr.GroupIDNotFound
 		}
 		return newClassicDescription(g), nil
@@ -101,7 +100,7 @@ func JoinGroupErrors(names []string, failed map[string]error) error {
 	return errors.Join(errs...)
 }
 
-// TopicScope is what --topic names: a topic, and which of its partitions (nil: all).
+// TopicScope is a parsed --topic value. Nil Partitions means all partitions.
 type TopicScope struct {
 	Topic      string
 	Partitions []int32
@@ -125,8 +124,8 @@ func LookUpScopes(ctx context.Context, adm Client,
 	return found, nil
 }
 
-// ListGroups returns the groups of these types and states (nil: any), sorted by name, as an empty
-// list when there is none.
+// ListGroups returns the groups of the given types and states, sorted by name. A nil filter matches all. On success
+// the result is not nil.
 func ListGroups(ctx context.Context, adm Client, types,
 	states []string,
 ) ([]GroupSummary, error) {
@@ -139,10 +138,10 @@ func ListGroups(ctx context.Context, adm Client, types,
 		}
 		resp := shard.Resp.(*kmsg.ListGroupsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, brokerFailed(shard.Meta.NodeID, err)
+			return nil, wrapBrokerError(shard.Meta.NodeID, err)
 		}
 		if len(types) > 0 && resp.Version < 5 || len(states) > 0 && resp.Version < 4 {
-			return nil, fmt.Errorf("broker %d can't filter groups: %w", shard.Meta.NodeID,
+			return nil, fmt.Errorf("broker %d does not support group filters: %w", shard.Meta.NodeID,
 				kerr.UnsupportedVersion)
 		}
 		for _, g := range resp.Groups {
@@ -161,15 +160,15 @@ func ListGroups(ctx context.Context, adm Client, types,
 // GroupSummary is one group of `group list --format json`.
 type GroupSummary struct {
 	Group string `json:"group"`
-	// classic, consumer, share or streams; empty: the cluster is too old to tell
+	// Type is classic, consumer, share or streams, or empty if the cluster is too old to report it.
 	Type         string `json:"type"`
 	State        string `json:"state"`
-	ProtocolType string `json:"protocol_type"` // consumer, connect, ...; empty: nobody ever joined
+	ProtocolType string `json:"protocol_type"` // consumer, connect, ...; empty if no member ever joined
 	Coordinator  int32  `json:"coordinator"`
 }
 
-// holdsOffsets tells whether this is a group of consumers that commit offsets.
-func (g *GroupSummary) holdsOffsets() bool {
+// commitsOffsets reports whether the group's members are consumers that commit offsets.
+func (g *GroupSummary) commitsOffsets() bool {
 	return (g.Type == "" || g.Type == GroupClassic || g.Type == GroupConsumer) &&
 		(g.ProtocolType == "" || g.ProtocolType == "consumer")
 }

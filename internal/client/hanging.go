@@ -11,26 +11,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Hanging is one transaction of `txn find-hanging --format json`.
-type Hanging struct {
+// HangingTransaction is one element of `txn find-hanging --format json`.
+type HangingTransaction struct {
 	Topic            string `json:"topic"`
 	Partition        int32  `json:"partition"`
 	ProducerID       int64  `json:"producer_id"`
 	ProducerEpoch    int32  `json:"producer_epoch"`
 	CoordinatorEpoch int32  `json:"coordinator_epoch"` // -1: none
 	StartOffset      int64  `json:"start_offset"`
-	LastTimestamp    int64  `json:"last_timestamp"` // ms since 1970
+	LastTimestamp    int64  `json:"last_timestamp"` // Unix milliseconds
 }
 
-// PartitionScope says in which partitions to look: in those of a topic, those of which a broker has
-// a replica, or those for which both is so.
+// PartitionScope selects partitions by topic, by a broker that has a replica, or by both.
 type PartitionScope struct {
 	Topic     string // empty: any
 	Partition int32  // negative: any
 	Broker    int32  // negative: any
 }
 
-// Find returns the partitions to look at, by topic.
+// find returns the selected partitions, by topic.
 func (s *PartitionScope) find(ctx context.Context, adm Client) (map[string][]int32, error) {
 	var only []int32
 	if s.Partition >= 0 {
@@ -62,35 +61,35 @@ func (s *PartitionScope) find(ctx context.Context, adm Client) (map[string][]int
 	return found, nil
 }
 
-// FindHanging returns the transactions in a scope that no coordinator will end. Only those are
-// looked at whose last record is older than before, in ms since 1970.
+// FindHanging returns the transactions in scope that no coordinator will complete. It considers only those whose
+// last record is older than before, in Unix milliseconds.
 func FindHanging(ctx context.Context, adm Client, scope PartitionScope,
 	before int64,
-) ([]Hanging, error) {
+) ([]HangingTransaction, error) {
 	partitions, err := scope.find(ctx, adm)
 	if err != nil {
 		return nil, err
 	}
-	answers, err := DescribeProducers(ctx, adm, partitions, scope.Broker)
+	responses, err := DescribeProducers(ctx, adm, partitions, scope.Broker)
 	if err != nil {
 		return nil, err
 	}
-	open, err := openTransactions(answers, before)
+	open, err := openTransactions(responses, before)
 	if err != nil {
 		return nil, err
 	}
 	return withoutCoordinator(ctx, adm, open)
 }
 
-// openTransactions returns those whose last record is older than before, in ms since 1970.
-func openTransactions(answers []PartitionProducers, before int64) ([]Hanging, error) {
-	var open []Hanging
+// openTransactions returns the open transactions whose last record is older than before, in Unix milliseconds.
+func openTransactions(responses []PartitionProducers, before int64) ([]HangingTransaction, error) {
+	var open []HangingTransaction
 	var errs []error
-	for _, a := range answers {
+	for _, a := range responses {
 		errs = append(errs, a.Failure())
 		for _, p := range a.Producers {
 			if p.CurrentTxnStartOffset >= 0 && p.LastTimestamp < before {
-				open = append(open, Hanging{
+				open = append(open, HangingTransaction{
 					a.Topic, a.Partition, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch,
 					p.CurrentTxnStartOffset, p.LastTimestamp,
 				})
@@ -100,14 +99,13 @@ func openTransactions(answers []PartitionProducers, before int64) ([]Hanging, er
 	return open, errors.Join(errs...)
 }
 
-// withoutCoordinator keeps the transactions that hang: those of producers that no coordinator
-// knows, and those in a partition that isn't, or isn't any more, part of the transaction that the
-// coordinator knows.
+// withoutCoordinator returns the hanging transactions in open: those whose producer no coordinator knows, and those
+// whose partition is not part of the coordinator's current transaction.
 func withoutCoordinator(ctx context.Context, adm Client,
-	open []Hanging,
-) ([]Hanging, error) {
+	open []HangingTransaction,
+) ([]HangingTransaction, error) {
 	if len(open) == 0 {
-		return []Hanging{}, nil
+		return []HangingTransaction{}, nil
 	}
 	producers := map[int64]string{}
 	for _, t := range open {
@@ -126,7 +124,7 @@ func withoutCoordinator(ctx context.Context, adm Client,
 		ids = append(ids, t.TransactionalID)
 	}
 	described := kadm.DescribedTransactions{}
-	if len(ids) > 0 { // none would be all of them
+	if len(ids) > 0 { // An empty list would describe all transactions.
 		if described, err = adm.DescribeTransactions(ctx, ids...); err != nil {
 			return nil, err
 		}
@@ -136,7 +134,7 @@ func withoutCoordinator(ctx context.Context, adm Client,
 			return nil, fmt.Errorf("transactional id %s: %w", id, t.Err)
 		}
 	}
-	hanging := []Hanging{}
+	hanging := []HangingTransaction{}
 	for _, t := range open {
 		if known := described[producers[t.ProducerID]]; !known.Topics.Lookup(t.Topic, t.Partition) {
 			hanging = append(hanging, t)

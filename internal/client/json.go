@@ -12,20 +12,19 @@ import (
 	"unicode/utf8"
 )
 
-// A record as `produce --format json` reads it is what `consume --format json` writes. Bytes that
-// aren't UTF-8 are in the field whose name ends in _base64. At least one field of key and value
-// must be there; one that is missing, or null, is null. Unknown fields are refused: they are
-// mistyped, or hold what would be lost.
+// `produce --format json` reads the format that `consume --format json` writes. Data that is not UTF-8 goes in the
+// field with the suffix _base64. A key or a value field is required, and a missing one is null. Unknown fields are
+// rejected, because they are either typos or data that would be lost.
 var (
 	jsonRecordFields = []string{
 		"topic", "partition", "offset", "timestamp", "timestamp_type", "headers",
 		"key", "key_base64", "value", "value_base64",
 	}
-	jsonPairFields = jsonRecordFields[6:] // a header has these
+	jsonPairFields = jsonRecordFields[6:] // fields of a header
 )
 
-// parseJSON takes key, value, headers and timestamp from the object. Topic, partition, offset and
-// the type of the timestamp say where the record was read, and don't bind where it goes.
+// parseJSON reads the key, value, headers and timestamp. It validates but ignores topic, partition, offset and
+// timestamp_type, which describe where the record was consumed.
 func (p *LineParser) parseJSON(record []byte, m *Message) error {
 	*m = Message{partition: p.Partition, headers: p.Headers, timestamp: p.now}
 	c, err := newJSONCursor(record)
@@ -41,15 +40,15 @@ func (p *LineParser) parseJSON(record []byte, m *Message) error {
 			_, _, err := c.integer()
 			return err
 		case "timestamp":
-			at, there, err := c.integer()
-			if there {
+			at, present, err := c.integer()
+			if present {
 				m.timestamp = at
 			}
 			return err
 		case "headers":
 			return c.headers(m)
 		}
-		return pair.take(c, name)
+		return pair.readField(c, name)
 	})
 	switch {
 	case err != nil:
@@ -64,7 +63,7 @@ func (p *LineParser) parseJSON(record []byte, m *Message) error {
 	return nil
 }
 
-// Headers reads a list of headers and adds them to the message's.
+// headers reads a list of headers and appends them to those of m.
 func (c *jsonCursor) headers(m *Message) error {
 	if c.null() {
 		return nil
@@ -72,12 +71,12 @@ func (c *jsonCursor) headers(m *Message) error {
 	m.headers = m.headers[:len(m.headers):len(m.headers)]
 	return c.list(func() error {
 		var pair jsonPair
-		err := c.object(jsonPairFields, func(name string) error { return pair.take(c, name) })
+		err := c.object(jsonPairFields, func(name string) error { return pair.readField(c, name) })
 		if err != nil {
 			return fmt.Errorf("header %d: %w", len(m.headers)+1, err)
 		}
 		if !pair.hasKey {
-			return fmt.Errorf("header %d: it has no key", len(m.headers)+1)
+			return fmt.Errorf("header %d: missing key", len(m.headers)+1)
 		}
 		m.headers = append(m.headers, Header{string(pair.key), pair.value})
 		return nil
@@ -90,14 +89,14 @@ type jsonPair struct {
 	hasKey, hasValue bool
 }
 
-// take reads one of the four fields.
-func (p *jsonPair) take(c *jsonCursor, name string) error {
+// readField reads key, key_base64, value or value_base64.
+func (p *jsonPair) readField(c *jsonCursor, name string) error {
 	plain, to, has := "key", &p.key, &p.hasKey
 	if strings.HasPrefix(name, "value") {
 		plain, to, has = "value", &p.value, &p.hasValue
 	}
 	if *has {
-		return fmt.Errorf("%s and %s_base64 are both there", plain, plain)
+		return fmt.Errorf("%s and %s_base64 are mutually exclusive", plain, plain)
 	}
 	*has = true
 	if c.null() {
@@ -106,20 +105,20 @@ func (p *jsonPair) take(c *jsonCursor, name string) error {
 	text, err := c.text()
 	if err == nil && strings.HasSuffix(name, "_base64") {
 		if text, err = base64.StdEncoding.AppendDecode([]byte{}, text); err != nil {
-			return errors.New("it isn't base64")
+			return errors.New("invalid base64")
 		}
 	}
 	*to = text
 	return err
 }
 
-// jsonCursor reads one JSON text, which is known to be valid, without copying what it needn't.
+// jsonCursor reads a JSON text that is known to be valid, avoiding copies where possible.
 type jsonCursor struct {
 	b  []byte
 	at int
 }
 
-// newJSONCursor returns a cursor on an object, and an error for anything else.
+// newJSONCursor returns a cursor over b, or an error if b is not a JSON object.
 func newJSONCursor(b []byte) (*jsonCursor, error) {
 	c := &jsonCursor{b: b}
 	if !json.Valid(b) {
@@ -131,22 +130,22 @@ func newJSONCursor(b []byte) (*jsonCursor, error) {
 	return c, nil
 }
 
-// invalidJSON says where a text stops to be JSON.
+// invalidJSON returns an error that locates the syntax error in b.
 func invalidJSON(b []byte) error {
 	if len(bytes.TrimSpace(b)) == 0 {
-		return errors.New("it is empty, not a JSON object")
+		return errors.New("empty line, want a JSON object")
 	}
 	var syntax *json.SyntaxError
 	var v any
-	// A byte that never fits ends the text: if it is the one in error, all before it was fine.
+	// Append a byte that is never valid. If the error is at that byte, b is valid but truncated.
 	err := json.Unmarshal(append(slices.Clone(b), 0), &v)
 	if errors.As(err, &syntax) && syntax.Offset <= int64(len(b)) {
-		return fmt.Errorf("it isn't JSON: wrong at character %d", syntax.Offset)
+		return fmt.Errorf("invalid JSON at character %d", syntax.Offset)
 	}
-	return errors.New("it isn't JSON: it ends too early")
+	return errors.New("invalid JSON: input is truncated")
 }
 
-// Kind is the first byte of the next value, which tells what it is.
+// kind skips whitespace and returns the first byte of the next value, which determines its type.
 func (c *jsonCursor) kind() byte {
 	for c.b[c.at] == ' ' || c.b[c.at] == '\t' || c.b[c.at] == '\n' || c.b[c.at] == '\r' {
 		c.at++
@@ -159,9 +158,9 @@ func (c *jsonCursor) kindName() string {
 	case '{':
 		return "an object"
 	case '[':
-		return "a list"
+		return "an array"
 	case '"':
-		return "text"
+		return "a string"
 	case 't', 'f':
 		return "true or false"
 	case 'n':
@@ -170,7 +169,7 @@ func (c *jsonCursor) kindName() string {
 	return "a number"
 }
 
-// Null reads null, if that is what comes next.
+// null consumes the next value if it is null, and reports whether it was.
 func (c *jsonCursor) null() bool {
 	if c.kind() != 'n' {
 		return false
@@ -179,7 +178,7 @@ func (c *jsonCursor) null() bool {
 	return true
 }
 
-// token returns the next text or number as it is written.
+// token returns the next string or number verbatim.
 func (c *jsonCursor) token() []byte {
 	quoted := c.kind() == '"'
 	from := c.at
@@ -198,16 +197,16 @@ func (c *jsonCursor) token() []byte {
 	return c.b[from:c.at]
 }
 
-// text reads a string. The result points into the input unless that has escapes.
+// text reads a string. The result aliases the input unless it contains escapes.
 func (c *jsonCursor) text() ([]byte, error) {
 	if c.kind() != '"' {
-		return nil, fmt.Errorf("want text or null, not %s", c.kindName())
+		return nil, fmt.Errorf("want a string or null, not %s", c.kindName())
 	}
 	quoted := c.token()
 	plain := quoted[1 : len(quoted)-1]
 	switch {
 	case !utf8.Valid(plain):
-		return nil, errors.New("it isn't UTF-8: such bytes go into the field with _base64")
+		return nil, errors.New("invalid UTF-8: use the _base64 field for binary data")
 	case bytes.IndexByte(plain, '\\') < 0:
 		return plain[:len(plain):len(plain)], nil
 	}
@@ -216,17 +215,17 @@ func (c *jsonCursor) text() ([]byte, error) {
 	return []byte(s), err
 }
 
-// integer reads a whole number, or null, which is there == false.
-func (c *jsonCursor) integer() (n int64, there bool, err error) {
+// integer reads an integer or null. present is false for null.
+func (c *jsonCursor) integer() (n int64, present bool, err error) {
 	if c.null() {
 		return 0, false, nil
 	}
 	if k := c.kind(); k != '-' && (k < '0' || k > '9') {
-		return 0, false, fmt.Errorf("want a whole number or null, not %s", c.kindName())
+		return 0, false, fmt.Errorf("want an integer or null, not %s", c.kindName())
 	}
-	word := c.token()
-	if n, err = strconv.ParseInt(string(word), 10, 64); err != nil {
-		return 0, false, fmt.Errorf("%s is no whole number of 64 bits", word)
+	literal := c.token()
+	if n, err = strconv.ParseInt(string(literal), 10, 64); err != nil {
+		return 0, false, fmt.Errorf("%s is not a 64-bit integer", literal)
 	}
 	return n, true, nil
 }
@@ -240,8 +239,7 @@ func (c *jsonCursor) skipText() error {
 	return err
 }
 
-// object calls f with the name of each field, to read its value. Fields that aren't known, and
-// those that are there twice, are errors.
+// object calls f with the name of each field, and f must read its value. Unknown and duplicate fields are errors.
 func (c *jsonCursor) object(known []string, f func(name string) error) error {
 	if c.kind() != '{' {
 		return fmt.Errorf("want an object, not %s", c.kindName())
@@ -254,7 +252,7 @@ func (c *jsonCursor) object(known []string, f func(name string) error) error {
 			return fmt.Errorf("unknown field %s: want %s", quoted, strings.Join(known, ", "))
 		}
 		if seen&(1<<i) != 0 {
-			return fmt.Errorf("%s: the field is there twice", known[i])
+			return fmt.Errorf("%s: duplicate field", known[i])
 		}
 		seen |= 1 << i
 		c.kind() // the colon
@@ -269,12 +267,12 @@ func (c *jsonCursor) object(known []string, f func(name string) error) error {
 // list calls f to read each element.
 func (c *jsonCursor) list(f func() error) error {
 	if c.kind() != '[' {
-		return fmt.Errorf("want a list, not %s", c.kindName())
+		return fmt.Errorf("want an array, not %s", c.kindName())
 	}
 	return c.each(']', f)
 }
 
-// each steps over an object or a list.
+// each iterates over the elements of an object or array.
 func (c *jsonCursor) each(end byte, f func() error) error {
 	c.at++
 	for c.kind() != end {

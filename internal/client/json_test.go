@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// TestJSONInput writes random records by encoding/json, with its escapes, and with space wherever
-// JSON allows it: the parser reads from it what went in.
+// TestJSONInput parses random records encoded by encoding/json, with escapes and optional whitespace.
 func TestJSONInput(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	texts := []string{"", "a", `q"\`, "\n\t\x01", "é", "日本\U0001f600", "<&>", " x ", ",]}:"}
@@ -38,7 +37,7 @@ func TestJSONInput(t *testing.T) {
 			}
 			line = append(spaced.Bytes(), " \r"...)
 		}
-		p := LineParser{Json: true, Partition: -1}
+		p := LineParser{JSON: true, Partition: -1}
 		var m Message
 		if err := p.parse(line, &m); err != nil {
 			t.Fatalf("%s: %v", line, err)
@@ -52,14 +51,14 @@ func TestJSONInput(t *testing.T) {
 	}
 }
 
-// TestJSONInputErrors: what isn't a record as consume writes them is named.
+// TestJSONInputErrors checks the error for each kind of invalid input.
 func TestJSONInputErrors(t *testing.T) {
 	for line, want := range map[string]string{
-		``:                                "it is empty, not a JSON object",
+		``:                                "empty line, want a JSON object",
 		` `:                               "it is empty",
-		`x`:                               "it isn't JSON: wrong at character 1",
-		`{"value":"a"} {}`:                "it isn't JSON: wrong at character 15",
-		`{"value"`:                        "it ends too early",
+		`x`:                               "invalid JSON at character 1",
+		`{"value":"a"} {}`:                "invalid JSON at character 15",
+		`{"value"`:                        "input is truncated",
 		`[]`:                              "want an object, not a list",
 		`"x"`:                             "want an object, not text",
 		`null`:                            "want an object, not null",
@@ -67,23 +66,23 @@ func TestJSONInputErrors(t *testing.T) {
 		`{"headers":[]}`:                  "neither key nor value",
 		`{"Value":"a"}`:                   `unknown field "Value": want topic, `,
 		`{"value":"a","":1}`:              `unknown field "": want`,
-		`{"value":1}`:                     "value: want text or null, not a number",
-		`{"value":{}}`:                    "value: want text or null, not an object",
-		`{"key":true}`:                    "key: want text or null, not true or false",
-		`{"key":"a","key":"b"}`:           "key: the field is there twice",
-		`{"key":"a","key_base64":"Yg=="}`: "key and key_base64 are both there",
+		`{"value":1}`:                     "value: want a string or null, not a number",
+		`{"value":{}}`:                    "value: want a string or null, not an object",
+		`{"key":true}`:                    "key: want a string or null, not true or false",
+		`{"key":"a","key":"b"}`:           "key: duplicate field",
+		`{"key":"a","key_base64":"Yg=="}`: "key and key_base64 are mutually exclusive",
 		`{"value_base64":"?"}`:            "value_base64: it isn't base64",
 		"{\"value\":\"\xff\"}":            "value: it isn't UTF-8",
 		`{"value":"a","timestamp":1.5}`:   "timestamp: 1.5 is no whole number",
 		`{"value":"a","timestamp":1e30}`:  "timestamp: 1e30 is no whole number",
-		`{"value":"a","timestamp":"now"}`: "timestamp: want a whole number or null, not text",
-		`{"value":"a","topic":1}`:         "topic: want text or null, not a number",
-		`{"value":"a","headers":{}}`:      "headers: want a list, not an object",
+		`{"value":"a","timestamp":"now"}`: "timestamp: want an integer or null, not text",
+		`{"value":"a","topic":1}`:         "topic: want a string or null, not a number",
+		`{"value":"a","headers":{}}`:      "headers: want an array, not an object",
 		`{"value":"a","headers":[1]}`:     "header 1: want an object, not a number",
-		`{"value":"a","headers":[{}]}`:    "header 1: it has no key",
+		`{"value":"a","headers":[{}]}`:    "header 1: missing key",
 		`{"value":"a","headers":[{"key":"k","x":1}]}`: `header 1: unknown field "x"`,
 	} {
-		p := LineParser{Json: true, Partition: -1}
+		p := LineParser{JSON: true, Partition: -1}
 		var m Message
 		if err := p.parse([]byte(line), &m); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v; want %q", line, err, want)
@@ -91,12 +90,12 @@ func TestJSONInputErrors(t *testing.T) {
 	}
 }
 
-// BenchmarkJSONInput measures what a line of input costs.
+// BenchmarkJSONInput measures parsing one input line.
 func BenchmarkJSONInput(b *testing.B) {
 	line := []byte(`{"topic":"t","partition":0,"offset":7,"timestamp":1,` +
 		`"timestamp_type":"create","key":"k","value":"` + strings.Repeat("x",
 		100) + `","headers":[]}`)
-	p := LineParser{Json: true, Partition: -1}
+	p := LineParser{JSON: true, Partition: -1}
 	var m Message
 	b.SetBytes(int64(len(line)))
 	b.ReportAllocs()

@@ -6,20 +6,19 @@ import (
 	"strings"
 )
 
-// LineParser makes messages of the records that the input was cut into. Its messages point into the
-// record.
+// LineParser parses input records into messages. The messages alias the input.
 type LineParser struct {
-	KeyDelimiter []byte // empty: the record is the value
-	Key          []byte // of every record that has none of its own
-	Null         []byte // a key or value like this one is null; nil: none is
+	KeyDelimiter []byte // if empty, the whole record is the value
+	Key          []byte // default key
+	Null         []byte // a key or value equal to this is null; nil disables this
 	Headers      []Header
-	Partition    int32 // of every record; -1: by its key, or any
-	Json         bool
-	now          int64 // the timestamp of records that have none
+	Partition    int32 // -1: by key, or round-robin
+	JSON         bool
+	now          int64 // default timestamp
 }
 
 func (p *LineParser) parse(record []byte, m *Message) error {
-	if p.Json {
+	if p.JSON {
 		return p.parseJSON(record, m)
 	}
 	m.key, m.value, m.headers, m.partition, m.timestamp = p.Key, record, p.Headers, p.Partition,
@@ -42,10 +41,10 @@ func (p *LineParser) orNull(b []byte) []byte {
 	return b
 }
 
-// ParseHeaders reads key=value words; the same key may come several times, in order.
-func ParseHeaders(words []string) ([]Header, error) {
+// ParseHeaders parses key=value arguments, preserving order and duplicate keys.
+func ParseHeaders(args []string) ([]Header, error) {
 	var list []Header
-	for _, w := range words {
+	for _, w := range args {
 		key, value, ok := strings.Cut(w, "=")
 		if !ok || key == "" {
 			return nil, fmt.Errorf("%q is not of the form key=value", w)

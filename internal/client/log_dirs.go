@@ -17,14 +17,14 @@ import (
 type LogDir struct {
 	Broker     int32          `json:"broker"`
 	Dir        string         `json:"dir"`
-	Total      *int64         `json:"total"`  // bytes of its disk; null: the broker doesn't tell
-	Usable     *int64         `json:"usable"` // of them free; null: the broker doesn't tell
+	Total      *int64         `json:"total"`  // disk size in bytes; null if not reported
+	Usable     *int64         `json:"usable"` // free bytes; null if not reported
 	Partitions []DirPartition `json:"partitions"`
 	Error      string         `json:"error,omitempty"` // why it is offline
 	disk       diskTags
 }
 
-// diskTags are what Jocko's brokers tell of the disk that a directory is on, see the message.
+// diskTags holds the disk information that Jocko brokers add to DescribeLogDirs as tagged fields.
 type diskTags struct {
 	number, ceiling   int32
 	capacity, reserve int64
@@ -57,13 +57,13 @@ type DirPartition struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
 	Size      int64  `json:"size"` // bytes of its segments
-	// how far its end is behind the high watermark, or, of a future log, behind the current one's
-	// end
+	// Lag is how far the log end offset is behind the high watermark or, for a future log, behind the current log's
+	// end offset.
 	Lag    int64 `json:"lag"`
-	Future bool  `json:"future"` // it is being moved here
+	Future bool  `json:"future"` // the log is being moved to this directory
 }
 
-// Size is how much the directory holds of the partitions that were asked for.
+// Size returns the total size in bytes of the listed partitions.
 func (d *LogDir) Size() (sum int64) {
 	for _, p := range d.Partitions {
 		sum += p.Size
@@ -71,8 +71,8 @@ func (d *LogDir) Size() (sum int64) {
 	return sum
 }
 
-// DescribeLogDirs asks brokers (nil: all live ones) for their log directories and the partitions
-// there: those of topics, or all of them (nil). The answer is sorted.
+// DescribeLogDirs returns the log directories of brokers and the partitions of topics in them, sorted. Nil brokers
+// means all live brokers, and nil topics means all partitions.
 func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 	topics map[string][]int32,
 ) ([]LogDir, error) {
@@ -100,7 +100,7 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
 		if err != nil {
-			return nil, brokerFailed(id, err)
+			return nil, wrapBrokerError(id, err)
 		}
 		for i := range resp.Dirs {
 			dirs = append(dirs, newLogDir(id, &resp.Dirs[i]))

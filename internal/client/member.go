@@ -15,62 +15,62 @@ import (
 )
 
 const (
-	commitInterval = 5 * time.Second        // Kafka's own auto.commit.interval.ms
-	othersInterval = 500 * time.Millisecond // how often to look how far the other members are
+	commitInterval        = 5 * time.Second        // Kafka's default auto.commit.interval.ms
+	groupProgressInterval = 500 * time.Millisecond // how often to poll the other members' progress
 
-	epochStaticLeave int32 = -2 // the member epoch of a static member that goes for a while
+	epochStaticLeave int32 = -2 // member epoch of a static member that leaves temporarily
 )
 
-// Member reads the partitions of topics that a group gives it. Whenever they change, reading stops,
-// and starts again with the new ones where it was. What it reads goes to a sink.
+// Member consumes the partitions that a group assigns to it and writes the batches to a sink. On every assignment
+// change, it stops fetching and resumes from its positions with the new assignment.
 type Member struct {
-	client    *kgo.Client // that reads
+	client    *kgo.Client // used for fetching
 	group     GroupOptions
 	topics    map[string]*TopicRef
-	reset     int64 // where to begin without a committed offset, as ListOffsets takes it
+	reset     int64 // ListOffsets timestamp to use without a committed offset
 	fetch     FetchOptions
 	isolation int8
 	sink      MemberSink
-	starts    map[TopicPartition]int64 // at the start; only with ends
-	ends      map[TopicPartition]int64 // where reading stops; nil: never
+	starts    map[TopicPartition]int64 // log start offsets; set only together with ends
+	ends      map[TopicPartition]int64 // stop offsets; nil if unbounded
 
-	changed chan struct{} // capacity 1: reading ended, or the assignment changed
-	result  chan error    // capacity 1: reading is over
+	changed chan struct{} // capacity 1; a read task ended or the assignment changed
+	result  chan error    // capacity 1; the final result
 
-	// held by one change of the assignment, or one commit, at a time; guards what follows
-	changing   sync.Mutex
-	membership *kgo.Client // that is in the group; nil: nothing was heard of it yet
-	joined     bool        // an assignment has come
-	reading    *reading    // nil: nothing is read
+	// assignMu serializes assignment changes and commits, and guards the following fields.
+	assignMu   sync.Mutex
+	membership *kgo.Client // holds the group membership; nil until its first callback
+	joined     bool        // an assignment was received
+	reading    *readTask   // nil if not reading
 
-	printing  sync.Mutex                         // held while the sink works; guards what follows
-	ended     bool                               // nothing more goes to the sink
-	positions map[TopicPartition]*memberPosition // of the partitions that this member has
+	sinkMu    sync.Mutex                         // held during sink calls; guards the following fields
+	ended     bool                               // nothing more is written to the sink
+	positions map[TopicPartition]*memberPosition // for the assigned partitions
 }
 
-// MemberSink takes what a member reads.
+// MemberSink receives the batches that a member reads.
 type MemberSink struct {
-	// takes batches; the last of them waits for no others. It returns the offset after the last
-	// record taken, with ErrStop when it wants no more.
-	Take func(in Batches, last bool) (next int64, err error)
-	// makes sure that what was taken is where it belongs: it is about to be committed
+	// Write consumes batches. last is true if no more are queued. It returns the offset after the last record
+	// consumed, and ErrStop if it wants no more.
+	Write func(in Batches, last bool) (next int64, err error)
+	// Flush writes out any buffered records. It is called before each commit.
 	Flush func() error
 }
 
-// memberPosition is how far a partition was printed.
+// memberPosition tracks the progress of one partition.
 type memberPosition struct {
-	next      int64 // the offset after the last one printed
+	next      int64 // offset after the last record written to the sink
 	committed int64 // -1: none
 }
 
-// reading is the reading of one assignment.
-type reading struct {
+// readTask is the goroutine that reads one assignment.
+type readTask struct {
 	stop  context.CancelFunc
 	ended chan struct{}
 }
 
-// NewMember returns a member that reads topics by client. It is in the group once Run is called
-// with a client made of Options.
+// NewMember returns a member that fetches with client. To join the group, create a second client with Options and
+// pass it to Run.
 func NewMember(client *kgo.Client, group GroupOptions, topics []ReadTopic, reset int64,
 	fetch FetchOptions, sink MemberSink,
 ) *Member {
@@ -86,58 +86,56 @@ func NewMember(client *kgo.Client, group GroupOptions, topics []ReadTopic, reset
 	return m
 }
 
-// Options make a client that is the member.
+// Options returns the options for the client that holds the group membership.
 func (m *Member) Options() []kgo.Opt {
 	return append(m.group.clientOptions(slices.Sorted(maps.Keys(m.topics))), m.callbacks()...)
 }
 
-// callbacks make a client tell this member what it is given and what is taken away.
+// callbacks returns the options that notify m of assigned, revoked and lost partitions.
 func (m *Member) callbacks() []kgo.Opt {
 	type partitions = map[string][]int32
 	return []kgo.Opt{
 		kgo.OnPartitionsAssigned(
 			func(ctx context.Context, membership *kgo.Client, added partitions) {
-				m.give(ctx, membership, added)
+				m.onAssigned(ctx, membership, added)
 			},
 		),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, membership *kgo.Client, lost partitions) {
-			m.take(ctx, membership, lost, true)
+			m.onRevoked(ctx, membership, lost, true)
 		}),
 		kgo.OnPartitionsLost(func(ctx context.Context, membership *kgo.Client, lost partitions) {
-			m.take(ctx, membership, lost, false)
+			m.onRevoked(ctx, membership, lost, false)
 		}),
 	}
 }
 
-// Run reads until it is interrupted, fails, or has read what it was to, then commits and leaves the
-// group.
+// Run consumes until ctx is canceled, an error occurs or the end is reached. It then commits and leaves the group.
 func (m *Member) Run(ctx context.Context, membership *kgo.Client) error {
 	membership.PauseFetchTopics(slices.Collect(maps.Keys(m.topics))...)
-	watching, cancel := context.WithCancel(ctx)
+	watchCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go m.watch(watching, membership)
+	go m.watch(watchCtx, membership)
 
 	err := m.wait(ctx)
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil {
-		err = nil // an interrupt is how following ends
+		err = nil // An interrupt is the normal way to stop following.
 	}
-	ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.fetch.Timeout)
+	closeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.fetch.Timeout)
 	defer cancel()
-	m.changing.Lock()
-	m.halt()
-	m.end()
-	committed := m.commit(ending, nil)
-	m.changing.Unlock()
-	left := m.leave(ending, membership)
-	if err = errors.Join(err, committed); err != nil {
-		return err // and nobody needs to know how leaving went
+	m.assignMu.Lock()
+	m.stopReading()
+	m.closeSink()
+	commitErr := m.commit(closeCtx, nil)
+	m.assignMu.Unlock()
+	leaveErr := m.leave(closeCtx, membership)
+	if err = errors.Join(err, commitErr); err != nil {
+		return err // takes precedence over leaveErr
 	}
-	return left
+	return leaveErr
 }
 
-// leave leaves the group. A static member goes for a while only: its partitions wait for it. In a
-// consumer group it has to say so itself, for the client (franz-go 1.22) forgets to say who it is,
-// and is refused.
+// leave leaves the group. A static member leaves only temporarily and keeps its partitions. In a consumer group it
+// sends the leave heartbeat itself, because franz-go 1.22 omits the instance ID and is rejected.
 func (m *Member) leave(ctx context.Context, membership *kgo.Client) error {
 	id, _ := membership.GroupMetadata()
 	err := membership.LeaveGroupContext(ctx)
@@ -151,18 +149,18 @@ func (m *Member) leave(ctx context.Context, membership *kgo.Client) error {
 			err = CodeError(resp.ErrorCode, resp.ErrorMessage)
 		}
 	}
-	if err != nil && !rejoins(err) {
-		return fmt.Errorf("group %s: leaving: %w", m.group.ID, err)
+	if err != nil && !needsRejoin(err) {
+		return fmt.Errorf("leave group %s: %w", m.group.ID, err)
 	}
 	return nil
 }
 
-// wait commits from time to time, and returns when reading is over.
+// wait commits periodically and returns when consumption is finished.
 func (m *Member) wait(ctx context.Context) error {
 	commits := time.NewTicker(commitInterval)
 	defer commits.Stop()
-	others := time.NewTicker(othersInterval)
-	defer others.Stop()
+	progressTicker := time.NewTicker(groupProgressInterval)
+	defer progressTicker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -178,15 +176,15 @@ func (m *Member) wait(ctx context.Context) error {
 			}
 			continue
 		case <-m.changed:
-		case <-others.C:
+		case <-progressTicker.C:
 		}
-		if over, err := m.over(ctx); over || err != nil {
+		if done, err := m.groupDone(ctx); done || err != nil {
 			return err
 		}
 	}
 }
 
-// finish ends the member with what went wrong, or ErrStop.
+// finish makes wait return with err, which may be ErrStop. Only the first call has an effect.
 func (m *Member) finish(err error) {
 	select {
 	case m.result <- err:
@@ -194,47 +192,47 @@ func (m *Member) finish(err error) {
 	}
 }
 
-// give stops reading, takes partitions in, and reads on.
-func (m *Member) give(ctx context.Context, membership *kgo.Client, added map[string][]int32) {
-	m.changing.Lock()
-	defer m.changing.Unlock()
+// onAssigned stops reading, adds the partitions, and resumes.
+func (m *Member) onAssigned(ctx context.Context, membership *kgo.Client, added map[string][]int32) {
+	m.assignMu.Lock()
+	defer m.assignMu.Unlock()
 	m.membership, m.joined = membership, true
-	m.halt()
+	m.stopReading()
 	if len(added) > 0 {
-		if err := m.locate(ctx, added); err != nil {
+		if err := m.initPositions(ctx, added); err != nil {
 			m.finish(err)
 			return
 		}
 	}
-	m.read(ctx)
+	m.startReading(ctx)
 	m.signal()
 }
 
-// take stops reading, lets partitions go, and reads on. What was taken of them is committed unless
-// they are lost already.
-func (m *Member) take(ctx context.Context, membership *kgo.Client, lost map[string][]int32,
+// onRevoked stops reading, removes the partitions, and resumes. It commits their positions first if commit is set,
+// which it is not for lost partitions.
+func (m *Member) onRevoked(ctx context.Context, membership *kgo.Client, lost map[string][]int32,
 	commit bool,
 ) {
-	m.changing.Lock()
-	defer m.changing.Unlock()
+	m.assignMu.Lock()
+	defer m.assignMu.Unlock()
 	m.membership = membership
-	m.halt()
-	gone := partitionsOf(lost)
-	if commit && len(gone) > 0 {
-		if err := m.commit(ctx, gone); err != nil && !rejoins(err) {
+	m.stopReading()
+	revoked := partitionsOf(lost)
+	if commit && len(revoked) > 0 {
+		if err := m.commit(ctx, revoked); err != nil && !needsRejoin(err) {
 			m.finish(err)
 		}
 	}
-	m.printing.Lock()
-	for _, p := range gone {
+	m.sinkMu.Lock()
+	for _, p := range revoked {
 		delete(m.positions, p)
 	}
-	m.printing.Unlock()
-	m.read(ctx)
+	m.sinkMu.Unlock()
+	m.startReading(ctx)
 	m.signal()
 }
 
-// partitionsOf lists partitions that are given by topic.
+// partitionsOf flattens a map of partitions by topic.
 func partitionsOf(byTopic map[string][]int32) []TopicPartition {
 	list := []TopicPartition{}
 	for topic, ids := range byTopic {
@@ -252,8 +250,8 @@ func (m *Member) signal() {
 	}
 }
 
-// halt ends reading and waits until nothing more is printed.
-func (m *Member) halt() {
+// stopReading stops the read task and waits for it to exit. The caller must hold assignMu.
+func (m *Member) stopReading() {
 	if m.reading != nil {
 		m.reading.stop()
 		<-m.reading.ended
@@ -261,40 +259,39 @@ func (m *Member) halt() {
 	}
 }
 
-// read begins to read what the member has, from where it was printed.
-func (m *Member) read(ctx context.Context) {
+// startReading starts reading the assigned partitions from their positions. The caller must hold assignMu.
+func (m *Member) startReading(ctx context.Context) {
 	f := newFetcher(m.client, m.fetch)
-	m.printing.Lock()
+	m.sinkMu.Lock()
 	for id, p := range m.positions {
 		f.positions = append(f.positions,
 			&Position{m.topics[id.topic], id.partition, p.next, m.endOf(id)})
 	}
 	ended := m.ended
-	m.printing.Unlock()
+	m.sinkMu.Unlock()
 	if ended || len(f.positions) == 0 {
 		return
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	m.reading = &reading{cancel, make(chan struct{})}
-	go func(r *reading) {
+	m.reading = &readTask{cancel, make(chan struct{})}
+	go func(r *readTask) {
 		defer close(r.ended)
 		defer cancel()
-		if err := m.pass(ctx, f); err != nil && ctx.Err() == nil {
+		if err := m.deliver(ctx, f); err != nil && ctx.Err() == nil {
 			m.finish(err)
 		}
 		m.signal()
 	}(m.reading)
 }
 
-// End lets nothing more be printed.
-func (m *Member) end() {
-	m.printing.Lock()
-	defer m.printing.Unlock()
+// closeSink prevents further writes to the sink.
+func (m *Member) closeSink() {
+	m.sinkMu.Lock()
+	defer m.sinkMu.Unlock()
 	m.ended = true
 }
 
-// endOf returns where to stop in a partition. Partitions that are added to the topic later have no
-// records to wait for.
+// endOf returns a partition's stop offset, or -1 if unbounded. It is 0 for partitions added to the topic later.
 func (m *Member) endOf(partition TopicPartition) int64 {
 	if m.ends == nil {
 		return -1
@@ -302,17 +299,17 @@ func (m *Member) endOf(partition TopicPartition) int64 {
 	return m.ends[partition]
 }
 
-// pass runs the fetcher and passes on what it brings, until it ends or ctx does.
-func (m *Member) pass(ctx context.Context, f *Fetcher) error {
+// deliver runs the fetcher and writes its batches to the sink until it finishes or ctx is done.
+func (m *Member) deliver(ctx context.Context, f *Fetcher) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	failed := make(chan error, 1)
 	go func() { failed <- f.Run(ctx) }()
 	for in := range f.Out {
 		if ctx.Err() != nil {
-			break // what waits is read again by whoever has the partition next
+			break // The partition's next owner fetches the queued batches again.
 		}
-		if err := m.passBatches(in, len(f.Out) == 0); err != nil {
+		if err := m.deliverBatches(in, len(f.Out) == 0); err != nil {
 			cancel()
 			<-failed
 			return err
@@ -321,10 +318,10 @@ func (m *Member) pass(ctx context.Context, f *Fetcher) error {
 	return <-failed
 }
 
-func (m *Member) passBatches(in Batches, last bool) error {
-	m.printing.Lock()
-	defer m.printing.Unlock()
-	next, err := m.sink.Take(in, last)
+func (m *Member) deliverBatches(in Batches, last bool) error {
+	m.sinkMu.Lock()
+	defer m.sinkMu.Unlock()
+	next, err := m.sink.Write(in, last)
 	m.ended = err != nil
 	if err == nil || errors.Is(err, ErrStop) {
 		m.positions[TopicPartition{in.topic, in.partition}].next = next
@@ -332,7 +329,7 @@ func (m *Member) passBatches(in Batches, last bool) error {
 	return err
 }
 
-// watch looks for errors of the membership that it doesn't get over by itself.
+// watch polls the membership client and finishes the member on an error from which the client cannot recover.
 func (m *Member) watch(ctx context.Context, membership *kgo.Client) {
 	var since time.Time
 	for ctx.Err() == nil {
@@ -342,14 +339,14 @@ func (m *Member) watch(ctx context.Context, membership *kgo.Client) {
 				continue
 			}
 			var code *kerr.Error
-			if errors.As(e.Err, &code) && !code.Retriable && !rejoins(code) || IsTooOld(e.Err) {
+			if errors.As(e.Err, &code) && !code.Retriable && !needsRejoin(code) || IsUnsupported(e.Err) {
 				m.finish(fmt.Errorf("group %s: %w", m.group.ID, session.Err))
 				return
 			}
-			if now := time.Now(); since.IsZero() || now.Sub(since) > 2*fetchPatience {
+			if now := time.Now(); since.IsZero() || now.Sub(since) > 2*fetchRetryTimeout {
 				since = now
-			} else if now.Sub(since) > fetchPatience {
-				m.finish(fmt.Errorf("group %s: gave up after %v: %w", m.group.ID, fetchPatience,
+			} else if now.Sub(since) > fetchRetryTimeout {
+				m.finish(fmt.Errorf("group %s: gave up after %v: %w", m.group.ID, fetchRetryTimeout,
 					session.Err))
 				return
 			}
@@ -357,9 +354,9 @@ func (m *Member) watch(ctx context.Context, membership *kgo.Client) {
 	}
 }
 
-// rejoins tells that the group goes on without this member, or in another generation: the client
-// joins again.
-func rejoins(err error) bool {
+// needsRejoin reports whether err means that the group dropped this member or moved to another generation. The
+// client then rejoins on its own.
+func needsRejoin(err error) bool {
 	for _, code := range []*kerr.Error{
 		kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress,
 		kerr.FencedMemberEpoch, kerr.StaleMemberEpoch,

@@ -14,19 +14,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// commitNow commits while the group may be changing: what doesn't get through now does later.
+// commitNow commits all positions. It ignores rebalance errors and timeouts, because a later commit retries.
 func (m *Member) commitNow(ctx context.Context) error {
-	m.changing.Lock()
-	defer m.changing.Unlock()
+	m.assignMu.Lock()
+	defer m.assignMu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, m.fetch.Timeout)
 	defer cancel()
-	if err := m.commit(ctx, nil); err != nil && !rejoins(err) && ctx.Err() == nil {
+	if err := m.commit(ctx, nil); err != nil && !needsRejoin(err) && ctx.Err() == nil {
 		return err
 	}
 	return nil
 }
 
-// commit commits what was taken of some partitions (nil: of all) and isn't committed yet.
+// commit commits the uncommitted positions of the given partitions, or of all if only is nil. The caller must hold
+// assignMu.
 func (m *Member) commit(ctx context.Context, only []TopicPartition) error {
 	offsets, err := m.uncommitted(only)
 	if err != nil || len(offsets) == 0 {
@@ -44,11 +45,11 @@ func (m *Member) commit(ctx context.Context, only []TopicPartition) error {
 			}
 		})
 	if err != nil {
-		return fmt.Errorf("group %s: the offsets of what was printed could not be committed: %w",
+		return fmt.Errorf("group %s: commit offsets of printed records: %w",
 			m.group.ID, err)
 	}
-	m.printing.Lock()
-	defer m.printing.Unlock()
+	m.sinkMu.Lock()
+	defer m.sinkMu.Unlock()
 	for topic, partitions := range offsets {
 		for id, o := range partitions {
 			if p := m.positions[TopicPartition{topic, id}]; p != nil {
@@ -59,11 +60,11 @@ func (m *Member) commit(ctx context.Context, only []TopicPartition) error {
 	return nil
 }
 
-// uncommitted returns what is to be committed of some partitions (nil: of all). The sink has made
-// sure of it by then.
+// uncommitted flushes the sink and returns the offsets to commit for the given partitions, or for all if only is
+// nil.
 func (m *Member) uncommitted(only []TopicPartition) (map[string]map[int32]kgo.EpochOffset, error) {
-	m.printing.Lock()
-	defer m.printing.Unlock()
+	m.sinkMu.Lock()
+	defer m.sinkMu.Unlock()
 	if err := m.sink.Flush(); err != nil {
 		return nil, err
 	}
@@ -84,8 +85,8 @@ func (m *Member) uncommitted(only []TopicPartition) (map[string]map[int32]kgo.Ep
 	return offsets, nil
 }
 
-// locate finds out where to begin in partitions that the member was given.
-func (m *Member) locate(ctx context.Context, added map[string][]int32) error {
+// initPositions determines the start offsets of newly assigned partitions.
+func (m *Member) initPositions(ctx context.Context, added map[string][]int32) error {
 	ctx, cancel := context.WithTimeout(ctx, m.fetch.Timeout)
 	defer cancel()
 	committed, err := m.fetchCommitted(ctx)
@@ -102,33 +103,33 @@ func (m *Member) locate(ctx context.Context, added map[string][]int32) error {
 		if err != nil {
 			return err
 		}
-		m.printing.Lock()
+		m.sinkMu.Lock()
 		for _, id := range partitions {
 			p := &memberPosition{committed: -1}
 			if o, ok := committed.Lookup(topic, id); ok {
 				p.committed = o.At
 			}
-			p.next = beginAt(p.committed, starts[id], ends[id], resets[id])
+			p.next = startOffset(p.committed, starts[id], ends[id], resets[id])
 			m.positions[TopicPartition{topic, id}] = p
 		}
-		m.printing.Unlock()
+		m.sinkMu.Unlock()
 	}
 	return nil
 }
 
-// beginAt returns where to begin: at what is committed if the log still holds it, else where a
-// reset goes. -1: none.
-func beginAt(committed, start, end, reset int64) int64 {
+// startOffset returns the committed offset if it is within the log, and otherwise the reset offset. An argument of
+// -1 means none.
+func startOffset(committed, start, end, reset int64) int64 {
 	switch {
 	case committed >= start && committed >= 0 && committed <= end:
 		return committed
-	case reset < 0: // no record is that late
+	case reset < 0: // No record is at or after the reset time.
 		return end
 	}
 	return reset
 }
 
-// fetchCommitted returns the group's offsets, once no transaction is about to change them.
+// fetchCommitted returns the group's committed offsets, waiting for pending transactional commits.
 func (m *Member) fetchCommitted(ctx context.Context) (kadm.OffsetResponses, error) {
 	adm := kadm.NewClient(m.client)
 	for {
@@ -150,7 +151,7 @@ func (m *Member) fetchCommitted(ctx context.Context) (kadm.OffsetResponses, erro
 	}
 }
 
-// StopAt makes the end, as it is now, the end of reading.
+// StopAt resolves end to offsets now and makes the member stop at them.
 func (m *Member) StopAt(ctx context.Context, topics []ReadTopic, end End) error {
 	m.starts, m.ends = map[TopicPartition]int64{}, map[TopicPartition]int64{}
 	for _, t := range topics {
@@ -171,25 +172,24 @@ func (m *Member) StopAt(ctx context.Context, topics []ReadTopic, end End) error 
 	return nil
 }
 
-// over tells whether the group has read to the end: this member what it has, and the others, as far
-// as is committed, the rest. Own offsets are committed before, for other members may wait for them
-// in the same way.
-func (m *Member) over(ctx context.Context) (bool, error) {
+// groupDone reports whether the whole group has reached the end: this member has read its partitions, and the others
+// have committed theirs. It commits first, because other members may be waiting in the same way.
+func (m *Member) groupDone(ctx context.Context) (bool, error) {
 	if m.ends == nil {
 		return false, nil
 	}
-	left, own := m.leftToRead()
-	if !own {
+	remaining, ownDone := m.remainingPartitions()
+	if !ownDone {
 		return false, nil
 	}
-	if err := m.commitNow(ctx); err != nil || len(left) == 0 {
+	if err := m.commitNow(ctx); err != nil || len(remaining) == 0 {
 		return err == nil, err
 	}
 	committed, err := m.fetchCommitted(ctx)
 	if err != nil {
 		return false, err
 	}
-	for _, id := range left {
+	for _, id := range remaining {
 		if o, ok := committed.Lookup(id.topic, id.partition); !ok || o.At < m.ends[id] {
 			return false, nil
 		}
@@ -197,13 +197,13 @@ func (m *Member) over(ctx context.Context) (bool, error) {
 	return true, nil
 }
 
-// leftToRead tells whether the member has an assignment and has printed all of it, and which
-// partitions with records others have.
-func (m *Member) leftToRead() (others []TopicPartition, own bool) {
-	m.changing.Lock()
-	defer m.changing.Unlock()
-	m.printing.Lock()
-	defer m.printing.Unlock()
+// remainingPartitions returns the non-empty partitions that are not assigned to this member, and whether it has an
+// assignment and has read all of it.
+func (m *Member) remainingPartitions() (others []TopicPartition, ownDone bool) {
+	m.assignMu.Lock()
+	defer m.assignMu.Unlock()
+	m.sinkMu.Lock()
+	defer m.sinkMu.Unlock()
 	for id, end := range m.ends {
 		p := m.positions[id]
 		switch {

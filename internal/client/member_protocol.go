@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// GroupOptions say which group to be a member of, and how.
+// GroupOptions configures a group membership.
 type GroupOptions struct {
 	ID       string
-	Protocol string // auto, classic or consumer; after choose one of the latter
-	Instance string // group.instance.id; empty: a dynamic member
+	Protocol string // auto, classic or consumer; ResolveProtocol replaces auto
+	Instance string // group.instance.id; empty for a dynamic member
 }
 
-// clientOptions make a client that is a member, and doesn't commit by itself. A classic member
-// offers what Kafka's own consumer offers, in the same order, so that both can be in one group.
+// clientOptions returns the options for a member without auto-commit. A classic member offers the same assignors in
+// the same order as Kafka's consumer, so that both can share a group.
 func (g *GroupOptions) clientOptions(names []string) []kgo.Opt {
 	opts := []kgo.Opt{
 		kgo.ConsumerGroup(g.ID), kgo.ConsumeTopics(names...), kgo.DisableAutoCommit(),
@@ -33,13 +33,13 @@ func (g *GroupOptions) clientOptions(names []string) []kgo.Opt {
 	return append(opts, kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()))
 }
 
-// GroupAuto leaves the protocol to choose.
+// GroupAuto lets ResolveProtocol select the protocol.
 const GroupAuto = "auto"
 
-// Choose settles how to be a member, and refuses a cluster that doesn't serve what was asked for:
-// the client would quietly take another protocol, or none. Left to it, it takes the consumer
-// protocol, whose members need not wait for each other, but joins classic members in theirs.
-func (g *GroupOptions) Choose(ctx context.Context, client *kgo.Client) error {
+// ResolveProtocol selects the group protocol and fails if the cluster does not support it; franz-go would silently
+// use another protocol, or none. For GroupAuto it prefers the consumer protocol, whose members do not wait for each
+// other, unless the group has classic members.
+func (g *GroupOptions) ResolveProtocol(ctx context.Context, client *kgo.Client) error {
 	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, client)
 	if err != nil {
 		return err
@@ -54,23 +54,23 @@ func (g *GroupOptions) Choose(ctx context.Context, client *kgo.Client) error {
 		}
 	}
 	if g.Protocol == GroupAuto {
-		if g.Protocol, err = g.preferred(ctx, client, served[GroupConsumer]); err != nil {
+		if g.Protocol, err = g.preferredProtocol(ctx, client, served[GroupConsumer]); err != nil {
 			return err
 		}
 	}
 	if !served[g.Protocol] {
-		return fmt.Errorf("the cluster doesn't serve %s groups: %w", g.Protocol,
+		return fmt.Errorf("the cluster does not support %s groups: %w", g.Protocol,
 			kerr.UnsupportedVersion)
 	}
 	return nil
 }
 
-func (g *GroupOptions) preferred(
+func (g *GroupOptions) preferredProtocol(
 	ctx context.Context,
 	client *kgo.Client,
-	newer bool,
+	consumerSupported bool,
 ) (string, error) {
-	if !newer {
+	if !consumerSupported {
 		return GroupClassic, nil
 	}
 	groups, err := kadm.NewClient(client).DescribeGroups(ctx, g.ID)

@@ -2,10 +2,11 @@ package client
 
 import "testing"
 
-// TestPreferredProtocol: an old cluster has nothing but the classic protocol, and isn't asked.
+// TestPreferredProtocol checks that the classic protocol is chosen, without a request, if the cluster supports no
+// other.
 func TestPreferredProtocol(t *testing.T) {
 	g := GroupOptions{ID: "old", Protocol: GroupAuto}
-	if got, err := g.preferred(t.Context(), nil, false); got != GroupClassic || err != nil {
+	if got, err := g.preferredProtocol(t.Context(), nil, false); got != GroupClassic || err != nil {
 		t.Errorf("with an old cluster: %s, %v", got, err)
 	}
 }

@@ -1,11 +1,11 @@
 package client
 
-// Message is one record on its way into or out of a topic. Nil key and value are null.
+// Message is a record to produce. A nil key or value is null.
 type Message struct {
 	key, value []byte
 	headers    []Header
-	timestamp  int64 // ms since 1970
-	partition  int32 // -1: by the key, or any
+	timestamp  int64 // Unix milliseconds
+	partition  int32 // -1: by key, or round-robin
 }
 
 // Header is one header of a record.

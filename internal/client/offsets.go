@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// The timestamps by which ListOffsets asks for an offset that isn't found by time.
+// Special timestamps for ListOffsets.
 const (
 	AtLatest       int64 = -1
 	AtEarliest     int64 = -2
@@ -24,8 +24,8 @@ const (
 // ReadCommitted is the isolation level that hides open and aborted transactions.
 const ReadCommitted int8 = 1
 
-// LookUpTopic returns a topic's id and those of its partitions that are wanted (only nil: all),
-// sorted.
+// LookUpTopic returns a topic's ID and its sorted partitions. If only is not nil, it checks that those partitions
+// exist and returns them instead.
 func LookUpTopic(ctx context.Context, adm Client, topic string,
 	only []int32,
 ) (kadm.TopicID, []int32, error) {
@@ -39,7 +39,7 @@ func LookUpTopic(ctx context.Context, adm Client, topic string,
 	}
 	for _, p := range only {
 		if _, ok := t.Partitions[p]; !ok {
-			return t.ID, nil, fmt.Errorf("topic %s has %s, not one with the number %d: %w",
+			return t.ID, nil, fmt.Errorf("topic %s has %s; partition %d does not exist: %w",
 				topic, Plural(int64(len(t.Partitions)), "partition"), p,
 				kerr.UnknownTopicOrPartition)
 		}
@@ -50,8 +50,8 @@ func LookUpTopic(ctx context.Context, adm Client, topic string,
 	return t.ID, only, nil
 }
 
-// ListOffsets asks the partitions' leaders for the offset at a timestamp, or at one of the special
-// ones. The answers are sorted by partition; each has an error of its own.
+// ListOffsets returns each partition's offset for a timestamp, which may be a special one. The results are sorted by
+// partition and carry per-partition errors.
 func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitions []int32,
 	timestamp int64, isolation int8,
 ) ([]PartitionOffset, error) {
@@ -88,7 +88,7 @@ func ListOffsets(ctx context.Context, client *kgo.Client, topic string, partitio
 	return list, nil
 }
 
-// offsetsOf returns the offsets by partition, if none of them is an error.
+// offsetsOf returns the offsets by partition, and the joined per-partition errors.
 func offsetsOf(listed []PartitionOffset) (map[int32]int64, error) {
 	found := make(map[int32]int64, len(listed))
 	var errs []error
@@ -101,17 +101,17 @@ func offsetsOf(listed []PartitionOffset) (map[int32]int64, error) {
 	return found, errors.Join(errs...)
 }
 
-// brokerFailed says which broker answered with an error.
-func brokerFailed(id int32, err error) error { return fmt.Errorf("broker %d: %w", id, err) }
+// wrapBrokerError prefixes err with the ID of the broker that returned it.
+func wrapBrokerError(id int32, err error) error { return fmt.Errorf("broker %d: %w", id, err) }
 
-// PartitionOffset is one answer of `partition offsets --format json`.
+// PartitionOffset is one element of `partition offsets --format json`.
 type PartitionOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// what was asked: earliest, latest, max-timestamp or the time given
+	// At is the requested position: earliest, latest, max-timestamp or a time.
 	At     string `json:"at"`
 	Offset int64  `json:"offset"` // -1: there is no such record
-	// of the record at the offset, ms since 1970; -1: not told
+	// Timestamp is that of the record at Offset in Unix milliseconds, or -1 if not reported.
 	Timestamp   int64  `json:"timestamp"`
 	LeaderEpoch int32  `json:"leader_epoch"`
 	Error       string `json:"error,omitempty"`

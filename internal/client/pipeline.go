@@ -11,36 +11,35 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// Plan says how input becomes records, and how they are sent.
+// Plan configures how input is split into records and how they are sent.
 type Plan struct {
 	Parser     LineParser
 	Delimiter  []byte
-	Raw        int  // cut the input after so many bytes instead; 0: don't
-	Whole      bool // make one record of each input instead
+	Raw        int  // if not 0, split the input every Raw bytes instead
+	Whole      bool // treat each input as one record instead
 	Acks       int16
 	Compressor kgo.Compressor
-	InFlight   int           // requests under way at a time, per partition
+	InFlight   int           // maximum in-flight requests per partition
 	Linger     time.Duration // how long a batch waits for more input
-	Deadline   time.Duration // how long a batch may fail without progress
-	Timeout    time.Duration // of one request
+	Deadline   time.Duration // how long to retry without progress
+	Timeout    time.Duration // per request
 }
 
-// Pipeline runs input, batching and sending beside each other.
+// Pipeline reads, batches and sends records concurrently.
 type Pipeline struct {
 	Plan   *Plan
 	Client *kgo.Client
 	Target *Target
-	Names  []string     // of the inputs
+	Names  []string     // display names of the inputs
 	Sent   atomic.Int64 // records acknowledged (written, with acks 0)
-	Bytes  atomic.Int64 // of their keys and values
+	Bytes  atomic.Int64 // key and value bytes of those records
 }
 
-// Run reads the inputs, one after the other, to their end, and returns when what was fine in them
-// is acknowledged, or when sending fails. The end of ctx ends the input; what was read is still
-// sent.
+// Run reads the inputs in order and returns when all valid records are acknowledged or sending fails. Canceling ctx
+// ends the input, but records already read are still sent.
 func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader) error {
-	// What was read before an interrupt is still sent.
-	g, sending := errgroup.WithContext(context.WithoutCancel(ctx))
+	// Records read before an interrupt are still sent.
+	g, sendCtx := errgroup.WithContext(context.WithoutCancel(ctx))
 	outs := make([]chan<- *batch, len(p.Target.leaders))
 	var b *batcher
 	for i, leader := range p.Target.leaders {
@@ -54,13 +53,13 @@ func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader) error {
 			acked: func(sent *batch) {
 				p.Sent.Add(int64(sent.count))
 				p.Bytes.Add(sent.bytes)
-				b.done(sent)
+				b.release(sent)
 			},
 		}
-		g.Go(func() error { return s.run(sending) })
+		g.Go(func() error { return s.run(sendCtx) })
 	}
 	b = newBatcher(p.Target.Topic, outs, p.Target.maxBytes, p.Plan.Compressor, p.Target.identity)
-	reading, stopReading := context.WithCancel(ctx)
+	readCtx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
 	var inputErr error
 	g.Go(func() error {
@@ -70,7 +69,7 @@ func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader) error {
 			}
 		}()
 		var err error
-		inputErr, err = p.batch(reading, sending, b, inputs)
+		inputErr, err = p.batch(readCtx, sendCtx, b, inputs)
 		return err
 	})
 	if err := g.Wait(); err != nil {
@@ -79,22 +78,22 @@ func (p *Pipeline) Run(ctx context.Context, inputs []io.Reader) error {
 	return inputErr
 }
 
-// batch reads the inputs to their end and returns what was wrong with them: what was fine is still
-// sent. Its own error is one of sending.
-func (p *Pipeline) batch(reading, sending context.Context, b *batcher,
+// batch reads the inputs into b. inputErr reports invalid or unreadable input; the records before it are still sent.
+// err reports a send failure.
+func (p *Pipeline) batch(readCtx, sendCtx context.Context, b *batcher,
 	inputs []io.Reader,
 ) (inputErr, err error) {
 	r := p.reader()
-	go r.run(reading, inputs)
+	go r.run(readCtx, inputs)
 	linger := time.NewTimer(p.Plan.Linger)
 	defer linger.Stop()
 	var m Message
-	at := place{names: p.Names}
+	at := inputPosition{names: p.Names}
 	for {
 		select {
 		case c, ok := <-r.chunks:
 			if !ok {
-				return r.err, b.flush(sending)
+				return r.err, b.flush(sendCtx)
 			}
 			p.Plan.Parser.now = time.Now().UnixMilli()
 			inputErr = r.split(c, func(record []byte) error {
@@ -102,43 +101,43 @@ func (p *Pipeline) batch(reading, sending context.Context, b *batcher,
 				if err := p.Plan.Parser.parse(record, &m); err != nil {
 					return fmt.Errorf("%s: %w", at, err)
 				}
-				return b.add(sending, &m)
+				return b.add(sendCtx, &m)
 			})
-			r.done(c)
-			if sending.Err() != nil {
-				return nil, context.Cause(sending)
+			r.release(c)
+			if sendCtx.Err() != nil {
+				return nil, context.Cause(sendCtx)
 			}
 			if inputErr != nil {
-				return inputErr, b.flush(sending)
+				return inputErr, b.flush(sendCtx)
 			}
 			linger.Reset(p.Plan.Linger)
 		case <-linger.C:
-			if err := b.flush(sending); err != nil {
+			if err := b.flush(sendCtx); err != nil {
 				return nil, err
 			}
-		case <-reading.Done():
-			return reading.Err(), b.flush(sending)
-		case <-sending.Done():
-			return nil, context.Cause(sending)
+		case <-readCtx.Done():
+			return readCtx.Err(), b.flush(sendCtx)
+		case <-sendCtx.Done():
+			return nil, context.Cause(sendCtx)
 		}
 	}
 }
 
-// place is where in the inputs a record stands.
-type place struct {
+// inputPosition locates a record in the inputs.
+type inputPosition struct {
 	names []string // of the inputs
 	input int
-	line  int64 // from 1; 0: before the first
+	line  int64 // 1-based; 0 before the first record
 }
 
-func (p *place) next(input int) {
+func (p *inputPosition) next(input int) {
 	if input != p.input {
 		p.input, p.line = input, 0
 	}
 	p.line++
 }
 
-func (p place) String() string {
+func (p inputPosition) String() string {
 	return fmt.Sprintf("%s, line %d", p.names[p.input], p.line)
 }
 
@@ -148,8 +147,8 @@ func (p *Pipeline) reader() *chunkReader {
 		return newChunkReader(nil, p.Plan.Raw)
 	case p.Plan.Whole:
 		return newWholeReader(p.Target.maxBytes)
-	case p.Plan.Parser.Json:
-		// text may be longer than what it encodes
+	case p.Plan.Parser.JSON:
+		// JSON can be longer than the data it encodes.
 		return newChunkReader([]byte("\n"), 4*p.Target.maxBytes)
 	}
 	return newChunkReader(p.Plan.Delimiter, p.Target.maxBytes)

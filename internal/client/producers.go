@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// PartitionProducers is what one broker says of the producers of one partition.
+// PartitionProducers is one broker's DescribeProducers result for one partition.
 type PartitionProducers struct {
 	Topic     string
 	Partition int32
@@ -18,11 +18,11 @@ type PartitionProducers struct {
 	Err       error
 }
 
-// describeProducersBatch is how many partitions are asked for at a time.
+// describeProducersBatch is the maximum number of partitions per request.
 const describeProducersBatch = 500
 
-// DescribeProducers asks the partitions' leaders, or one broker (not negative), which producers
-// they know. The answers are sorted; each has an error of its own.
+// DescribeProducers returns the active producers of partitions from the given broker, or from the leaders if broker
+// is negative. The results are sorted and carry per-partition errors.
 func DescribeProducers(ctx context.Context, adm Client, partitions map[string][]int32,
 	broker int32,
 ) ([]PartitionProducers, error) {
@@ -62,7 +62,7 @@ func DescribeProducers(ctx context.Context, adm Client, partitions map[string][]
 	return found, nil
 }
 
-// checkBroker refuses an id that no live broker has. A negative one means no broker in particular.
+// checkBroker returns an error if id is not a live broker. A negative id means any broker.
 func checkBroker(ctx context.Context, adm Client, id int32) error {
 	if id < 0 {
 		return nil
@@ -73,24 +73,24 @@ func checkBroker(ctx context.Context, adm Client, id int32) error {
 	}
 	ids := brokers.NodeIDs()
 	if !slices.Contains(ids, id) {
-		return fmt.Errorf("there is no broker %d: the live ones are %s", id, JoinIDs(ids))
+		return fmt.Errorf("broker %d not found: the live brokers are %s", id, JoinIDs(ids))
 	}
 	return nil
 }
 
 func describeProducersRequests(partitions map[string][]int32) []*kmsg.DescribeProducersRequest {
 	var requests []*kmsg.DescribeProducersRequest
-	req, room := kmsg.NewPtrDescribeProducersRequest(), describeProducersBatch
+	req, capacity := kmsg.NewPtrDescribeProducersRequest(), describeProducersBatch
 	for topic, ids := range partitions {
 		for len(ids) > 0 {
-			n := min(len(ids), room)
+			n := min(len(ids), capacity)
 			t := kmsg.NewDescribeProducersRequestTopic()
 			t.Topic, t.Partitions = topic, ids[:n]
 			req.Topics = append(req.Topics, t)
-			ids, room = ids[n:], room-n
-			if room == 0 {
+			ids, capacity = ids[n:], capacity-n
+			if capacity == 0 {
 				requests = append(requests, req)
-				req, room = kmsg.NewPtrDescribeProducersRequest(), describeProducersBatch
+				req, capacity = kmsg.NewPtrDescribeProducersRequest(), describeProducersBatch
 			}
 		}
 	}
@@ -100,20 +100,20 @@ func describeProducersRequests(partitions map[string][]int32) []*kmsg.DescribePr
 	return requests
 }
 
-// ProducerState is one answer of `txn describe-producers --format json`.
+// ProducerState is one element of `txn describe-producers --format json`.
 type ProducerState struct {
 	Topic            string `json:"topic"`
 	Partition        int32  `json:"partition"`
-	Broker           int32  `json:"broker"` // that says so
+	Broker           int32  `json:"broker"` // broker that reported the state
 	ProducerID       int64  `json:"producer_id"`
 	ProducerEpoch    int32  `json:"producer_epoch"`
 	CoordinatorEpoch int32  `json:"coordinator_epoch"` // of the last marker; -1: none
 	LastSequence     int32  `json:"last_sequence"`     // -1: none
-	LastTimestamp    int64  `json:"last_timestamp"`    // ms since 1970
+	LastTimestamp    int64  `json:"last_timestamp"`    // Unix milliseconds
 	TxnStartOffset   int64  `json:"txn_start_offset"`  // of the open transaction; -1: none is open
 }
 
-// States returns the producers, one a line.
+// States returns one ProducerState per producer.
 func (p *PartitionProducers) States() []ProducerState {
 	var list []ProducerState
 	for _, a := range p.Producers {
@@ -125,7 +125,7 @@ func (p *PartitionProducers) States() []ProducerState {
 	return list
 }
 
-// Failure returns the error with the partition that it is about; nil: there is none.
+// Failure returns Err annotated with the partition and broker, or nil.
 func (p *PartitionProducers) Failure() error {
 	if p.Err == nil {
 		return nil

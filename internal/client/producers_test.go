@@ -9,8 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TestDescribeProducersRequests cuts many partitions into requests, none of them lost, none too
-// large.
+// TestDescribeProducersRequests checks that partitions are split into bounded requests and that none is lost.
 func TestDescribeProducersRequests(t *testing.T) {
 	partitions := map[string][]int32{}
 	for topic, n := range map[string]int32{"a": 1203, "b": 1, "c": 297, "d": 0} {

@@ -19,32 +19,32 @@ import (
 const (
 	RoleLeader   = "leader"
 	RoleVoter    = "voter"
-	RoleObserver = "observer" // it has the metadata log, and no vote
+	RoleObserver = "observer" // replicates the metadata log but does not vote
 )
 
-// QuorumNode is a node that has the metadata log.
+// QuorumNode is a node that replicates the metadata log.
 type QuorumNode struct {
 	Node      int32  `json:"node"`
 	Role      string `json:"role"`
-	Directory string `json:"directory"` // the id of its metadata log
-	Address   string `json:"address"`   // host:port where other nodes reach it, "" if that isn't told
-	Lag       int64  `json:"lag"`       // entries of the log that it hasn't got yet
-	// CaughtUp is when it last had all of the log, in milliseconds since 1970; -1: not known.
+	Directory string `json:"directory"` // directory ID of its metadata log
+	Address   string `json:"address"`   // inter-node host:port; empty if not reported
+	Lag       int64  `json:"lag"`       // log entries not yet replicated
+	// CaughtUp is when the node was last caught up, in Unix milliseconds, or -1 if unknown.
 	CaughtUp int64 `json:"caught_up_timestamp"`
 }
 
-// ErrNoController says that the brokers know of no active controller.
+// ErrNoController means that the brokers know of no active controller.
 var ErrNoController = errors.New("the cluster has no controller")
 
-// DescribeVoters returns the nodes that have the metadata log, by id.
+// DescribeVoters returns the voters and observers of the metadata quorum, sorted by ID.
 func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 	before, err := adm.BrokerMetadata(ctx)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := askQuorum(ctx, adm) // which waits for an election
+	resp, err := requestQuorum(ctx, adm) // waits for an election
 	if err != nil && before.Controller < 0 {
-		return nil, ErrNoController // err may only tell of the last attempt, at a broker that is down
+		return nil, ErrNoController // err may only describe the last attempt, on a broker that is down.
 	}
 	if err != nil {
 		return nil, err
@@ -79,8 +79,8 @@ func DescribeVoters(ctx context.Context, adm Client) ([]QuorumNode, error) {
 	return nodes, nil
 }
 
-// askQuorum asks for the metadata quorum. The response has its one partition.
-func askQuorum(ctx context.Context, adm Client) (*kmsg.DescribeQuorumResponse, error) {
+// requestQuorum sends DescribeQuorum for the metadata log. A successful response has exactly one partition.
+func requestQuorum(ctx context.Context, adm Client) (*kmsg.DescribeQuorumResponse, error) {
 	p := kmsg.NewDescribeQuorumRequestTopicPartition()
 	t := kmsg.NewDescribeQuorumRequestTopic()
 	t.Topic, t.Partitions = "__cluster_metadata", append(t.Partitions, p)
@@ -94,21 +94,21 @@ func askQuorum(ctx context.Context, adm Client) (*kmsg.DescribeQuorumResponse, e
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, errors.New("the cluster tells nothing of its metadata quorum")
+		return nil, errors.New("the cluster did not report its metadata quorum")
 	}
 	q := &resp.Topics[0].Partitions[0]
 	return resp, CodeError(q.ErrorCode, q.ErrorMessage)
 }
 
-// VoteChange is what `cluster voters --add` and `--remove` did.
+// VoteChange is the result of `cluster voters --add` or `--remove`.
 type VoteChange struct {
 	Node   int32  `json:"node"`
 	Result string `json:"result"` // added or removed
 }
 
-// AddVoter gives a node a vote on the metadata, and returns when it has it or ctx ends.
+// AddVoter promotes a node to voter. It returns when the change is committed or ctx is done.
 func AddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
-	n, err := quorumNode(ctx, adm, node)
+	n, err := metadataDirectoryID(ctx, adm, node)
 	if err != nil {
 		return nil, err
 	}
@@ -117,14 +117,14 @@ func AddVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) 
 	req.TimeoutMillis = 15_000
 	resp, err := req.RequestWith(ctx, adm.Wire)
 	if err != nil {
-		return nil, fmt.Errorf("node %d may still get its vote, once it has been healthy for ten seconds: %w", node, err)
+		return nil, fmt.Errorf("node %d may still become a voter after it has been healthy for ten seconds: %w", node, err)
 	}
 	return &VoteChange{node, "added"}, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// RemoveVoter takes a node's vote on the metadata. The node keeps its copy of the log.
+// RemoveVoter demotes a voter to observer. The node keeps its copy of the log.
 func RemoveVoter(ctx context.Context, adm Client, node int32) (*VoteChange, error) {
-	n, err := quorumNode(ctx, adm, node)
+	n, err := metadataDirectoryID(ctx, adm, node)
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +137,9 @@ func RemoveVoter(ctx context.Context, adm Client, node int32) (*VoteChange, erro
 	return &VoteChange{node, "removed"}, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// quorumNode returns the directory of a node's metadata log.
-func quorumNode(ctx context.Context, adm Client, node int32) (directory [16]byte, err error) {
-	resp, err := askQuorum(ctx, adm)
+// metadataDirectoryID returns the directory ID of a node's metadata log.
+func metadataDirectoryID(ctx context.Context, adm Client, node int32) (directory [16]byte, err error) {
+	resp, err := requestQuorum(ctx, adm)
 	if err != nil {
 		return directory, err
 	}
@@ -149,14 +149,14 @@ func quorumNode(ctx context.Context, adm Client, node int32) (directory [16]byte
 			return s.ReplicaDirectoryID, nil
 		}
 	}
-	return directory, fmt.Errorf("node %d has no copy of the metadata log", node)
+	return directory, fmt.Errorf("node %d is not a member of the metadata quorum", node)
 }
 
-// NodeRemoval is what `cluster remove` prints.
+// NodeRemoval is the result of `cluster remove`.
 type NodeRemoval struct {
 	Node   int32  `json:"node"`
 	Result string `json:"result"` // removed
-	// Lost are partitions that have no other complete copy.
+	// Lost counts the partitions that have no other complete replica.
 	Lost int `json:"lost_partitions"`
 	// UnderReplicated counts the other partitions that lost a replica.
 	UnderReplicated int `json:"under_replicated_partitions"`
@@ -173,7 +173,7 @@ func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeR
 	if err != nil {
 		return nil, err
 	}
-	lost := impact.only + impact.awaited
+	lost := impact.onlyReplica + impact.onlyEligible
 	out := &NodeRemoval{Node: node, Result: "removed", Lost: lost, UnderReplicated: impact.total - lost}
 	controller, err := unregisterController(ctx, adm, node)
 	if err != nil {
@@ -187,19 +187,19 @@ func RemoveNode(ctx context.Context, adm Client, node int32, force bool) (*NodeR
 	}
 	err = CodeError(resp.ErrorCode, resp.ErrorMessage)
 	if controller && errors.Is(err, kerr.BrokerIDNotRegistered) {
-		err = nil // it had not come so far
+		err = nil // The node never registered as a broker.
 	}
 	return out, err
 }
 
-// unregisterController reports whether the node was a member. A cluster that doesn't know the request
-// keeps no such members.
+// unregisterController removes a node from the metadata quorum and reports whether it was a member. It returns false
+// if the cluster does not support the request.
 func unregisterController(ctx context.Context, adm Client, node int32) (bool, error) {
 	req := kmsg.NewPtrUnregisterControllerRequest()
 	req.ControllerID = node
 	resp, err := req.RequestWith(ctx, adm.Wire)
 	if err != nil {
-		if IsTooOld(err) {
+		if IsUnsupported(err) {
 			err = nil
 		}
 		return false, err

@@ -12,25 +12,25 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Trim is one partition of which records are deleted.
+// Trim is the deletion of records from one partition.
 type Trim struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	// records below it go; -1: all that are committed
+	// Before is the offset below which records are deleted, or -1 for the high watermark.
 	Before int64  `json:"before"`
-	Start  int64  `json:"start"`  // the log start offset, afterwards where the trim was done
+	Start  int64  `json:"start"`  // log start offset; updated after a successful trim
 	Result string `json:"result"` // planned, trimmed, failed
 	Error  string `json:"error,omitempty"`
 }
 
-// TrimPoint says before which record to trim: an offset, or a time as ListOffsets takes it.
+// TrimPoint is the position before which to trim: an offset or a ListOffsets timestamp.
 type TrimPoint struct {
 	At       int64
-	Absolute bool // at is an offset
+	Absolute bool // At is an offset
 }
 
-// PlanTrims finds the offset before which each partition is to be trimmed, sorted. A time after
-// the last record stands for the end.
+// PlanTrims resolves before to an offset in each partition and returns the sorted plan. A time after the last record
+// means the end of the log.
 func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	before TrimPoint,
 ) ([]Trim, error) {
@@ -57,8 +57,8 @@ func PlanTrims(ctx context.Context, adm Client, partitions map[string][]int32,
 	return sortTrims(plan), nil
 }
 
-// AddStarts looks up where the partitions of a plan from a file begin.
-func AddStarts(ctx context.Context, adm Client, plan []Trim) error {
+// AddStartOffsets fills in the log start offsets of a plan that was read from a file.
+func AddStartOffsets(ctx context.Context, adm Client, plan []Trim) error {
 	byTopic := map[string][]int32{}
 	for _, line := range plan {
 		byTopic[line.Topic] = append(byTopic[line.Topic], line.Partition)
@@ -90,7 +90,7 @@ func sortTrims(plan []Trim) []Trim {
 	return plan
 }
 
-// offsetsAt asks for the offset at a time, or at a special one, of every partition of a topic.
+// offsetsAt returns each partition's offset for a timestamp, which may be a special one.
 func offsetsAt(ctx context.Context, adm Client, topic string, partitions []int32,
 	at int64,
 ) (map[int32]int64, error) {
@@ -101,8 +101,7 @@ func offsetsAt(ctx context.Context, adm Client, topic string, partitions []int32
 	return offsetsOf(listed)
 }
 
-// ExecuteTrims deletes the records, and writes into the plan what became of each line. failed: the
-// partitions that weren't trimmed, joined.
+// ExecuteTrims deletes the records and stores each entry's result in plan. failed joins the per-partition errors.
 func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err error) {
 	offsets := kadm.Offsets{}
 	for _, line := range plan {
@@ -132,8 +131,8 @@ func ExecuteTrims(ctx context.Context, adm Client, plan []Trim) (failed, err err
 	return errors.Join(errs...), nil
 }
 
-// ParseTrims reads the file of Kafka's own tool: an object with a list of partitions, each with
-// topic, partition and offset, and a version, which is 1.
+// ParseTrims parses the JSON format of kafka-delete-records: an object with version 1 and a list of partitions, each
+// with topic, partition and offset.
 func ParseTrims(in io.Reader) ([]Trim, error) {
 	var file struct {
 		Partitions []struct {
@@ -153,13 +152,13 @@ func ParseTrims(in io.Reader) ([]Trim, error) {
 		return nil, err
 	}
 	if d.More() {
-		return nil, errors.New("the file goes on behind its object")
+		return nil, errors.New("unexpected data after the JSON object")
 	}
 	if file.Version != nil && *file.Version != 1 {
-		return nil, fmt.Errorf("version %d is not known: want 1", *file.Version)
+		return nil, fmt.Errorf("unsupported version %d: want 1", *file.Version)
 	}
 	if len(file.Partitions) == 0 {
-		return nil, errors.New("the file names no partitions")
+		return nil, errors.New("the file lists no partitions")
 	}
 	var plan []Trim
 	for i, p := range file.Partitions {
@@ -168,13 +167,13 @@ func ParseTrims(in io.Reader) ([]Trim, error) {
 				i+1)
 		}
 		if *p.Partition < 0 || *p.Offset < -1 {
-			return nil, fmt.Errorf("partition %d of the list: a negative number", i+1)
+			return nil, fmt.Errorf("partition %d of the list: negative partition or offset", i+1)
 		}
-		twice := slices.ContainsFunc(plan, func(t Trim) bool {
+		duplicate := slices.ContainsFunc(plan, func(t Trim) bool {
 			return t.Topic == *p.Topic && t.Partition == *p.Partition
 		})
-		if twice {
-			return nil, fmt.Errorf("%s/%d is there twice", *p.Topic, *p.Partition)
+		if duplicate {
+			return nil, fmt.Errorf("%s/%d is listed twice", *p.Topic, *p.Partition)
 		}
 		plan = append(plan, Trim{Topic: *p.Topic, Partition: *p.Partition, Before: *p.Offset})
 	}

@@ -13,31 +13,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// sendBackoff is the pause before batches are sent again.
+// sendBackoff is the delay before a retry.
 const sendBackoff = 100 * time.Millisecond
 
-// batchSender sends the batches of one partition in order, several at a time, and again after a
-// failure. An idempotent producer's batches carry sequence numbers, so the broker keeps their order
-// and drops those it already has. Without them only one request may be under way, or a batch sent
-// again could end up behind its successor.
+// batchSender sends the batches of one partition in order, with pipelining and retries. An idempotent producer's
+// batches carry sequence numbers, so the broker preserves their order and drops duplicates. Without them, only one
+// request may be in flight, or a retried batch could be appended after its successor.
 type batchSender struct {
 	client    *kgo.Client
 	topic     string
 	topicID   [16]byte
 	partition int32
 	acks      int16
-	inFlight  int           // requests under way at a time
-	deadline  time.Duration // how long a batch may fail without progress
-	timeout   time.Duration // of one request
+	inFlight  int           // maximum in-flight requests
+	deadline  time.Duration // how long to retry without progress
+	timeout   time.Duration // per request
 	leader    int32
 	in        <-chan *batch
 	results   chan sendResult
 	acked     func(*batch)
 
-	unacked []*batch  // in order; all were sent at least once
-	waiting int       // how many of them have a request under way
-	failure error     // what made sending stop; nil: it goes on
-	since   time.Time // of the first failure that no success followed
+	unacked      []*batch  // in order; all were sent at least once
+	pending      int       // unacked batches with a request in flight
+	failure      error     // retriable error that paused sending, or nil
+	failingSince time.Time // first failure since the last success
 }
 
 type sendResult struct {
@@ -45,7 +44,7 @@ type sendResult struct {
 	err   error
 }
 
-// Run sends until in is closed and everything is acknowledged, or until a batch can't be sent.
+// run sends batches until in is closed and all are acknowledged, or until one fails permanently.
 func (s *batchSender) run(ctx context.Context) error {
 	s.results = make(chan sendResult, s.inFlight)
 	in := s.in
@@ -64,15 +63,15 @@ func (s *batchSender) run(ctx context.Context) error {
 			s.unacked = append(s.unacked, b)
 			s.send(ctx, b)
 		case r := <-s.results:
-			s.waiting--
-			if err := s.take(r); err != nil {
+			s.pending--
+			if err := s.handleResult(r); err != nil {
 				return fmt.Errorf("partition %d: %w", s.partition, err)
 			}
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if s.failure != nil && s.waiting == 0 {
-			if err := s.again(ctx); err != nil {
+		if s.failure != nil && s.pending == 0 {
+			if err := s.retry(ctx); err != nil {
 				return fmt.Errorf("partition %d: %w", s.partition, err)
 			}
 		}
@@ -80,15 +79,15 @@ func (s *batchSender) run(ctx context.Context) error {
 	return nil
 }
 
-// take notes the outcome of one request. An error is one that sending again won't cure.
-func (s *batchSender) take(r sendResult) error {
+// handleResult records the outcome of a request. It returns an error only if it is not retriable.
+func (s *batchSender) handleResult(r sendResult) error {
 	if r.err == nil || errors.Is(r.err, kerr.DuplicateSequenceNumber) {
 		s.finish(r.batch)
 		return nil
 	}
 	first := r.batch == s.unacked[0]
-	follows := errors.Is(r.err, kerr.OutOfOrderSequenceNumber) && (!first || s.failure != nil)
-	if !follows && !retriable(r.err) {
+	afterGap := errors.Is(r.err, kerr.OutOfOrderSequenceNumber) && (!first || s.failure != nil)
+	if !afterGap && !retriable(r.err) {
 		return r.err
 	}
 	if s.failure == nil {
@@ -105,17 +104,17 @@ func (s *batchSender) finish(b *batch) {
 			break
 		}
 	}
-	s.since = time.Time{}
+	s.failingSince = time.Time{}
 	s.acked(b)
 }
 
-// again sends everything that isn't acknowledged once more, to whoever leads now.
-func (s *batchSender) again(ctx context.Context) error {
-	if s.since.IsZero() {
-		s.since = time.Now()
+// retry looks up the current leader and resends all unacknowledged batches.
+func (s *batchSender) retry(ctx context.Context) error {
+	if s.failingSince.IsZero() {
+		s.failingSince = time.Now()
 	}
 	for {
-		if time.Since(s.since) > s.deadline {
+		if time.Since(s.failingSince) > s.deadline {
 			return fmt.Errorf("gave up after %v: %w", s.deadline, s.failure)
 		}
 		select {
@@ -151,8 +150,8 @@ func (s *batchSender) findLeader(ctx context.Context) (int32, error) {
 	return -1, kerr.LeaderNotAvailable
 }
 
-// retriable tells whether a failed produce request may work later. What isn't a code is a
-// connection's fault.
+// retriable reports whether a failed request may succeed later. An error without a Kafka error code is treated as a
+// connection failure.
 func retriable(err error) bool {
 	var code *kerr.Error
 	if errors.As(err, &code) {
@@ -161,33 +160,32 @@ func retriable(err error) bool {
 	return !errors.Is(err, context.Canceled)
 }
 
-// orderedProduce tells when its bytes were made for the connection: requests made in turn are sent
-// in turn.
+// orderedProduce signals when it has been serialized for the connection. Requests are written in the order in which
+// they are serialized.
 type orderedProduce struct {
 	*kmsg.ProduceRequest
-	once  sync.Once
-	began chan struct{}
+	once       sync.Once
+	serialized chan struct{}
 }
 
 func (r *orderedProduce) AppendTo(dst []byte) []byte {
 	dst = r.ProduceRequest.AppendTo(dst)
-	r.once.Do(func() { close(r.began) })
+	r.once.Do(func() { close(r.serialized) })
 	return dst
 }
 
-// send starts a request and returns when it has its place in the connection's order. Its result
-// arrives in results.
+// send starts a request and returns once its order on the connection is fixed. The result is delivered to s.results.
 func (s *batchSender) send(ctx context.Context, b *batch) {
-	s.waiting++
+	s.pending++
 	req := s.request(b)
 	broker := s.client.Broker(int(s.leader))
 	if s.acks == 0 {
-		// No response comes: kgo returns when the bytes were written.
+		// There is no response; kgo returns once the request is written.
 		_, err := broker.Request(ctx, req)
 		s.results <- sendResult{b, err}
 		return
 	}
-	ordered := &orderedProduce{ProduceRequest: req, began: make(chan struct{})}
+	ordered := &orderedProduce{ProduceRequest: req, serialized: make(chan struct{})}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -198,7 +196,7 @@ func (s *batchSender) send(ctx context.Context, b *batch) {
 		s.results <- sendResult{b, err}
 	}()
 	select {
-	case <-ordered.began:
+	case <-ordered.serialized:
 	case <-done:
 	}
 }
@@ -214,11 +212,11 @@ func (s *batchSender) request(b *batch) *kmsg.ProduceRequest {
 	return req
 }
 
-// produceError returns the error of the one partition that was asked for.
+// produceError returns the error of the response's single partition.
 func produceError(resp kmsg.Response) error {
 	r, ok := resp.(*kmsg.ProduceResponse)
 	if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		return errors.New("the broker's answer doesn't fit the request")
+		return errors.New("response does not match the request")
 	}
 	p := &r.Topics[0].Partitions[0]
 	message := p.ErrorMessage
@@ -228,8 +226,7 @@ func produceError(resp kmsg.Response) error {
 	return CodeError(p.ErrorCode, message)
 }
 
-// requestTopic asks for a topic's metadata, and creates the topic if allowed to and if the cluster
-// does such things.
+// requestTopic returns a topic's metadata. If create is set, the cluster may auto-create the topic.
 func requestTopic(ctx context.Context, client *kgo.Client, topic string,
 	create bool,
 ) (*kmsg.MetadataResponseTopic, error) {
@@ -240,8 +237,7 @@ func requestTopic(ctx context.Context, client *kgo.Client, topic string,
 	return &topics[0], nil
 }
 
-// requestTopics asks for the metadata of topics, and returns it in the order asked for. A topic
-// with an error is one of the whole.
+// requestTopics returns the metadata of topics in request order. It fails if any topic has an error.
 func requestTopics(ctx context.Context, client *kgo.Client, names []string,
 	create bool,
 ) ([]kmsg.MetadataResponseTopic, error) {
@@ -262,7 +258,7 @@ func requestTopics(ctx context.Context, client *kgo.Client, names []string,
 			return t.Topic != nil && *t.Topic == name
 		})
 		if at < 0 {
-			return nil, errors.New("the broker's answer doesn't fit the request")
+			return nil, errors.New("response does not match the request")
 		}
 		topics[i] = resp.Topics[at]
 		if err := kerr.ErrorForCode(topics[i].ErrorCode); err != nil {

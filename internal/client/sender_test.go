@@ -20,16 +20,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// flakyBroker is the least of a broker that a producer can talk to, over a real connection: it
-// keeps a partition's batches, minds an idempotent producer's sequence numbers as Kafka does, and
-// fails requests at random.
+// flakyBroker is a minimal TCP broker for producer tests. It stores one partition, checks sequence numbers as Kafka
+// does, and injects faults.
 type flakyBroker struct {
 	addr string
 
 	mu       sync.Mutex
 	fail     func() fault
 	log      []string // values, in order
-	sequence int32    // the next one wanted
+	sequence int32    // next expected sequence
 	faults   int
 }
 
@@ -37,9 +36,9 @@ type fault int
 
 const (
 	faultNone       fault = iota
-	faultNotLeader        // refused, retriable
-	faultDropBefore       // the connection breaks and nothing was kept
-	faultDropAfter        // the connection breaks, but the batch was kept
+	faultNotLeader        // rejected with a retriable error
+	faultDropBefore       // connection closed before the append
+	faultDropAfter        // connection closed after the append
 )
 
 var flakyTopicID = [16]byte{1}
@@ -68,7 +67,7 @@ func startFlakyBroker(t *testing.T, fail func() fault) *flakyBroker {
 	return f
 }
 
-// serve answers one request after the other until the connection ends.
+// serve handles requests in order until the connection closes.
 func (f *flakyBroker) serve(conn net.Conn) {
 	defer conn.Close()
 	for {
@@ -90,7 +89,7 @@ func (f *flakyBroker) serve(conn net.Conn) {
 		if err := req.ReadFrom(body); err != nil {
 			return
 		}
-		resp := f.answer(req)
+		resp := f.respond(req)
 		if resp == nil {
 			return
 		}
@@ -106,15 +105,15 @@ func (f *flakyBroker) serve(conn net.Conn) {
 	}
 }
 
-// answer returns nil to break the connection.
-func (f *flakyBroker) answer(req kmsg.Request) kmsg.Response {
+// respond returns the response to req, or nil to close the connection.
+func (f *flakyBroker) respond(req kmsg.Request) kmsg.Response {
 	resp := req.ResponseKind()
 	switch r := resp.(type) {
 	case *kmsg.ApiVersionsResponse:
-		for _, k := range []struct{ key, most int16 }{{0, 12}, {3, 12}, {18, 3}} {
+		for _, k := range []struct{ key, maxVersion int16 }{{0, 12}, {3, 12}, {18, 3}} {
 			r.ApiKeys = append(r.ApiKeys, kmsg.ApiVersionsResponseApiKey{
 				ApiKey:     k.key,
-				MaxVersion: k.most,
+				MaxVersion: k.maxVersion,
 			})
 		}
 	case *kmsg.MetadataResponse:
@@ -176,8 +175,8 @@ func (f *flakyBroker) produce(records []byte) (code int16, ok bool) {
 	return code, kind != faultDropAfter
 }
 
-// sendThrough sends n records, several to a batch, to the flaky broker.
-func sendThrough(t *testing.T, f *flakyBroker, n, inFlight int, identity ProducerIdentity,
+// sendRecords sends n records, several per batch, to the flaky broker.
+func sendRecords(t *testing.T, f *flakyBroker, n, inFlight int, identity ProducerIdentity,
 	deadline time.Duration,
 ) (acked int, err error) {
 	t.Helper()
@@ -195,7 +194,7 @@ func sendThrough(t *testing.T, f *flakyBroker, n, inFlight int, identity Produce
 		client: client, topic: "t", topicID: flakyTopicID, leader: 1, in: ch, acks: -1,
 		inFlight: inFlight,
 		deadline: deadline, timeout: 5 * time.Second,
-		acked: func(sent *batch) { acked += int(sent.count); b.done(sent) },
+		acked: func(sent *batch) { acked += int(sent.count); b.release(sent) },
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -212,20 +211,20 @@ func sendThrough(t *testing.T, f *flakyBroker, n, inFlight int, identity Produce
 	return acked, err
 }
 
-// TestSendExactlyOnceInOrder breaks one request in four: an idempotent producer's records are there
-// once, in order.
+// TestSendExactlyOnceInOrder fails one request in four. An idempotent producer must write each record once, in
+// order.
 func TestSendExactlyOnceInOrder(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(11, 12))
-	left := 25 // faults; each costs a pause
+	faultsLeft := 25 // each fault costs a backoff
 	f := startFlakyBroker(t, func() fault {
-		if left == 0 || rnd.IntN(4) > 0 {
+		if faultsLeft == 0 || rnd.IntN(4) > 0 {
 			return faultNone
 		}
-		left--
+		faultsLeft--
 		return faultNotLeader + fault(rnd.IntN(3))
 	})
 	const n = 5000
-	acked, err := sendThrough(t, f, n, 5, ProducerIdentity{1, 0}, 30*time.Second)
+	acked, err := sendRecords(t, f, n, 5, ProducerIdentity{1, 0}, 30*time.Second)
 	if err != nil || acked != n {
 		t.Fatalf("%d of %d acknowledged, %v", acked, n, err)
 	}
@@ -249,18 +248,18 @@ func checkLog(t *testing.T, f *flakyBroker, n int) {
 	}
 }
 
-// TestSendOneInFlight keeps order without sequence numbers, as long as refused batches weren't
-// kept.
+// TestSendOneInFlight checks that order is preserved without sequence numbers, provided that rejected batches were
+// not appended.
 func TestSendOneInFlight(t *testing.T) {
-	left := 5
+	faultsLeft := 5
 	f := startFlakyBroker(t, func() fault {
-		if left == 0 {
+		if faultsLeft == 0 {
 			return faultNone
 		}
-		left--
+		faultsLeft--
 		return faultNotLeader
 	})
-	if acked, err := sendThrough(t, f, 500, 1, ProducerIdentity{-1, -1},
+	if acked, err := sendRecords(t, f, 500, 1, ProducerIdentity{-1, -1},
 		30*time.Second); err != nil || acked != 500 {
 		t.Fatalf("%d acknowledged, %v", acked, err)
 	}
@@ -269,7 +268,7 @@ func TestSendOneInFlight(t *testing.T) {
 
 func TestSendGivesUp(t *testing.T) {
 	f := startFlakyBroker(t, func() fault { return faultNotLeader })
-	_, err := sendThrough(t, f, 10, 5, ProducerIdentity{1, 0}, 300*time.Millisecond)
+	_, err := sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, 300*time.Millisecond)
 	if !errors.Is(err, kerr.NotLeaderForPartition) ||
 		!strings.Contains(err.Error(), "gave up after 300ms") {
 		t.Errorf("got %v", err)
@@ -278,14 +277,14 @@ func TestSendGivesUp(t *testing.T) {
 
 func TestSendFatal(t *testing.T) {
 	f := startFlakyBroker(t, func() fault { return faultNone })
-	// of a producer that was here before: ours look like duplicates, then like a gap
+	// Simulate an earlier producer, so that our batches look like duplicates and then like a gap.
 	f.sequence = 100
-	_, err := sendThrough(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second)
+	_, err := sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second)
 	if err != nil {
-		t.Errorf("duplicates are no failure: %v", err)
+		t.Errorf("duplicates must not fail: %v", err)
 	}
 	f.sequence = -100
-	if _, err = sendThrough(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second); !errors.Is(err,
+	if _, err = sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second); !errors.Is(err,
 		kerr.OutOfOrderSequenceNumber) {
 		t.Errorf("a gap before the first batch is lost data: got %v", err)
 	}

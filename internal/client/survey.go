@@ -15,18 +15,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
-// Surveyed is a cluster with the configs that its topics have.
-type Surveyed struct {
+// ClusterModel is a forecast.Cluster together with the configs of its topics.
+type ClusterModel struct {
 	*forecast.Cluster
-	topics []config.Map // of each topic what isn't at its default
-	broker config.Map   // of a broker, for new topics
+	topics []config.Map // non-default configs of each topic
+	broker config.Map   // one broker's non-default configs, for new topics
 }
 
-// Survey finds out how full a cluster is, how fast records arrive, and what its configs say of how long
-// they stay. The pace of a partition is that since its oldest record, by the timestamps that producers
-// gave. Apache Kafka's brokers tell less of their disks: there, each directory counts as a disk, and
-// nothing is deleted for want of space.
-func Survey(ctx context.Context, adm Client) (*Surveyed, error) {
+// Survey builds a model of the cluster's disk usage, produce rates and retention configs. A partition's rate is its
+// average since its oldest record, based on producer timestamps. Apache Kafka reports less about its disks, so there
+// each directory counts as a disk and disk pressure deletes nothing.
+func Survey(ctx context.Context, adm Client) (*ClusterModel, error) {
 	meta, err := adm.Metadata(ctx)
 	if err != nil {
 		return nil, err
@@ -35,8 +34,8 @@ func Survey(ctx context.Context, adm Client) (*Surveyed, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &survey{
-		Surveyed: Surveyed{Cluster: &forecast.Cluster{}}, now: time.Now(),
+	s := &modelBuilder{
+		ClusterModel: ClusterModel{Cluster: &forecast.Cluster{}}, now: time.Now(),
 		disks: make(map[diskKey]int), replicas: make(map[replicaKey]forecast.Replica),
 	}
 	for i := range dirs {
@@ -47,7 +46,7 @@ func Survey(ctx context.Context, adm Client) (*Surveyed, error) {
 	}
 	topics := meta.Topics.Sorted()
 	if len(topics) == 0 {
-		return &s.Surveyed, nil
+		return &s.ClusterModel, nil
 	}
 	names := make([]string, len(topics))
 	for i := range topics {
@@ -62,26 +61,26 @@ func Survey(ctx context.Context, adm Client) (*Surveyed, error) {
 		return nil, err
 	}
 	for i := range topics {
-		s.addTopic(&topics[i], configs[i].set(), oldest)
+		s.addTopic(&topics[i], configs[i].overrides(), oldest)
 	}
-	return &s.Surveyed, nil
+	return &s.ClusterModel, nil
 }
 
-// brokerConfigs asks a broker, for all of them, what isn't at its default.
+// brokerConfigs returns the non-default configs of the first broker, which stands in for all of them.
 func brokerConfigs(ctx context.Context, adm Client, brokers kadm.BrokerDetails) (config.Map, error) {
 	if len(brokers) == 0 {
 		return nil, nil
 	}
-	one := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(brokers[0].NodeID))}
-	found, err := DescribeConfigs(ctx, adm, []ConfigResource{one}, nil, false)
+	resource := ConfigResource{kmsg.ConfigResourceTypeBroker, strconv.Itoa(int(brokers[0].NodeID))}
+	found, err := DescribeConfigs(ctx, adm, []ConfigResource{resource}, nil, false)
 	if err != nil {
 		return nil, err
 	}
-	return found[0].set(), nil
+	return found[0].overrides(), nil
 }
 
-// set are the values that somebody has set.
-func (c *Configs) set() config.Map {
+// overrides returns the configs that are not at their defaults.
+func (c *Configs) overrides() config.Map {
 	set := config.Map{}
 	for i := range c.Configs {
 		if e := &c.Configs[i]; e.Value != nil && !e.IsDefault() {
@@ -91,28 +90,28 @@ func (c *Configs) set() config.Map {
 	return set
 }
 
-// Configure changes configs of a topic. It returns an error if they aren't valid.
-func (s *Surveyed) Configure(topic int, changes map[string]string) error {
-	own := maps.Clone(s.topics[topic])
-	maps.Copy(own, changes)
-	if err := config.CheckTopic(own, s.broker); err != nil {
+// Configure changes a topic's configs in the model. It returns an error if they are invalid.
+func (s *ClusterModel) Configure(topic int, changes map[string]string) error {
+	overrides := maps.Clone(s.topics[topic])
+	maps.Copy(overrides, changes)
+	if err := config.CheckTopic(overrides, s.broker); err != nil {
 		return err
 	}
-	s.topics[topic] = own
+	s.topics[topic] = overrides
 	s.apply(topic)
 	return nil
 }
 
-// apply has a topic follow its configs.
-func (s *Surveyed) apply(topic int) {
+// apply recomputes a topic's retention settings from its configs.
+func (s *ClusterModel) apply(topic int) {
 	t := &s.Topics[topic]
-	l := config.Inherited{Own: s.topics[topic], Broker: s.broker}
+	l := config.Inherited{Overrides: s.topics[topic], Broker: s.broker}
 	t.Topic, t.Rules = retention.TopicOf(t.Internal, l, s.broker), retention.RulesOf(l)
 	t.Age, t.Bytes, t.Segment = config.RetentionMs.In(l), config.RetentionBytes.In(l), config.SegmentBytes.In(l)
 }
 
-// AddTopic adds a topic; 0 partitions or replicas are as many as the cluster's defaults.
-func (s *Surveyed) AddTopic(name string, partitions, replicas int) {
+// AddTopic adds a topic to the model. If partitions or replicas is 0, the cluster's default is used.
+func (s *ClusterModel) AddTopic(name string, partitions, replicas int) {
 	s.Topics, s.topics = append(s.Topics, forecast.Topic{Name: name}), append(s.topics, config.Map{})
 	if partitions == 0 {
 		partitions = config.NumPartitions.In(s.broker)
@@ -125,23 +124,23 @@ func (s *Surveyed) AddTopic(name string, partitions, replicas int) {
 		replicas = config.ReplicationFactor(s.broker, len(brokers))
 	}
 	s.apply(len(s.Topics) - 1)
-	s.Grow(len(s.Topics)-1, partitions, replicas)
+	s.AddPartitions(len(s.Topics)-1, partitions, replicas)
 }
 
-// Copy returns one that can be changed without changing this one.
-func (s *Surveyed) Copy() *Surveyed {
-	return &Surveyed{Cluster: s.Cluster.Copy(), topics: slices.Clone(s.topics), broker: s.broker}
+// Copy returns a copy that can be modified independently.
+func (s *ClusterModel) Copy() *ClusterModel {
+	return &ClusterModel{Cluster: s.Cluster.Clone(), topics: slices.Clone(s.topics), broker: s.broker}
 }
 
-// survey is one in the making.
-type survey struct {
-	Surveyed
+// modelBuilder holds the state of Survey while it builds a ClusterModel.
+type modelBuilder struct {
+	ClusterModel
 	now      time.Time
 	disks    map[diskKey]int
 	replicas map[replicaKey]forecast.Replica
 }
 
-// diskKey is a disk of a broker by its number, or by the directory where brokers give none.
+// diskKey identifies a broker's disk by number, or by directory if the broker reports no number.
 type diskKey struct {
 	broker, number int32
 	dir            string
@@ -153,8 +152,8 @@ type replicaKey struct {
 	partition int32
 }
 
-// addDir adds a log directory, and the disk if it is the first on it. Offline ones hold nothing.
-func (s *survey) addDir(d *LogDir) {
+// addDir adds a log directory, and its disk if that is new. It skips offline directories.
+func (s *modelBuilder) addDir(d *LogDir) {
 	if d.Total == nil {
 		return
 	}
@@ -172,7 +171,7 @@ func (s *survey) addDir(d *LogDir) {
 		if d.disk.capacity >= 0 {
 			disk.Total = d.disk.capacity
 		}
-		disk.Others = disk.Total - *d.Usable // less what logs have
+		disk.Others = disk.Total - *d.Usable // log sizes are subtracted below
 		s.Disks = append(s.Disks, disk)
 	}
 	disk := &s.Disks[i]
@@ -183,37 +182,37 @@ func (s *survey) addDir(d *LogDir) {
 	}
 	for _, p := range d.Partitions {
 		if disk.Others -= p.Size; !p.Future {
-			s.replicas[replicaKey{d.Broker, p.Topic, p.Partition}] = forecast.Replica{Disk: i, Held: p.Size}
+			s.replicas[replicaKey{d.Broker, p.Topic, p.Partition}] = forecast.Replica{Disk: i, Size: p.Size}
 		}
 	}
 	disk.Others = max(disk.Others, 0)
 }
 
-// shortest is the least time that a pace is taken over.
-const shortest = time.Minute
+// minRateWindow is the shortest period over which a produce rate is averaged.
+const minRateWindow = time.Minute
 
-func (s *survey) addTopic(t *kadm.TopicDetail, own config.Map, oldest kadm.ListedOffsets) {
+func (s *modelBuilder) addTopic(t *kadm.TopicDetail, overrides config.Map, oldest kadm.ListedOffsets) {
 	out := forecast.Topic{Name: t.Topic, Internal: t.IsInternal}
 	for _, p := range t.Partitions.Sorted() {
 		part := forecast.Partition{}
-		most := int64(0)
+		largest := int64(0)
 		for _, id := range p.Replicas {
-			if r, there := s.replicas[replicaKey{id, t.Topic, p.Partition}]; there {
+			if r, found := s.replicas[replicaKey{id, t.Topic, p.Partition}]; found {
 				part.Replicas = append(part.Replicas, r)
-				most = max(most, r.Held)
+				largest = max(largest, r.Size)
 			}
 		}
 		if o, ok := oldest.Lookup(t.Topic, p.Partition); ok && o.Err == nil && o.Timestamp > 0 {
-			age := max(s.now.Sub(time.UnixMilli(o.Timestamp)), shortest)
-			part.Rate = float64(most) / age.Seconds()
+			age := max(s.now.Sub(time.UnixMilli(o.Timestamp)), minRateWindow)
+			part.Rate = float64(largest) / age.Seconds()
 		}
 		out.Partitions = append(out.Partitions, part)
 	}
-	s.Topics, s.topics = append(s.Topics, out), append(s.topics, own)
+	s.Topics, s.topics = append(s.Topics, out), append(s.topics, overrides)
 	s.apply(len(s.Topics) - 1)
 }
 
-// Find returns the place of a topic, -1 if there is none.
-func (s *Surveyed) Find(topic string) int {
+// Find returns the index of a topic, or -1 if it does not exist.
+func (s *ClusterModel) Find(topic string) int {
 	return slices.IndexFunc(s.Topics, func(t forecast.Topic) bool { return t.Name == topic })
 }

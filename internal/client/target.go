@@ -13,30 +13,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// defaultMaxMessage is a topic's max.message.bytes when the cluster doesn't tell it; LargestBatch
-// bounds what it tells.
+// defaultMaxMessage is used if the cluster does not report a topic's max.message.bytes. MaxBatchBytes caps the
+// reported value.
 const (
 	defaultMaxMessage = 1048588
-	LargestBatch      = 64 << 20
+	MaxBatchBytes     = 64 << 20
 )
 
-// Target is what must be known about a topic before records can be sent to it.
+// Target holds the topic metadata and producer identity needed to produce to a topic.
 type Target struct {
 	Topic    string
 	id       [16]byte
 	leaders  []int32 // by partition
-	maxBytes int     // of a batch
+	maxBytes int     // maximum batch size
 	identity ProducerIdentity
 }
 
-// TargetOptions say what a producer needs to know of a topic.
+// TargetOptions configures FindTarget.
 type TargetOptions struct {
-	Partition  int32 // that must be there; negative: none in particular
-	BatchBytes int   // the largest batch; 0: as large as the topic takes
+	Partition  int32 // must exist, unless negative
+	BatchBytes int   // maximum batch size; 0 uses the topic's limit
 	Idempotent bool
 }
 
-// FindTarget returns what must be known about a topic, which may be created by asking for it.
+// FindTarget returns the Target for a topic. The metadata request may auto-create the topic.
 func FindTarget(ctx context.Context, client *kgo.Client, topic string,
 	o TargetOptions,
 ) (*Target, error) {
@@ -48,7 +48,7 @@ func FindTarget(ctx context.Context, client *kgo.Client, topic string,
 		return nil, fmt.Errorf("topic %s has no partitions", topic)
 	}
 	if int(o.Partition) >= len(t.Partitions) {
-		return nil, fmt.Errorf("topic %s has %s: there is no partition %d", topic,
+		return nil, fmt.Errorf("topic %s has %s; partition %d does not exist", topic,
 			Plural(int64(len(t.Partitions)), "partition"), o.Partition)
 	}
 	target := &Target{
@@ -59,7 +59,7 @@ func FindTarget(ctx context.Context, client *kgo.Client, topic string,
 		target.leaders[p.Partition] = p.Leader
 	}
 	if target.maxBytes = o.BatchBytes; target.maxBytes == 0 {
-		target.maxBytes = maxMessageBytes(ctx, Of(client), topic)
+		target.maxBytes = maxMessageBytes(ctx, Wrap(client), topic)
 	}
 	if o.Idempotent {
 		target.identity, err = initProducer(ctx, client)
@@ -67,12 +67,10 @@ func FindTarget(ctx context.Context, client *kgo.Client, topic string,
 	return target, err
 }
 
-// creationPatience is how long to wait for a topic that the cluster may be about to create because
-// it was asked for.
-const creationPatience = 2 * time.Second
+// autoCreateTimeout is how long to wait for the cluster to auto-create an unknown topic.
+const autoCreateTimeout = 2 * time.Second
 
-// AwaitTopic returns a topic that has a leader for each partition. The request may be what creates
-// it.
+// AwaitTopic returns a topic's metadata once every partition has a leader. The request may auto-create the topic.
 func AwaitTopic(ctx context.Context, client *kgo.Client,
 	topic string,
 ) (*kmsg.MetadataResponseTopic, error) {
@@ -95,7 +93,7 @@ func AwaitTopic(ctx context.Context, client *kgo.Client,
 			return nil, last
 		}
 		if last = err; !retriable(err) || errors.Is(err, kerr.UnknownTopicOrPartition) &&
-			time.Since(began) > creationPatience {
+			time.Since(began) > autoCreateTimeout {
 			return nil, err
 		}
 		select {
@@ -106,15 +104,15 @@ func AwaitTopic(ctx context.Context, client *kgo.Client,
 	}
 }
 
-// maxMessageBytes returns how large a batch the topic takes. Not being allowed to ask isn't a
-// failure.
+// maxMessageBytes returns the topic's maximum batch size, or the default if it cannot be described, for example
+// without authorization.
 func maxMessageBytes(ctx context.Context, adm Client, topic string) int {
 	const key = "max.message.bytes"
 	found, err := DescribeConfigs(ctx, adm, topicResources([]string{topic}), []string{key}, false)
 	if err == nil {
 		for _, e := range found[0].Configs {
 			if n, err := strconv.Atoi(e.ValueText()); e.Key == key && err == nil && n > 0 {
-				return min(n, LargestBatch)
+				return min(n, MaxBatchBytes)
 			}
 		}
 	}
@@ -132,7 +130,7 @@ func initProducer(ctx context.Context, client *kgo.Client) (ProducerIdentity, er
 		}
 		if ctx.Err() != nil || !retriable(err) {
 			return ProducerIdentity{},
-				fmt.Errorf("getting a producer id (not needed with --idempotent=false): %w", err)
+				fmt.Errorf("init producer ID (not needed with --idempotent=false): %w", err)
 		}
 		select {
 		case <-time.After(sendBackoff):

@@ -27,13 +27,12 @@ type Partition struct {
 	Replicas    []int32 `json:"replicas"`
 	ISR         []int32 `json:"isr"`
 	Offline     []int32 `json:"offline"`
-	Start       *int64  `json:"start"` // the log start offset; null when the leader didn't tell
-	End         *int64  `json:"end"`   // the high watermark; null when the leader didn't tell
+	Start       *int64  `json:"start"` // log start offset; null if the leader did not return it
+	End         *int64  `json:"end"`   // high watermark; null if the leader did not return it
 	Error       string  `json:"error,omitempty"`
 }
 
-// DescribeTopics returns what it learnt about the topics, failed: the topics that couldn't be
-// described, joined.
+// DescribeTopics describes the named topics. failed joins the per-topic errors.
 func DescribeTopics(ctx context.Context, adm Client,
 	names []string,
 ) (found []Topic, failed, err error) {

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TopicID prints a topic id as Kafka does, and nothing for the id of clusters that have none.
+// TopicID formats a topic ID as Kafka does, or returns "" for the zero ID of clusters without topic IDs.
 func TopicID(id [16]byte) string {
 	if id == ([16]byte{}) {
 		return ""
@@ -45,12 +45,11 @@ type TopicSummary struct {
 	Topic      string `json:"topic"`
 	ID         string `json:"id"`
 	Partitions int    `json:"partitions"`
-	Replicas   int    `json:"replicas"` // of the partition that has the fewest
+	Replicas   int    `json:"replicas"` // of the partition with the fewest
 	Internal   bool   `json:"internal"`
 }
 
-// ListTopics returns the topics whose names match a shell pattern, sorted by name, as an empty list
-// when none does.
+// ListTopics returns the topics whose names match a shell pattern, sorted by name. On success the result is not nil.
 func ListTopics(ctx context.Context, adm Client, pattern string,
 	internal bool,
 ) ([]TopicSummary, error) {

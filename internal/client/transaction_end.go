@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Aborted is what `txn abort --format json` prints.
+// Aborted is the output of `txn abort --format json`.
 type Aborted struct {
 	Topic            string `json:"topic"`
 	Partition        int32  `json:"partition"`
@@ -22,13 +22,14 @@ type Aborted struct {
 	Result           string `json:"result"` // aborted
 }
 
-// Find learns from the partition's leader whose transaction starts at an offset.
+// Find fills in the producer of the open transaction that starts at startOffset, as reported by the partition
+// leader.
 func (t *Aborted) Find(ctx context.Context, adm Client, startOffset int64) error {
-	answers, err := DescribeProducers(ctx, adm, map[string][]int32{t.Topic: {t.Partition}}, -1)
+	responses, err := DescribeProducers(ctx, adm, map[string][]int32{t.Topic: {t.Partition}}, -1)
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if err := a.Failure(); err != nil {
 			return err
 		}
@@ -44,7 +45,7 @@ func (t *Aborted) Find(ctx context.Context, adm Client, startOffset int64) error
 		startOffset)
 }
 
-// Abort sends the marker to the partition's leader.
+// Abort writes an abort marker through the partition leader.
 func (t *Aborted) Abort(ctx context.Context, adm Client) error {
 	topics := kadm.TopicsSet{}
 	topics.Add(t.Topic, t.Partition)
@@ -66,19 +67,18 @@ func (t *Aborted) Abort(ctx context.Context, adm Client) error {
 	return nil
 }
 
-// terminateBackoff is how long to wait before asking again for an id whose transaction is still
-// being aborted.
+// terminateBackoff is the retry delay while a transaction is still being aborted.
 const terminateBackoff = 50 * time.Millisecond
 
-// Terminated is what `txn force-terminate --format json` prints.
+// Terminated is the output of `txn force-terminate --format json`.
 type Terminated struct {
 	TransactionalID string `json:"transactional_id"`
 	ProducerID      int64  `json:"producer_id"`
-	ProducerEpoch   int16  `json:"producer_epoch"` // the new one, which fences the producer
+	ProducerEpoch   int16  `json:"producer_epoch"` // new epoch, which fences the producer
 	Result          string `json:"result"`         // terminated
 }
 
-// Terminate takes a new epoch for the id. An id that isn't known is refused, as asking would create
+// Terminate bumps the epoch of the transactional ID. It rejects an unknown ID, because InitProducerId would create
 // it.
 func (t *Terminated) Terminate(ctx context.Context, adm Client) error {
 	known, failed, err := DescribeTransactions(ctx, adm, []string{t.TransactionalID})

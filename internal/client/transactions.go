@@ -13,30 +13,29 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TransactionFilter says which transactions to list. Brokers older than a field list more than was
-// asked for, so that is refused.
+// TransactionFilter selects the transactions to list. A broker that does not support a filter would ignore it, so
+// ListTransactions fails instead.
 type TransactionFilter struct {
 	States      []string
 	ProducerIDs []int64
-	// running at least that long; negative: however long (version 1, KIP-994)
+	// LongerThan is the minimum running time, or negative for any (v1, KIP-994).
 	LongerThan time.Duration
 	Pattern    string // RE2; empty: any (version 2, KIP-1152)
 }
 
-// ListTransactions returns the transactions that pass the filter, sorted, as an empty list when
-// there is none.
+// ListTransactions returns the transactions that match filter, sorted by ID. On success the result is not nil.
 func ListTransactions(ctx context.Context, adm Client,
 	filter TransactionFilter,
 ) ([]TransactionSummary, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.StateFilters, req.ProducerIDFilters = filter.States, filter.ProducerIDs
 	req.DurationFilterMillis = -1
-	var needs int16
+	var minVersion int16
 	if filter.LongerThan >= 0 {
-		req.DurationFilterMillis, needs = filter.LongerThan.Milliseconds(), 1
+		req.DurationFilterMillis, minVersion = filter.LongerThan.Milliseconds(), 1
 	}
 	if filter.Pattern != "" {
-		req.TransactionalIDPattern, needs = &filter.Pattern, 2
+		req.TransactionalIDPattern, minVersion = &filter.Pattern, 2
 	}
 	found := []TransactionSummary{}
 	for _, shard := range adm.Wire.RequestSharded(ctx, req) {
@@ -45,10 +44,10 @@ func ListTransactions(ctx context.Context, adm Client,
 		}
 		resp := shard.Resp.(*kmsg.ListTransactionsResponse)
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return nil, brokerFailed(shard.Meta.NodeID, err)
+			return nil, wrapBrokerError(shard.Meta.NodeID, err)
 		}
-		if resp.Version < needs {
-			return nil, fmt.Errorf("broker %d doesn't have this filter: %w", shard.Meta.NodeID,
+		if resp.Version < minVersion {
+			return nil, fmt.Errorf("broker %d does not support this filter: %w", shard.Meta.NodeID,
 				kerr.UnsupportedVersion)
 		}
 		for _, t := range resp.TransactionStates {
@@ -80,14 +79,13 @@ type Transaction struct {
 	ProducerEpoch   int16  `json:"producer_epoch"`
 	State           string `json:"state"`
 	TimeoutMillis   int32  `json:"timeout_ms"`
-	// ms since 1970, also of one that has ended; -1: there was none
+	// Started is the start time of the current or last transaction in Unix milliseconds, or -1 if there was none.
 	Started int64 `json:"started"`
-	// in it; while it ends, those without their marker
+	// Partitions are those in the transaction. While it completes, they are those still without a marker.
 	Partitions []TopicPartitions `json:"partitions"`
 }
 
-// DescribeTransactions returns what it learnt, in the order asked for; failed: the ids that
-// couldn't be described, joined.
+// DescribeTransactions describes transactional IDs in request order. failed joins the per-ID errors.
 func DescribeTransactions(ctx context.Context, adm Client,
 	ids []string,
 ) (found []Transaction, failed, err error) {

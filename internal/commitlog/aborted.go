@@ -2,28 +2,27 @@ package commitlog
 
 import "github.com/travisjeffery/jocko/internal/record"
 
-// AbortedTxns lists the aborted transactions with records in [from, to), in the order of their
-// markers.
+// AbortedTxns returns the aborted transactions that overlap [from, to), in marker order.
 func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	for {
-		changes := l.changes.Load()
+		changes := l.generation.Load()
 		a := abortedLookup{l}
 		txns, err := a.find(from, to)
-		if l.changes.Load() == changes {
+		if l.generation.Load() == changes {
 			return txns, err
 		}
-		// Segments were removed or replaced meanwhile: what was read may be of others.
+		// Segments were removed or replaced during the lookup, so the result may be stale. Retry.
 	}
 }
 
-// abortedLookup searches the transaction indexes of a log. It takes Log.mu to look at a segment and
-// reads the file without it: Log.AbortedTxns asks again where segments were changed meanwhile.
+// abortedLookup searches the transaction indexes of a log. It holds Log.mu to inspect a segment but not to read its
+// file, so Log.AbortedTxns retries if the segments change.
 type abortedLookup struct{ log *Log }
 
 func (a *abortedLookup) find(from, to record.Offset) ([]AbortedTxn, error) {
 	l := a.log
 	l.mu.Lock()
-	segments, folder := l.segments, l.folder
+	segments, logPath := l.segments, l.path
 	l.mu.Unlock()
 	var out []AbortedTxn
 	for _, s := range segments[max(segments.floor(from), 0):] {
@@ -32,7 +31,7 @@ func (a *abortedLookup) find(from, to record.Offset) ([]AbortedTxn, error) {
 		l.mu.Unlock()
 		if !loaded {
 			var err error
-			if txns, err = a.sealed(s, folder); err != nil {
+			if txns, err = a.readSealedIndex(s, logPath); err != nil {
 				return nil, l.readError(err)
 			}
 		}
@@ -44,20 +43,20 @@ func (a *abortedLookup) find(from, to record.Offset) ([]AbortedTxn, error) {
 	return out, nil
 }
 
-// sealed reads a sealed segment's transaction index. One that is damaged is computed anew from
-// the markers.
-func (a *abortedLookup) sealed(s *segment, folder string) ([]AbortedTxn, error) {
+// readSealedIndex reads a sealed segment's transaction index. A corrupt index is rebuilt from the transaction
+// markers.
+func (a *abortedLookup) readSealedIndex(s *segment, logPath string) ([]AbortedTxn, error) {
 	l := a.log
 	l.mu.Lock()
-	there := s.txns.onDisk
+	exists := s.txns.onDisk
 	l.mu.Unlock()
-	if !there {
+	if !exists {
 		return nil, nil
 	}
-	txns, whole, err := l.env.readTxnIndex(s, folder)
-	if err != nil || whole {
+	txns, intact, err := l.env.readTxnIndex(s, logPath)
+	if err != nil || intact {
 		return txns, err
 	}
-	p := producerLoad{log: l}
-	return p.txnIndexOf(s)
+	p := producerLoader{log: l}
+	return p.rebuildTxnIndex(s)
 }

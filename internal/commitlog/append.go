@@ -10,38 +10,41 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// AppendOptions says who appends.
+// AppendOptions describes the origin of an append and how it is validated.
 type AppendOptions struct {
 	Origin Origin
-	// of the transaction that a marker ends; 0 or 1: markers bear the epoch of the data
+	// TransactionVersion is the version of the transaction that a marker ends. In versions 0 and 1, markers have the
+	// same producer epoch as the data.
 	TransactionVersion int16
-	// Verified is called, with the log locked, for a transactional batch of a producer that has no
-	// open transaction here: an error refuses the append. nil lets all pass.
+	// Verified is called with the log locked for a transactional batch whose producer has no open transaction in
+	// this log. An error rejects the append. If nil, no verification is done.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
 }
 
-// Appended tells what an append did.
+// Appended is the result of an append.
 type Appended struct {
-	First, Last  record.Offset // of the records
-	LogStart     record.Offset // the log start offset, which Produce answers
-	MaxTimestamp int64         // the largest, ms
+	First, Last  record.Offset // offsets of the first and last record
+	LogStart     record.Offset // log start offset, for the Produce response
+	MaxTimestamp int64         // largest record timestamp, in ms
 	Bytes        int
 	LeaderEpoch  record.LeaderEpoch
-	Generation   int64 // of the log with the records, see Log.Generation
-	// Throttle is how long the producer is to wait before it sends more: the disk is nearly full. A
-	// refusal may have one too.
+	Generation   int64 // log generation after the append; see Log.Generation
+	// Throttle is how long the producer should wait before sending more because the disk is nearly full. It may also
+	// be set when the append is rejected.
 	Throttle time.Duration
-	// nothing was written: the producer had sent the batch before, and First and Last are its
-	// offsets
+	// Duplicate reports that the batch was a retry and nothing was written. First and Last are the offsets of the
+	// original batch.
 	Duplicate bool
 }
 
-// AppendLeader appends validated batches as the leader of an epoch. Offsets and the leader epoch
-// are written into buf, which is otherwise stored as it is and isn't kept. A refused append changes
-// nothing. Errors wrap a protocol.Error: OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH,
-// INVALID_TXN_STATE, TRANSACTION_COORDINATOR_FENCED, RECORD_LIST_TOO_LARGE for more than a segment
-// takes, KAFKA_STORAGE_ERROR for a full disk or a failed write, after which the log is as it was
-// before; NOT_LEADER_OR_FOLLOWER while the log is truncated.
+// AppendLeader appends validated batches as the leader in the given epoch. It writes the offsets and the leader
+// epoch into buf, stores buf otherwise unchanged, and does not retain it. A rejected or failed append leaves the log
+// unchanged. Errors wrap a protocol.Error:
+//   - OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE or TRANSACTION_COORDINATOR_FENCED if
+//     producer validation fails
+//   - RECORD_LIST_TOO_LARGE if buf exceeds segment.bytes
+//   - KAFKA_STORAGE_ERROR if the disk is full or the write fails
+//   - NOT_LEADER_OR_FOLLOWER during a truncation
 func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	opt AppendOptions,
 ) (Appended, error) {
@@ -50,22 +53,22 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	if err := l.checkAppendLocked(); err != nil {
 		return Appended{}, err
 	}
-	if opt.Origin == OriginClient { // groups commit and transactions end on the reserve
+	if opt.Origin == OriginClient { // offset commits and transaction markers may use the reserve
 		l.space.writeAttempted = true
 		if err := l.dir.checkSpace(); err != nil {
 			return Appended{Throttle: rejectionThrottle}, err
 		}
 	}
 	if int64(len(buf)) > l.cfg.SegmentBytes {
-		return Appended{}, fmt.Errorf("%w: %d bytes are more than segment.bytes %d",
+		return Appended{}, fmt.Errorf("%w: %d bytes exceed segment.bytes %d",
 			protocol.ErrRecordListTooLarge, len(buf), l.cfg.SegmentBytes)
 	}
-	p := &l.appending
-	defer p.forget()
+	p := &l.appender
+	defer p.reset()
 	if err := p.parse(buf); err != nil {
 		return Appended{}, err
 	}
-	if a, ok := p.duplicateLocked(l, &opt); ok {
+	if a, ok := p.findDuplicateLocked(l, &opt); ok {
 		return a, nil
 	}
 	a, err := p.prepareLocked(l, buf, epoch, &opt)
@@ -76,21 +79,21 @@ func (l *Log) AppendLeader(buf []byte, epoch record.LeaderEpoch,
 	return a, p.writeLocked(l, buf, &a)
 }
 
-// appending is the append under way: its batches, parsed once. A log makes one at a time and keeps
-// the slice from one to the next. Log.mu is held.
-type appending struct{ batches []parsedBatch }
+// appender holds the parsed batches of the append in progress. A log runs one append at a time and reuses the slice.
+// Log.mu must be held.
+type appender struct{ batches []parsedBatch }
 
-// parsedBatch is a batch and, if it is a control batch, what it says.
+// parsedBatch is a batch and, for a control batch, its decoded marker.
 type parsedBatch struct {
 	record.Batch
 	marker marker
 }
 
-func (p *appending) parse(buf []byte) error {
+func (p *appender) parse(buf []byte) error {
 	for len(buf) > 0 {
 		b, rest, err := record.Next(buf)
 		if err != nil {
-			return fmt.Errorf("%w: append of something that is no batch: %w",
+			return fmt.Errorf("%w: append of invalid batch: %w",
 				protocol.ErrCorruptMessage, err)
 		}
 		m, err := readMarker(b)
@@ -102,16 +105,16 @@ func (p *appending) parse(buf []byte) error {
 	return nil
 }
 
-// forget lets go of the caller's bytes.
-func (p *appending) forget() {
+// reset drops the references to the caller's buffer.
+func (p *appender) reset() {
 	clear(p.batches)
 	p.batches = p.batches[:0]
 }
 
-// duplicateLocked looks for the offsets that a producer's batch got when it was sent before. Of
-// several batches the first may be there and the others not, after a crash: they have no common
-// answer.
-func (p *appending) duplicateLocked(l *Log, opt *AppendOptions) (Appended, bool) {
+// findDuplicateLocked returns the original offsets of a retried batch. It handles only single-batch appends: after a
+// crash, the log may hold only the first of several batches, and no single response would be correct for all of
+// them.
+func (p *appender) findDuplicateLocked(l *Log, opt *AppendOptions) (Appended, bool) {
 	if len(p.batches) != 1 || opt.Origin != OriginClient {
 		return Appended{}, false
 	}
@@ -123,7 +126,7 @@ func (p *appending) duplicateLocked(l *Log, opt *AppendOptions) (Appended, bool)
 	if known == nil {
 		return Appended{}, false
 	}
-	d := known.duplicate(b)
+	d := known.findDuplicate(b)
 	if d == nil {
 		return Appended{}, false
 	}
@@ -133,8 +136,8 @@ func (p *appending) duplicateLocked(l *Log, opt *AppendOptions) (Appended, bool)
 	}, true
 }
 
-// prepareLocked gives the batches their offsets and checks their producers.
-func (p *appending) prepareLocked(l *Log, buf []byte, epoch record.LeaderEpoch,
+// prepareLocked assigns offsets to the batches and validates their producer state.
+func (p *appender) prepareLocked(l *Log, buf []byte, epoch record.LeaderEpoch,
 	opt *AppendOptions,
 ) (Appended, error) {
 	next := l.End()
@@ -157,17 +160,19 @@ func (p *appending) prepareLocked(l *Log, buf []byte, epoch record.LeaderEpoch,
 	}
 	a.Last = next - 1
 	if a.Last < a.First {
-		return a, fmt.Errorf("%w: append without a record", protocol.ErrCorruptMessage)
+		return a, fmt.Errorf("%w: append contains no records", protocol.ErrCorruptMessage)
 	}
 	return a, nil
 }
 
-// AppendFollower appends batches as the leader stored them. buf must hold whole batches, in order,
-// from the log's end on (a gap is allowed: compaction leaves them); their checksums are checked.
-// The first batch of an empty log may begin below its end: the leader's log starts within that
-// batch after a DeleteRecords. A refused append changes nothing; it is refused with
-// NOT_LEADER_OR_FOLLOWER while the log is truncated. Batches may be larger than segment.bytes, and
-// lie 2^31 offsets apart: where one segment can't hold all, a write that fails leaves those before.
+// AppendFollower appends batches exactly as the leader stored them, after verifying their checksums. buf must hold
+// complete batches in offset order, starting at or above the log end offset (compaction leaves gaps). The first
+// batch of an empty log may start below the log end offset, because DeleteRecords can move the leader's log start
+// offset into the middle of a batch.
+//
+// A rejected append leaves the log unchanged. During a truncation the error is NOT_LEADER_OR_FOLLOWER. Batches may
+// exceed segment.bytes or be more than 2^31 offsets apart. If they span several segments, a failed write keeps the
+// batches written before it.
 func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 	a, err := checkReplicated(buf)
 	if err != nil {
@@ -179,16 +184,16 @@ func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 		return Appended{}, err
 	}
 	if a.First < l.End() && l.End() <= a.Last && len(l.segments) == 1 && l.segments[0].size == 0 {
-		tail{l}.beginBelowLocked(a.First)
+		tail{l}.rebaseEmptyLocked(a.First)
 	}
 	if a.First < l.End() {
-		return Appended{}, fmt.Errorf("%w: append at offset %d below the log's end %d",
+		return Appended{}, fmt.Errorf("%w: append at offset %d is below the log end offset %d",
 			protocol.ErrCorruptMessage, a.First, l.End())
 	}
 	a.LogStart = l.Start()
 	for len(buf) > 0 {
 		n := runLength(buf, a, l.space.policy.RollBytes)
-		if err := l.appending.followLocked(l, buf[:n], &a); err != nil {
+		if err := l.appender.appendReplicatedLocked(l, buf[:n], &a); err != nil {
 			return Appended{}, err
 		}
 		buf = buf[n:]
@@ -196,9 +201,9 @@ func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 	return a, nil
 }
 
-// followLocked appends a run of batches that one segment can hold.
-func (p *appending) followLocked(l *Log, run []byte, a *Appended) error {
-	defer p.forget()
+// appendReplicatedLocked appends a run of batches that fits in one segment.
+func (p *appender) appendReplicatedLocked(l *Log, run []byte, a *Appended) error {
+	defer p.reset()
 	if err := p.parse(run); err != nil {
 		return err
 	}
@@ -228,7 +233,7 @@ func runLength(buf []byte, a Appended, rollBytes int64) (n int) {
 	return n
 }
 
-// checkReplicated checks what came from a leader without the log's lock.
+// checkReplicated validates batches fetched from a leader. It does not need Log.mu.
 func checkReplicated(buf []byte) (Appended, error) {
 	a := Appended{
 		First: noOffset, Last: noOffset, MaxTimestamp: record.NoTimestamp,
@@ -240,7 +245,7 @@ func checkReplicated(buf []byte) (Appended, error) {
 			err = b.CheckCRC()
 		}
 		if err != nil {
-			return a, fmt.Errorf("%w: a replicated batch: %w", protocol.ErrCorruptMessage, err)
+			return a, fmt.Errorf("%w: invalid replicated batch: %w", protocol.ErrCorruptMessage, err)
 		}
 		if b.BaseOffset() <= a.Last || b.LastOffsetDelta() < 0 {
 			return a, fmt.Errorf("%w: replicated offsets %d to %d after %d",
@@ -254,13 +259,14 @@ func checkReplicated(buf []byte) (Appended, error) {
 		rest = tail
 	}
 	if a.First == noOffset {
-		return a, fmt.Errorf("%w: append without a batch", protocol.ErrCorruptMessage)
+		return a, fmt.Errorf("%w: append contains no batches", protocol.ErrCorruptMessage)
 	}
 	return a, nil
 }
 
-// writeLocked puts checked batches on the file and takes them into account.
-func (p *appending) writeLocked(l *Log, buf []byte, a *Appended) error {
+// writeLocked writes validated batches to the active segment, rolling it first if necessary, and updates the log's
+// state.
+func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	t, s := tail{l}, l.segments.active()
 	now := int64(0)
 	if s.firstTimestamp < 0 {
@@ -271,7 +277,7 @@ func (p *appending) writeLocked(l *Log, buf []byte, a *Appended) error {
 	}
 	roll := l.space.policy.RollBytes
 	if (roll > 0 && s.size > roll-int64(len(buf)) ||
-		s.full(l.cfg, int64(len(buf)), a.Last, a.MaxTimestamp, now)) &&
+		s.shouldRoll(l.cfg, int64(len(buf)), a.Last, a.MaxTimestamp, now)) &&
 		(s.size > 0 || !s.fits(a.Last)) {
 		s = t.rollLocked(a.First)
 	}
@@ -279,20 +285,20 @@ func (p *appending) writeLocked(l *Log, buf []byte, a *Appended) error {
 		l.env.counters.FailedAppends.Add(1)
 		return err
 	}
-	p.noteLocked(l, s)
+	p.updateStateLocked(l, s)
 	l.setEndLocked(a.Last + 1)
 	a.Generation = l.Generation()
 	l.dir.recordAppend(int64(len(buf)))
 	l.dirty += int64(len(buf))
-	t.requestSaveLocked()
+	t.scheduleFlushesLocked()
 	return nil
 }
 
-// noteLocked brings indexes, epochs and producers up to date with the batches, which were written.
-func (p *appending) noteLocked(l *Log, s *segment) {
+// updateStateLocked applies the written batches to the indexes, leader epochs and producer state.
+func (p *appender) updateStateLocked(l *Log, s *segment) {
 	for i := range p.batches {
 		b := &p.batches[i]
-		s.note(b.Batch, l.cfg.IndexInterval)
+		s.addBatch(b.Batch, l.cfg.IndexInterval)
 		if e := b.LeaderEpoch(); e != l.epochs.Latest() {
 			l.epochs.Assign(e, b.BaseOffset())
 		}
@@ -309,7 +315,7 @@ func (p *appending) noteLocked(l *Log, s *segment) {
 	s.checked.to = s.size
 }
 
-// Roll seals the active segment and begins a new one, unless it is empty.
+// Roll seals the active segment and starts a new one. It does nothing if the active segment is empty.
 func (l *Log) Roll() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

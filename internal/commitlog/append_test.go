@@ -14,8 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// manyBatches is one append of several batches: of a transaction, of an idempotent producer, and of
-// nobody.
+// manyBatches returns a transactional, an idempotent and non-idempotent batches for a single append.
 func manyBatches() []byte {
 	idempotent := record.NewBuilder(record.None, 0)
 	idempotent.SetProducer(2, 0, 0, false)
@@ -24,10 +23,9 @@ func manyBatches() []byte {
 		txnBatch(1, 2, 1, 8))
 }
 
-// TestHalfWrittenAppend lets the write of an append of several batches fail after every count of
-// bytes that matters. Nothing of it is there: no offset, no producer, no byte, not even after a
-// power cut; and the same append is accepted when it comes again.
-func TestHalfWrittenAppend(t *testing.T) {
+// TestPartialAppendIsRolledBack fails the write of a multi-batch append at each significant byte count. Offsets,
+// producer state and data must be unchanged, even after a power failure, and a retry must succeed.
+func TestPartialAppendIsRolledBack(t *testing.T) {
 	size := len(manyBatches())
 	var written []int
 	for rest := manyBatches(); len(rest) > 0; {
@@ -41,13 +39,13 @@ func TestHalfWrittenAppend(t *testing.T) {
 	for _, n := range append(written, size) {
 		for _, cause := range []error{syscall.ENOSPC, syscall.EIO} {
 			t.Run(fmt.Sprintf("%d of %d/%v", n, size, cause), func(t *testing.T) {
-				halfWritten(t, n, cause)
+				checkPartialAppend(t, n, cause)
 			})
 		}
 	}
 }
 
-func halfWritten(t *testing.T, n int, cause error) {
+func checkPartialAppend(t *testing.T, n int, cause error) {
 	broken := false
 	mem, opt := vfs.NewMem(), testOptions("/data")
 	d := openDirs(t, vfs.NewFault(mem, func(op vfs.Op) error {
@@ -65,21 +63,21 @@ func halfWritten(t *testing.T, n int, cause error) {
 	broken = true
 	if _, err := l.AppendLeader(manyBatches(), 3, AppendOptions{}); !errors.Is(err,
 		protocol.ErrKafkaStorageError) {
-		t.Fatalf("the write failed, the append says %v", err)
+		t.Fatalf("append after a failed write returned %v", err)
 	}
 	broken = false
 	checkUntouched(t, l, before)
 	for _, policy := range vfs.Policies() {
 		crashed := openDirs(t, mem.Crash(policy, uint64(n)), opt)
-		// others may keep the write and lose what took it back
+		// other policies may keep the write and lose the rollback
 		if policy == vfs.Synced || policy == vfs.Written {
 			checkUntouched(t, crashed.Get(l.TP()), before)
 		}
-		writeAgain(t, crashed, policy != vfs.Synced && policy != vfs.Written)
+		retryAppend(t, crashed, policy != vfs.Synced && policy != vfs.Written)
 	}
 	if errors.Is(cause, syscall.ENOSPC) {
 		l.dir.polledAt.Store(0)
-		writeAgain(t, d, false)
+		retryAppend(t, d, false)
 	}
 }
 
@@ -96,15 +94,15 @@ func checkUntouched(t *testing.T, l *Log, want []byte) {
 		t.Errorf("the log has %d bytes, not %d", len(got), len(want))
 	}
 	l.mu.Lock()
-	s, folder := l.segments.active(), l.folder
+	s, folder := l.segments.active(), l.path
 	l.mu.Unlock()
 	if info, err := l.env.fs.Stat(s.file(folder, logSuffix)); err != nil || info.Size != s.size {
 		t.Errorf("the file has %d bytes, the segment %d: %v", info.Size, s.size, err)
 	}
 }
 
-// writeAgain sends the append that failed again; what a power cut left of it must be whole batches.
-func writeAgain(t *testing.T, d *Dirs, partly bool) {
+// retryAppend retries the failed append. Any part that survived a power failure must be complete batches.
+func retryAppend(t *testing.T, d *Dirs, partly bool) {
 	t.Helper()
 	defer d.unlock()
 	l := d.Get(TP{"t", 0})
@@ -113,22 +111,22 @@ func writeAgain(t *testing.T, d *Dirs, partly bool) {
 		t.Fatalf("%d batches are left, not one", len(left))
 	}
 	a, err := l.AppendLeader(manyBatches(), 3, AppendOptions{})
-	// the first of them is known, the others may not be: it can't be answered as a whole
+	// Only the first batch may be present, so the retry cannot be treated as a duplicate.
 	if len(left) > 1 {
 		if !errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) {
-			t.Errorf("%d batches are left, sent again they got %+v, %v", len(left), a, err)
+			t.Errorf("%d batches survived; retry returned %+v, %v", len(left), a, err)
 		}
 		return
 	}
 	if err != nil || a.First != 2 || a.Last != 8 || a.Duplicate {
-		t.Fatalf("sent again: %+v, %v", a, err)
+		t.Fatalf("retry: %+v, %v", a, err)
 	}
-	if n := newNaive(batchesOf(t, l)); !slices.Equal(l.Producers(), n.list()) {
+	if n := newReferenceState(batchesOf(t, l)); !slices.Equal(l.Producers(), n.list()) {
 		t.Errorf("producers %v, not %v", l.Producers(), n.list())
 	}
 }
 
-// TestRetryOfSeveralBatches: a retry whose first batch is there is no duplicate as a whole.
+// TestRetryOfSeveralBatches checks that a multi-batch retry is not a duplicate just because its first batch is.
 func TestRetryOfSeveralBatches(t *testing.T) {
 	d := openDirs(t, vfs.NewMem(), testOptions("/data"))
 	l := createLog(t, d, "t", d.opt.Config)
@@ -136,12 +134,11 @@ func TestRetryOfSeveralBatches(t *testing.T) {
 	a, err := l.AppendLeader(slices.Concat(txnBatch(1, 0, 2, 5), txnBatch(1, 2, 2, 5)), 0,
 		AppendOptions{})
 	if !errors.Is(err, protocol.ErrOutOfOrderSequenceNumber) || l.End() != 2 {
-		t.Errorf("answered with %+v, %v; the log ends at %d", a, err, l.End())
+		t.Errorf("got %+v, %v; log end offset %d", a, err, l.End())
 	}
 }
 
-// TestAppendFollower: what a leader sent is appended as it is, or refused whole and with nothing
-// changed.
+// TestAppendFollower checks that replicated batches are either appended unchanged or rejected without effect.
 func TestAppendFollower(t *testing.T) {
 	at := func(o record.Offset, epoch record.LeaderEpoch, b []byte) []byte {
 		record.Batch(b).SetBaseOffset(o)
@@ -222,9 +219,9 @@ func TestAppendFollower(t *testing.T) {
 	}
 }
 
-// TestBeginsInsideABatch: a replica whose leader deleted the first records of a batch begins where that batch does, and no
-// file of it has another offset in its name.
-func TestBeginsInsideABatch(t *testing.T) {
+// TestLogStartInsideBatch checks that a replica whose leader's log starts inside a batch names all its files by that
+// batch's base offset.
+func TestLogStartInsideBatch(t *testing.T) {
 	fs, opt := vfs.NewMem(), testOptions("/data")
 	l := createLog(t, openDirs(t, fs, opt), "t", opt.Config)
 	if err := l.TruncateFully(12); err != nil {
@@ -244,7 +241,7 @@ func TestBeginsInsideABatch(t *testing.T) {
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	files, err := fs.ReadDir(l.folder)
+	files, err := fs.ReadDir(l.path)
 	if err != nil {
 		t.Fatal(err)
 	}

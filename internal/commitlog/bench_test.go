@@ -37,7 +37,7 @@ func BenchmarkAppendLeader(b *testing.B) {
 	}
 }
 
-// benchConfig rolls early enough that no disk is filled.
+// benchConfig rolls segments early enough to avoid filling the disk.
 func benchConfig() LogConfig {
 	c := DefaultLogConfig()
 	c.SegmentBytes = 256 << 20
@@ -73,8 +73,7 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkDurable appends 1 KiB and waits until it is on disk, 64 at a time, to 6 logs: group
-// fsync.
+// BenchmarkDurable measures group fsync: 64 concurrent writers append 1 KiB to 6 logs and wait for the flush.
 func BenchmarkDurable(b *testing.B) {
 	d := openDirs(b, vfs.OS(), testOptions(b.TempDir()))
 	ctx, cancel := context.WithCancel(b.Context())

@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Checkpoint files are text without a checksum, one item a line, and are replaced as a whole:
+// Checkpoint files are text files with one entry per line and no checksum. They are replaced atomically:
 //
 //	0                     version
 //	2                     number of lines that follow
@@ -23,8 +23,7 @@ import (
 //	1
 //	3 1234                leader epoch, its first offset (leader-epoch-checkpoint)
 //
-// They are checked for syntax and order; one that fails is treated as missing, and what it said is
-// computed anew.
+// A file with invalid syntax or ordering is treated as missing, and its contents are rebuilt.
 
 // Offset checkpoints of a log directory.
 const (
@@ -34,7 +33,7 @@ const (
 	cleanerFile       = "cleaner-offset-checkpoint"
 )
 
-var errCheckpoint = errors.New("the checkpoint is damaged")
+var errCheckpoint = errors.New("corrupt checkpoint")
 
 // tpOffset is one line of an offset checkpoint.
 type tpOffset struct {
@@ -108,18 +107,18 @@ func decodeEpochs(b []byte) ([]epochs.Entry, error) {
 	return out, nil
 }
 
-// checkpointLines checks the version and the count, and returns the lines after them.
+// checkpointLines validates the version and entry count, and returns the entry lines.
 func checkpointLines(b []byte) ([][]byte, error) {
 	if len(b) == 0 || b[len(b)-1] != '\n' {
-		return nil, fmt.Errorf("%w: it ends within a line", errCheckpoint)
+		return nil, fmt.Errorf("%w: last line is incomplete", errCheckpoint)
 	}
 	lines := bytes.Split(b[:len(b)-1], []byte{'\n'})
 	if len(lines) < 2 || string(lines[0]) != "0" {
-		return nil, fmt.Errorf("%w: no version 0", errCheckpoint)
+		return nil, fmt.Errorf("%w: missing or unsupported version", errCheckpoint)
 	}
 	n, err := parseNumber(lines[1], math.MaxInt32)
 	if err != nil || n != int64(len(lines)-2) {
-		return nil, fmt.Errorf("%w: %q lines announced, %d there", errCheckpoint, lines[1],
+		return nil, fmt.Errorf("%w: expected %q entries, found %d", errCheckpoint, lines[1],
 			len(lines)-2)
 	}
 	return lines[2:], nil

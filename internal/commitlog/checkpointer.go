@@ -24,9 +24,9 @@ const (
 )
 
 type checkpointFile struct {
-	kind checkpointKind
-	file string
-	of   func(*Log) record.Offset // below 0: no line
+	kind     checkpointKind
+	file     string
+	offsetOf func(*Log) record.Offset // negative if the log needs no entry
 }
 
 var checkpointFiles = [...]checkpointFile{
@@ -38,9 +38,9 @@ var checkpointFiles = [...]checkpointFile{
 	}},
 }
 
-// startCheckpoint: a start offset that the first segment's name tells needs no line. Of a log that
-// is offline not all segments may be known. An empty log's first batch may begin below its start offset,
-// and give the segment another name.
+// startCheckpoint returns the log start offset to checkpoint, or -1 if the first segment's file name implies it. The
+// name is not sufficient for an offline log, whose segments may not all be known, or for an empty log, whose first
+// batch may start below the log start offset and rename the segment.
 func startCheckpoint(l *Log) record.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,45 +50,44 @@ func startCheckpoint(l *Log) record.Offset {
 	return -1
 }
 
-// recoveryPointPace is how long at least lies between two writes of the recovery points, however
-// much is flushed. Log start offsets keep the same pace.
-const recoveryPointPace = 100 * time.Millisecond
+// minCheckpointInterval is the minimum time between two background writes of the recovery points or log start
+// offsets.
+const minCheckpointInterval = 100 * time.Millisecond
 
-// checkpointer writes a log directory's offset checkpoints: recovery points and log start offsets
-// soon after they have moved, the others at intervals. A file whose contents would not change is not
-// written.
+// checkpointer writes a log directory's offset checkpoints. Recovery points and log start offsets are written soon
+// after they change, the others periodically. Unchanged files are not rewritten.
 type checkpointer struct {
 	dir  *logDir
 	wake chan struct{}
 
-	moved atomic.Int64 // how often a log start offset has moved
-	saved atomic.Int64 // of those, how many are on disk
+	startChanges      atomic.Int64 // number of log start offset changes
+	savedStartChanges atomic.Int64 // number of those changes that are durable
 
-	forgets diskLock // held while forget writes, so that who else forgets waits for it
+	purgeMu diskLock // held during purgeStale, so that concurrent callers wait for the write
 	mu      diskLock // held while files are written
 	written map[checkpointKind][]byte
 
-	asked  atomic.Int64             // calls of writeNow
-	served map[checkpointKind]int64 // of those, how many came before the last write of each file; guarded by mu
+	requested atomic.Int64             // number of writeNow calls
+	completed map[checkpointKind]int64 // per file, the number of calls that its last write covered; guarded by mu
 }
 
 func newCheckpointer(d *logDir) *checkpointer {
 	return &checkpointer{
-		dir: d, wake: make(chan struct{}, 1), forgets: newDiskLock(), mu: newDiskLock(),
-		written: make(map[checkpointKind][]byte), served: make(map[checkpointKind]int64),
+		dir: d, wake: make(chan struct{}, 1), purgeMu: newDiskLock(), mu: newDiskLock(),
+		written: make(map[checkpointKind][]byte), completed: make(map[checkpointKind]int64),
 	}
 }
 
-// changed tells that a recovery point or a log start offset has moved. Other kinds are looked at with
-// every interval.
-func (c *checkpointer) changed(k checkpointKind) {
+// notifyChanged signals that a recovery point or log start offset has changed. The other checkpoints are only
+// written periodically.
+func (c *checkpointer) notifyChanged(k checkpointKind) {
 	if k&logStarts != 0 {
-		c.moved.Add(1)
+		c.startChanges.Add(1)
 	}
 	signal(c.wake)
 }
 
-// run writes until ctx ends. Errors have taken the directory offline.
+// run writes checkpoints until ctx ends. It ignores errors, which ioError has already handled.
 func (c *checkpointer) run(ctx context.Context, interval time.Duration) {
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
@@ -100,62 +99,62 @@ func (c *checkpointer) run(ctx context.Context, interval time.Duration) {
 			_ = c.writeNow(allCheckpoints)
 		case <-c.wake:
 			kinds := recoveryPoints
-			if c.saved.Load() < c.moved.Load() {
+			if c.savedStartChanges.Load() < c.startChanges.Load() {
 				kinds |= logStarts
 			}
 			_ = c.writeNow(kinds)
-			pause := time.NewTimer(recoveryPointPace)
+			backoff := time.NewTimer(minCheckpointInterval)
 			select {
 			case <-ctx.Done():
-			case <-pause.C:
+			case <-backoff.C:
 			}
-			pause.Stop()
+			backoff.Stop()
 		}
 	}
 }
 
-// flushStarts returns when all log start offsets that have moved are on disk. One write serves all
-// logs.
+// flushStarts blocks until all log start offset changes are durable. One write covers all logs.
 func (c *checkpointer) flushStarts() error {
-	if c.saved.Load() >= c.moved.Load() {
+	if c.savedStartChanges.Load() >= c.startChanges.Load() {
 		return c.dir.Err()
 	}
 	return c.writeNow(logStarts)
 }
 
-// writeNow writes the given checkpoints and returns when they are on disk. One write serves all callers that wait
-// when it begins: a broker that was away may truncate thousands of logs at once, and each file has a line for every log.
+// writeNow writes the given checkpoints and blocks until they are durable. One write covers all callers that are
+// waiting when it starts. This matters because a returning broker may truncate thousands of logs at once, and each
+// file has a line per log.
 func (c *checkpointer) writeNow(kinds checkpointKind) error {
-	ticket := c.asked.Add(1)
+	ticket := c.requested.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err := c.dir.Err(); err != nil {
 		return err
 	}
 	for _, f := range checkpointFiles {
-		if c.served[f.kind] >= ticket {
+		if c.completed[f.kind] >= ticket {
 			kinds &^= f.kind
 		}
 	}
 	if kinds == 0 {
 		return nil
 	}
-	waiting := c.asked.Load()
+	waiting := c.requested.Load()
 	if err := c.writeLocked(kinds); err != nil {
 		return err
 	}
 	for _, f := range checkpointFiles {
 		if kinds&f.kind != 0 {
-			c.served[f.kind] = waiting
+			c.completed[f.kind] = waiting
 		}
 	}
 	return nil
 }
 
 func (c *checkpointer) writeLocked(kinds checkpointKind) error {
-	moved := c.moved.Load()
+	startChanges := c.startChanges.Load()
 	logs := c.dir.list()
-	var starts []record.Offset // of logs, at most what is written below
+	var starts []record.Offset // per log, a lower bound on the value written below
 	if kinds&logStarts != 0 {
 		for _, l := range logs {
 			starts = append(starts, l.Start())
@@ -168,13 +167,13 @@ func (c *checkpointer) writeLocked(kinds checkpointKind) error {
 		lines := make([]tpOffset, 0, len(logs))
 		for _, l := range logs {
 			if f.kind != logStarts && l.logDir() != c.dir {
-				continue // it is leaving: what is said here is about the files it had
+				continue // moving to another directory: its offsets describe the new files
 			}
-			if o := f.of(l); o >= 0 {
+			if o := f.offsetOf(l); o >= 0 {
 				lines = append(lines, tpOffset{l.tp, o})
 			}
 		}
-		if f.kind == logStarts { // a copy's is there before the copy takes the log's place
+		if f.kind == logStarts { // a future log's entry must be durable before it replaces the log
 			lines = c.appendFutures(lines)
 		}
 		b := encodeOffsets(lines)
@@ -190,13 +189,13 @@ func (c *checkpointer) writeLocked(kinds checkpointKind) error {
 		for i, start := range starts {
 			logs[i].startSaved.Store(int64(start))
 		}
-		c.saved.Store(moved)
+		c.savedStartChanges.Store(startChanges)
 	}
 	return nil
 }
 
-// appendFutures adds the copies' start offsets, also those that a segment's name tells now: the
-// first batch of a copy that is still empty may begin below its start offset.
+// appendFutures appends the log start offsets of future logs, even if a segment name currently implies them: the
+// first batch of an empty future log may start below its log start offset.
 func (c *checkpointer) appendFutures(lines []tpOffset) []tpOffset {
 	for _, l := range c.dir.futures() {
 		if l.Err() == nil {
@@ -206,32 +205,31 @@ func (c *checkpointer) appendFutures(lines []tpOffset) []tpOffset {
 	return lines
 }
 
-// forget makes sure that no checkpoint on disk speaks of a partition that is about to be made: the
-// lines of an earlier one of the same name would be taken for its own after a crash. One write
-// serves all that were deleted before it, and all of them wait for it: partitions of a topic are
-// made side by side.
-func (c *checkpointer) forget(tp TP) error {
-	c.forgets.Lock()
-	defer c.forgets.Unlock()
+// purgeStale removes the checkpoint entries of a deleted partition before it is created again. Otherwise the new log
+// would inherit them after a crash. One write covers all earlier deletions, and concurrent callers wait for it,
+// because a topic's partitions are created in parallel.
+func (c *checkpointer) purgeStale(tp TP) error {
+	c.purgeMu.Lock()
+	defer c.purgeMu.Unlock()
 	d := c.dir
 	d.mu.Lock()
-	if !d.bygone[tp] {
+	if !d.staleEntries[tp] {
 		d.mu.Unlock()
 		return nil
 	}
-	bygone := d.bygone
-	d.bygone = make(map[TP]bool)
+	stale := d.staleEntries
+	d.staleEntries = make(map[TP]bool)
 	d.mu.Unlock()
 	err := c.writeNow(allCheckpoints)
 	if err != nil {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		maps.Copy(d.bygone, bygone)
+		maps.Copy(d.staleEntries, stale)
 	}
 	return err
 }
 
-// load reads a checkpoint as it was left. One that is missing or damaged says nothing.
+// load reads a checkpoint file. It returns nil if the file is missing or corrupt.
 func (c *checkpointer) load(k checkpointKind) map[TP]record.Offset {
 	for _, f := range checkpointFiles {
 		if f.kind != k {
@@ -244,7 +242,7 @@ func (c *checkpointer) load(k checkpointKind) map[TP]record.Offset {
 		c.written[k] = b
 		offsets, err := decodeOffsets(b)
 		if err != nil {
-			c.dir.env.opt.Logger.Warn("checkpoint passed over", "dir", c.dir.path, "file", f.file,
+			c.dir.env.opt.Logger.Warn("ignoring corrupt checkpoint", "dir", c.dir.path, "file", f.file,
 				"error", err)
 		}
 		return offsets

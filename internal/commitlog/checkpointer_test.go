@@ -9,9 +9,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestOneCheckpointServesAllWhoWait goes by the memory that is allocated. The disk wouldn't tell, because a file that
-// stays the same is put together and not written.
-func TestOneCheckpointServesAllWhoWait(t *testing.T) {
+// TestCheckpointWritesAreCoalesced measures allocations rather than disk writes, because an unchanged file is
+// encoded but not written.
+func TestCheckpointWritesAreCoalesced(t *testing.T) {
 	opt := testOptions("/data")
 	d := openDirs(t, vfs.NewVolatile(), opt)
 	for i := range 200 {
@@ -22,7 +22,7 @@ func TestOneCheckpointServesAllWhoWait(t *testing.T) {
 		var before, after runtime.MemStats
 		var all sync.WaitGroup
 		c.mu.Lock()
-		waiting := c.asked.Load() + callers
+		waiting := c.requested.Load() + callers
 		for range callers {
 			all.Go(func() {
 				if err := c.writeNow(allCheckpoints); err != nil {
@@ -30,7 +30,7 @@ func TestOneCheckpointServesAllWhoWait(t *testing.T) {
 				}
 			})
 		}
-		for c.asked.Load() < waiting {
+		for c.requested.Load() < waiting {
 			runtime.Gosched()
 		}
 		runtime.ReadMemStats(&before)

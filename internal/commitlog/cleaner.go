@@ -16,23 +16,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// CleanerOptions says how logs with cleanup.policy=compact are compacted. The comments name the
-// keys. The zero value stands for DefaultCleanerOptions.
+// CleanerOptions configures the compaction of logs with cleanup.policy=compact. The field comments name the config
+// keys. The zero value means DefaultCleanerOptions.
 type CleanerOptions struct {
 	Enabled bool // log.cleaner.enable
-	Threads int  // log.cleaner.threads: logs that are compacted at a time
-	// log.cleaner.dedupe.buffer.size: memory for the keys, all threads together
+	Threads int  // log.cleaner.threads: number of logs compacted concurrently
+	// log.cleaner.dedupe.buffer.size: total memory for the offset maps of all threads
 	DedupeBytes int64
-	// log.cleaner.io.buffer.load.factor: how full the map of keys may get
+	// log.cleaner.io.buffer.load.factor: maximum load factor of the offset map
 	LoadFactor float64
-	// log.cleaner.io.buffer.size: buffers for reading and writing, all threads together
+	// log.cleaner.io.buffer.size: total size of the I/O buffers of all threads
 	IOBytes int64
-	// log.cleaner.io.max.bytes.per.second: read and written; 0: no limit
+	// log.cleaner.io.max.bytes.per.second: limit on reads plus writes; 0 means unlimited
 	MaxBytesPerSecond float64
-	Backoff           time.Duration // log.cleaner.backoff.ms: pause when there was nothing to do
+	Backoff           time.Duration // log.cleaner.backoff.ms: sleep time when no log needs compaction
 }
 
-// DefaultCleanerOptions is Kafka's configuration of the cleaner.
+// DefaultCleanerOptions returns Kafka's default cleaner configuration.
 func DefaultCleanerOptions() CleanerOptions {
 	return CleanerOptions{
 		Enabled: true, Threads: 1, DedupeBytes: 128 << 20, LoadFactor: 0.9, IOBytes: 512 << 10,
@@ -52,24 +52,23 @@ func (o *CleanerOptions) setDefaults() {
 	}
 }
 
-// CleanerCounters tell what the cleaner did since start. They are for metrics and for tests.
+// CleanerCounters holds the cleaner's statistics since startup, for metrics and tests.
 type CleanerCounters struct {
-	Passes       atomic.Int64 // over logs, finished
+	Passes       atomic.Int64 // completed passes
 	BytesRead    atomic.Int64
 	BytesWritten atomic.Int64
 	RecordsRead  atomic.Int64
 	RecordsKept  atomic.Int64
-	Nanos        atomic.Int64 // spent on passes
+	Nanos        atomic.Int64 // time spent compacting
 	Failures     atomic.Int64 // passes that ended with an error
-	Uncleanable  atomic.Int64 // logs that are not compacted any more, for damage in them
-	MaxDirty     atomic.Int64 // percent of the dirtiest log when one was looked for last
-	LastLook     atomic.Int64 // when that was, ms; 0: not yet
+	Uncleanable  atomic.Int64 // logs excluded from compaction because they are corrupt
+	MaxDirty     atomic.Int64 // highest dirty ratio in the last scan, in percent
+	LastScan     atomic.Int64 // time of the last scan, in Unix ms; 0 before the first
 }
 
-// cleaner compacts logs: of each key it keeps the last record. A log's clean part, from its start,
-// was compacted; of the dirty part behind it, up to a bound that is stable, the last offset of each
-// key is collected, and then all segments up to the bound are written anew without the records that
-// a later one replaces.
+// cleaner compacts logs, keeping the latest record for each key. A log consists of a clean section, which is already
+// compacted, followed by a dirty section. The cleaner maps each key in the dirty section, up to a stable bound, to
+// its latest offset. It then rewrites all segments below the bound without the superseded records.
 type cleaner struct {
 	dirs     *Dirs
 	throttle cleanerThrottle
@@ -86,12 +85,12 @@ type cleaner struct {
 // blockedLog is a log whose compaction failed.
 type blockedLog struct {
 	err   error
-	until time.Time // zero: for good
+	until time.Time // zero if blocked permanently
 }
 
-// cleanRetryPause is how long a log rests whose compaction failed for a reason that may go away,
-// such as a full disk.
-const cleanRetryPause = time.Minute
+// cleanRetryBackoff is the delay before retrying a compaction that failed with a transient error, such as a full
+// disk.
+const cleanRetryBackoff = time.Minute
 
 func newCleaner(d *Dirs, opt CleanerOptions) *cleaner {
 	opt.setDefaults()
@@ -101,7 +100,7 @@ func newCleaner(d *Dirs, opt CleanerOptions) *cleaner {
 	}
 }
 
-// SetCleaner changes the cleaner's options. What it is at is begun anew.
+// SetCleaner changes the cleaner's options. Compactions in progress are restarted.
 func (d *Dirs) SetCleaner(opt CleanerOptions) {
 	opt.setDefaults()
 	c := d.cleaner
@@ -114,14 +113,14 @@ func (d *Dirs) SetCleaner(opt CleanerOptions) {
 	}
 }
 
-// CleanerCounters tell what the cleaner did since start.
+// CleanerCounters returns the cleaner's statistics since startup.
 func (d *Dirs) CleanerCounters() *CleanerCounters { return &d.cleaner.counters }
 
-// CleanNow compacts a log as far as it may be, however little that brings, and returns when that is
-// done. It gives up, with an error, when the log is truncated or trimmed meanwhile.
+// CleanNow compacts l regardless of its dirty ratio and blocks until done. It returns an error if truncation or
+// retention changes the log concurrently.
 func (d *Dirs) CleanNow(ctx context.Context, l *Log) error {
 	c := d.cleaner
-	if !c.take(l) {
+	if !c.tryAcquire(l) {
 		return fmt.Errorf("%w: partition %s is being compacted", protocol.ErrOperationNotAttempted,
 			l.tp)
 	}
@@ -167,16 +166,16 @@ func (c *cleaner) work(ctx context.Context, backoff time.Duration) {
 			}
 			continue
 		}
-		_ = c.clean(ctx, l) // was judged and logged
+		_ = c.clean(ctx, l) // clean has handled and logged the error
 		c.release(l)
 	}
 }
 
-// next takes the log that needs compaction most: of those that are dirty enough or have waited too
-// long, the one whose dirty part is the largest in relation. nil: there is none.
+// next acquires and returns the log with the highest dirty ratio among those due for compaction, or nil if there is
+// none.
 func (c *cleaner) next() *Log {
 	logs := c.dirs.Logs()
-	c.forgetOthers(logs)
+	c.pruneBlocked(logs)
 	var best *Log
 	var ratio, dirtiest float64
 	for _, l := range logs {
@@ -185,7 +184,7 @@ func (c *cleaner) next() *Log {
 		}
 		p, err := dirtySearch{l}.find()
 		if err != nil {
-			c.judge(l, err)
+			c.handleError(l, err)
 			continue
 		}
 		r := p.ratio()
@@ -195,15 +194,15 @@ func (c *cleaner) next() *Log {
 		}
 	}
 	c.counters.MaxDirty.Store(int64(dirtiest * 100))
-	c.counters.LastLook.Store(c.dirs.env.nowMs())
-	if best == nil || !c.take(best) {
+	c.counters.LastScan.Store(c.dirs.env.nowMs())
+	if best == nil || !c.tryAcquire(best) {
 		return nil
 	}
 	return best
 }
 
-// forgetOthers drops what is known of logs that are gone.
-func (c *cleaner) forgetOthers(logs []*Log) {
+// pruneBlocked drops the blocked state of logs that no longer exist.
+func (c *cleaner) pruneBlocked(logs []*Log) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.blocked) == 0 {
@@ -230,7 +229,7 @@ func (c *cleaner) available(l *Log) bool {
 	return !c.busy[l] && (!blocked || !b.until.IsZero() && time.Now().After(b.until))
 }
 
-func (c *cleaner) take(l *Log) bool {
+func (c *cleaner) tryAcquire(l *Log) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.busy[l] {
@@ -246,9 +245,9 @@ func (c *cleaner) release(l *Log) {
 	delete(c.busy, l)
 }
 
-// clean compacts a log that was taken, and judges what went wrong.
+// clean compacts a log that the caller has acquired, and handles any error.
 func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
-	begin, changes := time.Now(), l.changes.Load()
+	begin, changes := time.Now(), l.generation.Load()
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
@@ -259,40 +258,39 @@ func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
 		c.counters.Nanos.Add(int64(time.Since(begin)))
 	}()
 	opt, _ := c.options()
-	job := newCleaning(ctx, c, l, opt)
+	job := newCleanJob(ctx, c, l, opt)
 	if err = job.run(); err == nil {
 		c.mu.Lock()
 		delete(c.blocked, l)
 		c.mu.Unlock()
 		return nil
 	}
-	if errors.Is(err, fs.ErrNotExist) && l.changes.Load() != changes {
+	if errors.Is(err, fs.ErrNotExist) && l.generation.Load() != changes {
 		err = fmt.Errorf("%w: %w", errSegmentsChanged, err)
 	}
 	if ctx.Err() != nil || errors.Is(err, errSegmentsChanged) || l.Err() != nil {
-		// the log was truncated, trimmed or deleted meanwhile, or nobody wants it any more: the
-		// next pass sees
+		// The log was truncated, trimmed or deleted, or the compaction was canceled. The next pass starts over.
 		return err
 	}
-	return c.judge(l, err)
+	return c.handleError(l, err)
 }
 
-// judge decides what an error means for the log: damage ends its compaction for good, a full disk
-// for a while, and any other error of the file system takes the directory offline.
-func (c *cleaner) judge(l *Log, err error) error {
+// handleError handles a compaction error. Corruption disables compaction of the log permanently, a full disk
+// disables it temporarily, and other file system errors take the directory offline.
+func (c *cleaner) handleError(l *Log, err error) error {
 	c.counters.Failures.Add(1)
 	var code protocol.Error
 	var bad *record.Error
 	switch {
 	case errors.As(err, &bad), errors.As(err, &code) && code == protocol.ErrCorruptMessage:
-		l.env.opt.Logger.Error("a log is not compacted any more: it is damaged", "partition",
+		l.env.opt.Logger.Error("compaction disabled for corrupt log", "partition",
 			l.tp.String(), "dir", l.Dir(), "error", err)
 		c.block(l, err, time.Time{})
 		return err
 	case vfs.IsNoSpace(err):
-		l.env.opt.Logger.Warn("compaction failed for want of space", "partition", l.tp.String(),
+		l.env.opt.Logger.Warn("compaction failed; disk full", "partition", l.tp.String(),
 			"dir", l.Dir(), "error", err)
-		c.block(l, err, time.Now().Add(cleanRetryPause))
+		c.block(l, err, time.Now().Add(cleanRetryBackoff))
 	}
 	return l.logDir().ioError("compact "+l.tp.String(), err)
 }
@@ -306,7 +304,7 @@ func (c *cleaner) block(l *Log, err error, until time.Time) {
 	c.blocked[l] = blockedLog{err, until}
 }
 
-// Uncleanable tells why a log isn't compacted any more; nil: it is.
+// Uncleanable returns the error that permanently disabled compaction of l, or nil.
 func (d *Dirs) Uncleanable(l *Log) error {
 	c := d.cleaner
 	c.mu.Lock()

@@ -13,9 +13,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// cleanScene is a log that is about to be compacted: several groups, an aborted and a committed
-// transaction, codecs and tombstones.
-const cleanScene = `config segment.bytes=600 delete.retention=10s
+// cleanScenario builds a log to compact, with several segment groups, an aborted and a committed transaction,
+// several codecs and tombstones.
+const cleanScenario = `config segment.bytes=600 delete.retention=10s
 append a=1 b=1 c=1 d=1
 append zstd a=2 b=2 e=2
 append pid=1:0:0 txn a=3 f=3
@@ -34,9 +34,9 @@ commit 1:0
 roll
 append x=1 y=1`
 
-func newCleanScene(t *testing.T) *cleanerScript {
+func newCleanScenario(t *testing.T) *cleanerScript {
 	s := newCleanerScript(t)
-	for _, line := range strings.Split(cleanScene, "\n") {
+	for _, line := range strings.Split(cleanScenario, "\n") {
 		if out := s.run(line); out != "" {
 			t.Fatalf("%s: %s", line, out)
 		}
@@ -47,8 +47,7 @@ func newCleanScene(t *testing.T) *cleanerScript {
 	return s
 }
 
-// committedState is what a consumer of committed records makes of a log: the last value of each
-// key. all has every data record.
+// committedState returns the last value of each key as seen by a read_committed consumer, and all data records.
 func committedState(t *testing.T, l *Log) (state map[string]string, all map[record.Offset]string) {
 	t.Helper()
 	state, all = map[string]string{}, map[record.Offset]string{}
@@ -69,9 +68,9 @@ func committedState(t *testing.T, l *Log) (state map[string]string, all map[reco
 	return state, all
 }
 
-// checkBetween checks that a log is as it was before compaction, after it, or in between: no record
-// is new, none that stays is missing, and a consumer sees the same.
-func checkBetween(t *testing.T, what string, l *Log, want map[string]string, before,
+// checkPartlyCompacted checks that a log is between its states before and after compaction: no record is new, no
+// retained record is missing, and consumers see the same values.
+func checkPartlyCompacted(t *testing.T, what string, l *Log, want map[string]string, before,
 	after map[record.Offset]string,
 ) {
 	t.Helper()
@@ -94,7 +93,7 @@ func checkBetween(t *testing.T, what string, l *Log, want map[string]string, bef
 	}
 }
 
-// checkReadable is checkBetween for who knows only what was there before.
+// checkReadable is like checkPartlyCompacted, but needs only the state before compaction.
 func checkReadable(t *testing.T, what string, l *Log, want map[string]string,
 	before map[record.Offset]string,
 ) {
@@ -110,10 +109,10 @@ func checkReadable(t *testing.T, what string, l *Log, want map[string]string,
 	}
 }
 
-// TestCleanerCrash takes the power away after every operation of a compaction, and compacts again
-// after the restart.
+// TestCleanerCrash simulates a power failure after every operation of a compaction, and compacts again after the
+// restart.
 func TestCleanerCrash(t *testing.T) {
-	s := newCleanScene(t)
+	s := newCleanScenario(t)
 	producers := fmt.Sprint(s.producers())
 	want, before := committedState(t, s.log)
 	first := s.fs.Ops()
@@ -139,21 +138,21 @@ func TestCleanerCrash(t *testing.T) {
 					cfg: s.cfg, now: s.now,
 				}
 				c.open()
-				checkBetween(t, what, c.log, want, before, after)
+				checkPartlyCompacted(t, what, c.log, want, before, after)
 				if got := fmt.Sprint(c.producers()); got != producers {
 					t.Fatalf("%s: producers %s, want %s", what, got, producers)
 				}
 				if err := c.dirs.CleanNow(context.Background(), c.log); err != nil {
 					t.Fatalf("%s: %v", what, err)
 				}
-				checkBetween(t, what+", compacted", c.log, want, after, after)
+				checkPartlyCompacted(t, what+", compacted", c.log, want, after, after)
 				c.dirs.unlock()
 			}
 		}
 	}
 }
 
-// open opens the script's log again and makes everything in it replicated.
+// open reopens the script's log and advances the high watermark to its end.
 func (s *cleanerScript) open() {
 	s.dirs = openDirs(s.t, s.fs, s.opt)
 	if s.log = s.dirs.Get(TP{cleanerTopic, 0}); s.log != nil && s.log.Err() == nil {
@@ -161,8 +160,8 @@ func (s *cleanerScript) open() {
 	}
 }
 
-// TestCleanerFaults fails every operation of a compaction once, for each of two reasons. What can
-// be read stays the same, and after a restart too.
+// TestCleanerFaults fails each operation of a compaction once, with each of two errors. The readable contents must
+// not change, before or after a restart.
 func TestCleanerFaults(t *testing.T) {
 	for _, reason := range []error{syscall.EIO, syscall.ENOSPC} {
 		t.Run(reason.Error(), func(t *testing.T) {
@@ -175,9 +174,9 @@ func TestCleanerFaults(t *testing.T) {
 	}
 }
 
-// cleanWithFault compacts and fails the n-th operation. It returns false if there were fewer.
+// cleanWithFault compacts and fails the nth operation. It returns false if there were fewer.
 func cleanWithFault(t *testing.T, n int, reason error) bool {
-	s := newCleanScene(t)
+	s := newCleanScenario(t)
 	want, before := committedState(t, s.log)
 	mem := s.fs
 	if err := s.dirs.Close(); err != nil {
@@ -206,10 +205,10 @@ func cleanWithFault(t *testing.T, n int, reason error) bool {
 	}
 	what := fmt.Sprintf("%v at operation %d, %s", reason, n, failed)
 	if err != nil && errors.Is(err, errSegmentsChanged) {
-		t.Fatalf("%s is taken for a change: %v", what, err)
+		t.Fatalf("%s was mistaken for a concurrent change: %v", what, err)
 	}
 	if s.dirs.Uncleanable(s.log) != nil {
-		t.Fatalf("%s marks the log as damaged", what)
+		t.Fatalf("%s marked the log as corrupt", what)
 	}
 	checkReadable(t, what, s.log, want, before)
 	s.dirs.unlock()

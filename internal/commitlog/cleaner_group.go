@@ -8,10 +8,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// cleanOutput collects what stays of a group of segments. As long as a single segment stays as it
-// is, nothing is written: prefix tells how much of it that is.
+// cleanOutput collects the retained batches of a group of segments. For a single segment, nothing is written until a
+// batch changes; prefix is the number of unchanged bytes so far.
 type cleanOutput struct {
-	*cleaning
+	*cleanJob
 	group    []cleanSource
 	writers  []*segmentWriter
 	aborted  []AbortedTxn
@@ -19,17 +19,17 @@ type cleanOutput struct {
 	unsynced int64 // bytes written since the last sync
 }
 
-// syncStep is how much is written between two syncs of a segment in the making: one large sync at
-// the end would hold up those of appends.
+// syncStep is the number of bytes written between fsyncs of an output segment. One large fsync at the end would
+// delay the fsyncs of appends.
 const syncStep = 16 << 20
 
-// cleanGroup writes a group of segments anew and puts the result in their place.
-func (j *cleaning) cleanGroup(group []cleanSource, s *cleanSieve) (err error) {
-	o := &cleanOutput{cleaning: j, group: group}
+// cleanGroup rewrites a group of segments and replaces them with the result.
+func (j *cleanJob) cleanGroup(group []cleanSource, s *cleanFilter) (err error) {
+	o := &cleanOutput{cleanJob: j, group: group}
 	j.out = j.out[:0]
 	defer func() {
 		if err != nil {
-			o.abandon()
+			o.abort()
 		}
 	}()
 	if len(group) > 1 {
@@ -39,7 +39,7 @@ func (j *cleaning) cleanGroup(group []cleanSource, s *cleanSieve) (err error) {
 	}
 	for _, src := range group {
 		if err := j.eachBatch(src, func(b record.Batch, pos int64, h *handle) error {
-			return o.take(s, b, pos, h)
+			return o.filterBatch(s, b, pos, h)
 		}); err != nil {
 			return err
 		}
@@ -57,21 +57,21 @@ func (j *cleaning) cleanGroup(group []cleanSource, s *cleanSieve) (err error) {
 	if s.purgedTo > 0 && j.isBeingCopied() {
 		return errSegmentsChanged // the copy began during this pass; the next pass purges nothing
 	}
-	r := replacement{log: j.log, old: old, writers: o.writers, sieve: s}
+	r := replacement{log: j.log, old: old, writers: o.writers, filter: s}
 	return r.run()
 }
 
-// take passes a batch through the sieve and writes what is left.
-func (o *cleanOutput) take(s *cleanSieve, b record.Batch, pos int64, h *handle) error {
-	left, err := s.pass(b)
+// filterBatch passes a batch through the filter and writes the result.
+func (o *cleanOutput) filterBatch(s *cleanFilter, b record.Batch, pos int64, h *handle) error {
+	result, err := s.apply(b)
 	if err != nil {
 		return err
 	}
-	if left.aborted != nil {
-		o.aborted = append(o.aborted, *left.aborted)
+	if result.aborted != nil {
+		o.aborted = append(o.aborted, *result.aborted)
 	}
 	if len(o.writers) == 0 {
-		if !left.changed {
+		if !result.changed {
 			o.prefix = pos + int64(len(b))
 			return nil
 		}
@@ -79,10 +79,10 @@ func (o *cleanOutput) take(s *cleanSieve, b record.Batch, pos int64, h *handle) 
 			return err
 		}
 	}
-	if left.batch == nil {
+	if result.batch == nil {
 		return nil
 	}
-	return o.write(left.batch)
+	return o.write(result.batch)
 }
 
 func (o *cleanOutput) begin(base record.Offset) error {
@@ -91,12 +91,12 @@ func (o *cleanOutput) begin(base record.Offset) error {
 		return err
 	}
 	last := o.group[len(o.group)-1].seg
-	w.seg.modified = last.modified // what retention goes by where records have no time
+	w.seg.modified = last.modified // time retention uses it if records have no timestamps
 	o.writers = append(o.writers, w)
 	return nil
 }
 
-// beginWithPrefix begins with what of the segment was found to stay.
+// beginWithPrefix starts the output segment and copies the unchanged prefix into it.
 func (o *cleanOutput) beginWithPrefix(h *handle) error {
 	src := o.group[0]
 	if err := o.begin(src.seg.base); err != nil {
@@ -157,10 +157,10 @@ func (o *cleanOutput) flush() error {
 			return &syncError{err}
 		}
 	}
-	return o.pay(n)
+	return o.throttleIO(n)
 }
 
-// finish completes the files. Each gets the aborted transactions whose markers are in it.
+// finish completes the output segments. Each gets the aborted transactions whose markers it contains.
 func (o *cleanOutput) finish() error {
 	if err := o.flush(); err != nil {
 		return err
@@ -179,8 +179,8 @@ func (o *cleanOutput) finish() error {
 	return nil
 }
 
-func (o *cleanOutput) abandon() {
+func (o *cleanOutput) abort() {
 	for _, w := range o.writers {
-		w.abandon()
+		w.abort()
 	}
 }

@@ -11,37 +11,37 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// cleaning is the compaction of one log.
-type cleaning struct {
+// cleanJob is the compaction of one log.
+type cleanJob struct {
 	ctx context.Context
 	c   *cleaner
 	log *Log
 	opt CleanerOptions
 	cfg LogConfig
-	now int64 // ms, when it began
+	now int64 // start time, in Unix ms
 
-	truncations int64 // Log.cuts when it began
+	truncations int64 // Log.truncations at the start
 
-	producers map[record.ProducerID]lastOfProducer
-	buf       []byte // for reading
-	out       []byte // for writing
-	unpaid    int64  // bytes that the throttle wasn't told of yet
+	producers   map[record.ProducerID]producerLastWrite
+	buf         []byte // for reading
+	out         []byte // for writing
+	unthrottled int64  // bytes not yet reported to the throttle
 }
 
-// lastOfProducer is the last thing that a producer with a state here has written.
-type lastOfProducer struct {
-	offset record.Offset // of its last record, noOffset: it only has a marker
+// producerLastWrite is the last write of an active producer.
+type producerLastWrite struct {
+	offset record.Offset // its last record, or noOffset if it only has a marker
 	epoch  record.ProducerEpoch
 }
 
-// minCleanBuffer is enough to read and write files by.
+// minCleanBuffer is the minimum size of an I/O buffer, in bytes.
 const minCleanBuffer = 64 << 10
 
-func newCleaning(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *cleaning {
+func newCleanJob(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *cleanJob {
 	size := max(opt.IOBytes/int64(2*max(opt.Threads, 1)), minCleanBuffer)
-	j := &cleaning{
-		ctx: ctx, c: c, log: l, opt: opt, cfg: l.Config(), now: l.env.nowMs(), truncations: l.cuts.Load(),
-		producers: make(map[record.ProducerID]lastOfProducer),
+	j := &cleanJob{
+		ctx: ctx, c: c, log: l, opt: opt, cfg: l.Config(), now: l.env.nowMs(), truncations: l.truncations.Load(),
+		producers: make(map[record.ProducerID]producerLastWrite),
 		buf:       make([]byte, size), out: make([]byte, 0, size),
 	}
 	l.mu.Lock()
@@ -50,16 +50,16 @@ func newCleaning(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *c
 		j.cfg.SegmentBytes = min(j.cfg.SegmentBytes, roll)
 	}
 	for id, p := range l.producers.byID {
-		j.producers[id] = lastOfProducer{p.lastOffset(), p.epoch}
+		j.producers[id] = producerLastWrite{p.lastOffset(), p.epoch}
 	}
 	return j
 }
 
-// run makes as many passes as it takes to compact what was dirty when it began: each as far as the
-// map of keys reaches.
-func (j *cleaning) run() error {
+// run compacts the section that was dirty at the start. It needs several passes if the keys do not fit in the offset
+// map.
+func (j *cleanJob) run() error {
 	p, err := dirtySearch{j.log}.find()
-	if err == nil && p.cutUnsynced() {
+	if err == nil && p.trimUnsynced() {
 		if err = j.log.Flush(); err == nil {
 			p, err = j.dirtyPart()
 		}
@@ -72,15 +72,15 @@ func (j *cleaning) run() error {
 	return err
 }
 
-// dirtyPart is that of the log as far as it is on disk.
-func (j *cleaning) dirtyPart() (dirtyPart, error) {
+// dirtyPart returns the log's cleanable range, limited to synced segments.
+func (j *cleanJob) dirtyPart() (dirtyPart, error) {
 	p, err := dirtySearch{j.log}.find()
-	p.cutUnsynced()
+	p.trimUnsynced()
 	return p, err
 }
 
-// pass compacts the log up to where the map of keys is full, and notes how far it came.
-func (j *cleaning) pass(p *dirtyPart) error {
+// pass compacts the log up to the offset at which the offset map fills up, and records its progress.
+func (j *cleanJob) pass(p *dirtyPart) error {
 	if len(p.sources) == 0 {
 		return errSegmentsChanged
 	}
@@ -96,12 +96,12 @@ func (j *cleaning) pass(p *dirtyPart) error {
 	for len(sources) > 0 && sources[len(sources)-1].seg.base > keys.latest {
 		sources = sources[:len(sources)-1]
 	}
-	// The gaps that compaction leaves must lie below the recovery point that a crash would find:
-	// above it they'd be taken for lost writes.
+	// The offset gaps that compaction leaves must be below the checkpointed recovery point. Above it, recovery would
+	// mistake them for lost writes.
 	if err := j.log.logDir().checkpointer.writeNow(recoveryPoints); err != nil {
 		return err
 	}
-	s := &cleanSieve{cleaning: j, keys: keys, txns: newCleanTxns(aborted), mayPurge: !j.isBeingCopied()}
+	s := &cleanFilter{cleanJob: j, keys: keys, txns: newCleanTxns(aborted), mayPurge: !j.isBeingCopied()}
 	s.keepRecord = s.keep
 	for len(sources) > 0 {
 		n := j.groupSize(sources)
@@ -114,11 +114,12 @@ func (j *cleaning) pass(p *dirtyPart) error {
 		sources = sources[n:]
 	}
 	j.c.counters.Passes.Add(1)
-	return j.finished(keys.latest + 1)
+	return j.recordProgress(keys.latest + 1)
 }
 
-// finished notes how far the log is compacted, unless it was truncated meanwhile.
-func (j *cleaning) finished(to record.Offset) error {
+// recordProgress checkpoints how far the log is compacted. The recovery point caps the offset in case of a
+// concurrent truncation.
+func (j *cleanJob) recordProgress(to record.Offset) error {
 	l := j.log
 	l.flushMu.Lock()
 	l.cleanedTo.Store(int64(min(to, l.RecoveryPoint())))
@@ -130,8 +131,8 @@ func (j *cleaning) finished(to record.Offset) error {
 	return l.logDir().checkpointer.writeNow(cleanerOffsets)
 }
 
-// mapKeys collects the last offset of each key in the dirty part, until the map is full.
-func (j *cleaning) mapKeys(p *dirtyPart, txns *cleanTxns) (*offsetMap, error) {
+// mapKeys maps each key in the dirty section to its latest offset, until the map is full.
+func (j *cleanJob) mapKeys(p *dirtyPart, txns *cleanTxns) (*offsetMap, error) {
 	m := newOffsetMap(j.opt.DedupeBytes/int64(max(j.opt.Threads, 1)), j.opt.LoadFactor,
 		int64(p.to-p.from))
 	for _, s := range p.sources {
@@ -147,7 +148,7 @@ func (j *cleaning) mapKeys(p *dirtyPart, txns *cleanTxns) (*offsetMap, error) {
 	return m, nil
 }
 
-func (j *cleaning) mapSegment(m *offsetMap, s cleanSource, from record.Offset,
+func (j *cleanJob) mapSegment(m *offsetMap, s cleanSource, from record.Offset,
 	txns *cleanTxns,
 ) (full bool, err error) {
 	err = j.eachBatch(s, func(b record.Batch, _ int64, _ *handle) error {
@@ -155,8 +156,8 @@ func (j *cleaning) mapSegment(m *offsetMap, s cleanSource, from record.Offset,
 			return nil
 		}
 		if b.IsControl() {
-			_, _, err = txns.control(b)
-		} else if !txns.data(b) {
+			_, _, err = txns.onControlBatch(b)
+		} else if !txns.onDataBatch(b) {
 			full, err = m.addBatch(b, from)
 		}
 		if err == nil && full {
@@ -170,9 +171,9 @@ func (j *cleaning) mapSegment(m *offsetMap, s cleanSource, from record.Offset,
 	return false, err
 }
 
-var errMapFull = errors.New("the map of keys is full")
+var errMapFull = errors.New("offset map is full")
 
-// addBatch puts a batch's keys into the map.
+// addBatch adds a batch's keys to the map.
 func (m *offsetMap) addBatch(b record.Batch, from record.Offset) (full bool, err error) {
 	r := record.Read(b, record.NoLimits)
 	defer r.Close()
@@ -193,8 +194,8 @@ func (m *offsetMap) addBatch(b record.Batch, from record.Offset) (full bool, err
 	return false, nil
 }
 
-// eachBatch calls do with each batch of a segment and its position.
-func (j *cleaning) eachBatch(s cleanSource, do func(b record.Batch, pos int64,
+// eachBatch calls fn with each batch of a segment and its file position.
+func (j *cleanJob) eachBatch(s cleanSource, fn func(b record.Batch, pos int64,
 	h *handle) error,
 ) error {
 	if s.size == 0 {
@@ -202,9 +203,9 @@ func (j *cleaning) eachBatch(s cleanSource, do func(b record.Batch, pos int64,
 	}
 	l := j.log
 	l.mu.Lock()
-	folder := l.folder
+	logPath := l.path
 	l.mu.Unlock()
-	h, err := l.env.fds.reader(l.env.fs, s.seg, folder)
+	h, err := l.env.fds.reader(l.env.fs, s.seg, logPath)
 	if err != nil {
 		return err
 	}
@@ -221,38 +222,38 @@ func (j *cleaning) eachBatch(s cleanSource, do func(b record.Batch, pos int64,
 			return nil
 		}
 		if err == nil {
-			err = do(b, pos, h)
+			err = fn(b, pos, h)
 		}
 		if bad := (*record.Error)(nil); errors.As(err, &bad) {
-			err = fmt.Errorf("%w: %s: the batch at position %d: %w", protocol.ErrCorruptMessage,
+			err = fmt.Errorf("%w: %s: batch at position %d: %w", protocol.ErrCorruptMessage,
 				offsetFile(s.seg.base, logSuffix), pos, err)
 		}
 		if err != nil {
 			return err
 		}
 		j.c.counters.BytesRead.Add(int64(len(b)))
-		if err := j.pay(int64(len(b))); err != nil {
+		if err := j.throttleIO(int64(len(b))); err != nil {
 			return err
 		}
 	}
 }
 
-// maxKeptBuffer is the largest buffer that is kept from batch to batch.
+// maxKeptBuffer is the size of the largest read buffer that is reused.
 const maxKeptBuffer = 16 << 20
 
-// paidAtOnce is how many bytes are read or written between two looks at the throttle.
-const paidAtOnce = 64 << 10
+// throttleStep is the number of bytes read or written between calls to the throttle.
+const throttleStep = 64 << 10
 
-func (j *cleaning) pay(n int64) error {
-	if j.unpaid += n; j.unpaid < paidAtOnce {
+func (j *cleanJob) throttleIO(n int64) error {
+	if j.unthrottled += n; j.unthrottled < throttleStep {
 		return nil
 	}
-	n, j.unpaid = j.unpaid, 0
+	n, j.unthrottled = j.unthrottled, 0
 	return j.c.throttle.wait(j.ctx, n, j.opt.MaxBytesPerSecond)
 }
 
-// groupSize tells how many of the segments may become one: they fit it even if nothing goes.
-func (j *cleaning) groupSize(sources []cleanSource) int {
+// groupSize returns how many leading segments can be merged into one, assuming that no record is removed.
+func (j *cleanJob) groupSize(sources []cleanSource) int {
 	size := sources[0].size
 	n := 1
 	for ; n < len(sources); n++ {
@@ -266,11 +267,11 @@ func (j *cleaning) groupSize(sources []cleanSource) int {
 	return n
 }
 
-// indexEntries is the most entries that an index of batches of a size can have.
-func (j *cleaning) indexEntries(size int64) int64 {
+// indexEntries returns the maximum number of index entries for size bytes of batches.
+func (j *cleanJob) indexEntries(size int64) int64 {
 	return size / int64(max(j.cfg.IndexInterval, record.HeaderSize))
 }
 
-func (j *cleaning) maxIndexEntries() int64 {
+func (j *cleanJob) maxIndexEntries() int64 {
 	return int64(min(j.cfg.maxOffsetEntries(), j.cfg.maxTimeEntries()))
 }

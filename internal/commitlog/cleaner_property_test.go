@@ -23,7 +23,7 @@ type keptRecord struct {
 	timestamp int64
 }
 
-// cleanModel knows what was appended to a log, and so what its compaction may leave.
+// cleanModel tracks the appended records and what compaction may retain.
 type cleanModel struct {
 	rt        *rapid.T
 	fs        *vfs.Mem
@@ -60,7 +60,7 @@ func newCleanModel(rt *rapid.T, t *testing.T) *cleanModel {
 	return m
 }
 
-// fatal ends the test; with rapid, that makes it look for a smaller case.
+// fatal fails the test, which makes rapid shrink the case.
 func (m *cleanModel) fatal(t *testing.T, err error) {
 	t.Helper()
 	if m.rt != nil {
@@ -127,7 +127,7 @@ func (m *cleanModel) end(t *testing.T) {
 	delete(m.open, pid)
 }
 
-// stable is the first offset that isn't decided.
+// stable returns the last stable offset.
 func (m *cleanModel) stable() record.Offset {
 	stable := m.log.HighWatermark()
 	for _, offsets := range m.open {
@@ -141,7 +141,7 @@ func (m *cleanModel) stable() record.Offset {
 	return stable
 }
 
-// state is the last value of each key below an offset, of committed records.
+// state returns the last committed value of each key below until.
 func (m *cleanModel) state(until record.Offset) map[string]string {
 	out := map[string]string{}
 	for _, r := range m.records {
@@ -155,8 +155,8 @@ func (m *cleanModel) state(until record.Offset) map[string]string {
 	return out
 }
 
-// consume reads the log as a consumer of committed records does, and returns all data records,
-// those of aborted transactions included, beside the committed ones.
+// consume reads the log like a read_committed consumer. It returns all data records, including aborted ones, and the
+// committed ones.
 func (m *cleanModel) consume(t *testing.T) (all, committed []keptRecord) {
 	aborted, err := m.log.AbortedTxns(m.log.Start(), m.log.End())
 	if err != nil {
@@ -204,7 +204,7 @@ func (m *cleanModel) consume(t *testing.T) (all, committed []keptRecord) {
 	return all, committed
 }
 
-// check compares the log with the model. cleaned is where compaction has come to.
+// check compares the log with the model. cleaned is the offset up to which it is compacted.
 func (m *cleanModel) check(t *testing.T, cleaned record.Offset) {
 	all, committed := m.consume(t)
 	at := map[record.Offset]keptRecord{}
@@ -293,16 +293,14 @@ func (m *cleanModel) checkProducers(t *testing.T, want []ProducerState) {
 	}
 }
 
-// reopen crashes and opens the log again. Without snapshots, the producers are computed from what
-// compaction left.
+// reopen crashes and reopens the log. Without snapshots, the producer state is rebuilt from the compacted log.
 func (m *cleanModel) reopen(t *testing.T) {
 	if err := m.log.Flush(); err != nil {
 		m.fatal(t, err)
 	}
 	cleaned, _ := m.log.CleanedTo()
 	before := m.log.Producers()
-	// a snapshot doesn't say which ends weren't replicated; they can't be decided otherwise any
-	// more
+	// Snapshots do not record which markers were unreplicated, but the outcome of those transactions is final.
 	m.ended = nil
 	m.dirs.unlock()
 	m.fs = m.fs.Crash(vfs.Synced, 1)
@@ -321,25 +319,25 @@ func (m *cleanModel) reopen(t *testing.T) {
 }
 
 func (m *cleanModel) dropSnapshots(t *testing.T) {
-	entries, err := m.fs.ReadDir(m.log.folder)
+	entries, err := m.fs.ReadDir(m.log.path)
 	if err != nil {
 		m.fatal(t, err)
 	}
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name, snapshotSuffix) {
-			if err := m.fs.Remove(filepath.Join(m.log.folder, e.Name)); err != nil {
+			if err := m.fs.Remove(filepath.Join(m.log.path, e.Name)); err != nil {
 				m.fatal(t, err)
 			}
 		}
 	}
-	if err := m.fs.SyncDir(m.log.folder); err != nil {
+	if err := m.fs.SyncDir(m.log.path); err != nil {
 		m.fatal(t, err)
 	}
 }
 
-// TestCleanerProperty: whatever was appended and compacted, every key has its last committed value,
-// offsets are as they were and ascend, nothing above the dirty part changes, a younger tombstone is
-// there, and producers and transactions are known as before, after a crash too.
+// TestCleanerProperty checks random sequences of appends, compactions and crashes. Every key keeps its last
+// committed value, offsets are preserved and increasing, records above the dirty section are unchanged, unexpired
+// tombstones remain, and producer and transaction state is preserved.
 func TestCleanerProperty(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		m := newCleanModel(rt, t)

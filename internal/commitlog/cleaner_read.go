@@ -9,30 +9,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// batchReader reads a segment's batches whole, in order, and compares each with its checksum: what
-// compaction writes gets a new one, and damage must not be sealed with it.
+// batchReader reads a segment's batches in order and verifies their checksums. Compaction computes new checksums,
+// which would otherwise hide existing corruption.
 type batchReader struct {
 	seg    *segment
 	handle *handle
 	limit  int64  // size of the segment
-	pos    int64  // of the next batch
+	pos    int64  // position of the next batch
 	buf    []byte // grows to the largest batch
 	at, n  int64  // the buffer holds file bytes [at, at+n)
 }
 
-// next returns the next batch, which is valid until the next call, and its position; io.EOF after
-// the last.
+// next returns the next batch and its position, or io.EOF after the last one. The batch is valid until the next
+// call.
 func (r *batchReader) next() (record.Batch, int64, error) {
 	pos := r.pos
 	if pos >= r.limit {
 		return nil, pos, io.EOF
 	}
-	b, _, err := record.Next(r.held())
+	b, _, err := record.Next(r.buffered())
 	if kind := (*record.Error)(nil); errors.As(err, &kind) && kind.Kind == record.Incomplete {
 		if err := r.fill(); err != nil {
 			return nil, pos, err
 		}
-		b, _, err = record.Next(r.held())
+		b, _, err = record.Next(r.buffered())
 	}
 	if err == nil && (b.LastOffsetDelta() < 0 || b.BaseOffset() < r.seg.base) {
 		err = errTorn
@@ -41,42 +41,42 @@ func (r *batchReader) next() (record.Batch, int64, error) {
 		err = b.CheckCRC()
 	}
 	if err != nil {
-		return nil, pos, r.damaged(err)
+		return nil, pos, r.corruptError(err)
 	}
 	r.pos += int64(len(b))
 	return b, pos, nil
 }
 
-func (r *batchReader) held() []byte {
+func (r *batchReader) buffered() []byte {
 	if r.pos < r.at || r.pos > r.at+r.n {
 		return nil
 	}
 	return r.buf[r.pos-r.at : r.n]
 }
 
-// fill makes the buffer hold the batch at pos, or as much as there is.
+// fill loads the batch at pos into the buffer, or as much of it as exists.
 func (r *batchReader) fill() error {
 	if err := r.read(); err != nil {
 		return err
 	}
-	size, err := record.PeekSize(r.held())
+	size, err := record.PeekSize(r.buffered())
 	if err != nil || size <= r.n {
-		return nil // next says what is wrong
+		return nil // next reports the error
 	}
 	if size > r.limit-r.pos {
-		return r.damaged(errTorn)
+		return r.corruptError(errTorn)
 	}
-	// Larger than the buffer: memory is made for it only if there is such a batch.
+	// The batch exceeds the buffer. Verify its checksum before allocating, in case the length is corrupt.
 	sc := newCheckedScan(r.handle.file, r.limit)
 	defer sc.close()
 	b, size, err := sc.header(r.pos)
 	if err != nil {
-		return r.damaged(err)
+		return r.corruptError(err)
 	}
 	if ok, err := sc.check(r.pos, size, b.CRC()); err != nil {
 		return err
 	} else if !ok {
-		return r.damaged(errTorn)
+		return r.corruptError(errTorn)
 	}
 	r.buf = make([]byte, size)
 	return r.read()
@@ -92,8 +92,8 @@ func (r *batchReader) read() error {
 	return nil
 }
 
-// damaged is the error of a place where no valid batch is. Errors of the file stay what they are.
-func (r *batchReader) damaged(err error) error {
+// corruptError wraps an invalid batch error in CORRUPT_MESSAGE. It returns I/O errors unchanged.
+func (r *batchReader) corruptError(err error) error {
 	if e := (*record.Error)(nil); !errors.As(err, &e) && !errors.Is(err, errTorn) {
 		return err
 	}

@@ -18,8 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// keyedBatch is a batch of n records with the keys from first on, modulo keys, and values of size
-// bytes.
+// keyedBatch returns a batch of n records with consecutive keys from first, modulo keys, and values of size bytes.
 func keyedBatch(c record.Codec, first, n, keys, size int) []byte {
 	b := record.NewBuilder(c, 0)
 	for i := range n {
@@ -42,8 +41,8 @@ func appendCommitted(t testing.TB, l *Log, buf []byte) {
 	l.UpdateHighWatermark(l.End())
 }
 
-// TestCleanerUncleanable: a log with a damaged batch is named once, counted, and left alone; others
-// are compacted.
+// TestCleanerUncleanable checks that a corrupt log is reported once, counted and skipped, while other logs are
+// compacted.
 func TestCleanerUncleanable(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := testOptions("/data")
@@ -57,7 +56,7 @@ func TestCleanerUncleanable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f, err := fs.OpenWrite(bad.segments[0].file(bad.folder, logSuffix))
+	f, err := fs.OpenWrite(bad.segments[0].file(bad.path, logSuffix))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -120,8 +119,8 @@ func TestCleanerResumesAfterRateIsRaised(t *testing.T) {
 	})
 }
 
-// TestCleanerRun: the background compacts what is dirty enough, the dirtiest first, and no faster
-// than it may.
+// TestCleanerRun checks that the background cleaner compacts sufficiently dirty logs, dirtiest first, within its
+// rate limit.
 func TestCleanerRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		opt := testOptions("/data")
@@ -161,7 +160,7 @@ func TestCleanerRun(t *testing.T) {
 	})
 }
 
-func TestCleanerTakesTheDirtiest(t *testing.T) {
+func TestCleanerPicksDirtiestLog(t *testing.T) {
 	d := openDirs(t, vfs.NewMem(), testOptions("/data"))
 	cfg := compactConfig()
 	cfg.MinCleanableRatio = 0.3
@@ -188,11 +187,11 @@ func TestCleanerTakesTheDirtiest(t *testing.T) {
 		t.Errorf("compacted in the order %s", got)
 	}
 	if n := d.CleanerCounters().MaxDirty.Load(); n != 30 {
-		t.Errorf("the dirtiest of the others is dirty to %d %%", n)
+		t.Errorf("highest remaining dirty ratio is %d%%", n)
 	}
 }
 
-// TestCleanerPinned: a range that is being sent stays as it was, whatever happens to its segment.
+// TestCleanerPinned checks that a pinned range is unaffected by the compaction of its segment.
 func TestCleanerPinned(t *testing.T) {
 	for name, fs := range map[string]vfs.FS{"mem": vfs.NewMem(), "os": vfs.OS()} {
 		t.Run(name, func(t *testing.T) {
@@ -231,7 +230,7 @@ func TestCleanerPinned(t *testing.T) {
 	}
 }
 
-// TestCleanerLargeBatch: a batch larger than the cleaner's buffers, among small ones.
+// TestCleanerLargeBatch compacts a log with one batch larger than the cleaner's buffers.
 func TestCleanerLargeBatch(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Zstd} {
 		opt := testOptions("/data")
@@ -256,10 +255,9 @@ func TestCleanerLargeBatch(t *testing.T) {
 	}
 }
 
-// TestCleanerBesideOthers compacts, over and over, a log that is appended to, rolled, trimmed,
-// flushed and read meanwhile. The appender runs at most some hundred appends ahead of the passes,
-// so that both take place however the machine divides its time.
-func TestCleanerBesideOthers(t *testing.T) {
+// TestCleanerWithConcurrentOperations repeatedly compacts a log during appends, rolls, retention, flushes and reads.
+// The appender stays within a few hundred appends of the cleaner, so that both make progress under any scheduling.
+func TestCleanerWithConcurrentOperations(t *testing.T) {
 	opt, fs := testOptions("/data"), vfs.NewVolatile()
 	cfg := compactConfig()
 	cfg.SegmentBytes, cfg.IndexInterval, cfg.FileDeleteDelay = 20_000, 500, 0
@@ -282,14 +280,14 @@ func TestCleanerBesideOthers(t *testing.T) {
 	}
 	passes := &d.CleanerCounters().Passes
 	passed := make(chan struct{}, 1)
-	var beside atomic.Int64 // passes during which something was appended
+	var overlapping atomic.Int64 // passes during which something was appended
 	until(func() {
 		end, before := l.End(), passes.Load()
 		if err := d.CleanNow(t.Context(), l); err != nil && !errors.Is(err, errSegmentsChanged) {
 			t.Errorf("compaction: %v", err)
 		}
 		if l.End() > end && passes.Load() > before {
-			beside.Add(1)
+			overlapping.Add(1)
 		}
 		signal(passed)
 	})
@@ -304,13 +302,13 @@ func TestCleanerBesideOthers(t *testing.T) {
 		if err := l.Flush(); err != nil {
 			t.Errorf("flush: %v", err)
 		}
-		if _, err := l.Retain(); err != nil {
+		if _, err := l.EnforceRetention(); err != nil {
 			t.Errorf("retention: %v", err)
 		}
 	})
 	last := map[int]int{}
 	rounds := 0
-	for ; (rounds < 2000 || beside.Load() < 10) && !t.Failed(); rounds++ {
+	for ; (rounds < 2000 || overlapping.Load() < 10) && !t.Failed(); rounds++ {
 		i := rounds
 		if i%200 == 199 {
 			<-passed
@@ -341,7 +339,7 @@ func TestCleanerBesideOthers(t *testing.T) {
 	}
 }
 
-// readConsistent reads a log from its start and checks that batches follow one another.
+// readConsistent reads a log from its start and checks that the batches are in order.
 func readConsistent(t *testing.T, l *Log) {
 	next := record.Offset(0)
 	for o := l.Start(); o < l.HighWatermark(); {
@@ -350,7 +348,7 @@ func readConsistent(t *testing.T, l *Log) {
 			return
 		}
 		if err != nil || after <= o {
-			t.Errorf("read at %d goes on at %d: %v", o, after, err)
+			t.Errorf("read at %d returned next offset %d: %v", o, after, err)
 			return
 		}
 		for len(b) > 0 {

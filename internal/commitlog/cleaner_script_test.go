@@ -17,14 +17,14 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite what the scripts expect")
 
-// TestCleanerScripts runs the scripts in testdata/cleaner: blocks of commands and what they print.
+// TestCleanerScripts runs the scripts in testdata/cleaner, which are blocks of commands with their expected output.
 //
 //	config segment.bytes=N min.lag=D max.lag=D delete.retention=D ratio=F dedupe=N index.interval=N
-//	append [zstd] [pid=N:EPOCH:SEQ] [txn] a=1 b   a batch: a has the value 1, b none (a tombstone); -=1 has no key
+//	append [zstd] [pid=N:EPOCH:SEQ] [txn] a=1 b   a batch: a has the value 1, b is a tombstone; -=1 has no key
 //	commit|abort N:EPOCH              a marker
 //	roll | tick D | hw N | hw end | truncate N | reopen | crash
 //	clean                             compacts now
-//	due                               what the cleaner thinks of the log
+//	due                               prints whether the log is due for compaction
 //	dump | producers | aborted
 func TestCleanerScripts(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/cleaner/*.txt")
@@ -69,14 +69,14 @@ func runCleanerScript(t *testing.T, text string) string {
 
 // cleanerScript is a log with a clock.
 type cleanerScript struct {
-	t     *testing.T
-	fs    *vfs.Mem
-	opt   DirsOptions
-	cfg   LogConfig
-	now   time.Time
-	dirs  *Dirs
-	log   *Log
-	holds bool // the high watermark doesn't follow the end
+	t       *testing.T
+	fs      *vfs.Mem
+	opt     DirsOptions
+	cfg     LogConfig
+	now     time.Time
+	dirs    *Dirs
+	log     *Log
+	fixedHW bool // the high watermark doesn't follow the end
 }
 
 const cleanerTopic = "compacted"
@@ -122,7 +122,7 @@ func (s *cleanerScript) run(line string) string {
 		s.now = s.now.Add(d)
 		return s.check(err)
 	case "hw":
-		s.holds = f[1] != "end"
+		s.fixedHW = f[1] != "end"
 		s.log.UpdateHighWatermark(min(s.number(f[1]), s.log.End()))
 		return ""
 	case "truncate":
@@ -134,7 +134,7 @@ func (s *cleanerScript) run(line string) string {
 	case "due":
 		p, err := dirtySearch{s.log}.find()
 		return s.check(err) + fmt.Sprintf("%d to %d, %.2f dirty, waited %v, due %v\n", p.from, p.to,
-			p.ratio(), p.waited, p.due())
+			p.ratio(), p.overdue, p.due())
 	case "dump":
 		return printLog(s.t, s.log)
 	case "producers":
@@ -231,7 +231,7 @@ func (s *cleanerScript) marker(commit bool, producer string) string {
 }
 
 func (s *cleanerScript) appended(_ Appended, err error) string {
-	if err == nil && !s.holds {
+	if err == nil && !s.fixedHW {
 		s.log.UpdateHighWatermark(s.log.End())
 	}
 	return s.check(err)
@@ -248,7 +248,7 @@ func (s *cleanerScript) reopen(crash bool) string {
 	if s.log = s.dirs.Get(TP{cleanerTopic, 0}); s.log == nil {
 		s.t.Fatal("the log is gone")
 	}
-	if !s.holds {
+	if !s.fixedHW {
 		s.log.UpdateHighWatermark(s.log.End())
 	}
 	return s.check(s.log.Err())
@@ -273,7 +273,7 @@ func (s *cleanerScript) aborted() string {
 	return s.check(err) + out.String()
 }
 
-// printLog prints a log's batches by segments. What is read is what a consumer is sent.
+// printLog formats a log's batches by segment, as a consumer would receive them.
 func printLog(t *testing.T, l *Log) string {
 	t.Helper()
 	var out strings.Builder

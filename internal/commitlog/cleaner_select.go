@@ -8,22 +8,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// dirtyPart is what the cleaner may compact of a log: whole sealed segments in which everything is
-// decided.
+// dirtyPart is the cleanable range of a log: complete sealed segments in which all transactions are decided.
 type dirtyPart struct {
-	sources    []cleanSource // from the log's start
-	from, to   record.Offset // the dirty part; what lies below was compacted before
+	sources    []cleanSource // starting at the first segment
+	from, to   record.Offset // the dirty section; lower offsets are already compacted
 	cleanBytes int64
 	dirtyBytes int64
-	waited     bool // longer than max.compaction.lag.ms
+	overdue    bool // dirty for longer than max.compaction.lag.ms
 	minRatio   float64
 }
 
-// cleanSource is a segment as it was when it was looked at.
+// cleanSource is a snapshot of a segment's state.
 type cleanSource struct {
 	seg    *segment
 	size   int64
-	next   record.Offset // where the following segment begins
+	next   record.Offset // base offset of the next segment
 	synced bool
 }
 
@@ -34,12 +33,11 @@ func (p *dirtyPart) ratio() float64 {
 	return float64(p.dirtyBytes) / float64(p.cleanBytes+p.dirtyBytes)
 }
 
-// due tells whether the log should be compacted.
-func (p *dirtyPart) due() bool { return p.dirtyBytes > 0 && (p.waited || p.ratio() > p.minRatio) }
+// due reports whether the log should be compacted.
+func (p *dirtyPart) due() bool { return p.dirtyBytes > 0 && (p.overdue || p.ratio() > p.minRatio) }
 
-// cutUnsynced ends the part before the first segment that isn't on disk as a whole, and tells
-// whether there was one.
-func (p *dirtyPart) cutUnsynced() bool {
+// trimUnsynced ends the range before the first segment that is not fully synced, and reports whether there was one.
+func (p *dirtyPart) trimUnsynced() bool {
 	for i, s := range p.sources {
 		if !s.synced {
 			p.sources = p.sources[:i]
@@ -53,13 +51,12 @@ func (p *dirtyPart) cutUnsynced() bool {
 	return false
 }
 
-// dirtySearch finds what may be compacted of a log. It takes Log.mu to look at segments and reads
-// their files without it.
+// dirtySearch finds the cleanable range of a log. It holds Log.mu to inspect segments but not to read their files.
 type dirtySearch struct{ log *Log }
 
-// find finds what may be compacted. It ends at a segment's end, below the active segment, the
-// high watermark, the last stable offset, and the first segment with a record younger than
-// min.compaction.lag.ms. A log that no topic has claimed has none.
+// find returns the cleanable range. It ends at a segment boundary below the active segment, the high watermark, the
+// last stable offset, and the first segment with a record newer than min.compaction.lag.ms. The range is empty for
+// an unclaimed log.
 func (d dirtySearch) find() (dirtyPart, error) {
 	l := d.log
 	if !l.claimed.Load() {
@@ -91,7 +88,7 @@ func (d dirtySearch) find() (dirtyPart, error) {
 	}
 	first, err := d.firstTimestamp(p.sources[dirty:])
 	lag := max(cfg.MaxCompactionLag, cfg.MinCompactionLag)
-	p.waited = first > 0 && now-first > lag.Milliseconds()
+	p.overdue = first > 0 && now-first > lag.Milliseconds()
 	return p, err
 }
 
@@ -112,7 +109,7 @@ func (d dirtySearch) stable() (dirtyPart, LogConfig) {
 		p.minRatio = min(p.minRatio, urgentDirtyRatio)
 	}
 	if begin := l.segments[0].base; p.from < begin || p.from > l.segments.active().base {
-		p.from = begin // never compacted, or the checkpoint speaks of records that are gone
+		p.from = begin // never compacted, or the checkpointed offset is no longer in the log
 	}
 	p.to = p.from
 	for i, s := range l.segments[:len(l.segments)-1] {
@@ -125,7 +122,7 @@ func (d dirtySearch) stable() (dirtyPart, LogConfig) {
 	return p, *l.cfg
 }
 
-// countOlder counts the segments before the first one with a record later than a time.
+// countOlder returns the number of segments before the first one with a timestamp after latest.
 func (d dirtySearch) countOlder(sources []cleanSource, latest int64) (int, error) {
 	times := timeLookup(d)
 	for i, s := range sources {
@@ -143,7 +140,7 @@ func (d dirtySearch) countOlder(sources []cleanSource, latest int64) (int, error
 	return len(sources), nil
 }
 
-// firstTimestamp is the earliest of the segments' first batches, 0 where none has a timestamp.
+// firstTimestamp returns the earliest timestamp of the segments' first batches, or 0 if none has one.
 func (d dirtySearch) firstTimestamp(sources []cleanSource) (int64, error) {
 	earliest := int64(0)
 	for _, s := range sources {
@@ -161,12 +158,12 @@ func (d dirtySearch) firstTimestamp(sources []cleanSource) (int64, error) {
 func (d dirtySearch) firstTimestampOf(s cleanSource) (int64, error) {
 	l := d.log
 	l.mu.Lock()
-	known, folder := s.seg.firstTimestamp, l.folder
+	known, logPath := s.seg.firstTimestamp, l.path
 	l.mu.Unlock()
 	if known != timestampUnknown || s.size == 0 {
 		return known, nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, s.seg, folder)
+	h, err := l.env.fds.reader(l.env.fs, s.seg, logPath)
 	if err != nil {
 		return 0, err
 	}
@@ -175,7 +172,7 @@ func (d dirtySearch) firstTimestampOf(s cleanSource) (int64, error) {
 	defer sc.close()
 	b, _, err := sc.header(0)
 	if errors.Is(err, io.EOF) || errors.Is(err, errTorn) {
-		return 0, nil // compaction will say what is wrong
+		return 0, nil // compaction will report the error
 	}
 	if err != nil {
 		return 0, err

@@ -6,17 +6,16 @@ import (
 	"time"
 )
 
-// cleanerThrottle holds the cleaner's reading and writing to a number of bytes a second, over all its
-// threads.
+// cleanerThrottle limits the combined I/O rate of all cleaner threads.
 type cleanerThrottle struct {
 	mu   sync.Mutex
-	free time.Time // when what was let through so far has been paid for
+	free time.Time // time at which the bytes admitted so far are within the rate
 }
 
-// throttleBurst is what may be used at once after a rest, in time.
+// throttleBurst is the burst allowance after an idle period.
 const throttleBurst = 100 * time.Millisecond
 
-// wait lets n bytes through at a rate, in bytes a second; 0 is no limit.
+// wait blocks until n bytes are allowed at rate bytes per second. A rate of 0 means unlimited.
 func (t *cleanerThrottle) wait(ctx context.Context, n int64, rate float64) error {
 	if rate <= 0 || rate > 1<<50 {
 		return ctx.Err()
@@ -27,12 +26,12 @@ func (t *cleanerThrottle) wait(ctx context.Context, n int64, rate float64) error
 		t.free = earliest
 	}
 	t.free = t.free.Add(time.Duration(float64(n) / rate * float64(time.Second)))
-	pause := t.free.Sub(now)
+	delay := t.free.Sub(now)
 	t.mu.Unlock()
-	if pause <= 0 {
+	if delay <= 0 {
 		return ctx.Err()
 	}
-	return sleep(ctx, pause)
+	return sleep(ctx, delay)
 }
 
 // reset discards the accumulated delay, which can be years after a very low rate.

@@ -6,19 +6,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// cleanTxns follows transactions through the batches of a log, in their order, and says which are
-// of no use: the records of aborted transactions, and markers of transactions of which no batch is
-// left. Below the last stable offset every transaction has been decided.
+// cleanTxns tracks transactions through a log's batches in offset order. It identifies the records of aborted
+// transactions and the markers of transactions with no remaining batches. All transactions below the last stable
+// offset are decided.
 type cleanTxns struct {
-	aborted  []AbortedTxn                      // not met yet, by first offset
-	aborting map[record.ProducerID]*abortedRun // met, and not ended yet
+	aborted  []AbortedTxn                      // not reached yet, sorted by first offset
+	aborting map[record.ProducerID]*abortedRun // reached, but not their marker
 	// producers with batches of a transaction that will commit
 	committed map[record.ProducerID]bool
 }
 
 type abortedRun struct {
 	AbortedTxn
-	seen bool // a batch of it is in the log
+	seen bool // at least one of its batches is in the log
 }
 
 func newCleanTxns(aborted []AbortedTxn) *cleanTxns {
@@ -32,8 +32,7 @@ func newCleanTxns(aborted []AbortedTxn) *cleanTxns {
 	}
 }
 
-// advance meets the aborted transactions that begin with a batch or before it, and haven't ended
-// before it.
+// advance starts tracking the aborted transactions that overlap b.
 func (t *cleanTxns) advance(b record.Batch) {
 	for len(t.aborted) > 0 && t.aborted[0].FirstOffset <= b.LastOffset() {
 		a := t.aborted[0]
@@ -44,8 +43,8 @@ func (t *cleanTxns) advance(b record.Batch) {
 	}
 }
 
-// data passes a batch of records and tells whether they were aborted.
-func (t *cleanTxns) data(b record.Batch) (aborted bool) {
+// onDataBatch processes a data batch and reports whether it was aborted.
+func (t *cleanTxns) onDataBatch(b record.Batch) (aborted bool) {
 	t.advance(b)
 	if !b.IsTransactional() {
 		return false
@@ -58,13 +57,12 @@ func (t *cleanTxns) data(b record.Batch) (aborted bool) {
 	return false
 }
 
-// control passes a control batch and tells whether nothing is left that it ends. Where an aborted
-// transaction has a batch left, so that the transaction index must go on telling of it, that is
-// returned.
-func (t *cleanTxns) control(b record.Batch) (unneeded bool, aborted *AbortedTxn, err error) {
+// onControlBatch processes a control batch and reports whether its transaction has no remaining batches. If an
+// aborted transaction still has a batch, it returns the entry that the transaction index must retain.
+func (t *cleanTxns) onControlBatch(b record.Batch) (unneeded bool, aborted *AbortedTxn, err error) {
 	t.advance(b)
 	if b.Count() == 0 {
-		return true, nil, nil // emptied before
+		return true, nil, nil // emptied by an earlier compaction
 	}
 	m, err := readMarker(b)
 	if err != nil || !m.isMarker {

@@ -6,16 +6,16 @@ import (
 	"sync/atomic"
 )
 
-// closeWorkers write and sync logs at the end: a disk does several syncs at a time.
+// closeWorkers is the number of logs flushed concurrently at shutdown. A disk can process several fsyncs at once.
 const closeWorkers = 16
 
 func (d *logDir) close(brokerEpoch int64) error {
-	whole := d.flushAll() // all logs are as the checkpoints will say
+	ok := d.flushAll() // all logs match the checkpoints written next
 	if err := d.checkpointer.writeNow(allCheckpoints); err != nil {
 		return err
 	}
-	if !whole {
-		return nil // without the mark, the next start looks at everything again
+	if !ok {
+		return nil // without the clean shutdown marker, the next startup runs recovery
 	}
 	if err := d.writeSegments(brokerEpoch); err != nil {
 		return err
@@ -23,82 +23,81 @@ func (d *logDir) close(brokerEpoch int64) error {
 	return d.markCleanShutdown(brokerEpoch)
 }
 
-// flushAll puts all logs of the directory on disk, and tells whether that worked for each of them. Many are synced
-// together, by one sync of the file system. That also waits for what others have written there, so a few logs are
-// synced one by one.
-func (d *logDir) flushAll() (whole bool) {
+// flushAll flushes all logs in the directory and reports whether every flush succeeded. With many logs it syncs the
+// whole file system. That also waits for unrelated writes, so a small number of logs is synced individually.
+func (d *logDir) flushAll() (ok bool) {
 	logs := d.list()
 	device, err := d.env.fs.Device(d.path)
-	var alone, together []*save
+	var individual, grouped []*flushOp
 	for _, l := range logs {
-		s := &save{log: l, closing: true}
-		if len(logs) >= d.env.opt.SyncAllFrom && err == nil && s.isOn(device) {
-			together = append(together, s)
+		s := &flushOp{log: l, closing: true}
+		if len(logs) >= d.env.opt.SyncAllFrom && err == nil && s.isOnDevice(device) {
+			grouped = append(grouped, s)
 		} else {
-			alone = append(alone, s)
+			individual = append(individual, s)
 		}
 	}
-	left := d.each(alone, func(s *save) error { return s.run(s.allFlushLocked) })
-	return len(left)+d.flushTogether(together) == len(logs)
+	flushed := d.forEachParallel(individual, func(s *flushOp) error { return s.run(s.allFlushLocked) })
+	return len(flushed)+d.flushWithSyncAll(grouped) == len(logs)
 }
 
-// isOn tells whether all files of the log are on a file system.
-func (s *save) isOn(device uint64) bool {
+// isOnDevice reports whether all of the log's files are on the given file system.
+func (s *flushOp) isOnDevice(device uint64) bool {
 	l := s.log
 	l.mu.Lock()
-	folder, scattered := l.folder, l.scattered || l.unsynced.final
+	logPath, hasLinks := l.path, l.hasLinks || l.unsynced.promote
 	l.mu.Unlock()
-	is, err := l.env.fs.Device(folder)
-	return err == nil && is == device && !scattered
+	actual, err := l.env.fs.Device(logPath)
+	return err == nil && actual == device && !hasLinks
 }
 
-// flushTogether does what allFlushLocked does for each log, but syncs the file system in place of single files:
-// once for contents, and once for names. If that fails, or can't be had, the logs' own syncs tell whose files are on
-// disk: the error may be about a file of somebody else. It returns for how many logs it worked.
+// flushWithSyncAll is equivalent to allFlushLocked on each log, but syncs the file system instead of individual
+// files: once for contents and once for directory entries. If that fails or is unsupported, it falls back to per-log
+// fsyncs, because the error may concern an unrelated file. It returns the number of logs flushed.
 //
-// Records may reach the disk after what speaks of them. No recovery point has moved by then, so after a crash the next
-// start looks at the records, and believes nothing else.
-func (d *logDir) flushTogether(saves []*save) int {
+// Indexes and snapshots may reach the disk before the records they describe. This is safe because no recovery point
+// has advanced yet, so recovery after a crash trusts only the records.
+func (d *logDir) flushWithSyncAll(saves []*flushOp) int {
 	if len(saves) == 0 {
 		return 0
 	}
 	all := saves
 	for _, s := range all {
-		s.later = true
+		s.deferSync = true
 		s.log.flushMu.Lock()
 	}
-	saves = d.each(saves, (*save).writeUnsynced)
+	saves = d.forEachParallel(saves, (*flushOp).writeUnsynced)
 	if d.lock.SyncAll() != nil {
-		saves = d.each(saves, (*save).syncWritten)
+		saves = d.forEachParallel(saves, (*flushOp).syncWritten)
 	}
-	saves = d.each(saves, (*save).giveNames)
+	saves = d.forEachParallel(saves, (*flushOp).renameReplacements)
 	if d.lock.SyncAll() != nil {
-		saves = d.each(saves, func(s *save) error { return s.syncNames(s.names) })
+		saves = d.forEachParallel(saves, func(s *flushOp) error { return s.syncEntries(s.unsynced) })
 	}
-	var afterwards []func()
+	var callbacks []func()
 	for _, s := range saves {
-		afterwards = append(afterwards, s.settle())
+		callbacks = append(callbacks, s.commit())
 	}
 	for _, s := range all {
 		s.log.flushMu.Unlock()
 	}
-	for _, after := range afterwards {
+	for _, after := range callbacks {
 		after()
 	}
 	return len(saves)
 }
 
-// each does something for each log, several at a time, and returns those for which it worked.
-func (d *logDir) each(saves []*save, do func(*save) error) (done []*save) {
+// forEachParallel calls fn concurrently for each log and returns those for which it succeeded.
+func (d *logDir) forEachParallel(saves []*flushOp, fn func(*flushOp) error) (done []*flushOp) {
 	failed := make([]bool, len(saves))
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range min(closeWorkers, len(saves)) {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(saves)); i = next.Add(1) - 1 {
-				if err := do(saves[i]); err != nil {
+				if err := fn(saves[i]); err != nil {
 					failed[i] = true
-					d.env.opt.Logger.Warn("partition was not closed in order", "partition",
+					d.env.opt.Logger.Warn("failed to flush partition at shutdown", "partition",
 						saves[i].log.tp.String(), "error", err)
 				}
 			}
@@ -113,41 +112,41 @@ func (d *logDir) each(saves []*save, do func(*save) error) (done []*save) {
 	return done
 }
 
-// writeUnsynced writes all that isn't on disk, and syncs nothing.
-func (s *save) writeUnsynced() error {
+// writeUnsynced writes all pending state without syncing it.
+func (s *flushOp) writeUnsynced() error {
 	if err := s.collect(); err != nil {
 		return err
 	}
 	if err := s.write(); err != nil {
-		return s.failed(err)
+		return s.handleError(err)
 	}
 	return nil
 }
 
-// syncWritten puts on disk what writeUnsynced has written.
-func (s *save) syncWritten() error {
-	for i := range s.parts {
-		if err := s.syncLogFile(s.parts[i].seg); err != nil {
-			return s.failed(err)
+// syncWritten syncs the files that writeUnsynced wrote.
+func (s *flushOp) syncWritten() error {
+	for i := range s.pending {
+		if err := s.syncLogFile(s.pending[i].seg); err != nil {
+			return s.handleError(err)
 		}
 	}
 	for _, name := range s.written {
 		if err := syncFile(s.log.env.fs, name); err != nil {
-			return s.failed(&syncError{err})
+			return s.handleError(&syncError{err})
 		}
 	}
 	return nil
 }
 
-// giveNames puts files that replace others in their places. Their contents are on disk.
-func (s *save) giveNames() error {
+// renameReplacements renames temporary files into place. Their contents must be durable.
+func (s *flushOp) renameReplacements() error {
 	for _, file := range s.replaced {
-		name := filepath.Join(s.folder, file)
+		name := filepath.Join(s.logPath, file)
 		if err := s.log.env.fs.Rename(name+tmpSuffix, name); err != nil {
-			return s.failed(err)
+			return s.handleError(err)
 		}
-		s.owe(newNames{contents: true})
+		s.markUnsynced(unsyncedEntries{contents: true})
 	}
-	s.names = s.takeNames()
+	s.unsynced = s.takeUnsynced()
 	return nil
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestCloseTogether stops a broker with many logs in order. All of them are on disk when the mark of a clean stop
-// is, whatever becomes of the sync of the whole file system: the power goes right after it.
-func TestCloseTogether(t *testing.T) {
+// TestCloseWithSyncAll shuts down a broker with many logs and then simulates a power failure. If the clean shutdown
+// marker is durable, all logs must be, whether or not the file system sync succeeded.
+func TestCloseWithSyncAll(t *testing.T) {
 	const logs = 20
 	for name, tc := range map[string]struct {
-		all   error // of the file system's syncs
-		one   error // of any sync of topic many7
-		syncs bool  // each log is synced
+		all   error // returned by file system syncs
+		one   error // returned by any fsync of topic many7
+		syncs bool  // each log is synced individually
 		clean bool
 	}{
 		"works":         {clean: true},
@@ -57,11 +57,11 @@ func TestCloseTogether(t *testing.T) {
 			closing = true
 			_ = d.Close()
 			if got := len(synced) > 0; got != tc.syncs {
-				t.Errorf("synced by themselves: %v", synced)
+				t.Errorf("synced individually: %v", synced)
 			}
 			after := openDirs(t, disk.Crash(vfs.Synced, 1), opt)
 			if _, clean := after.CleanShutdown(); clean != tc.clean {
-				t.Errorf("a clean stop: %v", clean)
+				t.Errorf("clean shutdown: %v", clean)
 			}
 			for i := range logs {
 				if l := after.Get(TP{fmt.Sprint("many", i), 0}); tc.clean && (l == nil || l.Err() != nil || l.End() != 1) {

@@ -46,7 +46,7 @@ func UpdateCompaction(l *Log, update func(CompactionState) CompactionState) erro
 
 func saveCompactionFlushLocked(l *Log, s CompactionState) error {
 	l.mu.Lock()
-	dir, err := l.folder, l.checkLocked()
+	dir, err := l.path, l.checkLocked()
 	l.mu.Unlock()
 	if err != nil || s == Compaction(l) {
 		return err
@@ -64,9 +64,9 @@ func (s CompactionState) encode() []byte {
 }
 
 // loadCompaction reads the state file. If it is corrupt, any committed record may have been removed.
-func (o *opening) loadCompaction() error {
+func (o *logLoader) loadCompaction() error {
 	l := o.log
-	path := filepath.Join(l.folder, compactionFile)
+	path := filepath.Join(l.path, compactionFile)
 	b, err := vfs.ReadFile(l.env.fs, path)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (o *opening) loadCompaction() error {
 
 // isBeingCopied reports whether another replica or log directory is catching up with the log. Purging a
 // tombstone or marker that it has not reached would invalidate its copy.
-func (j *cleaning) isBeingCopied() bool {
+func (j *cleanJob) isBeingCopied() bool {
 	l, d := j.log, j.c.dirs
 	d.mu.RLock()
 	m := d.moves[l.tp]
@@ -96,9 +96,9 @@ func (j *cleaning) isBeingCopied() bool {
 }
 
 // recordRemovalsFlushLocked extends the compaction state before a cleaned group of segments is swapped in.
-func (s *cleanSieve) recordRemovalsFlushLocked() error {
+func (s *cleanFilter) recordRemovalsFlushLocked() error {
 	l := s.log
-	if l.cuts.Load() != s.truncations { // the key map may refer to truncated records
+	if l.truncations.Load() != s.truncations { // the key map may refer to truncated records
 		return errSegmentsChanged
 	}
 	state := Compaction(l)

@@ -62,7 +62,7 @@ func TestTruncationCancelsCompaction(t *testing.T) {
 	for range 5 {
 		appendCommitted(t, l, keyedBatch(0, 0, 1, 1, 1))
 	}
-	job := newCleaning(t.Context(), d.cleaner, l, DefaultCleanerOptions())
+	job := newCleanJob(t.Context(), d.cleaner, l, DefaultCleanerOptions())
 	if err := errors.Join(l.Truncate(4), job.run()); !errors.Is(err, errSegmentsChanged) {
 		t.Errorf("got %v, want %v", err, errSegmentsChanged)
 	}
@@ -70,14 +70,14 @@ func TestTruncationCancelsCompaction(t *testing.T) {
 
 func TestQuarantineIsMeasured(t *testing.T) {
 	fs, opt, d, l := moveFixture(t)
-	if err := errors.Join(d.SetAside(l), d.Close()); err != nil {
+	if err := errors.Join(d.Quarantine(l), d.Close()); err != nil {
 		t.Fatal(err)
 	}
 	d = openDirs(t, fs, opt)
 	if s := d.Stats()[0]; s.Quarantined != 1 || s.QuarantinedBytes < l.Size() {
 		t.Errorf("after a restart: %+v", s)
 	}
-	if err := fs.RemoveAll(l.folder); err != nil {
+	if err := fs.RemoveAll(l.path); err != nil {
 		t.Fatal(err)
 	}
 	if s := d.Stats()[0]; s.Quarantined != 0 || s.QuarantinedBytes != 0 {

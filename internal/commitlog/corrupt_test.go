@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// damages are the ways in which TestCorruption spoils a file (R20).
-var damages = []struct {
+// corruptions are the ways in which TestCorruption corrupts a file.
+var corruptions = []struct {
 	name string
 	do   func(b []byte, rnd *rand.Rand) []byte
 }{
@@ -61,9 +61,8 @@ var damages = []struct {
 	{"gone", nil},
 }
 
-// TestCorruption spoils each file of a log in each way, after a clean stop and after another.
-// Whatever a start and reads then say, they never give out bytes that weren't written, and an
-// undamaged log is read as it was.
+// TestCorruption corrupts each file of a log in each way, after clean and unclean shutdowns. Reads must never return
+// bytes that were not written, and an intact log must be read unchanged.
 func TestCorruption(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		base, want, opt := corruptionLog(t, clean)
@@ -81,16 +80,16 @@ func TestCorruption(t *testing.T) {
 		}
 		cells := 0
 		for _, file := range files {
-			for _, damage := range damages {
+			for _, tc := range corruptions {
 				for seed := range uint64(4) {
 					fs := base.Crash(vfs.Written, 0)
-					if !spoil(t, fs, file, damage.do, seed) {
+					if !corruptFile(t, fs, file, tc.do, seed) {
 						continue
 					}
 					cells++
 					name := fmt.Sprintf("clean=%v/%s/%s/%d", clean, strings.TrimPrefix(file,
-						"/data/"), damage.name, seed)
-					if !t.Run(name, func(t *testing.T) { checkSpoilt(t, fs, opt, file, want) }) {
+						"/data/"), tc.name, seed)
+					if !t.Run(name, func(t *testing.T) { checkCorrupted(t, fs, opt, file, want) }) {
 						return
 					}
 				}
@@ -102,8 +101,7 @@ func TestCorruption(t *testing.T) {
 	}
 }
 
-// corruptionLog makes a log with every kind of file, and returns its file system and all of its
-// bytes.
+// corruptionLog creates a log with every kind of file, and returns its file system and contents.
 func corruptionLog(t *testing.T, clean bool) (*vfs.Mem, []byte, DirsOptions) {
 	w := newWorkload(t, 7)
 	for range 120 {
@@ -130,7 +128,7 @@ func corruptionLog(t *testing.T, clean bool) (*vfs.Mem, []byte, DirsOptions) {
 	return w.fs, want, w.opt
 }
 
-func spoil(t *testing.T, fs *vfs.Mem, file string, damage func([]byte, *rand.Rand) []byte,
+func corruptFile(t *testing.T, fs *vfs.Mem, file string, mutate func([]byte, *rand.Rand) []byte,
 	seed uint64,
 ) bool {
 	t.Helper()
@@ -138,7 +136,7 @@ func spoil(t *testing.T, fs *vfs.Mem, file string, damage func([]byte, *rand.Ran
 	if err != nil {
 		t.Fatal(err)
 	}
-	if damage == nil {
+	if mutate == nil {
 		if err := fs.Remove(file); err != nil {
 			t.Fatal(err)
 		}
@@ -147,7 +145,7 @@ func spoil(t *testing.T, fs *vfs.Mem, file string, damage func([]byte, *rand.Ran
 	if len(b) == 0 {
 		return false
 	}
-	spoilt := damage(bytes.Clone(b), rand.New(rand.NewPCG(seed, uint64(len(file)))))
+	spoilt := mutate(bytes.Clone(b), rand.New(rand.NewPCG(seed, uint64(len(file)))))
 	if bytes.Equal(spoilt, b) {
 		return false
 	}
@@ -161,31 +159,31 @@ func spoil(t *testing.T, fs *vfs.Mem, file string, damage func([]byte, *rand.Ran
 	return f.Close() == nil
 }
 
-// checkSpoilt opens the log, reads what it gives, and compares.
-func checkSpoilt(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, want []byte) {
+// checkCorrupted opens the log and compares its readable batches with want.
+func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, want []byte) {
 	d, err := OpenDirs(fs, opt)
 	isLog, isMeta := strings.HasSuffix(file, logSuffix), strings.HasSuffix(file, metaPropertiesFile)
 	if err != nil {
 		if !isMeta {
 			t.Fatalf("open: %v", err)
 		}
-		return // not our directory, as far as we know: nothing is touched
+		return // the directory appears to be foreign, so it is not touched
 	}
 	l := d.Get(TP{"crash", 0})
 	if l == nil {
 		t.Fatal("the log is gone")
 	}
-	got, err := readWhatCanBeRead(l)
+	got, err := readUntilError(l)
 	if err != nil && strings.HasPrefix(err.Error(), "BUG") {
 		t.Fatal(err)
 	}
 	if l.Err() != nil || err != nil {
 		if !isLog && !strings.HasSuffix(file, recoveryPointFile) {
-			t.Fatalf("damage to a file that can be computed again: log %v, read %v", l.Err(), err)
+			t.Fatalf("corrupt rebuildable file: log %v, read %v", l.Err(), err)
 		}
 	}
 	for _, b := range got {
-		b.SetLeaderEpoch(0) // neither a checksum nor an order covers it
+		b.SetLeaderEpoch(0) // not protected by the checksum or an ordering check
 		if !bytes.Contains(want, b) && l.Start() >= 3 {
 			t.Fatalf("offset %d: bytes that were never written", b.BaseOffset())
 		}
@@ -204,14 +202,14 @@ func checkSpoilt(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, want [
 	d.unlock()
 }
 
-// readWhatCanBeRead returns the batches up to the first error.
-func readWhatCanBeRead(l *Log) (out []record.Batch, err error) {
+// readUntilError returns the batches up to the first error.
+func readUntilError(l *Log) (out []record.Batch, err error) {
 	for o := l.Start(); o < l.End(); {
 		b, next, err := l.ReadBytes(nil, o, 1500, l.End(), true)
 		if err != nil {
-			// Whoever asks again is refused again, and is not told of what comes behind the damage.
+			// A retry must fail again rather than skip the corruption.
 			if b, _, again := l.ReadBytes(nil, o, 1500, l.End(), true); again == nil {
-				return out, fmt.Errorf("BUG: offset %d is refused, and then there are %d bytes", o, len(b))
+				return out, fmt.Errorf("BUG: offset %d was rejected, but a retry returned %d bytes", o, len(b))
 			}
 			if !errors.Is(err, protocol.ErrCorruptMessage) &&
 				!errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -235,12 +233,12 @@ func readWhatCanBeRead(l *Log) (out []record.Batch, err error) {
 	return out, nil
 }
 
-// checkOffsets: a log that reports no damage has no hole.
+// checkOffsets checks that a log that reports no corruption has no offset gaps.
 func checkOffsets(t *testing.T, l *Log, got []record.Batch) {
 	t.Helper()
 	for i, b := range got {
 		if i > 0 && b.BaseOffset() != got[i-1].NextOffset() {
-			t.Fatalf("offset %d follows %d without a word", b.BaseOffset(), got[i-1].LastOffset())
+			t.Fatalf("offset %d follows %d, but no corruption was reported", b.BaseOffset(), got[i-1].LastOffset())
 		}
 	}
 	if n := len(got); n > 0 && got[n-1].NextOffset() != l.End() {

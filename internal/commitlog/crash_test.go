@@ -18,35 +18,34 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// crashStates is how many crashes TestCrash tries; JOCKO_CRASH_STATES in the environment asks for
-// more.
+// crashStates is the number of crashes that TestCrash simulates. Set JOCKO_CRASH_STATES for more.
 const crashStates = 3000
 
-// modelBatch is a batch as the model knows it.
+// modelBatch is a batch in the model.
 type modelBatch struct {
 	bytes []byte
 	base  record.Offset
 	next  record.Offset
 }
 
-// model is what a log should hold at one moment.
+// model is the expected state of a log at one point in time.
 type model struct {
-	batches []modelBatch // since the log began anew
-	start   record.Offset
-	end     record.Offset
-	durable record.Offset // all below survives any crash
-	told    record.Offset // and so does what the log says
-	reset   bool          // made by TruncateFully
-	step    string        // what led here
+	batches         []modelBatch // since the last full truncation
+	start           record.Offset
+	end             record.Offset
+	durable         record.Offset // all lower offsets must survive any crash
+	reportedDurable record.Offset // the log's own flushed offset, which must also survive
+	reset           bool          // produced by TruncateFully
+	step            string        // the step that produced this state
 }
 
-// history is a workload's models, each with the number of file operations after which it holds.
+// history is a workload's models, each with the file operation count from which it applies.
 type history struct {
 	models []model
 	ops    []int
 }
 
-// workload drives one log on a recording file system by a seed.
+// workload runs seeded random operations on one log in a recording file system.
 type workload struct {
 	t       *testing.T
 	fs      *vfs.Mem
@@ -58,7 +57,7 @@ type workload struct {
 	history history
 	epoch   record.LeaderEpoch
 	clock   int64
-	// batches of producers since the log was opened or cut, which it must know again
+	// producer batches since the last open or truncation, which must be detected as duplicates
 	retries []modelBatch
 	plain   bool // no producers
 	what    string
@@ -68,8 +67,7 @@ func newWorkload(t *testing.T, seed uint64) *workload {
 	return workloadOn(t, seed, func(fs vfs.FS) vfs.FS { return fs }, nil)
 }
 
-// workloadOn is a workload whose log sees the file system that faulty makes, and tells of its
-// syncs.
+// workloadOn returns a workload whose log uses the file system wrapped by faulty and reports its syncs.
 func workloadOn(t *testing.T, seed uint64, faulty func(vfs.FS) vfs.FS,
 	synced func(time.Duration),
 ) *workload {
@@ -90,14 +88,14 @@ func workloadOn(t *testing.T, seed uint64, faulty func(vfs.FS) vfs.FS,
 	opt.FlushTime = synced
 	w.dirs = openDirs(t, faulty(w.fs), opt)
 	w.log = createLog(t, w.dirs, "crash", w.opt.Config)
-	w.note()
+	w.saveModel()
 	return w
 }
 
-// note keeps the model as it is now.
-func (w *workload) note() {
+// saveModel appends the current model to the history.
+func (w *workload) saveModel() {
 	w.m.start, w.m.end = w.log.Start(), w.log.End()
-	w.m.told = max(w.log.FlushedOffset(), w.log.RecoveryPoint())
+	w.m.reportedDurable = max(w.log.FlushedOffset(), w.log.RecoveryPoint())
 	w.m.step = fmt.Sprintf("%s: %d to %d, recovery point %d", w.what, w.m.start, w.m.end,
 		w.log.RecoveryPoint())
 	m := w.m
@@ -113,7 +111,7 @@ func (w *workload) ok(err error) {
 	}
 }
 
-// step does one random thing.
+// step performs one random operation.
 func (w *workload) step() {
 	switch n := w.rnd.IntN(100); {
 	case n < 47:
@@ -121,7 +119,7 @@ func (w *workload) step() {
 		w.append()
 	case n < 57:
 		w.what = "follow"
-		w.follow()
+		w.appendFollower()
 	case n < 62:
 		w.what = "retry"
 		w.retry()
@@ -152,7 +150,7 @@ func (w *workload) step() {
 		}
 	case n < 95:
 		w.what = "retain"
-		_, err := w.log.Retain()
+		_, err := w.log.EnforceRetention()
 		w.ok(err)
 	case n < 97:
 		w.what = "epoch"
@@ -164,12 +162,12 @@ func (w *workload) step() {
 		w.what = "reopen"
 		w.reopen()
 	}
-	w.note()
-	w.ok(w.m.explainsState(w.log))
+	w.saveModel()
+	w.ok(w.m.checkDerivedState(w.log))
 }
 
-// epochs begins leader epochs. The first may write nothing; the last may be deposed before it
-// writes, and what comes next is of the epoch before.
+// epochs starts new leader epochs. The first may write nothing. The last may be deposed before it writes, in which
+// case later batches have the previous epoch.
 func (w *workload) epochs() {
 	n := 1 + w.rnd.IntN(2)
 	for i := range n {
@@ -185,22 +183,22 @@ func (w *workload) epochs() {
 	if w.rnd.IntN(2) == 0 {
 		w.ok(w.log.Truncate(w.log.End() + record.Offset(w.rnd.IntN(3))))
 	}
-	w.follow()
+	w.appendFollower()
 }
 
 func (w *workload) reopen() {
 	w.log.UpdateHighWatermark(w.log.End())
 	w.ok(w.dirs.Close())
 	w.m.durable = w.log.End()
-	w.note()
+	w.saveModel()
 	w.dirs = openDirs(w.t, w.fs, w.opt)
 	w.log = w.dirs.Get(TP{"crash", 0})
-	w.ok(w.log.Damage())
+	w.ok(w.log.Corruption())
 	w.retries = nil
 }
 
-// truncateFully begins the log anew: above its end, where a follower goes whose leader's log starts
-// there, or below it.
+// truncateFully restarts the log below its end, or above it like a follower that is behind its leader's log start
+// offset.
 func (w *workload) truncateFully() {
 	at := w.log.End() + record.Offset(w.rnd.IntN(50))
 	if w.rnd.IntN(2) == 0 {
@@ -209,12 +207,11 @@ func (w *workload) truncateFully() {
 	w.ok(w.log.TruncateFully(at))
 	w.m.batches, w.m.durable, w.m.reset = nil, at, true
 	w.retries = nil
-	w.note()
+	w.saveModel()
 	w.m.reset = false
 }
 
-// truncate cuts the log above its high watermark or, as after the election of a replica that wasn't
-// in sync, below it.
+// truncate truncates above the high watermark or, as after an unclean election, below it.
 func (w *workload) truncate() {
 	lo := w.log.Start()
 	if w.rnd.IntN(3) > 0 {
@@ -224,7 +221,7 @@ func (w *workload) truncate() {
 		return
 	}
 	if w.rnd.IntN(2) == 0 {
-		readAll(w.t, w.log) // what was handed out is cut otherwise than what wasn't
+		readAll(w.t, w.log) // exercise truncation of data that has been read
 	}
 	to := lo + record.Offset(w.rnd.Int64N(int64(w.log.End()-lo)))
 	w.ok(w.log.Truncate(to))
@@ -235,31 +232,30 @@ func (w *workload) truncate() {
 	for n := len(w.m.batches); n > 0 && w.m.batches[n-1].next > end; n-- {
 		w.m.batches = w.m.batches[:n-1]
 	}
-	w.m.durable = 0 // of a gap no file may tell yet
+	w.m.durable = 0 // the gap may not be recorded in any file yet
 	if n := len(w.m.batches); n > 0 {
 		w.m.durable = min(durable, end, w.m.batches[n-1].next)
 	}
 	w.retries = nil
-	w.note()
-	w.history.models[len(w.history.models)-1].told = 0 // while it is under way
-	w.m.durable = min(durable, end)                    // nothing is put on disk by it
+	w.saveModel()
+	w.history.models[len(w.history.models)-1].reportedDurable = 0 // while the truncation is in progress
+	w.m.durable = min(durable, end)                               // truncation flushes nothing
 }
 
-// append writes, as a leader, a batch of nobody, of an idempotent producer, of a transaction, or a
-// marker.
+// append appends a non-idempotent, idempotent or transactional batch, or a marker, as the leader.
 func (w *workload) append() {
-	buf, opt := w.batch(newNaive(w.m.batches))
+	buf, opt := w.batch(newReferenceState(w.m.batches))
 	end := w.log.End()
 	a, err := w.log.AppendLeader(buf, w.epoch, opt)
 	w.ok(err)
 	if a.First != end || a.Duplicate {
 		w.t.Fatalf("%+v at the end %d", a, end)
 	}
-	w.wrote(buf)
+	w.recordBatches(buf)
 }
 
-// wrote notes batches that have their offsets.
-func (w *workload) wrote(buf []byte) {
+// recordBatches adds appended batches to the model.
+func (w *workload) recordBatches(buf []byte) {
 	for len(buf) > 0 {
 		b, rest, err := record.Next(buf)
 		w.ok(err)
@@ -272,13 +268,12 @@ func (w *workload) wrote(buf []byte) {
 	}
 }
 
-// follow appends one to three batches as a follower, with gaps where a compacted leader's log has
-// them, now and then of a new leader.
-func (w *workload) follow() {
+// appendFollower appends one to three batches as a follower, with compaction gaps and occasional new leader epochs.
+func (w *workload) appendFollower() {
 	if w.rnd.IntN(3) == 0 {
 		w.epoch += record.LeaderEpoch(1 + w.rnd.IntN(2))
 	}
-	state, next := newNaive(w.m.batches), w.log.End()
+	state, next := newReferenceState(w.m.batches), w.log.End()
 	var buf []byte
 	for range 1 + w.rnd.IntN(3) {
 		one, _ := w.batch(state)
@@ -296,10 +291,10 @@ func (w *workload) follow() {
 	if a.Last != next-1 || w.log.End() != next {
 		w.t.Fatalf("%+v, the log ends at %d, not %d", a, w.log.End(), next)
 	}
-	w.wrote(buf)
+	w.recordBatches(buf)
 }
 
-// retry sends one of a producer's last batches again: the log must know it.
+// retry resends one of a producer's recent batches, which the log must detect as a duplicate.
 func (w *workload) retry() {
 	if len(w.retries) == 0 {
 		return
@@ -313,17 +308,17 @@ func (w *workload) retry() {
 		}
 	}
 	if b.IsControl() || after >= keptBatches ||
-		newNaive(w.m.batches).producers[b.ProducerID()].Epoch != b.ProducerEpoch() {
+		newReferenceState(w.m.batches).producers[b.ProducerID()].Epoch != b.ProducerEpoch() {
 		return
 	}
 	a, err := w.log.AppendLeader(slices.Clone(m.bytes), w.epoch, AppendOptions{})
 	w.ok(err)
 	epoch := b.LeaderEpoch()
 	if a.Last < w.log.Start() {
-		epoch = a.LeaderEpoch // it may be forgotten with what retention removed
+		epoch = a.LeaderEpoch // retention may have removed the epoch
 	}
 	if !a.Duplicate || a.First != m.base || a.Last != m.next-1 || a.LeaderEpoch != epoch {
-		w.t.Fatalf("sent again, the batch at %d got %+v", m.base, a)
+		w.t.Fatalf("retry of the batch at %d returned %+v", m.base, a)
 	}
 }
 
@@ -334,9 +329,9 @@ func (w *workload) fill(b *record.Builder) {
 	}
 }
 
-// batch makes a batch that fits a state: half of them, or all, have no producer; producers with
-// even ids are transactional.
-func (w *workload) batch(state *naive) ([]byte, AppendOptions) {
+// batch builds a batch that is valid for state. At least half have no producer ID. Producers with even IDs are
+// transactional.
+func (w *workload) batch(state *referenceState) ([]byte, AppendOptions) {
 	b := record.NewBuilder(record.None, 0)
 	if w.plain || w.rnd.IntN(2) == 0 {
 		w.fill(b)
@@ -352,7 +347,7 @@ func (w *workload) batch(state *naive) ([]byte, AppendOptions) {
 	if p.TxnStart >= 0 && w.rnd.IntN(3) == 0 {
 		return w.marker(p)
 	}
-	if p.TxnStart < 0 && w.rnd.IntN(8) == 0 { // it was initialised again
+	if p.TxnStart < 0 && w.rnd.IntN(8) == 0 { // the producer was reinitialized
 		p.Epoch, p.LastSequence = p.Epoch+1, -1
 	}
 	b.SetProducer(p.ID, p.Epoch, p.LastSequence+1, p.ID%2 == 0)
@@ -360,8 +355,7 @@ func (w *workload) batch(state *naive) ([]byte, AppendOptions) {
 	return b.Build(), AppendOptions{}
 }
 
-// marker ends a producer's transaction: in its epoch, or in the next one as transactions version 2
-// do.
+// marker ends a producer's transaction in its epoch or, as in transaction version 2, in the next.
 func (w *workload) marker(p ProducerState) ([]byte, AppendOptions) {
 	w.clock++
 	m := record.Marker{
@@ -378,7 +372,7 @@ func (w *workload) marker(p ProducerState) ([]byte, AppendOptions) {
 	return m.Batch(), opt
 }
 
-// checkCrash opens a crashed copy and compares the log with what it may be.
+// checkCrash opens a crashed copy and compares the log with the permitted states.
 func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions) {
 	t.Helper()
 	i, found := slices.BinarySearch(h.ops, op)
@@ -391,7 +385,7 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 	if i < 0 {
 		i = 0
 	}
-	may := h.models[i : i+1]
+	candidates := h.models[i : i+1]
 	defer func() {
 		if t.Failed() {
 			if entries, err := fs.ReadDir("/data/crash-0"); err == nil {
@@ -406,17 +400,17 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 		}
 	}()
 	if i+1 < len(h.models) {
-		may = h.models[i : i+2] // the step was under way
+		candidates = h.models[i : i+2] // the step was in progress
 	}
 	d, err := OpenDirs(fs, opt)
 	if err != nil {
 		t.Fatalf("open after the crash: %v", err)
 	}
 	l := d.Get(TP{"crash", 0})
-	durable := max(may[0].durable, may[0].told)
-	if len(may) == 2 {
-		durable = min(durable, max(may[1].durable, may[1].told))
-		if may[1].reset {
+	durable := max(candidates[0].durable, candidates[0].reportedDurable)
+	if len(candidates) == 2 {
+		durable = min(durable, max(candidates[1].durable, candidates[1].reportedDurable))
+		if candidates[1].reset {
 			durable = 0
 		}
 	}
@@ -434,12 +428,12 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 	}
 	got := batchesOf(t, l)
 	l.UpdateHighWatermark(l.End())
-	emptied := len(may) == 2 && may[1].reset && len(got) == 0 // on the way to the other offset
-	if !emptied && !slices.ContainsFunc(may, func(m model) bool {
-		return m.explains(l, got) == nil
+	emptied := len(candidates) == 2 && candidates[1].reset && len(got) == 0 // partway through TruncateFully
+	if !emptied && !slices.ContainsFunc(candidates, func(m model) bool {
+		return m.checkPrefix(l, got) == nil
 	}) {
-		for _, m := range may {
-			t.Logf("model with bounds %d to %d: %v", m.start, m.end, m.explains(l, got))
+		for _, m := range candidates {
+			t.Logf("model with bounds %d to %d: %v", m.start, m.end, m.checkPrefix(l, got))
 		}
 		t.Fatalf("log from %d to %d with %d batches isn't one that was written", l.Start(), l.End(),
 			len(got))
@@ -447,12 +441,12 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 	checkReopened(t, d, l, fs, opt)
 }
 
-// checkReopened: a second recovery finds nothing to do, and the log can be used.
+// checkReopened checks that a second recovery changes nothing and that the log is usable.
 func checkReopened(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem, opt DirsOptions) {
 	t.Helper()
 	want, producers, start, end := batchesOf(t, l), l.Producers(), l.Start(), l.End()
 	d.unlock()
-	for range 2 { // after another unclean stop, and after a clean one
+	for range 2 { // after an unclean and then a clean shutdown
 		d = openDirs(t, fs, opt)
 		if l = d.Get(TP{"crash", 0}); l.Err() != nil {
 			t.Fatalf("second recovery: %v", l.Err())
@@ -467,8 +461,8 @@ func checkReopened(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem, opt DirsOptions) 
 		if got := l.Producers(); !slices.Equal(got, producers) {
 			t.Fatalf("second recovery: producers\n%v were\n%v", got, producers)
 		}
-		if c := d.Counters(); c.TornTails.Load()+c.MiddleDamage.Load() > 0 {
-			t.Fatalf("second recovery cut something off")
+		if c := d.Counters(); c.TornTails.Load()+c.MidLogCorruptions.Load() > 0 {
+			t.Fatalf("second recovery truncated the log")
 		}
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
@@ -496,8 +490,8 @@ func batchesOf(t *testing.T, l *Log) []modelBatch {
 	return out
 }
 
-// explains tells why a log can't be a prefix of the model.
-func (m *model) explains(l *Log, got []modelBatch) error {
+// checkPrefix returns an error if the log is not a prefix of the model.
+func (m *model) checkPrefix(l *Log, got []modelBatch) error {
 	if l.End() > m.end && len(m.batches) > 0 || l.Start() > m.start && l.Start() > m.end {
 		return fmt.Errorf("bounds %d to %d", l.Start(), l.End())
 	}
@@ -517,7 +511,7 @@ func (m *model) explains(l *Log, got []modelBatch) error {
 				crc32.ChecksumIEEE(g.bytes), w.base)
 		}
 	}
-	// or within the gap that compaction left behind the last batch
+	// or within a compaction gap after the last batch
 	if n := i + len(got); len(got) > 0 {
 		gap := m.end
 		if n < len(m.batches) {
@@ -529,13 +523,13 @@ func (m *model) explains(l *Log, got []modelBatch) error {
 		}
 	}
 	if len(got) == 0 && m.durable == 0 {
-		return nil // nothing was on disk that state could come from
+		return nil // there was no durable data to rebuild the state from
 	}
-	return m.explainsState(l)
+	return m.checkDerivedState(l)
 }
 
-// explainsState compares what is derived from batches.
-func (m *model) explainsState(l *Log) error {
+// checkDerivedState compares the state that is derived from the batches.
+func (m *model) checkDerivedState(l *Log) error {
 	var below, held []modelBatch
 	for _, b := range m.batches {
 		if b.next <= l.End() {
@@ -545,7 +539,7 @@ func (m *model) explainsState(l *Log) error {
 			}
 		}
 	}
-	want := newNaive(below)
+	want := newReferenceState(below)
 	if got := l.Producers(); !slices.Equal(got, want.list()) {
 		return fmt.Errorf("producers\n%v\nnot\n%v", got, want.list())
 	}
@@ -559,14 +553,14 @@ func (m *model) explainsState(l *Log) error {
 		(open != (stable < l.End()) || open && first != max(stable, l.Start())) {
 		return fmt.Errorf("first unstable offset %d (%v), not %d", first, open, stable)
 	}
-	if err := m.explainsTimes(l); err != nil {
+	if err := m.checkTimeLookup(l); err != nil {
 		return err
 	}
 	return checkEpochs(l, held)
 }
 
-// explainsTimes looks the middle batch's largest timestamp up.
-func (m *model) explainsTimes(l *Log) error {
+// checkTimeLookup looks up the middle batch's maximum timestamp.
+func (m *model) checkTimeLookup(l *Log) error {
 	var in []record.Batch
 	for _, b := range m.batches {
 		if b.base >= l.Start() && b.next <= l.End() {
@@ -588,8 +582,8 @@ func (m *model) explainsTimes(l *Log) error {
 	return nil
 }
 
-// TestCrash takes the power away after random operations of random workloads, in every way the file
-// system knows, and checks what a start finds (R16).
+// TestCrash simulates power failures at random points of random workloads, under every crash policy, and checks the
+// recovered log.
 func TestCrash(t *testing.T) {
 	states := crashStates
 	if n, err := strconv.Atoi(os.Getenv("JOCKO_CRASH_STATES")); err == nil {
@@ -633,10 +627,9 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// TestCrashWhilePartitionsAreMadeAgain deletes partitions and makes others of their names side by
-// side, as a topic's are: whenever the broker ends, no new one is measured by what a checkpoint
-// says of an old one.
-func TestCrashWhilePartitionsAreMadeAgain(t *testing.T) {
+// TestCrashWhileRecreatingPartitions deletes partitions and recreates them concurrently. After a crash at any point,
+// no new log may inherit an old log's checkpoint entries.
+func TestCrashWhileRecreatingPartitions(t *testing.T) {
 	fs, opt := vfs.NewMem(), testOptions("/a")
 	d := openDirs(t, fs, opt)
 	const partitions = 8

@@ -12,37 +12,37 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Create makes a partition's log, in the online directory with the fewest logs, of those with space
-// if there are any. Where a disk turns out to be full or broken, the next directory is tried. It
-// returns before the log's names are durable: the first flush of the log sees to it.
+// Create creates a partition's log in the online directory with the fewest logs, preferring directories that are not
+// full. If a disk turns out to be full or failed, it tries the next directory. The log's directory entries become
+// durable with its first flush.
 func (d *Dirs) Create(tp TP, topicID protocol.UUID, cfg LogConfig) (*Log, error) {
 	err := fmt.Errorf("%w: no log directory is online", protocol.ErrKafkaStorageError)
-	for _, dir := range d.byRoom() {
+	for _, dir := range d.placementOrder() {
 		var l *Log
 		if l, err = d.create(dir, tp, topicID, cfg); err == nil {
 			return l, nil
 		}
 		if !dir.full.Load() && dir.Err() == nil {
-			return nil, err // it isn't for the disk
+			return nil, err // not a disk problem
 		}
 	}
 	return nil, err
 }
 
-// byRoom lists the online directories in the order in which new logs are given to them.
-func (d *Dirs) byRoom() []*logDir {
-	type room struct {
+// placementOrder returns the online directories in order of preference for new logs.
+func (d *Dirs) placementOrder() []*logDir {
+	type candidate struct {
 		dir  *logDir
 		full bool
 		logs int64
 	}
-	var rooms []room // as they are now: a comparison must not change while they are sorted
+	var candidates []candidate // a snapshot, because the sort keys must not change while sorting
 	for _, dir := range d.dirs {
 		if dir.Err() == nil {
-			rooms = append(rooms, room{dir, dir.full.Load(), dir.logCount.Load()})
+			candidates = append(candidates, candidate{dir, dir.full.Load(), dir.logCount.Load()})
 		}
 	}
-	slices.SortStableFunc(rooms, func(a, b room) int {
+	slices.SortStableFunc(candidates, func(a, b candidate) int {
 		if a.full != b.full {
 			if a.full {
 				return 1
@@ -51,14 +51,14 @@ func (d *Dirs) byRoom() []*logDir {
 		}
 		return cmp.Compare(a.logs, b.logs)
 	})
-	out := make([]*logDir, len(rooms))
-	for i, r := range rooms {
+	out := make([]*logDir, len(candidates))
+	for i, r := range candidates {
 		out[i] = r.dir
 	}
 	return out
 }
 
-// CreateIn is Create in the directory with the id.
+// CreateIn is like Create, but uses the log directory with the given ID.
 func (d *Dirs) CreateIn(id protocol.UUID, tp TP, topicID protocol.UUID,
 	cfg LogConfig,
 ) (*Log, error) {
@@ -67,7 +67,7 @@ func (d *Dirs) CreateIn(id protocol.UUID, tp TP, topicID protocol.UUID,
 			return d.create(dir, tp, topicID, cfg)
 		}
 	}
-	return nil, fmt.Errorf("%w: no log directory has the id %s", protocol.ErrLogDirNotFound, id)
+	return nil, fmt.Errorf("%w: no log directory with id %s", protocol.ErrLogDirNotFound, id)
 }
 
 func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) (*Log, error) {
@@ -77,14 +77,14 @@ func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) 
 	d.mu.Lock()
 	if d.logs[tp] != nil || d.creating[tp] {
 		d.mu.Unlock()
-		return nil, fmt.Errorf("%w: partition %s has a log already", protocol.ErrTopicAlreadyExists,
+		return nil, fmt.Errorf("%w: log for partition %s already exists", protocol.ErrTopicAlreadyExists,
 			tp)
 	}
 	d.creating[tp] = true
 	d.mu.Unlock()
 	l := newLog(d.env, dir, tp, filepath.Join(dir.path, tp.String()), cfg)
 	l.claimed.Store(true)
-	err := logFolder{l}.create(topicID)
+	err := partitionDir{l}.create(topicID)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.creating, tp)
@@ -97,65 +97,65 @@ func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) 
 	return l, nil
 }
 
-// logFolder makes, renames and leaves a log's folder. A log is renamed and left with its flushMu
-// held: no save or truncation is at its files.
-type logFolder struct{ log *Log }
+// partitionDir creates, renames and retires a log's partition directory. Renaming and retiring require Log.flushMu,
+// which excludes flushes and truncations.
+type partitionDir struct{ log *Log }
 
-// create makes the log's folder with its partition.metadata; the first .log file comes with
-// the first append.
-func (f logFolder) create(topicID protocol.UUID) error {
+// create creates the partition directory and its partition.metadata. The first append creates the first .log file.
+func (f partitionDir) create(topicID protocol.UUID) error {
 	l := f.log
-	if err := l.dir.checkpointer.forget(l.tp); err != nil {
+	if err := l.dir.checkpointer.purgeStale(l.tp); err != nil {
 		return err
 	}
-	err := l.env.fs.Mkdir(l.folder)
+	err := l.env.fs.Mkdir(l.path)
 	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%w: %s is there, and was not found at start",
-			protocol.ErrKafkaStorageError, l.folder)
+		return fmt.Errorf("%w: %s already exists but was not loaded at startup",
+			protocol.ErrKafkaStorageError, l.path)
 	}
 	if err != nil {
 		return err
 	}
 	if topicID != (protocol.UUID{}) {
-		name := filepath.Join(l.folder, metadataFile)
+		name := filepath.Join(l.path, metadataFile)
 		if err := l.env.writeFile(name, encodePartitionMetadata(topicID), false); err != nil {
-			// what can't be removed is found, and taken over, at the next start
-			_ = l.env.fs.RemoveAll(l.folder)
+			// if removal fails, the next startup loads the directory
+			_ = l.env.fs.RemoveAll(l.path)
 			return err
 		}
 	}
 	l.topicID = topicID
-	l.unsynced = newNames{folder: true, contents: true}
-	l.dir.nameMade()
+	l.unsynced = unsyncedEntries{dir: true, contents: true}
+	l.dir.markEntryChanged()
 	tail{l}.addLocked(0)
 	return nil
 }
 
-// Delete takes a log out of use and removes its files after file.delete.delay.ms. Ranges that are
-// being sent stay valid.
+// Delete takes a log out of service and removes its files after file.delete.delay.ms. Ranges that are being sent
+// remain valid.
 func (d *Dirs) Delete(l *Log) error {
-	d.forget(l)
+	d.unregister(l)
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	return logFolder{l}.renameFlushLocked(folderDeleted)
+	return partitionDir{l}.renameFlushLocked(dirDeleted)
 }
 
-// SetAside takes a log out of use that no metadata claims, and keeps its files under another name.
-func (d *Dirs) SetAside(l *Log) error {
-	d.forget(l)
+// Quarantine takes a log that the metadata does not claim out of service and renames its directory with the -stray
+// suffix.
+func (d *Dirs) Quarantine(l *Log) error {
+	d.unregister(l)
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	return logFolder{l}.renameFlushLocked(folderStray)
+	return partitionDir{l}.renameFlushLocked(dirStray)
 }
 
-// forget takes a log out of the set. Another of the same name, of another topic, takes its place.
-func (d *Dirs) forget(l *Log) {
+// unregister removes a log from the set. A log with the same name but another topic ID, if any, takes its place.
+func (d *Dirs) unregister(l *Log) {
 	d.mu.Lock()
 	if d.logs[l.tp] == l {
 		d.sorted.Store(nil)
 		delete(d.logs, l.tp)
-		if others := d.others[l.tp]; len(others) > 0 {
-			d.logs[l.tp], d.others[l.tp] = others[0], others[1:]
+		if others := d.duplicates[l.tp]; len(others) > 0 {
+			d.logs[l.tp], d.duplicates[l.tp] = others[0], others[1:]
 		}
 	}
 	m := d.moves[l.tp]
@@ -164,45 +164,44 @@ func (d *Dirs) forget(l *Log) {
 	}
 	d.mu.Unlock()
 	if m != nil && m.log == l {
-		m.abandon()
+		m.abort()
 	}
 	l.logDir().removeLog(l)
 }
 
-// renameFlushLocked gives the log's folder a name of another kind. The log refuses everything from
-// then on.
-func (f logFolder) renameFlushLocked(kind folderKind) error {
+// renameFlushLocked renames the partition directory to the given kind. All later operations on the log fail.
+func (f partitionDir) renameFlushLocked(kind dirKind) error {
 	l := f.log
 	l.mu.Lock()
 	l.err = errDeleted
-	segments, dir, folder := l.segments, l.dir, l.folder
+	segments, dir, logPath := l.segments, l.dir, l.path
 	l.watch.wake()
 	l.mu.Unlock()
 	for _, s := range segments {
 		l.env.fds.drop(s)
 		l.env.indexes.drop(s)
 	}
-	f.leaveFlushLocked(kind)
+	f.retireMoveSourceFlushLocked(kind)
 	if dir.Err() != nil {
-		return nil // the folder is found again when the directory is
+		return nil // the log is loaded again when the directory is back online
 	}
-	name, err := dir.newFolder(l.tp, kind)
+	name, err := dir.newPartitionPath(l.tp, kind)
 	if err == nil {
-		err = l.env.fs.Rename(folder, name)
+		err = l.env.fs.Rename(logPath, name)
 	}
-	if kind == folderDeleted && vfs.IsNoSpace(err) {
-		// The longer name needs another directory block. Oldest segments go first, so a crash
-		// leaves a valid log, which the next start finds without an owner.
-		err = removeFolder(l.env.fs, folder)
+	if kind == dirDeleted && vfs.IsNoSpace(err) {
+		// The longer name needs another directory block. The oldest segments are removed first, so a crash leaves a
+		// valid log, which the next startup finds unclaimed.
+		err = removePartitionDir(l.env.fs, logPath)
 	}
 	if err != nil {
-		return dir.ioError("rename the folder of "+l.tp.String(), err)
+		return dir.ioError("rename partition directory of "+l.tp.String(), err)
 	}
-	dir.nameMade()
-	dir.trash.rename(folder)
-	l.changes.Add(1)
-	if kind == folderDeleted {
-		dir.trash.addFolder(name, l.Config().FileDeleteDelay)
+	dir.markEntryChanged()
+	dir.trash.dropUnder(logPath)
+	l.generation.Add(1)
+	if kind == dirDeleted {
+		dir.trash.addDir(name, l.Config().FileDeleteDelay)
 		if dir.full.Load() {
 			signal(l.env.spaceChecks)
 		}
@@ -211,37 +210,37 @@ func (f logFolder) renameFlushLocked(kind folderKind) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.folder = name
+	l.path = name
 	return nil
 }
 
-// leaveFlushLocked gives the old folder of a moved log a name of another kind.
-func (f logFolder) leaveFlushLocked(kind folderKind) {
+// retireMoveSourceFlushLocked renames the old directory of a moved log to the given kind.
+func (f partitionDir) retireMoveSourceFlushLocked(kind dirKind) {
 	l := f.log
 	l.mu.Lock()
-	left, delay := l.left, l.cfg.FileDeleteDelay
-	l.left = nil
+	source, delay := l.moveSource, l.cfg.FileDeleteDelay
+	l.moveSource = nil
 	l.mu.Unlock()
-	if left == nil {
+	if source == nil {
 		return
 	}
-	from := left.dir
-	away, err := from.newFolder(l.tp, kind)
+	from := source.dir
+	renamed, err := from.newPartitionPath(l.tp, kind)
 	if err == nil {
-		err = l.env.fs.Rename(left.folder, away)
+		err = l.env.fs.Rename(source.path, renamed)
 	}
 	if err == nil {
-		from.nameMade()
-		from.trash.rename(left.folder)
-		if kind == folderDeleted {
-			from.trash.addFolder(away, delay)
+		from.markEntryChanged()
+		from.trash.dropUnder(source.path)
+		if kind == dirDeleted {
+			from.trash.addDir(renamed, delay)
 		} else {
-			from.quarantined.Store(away, nil)
+			from.quarantined.Store(renamed, nil)
 		}
 		err = from.syncRoot()
 	}
 	if err != nil {
-		from.offline(fmt.Errorf("remove the moved log %s: %w", l.tp, err))
+		from.markOffline(fmt.Errorf("remove source of moved log %s: %w", l.tp, err))
 	}
 	from.removeLog(l)
 }

@@ -18,21 +18,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// DirsOptions says how log directories are used. Zero values stand for the defaults.
+// DirsOptions configures the log directories. Zero values select the defaults shown in the field comments.
 type DirsOptions struct {
-	Paths  []string  // log.dirs, made where missing
+	Paths  []string  // log.dirs; created if missing
 	Config LogConfig // the zero value is DefaultLogConfig
-	// claims the logs found on disk; nil: they have Config, and are unclaimed until SetConfig
+	// ConfigFor configures and claims the logs found on disk. If nil, they use Config and are unclaimed until
+	// SetConfig is called.
 	ConfigFor func(TP) LogConfig
 
-	ClusterID string // "": not known yet, see SetIdentity
-	NodeID    int32  // -1: not known yet
+	ClusterID string // empty if not yet known; see SetIdentity
+	NodeID    int32  // -1 if not yet known
 
 	Cleaner CleanerOptions // compaction: DefaultCleanerOptions()
 
 	RecoveryThreads    int           // num.recovery.threads.per.data.dir: 2
-	SyncAllFrom        int           // logs of a directory with which an orderly stop syncs its file system: 1,000
-	MaxOpenFiles       int           // .log files open at a time, those in use apart: 3,000
+	SyncAllFrom        int           // logs per directory from which a clean shutdown syncs the whole file system: 1,000
+	MaxOpenFiles       int           // limit on open .log files, exceeded only by pinned ones: 3,000
 	IndexCacheBytes    int64         // memory for the indexes of sealed segments: 64 MiB
 	RetentionInterval  time.Duration // log.retention.check.interval.ms: 5 min
 	CheckpointInterval time.Duration // replica.high.watermark.checkpoint.interval.ms: 5 s
@@ -45,28 +46,27 @@ type DirsOptions struct {
 	// Probe enables periodic writes that detect stalled fsyncs, and stalls of idle directories.
 	Probe bool
 
-	// Reserve is the free space, out of a file system's total, below which leaders' appends are
-	// refused: 5 %, at most 512 MiB.
+	// Reserve returns the free space below which leader appends are rejected, given the size of the file system. The
+	// default is 5%, at most 512 MiB.
 	Reserve func(total int64) int64
-	// Capacity are the bytes that each directory may hold, for quotas and shared volumes; 0: as much as
-	// its file system.
+	// Capacity limits the bytes in each directory, for quotas and shared volumes. 0 means the size of the file
+	// system.
 	Capacity int64
 
 	Now    func() time.Time // wall clock: time.Now
 	Logger *slog.Logger     // slog.Default()
-	// Rand makes ids of directories, parts of folders' names and the jitter of segments: a source
-	// of its own, that the runtime seeds. Several goroutines use it at a time.
+	// Rand generates directory IDs, directory name suffixes and segment jitter. It must be safe for concurrent use.
+	// The default is seeded by the runtime.
 	Rand *rand.Rand
-	// Assign returns once the metadata assigns a replica to the directory with an id: a move asks
-	// for it when its copy has caught up, and goes on then; after an error it asks again. It may
-	// wait. nil: the metadata doesn't know where replicas are, and what it says of it isn't
-	// believed (see Settle).
+	// Assign blocks until the metadata assigns a replica to the directory with the given ID. A move calls it when
+	// the future log has caught up, and retries after an error. If nil, the metadata does not track replica
+	// directories, and its assignments are ignored (see ResolveDuplicates).
 	Assign func(ctx context.Context, tp TP, topicID, dir protocol.UUID) error
-	// told how long each fsync of a .log file took; must return at once
+	// FlushTime receives the duration of each fsync of a .log file. It must not block.
 	FlushTime func(time.Duration)
-	// called once for a directory that went offline, on a goroutine of its own
+	// OnOffline is called once, in a new goroutine, when a directory goes offline.
 	OnOffline func(path string, cause error)
-	// called on a goroutine of its own for a directory whose disk was full and has space again
+	// OnSpace is called in a new goroutine when a full directory has free space again.
 	OnSpace func(path string)
 	// OnStall is called when another kind of operation has stalled in a directory. It must not block.
 	OnStall func()
@@ -93,7 +93,7 @@ func (o *DirsOptions) setDefaults() {
 		o.Now = time.Now
 	}
 	if o.Rand == nil {
-		o.Rand = ownRandom()
+		o.Rand = newRuntimeRand()
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -108,7 +108,7 @@ func setDefault[T int | int64 | time.Duration](v *T, d T) {
 
 // Dirs is the set of a broker's log directories.
 type Dirs struct {
-	// Moves bounds what moves between log dirs copy.
+	// Moves limits the copy rate of moves between log directories.
 	Moves throttle.Rate
 
 	env  *env
@@ -116,15 +116,15 @@ type Dirs struct {
 	dirs []*logDir
 
 	cleaner *cleaner
-	metaMu  diskLock // held while meta.properties are written; comes before mu
+	metaMu  diskLock // held while writing meta.properties; acquired before mu
 
 	mu   sync.RWMutex
 	logs map[TP]*Log
-	// sorted are logs in order, nil if they have changed since somebody asked. It is set with mu held.
+	// sorted caches the logs in sorted order, or is nil after a change. It is set with mu held.
 	sorted atomic.Pointer[[]*Log]
-	// found beside those, with another topic id: one of them may be the one that a topic claims
-	others      map[TP][]*Log
-	linked      map[string]string // resolved folders to which links lead, with the links
+	// duplicates holds additional logs found for a partition in logs. A topic may claim one of them instead.
+	duplicates  map[TP][]*Log
+	linked      map[string]string // resolved symlink target to the symlink's path
 	creating    map[TP]bool
 	moves       map[TP]*move
 	brokerEpoch int64
@@ -132,14 +132,13 @@ type Dirs struct {
 	moveWake    chan struct{}
 }
 
-// OpenDirs locks and reads the log directories and recovers all logs in them: after an unclean stop
-// it checks what lies above the recovery points. A directory that can't be read is offline, a log
-// that can't be is offline by itself; it is an error if no directory is left, if one is locked by
-// somebody else, or belongs to another cluster or node.
+// OpenDirs locks the log directories and loads their logs. After an unclean shutdown it validates the data above the
+// recovery points. An unreadable directory or log is marked offline. OpenDirs fails if no directory is usable, or if
+// one is locked by another process or belongs to another cluster or node.
 func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	opt.setDefaults()
 	d := &Dirs{
-		opt: opt, logs: make(map[TP]*Log), others: make(map[TP][]*Log),
+		opt: opt, logs: make(map[TP]*Log), duplicates: make(map[TP][]*Log),
 		linked: make(map[string]string), creating: make(map[TP]bool), moves: make(map[TP]*move),
 		brokerEpoch: -1,
 		moveWake:    make(chan struct{}, 1), metaMu: newDiskLock(),
@@ -151,7 +150,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	}
 	fsys = vfs.NewTracked(fsys, activity)
 	d.env = &env{
-		fs: vfs.NewPatient(fsys, opt.Logger), hurried: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
+		fs: vfs.NewRetrying(fsys, opt.Logger), failFastFS: fsys, now: opt.Now, opt: &d.opt, fds: &fdCache{limit: opt.MaxOpenFiles},
 		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1), health: health,
 	}
 	d.SetProducerExpiry(opt.ProducerExpiry)
@@ -175,18 +174,18 @@ func (d *Dirs) open() error {
 			if errors.Is(err, vfs.ErrLocked) || errors.Is(err, errForeign) {
 				return err
 			}
-			dir.offline(err)
+			dir.markOffline(err)
 			failures = append(failures, err)
 		}
 	}
 	if len(failures) == len(d.dirs) {
-		return fmt.Errorf("no log directory can be used: %w", errors.Join(failures...))
+		return fmt.Errorf("no usable log directory: %w", errors.Join(failures...))
 	}
 	d.resumeMoves()
 	return d.adoptIdentity()
 }
 
-// errForeign: a directory that isn't ours must not be written to.
+// errForeign marks a directory that this node must not write to.
 var errForeign = errors.New("log directory belongs to another cluster or node")
 
 func (d *Dirs) openDir(dir *logDir) (err error) {
@@ -199,18 +198,18 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 	if err := d.openMeta(dir); err != nil {
 		return err
 	}
-	if err := dir.takeCleanShutdown(); err != nil {
+	if err := dir.consumeCleanShutdown(); err != nil {
 		return err
 	}
 	return d.loadDir(dir)
 }
 
-// makeDir makes a directory, with its missing parents, so that it is there after a crash.
+// makeDir durably creates a directory and any missing parents.
 func makeDir(fsys vfs.FS, path string) error {
 	path = filepath.Clean(path)
 	parent := filepath.Dir(path)
 	if _, err := fsys.Stat(path); err == nil || parent == path {
-		return nil // what it is, its use will show
+		return nil // if it is not a directory, later use fails
 	}
 	if err := makeDir(fsys, parent); err != nil {
 		return err
@@ -227,11 +226,11 @@ func (d *Dirs) openMeta(dir *logDir) error {
 		return fmt.Errorf("%w: %s: %w", errForeign, dir.path, err)
 	}
 	if d.opt.ClusterID != "" && m.clusterID != "" && m.clusterID != d.opt.ClusterID {
-		return fmt.Errorf("%w: %s is of cluster %s, not %s", errForeign, dir.path, m.clusterID,
+		return fmt.Errorf("%w: %s has cluster id %s, expected %s", errForeign, dir.path, m.clusterID,
 			d.opt.ClusterID)
 	}
 	if d.opt.NodeID >= 0 && m.nodeID >= 0 && m.nodeID != d.opt.NodeID {
-		return fmt.Errorf("%w: %s is of node %d, not %d", errForeign, dir.path, m.nodeID,
+		return fmt.Errorf("%w: %s has node id %d, expected %d", errForeign, dir.path, m.nodeID,
 			d.opt.NodeID)
 	}
 	dir.meta = m
@@ -256,13 +255,13 @@ func (d *Dirs) writeMeta(dir *logDir, m metaProperties) error {
 		m.encode(d.env.now()))
 }
 
-// adoptIdentity takes cluster and node from the directories where the options don't say them, and
-// checks that they agree.
+// adoptIdentity takes the cluster and node IDs from the directories if the options omit them, and checks that all
+// directories agree.
 func (d *Dirs) adoptIdentity() error {
 	for _, dir := range d.dirs {
 		m := &dir.meta
 		if dir.Err() != nil {
-			continue // what it says could not be read
+			continue // its meta.properties could not be read
 		}
 		if d.opt.ClusterID == "" {
 			d.opt.ClusterID = m.clusterID
@@ -272,23 +271,21 @@ func (d *Dirs) adoptIdentity() error {
 		}
 		if m.clusterID != "" && m.clusterID != d.opt.ClusterID || m.nodeID >= 0 &&
 			m.nodeID != d.opt.NodeID {
-			return fmt.Errorf("%w: %s is of cluster %s, node %d; another directory of cluster %s, node %d",
+			return fmt.Errorf("%w: %s has cluster id %s, node id %d; another directory has cluster id %s, node id %d",
 				errForeign, dir.path, m.clusterID, m.nodeID, d.opt.ClusterID, d.opt.NodeID)
 		}
 	}
 	return nil
 }
 
-// Identity is the cluster and node that the directories belong to; "" and -1 where they don't know
-// yet.
+// Identity returns the cluster and node IDs of the directories, or "" and -1 if they are not yet known.
 func (d *Dirs) Identity() (clusterID string, nodeID int32) {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.opt.ClusterID, d.opt.NodeID
 }
 
-// SetIdentity writes cluster and node into the directories that don't know them. Calls come one
-// after the other.
+// SetIdentity writes the cluster and node IDs to the directories that lack them. Calls are serialized.
 func (d *Dirs) SetIdentity(clusterID string, nodeID int32) error {
 	d.metaMu.Lock()
 	defer d.metaMu.Unlock()
@@ -301,7 +298,7 @@ func (d *Dirs) SetIdentity(clusterID string, nodeID int32) error {
 			continue
 		}
 		if m.clusterID != "" && m.clusterID != clusterID || m.nodeID >= 0 && m.nodeID != nodeID {
-			return fmt.Errorf("%w: %s is of cluster %s, node %d, not %s, %d", errForeign, dir.path,
+			return fmt.Errorf("%w: %s has cluster id %s, node id %d; expected %s, %d", errForeign, dir.path,
 				m.clusterID, m.nodeID, clusterID, nodeID)
 		}
 		m.clusterID, m.nodeID = clusterID, nodeID
@@ -313,22 +310,22 @@ func (d *Dirs) SetIdentity(clusterID string, nodeID int32) error {
 	return nil
 }
 
-// Get returns a partition's log, or nil. Of logs found in several directories with different topic
-// ids it returns one, and the next once that is set aside or deleted.
+// Get returns a partition's log, or nil. If several directories hold the partition with different topic IDs, it
+// returns one of them, and the next after that one is quarantined or deleted.
 func (d *Dirs) Get(tp TP) *Log {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
 	return d.logs[tp]
 }
 
-// HadRecords tells whether the checkpoints of the last run speak of records in a partition, whose folder
-// wasn't there at this start. A log that was deleted or set aside in order leaves a folder of another name
-// for longer than its lines stay in the checkpoints.
+// HadRecords reports whether the previous run's checkpoints show records for a partition whose directory was missing
+// at startup. Deletion and quarantine do not cause this: they leave a renamed directory that outlives the checkpoint
+// entries.
 func (d *Dirs) HadRecords(tp TP) bool {
-	return slices.ContainsFunc(d.dirs, func(dir *logDir) bool { return dir.vanished[tp] })
+	return slices.ContainsFunc(d.dirs, func(dir *logDir) bool { return dir.missing[tp] })
 }
 
-// Logs lists all logs, by partition.
+// Logs returns all logs, sorted by topic and partition.
 func (d *Dirs) Logs() []*Log {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
@@ -344,23 +341,23 @@ func (d *Dirs) Logs() []*Log {
 	return slices.Clone(out)
 }
 
-// Counters tell what happened to the logs since start.
+// Counters returns the statistics of all logs since startup.
 func (d *Dirs) Counters() *Counters { return &d.env.counters }
 
-// OpenFiles is the number of .log files that are open.
+// OpenFiles returns the number of open .log files.
 func (d *Dirs) OpenFiles() int { return int(d.env.fds.open.Load()) }
 
 // Dir describes a log directory.
 type Dir struct {
 	Path          string
 	ID            protocol.UUID
-	Err           error  // why it is offline
-	Total, Usable int64  // bytes of the file system; -1: unknown
-	Full          bool   // leaders' appends are refused
-	Futures       []*Log // copies under way into this directory
+	Err           error  // non-nil if the directory is offline
+	Total, Usable int64  // file system bytes, or -1 if unknown
+	Full          bool   // leader appends are rejected
+	Futures       []*Log // future logs of moves into this directory
 }
 
-// List describes all log directories, in the order of the configuration.
+// List describes all log directories, in configuration order.
 func (d *Dirs) List() []Dir {
 	out := make([]Dir, len(d.dirs))
 	for i, dir := range d.dirs {
@@ -375,8 +372,7 @@ func (d *Dirs) List() []Dir {
 	return out
 }
 
-// Failed are the ids of the log directories that went offline, as far as those are known. It waits for
-// no disk.
+// Failed returns the IDs of the offline log directories, omitting unknown IDs. It performs no I/O.
 func (d *Dirs) Failed() (ids []protocol.UUID) {
 	for _, dir := range d.dirs {
 		if dir.Err() != nil && dir.id != (protocol.UUID{}) {
@@ -386,8 +382,8 @@ func (d *Dirs) Failed() (ids []protocol.UUID) {
 	return ids
 }
 
-// CleanShutdown tells whether the last run stopped in order in all directories, and the broker
-// epoch it had, -1 if that isn't known.
+// CleanShutdown reports whether the previous run shut down cleanly in all directories, and returns its broker epoch,
+// or -1 if unknown.
 func (d *Dirs) CleanShutdown() (brokerEpoch int64, ok bool) {
 	brokerEpoch, ok = -1, true
 	for i, dir := range d.dirs {
@@ -403,7 +399,7 @@ func (d *Dirs) CleanShutdown() (brokerEpoch int64, ok bool) {
 	return brokerEpoch, true
 }
 
-// SetBrokerEpoch says under which epoch the broker is registered: an orderly stop writes it down.
+// SetBrokerEpoch sets the broker epoch that a clean shutdown records.
 func (d *Dirs) SetBrokerEpoch(epoch int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -418,7 +414,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { dir.flusher.run(ctx) })
 		wg.Go(func() { dir.checkpointer.run(ctx, d.opt.CheckpointInterval) })
 		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger) })
-		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.retain) })
+		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.enforceRetention) })
 		wg.Go(func() { every(ctx, d.opt.ExpiryInterval, dir.expireProducers) })
 		wg.Go(func() {
 			every(ctx, time.Second, func(context.Context) {
@@ -438,30 +434,29 @@ func (d *Dirs) Run(ctx context.Context) error {
 	return nil
 }
 
-func every(ctx context.Context, interval time.Duration, do func(context.Context)) {
-	tick := time.NewTimer(timing.In(interval))
+func every(ctx context.Context, interval time.Duration, fn func(context.Context)) {
+	tick := time.NewTimer(timing.UntilNextTick(interval))
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			tick.Reset(timing.In(interval))
-			do(ctx)
+			tick.Reset(timing.UntilNextTick(interval))
+			fn(ctx)
 		}
 	}
 }
 
-// retain makes one pass of retention over all claimed logs. Errors were logged with the directory
-// or log they took offline.
-func (d *logDir) retain(ctx context.Context) {
+// enforceRetention runs one retention pass over all claimed logs and logs any failures.
+func (d *logDir) enforceRetention(ctx context.Context) {
 	logs := d.list()
 	sortLogs(logs)
 	for _, l := range logs {
 		if ctx.Err() != nil {
 			return
 		}
-		if n, err := l.Retain(); err != nil {
+		if n, err := l.EnforceRetention(); err != nil {
 			d.env.opt.Logger.Warn("retention failed", "partition", l.tp.String(), "error", err)
 		} else if n > 0 {
 			d.env.opt.Logger.Debug("segments removed", "partition", l.tp.String(), "segments", n,
@@ -475,7 +470,7 @@ func (d *Dirs) SetProducerExpiry(expiry time.Duration) {
 	d.env.producerExpiryMs.Store(expiry.Milliseconds())
 }
 
-// expireProducers forgets producers that were silent for too long, in all claimed logs.
+// expireProducers removes the state of expired producers from all claimed logs.
 func (d *logDir) expireProducers(context.Context) {
 	for _, l := range d.list() {
 		if !l.claimed.Load() {
@@ -489,8 +484,8 @@ func (d *logDir) expireProducers(context.Context) {
 	}
 }
 
-// Close stops in order: it flushes all logs, writes the checkpoints and the mark of a clean stop,
-// and gives up the locks. Run must have returned, and nothing may be appended any more.
+// Close performs a clean shutdown: it flushes all logs, writes the checkpoints and the clean shutdown marker, and
+// releases the directory locks. Run must have returned, and no further appends are allowed.
 func (d *Dirs) Close() error {
 	d.mu.Lock()
 	if d.closed {
@@ -507,7 +502,7 @@ func (d *Dirs) Close() error {
 		}
 		epoch := registered
 		if epoch < 0 {
-			epoch = dir.brokerEpoch // the start failed before the broker had a new one
+			epoch = dir.brokerEpoch // startup failed before the broker got a new epoch
 		}
 		if err := dir.close(epoch); err != nil {
 			errs = append(errs, err)
@@ -521,13 +516,13 @@ func (d *Dirs) Close() error {
 func (d *Dirs) unlock() {
 	for _, dir := range d.dirs {
 		if dir.lock != nil {
-			_ = dir.lock.Close() // the process's end would do it too
+			_ = dir.lock.Close() // process exit releases the lock anyway
 			dir.lock = nil
 		}
 	}
 }
 
-// closeAll closes all files that nobody pins; the others are closed when they are unpinned.
+// closeAll closes all unpinned files. Pinned files are closed when they are unpinned.
 func (c *fdCache) closeAll() {
 	c.mu.Lock()
 	ring := c.ring
@@ -539,17 +534,16 @@ func (c *fdCache) closeAll() {
 	}
 }
 
-// jitter is a random part of a duration.
-func (e *env) jitter(most time.Duration) time.Duration {
-	if most <= 0 {
+// jitter returns a random duration in [0, limit).
+func (e *env) jitter(limit time.Duration) time.Duration {
+	if limit <= 0 {
 		return 0
 	}
-	return time.Duration(e.opt.Rand.Int64N(int64(most)))
+	return time.Duration(e.opt.Rand.Int64N(int64(limit)))
 }
 
-// ownRandom is randomness that no caller handed in: seeded by the runtime, and safe for use by
-// several goroutines.
-func ownRandom() *rand.Rand { return rand.New(runtimeSource{}) }
+// newRuntimeRand returns a generator that is seeded by the runtime and safe for concurrent use.
+func newRuntimeRand() *rand.Rand { return rand.New(runtimeSource{}) }
 
 type runtimeSource struct{}
 

@@ -1,24 +1,22 @@
-// Package commitlog keeps partitions on disk, in the files and formats of Apache Kafka.
+// Package commitlog stores partitions on disk in Apache Kafka's file formats.
 //
-// Log is one partition's replica. It has a list of segments with their indexes, and appends to the
-// last one. It also has the leader epochs, the state of producers and transactions, and the offsets
-// that bound the log. Dirs is the set of log directories: it finds, recovers, creates, flushes,
-// trims, moves and deletes logs.
+// Log is one partition replica. It holds a list of segments with their indexes and appends to the last one. It also
+// tracks leader epochs, producer and transaction state, and the offsets that bound the log. Dirs is the set of log
+// directories. It loads, recovers, creates, flushes, moves and deletes logs, and enforces retention.
 //
-// Invariants. Offsets grow strictly from batch to batch. No byte below the end offset is ever
-// changed: a truncation seals the segment it cuts, and the log goes on in a new one. Everything
-// below the recovery point is on disk, with its indexes, so a start after an unclean stop scans
-// only the rest. Each file is checked before it is believed. If the check fails, the contents are
-// computed again from the batches, where they can be.
+// Invariants. Offsets increase strictly from batch to batch. Bytes below the log end offset are never overwritten:
+// truncation seals the affected segment and starts a new one. Everything below the recovery point is durable,
+// including indexes, so recovery after an unclean shutdown scans only the rest. Every file is validated before use.
+// An invalid file is rebuilt from the batches if possible.
 //
-// Log has the state, and the methods that callers need. Each operation on a log is a type of its
-// own that holds the log: save, truncation, retention, replacement, cleaning, move and logFolder
-// change its files, opening and recovery bring it up, appending and tail write to its end, and
-// reading, view, timeLookup and abortedLookup look into it.
+// Log holds the state and the public methods. Each operation is a separate type that refers to the log:
+//   - flushOp, truncation, removal, replacement, cleanJob, move and partitionDir modify its files
+//   - logLoader and recovery load it
+//   - appender and tail write to its end
+//   - readOp, view, timeLookup and abortedLookup read it
 //
-// Locks. Log.flushMu comes before Log.mu. Log.flushMu is held while files are changed in the
-// background or truncated. Log.mu guards the state, and is held over the append's own write and
-// nothing else that waits. A name that ends in Locked needs Log.mu, or the mutex of its own type;
-// one that ends in FlushLocked needs flushMu. Callers may hold a lock of their own (the
-// partition's) when they call; callbacks are made without any.
+// Locks. Log.flushMu is acquired before Log.mu. Log.flushMu is held during truncation and background file changes.
+// Log.mu guards the in-memory state; the only blocking operation under it is an append's write. Functions named
+// ...Locked require Log.mu, or the mutex of their own type. Functions named ...FlushLocked require Log.flushMu.
+// Callers may hold their own lock, such as the partition's. Callbacks are invoked with no lock held.
 package commitlog

@@ -14,20 +14,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// DumpOptions say how much Dump prints.
+// DumpOptions controls the output of Dump.
 type DumpOptions struct {
-	// a line for each record, not only for each batch
+	// Records prints a line per record in addition to a line per batch.
 	Records  bool
-	Data     bool  // with keys and values
-	MaxBytes int64 // of a .log file; 0: all
-	// print of an index only what is wrong with it
+	Data     bool  // also print keys and values
+	MaxBytes int64 // limit for a .log file; 0 means unlimited
+	// VerifyIndex prints only the errors in an index.
 	VerifyIndex bool
-	Format      func(rec *record.Record) (key, value string) // of Data; nil: as they are; "": left out
+	Format      func(rec *record.Record) (key, value string) // formats Data; nil prints raw bytes; "" is omitted
 }
 
-// Dump prints a file of a log as Kafka's dump tool does, line for line. The kind of file is told by
-// its name, with or without the suffix of a deleted, cleaned or swapped one; checkpoints and the
-// like, which are text, are printed as they are.
+// Dump prints a log file in the format of kafka-dump-log. The file name determines its type, ignoring a .deleted,
+// .cleaned or .swap suffix. Text files such as checkpoints are printed verbatim.
 func Dump(w io.Writer, fsys vfs.FS, path string, opt DumpOptions) error {
 	out := bufio.NewWriterSize(w, 64<<10)
 	fmt.Fprintf(out, "Dumping %s\n", path)
@@ -57,7 +56,7 @@ func dumpFile(w *bufio.Writer, fsys vfs.FS, path string, opt *DumpOptions) error
 	}
 	base, suffix, ok := parseOffsetFile(name)
 	if !ok {
-		return errors.New("not a file of a log")
+		return errors.New("unrecognized log file name")
 	}
 	switch suffix {
 	case logSuffix:
@@ -71,10 +70,10 @@ func dumpFile(w *bufio.Writer, fsys vfs.FS, path string, opt *DumpOptions) error
 	case snapshotSuffix:
 		return dumpSnapshot(w, fsys, path)
 	}
-	return errors.New("not a file of a log")
+	return errors.New("unrecognized log file name")
 }
 
-// dumpLog prints the batches of a .log file up to the first that isn't whole.
+// dumpLog prints the batches of a .log file up to the first incomplete one.
 func dumpLog(w *bufio.Writer, fsys vfs.FS, path string, base record.Offset,
 	opt *DumpOptions,
 ) error {
@@ -134,14 +133,14 @@ func dumpBatch(w *bufio.Writer, sc *scan, f vfs.File, b record.Batch, pos, size 
 	if !opt.Records && !opt.Data {
 		return nil
 	}
-	whole := make([]byte, size)
-	if _, err := f.ReadAt(whole, pos); err != nil {
+	batch := make([]byte, size)
+	if _, err := f.ReadAt(batch, pos); err != nil {
 		return err
 	}
-	r := record.Read(whole, record.NoLimits)
+	r := record.Read(batch, record.NoLimits)
 	defer r.Close()
 	for r.Next() {
-		dumpRecord(w, whole, r.Record(), opt)
+		dumpRecord(w, batch, r.Record(), opt)
 	}
 	if err := r.Err(); err != nil {
 		fmt.Fprintf(w, "| unreadable: %v\n", err)
@@ -219,7 +218,7 @@ func dumpData(w *bufio.Writer, rec *record.Record, opt *DumpOptions) {
 	}
 }
 
-// dumpOffsetIndex prints an index, or compares it with the .log file beside it.
+// dumpOffsetIndex prints an offset index and verifies it against its .log file.
 func dumpOffsetIndex(w *bufio.Writer, fsys vfs.FS, path string, base record.Offset,
 	opt *DumpOptions,
 ) error {
@@ -227,8 +226,8 @@ func dumpOffsetIndex(w *bufio.Writer, fsys vfs.FS, path string, base record.Offs
 	if err != nil {
 		return err
 	}
-	entries, whole := decodeOffsetEntries(b, math.MaxInt32)
-	if len(entries) == 0 && whole {
+	entries, intact := decodeOffsetEntries(b, math.MaxInt32)
+	if len(entries) == 0 && intact {
 		fmt.Fprintf(w, "%s is empty.\n", path)
 	}
 	if !opt.VerifyIndex {
@@ -236,8 +235,8 @@ func dumpOffsetIndex(w *bufio.Writer, fsys vfs.FS, path string, base record.Offs
 			fmt.Fprintf(w, "offset: %d position: %d\n", base+record.Offset(e.rel()), e.pos())
 		}
 	}
-	if !whole {
-		fmt.Fprintf(w, "Found bytes that are no index entries behind the first %d entries of %s\n",
+	if !intact {
+		fmt.Fprintf(w, "Found invalid bytes after the first %d entries of %s\n",
 			len(entries), path)
 	}
 	log := strings.TrimSuffix(path, indexSuffix) + logSuffix
@@ -252,11 +251,11 @@ func dumpOffsetIndex(w *bufio.Writer, fsys vfs.FS, path string, base record.Offs
 	})
 }
 
-// compareIndex calls check with the .log file that an index belongs to, if it is there.
+// compareIndex calls check with a scan of the index's .log file, if that file can be opened.
 func compareIndex(w *bufio.Writer, fsys vfs.FS, log string, check func(*scan)) error {
 	f, err := fsys.Open(log)
 	if err != nil {
-		fmt.Fprintf(w, "%s can't be read, so the index wasn't compared with it: %v\n", log, err)
+		fmt.Fprintf(w, "Skipping index verification: cannot read %s: %v\n", log, err)
 		return nil
 	}
 	defer f.Close()
@@ -277,14 +276,14 @@ func dumpTimeIndex(w *bufio.Writer, fsys vfs.FS, path string, base record.Offset
 	if err != nil {
 		return err
 	}
-	entries, whole := decodeTimeEntries(b)
+	entries, intact := decodeTimeEntries(b)
 	if !opt.VerifyIndex {
 		for _, e := range entries {
 			fmt.Fprintf(w, "timestamp: %d offset: %d\n", e.timestamp, base+record.Offset(e.rel))
 		}
 	}
-	if !whole {
-		fmt.Fprintf(w, "Found bytes that are no index entries behind the first %d entries of %s\n",
+	if !intact {
+		fmt.Fprintf(w, "Found invalid bytes after the first %d entries of %s\n",
 			len(entries), path)
 	}
 	return nil
@@ -295,13 +294,13 @@ func dumpTxnIndex(w *bufio.Writer, fsys vfs.FS, path string, base record.Offset)
 	if err != nil {
 		return err
 	}
-	txns, whole := decodeTxnEntries(b, base, math.MaxInt64)
+	txns, intact := decodeTxnEntries(b, base, math.MaxInt64)
 	for _, t := range txns {
 		fmt.Fprintf(w, "version: 0 producerId: %d firstOffset: %d lastOffset: %d lastStableOffset: %d\n",
 			t.ProducerID, t.FirstOffset, t.LastOffset, t.LastStable)
 	}
-	if !whole {
-		fmt.Fprintf(w, "Found bytes that are no entries behind the first %d entries of %s\n",
+	if !intact {
+		fmt.Fprintf(w, "Found invalid bytes after the first %d entries of %s\n",
 			len(txns), path)
 	}
 	return nil

@@ -9,10 +9,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// besides are what may happen to a log between any two operations of a flush.
-var besides = map[string]func(*workload){
+// concurrentOps are the operations that may run between any two steps of a flush.
+var concurrentOps = map[string]func(*workload){
 	"append": func(w *workload) { w.append() },
-	"follow": func(w *workload) { w.follow() },
+	"follow": func(w *workload) { w.appendFollower() },
 	"roll":   func(w *workload) { w.append(); w.ok(w.log.Roll()); w.append() },
 	"epoch": func(w *workload) {
 		w.epoch++
@@ -32,15 +32,15 @@ var flushes = map[string]func(*Log) error{
 	},
 }
 
-// TestFlushCovers cuts the power after a flush beside which the log was written to, at each
-// operation of the flush in turn. What the log says is on disk, by its flushed offset, its recovery
-// point or to who waits, must be there: a sync proves nothing of what was written after it began.
-func TestFlushCovers(t *testing.T) {
+// TestFlushedOffsetIsDurable writes to a log at each step of a flush and then simulates a power failure. Everything
+// reported as durable, by the flushed offset, the recovery point or to a waiter, must survive. An fsync does not
+// cover writes made after it started.
+func TestFlushedOffsetIsDurable(t *testing.T) {
 	for flush, do := range flushes {
-		for beside, happens := range besides {
-			t.Run(flush+"/"+beside, func(t *testing.T) {
+		for opName, concurrentOp := range concurrentOps {
+			t.Run(flush+"/"+opName, func(t *testing.T) {
 				n := 0
-				for flushBeside(t, 1, do, happens, n) && flushBeside(t, 2, do, happens, n) {
+				for flushWithConcurrentOp(t, 1, do, concurrentOp, n) && flushWithConcurrentOp(t, 2, do, concurrentOp, n) {
 					n++
 				}
 				if n < 2 {
@@ -51,20 +51,20 @@ func TestFlushCovers(t *testing.T) {
 	}
 }
 
-// flushBeside lets something happen before the n-th operation of a flush, or behind a sync. It
-// tells whether there was one.
-func flushBeside(t *testing.T, seed uint64, flush func(*Log) error, happens func(*workload),
+// flushWithConcurrentOp runs an operation before the nth step of a flush, or after an fsync. It reports whether
+// there was such a step.
+func flushWithConcurrentOp(t *testing.T, seed uint64, flush func(*Log) error, concurrentOp func(*workload),
 	n int,
 ) bool {
-	left := -1 // operations until it happens
+	remaining := -1 // steps until the operation runs
 	var w *workload
 	moment := func() {
-		if left < 0 || !w.log.mu.TryLock() { // an operation within the lock has nothing beside it
+		if remaining < 0 || !w.log.mu.TryLock() { // nothing runs concurrently with a step that holds the lock
 			return
 		}
 		w.log.mu.Unlock()
-		if left--; left == -1 {
-			happens(w)
+		if remaining--; remaining == -1 {
+			concurrentOp(w)
 		}
 	}
 	w = workloadOn(t, seed, func(fs vfs.FS) vfs.FS {
@@ -75,48 +75,47 @@ func flushBeside(t *testing.T, seed uint64, flush func(*Log) error, happens func
 			return nil
 		})
 	}, func(time.Duration) { moment() })
-	w.log.SetOwner(Owner{Flushed: func(o record.Offset) { w.survives(o) }})
+	w.log.SetOwner(Owner{Flushed: func(o record.Offset) { w.checkSurvives(o) }})
 	for range 8 {
 		w.append()
 	}
 	w.ok(w.log.Flush())
-	for range 2 + seed%2*6 { // within a segment, and over several
+	for range 2 + seed%2*6 { // within one segment, and across several
 		w.append()
 	}
-	left = n
+	remaining = n
 	w.ok(flush(w.log))
-	happened := left < 0
-	left = -1
-	w.survives(w.log.FlushedOffset())
+	happened := remaining < 0
+	remaining = -1
+	w.checkSurvives(w.log.FlushedOffset())
 	w.ok(w.log.dir.checkpointer.writeNow(allCheckpoints))
-	w.survives(w.log.RecoveryPoint())
-	w.ok(w.log.flushData()) // what came in between isn't taken for flushed
-	w.survives(w.log.End())
+	w.checkSurvives(w.log.RecoveryPoint())
+	w.ok(w.log.flushData()) // the concurrent write must not count as already flushed
+	w.checkSurvives(w.log.End())
 	w.ok(w.log.Flush())
 	w.ok(w.log.dir.checkpointer.writeNow(allCheckpoints))
-	w.survives(w.log.End())
+	w.checkSurvives(w.log.End())
 	return happened
 }
 
-// survives cuts the power and checks that the log comes back at least up to the offset, and is one
-// that was written.
-func (w *workload) survives(o record.Offset) {
+// checkSurvives simulates a power failure and checks that the recovered log reaches o and matches what was written.
+func (w *workload) checkSurvives(o record.Offset) {
 	w.t.Helper()
 	d := openDirs(w.t, w.fs.Crash(vfs.Synced, 0), w.opt)
 	defer d.unlock()
 	l := d.Get(w.log.TP())
 	if l == nil {
-		w.t.Fatalf("the log is gone, %d was said to be on disk", o)
+		w.t.Fatalf("log is missing; %d was reported durable", o)
 	}
 	if err := l.Err(); err != nil {
-		w.t.Fatalf("the log is offline, %d was said to be on disk: %v", o, err)
+		w.t.Fatalf("log is offline; %d was reported durable: %v", o, err)
 	}
 	if l.End() < o {
-		w.t.Fatalf("the log ends at %d, %d was said to be on disk", l.End(), o)
+		w.t.Fatalf("log ends at %d; %d was reported durable", l.End(), o)
 	}
 	w.m.start, w.m.end = w.log.Start(), w.log.End()
 	l.UpdateHighWatermark(l.End())
-	if err := w.m.explains(l, batchesOf(w.t, l)); err != nil {
+	if err := w.m.checkPrefix(l, batchesOf(w.t, l)); err != nil {
 		w.t.Fatal(fmt.Errorf("after the power cut: %w", err))
 	}
 }

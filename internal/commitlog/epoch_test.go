@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// replicated is a batch of one record as a leader stored it.
+// replicated returns a one-record batch as stored by a leader.
 func replicated(at record.Offset, epoch record.LeaderEpoch) []byte {
 	b := batch(1, 50, int64(at))
 	record.Batch(b).SetBaseOffset(at)
@@ -19,14 +19,14 @@ func replicated(at record.Offset, epoch record.LeaderEpoch) []byte {
 	return b
 }
 
-// epochSteps are what a replica goes through:
+// epochSteps applies a sequence of steps to a replica:
 //
-//	follow e   appends a batch of a leader of epoch e
-//	lead e     begins to lead in epoch e, and writes nothing
-//	cut n      truncates n offsets off its end, or at an offset above it
-//	epochs     puts the leader epochs on disk
-//	data       puts the records on disk
-//	roll       begins a segment
+//	follow e   appends a batch from the leader of epoch e
+//	lead e     becomes leader in epoch e without writing
+//	cut n      truncates n offsets from the end, or at an offset above it
+//	epochs     flushes the leader epochs
+//	data       flushes the records
+//	roll       starts a new segment
 func epochSteps(t *testing.T, l *Log, steps string) {
 	t.Helper()
 	for step := range strings.SplitSeq(steps, ", ") {
@@ -56,20 +56,19 @@ func epochSteps(t *testing.T, l *Log, steps string) {
 	}
 }
 
-// saveEpochs puts the leader epochs on disk, and nothing else.
+// saveEpochs flushes only the leader epochs.
 func saveEpochs(l *Log) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
-	l.epochs.Unsure() // what is written here, the log doesn't know of
+	l.epochs.MarkDirty() // this write bypasses the log
 	l.mu.Unlock()
-	s := save{log: l, folder: l.folder}
-	return errors.Join(s.replace(epochFile, encodeEpochs(l.epochs.Entries)), s.syncNames(newNames{contents: true}))
+	s := flushOp{log: l, logPath: l.path}
+	return errors.Join(s.replace(epochFile, encodeEpochs(l.epochs.Entries)), s.syncEntries(unsyncedEntries{contents: true}))
 }
 
-// TestEpochs: whatever a replica went through, its leader epochs are those of its batches, and the
-// latest is that of the last batch or of the leadership that has written nothing yet. A power cut
-// changes nothing of it, whichever part of what was written is on disk.
+// TestEpochs checks that a replica's leader epochs always match its batches, and that the latest is that of the last
+// batch or of a leader that has not written yet. This must also hold after any power failure.
 func TestEpochs(t *testing.T) {
 	tests := []struct {
 		steps  string
@@ -80,7 +79,7 @@ func TestEpochs(t *testing.T) {
 		{"follow 4, lead 5", 5, map[record.LeaderEpoch]record.Offset{4: 0, 5: 1}},
 		{"follow 4, lead 5, cut 0", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
 		{"follow 4, lead 5, cut -7", 5, map[record.LeaderEpoch]record.Offset{4: 0, 5: 1}},
-		// it led, wrote nothing, and follows one who has more of the epoch before
+		// It led without writing, then follows a leader with more records from the previous epoch.
 		{"follow 4, follow 4, lead 5, follow 4", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
 		{"follow 4, lead 5, cut 0, follow 4", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
 		{
@@ -123,11 +122,11 @@ func TestEpochs(t *testing.T) {
 				for seed := range uint64(4) {
 					after := openDirs(t, fs.Crash(p, seed), opt).Get(l.TP())
 					if after == nil {
-						continue // nothing of it was on disk
+						continue // nothing was durable
 					}
 					got := batchesOf(t, after)
 					if !slices.EqualFunc(got, held[:min(len(got), len(held))], sameBatch) {
-						t.Fatalf("%v, %d: %d batches are others than those %d", p, seed,
+						t.Fatalf("%v, %d: %d batches do not match the %d written", p, seed,
 							len(got), len(held))
 					}
 					if err := checkEpochs(after, got); err != nil {

@@ -14,8 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// faultCalls is how many calls of each kind TestFaults lets fail, one a run; JOCKO_FAULT_CALLS in
-// the environment asks for more.
+// faultCalls is the number of calls of each kind that TestFaults fails, one per run. Set JOCKO_FAULT_CALLS for more.
 const faultCalls = 40
 
 // script is a fixed sequence of operations on a log whose calls may fail.
@@ -26,7 +25,7 @@ type script struct {
 	log     *Log
 	written []modelBatch
 	durable record.Offset
-	failed  bool // a truncation has failed: its outcome is open
+	failed  bool // a truncation failed, so its outcome is unknown
 	clock   int64
 }
 
@@ -38,8 +37,8 @@ var scriptKinds = []vfs.OpKind{
 	vfs.OpPreallocate, vfs.OpClose,
 }
 
-// TestFaults lets one call fail, with each error that a disk may give, goes on as a broker would,
-// and checks what is left (R19).
+// TestFaults fails one file system call with each possible disk error, continues as a broker would, and checks the
+// result.
 func TestFaults(t *testing.T) {
 	calls := faultCalls
 	if n, err := strconv.Atoi(os.Getenv("JOCKO_FAULT_CALLS")); err == nil {
@@ -61,8 +60,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// runScript runs the script with the n-th call of a kind failing. It tells whether there was such a
-// call.
+// runScript runs the script, failing the nth call of a kind. It reports whether there was such a call.
 func runScript(t *testing.T, kind vfs.OpKind, n int, cause error) bool {
 	mem := vfs.NewMem()
 	var count atomic.Int64
@@ -102,7 +100,7 @@ func runScript(t *testing.T, kind vfs.OpKind, n int, cause error) bool {
 func (s *script) run(cause error) {
 	var err error
 	if s.log, err = s.dirs.Create(TP{"crash", 0}, protocol.UUID{1}, s.dirs.opt.Config); err != nil {
-		s.refused(err)
+		s.checkStorageError(err)
 		return
 	}
 	for i := range 60 {
@@ -116,11 +114,11 @@ func (s *script) run(cause error) {
 		case i == 40:
 			s.log.UpdateHighWatermark(s.log.End())
 			_ = s.log.SetStart(s.log.End() / 3)
-			if _, err := s.log.Retain(); err != nil {
-				s.refused(err)
+			if _, err := s.log.EnforceRetention(); err != nil {
+				s.checkStorageError(err)
 			}
 		case i == 45:
-			s.refused(s.log.dir.checkpointer.writeNow(allCheckpoints))
+			s.checkStorageError(s.log.dir.checkpointer.writeNow(allCheckpoints))
 		default:
 			s.append()
 		}
@@ -128,11 +126,11 @@ func (s *script) run(cause error) {
 			s.read()
 		}
 	}
-	_ = s.dirs.Close() // whatever it couldn't do, the next start makes up for
+	_ = s.dirs.Close() // the next startup recovers from any failure
 }
 
-// refused: errors of the disk are KAFKA_STORAGE_ERROR to those who asked.
-func (s *script) refused(err error) {
+// checkStorageError checks that a disk error is reported as KAFKA_STORAGE_ERROR.
+func (s *script) checkStorageError(err error) {
 	if err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
 		s.t.Errorf("error without the code KAFKA_STORAGE_ERROR: %v", err)
 	}
@@ -140,7 +138,7 @@ func (s *script) refused(err error) {
 
 func (s *script) try(flush func() error) {
 	if err := flush(); err != nil {
-		s.refused(err)
+		s.checkStorageError(err)
 		return
 	}
 	s.durable = s.log.End()
@@ -153,10 +151,10 @@ func (s *script) append() {
 	s.clock++
 	buf := batch(2, 100, s.clock)
 	end := s.log.End()
-	s.log.dir.polledAt.Store(0) // a refusal for want of space isn't waited out here
+	s.log.dir.polledAt.Store(0) // recheck free space immediately
 	a, err := s.log.AppendLeader(buf, 0, AppendOptions{})
 	if err != nil {
-		s.refused(err)
+		s.checkStorageError(err)
 		if s.log.End() != end {
 			s.t.Errorf("a failed append moved the end from %d to %d", end, s.log.End())
 		}
@@ -168,7 +166,7 @@ func (s *script) append() {
 func (s *script) truncate() {
 	to := max(s.log.End()-4, s.log.HighWatermark())
 	if err := s.log.Truncate(to); err != nil {
-		s.refused(err)
+		s.checkStorageError(err)
 		s.failed = true
 	}
 	if s.failed {
@@ -178,13 +176,13 @@ func (s *script) truncate() {
 	for n := len(s.written); n > 0 && s.written[n-1].next > s.log.End(); n-- {
 		s.written = s.written[:n-1]
 	}
-	s.durable = min(s.durable, s.log.End()) // nothing is put on disk by it
+	s.durable = min(s.durable, s.log.End()) // truncation flushes nothing
 }
 
 func (s *script) read() {
 	b, _, err := s.log.ReadBytes(nil, s.log.Start(), 2000, s.log.End(), true)
 	if err != nil {
-		s.refused(err)
+		s.checkStorageError(err)
 		return
 	}
 	for len(b) > 0 {
@@ -197,7 +195,7 @@ func (s *script) read() {
 	}
 }
 
-// check opens what the disk has and compares it with what was acknowledged.
+// check reopens the log and compares it with the acknowledged records.
 func (s *script) check(fs *vfs.Mem, opt DirsOptions) {
 	d, err := OpenDirs(fs, opt)
 	if err != nil {
@@ -226,7 +224,7 @@ func (s *script) check(fs *vfs.Mem, opt DirsOptions) {
 	if n := len(s.written); n > 0 {
 		m.end = s.written[n-1].next
 	}
-	if err := m.explains(l, batchesOf(s.t, l)); err != nil {
+	if err := m.checkPrefix(l, batchesOf(s.t, l)); err != nil {
 		s.t.Errorf("log afterwards: %v", err)
 	}
 }

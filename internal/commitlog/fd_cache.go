@@ -12,28 +12,27 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// handle is an open .log file. It is kept open by references: readers and the ranges they return
-// hold one each. When it has none, the cache may close it. It is the Pin of the ranges that
-// Log.Read returns.
+// handle is a reference-counted open .log file. Each reader and each returned range holds a reference, and the cache
+// may close the file when none remain. It is the Pin of the ranges that Log.Read returns.
 type handle struct {
 	file     vfs.File
 	writable bool
 	seg      *segment
 	cache    *fdCache
 	refs     atomic.Int32              // handleClosed once closed
-	used     atomic.Bool               // since the cache looked last
-	retired  atomic.Bool               // not to be given out again: closed with the last reference
-	slot     int                       // in fdCache.ring, guarded by fdCache.mu
-	slots    atomic.Pointer[diskSlots] // of the log directory, set by reader
+	used     atomic.Bool               // accessed since the clock hand last passed
+	retired  atomic.Bool               // removed from the cache; closed with the last reference
+	slot     int                       // index in fdCache.ring; guarded by fdCache.mu
+	slots    atomic.Pointer[diskSlots] // the log directory's slots; set by reader
 }
 
-// diskSlots bounds the threads that wait for one log directory while responses are sent.
+// diskSlots is a semaphore that limits the threads blocked on one log directory while sending responses.
 type diskSlots chan struct{}
 
-// maxDiskSlots is how many may.
+// maxDiskSlots is the capacity of a diskSlots.
 const maxDiskSlots = 64
 
-// Slots are those of the log directory that the file is in: a handle is a protocol.DiskPin.
+// Slots returns the semaphore of the file's log directory. It implements protocol.DiskPin.
 func (h *handle) Slots() chan struct{} { return *h.slots.Load() }
 
 const handleClosed = -1 << 30
@@ -51,11 +50,11 @@ func (h *handle) ref() bool {
 	}
 }
 
-// Unpin gives a reference back.
+// Unpin releases a reference.
 func (h *handle) Unpin() {
 	n := h.refs.Add(-1)
 	if n < 0 {
-		panic("BUG: a segment's file was unpinned more often than pinned")
+		panic("BUG: segment file unpinned more often than pinned")
 	}
 	if n == 0 && h.retired.Load() {
 		h.tryClose()
@@ -74,37 +73,36 @@ func (c *fdCache) overLimit() bool {
 	return len(c.ring) > c.limit
 }
 
-// tryClose closes the file if nobody holds it.
+// tryClose closes the file if it has no references, and reports whether it did.
 func (h *handle) tryClose() bool {
 	if !h.refs.CompareAndSwap(0, handleClosed) {
 		return false
 	}
 	h.seg.handle.CompareAndSwap(h, nil)
-	_ = h.file.Close() // nothing was left unsynced that anybody was told is safe
+	_ = h.file.Close() // all data reported as durable has been synced
 	h.cache.open.Add(-1)
 	return true
 }
 
-// fdCache bounds the number of .log files that are open. A file is opened when it is needed; when
-// there are too many, one that wasn't used lately is closed (second chance: a clock hand clears the
-// marks it passes). If all are pinned, it exceeds the limit and closes files as they are unpinned.
+// fdCache limits the number of open .log files. It opens files on demand and evicts them with the clock
+// (second-chance) algorithm. If all files are pinned, it exceeds the limit and closes files as they are unpinned.
 type fdCache struct {
 	limit int
-	open  atomic.Int64 // files open, retired ones included
+	open  atomic.Int64 // open files, including retired ones
 
 	mu   sync.Mutex
-	ring []*handle // handles given out through their segments
+	ring []*handle // cached handles, each referenced by its segment
 	hand int
-	// slots are those of each log directory, by its path.
+	// slots holds the semaphore of each log directory, by path.
 	slots map[string]*diskSlots
 }
 
-// place notes which log directory the handle's file is in.
-func (c *fdCache) place(h *handle, folder string) *handle {
+// assignSlots associates h with the semaphore of its log directory.
+func (c *fdCache) assignSlots(h *handle, logPath string) *handle {
 	if h.slots.Load() != nil {
 		return h
 	}
-	dir := filepath.Dir(folder)
+	dir := filepath.Dir(logPath)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.slots == nil {
@@ -118,15 +116,14 @@ func (c *fdCache) place(h *handle, folder string) *handle {
 	return h
 }
 
-// reader returns the segment's file with a reference taken. A segment that was replaced has no file
-// any more.
-func (c *fdCache) reader(fsys vfs.FS, s *segment, folder string) (*handle, error) {
-	for !s.gone.Load() {
+// reader returns a pinned handle for the segment's file, or fs.ErrNotExist if the segment was replaced.
+func (c *fdCache) reader(fsys vfs.FS, s *segment, logPath string) (*handle, error) {
+	for !s.replaced.Load() {
 		if h := s.handle.Load(); h != nil && h.ref() {
 			h.used.Store(true)
-			return c.place(h, folder), nil
+			return c.assignSlots(h, logPath), nil
 		}
-		f, err := fsys.Open(s.file(folder, logSuffix))
+		f, err := fsys.Open(s.file(logPath, logSuffix))
 		if err != nil {
 			return nil, err
 		}
@@ -134,20 +131,19 @@ func (c *fdCache) reader(fsys vfs.FS, s *segment, folder string) (*handle, error
 		if h == nil {
 			continue
 		}
-		if !s.gone.Load() {
-			return c.place(h, folder), nil
+		if !s.replaced.Load() {
+			return c.assignSlots(h, logPath), nil
 		}
-		c.retire(h) // what was opened may be the file of the segment that came instead
+		c.retire(h) // the opened file may belong to the replacement segment
 		h.Unpin()
 	}
 	return nil, fmt.Errorf("%s: %w", offsetFile(s.base, logSuffix), fs.ErrNotExist)
 }
 
-// writer is reader for the file that is appended to. The first time it is created, and must not be
-// there: a file that this log neither made nor recovered is never written to. Log.mu is held: there
-// is no other writer.
-func (c *fdCache) writer(fsys vfs.FS, s *segment, folder string) (*handle, error) {
-	for made := s.onDisk; ; made = true {
+// writer is like reader, but opens the file for appending. The first call creates the file exclusively, so the log
+// never writes to a file that it did not create or recover. Log.mu must be held.
+func (c *fdCache) writer(fsys vfs.FS, s *segment, logPath string) (*handle, error) {
+	for created := s.onDisk; ; created = true {
 		h := s.handle.Load()
 		if h != nil && h.writable && h.ref() {
 			h.used.Store(true)
@@ -156,7 +152,7 @@ func (c *fdCache) writer(fsys vfs.FS, s *segment, folder string) (*handle, error
 		if h != nil && !h.writable {
 			c.retire(h)
 		}
-		f, err := openSegment(fsys, s.file(folder, logSuffix), made, s.size)
+		f, err := openSegment(fsys, s.file(logPath, logSuffix), created, s.size)
 		if err != nil {
 			return nil, err
 		}
@@ -166,13 +162,12 @@ func (c *fdCache) writer(fsys vfs.FS, s *segment, folder string) (*handle, error
 	}
 }
 
-// openSegment opens a .log file that was made, or makes it. Of one that was made, size bytes must
-// be there.
-func openSegment(fsys vfs.FS, name string, made bool, size int64) (vfs.File, error) {
-	if !made {
+// openSegment opens or creates a .log file. An existing file must have at least size bytes.
+func openSegment(fsys vfs.FS, name string, created bool, size int64) (vfs.File, error) {
+	if !created {
 		f, err := fsys.CreateNew(name)
 		if errors.Is(err, fs.ErrExist) {
-			err = fmt.Errorf("%w: %s is there, and is not of this log",
+			err = fmt.Errorf("%w: %s already exists and does not belong to this log",
 				protocol.ErrKafkaStorageError, name)
 		}
 		return f, err
@@ -181,9 +176,9 @@ func openSegment(fsys vfs.FS, name string, made bool, size int64) (vfs.File, err
 	if err != nil {
 		return nil, err
 	}
-	there, err := f.Size()
-	if err == nil && there < size {
-		err = fmt.Errorf("%w: %s has %d bytes of %d", protocol.ErrKafkaStorageError, name, there,
+	actual, err := f.Size()
+	if err == nil && actual < size {
+		err = fmt.Errorf("%w: %s has %d bytes, expected %d", protocol.ErrKafkaStorageError, name, actual,
 			size)
 	}
 	if err != nil {
@@ -193,8 +188,8 @@ func openSegment(fsys vfs.FS, name string, made bool, size int64) (vfs.File, err
 	return f, nil
 }
 
-// install makes a handle the segment's, with a reference for the caller, or closes the file and
-// returns nil if another was faster.
+// install caches f as the segment's handle and returns it pinned. If another goroutine installed one first, it
+// closes f and returns nil.
 func (c *fdCache) install(s *segment, f vfs.File, writable bool) *handle {
 	h := &handle{file: f, writable: writable, seg: s, cache: c}
 	h.refs.Store(1)
@@ -216,8 +211,8 @@ func (c *fdCache) install(s *segment, f vfs.File, writable bool) *handle {
 	return h
 }
 
-// victimLocked picks a handle to close if there are too many, and takes it out of the ring. It
-// looks at each twice at most.
+// victimLocked removes and returns a handle to evict if the cache is over its limit. It visits each handle at most
+// twice.
 func (c *fdCache) victimLocked() *handle {
 	if len(c.ring) <= c.limit {
 		return nil
@@ -229,7 +224,7 @@ func (c *fdCache) victimLocked() *handle {
 			continue
 		}
 		c.removeLocked(h)
-		h.retired.Store(true) // whoever takes a reference just now closes it
+		h.retired.Store(true) // if a reader pins it concurrently, its Unpin closes it
 		return h
 	}
 	return nil
@@ -238,7 +233,7 @@ func (c *fdCache) victimLocked() *handle {
 func (c *fdCache) removeLocked(h *handle) {
 	last := len(c.ring) - 1
 	if h.slot > last || c.ring[h.slot] != h {
-		return // already out
+		return // already removed
 	}
 	c.ring[h.slot] = c.ring[last]
 	c.ring[h.slot].slot = h.slot
@@ -246,7 +241,7 @@ func (c *fdCache) removeLocked(h *handle) {
 	c.ring = c.ring[:last]
 }
 
-// retire takes a handle out of use: it is closed once the last range that pins it was sent.
+// retire removes a handle from the cache. The file is closed when the last reference is released.
 func (c *fdCache) retire(h *handle) {
 	c.mu.Lock()
 	c.removeLocked(h)

@@ -10,10 +10,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// What is done to the files of a partition's folder without knowing its log.
+// This file contains operations on a partition's files that do not depend on a Log.
 
-// writeFile writes a whole file under its own name; what was in it is gone. With sync its contents
-// are on disk then.
+// writeFile creates or overwrites a file in place, and syncs it if sync is set.
 func (e *env) writeFile(name string, data []byte, sync bool) error {
 	f, err := e.fs.Create(name)
 	if err != nil {
@@ -28,8 +27,7 @@ func (e *env) writeFile(name string, data []byte, sync bool) error {
 	return err
 }
 
-// replaceFile writes a file that can be computed again: its name changes at once, its durability
-// doesn't matter.
+// replaceFile atomically replaces a file without syncing it. The contents must be rebuildable.
 func (e *env) replaceFile(name string, data []byte) error {
 	err := e.writeFile(name+tmpSuffix, data, false)
 	if err == nil {
@@ -41,14 +39,14 @@ func (e *env) replaceFile(name string, data []byte) error {
 	return nil
 }
 
-// saveTail appends to an index file at a position. trim cuts off what the file has behind it. With sync
-// all that is on disk then.
-func (e *env) saveTail(name string, at int64, tail []byte, trim, sync bool) error {
+// writeTail writes tail to an index file at position at. If trim is set, it first truncates the file there. If sync
+// is set, it syncs the changes.
+func (e *env) writeTail(name string, at int64, tail []byte, trim, sync bool) error {
 	f, err := e.fs.OpenWrite(name)
 	if err != nil {
 		return err
 	}
-	if trim || at == 0 { // what is there is not of this segment
+	if trim || at == 0 { // any existing contents belong to another segment
 		err = f.Truncate(at)
 	}
 	if err == nil && len(tail) > 0 {
@@ -63,10 +61,9 @@ func (e *env) saveTail(name string, at int64, tail []byte, trim, sync bool) erro
 	return err
 }
 
-// truncateFileLocked cuts a segment's file off. Log.mu is held: nothing is appended to it
-// meanwhile.
-func (e *env) truncateFileLocked(s *segment, folder string, pos int64) error {
-	h, err := e.fds.writer(e.fs, s, folder)
+// truncateFileLocked truncates a segment's .log file at pos. Log.mu must be held to exclude appends.
+func (e *env) truncateFileLocked(s *segment, logPath string, pos int64) error {
+	h, err := e.fds.writer(e.fs, s, logPath)
 	if err != nil {
 		return err
 	}
@@ -74,49 +71,49 @@ func (e *env) truncateFileLocked(s *segment, folder string, pos int64) error {
 	return h.file.Truncate(pos)
 }
 
-// removeFromEnd removes segments so that a crash at any moment leaves a log without a hole.
-func (e *env) removeFromEnd(gone []*segment, folder string) error {
-	for _, s := range slices.Backward(gone) {
-		if err := e.removeSegment(s, folder); err != nil {
+// removeFromEnd durably removes segments newest first, so that a crash cannot leave a gap in the log.
+func (e *env) removeFromEnd(segments []*segment, logPath string) error {
+	for _, s := range slices.Backward(segments) {
+		if err := e.removeSegment(s, logPath); err != nil {
 			return err
 		}
-		if err := e.fs.SyncDir(folder); err != nil {
+		if err := e.fs.SyncDir(logPath); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// removeSegment removes a segment's files at once.
-func (e *env) removeSegment(s *segment, folder string) error {
-	return e.removeFiles(s, folder, indexSuffix, timeIndexSuffix, txnIndexSuffix, logSuffix)
+// removeSegment removes a segment's files immediately.
+func (e *env) removeSegment(s *segment, logPath string) error {
+	return e.removeFiles(s, logPath, indexSuffix, timeIndexSuffix, txnIndexSuffix, logSuffix)
 }
 
-// removeFiles removes some of a segment's files. The others go too where one can't be removed.
-func (e *env) removeFiles(s *segment, folder string, suffixes ...string) error {
+// removeFiles removes the segment's files with the given suffixes, continuing after errors.
+func (e *env) removeFiles(s *segment, logPath string, suffixes ...string) error {
 	e.fds.drop(s)
 	e.indexes.drop(s)
 	var err error
 	for _, suffix := range suffixes {
-		removed := e.fs.Remove(s.file(folder, suffix))
-		if removed != nil && !errors.Is(removed, fs.ErrNotExist) {
-			err = errors.Join(err, removed)
+		removeErr := e.fs.Remove(s.file(logPath, suffix))
+		if removeErr != nil && !errors.Is(removeErr, fs.ErrNotExist) {
+			err = errors.Join(err, removeErr)
 		}
 	}
 	return err
 }
 
-// retireFiles renames a segment's files, which readers may have open, and leaves them to the trash. The
-// .log file is renamed first and removed after the others have their names: if a crash comes between, it
-// tells the next start what the others are (see tidying).
-func (e *env) retireFiles(s *segment, folder string, suffixes []string, trash *trash,
+// retireFiles renames a segment's files, which readers may have open, and schedules their removal. The .log file is
+// renamed first and removed only after the others are renamed, so that the next startup can recognize an interrupted
+// deletion (see dirCleanup).
+func (e *env) retireFiles(s *segment, logPath string, suffixes []string, trash *trash,
 	delay time.Duration,
 ) error {
 	e.fds.drop(s)
 	e.indexes.drop(s)
 	var retired []string
 	for _, suffix := range suffixes {
-		name := s.file(folder, suffix)
+		name := s.file(logPath, suffix)
 		err := e.fs.Rename(name, name+deletedSuffix)
 		if vfs.IsNoSpace(err) { // the longer name needs another directory block
 			err = e.fs.Remove(name)
@@ -135,27 +132,27 @@ func (e *env) retireFiles(s *segment, folder string, suffixes []string, trash *t
 	return nil
 }
 
-// loadIndexesLocked reads a segment's index files into memory, for a segment that is appended to or
-// cut. Log.mu is held, or nothing else uses the log yet.
-func (e *env) loadIndexesLocked(s *segment, folder string) error {
+// loadIndexesLocked loads a segment's indexes into memory before an append or truncation. Log.mu must be held unless
+// the log is still being loaded.
+func (e *env) loadIndexesLocked(s *segment, logPath string) error {
 	if s.loaded && s.index.dropped == 0 && s.times.dropped == 0 {
 		return nil
 	}
-	offsets, err := readIndexFile(e.fs, s.file(folder, indexSuffix))
+	offsets, err := readIndexFile(e.fs, s.file(logPath, indexSuffix))
 	if err != nil {
 		return err
 	}
-	times, err := readIndexFile(e.fs, s.file(folder, timeIndexSuffix))
+	times, err := readIndexFile(e.fs, s.file(logPath, timeIndexSuffix))
 	if err != nil {
 		return err
 	}
 	if s.loaded {
-		s.rejoin(offsets, times)
+		s.restoreDropped(offsets, times)
 		e.indexes.drop(s)
 		return nil
 	}
-	s.broken = !s.adopt(offsets, times)
-	if s.txns.entries, _, err = e.readTxnIndex(s, folder); err != nil {
+	s.indexCorrupt = !s.decodeIndexes(offsets, times)
+	if s.txns.entries, _, err = e.readTxnIndex(s, logPath); err != nil {
 		return err
 	}
 	s.txns.saved = len(s.txns.entries)
@@ -164,13 +161,13 @@ func (e *env) loadIndexesLocked(s *segment, folder string) error {
 	return nil
 }
 
-// readTxnIndex reads a segment's transaction index. whole is false where some of it can't be true.
-func (e *env) readTxnIndex(s *segment, folder string) (txns []AbortedTxn, whole bool, err error) {
-	b, err := readIndexFile(e.fs, s.file(folder, txnIndexSuffix))
+// readTxnIndex reads a segment's transaction index. intact is false if it contains an invalid entry.
+func (e *env) readTxnIndex(s *segment, logPath string) (txns []AbortedTxn, intact bool, err error) {
+	b, err := readIndexFile(e.fs, s.file(logPath, txnIndexSuffix))
 	if err != nil || len(b) == 0 {
 		return nil, true, err
 	}
 	next := s.base + 1<<31
-	txns, whole = decodeTxnEntries(b, s.base, next)
-	return txns, whole, nil
+	txns, intact = decodeTxnEntries(b, s.base, next)
+	return txns, intact, nil
 }

@@ -12,21 +12,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Flush puts everything on disk, indexes, leader epochs and producer state included, and moves the
-// recovery point to where the log ended when it was called. The first sync that fails takes the log
-// directory offline.
+// Flush makes the log durable, including indexes, leader epochs and producer state, and advances the recovery point
+// to the log end offset at the time of the call. A failed fsync takes the log directory offline.
 func (l *Log) Flush() error {
-	s := save{log: l}
+	s := flushOp{log: l}
 	return s.run(s.allFlushLocked)
 }
 
-// flushData puts the records on disk and nothing else: what a waiting append needs.
+// flushData syncs only the records, which is sufficient for appends that wait for durability.
 func (l *Log) flushData() error {
-	s := save{log: l}
+	s := flushOp{log: l}
 	err := s.run(s.dataFlushLocked)
 	if err != nil {
 		l.mu.Lock()
-		if l.checkLocked() != nil { // the log or its directory went offline: no flush will come
+		if l.checkLocked() != nil { // the log or its directory is offline, so no flush will follow
 			l.watch.wake()
 		}
 		l.mu.Unlock()
@@ -34,54 +33,54 @@ func (l *Log) flushData() error {
 	return err
 }
 
-// save puts a log on disk once. What is to be written is collected under Log.mu and written without
-// it. Log.flushMu is held from beginning to end: the files change in no other way meanwhile.
+// flushOp is one flush of a log. It collects the pending state under Log.mu and writes it without that lock.
+// Log.flushMu is held throughout, which excludes other file changes.
 //
-// Records are written first: whatever else is on disk speaks only of records that are. The methods
-// that return after leave to their caller to call it without a lock, whether they fail or not.
-type save struct {
-	log     *Log
-	closing bool // an orderly stop: the active segment's time index is completed
-	later   bool // nothing is synced, and no file replaced: see flushTogether
+// Records are written first, so that indexes and snapshots only refer to durable records. If a method returns an
+// after function, the caller must invoke it with no lock held, even after an error.
+type flushOp struct {
+	log       *Log
+	closing   bool // clean shutdown: finalize the active segment's time index
+	deferSync bool // do not sync or rename files; see flushWithSyncAll
 
-	written  []string // later: files that were written, but for .log files
-	replaced []string // later: files of the folder whose replacement bears another name yet
-	names    newNames // later: what is to be synced last
+	written  []string        // with deferSync: written files, except .log files
+	replaced []string        // with deferSync: files whose temporary replacement is not yet renamed
+	unsynced unsyncedEntries // with deferSync: directory entries to sync last
 
-	folder   string
-	end      record.Offset // of the log when the save began
-	parts    []saving      // segments, oldest first
-	epochs   []byte        // nil: their file is up to date
-	snapshot []byte        // of the producers at end; nil: it is on disk or isn't worth a file
+	logPath  string
+	end      record.Offset  // log end offset when the flush started
+	pending  []segmentFlush // oldest first
+	epochs   []byte         // nil if the checkpoint file is up to date
+	snapshot []byte         // producer snapshot at end; nil if already written or not needed
 	dirty    int64
 }
 
-// run does one of the things below with flushMu held, and then tells the log's owner.
-func (s *save) run(do func() (after func(), err error)) error {
+// run calls fn with flushMu held, and then notifies the log's owner.
+func (s *flushOp) run(fn func() (after func(), err error)) error {
 	s.log.flushMu.Lock()
-	after, err := do()
+	after, err := fn()
 	s.log.flushMu.Unlock()
 	after()
 	return err
 }
 
-// allFlushLocked puts everything on disk and moves the recovery point.
-func (s *save) allFlushLocked() (after func(), err error) {
+// allFlushLocked flushes all of the log's state and advances the recovery point.
+func (s *flushOp) allFlushLocked() (after func(), err error) {
 	if err := s.collect(); err != nil {
 		return func() {}, err
 	}
 	err = s.write()
 	if err == nil {
-		err = s.syncNames(s.takeNames())
+		err = s.syncEntries(s.takeUnsynced())
 	}
 	if err != nil {
-		return func() {}, s.failed(err)
+		return func() {}, s.handleError(err)
 	}
-	return s.settle(), nil
+	return s.commit(), nil
 }
 
-// collect is collectLocked for a log that is in order.
-func (s *save) collect() error {
+// collect acquires Log.mu and calls collectLocked. It fails if the log is offline.
+func (s *flushOp) collect() error {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,104 +91,105 @@ func (s *save) collect() error {
 	return nil
 }
 
-// takeNames takes over the duty to sync the log's names.
-func (s *save) takeNames() newNames {
+// takeUnsynced returns and clears the log's unsynced directory entries. The caller must sync them or call
+// markUnsynced.
+func (s *flushOp) takeUnsynced() unsyncedEntries {
 	s.log.mu.Lock()
 	defer s.log.mu.Unlock()
 	return s.log.unsynced.take()
 }
 
-// settle moves the recovery point to where the log ended when the save began.
-func (s *save) settle() (after func()) {
+// commit advances the recovery point to the log end offset at the start of the flush.
+func (s *flushOp) commit() (after func()) {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.settleLocked()
+	s.markSavedLocked()
 	l.dirty -= s.dirty
 	l.recoveryPoint.Store(max(l.recoveryPoint.Load(), int64(s.end)))
-	l.dir.checkpointer.changed(recoveryPoints)
-	return s.flushedLocked(s.end)
+	l.dir.checkpointer.notifyChanged(recoveryPoints)
+	return s.advanceFlushedLocked(s.end)
 }
 
-// dataFlushLocked puts the records on disk, with the names that lead to them.
-func (s *save) dataFlushLocked() (after func(), err error) {
+// dataFlushLocked syncs the records and the directory entries needed to find them.
+func (s *flushOp) dataFlushLocked() (after func(), err error) {
 	l := s.log
 	l.mu.Lock()
-	s.end, s.folder = l.End(), l.folder
+	s.end, s.logPath = l.End(), l.path
 	from := max(l.segments.floor(l.FlushedOffset()), 0)
 	segments := l.segments[from:]
-	// a sealed segment is made whole before anything behind it counts as flushed
+	// A sealed segment must be fully flushed before later records count as flushed.
 	if len(segments) > 1 {
 		l.mu.Unlock()
 		return s.allFlushLocked()
 	}
-	names := l.unsynced.take()
+	unsynced := l.unsynced.take()
 	err = l.checkLocked()
 	l.mu.Unlock()
 	if err != nil || s.end == l.FlushedOffset() {
-		s.owe(names)
+		s.markUnsynced(unsynced)
 		return func() {}, err
 	}
 	for _, seg := range segments {
 		if err = s.syncLogFile(seg); err != nil {
-			s.owe(names)
-			return func() {}, s.failed(err)
+			s.markUnsynced(unsynced)
+			return func() {}, s.handleError(err)
 		}
 	}
-	if err = s.syncNames(names); err != nil {
-		return func() {}, s.failed(err)
+	if err = s.syncEntries(unsynced); err != nil {
+		return func() {}, s.handleError(err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return s.flushedLocked(s.end), nil
+	return s.advanceFlushedLocked(s.end), nil
 }
 
-// flushedLocked notes that all records below the offset are on disk.
-func (s *save) flushedLocked(o record.Offset) (after func()) {
+// advanceFlushedLocked records that all records below o are durable.
+func (s *flushOp) advanceFlushedLocked(o record.Offset) (after func()) {
 	l := s.log
 	if int64(o) <= l.flushed.Load() {
 		return func() {}
 	}
 	l.flushed.Store(int64(o))
-	return l.watch.reached(o)
+	return l.watch.notifyFlushed(o)
 }
 
-// syncError marks the failure of a sync whose file can't be written again: after it nobody knows
-// what is on the disk, and asking again proves nothing.
+// syncError marks a failed fsync of data that cannot be rewritten. The state on disk is then unknown, and a
+// successful retry would prove nothing.
 type syncError struct{ err error }
 
 func (e *syncError) Error() string { return "sync: " + e.err.Error() }
 func (e *syncError) Unwrap() error { return e.err }
 
-// failed judges a failed flush. For want of space, files that hold what can be computed again
-// weren't written: they will be with the next flush.
-func (s *save) failed(err error) error {
+// handleError handles a failed flush. If the disk was too full to write rebuildable files, the next flush retries
+// them. Any other error takes the directory offline.
+func (s *flushOp) handleError(err error) error {
 	l, d := s.log, s.log.logDir()
 	if sync := (*syncError)(nil); vfs.IsNoSpace(err) && !errors.As(err, &sync) {
 		l.mu.Lock()
-		l.epochs.Unsure()
+		l.epochs.MarkDirty()
 		l.unsynced.contents = true
 		l.mu.Unlock()
 		return d.ioError("flush "+l.tp.String(), err)
 	}
-	d.offline(fmt.Errorf("flush %s: %w", l.tp, err))
+	d.markOffline(fmt.Errorf("flush %s: %w", l.tp, err))
 	l.mu.Lock()
 	l.watch.wake()
 	l.mu.Unlock()
 	return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 }
 
-// syncLogFile puts a segment's records on disk, as many as there are when it begins.
-func (s *save) syncLogFile(seg *segment) error {
+// syncLogFile syncs the records that the segment holds at the time of the call.
+func (s *flushOp) syncLogFile(seg *segment) error {
 	l := s.log
 	l.mu.Lock()
-	size, there := seg.size, seg.onDisk && !seg.synced
-	behind := seg.size != seg.syncedSize
+	size, unsyncedFile := seg.size, seg.onDisk && !seg.synced
+	hasNewData := seg.size != seg.syncedSize
 	l.mu.Unlock()
-	if !there || !behind {
+	if !unsyncedFile || !hasNewData {
 		return nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, seg, s.folder)
+	h, err := l.env.fds.reader(l.env.fs, seg, s.logPath)
 	if err != nil {
 		return err
 	}
@@ -203,7 +203,7 @@ func (s *save) syncLogFile(seg *segment) error {
 	return nil
 }
 
-// datasync syncs a .log file and takes the time.
+// datasync syncs a .log file and records the latency.
 func (e *env) datasync(h *handle) error {
 	begin := time.Now()
 	err := h.file.Datasync()
@@ -216,73 +216,73 @@ func (e *env) datasync(h *handle) error {
 	return err
 }
 
-// take takes over the duty to sync names.
-func (n *newNames) take() newNames {
+// take returns the unsynced entries and clears n.
+func (n *unsyncedEntries) take() unsyncedEntries {
 	taken := *n
-	*n = newNames{}
+	*n = unsyncedEntries{}
 	return taken
 }
 
-// owe leaves the duty to sync names to the next who does.
-func (s *save) owe(n newNames) {
+// markUnsynced records directory entries that the next flush must fsync. It acquires Log.mu.
+func (s *flushOp) markUnsynced(n unsyncedEntries) {
 	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.unsynced.folder = l.unsynced.folder || n.folder
+	l.unsynced.dir = l.unsynced.dir || n.dir
 	l.unsynced.contents = l.unsynced.contents || n.contents
-	l.unsynced.final = l.unsynced.final || n.final
+	l.unsynced.promote = l.unsynced.promote || n.promote
 }
 
-// syncNames makes names durable: those in the folder before the one of the folder itself. Where it
-// fails, the next save tries again.
-func (s *save) syncNames(n newNames) error {
-	err := s.trySyncNames(n)
+// syncEntries syncs the entries in the partition directory, and then the directory's own entry. After a failure the
+// next flush retries them.
+func (s *flushOp) syncEntries(n unsyncedEntries) error {
+	err := s.trySyncEntries(n)
 	if err != nil {
-		s.owe(n)
+		s.markUnsynced(n)
 	}
 	return err
 }
 
-func (s *save) trySyncNames(n newNames) error {
+func (s *flushOp) trySyncEntries(n unsyncedEntries) error {
 	fsys := s.log.env.fs
-	if n.folder {
-		err := syncFile(fsys, filepath.Join(s.folder, metadataFile))
+	if n.dir {
+		err := syncFile(fsys, filepath.Join(s.logPath, metadataFile))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
-	if n.folder || n.contents {
-		if err := fsys.SyncDir(s.folder); err != nil {
+	if n.dir || n.contents {
+		if err := fsys.SyncDir(s.logPath); err != nil {
 			return &syncError{err}
 		}
 	}
-	if n.folder {
+	if n.dir {
 		if err := s.log.logDir().syncRoot(); err != nil {
 			return err
 		}
 	}
-	if n.final {
-		return s.takePlace()
+	if n.promote {
+		return s.promoteFutureDir()
 	}
 	return nil
 }
 
-// takePlace gives a moved log's folder the partition's name. What the folder holds is on disk: from
-// now on a crash leaves twins, of which this one has everything that was promised.
-func (s *save) takePlace() error {
+// promoteFutureDir renames a moved log's -future directory to the partition's name. Its contents must be durable: a
+// crash after this leaves duplicate logs, and this one must hold all flushed records.
+func (s *flushOp) promoteFutureDir() error {
 	l := s.log
 	l.mu.Lock()
-	dir, folder := l.dir, filepath.Join(l.dir.path, l.tp.String())
-	err := l.env.fs.Rename(l.folder, folder)
+	dir, logPath := l.dir, filepath.Join(l.dir.path, l.tp.String())
+	err := l.env.fs.Rename(l.path, logPath)
 	if err == nil {
-		l.folder, s.folder = folder, folder
-		l.changes.Add(1) // readers know the old name
+		l.path, s.logPath = logPath, logPath
+		l.generation.Add(1) // concurrent readers have the old path
 	}
 	l.mu.Unlock()
 	if err != nil {
 		return err
 	}
-	dir.nameMade()
+	dir.markEntryChanged()
 	return dir.syncRoot()
 }
 
@@ -298,12 +298,12 @@ func syncFile(fsys vfs.FS, name string) error {
 	return err
 }
 
-// saving is a segment's part of a flush, as it was under the lock.
-type saving struct {
+// segmentFlush is a segment's pending state, captured under Log.mu.
+type segmentFlush struct {
 	seg        *segment
 	sealed     bool
 	size       int64
-	excess     bool // space was reserved behind the end
+	excess     bool // space is preallocated beyond the end
 	offsets    []offsetEntry
 	offsetsAt  int
 	times      []timeEntry
@@ -314,34 +314,34 @@ type saving struct {
 	trim       bool
 	indexed    bool
 	snapshot   []byte
-	logIsThere bool
+	logExists  bool
 }
 
-func (s *segment) savingLocked() saving {
-	return saving{
+func (s *segment) pendingStateLocked() segmentFlush {
+	return segmentFlush{
 		seg: s, sealed: s.sealed, size: s.size, excess: s.preallocated > s.size,
-		logIsThere: s.onDisk,
-		offsets:    s.index.entries[s.index.saved-s.index.dropped:], offsetsAt: s.index.saved,
+		logExists: s.onDisk,
+		offsets:   s.index.entries[s.index.saved-s.index.dropped:], offsetsAt: s.index.saved,
 		times: s.times.entries[s.times.saved-s.times.dropped:], timesAt: s.times.saved,
 		txns: s.txns.entries[s.txns.saved:], txnsAt: s.txns.saved, txnsOnDisk: s.txns.onDisk,
 		trim: s.index.stale || s.times.stale, indexed: s.indexed, snapshot: s.snapshot,
 	}
 }
 
-// collectLocked takes down what isn't on disk.
-func (s *save) collectLocked() {
+// collectLocked captures the state that is not yet durable.
+func (s *flushOp) collectLocked() {
 	l := s.log
 	if s.closing {
 		l.segments.active().addTime()
 	}
-	s.end, s.folder = l.End(), l.folder
+	s.end, s.logPath = l.End(), l.path
 	first := len(l.segments) - 1
 	for first > 0 && !l.segments[first-1].synced {
 		first--
 	}
-	s.parts = make([]saving, 0, len(l.segments)-first)
+	s.pending = make([]segmentFlush, 0, len(l.segments)-first)
 	for _, seg := range l.segments[first:] {
-		s.parts = append(s.parts, seg.savingLocked())
+		s.pending = append(s.pending, seg.pendingStateLocked())
 	}
 	if entries, needed := l.epochs.Save(s.end); needed {
 		s.epochs = encodeEpochs(entries)
@@ -350,8 +350,8 @@ func (s *save) collectLocked() {
 	s.dirty = l.dirty
 }
 
-// snapshotLocked returns the producers' state at the log's end if it is not on disk.
-func (s *save) snapshotLocked() []byte {
+// snapshotLocked returns a producer snapshot at the log end offset, or nil if none is needed.
+func (s *flushOp) snapshotLocked() []byte {
 	l, active := s.log, s.log.segments.active()
 	if l.snapshots.latest() == s.end || s.end == active.base && active.snapshot != nil {
 		return nil
@@ -360,15 +360,15 @@ func (s *save) snapshotLocked() []byte {
 		return nil
 	}
 	if len(l.producers.byID) == 0 && active.size < flushBytes {
-		return nil // there is little to replay and nothing to find
+		return nil // there are no producers, and replay is cheap
 	}
 	return l.producers.encodeSnapshot()
 }
 
 // write writes and syncs the files.
-func (s *save) write() error {
-	for i := range s.parts {
-		if err := s.saveSegment(&s.parts[i]); err != nil {
+func (s *flushOp) write() error {
+	for i := range s.pending {
+		if err := s.saveSegment(&s.pending[i]); err != nil {
 			return err
 		}
 	}
@@ -377,8 +377,8 @@ func (s *save) write() error {
 			return err
 		}
 	}
-	for i := range s.parts {
-		if err := s.saveSnapshot(s.parts[i].seg.base, s.parts[i].snapshot); err != nil {
+	for i := range s.pending {
+		if err := s.saveSnapshot(s.pending[i].seg.base, s.pending[i].snapshot); err != nil {
 			return err
 		}
 	}
@@ -388,13 +388,13 @@ func (s *save) write() error {
 	return s.dropSnapshots()
 }
 
-// replace replaces a file of the folder by one whose contents are on disk. Its name is as soon as
-// names are synced.
-func (s *save) replace(file string, data []byte) error {
-	name := filepath.Join(s.folder, file)
+// replace atomically replaces a file in the partition directory. The rename becomes durable with the next
+// syncEntries.
+func (s *flushOp) replace(file string, data []byte) error {
+	name := filepath.Join(s.logPath, file)
 	tmp := name + tmpSuffix
-	err := s.log.env.writeFile(tmp, data, !s.later)
-	if err == nil && s.later {
+	err := s.log.env.writeFile(tmp, data, !s.deferSync)
+	if err == nil && s.deferSync {
 		s.written, s.replaced = append(s.written, tmp), append(s.replaced, file)
 		return nil
 	}
@@ -405,12 +405,12 @@ func (s *save) replace(file string, data []byte) error {
 		_ = s.log.env.fs.Remove(tmp) // the first error is the one that matters
 		return err
 	}
-	s.owe(newNames{contents: true})
+	s.markUnsynced(unsyncedEntries{contents: true})
 	return nil
 }
 
-func (s *save) saveSegment(p *saving) error {
-	if !p.logIsThere {
+func (s *flushOp) saveSegment(p *segmentFlush) error {
+	if !p.logExists {
 		return nil
 	}
 	if p.sealed && p.excess {
@@ -418,21 +418,21 @@ func (s *save) saveSegment(p *saving) error {
 			return err
 		}
 	}
-	if !s.later {
+	if !s.deferSync {
 		if err := s.syncLogFile(p.seg); err != nil {
 			return err
 		}
 	}
 	at := int64(p.offsetsAt) * offsetEntrySize
 	if len(p.offsets) > 0 || p.trim || !p.indexed {
-		err := s.saveTail(p, indexSuffix, at, encodeOffsetEntries(nil, p.offsets), p.trim)
+		err := s.writeIndexTail(p, indexSuffix, at, encodeOffsetEntries(nil, p.offsets), p.trim)
 		if err != nil {
 			return err
 		}
 	}
 	at = int64(p.timesAt) * timeEntrySize
 	if len(p.times) > 0 || p.trim || !p.indexed {
-		err := s.saveTail(p, timeIndexSuffix, at, encodeTimeEntries(nil, p.times), p.trim)
+		err := s.writeIndexTail(p, timeIndexSuffix, at, encodeTimeEntries(nil, p.times), p.trim)
 		if err != nil {
 			return err
 		}
@@ -441,13 +441,12 @@ func (s *save) saveSegment(p *saving) error {
 		return nil
 	}
 	at = int64(p.txnsAt) * txnEntrySize
-	return s.saveTail(p, txnIndexSuffix, at, encodeTxnEntries(nil, p.txns), true)
+	return s.writeIndexTail(p, txnIndexSuffix, at, encodeTxnEntries(nil, p.txns), true)
 }
 
-// releaseExcess gives back the space that was reserved for a segment and isn't needed. The length
-// doesn't change.
-func (s *save) releaseExcess(p *saving) error {
-	f, err := s.log.env.fs.OpenWrite(p.seg.file(s.folder, logSuffix))
+// releaseExcess frees a segment's unused preallocated space. The file size does not change.
+func (s *flushOp) releaseExcess(p *segmentFlush) error {
+	f, err := s.log.env.fs.OpenWrite(p.seg.file(s.logPath, logSuffix))
 	if err != nil {
 		return err
 	}
@@ -458,21 +457,21 @@ func (s *save) releaseExcess(p *saving) error {
 	return err
 }
 
-// saveTail is env.saveTail for an index of a segment.
-func (s *save) saveTail(p *saving, suffix string, at int64, tail []byte, trim bool) error {
-	name := p.seg.file(s.folder, suffix)
-	if s.later {
+// writeIndexTail calls env.writeTail for one of a segment's indexes.
+func (s *flushOp) writeIndexTail(p *segmentFlush, suffix string, at int64, tail []byte, trim bool) error {
+	name := p.seg.file(s.logPath, suffix)
+	if s.deferSync {
 		s.written = append(s.written, name)
 	}
-	err := s.log.env.saveTail(name, at, tail, trim, !s.later)
+	err := s.log.env.writeTail(name, at, tail, trim, !s.deferSync)
 	if at == 0 {
-		s.owe(newNames{contents: true})
+		s.markUnsynced(unsyncedEntries{contents: true})
 	}
 	return err
 }
 
-// saveSnapshot writes a snapshot of the producers; nil: there is none to write.
-func (s *save) saveSnapshot(at record.Offset, snapshot []byte) error {
+// saveSnapshot writes a producer snapshot, unless it is nil.
+func (s *flushOp) saveSnapshot(at record.Offset, snapshot []byte) error {
 	if snapshot == nil {
 		return nil
 	}
@@ -486,9 +485,9 @@ func (s *save) saveSnapshot(at record.Offset, snapshot []byte) error {
 	return nil
 }
 
-// dropSnapshots removes snapshots taken within segments, but for the last two: the checkpointed
-// recovery point may be behind.
-func (s *save) dropSnapshots() error {
+// dropSnapshots removes snapshots that are not at a segment boundary. It keeps the last two, because the
+// checkpointed recovery point may lag.
+func (s *flushOp) dropSnapshots() error {
 	l := s.log
 	l.mu.Lock()
 	old := l.snapshots.within(l.segments)
@@ -497,27 +496,26 @@ func (s *save) dropSnapshots() error {
 		l.snapshots = l.snapshots.without(o)
 	}
 	l.mu.Unlock()
-	return l.env.removeSnapshots(s.folder, old)
+	return l.env.removeSnapshots(s.logPath, old)
 }
 
-// settleLocked takes note of what is in files now. Sealed segments keep nothing of it in memory but
-// what fits the cache.
-func (s *save) settleLocked() {
+// markSavedLocked records what the flush has written, and moves the indexes of sealed segments to the index cache.
+func (s *flushOp) markSavedLocked() {
 	l := s.log
-	for i := range s.parts {
-		p := &s.parts[i]
+	for i := range s.pending {
+		p := &s.pending[i]
 		seg := p.seg
 		seg.index.saved, seg.index.stale = p.offsetsAt+len(p.offsets), false
 		seg.times.saved, seg.times.stale = p.timesAt+len(p.times), false
 		seg.txns.saved = p.txnsAt + len(p.txns)
 		seg.txns.onDisk = seg.txns.onDisk || seg.txns.saved > 0
-		seg.indexed = seg.indexed || p.logIsThere
+		seg.indexed = seg.indexed || p.logExists
 		seg.snapshot = nil
-		if p.sealed && p.logIsThere && !seg.synced {
+		if p.sealed && p.logExists && !seg.synced {
 			seg.synced = true
 			l.env.unloadLocked(seg)
 		} else if !seg.sealed {
-			l.dir.shedLocked(seg)
+			l.dir.trimIndexesLocked(seg)
 		}
 	}
 }

@@ -9,56 +9,54 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// flushKind says what a log wants from the flusher.
+// flushKind is the set of flushes requested for a log.
 type flushKind uint8
 
 const (
-	flushData flushKind = 1 << iota // records on disk: somebody waits
-	flushAll                        // everything, so that the recovery point moves up
+	flushData flushKind = 1 << iota // sync the records, because a caller is waiting
+	flushAll                        // flush all state and advance the recovery point
 )
 
 const (
-	// flushBytes is how much a log may have above its recovery point before it is flushed in the
-	// background. While that happens as much again may come, so a recovery scans at most twice of
-	// it per partition.
+	// flushBytes is the amount of data above the recovery point that triggers a background flush. As much again may
+	// arrive during the flush, so recovery scans at most twice this per partition.
 	flushBytes = 32 << 20
-	// flushWorkers sync files of one log directory at a time: enough for a disk to work on several
-	// at once.
+	// flushWorkers is the number of concurrent flushes per log directory.
 	flushWorkers = 4
 )
 
-// flusher syncs the logs of one log directory in the background. A log that asks while it is
-// already queued costs nothing: one sync serves all appends that came before it.
+// flusher flushes the logs of one log directory in the background. Requests for a queued log are coalesced, because
+// one fsync covers all earlier appends.
 type flusher struct {
 	dir  *logDir
 	wake chan struct{}
 
-	mu      *sync.Mutex // one for all directories, for logs move between them
-	queue   []*Log
-	timed   deadlines // logs with flush.ms
-	retimed chan struct{}
+	mu              *sync.Mutex // shared by all directories, because logs move between them
+	queue           []*Log
+	timed           deadlines // logs with flush.ms
+	deadlineChanged chan struct{}
 }
 
 func newFlusher(d *logDir) *flusher {
 	return &flusher{
-		dir: d, mu: &d.env.queues, wake: make(chan struct{}, 1),
-		retimed: make(chan struct{}, 1),
+		dir: d, mu: &d.env.flusherMu, wake: make(chan struct{}, 1),
+		deadlineChanged: make(chan struct{}, 1),
 	}
 }
 
-// request queues a log. It is called with Log.mu held and doesn't wait.
+// request queues a log for flushing. It does not block and may be called with Log.mu held.
 func (f *flusher) request(l *Log, kind flushKind) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if l.queued == 0 && !l.served {
+	if l.queued == 0 && !l.flushing {
 		f.queue = append(f.queue, l)
 		signal(f.wake)
 	}
 	l.queued |= kind
 }
 
-// requestBy queues a log for when the first of its unflushed records has the age.
-func (f *flusher) requestBy(l *Log, age time.Duration) {
+// requestAfter schedules a flush of l after age, unless one is already scheduled.
+func (f *flusher) requestAfter(l *Log, age time.Duration) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if l.timed {
@@ -67,7 +65,7 @@ func (f *flusher) requestBy(l *Log, age time.Duration) {
 	l.timed = true
 	heap.Push(&f.timed, deadline{time.Now().Add(age), l})
 	if f.timed[0].log == l {
-		signal(f.retimed)
+		signal(f.deadlineChanged)
 	}
 }
 
@@ -90,31 +88,31 @@ func (f *flusher) next() (*Log, flushKind) {
 	f.queue[0] = nil
 	f.queue = f.queue[1:]
 	kind := l.queued
-	l.queued, l.served = 0, true
+	l.queued, l.flushing = 0, true
 	if len(f.queue) > 0 {
 		signal(f.wake)
 	}
 	return l, kind
 }
 
-// done puts a log that has asked again meanwhile back into the queue.
+// done requeues l if another flush was requested in the meantime.
 func (f *flusher) done(l *Log) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	l.served = false
+	l.flushing = false
 	if l.queued != 0 {
 		f.queue = append(f.queue, l)
 		signal(f.wake)
 	}
 }
 
-// run works until ctx ends.
+// run processes flush requests until ctx ends.
 func (f *flusher) run(ctx context.Context) {
 	var wg sync.WaitGroup
 	for range flushWorkers {
 		wg.Go(func() { f.work(ctx) })
 	}
-	wg.Go(func() { f.watch(ctx) })
+	wg.Go(func() { f.runTimers(ctx) })
 	wg.Wait()
 }
 
@@ -132,8 +130,7 @@ func (f *flusher) work(ctx context.Context) {
 	}
 }
 
-// serve does what a log asked for. Errors have taken the log directory offline and were logged
-// there.
+// serve performs the requested flushes. It ignores errors, which the flush has already handled.
 func (f *flusher) serve(l *Log, kind flushKind) {
 	if kind&flushData != 0 {
 		_ = l.flushData()
@@ -143,8 +140,8 @@ func (f *flusher) serve(l *Log, kind flushKind) {
 	}
 }
 
-// watch queues logs whose flush.ms has come.
-func (f *flusher) watch(ctx context.Context) {
+// runTimers queues the logs whose flush.ms has elapsed.
+func (f *flusher) runTimers(ctx context.Context) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
@@ -152,13 +149,13 @@ func (f *flusher) watch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.retimed:
+		case <-f.deadlineChanged:
 		case <-timer.C:
 		}
 	}
 }
 
-// queueDue queues what is due and tells how long to wait for the next.
+// queueDue queues the logs that are due and returns the time until the next deadline.
 func (f *flusher) queueDue(now time.Time) time.Duration {
 	f.mu.Lock()
 	var due []*Log
@@ -183,7 +180,7 @@ type deadline struct {
 	log *Log
 }
 
-// deadlines is a heap, the earliest in front.
+// deadlines is a min-heap ordered by time.
 type deadlines []deadline
 
 func (d deadlines) Len() int           { return len(d) }
@@ -201,10 +198,10 @@ func (d *deadlines) Pop() any {
 // flushWaiter waits for an offset to be flushed.
 type flushWaiter struct {
 	offset record.Offset
-	done   chan struct{} // closed when it is, or when the log fails
+	done   chan struct{} // closed when offset is flushed or the log fails
 }
 
-// WaitFlushed asks for the records below the offset to be flushed and waits until they are.
+// WaitFlushed requests a flush and blocks until all records below o are durable.
 func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 	for {
 		l.mu.Lock()
@@ -224,10 +221,11 @@ func (l *Log) WaitFlushed(ctx context.Context, o record.Offset) error {
 	}
 }
 
-// Owner is told what a log does by itself. Its functions are called with no lock held, and may be nil.
+// Owner receives notifications of a log's background activity. Its functions are called with no lock held, and may
+// be nil.
 type Owner struct {
-	Flushed  func(record.Offset) // the flushed offset has moved up
-	Retained func()              // retention has moved the log start offset up
+	Flushed  func(record.Offset) // the flushed offset advanced
+	Retained func()              // retention advanced the log start offset
 	// CatchingUp reports whether a replica is catching up. The cleaner then keeps expired tombstones and markers.
 	CatchingUp func() bool
 }
@@ -239,20 +237,20 @@ func (l *Log) SetOwner(o Owner) {
 	l.watch.owner = o
 }
 
-// flushWatch is who wants to know how far a log is flushed. Log.mu guards it.
+// flushWatch holds the subscribers to a log's flushed offset. It is guarded by Log.mu.
 type flushWatch struct {
 	waiters []flushWaiter
 	owner   Owner
 }
 
-// reached wakes those who wait for an offset at or below o. What it returns tells the owner.
-func (w *flushWatch) reached(o record.Offset) func() {
+// notifyFlushed wakes the waiters for offsets at or below o. It returns a function that notifies the owner.
+func (w *flushWatch) notifyFlushed(o record.Offset) func() {
 	kept := w.waiters[:0]
-	for _, one := range w.waiters {
-		if one.offset <= o {
-			close(one.done)
+	for _, waiter := range w.waiters {
+		if waiter.offset <= o {
+			close(waiter.done)
 		} else {
-			kept = append(kept, one)
+			kept = append(kept, waiter)
 		}
 	}
 	clear(w.waiters[len(kept):])
@@ -264,10 +262,10 @@ func (w *flushWatch) reached(o record.Offset) func() {
 	return func() { f(o) }
 }
 
-// wake lets all who wait look again.
+// wake wakes all waiters so that they recheck the log's state.
 func (w *flushWatch) wake() {
-	for _, one := range w.waiters {
-		close(one.done)
+	for _, waiter := range w.waiters {
+		close(waiter.done)
 	}
 	w.waiters = nil
 }

@@ -28,8 +28,8 @@ func runDirs(t *testing.T, d *Dirs) (stop func()) {
 	return func() { cancel(); <-done }
 }
 
-// TestLeadershipWritesNothing: a broker that takes over thousands of partitions, or gives them back, has no
-// time for a file of each.
+// TestLeadershipWritesNothing checks that a leadership change writes no files, because a broker may gain or lose
+// thousands of partitions at once.
 func TestLeadershipWritesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64
@@ -44,11 +44,11 @@ func TestLeadershipWritesNothing(t *testing.T) {
 		if err := l.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(1050 * time.Millisecond) // until the recovery point is in its file, and no ticker ticks
+		time.Sleep(1050 * time.Millisecond) // until the recovery point is checkpointed, between ticks
 		before := calls.Load()
 		l.AssignEpochStart(7, l.End())
 		synctest.Wait()
-		if err := l.Truncate(l.End()); err != nil { // the next leader knows nothing of epoch 7
+		if err := l.Truncate(l.End()); err != nil { // the next leader does not have epoch 7
 			t.Fatal(err)
 		}
 		synctest.Wait()
@@ -57,7 +57,7 @@ func TestLeadershipWritesNothing(t *testing.T) {
 		}
 		l.AssignEpochStart(8, l.End())
 		before = calls.Load()
-		if err := l.Flush(); err != nil { // as an orderly stop does
+		if err := l.Flush(); err != nil { // as in a clean shutdown
 			t.Fatal(err)
 		}
 		if n := calls.Load() - before; n != 0 {
@@ -66,8 +66,8 @@ func TestLeadershipWritesNothing(t *testing.T) {
 	})
 }
 
-// TestGroupFlush: with flush.messages=1, appends are flushed at once, many by one sync, and who
-// waits is told.
+// TestGroupFlush checks that with flush.messages=1, appends are flushed immediately, share fsyncs, and wake their
+// waiters.
 func TestGroupFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -99,7 +99,7 @@ func TestGroupFlush(t *testing.T) {
 		}
 		synctest.Wait()
 		if l.FlushedOffset() != 200 || told.Load() != 200 {
-			t.Errorf("flushed to %d, told %d", l.FlushedOffset(), told.Load())
+			t.Errorf("flushed to %d, owner notified of %d", l.FlushedOffset(), told.Load())
 		}
 		if n := syncs.Load(); n > 20 {
 			t.Errorf("%d syncs for 200 appends in a row", n)
@@ -112,7 +112,7 @@ func TestGroupFlush(t *testing.T) {
 	})
 }
 
-// TestFlushAge: with flush.ms, the oldest unflushed record waits no longer than that.
+// TestFlushAge checks that no record stays unflushed for longer than flush.ms.
 func TestFlushAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openDirs(t, vfs.NewMem(), testOptions("/data"))
@@ -139,8 +139,7 @@ func TestFlushAge(t *testing.T) {
 	})
 }
 
-// TestFailedSync: the first failed sync takes the directory offline, and nobody who waits for it is
-// told that all is well.
+// TestFailedSync checks that the first failed fsync takes the directory offline and fails all waiters.
 func TestFailedSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
@@ -172,18 +171,17 @@ func TestFailedSync(t *testing.T) {
 			t.Errorf("append to an offline directory: %v", err)
 		}
 		if b, _, err := l.ReadBytes(nil, 0, 1000, 1, true); err != nil || len(b) == 0 {
-			t.Errorf("what can be read isn't: %v", err)
+			t.Errorf("read from an offline directory: %v", err)
 		}
 		mustAppend(t, other, batch(1, 10, 1))
 		synctest.Wait()
 		if offline.Load() != l.Dir() {
-			t.Errorf("OnOffline was told of %v", offline.Load())
+			t.Errorf("OnOffline was called with %v", offline.Load())
 		}
 	})
 }
 
-// TestBackgroundFlush: a log that is only appended to has its recovery point moved up, so that
-// little has to be scanned.
+// TestBackgroundFlush checks that appends alone advance the recovery point, which bounds recovery time.
 func TestBackgroundFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
@@ -198,7 +196,7 @@ func TestBackgroundFlush(t *testing.T) {
 		if left := l.End() - l.RecoveryPoint(); left > 40 {
 			t.Errorf("%d MiB lie above the recovery point", left)
 		}
-		time.Sleep(recoveryPointPace)
+		time.Sleep(minCheckpointInterval)
 		synctest.Wait()
 		stop()
 		crashed := openDirs(t, fs.Crash(vfs.Synced, 0), testOptions("/data"))
@@ -210,8 +208,7 @@ func TestBackgroundFlush(t *testing.T) {
 	})
 }
 
-// TestOpenFiles: no more .log files are open than the limit says, however many are used, and all of
-// them can be.
+// TestOpenFiles checks that all logs are usable while the number of open .log files stays within the limit.
 func TestOpenFiles(t *testing.T) {
 	opt := testOptions(t.TempDir())
 	opt.MaxOpenFiles = 8
@@ -252,12 +249,12 @@ func TestOpenFiles(t *testing.T) {
 	}
 }
 
-// TestAllocations: the hot paths allocate nothing.
+// TestAllocations checks that the hot paths do not allocate.
 func TestAllocations(t *testing.T) {
 	d := openDirs(t, vfs.OS(), testOptions(t.TempDir()))
 	l := createLog(t, d, "t", d.opt.Config)
 	plain := batch(4, 1000, 1)
-	for range 2000 { // indexes grow now and then: make room
+	for range 2000 { // grow the indexes in advance
 		mustAppend(t, l, plain)
 	}
 	if n := testing.AllocsPerRun(200, func() {
@@ -284,9 +281,9 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
-// TestLogStartsAreWrittenSoon: a follower is told by its leader what was deleted, and nobody waits for
-// its disk. A crash a little later doesn't bring the records back.
-func TestLogStartsAreWrittenSoon(t *testing.T) {
+// TestLogStartOffsetIsCheckpointedPromptly checks that a follower's log start offset becomes durable without a
+// waiter, so that a crash shortly afterwards does not restore deleted records.
+func TestLogStartOffsetIsCheckpointedPromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, opt := vfs.NewMem(), testOptions("/data")
 		d := openDirs(t, fs, opt)
@@ -299,7 +296,7 @@ func TestLogStartsAreWrittenSoon(t *testing.T) {
 			if err := errors.Join(l.Flush(), l.SetStart(start)); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(2 * recoveryPointPace)
+			time.Sleep(2 * minCheckpointInterval)
 			again := openDirs(t, fs.Crash(vfs.Synced, 0), opt)
 			if got := again.Get(l.tp).Start(); got != start {
 				t.Errorf("after a crash the log starts at %d, not %d", got, start)

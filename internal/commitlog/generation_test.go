@@ -15,8 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestGeneration: every change of what is below the end changes the generation, and nothing else
-// does.
+// TestGeneration checks that the generation changes if and only if existing data changes.
 func TestGeneration(t *testing.T) {
 	moving := []struct {
 		name    string
@@ -39,7 +38,7 @@ func TestGeneration(t *testing.T) {
 			return nil
 		}, false},
 		{"compaction", func(d *Dirs, l *Log) error { return d.CleanNow(t.Context(), l) }, true},
-		{"retention", func(_ *Dirs, l *Log) error { _, err := l.Retain(); return err }, true},
+		{"retention", func(_ *Dirs, l *Log) error { _, err := l.EnforceRetention(); return err }, true},
 		{"truncation in the last segment", func(_ *Dirs, l *Log) error {
 			return l.Truncate(l.End() - 1)
 		}, true},
@@ -101,19 +100,19 @@ func moveTo(d *Dirs, l *Log, path string) error {
 	return d.nextMove().run(context.Background())
 }
 
-// TestGenerationIsNotPassedBy: once a log is open, its segments, their sizes and its end change
-// only in the functions that change the generation with them.
-func TestGenerationIsNotPassedBy(t *testing.T) {
-	// the last one cuts above a lower end
-	may := []string{"setSegmentsLocked", "setEndLocked", "reloadSegmentLocked"}
+// TestGenerationCannotBeBypassed checks in the source that an open log's segments, their sizes and its end offset
+// change only in functions that update the generation.
+func TestGenerationCannotBeBypassed(t *testing.T) {
+	// the last one truncates above an already lowered end offset
+	allowed := []string{"setSegmentsLocked", "setEndLocked", "reloadSegmentLocked"}
 	// before the log is read
-	opening := []string{"open.go", "recovery.go", "segment_load.go"}
+	loadFiles := []string{"open.go", "recovery.go", "segment_load.go"}
 	names, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, "_test.go") || slices.Contains(opening, name) {
+		if strings.HasSuffix(name, "_test.go") || slices.Contains(loadFiles, name) {
 			continue
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
@@ -122,12 +121,12 @@ func TestGenerationIsNotPassedBy(t *testing.T) {
 		}
 		for _, decl := range f.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
-			if !ok || slices.Contains(may, fn.Name.Name) {
+			if !ok || slices.Contains(allowed, fn.Name.Name) {
 				continue
 			}
 			ast.Inspect(fn, func(n ast.Node) bool {
 				if what := changesBelowEnd(n); what != "" {
-					t.Errorf("%s: %s changes %s by itself; setSegmentsLocked and setEndLocked do it", name, fn.Name.Name, what)
+					t.Errorf("%s: %s modifies %s directly; use setSegmentsLocked or setEndLocked", name, fn.Name.Name, what)
 				}
 				return true
 			})
@@ -135,7 +134,7 @@ func TestGenerationIsNotPassedBy(t *testing.T) {
 	}
 }
 
-// changesBelowEnd names what a statement changes: x.segments or x.size by assignment, x.end by
+// changesBelowEnd returns the field that a statement modifies: x.segments or x.size by assignment, or x.end by
 // Store.
 func changesBelowEnd(n ast.Node) string {
 	switch n := n.(type) {

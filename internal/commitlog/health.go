@@ -143,7 +143,7 @@ func (d *logDir) runProbe(ctx context.Context) {
 // probe overwrites a block in place. That needs no journal commit, so it does not wait for the
 // dirty pages of other files.
 func (d *logDir) probe(block []byte) error {
-	f, err := d.env.hurried.OpenWrite(filepath.Join(d.path, probeFile))
+	f, err := d.env.failFastFS.OpenWrite(filepath.Join(d.path, probeFile))
 	if err != nil {
 		return err
 	}

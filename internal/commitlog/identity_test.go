@@ -8,8 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestIdentityOnASlowDisk: while a directory's identity is written, logs are found.
-func TestIdentityOnASlowDisk(t *testing.T) {
+// TestSetIdentityDoesNotBlockLookups checks that logs can be looked up while meta.properties is written to a slow
+// disk.
+func TestSetIdentityDoesNotBlockLookups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hang, slow := make(chan struct{}), false
 		fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
@@ -31,7 +32,7 @@ func TestIdentityOnASlowDisk(t *testing.T) {
 		}
 		if !d.mu.TryRLock() {
 			close(hang)
-			t.Fatal("who looks for a log waits for the disk")
+			t.Fatal("log lookup blocked on disk I/O")
 		}
 		d.mu.RUnlock()
 		close(hang)

@@ -15,17 +15,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// indexCache holds offset indexes that were read from files, those used last, up to a number of
-// bytes.
+// indexCache is an LRU cache of offset indexes, limited in bytes.
 type indexCache struct {
 	budget int64
 
 	mu    sync.Mutex
 	used  int64
-	order *list.List // of *cachedIndex, the one used last in front
+	order *list.List // of *cachedIndex, most recently used first
 	bySeg map[*segment]*list.Element
 
-	rebuild diskLock // one index is computed anew at a time
+	rebuild diskLock // serializes index rebuilds
 }
 
 type cachedIndex struct {
@@ -76,8 +75,7 @@ func (c *indexCache) dropLocked(s *segment) {
 	}
 }
 
-// loadEntries gets a view its index entries from the cache or the file. An index that is missing or
-// damaged is computed anew.
+// loadEntries loads the view's offset index from the cache or the file. A missing or corrupt index is rebuilt.
 func (v *view) loadEntries() error {
 	l := v.log
 	if v.entries != nil {
@@ -100,7 +98,7 @@ func (v *view) loadEntries() error {
 
 func (v *view) readOffsetIndex() ([]offsetEntry, error) {
 	l := v.log
-	b, err := vfs.ReadFile(l.env.fs, v.seg.file(v.folder, indexSuffix))
+	b, err := vfs.ReadFile(l.env.fs, v.seg.file(v.logPath, indexSuffix))
 	if err == nil {
 		if entries, ok := decodeOffsetEntries(b, v.size); ok {
 			return entries, nil
@@ -112,55 +110,54 @@ func (v *view) readOffsetIndex() ([]offsetEntry, error) {
 	return offsets, err
 }
 
-// checkCut fails if the index file goes on where the index that was computed from the batches ends:
-// then it isn't the index that is wrong, batches are missing. The file has to stay as it is: it is all
-// that tells later reads.
-func (v *view) checkCut(computed []offsetEntry) error {
-	b, err := vfs.ReadFile(v.log.env.fs, v.seg.file(v.folder, indexSuffix))
+// checkTruncated returns an error if the index file extends beyond the rebuilt index, which means that the segment
+// has lost batches. The index file must then be kept, because it is the only evidence for later reads.
+func (v *view) checkTruncated(computed []offsetEntry) error {
+	b, err := vfs.ReadFile(v.log.env.fs, v.seg.file(v.logPath, indexSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	whole, ok := decodeOffsetEntries(b, math.MaxInt32)
-	n := len(whole)
-	if ok && n > len(computed) && slices.Equal(whole[:len(computed)], computed) &&
-		v.seg.base+record.Offset(whole[n-1].rel()) < v.next {
-		return v.cutError()
+	stored, ok := decodeOffsetEntries(b, math.MaxInt32)
+	n := len(stored)
+	if ok && n > len(computed) && slices.Equal(stored[:len(computed)], computed) &&
+		v.seg.base+record.Offset(stored[n-1].rel()) < v.next {
+		return v.truncatedError()
 	}
 	return nil
 }
 
-// goneError is for segments whose names belong to others.
-func (v *view) goneError() error {
+// replacedError returns the error for a segment whose files have been replaced.
+func (v *view) replacedError() error {
 	return fmt.Errorf("%s: %w", offsetFile(v.seg.base, logSuffix), fs.ErrNotExist)
 }
 
-func (v *view) cutError() error {
-	return fmt.Errorf("%w: %s: it ends at position %d, its index knows of more",
+func (v *view) truncatedError() error {
+	return fmt.Errorf("%w: %s: segment truncated at position %d; its index refers to later batches",
 		protocol.ErrCorruptMessage,
 		offsetFile(v.seg.base, logSuffix), v.size)
 }
 
-// checkEmpty tells whether a sealed segment without a batch may be one: compaction leaves such
-// segments, with empty indexes.
+// checkEmpty returns an error if an empty sealed segment has lost its batches. Compaction can leave empty segments,
+// but their indexes are empty too.
 func (v *view) checkEmpty() error {
 	l := v.log
 	if v.entries != nil {
-		return nil // its index is in memory; the files may not have their names yet
+		return nil // the index is in memory; the files may not be renamed yet
 	}
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-		b, err := readIndexFile(l.env.fs, v.seg.file(v.folder, suffix))
+		b, err := readIndexFile(l.env.fs, v.seg.file(v.logPath, suffix))
 		if err != nil {
 			return err
 		}
-		if v.seg.gone.Load() {
-			return v.goneError()
+		if v.seg.replaced.Load() {
+			return v.replacedError()
 		}
 		if !allZero(b) {
-			err := v.cutError()
-			v.noteDamage(err)
+			err := v.truncatedError()
+			v.recordCorruption(err)
 			return err
 		}
 	}
@@ -169,11 +166,11 @@ func (v *view) checkEmpty() error {
 
 func (v *view) readTimeIndex() ([]timeEntry, error) {
 	l := v.log
-	b, err := vfs.ReadFile(l.env.fs, v.seg.file(v.folder, timeIndexSuffix))
+	b, err := vfs.ReadFile(l.env.fs, v.seg.file(v.logPath, timeIndexSuffix))
 	if err == nil {
 		entries, ok := decodeTimeEntries(b)
 		if ok {
-			if ok, err = v.timesHold(entries); err != nil {
+			if ok, err = v.validateTimeIndex(entries); err != nil {
 				return nil, err
 			}
 		}
@@ -187,65 +184,65 @@ func (v *view) readTimeIndex() ([]timeEntry, error) {
 	return times, err
 }
 
-// withIndex does something with a view's index entries, twice if the index turns out to be damaged:
-// then with a new one.
-func (v *view) withIndex(do func() error) error {
+// withIndex loads the view's offset index and calls fn. If fn returns errIndex, it rebuilds the index and calls fn
+// again.
+func (v *view) withIndex(fn func() error) error {
 	if err := v.loadEntries(); err != nil {
 		return err
 	}
-	err := do()
+	err := fn()
 	if !errors.Is(err, errIndex) {
 		return err
 	}
 	if v.entries, _, err = v.rebuildIndexes(); err != nil {
 		return err
 	}
-	return do()
+	return fn()
 }
 
-// rebuildIndexes computes the indexes of a segment from its batches, which are checked, and saves
-// them; those of a segment that is held in memory are saved with the next flush.
+// rebuildIndexes rebuilds a segment's indexes from its validated batches and writes them. Indexes held in memory are
+// written by the next flush instead.
 func (v *view) rebuildIndexes() ([]offsetEntry, []timeEntry, error) {
 	l := v.log
 	l.env.indexes.rebuild.Lock()
 	defer l.env.indexes.rebuild.Unlock()
-	if v.seg.gone.Load() {
-		return nil, nil, v.goneError()
+	if v.seg.replaced.Load() {
+		return nil, nil, v.replacedError()
 	}
 	s, err := v.scanSegment()
 	if err == nil {
-		err = v.checkCut(s.index.entries)
+		err = v.checkTruncated(s.index.entries)
 	}
 	if err != nil {
-		v.noteDamage(err)
+		v.recordCorruption(err)
 		return nil, nil, err
 	}
 	l.env.counters.RebuiltIndexes.Add(1)
-	l.env.opt.Logger.Warn("index computed anew", "partition", l.tp.String(), "segment",
+	l.env.opt.Logger.Warn("index rebuilt", "partition", l.tp.String(), "segment",
 		int64(v.seg.base))
 	if v.adoptRebuilt(s) {
 		return s.index.entries, s.times.entries, nil
 	}
 	l.env.indexes.put(v.seg, s.index.entries)
 	if !v.sealed {
-		// the next flush of the segment, not a reader, writes its files
+		// The next flush writes the index files of an unsealed segment.
 		return s.index.entries, s.times.entries, nil
 	}
 	s.addTime()
-	err = l.env.replaceFile(v.seg.file(v.folder, indexSuffix), encodeOffsetEntries(nil,
+	err = l.env.replaceFile(v.seg.file(v.logPath, indexSuffix), encodeOffsetEntries(nil,
 		s.index.entries))
 	if err == nil {
-		err = l.env.replaceFile(v.seg.file(v.folder, timeIndexSuffix), encodeTimeEntries(nil,
+		err = l.env.replaceFile(v.seg.file(v.logPath, timeIndexSuffix), encodeTimeEntries(nil,
 			s.times.entries))
 	}
 	if err != nil && !vfs.IsNoSpace(err) {
 		return nil, nil, err
 	}
-	return s.index.entries, s.times.entries, nil // on a full disk, from memory
+	return s.index.entries, s.times.entries, nil // if the disk is full, serve from memory
 }
 
-// adoptRebuilt gives a segment that is held in memory its new indexes. What was appended since they
-// were computed keeps the entries it has.
+// adoptRebuilt installs rebuilt indexes in a segment whose indexes are in memory, and reports whether it did. It
+// keeps the entries appended since the rebuild.
 func (v *view) adoptRebuilt(rebuilt *segment) bool {
 	l, s := v.log, v.seg
 	l.mu.Lock()
@@ -274,35 +271,35 @@ func (v *view) adoptRebuilt(rebuilt *segment) bool {
 	return true
 }
 
-// timesHold tells whether a time index is whole. The long part of the question, whether a batch
-// behind the last entry has a larger timestamp, is asked of a sealed segment once.
-func (v *view) timesHold(times []timeEntry) (bool, error) {
+// validateTimeIndex reports whether a time index is complete. For a sealed segment, the expensive scan for larger
+// timestamps after the last entry runs only once.
+func (v *view) validateTimeIndex(times []timeEntry) (bool, error) {
 	l := v.log
-	h, err := l.env.fds.reader(l.env.fs, v.seg, v.folder)
+	h, err := l.env.fds.reader(l.env.fs, v.seg, v.logPath)
 	if err != nil {
 		return false, err
 	}
 	defer h.Unpin()
 	until := v.size
-	if v.sealed && v.seg.timesHeld.Load() {
+	if v.sealed && v.seg.timeIndexValid.Load() {
 		until = 0
 	}
-	holds := true
+	valid := true
 	err = v.withIndex(func() (err error) {
 		sc := newScan(h.file, v.size)
 		defer sc.close()
-		holds, err = v.timesReach(&sc, times, until)
+		valid, err = v.timeIndexCovers(&sc, times, until)
 		return err
 	})
-	if holds && err == nil && v.sealed {
-		v.seg.timesHeld.Store(true)
+	if valid && err == nil && v.sealed {
+		v.seg.timeIndexValid.Store(true)
 	}
-	return holds, err
+	return valid, err
 }
 
-// timesReach tells whether the last entry of a time index names a batch with its timestamp, and no
-// later batch that begins at or below the position until has a larger one.
-func (v *view) timesReach(sc *scan, times []timeEntry, until int64) (bool, error) {
+// timeIndexCovers reports whether the last time index entry matches its batch, and no later batch that starts at or
+// below position until has a larger timestamp.
+func (v *view) timeIndexCovers(sc *scan, times []timeEntry, until int64) (bool, error) {
 	largest, pos := int64(record.NoTimestamp), int64(0)
 	if n := len(times); n > 0 {
 		largest = times[n-1].timestamp
@@ -318,7 +315,7 @@ func (v *view) timesReach(sc *scan, times []timeEntry, until int64) (bool, error
 			break
 		}
 		if err != nil {
-			return false, v.damaged(pos, err)
+			return false, v.corruptError(pos, err)
 		}
 		if b.MaxTimestamp() > largest {
 			return false, nil
@@ -328,11 +325,10 @@ func (v *view) timesReach(sc *scan, times []timeEntry, until int64) (bool, error
 	return true, nil
 }
 
-// scanSegment walks and checks all batches of a segment and returns what its account of them should
-// be.
+// scanSegment validates all batches of a segment and returns the segment state rebuilt from them.
 func (v *view) scanSegment() (*segment, error) {
 	l := v.log
-	h, err := l.env.fds.reader(l.env.fs, v.seg, v.folder)
+	h, err := l.env.fds.reader(l.env.fs, v.seg, v.logPath)
 	if err != nil {
 		return nil, err
 	}
@@ -348,17 +344,17 @@ func (v *view) scanSegment() (*segment, error) {
 			return s, nil
 		}
 		if err != nil {
-			return nil, v.damaged(s.size, err)
+			return nil, v.corruptError(s.size, err)
 		}
 		copy(header[:], b)
 		if ok, err := sc.check(s.size, size, b.CRC()); err != nil || !ok || !s.accepts(header[:]) {
-			return nil, errors.Join(err, v.damaged(s.size, errTorn))
+			return nil, errors.Join(err, v.corruptError(s.size, errTorn))
 		}
-		s.note(header[:], interval)
+		s.addBatch(header[:], interval)
 	}
 }
 
-// accepts tells whether a batch may follow what the segment holds.
+// accepts reports whether the offsets of batch b are valid for the segment's next batch.
 func (s *segment) accepts(b []byte) bool {
 	h := record.Batch(b)
 	_, fits := s.relative(h.LastOffset())

@@ -14,21 +14,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Contents is what a log directory holds and says of itself.
+// Contents summarizes a log directory.
 type Contents struct {
 	Path       string
-	Meta       bool   // there is a meta.properties
-	ClusterID  string // "": it doesn't say
-	NodeID     int32  // -1: it doesn't say
-	Partitions int    // folders of partitions
+	Meta       bool   // meta.properties exists
+	ClusterID  string // empty if not recorded
+	NodeID     int32  // -1 if not recorded
+	Partitions int    // number of partition directories
 	Example    string // name of one of them
-	// the name of what only Apache Kafka writes, "" if there is nothing of the kind
+	// Kafka names a file that only Apache Kafka writes, or is empty if there is none.
 	Kafka string
-	Err   error // why it can't be read
+	Err   error // non-nil if the directory is unreadable
 }
 
-// InspectDir looks at a log directory, which need not exist, without changing or locking it. What
-// isn't understood is an error: a later version may have written it.
+// InspectDir examines a log directory without modifying or locking it. The directory need not exist. An unrecognized
+// file format is an error, because a newer version may have written it.
 func InspectDir(fsys vfs.FS, path string) (Contents, error) {
 	c := Contents{Path: path, NodeID: -1}
 	entries, err := fsys.ReadDir(path)
@@ -39,23 +39,23 @@ func InspectDir(fsys vfs.FS, path string) (Contents, error) {
 		return c, nil
 	}
 	for _, e := range entries {
-		if err := c.see(fsys, e); err != nil {
+		if err := c.inspectEntry(fsys, e); err != nil {
 			return c, err
 		}
 	}
 	return c, nil
 }
 
-func (c *Contents) see(fsys vfs.FS, e vfs.DirEntry) error {
+func (c *Contents) inspectEntry(fsys vfs.FS, e vfs.DirEntry) error {
 	switch e.Name {
 	case "__cluster_metadata-0", "bootstrap.checkpoint":
 		c.Kafka = e.Name
 	case metaPropertiesFile:
-		return c.read(fsys, e.Name, c.seeMeta)
+		return c.read(fsys, e.Name, c.parseMeta)
 	case recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:
 		return c.read(fsys, e.Name, checkCheckpointVersion)
 	}
-	if _, kind, ok := parseFolder(e.Name); ok && (kind == folderLog || kind == folderFuture) &&
+	if _, kind, ok := parsePartitionDir(e.Name); ok && (kind == dirLog || kind == dirFuture) &&
 		c.isDir(fsys, e) {
 		c.Partitions++
 		c.Example = e.Name
@@ -63,20 +63,20 @@ func (c *Contents) see(fsys vfs.FS, e vfs.DirEntry) error {
 	return nil
 }
 
-// read gives a file to see.
-func (c *Contents) read(fsys vfs.FS, name string, see func([]byte) error) error {
+// read reads a file and passes its contents to parse.
+func (c *Contents) read(fsys vfs.FS, name string, parse func([]byte) error) error {
 	b, err := vfs.ReadFile(fsys, filepath.Join(c.Path, name))
 	if err != nil {
 		c.Err = err
 		return nil
 	}
-	if err := see(b); err != nil {
+	if err := parse(b); err != nil {
 		return fmt.Errorf("%s: %w", filepath.Join(c.Path, name), err)
 	}
 	return nil
 }
 
-// isDir tells whether an entry is a directory or leads to one.
+// isDir reports whether e is a directory or a symlink to one.
 func (c *Contents) isDir(fsys vfs.FS, e vfs.DirEntry) bool {
 	if e.IsDir {
 		return true
@@ -85,7 +85,7 @@ func (c *Contents) isDir(fsys vfs.FS, e vfs.DirEntry) bool {
 	return err == nil && info.IsDir
 }
 
-func (c *Contents) seeMeta(b []byte) error {
+func (c *Contents) parseMeta(b []byte) error {
 	m, err := decodeMetaProperties(b)
 	if err != nil {
 		return err
@@ -97,18 +97,17 @@ func (c *Contents) seeMeta(b []byte) error {
 	return nil
 }
 
-// checkCheckpointVersion refuses a checkpoint of a later version. One that is damaged is taken for
-// missing when it is read.
+// checkCheckpointVersion rejects a checkpoint with a newer version. It accepts a corrupt one, which is later treated
+// as missing.
 func checkCheckpointVersion(b []byte) error {
 	line, _, _ := bytes.Cut(b, []byte{'\n'})
 	if v, err := strconv.ParseUint(string(line), 10, 31); err == nil && v != 0 {
-		return fmt.Errorf("its version is %d, and this version of jocko knows 0: a later one wrote it", v)
+		return fmt.Errorf("unsupported version %d (expected 0); written by a newer version of jocko", v)
 	}
 	return nil
 }
 
-// EnsureID returns the id of a directory that is none of the log directories, and gives it one if
-// it has none. random may be nil.
+// EnsureID returns the ID of a directory that is not a log directory, assigning one if necessary. random may be nil.
 func EnsureID(fsys vfs.FS, path string, node int32, now time.Time,
 	random *rand.Rand,
 ) (protocol.UUID, error) {
@@ -120,7 +119,7 @@ func EnsureID(fsys vfs.FS, path string, node int32, now time.Time,
 		return m.directoryID, err
 	}
 	if random == nil {
-		random = ownRandom()
+		random = newRuntimeRand()
 	}
 	m.directoryID, m.nodeID = protocol.RandomUUID(random), node
 	return m.directoryID, vfs.WriteAtomic(fsys, filepath.Join(path, metaPropertiesFile),

@@ -16,9 +16,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// kafkaData names, in the environment, a log directory that Apache Kafka has written and closed,
-// with segment.bytes=1048576, to be tested in place of testdata/kafka, which Kafka 4.4.0 wrote:
-// partition 0 of its topic in all codecs, partition 1 in transactions, with segment.ms=10000.
+// kafkaData is the environment variable that names a cleanly closed Apache Kafka log directory, written with
+// segment.bytes=1048576, to test instead of testdata/kafka. Kafka 4.4.0 wrote that one with segment.ms=10000:
+// partition 0 uses all codecs, and partition 1 uses transactions.
 const kafkaData = "JOCKO_KAFKA_DATA"
 
 func kafkaDirectory() string {
@@ -38,8 +38,7 @@ func copyKafkaData(t *testing.T) string {
 	return to
 }
 
-// TestKafkaDirectory opens what Kafka wrote, appends every batch to a log of our own, and compares
-// the files.
+// TestKafkaDirectory opens a directory written by Kafka, appends every batch to a new log, and compares the files.
 func TestKafkaDirectory(t *testing.T) {
 	kafka := copyKafkaData(t)
 	before := os.DirFS(kafkaDirectory()).(fs.ReadFileFS)
@@ -74,12 +73,11 @@ func TestKafkaDirectory(t *testing.T) {
 	}
 	for _, l := range ours.Logs() {
 		if l.End() == 0 {
-			// our first append makes the files, and the epoch of a leader that never wrote is
-			// dropped, as by Kafka
+			// The first append creates the files. Like Kafka, drop the epoch of a leader that never wrote.
 			continue
 		}
-		compareFolders(t, before, l.tp.String(), own)
-		compareFolders(t, before, l.tp.String(), kafka) // opening and closing changed nothing
+		compareDirs(t, before, l.tp.String(), own)
+		compareDirs(t, before, l.tp.String(), kafka) // opening and closing changed nothing
 	}
 }
 
@@ -121,36 +119,36 @@ func copyLog(t *testing.T, d *Dirs, from *Log, cfg LogConfig) {
 	}
 }
 
-func compareFolders(t *testing.T, kafka fs.ReadFileFS, folder, own string) {
+func compareDirs(t *testing.T, kafka fs.ReadFileFS, dir, own string) {
 	t.Helper()
-	entries, err := os.ReadDir(filepath.Join(kafkaDirectory(), folder))
+	entries, err := os.ReadDir(filepath.Join(kafkaDirectory(), dir))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		want, err := kafka.ReadFile(folder + "/" + e.Name())
+		want, err := kafka.ReadFile(dir + "/" + e.Name())
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := os.ReadFile(filepath.Join(own, folder, e.Name()))
+		got, err := os.ReadFile(filepath.Join(own, dir, e.Name()))
 		if os.IsNotExist(err) && strings.HasSuffix(e.Name(), snapshotSuffix) &&
 			len(want) == snapshotHeader {
-			// without a producer, a short log is replayed rather than given a snapshot at each stop
+			// A short log without producers gets no snapshot at shutdown.
 			continue
 		}
 		if strings.HasSuffix(e.Name(), snapshotSuffix) {
 			got = lastEntries(got)
 		}
 		if err != nil {
-			t.Errorf("%s: %v", folder, err)
+			t.Errorf("%s: %v", dir, err)
 		} else if !bytes.Equal(got, want) {
-			t.Errorf("%s/%s: %d bytes differ from Kafka's %d", folder, e.Name(), len(got),
+			t.Errorf("%s/%s: %d bytes differ from Kafka's %d", dir, e.Name(), len(got),
 				len(want))
 		}
 	}
 }
 
-// lastEntries is a snapshot without what Kafka doesn't write: a producer's entries but the last one.
+// lastEntries reduces a snapshot to each producer's last entry, which is all that Kafka writes.
 func lastEntries(b []byte) []byte {
 	out, entries := slices.Clone(b[:snapshotHeader]), uint32(0)
 	for at := snapshotHeader; at < len(b); at += snapshotEntrySize {
@@ -165,9 +163,8 @@ func lastEntries(b []byte) []byte {
 	return out
 }
 
-// TestKafkaDump compares what Dump prints with what Kafka's own tool prints, for every file of
-// Kafka's directory. The tool's output is expected beside the directory, in the file "dump", made
-// with --print-data-log.
+// TestKafkaDump compares the output of Dump with that of kafka-dump-log --print-data-log for every file in Kafka's
+// directory. The expected output is in the file "dump" next to the directory.
 func TestKafkaDump(t *testing.T) {
 	want, err := os.ReadFile(filepath.Join(kafkaDirectory(), "dump"))
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// linkFixture is two log directories and a third disk. A log of ten records, whose start is 3, was
-// made in the first one.
+// linkFixture has two log directories and a third disk. The first directory holds a log of ten records with log
+// start offset 3.
 type linkFixture struct {
 	*testing.T
 	a, b, disk string
@@ -50,15 +50,15 @@ func (f *linkFixture) ok(err error) {
 	}
 }
 
-// away moves the log's folder to the other disk and leaves a link.
-func (f *linkFixture) away() {
+// moveAndLink moves the partition directory to the third disk and leaves a symlink.
+func (f *linkFixture) moveAndLink() {
 	f.Helper()
 	f.ok(os.Rename(f.a+"/t-0", f.disk+"/moved"))
 	f.ok(os.Symlink(f.disk+"/moved", f.a+"/t-0"))
 }
 
-// opened opens the directories and checks that the log has its records.
-func (f *linkFixture) opened() (*Dirs, *Log) {
+// openAndCheck opens the directories and checks that the log has its records.
+func (f *linkFixture) openAndCheck() (*Dirs, *Log) {
 	f.Helper()
 	d := openDirs(f, vfs.OS(), f.opt)
 	l := d.Get(TP{"t", 0})
@@ -68,56 +68,55 @@ func (f *linkFixture) opened() (*Dirs, *Log) {
 	return d, l
 }
 
-// TestLinkedFolder: a folder that was moved to another disk and linked is used, through restarts,
-// and its files go with the log.
-func TestLinkedFolder(t *testing.T) {
+// TestSymlinkedPartitionDir checks that a symlinked partition directory works across restarts, and that its files
+// are deleted with the log.
+func TestSymlinkedPartitionDir(t *testing.T) {
 	f := newLinkFixture(t)
-	f.away()
+	f.moveAndLink()
 	put(t, vfs.OS(), f.disk+"/moved/photo.jpg", "mine")
-	d, l := f.opened()
+	d, l := f.openAndCheck()
 	b := batch(1, 100, 99)
 	if a := mustAppend(t, l, b); a.First != 10 {
 		t.Errorf("append at offset %d", a.First)
 	}
 	f.want = append(f.want, b...)
 	f.ok(d.Close())
-	d, l = f.opened()
+	d, l = f.openAndCheck()
 	f.ok(d.Delete(l))
 	for _, dir := range d.dirs {
 		dir.trash.removeDue(t.Context(), vfs.OS(), d.opt.Logger, time.Now().Add(time.Hour))
 	}
 	if left := sorted(files(t, vfs.OS(), f.disk)); len(left) != 1 ||
 		filepath.Base(left[0]) != "photo.jpg" {
-		t.Errorf("of the deleted log there is %q", left)
+		t.Errorf("files of the deleted log remain: %q", left)
 	}
 	if got, _ := filepath.Glob(f.a + "/t-0*"); len(got) != 0 {
-		t.Errorf("of the deleted log's link there is %q", got)
+		t.Errorf("symlink of the deleted log remains: %q", got)
 	}
 	f.ok(d.Close())
 }
 
-// TestMoveOfALinkedFolder moves a linked log into a directory: the link and the files behind it go.
-func TestMoveOfALinkedFolder(t *testing.T) {
+// TestMoveSymlinkedPartitionDir checks that moving a symlinked log removes the link and the files it points to.
+func TestMoveSymlinkedPartitionDir(t *testing.T) {
 	f := newLinkFixture(t)
-	f.away()
-	d, l := f.opened()
+	f.moveAndLink()
+	d, l := f.openAndCheck()
 	f.ok(d.Move(l, f.b))
 	f.ok(d.nextMove().run(t.Context()))
 	d.dirs[0].trash.removeDue(t.Context(), vfs.OS(), d.opt.Logger, time.Now().Add(time.Hour))
 	if left := files(t, vfs.OS(), f.disk); len(left) != 0 {
-		t.Errorf("behind the link there is %q", sorted(left))
+		t.Errorf("files remain in the symlink target: %q", sorted(left))
 	}
 	f.ok(d.Close())
-	_, l = f.opened()
+	_, l = f.openAndCheck()
 	if l.Dir() != f.b {
 		t.Errorf("the log is in %s", l.Dir())
 	}
 }
 
-// TestLinkThatLeadsNowhere: while the other disk isn't there, or something else is in the folder's
-// place, the partition is offline and nothing is made in its place. With the disk back, all is
-// there, the start offset too.
-func TestLinkThatLeadsNowhere(t *testing.T) {
+// TestDanglingSymlink checks that the partition is offline and not recreated while the link's target is missing or
+// not a directory. When the target returns, the records and log start offset are intact.
+func TestDanglingSymlink(t *testing.T) {
 	for name, put := range map[string]func(f *linkFixture, target string) error{
 		"nothing": func(*linkFixture, string) error { return nil },
 		"a file": func(_ *linkFixture, target string) error {
@@ -132,7 +131,7 @@ func TestLinkThatLeadsNowhere(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newLinkFixture(t)
-			f.away()
+			f.moveAndLink()
 			f.ok(os.Rename(f.disk+"/moved", f.disk+"/unmounted"))
 			f.ok(put(f, f.disk+"/moved"))
 			for range 2 {
@@ -149,17 +148,17 @@ func TestLinkThatLeadsNowhere(t *testing.T) {
 			}
 			f.ok(os.RemoveAll(f.disk + "/moved"))
 			f.ok(os.Rename(f.disk+"/unmounted", f.disk+"/moved"))
-			f.opened()
+			f.openAndCheck()
 		})
 	}
 }
 
-// TestOfflineLogKeepsItsStart: a log that can't be opened, because its first segment isn't there,
-// keeps the start offset that a checkpoint tells. Deleted records don't come back with the segment.
+// TestOfflineLogKeepsItsStart checks that a log with a missing first segment keeps its checkpointed log start
+// offset, so that deleted records do not reappear with the segment.
 func TestOfflineLogKeepsItsStart(t *testing.T) {
 	f := newLinkFixture(t)
-	d, l := f.opened()
-	for range 30 { // in whatever order they are found, those above the start come first
+	d, l := f.openAndCheck()
+	for range 30 { // segments are discovered in random order
 		f.ok(l.Roll())
 		b := batch(1, 100, 99)
 		mustAppend(t, l, b)
@@ -177,36 +176,36 @@ func TestOfflineLogKeepsItsStart(t *testing.T) {
 		f.ok(d.Close())
 	}
 	f.ok(os.Rename(f.disk+"/unmounted", f.disk+"/moved"))
-	d, _ = f.opened()
+	d, _ = f.openAndCheck()
 	f.ok(d.Close())
 }
 
-// TestFolderLinkedTwice: no folder is used under two names.
-func TestFolderLinkedTwice(t *testing.T) {
+// TestPartitionDirLinkedTwice checks that no partition directory is used under two names.
+func TestPartitionDirLinkedTwice(t *testing.T) {
 	f := newLinkFixture(t)
 	f.ok(os.Symlink(f.a+"/t-0", f.b+"/t-0")) // the same partition in another directory
 	f.ok(os.Symlink(f.a+"/t-0", f.b+"/u-0")) // another partition
-	d, _ := f.opened()
-	if len(d.others[TP{"t", 0}]) > 0 {
+	d, _ := f.openAndCheck()
+	if len(d.duplicates[TP{"t", 0}]) > 0 {
 		t.Error("the link counts as a second log of the partition")
 	}
 	if u := d.Get(TP{"u", 0}); u == nil || u.Err() == nil {
-		t.Errorf("two partitions use one folder: %+v", u)
+		t.Errorf("two partitions use one directory: %+v", u)
 	}
 	f.ok(d.Close())
 	f.ok(os.Remove(f.b + "/t-0"))
 	f.ok(os.Remove(f.b + "/u-0"))
-	f.away()
+	f.moveAndLink()
 	f.ok(os.Symlink(f.disk+"/moved", f.b+"/u-0"))
 	d = openDirs(t, vfs.OS(), f.opt)
 	if t0, u := d.Get(TP{"t", 0}), d.Get(TP{"u", 0}); t0 == nil || u == nil ||
 		(t0.Err() == nil) == (u.Err() == nil) {
-		t.Errorf("two links to one folder: %+v, %+v", t0, u)
+		t.Errorf("two symlinks to one directory: %+v, %+v", t0, u)
 	}
 	f.ok(d.Close())
 }
 
-// TestLogDirLinkedTwice: two names of one log directory are refused.
+// TestLogDirLinkedTwice checks that two paths to the same log directory are rejected.
 func TestLogDirLinkedTwice(t *testing.T) {
 	f := newLinkFixture(t)
 	f.ok(os.RemoveAll(f.b))
@@ -216,9 +215,9 @@ func TestLogDirLinkedTwice(t *testing.T) {
 	}
 }
 
-// TestOthersFilesAreNotWrittenTo: a file or folder that appears where a log is about to make one,
-// and that it neither made nor recovered, stays as it is: the append, or the creation, is refused.
-func TestOthersFilesAreNotWrittenTo(t *testing.T) {
+// TestForeignFilesAreNotOverwritten checks that an append or creation fails, without modifying anything, if an
+// unknown file or directory already has the name it needs.
+func TestForeignFilesAreNotOverwritten(t *testing.T) {
 	for _, step := range []struct {
 		name, file string
 		do         func(d *Dirs, l *Log) error
@@ -242,10 +241,10 @@ func TestOthersFilesAreNotWrittenTo(t *testing.T) {
 		{"retention of all", "/a/t-0/00000000000000000001.log", func(_ *Dirs, l *Log) error {
 			err := appendOne(l)
 			l.UpdateHighWatermark(1)
-			_, err2 := l.Retain()
+			_, err2 := l.EnforceRetention()
 			return errors.Join(err, l.SetStart(1), err2, retainAll(l))
 		}},
-		{"begin anew", "/a/t-0/00000000000000000007.log", func(_ *Dirs, l *Log) error {
+		{"full truncation", "/a/t-0/00000000000000000007.log", func(_ *Dirs, l *Log) error {
 			return errors.Join(appendOne(l), l.TruncateFully(7))
 		}},
 	} {
@@ -255,7 +254,7 @@ func TestOthersFilesAreNotWrittenTo(t *testing.T) {
 			l := createLog(t, d, "t", d.opt.Config)
 			put(t, fs, step.file, "mine")
 			if err := step.do(d, l); !errors.Is(err, protocol.ErrKafkaStorageError) {
-				t.Errorf("not refused: %v", err)
+				t.Errorf("not rejected: %v", err)
 			}
 			if b, err := vfs.ReadFile(fs, step.file); err != nil || string(b) != "mine" {
 				t.Errorf("the file holds %q, %v", b, err)
@@ -273,13 +272,13 @@ func appendOne(l *Log) error {
 }
 
 func retainAll(l *Log) error {
-	_, err := l.Retain()
+	_, err := l.EnforceRetention()
 	return err
 }
 
-// TestSegmentThatShrank: where a log's own file is shorter than what was written to it, nothing is
-// written behind a hole.
-func TestSegmentThatShrank(t *testing.T) {
+// TestAppendToExternallyTruncatedSegment checks that the log does not append after a hole if its file is shorter
+// than expected.
+func TestAppendToExternallyTruncatedSegment(t *testing.T) {
 	fs := vfs.NewMem()
 	d := openDirs(t, fs, testOptions("/a"))
 	l := createLog(t, d, "t", d.opt.Config)
@@ -291,6 +290,6 @@ func TestSegmentThatShrank(t *testing.T) {
 	}
 	l.env.fds.drop(l.segments[0])
 	if err := appendOne(l); !errors.Is(err, protocol.ErrKafkaStorageError) {
-		t.Errorf("an append behind what is gone: %v", err)
+		t.Errorf("append to a shortened file: %v", err)
 	}
 }

@@ -13,37 +13,36 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// found is a folder of a log directory that holds a log.
-type found struct {
+// foundLog is a partition directory found at startup.
+type foundLog struct {
 	name   string
 	tp     TP
 	future bool
 	link   bool
 }
 
-// loadDir finds the folders of a directory and loads their logs, several at a time. What was
-// deleted is removed in the background.
+// loadDir loads the logs of a log directory concurrently. Deleted logs are removed in the background.
 func (d *Dirs) loadDir(dir *logDir) error {
 	entries, err := d.env.fs.ReadDir(dir.path)
 	if err != nil {
 		return err
 	}
-	var folders []found
-	givenUp := make(map[TP]bool) // by this package
+	var partitions []foundLog
+	retired := make(map[TP]bool) // deleted or quarantined by the broker
 	for _, e := range entries {
-		tp, kind, ok := parseFolder(e.Name)
-		if ok && (kind == folderDeleted || kind == folderStray) {
-			givenUp[tp] = true
+		tp, kind, ok := parsePartitionDir(e.Name)
+		if ok && (kind == dirDeleted || kind == dirStray) {
+			retired[tp] = true
 		}
 		switch {
-		case e.IsDir && ok && kind == folderDeleted:
-			dir.trash.addFolder(filepath.Join(dir.path, e.Name), d.opt.Config.FileDeleteDelay)
-		case e.IsDir && ok && kind == folderStray:
+		case e.IsDir && ok && kind == dirDeleted:
+			dir.trash.addDir(filepath.Join(dir.path, e.Name), d.opt.Config.FileDeleteDelay)
+		case e.IsDir && ok && kind == dirStray:
 			dir.quarantined.Store(filepath.Join(dir.path, e.Name), nil)
-		case !e.IsDir && isUnfinished(e.Name):
-			_ = d.env.fs.Remove(filepath.Join(dir.path, e.Name)) // it is overwritten by the next
-		case (e.IsDir || e.Link) && ok && kind != folderStray && !d.linksToOwn(dir, e):
-			folders = append(folders, found{e.Name, tp, kind == folderFuture, e.Link})
+		case !e.IsDir && isTempFile(e.Name):
+			_ = d.env.fs.Remove(filepath.Join(dir.path, e.Name)) // the next write overwrites it anyway
+		case (e.IsDir || e.Link) && ok && kind != dirStray && !d.linksToOtherLogDir(dir, e):
+			partitions = append(partitions, foundLog{e.Name, tp, kind == dirFuture, e.Link})
 		}
 	}
 	points := &checkpoints{
@@ -52,21 +51,21 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		start:    dir.checkpointer.load(logStarts), cleaner: dir.checkpointer.load(cleanerOffsets),
 		segments: dir.readSegments(),
 	}
-	err = d.loadFolders(dir, folders, points)
+	err = d.loadLogs(dir, partitions, points)
 	for _, offsets := range []map[TP]record.Offset{
 		points.recovery, points.high, points.start,
 		points.cleaner,
 	} {
 		for tp, offset := range offsets {
 			if dir.logs[tp] == nil {
-				dir.bygone[tp] = true
-				dir.vanished[tp] = dir.vanished[tp] || offset > 0 && !givenUp[tp]
+				dir.staleEntries[tp] = true
+				dir.missing[tp] = dir.missing[tp] || offset > 0 && !retired[tp]
 			}
 		}
 	}
 	for tp, start := range points.start {
-		// The deleted records were never on disk, and their offsets are given again: to records
-		// that aren't deleted.
+		// The deleted records were never durable, so their offsets will be reused. The old log start offset must not
+		// hide the new records.
 		if l := dir.logs[tp]; err == nil && l != nil && l.err == nil && start > l.End() {
 			return dir.checkpointer.writeNow(logStarts)
 		}
@@ -74,52 +73,52 @@ func (d *Dirs) loadDir(dir *logDir) error {
 	return err
 }
 
-// linksToOwn tells whether an entry of a log directory is a link to the folder of the same name in
-// another, which is found there.
-func (d *Dirs) linksToOwn(dir *logDir, e vfs.DirEntry) bool {
-	folder, err := d.env.fs.Resolve(filepath.Join(dir.path, e.Name))
-	if !e.Link || err != nil || filepath.Base(folder) != e.Name || !d.holds(folder) {
+// linksToOtherLogDir reports whether e is a symlink to the partition directory of the same name in another log
+// directory, from which it is loaded instead.
+func (d *Dirs) linksToOtherLogDir(dir *logDir, e vfs.DirEntry) bool {
+	target, err := d.env.fs.Resolve(filepath.Join(dir.path, e.Name))
+	if !e.Link || err != nil || filepath.Base(target) != e.Name || !d.overlapsLogDir(target) {
 		return false
 	}
-	d.opt.Logger.Warn("a link leads to a folder of another log directory: it is left alone", "dir",
-		dir.path, "link", e.Name, "to", folder)
+	d.opt.Logger.Warn("ignoring symlink to a partition in another log directory", "dir",
+		dir.path, "link", e.Name, "to", target)
 	return true
 }
 
-// holds tells whether a resolved folder lies directly in a log directory, or is or holds one.
-func (d *Dirs) holds(folder string) bool {
+// overlapsLogDir reports whether a resolved path is a log directory, a direct child of one, or an ancestor of one.
+func (d *Dirs) overlapsLogDir(target string) bool {
 	return slices.ContainsFunc(d.opt.Paths, func(path string) bool {
 		path, err := d.env.fs.Resolve(path)
-		return err == nil && (path == filepath.Dir(folder) ||
-			strings.HasPrefix(path+string(filepath.Separator), folder+string(filepath.Separator)))
+		return err == nil && (path == filepath.Dir(target) ||
+			strings.HasPrefix(path+string(filepath.Separator), target+string(filepath.Separator)))
 	})
 }
 
-// checkLink tells why the folder that a link leads to can't be used: it isn't there, it isn't a
-// folder, or another partition has it.
+// checkLink returns an error if the target of a symlinked partition directory is missing, is not a directory, or is
+// used by another partition.
 func (d *Dirs) checkLink(l *Log) error {
-	folder, err := d.env.fs.Resolve(l.folder)
+	target, err := d.env.fs.Resolve(l.path)
 	if err != nil {
-		return fmt.Errorf("%w: %s is a link that leads nowhere: %w", protocol.ErrKafkaStorageError,
-			l.folder, err)
+		return fmt.Errorf("%w: %s is a dangling symlink: %w", protocol.ErrKafkaStorageError,
+			l.path, err)
 	}
-	if info, err := d.env.fs.Stat(folder); err != nil || !info.IsDir {
-		return fmt.Errorf("%w: %s is a link to %s, which is no folder",
-			protocol.ErrKafkaStorageError, l.folder, folder)
+	if info, err := d.env.fs.Stat(target); err != nil || !info.IsDir {
+		return fmt.Errorf("%w: %s is a symlink to %s, which is not a directory",
+			protocol.ErrKafkaStorageError, l.path, target)
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if owner, taken := d.linked[folder]; taken || d.holds(folder) {
-		return fmt.Errorf("%w: %s is a link to %s, which another partition has %s",
-			protocol.ErrKafkaStorageError, l.folder, folder, owner)
+	if owner, taken := d.linked[target]; taken || d.overlapsLogDir(target) {
+		return fmt.Errorf("%w: %s is a symlink to %s, which is in use by another partition %s",
+			protocol.ErrKafkaStorageError, l.path, target, owner)
 	}
-	d.linked[folder] = l.folder
+	d.linked[target] = l.path
 	return nil
 }
 
-// isUnfinished tells whether a file of a log directory is one of ours that was being replaced.
-// Files of others are left alone.
-func isUnfinished(name string) bool {
+// isTempFile reports whether name is a temporary file left by an interrupted atomic write of one of the broker's
+// files. Other files are not touched.
+func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
 	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == segmentsFile ||
 		slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
@@ -127,23 +126,23 @@ func isUnfinished(name string) bool {
 		}))
 }
 
-// checkpoints is what the last run left.
+// checkpoints holds the checkpoints written by the previous run.
 type checkpoints struct {
 	recovery, high, start, cleaner map[TP]record.Offset
 	segments                       map[TP][]record.Offset
 }
 
-func (d *Dirs) loadFolders(dir *logDir, folders []found, points *checkpoints) error {
-	report := reportLoad(dir, len(folders))
+func (d *Dirs) loadLogs(dir *logDir, partitions []foundLog, points *checkpoints) error {
+	report := reportLoad(dir, len(partitions))
 	defer report.end()
-	work := make(chan found)
+	work := make(chan foundLog)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var first error
 	for range d.opt.RecoveryThreads {
 		wg.Go(func() {
 			for f := range work {
-				if err := d.loadFolder(dir, f, points); err != nil {
+				if err := d.loadLog(dir, f, points); err != nil {
 					mu.Lock()
 					if first == nil {
 						first = err
@@ -154,7 +153,7 @@ func (d *Dirs) loadFolders(dir *logDir, folders []found, points *checkpoints) er
 			}
 		})
 	}
-	for _, f := range folders {
+	for _, f := range partitions {
 		work <- f
 	}
 	close(work)
@@ -162,14 +161,13 @@ func (d *Dirs) loadFolders(dir *logDir, folders []found, points *checkpoints) er
 	return first
 }
 
-// loadFolder loads one log. An error is one of the file system; a log that is damaged is there,
-// offline.
-func (d *Dirs) loadFolder(dir *logDir, f found, points *checkpoints) error {
+// loadLog loads one log. It returns only file system errors; a corrupt log is registered as offline.
+func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints) error {
 	l := newLog(d.env, dir, f.tp, filepath.Join(dir.path, f.name), d.opt.Config)
 	if d.opt.ConfigFor != nil {
 		l.SetConfig(d.opt.ConfigFor(f.tp))
 	}
-	o := opening{log: l}
+	o := logLoader{log: l}
 	if !f.future {
 		o.points = openPoints{
 			clean: dir.clean, recovery: points.recovery[f.tp], high: points.high[f.tp],
@@ -182,7 +180,7 @@ func (d *Dirs) loadFolder(dir *logDir, f found, points *checkpoints) error {
 	err := d.openLog(&o, f.link)
 	var code protocol.Error
 	if errors.As(err, &code) {
-		o.failed(err)
+		o.markOffline(err)
 	} else if err != nil {
 		return fmt.Errorf("load %s: %w", f.name, err)
 	}
@@ -193,13 +191,13 @@ func (d *Dirs) loadFolder(dir *logDir, f found, points *checkpoints) error {
 		return nil
 	}
 	dir.addLog(l)
-	d.found(l)
+	d.register(l)
 	return nil
 }
 
-// found adds a log that was found. Of several of a name one stands for all until somebody chooses:
-// Settle among those of one topic, SetAside among those of several.
-func (d *Dirs) found(l *Log) {
+// register adds a loaded log. If a partition has several logs, one represents it until ResolveDuplicates (same topic
+// ID) or Quarantine (different topic IDs) chooses.
+func (d *Dirs) register(l *Log) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sorted.Store(nil)
@@ -208,17 +206,17 @@ func (d *Dirs) found(l *Log) {
 		d.logs[l.tp] = l
 		return
 	}
-	if first.topicID == l.topicID && longer(l, first) ||
-		// such as a link that leads nowhere
+	if first.topicID == l.topicID && isLonger(l, first) ||
+		// for example, a dangling symlink
 		first.topicID != l.topicID && first.err != nil && first.topicID == (protocol.UUID{}) {
 		d.logs[l.tp], l = l, first
 	}
-	d.others[l.tp] = append(d.others[l.tp], l)
+	d.duplicates[l.tp] = append(d.duplicates[l.tp], l)
 }
 
-// openLog opens a found log. What is wrong with a folder on another disk, to which a link leads, is
-// wrong with that log alone.
-func (d *Dirs) openLog(o *opening, link bool) error {
+// openLog opens a log found at startup. An error in a symlinked directory, which may be on another disk, affects
+// only that log.
+func (d *Dirs) openLog(o *logLoader, link bool) error {
 	if link {
 		if err := d.checkLink(o.log); err != nil {
 			return err
@@ -231,8 +229,8 @@ func (d *Dirs) openLog(o *opening, link bool) error {
 	return err
 }
 
-// failed takes the log offline. What the checkpoints said of it stays in them.
-func (o *opening) failed(err error) {
+// markOffline takes the log offline and preserves its checkpointed offsets.
+func (o *logLoader) markOffline(err error) {
 	l, p := o.log, &o.points
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -6,24 +6,23 @@ import (
 	"time"
 )
 
-// loadReportInterval is how often a start that takes long tells how far it is.
+// loadReportInterval is how often a slow startup logs its progress.
 const loadReportInterval = 5 * time.Second
 
-// loadReport tells of the load of one log directory's partitions.
+// loadReport logs the progress of loading one log directory.
 type loadReport struct {
 	dir    *logDir
-	of     int // partitions
+	total  int // number of partitions
 	loaded atomic.Int64
 	done   chan struct{}
 	ended  sync.WaitGroup
 }
 
-// reportLoad warns if the last run didn't stop in order, and tells how far the load is until end is
-// called.
+// reportLoad logs a warning after an unclean shutdown, and logs progress until end is called.
 func reportLoad(dir *logDir, partitions int) *loadReport {
-	r := &loadReport{dir: dir, of: partitions, done: make(chan struct{})}
+	r := &loadReport{dir: dir, total: partitions, done: make(chan struct{})}
 	if !dir.clean && partitions > 0 {
-		dir.env.opt.Logger.Warn("the last run did not stop in order, so its logs are checked",
+		dir.env.opt.Logger.Warn("unclean shutdown detected; recovering logs",
 			"dir", dir.path, "partitions", partitions)
 	}
 	r.ended.Go(r.run)
@@ -37,14 +36,14 @@ func (r *loadReport) run() {
 		select {
 		case <-tick.C:
 			r.dir.env.opt.Logger.Info("still loading partitions", "dir", r.dir.path, "loaded",
-				r.loaded.Load(), "of", r.of, "seconds", seconds.Seconds())
+				r.loaded.Load(), "total", r.total, "seconds", seconds.Seconds())
 		case <-r.done:
 			return
 		}
 	}
 }
 
-// end returns when nothing is told any more.
+// end stops the progress reports and waits for the reporting goroutine.
 func (r *loadReport) end() {
 	close(r.done)
 	r.ended.Wait()

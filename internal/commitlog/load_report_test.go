@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestLongLoadIsReported: a start on a slow disk tells how far it is, and that the run before was
-// killed. One after an orderly stop that is quick says nothing.
+// TestLongLoadIsReported checks that a slow startup logs its progress and the unclean shutdown, and that a fast
+// startup after a clean shutdown logs nothing.
 func TestLongLoadIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -46,10 +46,10 @@ func TestLongLoadIsReported(t *testing.T) {
 		}
 		var said strings.Builder
 		for line := range strings.Lines(log.String()) {
-			_, line, _ = strings.Cut(line, " ") // the time
+			_, line, _ = strings.Cut(line, " ") // drop the timestamp
 			said.WriteString(line)
 		}
-		want := `level=WARN msg="the last run did not stop in order, so its logs are checked" ` +
+		want := `level=WARN msg="unclean shutdown detected; recovering logs" ` +
 			"dir=/d partitions=4\n"
 		for i, loaded := range []int{1, 2, 3} {
 			want += fmt.Sprintf(`level=INFO msg="still loading partitions" dir=/d loaded=%d of=4 `+

@@ -10,16 +10,15 @@ import (
 	"testing"
 )
 
-// alone are the types whose methods run before anything else has the log, and a method of which the
-// same is true: they need no lock.
-var alone = []string{"opening", "recovery", "tidying", "logFolder.create"}
+// unshared lists the types and the method that run before the log is shared, and so need no lock.
+var unshared = []string{"logLoader", "recovery", "dirCleanup", "partitionDir.create"}
 
-// flushMuHeld are the types whose comment says that flushMu is held from beginning to end.
-var flushMuHeld = []string{"save", "truncation", "replacement"}
+// flushMuHeld lists the types that are documented to hold flushMu throughout.
+var flushMuHeld = []string{"flushOp", "truncation", "replacement"}
 
-// TestLockedNames: what needs a lock is called by what holds it. Names that end in Locked need
-// Log.mu, or the mutex of their own type, and names that end in FlushLocked flushMu: their callers
-// have such a name too, lock it themselves, or are of a type that is used under it or alone.
+// TestLockedNames checks that functions named ...Locked are called with Log.mu or their own type's mutex held, and
+// ...FlushLocked with flushMu. The caller must have such a name, acquire the lock itself, or be listed in
+// flushMuHeld or unshared.
 func TestLockedNames(t *testing.T) {
 	names, err := filepath.Glob("*.go")
 	if err != nil {
@@ -41,8 +40,8 @@ func TestLockedNames(t *testing.T) {
 			}
 			has := locksOf(fn)
 			ast.Inspect(fn.Body, func(n ast.Node) bool {
-				if call, ok := n.(*ast.CallExpr); ok && runsSave(call) {
-					return false // save.run locks
+				if call, ok := n.(*ast.CallExpr); ok && callsFlushRun(call) {
+					return false // flushOp.run acquires the lock
 				}
 				sel, ok := n.(*ast.SelectorExpr)
 				if !ok || isIdent(sel.X, "vfs") {
@@ -63,7 +62,7 @@ func TestLockedNames(t *testing.T) {
 	}
 }
 
-// lockOfName is the lock that a function of the name needs.
+// lockOfName returns the lock that a function with this name requires.
 func lockOfName(name string) string {
 	switch {
 	case strings.HasSuffix(name, "FlushLocked"):
@@ -78,11 +77,11 @@ func lockOfName(name string) string {
 func locksOf(fn *ast.FuncDecl) []string {
 	locks := []string{lockOfName(fn.Name.Name)}
 	if fn.Recv != nil {
-		of := strings.TrimLeft(exprName(fn.Recv.List[0].Type), "*")
-		if slices.Contains(alone, of) || slices.Contains(alone, of+"."+fn.Name.Name) {
+		receiver := strings.TrimLeft(exprName(fn.Recv.List[0].Type), "*")
+		if slices.Contains(unshared, receiver) || slices.Contains(unshared, receiver+"."+fn.Name.Name) {
 			locks = append(locks, "mu", "flushMu")
 		}
-		if slices.Contains(flushMuHeld, of) {
+		if slices.Contains(flushMuHeld, receiver) {
 			locks = append(locks, "flushMu")
 		}
 	}
@@ -95,16 +94,16 @@ func locksOf(fn *ast.FuncDecl) []string {
 		if !ok || sel.Sel.Name != "Lock" && sel.Sel.Name != "RLock" {
 			return true
 		}
-		if of, ok := sel.X.(*ast.SelectorExpr); ok {
-			locks = append(locks, of.Sel.Name)
+		if receiver, ok := sel.X.(*ast.SelectorExpr); ok {
+			locks = append(locks, receiver.Sel.Name)
 		}
 		return true
 	})
 	return locks
 }
 
-// runsSave tells whether a call hands a method to save.run.
-func runsSave(call *ast.CallExpr) bool {
+// callsFlushRun reports whether a call passes a method to flushOp.run.
+func callsFlushRun(call *ast.CallExpr) bool {
 	sel, ok := call.Fun.(*ast.SelectorExpr)
 	return ok && sel.Sel.Name == "run" && len(call.Args) == 1
 }

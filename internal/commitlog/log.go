@@ -14,60 +14,58 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Log is one partition's replica on disk. Its methods may be called concurrently; those that append
-// or truncate are called by one leader or fetcher at a time. Flush, Truncate, TruncateFully and
-// what Dirs does wait for the disk, nothing else does.
+// Log is a partition replica on disk. Its methods are safe for concurrent use, but only one leader or fetcher at a
+// time may append or truncate. Only Flush, Truncate, TruncateFully and the methods of Dirs wait for an fsync.
 type Log struct {
 	env *env
 	tp  TP
 
-	// flushMu is held by whoever saves, syncs, truncates, renames or replaces files. It is taken
-	// before mu.
+	// flushMu is held while flushing, truncating, renaming or replacing files. It is acquired before mu.
 	flushMu diskLock
 
-	// home equals dir and can be read while a write holds mu.
-	home atomic.Pointer[logDir]
+	// currentDir equals dir and can be read while a write holds mu.
+	currentDir atomic.Pointer[logDir]
 
-	mu        sync.Mutex
-	dir       *logDir
-	folder    string // full path
-	topicID   protocol.UUID
-	cfg       *LogConfig // replaced as a whole
-	segments  segmentList
-	epochs    epochs.Cache
-	producers producerState
-	err       error // why nothing can be done with the log any more
-	damage    error // why a part of it can't be read
-	cutting   bool  // a truncation is under way: offsets and files don't agree
-	scattered bool  // files of the folder are links to others
-	unsynced  newNames
-	left      *leftFolder  // where the log was before a move that isn't on disk yet
-	snapshots snapshotList // in the folder
-	watch     flushWatch
-	appending appending
-	space     LogSpace
-	dirty     int64 // bytes appended since the recovery point
+	mu         sync.Mutex
+	dir        *logDir
+	path       string // path of the partition directory
+	topicID    protocol.UUID
+	cfg        *LogConfig // replaced, never modified
+	segments   segmentList
+	epochs     epochs.Cache
+	producers  producerState
+	err        error // non-nil if the log is offline or deleted
+	corruption error // first corruption found in a log that is still online
+	truncating bool  // a truncation is in progress, so offsets and files disagree
+	hasLinks   bool  // some of the log's files are symlinks
+	unsynced   unsyncedEntries
+	moveSource *sourceDir   // previous location, until a move is durable
+	snapshots  snapshotList // producer snapshots on disk
+	watch      flushWatch
+	appender   appender
+	space      LogSpace
+	dirty      int64 // bytes appended since the recovery point
 
-	verifications uint64 // begun so far
+	verifications uint64 // number of transaction verifications started
 
 	// Written under mu, read without.
 	start, end, highWatermark, recoveryPoint, flushed atomic.Int64
-	changes                                           atomic.Int64 // see Generation
+	generation                                        atomic.Int64 // see Generation
 
-	claimed    atomic.Bool  // a topic owns the log
-	cuts       atomic.Int64 // truncations
-	cleanedTo  atomic.Int64 // where the cleaner stopped, for its checkpoint; -1: it never ran
-	startSaved atomic.Int64 // the log start offset when its checkpoint was last written
+	claimed     atomic.Bool  // a topic owns the log
+	truncations atomic.Int64 // number of truncations
+	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
+	startSaved  atomic.Int64 // the log start offset when its checkpoint was last written
 
 	compaction atomic.Pointer[CompactionState] // written under flushMu; nil is the zero state
 
-	queued flushKind // guarded by flusher.mu
-	served bool      // guarded by flusher.mu: a worker is at it
-	timed  bool      // guarded by flusher.mu: in flusher.timed
+	queued   flushKind // guarded by flusher.mu
+	flushing bool      // guarded by flusher.mu: a worker is flushing the log
+	timed    bool      // guarded by flusher.mu: in flusher.timed
 }
 
-// diskLock is a mutex for who may wait for the disk while holding it: waiting for it is idling to
-// testing/synctest.
+// diskLock is a mutex that may be held during disk I/O. It is a channel so that testing/synctest treats its waiters
+// as durably blocked.
 type diskLock chan struct{}
 
 func newDiskLock() diskLock { return make(diskLock, 1) }
@@ -76,23 +74,23 @@ func (m diskLock) Lock() { m <- struct{}{} }
 
 func (m diskLock) Unlock() { <-m }
 
-// newNames says which names of the log aren't durable yet.
-type newNames struct {
-	folder   bool // the folder itself and partition.metadata
-	contents bool // names in the folder
-	final    bool // it is a copy's folder, and gets the partition's name once all in it is on disk
+// unsyncedEntries records which of a log's directory entries are not yet durable.
+type unsyncedEntries struct {
+	dir      bool // the partition directory itself and partition.metadata
+	contents bool // entries in the partition directory
+	promote  bool // the directory is a -future, to be renamed once its contents are durable
 }
 
-// env is what all logs share.
+// env holds the dependencies shared by all logs.
 type env struct {
-	fs       vfs.FS // waits where there are too few file descriptors
-	hurried  vfs.FS // fails there: for what a client waits for
-	now      func() time.Time
-	fds      *fdCache
-	indexes  *indexCache
-	opt      *DirsOptions
-	counters Counters
-	queues   sync.Mutex // of all flushers
+	fs         vfs.FS // retries when file descriptors are exhausted
+	failFastFS vfs.FS // fails instead; for operations that a client waits for
+	now        func() time.Time
+	fds        *fdCache
+	indexes    *indexCache
+	opt        *DirsOptions
+	counters   Counters
+	flusherMu  sync.Mutex // shared by all flushers
 
 	producerExpiryMs atomic.Int64 // see Dirs.SetProducerExpiry
 
@@ -102,51 +100,51 @@ type env struct {
 
 func (e *env) nowMs() int64 { return e.now().UnixMilli() }
 
-// Counters tell what happened to the logs since start. They are for metrics and for tests.
+// Counters holds the statistics of all logs since startup, for metrics and tests.
 type Counters struct {
 	Flushes       atomic.Int64 // fsyncs of .log files
-	FlushNanos    atomic.Int64 // time they took
+	FlushNanos    atomic.Int64 // total duration of those fsyncs
 	FailedAppends atomic.Int64
-	// bytes of batches that starts after an unclean stop have checked
+	// RecoveredBytes counts the bytes validated by recovery.
 	RecoveredBytes atomic.Int64
-	TornTails      atomic.Int64 // recoveries that cut an unfinished write off
-	// recoveries that cut at damage with valid batches behind it, and kept the bytes aside
-	MiddleDamage    atomic.Int64
-	ReadDamage      atomic.Int64 // reads that met a wrong checksum
-	DamagedLogs     atomic.Int64 // logs that Log.Damage told of, each at most twice
-	RebuiltIndexes  atomic.Int64
-	DeletedSegments atomic.Int64
-	Stalls          atomic.Int64 // times a log directory stalled
+	TornTails      atomic.Int64 // recoveries that truncated an incomplete write
+	// MidLogCorruptions counts recoveries that truncated at corruption followed by valid data, and quarantined the
+	// removed bytes.
+	MidLogCorruptions atomic.Int64
+	ReadCorruptions   atomic.Int64 // reads that detected corruption
+	CorruptLogs       atomic.Int64 // logs reported by Log.Corruption, each counted at most twice
+	RebuiltIndexes    atomic.Int64
+	DeletedSegments   atomic.Int64
+	Stalls            atomic.Int64 // times a log directory stalled
 }
 
-// TP names the partition.
+// TP returns the log's partition.
 func (l *Log) TP() TP { return l.tp }
 
-// TopicID is the id in partition.metadata, or the zero UUID.
+// TopicID returns the ID in partition.metadata, or the zero UUID.
 func (l *Log) TopicID() protocol.UUID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.topicID
 }
 
-// Dir is the path of the log directory that holds the log.
+// Dir returns the path of the log directory that holds the log.
 func (l *Log) Dir() string { return l.logDir().path }
 
-// DirID is the id of the log directory that holds the log.
+// DirID returns the ID of the log directory that holds the log.
 func (l *Log) DirID() protocol.UUID { return l.logDir().id }
 
-func (l *Log) logDir() *logDir { return l.home.Load() }
+func (l *Log) logDir() *logDir { return l.currentDir.Load() }
 
-// Config is the log's configuration.
+// Config returns the log's configuration.
 func (l *Log) Config() LogConfig {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return *l.cfg
 }
 
-// SetConfig replaces the configuration. Sizes hold from the next append on, retention from the next
-// pass. It also claims the log: records of a log that was found on disk, and that no topic has
-// claimed, are never removed.
+// SetConfig replaces the configuration. Size limits apply from the next append, and retention from the next pass. It
+// also claims the log: retention and compaction never remove records from an unclaimed log found on disk.
 func (l *Log) SetConfig(c LogConfig) {
 	l.claimed.Store(true)
 	l.mu.Lock()
@@ -155,21 +153,21 @@ func (l *Log) SetConfig(c LogConfig) {
 		l.cfg = &c
 	}
 	if t := (tail{l}); t.unflushed() > 0 {
-		t.requestSaveLocked()
+		t.scheduleFlushesLocked()
 	}
 }
 
-// Err tells why the log is offline; nil means that it isn't.
+// Err returns the reason why the log is offline, or nil.
 func (l *Log) Err() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.checkLocked()
 }
 
-// Damage tells what is wrong with the log's files: why the log is offline, or the first wrong checksum
-// that a read met, which is not served, while other parts of the log are. An offline log directory says
-// nothing of the files in it.
-func (l *Log) Damage() error {
+// Corruption returns the error that took the log offline, or else the first corruption found in it. In the latter
+// case the intact parts are still served. It returns nil if the log was deleted or its log directory is offline,
+// which implies nothing about the files.
+func (l *Log) Corruption() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -178,7 +176,7 @@ func (l *Log) Damage() error {
 	case l.err != nil:
 		return l.err
 	}
-	return l.damage
+	return l.corruption
 }
 
 func (l *Log) checkLocked() error {
@@ -188,37 +186,36 @@ func (l *Log) checkLocked() error {
 	return l.dir.Err()
 }
 
-// checkAppendLocked: a leader that appends while its log is truncated has been deposed.
+// checkAppendLocked rejects appends to an offline log and during a truncation, which implies that the appender is no
+// longer the leader.
 func (l *Log) checkAppendLocked() error {
-	if err := l.checkLocked(); err != nil || !l.cutting {
+	if err := l.checkLocked(); err != nil || !l.truncating {
 		return err
 	}
-	return fmt.Errorf("%w: the log of %s is being truncated", protocol.ErrNotLeaderOrFollower, l.tp)
+	return fmt.Errorf("%w: log of %s is being truncated", protocol.ErrNotLeaderOrFollower, l.tp)
 }
 
-// Start is the log start offset.
+// Start returns the log start offset.
 func (l *Log) Start() record.Offset { return record.Offset(l.start.Load()) }
 
-// End is the log end offset: that of the next record.
+// End returns the log end offset, which is the offset of the next record.
 func (l *Log) End() record.Offset { return record.Offset(l.end.Load()) }
 
-// HighWatermark is what UpdateHighWatermark was told last.
+// HighWatermark returns the high watermark; see UpdateHighWatermark.
 func (l *Log) HighWatermark() record.Offset { return record.Offset(l.highWatermark.Load()) }
 
-// RecoveryPoint is the offset below which everything, indexes included, is on disk.
+// RecoveryPoint returns the offset below which all data, including indexes, is durable.
 func (l *Log) RecoveryPoint() record.Offset { return record.Offset(l.recoveryPoint.Load()) }
 
-// FlushedOffset is the offset below which all records are on disk. It is at least the recovery
-// point.
+// FlushedOffset returns the offset below which all records are durable. It is at least the recovery point.
 func (l *Log) FlushedOffset() record.Offset { return record.Offset(l.flushed.Load()) }
 
-// Generation changes with every change of what the log holds below its end, and of where it holds
-// it: a segment that was replaced, removed or cut, a lower end, a log that went offline. What was
-// read under one generation is what the files hold as long as the generation is the same. It
-// changes under the log's lock, before the bytes do or together with them.
-func (l *Log) Generation() int64 { return l.changes.Load() }
+// Generation returns a counter that increases whenever existing data changes or moves: when a segment is replaced,
+// removed or truncated, the log end offset decreases, or the log goes offline. Data that was read remains valid
+// while the generation is unchanged. It increases under the log's lock, no later than the files change.
+func (l *Log) Generation() int64 { return l.generation.Load() }
 
-// Size is the bytes of all .log files.
+// Size returns the total size of the .log files, in bytes.
 func (l *Log) Size() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -232,7 +229,7 @@ func (l *Log) Size() int64 {
 // SegmentInfo describes a segment.
 type SegmentInfo struct {
 	Base         record.Offset
-	Next         record.Offset // end of its offsets, for sealed segments at least that
+	Next         record.Offset // end offset; may be higher for a sealed segment
 	Size         int64
 	MaxTimestamp int64
 }
@@ -248,9 +245,8 @@ func (l *Log) Segments() []SegmentInfo {
 	return out
 }
 
-// UpdateHighWatermark tells the log up to where its records are replicated. It bounds retention and
-// compaction, decides when a transaction's end counts, and goes into the checkpoint. It doesn't go
-// back here: only truncation takes it back.
+// UpdateHighWatermark advances the high watermark, which bounds retention and compaction, determines when a
+// transaction becomes stable, and is checkpointed. Lower values are ignored; only truncation decreases it.
 func (l *Log) UpdateHighWatermark(o record.Offset) {
 	if int64(o) <= l.highWatermark.Load() {
 		return
@@ -262,12 +258,12 @@ func (l *Log) UpdateHighWatermark(o record.Offset) {
 	}
 	if int64(o) > l.highWatermark.Load() {
 		l.highWatermark.Store(int64(o))
-		l.producers.replicated(o)
+		l.producers.onHighWatermark(o)
 	}
 }
 
-// FirstUnstable is the first offset of the oldest transaction that isn't both ended and replicated.
-// open is false where there is none: the last stable offset is the high watermark then.
+// FirstUnstable returns the first offset of the oldest transaction that is open or whose marker is not yet
+// replicated. If open is false, there is none, and the last stable offset equals the high watermark.
 func (l *Log) FirstUnstable() (first record.Offset, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -275,48 +271,47 @@ func (l *Log) FirstUnstable() (first record.Offset, open bool) {
 	return max(first, l.Start()), open
 }
 
-// Producers lists the idempotent and transactional producers that the log knows, by id.
+// Producers returns the log's idempotent and transactional producers, sorted by ID.
 func (l *Log) Producers() []ProducerState {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.list()
 }
 
-// LatestEpoch is the leader epoch that wrote last, or -1.
+// LatestEpoch returns the latest leader epoch, or -1.
 func (l *Log) LatestEpoch() record.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.Latest()
 }
 
-// EpochEnd answers OffsetForLeaderEpoch: the largest epoch not above the given one that wrote here,
-// and the end of its offsets; -1 and -1 where the log knows nothing of it.
+// EpochEnd implements OffsetForLeaderEpoch. It returns the largest known epoch at or below the given one and its end
+// offset, or -1 and -1 if the epoch is unknown.
 func (l *Log) EpochEnd(epoch record.LeaderEpoch) (found record.LeaderEpoch, end record.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.End(epoch, l.End())
 }
 
-// EpochFor is the leader epoch that wrote the offset, or -1.
+// EpochFor returns the leader epoch that wrote offset o, or -1.
 func (l *Log) EpochFor(o record.Offset) record.LeaderEpoch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.At(o)
 }
 
-// EpochStart is where an epoch began. ok is false where it isn't known.
+// EpochStart returns the start offset of an epoch. ok is false if the epoch is unknown.
 func (l *Log) EpochStart(epoch record.LeaderEpoch) (start record.Offset, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.epochs.StartOf(epoch)
 }
 
-// AssignEpochStart notes that the leader of an epoch writes from the offset on, before it has
-// written. An epoch below the latest known one is passed over: a node that starts leads by an image
-// that may be older than what it wrote.
+// AssignEpochStart records that a leader epoch starts at offset o, before it has any records. It ignores epochs
+// below the latest one, because a starting node may act on a metadata image that is older than its log.
 //
-// Nothing is put on disk for it. The next start drops an epoch that wrote nothing, and learns one that did
-// from its records. So a broker that takes over thousands of partitions writes no file for each.
+// It performs no I/O, so becoming leader of thousands of partitions is cheap. The next startup drops an epoch
+// without records and rebuilds the others from their batches.
 func (l *Log) AssignEpochStart(epoch record.LeaderEpoch, o record.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -325,8 +320,8 @@ func (l *Log) AssignEpochStart(epoch record.LeaderEpoch, o record.Offset) {
 	}
 }
 
-// SegmentBase is the base offset of the segment that an offset is, or would be, in; -1 below the
-// first.
+// SegmentBase returns the base offset of the segment that holds or would hold o, or -1 if o is below the first
+// segment.
 func (l *Log) SegmentBase(o record.Offset) record.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -336,12 +331,12 @@ func (l *Log) SegmentBase(o record.Offset) record.Offset {
 	return -1
 }
 
-// setSegmentsLocked replaces the list of segments. It and setEndLocked are the only ways to change
-// what is below the log's end: a segment that is cut was above a lower end before. A list that only
-// grows at its end changes nothing there.
+// setSegmentsLocked replaces the segment list, and increments the generation unless segments were only appended.
+// Existing data changes only through this function and setEndLocked: the log end offset is lowered before a segment
+// is truncated.
 func (l *Log) setSegmentsLocked(s segmentList) {
 	if len(s) < len(l.segments) || !slices.Equal(l.segments, s[:len(l.segments)]) {
-		l.changes.Add(1)
+		l.generation.Add(1)
 	}
 	l.segments = s
 }
@@ -349,40 +344,40 @@ func (l *Log) setSegmentsLocked(s segmentList) {
 // setEndLocked moves the log end offset.
 func (l *Log) setEndLocked(o record.Offset) {
 	if o < l.End() {
-		l.changes.Add(1)
+		l.generation.Add(1)
 	}
 	l.end.Store(int64(o))
 }
 
-// failLocked makes the log refuse everything from now on.
+// failLocked takes the log offline.
 func (l *Log) failLocked(err error) {
 	if l.err == nil {
 		l.err = err
-		l.changes.Add(1)
-		l.env.counters.DamagedLogs.Add(1)
+		l.generation.Add(1)
+		l.env.counters.CorruptLogs.Add(1)
 		l.env.opt.Logger.Error("partition is offline", "partition", l.tp.String(), "dir",
 			l.dir.path, "error", err)
 	}
 }
 
-// ioError turns an error of the file system into an answer for clients. Other than a full disk, and too few file
-// descriptors, it takes the log directory offline, for what is on it can't be known any more.
+// ioError wraps a file system error in KAFKA_STORAGE_ERROR. Unless the cause is a full disk or file descriptor
+// exhaustion, it takes the log directory offline, because its state on disk is then unknown.
 func (d *logDir) ioError(op string, err error) error {
 	if err == nil {
 		return nil
 	}
 	var code protocol.Error
 	if errors.As(err, &code) {
-		return err // judged already
+		return err // already classified
 	}
 	if vfs.IsNoSpace(err) {
 		d.markNoSpace()
 	}
-	if vfs.IsNoSpace(err) || vfs.IsNoFiles(err) {
+	if vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
 		return fmt.Errorf("%w: %s: %w", protocol.ErrKafkaStorageError, op, err)
 	}
-	d.offline(fmt.Errorf("%s: %w", op, err))
+	d.markOffline(fmt.Errorf("%s: %w", op, err))
 	return fmt.Errorf("%w: %s: %w", protocol.ErrKafkaStorageError, op, err)
 }
 
-var errDeleted = fmt.Errorf("%w: the log was deleted", protocol.ErrKafkaStorageError)
+var errDeleted = fmt.Errorf("%w: log was deleted", protocol.ErrKafkaStorageError)

@@ -5,18 +5,18 @@ import (
 	"time"
 )
 
-// Unlimited is the value of RetentionBytes and RetentionAge that turns that limit off.
+// Unlimited disables the RetentionBytes or RetentionAge limit.
 const Unlimited = -1
 
-// Never is the value of FlushMessages and FlushAge that leaves flushing to the background.
+// Never disables the FlushMessages or FlushAge trigger, leaving only background flushes.
 const Never = math.MaxInt64
 
-// LogConfig is what a topic's configuration says to its logs. The comments name the keys. It is a
-// value: a Log keeps its own copy, which SetConfig replaces.
+// LogConfig is the part of a topic's configuration that applies to its logs. The field comments name the config
+// keys. Each Log keeps its own copy, which SetConfig replaces.
 type LogConfig struct {
-	SegmentBytes int64         // segment.bytes: a segment is rolled before it would grow larger
-	SegmentAge   time.Duration // segment.ms: by record timestamps, from the segment's first batch
-	// segment.jitter.ms: each segment's age is less by a random part of it
+	SegmentBytes int64         // segment.bytes: maximum segment size
+	SegmentAge   time.Duration // segment.ms: measured in record time from the segment's first batch
+	// segment.jitter.ms: maximum random amount subtracted from SegmentAge for each segment
 	SegmentJitter time.Duration
 
 	IndexBytes    int // segment.index.bytes: a segment is rolled when an index has this size
@@ -28,8 +28,8 @@ type LogConfig struct {
 	RetentionBytes int64         // retention.bytes, or Unlimited
 	RetentionAge   time.Duration // retention.ms, or Unlimited
 
-	FlushMessages int64 // flush.messages: unflushed records that ask for a flush, or Never
-	// flush.ms: age of the oldest unflushed record that asks for a flush, or Never
+	FlushMessages int64 // flush.messages: number of unflushed records that triggers a flush, or Never
+	// flush.ms: age of the oldest unflushed record that triggers a flush, or Never
 	FlushAge time.Duration
 
 	FileDeleteDelay time.Duration // file.delete.delay.ms
@@ -40,10 +40,10 @@ type LogConfig struct {
 	MinCleanableRatio float64       // min.cleanable.dirty.ratio
 	MaxMessageBytes   int           // max.message.bytes
 
-	Preallocate bool // preallocate: reserve SegmentBytes at once when a segment is made
+	Preallocate bool // preallocate: reserve SegmentBytes when a segment is created
 }
 
-// DefaultLogConfig is Kafka's configuration of a topic for which nothing is set.
+// DefaultLogConfig returns Kafka's default topic configuration.
 func DefaultLogConfig() LogConfig {
 	return LogConfig{
 		SegmentBytes:      1 << 30,
@@ -63,12 +63,12 @@ func DefaultLogConfig() LogConfig {
 	}
 }
 
-// Durable tells that an append counts only once it is flushed (flush.messages=1).
+// Durable reports whether an append must be flushed before it is acknowledged (flush.messages=1).
 func (c *LogConfig) Durable() bool { return c.FlushMessages == 1 }
 
-// maxOffsetEntries and maxTimeEntries are how many entries an index may have before its segment is
-// rolled.
+// maxOffsetEntries returns the number of offset index entries at which a segment is rolled.
 func (c *LogConfig) maxOffsetEntries() int { return c.IndexBytes / offsetEntrySize }
 
-// The last place of a time index is kept for the entry that sealing a segment adds.
+// maxTimeEntries is the same limit for the time index. One slot is reserved for the entry added when the segment is
+// sealed.
 func (c *LogConfig) maxTimeEntries() int { return c.IndexBytes/timeEntrySize - 1 }

@@ -15,14 +15,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Files of a log directory that belong to no partition, beside the checkpoints and meta.properties.
+// Files in a log directory, in addition to the checkpoints and meta.properties.
 const (
 	lockFile          = ".lock"
 	cleanShutdownFile = ".kafka_cleanshutdown"
 )
 
-// logDir is one log directory. It is online until the first error that leaves its contents in
-// doubt.
+// logDir is one log directory. It is online until an error leaves its state on disk unknown.
 type logDir struct {
 	env          *env
 	path         string
@@ -37,27 +36,27 @@ type logDir struct {
 	logCount atomic.Int64
 	failed   atomic.Bool
 	full     atomic.Bool
-	polledAt atomic.Int64 // ns, when space was looked at last because it was short
+	polledAt atomic.Int64 // time of the last free space check while full, in Unix ns
 	space    dirSpace
 
-	clean       bool        // the last run stopped in order
-	brokerEpoch int64       // that the last run had then, -1: unknown
-	vanished    map[TP]bool // see Dirs.HadRecords
+	clean       bool        // the previous run shut down cleanly
+	brokerEpoch int64       // broker epoch at that shutdown, or -1 if unknown
+	missing     map[TP]bool // see Dirs.HadRecords
 	quarantined sync.Map    // path of each -stray directory to its size (int64), or nil if not yet measured
 
-	mu      sync.Mutex
-	logs    map[TP]*Log
-	bygone  map[TP]bool // partitions without a log of which a checkpoint on disk may speak
-	future  map[TP]*Log // copies that will take the place of logs in other directories
-	err     error
-	rootNew int // names made in the directory so far
-	rootOld int // of those, how many are durable
+	mu            sync.Mutex
+	logs          map[TP]*Log
+	staleEntries  map[TP]bool // partitions that have no log but may still have checkpoint entries
+	future        map[TP]*Log // future logs of moves into this directory
+	err           error
+	entryChanges  int // number of entries created or renamed in the directory
+	syncedChanges int // number of those changes that are durable
 }
 
 func newLogDir(e *env, path string) *logDir {
 	d := &logDir{
 		env: e, path: path, health: e.health[path], logs: make(map[TP]*Log), future: make(map[TP]*Log),
-		bygone: make(map[TP]bool), brokerEpoch: -1, vanished: make(map[TP]bool),
+		staleEntries: make(map[TP]bool), brokerEpoch: -1, missing: make(map[TP]bool),
 	}
 	d.flusher, d.checkpointer = newFlusher(d), newCheckpointer(d)
 	d.space.copyBudget.Store(math.MaxInt64)
@@ -65,7 +64,7 @@ func newLogDir(e *env, path string) *logDir {
 	return d
 }
 
-// Err tells why the directory is offline.
+// Err returns the reason why the directory is offline, or nil.
 func (d *logDir) Err() error {
 	if !d.failed.Load() {
 		return nil
@@ -75,8 +74,8 @@ func (d *logDir) Err() error {
 	return d.err
 }
 
-// offline takes the directory out of use. Only the first reason counts.
-func (d *logDir) offline(cause error) {
+// markOffline takes the directory offline. Only the first cause is recorded.
+func (d *logDir) markOffline(cause error) {
 	d.mu.Lock()
 	first := d.err == nil
 	if first {
@@ -116,22 +115,22 @@ func (d *logDir) removeLog(l *Log) {
 	defer d.mu.Unlock()
 	if d.logs[l.tp] == l {
 		delete(d.logs, l.tp)
-		d.bygone[l.tp] = true
+		d.staleEntries[l.tp] = true
 	}
 	d.logCount.Store(int64(len(d.logs)))
 }
 
-// nameMade notes that a folder was made or renamed in the directory.
-func (d *logDir) nameMade() {
+// markEntryChanged records that a partition directory was created or renamed.
+func (d *logDir) markEntryChanged() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.rootNew++
+	d.entryChanges++
 }
 
-// syncRoot makes the directory's names durable. One sync serves all names that were made before it.
+// syncRoot makes the log directory's entries durable. One fsync covers all earlier changes.
 func (d *logDir) syncRoot() error {
 	d.mu.Lock()
-	n, old := d.rootNew, d.rootOld
+	n, old := d.entryChanges, d.syncedChanges
 	d.mu.Unlock()
 	if n == old {
 		return nil
@@ -141,7 +140,7 @@ func (d *logDir) syncRoot() error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.rootOld = max(d.rootOld, n)
+	d.syncedChanges = max(d.syncedChanges, n)
 	return nil
 }
 
@@ -151,9 +150,9 @@ type cleanShutdown struct {
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// takeCleanShutdown reads and removes the mark of an orderly stop: from now on, a stop is one only
-// if it is made anew.
-func (d *logDir) takeCleanShutdown() error {
+// consumeCleanShutdown reads and durably removes the clean shutdown marker, so that a later crash is detected as
+// unclean.
+func (d *logDir) consumeCleanShutdown() error {
 	name := filepath.Join(d.path, cleanShutdownFile)
 	b, err := vfs.ReadFile(d.env.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {

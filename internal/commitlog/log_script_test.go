@@ -16,8 +16,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestLogScripts runs testdata/log/*.txt: a line that isn't indented is a command, the indented
-// ones after it are what it must print. go test -rewrite writes down what it prints.
+// TestLogScripts runs testdata/log/*.txt. Unindented lines are commands, and the indented lines after each are its
+// expected output. go test -rewrite updates the expected output.
 func TestLogScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/log/*.txt")
 	if err != nil || len(files) == 0 {
@@ -50,7 +50,7 @@ type logScript struct {
 	log   *Log
 	epoch record.LeaderEpoch
 
-	verified map[string]Verified // verifications that were begun, by name
+	verified map[string]Verified // started verifications, by name
 }
 
 func runLogScript(t *testing.T, text string) string {
@@ -77,7 +77,7 @@ func runLogScript(t *testing.T, text string) string {
 	return out.String()
 }
 
-// args are key=value words; a word alone has the value "".
+// args holds key=value arguments. A bare key has the value "".
 type args map[string]string
 
 func parseArgs(words []string) args {
@@ -89,11 +89,11 @@ func parseArgs(words []string) args {
 	return a
 }
 
-func (a args) number(key string, otherwise int64) int64 {
+func (a args) number(key string, fallback int64) int64 {
 	if n, err := strconv.ParseInt(a[key], 10, 64); err == nil {
 		return n
 	}
-	return otherwise
+	return fallback
 }
 
 func (a args) has(key string) bool { _, ok := a[key]; return ok }
@@ -132,7 +132,7 @@ func (s *logScript) run(line string) string {
 	case "start":
 		return s.bounds(s.log.SetStart(o))
 	case "retain":
-		_, err := s.log.Retain()
+		_, err := s.log.EnforceRetention()
 		return s.bounds(err) + s.segments()
 	case "roll":
 		return s.bounds(s.log.Roll())
@@ -151,7 +151,7 @@ func (s *logScript) run(line string) string {
 	}
 }
 
-// show runs the commands that change nothing.
+// show runs the read-only commands.
 func (s *logScript) show(command string, words []string, n []int64) string {
 	switch command {
 	case "segments":
@@ -176,7 +176,7 @@ func (s *logScript) show(command string, words []string, n []int64) string {
 		return fmt.Sprintf("epoch %d ends at %d", e, end)
 	case "aborted":
 		txns, err := s.log.AbortedTxns(record.Offset(n[0]), record.Offset(n[1]))
-		return strings.Trim(fmt.Sprintf("%+v %v", txns, orNothing(err)), " ")
+		return strings.Trim(fmt.Sprintf("%+v %v", txns, errorOrEmpty(err)), " ")
 	case "producers":
 		var b strings.Builder
 		for _, p := range s.log.Producers() {
@@ -190,7 +190,7 @@ func (s *logScript) show(command string, words []string, n []int64) string {
 	return ""
 }
 
-func orNothing(err error) string {
+func errorOrEmpty(err error) string {
 	if err == nil {
 		return ""
 	}
@@ -199,12 +199,12 @@ func orNothing(err error) string {
 
 func foundAt(f TimestampOffset, ok bool, err error) string {
 	if err != nil || !ok {
-		return "none " + orNothing(err)
+		return "none " + errorOrEmpty(err)
 	}
 	return fmt.Sprintf("offset %d, timestamp %d, epoch %d", f.Offset, f.Timestamp, f.Epoch)
 }
 
-// failure is an error as a client sees it, with its reason.
+// failure formats an error as a client sees it, with its reason.
 func failure(err error) string {
 	var code protocol.Error
 	if !errors.As(err, &code) {

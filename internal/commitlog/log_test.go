@@ -14,7 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// testOptions are options for directories of tests: silent, with a clock that stands still.
+// testOptions returns directory options with no logging and a fixed clock.
 func testOptions(paths ...string) DirsOptions {
 	cfg := DefaultLogConfig()
 	return DirsOptions{
@@ -74,7 +74,7 @@ func readAll(t testing.TB, l *Log) []byte {
 			t.Fatalf("read at %d: %v", o, err)
 		}
 		if next <= o {
-			t.Fatalf("read at %d goes on at %d", o, next)
+			t.Fatalf("read at %d returned next offset %d", o, next)
 		}
 		out, o = append(out, b...), next
 	}
@@ -165,7 +165,7 @@ func TestReadBounds(t *testing.T) {
 	}
 }
 
-// checkRead compares a read of batches of four records with what it should be.
+// checkRead checks the result of reading batches of four records each.
 func checkRead(t *testing.T, b []byte, next, from, until record.Offset, maxBytes int) {
 	t.Helper()
 	first := from / 4 * 4
@@ -191,8 +191,7 @@ func checkRead(t *testing.T, b []byte, next, from, until record.Offset, maxBytes
 	}
 }
 
-// TestTruncateUnderReader: bytes that may be on their way to a client are cut off, but never
-// replaced by others.
+// TestTruncateUnderReader checks that bytes in flight to a client may be truncated but are never overwritten.
 func TestTruncateUnderReader(t *testing.T) {
 	d := openDirs(t, vfs.OS(), testOptions(t.TempDir()))
 	l := createLog(t, d, "t", d.opt.Config)
@@ -233,7 +232,7 @@ func TestTruncateUnderReader(t *testing.T) {
 	}
 }
 
-// TestTopicIDs: a folder is its topic's, and not that of the next one with the same name.
+// TestTopicIDs checks that a recreated topic does not inherit the partition directory of its predecessor.
 func TestTopicIDs(t *testing.T) {
 	fs := vfs.NewMem()
 	d := openDirs(t, fs, testOptions("/data"))
@@ -259,7 +258,7 @@ func TestTopicIDs(t *testing.T) {
 	if _, err := d.Create(l.TP(), protocol.UUID{10}, d.opt.Config); err == nil {
 		t.Error("a second log was made for a partition")
 	}
-	// The recovery point of the first one must not be taken for the second's.
+	// The second log must not inherit the recovery point of the first.
 	d = openDirs(t, fs.Crash(vfs.Synced, 0), testOptions("/data"))
 	if l = d.Get(l.TP()); l == nil || l.Err() != nil || l.End() != 1 ||
 		l.TopicID() != (protocol.UUID{9}) {
@@ -268,15 +267,15 @@ func TestTopicIDs(t *testing.T) {
 	if err := l.SetTopicID(protocol.UUID{8}); err == nil {
 		t.Error("a log took another topic's id")
 	}
-	if err := d.SetAside(l); err != nil {
+	if err := d.Quarantine(l); err != nil {
 		t.Fatal(err)
 	}
 	if d.Get(l.TP()) != nil {
-		t.Error("a log that was set aside is still there")
+		t.Error("quarantined log is still registered")
 	}
 	if _, err := l.AppendLeader(batch(1, 10, 1), 0, AppendOptions{}); !errors.Is(err,
 		protocol.ErrKafkaStorageError) {
-		t.Errorf("append to a log that was set aside: %v", err)
+		t.Errorf("append to a quarantined log: %v", err)
 	}
 	entries, err := d.env.fs.ReadDir("/data")
 	if err != nil {
@@ -284,16 +283,16 @@ func TestTopicIDs(t *testing.T) {
 	}
 	stray := 0
 	for _, e := range entries {
-		if tp, kind, ok := parseFolder(e.Name); ok && kind == folderStray && tp == l.TP() {
+		if tp, kind, ok := parsePartitionDir(e.Name); ok && kind == dirStray && tp == l.TP() {
 			stray++
 		}
 	}
 	if stray != 1 {
-		t.Errorf("%d stray folders in %v", stray, entries)
+		t.Errorf("%d stray directories in %v", stray, entries)
 	}
 }
 
-// TestIdentity: directories belong to one cluster and one node.
+// TestIdentity checks that log directories belong to one cluster and one node.
 func TestIdentity(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := testOptions("/a", "/b")

@@ -9,28 +9,28 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// TimestampOffset is a record that was found by its time.
+// TimestampOffset is the result of a lookup by timestamp.
 type TimestampOffset struct {
 	Timestamp int64 // ms
 	Offset    record.Offset
-	Epoch     record.LeaderEpoch // of the batch, -1: none
+	Epoch     record.LeaderEpoch // leader epoch of the batch, or -1
 }
 
-// OffsetForTimestamp finds the first record, in the order of offsets, whose timestamp is at or
-// after the given one. ok is false where there is none.
+// OffsetForTimestamp returns the first record, in offset order, whose timestamp is at or after the given one. ok is
+// false if there is none.
 func (l *Log) OffsetForTimestamp(timestamp int64) (found TimestampOffset, ok bool, err error) {
 	for {
-		changes := l.changes.Load()
+		changes := l.generation.Load()
 		t := timeLookup{l}
 		found, ok, err = t.find(timestamp)
-		if err == nil || l.changes.Load() == changes {
+		if err == nil || l.generation.Load() == changes {
 			return found, ok, l.readError(err)
 		}
 	}
 }
 
-// timeLookup searches a log by time. It takes Log.mu to look at a segment and reads files without
-// it: its callers ask again where segments were changed meanwhile.
+// timeLookup searches a log by timestamp. It holds Log.mu to inspect a segment but not to read its files, so callers
+// retry if the segments change.
 type timeLookup struct{ log *Log }
 
 func (t *timeLookup) find(timestamp int64) (found TimestampOffset, ok bool, err error) {
@@ -49,14 +49,13 @@ func (t *timeLookup) find(timestamp int64) (found TimestampOffset, ok bool, err 
 	return found, false, nil
 }
 
-// MaxTimestamp finds the record with the largest timestamp at or above the log start offset, the
-// first of them.
+// MaxTimestamp returns the first record with the largest timestamp at or above the log start offset.
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	for {
-		changes := l.changes.Load()
+		changes := l.generation.Load()
 		t := timeLookup{l}
 		found, ok, err = t.latest()
-		if err == nil || l.changes.Load() == changes {
+		if err == nil || l.generation.Load() == changes {
 			return found, ok, l.readError(err)
 		}
 	}
@@ -71,7 +70,7 @@ func (t *timeLookup) latest() (found TimestampOffset, ok bool, err error) {
 		if err != nil {
 			return found, false, err
 		}
-		// the record that has it may be deleted
+		// The record with that timestamp may be below the log start offset.
 		if start := l.Start(); ts > largest && s.base < start {
 			if ts, err = t.largestFrom(s, start); err != nil {
 				return found, false, err
@@ -87,15 +86,15 @@ func (t *timeLookup) latest() (found TimestampOffset, ok bool, err error) {
 	return t.search(best, largest)
 }
 
-// largestFrom is the largest timestamp of a segment's records at or above an offset, -1 where they
-// have none. It reads batch headers, and the records of a batch that the offset lies in.
+// largestFrom returns the largest timestamp in a segment at or above offset from, or -1 if there is none. It reads
+// only batch headers, except for a batch that straddles from.
 func (t *timeLookup) largestFrom(s *segment, from record.Offset) (int64, error) {
 	l := t.log
 	l.mu.Lock()
 	v := t.viewLocked(s)
 	l.mu.Unlock()
 	largest := int64(record.NoTimestamp)
-	h, err := l.env.fds.reader(l.env.fs, s, v.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, v.logPath)
 	if err != nil {
 		return largest, err
 	}
@@ -114,7 +113,7 @@ func (t *timeLookup) largestFrom(s *segment, from record.Offset) (int64, error) 
 			return largest, nil
 		}
 		if e != nil {
-			return largest, v.damaged(pos, e)
+			return largest, v.corruptError(pos, e)
 		}
 		ts := b.MaxTimestamp()
 		if b.BaseOffset() < from {
@@ -140,8 +139,8 @@ func (v *view) largestInBatch(h *handle, pos, size int64, from record.Offset) (i
 	return largest, err
 }
 
-// largest is the largest timestamp of a segment's records, -1 where they have none. It is
-// read from the time index once.
+// largest returns the largest timestamp in a segment, or -1 if there is none. It caches the value from the time
+// index.
 func (t *timeLookup) largest(s *segment) (int64, error) {
 	l := t.log
 	l.mu.Lock()
@@ -163,21 +162,21 @@ func (t *timeLookup) largest(s *segment) (int64, error) {
 	return s.maxTimestamp, nil
 }
 
-// search finds the first record of a segment, at or above the log's start, with at least the
-// timestamp.
+// search returns the segment's first record at or above the log start offset whose timestamp is at or after the
+// given one.
 func (t *timeLookup) search(s *segment, timestamp int64) (
 	found TimestampOffset, ok bool, err error,
 ) {
 	l := t.log
 	l.mu.Lock()
 	v := t.viewLocked(s)
-	held, dropped, loaded := s.times.entries, s.times.dropped, s.loaded
+	inMemory, dropped, loaded := s.times.entries, s.times.dropped, s.loaded
 	l.mu.Unlock()
-	times, err := v.timesOf(held, dropped, loaded)
+	times, err := v.loadTimeIndex(inMemory, dropped, loaded)
 	if err != nil {
 		return found, false, err
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, v.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, v.logPath)
 	if err != nil {
 		return found, false, err
 	}
@@ -193,25 +192,25 @@ func (t *timeLookup) search(s *segment, timestamp int64) (
 	return v.scanTime(h, pos, timestamp)
 }
 
-// timesOf returns a segment's time index: from memory, the file, or both.
-func (v *view) timesOf(held []timeEntry, dropped int, loaded bool) ([]timeEntry, error) {
+// loadTimeIndex returns a segment's full time index, combining the file and the entries in memory.
+func (v *view) loadTimeIndex(inMemory []timeEntry, dropped int, loaded bool) ([]timeEntry, error) {
 	l := v.log
 	if !loaded {
 		return v.readTimeIndex()
 	}
 	if dropped == 0 {
-		return held, nil
+		return inMemory, nil
 	}
-	b, err := readIndexFile(l.env.fs, v.seg.file(v.folder, timeIndexSuffix))
+	b, err := readIndexFile(l.env.fs, v.seg.file(v.logPath, timeIndexSuffix))
 	if err != nil {
 		return nil, err
 	}
 	times, _ := decodeTimeEntries(b)
-	return append(times[:min(dropped, len(times))], held...), nil
+	return append(times[:min(dropped, len(times))], inMemory...), nil
 }
 
-// timePosition is where the search for a timestamp begins: at the batch that had the largest one
-// below it. A time index that names a batch with another timestamp is passed over.
+// timePosition returns the file position at which to start scanning for timestamp: that of the last indexed batch
+// with a smaller one. It returns 0 if the index entry does not match its batch.
 func (v *view) timePosition(h *handle, times []timeEntry, timestamp int64) (int64, error) {
 	t, ok := floorTime(times, timestamp-1)
 	if !ok {
@@ -226,7 +225,7 @@ func (v *view) timePosition(h *handle, times []timeEntry, timestamp int64) (int6
 	return pos, nil
 }
 
-// viewLocked is Log.viewLocked for a segment that may have left the log since.
+// viewLocked is like Log.viewLocked, but s may have been removed from the log.
 func (t *timeLookup) viewLocked(s *segment) view {
 	l := t.log
 	if i := slices.Index(l.segments, s); i >= 0 {
@@ -235,7 +234,7 @@ func (t *timeLookup) viewLocked(s *segment) view {
 	return newViewLocked(l, s)
 }
 
-// scanTime walks batches, and the records of those whose largest timestamp is large enough.
+// scanTime scans batch headers from pos, and decodes only the batches whose maximum timestamp is large enough.
 func (v *view) scanTime(h *handle, pos, timestamp int64) (
 	found TimestampOffset, ok bool, err error,
 ) {
@@ -248,7 +247,7 @@ func (v *view) scanTime(h *handle, pos, timestamp int64) (
 			return found, false, nil
 		}
 		if err != nil {
-			return found, false, v.damaged(pos, err)
+			return found, false, v.corruptError(pos, err)
 		}
 		if b.MaxTimestamp() >= timestamp && b.LastOffset() >= start {
 			if err := v.checkRange(h, &fileRange{from: pos, to: pos + size}); err != nil {
@@ -272,9 +271,9 @@ func searchBatch(h *handle, pos, size, timestamp int64,
 	return found, ok, err
 }
 
-// readBatch passes a batch's records to is until it returns true.
+// readBatch calls match for each record of a batch until it returns true.
 func readBatch(h *handle, pos, size int64,
-	is func(record.Batch, *record.Record) bool,
+	match func(record.Batch, *record.Record) bool,
 ) (ok bool, err error) {
 	buf := make([]byte, size)
 	if _, err := h.file.ReadAt(buf, pos); err != nil {
@@ -287,7 +286,7 @@ func readBatch(h *handle, pos, size int64,
 	r := record.Read(b, record.NoLimits)
 	defer r.Close()
 	for r.Next() {
-		if is(b, r.Record()) {
+		if match(b, r.Record()) {
 			return true, nil
 		}
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// readMarker reads the marker of a control batch. Other batches, and those that compaction has
-// emptied, have none.
+// readMarker decodes the transaction marker of a control batch. It returns the zero marker for data batches and for
+// control batches emptied by compaction.
 func readMarker(b record.Batch) (marker, error) {
 	if !b.IsControl() {
 		return marker{}, nil

@@ -14,7 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// meta.properties says to whom a log directory belongs, as Java writes a properties file:
+// meta.properties identifies the owner of a log directory. It is a Java properties file:
 //
 //	#
 //	#Mon Nov 23 13:27:00 UTC 2026
@@ -25,11 +25,11 @@ import (
 
 const metaPropertiesFile = "meta.properties"
 
-// metaProperties is what the file says. Lines we don't know are kept.
+// metaProperties is the contents of meta.properties. Unknown properties are preserved.
 type metaProperties struct {
-	clusterID   string        // "": not known yet
-	nodeID      int32         // -1: not known yet
-	directoryID protocol.UUID // zero: none yet
+	clusterID   string        // empty if not yet known
+	nodeID      int32         // -1 if not yet known
+	directoryID protocol.UUID // zero if not yet assigned
 	others      map[string]string
 }
 
@@ -91,7 +91,7 @@ func decodeMetaProperties(b []byte) (metaProperties, error) {
 		}
 	}
 	if version != "0" && version != "1" {
-		return m, fmt.Errorf("%s: version %q, not 1", metaPropertiesFile, version)
+		return m, fmt.Errorf("%s: unsupported version %q, expected 1", metaPropertiesFile, version)
 	}
 	return m, nil
 }
@@ -110,7 +110,7 @@ func unescapeProperty(s string) string {
 	return b.String()
 }
 
-// readMetaProperties reads a directory's file; found is false where it has none.
+// readMetaProperties reads a directory's meta.properties. found is false if the file does not exist.
 func readMetaProperties(fsys vfs.FS, dir string) (m metaProperties, found bool, err error) {
 	b, err := vfs.ReadFile(fsys, filepath.Join(dir, metaPropertiesFile))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -16,8 +16,8 @@ import (
 // oldest is the path of a log's first segment, without the suffix.
 const oldest = "/data/orders-0/00000000000000000000"
 
-// segmentsOf fills a log with several segments and stops.
-func segmentsOf(t *testing.T, clean bool) (*vfs.Mem, DirsOptions) {
+// writeSegmentedLog fills a log with several segments and shuts down.
+func writeSegmentedLog(t *testing.T, clean bool) (*vfs.Mem, DirsOptions) {
 	fs, opt := vfs.NewMem(), testOptions("/data")
 	opt.Config.SegmentBytes = 4000
 	d := openDirs(t, fs, opt)
@@ -38,20 +38,20 @@ func segmentsOf(t *testing.T, clean bool) (*vfs.Mem, DirsOptions) {
 	return fs, opt
 }
 
-// TestOldestSegmentRemovedByHand: what is left of it tells that it was there, so the log doesn't begin
-// with the next one in silence. If it led, others would delete what it lacks.
-func TestOldestSegmentRemovedByHand(t *testing.T) {
+// TestMissingOldestSegmentIsDetected checks that the leftover files of a manually removed first segment are
+// detected. Otherwise the log would silently start later, and as leader would make followers delete those records.
+func TestMissingOldestSegmentIsDetected(t *testing.T) {
 	for _, clean := range []bool{true, false} {
 		t.Run(fmt.Sprintf("clean=%v", clean), func(t *testing.T) {
-			fs, opt := segmentsOf(t, clean)
+			fs, opt := writeSegmentedLog(t, clean)
 			if err := fs.Remove(oldest + logSuffix); err != nil {
 				t.Fatal(err)
 			}
-			for range 2 { // the next start knows it too
+			for range 2 { // the next startup detects it too
 				fs = fs.Crash(vfs.Written, 0)
 				l := openDirs(t, fs, opt).Get(TP{"orders", 0})
 				if err := l.Err(); !errors.Is(err, protocol.ErrKafkaStorageError) ||
-					!strings.Contains(err.Error(), "00000000000000000000.log is missing") || l.Damage() == nil {
+					!strings.Contains(err.Error(), "00000000000000000000.log is missing") || l.Corruption() == nil {
 					t.Fatalf("the log from %d on: %v", l.Start(), err)
 				}
 			}
@@ -59,12 +59,12 @@ func TestOldestSegmentRemovedByHand(t *testing.T) {
 	}
 }
 
-// TestOldestSegmentDeletedInPart kills the process at each step of a deletion, and again at each step of
-// the start that ends it. That is no damage.
-func TestOldestSegmentDeletedInPart(t *testing.T) {
+// TestInterruptedSegmentDeletion kills the process at each step of a deletion, and again at each step of the startup
+// that completes it. Neither may be reported as corruption.
+func TestInterruptedSegmentDeletion(t *testing.T) {
 	for _, kafka := range []bool{false, true} {
 		t.Run(fmt.Sprintf("kafka=%v", kafka), func(t *testing.T) {
-			base, opt := segmentsOf(t, true)
+			base, opt := writeSegmentedLog(t, true)
 			fs := base.Crash(vfs.Written, 0)
 			begun := fs.Ops()
 			if kafka {
@@ -78,7 +78,7 @@ func TestOldestSegmentDeletedInPart(t *testing.T) {
 				l.SetConfig(opt.Config)
 				begun = fs.Ops()
 				err := l.SetStart(l.Segments()[1].Base)
-				if n, retained := l.Retain(); err != nil || retained != nil || n != 1 {
+				if n, retained := l.EnforceRetention(); err != nil || retained != nil || n != 1 {
 					t.Fatal(n, err, retained)
 				}
 			}
@@ -94,8 +94,8 @@ func TestOldestSegmentDeletedInPart(t *testing.T) {
 	}
 }
 
-// opensAfterDeletion opens the log, which is whole, and begins with its first or its second segment. It
-// returns the number of operations that the file system has seen then.
+// opensAfterDeletion checks that the log opens intact at its first or second segment. It returns the file system's
+// operation count.
 func opensAfterDeletion(t *testing.T, fs *vfs.Mem, opt DirsOptions, killed ...int) int {
 	t.Helper()
 	l := openDirs(t, fs, opt).Get(TP{"orders", 0})
@@ -109,28 +109,28 @@ func opensAfterDeletion(t *testing.T, fs *vfs.Mem, opt DirsOptions, killed ...in
 	return fs.Ops()
 }
 
-// TestMiddleSegmentRemovedByHand removes all files of a segment between two others. An orderly stop has written
-// down which there were.
-func TestMiddleSegmentRemovedByHand(t *testing.T) {
+// TestMissingMiddleSegmentIsDetected removes all files of a middle segment after a clean shutdown has recorded the
+// segment list.
+func TestMissingMiddleSegmentIsDetected(t *testing.T) {
 	for _, tt := range []struct {
-		name  string
-		clean bool
-		since func(*vfs.Mem) error // the stop
-		known bool
+		name          string
+		clean         bool
+		afterShutdown func(*vfs.Mem) error
+		known         bool
 	}{
 		{"stopped", true, nil, true},
 		{"killed", false, nil, false},
 		{"Kafka ran since", true, func(fs *vfs.Mem) error {
 			return vfs.WriteAtomic(fs, "/data/"+cleanShutdownFile, []byte(`{"version":0,"brokerEpoch":7}`))
 		}, false},
-		{"the file is damaged", true, func(fs *vfs.Mem) error {
+		{"corrupt segments file", true, func(fs *vfs.Mem) error {
 			b, err := vfs.ReadFile(fs, "/data/"+segmentsFile)
 			b[len(b)-2] ^= 1
 			return errors.Join(err, vfs.WriteAtomic(fs, "/data/"+segmentsFile, b))
 		}, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			fs, opt := segmentsOf(t, tt.clean)
+			fs, opt := writeSegmentedLog(t, tt.clean)
 			fs = fs.Crash(vfs.Written, 0)
 			for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, snapshotSuffix} {
 				err := fs.Remove("/data/orders-0/" + offsetFile(10, suffix))
@@ -138,24 +138,24 @@ func TestMiddleSegmentRemovedByHand(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if tt.since != nil {
-				if err := tt.since(fs); err != nil {
+			if tt.afterShutdown != nil {
+				if err := tt.afterShutdown(fs); err != nil {
 					t.Fatal(err)
 				}
 			}
 			l := openDirs(t, fs, opt).Get(TP{"orders", 0})
-			if err := l.Damage(); (err != nil) != tt.known || l.Err() != nil {
-				t.Errorf("the log is damaged: %v, and can't be used: %v", err, l.Err())
+			if err := l.Corruption(); (err != nil) != tt.known || l.Err() != nil {
+				t.Errorf("corruption: %v, log error: %v", err, l.Err())
 			}
 			if n := len(readAll(t, l)); n == 0 {
-				t.Error("what is left can't be read")
+				t.Error("remaining segments are unreadable")
 			}
 		})
 	}
 }
 
-// TestCompactedSegmentsAreNotMissed: compaction makes one segment of several, and leaves gaps.
-func TestCompactedSegmentsAreNotMissed(t *testing.T) {
+// TestCompactionGapsAreNotCorruption checks that segments merged by compaction are not reported as missing.
+func TestCompactionGapsAreNotCorruption(t *testing.T) {
 	fs, opt := vfs.NewVolatile(), testOptions("/data")
 	cfg := compactConfig()
 	cfg.SegmentBytes = 2000
@@ -175,8 +175,8 @@ func TestCompactedSegmentsAreNotMissed(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = openDirs(t, fs, opt)
-		if l = d.Get(TP{"orders", 0}); l.Damage() != nil {
-			t.Fatal(l.Damage())
+		if l = d.Get(TP{"orders", 0}); l.Corruption() != nil {
+			t.Fatal(l.Corruption())
 		}
 		l.SetConfig(cfg)
 	}

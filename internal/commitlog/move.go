@@ -14,63 +14,60 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// move is a log that is being copied into another directory (AlterReplicaLogDirs). The copy, in a
-// -future folder, follows the log like a replica; when it has caught up, the metadata assigns the
-// replica to the new directory, and the log goes on in the copy's files. The Log that callers hold
-// stays the same.
+// move copies a log to another log directory (AlterReplicaLogDirs). The future log, in a -future directory, follows
+// the current log like a replica. When it has caught up, the metadata assigns the replica to the destination, and
+// the Log switches to the future log's files. Callers keep the same *Log.
 //
-// At every moment one folder holds all that was promised, whichever of the two directories' renames
-// a power cut leaves:
+// The following order guarantees that one directory always holds all flushed records, whichever renames survive a
+// power failure:
 //
-//  1. the copy is flushed, and the log start offset is written down in the new directory;
-//  2. DirsOptions.Assign returns when the metadata assigns the replica to the new directory;
-//  3. the log goes on in the copy, whose folder is a -future still; nothing that comes now counts
-//     as flushed;
-//  4. the log is flushed into it, names included, and the folder gets the partition's name, which
-//     is synced: what is flushed counts from now on;
-//  5. the old folder is renamed to be deleted, and the old directory is synced.
+//  1. The future log is flushed, and the log start offset is checkpointed in the destination.
+//  2. DirsOptions.Assign waits until the metadata assigns the replica to the destination.
+//  3. The Log switches to the -future directory. New records do not count as flushed yet.
+//  4. The log is flushed and its directory is durably renamed. Flushes count from here on.
+//  5. The source directory is renamed for deletion, and its log directory is synced.
 //
-// After a crash before 4 the old folder goes on, and the copy is made anew. One between 4 and 5
-// leaves twins: the new one has everything, and is the one that the metadata assigns (see Settle).
-// Truncations wait until 5, so it is the longer one too. So does FlushStart, and the old
-// directory's checkpoint keeps the log start offset until then.
+// After a crash before step 4, the source remains current and the copy restarts. A crash between steps 4 and 5
+// leaves duplicate logs; the destination is complete and is the one that the metadata assigns (see
+// ResolveDuplicates). Truncations wait for step 5, so it is also the longer one. FlushStart waits too, and the
+// source's checkpoint keeps the log start offset until then.
 type move struct {
-	failures int // of run; accessed only by runMoves
+	failures int // failed attempts; accessed only by runMoves
 
-	dirs   *Dirs
-	log    *Log
-	future *Log // nil: there is nothing to copy, the log is assigned to where it is again
-	to     *logDir
-	cuts   int64 // of the log, when the copy was begun
-	// guarded by Dirs.mu: the metadata may assign the replica to the new directory
-	asked bool
-	// the metadata does
+	dirs        *Dirs
+	log         *Log
+	future      *Log // nil if the replica is only being assigned back to its current directory
+	to          *logDir
+	truncations int64 // Log.truncations when the copy started
+	// assignRequested is set once the metadata may assign the replica to the destination. It is guarded by Dirs.mu.
+	assignRequested bool
+	// assigned is set once the assignment is confirmed.
 	assigned bool
 }
 
-// leftFolder is where a moved log was: between steps 3 and 5.
-type leftFolder struct {
-	dir    *logDir
-	folder string
+// sourceDir is the previous location of a moved log between steps 3 and 5.
+type sourceDir struct {
+	dir  *logDir
+	path string
 }
 
 const (
-	// moveChunk is what is copied at a time.
+	// moveChunk is the number of bytes copied at a time.
 	moveChunk = 1 << 20
-	// moveTail is how much may be missing when the log is locked to copy the rest.
+	// moveTail is the maximum lag, in bytes, that is copied with the log locked.
 	moveTail = 1 << 20
-	// moveRetry is how long a copy that met an error waits.
-	moveRetry = 10 * time.Second
+	// moveRetryBackoff is the delay before retrying a failed move.
+	moveRetryBackoff = 10 * time.Second
 )
 
-// Move begins to copy a log into the directory at path, and returns at once: Dirs.Run does it. A
-// move to the directory where the log is ends one that is under way.
+// Move schedules a move of l to the log directory at path and returns immediately; Dirs.Run does the copying. Moving
+// a log to its current directory cancels a move in progress.
 func (d *Dirs) Move(l *Log, path string) error {
 	i := slices.IndexFunc(d.dirs, func(dir *logDir) bool {
 		return filepath.Clean(dir.path) == filepath.Clean(path)
 	})
 	if i < 0 {
-		return fmt.Errorf("%w: %s is no log directory", protocol.ErrLogDirNotFound, path)
+		return fmt.Errorf("%w: %s is not a log directory", protocol.ErrLogDirNotFound, path)
 	}
 	to := d.dirs[i]
 	if err := to.Err(); err != nil {
@@ -93,20 +90,20 @@ func (d *Dirs) Move(l *Log, path string) error {
 	return nil
 }
 
-// replaceMove ends a move of the log that is under way, unless it goes to the same directory. done
-// means that there is nothing to copy.
+// replaceMove cancels a move of l that is in progress, unless it has the same destination. done is true if there is
+// nothing to copy.
 func (d *Dirs) replaceMove(l *Log, to *logDir) (done bool, err error) {
-	asked := false
+	assignRequested := false
 	d.mu.Lock()
 	old := d.moves[l.tp]
 	switch {
 	case old != nil && old.to == to:
 		done = true
-	case old != nil && l.leaving() != nil:
-		err = fmt.Errorf("%w: the last move of %s is being put on disk",
+	case old != nil && l.pendingMoveSource() != nil:
+		err = fmt.Errorf("%w: previous move of %s is still being flushed",
 			protocol.ErrKafkaStorageError, l.tp)
 	default:
-		asked = old != nil && old.asked
+		assignRequested = old != nil && old.assignRequested
 		delete(d.moves, l.tp)
 	}
 	d.mu.Unlock()
@@ -114,12 +111,12 @@ func (d *Dirs) replaceMove(l *Log, to *logDir) (done bool, err error) {
 		return done, err
 	}
 	if old != nil {
-		old.abandon()
+		old.abort()
 	}
 	if l.logDir() != to {
 		return false, nil
 	}
-	if old != nil && asked {
+	if old != nil && assignRequested {
 		d.mu.Lock()
 		d.moves[l.tp] = &move{dirs: d, log: l, to: to}
 		d.mu.Unlock()
@@ -128,56 +125,55 @@ func (d *Dirs) replaceMove(l *Log, to *logDir) (done bool, err error) {
 	return true, nil
 }
 
-// leaving is the old folder of a log that goes on in a new one, while the old one still has the
-// partition's name.
-func (l *Log) leaving() *leftFolder {
+// pendingMoveSource returns the source of a move that has switched over but is not yet durable, or nil.
+func (l *Log) pendingMoveSource() *sourceDir {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.left
+	return l.moveSource
 }
 
-// newMove makes the folder of the copy, in place of one that a former run has left.
+// newMove creates the future log, replacing one left by a previous run.
 func (d *Dirs) newMove(l *Log, to *logDir) (*move, error) {
 	if _, err := d.env.fs.Stat(filepath.Join(to.path, l.tp.String())); err == nil {
-		return nil, fmt.Errorf("%w: %s holds another folder of that name",
+		return nil, fmt.Errorf("%w: %s already contains a directory for this partition",
 			protocol.ErrKafkaStorageError, to.path)
 	}
 	to.mu.Lock()
-	left := to.future[l.tp]
+	previous := to.future[l.tp]
 	to.mu.Unlock()
-	if left != nil {
-		(&move{dirs: d, future: left, to: to}).abandon()
+	if previous != nil {
+		(&move{dirs: d, future: previous, to: to}).abort()
 	}
-	path, err := to.newFolder(l.tp, folderFuture)
+	path, err := to.newPartitionPath(l.tp, dirFuture)
 	if err != nil {
-		return nil, to.ioError("create the copy of "+l.tp.String(), err)
+		return nil, to.ioError("create future log of "+l.tp.String(), err)
 	}
 	f := newLog(d.env, to, l.tp, path, l.Config())
-	folder := logFolder{f}
-	if err := folder.create(l.TopicID()); err != nil {
-		return nil, to.ioError("create the copy of "+l.tp.String(), err)
+	pd := partitionDir{f}
+	if err := pd.create(l.TopicID()); err != nil {
+		return nil, to.ioError("create future log of "+l.tp.String(), err)
 	}
 	to.mu.Lock()
 	to.future[l.tp] = f
 	to.mu.Unlock()
-	return &move{dirs: d, log: l, future: f, to: to, cuts: -1}, nil
+	return &move{dirs: d, log: l, future: f, to: to, truncations: -1}, nil
 }
 
-// resumeMoves takes up the copies that the last run has left. They are made anew: the log may have
-// lost records that they have. A copy whose log isn't there or can't be read stays: it may be all
-// there is.
+// resumeMoves restarts the moves left by the previous run. They start from scratch, because the current log may have
+// lost records that the future log has. A future log is kept if the current log is missing or unreadable, because it
+// may be the only copy.
 func (d *Dirs) resumeMoves() {
 	for _, to := range d.dirs {
 		for _, f := range to.futures() {
-			m := &move{dirs: d, log: d.logs[f.tp], future: f, to: to, cuts: -1}
+			m := &move{dirs: d, log: d.logs[f.tp], future: f, to: to, truncations: -1}
 			switch {
 			case m.log == nil || m.log.err != nil:
-				d.opt.Logger.Warn("a copy has no log that can be read: it is left alone",
-					"partition", f.tp.String(), "folder", f.folder)
+				d.opt.Logger.Warn("future log has no readable source log; keeping it",
+					"partition", f.tp.String(), "path", f.path)
 			case m.log.topicID != f.topicID && f.err == nil:
-				m.end(folderStray)
+				m.retireFuture(dirStray)
 			case m.log.dir == to || f.err != nil:
-				m.abandon()
+				m.abort()
 			default:
 				d.moves[f.tp] = m
 			}
@@ -185,34 +181,34 @@ func (d *Dirs) resumeMoves() {
 	}
 }
 
-// abandon removes the copy, unless the log has taken it over or it was removed already.
-func (m *move) abandon() { m.end(folderDeleted) }
+// abort deletes the future log, unless the move has switched over or was already aborted.
+func (m *move) abort() { m.retireFuture(dirDeleted) }
 
-// end holds the copy's flushMu from before it looks whether the copy is still one: the log may be
-// about to take it over.
-func (m *move) end(kind folderKind) {
+// retireFuture renames the future log's directory to the given kind. It acquires flushMu before checking that the
+// future log is still registered, to exclude a concurrent switchover.
+func (m *move) retireFuture(kind dirKind) {
 	if m.future == nil {
 		return
 	}
 	m.future.flushMu.Lock()
 	defer m.future.flushMu.Unlock()
 	m.to.mu.Lock()
-	there := m.to.future[m.future.tp] == m.future
-	if there {
+	registered := m.to.future[m.future.tp] == m.future
+	if registered {
 		delete(m.to.future, m.future.tp)
 	}
 	m.to.mu.Unlock()
-	if !there {
+	if !registered {
 		return
 	}
-	copied := logFolder{m.future}
+	copied := partitionDir{m.future}
 	if err := copied.renameFlushLocked(kind); err != nil {
-		m.to.env.opt.Logger.Warn("an unfinished copy stays", "folder", m.future.folder, "error",
+		m.to.env.opt.Logger.Warn("failed to remove future log", "path", m.future.path, "error",
 			err)
 	}
 }
 
-// runMoves copies one log after the other until ctx ends.
+// runMoves runs moves one at a time until ctx ends.
 func (d *Dirs) runMoves(ctx context.Context) {
 	for ctx.Err() == nil {
 		m := d.nextMove()
@@ -227,14 +223,14 @@ func (d *Dirs) runMoves(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		d.opt.Logger.Warn("copying a partition to another log directory failed", "partition",
+		d.opt.Logger.Warn("partition move to another log directory failed", "partition",
 			m.log.tp.String(), "to", m.to.path, "error", err)
 		if m.log.Err() != nil || m.to.Err() != nil {
 			d.dropMove(m)
 			continue
 		}
 		m.failures++
-		retry := time.NewTimer(moveRetry)
+		retry := time.NewTimer(moveRetryBackoff)
 		select {
 		case <-ctx.Done():
 		case <-retry.C:
@@ -248,7 +244,7 @@ func (d *Dirs) nextMove() *move {
 	defer d.mu.Unlock()
 	for tp, m := range d.moves {
 		// done, or deleted
-		done := m.log.logDir() == m.to && m.log.leaving() == nil && (m.future != nil || m.assigned)
+		done := m.log.logDir() == m.to && m.log.pendingMoveSource() == nil && (m.future != nil || m.assigned)
 		if done || d.logs[tp] != m.log {
 			delete(d.moves, tp)
 			continue
@@ -269,34 +265,34 @@ func (d *Dirs) dropMove(m *move) {
 		delete(d.moves, m.log.tp)
 	}
 	d.mu.Unlock()
-	m.abandon()
+	m.abort()
 }
 
-// run copies until the log has changed over. A move that was ended meanwhile finds its copy
+// run copies records until the log has switched over. If the move is canceled, it fails because the future log is
 // deleted.
 func (m *move) run(ctx context.Context) error {
 	var buf []byte
 	for ctx.Err() == nil {
-		if m.log.leaving() != nil {
-			return m.leave()
+		if m.log.pendingMoveSource() != nil {
+			return m.finish()
 		}
 		if m.future == nil {
 			return m.assign(ctx)
 		}
-		if err := m.follow(); err != nil {
+		if err := m.resetIfStale(); err != nil {
 			return err
 		}
 		from := m.future.End()
-		switch near := m.missing() <= moveTail; {
+		switch near := m.lagBytes() <= moveTail; {
 		case !near && !m.fits():
 			return errDoesNotFit
 		case near && !m.assigned:
 			if err := m.assign(ctx); err != nil {
 				return err
 			}
-			continue // it took its time
+			continue // the log may have grown while waiting
 		case near:
-			if done, err := m.changeOver(); done || err != nil {
+			if done, err := m.switchOver(); done || err != nil {
 				return err
 			}
 		}
@@ -307,7 +303,7 @@ func (m *move) run(ctx context.Context) error {
 		}
 		if err == nil && len(buf) > 0 {
 			_, err = m.future.AppendFollower(buf)
-			m.dirs.rest(ctx, len(buf))
+			m.dirs.throttleMove(ctx, len(buf))
 		}
 		if err != nil {
 			return err
@@ -321,27 +317,27 @@ func (m *move) fits() bool {
 	return m.log.space.LiveBytes()-m.future.Size() <= m.to.space.copyBudget.Load()
 }
 
-// rest waits as long as copied bytes take by the throttle of moves.
-func (d *Dirs) rest(ctx context.Context, copied int) {
-	d.Moves.Take(copied)
-	for wait := d.Moves.Rest(); wait > 0 && sleep(ctx, wait) == nil; {
-		wait = d.Moves.Rest()
+// throttleMove sleeps as long as the move throttle requires for n copied bytes.
+func (d *Dirs) throttleMove(ctx context.Context, n int) {
+	d.Moves.Record(n)
+	for wait := d.Moves.Delay(); wait > 0 && sleep(ctx, wait) == nil; {
+		wait = d.Moves.Delay()
 	}
 }
 
-// assign returns when the metadata assigns the replica to the directory that the move goes to. A
-// move that was ended asks for nothing.
+// assign blocks until the metadata assigns the replica to the destination. It returns errMoveCanceled without a
+// request if the move was canceled.
 func (m *move) assign(ctx context.Context) error {
 	d := m.dirs
 	d.mu.Lock()
-	under := d.moves[m.log.tp] == m
-	m.asked = m.asked || under
+	active := d.moves[m.log.tp] == m
+	m.assignRequested = m.assignRequested || active
 	d.mu.Unlock()
-	if !under {
-		return errMoveEnded
+	if !active {
+		return errMoveCanceled
 	}
-	if ask := d.opt.Assign; ask != nil {
-		if err := ask(ctx, m.log.tp, m.log.TopicID(), m.to.id); err != nil {
+	if assign := d.opt.Assign; assign != nil {
+		if err := assign(ctx, m.log.tp, m.log.TopicID(), m.to.id); err != nil {
 			return err
 		}
 	}
@@ -351,20 +347,20 @@ func (m *move) assign(ctx context.Context) error {
 	return nil
 }
 
-var errMoveEnded = errors.New("the move was ended")
+var errMoveCanceled = errors.New("move canceled")
 
-// follow begins the copy anew where the log was truncated or the copy's end is no longer in it.
-func (m *move) follow() error {
-	cuts, start := m.log.cuts.Load(), m.log.Start()
-	if end := m.future.End(); m.cuts == cuts && end >= start && end <= m.log.End() {
+// resetIfStale restarts the copy if the log was truncated or no longer contains the future log's end offset.
+func (m *move) resetIfStale() error {
+	truncations, start := m.log.truncations.Load(), m.log.Start()
+	if end := m.future.End(); m.truncations == truncations && end >= start && end <= m.log.End() {
 		return nil
 	}
-	m.cuts = cuts
+	m.truncations = truncations
 	return m.future.TruncateFully(start)
 }
 
-// missing is how many bytes the copy lacks, rounded up to whole segments below the last.
-func (m *move) missing() int64 {
+// lagBytes estimates the bytes left to copy, counting partly copied sealed segments in full.
+func (m *move) lagBytes() int64 {
 	l, o := m.log, m.future.End()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -383,26 +379,25 @@ func (m *move) missing() int64 {
 	return n
 }
 
-// changeOver lets the log go on in the copy's files. Appends wait while the last records are copied
-// and a folder is renamed. done is false where the copy has to be made anew.
-func (m *move) changeOver() (done bool, err error) {
-	if err := m.saveCopy(); err != nil {
+// switchOver switches the log to the future log's files. Appends block while the last records are copied and the
+// directory is renamed. done is false if the copy must restart.
+func (m *move) switchOver() (done bool, err error) {
+	if err := m.flushFuture(); err != nil {
 		return false, err
 	}
 	l := m.log
 	l.flushMu.Lock()
 	after := func() {}
-	if done, err = m.exchangeFlushLocked(); done && err == nil {
-		after, err = m.leaveFlushLocked()
+	if done, err = m.swapFlushLocked(); done && err == nil {
+		after, err = m.finishFlushLocked()
 	}
 	l.flushMu.Unlock()
 	after()
 	return done, err
 }
 
-// saveCopy puts the copy on disk, and in its directory's checkpoint the log start offset: what was
-// deleted stays deleted.
-func (m *move) saveCopy() error {
+// flushFuture flushes the future log and checkpoints its log start offset, so that deleted records stay deleted.
+func (m *move) flushFuture() error {
 	start := m.log.Start()
 	f := m.future
 	f.mu.Lock()
@@ -414,15 +409,16 @@ func (m *move) saveCopy() error {
 	return m.to.checkpointer.writeNow(logStarts)
 }
 
-// exchangeFlushLocked gives the log the copy's files: the log's flushMu is held.
-func (m *move) exchangeFlushLocked() (done bool, err error) {
+// swapFlushLocked copies the remaining records and gives the log the future log's files. The log's flushMu must be
+// held.
+func (m *move) swapFlushLocked() (done bool, err error) {
 	l, f, from := m.log, m.future, m.log.logDir()
 	f.flushMu.Lock()
 	defer f.flushMu.Unlock()
 	if err := saveCompactionFlushLocked(f, Compaction(l)); err != nil {
 		return false, m.to.ioError("write "+compactionFile, err)
 	}
-	// no recovery point of the new files may get into the old directory's checkpoint
+	// A recovery point for the new files must not be written to the source's checkpoint.
 	from.checkpointer.mu.Lock()
 	defer from.checkpointer.mu.Unlock()
 	l.mu.Lock()
@@ -430,7 +426,7 @@ func (m *move) exchangeFlushLocked() (done bool, err error) {
 	if err := l.checkLocked(); err != nil {
 		return false, err
 	}
-	if l.cuts.Load() != m.cuts || f.Start() != l.Start() || f.End() < l.Start() ||
+	if l.truncations.Load() != m.truncations || f.Start() != l.Start() || f.End() < l.Start() ||
 		f.End() > l.End() {
 		return false, nil
 	}
@@ -439,14 +435,14 @@ func (m *move) exchangeFlushLocked() (done bool, err error) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err := f.checkLocked(); err != nil { // it was abandoned
+	if err := f.checkLocked(); err != nil { // the move was aborted
 		return false, err
 	}
-	m.exchangeLocked()
+	m.swapLocked()
 	return true, nil
 }
 
-// copyTailLocked copies what was appended since the copy's end.
+// copyTailLocked copies the records above the future log's end offset.
 func (m *move) copyTailLocked() error {
 	l := m.log
 	for i := max(l.segments.floor(m.future.End()), 0); i < len(l.segments) &&
@@ -455,7 +451,7 @@ func (m *move) copyTailLocked() error {
 		if v.size == 0 {
 			continue
 		}
-		// a damaged index was met, and mended, while the rest was copied
+		// The bulk copy has already detected and rebuilt any corrupt index.
 		if err := v.loadEntries(); err != nil {
 			return err
 		}
@@ -468,7 +464,7 @@ func (m *move) copyTailLocked() error {
 
 func (m *move) copySegmentTail(v *view) error {
 	l := m.log
-	h, err := l.env.fds.reader(l.env.fs, v.seg, v.folder)
+	h, err := l.env.fds.reader(l.env.fs, v.seg, v.logPath)
 	if err != nil {
 		return err
 	}
@@ -487,59 +483,59 @@ func (m *move) copySegmentTail(v *view) error {
 	return err
 }
 
-// exchangeLocked lets the log go on in the copy: Log.mu is held, of both.
-func (m *move) exchangeLocked() {
-	l, f, from, gone := m.log, m.future, m.log.dir, m.log.segments
-	l.left = &leftFolder{from, l.folder}
-	l.dir, l.folder, l.snapshots = m.to, f.folder, f.snapshots
-	l.home.Store(m.to)
+// swapLocked switches the log to the future log's files. Log.mu of both logs must be held.
+func (m *move) swapLocked() {
+	l, f, from, oldSegments := m.log, m.future, m.log.dir, m.log.segments
+	l.moveSource = &sourceDir{from, l.path}
+	l.dir, l.path, l.snapshots = m.to, f.path, f.snapshots
+	l.currentDir.Store(m.to)
 	l.setSegmentsLocked(f.segments)
 	l.dirty = f.dirty
-	l.epochs.Unsure()
-	l.unsynced = newNames{folder: true, contents: true, final: true}
+	l.epochs.MarkDirty()
+	l.unsynced = unsyncedEntries{dir: true, contents: true, promote: true}
 	l.recoveryPoint.Store(f.recoveryPoint.Load())
-	// what the copy alone has on disk doesn't count before the copy does
+	// Data that is durable only in the future log does not count as flushed until the directory is renamed.
 	l.flushed.Store(min(l.flushed.Load(), f.flushed.Load()))
 	f.err = errDeleted
 	m.to.mu.Lock()
 	delete(m.to.future, l.tp)
 	m.to.mu.Unlock()
 	m.to.addLog(l)
-	for _, s := range gone {
+	for _, s := range oldSegments {
 		l.env.fds.drop(s)
 		l.env.indexes.drop(s)
 	}
 }
 
-// leave is leaveFlushLocked for a second try: the first one met a full disk.
-func (m *move) leave() error {
+// finish retries finishFlushLocked after it failed on a full disk.
+func (m *move) finish() error {
 	m.log.flushMu.Lock()
-	after, err := m.leaveFlushLocked()
+	after, err := m.finishFlushLocked()
 	m.log.flushMu.Unlock()
 	after()
 	return err
 }
 
-// leaveFlushLocked flushes the moved log and gives up its old folder: the log's flushMu is held.
-// What goes wrong in the old directory takes that one offline.
-func (m *move) leaveFlushLocked() (after func(), err error) {
+// finishFlushLocked flushes the moved log and retires its source directory. The log's flushMu must be held. An error
+// in the source takes only that log directory offline.
+func (m *move) finishFlushLocked() (after func(), err error) {
 	l := m.log
-	save := save{log: l}
-	if after, err = save.allFlushLocked(); err != nil {
+	op := flushOp{log: l}
+	if after, err = op.allFlushLocked(); err != nil {
 		return after, err
 	}
-	left := l.leaving()
-	if left == nil { // it was deleted meanwhile
+	source := l.pendingMoveSource()
+	if source == nil { // deleted concurrently
 		return after, nil
 	}
-	logFolder{l}.leaveFlushLocked(folderDeleted)
-	l.changes.Add(1)
+	partitionDir{l}.retireMoveSourceFlushLocked(dirDeleted)
+	l.generation.Add(1)
 	l.env.opt.Logger.Info("partition moved to another log directory", "partition", l.tp.String(),
-		"from", left.dir.path, "to", m.to.path)
+		"from", source.dir.path, "to", m.to.path)
 	return after, nil
 }
 
-// futures lists the copies under way into the directory.
+// futures returns the future logs in the directory.
 func (d *logDir) futures() []*Log {
 	d.mu.Lock()
 	defer d.mu.Unlock()

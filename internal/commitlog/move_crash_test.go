@@ -15,33 +15,32 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// promise is what a log owes its clients after a number of file operations: records below durable
-// and the start offset survive any crash from then on.
-type promise struct {
+// guarantee is a durability guarantee: after the given number of file operations, the records below durable and the
+// log start offset survive any crash.
+type guarantee struct {
 	ops            int
 	durable, start record.Offset
 }
 
-// moveLedger is what the clients of a log that is moved know: all they sent, and what they were
-// promised when.
+// moveLedger records what clients sent to a log that is being moved, and the guarantees they received.
 type moveLedger struct {
 	mu       sync.Mutex
 	want     []byte // all batches, in order, of one record each
 	at       []int  // position of each offset in want
-	promises []promise
+	promises []guarantee
 }
 
-func (m *moveLedger) promise(fs *vfs.Mem, durable, start record.Offset) {
+func (m *moveLedger) addGuarantee(fs *vfs.Mem, durable, start record.Offset) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if n := len(m.promises); n > 0 {
 		durable, start = max(durable, m.promises[n-1].durable), max(start, m.promises[n-1].start)
 	}
-	m.promises = append(m.promises, promise{fs.Ops(), durable, start})
+	m.promises = append(m.promises, guarantee{fs.Ops(), durable, start})
 }
 
-// owed is what held after a number of operations.
-func (m *moveLedger) owed(ops int) (p promise) {
+// guaranteed returns the guarantee in effect after ops operations.
+func (m *moveLedger) guaranteed(ops int) (p guarantee) {
 	for _, q := range m.promises {
 		if q.ops <= ops {
 			p = q
@@ -61,19 +60,19 @@ func (m *moveLedger) append(t *testing.T, l *Log, size int) {
 	l.UpdateHighWatermark(l.End())
 }
 
-// check compares a log with the ledger: it holds a prefix of what was sent, from its start, and
-// what was promised.
-func (m *moveLedger) check(l *Log, owed promise) error {
+// check verifies that the log holds a prefix of the sent records, from its log start offset, and meets the
+// guarantee.
+func (m *moveLedger) check(l *Log, guaranteed guarantee) error {
 	if l == nil {
 		return fmt.Errorf("the partition has no log")
 	}
 	if l.Err() != nil {
 		return l.Err()
 	}
-	if l.End() < owed.durable || l.Start() < min(owed.start, l.End()) || l.Start() > l.End() ||
+	if l.End() < guaranteed.durable || l.Start() < min(guaranteed.start, l.End()) || l.Start() > l.End() ||
 		int(l.End()) > len(m.at) {
-		return fmt.Errorf("the log goes from %d to %d; promised were the start %d and all below %d",
-			l.Start(), l.End(), owed.start, owed.durable)
+		return fmt.Errorf("log spans %d to %d; want start %d and durable offset %d",
+			l.Start(), l.End(), guaranteed.start, guaranteed.durable)
 	}
 	upTo := len(m.want)
 	if int(l.End()) < len(m.at) {
@@ -88,13 +87,13 @@ func (m *moveLedger) check(l *Log, owed promise) error {
 		got, o = append(got, b...), next
 	}
 	if l.End() > l.Start() && !bytes.Equal(got, m.want[m.at[l.Start()]:upTo]) {
-		return fmt.Errorf("the records from %d to %d are others", l.Start(), l.End())
+		return fmt.Errorf("records from %d to %d differ", l.Start(), l.End())
 	}
 	return nil
 }
 
-// moveWorkload moves a log there and back again while it is appended to, trimmed and flushed, and
-// notes the promises. It returns the number of operations when the first move began.
+// moveWorkload moves a log to another directory and back during appends, deletions and flushes, and records the
+// guarantees. It returns the operation count at the start of the first move.
 func moveWorkload(t *testing.T, fs *vfs.Mem, opt DirsOptions, seed uint64,
 	m *moveLedger,
 ) (from int) {
@@ -102,7 +101,7 @@ func moveWorkload(t *testing.T, fs *vfs.Mem, opt DirsOptions, seed uint64,
 		rnd := rand.New(rand.NewPCG(seed, 6))
 		d := openDirs(t, fs, opt)
 		l := createLog(t, d, "moved", opt.Config)
-		l.SetOwner(Owner{Flushed: func(o record.Offset) { m.promise(fs, o, 0) }})
+		l.SetOwner(Owner{Flushed: func(o record.Offset) { m.addGuarantee(fs, o, 0) }})
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- d.Run(ctx) }()
@@ -123,7 +122,7 @@ func moveWorkload(t *testing.T, fs *vfs.Mem, opt DirsOptions, seed uint64,
 				if err := l.FlushStart(); err != nil {
 					t.Error(err)
 				}
-				m.promise(fs, 0, to)
+				m.addGuarantee(fs, 0, to)
 			}
 		}
 		for range 3 {
@@ -160,9 +159,9 @@ func moveWorkload(t *testing.T, fs *vfs.Mem, opt DirsOptions, seed uint64,
 var allStates = flag.Bool("moves.all", false,
 	"try every policy after every operation of a move, instead of every third")
 
-// TestMoveCrash takes the power away after each operation of moves, with policies in turn: the
-// renames in the two directories, as on two disks, survive or don't independently. What was
-// promised is there, and a second recovery finds nothing to do.
+// TestMoveCrash simulates a power failure after each operation of a move, cycling through the policies. Renames in
+// the two directories survive independently, as on two disks. All guarantees must hold, and a second recovery must
+// change nothing.
 func TestMoveCrash(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -176,10 +175,10 @@ func TestMoveCrash(t *testing.T) {
 			for op := from; op <= fs.Ops() && failed < 5; op++ {
 				for i := range policies {
 					if !*allStates && (op+i)%3 != 0 {
-						continue // the next operation takes it
+						continue // covered by the next operation
 					}
 					p := policies[i]
-					if err := checkMoveCrash(t, fs.CrashAt(op, p, seed), opt, m, m.owed(op),
+					if err := checkMoveCrash(t, fs.CrashAt(op, p, seed), opt, m, m.guaranteed(op),
 						op%5 == 0); err != nil {
 						t.Errorf("crash after operation %d of %d to %d, %v: %v", op, from, fs.Ops(),
 							p, err)
@@ -191,58 +190,57 @@ func TestMoveCrash(t *testing.T) {
 	}
 }
 
-// checkMoveCrash opens what a crash left, twice, and looks at the log; then it lets a move go on
-// that was under way.
-func checkMoveCrash(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger, owed promise,
+// checkMoveCrash recovers the crashed file system twice and checks the log. It then resumes any interrupted move.
+func checkMoveCrash(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger, guaranteed guarantee,
 	resume bool,
 ) error {
 	d := openDirs(t, fs, opt)
 	l := d.Get(TP{"moved", 0})
-	if err := m.check(l, owed); err != nil {
+	if err := m.check(l, guaranteed); err != nil {
 		return err
 	}
-	first, end, dir := names(t, fs), l.End(), l.Dir()
-	d.unlock() // it dies
+	first, end, dir := listLogFiles(t, fs), l.End(), l.Dir()
+	d.unlock() // simulate a crash
 	d = openDirs(t, fs, opt)
 	l = d.Get(TP{"moved", 0})
-	if err := m.check(l, owed); err != nil {
+	if err := m.check(l, guaranteed); err != nil {
 		return fmt.Errorf("second recovery: %w", err)
 	}
-	if second := names(t, fs); second != first || l.End() != end || l.Dir() != dir {
+	if second := listLogFiles(t, fs); second != first || l.End() != end || l.Dir() != dir {
 		return fmt.Errorf("the second recovery changed\n%s: %s to %d\ninto\n%s: %s to %d", first,
 			dir, end, second, l.Dir(), l.End())
 	}
 	d.unlock()
-	// what the start has decided may be forgotten, what it keeps may not
+	// Recovery's changes may be lost, but the data it kept must not be.
 	fs = fs.Crash(vfs.Synced, 0)
 	d = openDirs(t, fs, opt)
 	defer d.unlock()
-	if err := m.check(d.Get(TP{"moved", 0}), owed); err != nil {
+	if err := m.check(d.Get(TP{"moved", 0}), guaranteed); err != nil {
 		return fmt.Errorf("power cut after the start: %w", err)
 	}
 	if resume {
-		return resumeMove(t, fs.Crash(vfs.Written, 0), opt, m, owed)
+		return resumeMove(t, fs.Crash(vfs.Written, 0), opt, m, guaranteed)
 	}
 	return nil
 }
 
-// resumeMove lets the directories work: a move that was under way comes to its end.
+// resumeMove runs the background work until an interrupted move completes.
 func resumeMove(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger,
-	owed promise,
+	guaranteed guarantee,
 ) (err error) {
 	synctest.Test(t, func(t *testing.T) {
 		d := openDirs(t, fs, opt)
 		defer d.unlock()
 		l := d.Get(TP{"moved", 0})
-		owed.durable = max(owed.durable, l.End())
+		guaranteed.durable = max(guaranteed.durable, l.End())
 		runFor(t, d, 0)
-		err = m.check(l, owed)
+		err = m.check(l, guaranteed)
 	})
 	return err
 }
 
-// names lists all .log files.
-func names(t *testing.T, fs vfs.FS) string {
+// listLogFiles lists all .log files.
+func listLogFiles(t *testing.T, fs vfs.FS) string {
 	var out bytes.Buffer
 	for _, name := range sorted(files(t, fs, "/")) {
 		if bytes.HasSuffix([]byte(name), []byte(logSuffix)) {
@@ -252,9 +250,8 @@ func names(t *testing.T, fs vfs.FS) string {
 	return out.String()
 }
 
-// TestMoveCrashKeepsTheStart deletes records while a copy is made: whatever a crash leaves of the
-// move, they don't come back.
-func TestMoveCrashKeepsTheStart(t *testing.T) {
+// TestMoveCrashKeepsLogStartOffset deletes records during a move and checks that no crash restores them.
+func TestMoveCrashKeepsLogStartOffset(t *testing.T) {
 	fs, opt, d, l := moveFixture(t)
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
@@ -263,7 +260,7 @@ func TestMoveCrashKeepsTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := d.nextMove()
-	if err := m.follow(); err != nil {
+	if err := m.resetIfStale(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.future.AppendFollower(readAll(t, l)); err != nil {
@@ -274,15 +271,15 @@ func TestMoveCrashKeepsTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	from := fs.Ops()
-	if err := m.saveCopy(); err != nil {
+	if err := m.flushFuture(); err != nil {
 		t.Fatal(err)
 	}
-	if done, err := m.exchangeFlushLocked(); !done || err != nil {
+	if done, err := m.swapFlushLocked(); !done || err != nil {
 		t.Fatal(done, err)
 	}
-	mustAppend(t, l, batch(1, 100, 11)) // makes the new twin the longer one
+	mustAppend(t, l, batch(1, 100, 11)) // makes the destination the longer duplicate
 	for i := range 2 {
-		// as it does at intervals
+		// like the periodic checkpoint
 		if err := d.dirs[0].checkpointer.writeNow(allCheckpoints); err != nil {
 			t.Fatal(err)
 		}
@@ -308,9 +305,9 @@ func TestMoveCrashKeepsTheStart(t *testing.T) {
 	}
 }
 
-// TestMoveCrashKeepsAStartWithinABatch: the first batch of the copy begins below the log's start
-// offset. No crash of the move brings back what was deleted of that batch.
-func TestMoveCrashKeepsAStartWithinABatch(t *testing.T) {
+// TestMoveCrashKeepsLogStartInsideBatch checks that no crash restores deleted records if the future log's first
+// batch starts below the log start offset.
+func TestMoveCrashKeepsLogStartInsideBatch(t *testing.T) {
 	fs, opt := vfs.NewMem(), testOptions("/a", "/b")
 	d := openDirs(t, fs, opt)
 	l := createLog(t, d, "t", opt.Config)

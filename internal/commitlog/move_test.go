@@ -56,7 +56,7 @@ func TestMove(t *testing.T) {
 		}
 		add()
 		if !bytes.Equal(readAll(t, l), want) {
-			t.Fatal("the moved log reads otherwise")
+			t.Fatal("moved log has different contents")
 		}
 		cancel()
 		<-done
@@ -66,12 +66,12 @@ func TestMove(t *testing.T) {
 		d = openDirs(t, fs, opt)
 		l = d.Get(TP{"t", 0})
 		if l == nil || l.Dir() != "/b" || !bytes.Equal(readAll(t, l), want) {
-			t.Fatal("after a restart the moved log is another")
+			t.Fatal("moved log differs after a restart")
 		}
 	})
 }
 
-// moveFixture is two directories with a log of ten batches in /a.
+// moveFixture creates two directories, with a log of ten batches in /a.
 func moveFixture(t *testing.T) (*vfs.Mem, DirsOptions, *Dirs, *Log) {
 	t.Helper()
 	fs, opt := vfs.NewMem(), testOptions("/a", "/b")
@@ -86,8 +86,8 @@ func moveFixture(t *testing.T) (*vfs.Mem, DirsOptions, *Dirs, *Log) {
 	return fs, opt, d, l
 }
 
-// folders lists the partitions' folders of both directories without their random parts.
-func folders(t *testing.T, fs vfs.FS) string {
+// listPartitionDirs lists the partition directories of both log directories, without their random parts.
+func listPartitionDirs(t *testing.T, fs vfs.FS) string {
 	t.Helper()
 	var out []string
 	for _, dir := range []string{"/a", "/b"} {
@@ -97,8 +97,8 @@ func folders(t *testing.T, fs vfs.FS) string {
 		}
 		for _, e := range entries {
 			if e.IsDir {
-				tp, kind, _ := parseFolder(e.Name)
-				out = append(out, dir+"/"+tp.String()+folderSuffixes[kind])
+				tp, kind, _ := parsePartitionDir(e.Name)
+				out = append(out, dir+"/"+tp.String()+dirSuffixes[kind])
 			}
 		}
 	}
@@ -106,19 +106,19 @@ func folders(t *testing.T, fs vfs.FS) string {
 	return strings.Join(out, " ")
 }
 
-// TestMoveOfADeletedLog deletes a log whose move waits or was ended: its copy goes with it.
+// TestMoveOfADeletedLog checks that deleting a log with a pending or canceled move also deletes its future log.
 func TestMoveOfADeletedLog(t *testing.T) {
 	fs, _, d, l := moveFixture(t)
 	if err := d.Move(l, "/b"); err != nil {
 		t.Fatal(err)
 	}
-	if got := folders(t, fs); got != "/a/t-0 /b/t-0-future" {
+	if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0-future" {
 		t.Fatalf("a move that waits: %s", got)
 	}
 	if err := d.Delete(l); err != nil {
 		t.Fatal(err)
 	}
-	if got := folders(t, fs); got != "/a/t-0-delete /b/t-0-delete" {
+	if got := listPartitionDirs(t, fs); got != "/a/t-0-delete /b/t-0-delete" {
 		t.Errorf("after the deletion: %s", got)
 	}
 	if m := d.nextMove(); m != nil {
@@ -126,14 +126,14 @@ func TestMoveOfADeletedLog(t *testing.T) {
 	}
 }
 
-// TestMoveEndedAtTheLastMoment ends a move that has copied everything: the log stays where it is.
-func TestMoveEndedAtTheLastMoment(t *testing.T) {
+// TestMoveCanceledAfterCatchUp cancels a move that has copied everything, and checks that the log stays in place.
+func TestMoveCanceledAfterCatchUp(t *testing.T) {
 	fs, _, d, l := moveFixture(t)
 	if err := d.Move(l, "/b"); err != nil {
 		t.Fatal(err)
 	}
 	m := d.nextMove()
-	if err := m.follow(); err != nil {
+	if err := m.resetIfStale(); err != nil {
 		t.Fatal(err)
 	}
 	all := readAll(t, l)
@@ -143,63 +143,62 @@ func TestMoveEndedAtTheLastMoment(t *testing.T) {
 	if err := d.Move(l, "/a"); err != nil {
 		t.Fatal(err)
 	}
-	if done, err := m.exchangeFlushLocked(); done || err == nil {
-		t.Errorf("the move that was ended is carried out: %v, %v", done, err)
+	if done, err := m.swapFlushLocked(); done || err == nil {
+		t.Errorf("canceled move was completed: %v, %v", done, err)
 	}
 	d.dirs[1].trash.removeDue(t.Context(), fs, d.opt.Logger, time.Now().Add(time.Hour))
-	m.abandon() // as the worker does with a move that failed
-	if got := folders(t, fs); got != "/a/t-0" || !bytes.Equal(readAll(t, l), all) ||
+	m.abort() // as runMoves does after a failure
+	if got := listPartitionDirs(t, fs); got != "/a/t-0" || !bytes.Equal(readAll(t, l), all) ||
 		d.dirs[1].Err() != nil {
 		t.Errorf("after it was ended: %s, %v", got, d.dirs[1].Err())
 	}
 }
 
-// TestMoveEndedWhileItTakesOver ends a move while the log takes its copy over: the log keeps it,
-// and its directory stays online.
-func TestMoveEndedWhileItTakesOver(t *testing.T) {
+// TestMoveCanceledDuringSwitchover checks that the log keeps the new files and its directory stays online.
+func TestMoveCanceledDuringSwitchover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs, _, d, l := moveFixture(t)
 		if err := d.Move(l, "/b"); err != nil {
 			t.Fatal(err)
 		}
 		m := d.nextMove()
-		if err := m.follow(); err != nil {
+		if err := m.resetIfStale(); err != nil {
 			t.Fatal(err)
 		}
-		m.future.flushMu.Lock() // as exchange does
-		go m.abandon()
+		m.future.flushMu.Lock() // as swapFlushLocked does
+		go m.abort()
 		synctest.Wait()
 		l.mu.Lock()
 		err := m.copyTailLocked()
 		m.future.mu.Lock()
-		m.exchangeLocked()
+		m.swapLocked()
 		m.future.mu.Unlock()
 		l.mu.Unlock()
 		m.future.flushMu.Unlock()
 		synctest.Wait()
-		if got := folders(t, fs); err != nil || got != "/a/t-0 /b/t-0-future" || l.Dir() != "/b" ||
+		if got := listPartitionDirs(t, fs); err != nil || got != "/a/t-0 /b/t-0-future" || l.Dir() != "/b" ||
 			d.dirs[1].Err() != nil {
 			t.Errorf("%s, %v, %v", got, err, d.dirs[1].Err())
 		}
 	})
 }
 
-// TestMoveOntoAFolder: a directory that holds a folder of the partition's name, of another topic,
-// refuses the move and stays online.
-func TestMoveOntoAFolder(t *testing.T) {
+// TestMoveRejectsExistingDirectory checks that a move fails, and the destination stays online, if it holds a
+// partition of the same name from another topic.
+func TestMoveRejectsExistingDirectory(t *testing.T) {
 	fs, _, d, l := moveFixture(t)
 	put(t, fs, "/b/t-0/00000000000000000000.log", "mine")
 	if err := d.Move(l, "/b"); err == nil {
-		t.Error("the move is begun")
+		t.Error("move was accepted")
 	}
-	if got := folders(t, fs); got != "/a/t-0 /b/t-0" || d.dirs[1].Err() != nil {
+	if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0" || d.dirs[1].Err() != nil {
 		t.Errorf("%s, %v", got, d.dirs[1].Err())
 	}
 }
 
-// TestMoveMeetsAFullDisk fills the new disk when the log has changed over: it goes on there, and
-// the old folder leaves once the new one is flushed.
-func TestMoveMeetsAFullDisk(t *testing.T) {
+// TestMoveWithFullDestination fills the destination after the switchover. The log continues there, and the source is
+// removed once the flush succeeds.
+func TestMoveWithFullDestination(t *testing.T) {
 	mem := vfs.NewMem()
 	full := false
 	var d *Dirs
@@ -218,7 +217,7 @@ func TestMoveMeetsAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	m := d.nextMove()
-	if err := m.follow(); err != nil {
+	if err := m.resetIfStale(); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := m.future.AppendFollower(bytes.Clone(want)); err != nil {
@@ -228,39 +227,39 @@ func TestMoveMeetsAFullDisk(t *testing.T) {
 	if err := m.run(t.Context()); err == nil {
 		t.Fatal("the move ended on a full disk")
 	}
-	if got := folders(t, fs); got != "/a/t-0 /b/t-0-future" || d.nextMove() != m {
+	if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0-future" || d.nextMove() != m {
 		t.Fatalf("on the full disk: %s", got)
 	}
 	for name, cut := range map[string]error{"cut": l.Truncate(1), "fully": l.TruncateFully(1)} {
 		if !errors.Is(cut, protocol.ErrKafkaStorageError) {
-			t.Errorf("%s: truncated, while the old folder holds what went: %v", name, cut)
+			t.Errorf("%s: truncated while the source still holds the removed records: %v", name, cut)
 		}
 	}
 	if o := l.FlushedOffset(); o != 0 {
-		t.Errorf("%d counts as flushed, and the old folder, where it isn't, would go on", o)
+		t.Errorf("%d counts as flushed, but a crash would restore the source, which lacks it", o)
 	}
 	if err := d.Move(l, "/a"); err == nil {
-		t.Error("a move back is begun while the last one isn't on disk")
+		t.Error("reverse move accepted before the previous one is durable")
 	}
 	if d.nextMove() != m {
 		t.Error("the move is forgotten")
 	}
 	if err := l.FlushStart(); err == nil {
-		t.Error("a start offset is said to be on disk before the move is")
+		t.Error("log start offset reported durable before the move is")
 	}
 	full = false
 	if err := m.run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := folders(t, fs); got != "/a/t-0-delete /b/t-0" || !bytes.Equal(readAll(t, l), want) ||
+	if got := listPartitionDirs(t, fs); got != "/a/t-0-delete /b/t-0" || !bytes.Equal(readAll(t, l), want) ||
 		d.nextMove() != nil {
 		t.Errorf("afterwards: %s", got)
 	}
 }
 
-// TestCopyWithoutALog starts with a copy whose log can't be had: it stays, for it may be all there
-// is.
-func TestCopyWithoutALog(t *testing.T) {
+// TestOrphanedFutureLogIsKept checks that a future log without a readable current log is kept, because it may be the
+// only copy.
+func TestOrphanedFutureLogIsKept(t *testing.T) {
 	mem, opt, d, l := moveFixture(t)
 	if err := d.Move(l, "/b"); err != nil {
 		t.Fatal(err)
@@ -274,7 +273,7 @@ func TestCopyWithoutALog(t *testing.T) {
 	})
 	d = openDirs(t, offline, opt)
 	d.unlock()
-	if got := folders(t, mem); got != "/a/t-0 /b/t-0-future" {
+	if got := listPartitionDirs(t, mem); got != "/a/t-0 /b/t-0-future" {
 		t.Errorf("without its log's disk: %s", got)
 	}
 	d = openDirs(t, mem, opt)
@@ -286,7 +285,7 @@ func TestCopyWithoutALog(t *testing.T) {
 		t.Fatal(err)
 	}
 	d = openDirs(t, mem, opt)
-	if got := folders(t, mem); got != "/b/t-0-future" {
+	if got := listPartitionDirs(t, mem); got != "/b/t-0-future" {
 		t.Errorf("without its log: %s", got)
 	}
 	if _, err := d.Create(TP{"t", 0}, protocol.UUID{9}, opt.Config); err != nil {
@@ -294,14 +293,14 @@ func TestCopyWithoutALog(t *testing.T) {
 	}
 	d.unlock()
 	openDirs(t, mem, opt)
-	if got := folders(t, mem); got != "/a/t-0 /b/t-0-stray" {
+	if got := listPartitionDirs(t, mem); got != "/a/t-0 /b/t-0-stray" {
 		t.Errorf("beside a later topic of its name: %s", got)
 	}
 }
 
-// TestFoldersOfTwoTopics: one disk was away while its topic was deleted and made again. Whichever
-// log is longer, the one that the topic claims is used.
-func TestFoldersOfTwoTopics(t *testing.T) {
+// TestDuplicateLogsWithDifferentTopicIDs simulates a disk that was offline while its topic was recreated. The log
+// with the current topic ID is used, regardless of length.
+func TestDuplicateLogsWithDifferentTopicIDs(t *testing.T) {
 	for _, swapped := range []bool{false, true} {
 		fs, opt := vfs.NewMem(), testOptions("/a", "/b")
 		ids := []protocol.UUID{{1}, {2}}
@@ -322,9 +321,9 @@ func TestFoldersOfTwoTopics(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for range 2 { // a start changes nothing
+		for range 2 { // a restart changes nothing
 			d := openDirs(t, fs, opt)
-			if got := folders(t, fs); got != "/a/t-0 /b/t-0" {
+			if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0" {
 				t.Fatalf("after a start: %s", got)
 			}
 			if err := d.Close(); err != nil {
@@ -333,7 +332,7 @@ func TestFoldersOfTwoTopics(t *testing.T) {
 		}
 		d := openDirs(t, fs, opt)
 		for d.Get(TP{"t", 0}).TopicID() != (protocol.UUID{1}) {
-			if err := d.SetAside(d.Get(TP{"t", 0})); err != nil {
+			if err := d.Quarantine(d.Get(TP{"t", 0})); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -381,8 +380,8 @@ func TestMoveStartsWithinABatch(t *testing.T) {
 	check()
 }
 
-// TestFollowerStartsWithinABatch: a follower that begins at its leader's log start offset takes the
-// batch that it is in; one that has records takes no batch that begins below its end.
+// TestFollowerStartsWithinABatch checks that an empty follower accepts the batch that contains its leader's log
+// start offset, and that a non-empty one rejects a batch that starts below its end.
 func TestFollowerStartsWithinABatch(t *testing.T) {
 	d := openDirs(t, vfs.NewMem(), testOptions("/a"))
 	l := createLog(t, d, "t", DefaultLogConfig())

@@ -5,17 +5,17 @@ import (
 	"sort"
 )
 
-// The .index file of a segment is a list of entries, all integers big-endian:
+// A segment's .index file is a list of entries with big-endian integers:
 //
 //	 0 +---------------------+
-//	   | relative offset (4) |  last offset of a batch, less the segment's base offset
+//	   | relative offset (4) |  last offset of a batch minus the segment's base offset
 //	 4 +---------------------+
-//	   | position        (4) |  where that batch begins in the .log file
+//	   | position        (4) |  start of that batch in the .log file
 //	 8 +---------------------+
 //
-// Both columns grow strictly. An entry is made for a batch when more than index.interval.bytes lie
-// between it and the batch of the entry before, so a batch is found by one search and a short walk.
-// Zeros may follow the entries of a segment that wasn't sealed (Kafka preallocates the file).
+// Both columns increase strictly. A batch gets an entry if it is more than index.interval.bytes past the previous
+// indexed batch, so a lookup needs one binary search and a short scan. The index of an unsealed segment may end with
+// zeros, because Kafka preallocates the file.
 
 const offsetEntrySize = 8
 
@@ -28,13 +28,13 @@ func makeOffsetEntry(rel, pos uint32) offsetEntry { return offsetEntry(rel)<<32 
 func (e offsetEntry) rel() uint32 { return uint32(e >> 32) }
 func (e offsetEntry) pos() uint32 { return uint32(e) }
 
-// offsetIndex is the part of a segment's index that is held in memory: everything since the last
-// save, and mostly what came before it.
+// offsetIndex is the in-memory part of a segment's offset index: all entries since the last flush, and usually the
+// earlier ones too.
 type offsetIndex struct {
 	entries []offsetEntry
-	dropped int  // entries before entries[0]: in the file only
-	saved   int  // entries that are in the file, dropped ones included
-	stale   bool // the file goes on after them
+	dropped int  // number of entries before entries[0], which are only in the file
+	saved   int  // number of entries in the file, including dropped ones
+	stale   bool // the file has stale bytes after the saved entries
 }
 
 func (x *offsetIndex) len() int { return x.dropped + len(x.entries) }
@@ -43,8 +43,8 @@ func (x *offsetIndex) add(rel, pos uint32) {
 	x.entries = append(x.entries, makeOffsetEntry(rel, pos))
 }
 
-// holds tells whether a search for rel can be answered from memory.
-func (x *offsetIndex) holds(rel uint32) bool {
+// coversInMemory reports whether a lookup of rel needs only the entries in memory.
+func (x *offsetIndex) coversInMemory(rel uint32) bool {
 	return x.dropped == 0 || len(x.entries) > 0 && x.entries[0].rel() <= rel
 }
 
@@ -73,9 +73,8 @@ func encodeOffsetEntries(dst []byte, entries []offsetEntry) []byte {
 	return dst
 }
 
-// decodeOffsetEntries takes the entries of a file up to the first one that can't follow the one
-// before it: trailing zeros, or damage. ok is false where anything but zeros was left out. limit is
-// the size of the .log file.
+// decodeOffsetEntries decodes entries up to the first invalid one. ok is false if the remaining bytes are not all
+// zero. limit is the size of the .log file.
 func decodeOffsetEntries(b []byte, limit int64) (entries []offsetEntry, ok bool) {
 	entries = make([]offsetEntry, 0, countOffsetEntries(b))
 	prev := int64(-1)
@@ -94,7 +93,7 @@ func decodeOffsetEntries(b []byte, limit int64) (entries []offsetEntry, ok bool)
 	return entries, allZero(b)
 }
 
-// countOffsetEntries guesses how many entries a file has before its trailing zeros.
+// countOffsetEntries estimates the number of entries before the trailing zeros.
 func countOffsetEntries(b []byte) int {
 	n := len(b) / offsetEntrySize
 	return sort.Search(n, func(i int) bool {

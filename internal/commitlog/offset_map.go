@@ -7,18 +7,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// offsetMap knows the last offset of each key. It doesn't hold the keys but two hashes of them with
-// random seeds, 128 bits together: keys of which both are equal can't be found on purpose, and by
-// chance only among more keys than there are.
+// offsetMap maps keys to their latest offset. Instead of the keys it stores two randomly seeded 64-bit hashes, so
+// collisions cannot be constructed and are negligibly rare.
 type offsetMap struct {
 	slots  []offsetSlot
 	used   int
-	limit  int // keys it takes
+	limit  int // maximum number of keys
 	seeds  [2]maphash.Seed
-	latest record.Offset // of what was looked at; above it the map knows nothing
+	latest record.Offset // last offset scanned; the map does not cover higher offsets
 }
 
-// offsetSlot is free where next is 0.
+// offsetSlot is a hash table slot. It is free if next is 0.
 type offsetSlot struct {
 	hash, second uint64
 	next         int64 // the offset plus one
@@ -26,8 +25,8 @@ type offsetSlot struct {
 
 const offsetSlotSize = 24
 
-// newOffsetMap returns a map within a number of bytes, but no larger than the given number of keys
-// needs. load is the part of the slots that may be used.
+// newOffsetMap returns a map that uses at most memory bytes and is no larger than needed for the given number of
+// keys. load is the maximum load factor.
 func newOffsetMap(memory int64, load float64, keys int64) *offsetMap {
 	slots := max(memory/offsetSlotSize, minOffsetSlots)
 	if need := float64(keys)/load + 1; need < float64(slots) {
@@ -47,7 +46,7 @@ func (m *offsetMap) hashes(key []byte) (hash, second uint64) {
 	return maphash.Bytes(m.seeds[0], key), maphash.Bytes(m.seeds[1], key)
 }
 
-// slot returns the slot of a key: that which holds it, or a free one.
+// slot returns the slot that holds key, or the free slot where it belongs.
 func (m *offsetMap) slot(key []byte) (s *offsetSlot, hash, second uint64) {
 	hash, second = m.hashes(key)
 	at, _ := bits.Mul64(hash, uint64(len(m.slots)))
@@ -62,7 +61,7 @@ func (m *offsetMap) slot(key []byte) (s *offsetSlot, hash, second uint64) {
 	}
 }
 
-// put notes that the key was last seen at the offset. ok is false where the map is full.
+// put records o as the latest offset of key. It returns false if the map is full.
 func (m *offsetMap) put(key []byte, o record.Offset) (ok bool) {
 	s, hash, second := m.slot(key)
 	if s.next == 0 {
@@ -76,7 +75,7 @@ func (m *offsetMap) put(key []byte, o record.Offset) (ok bool) {
 	return true
 }
 
-// get returns the last offset of a key, -1 where there is none.
+// get returns the latest offset of key, or -1 if it is absent.
 func (m *offsetMap) get(key []byte) record.Offset {
 	s, _, _ := m.slot(key)
 	return record.Offset(s.next - 1)

@@ -11,42 +11,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-func newLog(e *env, dir *logDir, tp TP, folder string, cfg LogConfig) *Log {
-	l := &Log{env: e, tp: tp, dir: dir, folder: folder, cfg: &cfg, flushMu: newDiskLock()}
-	l.home.Store(dir)
+func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
+	l := &Log{env: e, tp: tp, dir: dir, path: logPath, cfg: &cfg, flushMu: newDiskLock()}
+	l.currentDir.Store(dir)
 	l.cleanedTo.Store(-1)
 	l.space.log = l
 	return l
 }
 
-// openPoints is what the last run left for one log.
+// openPoints holds one log's checkpointed state from the previous run.
 type openPoints struct {
 	clean                 bool
 	recovery, high, start record.Offset
 	segments              []record.Offset // see segmentsFile
 }
 
-// opening loads a log from its folder: its segments, epochs and producers, as the last run left
-// them. Nothing else uses the log yet, so that no lock is held.
-type opening struct {
+// logLoader loads a log's segments, leader epochs and producer state from its directory. The log is not shared yet,
+// so no lock is held.
+type logLoader struct {
 	log    *Log
 	points openPoints
 }
 
-func (o *opening) run() (err error) {
+func (o *logLoader) run() (err error) {
 	l := o.log
-	t := tidying{env: l.env, folder: l.folder}
+	t := dirCleanup{env: l.env, logPath: l.path}
 	if err := t.run(); err != nil {
 		return err
 	}
-	l.scattered = t.links
-	if l.topicID, err = readPartitionMetadata(l.env.fs, l.folder); err != nil {
+	l.hasLinks = t.links
+	if l.topicID, err = readPartitionMetadata(l.env.fs, l.path); err != nil {
 		return err
 	}
 	if err := o.findSegments(t.files); err != nil {
 		return err
 	}
-	o.findHole()
+	o.detectMissingSegment()
 	if err := o.loadEpochs(); err != nil {
 		return err
 	}
@@ -68,14 +68,14 @@ func (o *opening) run() (err error) {
 	}
 	limit := l.End()
 	if !o.points.clean {
-		// what lies below the log can't be replayed
+		// Offsets below the first segment cannot be replayed.
 		limit = min(limit, max(o.points.recovery, l.segments[0].base))
 	}
 	return o.finish(limit)
 }
 
 // setBounds derives the offsets from the segments and checkpoints.
-func (o *opening) setBounds() {
+func (o *logLoader) setBounds() {
 	l, p := o.log, &o.points
 	end := l.segments.active().next
 	start := min(max(p.start, l.segments[0].base), end)
@@ -92,44 +92,43 @@ func (o *opening) setBounds() {
 	l.epochs.TruncateStart(start)
 }
 
-// finish replays the producers, from a snapshot at or below the limit.
-func (o *opening) finish(limit record.Offset) error {
+// finish rebuilds the producer state from a snapshot at or below limit.
+func (o *logLoader) finish(limit record.Offset) error {
 	l, p := o.log, &o.points
-	kept, gone := l.snapshots.split(l.End() + 1)
+	kept, stale := l.snapshots.split(l.End() + 1)
 	l.snapshots, l.unsynced.contents = kept, true
-	if err := l.env.removeSnapshots(l.folder, gone); err != nil {
+	if err := l.env.removeSnapshots(l.path, stale); err != nil {
 		return err
 	}
-	if len(l.snapshots) == 0 && p.clean { // Kafka writes none where there never was a producer
+	if len(l.snapshots) == 0 && p.clean { // Kafka writes no snapshot if there never was a producer
 		l.producers.reset(l.End())
 		return nil
 	}
-	load := producerLoad{log: l}
+	load := producerLoader{log: l}
 	if err := load.load(limit, !p.clean); err != nil {
 		return err
 	}
 	if !p.clean {
-		o.requestSave()
+		o.requestFlush()
 	}
 	return nil
 }
 
-// requestSave asks for what the log would have asked for if all that recovery looked at had just been appended.
-// What is less than that waits, as it does after an append: a broker that was killed with thousands of logs
-// doesn't sync each of them when it is back, while others need the disk.
-func (o *opening) requestSave() {
+// requestFlush requests the flush that would be due if the recovered data had just been appended. Smaller amounts
+// stay unflushed, as after an append, so that a broker with thousands of logs does not fsync all of them after a
+// crash.
+func (o *logLoader) requestFlush() {
 	l := o.log
 	active := l.segments.active()
 	l.dirty = active.size - min(active.checked.from, active.size)
 	if n := len(l.segments); n > 1 && !l.segments[n-2].synced {
 		l.dir.flusher.request(l, flushAll)
 	}
-	tail{l}.requestSaveLocked()
+	tail{l}.scheduleFlushesLocked()
 }
 
-// findSegments makes the list of segments from the names of files, and removes indexes without a
-// log.
-func (o *opening) findSegments(files map[string]bool) error {
+// findSegments builds the segment list from the file names, and removes indexes that have no .log file.
+func (o *logLoader) findSegments(files map[string]bool) error {
 	l := o.log
 	var orphans []string
 	for name := range files {
@@ -139,9 +138,9 @@ func (o *opening) findSegments(files map[string]bool) error {
 		}
 		switch suffix {
 		case logSuffix:
-			info, err := l.env.fs.Stat(filepath.Join(l.folder, name))
+			info, err := l.env.fs.Stat(filepath.Join(l.path, name))
 			if errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%w: %s is a link to nothing", protocol.ErrKafkaStorageError,
+				return fmt.Errorf("%w: %s is a dangling symlink", protocol.ErrKafkaStorageError,
 					name)
 			}
 			if err != nil {
@@ -168,7 +167,7 @@ func (o *opening) findSegments(files map[string]bool) error {
 		return err
 	}
 	if start := o.points.start; len(l.segments) == 0 && start > 0 {
-		return tail{l}.beginLocked(start)
+		return tail{l}.createSegmentLocked(start)
 	}
 	if len(l.segments) == 0 {
 		tail{l}.addLocked(0)
@@ -176,13 +175,13 @@ func (o *opening) findSegments(files map[string]bool) error {
 	return nil
 }
 
-// removeOrphans removes indexes whose .log file is gone. Behind the last segment, an interrupted removal
-// leaves such. In front of another segment none does, see tidying: there, entries without a .log file
-// mean that records are missing, unless all of them were deleted before.
-func (o *opening) removeOrphans(names []string) error {
+// removeOrphans removes indexes that have no .log file. An interrupted removal can leave them after the last
+// segment, but never before another segment (see dirCleanup). A non-empty orphan there means that records are
+// missing, which is an error unless they are all below the log start offset.
+func (o *logLoader) removeOrphans(names []string) error {
 	l := o.log
 	for _, name := range names {
-		path := filepath.Join(l.folder, name)
+		path := filepath.Join(l.path, name)
 		base, _, _ := parseOffsetFile(name)
 		next := l.segments.floor(base) + 1
 		if next < len(l.segments) && o.points.start < l.segments[next].base {
@@ -191,7 +190,7 @@ func (o *opening) removeOrphans(names []string) error {
 				return err
 			}
 			if !allZero(entries) {
-				return fmt.Errorf("%w: %s is missing, %s is there", protocol.ErrKafkaStorageError,
+				return fmt.Errorf("%w: %s is missing, but %s exists", protocol.ErrKafkaStorageError,
 					offsetFile(base, logSuffix), name)
 			}
 		}
@@ -203,24 +202,23 @@ func (o *opening) removeOrphans(names []string) error {
 }
 
 // loadEpochs reads the leader epochs.
-func (o *opening) loadEpochs() error {
+func (o *logLoader) loadEpochs() error {
 	l := o.log
-	b, err := readIndexFile(l.env.fs, filepath.Join(l.folder, epochFile))
+	b, err := readIndexFile(l.env.fs, filepath.Join(l.path, epochFile))
 	if err != nil || b == nil {
 		return err
 	}
 	entries, err := decodeEpochs(b)
-	if l.epochs.Loaded(entries, err == nil); err != nil {
-		l.env.opt.Logger.Warn("leader epochs are computed anew", "partition", l.tp.String(),
+	if l.epochs.Load(entries, err == nil); err != nil {
+		l.env.opt.Logger.Warn("corrupt leader epoch checkpoint; rebuilding", "partition", l.tp.String(),
 			"error", err)
 	}
 	return nil
 }
 
-// completeEpochs computes from the batches which leader epochs came before those that are known:
-// where the file was missing or damaged, or the log's start has fallen back because its checkpoint
-// was older.
-func (o *opening) completeEpochs() error {
+// completeEpochs rebuilds the leader epochs that precede the cached ones from the batches. This is needed if the
+// checkpoint was missing or corrupt, or if a stale checkpoint moved the log start offset back.
+func (o *logLoader) completeEpochs() error {
 	l := o.log
 	until := l.End()
 	if len(l.epochs.Entries) > 0 {
@@ -230,7 +228,7 @@ func (o *opening) completeEpochs() error {
 		return nil
 	}
 	r := recovery{log: l}
-	first, err := r.epochs(until)
+	first, err := r.rebuildEpochs(until)
 	if err != nil || len(first) == 0 {
 		return err
 	}
@@ -242,10 +240,9 @@ func (o *opening) completeEpochs() error {
 	return nil
 }
 
-// loadSegments gives the segments their accounts. After a clean stop only the last one is looked
-// into; if that isn't what a clean stop leaves, and after any other stop, everything from the
-// recovery point on is checked: scanned tells so.
-func (o *opening) loadSegments() (scanned bool, err error) {
+// loadSegments initializes the state of the segments. After a clean shutdown it examines only the active segment. If
+// that is inconsistent, or after an unclean shutdown, it runs recovery from the recovery point and sets scanned.
+func (o *logLoader) loadSegments() (scanned bool, err error) {
 	l, p := o.log, &o.points
 	active := l.segments.active()
 	for i, s := range l.segments[:len(l.segments)-1] {
@@ -255,17 +252,17 @@ func (o *opening) loadSegments() (scanned bool, err error) {
 		size := active.size
 		err := o.loadActive(active, size)
 		if err == nil && active.next < p.recovery {
-			err = errTorn // bytes that were on disk are missing
+			err = errTorn // durable data is missing
 		}
 		if err == nil {
 			active.syncedSize = size
-			l.dir.shedLocked(active)
+			l.dir.trimIndexesLocked(active)
 			return false, nil
 		}
 		if !errors.Is(err, errTorn) {
 			return true, err
 		}
-		l.env.opt.Logger.Warn("a log that was closed in order is not in order: it is recovered",
+		l.env.opt.Logger.Warn("log inconsistent after clean shutdown; recovering",
 			"partition", l.tp.String())
 		active.size = size
 	}

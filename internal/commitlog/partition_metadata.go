@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// partition.metadata says to which topic a folder belongs, for names are given again:
+// partition.metadata holds the topic ID of a partition directory, because topic names can be reused:
 //
 //	version: 0
 //	topic_id: ZUDE4yzYTTGfyvVMYrCnNg
@@ -21,7 +21,7 @@ func encodePartitionMetadata(id protocol.UUID) []byte {
 	return []byte("version: 0\ntopic_id: " + id.String())
 }
 
-var errPartitionMetadata = errors.New(metadataFile + " is damaged")
+var errPartitionMetadata = errors.New(metadataFile + " is corrupt")
 
 func decodePartitionMetadata(b []byte) (protocol.UUID, error) {
 	version, rest, _ := strings.Cut(string(b), "\n")
@@ -37,10 +37,10 @@ func decodePartitionMetadata(b []byte) (protocol.UUID, error) {
 	return u, nil
 }
 
-// readPartitionMetadata reads a folder's file. A missing or damaged one is the zero UUID: whoever
-// knows the topic's id gives it with SetTopicID. One of a later version is an error.
-func readPartitionMetadata(fsys vfs.FS, folder string) (protocol.UUID, error) {
-	b, err := vfs.ReadFile(fsys, filepath.Join(folder, metadataFile))
+// readPartitionMetadata returns the topic ID of a partition directory. If the file is missing or corrupt, it returns
+// the zero UUID, and SetTopicID supplies the ID later. A newer file version is an error.
+func readPartitionMetadata(fsys vfs.FS, logPath string) (protocol.UUID, error) {
+	b, err := vfs.ReadFile(fsys, filepath.Join(logPath, metadataFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return protocol.UUID{}, nil
 	}
@@ -50,32 +50,32 @@ func readPartitionMetadata(fsys vfs.FS, folder string) (protocol.UUID, error) {
 	version, ok := strings.CutPrefix(strings.SplitN(string(b), "\n", 2)[0], "version: ")
 	if n, err := strconv.ParseUint(version, 10, 31); ok && err == nil && n != 0 {
 		return protocol.UUID{}, fmt.Errorf(
-			"%w: %s is of version %d: a later version of jocko wrote it",
+			"%w: %s has unsupported version %d; written by a newer version of jocko",
 			protocol.ErrKafkaStorageError, metadataFile, n)
 	}
 	id, _ := decodePartitionMetadata(b)
 	return id, nil
 }
 
-// SetTopicID gives a log that has none the id of its topic. Another id than it has is an error: the
-// folder is another topic's of the same name. A log that is offline is given none.
+// SetTopicID durably assigns a topic ID to a log that has none. It returns INCONSISTENT_TOPIC_ID if the log belongs
+// to another topic with the same name, and fails for an offline log without an ID.
 func (l *Log) SetTopicID(id protocol.UUID) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	l.mu.Lock()
-	old, folder, err := l.topicID, l.folder, l.err
+	old, logPath, err := l.topicID, l.path, l.err
 	l.mu.Unlock()
 	switch {
 	case old == id:
 		return nil
 	case old == (protocol.UUID{}) && err != nil:
-		return err // it could not be read, and may have an id
+		return err // the log could not be read, so it may have an ID
 	}
 	if old != (protocol.UUID{}) {
-		return fmt.Errorf("%w: the folder %s is that of topic id %s, not %s",
-			protocol.ErrInconsistentTopicId, folder, old, id)
+		return fmt.Errorf("%w: directory %s has topic id %s, expected %s",
+			protocol.ErrInconsistentTopicId, logPath, old, id)
 	}
-	if err := vfs.WriteAtomic(l.env.fs, filepath.Join(folder, metadataFile),
+	if err := vfs.WriteAtomic(l.env.fs, filepath.Join(logPath, metadataFile),
 		encodePartitionMetadata(id)); err != nil {
 		return l.logDir().ioError("write "+metadataFile, err)
 	}

@@ -10,17 +10,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// producerLoad computes the state of a log's producers anew: from the newest snapshot that may be
-// used and the batches after it. It changes the log only when it is done; nothing is appended
-// meanwhile, because the log is being opened or cut.
-type producerLoad struct {
+// producerLoader rebuilds a log's producer state from the newest usable snapshot and the batches after it. It
+// updates the log only when done. No appends run concurrently, because the log is being opened or truncated.
+type producerLoader struct {
 	log   *Log
 	state producerState
 }
 
-// load computes the state at the log's end. Snapshots above the limit aren't used. With txns, the
-// transaction indexes of segments that aren't synced are computed too.
-func (p *producerLoad) load(limit record.Offset, txns bool) error {
+// load rebuilds the producer state at the log end offset, ignoring snapshots above limit. If txns is set, it also
+// rebuilds the transaction indexes of unsynced segments.
+func (p *producerLoader) load(limit record.Offset, txns bool) error {
 	l := p.log
 	from, err := p.loadSnapshot(limit)
 	if err != nil {
@@ -29,23 +28,23 @@ func (p *producerLoad) load(limit record.Offset, txns bool) error {
 	segments := l.segmentsSnapshot()
 	first := max(segments.floor(from), 0)
 	for i, s := range segments[first:] {
-		ignore := func(AbortedTxn) {}
-		if txns && !s.synced { // what was synced is complete
-			if err := p.cutTxnIndex(s, from); err != nil {
+		onAborted := func(AbortedTxn) {}
+		if txns && !s.synced { // the index of a synced segment is complete
+			if err := p.truncateTxnIndex(s, from); err != nil {
 				return err
 			}
-			ignore = func(t AbortedTxn) { s.txns.entries = append(s.txns.entries, t) }
+			onAborted = func(t AbortedTxn) { s.txns.entries = append(s.txns.entries, t) }
 		}
 		until := l.End()
 		if first+i+1 < len(segments) {
 			until = segments[first+i+1].base
 		}
-		if err := p.replay(s, from, until, ignore); err != nil {
+		if err := p.replay(s, from, until, onAborted); err != nil {
 			return err
 		}
 	}
 	p.state.end = l.End()
-	p.state.replicated(l.HighWatermark())
+	p.state.onHighWatermark(l.HighWatermark())
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.producers = p.state
@@ -58,19 +57,19 @@ func (l *Log) segmentsSnapshot() segmentList {
 	return l.segments
 }
 
-// loadSnapshot loads the newest snapshot at or below the limit that is intact, and returns the
-// offset from which batches must be replayed.
-func (p *producerLoad) loadSnapshot(limit record.Offset) (record.Offset, error) {
+// loadSnapshot loads the newest intact snapshot at or below limit, and returns the offset from which to replay
+// batches.
+func (p *producerLoader) loadSnapshot(limit record.Offset) (record.Offset, error) {
 	l := p.log
 	l.mu.Lock()
-	snapshots, start, folder := l.snapshots, l.segments[0].base, l.folder
+	snapshots, start, logPath := l.snapshots, l.segments[0].base, l.path
 	l.mu.Unlock()
 	expired := l.env.nowMs() - l.env.producerExpiryMs.Load()
 	for i := len(snapshots) - 1; i >= 0 && snapshots[i] >= start; i-- {
 		if snapshots[i] > limit {
 			continue
 		}
-		b, err := readIndexFile(l.env.fs, filepath.Join(folder, offsetFile(snapshots[i],
+		b, err := readIndexFile(l.env.fs, filepath.Join(logPath, offsetFile(snapshots[i],
 			snapshotSuffix)))
 		if err != nil {
 			return 0, err
@@ -78,9 +77,9 @@ func (p *producerLoad) loadSnapshot(limit record.Offset) (record.Offset, error) 
 		if err = p.state.loadSnapshot(b, snapshots[i], expired); err == nil {
 			return snapshots[i], nil
 		}
-		l.env.opt.Logger.Warn("producer snapshot removed", "partition", l.tp.String(), "offset",
+		l.env.opt.Logger.Warn("removing corrupt producer snapshot", "partition", l.tp.String(), "offset",
 			int64(snapshots[i]), "error", err)
-		if err := p.removeSnapshot(folder, snapshots[i]); err != nil {
+		if err := p.removeSnapshot(logPath, snapshots[i]); err != nil {
 			return 0, err
 		}
 	}
@@ -88,18 +87,18 @@ func (p *producerLoad) loadSnapshot(limit record.Offset) (record.Offset, error) 
 	return start, nil
 }
 
-func (p *producerLoad) removeSnapshot(folder string, at record.Offset) error {
+func (p *producerLoader) removeSnapshot(logPath string, at record.Offset) error {
 	l := p.log
 	l.mu.Lock()
 	l.snapshots = l.snapshots.without(at)
 	l.mu.Unlock()
-	return l.env.removeSnapshots(folder, snapshotList{at})
+	return l.env.removeSnapshots(logPath, snapshotList{at})
 }
 
-// cutTxnIndex drops the transactions that will be replayed.
-func (p *producerLoad) cutTxnIndex(s *segment, from record.Offset) error {
+// truncateTxnIndex drops the transaction index entries that replay will add again.
+func (p *producerLoader) truncateTxnIndex(s *segment, from record.Offset) error {
 	l := p.log
-	txns, _, err := l.env.readTxnIndex(s, l.folder)
+	txns, _, err := l.env.readTxnIndex(s, l.path)
 	if err != nil {
 		return err
 	}
@@ -111,9 +110,9 @@ func (p *producerLoad) cutTxnIndex(s *segment, from record.Offset) error {
 	return nil
 }
 
-// replay applies a segment's batches in [from, until) to the state, by their headers, and tells of
-// transactions that were aborted.
-func (p *producerLoad) replay(s *segment, from, until record.Offset,
+// replay applies the headers of a segment's batches in [from, until) to the state, and calls aborted for each
+// aborted transaction.
+func (p *producerLoader) replay(s *segment, from, until record.Offset,
 	aborted func(AbortedTxn),
 ) error {
 	l := p.log
@@ -127,7 +126,7 @@ func (p *producerLoad) replay(s *segment, from, until record.Offset,
 	if v.size == 0 || from >= until {
 		return nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, v.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, v.logPath)
 	if err != nil {
 		return err
 	}
@@ -151,12 +150,12 @@ func (p *producerLoad) replay(s *segment, from, until record.Offset,
 		return nil
 	}
 	if err != nil {
-		return v.damaged(pos, err)
+		return v.corruptError(pos, err)
 	}
 	return nil
 }
 
-// maxControlBatch bounds what is read of a control batch: a marker has 78 bytes.
+// maxControlBatch is the size of the largest control batch accepted. A marker has 78 bytes.
 const maxControlBatch = 64 << 10
 
 func (s *producerState) replay(h *handle, b record.Batch, pos, size int64,
@@ -168,14 +167,14 @@ func (s *producerState) replay(h *handle, b record.Batch, pos, size int64,
 	var m marker
 	if b.IsControl() && b.Count() > 0 {
 		if size > maxControlBatch {
-			return fmt.Errorf("%w: a control batch of %d bytes at offset %d",
+			return fmt.Errorf("%w: oversized control batch of %d bytes at offset %d",
 				protocol.ErrCorruptMessage, size, b.BaseOffset())
 		}
-		whole := make([]byte, size)
-		if _, err := h.file.ReadAt(whole, pos); err != nil {
+		buf := make([]byte, size)
+		if _, err := h.file.ReadAt(buf, pos); err != nil {
 			return err
 		}
-		b = record.Batch(whole)
+		b = record.Batch(buf)
 		var err error
 		if m, err = readMarker(b); err != nil {
 			return err
@@ -187,9 +186,9 @@ func (s *producerState) replay(h *handle, b record.Batch, pos, size int64,
 	return nil
 }
 
-// txnIndexOf computes a sealed segment's transaction index from its markers and the producers'
-// state at its base.
-func (p *producerLoad) txnIndexOf(s *segment) ([]AbortedTxn, error) {
+// rebuildTxnIndex rebuilds a sealed segment's transaction index from its markers and the producer state at its base
+// offset.
+func (p *producerLoader) rebuildTxnIndex(s *segment) ([]AbortedTxn, error) {
 	l := p.log
 	from, err := p.loadSnapshot(s.base)
 	if err != nil {
@@ -197,7 +196,7 @@ func (p *producerLoad) txnIndexOf(s *segment) ([]AbortedTxn, error) {
 	}
 	segments := l.segmentsSnapshot()
 	var txns []AbortedTxn
-	note := func(t AbortedTxn) { txns = append(txns, t) }
+	collect := func(t AbortedTxn) { txns = append(txns, t) }
 	first := max(segments.floor(from), 0)
 	for i := first; i < len(segments) && segments[i].base <= s.base; i++ {
 		until := l.End()
@@ -205,7 +204,7 @@ func (p *producerLoad) txnIndexOf(s *segment) ([]AbortedTxn, error) {
 			until = segments[i+1].base
 		}
 		txns = txns[:0]
-		if err := p.replay(segments[i], from, until, note); err != nil {
+		if err := p.replay(segments[i], from, until, collect); err != nil {
 			return nil, err
 		}
 	}

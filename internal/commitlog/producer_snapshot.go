@@ -9,8 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// A .snapshot file holds the state of all producers as it was at the offset that names it, all
-// integers big-endian:
+// A .snapshot file holds the state of all producers at the offset in its name, with big-endian integers:
 //
 //	 0 +----------------------+
 //	   | version          (2) |  1
@@ -23,15 +22,15 @@ import (
 //	   | epoch            (2) |
 //	   | last sequence    (4) |  -1: none
 //	   | last offset      (8) |  -1: none
-//	   | offset delta     (4) |  last offset of the last batch less its first
+//	   | offset delta     (4) |  last offset of the batch minus its first
 //	   | timestamp        (8) |  of the producer's last batch, ms
 //	   | coordinator epoch(4) |  -1: none
 //	   | txn first offset (8) |  of the open transaction, -1: none
 //	   +----------------------+
 //
-// A producer has an entry for each of its last batches that are known, the oldest first. Only the last one names its
-// open transaction. Kafka writes the last one alone, and goes by the last one that it reads: after a restart
-// it takes a repeated older batch for one out of order.
+// A producer has one entry per retained batch, oldest first, and only the last entry records its open transaction.
+// Kafka writes only the last entry and uses the last one it reads, so after a restart it rejects a retry of an older
+// batch as out of order.
 
 const (
 	snapshotVersion   = 1
@@ -41,7 +40,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-var errSnapshot = errors.New("the producer snapshot is damaged")
+var errSnapshot = errors.New("corrupt producer snapshot")
 
 func (s *producerState) encodeSnapshot() []byte {
 	ids := make([]record.ProducerID, 0, len(s.byID))
@@ -100,7 +99,7 @@ func decodeSnapshotEntry(b []byte) producer {
 	return p
 }
 
-// decodeSnapshot reads a snapshot. It returns its entries in the file's order.
+// decodeSnapshot returns a snapshot's entries in file order.
 func decodeSnapshot(b []byte) ([]producer, error) {
 	if len(b) < snapshotHeader || binary.BigEndian.Uint16(b) != snapshotVersion ||
 		binary.BigEndian.Uint32(b[2:]) != crc32.Checksum(b[6:], castagnoli) {
@@ -121,8 +120,7 @@ func decodeSnapshot(b []byte) ([]producer, error) {
 	return out, nil
 }
 
-// loadSnapshot replaces the state by a snapshot's. Producers that have expired, other than those
-// with an open transaction, are left out.
+// loadSnapshot replaces the state with a snapshot. It omits expired producers that have no open transaction.
 func (s *producerState) loadSnapshot(b []byte, end record.Offset, expired int64) error {
 	producers, err := decodeSnapshot(b)
 	if err != nil {
@@ -140,7 +138,7 @@ func (s *producerState) loadSnapshot(b []byte, end record.Offset, expired int64)
 		if older := s.byID[p.id]; older != nil && older.epoch == p.epoch && p.count > 0 {
 			last := p.batches[0]
 			p.batches, p.count = older.batches, older.count
-			p.keep(last)
+			p.addBatch(last)
 		}
 		s.byID[p.id] = p
 		if p.txnStart != noOffset {

@@ -8,19 +8,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// keptBatches is how many of a producer's last batches are known, and so how many requests it may
-// have in flight: a retry of one of them is answered with the offsets of the first try.
+// keptBatches is the number of recent batches retained per producer, and thus its limit on in-flight requests. A
+// retry of one of them returns the original offsets.
 const keptBatches = 5
 
-// noOffset stands for an offset that isn't known or doesn't exist.
+// noOffset represents an unknown or nonexistent offset.
 const noOffset record.Offset = -1
 
-// producerBatch is what is remembered of one batch.
+// producerBatch is the retained metadata of one batch.
 type producerBatch struct {
 	lastSequence int32
-	offsetDelta  int32 // last offset less first
+	offsetDelta  int32 // last offset minus first offset
 	lastOffset   record.Offset
-	timestamp    int64 // the batch's largest, ms
+	timestamp    int64 // maximum timestamp, in ms
 }
 
 func (b *producerBatch) firstSequence() int32 {
@@ -38,10 +38,10 @@ func (b *producerBatch) firstOffset() record.Offset {
 type producer struct {
 	id               record.ProducerID
 	epoch            record.ProducerEpoch // -1 until its first batch
-	coordinatorEpoch int32                // of the last marker, -1: none
-	lastTimestamp    int64                // of its last batch or marker, ms
+	coordinatorEpoch int32                // epoch of the last marker, or -1
+	lastTimestamp    int64                // timestamp of the last batch or marker, in ms
 	txnStart         record.Offset        // first offset of its open transaction, or noOffset
-	count            int                  // batches kept
+	count            int                  // number of retained batches
 	batches          [keptBatches]producerBatch
 }
 
@@ -63,8 +63,8 @@ func (p *producer) lastOffset() record.Offset {
 	return p.batches[p.count-1].lastOffset
 }
 
-// duplicate finds the batch that b repeats.
-func (p *producer) duplicate(b record.Batch) *producerBatch {
+// findDuplicate returns the retained batch of which b is a retry, or nil.
+func (p *producer) findDuplicate(b record.Batch) *producerBatch {
 	if b.ProducerEpoch() != p.epoch {
 		return nil
 	}
@@ -77,14 +77,14 @@ func (p *producer) duplicate(b record.Batch) *producerBatch {
 	return nil
 }
 
-// setEpoch adopts an epoch. The sequence starts anew with it.
+// setEpoch sets the producer epoch. A new epoch resets the sequence.
 func (p *producer) setEpoch(e record.ProducerEpoch) {
 	if p.epoch != e {
 		p.epoch, p.count = e, 0
 	}
 }
 
-func (p *producer) keep(b producerBatch) {
+func (p *producer) addBatch(b producerBatch) {
 	if p.count == keptBatches {
 		copy(p.batches[:], p.batches[1:])
 		p.count--
@@ -94,27 +94,27 @@ func (p *producer) keep(b producerBatch) {
 	p.lastTimestamp = b.timestamp
 }
 
-// Origin says where an append comes from, and so what is checked of its producer.
+// Origin is the source of an append. It determines how the producer state is validated.
 type Origin uint8
 
 const (
 	// OriginClient is a Produce request: epoch and sequence are checked.
 	OriginClient Origin = iota
-	// OriginCoordinator is a coordinator of this broker, which also writes markers: its epochs are
-	// checked, it has no sequence.
+	// OriginCoordinator is a local coordinator, which also writes markers. Epochs are checked, but sequences are
+	// not.
 	OriginCoordinator
-	// originReplication is a leader that has checked already, or the log itself.
+	// originReplication is data that the leader has already validated, or a replay of the log.
 	originReplication
 )
 
-// check tells whether a batch of records at the offset may follow what the producer wrote before.
+// check validates a data batch against the producer's state.
 func (p *producer) check(b record.Batch, origin Origin) error {
 	if origin == originReplication {
 		return nil
 	}
 	epoch := b.ProducerEpoch()
 	if epoch < p.epoch {
-		return fmt.Errorf("%w: epoch %d of producer %d is older than epoch %d, which has written since",
+		return fmt.Errorf("%w: epoch %d of producer %d is older than the current epoch %d",
 			protocol.ErrInvalidProducerEpoch, epoch, p.id, p.epoch)
 	}
 	if origin == OriginClient {
@@ -123,15 +123,14 @@ func (p *producer) check(b record.Batch, origin Origin) error {
 		}
 	}
 	if p.txnStart != noOffset && !b.IsTransactional() {
-		return fmt.Errorf("%w: producer %d has an open transaction since offset %d, its batch isn't transactional",
+		return fmt.Errorf("%w: producer %d sent a non-transactional batch during its open transaction at offset %d",
 			protocol.ErrInvalidTxnState, p.id, p.txnStart)
 	}
 	return nil
 }
 
-// checkSequence: the first batch of a new epoch has sequence 0; a producer of which nothing is
-// known, because retention has removed what it wrote or it was silent for too long, may begin
-// anywhere.
+// checkSequence validates a batch's first sequence number. A new epoch must start at 0. An unknown producer, whose
+// state may have expired or been removed by retention, may start at any sequence.
 func (p *producer) checkSequence(epoch record.ProducerEpoch, first int32) error {
 	if p.epoch == record.NoProducerEpoch {
 		return nil
@@ -150,9 +149,8 @@ func (p *producer) checkSequence(epoch record.ProducerEpoch, first int32) error 
 	return nil
 }
 
-// checkMarker tells whether a transaction's marker may be written. Since transaction version 2
-// every transaction has an epoch of its own and the marker bears the next one; a repeated marker
-// finds no open transaction and is let through.
+// checkMarker validates a transaction marker. Since transaction version 2, each transaction has its own epoch and
+// its marker carries the next one. A retried marker finds no open transaction and is accepted.
 func (p *producer) checkMarker(epoch record.ProducerEpoch, m marker, txnVersion int16,
 	origin Origin,
 ) error {
@@ -161,22 +159,22 @@ func (p *producer) checkMarker(epoch record.ProducerEpoch, m marker, txnVersion 
 	}
 	stale := epoch < p.epoch || txnVersion >= 2 && epoch == p.epoch && p.txnStart != noOffset
 	if stale {
-		return fmt.Errorf("%w: a marker of epoch %d for producer %d, whose epoch is %d",
+		return fmt.Errorf("%w: stale marker with epoch %d for producer %d (current epoch %d)",
 			protocol.ErrInvalidProducerEpoch, epoch, p.id, p.epoch)
 	}
 	if m.coordinatorEpoch < p.coordinatorEpoch {
-		return fmt.Errorf("%w: a marker for producer %d of coordinator epoch %d, which is older than %d",
+		return fmt.Errorf("%w: marker for producer %d has coordinator epoch %d, older than %d",
 			protocol.ErrTransactionCoordinatorFenced, p.id, m.coordinatorEpoch, p.coordinatorEpoch)
 	}
 	return nil
 }
 
-// apply changes the state as the batch says, and tells of the transaction that the batch, a marker,
-// has ended.
+// apply updates the producer's state with a batch. If the batch is a marker that ends a transaction, it returns that
+// transaction.
 func (p *producer) apply(b record.Batch, m marker) (done completedTxn, completed bool) {
 	if !b.IsControl() {
 		p.setEpoch(b.ProducerEpoch())
-		p.keep(producerBatch{
+		p.addBatch(producerBatch{
 			b.LastSequence(), b.LastOffsetDelta(), b.LastOffset(),
 			b.MaxTimestamp(),
 		})
@@ -195,13 +193,13 @@ func (p *producer) apply(b record.Batch, m marker) (done completedTxn, completed
 	return done, completed
 }
 
-// marker is what a control batch says of a transaction.
+// marker is a decoded transaction marker.
 type marker struct {
 	isMarker bool
 	aborted  bool
-	// the transaction that it ends was one of an earlier epoch than the marker's (transactions
-	// version 2). Only the leader that appends it knows.
-	ofEarlier        bool
+	// endsEarlierEpoch is set if the marker's epoch is newer than that of the transaction it ends (transaction
+	// version 2). Only the appending leader knows this.
+	endsEarlierEpoch bool
 	coordinatorEpoch int32
 	timestamp        int64
 }
@@ -212,29 +210,29 @@ type completedTxn struct {
 	aborted     bool
 }
 
-// openTxn is a transaction that isn't replicated to the end: last is noOffset while it has no
+// openTxn is a transaction that is open or whose marker is not yet replicated. last is noOffset until it has a
 // marker.
 type openTxn struct {
 	id          record.ProducerID
 	first, last record.Offset
 }
 
-// producerState is the state of all producers of a partition: the map is what was applied up to
-// end.
+// producerState is the state of all producers of a partition, as of offset end.
 type producerState struct {
 	byID map[record.ProducerID]*producer
-	// open ones and those whose marker isn't below the high watermark, by first offset
+	// txns holds the open transactions and those whose marker is not below the high watermark, sorted by first
+	// offset.
 	txns    []openTxn
-	pending []pendingUpdate // of the append that is being checked
-	end     record.Offset   // everything below was applied
+	pending []pendingUpdate // updates of the append being validated
+	end     record.Offset   // all lower offsets have been applied
 
-	verifying map[record.ProducerID]verification // begun and not used yet
+	verifying map[record.ProducerID]verification // verifications started but not yet used
 }
 
 // pendingUpdate is a producer's state as it will be once the append is written.
 type pendingUpdate struct {
 	producer
-	existing *producer // nil: a new one
+	existing *producer // nil for a new producer
 }
 
 func (s *producerState) reset(end record.Offset) {
@@ -244,7 +242,7 @@ func (s *producerState) reset(end record.Offset) {
 // find returns a producer's state, or nil.
 func (s *producerState) find(id record.ProducerID) *producer { return s.byID[id] }
 
-// prepare checks a batch of an append, on top of the append's earlier batches.
+// prepare validates a batch against the state that includes the earlier batches of the same append.
 func (s *producerState) prepare(b record.Batch, m marker, opt *AppendOptions) error {
 	p := s.pendingOf(b.ProducerID())
 	if !b.IsControl() {
@@ -277,8 +275,8 @@ func (s *producerState) pendingOf(id record.ProducerID) *producer {
 	return &s.pending[len(s.pending)-1].producer
 }
 
-// update applies a batch that is in the log, and tells of the transaction it ended, with the last
-// stable offset that resulted.
+// update applies a written batch. If it ends a transaction, update returns that transaction and the resulting last
+// stable offset.
 func (s *producerState) update(b record.Batch,
 	m marker,
 ) (done completedTxn, lastStable record.Offset, completed bool) {
@@ -295,8 +293,8 @@ func (s *producerState) update(b record.Batch,
 		p = &n
 		s.byID[n.id] = p
 	}
-	if b.IsTransactional() && !(m.ofEarlier && s.verifying[p.id].epoch >= b.ProducerEpoch()) {
-		delete(s.verifying, p.id) // used, or stale: the transaction it was begun for is over
+	if b.IsTransactional() && !(m.endsEarlierEpoch && s.verifying[p.id].epoch >= b.ProducerEpoch()) {
+		delete(s.verifying, p.id) // used, or stale because its transaction has ended
 	}
 	wasOpen := p.txnStart != noOffset
 	done, completed = p.apply(b, m)
@@ -319,8 +317,7 @@ func (s *producerState) completeTxn(done completedTxn) {
 	}
 }
 
-// lastStableAfter is the last stable offset that the end of a transaction leads to once it is
-// replicated.
+// lastStableAfter returns the last stable offset once the marker of done is replicated.
 func (s *producerState) lastStableAfter(done completedTxn) record.Offset {
 	for i := range s.txns {
 		if s.txns[i].last == noOffset {
@@ -330,8 +327,7 @@ func (s *producerState) lastStableAfter(done completedTxn) record.Offset {
 	return done.last + 1
 }
 
-// firstUnstable is the first offset of the oldest transaction that isn't decided below the high
-// watermark.
+// firstUnstable returns the first offset of the oldest transaction that has no marker below the high watermark.
 func (s *producerState) firstUnstable() (record.Offset, bool) {
 	if len(s.txns) == 0 {
 		return 0, false
@@ -339,8 +335,8 @@ func (s *producerState) firstUnstable() (record.Offset, bool) {
 	return s.txns[0].first, true
 }
 
-// replicated forgets transactions whose marker is below the high watermark.
-func (s *producerState) replicated(hw record.Offset) {
+// onHighWatermark drops the transactions whose marker is below the high watermark.
+func (s *producerState) onHighWatermark(hw record.Offset) {
 	if len(s.txns) == 0 {
 		return
 	}
@@ -349,7 +345,7 @@ func (s *producerState) replicated(hw record.Offset) {
 	})
 }
 
-// expire forgets producers that were silent since before the time, other than those with an open
+// expire removes the producers that have been idle since before the given time, unless they have an open
 // transaction.
 func (s *producerState) expire(before int64) {
 	for id, p := range s.byID {
@@ -364,14 +360,14 @@ func (s *producerState) expire(before int64) {
 	}
 }
 
-// ProducerState is a producer as DescribeProducers tells of it.
+// ProducerState is a producer's state as reported by DescribeProducers.
 type ProducerState struct {
 	ID               record.ProducerID
 	Epoch            record.ProducerEpoch
 	LastSequence     int32         // -1: none
 	LastTimestamp    int64         // ms, -1: none
 	CoordinatorEpoch int32         // -1: none
-	TxnStart         record.Offset // of its open transaction, -1: none
+	TxnStart         record.Offset // first offset of the open transaction, or -1
 }
 
 func (s *producerState) list() []ProducerState {

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestConcurrent lets one appender, readers, retention, flushes and a move get in each other's way.
-// Run it with -race. A reader never sees a batch that is damaged or out of its place.
+// TestConcurrent runs an appender, readers, retention, flushes and a move concurrently. Readers must never see a
+// corrupt or misplaced batch. Run it with -race.
 func TestConcurrent(t *testing.T) {
 	opt := testOptions(t.TempDir(), t.TempDir())
 	opt.Config.SegmentBytes, opt.Config.IndexInterval, opt.Config.RetentionBytes = 50_000, 1000,
@@ -32,7 +32,7 @@ func TestConcurrent(t *testing.T) {
 				return
 			default:
 			}
-			if _, err := l.Retain(); err != nil {
+			if _, err := l.EnforceRetention(); err != nil {
 				t.Error(err)
 			}
 			if err := l.Flush(); err != nil {
@@ -64,9 +64,9 @@ func TestConcurrent(t *testing.T) {
 	}
 }
 
-// TestTruncationIsNoDamage: a reader may find that the bytes it looks at are cut off, or others. Nothing is wrong
-// with the log then. It would be thrown away, and copied anew from the leader.
-func TestTruncationIsNoDamage(t *testing.T) {
+// TestConcurrentTruncationIsNotCorruption checks that a read that races with a truncation does not mark the log
+// corrupt, which would cause it to be discarded and replicated again.
+func TestConcurrentTruncationIsNotCorruption(t *testing.T) {
 	opt := testOptions("/data")
 	opt.Config.SegmentBytes, opt.Config.IndexInterval = 50_000, 1000
 	opt.MaxOpenFiles, opt.IndexCacheBytes = 3, -1
@@ -100,7 +100,7 @@ func TestTruncationIsNoDamage(t *testing.T) {
 			}
 		}
 	}
-	if err := l.Damage(); err != nil {
+	if err := l.Corruption(); err != nil {
 		t.Error(err)
 	}
 }

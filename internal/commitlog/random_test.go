@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestRandomNames: the source that is handed in makes all ids and names, so that a seed repeats
-// them; and a start that repeats the one before finds other names for its folders.
+// TestRandomNames checks that all IDs and names come from DirsOptions.Rand, and that a restart with the same seed
+// still finds unused directory names.
 func TestRandomNames(t *testing.T) {
 	start := func(fs *vfs.Mem) (id, deleted string) {
 		opt := testOptions("/data")
@@ -34,7 +34,7 @@ func TestRandomNames(t *testing.T) {
 	if again, deleted := start(other); again != id || deleted != first || first == "" {
 		t.Errorf("the seed made %s and %s, then %s and %s", id, first, again, deleted)
 	}
-	_, second := start(fs) // has an id, and draws less than the first
+	_, second := start(fs) // already has an ID, so it draws fewer numbers
 	if again, third := start(fs); again != id || third == second || third == "" {
 		t.Errorf("starts with the same seed: %s, and %s after %s", again, third, second)
 	}

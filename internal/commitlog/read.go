@@ -11,26 +11,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Fetched is what a read found.
+// Fetched is the result of a read.
 type Fetched struct {
-	Records protocol.Records // what was passed in, and the range that was found
-	Bytes   int              // of what was found
-	// where the next read begins; the offset that was asked for when nothing was found
+	Records protocol.Records // the dst argument with the range appended
+	Bytes   int              // size of the range
+	// Next is the offset for the next read, or the requested offset if nothing was found.
 	Next record.Offset
 }
 
-// Read finds the whole batches from the one that holds from on, below until, of at most maxBytes,
-// in one segment, and appends the part of the file that holds them to dst. With minOne the first
-// batch may be larger than maxBytes. The caller unpins the range when it was sent or isn't wanted.
-// Offsets below the log's start and above its end are OFFSET_OUT_OF_RANGE. A range that wasn't read
-// since the log was opened is compared with its checksums first.
+// Read appends to dst a file range of complete batches from one segment. The range starts with the batch that
+// contains from, ends below until, and has at most maxBytes. If minOne is set, the first batch may exceed maxBytes.
+// The caller must unpin the range. Read returns OFFSET_OUT_OF_RANGE if from is outside the log. It verifies
+// checksums the first time a range is read after the log is opened.
 //
-// While every cached descriptor is pinned, a read without minOne pins no further file: it returns a copy
-// of at most maxCopiedRange bytes, or nothing if the first batch is larger than that.
+// While every cached descriptor is pinned, a read without minOne pins no further file: it returns a copy of at most
+// maxCopiedRange bytes, or nothing if the first batch is larger than that.
 func (l *Log) Read(dst protocol.Records, from record.Offset, maxBytes int, until record.Offset,
 	minOne bool,
 ) (Fetched, error) {
-	r := reading{log: l, from: from, until: until, maxBytes: maxBytes, minOne: minOne}
+	r := readOp{log: l, from: from, until: until, maxBytes: maxBytes, minOne: minOne}
 	if minOne || !l.env.fds.overLimit() {
 		return r.retry(dst)
 	}
@@ -45,13 +44,13 @@ func (l *Log) Read(dst protocol.Records, from record.Offset, maxBytes int, until
 const maxCopiedRange = 32 << 10
 
 // retry runs the read, repeating it if it fails during a concurrent change of the log.
-func (r *reading) retry(dst protocol.Records) (Fetched, error) {
+func (r *readOp) retry(dst protocol.Records) (Fetched, error) {
 	l, from := r.log, r.from
 	for {
-		changes := l.changes.Load()
+		generation := l.generation.Load()
 		f, err := r.run(dst)
-		if err != nil && l.changes.Load() != changes {
-			continue // the segment was cut, removed or replaced meanwhile: look again
+		if err != nil && l.generation.Load() != generation {
+			continue // the segment was truncated, removed or replaced concurrently
 		}
 		if err != nil {
 			return Fetched{Records: dst, Next: from}, l.readError(err)
@@ -60,8 +59,8 @@ func (r *reading) retry(dst protocol.Records) (Fetched, error) {
 	}
 }
 
-// readError leaves a removed file to the state of the log, and everything else that failed to the
-// log directory.
+// readError converts a read error for clients. A missing file returns the log's own error, if any, and does not take
+// the directory offline. Other errors go through ioError.
 func (l *Log) readError(err error) error {
 	if err == nil {
 		return nil
@@ -72,38 +71,38 @@ func (l *Log) readError(err error) error {
 		}
 		return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
-	return l.logDir().ioError("read a segment", err)
+	return l.logDir().ioError("read segment", err)
 }
 
-// view is what a read takes along from under the lock.
+// view is a snapshot of a segment's state, taken under Log.mu so that it can be read without the lock.
 type view struct {
-	log     *Log
-	seg     *segment
-	folder  string
-	size    int64         // bytes of whole batches
-	next    record.Offset // offsets below are in the segment, or nowhere
-	entries []offsetEntry // nil: to be loaded
-	last    bool          // no segment follows
-	sealed  bool
-	changes int64 // see Log.Generation
+	log        *Log
+	seg        *segment
+	logPath    string
+	size       int64         // bytes of complete batches
+	next       record.Offset // exclusive upper bound of the segment's offsets
+	entries    []offsetEntry // nil until loaded
+	last       bool          // no segment follows
+	sealed     bool
+	generation int64 // see Log.Generation
 }
 
-// newViewLocked returns a view without an index. The segment may have left the log.
+// newViewLocked returns a view without an index. s may have been removed from the log.
 func newViewLocked(l *Log, s *segment) view {
 	return view{
-		log: l, seg: s, folder: l.folder, size: s.size, next: s.next, sealed: s.sealed,
-		changes: l.changes.Load(),
+		log: l, seg: s, logPath: l.path, size: s.size, next: s.next, sealed: s.sealed,
+		generation: l.generation.Load(),
 	}
 }
 
-// viewLocked looks at the i-th segment for a read of an offset.
+// viewLocked returns a view of segment i for a read at offset from.
 func (l *Log) viewLocked(i int, from record.Offset) view {
 	s := l.segments[i]
 	v := newViewLocked(l, s)
 	if v.last = i == len(l.segments)-1; !v.last {
 		v.next = l.segments[i+1].base
 	}
-	if s.loaded && s.index.holds(s.clampRelative(from)) {
+	if s.loaded && s.index.coversInMemory(s.clampRelative(from)) {
 		v.entries = s.index.entries
 		if v.entries == nil {
 			v.entries = []offsetEntry{}
@@ -112,15 +111,15 @@ func (l *Log) viewLocked(i int, from record.Offset) view {
 	return v
 }
 
-// reading is one read of a log. It takes Log.mu to look at a segment and reads the file without it.
-type reading struct {
+// readOp is one read of a log. It holds Log.mu to inspect a segment but not to read its file.
+type readOp struct {
 	log         *Log
 	from, until record.Offset
 	maxBytes    int
 	minOne      bool
 }
 
-func (r *reading) run(dst protocol.Records) (Fetched, error) {
+func (r *readOp) run(dst protocol.Records) (Fetched, error) {
 	l := r.log
 	l.mu.Lock()
 	if err := r.checkLocked(); err != nil {
@@ -129,16 +128,16 @@ func (r *reading) run(dst protocol.Records) (Fetched, error) {
 	}
 	f := Fetched{Records: dst, Next: r.from}
 	from, until := r.from, min(r.until, l.End())
-	// a truncation may have left less than compaction: the first offsets are in no segment
+	// After a truncation, the lowest offsets may precede the first segment.
 	i := max(l.segments.floor(from), 0)
 	for from < until && i < len(l.segments) {
 		v := l.viewLocked(i, from)
 		l.mu.Unlock()
-		found, err := r.segment(&f, &v, from, until)
+		found, err := r.readSegment(&f, &v, from, until)
 		if found || err != nil || v.last {
 			return f, err
 		}
-		from, f.Next = v.next, v.next // a gap that compaction left
+		from, f.Next = v.next, v.next // skip a gap left by compaction
 		l.mu.Lock()
 		i = max(l.segments.floor(from), 0)
 	}
@@ -146,8 +145,9 @@ func (r *reading) run(dst protocol.Records) (Fetched, error) {
 	return f, nil
 }
 
-// checkLocked: an offline log directory is no reason not to read what can be read.
-func (r *reading) checkLocked() error {
+// checkLocked validates the log's state and the requested offset. Reads are still attempted if the log directory is
+// offline.
+func (r *readOp) checkLocked() error {
 	l := r.log
 	if l.err != nil {
 		return l.err
@@ -159,16 +159,15 @@ func (r *reading) checkLocked() error {
 	return nil
 }
 
-// segment does the part of a read that needs the file. found is false where the segment holds no
-// batch at or after from.
-func (r *reading) segment(f *Fetched, v *view, from, until record.Offset) (found bool, err error) {
+// readSegment performs the file I/O of a read. found is false if the segment has no batch at or after from.
+func (r *readOp) readSegment(f *Fetched, v *view, from, until record.Offset) (found bool, err error) {
 	if v.size == 0 && v.last {
 		return false, nil
 	}
 	if v.size == 0 {
 		return false, v.checkEmpty()
 	}
-	h, err := v.log.env.fds.reader(v.log.env.hurried, v.seg, v.folder)
+	h, err := v.log.env.fds.reader(v.log.env.failFastFS, v.seg, v.logPath)
 	if err != nil {
 		return false, err
 	}
@@ -178,10 +177,10 @@ func (r *reading) segment(f *Fetched, v *view, from, until record.Offset) (found
 		return err
 	})
 	if err != nil {
-		v.noteDamage(err)
+		v.recordCorruption(err)
 	} else if at.to > at.from {
 		if err = v.checkRange(h, &at); at.to > at.from {
-			err = nil // the read that goes on at the damage is refused
+			err = nil // return the valid prefix; the next read fails at the corruption
 		}
 	}
 	if err != nil || at.to <= at.from {
@@ -196,7 +195,7 @@ func (r *reading) segment(f *Fetched, v *view, from, until record.Offset) (found
 	return true, nil
 }
 
-// fileRange is a run of whole batches.
+// fileRange is a range of complete batches in a .log file.
 type fileRange struct {
 	found    bool // there is a batch at or after the offset, whether it fits or not
 	from, to int64
@@ -213,9 +212,9 @@ func (v *view) locate(h *handle, from, until record.Offset, maxBytes int,
 	if err != nil || first == nil {
 		return fileRange{}, err
 	}
-	// it would be taken for one that the reader may not see yet, for ever
+	// Otherwise a corrupt offset would make the batch appear uncommitted forever.
 	if first.LastOffset() >= v.next {
-		return fileRange{}, v.damaged(pos, errTorn)
+		return fileRange{}, v.corruptError(pos, errTorn)
 	}
 	r := fileRange{found: true, from: pos, to: pos, next: from}
 	if first.LastOffset() >= until || size > int64(maxBytes) && !minOne {
@@ -228,8 +227,8 @@ func (v *view) locate(h *handle, from, until record.Offset, maxBytes int,
 	return r, v.extend(&sc, &r, until, pos+int64(maxBytes))
 }
 
-// find returns the header of the first batch that ends at or after the offset, its size and
-// position; nil: there is none.
+// find returns the header, size and position of the first batch that ends at or after from. The header is nil if
+// there is none.
 func (v *view) find(sc *scan, from record.Offset) (record.Batch, int64, int64, error) {
 	var pos int64
 	if e, ok := floorOffset(v.entries, v.seg.clampRelative(from)); ok {
@@ -245,15 +244,15 @@ func (v *view) find(sc *scan, from record.Offset) (record.Batch, int64, int64, e
 			return nil, 0, 0, nil
 		}
 		if err == nil && b.BaseOffset() < next {
-			err = errTorn // offsets aren't under the checksum: their order is what can be checked
+			err = errTorn // the checksum does not cover offsets, so only their order can be checked
 		}
-		if errors.Is(err, errTorn) { // perhaps because of a damaged batch before, which has led here
-			if err := v.checkSums(sc.file, &fileRange{from: begin, to: pos}); err != nil {
+		if errors.Is(err, errTorn) { // an earlier corrupt batch may have led to this position
+			if err := v.verifyBatches(sc.file, &fileRange{from: begin, to: pos}); err != nil {
 				return nil, 0, 0, err
 			}
 		}
 		if err != nil {
-			return nil, 0, 0, v.damaged(pos, err)
+			return nil, 0, 0, v.corruptError(pos, err)
 		}
 		if b.LastOffset() >= from {
 			return b, size, pos, nil
@@ -262,8 +261,8 @@ func (v *view) find(sc *scan, from record.Offset) (record.Batch, int64, int64, e
 	}
 }
 
-// extend lets the range end with the last whole batch that is below until and ends at or before
-// end. The index tells from where on it is worth looking. What isn't a batch ends the range, too.
+// extend extends r to the last complete batch that is below until and ends at or before position end. It uses the
+// index to skip ahead, and stops at an invalid batch.
 func (v *view) extend(sc *scan, r *fileRange, until record.Offset, end int64) error {
 	if end >= v.size && until >= v.next {
 		r.to, r.next = v.size, v.next
@@ -295,10 +294,10 @@ func (v *view) extend(sc *scan, r *fileRange, until record.Offset, end int64) er
 	}
 }
 
-// errIndex says that an index entry doesn't name the batch it should.
-var errIndex = errors.New("the index is damaged")
+// errIndex means that an index entry does not match its batch.
+var errIndex = errors.New("corrupt index")
 
-// entryBatch returns the header of the batch that an index entry speaks of.
+// entryBatch returns the header of the batch that an index entry points to.
 func (v *view) entryBatch(sc *scan, e offsetEntry) (record.Batch, error) {
 	b, _, err := sc.header(int64(e.pos()))
 	if errors.Is(err, errTorn) || errors.Is(err, io.EOF) || err == nil &&
@@ -308,17 +307,17 @@ func (v *view) entryBatch(sc *scan, e offsetEntry) (record.Batch, error) {
 	return b, err
 }
 
-// damaged names the place where a batch was expected.
-func (v *view) damaged(pos int64, err error) error {
+// corruptError converts errTorn to CORRUPT_MESSAGE with the file position. It returns other errors unchanged.
+func (v *view) corruptError(pos int64, err error) error {
 	if !errors.Is(err, errTorn) {
 		return err
 	}
-	return fmt.Errorf("%w: %s: no batch at position %d", protocol.ErrCorruptMessage,
+	return fmt.Errorf("%w: %s: no valid batch at position %d", protocol.ErrCorruptMessage,
 		offsetFile(v.seg.base, logSuffix), pos)
 }
 
-// checkRange compares a range with its checksums unless that was done since the log was opened. On an error
-// the range ends before what is damaged.
+// checkRange verifies the checksums in r, unless that was already done since the log was opened. On error it shrinks
+// r to end before the corruption.
 func (v *view) checkRange(h *handle, r *fileRange) error {
 	l := v.log
 	l.mu.Lock()
@@ -327,9 +326,9 @@ func (v *view) checkRange(h *handle, r *fileRange) error {
 	if covered {
 		return nil
 	}
-	err := v.checkSums(h.file, r)
-	if err != nil && !v.noteDamage(err) {
-		r.to = r.from // the file was read while it changed, perhaps
+	err := v.verifyBatches(h.file, r)
+	if err != nil && !v.recordCorruption(err) {
+		r.to = r.from // the file may have changed during the read
 	}
 	if r.to == r.from {
 		return err
@@ -340,80 +339,79 @@ func (v *view) checkRange(h *handle, r *fileRange) error {
 	return err
 }
 
-// checkSums compares the batches of a range with their checksums, and their offsets, which no
-// checksum covers, with each other and with those of the batch behind the range. On an error the range
-// ends before what is damaged.
-func (v *view) checkSums(file vfs.File, r *fileRange) error {
+// verifyBatches verifies the checksums of the batches in r. Checksums do not cover offsets, so it also checks their
+// order, including the batch after r. On error it shrinks r to end before the corruption.
+func (v *view) verifyBatches(file vfs.File, r *fileRange) error {
 	sc := newCheckedScan(file, v.size)
 	defer sc.close()
-	end, last := r.to, fileRange{to: r.from, next: v.seg.base} // last: up to the last batch
-	whole := last
-	for whole.to < v.size {
-		b, size, err := sc.header(whole.to)
-		if err == nil && b.BaseOffset() < whole.next {
+	end, last := r.to, fileRange{to: r.from, next: v.seg.base} // last excludes the most recent batch
+	valid := last
+	for valid.to < v.size {
+		b, size, err := sc.header(valid.to)
+		if err == nil && b.BaseOffset() < valid.next {
 			if err = errTorn; b.BaseOffset() >= last.next {
-				whole = last // the wrong offset is that of the last batch, without which this one would fit
+				valid = last // this batch fits without the previous one, so that one has the bad offset
 			}
 		}
 		if err != nil {
-			r.to, r.next = whole.to, whole.next
-			return v.damaged(whole.to, err)
+			r.to, r.next = valid.to, valid.next
+			return v.corruptError(valid.to, err)
 		}
-		if whole.to >= end {
+		if valid.to >= end {
 			return nil
 		}
 		first, next := b.BaseOffset(), b.NextOffset()
-		ok, err := sc.check(whole.to, size, b.CRC())
+		ok, err := sc.check(valid.to, size, b.CRC())
 		if err == nil && !ok {
-			err = fmt.Errorf("%w: %s: the batch of offsets %d to %d at position %d does not match its checksum",
-				protocol.ErrCorruptMessage, offsetFile(v.seg.base, logSuffix), first, next-1, whole.to)
+			err = fmt.Errorf("%w: %s: checksum mismatch in batch with offsets %d to %d at position %d",
+				protocol.ErrCorruptMessage, offsetFile(v.seg.base, logSuffix), first, next-1, valid.to)
 		}
 		if err != nil {
-			r.to, r.next = whole.to, whole.next
+			r.to, r.next = valid.to, valid.next
 			return err
 		}
-		last, whole = whole, fileRange{to: whole.to + size, next: next}
+		last, valid = valid, fileRange{to: valid.to + size, next: next}
 	}
-	if whole.next > v.next {
+	if valid.next > v.next {
 		r.to, r.next = last.to, last.next
-		return v.damaged(last.to, errTorn)
+		return v.corruptError(last.to, errTorn)
 	}
 	return nil
 }
 
-// noteDamage keeps the first damage that was met, for whoever decides about the replica. It returns false if
-// the error is another one.
-func (v *view) noteDamage(err error) bool {
+// recordCorruption records the log's first corruption for Log.Corruption. It returns false if err is not a
+// corruption error or the view is stale.
+func (v *view) recordCorruption(err error) bool {
 	l := v.log
 	if !errors.Is(err, protocol.ErrCorruptMessage) {
 		return false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if v.changes != l.changes.Load() {
-		return false // it was replaced or cut meanwhile, and the read is made again
+	if v.generation != l.generation.Load() {
+		return false // replaced or truncated concurrently; the read is retried
 	}
-	l.env.counters.ReadDamage.Add(1)
-	keepDamageLocked(l, "damaged bytes are not served", err)
+	l.env.counters.ReadCorruptions.Add(1)
+	markCorruptLocked(l, "corrupt data detected; rejecting reads of the affected range", err)
 	return true
 }
 
-// keepDamageLocked keeps the first damage of a log, and says so.
-func keepDamageLocked(l *Log, text string, err error) {
-	if l.damage == nil {
-		l.damage = err
-		l.env.counters.DamagedLogs.Add(1)
+// markCorruptLocked stores and logs the first corruption of a log.
+func markCorruptLocked(l *Log, text string, err error) {
+	if l.corruption == nil {
+		l.corruption = err
+		l.env.counters.CorruptLogs.Add(1)
 		l.env.opt.Logger.Error(text, "partition", l.tp.String(), "dir", l.dir.path, "error", err)
 	}
 }
 
-// ReadBytes is Read for who wants the bytes themselves: it appends them to dst.
+// ReadBytes is like Read, but appends the bytes to dst and returns the next offset.
 func (l *Log) ReadBytes(dst []byte, from record.Offset, maxBytes int, until record.Offset,
 	minOne bool,
 ) ([]byte, record.Offset, error) {
-	read := reading{log: l, from: from, until: until, maxBytes: maxBytes, minOne: minOne}
+	read := readOp{log: l, from: from, until: until, maxBytes: maxBytes, minOne: minOne}
 	for at := len(dst); ; dst = dst[:at] {
-		changes := l.changes.Load()
+		generation := l.generation.Load()
 		var ranges [1]protocol.Range
 		f, err := read.retry(ranges[:0])
 		if err != nil || len(f.Records) == 0 {
@@ -426,8 +424,8 @@ func (l *Log) ReadBytes(dst []byte, from record.Offset, maxBytes int, until reco
 		switch {
 		case err == nil:
 			return dst, f.Next, nil
-		case l.changes.Load() == changes: // else the segment was cut meanwhile
-			return dst[:at], from, l.logDir().ioError("read a segment", err)
+		case l.generation.Load() == generation: // otherwise the segment changed concurrently; retry
+			return dst[:at], from, l.logDir().ioError("read segment", err)
 		}
 	}
 }

@@ -12,14 +12,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// recovery checks every batch of a log from the recovery point on and computes anew what belongs to
-// them: indexes, leader epochs. Where a batch is not whole, the log ends. If valid batches lie
-// behind that place, it isn't the end of an unfinished write, and what is cut off is kept aside; if
-// the place is below the recovery point, nothing is cut and the log is offline: these bytes were on
-// disk once, and somebody must decide. Nothing else uses the log yet, so that no lock is held.
+// recovery validates every batch from the recovery point on, and rebuilds the indexes and leader epochs. It
+// truncates the log at the first invalid batch. If valid data follows, the cause is not an incomplete write, and the
+// removed bytes are quarantined. Corruption below the recovery point affects data that was durable, so the log is
+// left unchanged and goes offline. The log is not shared yet, so no lock is held.
 type recovery struct {
 	log   *Log
-	point record.Offset // the recovery point: below it, all was on disk
+	point record.Offset // the recovery point; all lower offsets were durable
 }
 
 func (r *recovery) run() error {
@@ -32,22 +31,22 @@ func (r *recovery) run() error {
 		if !last {
 			limit = l.segments[i+1].base
 		}
-		whole, err := r.segment(s, limit)
+		intact, err := r.recoverSegment(s, limit)
 		if err != nil {
 			return err
 		}
-		if !whole && s.next == limit {
-			whole, err = true, r.cutRest(s)
+		if !intact && s.next == limit {
+			intact, err = true, r.finishTruncation(s)
 			if err != nil {
 				return err
 			}
 		}
-		if !whole {
-			return r.cutTail(i)
+		if !intact {
+			return r.truncateTail(i)
 		}
 		if !last {
-			if s.next != l.segments[i+1].base && !r.gapHolds(s, l.segments[i+1].base) {
-				return r.cutTail(i)
+			if s.next != l.segments[i+1].base && !r.isValidGap(s, l.segments[i+1].base) {
+				return r.truncateTail(i)
 			}
 			s.addTime()
 			s.sealed = true
@@ -56,47 +55,44 @@ func (r *recovery) run() error {
 	return r.checkEnd()
 }
 
-// cutRest removes what a segment's file has behind the last offset before the next segment. A
-// truncation has left it: it cuts the file and begins the next segment, and waits for no sync of
-// the file.
-func (r *recovery) cutRest(s *segment) error {
+// finishTruncation removes the bytes of a segment that overlap the next segment. They can reappear after a crash,
+// because truncation starts the next segment without syncing the truncated file.
+func (r *recovery) finishTruncation(s *segment) error {
 	l := r.log
-	l.env.opt.Logger.Info("the rest of a truncation was cut off", "partition", l.tp.String(),
+	l.env.opt.Logger.Info("completing interrupted truncation", "partition", l.tp.String(),
 		"segment", int64(s.base), "position", s.size, "offset", int64(s.next))
 	l.dir.flusher.request(l, flushAll)
-	return l.env.truncateFileLocked(s, l.folder, s.size)
+	return l.env.truncateFileLocked(s, l.path, s.size)
 }
 
-// gapHolds tells whether the offsets between a segment and the next one may be missing: compaction
-// leaves such gaps, but a lost write does too. The snapshot that is taken when a segment is begun
-// is written once the one before it is on disk.
-func (r *recovery) gapHolds(s *segment, next record.Offset) bool {
+// isValidGap reports whether the offset gap between s and the next segment is legitimate, rather than a lost write.
+// The snapshot at a segment's base offset is written only after the previous segment is durable.
+func (r *recovery) isValidGap(s *segment, next record.Offset) bool {
 	return r.log.snapshots.has(next) && s.next < next
 }
 
-// checkEnd: a log that ends below its recovery point has lost what was on disk.
+// checkEnd returns an error if the log ends below its recovery point, which means that durable records were lost.
 func (r *recovery) checkEnd() error {
 	if end := r.log.segments.active().next; end < r.point {
-		return fmt.Errorf("%w: the log ends at offset %d, below its recovery point %d: records that were on disk are missing",
+		return fmt.Errorf("%w: log end offset %d is below the recovery point %d: flushed records are missing",
 			protocol.ErrKafkaStorageError, end, r.point)
 	}
 	return nil
 }
 
-// segment checks the batches of a segment from the recovery point on. whole is false if it
-// ends in anything but a whole batch, or one that reaches limit, where the next segment begins;
-// s.size tells where.
-func (r *recovery) segment(s *segment, limit record.Offset) (whole bool, err error) {
+// recoverSegment validates a segment's batches from the recovery point on. intact is false if it finds an invalid
+// batch or one that reaches limit, the next segment's base offset. s.size is then the position of that batch.
+func (r *recovery) recoverSegment(s *segment, limit record.Offset) (intact bool, err error) {
 	l := r.log
-	size := s.size // of the file
-	from, err := r.begin(s)
+	size := s.size // file size
+	from, err := r.prepareScan(s)
 	if err != nil {
 		return false, err
 	}
 	if size == 0 {
-		return limit == math.MaxInt64 || r.emptyHolds(s), nil
+		return limit == math.MaxInt64 || r.isValidEmpty(s), nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return false, err
 	}
@@ -127,39 +123,38 @@ func (r *recovery) segment(s *segment, limit record.Offset) (whole bool, err err
 		if !ok || !s.accepts(b) || b.LastOffset() >= limit {
 			return false, nil
 		}
-		s.note(b, l.cfg.IndexInterval)
+		s.addBatch(b, l.cfg.IndexInterval)
 		s.checked.to = s.size
-		l.epochs.Learn(b.LeaderEpoch(), b.BaseOffset(), b.LastOffset())
+		l.epochs.Reconcile(b.LeaderEpoch(), b.BaseOffset(), b.LastOffset())
 	}
 }
 
-// emptyHolds tells whether a sealed segment without a byte may be one: where its indexes have
-// entries, its batches were lost.
-func (r *recovery) emptyHolds(s *segment) bool {
+// isValidEmpty reports whether an empty sealed segment is legitimate. If its indexes have entries, its batches were
+// lost.
+func (r *recovery) isValidEmpty(s *segment) bool {
 	l := r.log
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix} {
-		if b, err := readIndexFile(l.env.fs, s.file(l.folder, suffix)); err != nil || !allZero(b) {
+		if b, err := readIndexFile(l.env.fs, s.file(l.path, suffix)); err != nil || !allZero(b) {
 			return false
 		}
 	}
 	return true
 }
 
-// begin prepares the segment's account up to the position where checking begins: that of the
-// last index entry at or below the recovery point, if the index can be believed so far, or the
-// segment's beginning.
-func (r *recovery) begin(s *segment) (int64, error) {
+// prepareScan restores the segment's state up to the position where validation starts, and returns that position. It
+// is that of the last index entry below the recovery point if the indexes are valid up to there, and 0 otherwise.
+func (r *recovery) prepareScan(s *segment) (int64, error) {
 	l := r.log
 	size := s.size
-	offsets, err := readIndexFile(l.env.fs, s.file(l.folder, indexSuffix))
+	offsets, err := readIndexFile(l.env.fs, s.file(l.path, indexSuffix))
 	if err != nil {
 		return 0, err
 	}
-	times, err := readIndexFile(l.env.fs, s.file(l.folder, timeIndexSuffix))
+	times, err := readIndexFile(l.env.fs, s.file(l.path, timeIndexSuffix))
 	if err != nil {
 		return 0, err
 	}
-	s.adopt(offsets, times)
+	s.decodeIndexes(offsets, times)
 	s.loaded = true
 	rel := s.clampRelative(r.point)
 	n := 0
@@ -167,13 +162,13 @@ func (r *recovery) begin(s *segment) (int64, error) {
 		n++
 	}
 	s.next, s.maxTimestamp, s.maxTimestampAt = s.base, record.NoTimestamp, s.base
-	if n == 0 || r.point <= s.base || !r.entryHolds(s, s.index.entries[n-1], size) ||
-		!r.timesHoldTo(s, n, size) {
-		s.forgetIndexes()
+	if n == 0 || r.point <= s.base || !r.isValidEntry(s, s.index.entries[n-1], size) ||
+		!r.timeIndexValidTo(s, n, size) {
+		s.resetIndexes()
 		return 0, nil
 	}
 	e := s.index.entries[n-1]
-	// The entry's own batch is noted again: with sinceIndexed at 0 it makes no second entry.
+	// The entry's batch is scanned again. With sinceIndexed at 0, it gets no second entry.
 	s.index.entries, s.index.saved, s.index.stale = s.index.entries[:n:n], n, true
 	t := 0
 	for t < len(s.times.entries) && s.times.entries[t].rel <= e.rel() {
@@ -190,36 +185,36 @@ func (r *recovery) begin(s *segment) (int64, error) {
 	return int64(e.pos()), nil
 }
 
-// timesHoldTo tells whether the time index is whole up to the batch of the n-th offset entry: below
-// the recovery point both are on disk, so where it isn't, it is damaged.
-func (r *recovery) timesHoldTo(s *segment, n int, size int64) bool {
+// timeIndexValidTo reports whether the time index is complete up to the batch of the nth offset index entry. Both
+// indexes are durable below the recovery point, so a mismatch means corruption.
+func (r *recovery) timeIndexValidTo(s *segment, n int, size int64) bool {
 	l := r.log
 	e := s.index.entries[n-1]
 	t := 0
 	for t < len(s.times.entries) && s.times.entries[t].rel <= e.rel() {
 		t++
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
-		return false // the scan will say why
+		return false // the scan will report the error
 	}
 	defer h.Unpin()
 	sc := newScan(h.file, size)
 	defer sc.close()
 	v := view{
-		log: l, seg: s, folder: l.folder, size: size, next: math.MaxInt64,
+		log: l, seg: s, logPath: l.path, size: size, next: math.MaxInt64,
 		entries: s.index.entries[:n],
 	}
-	holds, err := v.timesReach(&sc, s.times.entries[:t], int64(e.pos()))
-	return holds && err == nil
+	valid, err := v.timeIndexCovers(&sc, s.times.entries[:t], int64(e.pos()))
+	return valid && err == nil
 }
 
-// entryHolds tells whether the batch that an index entry speaks of is where it says.
-func (r *recovery) entryHolds(s *segment, e offsetEntry, size int64) bool {
+// isValidEntry reports whether an index entry points to a valid batch with the expected offset.
+func (r *recovery) isValidEntry(s *segment, e offsetEntry, size int64) bool {
 	l := r.log
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
-		return false // the scan will say why
+		return false // the scan will report the error
 	}
 	defer h.Unpin()
 	sc := newCheckedScan(h.file, size)
@@ -232,16 +227,16 @@ func (r *recovery) entryHolds(s *segment, e offsetEntry, size int64) bool {
 	return ok && err == nil
 }
 
-// cutTail ends the log at the last whole batch of the i-th segment.
-func (r *recovery) cutTail(i int) error {
+// truncateTail truncates the log after the last valid batch of segment i.
+func (r *recovery) truncateTail(i int) error {
 	l := r.log
 	s := l.segments[i]
 	if s.next < r.point {
-		return fmt.Errorf("%w: damage at position %d of %s (offset %d), below the recovery point %d",
+		return fmt.Errorf("%w: corruption at position %d of %s (offset %d), below the recovery point %d",
 			protocol.ErrKafkaStorageError, s.size, offsetFile(s.base, logSuffix), s.next, r.point)
 	}
 	later := l.segments[i+1:]
-	behind, size, err := r.batchBehind(s)
+	nextValid, size, err := r.findLaterBatch(s)
 	if err != nil {
 		return err
 	}
@@ -249,35 +244,35 @@ func (r *recovery) cutTail(i int) error {
 	for _, g := range later {
 		lost += g.size
 	}
-	if behind >= 0 || lost > 0 {
-		l.env.counters.MiddleDamage.Add(1)
-		l.env.opt.Logger.Error("damage within a log: it was cut there, the bytes are kept aside",
+	if nextValid >= 0 || lost > 0 {
+		l.env.counters.MidLogCorruptions.Add(1)
+		l.env.opt.Logger.Error("mid-log corruption detected; truncating log and quarantining the removed bytes",
 			"partition", l.tp.String(),
 			"dir", l.dir.path, "segment", int64(s.base), "position", s.size, "offset",
 			int64(s.next), "bytes", size-s.size+lost)
-		if err := r.keepAside(s, size, later); err != nil {
+		if err := r.quarantineTail(s, size, later); err != nil {
 			return err
 		}
 	} else {
 		l.env.counters.TornTails.Add(1)
-		l.env.opt.Logger.Info("an unfinished write was cut off", "partition", l.tp.String(),
+		l.env.opt.Logger.Info("truncating incomplete write at end of log", "partition", l.tp.String(),
 			"segment", int64(s.base),
 			"position", s.size, "offset", int64(s.next), "bytes", size-s.size)
 	}
-	if err := l.env.removeFromEnd(later, l.folder); err != nil {
+	if err := l.env.removeFromEnd(later, l.path); err != nil {
 		return err
 	}
 	l.segments = l.segments[: i+1 : i+1]
 	l.unsynced.contents = true
 	l.dir.flusher.request(l, flushAll)
-	return l.env.truncateFileLocked(s, l.folder, s.size)
+	return l.env.truncateFileLocked(s, l.path, s.size)
 }
 
-// batchBehind looks for a valid batch behind the place where a segment's whole batches end. It
-// returns its position, or -1, and the file's size.
-func (r *recovery) batchBehind(s *segment) (pos, size int64, err error) {
+// findLaterBatch searches for a valid batch after the first invalid position of a segment. It returns the batch's
+// position, or -1, and the file size.
+func (r *recovery) findLaterBatch(s *segment) (pos, size int64, err error) {
 	l := r.log
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return -1, 0, err
 	}
@@ -295,7 +290,7 @@ func (r *recovery) batchBehind(s *segment) (pos, size int64, err error) {
 			return -1, size, err
 		}
 		for i := 0; i+record.HeaderSize <= n; i++ {
-			if !s.plausible(b[i:], size-pos-int64(i)) {
+			if !s.isPlausibleBatch(b[i:], size-pos-int64(i)) {
 				continue
 			}
 			h, bsize, err := check.header(pos + int64(i))
@@ -311,8 +306,8 @@ func (r *recovery) batchBehind(s *segment) (pos, size int64, err error) {
 	return -1, size, nil
 }
 
-// plausible tells, fast, whether a later batch of the segment might begin with b.
-func (s *segment) plausible(b []byte, left int64) bool {
+// isPlausibleBatch is a cheap test of whether b could start a later batch of the segment.
+func (s *segment) isPlausibleBatch(b []byte, remaining int64) bool {
 	if b[16] != record.Magic {
 		return false
 	}
@@ -321,20 +316,20 @@ func (s *segment) plausible(b []byte, left int64) bool {
 		return false
 	}
 	size := int64(int32(binary.BigEndian.Uint32(b[8:]))) + record.LengthOverhead
-	return size >= record.HeaderSize && size <= left
+	return size >= record.HeaderSize && size <= remaining
 }
 
-// keepAside saves what is about to be cut off: the segment's tail and all later segments, in files
-// that nothing else looks at.
-func (r *recovery) keepAside(s *segment, size int64, later []*segment) error {
+// quarantineTail preserves the data about to be truncated, the segment's tail and all later segments, in .corrupt
+// files that the broker ignores.
+func (r *recovery) quarantineTail(s *segment, size int64, later []*segment) error {
 	l := r.log
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
 	defer h.Unpin()
 	if size > s.size {
-		if err := r.copyAside(h, s, s.size, size); err != nil {
+		if err := r.copyToQuarantine(h, s, s.size, size); err != nil {
 			return err
 		}
 	}
@@ -343,17 +338,17 @@ func (r *recovery) keepAside(s *segment, size int64, later []*segment) error {
 			continue
 		}
 		l.env.fds.drop(g)
-		if err := l.env.fs.Rename(g.file(l.folder, logSuffix), r.asideName(g, 0)); err != nil {
+		if err := l.env.fs.Rename(g.file(l.path, logSuffix), r.quarantineName(g, 0)); err != nil {
 			return err
 		}
 	}
-	return l.env.fs.SyncDir(l.folder)
+	return l.env.fs.SyncDir(l.path)
 }
 
-// asideName is the first free name for bytes that were cut out of a segment at a position.
-func (r *recovery) asideName(s *segment, pos int64) string {
+// quarantineName returns an unused file name for the bytes removed from s at pos.
+func (r *recovery) quarantineName(s *segment, pos int64) string {
 	l := r.log
-	base := s.file(l.folder, logSuffix) + ".corrupt-" + fmt.Sprint(pos)
+	base := s.file(l.path, logSuffix) + ".corrupt-" + fmt.Sprint(pos)
 	for n := 1; ; n++ {
 		name := fmt.Sprintf("%s-%d", base, n)
 		if _, err := l.env.fs.Stat(name); err != nil {
@@ -362,8 +357,8 @@ func (r *recovery) asideName(s *segment, pos int64) string {
 	}
 }
 
-func (r *recovery) copyAside(h *handle, s *segment, from, to int64) error {
-	f, err := r.log.env.fs.CreateNew(r.asideName(s, from))
+func (r *recovery) copyToQuarantine(h *handle, s *segment, from, to int64) error {
+	f, err := r.log.env.fs.CreateNew(r.quarantineName(s, from))
 	if err != nil {
 		return err
 	}
@@ -389,8 +384,8 @@ func (r *recovery) copyAside(h *handle, s *segment, from, to int64) error {
 	return err
 }
 
-// epochs computes the leader epochs of the batches below an offset.
-func (r *recovery) epochs(until record.Offset) ([]epochs.Entry, error) {
+// rebuildEpochs returns the leader epochs of the batches below until.
+func (r *recovery) rebuildEpochs(until record.Offset) ([]epochs.Entry, error) {
 	var c epochs.Cache
 	for _, s := range r.log.segments {
 		if s.base >= until {
@@ -408,7 +403,7 @@ func (r *recovery) segmentEpochs(s *segment, until record.Offset, c *epochs.Cach
 	if s.size == 0 {
 		return nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}

@@ -9,20 +9,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// errSegmentsChanged: the segments that were to be replaced aren't all there any more. What was to
-// replace them is of no use.
-var errSegmentsChanged = errors.New("the log's segments have changed")
+// errSegmentsChanged means that the segments to be replaced have changed, so the replacement is obsolete.
+var errSegmentsChanged = errors.New("log segments changed")
 
-// replacement puts finished segments into the place of old ones, which must be sealed, on disk and
-// side by side. A crash leaves the old ones or, once all new ones have the suffix .swap, the new
-// ones. Reads go on undisturbed. Log.flushMu is held from run's beginning to its end.
+// replacement swaps finished segments in for old ones, which must be sealed, synced and contiguous. A crash leaves
+// the old segments, or the new ones once all of them have the .swap suffix. Reads continue throughout. run holds
+// Log.flushMu.
 type replacement struct {
 	log     *Log
 	old     []*segment
-	writers []*segmentWriter // of the new ones, by base offset; there may be none
-	folder  string
-	pins    []*handle   // files of the new ones that readers need while their names change
-	sieve   *cleanSieve // filter that produced the replacement segments, or nil
+	writers []*segmentWriter // new segments, by base offset; may be empty
+	logPath string
+	pins    []*handle    // keeps the new files readable while they are renamed
+	filter  *cleanFilter // filter that produced the replacement segments, or nil
 }
 
 func (r *replacement) run() error {
@@ -32,26 +31,26 @@ func (r *replacement) run() error {
 	if err := r.check(); err != nil {
 		return err
 	}
-	if r.sieve != nil {
-		if err := r.sieve.recordRemovalsFlushLocked(); err != nil {
+	if r.filter != nil {
+		if err := r.filter.recordRemovalsFlushLocked(); err != nil {
 			return err
 		}
 	}
-	if err := l.env.fs.SyncDir(r.folder); err != nil {
+	if err := l.env.fs.SyncDir(r.logPath); err != nil {
 		return err
 	}
-	err := r.completeSwaps()
-	// the next start may find the new segments complete: nothing may change until then
+	err := r.renameToSwap()
+	// The next startup may find a complete swap, so the log must not change until then.
 	if err != nil {
-		l.logDir().offline(fmt.Errorf("replace segments of %s: %w", l.tp, err))
+		l.logDir().markOffline(fmt.Errorf("replace segments of %s: %w", l.tp, err))
 		return err
 	}
-	l.env.indexes.rebuild.Lock() // whoever rebuilds an index is about to write a file of this name
+	l.env.indexes.rebuild.Lock() // a concurrent index rebuild would write to the same file name
 	r.install()
 	l.env.indexes.rebuild.Unlock()
-	if err := r.settle(); err != nil {
-		l.logDir().offline(fmt.Errorf("replace segments of %s: %w", l.tp, err))
-		return err // the files stay pinned: what can be read is read through them
+	if err := r.renameFiles(); err != nil {
+		l.logDir().markOffline(fmt.Errorf("replace segments of %s: %w", l.tp, err))
+		return err // the files stay pinned so that they remain readable
 	}
 	r.unload()
 	for _, h := range r.pins {
@@ -60,7 +59,7 @@ func (r *replacement) run() error {
 	return nil
 }
 
-// unload lets go of indexes that can be read from files now.
+// unload releases the in-memory indexes, which can now be read from their files.
 func (r *replacement) unload() {
 	l := r.log
 	l.mu.Lock()
@@ -70,24 +69,24 @@ func (r *replacement) unload() {
 	}
 }
 
-// completeSwaps gives the files of new segments names under which the next start puts them in
-// place, and pins them.
-func (r *replacement) completeSwaps() error {
+// renameToSwap renames the new segments' files to .swap, so that the next startup would complete the replacement,
+// and pins them.
+func (r *replacement) renameToSwap() error {
 	fsys := r.log.env.fs
-	// From the last on: while any .cleaned file is left, .swap files of higher offsets don't count.
+	// Rename newest first: startup ignores .swap files at or above the lowest .cleaned file.
 	for _, w := range slices.Backward(r.writers) {
 		for _, suffix := range segmentSuffixes {
-			if err := renameIfThere(fsys, w.name(suffix),
-				w.seg.file(r.folder, suffix+swapSuffix)); err != nil {
+			if err := renameIfExists(fsys, w.name(suffix),
+				w.seg.file(r.logPath, suffix+swapSuffix)); err != nil {
 				return err
 			}
 		}
 	}
-	if err := fsys.SyncDir(r.folder); err != nil {
+	if err := fsys.SyncDir(r.logPath); err != nil {
 		return err
 	}
 	for _, w := range r.writers {
-		f, err := fsys.Open(w.seg.file(r.folder, logSuffix+swapSuffix))
+		f, err := fsys.Open(w.seg.file(r.logPath, logSuffix+swapSuffix))
 		if err != nil {
 			return err
 		}
@@ -98,7 +97,7 @@ func (r *replacement) completeSwaps() error {
 	return nil
 }
 
-// check tells whether the old segments are still there.
+// check returns errSegmentsChanged unless the old segments are still in the log and synced.
 func (r *replacement) check() error {
 	l := r.log
 	l.mu.Lock()
@@ -116,12 +115,12 @@ func (r *replacement) check() error {
 			return errSegmentsChanged
 		}
 	}
-	r.folder = l.folder
+	r.logPath = l.path
 	return nil
 }
 
-// install changes the list of segments. The new ones have other names yet: until that has
-// changed, they are read through the open file and the indexes in memory.
+// install updates the segment list. Until their files are renamed, the new segments are read through the pinned
+// handles and in-memory indexes.
 func (r *replacement) install() {
 	l := r.log
 	l.mu.Lock()
@@ -137,12 +136,12 @@ func (r *replacement) install() {
 		s.next = l.segments[i+n+1].base
 	}
 	for _, s := range r.old {
-		s.gone.Store(true)
+		s.replaced.Store(true)
 	}
 }
 
-// settle renames the files: the old ones leave, the new ones get their names.
-func (r *replacement) settle() error {
+// renameFiles retires the old files and gives the new ones their final names.
+func (r *replacement) renameFiles() error {
 	l := r.log
 	l.mu.Lock()
 	trash, delay := &l.dir.trash, l.cfg.FileDeleteDelay
@@ -157,23 +156,23 @@ func (r *replacement) settle() error {
 			l.snapshots = l.snapshots.without(s.base)
 			l.mu.Unlock()
 		}
-		if err := l.env.retireFiles(s, r.folder, suffixes, trash, delay); err != nil {
+		if err := l.env.retireFiles(s, r.logPath, suffixes, trash, delay); err != nil {
 			return err
 		}
 	}
 	for _, w := range r.writers {
 		for _, suffix := range segmentSuffixes {
-			if err := renameIfThere(l.env.fs, w.seg.file(r.folder, suffix+swapSuffix),
-				w.seg.file(r.folder, suffix)); err != nil {
+			if err := renameIfExists(l.env.fs, w.seg.file(r.logPath, suffix+swapSuffix),
+				w.seg.file(r.logPath, suffix)); err != nil {
 				return err
 			}
 		}
 	}
-	l.changes.Add(1)
-	return l.env.fs.SyncDir(r.folder)
+	l.generation.Add(1)
+	return l.env.fs.SyncDir(r.logPath)
 }
 
-func renameIfThere(fsys vfs.FS, from, to string) error {
+func renameIfExists(fsys vfs.FS, from, to string) error {
 	if err := fsys.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

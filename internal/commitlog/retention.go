@@ -12,10 +12,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// SetStart moves the log start offset up, as DeleteRecords and a follower of one do: what lies
-// below is not read any more, and segments that lie below it entirely are removed with the next
-// pass of retention. An offset at or below the start changes nothing; one above the high watermark
-// is OFFSET_OUT_OF_RANGE.
+// SetStart advances the log start offset, for DeleteRecords or to follow the leader. Lower offsets become
+// unreadable, and the next retention pass removes the segments entirely below it. An offset at or below the current
+// one is ignored; one above the high watermark returns OFFSET_OUT_OF_RANGE.
 func (l *Log) SetStart(o record.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -31,19 +30,19 @@ func (l *Log) SetStart(o record.Offset) error {
 	}
 	l.start.Store(int64(o))
 	l.epochs.TruncateStart(o)
-	l.dir.checkpointer.changed(logStarts)
+	l.dir.checkpointer.notifyChanged(logStarts)
 	return nil
 }
 
-// FlushStart returns once the log start offset is on disk: after a crash it isn't below the one
-// that SetStart has set. One write serves all logs of the directory whose start has moved.
+// FlushStart blocks until the log start offset set by SetStart is durable. One checkpoint write covers all logs in
+// the directory.
 func (l *Log) FlushStart() error {
-	if l.leaving() != nil {
-		l.flushMu.Lock() // until the move is on disk
-		left := l.leaving()
+	if l.pendingMoveSource() != nil {
+		l.flushMu.Lock() // wait until the move is durable
+		source := l.pendingMoveSource()
 		l.flushMu.Unlock()
-		if left != nil {
-			return fmt.Errorf("%w: the move of %s isn't on disk", protocol.ErrKafkaStorageError,
+		if source != nil {
+			return fmt.Errorf("%w: move of %s is not yet durable", protocol.ErrKafkaStorageError,
 				l.tp)
 		}
 	}
@@ -53,29 +52,28 @@ func (l *Log) FlushStart() error {
 		return err
 	}
 	// The checkpoint needs a free block, which the deleted records provide.
-	if _, err := l.Retain(); err != nil {
+	if _, err := l.EnforceRetention(); err != nil {
 		return err
 	}
 	dir.emptyTrash(context.Background())
 	return dir.checkpointer.flushStarts()
 }
 
-// FlushedStart returns an offset below which no record shows again after a crash. It follows the log start offset
-// by itself, with the next checkpoint.
+// FlushedStart returns the durable log start offset: no lower record reappears after a crash. It catches up with the
+// log start offset at the next checkpoint.
 func (l *Log) FlushedStart() record.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if c := l.dir.checkpointer; c.saved.Load() < c.moved.Load() {
+	if c := l.dir.checkpointer; c.savedStartChanges.Load() < c.startChanges.Load() {
 		return min(max(record.Offset(l.startSaved.Load()), l.segments[0].base), l.Start())
 	}
 	return l.Start()
 }
 
-// Retain removes what the configuration doesn't want kept: segments below the log start offset,
-// then, with cleanup.policy=delete, the oldest of what exceeds retention.bytes, then of what is
-// older than retention.ms. Only whole segments below the high watermark go. It returns how many
-// went: none of a log that no topic has claimed.
-func (l *Log) Retain() (int, error) {
+// EnforceRetention removes the segments below the log start offset and then, with cleanup.policy=delete, the oldest
+// segments that exceed retention.bytes or retention.ms. It removes only entire segments below the high watermark,
+// and none from an unclaimed log. It returns the number removed.
+func (l *Log) EnforceRetention() (int, error) {
 	if !l.claimed.Load() {
 		return 0, nil
 	}
@@ -93,7 +91,7 @@ func (r *removal) removeDue() (int, error) {
 	if err != nil || !r.log.Config().Delete {
 		return n, err
 	}
-	for _, expired := range []expiry{r.exceeding(), r.outdated()} {
+	for _, expired := range []expiry{r.exceedsRetentionBytes(), r.exceedsRetentionAge()} {
 		m, err := r.removeWhile(expired)
 		n += m
 		if err != nil {
@@ -103,12 +101,12 @@ func (r *removal) removeDue() (int, error) {
 	return n, nil
 }
 
-// removal removes the oldest segments of a log. What is to go is decided and taken out of the
-// list with Log.mu and Log.flushMu held; files are renamed with flushMu alone.
+// removal removes the oldest segments of a log. It selects and unlists them with Log.mu and Log.flushMu held, and
+// renames their files with only flushMu held.
 type removal struct{ log *Log }
 
-// expiry tells whether a segment may go; next is where the one behind it begins. It is asked from
-// the oldest on.
+// expiry reports whether a segment may be removed. next is the base offset of the following segment. It is called
+// for the oldest segment first.
 type expiry func(s *segment, next record.Offset) bool
 
 func (r *removal) belowStart() expiry {
@@ -116,8 +114,8 @@ func (r *removal) belowStart() expiry {
 	return func(_ *segment, next record.Offset) bool { return next <= start }
 }
 
-// exceeding: a segment goes only if what remains still is at least retention.bytes.
-func (r *removal) exceeding() expiry {
+// exceedsRetentionBytes expires a segment only if at least retention.bytes remain without it.
+func (r *removal) exceedsRetentionBytes() expiry {
 	l := r.log
 	limit := l.Config().RetentionBytes
 	excess := l.Size() - limit
@@ -130,7 +128,7 @@ func (r *removal) exceeding() expiry {
 	}
 }
 
-func (r *removal) outdated() expiry {
+func (r *removal) exceedsRetentionAge() expiry {
 	l := r.log
 	age := l.Config().RetentionAge
 	now := l.env.nowMs()
@@ -139,9 +137,8 @@ func (r *removal) outdated() expiry {
 	}
 }
 
-// removeWhile removes segments from the oldest on as long as they are expired: each is judged with
-// the offset where the next one begins. The active segment goes last, after a new one was begun,
-// and never if it is empty.
+// removeWhile removes segments, oldest first, while they are expired. An expired active segment is rolled first, and
+// never removed if it is empty.
 func (r *removal) removeWhile(expired expiry) (int, error) {
 	l := r.log
 	times := timeLookup{l}
@@ -163,7 +160,7 @@ func (r *removal) removeWhile(expired expiry) (int, error) {
 	return n, err
 }
 
-// removeFlushLocked is removeWhile with flushMu held. after is to be called without a lock.
+// removeFlushLocked implements removeWhile with flushMu held. The caller must invoke after with no lock held.
 func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err error) {
 	l := r.log
 	after = func() {}
@@ -175,18 +172,18 @@ func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err er
 		tail{l}.rollLocked(l.End())
 	}
 	active := l.segments.active()
-	nameless := n > 0 && !active.onDisk
-	if nameless {
+	needsFile := n > 0 && !active.onDisk
+	if needsFile {
 		err = tail{l}.createFileLocked(active)
 	}
-	// What tells how the log goes on, the name of its new first segment and the producers' state
-	// there, must be on disk before the old segments go.
-	unsaved := nameless && err == nil || n > 0 && err == nil && !l.segments[n].synced &&
+	// The directory entry and producer snapshot of the new first segment must be durable before the old segments are
+	// removed.
+	needsFlush := needsFile && err == nil || n > 0 && err == nil && !l.segments[n].synced &&
 		(n == len(l.segments)-1 || l.segments[n].snapshot != nil)
 	l.mu.Unlock()
-	if unsaved {
-		save := save{log: l}
-		after, err = save.allFlushLocked()
+	if needsFlush {
+		op := flushOp{log: l}
+		after, err = op.allFlushLocked()
 	}
 	if n > 0 && vfs.IsNoSpace(err) && l.Err() == nil {
 		n, err = r.prepareWithoutSpace(n)
@@ -210,10 +207,10 @@ func (r *removal) prepareWithoutSpace(n int) (int, error) {
 	for n > 0 && !l.segments[n].onDisk {
 		n--
 	}
-	folder := l.folder
+	logPath := l.path
 	l.dir.flusher.request(l, flushAll)
 	l.mu.Unlock()
-	return n, l.env.fs.SyncDir(folder)
+	return n, l.env.fs.SyncDir(logPath)
 }
 
 func (r *removal) countExpiredLocked(expired expiry) int {
@@ -233,7 +230,7 @@ func (r *removal) countExpiredLocked(expired expiry) int {
 	return len(l.segments)
 }
 
-// dropSegments takes the n oldest segments out of the log. Their files are renamed and go after
+// dropSegments removes the n oldest segments from the log. Their files are renamed now and deleted after
 // file.delete.delay.ms.
 func (r *removal) dropSegments(n int) error {
 	l := r.log
@@ -241,31 +238,31 @@ func (r *removal) dropSegments(n int) error {
 		return nil
 	}
 	l.mu.Lock()
-	gone := l.segments[:n]
+	removed := l.segments[:n]
 	l.setSegmentsLocked(slices.Clone(l.segments[n:]))
 	first := l.segments[0].base
 	if first > l.Start() {
 		l.start.Store(int64(first))
 		l.epochs.TruncateStart(first)
-		l.dir.checkpointer.changed(logStarts)
+		l.dir.checkpointer.notifyChanged(logStarts)
 	}
 	if int64(first) > l.recoveryPoint.Load() {
 		l.recoveryPoint.Store(int64(first))
 	}
 	l.unsynced.contents = true
-	folder, delay, trash := l.folder, l.cfg.FileDeleteDelay, &l.dir.trash
+	logPath, delay, trash := l.path, l.cfg.FileDeleteDelay, &l.dir.trash
 	l.mu.Unlock()
 	l.env.counters.DeletedSegments.Add(int64(n))
-	for _, s := range gone {
-		if err := r.retireSegment(s, folder, trash, delay); err != nil {
+	for _, s := range removed {
+		if err := r.retireSegment(s, logPath, trash, delay); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// retireSegment renames a segment's files and leaves them to the trash.
-func (r *removal) retireSegment(s *segment, folder string, trash *trash,
+// retireSegment renames a segment's files and schedules their removal.
+func (r *removal) retireSegment(s *segment, logPath string, trash *trash,
 	delay time.Duration,
 ) error {
 	l := r.log
@@ -273,5 +270,5 @@ func (r *removal) retireSegment(s *segment, folder string, trash *trash,
 	l.snapshots = l.snapshots.without(s.base)
 	l.mu.Unlock()
 	suffixes := append(slices.Clone(segmentSuffixes), snapshotSuffix)
-	return l.env.retireFiles(s, folder, suffixes, trash, delay)
+	return l.env.retireFiles(s, logPath, suffixes, trash, delay)
 }

@@ -10,11 +10,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// scanBufferSize holds the headers between two index entries of most logs, so that finding a batch
-// costs one read.
+// scanBufferSize typically covers the distance between two index entries, so that finding a batch takes one read.
 const scanBufferSize = 16 << 10
 
-// checkBufferSize is what checksums are computed over at a time.
+// checkBufferSize is the buffer size for checksum verification.
 const checkBufferSize = 256 << 10
 
 var (
@@ -26,11 +25,11 @@ func newBuffers(size int) *pool.Pool[[]byte] {
 	return pool.NewPool(func() *[]byte {
 		b := make([]byte, size)
 		return &b
-	}, func(b *[]byte) { pool.Bytes(*b) })
+	}, func(b *[]byte) { pool.PoisonBytes(*b) })
 }
 
-// scan walks the batches of a .log file without reading more of them than it must. It reads up to
-// limit, which is the file's end, or the end of what is known to be whole batches.
+// scan iterates over the batches of a .log file, reading as little as possible. It stops at limit, which is the file
+// size or the end of the known complete batches.
 type scan struct {
 	file  vfs.File
 	limit int64
@@ -38,18 +37,18 @@ type scan struct {
 	buf   *[]byte
 	at    int64 // file position of the buffer's first byte
 	n     int   // bytes in the buffer
-	chunk int   // bytes of the next read
+	chunk int   // size of the next read
 }
 
-// firstChunk is the first read of a scan: it holds the header that is looked for, where batches are
-// large or the index was close. Each further read is twice as long, up to the buffer.
+// firstChunk is the size of a scan's first read, which suffices if batches are large or the index entry is close.
+// Each further read doubles, up to the buffer size.
 const firstChunk = 4 << 10
 
 func newScan(f vfs.File, limit int64) scan {
 	return scan{file: f, limit: limit, pool: scanBuffers, buf: scanBuffers.Get(), chunk: firstChunk}
 }
 
-// newCheckedScan is a scan that expects to be asked for checksums.
+// newCheckedScan returns a scan with a larger buffer, for verifying checksums.
 func newCheckedScan(f vfs.File, limit int64) scan {
 	return scan{
 		file: f, limit: limit, pool: checkBuffers, buf: checkBuffers.Get(),
@@ -59,11 +58,11 @@ func newCheckedScan(f vfs.File, limit int64) scan {
 
 func (s *scan) close() { s.pool.Put(s.buf) }
 
-// errTorn says that no batch begins here: the bytes are none, or end too early.
-var errTorn = errors.New("no whole batch")
+// errTorn means that the bytes at a position are not a valid, complete batch.
+var errTorn = errors.New("invalid or incomplete batch")
 
-// bytes returns n bytes at pos, which must fit the buffer; they are valid until the next call.
-// io.EOF: the limit is before the last of them.
+// bytes returns the n bytes at pos, which are valid until the next call. n must not exceed the buffer size. It
+// returns io.EOF if the range extends beyond the limit.
 func (s *scan) bytes(pos int64, n int) ([]byte, error) {
 	if pos < s.at || pos+int64(n) > s.at+int64(s.n) {
 		if err := s.fill(pos, n); err != nil {
@@ -83,7 +82,7 @@ func (s *scan) fill(pos int64, n int) error {
 	got, err := s.file.ReadAt((*s.buf)[:want], pos)
 	s.at, s.n = pos, got
 	if got >= n {
-		return nil // an error, if it lasts, is met again by who needs more
+		return nil // a persistent error recurs on the next read
 	}
 	if err == nil || errors.Is(err, io.EOF) {
 		return io.EOF
@@ -91,8 +90,8 @@ func (s *scan) fill(pos int64, n int) error {
 	return err
 }
 
-// header returns the header of the batch at pos and the batch's size. io.EOF: pos is the limit.
-// errTorn: something else is there. Other errors are the file's.
+// header returns the header and size of the batch at pos. It returns io.EOF at the limit, errTorn if there is no
+// valid header, or an I/O error.
 func (s *scan) header(pos int64) (record.Batch, int64, error) {
 	if pos >= s.limit {
 		return nil, 0, io.EOF
@@ -113,18 +112,17 @@ func (s *scan) header(pos int64) (record.Batch, int64, error) {
 	return h, size, nil
 }
 
-// crcOffset is where the bytes under a batch's checksum begin.
+// crcOffset is the position in a batch of the first byte covered by its checksum.
 const crcOffset = 21
 
-// check computes the checksum of the batch at pos, of which header told the size and the expected
-// value.
+// check reports whether the checksum of the batch with the given position and size equals want.
 func (s *scan) check(pos, size int64, want uint32) (bool, error) {
 	var crc uint32
 	end := pos + size
 	for pos += crcOffset; pos < end; {
 		n := int(min(end-pos, int64(len(*s.buf))))
-		if held := s.at + int64(s.n) - pos; pos >= s.at && held > 0 {
-			n = int(min(int64(n), held)) // first what was read already
+		if buffered := s.at + int64(s.n) - pos; pos >= s.at && buffered > 0 {
+			n = int(min(int64(n), buffered)) // consume the buffered bytes first
 		}
 		b, err := s.bytes(pos, n)
 		if errors.Is(err, io.EOF) {

@@ -10,59 +10,60 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// segment is a stretch of a log: a .log file of whole batches with its indexes. The last one of a
-// log is appended to; the others are sealed and change only as a whole. Fields are guarded by
-// Log.mu unless they say otherwise.
+// segment is a .log file of complete batches with its indexes. Appends go to a log's last segment; the others are
+// sealed and only replaced as a whole. Fields are guarded by Log.mu unless noted.
 type segment struct {
-	base record.Offset // immutable; the segment's files are named by it
-	// end of the last batch's offsets; of a sealed segment: or more, up to the next one's base
+	base record.Offset // immutable; determines the file names
+	// next is the offset after the last batch. For a sealed segment it may be higher, up to the next segment's base
+	// offset.
 	next record.Offset
-	size int64 // bytes of whole batches in the .log file
+	size int64 // bytes of complete batches in the .log file
 
 	index offsetIndex
 	times timeIndex
 	txns  txnList
 
-	maxTimestamp   int64         // of its batches, ms; -1: none
-	maxTimestampAt record.Offset // last offset of the batch that has it
-	// largest of the first batch, what rolling by age counts from; timestampUnknown: not read yet
+	maxTimestamp   int64         // in ms, or -1 if none
+	maxTimestampAt record.Offset // last offset of the batch with maxTimestamp
+	// firstTimestamp is the first batch's maximum timestamp, the basis for time-based rolling, or timestampUnknown
+	// if not yet read.
 	firstTimestamp int64
-	// ms: when it was made; of a sealed segment, when it was written to last
+	// modified is the creation time or, for a sealed segment, the time of the last write, in Unix ms.
 	modified     int64
 	jitter       time.Duration
-	sinceIndexed int64 // bytes from the batch with the last index entry on
+	sinceIndexed int64 // bytes since the start of the last indexed batch
 	sealed       bool  // its indexes are complete
-	synced       bool  // its name is durable
-	loaded       bool  // index, times and txns say what the files do
-	broken       bool  // its index files hold what can't be true
+	synced       bool  // sealed and fully durable, including its directory entries
+	loaded       bool  // index, times and txns are in memory
+	indexCorrupt bool  // an index file has invalid entries
 	indexed      bool  // the .index and .timeindex files were created
 	onDisk       bool  // the .log file was created
 
-	syncedSize   int64 // bytes of the .log file that are on disk, -1: not known
-	preallocated int64 // bytes of the file that were reserved
-	// producer state at base, until it is in its file; nil: it is, or there is none to write
+	syncedSize   int64 // durable bytes of the .log file, or -1 if unknown
+	preallocated int64 // preallocated size of the file
+	// snapshot is the producer snapshot at base until it is written, and nil otherwise.
 	snapshot []byte
 
 	checked checkedRanges
 
-	handle    atomic.Pointer[handle] // its open file; not guarded
-	timesHeld atomic.Bool            // its time index was found whole; not guarded
-	// others took its place and have, or will have, the names of its files; not guarded
-	gone atomic.Bool
+	handle         atomic.Pointer[handle] // its open file; not guarded
+	timeIndexValid atomic.Bool            // the time index has been validated; not guarded
+	// replaced is set when other segments have taken, or will take, its file names. It is not guarded.
+	replaced atomic.Bool
 }
 
-// segmentList is a log's segments, by base offset: never empty, and never changed in place, so that
-// a list taken under Log.mu can be read without it. The last one is appended to.
+// segmentList is a log's segments, sorted by base offset; the last one is active. It is never empty or modified in
+// place, so a list obtained under Log.mu can be read without the lock.
 type segmentList []*segment
 
 func (s segmentList) active() *segment { return s[len(s)-1] }
 
-// floor is the index of the segment that may hold the offset, -1 below the first.
+// floor returns the index of the segment that may hold o, or -1 if o is below the first.
 func (s segmentList) floor(o record.Offset) int {
 	return sort.Search(len(s), func(i int) bool { return s[i].base > o }) - 1
 }
 
-// timestampUnknown says that firstTimestamp has yet to be read.
+// timestampUnknown means that firstTimestamp has not been read yet.
 const timestampUnknown = math.MinInt64
 
 func newSegment(base record.Offset, now int64) *segment {
@@ -76,27 +77,27 @@ func newSegment(base record.Offset, now int64) *segment {
 type txnList struct {
 	entries []AbortedTxn
 	saved   int
-	onDisk  bool // the file is there
+	onDisk  bool // the file exists
 }
 
-// relative is an offset as indexes store it. ok is false where it doesn't fit.
+// relative returns o relative to the base offset, and reports whether it fits in an index entry.
 func (s *segment) relative(o record.Offset) (uint32, bool) {
 	rel := o - s.base
 	return uint32(rel), rel >= 0 && rel <= math.MaxInt32
 }
 
-// clampRelative is relative for look-ups of any offset.
+// clampRelative is like relative, but clamps out-of-range offsets, for lookups.
 func (s *segment) clampRelative(o record.Offset) uint32 {
 	return uint32(min(max(o-s.base, 0), math.MaxInt32))
 }
 
-// note takes a batch at a position into the segment's account: size, times and indexes.
-func (s *segment) note(b record.Batch, interval int) {
+// addBatch updates the segment's size, timestamps and indexes for a batch at its end.
+func (s *segment) addBatch(b record.Batch, interval int) {
 	size := int64(batchSize(b))
 	last := b.LastOffset()
 	rel, ok := s.relative(last)
 	if !ok {
-		panic("BUG: a batch's offset does not fit its segment")
+		panic("BUG: batch offset does not fit in its segment")
 	}
 	ts := b.MaxTimestamp()
 	if s.size == 0 {
@@ -123,9 +124,9 @@ func (s *segment) addTime() {
 	}
 }
 
-// full tells whether the segment must be rolled before n more bytes, whose last offset and largest
-// timestamp are given, are appended.
-func (s *segment) full(c *LogConfig, n int64, last record.Offset, timestamp, now int64) bool {
+// shouldRoll reports whether the segment must be rolled before appending n bytes with the given last offset and
+// maximum timestamp.
+func (s *segment) shouldRoll(c *LogConfig, n int64, last record.Offset, timestamp, now int64) bool {
 	if s.size > c.SegmentBytes-n || s.index.len() >= c.maxOffsetEntries() ||
 		s.times.len() >= c.maxTimeEntries() {
 		return true
@@ -136,8 +137,7 @@ func (s *segment) full(c *LogConfig, n int64, last record.Offset, timestamp, now
 	return s.size > 0 && s.age(timestamp, now) > (c.SegmentAge-s.jitter).Milliseconds()
 }
 
-// age is how long the segment has waited to be rolled, in ms: counted in record time where records
-// have one.
+// age returns the segment's age in ms, in record time if its first batch has a timestamp.
 func (s *segment) age(timestamp, now int64) int64 {
 	if s.firstTimestamp >= 0 {
 		return timestamp - s.firstTimestamp
@@ -145,7 +145,7 @@ func (s *segment) age(timestamp, now int64) int64 {
 	return now - s.modified
 }
 
-// largestTimestamp is what retention by time goes by.
+// largestTimestamp returns the timestamp used for time-based retention.
 func (s *segment) largestTimestamp() int64 {
 	if s.maxTimestamp >= 0 {
 		return s.maxTimestamp
@@ -153,23 +153,22 @@ func (s *segment) largestTimestamp() int64 {
 	return s.modified
 }
 
-func (s *segment) file(folder, suffix string) string {
-	return filepath.Join(folder, offsetFile(s.base, suffix))
+func (s *segment) file(logPath, suffix string) string {
+	return filepath.Join(logPath, offsetFile(s.base, suffix))
 }
 
-// batchSize is the size of a batch of which b holds at least the header.
+// batchSize returns the size of a batch from its header.
 func batchSize(b record.Batch) int { return int(b.Length()) + record.LengthOverhead }
 
-// checkedRanges knows which bytes of a segment's file were compared with their checksums since it
-// was opened: what was appended or recovered, and what was read before. Ranges begin and end with
-// batches.
+// checkedRanges tracks the byte ranges of a segment that were verified since it was opened, by an append, recovery
+// or an earlier read. Ranges are aligned to batch boundaries.
 type checkedRanges struct {
 	from, to int64 // the range that grows with appends: [from, to)
 	others   [][2]int64
 }
 
-// maxCheckedRanges bounds the memory of a segment that is read at random: beyond it, the oldest
-// range is checked again.
+// maxCheckedRanges bounds the memory used under random reads. Beyond it, the oldest range is dropped and must be
+// verified again.
 const maxCheckedRanges = 16
 
 func (c *checkedRanges) covers(from, to int64) bool {
@@ -184,7 +183,7 @@ func (c *checkedRanges) covers(from, to int64) bool {
 	return false
 }
 
-// add notes a checked range. Ranges that touch become one.
+// add records a verified range, merging adjacent and overlapping ranges.
 func (c *checkedRanges) add(from, to int64) {
 	kept := c.others[:0]
 	for _, r := range c.others {
@@ -205,8 +204,8 @@ func (c *checkedRanges) add(from, to int64) {
 	c.others = append(c.others, [2]int64{from, to})
 }
 
-// cut forgets what lies at or above to.
-func (c *checkedRanges) cut(to int64) {
+// truncate drops all ranges at or above position to.
+func (c *checkedRanges) truncate(to int64) {
 	c.to = min(c.to, to)
 	if c.to <= c.from {
 		c.from, c.to = to, to

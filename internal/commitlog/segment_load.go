@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// readIndexFile reads a file that may be missing.
+// readIndexFile reads a file. It returns nil without an error if the file does not exist.
 func readIndexFile(fsys vfs.FS, name string) ([]byte, error) {
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -20,8 +20,9 @@ func readIndexFile(fsys vfs.FS, name string) ([]byte, error) {
 	return b, err
 }
 
-// adopt takes what is credible of index files. What is missing makes searches longer, not wrong.
-func (s *segment) adopt(offsets, times []byte) (whole bool) {
+// decodeIndexes loads the valid prefix of both index files and reports whether they were intact. Missing entries
+// make lookups slower, but not incorrect.
+func (s *segment) decodeIndexes(offsets, times []byte) (intact bool) {
 	s.indexed = offsets != nil && times != nil
 	entries, ok := decodeOffsetEntries(offsets, s.size)
 	s.index = offsetIndex{
@@ -39,9 +40,9 @@ func (s *segment) adopt(offsets, times []byte) (whole bool) {
 	return ok && ok2
 }
 
-// rejoin puts what was dropped of a segment's indexes, and is in its files, before what is held. If
-// the files hold less than they should, searches are longer.
-func (s *segment) rejoin(offsets, times []byte) {
+// restoreDropped prepends the dropped index entries, read from the files, to those in memory. Missing entries only
+// make lookups slower.
+func (s *segment) restoreDropped(offsets, times []byte) {
 	entries, _ := decodeOffsetEntries(offsets, s.size)
 	n := min(len(entries), s.index.dropped)
 	s.index.saved -= s.index.dropped - n
@@ -54,20 +55,19 @@ func (s *segment) rejoin(offsets, times []byte) {
 	s.times.dropped, s.times.stale = 0, true
 }
 
-// loadActive brings the account of the last segment, whose file has size bytes, up to date with its
-// batches, starting from what the indexes say. It returns errTorn if anything but whole batches is
-// found: then the segment must be recovered.
-func (o *opening) loadActive(s *segment, size int64) error {
+// loadActive restores the state of the active segment, whose file has size bytes, by scanning from its last index
+// entry. It returns errTorn if it finds an invalid batch, in which case the segment needs recovery.
+func (o *logLoader) loadActive(s *segment, size int64) error {
 	l := o.log
 	s.size = size
 	if size == 0 {
 		s.loaded, s.index.stale, s.times.stale = true, s.onDisk, s.onDisk
 		return nil
 	}
-	if err := l.env.loadIndexesLocked(s, l.folder); err != nil {
+	if err := l.env.loadIndexesLocked(s, l.path); err != nil {
 		return err
 	}
-	if !o.indexesHold(s, size) {
+	if !o.indexesValid(s, size) {
 		return o.reindex(s, size)
 	}
 	from := int64(0)
@@ -84,41 +84,40 @@ func (o *opening) loadActive(s *segment, size int64) error {
 	return o.rescan(s, from, size)
 }
 
-// indexesHold tells whether the last segment's indexes are whole, as a clean stop leaves them: the
-// time index ends with the segment's largest timestamp. It reads what lies behind the last time
-// entry, which is little unless times went back.
-func (o *opening) indexesHold(s *segment, size int64) bool {
+// indexesValid reports whether the active segment's indexes are complete, as after a clean shutdown: the time index
+// must end with the largest timestamp. It scans the batches after the last time index entry, which are few unless
+// timestamps decreased.
+func (o *logLoader) indexesValid(s *segment, size int64) bool {
 	l := o.log
-	if s.broken {
+	if s.indexCorrupt {
 		return false
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
-		return true // the scan will say why
+		return true // the scan will report the error
 	}
 	defer h.Unpin()
 	sc := newScan(h.file, size)
 	defer sc.close()
 	v := view{
-		log: l, seg: s, folder: l.folder, size: size, next: math.MaxInt64, entries: s.index.entries,
+		log: l, seg: s, logPath: l.path, size: size, next: math.MaxInt64, entries: s.index.entries,
 		last: true,
 	}
-	holds, err := v.timesReach(&sc, s.times.entries, size)
-	return holds && err == nil
+	valid, err := v.timeIndexCovers(&sc, s.times.entries, size)
+	return valid && err == nil
 }
 
-// reindex computes the last segment's indexes anew from its batches, without their checksums. The
-// next flush saves them.
-func (o *opening) reindex(s *segment, size int64) error {
+// reindex rebuilds the active segment's indexes without verifying checksums. The next flush writes them.
+func (o *logLoader) reindex(s *segment, size int64) error {
 	l := o.log
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
 	defer h.Unpin()
 	sc := newScan(h.file, size)
 	defer sc.close()
-	s.forgetIndexes()
+	s.resetIndexes()
 	for {
 		b, _, err := sc.header(s.size)
 		if errors.Is(err, io.EOF) {
@@ -130,30 +129,29 @@ func (o *opening) reindex(s *segment, size int64) error {
 		if !s.accepts(b) {
 			return errTorn
 		}
-		s.note(b, l.cfg.IndexInterval)
+		s.addBatch(b, l.cfg.IndexInterval)
 	}
 	s.addTime()
 	s.checked = checkedRanges{from: size, to: size}
 	l.env.counters.RebuiltIndexes.Add(1)
-	l.env.opt.Logger.Warn("index computed anew", "partition", l.tp.String(), "segment",
+	l.env.opt.Logger.Warn("index rebuilt", "partition", l.tp.String(), "segment",
 		int64(s.base))
 	l.dir.flusher.request(l, flushAll)
 	return nil
 }
 
-// forgetIndexes begins the segment's account anew: no batch is noted yet.
-func (s *segment) forgetIndexes() {
+// resetIndexes resets the segment's in-memory state to that of an empty segment.
+func (s *segment) resetIndexes() {
 	s.index, s.times = offsetIndex{stale: true}, newTimeIndex()
 	s.times.stale = true
 	s.size, s.sinceIndexed, s.next = 0, 0, s.base
 	s.maxTimestamp, s.maxTimestampAt = record.NoTimestamp, s.base
 }
 
-// rescan notes the batches from a position, which the last index entry names, without their
-// checksums.
-func (o *opening) rescan(s *segment, from, size int64) error {
+// rescan scans the batch headers from the position of the last index entry, without verifying checksums.
+func (o *logLoader) rescan(s *segment, from, size int64) error {
 	l := o.log
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
@@ -188,27 +186,27 @@ func (o *opening) rescan(s *segment, from, size int64) error {
 	s.next, s.sinceIndexed = next, size-from
 	if timed := s.base + record.Offset(s.times.last.rel); s.times.len() > 0 &&
 		timed >= max(next, s.base+1) {
-		return errTorn // the time index speaks of records that aren't there
+		return errTorn // the time index refers to missing records
 	}
 	s.checked = checkedRanges{from: size, to: size}
 	return nil
 }
 
-// minIndexShare is what a segment that is appended to may always hold of its indexes.
+// minIndexShare is the index memory, in bytes, that an active segment may always use.
 const minIndexShare = 16 << 10
 
-// shedLocked drops what the files hold of the active segment's indexes where it is more than the
-// log's share of the memory for indexes: look-ups that go back so far read the file.
-func (d *logDir) shedLocked(s *segment) {
+// trimIndexesLocked drops the flushed index entries of the active segment from memory if they exceed the log's share
+// of the index cache. Lookups of older offsets then read the file.
+func (d *logDir) trimIndexesLocked(s *segment) {
 	share := max(d.env.opt.IndexCacheBytes/max(d.logCount.Load(), 1), minIndexShare)
 	if d.env.opt.IndexCacheBytes < 0 {
 		share = 0
 	}
 	if s.index.dropped > 0 {
-		d.env.indexes.drop(s) // what was read from the file isn't all of it any more
+		d.env.indexes.drop(s) // the cached copy of the file is now incomplete
 	}
-	if held := len(s.index.entries)*offsetEntrySize +
-		len(s.times.entries)*16; int64(held) <= share || !s.loaded {
+	if inMemory := len(s.index.entries)*offsetEntrySize +
+		len(s.times.entries)*16; int64(inMemory) <= share || !s.loaded {
 		return
 	}
 	s.index.entries = slices.Clone(s.index.entries[s.index.saved-s.index.dropped:])

@@ -7,21 +7,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// segmentWriter writes a segment that will take the place of others, as compaction does. Its files
-// have the suffix .cleaned, and mean nothing, until replaceSegments puts it in place.
+// segmentWriter writes a replacement segment for compaction. Its files have the .cleaned suffix and are ignored
+// until a replacement swaps them in.
 type segmentWriter struct {
 	log      *Log
-	folder   string
+	logPath  string
 	interval int
 	seg      *segment
 	file     vfs.File
 }
 
-// newSegmentWriter begins a segment at a base offset: that of the first segment it replaces.
+// newSegmentWriter starts a segment with the base offset of the first segment it replaces.
 func newSegmentWriter(l *Log, base record.Offset) (*segmentWriter, error) {
 	l.mu.Lock()
 	w := &segmentWriter{
-		log: l, folder: l.folder, interval: l.cfg.IndexInterval,
+		log: l, logPath: l.path, interval: l.cfg.IndexInterval,
 		seg: newSegment(base, l.env.nowMs()),
 	}
 	l.mu.Unlock()
@@ -34,13 +34,13 @@ func newSegmentWriter(l *Log, base record.Offset) (*segmentWriter, error) {
 }
 
 func (w *segmentWriter) name(suffix string) string {
-	return w.seg.file(w.folder, suffix+cleanedSuffix)
+	return w.seg.file(w.logPath, suffix+cleanedSuffix)
 }
 
-// size is the bytes written so far.
+// size returns the number of bytes written so far.
 func (w *segmentWriter) size() int64 { return w.seg.size }
 
-// append writes whole batches, in order.
+// append writes complete batches in offset order.
 func (w *segmentWriter) append(buf []byte) error {
 	if _, err := w.file.WriteAt(buf, w.seg.size); err != nil {
 		return err
@@ -48,21 +48,21 @@ func (w *segmentWriter) append(buf []byte) error {
 	for len(buf) > 0 {
 		b, rest, err := record.Next(buf)
 		if err != nil || !w.seg.accepts(b) {
-			panic(fmt.Sprintf("BUG: batch that does not belong into segment %d: %v", w.seg.base,
+			panic(fmt.Sprintf("BUG: batch does not belong in segment %d: %v", w.seg.base,
 				err))
 		}
-		w.seg.note(b, w.interval)
+		w.seg.addBatch(b, w.interval)
 		buf = rest
 	}
 	return nil
 }
 
-// addAborted notes an aborted transaction whose marker was written.
+// addAborted records an aborted transaction whose marker was written.
 func (w *segmentWriter) addAborted(t AbortedTxn) {
 	w.seg.txns.entries = append(w.seg.txns.entries, t)
 }
 
-// finish writes the indexes and puts all files on disk.
+// finish writes the indexes and syncs all files.
 func (w *segmentWriter) finish() error {
 	s := w.seg
 	s.addTime()
@@ -73,15 +73,15 @@ func (w *segmentWriter) finish() error {
 	w.file = nil
 	e := w.log.env
 	if err == nil {
-		err = e.saveTail(w.name(indexSuffix), 0, encodeOffsetEntries(nil, s.index.entries),
+		err = e.writeTail(w.name(indexSuffix), 0, encodeOffsetEntries(nil, s.index.entries),
 			true, true)
 	}
 	if err == nil {
-		err = e.saveTail(w.name(timeIndexSuffix), 0, encodeTimeEntries(nil, s.times.entries),
+		err = e.writeTail(w.name(timeIndexSuffix), 0, encodeTimeEntries(nil, s.times.entries),
 			true, true)
 	}
 	if err == nil && len(s.txns.entries) > 0 {
-		err = e.saveTail(w.name(txnIndexSuffix), 0, encodeTxnEntries(nil, s.txns.entries), true, true)
+		err = e.writeTail(w.name(txnIndexSuffix), 0, encodeTxnEntries(nil, s.txns.entries), true, true)
 	}
 	s.index.saved, s.times.saved, s.txns.saved = len(s.index.entries), len(s.times.entries),
 		len(s.txns.entries)
@@ -90,20 +90,20 @@ func (w *segmentWriter) finish() error {
 	return err
 }
 
-// abandon removes what was written.
-func (w *segmentWriter) abandon() {
+// abort removes the files written so far.
+func (w *segmentWriter) abort() {
 	if w.file != nil {
-		_ = w.file.Close() // it is removed
+		_ = w.file.Close() // the file is removed next
 	}
 	for _, suffix := range segmentSuffixes {
-		_ = w.log.env.fs.Remove(w.name(suffix)) // what stays is removed at the next start
+		_ = w.log.env.fs.Remove(w.name(suffix)) // leftovers are removed at the next startup
 	}
 }
 
-// segmentSuffixes are the files of a segment, the one that makes it a segment first.
+// segmentSuffixes lists the suffixes of a segment's files, .log first.
 var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix}
 
-// CleanedTo is the offset where the cleaner stopped last; ok is false where it never ran.
+// CleanedTo returns the offset up to which the log was last compacted. ok is false if it never was.
 func (l *Log) CleanedTo() (o record.Offset, ok bool) {
 	o = record.Offset(l.cleanedTo.Load())
 	return o, o >= 0

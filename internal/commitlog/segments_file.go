@@ -14,15 +14,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// segmentsFile says which segments the logs of a directory had at an orderly stop. If somebody removes all
-// files of a segment between two others, nothing else tells, for compaction leaves gaps between segments, too.
-// Kafka passes the file over.
+// segmentsFile lists the segments of each log at a clean shutdown. It is the only way to detect that all files of a
+// middle segment were removed, because compaction also leaves offset gaps. Kafka ignores the file.
 //
 //	1c291ca3 17           CRC-32C of the other lines, and the broker epoch
-//	orders 0 0 52 104     topic, partition, first offsets of segments with records
+//	orders 0 0 52 104     topic, partition, base offsets of the non-empty segments
 //
-// Logs with fewer than three of them have no line. The file counts after an orderly stop in that epoch: not if
-// Kafka, or a version of Jocko that writes none, ran since.
+// Logs with fewer than three non-empty segments are omitted. The file is valid only after a clean shutdown in that
+// broker epoch, so it is ignored if Kafka or an older Jocko version has run since.
 const segmentsFile = "jocko-segments"
 
 func (d *logDir) writeSegments(brokerEpoch int64) error {
@@ -30,7 +29,7 @@ func (d *logDir) writeSegments(brokerEpoch int64) error {
 	logs := d.list()
 	sortLogs(logs)
 	for _, l := range logs {
-		if bases := filledSegments(l); len(bases) > 2 {
+		if bases := nonEmptySegments(l); len(bases) > 2 {
 			lines = fmt.Appendf(lines, "%s %d", l.tp.Topic, l.tp.Partition)
 			for _, base := range bases {
 				lines = strconv.AppendInt(append(lines, ' '), int64(base), 10)
@@ -42,7 +41,7 @@ func (d *logDir) writeSegments(brokerEpoch int64) error {
 	return vfs.WriteAtomic(d.env.fs, filepath.Join(d.path, segmentsFile), append(head, lines...))
 }
 
-func filledSegments(l *Log) (bases []record.Offset) {
+func nonEmptySegments(l *Log) (bases []record.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, s := range l.segments {
@@ -53,7 +52,7 @@ func filledSegments(l *Log) (bases []record.Offset) {
 	return bases
 }
 
-// readSegments returns what the file says, nil if that doesn't count.
+// readSegments returns the contents of segmentsFile, or nil if it is missing, invalid or stale.
 func (d *logDir) readSegments() map[TP][]record.Offset {
 	b, err := readIndexFile(d.env.fs, filepath.Join(d.path, segmentsFile))
 	head, lines, _ := bytes.Cut(b, []byte{'\n'})
@@ -77,23 +76,23 @@ func (d *logDir) readSegments() map[TP][]record.Offset {
 	return out
 }
 
-// findHole notes that a segment is gone that was between two others at the last orderly stop. What is left is
-// served.
-func (o *opening) findHole() {
+// detectMissingSegment marks the log corrupt if a segment that was between two others at the last clean shutdown is
+// missing. The remaining segments are still served.
+func (o *logLoader) detectMissingSegment() {
 	l := o.log
-	gone := func(base record.Offset) bool {
+	missing := func(base record.Offset) bool {
 		i := l.segments.floor(base)
 		return i < 0 || l.segments[i].base != base
 	}
 	before := o.points.segments
-	for len(before) > 0 && gone(before[0]) {
+	for len(before) > 0 && missing(before[0]) {
 		before = before[1:]
 	}
-	for len(before) > 0 && gone(before[len(before)-1]) {
+	for len(before) > 0 && missing(before[len(before)-1]) {
 		before = before[:len(before)-1]
 	}
-	if i := slices.IndexFunc(before, gone); i >= 0 {
-		keepDamageLocked(l, "records are missing from a log", fmt.Errorf("%w: %s is gone", protocol.ErrKafkaStorageError,
+	if i := slices.IndexFunc(before, missing); i >= 0 {
+		markCorruptLocked(l, "log segment missing; records lost", fmt.Errorf("%w: %s is missing", protocol.ErrKafkaStorageError,
 			offsetFile(before[i], logSuffix)))
 	}
 }

@@ -9,12 +9,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// snapshotList is the offsets of the producer snapshots in a log's folder, ascending. It is never
-// changed in place. A snapshot leaves the list before its file is removed, and joins it once its
-// file is there: what is on the list can be read, if it is whole.
+// snapshotList holds the offsets of a log's producer snapshots in ascending order. It is never modified in place. A
+// snapshot is added after its file is written and removed before its file is deleted, so every listed file exists.
 type snapshotList []record.Offset
 
-// latest is the last one, or noOffset.
+// latest returns the highest offset, or noOffset.
 func (s snapshotList) latest() record.Offset {
 	if len(s) == 0 {
 		return noOffset
@@ -43,13 +42,13 @@ func (s snapshotList) without(o record.Offset) snapshotList {
 	return slices.Delete(slices.Clone(s), i, i+1)
 }
 
-// split parts the list into the snapshots below an offset and those from it on.
+// split returns the snapshots below o and those at or above it.
 func (s snapshotList) split(o record.Offset) (below, from snapshotList) {
 	i, _ := slices.BinarySearch(s, o)
 	return s[:i:i], s[i:]
 }
 
-// within lists the snapshots that were taken within segments, not where one begins.
+// within returns the snapshots that are not at a segment's base offset.
 func (s snapshotList) within(segments segmentList) snapshotList {
 	bases := make(map[record.Offset]bool, len(segments))
 	for _, seg := range segments {
@@ -59,9 +58,9 @@ func (s snapshotList) within(segments segmentList) snapshotList {
 }
 
 // removeSnapshots removes the files of snapshots.
-func (e *env) removeSnapshots(folder string, gone snapshotList) error {
-	for _, o := range gone {
-		err := e.fs.Remove(filepath.Join(folder, offsetFile(o, snapshotSuffix)))
+func (e *env) removeSnapshots(logPath string, snapshots snapshotList) error {
+	for _, o := range snapshots {
+		err := e.fs.Remove(filepath.Join(logPath, offsetFile(o, snapshotSuffix)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -15,9 +15,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestDiskFull fills the disk and frees it again, many times, with appends, rolls, flushes and
-// checkpoints meeting the end of it at every byte (R21): each answer is retriable, reads go on, and
-// nothing has to be restarted.
+// TestDiskFull repeatedly fills and frees the disk, so that appends, rolls, flushes and checkpoints hit ENOSPC at
+// every byte. Every error must be retriable, reads must continue, and no restart may be needed.
 func TestDiskFull(t *testing.T) {
 	for _, reserve := range []int64{0, 20_000} {
 		fs := vfs.NewVolatile()
@@ -40,7 +39,7 @@ func TestDiskFull(t *testing.T) {
 			if err := l.SetStart(l.Start() + (l.End()-l.Start())*2/3); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := l.Retain(); err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
+			if _, err := l.EnforceRetention(); err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
 				t.Fatal(err)
 			}
 			for _, dir := range d.dirs {
@@ -66,9 +65,8 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// TestFullBeforeTheClock: the reserve is kept by what is written, not by when somebody looks. Here nobody
-// does: the directories don't run.
-func TestFullBeforeTheClock(t *testing.T) {
+// TestAppendsDetectFullDisk checks that appends alone enforce the reserve, without the periodic check in Dirs.Run.
+func TestAppendsDetectFullDisk(t *testing.T) {
 	const reserve = 400_000
 	for _, capacity := range []int64{0, 3_000_000} {
 		fs := vfs.NewVolatile()
@@ -89,18 +87,18 @@ func TestFullBeforeTheClock(t *testing.T) {
 		if !errors.Is(err, protocol.ErrKafkaStorageError) || free > reserve || free < reserve-80_000 {
 			t.Errorf("capacity %d: %v with %d bytes free, the reserve is %d", capacity, err, free, reserve)
 		}
-		d.dirs[0].polledAt.Store(0) // whoever looks now holds the log's lock
+		d.dirs[0].polledAt.Store(0) // the next check runs with the log's lock held
 		if _, err := l.AppendLeader(batch(1, 10_000, 0), 0, AppendOptions{}); !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Errorf("capacity %d: %v, and there is no more room", capacity, err)
+			t.Errorf("capacity %d: %v, but no space was freed", capacity, err)
 		}
-		// a group's commit, or a transaction's end
+		// an offset commit or a transaction marker
 		if _, err := l.AppendLeader(batch(1, 100, 0), 0, AppendOptions{Origin: OriginCoordinator}); err != nil {
-			t.Errorf("capacity %d: a coordinator is refused: %v", capacity, err)
+			t.Errorf("capacity %d: coordinator append rejected: %v", capacity, err)
 		}
 	}
 }
 
-// fillDisk appends until the disk is full, and tells how often it was.
+// fillDisk appends until the disk is full and returns the number of rejections.
 func fillDisk(t *testing.T, d *Dirs, l *Log, want *[]byte, size int) (full int) {
 	t.Helper()
 	for n := 0; full < 3; n++ {
@@ -112,7 +110,7 @@ func fillDisk(t *testing.T, d *Dirs, l *Log, want *[]byte, size int) (full int) 
 			t.Fatalf("append to a full disk: %v", err)
 		} else {
 			full++
-			d.dirs[0].polledAt.Store(0) // look again at once
+			d.dirs[0].polledAt.Store(0) // recheck free space immediately
 		}
 		if n%7 == 6 {
 			if err := l.Flush(); err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -132,9 +130,9 @@ func fillDisk(t *testing.T, d *Dirs, l *Log, want *[]byte, size int) (full int) 
 	return full
 }
 
-// TestCreateFindsRoom: new partitions go to a directory with space, also where the disk's end is
-// met only then.
-func TestCreateFindsRoom(t *testing.T) {
+// TestCreatePicksDirectoryWithSpace checks that new partitions go to a directory with free space, even if another is
+// found to be full only during creation.
+func TestCreatePicksDirectoryWithSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	full := map[string]bool{}
 	fs := vfs.NewFault(mem, func(op vfs.Op) error {
@@ -157,28 +155,27 @@ func TestCreateFindsRoom(t *testing.T) {
 	}
 	create("t0", "/a")
 	create("t1", "/b")
-	d.dirs[2].setFull(true) // known to be: it comes last, though it has the fewest
+	d.dirs[2].setFull(true) // known to be full, so tried last despite having the fewest logs
 	create("t2", "/a")
-	full["/b"] = true // found out now
+	full["/b"] = true // discovered during creation
 	create("t3", "/a")
 	if !d.dirs[1].full.Load() || d.dirs[1].Err() != nil {
-		t.Error("the full directory isn't known for it, or it is offline")
+		t.Error("directory is not marked full, or is offline")
 	}
 	full["/a"], full["/c"] = true, true
 	create("t4", "")
 	full["/c"] = false
 	create("t4", "/c")
-	d.dirs[2].offline(errors.New("broken"))
+	d.dirs[2].markOffline(errors.New("broken"))
 	full["/a"] = false
 	create("t5", "/a")
 	if _, err := mem.Stat("/a/t4-0"); err == nil {
-		t.Error("a folder of a creation that failed stays")
+		t.Error("failed creation left a directory")
 	}
 }
 
-// TestFlushStartServesAll: when the start offsets of many logs are put on disk, one after the
-// other, the logs are listed once.
-func TestFlushStartServesAll(t *testing.T) {
+// TestFlushStartIsCoalesced checks that consecutive FlushStart calls on many logs write the checkpoint once.
+func TestFlushStartIsCoalesced(t *testing.T) {
 	fs, opt := vfs.NewMem(), testOptions("/a")
 	d := openDirs(t, fs, opt)
 	var logs []*Log
@@ -194,7 +191,7 @@ func TestFlushStartServesAll(t *testing.T) {
 	if err := logs[0].FlushStart(); err != nil {
 		t.Fatal(err)
 	}
-	logs[4].mu.Lock() // whoever lists the logs again waits here
+	logs[4].mu.Lock() // a second checkpoint write would block here
 	done := make(chan error, 1)
 	go func() { done <- errors.Join(logs[1].FlushStart(), logs[2].FlushStart()) }()
 	select {
@@ -203,7 +200,7 @@ func TestFlushStartServesAll(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(10 * time.Second):
-		t.Error("each FlushStart looks at all logs")
+		t.Error("each FlushStart scans all logs")
 	}
 	logs[4].mu.Unlock()
 	if err := errors.Join(logs[1].SetStart(4), logs[1].FlushStart()); err != nil {
@@ -218,8 +215,8 @@ func TestFlushStartServesAll(t *testing.T) {
 	}
 }
 
-// TestLogsAreListedAnew: the list is kept from one call to the next, and yet tells of every change.
-func TestLogsAreListedAnew(t *testing.T) {
+// TestLogsCacheIsInvalidated checks that the cached result of Dirs.Logs reflects every change.
+func TestLogsCacheIsInvalidated(t *testing.T) {
 	d := openDirs(t, vfs.NewMem(), testOptions("/a"))
 	var logs []*Log
 	check := func(names ...string) {
@@ -234,7 +231,7 @@ func TestLogsAreListedAnew(t *testing.T) {
 	}
 	for _, name := range []string{"b", "c", "a"} {
 		logs = append(logs, createLog(t, d, name, DefaultLogConfig()))
-		d.Logs()[0] = nil // whoever asks gets a list of his own
+		d.Logs()[0] = nil // each caller gets its own copy
 	}
 	check("a", "b", "c")
 	if err := d.Delete(logs[0]); err != nil {

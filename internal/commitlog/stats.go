@@ -8,14 +8,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// LogStats is what metrics tell of a log.
+// LogStats holds the metrics of a log.
 type LogStats struct {
-	Bytes     int64 // of all segments
+	Bytes     int64 // total size of all segments
 	Segments  int
-	Producers int // that the log remembers
+	Producers int // number of producers with state in the log
 }
 
-// Stats sums up the log. It waits for a write in hand.
+// Stats returns the log's metrics. It blocks while an append is in flight.
 func (l *Log) Stats() LogStats {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -26,18 +26,18 @@ func (l *Log) Stats() LogStats {
 	return s
 }
 
-// DirStats is what metrics tell of a log directory.
+// DirStats holds the metrics of a log directory.
 type DirStats struct {
 	Dir
-	LogStats // of all its logs together
+	LogStats // sum over all its logs
 	Logs     int
 	// Quarantined is the number of -stray directories, and QuarantinedBytes the size of their files.
 	Quarantined      int
 	QuarantinedBytes int64
 }
 
-// Stats describes all log directories, in the order of the configuration. It waits for writes in
-// hand and for the file systems.
+// Stats returns the metrics of all log directories, in configuration order. It may block on in-flight appends and
+// file system calls.
 func (d *Dirs) Stats() []DirStats {
 	list := d.List()
 	out := make([]DirStats, len(list))
@@ -60,14 +60,14 @@ func (d *Dirs) Stats() []DirStats {
 func (d *logDir) measureQuarantine() (n int, bytes int64) {
 	d.quarantined.Range(func(key, size any) bool {
 		path := key.(string)
-		if _, err := d.env.hurried.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		if _, err := d.env.failFastFS.Stat(path); errors.Is(err, fs.ErrNotExist) {
 			d.quarantined.Delete(path)
 			return true
 		}
 		n++
 		if size == nil {
 			var err error
-			if size, err = sumFileSizes(d.env.hurried, path); err == nil {
+			if size, err = sumFileSizes(d.env.failFastFS, path); err == nil {
 				d.quarantined.Store(path, size)
 			}
 		}
@@ -86,7 +86,7 @@ func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 	return bytes, err
 }
 
-// Online counts the log directories that can be used. It waits for nothing.
+// Online returns the number of online log directories. It does not block.
 func (d *Dirs) Online() int {
 	n := 0
 	for _, dir := range d.dirs {

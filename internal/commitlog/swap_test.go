@@ -9,8 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestReplaceSegments replaces three segments by two that hold every other batch, with the power
-// going away at each operation.
+// TestReplaceSegments replaces three segments with two that hold every other batch, simulating a power failure at
+// each operation.
 func TestReplaceSegments(t *testing.T) {
 	fs := vfs.NewMem()
 	opt := testOptions("/data")
@@ -87,7 +87,7 @@ func TestReplaceSegments(t *testing.T) {
 	checkReplaced(t, fs, opt, all, half)
 }
 
-func checkReplaced(t *testing.T, fs *vfs.Mem, opt DirsOptions, may ...[]byte) {
+func checkReplaced(t *testing.T, fs *vfs.Mem, opt DirsOptions, candidates ...[]byte) {
 	t.Helper()
 	d := openDirs(t, fs, opt)
 	l := d.Get(TP{"crash", 0})
@@ -95,7 +95,7 @@ func checkReplaced(t *testing.T, fs *vfs.Mem, opt DirsOptions, may ...[]byte) {
 		t.Fatal(l.Err())
 	}
 	got := readAll(t, l)
-	if !slices.ContainsFunc(may, func(b []byte) bool { return bytes.Equal(b, got) }) {
+	if !slices.ContainsFunc(candidates, func(b []byte) bool { return bytes.Equal(b, got) }) {
 		t.Fatalf("after a crash the log reads as neither, %d bytes", len(got))
 	}
 	if err := d.Close(); err != nil {

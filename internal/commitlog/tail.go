@@ -9,24 +9,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// tail is the end of a log: the segment that is appended to, its file, and the segments that follow
-// it. Log.mu is held, or nothing else uses the log yet. Nothing here waits for the disk to sync:
-// what belongs to a sealed segment is saved by the flusher.
+// tail writes to the active segment and creates new ones. Log.mu must be held unless the log is still being loaded.
+// Its methods never fsync; the flusher flushes sealed segments.
 type tail struct{ log *Log }
 
-// fits tells whether an offset may be in the segment at all.
+// fits reports whether o is within the segment's range of relative offsets.
 func (s *segment) fits(o record.Offset) bool {
 	_, ok := s.relative(o)
 	return ok
 }
 
-// writeFileLocked makes the one write of an append. What a failed write has left behind the
-// segment's end is cut off.
+// writeFileLocked performs the single write of an append. If the write fails, it truncates any partial data.
 func (t tail) writeFileLocked(s *segment, buf []byte) error {
 	l := t.log
-	h, err := l.env.fds.writer(l.env.hurried, s, l.folder)
+	h, err := l.env.fds.writer(l.env.failFastFS, s, l.path)
 	if err != nil {
-		return l.dir.ioError("open a segment", err)
+		return l.dir.ioError("open segment", err)
 	}
 	defer h.Unpin()
 	if !s.onDisk {
@@ -35,17 +33,17 @@ func (t tail) writeFileLocked(s *segment, buf []byte) error {
 	t.preallocateLocked(s, h.file, int64(len(buf)))
 	if _, err := h.file.WriteAt(buf, s.size); err != nil {
 		if terr := h.file.Truncate(s.size); terr != nil && !vfs.IsNoSpace(err) {
-			l.failLocked(fmt.Errorf("%w: a failed write could not be taken back: %w",
+			l.failLocked(fmt.Errorf("%w: truncate after failed write: %w",
 				protocol.ErrKafkaStorageError, terr))
 		}
-		return l.dir.ioError("append to a segment", err)
+		return l.dir.ioError("append to segment", err)
 	}
 	return nil
 }
 
-// beginBelowLocked lets an empty log begin at an offset below its start: where the batch begins
-// that the start is in.
-func (t tail) beginBelowLocked(base record.Offset) {
+// rebaseEmptyLocked moves the end of an empty log down to base, the first offset of the batch that contains the log
+// start offset.
+func (t tail) rebaseEmptyLocked(base record.Offset) {
 	l := t.log
 	t.replaceEmptyLocked(l.segments.active(), base)
 	l.setEndLocked(base)
@@ -53,7 +51,7 @@ func (t tail) beginBelowLocked(base record.Offset) {
 	l.flushed.Store(int64(base))
 }
 
-// addLocked begins a new segment at base.
+// addLocked adds an empty segment at base without creating its file.
 func (t tail) addLocked(base record.Offset) *segment {
 	l := t.log
 	s := newSegment(base, l.env.nowMs())
@@ -62,16 +60,16 @@ func (t tail) addLocked(base record.Offset) *segment {
 	return s
 }
 
-// beginLocked adds an empty segment and its file: without it, nothing would tell the log's
-// end after a restart.
-func (t tail) beginLocked(base record.Offset) error {
+// createSegmentLocked adds an empty segment and creates its file, whose name preserves the log end offset across a
+// restart.
+func (t tail) createSegmentLocked(base record.Offset) error {
 	return t.createFileLocked(t.addLocked(base))
 }
 
-// createFileLocked makes a segment's file before there is anything to write into it.
+// createFileLocked creates a segment's empty .log file.
 func (t tail) createFileLocked(s *segment) error {
 	l := t.log
-	h, err := l.env.fds.writer(l.env.fs, s, l.folder)
+	h, err := l.env.fds.writer(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
@@ -80,8 +78,7 @@ func (t tail) createFileLocked(s *segment) error {
 	return nil
 }
 
-// rollLocked begins a new segment at base. The old one is sealed; saving and syncing what belongs
-// to it is left to the flusher.
+// rollLocked seals the active segment, queues it for the flusher, and starts a new one at base.
 func (t tail) rollLocked(base record.Offset) *segment {
 	l := t.log
 	old := l.segments.active()
@@ -96,7 +93,7 @@ func (t tail) rollLocked(base record.Offset) *segment {
 	return s
 }
 
-// replaceEmptyLocked moves an active segment that holds nothing to another base offset.
+// replaceEmptyLocked replaces an empty active segment with one at base.
 func (t tail) replaceEmptyLocked(old *segment, base record.Offset) *segment {
 	l := t.log
 	if old.base == base {
@@ -104,8 +101,8 @@ func (t tail) replaceEmptyLocked(old *segment, base record.Offset) *segment {
 	}
 	l.env.fds.drop(old)
 	if old.onDisk {
-		// files of an empty segment that stay do no harm
-		_ = l.env.removeSegment(old, l.folder)
+		// Leftover files of an empty segment are harmless.
+		_ = l.env.removeSegment(old, l.path)
 	}
 	s := newSegment(base, l.env.nowMs())
 	s.jitter = old.jitter
@@ -114,17 +111,15 @@ func (t tail) replaceEmptyLocked(old *segment, base record.Offset) *segment {
 }
 
 const (
-	// preallocationStep is the most that is reserved at once for a segment, preallocationMin the
-	// least that is worth a call.
+	// preallocationStep and preallocationMin are the largest and smallest number of bytes preallocated at once.
 	preallocationStep = 16 << 20
 	preallocationMin  = 256 << 10
-	// preallocationBudget bounds what all logs together may have reserved and not written.
+	// preallocationBudget limits the unused preallocated space of all logs combined.
 	preallocationBudget = 1 << 30
 )
 
-// preallocateLocked reserves space ahead of a segment that grows, as much again as it has, so that
-// appends find their blocks: it makes writes cheaper and the file less scattered. Space that can't
-// be had is the write's problem.
+// preallocateLocked preallocates space ahead of a growing segment, up to doubling its size. This makes writes
+// cheaper and reduces fragmentation. Errors are ignored.
 func (t tail) preallocateLocked(s *segment, f vfs.File, n int64) {
 	l := t.log
 	if s.size+n <= s.preallocated {
@@ -143,33 +138,33 @@ func (t tail) preallocateLocked(s *segment, f vfs.File, n int64) {
 		return
 	}
 	s.preallocated = s.size + n + step
-	// a hint: without it the write takes the blocks, or says why not
+	// This is only a hint. If space is short, the write reports it.
 	_ = f.Preallocate(s.size, n+step)
 }
 
-// readFirstTimestampLocked reads what rolling by time counts from, once.
+// readFirstTimestampLocked loads the first batch's timestamp for time-based rolling, unless it is already known.
 func (t tail) readFirstTimestampLocked(s *segment) error {
 	l := t.log
 	if s.firstTimestamp != timestampUnknown || s.size == 0 {
 		return nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
-		return l.dir.ioError("read a segment", err)
+		return l.dir.ioError("read segment", err)
 	}
 	defer h.Unpin()
 	sc := newScan(h.file, s.size)
 	defer sc.close()
 	b, _, err := sc.header(0)
 	if err != nil {
-		return l.dir.ioError("read a segment", err)
+		return l.dir.ioError("read segment", err)
 	}
 	s.firstTimestamp = b.MaxTimestamp()
 	return nil
 }
 
-// requestSaveLocked asks for what the configuration wants after an append.
-func (t tail) requestSaveLocked() {
+// scheduleFlushesLocked requests the flushes that are due after an append.
+func (t tail) scheduleFlushesLocked() {
 	l := t.log
 	switch {
 	case t.unflushed() >= l.cfg.FlushMessages:
@@ -178,9 +173,9 @@ func (t tail) requestSaveLocked() {
 		l.dir.flusher.request(l, flushAll)
 	}
 	if l.cfg.FlushAge != Never {
-		l.dir.flusher.requestBy(l, l.cfg.FlushAge)
+		l.dir.flusher.requestAfter(l, l.cfg.FlushAge)
 	}
 }
 
-// unflushed is how many offsets at the log's end aren't known to be on disk.
+// unflushed returns the number of offsets above the flushed offset.
 func (t tail) unflushed() int64 { return t.log.end.Load() - t.log.flushed.Load() }

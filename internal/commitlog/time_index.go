@@ -5,17 +5,17 @@ import (
 	"sort"
 )
 
-// The .timeindex file of a segment is a list of entries, all integers big-endian:
+// A segment's .timeindex file is a list of entries with big-endian integers:
 //
 //	 0 +---------------------+
-//	   | timestamp       (8) |  the largest of the segment so far, in ms
+//	   | timestamp       (8) |  largest in the segment so far, in ms
 //	 8 +---------------------+
-//	   | relative offset (4) |  last offset of the batch that has it, less the base offset
+//	   | relative offset (4) |  last offset of that batch minus the base offset
 //	12 +---------------------+
 //
-// An entry is made with each entry of the .index file if the largest timestamp has grown since the
-// last one, and one more when the segment is sealed, so a sealed segment's last entry has its
-// largest timestamp. Timestamps grow strictly, offsets don't fall.
+// An entry is added with each .index entry if the largest timestamp has increased, and when the segment is sealed.
+// The last entry of a sealed segment therefore holds its largest timestamp. Timestamps increase strictly, and
+// offsets never decrease.
 
 const timeEntrySize = 12
 
@@ -24,20 +24,20 @@ type timeEntry struct {
 	rel       uint32
 }
 
-// timeIndex is the part of a segment's time index that is held in memory, as offsetIndex.
+// timeIndex is the in-memory part of a segment's time index. See offsetIndex for the fields.
 type timeIndex struct {
 	entries []timeEntry
 	dropped int
 	saved   int
 	stale   bool
-	last    timeEntry // the last entry, held or not; timestamp -1 when there is none
+	last    timeEntry // last entry, even if dropped; its timestamp is -1 if there is none
 }
 
 func newTimeIndex() timeIndex { return timeIndex{last: timeEntry{timestamp: -1}} }
 
 func (x *timeIndex) len() int { return x.dropped + len(x.entries) }
 
-// add makes an entry unless it says nothing new.
+// add appends an entry if timestamp is larger than the last one.
 func (x *timeIndex) add(timestamp int64, rel uint32) {
 	if timestamp > x.last.timestamp {
 		x.last = timeEntry{timestamp, rel}
@@ -66,9 +66,9 @@ func decodeTimeEntry(b []byte) timeEntry {
 	return timeEntry{int64(binary.BigEndian.Uint64(b)), binary.BigEndian.Uint32(b[8:])}
 }
 
-// decodeTimeEntries takes the entries of a file up to the first one that can't follow the one
-// before it. ok is false where anything but zeros was left out. Zeros are reserved space, except
-// for a first entry of timestamp 0 and relative offset 0, which is alone or followed by another.
+// decodeTimeEntries decodes entries up to the first invalid one. ok is false if the remaining bytes are not all
+// zero. Zeros are preallocated space, except for an all-zero first entry that is the only entry or is followed by a
+// non-zero one.
 func decodeTimeEntries(b []byte) (entries []timeEntry, ok bool) {
 	n := len(b) / timeEntrySize
 	n = 1 + sort.Search(max(n-1, 0), func(i int) bool {
@@ -91,7 +91,7 @@ func decodeTimeEntries(b []byte) (entries []timeEntry, ok bool) {
 	return entries, allZero(b)
 }
 
-// beginsWithZeros tells whether what follows an entry of zeros is zeros too.
+// beginsWithZeros reports whether b starts with an all-zero entry.
 func beginsWithZeros(b []byte) bool {
 	return len(b) >= timeEntrySize && decodeTimeEntry(b) == timeEntry{}
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// timeModel is the timestamps of a log's records, by offset.
+// timeModel holds the timestamps of a log's records, by offset.
 type timeModel struct {
 	times []int64
 	start int
 }
 
-// at is the first record at or after a time.
+// at returns the first record at or after timestamp.
 func (m *timeModel) at(timestamp int64) int {
 	for o := m.start; o < len(m.times); o++ {
 		if m.times[o] >= timestamp {
@@ -29,7 +29,7 @@ func (m *timeModel) at(timestamp int64) int {
 	return -1
 }
 
-// largest is the first record with the largest timestamp, of those that have one.
+// largest returns the first record with the largest timestamp.
 func (m *timeModel) largest() int {
 	best := -1
 	for o := m.start; o < len(m.times); o++ {
@@ -40,7 +40,7 @@ func (m *timeModel) largest() int {
 	return best
 }
 
-// retained is where the log begins once segments older than a moment are gone.
+// retained returns the log start offset after removing the segments older than oldest.
 func (m *timeModel) retained(segments []SegmentInfo, oldest int64) int {
 	for i, s := range segments {
 		end := len(m.times)
@@ -73,7 +73,7 @@ func (m *timeModel) check(l *Log) error {
 	return nil
 }
 
-// oddTime draws timestamps that repeat, go back, and are 0 or missing.
+// oddTime returns timestamps that repeat, decrease, or are 0 or missing.
 func oddTime(rnd *rand.Rand, style int) int64 {
 	switch style {
 	case 0:
@@ -86,11 +86,11 @@ func oddTime(rnd *rand.Rand, style int) int64 {
 	return rnd.Int64N(1 << rnd.IntN(14))
 }
 
-// damageIndex spoils one index file of a folder, as a lost or misplaced write does.
-func damageIndex(t *testing.T, fs vfs.FS, folder string, rnd *rand.Rand) string {
+// corruptIndex corrupts one index file in dir, like a lost or misdirected write.
+func corruptIndex(t *testing.T, fs vfs.FS, dir string, rnd *rand.Rand) string {
 	t.Helper()
 	var names []string
-	for _, name := range sorted(files(t, fs, folder)) {
+	for _, name := range sorted(files(t, fs, dir)) {
 		if strings.HasSuffix(name, timeIndexSuffix) || strings.HasSuffix(name, indexSuffix) &&
 			rnd.IntN(3) == 0 {
 			names = append(names, name)
@@ -122,9 +122,9 @@ func damageIndex(t *testing.T, fs vfs.FS, folder string, rnd *rand.Rand) string 
 	return filepath.Base(name) + " " + how
 }
 
-// TestTimesBesideModel compares look-ups by time, and retention, with the records' timestamps, over
-// restarts that find an index damaged. Timestamps are 0, equal, missing and decreasing.
-func TestTimesBesideModel(t *testing.T) {
+// TestTimestampLookupsMatchModel compares timestamp lookups and retention with a model, across restarts with corrupt
+// indexes. It uses zero, equal, missing and decreasing timestamps.
+func TestTimestampLookupsMatchModel(t *testing.T) {
 	for seed := range uint64(400) {
 		rnd := rand.New(rand.NewPCG(seed, 4))
 		fs, opt, m := vfs.NewVolatile(), testOptions("/a"), &timeModel{}
@@ -172,7 +172,7 @@ func TestTimesBesideModel(t *testing.T) {
 					d.unlock()
 				}
 				if len(m.times) > 0 && rnd.IntN(3) > 0 {
-					trail += ", " + damageIndex(t, fs, "/a/t-0", rnd)
+					trail += ", " + corruptIndex(t, fs, "/a/t-0", rnd)
 				}
 				d = openDirs(t, fs, opt)
 				l = d.Get(TP{"t", 0})
@@ -193,14 +193,14 @@ func TestTimesBesideModel(t *testing.T) {
 	}
 }
 
-// retain lets what is older than a moment expire.
+// retain expires the segments older than oldest.
 func (m *timeModel) retain(t *testing.T, l *Log, now, oldest int64, what string) {
 	t.Helper()
 	c := l.Config()
 	keep := c
 	c.RetentionAge = time.Duration(now-oldest) * time.Millisecond
 	l.SetConfig(c)
-	below := 0 // segments below the start go whatever their age
+	below := 0 // segments below the log start offset are removed regardless of age
 	segments := l.Segments()
 	for below+1 < len(segments) && int(segments[below+1].Base) <= m.start {
 		below++
@@ -209,7 +209,7 @@ func (m *timeModel) retain(t *testing.T, l *Log, now, oldest int64, what string)
 		below = len(segments)
 	}
 	want := max(m.start, m.retained(segments[below:], oldest))
-	if _, err := l.Retain(); err != nil {
+	if _, err := l.EnforceRetention(); err != nil {
 		t.Fatal(err)
 	}
 	l.SetConfig(keep)
@@ -220,8 +220,7 @@ func (m *timeModel) retain(t *testing.T, l *Log, now, oldest int64, what string)
 	m.start = want
 }
 
-// TestTimeEntriesOfZeros: a first entry of timestamp 0 and offset 0 is an entry, unless more zeros
-// follow.
+// TestTimeEntriesOfZeros checks that an all-zero first entry is valid unless more zeros follow.
 func TestTimeEntriesOfZeros(t *testing.T) {
 	zero, more := timeEntry{}, timeEntry{5, 2}
 	for _, test := range []struct {

@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// trash removes files and folders after a delay: their readers, and operators, have that long. They
-// bear names that are removed at the next start anyway.
+// trash removes files and directories after a grace period for readers and operators. Their suffixes ensure that the
+// next startup removes any that remain.
 type trash struct {
 	mu    sync.Mutex
 	items trashHeap
@@ -23,16 +23,16 @@ type trash struct {
 }
 
 type trashItem struct {
-	at     time.Time
-	name   string
-	folder bool
+	at    time.Time
+	name  string
+	isDir bool
 }
 
 func (t *trash) add(name string, delay time.Duration) {
 	t.push(trashItem{time.Now().Add(delay), name, false})
 }
 
-func (t *trash) addFolder(name string, delay time.Duration) {
+func (t *trash) addDir(name string, delay time.Duration) {
 	t.push(trashItem{time.Now().Add(delay), name, true})
 }
 
@@ -43,14 +43,14 @@ func (t *trash) push(i trashItem) {
 	signal(t.wake)
 }
 
-// rename follows a folder that got another name: what was to be removed in it goes with it.
-func (t *trash) rename(oldFolder string) {
+// dropUnder drops the pending removals inside dir, which has been renamed.
+func (t *trash) dropUnder(dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	kept := t.items[:0]
 	for _, i := range t.items {
-		if len(i.name) <= len(oldFolder) || i.name[:len(oldFolder)] != oldFolder ||
-			i.name[len(oldFolder)] != '/' {
+		if len(i.name) <= len(dir) || i.name[:len(dir)] != dir ||
+			i.name[len(dir)] != '/' {
 			kept = append(kept, i)
 		}
 	}
@@ -58,7 +58,7 @@ func (t *trash) rename(oldFolder string) {
 	heap.Init(&t.items)
 }
 
-// run removes what is due until ctx ends.
+// run removes items as they become due, until ctx ends.
 func (t *trash) run(ctx context.Context, fsys vfs.FS, log *slog.Logger) {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -73,7 +73,7 @@ func (t *trash) run(ctx context.Context, fsys vfs.FS, log *slog.Logger) {
 	}
 }
 
-// removeDue removes what is due and tells how long to wait for the next.
+// removeDue removes the items that are due and returns the time until the next one.
 func (t *trash) removeDue(ctx context.Context, fsys vfs.FS, log *slog.Logger,
 	now time.Time,
 ) time.Duration {
@@ -90,15 +90,15 @@ func (t *trash) removeDue(ctx context.Context, fsys vfs.FS, log *slog.Logger,
 		i := heap.Pop(&t.items).(trashItem)
 		t.mu.Unlock()
 		if err := i.remove(fsys); err != nil {
-			log.Warn("a deleted file stays until the next start", "name", i.name, "error", err)
+			log.Warn("failed to remove deleted file; will retry at next startup", "name", i.name, "error", err)
 		}
 	}
 	return time.Hour
 }
 
 func (i trashItem) remove(fsys vfs.FS) error {
-	if i.folder {
-		return removeFolder(fsys, i.name)
+	if i.isDir {
+		return removePartitionDir(fsys, i.name)
 	}
 	if err := fsys.Remove(i.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -106,9 +106,9 @@ func (i trashItem) remove(fsys vfs.FS) error {
 	return nil
 }
 
-// removeFolder removes a partition's folder. Where it is a link to one, the partition's files go
-// too, and the folder that held them stays.
-func removeFolder(fsys vfs.FS, name string) error {
+// removePartitionDir removes a partition directory. If it is a symlink, the partition's files and the link are
+// removed, but the target directory remains.
+func removePartitionDir(fsys vfs.FS, name string) error {
 	entries, err := fsys.ReadDir(name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -127,7 +127,7 @@ func removeFolder(fsys vfs.FS, name string) error {
 	return fsys.RemoveAll(name)
 }
 
-// trashHeap has what goes first in front.
+// trashHeap is a min-heap ordered by removal time.
 type trashHeap []trashItem
 
 func (h trashHeap) Len() int           { return len(h) }

@@ -10,11 +10,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Truncate removes all batches that reach the offset or go beyond it, and what is known of them: as
-// a follower does whose leader has other records there. The log then ends at the offset or, if that
-// was inside a batch, before it. A higher offset than the log's end changes nothing but the leader
-// epochs. It returns when what was removed can't come back after a crash, and puts nothing on disk
-// of what stays.
+// Truncate removes all batches that contain offsets at or above to, together with their derived state. A follower
+// calls it when its log diverges from the leader's. The log then ends at to or, if to was inside a batch, at the
+// start of that batch. An offset at or above the log end offset affects only the leader epochs. When Truncate
+// returns, the removed records cannot reappear after a crash. It does not flush the remaining ones.
 func (l *Log) Truncate(to record.Offset) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -25,7 +24,7 @@ func (l *Log) Truncate(to record.Offset) error {
 	return t.to(to)
 }
 
-// TruncateFully removes everything; the log goes on at the offset.
+// TruncateFully removes all records and restarts the log at the given offset.
 func (l *Log) TruncateFully(at record.Offset) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -33,54 +32,53 @@ func (l *Log) TruncateFully(at record.Offset) error {
 	if err := t.check(); err != nil {
 		return err
 	}
-	return t.fully(at)
+	return t.truncateFully(at)
 }
 
-// truncation removes the end of a log, or all of it. Log.flushMu is held from beginning to end: no
-// save and no other truncation comes between. Log.mu is given up in between, and appends are
-// refused by Log.cutting meanwhile, because the log's end is lower before the files and the
-// producers are.
+// truncation removes a suffix of a log, or all of it. Log.flushMu is held throughout, which excludes flushes and
+// other truncations. Log.mu is released between steps, so Log.truncating rejects appends while the files and
+// producer state lag behind the new log end offset.
 type truncation struct{ log *Log }
 
-// check refuses what can't be cut: while a move isn't on disk, what is cut would come back with the
-// old folder.
+// check rejects the truncation if the log is offline or a move is not yet durable. In the latter case, a crash could
+// restore the removed records from the source directory.
 func (t *truncation) check() error {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.checkLocked(); err != nil || l.left == nil {
+	if err := l.checkLocked(); err != nil || l.moveSource == nil {
 		return err
 	}
-	return fmt.Errorf("%w: the move of %s isn't on disk", protocol.ErrKafkaStorageError, l.tp)
+	return fmt.Errorf("%w: move of %s is not yet durable", protocol.ErrKafkaStorageError, l.tp)
 }
 
 func (t *truncation) to(to record.Offset) error {
 	l := t.log
 	l.mu.Lock()
 	if to >= l.End() {
-		l.epochs.TruncateEnd(to) // their file is written with the next flush, see AssignEpochStart
+		l.epochs.TruncateEnd(to) // the next flush writes the checkpoint; see AssignEpochStart
 		l.mu.Unlock()
 		return nil
 	}
 	base := l.segments[0].base
 	l.mu.Unlock()
 	if to < base {
-		return t.fully(to)
+		return t.truncateFully(to)
 	}
-	return t.cut(to)
+	return t.truncateWithin(to)
 }
 
-// lowerRecoveryPoint makes the next start scan from the offset on, before bytes below the old
-// recovery point change. What is flushed below held stays so.
-func (t *truncation) lowerRecoveryPoint(to, held record.Offset) error {
+// lowerRecoveryPoint durably lowers the recovery point to at most to, before data below the old one changes. It
+// lowers the flushed offset only to retainedEnd.
+func (t *truncation) lowerRecoveryPoint(to, retainedEnd record.Offset) error {
 	l := t.log
 	l.mu.Lock()
 	lower := int64(to) < l.recoveryPoint.Load()
 	if lower {
 		l.recoveryPoint.Store(int64(to))
 	}
-	l.flushed.Store(min(l.flushed.Load(), int64(held)))
-	if l.cleanedTo.Load() > int64(to) { // what comes in its place was never compacted
+	l.flushed.Store(min(l.flushed.Load(), int64(retainedEnd)))
+	if l.cleanedTo.Load() > int64(to) { // the records appended there will not be compacted yet
 		l.cleanedTo.Store(int64(to))
 	}
 	dir := l.dir
@@ -91,75 +89,73 @@ func (t *truncation) lowerRecoveryPoint(to, held record.Offset) error {
 	return dir.checkpointer.writeNow(recoveryPoints | cleanerOffsets)
 }
 
-// cutPoint is where a log is cut.
-type cutPoint struct {
-	i    int           // index of the segment
-	pos  int64         // where its bytes end
-	held record.Offset // end of the last batch that stays, or the segment's base
-	next record.Offset // the log's new end: above held in a gap that compaction left
+// truncationPoint is the position at which a log is truncated.
+type truncationPoint struct {
+	i           int           // index of the segment
+	pos         int64         // new size of the segment
+	retainedEnd record.Offset // end of the last retained batch, or the segment's base offset
+	next        record.Offset // new log end offset; above retainedEnd in a compaction gap
 }
 
-// cut truncates within the log: to is above the first base offset and below the end. Appends are
-// refused from when the end is lower until the files and the producers are too.
+// truncateWithin truncates at an offset between the first base offset and the log end offset. Appends are rejected
+// until the files and producer state match the new end.
 //
-// Nothing of what stays is synced. Bytes are never written in the place of others: what is appended
-// goes into a new segment, whose name is on disk before the first append. After a power cut the
-// file before it may have its old length again, and the next start, which looks at it because the
-// recovery point was lowered first, cuts it where the new segment begins. Segments behind it are
-// removed one by one, names synced, for else one of them could come back behind new records. Leader
-// epochs are learnt from the batches, and producers from snapshots at or below the recovery point.
-func (t *truncation) cut(to record.Offset) error {
+// The retained data is not synced, which is safe because bytes are never overwritten: new records go to a new
+// segment, whose directory entry is durable before the first append. After a power failure, the truncated file may
+// have its old size. Recovery scans it, because the recovery point was lowered first, and truncates it where the new
+// segment starts. Later segments are removed durably one at a time, so that none can reappear after new records.
+// Leader epochs are rebuilt from the batches, and producer state from snapshots at or below the recovery point.
+func (t *truncation) truncateWithin(to record.Offset) error {
 	l := t.log
 	c, err := t.findPoint(to)
 	if err != nil {
 		return l.readError(err)
 	}
-	point := c.held
+	point := c.retainedEnd
 	if c.pos > 0 {
-		point-- // the next start looks at the segment that is cut, where another follows it
+		point-- // make recovery scan the truncated segment even if another follows it
 	}
-	if err := t.lowerRecoveryPoint(point, c.held); err != nil {
+	if err := t.lowerRecoveryPoint(point, c.retainedEnd); err != nil {
 		return err
 	}
 	committed := c.next < l.HighWatermark() // only after an unclean election
-	segments, folder := t.lowerEnd(c)
-	err = t.removeFrom(segments, c.i+1, folder)
+	segments, logPath := t.lowerEnd(c)
+	err = t.removeSegmentsFrom(segments, c.i+1, logPath)
 	if err == nil {
 		l.mu.Lock()
-		err = t.cutSegmentLocked(segments[c.i], c)
+		err = t.truncateSegmentLocked(segments[c.i], c)
 		l.mu.Unlock()
 	}
 	if err == nil {
 		err = t.rewindProducers(c.next)
 	}
 	if err == nil {
-		err = l.env.fs.SyncDir(folder)
+		err = l.env.fs.SyncDir(logPath)
 	}
-	if err == nil && committed { // the old checkpoints would call the next records deleted, or committed
+	if err == nil && committed { // the old checkpoints would mark new records as deleted or committed
 		err = l.logDir().checkpointer.writeNow(logStarts | highWatermarks)
 	}
 	if err != nil {
-		return t.failed(err)
+		return t.markOffline(err)
 	}
 	l.mu.Lock()
 	l.segments.active().snapshot = l.producers.encodeSnapshot() // as when a segment is rolled
-	l.cutting = false
+	l.truncating = false
 	l.dir.flusher.request(l, flushAll)
 	l.mu.Unlock()
-	// recovery takes it for a lost write unless there is a snapshot, and all before it is synced
-	if c.held < c.next {
-		return t.save()
+	// Recovery treats an offset gap as a lost write unless a snapshot exists and the earlier data is synced.
+	if c.retainedEnd < c.next {
+		return t.flush()
 	}
 	return nil
 }
 
-// lowerEnd makes the log end at the cut, for appends and readers. It returns the segments that
-// there were.
-func (t *truncation) lowerEnd(c cutPoint) (segments segmentList, folder string) {
+// lowerEnd makes the new log end offset visible to appends and reads. It returns the previous segment list.
+func (t *truncation) lowerEnd(c truncationPoint) (segments segmentList, logPath string) {
 	l := t.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cutting = true
+	l.truncating = true
 	segments = l.segments
 	l.dirty += c.pos
 	for _, s := range segments[c.i:] {
@@ -167,33 +163,33 @@ func (t *truncation) lowerEnd(c cutPoint) (segments segmentList, folder string) 
 	}
 	l.dirty = max(l.dirty, 0)
 	l.setSegmentsLocked(slices.Clone(segments[:c.i+1]))
-	l.cuts.Add(1)
+	l.truncations.Add(1)
 	l.setEndLocked(c.next)
-	l.start.Store(min(l.start.Load(), int64(c.next))) // inside the batch that went
+	l.start.Store(min(l.start.Load(), int64(c.next))) // the start may be inside a removed batch
 	l.highWatermark.Store(min(l.highWatermark.Load(), int64(c.next)))
 	l.epochs.TruncateEnd(c.next)
-	return segments, l.folder
+	return segments, l.path
 }
 
-// removeFrom removes the segments from the i-th on, so that a crash at any moment leaves a log
-// without a hole. A segment before one that goes may have been cut by a truncation that nothing has
-// put on disk yet: the name of the segment behind it was all that told of the cut.
-func (t *truncation) removeFrom(segments segmentList, i int, folder string) error {
+// removeSegmentsFrom removes the segments from index i on, so that a crash cannot leave a gap. It first syncs the
+// preceding segment if an earlier truncation of it is not durable, because the next segment's name is the only
+// record of that truncation.
+func (t *truncation) removeSegmentsFrom(segments segmentList, i int, logPath string) error {
 	for n := len(segments) - 1; n >= i; n-- {
 		if n > 0 {
-			if err := t.syncCut(segments[n-1], folder); err != nil {
+			if err := t.syncTruncated(segments[n-1], logPath); err != nil {
 				return err
 			}
 		}
-		if err := t.log.env.removeFromEnd(segments[n:n+1], folder); err != nil {
+		if err := t.log.env.removeFromEnd(segments[n:n+1], logPath); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// syncCut syncs a segment whose file may be longer on disk than it is.
-func (t *truncation) syncCut(s *segment, folder string) error {
+// syncTruncated syncs a segment whose truncation may not be durable.
+func (t *truncation) syncTruncated(s *segment, logPath string) error {
 	l := t.log
 	l.mu.Lock()
 	unknown := s.onDisk && !s.synced && s.syncedSize < 0
@@ -201,12 +197,12 @@ func (t *truncation) syncCut(s *segment, folder string) error {
 	if !unknown {
 		return nil
 	}
-	save := save{log: l, folder: folder}
-	return save.syncLogFile(s)
+	op := flushOp{log: l, logPath: logPath}
+	return op.syncLogFile(s)
 }
 
-// failed takes the log offline: it was truncated in part, and only the next start can tell how far.
-func (t *truncation) failed(err error) error {
+// markOffline takes a partly truncated log offline. Only recovery at the next startup can determine its state.
+func (t *truncation) markOffline(err error) error {
 	l := t.log
 	err = l.logDir().ioError("truncate "+l.tp.String(), err)
 	l.mu.Lock()
@@ -215,30 +211,30 @@ func (t *truncation) failed(err error) error {
 	return err
 }
 
-// findPoint finds where the log is cut so that no batch reaches the offset.
-func (t *truncation) findPoint(to record.Offset) (cutPoint, error) {
+// findPoint returns the point at which to truncate so that all remaining batches end below to.
+func (t *truncation) findPoint(to record.Offset) (truncationPoint, error) {
 	l := t.log
 	l.mu.Lock()
 	i := l.segments.floor(to)
 	v := l.viewLocked(i, to)
-	folder := l.folder
+	logPath := l.path
 	l.mu.Unlock()
-	c := cutPoint{i: i, held: v.seg.base, next: to}
+	c := truncationPoint{i: i, retainedEnd: v.seg.base, next: to}
 	if v.size == 0 {
 		return c, nil
 	}
-	h, err := l.env.fds.reader(l.env.fs, v.seg, folder)
+	h, err := l.env.fds.reader(l.env.fs, v.seg, logPath)
 	if err != nil {
 		return c, err
 	}
 	defer h.Unpin()
 	sc := newScan(h.file, v.size)
 	defer sc.close()
-	err = v.withIndex(func() error { return v.findCut(&sc, &c, to) })
+	err = v.withIndex(func() error { return v.findTruncationPoint(&sc, &c, to) })
 	return c, err
 }
 
-func (v *view) findCut(sc *scan, c *cutPoint, to record.Offset) error {
+func (v *view) findTruncationPoint(sc *scan, c *truncationPoint, to record.Offset) error {
 	b, _, pos, err := v.find(sc, to)
 	if err != nil {
 		return err
@@ -249,11 +245,11 @@ func (v *view) findCut(sc *scan, c *cutPoint, to record.Offset) error {
 	} else {
 		c.next = min(to, b.BaseOffset())
 	}
-	c.held, err = v.endBefore(sc, c.pos)
+	c.retainedEnd, err = v.endBefore(sc, c.pos)
 	return err
 }
 
-// endBefore is the end of the last batch below a position where a batch begins or the segment ends.
+// endBefore returns the end offset of the last batch before pos, which must be a batch boundary.
 func (v *view) endBefore(sc *scan, pos int64) (record.Offset, error) {
 	var at int64
 	if e, ok := floorPosition(v.entries, pos-1); ok {
@@ -266,26 +262,25 @@ func (v *view) endBefore(sc *scan, pos int64) (record.Offset, error) {
 	for at < pos {
 		b, size, err := sc.header(at)
 		if err != nil {
-			return 0, v.damaged(at, err)
+			return 0, v.corruptError(at, err)
 		}
 		at, next = at+size, b.NextOffset()
 	}
 	return next, nil
 }
 
-// cutSegmentLocked makes the segment end at a position, and begins a new one where the log goes on:
-// bytes that stay may be on their way to a client, and no other bytes take the place of those that
-// go. Where nothing of the segment stays, the new one takes its place.
-func (t *truncation) cutSegmentLocked(s *segment, c cutPoint) (err error) {
+// truncateSegmentLocked truncates s at c and starts a new segment. Removed bytes are never overwritten, because a
+// range of the file may be in flight to a client. If nothing remains of s, the new segment replaces it.
+func (t *truncation) truncateSegmentLocked(s *segment, c truncationPoint) (err error) {
 	l := t.log
-	l.changes.Add(1) // a read that has begun since the end was lowered knows the segment's old size
+	l.generation.Add(1) // a read that started after lowerEnd still has the old segment size
 	if c.pos == 0 {
 		err = t.restartSegmentLocked(s, s.base)
-		if err != nil || c.held == c.next {
+		if err != nil || c.retainedEnd == c.next {
 			return err
 		}
-	} else if err = l.env.truncateFileLocked(s, l.folder, c.pos); err == nil {
-		err = t.reloadSegmentLocked(s, c.pos, c.held)
+	} else if err = l.env.truncateFileLocked(s, l.path, c.pos); err == nil {
+		err = t.reloadSegmentLocked(s, c.pos, c.retainedEnd)
 	}
 	if err != nil {
 		return err
@@ -293,27 +288,26 @@ func (t *truncation) cutSegmentLocked(s *segment, c cutPoint) (err error) {
 	s = l.segments.active()
 	s.addTime()
 	s.sealed = true
-	return tail{l}.beginLocked(c.next)
+	return tail{l}.createSegmentLocked(c.next)
 }
 
-// restartSegmentLocked replaces the active segment, of which nothing is left, by an empty one.
-// Where it keeps its name, a new file takes the old one's place in one step: without any, nothing
-// would tell where the log goes on.
+// restartSegmentLocked replaces the active segment with an empty one at next. If the base offset is unchanged, the
+// file is replaced atomically, because its name is the only record of the log end offset.
 func (t *truncation) restartSegmentLocked(s *segment, next record.Offset) error {
 	l := t.log
 	l.setSegmentsLocked(slices.Clone(l.segments[:len(l.segments)-1]))
 	if next != s.base {
-		if err := l.env.removeSegment(s, l.folder); err != nil {
+		if err := l.env.removeSegment(s, l.path); err != nil {
 			return err
 		}
-		return tail{l}.beginLocked(next)
+		return tail{l}.createSegmentLocked(next)
 	}
-	err := l.env.removeFiles(s, l.folder, indexSuffix, timeIndexSuffix, txnIndexSuffix)
+	err := l.env.removeFiles(s, l.path, indexSuffix, timeIndexSuffix, txnIndexSuffix)
 	if err != nil {
-		// with entries and no batches, the segment would look like one that lost them
+		// An empty segment with index entries would appear to have lost its batches.
 		return err
 	}
-	if err := l.env.replaceFile(s.file(l.folder, logSuffix), nil); err != nil {
+	if err := l.env.replaceFile(s.file(l.path, logSuffix), nil); err != nil {
 		return err
 	}
 	l.unsynced.contents = true
@@ -321,15 +315,15 @@ func (t *truncation) restartSegmentLocked(s *segment, next record.Offset) error 
 	return nil
 }
 
-// reloadSegmentLocked brings a segment's account in line with a file that was cut at pos.
+// reloadSegmentLocked updates a segment's in-memory state after its file was truncated at pos.
 func (t *truncation) reloadSegmentLocked(s *segment, pos int64, next record.Offset) error {
 	l := t.log
-	if err := l.env.loadIndexesLocked(s, l.folder); err != nil {
+	if err := l.env.loadIndexesLocked(s, l.path); err != nil {
 		return err
 	}
 	s.size, s.next, s.sealed, s.synced, s.preallocated, s.syncedSize = pos, next, false, false, 0,
 		-1
-	s.checked.cut(pos)
+	s.checked.truncate(pos)
 	n, _ := slices.BinarySearchFunc(s.index.entries, pos, func(e offsetEntry, p int64) int {
 		return int(int64(e.pos()) - p)
 	})
@@ -359,13 +353,13 @@ func (t *truncation) reloadSegmentLocked(s *segment, pos int64, next record.Offs
 		s.sinceIndexed -= int64(s.index.entries[n-1].pos())
 	}
 	s.maxTimestamp, s.maxTimestampAt = last.timestamp, s.base+record.Offset(last.rel)
-	return t.raiseTimestampLocked(s)
+	return t.rescanMaxTimestampLocked(s)
 }
 
-// raiseTimestampLocked looks for larger timestamps behind the last time index entry.
-func (t *truncation) raiseTimestampLocked(s *segment) error {
+// rescanMaxTimestampLocked scans for larger timestamps after the last time index entry.
+func (t *truncation) rescanMaxTimestampLocked(s *segment) error {
 	l := t.log
-	h, err := l.env.fds.reader(l.env.fs, s, l.folder)
+	h, err := l.env.fds.reader(l.env.fs, s, l.path)
 	if err != nil {
 		return err
 	}
@@ -383,7 +377,7 @@ func (t *truncation) raiseTimestampLocked(s *segment) error {
 			return nil
 		}
 		if errors.Is(err, errTorn) {
-			return fmt.Errorf("%w: no batch at position %d of %s", protocol.ErrCorruptMessage, pos,
+			return fmt.Errorf("%w: no valid batch at position %d of %s", protocol.ErrCorruptMessage, pos,
 				offsetFile(s.base, logSuffix))
 		}
 		if err != nil {
@@ -396,23 +390,23 @@ func (t *truncation) raiseTimestampLocked(s *segment) error {
 	}
 }
 
-// fully begins the log anew at an offset.
-func (t *truncation) fully(at record.Offset) error {
+// truncateFully removes all records and restarts the log at the given offset.
+func (t *truncation) truncateFully(at record.Offset) error {
 	l := t.log
 	if err := t.lowerRecoveryPoint(0, 0); err != nil {
 		return err
 	}
 	l.mu.Lock()
-	l.cutting = true
-	segments, folder := l.segments, l.folder
+	l.truncating = true
+	segments, logPath := l.segments, l.path
 	keep := 0
 	if segments[0].base == at {
 		keep = 1
 	}
-	l.cuts.Add(1)
+	l.truncations.Add(1)
 	l.setSegmentsLocked(segments[:1:1])
 	l.mu.Unlock()
-	err := errors.Join(t.removeFrom(segments, keep, folder), t.removeSnapshots(folder, 0))
+	err := errors.Join(t.removeSegmentsFrom(segments, keep, logPath), t.removeSnapshots(logPath, 0))
 	l.mu.Lock()
 	err = errors.Join(err, t.restartSegmentLocked(segments[0], at))
 	l.setEndLocked(at)
@@ -425,48 +419,48 @@ func (t *truncation) fully(at record.Offset) error {
 	l.epochs.Clear()
 	l.producers.reset(at)
 	l.dirty = 0
-	l.cutting = false
+	l.truncating = false
 	dir := l.dir
 	l.mu.Unlock()
 	if err != nil {
-		return t.failed(err)
+		return t.markOffline(err)
 	}
-	if err := t.save(); err != nil {
+	if err := t.flush(); err != nil {
 		return err
 	}
 	return dir.checkpointer.writeNow(recoveryPoints | logStarts | highWatermarks)
 }
 
-// save makes a truncation durable: epochs, names and what is left.
-func (t *truncation) save() error {
-	save := save{log: t.log}
-	_, err := save.allFlushLocked() // nobody waits for offsets that were cut off
+// flush makes a truncation durable, including leader epochs, directory entries and the remaining records.
+func (t *truncation) flush() error {
+	op := flushOp{log: t.log}
+	_, err := op.allFlushLocked() // no caller waits for truncated offsets
 	return err
 }
 
-// rewindProducers brings the producers' state back to a lower offset.
+// rewindProducers rebuilds the producer state as of a lower offset.
 func (t *truncation) rewindProducers(to record.Offset) error {
 	l := t.log
 	l.mu.Lock()
-	folder, behind := l.folder, l.producers.end <= to && len(l.producers.byID) == 0
+	logPath, upToDate := l.path, l.producers.end <= to && len(l.producers.byID) == 0
 	l.mu.Unlock()
-	if err := t.removeSnapshots(folder, to+1); err != nil {
+	if err := t.removeSnapshots(logPath, to+1); err != nil {
 		return err
 	}
-	if behind {
+	if upToDate {
 		return nil
 	}
-	p := producerLoad{log: l}
+	p := producerLoader{log: l}
 	return p.load(to, false)
 }
 
 // removeSnapshots removes the snapshots at or above an offset.
-func (t *truncation) removeSnapshots(folder string, from record.Offset) error {
+func (t *truncation) removeSnapshots(logPath string, from record.Offset) error {
 	l := t.log
 	l.mu.Lock()
-	kept, gone := l.snapshots.split(from)
+	kept, stale := l.snapshots.split(from)
 	l.snapshots = kept
 	l.unsynced.contents = true
 	l.mu.Unlock()
-	return l.env.removeSnapshots(folder, gone)
+	return l.env.removeSnapshots(logPath, stale)
 }

@@ -12,10 +12,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestTruncateBesideAppends appends, as a leader that was deposed does, before each operation of a
-// truncation in turn. An append is refused, or it is cut off as it should be, or it is there: never
-// at an offset that the log has with other bytes, never half.
-func TestTruncateBesideAppends(t *testing.T) {
+// TestTruncateWithConcurrentAppends appends, like a deposed leader, before each step of a truncation. The append
+// must be rejected, truncated or fully present. It must never be partial or share offsets with other data.
+func TestTruncateWithConcurrentAppends(t *testing.T) {
 	truncations := map[string]func(l *Log, offsets []record.Offset) error{
 		"within a segment": func(l *Log, o []record.Offset) error {
 			return l.Truncate(o[len(o)-2])
@@ -33,36 +32,36 @@ func TestTruncateBesideAppends(t *testing.T) {
 		},
 	}
 	for name, truncate := range truncations {
-		for _, beside := range []string{"leader", "follower", "roll"} {
-			t.Run(name+"/"+beside, func(t *testing.T) {
+		for _, opName := range []string{"leader", "follower", "roll"} {
+			t.Run(name+"/"+opName, func(t *testing.T) {
 				refused, n := 0, 0
-				for ; truncateBeside(t, truncate, beside, n, &refused); n++ {
+				for ; truncateWithConcurrentOp(t, truncate, opName, n, &refused); n++ {
 				}
 				if n < 3 || refused == 0 {
-					t.Errorf("%d operations, %d appends refused", n, refused)
+					t.Errorf("%d operations, %d appends rejected", n, refused)
 				}
 			})
 		}
 	}
 }
 
-// truncateBeside lets something be tried before the n-th operation of a truncation. It tells
-// whether there was one.
-func truncateBeside(t *testing.T, truncate func(*Log, []record.Offset) error, beside string, n int,
+// truncateWithConcurrentOp runs an operation before the nth step of a truncation. It reports whether there was such
+// a step.
+func truncateWithConcurrentOp(t *testing.T, truncate func(*Log, []record.Offset) error, opName string, n int,
 	refused *int,
 ) bool {
-	left := -1
+	remaining := -1
 	var l *Log
 	var err error
 	fs, opt := vfs.NewMem(), testOptions("/data")
 	opt.Config.SegmentBytes = 1000
 	d := openDirs(t, vfs.NewFault(fs, func(vfs.Op) error {
-		if left < 0 || !l.mu.TryLock() { // within the lock it is alone
+		if remaining < 0 || !l.mu.TryLock() { // nothing runs concurrently with a step that holds the lock
 			return nil
 		}
 		l.mu.Unlock()
-		if left--; left == -1 {
-			err = tryBeside(l, beside)
+		if remaining--; remaining == -1 {
+			err = runConcurrentOp(l, opName)
 		}
 		return nil
 	}), opt)
@@ -75,24 +74,24 @@ func truncateBeside(t *testing.T, truncate func(*Log, []record.Offset) error, be
 		}
 		offsets = append(offsets, mustAppend(t, l, buf).First)
 	}
-	readAll(t, l) // part of it may be on its way to clients
-	left = n
+	readAll(t, l) // some of the data may be in flight to clients
+	remaining = n
 	if err := truncate(l, offsets); err != nil {
 		t.Fatal(err)
 	}
-	happened := left < 0
-	left = -1
+	happened := remaining < 0
+	remaining = -1
 	switch {
 	case errors.Is(err, protocol.ErrNotLeaderOrFollower):
 		*refused++
 	case err != nil:
-		t.Errorf("an append beside a truncation: %v", err)
+		t.Errorf("append during a truncation: %v", err)
 	}
-	checkCut(t, d, l, fs)
+	checkTruncatedLog(t, d, l, fs)
 	return happened
 }
 
-func tryBeside(l *Log, how string) (err error) {
+func runConcurrentOp(l *Log, how string) (err error) {
 	switch buf := batch(3, 40, 99); how {
 	case "leader":
 		_, err = l.AppendLeader(buf, 1, AppendOptions{})
@@ -106,9 +105,9 @@ func tryBeside(l *Log, how string) (err error) {
 	return err
 }
 
-// checkCut: the log holds whole batches without a hole up to its end, its producers are theirs, it
-// can be appended to, and it is the same after a power cut.
-func checkCut(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem) {
+// checkTruncatedLog checks that the log has complete, contiguous batches with matching producer state, accepts
+// appends, and is unchanged after a power failure.
+func checkTruncatedLog(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem) {
 	t.Helper()
 	if _, err := l.AppendLeader(batch(1, 10, 100), 2, AppendOptions{}); err != nil {
 		t.Fatal(err)
@@ -128,7 +127,7 @@ func checkCut(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem) {
 		t.Fatalf("the batches end at %d, the log at %d", next, l.End())
 	}
 	m := model{batches: got, start: l.Start(), end: l.End(), durable: l.End()}
-	if err := m.explainsState(l); err != nil {
+	if err := m.checkDerivedState(l); err != nil {
 		t.Fatal(err)
 	}
 	crashed := openDirs(t, fs.Crash(vfs.Synced, 0), sameOptions(d))
@@ -140,9 +139,9 @@ func checkCut(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem) {
 	}
 }
 
-// TestTruncateWritesNoMoreThanItMust: a truncation syncs no records, and one that changes nothing
-// touches no file. What is synced of one that cuts is written in its comment.
-func TestTruncateWritesNoMoreThanItMust(t *testing.T) {
+// TestTruncateMinimizesIO checks that a truncation syncs no records, and that a no-op truncation touches no file.
+// See truncation.truncateWithin for what is synced.
+func TestTruncateMinimizesIO(t *testing.T) {
 	tests := map[string]struct {
 		before string // see epochSteps
 		to     record.Offset
@@ -186,8 +185,8 @@ func TestTruncateWritesNoMoreThanItMust(t *testing.T) {
 	}
 }
 
-// TestTruncateKeepsProducers: what retention removed before the place of a truncation is in the
-// snapshot there, as where a segment was rolled: a later truncation begins with it.
+// TestTruncateKeepsProducers checks that a truncation writes a producer snapshot, like a roll, so that a later
+// truncation keeps the producers whose records retention has removed.
 func TestTruncateKeepsProducers(t *testing.T) {
 	fs, opt := vfs.NewMem(), testOptions("/data")
 	opt.Config.RetentionAge = -1
@@ -210,13 +209,13 @@ func TestTruncateKeepsProducers(t *testing.T) {
 	if err := l.SetStart(4); err != nil {
 		t.Fatal(err)
 	}
-	if n, err := l.Retain(); n != 1 || err != nil {
+	if n, err := l.EnforceRetention(); n != 1 || err != nil {
 		t.Fatalf("%d segments were removed: %v", n, err)
 	}
 	if err := l.Truncate(6); err != nil {
 		t.Fatal(err)
 	}
-	if want := newNaive(all).list(); !slices.Equal(l.Producers(), want) {
+	if want := newReferenceState(all).list(); !slices.Equal(l.Producers(), want) {
 		t.Errorf("producers %v, not %v", l.Producers(), want)
 	}
 }

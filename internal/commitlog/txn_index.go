@@ -6,8 +6,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// The .txnindex file of a segment lists the aborted transactions whose marker lies in the segment,
-// in the order of the markers, all integers big-endian:
+// A segment's .txnindex file lists the aborted transactions whose marker is in the segment, in marker order, with
+// big-endian integers:
 //
 //	 0 +------------------------+
 //	   | version            (2) |  0
@@ -18,19 +18,19 @@ import (
 //	18 +------------------------+
 //	   | last offset        (8) |  of its marker
 //	26 +------------------------+
-//	   | last stable offset (8) |  when the marker had been written
+//	   | last stable offset (8) |  after the marker was written
 //	34 +------------------------+
 //
-// It exists only where there is an entry.
+// The file exists only if it has entries.
 
 const txnEntrySize = 34
 
-// AbortedTxn is a transaction that was aborted.
+// AbortedTxn is an entry of the transaction index.
 type AbortedTxn struct {
 	ProducerID  record.ProducerID
 	FirstOffset record.Offset
-	LastOffset  record.Offset // of its marker
-	LastStable  record.Offset // the last stable offset once the marker was there
+	LastOffset  record.Offset // offset of the abort marker
+	LastStable  record.Offset // last stable offset after the marker was written
 }
 
 func encodeTxnEntries(dst []byte, txns []AbortedTxn) []byte {
@@ -44,8 +44,7 @@ func encodeTxnEntries(dst []byte, txns []AbortedTxn) []byte {
 	return dst
 }
 
-// decodeTxnEntries reads a file. ok is false where an entry is impossible: what came before it is
-// returned.
+// decodeTxnEntries decodes a transaction index. If an entry is invalid, it returns the preceding entries and false.
 func decodeTxnEntries(b []byte, base, next record.Offset) (txns []AbortedTxn, ok bool) {
 	txns = make([]AbortedTxn, 0, len(b)/txnEntrySize)
 	for len(b) >= txnEntrySize {
@@ -68,8 +67,8 @@ func decodeTxnEntries(b []byte, base, next record.Offset) (txns []AbortedTxn, ok
 	return txns, len(b) == 0
 }
 
-// collectAborted appends the transactions that overlap [from, to). done is true once no later
-// marker can tell of one.
+// collectAborted appends the transactions that overlap [from, to) to dst. done is true if no later entry can
+// overlap.
 func collectAborted(dst, txns []AbortedTxn, from, to record.Offset) (out []AbortedTxn, done bool) {
 	for _, t := range txns {
 		if t.LastOffset >= from && t.FirstOffset < to {

@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// txnBatch is a batch of n records of a producer's transaction.
+// txnBatch returns a transactional batch of n records.
 func txnBatch(id record.ProducerID, sequence int32, n int, timestamp int64) []byte {
 	b := record.NewBuilder(record.None, 0)
 	b.SetProducer(id, 0, sequence, true)
@@ -35,9 +35,8 @@ func endTxn(t *testing.T, l *Log, id record.ProducerID, kind record.ControlType,
 	return a.First
 }
 
-// TestOpenTransactionsDontExpire: a producer that is silent for longer than
-// producer.id.expiration.ms within a transaction is still known, holds the last stable offset, and
-// can end its transaction: without a restart, after one, and after a crash.
+// TestOpenTransactionsDontExpire checks that a producer with an open transaction outlives producer.id.expiration.ms,
+// holds back the last stable offset, and can end its transaction, including after a restart or crash.
 func TestOpenTransactionsDontExpire(t *testing.T) {
 	for _, restart := range []string{"none", "clean", "crash"} {
 		for kind, aborts := range map[record.ControlType]int{record.Abort: 1, record.Commit: 0} {
@@ -55,8 +54,8 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 	d := openDirs(t, fs, opt)
 	l := createLog(t, d, "t", opt.Config)
 	mustAppend(t, l, batch(3, 10, now.UnixMilli()))
-	mustAppend(t, l, txnBatch(1, 0, 2, now.UnixMilli())) // silent within its transaction
-	mustAppend(t, l, txnBatch(2, 0, 2, now.UnixMilli())) // silent after it
+	mustAppend(t, l, txnBatch(1, 0, 2, now.UnixMilli())) // idle during its transaction
+	mustAppend(t, l, txnBatch(2, 0, 2, now.UnixMilli())) // idle after its transaction
 	endTxn(t, l, 2, record.Commit, now.UnixMilli())
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
@@ -90,7 +89,7 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 		AppendOptions{}); err != nil || !a.Duplicate || a.First != 3 {
 		t.Errorf("a batch that was sent again: %+v, %v", a, err)
 	}
-	mustAppend(t, l, txnBatch(1, 2, 1, now.UnixMilli())) // its transaction goes on
+	mustAppend(t, l, txnBatch(1, 2, 1, now.UnixMilli())) // its transaction continues
 	marker := endTxn(t, l, 1, kind, now.UnixMilli())
 	l.UpdateHighWatermark(l.End())
 	if _, open := l.FirstUnstable(); open {
@@ -108,9 +107,8 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 	}
 }
 
-// TestAbortedBoundaries asks for the aborted transactions of every range of a log with many, some
-// of them open for long, over several segments: from memory, from the files, and after a crash. The
-// answer is what a plain list tells.
+// TestAbortedBoundaries compares AbortedTxns with a reference for every offset range of a multi-segment log with
+// many transactions, some long-running. It checks from memory, from the index files, and after a crash.
 func TestAbortedBoundaries(t *testing.T) {
 	for seed := range uint64(4) {
 		rnd := rand.New(rand.NewPCG(seed, 3))
@@ -118,7 +116,7 @@ func TestAbortedBoundaries(t *testing.T) {
 		opt.Config.SegmentBytes = 1500
 		d := openDirs(t, fs, opt)
 		l := createLog(t, d, "t", opt.Config)
-		want, sequences := newNaive(nil), map[record.ProducerID]int32{}
+		want, sequences := newReferenceState(nil), map[record.ProducerID]int32{}
 		for l.End() < 90 {
 			id := record.ProducerID(rnd.IntN(4))
 			buf, appendOptions := txnBatch(id, sequences[id], 1+rnd.IntN(2), 1), AppendOptions{}
@@ -155,7 +153,7 @@ func TestAbortedBoundaries(t *testing.T) {
 	}
 }
 
-func checkAborted(t *testing.T, l *Log, want *naive) {
+func checkAborted(t *testing.T, l *Log, want *referenceState) {
 	t.Helper()
 	for from := record.Offset(0); from < l.End(); from++ {
 		for to := from + 1; to <= l.End(); to++ {
@@ -168,8 +166,8 @@ func checkAborted(t *testing.T, l *Log, want *naive) {
 	}
 }
 
-// TestDurableTransaction: in durable mode a marker is flushed like any batch. After a power cut the
-// transaction is over, its abort is listed, its producer is known, and nothing is unstable.
+// TestDurableTransaction checks that in durable mode a marker is flushed like any batch. After a power failure the
+// transaction is aborted and stable, and its producer is known.
 func TestDurableTransaction(t *testing.T) {
 	for kind, aborts := range map[record.ControlType]int{record.Abort: 1, record.Commit: 0} {
 		synctest.Test(t, func(t *testing.T) {
@@ -195,7 +193,7 @@ func TestDurableTransaction(t *testing.T) {
 				after := crashed.Get(l.TP())
 				after.UpdateHighWatermark(after.End())
 				m := model{batches: want, end: l.End(), durable: l.End()}
-				if err := m.explains(after, batchesOf(t, after)); err != nil ||
+				if err := m.checkPrefix(after, batchesOf(t, after)); err != nil ||
 					after.End() != l.End() {
 					t.Fatalf("after a power cut the log ends at %d, not %d: %v", after.End(),
 						l.End(), err)
@@ -206,7 +204,7 @@ func TestDurableTransaction(t *testing.T) {
 			write(txnBatch(1, 2, 2, 7), AppendOptions{})
 			write(record.Marker{Type: kind, ProducerID: 1, Timestamp: 8}.Batch(),
 				AppendOptions{Origin: OriginCoordinator})
-			if n := len(newNaive(want).aborted); n != aborts {
+			if n := len(newReferenceState(want).aborted); n != aborts {
 				t.Fatalf("%d aborted transactions", n)
 			}
 			write(txnBatch(1, 4, 1, 9), AppendOptions{})
@@ -214,5 +212,5 @@ func TestDurableTransaction(t *testing.T) {
 	}
 }
 
-// sameOptions are the options that directories were opened with.
+// sameOptions returns the options that d was opened with.
 func sameOptions(d *Dirs) DirsOptions { return *d.env.opt }

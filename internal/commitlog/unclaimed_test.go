@@ -15,17 +15,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// files reads every file below a folder: names with contents. Of a log directory it leaves out what
-// each run writes.
-func files(t testing.TB, fs vfs.FS, folder string) map[string]string {
+// files returns the contents of every file in a tree by name, omitting the log directory files that each run
+// rewrites.
+func files(t testing.TB, fs vfs.FS, root string) map[string]string {
 	t.Helper()
 	out := make(map[string]string)
-	entries, err := fs.ReadDir(folder)
+	entries, err := fs.ReadDir(root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		name := filepath.Join(folder, e.Name)
+		name := filepath.Join(root, e.Name)
 		if e.IsDir {
 			for n, b := range files(t, fs, name) {
 				out[n] = b
@@ -41,7 +41,7 @@ func files(t testing.TB, fs vfs.FS, folder string) map[string]string {
 	return out
 }
 
-// put makes a file, with its folder.
+// put creates a file and its parent directory.
 func put(t testing.TB, fs vfs.FS, name, contents string) {
 	t.Helper()
 	if err := fs.MkdirAll(filepath.Dir(name)); err != nil {
@@ -59,8 +59,8 @@ func put(t testing.TB, fs vfs.FS, name, contents string) {
 	}
 }
 
-// unclaimedConfigs are those of logs that lose their topic: each gives retention or the cleaner
-// something to do, or keeps all.
+// unclaimedConfigs returns configurations for logs that lose their topic. Each triggers retention or compaction, or
+// retains everything.
 func unclaimedConfigs() map[string]LogConfig {
 	plain := DefaultLogConfig()
 	plain.SegmentBytes = 2000
@@ -75,7 +75,7 @@ func unclaimedConfigs() map[string]LogConfig {
 	}
 }
 
-// runFor lets the directories do their background work for a time.
+// runFor runs the background work for the given duration.
 func runFor(t *testing.T, d *Dirs, age time.Duration) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -89,9 +89,8 @@ func runFor(t *testing.T, d *Dirs, age time.Duration) {
 	}
 }
 
-// TestNothingUnclaimedIsRemoved loses the metadata of old logs: whatever their configurations were,
-// and whatever those of the directories are, passes of retention and of the cleaner over several
-// runs leave every file as it was.
+// TestNothingUnclaimedIsRemoved checks that retention and compaction never modify logs without metadata, under any
+// configuration and across restarts.
 func TestNothingUnclaimedIsRemoved(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -102,7 +101,7 @@ func TestNothingUnclaimedIsRemoved(t *testing.T) {
 			for name, cfg := range unclaimedConfigs() {
 				l := createLog(t, d, name, cfg)
 				for i := range 40 {
-					// their timestamps are of 1970
+					// their timestamps are in 1970
 					mustAppend(t, l, keyedBatch(record.None, i, 1, 3, 300))
 				}
 				l.UpdateHighWatermark(l.End())
@@ -127,7 +126,7 @@ func TestNothingUnclaimedIsRemoved(t *testing.T) {
 					put(t, fs, name, "mine")
 				}
 			}
-			for _, dir := range []string{"/a", "/b"} { // else the .swap files are judged by nothing
+			for _, dir := range []string{"/a", "/b"} { // otherwise nothing checks the .swap files
 				if _, err := fs.Stat(dir + "/by-age-0"); err == nil {
 					put(t, fs, dir+"/by-age-0/00000000000000000000.index.cleaned", "ours")
 				}
@@ -158,8 +157,8 @@ func TestNothingUnclaimedIsRemoved(t *testing.T) {
 	}
 }
 
-// TestUnclaimedLogsKeepTheirProducers: as long as no topic has claimed a log, how long its
-// producers may be silent isn't known.
+// TestUnclaimedLogsKeepTheirProducers checks that producers do not expire in an unclaimed log, whose expiration time
+// is unknown.
 func TestUnclaimedLogsKeepTheirProducers(t *testing.T) {
 	fs, opt := vfs.NewMem(), testOptions("/data")
 	now := opt.Now()
@@ -187,7 +186,7 @@ func TestUnclaimedLogsKeepTheirProducers(t *testing.T) {
 	}
 }
 
-// records lists what may not change of a listing: segments, what isn't ours, and their contents.
+// records returns the entries of a listing that must not change: segments and foreign files, with their contents.
 func records(all map[string]string) (out []string) {
 	for name, contents := range all {
 		if strings.Contains(name, ".log") || contents == "mine" {
@@ -198,8 +197,7 @@ func records(all map[string]string) (out []string) {
 	return out
 }
 
-// claimAndExpire sees the same logs expire once a topic claims them, so that it was not for want of
-// a pass that they stayed.
+// claimAndExpire checks that the same logs expire once claimed, which proves that retention was running.
 func claimAndExpire(t *testing.T, fs vfs.FS, opt DirsOptions) {
 	t.Helper()
 	d := openDirs(t, fs, opt)
@@ -218,9 +216,9 @@ func claimAndExpire(t *testing.T, fs vfs.FS, opt DirsOptions) {
 	}
 }
 
-// TestDeletedByCommandGoesAtStart sees what was deleted by command go, also where its name had to
-// be cut.
-func TestDeletedByCommandGoesAtStart(t *testing.T) {
+// TestDeletedLogsAreRemovedAtStartup checks that explicitly deleted logs are removed, even if their directory name
+// was truncated.
+func TestDeletedLogsAreRemovedAtStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		opt := testOptions("/a")
@@ -248,8 +246,8 @@ func TestDeletedByCommandGoesAtStart(t *testing.T) {
 	})
 }
 
-// TestFailedStartKeepsTheBrokerEpoch starts without registering, as a start does that fails: the
-// mark of the clean stop names the epoch that the broker had last.
+// TestFailedStartKeepsTheBrokerEpoch checks that the clean shutdown marker keeps the previous broker epoch if
+// startup fails before registration.
 func TestFailedStartKeepsTheBrokerEpoch(t *testing.T) {
 	fs := vfs.NewMem()
 	for run, set := range []int64{7, -1, -1, 9, -1} {
@@ -270,7 +268,7 @@ func TestFailedStartKeepsTheBrokerEpoch(t *testing.T) {
 	}
 	opt := testOptions("/a", "/b")
 	d := openDirs(t, fs, opt)
-	d.unlock() // it dies: what the last clean stop said is of no use
+	d.unlock() // a crash invalidates the last clean shutdown
 	d = openDirs(t, fs, opt)
 	if err := d.Close(); err != nil {
 		t.Fatal(err)

@@ -7,41 +7,41 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// A verification is under way while the transaction coordinator is asked whether this partition is
-// part of a producer's transaction (KIP-890). Its first batch may be appended once the answer is
-// yes, unless a marker has come in between: the answer is about a transaction that is over then. So
-// the marker removes the verification, and a batch that comes with one that isn't there any more is
-// refused. Where every transaction has an epoch of its own, the marker of the one before removes
-// nothing: it may be written after the question and before the answer. An answer that was no
-// changes nothing: a batch that was sent after the one that was refused must not take its place,
-// whatever is known of the producer.
+// verification is the state of a request to the transaction coordinator to confirm that this partition is part of a
+// producer's transaction (KIP-890).
+//
+// The transaction's first batch may be appended after a positive response, unless a marker was written in the
+// meantime, which makes the response stale. A marker therefore removes the verification, and a batch whose
+// verification is gone is rejected. If each transaction has its own epoch, the previous transaction's marker does
+// not remove it, because that marker may be written while the request is in flight. A negative response keeps the
+// verification, so that a later batch cannot take the place of the rejected one.
 type verification struct {
-	token uint64 // tells it from others of the producer
+	token uint64 // distinguishes it from the producer's other verifications
 	epoch record.ProducerEpoch
-	// sequence seen: a later batch isn't to be the first one, for the one before comes again
-	lowest int32
-	// the producer has an epoch for each transaction, whose first batch has sequence 0
-	anew    bool
-	beganMs int64
+	// lowestSequence is the lowest sequence seen. A later batch must not be appended first, because the earlier one
+	// will be retried.
+	lowestSequence int32
+	// epochPerTxn is set if each transaction has its own epoch and starts at sequence 0.
+	epochPerTxn bool
+	beganMs     int64
 }
 
-// Verified is what BeginVerification gives to AppendOptions.
+// Verified is the verification guard that BeginVerification returns for use in AppendOptions.
 type Verified = func(record.ProducerID, record.ProducerEpoch) error
 
-// Ongoing tells whether the producer has an open transaction here, which it began in the epoch:
-// there is nothing to verify.
+// Ongoing reports whether the producer has an open transaction in the given epoch, in which case no verification is
+// needed.
 func (l *Log) Ongoing(id record.ProducerID, epoch record.ProducerEpoch) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.producers.ongoing(id, epoch)
 }
 
-// BeginVerification notes that a producer's first batch in its transaction, with the given first
-// sequence, is to be verified. What it returns lets the batch pass, until a marker of the producer
-// is appended. anew tells that the producer has an epoch for each transaction (transactions version
-// 2): where nothing is known of it, the batch must be the epoch's first.
+// BeginVerification starts verifying the first batch of a producer's transaction, which has the given base sequence.
+// The returned guard admits the batch until a marker for the producer is appended. If epochPerTxn is set
+// (transaction version 2), an unknown producer must start at sequence 0.
 func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch, sequence int32,
-	anew bool,
+	epochPerTxn bool,
 ) Verified {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,11 +50,11 @@ func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch
 	switch {
 	case !found:
 		l.verifications++
-		v = verification{token: l.verifications, epoch: epoch, lowest: sequence, anew: anew}
+		v = verification{token: l.verifications, epoch: epoch, lowestSequence: sequence, epochPerTxn: epochPerTxn}
 	case epoch > v.epoch:
-		v.epoch, v.lowest = epoch, sequence
+		v.epoch, v.lowestSequence = epoch, sequence
 	case epoch == v.epoch:
-		v.lowest = min(v.lowest, sequence)
+		v.lowestSequence = min(v.lowestSequence, sequence)
 	}
 	v.beganMs = l.env.nowMs()
 	if s.verifying == nil {
@@ -70,38 +70,39 @@ func (l *Log) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch
 	}
 }
 
-// checkAppend checks a batch of a producer that is about to be appended.
+// checkAppend validates a producer's batch before it is appended.
 func (s *producerState) checkAppend(b *parsedBatch, opt *AppendOptions) error {
 	if opt.Verified != nil && b.IsTransactional() && !b.IsControl() &&
 		!s.ongoing(b.ProducerID(), b.ProducerEpoch()) {
 		if err := s.checkEpoch(b.Batch); err != nil {
-			// the client aborts and goes on, where the other refusal would be its end (KAFKA-19690)
+			// The client can recover from this error by aborting; the verification error would be fatal
+			// (KAFKA-19690).
 			return err
 		}
 		if err := opt.Verified(b.ProducerID(), b.ProducerEpoch()); err != nil {
 			return err
 		}
-		if err := s.checkFirst(b.Batch); err != nil {
+		if err := s.checkFirstSequence(b.Batch); err != nil {
 			return err
 		}
 	}
-	b.marker.ofEarlier = opt.TransactionVersion >= 2
+	b.marker.endsEarlierEpoch = opt.TransactionVersion >= 2
 	return s.prepare(b.Batch, b.marker, opt)
 }
 
-// NotOngoing refuses a batch that isn't part of an open transaction.
+// NotOngoing returns INVALID_TXN_STATE for a batch that is not part of an open transaction.
 func NotOngoing(id record.ProducerID, _ record.ProducerEpoch) error {
-	return fmt.Errorf("%w: a batch of producer %d is not part of an ongoing transaction",
+	return fmt.Errorf("%w: batch of producer %d is not part of an ongoing transaction",
 		protocol.ErrInvalidTxnState, id)
 }
 
-// ongoing tells whether a producer has an open transaction in the epoch.
+// ongoing reports whether a producer has an open transaction in the given epoch.
 func (s *producerState) ongoing(id record.ProducerID, epoch record.ProducerEpoch) bool {
 	p := s.find(id)
 	return p != nil && p.txnStart != noOffset && p.epoch == epoch
 }
 
-// checkEpoch refuses a batch of an epoch that is over.
+// checkEpoch rejects a batch with a stale producer epoch.
 func (s *producerState) checkEpoch(b record.Batch) error {
 	if p := s.find(b.ProducerID()); p != nil && b.ProducerEpoch() < p.epoch {
 		return p.check(b, OriginCoordinator)
@@ -109,22 +110,22 @@ func (s *producerState) checkEpoch(b record.Batch) error {
 	return nil
 }
 
-// checkFirst refuses a batch that isn't the first of those that are being verified, or of its
-// epoch. One that comes late, in an older epoch than another that is being verified, is measured by
-// that one, as in Kafka: what its own epoch saw is forgotten.
-func (s *producerState) checkFirst(b record.Batch) error {
+// checkFirstSequence rejects a batch that does not have the lowest sequence under verification, or that must start
+// its epoch and does not. As in Kafka, only the newest epoch is tracked, so a late batch from an older epoch is
+// compared with that epoch's sequence.
+func (s *producerState) checkFirstSequence(b record.Batch) error {
 	v, found := s.verifying[b.ProducerID()]
 	if !found {
 		return nil
 	}
 	first := b.BaseSequence()
-	if p := s.find(b.ProducerID()); v.anew && first != 0 && (p == nil || p.count == 0) {
-		return fmt.Errorf("%w: epoch %d of producer %d begins with sequence %d, not 0, and nothing is known of the producer",
+	if p := s.find(b.ProducerID()); v.epochPerTxn && first != 0 && (p == nil || p.count == 0) {
+		return fmt.Errorf("%w: epoch %d of producer %d begins with sequence %d, not 0, and the producer has no state",
 			protocol.ErrOutOfOrderSequenceNumber, b.ProducerEpoch(), b.ProducerID(), first)
 	}
-	if first > v.lowest {
-		return fmt.Errorf("%w: sequence %d of producer %d came before %d",
-			protocol.ErrOutOfOrderSequenceNumber, first, b.ProducerID(), v.lowest)
+	if first > v.lowestSequence {
+		return fmt.Errorf("%w: sequence %d of producer %d arrived before sequence %d",
+			protocol.ErrOutOfOrderSequenceNumber, first, b.ProducerID(), v.lowestSequence)
 	}
 	return nil
 }

@@ -5,15 +5,15 @@ import (
 	"strings"
 )
 
-// Append returns the list that is in force with the elements of more added, but for those that it
-// has. Nothing is an empty element, which the key's check refuses.
-func (k *Key) Append(in Lookup, more string) string {
+// Append returns the effective list with the elements of values that it does not already contain. Blank values
+// append an empty element, which validation then rejects.
+func (k *Key) Append(in Lookup, values string) string {
 	list := splitList(k.raw(in))
-	if strings.TrimSpace(more) == "" && len(list) > 0 {
+	if strings.TrimSpace(values) == "" && len(list) > 0 {
 		list = append(list, "")
 	}
 	present := setOf(list)
-	for _, e := range distinctStrings(splitList(more)) {
+	for _, e := range distinctStrings(splitList(values)) {
 		if !present[e] {
 			list = append(list, e)
 		}
@@ -21,11 +21,11 @@ func (k *Key) Append(in Lookup, more string) string {
 	return strings.Join(list, ",")
 }
 
-// Subtract returns the list that is in force without the elements of less.
-func (k *Key) Subtract(in Lookup, less string) string {
-	gone := setOf(splitList(less))
+// Subtract returns the effective list without the elements of values.
+func (k *Key) Subtract(in Lookup, values string) string {
+	removed := setOf(splitList(values))
 	list := slices.DeleteFunc(splitList(k.raw(in)), func(e string) bool {
-		return gone[e]
+		return removed[e]
 	})
 	return strings.Join(list, ",")
 }

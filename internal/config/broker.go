@@ -1,31 +1,31 @@
 package config
 
-// The broker keys that have an effect.
+// Supported broker keys.
 var (
 	AdvertisedListeners = List{declare(Brokers, Key{
 		Name: "advertised.listeners", Type: TypeList, Null: true, Importance: High,
-		Doc: "Addresses that clients are told, one for each listener. Those of listeners when not set; a listener on all interfaces then advertises the host's name.",
+		Doc: "Addresses advertised to clients, one per listener. Defaults to listeners; a listener on all interfaces then advertises the host name.",
 	})}
 	AutoCreateTopicsEnable = Bool{declare(Brokers, Key{
 		Name: "auto.create.topics.enable", Type: TypeBoolean, Default: "true", Importance: High,
-		Doc: "Whether a topic is created when a client first asks for it.",
+		Doc: "Whether a topic is created automatically when a client first requests it.",
 	})}
 	BrokerID = Int{declare(Brokers, Key{
 		Name: "broker.id", Type: TypeInt, Default: "-1", Importance: High,
-		Doc: "Older name of node.id. -1 means it isn't set.",
+		Doc: "Legacy alias of node.id. -1 means not set.",
 	})}
 	BrokerRack = Text{declare(Brokers, Key{
 		Name: "broker.rack", Type: TypeString, Null: true, Importance: Medium,
-		Doc: "Where this broker is: replicas of a partition are spread over racks.",
+		Doc: "Rack of this broker. The replicas of a partition are spread across racks.",
 	})}
 	ConnectionsMaxIdleMs = Millis{declare(Brokers, Key{
 		Name: "connections.max.idle.ms", Type: TypeLong, Default: "600000", Importance: Medium,
-		Doc: "Time without a request after which a connection is closed.",
+		Doc: "Idle time after which a connection is closed.",
 	})}
 	DefaultReplicationFactor = Int{declare(Brokers, Key{
 		Name: "default.replication.factor", Type: TypeInt, Default: "1", Importance: Medium,
-		Differs: "not set, it is the smaller of 3 and the number of registered brokers; Kafka's is 1.",
-		Doc:     "Replicas of a topic that was created without saying how many. Not set, it is the smaller of 3 and the number of registered brokers.",
+		DefaultNote: "if not set, the smaller of 3 and the number of registered brokers; Kafka's default is 1.",
+		Doc:         "Replication factor of topics created without one. If not set, the smaller of 3 and the number of registered brokers.",
 	})}
 	DeleteTopicEnable = Bool{declare(Brokers, Key{
 		Name: "delete.topic.enable", Type: TypeBoolean, Default: "true", Importance: High,
@@ -34,11 +34,11 @@ var (
 	FetchMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "fetch.max.bytes", Type: TypeInt, Default: "57671680", Rule: atLeast(1024),
 		Importance: Medium,
-		Doc:        "Largest answer to a fetch request, whatever the client asks for. A first batch larger than that is sent all the same.",
+		Doc:        "Maximum size of a fetch response, regardless of the client's limit. A larger first batch is still returned.",
 	})}
 	InterBrokerListenerName = Text{declare(Brokers, Key{
 		Name: "inter.broker.listener.name", Type: TypeString, Null: true, Importance: Medium,
-		Doc: "Listener from which the defaults of cluster.listener and cluster.advertised.host are derived. Without it: the listener named PLAINTEXT, or else the first.",
+		Doc: "Listener from which the defaults of cluster.listener and cluster.advertised.host are derived. Defaults to the listener named PLAINTEXT, or else the first listener.",
 	})}
 	ListenerSecurityProtocolMap = Text{declare(Brokers, Key{
 		Name: "listener.security.protocol.map", Type: TypeString,
@@ -47,95 +47,95 @@ var (
 	})}
 	Listeners = List{declare(Brokers, Key{
 		Name: "listeners", Type: TypeList, Default: "PLAINTEXT://127.0.0.1:9092", Importance: High,
-		Differs: "`PLAINTEXT://127.0.0.1:9092`; Kafka's `PLAINTEXT://:9092` listens on all interfaces.",
-		Doc:     "Addresses to listen on, as name://host:port. A missing host means all interfaces.",
+		DefaultNote: "`PLAINTEXT://127.0.0.1:9092`; Kafka's `PLAINTEXT://:9092` listens on all interfaces.",
+		Doc:         "Addresses to listen on, as name://host:port. A missing host means all interfaces.",
 	})}
 	LogCleanerBackoffMs = Millis{declare(Brokers, Key{
 		Name: "log.cleaner.backoff.ms", Type: TypeLong, Default: "15000", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "How long the cleaner rests when there is nothing to compact.",
+		Doc: "How long the log cleaner sleeps when there is nothing to compact.",
 	})}
 	LogCleanerDedupeBufferSize = Bytes{declare(Brokers, Key{
 		Name: "log.cleaner.dedupe.buffer.size", Type: TypeLong, Default: "134217728",
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Memory for the cleaner's map of keys, over all its threads. When not set: the default, and at most a sixteenth of the machine's memory or the container's.",
+		Doc: "Total memory for the log cleaner's key maps, across all threads. If not set, the default is capped at 1/16 of the host's or container's memory.",
 	})}
 	LogCleanerDeleteRetentionMs = Millis{declare(Brokers, Key{
 		Name: "log.cleaner.delete.retention.ms", Type: TypeLong, Default: "86400000",
 		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "How long tombstones and transaction markers stay in compacted topics.",
+		Doc: "How long tombstones and transaction markers are retained in compacted topics.",
 	})}
 	LogCleanerEnable = Bool{declare(Brokers, Key{
 		Name: "log.cleaner.enable", Type: TypeBoolean, Default: "true", Importance: Medium,
-		Doc: "Whether compacted topics are compacted.",
+		Doc: "Whether the log cleaner runs. If false, topics are not compacted.",
 	})}
 	LogCleanerIOBufferLoadFactor = Double{declare(Brokers, Key{
 		Name: "log.cleaner.io.buffer.load.factor", Type: TypeDouble, Default: "0.9",
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "How full the cleaner's map of keys may get.",
+		Doc: "Maximum load factor of the log cleaner's key map.",
 	})}
 	LogCleanerIOBufferSize = Bytes{declare(Brokers, Key{
 		Name: "log.cleaner.io.buffer.size", Type: TypeInt, Default: "524288", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Memory for the cleaner's reading and writing, over all its threads.",
+		Doc: "Total memory for the log cleaner's I/O buffers, across all threads.",
 	})}
 	LogCleanerIOMaxBytesPerSecond = Double{declare(Brokers, Key{
 		Name: "log.cleaner.io.max.bytes.per.second", Type: TypeDouble,
 		Default: "1.7976931348623157E308", Importance: Medium, Mode: ClusterWide,
-		Doc: "Bytes the cleaner may read and write in a second.",
+		Doc: "Maximum combined read and write rate of the log cleaner, in bytes per second.",
 	})}
 	LogCleanerMaxCompactionLagMs = Millis{declare(Brokers, Key{
 		Name: "log.cleaner.max.compaction.lag.ms", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(1), Importance: Medium, Mode: ClusterWide,
-		Doc: "Longest time that a record stays uncompacted in compacted topics.",
+		Doc: "Maximum time a record remains ineligible for compaction.",
 	})}
 	LogCleanerMinCleanableRatio = Double{declare(Brokers, Key{
 		Name: "log.cleaner.min.cleanable.ratio", Type: TypeDouble, Default: "0.5",
 		Rule: between(0, 1), Importance: Medium, Mode: ClusterWide,
-		Doc: "Share of a compacted log that must be uncompacted before it is compacted again.",
+		Doc: "Minimum fraction of a log that must be dirty (uncompacted) before it is compacted.",
 	})}
 	LogCleanerMinCompactionLagMs = Millis{declare(Brokers, Key{
 		Name: "log.cleaner.min.compaction.lag.ms", Type: TypeLong, Default: "0", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Shortest time that a record stays uncompacted.",
+		Doc: "Minimum time a record remains uncompacted.",
 	})}
 	LogCleanerThreads = Int{declare(Brokers, Key{
 		Name: "log.cleaner.threads", Type: TypeInt, Default: "1", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Goroutines that compact logs.",
+		Doc: "Number of goroutines that compact logs.",
 	})}
 	LogCleanupPolicy = List{declare(Brokers, Key{
 		Name: "log.cleanup.policy", Type: TypeList, Default: "delete", Rule: listOf("compact",
 			"delete"), Importance: Medium, Mode: ClusterWide,
-		Doc: "What happens to old data: delete, compact or both.",
+		Doc: "Default cleanup policy: delete, compact or both.",
 	})}
 	LogDir = List{declare(Brokers, Key{
 		Name: "log.dir", Type: TypeList, Default: "./jocko-data", Importance: High,
-		Differs: "`./jocko-data`; Kafka's is `/tmp/kafka-logs`.",
-		Doc:     "The log dir, if log.dirs isn't set.",
+		DefaultNote: "`./jocko-data`; Kafka's is `/tmp/kafka-logs`.",
+		Doc:         "Log directory, used if log.dirs is not set.",
 	})}
 	LogDirs = List{declare(Brokers, Key{
 		Name: "log.dirs", Type: TypeList, Null: true, Importance: High,
-		Doc: "Directories that hold the logs, apart from each other by commas.",
+		Doc: "Comma-separated list of directories that store the logs.",
 	})}
 	CordonedLogDirs = List{declare(Brokers, Key{
 		Name: "cordoned.log.dirs", Type: TypeList, Importance: Medium, Mode: PerBroker,
-		Doc: "Those of log.dirs that get no new partitions, before a disk or a broker is taken away; * is all of them.",
+		Doc: "Log directories that receive no new partitions, for example before a disk or broker is decommissioned. * means all.",
 	})}
 	LogFlushIntervalMessages = Long{declare(Brokers, Key{
 		Name: "log.flush.interval.messages", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(1), Importance: High, Mode: ClusterWide,
-		Doc: "Records after which a log is flushed to disk.",
+		Doc: "Number of records after which a log is flushed to disk.",
 	})}
 	LogFlushIntervalMs = Millis{declare(Brokers, Key{
 		Name: "log.flush.interval.ms", Type: TypeLong, Null: true, Importance: High,
 		Mode: ClusterWide, Synonyms: []Synonym{{Name: "log.flush.scheduler.interval.ms"}},
-		Doc: "Longest time that a record stays in memory before its log is flushed to disk. log.flush.scheduler.interval.ms when not set.",
+		Doc: "Maximum time before an appended record is flushed to disk. Defaults to log.flush.scheduler.interval.ms.",
 	})}
 	LogFlushSchedulerIntervalMs = Millis{declare(Brokers, Key{
 		Name: "log.flush.scheduler.interval.ms", Type: TypeLong, Default: "9223372036854775807",
 		Importance: High,
-		Doc:        "How often logs are looked at for flushing.",
+		Doc:        "How often logs are checked for data to flush.",
 	})}
 	LogIndexIntervalBytes = Bytes{declare(Brokers, Key{
 		Name: "log.index.interval.bytes", Type: TypeInt, Default: "4096", Rule: atLeast(0),
@@ -145,46 +145,46 @@ var (
 	LogIndexSizeMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "log.index.size.max.bytes", Type: TypeInt, Default: "10485760", Rule: atLeast(4),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Largest size of a segment's index files.",
+		Doc: "Maximum size of a segment's index files.",
 	})}
 	LogMessageTimestampAfterMaxMs = Millis{declare(Brokers, Key{
 		Name: "log.message.timestamp.after.max.ms", Type: TypeLong, Default: "3600000",
 		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "How far a record's timestamp may lie after the broker's clock.",
+		Doc: "Maximum time by which a record's timestamp may be ahead of the broker's clock.",
 	})}
 	LogMessageTimestampBeforeMaxMs = Millis{declare(Brokers, Key{
 		Name: "log.message.timestamp.before.max.ms", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "How far a record's timestamp may lie before the broker's clock.",
+		Doc: "Maximum time by which a record's timestamp may be behind the broker's clock.",
 	})}
 	LogMessageTimestampType = Text{declare(Brokers, Key{
 		Name: "log.message.timestamp.type", Type: TypeString, Default: "CreateTime",
 		Rule: oneOf("CreateTime", "LogAppendTime"), Importance: Medium, Mode: ClusterWide,
-		Doc: "Whether records carry the producer's time or that of their append.",
+		Doc: "Whether record timestamps are set by the producer (CreateTime) or by the broker (LogAppendTime).",
 	})}
 	LogPreallocate = Bool{declare(Brokers, Key{
 		Name: "log.preallocate", Type: TypeBoolean, Default: "false", Importance: Medium,
 		Mode: ClusterWide,
-		Doc:  "Whether new segments' files get their full size at once.",
+		Doc:  "Whether new segment files are preallocated to their full size.",
 	})}
 	LogRetentionBytes = Bytes{declare(Brokers, Key{
 		Name: "log.retention.bytes", Type: TypeLong, Default: "-1", Importance: High,
 		Mode: ClusterWide,
-		Doc:  "Bytes a partition may hold before its oldest segments are deleted; -1 means no limit.",
+		Doc:  "Size above which a partition's oldest segments are deleted. -1 means no limit.",
 	})}
 	LogRetentionCheckIntervalMs = Millis{declare(Brokers, Key{
 		Name: "log.retention.check.interval.ms", Type: TypeLong, Default: "300000",
 		Rule: atLeast(1), Importance: Medium,
-		Doc: "How often logs are looked at for old data to delete.",
+		Doc: "How often logs are checked for segments to delete.",
 	})}
 	LogRetentionHours = Int{declare(Brokers, Key{
 		Name: "log.retention.hours", Type: TypeInt, Default: "168", Importance: High,
-		Doc: "Age in hours at which data is deleted, if neither log.retention.minutes nor log.retention.ms is set.",
+		Doc: "Retention time in hours, used if neither log.retention.minutes nor log.retention.ms is set.",
 	})}
 	LogRetentionMinutes = Int{declare(Brokers, Key{
 		Name: "log.retention.minutes", Type: TypeInt, Null: true, Importance: High,
 		Synonyms: []Synonym{{Name: "log.retention.hours", Factor: 60}},
-		Doc:      "Age in minutes at which data is deleted, if log.retention.ms isn't set.",
+		Doc:      "Retention time in minutes, used if log.retention.ms is not set.",
 	})}
 	LogRetentionMs = Millis{declare(Brokers, Key{
 		Name: "log.retention.ms", Type: TypeLong, Null: true, Importance: High, Mode: ClusterWide,
@@ -192,65 +192,65 @@ var (
 			{Name: "log.retention.minutes", Factor: 60000},
 			{Name: "log.retention.hours", Factor: 3600000},
 		},
-		Doc: "Age at which data is deleted; -1 means never.",
+		Doc: "Retention time in milliseconds. -1 means no limit.",
 	})}
 	LogRollHours = Int{declare(Brokers, Key{
 		Name: "log.roll.hours", Type: TypeInt, Default: "168", Rule: atLeast(1), Importance: High,
-		Doc: "Age in hours at which the active segment is closed, if log.roll.ms isn't set.",
+		Doc: "Age in hours at which the active segment is rolled, used if log.roll.ms is not set.",
 	})}
 	LogRollJitterHours = Int{declare(Brokers, Key{
 		Name: "log.roll.jitter.hours", Type: TypeInt, Default: "0", Rule: atLeast(0),
 		Importance: High,
-		Doc:        "Random time in hours taken off log.roll.hours, if log.roll.jitter.ms isn't set.",
+		Doc:        "Maximum random jitter in hours subtracted from log.roll.hours, used if log.roll.jitter.ms is not set.",
 	})}
 	LogRollJitterMs = Millis{declare(Brokers, Key{
 		Name: "log.roll.jitter.ms", Type: TypeLong, Null: true, Importance: High, Mode: ClusterWide,
 		Synonyms: []Synonym{{Name: "log.roll.jitter.hours", Factor: 3600000}},
-		Doc:      "Random time taken off log.roll.ms.",
+		Doc:      "Maximum random jitter subtracted from log.roll.ms.",
 	})}
 	LogRollMs = Millis{declare(Brokers, Key{
 		Name: "log.roll.ms", Type: TypeLong, Null: true, Importance: High, Mode: ClusterWide,
 		Synonyms: []Synonym{{Name: "log.roll.hours", Factor: 3600000}},
-		Doc:      "Age at which the active segment is closed even if it isn't full.",
+		Doc:      "Age at which the active segment is rolled, even if it is not full.",
 	})}
 	LogSegmentBytes = Bytes{declare(Brokers, Key{
 		Name: "log.segment.bytes", Type: TypeInt, Default: "1073741824", Rule: atLeast(1048576),
 		Importance: High, Mode: ClusterWide,
-		Doc: "Size at which the active segment is closed.",
+		Doc: "Size at which the active segment is rolled.",
 	})}
 	LogSegmentDeleteDelayMs = Millis{declare(Brokers, Key{
 		Name: "log.segment.delete.delay.ms", Type: TypeLong, Default: "60000", Rule: atLeast(0),
 		Importance: High, Mode: ClusterWide,
-		Doc: "How long files stay on disk, renamed, after they were taken out of a log.",
+		Doc: "Delay before the files of a deleted segment are removed from disk.",
 	})}
 	MaxConnections = Int{declare(Brokers, Key{
 		Name: "max.connections", Type: TypeInt, Default: "2147483647", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Connections that the broker keeps open at once: no more than leave it the file descriptors that it needs itself.",
+		Doc: "Maximum number of open connections. It is also capped so that the broker keeps the file descriptors it needs.",
 	})}
 	MaxConnectionsPerIP = Int{declare(Brokers, Key{
 		Name: "max.connections.per.ip", Type: TypeInt, Default: "2147483647", Rule: atLeast(0),
 		Importance: Medium, Mode: ClusterWide,
-		Doc: "Connections that one address may keep open at once.",
+		Doc: "Maximum number of open connections per IP address.",
 	})}
 	MaxIncrementalFetchSessionCacheSlots = Int{declare(Brokers, Key{
 		Name: "max.incremental.fetch.session.cache.slots", Type: TypeInt, Default: "1000",
 		Rule: atLeast(0), Importance: Medium,
-		Doc: "Fetch sessions that are kept at once.",
+		Doc: "Maximum number of cached incremental fetch sessions.",
 	})}
 	MaxRequestPartitionSizeLimit = Int{declare(Brokers, Key{
 		Name: "max.request.partition.size.limit", Type: TypeInt, Default: "2000", Rule: atLeast(1),
 		Importance: Medium,
-		Doc:        "Largest number of partitions that one DescribeTopicPartitions answers with.",
+		Doc:        "Maximum number of partitions in one DescribeTopicPartitions response.",
 	})}
 	MessageMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "message.max.bytes", Type: TypeInt, Default: "1048588", Rule: atLeast(0),
 		Importance: High, Mode: ClusterWide,
-		Doc: "Largest batch accepted, in bytes as it is stored, after compression.",
+		Doc: "Maximum size of a record batch as stored, after compression.",
 	})}
 	MetadataLogDir = Text{declare(Brokers, Key{
 		Name: "metadata.log.dir", Type: TypeString, Null: true, Importance: High,
-		Doc: "Directory of the metadata log. The first of log.dirs when not set.",
+		Doc: "Directory of the metadata log. Defaults to the first of log.dirs.",
 	})}
 	MetadataSnapshotBytes = Bytes{declare(Brokers, Key{
 		Name: "metadata.log.max.record.bytes.between.snapshots", Type: TypeLong,
@@ -259,57 +259,57 @@ var (
 	})}
 	NodeID = Int{declare(Brokers, Key{
 		Name: "node.id", Type: TypeInt, Default: "1", Rule: atLeast(0), Importance: High,
-		Differs: "1; Kafka has none.",
-		Doc:     "This node's id. Every node of a cluster has its own.",
+		DefaultNote: "1; Kafka has no default.",
+		Doc:         "ID of this node. It must be unique in the cluster.",
 	})}
 	NumPartitions = Int{declare(Brokers, Key{
 		Name: "num.partitions", Type: TypeInt, Default: "1", Rule: atLeast(1), Importance: Medium,
-		Doc: "Partitions of a topic that was created without saying how many.",
+		Doc: "Number of partitions of topics created without a partition count.",
 	})}
 	NumRecoveryThreadsPerDataDir = Int{declare(Brokers, Key{
 		Name: "num.recovery.threads.per.data.dir", Type: TypeInt, Default: "2", Rule: atLeast(1),
 		Importance: High, Mode: ClusterWide,
-		Doc: "Logs of one log dir that are recovered concurrently at startup. A dynamic value is accepted but has no effect, because logs are recovered before the metadata is read.",
+		Doc: "Number of logs per log directory that are recovered concurrently at startup. A dynamic value is accepted but has no effect, because logs are recovered before the metadata is read.",
 	})}
 	ProducerIDExpirationCheckIntervalMs = Millis{declare(Brokers, Key{
 		Name: "producer.id.expiration.check.interval.ms", Type: TypeInt, Default: "600000",
 		Rule: atLeast(1), Internal: true,
-		Doc: "How often expired producer ids are looked for.",
+		Doc: "How often to check for expired producer IDs.",
 	})}
 	ProducerIDExpirationMs = Millis{declare(Brokers, Key{
 		Name: "producer.id.expiration.ms", Type: TypeInt, Default: "86400000", Rule: atLeast(1),
 		Mode: ClusterWide,
-		Doc:  "Time after its last write at which a producer id is forgotten. Logs that are loaded at startup use the static value.",
+		Doc:  "Time after its last write at which a producer ID expires. Logs that are loaded at startup use the static value.",
 	})}
 	QueuedMaxRequestBytes = Bytes{declare(Brokers, Key{
 		Name: "queued.max.request.bytes", Type: TypeLong, Default: "-1", Importance: Medium,
-		Doc: "Bytes of requests that may wait in memory at once; -1 means no limit.",
+		Doc: "Maximum total size of queued requests. -1 means no limit.",
 	})}
 	ReplicaHighWatermarkCheckpointIntervalMs = Millis{declare(Brokers, Key{
 		Name: "replica.high.watermark.checkpoint.interval.ms", Type: TypeLong, Default: "5000",
 		Importance: High,
-		Doc:        "How often high watermarks are written down.",
+		Doc:        "How often high watermarks are checkpointed to disk.",
 	})}
 	SocketReceiveBufferBytes = Bytes{declare(Brokers, Key{
 		Name: "socket.receive.buffer.bytes", Type: TypeInt, Default: "102400", Importance: High,
-		Doc: "Receive buffer of a client's connection; -1 leaves it to the system.",
+		Doc: "Receive buffer size (SO_RCVBUF) of client connections. -1 uses the OS default.",
 	})}
 	SocketRequestMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "socket.request.max.bytes", Type: TypeInt, Default: "104857600", Rule: atLeast(1),
 		Importance: High,
-		Doc:        "Largest request. A connection that announces a larger one is closed.",
+		Doc:        "Maximum request size. A connection that sends a larger request is closed.",
 	})}
 	SocketSendBufferBytes = Bytes{declare(Brokers, Key{
 		Name: "socket.send.buffer.bytes", Type: TypeInt, Default: "102400", Importance: High,
-		Doc: "Send buffer of a client's connection; -1 leaves it to the system.",
+		Doc: "Send buffer size (SO_SNDBUF) of client connections. -1 uses the OS default.",
 	})}
 	TelemetryMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "telemetry.max.bytes", Type: TypeInt, Default: "1048576", Rule: atLeast(1),
-		Doc: "Largest push of a client's metrics.",
+		Doc: "Maximum size of a client's telemetry push.",
 	})}
 )
 
-// The broker keys of the same names as topic keys: they are read through those.
+// Broker keys that have the same name as a topic key. They are read through the topic key.
 var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "compression.gzip.level", Type: TypeInt, Default: "-1", Rule: gzipLevel,
@@ -324,7 +324,7 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "compression.type", Type: TypeString, Default: "producer", Rule: oneOf("uncompressed",
 			"zstd", "lz4", "snappy", "gzip", "producer"), Importance: High, Mode: ClusterWide,
-		Doc: "Codec that batches are stored with. producer keeps what the producer chose; any other value recompresses batches that differ.",
+		Doc: "Compression codec of stored batches. producer keeps the producer's codec; any other value recompresses batches that use a different one.",
 	}),
 	declare(Brokers, Key{
 		Name: "compression.zstd.level", Type: TypeInt, Default: "3", Rule: between(-131072, 22),
@@ -334,18 +334,19 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "max.decompressed.message.bytes", Type: TypeInt, Default: "2147483639",
 		Rule: between(1, 2147483639), Importance: Medium, Mode: ClusterWide,
-		Doc: "Largest size that one compressed batch may decompress to. Larger ones are refused.",
+		Doc: "Maximum decompressed size of a batch. Larger batches are rejected.",
 	}),
 	declare(Brokers, Key{
 		Name: "min.insync.replicas", Type: TypeInt, Default: "1", Rule: atLeast(1),
 		Importance: High, Mode: ClusterWide,
-		Differs: "not set, it is 2 for partitions of three replicas or more, and 1 below; Kafka's is 1. " +
-			"The first node of a cluster that is started with it makes it the cluster-wide default, which counts from then on.",
-		Doc: "In-sync replicas without which produce requests with acks=all are refused.",
+		DefaultNote: "if not set, 2 for partitions with at least three replicas and 1 otherwise; Kafka's default is 1. " +
+			"The first node of a cluster that starts with it set stores it as the cluster-wide default, which " +
+			"applies from then on.",
+		Doc: "Minimum ISR size required to accept produce requests with acks=all.",
 	}),
 	declare(Brokers, Key{
 		Name: "unclean.leader.election.enable", Type: TypeBoolean, Default: "false",
 		Importance: High, Mode: ClusterWide,
-		Doc: "Whether a replica that isn't in sync may become leader when no other is left, which loses acknowledged records.",
+		Doc: "Whether an out-of-sync replica may be elected leader as a last resort. This can lose acknowledged records.",
 	}),
 }

@@ -8,63 +8,62 @@ import (
 	"strconv"
 )
 
-// The keys of a node that has peers.
+// Keys for multi-node clusters.
 var (
 	ClusterListener = Text{declare(Brokers, Key{
-		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "Address, host:port, on which the nodes of a cluster reach each other. Without it: the host of the inter-broker listener, and the next port that no client listener uses (9093).",
+		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093).",
 	})}
 	ClusterAdvertisedHost = Text{declare(Brokers, Key{
-		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "Host name or address at which other nodes reach this one. Without it: the host of cluster.listener, or, where that is all interfaces, the advertised host of the inter-broker listener.",
+		Name: "cluster.advertised.host", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "Host name or address advertised to other nodes. Defaults to the host of cluster.listener or, if that is all interfaces, the advertised host of the inter-broker listener.",
 	})}
 	SerfListener = Text{declare(Brokers, Key{
-		Name: "serf.listener", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "Address, host:port, on which the nodes of a cluster find each other, by TCP and UDP. Without it: the host of cluster.listener, and the port 1147 below its own (7946).",
+		Name: "serf.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "Address (host:port) to listen on for Serf node discovery, over TCP and UDP. Defaults to the host of cluster.listener and its port minus 1147 (7946).",
 	})}
 	ClusterJoin = List{declare(Brokers, Key{
-		Name: "cluster.join", Type: TypeList, Importance: High, Ours: true,
-		Doc: "Nodes of the cluster to join, host or host:port of their serf.listener. Without a port, both 7946 and the port of this node's serf.listener are tried. One that answers is enough. A name may have several addresses. All nodes can have the same list. Also --join.",
+		Name: "cluster.join", Type: TypeList, Importance: High, JockoOnly: true,
+		Doc: "Nodes to contact to join the cluster, as the host or host:port of their serf.listener. Without a port, both 7946 and the port of this node's serf.listener are tried. One reachable node is enough. A name may resolve to several addresses, and all nodes may use the same list. Also set by --join.",
 	})}
 	ClusterBootstrapExpect = Int{declare(Brokers, Key{
 		Name: "cluster.bootstrap.expect", Type: TypeInt, Default: "1", Rule: between(1, 100),
-		Importance: High, Ours: true,
-		Doc: "Nodes that begin a new cluster together, when so many see each other. A node that finds a cluster joins that instead. 1 with cluster.join only joins. Also --bootstrap-expect.",
+		Importance: High, JockoOnly: true,
+		Doc: "Number of nodes that must discover each other to bootstrap a new cluster. A node that finds an existing cluster joins it instead. With the value 1 and cluster.join set, the node only joins. Also set by --bootstrap-expect.",
 	})}
 	ClusterSecret = Text{declare(Brokers, Key{
-		Name: "cluster.secret", Type: TypePassword, Null: true, Importance: High, Ours: true,
-		Doc: "Secret that the nodes of a cluster share: it authenticates and encrypts all that they say to each other. Needed as soon as others than this machine reach them.",
+		Name: "cluster.secret", Type: TypePassword, Null: true, Importance: High, JockoOnly: true,
+		Doc: "Shared secret that authenticates and encrypts all inter-node traffic. Required unless cluster.listener and serf.listener are bound to loopback.",
 	})}
 	ClusterSecretFile = Text{declare(Brokers, Key{
-		Name: "cluster.secret.file", Type: TypeString, Null: true, Importance: High, Ours: true,
-		Doc: "File that holds cluster.secret. Space and line ends around it don't count.",
+		Name: "cluster.secret.file", Type: TypeString, Null: true, Importance: High, JockoOnly: true,
+		Doc: "File that contains cluster.secret. Leading and trailing whitespace is ignored.",
 	})}
 	ClusterCertificateFile = Text{declare(Brokers, Key{
-		Name: "cluster.certificate.file", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "PEM file with this node's certificate for cluster.listener, in place of one made from cluster.secret. It is read again when it changes, as are the two files that belong to it.",
+		Name: "cluster.certificate.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "PEM file with this node's certificate for cluster.listener, used instead of one derived from cluster.secret. It is reloaded when it changes, as are the key and authorities files.",
 	})}
 	ClusterKeyFile = Text{declare(Brokers, Key{
-		Name: "cluster.key.file", Type: TypeString, Null: true, Importance: Medium, Ours: true,
+		Name: "cluster.key.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
 		Doc: "PEM file with the private key of cluster.certificate.file.",
 	})}
 	ClusterAuthoritiesFile = Text{declare(Brokers, Key{
-		Name: "cluster.authorities.file", Type: TypeString, Null: true, Importance: Medium, Ours: true,
-		Doc: "PEM file with the authorities whose certificates other nodes may show. They should issue to this cluster alone.",
+		Name: "cluster.authorities.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
+		Doc: "PEM file with the certificate authorities trusted for other nodes. They should issue certificates only to this cluster.",
 	})}
 )
 
-// Cluster is how a node reaches its peers.
+// Cluster holds a node's inter-node addresses and bootstrap settings.
 type Cluster struct {
-	Listen     Endpoint // of the cluster listener; its Name is empty
-	Gossip     Endpoint // of Serf; likewise
-	Advertised string   // host that other nodes are told, "": that of the inter-broker listener
+	Listen     Endpoint // inter-node RPC; Name is empty
+	Gossip     Endpoint // Serf; Name is empty
+	Advertised string   // host advertised to other nodes; if empty, that of the inter-broker listener
 	Join       []string
-	// Expect is how many nodes begin a cluster together; 0: this one only joins.
+	// Expect is the number of nodes that bootstrap a cluster, or 0 if this node only joins.
 	Expect int
 }
 
-// ParseCluster reads the keys of the cluster. It returns nil for a node that is to be alone: one that
-// sets none of them.
+// ParseCluster parses the cluster keys. It returns nil for a standalone node, which sets none of them.
 func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	if !slices.ContainsFunc([]*Key{
 		ClusterListener.Key, SerfListener.Key, ClusterJoin.Key, ClusterBootstrapExpect.Key,
@@ -80,16 +79,16 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 		c.Expect = 0
 	}
 	for _, node := range c.Join {
-		if _, port, err := net.SplitHostPort(node); err == nil && !isPort(port) { // else it is a host
+		if _, port, err := net.SplitHostPort(node); err == nil && !isPort(port) { // An entry without a port is a host.
 			return nil, &Error{Key: ClusterJoin.Name, Value: node, Reason: "Want host or host:port"}
 		}
 	}
 	var err error
 	inter := clients.Listen[clients.InterBrokerIndex()]
-	if c.Listen, err = address(l, ClusterListener, inter, 1); err != nil {
+	if c.Listen, err = parseAddress(l, ClusterListener, inter, 1); err != nil {
 		return nil, err
 	}
-	if c.Gossip, err = address(l, SerfListener, c.Listen, -1147); err != nil {
+	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, -1147); err != nil {
 		return nil, err
 	}
 	if ClusterListener.In(l) == "" {
@@ -104,23 +103,23 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 	return c, c.checkSecret(l)
 }
 
-// address is the value of a key, or what lies beside another address: any free port beside any free
-// port.
-func address(l Lookup, key Text, beside Endpoint, by int) (Endpoint, error) {
+// parseAddress parses the host:port in key. If it is empty, the result has the host of base and its port plus
+// portOffset, or port 0 if the base port is 0.
+func parseAddress(l Lookup, key Text, base Endpoint, portOffset int) (Endpoint, error) {
 	value := key.In(l)
 	if value == "" {
-		e := Endpoint{Host: beside.Host}
-		if port := beside.Port + by; beside.Port != 0 && port > 0 && port < 1<<16 {
+		e := Endpoint{Host: base.Host}
+		if port := base.Port + portOffset; base.Port != 0 && port > 0 && port < 1<<16 {
 			e.Port = port
 		}
-		return everywhere(e), nil
+		return normalizeWildcard(e), nil
 	}
 	host, port, err := net.SplitHostPort(value)
-	n, bad := strconv.ParseUint(port, 10, 16)
-	if err != nil || bad != nil {
+	n, portErr := strconv.ParseUint(port, 10, 16)
+	if err != nil || portErr != nil {
 		return Endpoint{}, &Error{Key: key.Name, Value: value, Reason: "Want host:port"}
 	}
-	return everywhere(Endpoint{Host: host, Port: int(n)}), nil
+	return normalizeWildcard(Endpoint{Host: host, Port: int(n)}), nil
 }
 
 // nextUnusedPort returns the lowest port at or above port that none of the listeners uses. It returns 0
@@ -137,15 +136,15 @@ func isPort(s string) bool {
 	return err == nil && n > 0
 }
 
-// everywhere writes "all interfaces" in one way.
-func everywhere(e Endpoint) Endpoint {
+// normalizeWildcard represents "all interfaces" as an empty host.
+func normalizeWildcard(e Endpoint) Endpoint {
 	if e.Host == "0.0.0.0" || e.Host == "::" {
 		e.Host = ""
 	}
 	return e
 }
 
-// checkSecret refuses a node that strangers could talk to as if they were its peers.
+// checkSecret rejects a configuration in which other hosts could connect as peers without authentication.
 func (c *Cluster) checkSecret(l Lookup) error {
 	files := 0
 	for _, k := range []Text{ClusterCertificateFile, ClusterKeyFile, ClusterAuthoritiesFile} {
@@ -158,18 +157,20 @@ func (c *Cluster) checkSecret(l Lookup) error {
 	case ClusterSecret.In(l) != "" && ClusterSecretFile.In(l) != "":
 		return errors.New("cluster.secret and cluster.secret.file are both set: set one of them")
 	case files != 0 && files != 3:
-		return errors.New("cluster.certificate.file, cluster.key.file and cluster.authorities.file belong together: set all of them, or none")
+		return errors.New("cluster.certificate.file, cluster.key.file and cluster.authorities.file must be set together")
 	case secret || IsLoopback(c.Listen.Host) && IsLoopback(c.Gossip.Host):
 		return nil
 	case files == 3:
-		return errors.New("cluster.secret is missing: the certificates protect cluster.listener, and it protects serf.listener")
+		return errors.New("cluster.secret is missing: certificates protect only cluster.listener, so serf.listener " +
+			"still requires the secret")
 	}
-	return fmt.Errorf("cluster.secret is missing: other machines reach cluster.listener (%s) or serf.listener (%s), and could make "+
-		"themselves members. Give all nodes the same long random secret, with cluster.secret.file or JOCKO_CLUSTER_SECRET",
+	return fmt.Errorf("cluster.secret is missing: other hosts can reach cluster.listener (%s) or serf.listener (%s) "+
+		"and could join the cluster. Set the same long random secret on all nodes, with cluster.secret.file "+
+		"or JOCKO_CLUSTER_SECRET",
 		c.Listen.Addr(), c.Gossip.Addr())
 }
 
-// IsLoopback reports whether only this machine reaches a host to listen on.
+// IsLoopback reports whether host is localhost or a loopback address.
 func IsLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// TestClusterAddresses: what can't be an address is refused at start, and isn't looked for, for ever.
+// TestClusterAddresses checks that invalid addresses are rejected at startup rather than retried forever.
 func TestClusterAddresses(t *testing.T) {
 	for overrides, want := range map[string]string{
 		"cluster.join=10.0.0.1,10.0.0.2:7946,nodes.example,[fe80::1]:7946,fe80::1": "",

@@ -5,12 +5,12 @@ var (
 	DefaultGroupConsumerAssignmentIntervalMs = Millis{declare(Brokers, Key{
 		Name: "group.consumer.assignment.interval.ms", Type: TypeInt, Default: "1000",
 		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "Shortest time between two assignments of a consumer group.",
+		Doc: "Minimum interval between assignment updates of a consumer group.",
 	})}
 	GroupConsumerAssignors = List{declare(Brokers, Key{
 		Name: "group.consumer.assignors", Type: TypeList, Default: "uniform,range",
 		Rule: consumerAssignors, Importance: Medium,
-		Doc: "Assignors of consumer groups, the default first. Custom assignors cannot be loaded.",
+		Doc: "Server-side assignors for consumer groups. The first is the default. Custom assignors cannot be loaded.",
 	})}
 	DefaultGroupConsumerHeartbeatIntervalMs = Millis{declare(Brokers, Key{
 		Name: "group.consumer.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
@@ -35,13 +35,13 @@ var (
 	GroupConsumerMaxSize = Int{declare(Brokers, Key{
 		Name: "group.consumer.max.size", Type: TypeInt, Default: "2147483647", Rule: atLeast(1),
 		Importance: Medium,
-		Doc:        "Largest number of members of a consumer group.",
+		Doc:        "Maximum number of members of a consumer group.",
 	})}
 	GroupConsumerMigrationPolicy = Text{declare(Brokers, Key{
 		Name: "group.consumer.migration.policy", Type: TypeString, Default: "bidirectional",
 		Rule:       oneOfAnyCase("DISABLED", "DOWNGRADE", "UPGRADE", "BIDIRECTIONAL"),
 		Importance: Medium,
-		Doc:        "Which groups may change between the classic and the consumer protocol.",
+		Doc:        "Directions in which a group may migrate between the classic and consumer protocols.",
 	})}
 	GroupConsumerMinAssignmentIntervalMs = Millis{declare(Brokers, Key{
 		Name: "group.consumer.min.assignment.interval.ms", Type: TypeInt, Default: "0",
@@ -72,7 +72,7 @@ var (
 		Name: "group.coordinator.rebalance.protocols", Type: TypeList,
 		Default: "classic,consumer,streams", Rule: listOf("consumer", "classic", "share",
 			"streams"), Importance: Medium,
-		Doc: "Protocols that groups may use.",
+		Doc: "Enabled group rebalance protocols.",
 	})}
 	GroupInitialRebalanceDelayMs = Millis{declare(Brokers, Key{
 		Name: "group.initial.rebalance.delay.ms", Type: TypeInt, Default: "3000",
@@ -81,20 +81,20 @@ var (
 	})}
 	GroupMaxSessionTimeoutMs = Millis{declare(Brokers, Key{
 		Name: "group.max.session.timeout.ms", Type: TypeInt, Default: "1800000", Importance: Medium,
-		Doc: "Longest session timeout a member of a classic group may ask for.",
+		Doc: "Maximum session timeout that a member of a classic group may request.",
 	})}
 	GroupMaxSize = Int{declare(Brokers, Key{
 		Name: "group.max.size", Type: TypeInt, Default: "2147483647", Rule: atLeast(1),
 		Importance: Medium,
-		Doc:        "Largest number of members of a classic group.",
+		Doc:        "Maximum number of members of a classic group.",
 	})}
 	GroupMinSessionTimeoutMs = Millis{declare(Brokers, Key{
 		Name: "group.min.session.timeout.ms", Type: TypeInt, Default: "6000", Importance: Medium,
-		Doc: "Shortest session timeout a member of a classic group may ask for.",
+		Doc: "Minimum session timeout that a member of a classic group may request.",
 	})}
 	OffsetMetadataMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "offset.metadata.max.bytes", Type: TypeInt, Default: "4096", Importance: High,
-		Doc: "Largest metadata text of a committed offset.",
+		Doc: "Maximum size of the metadata of a committed offset.",
 	})}
 	OffsetsCommitTimeoutMs = Millis{declare(Brokers, Key{
 		Name: "offsets.commit.timeout.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
@@ -104,7 +104,7 @@ var (
 	OffsetsRetentionCheckIntervalMs = Millis{declare(Brokers, Key{
 		Name: "offsets.retention.check.interval.ms", Type: TypeLong, Default: "600000",
 		Rule: atLeast(1), Importance: High,
-		Doc: "How often expired committed offsets are looked for.",
+		Doc: "How often to check for expired committed offsets.",
 	})}
 	OffsetsRetentionMinutes = Int{declare(Brokers, Key{
 		Name: "offsets.retention.minutes", Type: TypeInt, Default: "10080", Rule: atLeast(1),
@@ -113,21 +113,21 @@ var (
 	})}
 	OffsetsTopicCompressionCodec = Int{declare(Brokers, Key{
 		Name: "offsets.topic.compression.codec", Type: TypeInt, Default: "0", Importance: High,
-		Doc: "Codec of the topic of committed offsets, by number.",
+		Doc: "Numeric compression codec ID of __consumer_offsets.",
 	})}
 	OffsetsTopicNumPartitions = Int{declare(Brokers, Key{
 		Name: "offsets.topic.num.partitions", Type: TypeInt, Default: "50", Rule: atLeast(1),
 		Importance: High,
-		Doc:        "Partitions of the topic of committed offsets.",
+		Doc:        "Number of partitions of __consumer_offsets.",
 	})}
 	OffsetsTopicReplicationFactor = Int{declare(Brokers, Key{
 		Name: "offsets.topic.replication.factor", Type: TypeShort, Default: "3", Rule: atLeast(1),
 		Importance: High,
-		Doc:        "Replicas of the topic of committed offsets.",
+		Doc:        "Replication factor of __consumer_offsets.",
 	})}
 	OffsetsTopicSegmentBytes = Bytes{declare(Brokers, Key{
 		Name: "offsets.topic.segment.bytes", Type: TypeInt, Default: "104857600", Rule: atLeast(1),
 		Importance: High,
-		Doc:        "Segment size of the topic of committed offsets.",
+		Doc:        "Segment size of __consumer_offsets.",
 	})}
 )

@@ -1,41 +1,41 @@
 package config
 
-// RackAware is the name by which Kafka knows the choice of a replica in the consumer's rack.
+// RackAware is the class name of Kafka's rack-aware replica selector.
 const RackAware = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
-// How followers fetch, who is in sync, and who leads.
+// Keys for replication, ISR maintenance and leader balancing.
 var (
 	AutoLeaderRebalanceEnable = Bool{declare(Brokers, Key{
 		Name: "auto.leader.rebalance.enable", Type: TypeBoolean, Default: "true", Importance: High,
-		Doc: "Whether leadership returns to preferred replicas by itself.",
+		Doc: "Whether leadership is automatically moved back to preferred replicas.",
 	})}
 	LeaderImbalanceCheckIntervalSeconds = Int{declare(Brokers, Key{
 		Name: "leader.imbalance.check.interval.seconds", Type: TypeLong, Default: "300",
 		Rule: atLeast(1), Importance: High,
-		Doc: "How often the controller has leadership return to preferred replicas that are in sync. Each check moves all of them, 500 at a time.",
+		Doc: "How often the controller moves leadership back to in-sync preferred replicas. Each check moves all such partitions, in batches of 500.",
 	})}
 	ReplicaLagTimeMaxMs = Millis{declare(Brokers, Key{
 		Name: "replica.lag.time.max.ms", Type: TypeLong, Default: "30000", Importance: High,
-		Doc: "How long a follower may lag behind before it leaves the in-sync replicas.",
+		Doc: "How long a follower may lag before it is removed from the ISR.",
 	})}
 	ReplicaSelectorClass = Text{declare(Brokers, Key{
 		Name: "replica.selector.class", Type: TypeString, Null: true, Rule: oneOf(RackAware),
 		Importance: Medium,
-		Doc:        "Who chooses the replica that a consumer reads from. Not set, it is the leader; with this class a replica in sync of the consumer's rack (client.rack), if there is one.",
+		Doc:        "Selector for a consumer's preferred read replica. If not set, consumers read from the leader. The rack-aware selector chooses an in-sync replica in the consumer's rack (client.rack), if there is one.",
 	})}
 	ReplicaFetchWaitMaxMs = Millis{declare(Brokers, Key{
 		Name: "replica.fetch.wait.max.ms", Type: TypeInt, Default: "500", Importance: High,
-		Doc: "How long a leader that has nothing new waits before it answers a follower. While nothing comes, it waits longer each time, up to eight times as long.",
+		Doc: "How long a leader waits for new records before responding to a follower's fetch. While there is no traffic, the wait grows to at most eight times this value.",
 	})}
 	ReplicaFetchBackoffMs = Millis{declare(Brokers, Key{
 		Name: "replica.fetch.backoff.ms", Type: TypeInt, Default: "1000", Rule: atLeast(0),
 		Importance: Medium,
-		Doc:        "The longest rest of a follower after an error. The first is 20 ms, and each is twice as long as the one before.",
+		Doc:        "Maximum backoff of a follower after a fetch error. The backoff starts at 20 ms and doubles each time.",
 	})}
 	ReplicaFetchMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "replica.fetch.max.bytes", Type: TypeInt, Default: "1048576", Rule: atLeast(0),
 		Importance: Medium,
-		Doc:        "Bytes of one partition that a follower asks for at a time. A batch that is larger comes by itself.",
+		Doc:        "Maximum bytes per partition in a follower's fetch. A larger batch is returned on its own.",
 	})}
 	ReplicaFetchResponseMaxBytes = Bytes{declare(Brokers, Key{
 		Name: "replica.fetch.response.max.bytes", Type: TypeInt, Default: "10485760",
@@ -45,16 +45,16 @@ var (
 	FollowerReplicationThrottledRate = Bytes{declare(Brokers, Key{
 		Name: "follower.replication.throttled.rate", Internal: true, Type: TypeLong,
 		Default: "9223372036854775807", Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "Bytes a second that a broker fetches for replicas that follower.replication.throttled.replicas names and that aren't in sync.",
+		Doc: "Maximum rate, in bytes per second, at which a broker fetches for the out-of-sync replicas listed in follower.replication.throttled.replicas.",
 	})}
 	LeaderReplicationThrottledRate = Bytes{declare(Brokers, Key{
 		Name: "leader.replication.throttled.rate", Internal: true, Type: TypeLong,
 		Default: "9223372036854775807", Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "Bytes a second that a broker sends to followers that aren't in sync, of replicas that leader.replication.throttled.replicas names.",
+		Doc: "Maximum rate, in bytes per second, at which a broker sends to out-of-sync followers of the replicas listed in leader.replication.throttled.replicas.",
 	})}
 	ReplicaAlterLogDirsIoMaxBytesPerSecond = Bytes{declare(Brokers, Key{
 		Name: "replica.alter.log.dirs.io.max.bytes.per.second", Internal: true, Type: TypeLong,
 		Default: "9223372036854775807", Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Doc: "Bytes a second that moves between log dirs may copy.",
+		Doc: "Maximum rate, in bytes per second, of replica moves between log directories.",
 	})}
 )

@@ -2,26 +2,26 @@ package config
 
 import "time"
 
-// How the active controller knows that a broker is alive.
+// Keys for broker heartbeats and fencing.
 var (
 	BrokerHeartbeatIntervalMs = Millis{declare(Brokers, Key{
 		Name: "broker.heartbeat.interval.ms", Type: TypeInt, Default: "500", Importance: Medium,
-		Differs: "500; Kafka's is 2000.",
-		Doc:     "How often a broker tells the controller that it is alive. At most a third of broker.session.timeout.ms is in force.",
+		DefaultNote: "500; Kafka's is 2000.",
+		Doc:         "Interval between a broker's heartbeats to the controller. Capped at a third of broker.session.timeout.ms.",
 	})}
 	BrokerSessionTimeoutMs = Millis{declare(Brokers, Key{
 		Name: "broker.session.timeout.ms", Type: TypeInt, Default: "3000", Importance: Medium,
-		Differs: "3000; Kafka's is 9000.",
-		Doc:     "Time without a heartbeat after which a broker loses its lease and the controller fences it. At least 1000 is in force. All brokers need the same value. A broker whose process is gone is fenced at once.",
+		DefaultNote: "3000; Kafka's is 9000.",
+		Doc:         "Time without a heartbeat after which a broker loses its lease and the controller fences it. Values below 1000 are raised to 1000. It must be the same on all brokers. A broker whose process has exited is fenced immediately.",
 	})}
 )
 
-// minBrokerSession is the shortest session: below it a pause of the garbage collector or a busy
-// machine would fence brokers.
+// minBrokerSession is the minimum session timeout. Below it, a GC pause or a busy host would cause brokers to be
+// fenced.
 const minBrokerSession = time.Second
 
-// BrokerSession is how often a broker sends heartbeats, and the silence after which it is fenced.
-// Kafka takes any numbers; these hold together.
+// BrokerSession returns the effective heartbeat interval and session timeout. Kafka accepts any values; this clamps
+// them to a consistent pair.
 func BrokerSession(l Lookup) (interval, timeout time.Duration) {
 	timeout = max(BrokerSessionTimeoutMs.In(l), minBrokerSession)
 	interval = BrokerHeartbeatIntervalMs.In(l)

@@ -8,10 +8,10 @@ var (
 	})}
 	ClientMatch = List{declare(Clients, Key{
 		Name: "match", Type: TypeList, Importance: Medium,
-		Doc: "Which clients push: name=pattern pairs over client_id, client_instance_id, client_software_name, client_software_version, client_source_address and client_source_port; empty means all.",
+		Doc: "Selects the clients that push metrics, as name=pattern pairs on client_id, client_instance_id, client_software_name, client_software_version, client_source_address and client_source_port. An empty list matches all clients.",
 	})}
 	ClientMetrics = List{declare(Clients, Key{
 		Name: "metrics", Type: TypeList, Importance: Medium,
-		Doc: "Prefixes of the names of the metrics that clients push; * means all, empty none.",
+		Doc: "Name prefixes of the metrics that clients push. * selects all metrics, and an empty list none.",
 	})}
 )

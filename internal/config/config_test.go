@@ -9,7 +9,7 @@ func TestTopicFallsBackToTheBroker(t *testing.T) {
 	b := NewBroker(Map{"log.retention.hours": "24", "log.segment.bytes": "2000000"})
 	for _, c := range []struct {
 		name      string
-		own       map[string]string
+		overrides map[string]string
 		perBroker map[string]string
 		cluster   map[string]string
 		retention time.Duration
@@ -28,20 +28,20 @@ func TestTopicFallsBackToTheBroker(t *testing.T) {
 			5 * time.Millisecond, 2000000,
 		},
 		{
-			"own",
+			"topic override",
 			map[string]string{"retention.ms": "-1"},
 			map[string]string{"log.retention.ms": "5"},
 			nil, -time.Millisecond, 2000000,
 		},
 		{
-			"own that isn't valid",
+			"invalid topic override",
 			map[string]string{"segment.bytes": "1"},
 			nil, nil, 24 * time.Hour,
 			1 << 30,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			l := Inherited{Own: c.own, Broker: b.WithDynamic(c.perBroker, c.cluster)}
+			l := Inherited{Overrides: c.overrides, Broker: b.WithDynamic(c.perBroker, c.cluster)}
 			if got := RetentionMs.In(l); got != c.retention {
 				t.Errorf("retention.ms is %v, want %v", got, c.retention)
 			}
@@ -73,7 +73,7 @@ func TestEverySynonymIsABrokerKey(t *testing.T) {
 		for k := range s.All() {
 			for _, syn := range k.Synonyms {
 				if b := Brokers.Get(syn.Name); b == nil {
-					t.Errorf("%s falls back to %s, which nobody declared", k.Name, syn.Name)
+					t.Errorf("%s falls back to undeclared key %s", k.Name, syn.Name)
 				}
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Source is where a value in force comes from, as DescribeConfigs numbers it.
+// Source is the origin of a config's effective value, numbered as in DescribeConfigs.
 type Source int8
 
 // Kafka's sources.
@@ -23,10 +23,10 @@ const (
 	SourceGroup
 )
 
-// SourceDerived is Jocko's own: nobody has set the value, it follows from others.
+// SourceDerived is specific to Jocko. It marks a value computed from other configs.
 const SourceDerived Source = 100
 
-// Derived is a size that follows from other configs; doc says from which. Nobody can set it.
+// Derived returns a read-only entry for a size that is computed from other configs, as described by doc.
 func Derived(name string, bytes int64, doc string) Entry {
 	value := strconv.FormatInt(bytes, 10)
 	return Entry{
@@ -39,24 +39,24 @@ func Derived(name string, bytes int64, doc string) Entry {
 type Entry struct {
 	Key      *Key
 	Name     string
-	Value    *string // nil for null and for what must not be shown
+	Value    *string // nil if null or sensitive
 	Source   Source
 	ReadOnly bool
-	Synonyms []Value // from the one in force downwards
+	Synonyms []Value // in order of precedence
 }
 
-// Value is a value of one layer. Name is the key of that layer, which for a topic's config may be a
-// broker's.
+// Value is a config's value in one layer. Name is the key in that layer, which may be a broker key for a topic
+// config.
 type Value struct {
 	Name   string
 	Value  *string
 	Source Source
 }
 
-// DescribeTopic reports all configs of a topic that has the given values of its own. The default of
-// min.insync.replicas follows from the number of replicas.
-func DescribeTopic(own map[string]string, b *Broker, replicas int) []Entry {
-	entries := describeInherited(Topics, SourceTopic, own, b)
+// DescribeTopic returns all configs of a topic with the given overrides. The default of min.insync.replicas depends
+// on the number of replicas.
+func DescribeTopic(overrides map[string]string, b *Broker, replicas int) []Entry {
+	entries := describeInherited(Topics, SourceTopic, overrides, b)
 	for i := range entries {
 		if e := &entries[i]; e.Name == MinInsyncReplicas.Name && e.Source == SourceDefault {
 			e.Value = new(strconv.Itoa(MinISR(0, replicas)))
@@ -66,75 +66,74 @@ func DescribeTopic(own map[string]string, b *Broker, replicas int) []Entry {
 	return entries
 }
 
-// DescribeGroup reports all configs of a group that has the given values of its own.
-func DescribeGroup(own map[string]string, b *Broker) []Entry {
-	return describeInherited(Groups, SourceGroup, own, b)
+// DescribeGroup returns all configs of a group with the given overrides.
+func DescribeGroup(overrides map[string]string, b *Broker) []Entry {
+	return describeInherited(Groups, SourceGroup, overrides, b)
 }
 
-// DescribeClientMetrics reports the configs of a client metrics subscription.
-func DescribeClientMetrics(own map[string]string) []Entry {
-	return describeInherited(Clients, SourceClientMetrics, own, nil)
+// DescribeClientMetrics returns the configs of a client metrics subscription.
+func DescribeClientMetrics(overrides map[string]string) []Entry {
+	return describeInherited(Clients, SourceClientMetrics, overrides, nil)
 }
 
-func describeInherited(s *Set, source Source, own map[string]string, b *Broker) []Entry {
+func describeInherited(s *Set, source Source, overrides map[string]string, b *Broker) []Entry {
 	var entries []Entry
 	for k := range s.All() {
-		if _, set := own[k.Name]; k.Internal && !set && !(source == SourceGroup &&
+		if _, set := overrides[k.Name]; k.Internal && !set && !(source == SourceGroup &&
 			k.setOnBroker(b)) {
 			continue
 		}
-		entries = append(entries, k.inherited(source, own, b))
+		entries = append(entries, k.inheritedEntry(source, overrides, b))
 	}
 	return entries
 }
 
-// setOnBroker tells whether the broker has a value for the key, under the name it goes by there.
-// Kafka hides a group's internal keys otherwise.
+// setOnBroker reports whether the key's broker synonym is set. If it is not, Kafka hides a group's internal keys.
 func (k *Key) setOnBroker(b *Broker) bool {
 	return len(k.Synonyms) > 0 && Brokers.Get(k.Synonyms[0].Name).IsSet(b)
 }
 
-// inherited reports a key of a topic or a group. Of the keys it falls back to, Kafka reports those
-// of the first, and only if that has a value; so do we.
-func (k *Key) inherited(source Source, own map[string]string, b *Broker) Entry {
+// inheritedEntry describes a topic or group key. Like Kafka, it lists only the values of the first broker synonym,
+// and only if that has a value.
+func (k *Key) inheritedEntry(source Source, overrides map[string]string, b *Broker) Entry {
 	e := Entry{Key: k, Name: k.Name, Source: SourceDefault}
-	if v, ok := own[k.Name]; ok {
-		e.Synonyms = append(e.Synonyms, Value{k.Name, k.shown(k.text(v)), source})
+	if v, ok := overrides[k.Name]; ok {
+		e.Synonyms = append(e.Synonyms, Value{k.Name, k.displayValue(k.text(v)), source})
 	}
 	if len(k.Synonyms) > 0 {
-		e.Synonyms = append(e.Synonyms, Brokers.Get(k.Synonyms[0].Name).values(b)...)
+		e.Synonyms = append(e.Synonyms, Brokers.Get(k.Synonyms[0].Name).synonymValues(b)...)
 	} else if source == SourceGroup {
-		e.Synonyms = append(e.Synonyms, Value{k.Name, k.shown(k.Default), SourceDefault})
+		e.Synonyms = append(e.Synonyms, Value{k.Name, k.displayValue(k.Default), SourceDefault})
 	}
-	e.Value = k.shownIn(Inherited{Own: own, Broker: b})
+	e.Value = k.effectiveDisplayValue(Inherited{Overrides: overrides, Broker: b})
 	if len(e.Synonyms) > 0 {
 		e.Source = e.Synonyms[0].Source
-		if e.Value == nil { // the key has no default of its own, but its synonym has
+		if e.Value == nil { // The key has no default, but its synonym does.
 			e.Value = e.Synonyms[0].Value
 		}
 	}
 	return e
 }
 
-// DescribeBroker reports all configs of a broker.
+// DescribeBroker returns all configs of a broker.
 func DescribeBroker(b *Broker) []Entry {
 	var entries []Entry
 	for k := range Brokers.All() {
 		if !k.Internal || k.IsSet(b) {
-			entries = append(entries, k.ofBroker(b))
+			entries = append(entries, k.brokerEntry(b))
 		}
 	}
 	layers := b.layers()
 	return append(entries, unknownEntries(layers[:]...)...)
 }
 
-func (k *Key) ofBroker(b *Broker) Entry {
+func (k *Key) brokerEntry(b *Broker) Entry {
 	e := Entry{
 		Key: k, Name: k.Name, Source: SourceDefault, ReadOnly: k.Mode == ReadOnly,
-		Synonyms: k.values(b),
+		Synonyms: k.synonymValues(b),
 	}
 	if !k.Null || k.IsSet(b) {
-		e.Value = k.shown(k.text(k.raw(b)))
+		e.Value = k.displayValue(k.text(k.raw(b)))
 	}
 	if len(e.Synonyms) > 0 {
 		e.Source = e.Synonyms[0].Source
@@ -142,36 +141,37 @@ func (k *Key) ofBroker(b *Broker) Entry {
 	return e
 }
 
-// values lists the values of a broker key from the one in force down to the default, then those of
-// the keys it falls back to; none if its own is null.
-func (k *Key) values(b *Broker) []Value {
+// synonymValues lists a broker key's values in order of precedence, followed by those of its synonyms. It returns
+// nil if the key is null.
+func (k *Key) synonymValues(b *Broker) []Value {
 	if k.Null && !k.IsSet(b) {
 		return nil
 	}
-	list := k.ownValues(b)
+	list := k.layerValues(b)
 	for _, s := range k.Synonyms {
-		list = append(list, Brokers.Get(s.Name).ownValues(b)...)
+		list = append(list, Brokers.Get(s.Name).layerValues(b)...)
 	}
 	return list
 }
 
-func (k *Key) ownValues(b *Broker) []Value {
+func (k *Key) layerValues(b *Broker) []Value {
 	var list []Value
 	if b != nil {
 		for _, l := range b.layers() {
 			if v, ok := l.values[k.Name]; ok {
-				list = append(list, Value{k.Name, k.shown(v), l.source})
+				list = append(list, Value{k.Name, k.displayValue(v), l.source})
 			}
 		}
 	}
 	if !k.Null {
-		list = append(list, Value{k.Name, k.shown(k.Default), SourceDefault})
+		list = append(list, Value{k.Name, k.displayValue(k.Default), SourceDefault})
 	}
 	return list
 }
 
-// shown is a value as it may be reported: a list without what is in it twice.
-func (k *Key) shown(v string) *string {
+// displayValue returns v as DescribeConfigs reports it: nil if it is sensitive, and without duplicates if it is a
+// list.
+func (k *Key) displayValue(v string) *string {
 	if k.Sensitive() {
 		return nil
 	}
@@ -181,20 +181,20 @@ func (k *Key) shown(v string) *string {
 	return &v
 }
 
-func (k *Key) shownIn(l Lookup) *string {
+func (k *Key) effectiveDisplayValue(l Lookup) *string {
 	if k.Null && !k.IsSet(l) {
 		return nil
 	}
-	return k.shown(k.text(k.raw(l)))
+	return k.displayValue(k.text(k.raw(l)))
 }
 
-// DescribeClusterDefault reports the dynamic defaults of all brokers: only those that are set.
+// DescribeClusterDefault returns the cluster-wide dynamic defaults that are set.
 func DescribeClusterDefault(cluster map[string]string) []Entry {
 	var entries []Entry
 	l := layer{cluster, SourceDynamicDefaultBroker}
 	for k := range Brokers.All() {
 		if v, ok := cluster[k.Name]; ok {
-			value := Value{k.Name, k.shown(v), l.source}
+			value := Value{k.Name, k.displayValue(v), l.source}
 			entries = append(entries, Entry{
 				Key: k, Name: k.Name, Value: value.Value,
 				Source: l.source, Synonyms: []Value{value},
@@ -204,9 +204,8 @@ func DescribeClusterDefault(cluster map[string]string) []Entry {
 	return append(entries, unknownEntries(l)...)
 }
 
-// unknownEntries reports values of keys that nothing is known of. They might be anyone's secrets,
-// so they are not shown. The layers are in order of precedence. Each key has one entry, with a synonym for
-// every layer that sets it.
+// unknownEntries describes unknown keys. Their values are hidden, because they might be secrets. The layers are in
+// order of precedence. Each key has one entry, with a synonym for every layer that sets it.
 func unknownEntries(layers ...layer) []Entry {
 	synonyms := make(map[string][]Value)
 	for _, l := range layers {
@@ -225,7 +224,7 @@ func unknownEntries(layers ...layer) []Entry {
 	return entries
 }
 
-// Type is the type of the entry's value; TypeUnknown if its key isn't known.
+// Type returns the type of the entry's value, or TypeUnknown for an unknown key.
 func (e *Entry) Type() Type {
 	if e.Key == nil {
 		return TypeUnknown
@@ -233,16 +232,16 @@ func (e *Entry) Type() Type {
 	return e.Key.Type
 }
 
-// Sensitive tells whether the entry's value is withheld.
+// Sensitive reports whether the entry's value is hidden.
 func (e *Entry) Sensitive() bool { return e.Key == nil || e.Key.Sensitive() }
 
-// Doc says what the entry's key is for.
+// Doc returns the key's documentation, including the reason if it is not supported.
 func (e *Entry) Doc() string {
 	if e.Key == nil {
 		return ""
 	}
-	if e.Key.Why != "" {
-		return e.Key.Doc + " " + e.Key.Why
+	if e.Key.Reason != "" {
+		return e.Key.Doc + " " + e.Key.Reason
 	}
 	return e.Key.Doc
 }

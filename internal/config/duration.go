@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// isoDuration is what Java's Duration.parse reads: days, hours, minutes and seconds, each with a
-// sign of its own.
+// isoDuration matches the syntax of Java's Duration.parse: days, hours, minutes and seconds, each with an optional
+// sign.
 var isoDuration = regexp.MustCompile(
 	`^(?i)([-+]?)P(?:([-+]?[0-9]+)D)?(T(?:([-+]?[0-9]+)H)?(?:([-+]?[0-9]+)M)?(?:([-+]?[0-9]+)(?:[.,]([0-9]{0,9}))?S)?)?$`)
 
-// checkOffsetReset is the rule of share.auto.offset.reset.
+// checkOffsetReset validates share.auto.offset.reset.
 func checkOffsetReset(key string, v any, _ string) (string, string) {
 	s := v.(string)
 	if s == "earliest" || s == "latest" {
@@ -23,7 +23,7 @@ func checkOffsetReset(key string, v any, _ string) (string, string) {
 		". The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
 }
 
-// validDuration tells whether a duration can be read and isn't negative.
+// validDuration reports whether d is a valid, non-negative ISO 8601 duration.
 func validDuration(d string) bool {
 	m := isoDuration.FindStringSubmatch(d)
 	if m == nil || strings.EqualFold(m[3], "T") {

@@ -78,7 +78,7 @@ func (b *Broker) ignoreViolation(c constraint) bool {
 // while metadata is applied, so kilobytes of zeros, spaces or repeated elements would stall it.
 func trimPadding(name, value string) string {
 	if k := Brokers.Get(name); len(value) > 64 && k != nil && !k.Sensitive() {
-		return *k.shown(k.text(value))
+		return *k.displayValue(k.text(value))
 	}
 	return value
 }
@@ -160,7 +160,7 @@ var threadCounts = []string{
 func checkLocalRetention(l Lookup, unit string) error {
 	const unlimited, inherit = -1, -2
 	local, lag := Brokers.Get("log.local.retention."+unit), Brokers.Get("log.remote.copy.lag."+unit)
-	limit := inherited(Topics.Get("retention."+unit), l)
+	limit := inheritedNumber(Topics.Get("retention."+unit), l)
 	if n := local.number(l); n != inherit {
 		if limit >= 0 && (n == unlimited || n > limit) {
 			return rangeError(local, n, fmt.Sprintf("-2, or between 0 and log.retention.%s (%d)", unit, limit))

@@ -14,8 +14,8 @@ func TestResolve(t *testing.T) {
 		retention       = "log.retention.ms"
 	)
 	for _, c := range []struct {
-		own, cluster, want Map
-		ignored            int
+		perBroker, cluster, want Map
+		ignored                  int
 	}{
 		{Map{threads: "134217728"}, Map{threads: "2"}, Map{threads: "2"}, 1},
 		{Map{threads: "0"}, Map{threads: "999"}, Map{threads: "1"}, 2},
@@ -26,9 +26,9 @@ func TestResolve(t *testing.T) {
 		{Map{minLag: "10"}, Map{maxLag: "9"}, Map{minLag: "10"}, 1},
 		{Map{retention: strings.Repeat("0", 30_000) + "5"}, nil, Map{retention: "5"}, 0},
 	} {
-		stored := maps.Clone(c.own)
-		b := NewBroker(Map{retention: "77"}).Resolve(c.own, c.cluster)
-		if err := checkRelations(b); err != nil || len(b.Ignored()) != c.ignored || !maps.Equal(stored, c.own) {
+		stored := maps.Clone(c.perBroker)
+		b := NewBroker(Map{retention: "77"}).Resolve(c.perBroker, c.cluster)
+		if err := checkRelations(b); err != nil || len(b.Ignored()) != c.ignored || !maps.Equal(stored, c.perBroker) {
 			t.Errorf("%.40v over %v: error %v, ignored %v", stored, c.cluster, err, b.Ignored())
 		}
 		for name, want := range c.want {

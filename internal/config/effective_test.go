@@ -11,15 +11,15 @@ func TestMinISR(t *testing.T) {
 		topic, broker config.Map
 		want          [5]int // of 1 to 5 replicas
 	}{
-		"not set":          {want: [5]int{1, 1, 2, 2, 2}},
-		"of the broker":    {broker: config.Map{"min.insync.replicas": "3"}, want: [5]int{1, 2, 3, 3, 3}},
-		"1 of the broker":  {broker: config.Map{"min.insync.replicas": "1"}, want: [5]int{1, 1, 1, 1, 1}},
-		"1 of the topic":   {topic: config.Map{"min.insync.replicas": "1"}, want: [5]int{1, 1, 1, 1, 1}},
-		"the topic's goes": {topic: config.Map{"min.insync.replicas": "4"}, broker: config.Map{"min.insync.replicas": "2"}, want: [5]int{1, 2, 3, 4, 4}},
+		"not set":                {want: [5]int{1, 1, 2, 2, 2}},
+		"broker sets 3":          {broker: config.Map{"min.insync.replicas": "3"}, want: [5]int{1, 2, 3, 3, 3}},
+		"broker sets 1":          {broker: config.Map{"min.insync.replicas": "1"}, want: [5]int{1, 1, 1, 1, 1}},
+		"topic sets 1":           {topic: config.Map{"min.insync.replicas": "1"}, want: [5]int{1, 1, 1, 1, 1}},
+		"topic overrides broker": {topic: config.Map{"min.insync.replicas": "4"}, broker: config.Map{"min.insync.replicas": "2"}, want: [5]int{1, 2, 3, 4, 4}},
 	} {
-		l := config.Inherited{Own: c.topic, Broker: config.NewBroker(c.broker)}
+		l := config.Inherited{Overrides: c.topic, Broker: config.NewBroker(c.broker)}
 		for i, want := range c.want {
-			if got := config.MinISR(config.MinISRSet(l), i+1); got != want {
+			if got := config.MinISR(config.ConfiguredMinISR(l), i+1); got != want {
 				t.Errorf("%s: %d of %d replicas, want %d", name, got, i+1, want)
 			}
 		}
@@ -38,7 +38,7 @@ func TestReplicationFactor(t *testing.T) {
 	}
 }
 
-// TestBrokerSession: Kafka starts with any numbers, and a broker must not be fenced for them.
+// TestBrokerSession checks that any values Kafka accepts are clamped so that a healthy broker is not fenced.
 func TestBrokerSession(t *testing.T) {
 	for _, c := range []struct{ interval, timeout, wantInterval, wantTimeout string }{
 		{"", "", "500ms", "3s"},

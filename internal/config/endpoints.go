@@ -12,19 +12,18 @@ import (
 // Endpoint is an address with the name of its listener.
 type Endpoint struct {
 	Name string // in upper case
-	Host string // empty: all interfaces, or, where advertised, the host's own name
-	Port int    // 0: any that is free
+	Host string // empty means all interfaces or, if advertised, the host name
+	Port int    // 0 means any free port
 }
 
-// Addr is the endpoint as the net package wants it.
+// Addr returns the endpoint as host:port.
 func (e Endpoint) Addr() string { return net.JoinHostPort(e.Host, strconv.Itoa(e.Port)) }
 
 // Endpoints are the addresses of a broker.
 type Endpoints struct {
 	Listen []Endpoint
-	// Advertised are the addresses that clients are told, of the same names as Listen and in that
-	// order. Where advertised.listeners doesn't say, one is what the listener is, and its port may
-	// be 0 for "the one that was bound".
+	// Advertised holds the addresses advertised to clients, with the same names and order as Listen. A listener
+	// missing from advertised.listeners advertises its own address, where port 0 means the bound port.
 	Advertised []Endpoint
 	// InterBroker is the name of the listener that brokers use.
 	InterBroker string
@@ -39,13 +38,12 @@ func (e *Endpoints) InterBrokerIndex() int {
 // plaintext is the only security protocol of this version.
 const plaintext = "PLAINTEXT"
 
-var endpointForm = regexp.MustCompile(`^([^/]*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$`)
+var endpointPattern = regexp.MustCompile(`^([^/]*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$`)
 
-// ParseEndpoints reads listeners, advertised.listeners, listener.security.protocol.map and
-// inter.broker.listener.name by Kafka's rules. The listeners of a KRaft controller
-// (controller.listener.names) are left out.
+// ParseEndpoints parses listeners, advertised.listeners, listener.security.protocol.map and
+// inter.broker.listener.name by Kafka's rules. It omits KRaft controller listeners (controller.listener.names).
 func ParseEndpoints(l Lookup) (*Endpoints, error) {
-	listen, err := endpoints(l, Listeners)
+	listen, err := parseEndpointList(l, Listeners)
 	if err != nil {
 		return nil, err
 	}
@@ -55,7 +53,7 @@ func ParseEndpoints(l Lookup) (*Endpoints, error) {
 			Reason: "There must be a listener for clients",
 		}
 	}
-	if err := distinct(listen); err != nil {
+	if err := checkDistinctListeners(listen); err != nil {
 		return nil, err
 	}
 	if err := checkProtocols(l, listen); err != nil {
@@ -65,19 +63,19 @@ func ParseEndpoints(l Lookup) (*Endpoints, error) {
 	if err != nil {
 		return nil, err
 	}
-	inter, err := interBroker(l, listen)
+	inter, err := interBrokerName(l, listen)
 	if err != nil {
 		return nil, err
 	}
 	return &Endpoints{Listen: listen, Advertised: advertised, InterBroker: inter}, nil
 }
 
-// endpoints reads a list of addresses, those of a KRaft controller left out.
-func endpoints(l Lookup, key List) ([]Endpoint, error) {
+// parseEndpointList parses a list of endpoints, omitting KRaft controller listeners.
+func parseEndpointList(l Lookup, key List) ([]Endpoint, error) {
 	controllers := splitList(strings.ToUpper(Brokers.Get("controller.listener.names").raw(l)))
 	var out []Endpoint
 	for _, s := range key.In(l) {
-		m := endpointForm.FindStringSubmatch(s)
+		m := endpointPattern.FindStringSubmatch(s)
 		if m == nil || m[1] == "" {
 			return nil, &Error{Key: key.Name, Value: s, Reason: "Want NAME://host:port"}
 		}
@@ -98,9 +96,9 @@ func endpoints(l Lookup, key List) ([]Endpoint, error) {
 	return out, nil
 }
 
-// distinct refuses listeners of one name, and of one port unless one is an IPv4 and the other an
-// IPv6 address.
-func distinct(listen []Endpoint) error {
+// checkDistinctListeners rejects duplicate listener names, and duplicate ports unless one address is IPv4 and the
+// other IPv6.
+func checkDistinctListeners(listen []Endpoint) error {
 	for i, e := range listen {
 		for _, o := range listen[:i] {
 			if o.Name == e.Name {
@@ -109,7 +107,7 @@ func distinct(listen []Endpoint) error {
 					Reason: "Each listener must have a different name",
 				}
 			}
-			if o.Port == e.Port && e.Port != 0 && !otherFamily(o.Host, e.Host) {
+			if o.Port == e.Port && e.Port != 0 && !differentIPFamily(o.Host, e.Host) {
 				return &Error{
 					Key: Listeners.Name, Value: e.Name + "://" + e.Addr(),
 					Reason: "Each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address",
@@ -120,12 +118,12 @@ func distinct(listen []Endpoint) error {
 	return nil
 }
 
-func otherFamily(a, b string) bool {
+func differentIPFamily(a, b string) bool {
 	x, y := net.ParseIP(a), net.ParseIP(b)
 	return x != nil && y != nil && (x.To4() == nil) != (y.To4() == nil)
 }
 
-// checkProtocols refuses listeners of a security protocol that isn't there.
+// checkProtocols rejects listeners whose security protocol is undefined or unsupported.
 func checkProtocols(l Lookup, listen []Endpoint) error {
 	protocols := make(map[string]string)
 	for _, pair := range splitList(ListenerSecurityProtocolMap.In(l)) {
@@ -151,7 +149,7 @@ func checkProtocols(l Lookup, listen []Endpoint) error {
 		case "SSL", "SASL_PLAINTEXT", "SASL_SSL":
 			return &Error{
 				Key: Listeners.Name, Value: e.Name + "://" + e.Addr(),
-				Reason: fmt.Sprintf("Its security protocol is %s, and this version has neither TLS nor SASL: it serves %s only", p, plaintext),
+				Reason: fmt.Sprintf("Its security protocol is %s, but this version supports only %s", p, plaintext),
 			}
 		default:
 			return &Error{
@@ -164,7 +162,7 @@ func checkProtocols(l Lookup, listen []Endpoint) error {
 }
 
 func advertisedEndpoints(l Lookup, listen []Endpoint) ([]Endpoint, error) {
-	given, err := endpoints(l, AdvertisedListeners)
+	given, err := parseEndpointList(l, AdvertisedListeners)
 	if err != nil {
 		return nil, err
 	}
@@ -198,9 +196,9 @@ func advertisedEndpoints(l Lookup, listen []Endpoint) ([]Endpoint, error) {
 	return out, nil
 }
 
-// interBroker is the listener of inter.broker.listener.name; else the one named PLAINTEXT; else the
-// first.
-func interBroker(l Lookup, listen []Endpoint) (string, error) {
+// interBrokerName returns inter.broker.listener.name if it is set, otherwise the listener named PLAINTEXT, otherwise
+// the first listener.
+func interBrokerName(l Lookup, listen []Endpoint) (string, error) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(listen, func(e Endpoint) bool { return e.Name == name })
 	}

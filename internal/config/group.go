@@ -1,18 +1,18 @@
 package config
 
-// The configs of a group. Each falls back to a broker key where one is named.
+// Group configs. Each falls back to the broker key in its Synonyms, if any.
 var (
 	GroupConsumerAssignmentIntervalMs = Millis{declare(Groups, Key{
 		Name: "consumer.assignment.interval.ms", Type: TypeInt, Default: "1000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.consumer.assignment.interval.ms"}},
-		Doc: "Shortest time between two assignments of a consumer group.",
+		Doc: "Minimum interval between assignment updates of a consumer group.",
 	})}
 	GroupConsumerAssignorOffloadEnable = Bool{declare(Groups, Key{
 		Name: "consumer.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.consumer.assignor.offload.enable"}},
-		Status:   NotNeeded, Why: noOffload,
-		Doc: "Whether a consumer group's assignment is computed apart from the coordinator's own goroutine.",
+		Status:   NotNeeded, Reason: noOffload,
+		Doc: "Whether a consumer group's assignment is computed in the background.",
 	})}
 	GroupConsumerHeartbeatIntervalMs = Millis{declare(Groups, Key{
 		Name: "consumer.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
@@ -26,143 +26,143 @@ var (
 	})}
 	GroupErrorsDeadletterqueueCopyRecordEnable = Bool{declare(Groups, Key{
 		Name: "errors.deadletterqueue.copy.record.enable", Type: TypeBoolean, Default: "false",
-		Importance: Medium, Status: Unsupported, Why: noShareGroups,
-		Doc: "Whether a share group copies the whole record into its dead letter queue, not only where it was.",
+		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
+		Doc: "Whether a share group copies the whole record to its dead letter queue, rather than only its position.",
 	})}
 	GroupErrorsDeadletterqueueTopicName = Text{declare(Groups, Key{
 		Name: "errors.deadletterqueue.topic.name", Type: TypeString, Importance: Medium,
-		Status: Unsupported, Why: noShareGroups,
-		Doc: "The topic that a share group puts records in which it gave up on.",
+		Status: Unsupported, Reason: noShareGroups,
+		Doc: "Dead letter queue topic for the records that a share group could not deliver.",
 	})}
 	GroupShareAssignmentIntervalMs = Millis{declare(Groups, Key{
 		Name: "share.assignment.interval.ms", Type: TypeInt, Default: "1000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.assignment.interval.ms"}},
-		Status: Unsupported, Why: noShareGroups,
-		Doc: "Shortest time between two assignments of a share group.",
+		Status: Unsupported, Reason: noShareGroups,
+		Doc: "Minimum interval between assignment updates of a share group.",
 	})}
 	GroupShareAssignorOffloadEnable = Bool{declare(Groups, Key{
 		Name: "share.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.share.assignor.offload.enable"}}, Status: Unsupported,
-		Why: noShareGroups,
-		Doc: "Whether a share group's assignment is computed apart from the coordinator's own goroutine.",
+		Reason: noShareGroups,
+		Doc:    "Whether a share group's assignment is computed in the background.",
 	})}
 	GroupShareAutoOffsetReset = Text{declare(Groups, Key{
 		Name: "share.auto.offset.reset", Type: TypeString, Default: "latest", Rule: offsetReset,
-		Importance: Medium, Status: Unsupported, Why: noShareGroups,
-		Doc: "Where a share group begins: latest, earliest, or by_duration: followed by an ISO 8601 duration.",
+		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
+		Doc: "Initial position of a share group: latest, earliest, or by_duration: followed by an ISO 8601 duration.",
 	})}
 	GroupShareDeliveryCountLimit = Int{declare(Groups, Key{
 		Name: "share.delivery.count.limit", Type: TypeInt, Default: "5", Rule: atLeast(2),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.delivery.count.limit"}},
-		Status: Unsupported, Why: noShareGroups,
-		Doc: "How often a record is delivered to a share group before it is given up.",
+		Status: Unsupported, Reason: noShareGroups,
+		Doc: "Maximum number of delivery attempts for a record in a share group.",
 	})}
 	GroupShareHeartbeatIntervalMs = Millis{declare(Groups, Key{
 		Name: "share.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.heartbeat.interval.ms"}},
-		Status: Unsupported, Why: noShareGroups,
+		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Heartbeat interval that the coordinator gives to the members of a share group.",
 	})}
 	GroupShareIsolationLevel = Text{declare(Groups, Key{
 		Name: "share.isolation.level", Type: TypeString, Default: "read_uncommitted",
 		Rule: oneOf("read_committed", "read_uncommitted"), Importance: Medium,
-		Status: Unsupported, Why: noShareGroups,
+		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Whether a share group sees records of open and aborted transactions.",
 	})}
 	GroupSharePartitionMaxRecordLocks = Int{declare(Groups, Key{
 		Name: "share.partition.max.record.locks", Type: TypeInt, Default: "2000",
 		Rule: atLeast(100), Importance: Medium,
 		Synonyms: []Synonym{{Name: "group.share.partition.max.record.locks"}},
-		Status:   Unsupported, Why: noShareGroups,
-		Doc: "Records of one partition that a share group may hold at once.",
+		Status:   Unsupported, Reason: noShareGroups,
+		Doc: "Maximum number of record locks per share-partition.",
 	})}
 	GroupShareRecordLockDurationMs = Millis{declare(Groups, Key{
 		Name: "share.record.lock.duration.ms", Type: TypeInt, Default: "30000", Rule: atLeast(1000),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.record.lock.duration.ms"}},
-		Status: Unsupported, Why: noShareGroups,
-		Doc: "How long a member of a share group holds a record before it is given to another.",
+		Status: Unsupported, Reason: noShareGroups,
+		Doc: "Duration of a share group member's acquisition lock on a record.",
 	})}
 	GroupShareRenewAcknowledgeEnable = Bool{declare(Groups, Key{
 		Name: "share.renew.acknowledge.enable", Type: TypeBoolean, Default: "true",
-		Importance: Medium, Status: Unsupported, Why: noShareGroups,
-		Doc: "Whether members of a share group may prolong the lock of a record.",
+		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
+		Doc: "Whether members of a share group may renew a record's acquisition lock.",
 	})}
 	GroupShareSessionTimeoutMs = Millis{declare(Groups, Key{
 		Name: "share.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.session.timeout.ms"}},
-		Status: Unsupported, Why: noShareGroups,
+		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Time without a heartbeat after which a member of a share group is removed.",
 	})}
 	GroupStreamsAcceptableRecoveryLag = Long{declare(Groups, Key{
 		Name: "streams.acceptable.recovery.lag", Type: TypeLong, Default: "10000", Rule: atLeast(0),
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.acceptable.recovery.lag"}},
-		Status:   Unsupported, Why: noStreamsGroups,
+		Status:   Unsupported, Reason: noStreamsGroups,
 		Doc: "Lag below which a streams client counts as caught up with a task.",
 	})}
 	GroupStreamsAssignmentIntervalMs = Millis{declare(Groups, Key{
 		Name: "streams.assignment.interval.ms", Type: TypeInt, Default: "1000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.assignment.interval.ms"}},
-		Status: Unsupported, Why: noStreamsGroups,
-		Doc: "Shortest time between two assignments of a streams group.",
+		Status: Unsupported, Reason: noStreamsGroups,
+		Doc: "Minimum interval between assignment updates of a streams group.",
 	})}
 	GroupStreamsAssignorName = Text{declare(Groups, Key{
 		Name: "streams.assignor.name", Type: TypeString, Null: true, Importance: Medium,
 		Synonyms: []Synonym{{Name: "group.streams.assignors"}}, Status: Unsupported,
-		Why: noStreamsGroups,
-		Doc: "The assignor of a streams group.",
+		Reason: noStreamsGroups,
+		Doc:    "The assignor of a streams group.",
 	})}
 	GroupStreamsAssignorOffloadEnable = Bool{declare(Groups, Key{
 		Name: "streams.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.assignor.offload.enable"}},
-		Status:   Unsupported, Why: noStreamsGroups,
-		Doc: "Whether a streams group's assignment is computed apart from the coordinator's own goroutine.",
+		Status:   Unsupported, Reason: noStreamsGroups,
+		Doc: "Whether a streams group's assignment is computed in the background.",
 	})}
 	GroupStreamsHeartbeatIntervalMs = Millis{declare(Groups, Key{
 		Name: "streams.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.heartbeat.interval.ms"}},
-		Status: Unsupported, Why: noStreamsGroups,
+		Status: Unsupported, Reason: noStreamsGroups,
 		Doc: "Heartbeat interval that the coordinator gives to the members of a streams group.",
 	})}
 	GroupStreamsInitialRebalanceDelayMs = Millis{declare(Groups, Key{
 		Name: "streams.initial.rebalance.delay.ms", Type: TypeInt, Default: "3000",
 		Rule: atLeast(0), Importance: Medium,
 		Synonyms: []Synonym{{Name: "group.streams.initial.rebalance.delay.ms"}},
-		Status:   Unsupported, Why: noStreamsGroups,
+		Status:   Unsupported, Reason: noStreamsGroups,
 		Doc: "How long the coordinator waits for more members before the first assignment of a streams group.",
 	})}
 	GroupStreamsNumStandbyReplicas = Int{declare(Groups, Key{
 		Name: "streams.num.standby.replicas", Type: TypeInt, Default: "0", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.num.standby.replicas"}},
-		Status: Unsupported, Why: noStreamsGroups,
-		Doc: "Standby copies of each task of a streams group.",
+		Status: Unsupported, Reason: noStreamsGroups,
+		Doc: "Number of standby replicas of each task of a streams group.",
 	})}
 	GroupStreamsNumWarmupReplicas = Int{declare(Groups, Key{
 		Name: "streams.num.warmup.replicas", Type: TypeInt, Default: "2", Rule: atLeast(0),
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.num.warmup.replicas"}}, Status: Unsupported,
-		Why: noStreamsGroups,
-		Doc: "Extra standbys that a streams group warms up at a time.",
+		Reason: noStreamsGroups,
+		Doc:    "Maximum number of warm-up replicas that a streams group uses at a time.",
 	})}
 	GroupStreamsRackAwareAssignmentTags = List{declare(Groups, Key{
 		Name: "streams.rack.aware.assignment.tags", Type: TypeList,
 		Synonyms: []Synonym{{Name: "group.streams.rack.aware.assignment.tags"}},
-		Status:   Unsupported, Why: noStreamsGroups,
-		Doc: "Client tags over which a streams group spreads standbys.",
+		Status:   Unsupported, Reason: noStreamsGroups,
+		Doc: "Client tags used for rack-aware assignment of standby tasks.",
 	})}
 	GroupStreamsSessionTimeoutMs = Millis{declare(Groups, Key{
 		Name: "streams.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.session.timeout.ms"}},
-		Status: Unsupported, Why: noStreamsGroups,
+		Status: Unsupported, Reason: noStreamsGroups,
 		Doc: "Time without a heartbeat after which a member of a streams group is removed.",
 	})}
 	GroupStreamsTaskOffsetIntervalMs = Millis{declare(Groups, Key{
 		Name: "streams.task.offset.interval.ms", Type: TypeInt, Default: "60000", Rule: atLeast(1),
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.task.offset.interval.ms"}},
-		Status:   Unsupported, Why: noStreamsGroups,
+		Status:   Unsupported, Reason: noStreamsGroups,
 		Doc: "How often members of a streams group report the offsets of their tasks.",
 	})}
 )

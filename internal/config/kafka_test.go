@@ -6,14 +6,12 @@ import (
 	"testing"
 )
 
-// ourModes are keys that Kafka lets change while a broker runs and we don't: a listener is bound
-// once.
-var ourModes = map[string]bool{"listeners": true, "listener.security.protocol.map": true}
+// modeExceptions are dynamic in Kafka but read-only in Jocko, which binds its listeners once.
+var modeExceptions = map[string]bool{"listeners": true, "listener.security.protocol.map": true}
 
-// TestKeysAreKafkas compares the declarations with those of Apache Kafka 4.4.0: none is missing,
-// none is added but by us, and types, defaults, bounds, importance and modes are the same but where
-// the declaration says otherwise.
-func TestKeysAreKafkas(t *testing.T) {
+// TestKeysMatchKafka compares the declarations with Apache Kafka 4.4.0. No key may be missing, extra keys must be
+// JockoOnly, and types, defaults, bounds, importance and modes must match unless the declaration notes a difference.
+func TestKeysMatchKafka(t *testing.T) {
 	file, err := os.ReadFile("testdata/kafka.tsv")
 	if err != nil {
 		t.Fatal(err)
@@ -35,10 +33,10 @@ func TestKeysAreKafkas(t *testing.T) {
 			t.Errorf("%s: %v, %v, internal %v; Kafka: %s, %s, %s", name, k.Type, k.Importance,
 				k.Internal, typ, importance, internal)
 		}
-		if k.Differs == "" && k.kafkaDefault() != def && !(k.Null && def == "<none>") {
+		if k.DefaultNote == "" && k.kafkaDefault() != def && !(k.Null && def == "<none>") {
 			t.Errorf("%s: default %s, Kafka's is %s", name, k.kafkaDefault(), def)
 		}
-		if kind == "broker" && k.Mode.String() != mode && !ourModes[name] {
+		if kind == "broker" && k.Mode.String() != mode && !modeExceptions[name] {
 			t.Errorf("%s: %v, in Kafka %s", name, k.Mode, mode)
 		}
 		if low, ok := strings.CutSuffix(strings.TrimPrefix(valid, "["), ",...]"); ok &&
@@ -48,7 +46,7 @@ func TestKeysAreKafkas(t *testing.T) {
 	}
 	for _, s := range sets {
 		for k := range s.All() {
-			if !seen[k] && !k.Ours {
+			if !seen[k] && !k.JockoOnly {
 				t.Errorf("%s: Kafka has no such key", k.Name)
 			}
 		}
@@ -65,8 +63,8 @@ func (k *Key) kafkaDefault() string {
 func TestEveryKeyIsDocumented(t *testing.T) {
 	for _, s := range []*Set{Brokers, Topics, Groups, Clients} {
 		for k := range s.All() {
-			if !strings.HasSuffix(k.Doc, ".") || k.Why != "" && !strings.HasSuffix(k.Why, ".") {
-				t.Errorf("%s: %q %q", k.Name, k.Doc, k.Why)
+			if !strings.HasSuffix(k.Doc, ".") || k.Reason != "" && !strings.HasSuffix(k.Reason, ".") {
+				t.Errorf("%s: %q %q", k.Name, k.Doc, k.Reason)
 			}
 		}
 	}

@@ -1,11 +1,10 @@
-// Package config is every configuration key Jocko knows, declared once: its name, type, default,
-// bounds, and what happens when it is set.
+// Package config declares every configuration key that Jocko knows: its name, type, default, valid values and
+// support status.
 //
-// Its main type is Key; from the declarations come the typed getters that the rest of the program
-// reads its settings with, the parsing of server.properties, what DescribeConfigs reports, what
-// AlterConfigs accepts, and docs/config.md. The invariant: a value that was accepted is valid for
-// its key, and a key that was set is either honoured or named with a reason; nothing is ignored in
-// silence.
+// The main type is Key. The declarations provide the typed getters used by the rest of the program, and drive the
+// parsing of server.properties, DescribeConfigs, the validation of AlterConfigs, and the generated configuration
+// reference. An accepted value is always valid for its key. A key that is set either takes effect or is reported
+// with a reason; none is silently ignored.
 package config
 
 //go:generate go run ./gen ../../docs/config.md
@@ -16,7 +15,7 @@ import (
 	"strings"
 )
 
-// Resource is the kind of thing a config belongs to, as Kafka numbers them on the wire.
+// Resource is a config resource type, numbered as in the Kafka protocol.
 type Resource int8
 
 // The resources that have configs.
@@ -28,10 +27,10 @@ const (
 	GroupResource         Resource = 32
 )
 
-// Importance is how much an operator should care, by Kafka's judgement.
+// Importance is Kafka's rating of how important a key is to operators.
 type Importance int8
 
-// From what few ever touch to what everybody should look at.
+// Importance levels, in increasing order.
 const (
 	Low Importance = iota
 	Medium
@@ -40,59 +39,59 @@ const (
 
 func (i Importance) String() string { return [...]string{"low", "medium", "high"}[i] }
 
-// Mode is how a broker key can be changed while the broker runs.
+// Mode is the update mode of a broker key.
 type Mode int8
 
-// The modes, by the names Kafka's documents use.
+// Update modes, named as in Kafka's documentation.
 const (
-	ReadOnly    Mode = iota // in the file, at start
-	PerBroker               // for one broker
-	ClusterWide             // for one broker, or as the default of all
+	ReadOnly    Mode = iota // requires a restart
+	PerBroker               // dynamic, per broker
+	ClusterWide             // dynamic, per broker or as a cluster-wide default
 )
 
 func (m Mode) String() string { return [...]string{"read-only", "per-broker", "cluster-wide"}[m] }
 
-// Status is what Jocko does with a key that is set.
+// Status describes how Jocko handles a key that is set.
 type Status int8
 
 // The statuses. Only Supported keys have an effect.
 const (
 	Supported   Status = iota
-	Unsupported        // its value is kept and shown, has no effect, and is named at start
-	NotNeeded          // Jocko has no use for it, and its absence changes nothing for the user
-	Refused            // ignoring it would be dangerous or senseless: the broker doesn't start
+	Unsupported        // stored and described, but has no effect; logged at startup
+	NotNeeded          // has no equivalent in Jocko, and no functionality is missing
+	Rejected           // unsafe or meaningless to ignore, so the broker does not start
 )
 
 // Key is the declaration of one config.
 type Key struct {
-	Name       string
-	Type       Type
-	Default    string
-	Null       bool // the default is null, Default is empty
-	Rule       Rule // beyond the type
-	Importance Importance
-	Mode       Mode
-	Status     Status
-	Why        string // of a Status other than Supported: a sentence
-	Doc        string
-	Differs    string    // how the default differs from Kafka's, a sentence
-	Ours       bool      // Kafka has no such key
-	Internal   bool      // Kafka hides it from DescribeConfigs unless it is set
-	Synonyms   []Synonym // the keys it falls back to, the first that is set wins
+	Name        string
+	Type        Type
+	Default     string
+	Null        bool // the default is null, and Default is empty
+	Rule        Rule // validation in addition to the type
+	Importance  Importance
+	Mode        Mode
+	Status      Status
+	Reason      string // sentence that explains a Status other than Supported
+	Doc         string
+	DefaultNote string    // how the default differs from Kafka's
+	JockoOnly   bool      // Kafka has no such key
+	Internal    bool      // Kafka hides it from DescribeConfigs unless it is set
+	Synonyms    []Synonym // fallback keys; the first that is set applies
 }
 
 // Synonym is a broker key that a key falls back to.
 type Synonym struct {
 	Name string
-	// Factor turns its unit into that of the key: 3,600,000 for hours to milliseconds; 0 means the
-	// units are equal.
+	// Factor converts the synonym's unit to the key's, for example 3,600,000 for hours to milliseconds. 0 means the
+	// units are the same.
 	Factor int64
 }
 
-// Sensitive tells whether the key's value must not be shown to anyone.
+// Sensitive reports whether the key's value must be hidden.
 func (k *Key) Sensitive() bool { return k.Type == TypePassword }
 
-// Set is the keys of one kind of resource.
+// Set holds the keys of one resource type.
 type Set struct {
 	resource Resource
 	keys     map[string]*Key
@@ -109,23 +108,23 @@ var (
 
 func newSet(r Resource) *Set { return &Set{resource: r, keys: make(map[string]*Key)} }
 
-// Get returns the key of that name, nil if there is none.
+// Get returns the named key, or nil if there is none.
 func (s *Set) Get(name string) *Key { return s.keys[name] }
 
-// All yields the keys in the order of their names.
+// All yields the keys sorted by name.
 func (s *Set) All() iter.Seq[*Key] { return slices.Values(s.sorted) }
 
-// declare adds a key to its set. A declaration that contradicts itself is a bug.
+// declare adds a key to s. It panics if the declaration is inconsistent.
 func declare(s *Set, k Key) *Key {
 	switch {
 	case k.Name == "" || s.keys[k.Name] != nil:
 		panic("BUG: config key declared twice or without a name: " + k.Name)
-	case (k.Status != Supported) != (k.Why != ""):
+	case (k.Status != Supported) != (k.Reason != ""):
 		panic("BUG: config key " + k.Name + " needs a reason exactly when it isn't supported")
 	}
 	if !k.Null {
 		if err := k.Check(k.Default); err != nil {
-			panic("BUG: the default of a config key is refused: " + err.Error())
+			panic("BUG: invalid default for config key: " + err.Error())
 		}
 	}
 	p := &k

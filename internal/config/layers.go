@@ -5,26 +5,25 @@ import (
 	"strings"
 )
 
-// Broker is the configuration of one broker: what it was started with, and the dynamic configs over
-// that. It never changes; WithDynamic makes the next one.
+// Broker is a broker's static configuration with its dynamic configs layered on top. It is immutable; WithDynamic
+// returns an updated copy.
 type Broker struct {
 	static    Map
-	perBroker Map // dynamic, of this broker
-	cluster   Map // dynamic, the default of all brokers
+	perBroker Map // dynamic configs of this broker
+	cluster   Map // dynamic cluster-wide defaults
 	ignored   []IgnoredValue
 }
 
-// NewBroker returns the configuration of a broker that was started with the given values, by their
-// keys' names.
+// NewBroker returns a configuration with the given static values.
 func NewBroker(static Map) *Broker { return &Broker{static: static} }
 
-// WithDynamic returns the configuration under other dynamic values: those of the broker itself, and
-// the cluster-wide defaults. Neither map is changed afterwards.
+// WithDynamic returns a copy of b with the given per-broker and cluster-wide dynamic values. The maps must not be
+// modified afterwards.
 func (b *Broker) WithDynamic(perBroker, cluster map[string]string) *Broker {
 	return &Broker{static: b.static, perBroker: perBroker, cluster: cluster}
 }
 
-// Lookup returns the value of a broker key: dynamic for this broker, dynamic for all, or static.
+// Lookup returns the value of a broker key from the first layer that sets it: per-broker, cluster-wide or static.
 func (b *Broker) Lookup(k *Key) (string, bool) {
 	if b == nil {
 		return "", false
@@ -50,16 +49,15 @@ func (b *Broker) layers() [3]layer {
 	}
 }
 
-// Inherited is the configuration of a topic or a group: its own values, and below them those of the
-// broker keys that its keys are synonyms of.
+// Inherited is the configuration of a topic or group: its overrides, with the broker's synonym keys as fallback.
 type Inherited struct {
-	Own    map[string]string
-	Broker Lookup // nil: no broker value is set
+	Overrides map[string]string
+	Broker    Lookup // may be nil
 }
 
 // Lookup returns the value of a topic or group key.
 func (h Inherited) Lookup(k *Key) (string, bool) {
-	if v, ok := h.Own[k.Name]; ok {
+	if v, ok := h.Overrides[k.Name]; ok {
 		return v, true
 	}
 	if h.Broker == nil {
@@ -77,7 +75,7 @@ func (h Inherited) Lookup(k *Key) (string, bool) {
 	return "", false
 }
 
-// convert turns a synonym's value into the unit of the key. -1, which means no limit, has no unit.
+// convert converts a synonym's value to the key's unit. It leaves -1 (no limit) unchanged.
 func (s Synonym) convert(v string) string {
 	n, err := strconv.ParseInt(strings.TrimSpace(v), 10, 64)
 	if s.Factor == 0 || err != nil || n == -1 {

@@ -9,26 +9,26 @@ import (
 	"strings"
 )
 
-// Input is where a broker's static configuration comes from, the weakest first.
+// Input holds the sources of a broker's static configuration, in increasing order of precedence.
 type Input struct {
-	File      []byte   // of server.properties' format; nil for none
+	File      []byte   // server.properties contents; nil if there is no file
 	FileName  string   // for messages
-	Environ   []string // NAME=value; JOCKO_LOG_DIRS is log.dirs
-	Overrides []string // key=value, of --override
-	Flags     []Flag   // flags of their own, such as --port
+	Environ   []string // NAME=value; JOCKO_LOG_DIRS sets log.dirs
+	Overrides []string // key=value, from --override
+	Flags     []Flag   // dedicated flags, such as --port
 }
 
-// Flag is a key that the command line sets by a flag of its own.
+// Flag is a key set by a dedicated command-line flag.
 type Flag struct {
 	Name  string // for messages: --port
 	Key   string
 	Value string
-	// Instead are keys that say the same in other words. --override may not set them beside the
-	// flag; what a file or a variable says loses its effect, and a notice names it.
-	Instead []string
+	// Supersedes lists other keys that the flag replaces. Setting one with --override is an error. A value from the
+	// file or the environment is dropped with a Notice.
+	Supersedes []string
 }
 
-// CommandLineError is a mistake in Overrides or Flags, not in the file or the environment.
+// CommandLineError is an error in Overrides or Flags, as opposed to the file or the environment.
 type CommandLineError struct{ err error }
 
 func (e *CommandLineError) Error() string { return e.err.Error() }
@@ -38,19 +38,19 @@ func commandLinef(format string, args ...any) error {
 	return &CommandLineError{fmt.Errorf(format, args...)}
 }
 
-// Notice is a key that was set and has no effect, or none that is known.
+// Notice reports a key that is set but is unknown or has no effect.
 type Notice struct {
 	Key  string // "" for a file that sets nothing
-	From string // what set it
+	From string // source that set it
 	Text string // why it has no effect
 }
 
-// envPrefix begins the names of variables that are configs.
+// envPrefix is the prefix of environment variables that set configs.
 const envPrefix = "JOCKO_"
 
-// Load reads a static configuration: the file, over it the environment, over that the overrides and
-// flags. The notices name, in the order of their keys, what was set without effect. The error names
-// every key that is refused, with its value and what is allowed.
+// Load reads a static configuration from the file, the environment, the overrides and the flags, in increasing order
+// of precedence. The notices list the keys that have no effect. The error lists every rejected key with its value
+// and the allowed values.
 func Load(in Input) (Map, []Notice, error) {
 	s := settings{values: make(Map), from: make(map[string]string)}
 	if err := s.file(in.File, in.FileName); err != nil {
@@ -75,10 +75,10 @@ func Load(in Input) (Map, []Notice, error) {
 	return s.values, append(s.notices, notices...), err
 }
 
-// settings are what was set so far, each by its strongest source.
+// settings accumulates values, keeping for each key the source with the highest precedence.
 type settings struct {
 	values  Map
-	from    map[string]string // key -> what set it
+	from    map[string]string // key -> source
 	notices []Notice
 }
 
@@ -93,7 +93,7 @@ func (s *settings) file(text []byte, name string) error {
 		return err
 	}
 	if len(file) == 0 && name != "" {
-		s.notices = append(s.notices, Notice{From: name, Text: "It sets nothing."})
+		s.notices = append(s.notices, Notice{From: name, Text: "The file sets no keys."})
 	}
 	for key, value := range file {
 		s.set(key, value, name)
@@ -101,7 +101,7 @@ func (s *settings) file(text []byte, name string) error {
 	return nil
 }
 
-// overrideFlag is what set a key, in messages, where --override did.
+// overrideFlag is the source name of keys set by --override.
 const overrideFlag = "--override"
 
 func (s *settings) override(o string) error {
@@ -110,22 +110,22 @@ func (s *settings) override(o string) error {
 		return commandLinef("%s %s: want key=value", overrideFlag, o)
 	}
 	if !isKnown(key) {
-		return commandLinef("%s %s: %s%s", overrideFlag, o, unknownKey(key), didYouMean(key))
+		return commandLinef("%s %s: %s%s", overrideFlag, o, unknownKeyText(key), didYouMean(key))
 	}
 	s.set(key, value, overrideFlag)
 	return nil
 }
 
 func (s *settings) flag(f Flag) error {
-	for _, key := range append([]string{f.Key}, f.Instead...) {
+	for _, key := range append([]string{f.Key}, f.Supersedes...) {
 		if s.from[key] == overrideFlag {
-			return commandLinef("%s and %s %s say the same: give one of them", f.Name, overrideFlag,
+			return commandLinef("%s conflicts with %s %s: use only one of them", f.Name, overrideFlag,
 				key)
 		}
 	}
-	for _, key := range f.Instead {
+	for _, key := range f.Supersedes {
 		if source, ok := s.from[key]; ok {
-			s.notices = append(s.notices, Notice{key, source, f.Name + " goes over it."})
+			s.notices = append(s.notices, Notice{key, source, f.Name + " overrides it."})
 			delete(s.values, key)
 			delete(s.from, key)
 		}
@@ -138,14 +138,14 @@ func envKey(name string) string {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(name, envPrefix)), "_", ".")
 }
 
-// checkSettings looks at every value that was set, and at those that must fit together.
+// checkSettings validates each value, and then the constraints between keys.
 func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 	var notices []Notice
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		notice, err := checkOne(name, values[name])
 		if err != nil {
-			errs = append(errs, setBy(err, from[name]))
+			errs = append(errs, withSource(err, from[name]))
 		}
 		if notice != "" {
 			notices = append(notices, Notice{Key: name, From: from[name], Text: notice})
@@ -159,8 +159,8 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 	return notices, errors.Join(errs...)
 }
 
-// setBy adds to the refusal of a key what set it.
-func setBy(err error, source string) error {
+// withSource adds the source that set a key to its error.
+func withSource(err error, source string) error {
 	err = fmt.Errorf("%w (set by %s)", err, source)
 	if strings.HasPrefix(source, "--") {
 		return &CommandLineError{err}
@@ -170,15 +170,15 @@ func setBy(err error, source string) error {
 
 // checkValue validates one broker config in isolation, static or dynamic. Unknown keys pass.
 func checkValue(name, value string) error {
-	if why := refusedNames(name); why != "" {
-		return fmt.Errorf("%s is set, but this version can't honour it: %s", name, why)
+	if reason := rejectionReason(name); reason != "" {
+		return fmt.Errorf("%s is set, but is not supported: %s", name, reason)
 	}
 	k := Brokers.Get(name)
 	if k == nil {
 		return nil
 	}
-	if k.Status == Refused && strings.TrimSpace(value) != k.Default {
-		return fmt.Errorf("%s is set, but this version can't honour it: %s", name, k.Why)
+	if k.Status == Rejected && strings.TrimSpace(value) != k.Default {
+		return fmt.Errorf("%s is set, but is not supported: %s", name, k.Reason)
 	}
 	if err := k.Check(value); err != nil && !(k.Null && value == "" && !k.Type.isNumber()) {
 		return err
@@ -192,46 +192,46 @@ func checkOne(name, value string) (notice string, err error) {
 	}
 	k := Brokers.Get(name)
 	if k == nil {
-		return unknownKey(name) + didYouMean(name), nil
+		return unknownKeyText(name) + didYouMean(name), nil
 	}
 	if k.Status == Unsupported || k.Status == NotNeeded {
-		return k.Why, nil
+		return k.Reason, nil
 	}
 	return "", nil
 }
 
-// OursIn lists the keys in a broker's configuration that Apache Kafka doesn't have, by name.
-func OursIn(m Map) (keys []string) {
+// JockoOnlyKeys returns the sorted names of the keys set in m that Apache Kafka does not have.
+func JockoOnlyKeys(m Map) (keys []string) {
 	for k := range Brokers.All() {
-		if k.Ours && k.IsSet(m) {
+		if k.JockoOnly && k.IsSet(m) {
 			keys = append(keys, k.Name)
 		}
 	}
 	return keys
 }
 
-// isKnown tells whether a key has a meaning, be it that it is refused.
+// isKnown reports whether name is a recognized broker key, including rejected ones.
 func isKnown(name string) bool {
-	return Brokers.Get(name) != nil || refusedNames(name) != "" ||
+	return Brokers.Get(name) != nil || rejectionReason(name) != "" ||
 		strings.HasPrefix(name, "listener.name.")
 }
 
-// refusedNames says why a key that Kafka doesn't declare for brokers is refused, "" where it isn't.
-func refusedNames(name string) string {
+// rejectionReason returns why an undeclared key is rejected, or "" if it is not.
+func rejectionReason(name string) string {
 	switch {
 	case name == "super.users", name == "allow.everyone.if.no.acl.found":
-		return "There is no authorizer in this version, and without it every client may do everything."
+		return "There is no authorizer in this version, so every client would have full access."
 	case strings.HasPrefix(name, "listener.name.") && (strings.Contains(name, ".sasl.") ||
 		strings.Contains(name, ".ssl.") ||
 		strings.HasSuffix(name, ".principal.builder.class")):
 		return noSecurity
 	case name == "zookeeper.connect":
-		return "It names a cluster of Apache Kafka's, which isn't joined. See docs/migrating.md."
+		return "Jocko cannot join an Apache Kafka cluster. See the guide to migrating from Apache Kafka."
 	}
 	return ""
 }
 
-// checkFile refuses a file in which no key is known: it is the configuration of something else.
+// checkFile rejects a non-empty file without any known key, which is probably not a broker configuration.
 func checkFile(file Map, name string) error {
 	for key := range file {
 		if isKnown(key) {
@@ -242,19 +242,19 @@ func checkFile(file Map, name string) error {
 		return nil
 	}
 	first := slices.Min(slices.Collect(maps.Keys(file)))
-	return fmt.Errorf("%s: none of its %d keys is a broker's, such as %s%s", name, len(file), first,
+	return fmt.Errorf("%s: none of its %d keys is a broker config, for example %s%s", name, len(file), first,
 		didYouMean(first))
 }
 
-// didYouMean names the known key that is nearest to one that isn't. Of two as near, the one with as
-// many letters is meant: a wrong letter is more likely than one too many.
+// didYouMean suggests the known key closest to name, or returns "". On a tie it prefers a key of the same length,
+// because a wrong letter is more likely than an extra one.
 func didYouMean(name string) string {
-	best, least := "", len(name)/4+2
+	best, minDistance := "", len(name)/4+2
 	for k := range Brokers.All() {
-		d := distance(name, k.Name)
+		d := editDistance(name, k.Name)
 		likelier := best != "" && len(k.Name) == len(name) && len(best) != len(name)
-		if d < least || d == least && likelier {
-			best, least = k.Name, d
+		if d < minDistance || d == minDistance && likelier {
+			best, minDistance = k.Name, d
 		}
 	}
 	if best == "" {
@@ -263,8 +263,8 @@ func didYouMean(name string) string {
 	return " Did you mean " + best + "?"
 }
 
-// distance is the number of bytes to insert, delete or replace in a to make b.
-func distance(a, b string) int {
+// editDistance returns the Levenshtein distance between a and b, in bytes.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -284,34 +284,34 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// unknownKey is what to say of a key that was never declared.
-func unknownKey(name string) string {
+// unknownKeyText explains why an undeclared key has no effect.
+func unknownKeyText(name string) string {
 	if strings.HasPrefix(name, "listener.name.") {
-		return "Configs of single listeners are not in this version."
+		return "Per-listener configs are not supported in this version."
 	}
 	if Topics.Get(name) != nil {
-		return "It is a config of topics; " + brokerWord(Topics.Get(name))
+		return "It is a topic config; " + describeBrokerSynonym(Topics.Get(name))
 	}
-	return "No key of that name is known."
+	return "Unknown key."
 }
 
-func brokerWord(k *Key) string {
+func describeBrokerSynonym(k *Key) string {
 	if len(k.Synonyms) == 0 {
-		return "no broker key corresponds to it."
+		return "it has no broker equivalent."
 	}
-	return "the broker's default for it is " + k.Synonyms[0].Name + "."
+	return "its broker equivalent is " + k.Synonyms[0].Name + "."
 }
 
-// checkNodeID finds node.id and its older name apart.
+// checkNodeID rejects conflicting values of node.id and broker.id.
 func checkNodeID(l Lookup) error {
 	if id := BrokerID.In(l); NodeID.IsSet(l) && BrokerID.IsSet(l) && id != NodeID.In(l) {
-		return fmt.Errorf("node.id is %d and broker.id is %d: they name the same thing",
+		return fmt.Errorf("node.id is %d and broker.id is %d: they must be equal",
 			NodeID.In(l), id)
 	}
 	return nil
 }
 
-// checkInterBroker refuses two ways to say how brokers talk to each other.
+// checkInterBroker rejects setting both the inter-broker listener name and security protocol.
 func checkInterBroker(l Lookup) error {
 	if protocol := Brokers.Get("security.inter.broker.protocol"); InterBrokerListenerName.IsSet(
 		l) && protocol.IsSet(l) {
@@ -321,7 +321,7 @@ func checkInterBroker(l Lookup) error {
 	return nil
 }
 
-// ID is the node's id: node.id, or broker.id where only that is set.
+// ID returns node.id, or broker.id if only that is set.
 func ID(l Lookup) int32 {
 	if id := BrokerID.In(l); !NodeID.IsSet(l) && id >= 0 {
 		return int32(id)
@@ -329,7 +329,7 @@ func ID(l Lookup) int32 {
 	return int32(NodeID.In(l))
 }
 
-// Dirs are the log dirs: log.dirs, or log.dir where that isn't set.
+// Dirs returns log.dirs, or log.dir if log.dirs is not set.
 func Dirs(l Lookup) []string {
 	if dirs := LogDirs.In(l); len(dirs) > 0 {
 		return dirs
@@ -340,7 +340,7 @@ func Dirs(l Lookup) []string {
 func checkLogDirs(l Lookup) error {
 	dirs := Dirs(l)
 	if len(dirs) == 0 {
-		return errors.New("log.dirs names no directory")
+		return errors.New("log.dirs is empty")
 	}
 	if slices.Contains(dirs, "") {
 		return errors.New("log.dirs has an empty entry")
@@ -348,8 +348,7 @@ func checkLogDirs(l Lookup) error {
 	for i, dir := range dirs {
 		for _, other := range dirs[:i] {
 			if filepath.Clean(dir) == filepath.Clean(other) {
-				return fmt.Errorf("log.dirs names the directory %s twice, as %s and as %s: "+
-					"each must be another one", filepath.Clean(dir), other, dir)
+				return fmt.Errorf("log.dirs lists directory %s twice, as %s and as %s", filepath.Clean(dir), other, dir)
 			}
 		}
 	}

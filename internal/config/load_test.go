@@ -23,7 +23,7 @@ func TestLoadLayers(t *testing.T) {
 	}
 }
 
-func TestLoadNamesWhatHasNoEffect(t *testing.T) {
+func TestLoadReportsIneffectiveKeys(t *testing.T) {
 	_, notices, err := Load(Input{FileName: "f", File: []byte(`
 process.roles=broker,controller
 controller.quorum.voters=1@localhost:9093
@@ -52,17 +52,17 @@ listener.name.plaintext.max.connections=5
 		delete(want, n.Key)
 	}
 	if len(want) > 0 {
-		t.Errorf("not named: %v", want)
+		t.Errorf("no notice for: %v", want)
 	}
 }
 
-func TestLoadRefuses(t *testing.T) {
+func TestLoadRejectsInvalidConfigs(t *testing.T) {
 	for in, want := range map[string]string{
 		"replica.selector.class=com.example.Nearest": "configuration replica.selector.class: String must be one of: " + RackAware,
 		"log.segment.bytes=1":                        "Invalid value 1 for configuration log.segment.bytes: Value must be at least 1048576 (set by f)",
 		"log.dir.capacity.bytes=500":                 "Value must be at least 1048576 or equal to -1",
 		"num.partitions=x":                           "Invalid value x for configuration num.partitions: Not a number of type INT",
-		"config.providers=a":                         "config.providers is set, but this version can't honour it: Config providers",
+		"config.providers=a":                         "config.providers is set, but is not supported: Config providers",
 		"authorizer.class.name=x":                    "every client may do everything",
 		"node.id=1\nbroker.id=2":                     "node.id is 1 and broker.id is 2",
 		"log.dirs=/a,,/b":                            "Configuration 'log.dirs' values must not be empty.",
@@ -77,13 +77,13 @@ func TestLoadRefuses(t *testing.T) {
 		}
 	}
 	if _, _, err := Load(Input{Overrides: []string{"foo"}}); err == nil {
-		t.Error("an override without a value was taken")
+		t.Error("an override without a value was accepted")
 	}
 }
 
-// TestLoadRefusesToOpenTheBroker: a configuration that asks for security must not start a broker
-// without it.
-func TestLoadRefusesToOpenTheBroker(t *testing.T) {
+// TestLoadRejectsSecurityConfigs checks that a configuration that requests security does not start an unsecured
+// broker.
+func TestLoadRejectsSecurityConfigs(t *testing.T) {
 	for _, in := range []string{
 		"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.config=x", "ssl.keystore.location=/x",
 		"ssl.client.auth=required",
@@ -111,17 +111,17 @@ func TestLoadRefusesToOpenTheBroker(t *testing.T) {
 	}
 }
 
-// TestUnknownKeys: on a command line one is a mistake, in a file of others it is named, in a file
-// of its own it is another program's.
+// TestUnknownKeys checks that an unknown key is an error on the command line and a notice in a file, and that a file
+// with only unknown keys is rejected.
 func TestUnknownKeys(t *testing.T) {
 	_, _, err := Load(Input{Overrides: []string{"log.retension.ms=5"}})
 	if err == nil || !strings.Contains(err.Error(),
-		"--override log.retension.ms=5: No key of that name is known. Did you mean log.retention.ms?") {
+		"--override log.retension.ms=5: Unknown key. Did you mean log.retention.ms?") {
 		t.Error(err)
 	}
 	_, _, err = Load(Input{Overrides: []string{"retention.ms=5"}})
 	if err == nil || !strings.Contains(err.Error(),
-		"the broker's default for it is log.retention.ms") {
+		"its broker equivalent is log.retention.ms") {
 		t.Error(err)
 	}
 	_, _, err = Load(Input{
@@ -129,7 +129,7 @@ func TestUnknownKeys(t *testing.T) {
 		File:     []byte("bootstrap.servers=x\ngroup.id=y\n"),
 	})
 	if err == nil || !strings.Contains(err.Error(),
-		"consumer.properties: none of its 2 keys is a broker's, such as bootstrap.servers") {
+		"consumer.properties: none of its 2 keys is a broker config, for example bootstrap.servers") {
 		t.Error(err)
 	}
 	_, notices, err := Load(Input{FileName: "f", File: []byte("node.id=1\nnum.partition=5\n")})
@@ -142,9 +142,9 @@ func TestUnknownKeys(t *testing.T) {
 	}
 }
 
-// TestAnotherCluster refuses what a node of Kafka's with others around it has in its file.
-func TestAnotherCluster(t *testing.T) {
-	const own = "node.id=1\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n" +
+// TestLoadRejectsExternalQuorum rejects the configuration of a node in a multi-node Kafka cluster.
+func TestLoadRejectsExternalQuorum(t *testing.T) {
+	const base = "node.id=1\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n" +
 		"advertised.listeners=PLAINTEXT://kafka-1:9092\n"
 	for in, want := range map[string]string{
 		"process.roles=broker": "process.roles is broker: in this version a node is its own cluster",
@@ -160,7 +160,7 @@ func TestAnotherCluster(t *testing.T) {
 		"controller.quorum.bootstrap.servers=localhost":                               "want host:port",
 		"zookeeper.connect=z:2181":                                                    "names a cluster of Apache Kafka's",
 	} {
-		_, _, err := Load(Input{FileName: "f", File: []byte(own + in)})
+		_, _, err := Load(Input{FileName: "f", File: []byte(base + in)})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", in, err, want)
 		}
@@ -265,8 +265,8 @@ func showEndpoints(list []Endpoint) string {
 	return s
 }
 
-// TestAKRaftFileWorks reads what a combined Kafka node has in its file.
-func TestAKRaftFileWorks(t *testing.T) {
+// TestLoadAcceptsKRaftFile loads the file of a combined broker and controller node.
+func TestLoadAcceptsKRaftFile(t *testing.T) {
 	static, _, err := Load(Input{FileName: "server.properties", File: []byte(`
 process.roles=broker,controller
 node.id=1
@@ -296,18 +296,17 @@ log.retention.hours=168
 		"listeners":                 "CONTROLLER://:9093",
 		"controller.listener.names": "controller",
 	}); err == nil {
-		t.Error("a node without a listener for clients was taken")
+		t.Error("a node without a client listener was accepted")
 	}
 }
 
-// port is the flag --port of a command line.
+// port is a --port flag.
 var port = Flag{
 	Name: "--port", Key: "listeners", Value: "PLAINTEXT://127.0.0.1:1234",
-	Instead: []string{"advertised.listeners"},
+	Supersedes: []string{"advertised.listeners"},
 }
 
-// TestLoadFlags: a flag goes over a file, a variable and the overrides of other keys. What it makes
-// ineffective is named.
+// TestLoadFlags checks that a flag overrides the file and the environment, and that superseded keys are reported.
 func TestLoadFlags(t *testing.T) {
 	got, notices, err := Load(Input{
 		File:     []byte("listeners=PLAINTEXT://:9092\nadvertised.listeners=PLAINTEXT://h:9092\n"),
@@ -324,8 +323,7 @@ func TestLoadFlags(t *testing.T) {
 	}
 }
 
-// TestLoadCommandLine: what is wrong on the command line is told apart from what is wrong in a
-// file.
+// TestLoadCommandLine checks that command-line errors are distinguished from file errors.
 func TestLoadCommandLine(t *testing.T) {
 	for name, c := range map[string]struct {
 		in      Input
@@ -334,16 +332,16 @@ func TestLoadCommandLine(t *testing.T) {
 	}{
 		"twice": {
 			Input{Overrides: []string{"listeners=PLAINTEXT://:9092"}, Flags: []Flag{port}},
-			"--port and --override listeners say the same: give one of them", true,
+			"--port conflicts with --override listeners: use only one of them", true,
 		},
-		"in other words": {
+		"superseded key": {
 			Input{Overrides: []string{"advertised.listeners=PLAINTEXT://h:1"}, Flags: []Flag{port}},
 			"--port and --override advertised.listeners say the same", true,
 		},
 		"no key": {Input{Overrides: []string{"x"}}, "--override x: want key=value", true},
 		"unknown": {
 			Input{Overrides: []string{"log.dirz=/a"}},
-			"No key of that name is known. Did you mean log.dirs?", true,
+			"Unknown key. Did you mean log.dirs?", true,
 		},
 		"shorter":     {Input{Overrides: []string{"log.di=/a"}}, "Did you mean log.dir?", true},
 		"a bad value": {Input{Overrides: []string{"node.id=x"}}, "(set by --override)", true},
@@ -366,10 +364,10 @@ func TestLoadCommandLine(t *testing.T) {
 	}
 }
 
-// TestLoadEmptyFile: a file that sets nothing is likely not the file that was meant.
+// TestLoadEmptyFile checks that an empty file, which is probably a mistake, produces a notice.
 func TestLoadEmptyFile(t *testing.T) {
 	_, notices, err := Load(Input{File: []byte("# nothing\n\n"), FileName: "f"})
-	if want := (Notice{"", "f", "It sets nothing."}); err != nil || len(notices) != 1 ||
+	if want := (Notice{"", "f", "The file sets no keys."}); err != nil || len(notices) != 1 ||
 		notices[0] != want {
 		t.Errorf("%v, %v; want %v", notices, err, want)
 	}

@@ -2,10 +2,10 @@ package config
 
 import "regexp"
 
-// Pattern is a regular expression (RE2) that a client sent, of whole texts.
+// Pattern is a client-supplied regular expression (RE2) that must match a whole string.
 //
-// The client's text is compiled as it came. Put between anchors it would mean something else: a
-// quotation that isn't ended swallows what follows it, and "a)|(b" becomes an expression.
+// The expression is compiled unchanged, because wrapping it in anchors could alter its meaning: an unterminated \Q
+// would quote the closing anchor, and "a)|(b" would become valid.
 type Pattern struct{ re *regexp.Regexp }
 
 // CompilePattern compiles an expression. The error is a *syntax.Error.
@@ -18,8 +18,8 @@ func CompilePattern(expr string) (*Pattern, error) {
 	return &Pattern{re: re}, nil
 }
 
-// Matches reports whether the whole text fits. If any match is the whole text, it is the leftmost
-// and the longest one.
+// Matches reports whether the pattern matches all of text. A full match, if there is one, is the leftmost-longest
+// match.
 func (p *Pattern) Matches(text string) bool {
 	at := p.re.FindStringIndex(text)
 	return at != nil && at[0] == 0 && at[1] == len(text)

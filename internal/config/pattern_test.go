@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-// TestPattern holds Apache Kafka's answers to a ConsumerGroupHeartbeat and a ListTransactions with
-// the expression.
+// TestPattern compares with Apache Kafka's responses to ConsumerGroupHeartbeat and ListTransactions for the same
+// expressions.
 func TestPattern(t *testing.T) {
 	for _, test := range []struct {
-		expr     string
-		good     bool
-		yes, not []string
+		expr                string
+		valid               bool
+		matches, nonMatches []string
 	}{
 		{`\Qa.b\E`, true, []string{"a.b"}, []string{"axb", "a.bc", ""}},
 		{`\Qa.b`, true, []string{"a.b"}, []string{"axb", "a.b)", `a.b)\z`, "xa.b"}},
@@ -36,18 +36,18 @@ func TestPattern(t *testing.T) {
 		{`(?=a)`, false, nil, nil},
 	} {
 		p, err := CompilePattern(test.expr)
-		if (err == nil) != test.good {
+		if (err == nil) != test.valid {
 			t.Errorf("%s: %v", test.expr, err)
 		}
 		if err != nil {
 			continue
 		}
-		for _, s := range test.yes {
+		for _, s := range test.matches {
 			if !p.Matches(s) {
 				t.Errorf("%s doesn't match %q", test.expr, s)
 			}
 		}
-		for _, s := range test.not {
+		for _, s := range test.nonMatches {
 			if p.Matches(s) {
 				t.Errorf("%s matches %q", test.expr, s)
 			}
@@ -55,8 +55,7 @@ func TestPattern(t *testing.T) {
 	}
 }
 
-// TestPatternWhole compares random expressions, all of which are closed, with Go's own between
-// anchors.
+// TestPatternWhole compares random well-formed expressions with the anchored equivalent in package regexp.
 func TestPatternWhole(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	pieces := []string{

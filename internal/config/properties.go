@@ -7,10 +7,9 @@ import (
 	"unicode/utf16"
 )
 
-// ParseProperties reads a file the way java.util.Properties does: Latin-1, lines joined by a
-// backslash at their end, comments after # and !, a key ended by =, : or space, and escapes in keys
-// and values. The last of several equal keys wins. The only thing that can be wrong is a \u without
-// four hex digits.
+// ParseProperties parses a file like java.util.Properties: Latin-1 encoding, backslash line continuations, # and !
+// comments, keys terminated by =, : or whitespace, and escapes in keys and values. The last duplicate key wins. The
+// only possible error is a \u without four hex digits.
 func ParseProperties(file []byte) (Map, error) {
 	m := make(Map)
 	for r := (lineReader{rest: file}); ; {
@@ -31,12 +30,12 @@ func ParseProperties(file []byte) (Map, error) {
 	}
 }
 
-// lineReader cuts a file into logical lines.
+// lineReader splits a file into logical lines.
 type lineReader struct{ rest []byte }
 
-// next returns the next logical line that is neither blank nor a comment, with its continuations
-// joined and without leading space. It still has its escapes. It is empty where the file ends in a
-// lone backslash: Java makes that an entry.
+// next returns the next logical line that is neither blank nor a comment, with continuations joined, leading
+// whitespace removed and escapes intact. If the file ends in a lone backslash the line is empty, which Java treats
+// as an entry.
 func (r *lineReader) next() ([]byte, bool) {
 	var line []byte
 	joined := false
@@ -54,7 +53,7 @@ func (r *lineReader) next() ([]byte, bool) {
 	return line, joined
 }
 
-// natural returns the next line as it stands in the file, without its end.
+// natural returns the next natural (physical) line without its terminator.
 func (r *lineReader) natural() []byte {
 	for i, c := range r.rest {
 		if c != '\n' && c != '\r' {
@@ -72,7 +71,7 @@ func (r *lineReader) natural() []byte {
 	return line
 }
 
-// continues tells whether a line ends in a backslash that nothing escapes.
+// continues reports whether line ends in an unescaped backslash.
 func continues(line []byte) bool {
 	n := 0
 	for n < len(line) && line[len(line)-1-n] == '\\' {
@@ -90,7 +89,7 @@ func trimLeft(b []byte) []byte {
 
 func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\f' }
 
-// splitProperty cuts a logical line into key and value, escapes included.
+// splitProperty splits a logical line into key and value, leaving escapes intact.
 func splitProperty(line []byte) (key, value []byte) {
 	end := 0
 	for end < len(line) && !isSpace(line[end]) && line[end] != '=' && line[end] != ':' {
@@ -138,7 +137,7 @@ func unescape(b []byte) (string, error) {
 	return string(utf16.Decode(units)), nil
 }
 
-// escaped is the character that a backslash and c stand for.
+// escaped returns the character that the escape \c represents.
 func escaped(c byte) byte {
 	if i := strings.IndexByte("tnrf", c); i >= 0 {
 		return "\t\n\r\f"[i]

@@ -8,10 +8,9 @@ import (
 	"testing"
 )
 
-// TestPropertiesAsJava reads files that java.util.Properties (JDK 17) was given, in Latin-1, and
-// compares with what it made of them: cases written by hand, then random ones over the characters
-// that mean something.
-func TestPropertiesAsJava(t *testing.T) {
+// TestPropertiesMatchJava compares with the recorded results of java.util.Properties (JDK 17) for Latin-1 files:
+// handwritten cases, then random strings of the special characters.
+func TestPropertiesMatchJava(t *testing.T) {
 	f, err := os.Open("testdata/properties.jsonl")
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +28,7 @@ func TestPropertiesAsJava(t *testing.T) {
 		}
 		got, err := ParseProperties(latin1(c.File))
 		if (err != nil) != c.Refused {
-			t.Errorf("%q: error %v, Java refuses it: %v", c.File, err, c.Refused)
+			t.Errorf("%q: error %v, rejected by Java: %v", c.File, err, c.Refused)
 		} else if !maps.Equal(got, c.Properties) {
 			t.Errorf("%q reads as %q, in Java as %q", c.File, got, c.Properties)
 		}

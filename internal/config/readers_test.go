@@ -12,10 +12,9 @@ import (
 	"testing"
 )
 
-// TestSupportedKeysHaveReaders checks that production code reads every key that docs/config.md lists as
-// supported. A key counts as read if code outside this package uses its variable, directly or through a
-// function of this package. Validating a key or using its name does not count. A broker key also counts if
-// it is the default or a bound of a key that is read.
+// TestSupportedKeysHaveReaders checks that production code reads every supported key. A key counts as read if code
+// outside this package uses its variable, directly or through a function of this package. Validating a key or using
+// its name does not count. A broker key also counts if it is the default or a bound of a key that is read.
 func TestSupportedKeysHaveReaders(t *testing.T) {
 	uses, variables := parseConfigPackage(t)
 	// PLAINTEXT is the only security protocol, so this key's whole effect is to reject other listeners.
@@ -46,13 +45,13 @@ func TestSupportedKeysHaveReaders(t *testing.T) {
 	}
 	for _, b := range groupBounds {
 		if read[b.key] {
-			read[Brokers.Get(b.low)], read[Brokers.Get(b.top)] = true, true
+			read[Brokers.Get(b.low)], read[Brokers.Get(b.high)] = true, true
 		}
 	}
 	for _, s := range []*Set{Brokers, Topics, Groups, Clients} {
 		for k := range s.All() {
 			if k.Status == Supported && !read[k] {
-				t.Errorf("%s has no reader: implement it, or set its Status and Why", k.Name)
+				t.Errorf("%s has no reader: implement it, or set its Status and Reason", k.Name)
 			}
 		}
 	}

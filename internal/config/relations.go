@@ -8,20 +8,19 @@ import (
 	"strings"
 )
 
-// A relation is a requirement between two broker keys of numbers, by their names: low is at most
-// high, or below it.
+// A relation requires low <= high, or low < high if strict, for two numeric broker keys.
 type relation struct {
 	low, high string
-	below     bool
+	strict    bool
 }
 
-// relations are those that Kafka checks at start, between values that may be defaults.
+// relations are those that Kafka checks at startup. They also apply to default values.
 var relations = slices.Concat(
-	spans("group.consumer", "heartbeat.interval.ms", "session.timeout.ms",
+	minMaxRelations("group.consumer", "heartbeat.interval.ms", "session.timeout.ms",
 		"assignment.interval.ms"),
-	spans("group.share", "heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms",
+	minMaxRelations("group.share", "heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms",
 		"record.lock.duration.ms", "delivery.count.limit", "partition.max.record.locks"),
-	spans("group.streams", "heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
+	minMaxRelations("group.streams", "heartbeat.interval.ms", "session.timeout.ms", "assignment.interval.ms"),
 	[]relation{
 		{"group.consumer.heartbeat.interval.ms", "group.consumer.session.timeout.ms", true},
 		{"group.share.heartbeat.interval.ms", "group.share.session.timeout.ms", true},
@@ -39,11 +38,11 @@ var relations = slices.Concat(
 	},
 )
 
-// spans are the relations of keys that have a lowest and a highest value in keys of their own.
-func spans(prefix string, names ...string) (out []relation) {
+// minMaxRelations returns the relations for keys that are bounded by their own min and max keys.
+func minMaxRelations(prefix string, names ...string) (out []relation) {
 	for _, name := range names {
-		low, own, high := prefix+".min."+name, prefix+"."+name, prefix+".max."+name
-		out = append(out, relation{low, own, false}, relation{own, high, false},
+		low, key, high := prefix+".min."+name, prefix+"."+name, prefix+".max."+name
+		out = append(out, relation{low, key, false}, relation{key, high, false},
 			relation{low, high, false})
 	}
 	return out
@@ -52,9 +51,9 @@ func spans(prefix string, names ...string) (out []relation) {
 func (r relation) check(l Lookup) error {
 	low, high := Brokers.Get(r.low).number(l), Brokers.Get(r.high).number(l)
 	switch {
-	case low < high || low == high && !r.below:
+	case low < high || low == high && !r.strict:
 		return nil
-	case r.below:
+	case r.strict:
 		return fmt.Errorf("%s is %d, and must be less than %s, which is %d", r.low, low, r.high,
 			high)
 	}
@@ -103,9 +102,9 @@ func checkRelations(l Lookup) error {
 }
 
 func checkRetentionTime(l Lookup) error {
-	if ms := inherited(RetentionMs.Key, l); ms == 0 {
-		return errors.New("log.retention.ms, which log.retention.minutes and log.retention.hours stand in for, is 0: it must be at least 1, " +
-			"or negative for no limit")
+	if ms := inheritedNumber(RetentionMs.Key, l); ms == 0 {
+		return errors.New("log.retention.ms (or log.retention.minutes or log.retention.hours) is 0: it must be at " +
+			"least 1, or negative for no limit")
 	}
 	return nil
 }
@@ -114,16 +113,16 @@ func checkRetentionTime(l Lookup) error {
 func minTime(k Millis, low int64) constraint {
 	name, fallback := k.Synonyms[0].Name, k.Synonyms[1].Name
 	return constraint{keys: []string{name}, check: func(l Lookup) error {
-		if ms := inherited(k.Key, l); ms < low {
-			return fmt.Errorf("%s, which %s stands in for, is %d: it must be at least %d", name, fallback, ms, low)
+		if ms := inheritedNumber(k.Key, l); ms < low {
+			return fmt.Errorf("%s (or %s) is %d: it must be at least %d", name, fallback, ms, low)
 		}
 		return nil
 	}}
 }
 
-// inherited is a topic's number by the broker's keys, also where the topic's own bounds would
-// refuse it.
-func inherited(k *Key, l Lookup) int64 {
+// inheritedNumber returns the value that a topic key inherits from the broker, even if it violates the topic key's
+// bounds.
+func inheritedNumber(k *Key, l Lookup) int64 {
 	v, ok := Inherited{Broker: l}.Lookup(k)
 	if !ok {
 		v = k.Default
@@ -144,9 +143,9 @@ func checkCleanerMemory(l Lookup) error {
 }
 
 func checkRequestMemory(l Lookup) error {
-	all, one := QueuedMaxRequestBytes.number(l), SocketRequestMaxBytes.number(l)
-	if all > 0 && all < one {
-		return fmt.Errorf("queued.max.request.bytes is %d, and must not be less than socket.request.max.bytes, which is %d", all, one)
+	queuedMax, requestMax := QueuedMaxRequestBytes.number(l), SocketRequestMaxBytes.number(l)
+	if queuedMax > 0 && queuedMax < requestMax {
+		return fmt.Errorf("queued.max.request.bytes is %d, and must not be less than socket.request.max.bytes, which is %d", queuedMax, requestMax)
 	}
 	return nil
 }
@@ -159,12 +158,12 @@ func checkConnections(l Lookup) error {
 	}
 	if MaxConnectionsPerIP.number(l) == 0 &&
 		Brokers.Get("max.connections.per.ip.overrides").raw(l) == "" {
-		return errors.New("max.connections.per.ip is 0, and max.connections.per.ip.overrides names no address that could connect")
+		return errors.New("max.connections.per.ip is 0 and max.connections.per.ip.overrides is empty: no client could connect")
 	}
 	return nil
 }
 
-// checkCodecs checks the numbers of compression codecs: none, gzip, snappy, lz4, zstd.
+// checkCodecs validates numeric codec IDs: none, gzip, snappy, lz4 and zstd.
 func checkCodecs(l Lookup) error {
 	for _, name := range []string{
 		"offsets.topic.compression.codec",
@@ -177,43 +176,43 @@ func checkCodecs(l Lookup) error {
 	return nil
 }
 
-// notEmpty are the lists that must have an element where they are set.
-var notEmpty = []string{
+// nonEmptyLists are the list keys that must not be empty if they are set.
+var nonEmptyLists = []string{
 	"advertised.listeners", "group.coordinator.rebalance.protocols",
 	"group.share.assignors",
 	"group.streams.assignors", "log.dirs", "process.roles",
 }
 
 func checkLists(l Lookup) error {
-	for _, name := range notEmpty {
+	for _, name := range nonEmptyLists {
 		if k := (List{Brokers.Get(name)}); k.IsSet(l) && len(k.In(l)) == 0 {
-			return fmt.Errorf("%s is set and has no element", name)
+			return fmt.Errorf("%s must not be empty", name)
 		}
 	}
 	protocols := List{Brokers.Get("group.coordinator.rebalance.protocols")}
 	if !slices.ContainsFunc(protocols.In(l), func(p string) bool {
 		return strings.EqualFold(p, "classic")
 	}) {
-		return fmt.Errorf("%s lacks classic, which can't be turned off", protocols.Name)
+		return fmt.Errorf("%s must include classic, which cannot be disabled", protocols.Name)
 	}
 	tags := splitList(Brokers.Get("group.streams.rack.aware.assignment.tags").raw(l))
 	if len(distinctStrings(tags)) < len(tags) {
-		return errors.New("group.streams.rack.aware.assignment.tags names a tag twice")
+		return errors.New("group.streams.rack.aware.assignment.tags contains a duplicate tag")
 	}
 	return nil
 }
 
-// IsCordoned reports whether a log dir gets no new partitions (KIP-1066).
+// IsCordoned reports whether a log directory is excluded from new partitions (KIP-1066).
 func IsCordoned(l Lookup, dir string) bool {
 	return slices.ContainsFunc(CordonedLogDirs.In(l), func(d string) bool { return d == "*" || d == dir })
 }
 
-// checkCordoned returns an error if a cordoned path isn't a log dir.
+// checkCordoned returns an error if a cordoned path is not a log directory.
 func checkCordoned(l Lookup) error {
 	dirs := Dirs(l)
 	for _, d := range CordonedLogDirs.In(l) {
 		if d != "*" && !slices.Contains(dirs, d) {
-			return fmt.Errorf("cordoned.log.dirs names %s, and log.dirs doesn't", d)
+			return fmt.Errorf("cordoned.log.dirs lists %s, which is not in log.dirs", d)
 		}
 	}
 	return nil
@@ -227,7 +226,7 @@ func checkEarlyListeners(l Lookup) error {
 	}
 	for _, name := range (List{Brokers.Get("early.start.listeners")}).In(l) {
 		if !slices.ContainsFunc(known, func(k string) bool { return strings.EqualFold(k, name) }) {
-			return fmt.Errorf("early.start.listeners names %s, which is no listener", name)
+			return fmt.Errorf("early.start.listeners lists unknown listener %s", name)
 		}
 	}
 	return nil

@@ -8,28 +8,27 @@ import (
 	"strings"
 )
 
-// Rule refuses values that have the right type and are still wrong. The zero Rule accepts all.
+// Rule validates a value of the correct type. The zero Rule accepts everything.
 type Rule struct {
-	valid string // what is accepted, for documents
+	valid string // describes the valid values, for documentation
 	check check
 }
 
-// A check is given the parsed value and the text it came from; it returns what to show as the
-// offending value and what is wrong with it, "" if nothing is.
+// A check receives the parsed value and its original text. It returns the value to show in the error and the reason
+// it is invalid, or an empty reason if it is valid.
 type check func(key string, value any, text string) (shown, reason string)
 
-// Valid says which values the key accepts beyond its type, "" if all.
+// Valid describes the key's valid values, or returns "" if every value of its type is valid.
 func (k *Key) Valid() string { return k.Rule.valid }
 
-// Error is a config that is refused. Its text is Kafka's.
+// Error reports a rejected config. Its text matches Kafka's.
 type Error struct {
 	Key    string
 	Value  string
 	Reason string
-	// Text is the whole message, where Kafka's has another form.
+	// Text replaces the whole message, for errors that Kafka formats differently.
 	Text string
-	// Request tells that Kafka blames the request (INVALID_REQUEST), not the value
-	// (INVALID_CONFIG).
+	// Request is true if Kafka reports the error as INVALID_REQUEST rather than INVALID_CONFIG.
 	Request bool
 }
 
@@ -40,8 +39,8 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("Invalid value %s for configuration %s: %s", e.Value, e.Key, e.Reason)
 }
 
-// show writes a number as Java does in messages: a double always has a point.
-func show(v any, text string) string {
+// formatValue formats a number as Java does in messages: a double always has a decimal point.
+func formatValue(v any, text string) string {
 	if f, ok := v.(float64); ok {
 		s := strconv.FormatFloat(f, 'f', -1, 64)
 		if !strings.Contains(s, ".") {
@@ -64,7 +63,7 @@ var (
 	gzipLevel         = Rule{"-1, or 1 to 9", checkGzipLevel}
 	throttledReplicas = Rule{"*, or partition:broker pairs", checkThrottledReplicas}
 	addressLimits     = Rule{"address:count pairs", checkAddressLimits}
-	httpURL           = Rule{"an http or https URL", checkHttpURL}
+	httpURL           = Rule{"an http or https URL", checkHTTPURL}
 	dirCapacity       = Rule{"-1, or at least 1048576", checkDirCapacity}
 	offsetReset       = Rule{
 		"earliest, latest, or by_duration: and an ISO 8601 duration",
@@ -72,41 +71,41 @@ var (
 	}
 )
 
-// plain writes a bound without an exponent.
-func plain(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
+// formatBound formats a bound without an exponent.
+func formatBound(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }
 
 func atLeast(low float64) Rule {
-	return Rule{"at least " + plain(low), func(_ string, v any, text string) (string, string) {
+	return Rule{"at least " + formatBound(low), func(_ string, v any, text string) (string, string) {
 		if number(v) < low {
-			return show(v, text), "Value must be at least " + plain(low)
+			return formatValue(v, text), "Value must be at least " + formatBound(low)
 		}
 		return "", ""
 	}}
 }
 
 func between(low, high float64) Rule {
-	return Rule{plain(low) + " to " + plain(high), func(key string, v any, text string) (string,
+	return Rule{formatBound(low) + " to " + formatBound(high), func(key string, v any, text string) (string,
 		string,
 	) {
 		if number(v) > high {
-			return show(v, text), "Value must be no more than " + plain(high)
+			return formatValue(v, text), "Value must be no more than " + formatBound(high)
 		}
 		return atLeast(low).check(key, v, text)
 	}}
 }
 
-// gzipLevel is 1 to 9, or -1 for the codec's own choice.
+// checkGzipLevel accepts 1 to 9, or -1 for the codec's default.
 func checkGzipLevel(_ string, v any, text string) (string, string) {
 	if n := v.(int64); n != -1 && (n < 1 || n > 9) {
-		return show(v, text), "Value must be between 1 and 9 or equal to -1"
+		return formatValue(v, text), "Value must be between 1 and 9 or equal to -1"
 	}
 	return "", ""
 }
 
-// checkDirCapacity refuses what no segment fits into: somebody may have meant another unit.
+// checkDirCapacity rejects a capacity too small for a segment, which suggests a wrong unit.
 func checkDirCapacity(_ string, v any, text string) (string, string) {
 	if n := number(v); n != -1 && n < 1<<20 {
-		return show(v, text), "Value must be at least 1048576 or equal to -1"
+		return formatValue(v, text), "Value must be at least 1048576 or equal to -1"
 	}
 	return "", ""
 }
@@ -145,7 +144,7 @@ func listOf(valid ...string) Rule {
 	}}
 }
 
-// throttledReplicas is "*", or partition:broker pairs.
+// checkThrottledReplicas accepts "*" or partition:broker pairs.
 func checkThrottledReplicas(key string, v any, _ string) (string, string) {
 	list := v.([]string)
 	if len(list) == 1 && list[0] == "*" {
@@ -166,8 +165,8 @@ func allDigits(s string) bool {
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
-// httpURL admits the URL of an HTTP server.
-func checkHttpURL(_ string, _ any, text string) (shown, reason string) {
+// checkHTTPURL accepts an http or https URL.
+func checkHTTPURL(_ string, _ any, text string) (shown, reason string) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return text, "Want a URL, http://host:port/path"
@@ -175,7 +174,7 @@ func checkHttpURL(_ string, _ any, text string) (shown, reason string) {
 	return "", ""
 }
 
-// addressLimits is address:count pairs.
+// checkAddressLimits accepts address:count pairs.
 func checkAddressLimits(_ string, v any, text string) (string, string) {
 	for _, pair := range splitList(v.(string)) {
 		i := strings.LastIndexByte(pair, ':')

@@ -6,9 +6,8 @@ import (
 	"strings"
 )
 
-// text is a value as Kafka's DescribeConfigs prints what it has parsed: "0.50" is 0.5, " TRUE " is
-// true, and a list has no space around its commas. A value that can't be parsed is printed as it
-// is.
+// text returns value in the canonical form of Kafka's DescribeConfigs: "0.50" becomes "0.5", " TRUE " becomes
+// "true", and lists lose the spaces around commas. An unparsable value is returned unchanged.
 func (k *Key) text(value string) string {
 	v, reason := k.Type.parse(value)
 	if reason != "" {
@@ -29,7 +28,7 @@ func (k *Key) text(value string) string {
 	return value
 }
 
-// doubleText prints a number as Java does.
+// doubleText formats f like Java's Double.toString.
 func doubleText(f float64) string {
 	switch size := math.Abs(f); {
 	case math.IsNaN(f):

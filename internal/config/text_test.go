@@ -2,8 +2,8 @@ package config
 
 import "testing"
 
-// TestText holds what Apache Kafka describes after the value was set, and, for numbers that no
-// topic's key takes, what Java prints.
+// TestText compares with Apache Kafka's DescribeConfigs output and, for numbers that no topic key accepts, with
+// Java's formatting.
 func TestText(t *testing.T) {
 	for _, test := range []struct {
 		kind       Type
@@ -39,7 +39,7 @@ func TestText(t *testing.T) {
 	}
 }
 
-// TestTextOfDefaults: a default is written as it is printed.
+// TestTextOfDefaults checks that defaults are declared in canonical form.
 func TestTextOfDefaults(t *testing.T) {
 	for _, s := range []*Set{Topics, Groups, Brokers, Clients} {
 		for k := range s.All() {

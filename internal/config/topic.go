@@ -1,11 +1,11 @@
 package config
 
-// The configs of a topic. Each falls back to a broker key where one is named.
+// Topic configs. Each falls back to the broker keys in its Synonyms, if any.
 var (
 	CleanupPolicy = List{declare(Topics, Key{
 		Name: "cleanup.policy", Type: TypeList, Default: "delete", Rule: listOf("compact",
 			"delete"), Importance: Medium, Synonyms: []Synonym{{Name: "log.cleanup.policy"}},
-		Doc: "What happens to old data: delete drops old segments by time and size, compact keeps the newest record of each key; both may be set, and empty keeps everything.",
+		Doc: "Cleanup policy. delete removes old segments by time and size; compact retains the latest record of each key. Both may be set, and an empty list retains everything.",
 	})}
 	CompressionGzipLevel = Int{declare(Topics, Key{
 		Name: "compression.gzip.level", Type: TypeInt, Default: "-1", Rule: gzipLevel,
@@ -21,7 +21,7 @@ var (
 		Name: "compression.type", Type: TypeString, Default: "producer", Rule: oneOf("uncompressed",
 			"zstd", "lz4", "snappy", "gzip", "producer"), Importance: Medium,
 		Synonyms: []Synonym{{Name: "compression.type"}},
-		Doc:      "Codec that batches are stored with. producer keeps what the producer chose; any other value recompresses batches that differ.",
+		Doc:      "Compression codec of stored batches. producer keeps the producer's codec; any other value recompresses batches that use a different one.",
 	})}
 	CompressionZstdLevel = Int{declare(Topics, Key{
 		Name: "compression.zstd.level", Type: TypeInt, Default: "3", Rule: between(-131072, 22),
@@ -31,22 +31,22 @@ var (
 	DeleteRetentionMs = Millis{declare(Topics, Key{
 		Name: "delete.retention.ms", Type: TypeLong, Default: "86400000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.cleaner.delete.retention.ms"}},
-		Doc: "How long a tombstone, or a transaction's marker, stays in a compacted topic after it was compacted.",
+		Doc: "How long a tombstone or transaction marker is retained after it is first compacted.",
 	})}
 	ErrorsDeadletterqueueGroupEnable = Bool{declare(Topics, Key{
 		Name: "errors.deadletterqueue.group.enable", Type: TypeBoolean, Default: "false",
-		Importance: Medium, Status: Unsupported, Why: noShareGroups,
+		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
 		Doc: "Whether share groups may use this topic as their dead letter queue.",
 	})}
 	FileDeleteDelayMs = Millis{declare(Topics, Key{
 		Name: "file.delete.delay.ms", Type: TypeLong, Default: "60000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.segment.delete.delay.ms"}},
-		Doc: "How long files stay on disk, renamed, after they were taken out of a log.",
+		Doc: "Delay before the files of a deleted segment are removed from disk.",
 	})}
 	FlushMessages = Long{declare(Topics, Key{
 		Name: "flush.messages", Type: TypeLong, Default: "9223372036854775807", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.flush.interval.messages"}},
-		Doc: "Number of records after which a log is flushed to disk. 1 acknowledges nothing that isn't on disk.",
+		Doc: "Number of records after which a log is flushed to disk. With 1, every record is flushed before it is acknowledged.",
 	})}
 	FlushMs = Millis{declare(Topics, Key{
 		Name: "flush.ms", Type: TypeLong, Default: "9223372036854775807", Rule: atLeast(0),
@@ -54,12 +54,12 @@ var (
 			{Name: "log.flush.interval.ms"},
 			{Name: "log.flush.scheduler.interval.ms"},
 		},
-		Doc: "Longest time that a record stays in memory before its log is flushed to disk.",
+		Doc: "Maximum time before an appended record is flushed to disk.",
 	})}
 	FollowerReplicationThrottledReplicas = List{declare(Topics, Key{
 		Name: "follower.replication.throttled.replicas", Type: TypeList, Rule: throttledReplicas,
 		Importance: Medium,
-		Doc:        "Replicas whose fetching is throttled, as partition:broker pairs, or * for all.",
+		Doc:        "Replicas throttled on the follower side, as partition:broker pairs, or * for all.",
 	})}
 	IndexIntervalBytes = Bytes{declare(Topics, Key{
 		Name: "index.interval.bytes", Type: TypeInt, Default: "4096", Rule: atLeast(0),
@@ -74,106 +74,106 @@ var (
 	LeaderReplicationThrottledReplicas = List{declare(Topics, Key{
 		Name: "leader.replication.throttled.replicas", Type: TypeList, Rule: throttledReplicas,
 		Importance: Medium,
-		Doc:        "Replicas whose serving of followers is throttled, as partition:broker pairs, or * for all.",
+		Doc:        "Replicas throttled on the leader side, as partition:broker pairs, or * for all.",
 	})}
 	LocalRetentionBytes = Bytes{declare(Topics, Key{
 		Name: "local.retention.bytes", Type: TypeLong, Default: "-2", Rule: atLeast(-2),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.local.retention.bytes"}},
-		Status: Unsupported, Why: noTieredStorage,
+		Status: Unsupported, Reason: noTieredStorage,
 		Doc: "Bytes kept on the broker of a topic with tiered storage; -2 means retention.bytes.",
 	})}
 	LocalRetentionMs = Millis{declare(Topics, Key{
 		Name: "local.retention.ms", Type: TypeLong, Default: "-2", Rule: atLeast(-2),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.local.retention.ms"}},
-		Status: Unsupported, Why: noTieredStorage,
+		Status: Unsupported, Reason: noTieredStorage,
 		Doc: "Time that data of a topic with tiered storage is kept on the broker; -2 means retention.ms.",
 	})}
 	MaxCompactionLagMs = Millis{declare(Topics, Key{
 		Name: "max.compaction.lag.ms", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(1), Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.cleaner.max.compaction.lag.ms"}},
-		Doc:      "Longest time that a record stays uncompacted in a compacted topic.",
+		Doc:      "Maximum time a record remains ineligible for compaction.",
 	})}
 	MaxDecompressedMessageBytes = Bytes{declare(Topics, Key{
 		Name: "max.decompressed.message.bytes", Type: TypeInt, Default: "2147483639",
 		Rule: between(1, 2147483639), Importance: Medium,
 		Synonyms: []Synonym{{Name: "max.decompressed.message.bytes"}},
-		Doc:      "Largest size that one compressed batch may decompress to. Larger ones are refused.",
+		Doc:      "Maximum decompressed size of a batch. Larger batches are rejected.",
 	})}
 	MaxMessageBytes = Bytes{declare(Topics, Key{
 		Name: "max.message.bytes", Type: TypeInt, Default: "1048588", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "message.max.bytes"}},
-		Doc: "Largest batch accepted, in bytes as it is stored, after compression.",
+		Doc: "Maximum size of a record batch as stored, after compression.",
 	})}
 	MessageTimestampAfterMaxMs = Millis{declare(Topics, Key{
 		Name: "message.timestamp.after.max.ms", Type: TypeLong, Default: "3600000",
 		Rule: atLeast(0), Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.message.timestamp.after.max.ms"}},
-		Doc:      "How far a record's timestamp may lie after the broker's clock.",
+		Doc:      "Maximum time by which a record's timestamp may be ahead of the broker's clock.",
 	})}
 	MessageTimestampBeforeMaxMs = Millis{declare(Topics, Key{
 		Name: "message.timestamp.before.max.ms", Type: TypeLong, Default: "9223372036854775807",
 		Rule: atLeast(0), Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.message.timestamp.before.max.ms"}},
-		Doc:      "How far a record's timestamp may lie before the broker's clock.",
+		Doc:      "Maximum time by which a record's timestamp may be behind the broker's clock.",
 	})}
 	MessageTimestampType = Text{declare(Topics, Key{
 		Name: "message.timestamp.type", Type: TypeString, Default: "CreateTime",
 		Rule: oneOf("CreateTime", "LogAppendTime"), Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.message.timestamp.type"}},
-		Doc:      "Whether a record carries the time the producer set (CreateTime) or that of its append (LogAppendTime).",
+		Doc:      "Whether record timestamps are set by the producer (CreateTime) or by the broker (LogAppendTime).",
 	})}
 	MinCleanableDirtyRatio = Double{declare(Topics, Key{
 		Name: "min.cleanable.dirty.ratio", Type: TypeDouble, Default: "0.5", Rule: between(0, 1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.cleaner.min.cleanable.ratio"}},
-		Doc: "Share of a compacted log that must be uncompacted before it is compacted again.",
+		Doc: "Minimum fraction of a log that must be dirty (uncompacted) before it is compacted.",
 	})}
 	MinCompactionLagMs = Millis{declare(Topics, Key{
 		Name: "min.compaction.lag.ms", Type: TypeLong, Default: "0", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.cleaner.min.compaction.lag.ms"}},
-		Doc: "Shortest time that a record stays uncompacted.",
+		Doc: "Minimum time a record remains uncompacted.",
 	})}
 	MinInsyncReplicas = Int{declare(Topics, Key{
 		Name: "min.insync.replicas", Type: TypeInt, Default: "1", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "min.insync.replicas"}},
-		Doc: "In-sync replicas without which produce requests with acks=all are refused.",
+		Doc: "Minimum ISR size required to accept produce requests with acks=all.",
 	})}
 	Preallocate = Bool{declare(Topics, Key{
 		Name: "preallocate", Type: TypeBoolean, Default: "false", Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.preallocate"}},
-		Doc:      "Whether a new segment's file gets its full size at once.",
+		Doc:      "Whether new segment files are preallocated to their full size.",
 	})}
 	RemoteCopyLagBytes = Bytes{declare(Topics, Key{
 		Name: "remote.copy.lag.bytes", Type: TypeLong, Default: "-1", Rule: atLeast(-1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.remote.copy.lag.bytes"}},
-		Status: Unsupported, Why: noTieredStorage,
+		Status: Unsupported, Reason: noTieredStorage,
 		Doc: "How far copying to tiered storage may lag behind, in bytes; -1 means no limit is set.",
 	})}
 	RemoteCopyLagMs = Millis{declare(Topics, Key{
 		Name: "remote.copy.lag.ms", Type: TypeLong, Default: "0", Rule: atLeast(-1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.remote.copy.lag.ms"}},
-		Status: Unsupported, Why: noTieredStorage,
+		Status: Unsupported, Reason: noTieredStorage,
 		Doc: "How far copying to tiered storage may lag behind, in time; -1 means no limit is set.",
 	})}
 	RemoteLogCopyDisable = Bool{declare(Topics, Key{
 		Name: "remote.log.copy.disable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Status: Unsupported, Why: noTieredStorage,
+		Status: Unsupported, Reason: noTieredStorage,
 		Doc: "Whether a topic with tiered storage stops copying data there.",
 	})}
 	RemoteLogDeleteOnDisable = Bool{declare(Topics, Key{
 		Name: "remote.log.delete.on.disable", Type: TypeBoolean, Default: "false",
-		Importance: Medium, Status: Unsupported, Why: noTieredStorage,
+		Importance: Medium, Status: Unsupported, Reason: noTieredStorage,
 		Doc: "Whether the data in tiered storage is deleted when it is turned off for the topic.",
 	})}
 	RemoteStorageEnable = Bool{declare(Topics, Key{
 		Name: "remote.storage.enable", Type: TypeBoolean, Default: "false", Importance: Medium,
-		Status: Unsupported, Why: noTieredStorage,
+		Status: Unsupported, Reason: noTieredStorage,
 		Doc: "Whether the topic uses tiered storage.",
 	})}
 	RetentionBytes = Bytes{declare(Topics, Key{
 		Name: "retention.bytes", Type: TypeLong, Default: "-1", Importance: Medium,
 		Synonyms: []Synonym{{Name: "log.retention.bytes"}},
-		Doc:      "Bytes a partition may hold before its oldest segments are deleted; what remains is never less. -1 means no limit. Applies to each replica.",
+		Doc:      "Size above which a partition's oldest segments are deleted; at least this much is retained. -1 means no limit. Applies to each replica.",
 	})}
 	RetentionMs = Millis{declare(Topics, Key{
 		Name: "retention.ms", Type: TypeLong, Default: "604800000", Rule: atLeast(-1),
@@ -185,17 +185,17 @@ var (
 				Factor: 3600000,
 			},
 		},
-		Doc: "Age of a segment's newest record at which the segment is deleted. -1 means never.",
+		Doc: "Retention time. A segment is deleted when its newest record is older than this. -1 means no limit.",
 	})}
 	SegmentBytes = Bytes{declare(Topics, Key{
 		Name: "segment.bytes", Type: TypeInt, Default: "1073741824", Rule: atLeast(1048576),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.segment.bytes"}},
-		Doc: "Size at which the active segment is closed and the next one is started.",
+		Doc: "Size at which the active segment is rolled.",
 	})}
 	SegmentIndexBytes = Bytes{declare(Topics, Key{
 		Name: "segment.index.bytes", Type: TypeInt, Default: "10485760", Rule: atLeast(4),
 		Importance: Medium, Synonyms: []Synonym{{Name: "log.index.size.max.bytes"}},
-		Doc: "Largest size of a segment's index files. A full index closes the segment.",
+		Doc: "Maximum size of a segment's index files. The segment is rolled when an index is full.",
 	})}
 	SegmentJitterMs = Millis{declare(Topics, Key{
 		Name: "segment.jitter.ms", Type: TypeLong, Default: "0", Rule: atLeast(0),
@@ -203,7 +203,7 @@ var (
 			{Name: "log.roll.jitter.ms"},
 			{Name: "log.roll.jitter.hours", Factor: 3600000},
 		},
-		Doc: "Random time taken off segment.ms, so that segments aren't all closed at once.",
+		Doc: "Maximum random jitter subtracted from segment.ms, so that segments do not all roll at once.",
 	})}
 	SegmentMs = Millis{declare(Topics, Key{
 		Name: "segment.ms", Type: TypeLong, Default: "604800000", Rule: atLeast(1),
@@ -211,11 +211,11 @@ var (
 			Name:   "log.roll.hours",
 			Factor: 3600000,
 		}},
-		Doc: "Age at which the active segment is closed even if it isn't full.",
+		Doc: "Age at which the active segment is rolled, even if it is not full.",
 	})}
 	UncleanLeaderElectionEnable = Bool{declare(Topics, Key{
 		Name: "unclean.leader.election.enable", Type: TypeBoolean, Default: "false",
 		Importance: Medium, Synonyms: []Synonym{{Name: "unclean.leader.election.enable"}},
-		Doc: "Whether a replica that isn't in sync may become leader when no other is left, which loses acknowledged records.",
+		Doc: "Whether an out-of-sync replica may be elected leader as a last resort. This can lose acknowledged records.",
 	})}
 )

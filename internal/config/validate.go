@@ -7,13 +7,12 @@ import (
 	"strings"
 )
 
-// CheckTopic tells what is wrong with the values that are to be a topic's own, under a broker's
-// configuration; nil if nothing is.
-func CheckTopic(own map[string]string, broker Lookup) error {
-	if err := checkAll(Topics, own, "topic"); err != nil {
+// CheckTopic validates a topic's overrides against a broker's configuration.
+func CheckTopic(overrides map[string]string, broker Lookup) error {
+	if err := checkAll(Topics, overrides, "topic"); err != nil {
 		return err
 	}
-	l := Inherited{Own: own, Broker: broker}
+	l := Inherited{Overrides: overrides, Broker: broker}
 	if low, high := MinCompactionLagMs.number(l), MaxCompactionLagMs.number(l); low > high {
 		return &Error{
 			Key: MinCompactionLagMs.Name,
@@ -30,7 +29,7 @@ func CheckTopic(own map[string]string, broker Lookup) error {
 	return nil
 }
 
-// checkAll checks each value by its own key, in the order of the names.
+// checkAll validates each value against its key, in name order.
 func checkAll(s *Set, values map[string]string, kind string) error {
 	names := slices.Sorted(maps.Keys(values))
 	for _, name := range names {
@@ -46,8 +45,7 @@ func checkAll(s *Set, values map[string]string, kind string) error {
 	return nil
 }
 
-// perListener are the keys that Kafka changes for single listeners only, by listener.name.NAME and
-// the key.
+// perListener lists the keys that Kafka updates dynamically only with a listener.name.NAME prefix.
 var perListener = []string{
 	"ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key",
 	"ssl.keystore.location", "ssl.keystore.password",
@@ -55,9 +53,8 @@ var perListener = []string{
 	"ssl.truststore.password", "ssl.truststore.type",
 }
 
-// CheckBroker tells what is wrong with values that are to be set on a broker, or as the default of
-// all of them, while they run. Keys that are not known are taken, as Kafka does, and are never
-// shown.
+// CheckBroker validates dynamic values for one broker, or for the cluster-wide default if perBroker is false. As in
+// Kafka, unknown keys are accepted and their values are hidden.
 func CheckBroker(values map[string]string, perBroker bool) error {
 	var readOnly, security, brokers []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
@@ -93,9 +90,9 @@ func requestError(text string, names []string) error {
 	return &Error{Key: names[0], Text: text + "[" + strings.Join(names, ", ") + "]", Request: true}
 }
 
-// CheckClientMetrics tells what is wrong with the values of a client metrics subscription.
-func CheckClientMetrics(own map[string]string) error {
-	for _, name := range slices.Sorted(maps.Keys(own)) {
+// CheckClientMetrics validates the configs of a client metrics subscription.
+func CheckClientMetrics(overrides map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(overrides)) {
 		k := Clients.Get(name)
 		if k == nil {
 			return &Error{
@@ -103,31 +100,30 @@ func CheckClientMetrics(own map[string]string) error {
 				Request: true,
 			}
 		}
-		if err := k.Check(own[name]); err != nil {
+		if err := k.Check(overrides[name]); err != nil {
 			return err
 		}
 	}
-	if ms := ClientIntervalMs.number(Map(own)); ms < 100 || ms > 3_600_000 {
+	if ms := ClientIntervalMs.number(Map(overrides)); ms < 100 || ms > 3_600_000 {
 		return &Error{
 			Key: ClientIntervalMs.Name, Request: true,
 			Text: fmt.Sprintf("Invalid value %d for interval.ms, interval must be between 100 and 3600000 (1 hour)", ms),
 		}
 	}
-	_, err := ClientPatterns(own)
+	_, err := ClientPatterns(overrides)
 	return err
 }
 
-// clientAttributes are what a subscription can select clients by.
+// clientAttributes are the attributes by which a subscription can select clients.
 var clientAttributes = []string{
 	"client_instance_id", "client_id", "client_software_name", "client_software_version",
 	"client_source_address", "client_source_port",
 }
 
-// ClientPatterns are the patterns of a subscription's match, by attribute. Each matches a whole
-// value.
-func ClientPatterns(own map[string]string) (map[string]*Pattern, error) {
+// ClientPatterns compiles a subscription's match patterns, keyed by attribute. Each must match a whole value.
+func ClientPatterns(overrides map[string]string) (map[string]*Pattern, error) {
 	patterns := make(map[string]*Pattern)
-	for _, pair := range ClientMatch.In(Map(own)) {
+	for _, pair := range ClientMatch.In(Map(overrides)) {
 		name, pattern, _ := strings.Cut(pair, "=")
 		name = strings.TrimSpace(name)
 		p, err := CompilePattern(strings.TrimSpace(pattern))

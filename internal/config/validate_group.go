@@ -6,18 +6,17 @@ import (
 	"strings"
 )
 
-// CheckGroup tells what is wrong with the values that are to be a group's own, under a broker's
-// configuration, which bounds many of them.
-func CheckGroup(own map[string]string, broker Lookup) error {
-	if err := checkAll(Groups, own, "group"); err != nil {
+// CheckGroup validates a group's overrides against a broker's configuration, which bounds many of them.
+func CheckGroup(overrides map[string]string, broker Lookup) error {
+	if err := checkAll(Groups, overrides, "group"); err != nil {
 		return err
 	}
 	for _, b := range groupBounds {
-		if err := b.check(own, broker); err != nil {
+		if err := b.check(overrides, broker); err != nil {
 			return err
 		}
 	}
-	l := Inherited{Own: own, Broker: broker}
+	l := Inherited{Overrides: overrides, Broker: broker}
 	for _, kind := range []struct{ session, heartbeat Millis }{
 		{GroupConsumerSessionTimeoutMs, GroupConsumerHeartbeatIntervalMs},
 		{GroupShareSessionTimeoutMs, GroupShareHeartbeatIntervalMs},
@@ -27,22 +26,22 @@ func CheckGroup(own map[string]string, broker Lookup) error {
 			return groupError(kind.session.Key, " must be greater than "+kind.heartbeat.Name)
 		}
 	}
-	return checkGroupNames(own, broker)
+	return checkGroupNames(overrides, broker)
 }
 
-// checkGroupNames checks the values that aren't numbers.
-func checkGroupNames(own map[string]string, broker Lookup) error {
-	if strings.HasPrefix(GroupErrorsDeadletterqueueTopicName.In(Map(own)), "__") {
+// checkGroupNames validates the non-numeric values.
+func checkGroupNames(overrides map[string]string, broker Lookup) error {
+	if strings.HasPrefix(GroupErrorsDeadletterqueueTopicName.In(Map(overrides)), "__") {
 		return groupError(GroupErrorsDeadletterqueueTopicName.Key,
 			": DLQ topic name must not start with '__'")
 	}
-	tags := splitList(GroupStreamsRackAwareAssignmentTags.raw(Map(own)))
+	tags := splitList(GroupStreamsRackAwareAssignmentTags.raw(Map(overrides)))
 	if len(setOf(tags)) < len(tags) {
 		return groupError(GroupStreamsRackAwareAssignmentTags.Key,
 			" must not contain duplicate tag keys.")
 	}
 	assignors := splitList(Brokers.Get("group.streams.assignors").raw(broker))
-	if name, set := own[GroupStreamsAssignorName.Name]; set && !slices.Contains(assignors, name) {
+	if name, set := overrides[GroupStreamsAssignorName.Name]; set && !slices.Contains(assignors, name) {
 		return groupError(GroupStreamsAssignorName.Key,
 			fmt.Sprintf(" '%s' is not a registered task assignor. Registered assignors are: [%s].",
 				name, strings.Join(assignors, ", ")))
@@ -50,12 +49,12 @@ func checkGroupNames(own map[string]string, broker Lookup) error {
 	return nil
 }
 
-func groupError(k *Key, rest string) error { return &Error{Key: k.Name, Text: k.Name + rest} }
+func groupError(k *Key, suffix string) error { return &Error{Key: k.Name, Text: k.Name + suffix} }
 
-// A groupBound is what broker keys allow for a group's key; an empty name is no bound.
+// A groupBound names the broker keys that bound a group key. An empty name means unbounded.
 type groupBound struct {
-	key      *Key
-	low, top string
+	key       *Key
+	low, high string
 }
 
 var groupBounds = []groupBound{
@@ -112,26 +111,26 @@ var groupBounds = []groupBound{
 	{GroupStreamsTaskOffsetIntervalMs.Key, "group.streams.min.task.offset.interval.ms", ""},
 }
 
-// check applies the bound to a value that the group sets itself.
-func (b groupBound) check(own map[string]string, broker Lookup) error {
-	if _, set := own[b.key.Name]; !set {
+// check enforces the bound if the group overrides the key.
+func (b groupBound) check(overrides map[string]string, broker Lookup) error {
+	if _, set := overrides[b.key.Name]; !set {
 		return nil
 	}
-	n := b.key.number(Map(own))
+	n := b.key.number(Map(overrides))
 	switch {
 	case b.low == "":
-		if top := Brokers.Get(b.top).number(broker); n > top {
-			return groupError(b.key, fmt.Sprintf(" must be less than or equal to %d", top))
+		if high := Brokers.Get(b.high).number(broker); n > high {
+			return groupError(b.key, fmt.Sprintf(" must be less than or equal to %d", high))
 		}
-	case b.top == "":
+	case b.high == "":
 		if low := Brokers.Get(b.low).number(broker); n < low {
 			return groupError(b.key, fmt.Sprintf(" must be greater than or equal to %d", low))
 		}
 	default:
-		low, top := Brokers.Get(b.low).number(broker), Brokers.Get(b.top).number(broker)
-		if n < low || n > top {
+		low, high := Brokers.Get(b.low).number(broker), Brokers.Get(b.high).number(broker)
+		if n < low || n > high {
 			return groupError(b.key, fmt.Sprintf(" must be in the range %d to %d inclusive.", low,
-				top))
+				high))
 		}
 	}
 	return nil

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// The messages are what Kafka 4.4 answers; "" is no error.
+// TestCheck expects the error messages of Kafka 4.4; "" means no error.
 func TestCheck(t *testing.T) {
-	topic := func(own map[string]string) error { return CheckTopic(own, NewBroker(nil)) }
-	group := func(own map[string]string) error { return CheckGroup(own, NewBroker(nil)) }
-	broker := func(own map[string]string) error { return CheckBroker(own, true) }
-	cluster := func(own map[string]string) error { return CheckBroker(own, false) }
+	topic := func(overrides map[string]string) error { return CheckTopic(overrides, NewBroker(nil)) }
+	group := func(overrides map[string]string) error { return CheckGroup(overrides, NewBroker(nil)) }
+	broker := func(overrides map[string]string) error { return CheckBroker(overrides, true) }
+	cluster := func(overrides map[string]string) error { return CheckBroker(overrides, false) }
 	type values = map[string]string
 	for _, c := range []struct {
 		check func(map[string]string) error
@@ -186,7 +186,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestAPasswordIsNotShown(t *testing.T) {
+func TestPasswordsAreHidden(t *testing.T) {
 	for _, e := range DescribeBroker(NewBroker(Map{"ssl.key.password": "x", "my.secret": "y"})) {
 		if (e.Name == "ssl.key.password" || e.Name == "my.secret") && (e.Value != nil ||
 			!e.Sensitive() || e.Synonyms[0].Value != nil) {
@@ -195,7 +195,7 @@ func TestAPasswordIsNotShown(t *testing.T) {
 	}
 }
 
-// TestDescribe compares with what Kafka 4.4 reports of the same values.
+// TestDescribe compares with what Kafka 4.4 reports for the same values.
 func TestDescribe(t *testing.T) {
 	b := NewBroker(Map{
 		"log.retention.minutes": "100", "log.retention.hours": "24",

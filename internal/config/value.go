@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Type is the type of a key's value, as DescribeConfigs numbers them.
+// Type is the type of a key's value, numbered as in DescribeConfigs.
 type Type int8
 
 // Kafka's types. An INT has 32 bits, a SHORT 16, a LONG 64.
@@ -33,21 +33,21 @@ func (t Type) String() string {
 	}[t]
 }
 
-// Lookup finds the value that is in force for a key, false when the key's default is.
+// Lookup provides config values. ok is false if the key is not set, so that its default applies.
 type Lookup interface {
 	Lookup(k *Key) (value string, ok bool)
 }
 
-// Map is a Lookup in values by their keys' names.
+// Map is a Lookup backed by a map from key name to value.
 type Map map[string]string
 
-// Lookup returns the value of the key's name.
+// Lookup returns the value stored under the key's name.
 func (m Map) Lookup(k *Key) (string, bool) {
 	v, ok := m[k.Name]
 	return v, ok
 }
 
-// Check tells what is wrong with a value for the key; nil if nothing is. The error is an *Error.
+// Check validates a value for the key. The error is an *Error.
 func (k *Key) Check(value string) error {
 	v, reason := k.Type.parse(value)
 	if list, ok := v.([]string); ok && slices.Contains(list, "") {
@@ -66,8 +66,8 @@ func (k *Key) Check(value string) error {
 	return nil
 }
 
-// parse reads a value as Kafka's ConfigDef does: space around it is ignored. The result is a bool,
-// int64, float64, string or []string; the string says what is wrong.
+// parse parses a value like Kafka's ConfigDef, ignoring surrounding whitespace. It returns a bool, int64, float64,
+// string or []string, or the reason why the value is invalid.
 func (t Type) parse(value string) (any, string) {
 	if t != TypePassword {
 		value = strings.TrimSpace(value)
@@ -96,7 +96,7 @@ func (t Type) parse(value string) (any, string) {
 	return value, ""
 }
 
-// javaDouble is what Double.parseDouble takes, NaN apart: no bound holds for that.
+// javaDouble matches the syntax of Double.parseDouble, except NaN, which cannot be checked against bounds.
 var javaDouble = regexp.MustCompile(
 	`^([+-]?)(Infinity|(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:[eE][+-]?[0-9]+)?|` +
 		`0[xX](?:[0-9a-fA-F]+\.?[0-9a-fA-F]*|\.[0-9a-fA-F]+)[pP][+-]?[0-9]+)[fFdD]?$`)
@@ -124,7 +124,7 @@ func (t Type) bits() int {
 	return 64
 }
 
-// splitList cuts a list at its commas. An empty value is an empty list.
+// splitList splits a comma-separated list. An empty value is an empty list.
 func splitList(value string) []string {
 	value = strings.TrimSpace(value)
 	if value == "" {
@@ -137,9 +137,8 @@ func splitList(value string) []string {
 	return parts
 }
 
-// raw returns the value in force, "" where it is null. Values are checked before they are stored;
-// one that isn't valid all the same (a metadata log may be older than a bound) reads as the
-// default.
+// raw returns the effective value, or "" if it is null. An invalid value reads as the default. Values are validated
+// before they are stored, but the metadata log may predate a bound.
 func (k *Key) raw(l Lookup) string {
 	if l != nil {
 		if v, ok := l.Lookup(k); ok && k.Check(v) == nil {
@@ -149,7 +148,7 @@ func (k *Key) raw(l Lookup) string {
 	return k.Default
 }
 
-// IsSet tells whether a value is in force that isn't the key's default.
+// IsSet reports whether l sets the key explicitly.
 func (k *Key) IsSet(l Lookup) bool {
 	if l == nil {
 		return false
@@ -158,8 +157,8 @@ func (k *Key) IsSet(l Lookup) bool {
 	return ok
 }
 
-// The typed keys. In returns the value in force in a Lookup; a nil Lookup holds nothing. A null
-// value reads as the zero value of the type.
+// Typed keys. In returns the effective value in a Lookup, which may be nil. A null value reads as the type's zero
+// value.
 type (
 	// Bool is a key of type BOOLEAN.
 	Bool struct{ *Key }
@@ -179,21 +178,20 @@ type (
 	List struct{ *Key }
 )
 
-// In returns the value in force.
+// In returns the effective value.
 func (k Bool) In(l Lookup) bool { return strings.EqualFold(strings.TrimSpace(k.raw(l)), "true") }
 
-// In returns the value in force.
+// In returns the effective value.
 func (k Int) In(l Lookup) int { return int(k.number(l)) }
 
-// In returns the value in force.
+// In returns the effective value.
 func (k Long) In(l Lookup) int64 { return k.number(l) }
 
-// In returns the value in force, in bytes.
+// In returns the effective value in bytes.
 func (k Bytes) In(l Lookup) int64 { return k.number(l) }
 
-// In returns the value in force. One too large for a Duration, such as the largest LONG that stands
-// for "never", reads as the longest Duration (292 years); a negative one keeps its meaning by
-// staying negative.
+// In returns the effective value. A value that overflows a Duration, such as the maximum LONG used for "never",
+// saturates at 292 years. Negative values stay negative.
 func (k Millis) In(l Lookup) time.Duration {
 	ms := k.number(l)
 	if ms > math.MaxInt64/int64(time.Millisecond) {
@@ -202,19 +200,19 @@ func (k Millis) In(l Lookup) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// In returns the value in force.
+// In returns the effective value.
 func (k Double) In(l Lookup) float64 {
 	f, _ := parseDouble(strings.TrimSpace(k.raw(l)))
 	return f
 }
 
-// In returns the value in force.
+// In returns the effective value.
 func (k Text) In(l Lookup) string { return strings.TrimSpace(k.raw(l)) }
 
-// In returns the elements of the value in force, each once.
+// In returns the elements of the effective value, without duplicates.
 func (k List) In(l Lookup) []string { return distinctStrings(splitList(k.raw(l))) }
 
-// distinctStrings leaves out what was there before.
+// distinctStrings removes duplicates, preserving order.
 func distinctStrings(list []string) []string {
 	var out []string
 	seen := make(map[string]bool)

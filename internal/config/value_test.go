@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// TestDoublesAreJavas: the forms that Double.parseDouble takes, and NaN, which no bound holds for.
-func TestDoublesAreJavas(t *testing.T) {
+// TestDoublesMatchJava checks that the syntax of Double.parseDouble is accepted, except NaN, which cannot be checked
+// against bounds.
+func TestDoublesMatchJava(t *testing.T) {
 	for in, want := range map[string]float64{
 		"0.5": 0.5, "0.5d": 0.5, "0.5D": 0.5, ".5f": 0.5, "5.": 5, "1e-3": 0.001, "0x1p-1": 0.5,
 		"0x1.8p0d": 1.5, "+0.5": 0.5, " 0.5 ": 0.5,
@@ -24,21 +25,21 @@ func TestDoublesAreJavas(t *testing.T) {
 		"0.5dd", "1e", ".",
 	} {
 		if err := MinCleanableDirtyRatio.Check(in); err == nil {
-			t.Errorf("%q was taken", in)
+			t.Errorf("%q was accepted", in)
 		}
 	}
 }
 
-// TestListsHoldNothingTwice: what is there twice is there once, wherever it is read or shown.
-func TestListsHoldNothingTwice(t *testing.T) {
-	own := map[string]string{"cleanup.policy": "compact, delete,compact"}
-	if err := CheckTopic(own, nil); err != nil {
+// TestListsAreDeduplicated checks that duplicates are removed when a list is read or described.
+func TestListsAreDeduplicated(t *testing.T) {
+	overrides := map[string]string{"cleanup.policy": "compact, delete,compact"}
+	if err := CheckTopic(overrides, nil); err != nil {
 		t.Fatal(err)
 	}
-	if got := CleanupPolicy.In(Map(own)); !slices.Equal(got, []string{"compact", "delete"}) {
+	if got := CleanupPolicy.In(Map(overrides)); !slices.Equal(got, []string{"compact", "delete"}) {
 		t.Errorf("it is %v", got)
 	}
-	for _, e := range DescribeTopic(own, nil, 1) {
+	for _, e := range DescribeTopic(overrides, nil, 1) {
 		if e.Name == "cleanup.policy" && *e.Value != "compact,delete" {
 			t.Errorf("it is shown as %s", *e.Value)
 		}
@@ -49,14 +50,14 @@ func TestListsHoldNothingTwice(t *testing.T) {
 			t.Errorf("%q: %v", in, err)
 		}
 	}
-	if more := CleanupPolicy.Append(Map(own), " "); CleanupPolicy.Check(more) == nil {
-		t.Errorf("nothing was appended: %q", more)
+	if appended := CleanupPolicy.Append(Map(overrides), " "); CleanupPolicy.Check(appended) == nil {
+		t.Errorf("appending a blank value was accepted: %q", appended)
 	}
 }
 
-// TestBrokerKeysPerListener: only those of key stores and trust stores need a listener's prefix.
+// TestBrokerKeysPerListener checks that only keystore and truststore keys require a listener prefix.
 func TestBrokerKeysPerListener(t *testing.T) {
-	refused := 0
+	rejected := 0
 	for k := range Brokers.All() {
 		if k.Mode != PerBroker || !strings.HasPrefix(k.Name, "ssl.") &&
 			!strings.HasPrefix(k.Name, "sasl.") {
@@ -70,10 +71,10 @@ func TestBrokerKeysPerListener(t *testing.T) {
 			t.Errorf("%s: %v", k.Name, err)
 		}
 		if err != nil {
-			refused++
+			rejected++
 		}
 	}
-	if refused != 10 {
-		t.Errorf("%d keys are refused, want 10", refused)
+	if rejected != 10 {
+		t.Errorf("%d keys are rejected, want 10", rejected)
 	}
 }

@@ -13,25 +13,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// configOp is one change of one config.
+// configOp is one operation on one config key.
 type configOp struct {
 	name  string
 	op    int8
 	value *string
 }
 
-// resourceChange is what a request asks for one resource.
+// resourceChange holds the operations that a request applies to one resource.
 type resourceChange struct {
 	resource metadata.Resource
 	ops      []configOp
-	replace  bool // what isn't set is removed (AlterConfigs)
+	replace  bool // remove keys that ops does not set (AlterConfigs)
 }
 
 // resourceResult is the outcome for one resource.
 type resourceResult struct {
 	resource metadata.Resource
 	code     int16
-	text     *string
+	message  *string
 }
 
 // AlterConfigs replaces the configs of resources.
@@ -40,7 +40,7 @@ func (c *Client) AlterConfigs(ctx context.Context,
 ) *protocol.AlterConfigsResponse {
 	resp, err := send[*protocol.AlterConfigsResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
-		return replaced(refused(replacements(m), err))
+		return alterConfigsResponse(rejectChanges(legacyChanges(m), err))
 	}
 	return resp
 }
@@ -48,39 +48,39 @@ func (c *Client) AlterConfigs(ctx context.Context,
 func (c *Controller) decideAlterConfigs(img *metadata.Image,
 	m *protocol.AlterConfigsRequest,
 ) ([]metadata.Record, *protocol.AlterConfigsResponse) {
-	records, results := alterConfigs(img, replacements(m), c.Broker(img))
+	records, results := alterConfigs(img, legacyChanges(m), c.Broker(img))
 	if m.ValidateOnly {
 		records = nil
 	}
-	return records, replaced(results)
+	return records, alterConfigsResponse(results)
 }
 
-// replaced is the response of AlterConfigs.
-func replaced(results []resourceResult) *protocol.AlterConfigsResponse {
+// alterConfigsResponse converts results to an AlterConfigs response.
+func alterConfigsResponse(results []resourceResult) *protocol.AlterConfigsResponse {
 	resp := protocol.AlterConfigsResponse{
 		Responses: []protocol.AlterConfigsResponseAlterConfigsResourceResponse{},
 	}
 	for _, r := range results {
 		resp.Responses = append(resp.Responses,
 			protocol.AlterConfigsResponseAlterConfigsResourceResponse{
-				ErrorCode: r.code, ErrorMessage: r.text, ResourceType: r.resource.Type,
+				ErrorCode: r.code, ErrorMessage: r.message, ResourceType: r.resource.Type,
 				ResourceName: r.resource.Name,
 			})
 	}
 	return &resp
 }
 
-// refused has all changes end with one error.
-func refused(changes []resourceChange, err error) []resourceResult {
+// rejectChanges fails every change with err.
+func rejectChanges(changes []resourceChange, err error) []resourceResult {
 	results := make([]resourceResult, len(changes))
-	code, text := protocol.CodeAndText(err)
+	code, message := protocol.CodeAndText(err)
 	for i := range changes {
-		results[i] = resourceResult{changes[i].resource, code, text}
+		results[i] = resourceResult{changes[i].resource, code, message}
 	}
 	return results
 }
 
-func replacements(m *protocol.AlterConfigsRequest) []resourceChange {
+func legacyChanges(m *protocol.AlterConfigsRequest) []resourceChange {
 	changes := make([]resourceChange, 0, len(m.Resources))
 	for i := range m.Resources {
 		r := &m.Resources[i]
@@ -96,14 +96,14 @@ func replacements(m *protocol.AlterConfigsRequest) []resourceChange {
 	return changes
 }
 
-// alterConfigs decides on a request, resource by resource. One that is named twice is refused both
-// times.
+// alterConfigs validates each resource's change and returns the records and results. If a resource appears more than
+// once, all of its entries are rejected.
 func alterConfigs(img *metadata.Image, changes []resourceChange,
 	broker *config.Broker,
 ) ([]metadata.Record, []resourceResult) {
-	times := make(map[metadata.Resource]int)
+	counts := make(map[metadata.Resource]int)
 	for i := range changes {
-		times[changes[i].resource]++
+		counts[changes[i].resource]++
 	}
 	var records []metadata.Record
 	bytes := 0
@@ -111,8 +111,8 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 	for i := range changes {
 		ch := &changes[i]
 		var after map[string]string
-		err := protocol.Refuse(protocol.ErrInvalidRequest, "Each resource must appear at most once.")
-		if times[ch.resource] == 1 {
+		err := protocol.Reject(protocol.ErrInvalidRequest, "Each resource must appear at most once.")
+		if counts[ch.resource] == 1 {
 			after, err = alteredConfigs(img, ch, broker)
 		}
 		if err == nil {
@@ -120,10 +120,10 @@ func alterConfigs(img *metadata.Image, changes []resourceChange,
 			records, bytes = append(records, rs...), bytes+encodedSize(rs)
 		}
 		if err := checkRecords(len(records), bytes); err != nil {
-			return nil, refused(changes, err)
+			return nil, rejectChanges(changes, err)
 		}
-		code, text := protocol.CodeAndText(err)
-		results = append(results, resourceResult{ch.resource, code, text})
+		code, message := protocol.CodeAndText(err)
+		results = append(results, resourceResult{ch.resource, code, message})
 	}
 	return records, results
 }
@@ -149,7 +149,7 @@ func alteredConfigs(img *metadata.Image, ch *resourceChange,
 			return nil, err
 		}
 		if len(after[op.name]) > maxConfigValueBytes { // only APPEND can exceed it
-			return nil, protocol.Refuse(protocol.ErrInvalidConfig, fmt.Sprintf(
+			return nil, protocol.Reject(protocol.ErrInvalidConfig, fmt.Sprintf(
 				"The value of %s exceeds the maximum value size of %d bytes.", op.name, maxConfigValueBytes))
 		}
 	}
@@ -159,7 +159,7 @@ func alteredConfigs(img *metadata.Image, ch *resourceChange,
 		}
 	}
 	if err := kind.check(after, ch, broker); err != nil {
-		return nil, refuseConfig(err)
+		return nil, configError(err)
 	}
 	if kind.exists != nil {
 		if err := kind.exists(img, ch.resource.Name); err != nil {
@@ -169,7 +169,7 @@ func alteredConfigs(img *metadata.Image, ch *resourceChange,
 	return after, nil
 }
 
-// checkOps refuses what makes no sense whatever the resource is.
+// checkOps rejects operations that are invalid for any resource type.
 func checkOps(ops []configOp) error {
 	var nulls []string
 	seen := make(map[string]bool)
@@ -183,24 +183,24 @@ func checkOps(ops []configOp) error {
 	}
 	switch {
 	case len(nulls) > 0:
-		return protocol.Refuse(protocol.ErrInvalidRequest, "Null value not supported for : "+
+		return protocol.Reject(protocol.ErrInvalidRequest, "Null value not supported for : "+
 			strings.Join(nulls, ","))
 	case duplicates:
-		return protocol.Refuse(protocol.ErrInvalidRequest, "Error due to duplicate config keys")
+		return protocol.Reject(protocol.ErrInvalidRequest, "Error due to duplicate config keys")
 	}
 	return nil
 }
 
-// refuseConfig gives an error of package config its code.
-func refuseConfig(err error) error {
+// configError maps a config.Error to a Kafka error code. It returns other errors unchanged.
+func configError(err error) error {
 	var e *config.Error
 	switch {
 	case !errors.As(err, &e):
 		return err
 	case e.Request:
-		return protocol.Refuse(protocol.ErrInvalidRequest, e.Error())
+		return protocol.Reject(protocol.ErrInvalidRequest, e.Error())
 	}
-	return protocol.Refuse(protocol.ErrInvalidConfig, e.Error())
+	return protocol.Reject(protocol.ErrInvalidConfig, e.Error())
 }
 
 func configRecords(r metadata.Resource, before, after map[string]string) []metadata.Record {

@@ -8,29 +8,29 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// BrokerEpoch is the epoch in which this broker is registered, -1 before.
+// BrokerEpoch returns this broker's registration epoch, or -1 before it has registered.
 func (c *Client) BrokerEpoch() int64 { return c.epoch.Load() }
 
-// AlterPartition proposes other ISRs for partitions that this broker leads (KIP-497). It asks once: the
-// proposals may be out of date by the time it could ask again. After an error other than
-// rpc.ErrUnreachable nobody knows whether they were, or will be, carried out.
+// AlterPartition proposes ISR changes for partitions that this broker leads (KIP-497). It does not retry, because
+// the proposals may be stale by then. After any error other than rpc.ErrUnreachable the outcome is unknown: the
+// changes may have been committed, or may still be.
 func (c *Client) AlterPartition(ctx context.Context,
 	m *protocol.AlterPartitionRequest,
 ) (*protocol.AlterPartitionResponse, error) {
 	m.BrokerId, m.BrokerEpoch = int32(c.store.Self()), c.epoch.Load()
-	answer, err := c.call(ctx, c.active(), m)
+	resp, err := c.call(ctx, c.active(), m)
 	if err != nil {
 		return nil, err
 	}
-	return answer.Message.(*protocol.AlterPartitionResponse), nil
+	return resp.Message.(*protocol.AlterPartitionResponse), nil
 }
 
-// alterPartitions decides on an AlterPartition request.
+// alterPartitions processes an AlterPartition request.
 func alterPartitions(img *metadata.Image,
 	m *protocol.AlterPartitionRequest,
 ) ([]metadata.Record, *protocol.AlterPartitionResponse) {
 	resp := &protocol.AlterPartitionResponse{}
-	if _, err := registered(img, m.BrokerId, m.BrokerEpoch); err != nil {
+	if _, err := registeredBroker(img, m.BrokerId, m.BrokerEpoch); err != nil {
 		resp.ErrorCode = protocol.CodeOf(err)
 		return nil, resp
 	}
@@ -53,11 +53,11 @@ func alterPartitions(img *metadata.Image,
 	return records, resp
 }
 
-// alterPartition checks the ISR that a leader proposes, and returns the record that makes it true. t
-// is nil for a topic that doesn't exist.
+// alterPartition validates the ISR that a leader proposes and returns the record that applies it. t is nil if the
+// topic does not exist.
 //
-// It is carried out only in the partition epoch that it was made in: whatever the leader didn't know
-// then makes it void. So a proposal that is sent twice counts once.
+// A proposal is valid only in the partition epoch in which it was made, so any change the leader has not seen
+// invalidates it, and a duplicate is applied only once.
 func alterPartition(img *metadata.Image, t *metadata.Topic, leader metadata.BrokerID,
 	q *protocol.AlterPartitionRequestPartitionData,
 ) (metadata.Record, error) {
@@ -86,7 +86,7 @@ func alterPartition(img *metadata.Image, t *metadata.Topic, leader metadata.Brok
 		TopicId: t.ID, PartitionId: p.ID, Leader: unchangedLeader, Isr: isr, LeaderRecoveryState: 0,
 		EligibleLeaderReplicas: []int32{},
 	}
-	for _, id := range slices.Concat(p.ELR, p.ISR) { // whoever lags has what was committed until now
+	for _, id := range slices.Concat(p.ELR, p.ISR) { // a removed replica has everything committed so far
 		if !slices.Contains(isr, int32(id)) {
 			change.EligibleLeaderReplicas = append(change.EligibleLeaderReplicas, int32(id))
 		}
@@ -94,9 +94,9 @@ func alterPartition(img *metadata.Image, t *metadata.Topic, leader metadata.Brok
 	return change, nil
 }
 
-// proposedISR returns the ISR of a proposal, if it can be one: replicas, the leader among them, each
-// of them alive in the epoch in which the leader knows it (KIP-841, KIP-903). A replica whose log dir has failed
-// doesn't come in: if nothing is written, the leader can't tell.
+// proposedISR validates and returns the ISR of a proposal. It must consist of replicas and include the leader, and
+// each member must be alive in the broker epoch that the leader reports (KIP-841, KIP-903). A replica in a failed
+// log directory cannot join: the leader cannot detect the failure on an idle partition.
 func proposedISR(img *metadata.Image, p *metadata.Partition,
 	q *protocol.AlterPartitionRequestPartitionData,
 ) ([]int32, error) {
@@ -114,7 +114,7 @@ func proposedISR(img *metadata.Image, p *metadata.Partition,
 		id := metadata.BrokerID(b.BrokerId)
 		known := img.Broker(id)
 		isNew := !slices.Contains(p.ISR, id)
-		if id != p.Leader && !alive(img, id) || isNew && !img.MayJoin(p, id, b.BrokerEpoch) ||
+		if id != p.Leader && !alive(img, id) || isNew && !img.CanJoinISR(p, id, b.BrokerEpoch) ||
 			b.BrokerEpoch >= 0 && known.Epoch != b.BrokerEpoch {
 			return nil, protocol.ErrIneligibleReplica
 		}

@@ -9,20 +9,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Placement is a replica of this broker and the log directory that it is in.
+// Placement assigns one of this broker's replicas to a log directory.
 type Placement struct {
 	Topic     metadata.TopicID
 	Partition int32
 	Dir       protocol.UUID
 }
 
-// DamagedDir stands for the log dir of a replica of which a part can't be read: another one leads then, if
-// one can. It is among the ids that Kafka reserves, and means nothing to it. A replica of which nothing can
-// be read is in metadata.LostDir.
-var DamagedDir = protocol.UUID{15: 99}
+// CorruptDir is the directory ID that a broker reports for a partly unreadable replica, so that leadership moves to
+// another replica if possible. It is in Kafka's reserved ID range but has no meaning in Kafka. A completely
+// unreadable replica is assigned to metadata.LostDir.
+var CorruptDir = protocol.UUID{15: 99}
 
-// AssignReplicasToDirs has the metadata say where replicas of this broker are (KIP-858). The error
-// is the first one of a replica; the others may be assigned all the same.
+// AssignReplicasToDirs records the log directories of this broker's replicas in the metadata (KIP-858). It returns
+// the first per-replica error; the other replicas may still have been assigned.
 func (c *Client) AssignReplicasToDirs(ctx context.Context, placements []Placement) error {
 	m := &protocol.AssignReplicasToDirsRequest{
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(),
@@ -61,13 +61,13 @@ func (c *Controller) decideAssignReplicasToDirs(img *metadata.Image,
 	return assignReplicasToDirs(img, m, c.Broker(img))
 }
 
-// assignReplicasToDirs decides on an AssignReplicasToDirs request, of a broker that is registered
-// in the epoch it says. A replica that is assigned already changes nothing.
+// assignReplicasToDirs processes an AssignReplicasToDirs request. The broker must be registered in the request's
+// epoch. Repeating an assignment is a no-op.
 func assignReplicasToDirs(img *metadata.Image,
 	m *protocol.AssignReplicasToDirsRequest, broker config.Lookup,
 ) ([]metadata.Record, *protocol.AssignReplicasToDirsResponse) {
 	resp := &protocol.AssignReplicasToDirsResponse{}
-	b, err := registered(img, m.BrokerId, m.BrokerEpoch)
+	b, err := registeredBroker(img, m.BrokerId, m.BrokerEpoch)
 	if err != nil {
 		resp.ErrorCode = protocol.CodeOf(err)
 		return nil, resp
@@ -94,7 +94,7 @@ func assignReplicasToDirs(img *metadata.Image,
 	return records, resp
 }
 
-// assignReplica returns the record that assigns one replica, nil where nothing changes.
+// assignReplica returns the record that assigns one replica, or nil if nothing changes.
 func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.TopicID, index int32,
 	dir protocol.UUID, broker config.Lookup,
 ) (metadata.Record, error) {
@@ -106,15 +106,15 @@ func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.Topic
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
 	p := t.Partitions[index]
-	before, here := p.DirOf(b.ID)
-	if !here {
+	before, isReplica := p.DirOf(b.ID)
+	if !isReplica {
 		return nil, protocol.ErrNotLeaderOrFollower
 	}
 	switch dir {
-	case DamagedDir:
-		return replaceReplica(img, p, topic, b.ID, minISR(img, t, p, broker))
+	case CorruptDir:
+		return demoteCorruptReplica(img, p, topic, b.ID, minISR(img, t, p, broker))
 	case metadata.LostDir:
-		return loseReplica(img, p, topic, b.ID), nil
+		return removeLostReplica(img, p, topic, b.ID), nil
 	}
 	if !b.HasDir(dir) {
 		return nil, protocol.ErrLogDirNotFound
@@ -125,59 +125,59 @@ func assignReplica(img *metadata.Image, b *metadata.Broker, topic metadata.Topic
 	change := &protocol.PartitionChangeRecord{
 		PartitionId: index, Leader: unchangedLeader, LeaderRecoveryState: -1,
 	}
-	// A partition that only this broker can lead has no leader while its log dir is missing.
-	if back := comeBack(p, b.ID); back != nil && p.Leader == metadata.NoLeader && alive(img, b.ID) {
-		change = back
+	// A partition that only this broker can lead is offline while its log directory is missing.
+	if election := electIfSoleCandidate(p, b.ID); election != nil && p.Leader == metadata.NoLeader && alive(img, b.ID) {
+		change = election
 	}
-	change.TopicId, change.Directories = topic, assigned(p, b.ID, dir)
+	change.TopicId, change.Directories = topic, dirsWith(p, b.ID, dir)
 	return change, nil
 }
 
-// replaceReplica takes a replica that is damaged out of sync. If too few would be left to write to, it stays,
-// and leads no more: what is damaged has been acknowledged before, and others have it. That is so until more
-// are in sync, unless all replicas have to be. The metadata goes on to say which log dir the replica is in:
-// its next log will be there.
-func replaceReplica(img *metadata.Image, p *metadata.Partition, topic metadata.TopicID,
+// demoteCorruptReplica removes a corrupt replica from the ISR. If that would leave too few replicas to accept
+// writes, the replica stays in the ISR and only loses leadership: the corrupt records were acknowledged earlier, so
+// other replicas have them. It stays until the ISR grows, unless min.insync.replicas requires all replicas. The
+// directory assignment is kept, because the rebuilt log will be in the same directory.
+func demoteCorruptReplica(img *metadata.Image, p *metadata.Partition, topic metadata.TopicID,
 	id metadata.BrokerID, minISR int,
 ) (metadata.Record, error) {
 	others := without(p.ISR, id)
 	next := firstAlive(img, p, others)
-	few := len(others) < min(minISR, len(p.Replicas)-1)
+	belowMinISR := len(others) < min(minISR, len(p.Replicas)-1)
 	var change *protocol.PartitionChangeRecord
 	switch {
 	case next == metadata.NoLeader:
 		return nil, protocol.ErrEligibleLeadersNotAvailable
-	case few && p.Leader != id:
+	case belowMinISR && p.Leader != id:
 		return nil, protocol.ErrNotEnoughReplicas
-	case few:
+	case belowMinISR:
 		change = &protocol.PartitionChangeRecord{
 			PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1,
 		}
 	default:
-		if change = leave(img, p, id, broken); change == nil {
+		if change = removeFromISR(img, p, id, diskFailure); change == nil {
 			return nil, nil
 		}
 	}
-	if change.Leader == unchangedLeader { // begins another epoch: in this one the leader knows of the old log
+	if change.Leader == unchangedLeader { // bump the leader epoch so that the leader forgets the old log
 		change.Leader = int32(p.Leader)
 	}
 	change.TopicId = topic
 	return change, nil
 }
 
-// loseReplica takes a replica without a log out of what it is in sync with and eligible for. If no replica
-// is in sync then, there is none to copy it from. The metadata says so, and this one isn't elected before
-// its log is there again. loseReplica returns nil if nothing changes.
-func loseReplica(img *metadata.Image, p *metadata.Partition, topic metadata.TopicID,
+// removeLostReplica removes a replica that has no log from the ISR and the ELR. If the ISR is then empty, there is
+// no source to rebuild it from, so it is assigned to metadata.LostDir and is not elected until its log is back. It
+// returns nil if nothing changes.
+func removeLostReplica(img *metadata.Image, p *metadata.Partition, topic metadata.TopicID,
 	id metadata.BrokerID,
 ) metadata.Record {
-	change := leave(img, p, id, broken)
-	left := len(p.ISR)
+	change := removeFromISR(img, p, id, diskFailure)
+	isrSize := len(p.ISR)
 	if change != nil && change.Isr != nil {
-		left = len(change.Isr)
+		isrSize = len(change.Isr)
 	}
 	dir, _ := p.DirOf(id)
-	lost := left == 0 && dir != metadata.LostDir
+	lost := isrSize == 0 && dir != metadata.LostDir
 	switch {
 	case change == nil && !lost:
 		return nil
@@ -187,17 +187,17 @@ func loseReplica(img *metadata.Image, p *metadata.Partition, topic metadata.Topi
 		}
 	}
 	if lost {
-		change.Directories = assigned(p, id, metadata.LostDir)
+		change.Directories = dirsWith(p, id, metadata.LostDir)
 	}
-	if change.Leader == unchangedLeader { // begins another epoch, see replaceReplica
+	if change.Leader == unchangedLeader { // bump the leader epoch; see demoteCorruptReplica
 		change.Leader = int32(p.Leader)
 	}
 	change.TopicId = topic
 	return change
 }
 
-// assigned returns the log dirs of a partition's replicas, with that of one broker's changed.
-func assigned(p *metadata.Partition, id metadata.BrokerID, dir protocol.UUID) []protocol.UUID {
+// dirsWith returns the log directories of a partition's replicas, with that of broker id set to dir.
+func dirsWith(p *metadata.Partition, id metadata.BrokerID, dir protocol.UUID) []protocol.UUID {
 	dirs := make([]protocol.UUID, len(p.Replicas))
 	copy(dirs, p.Dirs)
 	dirs[slices.Index(p.Replicas, id)] = dir

@@ -44,7 +44,7 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 			err = config.CheckBrokerChange(cfg, cfg.Resolve(img.Config(own), after), config.SourceDynamicDefaultBroker, set)
 		}
 		if err != nil {
-			errs[r] = refuseConfig(err)
+			errs[r] = configError(err)
 		} else if r == cluster {
 			defaults = after
 		}
@@ -55,7 +55,7 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 // configChanges returns the changes in an AlterConfigs or IncrementalAlterConfigs request.
 func configChanges(request protocol.Message) []resourceChange {
 	if m, ok := request.(*protocol.AlterConfigsRequest); ok {
-		return replacements(m)
+		return legacyChanges(m)
 	}
-	return increments(request.(*protocol.IncrementalAlterConfigsRequest))
+	return incrementalChanges(request.(*protocol.IncrementalAlterConfigsRequest))
 }

@@ -9,42 +9,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// A step is what a heartbeat changes.
-type step int
+// A heartbeatAction is the metadata change that a heartbeat triggers.
+type heartbeatAction int
 
 const (
-	stay step = iota
-	loseDirs
-	cordon
-	unfence
-	fence
-	beginShutdown
-	goOnShutdown
+	actionNone heartbeatAction = iota
+	actionRemoveDirs
+	actionCordon
+	actionUnfence
+	actionFence
+	actionBeginShutdown
+	actionContinueShutdown
 )
 
-// nextStep is what a heartbeat of a registered broker changes: one thing at a time, the next
-// heartbeat the next. caughtUp says that the broker has applied what it must before it may lead.
-func nextStep(img *metadata.Image, b *metadata.Broker, m *protocol.BrokerHeartbeatRequest, caughtUp bool) step {
+// nextAction returns the change that a registered broker's heartbeat triggers. Each heartbeat triggers at most one.
+// caughtUp means that the broker has applied the metadata it needs before it may lead.
+func nextAction(img *metadata.Image, b *metadata.Broker, m *protocol.BrokerHeartbeatRequest, caughtUp bool) heartbeatAction {
 	switch {
 	case sharesDir(b.Dirs, m.OfflineLogDirs):
-		return loseDirs
+		return actionRemoveDirs
 	case m.CordonedLogDirs != nil && !slices.Equal(m.CordonedLogDirs, b.Cordoned):
-		return cordon
+		return actionCordon
 	case b.Fenced && caughtUp && !m.WantFence && !m.WantShutDown && !b.InControlledShutdown &&
 		len(b.Dirs) > 0:
-		return unfence
+		return actionUnfence
 	case !b.Fenced && m.WantFence:
-		return fence
+		return actionFence
 	case !b.Fenced && m.WantShutDown && !b.InControlledShutdown:
-		return beginShutdown
-	case !b.Fenced && m.WantShutDown && hasToHandOver(img, b.ID):
-		return goOnShutdown
+		return actionBeginShutdown
+	case !b.Fenced && m.WantShutDown && hasLeadershipsToTransfer(img, b.ID):
+		return actionContinueShutdown
 	}
-	return stay
+	return actionNone
 }
 
-// registered finds the broker that sends a request, in the epoch that it says.
-func registered(img *metadata.Image, id int32, epoch int64) (*metadata.Broker, error) {
+// registeredBroker returns the broker with the given ID, or an error if it is not registered in that epoch.
+func registeredBroker(img *metadata.Image, id int32, epoch int64) (*metadata.Broker, error) {
 	b := img.Broker(metadata.BrokerID(id))
 	switch {
 	case b == nil:
@@ -55,106 +55,106 @@ func registered(img *metadata.Image, id int32, epoch int64) (*metadata.Broker, e
 	return b, nil
 }
 
-// handleHeartbeat answers a BrokerHeartbeat request. One that changes nothing, as almost all of them,
-// is answered from the image, however many decisions wait. The others go before them.
+// handleHeartbeat handles a BrokerHeartbeat request. Most heartbeats change nothing and are served from the image
+// without queueing. The rest go to the priority queue.
 func (c *Controller) handleHeartbeat(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
 	arrived := time.Now()
 	m := request.(*protocol.BrokerHeartbeatRequest)
-	t, err := c.leads(ctx)
+	t, err := c.requireActive(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.await(ctx, t.began); err != nil {
+	if err := t.await(ctx, t.ready); err != nil {
 		return nil, err
 	}
 	img := c.Log.Image()
-	b, refused := registered(img, m.BrokerId, m.BrokerEpoch)
+	b, regErr := registeredBroker(img, m.BrokerId, m.BrokerEpoch)
 	caughtUp := false
-	if refused == nil {
-		caughtUp = t.sessions.hear(img, b, uint64(max(m.CurrentMetadataOffset, 0)), arrived)
-		t.hearSpace(b.ID, Space{LogBytes: m.LogBytes, Full: m.FullLogDirs, DiskID: m.DiskId, Stalled: m.StalledLogDirs})
+	if regErr == nil {
+		caughtUp = t.sessions.recordHeartbeat(img, b, uint64(max(m.CurrentMetadataOffset, 0)), arrived)
+		t.recordSpace(b.ID, Space{LogBytes: m.LogBytes, Full: m.FullLogDirs, DiskID: m.DiskId, Stalled: m.StalledLogDirs})
 	}
-	if err := t.confirm(ctx); err != nil {
+	if err := t.confirmLeadership(ctx); err != nil {
 		return nil, err
 	}
 	switch {
-	case refused != nil:
-		return refusedHeartbeat(refused), nil
+	case regErr != nil:
+		return rejectHeartbeat(regErr), nil
 	case !b.Fenced && !m.WantFence && t.sessions.isStalling(b.ID):
 		return nil, protocol.ErrRequestTimedOut
 	case t.sessions.isExpiring(img, b): // no lease before the outcome is known
 		caughtUp = false
-	case nextStep(img, b, m, caughtUp) == stay:
+	case nextAction(img, b, m, caughtUp) == actionNone:
 		return &protocol.BrokerHeartbeatResponse{
 			IsCaughtUp: caughtUp, IsFenced: b.Fenced, ShouldShutDown: m.WantShutDown &&
-				(b.Fenced || t.sessions.mayGo(img, b, arrived)),
+				(b.Fenced || t.sessions.canShutDown(img, b, arrived)),
 		}, nil
 	}
-	return askIn(ctx, t, t.urgent, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+	return submitTo(ctx, t, t.priority, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 		return brokerHeartbeat(img, m, caughtUp)
 	})
 }
 
-// heartbeatAlone decides on what the only broker of a cluster says of itself (Client.Cordon).
-func heartbeatAlone(img *metadata.Image, m *protocol.BrokerHeartbeatRequest) ([]metadata.Record,
+// standaloneHeartbeat processes a heartbeat from a standalone broker (see Client.Cordon).
+func standaloneHeartbeat(img *metadata.Image, m *protocol.BrokerHeartbeatRequest) ([]metadata.Record,
 	*protocol.BrokerHeartbeatResponse,
 ) {
 	return brokerHeartbeat(img, m, true)
 }
 
-func refusedHeartbeat(err error) *protocol.BrokerHeartbeatResponse {
+func rejectHeartbeat(err error) *protocol.BrokerHeartbeatResponse {
 	return &protocol.BrokerHeartbeatResponse{ErrorCode: protocol.CodeOf(err), IsFenced: true}
 }
 
-// brokerHeartbeat decides on a BrokerHeartbeat request.
+// brokerHeartbeat processes a BrokerHeartbeat request.
 func brokerHeartbeat(img *metadata.Image, m *protocol.BrokerHeartbeatRequest,
 	caughtUp bool,
 ) ([]metadata.Record, *protocol.BrokerHeartbeatResponse) {
-	b, err := registered(img, m.BrokerId, m.BrokerEpoch)
+	b, err := registeredBroker(img, m.BrokerId, m.BrokerEpoch)
 	if err != nil {
-		return nil, refusedHeartbeat(err)
+		return nil, rejectHeartbeat(err)
 	}
 	resp := &protocol.BrokerHeartbeatResponse{
 		IsCaughtUp: caughtUp, IsFenced: b.Fenced, ShouldShutDown: b.Fenced && m.WantShutDown,
 	}
 	change := &protocol.BrokerRegistrationChangeRecord{BrokerId: m.BrokerId, BrokerEpoch: b.Epoch}
 	var partitions []metadata.Record
-	switch nextStep(img, b, m, caughtUp) {
-	case stay:
+	switch nextAction(img, b, m, caughtUp) {
+	case actionNone:
 		return nil, resp
-	case loseDirs:
+	case actionRemoveDirs:
 		change.LogDirs = slices.DeleteFunc(slices.Clone(b.Dirs), func(dir protocol.UUID) bool {
 			return slices.Contains(m.OfflineLogDirs, dir)
 		})
-		partitions = withoutDirs(img, b, m.OfflineLogDirs)
-		if len(change.LogDirs) == 0 { // it can hold nothing
+		partitions = removeFromISRsInDirs(img, b, m.OfflineLogDirs)
+		if len(change.LogDirs) == 0 { // no usable log directory is left
 			change.Fenced, resp.IsFenced = 1, true
-			partitions = withoutBroker(img, b.ID, broken)
+			partitions = removeFromAllISRs(img, b.ID, diskFailure)
 		}
-	case cordon:
+	case actionCordon:
 		change.CordonedLogDirs = m.CordonedLogDirs
-	case unfence:
+	case actionUnfence:
 		change.Fenced, resp.IsFenced = -1, false
-		partitions = leadAgain(img, b.ID, inDirsOf(b))
-	case fence:
+		partitions = electReturningBroker(img, b.ID, inOnlineDirOf(b))
+	case actionFence:
 		return fenceBroker(img, b), &protocol.BrokerHeartbeatResponse{
 			IsCaughtUp: caughtUp, IsFenced: true, ShouldShutDown: m.WantShutDown,
 		}
-	case beginShutdown:
+	case actionBeginShutdown:
 		change.InControlledShutdown = 1
-		partitions = handOver(img, b.ID)
-		resp.ShouldShutDown = len(partitions) == 0 // there is nothing for others to hear of
-	case goOnShutdown:
-		return handOver(img, b.ID), resp
+		partitions = transferLeaderships(img, b.ID)
+		resp.ShouldShutDown = len(partitions) == 0 // no leadership change has to reach other brokers
+	case actionContinueShutdown:
+		return transferLeaderships(img, b.ID), resp
 	}
 	return append([]metadata.Record{change}, partitions...), resp
 }
 
-// fenceBroker fences a broker, which takes it out of what it leads and is in sync for.
+// fenceBroker returns the records that fence a broker and remove it from all leaderships and ISRs.
 func fenceBroker(img *metadata.Image, b *metadata.Broker) []metadata.Record {
 	return append([]metadata.Record{&protocol.BrokerRegistrationChangeRecord{
 		BrokerId: int32(b.ID), BrokerEpoch: b.Epoch, Fenced: 1,
-	}}, withoutBroker(img, b.ID, stopped)...)
+	}}, removeFromAllISRs(img, b.ID, cleanShutdown)...)
 }

@@ -11,20 +11,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// Client asks the active controller, wherever it is: what the rest of a node knows of it. A node
-// that isn't the active controller any more is asked again, or another one, until the request's time
-// is over. So a request may be carried out twice, as if its client had sent it again: the second time
-// a topic to delete isn't there. Topics are created once, see CreateTopics.
+// Client sends requests to the active controller. It retries across controller changes until the request times out,
+// so a request may be applied twice, as if the Kafka client had retried it: a repeated DeleteTopics finds no topic.
+// Topic creation is idempotent; see CreateTopics.
 type Client struct {
 	nodes  rpc.Caller
 	store  *metadata.Store
 	active func() metadata.BrokerID
 	newID  func() protocol.UUID
-	epoch  atomic.Int64 // of this broker's registration, -1 before
+	epoch  atomic.Int64 // broker epoch, or -1 before registration
 }
 
-// NewClient returns a client. active is the node that is the active controller as far as is known
-// here, NoLeader if it isn't; newID makes the ids of topics.
+// NewClient returns a Client. active returns the active controller as known to this node, or NoLeader. newID
+// generates topic IDs.
 func NewClient(nodes rpc.Caller, store *metadata.Store,
 	active func() metadata.BrokerID, newID func() protocol.UUID,
 ) *Client {
@@ -33,27 +32,27 @@ func NewClient(nodes rpc.Caller, store *metadata.Store,
 	return c
 }
 
-// Active is the node that is the active controller as far as is known here.
+// Active returns the active controller as known to this node.
 func (c *Client) Active() metadata.BrokerID { return c.active() }
 
-// defaultTimeoutMs bounds requests that say nothing of their time, as Kafka's request.timeout.ms.
+// defaultTimeoutMs applies to requests without their own timeout. It matches Kafka's request.timeout.ms.
 const defaultTimeoutMs = 30_000
 
-// send asks the active controller, and returns when what that has decided is in the image here.
-// Where none is known, this node is asked: it knows why.
+// send sends a request to the active controller and waits until the result is applied to the local image. If no
+// controller is known, the request goes to the local node, which returns the reason.
 func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message,
 	timeoutMs int32,
 ) (R, error) {
-	var none R
+	var zero R
 	if err := checkRequestSize(m); err != nil {
-		return none, err
+		return zero, err
 	}
-	ctx, cancel := within(ctx, timeoutMs)
+	ctx, cancel := withTimeoutMs(ctx, timeoutMs)
 	defer cancel()
-	var resp rpc.Answer
-	err := rpc.Retry(ctx, func() (again bool, err error) {
+	var resp rpc.Response
+	err := rpc.Retry(ctx, func() (retry bool, err error) {
 		resp, err = c.call(ctx, c.active(), m)
-		return rpc.Moved(err), err
+		return rpc.IsRetriable(err), err
 	})
 	if err == nil {
 		err = c.store.WaitApplied(ctx, resp.Applied)
@@ -62,46 +61,46 @@ func send[R protocol.Message](ctx context.Context, c *Client, m protocol.Message
 	case err == nil:
 		return resp.Message.(R), nil
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		return none, protocol.ErrRequestTimedOut
+		return zero, protocol.ErrRequestTimedOut
 	}
-	return none, err
+	return zero, err
 }
 
-// moveCheck is how often a call that isn't answered looks for another controller.
-const moveCheck = 50 * time.Millisecond
+// controllerPollInterval is how often a pending call checks for a controller change.
+const controllerPollInterval = 50 * time.Millisecond
 
 // call sends a request to the active controller. It returns NOT_CONTROLLER if another node becomes the
 // controller before the response arrives: the old one may be paused or partitioned.
 func (c *Client) call(ctx context.Context, active metadata.BrokerID,
 	m protocol.Message,
-) (rpc.Answer, error) {
+) (rpc.Response, error) {
 	to := active
 	if to < 0 {
 		to = c.store.Self()
 	}
-	during, stop := while(ctx, func() bool { return c.active() == active })
+	callCtx, stop := cancelUnless(ctx, func() bool { return c.active() == active })
 	defer stop()
-	answer, err := c.nodes.Call(during, to, m)
-	if err != nil && ctx.Err() == nil && during.Err() != nil {
-		err = context.Cause(during)
+	resp, err := c.nodes.Call(callCtx, to, m)
+	if err != nil && ctx.Err() == nil && callCtx.Err() != nil {
+		err = context.Cause(callCtx)
 	}
-	return answer, err
+	return resp, err
 }
 
 // WhileActive returns a context that is canceled shortly after this node knows of no active controller.
 // It is for requests that clients retry anyway, and that must not hold up their connection during a quorum
 // outage. The caller must call stop.
 func (c *Client) WhileActive(ctx context.Context) (_ context.Context, stop func()) {
-	return while(ctx, func() bool { return c.active() != metadata.NoLeader })
+	return cancelUnless(ctx, func() bool { return c.active() != metadata.NoLeader })
 }
 
-// while returns a context that is canceled with NOT_CONTROLLER when cond, which is polled, returns false.
-func while(ctx context.Context, cond func() bool) (_ context.Context, stop func()) {
+// cancelUnless returns a context that is canceled with NOT_CONTROLLER when cond, which is polled, returns false.
+func cancelUnless(ctx context.Context, cond func() bool) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	ended := make(chan struct{})
-	watch := time.AfterFunc(moveCheck, func() { // most calls complete before
-		defer close(ended)
-		tick := time.NewTicker(moveCheck)
+	done := make(chan struct{})
+	timer := time.AfterFunc(controllerPollInterval, func() { // most calls complete before this fires
+		defer close(done)
+		tick := time.NewTicker(controllerPollInterval)
 		defer tick.Stop()
 		for cond() {
 			select {
@@ -114,8 +113,8 @@ func while(ctx context.Context, cond func() bool) (_ context.Context, stop func(
 	})
 	return ctx, func() {
 		cancel(nil)
-		if !watch.Stop() {
-			<-ended
+		if !timer.Stop() {
+			<-done
 		}
 	}
 }

@@ -15,33 +15,33 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// two are two nodes, 1 and 2, behind one plane, and a client on node 1. Each node answers by itself.
-type two struct {
+// twoNodes is a fake transport to nodes 1 and 2, each with its own handler, and a client on node 1.
+type twoNodes struct {
 	*Client
-	answer map[metadata.BrokerID]rpc.Handler
-	leader atomic.Int32 // as node 1 knows
-	asked  []metadata.BrokerID
+	handlers map[metadata.BrokerID]rpc.Handler
+	leader   atomic.Int32 // as known to node 1
+	called   []metadata.BrokerID
 
-	applied atomic.Uint64 // by the node that is asked
+	applied atomic.Uint64 // applied index reported by the called node
 }
 
-func (n *two) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (
-	rpc.Answer, error,
+func (n *twoNodes) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (
+	rpc.Response, error,
 ) {
-	n.asked = append(n.asked, to)
-	if h := n.answer[to]; h != nil {
-		resp, err := h(ctx, 1, onTheWire(m))
+	n.called = append(n.called, to)
+	if h := n.handlers[to]; h != nil {
+		resp, err := h(ctx, 1, roundTrip(m))
 		if err != nil {
-			return rpc.Answer{}, err
+			return rpc.Response{}, err
 		}
-		return rpc.Answer{Message: onTheWire(resp), Applied: n.applied.Load()}, nil
+		return rpc.Response{Message: roundTrip(resp), Applied: n.applied.Load()}, nil
 	}
-	return rpc.Answer{}, rpc.ErrUnreachable
+	return rpc.Response{}, rpc.ErrUnreachable
 }
 
-// onTheWire is a message as it comes to another node, which gets the newest version: fields that only
-// an older one has are lost.
-func onTheWire(m protocol.Message) protocol.Message {
+// roundTrip encodes and decodes a message in the newest version, as inter-node RPC does. Fields of older versions
+// are lost.
+func roundTrip(m protocol.Message) protocol.Message {
 	e := protocol.NewEncoder()
 	m.Encode(e, m.Key().MaxVersion())
 	out := m.Key().NewRequest()
@@ -54,17 +54,17 @@ func onTheWire(m protocol.Message) protocol.Message {
 	return out
 }
 
-func newTwo() *two {
+func newTwoNodes() *twoNodes {
 	store := metadata.NewStore()
 	store.SetSelf(1)
-	n := &two{answer: make(map[metadata.BrokerID]rpc.Handler)}
+	n := &twoNodes{handlers: make(map[metadata.BrokerID]rpc.Handler)}
 	n.Client = NewClient(n, store, func() metadata.BrokerID {
 		return metadata.BrokerID(n.leader.Load())
 	}, randomID)
 	return n
 }
 
-func says(resp protocol.Message, err error) rpc.Handler {
+func respondWith(resp protocol.Message, err error) rpc.Handler {
 	return func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
 		return resp, err
 	}
@@ -78,28 +78,28 @@ func created(name string) *protocol.CreateTopicsResponse {
 
 var errNotController = fmt.Errorf("no: %w", protocol.ErrNotController)
 
-func TestAClientFindsTheController(t *testing.T) {
+func TestClientFindsController(t *testing.T) {
 	type node = metadata.BrokerID
 	for name, c := range map[string]struct {
-		leader  node
-		answers func(*two)
-		want    protocol.Error
-		asked   []node // the first ones
-		took    time.Duration
+		leader node
+		setup  func(*twoNodes)
+		want   protocol.Error
+		called []node // the first ones
+		took   time.Duration
 	}{
-		"here": {
-			leader: 1, answers: func(n *two) { n.answer[1] = says(created("a"), nil) },
-			asked: []node{1},
+		"local controller": {
+			leader: 1, setup: func(n *twoNodes) { n.handlers[1] = respondWith(created("a"), nil) },
+			called: []node{1},
 		},
-		"elsewhere": {
-			leader: 2, answers: func(n *two) { n.answer[2] = says(created("a"), nil) },
-			asked: []node{2},
+		"remote controller": {
+			leader: 2, setup: func(n *twoNodes) { n.handlers[2] = respondWith(created("a"), nil) },
+			called: []node{2},
 		},
-		"it moved while it was asked": {
-			leader: 2, asked: []node{2, 1}, took: 20 * time.Millisecond,
-			answers: func(n *two) {
-				n.answer[1] = says(created("a"), nil)
-				n.answer[2] = func(context.Context, node, protocol.Message) (protocol.Message,
+		"controller changes during request": {
+			leader: 2, called: []node{2, 1}, took: 20 * time.Millisecond,
+			setup: func(n *twoNodes) {
+				n.handlers[1] = respondWith(created("a"), nil)
+				n.handlers[2] = func(context.Context, node, protocol.Message) (protocol.Message,
 					error,
 				) {
 					n.leader.Store(1)
@@ -107,26 +107,26 @@ func TestAClientFindsTheController(t *testing.T) {
 				}
 			},
 		},
-		"it died, and another comes after a second": {
+		"controller dies and is replaced": {
 			leader: 2, took: 2040 * time.Millisecond,
-			asked: append(slices.Repeat([]node{2}, 22), 1),
-			answers: func(n *two) {
-				n.answer[1] = says(created("a"), nil)
+			called: append(slices.Repeat([]node{2}, 22), 1),
+			setup: func(n *twoNodes) {
+				n.handlers[1] = respondWith(created("a"), nil)
 				time.AfterFunc(2*time.Second, func() { n.leader.Store(1) })
 			},
 		},
-		"none is known: this node knows why": {
-			leader: -1, want: protocol.ErrKafkaStorageError, asked: []node{1},
-			answers: func(n *two) { n.answer[1] = says(nil, protocol.ErrKafkaStorageError) },
+		"no controller: local node returns the reason": {
+			leader: -1, want: protocol.ErrKafkaStorageError, called: []node{1},
+			setup: func(n *twoNodes) { n.handlers[1] = respondWith(nil, protocol.ErrKafkaStorageError) },
 		},
-		"none comes": {
-			leader: -1, want: protocol.ErrRequestTimedOut, asked: []node{1, 1}, took: time.Minute,
-			answers: func(n *two) { n.answer[1] = says(nil, errNotController) },
+		"no controller elected": {
+			leader: -1, want: protocol.ErrRequestTimedOut, called: []node{1, 1}, took: time.Minute,
+			setup: func(n *twoNodes) { n.handlers[1] = respondWith(nil, errNotController) },
 		},
-		"no answer comes": {
-			leader: 2, want: protocol.ErrRequestTimedOut, asked: []node{2}, took: time.Minute,
-			answers: func(n *two) {
-				n.answer[2] = func(ctx context.Context, _ node, _ protocol.Message) (
+		"no response": {
+			leader: 2, want: protocol.ErrRequestTimedOut, called: []node{2}, took: time.Minute,
+			setup: func(n *twoNodes) {
+				n.handlers[2] = func(ctx context.Context, _ node, _ protocol.Message) (
 					protocol.Message, error,
 				) {
 					<-ctx.Done()
@@ -134,35 +134,35 @@ func TestAClientFindsTheController(t *testing.T) {
 				}
 			},
 		},
-		"it refuses": {
-			leader: 2, want: protocol.ErrPolicyViolation, asked: []node{2},
-			answers: func(n *two) { n.answer[2] = says(nil, protocol.ErrPolicyViolation) },
+		"rejected": {
+			leader: 2, want: protocol.ErrPolicyViolation, called: []node{2},
+			setup: func(n *twoNodes) { n.handlers[2] = respondWith(nil, protocol.ErrPolicyViolation) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := newTwo()
+				n := newTwoNodes()
 				n.leader.Store(int32(c.leader))
-				c.answers(n)
+				c.setup(n)
 				start := time.Now()
 				got := code(n.CreateTopics(t.Context(), create("a", 1)))
 				if took := time.Since(start); got != c.want || took != c.took {
-					t.Errorf("answered %v after %v, want %v after %v", got, took, c.want, c.took)
+					t.Errorf("got %v after %v, want %v after %v", got, took, c.want, c.took)
 				}
-				if !slices.Equal(n.asked[:min(len(n.asked), len(c.asked))], c.asked) {
-					t.Errorf("asked %v, want %v first", n.asked, c.asked)
+				if !slices.Equal(n.called[:min(len(n.called), len(c.called))], c.called) {
+					t.Errorf("called %v, want %v first", n.called, c.called)
 				}
 			})
 		})
 	}
 }
 
-// TestOldFormsReachAnotherController: a client of an old version asks a node that isn't the controller.
-func TestOldFormsReachAnotherController(t *testing.T) {
+// TestOldRequestVersionsAreForwarded sends old-version requests through a node that is not the controller.
+func TestOldRequestVersionsAreForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTwo()
+		n := newTwoNodes()
 		n.leader.Store(2)
-		n.answer[2] = func(_ context.Context, _ metadata.BrokerID, m protocol.Message) (
+		n.handlers[2] = func(_ context.Context, _ metadata.BrokerID, m protocol.Message) (
 			protocol.Message, error,
 		) {
 			img, _, err := metadata.Empty().Apply([]metadata.Record{
@@ -201,13 +201,13 @@ func TestOldFormsReachAnotherController(t *testing.T) {
 	})
 }
 
-// TestAnAnswerWaitsForTheImage: the controller has decided elsewhere, and whoever asked looks at the
-// image here next.
-func TestAnAnswerWaitsForTheImage(t *testing.T) {
+// TestResponseWaitsForLocalImage checks that a remote controller's change is in the local image when the call
+// returns.
+func TestResponseWaitsForLocalImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTwo()
+		n := newTwoNodes()
 		n.leader.Store(2)
-		n.answer[2] = says(created("a"), nil)
+		n.handlers[2] = respondWith(created("a"), nil)
 		n.applied.Store(9)
 		n.store.Advance(8)
 		start := time.Now()
@@ -216,45 +216,45 @@ func TestAnAnswerWaitsForTheImage(t *testing.T) {
 			t.Error(got)
 		}
 		if took := time.Since(start); took != time.Second {
-			t.Errorf("answered after %v, before the image has it", took)
+			t.Errorf("returned after %v, before the change was applied", took)
 		}
 	})
 }
 
-// TestARegistrationIsRepeated: a broker that starts doesn't end because a controller does.
-func TestARegistrationIsRepeated(t *testing.T) {
+// TestRegistrationIsRetried checks that a starting broker survives a controller failure.
+func TestRegistrationIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTwo()
+		n := newTwoNodes()
 		n.leader.Store(2)
 		var incarnations []protocol.UUID
-		n.answer[2] = func(_ context.Context, _ metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
+		n.handlers[2] = func(_ context.Context, _ metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
 			incarnations = append(incarnations, m.(*protocol.BrokerRegistrationRequest).IncarnationId)
 			switch len(incarnations) {
-			case 1: // the broker's last process is taken for alive
-				return refusedRegistration(protocol.ErrDuplicateBrokerRegistration), nil
-			case 2: // the connection ends
+			case 1: // the previous process is still considered alive
+				return rejectRegistration(protocol.ErrDuplicateBrokerRegistration), nil
+			case 2: // the connection breaks
 				return nil, fmt.Errorf("no answer: %w", protocol.ErrRequestTimedOut)
 			}
 			return &protocol.BrokerRegistrationResponse{BrokerEpoch: 7}, nil
 		}
 		id := protocol.UUID{8: 1}
-		epoch, err := n.RegisterBroker(t.Context(), "c", metadata.Broker{ID: 1, Incarnation: id}, Before{Epoch: -1, LastProducerID: -1})
+		epoch, err := n.RegisterBroker(t.Context(), "c", metadata.Broker{ID: 1, Incarnation: id}, PreviousRun{Epoch: -1, LastProducerID: -1})
 		if epoch != 7 || err != nil || !slices.Equal(incarnations, []protocol.UUID{id, id, id}) {
-			t.Errorf("epoch %d, %v, after asking as %v", epoch, err, incarnations)
+			t.Errorf("epoch %d, error %v, incarnations %v", epoch, err, incarnations)
 		}
 	})
 }
 
-// TestEveryAnswerSaysThatNoControllerWasThere: each of a request's items is answered.
-func TestEveryAnswerSaysThatNoControllerWasThere(t *testing.T) {
+// TestAllAPIsTimeOutWithoutController checks that every item of a request gets the error.
+func TestAllAPIsTimeOutWithoutController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTwo()
+		n := newTwoNodes()
 		n.leader.Store(2)
 		want := int16(protocol.ErrRequestTimedOut)
 		ctx := t.Context()
 		topics := []protocol.DeleteTopicsRequestDeleteTopicState{{}, {}}
 		resources := []protocol.AlterConfigsRequestAlterConfigsResource{{}, {}}
-		_, registered := n.RegisterBroker(ctx, "c", metadata.Broker{ID: 1}, Before{Epoch: -1, LastProducerID: -1})
+		_, registered := n.RegisterBroker(ctx, "c", metadata.Broker{ID: 1}, PreviousRun{Epoch: -1, LastProducerID: -1})
 		_, id := NewProducerIDs(n.Client).Next(ctx)
 		for name, code := range map[string]int16{
 			"DeleteTopics": n.DeleteTopics(ctx,
@@ -277,7 +277,7 @@ func TestEveryAnswerSaysThatNoControllerWasThere(t *testing.T) {
 			"AllocateProducerIds": protocol.CodeOf(id),
 		} {
 			if code != want {
-				t.Errorf("%s answers %v", name, protocol.Error(code))
+				t.Errorf("%s returned %v", name, protocol.Error(code))
 			}
 		}
 	})

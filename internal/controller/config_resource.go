@@ -11,13 +11,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// resourceKind is how configs of one kind of resource are changed.
+// resourceKind defines how the configs of one resource type are validated and changed.
 type resourceKind struct {
 	keys  *config.Set // nil for loggers, which have no fixed keys
-	lists bool        // elements can be added to lists, and taken out of them
+	lists bool        // APPEND and SUBTRACT are supported
 	check func(after map[string]string, ch *resourceChange, broker *config.Broker) error
-	// exists is asked last, nil where configs need nothing that they are of, or where findResource
-	// has looked.
+	// exists is checked last. It is nil if the resource need not exist, or if findResource has already checked.
 	exists func(img *metadata.Image, name string) error
 }
 
@@ -26,7 +25,7 @@ var (
 		keys: config.Topics, lists: true,
 		check: func(after map[string]string, ch *resourceChange, broker *config.Broker) error {
 			if ch.resource.Name == "" {
-				return protocol.Refuse(protocol.ErrInvalidRequest,
+				return protocol.Reject(protocol.ErrInvalidRequest,
 					"Default topic resources are not allowed.")
 			}
 			if err := checkTopicName(ch.resource.Name); err != nil {
@@ -34,13 +33,13 @@ var (
 			}
 			return config.CheckTopic(after, broker)
 		},
-		exists: isTopic,
+		exists: checkTopicExists,
 	}
 	groupKind = &resourceKind{
 		keys: config.Groups,
 		check: func(after map[string]string, ch *resourceChange, broker *config.Broker) error {
 			if ch.resource.Name == "" {
-				return protocol.Refuse(protocol.ErrInvalidRequest,
+				return protocol.Reject(protocol.ErrInvalidRequest,
 					"Default group resources are not allowed.")
 			}
 			return config.CheckGroup(after, broker)
@@ -50,7 +49,7 @@ var (
 		keys: config.Clients,
 		check: func(after map[string]string, ch *resourceChange, _ *config.Broker) error {
 			if ch.resource.Name == "" {
-				return protocol.Refuse(protocol.ErrInvalidRequest,
+				return protocol.Reject(protocol.ErrInvalidRequest,
 					"Subscription name can't be empty")
 			}
 			return config.CheckClientMetrics(ch.set(after))
@@ -59,7 +58,7 @@ var (
 	loggerKind = &resourceKind{check: checkLoggers}
 )
 
-// brokerKind is a broker, or the default of all of them where the name is empty.
+// brokerKind returns the kind for one broker or, if name is empty, for the cluster-wide default.
 func brokerKind(img *metadata.Image, name string) *resourceKind {
 	return &resourceKind{
 		keys: config.Brokers, lists: true,
@@ -72,7 +71,7 @@ func brokerKind(img *metadata.Image, name string) *resourceKind {
 	}
 }
 
-// set are the values that the request sets. The others were checked when they were set.
+// set returns the values that the request sets. The other values were validated when they were set.
 func (ch *resourceChange) set(after map[string]string) map[string]string {
 	values := make(map[string]string)
 	for _, op := range ch.ops {
@@ -83,8 +82,8 @@ func (ch *resourceChange) set(after map[string]string) map[string]string {
 	return values
 }
 
-// checkMinISR keeps min.insync.replicas the same on all brokers while eligible leader replicas are
-// on: they are computed from it.
+// checkMinISR keeps min.insync.replicas identical on all brokers while ELR is enabled, because the ELR is computed
+// from it.
 func checkMinISR(img *metadata.Image, after map[string]string, ch *resourceChange) error {
 	key := config.MinInsyncReplicas.Name
 	if img.Feature(elrFeature) == 0 {
@@ -94,26 +93,25 @@ func checkMinISR(img *metadata.Image, after map[string]string, ch *resourceChang
 		switch {
 		case op.name != key:
 		case ch.resource.Name != "":
-			return protocol.Refuse(protocol.ErrInvalidConfig,
+			return protocol.Reject(protocol.ErrInvalidConfig,
 				"Broker-level min.insync.replicas cannot be altered while ELR is enabled.")
 		case !has(after, key):
-			return protocol.Refuse(protocol.ErrInvalidConfig,
+			return protocol.Reject(protocol.ErrInvalidConfig,
 				"Cluster-level min.insync.replicas cannot be removed while ELR is enabled.")
 		}
 	}
 	return nil
 }
 
-// inForce looks keys up under a resource's own values.
-func (k *resourceKind) inForce(own map[string]string, broker *config.Broker) config.Lookup {
+// effective returns a lookup of the effective values, given a resource's own overrides.
+func (k *resourceKind) effective(own map[string]string, broker *config.Broker) config.Lookup {
 	if k.keys == config.Brokers {
 		return broker.WithDynamic(own, nil)
 	}
-	return config.Inherited{Own: own, Broker: broker}
+	return config.Inherited{Overrides: own, Broker: broker}
 }
 
-// findResource returns the kind of a resource, and checks that it exists where that comes before
-// its configs.
+// findResource returns the kind of a resource. For brokers and loggers it also checks that the broker exists.
 func findResource(img *metadata.Image, ch *resourceChange) (*resourceKind, error) {
 	r := ch.resource
 	switch r.Type {
@@ -123,43 +121,42 @@ func findResource(img *metadata.Image, ch *resourceChange) (*resourceKind, error
 		if r.Name == "" {
 			return brokerKind(img, ""), nil
 		}
-		return brokerKind(img, r.Name), isBroker(img, r.Name)
+		return brokerKind(img, r.Name), checkBrokerExists(img, r.Name)
 	case metadata.BrokerLoggerResource:
-		if !ch.replace { // a logger can't be changed as a whole
-			return loggerKind, isBroker(img, r.Name)
+		if !ch.replace { // AlterConfigs does not support loggers
+			return loggerKind, checkBrokerExists(img, r.Name)
 		}
 	case metadata.ClientMetricsResource:
 		return clientKind, nil
 	case metadata.GroupResource:
 		return groupKind, nil
 	}
-	return nil, protocol.Refuse(protocol.ErrInvalidRequest, "Unknown resource type "+
+	return nil, protocol.Reject(protocol.ErrInvalidRequest, "Unknown resource type "+
 		strconv.Itoa(int(r.Type)))
 }
 
-func isTopic(img *metadata.Image, name string) error {
+func checkTopicExists(img *metadata.Image, name string) error {
 	if img.Topic(name) == nil {
-		return protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
+		return protocol.Reject(protocol.ErrUnknownTopicOrPartition,
 			fmt.Sprintf("The topic '%s' does not exist.", name))
 	}
 	return nil
 }
 
-func isBroker(img *metadata.Image, name string) error {
+func checkBrokerExists(img *metadata.Image, name string) error {
 	id, err := strconv.ParseInt(name, 10, 32)
 	if err != nil {
-		return protocol.Refuse(protocol.ErrInvalidRequest,
+		return protocol.Reject(protocol.ErrInvalidRequest,
 			"Node id must be an integer, but it is: "+name)
 	}
 	if img.Broker(metadata.BrokerID(id)) == nil {
-		return protocol.Refuse(protocol.ErrInvalidRequest,
+		return protocol.Reject(protocol.ErrInvalidRequest,
 			fmt.Sprintf("No broker with id %d is registered.", id))
 	}
 	return nil
 }
 
-// RootLogger is the name of the one logger there is, which is Kafka's name for the one all others
-// follow.
+// RootLogger is the name of the only logger. It matches the name of Kafka's root logger.
 const RootLogger = "root"
 
 // LogLevels are the levels of Kafka's loggers.
@@ -169,12 +166,12 @@ func checkLoggers(after map[string]string, ch *resourceChange, _ *config.Broker)
 	for _, op := range ch.ops {
 		switch level := after[op.name]; {
 		case op.name != RootLogger:
-			return protocol.Refuse(protocol.ErrInvalidConfig, "Logger "+op.name+" does not exist!")
+			return protocol.Reject(protocol.ErrInvalidConfig, "Logger "+op.name+" does not exist!")
 		case op.op == deleteConfig:
-			return protocol.Refuse(protocol.ErrInvalidRequest,
+			return protocol.Reject(protocol.ErrInvalidRequest,
 				"Removing the log level of the root logger is not allowed")
 		case !slices.Contains(LogLevels, level):
-			return protocol.Refuse(protocol.ErrInvalidConfig,
+			return protocol.Reject(protocol.ErrInvalidConfig,
 				fmt.Sprintf("Cannot set the log level of %s to %s as it is not a supported log level. Valid log levels are %s",
 					op.name, level, strings.Join(LogLevels, ", ")))
 		}
@@ -182,15 +179,15 @@ func checkLoggers(after map[string]string, ch *resourceChange, _ *config.Broker)
 	return nil
 }
 
-// checkTopicName is metadata.CheckTopicName, for a client.
+// checkTopicName wraps metadata.CheckTopicName with Kafka's error code and text.
 func checkTopicName(name string) error {
 	if name == "." || name == ".." {
-		return protocol.Refuse(protocol.ErrInvalidTopicException, "Topic name is invalid: '"+name+
+		return protocol.Reject(protocol.ErrInvalidTopicException, "Topic name is invalid: '"+name+
 			"' is not allowed")
 	}
 	if err := metadata.CheckTopicName(name); err != nil {
 		text := err.Error()
-		return protocol.Refuse(protocol.ErrInvalidTopicException, strings.ToUpper(text[:1])+
+		return protocol.Reject(protocol.ErrInvalidTopicException, strings.ToUpper(text[:1])+
 			text[1:])
 	}
 	return nil

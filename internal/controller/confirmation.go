@@ -7,26 +7,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// confirmedFor is how long heartbeats are answered after a majority was asked whether this node
-// leads. Those of all brokers arrive at about the same moment, often that of the metadata log's own heartbeats,
-// so the majority is asked once for all of them.
+// confirmationTTL is how long one quorum confirmation of leadership may be used to accept heartbeats. Heartbeats of
+// all brokers arrive at about the same time, often together with Raft's own, so they share one confirmation.
 //
-// Two controllers never both have a broker's word. A broker serves for a session from when it sent a
-// heartbeat that was answered. The answer came at most confirmedFor after the majority was asked, and
-// the next controller was elected after that. It fences nobody who is silent for less than a session
-// and confirmedFor, counted from when it is ready, after its election. By then the broker has stopped serving
-// by itself, also if the old controller was paused and answered when it woke up. While a fencing is being
-// committed, the broker's heartbeats wait for the outcome (sessions.isExpiring).
-const confirmedFor = 100 * time.Millisecond
+// A broker's lease never outlives its fencing by a later controller. The lease lasts one session timeout from when
+// the broker sent an accepted heartbeat. That heartbeat was accepted at most confirmationTTL after the confirmation
+// began, and the next controller was elected after that. The new controller fences a broker only after a session
+// timeout plus confirmationTTL of silence, counted from when it becomes ready. By then the lease has expired, even
+// if the old controller was paused and responded on resuming. While a fencing is being committed, the broker's
+// heartbeats wait for the outcome (sessions.isExpiring).
+const confirmationTTL = 100 * time.Millisecond
 
-// confirm returns when it is certain that this node has led within confirmedFor, or with an error to
-// answer with.
-func (t *term) confirm(ctx context.Context) error {
-	number, err := t.c.Log.Verify(ctx, time.Now().Add(-confirmedFor))
+// confirmLeadership verifies that this node was the leader within the last confirmationTTL. The error is suitable
+// for a response.
+func (t *activeController) confirmLeadership(ctx context.Context) error {
+	term, err := t.c.Log.Verify(ctx, time.Now().Add(-confirmationTTL))
 	switch {
 	case err != nil:
-		return answerable(err)
-	case number != t.number:
+		return toResponseError(err)
+	case term != t.raftTerm:
 		return protocol.ErrNotController
 	}
 	return nil

@@ -1,29 +1,27 @@
-// Package controller is what the active controller decides: functions from a metadata image and a
-// request to records and a response, one file each.
+// Package controller implements the active controller. Each API is a function, in its own file, from a metadata
+// image and a request to records and a response.
 //
-// Its main types are Controller, which runs them one after the other while its node is the active
-// controller, Client, which asks the active controller, wherever it is, and Session, which keeps this
-// node's broker registered there. The invariant: a decision is made on the image that the decisions
-// before it will have produced, and answered only if it was made by the active controller; or its
-// records are thrown away.
+// Controller runs these functions one at a time while its node is the active controller. Client sends requests to
+// the active controller. Session keeps this node's broker registered. Invariant: every operation runs on the image
+// that all earlier operations will have produced, and succeeds only if this node is still the active controller;
+// otherwise its records are discarded.
 //
-// A broker of a cluster is in one of these states. The metadata log holds them; each arrow is one
-// entry, with the leaders that it takes and gives.
+// The metadata log holds the state of each broker. Each transition is one log entry, which includes the resulting
+// leadership changes.
 //
-//	             a heartbeat: it has applied what it must
+//	             heartbeat: caught up with the metadata log
 //	          +--------------------------------------------+
 //	          |                                            v
 //	-----> fenced <----------------------------------- unfenced
-//	register  ^      silent for its session,               |
-//	          |      its process is gone,                  | a heartbeat: it wants to stop
-//	          |      or it has no log dir left             v
+//	register  ^      session expired,                      |
+//	          |      process is dead,                      | heartbeat: WantShutDown
+//	          |      or no log directory left              v
 //	          +------------------------------- in controlled shutdown
-//	              as above, or it says that it is gone
+//	              as above, or heartbeat: WantFence
 //
-// A registration of another incarnation leads to "fenced" from everywhere; but not while the process
-// that is registered lives. A fenced broker leads nothing and is in no ISR. One in controlled shutdown
-// leads what only it has. A node that can have no peers (Options.Alone) is registered unfenced and
-// stays so.
+// Registering a new incarnation leads to "fenced" from any state, but is rejected while the registered process is
+// alive. A fenced broker leads no partition and is in no ISR. A broker in controlled shutdown leads only partitions
+// that no other broker can lead. A standalone node (Options.Standalone) registers unfenced and is never fenced.
 package controller
 
 import (
@@ -41,49 +39,47 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// Proposer is the metadata log, as the controller uses it.
+// Proposer is the controller's interface to the metadata log.
 type Proposer interface {
-	// Image is the committed state.
+	// Image returns the committed state.
 	Image() *metadata.Image
-	// ProposeIn commits records that were decided in a term, and returns when they are applied
-	// here. In a later term they are thrown away. After an error nobody knows whether they will be
-	// applied.
+	// ProposeIn commits records that were generated in term and waits until they are applied locally. They are
+	// discarded if appended in a later term. After an error the outcome is unknown.
 	ProposeIn(ctx context.Context, term uint64, records []metadata.Record) (index uint64, err error)
-	// Barrier returns when everything committed before it is applied here.
+	// Barrier waits until all previously committed entries are applied locally.
 	Barrier(ctx context.Context) error
-	// Verify returns the term in which this node leads, as a majority has confirmed that was asked at
-	// since or later.
+	// Verify returns the term in which this node leads, as confirmed by a majority in response to requests sent no
+	// earlier than since.
 	Verify(ctx context.Context, since time.Time) (term uint64, err error)
 }
 
-// Options are what New needs.
+// Options configures a Controller.
 type Options struct {
-	// Alone says that no other node can ever join: the only broker proves by deciding that it is
-	// alive. It sends no heartbeats, and is never fenced.
-	Alone bool
-	// Space is what the only broker has for logs. It is asked where the node is Alone: others say it in
-	// their heartbeats.
+	// Standalone means that no other node can join. The only broker runs in the controller's process, so it sends no
+	// heartbeats and is never fenced.
+	Standalone bool
+	// Space returns the local broker's disk state. It is used only when Standalone is set; other brokers report it
+	// in heartbeats.
 	Space func() Space
-	// Session is broker.session.timeout.ms, the silence after which a broker is fenced.
+	// Session is broker.session.timeout.ms: a broker is fenced after this long without a heartbeat.
 	Session time.Duration
-	// Probe asks whether a broker's process is there. rpc.ErrDead is the one answer that counts:
-	// it must mean that nothing of the process still runs. Probe returns when ctx ends at the latest.
-	// It isn't called in a cluster of one node that is Alone.
+	// Probe checks whether a broker's process is running. Only rpc.ErrDead is acted on, and it must mean that the
+	// process has fully exited. Probe must return when ctx is done. It is not called when Standalone is set.
 	Probe func(ctx context.Context, id metadata.BrokerID) error
-	// Nodes asks brokers how far their logs go, before an unclean election. Nil: the first living
-	// replica is elected, by preference.
+	// Nodes is used to query replicas' log end offsets before an unclean election. If it is nil, the first live
+	// replica in preference order is elected.
 	Nodes rpc.Caller
-	// FailedOver is told how long after its last heartbeat a lost broker's fencing was committed. It may be nil.
-	FailedOver func(time.Duration)
+	// OnFailover, if not nil, receives the time from a failed broker's last heartbeat to the commit of its fencing.
+	OnFailover func(time.Duration)
 
 	Log    Proposer
-	Broker func(*metadata.Image) *config.Broker // the broker configs in force under an image
+	Broker func(*metadata.Image) *config.Broker // effective broker config under an image
 	Logger *slog.Logger
-	NewID  func() protocol.UUID // random ids, never zero
-	Rand   *rand.Rand           // where to begin placing replicas; used by one goroutine
+	NewID  func() protocol.UUID // random IDs, never zero
+	Rand   *rand.Rand           // start position for replica placement; used by one goroutine
 }
 
-// Controller decides for the cluster while its node leads the metadata quorum.
+// Controller makes the cluster's metadata changes while its node leads the metadata quorum.
 type Controller struct {
 	Options
 
@@ -91,45 +87,45 @@ type Controller struct {
 	UncleanElections atomic.Int64
 
 	mu      sync.Mutex
-	term    *term         // in which this node leads; nil while it doesn't
-	changed chan struct{} // closed when term changes
-	stopped bool          // Run has returned: nothing is decided any more
+	active  *activeController // nil unless this node is the leader
+	changed chan struct{}     // closed when active changes
+	stopped bool              // Run has returned
 }
 
-// New returns a Controller. It follows Lead once Run makes it work.
+// New returns a Controller. It processes nothing until Run is called.
 func New(o Options) *Controller {
 	return &Controller{Options: o, changed: make(chan struct{})}
 }
 
-// Lead says that this node begins to lead the metadata quorum in a term, or that it no longer leads.
-// It never waits.
-func (c *Controller) Lead(leader bool, number uint64) {
+// SetLeadership notifies the controller that this node became the quorum leader in raftTerm, or lost leadership. It
+// does not block.
+func (c *Controller) SetLeadership(leader bool, raftTerm uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.endLocked()
+	c.resignLocked()
 	if leader && !c.stopped {
-		c.term = newTerm(c, number)
+		c.active = newActiveController(c, raftTerm)
 	}
 	close(c.changed)
 	c.changed = make(chan struct{})
 }
 
-// endLocked ends the term: whoever waits for one of its decisions is answered NOT_CONTROLLER.
-func (c *Controller) endLocked() {
-	if c.term != nil {
-		close(c.term.over)
-		c.term = nil
+// resignLocked ends the current term. Pending operations fail with NOT_CONTROLLER.
+func (c *Controller) resignLocked() {
+	if c.active != nil {
+		close(c.active.resigned)
+		c.active = nil
 	}
 }
 
-func (c *Controller) current() (*term, <-chan struct{}) {
+func (c *Controller) current() (*activeController, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.term, c.changed
+	return c.active, c.changed
 }
 
-// Run decides, one term after the other, until ctx ends. It is called once. Whoever still waits is
-// answered NOT_CONTROLLER.
+// Run processes operations during each term of leadership until ctx is done. It must be called only once. Operations
+// pending when it returns fail with NOT_CONTROLLER.
 func (c *Controller) Run(ctx context.Context) error {
 	defer c.stop()
 	for ctx.Err() == nil {
@@ -150,36 +146,36 @@ func (c *Controller) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stopped = true
-	c.endLocked()
+	c.resignLocked()
 }
 
-// Suspect says that a broker may be dead: gossip has lost it, or its connection was closed. It never
-// waits. The active controller looks at once, and fences the broker if its process is gone.
+// Suspect reports that a broker may be dead, because gossip marked it failed or its connection closed. The active
+// controller probes it immediately and fences it if the process is gone. Suspect does not block.
 func (c *Controller) Suspect(id metadata.BrokerID) {
-	if t, _ := c.current(); t != nil && !c.Alone {
+	if t, _ := c.current(); t != nil && !c.Standalone {
 		t.suspect(id)
 	}
 }
 
-// leads returns the term in which this node leads, or an error to answer with.
-func (c *Controller) leads(ctx context.Context) (*term, error) {
+// requireActive returns the active controller state, or an error for the response if this node is not the leader.
+func (c *Controller) requireActive(ctx context.Context) (*activeController, error) {
 	t, _ := c.current()
 	if t == nil {
-		return nil, answerable(c.whyNot(ctx))
+		return nil, toResponseError(c.inactiveReason(ctx))
 	}
 	return t, nil
 }
 
-// whyNot is the reason for which this node decides nothing: its disk may be full.
-func (c *Controller) whyNot(ctx context.Context) error {
+// inactiveReason returns the reason this node is not the active controller, such as a full disk.
+func (c *Controller) inactiveReason(ctx context.Context) error {
 	if err := c.Log.Barrier(ctx); err != nil {
 		return err
 	}
-	return protocol.ErrNotController // it leads, and is about to hear of it
+	return protocol.ErrNotController // it is the leader, but SetLeadership has not been called yet
 }
 
-// answerable is an error that a client can be answered with.
-func answerable(err error) error {
+// toResponseError returns err if it is nil or carries a Kafka error code, and NOT_CONTROLLER otherwise.
+func toResponseError(err error) error {
 	var code protocol.Error
 	if err == nil || errors.As(err, &code) {
 		return err
@@ -187,36 +183,36 @@ func answerable(err error) error {
 	return protocol.ErrNotController
 }
 
-// ask has a decision made and waits until its records are committed. The error is one to answer
-// with: NOT_CONTROLLER, REQUEST_TIMED_OUT.
-func ask[R any](ctx context.Context, c *Controller,
+// submit queues an operation and waits until its records are committed. The error is suitable for a response, for
+// example NOT_CONTROLLER or REQUEST_TIMED_OUT.
+func submit[R any](ctx context.Context, c *Controller,
 	decide func(*metadata.Image) ([]metadata.Record, R),
-) (answer R, err error) {
-	t, err := c.leads(ctx)
+) (result R, err error) {
+	t, err := c.requireActive(ctx)
 	if err != nil {
-		return answer, err
+		return result, err
 	}
-	return askIn(ctx, t, t.queue, decide)
+	return submitTo(ctx, t, t.queue, decide)
 }
 
-// askIn is ask in a term, by one of its queues.
-func askIn[R any](ctx context.Context, t *term, queue chan<- *decision,
+// submitTo is like submit for a given term and queue.
+func submitTo[R any](ctx context.Context, t *activeController, queue chan<- *operation,
 	decide func(*metadata.Image) ([]metadata.Record, R),
 ) (R, error) {
-	var answer R
-	err := t.do(ctx, queue, func(img *metadata.Image) []metadata.Record {
+	var result R
+	err := t.submit(ctx, queue, func(img *metadata.Image) []metadata.Record {
 		records, a := decide(img)
-		answer = a
+		result = a
 		return records
 	})
-	if err != nil { // answer may still be written: it isn't ours
-		var none R
-		return none, err
+	if err != nil { // the operation may still write result, so do not read it
+		var zero R
+		return zero, err
 	}
-	return answer, nil
+	return result, nil
 }
 
-// Register has the controller answer what nodes ask of it.
+// Register registers the controller's RPC handlers.
 func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideCreateTopics)
 	handle(c, h, deleteTopics)
@@ -231,17 +227,17 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, alterPartitions)
 	h.Handle(protocol.ElectLeaders, c.handleElectLeaders)
 	h.Handle((*protocol.BrokerRegistrationRequest)(nil).Key(), c.handleRegistration)
-	if c.Alone {
+	if c.Standalone {
 		handle(c, h, unregisterController)
-		handle(c, h, addVoterAlone)
-		handle(c, h, removeVoterAlone)
-		handle(c, h, heartbeatAlone)
+		handle(c, h, standaloneAddVoter)
+		handle(c, h, standaloneRemoveVoter)
+		handle(c, h, standaloneHeartbeat)
 	} else {
 		h.Handle((*protocol.BrokerHeartbeatRequest)(nil).Key(), c.handleHeartbeat)
 	}
 }
 
-// handle has requests of a type answered by a decision.
+// handle registers decide as the handler for requests of type M.
 func handle[M, R protocol.Message](c *Controller, h rpc.Handlers,
 	decide func(*metadata.Image, M) ([]metadata.Record, R),
 ) {
@@ -252,13 +248,13 @@ func handle[M, R protocol.Message](c *Controller, h rpc.Handlers,
 		if err := checkRequestSize(request); err != nil { // an older broker forwards it unchecked
 			return nil, err
 		}
-		return ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
 			return decide(img, request.(M))
 		})
 	})
 }
 
-// within bounds ctx by a request's own timeout.
-func within(ctx context.Context, timeoutMs int32) (context.Context, context.CancelFunc) {
+// withTimeoutMs bounds ctx by a request's timeout.
+func withTimeoutMs(ctx context.Context, timeoutMs int32) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, time.Duration(max(timeoutMs, 0))*time.Millisecond)
 }

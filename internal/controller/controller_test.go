@@ -18,16 +18,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// memoryLog is a metadata log of one node that is never written down.
+// memoryLog is an in-memory, single-node metadata log.
 type memoryLog struct {
 	mu       sync.Mutex
 	image    *metadata.Image
 	entries  int
 	barriers int
 	delay    time.Duration // of a commit
-	fail     error         // of the next proposal, which commits all the same
+	fail     error         // returned by the next proposal, which still commits
 	deposed  bool          // another node leads
-	decided  func()        // called between a decision and its answer
+	onVerify func()        // called between an operation and its response
 }
 
 func (l *memoryLog) Image() *metadata.Image {
@@ -63,8 +63,8 @@ func (l *memoryLog) Barrier(context.Context) error {
 }
 
 func (l *memoryLog) Verify(context.Context, time.Time) (uint64, error) {
-	if l.decided != nil {
-		l.decided()
+	if l.onVerify != nil {
+		l.onVerify()
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,7 +94,7 @@ func newTestController(log *memoryLog) *Controller {
 	var ids uint32
 	broker := config.NewBroker(nil)
 	return New(Options{
-		Alone: true, Space: func() Space { return Space{LogBytes: -1} }, Log: log, Broker: func(*metadata.Image) *config.Broker {
+		Standalone: true, Space: func() Space { return Space{LogBytes: -1} }, Log: log, Broker: func(*metadata.Image) *config.Broker {
 			return broker
 		}, Logger: slog.New(slog.DiscardHandler),
 		NewID: func() protocol.UUID {
@@ -108,38 +108,38 @@ func newTestController(log *memoryLog) *Controller {
 	})
 }
 
-// alone is a node that is alone: a controller that leads, and who asks it.
-type alone struct {
+// standaloneNode is an active standalone controller and its client.
+type standaloneNode struct {
 	*Client
 	controller *Controller
-	plane      *rpc.Local
+	transport  *rpc.Local
 }
 
-func newAlone(log *memoryLog) *alone {
+func newStandaloneNode(log *memoryLog) *standaloneNode {
 	store := metadata.NewStore()
 	store.SetSelf(1)
-	n := &alone{controller: newTestController(log), plane: rpc.NewLocal(store)}
-	n.controller.Register(n.plane)
-	n.controller.Lead(true, 1)
-	n.Client = NewClient(n.plane, store, func() metadata.BrokerID { return 1 }, randomID)
+	n := &standaloneNode{controller: newTestController(log), transport: rpc.NewLocal(store)}
+	n.controller.Register(n.transport)
+	n.controller.SetLeadership(true, 1)
+	n.Client = NewClient(n.transport, store, func() metadata.BrokerID { return 1 }, randomID)
 	n.epoch.Store(1)
 	return n
 }
 
-// once asks the controller without trying again.
-func (n *alone) once(t *testing.T, m *protocol.CreateTopicsRequest) protocol.Error {
+// createOnce sends a CreateTopics request without retrying.
+func (n *standaloneNode) createOnce(t *testing.T, m *protocol.CreateTopicsRequest) protocol.Error {
 	t.Helper()
-	resp, err := n.plane.Call(t.Context(), 1, m)
+	resp, err := n.transport.Call(t.Context(), 1, m)
 	if err != nil {
 		return protocol.Error(protocol.CodeOf(err))
 	}
 	return code(resp.Message.(*protocol.CreateTopicsResponse))
 }
 
-// run runs a controller inside a bubble until the test is over.
-func run(t *testing.T, log *memoryLog, test func(*testing.T, *alone)) {
+// run runs a controller in a synctest bubble for the duration of test.
+func run(t *testing.T, log *memoryLog, test func(*testing.T, *standaloneNode)) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newAlone(log)
+		n := newStandaloneNode(log)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- n.controller.Run(ctx) }()
@@ -164,9 +164,9 @@ func code(resp *protocol.CreateTopicsResponse) protocol.Error {
 	return protocol.Error(resp.Topics[0].ErrorCode)
 }
 
-func TestRequestsThatWaitShareAnEntry(t *testing.T) {
+func TestQueuedRequestsShareOneEntry(t *testing.T) {
 	log := &memoryLog{delay: time.Second}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		var wg sync.WaitGroup
 		codes := make([]protocol.Error, 100)
 		for i := range codes {
@@ -185,13 +185,13 @@ func TestRequestsThatWaitShareAnEntry(t *testing.T) {
 		t.Errorf("%d topics in %d entries, want 100 in at most 2", n, log.entries)
 	}
 	if log.barriers != 1 {
-		t.Errorf("%d barriers, want one, before the first decision", log.barriers)
+		t.Errorf("%d barriers, want one before the first operation", log.barriers)
 	}
 }
 
-func TestADecisionSeesTheOneBeforeIt(t *testing.T) {
+func TestOperationSeesEarlierOperations(t *testing.T) {
 	log := &memoryLog{delay: time.Second}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		var wg sync.WaitGroup
 		codes := make([]protocol.Error, 3)
 		for i := range codes {
@@ -205,25 +205,25 @@ func TestADecisionSeesTheOneBeforeIt(t *testing.T) {
 				made++
 			case protocol.ErrTopicAlreadyExists:
 			default:
-				t.Errorf("answered %v", got)
+				t.Errorf("got %v", got)
 			}
 		}
 		if made != 1 {
-			t.Errorf("made %d times", made)
+			t.Errorf("created %d times", made)
 		}
 	})
 }
 
-func TestAProposalThatFailsIsForgotten(t *testing.T) {
+func TestFailedProposalForcesBarrier(t *testing.T) {
 	log := &memoryLog{fail: errors.New("leadership lost")}
-	run(t, log, func(t *testing.T, c *alone) {
-		if got := c.once(t, create("a", 1)); got != protocol.ErrNotController {
-			t.Errorf("a proposal that nobody knows the end of is answered %v", got)
+	run(t, log, func(t *testing.T, c *standaloneNode) {
+		if got := c.createOnce(t, create("a", 1)); got != protocol.ErrNotController {
+			t.Errorf("proposal with unknown outcome returned %v", got)
 		}
-		// It was committed after all, which the barrier before the next shows.
+		// It was committed anyway, which the next operation's barrier reveals.
 		if got := code(c.CreateTopics(t.Context(),
 			create("a", 1))); got != protocol.ErrTopicAlreadyExists {
-			t.Errorf("the next decision is %v", got)
+			t.Errorf("next operation returned %v", got)
 		}
 	})
 	if log.barriers != 2 {
@@ -231,10 +231,10 @@ func TestAProposalThatFailsIsForgotten(t *testing.T) {
 	}
 }
 
-// TestATopicIsCreatedForWhoAskedForIt though the first answer was lost: it doesn't exist "already".
-func TestATopicIsCreatedForWhoAskedForIt(t *testing.T) {
+// TestCreateTopicsIsIdempotent checks that a retry after a lost response does not fail with TOPIC_ALREADY_EXISTS.
+func TestCreateTopicsIsIdempotent(t *testing.T) {
 	log := &memoryLog{fail: errors.New("leadership lost")}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		m := create("a", 3)
 		m.Topics[0].Configs = []protocol.CreateTopicsRequestCreatableTopicConfig{{Name: "retention.ms", Value: new("5")}}
 		lost := c.CreateTopics(t.Context(), m)
@@ -251,7 +251,7 @@ func TestATopicIsCreatedForWhoAskedForIt(t *testing.T) {
 		a, b := lost.Topics[0], made.Topics[0]
 		if a.TopicId != log.Image().Topic("a").ID || a.NumPartitions != b.NumPartitions ||
 			a.ReplicationFactor != b.ReplicationFactor || len(a.Configs) != len(b.Configs) {
-			t.Errorf("the answer is %+v, and without a loss %+v", a, b)
+			t.Errorf("retried result is %+v, normal result is %+v", a, b)
 		}
 		if got := code(c.CreateTopics(t.Context(), create("a", 3))); got != protocol.ErrTopicAlreadyExists {
 			t.Errorf("another request for it: %v", got)
@@ -259,11 +259,11 @@ func TestATopicIsCreatedForWhoAskedForIt(t *testing.T) {
 	})
 }
 
-// TestADeposedControllerDecidesNothing asks for what needs no records, which no failed proposal
-// gives away.
-func TestADeposedControllerDecidesNothing(t *testing.T) {
+// TestDeposedControllerRejectsRequests uses requests without records, for which no failed proposal reveals the lost
+// leadership.
+func TestDeposedControllerRejectsRequests(t *testing.T) {
 	log := &memoryLog{}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		if got := code(c.CreateTopics(t.Context(), create("a", 1))); got != 0 {
 			t.Fatal(got)
 		}
@@ -271,61 +271,61 @@ func TestADeposedControllerDecidesNothing(t *testing.T) {
 		dry := create("b", 1)
 		dry.ValidateOnly = true
 		for _, m := range []*protocol.CreateTopicsRequest{create("a", 1), dry} {
-			if got := c.once(t, m); got != protocol.ErrNotController {
+			if got := c.createOnce(t, m); got != protocol.ErrNotController {
 				t.Errorf("%s: %v", m.Topics[0].Name, got)
 			}
 		}
 	})
 }
 
-// TestALeaderThatLosesItsSeatWhileItDecides: what needs no records is decided on an image that
-// another node may have left behind since, and no proposal finds that out.
-func TestALeaderThatLosesItsSeatWhileItDecides(t *testing.T) {
+// TestLeadershipLostDuringOperation checks that an operation without records fails if its image may have become
+// stale.
+func TestLeadershipLostDuringOperation(t *testing.T) {
 	log := &memoryLog{}
-	run(t, log, func(t *testing.T, c *alone) {
-		if got := c.once(t, create("a", 1)); got != 0 {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
+		if got := c.createOnce(t, create("a", 1)); got != 0 {
 			t.Fatal(got)
 		}
 		for name, lose := range map[string]func(){
-			"deposed":           func() { log.depose() },
-			"deposed and heard": func() { log.depose(); c.controller.Lead(false, 1) },
+			"deposed":              func() { log.depose() },
+			"deposed and notified": func() { log.depose(); c.controller.SetLeadership(false, 1) },
 		} {
-			log.decided = lose
-			if got := c.once(t, create("a", 1)); got != protocol.ErrNotController {
-				t.Errorf("%s: answered %v", name, got)
+			log.onVerify = lose
+			if got := c.createOnce(t, create("a", 1)); got != protocol.ErrNotController {
+				t.Errorf("%s: got %v", name, got)
 			}
 			log.mu.Lock()
 			log.deposed = false
 			log.mu.Unlock()
-			c.controller.Lead(true, 1)
+			c.controller.SetLeadership(true, 1)
 		}
-		log.decided = nil
-		if got := c.once(t, create("a", 1)); got != protocol.ErrTopicAlreadyExists {
+		log.onVerify = nil
+		if got := c.createOnce(t, create("a", 1)); got != protocol.ErrTopicAlreadyExists {
 			t.Errorf("when it leads again: %v", got)
 		}
 	})
 }
 
-// TestAnotherTermIsAnotherController: who waits for a decision of a term is told when the term ends,
-// whatever becomes of the decision, and the next term begins with a barrier.
-func TestAnotherTermIsAnotherController(t *testing.T) {
+// TestTermChangeFailsPendingOperations checks that pending operations fail as soon as the term ends, whatever their
+// outcome, and that the next term starts with a barrier.
+func TestTermChangeFailsPendingOperations(t *testing.T) {
 	log := &memoryLog{delay: time.Minute}
-	run(t, log, func(t *testing.T, c *alone) {
-		answer := make(chan protocol.Error)
-		go func() { answer <- c.once(t, create("a", 1)) }()
+	run(t, log, func(t *testing.T, c *standaloneNode) {
+		result := make(chan protocol.Error)
+		go func() { result <- c.createOnce(t, create("a", 1)) }()
 		synctest.Wait()
 		start := time.Now()
-		c.controller.Lead(false, 1)
-		if got := <-answer; got != protocol.ErrNotController || time.Since(start) != 0 {
-			t.Errorf("answered %v after %v", got, time.Since(start))
+		c.controller.SetLeadership(false, 1)
+		if got := <-result; got != protocol.ErrNotController || time.Since(start) != 0 {
+			t.Errorf("got %v after %v", got, time.Since(start))
 		}
-		if got := c.once(t, create("b", 1)); got != protocol.ErrNotController {
+		if got := c.createOnce(t, create("b", 1)); got != protocol.ErrNotController {
 			t.Errorf("between two terms: %v", got)
 		}
-		c.controller.Lead(true, 2)
-		// The proposal of the first term is on its way for a minute; the second begins after it.
-		if got := c.once(t, create("a", 1)); got != protocol.ErrNotController {
-			t.Errorf("the log confirms term 1, and the controller of term 2 answers %v", got)
+		c.controller.SetLeadership(true, 2)
+		// The first term's proposal is in flight for a minute; the second term starts after it.
+		if got := c.createOnce(t, create("a", 1)); got != protocol.ErrNotController {
+			t.Errorf("log confirms term 1, but the controller of term 2 returned %v", got)
 		}
 	})
 	if log.barriers < 2 {
@@ -333,35 +333,35 @@ func TestAnotherTermIsAnotherController(t *testing.T) {
 	}
 }
 
-func TestARequestWaitsNoLongerThanItsTimeout(t *testing.T) {
-	run(t, &memoryLog{delay: time.Minute}, func(t *testing.T, c *alone) {
+func TestRequestHonorsTimeout(t *testing.T) {
+	run(t, &memoryLog{delay: time.Minute}, func(t *testing.T, c *standaloneNode) {
 		m := create("a", 1)
 		m.TimeoutMs = 1000
 		start := time.Now()
 		if got := code(c.CreateTopics(t.Context(), m)); got != protocol.ErrRequestTimedOut ||
 			time.Since(start) != time.Second {
-			t.Errorf("answered %v after %v", got, time.Since(start))
+			t.Errorf("got %v after %v", got, time.Since(start))
 		}
 		synctest.Wait()
 	})
 }
 
-func TestNobodyWaitsForAControllerThatStopped(t *testing.T) {
+func TestStoppedControllerRejectsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newAlone(&memoryLog{})
+		c := newStandaloneNode(&memoryLog{})
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := c.controller.Run(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if got := c.once(t, create("a", 1)); got != protocol.ErrNotController {
-			t.Errorf("answered %v", got)
+		if got := c.createOnce(t, create("a", 1)); got != protocol.ErrNotController {
+			t.Errorf("got %v", got)
 		}
 	})
 }
 
-func TestProducerIDsAreGivenOnce(t *testing.T) {
-	run(t, &memoryLog{}, func(t *testing.T, c *alone) {
+func TestProducerIDsAreNeverReused(t *testing.T) {
+	run(t, &memoryLog{}, func(t *testing.T, c *standaloneNode) {
 		ids, after := NewProducerIDs(c.Client), NewProducerIDs(c.Client) // a restart
 		for _, want := range []struct {
 			ids   *ProducerIDs
@@ -378,9 +378,9 @@ func TestProducerIDsAreGivenOnce(t *testing.T) {
 	})
 }
 
-// TestAStaleBrokerGetsNoProducerIDs: an incarnation that another has replaced can't use ids up.
-func TestAStaleBrokerGetsNoProducerIDs(t *testing.T) {
-	img := applied(t, metadata.Empty(), []metadata.Record{(&metadata.Broker{ID: 1, Epoch: 4}).Record()})
+// TestStaleBrokerGetsNoProducerIDs checks that a replaced incarnation cannot consume IDs.
+func TestStaleBrokerGetsNoProducerIDs(t *testing.T) {
+	img := mustApply(t, metadata.Empty(), []metadata.Record{(&metadata.Broker{ID: 1, Epoch: 4}).Record()})
 	for m, want := range map[protocol.AllocateProducerIdsRequest]protocol.Error{
 		{BrokerId: 1, BrokerEpoch: 4}:  0,
 		{BrokerId: 1, BrokerEpoch: 3}:  protocol.ErrStaleBrokerEpoch,
@@ -394,12 +394,12 @@ func TestAStaleBrokerGetsNoProducerIDs(t *testing.T) {
 	}
 }
 
-// TestBrokerEpochsAreGivenOnce, also to a broker that left and came back, and over snapshots:
-// whoever acts under an old one is found out by it.
-func TestBrokerEpochsAreGivenOnce(t *testing.T) {
+// TestBrokerEpochsAreNeverReused covers re-registration and snapshots. Fencing stale brokers depends on unique
+// epochs.
+func TestBrokerEpochsAreNeverReused(t *testing.T) {
 	img, last := metadata.Empty(), int64(0)
 	for _, id := range []metadata.BrokerID{1, 2, 2, 1, 3, 2} {
-		records, resp := registerAlone(img, registration("c", metadata.Broker{ID: id}))
+		records, resp := registerStandalone(img, registrationRequest("c", metadata.Broker{ID: id}))
 		epoch := resp.BrokerEpoch
 		if epoch <= last {
 			t.Errorf("broker %d gets the epoch %d after %d", id, epoch, last)
@@ -409,13 +409,13 @@ func TestBrokerEpochsAreGivenOnce(t *testing.T) {
 			records,
 			{&protocol.UnregisterBrokerRecord{BrokerId: int32(id), BrokerEpoch: epoch}},
 		} {
-			img = applied(t, img, records)
-			img = applied(t, metadata.Empty(), slices.Collect(img.Records())) // a snapshot
+			img = mustApply(t, img, records)
+			img = mustApply(t, metadata.Empty(), slices.Collect(img.Records())) // a snapshot
 		}
 	}
 }
 
-func applied(t *testing.T, img *metadata.Image, records []metadata.Record) *metadata.Image {
+func mustApply(t *testing.T, img *metadata.Image, records []metadata.Record) *metadata.Image {
 	t.Helper()
 	next, _, err := img.Apply(records)
 	if err != nil {
@@ -424,11 +424,10 @@ func applied(t *testing.T, img *metadata.Image, records []metadata.Record) *meta
 	return next
 }
 
-// BenchmarkCreate10000Partitions creates 100 topics of 100 partitions, each by a request of its
-// own.
+// BenchmarkCreate10000Partitions creates 100 topics of 100 partitions, one request each.
 func BenchmarkCreate10000Partitions(b *testing.B) {
 	for b.Loop() {
-		c := newAlone(&memoryLog{})
+		c := newStandaloneNode(&memoryLog{})
 		ctx, cancel := context.WithCancel(b.Context())
 		done := make(chan error)
 		go func() { done <- c.controller.Run(ctx) }()

@@ -42,35 +42,35 @@ func partitionsResult(topic string,
 func (c *Controller) decideCreatePartitions(img *metadata.Image,
 	m *protocol.CreatePartitionsRequest,
 ) ([]metadata.Record, *protocol.CreatePartitionsResponse) {
-	records, resp := createPartitions(img, m, c.Broker(img), newPlacer(img, c.Rand, c.spaces(img)))
+	records, resp := createPartitions(img, m, c.Broker(img), newPlacer(img, c.Rand, c.diskStates(img)))
 	for i := range resp.Results {
 		if t := &resp.Results[i]; t.ErrorCode == 0 && t.ErrorMessage != nil && !m.ValidateOnly {
-			c.Logger.Warn("new partitions ask for more than a broker has", "because", *t.ErrorMessage)
+			c.Logger.Warn("new partitions exceed broker disk budget", "reason", *t.ErrorMessage)
 		}
 	}
 	return records, resp
 }
 
-// createPartitions decides on a CreatePartitions request. Beside code 0 the answer may have a message: that a
-// topic asks for more bytes than a broker's disks have left, see budget, and with ValidateOnly what of
-// the topic would go.
+// createPartitions processes a CreatePartitions request. A successful result may carry a warning that the topic
+// exceeds a broker's disk budget (see diskBudget) and, with ValidateOnly, that its share on some brokers would
+// shrink.
 func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 	broker config.Lookup, place *placer,
 ) ([]metadata.Record, *protocol.CreatePartitionsResponse) {
 	resp := &protocol.CreatePartitionsResponse{Results: []protocol.CreatePartitionsResponseCreatePartitionsTopicResult{}}
-	times := make(map[string]int)
+	counts := make(map[string]int)
 	for i := range m.Topics {
-		times[m.Topics[i].Name]++
+		counts[m.Topics[i].Name]++
 	}
-	if err := CheckLimit(countAddedPartitions(img, m, times), maxPartitionsPerRequest, "new partitions"); err != nil {
+	if err := CheckLimit(countAddedPartitions(img, m, counts), maxPartitionsPerRequest, "new partitions"); err != nil {
 		return nil, rejectPartitions(m, err)
 	}
 	var records []metadata.Record
-	budget := newBudget(img, broker, place.spaces)
+	budget := newDiskBudget(img, broker, place.spaces)
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		switch times[t.Name] {
-		case 0: // answered as a duplicate
+		switch counts[t.Name] {
+		case 0: // already rejected as a duplicate
 			continue
 		case 1:
 			rs, err := growTopic(img, t, place)
@@ -79,7 +79,7 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 				text, err = budget.admit(t.Name, rs)
 			}
 			if err == nil && m.ValidateOnly {
-				text = strings.TrimSpace(text + " " + budget.shrinks(t.Name, rs))
+				text = strings.TrimSpace(text + " " + budget.shrinkWarning(t.Name, rs))
 			} else if err == nil {
 				records = append(records, rs...)
 			}
@@ -89,9 +89,9 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 			}
 			resp.Results = append(resp.Results, result)
 		default:
-			times[t.Name] = 0
+			counts[t.Name] = 0
 			resp.Results = append(resp.Results, partitionsResult(t.Name,
-				protocol.Refuse(protocol.ErrInvalidRequest, "Duplicate topic name.")))
+				protocol.Reject(protocol.ErrInvalidRequest, "Duplicate topic name.")))
 		}
 	}
 	return records, resp
@@ -99,9 +99,9 @@ func createPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest,
 
 // countAddedPartitions sums the new partitions of a request. It skips topics that are rejected
 // individually, as duplicates or for their own count.
-func countAddedPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest, times map[string]int) (sum int) {
+func countAddedPartitions(img *metadata.Image, m *protocol.CreatePartitionsRequest, counts map[string]int) (sum int) {
 	for _, q := range m.Topics {
-		if t := img.Topic(q.Name); t != nil && times[q.Name] == 1 {
+		if t := img.Topic(q.Name); t != nil && counts[q.Name] == 1 {
 			if n := int(q.Count) - len(t.Partitions); n > 0 && n <= maxPartitionsPerRequest {
 				sum += n
 			}
@@ -120,14 +120,14 @@ func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePar
 	have, want := len(t.Partitions), int(q.Count)
 	switch {
 	case want == have:
-		return nil, protocol.Refuse(protocol.ErrInvalidPartitions,
+		return nil, protocol.Reject(protocol.ErrInvalidPartitions,
 			fmt.Sprintf("Topic already has %d partition(s).", have))
 	case want < have:
-		return nil, protocol.Refuse(protocol.ErrInvalidPartitions,
+		return nil, protocol.Reject(protocol.ErrInvalidPartitions,
 			fmt.Sprintf("The topic %s currently has %d partition(s); %d would not be an increase.",
 				q.Name, have, want))
 	case want-have > maxPartitionsPerRequest:
-		return nil, protocol.Refuse(protocol.ErrPolicyViolation,
+		return nil, protocol.Reject(protocol.ErrPolicyViolation,
 			"Excessively large number of additional partitions per request.")
 	}
 	added, err := addedReplicas(img, t, q, place, want-have)
@@ -141,18 +141,18 @@ func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePar
 	return records, nil
 }
 
-// addedReplicas are the replicas of the new partitions: those the request gives, or as many as
-// partition 0 has, or is to have once it has moved.
+// addedReplicas returns the replicas of the new partitions: the request's assignments or, without them, a placement
+// with the target replication factor of partition 0.
 func addedReplicas(img *metadata.Image, t *metadata.Topic,
 	q *protocol.CreatePartitionsRequestCreatePartitionsTopic, place *placer,
 	n int,
 ) ([][]metadata.BrokerID, error) {
 	rf := len(t.Partitions[0].Replicas) - len(t.Partitions[0].Removing)
 	if q.Assignments == nil {
-		return place.partitions(n, rf, t.Partitions)
+		return place.placePartitions(n, rf, t.Partitions)
 	}
 	if len(q.Assignments) != n {
-		return nil, protocol.Refuse(protocol.ErrInvalidReplicaAssignment,
+		return nil, protocol.Reject(protocol.ErrInvalidReplicaAssignment,
 			fmt.Sprintf("Attempted to add %d additional partition(s), but only %d assignment(s) were specified.", n, len(q.Assignments)))
 	}
 	var out [][]metadata.BrokerID
@@ -162,9 +162,9 @@ func addedReplicas(img *metadata.Image, t *metadata.Topic,
 			return nil, err
 		}
 		if len(replicas) != rf {
-			return nil, unequal(len(replicas), rf)
+			return nil, replicaCountError(len(replicas), rf)
 		}
-		if err := oneAlive(img, int32(len(t.Partitions)+i), replicas); err != nil {
+		if err := checkAnyAlive(img, int32(len(t.Partitions)+i), replicas); err != nil {
 			return nil, err
 		}
 		out = append(out, replicas)

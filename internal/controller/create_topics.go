@@ -13,27 +13,26 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// maxPartitionsPerRequest bounds the partitions that one request may make, as in Kafka.
+// maxPartitionsPerRequest limits the partitions that one request may create, as in Kafka.
 const maxPartitionsPerRequest = 10_000
 
-// metadataTopic is what the metadata log is called where it shows.
+// metadataTopic is the topic name under which the metadata log is exposed.
 const metadataTopic = "__cluster_metadata"
 
-// CreateTopics creates topics, each on its own: one that is refused doesn't keep the others from
-// being made. Their ids are chosen here: if the answer is lost with the controller, the next one knows
-// by its id that a topic was made for this very request.
+// CreateTopics creates topics independently: rejecting one does not affect the others. Topic IDs are generated here,
+// so that if the response is lost in a failover, the next controller recognizes the retry by the ID.
 func (c *Client) CreateTopics(ctx context.Context,
 	m *protocol.CreateTopicsRequest,
 ) *protocol.CreateTopicsResponse {
 	for i := range m.Topics {
 		m.Topics[i].TopicId = c.newID()
 	}
-	ctx, cancel := within(ctx, m.TimeoutMs)
+	ctx, cancel := withTimeoutMs(ctx, m.TimeoutMs)
 	defer cancel()
 	var resp *protocol.CreateTopicsResponse
-	err := rpc.Retry(ctx, func() (again bool, err error) {
+	err := rpc.Retry(ctx, func() (retry bool, err error) {
 		resp, err = send[*protocol.CreateTopicsResponse](ctx, c, m, m.TimeoutMs)
-		return errors.Is(err, protocol.ErrRequestTimedOut), err // a connection broke, and there is time left
+		return errors.Is(err, protocol.ErrRequestTimedOut), err // a connection broke before the deadline
 	})
 	if err == nil {
 		return resp
@@ -58,51 +57,51 @@ func failedTopic(name string, code int16,
 func (c *Controller) decideCreateTopics(img *metadata.Image,
 	m *protocol.CreateTopicsRequest,
 ) ([]metadata.Record, *protocol.CreateTopicsResponse) {
-	records, resp := createTopics(img, m, c.Broker(img), c.NewID, newPlacer(img, c.Rand, c.spaces(img)))
+	records, resp := createTopics(img, m, c.Broker(img), c.NewID, newPlacer(img, c.Rand, c.diskStates(img)))
 	for i := range resp.Topics {
 		if t := &resp.Topics[i]; t.ErrorCode == 0 && t.ErrorMessage != nil && !m.ValidateOnly {
-			c.Logger.Warn("a new topic asks for more than a broker has", "because", *t.ErrorMessage)
+			c.Logger.Warn("new topic exceeds broker disk budget", "reason", *t.ErrorMessage)
 		}
 	}
 	return records, resp
 }
 
-// createTopics decides on a CreateTopics request. A topic that asks for more bytes than a broker's disks
-// have left is created, and the answer has a message beside code 0, see budget.
+// createTopics processes a CreateTopics request. A topic that exceeds a broker's disk budget may be created with a
+// warning in its result; see diskBudget.
 func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *config.Broker,
 	newID func() protocol.UUID, place *placer,
 ) ([]metadata.Record, *protocol.CreateTopicsResponse) {
 	resp := &protocol.CreateTopicsResponse{Topics: []protocol.CreateTopicsResponseCreatableTopicResult{}}
 	var records []metadata.Record
-	if partitionsAsked(m, broker) > maxPartitionsPerRequest {
-		code, text := protocol.CodeAndText(protocol.Refuse(protocol.ErrPolicyViolation,
+	if requestedPartitions(m, broker) > maxPartitionsPerRequest {
+		code, text := protocol.CodeAndText(protocol.Reject(protocol.ErrPolicyViolation,
 			"Excessively large number of partitions per request."))
 		for i := range m.Topics {
 			resp.Topics = append(resp.Topics, failedTopic(m.Topics[i].Name, code, text))
 		}
 		return nil, resp
 	}
-	named := make(map[string]int)
+	counts := make(map[string]int)
 	for i := range m.Topics {
-		named[m.Topics[i].Name]++
+		counts[m.Topics[i].Name]++
 	}
-	collisions, budget := &collisions{image: img}, newBudget(img, broker, place.spaces)
+	collisions, budget := &collisions{image: img}, newDiskBudget(img, broker, place.spaces)
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		switch named[t.Name] {
-		case 0: // answered as a duplicate
+		switch counts[t.Name] {
+		case 0: // already rejected as a duplicate
 			continue
 		case 1:
 		default:
-			code, text := protocol.CodeAndText(protocol.Refuse(protocol.ErrInvalidRequest,
+			code, text := protocol.CodeAndText(protocol.Reject(protocol.ErrInvalidRequest,
 				"Duplicate topic name."))
 			resp.Topics = append(resp.Topics, failedTopic(t.Name, code, text))
-			named[t.Name] = 0
+			counts[t.Name] = 0
 			continue
 		}
 		rs, result, err := createTopic(img, t, broker, newID, place, collisions)
 		if err == nil {
-			result.ErrorMessage, err = told(budget.admit(t.Name, rs))
+			result.ErrorMessage, err = optionalMessage(budget.admit(t.Name, rs))
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
@@ -119,15 +118,15 @@ func createTopics(img *metadata.Image, m *protocol.CreateTopicsRequest, broker *
 	return records, resp
 }
 
-// told makes a message of an answer out of a text, none out of "".
-func told(text string, err error) (*string, error) {
+// optionalMessage converts text to a nullable message and passes err through.
+func optionalMessage(text string, err error) (*string, error) {
 	if text == "" {
 		return nil, err
 	}
 	return &text, err
 }
 
-func partitionsAsked(m *protocol.CreateTopicsRequest, broker config.Lookup) int {
+func requestedPartitions(m *protocol.CreateTopicsRequest, broker config.Lookup) int {
 	n := 0
 	for i := range m.Topics {
 		switch t := &m.Topics[i]; {
@@ -142,14 +141,14 @@ func partitionsAsked(m *protocol.CreateTopicsRequest, broker config.Lookup) int 
 	return n
 }
 
-// collisions finds topics that the metrics of Kafka can't tell from another: "." and "_" are the
-// same there. It looks at all topics once, if it must.
+// collisions finds topics whose names collide in Kafka's metrics, where "." and "_" are equivalent. It indexes all
+// topics on first need.
 type collisions struct {
 	image *metadata.Image
 	names map[string]string // by collision key
 }
 
-func (c *collisions) with(name string) (other string, found bool) {
+func (c *collisions) find(name string) (other string, found bool) {
 	if !strings.ContainsAny(name, "._") {
 		return "", false
 	}
@@ -163,43 +162,43 @@ func (c *collisions) with(name string) (other string, found bool) {
 	return other, found
 }
 
-// createTopic makes one topic's records and its part of the response.
+// createTopic returns one topic's records and result.
 func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTopic,
 	broker *config.Broker, newID func() protocol.UUID, place *placer,
 	collisions *collisions) ([]metadata.Record, protocol.CreateTopicsResponseCreatableTopicResult,
 	error,
 ) {
-	var none protocol.CreateTopicsResponseCreatableTopicResult
+	var zero protocol.CreateTopicsResponseCreatableTopicResult
 	if t.Name == metadataTopic {
-		return nil, none, protocol.Refuse(protocol.ErrInvalidRequest, "Creation of internal topic "+
+		return nil, zero, protocol.Reject(protocol.ErrInvalidRequest, "Creation of internal topic "+
 			metadataTopic+" is prohibited.")
 	}
 	if err := checkTopicName(t.Name); err != nil {
-		return nil, none, err
+		return nil, zero, err
 	}
-	if made := img.Topic(t.Name); made != nil {
-		if made.ID != t.TopicId {
-			return nil, none, protocol.Refuse(protocol.ErrTopicAlreadyExists,
+	if existing := img.Topic(t.Name); existing != nil {
+		if existing.ID != t.TopicId {
+			return nil, zero, protocol.Reject(protocol.ErrTopicAlreadyExists,
 				fmt.Sprintf("Topic '%s' already exists.", t.Name))
 		}
 		own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
-		return nil, createdTopic(t.Name, made.ID, len(made.Partitions), len(made.Partitions[0].Replicas),
-			createdConfigs(own, broker, made.Partitions[0].Settled())), nil
+		return nil, createdTopic(t.Name, existing.ID, len(existing.Partitions), len(existing.Partitions[0].Replicas),
+			createdConfigs(own, broker, existing.Partitions[0].EstablishedReplicas())), nil
 	}
-	if other, found := collisions.with(t.Name); found {
-		return nil, none, protocol.Refuse(protocol.ErrInvalidTopicException,
+	if other, found := collisions.find(t.Name); found {
+		return nil, zero, protocol.Reject(protocol.ErrInvalidTopicException,
 			fmt.Sprintf("Topic '%s' collides with existing topic: %s", t.Name, other))
 	}
 	configs, err := topicConfigs(t, broker)
 	if err != nil {
-		return nil, none, err
+		return nil, zero, err
 	}
 	assignment, err := assign(img, t, broker, place)
 	if err != nil {
-		return nil, none, err
+		return nil, zero, err
 	}
 	id := t.TopicId
-	if id == (protocol.UUID{}) { // a node of an earlier version asks
+	if id == (protocol.UUID{}) { // sent by a node of an earlier version
 		id = newID()
 	}
 	records := []metadata.Record{&protocol.TopicRecord{Name: t.Name, TopicId: id}}
@@ -222,7 +221,7 @@ func createdTopic(name string, id metadata.TopicID, partitions, replicas int,
 	}
 }
 
-// topicConfigs checks what the request sets and makes its records, in the order of the names.
+// topicConfigs validates the request's configs and returns their records, sorted by name.
 func topicConfigs(t *protocol.CreateTopicsRequestCreatableTopic,
 	broker *config.Broker,
 ) ([]*protocol.ConfigRecord, error) {
@@ -243,11 +242,11 @@ func topicConfigs(t *protocol.CreateTopicsRequestCreatableTopic,
 		})
 	}
 	if len(nulls) > 0 {
-		return nil, protocol.Refuse(protocol.ErrInvalidConfig,
+		return nil, protocol.Reject(protocol.ErrInvalidConfig,
 			"Null value not supported for topic configs: "+strings.Join(nulls, ","))
 	}
 	if err := config.CheckTopic(own, broker); err != nil {
-		return nil, refuseConfig(err)
+		return nil, configError(err)
 	}
 	slices.SortStableFunc(out, func(a, b *protocol.ConfigRecord) int {
 		return strings.Compare(a.Name, b.Name)
@@ -263,8 +262,8 @@ func values(records []*protocol.ConfigRecord) map[string]string {
 	return m
 }
 
-// createdConfigs are the configs in force that the answer shows (KIP-525), the topic's own ones as
-// they came.
+// createdConfigs returns the effective configs for the response (KIP-525). The topic's own values are returned
+// verbatim.
 func createdConfigs(own map[string]string,
 	broker *config.Broker, replicas int,
 ) []protocol.CreateTopicsResponseCreatableTopicConfigs {
@@ -281,8 +280,8 @@ func createdConfigs(own map[string]string,
 	return out
 }
 
-// newPartition is a partition in its first state: all replicas on brokers that are alive are in
-// sync, the first of them leads.
+// newPartition returns a partition's initial state: the ISR is all replicas on live brokers, and its first member
+// leads.
 func newPartition(img *metadata.Image, id metadata.TopicID, index int32,
 	replicas []metadata.BrokerID,
 ) *protocol.PartitionRecord {
@@ -303,7 +302,7 @@ func newPartition(img *metadata.Image, id metadata.TopicID, index int32,
 	return r
 }
 
-// onlyDir is the log dir that a new replica of a broker is in, zero while the broker has a choice.
+// onlyDir returns a broker's log directory if it has exactly one, and the zero UUID otherwise.
 func onlyDir(img *metadata.Image, id metadata.BrokerID) (dir protocol.UUID) {
 	if b := img.Broker(id); b != nil && len(b.Dirs) == 1 {
 		dir = b.Dirs[0]

@@ -7,7 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DeleteTopics deletes topics by name or by id.
+// DeleteTopics deletes topics by name or ID.
 func (c *Client) DeleteTopics(ctx context.Context,
 	m *protocol.DeleteTopicsRequest,
 ) *protocol.DeleteTopicsResponse {
@@ -27,8 +27,7 @@ func (c *Client) DeleteTopics(ctx context.Context,
 	return resp
 }
 
-// topicsToDelete brings the two forms of the request together. Nodes speak the newest version to each
-// other, which has one of them.
+// topicsToDelete merges the request's two forms. Inter-node RPC uses the newest version, which has only Topics.
 func topicsToDelete(m *protocol.DeleteTopicsRequest) []protocol.DeleteTopicsRequestDeleteTopicState {
 	topics := m.Topics
 	for i := range m.TopicNames {
@@ -37,69 +36,69 @@ func topicsToDelete(m *protocol.DeleteTopicsRequest) []protocol.DeleteTopicsRequ
 	return topics
 }
 
-// deleteTopics decides on a DeleteTopics request. What is named twice, once by name and once by id
-// even, is refused; equal entries are answered once.
+// deleteTopics processes a DeleteTopics request. A topic listed twice, even once by name and once by ID, is
+// rejected. Identical entries get one result.
 func deleteTopics(img *metadata.Image,
 	m *protocol.DeleteTopicsRequest,
 ) ([]metadata.Record, *protocol.DeleteTopicsResponse) {
 	topics := topicsToDelete(m)
 	resp := &protocol.DeleteTopicsResponse{Responses: []protocol.DeleteTopicsResponseDeletableTopicResult{}}
-	times := make(map[doomed]int)
+	counts := make(map[deleteKey]int)
 	for i := range topics {
-		times[doomedOf(&topics[i])]++
+		counts[deleteKeyOf(&topics[i])]++
 	}
-	answered := make(map[doomed]bool)
+	responded := make(map[deleteKey]bool)
 	var records []metadata.Record
 	for i := range topics {
 		q := &topics[i]
-		key := doomedOf(q)
-		if answered[key] {
+		key := deleteKeyOf(q)
+		if responded[key] {
 			continue
 		}
 		result := protocol.DeleteTopicsResponseDeletableTopicResult{
 			Name:    q.Name,
 			TopicId: q.TopicId,
 		}
-		t, err := deletable(img, key, times)
+		t, err := resolveDeletion(img, key, counts)
 		if err == nil {
 			records = append(records, &protocol.RemoveTopicRecord{TopicId: t.ID})
 			result.Name, result.TopicId = &t.Name, t.ID
 		}
-		answered[key] = times[key] > 1
+		responded[key] = counts[key] > 1
 		result.ErrorCode, result.ErrorMessage = protocol.CodeAndText(err)
 		resp.Responses = append(resp.Responses, result)
 	}
 	return records, resp
 }
 
-// doomed is an entry of the request as a value.
-type doomed struct {
+// deleteKey is a request entry in comparable form.
+type deleteKey struct {
 	byName bool
 	name   string
 	id     metadata.TopicID
 }
 
-func doomedOf(q *protocol.DeleteTopicsRequestDeleteTopicState) doomed {
+func deleteKeyOf(q *protocol.DeleteTopicsRequestDeleteTopicState) deleteKey {
 	if q.Name == nil {
-		return doomed{id: q.TopicId}
+		return deleteKey{id: q.TopicId}
 	}
-	return doomed{byName: true, name: *q.Name, id: q.TopicId}
+	return deleteKey{byName: true, name: *q.Name, id: q.TopicId}
 }
 
-// deletable finds the topic of an entry, or what is wrong with the entry.
-func deletable(img *metadata.Image, d doomed, times map[doomed]int) (*metadata.Topic, error) {
+// resolveDeletion returns the topic that an entry refers to, or an error if the entry is invalid.
+func resolveDeletion(img *metadata.Image, d deleteKey, counts map[deleteKey]int) (*metadata.Topic, error) {
 	byID := d.id != protocol.UUID{}
 	switch {
 	case !d.byName && !byID:
-		return nil, protocol.Refuse(protocol.ErrInvalidRequest,
+		return nil, protocol.Reject(protocol.ErrInvalidRequest,
 			"Neither topic name nor id were specified.")
 	case d.byName && byID:
-		return nil, protocol.Refuse(protocol.ErrInvalidRequest,
+		return nil, protocol.Reject(protocol.ErrInvalidRequest,
 			"You may not specify both topic name and topic id.")
-	case times[d] > 1 && byID:
-		return nil, protocol.Refuse(protocol.ErrInvalidRequest, "Duplicate topic id.")
-	case times[d] > 1:
-		return nil, protocol.Refuse(protocol.ErrInvalidRequest, "Duplicate topic name.")
+	case counts[d] > 1 && byID:
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Duplicate topic id.")
+	case counts[d] > 1:
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Duplicate topic name.")
 	case byID:
 		if t := img.TopicByID(d.id); t != nil {
 			return t, nil
@@ -110,8 +109,8 @@ func deletable(img *metadata.Image, d doomed, times map[doomed]int) (*metadata.T
 	if t == nil {
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
-	if times[doomed{id: t.ID}] > 0 {
-		return nil, protocol.Refuse(protocol.ErrInvalidRequest,
+	if counts[deleteKey{id: t.ID}] > 0 {
+		return nil, protocol.Reject(protocol.ErrInvalidRequest,
 			"The provided topic name maps to an ID that was already supplied.")
 	}
 	return t, nil

@@ -9,14 +9,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The kinds of election (KIP-460).
+// Election types (KIP-460).
 const (
 	preferredElection = 0
 	uncleanElection   = 1
 )
 
-// ElectLeaders elects the preferred leader of partitions, or, where none is in sync, an unclean
-// one.
+// ElectLeaders triggers preferred or unclean leader elections.
 func (c *Client) ElectLeaders(ctx context.Context,
 	m *protocol.ElectLeadersRequest,
 ) *protocol.ElectLeadersResponse {
@@ -30,34 +29,34 @@ func (c *Client) ElectLeaders(ctx context.Context,
 	return resp
 }
 
-// handleElectLeaders answers an ElectLeaders request. Before an unclean election it asks the replicas how
-// much they have.
+// handleElectLeaders handles an ElectLeaders request. Before an unclean election it queries the replicas' log end
+// offsets.
 func (c *Controller) handleElectLeaders(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
 	if err := checkRequestSize(request); err != nil { // an older broker forwards it unchecked
 		return nil, err
 	}
-	if _, err := c.leads(ctx); err != nil {
+	if _, err := c.requireActive(ctx); err != nil {
 		return nil, err
 	}
 	m := request.(*protocol.ElectLeadersRequest)
 	var logs replicaLogs
 	if m.ElectionType == uncleanElection {
-		logs = c.askLogs(ctx, c.Log.Image())
+		logs = c.queryLogEnds(ctx, c.Log.Image())
 	}
-	return ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
-		return electLeaders(img, m, c.spaces(img), logs)
+	return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+		return electLeaders(img, m, c.diskStates(img), logs)
 	})
 }
 
-// electLeaders decides on an ElectLeaders request. A null list means every partition that needs it;
-// the others are then left out of the answer, which names all topics.
+// electLeaders processes an ElectLeaders request. A null list selects all partitions; the response then lists every
+// topic but omits partitions that need no election.
 func electLeaders(img *metadata.Image,
-	m *protocol.ElectLeadersRequest, s *spaces, logs replicaLogs,
+	m *protocol.ElectLeadersRequest, s *diskStates, logs replicaLogs,
 ) ([]metadata.Record, *protocol.ElectLeadersResponse) {
 	if m.ElectionType != preferredElection && m.ElectionType != uncleanElection {
-		return nil, unknownElection(m)
+		return nil, rejectElectionType(m)
 	}
 	resp := &protocol.ElectLeadersResponse{ReplicaElectionResults: []protocol.ElectLeadersResponseReplicaElectionResult{}}
 	var records []metadata.Record
@@ -95,14 +94,13 @@ func electLeaders(img *metadata.Image,
 	return records, resp
 }
 
-// unknownElection refuses a kind of election that doesn't exist, for each partition that is named,
-// whether it exists or not.
-func unknownElection(m *protocol.ElectLeadersRequest) *protocol.ElectLeadersResponse {
+// rejectElectionType fails every listed partition, existing or not, for an unknown election type.
+func rejectElectionType(m *protocol.ElectLeadersRequest) *protocol.ElectLeadersResponse {
 	resp := &protocol.ElectLeadersResponse{ReplicaElectionResults: []protocol.ElectLeadersResponseReplicaElectionResult{}}
 	if m.TopicPartitions != nil && len(m.TopicPartitions) == 0 {
-		return resp // nothing is refused, because nothing is asked
+		return resp // an empty request succeeds
 	}
-	code, text := protocol.CodeAndText(protocol.Refuse(protocol.ErrInvalidRequest,
+	code, text := protocol.CodeAndText(protocol.Reject(protocol.ErrInvalidRequest,
 		fmt.Sprintf("Unknown election type %d", m.ElectionType)))
 	resp.ErrorCode = code
 	for _, t := range m.TopicPartitions {
@@ -127,21 +125,21 @@ func partitionIndexes(t *metadata.Topic) []int32 {
 	return out
 }
 
-func electLeader(img *metadata.Image, s *spaces, topic string, index int32,
+func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 	kind int8, logs replicaLogs,
 ) (metadata.Record, error) {
 	t := img.Topic(topic)
 	if t == nil {
-		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
+		return nil, protocol.Reject(protocol.ErrUnknownTopicOrPartition,
 			fmt.Sprintf("No such topic as %.255s", topic)) // truncated: repeated for every partition
 	}
 	if index < 0 || int(index) >= len(t.Partitions) {
-		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
+		return nil, protocol.Reject(protocol.ErrUnknownTopicOrPartition,
 			fmt.Sprintf("No such partition as %s-%d", topic, index))
 	}
 	p := t.Partitions[index]
-	if kind == uncleanElection && allLost(img, p) { // the partition begins anew, without a record
-		return uncleanLeader(img, t, p, p.Replicas[0]), nil
+	if kind == uncleanElection && allLost(img, p) { // the partition restarts empty
+		return uncleanLeaderRecord(img, t, p, p.Replicas[0]), nil
 	}
 	if kind == uncleanElection {
 		return electUnclean(img, t, p, logs)
@@ -153,9 +151,9 @@ func electLeader(img *metadata.Image, s *spaces, topic string, index int32,
 	if !slices.Contains(p.ISR, preferred) || !alive(img, preferred) {
 		return nil, protocol.ErrPreferredLeaderNotAvailable
 	}
-	if s.refuses(img, p, preferred) {
-		return nil, protocol.Refuse(protocol.ErrPreferredLeaderNotAvailable, fmt.Sprintf(
-			"The disk of broker %d is full: it would refuse producers.", preferred))
+	if s.rejectsWrites(img, p, preferred) {
+		return nil, protocol.Reject(protocol.ErrPreferredLeaderNotAvailable, fmt.Sprintf(
+			"The disk of broker %d is full, so it would reject produce requests.", preferred))
 	}
 	return &protocol.PartitionChangeRecord{
 		TopicId: t.ID, PartitionId: p.ID,
@@ -163,47 +161,47 @@ func electLeader(img *metadata.Image, s *spaces, topic string, index int32,
 	}, nil
 }
 
-// electUnclean makes the living replica with the longest log the leader of a partition that has none; what
-// only the others had is lost, which is what "unclean" says. Of logs that are equal, or not known, the
-// first of uncleanOrder leads.
+// electUnclean elects the live replica with the longest log for an offline partition. Records that only other
+// replicas had are lost. Ties and unknown logs are resolved by uncleanOrder.
 func electUnclean(img *metadata.Image, t *metadata.Topic, p *metadata.Partition,
 	logs replicaLogs,
 ) (metadata.Record, error) {
 	if p.Leader != metadata.NoLeader {
 		return nil, protocol.ErrElectionNotNeeded
 	}
-	candidates := living(img, present(img, p, uncleanOrder(p)))
+	candidates := liveBrokers(img, withOnlineDir(img, p, uncleanOrder(p)))
 	if len(candidates) == 0 {
 		return nil, protocol.ErrEligibleLeadersNotAvailable
 	}
-	return uncleanLeader(img, t, p, logs.longest(t.ID, p.ID, candidates)), nil
+	return uncleanLeaderRecord(img, t, p, logs.longest(t.ID, p.ID, candidates)), nil
 }
 
-// uncleanOrder is a partition's replicas by preference, with two exceptions. Those that were last in sync come first,
-// because another one may have missed a DeleteRecords. Those that are being added come last, because they may have nothing yet.
+// uncleanOrder returns a partition's replicas in preference order, with two exceptions. The last known ELR comes
+// first, because other replicas may have missed a DeleteRecords. Replicas being added come last, because they may
+// still be empty.
 func uncleanOrder(p *metadata.Partition) []metadata.BrokerID {
 	all := slices.Concat(minus(p.Replicas, p.Adding), p.Adding)
 	behind := minus(all, p.LastKnownELR)
 	return slices.Concat(minus(all, behind), behind)
 }
 
-// uncleanLeader gives up what the new leader lacks. Crashed replicas that were compared with it stay known, as in
-// electEligible.
-func uncleanLeader(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, next metadata.BrokerID) metadata.Record {
+// uncleanLeaderRecord elects next and gives up the records it lacks. Crashed replicas that were compared with it
+// stay in the last known ELR, as in electEligible.
+func uncleanLeaderRecord(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, next metadata.BrokerID) metadata.Record {
 	return &protocol.PartitionChangeRecord{
 		TopicId: t.ID, PartitionId: p.ID, Leader: int32(next), Isr: []int32{int32(next)},
 		LeaderRecoveryState:    1,
 		EligibleLeaderReplicas: []int32{},
-		LastKnownElr:           metadata.WireIDs(living(img, present(img, p, without(p.LastKnownELR, next)))),
+		LastKnownElr:           metadata.WireIDs(liveBrokers(img, withOnlineDir(img, p, without(p.LastKnownELR, next)))),
 	}
 }
 
-// living are the brokers among ids that are alive.
-func living(img *metadata.Image, ids []metadata.BrokerID) []metadata.BrokerID {
+// liveBrokers returns the IDs of those brokers that are alive.
+func liveBrokers(img *metadata.Image, ids []metadata.BrokerID) []metadata.BrokerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id metadata.BrokerID) bool { return !alive(img, id) })
 }
 
-// allLost tells whether no replica of a partition has a log any more. Each of them is alive and has said so.
+// allLost reports whether a partition is offline and every replica is alive and has reported its log lost.
 func allLost(img *metadata.Image, p *metadata.Partition) bool {
 	return p.Leader == metadata.NoLeader && !slices.ContainsFunc(p.Replicas, func(b metadata.BrokerID) bool {
 		dir, _ := p.DirOf(b)

@@ -12,11 +12,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// joined runs a test with three brokers that serve.
-func joined(t *testing.T, test func(*testing.T, *several)) {
-	inCluster(t, 3, func(t *testing.T, s *several) {
+// withThreeBrokers runs a test with three unfenced brokers.
+func withThreeBrokers(t *testing.T, test func(*testing.T, *testCluster)) {
+	inCluster(t, 3, func(t *testing.T, s *testCluster) {
 		for id := range metadata.BrokerID(3) {
-			if err := s.nodes[id+1].join(-1).session.Unfenced(t.Context()); err != nil {
+			if err := s.nodes[id+1].join(-1).session.WaitUnfenced(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -24,25 +24,25 @@ func joined(t *testing.T, test func(*testing.T, *several)) {
 	})
 }
 
-func (s *several) isFenced(id metadata.BrokerID) bool {
+func (s *testCluster) isFenced(id metadata.BrokerID) bool {
 	return s.nodes[s.leader].store.Image().Broker(id).Fenced
 }
 
-func TestBrokersServeAtOnceAndThenWriteNothing(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, s *several) {
+func TestBrokersUnfenceQuicklyAndIdleWithoutWrites(t *testing.T) {
+	inCluster(t, 3, func(t *testing.T, s *testCluster) {
 		start := time.Now()
 		for id := range metadata.BrokerID(3) {
 			n := s.nodes[id+1].join(-1)
-			if err := n.session.Unfenced(t.Context()); err != nil || !n.session.Serving() {
+			if err := n.session.WaitUnfenced(t.Context()); err != nil || !n.session.Serving() {
 				t.Errorf("broker %d: %v", n.id, err)
 			}
 		}
 		if took := time.Since(start); took > 100*time.Millisecond {
 			t.Errorf("three brokers serve after %v", took)
 		}
-		before := s.written()
+		before := s.entryCount()
 		time.Sleep(time.Hour)
-		if n := s.written() - before; n != 0 {
+		if n := s.entryCount() - before; n != 0 {
 			t.Errorf("%d entries in an idle hour", n)
 		}
 		if got := s.serving(); len(got) != 3 {
@@ -51,20 +51,20 @@ func TestBrokersServeAtOnceAndThenWriteNothing(t *testing.T) {
 	})
 }
 
-func TestADeadBrokerIsReplacedAtOnce(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+func TestDeadBrokerIsFencedImmediately(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.topic("a", []int32{3})
 		s.topic("b", []int32{3, 2}, []int32{1, 3})
 		dead := s.kill(3)
 		s.nodes[1].active.Suspect(3)
-		if took := s.within(func() bool { return s.isFenced(3) }); took > 10*time.Millisecond {
+		if took := s.waitFor(func() bool { return s.isFenced(3) }); took > 10*time.Millisecond {
 			t.Errorf("fenced after %v", took)
 		}
 		if got, want := s.leaders(), "-1@1[] 2@1[2] 1@0[1]"; got != want {
 			t.Errorf("leaders %s, want %s", got, want)
 		}
 		back := s.start(3).join(dead.client.epoch.Load())
-		if err := back.session.Unfenced(t.Context()); err != nil {
+		if err := back.session.WaitUnfenced(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if got, want := s.leaders(), "3@2[3] 2@1[2] 1@0[1]"; got != want {
@@ -73,15 +73,15 @@ func TestADeadBrokerIsReplacedAtOnce(t *testing.T) {
 	})
 }
 
-// TestTheLeaderThatDiesWithTheController: the next controller has heard of no suspicion, and looks
-// for the dead all the same.
-func TestTheLeaderThatDiesWithTheController(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+// TestNewControllerFencesDeadPredecessor checks that a new controller probes all brokers without being told of a
+// suspicion.
+func TestNewControllerFencesDeadPredecessor(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.topic("a", []int32{1, 2})
 		s.kill(1)
 		time.Sleep(time.Second) // an election
 		s.elect(2)
-		if took := s.within(func() bool { return s.isFenced(1) }); took > 10*time.Millisecond {
+		if took := s.waitFor(func() bool { return s.isFenced(1) }); took > 10*time.Millisecond {
 			t.Errorf("fenced after %v", took)
 		}
 		if got, want := s.leaders(), "2@1[2]"; got != want {
@@ -93,28 +93,28 @@ func TestTheLeaderThatDiesWithTheController(t *testing.T) {
 	})
 }
 
-// TestASilentBrokerStopsBeforeItIsFenced: it was paused or cut off. several checks the order.
-func TestASilentBrokerStopsBeforeItIsFenced(t *testing.T) {
-	for name, suspected := range map[string]bool{"nobody says so": false, "suspected": true} {
+// TestLeaseExpiresBeforeFencing pauses or partitions a broker. testCluster checks the order of the two events.
+func TestLeaseExpiresBeforeFencing(t *testing.T) {
+	for name, suspected := range map[string]bool{"not suspected": false, "suspected": true} {
 		t.Run(name, func(t *testing.T) {
-			joined(t, func(t *testing.T, s *several) {
+			withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 				s.topic("a", []int32{3, 1})
 				time.Sleep(10 * time.Second)
 				s.isolate(3)
 				if suspected {
 					s.nodes[1].active.Suspect(3)
 				}
-				stopped := s.within(func() bool { return !s.nodes[3].session.Serving() })
-				fenced := stopped + s.within(func() bool { return s.isFenced(3) })
+				stopped := s.waitFor(func() bool { return !s.nodes[3].session.Serving() })
+				fenced := stopped + s.waitFor(func() bool { return s.isFenced(3) })
 				if stopped > testSession || fenced > testSession+500*time.Millisecond {
 					t.Errorf("it stops serving after %v, and is fenced after %v", stopped, fenced)
 				}
 				time.Sleep(time.Minute)
 				s.heal(3)
 				if s.nodes[3].session.Serving() {
-					t.Error("it serves before it has heard of the others")
+					t.Error("broker serves before reaching the controller")
 				}
-				if took := s.within(s.nodes[3].session.Serving); took > time.Second {
+				if took := s.waitFor(s.nodes[3].session.Serving); took > time.Second {
 					t.Errorf("it serves again after %v", took)
 				}
 				if got, want := s.leaders(), "1@1[1]"; got != want {
@@ -125,10 +125,9 @@ func TestASilentBrokerStopsBeforeItIsFenced(t *testing.T) {
 	}
 }
 
-// TestADeposedControllerKeepsNobodyServing: it was paused while another was elected, and a broker
-// that can reach only it asks as soon as it wakes up.
-func TestADeposedControllerKeepsNobodyServing(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+// TestDeposedControllerGrantsNoLease sends a heartbeat to a controller that was paused while another was elected.
+func TestDeposedControllerGrantsNoLease(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		last := s.nodes[1]
 		s.isolate(1)
 		s.elect(2)
@@ -136,21 +135,20 @@ func TestADeposedControllerKeepsNobodyServing(t *testing.T) {
 		if !s.isFenced(1) || last.session.Serving() {
 			t.Errorf("fenced %v, serves %v", s.isFenced(1), last.session.Serving())
 		}
-		resp, err := last.Call(t.Context(), 1, last.session.heartbeat())
+		resp, err := last.Call(t.Context(), 1, last.session.heartbeatRequest())
 		if protocol.CodeOf(err) != int16(protocol.ErrNotController) {
-			t.Errorf("it answers %+v, %v", resp.Message, err)
+			t.Errorf("heartbeat returned %+v, %v", resp.Message, err)
 		}
 	})
 }
 
-// TestABusyControllerFencesNobody: each entry takes longer than a session, and hundreds of requests
-// wait.
-func TestABusyControllerFencesNobody(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+// TestBusyControllerFencesNoBroker queues hundreds of requests while each commit takes longer than a session.
+func TestBusyControllerFencesNoBroker(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.mu.Lock()
 		s.delay = 2 * testSession
 		s.mu.Unlock()
-		before := s.written()
+		before := s.entryCount()
 		ctx, cancel := context.WithCancel(t.Context())
 		for i := range 300 {
 			name := "t" + string(rune('a'+i%26)) + time.Duration(i).String()
@@ -163,8 +161,8 @@ func TestABusyControllerFencesNobody(t *testing.T) {
 			}
 		}
 		cancel()
-		if s.written() == before {
-			t.Error("nothing was decided")
+		if s.entryCount() == before {
+			t.Error("no entry was committed")
 		}
 		s.mu.Lock()
 		s.delay = 0
@@ -172,10 +170,10 @@ func TestABusyControllerFencesNobody(t *testing.T) {
 	})
 }
 
-func TestSuspicionsOfALivingBrokerCostLittle(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+func TestProbesOfLiveBrokerAreRateLimited(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		time.Sleep(time.Minute)
-		before, probes := s.written(), s.nodes[1].probes
+		before, probes := s.entryCount(), s.nodes[1].probes
 		for range 10_000 {
 			s.nodes[1].active.Suspect(3)
 			time.Sleep(time.Millisecond)
@@ -183,34 +181,34 @@ func TestSuspicionsOfALivingBrokerCostLittle(t *testing.T) {
 		if n := s.nodes[1].probes - probes; n > 110 || n == 0 {
 			t.Errorf("%d probes in ten seconds", n)
 		}
-		if s.isFenced(3) || s.written() != before {
+		if s.isFenced(3) || s.entryCount() != before {
 			t.Error("a suspicion changed something")
 		}
 	})
 }
 
 func TestControlledShutdown(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.topic("a", []int32{3})
 		s.topic("b", []int32{3, 2})
 		n := s.nodes[3]
 		start := time.Now()
-		if err := n.session.Leave(t.Context()); err != nil {
+		if err := n.session.ControlledShutdown(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if took := time.Since(start); took > testInterval+200*time.Millisecond {
-			t.Errorf("it may go after %v", took)
+			t.Errorf("shutdown approved after %v", took)
 		}
 		if got, want := s.leaders(), "3@0[3] 2@1[2]"; got != want {
 			t.Errorf("leaders %s, want %s", got, want)
 		}
 		time.Sleep(time.Minute)
 		if !n.session.Serving() {
-			t.Error("what only it has isn't served any more, though it is still there")
+			t.Error("broker stopped serving its unreplicated partitions before exiting")
 		}
 		n.end()
 		if !s.isFenced(3) {
-			t.Error("its last word was not heard")
+			t.Error("final heartbeat did not fence the broker")
 		}
 		if got, want := s.leaders(), "-1@1[] 2@1[2]"; got != want {
 			t.Errorf("leaders %s, want %s", got, want)
@@ -218,25 +216,25 @@ func TestControlledShutdown(t *testing.T) {
 	})
 }
 
-// TestAStopHasABound: no controller lets the broker go.
-func TestAStopHasABound(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+// TestShutdownWithoutControllerIsBounded shuts down a broker that cannot reach the controller.
+func TestShutdownWithoutControllerIsBounded(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.isolate(3)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		if err := s.nodes[3].session.Leave(ctx); err == nil {
-			t.Error("who let it go?")
+		if err := s.nodes[3].session.ControlledShutdown(ctx); err == nil {
+			t.Error("shutdown approved without a controller")
 		}
 		start := time.Now()
 		s.nodes[3].end()
-		if took := time.Since(start); took > farewellTimeout {
-			t.Errorf("it ends %v later", took)
+		if took := time.Since(start); took > finalHeartbeatTimeout {
+			t.Errorf("shutdown took %v", took)
 		}
 	})
 }
 
-func TestAnUnregisteredBrokerComesBack(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+func TestUnregisteredBrokerReregisters(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.topic("a", []int32{3})
 		epoch := s.nodes[3].client.epoch.Load()
 		time.Sleep(time.Minute)
@@ -244,7 +242,7 @@ func TestAnUnregisteredBrokerComesBack(t *testing.T) {
 			&protocol.UnregisterBrokerRequest{BrokerId: 3}); resp.ErrorCode != 0 {
 			t.Fatal(protocol.Error(resp.ErrorCode))
 		}
-		s.within(func() bool {
+		s.waitFor(func() bool {
 			b := s.nodes[1].store.Image().Broker(3)
 			return b != nil && !b.Fenced && b.Epoch > epoch && s.nodes[3].session.Serving()
 		})
@@ -254,16 +252,16 @@ func TestAnUnregisteredBrokerComesBack(t *testing.T) {
 	})
 }
 
-// TestTwoProcessesWithOneID: the second stays out while the first lives, and doesn't disturb it.
+// TestTwoProcessesWithOneID checks that the second process is rejected and does not disturb the first.
 func TestTwoProcessesWithOneID(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		for name, dirs := range map[string][]protocol.UUID{
 			"another disk": {{0: 77}}, "a copied disk": {{0: 3}},
 		} {
 			second := NewClient(s.nodes[2], s.nodes[2].store, s.nodes[2].leaderID, s.newID)
 			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 			_, err := second.RegisterBroker(ctx, "c",
-				metadata.Broker{ID: 3, Incarnation: s.newID(), Dirs: dirs}, Before{Epoch: -1, LastProducerID: -1})
+				metadata.Broker{ID: 3, Incarnation: s.newID(), Dirs: dirs}, PreviousRun{Epoch: -1, LastProducerID: -1})
 			cancel()
 			if protocol.CodeOf(err) != int16(protocol.ErrDuplicateBrokerRegistration) {
 				t.Errorf("%s: %v", name, err)
@@ -275,9 +273,9 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 	})
 }
 
-// TestTheWholeClusterRestarts: the metadata shows brokers of the last run, whose sessions needn't end.
-func TestTheWholeClusterRestarts(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+// TestFullClusterRestart checks that brokers need not wait for the sessions of their previous run to expire.
+func TestFullClusterRestart(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.topic("a", []int32{3})
 		s.topic("b", []int32{1, 2, 3})
 		for id := range metadata.BrokerID(3) {
@@ -291,7 +289,7 @@ func TestTheWholeClusterRestarts(t *testing.T) {
 		var joining sync.WaitGroup
 		for id := range metadata.BrokerID(3) {
 			joining.Go(func() {
-				if err := s.nodes[id+1].join(-1).session.Unfenced(t.Context()); err != nil {
+				if err := s.nodes[id+1].join(-1).session.WaitUnfenced(t.Context()); err != nil {
 					t.Error(err)
 				}
 			})
@@ -300,17 +298,17 @@ func TestTheWholeClusterRestarts(t *testing.T) {
 		if took := time.Since(start); took > testSession/2 {
 			t.Errorf("the brokers are back after %v", took)
 		}
-		time.Sleep(time.Second) // the replicas are asked how much they have
+		time.Sleep(time.Second) // for the log end offset queries
 		if got := s.leaders(); strings.Contains(got, "-1@") {
 			t.Errorf("leaders %s", got)
 		}
 	})
 }
 
-// TestHeardInTime: a broker is heard of after its session has ended, while its fencing waits for the
-// entry before it.
-func TestHeardInTime(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+// TestHeartbeatCancelsQueuedFencing delivers a heartbeat after the session expired, while the fencing is queued
+// behind another entry.
+func TestHeartbeatCancelsQueuedFencing(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		time.Sleep(time.Minute)
 		s.isolate(3)
 		time.Sleep(testSession - 700*time.Millisecond)
@@ -335,43 +333,43 @@ func TestHeardInTime(t *testing.T) {
 }
 
 func TestSessionsStartWhenTheControllerIsReady(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.mu.Lock()
 		s.barrierDelay = 3 * testSession
 		s.mu.Unlock()
-		before := s.written()
+		before := s.entryCount()
 		s.isolate(3)
 		s.elect(2)
 		s.nodes[2].active.Suspect(3) // creates its session before the controller is ready
 		time.Sleep(3*testSession + testSession/2)
 		s.heal(3)
 		time.Sleep(2 * testSession)
-		if n := s.written() - before; n != 0 {
+		if n := s.entryCount() - before; n != 0 {
 			t.Errorf("%d entries were written: a broker was fenced", n)
 		}
 	})
 }
 
-// TestNoLeaseWhileFencingCommits reconnects a broker after the decision to fence it. several checks that it does not
-// serve when that is committed.
+// TestNoLeaseWhileFencingCommits reconnects a broker after the decision to fence it. testCluster checks that it does
+// not serve when that is committed.
 func TestNoLeaseWhileFencingCommits(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 		s.mu.Lock()
 		s.delay = 2 * time.Second
 		s.mu.Unlock()
 		s.isolate(3)
 		time.Sleep(testSession + 500*time.Millisecond)
 		s.heal(3)
-		s.within(func() bool { return s.isFenced(3) })
-		s.within(s.nodes[3].session.Serving)
+		s.waitFor(func() bool { return s.isFenced(3) })
+		s.waitFor(s.nodes[3].session.Serving)
 	})
 }
 
 func TestAllPreferredLeadersReturnInOneCheck(t *testing.T) {
-	joined(t, func(t *testing.T, s *several) {
-		const partitions = 3*maxBalanced + 1
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
+		const partitions = 3*maxLeaderMoves + 1
 		s.topic("a", slices.Repeat([][]int32{{3, 1}}, partitions)...)
-		_, err := ask(t.Context(), s.nodes[1].active, func(img *metadata.Image) (records []metadata.Record, _ bool) {
+		_, err := submit(t.Context(), s.nodes[1].active, func(img *metadata.Image) (records []metadata.Record, _ bool) {
 			for i := range int32(partitions) {
 				records = append(records, &protocol.PartitionChangeRecord{
 					TopicId: img.Topic("a").ID, PartitionId: i, Leader: 1, LeaderRecoveryState: -1,
@@ -394,15 +392,15 @@ func TestAllPreferredLeadersReturnInOneCheck(t *testing.T) {
 // TestNoLeaseBeforeStalledBrokerIsFenced checks that heartbeats with a stuck metadata offset stop being accepted a
 // full session before the broker is fenced.
 func TestNoLeaseBeforeStalledBrokerIsFenced(t *testing.T) {
-	inCluster(t, 2, func(t *testing.T, s *several) {
+	inCluster(t, 2, func(t *testing.T, s *testCluster) {
 		ctx, n := t.Context(), s.nodes[2]
 		if err := n.register(ctx, -1); err != nil {
 			t.Fatal(err)
 		}
-		stuck := n.session.heartbeat()
+		stuck := n.session.heartbeatRequest()
 		var accepted time.Time
 		for accepted.IsZero() || !s.isFenced(2) {
-			if resp, _, err := n.session.ask(ctx, stuck); err == nil && !resp.IsFenced {
+			if resp, _, err := n.session.sendHeartbeat(ctx, stuck); err == nil && !resp.IsFenced {
 				accepted = time.Now()
 			}
 			time.Sleep(100 * time.Millisecond)

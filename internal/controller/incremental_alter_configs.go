@@ -17,13 +17,13 @@ const (
 	subtractConfig = 3
 )
 
-// IncrementalAlterConfigs changes single configs of resources.
+// IncrementalAlterConfigs changes individual configs of resources.
 func (c *Client) IncrementalAlterConfigs(ctx context.Context,
 	m *protocol.IncrementalAlterConfigsRequest,
 ) *protocol.IncrementalAlterConfigsResponse {
 	resp, err := send[*protocol.IncrementalAlterConfigsResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
-		return altered(refused(increments(m), err))
+		return incrementalAlterConfigsResponse(rejectChanges(incrementalChanges(m), err))
 	}
 	return resp
 }
@@ -31,29 +31,29 @@ func (c *Client) IncrementalAlterConfigs(ctx context.Context,
 func (c *Controller) decideIncrementalAlterConfigs(img *metadata.Image,
 	m *protocol.IncrementalAlterConfigsRequest,
 ) ([]metadata.Record, *protocol.IncrementalAlterConfigsResponse) {
-	records, results := alterConfigs(img, increments(m), c.Broker(img))
+	records, results := alterConfigs(img, incrementalChanges(m), c.Broker(img))
 	if m.ValidateOnly {
 		records = nil
 	}
-	return records, altered(results)
+	return records, incrementalAlterConfigsResponse(results)
 }
 
-// altered is the response of IncrementalAlterConfigs.
-func altered(results []resourceResult) *protocol.IncrementalAlterConfigsResponse {
+// incrementalAlterConfigsResponse converts results to an IncrementalAlterConfigs response.
+func incrementalAlterConfigsResponse(results []resourceResult) *protocol.IncrementalAlterConfigsResponse {
 	resp := protocol.IncrementalAlterConfigsResponse{
 		Responses: []protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse{},
 	}
 	for _, r := range results {
 		resp.Responses = append(resp.Responses,
 			protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse{
-				ErrorCode: r.code, ErrorMessage: r.text, ResourceType: r.resource.Type,
+				ErrorCode: r.code, ErrorMessage: r.message, ResourceType: r.resource.Type,
 				ResourceName: r.resource.Name,
 			})
 	}
 	return &resp
 }
 
-func increments(m *protocol.IncrementalAlterConfigsRequest) []resourceChange {
+func incrementalChanges(m *protocol.IncrementalAlterConfigsRequest) []resourceChange {
 	changes := make([]resourceChange, 0, len(m.Resources))
 	for i := range m.Resources {
 		r := &m.Resources[i]
@@ -72,7 +72,7 @@ func increments(m *protocol.IncrementalAlterConfigsRequest) []resourceChange {
 	return changes
 }
 
-// apply does one operation on the values that are to be.
+// apply applies one operation to after.
 func (k *resourceKind) apply(after map[string]string, op configOp, before map[string]string,
 	broker *config.Broker,
 ) error {
@@ -84,14 +84,14 @@ func (k *resourceKind) apply(after map[string]string, op configOp, before map[st
 	case appendConfig, subtractConfig:
 		return k.applyToList(after, op, before, broker)
 	default:
-		return protocol.Refuse(protocol.ErrInvalidRequest, "Unknown operation type id "+
+		return protocol.Reject(protocol.ErrInvalidRequest, "Unknown operation type id "+
 			strconv.Itoa(int(op.op)))
 	}
 	return nil
 }
 
-// applyToList adds elements to a list, or takes them out of it. What isn't set on the resource
-// begins with the value in force.
+// applyToList appends elements to a list or subtracts them. If the resource does not set the key, it starts from the
+// effective value.
 func (k *resourceKind) applyToList(after map[string]string, op configOp, before map[string]string,
 	broker *config.Broker,
 ) error {
@@ -100,30 +100,30 @@ func (k *resourceKind) applyToList(after map[string]string, op configOp, before 
 		key = k.keys.Get(op.name)
 	}
 	if key == nil || key.Type != config.TypeList || !k.lists {
-		return k.notAList(op)
+		return k.notAListError(op)
 	}
 	if op.op == appendConfig {
-		after[op.name] = key.Append(k.inForce(before, broker), *op.value)
+		after[op.name] = key.Append(k.effective(before, broker), *op.value)
 	} else {
-		after[op.name] = key.Subtract(k.inForce(before, broker), *op.value)
+		after[op.name] = key.Subtract(k.effective(before, broker), *op.value)
 	}
 	return nil
 }
 
-// notAList refuses an operation on a list.
-func (k *resourceKind) notAList(op configOp) error {
+// notAListError returns the error for APPEND or SUBTRACT on a key that does not support it.
+func (k *resourceKind) notAListError(op configOp) error {
 	upper, lower := "APPEND", "append"
 	if op.op == subtractConfig {
 		upper, lower = "SUBTRACT", "subtract"
 	}
 	switch k.keys {
 	case nil:
-		return protocol.Refuse(protocol.ErrInvalidRequest,
+		return protocol.Reject(protocol.ErrInvalidRequest,
 			upper+" operation is not allowed for the BROKER_LOGGER resource")
 	case config.Brokers:
-		return protocol.Refuse(protocol.ErrInvalidConfig, "Config value "+lower+
+		return protocol.Reject(protocol.ErrInvalidConfig, "Config value "+lower+
 			" is not allowed for config key: "+op.name)
 	}
-	return protocol.Refuse(protocol.ErrInvalidConfig, "Can't "+upper+" to key "+op.name+
+	return protocol.Reject(protocol.ErrInvalidConfig, "Can't "+upper+" to key "+op.name+
 		" because its type is not LIST.")
 }

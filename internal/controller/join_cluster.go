@@ -9,14 +9,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// JoinCluster makes a node a member of the cluster, or notes where a member is reached now. The node
-// gets an id if it has none. own says that the active controller's own node asks: it is the one that it
-// says. The error is that of a node that isn't the active controller.
-func (c *Controller) JoinCluster(ctx context.Context, m *protocol.JoinClusterRequest, own bool) (
+// JoinCluster adds a node to the cluster or updates a member's address, and assigns an ID if the node has none.
+// local means that the request is from the active controller's own node, whose identity is trusted. It returns an
+// error if this node is not the active controller.
+func (c *Controller) JoinCluster(ctx context.Context, m *protocol.JoinClusterRequest, local bool) (
 	*protocol.JoinClusterResponse, error,
 ) {
-	return ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, *protocol.JoinClusterResponse) {
-		records, resp, err := joinCluster(img, m, own, c.NewID)
+	return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, *protocol.JoinClusterResponse) {
+		records, resp, err := joinCluster(img, m, local, c.NewID)
 		if err != nil {
 			resp = &protocol.JoinClusterResponse{NodeId: -1}
 			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
@@ -25,26 +25,26 @@ func (c *Controller) JoinCluster(ctx context.Context, m *protocol.JoinClusterReq
 	})
 }
 
-// joinCluster decides on a JoinCluster request. The first one of a new cluster begins it.
-func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, own bool,
+// joinCluster processes a JoinCluster request. The first request initializes a new cluster.
+func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, local bool,
 	newID func() protocol.UUID,
 ) ([]metadata.Record, *protocol.JoinClusterResponse, error) {
 	var records []metadata.Record
 	id := img.ClusterID()
 	switch {
-	case id == "" && (own || m.ClusterId == ""):
+	case id == "" && (local || m.ClusterId == ""):
 		if id = m.ClusterId; id == "" {
 			id = newID().String()
 		}
 		records = newCluster(id)
 	case m.ClusterId != "" && m.ClusterId != id:
 		if id == "" {
-			id = "a new one"
+			id = "(new)"
 		}
-		return nil, nil, protocol.Refuse(protocol.ErrInconsistentClusterId,
-			fmt.Sprintf("the node's directories are of the cluster %s, and this is %s", m.ClusterId, id))
+		return nil, nil, protocol.Reject(protocol.ErrInconsistentClusterId,
+			fmt.Sprintf("the node's log directories belong to cluster %s, but this is cluster %s", m.ClusterId, id))
 	}
-	node, err := admit(img, m, own)
+	node, err := admitNode(img, m, local)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -54,18 +54,18 @@ func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, own bool,
 	return records, &protocol.JoinClusterResponse{ClusterId: id, NodeId: int32(node.ID)}, nil
 }
 
-// admit returns the member that a node is to be. A node that lost its metadata log comes back with
-// another directory, and gets its id again once its broker is fenced: before that it may be a second
-// node that was given the same id. The active controller's own node may have been alone, as a broker
-// that is never fenced.
-func admit(img *metadata.Image, m *protocol.JoinClusterRequest, own bool) (*metadata.Node, error) {
+// admitNode returns the member entry for a joining node. A node that lost its metadata log returns with a new
+// directory ID. It gets its node ID back only once its broker is fenced, because until then it could be a second
+// node configured with the same ID. The active controller's own node is exempt: it may have been standalone, and a
+// standalone broker is never fenced.
+func admitNode(img *metadata.Image, m *protocol.JoinClusterRequest, local bool) (*metadata.Node, error) {
 	node := &metadata.Node{
 		ID: metadata.BrokerID(m.NodeId), Directory: m.DirectoryId, Address: m.Address,
 	}
 	if known := img.NodeOf(m.DirectoryId); known != nil {
 		if node.ID >= 0 && node.ID != known.ID {
-			return nil, protocol.Refuse(protocol.ErrInvalidRegistration,
-				fmt.Sprintf("the node has the directories of node %d, and node.id is %d", known.ID, node.ID))
+			return nil, protocol.Reject(protocol.ErrInvalidRegistration,
+				fmt.Sprintf("the log directories belong to node %d, but node.id is %d", known.ID, node.ID))
 		}
 		node.ID, node.NoVote = known.ID, known.NoVote
 		return node, nil
@@ -75,7 +75,7 @@ func admit(img *metadata.Image, m *protocol.JoinClusterRequest, own bool) (*meta
 		return nil, err
 	}
 	broker, other := img.Broker(node.ID), img.Node(node.ID)
-	if own && other == nil || broker == nil || broker.Fenced ||
+	if local && other == nil || broker == nil || broker.Fenced ||
 		slices.Contains(broker.Dirs, m.DirectoryId) {
 		return node, nil
 	}
@@ -83,8 +83,8 @@ func admit(img *metadata.Image, m *protocol.JoinClusterRequest, own bool) (*meta
 	if other != nil {
 		where = "the node at " + other.Address
 	}
-	return nil, protocol.Refuse(protocol.ErrDuplicateBrokerRegistration,
-		fmt.Sprintf("%s is node %d, and is alive", where, node.ID))
+	return nil, protocol.Reject(protocol.ErrDuplicateBrokerRegistration,
+		fmt.Sprintf("%s is already registered as node %d and is alive", where, node.ID))
 }
 
 // assignID returns the id for a node with an unknown metadata directory. requested is negative if the
@@ -99,20 +99,20 @@ func assignID(img *metadata.Image, requested metadata.BrokerID, address string) 
 	case requested >= 0 && (len(previous) == 0 || img.Node(requested) != nil):
 		return requested, nil
 	case len(previous) == 0:
-		return freeID(img), nil
+		return nextNodeID(img), nil
 	case len(previous) > 1:
-		return -1, protocol.Refuse(protocol.ErrInvalidRegistration, fmt.Sprintf(
+		return -1, protocol.Reject(protocol.ErrInvalidRegistration, fmt.Sprintf(
 			"address %s belongs to nodes %v: set node.id to the one that this node replaces", address, previous))
 	case requested >= 0:
-		return -1, protocol.Refuse(protocol.ErrInvalidRegistration, fmt.Sprintf(
+		return -1, protocol.Reject(protocol.ErrInvalidRegistration, fmt.Sprintf(
 			"node.id is %d, but address %s belongs to node %d: set node.id=%[3]d to take over its replicas, "+
 				"use another address, or run `jocko cluster remove %[3]d` first", requested, address, previous[0]))
 	}
 	return previous[0], nil
 }
 
-// freeID is an id that no node, broker or replica has.
-func freeID(img *metadata.Image) metadata.BrokerID {
+// nextNodeID returns an ID above that of every node, broker and replica.
+func nextNodeID(img *metadata.Image) metadata.BrokerID {
 	last := metadata.BrokerID(0)
 	for n := range img.Nodes() {
 		last = max(last, n.ID)

@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// TestJoinCluster: node 1 is a member with a broker that is alive, node 2 one whose broker is fenced,
-// node 3 one that never had a broker, and broker 4 was alone until now.
+// TestJoinCluster uses members 1 (live broker), 2 (fenced broker) and 3 (never registered), and the formerly
+// standalone broker 4.
 func TestJoinCluster(t *testing.T) {
 	dir := func(n byte) protocol.UUID { return protocol.UUID{n} }
 	broker := func(id int32, fenced bool) metadata.Record {
@@ -28,16 +28,16 @@ func TestJoinCluster(t *testing.T) {
 	}
 	type request = protocol.JoinClusterRequest
 	for _, test := range []struct {
-		why  string
-		ask  request
-		own  bool
-		want metadata.BrokerID
-		err  error
+		name  string
+		req   request
+		local bool
+		want  metadata.BrokerID
+		err   error
 	}{
 		{"a new node gets a free id", request{DirectoryId: dir(9), NodeId: -1}, false, 5, nil},
-		{"or its own", request{DirectoryId: dir(9), NodeId: 7}, false, 7, nil},
+		{"a new node keeps its configured id", request{DirectoryId: dir(9), NodeId: 7}, false, 7, nil},
 		{"a member returns", request{DirectoryId: dir(1), NodeId: -1}, false, 1, nil},
-		{"and knows its id", request{DirectoryId: dir(1), NodeId: 1, ClusterId: "c"}, false, 1, nil},
+		{"a member returns with its id", request{DirectoryId: dir(1), NodeId: 1, ClusterId: "c"}, false, 1, nil},
 		{
 			"node.id was changed",
 			request{DirectoryId: dir(1), NodeId: 2},
@@ -64,18 +64,18 @@ func TestJoinCluster(t *testing.T) {
 		},
 		{"a disk that was lost", request{DirectoryId: dir(9), NodeId: 2}, false, 2, nil},
 		{"before it had a broker", request{DirectoryId: dir(9), NodeId: 3}, false, 3, nil},
-		{"a node that was alone", request{DirectoryId: dir(9), NodeId: 4}, true, 4, nil},
+		{"a formerly standalone node", request{DirectoryId: dir(9), NodeId: 4}, true, 4, nil},
 		{
-			"and isn't this one",
+			"another node claims the standalone broker's id",
 			request{DirectoryId: dir(9), NodeId: 4},
 			false, -1,
 			protocol.ErrDuplicateBrokerRegistration,
 		},
 	} {
-		test.ask.Address = "new"
-		changes, resp, err := joinCluster(img, &test.ask, test.own, nil)
+		test.req.Address = "new"
+		changes, resp, err := joinCluster(img, &test.req, test.local, nil)
 		if !errors.Is(err, test.err) {
-			t.Errorf("%s: %v, want %v", test.why, err, test.err)
+			t.Errorf("%s: %v, want %v", test.name, err, test.err)
 			continue
 		}
 		if err != nil {
@@ -87,22 +87,22 @@ func TestJoinCluster(t *testing.T) {
 		}
 		n := next.Node(test.want)
 		if resp.NodeId != int32(test.want) || resp.ClusterId != "c" || n == nil ||
-			n.Directory != test.ask.DirectoryId || n.Address != "new" {
-			t.Errorf("%s: %+v, and node %d is %+v", test.why, resp, test.want, n)
+			n.Directory != test.req.DirectoryId || n.Address != "new" {
+			t.Errorf("%s: %+v, and node %d is %+v", test.name, resp, test.want, n)
 		}
 	}
 }
 
-// TestJoinNewCluster: a cluster begins without an id, and gets none from a stranger.
+// TestJoinNewCluster checks that a new cluster does not adopt the cluster ID of a foreign node.
 func TestJoinNewCluster(t *testing.T) {
 	newID := func() protocol.UUID { return protocol.UUID{5} }
-	ask := &protocol.JoinClusterRequest{DirectoryId: protocol.UUID{1}, NodeId: -1, ClusterId: "d"}
-	_, _, err := joinCluster(metadata.Empty(), ask, false, newID)
+	req := &protocol.JoinClusterRequest{DirectoryId: protocol.UUID{1}, NodeId: -1, ClusterId: "d"}
+	_, _, err := joinCluster(metadata.Empty(), req, false, newID)
 	if !errors.Is(err, protocol.ErrInconsistentClusterId) {
 		t.Errorf("a node of another cluster: %v", err)
 	}
-	ask.ClusterId = ""
-	_, resp, err := joinCluster(metadata.Empty(), ask, false, newID)
+	req.ClusterId = ""
+	_, resp, err := joinCluster(metadata.Empty(), req, false, newID)
 	if err != nil || resp.ClusterId != newID().String() || resp.NodeId != 1 {
 		t.Errorf("%+v, %v", resp, err)
 	}

@@ -33,7 +33,7 @@ func CheckLimit(n, limit int, unit string) error {
 	if n <= limit {
 		return nil
 	}
-	return protocol.Refuse(protocol.ErrPolicyViolation, fmt.Sprintf(
+	return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
 		"Unable to perform excessively large batch operation. The limit is %d %s.", limit, unit))
 }
 

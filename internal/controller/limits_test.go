@@ -22,7 +22,7 @@ func generate[T any](n int, f func(i int) T) []T {
 }
 
 // alterResources sends the same changes for each named resource and returns the first error code.
-func alterResources(t *testing.T, c *alone, kind int8, names []string, configs ...alterableConfig) int16 {
+func alterResources(t *testing.T, c *standaloneNode, kind int8, names []string, configs ...alterableConfig) int16 {
 	m := &protocol.IncrementalAlterConfigsRequest{}
 	for _, name := range names {
 		m.Resources = append(m.Resources, protocol.IncrementalAlterConfigsRequestAlterConfigsResource{
@@ -32,7 +32,7 @@ func alterResources(t *testing.T, c *alone, kind int8, names []string, configs .
 	return c.IncrementalAlterConfigs(t.Context(), m).Responses[0].ErrorCode
 }
 
-func setUnknownKeys(t *testing.T, c *alone, prefix string, n int, value string) int16 {
+func setUnknownKeys(t *testing.T, c *standaloneNode, prefix string, n int, value string) int16 {
 	return alterResources(t, c, metadata.BrokerResource, []string{""}, generate(n, func(i int) alterableConfig {
 		return alterableConfig{Name: prefix + strconv.Itoa(i), Value: &value}
 	})...)
@@ -55,7 +55,7 @@ const tooLarge = protocol.ErrPolicyViolation
 
 func TestConfigLimits(t *testing.T) {
 	log := &memoryLog{}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		expect, long := expectOutcome(t, log), strings.Repeat("0", 30_000)
 		expect(tooLarge, setUnknownKeys(t, c, "a", 200, long))
 		expect(tooLarge, setUnknownKeys(t, c, "a", 10_001, "1"))
@@ -79,15 +79,15 @@ func TestConfigLimits(t *testing.T) {
 
 func TestTopicLimits(t *testing.T) {
 	log := &memoryLog{}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		expect, ctx := expectOutcome(t, log), t.Context()
 		m := create("0", 1)
 		m.Topics[0].Configs = generate(10_001, func(int) protocol.CreateTopicsRequestCreatableTopicConfig {
 			return protocol.CreateTopicsRequestCreatableTopicConfig{Name: "flush.ms", Value: new("1")}
 		})
-		expect(tooLarge, int16(c.once(t, m))) // bypasses the client's check
-		expect(0, int16(c.once(t, create("0", 1))))
-		expect(0, int16(c.once(t, create("1", 1))))
+		expect(tooLarge, int16(c.createOnce(t, m))) // bypasses the client's check
+		expect(0, int16(c.createOnce(t, create("0", 1))))
+		expect(0, int16(c.createOnce(t, create("1", 1))))
 		for i, want := range []protocol.Error{tooLarge, 0} {
 			expect(want, c.CreatePartitions(ctx, &protocol.CreatePartitionsRequest{
 				TimeoutMs: 1000,
@@ -105,7 +105,7 @@ func TestTopicLimits(t *testing.T) {
 
 func TestPartitionChangeLimits(t *testing.T) {
 	log := &memoryLog{}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		id, both := randomID(), []int32{1, 2}
 		records := []metadata.Record{(&metadata.Broker{ID: 2, Epoch: 2}).Record(), &protocol.TopicRecord{Name: "t", TopicId: id}}
 		records = append(records, generate(10_001, func(i int) metadata.Record {
@@ -114,11 +114,11 @@ func TestPartitionChangeLimits(t *testing.T) {
 		if _, err := log.ProposeIn(t.Context(), 1, records); err != nil {
 			t.Fatal(err)
 		}
-		type move = protocol.AlterPartitionReassignmentsRequestReassignablePartition
-		moves := generate(10_001, func(i int) move { return move{PartitionIndex: int32(i), Replicas: []int32{2, 1}} })
+		type reassignment = protocol.AlterPartitionReassignmentsRequestReassignablePartition
+		reassignments := generate(10_001, func(i int) reassignment { return reassignment{PartitionIndex: int32(i), Replicas: []int32{2, 1}} })
 		expect := expectOutcome(t, log)
 		expect(tooLarge, c.AlterPartitionReassignments(t.Context(), &protocol.AlterPartitionReassignmentsRequest{
-			TimeoutMs: 1000, Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{Name: "t", Partitions: moves}},
+			TimeoutMs: 1000, Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{Name: "t", Partitions: reassignments}},
 		}).ErrorCode)
 		for _, want := range []protocol.Error{tooLarge, 0} {
 			results := c.ElectLeaders(t.Context(), &protocol.ElectLeadersRequest{TimeoutMs: 1000}).ReplicaElectionResults[0].PartitionResult
@@ -134,7 +134,7 @@ func TestPartitionChangeLimits(t *testing.T) {
 
 func TestLargeRequestsDoNotOverflowAnEntry(t *testing.T) {
 	log := &memoryLog{delay: time.Second}
-	run(t, log, func(t *testing.T, c *alone) {
+	run(t, log, func(t *testing.T, c *standaloneNode) {
 		var wg sync.WaitGroup
 		for _, prefix := range "abcdefgh" {
 			wg.Go(func() { setUnknownKeys(t, c, string(prefix), 100, strings.Repeat("x", 30_000)) })

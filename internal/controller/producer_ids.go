@@ -8,15 +8,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// producerIDBlock is how many producer ids a broker gets at once, as in Kafka.
+// producerIDBlock is the number of producer IDs allocated to a broker at once, as in Kafka.
 const producerIDBlock = 1000
 
-// allocateProducerIDs decides on an AllocateProducerIds request (KIP-730): the next block, for a
-// broker that is registered in the epoch it says.
+// allocateProducerIDs processes an AllocateProducerIds request (KIP-730). The broker must be registered in the
+// request's epoch.
 func allocateProducerIDs(img *metadata.Image,
 	m *protocol.AllocateProducerIdsRequest,
 ) ([]metadata.Record, *protocol.AllocateProducerIdsResponse) {
-	if _, err := registered(img, m.BrokerId, m.BrokerEpoch); err != nil {
+	if _, err := registeredBroker(img, m.BrokerId, m.BrokerEpoch); err != nil {
 		return nil, &protocol.AllocateProducerIdsResponse{ErrorCode: protocol.CodeOf(err)}
 	}
 	first := img.NextProducerID()
@@ -28,20 +28,19 @@ func allocateProducerIDs(img *metadata.Image,
 	}
 }
 
-// ProducerIDs hands out producer ids from this broker's block and asks the controller for the next
-// block when it is used up. What is left of a block is lost with the process: ids are never given
-// twice.
+// ProducerIDs allocates producer IDs from this broker's block and requests a new block when it is exhausted. The
+// rest of a block is abandoned on restart, so IDs are never reused.
 type ProducerIDs struct {
 	client *Client
 
-	turn       chan struct{} // holds one token; whoever has it may touch the block
+	lock       chan struct{} // holds one token; guards first and end
 	first, end int64
 }
 
 // NewProducerIDs returns a ProducerIDs without a block.
 func NewProducerIDs(c *Client) *ProducerIDs {
-	p := &ProducerIDs{client: c, turn: make(chan struct{}, 1)}
-	p.turn <- struct{}{}
+	p := &ProducerIDs{client: c, lock: make(chan struct{}, 1)}
+	p.lock <- struct{}{}
 	return p
 }
 
@@ -50,8 +49,8 @@ func NewProducerIDs(c *Client) *ProducerIDs {
 // and the controller's.
 func (p *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	select {
-	case <-p.turn:
-		defer func() { p.turn <- struct{}{} }()
+	case <-p.lock:
+		defer func() { p.lock <- struct{}{} }()
 	case <-ctx.Done():
 		return -1, protocol.ErrRequestTimedOut
 	}
@@ -78,7 +77,7 @@ func (p *ProducerIDs) allocate(ctx context.Context) error {
 		return err
 	}
 	if resp.ErrorCode != 0 { // this broker is about to register again
-		return fmt.Errorf("the controller gives no producer ids (%v): %w",
+		return fmt.Errorf("controller rejected producer ID allocation (%v): %w",
 			protocol.Error(resp.ErrorCode), protocol.ErrCoordinatorLoadInProgress)
 	}
 	p.first = resp.ProducerIdStart

@@ -8,7 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// AddRaftVoter gives a node a vote on the metadata, and returns when it has it.
+// AddRaftVoter makes a node a voter in the metadata quorum and waits for the change.
 func (c *Client) AddRaftVoter(ctx context.Context,
 	m *protocol.AddRaftVoterRequest,
 ) *protocol.AddRaftVoterResponse {
@@ -20,7 +20,7 @@ func (c *Client) AddRaftVoter(ctx context.Context,
 	return resp
 }
 
-// RemoveRaftVoter takes a node's vote on the metadata, and returns when it has none.
+// RemoveRaftVoter demotes a voter in the metadata quorum and waits for the change.
 func (c *Client) RemoveRaftVoter(ctx context.Context,
 	m *protocol.RemoveRaftVoterRequest,
 ) *protocol.RemoveRaftVoterResponse {
@@ -32,53 +32,53 @@ func (c *Client) RemoveRaftVoter(ctx context.Context,
 	return resp
 }
 
-// describeTimeoutMs is how long a question about the quorum waits for an active controller. Whoever
-// asks may want to know why there is none.
+// describeTimeoutMs is how long DescribeQuorum waits for an active controller. It is short because the caller may be
+// diagnosing why there is none.
 const describeTimeoutMs = 3000
 
-// DescribeQuorum asks the leader of the metadata quorum for its state: no other node knows how far
-// each one is. The error is one to answer with.
+// DescribeQuorum requests the quorum state from its leader, the only node that knows every member's progress. The
+// error is suitable for a response.
 func (c *Client) DescribeQuorum(ctx context.Context, m *protocol.DescribeQuorumRequest) (
 	*protocol.DescribeQuorumResponse, error,
 ) {
 	return send[*protocol.DescribeQuorumResponse](ctx, c, m, describeTimeoutMs)
 }
 
-// ChooseVote notes in the metadata whether the node with a directory may have a vote. The error is
-// that of a node that isn't the active controller, or that the cluster has no such node.
-func (c *Controller) ChooseVote(ctx context.Context, directory protocol.UUID, may bool) error {
-	unknown, err := ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, bool) {
+// SetVoterEligibility records whether the node with the given directory ID may be a voter. It fails if this node is
+// not the active controller or no such node exists.
+func (c *Controller) SetVoterEligibility(ctx context.Context, directory protocol.UUID, eligible bool) error {
+	unknown, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, bool) {
 		node := img.NodeOf(directory)
-		if node == nil || node.NoVote == !may {
+		if node == nil || node.NoVote == !eligible {
 			return nil, node == nil
 		}
 		changed := *node
-		changed.NoVote = !may
+		changed.NoVote = !eligible
 		return []metadata.Record{changed.Record()}, false
 	})
 	if err == nil && unknown {
-		err = protocol.Refuse(protocol.ErrVoterNotFound, fmt.Sprintf(
-			"no node of the cluster has the directory %s", directory))
+		err = protocol.Reject(protocol.ErrVoterNotFound, fmt.Sprintf(
+			"no cluster node has directory ID %s", directory))
 	}
 	return err
 }
 
-// addVoterAlone answers an AddRaftVoter request to a node that is its own cluster.
-func addVoterAlone(*metadata.Image, *protocol.AddRaftVoterRequest) ([]metadata.Record,
+// standaloneAddVoter rejects an AddRaftVoter request on a standalone node.
+func standaloneAddVoter(*metadata.Image, *protocol.AddRaftVoterRequest) ([]metadata.Record,
 	*protocol.AddRaftVoterResponse,
 ) {
 	return nil, &protocol.AddRaftVoterResponse{
-		ErrorCode: int16(protocol.ErrInvalidRequest), ErrorMessage: new(isAlone),
+		ErrorCode: int16(protocol.ErrInvalidRequest), ErrorMessage: new(standaloneMessage),
 	}
 }
 
-// removeVoterAlone answers a RemoveRaftVoter request to a node that is its own cluster.
-func removeVoterAlone(*metadata.Image, *protocol.RemoveRaftVoterRequest) ([]metadata.Record,
+// standaloneRemoveVoter rejects a RemoveRaftVoter request on a standalone node.
+func standaloneRemoveVoter(*metadata.Image, *protocol.RemoveRaftVoterRequest) ([]metadata.Record,
 	*protocol.RemoveRaftVoterResponse,
 ) {
 	return nil, &protocol.RemoveRaftVoterResponse{
-		ErrorCode: int16(protocol.ErrInvalidRequest), ErrorMessage: new(isAlone),
+		ErrorCode: int16(protocol.ErrInvalidRequest), ErrorMessage: new(standaloneMessage),
 	}
 }
 
-const isAlone = "this broker is its own cluster: no other node joins it before it has a cluster.listener"
+const standaloneMessage = "this broker is standalone: set cluster.listener to let other nodes join"

@@ -11,13 +11,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// TestRandomFaults kills, restarts, cuts off, suspects and stops brokers, and moves the controller.
-// several checks that nobody is fenced while it serves. When the faults end, all brokers serve again,
-// and every partition has a leader in sync that is alive.
+// TestRandomFaults kills, restarts, partitions, suspects and stops brokers, and fails over the controller.
+// testCluster checks that no broker is fenced while it serves. After the faults end, all brokers must serve and
+// every partition must have a live leader in its ISR.
 func TestRandomFaults(t *testing.T) {
 	for seed := range uint64(24) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			joined(t, func(t *testing.T, s *several) {
+			withThreeBrokers(t, func(t *testing.T, s *testCluster) {
 				r := rand.New(rand.NewPCG(seed, 7))
 				s.topic("a", []int32{1}, []int32{2}, []int32{3})
 				s.topic("b", []int32{1, 2, 3}, []int32{2, 3, 1}, []int32{3, 1, 2})
@@ -25,7 +25,7 @@ func TestRandomFaults(t *testing.T) {
 				s.latency = time.Duration(seed%4) * 300 * time.Millisecond
 				s.mu.Unlock()
 				for range 40 {
-					s.fault(r)
+					s.injectFault(r)
 					time.Sleep(time.Duration(r.Int64N(int64(5 * time.Second))))
 				}
 				s.mu.Lock()
@@ -43,24 +43,24 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-// fault does one thing, and leaves a controller that a majority reaches.
-func (s *several) fault(r *rand.Rand) {
+// injectFault injects one fault and ensures that a reachable controller remains.
+func (s *testCluster) injectFault(r *rand.Rand) {
 	id := metadata.BrokerID(r.IntN(3) + 1)
 	n := s.nodes[id]
-	away := 0
+	down := 0
 	for _, other := range s.nodes {
-		if other.dead || other.cut != nil {
-			away++
+		if other.dead || other.partitioned != nil {
+			down++
 		}
 	}
 	switch do := r.IntN(7); {
 	case n.dead:
 		s.restart(n, do < 3)
-	case n.cut != nil:
+	case n.partitioned != nil:
 		s.heal(id)
 		time.Sleep(time.Duration(r.Int64N(int64(300 * time.Millisecond))))
-		s.tell(id)
-	case away > 0:
+		s.notifyDeposed(id)
+	case down > 0:
 		s.nodes[s.leader].active.Suspect(id)
 	case do == 0:
 		s.kill(id)
@@ -68,7 +68,7 @@ func (s *several) fault(r *rand.Rand) {
 		s.isolate(id)
 	case do == 3:
 		ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Second)
-		_ = n.session.Leave(ctx)
+		_ = n.session.ControlledShutdown(ctx)
 		cancel()
 		s.kill(id)
 	case do == 4:
@@ -76,20 +76,20 @@ func (s *several) fault(r *rand.Rand) {
 	default:
 		s.nodes[s.leader].active.Suspect(id)
 	}
-	if l := s.nodes[s.leader]; l.dead || l.cut != nil {
+	if l := s.nodes[s.leader]; l.dead || l.partitioned != nil {
 		time.Sleep(time.Duration(r.Int64N(int64(2 * time.Second))))
 		s.elect(s.leader%3 + 1)
 	}
 }
 
-// tell lets a node that was cut off know that it doesn't lead any more.
-func (s *several) tell(id metadata.BrokerID) {
+// notifyDeposed notifies a reconnected node that it is no longer the leader.
+func (s *testCluster) notifyDeposed(id metadata.BrokerID) {
 	if s.leader != id {
-		s.nodes[id].active.Lead(false, s.term)
+		s.nodes[id].active.SetLeadership(false, s.term)
 	}
 }
 
-func (s *several) restart(last *one, clean bool) {
+func (s *testCluster) restart(last *testNode, clean bool) {
 	previous := int64(-1)
 	if clean {
 		previous = last.client.epoch.Load()
@@ -97,18 +97,18 @@ func (s *several) restart(last *one, clean bool) {
 	s.start(last.id).join(previous)
 }
 
-func (s *several) repair() {
+func (s *testCluster) repair() {
 	for id, n := range s.nodes {
 		if n.dead {
 			s.restart(n, false)
-		} else if n.cut != nil {
+		} else if n.partitioned != nil {
 			s.heal(id)
-			s.tell(id)
+			s.notifyDeposed(id)
 		}
 	}
 }
 
-func (s *several) checkLeaders() {
+func (s *testCluster) checkLeaders() {
 	img := s.nodes[s.leader].store.Image()
 	for topic := range img.Topics() {
 		for _, p := range topic.Partitions {

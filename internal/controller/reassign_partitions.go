@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// AlterPartitionReassignments begins to move partitions to other replicas, or ends that (KIP-455).
+// AlterPartitionReassignments starts or cancels partition reassignments (KIP-455).
 func (c *Client) AlterPartitionReassignments(ctx context.Context,
 	m *protocol.AlterPartitionReassignmentsRequest,
 ) *protocol.AlterPartitionReassignmentsResponse {
@@ -38,7 +38,7 @@ func (c *Controller) decideReassignments(img *metadata.Image,
 	return alterPartitionReassignments(img, m, c.Broker(img))
 }
 
-// alterPartitionReassignments decides on an AlterPartitionReassignments request.
+// alterPartitionReassignments processes an AlterPartitionReassignments request.
 func alterPartitionReassignments(img *metadata.Image,
 	m *protocol.AlterPartitionReassignmentsRequest, broker config.Lookup) ([]metadata.Record,
 	*protocol.AlterPartitionReassignmentsResponse,
@@ -71,26 +71,26 @@ func alterPartitionReassignments(img *metadata.Image,
 	return records, resp
 }
 
-// reassign begins to move a partition to other replicas, nil where nothing changes. Null replicas end
-// what is under way: the partition stays where it was. Replicas that are to be added or removed are
-// beside the others until every wanted one is in sync, see finishMoves.
+// reassign returns the record that starts a reassignment, or nil if nothing changes. A null replica list cancels the
+// reassignment in progress. Old and new replicas coexist until all target replicas are in the ISR; see
+// completeReassignments.
 //
-// What is asked last counts: replicas that only an earlier reassignment wanted go at once.
+// The latest request wins: replicas added only by an earlier reassignment are removed immediately.
 func reassign(img *metadata.Image, topic string,
 	q *protocol.AlterPartitionReassignmentsRequestReassignablePartition,
 	allowChange bool, broker config.Lookup,
 ) (metadata.Record, error) {
 	t := img.Topic(topic)
 	if t == nil {
-		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
+		return nil, protocol.Reject(protocol.ErrUnknownTopicOrPartition,
 			fmt.Sprintf("Unable to find a topic named %.255s.", topic)) // truncated: repeated for every partition
 	}
 	if q.PartitionIndex < 0 || int(q.PartitionIndex) >= len(t.Partitions) {
-		return nil, protocol.Refuse(protocol.ErrUnknownTopicOrPartition,
+		return nil, protocol.Reject(protocol.ErrUnknownTopicOrPartition,
 			fmt.Sprintf("Unable to find partition %s:%d.", topic, q.PartitionIndex))
 	}
 	p := t.Partitions[q.PartitionIndex]
-	target, err := wantedReplicas(img, p, q.Replicas, allowChange)
+	target, err := targetReplicas(img, p, q.Replicas, allowChange)
 	if err != nil {
 		return nil, err
 	}
@@ -101,12 +101,12 @@ func reassign(img *metadata.Image, topic string,
 		len(removing) == len(p.Removing) {
 		return nil, nil
 	}
-	change := regroup(img, p, replicas)
+	change := setReplicas(img, p, replicas)
 	if change == nil {
-		return nil, protocol.Refuse(protocol.ErrInvalidReplicaAssignment,
-			"The replicas that are in sync would all be removed.")
+		return nil, protocol.Reject(protocol.ErrInvalidReplicaAssignment,
+			"The reassignment would remove all in-sync replicas.")
 	}
-	if err := checkCopies(p, replicas, minISR(img, t, p, broker)); err != nil {
+	if err := checkMinCopies(p, replicas, minISR(img, t, p, broker)); err != nil {
 		return nil, err
 	}
 	change.TopicId = t.ID
@@ -114,44 +114,44 @@ func reassign(img *metadata.Image, topic string,
 	return change, nil
 }
 
-// checkCopies refuses a list of replicas that leaves fewer copies of the committed records than were promised. A
-// replica that is being added counts for min.insync.replicas as soon as it is in sync.
-func checkCopies(p *metadata.Partition, replicas []metadata.BrokerID, promised int) error {
+// checkMinCopies rejects a replica list that leaves fewer than minCopies copies of the committed records. A replica
+// being added counts toward min.insync.replicas as soon as it joins the ISR.
+func checkMinCopies(p *metadata.Partition, replicas []metadata.BrokerID, minCopies int) error {
 	have := slices.Compact(slices.Sorted(slices.Values(slices.Concat(p.ISR, p.ELR, p.LastKnownELR))))
-	gone := minus(have, replicas)
-	if len(gone) == 0 || len(have)-len(gone) >= promised {
+	removed := minus(have, replicas)
+	if len(removed) == 0 || len(have)-len(removed) >= minCopies {
 		return nil
 	}
-	return protocol.Refuse(protocol.ErrInvalidReplicaAssignment, fmt.Sprintf("Without the new replicas %v, acknowledged "+
-		"records would have fewer copies than min.insync.replicas. Keep them in the list, or lower that config.", gone))
+	return protocol.Reject(protocol.ErrInvalidReplicaAssignment, fmt.Sprintf("Without the new replicas %v, acknowledged "+
+		"records would have fewer copies than min.insync.replicas. Keep them in the list, or lower that config.", removed))
 }
 
-// wantedReplicas checks the replicas that a request gives a partition; nil are those that it had before
-// it began to move.
-func wantedReplicas(img *metadata.Image, p *metadata.Partition, ids []int32,
+// targetReplicas validates and returns the requested replicas. For nil ids it returns the replicas from before the
+// reassignment.
+func targetReplicas(img *metadata.Image, p *metadata.Partition, ids []int32,
 	allowChange bool,
 ) ([]metadata.BrokerID, error) {
 	if ids == nil {
-		if !isMoving(p) {
+		if !isReassigning(p) {
 			return nil, protocol.ErrNoReassignmentInProgress
 		}
 		return minus(p.Replicas, p.Adding), nil
 	}
 	target, err := checkReplicas(img, ids)
-	if now := len(p.Replicas) - len(p.Removing); err == nil && !allowChange && len(target) != now {
-		err = protocol.Refuse(protocol.ErrInvalidReplicationFactor,
-			fmt.Sprintf("The replication factor is changed from %d to %d", now, len(target)))
+	if current := len(p.Replicas) - len(p.Removing); err == nil && !allowChange && len(target) != current {
+		err = protocol.Reject(protocol.ErrInvalidReplicationFactor,
+			fmt.Sprintf("The replication factor is changed from %d to %d", current, len(target)))
 	}
 	return target, err
 }
 
-func isMoving(p *metadata.Partition) bool { return len(p.Adding)+len(p.Removing) > 0 }
+func isReassigning(p *metadata.Partition) bool { return len(p.Adding)+len(p.Removing) > 0 }
 
-// finishMoves returns the ends of reassignments that a decision has made possible, in the image after
-// it: every wanted replica is in sync, so the others go.
-func finishMoves(next *metadata.Image, decided []metadata.Record) (records []metadata.Record) {
+// completeReassignments returns the records that complete reassignments whose target replicas are all in the ISR. It
+// examines the partitions in changes; next is the image after those changes.
+func completeReassignments(next *metadata.Image, changes []metadata.Record) (records []metadata.Record) {
 	seen := make(map[*metadata.Partition]bool)
-	for _, r := range decided {
+	for _, r := range changes {
 		r, ok := r.(*protocol.PartitionChangeRecord)
 		if !ok {
 			continue
@@ -162,13 +162,13 @@ func finishMoves(next *metadata.Image, decided []metadata.Record) (records []met
 		}
 		p := t.Partitions[r.PartitionId]
 		target := minus(p.Replicas, p.Removing)
-		if !isMoving(p) || seen[p] || p.Leader == metadata.NoLeader || len(minus(target, p.ISR)) > 0 {
+		if !isReassigning(p) || seen[p] || p.Leader == metadata.NoLeader || len(minus(target, p.ISR)) > 0 {
 			continue
 		}
 		seen[p] = true
-		change := regroup(next, p, target)
+		change := setReplicas(next, p, target)
 		if change == nil || change.Leader == int32(metadata.NoLeader) {
-			continue // they are about to stop
+			continue // the target replicas are shutting down
 		}
 		change.TopicId = t.ID
 		records = append(records, change)
@@ -176,13 +176,12 @@ func finishMoves(next *metadata.Image, decided []metadata.Record) (records []met
 	return records
 }
 
-// regroup gives a partition another list of replicas, of which none is to be added or removed. Those
-// that aren't in it lose their part in everything. It returns nil if nobody would be left who has what
-// was committed.
+// setReplicas replaces a partition's replica list and clears its adding and removing lists. Dropped replicas leave
+// the ISR and ELR. It returns nil if no remaining replica would have the committed records.
 //
-// Where a replica goes, the leader epoch is another one, even with the same leader: nothing that the
-// leader knew of it counts any more.
-func regroup(img *metadata.Image, p *metadata.Partition,
+// Dropping a replica bumps the leader epoch even if the leader stays, so that the leader discards its state for that
+// replica.
+func setReplicas(img *metadata.Image, p *metadata.Partition,
 	replicas []metadata.BrokerID,
 ) *protocol.PartitionChangeRecord {
 	change := &protocol.PartitionChangeRecord{
@@ -196,11 +195,11 @@ func regroup(img *metadata.Image, p *metadata.Partition,
 		}
 		change.Directories = append(change.Directories, dir)
 	}
-	gone := minus(p.Replicas, replicas)
-	if len(gone) == 0 {
+	removed := minus(p.Replicas, replicas)
+	if len(removed) == 0 {
 		return change
 	}
-	isr, elr := minus(p.ISR, gone), minus(p.ELR, gone)
+	isr, elr := minus(p.ISR, removed), minus(p.ELR, removed)
 	if len(isr) == 0 && (len(p.ISR) > 0 || len(elr) == 0) {
 		return nil
 	}
@@ -208,46 +207,46 @@ func regroup(img *metadata.Image, p *metadata.Partition,
 	if len(elr) < len(p.ELR) {
 		change.EligibleLeaderReplicas = metadata.WireIDs(elr)
 	}
-	if last := minus(p.LastKnownELR, gone); len(last) < len(p.LastKnownELR) {
+	if last := minus(p.LastKnownELR, removed); len(last) < len(p.LastKnownELR) {
 		change.LastKnownElr = metadata.WireIDs(last)
 	}
-	if slices.Contains(gone, p.Leader) {
+	if slices.Contains(removed, p.Leader) {
 		change.Leader = int32(firstAlive(img, &metadata.Partition{Replicas: replicas}, isr))
 	}
 	return change
 }
 
-// minus are the ids that others lack, in their order.
+// minus returns the IDs that are not in others, in their original order.
 func minus(ids, others []metadata.BrokerID) []metadata.BrokerID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id metadata.BrokerID) bool {
 		return slices.Contains(others, id)
 	})
 }
 
-// ListPartitionReassignments lists the reassignments under way in an image.
+// ListPartitionReassignments lists the reassignments in progress in img.
 func ListPartitionReassignments(img *metadata.Image,
 	m *protocol.ListPartitionReassignmentsRequest,
 ) *protocol.ListPartitionReassignmentsResponse {
 	resp := &protocol.ListPartitionReassignmentsResponse{Topics: []protocol.ListPartitionReassignmentsResponseOngoingTopicReassignment{}}
 	add := func(t *metadata.Topic, indexes []int32) {
-		var moving []protocol.ListPartitionReassignmentsResponseOngoingPartitionReassignment
+		var ongoing []protocol.ListPartitionReassignmentsResponseOngoingPartitionReassignment
 		for _, i := range indexes {
 			if i < 0 || int(i) >= len(t.Partitions) {
 				continue
 			}
 			if p := t.Partitions[i]; len(p.Adding)+len(p.Removing) > 0 {
-				moving = append(moving, protocol.ListPartitionReassignmentsResponseOngoingPartitionReassignment{
+				ongoing = append(ongoing, protocol.ListPartitionReassignmentsResponseOngoingPartitionReassignment{
 					PartitionIndex: i, Replicas: metadata.WireIDs(p.Replicas),
 					AddingReplicas:   metadata.WireIDs(p.Adding),
 					RemovingReplicas: metadata.WireIDs(p.Removing),
 				})
 			}
 		}
-		if len(moving) > 0 {
+		if len(ongoing) > 0 {
 			resp.Topics = append(resp.Topics,
 				protocol.ListPartitionReassignmentsResponseOngoingTopicReassignment{
 					Name:       t.Name,
-					Partitions: moving,
+					Partitions: ongoing,
 				})
 		}
 	}

@@ -11,54 +11,54 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// moves is a partition that is moved about while brokers are fenced and come back.
-type moves struct {
+// reassignModel is a partition that is reassigned while brokers are fenced and unfenced.
+type reassignModel struct {
 	img *metadata.Image
-	// whole are the brokers that have all that is committed.
-	whole map[metadata.BrokerID]bool
-	did   []string
+	// upToDate holds the brokers that have every committed record.
+	upToDate map[metadata.BrokerID]bool
+	history  []string
 }
 
-// TestMovesKeepWhatIsCommitted: whoever leads has all that was committed, and a broker that does is left
-// whatever becomes of the replicas.
-func TestMovesKeepWhatIsCommitted(t *testing.T) {
-	ended := 0
+// TestReassignmentsPreserveCommittedRecords checks that the leader has every committed record, and that some replica
+// always does.
+func TestReassignmentsPreserveCommittedRecords(t *testing.T) {
+	completed := 0
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		m := &moves{img: applied(t, metadata.Empty(), enableELR), whole: map[metadata.BrokerID]bool{}}
+		m := &reassignModel{img: mustApply(t, metadata.Empty(), enableELR), upToDate: map[metadata.BrokerID]bool{}}
 		var brokers []metadata.Record
 		for id := metadata.BrokerID(1); id <= 5; id++ {
 			b := metadata.Broker{ID: id, Epoch: int64(id), Dirs: []protocol.UUID{{1, byte(id)}}}
 			brokers = append(brokers, b.Record())
 		}
-		m.img = applied(t, m.img, brokers)
-		m.img = applied(t, m.img, []metadata.Record{
+		m.img = mustApply(t, m.img, brokers)
+		m.img = mustApply(t, m.img, []metadata.Record{
 			&protocol.TopicRecord{Name: "a", TopicId: protocol.UUID{1}},
 			newPartition(m.img, protocol.UUID{1}, 0, anyBrokers(r)),
 		})
 		m.check()
 		for range 60 {
-			moving := isMoving(m.partition())
+			reassigning := isReassigning(m.partition())
 			records := m.step(r)
-			_, next, err := complete(m.img, records, func(*metadata.Image) *config.Broker { return nil })
+			_, next, err := withDerivedRecords(m.img, records, func(*metadata.Image) *config.Broker { return nil })
 			if err != nil {
 				t.Fatal(err)
 			}
 			m.img = next
-			if moving && !isMoving(m.partition()) {
-				ended++
+			if reassigning && !isReassigning(m.partition()) {
+				completed++
 			}
-			if wrong := m.check(); wrong != "" {
-				t.Fatalf("seed %d: %s: %+v\n%q", seed, wrong, m.partition(), m.did)
+			if violation := m.check(); violation != "" {
+				t.Fatalf("seed %d: %s: %+v\n%q", seed, violation, m.partition(), m.history)
 			}
 		}
 	}
-	if ended < 300 {
-		t.Errorf("%d moves came to an end", ended)
+	if completed < 300 {
+		t.Errorf("only %d reassignments completed", completed)
 	}
 }
 
-func (m *moves) partition() *metadata.Partition { return m.img.Topic("a").Partitions[0] }
+func (m *reassignModel) partition() *metadata.Partition { return m.img.Topic("a").Partitions[0] }
 
 func anyBrokers(r *rand.Rand) (ids []metadata.BrokerID) {
 	for _, i := range r.Perm(5)[:1+r.IntN(3)] {
@@ -67,8 +67,8 @@ func anyBrokers(r *rand.Rand) (ids []metadata.BrokerID) {
 	return ids
 }
 
-// step decides one thing.
-func (m *moves) step(r *rand.Rand) []metadata.Record {
+// step returns the records of one random operation.
+func (m *reassignModel) step(r *rand.Rand) []metadata.Record {
 	p, b := m.partition(), m.img.Broker(metadata.BrokerID(r.IntN(5)+1))
 	switch do := r.IntN(10); {
 	case do < 2:
@@ -76,30 +76,30 @@ func (m *moves) step(r *rand.Rand) []metadata.Record {
 		if r.IntN(4) > 0 {
 			q.Replicas = metadata.WireIDs(anyBrokers(r))
 		}
-		m.did = append(m.did, fmt.Sprint("move to ", q.Replicas))
+		m.history = append(m.history, fmt.Sprint("move to ", q.Replicas))
 		if record, err := reassign(m.img, "a", q, true, nil); err == nil && record != nil {
 			return []metadata.Record{record}
 		}
 	case do < 4 && !b.Fenced:
-		m.did = append(m.did, fmt.Sprint("fence ", b.ID))
+		m.history = append(m.history, fmt.Sprint("fence ", b.ID))
 		return fenceBroker(m.img, b)
 	case do < 6 && b.Fenced:
-		m.did = append(m.did, fmt.Sprint("unfence ", b.ID))
+		m.history = append(m.history, fmt.Sprint("unfence ", b.ID))
 		records, _ := brokerHeartbeat(m.img, &protocol.BrokerHeartbeatRequest{
 			BrokerId: int32(b.ID), BrokerEpoch: b.Epoch,
 		}, true)
 		return records
 	case do == 6:
-		records := mend(m.img, nil, nil, false).clean
-		return append(records, balance(m.img, nil)...)
+		records := electForOfflinePartitions(m.img, nil, nil, false).clean
+		return append(records, electPreferredLeaders(m.img, nil)...)
 	case p.Leader != metadata.NoLeader:
 		return m.propose(r)
 	}
 	return nil
 }
 
-// propose has the leader let a replica in, or leave one out.
-func (m *moves) propose(r *rand.Rand) []metadata.Record {
+// propose makes the leader expand or shrink the ISR by one replica.
+func (m *reassignModel) propose(r *rand.Rand) []metadata.Record {
 	p := m.partition()
 	id := p.Replicas[r.IntN(len(p.Replicas))]
 	isr := without(p.ISR, id)
@@ -114,33 +114,33 @@ func (m *moves) propose(r *rand.Rand) []metadata.Record {
 			BrokerId: int32(id), BrokerEpoch: int64(id),
 		})
 	}
-	m.did = append(m.did, fmt.Sprint("in sync: ", isr))
+	m.history = append(m.history, fmt.Sprint("in sync: ", isr))
 	record, err := alterPartition(m.img, m.img.Topic("a"), p.Leader, q)
 	if err != nil {
 		return nil
 	}
-	for _, id := range isr { // it had to be before the leader asked
-		m.whole[id] = true
+	for _, id := range isr { // a replica catches up before the leader proposes it
+		m.upToDate[id] = true
 	}
 	return []metadata.Record{record}
 }
 
-// check tells what is wrong. Then something is committed, if that can be.
-func (m *moves) check() string {
+// check returns the violated invariant, or "". It then commits a record if the ISR allows it.
+func (m *reassignModel) check() string {
 	p := m.partition()
-	if len(m.whole) == 0 {
+	if len(m.upToDate) == 0 {
 		for _, id := range p.ISR {
-			m.whole[id] = true
+			m.upToDate[id] = true
 		}
 	}
-	for id := range m.whole {
+	for id := range m.upToDate {
 		if !p.HasReplica(id) {
-			delete(m.whole, id) // its log is deleted
+			delete(m.upToDate, id) // its log is deleted
 		}
 	}
 	for _, ids := range [][]metadata.BrokerID{p.ISR, p.ELR, p.Adding, p.Removing} {
 		if len(minus(ids, p.Replicas)) > 0 {
-			return "whoever has no replica plays a part"
+			return "a non-replica is in a replica set"
 		}
 	}
 	for i, id := range p.Replicas {
@@ -149,17 +149,17 @@ func (m *moves) check() string {
 		}
 	}
 	switch {
-	case len(m.whole) == 0:
-		return "nobody has all that is committed"
+	case len(m.upToDate) == 0:
+		return "no replica has all committed records"
 	case p.Leader == metadata.NoLeader:
 		return ""
-	case !m.whole[p.Leader] || !slices.Contains(p.ISR, p.Leader):
-		return "the leader lacks something"
+	case !m.upToDate[p.Leader] || !slices.Contains(p.ISR, p.Leader):
+		return "the leader lacks committed records"
 	}
-	if len(p.ISR) >= config.MinISR(0, p.Settled()) {
-		clear(m.whole)
+	if len(p.ISR) >= config.MinISR(0, p.EstablishedReplicas()) {
+		clear(m.upToDate)
 		for _, id := range slices.Concat(p.ISR, p.ELR) {
-			m.whole[id] = true
+			m.upToDate[id] = true
 		}
 	}
 	return ""

@@ -12,51 +12,51 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// Before is what a broker's disks say of its last run.
-type Before struct {
-	// Epoch is the broker epoch in which the run ended in order; -1: it didn't, or it isn't known
-	// (KIP-966).
+// PreviousRun describes a broker's previous run, as found on its disks.
+type PreviousRun struct {
+	// Epoch is the broker epoch of a clean shutdown, or -1 if the shutdown was unclean or is unknown (KIP-966).
 	Epoch int64
-	// LastProducerID is the largest producer id that the logs know, -1 if they know none.
+	// LastProducerID is the highest producer ID in the logs, or -1.
 	LastProducerID int64
-	// Later are the partitions whose logs know later leader epochs than the metadata.
-	Later []LaterEpoch
+	// LaterEpochs lists the partitions whose logs have a higher leader epoch than the metadata.
+	LaterEpochs []LaterEpoch
 }
 
-// RegisterBroker registers this node's broker in a new epoch, and returns it. A node that is alone
-// leads at once; in a cluster the broker is fenced until its Session says that it is up to date. A
-// cluster that has no id yet gets clusterID and its first records.
+// RegisterBroker registers this node's broker and returns its new epoch. A standalone broker leads immediately; in a
+// cluster the broker stays fenced until its Session reports that it has caught up. A cluster without an ID is
+// initialized with clusterID.
 //
-// While another process holds the broker's id, or the controller goes away before it answers, it is asked again
-// for as long as a request may take: a process that is registered gets its epoch once more. The error is
-// DUPLICATE_BROKER_REGISTRATION if somebody still holds the id then. Others: INCONSISTENT_CLUSTER_ID, UNSUPPORTED_VERSION,
-// INVALID_REGISTRATION, REQUEST_TIMED_OUT.
+// It retries, up to the default request timeout, while another process holds the broker ID or the controller fails
+// before responding. A retry by an already registered process returns the same epoch. The error is
+// DUPLICATE_BROKER_REGISTRATION if the ID is still in use at the timeout. Other errors are INCONSISTENT_CLUSTER_ID,
+// UNSUPPORTED_VERSION, INVALID_REGISTRATION and REQUEST_TIMED_OUT.
 func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
-	broker metadata.Broker, before Before,
+	broker metadata.Broker, prev PreviousRun,
 ) (epoch int64, err error) {
-	m := registration(clusterID, broker)
-	m.PreviousBrokerEpoch = before.Epoch
-	m.LastProducerId, m.LaterEpochs = before.LastProducerID, before.Later
-	ctx, cancel := within(ctx, defaultTimeoutMs)
+	m := registrationRequest(clusterID, broker)
+	m.PreviousBrokerEpoch = prev.Epoch
+	m.LastProducerId, m.LaterEpochs = prev.LastProducerID, prev.LaterEpochs
+	ctx, cancel := withTimeoutMs(ctx, defaultTimeoutMs)
 	defer cancel()
-	var refused time.Time // when another process was last said to hold the id
-	err = rpc.Retry(ctx, func() (again bool, err error) {
+	var lastDuplicate time.Time // time of the last DUPLICATE_BROKER_REGISTRATION
+	err = rpc.Retry(ctx, func() (retry bool, err error) {
 		resp, err := send[*protocol.BrokerRegistrationResponse](ctx, c, m, defaultTimeoutMs)
 		if err != nil {
 			return errors.Is(err, protocol.ErrRequestTimedOut), err
 		}
 		if resp.ErrorCode != 0 {
 			code := protocol.Error(resp.ErrorCode)
-			if again = code == protocol.ErrDuplicateBrokerRegistration; again {
-				refused = time.Now()
+			if retry = code == protocol.ErrDuplicateBrokerRegistration; retry {
+				lastDuplicate = time.Now()
 			}
-			return again, code
+			return retry, code
 		}
 		epoch = resp.BrokerEpoch
 		return false, nil
 	})
-	// An older refusal was followed by a time without a controller, and may have been for this broker's last run.
-	if time.Since(refused) < time.Second && errors.Is(err, protocol.ErrRequestTimedOut) {
+	// Ignore an older rejection: a period without a controller followed it, and it may have been caused by this
+	// broker's previous run.
+	if time.Since(lastDuplicate) < time.Second && errors.Is(err, protocol.ErrRequestTimedOut) {
 		err = protocol.ErrDuplicateBrokerRegistration
 	}
 	if err != nil {
@@ -66,8 +66,8 @@ func (c *Client) RegisterBroker(ctx context.Context, clusterID string,
 	return epoch, nil
 }
 
-// registration is the request that registers a broker of this version.
-func registration(clusterID string, b metadata.Broker) *protocol.BrokerRegistrationRequest {
+// registrationRequest builds a broker's registration with the features of this version.
+func registrationRequest(clusterID string, b metadata.Broker) *protocol.BrokerRegistrationRequest {
 	m := &protocol.BrokerRegistrationRequest{
 		BrokerId: int32(b.ID), ClusterId: clusterID, IncarnationId: b.Incarnation, Rack: b.Rack,
 		LogDirs: b.Dirs, PreviousBrokerEpoch: -1, LastProducerId: -1,
@@ -85,33 +85,33 @@ func registration(clusterID string, b metadata.Broker) *protocol.BrokerRegistrat
 	return m
 }
 
-// handleRegistration answers a BrokerRegistration request, and sees to a new session. A process that
-// holds the id is looked at, so that one that is gone holds it no longer.
+// handleRegistration handles a BrokerRegistration request and starts the broker's session. If another process holds
+// the ID, it is probed, so that a dead one releases the ID.
 func (c *Controller) handleRegistration(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
-	t, err := c.leads(ctx)
+	t, err := c.requireActive(ctx)
 	if err != nil {
 		return nil, err
 	}
 	m := request.(*protocol.BrokerRegistrationRequest)
 	id := metadata.BrokerID(m.BrokerId)
-	resp, err := askIn(ctx, t, t.queue, func(img *metadata.Image) ([]metadata.Record,
+	resp, err := submitTo(ctx, t, t.queue, func(img *metadata.Image) ([]metadata.Record,
 		*protocol.BrokerRegistrationResponse,
 	) {
-		if c.Alone {
-			return registerAlone(img, m)
+		if c.Standalone {
+			return registerStandalone(img, m)
 		}
-		return registerBroker(img, m, t.sessions.holds(img, img.Broker(id), m.LogDirs, time.Now()))
+		return registerBroker(img, m, t.sessions.holdsID(img, img.Broker(id), m.LogDirs, time.Now()))
 	})
 	if err != nil {
 		return nil, err
 	}
 	switch protocol.Error(resp.ErrorCode) {
-	case 0: // what it has to apply counts from here, not from its first heartbeat
+	case 0: // set the catch-up index now, not at the first heartbeat
 		img := c.Log.Image()
 		if b := img.Broker(id); b != nil {
-			t.sessions.begin(img, b, time.Now())
+			t.sessions.start(img, b, time.Now())
 		}
 	case protocol.ErrDuplicateBrokerRegistration:
 		t.suspect(id)
@@ -119,56 +119,55 @@ func (c *Controller) handleRegistration(ctx context.Context, _ metadata.BrokerID
 	return resp, nil
 }
 
-// registerAlone decides on the registration of a node that is alone: that it decides this is itself
-// the proof of life, so the broker is never fenced.
-func registerAlone(img *metadata.Image,
+// registerStandalone processes the registration of a standalone broker. The broker runs in the controller's process,
+// so it is never fenced.
+func registerStandalone(img *metadata.Image,
 	m *protocol.BrokerRegistrationRequest,
 ) ([]metadata.Record, *protocol.BrokerRegistrationResponse) {
 	if err := checkRegistration(img, m); err != nil {
-		return nil, refusedRegistration(err)
+		return nil, rejectRegistration(err)
 	}
 	r := registrationRecord(img, m)
-	records := append(founding(img, m), r)
-	records = append(records, afterRestore(img, m)...)
-	records = append(records, leadAgain(img, metadata.BrokerID(m.BrokerId), anywhere)...)
+	records := append(bootstrapRecords(img, m), r)
+	records = append(records, restoreRecords(img, m)...)
+	records = append(records, electReturningBroker(img, metadata.BrokerID(m.BrokerId), anyDir)...)
 	return records, &protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }
 
-// registerBroker decides on a registration in a cluster. held says that another process of the
-// broker's id is alive. The broker is fenced, so it leaves what its last incarnation led and was in
-// sync for.
+// registerBroker processes a registration in a cluster. idInUse means that another live process has the broker's ID.
+// The broker starts fenced, so it is removed from the leaderships and ISRs of its previous incarnation.
 func registerBroker(img *metadata.Image, m *protocol.BrokerRegistrationRequest,
-	held bool,
+	idInUse bool,
 ) ([]metadata.Record, *protocol.BrokerRegistrationResponse) {
 	if err := checkRegistration(img, m); err != nil {
-		return nil, refusedRegistration(err)
+		return nil, rejectRegistration(err)
 	}
 	if len(m.LogDirs) == 0 {
-		return nil, refusedRegistration(protocol.ErrInvalidRegistration)
+		return nil, rejectRegistration(protocol.ErrInvalidRegistration)
 	}
 	id := metadata.BrokerID(m.BrokerId)
 	last := img.Broker(id)
 	if last != nil && last.Incarnation == m.IncarnationId && m.IncarnationId != (protocol.UUID{}) {
-		return sameRegistration(img, last, m)
+		return repeatRegistration(img, last, m)
 	}
-	if last != nil && !last.Fenced && !last.InControlledShutdown && held {
-		return nil, refusedRegistration(protocol.ErrDuplicateBrokerRegistration)
+	if last != nil && !last.Fenced && !last.InControlledShutdown && idInUse {
+		return nil, rejectRegistration(protocol.ErrDuplicateBrokerRegistration)
 	}
 	r := registrationRecord(img, m)
 	r.Fenced = true
-	state := stopped
+	state := cleanShutdown
 	if last == nil || last.Epoch != m.PreviousBrokerEpoch {
-		state = crashed
+		state = uncleanShutdown
 	}
-	records := append(founding(img, m), r)
-	records = append(records, afterRestore(img, m)...)
-	return append(records, withoutBroker(img, id, state)...),
+	records := append(bootstrapRecords(img, m), r)
+	records = append(records, restoreRecords(img, m)...)
+	return append(records, removeFromAllISRs(img, id, state)...),
 		&protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }
 
-// sameRegistration answers an incarnation that is registered and didn't hear so, or has another
-// address since.
-func sameRegistration(img *metadata.Image, last *metadata.Broker,
+// repeatRegistration handles an incarnation that is already registered, but missed the response or has changed its
+// address.
+func repeatRegistration(img *metadata.Image, last *metadata.Broker,
 	m *protocol.BrokerRegistrationRequest,
 ) ([]metadata.Record, *protocol.BrokerRegistrationResponse) {
 	r := registrationRecord(img, m)
@@ -177,11 +176,11 @@ func sameRegistration(img *metadata.Image, last *metadata.Broker,
 	return []metadata.Record{r}, &protocol.BrokerRegistrationResponse{BrokerEpoch: r.BrokerEpoch}
 }
 
-func refusedRegistration(err error) *protocol.BrokerRegistrationResponse {
+func rejectRegistration(err error) *protocol.BrokerRegistrationResponse {
 	return &protocol.BrokerRegistrationResponse{ErrorCode: protocol.CodeOf(err), BrokerEpoch: -1}
 }
 
-// checkRegistration tells why a broker can't be part of the cluster.
+// checkRegistration returns an error if the broker cannot join this cluster.
 func checkRegistration(img *metadata.Image, m *protocol.BrokerRegistrationRequest) error {
 	if id := img.ClusterID(); id != "" && id != m.ClusterId {
 		return protocol.ErrInconsistentClusterId
@@ -191,13 +190,13 @@ func checkRegistration(img *metadata.Image, m *protocol.BrokerRegistrationReques
 			func(f protocol.BrokerRegistrationRequestFeature) bool { return f.Name == name })
 		if at < 0 || level < m.Features[at].MinSupportedVersion ||
 			level > m.Features[at].MaxSupportedVersion {
-			return fmt.Errorf("%s is at %d: %w", name, level, protocol.ErrUnsupportedVersion)
+			return fmt.Errorf("feature %s is at level %d: %w", name, level, protocol.ErrUnsupportedVersion)
 		}
 	}
 	return checkDirs(img, m)
 }
 
-// checkDirs refuses log dirs that another broker has, as a copied disk does.
+// checkDirs rejects reserved and duplicate log directory IDs, and those of another broker, as on a cloned disk.
 func checkDirs(img *metadata.Image, m *protocol.BrokerRegistrationRequest) error {
 	for i, dir := range m.LogDirs {
 		if metadata.ReservedDir(dir) || slices.Contains(m.LogDirs[:i], dir) {
@@ -216,8 +215,8 @@ func sharesDir(a, b []protocol.UUID) bool {
 	return slices.ContainsFunc(a, func(dir protocol.UUID) bool { return slices.Contains(b, dir) })
 }
 
-// founding are the first records of a cluster that has none yet.
-func founding(img *metadata.Image, m *protocol.BrokerRegistrationRequest) []metadata.Record {
+// bootstrapRecords returns the initial records of a new cluster, or nil if it is already initialized.
+func bootstrapRecords(img *metadata.Image, m *protocol.BrokerRegistrationRequest) []metadata.Record {
 	if img.ClusterID() != "" {
 		return nil
 	}

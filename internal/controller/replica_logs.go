@@ -12,74 +12,75 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// askLogsTimeout bounds how long an unclean election waits for brokers to say how far their logs go.
-const askLogsTimeout = time.Second
+// logInfoTimeout limits how long an unclean election waits for brokers to report their log end offsets.
+const logInfoTimeout = time.Second
 
-// replicaLog names the log of a replica.
+// replicaLog identifies a replica's log.
 type replicaLog struct {
 	topic     metadata.TopicID
 	partition int32
 	broker    metadata.BrokerID
 }
 
-// logEnd is how far a log goes: the leader epoch of its last record, and its end offset.
+// logEnd is the leader epoch of a log's last record and its end offset.
 type logEnd struct {
 	epoch int32
 	end   int64
 }
 
-// replicaLogs are the ends of logs, as far as they are known.
+// replicaLogs holds the known log ends.
 type replicaLogs map[replicaLog]logEnd
 
-// longest returns the first of some brokers whose log of a partition has most: the later epoch counts, then the
-// offset. A log that isn't known has least.
+// longest returns the first broker in ids with the longest log of a partition, comparing the epoch and then the
+// offset. An unknown log ranks lowest.
 //
-// A log whose records were all deleted has no epoch. All below its end was committed, so shorter logs are behind it.
+// A log whose records were all deleted has no epoch. Everything below its end offset was committed, so shorter logs
+// rank below it.
 func (r replicaLogs) longest(topic metadata.TopicID, partition int32, ids []metadata.BrokerID) metadata.BrokerID {
-	of := func(id metadata.BrokerID) logEnd { return r.end(replicaLog{topic, partition, id}) }
+	endOf := func(id metadata.BrokerID) logEnd { return r.end(replicaLog{topic, partition, id}) }
 	deleted := int64(-1)
 	for _, id := range ids {
-		if log := of(id); log.epoch < 0 {
+		if log := endOf(id); log.epoch < 0 {
 			deleted = max(deleted, log.end)
 		}
 	}
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id metadata.BrokerID) bool {
-		log := of(id)
+		log := endOf(id)
 		return log.epoch >= 0 && log.end <= deleted
 	})
-	return slices.MaxFunc(ids, func(one, other metadata.BrokerID) int {
-		a, b := of(one), of(other)
+	return slices.MaxFunc(ids, func(x, y metadata.BrokerID) int {
+		a, b := endOf(x), endOf(y)
 		return cmp.Or(cmp.Compare(a.epoch, b.epoch), cmp.Compare(a.end, b.end))
 	})
 }
 
-func (r replicaLogs) end(of replicaLog) logEnd {
-	if end, ok := r[of]; ok {
+func (r replicaLogs) end(key replicaLog) logEnd {
+	if end, ok := r[key]; ok {
 		return end
 	}
 	return logEnd{epoch: -1, end: -1}
 }
 
-// askLogs asks the living replicas of all partitions without a leader how far their logs go.
-func (c *Controller) askLogs(ctx context.Context, img *metadata.Image) replicaLogs {
+// queryLogEnds requests the log ends of the live replicas of all offline partitions.
+func (c *Controller) queryLogEnds(ctx context.Context, img *metadata.Image) replicaLogs {
 	if c.Nodes == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLogsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, logInfoTimeout)
 	defer cancel()
 	var (
 		calls sync.WaitGroup
 		mu    sync.Mutex
 		logs  = make(replicaLogs)
 	)
-	for broker, question := range logQuestions(img) {
+	for broker, req := range logInfoRequests(img) {
 		calls.Go(func() {
-			answer, err := c.Nodes.Call(ctx, broker, question)
+			resp, err := c.Nodes.Call(ctx, broker, req)
 			if err != nil {
-				c.Logger.Warn("a broker doesn't say how far its logs go", "broker", broker, "error", err)
+				c.Logger.Warn("replica log info request failed", "broker", broker, "error", err)
 				return
 			}
-			known := logsIn(answer.Message.(*protocol.GetReplicaLogInfoResponse), broker)
+			known := parseLogInfo(resp.Message.(*protocol.GetReplicaLogInfoResponse), broker)
 			mu.Lock()
 			defer mu.Unlock()
 			maps.Copy(logs, known)
@@ -89,9 +90,9 @@ func (c *Controller) askLogs(ctx context.Context, img *metadata.Image) replicaLo
 	return logs
 }
 
-// logQuestions are what each broker is asked.
-func logQuestions(img *metadata.Image) map[metadata.BrokerID]*protocol.GetReplicaLogInfoRequest {
-	ask := make(map[metadata.BrokerID]*protocol.GetReplicaLogInfoRequest)
+// logInfoRequests builds the request for each broker.
+func logInfoRequests(img *metadata.Image) map[metadata.BrokerID]*protocol.GetReplicaLogInfoRequest {
+	requests := make(map[metadata.BrokerID]*protocol.GetReplicaLogInfoRequest)
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			if p.Leader != metadata.NoLeader {
@@ -101,23 +102,23 @@ func logQuestions(img *metadata.Image) map[metadata.BrokerID]*protocol.GetReplic
 				if !alive(img, b) {
 					continue
 				}
-				if ask[b] == nil {
-					ask[b] = &protocol.GetReplicaLogInfoRequest{}
+				if requests[b] == nil {
+					requests[b] = &protocol.GetReplicaLogInfoRequest{}
 				}
-				of := &ask[b].TopicPartitions
-				if n := len(*of); n == 0 || (*of)[n-1].TopicId != t.ID {
-					*of = append(*of, protocol.GetReplicaLogInfoRequestTopicPartitions{TopicId: t.ID})
+				topics := &requests[b].TopicPartitions
+				if n := len(*topics); n == 0 || (*topics)[n-1].TopicId != t.ID {
+					*topics = append(*topics, protocol.GetReplicaLogInfoRequestTopicPartitions{TopicId: t.ID})
 				}
-				last := &(*of)[len(*of)-1]
+				last := &(*topics)[len(*topics)-1]
 				last.Partitions = append(last.Partitions, p.ID)
 			}
 		}
 	}
-	return ask
+	return requests
 }
 
-// logsIn are the logs that a broker can use.
-func logsIn(m *protocol.GetReplicaLogInfoResponse, broker metadata.BrokerID) replicaLogs {
+// parseLogInfo returns the log ends in a response, skipping partitions with errors.
+func parseLogInfo(m *protocol.GetReplicaLogInfoResponse, broker metadata.BrokerID) replicaLogs {
 	logs := make(replicaLogs)
 	for _, t := range m.TopicPartitionLogInfoList {
 		for _, p := range t.PartitionLogInfo {

@@ -29,8 +29,9 @@ func TestLongestLog(t *testing.T) {
 	}
 }
 
-// TestOfEqualLogsOneLeadsThatWasInSync: the others may still have records that were deleted.
-func TestOfEqualLogsOneLeadsThatWasInSync(t *testing.T) {
+// TestUncleanOrderPrefersLastKnownELR checks the tie-break for equal logs. Other replicas may still have deleted
+// records.
+func TestUncleanOrderPrefersLastKnownELR(t *testing.T) {
 	type ids = []metadata.BrokerID
 	got := uncleanOrder(&metadata.Partition{Replicas: ids{1, 2, 3, 4}, Adding: ids{1}, LastKnownELR: ids{4, 3}})
 	if want := (ids{3, 4, 2, 1}); !slices.Equal(got, want) {

@@ -8,16 +8,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// What the metadata gives only once are leader epochs and producer ids. If it was restored from an older
-// copy, it would give some of them again. Replicas find by the epoch where their logs part, and couldn't
-// any more. The first batches of a new producer would pass for an older one's, which are written already,
-// and be lost.
+// Leader epochs and producer IDs must never be reused, but metadata restored from an older backup would reuse them.
+// Replicas could then no longer detect log divergence by epoch, and a new producer's first batches would be dropped
+// as duplicates of an older producer's.
 //
-// Brokers know it from their logs, and say so when they register. One log is evidence for all partitions:
-// those of brokers that register later may have been written to by then. So the numbers jump, over more
-// than brokers that haven't been heard are likely to know.
+// Brokers detect this from their logs and report it when they register. One such log is evidence for all partitions,
+// and by the time other brokers register theirs may have been written to. So all epochs and the producer ID jump by
+// more than those brokers are likely to have seen.
 
-// LaterEpoch is a partition whose log knows a later leader epoch than the metadata.
+// LaterEpoch is a partition whose log has a higher leader epoch than the metadata.
 type LaterEpoch = protocol.BrokerRegistrationRequestLaterEpoch
 
 const (
@@ -25,12 +24,12 @@ const (
 	producerIDGap = 1 << 32
 )
 
-// afterRestore returns what makes up for metadata that is older than the logs of a broker: nothing, as a
-// rule.
-func afterRestore(img *metadata.Image, m *protocol.BrokerRegistrationRequest) []metadata.Record {
+// restoreRecords returns the records that compensate for metadata older than a broker's logs. Normally there are
+// none.
+func restoreRecords(img *metadata.Image, m *protocol.BrokerRegistrationRequest) []metadata.Record {
 	records := raiseEpochs(img, m.LaterEpochs)
 	last := m.LastProducerId
-	if last > math.MaxInt64/2 { // a client's invention
+	if last > math.MaxInt64/2 { // made up by a client
 		last = -1
 	}
 	if len(records) > 0 || last >= img.NextProducerID() {
@@ -42,8 +41,7 @@ func afterRestore(img *metadata.Image, m *protocol.BrokerRegistrationRequest) []
 	return records
 }
 
-// raiseEpochs has all partitions go on in new leader epochs if a log knows a later one than the
-// metadata.
+// raiseEpochs bumps the leader epoch of all partitions if any log has a higher epoch than the metadata.
 func raiseEpochs(img *metadata.Image, later []LaterEpoch) (records []metadata.Record) {
 	type partition struct {
 		topic metadata.TopicID
@@ -54,18 +52,18 @@ func raiseEpochs(img *metadata.Image, later []LaterEpoch) (records []metadata.Re
 		t := img.TopicByID(l.TopicId)
 		if t != nil && l.PartitionIndex >= 0 && int(l.PartitionIndex) < len(t.Partitions) &&
 			l.LeaderEpoch > int32(t.Partitions[l.PartitionIndex].LeaderEpoch) &&
-			l.LeaderEpoch < math.MaxInt32/2 { // else the log is damaged there
+			l.LeaderEpoch < math.MaxInt32/2 { // a higher value indicates corruption
 			known[partition{l.TopicId, l.PartitionIndex}] = l.LeaderEpoch
 		}
 	}
-	if len(known) == 0 { // as ever, or another broker has said so before
+	if len(known) == 0 { // the normal case, or another broker has already reported it
 		return nil
 	}
-	return laterEpochs(img, func(t *metadata.Topic, p *metadata.Partition) int32 { return known[partition{t.ID, p.ID}] })
+	return bumpAllEpochs(img, func(t *metadata.Topic, p *metadata.Partition) int32 { return known[partition{t.ID, p.ID}] })
 }
 
-// laterEpochs has all partitions go on in new leader epochs, above those that are known of each.
-func laterEpochs(img *metadata.Image, known func(*metadata.Topic, *metadata.Partition) int32) (records []metadata.Record) {
+// bumpAllEpochs raises every partition's leader epoch to epochGap above the highest known one.
+func bumpAllEpochs(img *metadata.Image, known func(*metadata.Topic, *metadata.Partition) int32) (records []metadata.Record) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			r := p.Record(t.ID)
@@ -77,25 +75,25 @@ func laterEpochs(img *metadata.Image, known func(*metadata.Topic, *metadata.Part
 	return records
 }
 
-// AfterLoss returns what makes up for the loss of other nodes with a part of the metadata log, where one goes on alone.
-// All other brokers are fenced, as if they had just died. Partitions go on in new leader epochs, and producers in new
-// ids, because a lost disk may come back with records of epochs and ids that would be given again.
-func AfterLoss(img *metadata.Image, left metadata.BrokerID) (records []metadata.Record, err error) {
+// QuorumLossRecords returns the records that let one surviving node continue after the other nodes, and possibly the
+// tail of the metadata log, were lost. All other brokers are fenced. Leader epochs and producer IDs jump ahead,
+// because a lost disk may return with records that use the values that would be assigned next.
+func QuorumLossRecords(img *metadata.Image, survivor metadata.BrokerID) (records []metadata.Record, err error) {
 	defaults := config.NewBroker(nil)
 	for b := range img.Brokers() {
-		if b.ID == left || b.Fenced {
+		if b.ID == survivor || b.Fenced {
 			continue
 		}
 		var fenced []metadata.Record
-		fenced, img, err = complete(img, fenceBroker(img, b), func(*metadata.Image) *config.Broker { return defaults })
+		fenced, img, err = withDerivedRecords(img, fenceBroker(img, b), func(*metadata.Image) *config.Broker { return defaults })
 		if err != nil {
 			return nil, err
 		}
 		records = append(records, fenced...)
 	}
-	for _, r := range laterEpochs(img, func(*metadata.Topic, *metadata.Partition) int32 { return 0 }) {
-		// If the broker that is left has crashed, its partitions would wait for the lost ones.
-		if p := r.(*protocol.PartitionRecord); p.Leader == int32(left) {
+	for _, r := range bumpAllEpochs(img, func(*metadata.Topic, *metadata.Partition) int32 { return 0 }) {
+		// Otherwise, after an unclean shutdown of the survivor, its partitions would wait for the lost brokers.
+		if p := r.(*protocol.PartitionRecord); p.Leader == int32(survivor) {
 			p.EligibleLeaderReplicas, p.LastKnownElr = nil, nil
 		}
 		records = append(records, r)

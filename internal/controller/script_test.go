@@ -17,7 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// TestScripts runs the scripts in testdata, each on an image of its own:
+// TestScripts runs each script in testdata on its own image:
 //
 //	brokers 1 2 3-fenced
 //
@@ -27,12 +27,12 @@ import (
 //	+ TopicRecord{...}
 //	CreateTopicsResponse{...}
 //
-// A command is a request by the name of its API, with the fields of its message as JSON, or a
-// record, which is applied. What follows is the records that were decided, which the next command
-// sees, and the response. Fields of value zero are left out; ids are counted.
+// A command is an API name with the request's fields as JSON, or a record to apply. The expected output is the
+// resulting records, which are applied before the next command, and the response. Zero fields are omitted, and IDs
+// are sequential.
 //
-// "join" and "heartbeat" are a broker's of a cluster, "after 3s" lets time pass, and "dead 2" is what
-// a probe has found; cluster_script_test.go has them.
+// cluster_script_test.go implements the cluster commands: "join" and "heartbeat" are broker requests, "after 3s"
+// advances the clock, and "dead 2" is a probe result.
 func TestScripts(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		s := &scriptState{
@@ -40,7 +40,7 @@ func TestScripts(t *testing.T) {
 			broker: config.NewBroker(nil), store: metadata.NewStore(),
 			now: time.Unix(0, 0), sessions: newSessions(testSession),
 		}
-		file.Play(t, func(b script.Block) string { return s.run(strings.Join(b.Lines, "\n")) })
+		file.Run(t, func(b script.Block) string { return s.run(strings.Join(b.Lines, "\n")) })
 	})
 }
 
@@ -54,10 +54,10 @@ type scriptState struct {
 	broker *config.Broker
 	ids    byte
 
-	store    *metadata.Store // which numbers the entries
+	store    *metadata.Store // assigns entry indexes
 	now      time.Time
 	sessions *sessions
-	spaces   *spaces
+	spaces   *diskStates
 
 	setsELR bool // the script has set the ELR feature level; until then, ELR is treated as enabled
 }
@@ -67,8 +67,8 @@ func (s *scriptState) newID() protocol.UUID {
 	return protocol.UUID{15: s.ids}
 }
 
-func (s *scriptState) run(ask string) string {
-	head, body, _ := strings.Cut(ask, "\n")
+func (s *scriptState) run(command string) string {
+	head, body, _ := strings.Cut(command, "\n")
 	name, rest, _ := strings.Cut(head, " ")
 	switch name {
 	case "brokers":
@@ -82,16 +82,16 @@ func (s *scriptState) run(ask string) string {
 	case "dead":
 		return s.dead(rest)
 	case "mend":
-		due := mend(s.image, s.broker, nil, rest == "late")
+		due := electForOfflinePartitions(s.image, s.broker, nil, rest == "late")
 		return s.show(slices.Concat(due.clean, due.unclean, due.crashed), nil)
 	case "relieve":
-		return s.show(relieve(s.image, s.spaces), nil)
+		return s.show(moveLeadersOffFullDisks(s.image, s.spaces), nil)
 	case "balance":
-		return s.show(balance(s.image, s.spaces), nil)
+		return s.show(electPreferredLeaders(s.image, s.spaces), nil)
 	}
-	decide, ok := decisions[name]
+	decide, ok := scriptCommands[name]
 	if !ok {
-		return "error: no decision is called " + name
+		return "error: unknown command " + name
 	}
 	records, resp, err := decide(s, []byte(body))
 	if err != nil {
@@ -111,7 +111,7 @@ func (s *scriptState) show(records []metadata.Record, resp any) string {
 	if !s.setsELR {
 		img, _, _ = img.Apply(enableELR)
 	}
-	records, _, err := complete(img, records, s.brokerConfig)
+	records, _, err := withDerivedRecords(img, records, s.brokerConfig)
 	if err != nil {
 		return "error: " + err.Error()
 	}
@@ -160,13 +160,13 @@ func (s *scriptState) brokers(list []string) string {
 	return s.apply(records)
 }
 
-// scripted is a decision that a script can ask for.
-type scripted func(s *scriptState, body []byte) ([]metadata.Record, any, error)
+// scriptCommand implements one script command.
+type scriptCommand func(s *scriptState, body []byte) ([]metadata.Record, any, error)
 
-// request makes a decision out of a function on a request.
+// request adapts a request handler to a scriptCommand.
 func request[M interface{ Default() }, R any](empty func() M,
 	decide func(*scriptState, M) ([]metadata.Record, R),
-) scripted {
+) scriptCommand {
 	return func(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		m := empty()
 		m.Default()
@@ -181,7 +181,7 @@ func request[M interface{ Default() }, R any](empty func() M,
 func record[M interface {
 	metadata.Record
 	Default()
-}](empty func() M) scripted {
+}](empty func() M) scriptCommand {
 	return func(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		m := empty()
 		m.Default()
@@ -189,17 +189,17 @@ func record[M interface {
 	}
 }
 
-func of[T any]() *T { return new(T) }
+func newOf[T any]() *T { return new(T) }
 
-var decisions = map[string]scripted{
+var scriptCommands = map[string]scriptCommand{
 	"join":                  join,
 	"heartbeat":             heartbeat,
 	"propose":               propose,
-	"ClusterRecord":         record(of[protocol.ClusterRecord]),
-	"PartitionChangeRecord": record(of[protocol.PartitionChangeRecord]),
-	"FeatureLevelRecord":    record(of[protocol.FeatureLevelRecord]),
-	"RegisterBrokerRecord":  record(of[protocol.RegisterBrokerRecord]),
-	"CreateTopics": request(of[protocol.CreateTopicsRequest],
+	"ClusterRecord":         record(newOf[protocol.ClusterRecord]),
+	"PartitionChangeRecord": record(newOf[protocol.PartitionChangeRecord]),
+	"FeatureLevelRecord":    record(newOf[protocol.FeatureLevelRecord]),
+	"RegisterBrokerRecord":  record(newOf[protocol.RegisterBrokerRecord]),
+	"CreateTopics": request(newOf[protocol.CreateTopicsRequest],
 		func(s *scriptState, m *protocol.CreateTopicsRequest) ([]metadata.Record,
 			*protocol.CreateTopicsResponse,
 		) {
@@ -209,59 +209,59 @@ var decisions = map[string]scripted{
 			}
 			return records, resp
 		}),
-	"CreateTopicsConfigs": request(of[protocol.CreateTopicsRequest],
+	"CreateTopicsConfigs": request(newOf[protocol.CreateTopicsRequest],
 		func(s *scriptState, m *protocol.CreateTopicsRequest) ([]metadata.Record,
 			*protocol.CreateTopicsResponse,
 		) {
 			return createTopics(s.image, m, s.broker, s.newID, newPlacer(s.image, s.rand, s.spaces))
 		}),
-	"DeleteTopics": request(of[protocol.DeleteTopicsRequest],
+	"DeleteTopics": request(newOf[protocol.DeleteTopicsRequest],
 		func(s *scriptState, m *protocol.DeleteTopicsRequest) ([]metadata.Record,
 			*protocol.DeleteTopicsResponse,
 		) {
 			return deleteTopics(s.image, m)
 		}),
-	"CreatePartitions": request(of[protocol.CreatePartitionsRequest],
+	"CreatePartitions": request(newOf[protocol.CreatePartitionsRequest],
 		func(s *scriptState, m *protocol.CreatePartitionsRequest) ([]metadata.Record,
 			*protocol.CreatePartitionsResponse,
 		) {
 			return createPartitions(s.image, m, s.broker, newPlacer(s.image, s.rand, s.spaces))
 		}),
-	"ElectLeaders": request(of[protocol.ElectLeadersRequest],
+	"ElectLeaders": request(newOf[protocol.ElectLeadersRequest],
 		func(s *scriptState, m *protocol.ElectLeadersRequest) ([]metadata.Record,
 			*protocol.ElectLeadersResponse,
 		) {
 			return electLeaders(s.image, m, s.spaces, nil)
 		}),
-	"AlterPartitionReassignments": request(of[protocol.AlterPartitionReassignmentsRequest],
+	"AlterPartitionReassignments": request(newOf[protocol.AlterPartitionReassignmentsRequest],
 		func(s *scriptState, m *protocol.AlterPartitionReassignmentsRequest) ([]metadata.Record,
 			*protocol.AlterPartitionReassignmentsResponse,
 		) {
 			return alterPartitionReassignments(s.image, m, s.broker)
 		}),
-	"ListPartitionReassignments": request(of[protocol.ListPartitionReassignmentsRequest],
+	"ListPartitionReassignments": request(newOf[protocol.ListPartitionReassignmentsRequest],
 		func(s *scriptState, m *protocol.ListPartitionReassignmentsRequest) ([]metadata.Record,
 			*protocol.ListPartitionReassignmentsResponse,
 		) {
 			return nil, ListPartitionReassignments(s.image, m)
 		}),
-	"UpdateFeatures": request(of[protocol.UpdateFeaturesRequest],
+	"UpdateFeatures": request(newOf[protocol.UpdateFeaturesRequest],
 		func(s *scriptState, m *protocol.UpdateFeaturesRequest) ([]metadata.Record,
 			*protocol.UpdateFeaturesResponse,
 		) {
 			return updateFeatures(s.image, m, s.broker)
 		}),
-	"AlterConfigs": request(of[protocol.AlterConfigsRequest],
+	"AlterConfigs": request(newOf[protocol.AlterConfigsRequest],
 		func(s *scriptState, m *protocol.AlterConfigsRequest) ([]metadata.Record, []resourceResult) {
-			return alterConfigs(s.image, replacements(m), s.broker)
+			return alterConfigs(s.image, legacyChanges(m), s.broker)
 		}),
-	"IncrementalAlterConfigs": request(of[protocol.IncrementalAlterConfigsRequest],
+	"IncrementalAlterConfigs": request(newOf[protocol.IncrementalAlterConfigsRequest],
 		func(s *scriptState, m *protocol.IncrementalAlterConfigsRequest) ([]metadata.Record,
 			[]resourceResult,
 		) {
-			return alterConfigs(s.image, increments(m), s.broker)
+			return alterConfigs(s.image, incrementalChanges(m), s.broker)
 		}),
-	"AssignReplicasToDirs": request(of[protocol.AssignReplicasToDirsRequest],
+	"AssignReplicasToDirs": request(newOf[protocol.AssignReplicasToDirsRequest],
 		func(s *scriptState, m *protocol.AssignReplicasToDirsRequest) ([]metadata.Record,
 			*protocol.AssignReplicasToDirsResponse,
 		) {
@@ -270,7 +270,7 @@ var decisions = map[string]scripted{
 	"RegisterBroker": func(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		var b metadata.Broker
 		err := json.Unmarshal(body, &b)
-		records, resp := registerAlone(s.image, registration("cluster", b))
+		records, resp := registerStandalone(s.image, registrationRequest("cluster", b))
 		return records, fmt.Sprint("epoch ", resp.BrokerEpoch), err
 	},
 	"UnregisterBroker": func(s *scriptState, body []byte) ([]metadata.Record, any, error) {
@@ -289,7 +289,7 @@ func render(v reflect.Value) string {
 	case protocol.UUID:
 		return fmt.Sprint("id", x[15])
 	case resourceResult:
-		return fmt.Sprintf("%d %q ", x.resource.Type, x.resource.Name) + outcome(x.code, x.text)
+		return fmt.Sprintf("%d %q ", x.resource.Type, x.resource.Name) + outcome(x.code, x.message)
 	}
 	switch v.Kind() {
 	case reflect.Pointer:

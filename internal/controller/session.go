@@ -13,25 +13,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// SessionOptions are what NewSession needs.
+// SessionOptions configures a Session.
 type SessionOptions struct {
-	Client   *Client       // which has registered this broker before Run
+	Client   *Client       // must have registered this broker before Run
 	Interval time.Duration // broker.heartbeat.interval.ms
 	Timeout  time.Duration // broker.session.timeout.ms
 
-	// Register registers this broker as another incarnation. It is called when the registration is
-	// gone, by UnregisterBroker for example, and again after an error.
+	// Register registers this broker as a new incarnation. It is called when the registration is lost, for example
+	// to UnregisterBroker, and is retried after an error.
 	Register func(context.Context) error
-	// OfflineDirs are the log dirs that have failed since the start.
+	// OfflineDirs returns the log directories that have failed since startup.
 	OfflineDirs func() []protocol.UUID
-	// Cordoned are the log dirs that are to get no new replicas, always in the same order.
+	// Cordoned returns the log directories that must not get new replicas, in a stable order.
 	Cordoned func() []protocol.UUID
-	// Space is what this broker has for logs. It never waits for a disk.
+	// Space returns this broker's disk state. It must not block on I/O.
 	Space func() Space
-	// Settle returns when the partitions have the roles of the image that this node has now. A broker
-	// that was fenced waits for it before it serves again. nil: there is nothing to wait for.
-	Settle func(context.Context) error
-	Logger *slog.Logger
+	// AwaitRoles, if not nil, waits until the partitions have the roles in the current local image. A broker that
+	// was fenced calls it before serving again.
+	AwaitRoles func(context.Context) error
+	Logger     *slog.Logger
 }
 
 // Session keeps this broker registered and holds its lease. It sends heartbeats to the active controller.
@@ -43,44 +43,44 @@ type SessionOptions struct {
 type Session struct {
 	SessionOptions
 
-	base  time.Time    // before any heartbeat
-	until atomic.Int64 // when the lease ends, as nanoseconds after base
+	base     time.Time    // before any heartbeat
+	leaseEnd atomic.Int64 // when the lease ends, as nanoseconds after base
 
-	soon     chan struct{} // holds a token when a heartbeat is to go out now
-	leaving  atomic.Bool   // this broker wants to stop
-	once     sync.Once     // closes unfenced
-	unfenced chan struct{} // closed when the broker may serve for the first time
-	mayGo    chan struct{} // closed when a broker that wants to stop may; by Run
-	gone     bool          // mayGo is closed; Run's
-	served   bool          // the last state that was logged; Run's
-	trouble  string        // the last error that was logged; Run's
+	sendNow          chan struct{} // signals that a heartbeat is due immediately
+	shuttingDown     atomic.Bool   // controlled shutdown was requested
+	once             sync.Once     // closes unfenced
+	unfenced         chan struct{} // closed when the broker is first unfenced
+	shutdownApproved chan struct{} // closed by Run when the controller approves the shutdown
+	approved         bool          // shutdownApproved is closed; owned by Run
+	loggedServing    bool          // last logged lease state; owned by Run
+	loggedError      string        // last logged error; owned by Run
 }
 
 const (
-	// The pause before a heartbeat that something waits for grows from the first to the last.
-	firstBeatPause = 10 * time.Millisecond
-	lastBeatPause  = 100 * time.Millisecond
-	// farewellTimeout bounds the last heartbeat of a broker that stops.
-	farewellTimeout = time.Second
+	// Bounds of the backoff between heartbeats while a state change is pending.
+	minHeartbeatBackoff = 10 * time.Millisecond
+	maxHeartbeatBackoff = 100 * time.Millisecond
+	// finalHeartbeatTimeout limits the last heartbeat at shutdown.
+	finalHeartbeatTimeout = time.Second
 )
 
-// NewSession returns a session that begins with Run.
+// NewSession returns a Session. Call Run to start it.
 func NewSession(o SessionOptions) *Session {
 	return &Session{
-		SessionOptions: o, base: time.Now(), soon: make(chan struct{}, 1),
-		unfenced: make(chan struct{}), mayGo: make(chan struct{}),
+		SessionOptions: o, base: time.Now(), sendNow: make(chan struct{}, 1),
+		unfenced: make(chan struct{}), shutdownApproved: make(chan struct{}),
 	}
 }
 
 // Lease returns the time left on the lease; 0 or less if the broker has none. It is cheap enough to be
 // called for every request.
-func (s *Session) Lease() time.Duration { return time.Duration(s.until.Load()) - time.Since(s.base) }
+func (s *Session) Lease() time.Duration { return time.Duration(s.leaseEnd.Load()) - time.Since(s.base) }
 
 // Serving reports whether the broker holds the lease.
 func (s *Session) Serving() bool { return s.Lease() > 0 }
 
-// Unfenced returns when the broker may serve for the first time, or with ctx's error.
-func (s *Session) Unfenced(ctx context.Context) error {
+// WaitUnfenced waits until the broker is first unfenced or ctx is done.
+func (s *Session) WaitUnfenced(ctx context.Context) error {
 	select {
 	case <-s.unfenced:
 		return nil
@@ -89,91 +89,93 @@ func (s *Session) Unfenced(ctx context.Context) error {
 	}
 }
 
-// Leave prepares a stop: the controller gives this broker's partitions to others, as far as others
-// have them. It returns when the broker may go, or with ctx's error; a stop goes on in both cases.
-// Run goes on meanwhile, and the broker serves the partitions that only it has.
-func (s *Session) Leave(ctx context.Context) error {
-	s.leaving.Store(true)
+// ControlledShutdown requests that the controller move this broker's leaderships to other ISR members. It waits
+// until the controller approves the shutdown or ctx is done; the shutdown proceeds either way. Meanwhile Run
+// continues, and the broker serves the partitions that no other broker can lead.
+func (s *Session) ControlledShutdown(ctx context.Context) error {
+	s.shuttingDown.Store(true)
 	select {
-	case s.soon <- struct{}{}:
+	case s.sendNow <- struct{}{}:
 	default:
 	}
 	select {
-	case <-s.mayGo:
+	case <-s.shutdownApproved:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("waiting for the controller to let the broker go: %w", context.Cause(ctx))
+		return fmt.Errorf("waiting for the controller to approve controlled shutdown: %w", context.Cause(ctx))
 	}
 }
 
-// Run sends heartbeats, one at a time, until ctx ends. It is called once. After it the broker doesn't
-// serve. A broker that leaves says so in the end, so that nobody has to find out.
+// Run sends heartbeats, one at a time, until ctx is done, and then drops the lease. It must be called only once.
+// After a controlled shutdown it sends a final heartbeat that requests fencing, so that the controller need not
+// detect the exit.
 func (s *Session) Run(ctx context.Context) error {
-	pause := firstBeatPause
+	backoff := minHeartbeatBackoff
 	for next := time.Duration(0); ; {
 		select {
 		case <-ctx.Done():
-			s.until.Store(0)
-			if s.leaving.Load() {
-				s.farewell(context.WithoutCancel(ctx))
+			s.leaseEnd.Store(0)
+			if s.shuttingDown.Load() {
+				s.sendFinalHeartbeat(context.WithoutCancel(ctx))
 			}
 			return nil
-		case <-s.soon:
+		case <-s.sendNow:
 		case <-time.After(next):
 		}
 		sent := time.Now()
-		if s.beat(ctx, sent) {
-			pause, next = firstBeatPause, timing.In(s.Interval)
+		if s.doHeartbeat(ctx, sent) {
+			backoff, next = minHeartbeatBackoff, timing.UntilNextTick(s.Interval)
 		} else {
-			next, pause = pause, min(2*pause, lastBeatPause)
+			next, backoff = backoff, min(2*backoff, maxHeartbeatBackoff)
 		}
-		s.report()
+		s.logLeaseChange()
 	}
 }
 
-// beat sends a heartbeat and acts on the answer. It returns false if the next one is to come soon.
-func (s *Session) beat(ctx context.Context, sent time.Time) bool {
-	resp, applied, err := s.ask(ctx, s.heartbeat())
+// doHeartbeat sends a heartbeat and handles the response. It returns false if the next one should follow after a
+// short backoff.
+func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
+	resp, applied, err := s.sendHeartbeat(ctx, s.heartbeatRequest())
 	if err != nil {
 		return false
 	}
 	switch code := protocol.Error(resp.ErrorCode); code {
 	case 0:
 	case protocol.ErrStaleBrokerEpoch, protocol.ErrBrokerIdNotRegistered:
-		s.until.Store(0)
-		return !s.registerAgain(ctx, code)
+		s.leaseEnd.Store(0)
+		return !s.reregister(ctx, code)
 	default:
-		s.complain("the controller refuses heartbeats", code)
+		s.logErrorOnce("heartbeat rejected by controller", code)
 		return true
 	}
-	if resp.ShouldShutDown && !s.gone {
-		s.gone = true
-		close(s.mayGo)
+	if resp.ShouldShutDown && !s.approved {
+		s.approved = true
+		close(s.shutdownApproved)
 	}
 	if resp.IsFenced {
-		s.until.Store(0)
-		return s.gone
+		s.leaseEnd.Store(0)
+		return s.approved
 	}
-	if !s.upToDate(ctx, applied) {
+	if !s.awaitCaughtUp(ctx, applied) {
 		return false
 	}
-	s.until.Store(int64(sent.Add(s.Timeout).Sub(s.base)))
+	s.leaseEnd.Store(int64(sent.Add(s.Timeout).Sub(s.base)))
 	s.once.Do(func() { close(s.unfenced) })
-	return s.gone || !s.leaving.Load()
+	return s.approved || !s.shuttingDown.Load()
 }
 
-func (s *Session) heartbeat() *protocol.BrokerHeartbeatRequest {
+func (s *Session) heartbeatRequest() *protocol.BrokerHeartbeatRequest {
 	c, space := s.Client, s.Space()
 	return &protocol.BrokerHeartbeatRequest{
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(),
 		CurrentMetadataOffset: int64(c.store.Applied()),
-		WantShutDown:          s.leaving.Load(), OfflineLogDirs: s.OfflineDirs(), CordonedLogDirs: s.Cordoned(),
+		WantShutDown:          s.shuttingDown.Load(), OfflineLogDirs: s.OfflineDirs(), CordonedLogDirs: s.Cordoned(),
 		LogBytes: space.LogBytes, FullLogDirs: space.Full, DiskId: space.DiskID, StalledLogDirs: space.Stalled,
 	}
 }
 
-// Cordon tells the controller of a node that is alone, and sends no heartbeats, which of its log dirs are to get no new
-// replicas: SessionOptions.Cordoned.
+// Cordon reports which log directories must not get new replicas. It replaces SessionOptions.Cordoned on a
+// standalone node, which sends no periodic heartbeats.
 func (c *Client) Cordon(ctx context.Context, dirs []protocol.UUID) error {
 	resp, err := send[*protocol.BrokerHeartbeatResponse](ctx, c, &protocol.BrokerHeartbeatRequest{
 		BrokerId: int32(c.store.Self()), BrokerEpoch: c.epoch.Load(), CordonedLogDirs: dirs, LogBytes: -1,
@@ -184,8 +186,8 @@ func (c *Client) Cordon(ctx context.Context, dirs []protocol.UUID) error {
 	return err
 }
 
-// ask sends a heartbeat to the active controller, and waits for a third of a session at most.
-func (s *Session) ask(ctx context.Context, m *protocol.BrokerHeartbeatRequest) (
+// sendHeartbeat sends a heartbeat to the active controller, with a timeout of a third of the session timeout.
+func (s *Session) sendHeartbeat(ctx context.Context, m *protocol.BrokerHeartbeatRequest) (
 	resp *protocol.BrokerHeartbeatResponse, applied uint64, err error,
 ) {
 	active := s.Client.Active()
@@ -194,77 +196,77 @@ func (s *Session) ask(ctx context.Context, m *protocol.BrokerHeartbeatRequest) (
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout/3)
 	defer cancel()
-	answer, err := s.Client.call(ctx, active, m)
+	result, err := s.Client.call(ctx, active, m)
 	if err != nil {
 		return nil, 0, err
 	}
-	return answer.Message.(*protocol.BrokerHeartbeatResponse), answer.Applied, nil
+	return result.Message.(*protocol.BrokerHeartbeatResponse), result.Applied, nil
 }
 
-// upToDate waits until this node has applied the metadata that the controller had when it responded, and
-// reports whether that happened in time. A broker without a lease may have lost leaderships, so it also waits
-// for its partitions to change roles, but only briefly: a hung disk must not cost the whole broker its lease.
-func (s *Session) upToDate(ctx context.Context, applied uint64) bool {
+// awaitCaughtUp waits until this node has applied the metadata that the controller had when it responded, and
+// reports whether that happened in time. A broker without a lease may have lost leaderships, so it also waits for
+// its partitions to change roles, but only briefly: a hung disk must not cost the whole broker its lease.
+func (s *Session) awaitCaughtUp(ctx context.Context, applied uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout/3)
 	defer cancel()
 	if s.Client.store.WaitApplied(ctx, applied) != nil {
 		return false
 	}
-	if s.Settle != nil && !s.Serving() {
-		if err := s.Settle(ctx); err != nil {
-			s.Logger.Warn("the broker serves before all partitions have their roles", "error", err)
+	if s.AwaitRoles != nil && !s.Serving() {
+		if err := s.AwaitRoles(ctx); err != nil {
+			s.Logger.Warn("resuming service before all partition role changes completed", "error", err)
 		}
 	}
 	return true
 }
 
-// registerAgain reports whether this broker is registered once more.
-func (s *Session) registerAgain(ctx context.Context, because protocol.Error) bool {
+// reregister registers this broker again and reports whether it succeeded.
+func (s *Session) reregister(ctx context.Context, reason protocol.Error) bool {
 	err := s.Register(ctx)
 	if err != nil && ctx.Err() == nil {
-		s.complain("the broker can't register again", err)
+		s.logErrorOnce("broker re-registration failed", err)
 	}
 	if err == nil {
-		s.Logger.Warn("the broker has registered again", "because", because)
+		s.Logger.Warn("broker re-registered", "reason", reason)
 	}
 	return err == nil
 }
 
-// complain logs an error once, however often it comes back.
-func (s *Session) complain(what string, err error) {
-	if text := err.Error(); s.trouble != text {
-		s.trouble = text
-		s.Logger.Error(what, "error", err)
+// logErrorOnce logs err unless it repeats the last logged error.
+func (s *Session) logErrorOnce(msg string, err error) {
+	if text := err.Error(); s.loggedError != text {
+		s.loggedError = text
+		s.Logger.Error(msg, "error", err)
 	}
 }
 
-// report logs when the broker loses or acquires the lease.
-func (s *Session) report() {
+// logLeaseChange logs when the broker loses or acquires the lease.
+func (s *Session) logLeaseChange() {
 	serving := s.Serving()
-	if serving == s.served {
+	if serving == s.loggedServing {
 		return
 	}
-	s.served = serving
+	s.loggedServing = serving
 	if serving {
-		s.trouble = ""
+		s.loggedError = ""
 		s.Logger.Info("controller lease acquired")
 	} else {
 		s.Logger.Warn("controller lease lost; serving committed records, and writes that the ISR confirms")
 	}
 }
 
-// farewell says that this broker serves nothing any more. It retries while a controller is known, because one
-// that has just taken over from this node may not be ready.
-func (s *Session) farewell(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, farewellTimeout)
+// sendFinalHeartbeat requests fencing because this broker has stopped serving. It retries while a controller is
+// known, because one that has just taken over from this node may not be ready.
+func (s *Session) sendFinalHeartbeat(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, finalHeartbeatTimeout)
 	defer cancel()
-	m := s.heartbeat()
+	m := s.heartbeatRequest()
 	m.WantFence = true
-	err := rpc.Retry(ctx, func() (again bool, err error) {
-		_, _, err = s.ask(ctx, m)
-		return rpc.Moved(err) && s.Client.Active() >= 0, err
+	err := rpc.Retry(ctx, func() (retry bool, err error) {
+		_, _, err = s.sendHeartbeat(ctx, m)
+		return rpc.IsRetriable(err) && s.Client.Active() >= 0, err
 	})
 	if err != nil {
-		s.Logger.Info("the controller wasn't told that the broker is gone", "error", err)
+		s.Logger.Info("final heartbeat to controller failed", "error", err)
 	}
 }

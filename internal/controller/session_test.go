@@ -13,21 +13,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// withSession runs the session of broker 1, whose controller is node 2. answer is what that says.
-func withSession(t *testing.T, answer func() *protocol.BrokerHeartbeatResponse,
-	settle func(context.Context) error, test func(*testing.T, *two, *Session),
+// withSession runs the session of broker 1 against a controller on node 2, whose responses come from respond.
+func withSession(t *testing.T, respond func() *protocol.BrokerHeartbeatResponse,
+	awaitRoles func(context.Context) error, test func(*testing.T, *twoNodes, *Session),
 	change ...func(*Session),
 ) {
 	synctest.Test(t, func(t *testing.T) {
-		n := newTwo()
+		n := newTwoNodes()
 		n.leader.Store(2)
-		n.answer[2] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message,
+		n.handlers[2] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message,
 			error,
 		) {
-			return answer(), nil
+			return respond(), nil
 		}
 		s := NewSession(SessionOptions{
-			Client: n.Client, Interval: testInterval, Timeout: testSession, Settle: settle,
+			Client: n.Client, Interval: testInterval, Timeout: testSession, AwaitRoles: awaitRoles,
 			OfflineDirs: func() []protocol.UUID { return nil },
 			Cordoned:    func() []protocol.UUID { return nil },
 			Space:       func() Space { return Space{LogBytes: -1} },
@@ -44,25 +44,25 @@ func withSession(t *testing.T, answer func() *protocol.BrokerHeartbeatResponse,
 		cancel()
 		<-done
 		if s.Serving() {
-			t.Error("it serves after its end")
+			t.Error("broker serves after Run returned")
 		}
 	})
 }
 
-// TestASessionCountsFromWhatWasSent: the controller counts from when it heard, which is earlier than
-// when its answer comes.
-func TestASessionCountsFromWhatWasSent(t *testing.T) {
-	beats := 0
+// TestLeaseStartsWhenHeartbeatIsSent checks that a slow response does not extend the lease, because the controller
+// counts from the heartbeat's arrival.
+func TestLeaseStartsWhenHeartbeatIsSent(t *testing.T) {
+	heartbeats := 0
 	withSession(t, func() *protocol.BrokerHeartbeatResponse {
-		beats++
-		if beats > 1 {
-			time.Sleep(time.Hour) // the last answer was the first
+		heartbeats++
+		if heartbeats > 1 {
+			time.Sleep(time.Hour) // only the first heartbeat gets a response
 		}
 		time.Sleep(900 * time.Millisecond)
 		return &protocol.BrokerHeartbeatResponse{IsCaughtUp: true}
-	}, nil, func(t *testing.T, _ *two, s *Session) {
+	}, nil, func(t *testing.T, _ *twoNodes, s *Session) {
 		start := time.Now()
-		time.Sleep(25 * time.Millisecond) // never at the very moment
+		time.Sleep(25 * time.Millisecond) // avoid the exact boundaries
 		for range 100 {
 			time.Sleep(50 * time.Millisecond)
 			since := time.Since(start)
@@ -73,18 +73,18 @@ func TestASessionCountsFromWhatWasSent(t *testing.T) {
 	})
 }
 
-// TestAnUnfencedBrokerWaitsForItsRoles: by its old image it would lead what others lead now.
-func TestAnUnfencedBrokerWaitsForItsRoles(t *testing.T) {
-	var settled atomic.Bool
-	settle := func(ctx context.Context) error {
-		for !settled.Load() && ctx.Err() == nil {
+// TestUnfencedBrokerWaitsForRoles checks that a broker does not serve with the leaderships of a stale image.
+func TestUnfencedBrokerWaitsForRoles(t *testing.T) {
+	var rolesApplied atomic.Bool
+	awaitRoles := func(ctx context.Context) error {
+		for !rolesApplied.Load() && ctx.Err() == nil {
 			time.Sleep(time.Millisecond)
 		}
 		return ctx.Err()
 	}
 	withSession(t, func() *protocol.BrokerHeartbeatResponse {
 		return &protocol.BrokerHeartbeatResponse{IsCaughtUp: true}
-	}, settle, func(t *testing.T, n *two, s *Session) {
+	}, awaitRoles, func(t *testing.T, n *twoNodes, s *Session) {
 		n.applied.Store(7)
 		time.Sleep(20 * time.Second)
 		if s.Serving() {
@@ -95,7 +95,7 @@ func TestAnUnfencedBrokerWaitsForItsRoles(t *testing.T) {
 		if s.Serving() {
 			t.Error("it serves before its partitions have their roles")
 		}
-		settled.Store(true)
+		rolesApplied.Store(true)
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		if !s.Serving() {
@@ -104,27 +104,27 @@ func TestAnUnfencedBrokerWaitsForItsRoles(t *testing.T) {
 	})
 }
 
-// TestADiskThatHangsDoesNotFenceTheBroker: one partition never gets its role.
-func TestADiskThatHangsDoesNotFenceTheBroker(t *testing.T) {
+// TestHungDiskDoesNotBlockLease has a partition whose role change never completes.
+func TestHungDiskDoesNotBlockLease(t *testing.T) {
 	withSession(t, func() *protocol.BrokerHeartbeatResponse {
 		return &protocol.BrokerHeartbeatResponse{IsCaughtUp: true}
 	}, func(ctx context.Context) error {
 		<-ctx.Done()
 		return ctx.Err()
-	}, func(t *testing.T, _ *two, s *Session) {
+	}, func(t *testing.T, _ *twoNodes, s *Session) {
 		ctx, cancel := context.WithTimeout(t.Context(), testSession/2)
 		defer cancel()
-		if err := s.Unfenced(ctx); err != nil {
+		if err := s.WaitUnfenced(ctx); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-func TestAFencedBrokerDoesNotServe(t *testing.T) {
+func TestFencedBrokerDoesNotServe(t *testing.T) {
 	var fenced atomic.Bool
 	withSession(t, func() *protocol.BrokerHeartbeatResponse {
 		return &protocol.BrokerHeartbeatResponse{IsCaughtUp: true, IsFenced: fenced.Load()}
-	}, nil, func(t *testing.T, _ *two, s *Session) {
+	}, nil, func(t *testing.T, _ *twoNodes, s *Session) {
 		time.Sleep(time.Minute)
 		if !s.Serving() {
 			t.Error("it doesn't serve")
@@ -136,7 +136,7 @@ func TestAFencedBrokerDoesNotServe(t *testing.T) {
 			t.Error("it serves and is fenced")
 		}
 		fenced.Store(false)
-		time.Sleep(lastBeatPause)
+		time.Sleep(maxHeartbeatBackoff)
 		synctest.Wait()
 		if !s.Serving() {
 			t.Error("it doesn't serve again")
@@ -144,7 +144,7 @@ func TestAFencedBrokerDoesNotServe(t *testing.T) {
 	})
 }
 
-// BenchmarkServing is asked for each request.
+// BenchmarkServing measures the lease check made for every request.
 func BenchmarkServing(b *testing.B) {
 	s := NewSession(SessionOptions{})
 	for b.Loop() {
@@ -152,12 +152,12 @@ func BenchmarkServing(b *testing.B) {
 	}
 }
 
-// TestABrokerThatCanNotRegisterAgain keeps trying, at the pace of heartbeats, and says so once.
-func TestABrokerThatCanNotRegisterAgain(t *testing.T) {
+// TestFailedReregistrationIsRetriedAndLoggedOnce expects retries at the heartbeat interval.
+func TestFailedReregistrationIsRetriedAndLoggedOnce(t *testing.T) {
 	tries, log := 0, &strings.Builder{}
 	withSession(t, func() *protocol.BrokerHeartbeatResponse {
-		return refusedHeartbeat(protocol.ErrStaleBrokerEpoch)
-	}, nil, func(t *testing.T, _ *two, _ *Session) {
+		return rejectHeartbeat(protocol.ErrStaleBrokerEpoch)
+	}, nil, func(t *testing.T, _ *twoNodes, _ *Session) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if lines := strings.Count(log.String(), "\n"); lines != 1 || tries < 100 || tries > 121 {

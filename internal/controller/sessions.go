@@ -8,50 +8,50 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// sessions is what a term of the active controller knows of the brokers' lives: when each was last
-// heard of, what it has applied, and which of them may be dead. No record holds it, so a new term
-// begins with a full session for every broker. Its methods never wait, and are told the time.
+// sessions tracks broker liveness for one controller term: each broker's last heartbeat, its applied metadata index,
+// and whether it is suspected dead. The state is not persisted, so a new term starts every broker with a full
+// session. The methods do not block and take the current time as an argument.
 type sessions struct {
-	timeout time.Duration // silence after which a broker is gone
+	timeout time.Duration // a broker is fenced after this long without a heartbeat
 
-	mu      sync.Mutex
-	looked  time.Time // the last time that look was called
-	due     time.Time // when it asked to be called again, at the latest
-	brokers map[metadata.BrokerID]*session
+	mu        sync.Mutex
+	lastCheck time.Time // time of the last call of check
+	nextCheck time.Time // deadline that call returned
+	brokers   map[metadata.BrokerID]*session
 	// expiredAt is the committed index at which the controller last decided to fence or replace each broker.
 	// Images up to this index do not show the outcome, so they must not be used to grant a lease.
 	expiredAt map[metadata.BrokerID]uint64
 }
 
-// session is that of one registration.
+// session is the state of one broker registration.
 type session struct {
-	epoch   int64
-	heard   time.Time // of its last heartbeat; before the first, when this term saw it first
-	applied uint64    // the index of the metadata log that it has
-	// stalled is the time of the first heartbeat that reported applied while the controller was further,
-	// or zero if the broker is up to date.
-	stalled   time.Time
-	beats     bool // it has sent a heartbeat in this term
-	restarted bool // another process has asked for its id
+	epoch       int64
+	lastContact time.Time // last heartbeat or, before the first, when this term first saw the broker
+	applied     uint64    // metadata log index that the broker has applied
+	// stalledSince is the time of the first heartbeat that reported applied while the controller was ahead, or zero
+	// if the broker is up to date.
+	stalledSince time.Time
+	hasHeartbeat bool // a heartbeat arrived in this term
+	restarted    bool // another process tried to register with this ID
 
-	// catchUp is the index that it has to apply before it is unfenced, 0 while it isn't fenced. It
-	// covers the entry that fenced it, so that it doesn't act on what it was before.
-	catchUp uint64
-	// moved is an index with which all that others can lead was led elsewhere, 0 before it shuts down.
-	moved uint64
+	// catchUpIndex is the index the broker must apply before it is unfenced, or 0 if it is not fenced. It includes
+	// the fencing entry, so that the broker does not act on its former roles.
+	catchUpIndex uint64
+	// shutdownIndex is an index at which all transferable leaderships had moved, or 0 before controlled shutdown.
+	shutdownIndex uint64
 
-	suspected bool
-	probing   bool          // a probe is on its way
-	probed    bool          // since it was suspected
-	dead      bool          // a probe found no process
-	nextProbe time.Time     // the earliest time of the next probe
-	pause     time.Duration // between the next probe and the one after it
+	suspected    bool
+	probing      bool          // a probe is in flight
+	probed       bool          // a probe has completed since the broker became suspected
+	dead         bool          // a probe found no process
+	nextProbe    time.Time     // the earliest time of the next probe
+	probeBackoff time.Duration // between the next probe and the one after it
 }
 
-// Probes of one broker follow each other after a pause that grows from the first to the last.
+// Bounds of the backoff between probes of one broker.
 const (
-	firstProbePause = 100 * time.Millisecond
-	lastProbePause  = time.Second
+	minProbeBackoff = 100 * time.Millisecond
+	maxProbeBackoff = time.Second
 )
 
 // applyTimeout is how long a broker that is behind may go without applying any metadata before it is
@@ -65,87 +65,87 @@ func newSessions(timeout time.Duration) *sessions {
 	}
 }
 
-// ofLocked is the session of a registration. An epoch that is new here begins with a full one.
-func (s *sessions) ofLocked(img *metadata.Image, b *metadata.Broker, now time.Time) *session {
-	own := s.brokers[b.ID]
-	if own == nil || own.epoch != b.Epoch {
-		own = &session{epoch: b.Epoch, heard: now}
-		s.brokers[b.ID] = own
+// getLocked returns the session of a registration, starting a full one for a new broker epoch.
+func (s *sessions) getLocked(img *metadata.Image, b *metadata.Broker, now time.Time) *session {
+	sess := s.brokers[b.ID]
+	if sess == nil || sess.epoch != b.Epoch {
+		sess = &session{epoch: b.Epoch, lastContact: now}
+		s.brokers[b.ID] = sess
 	}
 	switch {
 	case !b.Fenced:
-		own.catchUp = 0
-	case own.catchUp == 0:
-		own.catchUp = max(img.Index(), 1)
+		sess.catchUpIndex = 0
+	case sess.catchUpIndex == 0:
+		sess.catchUpIndex = max(img.Index(), 1)
 	}
-	return own
+	return sess
 }
 
-// begin notes a broker that an image shows for the first time.
-func (s *sessions) begin(img *metadata.Image, b *metadata.Broker, now time.Time) {
+// start starts the session of a newly registered broker.
+func (s *sessions) start(img *metadata.Image, b *metadata.Broker, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.ofLocked(img, b, now)
+	s.getLocked(img, b, now)
 }
 
 // renewAll restarts every session at now. Extending a session never invalidates a broker's lease.
 func (s *sessions) renewAll(now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, own := range s.brokers {
-		own.heard = now
+	for _, sess := range s.brokers {
+		sess.lastContact = now
 	}
 }
 
-// hear notes a heartbeat that arrived at now, and reports whether the broker has applied what it
-// must before it may lead.
-func (s *sessions) hear(img *metadata.Image, b *metadata.Broker, applied uint64,
+// recordHeartbeat records a heartbeat that arrived at now, and reports whether the broker has caught up enough to be
+// unfenced.
+func (s *sessions) recordHeartbeat(img *metadata.Image, b *metadata.Broker, applied uint64,
 	now time.Time,
 ) (caughtUp bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.ofLocked(img, b, now)
+	sess := s.getLocked(img, b, now)
 	switch {
 	case applied >= img.Index():
-		own.stalled = time.Time{}
-	case applied > own.applied || own.stalled.IsZero():
-		own.stalled = now
+		sess.stalledSince = time.Time{}
+	case applied > sess.applied || sess.stalledSince.IsZero():
+		sess.stalledSince = now
 	}
-	own.applied, own.beats = applied, true
-	if now.After(own.heard) {
-		own.heard = now
+	sess.applied, sess.hasHeartbeat = applied, true
+	if now.After(sess.lastContact) {
+		sess.lastContact = now
 	}
-	// A heartbeat may have been on its way when its sender died. It ends a suspicion only if a probe
-	// has looked since; and one that a probe's finding contradicts is looked into once more.
-	if own.dead {
-		own.dead = false
-	} else if own.probed && !own.probing {
-		own.suspected = false
+	// A heartbeat may have been in flight when its sender died, so it clears a suspicion only after a probe has
+	// completed. If the probe found the broker dead, it is probed once more.
+	if sess.dead {
+		sess.dead = false
+	} else if sess.probed && !sess.probing {
+		sess.suspected = false
 	}
-	return applied >= own.catchUp
+	return applied >= sess.catchUpIndex
 }
 
-// mayGo reports whether every broker that is alive knows who leads instead of one that shuts down, and has
-// nothing left to hand over.
-func (s *sessions) mayGo(img *metadata.Image, b *metadata.Broker, now time.Time) bool {
+// canShutDown reports whether all live brokers have applied the leadership transfers of b, which must have none left
+// to transfer.
+func (s *sessions) canShutDown(img *metadata.Image, b *metadata.Broker, now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.ofLocked(img, b, now)
-	if own.moved == 0 {
-		own.moved = max(img.Index(), 1)
+	sess := s.getLocked(img, b, now)
+	if sess.shutdownIndex == 0 {
+		sess.shutdownIndex = max(img.Index(), 1)
 	}
 	for other := range img.Brokers() {
-		if alive(img, other.ID) && s.ofLocked(img, other, now).applied < own.moved {
+		if alive(img, other.ID) && s.getLocked(img, other, now).applied < sess.shutdownIndex {
 			return false
 		}
 	}
 	return true
 }
 
-// holds reports whether the process that registered b is alive, so that no other gets its id. One
-// that has the same log dirs as b could lock them: the old process has let them go, unless they are a
-// copy. So it needs only wait for a few heartbeats to stay out, not for the end of the session.
-func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protocol.UUID,
+// holdsID reports whether the process that registered b is still alive, so that its ID is in use. If the new process
+// has the same log directories, it acquired their locks, so the old process has released them unless they are a
+// copy. A few missed heartbeats then suffice instead of a full session timeout.
+func (s *sessions) holdsID(img *metadata.Image, b *metadata.Broker, dirs []protocol.UUID,
 	now time.Time,
 ) (held bool) {
 	if b == nil {
@@ -158,12 +158,12 @@ func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protoco
 			s.expiredAt[b.ID] = img.Index()
 		}
 	}()
-	own := s.ofLocked(img, b, now)
-	own.restarted = true
-	switch silence := now.Sub(own.heard); {
-	case s.leavesLaterLocked(img, own, now):
+	sess := s.getLocked(img, b, now)
+	sess.restarted = true
+	switch silence := now.Sub(sess.lastContact); {
+	case s.deferISRRemovalLocked(img, sess, now):
 		return true
-	case own.dead:
+	case sess.dead:
 		return false
 	case sharesDir(b.Dirs, dirs):
 		return silence < s.timeout/3
@@ -172,69 +172,69 @@ func (s *sessions) holds(img *metadata.Image, b *metadata.Broker, dirs []protoco
 	}
 }
 
-// leavesLaterLocked reports whether a broker that is back after a crash stays in its ISRs for now, because this term
-// has yet to hear of another broker. That takes a session at most. Partitions wait for the replicas that left their
-// ISR last. So after an outage of all brokers, the ones that are still down have to leave first.
-func (s *sessions) leavesLaterLocked(img *metadata.Image, own *session, now time.Time) bool {
-	if own.beats || !own.restarted {
+// deferISRRemovalLocked reports whether a broker that restarted after a crash stays in its ISRs for now, because
+// another broker has not contacted this controller yet. That lasts at most one session. Partitions wait for the
+// replicas that left the ISR last, so after a full outage the brokers that are still down must leave first.
+func (s *sessions) deferISRRemovalLocked(img *metadata.Image, sess *session, now time.Time) bool {
+	if sess.hasHeartbeat || !sess.restarted {
 		return false
 	}
 	for b := range img.Brokers() {
-		if other := s.ofLocked(img, b, now); !b.Fenced && !other.beats && !other.restarted {
+		if other := s.getLocked(img, b, now); !b.Fenced && !other.hasHeartbeat && !other.restarted {
 			return true
 		}
 	}
 	return false
 }
 
-// suspect notes that a broker may be dead. However often that is said, probes keep their pauses.
+// suspect marks a broker as possibly dead. Repeated calls do not reset the probe backoff.
 func (s *sessions) suspect(img *metadata.Image, b *metadata.Broker, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.ofLocked(img, b, now)
-	if !own.suspected {
-		own.suspected, own.probed, own.pause = true, false, firstProbePause
+	sess := s.getLocked(img, b, now)
+	if !sess.suspected {
+		sess.suspected, sess.probed, sess.probeBackoff = true, false, minProbeBackoff
 	}
 }
 
-// look returns the brokers to probe now, and when it is to be called again at the latest: when the next
-// session ends or the next probe is due, and four times in a session. Time in which it should have been
-// called and wasn't is no broker's silence: this process didn't run, and heartbeats lie unread.
-func (s *sessions) look(img *metadata.Image, now time.Time) (probe []*metadata.Broker, next time.Time) {
+// check returns the brokers to probe now and the deadline for the next call: the next session expiry or probe, and
+// at most a quarter of the session timeout away. If the call is late, this process was paused and heartbeats are
+// waiting unread, so the gap does not count against the sessions.
+func (s *sessions) check(img *metadata.Image, now time.Time) (probe []*metadata.Broker, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	missed := time.Duration(0)
-	if !s.looked.IsZero() && now.Sub(s.due) > s.timeout/8 {
-		missed = now.Sub(s.looked)
+	if !s.lastCheck.IsZero() && now.Sub(s.nextCheck) > s.timeout/8 {
+		missed = now.Sub(s.lastCheck)
 	}
 	next = now.Add(s.timeout / 4)
 	for b := range img.Brokers() {
-		own := s.ofLocked(img, b, now)
-		if own.heard = own.heard.Add(missed); own.heard.After(now) {
-			own.heard = now
+		sess := s.getLocked(img, b, now)
+		if sess.lastContact = sess.lastContact.Add(missed); sess.lastContact.After(now) {
+			sess.lastContact = now
 		}
 		if b.Fenced {
 			continue
 		}
-		if own.dead {
+		if sess.dead {
 			next = now // until it is fenced
 			continue
 		}
-		next = earlier(next, own.heard.Add(s.timeout+1)) // gone reports it from then on
-		if !own.suspected {
+		next = earlier(next, sess.lastContact.Add(s.timeout+1)) // fenceReason reports the expiry from then on
+		if !sess.suspected {
 			continue
 		}
-		if !own.probing && !now.Before(own.nextProbe) {
-			own.probing, own.nextProbe = true, now.Add(own.pause)
-			own.pause = min(2*own.pause, lastProbePause)
+		if !sess.probing && !now.Before(sess.nextProbe) {
+			sess.probing, sess.nextProbe = true, now.Add(sess.probeBackoff)
+			sess.probeBackoff = min(2*sess.probeBackoff, maxProbeBackoff)
 			probe = append(probe, b)
 		}
-		next = earlier(next, own.nextProbe)
+		next = earlier(next, sess.nextProbe)
 	}
-	if soonest := now.Add(lookPause); next.Before(soonest) {
+	if soonest := now.Add(minCheckInterval); next.Before(soonest) {
 		next = soonest
 	}
-	s.looked, s.due = now, next
+	s.lastCheck, s.nextCheck = now, next
 	return probe, next
 }
 
@@ -245,41 +245,41 @@ func earlier(a, b time.Time) time.Time {
 	return a
 }
 
-// found notes what a probe of a registration has found.
-func (s *sessions) found(b *metadata.Broker, dead bool) {
+// recordProbe records the result of a probe.
+func (s *sessions) recordProbe(b *metadata.Broker, dead bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if own := s.brokers[b.ID]; own != nil && own.epoch == b.Epoch {
-		own.probing, own.probed, own.dead = false, true, dead
+	if sess := s.brokers[b.ID]; sess != nil && sess.epoch == b.Epoch {
+		sess.probing, sess.probed, sess.dead = false, true, dead
 	}
 }
 
-// lastHeard returns the time of the last heartbeat of a broker that has a session.
-func (s *sessions) lastHeard(id metadata.BrokerID) time.Time {
+// lastHeartbeat returns the time of the last heartbeat of a broker that has a session.
+func (s *sessions) lastHeartbeat(id metadata.BrokerID) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.brokers[id].heard
+	return s.brokers[id].lastContact
 }
 
-// gone tells why a broker is to be fenced, "" if it isn't.
-func (s *sessions) gone(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
+// fenceReason returns why a broker must be fenced, or "".
+func (s *sessions) fenceReason(img *metadata.Image, b *metadata.Broker, now time.Time) (reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.goneLocked(img, b, now)
+	return s.fenceReasonLocked(img, b, now)
 }
 
-// expire is gone for a decision that fences the broker unless the result is "". img has the index of the last
-// committed image, as in every decision.
-func (s *sessions) expire(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
+// expire is fenceReason for an operation that fences the broker unless the result is "". As in every operation, img
+// has the index of the last committed image.
+func (s *sessions) expire(img *metadata.Image, b *metadata.Broker, now time.Time) (reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if why = s.goneLocked(img, b, now); why != "" {
+	if reason = s.fenceReasonLocked(img, b, now); reason != "" {
 		s.expiredAt[b.ID] = img.Index()
 	}
-	return why
+	return reason
 }
 
-// isExpiring reports whether b is unfenced in img, but a later decision may have fenced or replaced it.
+// isExpiring reports whether b is unfenced in img, but a later operation may have fenced or replaced it.
 func (s *sessions) isExpiring(img *metadata.Image, b *metadata.Broker) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -288,11 +288,11 @@ func (s *sessions) isExpiring(img *metadata.Image, b *metadata.Broker) bool {
 }
 
 // stalledFor returns how long the broker's heartbeats have reported the same outdated metadata offset.
-func (own *session) stalledFor() time.Duration {
-	if own.stalled.IsZero() {
+func (sess *session) stalledFor() time.Duration {
+	if sess.stalledSince.IsZero() {
 		return 0
 	}
-	return own.heard.Sub(own.stalled)
+	return sess.lastContact.Sub(sess.stalledSince)
 }
 
 // stallLimit is the value of stalledFor above which a broker is fenced.
@@ -303,19 +303,19 @@ func (s *sessions) stallLimit() time.Duration { return max(applyTimeout, 2*s.tim
 func (s *sessions) isStalling(id metadata.BrokerID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.brokers[id]
-	return own != nil && own.stalledFor() > s.stallLimit()-s.timeout
+	sess := s.brokers[id]
+	return sess != nil && sess.stalledFor() > s.stallLimit()-s.timeout
 }
 
-func (s *sessions) goneLocked(img *metadata.Image, b *metadata.Broker, now time.Time) (why string) {
-	switch own := s.ofLocked(img, b, now); {
-	case b.Fenced, s.leavesLaterLocked(img, own, now):
-	case own.dead:
-		return "its process is gone"
-	case now.Sub(own.heard) > s.timeout:
-		return "it was silent for its session"
-	case own.stalledFor() > s.stallLimit():
-		return "it does not apply the metadata log"
+func (s *sessions) fenceReasonLocked(img *metadata.Image, b *metadata.Broker, now time.Time) (reason string) {
+	switch sess := s.getLocked(img, b, now); {
+	case b.Fenced, s.deferISRRemovalLocked(img, sess, now):
+	case sess.dead:
+		return "process is dead"
+	case now.Sub(sess.lastContact) > s.timeout:
+		return "session timeout"
+	case sess.stalledFor() > s.stallLimit():
+		return "not applying the metadata log"
 	}
 	return ""
 }

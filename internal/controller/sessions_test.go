@@ -7,105 +7,105 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// TestAControllerThatSleptBlamesNobody: it was paused, or had no share of the CPU. What the brokers
-// sent meanwhile lies unread.
-func TestAControllerThatSleptBlamesNobody(t *testing.T) {
-	img := racks(t, "", "")
+// TestPausedControllerDoesNotExpireSessions pauses the controller, so that heartbeats sent meanwhile are still
+// unread.
+func TestPausedControllerDoesNotExpireSessions(t *testing.T) {
+	img := imageWithRacks(t, "", "")
 	s, now := newSessions(testSession), time.Unix(0, 0)
-	gone := func() bool { return s.gone(img, img.Broker(1), now) != "" }
-	pass := func(d, every time.Duration) {
+	expired := func() bool { return s.fenceReason(img, img.Broker(1), now) != "" }
+	advance := func(d, every time.Duration) {
 		for end := now.Add(d); now.Before(end); {
 			now = now.Add(every)
-			s.look(img, now)
+			s.check(img, now)
 		}
 	}
-	pass(time.Second, lookPause)
-	s.hear(img, img.Broker(1), 1, now)
-	pass(2*time.Second, lookPause)
-	pass(10*time.Second, 10*time.Second)
-	if gone() {
-		t.Error("it counts the time that it slept")
+	advance(time.Second, minCheckInterval)
+	s.recordHeartbeat(img, img.Broker(1), 1, now)
+	advance(2*time.Second, minCheckInterval)
+	advance(10*time.Second, 10*time.Second)
+	if expired() {
+		t.Error("the pause counted against the session")
 	}
-	pass(900*time.Millisecond, lookPause)
-	if gone() {
-		t.Error("it gives no time to those who wait to be heard")
+	advance(900*time.Millisecond, minCheckInterval)
+	if expired() {
+		t.Error("session expired before queued heartbeats could be read")
 	}
-	pass(testSession, lookPause)
-	if !gone() {
-		t.Error("a broker that is silent for a session stays")
+	advance(testSession, minCheckInterval)
+	if !expired() {
+		t.Error("session of a silent broker did not expire")
 	}
-	// A busy machine calls a little late, which must not keep the dead alive.
-	s.hear(img, img.Broker(1), 1, now)
-	pass(testSession+time.Second, 3*lookPause)
-	if !gone() {
-		t.Error("a broker that is silent for a session stays while the controller is busy")
+	// Slightly late checks on a busy host must not keep a dead broker's session alive.
+	s.recordHeartbeat(img, img.Broker(1), 1, now)
+	advance(testSession+time.Second, 3*minCheckInterval)
+	if !expired() {
+		t.Error("session of a silent broker did not expire on a busy controller")
 	}
 }
 
-// TestASuspicionOutlivesAHeartbeat that was on its way when its sender died.
-func TestASuspicionOutlivesAHeartbeat(t *testing.T) {
-	img := racks(t, "")
+// TestInFlightHeartbeatDoesNotClearSuspicion covers a heartbeat that was in flight when its sender died.
+func TestInFlightHeartbeatDoesNotClearSuspicion(t *testing.T) {
+	img := imageWithRacks(t, "")
 	b := img.Broker(1)
 	s, now := newSessions(testSession), time.Unix(0, 0)
 	probes := func() int {
-		suspects, _ := s.look(img, now)
+		suspects, _ := s.check(img, now)
 		return len(suspects)
 	}
 	s.suspect(img, b, now)
-	s.hear(img, b, 1, now)
+	s.recordHeartbeat(img, b, 1, now)
 	if probes() != 1 {
-		t.Fatal("a heartbeat takes the suspicion away before anybody looked")
+		t.Fatal("heartbeat cleared the suspicion before a probe")
 	}
-	s.found(b, true)
-	s.hear(img, b, 1, now)
-	if why := s.gone(img, b, now); why != "" {
-		t.Errorf("it was heard of after that: %s", why)
+	s.recordProbe(b, true)
+	s.recordHeartbeat(img, b, 1, now)
+	if reason := s.fenceReason(img, b, now); reason != "" {
+		t.Errorf("fenced despite a later heartbeat: %s", reason)
 	}
-	if now = now.Add(lookPause); probes() != 1 {
-		t.Error("a contradiction isn't looked into")
+	if now = now.Add(minCheckInterval); probes() != 1 {
+		t.Error("no new probe after a heartbeat contradicted the last one")
 	}
-	s.found(b, false)
-	s.hear(img, b, 1, now)
+	s.recordProbe(b, false)
+	s.recordHeartbeat(img, b, 1, now)
 	if now = now.Add(time.Minute); probes() != 0 {
-		t.Error("a living broker stays suspected")
+		t.Error("live broker is still suspected")
 	}
 	other := &metadata.Broker{ID: 1, Epoch: 9}
 	s.suspect(img, other, now)
-	s.found(b, true)
-	if s.gone(img, other, now) != "" {
-		t.Error("what was found of the last registration counts for the next")
+	s.recordProbe(b, true)
+	if s.fenceReason(img, other, now) != "" {
+		t.Error("probe of the previous registration affected the new one")
 	}
 }
 
-// TestAnIdleControllerSleeps until something is due, and isn't late for it.
-func TestAnIdleControllerSleeps(t *testing.T) {
-	img := racks(t, "", "")
-	s, now, looks := newSessions(testSession), time.Unix(0, 0), 0
-	heard := now
+// TestIdleControllerWakesOnlyWhenDue checks that checks are infrequent but not late.
+func TestIdleControllerWakesOnlyWhenDue(t *testing.T) {
+	img := imageWithRacks(t, "", "")
+	s, now, checks := newSessions(testSession), time.Unix(0, 0), 0
+	lastHeartbeat := now
 	next := now
-	for end := now.Add(time.Minute); now.Before(end); now = earlier(next, heard.Add(testSession/6)) {
+	for end := now.Add(time.Minute); now.Before(end); now = earlier(next, lastHeartbeat.Add(testSession/6)) {
 		if !now.Before(next) {
-			_, next = s.look(img, now)
-			looks++
+			_, next = s.check(img, now)
+			checks++
 		}
-		if now.Sub(heard) >= testSession/6 {
-			heard = now
-			s.hear(img, img.Broker(1), 1, now)
-			s.hear(img, img.Broker(2), 1, now)
+		if now.Sub(lastHeartbeat) >= testSession/6 {
+			lastHeartbeat = now
+			s.recordHeartbeat(img, img.Broker(1), 1, now)
+			s.recordHeartbeat(img, img.Broker(2), 1, now)
 		}
 	}
-	if most := int(5 * time.Minute / testSession); looks > most {
-		t.Errorf("it looked %d times in a minute, want %d at most", looks, most)
+	if limit := int(5 * time.Minute / testSession); checks > limit {
+		t.Errorf("%d checks in a minute, want at most %d", checks, limit)
 	}
-	for s.gone(img, img.Broker(1), now) == "" {
-		_, now = s.look(img, now)
+	for s.fenceReason(img, img.Broker(1), now) == "" {
+		_, now = s.check(img, now)
 	}
-	if late := now.Sub(heard) - testSession; late > lookPause {
-		t.Errorf("a broker that fell silent was found out %v late", late)
+	if late := now.Sub(lastHeartbeat) - testSession; late > minCheckInterval {
+		t.Errorf("session expiry was detected %v late", late)
 	}
-	s.hear(img, img.Broker(1), 1, now)
-	s.found(img.Broker(1), true)
-	if _, next = s.look(img, now); next.Sub(now) > lookPause {
-		t.Errorf("a dead broker that isn't fenced yet is looked at again after %v", next.Sub(now))
+	s.recordHeartbeat(img, img.Broker(1), 1, now)
+	s.recordProbe(img.Broker(1), true)
+	if _, next = s.check(img, now); next.Sub(now) > minCheckInterval {
+		t.Errorf("unfenced dead broker is rechecked after %v", next.Sub(now))
 	}
 }

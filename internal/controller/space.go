@@ -8,55 +8,55 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Space is what a broker has for logs.
+// Space is a broker's disk state.
 type Space struct {
-	LogBytes int64           // that they may fill on its disks, the reserves apart; -1: nobody knows
+	LogBytes int64           // capacity for logs, excluding reserves; -1 if unknown
 	Full     []protocol.UUID // log dirs that reject writes, or soon will because of other files
 	DiskID   int64           // identifies the disk that holds all log dirs, or is 0
 	Stalled  []protocol.UUID // log dirs whose I/O has stalled; a subset of Full
 }
 
-// spaces are what the brokers have for logs, as they said last. No record holds it, so a new term
-// knows nothing until each broker's next heartbeat. It is never changed, and nil knows of no broker.
-type spaces struct {
-	of map[metadata.BrokerID]Space
+// diskStates holds the disk state that each broker last reported. It is not persisted, so a new controller learns it
+// from the next heartbeats. Values are immutable, and nil is empty.
+type diskStates struct {
+	byBroker map[metadata.BrokerID]Space
 }
 
-// with is s with what a broker says now; s itself if that is nothing new.
-func (s *spaces) with(id metadata.BrokerID, now Space) *spaces {
-	next := &spaces{of: make(map[metadata.BrokerID]Space)}
+// with returns s updated with a broker's report, or s itself if nothing changed.
+func (s *diskStates) with(id metadata.BrokerID, space Space) *diskStates {
+	next := &diskStates{byBroker: make(map[metadata.BrokerID]Space)}
 	if s != nil {
-		before, known := s.of[id]
-		if known && before.LogBytes == now.LogBytes && before.DiskID == now.DiskID && slices.Equal(before.Full, now.Full) &&
-			slices.Equal(before.Stalled, now.Stalled) {
+		before, known := s.byBroker[id]
+		if known && before.LogBytes == space.LogBytes && before.DiskID == space.DiskID && slices.Equal(before.Full, space.Full) &&
+			slices.Equal(before.Stalled, space.Stalled) {
 			return s
 		}
-		maps.Copy(next.of, s.of)
+		maps.Copy(next.byBroker, s.byBroker)
 	}
-	next.of[id] = Space{LogBytes: now.LogBytes, Full: slices.Clone(now.Full), DiskID: now.DiskID, Stalled: slices.Clone(now.Stalled)}
+	next.byBroker[id] = Space{LogBytes: space.LogBytes, Full: slices.Clone(space.Full), DiskID: space.DiskID, Stalled: slices.Clone(space.Stalled)}
 	return next
 }
 
-func (s *spaces) full(id metadata.BrokerID) []protocol.UUID {
+func (s *diskStates) full(id metadata.BrokerID) []protocol.UUID {
 	if s == nil {
 		return nil
 	}
-	return s.of[id].Full
+	return s.byBroker[id].Full
 }
 
-// logBytes is how much logs may fill on a broker, -1 if that isn't known.
-func (s *spaces) logBytes(id metadata.BrokerID) int64 {
+// logBytes returns a broker's log capacity, or -1 if it is unknown.
+func (s *diskStates) logBytes(id metadata.BrokerID) int64 {
 	if s != nil {
-		if b, known := s.of[id]; known {
+		if b, known := s.byBroker[id]; known {
 			return b.LogBytes
 		}
 	}
 	return -1
 }
 
-func (s *spaces) anyFull() bool {
+func (s *diskStates) anyFull() bool {
 	if s != nil {
-		for _, b := range s.of {
+		for _, b := range s.byBroker {
 			if len(b.Full) > 0 {
 				return true
 			}
@@ -65,11 +65,11 @@ func (s *spaces) anyFull() bool {
 	return false
 }
 
-// isFull tells whether a broker has no log dir with room.
-func (s *spaces) isFull(b *metadata.Broker) bool { return hasNoDirBut(b, s.full(b.ID)) }
+// isFull reports whether all of a broker's log directories are full.
+func (s *diskStates) isFull(b *metadata.Broker) bool { return allDirsIn(b, s.full(b.ID)) }
 
-// refuses tells whether a broker would refuse producers if it led a partition.
-func (s *spaces) refuses(img *metadata.Image, p *metadata.Partition, id metadata.BrokerID) bool {
+// rejectsWrites reports whether a broker would reject produce requests as the leader of p.
+func (s *diskStates) rejectsWrites(img *metadata.Image, p *metadata.Partition, id metadata.BrokerID) bool {
 	full := s.full(id)
 	if len(full) == 0 {
 		return false
@@ -81,28 +81,28 @@ func (s *spaces) refuses(img *metadata.Image, p *metadata.Partition, id metadata
 
 // shareDisk reports whether two brokers keep their logs on the same disk. Moving leadership between
 // them cannot help, even if one has not yet reported that the disk is full.
-func (s *spaces) shareDisk(a, b metadata.BrokerID) bool {
-	return s.of[a].DiskID != 0 && s.of[a].DiskID == s.of[b].DiskID
+func (s *diskStates) shareDisk(a, b metadata.BrokerID) bool {
+	return s.byBroker[a].DiskID != 0 && s.byBroker[a].DiskID == s.byBroker[b].DiskID
 }
 
-// relieve returns elections that take the lead from replicas on full disks, where another one in sync
-// has room. The last one in sync keeps it: it refuses producers, and consumers still read.
-func relieve(img *metadata.Image, s *spaces) (records []metadata.Record) {
+// moveLeadersOffFullDisks returns elections that move leadership from full disks to ISR members with free space. If
+// there is none, the leader stays: it rejects writes but still serves reads.
+func moveLeadersOffFullDisks(img *metadata.Image, s *diskStates) (records []metadata.Record) {
 	if !s.anyFull() {
 		return nil
 	}
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
-			if len(records) == maxBalanced {
+			if len(records) == maxLeaderMoves {
 				return records
 			}
-			if p.Leader == metadata.NoLeader || !s.refuses(img, p, p.Leader) {
+			if p.Leader == metadata.NoLeader || !s.rejectsWrites(img, p, p.Leader) {
 				continue
 			}
-			roomy := slices.DeleteFunc(slices.Clone(p.ISR), func(id metadata.BrokerID) bool {
-				return s.refuses(img, p, id) || s.shareDisk(id, p.Leader)
+			writable := slices.DeleteFunc(slices.Clone(p.ISR), func(id metadata.BrokerID) bool {
+				return s.rejectsWrites(img, p, id) || s.shareDisk(id, p.Leader)
 			})
-			if next := firstAlive(img, p, roomy); next != metadata.NoLeader {
+			if next := firstAlive(img, p, writable); next != metadata.NoLeader {
 				records = append(records, &protocol.PartitionChangeRecord{
 					TopicId: t.ID, PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1,
 				})
@@ -112,26 +112,26 @@ func relieve(img *metadata.Image, s *spaces) (records []metadata.Record) {
 	return records
 }
 
-// hearSpace notes what a heartbeat says of a broker's disks.
-func (t *term) hearSpace(id metadata.BrokerID, now Space) {
+// recordSpace records the disk state in a broker's heartbeat.
+func (t *activeController) recordSpace(id metadata.BrokerID, space Space) {
 	for {
-		before := t.spaces.Load()
-		next := before.with(id, now)
+		before := t.disks.Load()
+		next := before.with(id, space)
 		if next == before {
 			return
 		}
-		if t.spaces.CompareAndSwap(before, next) {
-			t.lookSoon()
+		if t.disks.CompareAndSwap(before, next) {
+			t.scheduleCheck()
 			return
 		}
 	}
 }
 
-// spaces are what the brokers have for logs.
-func (c *Controller) spaces(img *metadata.Image) (s *spaces) {
-	if !c.Alone {
+// diskStates returns the brokers' current disk state.
+func (c *Controller) diskStates(img *metadata.Image) (s *diskStates) {
+	if !c.Standalone {
 		if t, _ := c.current(); t != nil {
-			s = t.spaces.Load()
+			s = t.disks.Load()
 		}
 		return s
 	}
@@ -141,15 +141,15 @@ func (c *Controller) spaces(img *metadata.Image) (s *spaces) {
 	return s
 }
 
-// relieve decides who leads instead of brokers whose disks are stalled or full.
-func (t *term) relieve(img *metadata.Image) []metadata.Record {
-	if records := leaveStalledDirs(img, t.c.Broker(img), t.spaces.Load()); len(records) > 0 {
+// moveLeadersOffBadDisks moves leadership off stalled disks or, if there is nothing to move, off full ones.
+func (t *activeController) moveLeadersOffBadDisks(img *metadata.Image) []metadata.Record {
+	if records := leaveStalledDirs(img, t.c.Broker(img), t.disks.Load()); len(records) > 0 {
 		t.c.Logger.Warn("log directory stalled; moving leadership and shrinking ISRs", "partitions", len(records))
 		return records
 	}
-	records := relieve(img, t.spaces.Load())
+	records := moveLeadersOffFullDisks(img, t.disks.Load())
 	if len(records) > 0 {
-		t.c.Logger.Warn("disks are full: other brokers lead partitions instead", "partitions", len(records))
+		t.c.Logger.Warn("disk full; moving leadership to other brokers", "partitions", len(records))
 	}
 	return records
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-func (s *spaces) anyStalled() bool {
+func (s *diskStates) anyStalled() bool {
 	if s != nil {
-		for _, b := range s.of {
+		for _, b := range s.byBroker {
 			if len(b.Stalled) > 0 {
 				return true
 			}
@@ -20,25 +20,25 @@ func (s *spaces) anyStalled() bool {
 }
 
 // isStalled reports whether a broker's replica of p is in a stalled log directory.
-func (s *spaces) isStalled(img *metadata.Image, p *metadata.Partition, id metadata.BrokerID) bool {
-	stalled := s.of[id].Stalled
+func (s *diskStates) isStalled(img *metadata.Image, p *metadata.Partition, id metadata.BrokerID) bool {
+	stalled := s.byBroker[id].Stalled
 	if len(stalled) == 0 {
 		return false
 	}
 	dir, _ := p.DirOf(id)
 	b := img.Broker(id)
-	return slices.Contains(stalled, dir) || b != nil && hasNoDirBut(b, stalled)
+	return slices.Contains(stalled, dir) || b != nil && allDirsIn(b, stalled)
 }
 
-// leaveStalledDirs returns up to maxBalanced changes that move leadership off stalled log
-// directories and remove their replicas from the ISR.
-func leaveStalledDirs(img *metadata.Image, broker config.Lookup, s *spaces) (records []metadata.Record) {
+// leaveStalledDirs returns up to maxLeaderMoves changes that move leadership off stalled log directories and remove
+// their replicas from the ISR.
+func leaveStalledDirs(img *metadata.Image, broker config.Lookup, s *diskStates) (records []metadata.Record) {
 	if !s.anyStalled() {
 		return nil
 	}
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
-			if len(records) == maxBalanced {
+			if len(records) == maxLeaderMoves {
 				return records
 			}
 			if r := excludeStalledReplicas(img, broker, s, t, p); r != nil {
@@ -55,7 +55,7 @@ func leaveStalledDirs(img *metadata.Image, broker config.Lookup, s *spaces) (rec
 // min.insync.replicas, which would not help producers and would outlast a stall of all disks.
 // Every change starts a new leader epoch. The leader then discards the follower's fetch position,
 // and does not readmit it before it fetches again.
-func excludeStalledReplicas(img *metadata.Image, broker config.Lookup, s *spaces, t *metadata.Topic,
+func excludeStalledReplicas(img *metadata.Image, broker config.Lookup, s *diskStates, t *metadata.Topic,
 	p *metadata.Partition,
 ) *protocol.PartitionChangeRecord {
 	stalled := func(id metadata.BrokerID) bool { return s.isStalled(img, p, id) }
@@ -67,14 +67,14 @@ func excludeStalledReplicas(img *metadata.Image, broker config.Lookup, s *spaces
 		healthy := slices.DeleteFunc(slices.Clone(p.ISR), func(id metadata.BrokerID) bool {
 			return stalled(id) || s.shareDisk(id, p.Leader)
 		})
-		// If this replica's disk is full, relieve moves leadership on.
+		// If this replica's disk is full, moveLeadersOffFullDisks moves leadership again.
 		if leader = firstAlive(img, p, healthy); leader == metadata.NoLeader {
 			return nil
 		}
 	}
-	isr, least := p.ISR, minISR(img, t, p, broker)
+	isr, minSize := p.ISR, minISR(img, t, p, broker)
 	for _, id := range p.ISR {
-		if stalled(id) && len(isr) > least {
+		if stalled(id) && len(isr) > minSize {
 			isr = without(isr, id)
 		}
 	}

@@ -22,7 +22,7 @@ func findUncleanElections(img *metadata.Image, records []metadata.Record) (found
 			continue
 		}
 		t := img.TopicByID(change.TopicId)
-		back, all := crashedAlive(img, t, t.Partitions[change.PartitionId], nil)
+		back, all := lastISRStatus(img, t, t.Partitions[change.PartitionId], nil)
 		found = append(found, uncleanResult{t.Name, change.PartitionId, change.Leader, back && all})
 	}
 	return found

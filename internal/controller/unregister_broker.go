@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// UnregisterBroker removes a broker from the cluster, alive or not. It comes back when it registers
-// again, which a broker does when it starts.
+// UnregisterBroker removes a broker's registration, whether or not it is alive. The broker registers again when it
+// next starts.
 func (c *Client) UnregisterBroker(ctx context.Context,
 	m *protocol.UnregisterBrokerRequest,
 ) *protocol.UnregisterBrokerResponse {
@@ -21,7 +21,7 @@ func (c *Client) UnregisterBroker(ctx context.Context,
 	return resp
 }
 
-// decideUnregisterBroker decides on an UnregisterBroker request.
+// decideUnregisterBroker processes an UnregisterBroker request.
 func decideUnregisterBroker(img *metadata.Image,
 	m *protocol.UnregisterBrokerRequest,
 ) ([]metadata.Record, *protocol.UnregisterBrokerResponse) {
@@ -33,15 +33,14 @@ func decideUnregisterBroker(img *metadata.Image,
 	return records, resp
 }
 
-// unregisterBroker takes the broker out of what it leads and is in sync for, and then out of the
-// cluster.
+// unregisterBroker removes the broker from all leaderships and ISRs, and then unregisters it.
 func unregisterBroker(img *metadata.Image, id metadata.BrokerID) ([]metadata.Record, error) {
 	broker := img.Broker(id)
 	if broker == nil {
-		return nil, protocol.Refuse(protocol.ErrBrokerIdNotRegistered,
+		return nil, protocol.Reject(protocol.ErrBrokerIdNotRegistered,
 			fmt.Sprintf("Broker ID %d is not currently registered", id))
 	}
-	return append(withoutBroker(img, id, stopped), &protocol.UnregisterBrokerRecord{
+	return append(removeFromAllISRs(img, id, cleanShutdown), &protocol.UnregisterBrokerRecord{
 		BrokerId: int32(id), BrokerEpoch: broker.Epoch,
 	}), nil
 }

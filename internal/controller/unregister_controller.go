@@ -9,8 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// UnregisterController takes a node that is gone for good out of the cluster. Its copy of the metadata
-// log, and its vote, end with that. It comes back when it joins again.
+// UnregisterController removes a permanently stopped node from the cluster and the metadata quorum. The node can
+// join again later.
 func (c *Client) UnregisterController(ctx context.Context,
 	m *protocol.UnregisterControllerRequest,
 ) *protocol.UnregisterControllerResponse {
@@ -26,27 +26,27 @@ func (c *Client) UnregisterController(ctx context.Context,
 func (c *Controller) RetireNode(ctx context.Context, id metadata.BrokerID) (protocol.UUID, error) {
 	type result struct {
 		directory protocol.UUID
-		refusal   error
+		rejection error
 	}
-	r, err := ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, result) {
+	r, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, result) {
 		if err := checkRemovable(img, id); err != nil {
-			return nil, result{refusal: err}
+			return nil, result{rejection: err}
 		}
 		node := *img.Node(id)
 		node.NoVote = true
 		return []metadata.Record{node.Record()}, result{directory: node.Directory}
 	})
-	return r.directory, cmp.Or(err, r.refusal)
+	return r.directory, cmp.Or(err, r.rejection)
 }
 
-// RemoveNode ends a node's membership.
+// RemoveNode removes a node's membership record.
 func (c *Controller) RemoveNode(ctx context.Context, id metadata.BrokerID) error {
-	refusal, err := ask(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) { return removeNode(img, id) })
-	return cmp.Or(err, refusal)
+	rejection, err := submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, error) { return removeNode(img, id) })
+	return cmp.Or(err, rejection)
 }
 
-// unregisterController decides on an UnregisterController request to a node that is its own cluster.
-// In other clusters package membership answers, because the quorum changes too.
+// unregisterController processes an UnregisterController request on a standalone node. In a cluster, package
+// membership handles it, because the quorum changes too.
 func unregisterController(img *metadata.Image, m *protocol.UnregisterControllerRequest) (
 	[]metadata.Record, *protocol.UnregisterControllerResponse,
 ) {
@@ -63,13 +63,13 @@ func removeNode(img *metadata.Image, id metadata.BrokerID) ([]metadata.Record, e
 	return []metadata.Record{&protocol.RemoveNodeRecord{NodeId: int32(id)}}, nil
 }
 
-// checkRemovable refuses unknown and living nodes. A living node would go on without being a member.
+// checkRemovable rejects unknown and live nodes. A live node would keep running without being a member.
 func checkRemovable(img *metadata.Image, id metadata.BrokerID) error {
 	if img.Node(id) == nil {
-		return protocol.Refuse(protocol.ErrControllerIdNotRegistered, fmt.Sprintf("the cluster has no node %d", id))
+		return protocol.Reject(protocol.ErrControllerIdNotRegistered, fmt.Sprintf("the cluster has no node %d", id))
 	}
 	if b := img.Broker(id); b != nil && !b.Fenced {
-		return protocol.Refuse(protocol.ErrInvalidRequest, fmt.Sprintf("node %d is alive: stop it before it is removed", id))
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("node %d is alive: stop it before removing it", id))
 	}
 	return nil
 }

@@ -10,22 +10,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// MetadataVersion is the feature that says which Kafka release the metadata is written for.
+// MetadataVersion is the feature that selects the Kafka release whose metadata format is used.
 const MetadataVersion = "metadata.version"
 
 // elrFeature enables eligible leader replicas (KIP-966) at level 1.
 const elrFeature = "eligible.leader.replicas.version"
 
-// A Feature is a feature this version knows, the levels it can work at, and the level that a new
-// cluster begins with.
+// A Feature is a supported feature, with its range of levels and the level for a new cluster.
 type Feature struct {
 	Name     string
 	Min, Max int16
 	New      int16
 }
 
-// Features are the features this version knows, by name. Those of coordinators that aren't there
-// are at 0, "off".
+// Features lists the supported features, sorted by name. Those of unimplemented coordinators are at level 0
+// (disabled).
 var Features = []Feature{
 	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
@@ -45,21 +44,20 @@ func feature(name string) *Feature {
 	return nil
 }
 
-// The kinds of feature updates (KIP-584).
+// Feature upgrade types (KIP-584).
 const (
 	upgrade         = 1
 	safeDowngrade   = 2
 	unsafeDowngrade = 3
 )
 
-// UpdateFeatures changes the finalized levels of features, all or none. Version 0 says the kind of
-// an update in its own way. Up to version 1 the response has a result for each feature, as often as
-// the request names it.
+// UpdateFeatures atomically changes the finalized feature levels. Version 0 uses AllowDowngrade instead of
+// UpgradeType. Up to version 1 the response has one result per request entry, including duplicates.
 func (c *Client) UpdateFeatures(ctx context.Context, m *protocol.UpdateFeaturesRequest,
 	version int16,
 ) *protocol.UpdateFeaturesResponse {
 	if version == 0 {
-		setKinds(m)
+		setUpgradeTypes(m)
 	}
 	resp, err := send[*protocol.UpdateFeaturesResponse](ctx, c, m, m.TimeoutMs)
 	if err != nil {
@@ -76,8 +74,8 @@ func (c *Client) UpdateFeatures(ctx context.Context, m *protocol.UpdateFeaturesR
 	return resp
 }
 
-// setKinds says the kinds of updates as later versions do.
-func setKinds(m *protocol.UpdateFeaturesRequest) {
+// setUpgradeTypes converts a version 0 request's AllowDowngrade to UpgradeType.
+func setUpgradeTypes(m *protocol.UpdateFeaturesRequest) {
 	for i := range m.FeatureUpdates {
 		u := &m.FeatureUpdates[i]
 		u.UpgradeType = upgrade
@@ -104,7 +102,7 @@ func (c *Controller) decideUpdateFeatures(img *metadata.Image,
 	return records, resp
 }
 
-// updateFeatures decides on an UpdateFeatures request.
+// updateFeatures processes an UpdateFeatures request.
 func updateFeatures(img *metadata.Image,
 	m *protocol.UpdateFeaturesRequest, broker *config.Broker,
 ) ([]metadata.Record, *protocol.UpdateFeaturesResponse) {
@@ -131,7 +129,7 @@ func updateFeatures(img *metadata.Image,
 	return records, resp
 }
 
-// lastUpdates are the updates of a request. Of several for one feature the last holds.
+// lastUpdates returns the last update for each feature in a request.
 func lastUpdates(m *protocol.UpdateFeaturesRequest,
 ) (out []protocol.UpdateFeaturesRequestFeatureUpdateKey) {
 	seen := make(map[string]bool)
@@ -145,26 +143,26 @@ func lastUpdates(m *protocol.UpdateFeaturesRequest,
 	return out
 }
 
-// checkUpdate tells why a feature can't go to a level.
+// checkUpdate returns an error if the feature cannot be set to the requested level.
 func checkUpdate(img *metadata.Image, u *protocol.UpdateFeaturesRequestFeatureUpdateKey) error {
-	reason := refusedLevel(feature(u.Feature), img.Feature(u.Feature), u)
+	reason := invalidLevelReason(feature(u.Feature), img.Feature(u.Feature), u)
 	if reason == "" {
-		reason = refusedByBroker(img, u)
+		reason = unsupportedByBrokerReason(img, u)
 	}
 	if reason == "" {
 		return nil
 	}
-	return protocol.Refuse(protocol.ErrInvalidUpdateVersion,
+	return protocol.Reject(protocol.ErrInvalidUpdateVersion,
 		"The update failed for all features since the following feature had an error: "+reason)
 }
 
-// refusedLevel is the reason, "" if there is none; f is nil for a feature that isn't known.
-func refusedLevel(f *Feature, current int16,
+// invalidLevelReason returns why an update is invalid, or "". f is nil for an unknown feature.
+func invalidLevelReason(f *Feature, current int16,
 	u *protocol.UpdateFeaturesRequestFeatureUpdateKey,
 ) string {
-	invalid := func(why string) string {
+	invalid := func(detail string) string {
 		return fmt.Sprintf("Invalid update version %d for feature %s. %s", u.MaxVersionLevel,
-			u.Feature, why)
+			u.Feature, detail)
 	}
 	level := u.MaxVersionLevel
 	switch {
@@ -186,12 +184,12 @@ func refusedLevel(f *Feature, current int16,
 	return ""
 }
 
-// refusedByBroker is the reason if a broker is of a version that doesn't know the level, "" if all know it.
-// One that is down counts too: it couldn't come back.
-func refusedByBroker(img *metadata.Image, u *protocol.UpdateFeaturesRequestFeatureUpdateKey) string {
+// unsupportedByBrokerReason names a broker that does not support the requested level, or returns "". Offline brokers
+// count too, because they could not rejoin.
+func unsupportedByBrokerReason(img *metadata.Image, u *protocol.UpdateFeaturesRequestFeatureUpdateKey) string {
 	level := u.MaxVersionLevel
 	for b := range img.Brokers() {
-		var known metadata.SupportedFeature // at 0, "off", if the broker doesn't name it
+		var known metadata.SupportedFeature // level 0 (disabled) if the broker does not list it
 		for _, f := range b.Features {
 			if f.Name == u.Feature {
 				known = f
@@ -200,16 +198,16 @@ func refusedByBroker(img *metadata.Image, u *protocol.UpdateFeaturesRequestFeatu
 		if level >= known.Min && level <= known.Max {
 			continue
 		}
-		why := fmt.Sprintf("only supports versions %d-%d", known.Min, known.Max)
+		detail := fmt.Sprintf("only supports versions %d-%d", known.Min, known.Max)
 		if known.Max == 0 {
-			why = "does not support this feature."
+			detail = "does not support this feature."
 		}
-		return fmt.Sprintf("Invalid update version %d for feature %s. Broker %d %s", level, u.Feature, b.ID, why)
+		return fmt.Sprintf("Invalid update version %d for feature %s. Broker %d %s", level, u.Feature, b.ID, detail)
 	}
 	return ""
 }
 
-// newCluster is what the metadata log of a new cluster begins with.
+// newCluster returns the first records of a new cluster's metadata log.
 func newCluster(id string) []metadata.Record {
 	records := []metadata.Record{&protocol.ClusterRecord{ClusterId: id}}
 	for _, f := range Features {

@@ -8,7 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// decide runs an operation and replays what it records.
+// decide runs an operation and replays the records it returns.
 func (s *Shard) decide(o *op) error {
 	records, err := o.decide()
 	if err != nil || len(records) == 0 {
@@ -16,15 +16,15 @@ func (s *Shard) decide(o *op) error {
 	}
 	size, err := s.check(records)
 	if err != nil {
-		return s.retract(err)
+		return s.failResponses(err)
 	}
 	if limit := s.log.MaxBatchBytes(); s.builder.Size()+size > limit &&
 		record.HeaderSize+size <= limit {
-		if err := s.flush(); err != nil { // what fits into one batch isn't torn by a crash
+		if err := s.flush(); err != nil { // keep the records in one batch so a crash cannot tear them
 			return err
 		}
 	}
-	at := At{ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch}
+	at := Position{ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch}
 	for i := range records {
 		if err := s.add(&records[i]); err != nil {
 			return err
@@ -36,27 +36,26 @@ func (s *Shard) decide(o *op) error {
 	return nil
 }
 
-// retract replaces the answers that an operation gave, whose records were refused, and returns the
-// error.
-func (s *Shard) retract(err error) error {
-	for _, p := range s.answered {
+// failResponses replaces the responses set by an operation whose records were rejected with err, and returns err.
+func (s *Shard) failResponses(err error) error {
+	for _, p := range s.completed {
 		p.err = err
 	}
 	s.effects = s.effects[:0]
 	return err
 }
 
-// Check tells what the log would refuse of records. An operation that changes soft state asks
-// before it does.
+// Check returns the error with which the log would reject records, or nil. Operations call it before they modify
+// soft state.
 func (s *Shard) Check(records []Record) error {
 	_, err := s.check(records)
 	return err
 }
 
-// check returns the size of the records in a batch too, at most.
+// check is like Check but also returns an upper bound on the encoded size of records.
 func (s *Shard) check(records []Record) (size int, err error) {
-	if s.writable != nil {
-		return 0, AnswerFor(s.writable)
+	if s.writeErr != nil {
+		return 0, ClientError(s.writeErr)
 	}
 	if len(records) == 0 {
 		return 0, nil
@@ -68,26 +67,26 @@ func (s *Shard) check(records []Record) (size int, err error) {
 		key, value := records[i].encode(s.encoder)
 		n := maxRecordOverhead + len(key) + len(value)
 		if record.HeaderSize+n > s.log.MaxBatchBytes() {
-			return 0, AnswerFor(protocol.ErrMessageTooLarge)
+			return 0, ClientError(protocol.ErrMessageTooLarge)
 		}
 		size += n
 	}
-	s.checked = checked{&records[0], len(records), size}
+	s.checked = checkedRecords{&records[0], len(records), size}
 	return size, nil
 }
 
-// checked is what Check let through, so that records which an operation asked about aren't encoded
-// for that once more when it returns them.
-type checked struct {
+// checkedRecords caches the last successful Check, so the records are not encoded for validation again when the
+// operation returns them.
+type checkedRecords struct {
 	first *Record
 	count int
-	size  int // in a batch, at most
+	size  int // upper bound on the encoded size
 }
 
-// maxRecordOverhead is what a record has at most beside its key and its value.
+// maxRecordOverhead is the maximum size of a record excluding its key and value.
 const maxRecordOverhead = 5 + 1 + 10 + 5 + 5 + 5 + 1
 
-// add puts a record into the batch, which is appended first when it is full.
+// add adds a record to the current batch, flushing the batch first if it is full.
 func (s *Shard) add(r *Record) error {
 	key, value := r.encode(s.encoder)
 	if s.builder.Count() > 0 && s.builder.SizeWith(key, value) > s.log.MaxBatchBytes() {
@@ -99,7 +98,7 @@ func (s *Shard) add(r *Record) error {
 	return nil
 }
 
-// flush appends the batch. A failure costs the machine.
+// flush appends the current batch. On failure the state machine is discarded.
 func (s *Shard) flush() error {
 	if s.builder.Count() == 0 {
 		return nil
@@ -107,24 +106,24 @@ func (s *Shard) flush() error {
 	first := s.next - record.Offset(s.builder.Count())
 	_, err := s.append(first, replica.InternalAppend{})
 	if err != nil {
-		s.drop(err)
+		s.discardState(err)
 	}
 	return err
 }
 
-// append appends what the builder holds, which begins at first.
+// append appends the builder's batch, whose base offset must be first.
 func (s *Shard) append(first record.Offset, opt replica.InternalAppend) (replica.Appended, error) {
 	batch := s.builder.Build()
 	s.builder.Reset()
 	a, err := s.log.AppendInternal(batch, s.Epoch, opt)
 	if err == nil && a.First != first {
-		err = fmt.Errorf("BUG: records of offset %d were appended at %d", first, a.First)
+		err = fmt.Errorf("BUG: records expected at offset %d were appended at %d", first, a.First)
 	}
 	return a, err
 }
 
-// decideTxn runs an operation whose records are a transaction's. They have a batch of their own,
-// which is appended before it is replayed: the log may refuse it for its producer.
+// decideTxn runs a transactional operation. Its records get their own batch, which is appended before it is replayed
+// because the log may reject the producer.
 func (s *Shard) decideTxn(o *op) error {
 	if err := s.flush(); err != nil {
 		return err
@@ -134,9 +133,9 @@ func (s *Shard) decideTxn(o *op) error {
 		return err
 	}
 	if err := s.Check(records); err != nil {
-		return s.retract(err)
+		return s.failResponses(err)
 	}
-	at := At{Offset: s.next, ProducerID: o.txn.ProducerID, ProducerEpoch: o.txn.ProducerEpoch}
+	at := Position{Offset: s.next, ProducerID: o.txn.ProducerID, ProducerEpoch: o.txn.ProducerEpoch}
 	s.builder.SetProducer(at.ProducerID, at.ProducerEpoch, record.NoSequence, true)
 	for i := range records {
 		key, value := records[i].encode(s.encoder)
@@ -144,10 +143,10 @@ func (s *Shard) decideTxn(o *op) error {
 	}
 	if s.builder.Size() > s.log.MaxBatchBytes() {
 		s.builder.Reset()
-		return s.retract(AnswerFor(protocol.ErrRecordListTooLarge))
+		return s.failResponses(ClientError(protocol.ErrRecordListTooLarge))
 	}
 	if err := s.appendNow(at.Offset, replica.InternalAppend{Verified: o.txn.Verified}); err != nil {
-		return s.retract(err)
+		return s.failResponses(err)
 	}
 	for i := range records {
 		s.machine.Replay(at, records[i].Key, records[i].Value)
@@ -157,17 +156,16 @@ func (s *Shard) decideTxn(o *op) error {
 	return nil
 }
 
-// appendNow appends what the builder holds before it is replayed, so that a refusal changes
-// nothing.
+// appendNow appends the builder's batch before it is replayed, so a rejection leaves the state unchanged.
 func (s *Shard) appendNow(first record.Offset, opt replica.InternalAppend) error {
 	_, err := s.append(first, opt)
 	if err == nil {
 		return nil
 	}
-	if !isRefusal(err) {
-		s.drop(err)
+	if !isRejection(err) {
+		s.discardState(err)
 	}
-	return AnswerFor(err)
+	return ClientError(err)
 }
 
 // endTxn appends a marker and applies it.
@@ -175,21 +173,21 @@ func (s *Shard) endTxn(o *op) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	if s.writable != nil {
-		return AnswerFor(s.writable)
+	if s.writeErr != nil {
+		return ClientError(s.writeErr)
 	}
 	m := *o.marker
-	at := At{Offset: s.next, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch}
+	at := Position{Offset: s.next, ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch}
 	a, err := s.log.AppendInternal(m.Batch(), s.Epoch,
 		replica.InternalAppend{TransactionVersion: o.version})
 	if err == nil && a.First != at.Offset {
-		err = fmt.Errorf("BUG: the marker of offset %d was appended at %d", at.Offset, a.First)
+		err = fmt.Errorf("BUG: marker expected at offset %d was appended at %d", at.Offset, a.First)
 	}
 	if err != nil {
-		if !isRefusal(err) {
-			s.drop(err)
+		if !isRejection(err) {
+			s.discardState(err)
 		}
-		return AnswerFor(err)
+		return ClientError(err)
 	}
 	s.next++
 	s.machine.EndTxn(at, m.Type == record.Commit)

@@ -1,9 +1,10 @@
-// Package coordinator is the runtime of the coordinators: a replicated state machine on each
-// partition of an internal topic.
+// Package coordinator is the coordinator runtime. It runs a replicated state machine on each partition of an
+// internal topic.
 //
-// Its main type is Shard: one goroutine that owns a Machine, the state that the partition's records
-// make. An operation decides what to record; its records are replayed into the machine and appended
-// to the log; its answer is given when the high watermark has passed them. The invariant: a
-// machine's state is what its log says, plus soft state that may be lost. So there is no way back
-// from a failed append: the machine is thrown away and the log replayed.
+// The main type is Shard, a goroutine that owns the StateMachine built from one partition's records. An operation
+// returns records, which are replayed into the state machine and appended to the log. Its response is delivered once
+// the high watermark has passed them.
+//
+// Invariant: the state equals the replayed log plus soft state that may be lost. A failed append is therefore not
+// rolled back; the state machine is discarded and reloaded from the log.
 package coordinator

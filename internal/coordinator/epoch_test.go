@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// lead makes a broker the leader of the partition, in the next epoch, as the runtime hears of it.
-func (r *rig) lead(leader int32) {
+// setLeader publishes metadata that makes a broker the partition's leader in the next epoch.
+func (r *rig) setLeader(leader int32) {
 	r.t.Helper()
 	c := protocol.NewPartitionChangeRecord()
 	c.TopicId, c.PartitionId, c.Leader = protocol.UUID{1}, 0, leader
@@ -26,72 +26,72 @@ func (r *rig) lead(leader int32) {
 	r.store.Publish(next, delta, r.store.Applied()+1)
 }
 
-// begin runs an operation in a shard, beside the test.
-func (r *rig) begin(group string, v int64) chan error {
-	answer := make(chan error, 1)
-	go func() { _, err := r.set(group, v); answer <- err }()
+// setAsync starts a set operation in the background.
+func (r *rig) setAsync(group string, v int64) chan error {
+	result := make(chan error, 1)
+	go func() { _, err := r.set(group, v); result <- err }()
 	synctest.Wait()
-	return answer
+	return result
 }
 
-// pending reports whether an answer isn't there yet.
-func (r *rig) pending(answer chan error) bool {
+// pending reports whether the result has not arrived yet.
+func (r *rig) pending(result chan error) bool {
 	synctest.Wait()
-	return len(answer) == 0
+	return len(result) == 0
 }
 
-// TestKafka20634: what a shard recorded is lost with its leadership, and the log grows beyond it with the
-// records of another leader. Their high watermark answers nobody.
+// TestKafka20634 checks that records truncated after a leadership change are not acknowledged when the new leader's
+// high watermark passes their offsets.
 func TestKafka20634(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(r.set("a", 1))
 		log.Hold()
-		lost := r.begin("a", 2)
+		lost := r.setAsync("a", 2)
 		effects := 0
 		go coordinator.Read(context.Background(), r.shard(), func() bool {
-			r.machine.sh.Then(func() { effects++ })
+			r.machine.sh.AfterCommit(func() { effects++ })
 			return true
 		})
 		synctest.Wait()
-		log.Follow(4, foreign(10)...)
+		log.Follow(4, otherLeaderBatches(10)...)
 		if !r.pending(lost) {
-			t.Fatalf("a lost record is answered with %v", <-lost)
+			t.Fatalf("truncated record got response %v", <-lost)
 		}
-		r.lead(2)
+		r.setLeader(2)
 		if err := <-lost; !errors.Is(err, protocol.ErrNotCoordinator) {
-			t.Errorf("a lost record is answered with %v when the shard ends", err)
+			t.Errorf("truncated record got response %v when the shard stopped", err)
 		}
 		if synctest.Wait(); effects > 0 {
-			t.Error("an effect of a lost operation took place")
+			t.Error("effect of a truncated operation ran")
 		}
 	})
 }
 
-// TestAnswersOfAnEndedEpoch: what was committed before the leadership ended is answered as it was,
-// also when the shard learns of both at once.
-func TestAnswersOfAnEndedEpoch(t *testing.T) {
+// TestCommittedResponsesSurviveLeadershipLoss checks that an operation committed before leadership ended succeeds,
+// even if the shard learns of both at once.
+func TestCommittedResponsesSurviveLeadershipLoss(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		log.Hold()
-		kept, lost := r.begin("a", 1), r.begin("a", 2)
+		kept, lost := r.setAsync("a", 1), r.setAsync("a", 2)
 		log.Commit(1)
 		if !r.pending(kept) {
-			t.Fatal("answered without a look at the log")
+			t.Fatal("responded before checking the high watermark")
 		}
-		log.Follow(4, foreign(10)...)
-		r.lead(2)
+		log.Follow(4, otherLeaderBatches(10)...)
+		r.setLeader(2)
 		if err := <-kept; err != nil {
-			t.Errorf("what was committed in the epoch: %v", err)
+			t.Errorf("committed operation: %v", err)
 		}
 		if err := <-lost; !errors.Is(err, protocol.ErrNotCoordinator) {
-			t.Errorf("what was lost: %v", err)
+			t.Errorf("truncated operation: %v", err)
 		}
 	})
 }
 
-// foreign is batches of one record each, as another leader wrote them.
-func foreign(n int) (out []record.Batch) {
+// otherLeaderBatches returns n single-record batches as written by another leader.
+func otherLeaderBatches(n int) (out []record.Batch) {
 	for range n {
 		b := record.NewBuilder(record.None, 0)
 		key, value := encodeOffset("of another", "", 1)
@@ -101,15 +101,15 @@ func foreign(n int) (out []record.Batch) {
 	return out
 }
 
-// TestInSyncReplicasMayGoDuringATurn: the operations of a turn were let through, so their records
-// are taken, and the machine stays.
-func TestInSyncReplicasMayGoDuringATurn(t *testing.T) {
+// TestISRShrinkDuringRound checks that operations already admitted in a round are appended and the state machine
+// stays loaded.
+func TestISRShrinkDuringRound(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(coordinator.Do(context.Background(), r.shard(),
-			func(a *coordinator.Answer[bool]) ([]coordinator.Record, error) {
-				log.Refuse(protocol.ErrNotEnoughReplicas)
-				a.Give(true)
+			func(a *coordinator.Response[bool]) ([]coordinator.Record, error) {
+				log.SetWritableError(protocol.ErrNotEnoughReplicas)
+				a.Set(true)
 				return []coordinator.Record{set("a", 1)}, nil
 			}))
 		if r.machine.unloaded > 0 || r.machine.at["a"] != 1 {
@@ -117,46 +117,45 @@ func TestInSyncReplicasMayGoDuringATurn(t *testing.T) {
 				r.machine.at["a"])
 		}
 		if _, err := r.set("a", 2); !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
-			t.Errorf("the next turn: %v", err)
+			t.Errorf("next round: %v", err)
 		}
-		log.Refuse(nil)
+		log.SetWritableError(nil)
 		r.must(r.set("a", 3))
 	})
 }
 
-// TestShardWaitsForItsReplica: the metadata says that this broker leads before its replica does.
-// Operations wait a moment, and are told to ask again after that.
-func TestShardWaitsForItsReplica(t *testing.T) {
+// TestShardWaitsForReplicaLeadership covers metadata that names this broker as leader before its replica leads.
+// Operations wait briefly and then get a retriable error.
+func TestShardWaitsForReplicaLeadership(t *testing.T) {
 	log := &coordtest.Log{}
-	log.Follow(2, foreign(5)...)
-	bubble(t, log, func(r *rig) {
-		first := r.begin("a", 1)
+	log.Follow(2, otherLeaderBatches(5)...)
+	withRig(t, log, func(r *rig) {
+		first := r.setAsync("a", 1)
 		time.Sleep(500 * time.Millisecond)
 		if !r.pending(first) {
-			t.Fatalf("answered %v before the replica leads", <-first)
+			t.Fatalf("got %v before the replica became leader", <-first)
 		}
 		time.Sleep(time.Second)
 		if err := <-first; !errors.Is(err, protocol.ErrCoordinatorLoadInProgress) {
-			t.Errorf("after its patience: %v", err)
+			t.Errorf("after the leadership wait: %v", err)
 		}
 		log.Lead(3)
 		synctest.Wait()
 		r.must(r.set("a", 1))
 		if n := len(log.Batches()); n != 6 {
-			t.Errorf("%d batches: the log was begun anew", n)
+			t.Errorf("got %d batches: existing log was not preserved", n)
 		}
 	})
 }
 
-// TestRuntimeFollowsTheLeader: a partition's leader moves away and back, and the epoch goes up
-// while it stays. There is one shard at a time, of the epoch in hand; none while another broker
-// leads.
-func TestRuntimeFollowsTheLeader(t *testing.T) {
+// TestRuntimeTracksLeadership moves leadership away and back and then bumps the epoch. There must be one shard for
+// the current epoch, and none while another broker leads.
+func TestRuntimeTracksLeadership(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(r.set("a", 1))
 		old, machine := r.shard(), r.machine
-		r.lead(2)
+		r.setLeader(2)
 		log.Follow(4)
 		synctest.Wait()
 		if _, err := r.rt.Shard("any"); !errors.Is(err, protocol.ErrNotCoordinator) {
@@ -167,10 +166,10 @@ func TestRuntimeFollowsTheLeader(t *testing.T) {
 		}
 		_, err := coordinator.Read(context.Background(), old, func() bool { return true })
 		if !errors.Is(err, protocol.ErrNotCoordinator) {
-			t.Errorf("the ended shard answers %v", err)
+			t.Errorf("stopped shard returned %v", err)
 		}
 		for epoch := int32(5); epoch < 8; epoch++ {
-			r.lead(1)
+			r.setLeader(1)
 			log.Lead(record.LeaderEpoch(epoch))
 			synctest.Wait()
 			if v := r.get("a"); v != int64(epoch-4) || int32(r.shard().Epoch) != epoch {
@@ -181,23 +180,23 @@ func TestRuntimeFollowsTheLeader(t *testing.T) {
 	})
 }
 
-// TestShardsOfOnePartitionDontOverlap: the leader moves away and back while the shard's machine is
-// slow to go. The next one waits for that.
-func TestShardsOfOnePartitionDontOverlap(t *testing.T) {
+// TestShardsOfOnePartitionDoNotOverlap moves leadership away and back while the old shard is slow to stop. The new
+// shard must wait for it.
+func TestShardsOfOnePartitionDoNotOverlap(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
-		slow, goOn := r.machine, make(chan struct{})
-		go coordinator.Read(context.Background(), r.shard(), func() bool { <-goOn; return true })
+	withRig(t, log, func(r *rig) {
+		slow, resume := r.machine, make(chan struct{})
+		go coordinator.Read(context.Background(), r.shard(), func() bool { <-resume; return true })
 		synctest.Wait()
-		r.lead(2)
-		r.lead(1)
+		r.setLeader(2)
+		r.setLeader(1)
 		log.Follow(4)
 		log.Lead(5)
 		synctest.Wait()
 		if r.machine != slow {
-			t.Error("a second machine of the partition beside the first")
+			t.Error("second state machine started while the first was running")
 		}
-		close(goOn)
+		close(resume)
 		synctest.Wait()
 		if r.machine == slow || slow.unloaded != 1 {
 			t.Errorf("the first machine was unloaded %d times", slow.unloaded)

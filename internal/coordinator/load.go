@@ -12,39 +12,39 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// loadBytes is how much of the log is read at once while it is replayed.
+// loadBytes is the read size used when replaying the log.
 const loadBytes = 1 << 20
 
-// loadBuffers is what one load reads into: a chunk is read while the one before it is replayed.
+// loadBuffers double-buffers a load: one chunk is read while the previous one is replayed.
 type loadBuffers [2][loadBytes]byte
 
-// loadPool lends to those who load: a broker that becomes the leader of fifty partitions needs
-// buffers for each that loads at the time, not fifty.
+// loadPool shares buffers between loads, so a broker needs them only for concurrent loads rather than for every
+// partition it leads.
 var loadPool = pool.NewPool(nil, func(b *loadBuffers) {
-	pool.Bytes(b[0][:])
-	pool.Bytes(b[1][:])
+	pool.PoisonBytes(b[0][:])
+	pool.PoisonBytes(b[1][:])
 })
 
-// loadProgress is what others may see of a load.
+// loadProgress is the load state that other goroutines may read.
 type loadProgress struct {
 	done  atomic.Bool
 	bytes atomic.Int64 // replayed so far
-	ns    atomic.Int64 // that the last complete load took
+	ns    atomic.Int64 // duration of the last complete load
 }
 
-// load replays the log into a new machine. Operations that come meanwhile are told to ask again.
+// load replays the log into a new state machine. Meanwhile operations fail with COORDINATOR_LOAD_IN_PROGRESS.
 func (s *Shard) load(ctx context.Context) error {
-	s.state = protocol.ErrCoordinatorLoadInProgress
+	s.unavailableErr = protocol.ErrCoordinatorLoadInProgress
 	s.loaded.done.Store(false)
 	s.loaded.bytes.Store(0)
 	if err := s.awaitLeadership(ctx); err != nil {
 		return err
 	}
-	if err := s.turnToLoad(ctx); err != nil {
+	if err := s.acquireLoadSlot(ctx); err != nil {
 		return err
 	}
 	defer func() { <-s.options.loads }()
-	began := time.Now()
+	start := time.Now()
 	m := s.options.New(s)
 	next, err := s.replayInto(ctx, m)
 	if err != nil {
@@ -52,20 +52,20 @@ func (s *Shard) load(ctx context.Context) error {
 		m.Unloaded()
 		return err
 	}
-	s.machine, s.next, s.state = m, next, nil
-	s.loaded.ns.Store(int64(time.Since(began)))
+	s.machine, s.next, s.unavailableErr = m, next, nil
+	s.loaded.ns.Store(int64(time.Since(start)))
 	s.loaded.done.Store(true)
 	if n := s.loaded.bytes.Load(); n > 0 {
-		s.logger.Info("coordinator loaded", "bytes", n, "ms", time.Since(began).Milliseconds())
+		s.logger.Info("coordinator loaded", "bytes", n, "ms", time.Since(start).Milliseconds())
 	}
 	return nil
 }
 
-// replayInto replays the log into m and returns where it ends. A panic of the machine is an error.
-func (s *Shard) replayInto(ctx context.Context, m Machine) (next record.Offset, err error) {
+// replayInto replays the log into m and returns the log end offset. A panic in the state machine becomes an error.
+func (s *Shard) replayInto(ctx context.Context, m StateMachine) (next record.Offset, err error) {
 	defer func() {
 		if r := recover(); r != nil {
-			err = fmt.Errorf("panic while the log was replayed: %v", r)
+			err = fmt.Errorf("panic during log replay: %v", r)
 		}
 	}()
 	if next, err = s.replay(ctx, m); err == nil {
@@ -74,42 +74,42 @@ func (s *Shard) replayInto(ctx context.Context, m Machine) (next record.Offset, 
 	return next, err
 }
 
-// leadPatience is how long operations wait for the partition to be led here before they are told to
-// ask again. A partition that was created for them a moment ago is opened in less.
-const leadPatience = time.Second
+// leadershipWait is how long operations wait for the local replica to become leader before they get a retriable
+// error. A partition that was just created for them opens in less time.
+const leadershipWait = time.Second
 
-// awaitLeadership waits until this broker's replica leads in the shard's epoch. The metadata says
-// so before the replica has turned, for its disk may be slow.
+// awaitLeadership waits until the local replica leads in the shard's epoch. With a slow disk, the replica's role
+// change can lag behind the metadata.
 func (s *Shard) awaitLeadership(ctx context.Context) error {
-	var inbox chan *op // nil: operations stay in it
-	patience := time.NewTimer(leadPatience)
-	defer patience.Stop()
+	var inbox chan *op // while nil, operations stay queued
+	timeout := time.NewTimer(leadershipWait)
+	defer timeout.Stop()
 	for {
-		_, _, err := s.log.LedBounds(s.Epoch)
+		_, _, err := s.log.BoundsAsLeader(s.Epoch)
 		switch protocol.Error(protocol.CodeOf(err)) {
 		case protocol.ErrUnknownLeaderEpoch, protocol.ErrNotLeaderOrFollower,
-			protocol.ErrFencedLeaderEpoch: // not yet, or no more: then ctx ends
+			protocol.ErrFencedLeaderEpoch: // not yet the leader, or deposed, in which case ctx ends
 		default:
 			return err
 		}
 		select {
 		case <-s.watcher.C:
-			s.moved = s.watcher.Take(s.moved[:0])
-		case <-patience.C:
+			s.moved = s.watcher.Drain(s.moved[:0])
+		case <-timeout.C:
 			inbox = s.inbox
 		case o := <-inbox:
-			s.take(o)
+			s.runOp(o)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// turnToLoad waits until few enough others load: their buffers count. Where there is nothing to
-// load, whoever asks is not told to ask again: the topic was created for them a moment ago.
-func (s *Shard) turnToLoad(ctx context.Context) error {
+// acquireLoadSlot waits for a load slot, which bounds buffer memory. If the log is empty, operations stay queued
+// instead of failing, since the topic was probably just created for them.
+func (s *Shard) acquireLoadSlot(ctx context.Context) error {
 	inbox := s.inbox
-	if start, end, err := s.log.LedBounds(s.Epoch); err == nil && start == end {
+	if start, end, err := s.log.BoundsAsLeader(s.Epoch); err == nil && start == end {
 		inbox = nil
 	}
 	for {
@@ -117,17 +117,17 @@ func (s *Shard) turnToLoad(ctx context.Context) error {
 		case s.options.loads <- struct{}{}:
 			return nil
 		case o := <-inbox:
-			s.take(o)
+			s.runOp(o)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// replay reads the log to its end and returns where that is. The buffers are its own until the
-// reader has ended and the last chunk is replayed, however it ends.
-func (s *Shard) replay(ctx context.Context, m Machine) (record.Offset, error) {
-	next, end, err := s.log.LedBounds(s.Epoch)
+// replay replays the log into m and returns the log end offset. On every path it keeps the buffers until the reader
+// has exited and the last chunk is replayed.
+func (s *Shard) replay(ctx context.Context, m StateMachine) (record.Offset, error) {
+	next, end, err := s.log.BoundsAsLeader(s.Epoch)
 	if err != nil || next == end {
 		return end, err
 	}
@@ -138,7 +138,7 @@ func (s *Shard) replay(ctx context.Context, m Machine) (record.Offset, error) {
 	go s.readAhead(ctx, bufs, chunks, next, end)
 	defer func() {
 		cancel()
-		for range chunks { // until the reader has ended
+		for range chunks { // wait for the reader to exit
 		}
 	}()
 	r := newReplayer(s, m)
@@ -150,19 +150,19 @@ func (s *Shard) replay(ctx context.Context, m Machine) (record.Offset, error) {
 			return 0, err
 		}
 		s.loaded.bytes.Add(int64(len(c.batches)))
-		s.refuseQueued()
+		s.rejectQueued()
 	}
 	return end, ctx.Err()
 }
 
-// chunk is a piece of the log.
+// chunk is a contiguous part of the log.
 type chunk struct {
-	batches []byte // valid until the next chunk is received, or the buffers are given back
+	batches []byte // valid until the next chunk is received or the buffers are released
 	err     error
 }
 
-// readAhead reads the log from next to end, a chunk ahead of who replays it. It closes chunks when
-// it is through, after an error, and when ctx ends, and touches the buffers no more.
+// readAhead reads the log from next to end, one chunk ahead of the replay. It closes chunks when it finishes, fails
+// or ctx ends, and does not touch the buffers afterwards.
 func (s *Shard) readAhead(ctx context.Context, bufs *loadBuffers, chunks chan<- chunk, next,
 	end record.Offset,
 ) {
@@ -174,15 +174,14 @@ func (s *Shard) readAhead(ctx context.Context, bufs *loadBuffers, chunks chan<- 
 		case <-ctx.Done():
 			return
 		}
-		if err != nil || after <= next { // after: compaction took the last records
+		if err != nil || after <= next { // after <= next: compaction removed the last records
 			return
 		}
 		next = after
 	}
 }
 
-// read reads a piece of the log. A panic is an error: the process doesn't end for a log that can't
-// be read.
+// read reads one chunk. A panic becomes an error, so an unreadable log does not crash the process.
 func (s *Shard) read(buf []byte,
 	from record.Offset,
 ) (batches []byte, next record.Offset, err error) {
@@ -191,47 +190,48 @@ func (s *Shard) read(buf []byte,
 			err = fmt.Errorf("panic: %v", r)
 		}
 		if err != nil {
-			err = fmt.Errorf("reading at offset %d: %w", from, err)
+			err = fmt.Errorf("read at offset %d: %w", from, err)
 		}
 	}()
 	return s.log.ReadInternal(buf, from)
 }
 
-// replayer applies batches to a machine.
+// replayer applies batches to a state machine.
 type replayer struct {
 	shard   *Shard
-	machine Machine
+	machine StateMachine
 	decoder protocol.Decoder
-	unknown int // records of types that the machine doesn't know
+	unknown int // number of records with an unknown type
 }
 
-// newReplayer decodes copies: what a machine keeps outlives the chunk it was in.
-func newReplayer(s *Shard, m Machine) *replayer {
+// newReplayer returns a replayer that copies decoded data, because the state machine retains it beyond the chunk's
+// lifetime.
+func newReplayer(s *Shard, m StateMachine) *replayer {
 	return &replayer{shard: s, machine: m, decoder: protocol.Decoder{Copy: true}}
 }
 
-func (r *replayer) batches(rest []byte) error {
-	for len(rest) > 0 {
-		b, tail, err := record.Next(rest)
+func (r *replayer) batches(data []byte) error {
+	for len(data) > 0 {
+		b, tail, err := record.Next(data)
 		if err != nil {
 			return err
 		}
 		if err := r.batch(b); err != nil {
-			return fmt.Errorf("the batch at offset %d: %w", b.BaseOffset(), err)
+			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)
 		}
-		rest = tail
+		data = tail
 	}
 	return nil
 }
 
 func (r *replayer) batch(b record.Batch) error {
-	at := At{ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch}
+	at := Position{ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch}
 	if b.IsControl() {
 		m, ok, err := record.ReadMarker(b)
 		if err != nil || !ok {
 			return err
 		}
-		r.machine.EndTxn(At{b.BaseOffset(), m.ProducerID, m.ProducerEpoch}, m.Type == record.Commit)
+		r.machine.EndTxn(Position{b.BaseOffset(), m.ProducerID, m.ProducerEpoch}, m.Type == record.Commit)
 		return nil
 	}
 	if b.IsTransactional() {
@@ -249,13 +249,12 @@ func (r *replayer) batch(b record.Batch) error {
 	return rd.Err()
 }
 
-// record applies one record. One of an unknown type is passed over, as Kafka does: a later version
-// may have written it.
-func (r *replayer) record(at At, rec *record.Record) error {
-	key, value, err := decode(&r.decoder, r.machine.Kinds, rec.Key, rec.Value)
+// record applies one record. As in Kafka, unknown types are skipped, since a newer version may have written them.
+func (r *replayer) record(at Position, rec *record.Record) error {
+	key, value, err := decode(&r.decoder, r.machine.RecordFor, rec.Key, rec.Value)
 	if errors.Is(err, errUnknownType) {
 		if r.unknown++; r.unknown == 1 {
-			r.shard.logger.Warn("a record of an unknown type is passed over", "offset", at.Offset)
+			r.shard.logger.Warn("skipping record of unknown type", "offset", at.Offset)
 		}
 		return nil
 	}

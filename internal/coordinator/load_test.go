@@ -20,17 +20,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// padding makes a few hundred records more than three times what is read at once.
+// padding makes a few hundred records span more than three load chunks.
 var padding = strings.Repeat("x", 16<<10)
 
-// entry is the record n of a partition's log: a plain function of both, which is the ledger that a
-// load is compared with.
+// entry returns the contents of record n in a shard's log. Loads are verified against it.
 func entry(shard int32, n int) (group, metadata string, offset int64) {
 	return fmt.Sprintf("group-%d-%d", shard, n), fmt.Sprintf("%d/%d/%s", shard, n, padding),
 		int64(shard)*1000 + int64(n)
 }
 
-// filledLog is a log whose records entry tells, in batches of a few.
+// filledLog returns a log of entry records in small batches.
 func filledLog(t testing.TB, shard int32, records int) *coordtest.Log {
 	return batchedLog(t, shard, records, 8, record.None)
 }
@@ -63,39 +62,39 @@ func encodeOffset(group, metadata string, offset int64) (key, value []byte) {
 	return key, append(value, e.Bytes()...)
 }
 
-// auditor is a machine that compares what it replays with the ledger.
+// auditor is a state machine that compares replayed records with entry.
 type auditor struct {
 	shard    int32
 	replayed int
-	wrong    string
-	before   func(*auditor) // each record
+	mismatch string
+	before   func(*auditor) // called before each record
 	loaded   func(*auditor)
 }
 
-func (a *auditor) Kinds(int16) (key, value protocol.Record) {
+func (a *auditor) RecordFor(int16) (key, value protocol.Record) {
 	return new(protocol.OffsetCommitKey), new(protocol.OffsetCommitValue)
 }
 
-func (a *auditor) Replay(at coordinator.At, key, value protocol.Record) {
+func (a *auditor) Replay(at coordinator.Position, key, value protocol.Record) {
 	if a.before != nil {
 		a.before(a)
 	}
 	k, v := key.(*protocol.OffsetCommitKey), value.(*protocol.OffsetCommitValue)
 	group, metadata, offset := entry(a.shard, int(at.Offset))
-	if a.wrong == "" && (k.Group != group || v.Metadata != metadata || v.Offset != offset ||
+	if a.mismatch == "" && (k.Group != group || v.Metadata != metadata || v.Offset != offset ||
 		int(at.Offset) != a.replayed) {
-		a.wrong = fmt.Sprintf("record %d is %q at %d", at.Offset, k.Group, v.Offset)
+		a.mismatch = fmt.Sprintf("record %d is %q at %d", at.Offset, k.Group, v.Offset)
 	}
 	a.replayed++
 }
 
-func (a *auditor) EndTxn(coordinator.At, bool) {}
-func (a *auditor) Loaded()                     { a.loaded(a) }
-func (a *auditor) Unloaded()                   {}
+func (a *auditor) EndTxn(coordinator.Position, bool) {}
+func (a *auditor) Loaded()                           { a.loaded(a) }
+func (a *auditor) Unloaded()                         {}
 
-// manyShards is a runtime that leads a partition for each log.
+// manyShards returns a runtime that leads one partition per log.
 func manyShards(t testing.TB, logs []coordinator.Log,
-	machine func(*coordinator.Shard) coordinator.Machine,
+	machine func(*coordinator.Shard) coordinator.StateMachine,
 	logger *slog.Logger,
 ) *coordinator.Runtime {
 	records := []metadata.Record{&protocol.TopicRecord{Name: topic, TopicId: protocol.UUID{1}}}
@@ -115,35 +114,35 @@ func manyShards(t testing.TB, logs []coordinator.Log,
 		New: machine, Now: time.Now, Logger: logger, CommitTimeout: func() time.Duration {
 			return 5 * time.Second
 		},
-		ReloadPause: time.Millisecond,
+		ReloadBackoff: time.Millisecond,
 	})
 }
 
-// gatedLog says nothing of its bounds before the gate opens.
+// gatedLog blocks BoundsAsLeader until gate is closed.
 type gatedLog struct {
 	*coordtest.Log
 	gate chan struct{}
 }
 
-func (g gatedLog) LedBounds(e record.LeaderEpoch) (start, end record.Offset, err error) {
+func (g gatedLog) BoundsAsLeader(e record.LeaderEpoch) (start, end record.Offset, err error) {
 	<-g.gate
-	return g.Log.LedBounds(e)
+	return g.Log.BoundsAsLeader(e)
 }
 
-// A load replays its last chunk while the log of another partition is read, after its own reader
-// has ended.
-func TestLastChunkIsTheLoadersOwn(t *testing.T) {
+// A load replays its last chunk after its reader has exited, while another partition's log is being read. The two
+// must not share buffers.
+func TestLoadKeepsBuffersUntilLastChunk(t *testing.T) {
 	logs := [2]*coordtest.Log{filledLog(t, 0, 200), filledLog(t, 1, 200)}
 	synctest.Test(t, func(t *testing.T) {
-		gate, goOn := make(chan struct{}), make(chan struct{})
+		gate, resume := make(chan struct{}), make(chan struct{})
 		var done [2]*auditor
 		rt := manyShards(t, []coordinator.Log{logs[0], gatedLog{logs[1], gate}},
-			func(sh *coordinator.Shard) coordinator.Machine {
+			func(sh *coordinator.Shard) coordinator.StateMachine {
 				a := &auditor{shard: sh.Index, loaded: func(a *auditor) { done[a.shard] = a }}
 				if sh.Index == 0 {
 					a.before = func(a *auditor) {
 						if a.replayed == 199-7 { // in the last chunk
-							<-goOn
+							<-resume
 						}
 					}
 				}
@@ -155,36 +154,36 @@ func TestLastChunkIsTheLoadersOwn(t *testing.T) {
 		synctest.Wait()
 		close(gate)
 		synctest.Wait()
-		close(goOn)
+		close(resume)
 		synctest.Wait()
 		cancel()
 		<-ended
 		for i, a := range done {
-			if a == nil || a.wrong != "" || a.replayed != 200 {
-				t.Errorf("shard %d replayed something else than its log: %+v", i, a)
+			if a == nil || a.mismatch != "" || a.replayed != 200 {
+				t.Errorf("shard %d replayed records that are not in its log: %+v", i, a)
 			}
 		}
 	})
 }
 
-// failures tells of errors that are logged.
-type failures struct {
+// errorLogHandler calls failed for each logged error.
+type errorLogHandler struct {
 	slog.Handler
 	failed func()
 }
 
-func (f failures) Handle(_ context.Context, r slog.Record) error {
+func (f errorLogHandler) Handle(_ context.Context, r slog.Record) error {
 	if r.Level >= slog.LevelError {
 		f.failed()
 	}
 	return nil
 }
-func (f failures) Enabled(context.Context, slog.Level) bool { return true }
-func (f failures) WithAttrs([]slog.Attr) slog.Handler       { return f }
+func (f errorLogHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (f errorLogHandler) WithAttrs([]slog.Attr) slog.Handler       { return f }
 
-// Many shards load at once, again and again, and every other time the runtime is stopped midway:
-// each machine replays its own log, all of it or a beginning.
-func TestManyShardsLoadAtOnce(t *testing.T) {
+// Many shards load concurrently and repeatedly, and every other round is stopped midway. Each state machine must
+// replay its own log or a prefix of it.
+func TestManyShardsLoadConcurrently(t *testing.T) {
 	const shards, records = 24, 200
 	logs := make([]coordinator.Log, shards)
 	for i := range logs {
@@ -200,21 +199,20 @@ func TestManyShardsLoadAtOnce(t *testing.T) {
 	}
 }
 
-// A batch in the log was judged when it was appended: the limits of clients' batches don't stop a
-// load.
-func TestLoadReadsWhateverIsStored(t *testing.T) {
-	const records = record.FreeBytes>>14 + 100 // of 16 KiB of one letter
+// Stored batches were validated on append, so the decompression limits for clients do not apply to a load.
+func TestLoadIgnoresDecompressionLimits(t *testing.T) {
+	const records = record.FreeBytes>>14 + 100 // each is 16 KiB of one letter
 	loadAll(t, []coordinator.Log{batchedLog(t, 0, records, records, record.Zstd)}, records, 0)
 }
 
-// loadAll loads all shards once; odd rounds end when a part of the records is replayed.
+// loadAll loads all shards once. Odd rounds stop partway through the replay.
 func loadAll(t *testing.T, logs []coordinator.Log, records, round int) {
 	var mu sync.Mutex
 	var machines []*auditor
 	var replayed, loaded, failed atomic.Int64
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	rt := manyShards(t, logs, func(sh *coordinator.Shard) coordinator.Machine {
+	rt := manyShards(t, logs, func(sh *coordinator.Shard) coordinator.StateMachine {
 		a := &auditor{shard: sh.Index, loaded: func(*auditor) {
 			if loaded.Add(1) == int64(len(logs)) {
 				cancel()
@@ -229,12 +227,12 @@ func loadAll(t *testing.T, logs []coordinator.Log, records, round int) {
 		defer mu.Unlock()
 		machines = append(machines, a)
 		return a
-	}, slog.New(failures{failed: func() { failed.Add(1); cancel() }}))
-	_ = rt.Run(ctx) // until all are loaded, or one isn't
+	}, slog.New(errorLogHandler{failed: func() { failed.Add(1); cancel() }}))
+	_ = rt.Run(ctx) // until all are loaded or one fails
 	for _, a := range machines {
-		if a.wrong != "" || round%2 == 0 && a.replayed != records {
+		if a.mismatch != "" || round%2 == 0 && a.replayed != records {
 			t.Errorf("round %d: shard %d replayed %d records, wrong: %s", round, a.shard,
-				a.replayed, a.wrong)
+				a.replayed, a.mismatch)
 		}
 	}
 	if n := failed.Load(); n > 0 {
@@ -242,18 +240,17 @@ func loadAll(t *testing.T, logs []coordinator.Log, records, round int) {
 	}
 }
 
-// A machine that panics, in a record or when it is loaded, is told to unload, and the log is
-// replayed into another one.
-func TestPanicOfALoadingMachineUnloadsIt(t *testing.T) {
-	for _, in := range []string{"Replay", "Loaded"} {
+// A state machine that panics in Replay or Loaded is unloaded, and the log is replayed into a new one.
+func TestPanicDuringLoadUnloadsStateMachine(t *testing.T) {
+	for _, panicIn := range []string{"Replay", "Loaded"} {
 		log := filledLog(t, 0, 3)
 		synctest.Test(t, func(t *testing.T) {
-			var machines []*brittle
+			var machines []*panickingMachine
 			rt := manyShards(t, []coordinator.Log{log},
-				func(*coordinator.Shard) coordinator.Machine {
-					b := &brittle{auditor: auditor{loaded: func(*auditor) {}}}
+				func(*coordinator.Shard) coordinator.StateMachine {
+					b := &panickingMachine{auditor: auditor{loaded: func(*auditor) {}}}
 					if len(machines) == 0 {
-						b.in = in
+						b.panicIn = panicIn
 					}
 					machines = append(machines, b)
 					return b
@@ -261,11 +258,11 @@ func TestPanicOfALoadingMachineUnloadsIt(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
 			ended := make(chan error)
 			go func() { ended <- rt.Run(ctx) }()
-			time.Sleep(time.Second) // of the bubble: the log is tried again
+			time.Sleep(time.Second) // virtual time; the load is retried
 			synctest.Wait()
 			if len(machines) != 2 || machines[0].unloaded != 1 || machines[1].unloaded != 0 ||
 				machines[1].replayed != 3 {
-				t.Errorf("a panic in %s: %d machines, the first unloaded %d times", in,
+				t.Errorf("a panic in %s: %d machines, the first unloaded %d times", panicIn,
 					len(machines), machines[0].unloaded)
 			}
 			cancel()
@@ -274,53 +271,53 @@ func TestPanicOfALoadingMachineUnloadsIt(t *testing.T) {
 	}
 }
 
-// brittle is a machine that panics once.
-type brittle struct {
+// panickingMachine panics in the method named by panicIn.
+type panickingMachine struct {
 	auditor
-	in       string
+	panicIn  string
 	unloaded int
 }
 
-func (b *brittle) Replay(at coordinator.At, key, value protocol.Record) {
-	if b.in == "Replay" {
+func (b *panickingMachine) Replay(at coordinator.Position, key, value protocol.Record) {
+	if b.panicIn == "Replay" {
 		panic("in a record")
 	}
 	b.auditor.Replay(at, key, value)
 }
 
-func (b *brittle) Loaded() {
-	if b.in == "Loaded" {
+func (b *panickingMachine) Loaded() {
+	if b.panicIn == "Loaded" {
 		panic("at the end")
 	}
 }
 
-func (b *brittle) Unloaded() { b.unloaded++ }
+func (b *panickingMachine) Unloaded() { b.unloaded++ }
 
-// keeper is a machine that keeps the byte fields of what it replays.
-type keeper struct {
+// retainingMachine retains the byte fields of replayed records.
+type retainingMachine struct {
 	auditor
 	kept [][]byte
 }
 
-func (k *keeper) Kinds(int16) (key, value protocol.Record) {
+func (k *retainingMachine) RecordFor(int16) (key, value protocol.Record) {
 	return new(protocol.GroupMetadataKey), new(protocol.GroupMetadataValue)
 }
 
-func (k *keeper) Replay(_ coordinator.At, _, value protocol.Record) {
+func (k *retainingMachine) Replay(_ coordinator.Position, _, value protocol.Record) {
 	m := value.(*protocol.GroupMetadataValue).Members[0]
 	k.kept = append(k.kept, m.Subscription, m.Assignment)
 }
 
-// What a machine keeps of records outlives the buffers they were read into.
-func TestBytesOfRecordsAreTheMachines(t *testing.T) {
+// Bytes retained by a state machine must outlive the load buffers.
+func TestReplayedBytesOutliveLoadBuffers(t *testing.T) {
 	log, want := &coordtest.Log{}, []string(nil)
 	for n := range 200 {
 		want = append(want, fmt.Sprint("subscription ", n, padding), fmt.Sprint("assignment ", n))
 		appendGroup(t, log, want[len(want)-2], want[len(want)-1])
 	}
 	synctest.Test(t, func(t *testing.T) {
-		k := &keeper{auditor: auditor{loaded: func(*auditor) {}}}
-		rt := manyShards(t, []coordinator.Log{log}, func(*coordinator.Shard) coordinator.Machine {
+		k := &retainingMachine{auditor: auditor{loaded: func(*auditor) {}}}
+		rt := manyShards(t, []coordinator.Log{log}, func(*coordinator.Shard) coordinator.StateMachine {
 			return k
 		}, slog.New(slog.DiscardHandler))
 		ctx, cancel := context.WithCancel(context.Background())

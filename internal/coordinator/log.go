@@ -8,36 +8,34 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// Log is the partition that a shard keeps its state in: a replica.Partition, or one in a test.
+// Log is the partition that stores a shard's state. It is implemented by replica.Partition and by test doubles.
 type Log interface {
-	// Writable tells whether enough replicas are in sync to append in the leader epoch, and where
-	// an append would begin. What it lets through is taken: AppendInternal doesn't ask again.
+	// Writable returns the log end offset, or an error if the partition cannot accept appends in epoch, for example
+	// because the ISR is too small. AppendInternal does not repeat the ISR check.
 	Writable(epoch record.LeaderEpoch) (end record.Offset, err error)
-	// CheckLeadership starts to confirm that no other broker leads in a later epoch.
+	// CheckLeadership starts confirming that no other broker leads in a later epoch.
 	CheckLeadership(epoch record.LeaderEpoch) replica.LeadershipCheck
-	// AppendInternal appends one batch. The error may be a refusal, after which the log is as it
-	// was.
+	// AppendInternal appends one batch. If the error is a rejection (see isRejection), the log is unchanged.
 	AppendInternal(b record.Batch, epoch record.LeaderEpoch,
 		opt replica.InternalAppend) (replica.Appended, error)
-	// ReadInternal reads whole batches from the offset on into buf, up to the log's end; one at
-	// least, in memory of its own if buf is too small. next is behind them.
+	// ReadInternal reads whole batches into buf, starting at from and up to the log end offset. It returns at least
+	// one batch, allocating if buf is too small. next is the offset after the last batch.
 	ReadInternal(buf []byte, from record.Offset) (batches []byte, next record.Offset, err error)
-	// LedBounds are the log's first offset and its end while this broker leads in the epoch. It is
-	// an error before and after: UNKNOWN_LEADER_EPOCH or NOT_LEADER_OR_FOLLOWER.
-	LedBounds(epoch record.LeaderEpoch) (start, end record.Offset, err error)
-	// HighWatermarkIn is the offset below which everything is committed in the epoch; once it has
-	// ended, the last one that it had.
+	// BoundsAsLeader returns the log start and end offsets while this broker leads in epoch. Before and after that
+	// it fails with UNKNOWN_LEADER_EPOCH or NOT_LEADER_OR_FOLLOWER.
+	BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error)
+	// HighWatermarkIn returns the high watermark in epoch, or its final value if the epoch has ended.
 	HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, error)
-	// MaxBatchBytes is the largest batch that the log takes.
+	// MaxBatchBytes returns the maximum batch size.
 	MaxBatchBytes() int
-	// Watch marks the watch whenever the high watermark or the leadership moves.
+	// Watch registers a watch that is marked whenever the high watermark or leadership changes.
 	Watch(*replica.Watch)
 	Unwatch(*replica.Watch)
 }
 
-// AnswerFor is the error that a client gets for a log that can't be written or read now, as Kafka
-// maps them: it looks for the coordinator again, or asks again later.
-func AnswerFor(err error) error {
+// ClientError maps a log error to a coordinator error as Kafka does, so that the client rediscovers the coordinator
+// or retries.
+func ClientError(err error) error {
 	switch protocol.Error(protocol.CodeOf(err)) {
 	case protocol.ErrNotLeaderOrFollower, protocol.ErrFencedLeaderEpoch,
 		protocol.ErrUnknownLeaderEpoch, protocol.ErrKafkaStorageError:
@@ -51,8 +49,8 @@ func AnswerFor(err error) error {
 	return err
 }
 
-// isRefusal tells an append that was refused from one that failed.
-func isRefusal(err error) bool {
+// isRejection reports whether an append was rejected, leaving the log unchanged, as opposed to having failed.
+func isRejection(err error) bool {
 	for _, code := range [...]protocol.Error{
 		protocol.ErrInvalidProducerEpoch, protocol.ErrProducerFenced, protocol.ErrInvalidTxnState,
 		protocol.ErrTransactionCoordinatorFenced, protocol.ErrMessageTooLarge,

@@ -6,36 +6,36 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// settle puts the answers and effects of an operation behind what it recorded.
-func (s *Shard) settle(o *op, err error) {
+// enqueueResults queues an operation's responses and effects until its records are committed.
+func (s *Shard) enqueueResults(o *op, err error) {
 	if p := o.promise; p != nil {
 		switch {
 		case err != nil:
-			p.give(err)
+			p.complete(err)
 		case o.marker != nil:
-			p.give(nil)
-		case !p.given:
+			p.complete(nil)
+		case !p.completed:
 			p.open = true
 			s.open[p] = struct{}{}
 		}
 	} else if err != nil {
-		s.logger.Warn("an operation of the coordinator's own was refused", "error", err)
+		s.logger.Warn("internal coordinator operation rejected", "error", err)
 	}
 	if s.deadline.IsZero() {
 		s.deadline = time.Now().Add(s.options.CommitTimeout())
 	}
-	for _, p := range s.answered {
+	for _, p := range s.completed {
 		s.waiting = append(s.waiting, waiting{end: s.next, deadline: s.deadline, promise: p})
 	}
 	for _, f := range s.effects {
 		s.waiting = append(s.waiting, waiting{end: s.next, deadline: s.deadline, effect: f})
 	}
-	s.answered, s.effects = s.answered[:0], s.effects[:0]
+	s.completed, s.effects = s.completed[:0], s.effects[:0]
 }
 
-// release lets go what the high watermark of this shard's epoch has passed. That of another epoch
-// says nothing of these records: they may have been lost, and others be in their place.
-func (s *Shard) release() {
+// releaseCommitted delivers the responses and runs the effects that the high watermark has passed. Only the high
+// watermark of this shard's epoch counts: in a later epoch the records may have been truncated and replaced.
+func (s *Shard) releaseCommitted() {
 	if s.first == len(s.waiting) {
 		return
 	}
@@ -58,8 +58,8 @@ func (s *Shard) release() {
 	}
 }
 
-// expire answers those whose records take too long to be replicated. The records stay: the
-// operation may yet be committed, and its effects come then.
+// expire fails the responses whose records were not replicated in time. The records stay in the log and may still be
+// committed, so their effects remain queued.
 func (s *Shard) expire() {
 	now := time.Now()
 	kept := s.waiting[:0]
@@ -68,7 +68,7 @@ func (s *Shard) expire() {
 		case w.deadline.After(now):
 			kept = append(kept, w)
 		case w.promise != nil:
-			w.promise.release(AnswerFor(protocol.ErrRequestTimedOut))
+			w.promise.release(ClientError(protocol.ErrRequestTimedOut))
 		default:
 			w.deadline = now.Add(s.options.CommitTimeout())
 			kept = append(kept, w)
@@ -78,22 +78,22 @@ func (s *Shard) expire() {
 	s.waiting, s.first = kept, 0
 }
 
-// drop throws the machine away after a failed append: nobody knows what the log holds. It is
-// replayed next.
-func (s *Shard) drop(err error) {
+// discardState discards the state machine after a failed append, which leaves the log's contents unknown. The shard
+// then reloads it.
+func (s *Shard) discardState(err error) {
 	if s.machine == nil {
 		return
 	}
-	s.logger.Warn("the coordinator's state is replayed: its log failed", "error", err)
-	s.unload(AnswerFor(err))
-	s.state = protocol.ErrCoordinatorLoadInProgress
+	s.logger.Warn("coordinator log failure; reloading state", "error", err)
+	s.unload(ClientError(err))
+	s.unavailableErr = protocol.ErrCoordinatorLoadInProgress
 }
 
-// unload throws the machine away. What was committed in this shard's epoch is still answered as it
-// was, also when the epoch is over; everybody else gets err.
+// unload discards the state machine. Responses committed in this shard's epoch are still delivered, even if the
+// epoch has ended; all others fail with err.
 func (s *Shard) unload(err error) {
-	s.release()
-	s.state = err
+	s.releaseCommitted()
+	s.unavailableErr = err
 	s.cancelTimers()
 	s.machine.Unloaded()
 	s.machine = nil
@@ -103,16 +103,16 @@ func (s *Shard) unload(err error) {
 			w.promise.release(err)
 		}
 	}
-	for _, p := range s.answered {
+	for _, p := range s.completed {
 		p.release(err)
 	}
 	for p := range s.open {
-		p.given = true
+		p.completed = true
 		p.release(err)
 	}
 	clear(s.open)
 	clear(s.waiting)
-	clear(s.answered)
+	clear(s.completed)
 	clear(s.effects)
-	s.waiting, s.answered, s.effects, s.first = s.waiting[:0], s.answered[:0], s.effects[:0], 0
+	s.waiting, s.completed, s.effects, s.first = s.waiting[:0], s.completed[:0], s.effects[:0], 0
 }

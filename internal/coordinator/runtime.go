@@ -15,53 +15,52 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// Options are what NewRuntime needs.
+// Options configures a Runtime.
 type Options struct {
 	Topic string // the internal topic
 	Store *metadata.Store
-	// Log finds this broker's replica of a partition.
+	// Log returns this broker's replica of a partition.
 	Log    func(index int32) (Log, error)
-	New    func(*Shard) Machine
+	New    func(*Shard) StateMachine
 	Now    func() time.Time // wall clock
 	Logger *slog.Logger
-	// CommitTimeout is how long an answer waits for the replication of its records.
+	// CommitTimeout is how long a response waits for its records to be replicated.
 	CommitTimeout func() time.Duration
-	Codec         record.Codec  // of the records appended
-	ReloadPause   time.Duration // before a log that could not be loaded is tried again
+	Codec         record.Codec  // compression of appended batches
+	ReloadBackoff time.Duration // delay before a failed load is retried
 
-	loads chan struct{} // as many as may load at once
+	loads chan struct{} // semaphore for concurrent loads
 }
 
-// Runtime is the shards of one internal topic that this broker leads.
+// Runtime runs a shard for each partition of an internal topic that this broker leads.
 type Runtime struct {
 	options Options
 
 	mu      sync.RWMutex
-	running bool             // between Run's begin and its end: Apply starts shards
-	shards  map[int32]*Shard // of the partitions that are led here
-	// ending are the shards that ended last, of partitions that are led elsewhere now. They may
-	// still be at it: a shard of a later epoch waits for them.
-	ending map[int32]*Shard
-	all    sync.WaitGroup
+	running bool             // Run is active, so Apply starts shards
+	shards  map[int32]*Shard // by partition led by this broker
+	// stopping holds the canceled shards of partitions now led elsewhere. They may still be running, so a shard of a
+	// later epoch waits for them.
+	stopping map[int32]*Shard
+	wg       sync.WaitGroup
 }
 
 // NewRuntime returns a runtime without shards; Run starts them.
 func NewRuntime(o Options) *Runtime {
 	o.loads = make(chan struct{}, max(2, runtime.GOMAXPROCS(0)))
-	if o.ReloadPause == 0 {
-		o.ReloadPause = time.Second
+	if o.ReloadBackoff == 0 {
+		o.ReloadBackoff = time.Second
 	}
 	return &Runtime{
-		options: o, shards: make(map[int32]*Shard), ending: make(map[int32]*Shard),
+		options: o, shards: make(map[int32]*Shard), stopping: make(map[int32]*Shard),
 	}
 }
 
-// Run serves the partitions this broker leads, as the metadata says, until ctx ends, and returns
-// when every shard has ended.
+// Run serves the partitions this broker leads until ctx ends. It returns after all shards have stopped.
 func (r *Runtime) Run(ctx context.Context) error {
 	r.mu.Lock()
 	r.running = true
-	r.followLocked(r.options.Store.Image())
+	r.reconcileLocked(r.options.Store.Image())
 	r.mu.Unlock()
 	<-ctx.Done()
 	r.mu.Lock()
@@ -71,23 +70,23 @@ func (r *Runtime) Run(ctx context.Context) error {
 		delete(r.shards, i)
 	}
 	r.mu.Unlock()
-	r.all.Wait()
+	r.wg.Wait()
 	return nil
 }
 
-// Apply follows a change of the metadata. It never waits.
+// Apply handles a metadata change. It does not block.
 func (r *Runtime) Apply(_, next *metadata.Image, delta *metadata.Delta) {
-	if !r.concerned(delta) {
+	if !r.affectsTopic(delta) {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.running {
-		r.followLocked(next)
+		r.reconcileLocked(next)
 	}
 }
 
-func (r *Runtime) concerned(delta *metadata.Delta) bool {
+func (r *Runtime) affectsTopic(delta *metadata.Delta) bool {
 	for _, topics := range [][]*metadata.Topic{delta.ChangedTopics, delta.DeletedTopics} {
 		for _, t := range topics {
 			if t.Name == r.options.Topic {
@@ -98,9 +97,9 @@ func (r *Runtime) concerned(delta *metadata.Delta) bool {
 	return false
 }
 
-// followLocked starts the shards of partitions that this broker leads in a new epoch and stops the
-// others.
-func (r *Runtime) followLocked(img *metadata.Image) {
+// reconcileLocked starts a shard for each partition that this broker leads in a new epoch and stops obsolete shards.
+// The caller must hold r.mu.
+func (r *Runtime) reconcileLocked(img *metadata.Image) {
 	led := make(map[int32]record.LeaderEpoch)
 	if t := img.Topic(r.options.Topic); t != nil {
 		for _, p := range t.Partitions {
@@ -114,7 +113,7 @@ func (r *Runtime) followLocked(img *metadata.Image) {
 			s.cancel()
 			if !ok {
 				delete(r.shards, i)
-				r.ending[i] = s
+				r.stopping[i] = s
 			}
 		}
 	}
@@ -128,54 +127,54 @@ func (r *Runtime) followLocked(img *metadata.Image) {
 func (r *Runtime) startLocked(index int32, epoch record.LeaderEpoch) {
 	log, err := r.options.Log(index)
 	if err != nil {
-		r.options.Logger.Error("a coordinator has no log", "topic", r.options.Topic, "partition",
+		r.options.Logger.Error("cannot start coordinator shard: log unavailable", "topic", r.options.Topic, "partition",
 			index, "error", err)
 		return
 	}
 	s := newShard(&r.options, index, epoch, log)
 	if s.previous = r.shards[index]; s.previous == nil {
-		s.previous = r.ending[index]
+		s.previous = r.stopping[index]
 	}
-	delete(r.ending, index)
+	delete(r.stopping, index)
 	r.shards[index] = s
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	r.all.Add(1)
+	r.wg.Add(1)
 	go func() {
-		defer r.all.Done()
+		defer r.wg.Done()
 		s.run(ctx)
-		r.forget(s)
+		r.removeStopped(s)
 	}()
 }
 
-// forget lets go of a shard that has ended.
-func (r *Runtime) forget(s *Shard) {
+// removeStopped drops the reference to a stopped shard.
+func (r *Runtime) removeStopped(s *Shard) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.ending[s.Index] == s {
-		delete(r.ending, s.Index)
+	if r.stopping[s.Index] == s {
+		delete(r.stopping, s.Index)
 	}
 }
 
 func newShard(o *Options, index int32, epoch record.LeaderEpoch, log Log) *Shard {
 	s := &Shard{
 		Index: index, Epoch: epoch, options: o, log: log,
-		logger:  o.Logger.With("topic", o.Topic, "partition", index, "epoch", epoch),
-		inbox:   make(chan *op, inboxSize),
-		ended:   make(chan struct{}),
-		state:   protocol.ErrCoordinatorLoadInProgress,
-		builder: record.NewBuilder(o.Codec, 0),
-		encoder: protocol.NewEncoder(),
-		watcher: replica.NewWatcher(),
-		timers:  make(map[TimerKey]*timer),
-		open:    make(map[*promise]struct{}),
+		logger:         o.Logger.With("topic", o.Topic, "partition", index, "epoch", epoch),
+		inbox:          make(chan *op, inboxSize),
+		ended:          make(chan struct{}),
+		unavailableErr: protocol.ErrCoordinatorLoadInProgress,
+		builder:        record.NewBuilder(o.Codec, 0),
+		encoder:        protocol.NewEncoder(),
+		watcher:        replica.NewWatcher(),
+		timers:         make(map[TimerKey]*timer),
+		open:           make(map[*promise]struct{}),
 	}
 	s.watch = s.watcher.NewWatch(nil)
 	return s
 }
 
-// Shard returns the shard that a key belongs to: NOT_COORDINATOR where another broker leads it,
-// and, as Kafka says, while the topic doesn't exist.
+// Shard returns the shard that owns key. It returns NOT_COORDINATOR if another broker leads the partition or, as in
+// Kafka, if the topic does not exist.
 func (r *Runtime) Shard(key string) (*Shard, error) {
 	t := r.options.Store.Image().Topic(r.options.Topic)
 	if t == nil {
@@ -195,8 +194,8 @@ func (r *Runtime) ByPartition(index int32) (*Shard, error) {
 	return s, nil
 }
 
-// Started tells whether Run has begun: COORDINATOR_LOAD_IN_PROGRESS before, when what all shards
-// know can't be listed yet, and after its end.
+// Started returns nil while Run is active. Otherwise the set of shards is incomplete, and it returns
+// COORDINATOR_LOAD_IN_PROGRESS.
 func (r *Runtime) Started() error {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -206,7 +205,7 @@ func (r *Runtime) Started() error {
 	return nil
 }
 
-// Shards returns the shards that run here.
+// Shards returns the shards running on this broker.
 func (r *Runtime) Shards() []*Shard {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -217,14 +216,14 @@ func (r *Runtime) Shards() []*Shard {
 	return out
 }
 
-// Loads is how far the shards are with loading.
+// Loads summarizes the shards' load progress.
 type Loads struct {
-	Loading int           // shards that aren't loaded
-	Bytes   int64         // read by the last load of each
-	Slowest time.Duration // complete load
+	Loading int           // shards not yet loaded
+	Bytes   int64         // total read by each shard's latest load
+	Slowest time.Duration // longest completed load
 }
 
-// Loads sums up what the shards load.
+// Loads returns the load progress of all shards.
 func (r *Runtime) Loads() Loads {
 	var l Loads
 	for _, s := range r.Shards() {
@@ -237,9 +236,8 @@ func (r *Runtime) Loads() Loads {
 	return l
 }
 
-// PartitionFor is the partition of an internal topic of n partitions that a group or a
-// transactional id belongs to: the absolute value of Java's hash of the string, whose smallest
-// value, which has none, counts as 0.
+// PartitionFor returns which of an internal topic's n partitions owns a group ID or transactional ID. It uses the
+// absolute value of Java's String.hashCode, with MinInt32 mapped to 0.
 func PartitionFor(key string, n int) int32 {
 	var h int32
 	for _, c := range utf16.Encode([]rune(key)) {

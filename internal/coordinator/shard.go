@@ -14,87 +14,86 @@ import (
 )
 
 const (
-	// inboxSize bounds the operations that wait for their turn; who comes later waits outside.
+	// inboxSize limits the queued operations; further callers block.
 	inboxSize = 256
-	// maxTurn bounds the operations whose records go into one append. Nobody's answer waits for
-	// more than these.
-	maxTurn = 1024
+	// maxRoundOps limits the operations batched into one append, and thus how many a response can wait for.
+	maxRoundOps = 1024
 )
 
-// A Shard is the machine of one partition and the goroutine that runs it.
+// A Shard is the state machine of one partition and the goroutine that runs it.
 type Shard struct {
-	Index int32 // of the partition
-	// Epoch is the partition's leader epoch, which markers carry as the coordinator's epoch.
+	Index int32 // partition index
+	// Epoch is the partition's leader epoch. Markers carry it as the coordinator epoch.
 	Epoch record.LeaderEpoch
 
 	options  *Options
 	logger   *slog.Logger
 	log      Log
-	previous *Shard // of an earlier epoch: it ends first; nil: there was none
+	previous *Shard // shard of an earlier epoch that must stop first, or nil
 	inbox    chan *op
 	cancel   context.CancelFunc
-	ended    chan struct{} // closed when the goroutine has ended
+	ended    chan struct{} // closed when the goroutine exits
 	loaded   loadProgress
 
-	// What follows belongs to the goroutine.
-	machine   Machine // nil while there is none: operations get state
-	state     error
-	next      record.Offset // of the next record that is replayed
-	writable  error         // why the log takes nothing now, nil if it does
-	deadline  time.Time     // of the answers given in this turn, zero before the first
-	builder   *record.Builder
-	encoder   *protocol.Encoder
-	watcher   *replica.Watcher
-	watch     *replica.Watch
-	moved     []*replica.Watch // what watcher.Take fills
-	timers    map[TimerKey]*timer
-	open      map[*promise]struct{} // promises whose operation ended without an answer
-	answered  []*promise            // by the operation in hand
-	effects   []func()              // of the operation in hand
-	following []*op                 // to be run behind the operation in hand
-	checked   checked               // by the operation in hand
-	waiting   []waiting             // from first on: for the high watermark, by offset
-	first     int
+	// The remaining fields are owned by the shard's goroutine.
+	machine        StateMachine // nil unless loaded; operations then fail with unavailableErr
+	unavailableErr error
+	next           record.Offset // offset of the next record to replay
+	writeErr       error         // why the log rejects appends, or nil
+	deadline       time.Time     // commit deadline of this round; zero until first needed
+	builder        *record.Builder
+	encoder        *protocol.Encoder
+	watcher        *replica.Watcher
+	watch          *replica.Watch
+	moved          []*replica.Watch // buffer for watcher.Take
+	timers         map[TimerKey]*timer
+	open           map[*promise]struct{} // promises whose operation ended without a response
+	completed      []*promise            // by the current operation
+	effects        []func()              // of the current operation
+	followUps      []*op                 // run right after the current operation
+	checked        checkedRecords        // by the current operation
+	waiting        []waiting             // waiting[first:] awaits the high watermark, in offset order
+	first          int
 }
 
 // op is one operation.
 type op struct {
-	promise *promise // nil for a timer's
+	promise *promise // nil for internal operations
 	decide  func() ([]Record, error)
 
-	txn     *Txn           // the records are a transaction's
-	marker  *record.Marker // the operation is the end of a transaction
-	version int16          // of that transaction
+	txn     *Txn           // set if the records are transactional
+	marker  *record.Marker // set if the operation ends a transaction
+	version int16          // transaction version for marker
 
-	timer *timer // the operation is a timer's, of key
+	timer *timer // set if the timer with key fired
 	key   TimerKey
 }
 
-// Txn is the open transaction that records are part of.
+// Txn identifies the open transaction that records belong to.
 type Txn struct {
 	ProducerID    record.ProducerID
 	ProducerEpoch record.ProducerEpoch
-	// Verified is called with the log locked when the producer has no open transaction there; an
-	// error refuses the records. nil lets all pass.
+	// Verified is called with the log locked if the producer has no open transaction in it. An error rejects the
+	// records. If Verified is nil, they are accepted.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
 }
 
-// waiting is what is to happen when everything below end is committed.
+// waiting is a response or effect to release once all records below end are committed.
 type waiting struct {
 	end      record.Offset
 	deadline time.Time
-	promise  *promise // or
+	promise  *promise // either promise or effect is set
 	effect   func()
 }
 
-// Then has effect called, on the shard's goroutine, once everything that the operation in hand
-// records is committed. Effects that a lost machine owed are begun again by Loaded.
-func (s *Shard) Then(effect func()) { s.effects = append(s.effects, effect) }
+// AfterCommit runs effect on the shard's goroutine once the current operation's records are committed. Effects are
+// dropped with a discarded state machine; Loaded must restart them.
+func (s *Shard) AfterCommit(effect func()) { s.effects = append(s.effects, effect) }
 
-// Now is the wall clock.
+// Now returns the wall-clock time.
 func (s *Shard) Now() time.Time { return s.options.Now() }
 
-// post puts an operation into the inbox.
+// post enqueues an operation.
 func (s *Shard) post(ctx context.Context, o *op) error {
 	select {
 	case s.inbox <- o:
@@ -106,7 +105,7 @@ func (s *Shard) post(ctx context.Context, o *op) error {
 	}
 }
 
-// run loads the machine and serves operations until ctx ends.
+// run loads the state machine and serves operations until ctx ends.
 func (s *Shard) run(ctx context.Context) {
 	defer close(s.ended)
 	if s.previous != nil {
@@ -117,16 +116,16 @@ func (s *Shard) run(ctx context.Context) {
 	defer s.log.Unwatch(s.watch)
 	for ctx.Err() == nil {
 		if err := s.load(ctx); err != nil {
-			s.pause(ctx, err)
+			s.backOff(ctx, err)
 			continue
 		}
 		s.serve(ctx)
 	}
-	s.state = protocol.ErrNotCoordinator
-	s.refuseQueued()
+	s.unavailableErr = protocol.ErrNotCoordinator
+	s.rejectQueued()
 }
 
-// serve runs operations until ctx ends or the machine is lost.
+// serve runs operations until ctx ends or the state machine is discarded.
 func (s *Shard) serve(ctx context.Context) {
 	for s.machine != nil {
 		var expiry <-chan time.Time
@@ -137,37 +136,37 @@ func (s *Shard) serve(ctx context.Context) {
 		case <-ctx.Done():
 			s.unload(protocol.ErrNotCoordinator)
 		case o := <-s.inbox:
-			s.turn(o)
+			s.runRound(o)
 		case <-s.watcher.C:
-			s.moved = s.watcher.Take(s.moved[:0])
-			s.release()
+			s.moved = s.watcher.Drain(s.moved[:0])
+			s.releaseCommitted()
 		case <-expiry:
 			s.expire()
 		}
 	}
 }
 
-// turn runs the operation and those that wait behind it, and appends what they record as one batch.
-func (s *Shard) turn(o *op) {
+// runRound runs o and the operations queued behind it, and appends their records as one batch.
+func (s *Shard) runRound(o *op) {
 	var end record.Offset
-	end, s.writable = s.log.Writable(s.Epoch)
+	end, s.writeErr = s.log.Writable(s.Epoch)
 	s.deadline = time.Time{}
-	if s.writable == nil && end != s.next {
-		s.drop(fmt.Errorf("somebody else wrote to the log: it ends at %d, the state at %d", end,
+	if s.writeErr == nil && end != s.next {
+		s.discardState(fmt.Errorf("unexpected write to coordinator log: log end offset is %d, expected %d", end,
 			s.next))
 	}
 	for n := 0; o != nil; n++ {
-		s.guard(func() { s.take(o) })
+		s.recoverPanic(func() { s.runOp(o) })
 		if s.machine == nil {
-			o.refuse(s.state)
-			s.following = nil
+			o.reject(s.unavailableErr)
+			s.followUps = nil
 		}
-		if len(s.following) > 0 {
-			o, s.following = s.following[0], s.following[1:]
+		if len(s.followUps) > 0 {
+			o, s.followUps = s.followUps[0], s.followUps[1:]
 			continue
 		}
 		o = nil
-		if n < maxTurn {
+		if n < maxRoundOps {
 			select {
 			case o = <-s.inbox:
 			default:
@@ -175,38 +174,38 @@ func (s *Shard) turn(o *op) {
 		}
 	}
 	if s.machine != nil && s.flush() == nil {
-		s.guard(s.release)
+		s.recoverPanic(s.releaseCommitted)
 	}
 }
 
-// guard keeps a panic in a machine from ending the process: the machine is replaced by what its log
-// says.
-func (s *Shard) guard(f func()) {
+// recoverPanic runs f. On a panic it discards the state machine, to be reloaded from the log, instead of crashing
+// the process.
+func (s *Shard) recoverPanic(f func()) {
 	defer func() {
 		if r := recover(); r != nil {
-			s.logger.Error("a coordinator's operation panicked", "panic", r, "stack",
+			s.logger.Error("panic in coordinator operation", "panic", r, "stack",
 				string(debug.Stack()))
-			s.drop(fmt.Errorf("panic: %v", r))
+			s.discardState(fmt.Errorf("panic: %v", r))
 		}
 	}()
 	f()
 }
 
-// take runs one operation.
-func (s *Shard) take(o *op) {
+// runOp runs one operation.
+func (s *Shard) runOp(o *op) {
 	if s.machine == nil {
-		o.refuse(s.state)
+		o.reject(s.unavailableErr)
 		return
 	}
 	if o.timer != nil && s.timers[o.key] != o.timer {
-		return // canceled or replaced while it waited
+		return // canceled or replaced while queued
 	}
-	if o.promise != nil && errors.Is(AnswerFor(s.writable), protocol.ErrNotCoordinator) {
-		// Another broker may coordinate by now, so nothing is true here any more, heartbeats and reads included.
-		o.refuse(protocol.ErrNotCoordinator)
+	if o.promise != nil && errors.Is(ClientError(s.writeErr), protocol.ErrNotCoordinator) {
+		// Another broker may be the coordinator by now, so the state may be stale. Reject heartbeats and reads too.
+		o.reject(protocol.ErrNotCoordinator)
 		return
 	}
-	s.checked = checked{}
+	s.checked = checkedRecords{}
 	var err error
 	switch {
 	case o.marker != nil:
@@ -216,53 +215,53 @@ func (s *Shard) take(o *op) {
 	default:
 		err = s.decide(o)
 	}
-	if s.machine != nil { // else it was lost under way, and turn answers
-		s.settle(o, err)
+	if s.machine != nil { // if it was discarded, runRound rejects the operation
+		s.enqueueResults(o, err)
 	}
 }
 
-// refuse answers an operation that wasn't run, or whose shard is gone.
-func (o *op) refuse(err error) {
-	if o.promise != nil && !o.promise.given {
-		o.promise.given = true
+// reject fails an operation that did not run or whose state machine was discarded.
+func (o *op) reject(err error) {
+	if o.promise != nil && !o.promise.completed {
+		o.promise.completed = true
 		o.promise.release(err)
 	}
 }
 
-// pause waits before the log is tried again. Operations are refused meanwhile.
-func (s *Shard) pause(ctx context.Context, err error) {
+// backOff waits before a failed load is retried, rejecting operations meanwhile.
+func (s *Shard) backOff(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	s.logger.Error("loading the coordinator's state failed", "error", err)
-	s.state = AnswerFor(err)
-	again := time.NewTimer(s.options.ReloadPause)
-	defer again.Stop()
+	s.logger.Error("failed to load coordinator state", "error", err)
+	s.unavailableErr = ClientError(err)
+	retry := time.NewTimer(s.options.ReloadBackoff)
+	defer retry.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-again.C:
+		case <-retry.C:
 			return
 		case o := <-s.inbox:
-			s.take(o)
+			s.runOp(o)
 		case <-s.watcher.C:
-			s.moved = s.watcher.Take(s.moved[:0])
+			s.moved = s.watcher.Drain(s.moved[:0])
 		}
 	}
 }
 
-// refuseQueued answers what is in the inbox.
-func (s *Shard) refuseQueued() {
+// rejectQueued rejects all operations in the inbox.
+func (s *Shard) rejectQueued() {
 	for {
 		select {
 		case o := <-s.inbox:
-			s.take(o)
+			s.runOp(o)
 		default:
 			return
 		}
 	}
 }
 
-// Machine is the shard's machine, for operations, which run on its goroutine.
-func (s *Shard) Machine() Machine { return s.machine }
+// StateMachine returns the shard's state machine. It may only be called from an operation.
+func (s *Shard) StateMachine() StateMachine { return s.machine }

@@ -16,24 +16,24 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// counter is a machine that counts what was committed for each group.
+// counter is a state machine that stores one committed value per group.
 type counter struct {
 	sh       *coordinator.Shard
 	at       map[string]int64
 	pending  map[record.ProducerID]map[string]int64
 	loaded   int
 	unloaded int
-	waiters  []*coordinator.Answer[string]
+	waiters  []*coordinator.Response[string]
 }
 
-func (c *counter) Kinds(t int16) (key, value protocol.Record) {
+func (c *counter) RecordFor(t int16) (key, value protocol.Record) {
 	if t > 1 {
 		return nil, nil
 	}
 	return new(protocol.OffsetCommitKey), new(protocol.OffsetCommitValue)
 }
 
-func (c *counter) Replay(at coordinator.At, key, value protocol.Record) {
+func (c *counter) Replay(at coordinator.Position, key, value protocol.Record) {
 	k := key.(*protocol.OffsetCommitKey)
 	if value == nil {
 		delete(c.at, k.Group)
@@ -53,7 +53,7 @@ func (c *counter) Replay(at coordinator.At, key, value protocol.Record) {
 	c.at[k.Group] = v
 }
 
-func (c *counter) EndTxn(at coordinator.At, commit bool) {
+func (c *counter) EndTxn(at coordinator.Position, commit bool) {
 	if commit {
 		for g, v := range c.pending[at.ProducerID] {
 			c.at[g] = v
@@ -70,12 +70,12 @@ func set(group string, v int64) coordinator.Record {
 		&protocol.OffsetCommitValue{Offset: v})
 }
 
-// bench is a shard over a log in memory.
+// rig is a shard backed by an in-memory log.
 type rig struct {
 	t       *testing.T
 	rt      *coordinator.Runtime
 	store   *metadata.Store
-	machine *counter // the newest
+	machine *counter // the latest instance
 	cancel  context.CancelFunc
 	done    chan struct{}
 }
@@ -97,7 +97,7 @@ func newRig(t *testing.T, log coordinator.Log) *rig {
 	r.rt = coordinator.NewRuntime(coordinator.Options{
 		Topic: topic, Store: r.store,
 		Log: func(int32) (coordinator.Log, error) { return log, nil },
-		New: func(sh *coordinator.Shard) coordinator.Machine {
+		New: func(sh *coordinator.Shard) coordinator.StateMachine {
 			r.machine = &counter{
 				sh: sh, at: make(map[string]int64),
 				pending: make(map[record.ProducerID]map[string]int64),
@@ -128,8 +128,8 @@ func (r *rig) shard() *coordinator.Shard {
 
 func (r *rig) set(group string, v int64) (string, error) {
 	return coordinator.Do(context.Background(), r.shard(),
-		func(a *coordinator.Answer[string]) ([]coordinator.Record, error) {
-			a.Give(fmt.Sprintf("%s was %d", group, r.machine.at[group]))
+		func(a *coordinator.Response[string]) ([]coordinator.Record, error) {
+			a.Set(fmt.Sprintf("%s was %d", group, r.machine.at[group]))
 			return []coordinator.Record{set(group, v)}, nil
 		})
 }
@@ -152,7 +152,7 @@ func (r *rig) must(_ any, err error) {
 	}
 }
 
-func bubble(t *testing.T, log *coordtest.Log, f func(*rig)) {
+func withRig(t *testing.T, log *coordtest.Log, f func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, log)
 		defer r.stop()
@@ -160,51 +160,51 @@ func bubble(t *testing.T, log *coordtest.Log, f func(*rig)) {
 	})
 }
 
-func TestStateIsWhatTheLogSays(t *testing.T) {
+func TestStateIsRestoredFromLog(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(r.set("a", 1))
 		r.must(r.set("a", 2))
 		r.must(r.set("b", 5))
 	})
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		if a, b := r.get("a"), r.get("b"); a != 2 || b != 5 {
 			t.Errorf("after a restart a is %d, b is %d", a, b)
 		}
 	})
 }
 
-func TestAnswerWaitsForTheHighWatermark(t *testing.T) {
+func TestResponseWaitsForHighWatermark(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		log.Hold()
-		answered := make(chan error, 2)
-		go func() { _, err := r.set("a", 1); answered <- err }()
+		results := make(chan error, 2)
+		go func() { _, err := r.set("a", 1); results <- err }()
 		synctest.Wait()
-		go func() { r.get("a"); answered <- nil }() // sees what isn't committed, so it waits too
+		go func() { r.get("a"); results <- nil }() // reads uncommitted state, so it waits too
 		synctest.Wait()
-		if len(answered) > 0 {
-			t.Fatal("answered before the records were committed")
+		if len(results) > 0 {
+			t.Fatal("responded before the records were committed")
 		}
 		log.Release()
-		r.must(nil, <-answered)
-		r.must(nil, <-answered)
+		r.must(nil, <-results)
+		r.must(nil, <-results)
 	})
 }
 
-func TestUncommittedAnswerHasADeadline(t *testing.T) {
+func TestUncommittedResponseTimesOut(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		log.Hold()
-		began := time.Now()
+		start := time.Now()
 		_, err := r.set("a", 1)
 		if !errors.Is(err, protocol.ErrCoordinatorNotAvailable) ||
-			time.Since(began) != 5*time.Second {
-			t.Errorf("%v after %v", err, time.Since(began))
+			time.Since(start) != 5*time.Second {
+			t.Errorf("%v after %v", err, time.Since(start))
 		}
 		log.Release()
 		if r.get("a") != 1 {
-			t.Error("the state went with the answer")
+			t.Error("state was lost when the response timed out")
 		}
 	})
 }
@@ -217,12 +217,12 @@ func TestFailedAppendReplaysTheLog(t *testing.T) {
 		}
 		return nil
 	}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(r.set("a", 1))
 		deferred := make(chan error, 1)
 		go func() {
 			_, err := coordinator.Do(context.Background(), r.shard(),
-				func(a *coordinator.Answer[string]) ([]coordinator.Record, error) {
+				func(a *coordinator.Response[string]) ([]coordinator.Record, error) {
 					r.machine.waiters = append(r.machine.waiters, a)
 					return nil, nil
 				})
@@ -230,10 +230,10 @@ func TestFailedAppendReplaysTheLog(t *testing.T) {
 		}()
 		synctest.Wait()
 		if _, err := r.set("a", 2); !errors.Is(err, protocol.ErrNotCoordinator) {
-			t.Errorf("the failed append was answered %v", err)
+			t.Errorf("failed append returned %v", err)
 		}
 		if err := <-deferred; !errors.Is(err, protocol.ErrNotCoordinator) {
-			t.Errorf("the deferred answer was %v", err)
+			t.Errorf("deferred response returned %v", err)
 		}
 		synctest.Wait()
 		if v := r.get("a"); v != 1 {
@@ -245,10 +245,10 @@ func TestFailedAppendReplaysTheLog(t *testing.T) {
 
 func TestPanicReplaysTheLog(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(r.set("a", 1))
 		if _, err := r.set("a", 13); err == nil {
-			t.Error("an operation that panicked was answered")
+			t.Error("operation that panicked succeeded")
 		}
 		synctest.Wait()
 		if v := r.get("a"); v != 1 {
@@ -257,16 +257,16 @@ func TestPanicReplaysTheLog(t *testing.T) {
 	})
 }
 
-func TestDeferredAnswerIsGivenByAnotherOperation(t *testing.T) {
+func TestDeferredResponseIsSetByLaterOperation(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		got := make(chan string, 1)
 		go func() {
 			v, _ := coordinator.Do(context.Background(), r.shard(),
-				func(a *coordinator.Answer[string]) ([]coordinator.Record, error) {
+				func(a *coordinator.Response[string]) ([]coordinator.Record, error) {
 					r.machine.sh.After(coordinator.TimerKey{Kind: "join"}, time.Minute,
 						func() ([]coordinator.Record, error) {
-							a.Give("joined")
+							a.Set("joined")
 							return []coordinator.Record{set("a", 7)}, nil
 						})
 					return nil, nil
@@ -281,7 +281,7 @@ func TestDeferredAnswerIsGivenByAnotherOperation(t *testing.T) {
 
 func TestTimerIsReplacedAndCanceled(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		arm := func(d time.Duration, v int64) {
 			r.must(coordinator.Read(context.Background(), r.shard(), func() bool {
 				r.machine.sh.After(coordinator.TimerKey{Kind: "x"}, d, func() ([]coordinator.Record,
@@ -305,46 +305,46 @@ func TestTimerIsReplacedAndCanceled(t *testing.T) {
 	})
 }
 
-func TestRefusedRecordChangesNothing(t *testing.T) {
+func TestRejectedRecordLeavesStateUnchanged(t *testing.T) {
 	log := &coordtest.Log{MaxBytes: 330}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		long := string(make([]byte, 300))
 		if v, err := r.set(long, 1); !errors.Is(err, protocol.ErrUnknownServerError) {
 			t.Errorf("a record that is too large: %q, %v", v, err)
 		}
-		log.Refuse(protocol.ErrNotEnoughReplicas)
+		log.SetWritableError(protocol.ErrNotEnoughReplicas)
 		if _, err := r.set("a", 1); !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
 			t.Errorf("too few replicas: %v", err)
 		}
-		log.Refuse(nil)
+		log.SetWritableError(nil)
 		if r.get("a") != 0 || r.machine.unloaded != 0 {
-			t.Error("a refusal changed the state")
+			t.Error("rejected record changed the state")
 		}
 	})
 }
 
 func TestRecordsAreSplitOverBatches(t *testing.T) {
 	log := &coordtest.Log{MaxBytes: 330}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(coordinator.Do(context.Background(), r.shard(),
-			func(a *coordinator.Answer[int]) ([]coordinator.Record, error) {
+			func(a *coordinator.Response[int]) ([]coordinator.Record, error) {
 				var out []coordinator.Record
 				for i := range 20 {
 					out = append(out, set(fmt.Sprint("group-", i), int64(100+i)))
 				}
-				a.Give(0)
+				a.Set(0)
 				return out, nil
 			}))
 		if n := len(log.Batches()); n < 5 {
 			t.Errorf("%d batches", n)
 		}
 		if v := r.get("group-19"); v != 119 {
-			t.Errorf("the last record says %d", v)
+			t.Errorf("last record has value %d", v)
 		}
 	})
 }
 
-func TestTransactionalRecordsHoldOnceItEnds(t *testing.T) {
+func TestTransactionalRecordsApplyOnCommit(t *testing.T) {
 	log := &coordtest.Log{}
 	txn := coordinator.Txn{ProducerID: 9, ProducerEpoch: 2}
 	end := func(r *rig, c record.ControlType) {
@@ -355,13 +355,13 @@ func TestTransactionalRecordsHoldOnceItEnds(t *testing.T) {
 	}
 	put := func(r *rig, v int64) error {
 		_, err := coordinator.DoTxn(context.Background(), r.shard(), txn,
-			func(a *coordinator.Answer[int]) ([]coordinator.Record, error) {
-				a.Give(0)
+			func(a *coordinator.Response[int]) ([]coordinator.Record, error) {
+				a.Set(0)
 				return []coordinator.Record{set("a", v)}, nil
 			})
 		return err
 	}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		r.must(nil, put(r, 1))
 		if v := r.get("a"); v != 0 {
 			t.Errorf("a is %d within the transaction", v)
@@ -371,7 +371,7 @@ func TestTransactionalRecordsHoldOnceItEnds(t *testing.T) {
 		end(r, record.Abort)
 		r.must(nil, put(r, 3))
 	})
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		if v := r.get("a"); v != 1 {
 			t.Errorf("a is %d after a restart", v)
 		}
@@ -384,12 +384,12 @@ func TestTransactionalRecordsHoldOnceItEnds(t *testing.T) {
 		}
 		if err := put(r, 4); !errors.Is(err, protocol.ErrInvalidTxnState) ||
 			r.machine.unloaded > 0 {
-			t.Errorf("a refused transaction: %v, unloaded %d", err, r.machine.unloaded)
+			t.Errorf("rejected transaction: %v, unloaded %d", err, r.machine.unloaded)
 		}
 	})
 }
 
-func TestPartitionForIsJavasHash(t *testing.T) {
+func TestPartitionForMatchesJavaHash(t *testing.T) {
 	for key, want := range map[string]int32{
 		"": 0, "a": 47, "group": 47, "polygenelubricants": 0,
 		"ж😀": 7,
@@ -400,16 +400,15 @@ func TestPartitionForIsJavasHash(t *testing.T) {
 	}
 }
 
-// An operation whose records fit into a batch has them in one, though others' records came before
-// them.
+// An operation whose records fit in one batch is not split, even if other records precede them.
 func TestOperationIsNotTorn(t *testing.T) {
 	log := &coordtest.Log{MaxBytes: 330}
-	bubble(t, log, func(r *rig) {
+	withRig(t, log, func(r *rig) {
 		two := func(wait time.Duration, group string) {
 			_, err := coordinator.Do(context.Background(), r.shard(),
-				func(a *coordinator.Answer[bool]) ([]coordinator.Record, error) {
-					time.Sleep(wait) // the others come meanwhile
-					a.Give(true)
+				func(a *coordinator.Response[bool]) ([]coordinator.Record, error) {
+					time.Sleep(wait) // let the other operations queue up
+					a.Set(true)
 					return []coordinator.Record{set(group, 1), set(group, 2)}, nil
 				})
 			r.must(nil, err)
@@ -430,21 +429,21 @@ func TestOperationIsNotTorn(t *testing.T) {
 	})
 }
 
-// panicky is a log whose reads panic.
-type panicky struct{ *coordtest.Log }
+// panickingLog is a log whose reads panic.
+type panickingLog struct{ *coordtest.Log }
 
-func (panicky) ReadInternal([]byte, record.Offset) ([]byte, record.Offset, error) {
+func (panickingLog) ReadInternal([]byte, record.Offset) ([]byte, record.Offset, error) {
 	panic("unreadable")
 }
 
 func TestPanicWhileReadingIsAnError(t *testing.T) {
 	log := &coordtest.Log{}
-	bubble(t, log, func(r *rig) { r.must(r.set("a", 1)) })
+	withRig(t, log, func(r *rig) { r.must(r.set("a", 1)) })
 	synctest.Test(t, func(t *testing.T) {
-		r := newRig(t, panicky{log})
+		r := newRig(t, panickingLog{log})
 		defer r.stop()
 		if _, err := r.set("a", 2); err == nil {
-			t.Error("an operation was answered by a coordinator that can't be loaded")
+			t.Error("operation succeeded on a coordinator that cannot load")
 		}
 	})
 }

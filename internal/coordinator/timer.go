@@ -2,20 +2,20 @@ package coordinator
 
 import "time"
 
-// TimerKey names a timer: at most one of a key runs.
+// TimerKey identifies a timer. At most one timer per key is armed.
 type TimerKey struct {
 	Kind string
-	ID   string // of a group, a transactional id
-	Sub  string // of a member
+	ID   string // group ID or transactional ID
+	Sub  string // member ID
 }
 
 type timer struct {
 	*time.Timer
 }
 
-// After runs an operation when d has passed, unless Cancel or another After with the key comes
-// first. Timers are soft: they go with the machine, and Loaded arms them anew. It is called on the
-// shard's goroutine.
+// After runs an operation after d, unless Cancel or another After is called with the same key first. Timers are soft
+// state: they are discarded with the state machine and rearmed by Loaded. After must be called on the shard's
+// goroutine.
 func (s *Shard) After(key TimerKey, d time.Duration, decide func() ([]Record, error)) {
 	s.Cancel(key)
 	t := &timer{}
@@ -27,10 +27,10 @@ func (s *Shard) After(key TimerKey, d time.Duration, decide func() ([]Record, er
 	s.timers[key] = t
 }
 
-// Armed tells whether a timer of a key runs.
+// Armed reports whether the timer for key is armed.
 func (s *Shard) Armed(key TimerKey) bool { return s.timers[key] != nil }
 
-// Cancel stops the timer of a key, if there is one.
+// Cancel stops the timer for key, if any.
 func (s *Shard) Cancel(key TimerKey) {
 	if t := s.timers[key]; t != nil {
 		t.Stop()
@@ -38,8 +38,7 @@ func (s *Shard) Cancel(key TimerKey) {
 	}
 }
 
-// postTimer puts a timer's operation into the inbox. Whether the timer still holds is looked at
-// when its turn comes.
+// postTimer enqueues a timer's operation. runOp later checks that the timer is still current.
 func (s *Shard) postTimer(o *op) {
 	select {
 	case s.inbox <- o:
@@ -53,13 +52,13 @@ func (s *Shard) cancelTimers() {
 	}
 }
 
-// Follow runs an operation right behind the one in hand, before any other sees what that has left.
-func (s *Shard) Follow(decide func() ([]Record, error)) {
-	s.following = append(s.following, &op{decide: decide})
+// RunNext runs an operation immediately after the current one, before any other can observe the intermediate state.
+func (s *Shard) RunNext(decide func() ([]Record, error)) {
+	s.followUps = append(s.followUps, &op{decide: decide})
 }
 
-// Tell runs an operation of the coordinator's own, that nobody waits for. It never waits itself.
-func (s *Shard) Tell(decide func() ([]Record, error)) {
+// Submit enqueues an internal operation that has no response. It does not block.
+func (s *Shard) Submit(decide func() ([]Record, error)) {
 	o := &op{decide: decide}
 	select {
 	case s.inbox <- o:

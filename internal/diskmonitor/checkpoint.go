@@ -18,7 +18,7 @@ import (
 // baseline is the size of the logs at startup, so losing it deletes nothing.
 const checkpointFile = "jocko-disk-state.json"
 
-// checkpoint is the part of a diskState that survives restarts. See docs/format/log-dir.md.
+// checkpoint is the part of a diskState that survives restarts.
 type checkpoint struct {
 	Settings            settings                   `json:"settings"`
 	Baseline            int64                      `json:"baseline,omitempty"`

@@ -127,7 +127,7 @@ func (m *Monitor) removeSegments(logs []*commitlog.Log) {
 	for _, l := range logs {
 		g.Go(func() error {
 			m.runOnDir(l.Health(), func() {
-				if _, err := l.Retain(); err != nil && l.Err() == nil {
+				if _, err := l.EnforceRetention(); err != nil && l.Err() == nil {
 					m.Logger.Warn("retention failed", "partition", l.TP().String(), "error", err)
 				}
 			})

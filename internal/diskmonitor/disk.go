@@ -101,10 +101,10 @@ func (t *logTotals) add(l *logState, role retention.Role) {
 func (d *diskState) update(logs *logTotals, current settings) {
 	previous, previousUsed := d.model, d.model.Others+d.size
 	// If the capacity is below the file system's size, other files first use the difference.
-	rest := max(d.Capacity-d.Free-logs.bytes-logs.expired, 0)
-	overhead := min(logs.overhead, rest)
+	nonRecordBytes := max(d.Capacity-d.Free-logs.bytes-logs.expired, 0)
+	overhead := min(logs.overhead, nonRecordBytes)
 	d.model = retention.Disk{
-		Total: d.Capacity, Reserve: d.Reserve, Ceiling: current.Ceiling, Others: rest - overhead, Overhead: overhead,
+		Total: d.Capacity, Reserve: d.Reserve, Ceiling: current.Ceiling, Others: nonRecordBytes - overhead, Overhead: overhead,
 	}
 	d.size, d.expired = logs.bytes+overhead, logs.expired
 	if d.measured.IsZero() && previous.Baseline == 0 {

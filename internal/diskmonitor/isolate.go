@@ -24,9 +24,9 @@ func (m *Monitor) runOnDir(dir *commitlog.DirHealth, f func()) bool {
 
 // healthOf returns the health of the log directory at path.
 func (m *Monitor) healthOf(path string) *commitlog.DirHealth {
-	for _, room := range m.Dirs.Rooms() {
-		if room.Path == path {
-			return room.Health
+	for _, dir := range m.Dirs.Statuses() {
+		if dir.Path == path {
+			return dir.Health
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ type topicPolicy struct {
 
 func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topic) *topicPolicy {
 	configs := config.Inherited{
-		Own: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: broker,
+		Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: broker,
 	}
 	return &topicPolicy{
 		Topic: t, policy: retention.TopicOf(metadata.IsInternal(t.Name), configs, broker),

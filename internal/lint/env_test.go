@@ -10,10 +10,9 @@ import (
 	"testing"
 )
 
-// outside lists what reaches around node.Env: an import path, or a function or variable of one, and
-// the files or packages of internal/ that may name it all the same. Everything else takes what Env
-// gave it.
-var outside = map[string][]string{
+// envBypassAllowed maps each import path or symbol that bypasses node.Env to the files or packages of internal/ that
+// may still use it. All other code must go through Env.
+var envBypassAllowed = map[string][]string{
 	"crypto/rand":            {"internal/node/env.go"},
 	"math/rand/v2.Uint64":    {"internal/commitlog"},
 	"math/rand":              {},
@@ -29,7 +28,7 @@ var outside = map[string][]string{
 	"net/http.Post":          {},
 	"net/http.PostForm":      {},
 	"net/http.Head":          {},
-	// How long something took and when it is due is no wall clock: it is virtual in tests, too.
+	// Durations and deadlines do not depend on the wall clock, and time is virtual in tests.
 	"time.Now": {
 		"internal/broker", "internal/rpc", "internal/commitlog", "internal/controller",
 		"internal/coordinator",
@@ -42,37 +41,35 @@ var outside = map[string][]string{
 	},
 }
 
-// TestNothingReachesAroundEnv: what a node does depends on its configuration, its Env, and who
-// calls it. The rest of the process, and whoever runs it, can't change it.
-func TestNothingReachesAroundEnv(t *testing.T) {
+// A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
+func TestNothingBypassesEnv(t *testing.T) {
 	used := make(map[string]bool)
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		path = filepath.ToSlash(path)
-		if !strings.HasPrefix(path, "internal/") || isForTests(filepath.ToSlash(filepath.Dir(path))) ||
-			strings.HasPrefix(path, "internal/client/") { // what runs outside of any node
+		if !strings.HasPrefix(path, "internal/") || isTestOnly(filepath.ToSlash(filepath.Dir(path))) ||
+			strings.HasPrefix(path, "internal/client/") { // the client runs outside any node
 			return
 		}
-		for _, name := range reached(t, f) {
+		for _, name := range envBypasses(t, f) {
 			dir := filepath.ToSlash(filepath.Dir(path))
 			used[name+" "+path], used[name+" "+dir] = true, true
-			if !slices.Contains(outside[name], path) && !slices.Contains(outside[name], dir) {
-				t.Errorf("%s names %s, which has to come from node.Env", path, name)
+			if !slices.Contains(envBypassAllowed[name], path) && !slices.Contains(envBypassAllowed[name], dir) {
+				t.Errorf("%s uses %s, which must come from node.Env", path, name)
 			}
 		}
 	})
-	for name, paths := range outside {
+	for name, paths := range envBypassAllowed {
 		for _, path := range paths {
 			if !used[name+" "+path] {
-				t.Errorf("%s no longer names %s: take it off the list", path, name)
+				t.Errorf("%s no longer uses %s: remove it from the list", path, name)
 			}
 		}
 	}
 }
 
-// reached are the names in a file that the table lists, and functions of math/rand/v2 that draw
-// from the source of the process.
-func reached(t *testing.T, f *ast.File) (names []string) {
-	imports := make(map[string]string) // by the name that the file gives them
+// envBypasses returns a file's uses of the symbols in envBypassAllowed and globalRandFuncs.
+func envBypasses(t *testing.T, f *ast.File) (names []string) {
+	imports := make(map[string]string) // by local package name
 	for _, spec := range f.Imports {
 		path, err := strconv.Unquote(spec.Path.Value)
 		if err != nil {
@@ -83,7 +80,7 @@ func reached(t *testing.T, f *ast.File) (names []string) {
 			name = spec.Name.Name
 		}
 		imports[name] = path
-		if _, listed := outside[path]; listed {
+		if _, listed := envBypassAllowed[path]; listed {
 			names = append(names, path)
 		}
 	}
@@ -98,7 +95,7 @@ func reached(t *testing.T, f *ast.File) (names []string) {
 		}
 		path := imports[x.Name]
 		name := path + "." + s.Sel.Name
-		if _, listed := outside[name]; listed || path == "math/rand/v2" && drawing[s.Sel.Name] {
+		if _, listed := envBypassAllowed[name]; listed || path == "math/rand/v2" && globalRandFuncs[s.Sel.Name] {
 			names = append(names, name)
 		}
 		return true
@@ -106,8 +103,8 @@ func reached(t *testing.T, f *ast.File) (names []string) {
 	return names
 }
 
-// drawing are the functions of math/rand/v2 that use the source of the process.
-var drawing = map[string]bool{
+// globalRandFuncs are the functions of math/rand/v2 that use the global source.
+var globalRandFuncs = map[string]bool{
 	"Int": true, "IntN": true, "Int32": true, "Int32N": true, "Int64": true, "Int64N": true,
 	"Uint": true, "UintN": true, "Uint32": true, "Uint32N": true, "Uint64": true, "Uint64N": true,
 	"Float32": true, "Float64": true, "NormFloat64": true, "ExpFloat64": true,

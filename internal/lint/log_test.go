@@ -12,13 +12,12 @@ import (
 
 var (
 	logMethods = []string{"Debug", "Info", "Warn", "Error"}
-	// A message is a sentence in lower case, without a full stop and without anything to fill in.
+	// A message starts in lower case and has no final period and no format verbs.
 	logMessage = regexp.MustCompile(`^[a-z][^%\n]*[^.!?:%\s]$`)
 	logKey     = regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
 )
 
-// TestLogLines: every event of the log is a sentence that is always the same, with fields by names
-// that are the same everywhere: an error is "error".
+// Log messages are constant, and field keys are consistent: an error is always "error".
 func TestLogLines(t *testing.T) {
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		ast.Inspect(f, func(n ast.Node) bool {
@@ -32,7 +31,7 @@ func TestLogLines(t *testing.T) {
 			}
 			message, ok := literal(call.Args[0])
 			if !ok {
-				return true // a method of another kind, such as that of an error
+				return true // not a logger method
 			}
 			if !logMessage.MatchString(message) {
 				t.Errorf("%s: log message %q isn't a lower-case sentence", path, message)
@@ -47,7 +46,7 @@ func checkLogFields(t *testing.T, path, message string, call *ast.CallExpr) {
 	t.Helper()
 	fields := call.Args[1:]
 	if call.Ellipsis != token.NoPos {
-		return // they were put together before
+		return // the fields were built elsewhere
 	}
 	if len(fields)%2 != 0 {
 		t.Errorf("%s: %q has a field without a value", path, message)
@@ -61,7 +60,7 @@ func checkLogFields(t *testing.T, path, message string, call *ast.CallExpr) {
 	}
 }
 
-// literal returns the value of a string constant that is written where it is used.
+// literal returns the value of x if it is a string literal.
 func literal(x ast.Expr) (string, bool) {
 	lit, ok := x.(*ast.BasicLit)
 	if !ok || lit.Kind != token.STRING {

@@ -15,8 +15,8 @@ import (
 
 const module = "github.com/travisjeffery/jocko/"
 
-// mayImport is the import graph: a package may import what is listed, and no other package of this
-// module. A new edge is a change to this table, to be seen in review. Test files may import more.
+// mayImport is the import graph: the packages of this module that each package may import. A new edge requires a
+// change here, which makes it visible in review. Test files are exempt.
 var mayImport = map[string][]string{
 	"internal/pool":                {},
 	"internal/protocol":            {"internal/pool"},
@@ -146,10 +146,10 @@ var mayImport = map[string][]string{
 	},
 }
 
-// forTests are the packages that only tests import, and the packages below them.
-var forTests = []string{"internal/script", "internal/virtualnet", "test", "jockotest"}
+// testOnlyPackages lists the packages, with their subpackages, that only tests may import.
+var testOnlyPackages = []string{"internal/script", "internal/virtualnet", "test", "jockotest"}
 
-// vagueNames are folder names that say nothing of what is inside.
+// vagueNames are directory names that do not describe their contents.
 var vagueNames = []string{
 	"util", "utils", "common", "helper", "helpers", "manager", "base", "misc",
 	"types", "impl", "service",
@@ -170,8 +170,8 @@ func TestImportGraph(t *testing.T) {
 	}
 }
 
-// TestNoEdgeIsSpare: what the table allows and no package uses would let an import come in unseen.
-func TestNoEdgeIsSpare(t *testing.T) {
+// An allowed but unused edge would let an import be added without review.
+func TestNoUnusedImportEdges(t *testing.T) {
 	all := packages(t)
 	for dir, allowed := range mayImport {
 		imports, found := all[dir]
@@ -187,19 +187,19 @@ func TestNoEdgeIsSpare(t *testing.T) {
 	}
 }
 
-// TestOnlyTestsImport: what is for tests stays out of the binary.
-func TestOnlyTestsImport(t *testing.T) {
+// Test-only packages must stay out of the binary.
+func TestProductionCodeImportsNoTestPackages(t *testing.T) {
 	for dir, imports := range packages(t) {
 		for _, imp := range imports {
-			if isForTests(imp) && !isForTests(dir) {
+			if isTestOnly(imp) && !isTestOnly(dir) {
 				t.Errorf("package %s imports %s, which is for tests", dir, imp)
 			}
 		}
 	}
 }
 
-func isForTests(dir string) bool {
-	return slices.ContainsFunc(forTests, func(name string) bool {
+func isTestOnly(dir string) bool {
+	return slices.ContainsFunc(testOnlyPackages, func(name string) bool {
 		return dir == name || strings.HasPrefix(dir, name+"/")
 	})
 }
@@ -215,23 +215,23 @@ func TestEveryPackageHasAComment(t *testing.T) {
 func TestNoVagueNames(t *testing.T) {
 	for dir := range packages(t) {
 		if slices.Contains(vagueNames, filepath.Base(dir)) {
-			t.Errorf("package %s: the name says nothing of what is inside", dir)
+			t.Errorf("package %s: name is too vague", dir)
 		}
 	}
 }
 
-// TestPoolsArePoisoned: only internal/pool names sync.Pool. Everything else takes a pool.Pool,
-// which spoils what it is given back. The buffers inside of the gzip and zstd libraries can't be
-// reached; the pools in internal/record that spoil nothing for that reason say libraryOwned.
+// Only internal/pool may use sync.Pool. All other code uses pool.Pool, which poisons returned objects. The buffers
+// inside the gzip and zstd libraries are inaccessible, so their pools in internal/record poison nothing and are
+// marked noPoison.
 func TestPoolsArePoisoned(t *testing.T) {
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		dir := filepath.ToSlash(filepath.Dir(path))
-		if dir == "internal/pool" || isForTests(dir) {
+		if dir == "internal/pool" || isTestOnly(dir) {
 			return
 		}
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && isIdent(s.X, "sync") && s.Sel.Name == "Pool" {
-				t.Errorf("%s has a sync.Pool, not a poison.Pool", path)
+				t.Errorf("%s uses sync.Pool instead of pool.Pool", path)
 			}
 			return true
 		})
@@ -243,14 +243,13 @@ func isIdent(x ast.Expr, name string) bool {
 	return ok && id.Name == name
 }
 
-// packages maps the folder of each package of the main module to what its non-test files import
-// from this module.
+// packages maps each package directory of the main module to the module packages that its non-test files import.
 func packages(t *testing.T) map[string][]string {
 	t.Helper()
 	out := make(map[string][]string)
 	eachFile(t, parser.ImportsOnly, func(path string, f *ast.File) {
 		dir := filepath.ToSlash(filepath.Dir(path))
-		out[dir] = append(out[dir], ours(f.Imports)...)
+		out[dir] = append(out[dir], moduleImports(f.Imports)...)
 	})
 	return out
 }
@@ -279,7 +278,7 @@ func eachFile(t *testing.T, mode parser.Mode, visit func(path string, f *ast.Fil
 	}
 }
 
-// skipDir leaves out other modules, test data and hidden folders.
+// skipDir skips other modules, test data and hidden directories.
 func skipDir(path string, d fs.DirEntry) error {
 	if path == "." {
 		return nil
@@ -293,8 +292,8 @@ func skipDir(path string, d fs.DirEntry) error {
 	return nil
 }
 
-// ours keeps the imports that are packages of this module.
-func ours(specs []*ast.ImportSpec) []string {
+// moduleImports returns the imports that are packages of this module.
+func moduleImports(specs []*ast.ImportSpec) []string {
 	var out []string
 	for _, spec := range specs {
 		path, err := strconv.Unquote(spec.Path.Value)

@@ -15,8 +15,8 @@ import (
 // both directions: they contact every seed (cluster.join) before they bootstrap, and the members of a
 // degraded cluster keep contacting their own seeds, which may have been replaced by empty nodes.
 
-// BootstrapDelay is the Options.BootstrapDelay that lets a member detect the loss of its seeds (up to
-// healthyWithin + lookEvery) and then connect to their replacements.
+// BootstrapDelay is the Options.BootstrapDelay that lets a member detect the loss of its seeds (up to healthyWithin
+// + checkInterval) and then connect to their replacements.
 const BootstrapDelay = 5 * time.Second
 
 // awaitDiscovery waits for the bootstrap delay and then contacts every seed. It returns an error if
@@ -25,8 +25,8 @@ func (m *Membership) awaitDiscovery(ctx context.Context) error {
 	if m.BootstrapDelay > 0 {
 		m.Logger.Info("checking for an existing cluster before bootstrap", "delay", m.BootstrapDelay)
 	}
-	for end := time.Now().Add(m.BootstrapDelay); time.Now().Before(end) && m.mayFound(); {
-		if err := m.pause(ctx, time.Until(end)); err != nil {
+	for end := time.Now().Add(m.BootstrapDelay); time.Now().Before(end) && m.shouldBootstrap(); {
+		if err := m.wait(ctx, time.Until(end)); err != nil {
 			return err
 		}
 	}
@@ -36,7 +36,7 @@ func (m *Membership) awaitDiscovery(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	err := m.checkNoCluster()
-	if err == nil && !m.mayFound() {
+	if err == nil && !m.shouldBootstrap() {
 		err = errors.New("bootstrap candidates changed")
 	}
 	return err
@@ -56,9 +56,9 @@ func (m *Membership) checkNoCluster() error {
 	return nil
 }
 
-// advertiseCluster contacts the seeds in the background, at most twice per lookEvery.
+// advertiseCluster contacts the seeds in the background, at most twice per checkInterval.
 func (m *Membership) advertiseCluster() {
-	if time.Since(m.advertised) >= lookEvery/2 {
+	if time.Since(m.advertised) >= checkInterval/2 {
 		m.advertised = time.Now()
 		m.Gossip.ContactSeeds()
 	}
@@ -66,7 +66,7 @@ func (m *Membership) advertiseCluster() {
 
 // isDegraded reports whether the quorum has no known leader or, on the leader, an unresponsive server.
 func isDegraded(q metadata.Quorum, self protocol.UUID, now time.Time) bool {
-	if !q.Leads {
+	if !q.IsLeader {
 		return q.LeaderAddress == ""
 	}
 	return slices.ContainsFunc(slices.Concat(q.Voters, q.Observers), func(s metadata.QuorumMember) bool {

@@ -1,15 +1,15 @@
-// Package membership decides which nodes belong to a cluster, and which of them vote on its metadata.
+// Package membership determines which nodes belong to a cluster and which of them are voters in the metadata quorum.
 //
-// Its main type is Membership, a node's part in it. A node enters a cluster in one of three ways:
+// The main type is Membership. A node enters a cluster in one of three ways:
 //
-//	founding   nodes that see each other, and are as many as each of them expects, begin a cluster
-//	joining    a node that sees a member asks the active controller to become one
-//	returning  a member that was away asks the same, and so tells where it is reached now
+//	bootstrap  the expected number of nodes discover each other and create a cluster
+//	join       a node that discovers a member sends a join request to the active controller
+//	rejoin     a restarted member sends the same request, which updates its address
 //
-// The invariant: a node promises itself to one attempt at a time, durably, and a cluster begins only
-// with the promises of all its founding members. Two clusters that begin at the same time have
-// therefore no founding member in common, whoever saw whom. What gossip says is where to ask, and
-// never who is a member: that is in the metadata log, and changed through the cluster listener alone.
+// Invariant: a node durably promises itself to one bootstrap attempt at a time, and a cluster is created only with
+// the promises of all its initial members. Two clusters that bootstrap concurrently therefore share no member,
+// whatever each node has seen. Gossip only supplies addresses. Membership is stored in the metadata log and changes
+// only through the cluster listener.
 package membership
 
 import (
@@ -25,31 +25,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Quorum is the group of servers that keeps the metadata log. Changes succeed on its leader only.
+// Quorum is the Raft group that replicates the metadata log. Changes succeed only on its leader.
 type Quorum interface {
 	Status() metadata.Quorum
-	// Begin has the servers that wait begin a new log together, and this one elect itself.
-	Begin(ctx context.Context, voters []Member) error
-	// Add gives a server the log; it doesn't vote.
+	// Bootstrap initializes a new log with the waiting servers as voters and starts an election on this one.
+	Bootstrap(ctx context.Context, voters []Member) error
+	// Add adds a server as a non-voter.
 	Add(ctx context.Context, m Member) error
 	Promote(ctx context.Context, m Member) error
 	Demote(ctx context.Context, directory protocol.UUID) error
 	Remove(ctx context.Context, directory protocol.UUID) error
 }
 
-// Member is a server of the quorum, and where it is reached.
+// Member is a quorum server and its address.
 type Member struct {
 	Directory protocol.UUID
 	Address   string // host:port of its cluster listener
 }
 
-// Plane is how other nodes are asked: rpc.Plane.
-type Plane interface {
+// Transport is the inter-node RPC interface, implemented by rpc.Transport.
+type Transport interface {
 	rpc.Handlers
-	CallAddress(ctx context.Context, address string, request protocol.Message) (rpc.Answer, error)
+	CallAddress(ctx context.Context, address string, request protocol.Message) (rpc.Response, error)
 }
 
-// Gossip is who seems to be there: serf.Serf.
+// Gossip is the node discovery interface, implemented by serf.Serf.
 type Gossip interface {
 	Nodes() []serf.Node
 	Update(change func(*serf.Node)) error
@@ -57,65 +57,65 @@ type Gossip interface {
 	ContactSeeds() <-chan struct{}
 }
 
-// Controller decides who is a member: controller.Controller.
+// Controller changes the membership records. It is implemented by controller.Controller.
 type Controller interface {
-	// JoinCluster makes a node a member. own says that it is the active controller's own node.
-	JoinCluster(ctx context.Context, m *protocol.JoinClusterRequest, own bool) (
+	// JoinCluster makes a node a member. local means that it is the active controller's own node.
+	JoinCluster(ctx context.Context, m *protocol.JoinClusterRequest, local bool) (
 		*protocol.JoinClusterResponse, error)
-	// ChooseVote notes whether a node may have a vote on the metadata.
-	ChooseVote(ctx context.Context, directory protocol.UUID, may bool) error
+	// SetVoterEligibility records whether a node may be a voter.
+	SetVoterEligibility(ctx context.Context, directory protocol.UUID, eligible bool) error
 	// RetireNode bars a stopped node from voting, and returns its directory.
 	RetireNode(ctx context.Context, id metadata.BrokerID) (protocol.UUID, error)
 	// RemoveNode ends the membership of a stopped node.
 	RemoveNode(ctx context.Context, id metadata.BrokerID) error
 }
 
-// Options are what New needs.
+// Options configures a Membership.
 type Options struct {
 	FS  vfs.FS
-	Dir string // of the metadata log, for the promise to a founder; it exists
+	Dir string // existing metadata log directory; holds the bootstrap promise
 
 	Self Member
-	// Expect is with how many nodes this one begins a new cluster, itself included. 0: it begins none.
+	// Expect is the number of nodes, including this one, required to bootstrap a cluster. 0 disables bootstrap.
 	Expect int
 	// BootstrapDelay is how long the node waits to be contacted by an existing cluster before it
 	// bootstraps a new one.
 	BootstrapDelay time.Duration
-	// ClusterID is the cluster that the node's directories are of, "" if they are of none.
+	// ClusterID is the cluster that the node's directories belong to, or "".
 	ClusterID string
-	// Session is how long this node waits for a living node with the same id to stop.
+	// Session is how long this node waits for a live node with the same ID to stop.
 	Session time.Duration
 
 	Store      *metadata.Store
 	Quorum     Quorum
-	Plane      Plane
+	Transport  Transport
 	Gossip     Gossip
 	Controller Controller
-	NewID      func() protocol.UUID // random ids, never zero
+	NewID      func() protocol.UUID // random IDs, never zero
 	Logger     *slog.Logger
 }
 
-// Membership is a node's part in its cluster.
+// Membership manages one node's membership and, on the leader, the set of voters.
 type Membership struct {
 	Options
-	promises promises
-	changed  chan struct{} // capacity 1: gossip or the metadata changed
-	entered  Entered       // by Enter, for Run
-	refusal  string        // why no cluster took this node in the last round; Enter's
-	obstacle string        // why this node began no cluster when it last tried; Enter's
-	held     time.Time     // when this node first heard that a living node has its id; Enter's
+	promises       promises
+	changed        chan struct{} // capacity 1: gossip or the metadata changed
+	joined         JoinResult    // set by Join, read by Run
+	joinRejection  string        // why the last join attempt was rejected; owned by Join
+	bootstrapError string        // why the last bootstrap attempt failed; owned by Join
+	idHeldSince    time.Time     // when a live holder of this node's ID was first reported; owned by Join
 
 	seedsTried <-chan struct{} // closed once every seed has been tried; nil if Expect is 0
-	advertised time.Time       // of the last advertiseCluster; owned by Enter, then by Run
+	advertised time.Time       // of the last advertiseCluster; owned by Join, then by Run
 
-	settled chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
+	converged chan metadata.Quorum // unbuffered: Run offers each quorum that needs no change
 
 	stopping atomic.Bool // set by AddSuccessor
 }
 
-// New returns a Membership that has read what this node promised in earlier runs.
+// New returns a Membership and loads any bootstrap promise from an earlier run.
 func New(o Options) (*Membership, error) {
-	m := &Membership{Options: o, changed: make(chan struct{}, 1), settled: make(chan metadata.Quorum)}
+	m := &Membership{Options: o, changed: make(chan struct{}, 1), converged: make(chan metadata.Quorum)}
 	if err := m.promises.load(o.FS, o.Dir, o.Self.Directory); err != nil {
 		return nil, err
 	}
@@ -125,25 +125,24 @@ func New(o Options) (*Membership, error) {
 	return m, nil
 }
 
-// Register has the node answer those that want to begin a cluster with it, or to join its own, and
-// operators that choose who votes.
+// Register registers the handlers for bootstrap, join, node removal and voter changes.
 func (m *Membership) Register(h rpc.Handlers) {
-	h.Handle(protocol.FoundCluster, m.answerFounding)
-	h.Handle(protocol.JoinCluster, m.answerJoin)
-	h.Handle(protocol.UnregisterController, m.answerRemoval)
+	h.Handle(protocol.FoundCluster, m.handleBootstrap)
+	h.Handle(protocol.JoinCluster, m.handleJoin)
+	h.Handle(protocol.UnregisterController, m.handleUnregisterController)
 	m.registerVoters(h)
 }
 
-// Look says that gossip or the metadata changed, which is a reason to look sooner. It never waits.
-func (m *Membership) Look() {
+// Wake triggers an early check because gossip or the metadata changed. It does not block.
+func (m *Membership) Wake() {
 	select {
 	case m.changed <- struct{}{}:
 	default:
 	}
 }
 
-// pause waits until it is time to look again.
-func (m *Membership) pause(ctx context.Context, d time.Duration) error {
+// wait sleeps for d, or until Wake is called or ctx is done.
+func (m *Membership) wait(ctx context.Context, d time.Duration) error {
 	select {
 	case <-m.changed:
 	case <-time.After(d):

@@ -14,11 +14,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// promise is what a node has promised: to begin a cluster with these members.
+// promise is a node's commitment to bootstrap a cluster with the given members.
 type promise struct {
-	founder protocol.UUID
-	attempt protocol.UUID // of the founder: each has another id
-	members []Member      // by directory, the founder among them
+	bootstrapNode protocol.UUID
+	attempt       protocol.UUID // unique per attempt
+	members       []Member      // sorted by directory ID; includes the bootstrap node
 }
 
 func (p *promise) address(directory protocol.UUID) string {
@@ -30,32 +30,31 @@ func (p *promise) address(directory protocol.UUID) string {
 	return ""
 }
 
-// promises keeps a node's promise, in memory and on disk, and keeps it from joining a cluster
-// meanwhile.
+// promises holds a node's promise in memory and on disk. Promising and joining are mutually exclusive.
 type promises struct {
 	self protocol.UUID
 	fs   vfs.FS
 	dir  string
 
-	// turn has capacity 1. Whoever changes the fields below holds its token, also while it writes.
-	turn  chan struct{}
-	value atomic.Pointer[promise]
-	joins atomic.Bool // the node has asked a cluster to become a member, and may be one
+	// lock has capacity 1. It is held while changing the fields below, including during disk writes.
+	lock    chan struct{}
+	value   atomic.Pointer[promise]
+	joining atomic.Bool // a join request was sent and may have succeeded
 }
 
 var (
-	errJoins = errors.New("the node joins a cluster that exists")
-	errBound = errors.New("the node has promised to begin a cluster")
+	errJoining  = errors.New("node is joining an existing cluster")
+	errPromised = errors.New("node is already bootstrapping a cluster")
 )
 
-// promiseFile has a line with the directory id of the founder and the id of its attempt, and then a
-// line for each member: directory id and address. A space parts the two halves of a line.
+// promiseFile has one line with the bootstrap node's directory ID and the attempt ID, then one line per member with
+// its directory ID and address. Fields are separated by a space.
 const promiseFile = "founding"
 
-// load reads the promise of an earlier run. A founder's own isn't kept: a founder that was cut short
-// begins another attempt.
+// load reads the promise of an earlier run. A bootstrap node discards its own, because it starts a new attempt after
+// a restart.
 func (s *promises) load(fsys vfs.FS, dir string, self protocol.UUID) error {
-	s.fs, s.dir, s.self, s.turn = fsys, dir, self, make(chan struct{}, 1)
+	s.fs, s.dir, s.self, s.lock = fsys, dir, self, make(chan struct{}, 1)
 	b, err := vfs.ReadFile(fsys, s.path())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -68,7 +67,7 @@ func (s *promises) load(fsys vfs.FS, dir string, self protocol.UUID) error {
 		return fmt.Errorf("%s: %w", s.path(), err)
 	}
 	s.value.Store(p)
-	if p.founder == self {
+	if p.bootstrapNode == self {
 		return s.release(p.attempt)
 	}
 	return nil
@@ -83,7 +82,7 @@ func parsePromise(b []byte) (*promise, error) {
 		id, rest, _ := strings.Cut(lines.Text(), " ")
 		directory, err := protocol.ParseUUID(id)
 		if err == nil && n == 0 {
-			p.founder = directory
+			p.bootstrapNode = directory
 			p.attempt, err = protocol.ParseUUID(rest)
 		} else {
 			p.members = append(p.members, Member{directory, rest})
@@ -92,46 +91,46 @@ func parsePromise(b []byte) (*promise, error) {
 			return nil, fmt.Errorf("line %d: %w", n+1, err)
 		}
 	}
-	if p.address(p.founder) == "" {
-		return nil, errors.New("the founder is not among the members")
+	if p.address(p.bootstrapNode) == "" {
+		return nil, errors.New("bootstrap node is not in the member list")
 	}
 	return p, nil
 }
 
 func (p *promise) format() []byte {
 	var b bytes.Buffer
-	fmt.Fprintln(&b, p.founder, p.attempt)
+	fmt.Fprintln(&b, p.bootstrapNode, p.attempt)
 	for _, m := range p.members {
 		fmt.Fprintln(&b, m.Directory, m.Address)
 	}
 	return b.Bytes()
 }
 
-// current is the promise, nil if there is none.
+// current returns the promise, or nil.
 func (s *promises) current() *promise { return s.value.Load() }
 
-// bound is the promise to another node, nil if there is none.
-func (s *promises) bound() *promise {
-	if p := s.current(); p != nil && p.founder != s.self {
+// toOtherNode returns the promise if it was made to another node, or nil.
+func (s *promises) toOtherNode() *promise {
+	if p := s.current(); p != nil && p.bootstrapNode != s.self {
 		return p
 	}
 	return nil
 }
 
-// make makes a promise durably. A promise to another attempt stands in its way, even to one of the
-// same founder: requests may overtake each other, so nobody knows here which attempt is the newer one.
-func (s *promises) make(p *promise) error {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	switch old := s.bound(); {
-	case s.joins.Load():
-		return errJoins
+// store makes a promise durably. A promise to another attempt blocks it, even one from the same bootstrap node:
+// requests may be reordered, so this node cannot tell which attempt is newer.
+func (s *promises) store(p *promise) error {
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
+	switch old := s.toOtherNode(); {
+	case s.joining.Load():
+		return errJoining
 	case old != nil && old.attempt == p.attempt:
 		return nil
 	case old != nil:
-		return fmt.Errorf("%w with the node at %s", errBound, old.address(old.founder))
-	case s.current() != nil && p.founder != s.self:
-		return fmt.Errorf("%w itself", errBound)
+		return fmt.Errorf("%w with the node at %s", errPromised, old.address(old.bootstrapNode))
+	case s.current() != nil && p.bootstrapNode != s.self:
+		return fmt.Errorf("%w itself", errPromised)
 	}
 	if err := vfs.WriteAtomic(s.fs, s.path(), p.format()); err != nil {
 		return err
@@ -140,10 +139,10 @@ func (s *promises) make(p *promise) error {
 	return nil
 }
 
-// release ends the promise to an attempt that is over.
+// release deletes the promise to a finished attempt.
 func (s *promises) release(attempt protocol.UUID) error {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
 	if p := s.current(); p == nil || p.attempt != attempt {
 		return nil
 	}
@@ -154,17 +153,17 @@ func (s *promises) release(attempt protocol.UUID) error {
 	return s.fs.SyncDir(s.dir)
 }
 
-// join keeps the node from making promises from now on, because it asks a cluster to become a member.
-// It returns false if there is a promise.
-func (s *promises) join() bool {
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	if s.bound() != nil {
+// startJoin blocks new promises because the node is about to send a join request. It returns false if the node has
+// already promised.
+func (s *promises) startJoin() bool {
+	s.lock <- struct{}{}
+	defer func() { <-s.lock }()
+	if s.toOtherNode() != nil {
 		return false
 	}
-	s.joins.Store(true)
+	s.joining.Store(true)
 	return true
 }
 
-// joinedNone says that no cluster has made the node a member, or will.
-func (s *promises) joinedNone() { s.joins.Store(false) }
+// abortJoin allows promises again. No join request may have succeeded or be pending.
+func (s *promises) abortJoin() { s.joining.Store(false) }

@@ -10,32 +10,33 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// removeTimeout bounds how long a removal waits for the quorum. A command waits five seconds, and has to hear the reason.
+// removeTimeout limits how long a removal waits for the quorum. It is below the CLI's five-second timeout, so that
+// the operator sees the reason.
 const removeTimeout = 4 * time.Second
 
-// answerRemoval answers an operator who removes a node for good.
-func (m *Membership) answerRemoval(ctx context.Context, _ metadata.BrokerID,
+// handleUnregisterController handles a request to remove a node permanently.
+func (m *Membership) handleUnregisterController(ctx context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
 	resp := &protocol.UnregisterControllerResponse{}
 	err := m.removeNode(ctx, metadata.BrokerID(request.(*protocol.UnregisterControllerRequest).ControllerId))
 	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
-	return resp, elsewhere(err)
+	return resp, redirectError(err)
 }
 
-// removeNode takes a node's vote first, and its membership second. So a removed node never has a vote, even if the
+// removeNode demotes a node before it removes its membership, so a removed node is never a voter, even if the
 // controller fails halfway.
 func (m *Membership) removeNode(ctx context.Context, id metadata.BrokerID) error {
 	directory, err := m.Controller.RetireNode(ctx, id)
 	if err != nil {
 		return err
 	}
-	brief, cancel := context.WithTimeout(ctx, removeTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	err = m.awaitVote(brief, directory, false)
+	err = m.awaitVoterStatus(waitCtx, directory, false)
 	if errors.Is(err, protocol.ErrRequestTimedOut) {
-		return protocol.Refuse(protocol.ErrRequestTimedOut, fmt.Sprintf("node %d is not removed, because it still "+
-			"has its vote. It loses the vote when most other voters are healthy: try again then", id))
+		return protocol.Reject(protocol.ErrRequestTimedOut, fmt.Sprintf("node %d was not removed because it is still a "+
+			"voter: retry when a majority of the other voters is healthy", id))
 	}
 	if err != nil {
 		return err
@@ -43,19 +44,19 @@ func (m *Membership) removeNode(ctx context.Context, id metadata.BrokerID) error
 	if err := m.Controller.RemoveNode(ctx, id); err != nil {
 		return err
 	}
-	if m.Quorum.Remove(brief, directory) == nil { // otherwise Run removes the server later
-		m.awaitSettled(brief, directory)
+	if m.Quorum.Remove(waitCtx, directory) == nil { // otherwise Run removes the server later
+		m.awaitConverged(waitCtx, directory)
 	}
 	return nil
 }
 
-// awaitSettled blocks until Run has shared out the votes without a removed server, or ctx ends.
-func (m *Membership) awaitSettled(ctx context.Context, removed protocol.UUID) {
+// awaitConverged blocks until Run has rebalanced the voters without the removed server, or ctx is done.
+func (m *Membership) awaitConverged(ctx context.Context, removed protocol.UUID) {
 	for {
-		m.Look()
+		m.Wake()
 		select {
-		case q := <-m.settled:
-			if !has(q.Observers, removed) {
+		case q := <-m.converged:
+			if !containsServer(q.Observers, removed) {
 				return
 			}
 		case <-ctx.Done():
@@ -64,10 +65,10 @@ func (m *Membership) awaitSettled(ctx context.Context, removed protocol.UUID) {
 	}
 }
 
-// offerSettled hands a quorum to awaitSettled, if a removal waits there.
-func (m *Membership) offerSettled(q metadata.Quorum) {
+// offerConverged passes q to awaitConverged if a removal is waiting.
+func (m *Membership) offerConverged(q metadata.Quorum) {
 	select {
-	case m.settled <- q:
+	case m.converged <- q:
 	default:
 	}
 }

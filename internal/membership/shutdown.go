@@ -10,23 +10,23 @@ import (
 
 // The only voter transfers its vote on a clean shutdown, in three steps:
 //
-//  1. It promotes another node (AddSuccessor).
-//  2. It transfers the Raft leadership to that node.
-//  3. The new leader demotes it (AwaitDemotion).
+//	1. It promotes another node (AddSuccessor).
+//	2. It transfers the Raft leadership to that node.
+//	3. The new leader demotes it (AwaitDemotion).
 //
-// If this is interrupted, both nodes are voters, and next reduces them to one when both are up. A leader must not
-// demote itself here: if it stopped before replicating that entry, it could neither campaign nor, having the
+// If this is interrupted, both nodes are voters, and nextChange reduces them to one when both are up. A leader must
+// not demote itself here: if it stopped before replicating that entry, it could neither campaign nor, having the
 // longer log, vote for the other node.
 
 // AddSuccessor starts a clean shutdown. If this node is the only voter, it blocks until another node is a voter
 // too. It returns nil at once if no healthy node may vote, and ctx's error if ctx ends. Run must be running.
 func (m *Membership) AddSuccessor(ctx context.Context) error {
 	m.stopping.Store(true)
-	m.Look()
+	m.Wake()
 	return m.pollQuorum(ctx, func(q metadata.Quorum) bool {
 		v := view{image: m.Store.Image(), quorum: q, self: m.Self.Directory, now: time.Now(), stopping: true}
 		_, ok := v.successor()
-		return !q.Leads || !ok
+		return !q.IsLeader || !ok
 	})
 }
 
@@ -34,14 +34,14 @@ func (m *Membership) AddSuccessor(ctx context.Context) error {
 // without it. It returns ctx's error if ctx ends first.
 func (m *Membership) AwaitDemotion(ctx context.Context) error {
 	return m.pollQuorum(ctx, func(q metadata.Quorum) bool {
-		return len(q.Voters) != 2 || !has(q.Voters, m.Self.Directory)
+		return len(q.Voters) != 2 || !containsServer(q.Voters, m.Self.Directory)
 	})
 }
 
 func (m *Membership) pollQuorum(ctx context.Context, done func(metadata.Quorum) bool) error {
 	for !done(m.Quorum.Status()) {
 		select {
-		case <-time.After(firstPause):
+		case <-time.After(minBackoff):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

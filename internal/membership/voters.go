@@ -15,85 +15,84 @@ import (
 )
 
 const (
-	// maxVoters bounds who votes: more make each decision slower, and no safer.
+	// maxVoters limits the voter count, because more voters slow down every commit for little gain.
 	maxVoters = 5
-	// stableFor is how long a server has to be healthy before it gets a vote.
+	// stableFor is how long a server must be healthy before it is promoted.
 	stableFor = 10 * time.Second
-	// healthyWithin is how long ago, at most, a healthy server has answered its leader, and had all of
-	// its log. The leader speaks to each several times a second.
+	// healthyWithin is how recently a healthy server must have responded to the leader and had its whole log. The
+	// leader contacts each server several times a second.
 	healthyWithin = 2 * time.Second
-	// goneAfter is how long a voter may be silent before another one is to have its vote, and a server
-	// that is no member before it is removed.
-	goneAfter = 10 * time.Second
-	// lookEvery is how often the leader looks at the servers.
-	lookEvery = time.Second
-	// changeTimeout bounds one change of the quorum, which a majority has to confirm.
+	// deadAfter is how long a server may be silent before it is replaced as a voter or, if it is not a member,
+	// removed.
+	deadAfter = 10 * time.Second
+	// checkInterval is how often the leader checks the servers.
+	checkInterval = time.Second
+	// changeTimeout limits one quorum change, which a majority must commit.
 	changeTimeout = 10 * time.Second
 )
 
-// voters is how many of n members vote: 1, 3 or 5. An even number would survive no more failures than
-// one less.
-func voters(n int) int { return min(n-1+n%2, maxVoters) }
+// targetVoters returns the voter count for n members: 1, 3 or 5. An even count tolerates no more failures than the
+// odd count below it.
+func targetVoters(n int) int { return min(n-1+n%2, maxVoters) }
 
-// Run keeps the servers of the quorum in step with the members of the cluster while this node leads,
-// one change at a time, until ctx ends.
+// Run reconciles the quorum's servers with the cluster's members, one change at a time, while this node is the
+// leader. It returns when ctx is done.
 func (m *Membership) Run(ctx context.Context) error {
 	var gossip sync.WaitGroup
 	defer gossip.Wait()
 	gossip.Go(m.announce)
-	since := make(map[protocol.UUID]time.Time)
-	var leads time.Time // since when this node leads; zero while it doesn't
-	var failed string   // the last error that was logged
-	for m.pause(ctx, timing.In(lookEvery)) == nil {
+	healthySince := make(map[protocol.UUID]time.Time)
+	var leaderSince time.Time // zero unless this node is the leader
+	var lastErr string        // the last error that was logged
+	for m.wait(ctx, timing.UntilNextTick(checkInterval)) == nil {
 		status, now := m.Quorum.Status(), time.Now()
 		if isDegraded(status, m.Self.Directory, now) {
 			m.advertiseCluster()
 		}
-		if !status.Leads {
-			clear(since)
-			leads = time.Time{}
+		if !status.IsLeader {
+			clear(healthySince)
+			leaderSince = time.Time{}
 			continue
 		}
-		if leads.IsZero() {
-			leads = now
+		if leaderSince.IsZero() {
+			leaderSince = now
 		}
-		observe(since, status, now)
-		c := next(view{
-			image: m.Store.Image(), quorum: status, self: m.Self.Directory, since: since, leads: leads,
+		trackHealth(healthySince, status, now)
+		c := nextChange(view{
+			image: m.Store.Image(), quorum: status, self: m.Self.Directory, healthySince: healthySince, leaderSince: leaderSince,
 			now: now, stopping: m.stopping.Load(),
 		})
-		if c.kind == nothing {
-			m.offerSettled(status)
+		if c.kind == noChange {
+			m.offerConverged(status)
 			continue
 		}
-		if err := m.change(ctx, c); err != nil {
-			if text := c.kind.String() + err.Error(); text != failed {
-				failed = text
-				m.Logger.Warn("the metadata quorum was not changed", "change", c.kind.String(),
+		if err := m.applyChange(ctx, c); err != nil {
+			if text := c.kind.String() + err.Error(); text != lastErr {
+				lastErr = text
+				m.Logger.Warn("metadata quorum change failed", "change", c.kind.String(),
 					"directory", c.member.Directory, "error", err)
 			}
 			continue
 		}
-		failed = ""
-		m.Logger.Info("the metadata quorum was changed", "change", c.kind.String(), "directory",
+		lastErr = ""
+		m.Logger.Info("metadata quorum changed", "change", c.kind.String(), "directory",
 			c.member.Directory, "address", c.member.Address)
-		m.Look() // there may be more to do
+		m.Wake() // more changes may be due
 	}
 	return nil
 }
 
-// announce has gossip tell the others of which cluster this node is. That waits until some of them
-// have heard it.
+// announce publishes this node's ID and cluster ID in gossip. It blocks until the update has been broadcast.
 func (m *Membership) announce() {
 	err := m.Gossip.Update(func(n *serf.Node) {
-		n.ID, n.Cluster, n.Expect = int32(m.entered.ID), m.entered.ClusterID, 0
+		n.ID, n.Cluster, n.Expect = int32(m.joined.ID), m.joined.ClusterID, 0
 	})
 	if err != nil {
-		m.Logger.Warn("gossip may not know yet that the node is a member", "error", err)
+		m.Logger.Warn("announcing cluster membership in gossip failed", "error", err)
 	}
 }
 
-func (m *Membership) change(ctx context.Context, c change) error {
+func (m *Membership) applyChange(ctx context.Context, c change) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	switch c.kind {
@@ -109,13 +108,13 @@ func (m *Membership) change(ctx context.Context, c change) error {
 	return errors.New("BUG: no change")
 }
 
-// observe notes since when each server has been healthy.
-func observe(since map[protocol.UUID]time.Time, q metadata.Quorum, now time.Time) {
+// trackHealth records when each healthy server became healthy.
+func trackHealth(healthySince map[protocol.UUID]time.Time, q metadata.Quorum, now time.Time) {
 	for _, s := range slices.Concat(q.Voters, q.Observers) {
 		if !healthy(s, now) {
-			delete(since, s.Directory)
-		} else if since[s.Directory].IsZero() {
-			since[s.Directory] = now
+			delete(healthySince, s.Directory)
+		} else if healthySince[s.Directory].IsZero() {
+			healthySince[s.Directory] = now
 		}
 	}
 }
@@ -124,51 +123,51 @@ func healthy(s metadata.QuorumMember, now time.Time) bool {
 	return now.Sub(s.Contact) <= healthyWithin && now.Sub(s.CaughtUp) <= healthyWithin
 }
 
-// kind is what a change of the quorum does.
-type kind int
+// changeKind is the type of a quorum change.
+type changeKind int
 
 const (
-	nothing kind = iota
+	noChange changeKind = iota
 	add
 	promote
 	demote
 	remove
 )
 
-func (k kind) String() string {
+func (k changeKind) String() string {
 	return [...]string{"nothing", "add", "promote", "demote", "remove"}[k]
 }
 
 type change struct {
-	kind   kind
+	kind   changeKind
 	member Member
 }
 
-// view is what the leader knows when it decides on the next change.
+// view is the leader's input to nextChange.
 type view struct {
-	image  *metadata.Image
-	quorum metadata.Quorum
-	self   protocol.UUID               // the leader
-	since  map[protocol.UUID]time.Time // when each healthy server became so
-	leads  time.Time                   // since when self leads
-	now    time.Time
+	image        *metadata.Image
+	quorum       metadata.Quorum
+	self         protocol.UUID               // the leader
+	healthySince map[protocol.UUID]time.Time // when each healthy server became healthy
+	leaderSince  time.Time                   // when self became the leader
+	now          time.Time
 
 	stopping bool // self has begun a clean shutdown
 }
 
-// next decides on one change, by rules in this order:
+// nextChange returns the next quorum change, from the first rule that applies:
 //
-//  1. A member that is no server gets the log.
-//  2. A server that is no member, and is gone, is removed.
-//  3. A voter whose vote an operator took loses it. So does one of two voters that is shutting down,
-//     and an only voter that is shutting down promotes a successor (shutdown.go).
-//  4. While there are too many voters, one loses its vote: a dead one first. An even number
-//     that includes a dead voter is too many if no candidate can make it odd.
-//  5. While there are too few, stable servers get a vote.
-//  6. A stable server gets a vote before a dead voter loses its own, or one in a crowded rack.
+//  1. A member that is not in the quorum is added as a non-voter.
+//  2. A dead server that is not a member is removed.
+//  3. A voter barred by an operator is demoted, as is one of two voters that is shutting down.
+//     An only voter that is shutting down promotes a successor (shutdown.go).
+//  4. With too many voters, one is demoted, preferably a dead one. An even count that
+//     includes a dead voter is too many if no candidate can make it odd.
+//  5. With too few voters, a stable server is promoted.
+//  6. A stable server is promoted before a dead voter, or one in a crowded rack, is demoted.
 //
-// Nothing is taken from the voters unless most of those that stay are healthy.
-func next(v view) change {
+// No voter is demoted or removed unless a majority of the remaining voters is healthy.
+func nextChange(v view) change {
 	all := slices.Concat(v.quorum.Voters, v.quorum.Observers)
 	for n := range v.image.Nodes() {
 		if !slices.ContainsFunc(all, func(s metadata.QuorumMember) bool {
@@ -178,21 +177,21 @@ func next(v view) change {
 		}
 	}
 	for _, s := range all {
-		if v.isGone(s) && v.mayLose(s) {
+		if v.isDeadNonMember(s) && v.hasQuorumWithout(s) {
 			return change{remove, Member{Directory: s.Directory}}
 		}
 	}
-	if s, ok := v.barred(); ok {
+	if s, ok := v.barredVoter(); ok {
 		return change{demote, Member{Directory: s.Directory}}
 	}
 	if c, ok := v.nextForShutdown(); ok {
 		return c
 	}
-	have, want := len(v.quorum.Voters), voters(len(all))
-	best, candidates := v.best()
+	have, want := len(v.quorum.Voters), targetVoters(len(all))
+	best, candidates := v.bestCandidate()
 	hasDead := slices.ContainsFunc(v.quorum.Voters, v.isDead)
 	if have > want || have%2 == 0 && hasDead && candidates == 0 {
-		if s, ok := v.worst(); ok {
+		if s, ok := v.voterToDemote(); ok {
 			return change{demote, Member{Directory: s.Directory}}
 		}
 		return change{}
@@ -200,7 +199,7 @@ func next(v view) change {
 	// An even number of voters is no safer than one less, so growing an odd quorum takes two candidates.
 	grows := have < want && (have%2 == 0 || candidates > 1)
 	replaces := hasDead || have == want && v.improvesRackSpread(best)
-	if candidates == 0 || !grows && !replaces || !v.mayLose(best) {
+	if candidates == 0 || !grows && !replaces || !v.hasQuorumWithout(best) {
 		return change{}
 	}
 	return change{promote, Member{best.Directory, v.addressOf(best)}}
@@ -209,9 +208,9 @@ func next(v view) change {
 // improvesRackSpread reports whether s should replace a voter whose rack has more voters than the rack
 // of s would have.
 func (v *view) improvesRackSpread(s metadata.QuorumMember) bool {
-	in := v.votersIn(s)
+	in := v.votersInRack(s)
 	return slices.ContainsFunc(v.quorum.Voters, func(voter metadata.QuorumMember) bool {
-		return voter.Directory != v.self && v.votersIn(voter) > in+1
+		return voter.Directory != v.self && v.votersInRack(voter) > in+1
 	})
 }
 
@@ -223,33 +222,33 @@ func (v *view) isHealthy(s metadata.QuorumMember) bool {
 	return s.Directory == v.self || healthy(s, v.now)
 }
 
-// isGone reports whether a server is no member of the cluster any more, or has never come to be one.
-func (v *view) isGone(s metadata.QuorumMember) bool {
+// isDeadNonMember reports whether a server is dead and is not, or no longer, a cluster member.
+func (v *view) isDeadNonMember(s metadata.QuorumMember) bool {
 	return v.image.NodeOf(s.Directory) == nil && v.isDead(s)
 }
 
-// isSilent reports whether a server hasn't answered this leader for long.
+// isSilent reports whether a server has not responded to this leader within deadAfter.
 func (v *view) isSilent(s metadata.QuorumMember) bool {
 	last := s.Contact
-	if last.Before(v.leads) {
-		last = v.leads
+	if last.Before(v.leaderSince) {
+		last = v.leaderSince
 	}
-	return v.now.Sub(last) > goneAfter
+	return v.now.Sub(last) > deadAfter
 }
 
-// mayLose reports whether most voters beside a server are healthy.
-func (v *view) mayLose(s metadata.QuorumMember) bool {
-	left, well := 0, 0
+// hasQuorumWithout reports whether a majority of the voters other than s is healthy.
+func (v *view) hasQuorumWithout(s metadata.QuorumMember) bool {
+	remaining, numHealthy := 0, 0
 	for _, o := range v.quorum.Voters {
 		if o.Directory == s.Directory {
 			continue
 		}
-		left++
+		remaining++
 		if v.isHealthy(o) {
-			well++
+			numHealthy++
 		}
 	}
-	return left > 0 && well > left/2
+	return remaining > 0 && numHealthy > remaining/2
 }
 
 func (v *view) addressOf(s metadata.QuorumMember) string {
@@ -259,9 +258,9 @@ func (v *view) addressOf(s metadata.QuorumMember) string {
 	return ""
 }
 
-// best is the server to get a vote next: a stable one of the rack with the fewest voters. stable is how
-// many there are.
-func (v *view) best() (best metadata.QuorumMember, stable int) {
+// bestCandidate returns the next server to promote, a stable one in the rack with the fewest voters, and the number
+// of stable candidates.
+func (v *view) bestCandidate() (best metadata.QuorumMember, stable int) {
 	for _, s := range v.quorum.Observers {
 		if !v.isStable(s) || !v.mayVote(s) || v.isStopping(s) {
 			continue
@@ -277,18 +276,18 @@ func (v *view) best() (best metadata.QuorumMember, stable int) {
 // If the number of voters is even, it trusts servers that were healthy from its start: one more voter needs no
 // larger majority.
 func (v *view) isStable(s metadata.QuorumMember) bool {
-	since := v.since[s.Directory]
-	if since.IsZero() {
+	healthySince := v.healthySince[s.Directory]
+	if healthySince.IsZero() {
 		return false
 	}
-	return v.now.Sub(since) >= stableFor || len(v.quorum.Voters)%2 == 0 && since.Sub(v.leads) <= healthyWithin
+	return v.now.Sub(healthySince) >= stableFor || len(v.quorum.Voters)%2 == 0 && healthySince.Sub(v.leaderSince) <= healthyWithin
 }
 
-// worst is the voter to lose its vote next: a dead one, else one of the rack with the most voters. The
-// leader keeps its own.
-func (v *view) worst() (worst metadata.QuorumMember, ok bool) {
+// voterToDemote returns an unhealthy voter or else one in the rack with the most voters. It never returns the
+// leader.
+func (v *view) voterToDemote() (worst metadata.QuorumMember, ok bool) {
 	for _, s := range v.quorum.Voters {
-		if s.Directory == v.self || !v.mayLose(s) {
+		if s.Directory == v.self || !v.hasQuorumWithout(s) {
 			continue
 		}
 		switch {
@@ -305,17 +304,17 @@ func (v *view) worst() (worst metadata.QuorumMember, ok bool) {
 	return worst, ok
 }
 
-// compare puts a server first whose rack has fewer voters, then by directory, so that every leader
-// decides alike.
+// compare orders servers by the voter count of their rack and then by directory ID, so that every leader makes the
+// same choice.
 func (v *view) compare(a, b metadata.QuorumMember) int {
-	if d := v.votersIn(a) - v.votersIn(b); d != 0 {
+	if d := v.votersInRack(a) - v.votersInRack(b); d != 0 {
 		return d
 	}
 	return bytes.Compare(a.Directory[:], b.Directory[:])
 }
 
-// votersIn counts the voters in a server's rack that aren't dead.
-func (v *view) votersIn(s metadata.QuorumMember) (n int) {
+// votersInRack counts the voters in a server's rack, excluding dead ones.
+func (v *view) votersInRack(s metadata.QuorumMember) (n int) {
 	rack := v.rackOf(s)
 	for _, o := range v.quorum.Voters {
 		if v.rackOf(o) == rack && !v.isDead(o) {
@@ -325,8 +324,7 @@ func (v *view) votersIn(s metadata.QuorumMember) (n int) {
 	return n
 }
 
-// rackOf is the rack that the server's broker is registered in. Brokers without one are each in their
-// own.
+// rackOf returns the rack of the server's broker. A broker without one counts as its own rack.
 func (v *view) rackOf(s metadata.QuorumMember) string {
 	if b := v.image.Broker(s.ID); b != nil && b.Rack != nil {
 		return *b.Rack

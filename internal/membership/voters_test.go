@@ -14,15 +14,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// quorumOf makes what the leader, the first voter, knows of servers: "1a 2b- 3b| 4c 5c? 6!" are the
-// voters 1 to 3 and then the others. A letter is a rack, - a server that is dead, ? one that has just
-// become healthy, and ! one that is no member of the cluster.
+// quorumOf parses the view of the leader, which is the first voter. In "1a 2b- 3b| 4c 5c? 6!", servers 1 to 3 are
+// voters and the rest are not. A letter is a rack, - marks a dead server, ? one that has just become healthy, and !
+// one that is not a cluster member.
 func quorumOf(t *testing.T, text string) view {
 	t.Helper()
 	now := time.Unix(1000, 0)
 	v := view{
-		self: protocol.UUID{1}, now: now, leads: now.Add(-time.Hour),
-		since: make(map[protocol.UUID]time.Time),
+		self: protocol.UUID{1}, now: now, leaderSince: now.Add(-time.Hour),
+		healthySince: make(map[protocol.UUID]time.Time),
 	}
 	var records []metadata.Record
 	votes, others, _ := strings.Cut(text, "|")
@@ -36,13 +36,13 @@ func quorumOf(t *testing.T, text string) view {
 			m := metadata.QuorumMember{
 				ID: metadata.BrokerID(id), Directory: protocol.UUID{byte(id)}, Contact: now, CaughtUp: now,
 			}
-			v.since[m.Directory] = now.Add(-time.Minute)
+			v.healthySince[m.Directory] = now.Add(-time.Minute)
 			if strings.Contains(s, "?") {
-				v.since[m.Directory] = now.Add(-time.Second)
+				v.healthySince[m.Directory] = now.Add(-time.Second)
 			}
 			if strings.Contains(s, "-") {
 				m.Contact, m.CaughtUp = now.Add(-time.Minute), now.Add(-time.Minute)
-				delete(v.since, m.Directory)
+				delete(v.healthySince, m.Directory)
 			}
 			if !strings.Contains(s, "!") {
 				records = append(records, (&metadata.Node{ID: m.ID, Directory: m.Directory}).Record())
@@ -67,15 +67,15 @@ func quorumOf(t *testing.T, text string) view {
 }
 
 func (c change) String() string {
-	if c.kind == nothing {
+	if c.kind == noChange {
 		return "nothing"
 	}
 	return fmt.Sprint(c.kind, " ", c.member.Directory[0])
 }
 
-func TestNext(t *testing.T) {
-	for _, test := range []struct{ servers, want, why string }{
-		{"1", "nothing", "a server alone"},
+func TestNextChange(t *testing.T) {
+	for _, test := range []struct{ servers, want, name string }{
+		{"1", "nothing", "single server"},
 		{"1 | 2", "nothing", "two voters would be worse than one"},
 		{"1 | 2 3", "promote 2", "three nodes"},
 		{"1 2 | 3", "promote 3", "and the last of them"},
@@ -89,10 +89,10 @@ func TestNext(t *testing.T) {
 		{"1 2 3- 4 |", "demote 3", "and loses its vote then"},
 		{"1 2- 4 | 3- 5", "promote 5", "dead observers do not block a replacement"},
 		{"1 2- 4 5 | 3-", "demote 2", "nor the demotion that completes it"},
-		{"1 2 3- |", "nothing", "nobody is there instead"},
+		{"1 2 3- |", "nothing", "no replacement is available"},
 		{"1 2- 3- | 4", "nothing", "a majority is gone: the log would take no change"},
 		{"1 2- 3- 4 |", "demote 3", "two of three are a majority again"},
-		{"1 2- 3- 4- |", "nothing", "too few are healthy to take a vote from anybody"},
+		{"1 2- 3- 4- |", "nothing", "too few are healthy to demote any voter"},
 		{"1 2 3 4 |", "demote 4", "there is one too many"},
 		{"1 2 3 | 4!-", "remove 4", "a server that never came to be a member"},
 		{"1 2 3 | 4!", "nothing", "or is about to"},
@@ -104,8 +104,8 @@ func TestNext(t *testing.T) {
 		{"1a 2b 3c- | 4a 5b 6c", "promote 6", "the rack of the dead one has no voter"},
 		{"1a 2a 3a | 4a 5b 6b", "promote 5", "five voters, and one rack has none"},
 	} {
-		if got := next(quorumOf(t, test.servers)).String(); got != test.want {
-			t.Errorf("%q (%s): %s, want %s", test.servers, test.why, got, test.want)
+		if got := nextChange(quorumOf(t, test.servers)).String(); got != test.want {
+			t.Errorf("%q (%s): %s, want %s", test.servers, test.name, got, test.want)
 		}
 	}
 	v := quorumOf(t, "1 2 3 |")
@@ -116,19 +116,19 @@ func TestNext(t *testing.T) {
 		t.Fatal(err)
 	}
 	v.image = joins
-	if got := next(v); got != (change{add, Member{protocol.UUID{9}, "nine"}}) {
+	if got := nextChange(v); got != (change{add, Member{protocol.UUID{9}, "nine"}}) {
 		t.Errorf("a new member: %v", got)
 	}
 	v = quorumOf(t, "1 2- 3 | 4")
-	v.leads = v.now.Add(-time.Second)
-	if got := next(v); got.kind != nothing {
-		t.Errorf("a new leader has heard of nobody yet: %v", got)
+	v.leaderSince = v.now.Add(-time.Second)
+	if got := nextChange(v); got.kind != noChange {
+		t.Errorf("new leader without contact history: %v", got)
 	}
 }
 
-// TestNextSettles changes random quorums until nothing is left to do. No change may leave fewer
-// healthy voters than a majority, and the changes must end.
-func TestNextSettles(t *testing.T) {
+// TestNextChangeConverges applies changes to random quorums until none is due. The changes must terminate and never
+// lose a healthy majority.
+func TestNextChangeConverges(t *testing.T) {
 	for seed := range uint64(3000) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		n := 1 + r.IntN(9)
@@ -143,13 +143,13 @@ func TestNextSettles(t *testing.T) {
 		v := quorumOf(t, text)
 		history := text
 		for step := 0; ; step++ {
-			c := next(v)
-			if c.kind == nothing {
+			c := nextChange(v)
+			if c.kind == noChange {
 				break
 			}
 			history += ", " + c.String()
 			if step == 20 {
-				t.Fatalf("it doesn't end: %s", history)
+				t.Fatalf("changes do not converge: %s", history)
 			}
 			before := v.healthyMajority()
 			v.apply(c)
@@ -157,7 +157,7 @@ func TestNextSettles(t *testing.T) {
 				t.Fatalf("no majority is left: %s", history)
 			}
 		}
-		v.checkSettled(t, history)
+		v.checkConverged(t, history)
 	}
 }
 
@@ -173,17 +173,17 @@ func (v *view) apply(c change) {
 }
 
 func (v *view) healthyMajority() bool {
-	well := 0
+	healthyCount := 0
 	for _, s := range v.quorum.Voters {
 		if v.isHealthy(s) {
-			well++
+			healthyCount++
 		}
 	}
-	return well > len(v.quorum.Voters)/2
+	return healthyCount > len(v.quorum.Voters)/2
 }
 
-// checkSettled checks a quorum that is left as it is.
-func (v *view) checkSettled(t *testing.T, history string) {
+// checkConverged checks a quorum that needs no further change.
+func (v *view) checkConverged(t *testing.T, history string) {
 	t.Helper()
 	if !v.healthyMajority() {
 		return
@@ -196,7 +196,7 @@ func (v *view) checkSettled(t *testing.T, history string) {
 			racks[v.rackOf(s)]++
 		}
 	}
-	most := slices.Max(slices.Collect(maps.Values(racks)))
+	maxPerRack := slices.Max(slices.Collect(maps.Values(racks)))
 	all := slices.Concat(v.quorum.Voters, v.quorum.Observers)
 	own := racks[v.rackOf(v.quorum.Voters[0])] // the leader keeps its vote
 	for _, s := range v.quorum.Observers {
@@ -204,7 +204,7 @@ func (v *view) checkSettled(t *testing.T, history string) {
 			continue
 		}
 		spare++
-		if len(v.quorum.Voters) == voters(len(all)) && most > max(own, racks[v.rackOf(s)]+1) {
+		if len(v.quorum.Voters) == targetVoters(len(all)) && maxPerRack > max(own, racks[v.rackOf(s)]+1) {
 			t.Errorf("racks have %v voters: %s", racks, history)
 		}
 	}

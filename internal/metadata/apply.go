@@ -10,16 +10,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Record is one change of the metadata, as the metadata log holds it.
+// Record is one metadata change, as stored in the metadata log.
 type Record = protocol.Record
 
-// ErrUnknownRecord is returned for a type of record that has no place in an image: a later version
-// has one for it.
-var ErrUnknownRecord = errors.New("its type is not known to this version")
+// ErrUnknownRecord is returned for a record type that only a later version can apply.
+var ErrUnknownRecord = errors.New("record type is not supported by this version")
 
-// Apply returns the image after the records and what they changed. An error says that a record
-// makes no sense on this image, which no controller decides: the log and this node have come apart,
-// and i stays as it is.
+// Apply returns the image after records and the resulting delta; i is not modified. An error means that a record is
+// invalid for this image. No controller produces such a record, so this node has diverged from the log.
 func (i *Image) Apply(records []Record) (*Image, *Delta, error) {
 	b := builder{
 		image: *i, touched: newTouched(), topics: make(map[TopicID]*Topic),
@@ -34,14 +32,14 @@ func (i *Image) Apply(records []Record) (*Image, *Delta, error) {
 	return &b.image, b.touched.delta(&b.image), nil
 }
 
-// builder is an image in the making. Topics whose partitions change are copied once and entered
-// into the maps at the end, so a topic of many partitions costs what one does.
+// builder builds the next image. A changed topic is copied once and inserted into the maps at the end, so the cost
+// does not multiply with its changed partitions.
 type builder struct {
-	image   Image
-	touched *touched
-	topics  map[TopicID]*Topic // copies that may be changed
-	created map[string]bool    // names of topics that are only in topics yet
-	loaded  bool               // the image has loads of its own, which may be changed
+	image     Image
+	touched   *touched
+	topics    map[TopicID]*Topic // mutable copies
+	created   map[string]bool    // names of new topics, not yet in the image
+	ownsLoads bool               // image.loads has been copied and is mutable
 }
 
 func (b *builder) apply(r Record) error {
@@ -91,7 +89,7 @@ func (b *builder) apply(r Record) error {
 	return ErrUnknownRecord
 }
 
-// edit returns a copy of a topic that may be changed.
+// edit returns a mutable copy of a topic.
 func (b *builder) edit(id TopicID) (*Topic, error) {
 	if t := b.topics[id]; t != nil {
 		return t, nil
@@ -106,7 +104,7 @@ func (b *builder) edit(id TopicID) (*Topic, error) {
 	return t, nil
 }
 
-// flush enters the topics that were edited.
+// flush inserts the edited topics into the image.
 func (b *builder) flush() {
 	for id, t := range b.topics {
 		b.image.topics = b.image.topics.Set(t.Name, t)
@@ -170,16 +168,16 @@ func (b *builder) partition(r *protocol.PartitionRecord) error {
 		t.Partitions = append(t.Partitions, p)
 		b.image.partitions++
 	default:
-		return fmt.Errorf("partition %d of a topic with %d", p.ID, len(t.Partitions))
+		return fmt.Errorf("partition %d is out of range for a topic with %d partitions", p.ID, len(t.Partitions))
 	}
 	b.load(p, 1)
 	return nil
 }
 
-// load adds n partitions like p to what the brokers were given.
+// load adds n times p's replicas to the brokers' loads.
 func (b *builder) load(p *Partition, n int) {
-	if !b.loaded {
-		b.loaded = true
+	if !b.ownsLoads {
+		b.ownsLoads = true
 		loads := make(map[BrokerID]Load, len(b.image.loads))
 		maps.Copy(loads, b.image.loads)
 		b.image.loads = loads
@@ -200,7 +198,7 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 		return err
 	}
 	if r.PartitionId < 0 || int(r.PartitionId) >= len(t.Partitions) {
-		return fmt.Errorf("partition %d of a topic with %d", r.PartitionId, len(t.Partitions))
+		return fmt.Errorf("partition %d is out of range for a topic with %d partitions", r.PartitionId, len(t.Partitions))
 	}
 	p := *t.Partitions[r.PartitionId]
 	p.PartitionEpoch++
@@ -216,11 +214,11 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 		p.Replicas = brokerIDs(r.Replicas)
 		b.load(&p, 1)
 	}
-	change(&p.ISR, r.Isr)
-	change(&p.ELR, r.EligibleLeaderReplicas)
-	change(&p.LastKnownELR, r.LastKnownElr)
-	change(&p.Adding, r.AddingReplicas)
-	change(&p.Removing, r.RemovingReplicas)
+	setIfPresent(&p.ISR, r.Isr)
+	setIfPresent(&p.ELR, r.EligibleLeaderReplicas)
+	setIfPresent(&p.LastKnownELR, r.LastKnownElr)
+	setIfPresent(&p.Adding, r.AddingReplicas)
+	setIfPresent(&p.Removing, r.RemovingReplicas)
 	if r.Directories != nil {
 		p.Dirs = slices.Clone(r.Directories)
 	}
@@ -228,7 +226,7 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 	return nil
 }
 
-func change(field *[]BrokerID, ids []int32) {
+func setIfPresent(field *[]BrokerID, ids []int32) {
 	if ids != nil {
 		*field = brokerIDs(ids)
 	}

@@ -7,25 +7,24 @@ import (
 	"strings"
 )
 
-// Delta is what differs between two images: what a publisher of the image looks at. It names what
-// changed; the values are in the images.
+// Delta lists what changed between two images, for publishers. The values are in the images.
 type Delta struct {
-	DeletedTopics []*Topic // as they were
-	// Unconnected says that no records lead from one image to the other: a snapshot has taken the place
-	// of what was there. That it lacks a topic is no word of the topic's deletion.
-	Unconnected   bool
-	ChangedTopics []*Topic // as they are: new ones, and those with a changed partition
-	// ChangedPartitions are those of ChangedTopics that are new or changed, as they are and in
-	// their order: all of a new topic's.
+	DeletedTopics []*Topic // state before deletion
+	// FromSnapshot means that a snapshot replaced the previous image, so no records connect the two. A topic's
+	// absence then does not prove that it was deleted.
+	FromSnapshot  bool
+	ChangedTopics []*Topic // new topics and those with a changed partition, in their new state
+	// ChangedPartitions holds the new or changed partitions of ChangedTopics, in their new state and in partition
+	// order.
 	ChangedPartitions map[TopicID][]*Partition
 
 	ChangedBrokers []BrokerID
 	ChangedConfigs []Resource
 	Features       bool
-	Nodes          bool // members of the cluster, or their addresses
+	Nodes          bool // cluster members or their addresses changed
 }
 
-// Empty tells that nothing differs.
+// Empty reports whether nothing changed.
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
 		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes
@@ -33,7 +32,7 @@ func (d *Delta) Empty() bool {
 
 // touched collects what an Apply changed.
 type touched struct {
-	topics  map[TopicID]*Topic // as they were before, nil for new ones
+	topics  map[TopicID]*Topic // previous state; nil for new topics
 	brokers map[BrokerID]bool
 	configs map[Resource]bool
 	feature bool
@@ -53,8 +52,7 @@ func (t *touched) topic(id TopicID, before *Topic) {
 	}
 }
 
-// delta makes the Delta of what was touched on the way to next, in an order that doesn't depend on
-// that of maps.
+// delta builds the Delta that leads to next, in a deterministic order.
 func (t *touched) delta(next *Image) *Delta {
 	d := &Delta{Features: t.feature, Nodes: t.nodes}
 	for id, before := range t.topics {
@@ -74,8 +72,8 @@ func (t *touched) delta(next *Image) *Delta {
 	return d
 }
 
-// changedPartitions notes how a topic's partitions differ; before is nil for a new topic. Partitions
-// that no record changed are the same pointers, so this costs little.
+// changedPartitions records a topic's changed partitions; before is nil for a new topic. Unchanged partitions share
+// pointers, so this is cheap.
 func (d *Delta) changedPartitions(before, after *Topic) {
 	var changed []*Partition
 	for i, p := range after.Partitions {
@@ -97,8 +95,8 @@ func compareResources(a, b Resource) int {
 	return cmp.Or(cmp.Compare(a.Type, b.Type), strings.Compare(a.Name, b.Name))
 }
 
-// Diff is what differs between two images that no records connect: after a snapshot was restored.
-// It compares what the maps don't share, which is everything after a restore.
+// Diff compares two images that no records connect, as after a snapshot restore. Values that the images do not share
+// are compared field by field.
 func Diff(a, b *Image) *Delta {
 	t := newTouched()
 	for topic := range a.Topics() {
@@ -118,7 +116,7 @@ func Diff(a, b *Image) *Delta {
 	t.nodes = !slices.EqualFunc(slices.Collect(a.Nodes()), slices.Collect(b.Nodes()),
 		func(a, b *Node) bool { return *a == *b })
 	d := t.delta(b)
-	d.Unconnected = true
+	d.FromSnapshot = true
 	return d
 }
 

@@ -1,9 +1,8 @@
-// Package metadata is the state of the cluster as one immutable value.
+// Package metadata represents the cluster state as one immutable value.
 //
-// Its main type is Image: topics and their partitions, brokers, configs, features, producer ids.
-// Records change it, in the order of the metadata log, and every node that applied the same records
-// has the same image. The invariant: an Image and everything it hands out never changes; Apply
-// makes the next one and says what differs.
+// The main type is Image, which holds topics, partitions, brokers, configs, features and producer IDs. Records
+// change it in metadata log order, and all nodes that applied the same records have the same image. Invariant: an
+// Image and everything it returns is immutable; Apply returns the next image and a delta.
 package metadata
 
 import (
@@ -22,41 +21,41 @@ type BrokerID int32
 // NoLeader is the leader of a partition that has none.
 const NoLeader BrokerID = -1
 
-// TopicID tells topics apart that had the same name one after the other.
+// TopicID uniquely identifies a topic, even if its name is reused.
 type TopicID = protocol.UUID
 
 // Topic is a topic and its partitions.
 type Topic struct {
 	Name       string
 	ID         TopicID
-	Partitions []*Partition // the index is the partition's id
+	Partitions []*Partition // indexed by partition ID
 }
 
-// Partition is what the cluster has agreed on about one partition.
+// Partition is the committed state of one partition.
 type Partition struct {
 	ID             int32
 	Replicas       []BrokerID // in order of preference: the first is the preferred leader
 	ISR            []BrokerID
 	ELR            []BrokerID // eligible leader replicas (KIP-966)
 	LastKnownELR   []BrokerID
-	Adding         []BrokerID // by a reassignment under way
+	Adding         []BrokerID // by a reassignment in progress
 	Removing       []BrokerID
 	Dirs           []protocol.UUID // the log dir of each replica
 	Leader         BrokerID
-	Recovering     bool // its leader was elected uncleanly, and nobody was in sync with it since
+	Recovering     bool // the leader was elected uncleanly and has not changed the ISR since
 	LeaderEpoch    record.LeaderEpoch
 	PartitionEpoch int32
 }
 
-// HasReplica tells whether a broker has a replica of the partition.
+// HasReplica reports whether a broker has a replica of the partition.
 func (p *Partition) HasReplica(id BrokerID) bool { return slices.Contains(p.Replicas, id) }
 
-// Settled is how many replicas the partition has beside those that a reassignment is adding. Only so
-// many can be asked to be in sync: the others have yet to get their data.
-func (p *Partition) Settled() int { return len(p.Replicas) - len(p.Adding) }
+// EstablishedReplicas returns the replica count excluding those that a reassignment is adding. Only that many can be
+// required to be in sync, because the others have no data yet.
+func (p *Partition) EstablishedReplicas() int { return len(p.Replicas) - len(p.Adding) }
 
-// DirOf is the log dir that a broker's replica is assigned to, zero if it is assigned to none; ok
-// tells whether the broker has a replica.
+// DirOf returns the log directory of a broker's replica, or zero if it is unassigned. ok reports whether the broker
+// has a replica.
 func (p *Partition) DirOf(id BrokerID) (dir protocol.UUID, ok bool) {
 	i := slices.Index(p.Replicas, id)
 	if i >= 0 && i < len(p.Dirs) {
@@ -68,19 +67,19 @@ func (p *Partition) DirOf(id BrokerID) (dir protocol.UUID, ok bool) {
 // Broker is a registered broker.
 type Broker struct {
 	ID          BrokerID
-	Epoch       int64 // of this registration; grows with each
+	Epoch       int64 // increases with each registration
 	Incarnation protocol.UUID
 	Listeners   []Listener
 	Rack        *string
-	Fenced      bool // not to lead, nor to be in an ISR
-	// InControlledShutdown: it is about to leave and leads nothing any more.
+	Fenced      bool // may neither lead nor be in an ISR
+	// InControlledShutdown means that the broker is stopping and its leaderships are being moved.
 	InControlledShutdown bool
 	Dirs                 []protocol.UUID
-	Cordoned             []protocol.UUID // of Dirs: they get no new replicas
+	Cordoned             []protocol.UUID // subset of Dirs that gets no new replicas
 	Features             []SupportedFeature
 }
 
-// HasDir tells whether a replica that is assigned to a log dir is in one that the broker has.
+// HasDir reports whether a replica assigned to directory id is available on the broker.
 func (b *Broker) HasDir(id protocol.UUID) bool {
 	if ReservedDir(id) {
 		return id != LostDir
@@ -88,9 +87,9 @@ func (b *Broker) HasDir(id protocol.UUID) bool {
 	return slices.Contains(b.Dirs, id)
 }
 
-// MayJoin tells whether a replica may come in sync: its broker is alive in the epoch in which the leader knows it, and
-// its log dir hasn't failed. Leaders and the controller go by this one rule.
-func (i *Image) MayJoin(p *Partition, id BrokerID, epoch int64) bool {
+// CanJoinISR reports whether a replica may join the ISR: its broker is alive in the epoch known to the leader, and
+// its log directory has not failed. Leaders and the controller share this rule.
+func (i *Image) CanJoinISR(p *Partition, id BrokerID, epoch int64) bool {
 	b := i.Broker(id)
 	if b == nil || b.Epoch != epoch || b.Fenced || b.InControlledShutdown {
 		return false
@@ -99,17 +98,16 @@ func (i *Image) MayJoin(p *Partition, id BrokerID, epoch int64) bool {
 	return b.HasDir(dir)
 }
 
-// LostDir stands for the log dir of a replica whose log isn't there any more, or can't be opened. Kafka
-// calls it DirectoryId.LOST.
+// LostDir is the directory ID of a replica whose log is missing or cannot be opened. It is Kafka's DirectoryId.LOST.
 var LostDir = protocol.UUID{15: 1}
 
-// ReservedDir tells whether an id is one of Kafka's words for a log dir, which no dir has: 1 is one
-// that was lost, the others up to 100 are none in particular.
+// ReservedDir reports whether id is one of Kafka's reserved directory IDs, 0 to 100. 1 is LostDir; the others denote
+// no specific directory.
 func ReservedDir(id protocol.UUID) bool {
 	return [15]byte(id[:15]) == [15]byte{} && id[15] <= 100
 }
 
-// SupportedFeature is a feature and the levels a broker can work at.
+// SupportedFeature is a feature and the range of levels that a broker supports.
 type SupportedFeature struct {
 	Name     string
 	Min, Max int16
@@ -133,7 +131,7 @@ func (b *Broker) Listener(name string) (Listener, bool) {
 	return Listener{}, false
 }
 
-// The types of resources that have configs, as in the protocol.
+// Config resource types, as in the Kafka protocol.
 const (
 	TopicResource         int8 = 2
 	BrokerResource        int8 = 4 // the name is the node id, or "" for the cluster's default
@@ -142,7 +140,7 @@ const (
 	GroupResource         int8 = 32
 )
 
-// Resource is what configs belong to.
+// Resource identifies an entity that has configs.
 type Resource struct {
 	Type int8
 	Name string
@@ -160,27 +158,27 @@ type Image struct {
 	features       *immutable.SortedMap[string, int16]
 	featuresEpoch  int64 // grows with every change of a feature
 	nextProducerID int64
-	brokerEpoch    int64 // the last that was given to a broker
+	brokerEpoch    int64 // highest epoch assigned to a broker
 	partitions     int
-	loads          map[BrokerID]Load // never changed
+	loads          map[BrokerID]Load // immutable
 }
 
-// Load is how much of the cluster's partitions a broker was given.
+// Load counts the partitions assigned to a broker.
 type Load struct {
-	Leaders  int // partitions whose preferred leader it is, whoever leads them now
+	Leaders  int // partitions for which it is the preferred leader
 	Replicas int
 }
 
-// With is the load with one partition more, of which the broker is the replica at a place.
-func (l Load) With(at int) Load {
+// With returns the load with one more replica, at the given position in its replica list.
+func (l Load) With(position int) Load {
 	l.Replicas++
-	if at == 0 {
+	if position == 0 {
 		l.Leaders++
 	}
 	return l
 }
 
-// Empty is the image before the first record.
+// Empty returns the image before the first record.
 func Empty() *Image {
 	return &Image{
 		topics:        immutable.NewSortedMap[string, *Topic](nil),
@@ -193,33 +191,33 @@ func Empty() *Image {
 	}
 }
 
-// Index is that of the entry of the metadata log which made this image, 0 for an image that no
-// store has published. It is the same on every node.
+// Index returns the index of the metadata log entry that produced this image, or 0 if it was never published. It is
+// the same on every node.
 func (i *Image) Index() uint64 { return i.index }
 
-// at returns the same image, as made by the entry of an index.
+// at returns a copy of the image with the given index.
 func (i *Image) at(index uint64) *Image {
 	c := *i
 	c.index = index
 	return &c
 }
 
-// ClusterID is the id the cluster got when it began, "" before.
+// ClusterID returns the cluster ID, or "" before bootstrap.
 func (i *Image) ClusterID() string { return i.clusterID }
 
-// Topic returns the topic of a name, nil if there is none.
+// Topic returns the named topic, or nil.
 func (i *Image) Topic(name string) *Topic {
 	t, _ := i.topics.Get(name)
 	return t
 }
 
-// TopicByID returns the topic of an id, nil if there is none.
+// TopicByID returns the topic with the given ID, or nil.
 func (i *Image) TopicByID(id TopicID) *Topic {
 	t, _ := i.byID.Get(idKey(id))
 	return t
 }
 
-// Topics yields the topics by name.
+// Topics yields the topics in name order.
 func (i *Image) Topics() iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
 		for it := i.topics.Iterator(); !it.Done(); {
@@ -230,17 +228,17 @@ func (i *Image) Topics() iter.Seq[*Topic] {
 	}
 }
 
-// TopicCount and PartitionCount are how many there are.
+// TopicCount and PartitionCount return the cluster-wide totals.
 func (i *Image) TopicCount() int     { return i.topics.Len() }
 func (i *Image) PartitionCount() int { return i.partitions }
 
-// Broker returns a registered broker, nil if there is none of that id.
+// Broker returns the registered broker with the given ID, or nil.
 func (i *Image) Broker(id BrokerID) *Broker {
 	b, _ := i.brokers.Get(int32(id))
 	return b
 }
 
-// Brokers yields the registered brokers by id, fenced ones included.
+// Brokers yields the registered brokers in ID order, including fenced ones.
 func (i *Image) Brokers() iter.Seq[*Broker] {
 	return func(yield func(*Broker) bool) {
 		for it := i.brokers.Iterator(); !it.Done(); {
@@ -251,19 +249,19 @@ func (i *Image) Brokers() iter.Seq[*Broker] {
 	}
 }
 
-// Load is what a broker was given, registered or not.
+// Load returns the load assigned to a broker, whether or not it is registered.
 func (i *Image) Load(id BrokerID) Load { return i.loads[id] }
 
-// BrokerCount is how many brokers are registered, fenced ones included.
+// BrokerCount returns the number of registered brokers, including fenced ones.
 func (i *Image) BrokerCount() int { return i.brokers.Len() }
 
-// Config returns what is set on a resource. The map must not be changed.
+// Config returns the configs set on a resource. The caller must not modify the map.
 func (i *Image) Config(r Resource) map[string]string {
 	c, _ := i.configs.Get(resourceKey(r))
 	return c
 }
 
-// Configs yields the resources that have something set, by type and name.
+// Configs yields the resources that have configs set, ordered by type and name.
 func (i *Image) Configs() iter.Seq2[Resource, map[string]string] {
 	return func(yield func(Resource, map[string]string) bool) {
 		for it := i.configs.Iterator(); !it.Done(); {
@@ -280,7 +278,7 @@ func (i *Image) Feature(name string) int16 {
 	return l
 }
 
-// Features yields the finalized features that aren't off, by name.
+// Features yields the enabled finalized features in name order.
 func (i *Image) Features() iter.Seq2[string, int16] {
 	return func(yield func(string, int16) bool) {
 		for it := i.features.Iterator(); !it.Done(); {
@@ -291,18 +289,16 @@ func (i *Image) Features() iter.Seq2[string, int16] {
 	}
 }
 
-// FeaturesEpoch grows with every change of a feature; -1 before the first.
+// FeaturesEpoch increases with every feature change. It is -1 before the first.
 func (i *Image) FeaturesEpoch() int64 { return i.featuresEpoch }
 
-// NextProducerID is the first producer id that no broker was given yet.
+// NextProducerID returns the first producer ID not yet allocated to a broker.
 func (i *Image) NextProducerID() int64 { return i.nextProducerID }
 
-// LastBrokerEpoch is the greatest epoch that any broker was registered in, also one that left; 0
-// before the first.
+// LastBrokerEpoch returns the highest epoch ever assigned to a broker, including unregistered ones, or 0.
 func (i *Image) LastBrokerEpoch() int64 { return i.brokerEpoch }
 
-// idKey and resourceKey are the keys of the maps, whose library takes nothing but strings and
-// numbers.
+// idKey and resourceKey build map keys, because the map library supports only strings and numbers.
 func idKey(id TopicID) string { return string(id[:]) }
 
 func resourceKey(r Resource) string { return string(byte(r.Type)) + r.Name }

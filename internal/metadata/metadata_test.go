@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// randomRecords draws records that make sense on the image.
+// randomRecords draws records that are valid for the image.
 func randomRecords(t *rapid.T, img *Image) []Record {
 	var out []Record
 	for range rapid.IntRange(1, 6).Draw(t, "records") {
@@ -96,7 +96,8 @@ func randomRecord(t *rapid.T, img *Image) Record {
 	}
 }
 
-// TestEveryFieldIsDrawn: a field that randomRecord leaves out isn't tested by any of the properties.
+// TestEveryFieldIsDrawn checks that randomRecord sets every field, because no property test covers one that it
+// omits.
 func TestEveryFieldIsDrawn(t *testing.T) {
 	missing := make(map[string]bool)
 	for _, r := range []Record{
@@ -133,8 +134,8 @@ func TestEveryFieldIsDrawn(t *testing.T) {
 	}
 }
 
-// TestOneChangeInALargeTopic: one partition is told of, and not the 9,999 beside it.
-func TestOneChangeInALargeTopic(t *testing.T) {
+// TestDeltaListsOnlyChangedPartition changes one of 10,000 partitions.
+func TestDeltaListsOnlyChangedPartition(t *testing.T) {
 	id := protocol.UUID{1}
 	records := []Record{&protocol.TopicRecord{Name: "a", TopicId: id}}
 	for p := range int32(10_000) {
@@ -152,11 +153,11 @@ func TestOneChangeInALargeTopic(t *testing.T) {
 	}
 	want := []*Partition{img.Topic("a").Partitions[77]}
 	if got := delta.ChangedPartitions[id]; !slices.Equal(got, want) {
-		t.Errorf("%d partitions changed, want number 77 alone", len(got))
+		t.Errorf("%d partitions changed, want only partition 77", len(got))
 	}
 }
 
-// view is everything an image says, in a form that can be compared.
+// view returns the contents of an image in comparable form.
 func view(i *Image) map[string]any {
 	out := map[string]any{
 		"cluster": i.ClusterID(), "features": maps.Collect(i.Features()),
@@ -177,7 +178,7 @@ func view(i *Image) map[string]any {
 
 func normal(r Record) string { return fmt.Sprintf("%T%+v", r, r) }
 
-func TestSnapshotMakesTheSameImage(t *testing.T) {
+func TestSnapshotRebuildsImage(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		img := Empty()
 		for range rapid.IntRange(1, 5).Draw(t, "batches") {
@@ -196,7 +197,7 @@ func TestSnapshotMakesTheSameImage(t *testing.T) {
 	})
 }
 
-func TestApplyTellsWhatDiffers(t *testing.T) {
+func TestApplyReportsDelta(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		before := Empty()
 		before = apply(t, before, randomRecords(t, before))
@@ -209,9 +210,9 @@ func TestApplyTellsWhatDiffers(t *testing.T) {
 			t.Fatalf("deleted %v, Diff says %v", names(delta.DeletedTopics),
 				names(want.DeletedTopics))
 		}
-		for _, topic := range want.ChangedTopics { // Apply may name one that was changed back
+		for _, topic := range want.ChangedTopics { // Apply may also list a topic that was changed back
 			if !slices.Contains(names(delta.ChangedTopics), topic.Name) {
-				t.Fatalf("topic %s changed untold", topic.Name)
+				t.Fatalf("change of topic %s is missing from the delta", topic.Name)
 			}
 		}
 		for _, topic := range delta.ChangedTopics {
@@ -222,7 +223,7 @@ func TestApplyTellsWhatDiffers(t *testing.T) {
 		}
 		for _, r := range want.ChangedConfigs {
 			if !slices.Contains(delta.ChangedConfigs, r) {
-				t.Fatalf("config of %v changed untold", r)
+				t.Fatalf("config change of %v is missing from the delta", r)
 			}
 		}
 	})
@@ -255,7 +256,7 @@ func apply(t *rapid.T, img *Image, records []Record) *Image {
 	return next
 }
 
-func TestAnImageNeverChanges(t *testing.T) {
+func TestImageIsImmutable(t *testing.T) {
 	id := protocol.UUID{1}
 	first, _, err := Empty().Apply([]Record{
 		&protocol.TopicRecord{Name: "a", TopicId: id},
@@ -275,7 +276,7 @@ func TestAnImageNeverChanges(t *testing.T) {
 	}
 }
 
-func TestRecordsThatMakeNoSense(t *testing.T) {
+func TestInvalidRecordsAreRejected(t *testing.T) {
 	for _, r := range []Record{
 		&protocol.RemoveTopicRecord{TopicId: protocol.UUID{9}},
 		&protocol.PartitionRecord{TopicId: protocol.UUID{9}},

@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// model is the state of the cluster as the records themselves, each the last of its kind: what an
-// image is compared with. It knows nothing of images.
+// model is the reference for Image. It stores the cluster state as the latest record of each kind and does not use
+// Image.
 type model struct {
 	cluster       string
 	topics        map[protocol.UUID]string
@@ -145,7 +145,7 @@ func (m *model) load(id int32) (l Load) {
 	return l
 }
 
-// lines are the model's state as text, one thing a line.
+// lines returns the model's state as text, one item per line.
 func (m *model) lines() []string {
 	out := []string{
 		fmt.Sprint("cluster ", m.cluster, " producers ", m.producerID, " brokers ", m.brokerEpoch),
@@ -188,7 +188,7 @@ func rack(r *string) string {
 	return *r
 }
 
-// imageLines are an image's state as the same text, by what it tells its users.
+// imageLines returns an image's state in the same format, using its public accessors.
 func imageLines(i *Image) []string {
 	out := []string{
 		fmt.Sprint("cluster ", i.ClusterID(), " producers ", i.NextProducerID(), " brokers ",
@@ -331,8 +331,8 @@ func randomBrokerChange(t *rapid.T, br *Broker) Record {
 	}
 }
 
-// TestImagesAreWhatTheModelSays, as records make them, and as their snapshots do.
-func TestImagesAreWhatTheModelSays(t *testing.T) {
+// TestImageMatchesModel checks images built from records and from their snapshots.
+func TestImageMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		img, m := Empty(), newModel()
 		for range rapid.IntRange(1, 5).Draw(t, "batches") {
@@ -342,10 +342,10 @@ func TestImagesAreWhatTheModelSays(t *testing.T) {
 			for _, r := range records {
 				m.apply(r)
 			}
-			same(t, "image", imageLines(img), m.lines())
-			same(t, "snapshot", imageLines(apply(t, Empty(), slices.Collect(img.Records()))),
+			expectEqual(t, "image", imageLines(img), m.lines())
+			expectEqual(t, "snapshot", imageLines(apply(t, Empty(), slices.Collect(img.Records()))),
 				m.lines())
-			same(t, "image before", imageLines(before), beforeLines)
+			expectEqual(t, "image before", imageLines(before), beforeLines)
 			if d := Diff(before, img); d.Empty() != slices.Equal(diffable(beforeLines),
 				diffable(m.lines())) {
 				t.Fatalf("Diff says %+v of\n%q\n%q", d, beforeLines, m.lines())
@@ -354,24 +354,24 @@ func TestImagesAreWhatTheModelSays(t *testing.T) {
 	})
 }
 
-// diffable leaves out the counters, of which nobody is told.
+// diffable omits the counters, which deltas do not report.
 func diffable(lines []string) []string {
 	return slices.DeleteFunc(slices.Clone(lines), func(l string) bool {
 		return l[:8] == "cluster "
 	})
 }
 
-func same(t *rapid.T, what string, got, want []string) {
+func expectEqual(t *rapid.T, what string, got, want []string) {
 	if !slices.Equal(got, want) {
 		t.Fatalf("%s:\n%q\nwant\n%q", what, got, want)
 	}
 }
 
-// TestDiffSeesEveryField changes one field after the other of a broker and of a partition: a node
-// that catches up by a snapshot is told of it.
+// TestDiffSeesEveryField changes each field of a broker and a partition in turn. A node that catches up from a
+// snapshot must be notified of each.
 func TestDiffSeesEveryField(t *testing.T) {
 	id := TopicID{1}
-	of := func(b Broker, p Partition) *Image {
+	imageOf := func(b Broker, p Partition) *Image {
 		img := *Empty()
 		img.brokers = img.brokers.Set(1, &b)
 		topic := &Topic{Name: "t", ID: id, Partitions: []*Partition{&p}}
@@ -379,31 +379,31 @@ func TestDiffSeesEveryField(t *testing.T) {
 		return &img
 	}
 	broker, partition := Broker{ID: 1}, Partition{}
-	if d := Diff(of(broker, partition), of(broker, partition)); !d.Empty() {
+	if d := Diff(imageOf(broker, partition), imageOf(broker, partition)); !d.Empty() {
 		t.Fatalf("of equal ones: %+v", d)
 	}
 	for f := range reflect.ValueOf(broker).NumField() {
 		other := broker
 		change := reflect.ValueOf(&other).Elem().Field(f)
 		if name := reflect.TypeOf(broker).Field(f).Name; name != "ID" {
-			change.Set(anotherValue(t, change.Type()))
-			if d := Diff(of(broker, partition), of(other, partition)); len(d.ChangedBrokers) != 1 {
-				t.Errorf("Broker.%s changed untold", name)
+			change.Set(nonZeroValue(t, change.Type()))
+			if d := Diff(imageOf(broker, partition), imageOf(other, partition)); len(d.ChangedBrokers) != 1 {
+				t.Errorf("Diff missed a change of Broker.%s", name)
 			}
 		}
 	}
 	for f := range reflect.ValueOf(partition).NumField() {
 		other := partition
 		change := reflect.ValueOf(&other).Elem().Field(f)
-		change.Set(anotherValue(t, change.Type()))
-		if d := Diff(of(broker, partition), of(broker, other)); len(d.ChangedTopics) != 1 {
-			t.Errorf("Partition.%s changed untold", reflect.TypeOf(partition).Field(f).Name)
+		change.Set(nonZeroValue(t, change.Type()))
+		if d := Diff(imageOf(broker, partition), imageOf(broker, other)); len(d.ChangedTopics) != 1 {
+			t.Errorf("Diff missed a change of Partition.%s", reflect.TypeOf(partition).Field(f).Name)
 		}
 	}
 }
 
-// anotherValue is a value of a type that isn't its zero.
-func anotherValue(t *testing.T, typ reflect.Type) reflect.Value {
+// nonZeroValue returns a non-zero value of a type.
+func nonZeroValue(t *testing.T, typ reflect.Type) reflect.Value {
 	t.Helper()
 	v := reflect.New(typ).Elem()
 	switch typ.Kind() {

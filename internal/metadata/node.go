@@ -6,30 +6,29 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Node is a member of the cluster: a process that has the metadata log. It is a broker too once it is
-// registered, by the same id.
+// Node is a cluster member: a process that replicates the metadata log. Once registered, it is also a broker with
+// the same ID.
 type Node struct {
 	ID        BrokerID
-	Directory protocol.UUID // names its metadata log; a node that lost it comes back with another
-	Address   string        // host:port of its cluster listener, as it said last
-	NoVote    bool          // it gets no vote on the metadata by itself: an operator took it
+	Directory protocol.UUID // identifies its metadata log; changes if the log is lost
+	Address   string        // last reported host:port of its cluster listener
+	NoVote    bool          // barred by an operator from being a voter
 }
 
-// Record is the record that makes the node a member.
+// Record returns the record that makes the node a member.
 func (n *Node) Record() *protocol.NodeRecord {
 	return &protocol.NodeRecord{
 		NodeId: int32(n.ID), DirectoryId: n.Directory, Address: n.Address, NoVote: n.NoVote,
 	}
 }
 
-// Node returns a member of the cluster, nil if there is none of that id. A node that has always been
-// alone is none.
+// Node returns the member with the given ID, or nil. A node that has always been standalone is not a member.
 func (i *Image) Node(id BrokerID) *Node {
 	n, _ := i.nodes.Get(int32(id))
 	return n
 }
 
-// Nodes yields the members of the cluster by id.
+// Nodes yields the cluster members in ID order.
 func (i *Image) Nodes() iter.Seq[*Node] {
 	return func(yield func(*Node) bool) {
 		for it := i.nodes.Iterator(); !it.Done(); {
@@ -50,7 +49,7 @@ func (i *Image) NodesAt(address string) (nodes []*Node) {
 	return nodes
 }
 
-// NodeOf returns the member that has a directory, nil if none has.
+// NodeOf returns the member with the given directory ID, or nil.
 func (i *Image) NodeOf(directory protocol.UUID) *Node {
 	for n := range i.Nodes() {
 		if n.Directory == directory {

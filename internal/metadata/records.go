@@ -8,9 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Records yields records that make this image out of the empty one: what a snapshot holds. Only the
-// epoch of the features is not among them as such; it is the number of feature records less one, so
-// levels are repeated to reach it.
+// Records yields the records that rebuild this image from an empty one, as stored in a snapshot. The features epoch
+// has no record of its own: it is the number of feature records minus one, so the last level is repeated to reach
+// it.
 func (i *Image) Records() iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		_ = i.yieldCluster(yield) && i.yieldNodes(yield) && i.yieldBrokers(yield) &&
@@ -65,12 +65,12 @@ func (i *Image) yieldBrokers(yield func(Record) bool) bool {
 			return false
 		}
 	}
-	// That no epoch is given twice must survive the broker that had the last one.
+	// Preserve the highest epoch even if its broker was unregistered, so that it is never reused.
 	return last == i.brokerEpoch ||
 		yield(&protocol.UnregisterBrokerRecord{BrokerId: -1, BrokerEpoch: i.brokerEpoch})
 }
 
-// Record is the record that registers the broker as it is.
+// Record returns the record that registers the broker in its current state.
 func (b *Broker) Record() *protocol.RegisterBrokerRecord {
 	r := &protocol.RegisterBrokerRecord{
 		BrokerId: int32(b.ID), IncarnationId: b.Incarnation, BrokerEpoch: b.Epoch, Rack: b.Rack,
@@ -104,7 +104,7 @@ func (i *Image) yieldTopics(yield func(Record) bool) bool {
 	return true
 }
 
-// Record makes a partition of a topic as it is.
+// Record returns the record that creates the partition in its current state.
 func (p *Partition) Record(topic TopicID) *protocol.PartitionRecord {
 	r := &protocol.PartitionRecord{
 		PartitionId: p.ID, TopicId: topic, Replicas: WireIDs(p.Replicas), Isr: WireIDs(p.ISR),
@@ -135,7 +135,7 @@ func (i *Image) yieldConfigs(yield func(Record) bool) bool {
 	return true
 }
 
-// WireIDs are broker ids as messages and records hold them; never nil.
+// WireIDs converts broker IDs to their wire type. The result is never nil.
 func WireIDs(ids []BrokerID) []int32 {
 	out := make([]int32, len(ids))
 	for i, id := range ids {

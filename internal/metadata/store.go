@@ -6,19 +6,18 @@ import (
 	"sync/atomic"
 )
 
-// Unknown is the id of a broker that doesn't know its own yet.
+// Unknown is the ID of a broker that has not been assigned one yet.
 const Unknown BrokerID = -1
 
-// Publisher is told about each new image, in order, by the one goroutine that applies the metadata
-// log. It must not wait for anything: nothing is applied meanwhile. delta says how next differs from
-// prev.
+// Publisher is called with each new image, in order, on the goroutine that applies the metadata log. It must not
+// block, because no entry is applied meanwhile. delta lists the changes from prev to next.
 type Publisher func(prev, next *Image, delta *Delta)
 
-// Store holds this node's newest image. The metadata log publishes into it; everything else on the
-// node reads it, subscribes to it, or waits for it.
+// Store holds this node's latest image. The metadata log publishes to it; other components read it, subscribe to it
+// or wait on it.
 //
-// Invariant: images are replaced in the order of the log, and an index counts as applied only when
-// every publisher has returned for it.
+// Invariant: images are replaced in log order, and an index counts as applied only after every publisher has
+// returned for it.
 type Store struct {
 	self       atomic.Int32
 	image      atomic.Pointer[Image]
@@ -35,7 +34,7 @@ type waiter struct {
 	done  chan struct{} // closed when the index is applied
 }
 
-// NewStore returns a store that holds the empty image, of a broker that doesn't know its id.
+// NewStore returns a store with an empty image and an Unknown broker ID.
 func NewStore() *Store {
 	s := &Store{}
 	s.self.Store(int32(Unknown))
@@ -43,31 +42,30 @@ func NewStore() *Store {
 	return s
 }
 
-// Self is the id of this node's broker, Unknown until SetSelf.
+// Self returns this node's broker ID, or Unknown before SetSelf.
 func (s *Store) Self() BrokerID { return BrokerID(s.self.Load()) }
 
-// SetSelf says which broker this node is.
+// SetSelf sets this node's broker ID.
 func (s *Store) SetSelf(id BrokerID) { s.self.Store(int32(id)) }
 
-// Image is the newest image.
+// Image returns the latest image.
 func (s *Store) Image() *Image { return s.image.Load() }
 
-// Applied is the index of the last entry of the metadata log that was applied here, 0 before the
-// first. Entries that changed nothing count.
+// Applied returns the index of the last applied metadata log entry, including entries that changed nothing, or 0.
 func (s *Store) Applied() uint64 { return s.applied.Load() }
 
 // Subscribe adds a publisher, before the first Publish. Publishers are called in the order in which
 // they were added. What the store holds already is not published: start from Image.
 func (s *Store) Subscribe(p Publisher) { s.publishers = append(s.publishers, p) }
 
-// Load replaces the image without telling anybody: what a start finds on disk.
+// Load replaces the image without calling the publishers. It is for state loaded at startup.
 func (s *Store) Load(image *Image, index uint64) {
 	s.image.Store(image.at(index))
 	s.Advance(index)
 }
 
-// Publish replaces the image by the one after the entry of an index, and returns when every
-// publisher was told. It is called by one goroutine.
+// Publish installs the image produced by the entry at index and calls every publisher. It must be called from a
+// single goroutine.
 func (s *Store) Publish(next *Image, delta *Delta, index uint64) {
 	prev := s.image.Load()
 	next = next.at(index)
@@ -78,39 +76,39 @@ func (s *Store) Publish(next *Image, delta *Delta, index uint64) {
 	s.Advance(index)
 }
 
-// Advance says that everything up to an index is applied.
+// Advance marks all entries up to index as applied.
 func (s *Store) Advance(index uint64) {
 	s.applied.Store(index)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	left := s.waiters[:0]
+	remaining := s.waiters[:0]
 	for _, w := range s.waiters {
 		if w.index > index {
-			left = append(left, w)
+			remaining = append(remaining, w)
 			continue
 		}
 		close(w.done)
 	}
-	clear(s.waiters[len(left):])
-	s.waiters = left
+	clear(s.waiters[len(remaining):])
+	s.waiters = remaining
 }
 
-// WaitApplied returns when the entry of an index is applied here, or with ctx's error.
+// WaitApplied waits until the entry at index is applied or ctx is done.
 func (s *Store) WaitApplied(ctx context.Context, index uint64) error {
-	w, waits := s.wait(index)
-	if !waits {
+	w, pending := s.addWaiter(index)
+	if !pending {
 		return nil
 	}
 	select {
 	case <-w.done:
 		return nil
 	case <-ctx.Done():
-		s.forget(w)
+		s.removeWaiter(w)
 		return context.Cause(ctx)
 	}
 }
 
-func (s *Store) wait(index uint64) (w waiter, waits bool) {
+func (s *Store) addWaiter(index uint64) (w waiter, pending bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.applied.Load() >= index {
@@ -121,7 +119,7 @@ func (s *Store) wait(index uint64) (w waiter, waits bool) {
 	return w, true
 }
 
-func (s *Store) forget(w waiter) {
+func (s *Store) removeWaiter(w waiter) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i := range s.waiters {

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// named applies a record to the store's image and publishes what comes out.
-func named(t *testing.T, s *Store, cluster string, index uint64) {
+// publishClusterID applies a ClusterRecord to the store's image and publishes the result.
+func publishClusterID(t *testing.T, s *Store, cluster string, index uint64) {
 	t.Helper()
 	next, delta, err := s.Image().Apply([]Record{&protocol.ClusterRecord{ClusterId: cluster}})
 	if err != nil {
@@ -20,23 +20,23 @@ func named(t *testing.T, s *Store, cluster string, index uint64) {
 	s.Publish(next, delta, index)
 }
 
-func TestAStoreTellsItsPublishersInOrder(t *testing.T) {
+func TestStoreCallsPublishersInOrder(t *testing.T) {
 	s := NewStore()
-	var told []string
+	var calls []string
 	for _, name := range []string{"first", "second"} {
 		s.Subscribe(func(prev, next *Image, _ *Delta) {
-			told = append(told, name+": "+prev.ClusterID()+" "+next.ClusterID())
+			calls = append(calls, name+": "+prev.ClusterID()+" "+next.ClusterID())
 			if s.Image() != next {
-				t.Errorf("%s is told of an image that the store doesn't hold", name)
+				t.Errorf("%s was called with an image that the store does not hold", name)
 			}
 		})
 	}
-	s.Load(Empty(), 3) // nobody is told what was there at the start
-	named(t, s, "a", 4)
-	named(t, s, "b", 7)
+	s.Load(Empty(), 3) // Load does not call the publishers
+	publishClusterID(t, s, "a", 4)
+	publishClusterID(t, s, "b", 7)
 	want := []string{"first:  a", "second:  a", "first: a b", "second: a b"}
-	if !slices.Equal(told, want) {
-		t.Errorf("told %q, want %q", told, want)
+	if !slices.Equal(calls, want) {
+		t.Errorf("calls %q, want %q", calls, want)
 	}
 	if s.Image().Index() != 7 || s.Applied() != 7 {
 		t.Errorf("image of %d, applied %d, want 7", s.Image().Index(), s.Applied())
@@ -47,8 +47,8 @@ func TestAStoreTellsItsPublishersInOrder(t *testing.T) {
 	}
 }
 
-// TestAnIndexIsAppliedOnceThePublishersAreThrough: who waited for a topic finds what they made of it.
-func TestAnIndexIsAppliedOnceThePublishersAreThrough(t *testing.T) {
+// TestIndexIsAppliedAfterPublishersReturn checks that a waiter sees the publishers' effects.
+func TestIndexIsAppliedAfterPublishersReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStore()
 		hold := make(chan struct{})
@@ -82,30 +82,30 @@ func TestAnIndexIsAppliedOnceThePublishersAreThrough(t *testing.T) {
 	})
 }
 
-func TestAWaitForAnIndexEndsWithItsContext(t *testing.T) {
+func TestWaitAppliedHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStore()
-		enough := errors.New("enough")
+		errCanceled := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		done := make(chan error)
 		go func() { done <- s.WaitApplied(ctx, 1) }()
 		synctest.Wait()
-		cancel(enough)
-		if err := <-done; !errors.Is(err, enough) {
-			t.Errorf("it ends with %v", err)
+		cancel(errCanceled)
+		if err := <-done; !errors.Is(err, errCanceled) {
+			t.Errorf("WaitApplied returned %v", err)
 		}
 		if len(s.waiters) > 0 {
-			t.Error("it is still waited for")
+			t.Error("the waiter was not removed")
 		}
 	})
 }
 
-func TestABrokersIdMayComeLate(t *testing.T) {
+func TestSelfIsUnknownUntilSet(t *testing.T) {
 	s := NewStore()
 	if s.Self() != Unknown {
-		t.Errorf("a new store says %d", s.Self())
+		t.Errorf("Self of a new store is %d", s.Self())
 	}
 	if s.SetSelf(3); s.Self() != 3 {
-		t.Errorf("it says %d, want 3", s.Self())
+		t.Errorf("Self is %d, want 3", s.Self())
 	}
 }

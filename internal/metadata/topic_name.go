@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// maxTopicName is the longest topic name: with "-", a partition number and the suffix of a deleted
-// folder it still is a file name.
+// maxTopicName is the maximum length of a topic name. It leaves room in a directory name for "-", the partition
+// number and the deletion suffix.
 const maxTopicName = 249
 
-// CheckTopicName tells what is wrong with a topic's name, nil if nothing is. The name is part of a
-// folder's name, so it is what keeps a client inside the log dirs.
+// CheckTopicName validates a topic name. The name becomes part of a directory name, so this check also prevents path
+// traversal.
 func CheckTopicName(name string) error {
 	switch {
 	case name == "":
@@ -33,11 +33,10 @@ func isTopicNameByte(c byte) bool {
 		c == '_' || c == '-'
 }
 
-// CollisionKey is equal for names that Kafka's metric names can't tell apart: a topic must not be
-// created beside another of the same key.
+// CollisionKey returns the same key for names that collide in Kafka's metric names. Two topics must not share a key.
 func CollisionKey(name string) string { return strings.ReplaceAll(name, ".", "_") }
 
-// IsInternal tells the topics that coordinators keep their state in.
+// IsInternal reports whether name is a coordinator's internal topic.
 func IsInternal(name string) bool {
 	return name == "__consumer_offsets" || name == "__transaction_state" ||
 		name == "__share_group_state"

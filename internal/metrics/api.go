@@ -8,17 +8,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// errorSlots covers Kafka's error codes from -1 with room; a code beyond counts in the last slot.
+// errorSlots covers Kafka's error codes from -1, with spare capacity. Codes out of range are counted in the last
+// slot.
 const errorSlots = 192
 
-// API is one row of the API table: its requests, how long they took, and the errors answered.
+// API holds the request durations and response error counts of one Kafka API.
 type API struct {
 	name      string
 	durations Histogram
 	errors    atomic.Pointer[[errorSlots]atomic.Uint64] // allocated by the first error
 }
 
-// API returns the handle of an API key. Resolve it once: it takes a lock.
+// API returns the handle for an API key. It acquires a lock, so callers should keep the result.
 func (m *Metrics) API(key int16) *API {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -30,11 +31,11 @@ func (m *Metrics) API(key int16) *API {
 	return a
 }
 
-// Observe counts one finished request and the time since it was read.
+// Observe records a completed request and the time since it was read.
 func (a *API) Observe(d time.Duration) { a.durations.Observe(d) }
 
-// Error counts one error code in an answer; 0 is none.
-func (a *API) Error(code int16) {
+// CountError counts one error code in a response. It ignores code 0.
+func (a *API) CountError(code int16) {
 	if code == 0 {
 		return
 	}
@@ -60,7 +61,7 @@ func nameOf(name func(int16) string, n int16) string {
 	return name(n)
 }
 
-// collectAPIs emits the APIs that were asked for, and the errors that were answered.
+// collectAPIs emits the durations and errors of the APIs that have received requests.
 func (m *Metrics) collectAPIs(emit Emit, ch chan<- prometheus.Metric) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -2,23 +2,24 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Emit hands one series of a scrape over: its value, and the values of its labels in the order of
-// the declaration. Two series with the same labels make the scrape fail.
+// Emit reports one series during a scrape. Label values must be in declaration order. Emitting two series with the
+// same labels fails the scrape.
 type Emit func(m *Metric, value float64, labels ...string)
 
-// Collect adds a source that is asked at each scrape. It must wait for nothing but short locks.
+// Collect registers a source that is called on every scrape. The source must not block, except on briefly held
+// locks.
 func (m *Metrics) Collect(source func(Emit)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sources = append(m.sources, source)
 }
 
-// Value exposes one series that is asked for at each scrape.
+// Value registers a single series whose value is read on every scrape.
 func (m *Metrics) Value(metric *Metric, value func() float64, labels ...string) {
 	m.Collect(func(emit Emit) { emit(metric, value(), labels...) })
 }
 
-// collector is the one collector of all declared metrics.
+// collector is the prometheus.Collector for all declared metrics.
 type collector Metrics
 
 // Describe implements prometheus.Collector.
@@ -39,12 +40,12 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(m.desc, m.valueType(), value, labels...)
 	}
 	for _, h := range histograms {
-		ch <- h.of.metric(h.metric.desc)
+		ch <- h.histogram.metric(h.metric.desc)
 	}
 	m.collectAPIs(emit, ch)
 	m.collectTopics(emit)
 	m.Server.collect(emit)
-	m.Plane.collect(emit)
+	m.RPC.collect(emit)
 	for _, source := range sources {
 		source(emit)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Kind is a metric's type, in Prometheus' words.
+// Kind is a Prometheus metric type.
 type Kind string
 
 // The kinds of metrics.
@@ -16,27 +16,27 @@ const (
 	HistogramKind Kind = "histogram"
 )
 
-// Metric is one metric as it is declared. The exposition and docs/metrics.md are made from it, so
-// neither names a metric that the other doesn't have.
+// Metric is the declaration of a metric. Both the exposition and the metrics reference are generated from it, so
+// they cannot disagree.
 type Metric struct {
 	Name   string
 	Help   string // what is counted and in which unit
 	Kind   Kind
 	Labels []string
-	Kafka  string // the JMX bean that tells the same; "" where Kafka has none
-	// Section is the heading under which docs/metrics.md lists the metric.
+	Kafka  string // equivalent JMX bean, or "" if Kafka has none
+	// Section is the heading under which the metrics reference lists the metric.
 	Section string
 
 	desc *prometheus.Desc
 }
 
-// declared are all metrics, in the order of their declarations.
+// declared holds all metrics in declaration order.
 var declared []*Metric
 
-// All lists the declared metrics. Those of the Go runtime and of the process aren't among them.
+// All returns the declared metrics, excluding those of the Go runtime and the process.
 func All() []*Metric { return slices.Clone(declared) }
 
-// A section declares metrics under a heading of the page.
+// A section declares metrics under one heading of the metrics reference.
 type section string
 
 func (s section) counter(name, kafka, help string, labels ...string) *Metric {
@@ -60,7 +60,7 @@ func (s section) declare(kind Kind, name, kafka, help string, labels []string) *
 	return m
 }
 
-// valueType is the kind in the words of the client library.
+// valueType converts the metric's kind to the client library's type.
 func (m *Metric) valueType() prometheus.ValueType {
 	if m.Kind == CounterKind {
 		return prometheus.CounterValue

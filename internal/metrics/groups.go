@@ -2,22 +2,22 @@ package metrics
 
 import "sync"
 
-// Groups are the metrics of the group coordinator. The zero value is ready.
+// Groups holds the group coordinator's metrics. The zero value is ready to use.
 type Groups struct {
-	Rebalances         Histogram // of classic groups: from their beginning to the assignment
-	ConsumerRebalances Counter   // of consumer groups: epochs begun
-	HeartbeatsExpired  Counter   // members whose session ended
+	Rebalances         Histogram // classic groups: time from the start of a rebalance to the assignment
+	ConsumerRebalances Counter   // consumer groups: group epoch bumps
+	HeartbeatsExpired  Counter   // members whose session timed out
 
 	mu      sync.Mutex
 	groups  map[GroupKind]int
 	members map[string]int // by type
 }
 
-// GroupKind is what groups are counted by.
+// GroupKind is the combination of type and state by which groups are counted.
 type GroupKind struct{ Type, State string }
 
-// Groups counts n more groups of a type ("classic") in a state ("Stable"), or fewer.
-func (g *Groups) Groups(kind, state string, n int) {
+// AddGroups adds n, which may be negative, to the number of groups of a type ("classic") in a state ("Stable").
+func (g *Groups) AddGroups(kind, state string, n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.groups == nil {
@@ -26,8 +26,8 @@ func (g *Groups) Groups(kind, state string, n int) {
 	g.groups[GroupKind{kind, state}] += n
 }
 
-// Members counts n more members of groups of a type, or fewer.
-func (g *Groups) Members(kind string, n int) {
+// AddMembers adds n, which may be negative, to the number of members in groups of a type.
+func (g *Groups) AddMembers(kind string, n int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.members == nil {
@@ -36,12 +36,11 @@ func (g *Groups) Members(kind string, n int) {
 	g.members[kind] += n
 }
 
-// GroupCoordinator exposes the group coordinator's metrics. kinds are exposed even while there is
-// no group of them.
+// GroupCoordinator exposes the group coordinator's metrics. The given kinds are exposed even if they have no groups.
 func (m *Metrics) GroupCoordinator(g *Groups, kinds ...GroupKind) {
 	for _, k := range kinds {
-		g.Groups(k.Type, k.State, 0)
-		g.Members(k.Type, 0)
+		g.AddGroups(k.Type, k.State, 0)
+		g.AddMembers(k.Type, 0)
 	}
 	m.Histogram(GroupRebalance, &g.Rebalances)
 	m.Value(ConsumerRebalances, g.ConsumerRebalances.value)

@@ -8,8 +8,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// bounds are the upper bounds of the buckets. What is longer lands in a last, unbounded one. Each
-// bound is at least twice the one before, which bucket relies on.
+// bounds are the upper bounds of the buckets. Longer durations go into a final, unbounded bucket. The bucket
+// function requires each bound to be at least twice the previous one.
 var bounds = [...]time.Duration{
 	25 * time.Microsecond, 50 * time.Microsecond, 100 * time.Microsecond, 250 * time.Microsecond,
 	500 * time.Microsecond,
@@ -22,9 +22,9 @@ var bounds = [...]time.Duration{
 
 const buckets = len(bounds) + 1
 
-// byLength is, for each length of a duration's nanoseconds in bits, the bucket of the shortest
-// duration of that length. At most one bound lies among the durations of one length.
-var byLength = func() (first [64]uint8) {
+// bucketByBitLen maps the bit length of a duration in nanoseconds to the bucket of the shortest duration with that
+// bit length. The durations of one bit length span at most one bound.
+var bucketByBitLen = func() (first [64]uint8) {
 	for n := range first {
 		shortest := time.Duration(0)
 		if n > 0 {
@@ -37,13 +37,13 @@ var byLength = func() (first [64]uint8) {
 	return first
 }()
 
-// Histogram counts durations. The zero value is ready; Observe is two atomic additions.
+// Histogram records durations. The zero value is ready to use. Observe costs two atomic additions.
 type Histogram struct {
 	counts [buckets]atomic.Uint64
 	sum    atomic.Int64 // nanoseconds
 }
 
-// Observe counts one duration; a negative one (a wall clock that was set) counts as zero.
+// Observe records a duration. A negative duration, caused by a wall clock step, counts as zero.
 func (h *Histogram) Observe(d time.Duration) {
 	d = max(d, 0)
 	h.counts[bucket(d)].Add(1)
@@ -61,14 +61,14 @@ func (h *Histogram) Count() uint64 {
 
 // bucket returns the smallest bucket whose upper bound is not below d, without a search.
 func bucket(d time.Duration) int {
-	b := int(byLength[bits.Len64(uint64(d))])
+	b := int(bucketByBitLen[bits.Len64(uint64(d))])
 	if b < len(bounds) && d > bounds[b] {
 		b++
 	}
 	return b
 }
 
-// metric is the histogram as it stands now.
+// metric returns a snapshot of the histogram.
 func (h *Histogram) metric(d *prometheus.Desc, labels ...string) prometheus.Metric {
 	cumulative := make(map[float64]uint64, len(bounds))
 	var n uint64
@@ -82,15 +82,15 @@ func (h *Histogram) metric(d *prometheus.Desc, labels ...string) prometheus.Metr
 	return prometheus.MustNewConstHistogram(d, n, sum, cumulative, labels...)
 }
 
-// registered is a histogram without labels, with the metric that it is exposed as.
-type registered struct {
-	metric *Metric
-	of     *Histogram
+// registeredHistogram pairs an unlabeled histogram with its declaration.
+type registeredHistogram struct {
+	metric    *Metric
+	histogram *Histogram
 }
 
 // Histogram exposes a histogram without labels.
 func (m *Metrics) Histogram(metric *Metric, h *Histogram) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.histograms = append(m.histograms, registered{metric, h})
+	m.histograms = append(m.histograms, registeredHistogram{metric, h})
 }

@@ -8,7 +8,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestBoundsAreRound: people read these numbers, and alert rules name them.
+// TestBoundsAreRound checks that bucket bounds are round numbers, since people read them and alert rules refer to
+// them.
 func TestBoundsAreRound(t *testing.T) {
 	for i, b := range bounds {
 		digits := int64(b)
@@ -16,7 +17,7 @@ func TestBoundsAreRound(t *testing.T) {
 			digits /= 10
 		}
 		if digits != 1 && digits != 25 && digits != 5 && digits != 6 {
-			t.Errorf("%v is no round time", b)
+			t.Errorf("%v is not a round duration", b)
 		}
 		if i > 0 && b < 2*bounds[i-1] {
 			t.Errorf("%v is less than twice %v: bucket relies on that", b, bounds[i-1])
@@ -24,8 +25,8 @@ func TestBoundsAreRound(t *testing.T) {
 	}
 }
 
-// search is what bucket is measured against: the first bound that isn't below d.
-func search(d time.Duration) int {
+// linearBucket is the reference implementation of bucket. It returns the first bound that is not below d.
+func linearBucket(d time.Duration) int {
 	for i, b := range bounds {
 		if d <= b {
 			return i
@@ -34,7 +35,7 @@ func search(d time.Duration) int {
 	return len(bounds)
 }
 
-func TestBucketOfBounds(t *testing.T) {
+func TestBucketAtBoundaries(t *testing.T) {
 	durations := []time.Duration{0, 1, math.MaxInt64}
 	for _, b := range bounds {
 		durations = append(durations, b-1, b, b+1)
@@ -43,22 +44,22 @@ func TestBucketOfBounds(t *testing.T) {
 		durations = append(durations, 1<<bits-1, 1<<bits, 1<<bits+1)
 	}
 	for _, d := range durations {
-		if got, want := bucket(d), search(d); got != want {
+		if got, want := bucket(d), linearBucket(d); got != want {
 			t.Errorf("%d ns is in bucket %d, want %d", d, got, want)
 		}
 	}
 }
 
-func TestBucketOfAny(t *testing.T) {
+func TestBucketMatchesLinearSearch(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		d := time.Duration(rapid.Int64Min(0).Draw(rt, "ns"))
-		if got, want := bucket(d), search(d); got != want {
+		if got, want := bucket(d), linearBucket(d); got != want {
 			rt.Fatalf("%d ns is in bucket %d, want %d", d, got, want)
 		}
 	})
 }
 
-func TestHistogramAsExposed(t *testing.T) {
+func TestHistogramExposition(t *testing.T) {
 	m := New(Options{})
 	for _, d := range []time.Duration{
 		-time.Second, 0, 25 * time.Microsecond, 25*time.Microsecond + 1,
@@ -66,7 +67,7 @@ func TestHistogramAsExposed(t *testing.T) {
 	} {
 		m.Flush.Observe(d)
 	}
-	families, err := m.Gather().Gather()
+	families, err := m.Gatherer().Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,10 +26,10 @@ jocko_topic_produced_bytes_total{topic="orders"} 15
 	m.ReleaseTopic(a)
 	expect(t, m, want, names...)
 	m.ReleaseTopic(b)
-	expect(t, m, "jocko_produced_bytes_total 15", names...) // a total never goes back
+	expect(t, m, "jocko_produced_bytes_total 15", names...) // totals never decrease
 
-	again := m.Topic("orders") // deleted and created again: counts from zero
-	again.BytesIn.Inc()
+	recreated := m.Topic("orders") // deleted and created again: counts from zero
+	recreated.BytesIn.Inc()
 	b.BytesIn.Inc()
 	expect(t, m, `
 jocko_produced_bytes_total 16
@@ -38,14 +38,14 @@ jocko_topic_produced_bytes_total{topic="orders"} 1
 
 	defer func() {
 		if recover() == nil {
-			t.Error("a release too many went unnoticed")
+			t.Error("an extra ReleaseTopic did not panic")
 		}
 	}()
 	m.ReleaseTopic(b)
 }
 
-// TestTopicsAboveTheLimit: a topic has series from its beginning to its end or not at all, or its
-// counters would jump.
+// TestTopicsAboveTheLimit checks that a topic has series either for its whole lifetime or never, so that its
+// counters do not jump.
 func TestTopicsAboveTheLimit(t *testing.T) {
 	m := newMetrics() // three topics
 	var topics []*metrics.Topic
@@ -76,8 +76,8 @@ jocko_topic_produced_records_total{topic="t5"} 7
 `, names...)
 }
 
-// lags are the committed offsets of groups g0, g1, ..., each in one partition more than the one
-// before, and 10 records behind in each.
+// lags yields groups g0, g1, ..., where group i has committed offsets in i+1 partitions and lags by 10 records in
+// each.
 func lags(groups int) func(yield func(metrics.Lag) bool) {
 	return func(yield func(metrics.Lag) bool) {
 		for g := range groups {
@@ -90,7 +90,7 @@ func lags(groups int) func(yield func(metrics.Lag) bool) {
 					Lag:       10,
 				}
 				if p == 1 {
-					l.Lag = -1 // not known here
+					l.Lag = -1 // unknown on this broker
 				}
 				if !yield(l) {
 					return
@@ -100,7 +100,7 @@ func lags(groups int) func(yield func(metrics.Lag) bool) {
 	}
 }
 
-func TestLagsOfFew(t *testing.T) {
+func TestLagSeriesWithinLimits(t *testing.T) {
 	m := newMetrics() // two pairs, four partitions
 	m.Offsets(lags(2))
 	expectPrefix(t, m, `
@@ -118,9 +118,9 @@ jocko_group_partition_lag_records{group="g1",partition="0",topic="t"} 10
 	expect(t, m, "jocko_metrics_groups_without_series 0", "jocko_metrics_groups_without_series")
 }
 
-// TestLagsOfMany: above the limit the groups that are furthest behind keep their series, and those
-// for each partition are gone.
-func TestLagsOfMany(t *testing.T) {
+// TestLagSeriesAboveLimits checks that the groups with the largest lag keep their series, and that per-partition
+// series are dropped.
+func TestLagSeriesAboveLimits(t *testing.T) {
 	m := newMetrics()
 	m.Offsets(lags(4))
 	expectPrefix(t, m, `

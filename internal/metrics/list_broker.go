@@ -1,48 +1,47 @@
 package metrics
 
-// The metrics that tell whether the broker is well, and what it carries.
+// This file declares the metrics for broker health, partitions and traffic.
 
 const health section = "Health and identity"
 
-// What this broker is and whether it serves.
+// Broker identity and readiness.
 var (
 	BuildInfo = health.gauge("jocko_build_info",
 		"kafka.server:type=app-info",
-		"Always 1. The labels tell which build this is.", "version", "commit", "date", "go")
+		"Always 1. The labels identify the build.", "version", "commit", "date", "go")
 	NodeInfo = health.gauge("jocko_node_info",
 		"kafka.server:type=KafkaServer,name=ClusterId",
-		"Always 1. The labels tell which node of which cluster this is.",
+		"Always 1. The labels identify the node and its cluster.",
 		"node_id", "cluster_id", "rack")
 	Ready = health.gauge("jocko_ready", "kafka.server:type=KafkaServer,name=BrokerState",
 		"1 if /readyz succeeds: the broker serves clients, and has caught up after a restart.")
 	StartDuration = health.gauge("jocko_start_duration_seconds", "",
-		"Time from the start of the broker until it served.")
+		"Time from broker startup until it began serving clients.")
 	HandlerPanics = health.counter("jocko_handler_panics_total", "",
-		"Panics in request handlers. Each ended its connection.")
+		"Panics in request handlers. Each closes its connection.")
 	StaleSources = health.gauge("jocko_metrics_stale_sources", "",
-		"Parts of this scrape with old values, because new ones take too long: a disk hangs.")
+		"Metric sources that timed out during this scrape and reported stale values, usually because a disk hangs.")
 )
 
 const partitions section = "Partitions"
 
-// Partitions of the cluster, as this broker's metadata has them, and this broker's replicas.
+// Partitions in this broker's metadata image, and its local replicas.
 var (
 	Topics = partitions.gauge("jocko_topics",
 		"kafka.controller:type=KafkaController,name=GlobalTopicCount",
-		"Topics of the cluster.")
+		"Topics in the cluster.")
 	Partitions = partitions.gauge("jocko_partitions",
 		"kafka.controller:type=KafkaController,name=GlobalPartitionCount",
-		"Partitions of the cluster.")
+		"Partitions in the cluster.")
 	PartitionsOffline = partitions.gauge("jocko_partitions_offline",
 		"kafka.controller:type=KafkaController,name=OfflinePartitionsCount",
-		"Partitions that can't be used: they have no leader, or this broker leads them with a log "+
-			"that is offline.")
+		"Unavailable partitions: they have no leader, or this broker is the leader and its log is offline.")
 	PartitionsReassigning = partitions.gauge("jocko_partitions_reassigning",
 		"kafka.server:type=ReplicaManager,name=ReassigningPartitions",
-		"Partitions of the cluster whose replicas are being changed.")
+		"Partitions in the cluster with a reassignment in progress.")
 	PreferredImbalance = partitions.gauge("jocko_partitions_preferred_leader_imbalance",
 		"kafka.controller:type=KafkaController,name=PreferredReplicaImbalanceCount",
-		"Partitions of the cluster that another replica than the preferred one leads.")
+		"Partitions in the cluster whose leader is not the preferred replica.")
 	Replicas = partitions.gauge("jocko_replicas",
 		"kafka.server:type=ReplicaManager,name=PartitionCount",
 		"Replicas on this broker.")
@@ -54,37 +53,37 @@ var (
 		"Partitions that this broker leads.")
 	UnderReplicated = partitions.gauge("jocko_partitions_under_replicated",
 		"kafka.server:type=ReplicaManager,name=UnderReplicatedPartitions",
-		"Partitions led here with fewer in-sync replicas than replicas.")
+		"Partitions led by this broker whose ISR is smaller than the replica set.")
 	UnderMinISR = partitions.gauge("jocko_partitions_under_min_isr",
 		"kafka.server:type=ReplicaManager,name=UnderMinIsrPartitionCount",
-		"Partitions led here with fewer in-sync replicas than min.insync.replicas: they refuse "+
-			"acks=all.")
+		"Partitions led by this broker whose ISR is smaller than min.insync.replicas. They reject writes with acks=all.")
 	AtMinISR = partitions.gauge("jocko_partitions_at_min_isr",
 		"kafka.server:type=ReplicaManager,name=AtMinIsrPartitionCount",
-		"Partitions led here with exactly min.insync.replicas in-sync replicas.")
+		"Partitions led by this broker whose ISR size equals min.insync.replicas.")
 )
 
 const replication section = "Replication"
 
-// What brokers copy from each other. A single broker copies nothing, so these are 0.
+// Replication between brokers. These are 0 on a standalone broker.
 var (
 	ISRShrinks = replication.counter("jocko_isr_shrinks_total",
 		"kafka.server:type=ReplicaManager,name=IsrShrinksPerSec",
-		"Times a partition led here left out a replica that lagged. As in Kafka, replicas of fenced brokers aren't counted.")
+		"ISR shrinks caused by lagging followers, for partitions led by this broker. As in Kafka, replicas of fenced "+
+			"brokers are not counted.")
 	ISRExpands = replication.counter("jocko_isr_expands_total",
 		"kafka.server:type=ReplicaManager,name=IsrExpandsPerSec",
-		"Times a partition led here won an in-sync replica.")
+		"ISR expansions for partitions led by this broker.")
 	UncleanElections = replication.counter("jocko_unclean_leader_elections_total",
 		"kafka.controller:type=ControllerStats,name=UncleanLeaderElectionsPerSec",
-		"Elections of a leader that may lack acknowledged records, while this node was the controller.")
+		"Unclean leader elections while this node was the controller. The new leader may lack acknowledged records.")
 	ReplicaRebuilds = replication.counter("jocko_stale_replica_rebuilds_total", "",
 		"Stale replicas of compacted topics that this broker quarantined to rebuild them from the leader.")
 	Failover = replication.histogram("jocko_failover_duration_seconds", "",
-		"Time from a lost broker's last heartbeat until other leaders were committed, while this node was the controller. "+
-			"If the controller was lost too, it begins with this node's election.")
+		"Time from a failed broker's last heartbeat until new leaders were committed, while this node was the "+
+			"controller. If the controller also failed, it is measured from this node's election.")
 	ReplicaLagMax = replication.gauge("jocko_replica_lag_max_records",
 		"kafka.server:type=ReplicaFetcherManager,name=MaxLag,clientId=Replica",
-		"Records that this broker's replicas are behind their leaders, in the partition with most.")
+		"Maximum lag of this broker's follower replicas behind their leaders, in records.")
 	ReplicationReceived = replication.counter("jocko_replication_received_bytes_total",
 		"kafka.server:type=BrokerTopicMetrics,name=ReplicationBytesInPerSec",
 		"Bytes of record batches fetched from leaders.")
@@ -95,7 +94,7 @@ var (
 
 const traffic section = "Traffic"
 
-// What producers and consumers move. Totals go on counting when a topic is deleted.
+// Producer and consumer traffic. Totals include deleted topics.
 var (
 	ProducedBytes = traffic.counter("jocko_produced_bytes_total",
 		"kafka.server:type=BrokerTopicMetrics,name=BytesInPerSec",
@@ -108,10 +107,10 @@ var (
 		"Bytes of record batches sent to consumers.")
 	ProduceFailures = traffic.counter("jocko_produce_failures_total",
 		"kafka.server:type=BrokerTopicMetrics,name=FailedProduceRequestsPerSec",
-		"Partitions of produce requests that were answered with an error.")
+		"Partition-level errors in Produce responses.")
 	FetchFailures = traffic.counter("jocko_fetch_failures_total",
 		"kafka.server:type=BrokerTopicMetrics,name=FailedFetchRequestsPerSec",
-		"Partitions of fetch requests that were answered with an error.")
+		"Partition-level errors in Fetch responses.")
 
 	TopicProducedBytes = traffic.counter("jocko_topic_produced_bytes_total",
 		"kafka.server:type=BrokerTopicMetrics,name=BytesInPerSec,topic=*",
@@ -124,42 +123,42 @@ var (
 		"Bytes of record batches of a topic sent to consumers.", "topic")
 	TopicProduceFailures = traffic.counter("jocko_topic_produce_failures_total",
 		"kafka.server:type=BrokerTopicMetrics,name=FailedProduceRequestsPerSec,topic=*",
-		"Partitions of a topic in produce requests that were answered with an error.", "topic")
+		"Partition-level errors in Produce responses for a topic.", "topic")
 	TopicFetchFailures = traffic.counter("jocko_topic_fetch_failures_total",
 		"kafka.server:type=BrokerTopicMetrics,name=FailedFetchRequestsPerSec,topic=*",
-		"Partitions of a topic in fetch requests that were answered with an error.", "topic")
+		"Partition-level errors in Fetch responses for a topic.", "topic")
 	TopicsWithoutSeries = traffic.gauge("jocko_metrics_topics_without_series", "",
-		"Topics that count in the totals alone, because there are more than metrics.topics.max.")
+		"Topics without their own series because metrics.topics.max is exceeded. They are still included in the totals.")
 )
 
 const requests section = "Requests and connections"
 
-// What clients ask, and what they are connected by.
+// Client requests and connections.
 var (
 	RequestDuration = requests.histogram("jocko_request_duration_seconds",
 		"kafka.network:type=RequestMetrics,name=TotalTimeMs,request=*",
-		"Time from a request's last byte until its response was ready to send. "+
-			"That of Fetch includes the wait for records.", "api")
+		"Time from reading a request's last byte until its response was ready to send. For Fetch, this includes the "+
+			"wait for records.", "api")
 	RequestErrors = requests.counter("jocko_request_errors_total",
 		"kafka.network:type=RequestMetrics,name=ErrorsPerSec,request=*,error=*",
-		"Error codes answered. One request can count several, one for each partition.",
+		"Error codes in responses. A response can contain one per partition.",
 		"api", "error")
 	RequestsPending = requests.gauge("jocko_requests_pending",
 		"kafka.network:type=RequestChannel,name=RequestQueueSize",
-		"Requests that were read and are not answered yet, waiting fetches included.")
+		"Requests that have been read and have no response yet, including delayed fetches.")
 	ResponsesQueued = requests.gauge("jocko_responses_queued",
 		"kafka.network:type=RequestChannel,name=ResponseQueueSize",
-		"Requests that wait for the answer of an earlier one on their connection.")
+		"Requests waiting for the response to an earlier request on the same connection.")
 	RequestMemory = requests.gauge("jocko_request_memory_bytes", "",
-		"Memory of requests that are being read or handled.")
+		"Memory used by requests that are being read or handled.")
 	RequestMemoryLimit = requests.gauge("jocko_request_memory_limit_bytes", "",
-		"Memory that requests may take: queued.max.request.bytes, or request.memory.max.bytes.")
+		"Limit on request memory: queued.max.request.bytes, or request.memory.max.bytes.")
 	RequestMemoryWaiting = requests.gauge("jocko_request_memory_waiting_connections",
 		"kafka.network:type=SocketServer,name=MemoryPoolAvailable",
-		"Connections that aren't read from, because they wait for request memory.")
+		"Connections whose reads are paused until request memory is available.")
 	PurgatoryRequests = requests.gauge("jocko_purgatory_requests",
 		"kafka.server:type=DelayedOperationPurgatory,name=PurgatorySize,delayedOperation=*",
-		"Requests that wait: those of Produce for the high watermark, those of Fetch for records.",
+		"Delayed requests: Produce waiting for the high watermark, or Fetch waiting for records.",
 		"api")
 	FetchSessions = requests.gauge("jocko_fetch_sessions",
 		"kafka.server:type=FetchSessionCache,name=NumIncrementalFetchSessions",
@@ -169,16 +168,16 @@ var (
 		"Partitions in incremental fetch sessions.")
 	FetchSessionEvictions = requests.counter("jocko_fetch_session_evictions_total",
 		"kafka.server:type=FetchSessionCache,name=IncrementalFetchSessionEvictionsPerSec",
-		"Incremental fetch sessions that lost their place to others.")
+		"Incremental fetch sessions evicted from the cache.")
 	Connections = requests.gauge("jocko_connections",
 		"kafka.server:type=socket-server-metrics,connection-count",
 		"Open connections.", "listener")
 	ConnectionsAccepted = requests.counter("jocko_connections_accepted_total",
 		"kafka.server:type=socket-server-metrics,connection-creation-total",
-		"Connections accepted, refused ones included.", "listener")
+		"Connections accepted, including those that were then rejected.", "listener")
 	ConnectionsClosed = requests.counter("jocko_connections_closed_total",
 		"kafka.server:type=socket-server-metrics,connection-close-total",
-		"Connections that ended or were refused, by reason.", "listener", "reason")
+		"Connections closed or rejected, by reason.", "listener", "reason")
 	AcceptBlocked = requests.counter("jocko_accept_blocked_total",
 		"kafka.network:type=Acceptor,name=AcceptorBlockedPercent",
 		"Times a connection limit stopped a listener from accepting.", "listener")

@@ -1,24 +1,22 @@
 package metrics
 
-const between section = "Between nodes"
+const interNode section = "Inter-node RPC"
 
-// The plane between nodes: who is connected, who isn't let in, and what nodes ask each other.
+// Inter-node RPC: connections, rejections and calls.
 var (
-	PlaneConnections = between.gauge("jocko_cluster_connections", "",
-		"Open connections to other nodes, by the side that began them: accepted or dialled.",
+	RPCConnections = interNode.gauge("jocko_cluster_connections", "",
+		"Open connections to other nodes, by direction: accepted or dialled.",
 		"direction")
-	PlaneRefusals = between.counter("jocko_cluster_refusals_total", "",
-		"Connections between nodes that failed before they carried anything, by reason. The log "+
-			"names each address once.", "reason")
-	PlaneCalls = between.counter("jocko_cluster_calls_total", "",
-		"Requests of this node to others.")
-	PlaneCallsInFlight = between.gauge("jocko_cluster_calls_in_flight", "",
-		"Requests of this node to others that wait for their answer.")
-	PlaneCallErrors = between.counter("jocko_cluster_call_errors_total", "",
-		"Requests of this node that another one didn't get (unreachable), or didn't answer "+
-			"(no_answer).", "reason")
-	PlanePanics = between.counter("jocko_cluster_handler_panics_total", "",
-		"Panics in handlers of other nodes' requests. Each cost its request.")
-	PlaneRequestMemory = between.gauge("jocko_cluster_request_memory_bytes", "",
-		"Memory of large requests from other nodes that are read and not yet answered.")
+	RPCRejections = interNode.counter("jocko_cluster_refusals_total", "",
+		"Inter-node connections rejected during setup, by reason. Each remote address is logged once.", "reason")
+	RPCCalls = interNode.counter("jocko_cluster_calls_total", "",
+		"Requests sent to other nodes.")
+	RPCCallsInFlight = interNode.gauge("jocko_cluster_calls_in_flight", "",
+		"Requests sent to other nodes that are awaiting a response.")
+	RPCCallErrors = interNode.counter("jocko_cluster_call_errors_total", "",
+		"Requests to other nodes that were not delivered (unreachable) or got no response (no_answer).", "reason")
+	RPCPanics = interNode.counter("jocko_cluster_handler_panics_total", "",
+		"Panics in inter-node request handlers. Each fails its request.")
+	RPCRequestMemory = interNode.gauge("jocko_cluster_request_memory_bytes", "",
+		"Memory used by large inter-node requests that have been read and have no response yet.")
 )

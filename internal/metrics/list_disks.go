@@ -2,7 +2,7 @@ package metrics
 
 const storage section = "Log directories and logs"
 
-// The disks, and what happened to the logs on them.
+// Log directories and the logs in them.
 var (
 	LogDirs = storage.gauge("jocko_log_dirs", "",
 		"Log directories of this broker.")
@@ -11,9 +11,9 @@ var (
 		"Log directories that failed.")
 	LogDirOffline = storage.gauge("jocko_log_dir_offline",
 		"kafka.log:type=LogManager,name=LogDirectoryOffline,logDirectory=*",
-		"1 if a log directory failed. A restart of the broker tries it again.", "dir")
+		"1 if a log directory has failed. It is retried when the broker restarts.", "dir")
 	LogDirFull = storage.gauge("jocko_log_dir_full", "",
-		"1 while a log directory has so little space that producers are refused.", "dir")
+		"1 while a log directory rejects writes for lack of free space.", "dir")
 	LogDirStalled = storage.gauge("jocko_log_dir_stalled", "",
 		"1 while I/O in a log directory has made no progress for log.dir.stall.timeout.ms.", "dir")
 	LogDirStalls = storage.counter("jocko_log_dir_stalls_total", "",
@@ -21,9 +21,9 @@ var (
 	LogDirTotal = storage.gauge("jocko_log_dir_total_bytes", "",
 		"Size of a log directory's file system.", "dir")
 	LogDirUsed = storage.gauge("jocko_log_dir_used_bytes", "",
-		"Bytes of a log directory's file system that are taken, by whatever.", "dir")
+		"Used bytes on a log directory's file system, including other files.", "dir")
 	LogDirFree = storage.gauge("jocko_log_dir_free_bytes", "",
-		"Bytes of a log directory's file system that this broker could still write.", "dir")
+		"Bytes available to this broker on a log directory's file system.", "dir")
 	LogDirLogBytes = storage.gauge("jocko_log_dir_log_bytes",
 		"kafka.log:type=Log,name=Size (summed)",
 		"Bytes of all partitions' segments in a log directory.", "dir")
@@ -39,108 +39,108 @@ var (
 		"kafka.log:type=Log,name=NumLogSegments (summed)",
 		"Segments of all partitions on this broker.")
 	LogOpenFiles = storage.gauge("jocko_log_open_files", "",
-		"Segments' files that are open.")
+		"Open segment files.")
 	LogFlushDuration = storage.histogram("jocko_log_flush_duration_seconds",
 		"kafka.log:type=LogFlushStats,name=LogFlushRateAndTimeMs",
-		"Time an fsync of a segment took.")
+		"Duration of segment fsyncs.")
 	LogAppendFailures = storage.counter("jocko_log_append_failures_total", "",
-		"Appends that the file system refused.")
-	LogReadDamage = storage.counter("jocko_log_read_damage_total", "",
-		"Reads that met a wrong checksum.")
+		"Appends that failed with a file system error.")
+	LogCorruptReads = storage.counter("jocko_log_corrupt_reads_total", "",
+		"Reads that found a corrupt batch (checksum mismatch).")
 	LogDeletedSegments = storage.counter("jocko_log_deleted_segments_total", "",
-		"Segments that retention deleted.")
+		"Segments deleted by retention.")
 	ProducerIDs = storage.gauge("jocko_producer_ids",
 		"kafka.server:type=ReplicaManager,name=ProducerIdCount",
-		"Producers that the logs of this broker remember, once for each partition.")
+		"Producer IDs tracked by this broker's logs, counted once per partition.")
 )
 
-const room section = "Room on the disks"
+const diskSpace section = "Disk space"
 
-// What keeps the disks from filling up, see docs/disks.md.
+// Disk pressure, shares and early deletion.
 var (
-	LogDirCeiling = room.gauge("jocko_log_dir_ceiling_bytes", "",
+	LogDirCeiling = diskSpace.gauge("jocko_log_dir_ceiling_bytes", "",
 		"Usage of a log directory's file system above which new records displace old ones. If early deletion is off, the usage at which writes are rejected.", "dir")
-	LogDirOver = room.gauge("jocko_log_dir_over_ceiling_bytes", "",
+	LogDirOver = diskSpace.gauge("jocko_log_dir_over_ceiling_bytes", "",
 		"Bytes above the ceiling that early deletion cannot remove. jocko explain disk names the cause.", "dir")
-	LogDirOtherFiles = room.gauge("jocko_log_dir_other_files_bytes", "",
+	LogDirOtherFiles = diskSpace.gauge("jocko_log_dir_other_files_bytes", "",
 		"Bytes on a log directory's file system used by files other than this broker's logs.", "dir")
-	PausedReplicas = room.gauge("jocko_replicas_paused", "",
+	PausedReplicas = diskSpace.gauge("jocko_replicas_paused", "",
 		"Replicas that do not catch up because they do not fit on their disk without shortening retention.")
-	LogDirThrottle = room.gauge("jocko_log_dir_throttle_ratio", "",
-		"How much producers are slowed down, from 0 to 1. At 1 the disk is down to its reserve.", "dir")
-	LogDirFullIn = room.gauge("jocko_log_dir_full_seconds", "",
-		"Time until the ceiling is reached, at the pace of the last hour. +Inf: never.", "dir")
-	RetentionEarly = room.counter("jocko_retention_early_bytes_total", "",
+	LogDirThrottle = diskSpace.gauge("jocko_log_dir_throttle_ratio", "",
+		"Producer throttling, from 0 to 1. At 1, only the disk's reserve is free.", "dir")
+	LogDirFullIn = diskSpace.gauge("jocko_log_dir_full_seconds", "",
+		"Time until the ceiling is reached at the last hour's growth rate, or +Inf if usage is not growing.", "dir")
+	RetentionEarly = diskSpace.counter("jocko_retention_early_bytes_total", "",
 		"Bytes deleted early for this broker, because a topic exceeded its share (share) or a disk its ceiling (pressure).", "reason")
-	TopicShare = room.gauge("jocko_topic_share_bytes", "",
+	TopicShare = diskSpace.gauge("jocko_topic_share_bytes", "",
 		"Bytes that a topic with retention.percent or retention.topic.bytes may hold on this broker.", "topic")
-	TopicHeld = room.gauge("jocko_topic_held_bytes", "",
-		"Bytes that such a topic holds.", "topic")
+	TopicSize = diskSpace.gauge("jocko_topic_held_bytes", "",
+		"Bytes that a topic with retention.percent or retention.topic.bytes uses on this broker.", "topic")
 )
 
 const recovery section = "Recovery at start"
 
-// What the last start found on the disks.
+// Log recovery during the last startup.
 var (
 	RecoveryDuration = recovery.gauge("jocko_recovery_duration_seconds", "",
-		"Time it took to open all logs.")
+		"Time taken to open all logs.")
 	RecoveryUnclean = recovery.gauge("jocko_recovery_unclean", "",
-		"1 if a log directory was not closed in order, so that its logs were checked.")
+		"1 if a log directory had an unclean shutdown, so that its logs were validated.")
 	RecoveryLogs = recovery.gauge("jocko_recovery_logs",
 		"kafka.log:type=LogManager,name=remainingLogsToRecover",
-		"Logs that were found.")
+		"Logs found at startup.")
 	RecoveryBytes = recovery.gauge("jocko_recovery_bytes",
 		"kafka.log:type=LogManager,name=remainingSegmentsToRecover",
-		"Bytes of batches that were read and checked.")
+		"Bytes of record batches read and validated during recovery.")
 	RecoveryTornTails = recovery.counter("jocko_log_torn_tails_total", "",
-		"Recoveries that cut off an unfinished write.")
-	RecoveryDamage = recovery.counter("jocko_log_middle_damage_total", "",
-		"Recoveries that cut at damage with whole batches behind it. The bytes were kept aside.")
+		"Recoveries that truncated an incomplete write at the end of a log.")
+	RecoveryCorruptions = recovery.counter("jocko_log_corrupt_recoveries_total", "",
+		"Recoveries that truncated a log at a corrupt batch followed by valid batches. The removed bytes were quarantined.")
 	RecoveryIndexes = recovery.counter("jocko_log_rebuilt_indexes_total", "",
-		"Indexes that were wrong and were made again.")
+		"Invalid indexes that were rebuilt.")
 )
 
 const cleaner section = "Compaction"
 
-// What the cleaner did since start.
+// Log cleaner activity since startup.
 var (
-	CleanerLastLook = cleaner.gauge("jocko_cleaner_last_look_timestamp_seconds",
+	CleanerLastScan = cleaner.gauge("jocko_cleaner_last_scan_timestamp_seconds",
 		"kafka.log:type=LogCleanerManager,name=time-since-last-run-ms",
-		"When a cleaner thread last looked for a log to compact, in Unix time. 0: not yet.")
+		"When a cleaner thread last scanned for a log to compact, in Unix time, or 0 if none has yet.")
 	CleanerMaxDirty = cleaner.gauge("jocko_cleaner_max_dirty_ratio",
 		"kafka.log:type=LogCleanerManager,name=max-dirty-percent",
-		"Dirty part of the dirtiest log at the last look, from 0 to 1.")
+		"Highest dirty ratio of any log at the last scan, from 0 to 1.")
 	CleanerUncleanable = cleaner.gauge("jocko_cleaner_uncleanable_partitions",
 		"kafka.log:type=LogCleanerManager,name=uncleanable-partitions-count,logDirectory=*",
-		"Partitions that aren't compacted any more, because their logs are damaged.")
+		"Partitions that are no longer compacted because their logs are corrupt.")
 	CleanerRuns = cleaner.counter("jocko_cleaner_runs_total", "",
-		"Passes over logs that were finished.")
+		"Completed compaction passes.")
 	CleanerFailures = cleaner.counter("jocko_cleaner_failures_total", "",
-		"Passes that ended with an error.")
+		"Failed compaction passes.")
 	CleanerSeconds = cleaner.counter("jocko_cleaner_run_seconds_total",
 		"kafka.log:type=LogCleaner,name=max-clean-time-secs",
 		"Time spent compacting.")
 	CleanerReadBytes = cleaner.counter("jocko_cleaner_read_bytes_total", "",
-		"Bytes that were read for compaction. What is compacted is read twice.")
+		"Bytes read by compaction. Compacted data is read twice.")
 	CleanerWrittenBytes = cleaner.counter("jocko_cleaner_written_bytes_total",
 		"kafka.log:type=LogCleaner,name=cleaner-recopy-percent",
-		"Bytes that were kept and written again.")
+		"Bytes retained and rewritten by compaction.")
 	CleanerReadRecords = cleaner.counter("jocko_cleaner_read_records_total", "",
-		"Records that were looked at.")
+		"Records read by compaction.")
 	CleanerKeptRecords = cleaner.counter("jocko_cleaner_kept_records_total", "",
-		"Records that were kept.")
+		"Records retained by compaction.")
 )
 
 const metadataLog section = "Metadata and controller"
 
-// The metadata log and who leads it.
+// The metadata log and the active controller.
 var (
 	ControllerActive = metadataLog.gauge("jocko_controller_active",
 		"kafka.controller:type=KafkaController,name=ActiveControllerCount",
-		"1 if this broker is the active controller. Summed over the cluster it is 1.")
+		"1 if this broker is the active controller. The sum over the cluster should be 1.")
 	ControllerID = metadataLog.gauge("jocko_controller_id",
 		"kafka.server:type=raft-metrics,current-leader",
-		"Node id of the active controller. -1: none is known.")
+		"Node ID of the active controller, or -1 if unknown.")
 	Brokers = metadataLog.gauge("jocko_brokers",
 		"kafka.controller:type=KafkaController,name=ActiveBrokerCount",
 		"Brokers that are registered and not fenced.")
@@ -149,7 +149,7 @@ var (
 		"Brokers that are registered and fenced.")
 	MetadataTerm = metadataLog.gauge("jocko_metadata_term",
 		"kafka.server:type=raft-metrics,current-epoch",
-		"Term of the metadata log. It grows with each election.")
+		"Raft term of the metadata log. It increases with each election.")
 	MetadataLastIndex = metadataLog.gauge("jocko_metadata_last_index",
 		"kafka.server:type=raft-metrics,log-end-offset",
 		"Index of the last entry in this broker's metadata log.")
@@ -158,22 +158,22 @@ var (
 		"Index of the last entry that is known to be committed.")
 	MetadataApplied = metadataLog.gauge("jocko_metadata_applied_index",
 		"kafka.server:type=broker-metadata-metrics,last-applied-record-offset",
-		"Index of the last entry in this broker's image.")
+		"Index of the last entry applied to this broker's metadata image.")
 	MetadataRecords = metadataLog.counter("jocko_metadata_applied_records_total",
 		"kafka.server:type=raft-metrics,fetch-records-rate",
-		"Metadata records that were applied since start.")
+		"Metadata records applied since startup.")
 	MetadataLogBytes = metadataLog.gauge("jocko_metadata_log_bytes", "",
-		"Bytes of the metadata log's segments on disk. They are allocated before they are used.")
+		"Bytes of the metadata log's segments on disk, including preallocated space.")
 	MetadataSnapshotBytes = metadataLog.gauge("jocko_metadata_snapshot_bytes", "",
-		"Size of the newest snapshot. 0: there is none.")
+		"Size of the latest snapshot, or 0 if there is none.")
 	MetadataSnapshotTime = metadataLog.gauge("jocko_metadata_snapshot_timestamp_seconds",
 		"kafka.server:type=SnapshotEmitter,name=LatestSnapshotGeneratedAgeMs",
-		"When the newest snapshot was written, in Unix time. 0: there is none.")
+		"When the latest snapshot was written, in Unix time, or 0 if there is none.")
 	MetadataSnapshotIndex = metadataLog.gauge("jocko_metadata_snapshot_index", "",
-		"Index of the last entry in the newest snapshot. 0: there is none.")
+		"Index of the last entry in the latest snapshot, or 0 if there is none.")
 	MetadataPropose = metadataLog.histogram("jocko_metadata_propose_duration_seconds",
 		"kafka.server:type=raft-metrics,commit-latency-avg",
-		"Time from the proposal of an entry until it was committed and applied here.")
+		"Time from proposing an entry until it was committed and applied on this node.")
 	MetadataApply = metadataLog.histogram("jocko_metadata_apply_duration_seconds", "",
-		"Time it took to apply an entry to the image and to tell the broker's parts of it.")
+		"Time taken to apply an entry to the metadata image and notify the broker's components.")
 )

@@ -2,7 +2,7 @@ package metrics
 
 const groups section = "Groups"
 
-// What the group coordinator has.
+// Group coordinator state.
 var (
 	GroupCount = groups.gauge("jocko_groups",
 		"kafka.server:type=group-coordinator-metrics,name=group-count,protocol=*",
@@ -11,67 +11,65 @@ var (
 		"Members of groups whose coordinator is this broker.", "type")
 	GroupRebalance = groups.histogram("jocko_group_rebalance_duration_seconds",
 		"kafka.server:type=group-coordinator-metrics,name=group-completed-rebalance-rate",
-		"Time from the beginning of a classic group's rebalance to its assignment.")
+		"Time from the start of a classic group's rebalance to its assignment.")
 	ConsumerRebalances = groups.counter("jocko_consumer_group_rebalances_total",
 		"kafka.server:type=group-coordinator-metrics,name=consumer-group-rebalance-rate",
-		"Epochs that consumer groups have begun. Each asks for another assignment.")
+		"Group epoch bumps of consumer groups. Each triggers a new assignment.")
 	HeartbeatsExpired = groups.counter("jocko_group_heartbeats_expired_total", "",
-		"Members that were removed because their session ended.")
+		"Members removed because their session timed out.")
 	OffsetCommits = groups.counter("jocko_offset_commits_total",
 		"kafka.server:type=group-coordinator-metrics,name=offset-commit-rate",
-		"Offsets that groups committed.")
+		"Offsets committed by groups.")
 	OffsetExpirations = groups.counter("jocko_offset_expirations_total",
 		"kafka.server:type=group-coordinator-metrics,name=offset-expiration-rate",
-		"Committed offsets that were deleted because they weren't used.")
+		"Committed offsets that expired.")
 	OffsetDeletions = groups.counter("jocko_offset_deletions_total",
 		"kafka.server:type=group-coordinator-metrics,name=offset-deletion-rate",
-		"Committed offsets that a client deleted.")
+		"Committed offsets deleted by clients.")
 	OffsetCount = groups.gauge("jocko_group_offsets",
 		"kafka.coordinator.group:type=GroupMetadataManager,name=NumOffsets",
-		"Offsets that are committed, one for each group and partition.")
+		"Stored committed offsets, one per group and partition.")
 	GroupLag = groups.gauge("jocko_group_lag_records", "",
-		"Consumer lag: records between a group's committed offsets and the ends of a topic's "+
-			"partitions, summed.", "group", "topic")
+		"Consumer lag: records between a group's committed offsets and the end offsets, summed over a topic's partitions.", "group", "topic")
 	GroupLagMax = groups.gauge("jocko_group_lag_max_records", "",
-		"The same in the partition where it is largest.", "group", "topic")
+		"Maximum consumer lag of a group in any partition of a topic, in records.", "group", "topic")
 	GroupsWithoutSeries = groups.gauge("jocko_metrics_groups_without_series", "",
-		"Pairs of group and topic without series of lag, because there are more than "+
-			"metrics.groups.max.")
+		"Group and topic pairs without lag series because metrics.groups.max is exceeded.")
 	CoordinatorLoading = groups.gauge("jocko_coordinator_loading_partitions",
 		"kafka.server:type=group-coordinator-metrics,name=num-partitions,state=loading",
 		"Partitions of a coordinator's topic that are being loaded.", "coordinator")
 	CoordinatorLoadedBytes = groups.gauge("jocko_coordinator_loaded_bytes", "",
-		"Bytes that were read when a coordinator's partitions were loaded last.", "coordinator")
+		"Bytes read during the last load of a coordinator's partitions.", "coordinator")
 	CoordinatorLoadDuration = groups.gauge("jocko_coordinator_load_duration_seconds",
 		"kafka.server:type=group-coordinator-metrics,name=partition-load-time-max",
-		"Time that the slowest load of a coordinator's partition took.", "coordinator")
+		"Longest time taken to load one of a coordinator's partitions.", "coordinator")
 )
 
 const transactions section = "Transactions"
 
-// What the transaction coordinator has.
+// Transaction coordinator state.
 var (
 	TransactionalIDs = transactions.gauge("jocko_transactional_ids",
-		"", "Transactional ids whose coordinator is this broker.", "state")
+		"", "Transactional IDs whose coordinator is this broker.", "state")
 	TransactionsOpen = transactions.gauge("jocko_transactions_open",
-		"", "Transactions that have begun and aren't complete.")
+		"", "Transactions that have begun and not yet completed.")
 	TransactionsOldest = transactions.gauge("jocko_transactions_oldest_seconds",
 		"kafka.server:type=ReplicaManager,name=PartitionsWithLateTransactionsCount",
-		"Age of the oldest transaction that isn't complete. 0: there is none.")
+		"Age of the oldest open transaction, or 0 if there is none.")
 )
 
 const perPartition section = "Series for each partition"
 
-// What metrics.partitions.max switches on.
+// Per-partition series, enabled by metrics.partitions.max.
 var (
 	PartitionSeries = perPartition.gauge("jocko_metrics_partition_series", "",
-		"1 if series for each partition are exposed: there are at most metrics.partitions.max.")
+		"1 if per-partition series are exposed, because the partition count is at most metrics.partitions.max.")
 	PartitionStart = perPartition.gauge("jocko_partition_log_start_offset",
 		"kafka.log:type=Log,name=LogStartOffset,topic=*,partition=*",
-		"First offset of this broker's replica.", "topic", "partition")
+		"Log start offset of this broker's replica.", "topic", "partition")
 	PartitionEnd = perPartition.gauge("jocko_partition_log_end_offset",
 		"kafka.log:type=Log,name=LogEndOffset,topic=*,partition=*",
-		"Offset that the next record of this broker's replica will have.", "topic", "partition")
+		"Log end offset of this broker's replica.", "topic", "partition")
 	PartitionHighWatermark = perPartition.gauge("jocko_partition_high_watermark", "",
 		"Offset below which every record is committed.", "topic", "partition")
 	PartitionSize = perPartition.gauge("jocko_partition_size_bytes",
@@ -85,18 +83,18 @@ var (
 		"kafka.log:type=Log,name=NumLogSegments,topic=*,partition=*",
 		"Segments of this broker's replica.", "topic", "partition")
 	PartitionLeader = perPartition.gauge("jocko_partition_leader", "",
-		"Node id of the leader. -1: there is none.", "topic", "partition")
+		"Node ID of the leader, or -1 if there is none.", "topic", "partition")
 	PartitionReplicas = perPartition.gauge("jocko_partition_replicas",
 		"kafka.cluster:type=Partition,name=ReplicasCount,topic=*,partition=*",
 		"Replicas of the partition.", "topic", "partition")
 	PartitionISR = perPartition.gauge("jocko_partition_in_sync_replicas",
 		"kafka.cluster:type=Partition,name=InSyncReplicasCount,topic=*,partition=*",
-		"Replicas that are in sync.", "topic", "partition")
+		"Size of the ISR.", "topic", "partition")
 	PartitionUnderReplicated = perPartition.gauge("jocko_partition_under_replicated",
 		"kafka.cluster:type=Partition,name=UnderReplicated,topic=*,partition=*",
-		"1 if fewer replicas are in sync than there are.", "topic", "partition")
+		"1 if the ISR is smaller than the replica set.", "topic", "partition")
 	PartitionOffline = perPartition.gauge("jocko_partition_offline", "",
-		"1 if the partition can't be used: it has no leader, or its leader's log is offline.",
+		"1 if the partition is unavailable: it has no leader, or its leader's log is offline.",
 		"topic", "partition")
 	PartitionCommitted = perPartition.gauge("jocko_group_partition_committed_offset", "",
 		"Offset that a group has committed.", "group", "topic", "partition")

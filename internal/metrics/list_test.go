@@ -12,17 +12,17 @@ import (
 func everySeries() *Metrics {
 	m := New(Options{Limits: Limits{Topics: 1, Groups: 1, Partitions: 1}})
 	m.API(0).Observe(0)
-	m.API(0).Error(1)
+	m.API(0).CountError(1)
 	topic := m.Topic("t")
 	for _, tm := range topicMetrics {
-		tm.of(&topic.topicCounts).Inc()
+		tm.counter(&topic.topicCounts).Inc()
 	}
-	m.Server.Listener("A").Closed(ClosedIdle)
+	m.Server.Listener("A").CountClose(ClosedIdle)
 	m.GroupCoordinator(new(Groups), GroupKind{"classic", "Stable"})
 	m.Histogram(MetadataPropose, new(Histogram))
 	m.Histogram(MetadataApply, new(Histogram))
 	have := make(map[string]bool)
-	families, _ := m.Gather().Gather()
+	families, _ := m.Gatherer().Gather()
 	for _, f := range families {
 		have[f.GetName()] = true
 	}
@@ -34,10 +34,10 @@ func everySeries() *Metrics {
 	return m
 }
 
-// TestNames holds the metrics to Prometheus' conventions: base units, _total for counters alone,
-// no unit or type in the wrong place, help.
-func TestNames(t *testing.T) {
-	families, err := everySeries().Gather().Gather()
+// TestNamesFollowPrometheusConventions lints all metrics: base units, _total only on counters, no misplaced unit or
+// type, and help text.
+func TestNamesFollowPrometheusConventions(t *testing.T) {
+	families, err := everySeries().Gatherer().Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +61,7 @@ func TestNames(t *testing.T) {
 
 var bean = regexp.MustCompile(`^kafka\.[a-z.]+:type=[A-Za-z-]+,?`)
 
-// TestDeclarations: a name once, help that is a sentence, a bean that looks like one.
+// TestDeclarations checks that names are unique, help texts are sentences and JMX beans are well formed.
 func TestDeclarations(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, m := range All() {
@@ -73,10 +73,10 @@ func TestDeclarations(t *testing.T) {
 			t.Errorf("%s has another prefix", m.Name)
 		}
 		if !strings.HasSuffix(m.Help, ".") || strings.ContainsAny(m.Help, "|\n`") {
-			t.Errorf("%s: the help %q is no plain sentence", m.Name, m.Help)
+			t.Errorf("%s: help %q is not a plain sentence", m.Name, m.Help)
 		}
 		if m.Kafka != "" && !bean.MatchString(m.Kafka) {
-			t.Errorf("%s: %q is no JMX bean", m.Name, m.Kafka)
+			t.Errorf("%s: %q is not a JMX bean", m.Name, m.Kafka)
 		}
 		for _, l := range m.Labels {
 			if strings.Contains(l, "client") {

@@ -1,14 +1,13 @@
-// Package metrics holds what a broker counts, as Prometheus collectors.
+// Package metrics implements a broker's Prometheus metrics.
 //
-// Its main type is Metrics: one registry per broker, never the global one, so that many brokers
-// live in one process. The invariants:
+// The main type is Metrics. Each broker has its own registry rather than the global one, so that several brokers can
+// run in one process. The invariants are:
 //
-//   - Counting on the hot path is one or two atomic additions on a handle that was resolved once
-//     (an API's row, a partition's topic, a listener). Labels are put together only by a scrape.
-//   - Every metric is declared once, in list_*.go, with what docs/metrics.md says of it.
-//   - The number of series is bounded: labels are APIs, error codes, listeners, log directories and
-//     states, which are few, or they are topics, groups and partitions, which Limits bounds. No
-//     label comes from a client.
+//   - Recording on the hot path costs one or two atomic additions on a handle that was resolved in advance (an API,
+//     a topic or a listener). Labels are assembled only during a scrape.
+//   - Every metric is declared once, in list_*.go, together with its documentation.
+//   - Cardinality is bounded. Labels are either small sets (APIs, error codes, listeners, log directories, states)
+//     or are capped by Limits (topics, groups, partitions). No label is taken directly from a client.
 package metrics
 
 //go:generate go run ./gen ../../docs/metrics.md
@@ -23,12 +22,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
-// maxScrapes bounds the scrapes served at once: one walks every partition, and more than a few
-// monitors are a mistake.
+// maxScrapes bounds concurrent scrapes. Each one visits every partition, and more than a few indicate a
+// misconfiguration.
 const maxScrapes = 4
 
-// Options names what this package, which knows nothing of the protocol, can't name itself. Nil
-// functions print numbers.
+// Options configures Metrics. The name functions keep this package independent of the protocol. If one is nil,
+// numbers are used as labels.
 type Options struct {
 	Build     Build
 	APIName   func(key int16) string  // "Produce"
@@ -36,14 +35,14 @@ type Options struct {
 	Limits    Limits
 }
 
-// Build is what jocko_build_info tells.
+// Build holds the labels of jocko_build_info.
 type Build struct{ Version, Commit, Date, Go string }
 
-// Limits bound the series that grow with what a cluster holds. 0 is none.
+// Limits bounds the series whose number grows with the cluster's contents. A limit of 0 disables them.
 type Limits struct {
-	Topics     int // metrics.topics.max: topics with series
-	Groups     int // metrics.groups.max: pairs of group and topic with series
-	Partitions int // metrics.partitions.max: series for each partition, unless there are more
+	Topics     int // metrics.topics.max: topics with their own series
+	Groups     int // metrics.groups.max: group and topic pairs with their own series
+	Partitions int // metrics.partitions.max: partition count above which per-partition series are omitted
 }
 
 // Metrics is one broker's registry and the handles into it. All methods are safe for concurrent
@@ -52,27 +51,27 @@ type Metrics struct {
 	opt      Options
 	registry *prometheus.Registry
 
-	// Server is what the connections count.
+	// Server holds the client connection metrics.
 	Server Server
 
-	// Plane is what the plane between nodes counts.
-	Plane Plane
+	// RPC holds the inter-node RPC metrics.
+	RPC RPC
 
-	// Flush is how long an fsync of a log took.
+	// Flush records the duration of log fsyncs.
 	Flush Histogram
 
 	mu         sync.Mutex
 	apis       map[int16]*API
 	topics     map[string]*Topic
-	labelled   int // of topics, those with series
-	gone       topicCounts
-	histograms []registered
+	labelled   int // number of topics with their own series
+	released   topicCounts
+	histograms []registeredHistogram
 	sources    []func(Emit)
 	slow       []*slowSource
 }
 
-// New returns a registry that describes the build, the Go runtime, the process, and what it counts
-// itself. Sources add the rest.
+// New returns a registry with the build, Go runtime and process metrics and its own counters. Other metrics are
+// added by registering sources.
 func New(opt Options) *Metrics {
 	m := &Metrics{
 		opt:      opt,
@@ -92,10 +91,10 @@ func New(opt Options) *Metrics {
 	return m
 }
 
-// Limits are the bounds that sources keep to.
+// Limits returns the cardinality limits that sources must respect.
 func (m *Metrics) Limits() Limits { return m.opt.Limits }
 
-// Handler serves the registry in the formats Prometheus asks for.
+// Handler returns an HTTP handler that serves the registry in Prometheus exposition formats.
 func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		MaxRequestsInFlight: maxScrapes,
@@ -103,16 +102,16 @@ func (m *Metrics) Handler() http.Handler {
 	})
 }
 
-// Gather returns the registry's series, for tests and for a broker that sends them elsewhere.
-func (m *Metrics) Gather() prometheus.Gatherer { return m.registry }
+// Gatherer returns the registry, for tests and for exporting metrics by other means.
+func (m *Metrics) Gatherer() prometheus.Gatherer { return m.registry }
 
-// Counter only ever grows. The zero value is ready.
+// Counter is a monotonically increasing counter. The zero value is ready to use.
 type Counter struct{ n atomic.Uint64 }
 
 // Inc adds one.
 func (c *Counter) Inc() { c.n.Add(1) }
 
-// Add adds n, which isn't negative.
+// Add adds n, which must not be negative.
 func (c *Counter) Add(n int) { c.n.Add(uint64(n)) }
 
 // Load returns the count.
@@ -120,7 +119,7 @@ func (c *Counter) Load() uint64 { return c.n.Load() }
 
 func (c *Counter) value() float64 { return float64(c.Load()) }
 
-// Bool is the value of a metric that is 1 or 0.
+// Bool returns 1 if b is true and 0 otherwise.
 func Bool(b bool) float64 {
 	if b {
 		return 1

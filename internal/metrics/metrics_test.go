@@ -24,13 +24,13 @@ func newMetrics() *metrics.Metrics {
 	})
 }
 
-// scrape returns what /metrics answers.
+// scrape returns the body of a /metrics response.
 func scrape(t *testing.T, m *metrics.Metrics) string {
 	t.Helper()
 	rsp := httptest.NewRecorder()
 	m.Handler().ServeHTTP(rsp, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	if rsp.Code != http.StatusOK {
-		t.Fatalf("scrape answered %d: %s", rsp.Code, rsp.Body)
+		t.Fatalf("scrape returned status %d: %s", rsp.Code, rsp.Body)
 	}
 	return rsp.Body.String()
 }
@@ -54,9 +54,9 @@ func expect(t *testing.T, m *metrics.Metrics, want string, names ...string) {
 func TestErrorsByCode(t *testing.T) {
 	m := newMetrics()
 	produce := m.API(0)
-	m.API(1) // never counts, never seen
+	m.API(1) // an API without requests has no series
 	for _, code := range []int16{0, 6, 6, -1, math.MaxInt16, math.MinInt16} {
-		produce.Error(code)
+		produce.CountError(code)
 	}
 	expect(t, m, `
 jocko_request_errors_total{api="Produce",error="NOT_LEADER_OR_FOLLOWER"} 2
@@ -65,7 +65,7 @@ jocko_request_errors_total{api="Produce",error="UNKNOWN_SERVER_ERROR"} 1
 `, "jocko_request_errors_total", "jocko_request_duration_seconds")
 }
 
-func TestAPIHandleIsOne(t *testing.T) {
+func TestAPIReturnsSameHandle(t *testing.T) {
 	m := newMetrics()
 	if first, second := m.API(0), m.API(0); first != second {
 		t.Error("two handles for one API key")
@@ -77,12 +77,12 @@ func TestConnections(t *testing.T) {
 	l := m.Server.Listener("PLAINTEXT")
 	l.Accepted.Inc()
 	l.Open.Add(1)
-	for why := metrics.ClosedByPeer; why <= metrics.RefusedIP; why++ {
-		if why.String() == "" {
-			t.Errorf("reason %d has no name", why)
+	for reason := metrics.ClosedByPeer; reason <= metrics.RejectedIP; reason++ {
+		if reason.String() == "" {
+			t.Errorf("reason %d has no name", reason)
 		}
 	}
-	l.Closed(metrics.ClosedIdle)
+	l.CountClose(metrics.ClosedIdle)
 	body := scrape(t, m)
 	for _, want := range []string{
 		`jocko_connections{listener="PLAINTEXT"} 1`,
@@ -95,25 +95,25 @@ func TestConnections(t *testing.T) {
 	}
 }
 
-// Counting while others scrape and resolve: the race detector's work.
+// TestConcurrentUse records, resolves handles and scrapes concurrently, for the race detector.
 func TestConcurrentUse(t *testing.T) {
 	m := newMetrics()
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
 			for range 100 {
-				m.API(0).Error(6)
+				m.API(0).CountError(6)
 				m.API(0).Observe(time.Microsecond)
 				topic := m.Topic("t")
 				topic.BytesIn.Inc()
 				m.ReleaseTopic(topic)
-				m.Server.Listener("A").Closed(metrics.ClosedIdle)
+				m.Server.Listener("A").CountClose(metrics.ClosedIdle)
 			}
 		})
 	}
 	wg.Go(func() {
 		for range 10 {
-			if _, err := m.Gather().Gather(); err != nil {
+			if _, err := m.Gatherer().Gather(); err != nil {
 				t.Error(err)
 			}
 		}
@@ -127,10 +127,10 @@ func TestConcurrentUse(t *testing.T) {
 func TestCountingDoesNotAllocate(t *testing.T) {
 	m := newMetrics()
 	a, topic, l := m.API(0), m.Topic("t"), m.Server.Listener("A")
-	a.Error(6) // the first allocates the slots
+	a.CountError(6) // the first allocates the slots
 	n := testing.AllocsPerRun(100, func() {
 		a.Observe(time.Millisecond)
-		a.Error(6)
+		a.CountError(6)
 		topic.BytesOut.Add(100)
 		l.BytesOut.Add(100)
 	})
@@ -174,12 +174,12 @@ func TestHandlerServesText(t *testing.T) {
 	}
 }
 
-// Two sources of one series are a bug, and a scrape says so instead of choosing one.
-func TestSeriesTwice(t *testing.T) {
+// TestDuplicateSeriesFailsScrape checks that two sources for one series, which is a bug, cause an error.
+func TestDuplicateSeriesFailsScrape(t *testing.T) {
 	m := newMetrics()
 	m.Value(metrics.Topics, func() float64 { return 1 })
 	m.Value(metrics.Topics, func() float64 { return 2 })
-	if _, err := m.Gather().Gather(); err == nil {
-		t.Error("one series with two values was taken")
+	if _, err := m.Gatherer().Gather(); err == nil {
+		t.Error("a duplicate series was accepted")
 	}
 }

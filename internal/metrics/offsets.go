@@ -6,47 +6,46 @@ import (
 	"strconv"
 )
 
-// Offsets is what is counted of the offsets that groups commit.
+// Offsets holds the counters for committed offsets.
 type Offsets struct{ Committed, Expired, Deleted Counter }
 
-// Lag is how far a group is behind in one partition, at the moment of a scrape.
+// Lag is a group's lag in one partition at the time of a scrape.
 type Lag struct {
 	Group, Topic string
 	Partition    int32
 	Committed    int64 // offset
-	// Lag is in records, up to the end that read_uncommitted consumers see; -1: the end isn't known
-	// here.
+	// Lag is the number of records up to the high watermark, or -1 if this broker does not know the high watermark.
 	Lag int64
 }
 
-// Offsets exposes what is counted of committed offsets. lags is called once a scrape, and may wait.
+// Offsets exposes the committed offset metrics and returns their counters. lags is called once per scrape and may
+// block.
 func (m *Metrics) Offsets(lags func(yield func(Lag) bool)) *Offsets {
 	o := new(Offsets)
 	m.Value(OffsetCommits, o.Committed.value)
 	m.Value(OffsetExpirations, o.Expired.value)
 	m.Value(OffsetDeletions, o.Deleted.value)
-	m.CollectSlowly(func(emit Emit) { m.collectLags(lags, emit) })
+	m.CollectAsync(func(emit Emit) { m.collectLags(lags, emit) })
 	return o
 }
 
 // groupTopic is a group's lag in a topic.
 type groupTopic struct {
 	group, topic string
-	sum, most    int64 // records
+	sum, maxLag  int64 // records
 }
 
-// collectLags sums lags up by group and topic. The series for each partition come along if there
-// are few.
+// collectLags sums lag by group and topic. It also emits per-partition series if their number is within the limit.
 func (m *Metrics) collectLags(lags func(yield func(Lag) bool), emit Emit) {
 	type pair struct{ group, topic string }
 	index := make(map[pair]int)
 	var sums []groupTopic
-	var each []Lag
+	var perPartition []Lag
 	count := 0
 	for l := range lags {
 		count++
 		if count <= m.opt.Limits.Partitions {
-			each = append(each, l)
+			perPartition = append(perPartition, l)
 		}
 		i, known := index[pair{l.Group, l.Topic}]
 		if !known {
@@ -55,17 +54,16 @@ func (m *Metrics) collectLags(lags func(yield func(Lag) bool), emit Emit) {
 			sums = append(sums, groupTopic{group: l.Group, topic: l.Topic})
 		}
 		sums[i].sum += max(l.Lag, 0)
-		sums[i].most = max(sums[i].most, l.Lag)
+		sums[i].maxLag = max(sums[i].maxLag, l.Lag)
 	}
 	emit(OffsetCount, float64(count))
 	m.emitSums(sums, emit)
 	if count <= m.opt.Limits.Partitions {
-		emitLags(each, emit)
+		emitLags(perPartition, emit)
 	}
 }
 
-// emitSums emits the pairs up to the limit. If there are more, those that are furthest behind have
-// series.
+// emitSums emits lag per group and topic. If the limit is exceeded, it keeps the pairs with the largest lag.
 func (m *Metrics) emitSums(sums []groupTopic, emit Emit) {
 	limit := m.opt.Limits.Groups
 	if len(sums) > limit {
@@ -77,7 +75,7 @@ func (m *Metrics) emitSums(sums []groupTopic, emit Emit) {
 	shown := sums[:min(len(sums), limit)]
 	for _, s := range shown {
 		emit(GroupLag, float64(s.sum), s.group, s.topic)
-		emit(GroupLagMax, float64(s.most), s.group, s.topic)
+		emit(GroupLagMax, float64(s.maxLag), s.group, s.topic)
 	}
 	emit(GroupsWithoutSeries, float64(len(sums)-len(shown)))
 }

@@ -5,23 +5,23 @@ import (
 	"sync/atomic"
 )
 
-// Why a connection ended, or was never begun.
-type Close int
+// CloseReason is the reason why a client connection was closed or rejected.
+type CloseReason int
 
-// The reasons, in the order of their names below.
+// The reasons, in the same order as closeNames.
 const (
-	ClosedByPeer     Close = iota // the client closed it, or the network did
-	ClosedIdle                    // nothing for connections.max.idle.ms
-	ClosedSlow                    // a request that didn't arrive in time
-	ClosedStalled                 // a response that wasn't read in time
-	ClosedBadFrame                // a size that is negative, too small or above the limit
-	ClosedBadRequest              // the handler refused what it read
-	ClosedByHandler               // the handler asked for it with its answer
-	ClosedPanic                   // a panic of ours
-	ClosedShort                   // bytes of a response went away while it was sent
-	ClosedShutdown                // this broker stops
-	ClosedDiskStall               // a request was pending while a log directory stalled
-	RefusedIP                     // above max.connections.per.ip
+	ClosedByPeer     CloseReason = iota // closed by the client or the network
+	ClosedIdle                          // idle for connections.max.idle.ms
+	ClosedSlow                          // timed out reading a request
+	ClosedStalled                       // timed out writing a response
+	ClosedBadFrame                      // the frame size is negative, too small or above the limit
+	ClosedBadRequest                    // the handler rejected the request
+	ClosedByHandler                     // the handler requested the close with its response
+	ClosedPanic                         // a handler panicked
+	ClosedShort                         // a file was truncated while a response was being sent from it
+	ClosedShutdown                      // the broker is shutting down
+	ClosedDiskStall                     // a request was pending while a log directory stalled
+	RejectedIP                          // max.connections.per.ip exceeded
 	closeReasons
 )
 
@@ -30,19 +30,19 @@ var closeNames = [closeReasons]string{
 	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
 }
 
-// String returns the reason as its label and as logs print it.
-func (c Close) String() string { return closeNames[c] }
+// String returns the name used in metric labels and logs.
+func (c CloseReason) String() string { return closeNames[c] }
 
-// Server is what connections count, of all listeners together and of each.
+// Server holds the client connection metrics, in total and per listener.
 type Server struct {
 	Panics        Counter      // in handlers
-	InFlightBytes atomic.Int64 // request bytes read and not yet let go
+	InFlightBytes atomic.Int64 // request bytes read and not yet released
 
 	mu        sync.Mutex
 	listeners map[string]*Listener
 }
 
-// Listener is what one listener's connections count.
+// Listener holds the connection metrics of one listener.
 type Listener struct {
 	Accepted Counter
 	Blocked  Counter // times a connection limit stopped it from accepting
@@ -54,7 +54,7 @@ type Listener struct {
 	closed [closeReasons]Counter
 }
 
-// Listener returns the handle of a listener's name.
+// Listener returns the handle for the named listener.
 func (s *Server) Listener(name string) *Listener {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,13 +66,13 @@ func (s *Server) Listener(name string) *Listener {
 	return l
 }
 
-// Closed counts the end of a connection, or its refusal.
-func (l *Listener) Closed(why Close) { l.closed[why].Inc() }
+// CountClose counts a closed or rejected connection.
+func (l *Listener) CountClose(reason CloseReason) { l.closed[reason].Inc() }
 
-// ClosedCount returns how many ended for a reason.
-func (l *Listener) ClosedCount(why Close) uint64 { return l.closed[why].Load() }
+// ClosedCount returns the number of connections closed for a reason.
+func (l *Listener) ClosedCount(reason CloseReason) uint64 { return l.closed[reason].Load() }
 
-// collect emits what the connections counted.
+// collect emits the connection metrics.
 func (s *Server) collect(emit Emit) {
 	emit(HandlerPanics, s.Panics.value())
 	emit(RequestMemory, float64(s.InFlightBytes.Load()))
@@ -84,8 +84,8 @@ func (s *Server) collect(emit Emit) {
 		emit(AcceptBlocked, l.Blocked.value(), l.name)
 		emit(NetworkReceived, l.BytesIn.value(), l.name)
 		emit(NetworkSent, l.BytesOut.value(), l.name)
-		for why := range l.closed {
-			emit(ConnectionsClosed, l.closed[why].value(), l.name, Close(why).String())
+		for reason := range l.closed {
+			emit(ConnectionsClosed, l.closed[reason].value(), l.name, CloseReason(reason).String())
 		}
 	}
 }

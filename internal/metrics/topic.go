@@ -1,30 +1,29 @@
 package metrics
 
-// Topic is what one topic's partitions count together; each partition keeps the handle.
+// Topic holds the counters shared by a topic's partitions. Each partition keeps a reference to it.
 type Topic struct {
 	topicCounts
 
 	name     string
-	labelled bool // it has series of its own
+	labelled bool // whether the topic has its own series
 	refs     int  // guarded by Metrics.mu
 }
 
-// topicCounts are the counts of a topic.
+// topicCounts holds a topic's counters.
 type topicCounts struct {
 	BytesIn         Counter // record batches appended for producers, as stored
 	BytesOut        Counter // record batches sent to consumers
 	ReplicaBytesOut Counter // record batches sent to followers
 	ReplicaBytesIn  Counter // record batches fetched from leaders
 	MessagesIn      Counter // records appended for producers
-	ProduceFailed   Counter // partitions of produce requests answered with an error
-	FetchFailed     Counter // partitions of fetch requests answered with an error
+	ProduceFailed   Counter // partition-level errors in Produce responses
+	FetchFailed     Counter // partition-level errors in Fetch responses
 }
 
-// topicMetrics are the metrics that topics' counts are exposed as: one for the topic, nil where
-// there is none, and one for all topics together.
+// topicMetrics maps each topic counter to its per-topic metric, which may be nil, and to the total over all topics.
 var topicMetrics = []struct {
 	topic, total *Metric
-	of           func(*topicCounts) *Counter
+	counter      func(*topicCounts) *Counter
 }{
 	{TopicProducedBytes, ProducedBytes, func(c *topicCounts) *Counter { return &c.BytesIn }},
 	{TopicProducedRecords, ProducedRecords, func(c *topicCounts) *Counter { return &c.MessagesIn }},
@@ -38,9 +37,9 @@ var topicMetrics = []struct {
 	{nil, ReplicationSent, func(c *topicCounts) *Counter { return &c.ReplicaBytesOut }},
 }
 
-// Topic returns the handle of a topic and takes a reference on it. Call it where a partition is
-// opened, not for a request: it takes a lock. The first topics up to the limit have series of their
-// own, the others count in the totals alone.
+// Topic returns a topic's handle and acquires a reference to it. It takes a lock, so call it when opening a
+// partition rather than per request. Topics beyond Limits.Topics have no series of their own and are included only
+// in the totals.
 func (m *Metrics) Topic(name string) *Topic {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,13 +55,13 @@ func (m *Metrics) Topic(name string) *Topic {
 	return t
 }
 
-// ReleaseTopic gives a reference back. With the last one the topic's series end, and its counts
-// stay in the totals; a handle still held goes on counting unseen.
+// ReleaseTopic releases a reference. Releasing the last one removes the topic's series and keeps its counts in the
+// totals. Later updates through the handle are not exposed.
 func (m *Metrics) ReleaseTopic(t *Topic) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if t.refs--; t.refs < 0 {
-		panic("BUG: topic metrics of " + t.name + " released more often than taken")
+		panic("BUG: topic metrics of " + t.name + " released more often than acquired")
 	}
 	if t.refs > 0 || m.topics[t.name] != t {
 		return
@@ -72,18 +71,18 @@ func (m *Metrics) ReleaseTopic(t *Topic) {
 		m.labelled--
 	}
 	for _, tm := range topicMetrics {
-		tm.of(&m.gone).n.Add(tm.of(&t.topicCounts).Load())
+		tm.counter(&m.released).n.Add(tm.counter(&t.topicCounts).Load())
 	}
 }
 
-// collectTopics emits the totals, and the series of topics that counted something.
+// collectTopics emits the totals and the nonzero per-topic series.
 func (m *Metrics) collectTopics(emit Emit) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, tm := range topicMetrics {
-		total := tm.of(&m.gone).Load()
+		total := tm.counter(&m.released).Load()
 		for _, t := range m.topics {
-			n := tm.of(&t.topicCounts).Load()
+			n := tm.counter(&t.topicCounts).Load()
 			total += n
 			if n > 0 && t.labelled && tm.topic != nil {
 				emit(tm.topic, float64(n), t.name)

@@ -13,9 +13,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestAdminPortOfASecondNode: nodes of one cluster on one machine can have the same settings, and each
-// of them gets an admin endpoint. An address that was chosen stays, and so does that of a lone node.
-func TestAdminPortOfASecondNode(t *testing.T) {
+// Nodes of one cluster on one machine can share their settings and each get an admin port. An explicit address and
+// that of a standalone node are never replaced.
+func TestAdminPortFallback(t *testing.T) {
 	listen := func(network, addr string) (net.Listener, error) {
 		switch addr {
 		case "127.0.0.1:8080", "127.0.0.1:8081":
@@ -23,7 +23,7 @@ func TestAdminPortOfASecondNode(t *testing.T) {
 				Op: "listen", Net: network, Err: os.NewSyscallError("bind", syscall.EADDRINUSE),
 			}
 		case "127.0.0.1:8082":
-			addr = "127.0.0.1:0" // the test runs beside others
+			addr = "127.0.0.1:0" // avoid conflicts with parallel tests
 		}
 		return net.Listen(network, addr)
 	}
@@ -31,9 +31,9 @@ func TestAdminPortOfASecondNode(t *testing.T) {
 		set  config.Map
 		want string
 	}{
-		"usual, in a cluster": {config.Map{"cluster.bootstrap.expect": "1"}, ""},
-		"usual, alone":        {config.Map{}, "127.0.0.1:8080"},
-		"chosen, in a cluster": {
+		"default, in a cluster": {config.Map{"cluster.bootstrap.expect": "1"}, ""},
+		"default, standalone":   {config.Map{}, "127.0.0.1:8080"},
+		"explicit, in a cluster": {
 			config.Map{"cluster.bootstrap.expect": "1", "admin.listener": "127.0.0.1:8081"},
 			"127.0.0.1:8081",
 		},
@@ -47,7 +47,7 @@ func TestAdminPortOfASecondNode(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			ended, _ := begin(t, n)
+			ended, _ := runInBackground(t, n)
 			select {
 			case <-n.Ready():
 				if c.want != "" || n.AdminAddr() == "" {
@@ -62,21 +62,21 @@ func TestAdminPortOfASecondNode(t *testing.T) {
 	}
 }
 
-// TestStopWhileWaiting: a node that waits for its cluster can be told to stop, which is no failure.
-func TestStopWhileWaiting(t *testing.T) {
-	waits := make(lineSeen)
-	log := slog.New(slog.NewTextHandler(waits, &slog.HandlerOptions{Level: slog.LevelDebug}))
+// Stopping a node that is waiting for its cluster is not an error.
+func TestStopWhileWaitingForCluster(t *testing.T) {
+	waiting := make(catchUpWatcher)
+	log := slog.New(slog.NewTextHandler(waiting, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	_, _, stop := launch(t, Env{Logger: log}, config.Map{"cluster.bootstrap.expect": "3"})
-	<-waits
+	<-waiting
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
 }
 
-// lineSeen is the place of a log. It is closed when the node begins to look for its cluster.
-type lineSeen chan struct{}
+// catchUpWatcher is a log writer that is closed when the node starts to catch up with its cluster.
+type catchUpWatcher chan struct{}
 
-func (c lineSeen) Write(line []byte) (int, error) {
+func (c catchUpWatcher) Write(line []byte) (int, error) {
 	if strings.Contains(string(line), "it catches up with the cluster") {
 		close(c)
 	}

@@ -16,23 +16,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// exchange is a connection that sends the same request over and over, without an allocation of its
-// own.
-type exchange struct {
+// requestLoop sends the same request repeatedly over one connection without allocating.
+type requestLoop struct {
 	testing.TB
 	conn    net.Conn
 	key     protocol.Key
 	version int16
 	m       protocol.Message
-	next    func() // changes m between two requests; nil: it stays
+	next    func() // if set, modifies m between requests
 	header  protocol.RequestHeader
 	e       *protocol.Encoder
 	rsp     []byte
 }
 
-func newExchange(t testing.TB, addr string, key protocol.Key, version int16,
+func newRequestLoop(t testing.TB, addr string, key protocol.Key, version int16,
 	m protocol.Message,
-) *exchange {
+) *requestLoop {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -40,7 +39,7 @@ func newExchange(t testing.TB, addr string, key protocol.Key, version int16,
 	}
 	t.Cleanup(func() { conn.Close() })
 	client := "allocations"
-	return &exchange{
+	return &requestLoop{
 		TB: t, conn: conn, key: key, version: version, m: m, e: protocol.NewEncoder(),
 		rsp: make([]byte, 64<<10),
 		header: protocol.RequestHeader{
@@ -50,8 +49,8 @@ func newExchange(t testing.TB, addr string, key protocol.Key, version int16,
 	}
 }
 
-// once sends the request and returns the response without its size.
-func (x *exchange) once() []byte {
+// roundTrip sends the request and returns the response without its size prefix.
+func (x *requestLoop) roundTrip() []byte {
 	x.e.Reset()
 	at := x.e.Reserve(4)
 	x.header.Encode(x.e)
@@ -73,10 +72,10 @@ func (x *exchange) once() []byte {
 	return x.rsp[:n]
 }
 
-// check sends the request once and wants an answer that is what it asked for.
-func (x *exchange) check() protocol.Message {
+// check sends the request once and verifies that it succeeds.
+func (x *requestLoop) check() protocol.Message {
 	x.Helper()
-	d := protocol.NewDecoder(x.once())
+	d := protocol.NewDecoder(x.roundTrip())
 	if _, err := protocol.DecodeResponseHeader(d, x.key, x.version); err != nil {
 		x.Fatal(err)
 	}
@@ -98,22 +97,22 @@ func (x *exchange) check() protocol.Message {
 	return m
 }
 
-// perRequest counts the allocations of one request, the whole process's.
-func (x *exchange) perRequest(n int) (allocs, bytes float64) {
+// measureAllocs returns the process-wide allocations per request.
+func (x *requestLoop) measureAllocs(n int) (allocs, bytes float64) {
 	for range 200 {
-		x.once() // pools and buffers get their size
+		x.roundTrip() // warm up pools and buffers
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	for range n {
-		x.once()
+		x.roundTrip()
 	}
 	runtime.ReadMemStats(&after)
 	return float64(after.Mallocs-before.Mallocs) / float64(n),
 		float64(after.TotalAlloc-before.TotalAlloc) / float64(n)
 }
 
-// produceRequest writes a batch of 10 records of 100 bytes to partition 0.
+// produceRequest returns a request that writes 10 records of 100 bytes to partition 0.
 func produceRequest(id protocol.UUID) *protocol.ProduceRequest {
 	b := record.NewBuilder(record.None, 0)
 	for range 10 {
@@ -127,7 +126,7 @@ func produceRequest(id protocol.UUID) *protocol.ProduceRequest {
 	}
 }
 
-// fetchRequest reads a batch of partition 0 from the offset on.
+// fetchRequest returns a request that reads one batch of partition 0 at offset.
 func fetchRequest(id protocol.UUID, offset int64) *protocol.FetchRequest {
 	rq := &protocol.FetchRequest{}
 	rq.Default()
@@ -143,9 +142,9 @@ func fetchRequest(id protocol.UUID, offset int64) *protocol.FetchRequest {
 	return rq
 }
 
-// allocating is a node on a disk, whose tail ring is small, so that it is full and gives frames
-// back soon.
-func allocating(t testing.TB) (*running, protocol.UUID) {
+// runAllocNode starts a node on a real disk. Its tail cache is small, so it fills up and starts releasing frames
+// quickly.
+func runAllocNode(t testing.TB) (*runningNode, protocol.UUID) {
 	t.Helper()
 	n := run(t, Env{FS: vfs.OS()}, config.Map{
 		"log.dirs":             t.TempDir(),
@@ -155,8 +154,8 @@ func allocating(t testing.TB) (*running, protocol.UUID) {
 	return n, n.store.Image().Topic("t").ID
 }
 
-// inSession lets the fetch go on in an incremental session, reading the same batch again and again.
-func (x *exchange) inSession() {
+// startSession switches the fetch to an incremental session that rereads the same batch.
+func (x *requestLoop) startSession() {
 	x.Helper()
 	rq := x.m.(*protocol.FetchRequest)
 	rq.SessionEpoch = 0
@@ -165,28 +164,27 @@ func (x *exchange) inSession() {
 	x.next()
 }
 
-// TestAllocationsPerRequest is a gate: what one request through the whole broker, from socket to
-// log and back, may allocate. The limits are what was measured and a little more; lower them when
-// it gets better.
+// TestAllocationsPerRequest limits what one request may allocate from socket to log and back. The limits are
+// slightly above the measured values; lower them when those improve.
 func TestAllocationsPerRequest(t *testing.T) {
 	if raceEnabled || pool.On {
-		t.Skip("the race detector allocates and empties pools, poison what they keep")
+		t.Skip("the race detector and poisoning both distort allocation counts")
 	}
-	n, id := allocating(t)
-	p := newExchange(t, n.Addr(), protocol.Produce, 13, produceRequest(id))
+	n, id := runAllocNode(t)
+	p := newRequestLoop(t, n.Addr(), protocol.Produce, 13, produceRequest(id))
 	p.check()
-	gate(t, p, "produce", maxProduceAllocs, maxProduceBytes)
+	checkAllocs(t, p, "produce", maxProduceAllocs, maxProduceBytes)
 
 	last := int64(n.dirs.Logs()[0].End()) - 10
-	tail := newExchange(t, n.Addr(), protocol.Fetch, 17, fetchRequest(id, last))
-	tail.inSession()
-	gate(t, tail, "fetch in a session, from the ring", maxFetchAllocs, maxFetchBytes)
-	cold := newExchange(t, n.Addr(), protocol.Fetch, 17, fetchRequest(id, 10))
-	cold.inSession()
-	gate(t, cold, "fetch in a session, from the file", maxFetchAllocs, maxFetchBytes)
-	plain := newExchange(t, n.Addr(), protocol.Fetch, 17, fetchRequest(id, last))
+	tail := newRequestLoop(t, n.Addr(), protocol.Fetch, 17, fetchRequest(id, last))
+	tail.startSession()
+	checkAllocs(t, tail, "fetch in a session, from the ring", maxFetchAllocs, maxFetchBytes)
+	cold := newRequestLoop(t, n.Addr(), protocol.Fetch, 17, fetchRequest(id, 10))
+	cold.startSession()
+	checkAllocs(t, cold, "fetch in a session, from the file", maxFetchAllocs, maxFetchBytes)
+	plain := newRequestLoop(t, n.Addr(), protocol.Fetch, 17, fetchRequest(id, last))
 	plain.check()
-	gate(t, plain, "fetch outside a session", maxFullFetchAllocs, maxFullFetchBytes)
+	checkAllocs(t, plain, "fetch outside a session", maxFullFetchAllocs, maxFullFetchBytes)
 }
 
 const (
@@ -195,36 +193,36 @@ const (
 	maxFullFetchAllocs, maxFullFetchBytes = 12, 1300
 )
 
-func gate(t *testing.T, x *exchange, what string, maxAllocs, maxBytes float64) {
+func checkAllocs(t *testing.T, x *requestLoop, name string, maxAllocs, maxBytes float64) {
 	t.Helper()
-	allocs, bytes := x.perRequest(2000)
+	allocs, bytes := x.measureAllocs(2000)
 	x.check()
-	t.Logf("%s: %.2f allocations, %.0f bytes a request", what, allocs, bytes)
+	t.Logf("%s: %.2f allocations, %.0f bytes a request", name, allocs, bytes)
 	if allocs > maxAllocs || bytes > maxBytes {
-		t.Errorf("%s: more than %v allocations or %v bytes", what, maxAllocs, maxBytes)
+		t.Errorf("%s: more than %v allocations or %v bytes", name, maxAllocs, maxBytes)
 	}
 }
 
 func BenchmarkProduce(b *testing.B) {
-	n, id := allocating(b)
-	x := newExchange(b, n.Addr(), protocol.Produce, 13, produceRequest(id))
+	n, id := runAllocNode(b)
+	x := newRequestLoop(b, n.Addr(), protocol.Produce, 13, produceRequest(id))
 	b.ReportAllocs()
 	for b.Loop() {
-		x.once()
+		x.roundTrip()
 	}
 }
 
 func BenchmarkFetch(b *testing.B) {
-	n, id := allocating(b)
+	n, id := runAllocNode(b)
 	for _, session := range []bool{true, false} {
 		b.Run(fmt.Sprintf("session=%t", session), func(b *testing.B) {
-			x := newExchange(b, n.Addr(), protocol.Fetch, 17, fetchRequest(id, 0))
+			x := newRequestLoop(b, n.Addr(), protocol.Fetch, 17, fetchRequest(id, 0))
 			if session {
-				x.inSession()
+				x.startSession()
 			}
 			b.ReportAllocs()
 			for b.Loop() {
-				x.once()
+				x.roundTrip()
 			}
 		})
 	}

@@ -14,66 +14,64 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// assignEvery is how often this broker looks whether the metadata knows where its replicas are.
-const assignEvery = time.Second
+// assignInterval is how often the broker checks the log dir assignments of its replicas.
+const assignInterval = time.Second
 
-// assignments are the log dirs in which the metadata has this broker's replicas.
+// assignments keeps the metadata's log dir assignments for this broker up to date.
 type assignments struct{ n *Node }
 
-// keep tells the metadata where new replicas are, until ctx ends. If a log dir fails, the controller has
-// others lead what is in it, and it must not take this broker for one that has the partition, if that is started
-// again without the log dir.
-func (a assignments) keep(ctx context.Context) error {
+// run reports the log dirs of new replicas until ctx ends. The controller needs them to move leadership off a failed
+// log dir, and to know that the broker has lost those replicas if it restarts without that log dir.
+func (a assignments) run(ctx context.Context) error {
 	n := a.n
 	for seen, failed := uint64(0), false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(timing.In(assignEvery)):
+		case <-time.After(timing.UntilNextTick(assignInterval)):
 		}
 		index := n.store.Applied()
-		// A new replica has no log dir until its log is made, which takes seconds if there are thousands.
+		// A new replica has no log dir until its log is created, which takes seconds for thousands of them.
 		if index == seen {
 			continue
 		}
 		// Replicas on a stalled disk never settle, and must not delay the others.
 		settling, cancel := context.WithTimeout(ctx, config.LogDirStallTimeoutMs.In(n.static))
-		settled := n.replicas.Settle(settling) == nil
+		settled := n.replicas.AwaitReconciled(settling) == nil
 		cancel()
-		err := a.tell(ctx)
+		err := a.report(ctx)
 		if err == nil && settled {
 			seen = index
 		} else if err != nil && !failed && ctx.Err() == nil {
-			n.env.Logger.Warn("the metadata isn't told yet where new replicas are", "error", err)
+			n.env.Logger.Warn("log dir assignment of new replicas failed; retrying", "error", err)
 		}
 		failed = err != nil
 	}
 }
 
-var errNotYet = errors.New("the broker is starting")
+var errStarting = errors.New("the broker is starting")
 
-// assignReplica has the metadata assign a replica of this broker to a log dir, for a move whose copy
-// has caught up: only then does the log go on there.
+// assignReplica records in the metadata that a replica is in dir. A log dir move calls it once the future log has
+// caught up, and switches to that log only afterwards.
 func (n *Node) assignReplica(ctx context.Context, tp commitlog.TP,
 	topic, dir protocol.UUID,
 ) error {
-	if n.following.Load() == nil {
-		return errNotYet
+	if n.activeReplicas.Load() == nil {
+		return errStarting
 	}
-	return n.decisions.AssignReplicasToDirs(ctx, []controller.Placement{
+	return n.controllerClient.AssignReplicasToDirs(ctx, []controller.Placement{
 		{Topic: topic, Partition: tp.Partition, Dir: dir},
 	})
 }
 
-// tell tells the metadata where the replicas are that it believes elsewhere, or nowhere:
-// new ones that had several log dirs to go to, and those that a person moved. A broker that lost its disk,
-// or got it back, has another log dir now.
-func (a assignments) tell(ctx context.Context) error {
+// report sends the controller the log dir of each replica whose assignment is missing or wrong: new replicas on a
+// broker with several log dirs, replicas that an operator moved, and replicas on a disk that was lost or restored.
+func (a assignments) report(ctx context.Context) error {
 	n := a.n
 	image := n.store.Image()
 	b := image.Broker(n.store.Self())
-	// Where there is only one log dir, nothing has to say that a replica is there.
-	one := len(n.dirs.List()) < 2 && b != nil && len(b.Dirs) < 2
+	// With a single log dir, an unassigned replica needs no assignment.
+	singleDir := len(n.dirs.List()) < 2 && b != nil && len(b.Dirs) < 2
 	var misplaced []controller.Placement
 	n.replicas.All(func(p *replica.Partition) bool {
 		log, t := p.Log(), image.TopicByID(p.TopicID)
@@ -81,7 +79,7 @@ func (a assignments) tell(ctx context.Context) error {
 			return true
 		}
 		assigned, ok := t.Partitions[p.Index].DirOf(n.store.Self())
-		if !ok || assigned == log.DirID() || one && assigned == (protocol.UUID{}) {
+		if !ok || assigned == log.DirID() || singleDir && assigned == (protocol.UUID{}) {
 			return true
 		}
 		if p.Health().Stall() == 0 && log.Err() != nil { // Err blocks during a stalled write
@@ -95,8 +93,8 @@ func (a assignments) tell(ctx context.Context) error {
 	if len(misplaced) == 0 {
 		return nil
 	}
-	if err := n.decisions.AssignReplicasToDirs(ctx, misplaced); err != nil {
-		return fmt.Errorf("telling in which log dirs the partitions are: %w", err)
+	if err := n.controllerClient.AssignReplicasToDirs(ctx, misplaced); err != nil {
+		return fmt.Errorf("assign replicas to log dirs: %w", err)
 	}
 	return nil
 }

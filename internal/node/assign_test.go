@@ -14,26 +14,26 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestTheMetadataKnowsWhereReplicasAre: of a broker with two log dirs, soon after a replica is made, and as soon as
-// a move is over. The disk takes longer to make the replica than the broker waits between two looks.
-func TestTheMetadataKnowsWhereReplicasAre(t *testing.T) {
+// On a broker with two log dirs, the metadata has a replica's dir soon after its creation and immediately after a
+// move. Creating the replica takes longer than assignInterval here.
+func TestLogDirAssignmentsReachMetadata(t *testing.T) {
 	var slow sync.Once
 	env := Env{FS: vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpMkdirAll && strings.Contains(op.Path, "t-0") {
-			slow.Do(func() { time.Sleep(2 * assignEvery) })
+			slow.Do(func() { time.Sleep(2 * assignInterval) })
 		}
 		return nil
 	})}
 	cfg := config.Map{"log.dirs": "/a,/b"}
 	n := run(t, env, cfg)
-	create(t, n.Addr(), "t")
+	createTopic(t, n.Addr(), "t")
 	assigned := func() protocol.UUID {
 		dir, _ := n.store.Image().Topic("t").Partitions[0].DirOf(1)
 		return dir
 	}
-	for ctx := within(t); assigned() == (protocol.UUID{}); time.Sleep(time.Millisecond) {
+	for ctx := testContext(t); assigned() == (protocol.UUID{}); time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil {
-			t.Fatal("the replica is in no log dir")
+			t.Fatal("replica was not assigned to a log dir")
 		}
 	}
 	p, err := n.replicas.ByName("t", 0)
@@ -56,7 +56,7 @@ func TestTheMetadataKnowsWhereReplicasAre(t *testing.T) {
 	if _, err := adm.AlterAllReplicaLogDirs(t.Context(), moves); err != nil {
 		t.Fatal(err)
 	}
-	for ctx := within(t); p.Log().DirID() == from; runtime.Gosched() {
+	for ctx := testContext(t); p.Log().DirID() == from; runtime.Gosched() {
 		if ctx.Err() != nil {
 			t.Fatal("the replica isn't moved")
 		}

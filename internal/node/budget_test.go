@@ -9,19 +9,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestALoneNodeKnowsItsDisks: it sends no heartbeats, and its controller compares all the same what
-// topics ask for with what its disks have.
-func TestALoneNodeKnowsItsDisks(t *testing.T) {
+// A standalone node sends no heartbeats, but its controller still checks new topics against the disk space.
+func TestStandaloneNodeChecksDiskBudget(t *testing.T) {
 	n := run(t, Env{}, config.Map{"log.dir.capacity.bytes": "100000000", "disk.reserve.percent": "10"})
 	adm := kadm.NewClient(client(t, n.Addr()))
 	for _, topic := range []string{"fits", "large"} {
 		bytes := map[string]string{"fits": "10000000", "large": "90000001"}[topic]
-		resp, err := adm.CreateTopic(within(t), 1, 1, map[string]*string{"retention.bytes": &bytes}, topic)
+		resp, err := adm.CreateTopic(testContext(t), 1, 1, map[string]*string{"retention.bytes": &bytes}, topic)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if warned := strings.Contains(resp.ErrMessage, "Its disks have 90.0 MB for logs"); warned != (topic == "large") {
-			t.Errorf("the topic %s is answered with %q", topic, resp.ErrMessage)
+			t.Errorf("topic %s: unexpected message %q", topic, resp.ErrMessage)
 		}
 	}
 }

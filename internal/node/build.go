@@ -7,8 +7,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// build is what jocko_build_info tells of this binary.
-func build() metrics.Build {
+// buildInfo returns the labels of jocko_build_info.
+func buildInfo() metrics.Build {
 	b := metrics.Build{Version: Version, Go: runtime.Version()}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {

@@ -15,8 +15,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// runThree starts three empty nodes with the same settings.
-func runThree(t *testing.T) (nodes []*running) {
+// runThreeNodes starts three empty nodes with the same settings.
+func runThreeNodes(t *testing.T) (nodes []*runningNode) {
 	t.Helper()
 	ports := freePorts(t, 3)
 	var join string
@@ -28,21 +28,21 @@ func runThree(t *testing.T) (nodes []*running) {
 			"serf.listener": fmt.Sprintf("127.0.0.1:%d", p), "cluster.bootstrap.expect": "3",
 			"cluster.join": join[1:],
 		})
-		nodes = append(nodes, &running{n, stop})
+		nodes = append(nodes, &runningNode{n, stop})
 	}
 	for _, n := range nodes {
 		select {
 		case <-n.Ready():
-		case <-time.After(limit):
-			t.Fatalf("node %d isn't ready: %s", n.store.Self(), *n.state.Load())
+		case <-time.After(testTimeout):
+			t.Fatalf("node %d isn't ready: %s", n.store.Self(), *n.notReadyReason.Load())
 		}
 	}
 	return nodes
 }
 
-// TestReadyWithoutAMajority: a broker is not ready when two of three voters are gone.
-func TestReadyWithoutAMajority(t *testing.T) {
-	nodes := runThree(t)
+// A broker is not ready when two of three voters are down.
+func TestNotReadyWithoutMajority(t *testing.T) {
+	nodes := runThreeNodes(t)
 	if err := nodes[0].checkReady(); err != nil {
 		t.Errorf("with all nodes: %v", err)
 	}
@@ -51,51 +51,51 @@ func TestReadyWithoutAMajority(t *testing.T) {
 	for _, n := range nodes[1:] {
 		stops.Go(func() { _ = n.stop() })
 	}
-	for ctx := within(t); ; time.Sleep(10 * time.Millisecond) {
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		err := nodes[0].checkReady()
 		if err != nil && strings.Contains(err.Error(), "a majority") {
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("alone: %v", err)
+			t.Fatalf("without a majority: %v", err)
 		}
 	}
 }
 
 // TestThreeNodesFormACluster starts three empty nodes, and uses each.
 func TestThreeNodesFormACluster(t *testing.T) {
-	began := time.Now()
-	nodes := runThree(t)
-	t.Log(time.Since(began))
+	start := time.Now()
+	nodes := runThreeNodes(t)
+	t.Log(time.Since(start))
 	adm := kadm.NewClient(client(t, nodes[0].Addr()))
-	if _, err := adm.CreateTopic(within(t), 6, 1, nil, "t"); err != nil {
+	if _, err := adm.CreateTopic(testContext(t), 6, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
 		produce(t, client(t, n.Addr()), fmt.Sprint("t", n.store.Self()), 0, 3)
 		t.Log(n.store.Self(), n.ClusterID())
 	}
-	t.Log(time.Since(began))
+	t.Log(time.Since(start))
 }
 
-// TestLogFailsDuringStart: a node that waits for others ends when its metadata log can't go on.
+// A node that is waiting for its cluster exits if its metadata log fails.
 func TestLogFailsDuringStart(t *testing.T) {
-	waits := newMessages("the node waits for its cluster")
-	n := newNode(t, Env{FS: vfs.NewVolatile(), Logger: slog.New(waits)}, config.Map{
+	waiting := newLogWatcher("waiting to join cluster")
+	n := newNode(t, Env{FS: vfs.NewVolatile(), Logger: slog.New(waiting)}, config.Map{
 		"serf.listener": "127.0.0.1:0", "cluster.bootstrap.expect": "2",
 	})
-	ended, _ := begin(t, n)
-	<-waits.seen
+	ended, _ := runInBackground(t, n)
+	<-waiting.seen
 	if err := n.raft.Close(); err != nil {
 		t.Fatal(err)
 	}
 	select {
 	case err := <-ended:
-		if err == nil || !strings.Contains(err.Error(), "the metadata log can't go on") {
+		if err == nil || !strings.Contains(err.Error(), "metadata log failed") {
 			t.Errorf("the node ended with %v", err)
 		}
-	case <-time.After(limit):
-		t.Error("the node goes on waiting")
+	case <-time.After(testTimeout):
+		t.Error("node is still waiting")
 	}
 }
 

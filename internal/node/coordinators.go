@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// newGroups makes the group coordinator.
+// newGroups creates the group coordinator.
 func (n *Node) newGroups() *group.Coordinator {
 	counts := new(metrics.Groups)
 	n.metrics.GroupCoordinator(counts, group.Kinds()...)
@@ -21,24 +21,24 @@ func (n *Node) newGroups() *group.Coordinator {
 		Config:  n.current.Load,
 		Metrics: counts, Offsets: n.metrics.Offsets(n.lags),
 	})
-	n.showLoads("group", c.Runtime)
+	n.registerLoadMetrics("group", c.Runtime)
 	return c
 }
 
-// newTransactions makes the transaction coordinator.
+// newTransactions creates the transaction coordinator.
 func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 	c := txn.New(txn.Options{
 		Store: n.store, Config: n.current.Load,
 		Log:           n.internalLog(txn.Topic),
 		NewProducerID: ids.Next,
-		WriteMarkers:  txn.NewMarkerClient(n.store, n.plane).Write,
+		WriteMarkers:  txn.NewMarkerClient(n.store, n.transport).Write,
 		Metrics:       n.metrics, Now: n.env.Now, Logger: n.env.Logger,
 	})
-	n.showLoads("transaction", c.Runtime)
+	n.registerLoadMetrics("transaction", c.Runtime)
 	return c
 }
 
-// internalLog finds the replicas of a coordinator's topic.
+// internalLog returns a function that looks up the local replicas of a coordinator's topic.
 func (n *Node) internalLog(topic string) func(int32) (coordinator.Log, error) {
 	return func(index int32) (coordinator.Log, error) {
 		p, err := n.replicas.ByName(topic, index)
@@ -49,8 +49,8 @@ func (n *Node) internalLog(topic string) func(int32) (coordinator.Log, error) {
 	}
 }
 
-// showLoads shows how far a coordinator is with loading its state.
-func (n *Node) showLoads(name string, rt *coordinator.Runtime) {
+// registerLoadMetrics exports a coordinator's progress in loading its state.
+func (n *Node) registerLoadMetrics(name string, rt *coordinator.Runtime) {
 	n.metrics.Collect(func(emit metrics.Emit) {
 		l := rt.Loads()
 		emit(metrics.CoordinatorLoading, float64(l.Loading), name)
@@ -62,7 +62,7 @@ func (n *Node) showLoads(name string, rt *coordinator.Runtime) {
 // lagTimeout bounds how long a scrape waits for the group coordinator.
 const lagTimeout = 5 * time.Second
 
-// lags yields how far groups are behind, for a scrape.
+// lags yields the consumer lag of each committed offset, for a metrics scrape.
 func (n *Node) lags(yield func(metrics.Lag) bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), lagTimeout)
 	defer cancel()

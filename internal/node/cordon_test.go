@@ -15,7 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestCordonedLogDirs has a broker keep new partitions out of one of its log dirs, and then out of all (KIP-1066).
+// TestCordonedLogDirs cordons one log dir and then all of them (KIP-1066).
 func TestCordonedLogDirs(t *testing.T) {
 	n := run(t, Env{FS: vfs.NewMem()}, config.Map{"log.dirs": "/data,/old"})
 	adm := kadm.NewClient(client(t, n.Addr()))
@@ -26,9 +26,9 @@ func TestCordonedLogDirs(t *testing.T) {
 		if err != nil || resps[0].Err != nil {
 			t.Fatal(err, resps)
 		}
-		for ctx := within(t); len(n.store.Image().Broker(n.store.Self()).Cordoned) != want; time.Sleep(time.Millisecond) {
+		for ctx := testContext(t); len(n.store.Image().Broker(n.store.Self()).Cordoned) != want; time.Sleep(time.Millisecond) {
 			if ctx.Err() != nil {
-				t.Fatal("the controller isn't told which log dirs are cordoned")
+				t.Fatal("cordoned log dirs did not reach the controller")
 			}
 		}
 	}
@@ -37,7 +37,7 @@ func TestCordonedLogDirs(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, log := range n.dirs.Logs() {
-		if tp := log.TP(); tp.Topic == "t" && log.DirID() != n.dirs.Rooms()[0].ID {
+		if tp := log.TP(); tp.Topic == "t" && log.DirID() != n.dirs.Statuses()[0].ID {
 			t.Errorf("%v is in the cordoned log dir", tp)
 		}
 	}
@@ -63,29 +63,29 @@ func TestCordonedLogDirs(t *testing.T) {
 	}
 }
 
-// TestCordonHoldsOnceAnswered: a topic created right after the answer has no replica on the cordoned broker.
-func TestCordonHoldsOnceAnswered(t *testing.T) {
-	s := runSeveral(t, 3, nil)
+// A topic created right after the response has no replica on the cordoned broker.
+func TestCordonTakesEffectBeforeResponse(t *testing.T) {
+	s := runCluster(t, 3, nil)
 	adm := kadm.NewClient(s.client())
 	all := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "cordoned.log.dirs", Value: kadm.StringPtr("*")}}
-	for i, alter := range brokerAlterations(adm) {
+	for i, alter := range brokerAlterFuncs(adm) {
 		left := int16(2 - i)
-		if resps, err := alter(within(t), all, int32(left+1)); err != nil || resps[0].Err != nil {
+		if resps, err := alter(testContext(t), all, int32(left+1)); err != nil || resps[0].Err != nil {
 			t.Fatal(err, resps)
 		}
-		resp, err := adm.CreateTopic(within(t), 1, left+1, nil, fmt.Sprint("t", i))
+		resp, err := adm.CreateTopic(testContext(t), 1, left+1, nil, fmt.Sprint("t", i))
 		if !errors.Is(err, kerr.InvalidReplicationFactor) {
 			t.Errorf("%d replicas, with %d brokers left: %v %s", left+1, left, err, resp.ErrMessage)
 		}
 	}
 }
 
-// TestCordonOfUnknownDir: a mistyped path is refused, because it would cordon nothing.
+// A mistyped path is rejected, because it would cordon nothing.
 func TestCordonOfUnknownDir(t *testing.T) {
 	n := run(t, Env{FS: vfs.NewMem()}, config.Map{"log.dirs": "/data,/old"})
-	both := brokerAlterations(kadm.NewClient(client(t, n.Addr())))
+	both := brokerAlterFuncs(kadm.NewClient(client(t, n.Addr())))
 	for i, test := range []struct {
-		alter alteration
+		alter alterFunc
 		op    kadm.IncrementalOp
 		want  error
 	}{
@@ -106,16 +106,16 @@ func TestCordonOfUnknownDir(t *testing.T) {
 	}
 }
 
-type alteration func(context.Context, []kadm.AlterConfig, ...int32) (kadm.AlterConfigsResponses, error)
+type alterFunc func(context.Context, []kadm.AlterConfig, ...int32) (kadm.AlterConfigsResponses, error)
 
-// brokerAlterations returns the calls that send IncrementalAlterConfigs and AlterConfigs.
-func brokerAlterations(adm *kadm.Client) []alteration {
-	return []alteration{adm.AlterBrokerConfigs, adm.AlterBrokerConfigsState}
+// brokerAlterFuncs returns the calls that send IncrementalAlterConfigs and AlterConfigs.
+func brokerAlterFuncs(adm *kadm.Client) []alterFunc {
+	return []alterFunc{adm.AlterBrokerConfigs, adm.AlterBrokerConfigsState}
 }
 
-// TestCordonThroughAnotherBroker: only the broker itself knows its log dirs, so the others refuse.
+// Only the broker itself knows its log dirs, so other brokers reject the change.
 func TestCordonThroughAnotherBroker(t *testing.T) {
-	cl := runSeveral(t, 3, nil).client()
+	cl := runCluster(t, 3, nil).client()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: "2",
@@ -124,7 +124,7 @@ func TestCordonThroughAnotherBroker(t *testing.T) {
 		},
 	}}
 	for _, seed := range cl.SeedBrokers() {
-		resp, err := req.RequestWith(within(t), seed)
+		resp, err := req.RequestWith(testContext(t), seed)
 		if err != nil || resp.Resources[0].ErrorCode != kerr.InvalidRequest.Code {
 			t.Errorf("%v %+v, want INVALID_REQUEST", err, resp)
 		}

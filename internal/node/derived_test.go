@@ -9,12 +9,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestDerivedSizes: what a topic's share comes to is shown to whoever asks by name, and to nobody else.
+// Derived sizes are returned only when requested by name.
 func TestDerivedSizes(t *testing.T) {
 	n := run(t, Env{}, config.Map{})
 	cl := client(t, n.Addr())
 	share := map[string]*string{"retention.topic.bytes": kadm.StringPtr("80000000")}
-	if _, err := kadm.NewClient(cl).CreateTopic(within(t), 4, 1, share, "t"); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 4, 1, share, "t"); err != nil {
 		t.Fatal(err)
 	}
 	n.disks.Pass(t.Context())
@@ -22,7 +22,7 @@ func TestDerivedSizes(t *testing.T) {
 		req, r := kmsg.NewPtrDescribeConfigsRequest(), kmsg.NewDescribeConfigsRequestResource()
 		r.ResourceType, r.ResourceName, r.ConfigNames = kmsg.ConfigResourceTypeTopic, "t", names
 		req.Resources = append(req.Resources, r)
-		resp, err := req.RequestWith(within(t), cl)
+		resp, err := req.RequestWith(testContext(t), cl)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +40,7 @@ func TestDerivedSizes(t *testing.T) {
 			t.Errorf("%s: %+v, want %s", name, c, want)
 		}
 		if _, listed := describe()[name]; listed {
-			t.Errorf("%s is listed with what somebody can set", name)
+			t.Errorf("%s is listed among the settable configs", name)
 		}
 	}
 }

@@ -43,8 +43,8 @@ func logConfigProblems(env *Env, prev, cfg *config.Broker) {
 				"cluster_default", v.Source == config.SourceDynamicDefaultBroker, "error", v.Reason)
 		}
 	}
-	requested := cleaner(cfg, env.Memory)
-	if o := capCleaner(requested, env.Memory); o != requested && (prev == nil || cleaner(prev, env.Memory) != requested) {
+	requested := cleanerOptions(cfg, env.Memory)
+	if o := capCleaner(requested, env.Memory); o != requested && (prev == nil || cleanerOptions(prev, env.Memory) != requested) {
 		env.Logger.Warn("log cleaner config capped", "threads", o.Threads, "dedupe_buffer_bytes", o.DedupeBytes,
 			"io_buffer_bytes", o.IOBytes, "load_factor", o.LoadFactor)
 	}

@@ -42,7 +42,7 @@ func alterConfig(t *testing.T, cl *kgo.Client, resource, change string, validate
 	req := kmsg.IncrementalAlterConfigsRequest{ValidateOnly: validateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: r.kind, ResourceName: r.name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c},
 	}}}
-	resp, err := req.RequestWith(within(t), cl)
+	resp, err := req.RequestWith(testContext(t), cl)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func alterConfig(t *testing.T, cl *kgo.Client, resource, change string, validate
 // expectedCode returns Kafka's error code, except for the differences listed in decision 0026.
 func expectedCode(k *config.Key, value string, kafka protocol.Error) protocol.Error {
 	switch {
-	case k.Status == config.Refused && value != k.Default,
+	case k.Status == config.Rejected && value != k.Default,
 		k.Name == "log.flush.interval.ms" && strings.HasPrefix(value, "-"):
 		return protocol.ErrInvalidRequest // as at startup
 	case k.Type == config.TypeClass && value == k.Default && k.Null && kafka != 0,
@@ -96,7 +96,7 @@ func TestDynamicConfigBoundaries(t *testing.T) {
 	}
 	for _, r := range configResources {
 		for k := range r.keys.All() {
-			if !covered[k] && !k.Ours && (r.keys != config.Brokers || k.Mode != config.ReadOnly) {
+			if !covered[k] && !k.JockoOnly && (r.keys != config.Brokers || k.Mode != config.ReadOnly) {
 				t.Errorf("%s has no boundary values", k.Name)
 			}
 		}
@@ -126,7 +126,7 @@ func TestDynamicConfigIsValidatedAcrossLayers(t *testing.T) {
 		}
 	}
 	legacy := kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: 4}}}
-	if resp, err := legacy.RequestWith(within(t), cl); err != nil || resp.Resources[0].ErrorCode == 0 {
+	if resp, err := legacy.RequestWith(testContext(t), cl); err != nil || resp.Resources[0].ErrorCode == 0 {
 		t.Errorf("AlterConfigs removed a default that the broker needs: %+v, %v", resp, err)
 	}
 }
@@ -134,7 +134,7 @@ func TestDynamicConfigIsValidatedAcrossLayers(t *testing.T) {
 func TestStoredInvalidConfigIsIgnored(t *testing.T) {
 	env := Env{FS: vfs.NewMem()}
 	n := run(t, env, nil)
-	if _, err := n.raft.Propose(within(t), []metadata.Record{&protocol.ConfigRecord{
+	if _, err := n.raft.Propose(testContext(t), []metadata.Record{&protocol.ConfigRecord{
 		ResourceType: metadata.BrokerResource, Name: "log.cleaner.threads", Value: new("1000"),
 	}}); err != nil {
 		t.Fatal(err)
@@ -170,14 +170,14 @@ func TestStoredInvalidConfigIsIgnored(t *testing.T) {
 
 func TestCleanerResourcesAreCapped(t *testing.T) {
 	const memory = 512 << 20
-	o := capCleaner(cleaner(config.Map{
+	o := capCleaner(cleanerOptions(config.Map{
 		"log.cleaner.threads": "134217728", "log.cleaner.dedupe.buffer.size": "9223372036854775807",
 		"log.cleaner.io.buffer.size": "2147483647", "log.cleaner.io.buffer.load.factor": "1e-300",
 	}, memory), memory)
 	if o.Threads > 128 || o.DedupeBytes+o.IOBytes > memory/2 || o.LoadFactor < 0.1 {
 		t.Errorf("%+v", o)
 	}
-	if o := cleaner(config.Map{}, memory); capCleaner(o, memory) != o {
+	if o := cleanerOptions(config.Map{}, memory); capCleaner(o, memory) != o {
 		t.Error("the defaults are capped")
 	}
 }
@@ -187,20 +187,20 @@ func TestBrokerRequestLimits(t *testing.T) {
 	broker := client(t, n.Addr()).SeedBrokers()[0]
 	meta, err := (&kmsg.MetadataRequest{
 		AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("a")}, {Topic: new("b")}},
-	}).RequestWith(within(t), broker)
+	}).RequestWith(testContext(t), broker)
 	if err != nil || meta.Topics[0].ErrorCode != int16(protocol.ErrPolicyViolation) || n.store.Image().TopicCount() > 0 {
 		t.Errorf("auto-creation of 10,002 partitions was not rejected: %v", err)
 	}
 	req := kmsg.DescribeConfigsRequest{
 		Resources: slices.Repeat([]kmsg.DescribeConfigsRequestResource{{ResourceType: 32, ResourceName: "g"}}, 10_001),
 	}
-	if resp, err := req.RequestWith(within(t), broker); err != nil || len(resp.Resources) != 101 {
+	if resp, err := req.RequestWith(testContext(t), broker); err != nil || len(resp.Resources) != 101 {
 		t.Errorf("duplicates were not limited: %v", err)
 	}
 	for i := range req.Resources {
 		req.Resources[i].ResourceName = fmt.Sprint(i)
 	}
-	if resp, err := req.RequestWith(within(t), broker); err != nil || resp.Resources[0].ErrorCode != int16(protocol.ErrPolicyViolation) {
+	if resp, err := req.RequestWith(testContext(t), broker); err != nil || resp.Resources[0].ErrorCode != int16(protocol.ErrPolicyViolation) {
 		t.Errorf("10,001 groups were not rejected: %v", err)
 	}
 }
@@ -216,7 +216,7 @@ func TestDynamicProducerIDExpiration(t *testing.T) {
 	if code, text := alterConfig(t, cl, "cluster", "producer.id.expiration.ms=1", false); code != 0 {
 		t.Fatal(code, text)
 	}
-	for ctx := within(t); len(log.Producers()) > 0; time.Sleep(10 * time.Millisecond) {
+	for ctx := testContext(t); len(log.Producers()) > 0; time.Sleep(10 * time.Millisecond) {
 		if ctx.Err() != nil {
 			t.Fatal("the producer did not expire")
 		}

@@ -22,7 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Env is everything outside. Fields left nil are the real thing.
+// Env holds the node's dependencies on the outside world. Nil fields default to the real implementation.
 type Env struct {
 	FS     vfs.FS
 	Listen func(network, addr string) (net.Listener, error)
@@ -30,30 +30,29 @@ type Env struct {
 	// serve. If it is nil and Listen is set, client listeners use Listen and never refuse connections.
 	Bind func(addr string) (server.Socket, error)
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Calls returns what the node's parts ask other nodes by, given the plane between nodes.
+	// Calls wraps the caller that components use for inter-node RPCs.
 	Calls func(rpc.Caller) rpc.Caller
-	// Gossip opens the connection by which nodes find each other, on a host:port.
+	// Gossip opens the gossip transport on a host:port.
 	Gossip func(addr string) (memberlist.Transport, error)
 	Now    func() time.Time // wall clock, for record timestamps and retention only
-	// Rand seeds all random ids and choices of the node: two nodes with the same seed make the
-	// same ids. The default can't be guessed from what it gave before, as long as the process's
-	// memory is secret, so ids may be shown. A secret must not come from a seed that a test chose.
+	// Rand seeds all of the node's random IDs and choices: nodes with the same seed generate the same IDs. The
+	// default is cryptographically unpredictable, so IDs may be exposed. Never derive a secret from a seed that a
+	// test chose.
 	Rand   *rand.Rand
 	Logger *slog.Logger
-	// Authorizer decides who may do what. Nil: everybody may do everything.
+	// Authorizer authorizes requests. If nil, everything is allowed.
 	Authorizer auth.Authorizer
-	// Level is the level of Logger, which configs of the broker's logger change.
+	// Level is the level of Logger. Broker logger configs change it.
 	Level *slog.LevelVar
-	// Memory is how many bytes the process may use, from which some buffers get their sizes. 0 is what
-	// the machine says.
+	// Memory is the process's memory limit in bytes, used to size buffers. If 0, it is detected.
 	Memory int64
-	// Files is how many files and connections the process may have open. 0 is what the system says.
+	// Files is the process's file descriptor limit. If 0, it is detected.
 	Files int
 	// SkipBootstrapDelay bootstraps a cluster without waiting to be contacted by an existing one. It is
 	// for in-memory networks on which every node is a seed.
 	SkipBootstrapDelay bool
-	// Observe shows a simulation the node's metadata and replicas. It is called once, before the first
-	// image is published, so it may subscribe. Nil: the node isn't observed.
+	// Observe, if not nil, exposes the node's metadata and replicas to a simulation. It is called once, before the
+	// first image is published, so it may subscribe.
 	Observe func(*metadata.Store, *replica.Replicas)
 }
 
@@ -71,7 +70,7 @@ func (e Env) withDefaults() Env {
 		e.Dial = (&rpc.Dialer{LookupHost: net.LookupHost, DialIP: new(net.Dialer).DialContext}).Dial
 	}
 	if e.Calls == nil {
-		e.Calls = func(plane rpc.Caller) rpc.Caller { return plane }
+		e.Calls = func(caller rpc.Caller) rpc.Caller { return caller }
 	}
 	if e.Now == nil {
 		e.Now = time.Now
@@ -101,36 +100,37 @@ func (e Env) withDefaults() Env {
 	return e
 }
 
-// random is the node's randomness, a stream for each use: what one draws doesn't depend on how many
-// the others drew before. Each may be used by any number of goroutines.
+// random holds one independent random stream per purpose, so that use of one does not affect the values of another.
+// Each is safe for concurrent use.
 type random struct {
 	ids, dirs, placement, sessions *rand.Rand
 }
 
 func newRandom(r *rand.Rand) random {
-	return random{ids: stream(r), dirs: stream(r), placement: stream(r), sessions: stream(r)}
+	return random{ids: newStream(r), dirs: newStream(r), placement: newStream(r), sessions: newStream(r)}
 }
 
-// stream returns randomness of its own, seeded by r.
-func stream(r *rand.Rand) *rand.Rand {
+// newStream returns an independent generator seeded from r.
+func newStream(r *rand.Rand) *rand.Rand {
 	var seed [32]byte
 	for i := range seed {
 		seed[i] = byte(r.Uint32())
 	}
-	return rand.New(&source{chacha: rand.NewChaCha8(seed)})
+	return rand.New(&lockedSource{chacha: rand.NewChaCha8(seed)})
 }
 
-// source is a source for several goroutines. rand.Rand has no state beside its source.
-type source struct {
+// lockedSource is a rand.Source that is safe for concurrent use. That suffices for rand.Rand, which has no other
+// state.
+type lockedSource struct {
 	mu     sync.Mutex
 	chacha *rand.ChaCha8
 }
 
-func (s *source) Uint64() uint64 {
+func (s *lockedSource) Uint64() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.chacha.Uint64()
 }
 
-// newID is a random id, of topics, members, incarnations and the cluster.
+// newID returns a random ID for a topic, member, incarnation or cluster.
 func (n *Node) newID() protocol.UUID { return protocol.RandomUUID(n.random.ids) }

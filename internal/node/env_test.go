@@ -20,15 +20,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// TestOneSeedMakesTheSameIDs starts nodes with seeds and compares the ids that they made.
-func TestOneSeedMakesTheSameIDs(t *testing.T) {
-	made := func(seed uint64) []string {
+// TestSameSeedGeneratesSameIDs compares the IDs of nodes started with equal and different seeds.
+func TestSameSeedGeneratesSameIDs(t *testing.T) {
+	generateIDs := func(seed uint64) []string {
 		env := Env{Rand: rand.New(rand.NewPCG(seed, seed))}
 		n := run(t, env, config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/m"})
 		ids := []string{"cluster " + n.ClusterID()}
 		adm := kadm.NewClient(client(t, n.Addr()))
 		for i := range 3 {
-			topic, err := adm.CreateTopic(within(t), 1, 1, nil, fmt.Sprint("t", i))
+			topic, err := adm.CreateTopic(testContext(t), 1, 1, nil, fmt.Sprint("t", i))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -46,19 +46,19 @@ func TestOneSeedMakesTheSameIDs(t *testing.T) {
 		}
 		return ids
 	}
-	first, again, other := made(7), made(7), made(8)
+	first, again, other := generateIDs(7), generateIDs(7), generateIDs(8)
 	for i, id := range first {
 		if again[i] != id {
-			t.Errorf("of one seed: %s, and %s", id, again[i])
+			t.Errorf("same seed generated %s and %s", id, again[i])
 		}
 		if slices.Contains(other, id) {
-			t.Errorf("of another seed, too: %s", id)
+			t.Errorf("different seed also generated %s", id)
 		}
 	}
 }
 
-// fetchSession begins a session that reads a topic, and returns its id.
-func fetchSession(t *testing.T, n *running, topic string) int32 {
+// fetchSession creates a fetch session for a topic and returns its ID.
+func fetchSession(t *testing.T, n *runningNode, topic string) int32 {
 	t.Helper()
 	rq := kmsg.NewPtrFetchRequest()
 	rq.Version, rq.MaxBytes, rq.SessionEpoch = 12, 1<<20, 0
@@ -69,7 +69,7 @@ func fetchSession(t *testing.T, n *running, topic string) int32 {
 	fp.PartitionMaxBytes = 1 << 20
 	ft.Partitions = append(ft.Partitions, fp)
 	rq.Topics = append(rq.Topics, ft)
-	rsp, err := client(t, n.Addr()).Request(within(t), rq)
+	rsp, err := client(t, n.Addr()).Request(testContext(t), rq)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,7 +80,7 @@ func fetchSession(t *testing.T, n *running, topic string) int32 {
 	return id
 }
 
-// TestStreamsAreIndependent: how often one use draws must not show in what another gets.
+// Drawing from one random stream must not affect another.
 func TestStreamsAreIndependent(t *testing.T) {
 	a, b := newRandom(rand.New(rand.NewPCG(1, 2))), newRandom(rand.New(rand.NewPCG(1, 2)))
 	var all sync.WaitGroup
@@ -101,7 +101,7 @@ func TestStreamsAreIndependent(t *testing.T) {
 	}
 }
 
-// TestClientMetricsAreDialledThroughEnv has a receiver that only the node's Env can reach.
+// The receiver in this test is reachable only through Env.Dial.
 func TestClientMetricsAreDialledThroughEnv(t *testing.T) {
 	received := make(chan string, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, rq *http.Request) {
@@ -126,11 +126,11 @@ func TestClientMetricsAreDialledThroughEnv(t *testing.T) {
 }
 
 // pushTelemetry subscribes a client and pushes some of its metrics.
-func pushTelemetry(t *testing.T, n *running) {
+func pushTelemetry(t *testing.T, n *runningNode) {
 	t.Helper()
 	cl := client(t, n.Addr())
-	ask := func(rq kmsg.Request) kmsg.Response {
-		rsp, err := cl.Request(within(t), rq)
+	request := func(rq kmsg.Request) kmsg.Response {
+		rsp, err := cl.Request(testContext(t), rq)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -143,13 +143,13 @@ func pushTelemetry(t *testing.T, n *running) {
 	c.Name, c.Value = "metrics", kmsg.StringPtr("*")
 	resource.Configs = append(resource.Configs, c)
 	alter.Resources = append(alter.Resources, resource)
-	ask(alter)
+	request(alter)
 	subscribe := kmsg.NewPtrGetTelemetrySubscriptionsRequest()
-	sub := ask(subscribe).(*kmsg.GetTelemetrySubscriptionsResponse)
+	sub := request(subscribe).(*kmsg.GetTelemetrySubscriptionsResponse)
 	push := kmsg.NewPtrPushTelemetryRequest()
 	push.ClientInstanceID, push.SubscriptionID = sub.ClientInstanceID, sub.SubscriptionID
 	push.Metrics = []byte("otlp")
-	if rsp := ask(push).(*kmsg.PushTelemetryResponse); rsp.ErrorCode != 0 {
+	if rsp := request(push).(*kmsg.PushTelemetryResponse); rsp.ErrorCode != 0 {
 		t.Fatalf("push: %+v", rsp)
 	}
 }

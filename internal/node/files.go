@@ -2,26 +2,26 @@ package node
 
 import "github.com/travisjeffery/jocko/internal/config"
 
-// A process may have a number of files and connections open, often 1,024. At most a quarter of them are files of
-// logs that are kept open. Another quarter is for all else that the broker needs: without it, clients that connect
-// could keep it from its disks and from other brokers.
+// The file descriptor limit is often only 1,024. At most a quarter of it goes to cached log files. Another quarter
+// is reserved for the broker's other needs, so that client connections cannot cut it off from its disks and from
+// other brokers.
 
-// logFiles is how many files of logs are kept open.
-func logFiles(most int, l config.Lookup) int {
+// maxLogFiles returns the number of log files that may be kept open.
+func maxLogFiles(fdLimit int, l config.Lookup) int {
 	n := config.LogMaxOpenFiles.In(l)
-	if most > 0 {
-		n = min(n, most/4)
+	if fdLimit > 0 {
+		n = min(n, fdLimit/4)
 	}
 	return n
 }
 
-// maxConnections is how many connections clients may have; 0 is no limit.
-func maxConnections(most int, l config.Lookup) int {
-	n := unbounded(config.MaxConnections.In(l))
-	if most <= 0 {
+// maxConnections returns the client connection limit; 0 means unlimited.
+func maxConnections(fdLimit int, l config.Lookup) int {
+	n := zeroIfUnlimited(config.MaxConnections.In(l))
+	if fdLimit <= 0 {
 		return n
 	}
-	if left := most - most/4 - logFiles(most, l); n == 0 || left < n {
+	if left := fdLimit - fdLimit/4 - maxLogFiles(fdLimit, l); n == 0 || left < n {
 		return left
 	}
 	return n

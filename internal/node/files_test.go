@@ -6,10 +6,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestShareOfFiles: logs and clients leave a quarter of the file descriptors to everything else.
-func TestShareOfFiles(t *testing.T) {
+// Logs and clients leave a quarter of the file descriptors for other uses.
+func TestFileDescriptorBudget(t *testing.T) {
 	for _, test := range []struct {
-		most              int
+		fdLimit           int
 		set               config.Map
 		logs, connections int
 	}{
@@ -19,9 +19,9 @@ func TestShareOfFiles(t *testing.T) {
 		{20_000, config.Map{"max.connections": "100", "log.max.open.files": "64"}, 64, 100},
 		{1024, config.Map{"max.connections": "1000"}, 256, 512},
 	} {
-		logs, connections := logFiles(test.most, test.set), maxConnections(test.most, test.set)
+		logs, connections := maxLogFiles(test.fdLimit, test.set), maxConnections(test.fdLimit, test.set)
 		if logs != test.logs || connections != test.connections {
-			t.Errorf("%d descriptors, %v: %d for logs and %d for clients, want %d and %d", test.most, test.set, logs,
+			t.Errorf("%d descriptors, %v: %d for logs and %d for clients, want %d and %d", test.fdLimit, test.set, logs,
 				connections, test.logs, test.connections)
 		}
 	}

@@ -18,19 +18,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// groupConfig lets groups begin at once.
+// groupConfig disables the initial rebalance delay.
 var groupConfig = config.Map{
 	"group.initial.rebalance.delay.ms": "0",
 	"offsets.topic.num.partitions":     "3",
 }
 
-// member is a member of the group "g" that reads "t", polled until it stops.
+// member is a member of group "g" that polls topic "t" until it is stopped.
 type member struct {
 	t       *testing.T
 	cl      *kgo.Client
-	owned   chan int // how many partitions it has, after each change
+	owned   chan int // receives the partition count after each change
 	records chan string
-	stop    func() // without a word to the group if it is static
+	stop    func() // a static member does not leave the group
 }
 
 func joinGroup(t *testing.T, addr string, opts ...kgo.Opt) *member {
@@ -76,7 +76,7 @@ func joinGroup(t *testing.T, addr string, opts ...kgo.Opt) *member {
 	m.stop = func() {
 		cancel()
 		<-done
-		if err := cl.CommitUncommittedOffsets(within(t)); err != nil {
+		if err := cl.CommitUncommittedOffsets(testContext(t)); err != nil {
 			t.Error(err)
 		}
 		cl.Close()
@@ -84,31 +84,31 @@ func joinGroup(t *testing.T, addr string, opts ...kgo.Opt) *member {
 	return m
 }
 
-// has waits until the member has so many partitions.
-func (m *member) has(n int) {
+// awaitPartitions waits until the member owns n partitions.
+func (m *member) awaitPartitions(n int) {
 	m.t.Helper()
-	late := time.After(limit)
+	timeout := time.After(testTimeout)
 	for got := -1; got != n; {
 		select {
 		case got = <-m.owned:
-		case <-late:
+		case <-timeout:
 			m.t.Fatalf("the member has %d partitions, not %d", got, n)
 		}
 	}
 }
 
-// wants waits for records of any of the members, each of which comes once.
-func wants(t *testing.T, want []string, members ...*member) {
+// expectRecords waits until the members have together consumed exactly want.
+func expectRecords(t *testing.T, want []string, members ...*member) {
 	t.Helper()
 	var got []string
-	late := time.After(limit)
+	timeout := time.After(testTimeout)
 	for len(got) < len(want) {
 		select {
 		case r := <-members[0].records:
 			got = append(got, r)
 		case r := <-members[len(members)-1].records:
 			got = append(got, r)
-		case <-late:
+		case <-timeout:
 			t.Fatalf("%d of %d records came", len(got), len(want))
 		}
 	}
@@ -119,13 +119,13 @@ func wants(t *testing.T, want []string, members ...*member) {
 	}
 }
 
-// spread writes a record to each of six partitions.
-func spread(t *testing.T, cl *kgo.Client, round int) (values []string) {
+// produceToEachPartition writes one record to each of six partitions.
+func produceToEachPartition(t *testing.T, cl *kgo.Client, round int) (values []string) {
 	t.Helper()
 	for p := range int32(6) {
 		v := fmt.Sprintf("%d/%d", round, p)
 		values = append(values, v)
-		if err := cl.ProduceSync(within(t), &kgo.Record{
+		if err := cl.ProduceSync(testContext(t), &kgo.Record{
 			Topic: "t", Partition: p,
 			Value: []byte(v),
 		}).FirstErr(); err != nil {
@@ -135,57 +135,56 @@ func spread(t *testing.T, cl *kgo.Client, round int) (values []string) {
 	return values
 }
 
-// withTopic starts a node with the topic "t" of six partitions.
-func withTopic(t *testing.T, env Env) (*running, *kgo.Client) {
+// runWithTopic starts a node and creates topic "t" with six partitions.
+func runWithTopic(t *testing.T, env Env) (*runningNode, *kgo.Client) {
 	t.Helper()
 	n := run(t, env, groupConfig)
 	cl := client(t, n.Addr())
-	if _, err := kadm.NewClient(cl).CreateTopic(within(t), 6, 1, nil, "t"); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 6, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	return n, cl
 }
 
-// TestGroups has two members share a topic, one of them leave and come back, and counts the
-// records: each comes once.
+// Two members share a topic while one joins and leaves. Each record is consumed once.
 func TestGroups(t *testing.T) {
 	for name, balancer := range map[string]kgo.GroupBalancer{
 		"range":              kgo.RangeBalancer(),
 		"cooperative-sticky": kgo.CooperativeStickyBalancer(),
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, cl := withTopic(t, Env{})
+			n, cl := runWithTopic(t, Env{})
 			a := joinGroup(t, n.Addr(), kgo.Balancers(balancer))
-			a.has(6)
-			wants(t, spread(t, cl, 0), a)
+			a.awaitPartitions(6)
+			expectRecords(t, produceToEachPartition(t, cl, 0), a)
 			b := joinGroup(t, n.Addr(), kgo.Balancers(balancer))
-			b.has(3)
-			a.has(3)
-			wants(t, spread(t, cl, 1), a, b)
+			b.awaitPartitions(3)
+			a.awaitPartitions(3)
+			expectRecords(t, produceToEachPartition(t, cl, 1), a, b)
 			b.stop()
-			a.has(6)
-			wants(t, spread(t, cl, 2), a)
+			a.awaitPartitions(6)
+			expectRecords(t, produceToEachPartition(t, cl, 2), a)
 			a.stop()
 		})
 	}
 }
 
-// TestStaticMember restarts one of two static members: it gets its partitions back and the other
-// one doesn't notice. The group outlives the broker.
+// A restarted static member gets its partitions back without affecting the other member. The group survives a broker
+// restart.
 func TestStaticMember(t *testing.T) {
 	env := Env{FS: vfs.NewVolatile()}
-	n, cl := withTopic(t, env)
+	n, cl := runWithTopic(t, env)
 	range2 := kgo.Balancers(kgo.RangeBalancer())
 	a := joinGroup(t, n.Addr(), range2, kgo.InstanceID("a"))
-	a.has(6)
+	a.awaitPartitions(6)
 	b := joinGroup(t, n.Addr(), range2, kgo.InstanceID("b"))
-	b.has(3)
-	a.has(3)
+	b.awaitPartitions(3)
+	a.awaitPartitions(3)
 	before := describeGroup(t, cl)
 	b.stop()
 	b = joinGroup(t, n.Addr(), range2, kgo.InstanceID("b"))
-	b.has(3)
-	wants(t, spread(t, cl, 0), a, b)
+	b.awaitPartitions(3)
+	expectRecords(t, produceToEachPartition(t, cl, 0), a, b)
 	if len(a.owned) > 0 {
 		t.Error("the other member lost its partitions")
 	}
@@ -204,35 +203,34 @@ func TestStaticMember(t *testing.T) {
 	}
 }
 
-// TestStopAnswersJoin stops the broker while a member waits for others: it is told to look for the
-// coordinator again.
-func TestStopAnswersJoin(t *testing.T) {
+// Stopping the broker fails a pending JoinGroup with NOT_COORDINATOR.
+func TestStopCompletesPendingJoin(t *testing.T) {
 	n := run(t, Env{}, config.Map{
 		"group.initial.rebalance.delay.ms": "600000",
 		"offsets.topic.num.partitions":     "1",
 	})
 	cl := client(t, n.Addr(), kgo.RequestRetries(0))
-	ready := kmsg.NewPtrJoinGroupRequest() // answered at once
+	ready := kmsg.NewPtrJoinGroupRequest() // returns immediately
 	ready.Group, ready.SessionTimeoutMillis, ready.ProtocolType = "g", 10_000, "consumer"
 	ready.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range"}}
-	first, err := ready.RequestWith(within(t), cl)
+	first, err := ready.RequestWith(testContext(t), cl)
 	if err != nil || first.ErrorCode != kerr.MemberIDRequired.Code {
 		t.Fatal(err, first)
 	}
-	waits := *ready
-	waits.MemberID, waits.RebalanceTimeoutMillis = first.MemberID, 600_000
-	answer := make(chan int16, 1)
+	pending := *ready
+	pending.MemberID, pending.RebalanceTimeoutMillis = first.MemberID, 600_000
+	result := make(chan int16, 1)
 	go func() {
-		r, err := cl.SeedBrokers()[0].Request(context.Background(), &waits)
+		r, err := cl.SeedBrokers()[0].Request(context.Background(), &pending)
 		if err != nil {
 			t.Error(err)
-			answer <- 0
+			result <- 0
 			return
 		}
-		answer <- r.(*kmsg.JoinGroupResponse).ErrorCode
+		result <- r.(*kmsg.JoinGroupResponse).ErrorCode
 	}()
 	for state := ""; state != "PreparingRebalance"; {
-		groups, err := kadm.NewClient(client(t, n.Addr())).DescribeGroups(within(t), "g")
+		groups, err := kadm.NewClient(client(t, n.Addr())).DescribeGroups(testContext(t), "g")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -241,15 +239,15 @@ func TestStopAnswersJoin(t *testing.T) {
 	if err := n.stop(); err != nil {
 		t.Error(err)
 	}
-	if code := <-answer; code != kerr.NotCoordinator.Code {
-		t.Errorf("the member was told %d", code)
+	if code := <-result; code != kerr.NotCoordinator.Code {
+		t.Errorf("JoinGroup returned error code %d", code)
 	}
 }
 
-// describeGroup prints the group "g" without the members' ids.
+// describeGroup formats group "g" without member IDs.
 func describeGroup(t *testing.T, cl *kgo.Client) string {
 	t.Helper()
-	groups, err := kadm.NewClient(cl).DescribeGroups(within(t), "g")
+	groups, err := kadm.NewClient(cl).DescribeGroups(testContext(t), "g")
 	if err != nil || groups.Error() != nil {
 		t.Fatal(err, groups.Error())
 	}

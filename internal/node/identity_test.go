@@ -15,9 +15,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestADirectoryOfAnEarlierVersion starts on a data directory that a version wrote which named
-// Raft's servers by node and directory: topic t with five records, stopped in order.
-func TestADirectoryOfAnEarlierVersion(t *testing.T) {
+// The archive was written by a version that identified Raft servers by node and directory. It has topic t with five
+// records and was shut down cleanly.
+func TestOpensDirectoryWithLegacyServerID(t *testing.T) {
 	d := newDisk(t)
 	d.unpack("testdata/server-named-by-node.tgz", "/data")
 	for range 2 {
@@ -36,7 +36,7 @@ func TestADirectoryOfAnEarlierVersion(t *testing.T) {
 	}
 }
 
-// unpack writes the files of an archive.
+// unpack extracts an archive into dir.
 func (d disk) unpack(archive, dir string) {
 	d.t.Helper()
 	f, err := os.Open(filepath.FromSlash(archive))
@@ -66,12 +66,12 @@ func (d disk) unpack(archive, dir string) {
 	}
 }
 
-// TestANodeKeepsItsID: an id that isn't configured is the one that the directories have.
-func TestANodeKeepsItsID(t *testing.T) {
+// Without node.id, a node uses the ID stored in its directories.
+func TestNodeIDIsReadFromDirectories(t *testing.T) {
 	d := newDisk(t)
 	seven := config.Map{"node.id": "7", "log.dirs": "/a,/b"}
-	d.lived(seven)
-	d.refuses(config.Map{"node.id": "8", "log.dirs": "/a,/b"}, "is of node 7", "this is node 8")
+	d.populate(seven)
+	d.expectStartFailure(config.Map{"node.id": "8", "log.dirs": "/a,/b"}, "is of node 7", "this is node 8")
 	n := run(t, Env{FS: d.Mem}, config.Map{"log.dirs": "/a,/b"})
 	if got := n.store.Self(); got != 7 {
 		t.Errorf("without node.id it is node %d", got)
@@ -85,5 +85,5 @@ func TestANodeKeepsItsID(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.write("/b/meta.properties", strings.Replace(string(b), "node.id=7", "node.id=9", 1))
-	d.refuses(config.Map{"log.dirs": "/a,/b"}, "/b is of node 9", "this is node 7")
+	d.expectStartFailure(config.Map{"log.dirs": "/a,/b"}, "/b is of node 9", "this is node 7")
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// isrRejoin tracks the replicas of this broker that have not been in the ISR since the broker started or
-// was last fenced. Readiness depends on them, so that a rolling update does not stop the next broker too
-// early. A replica that falls behind later does not affect readiness: otherwise overload could remove
-// every broker from a load balancer at once. See docs/decisions/0031.
+// isrRejoin tracks the replicas of this broker that have not been in the ISR since the broker started or was last
+// fenced. Readiness depends on them, so that a rolling update does not stop the next broker too early. A replica
+// that falls behind later does not affect readiness: otherwise overload could remove every broker from a load
+// balancer at once. See decision 0031.
 type isrRejoin struct {
 	// pending is nil while the broker is fenced, when all replicas outside the ISR are pending. The slice
 	// is immutable.
@@ -68,7 +68,7 @@ func (r *isrRejoin) check(img *metadata.Image, self metadata.BrokerID, cfg confi
 		t := img.TopicByID(k.topic)
 		p := t.Partitions[k.partition]
 		own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
-		minISR := config.MinISR(config.MinISRSet(config.Inherited{Own: own, Broker: cfg}), p.Settled())
+		minISR := config.MinISR(config.ConfiguredMinISR(config.Inherited{Overrides: own, Broker: cfg}), p.EstablishedReplicas())
 		if p.Leader == metadata.NoLeader || len(p.ISR) > minISR {
 			continue
 		}

@@ -14,24 +14,24 @@ const (
 	leaveTimeout = 5 * time.Second
 	// quorumHandoverTimeout bounds the transfer of its Raft leadership and vote, about ten sequential fsyncs.
 	quorumHandoverTimeout = 15 * time.Second
-	// leaderPoll is how often a stopping node checks for a new leader of the metadata log.
-	leaderPoll = 5 * time.Millisecond
-	// aloneFor is how long a node that stops waits while nobody leads the metadata log: an election
-	// takes less, and where no majority is left none comes.
-	aloneFor = 1500 * time.Millisecond
+	// leaderPollInterval is how often a stopping node checks for a new leader of the metadata log.
+	leaderPollInterval = 5 * time.Millisecond
+	// leaderlessTimeout is how long a stopping node waits while the metadata log has no leader. An election takes
+	// less time, and without a majority there will be none.
+	leaderlessTimeout = 1500 * time.Millisecond
 )
 
-var errNobodyLeads = errors.New("nobody leads the metadata log")
+var errNoMetadataLeader = errors.New("metadata log has no leader")
 
-// leave hands over what others have to take on, while this node still serves: it is the first step
-// of a stop. Those are partitions that other brokers have too, and then its role in the metadata quorum.
-// A cluster would else have to notice that its leader is gone.
+// leave is the first step of a shutdown and runs while the node still serves. It transfers the leadership of
+// replicated partitions and then the node's role in the metadata quorum, so that the cluster need not wait for
+// failure detection.
 func (n *Node) leave() error {
 	if n.peers != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
 		defer cancel()
-		if err := n.peers.session.Load().Leave(n.whileLed(ctx)); err != nil {
-			n.env.Logger.Warn("the broker stops without the controller's word", "error", err)
+		if err := n.peers.session.Load().ControlledShutdown(n.cancelWhenLeaderless(ctx)); err != nil {
+			n.env.Logger.Warn("controlled shutdown not acknowledged by controller; stopping anyway", "error", err)
 		}
 	}
 	if err := n.leaveQuorum(); err != nil {
@@ -59,9 +59,9 @@ func (n *Node) leaveQuorum() error {
 	if err := n.peers.member.AwaitDemotion(ctx); err != nil {
 		return errors.Join(transferErr, fmt.Errorf("waiting to lose the vote: %w", err))
 	}
-	for led := n.whileLed(ctx); n.raft.LeaderID() == metadata.NoLeader; {
+	for led := n.cancelWhenLeaderless(ctx); n.raft.LeaderID() == metadata.NoLeader; {
 		select {
-		case <-time.After(leaderPoll):
+		case <-time.After(leaderPollInterval):
 		case <-led.Done():
 			return errors.Join(transferErr, context.Cause(led))
 		}
@@ -69,24 +69,25 @@ func (n *Node) leaveQuorum() error {
 	return transferErr
 }
 
-// whileLed returns a context that ends with ctx, or when nobody has led the metadata log for a while.
-func (n *Node) whileLed(ctx context.Context) context.Context {
+// cancelWhenLeaderless returns a child of ctx that is canceled when the metadata log has had no leader for
+// leaderlessTimeout.
+func (n *Node) cancelWhenLeaderless(ctx context.Context) context.Context {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
-		tick := time.NewTicker(aloneFor / 10)
+		tick := time.NewTicker(leaderlessTimeout / 10)
 		defer tick.Stop()
-		for left := aloneFor; left > 0; {
+		for left := leaderlessTimeout; left > 0; {
 			select {
 			case <-ctx.Done():
 				return
 			case <-tick.C:
 			}
-			left -= aloneFor / 10
+			left -= leaderlessTimeout / 10
 			if n.raft.LeaderID() != metadata.NoLeader {
-				left = aloneFor
+				left = leaderlessTimeout
 			}
 		}
-		cancel(errNobodyLeads)
+		cancel(errNoMetadataLeader)
 	}()
 	return ctx
 }

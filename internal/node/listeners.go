@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// serverListeners are the addresses to bind.
+// serverListeners returns the addresses to bind.
 func serverListeners(listen []config.Endpoint) []server.Listener {
 	out := make([]server.Listener, len(listen))
 	for i, e := range listen {
@@ -19,8 +19,8 @@ func serverListeners(listen []config.Endpoint) []server.Listener {
 	return out
 }
 
-// advertised are the addresses that clients are told. A port that was left to the system is the one
-// that was bound; no host, all interfaces, is this host's name, as in Kafka.
+// advertised returns the listeners advertised to clients. As in Kafka, port 0 becomes the bound port, and an empty
+// or wildcard host becomes the host name.
 func (n *Node) advertised() ([]metadata.Listener, error) {
 	out := make([]metadata.Listener, len(n.endpoints.Advertised))
 	for i, e := range n.endpoints.Advertised {

@@ -10,18 +10,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// levels are Kafka's names for levels. TRACE and FATAL have no level of their own here: they are
-// the nearest.
+// levels maps Kafka's log level names to slog levels. TRACE and FATAL map to the nearest level.
 var levels = map[string]slog.Level{
 	"TRACE": slog.LevelDebug, "DEBUG": slog.LevelDebug, "INFO": slog.LevelInfo,
 	"WARN": slog.LevelWarn, "ERROR": slog.LevelError, "FATAL": slog.LevelError,
 }
 
-// logLevel is the level of the broker's log in Kafka's words.
+// logLevel returns Kafka's name for the current log level.
 func (n *Node) logLevel() string { return n.env.Level.Level().String() }
 
-// setLogLevel follows the config of this broker's root logger (KIP-412). Without one the level is
-// logger.level.
+// setLogLevel applies the config of this broker's root logger (KIP-412), or logger.level if there is none.
 func (n *Node) setLogLevel(img *metadata.Image) {
 	own := img.Config(metadata.Resource{
 		Type: metadata.BrokerLoggerResource,

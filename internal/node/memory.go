@@ -12,32 +12,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// memoryFor is the size of a buffer: as it is set, or its default where that is no more than a part of the
-// memory, one in so many. So a broker with Kafka's defaults fits into a small container.
-func memoryFor(memory, oneIn int64, k config.Bytes, l config.Lookup) int64 {
+// bufferSize returns the value of k if it is set, and otherwise its default capped at memory/divisor. This lets a
+// broker with Kafka's defaults fit into a small container.
+func bufferSize(memory, divisor int64, k config.Bytes, l config.Lookup) int64 {
 	if size := k.In(l); k.IsSet(l) || memory <= 0 {
 		return size
 	}
-	return min(k.In(l), memory/oneIn)
+	return min(k.In(l), memory/divisor)
 }
 
-// requestMemory is the budget for requests in flight.
+// requestMemory returns the byte budget for in-flight requests.
 func requestMemory(memory int64, l config.Lookup) int64 {
 	if q := config.QueuedMaxRequestBytes.In(l); q > 0 {
 		return q
 	}
-	return memoryFor(memory, 8, config.RequestMemoryMaxBytes, l)
+	return bufferSize(memory, 8, config.RequestMemoryMaxBytes, l)
 }
 
-// memorySize is how many bytes of memory this process may use: the machine's, or its container's where
-// those are fewer. It is 0 if nobody tells.
+// memorySize returns the lesser of the machine's memory and the cgroup's limit in bytes, or 0 if neither is known.
 func memorySize(root fs.FS) (size int64) {
 	for _, file := range memoryFiles(root) {
 		text, err := fs.ReadFile(root, file)
 		if err != nil {
 			continue
 		}
-		if n := memoryIn(text); n > 0 && (size == 0 || n < size) {
+		if n := parseMemoryLimit(text); n > 0 && (size == 0 || n < size) {
 			size = n
 		}
 	}
@@ -74,8 +73,8 @@ func setMemoryLimit(memory int64) {
 	}
 }
 
-// memoryIn reads a limit in bytes, or /proc/meminfo; 0 if it is neither.
-func memoryIn(text []byte) int64 {
+// parseMemoryLimit parses a cgroup limit or /proc/meminfo. It returns bytes, or 0 if text is neither.
+func parseMemoryLimit(text []byte) int64 {
 	unit := int64(1)
 	if rest, ok := bytes.CutPrefix(text, []byte("MemTotal:")); ok {
 		text, unit = rest, 1024

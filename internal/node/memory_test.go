@@ -9,20 +9,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestMemoryIn reads what Linux says.
-func TestMemoryIn(t *testing.T) {
+// The inputs are the formats that Linux uses.
+func TestParseMemoryLimit(t *testing.T) {
 	for text, want := range map[string]int64{
 		"536870912\n": 512 << 20, "max\n": 0, "9223372036854771712\n": 0, "": 0,
 		"MemTotal:       24576000 kB\nMemFree:        100 kB\n": 24_576_000 << 10,
 	} {
-		if got := memoryIn([]byte(text)); got != want {
+		if got := parseMemoryLimit([]byte(text)); got != want {
 			t.Errorf("%q: %d, want %d", text, got, want)
 		}
 	}
 }
 
-// TestSmallMemory: buffers fit into a small container, unless somebody has chosen their size.
-func TestSmallMemory(t *testing.T) {
+// Buffers shrink to fit a small container unless their size is configured.
+func TestBuffersFitSmallMemory(t *testing.T) {
 	small, large := int64(512<<20), int64(64<<30)
 	for _, test := range []struct {
 		memory int64
@@ -39,7 +39,7 @@ func TestSmallMemory(t *testing.T) {
 			t.Errorf("%d for requests of %d bytes of memory and %v, want %d", got, test.memory, test.set, test.want)
 		}
 	}
-	if got := cleaner(config.Map{}, small).DedupeBytes; got != 32<<20 {
+	if got := cleanerOptions(config.Map{}, small).DedupeBytes; got != 32<<20 {
 		t.Errorf("%d bytes for the cleaner's map of keys", got)
 	}
 }

@@ -11,20 +11,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// TestMoveOfAbsentReplica: kafka-reassign-partitions asks for a log dir before the broker has the replica.
-// It asks again only after REPLICA_NOT_AVAILABLE.
+// kafka-reassign-partitions requests a log dir before the broker has the replica, and retries only on
+// REPLICA_NOT_AVAILABLE.
 func TestMoveOfAbsentReplica(t *testing.T) {
-	s := runSeveral(t, 3, config.Map{"log.dirs": "/data,/new"})
+	s := runCluster(t, 3, config.Map{"log.dirs": "/data,/new"})
 	adm := kadm.NewClient(s.client())
-	if _, err := adm.CreateTopic(within(t), 1, 1, nil, "t"); err != nil {
+	if _, err := adm.CreateTopic(testContext(t), 1, 1, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	known := func(*metadata.Partition) bool { return true }
-	other := s.until(0, "t", 0, "known", known).Replicas[0]%3 + 1
-	s.until(s.place(other), "t", 0, "known", known)
+	other := s.awaitPartition(0, "t", 0, "known", known).Replicas[0]%3 + 1
+	s.awaitPartition(s.indexOf(other), "t", 0, "known", known)
 	var moves kadm.AlterReplicaLogDirsReq
 	moves.Add("/new", kadm.TopicsSet{"t": {-1: {}, 0: {}, 1: {}}})
-	moved, err := adm.AlterBrokerReplicaLogDirs(within(t), int32(other), moves)
+	moved, err := adm.AlterBrokerReplicaLogDirs(testContext(t), int32(other), moves)
 	if err != nil {
 		t.Fatal(err)
 	}

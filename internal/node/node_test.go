@@ -27,8 +27,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Gossip's library doesn't wait for what it has begun: a probe, or an exchange with another node, which
-// ends by itself within seconds.
+// memberlist does not wait for in-flight probes and state exchanges, which end on their own within seconds.
 func TestMain(m *testing.M) {
 	const gossip = "github.com/hashicorp/memberlist.(*Memberlist)."
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction(gossip+"triggerFunc"),
@@ -36,40 +35,40 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction(gossip+"handleConn"))
 }
 
-// limit bounds everything that these tests wait for.
-const limit = 30 * time.Second
+// testTimeout bounds every wait in these tests.
+const testTimeout = 30 * time.Second
 
-// running is a node that serves.
-type running struct {
+// runningNode is a node that is ready.
+type runningNode struct {
 	*Node
-	stop func() error // stops it, once, and returns what Run returned
+	stop func() error // stops the node once and returns Run's result
 }
 
-// run starts a node on a port of the system's choice.
-func run(t testing.TB, env Env, overrides config.Map) *running {
+// run starts a node on a free port and waits until it is ready.
+func run(t testing.TB, env Env, overrides config.Map) *runningNode {
 	t.Helper()
 	n, ended, stop := launch(t, env, overrides)
 	select {
 	case <-n.Ready():
 	case err := <-ended:
-		t.Fatalf("the node ended at once: %v", err)
-	case <-time.After(limit):
-		t.Fatal("the node does not get ready")
+		t.Fatalf("node exited during startup: %v", err)
+	case <-time.After(testTimeout):
+		t.Fatal("node did not become ready")
 	}
-	return &running{n, stop}
+	return &runningNode{n, stop}
 }
 
-// launch starts a node that may fail to start; what Run returns comes by ended.
+// launch starts a node without waiting for it. ended receives Run's result.
 func launch(t testing.TB, env Env,
 	overrides config.Map,
 ) (n *Node, ended <-chan error, stop func() error) {
 	t.Helper()
 	n = newNode(t, env, overrides)
-	ended, stop = begin(t, n)
+	ended, stop = runInBackground(t, n)
 	return n, ended, stop
 }
 
-// newNode makes a node without starting it.
+// newNode creates a node without starting it.
 func newNode(t testing.TB, env Env, overrides config.Map) *Node {
 	t.Helper()
 	if env.FS == nil {
@@ -90,10 +89,10 @@ func newNode(t testing.TB, env Env, overrides config.Map) *Node {
 	return n
 }
 
-// begin runs a node; what Run returns comes by ended.
-func begin(t testing.TB, n *Node) (ended <-chan error, stop func() error) {
+// runInBackground runs a node. ended receives Run's result.
+func runInBackground(t testing.TB, n *Node) (ended <-chan error, stop func() error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 2) // one for who looks at ended, one for stop
+	done := make(chan error, 2) // one result for ended, one for stop
 	go func() {
 		err := n.Run(ctx)
 		done <- err
@@ -104,8 +103,8 @@ func begin(t testing.TB, n *Node) (ended <-chan error, stop func() error) {
 		select {
 		case err := <-done:
 			return err
-		case <-time.After(limit):
-			return errors.New("the node does not stop")
+		case <-time.After(testTimeout):
+			return errors.New("node did not stop")
 		}
 	})
 	t.Cleanup(func() { stop() })
@@ -125,29 +124,29 @@ func client(t testing.TB, addr string, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
-func within(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+func testContext(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// produce writes the records from to, exclusive, one batch each.
+// produce writes records [from, to), one per batch.
 func produce(t testing.TB, cl *kgo.Client, topic string, from, to int) {
 	t.Helper()
 	for i := from; i < to; i++ {
-		if err := cl.ProduceSync(within(t), &kgo.Record{Topic: topic, Value: fmt.Append(nil, "v",
+		if err := cl.ProduceSync(testContext(t), &kgo.Record{Topic: topic, Value: fmt.Append(nil, "v",
 			i)}).FirstErr(); err != nil {
 			t.Fatalf("record %d: %v", i, err)
 		}
 	}
 }
 
-// consume wants the records 0 to n.
+// consume expects records [0, n).
 func consume(t testing.TB, addr, topic string, n int) {
 	t.Helper()
 	cl := client(t, addr, kgo.ConsumePartitions(
 		map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
-	ctx := within(t)
+	ctx := testContext(t)
 	for got := 0; got < n; {
 		fs := cl.PollFetches(ctx)
 		if err := fs.Err(); err != nil {
@@ -162,9 +161,8 @@ func consume(t testing.TB, addr, topic string, n int) {
 	}
 }
 
-// TestEachListenerTellsItsOwnAddress has two listeners; a client must be sent to the one it came
-// by.
-func TestEachListenerTellsItsOwnAddress(t *testing.T) {
+// A client is given the address of the listener that it connected to.
+func TestEachListenerAdvertisesItsOwnAddress(t *testing.T) {
 	var mu sync.Mutex
 	var bound []string
 	listen := func(network, addr string) (net.Listener, error) {
@@ -191,7 +189,7 @@ func TestEachListenerTellsItsOwnAddress(t *testing.T) {
 		bound[1]: "localhost:" + port(bound[1]),
 		bound[2]: "broker.example:9999",
 	} {
-		m, err := kadm.NewClient(client(t, addr)).BrokerMetadata(within(t))
+		m, err := kadm.NewClient(client(t, addr)).BrokerMetadata(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -202,10 +200,9 @@ func TestEachListenerTellsItsOwnAddress(t *testing.T) {
 	}
 }
 
-// TestAUsedPort starts on a port that is taken: the error names it, and nothing stays behind,
-// neither goroutines (TestMain) nor directories: who mistyped a port has no data of a node that never
-// ran.
-func TestAUsedPort(t *testing.T) {
+// The error names the port that is in use. The failed start leaves no goroutines (checked by TestMain) and no
+// directories.
+func TestStartFailsOnPortInUse(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -232,11 +229,11 @@ func TestAUsedPort(t *testing.T) {
 	}
 }
 
-// TestStopWithRequestsInHand stops a node while a fetch waits for a minute and producers write.
-func TestStopWithRequestsInHand(t *testing.T) {
+// The node is stopped during a one-minute fetch wait while a producer is writing.
+func TestStopWithRequestsInFlight(t *testing.T) {
 	fs := vfs.NewVolatile()
 	n := run(t, Env{FS: fs}, nil)
-	create(t, n.Addr(), "t")
+	createTopic(t, n.Addr(), "t")
 	cl := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RecordRetries(0))
 	produce(t, cl, "t", 0, 10)
 	fetched := make(fetchHook, 1)
@@ -262,28 +259,28 @@ func TestStopWithRequestsInHand(t *testing.T) {
 	p.Watch(w.NewWatch(nil))
 	for p.HighWatermark() < 20 {
 		<-w.C
-		w.Take(nil)
+		w.Drain(nil)
 	}
 	start := time.Now()
 	if err := n.stop(); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(start); took > 10*time.Second {
-		t.Errorf("the stop took %v", took)
+	if elapsed := time.Since(start); elapsed > 10*time.Second {
+		t.Errorf("the stop took %v", elapsed)
 	}
 	cancel()
 	wg.Wait()
 	if _, err := fs.Stat("/data/.kafka_cleanshutdown"); err != nil {
-		t.Errorf("no mark of a clean stop: %v", err)
+		t.Errorf("no clean shutdown marker: %v", err)
 	}
 	again := run(t, Env{FS: fs}, nil)
 	consume(t, again.Addr(), "t", acked)
 	if _, err := fs.Stat("/data/.kafka_cleanshutdown"); err == nil {
-		t.Error("the mark of a clean stop is there while the node runs")
+		t.Error("clean shutdown marker exists while the node is running")
 	}
 }
 
-// fetchHook receives when a fetch request was written.
+// fetchHook is signaled when a fetch request has been written.
 type fetchHook chan struct{}
 
 func (h fetchHook) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration,
@@ -297,9 +294,8 @@ func (h fetchHook) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ ti
 	}
 }
 
-// TestAfterAKill leaves a node without a word and starts another on what it wrote; and, in durable
-// mode, on no more than it synced.
-func TestAfterAKill(t *testing.T) {
+// A new node starts on what a killed node wrote or, in durable mode, on only what it synced.
+func TestRecoveryAfterKill(t *testing.T) {
 	for name, test := range map[string]struct {
 		policy    vfs.Policy
 		overrides config.Map
@@ -311,8 +307,8 @@ func TestAfterAKill(t *testing.T) {
 			disk := vfs.NewMem()
 			n := run(t, Env{FS: disk}, test.overrides)
 			produce(t, client(t, n.Addr()), "t", 0, 20)
-			left := disk.Crash(test.policy, 1)
-			again := run(t, Env{FS: left}, test.overrides)
+			crashed := disk.Crash(test.policy, 1)
+			again := run(t, Env{FS: crashed}, test.overrides)
 			if again.ClusterID() != n.ClusterID() {
 				t.Error("another cluster id after the restart")
 			}
@@ -323,8 +319,8 @@ func TestAfterAKill(t *testing.T) {
 	}
 }
 
-// TestAPanicCostsOneConnection has the file system panic under one topic's append.
-func TestAPanicCostsOneConnection(t *testing.T) {
+// The file system panics during one topic's append.
+func TestPanicClosesOnlyOneConnection(t *testing.T) {
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "/bad-0/") &&
 			strings.HasSuffix(op.Path, ".log") {
@@ -335,10 +331,10 @@ func TestAPanicCostsOneConnection(t *testing.T) {
 	n := run(t, Env{FS: fs}, config.Map{"admin.listener": "127.0.0.1:0"})
 	good := client(t, n.Addr())
 	produce(t, good, "t", 0, 3)
-	create(t, n.Addr(), "bad")
+	createTopic(t, n.Addr(), "bad")
 	bad := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
 		kgo.RecordRetries(0))
-	if err := bad.ProduceSync(within(t), &kgo.Record{
+	if err := bad.ProduceSync(testContext(t), &kgo.Record{
 		Topic: "bad",
 		Value: []byte("v"),
 	}).FirstErr(); err == nil {
@@ -351,18 +347,18 @@ func TestAPanicCostsOneConnection(t *testing.T) {
 	}
 }
 
-// create creates a topic for a client that doesn't ask a second time.
-func create(t *testing.T, addr, topic string) {
+// createTopic creates a topic up front, for clients that do not retry.
+func createTopic(t *testing.T, addr, topic string) {
 	t.Helper()
-	if _, err := kadm.NewClient(client(t, addr)).CreateTopic(within(t), 1, 1, nil,
+	if _, err := kadm.NewClient(client(t, addr)).CreateTopic(testContext(t), 1, 1, nil,
 		topic); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func get(t *testing.T, n *running, path string) string {
+func get(t *testing.T, n *runningNode, path string) string {
 	t.Helper()
-	rq, err := http.NewRequestWithContext(within(t), http.MethodGet, "http://"+n.AdminAddr()+path,
+	rq, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.AdminAddr()+path,
 		nil)
 	if err != nil {
 		t.Fatal(err)
@@ -380,8 +376,8 @@ func get(t *testing.T, n *running, path string) string {
 	return string(body)
 }
 
-// TestReadinessFollowsTheLogDirs: a broker whose last log dir failed stays up and isn't ready.
-func TestReadinessFollowsTheLogDirs(t *testing.T) {
+// A broker whose last log dir has failed stays up but is not ready.
+func TestNotReadyWithoutLogDir(t *testing.T) {
 	var mu sync.Mutex
 	var broken bool
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
@@ -393,14 +389,14 @@ func TestReadinessFollowsTheLogDirs(t *testing.T) {
 		return nil
 	})
 	n := run(t, Env{FS: fs}, config.Map{"admin.listener": "127.0.0.1:0"})
-	create(t, n.Addr(), "t")
+	createTopic(t, n.Addr(), "t")
 	cl := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
 		kgo.RecordRetries(0))
 	produce(t, cl, "t", 0, 1)
 	mu.Lock()
 	broken = true
 	mu.Unlock()
-	err := cl.ProduceSync(within(t), &kgo.Record{Topic: "t", Value: []byte("v1")}).FirstErr()
+	err := cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Value: []byte("v1")}).FirstErr()
 	if !errors.Is(err, kerr.KafkaStorageError) {
 		t.Errorf("produce on a broken disk: %v", err)
 	}
@@ -416,31 +412,31 @@ func TestReadinessFollowsTheLogDirs(t *testing.T) {
 	get(t, n, "/healthz")
 }
 
-// TestConfigsChangeWhileItRuns sets dynamic configs and looks at what they do.
-func TestConfigsChangeWhileItRuns(t *testing.T) {
+// TestDynamicConfigsTakeEffect changes configs on a running node and checks their effect.
+func TestDynamicConfigsTakeEffect(t *testing.T) {
 	level := new(slog.LevelVar)
 	n := run(t, Env{Level: level}, nil)
-	create(t, n.Addr(), "t")
+	createTopic(t, n.Addr(), "t")
 	cl := client(t, n.Addr(), kgo.RecordRetries(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))
 	produce(t, cl, "t", 0, 3)
 	adm := kadm.NewClient(cl)
 	topic := func(key, value string) {
 		t.Helper()
-		check(t)(adm.AlterTopicConfigs(within(t), []kadm.AlterConfig{{
+		checkAltered(t)(adm.AlterTopicConfigs(testContext(t), []kadm.AlterConfig{{
 			Op: kadm.SetConfig, Name: key,
 			Value: kadm.StringPtr(value),
 		}}, "t"))
 	}
-	log := func() *commitlog.Log { // with the configs that were answered for
-		if err := n.replicas.Settle(within(t)); err != nil {
+	log := func() *commitlog.Log { // waits until the acknowledged configs are applied
+		if err := n.replicas.AwaitReconciled(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 		return n.dirs.Get(commitlog.TP{Topic: "t"})
 	}
 
 	topic("max.message.bytes", "100")
-	if err := cl.ProduceSync(within(t), &kgo.Record{
+	if err := cl.ProduceSync(testContext(t), &kgo.Record{
 		Topic: "t",
 		Value: make([]byte, 200),
 	}).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
@@ -452,15 +448,15 @@ func TestConfigsChangeWhileItRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	produce(t, cl, "t", 3, 4)
-	if removed, err := log().Retain(); err != nil || removed == 0 {
+	if removed, err := log().EnforceRetention(); err != nil || removed == 0 {
 		t.Errorf("retention.bytes=1 removed %d segments, %v", removed, err)
 	}
 	if c := log().Config(); c.SegmentBytes != 1<<20 {
 		t.Errorf("segment.bytes in force: %d", c.SegmentBytes)
 	}
 
-	// The broker's are the default of topics, unless those have their own.
-	check(t)(adm.AlterBrokerConfigs(within(t),
+	// Broker configs are the defaults for topics without an override.
+	checkAltered(t)(adm.AlterBrokerConfigs(testContext(t),
 		[]kadm.AlterConfig{{
 			Op: kadm.SetConfig, Name: "log.retention.ms",
 			Value: kadm.StringPtr("12345"),
@@ -487,7 +483,7 @@ func setLogLevel(t *testing.T, cl *kgo.Client, level string) {
 		ResourceType: kmsg.ConfigResourceTypeBrokerLogger, ResourceName: "1",
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "root", Value: &level}},
 	}}
-	rsp, err := rq.RequestWith(within(t), cl)
+	rsp, err := rq.RequestWith(testContext(t), cl)
 	if err == nil {
 		err = kerr.ErrorForCode(rsp.Resources[0].ErrorCode)
 	}
@@ -496,7 +492,7 @@ func setLogLevel(t *testing.T, cl *kgo.Client, level string) {
 	}
 }
 
-func check(t *testing.T) func(kadm.AlterConfigsResponses, error) {
+func checkAltered(t *testing.T) func(kadm.AlterConfigsResponses, error) {
 	return func(rs kadm.AlterConfigsResponses, err error) {
 		t.Helper()
 		for _, r := range rs {
@@ -508,8 +504,8 @@ func check(t *testing.T) func(kadm.AlterConfigsResponses, error) {
 	}
 }
 
-// TestALockedDirectory starts a second node on the directory of the first.
-func TestALockedDirectory(t *testing.T) {
+// A second node cannot start on the directory of the first.
+func TestStartFailsOnLockedDirectory(t *testing.T) {
 	fs := vfs.NewVolatile()
 	run(t, Env{FS: fs}, nil)
 	_, ended, _ := launch(t, Env{FS: fs}, nil)
@@ -518,32 +514,31 @@ func TestALockedDirectory(t *testing.T) {
 	}
 }
 
-// TestProducerIDsAreGivenOnce asks for more ids than a block has, in several lives of a node that
-// stops and is killed.
-func TestProducerIDsAreGivenOnce(t *testing.T) {
+// The test requests more than a block of IDs in each of several runs, which alternately stop and crash.
+func TestProducerIDsAreUnique(t *testing.T) {
 	m := vfs.NewMem()
-	given := make(map[int64]int)
-	for life := range 4 {
+	allocated := make(map[int64]int)
+	for incarnation := range 4 {
 		n := run(t, Env{FS: m}, nil)
 		cl := client(t, n.Addr())
 		for range 1500 {
 			req := kmsg.NewPtrInitProducerIDRequest()
-			resp, err := req.RequestWith(within(t), cl)
+			resp, err := req.RequestWith(testContext(t), cl)
 			if err != nil || resp.ErrorCode != 0 {
 				t.Fatal(err, resp)
 			}
-			if other, again := given[resp.ProducerID]; again {
-				t.Fatalf("life %d: producer id %d was given in life %d", life, resp.ProducerID,
+			if other, again := allocated[resp.ProducerID]; again {
+				t.Fatalf("run %d: producer ID %d was already allocated in run %d", incarnation, resp.ProducerID,
 					other)
 			}
-			given[resp.ProducerID] = life
+			allocated[resp.ProducerID] = incarnation
 		}
 		cl.Close()
-		killed := m.Crash(vfs.Synced, uint64(life))
+		killed := m.Crash(vfs.Synced, uint64(incarnation))
 		if err := n.stop(); err != nil {
 			t.Fatal(err)
 		}
-		if life%2 == 0 {
+		if incarnation%2 == 0 {
 			m = killed
 		}
 	}

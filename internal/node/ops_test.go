@@ -13,9 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestHealthFromStartToStop holds a broker up while it opens its logs and again while it closes
-// them. It is alive all the time, or whoever watches it would kill it in a long recovery; it is
-// ready only in between.
+// The broker is blocked while it opens its logs and again while it closes them. It must stay live throughout, or a
+// supervisor would kill it during a long recovery, and be ready only in between.
 func TestHealthFromStartToStop(t *testing.T) {
 	opening, open := make(chan struct{}), make(chan struct{})
 	closing, shut := make(chan struct{}), make(chan struct{})
@@ -49,7 +48,7 @@ func TestHealthFromStartToStop(t *testing.T) {
 	url := "http://" + (<-bound).String()
 	check := func(path string, wantCode int, want string) {
 		t.Helper()
-		if code, body := status(t, url+path); code != wantCode || !strings.Contains(body, want) {
+		if code, body := httpGet(t, url+path); code != wantCode || !strings.Contains(body, want) {
 			t.Errorf("%s: %d %q, want %d %q", path, code, body, wantCode, want)
 		}
 	}
@@ -69,17 +68,17 @@ func TestHealthFromStartToStop(t *testing.T) {
 	go func() { stopped <- stop() }()
 	<-closing
 	check("/healthz", 200, "ok")
-	check("/readyz", 503, "the broker is stopping")
+	check("/readyz", 503, "broker is stopping")
 	close(shut)
 	if err := <-stopped; err != nil {
 		t.Error(err)
 	}
 }
 
-// status asks once, over a connection of its own.
-func status(t *testing.T, url string) (int, string) {
+// httpGet sends one request on a new connection.
+func httpGet(t *testing.T, url string) (int, string) {
 	t.Helper()
-	rq, err := http.NewRequestWithContext(within(t), http.MethodGet, url, nil)
+	rq, err := http.NewRequestWithContext(testContext(t), http.MethodGet, url, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

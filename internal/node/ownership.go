@@ -14,9 +14,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/raft"
 )
 
-// checkOwnership refuses to start on directories that aren't this node's, that lack the metadata
-// log, or that a later version wrote. It reads only: what is refused stays as it was, to the byte.
-func (n *Node) checkOwnership() (raft.Found, error) {
+// checkOwnership rejects directories that belong to another node or cluster, lack the metadata log, or were written
+// by a later version. It only reads, so rejected directories are left unchanged.
+func (n *Node) checkOwnership() (raft.Inspection, error) {
 	found, err := raft.Inspect(n.env.FS, n.raftDir())
 	if err != nil {
 		return found, fmt.Errorf("%s: %w", n.raftDir(), err)
@@ -25,15 +25,15 @@ func (n *Node) checkOwnership() (raft.Found, error) {
 	if err != nil {
 		return found, err
 	}
-	n.store.SetSelf(n.identify(dirs, found))
-	if found.Damage != nil {
-		return found, fmt.Errorf("%w. %s", explainDamage(found.Damage, n.raftDir(), n.peers == nil), untouched)
+	n.store.SetSelf(n.resolveNodeID(dirs, found))
+	if found.Corruption != nil {
+		return found, fmt.Errorf("%w. %s", metadataCorruptionError(found.Corruption, n.raftDir(), n.peers == nil), unchangedHint)
 	}
-	if !found.Begun && n.peers != nil {
-		n.peers.unnamed = !slices.ContainsFunc(dirs, func(d commitlog.Contents) bool { return d.NodeID >= 0 })
-		return found, n.checkFormer(dirs)
+	if !found.Initialized && n.peers != nil {
+		n.peers.noStoredID = !slices.ContainsFunc(dirs, func(d commitlog.Contents) bool { return d.NodeID >= 0 })
+		return found, n.checkJoiningDirs(dirs)
 	}
-	if !found.Begun {
+	if !found.Initialized {
 		return found, n.checkUnowned(dirs)
 	}
 	if err := checkFeatures(found); err != nil {
@@ -47,48 +47,48 @@ func (n *Node) checkOwnership() (raft.Found, error) {
 	return found, nil
 }
 
-// explainDamage says which metadata log is damaged. Where others have it too, this node can get it from them.
-func explainDamage(damage error, dir string, alone bool) error {
-	if alone {
-		return fmt.Errorf("the metadata log in %s: %w", dir, damage)
+// metadataCorruptionError describes a corrupt metadata log and, in a cluster, how to restore it from the other
+// nodes.
+func metadataCorruptionError(cause error, dir string, standalone bool) error {
+	if standalone {
+		return fmt.Errorf("metadata log in %s: %w", dir, cause)
 	}
-	return fmt.Errorf("the metadata log: %w. If the other nodes of the cluster run, move %s away and start again: the node gets the "+
-		"metadata from them, and keeps its partitions", damage, dir)
+	return fmt.Errorf("metadata log: %w. If the other nodes of the cluster are running, move %s away and restart: "+
+		"the node will fetch the metadata from them and keep its partitions", cause, dir)
 }
 
-// explainEnd says why the metadata log stopped while the node ran.
-func explainEnd(err error, dir string, alone bool) error {
-	if errors.Is(err, raft.ErrCorrupt) || errors.Is(err, raft.ErrContradicted) {
-		return explainDamage(err, dir, alone)
+// metadataLogError describes why the metadata log stopped while the node was running.
+func metadataLogError(err error, dir string, standalone bool) error {
+	if errors.Is(err, raft.ErrCorrupt) || errors.Is(err, raft.ErrAppliedConflict) {
+		return metadataCorruptionError(err, dir, standalone)
 	}
-	return fmt.Errorf("the metadata log can't go on: %w", err)
+	return fmt.Errorf("metadata log failed: %w", err)
 }
 
-// checkFormer looks at the directories of a node that has peers and no metadata log: it is new, or it
-// has lost the log and gets it from the others. They must all be of one cluster, which is then the
-// only one that the node joins.
-func (n *Node) checkFormer(dirs []commitlog.Contents) error {
+// checkJoiningDirs checks the directories of a clustered node that has no metadata log, either because it is new or
+// because it lost the log. They must all belong to one cluster, which is then the only one that the node may join.
+func (n *Node) checkJoiningDirs(dirs []commitlog.Contents) error {
 	for _, d := range dirs {
 		switch {
 		case d.Kafka != "":
-			return kafkas(d)
+			return kafkaDirError(d)
 		case d.ClusterID == "" && d.Partitions > 0:
-			return fmt.Errorf("%s holds %d partitions, such as %s, and doesn't say of which cluster. %s", d.Path,
-				d.Partitions, d.Example, untouched)
+			return fmt.Errorf("%s holds %d partitions, such as %s, but has no cluster ID. %s", d.Path,
+				d.Partitions, d.Example, unchangedHint)
 		case d.ClusterID == "":
-		case n.peers.former == "":
-			n.peers.former = d.ClusterID
-		case n.peers.former != d.ClusterID:
-			return fmt.Errorf("%s is of the cluster %s, and another directory is of %s. %s", d.Path,
-				d.ClusterID, n.peers.former, untouched)
+		case n.peers.formerClusterID == "":
+			n.peers.formerClusterID = d.ClusterID
+		case n.peers.formerClusterID != d.ClusterID:
+			return fmt.Errorf("%s belongs to cluster %s, but another directory belongs to cluster %s. %s", d.Path,
+				d.ClusterID, n.peers.formerClusterID, unchangedHint)
 		}
 	}
 	return nil
 }
 
-// identify tells which node this is: the one that is configured, else the one that the directories
-// are of, else the only one of a new cluster. A node that is to join one doesn't know yet.
-func (n *Node) identify(dirs []commitlog.Contents, found raft.Found) metadata.BrokerID {
+// resolveNodeID returns the configured node ID, else the ID stored in the directories, else the default for a
+// standalone node. It returns metadata.Unknown for a node that has yet to join a cluster.
+func (n *Node) resolveNodeID(dirs []commitlog.Contents, found raft.Inspection) metadata.BrokerID {
 	if id := config.ID(n.static); config.NodeID.IsSet(n.static) || config.BrokerID.IsSet(n.static) {
 		return metadata.BrokerID(id)
 	}
@@ -106,17 +106,16 @@ func (n *Node) identify(dirs []commitlog.Contents, found raft.Found) metadata.Br
 	return metadata.Unknown
 }
 
-// idForDirs returns the id that new log dirs get when they are opened. A new node with peers stores its id only
-// after it has registered, because the cluster may refuse the id.
+// idForDirs returns the node ID to store in new log dirs when they are opened. A new node with peers stores its ID
+// only after it has registered, because the cluster may reject the ID.
 func idForDirs(n *Node) metadata.BrokerID {
-	if n.peers != nil && n.peers.unnamed {
+	if n.peers != nil && n.peers.noStoredID {
 		return metadata.Unknown
 	}
 	return n.store.Self()
 }
 
-// inspectDirs looks at the log dirs and the directory of the metadata log. Those that can't be read
-// are left out: they will be offline.
+// inspectDirs reads the log dirs and the metadata directory. It skips unreadable ones, which will be offline.
 func (n *Node) inspectDirs() (dirs []commitlog.Contents, err error) {
 	paths := slices.Clone(config.Dirs(n.static))
 	if !slices.ContainsFunc(paths, func(p string) bool {
@@ -127,7 +126,7 @@ func (n *Node) inspectDirs() (dirs []commitlog.Contents, err error) {
 	for _, path := range paths {
 		d, err := commitlog.InspectDir(n.env.FS, path)
 		if err != nil {
-			return nil, fmt.Errorf("%w. %s", err, untouched)
+			return nil, fmt.Errorf("%w. %s", err, unchangedHint)
 		}
 		if d.Err == nil {
 			dirs = append(dirs, d)
@@ -136,95 +135,96 @@ func (n *Node) inspectDirs() (dirs []commitlog.Contents, err error) {
 	return dirs, nil
 }
 
-const untouched = "Nothing was changed. See docs/refused-starts.md"
+const unchangedHint = "Nothing was changed. See docs/refused-starts.md"
 
-// checkUnowned refuses directories that hold something when the metadata log is new, for then
-// nothing is known of it.
+// checkUnowned rejects directories that hold data when the metadata log is new and so has no record of that data.
 func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
 	for _, d := range dirs {
 		if d.Kafka != "" {
-			return kafkas(d)
+			return kafkaDirError(d)
 		}
-		if other := filepath.Join(d.Path, raftFolder); other != n.raftDir() && n.hasLog(other) {
+		if other := filepath.Join(d.Path, raftDirName); other != n.raftDir() && n.hasMetadataLog(other) {
 			return fmt.Errorf("there is no metadata log in %s, but there is one in %s: set metadata.log.dir=%s, or put that directory first "+
-				"in log.dirs. %s", n.raftDir(), other, d.Path, untouched)
+				"in log.dirs. %s", n.raftDir(), other, d.Path, unchangedHint)
 		}
 	}
 	for _, d := range dirs {
 		switch {
 		case d.Partitions > 0:
-			return fmt.Errorf("there is no metadata log in %s, but %s holds %d partitions, such as %s, of which nothing is known without "+
-				"it. Restore %s, or set metadata.log.dir to where it is; to begin a new cluster, empty the log dirs. If the partitions are "+
-				"Apache Kafka's, see docs/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
-				d.Example, n.raftDir(), untouched)
+			return fmt.Errorf("there is no metadata log in %s, but %s holds %d partitions, such as %s, which cannot "+
+				"be used without it. Restore %s, or set metadata.log.dir to its location; to create a new cluster, "+
+				"empty the log dirs. If the partitions belong to Apache Kafka, see docs/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
+				d.Example, n.raftDir(), unchangedHint)
 		case d.ClusterID != "":
-			return fmt.Errorf("there is no metadata log in %s, but %s is of the cluster %s. Restore %s, or set metadata.log.dir to where "+
-				"it is; to begin a new cluster, empty the log dirs. If the directory is Apache Kafka's, see docs/migrating.md. %s",
-				n.raftDir(), d.Path, d.ClusterID, n.raftDir(), untouched)
+			return fmt.Errorf("there is no metadata log in %s, but %s belongs to cluster %s. Restore %s, or set "+
+				"metadata.log.dir to its location; to create a new cluster, empty the log dirs. If the directory "+
+				"belongs to Apache Kafka, see docs/migrating.md. %s",
+				n.raftDir(), d.Path, d.ClusterID, n.raftDir(), unchangedHint)
 		}
 	}
 	return nil
 }
 
-func (n *Node) hasLog(raftDir string) bool {
+func (n *Node) hasMetadataLog(raftDir string) bool {
 	found, err := raft.Inspect(n.env.FS, raftDir)
-	return found.Begun || errors.Is(err, raft.ErrNotUnderstood)
+	return found.Initialized || errors.Is(err, raft.ErrUnsupportedFormat)
 }
 
-func kafkas(d commitlog.Contents) error {
-	return fmt.Errorf("%s is a directory of Apache Kafka's: it has %s. This version can't open it. Start with another log.dirs, and "+
-		"bring the topics over as docs/migrating.md says. %s", d.Path, d.Kafka, untouched)
+func kafkaDirError(d commitlog.Contents) error {
+	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which this version cannot open. Use a "+
+		"different log.dirs and migrate the topics as described in docs/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
 }
 
-// checkOwned refuses a directory of another cluster or node, and partitions of unknown origin,
-// beside the cluster's metadata log.
+// checkOwned checks a directory against an existing metadata log. It rejects directories of another cluster or node,
+// and partitions of unknown origin.
 func (n *Node) checkOwned(d commitlog.Contents, cluster string) error {
-	same := d.ClusterID == cluster && cluster != "" // an earlier version took the directory over
+	same := d.ClusterID == cluster && cluster != "" // an earlier version adopted the directory
 	switch {
 	case d.Kafka != "" && !same:
-		return kafkas(d)
+		return kafkaDirError(d)
 	case d.ClusterID != "" && cluster != "" && !same:
-		return fmt.Errorf("%s is of the cluster %s, says its meta.properties, and the metadata log in %s is of %s. %s", d.Path, d.ClusterID, n.raftDir(), cluster, untouched)
+		return fmt.Errorf("%s belongs to cluster %s according to its meta.properties, but the metadata log in %s "+
+			"belongs to cluster %s. %s", d.Path, d.ClusterID, n.raftDir(), cluster, unchangedHint)
 	case d.NodeID >= 0 && d.NodeID != int32(n.store.Self()):
-		return fmt.Errorf("%s is of node %d, says its meta.properties, and this is node %d. %s",
-			d.Path, d.NodeID, n.store.Self(), untouched)
+		return fmt.Errorf("%s belongs to node %d according to its meta.properties, but this is node %d. %s",
+			d.Path, d.NodeID, n.store.Self(), unchangedHint)
 	case d.Partitions > 0 && !d.Meta:
-		return fmt.Errorf("%s holds %d partitions, such as %s, and no meta.properties that says whose they are. Restore that file, or move "+
-			"the partitions elsewhere. %s", d.Path, d.Partitions, d.Example, untouched)
+		return fmt.Errorf("%s holds %d partitions, such as %s, but has no meta.properties. Restore that file, or "+
+			"move the partitions elsewhere. %s", d.Path, d.Partitions, d.Example, unchangedHint)
 	}
 	return nil
 }
 
-// checkFeatures refuses features at levels that this version doesn't have: there may be records
-// that only look familiar.
-func checkFeatures(found raft.Found) error {
+// checkFeatures rejects feature levels that this version does not support, because it could misinterpret their
+// records.
+func checkFeatures(found raft.Inspection) error {
 	for name, level := range found.Image.Features() {
 		i := slices.IndexFunc(controller.Features, func(f controller.Feature) bool {
 			return f.Name == name
 		})
 		switch {
 		case i < 0:
-			return fmt.Errorf("the cluster has the feature %s at level %d, and this version doesn't know it: a later one has to be "+
-				"started. %s", name, level, untouched)
+			return fmt.Errorf("cluster uses feature %s at level %d, which this version does not support: start a "+
+				"later version. %s", name, level, unchangedHint)
 		case level > controller.Features[i].Max:
-			return fmt.Errorf("the cluster has the feature %s at level %d, and this version goes up to %d: a later one has to be started. %s",
-				name, level, controller.Features[i].Max, untouched)
+			return fmt.Errorf("cluster uses feature %s at level %d, but this version supports levels up to %d: start a later version. %s",
+				name, level, controller.Features[i].Max, unchangedHint)
 		}
 	}
 	return nil
 }
 
-// directoryID is Raft's name for the directory that the metadata log is in: what is written there, what
-// a log that this node began alone says, and else the id of that directory. Log dirs come and go
-// without changing it. A new log of a node with peers gets a new name, whatever was there before: a
-// server must not forget a vote and keep its name.
-func (n *Node) directoryID(found raft.Found) (protocol.UUID, error) {
+// directoryID returns the ID that identifies this node's metadata log in Raft: the stored server ID, else the ID in
+// a log bootstrapped standalone, else the ID of the directory. Adding or removing log dirs does not change it. A
+// clustered node with a new log always gets a new ID, because a Raft server must not keep its identity after losing
+// its vote.
+func (n *Node) directoryID(found raft.Inspection) (protocol.UUID, error) {
 	switch {
 	case found.Server != (protocol.UUID{}):
 		return found.Server, nil
 	case found.Directory != (protocol.UUID{}):
 		return found.Directory, nil
-	case n.peers != nil && !found.Begun:
+	case n.peers != nil && !found.Initialized:
 		return n.newID(), nil
 	}
 	for _, d := range n.dirs.List() {
@@ -236,8 +236,7 @@ func (n *Node) directoryID(found raft.Found) (protocol.UUID, error) {
 		n.random.dirs)
 }
 
-// nodeOf tells which node has a directory of the metadata log: this one's is own, and others are
-// members of the cluster.
+// nodeOf returns a function that maps a metadata directory ID to its node ID. own is this node's directory ID.
 func (n *Node) nodeOf(own protocol.UUID) func(protocol.UUID) metadata.BrokerID {
 	return func(id protocol.UUID) metadata.BrokerID {
 		if id == own {

@@ -18,7 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// disk is a file system in memory that is there after a node stopped.
+// disk is an in-memory file system that outlives a node.
 type disk struct {
 	t *testing.T
 	*vfs.Mem
@@ -26,8 +26,8 @@ type disk struct {
 
 func newDisk(t *testing.T) disk { return disk{t, vfs.NewMem()} }
 
-// lived starts a node, writes five records into topic t, partition 0, and stops it.
-func (d disk) lived(cfg config.Map) {
+// populate starts a node, writes five records to partition t-0, and stops it.
+func (d disk) populate(cfg config.Map) {
 	d.t.Helper()
 	n := run(d.t, Env{FS: d.Mem}, cfg)
 	cl := client(d.t, n.Addr())
@@ -38,8 +38,8 @@ func (d disk) lived(cfg config.Map) {
 	}
 }
 
-// starts wants a node to start, and to have the records of lived.
-func (d disk) starts(cfg config.Map) {
+// expectStart checks that a node starts and has the records of populate.
+func (d disk) expectStart(cfg config.Map) {
 	d.t.Helper()
 	n := run(d.t, Env{FS: d.Mem}, cfg)
 	consume(d.t, n.Addr(), "t", 5)
@@ -48,14 +48,14 @@ func (d disk) starts(cfg config.Map) {
 	}
 }
 
-// refuses wants a start to fail with a message that has all the words, and not to write anything.
-func (d disk) refuses(cfg config.Map, words ...string) {
+// expectStartFailure checks that startup fails without writing, with an error that contains all substrings.
+func (d disk) expectStartFailure(cfg config.Map, substrings ...string) {
 	d.t.Helper()
 	ops := d.Ops()
 	n, ended, _ := launch(d.t, Env{FS: d.Mem}, cfg)
 	select {
 	case err := <-ended:
-		for _, w := range append(words, "docs/") {
+		for _, w := range append(substrings, "docs/") {
 			if err == nil || !strings.Contains(err.Error(), w) {
 				d.t.Errorf("%v: %v, without %q", cfg, err, w)
 			}
@@ -64,7 +64,7 @@ func (d disk) refuses(cfg config.Map, words ...string) {
 		d.t.Fatalf("%v: the node starts", cfg)
 	}
 	if d.Ops() != ops {
-		d.t.Errorf("%v: the refused start wrote", cfg)
+		d.t.Errorf("%v: the failed start wrote to disk", cfg)
 	}
 }
 
@@ -97,87 +97,84 @@ func (d disk) remove(name string) {
 	}
 }
 
-func (d disk) has(name string) bool {
+func (d disk) exists(name string) bool {
 	_, err := d.Stat(name)
 	return err == nil
 }
 
-// TestMetadataLogDir keeps the metadata log apart from the log dirs, and loses one after the other.
+// The metadata log is separate from the log dirs, and each is lost in turn.
 func TestMetadataLogDir(t *testing.T) {
 	cfg := config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/m"}
 	d := newDisk(t)
-	d.lived(cfg)
-	if !d.has("/m/__raft/segments") || d.has("/a/__raft") || d.has("/b/__raft") {
+	d.populate(cfg)
+	if !d.exists("/m/__raft/segments") || d.exists("/a/__raft") || d.exists("/b/__raft") {
 		t.Fatal("the metadata log is not in metadata.log.dir")
 	}
-	d.starts(cfg)
+	d.expectStart(cfg)
 	with, without := "/a", "/b"
-	if d.has("/b/t-0") {
+	if d.exists("/b/t-0") {
 		with, without = without, with
 	}
 	t.Run("the first log dir is lost", func(t *testing.T) {
 		d := disk{t, d.Crash(vfs.Written, 0)}
 		cfg := config.Map{"log.dirs": without + "," + with, "metadata.log.dir": "/m"}
 		d.remove(without)
-		d.starts(cfg)
-		d.starts(cfg)
+		d.expectStart(cfg)
+		d.expectStart(cfg)
 	})
 	t.Run("the metadata log is lost", func(t *testing.T) {
 		d := disk{t, d.Crash(vfs.Written, 0)}
 		d.move("/m", "/backup")
-		d.refuses(cfg, "no metadata log in /m/__raft", "partitions, such as", "Restore /m/__raft")
+		d.expectStartFailure(cfg, "no metadata log in /m/__raft", "partitions, such as", "Restore /m/__raft")
 		d.move("/backup", "/m")
-		d.starts(cfg)
+		d.expectStart(cfg)
 	})
 	t.Run("the key is lost", func(t *testing.T) {
 		d := disk{t, d.Crash(vfs.Written, 0)}
-		d.refuses(config.Map{"log.dirs": "/a,/b"}, "no metadata log in /a/__raft",
+		d.expectStartFailure(config.Map{"log.dirs": "/a,/b"}, "no metadata log in /a/__raft",
 			"Restore /a/__raft, or set metadata.log.dir")
-		d.starts(cfg)
+		d.expectStart(cfg)
 	})
 	t.Run("the log moves with the key", func(t *testing.T) {
 		d := disk{t, d.Crash(vfs.Written, 0)}
 		d.move("/m/__raft", "/elsewhere/__raft")
-		d.starts(config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/elsewhere"})
+		d.expectStart(config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/elsewhere"})
 	})
 }
 
-// TestTheMetadataLogIsElsewhere: a key that was added, or an order that changed, says where to look
-// in vain.
-func TestTheMetadataLogIsElsewhere(t *testing.T) {
+// Adding metadata.log.dir or reordering log.dirs makes the node look for the metadata log in the wrong place.
+func TestMetadataLogInWrongDirectory(t *testing.T) {
 	d := newDisk(t)
-	d.lived(config.Map{"log.dirs": "/a,/b"})
+	d.populate(config.Map{"log.dirs": "/a,/b"})
 	want := "there is one in /a/__raft: set metadata.log.dir=/a"
-	d.refuses(config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/m"}, want)
-	d.refuses(config.Map{"log.dirs": "/b,/a"}, want)
-	d.starts(config.Map{"log.dirs": "/b,/a", "metadata.log.dir": "/a"})
+	d.expectStartFailure(config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/m"}, want)
+	d.expectStartFailure(config.Map{"log.dirs": "/b,/a"}, want)
+	d.expectStart(config.Map{"log.dirs": "/b,/a", "metadata.log.dir": "/a"})
 }
 
-// TestDirectoriesOfEarlierVersions: they named Raft's server by the first log dir, wherever the
-// metadata log was.
-func TestDirectoriesOfEarlierVersions(t *testing.T) {
+// Earlier versions identified the Raft server by the first log dir, wherever the metadata log was.
+func TestLegacyServerIDFromFirstLogDir(t *testing.T) {
 	for _, metadata := range []string{"/m", "/b"} {
 		cfg := config.Map{"log.dirs": "/a,/b", "metadata.log.dir": metadata}
 		d := newDisk(t)
-		d.lived(config.Map{"log.dirs": "/a,/b"}) // the metadata log is begun under the name of /a
+		d.populate(config.Map{"log.dirs": "/a,/b"}) // bootstraps with the directory ID of /a
 		d.move("/a/__raft", metadata+"/__raft")
-		d.starts(cfg)
-		if d.has("/b/t-0") {
+		d.expectStart(cfg)
+		if d.exists("/b/t-0") {
 			d.remove("/a")
-			d.starts(cfg)
+			d.expectStart(cfg)
 		}
 	}
 }
 
-// TestALogDirIsMissing starts without a log dir that holds a partition, several times and in
-// several ways: the partition is offline and takes nothing, new topics are served, and the records
-// are there when the directory is.
-func TestALogDirIsMissing(t *testing.T) {
+// The node starts repeatedly without the log dir that holds a partition. The partition stays offline and is not
+// recreated, and its records return with the directory.
+func TestMissingLogDir(t *testing.T) {
 	d := newDisk(t)
 	cfg := config.Map{"log.dirs": "/a,/b", "metadata.log.dir": "/m"}
-	d.lived(cfg)
+	d.populate(cfg)
 	with, without := "/a", "/b"
-	if d.has("/b/t-0") {
+	if d.exists("/b/t-0") {
 		with, without = "/b", "/a"
 	}
 	d.move(with, "/unmounted")
@@ -191,17 +188,17 @@ func TestALogDirIsMissing(t *testing.T) {
 			!slices.Equal(p.OfflineReplicas, []int32{1}) {
 			t.Errorf("%v: the partition is %+v, %v", cfg, p, err)
 		}
-		ask := kmsg.NewPtrListOffsetsRequest()
-		ask.Topics = []kmsg.ListOffsetsRequestTopic{{
+		req := kmsg.NewPtrListOffsetsRequest()
+		req.Topics = []kmsg.ListOffsetsRequestTopic{{
 			Topic: "t", Partitions: []kmsg.ListOffsetsRequestTopicPartition{{CurrentLeaderEpoch: -1}},
 		}}
-		answer, err := ask.RequestWith(t.Context(), cl.Broker(1))
+		resp, err := req.RequestWith(t.Context(), cl.Broker(1))
 		if err != nil ||
-			answer.Topics[0].Partitions[0].ErrorCode != kerr.KafkaStorageError.Code {
-			t.Errorf("%v: the partition's end is %+v, %v", cfg, answer, err)
+			resp.Topics[0].Partitions[0].ErrorCode != kerr.KafkaStorageError.Code {
+			t.Errorf("%v: the partition's end is %+v, %v", cfg, resp, err)
 		}
-		if d.has(without + "/t-0") {
-			t.Errorf("%v: the partition is begun anew", cfg)
+		if d.exists(without + "/t-0") {
+			t.Errorf("%v: the partition was recreated", cfg)
 		}
 		if err := n.stop(); err != nil {
 			t.Error(err)
@@ -213,62 +210,61 @@ func TestALogDirIsMissing(t *testing.T) {
 	}
 	d.remove(with)
 	d.move("/unmounted", with)
-	d.starts(cfg)
+	d.expectStart(cfg)
 }
 
-// TestPartitionsWithoutMetadata loses the metadata log of a node, and more.
+// The node loses its metadata log and other files.
 func TestPartitionsWithoutMetadata(t *testing.T) {
 	for name, c := range map[string]struct {
-		lose  []string
-		words []string
+		lose       []string
+		substrings []string
 	}{
 		"the metadata log": {[]string{"/data/__raft"}, []string{
 			"holds", "partitions",
 			"Restore /data/__raft",
 		}},
-		"whose directory it is, too": {
+		"metadata log and meta.properties": {
 			[]string{"/data/__raft", "/data/meta.properties"},
 			[]string{"holds", "partitions"},
 		},
-		"the partitions, too": {
+		"metadata log and partitions": {
 			[]string{"/data/__raft", "/data/t-0"},
 			[]string{"is of the cluster"},
 		},
-		"only whose directory it is": {
+		"only meta.properties": {
 			[]string{"/data/meta.properties"},
 			[]string{"no meta.properties that says whose they are"},
 		},
-		"what the metadata log begins": {
+		"metadata log segments": {
 			[]string{"/data/__raft/segments"},
 			[]string{"corrupt", "/data/__raft/segments is missing"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
-			d.lived(nil)
+			d.populate(nil)
 			for _, file := range c.lose {
 				d.remove(file)
 			}
-			d.refuses(nil, c.words...)
+			d.expectStartFailure(nil, c.substrings...)
 		})
 	}
 }
 
-// TestDamagedVotes damages the file of term and vote: the start is refused before anything is
-// written.
-func TestDamagedVotes(t *testing.T) {
+// A corrupt term and vote file fails the start before anything is written.
+func TestCorruptVotesFile(t *testing.T) {
 	for name, bytes := range map[string][]byte{
-		"overwritten":    make([]byte, 8192),
-		"cut to nothing": {}, "missing": nil,
+		"overwritten": make([]byte, 8192),
+		"empty":       {}, "missing": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
-			d.lived(nil)
+			d.populate(nil)
 			d.remove("/data/__raft/votes")
 			if bytes != nil {
 				d.write("/data/__raft/votes", string(bytes))
 			}
-			d.refuses(nil, "corrupt", "/data/__raft/votes")
+			d.expectStartFailure(nil, "corrupt", "/data/__raft/votes")
 		})
 	}
 }
@@ -276,13 +272,12 @@ func TestDamagedVotes(t *testing.T) {
 // kafkaMeta is what Apache Kafka writes into each of its directories.
 const kafkaMeta = "#\n#Tue Dec 01 02:00:00 UTC 2026\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\ndirectory.id=ZUDE4yzYTTGfyvVMYrCnNg\nnode.id=1\nversion=1\n"
 
-// TestDirectoriesOfApacheKafka has what Kafka's releases leave behind, alone and beside what is
-// ours.
-func TestDirectoriesOfApacheKafka(t *testing.T) {
+// The directories of various Kafka releases are rejected, alone and next to Jocko's own.
+func TestKafkaDirectoriesAreRejected(t *testing.T) {
 	segment := "/00000000000000000000.log"
 	for name, c := range map[string]struct {
-		files map[string]string
-		words []string
+		files      map[string]string
+		substrings []string
 	}{
 		"KRaft": {map[string]string{
 			"meta.properties": kafkaMeta, "__cluster_metadata-0" + segment: "x",
@@ -300,12 +295,12 @@ func TestDirectoriesOfApacheKafka(t *testing.T) {
 			map[string]string{"meta.properties": kafkaMeta},
 			[]string{"is of the cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/migrating.md"},
 		},
-		"of ZooKeeper's time": {map[string]string{
+		"ZooKeeper mode": {map[string]string{
 			"meta.properties":    "#\nversion=0\nbroker.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\n",
 			"orders-0" + segment: "x",
 		}, []string{"Apache Kafka's: it has meta.properties of version 0"}},
-		"of ZooKeeper's time, empty": {map[string]string{"meta.properties": "#\nversion=0\nbroker.id=1\n"}, []string{"of version 0"}},
-		"copied folders": {
+		"ZooKeeper mode, empty": {map[string]string{"meta.properties": "#\nversion=0\nbroker.id=1\n"}, []string{"of version 0"}},
+		"copied partition directories": {
 			map[string]string{"orders-0" + segment: "x"},
 			[]string{"docs/migrating.md"},
 		},
@@ -315,32 +310,32 @@ func TestDirectoriesOfApacheKafka(t *testing.T) {
 			for file, data := range c.files {
 				d.write(filepath.Join("/kafka", file), data)
 			}
-			d.refuses(config.Map{"log.dirs": "/kafka"}, c.words...)
-			d.refuses(config.Map{"log.dirs": "/data,/kafka"}, c.words...)
-			d.refuses(config.Map{"metadata.log.dir": "/kafka"}, c.words...)
+			d.expectStartFailure(config.Map{"log.dirs": "/kafka"}, c.substrings...)
+			d.expectStartFailure(config.Map{"log.dirs": "/data,/kafka"}, c.substrings...)
+			d.expectStartFailure(config.Map{"metadata.log.dir": "/kafka"}, c.substrings...)
 		})
 		t.Run(name+", added to our own", func(t *testing.T) {
 			d := newDisk(t)
-			d.lived(nil)
+			d.populate(nil)
 			for file, data := range c.files {
 				d.write(filepath.Join("/kafka", file), data)
 			}
-			d.refuses(config.Map{"log.dirs": "/data,/kafka"}, "/kafka")
-			d.starts(nil)
+			d.expectStartFailure(config.Map{"log.dirs": "/data,/kafka"}, "/kafka")
+			d.expectStart(nil)
 		})
 	}
 }
 
-// TestADirectoryThatAnEarlierVersionTookOver: it has our metadata log, of the same cluster.
-func TestADirectoryThatAnEarlierVersionTookOver(t *testing.T) {
+// A Kafka directory that an earlier version adopted has Jocko's metadata log for the same cluster.
+func TestAdoptedKafkaDirectory(t *testing.T) {
 	d := newDisk(t)
-	d.lived(nil)
+	d.populate(nil)
 	d.write("/data/bootstrap.checkpoint", "x")
-	d.starts(nil)
+	d.expectStart(nil)
 }
 
-// TestFilesOfALaterVersion: each stops the start, before anything is written.
-func TestFilesOfALaterVersion(t *testing.T) {
+// Each of these files fails the start before anything is written.
+func TestNewerFileVersionsAreRejected(t *testing.T) {
 	for file, data := range map[string]string{
 		"meta.properties":                  strings.Replace(kafkaMeta, "version=1", "version=2", 1),
 		"recovery-point-offset-checkpoint": "1\n0\n",
@@ -349,16 +344,16 @@ func TestFilesOfALaterVersion(t *testing.T) {
 		"cleaner-offset-checkpoint":        "1\n",
 	} {
 		d := newDisk(t)
-		d.lived(nil)
+		d.populate(nil)
 		d.write("/data/"+file, data)
-		d.refuses(nil, file, "version")
+		d.expectStartFailure(nil, file, "version")
 	}
 }
 
-// TestAPartitionOfALaterVersion costs that partition only, and the file stays.
-func TestAPartitionOfALaterVersion(t *testing.T) {
+// Only the affected partition is offline, and its file is left unchanged.
+func TestNewerPartitionVersionIsOffline(t *testing.T) {
 	d := newDisk(t)
-	d.lived(nil)
+	d.populate(nil)
 	const file, data = "/data/t-0/partition.metadata", "version: 1\ntopic: t\n"
 	d.write(file, data)
 	n := run(t, Env{FS: d.Mem}, nil)
@@ -374,21 +369,21 @@ func TestAPartitionOfALaterVersion(t *testing.T) {
 	}
 }
 
-// TestAnOtherNodesDirectory has the id of another node, or the cluster of another.
-func TestAnOtherNodesDirectory(t *testing.T) {
+// The directory belongs to another node or another cluster.
+func TestForeignDirectoryIsRejected(t *testing.T) {
 	d := newDisk(t)
-	d.lived(nil)
-	d.refuses(config.Map{"node.id": "2"},
+	d.populate(nil)
+	d.expectStartFailure(config.Map{"node.id": "2"},
 		"is of node 1, says its meta.properties, and this is node 2")
-	d.lived(config.Map{"log.dirs": "/other"})
-	d.refuses(config.Map{"log.dirs": "/data,/other"}, "/other is of the cluster")
+	d.populate(config.Map{"log.dirs": "/other"})
+	d.expectStartFailure(config.Map{"log.dirs": "/data,/other"}, "/other is of the cluster")
 }
 
-// future adds a record to the metadata log, as a later version may have done.
-func (d disk) future(r metadata.Record) {
+// proposeRecord appends a record to the metadata log, as a later version might have.
+func (d disk) proposeRecord(r metadata.Record) {
 	d.t.Helper()
 	n := run(d.t, Env{FS: d.Mem}, nil)
-	ctx := within(d.t)
+	ctx := testContext(d.t)
 	if err := n.raft.Barrier(ctx); err != nil {
 		d.t.Fatal(err)
 	}
@@ -396,11 +391,11 @@ func (d disk) future(r metadata.Record) {
 	_ = n.stop()
 }
 
-// TestMetadataOfALaterVersion: the node stops when it comes, and doesn't start again.
-func TestMetadataOfALaterVersion(t *testing.T) {
+// A node does not restart on a metadata log with unsupported records.
+func TestNewerMetadataIsRejected(t *testing.T) {
 	for name, c := range map[string]struct {
-		record metadata.Record
-		words  string
+		record     metadata.Record
+		substrings string
 	}{
 		"a feature": {&protocol.FeatureLevelRecord{
 			Name:         "tiers.version",
@@ -410,50 +405,50 @@ func TestMetadataOfALaterVersion(t *testing.T) {
 			Name:         "metadata.version",
 			FeatureLevel: 99,
 		}, "metadata.version at level 99, and this version goes up to"},
-		"a record without use": {
+		"an unsupported record": {
 			&protocol.RemoveAccessControlEntryRecord{},
 			"written by a later one",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newDisk(t)
-			d.lived(nil)
-			d.future(c.record)
+			d.populate(nil)
+			d.proposeRecord(c.record)
 			ops := d.Ops()
 			n, ended, _ := launch(t, Env{FS: d.Mem}, nil)
 			select {
 			case err := <-ended:
-				if err == nil || !strings.Contains(err.Error(), c.words) {
+				if err == nil || !strings.Contains(err.Error(), c.substrings) {
 					t.Error(err)
 				}
 			case <-n.Ready():
 				t.Error("the node starts")
 			}
 			if d.Ops() != ops {
-				t.Error("the refused start wrote")
+				t.Error("the failed start wrote to disk")
 			}
 		})
 	}
 }
 
-// TestARunningNodeStopsAtALaterRecord as it comes from the metadata log.
-func TestARunningNodeStopsAtALaterRecord(t *testing.T) {
+// A running node stops when it applies an unsupported record.
+func TestRunningNodeStopsAtUnsupportedRecord(t *testing.T) {
 	n, ended, _ := launch(t, Env{}, nil)
 	<-n.Ready()
-	ctx := within(t)
+	ctx := testContext(t)
 	if err := n.raft.Barrier(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.raft.Propose(ctx,
 		[]metadata.Record{&protocol.RemoveAccessControlEntryRecord{}}); err == nil {
-		t.Error("the record was taken")
+		t.Error("the record was accepted")
 	}
 	select {
 	case err := <-ended:
 		if err == nil || !strings.Contains(err.Error(), "written by a later one") {
 			t.Error(err)
 		}
-	case <-time.After(limit):
-		t.Error("the node goes on")
+	case <-time.After(testTimeout):
+		t.Error("the node is still running")
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// peers is what a node has that isn't alone, in the order in which it is there.
+// peers holds the state of a clustered node. Its fields are in order of initialization.
 type peers struct {
 	n        *Node
 	conf     *config.Cluster
@@ -32,20 +32,20 @@ type peers struct {
 	listener net.Listener
 	gossip   memberlist.Transport
 
-	former  string // the cluster that the directories are of, "" if they are of none
-	unnamed bool   // no directory had a node id at the start
-	self    membership.Member
-	plane   *rpc.Plane
-	serf    *serf.Serf
-	member  *membership.Membership
+	formerClusterID string // cluster ID stored in the directories, or ""
+	noStoredID      bool   // no directory had a node ID at startup
+	self            membership.Member
+	transport       *rpc.Transport
+	serf            *serf.Serf
+	member          *membership.Membership
 
-	looks     chan struct{} // holds a token when the metadata log's leader may be dead
-	stopPlane func() error  // nil before runPlane
-	session   atomic.Pointer[controller.Session]
+	probeRequests chan struct{} // signaled when the metadata log's leader may be dead
+	stopTransport func() error  // nil before runTransport
+	session       atomic.Pointer[controller.Session]
 }
 
-// bind takes the addresses at which other nodes find and reach this one.
-func (p *peers) bind(parts *parts) (err error) {
+// bind opens the inter-node RPC and gossip listeners.
+func (p *peers) bind(comps *components) (err error) {
 	if p.n.peers == nil {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (p *peers) bind(parts *parts) (err error) {
 	if p.listener, err = p.n.env.Listen("tcp", p.conf.Listen.Addr()); err != nil {
 		return fmt.Errorf("cluster.listener: %w", err)
 	}
-	parts.add("cluster listener", nil, func() error {
+	comps.add("cluster listener", nil, func() error {
 		if err := p.listener.Close(); !errors.Is(err, net.ErrClosed) {
 			return err
 		}
@@ -64,17 +64,16 @@ func (p *peers) bind(parts *parts) (err error) {
 	if p.gossip, err = p.n.env.Gossip(p.conf.Gossip.Addr()); err != nil {
 		return fmt.Errorf("serf.listener: %w", err)
 	}
-	parts.add("gossip", nil, func() error {
+	comps.add("gossip", nil, func() error {
 		if p.serf != nil {
-			return nil // it has closed them
+			return nil // Serf has shut down the transport
 		}
 		return p.gossip.Shutdown()
 	})
 	return nil
 }
 
-// readSecret is what the nodes of the cluster share; nil if nothing is set, which only loopback
-// addresses allow.
+// readSecret returns the cluster's shared secret. It is empty if unset, which is allowed only on loopback addresses.
 func (p *peers) readSecret() ([]byte, error) {
 	if path := config.ClusterSecretFile.In(p.n.static); path != "" {
 		b, err := vfs.ReadFile(p.n.env.FS, path)
@@ -90,7 +89,7 @@ func (p *peers) readSecret() ([]byte, error) {
 	return []byte(config.ClusterSecret.In(p.n.static)), nil
 }
 
-// credentials are what this node shows to others, and asks them for.
+// credentials returns the credentials for mutual authentication with other nodes.
 func (p *peers) credentials() (rpc.Credentials, error) {
 	files := rpc.Files{
 		Certificate: config.ClusterCertificateFile.In(p.n.static),
@@ -104,8 +103,8 @@ func (p *peers) credentials() (rpc.Credentials, error) {
 	return rpc.FromFiles(files, read, p.n.env.Now, p.n.env.Logger)
 }
 
-// open makes the connection to other nodes. Nothing is answered yet.
-func (p *peers) open(parts *parts, directory protocol.UUID) error {
+// open creates the inter-node transport. It does not serve requests yet.
+func (p *peers) open(comps *components, directory protocol.UUID) error {
 	host := p.conf.Advertised
 	if host == "" {
 		advertised, err := p.n.advertised()
@@ -123,19 +122,19 @@ func (p *peers) open(parts *parts, directory protocol.UUID) error {
 	if err != nil {
 		return err
 	}
-	p.plane = rpc.New(rpc.Options{
+	p.transport = rpc.New(rpc.Options{
 		Listener: p.listener, Dial: p.n.env.Dial, Credentials: credentials, Store: p.n.store,
-		Address: p.addressOfNode, Lost: p.suspect, Logger: p.n.env.Logger, Metrics: &p.n.metrics.Plane,
+		Address: p.addressOfNode, OnPeerLost: p.suspect, Logger: p.n.env.Logger, Metrics: &p.n.metrics.RPC,
 	})
-	p.n.plane = struct {
+	p.n.transport = struct {
 		rpc.Caller
 		rpc.Handlers
-	}{p.n.env.Calls(p.plane), p.plane}
-	parts.add("cluster plane", nil, p.closePlane)
+	}{p.n.env.Calls(p.transport), p.transport}
+	comps.add("inter-node transport", nil, p.closeTransport)
 	return nil
 }
 
-// addressOfNode is where a member of the cluster is reached.
+// addressOfNode returns the RPC address of a cluster member, or "" if it is unknown.
 func (p *peers) addressOfNode(id metadata.BrokerID) string {
 	if m := p.n.store.Image().Node(id); m != nil {
 		return p.addressOf(m.Directory)
@@ -143,8 +142,8 @@ func (p *peers) addressOfNode(id metadata.BrokerID) string {
 	return ""
 }
 
-// addressOf is where the node that has a metadata log is reached: gossip may know of a move that the
-// metadata hasn't heard of yet.
+// addressOf returns the RPC address of the node with the given metadata directory. Gossip takes precedence, because
+// it may learn of a new address before the metadata does.
 func (p *peers) addressOf(directory protocol.UUID) string {
 	if directory == p.self.Directory {
 		return p.self.Address
@@ -160,7 +159,7 @@ func (p *peers) addressOf(directory protocol.UUID) string {
 	return ""
 }
 
-// probe asks whether the process of a broker is there.
+// probe checks whether a broker's process is alive.
 func (p *peers) probe(ctx context.Context, id metadata.BrokerID) error {
 	if id == p.n.store.Self() {
 		return nil
@@ -169,51 +168,52 @@ func (p *peers) probe(ctx context.Context, id metadata.BrokerID) error {
 	if address == "" {
 		return rpc.ErrUnreachable
 	}
-	return p.plane.Probe(ctx, address)
+	return p.transport.Probe(ctx, address)
 }
 
-// connectRaft has the metadata log reach its other servers over the plane.
+// connectRaft configures Raft to use the inter-node transport.
 func (p *peers) connectRaft(o *raft.Options) {
-	o.Waits = true
+	o.AwaitBootstrap = true
 	self := raft.Identity{Directory: p.self.Directory, Cluster: func() string {
 		if id := p.n.store.Image().ClusterID(); id != "" {
 			return id
 		}
-		return p.former
+		return p.formerClusterID
 	}}
-	o.Transport = raft.Network(func() raft.Streams { return p.plane.Streams() }, p.addressOf, self,
+	o.Transport = raft.Network(func() raft.Streams { return p.transport.Streams() }, p.addressOf, self,
 		p.n.env.Logger)
 }
 
-// enter makes this node a member of its cluster, which may have to begin first, and catches up. The other parts of the
-// node are made, and answer from now on: this one may be the active controller before it has an id.
-func (p *peers) enter(ctx context.Context, parts *parts) error {
-	if err := p.startMembership(parts); err != nil {
+// join makes this node a cluster member, bootstrapping the cluster if necessary, and catches up with the metadata
+// log. The other components must exist and serve RPCs from here on, because this node may become the active
+// controller before it has an ID.
+func (p *peers) join(ctx context.Context, comps *components) error {
+	if err := p.startMembership(comps); err != nil {
 		return err
 	}
-	p.runPlane()
-	if err := p.member.CheckCopy(ctx, p.n.store.Self()); err != nil {
-		return fmt.Errorf("entering the cluster: %w", err)
+	p.runTransport()
+	if err := p.member.CheckNotCloned(ctx, p.n.store.Self()); err != nil {
+		return fmt.Errorf("joining the cluster: %w", err)
 	}
 	if err := p.n.raft.Start(); err != nil {
 		return fmt.Errorf("starting the metadata log: %w", err)
 	}
-	parts.add("controller", p.n.controller.Run, nil)
-	parts.add("succession", p.watchLeader, nil)
-	in, err := p.member.Enter(ctx, p.n.store.Self())
+	comps.add("controller", p.n.controller.Run, nil)
+	comps.add("leader monitor", p.watchLeader, nil)
+	joined, err := p.member.Join(ctx, p.n.store.Self())
 	if err != nil {
-		return fmt.Errorf("entering the cluster: %w", err)
+		return fmt.Errorf("joining the cluster: %w", err)
 	}
-	p.n.store.SetSelf(in.ID)
-	parts.add("membership", p.member.Run, nil)
-	if err := p.n.store.WaitApplied(ctx, in.Applied); err != nil {
+	p.n.store.SetSelf(joined.ID)
+	comps.add("membership", p.member.Run, nil)
+	if err := p.n.store.WaitApplied(ctx, joined.Applied); err != nil {
 		return fmt.Errorf("catching up with the cluster: %w", err)
 	}
 	return nil
 }
 
-// startMembership begins to gossip, and makes the part that enters the cluster and keeps its quorum.
-func (p *peers) startMembership(parts *parts) error {
+// startMembership starts gossip and creates the component that joins the cluster and maintains its quorum.
+func (p *peers) startMembership(comps *components) error {
 	host, _, err := net.SplitHostPort(p.self.Address)
 	if err != nil {
 		return err
@@ -225,30 +225,30 @@ func (p *peers) startMembership(parts *parts) error {
 		Self: serf.Node{
 			Directory: p.self.Directory, ID: int32(p.n.store.Self()),
 			// A restarted member must be recognizable as one even while its cluster has no quorum.
-			Cluster: cmp.Or(p.n.store.Image().ClusterID(), p.former),
+			Cluster: cmp.Or(p.n.store.Image().ClusterID(), p.formerClusterID),
 			Rack:    config.BrokerRack.In(p.n.static), Address: p.self.Address, Expect: p.conf.Expect,
 		},
-		Changed: func() { p.member.Look() },
-		Failed:  func(node serf.Node) { p.suspect(metadata.BrokerID(node.ID)) },
-		Log:     p.n.env.Logger,
+		OnChange:  func() { p.member.Wake() },
+		OnFailure: func(node serf.Node) { p.suspect(metadata.BrokerID(node.ID)) },
+		Log:       p.n.env.Logger,
 	})
 	if err != nil {
 		return err
 	}
 	_, session := config.BrokerSession(p.n.static)
 	p.member, err = membership.New(membership.Options{
-		FS: p.n.env.FS, Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.former,
-		Store: p.n.store, Quorum: quorum{p.n}, Plane: p.plane, Gossip: p.serf,
+		FS: p.n.env.FS, Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.formerClusterID,
+		Store: p.n.store, Quorum: quorum{p.n}, Transport: p.transport, Gossip: p.serf,
 		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
 		BootstrapDelay: p.bootstrapDelay(ip),
 	})
 	if err != nil {
 		return errors.Join(err, p.serf.Close())
 	}
-	p.member.Register(p.plane)
-	p.n.env.Logger.Info("other nodes find this one", "serf", p.serf.Addr(), "cluster_listener",
+	p.member.Register(p.transport)
+	p.n.env.Logger.Info("inter-node listeners started", "serf", p.serf.Addr(), "cluster_listener",
 		p.self.Address)
-	parts.add("serf", p.serf.Run, nil)
+	comps.add("serf", p.serf.Run, nil)
 	return nil
 }
 
@@ -261,27 +261,27 @@ func (p *peers) bootstrapDelay(ip net.IP) time.Duration {
 	return membership.BootstrapDelay
 }
 
-// startSession keeps the broker registered, from its first registration on, and returns when the
-// controller lets it serve.
-func (p *peers) startSession(ctx context.Context, parts *parts) error {
+// startSession starts the heartbeats that keep the broker registered, and returns when the controller has unfenced
+// it.
+func (p *peers) startSession(ctx context.Context, comps *components) error {
 	interval, timeout := config.BrokerSession(p.n.static)
 	session := controller.NewSession(controller.SessionOptions{
-		Client: p.n.decisions, Interval: interval, Timeout: timeout,
-		Register: p.n.register, OfflineDirs: p.n.dirs.Failed, Settle: p.n.replicas.Settle,
-		Cordoned: cordon{p.n}.dirs, Space: func() controller.Space { return spaceOf(p.n) },
+		Client: p.n.controllerClient, Interval: interval, Timeout: timeout,
+		Register: p.n.register, OfflineDirs: p.n.dirs.Failed, AwaitRoles: p.n.replicas.AwaitReconciled,
+		Cordoned: cordon{p.n}.dirs, Space: func() controller.Space { return diskSpace(p.n) },
 		Logger: p.n.env.Logger,
 	})
 	p.session.Store(session)
-	parts.add("session", session.Run, nil)
-	if err := session.Unfenced(ctx); err != nil {
+	comps.add("session", session.Run, nil)
+	if err := session.WaitUnfenced(ctx); err != nil {
 		return err
 	}
-	p.warnOfSharedAddresses()
+	p.warnDuplicateListeners()
 	return nil
 }
 
-// warnOfSharedAddresses logs each living broker that advertises an address of this one.
-func (p *peers) warnOfSharedAddresses() {
+// warnDuplicateListeners logs each unfenced broker that advertises one of this broker's addresses.
+func (p *peers) warnDuplicateListeners() {
 	img := p.n.store.Image()
 	self := img.Broker(p.n.store.Self())
 	for other := range img.Brokers() {
@@ -305,22 +305,22 @@ func (p *peers) lease() time.Duration {
 	return 0
 }
 
-// runPlane lets other nodes in. It goes on until the metadata log is closed, which needs it.
-func (p *peers) runPlane() {
+// runTransport starts serving other nodes. The transport runs until the metadata log, which needs it, is closed.
+func (p *peers) runTransport() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- p.plane.Run(ctx) }()
-	p.stopPlane = func() error {
+	go func() { done <- p.transport.Run(ctx) }()
+	p.stopTransport = func() error {
 		cancel()
 		return <-done
 	}
 }
 
-// closePlane ends the plane, whether it ran or not.
-func (p *peers) closePlane() error {
-	if p.stopPlane != nil {
-		return p.stopPlane()
+// closeTransport stops the transport, whether or not it was started.
+func (p *peers) closeTransport() error {
+	if p.stopTransport != nil {
+		return p.stopTransport()
 	}
-	p.plane.Close()
+	p.transport.Close()
 	return nil
 }

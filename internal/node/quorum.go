@@ -9,15 +9,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/raft"
 )
 
-// quorum is the metadata log's servers, as everybody but this package knows them.
+// quorum exposes the metadata log's Raft servers to other packages.
 type quorum struct{ n *Node }
 
-// Status is the state of the servers as this node knows it.
+// Status returns this node's view of the quorum.
 func (q quorum) Status() metadata.Quorum {
 	st := q.n.raft.Status()
 	leads, _ := q.n.raft.Leading()
 	out := metadata.Quorum{
-		Leader: st.LeaderID, Leads: leads, Epoch: int64(st.Term), CommitIndex: int64(st.CommitIndex),
+		Leader: st.LeaderID, IsLeader: leads, Epoch: int64(st.Term), CommitIndex: int64(st.CommitIndex),
 		Voters: quorumMembers(st.Voters), Observers: quorumMembers(st.Observers),
 	}
 	if q.n.peers != nil && st.Leader != (protocol.UUID{}) {
@@ -43,12 +43,12 @@ func voter(m membership.Member) raft.Voter {
 	}
 }
 
-func (q quorum) Begin(ctx context.Context, members []membership.Member) error {
+func (q quorum) Bootstrap(ctx context.Context, members []membership.Member) error {
 	voters := make([]raft.Voter, len(members))
 	for i, m := range members {
 		voters[i] = voter(m)
 	}
-	return q.n.raft.Begin(ctx, voters)
+	return q.n.raft.Bootstrap(ctx, voters)
 }
 
 func (q quorum) Add(ctx context.Context, m membership.Member) error {
@@ -67,8 +67,8 @@ func (q quorum) Remove(ctx context.Context, directory protocol.UUID) error {
 	return q.n.raft.RemoveServer(ctx, directory)
 }
 
-// count is how many nodes the cluster has. While it begins, some of its voters are no members yet.
-func (p *peers) count() (members int) {
+// nodeCount returns the number of nodes in the cluster. During bootstrap, some voters are not members yet.
+func (p *peers) nodeCount() (members int) {
 	for range p.n.store.Image().Nodes() {
 		members++
 	}

@@ -8,12 +8,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Recover makes the node whose metadata log is in a directory the only voter of a cluster that has lost most others.
-// Without commit it only says what is there. The node must not run.
+// Recover makes the node whose metadata log is in raftDir the only voter of a cluster that has lost its majority. If
+// commit is false, it only reports what it found. The node must be stopped.
 func Recover(fsys vfs.FS, raftDir string, commit bool) (raft.Survivor, error) {
-	var decide raft.AfterLoss
+	var decide raft.RecoveryFunc
 	if commit {
-		decide = controller.AfterLoss
+		decide = controller.QuorumLossRecords
 	}
 	return raft.Recover(fsys, raftDir, slog.New(slog.DiscardHandler), decide)
 }

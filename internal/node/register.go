@@ -19,9 +19,8 @@ import (
 // registerTimeout bounds the first write to the metadata log.
 const registerTimeout = 30 * time.Second
 
-// register tells the cluster of this broker's new incarnation, and returns when that is in the
-// image here. A cluster that begins gets its id with it, and only an id that the metadata log has
-// goes into the log dirs.
+// register registers a new incarnation of this broker and waits until the local image has it. The first registration
+// also sets the cluster ID, which is written to the log dirs only once the metadata log has it.
 func (n *Node) register(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
@@ -35,16 +34,15 @@ func (n *Node) register(ctx context.Context) error {
 			clusterID = n.newID().String()
 		}
 	}
-	if n.previous = n.epoch; n.epoch == 0 { // the first time in this run
-		n.previous, _ = n.dirs.CleanShutdown()
+	if n.previousEpoch = n.epoch; n.epoch == 0 { // first registration of this run
+		n.previousEpoch, _ = n.dirs.CleanShutdown()
 	}
-	last := before(n.dirs, n.store)
-	last.Epoch = n.previous
-	if len(last.Later) > 0 {
-		n.env.Logger.Error("the metadata is older than the partitions: it was restored from an older "+
-			"copy. All partitions go on in new leader epochs", "partitions", len(last.Later))
+	last := previousState(n.dirs, n.store)
+	last.Epoch = n.previousEpoch
+	if len(last.LaterEpochs) > 0 {
+		n.env.Logger.Error("metadata is older than the partition logs (restored from a backup); bumping all leader epochs", "partitions", len(last.LaterEpochs))
 	}
-	epoch, err := n.decisions.RegisterBroker(ctx, clusterID, b, last)
+	epoch, err := n.controllerClient.RegisterBroker(ctx, clusterID, b, last)
 	if err != nil {
 		return fmt.Errorf("registering the broker: %w", err)
 	}
@@ -60,31 +58,32 @@ func (n *Node) register(ctx context.Context) error {
 	return n.dirs.SetIdentity(n.store.Image().ClusterID(), int32(b.ID))
 }
 
-// insist repeats a step of the start for as long as it fails for want of a controller, or because the metadata has
-// moved on. A node that is alone (p is nil) has no other to wait for, and tries once.
-func (p *peers) insist(ctx context.Context, step func(context.Context) error) error {
+// retryStartupStep retries step while it fails because there is no controller or the metadata is stale. On a
+// standalone node (p is nil) it tries once.
+func (p *peers) retryStartupStep(ctx context.Context, step func(context.Context) error) error {
 	if p == nil {
 		return step(ctx)
 	}
 	logged := false
-	err := rpc.Retry(ctx, func() (again bool, err error) {
+	err := rpc.Retry(ctx, func() (retry bool, err error) {
 		err = step(ctx)
 		code, _ := errors.AsType[protocol.Error](err)
-		again = code.Retriable() && code != protocol.ErrKafkaStorageError || code == protocol.ErrStaleBrokerEpoch ||
+		retry = code.Retriable() && code != protocol.ErrKafkaStorageError || code == protocol.ErrStaleBrokerEpoch ||
 			errors.Is(err, context.DeadlineExceeded)
-		if again && !logged && ctx.Err() == nil {
+		if retry && !logged && ctx.Err() == nil {
 			logged = true
-			p.n.env.Logger.Warn("the start waits for the controller", "error", err)
+			p.n.env.Logger.Warn("startup waiting for controller", "error", err)
 		}
-		return again, err
+		return retry, err
 	})
 	return cmp.Or(context.Cause(ctx), err)
 }
 
-// awaitFounders keeps clients out of a new cluster until it has the brokers for a topic's default replicas. Otherwise
-// the first topic would keep fewer for good. A founder may have died, so the wait ends after two sessions.
-func (p *peers) awaitFounders(ctx context.Context) {
-	if p.n.epoch > int64(p.conf.Expect) { // the founders have the first broker epochs
+// awaitBootstrapBrokers keeps clients out of a new cluster until it has enough brokers for the default replication
+// factor. Otherwise the first topic would permanently have fewer replicas. A bootstrap node may have died, so the
+// wait ends after two session timeouts.
+func (p *peers) awaitBootstrapBrokers(ctx context.Context) {
+	if p.n.epoch > int64(p.conf.Expect) { // bootstrap nodes get the first broker epochs
 		return
 	}
 	_, session := config.BrokerSession(p.n.static)
@@ -101,11 +100,11 @@ func (p *peers) awaitFounders(ctx context.Context) {
 		return serving >= wanted || img.TopicCount() > 0
 	})
 	if errors.Is(err, context.DeadlineExceeded) {
-		p.n.env.Logger.Warn("a founder of the cluster is missing: new topics may get fewer replicas", "wanted", wanted)
+		p.n.env.Logger.Warn("bootstrap node missing; new topics may get fewer replicas", "wanted", wanted)
 	}
 }
 
-// registration is what the cluster is told of this broker.
+// registration returns this broker's registration record.
 func (n *Node) registration() (b metadata.Broker, err error) {
 	b = metadata.Broker{ID: n.store.Self(), Incarnation: n.newID(), Dirs: n.registeredDirs()}
 	if rack := config.BrokerRack.In(n.static); rack != "" {
@@ -115,11 +114,11 @@ func (n *Node) registration() (b metadata.Broker, err error) {
 	return b, err
 }
 
-// spaceOf is what a broker has for logs, as far as it is known without asking a disk.
-func spaceOf(n *Node) controller.Space {
+// diskSpace returns the broker's last known disk space. It performs no I/O.
+func diskSpace(n *Node) controller.Space {
 	report := n.disks.Report()
 	s := controller.Space{LogBytes: report.Budget, DiskID: report.DiskID}
-	for _, d := range n.dirs.Rooms() {
+	for _, d := range n.dirs.Statuses() {
 		if d.Err != nil || d.ID == (protocol.UUID{}) {
 			continue
 		}
@@ -134,12 +133,12 @@ func spaceOf(n *Node) controller.Space {
 	return s
 }
 
-// registeredDirs are the ids of the log dirs. One of earlier runs that isn't there stays registered
-// while a partition has no log: it may hold it, and the partition isn't begun anew.
+// registeredDirs returns the log dir IDs to register. A missing log dir stays registered while any partition lacks
+// its log: that dir may hold the log, which must not be recreated empty.
 func (n *Node) registeredDirs() []protocol.UUID {
 	var ids []protocol.UUID
 	for _, d := range n.dirs.List() {
-		if d.ID != (protocol.UUID{}) { // else it can't be read
+		if d.ID != (protocol.UUID{}) { // an unreadable dir has no ID
 			ids = append(ids, d.ID)
 		}
 	}
@@ -151,13 +150,13 @@ func (n *Node) registeredDirs() []protocol.UUID {
 	for _, id := range b.Dirs {
 		if !slices.Contains(ids, id) {
 			ids = append(ids, id)
-			n.env.Logger.Error("a log dir of earlier runs is missing", "id", id)
+			n.env.Logger.Error("previously registered log dir is missing", "id", id)
 		}
 	}
 	return ids
 }
 
-// hasAllLogs tells whether each partition of this broker has its log in the log dirs.
+// hasAllLogs reports whether every replica of this broker has a log.
 func (n *Node) hasAllLogs(image *metadata.Image) bool {
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
@@ -169,28 +168,28 @@ func (n *Node) hasAllLogs(image *metadata.Image) bool {
 	return true
 }
 
-// hasLogOf tells whether a partition has its log. One that doesn't say whose it is counts.
+// hasLogOf reports whether a partition has a log. A log without a topic ID counts.
 func (n *Node) hasLogOf(t *metadata.Topic, partition int32) bool {
 	log := n.dirs.Get(commitlog.TP{Topic: t.Name, Partition: partition})
 	return log != nil && (log.TopicID() == t.ID || log.TopicID() == metadata.TopicID{})
 }
 
-// before is what the log dirs say of the time before a registration. Logs know later leader epochs than
-// the metadata only if that was restored from an older copy: leaders write in no others than they have
-// from the metadata.
-func before(dirs *commitlog.Dirs, store *metadata.Store) controller.Before {
-	b := controller.Before{LastProducerID: -1}
+// previousState collects the last producer ID in the logs, and the leader epochs that are ahead of the metadata.
+// Leaders write only in epochs from the metadata, so a log is ahead only if the metadata was restored from an older
+// backup.
+func previousState(dirs *commitlog.Dirs, store *metadata.Store) controller.PreviousRun {
+	b := controller.PreviousRun{LastProducerID: -1}
 	for _, log := range dirs.Logs() {
 		if known := log.Producers(); len(known) > 0 {
 			b.LastProducerID = max(b.LastProducerID, int64(known[len(known)-1].ID))
 		}
 		tp, epoch := log.TP(), log.LatestEpoch()
-		t := store.Image().TopicByID(log.TopicID()) // an image that is at least as new as the epoch
+		t := store.Image().TopicByID(log.TopicID()) // loaded after the epoch, so at least as recent
 		if t == nil || int(tp.Partition) >= len(t.Partitions) ||
 			epoch <= t.Partitions[tp.Partition].LeaderEpoch {
 			continue
 		}
-		b.Later = append(b.Later, controller.LaterEpoch{
+		b.LaterEpochs = append(b.LaterEpochs, controller.LaterEpoch{
 			TopicId: t.ID, PartitionIndex: tp.Partition, LeaderEpoch: int32(epoch),
 		})
 	}

@@ -9,15 +9,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/replication"
 )
 
-// newReplication makes what moves records between this broker and others.
+// newReplication creates the component that replicates records between this broker and others.
 func newReplication(n *Node) *replication.Replication {
 	return replication.New(replication.Options{
-		Store: n.store, Nodes: n.env.Calls(n.peers.plane.Bulk()), Logger: n.env.Logger,
-		Epoch: func() int64 { return n.decisions.BrokerEpoch() },
+		Store: n.store, Nodes: n.env.Calls(n.peers.transport.Bulk()), Logger: n.env.Logger,
+		Epoch: func() int64 { return n.controllerClient.BrokerEpoch() },
 		AlterPartition: func(ctx context.Context, m *protocol.AlterPartitionRequest) (
 			*protocol.AlterPartitionResponse, error,
 		) {
-			return n.decisions.AlterPartition(ctx, m)
+			return n.controllerClient.AlterPartition(ctx, m)
 		},
 		Limits: replicationLimits(n.env.Memory, n.static),
 	})
@@ -30,6 +30,6 @@ func replicationLimits(memory int64, l config.Lookup) replication.Limits {
 		Wait:           max(config.ReplicaFetchWaitMaxMs.In(l), time.Millisecond),
 		Backoff:        config.ReplicaFetchBackoffMs.In(l),
 		PartitionBytes: int32(max(config.ReplicaFetchMaxBytes.In(l), 1)),
-		Bytes:          int32(memoryFor(memory, 32, config.ReplicaFetchResponseMaxBytes, l)),
+		Bytes:          int32(bufferSize(memory, 32, config.ReplicaFetchResponseMaxBytes, l)),
 	}
 }

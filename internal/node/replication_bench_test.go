@@ -9,10 +9,10 @@ import (
 
 // BenchmarkReplicated produces records of 1 KiB to a topic of three replicas, with acks=all.
 func BenchmarkReplicated(b *testing.B) {
-	s := runSeveral(b, 3, nil)
+	s := runCluster(b, 3, nil)
 	cl := s.client(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(50_000),
 		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-	if _, err := kadm.NewClient(cl).CreateTopic(within(b), 6, 3, nil, "t"); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(testContext(b), 6, 3, nil, "t"); err != nil {
 		b.Fatal(err)
 	}
 	value := make([]byte, 1024)

@@ -23,21 +23,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// machine is what a node runs on. Once it is off, its ports refuse and its connections are gone, as
-// after a kill: the node hears and says nothing any more.
-type machine struct {
-	mu    sync.Mutex
-	off   bool
-	conns []interface{ Close() error } // listeners, too
+// host is the network of one node. Once it is killed, its listeners and connections are closed, so the node can no
+// longer communicate.
+type host struct {
+	mu     sync.Mutex
+	killed bool
+	conns  []interface{ Close() error } // includes listeners
 }
 
-var errOff = errors.New("the machine is off")
+var errKilled = errors.New("host was killed")
 
-// keep reports whether the machine is on, and closes c when it isn't any more.
-func (m *machine) keep(c interface{ Close() error }) bool {
+// track registers c to be closed by kill. If the host is already killed, it closes c and returns false.
+func (m *host) track(c interface{ Close() error }) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.off {
+	if m.killed {
 		_ = c.Close()
 		return false
 	}
@@ -45,31 +45,31 @@ func (m *machine) keep(c interface{ Close() error }) bool {
 	return true
 }
 
-func (m *machine) kill() {
+func (m *host) kill() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.off = true
+	m.killed = true
 	for _, c := range m.conns {
 		_ = c.Close()
 	}
 }
 
-// env is an environment on the machine.
-func (m *machine) env(fs vfs.FS) Env {
+// env returns an Env that uses the host's network.
+func (m *host) env(fs vfs.FS) Env {
 	return Env{
 		FS: fs,
 		Listen: func(network, addr string) (net.Listener, error) {
 			l, err := net.Listen(network, addr)
-			if err == nil && !m.keep(l) {
-				err = errOff
+			if err == nil && !m.track(l) {
+				err = errKilled
 			}
 			return &listener{l, m}, err
 		},
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			var d net.Dialer
 			c, err := d.DialContext(ctx, network, addr)
-			if err == nil && !m.keep(c) {
-				return nil, errOff
+			if err == nil && !m.track(c) {
+				return nil, errKilled
 			}
 			return c, err
 		},
@@ -78,58 +78,58 @@ func (m *machine) env(fs vfs.FS) Env {
 			if err != nil {
 				return nil, err
 			}
-			g := &gossip{t, m}
-			m.keep(g)
+			g := &gossipTransport{t, m}
+			m.track(g)
 			return g, nil
 		},
 	}
 }
 
-// gossip is a node's, which ends with its machine.
-type gossip struct {
+// gossipTransport is a gossip transport that is closed with its host.
+type gossipTransport struct {
 	memberlist.Transport
-	machine *machine
+	host *host
 }
 
-func (g *gossip) Close() error { return g.Shutdown() }
+func (g *gossipTransport) Close() error { return g.Shutdown() }
 
-func (g *gossip) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+func (g *gossipTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	c, err := g.Transport.DialTimeout(addr, timeout)
-	if err == nil && !g.machine.keep(c) {
-		return nil, errOff
+	if err == nil && !g.host.track(c) {
+		return nil, errKilled
 	}
 	return c, err
 }
 
 type listener struct {
 	net.Listener
-	machine *machine
+	host *host
 }
 
 func (l *listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
-	if err == nil && !l.machine.keep(c) {
+	if err == nil && !l.host.track(c) {
 		return nil, net.ErrClosed
 	}
 	return c, err
 }
 
-// several is a cluster.
-type several struct {
+// testCluster is an in-process cluster.
+type testCluster struct {
 	testing.TB
-	conf     config.Map
-	ports    []int
-	disks    []*vfs.Mem
-	machines []*machine
-	nodes    []*Node
-	stops    []func() error
+	conf  config.Map
+	ports []int
+	disks []*vfs.Mem
+	hosts []*host
+	nodes []*Node
+	stops []func() error
 }
 
-// runSeveral starts n nodes, each on a machine of its own, and returns when all are ready.
-func runSeveral(t testing.TB, n int, overrides config.Map) *several {
+// runCluster starts n nodes, each on its own host, and waits until all are ready.
+func runCluster(t testing.TB, n int, overrides config.Map) *testCluster {
 	t.Helper()
-	s := &several{
-		TB: t, ports: freePorts(t, n), disks: make([]*vfs.Mem, n), machines: make([]*machine, n),
+	s := &testCluster{
+		TB: t, ports: freePorts(t, n), disks: make([]*vfs.Mem, n), hosts: make([]*host, n),
 		nodes: make([]*Node, n), stops: make([]func() error, n),
 	}
 	var join []string
@@ -151,10 +151,10 @@ func runSeveral(t testing.TB, n int, overrides config.Map) *several {
 }
 
 // start starts a node on its disk.
-func (s *several) start(i int) {
+func (s *testCluster) start(i int) {
 	s.Helper()
-	s.machines[i] = &machine{}
-	env := s.machines[i].env(s.disks[i])
+	s.hosts[i] = &host{}
+	env := s.hosts[i].env(s.disks[i])
 	if testing.Verbose() {
 		env.Logger = slog.New(slog.NewTextHandler(s.Output(), nil)).With("at", i)
 	}
@@ -163,37 +163,37 @@ func (s *several) start(i int) {
 	s.nodes[i], _, s.stops[i] = launch(s, env, conf)
 }
 
-func (s *several) ready(i int) {
+func (s *testCluster) ready(i int) {
 	s.Helper()
 	select {
 	case <-s.nodes[i].Ready():
-	case <-time.After(limit):
-		s.Fatalf("node %d isn't ready: %s", i, *s.nodes[i].state.Load())
+	case <-time.After(testTimeout):
+		s.Fatalf("node %d isn't ready: %s", i, *s.nodes[i].notReadyReason.Load())
 	}
 }
 
-// kill takes a machine off. Its disk holds what the policy leaves of it.
-func (s *several) kill(i int, left vfs.Policy, seed uint64) {
-	s.machines[i].kill()
-	s.disks[i] = s.disks[i].Crash(left, seed)
+// kill kills node i. policy determines what survives on its disk.
+func (s *testCluster) kill(i int, policy vfs.Policy, seed uint64) {
+	s.hosts[i].kill()
+	s.disks[i] = s.disks[i].Crash(policy, seed)
 	go s.stops[i]()
 }
 
-// partition is what the metadata says of a partition, as node at knows it.
-func (s *several) partition(at int, topic string, partition int32) *metadata.Partition {
+// partition returns a partition's metadata as seen by node at.
+func (s *testCluster) partition(at int, topic string, partition int32) *metadata.Partition {
 	if t := s.nodes[at].store.Image().Topic(topic); t != nil {
 		return t.Partitions[partition]
 	}
 	return nil
 }
 
-// until waits for something that the metadata comes to say of a partition.
-func (s *several) until(at int, topic string, partition int32, what string,
-	is func(*metadata.Partition) bool,
+// awaitPartition waits until a partition's metadata on node at satisfies cond.
+func (s *testCluster) awaitPartition(at int, topic string, partition int32, what string,
+	cond func(*metadata.Partition) bool,
 ) *metadata.Partition {
 	s.Helper()
-	for end := time.Now().Add(limit); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if p := s.partition(at, topic, partition); p != nil && is(p) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		if p := s.partition(at, topic, partition); p != nil && cond(p) {
 			return p
 		}
 	}
@@ -201,17 +201,17 @@ func (s *several) until(at int, topic string, partition int32, what string,
 	return nil
 }
 
-// place is where the broker of an id runs.
-func (s *several) place(id metadata.BrokerID) int {
+// indexOf returns the index of the node with the given broker ID.
+func (s *testCluster) indexOf(id metadata.BrokerID) int {
 	return slices.IndexFunc(s.nodes, func(n *Node) bool { return n.store.Self() == id })
 }
 
-// client talks to the nodes that are on.
-func (s *several) client(opts ...kgo.Opt) *kgo.Client {
+// client returns a client for the running nodes.
+func (s *testCluster) client(opts ...kgo.Opt) *kgo.Client {
 	s.Helper()
 	var seeds []string
 	for i, n := range s.nodes {
-		if !s.machines[i].off {
+		if !s.hosts[i].killed {
 			seeds = append(seeds, n.Addr())
 		}
 	}
@@ -221,12 +221,11 @@ func (s *several) client(opts ...kgo.Opt) *kgo.Client {
 	}, opts...)...)
 }
 
-// TestAcknowledgedRecordsSurviveTheirLeader: each time the power of the leader goes, and what it
-// hadn't flushed with it, while a producer writes. It comes back as a follower before the next goes.
-func TestAcknowledgedRecordsSurviveTheirLeader(t *testing.T) {
-	s := runSeveral(t, 3, nil)
+// In each round the leader loses power and its unflushed data. It rejoins as a follower before the next round.
+func TestAcknowledgedRecordsSurviveLeaderCrash(t *testing.T) {
+	s := runCluster(t, 3, nil)
 	cl := s.client()
-	if _, err := kadm.NewClient(cl).CreateTopic(within(t), 1, 3, nil, "t"); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	written := 0
@@ -236,28 +235,28 @@ func TestAcknowledgedRecordsSurviveTheirLeader(t *testing.T) {
 	}
 	for round := range 2 {
 		write(100)
-		p := s.until(round%3, "t", 0, "in sync", func(p *metadata.Partition) bool {
+		p := s.awaitPartition(round%3, "t", 0, "in sync", func(p *metadata.Partition) bool {
 			return len(p.ISR) == 3 && p.Leader >= 0
 		})
-		off := s.place(p.Leader)
-		s.kill(off, vfs.Reordered, uint64(round))
-		began := time.Now()
+		victim := s.indexOf(p.Leader)
+		s.kill(victim, vfs.Reordered, uint64(round))
+		start := time.Now()
 		write(1)
-		t.Logf("round %d: next acknowledgement after %v", round, time.Since(began))
+		t.Logf("round %d: next acknowledgement after %v", round, time.Since(start))
 		write(100)
-		s.start(off)
-		s.ready(off)
+		s.start(victim)
+		s.ready(victim)
 	}
-	p := s.until(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
-	consume(t, s.nodes[s.place(p.Leader)].Addr(), "t", written)
+	p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
+	consume(t, s.nodes[s.indexOf(p.Leader)].Addr(), "t", written)
 }
 
-// TestRollingRestart stops one node after the other, in order. Each hands over what it leads, so
-// that a producer hardly notices, and comes back to it.
+// Each node is shut down cleanly and restarted in turn. It transfers its leaderships first, so the producer is
+// barely interrupted.
 func TestRollingRestart(t *testing.T) {
-	s := runSeveral(t, 3, nil)
+	s := runCluster(t, 3, nil)
 	cl := s.client()
-	if _, err := kadm.NewClient(cl).CreateTopic(within(t), 1, 3, nil, "t"); err != nil {
+	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -270,29 +269,29 @@ func TestRollingRestart(t *testing.T) {
 		}
 	})
 	for i := range s.nodes {
-		s.until(i, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
+		s.awaitPartition(i, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
 		if err := s.stops[i](); err != nil {
 			t.Error(err)
 		}
-		s.machines[i].kill()
+		s.hosts[i].kill()
 		s.start(i)
 		s.ready(i)
 	}
 	stop()
 	producer.Wait()
 	t.Logf("%d records, the longest time without an acknowledgement: %v", written, gap)
-	p := s.until(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
-	consume(t, s.nodes[s.place(p.Leader)].Addr(), "t", written)
+	p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
+	consume(t, s.nodes[s.indexOf(p.Leader)].Addr(), "t", written)
 }
 
-// persist asks again while there is an error, with a client of its own each time: one that can't reach
-// a coordinator doesn't look for another.
-func (s *several) persist(ask func(*kadm.Client) error) {
+// retryAdmin retries call until it succeeds. It uses a new client each time, because a client that cannot reach a
+// coordinator does not look for another.
+func (s *testCluster) retryAdmin(call func(*kadm.Client) error) {
 	s.Helper()
-	err := errOff
-	for end := time.Now().Add(limit); err != nil && time.Now().Before(end); {
+	err := errKilled
+	for end := time.Now().Add(testTimeout); err != nil && time.Now().Before(end); {
 		adm := kadm.NewClient(s.client())
-		err = ask(adm)
+		err = call(adm)
 		adm.Close()
 	}
 	if err != nil {
@@ -300,36 +299,35 @@ func (s *several) persist(ask func(*kadm.Client) error) {
 	}
 }
 
-// TestGroupsMoveWithTheirCoordinator: what a group has committed is there when the broker that
-// coordinated it is gone, also what it committed last.
-func TestGroupsMoveWithTheirCoordinator(t *testing.T) {
-	s := runSeveral(t, 3, config.Map{"offsets.topic.num.partitions": "1"})
-	if _, err := kadm.NewClient(s.client()).CreateTopic(within(t), 1, 3, nil, "t"); err != nil {
+// A group's committed offsets, including the latest, survive the loss of its coordinator.
+func TestOffsetsSurviveCoordinatorFailover(t *testing.T) {
+	s := runCluster(t, 3, config.Map{"offsets.topic.num.partitions": "1"})
+	if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	commit := func(at int64) {
 		t.Helper()
 		o := make(kadm.Offsets)
 		o.AddOffset("t", 0, at, -1)
-		s.persist(func(adm *kadm.Client) error {
-			return adm.CommitAllOffsets(within(t), "g", o)
+		s.retryAdmin(func(adm *kadm.Client) error {
+			return adm.CommitAllOffsets(testContext(t), "g", o)
 		})
 	}
 	commit(1)
-	p := s.until(0, "__consumer_offsets", 0, "in sync", func(p *metadata.Partition) bool {
+	p := s.awaitPartition(0, "__consumer_offsets", 0, "in sync", func(p *metadata.Partition) bool {
 		return len(p.ISR) == 3 && p.Leader >= 0
 	})
 	commit(7)
-	s.kill(s.place(p.Leader), vfs.Synced, 0)
-	began := time.Now()
+	s.kill(s.indexOf(p.Leader), vfs.Synced, 0)
+	start := time.Now()
 	var got kadm.OffsetResponses
-	s.persist(func(adm *kadm.Client) (err error) {
-		got, err = adm.FetchOffsets(within(t), "g")
+	s.retryAdmin(func(adm *kadm.Client) (err error) {
+		got, err = adm.FetchOffsets(testContext(t), "g")
 		return err
 	})
 	if o, _ := got.Lookup("t", 0); o.At != 7 {
 		t.Fatalf("the committed offset is %d", o.At)
 	}
-	t.Log("the group is there again after", time.Since(began))
+	t.Log("the group is there again after", time.Since(start))
 	commit(8)
 }

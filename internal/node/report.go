@@ -7,31 +7,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// Report is what a start found and what it offers, for whoever started the broker.
+// Report summarizes a broker's state after startup.
 type Report struct {
-	Dirs       []string // the log dirs, in the order of the configuration
-	Offline    []string // those of Dirs that can't be used
-	Partitions int      // with a log in one of Dirs
-	Bytes      int64    // in their segments
-	Clean      bool     // the run before this one stopped in order
+	Dirs       []string // log dirs, in configuration order
+	Offline    []string // the unusable subset of Dirs
+	Partitions int      // number of partition logs in Dirs
+	Bytes      int64    // total size of their segments
+	Clean      bool     // the previous run shut down cleanly
 	Listeners  []ListenerReport
-	// Ceiling is log.retention.disk.usage.percent in force, 100 if nothing is deleted for want of room.
+	// Ceiling is the effective log.retention.disk.usage.percent; 100 disables deletion for disk space.
 	Ceiling int
 
-	// Node is this node's id, and Nodes how many the cluster has, this one included.
+	// Node is this node's ID. Nodes is the size of the cluster, including this node.
 	Node, Nodes int
-	// Cluster is the host:port at which other nodes reach this one, "" if it is alone.
+	// Cluster is this node's inter-node RPC address, or "" if it is standalone.
 	Cluster string
 }
 
 // ListenerReport is one Kafka listener.
 type ListenerReport struct {
 	Name       string
-	Host       string // it is bound to; "" is every interface
-	Advertised string // host:port that clients are told
+	Host       string // bound host; "" means all interfaces
+	Advertised string // host:port advertised to clients
 }
 
-// Report tells what the start found; valid once Ready.
+// Report returns the startup summary. It is valid once Ready is closed.
 func (n *Node) Report() Report {
 	var r Report
 	for _, d := range n.dirs.List() {
@@ -48,12 +48,12 @@ func (n *Node) Report() Report {
 	r.Ceiling = config.DiskUsagePercent(n.current.Load())
 	r.Node, r.Nodes = int(n.store.Self()), 1
 	if n.peers != nil {
-		r.Cluster, r.Nodes = n.peers.self.Address, n.peers.count()
+		r.Cluster, r.Nodes = n.peers.self.Address, n.peers.nodeCount()
 	}
 	advertised, err := n.advertised()
 	for i, e := range n.endpoints.Listen {
 		l := ListenerReport{Name: e.Name, Host: e.Host}
-		if err == nil { // else the registration would have failed
+		if err == nil { // otherwise registration would have failed
 			at := advertised[i]
 			l.Advertised = net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port)))
 		}

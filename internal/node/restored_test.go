@@ -14,17 +14,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestMetadataRestoredFromAnOlderCopy: the partitions have had other leaders since the copy was made,
-// who wrote in epochs that the metadata would give again. All replicas follow, no record is lost, and
-// new ones can be told from the old.
+// Since the backup, other leaders have written in epochs that the restored metadata would assign again. All replicas
+// must follow, no record may be lost, and no epoch may be reused.
 func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
-	s := runSeveral(t, 3, nil)
-	if _, err := kadm.NewClient(s.client()).CreateTopic(within(t), 1, 3, nil, "t"); err != nil {
+	s := runCluster(t, 3, nil)
+	if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)
 	}
 	inSync := func(p *metadata.Partition) bool { return len(p.ISR) == 3 && p.Leader >= 0 }
 	produce(t, s.client(), "t", 0, 10)
-	before := s.until(0, "t", 0, "in sync", inSync)
+	before := s.awaitPartition(0, "t", 0, "in sync", inSync)
 	copies := make([]*vfs.Mem, len(s.disks))
 	for i, d := range s.disks {
 		copies[i] = d.Crash(vfs.Written, 0)
@@ -33,16 +32,16 @@ func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
 		if err := s.stops[i](); err != nil {
 			t.Error(err)
 		}
-		s.machines[i].kill()
+		s.hosts[i].kill()
 		produce(t, s.client(), "t", 10+i, 11+i)
 		s.start(i)
 		s.ready(i)
-		s.until(i, "t", 0, "in sync", inSync)
+		s.awaitPartition(i, "t", 0, "in sync", inSync)
 	}
-	later := s.until(0, "t", 0, "in sync", inSync)
+	later := s.awaitPartition(0, "t", 0, "in sync", inSync)
 	for i := range s.nodes {
 		s.kill(i, vfs.Written, 0)
-		replaceTree(t, s.disks[i], copies[i], "/data/"+raftFolder)
+		replaceTree(t, s.disks[i], copies[i], "/data/"+raftDirName)
 	}
 	for i := range s.nodes {
 		s.start(i)
@@ -51,28 +50,28 @@ func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
 		s.ready(i)
 	}
 	produce(t, s.client(), "t", 13, 20)
-	after := s.until(0, "t", 0, "in sync", inSync)
+	after := s.awaitPartition(0, "t", 0, "in sync", inSync)
 	t.Logf("epochs: %d in the copy, %d in the logs, then %d", before.LeaderEpoch, later.LeaderEpoch,
 		after.LeaderEpoch)
 	if after.LeaderEpoch <= later.LeaderEpoch {
-		t.Error("a leader epoch was given twice")
+		t.Error("a leader epoch was reused")
 	}
-	consume(t, s.nodes[s.place(after.Leader)].Addr(), "t", 20)
+	consume(t, s.nodes[s.indexOf(after.Leader)].Addr(), "t", 20)
 }
 
-// TestWhatHelpsWhenTheMetadataLogEnds: the node names the directory to move away, if others have what it holds.
-func TestWhatHelpsWhenTheMetadataLogEnds(t *testing.T) {
-	for err, helps := range map[error]bool{
-		raft.ErrContradicted: true, raft.ErrCorrupt: true, raft.ErrNotUnderstood: false,
+// The error names the directory to move away if the other nodes can restore it.
+func TestMetadataLogErrorSuggestsRecovery(t *testing.T) {
+	for err, wantHint := range map[error]bool{
+		raft.ErrAppliedConflict: true, raft.ErrCorrupt: true, raft.ErrUnsupportedFormat: false,
 	} {
-		said := explainEnd(fmt.Errorf("entry 7: %w", err), "/data/__raft", false)
-		if !errors.Is(said, err) || strings.Contains(said.Error(), "move /data/__raft away") != helps {
-			t.Errorf("%v", said)
+		got := metadataLogError(fmt.Errorf("entry 7: %w", err), "/data/__raft", false)
+		if !errors.Is(got, err) || strings.Contains(got.Error(), "move /data/__raft away") != wantHint {
+			t.Errorf("%v", got)
 		}
 	}
 }
 
-// replaceTree makes a folder what it is in another file system.
+// replaceTree replaces a directory with its copy from another file system.
 func replaceTree(t *testing.T, to, from vfs.FS, dir string) {
 	t.Helper()
 	if err := to.RemoveAll(dir); err != nil {

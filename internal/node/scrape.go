@@ -12,10 +12,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/replication"
 )
 
-// newMetrics makes the registry. What it shows before the parts are there is that they aren't.
+// newMetrics creates the registry. Until components register their metrics, it reports only that the node is not
+// ready.
 func (n *Node) newMetrics() *metrics.Metrics {
 	m := metrics.New(metrics.Options{
-		Build:     build(),
+		Build:     buildInfo(),
 		Limits:    n.seriesLimits(),
 		APIName:   func(key int16) string { return protocol.Key(key).String() },
 		ErrorName: func(code int16) string { return protocol.Error(code).Name() },
@@ -24,18 +25,18 @@ func (n *Node) newMetrics() *metrics.Metrics {
 	return m
 }
 
-// metadataCounts is what happened to the metadata log since start.
+// metadataCounts holds the metadata log's statistics since startup.
 type metadataCounts struct {
 	proposed, applied, failover metrics.Histogram
 	records                     metrics.Counter
 }
 
-func (c *metadataCounts) apply(took time.Duration, records int) {
-	c.applied.Observe(took)
+func (c *metadataCounts) apply(elapsed time.Duration, records int) {
+	c.applied.Observe(elapsed)
 	c.records.Add(records)
 }
 
-// seriesLimits bound the series that grow with what the cluster holds.
+// seriesLimits returns the cardinality limits for per-topic, per-group and per-partition series.
 func (n *Node) seriesLimits() metrics.Limits {
 	return metrics.Limits{
 		Topics:     config.MetricsTopicsMax.In(n.static),
@@ -44,10 +45,10 @@ func (n *Node) seriesLimits() metrics.Limits {
 	}
 }
 
-// measureNode shows who this is, how long its start took, and what its connections wait for.
-func (n *Node) measureNode(start time.Duration) {
-	n.count(metrics.UncleanElections, &n.controller.UncleanElections)
-	n.count(metrics.ReplicaRebuilds, &n.replicas.Rebuilds)
+// registerNodeMetrics exports the node's identity, its startup time and its request queues.
+func (n *Node) registerNodeMetrics(start time.Duration) {
+	n.registerCounter(metrics.UncleanElections, &n.controller.UncleanElections)
+	n.registerCounter(metrics.ReplicaRebuilds, &n.replicas.Rebuilds)
 	n.metrics.Collect(func(emit metrics.Emit) {
 		rack := config.BrokerRack.In(n.static)
 		emit(metrics.NodeInfo, 1, strconv.Itoa(int(n.store.Self())), n.ClusterID(), rack)
@@ -60,14 +61,14 @@ func (n *Node) measureNode(start time.Duration) {
 	})
 }
 
-// measureMetadata shows the metadata log, and the partitions that it knows.
-func (n *Node) measureMetadata() {
+// registerMetadataMetrics exports the metrics of the metadata log and the cluster's partitions.
+func (n *Node) registerMetadataMetrics() {
 	n.metrics.Histogram(metrics.MetadataPropose, &n.metadata.proposed)
 	n.metrics.Histogram(metrics.Failover, &n.metadata.failover)
 	n.metrics.Histogram(metrics.MetadataApply, &n.metadata.applied)
 	n.metrics.Collect(n.scrapeQuorum)
-	n.metrics.CollectSlowly(n.scrapeMetadataDisk)
-	n.metrics.CollectSlowly(n.scrapePartitions)
+	n.metrics.CollectAsync(n.scrapeMetadataDisk)
+	n.metrics.CollectAsync(n.scrapePartitions)
 }
 
 func (n *Node) scrapeQuorum(emit metrics.Emit) {
@@ -91,8 +92,7 @@ func (n *Node) scrapeQuorum(emit metrics.Emit) {
 	emit(metrics.BrokersFenced, float64(fenced))
 }
 
-// scrapeMetadataDisk shows what the metadata log takes on disk. A disk that can't be read shows
-// nothing.
+// scrapeMetadataDisk emits the metadata log's disk usage, or nothing if the disk is unreadable.
 func (n *Node) scrapeMetadataDisk(emit metrics.Emit) {
 	s, err := n.raft.DiskStats()
 	if err != nil {
@@ -104,7 +104,7 @@ func (n *Node) scrapeMetadataDisk(emit metrics.Emit) {
 	emit(metrics.MetadataSnapshotTime, unixSeconds(s.SnapshotTime))
 }
 
-// unixSeconds is a time as Prometheus shows it; the zero time is 0.
+// unixSeconds converts t to a Prometheus timestamp. The zero time becomes 0.
 func unixSeconds(t time.Time) float64 {
 	if t.IsZero() {
 		return 0
@@ -112,7 +112,7 @@ func unixSeconds(t time.Time) float64 {
 	return float64(t.UnixMilli()) / 1000
 }
 
-// scrapePartitions shows the cluster's partitions and this broker's replicas.
+// scrapePartitions emits the metrics of the cluster's partitions and this broker's replicas.
 func (n *Node) scrapePartitions(emit metrics.Emit) {
 	image := n.raft.Image()
 	own := n.countReplicas(emit)
@@ -124,15 +124,15 @@ func (n *Node) scrapePartitions(emit metrics.Emit) {
 	emit(metrics.PartitionsReassigning, float64(reassigning))
 	emit(metrics.PreferredImbalance, float64(imbalance))
 	emit(metrics.ReplicaLagMax, float64(own.lag))
-	counts := new(replication.Counts) // one broker follows none, and loses and wins no in-sync replica
+	counts := new(replication.Counters) // all zero on a standalone node
 	if n.replicating != nil {
-		counts = &n.replicating.Counts
+		counts = &n.replicating.Counters
 	}
 	emit(metrics.ISRShrinks, float64(counts.Shrinks.Load()))
 	emit(metrics.ISRExpands, float64(counts.Expands.Load()))
 }
 
-// countPartitions looks at all partitions of the cluster.
+// countPartitions scans all partitions of the cluster.
 func countPartitions(image *metadata.Image) (leaderless, reassigning, imbalance int) {
 	for t := range image.Topics() {
 		for _, p := range t.Partitions {
@@ -150,54 +150,54 @@ func countPartitions(image *metadata.Image) (leaderless, reassigning, imbalance 
 	return leaderless, reassigning, imbalance
 }
 
-// replicaCounts sums up this broker's replicas.
+// replicaCounts aggregates the state of this broker's replicas.
 type replicaCounts struct {
 	total, leading, offline, ledOffline    int
 	underReplicated, underMinISR, atMinISR int
 	waiting                                int
-	lag                                    int64 // the largest
+	lag                                    int64 // maximum over all replicas
 }
 
-// countReplicas sums up the replicas, and shows each of them if they are few.
+// countReplicas aggregates the replicas. If they are within the series limit, it also emits each one.
 func (n *Node) countReplicas(emit metrics.Emit) *replicaCounts {
 	c := new(replicaCounts)
 	n.replicas.All(func(*replica.Partition) bool {
 		c.total++
 		return true
 	})
-	few := c.total <= n.metrics.Limits().Partitions
-	emit(metrics.PartitionSeries, metrics.Bool(few))
+	perPartition := c.total <= n.metrics.Limits().Partitions
+	emit(metrics.PartitionSeries, metrics.Bool(perPartition))
 	n.replicas.All(func(p *replica.Partition) bool {
 		s := p.Stats()
 		c.add(n.store.Self(), s)
-		if few {
-			showPartition(emit, p, s)
+		if perPartition {
+			emitPartition(emit, p, s)
 		}
 		return true
 	})
 	return c
 }
 
-// showPartition shows one replica. A partition without a log has no offsets.
-func showPartition(emit metrics.Emit, p *replica.Partition, s replica.Stats) {
+// emitPartition emits the metrics of one replica. It omits offsets if the replica has no log.
+func emitPartition(emit metrics.Emit, p *replica.Partition, s replica.Stats) {
 	index := strconv.Itoa(int(p.Index))
-	show := func(m *metrics.Metric, value float64) { emit(m, value, p.Topic, index) }
-	show(metrics.PartitionLeader, float64(s.Leader))
-	show(metrics.PartitionReplicas, float64(s.Replicas))
-	show(metrics.PartitionISR, float64(len(s.InSync.Agreed)))
-	show(metrics.PartitionUnderReplicated, metrics.Bool(len(s.InSync.Agreed) < s.Replicas))
-	show(metrics.PartitionOffline, metrics.Bool(s.Leader < 0 || s.Offline))
+	emitValue := func(m *metrics.Metric, value float64) { emit(m, value, p.Topic, index) }
+	emitValue(metrics.PartitionLeader, float64(s.Leader))
+	emitValue(metrics.PartitionReplicas, float64(s.Replicas))
+	emitValue(metrics.PartitionISR, float64(len(s.ISRState.ISR)))
+	emitValue(metrics.PartitionUnderReplicated, metrics.Bool(len(s.ISRState.ISR) < s.Replicas))
+	emitValue(metrics.PartitionOffline, metrics.Bool(s.Leader < 0 || s.Offline))
 	if s.Log == nil {
 		return
 	}
 	log := s.Log.Stats()
-	show(metrics.PartitionStart, float64(s.Log.Start()))
-	show(metrics.PartitionEnd, float64(s.Log.End()))
-	show(metrics.PartitionHighWatermark, float64(s.HighWatermark))
-	show(metrics.PartitionSize, float64(log.Bytes))
-	show(metrics.PartitionSegments, float64(log.Segments))
-	if most := s.Log.Config().RetentionBytes; most > 0 {
-		show(metrics.PartitionRetention, 100*float64(log.Bytes)/float64(most))
+	emitValue(metrics.PartitionStart, float64(s.Log.Start()))
+	emitValue(metrics.PartitionEnd, float64(s.Log.End()))
+	emitValue(metrics.PartitionHighWatermark, float64(s.HighWatermark))
+	emitValue(metrics.PartitionSize, float64(log.Bytes))
+	emitValue(metrics.PartitionSegments, float64(log.Segments))
+	if limit := s.Log.Config().RetentionBytes; limit > 0 {
+		emitValue(metrics.PartitionRetention, 100*float64(log.Bytes)/float64(limit))
 	}
 }
 
@@ -216,13 +216,13 @@ func (c *replicaCounts) add(self metadata.BrokerID, s replica.Stats) {
 	if s.Leading {
 		c.leading++
 	}
-	if len(s.InSync.Agreed) < s.Replicas {
+	if len(s.ISRState.ISR) < s.Replicas {
 		c.underReplicated++
 	}
 	switch {
-	case len(s.InSync.Agreed) < s.MinISR:
+	case len(s.ISRState.ISR) < s.MinISR:
 		c.underMinISR++
-	case len(s.InSync.Agreed) == s.MinISR:
+	case len(s.ISRState.ISR) == s.MinISR:
 		c.atMinISR++
 	}
 }

@@ -20,7 +20,7 @@ func BenchmarkScrape(b *testing.B) {
 			adm := kadm.NewClient(client(b, n.Addr()))
 			for i := range 10 {
 				topic := fmt.Sprint("topic-", i)
-				if _, err := adm.CreateTopic(within(b), 1000, 1, nil, topic); err != nil {
+				if _, err := adm.CreateTopic(testContext(b), 1000, 1, nil, topic); err != nil {
 					b.Fatal(err)
 				}
 			}

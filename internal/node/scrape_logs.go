@@ -9,9 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/retention"
 )
 
-// measureLogs shows the log directories, what the start found on them, and what happened to the
-// logs since.
-func (n *Node) measureLogs(recovery time.Duration) {
+// registerLogMetrics exports the metrics of the log dirs, log recovery and the cleaner.
+func (n *Node) registerLogMetrics(recovery time.Duration) {
 	logs, c := len(n.dirs.Logs()), n.dirs.Counters()
 	_, clean := n.dirs.CleanShutdown()
 	n.metrics.Collect(func(emit metrics.Emit) {
@@ -20,43 +19,43 @@ func (n *Node) measureLogs(recovery time.Duration) {
 		emit(metrics.RecoveryLogs, float64(logs))
 		emit(metrics.RecoveryBytes, float64(c.RecoveredBytes.Load()))
 		emit(metrics.LogOpenFiles, float64(n.dirs.OpenFiles()))
-		for _, d := range n.dirs.Rooms() { // not in scrapeDirs, which blocks on a stalled disk
+		for _, d := range n.dirs.Statuses() { // not in scrapeDirs, which blocks on a stalled disk
 			emit(metrics.LogDirStalled, metrics.Bool(d.Health.Stall() != 0), d.Path)
 		}
 	})
-	n.count(metrics.LogDirStalls, &c.Stalls)
-	n.count(metrics.RecoveryTornTails, &c.TornTails)
-	n.count(metrics.RecoveryDamage, &c.MiddleDamage)
-	n.count(metrics.RecoveryIndexes, &c.RebuiltIndexes)
-	n.count(metrics.LogAppendFailures, &c.FailedAppends)
-	n.count(metrics.LogReadDamage, &c.ReadDamage)
-	n.count(metrics.LogDeletedSegments, &c.DeletedSegments)
-	n.measureCleaner()
-	n.metrics.CollectSlowly(n.scrapeDirs)
+	n.registerCounter(metrics.LogDirStalls, &c.Stalls)
+	n.registerCounter(metrics.RecoveryTornTails, &c.TornTails)
+	n.registerCounter(metrics.RecoveryCorruptions, &c.MidLogCorruptions)
+	n.registerCounter(metrics.RecoveryIndexes, &c.RebuiltIndexes)
+	n.registerCounter(metrics.LogAppendFailures, &c.FailedAppends)
+	n.registerCounter(metrics.LogCorruptReads, &c.ReadCorruptions)
+	n.registerCounter(metrics.LogDeletedSegments, &c.DeletedSegments)
+	n.registerCleanerMetrics()
+	n.metrics.CollectAsync(n.scrapeDirs)
 }
 
-func (n *Node) count(m *metrics.Metric, c *atomic.Int64) {
+func (n *Node) registerCounter(m *metrics.Metric, c *atomic.Int64) {
 	n.metrics.Value(m, func() float64 { return float64(c.Load()) })
 }
 
-func (n *Node) measureCleaner() {
+func (n *Node) registerCleanerMetrics() {
 	c := n.dirs.CleanerCounters()
-	n.count(metrics.CleanerRuns, &c.Passes)
-	n.count(metrics.CleanerFailures, &c.Failures)
-	n.count(metrics.CleanerReadBytes, &c.BytesRead)
-	n.count(metrics.CleanerWrittenBytes, &c.BytesWritten)
-	n.count(metrics.CleanerReadRecords, &c.RecordsRead)
-	n.count(metrics.CleanerKeptRecords, &c.RecordsKept)
-	n.count(metrics.CleanerUncleanable, &c.Uncleanable)
+	n.registerCounter(metrics.CleanerRuns, &c.Passes)
+	n.registerCounter(metrics.CleanerFailures, &c.Failures)
+	n.registerCounter(metrics.CleanerReadBytes, &c.BytesRead)
+	n.registerCounter(metrics.CleanerWrittenBytes, &c.BytesWritten)
+	n.registerCounter(metrics.CleanerReadRecords, &c.RecordsRead)
+	n.registerCounter(metrics.CleanerKeptRecords, &c.RecordsKept)
+	n.registerCounter(metrics.CleanerUncleanable, &c.Uncleanable)
 	n.metrics.Collect(func(emit metrics.Emit) {
 		emit(metrics.CleanerSeconds, time.Duration(c.Nanos.Load()).Seconds())
 		emit(metrics.CleanerMaxDirty, float64(c.MaxDirty.Load())/100)
-		emit(metrics.CleanerLastLook, float64(c.LastLook.Load())/1000)
+		emit(metrics.CleanerLastScan, float64(c.LastScan.Load())/1000)
 	})
 }
 
-// measureDisks shows what keeps the disks from filling up.
-func measureDisks(m *metrics.Metrics, disks *diskmonitor.Monitor) {
+// registerDiskMetrics exports the disk monitor's metrics.
+func registerDiskMetrics(m *metrics.Metrics, disks *diskmonitor.Monitor) {
 	m.Collect(func(emit metrics.Emit) {
 		r, paused := disks.Report(), 0
 		for _, d := range r.Disks {
@@ -75,12 +74,12 @@ func measureDisks(m *metrics.Metrics, disks *diskmonitor.Monitor) {
 		}
 		for _, t := range r.Topics[:min(len(r.Topics), m.Limits().Topics)] {
 			emit(metrics.TopicShare, float64(t.Limit), t.Name)
-			emit(metrics.TopicHeld, float64(t.Size), t.Name)
+			emit(metrics.TopicSize, float64(t.Size), t.Name)
 		}
 	})
 }
 
-// scrapeDirs shows the log directories, and their logs in sum.
+// scrapeDirs emits per-directory metrics and totals over all logs.
 func (n *Node) scrapeDirs(emit metrics.Emit) {
 	offline, segments, producers := 0, 0, 0
 	dirs := n.dirs.Stats()

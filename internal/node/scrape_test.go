@@ -23,12 +23,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// scraped are the series of a scrape, by name and labels as they are written.
-type scraped map[string]float64
+// samples maps each series of a scrape, written as name and labels, to its value.
+type samples map[string]float64
 
-func scrape(t *testing.T, n *running) scraped {
+func scrape(t *testing.T, n *runningNode) samples {
 	t.Helper()
-	out := make(scraped)
+	out := make(samples)
 	for line := range strings.Lines(get(t, n, "/metrics")) {
 		series, value, _ := strings.Cut(strings.TrimSpace(line), "} ")
 		if series += "}"; value == "" {
@@ -46,8 +46,8 @@ func scrape(t *testing.T, n *running) scraped {
 	return out
 }
 
-// wants compares some series of a scrape.
-func (s scraped) wants(t *testing.T, want scraped) {
+// expect checks the values of the given series.
+func (s samples) expect(t *testing.T, want samples) {
 	t.Helper()
 	for _, series := range slices.Sorted(maps.Keys(want)) {
 		if got, ok := s[series]; !ok || got != want[series] {
@@ -56,8 +56,8 @@ func (s scraped) wants(t *testing.T, want scraped) {
 	}
 }
 
-// names are the metrics of a scrape that are ours.
-func (s scraped) names() map[string]bool {
+// names returns the names of Jocko's own metrics in the scrape.
+func (s samples) names() map[string]bool {
 	out := make(map[string]bool)
 	for series := range s {
 		name, _, _ := strings.Cut(series, "{")
@@ -71,17 +71,17 @@ func (s scraped) names() map[string]bool {
 	return out
 }
 
-// scraping is a node that can be scraped.
-func scraping(t *testing.T, env Env, overrides config.Map) *running {
+// runWithMetrics starts a node with an admin endpoint.
+func runWithMetrics(t *testing.T, env Env, overrides config.Map) *runningNode {
 	t.Helper()
 	all := config.Map{"admin.listener": "127.0.0.1:0", "offsets.topic.num.partitions": "1"}
 	maps.Copy(all, overrides)
 	return run(t, env, all)
 }
 
-// brokenDir is a node with two log directories; writes to records of the second fail from the
-// moment that broken says so. Topic t has two partitions, and so has u, one in each directory.
-func brokenDir(t *testing.T) (n *running, broken *atomic.Bool) {
+// runWithFaultyDir starts a node with two log dirs. Writes to the second fail once broken is set. Topics t and u
+// each have one partition in each dir.
+func runWithFaultyDir(t *testing.T) (n *runningNode, broken *atomic.Bool) {
 	t.Helper()
 	broken = new(atomic.Bool)
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
@@ -90,13 +90,13 @@ func brokenDir(t *testing.T) (n *running, broken *atomic.Bool) {
 		}
 		return nil
 	})
-	n = scraping(t, Env{FS: fs}, config.Map{
+	n = runWithMetrics(t, Env{FS: fs}, config.Map{
 		"log.dirs": "/data,/data2", "log.flush.interval.messages": "1",
 	})
 	cl := client(t, n.Addr())
 	adm := kadm.NewClient(cl)
 	for _, topic := range []string{"t", "u"} {
-		if _, err := adm.CreateTopic(within(t), 2, 1, nil, topic); err != nil {
+		if _, err := adm.CreateTopic(testContext(t), 2, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
 		for p := range int32(2) {
@@ -108,17 +108,17 @@ func brokenDir(t *testing.T) (n *running, broken *atomic.Bool) {
 	return n, broken
 }
 
-// send produces a record to a partition, once.
-func send(t *testing.T, n *running, topic string, partition int32) error {
+// send produces one record to a partition without retries.
+func send(t *testing.T, n *runningNode, topic string, partition int32) error {
 	t.Helper()
 	cl := client(t, n.Addr(), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
 		kgo.RecordRetries(0), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	r := &kgo.Record{Topic: topic, Partition: partition, Value: []byte("value")}
-	return cl.ProduceSync(within(t), r).FirstErr()
+	return cl.ProduceSync(testContext(t), r).FirstErr()
 }
 
-// inDir finds a partition of topic t by its log directory.
-func inDir(t *testing.T, n *running, dir string) int32 {
+// partitionInDir returns the partition of topic t that is in dir.
+func partitionInDir(t *testing.T, n *runningNode, dir string) int32 {
 	t.Helper()
 	for p := range int32(2) {
 		if n.dirs.Get(commitlog.TP{Topic: "t", Partition: p}).Dir() == dir {
@@ -129,26 +129,25 @@ func inDir(t *testing.T, n *running, dir string) int32 {
 	return -1
 }
 
-// TestScrapeHasEveryMetric: what is declared, and so documented, is exposed after a little work,
-// and nothing else is.
+// After some activity, exactly the declared (and thus documented) metrics are exposed.
 func TestScrapeHasEveryMetric(t *testing.T) {
-	n, broken := brokenDir(t)
+	n, broken := runWithFaultyDir(t)
 	cl := client(t, n.Addr())
 	adm := kadm.NewClient(cl)
 	commit(t, cl, "g", "t", 1)
-	good := inDir(t, n, "/data")
+	good := partitionInDir(t, n, "/data")
 	if code := fetchOnce(t, n, "t", good, 0); code != 0 {
-		t.Errorf("a fetch was answered with %d", code)
+		t.Errorf("fetch returned error code %d", code)
 	}
-	adm.DeleteTopics(within(t), "no-such-topic") // its errors are counted
-	bad := inDir(t, n, "/data2")
+	adm.DeleteTopics(testContext(t), "no-such-topic") // its errors are counted
+	bad := partitionInDir(t, n, "/data2")
 	broken.Store(true)
 	if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
 		t.Errorf("produce on a broken disk: %v", err)
 	}
 	fetchOnce(t, n, "t", bad, 0)
 	limits := map[string]*string{"retention.bytes": kadm.StringPtr("1048576"), "retention.topic.bytes": kadm.StringPtr("2097152")}
-	if _, err := adm.CreateTopic(within(t), 1, 1, limits, "limited"); err != nil {
+	if _, err := adm.CreateTopic(testContext(t), 1, 1, limits, "limited"); err != nil {
 		t.Fatal(err)
 	}
 	n.disks.Pass(t.Context())
@@ -174,13 +173,13 @@ func commit(t *testing.T, cl *kgo.Client, group, topic string, at int64) {
 	t.Helper()
 	offsets := make(kadm.Offsets)
 	offsets.AddOffset(topic, 0, at, -1)
-	if err := kadm.NewClient(cl).CommitAllOffsets(within(t), group, offsets); err != nil {
+	if err := kadm.NewClient(cl).CommitAllOffsets(testContext(t), group, offsets); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // fetchOnce sends one fetch request for a partition, and returns the error code for it.
-func fetchOnce(t *testing.T, n *running, topic string, partition int32, wait time.Duration) int16 {
+func fetchOnce(t *testing.T, n *runningNode, topic string, partition int32, wait time.Duration) int16 {
 	t.Helper()
 	rq := kmsg.NewPtrFetchRequest()
 	rq.MaxBytes, rq.MinBytes = 1<<20, 1
@@ -192,7 +191,7 @@ func fetchOnce(t *testing.T, n *running, topic string, partition int32, wait tim
 	ft.Partitions = append(ft.Partitions, fp)
 	rq.Topics = append(rq.Topics, ft)
 	cl := client(t, n.Addr(), kgo.MaxVersions(kversion.V2_7_0()))
-	rsp, err := rq.RequestWith(within(t), cl)
+	rsp, err := rq.RequestWith(testContext(t), cl)
 	if err != nil {
 		t.Error(err)
 		return -1
@@ -200,11 +199,11 @@ func fetchOnce(t *testing.T, n *running, topic string, partition int32, wait tim
 	return rsp.Topics[0].Partitions[0].ErrorCode
 }
 
-// TestScrapeOfAFailedDir: a disk fails under one of two log directories.
-func TestScrapeOfAFailedDir(t *testing.T) {
-	n, broken := brokenDir(t)
+// One of two log dirs fails.
+func TestScrapeOfFailedDir(t *testing.T) {
+	n, broken := runWithFaultyDir(t)
 	before := scrape(t, n)
-	before.wants(t, scraped{
+	before.expect(t, samples{
 		"jocko_log_dirs": 2, "jocko_log_dirs_offline": 0, "jocko_partitions_offline": 0,
 		"jocko_replicas_offline": 0, "jocko_replicas": 4, "jocko_leaders": 4,
 		"jocko_topics": 2, "jocko_partitions": 4, "jocko_log_append_failures_total": 0,
@@ -220,12 +219,12 @@ func TestScrapeOfAFailedDir(t *testing.T) {
 	if before[`jocko_log_dir_log_bytes{dir="/data2"}`] <= 0 {
 		t.Error("logs with records take no space")
 	}
-	bad := inDir(t, n, "/data2")
+	bad := partitionInDir(t, n, "/data2")
 	broken.Store(true)
 	if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
 		t.Errorf("produce on a broken disk: %v", err)
 	}
-	scrape(t, n).wants(t, scraped{
+	scrape(t, n).expect(t, samples{
 		"jocko_log_dirs": 2, "jocko_log_dirs_offline": 1, "jocko_partitions_offline": 2,
 		"jocko_replicas_offline": 2, "jocko_replicas": 4, "jocko_leaders": 2,
 		`jocko_log_dir_offline{dir="/data"}`: 0, `jocko_log_dir_offline{dir="/data2"}`: 1,
@@ -235,15 +234,15 @@ func TestScrapeOfAFailedDir(t *testing.T) {
 	})
 }
 
-// TestScrapeOfGroups: a group commits, falls behind, and has a member.
+// A group commits, lags, and gains a member.
 func TestScrapeOfGroups(t *testing.T) {
-	n := scraping(t, Env{}, nil)
+	n := runWithMetrics(t, Env{}, nil)
 	cl := client(t, n.Addr())
-	create(t, n.Addr(), "t")
+	createTopic(t, n.Addr(), "t")
 	produce(t, cl, "t", 0, 5)
 	commit(t, cl, "g", "t", 2)
 	m := scrape(t, n)
-	m.wants(t, scraped{
+	m.expect(t, samples{
 		`jocko_group_lag_records{group="g",topic="t"}`:                              3,
 		`jocko_group_lag_max_records{group="g",topic="t"}`:                          3,
 		`jocko_group_partition_lag_records{group="g",partition="0",topic="t"}`:      3,
@@ -251,7 +250,7 @@ func TestScrapeOfGroups(t *testing.T) {
 		"jocko_offset_commits_total":                                                1,
 		"jocko_group_offsets":                                                       1,
 		`jocko_groups{state="Empty",type="classic"}`:                                1,
-		// Series of what isn't there are 0, or an alert on them would never be resolved.
+		// Absent states are reported as 0, or alerts on them would never resolve.
 		`jocko_groups{state="Stable",type="classic"}`:  0,
 		`jocko_groups{state="Stable",type="consumer"}`: 0,
 		`jocko_group_members{type="classic"}`:          0, `jocko_group_members{type="consumer"}`: 0,
@@ -260,8 +259,8 @@ func TestScrapeOfGroups(t *testing.T) {
 		`jocko_coordinator_loading_partitions{coordinator="transaction"}`: 0,
 	})
 	member := joinGroup(t, n.Addr())
-	member.has(1)
-	scrape(t, n).wants(t, scraped{
+	member.awaitPartitions(1)
+	scrape(t, n).expect(t, samples{
 		`jocko_groups{state="Empty",type="classic"}`:   0,
 		`jocko_groups{state="Stable",type="classic"}`:  1,
 		`jocko_group_members{type="classic"}`:          1,
@@ -271,49 +270,49 @@ func TestScrapeOfGroups(t *testing.T) {
 		<-member.records
 	}
 	member.stop()
-	scrape(t, n).wants(t, scraped{
+	scrape(t, n).expect(t, samples{
 		`jocko_group_lag_records{group="g",topic="t"}`: 0,
 		`jocko_groups{state="Stable",type="classic"}`:  0,
 	})
 }
 
-// TestScrapeOfTransactions: a transaction is open, and then complete.
+// A transaction is opened and then completed.
 func TestScrapeOfTransactions(t *testing.T) {
-	n := scraping(t, Env{}, nil)
-	create(t, n.Addr(), "t")
+	n := runWithMetrics(t, Env{}, nil)
+	createTopic(t, n.Addr(), "t")
 	cl := client(t, n.Addr(), kgo.TransactionalID("x"))
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
 	produce(t, cl, "t", 0, 1)
 	open := scrape(t, n)
-	open.wants(t, scraped{
+	open.expect(t, samples{
 		"jocko_transactions_open": 1, `jocko_transactional_ids{state="Ongoing"}`: 1,
 		"jocko_producer_ids": 1,
 	})
-	if err := cl.EndTransaction(within(t), kgo.TryCommit); err != nil {
+	if err := cl.EndTransaction(testContext(t), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	// EndTxn is answered before the markers are written: the next transaction waits for them.
+	// EndTxn responds before the markers are written; the next transaction waits for them.
 	if err := cl.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
 	produce(t, cl, "t", 1, 2)
-	if err := cl.EndTransaction(within(t), kgo.TryAbort); err != nil {
+	if err := cl.EndTransaction(testContext(t), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
 	if later := scrape(t, n); later["jocko_transactions_oldest_seconds"] >
-		open["jocko_transactions_oldest_seconds"]+limit.Seconds() {
+		open["jocko_transactions_oldest_seconds"]+testTimeout.Seconds() {
 		t.Error("the first transaction counts as open after its end")
 	}
 }
 
 // TestScrapeOfCompaction compacts a log of one key.
 func TestScrapeOfCompaction(t *testing.T) {
-	n := scraping(t, Env{}, config.Map{"log.cleaner.backoff.ms": "1"})
+	n := runWithMetrics(t, Env{}, config.Map{"log.cleaner.backoff.ms": "1"})
 	cl := client(t, n.Addr(), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	policy, bytes := "compact", "1048576"
-	_, err := kadm.NewClient(cl).CreateTopic(within(t), 1, 1, map[string]*string{
+	_, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 1, map[string]*string{
 		"cleanup.policy": &policy, "segment.bytes": &bytes,
 	}, "t")
 	if err != nil {
@@ -321,16 +320,16 @@ func TestScrapeOfCompaction(t *testing.T) {
 	}
 	for range 12 {
 		r := &kgo.Record{Topic: "t", Key: []byte("k"), Value: make([]byte, 200<<10)}
-		if err := cl.ProduceSync(within(t), r).FirstErr(); err != nil {
+		if err := cl.ProduceSync(testContext(t), r).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	log := n.dirs.Get(commitlog.TP{Topic: "t"})
-	if err := n.dirs.CleanNow(within(t), log); err != nil && log.Stats().Segments > 3 {
-		t.Fatal(err) // else the cleaner itself was faster
+	if err := n.dirs.CleanNow(testContext(t), log); err != nil && log.Stats().Segments > 3 {
+		t.Fatal(err) // otherwise the background cleaner was faster
 	}
 	// The cleaner's own run is counted after the log has changed.
-	for ctx := within(t); scrape(t, n)["jocko_cleaner_runs_total"] == 0; runtime.Gosched() {
+	for ctx := testContext(t); scrape(t, n)["jocko_cleaner_runs_total"] == 0; runtime.Gosched() {
 		if ctx.Err() != nil {
 			t.Fatal("no run of the cleaner is counted")
 		}
@@ -349,21 +348,21 @@ func TestScrapeOfCompaction(t *testing.T) {
 		m["jocko_cleaner_kept_records_total"]; kept >= read {
 		t.Errorf("%v of %v records were kept of one key", kept, read)
 	}
-	m.wants(
+	m.expect(
 		t,
-		scraped{"jocko_cleaner_uncleanable_partitions": 0, "jocko_cleaner_failures_total": 0},
+		samples{"jocko_cleaner_uncleanable_partitions": 0, "jocko_cleaner_failures_total": 0},
 	)
-	look := m["jocko_cleaner_last_look_timestamp_seconds"]
-	if age := float64(time.Now().UnixMilli())/1000 - look; age < 0 || age > limit.Seconds() {
-		t.Errorf("the cleaner looked %v seconds ago", age)
+	lastScan := m["jocko_cleaner_last_scan_timestamp_seconds"]
+	if age := float64(time.Now().UnixMilli())/1000 - lastScan; age < 0 || age > testTimeout.Seconds() {
+		t.Errorf("the cleaner's last scan was %v seconds ago", age)
 	}
 }
 
-// TestScrapeOfMetadata: a topic is an entry of the metadata log.
+// Creating a topic appends to the metadata log.
 func TestScrapeOfMetadata(t *testing.T) {
-	n := scraping(t, Env{}, nil)
+	n := runWithMetrics(t, Env{}, nil)
 	before := scrape(t, n)
-	create(t, n.Addr(), "t")
+	createTopic(t, n.Addr(), "t")
 	after := scrape(t, n)
 	for _, series := range []string{
 		"jocko_metadata_last_index", "jocko_metadata_committed_index",
@@ -375,7 +374,7 @@ func TestScrapeOfMetadata(t *testing.T) {
 			t.Errorf("%s went from %v to %v", series, before[series], after[series])
 		}
 	}
-	after.wants(t, scraped{
+	after.expect(t, samples{
 		"jocko_controller_active": 1, "jocko_controller_id": 1, "jocko_brokers": 1,
 		"jocko_brokers_fenced": 0, "jocko_metadata_snapshot_bytes": 0,
 		"jocko_metadata_snapshot_timestamp_seconds":                               0,
@@ -386,20 +385,20 @@ func TestScrapeOfMetadata(t *testing.T) {
 	}
 }
 
-// TestScrapeOfRecovery: a first start, one after a kill and one after an orderly stop.
+// The test covers a first start, a start after a kill, and one after a clean shutdown.
 func TestScrapeOfRecovery(t *testing.T) {
 	disk := vfs.NewMem()
-	n := scraping(t, Env{FS: disk}, nil)
-	scrape(t, n).wants(t, scraped{
+	n := runWithMetrics(t, Env{FS: disk}, nil)
+	scrape(t, n).expect(t, samples{
 		"jocko_recovery_unclean": 0, "jocko_recovery_logs": 0, "jocko_recovery_bytes": 0,
 	})
 	produce(t, client(t, n.Addr()), "t", 0, 20)
 	size := float64(n.dirs.Get(commitlog.TP{Topic: "t"}).Size())
 
 	left := disk.Crash(vfs.Written, 1)
-	n = scraping(t, Env{FS: left}, nil)
+	n = runWithMetrics(t, Env{FS: left}, nil)
 	m := scrape(t, n)
-	m.wants(t, scraped{
+	m.expect(t, samples{
 		"jocko_recovery_unclean": 1, "jocko_recovery_logs": 1, "jocko_recovery_bytes": size,
 	})
 	if m["jocko_recovery_duration_seconds"] <= 0 ||
@@ -409,21 +408,21 @@ func TestScrapeOfRecovery(t *testing.T) {
 	if err := n.stop(); err != nil {
 		t.Fatal(err)
 	}
-	scrape(t, scraping(t, Env{FS: left}, nil)).wants(t, scraped{
+	scrape(t, runWithMetrics(t, Env{FS: left}, nil)).expect(t, samples{
 		"jocko_recovery_unclean": 0, "jocko_recovery_logs": 1, "jocko_recovery_bytes": 0,
 	})
 }
 
-// TestScrapeOfWaitingFetches: a fetch that waits for records is one that waits.
+// A fetch that waits for records is counted in the purgatory.
 func TestScrapeOfWaitingFetches(t *testing.T) {
-	n := scraping(t, Env{}, nil)
-	create(t, n.Addr(), "t")
+	n := runWithMetrics(t, Env{}, nil)
+	createTopic(t, n.Addr(), "t")
 	done := make(chan int16, 1)
-	go func() { done <- fetchOnce(t, n, "t", 0, limit) }()
-	for ctx := within(t); ; runtime.Gosched() {
+	go func() { done <- fetchOnce(t, n, "t", 0, testTimeout) }()
+	for ctx := testContext(t); ; runtime.Gosched() {
 		m := scrape(t, n)
 		if m[`jocko_purgatory_requests{api="Fetch"}`] == 1 {
-			m.wants(t, scraped{"jocko_requests_pending": 1, "jocko_responses_queued": 0})
+			m.expect(t, samples{"jocko_requests_pending": 1, "jocko_responses_queued": 0})
 			break
 		}
 		if ctx.Err() != nil {
@@ -434,37 +433,37 @@ func TestScrapeOfWaitingFetches(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := <-done; code != 0 {
-		t.Errorf("the fetch was answered with %d", code)
+		t.Errorf("fetch returned error code %d", code)
 	}
-	// The client may have the answer before the server counts it as written.
-	for ctx := within(t); scrape(t, n)["jocko_requests_pending"] != 0; runtime.Gosched() {
+	// The client may receive the response before the server counts it as written.
+	for ctx := testContext(t); scrape(t, n)["jocko_requests_pending"] != 0; runtime.Gosched() {
 		if ctx.Err() != nil {
 			t.Fatal("the answered fetch is still pending")
 		}
 	}
-	scrape(t, n).wants(t, scraped{`jocko_purgatory_requests{api="Fetch"}`: 0})
+	scrape(t, n).expect(t, samples{`jocko_purgatory_requests{api="Fetch"}`: 0})
 }
 
-// TestSeriesAreBounded: above the limits what grows with the cluster counts in sums alone.
+// Above the limits, per-topic, per-group and per-partition series appear only in totals.
 func TestSeriesAreBounded(t *testing.T) {
-	n := scraping(t, Env{}, config.Map{
+	n := runWithMetrics(t, Env{}, config.Map{
 		"metrics.partitions.max": "2", "metrics.topics.max": "1", "metrics.groups.max": "1",
 	})
 	cl := client(t, n.Addr())
-	create(t, n.Addr(), "a")
+	createTopic(t, n.Addr(), "a")
 	produce(t, cl, "a", 0, 1)
-	scrape(t, n).wants(t, scraped{
+	scrape(t, n).expect(t, samples{
 		"jocko_metrics_partition_series": 1, "jocko_metrics_topics_without_series": 0,
 		`jocko_partition_log_end_offset{partition="0",topic="a"}`: 1,
 		`jocko_partition_leader{partition="0",topic="a"}`:         1,
 		`jocko_topic_produced_records_total{topic="a"}`:           1,
 	})
-	create(t, n.Addr(), "b")
+	createTopic(t, n.Addr(), "b")
 	produce(t, cl, "b", 0, 1)
-	commit(t, cl, "g1", "b", 0) // which makes __consumer_offsets
+	commit(t, cl, "g1", "b", 0) // creates __consumer_offsets
 	commit(t, cl, "g2", "a", 1)
 	m := scrape(t, n)
-	m.wants(t, scraped{
+	m.expect(t, samples{
 		"jocko_metrics_partition_series": 0, "jocko_metrics_topics_without_series": 2,
 		"jocko_metrics_groups_without_series": 1, "jocko_replicas": 3,
 		`jocko_group_lag_records{group="g1",topic="b"}`: 1,
@@ -478,13 +477,12 @@ func TestSeriesAreBounded(t *testing.T) {
 			t.Errorf("%s is above a limit", series)
 		}
 	}
-	kadm.NewClient(cl).DeleteTopics(within(t), "a")
-	scrape(t, n).wants(t, scraped{"jocko_produced_records_total": 2})
+	kadm.NewClient(cl).DeleteTopics(testContext(t), "a")
+	scrape(t, n).expect(t, samples{"jocko_produced_records_total": 2})
 }
 
-// TestScrapeWhileADiskHangs: a write that doesn't return holds up the scrape for a bounded time,
-// and what it says then is what it said before.
-func TestScrapeWhileADiskHangs(t *testing.T) {
+// A hung write delays a scrape for a bounded time, after which it returns the previous values.
+func TestScrapeWhileDiskHangs(t *testing.T) {
 	var hang atomic.Bool
 	hung, release := make(chan struct{}), make(chan struct{})
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
@@ -495,20 +493,20 @@ func TestScrapeWhileADiskHangs(t *testing.T) {
 		}
 		return nil
 	})
-	n := scraping(t, Env{FS: fs}, nil)
-	create(t, n.Addr(), "t")
+	n := runWithMetrics(t, Env{FS: fs}, nil)
+	createTopic(t, n.Addr(), "t")
 	produce(t, client(t, n.Addr()), "t", 0, 3)
 	before := scrape(t, n)
-	before.wants(t, scraped{"jocko_metrics_stale_sources": 0})
+	before.expect(t, samples{"jocko_metrics_stale_sources": 0})
 	hang.Store(true)
 	done := make(chan error, 1)
 	go func() { done <- send(t, n, "t", 0) }()
 	<-hung
 	m := scrape(t, n)
 	if m["jocko_metrics_stale_sources"] == 0 {
-		t.Error("a scrape beside a disk that hangs says nothing of it")
+		t.Error("scrape during a disk hang reports no stale source")
 	}
-	m.wants(t, scraped{
+	m.expect(t, samples{
 		`jocko_log_dir_log_bytes{dir="/data"}`: before[`jocko_log_dir_log_bytes{dir="/data"}`],
 		"jocko_partitions":                     1,
 	})
@@ -518,6 +516,6 @@ func TestScrapeWhileADiskHangs(t *testing.T) {
 	}
 	const bytes = `jocko_log_dir_log_bytes{dir="/data"}`
 	if m := scrape(t, n); m["jocko_metrics_stale_sources"] != 0 || m[bytes] <= before[bytes] {
-		t.Error("after the disk went on the scrape shows old values")
+		t.Error("scrape shows stale values after the disk recovered")
 	}
 }

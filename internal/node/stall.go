@@ -24,7 +24,7 @@ func redirectClients(ctx context.Context, n *Node, stalls <-chan struct{}) error
 			return nil
 		case <-stalls:
 			again = time.After(age)
-			if replicas := n.following.Load(); replicas != nil {
+			if replicas := n.activeReplicas.Load(); replicas != nil {
 				replicas.WakeStalled()
 			}
 		case <-again:
@@ -37,5 +37,5 @@ func redirectClients(ctx context.Context, n *Node, stalls <-chan struct{}) error
 
 // hasWorkingDir reports whether a log directory is neither offline nor stalled.
 func hasWorkingDir(dirs *commitlog.Dirs) bool {
-	return slices.ContainsFunc(dirs.Rooms(), func(d commitlog.Room) bool { return d.Err == nil && d.Health.Stall() == 0 })
+	return slices.ContainsFunc(dirs.Statuses(), func(d commitlog.DirStatus) bool { return d.Err == nil && d.Health.Stall() == 0 })
 }

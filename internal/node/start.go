@@ -17,19 +17,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// start starts the parts, in an order that keeps three promises. A port that is taken leaves no
-// directory behind. What isn't this node's is refused before anything is written. And nothing is
-// done by the metadata of earlier runs, which may be old: logs are opened without roles, and no
-// partition is led before this node has caught up with the cluster and is registered there.
-func (n *Node) start(ctx context.Context, parts *parts) error {
-	if err := n.serveOps(parts); err != nil {
+// start starts the components in an order that guarantees the following:
+//
+//   - A port conflict leaves no directory behind.
+//   - Directories of another node are rejected before anything is written.
+//   - Nothing acts on stale metadata from an earlier run. Logs open without roles, and no partition is led until the
+//     node has caught up with the cluster and registered.
+func (n *Node) start(ctx context.Context, comps *components) error {
+	if err := n.serveOps(comps); err != nil {
 		return err
 	}
-	if err := n.bind(parts); err != nil {
+	if err := n.bind(comps); err != nil {
 		return err
 	}
 	if n.peers != nil {
-		if err := n.peers.bind(parts); err != nil {
+		if err := n.peers.bind(comps); err != nil {
 			return err
 		}
 	}
@@ -37,42 +39,42 @@ func (n *Node) start(ctx context.Context, parts *parts) error {
 	if err != nil {
 		return err
 	}
-	n.says("the broker is starting: it opens its logs")
-	if err := n.openLogs(parts); err != nil {
+	n.setNotReady("broker is starting: opening logs")
+	if err := n.openLogs(comps); err != nil {
 		return err
 	}
-	n.says("the broker is starting: it reads the metadata log")
-	if err := n.openMetadata(parts, found); err != nil {
+	n.setNotReady("broker is starting: reading the metadata log")
+	if err := n.openMetadata(comps, found); err != nil {
 		return err
 	}
-	n.build(parts)
-	ctx, stop := whileLogged(ctx, n.raft)
+	n.build(comps)
+	ctx, stop := cancelOnRaftFailure(ctx, n.raft)
 	defer stop()
-	n.says("the broker is starting: it catches up with the cluster")
-	if err := n.catchUp(ctx, parts); err != nil {
+	n.setNotReady("broker is starting: catching up with the cluster")
+	if err := n.catchUp(ctx, comps); err != nil {
 		return err
 	}
-	n.says("the broker is starting: it registers")
-	if err := n.peers.insist(ctx, n.register); err != nil {
+	n.setNotReady("broker is starting: registering")
+	if err := n.peers.retryStartupStep(ctx, n.register); err != nil {
 		return err
 	}
 	if n.peers != nil {
-		if err := n.peers.insist(ctx, n.peers.shareMinISR); err != nil {
+		if err := n.peers.retryStartupStep(ctx, n.peers.publishMinISR); err != nil {
 			return err
 		}
 	}
-	n.says("the broker is starting: it opens its partitions")
-	return n.serve(ctx, parts)
+	n.setNotReady("broker is starting: opening partitions")
+	return n.serve(ctx, comps)
 }
 
-// whileLogged returns a context that ends with ctx, or when the metadata log can't go on: a start may
-// wait for other nodes for ever, and would not notice.
-func whileLogged(ctx context.Context, log *raft.Node) (context.Context, context.CancelFunc) {
+// cancelOnRaftFailure returns a child of ctx that is canceled if the metadata log fails. Startup may wait for other
+// nodes indefinitely and would otherwise not notice.
+func cancelOnRaftFailure(ctx context.Context, log *raft.Node) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		select {
 		case err := <-log.Done():
-			cancel(fmt.Errorf("the metadata log can't go on: %w", err))
+			cancel(fmt.Errorf("metadata log failed: %w", err))
 		case <-ctx.Done():
 		}
 	}()
@@ -80,14 +82,14 @@ func whileLogged(ctx context.Context, log *raft.Node) (context.Context, context.
 }
 
 // bind reserves the addresses of the client listeners. They refuse connections until serve opens them.
-func (n *Node) bind(parts *parts) (err error) {
+func (n *Node) bind(comps *components) (err error) {
 	cfg := n.static
 	n.server, err = server.Listen(server.Options{
 		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: serverListeners(n.endpoints.Listen),
 		Metrics: &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{
 			MaxConnections:      maxConnections(n.env.Files, cfg),
-			MaxConnectionsPerIP: unbounded(config.MaxConnectionsPerIP.In(cfg)),
+			MaxConnectionsPerIP: zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)),
 			MaxRequestBytes:     int32(config.SocketRequestMaxBytes.In(cfg)),
 			MaxInFlightBytes:    requestMemory(n.env.Memory, n.static),
 			IdleTimeout:         config.ConnectionsMaxIdleMs.In(cfg),
@@ -98,28 +100,28 @@ func (n *Node) bind(parts *parts) (err error) {
 	if err != nil {
 		return err
 	}
-	parts.add("listeners", nil, func() error {
+	comps.add("listeners", nil, func() error {
 		n.server.Close()
 		return nil
 	})
 	return nil
 }
 
-// openMetadata opens the metadata log and loads the image that it had. Nothing acts on it.
-func (n *Node) openMetadata(parts *parts, found raft.Found) error {
+// openMetadata opens the metadata log and loads its last image. Nothing acts on the image yet.
+func (n *Node) openMetadata(comps *components, found raft.Inspection) error {
 	id, err := n.directoryID(found)
 	if err != nil {
-		return fmt.Errorf("the directory of the metadata log: %w", err)
+		return fmt.Errorf("metadata log directory: %w", err)
 	}
 	o := raft.Options{
 		FS: n.env.FS, Dir: n.raftDir(), NodeOf: n.nodeOf(id),
 		DirectoryID: id, Log: n.env.Logger, Store: n.store,
-		Proposed: n.metadata.proposed.Observe, Applied: n.metadata.apply,
+		OnProposed: n.metadata.proposed.Observe, OnApplied: n.metadata.apply,
 		SnapshotBytes: config.MetadataSnapshotBytes.In(n.static),
 	}
 	switch {
 	case n.peers != nil:
-		if err := n.peers.open(parts, id); err != nil {
+		if err := n.peers.open(comps, id); err != nil {
 			return err
 		}
 		n.peers.connectRaft(&o)
@@ -129,68 +131,68 @@ func (n *Node) openMetadata(parts *parts, found raft.Found) error {
 	n.raft, err = raft.Open(o)
 	switch {
 	case errors.Is(err, raft.ErrCorrupt):
-		return explainDamage(err, n.raftDir(), n.peers == nil)
+		return metadataCorruptionError(err, n.raftDir(), n.peers == nil)
 	case err != nil:
 		return fmt.Errorf("opening the metadata log: %w", err)
 	}
-	parts.add("metadata log", nil, n.raft.Close)
-	n.measureMetadata()
+	comps.add("metadata log", nil, n.raft.Close)
+	n.registerMetadataMetrics()
 	return nil
 }
 
-// build makes the parts that follow the metadata. The replicas will, from register on.
-func (n *Node) build(parts *parts) {
+// build creates the components that follow the metadata. Replicas follow it only after registration.
+func (n *Node) build(comps *components) {
 	logger := n.env.Logger
 	options := replica.Options{
 		Store: n.store, Dirs: n.dirs, Broker: n.brokerConfig, Metrics: n.metrics, Logger: logger,
-		TailRing: memoryFor(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
+		TailRing: bufferSize(n.env.Memory, 32, config.LogTailCacheBytes, n.static),
 		MaxLag:   config.ReplicaLagTimeMaxMs.In(n.static),
 	}
 	_, session := config.BrokerSession(n.static)
 	if n.peers != nil {
 		options.Lease, options.Session = n.peers.lease, session
 		n.replicating = newReplication(n)
-		options.Turned = n.replicating.Turned
+		options.OnRoleChange = n.replicating.OnRoleChange
 	}
 	n.replicas = replica.New(options)
-	parts.add("replicas", nil, n.replicas.Close)
+	comps.add("replicas", nil, n.replicas.Close)
 	n.controller = controller.New(controller.Options{
-		Alone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.plane,
-		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, FailedOver: n.metadata.failover.Observe,
-		Rand: n.random.placement, Space: func() controller.Space { return spaceOf(n) },
+		Standalone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.transport,
+		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, OnFailover: n.metadata.failover.Observe,
+		Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
 	})
-	n.raft.OnLeadership(n.controller.Lead)
+	n.raft.OnLeadership(n.controller.SetLeadership)
 	if n.peers == nil {
-		n.plane = rpc.NewLocal(n.store)
+		n.transport = rpc.NewLocal(n.store)
 	}
-	n.controller.Register(n.plane)
-	n.decisions = controller.NewClient(n.plane, n.store, n.raft.LeaderID, n.newID)
-	ids := controller.NewProducerIDs(n.decisions)
-	n.configure(nil, n.store.Image(), nil) // which the coordinators' configs come from
+	n.controller.Register(n.transport)
+	n.controllerClient = controller.NewClient(n.transport, n.store, n.raft.LeaderID, n.newID)
+	ids := controller.NewProducerIDs(n.controllerClient)
+	n.configure(nil, n.store.Image(), nil) // the coordinators read their configs from the result
 	n.groups = n.newGroups()
 	n.txns = n.newTransactions(ids)
 	n.disks = diskmonitor.New(diskmonitor.Options{
-		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.plane, Broker: n.brokerConfig,
+		Store: n.store, Dirs: n.dirs, Replicas: n.replicas, Nodes: n.transport, Broker: n.brokerConfig,
 		FS: n.env.FS, Groups: n.groups, Now: n.env.Now, Logger: logger,
 	})
-	n.disks.Register(n.plane)
-	measureDisks(n.metrics, n.disks)
+	n.disks.Register(n.transport)
+	registerDiskMetrics(n.metrics, n.disks)
 	n.broker = broker.New(broker.Options{
-		Store: n.store, Config: n.brokerConfig, Quorum: quorum{n}.Status, Controller: n.decisions,
-		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.plane),
+		Store: n.store, Config: n.brokerConfig, Quorum: quorum{n}.Status, Controller: n.controllerClient,
+		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
 		Replicas: n.replicas, Dirs: n.dirs,
 		Groups: n.groups, Transactions: n.txns,
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
-		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.forwarder(parts), Derived: n.disks.Derived,
+		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		DiskStatus: n.disks.DiskStatus, AwaitCordon: cordon{n}.await,
 	})
-	n.broker.Register(n.plane)
+	n.broker.Register(n.transport)
 	if n.replicating != nil {
-		n.replicating.Register(n.plane)
+		n.replicating.Register(n.transport)
 	}
 	n.server.Handle(n.broker)
-	n.images = newLateFollower(n.store.Image())
+	n.images = newDeferredPublisher(n.store.Image())
 	if n.env.Observe != nil {
 		n.env.Observe(n.store, n.replicas)
 	}
@@ -204,11 +206,11 @@ func (n *Node) build(parts *parts) {
 	}
 }
 
-// catchUp takes part in the metadata log and waits until the image has everything that was
-// committed before. A lone voter elects itself at once.
-func (n *Node) catchUp(ctx context.Context, parts *parts) error {
+// catchUp starts Raft and waits until the image contains everything committed earlier. A single voter elects itself
+// immediately.
+func (n *Node) catchUp(ctx context.Context, comps *components) error {
 	if n.peers != nil {
-		return n.peers.enter(ctx, parts)
+		return n.peers.join(ctx, comps)
 	}
 	if err := n.raft.Start(); err != nil {
 		return fmt.Errorf("starting the metadata log: %w", err)
@@ -216,48 +218,48 @@ func (n *Node) catchUp(ctx context.Context, parts *parts) error {
 	if err := n.raft.WaitReady(ctx); err != nil {
 		return fmt.Errorf("waiting for the metadata log: %w", err)
 	}
-	parts.add("controller", n.controller.Run, nil)
+	comps.add("controller", n.controller.Run, nil)
 	return nil
 }
 
-// serve gives the partitions their roles, in the leader epochs that the registration began, and
-// starts to answer.
-func (n *Node) serve(ctx context.Context, parts *parts) error {
-	n.following.Store(n.replicas)
-	n.images.follow(n.replicas.Apply, n.replicas.Deleted)
-	if err := n.replicas.Started(ctx); err != nil {
+// serve assigns the replicas their roles, in the leader epochs that followed registration, and starts serving
+// clients.
+func (n *Node) serve(ctx context.Context, comps *components) error {
+	n.activeReplicas.Store(n.replicas)
+	n.images.attach(n.replicas.Apply, n.replicas.SetDeletedTopics)
+	if err := n.replicas.FinishStartup(ctx); err != nil {
 		return fmt.Errorf("opening the partitions: %w", err)
 	}
 	n.disks.Pass(ctx) // replicas must not start copying before the space is known
-	parts.add("disks", n.disks.Run, nil)
+	comps.add("disks", n.disks.Run, nil)
 	if n.peers != nil {
-		parts.add("replication", func(ctx context.Context) error {
+		comps.add("replication", func(ctx context.Context) error {
 			return n.replicating.Run(ctx, n.replicas)
 		}, nil)
-		parts.add("damaged replicas", n.replaceDamaged, nil)
-		n.says("the broker is starting: it waits for the controller to let it serve")
-		if err := n.peers.startSession(ctx, parts); err != nil {
+		comps.add("corrupt replicas", n.reportCorruptReplicas, nil)
+		n.setNotReady("broker is starting: waiting for the controller to unfence it")
+		if err := n.peers.startSession(ctx, comps); err != nil {
 			return err
 		}
-		n.peers.awaitFounders(ctx)
+		n.peers.awaitBootstrapBrokers(ctx)
 	}
 	if n.peers == nil {
-		parts.add("cordoned log dirs", cordon{n}.keep, nil)
+		comps.add("cordoned log dirs", cordon{n}.run, nil)
 	}
-	if err := n.peers.insist(ctx, assignments{n}.tell); err != nil {
+	if err := n.peers.retryStartupStep(ctx, assignments{n}.report); err != nil {
 		return err
 	}
 	if len(n.dirs.List()) > 1 {
-		parts.add("assignments", assignments{n}.keep, nil)
+		comps.add("assignments", assignments{n}.run, nil)
 	}
 	if err := n.server.Open(); err != nil {
 		return err
 	}
-	parts.add("server", n.server.Run, nil)
-	// They end before the server does: requests that wait for other members are answered then, and
-	// don't hold it up.
-	parts.add("group coordinator", n.groups.Run, nil)
-	parts.add("transaction coordinator", n.txns.Run, nil)
-	parts.add("leadership", nil, n.leave)
+	comps.add("server", n.server.Run, nil)
+	// The coordinators stop before the server, so that requests waiting for other members complete and do not delay
+	// its shutdown.
+	comps.add("group coordinator", n.groups.Run, nil)
+	comps.add("transaction coordinator", n.txns.Run, nil)
+	comps.add("leadership", nil, n.leave)
 	return nil
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestTheClusterIDIsAgreedFirst takes the power away after each operation of a first start. No log
-// dir may have an id that the metadata log doesn't have: it could be another one there.
-func TestTheClusterIDIsAgreedFirst(t *testing.T) {
+// The test cuts the power after each operation of a first start. No log dir may have a cluster ID that the metadata
+// log lacks, because the log could later commit a different one.
+func TestClusterIDIsCommittedBeforeLogDirs(t *testing.T) {
 	fs := vfs.NewMem()
 	n := run(t, Env{FS: fs}, config.Map{"log.dirs": "/a,/b"})
 	if err := n.stop(); err != nil {
@@ -46,12 +46,11 @@ func TestTheClusterIDIsAgreedFirst(t *testing.T) {
 	}
 }
 
-// TestALateFollower sees each image once, in order, whatever is published around the moment in
-// which it begins to follow.
-func TestALateFollower(t *testing.T) {
+// The target sees each image once and in order, even if images are published while it attaches.
+func TestDeferredPublisher(t *testing.T) {
 	store := metadata.NewStore()
-	late := newLateFollower(store.Image())
-	store.Subscribe(late.publish)
+	deferred := newDeferredPublisher(store.Image())
+	store.Subscribe(deferred.publish)
 	var mu sync.Mutex
 	var seen []string
 	follow := func(prev, next *metadata.Image, _ *metadata.Delta) {
@@ -82,7 +81,7 @@ func TestALateFollower(t *testing.T) {
 		}
 	})
 	<-reached
-	late.follow(follow, func(map[metadata.TopicID]bool) {})
+	deferred.attach(follow, func(map[metadata.TopicID]bool) {})
 	publisher.Wait()
 	first, ok := strings.CutPrefix(seen[0], "first ")
 	if !ok {
@@ -102,43 +101,42 @@ func TestALateFollower(t *testing.T) {
 	has := func(want string) func(*metadata.Image) bool {
 		return func(i *metadata.Image) bool { return i.ClusterID() == want }
 	}
-	if err := late.await(t.Context(), has(fmt.Sprint(images-1))); err != nil {
+	if err := deferred.await(t.Context(), has(fmt.Sprint(images-1))); err != nil {
 		t.Error(err)
 	}
-	if err := late.await(ctx, has("never")); !errors.Is(err, context.Canceled) {
+	if err := deferred.await(ctx, has("never")); !errors.Is(err, context.Canceled) {
 		t.Errorf("waiting for what never comes: %v", err)
 	}
 }
 
-// TestARegistrationTellsHowTheLastRunEnded: in order, in which epoch, or not.
-func TestARegistrationTellsHowTheLastRunEnded(t *testing.T) {
+// A registration reports the previous broker epoch after a clean shutdown, and otherwise -1.
+func TestRegistrationReportsPreviousEpoch(t *testing.T) {
 	fs := vfs.NewMem()
-	previous := func(fs vfs.FS) (told int64, n *running) {
+	previous := func(fs vfs.FS) (reported int64, n *runningNode) {
 		n = run(t, Env{FS: fs}, nil)
-		return n.previous, n
+		return n.previousEpoch, n
 	}
-	told, n := previous(fs)
-	if told != -1 {
-		t.Errorf("before the first run: %d", told)
+	reported, n := previous(fs)
+	if reported != -1 {
+		t.Errorf("before the first run: %d", reported)
 	}
 	first := n.store.Image().Broker(1).Epoch
 	if err := n.stop(); err != nil {
 		t.Fatal(err)
 	}
-	told, n = previous(fs)
-	if told != first {
-		t.Errorf("after a stop in epoch %d: %d", first, told)
+	reported, n = previous(fs)
+	if reported != first {
+		t.Errorf("after a stop in epoch %d: %d", first, reported)
 	}
 	second := n.store.Image().Broker(1).Epoch
-	left := fs.Crash(vfs.Written, 0)
-	if told, _ = previous(left); told != -1 {
-		t.Errorf("after a kill in epoch %d: %d", second, told)
+	crashed := fs.Crash(vfs.Written, 0)
+	if reported, _ = previous(crashed); reported != -1 {
+		t.Errorf("after a kill in epoch %d: %d", second, reported)
 	}
 }
 
-// TestAFailedStartKeepsThePreviousEpoch: a start that fails before it registers ends in order, and
-// tells the next start what it was told.
-func TestAFailedStartKeepsThePreviousEpoch(t *testing.T) {
+// A start that fails before registering shuts down cleanly and passes the previous epoch on.
+func TestFailedStartKeepsPreviousEpoch(t *testing.T) {
 	fs := vfs.NewMem()
 	n := run(t, Env{FS: fs}, nil)
 	epoch := n.store.Image().Broker(1).Epoch
@@ -156,7 +154,7 @@ func TestAFailedStartKeepsThePreviousEpoch(t *testing.T) {
 		t.Fatal("it started")
 	}
 	again := run(t, Env{FS: fs}, nil)
-	if again.previous != epoch {
-		t.Errorf("after a stop in epoch %d and a start that failed: %d", epoch, again.previous)
+	if again.previousEpoch != epoch {
+		t.Errorf("after a stop in epoch %d and a start that failed: %d", epoch, again.previousEpoch)
 	}
 }

@@ -60,7 +60,7 @@ func (c *txnCluster) producer(id string, opts ...kgo.Opt) *kgo.Client {
 		opts...)...)
 }
 
-// consumer reads what is committed, and waits long for it.
+// consumer returns a read_committed consumer with a long fetch wait.
 func (c *txnCluster) consumer() *kgo.Client {
 	return c.client(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.FetchMaxWait(20*time.Second),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"t": {0: kgo.NewOffset().AtStart()}}))
@@ -80,7 +80,7 @@ func (c *txnCluster) produce(cl *kgo.Client, values ...string) {
 	}
 }
 
-// read takes n records.
+// read consumes n records.
 func (c *txnCluster) read(cl *kgo.Client, n int) []string {
 	c.Helper()
 	var out []string
@@ -117,7 +117,7 @@ func TestTxnCommitAndAbort(t *testing.T) {
 	c.must(p.BeginTransaction())
 	c.produce(p, "x", "y")
 	c.must(p.EndTransaction(c.ctx, kgo.TryAbort))
-	for _, v := range []string{"c", "d", "e"} { // the next one at once
+	for _, v := range []string{"c", "d", "e"} { // back to back
 		c.must(p.BeginTransaction())
 		c.produce(p, v)
 		c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
@@ -151,13 +151,13 @@ func TestTxnTimeoutAborts(t *testing.T) {
 	c.must(other.BeginTransaction())
 	c.produce(other, "in time")
 	c.must(other.EndTransaction(c.ctx, kgo.TryCommit))
-	c.expect(c.read(c.consumer(), 1), "in time") // once the other's marker is there
+	c.expect(c.read(c.consumer(), 1), "in time") // readable once the slow transaction is aborted
 	if err := slow.EndTransaction(c.ctx, kgo.TryCommit); err == nil {
-		t.Error("a transaction past its time was committed")
+		t.Error("an expired transaction was committed")
 	}
 }
 
-func TestTxnGoesOnAfterARestart(t *testing.T) {
+func TestTxnContinuesAfterRestart(t *testing.T) {
 	c := newTxnCluster(t)
 	p := c.producer("p")
 	c.must(p.BeginTransaction())
@@ -168,15 +168,15 @@ func TestTxnGoesOnAfterARestart(t *testing.T) {
 	c.expect(c.read(c.consumer(), 2), "before", "after")
 }
 
-// TestTxnEndsAfterARestart has the end of a transaction decided in the log, and no marker written:
-// the coordinator that loads it writes them.
-func TestTxnEndsAfterARestart(t *testing.T) {
+// The log has a transaction's outcome but no marker was written. The coordinator writes the markers when it loads
+// the log.
+func TestPreparedTxnCompletesAfterRestart(t *testing.T) {
 	c := newTxnCluster(t)
 	p := c.producer("p")
 	c.must(p.BeginTransaction())
 	c.produce(p, "decided")
 	partition := coordinator.PartitionFor("p", 2)
-	key, value := c.ongoing(partition)
+	key, value := c.readOngoingRecord(partition)
 	value.TransactionStatus = int8(txn.PrepareCommit)
 	value.ProducerEpoch++ // transactions version 2
 	admin := c.client(kgo.ClientID("__admin_client"), kgo.DisableIdempotentWrite(),
@@ -196,8 +196,8 @@ func encode(version int16, r protocol.Record) []byte {
 	return e.Bytes()
 }
 
-// ongoing reads the records of transactional ids up to one of an ongoing transaction.
-func (c *txnCluster) ongoing(partition int32) (*protocol.TransactionLogKey, *protocol.TransactionLogValue) {
+// readOngoingRecord reads the transaction log up to the record of an ongoing transaction.
+func (c *txnCluster) readOngoingRecord(partition int32) (*protocol.TransactionLogKey, *protocol.TransactionLogValue) {
 	c.Helper()
 	key, value := new(protocol.TransactionLogKey), protocol.NewTransactionLogValue()
 	cl := c.client(kgo.ConsumePartitions(

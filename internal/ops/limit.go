@@ -5,20 +5,19 @@ import (
 	"sync"
 )
 
-// limited is a listener that accepts no more than a number of connections at once; more wait in the
-// kernel's backlog.
-type limited struct {
+// limitListener limits the number of concurrent connections. Further ones wait in the kernel's backlog.
+type limitListener struct {
 	net.Listener
 	slots  chan struct{}
 	closed chan struct{}
 	once   sync.Once
 }
 
-func newLimited(l net.Listener, n int) *limited {
-	return &limited{Listener: l, slots: make(chan struct{}, n), closed: make(chan struct{})}
+func newLimitListener(l net.Listener, n int) *limitListener {
+	return &limitListener{Listener: l, slots: make(chan struct{}, n), closed: make(chan struct{})}
 }
 
-func (l *limited) Accept() (net.Conn, error) {
+func (l *limitListener) Accept() (net.Conn, error) {
 	select {
 	case l.slots <- struct{}{}:
 	case <-l.closed:
@@ -32,7 +31,7 @@ func (l *limited) Accept() (net.Conn, error) {
 	return &limitedConn{Conn: conn, slots: l.slots}, nil
 }
 
-func (l *limited) Close() error {
+func (l *limitListener) Close() error {
 	l.once.Do(func() { close(l.closed) })
 	return l.Listener.Close()
 }

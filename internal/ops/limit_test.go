@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-func TestLimitedListener(t *testing.T) {
+func TestLimitListener(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := newLimited(inner, 1)
+	l := newLimitListener(inner, 1)
 	accepted := make(chan net.Conn)
 	ended := make(chan error, 1)
 	go func() {
@@ -43,7 +43,7 @@ func TestLimitedListener(t *testing.T) {
 	default:
 	}
 	first.Close()
-	first.Close() // gives its slot back once
+	first.Close() // must release its slot only once
 	second := <-accepted
 	defer second.Close()
 	l.Close()

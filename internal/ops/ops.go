@@ -1,7 +1,6 @@
-// Package ops is the HTTP endpoint for operators: metrics, health and profiles.
+// Package ops implements the admin HTTP endpoint: metrics, health checks and profiles.
 //
-// Its main type is Server. The invariant: nothing here changes the broker. Clients of this port
-// together have a bounded number of connections, and none keeps one without progress.
+// No request changes the broker's state. The number of connections is bounded, and stalled connections time out.
 package ops
 
 import (
@@ -17,28 +16,28 @@ import (
 )
 
 const (
-	// maxConnections bounds the endpoint: monitors and a few people, never clients.
+	// maxConnections is ample for monitoring systems and a few operators.
 	maxConnections = 128
 	// maxHeaderBytes is far above what a browser or a scraper sends.
 	maxHeaderBytes = 32 << 10
 
 	readTimeout = 10 * time.Second
-	// a scrape of a hundred thousand partitions over a slow line; pprof adds its own seconds
+	// writeTimeout allows scraping 100,000 partitions over a slow link. pprof adds the duration of its profile.
 	writeTimeout    = 60 * time.Second
 	idleTimeout     = 2 * time.Minute
 	shutdownTimeout = 2 * time.Second
 )
 
-// Options is what the endpoint shows.
+// Options configures the endpoint.
 type Options struct {
 	Addr    string                                           // host:port of admin.listener
-	Listen  func(network, addr string) (net.Listener, error) // net.Listen, or a test's
+	Listen  func(network, addr string) (net.Listener, error) // net.Listen, except in tests
 	Metrics http.Handler                                     // served at /metrics
-	// nil when the broker serves; the error says what it waits for
+	// Ready returns nil if the broker is ready, and otherwise the reason.
 	Ready func() error
 	Pprof bool // serve /debug/pprof
 	Log   *slog.Logger
-	Mount map[string]http.Handler // more patterns of http.ServeMux, such as the console's
+	Mount map[string]http.Handler // additional http.ServeMux patterns, such as the console's
 }
 
 // Server is the bound endpoint.
@@ -47,14 +46,14 @@ type Server struct {
 	http     *http.Server
 }
 
-// Listen binds the address, so that it is known before anything is served.
+// Listen binds the address without serving, so that Addr is available early.
 func Listen(opt Options) (*Server, error) {
 	l, err := opt.Listen("tcp", opt.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("admin.listener %s: %w", opt.Addr, err)
 	}
 	return &Server{
-		listener: newLimited(l, maxConnections),
+		listener: newLimitListener(l, maxConnections),
 		http: &http.Server{
 			Handler:           handler(opt),
 			ReadTimeout:       readTimeout,
@@ -67,10 +66,10 @@ func Listen(opt Options) (*Server, error) {
 	}, nil
 }
 
-// Addr is where the endpoint listens.
+// Addr returns the bound address.
 func (s *Server) Addr() net.Addr { return s.listener.Addr() }
 
-// Run serves until the context ends, then lets requests that began finish for a short while.
+// Run serves until ctx ends, then gives in-flight requests shutdownTimeout to finish.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }()
@@ -79,10 +78,10 @@ func (s *Server) Run(ctx context.Context) error {
 		return fmt.Errorf("admin listener: %w", err)
 	case <-ctx.Done():
 	}
-	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 	defer cancel()
-	if s.http.Shutdown(bounded) != nil {
-		_ = s.http.Close() // a profile or a stuck reader: the time is up
+	if s.http.Shutdown(shutdownCtx) != nil {
+		_ = s.http.Close() // timed out on a profile or a stuck reader
 	}
 	if err := <-served; !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("admin listener: %w", err)
@@ -90,17 +89,17 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// Close gives the port back without having served.
+// Close releases the port of a Server that was never run.
 func (s *Server) Close() error { return s.listener.Close() }
 
 func handler(opt Options) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", opt.Metrics)
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
-		text(w, http.StatusOK, "ok")
+		writeText(w, http.StatusOK, "ok")
 	})
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
-		ready(w, opt.Ready)
+		serveReady(w, opt.Ready)
 	})
 	if opt.Pprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
@@ -115,18 +114,18 @@ func handler(opt Options) http.Handler {
 	return mux
 }
 
-// ready answers 503 with the reason until the broker serves.
-func ready(w http.ResponseWriter, check func() error) {
+// serveReady responds with 503 and the reason until the broker is ready.
+func serveReady(w http.ResponseWriter, check func() error) {
 	if err := check(); err != nil {
-		text(w, http.StatusServiceUnavailable, err.Error())
+		writeText(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	text(w, http.StatusOK, "ok")
+	writeText(w, http.StatusOK, "ok")
 }
 
-func text(w http.ResponseWriter, code int, body string) {
+func writeText(w http.ResponseWriter, code int, body string) {
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.Header().Set("Cache-Control", "no-store")
 	w.WriteHeader(code)
-	_, _ = io.WriteString(w, body+"\n") // a caller that left needs no answer
+	_, _ = io.WriteString(w, body+"\n") // fails only if the client has disconnected
 }

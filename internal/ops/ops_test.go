@@ -88,7 +88,7 @@ func TestEndpoints(t *testing.T) {
 	}
 	rsp.Body.Close()
 	if rsp.StatusCode != http.StatusMethodNotAllowed {
-		t.Errorf("POST answered %d", rsp.StatusCode)
+		t.Errorf("POST returned %d", rsp.StatusCode)
 	}
 }
 
@@ -119,8 +119,8 @@ func TestPortTaken(t *testing.T) {
 	}
 }
 
-// A listener that fails ends Run with an error; one that was never run gives its port back.
-func TestListenerEnds(t *testing.T) {
+// Close releases the port of a server that was never run, and Run fails on a closed listener.
+func TestRunFailsOnClosedListener(t *testing.T) {
 	opt := ops.Options{
 		Addr: "127.0.0.1:0", Listen: net.Listen,
 		Log: slog.New(slog.DiscardHandler), Metrics: http.NotFoundHandler(),

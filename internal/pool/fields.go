@@ -2,56 +2,55 @@ package pool
 
 import "reflect"
 
-// word is what a released string field holds.
-const word = "poison"
+// poisonString is the value of a released string field.
+const poisonString = "poison"
 
-// Fields overwrites what a decoded message holds that will be decoded into again: v points to a
-// struct, or is a slice of structs. Elements of slices stay for the next owner, up to their
-// capacity, and are overwritten too. Byte slices and pointers lead to memory of others: they become
-// nil. It does nothing without the tag "poison".
-func Fields(v any) {
+// PoisonFields overwrites a decoded message that will be reused. v is a pointer to a struct or a slice of structs.
+// Slice elements are kept for reuse and overwritten up to the slice's capacity. Byte slices and pointers refer to
+// memory owned by others and are set to nil. It does nothing without the "poison" build tag.
+func PoisonFields(v any) {
 	if On {
-		spoil(reflect.ValueOf(v))
+		poisonValue(reflect.ValueOf(v))
 	}
 }
 
-func spoil(v reflect.Value) {
+func poisonValue(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer:
-		if !v.CanSet() { // the one that Fields was given
-			spoil(v.Elem())
+		if !v.CanSet() { // the argument of PoisonFields
+			poisonValue(v.Elem())
 			return
 		}
 		v.SetZero()
 	case reflect.Struct:
 		for i := range v.NumField() {
 			if f := v.Field(i); f.CanSet() {
-				spoil(f)
+				poisonValue(f)
 			}
 		}
 	case reflect.Slice:
-		spoilSlice(v)
+		poisonSlice(v)
 	case reflect.String:
-		v.SetString(word)
+		v.SetString(poisonString)
 	case reflect.Interface:
 		v.SetZero()
 	default:
-		spoilNumber(v)
+		poisonNumber(v)
 	}
 }
 
-func spoilSlice(v reflect.Value) {
+func poisonSlice(v reflect.Value) {
 	if v.Type().Elem().Kind() == reflect.Uint8 && v.CanSet() {
 		v.SetZero()
 		return
 	}
 	all := v.Slice(0, v.Cap())
 	for i := range all.Len() {
-		spoil(all.Index(i))
+		poisonValue(all.Index(i))
 	}
 }
 
-func spoilNumber(v reflect.Value) {
+func poisonNumber(v reflect.Value) {
 	switch {
 	case v.Kind() == reflect.Bool:
 		v.SetBool(!v.Bool())

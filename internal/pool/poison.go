@@ -1,16 +1,15 @@
-// Package pool shows when a buffer is used after it was given back to its pool. In a build with
-// the tag "poison" every pool of the broker overwrites what it gets back. In any other build it
-// does nothing and costs nothing.
+// Package pool provides object pools that detect use after release. With the "poison" build tag, every pool
+// overwrites the values returned to it. In other builds poisoning costs nothing.
 //
-// Invariant: a pooled buffer isn't read after its owner's hold has ended. A test that breaks it
-// reads Byte instead of the next owner's data.
+// The invariant is that a pooled buffer is never read after it is released. A test that violates it reads Byte
+// instead of the next owner's data.
 package pool
 
-// Byte is what a released buffer is filled with.
+// Byte is the fill value of released buffers.
 const Byte = 0xdb
 
-// Bytes overwrites b up to its capacity, in a build with the tag "poison".
-func Bytes(b []byte) {
+// PoisonBytes overwrites b up to its capacity. It does nothing without the "poison" build tag.
+func PoisonBytes(b []byte) {
 	if !On {
 		return
 	}

@@ -7,9 +7,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-func TestBytes(t *testing.T) {
+func TestPoisonBytes(t *testing.T) {
 	b := append(make([]byte, 0, 8), "mine"...)
-	pool.Bytes(b)
+	pool.PoisonBytes(b)
 	want := []byte("mine\x00\x00\x00\x00")
 	if pool.On {
 		want = bytes.Repeat([]byte{pool.Byte}, 8)
@@ -19,13 +19,13 @@ func TestBytes(t *testing.T) {
 	}
 }
 
-func TestPoolSpoilsWhatItGetsBack(t *testing.T) {
+func TestPoolPoisonsReleasedValues(t *testing.T) {
 	made, spoiled := 0, 0
 	p := pool.NewPool(func() *[]byte {
 		made++
 		b := []byte("mine")
 		return &b
-	}, func(b *[]byte) { spoiled++; pool.Bytes(*b) })
+	}, func(b *[]byte) { spoiled++; pool.PoisonBytes(*b) })
 	b := p.Get()
 	p.Put(b)
 	if want := map[bool]int{true: 1}[pool.On]; made != 1 || spoiled != want {
@@ -49,7 +49,7 @@ type message struct {
 	hidden   int
 }
 
-func TestFieldsSpoilsElementsUpToTheCapacity(t *testing.T) {
+func TestPoisonFieldsCoversSliceCapacity(t *testing.T) {
 	name, bytes := "kept", []byte("kept")
 	m := message{
 		N: 1, Name: "mine", Nullable: &name, Bytes: bytes,
@@ -57,8 +57,8 @@ func TestFieldsSpoilsElementsUpToTheCapacity(t *testing.T) {
 	}
 	list := m.Inner
 	m.Inner = m.Inner[:1]
-	pool.Fields(&m)
-	pool.Fields([]message{{}})
+	pool.PoisonFields(&m)
+	pool.PoisonFields([]message{{}})
 	if name != "kept" || string(bytes) != "kept" || m.hidden != 5 || len(m.Inner) != 1 {
 		t.Error("memory of others was overwritten")
 	}

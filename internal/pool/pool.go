@@ -2,35 +2,34 @@ package pool
 
 import "sync"
 
-// Pool is a sync.Pool of *T. In a build with the tag "poison" it spoils what it gets back.
+// Pool is a sync.Pool of *T. With the "poison" build tag it overwrites released values.
 type Pool[T any] struct {
-	pool  sync.Pool
-	fresh func() *T
-	spoil func(*T)
+	pool     sync.Pool
+	newValue func() *T
+	poison   func(*T)
 }
 
-// NewPool returns an empty pool. fresh makes a value when the pool has none; nil is new(T). spoil
-// overwrites what a released value holds, so that whoever still uses it notices; it leaves the
-// value fit for its next owner.
-func NewPool[T any](fresh func() *T, spoil func(*T)) *Pool[T] {
-	if fresh == nil {
-		fresh = func() *T { return new(T) }
+// NewPool returns an empty pool. newValue allocates a value; nil means new(T). poison overwrites a released value to
+// expose use after release, and must leave it reusable.
+func NewPool[T any](newValue func() *T, poison func(*T)) *Pool[T] {
+	if newValue == nil {
+		newValue = func() *T { return new(T) }
 	}
-	return &Pool[T]{fresh: fresh, spoil: spoil}
+	return &Pool[T]{newValue: newValue, poison: poison}
 }
 
-// Get takes a value out of the pool, or makes one. It holds whatever its last owner left there.
+// Get returns a pooled or new value. A pooled value is not reset.
 func (p *Pool[T]) Get() *T {
 	if x, ok := p.pool.Get().(*T); ok {
 		return x
 	}
-	return p.fresh()
+	return p.newValue()
 }
 
-// Put gives a value back: the caller's hold ends.
+// Put releases a value. The caller must not use it afterwards.
 func (p *Pool[T]) Put(x *T) {
 	if On {
-		p.spoil(x)
+		p.poison(x)
 	}
 	p.pool.Put(x)
 }

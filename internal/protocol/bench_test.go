@@ -28,8 +28,8 @@ func produceFrame(partitions int) []byte {
 	return e.Bytes()
 }
 
-// produceDecoder returns what a connection does with each frame: header and body, into structs that
-// it reuses.
+// produceDecoder returns a function that decodes a frame's header and body into reused structs, as a connection
+// does.
 func produceDecoder(tb testing.TB, in []byte) func() {
 	var h protocol.RequestHeader
 	d := protocol.NewDecoder(nil)
@@ -84,9 +84,8 @@ func fetchDecoder(tb testing.TB, version int16) func() {
 	}
 }
 
-// TestHotPathAllocates holds what the hot path may allocate per request once its structs have been
-// used: nothing.
-func TestHotPathAllocates(t *testing.T) {
+// The hot path must not allocate once its structs have been used.
+func TestHotPathDoesNotAllocate(t *testing.T) {
 	for name, f := range map[string]func(){
 		"decode Produce v13":                   produceDecoder(t, produceFrame(1)),
 		"decode Produce v13 of 64 partitions":  produceDecoder(t, produceFrame(64)),

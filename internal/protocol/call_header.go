@@ -1,27 +1,27 @@
 package protocol
 
-// The tagged fields that Jocko's nodes add to Kafka's headers, far above what Kafka may come to
-// use. Kafka's decoders skip them.
+// Tags of the fields that Jocko adds to Kafka's headers. They are far above the range that Kafka uses, and Kafka's
+// decoders skip them.
 const (
-	tagTo        = 10_000 // of a request: CallHeader.To
-	tagTimeout   = 10_001 // of a request: CallHeader.TimeoutMs
-	tagCluster   = 10_002 // of a request: CallHeader.Cluster
-	tagApplied   = 10_000 // of a response: AnswerHeader.Applied
-	tagErrorCode = 10_001 // of a response: AnswerHeader.ErrorCode
-	tagErrorText = 10_002 // of a response: AnswerHeader.ErrorText
-	tagElsewhere = 10_003 // of a response, without a value: AnswerHeader.Elsewhere
+	tagTo        = 10_000 // request: CallHeader.To
+	tagTimeout   = 10_001 // request: CallHeader.TimeoutMs
+	tagCluster   = 10_002 // request: CallHeader.Cluster
+	tagApplied   = 10_000 // response: CallResponseHeader.Applied
+	tagErrorCode = 10_001 // response: CallResponseHeader.ErrorCode
+	tagErrorText = 10_002 // response: CallResponseHeader.ErrorText
+	tagWrongNode = 10_003 // response, no value: CallResponseHeader.WrongNode
 )
 
-// CallHeader comes before the body of a request from one node to another. It is Kafka's request
-// header of version 2, whatever the API, with tagged fields of Jocko's own.
+// CallHeader is the header of an inter-node request. For every API it is Kafka's request header v2 with Jocko's
+// tagged fields.
 type CallHeader struct {
 	Key           Key
 	Version       int16
 	CorrelationID int32
-	From          string // the client id: the node that asks; "" for one that has no id yet
-	To            int32  // the node that is asked; -1: whoever is at the address
-	TimeoutMs     int32  // how long the answer is waited for; 0: as long as it takes
-	Cluster       string // the cluster of the node that asks; "" if it doesn't know yet
+	From          string // the sending node, as client ID; "" if it has no ID yet
+	To            int32  // the target node; -1 for any node at the address
+	TimeoutMs     int32  // how long the sender waits for the response; 0 for no limit
+	Cluster       string // the sender's cluster ID; "" if not known yet
 }
 
 // Encode appends the header.
@@ -38,7 +38,7 @@ func (h *CallHeader) Encode(e *Encoder) {
 	e.endTag(at)
 }
 
-// Decode reads a header. Its key may be one that has no schema here: a newer node may ask for it.
+// Decode reads a header. It accepts keys without a schema, which a newer node may send.
 func (h *CallHeader) Decode(d *Decoder) error {
 	expected := h.Cluster // reused if it is the same, which saves an allocation
 	*h = CallHeader{
@@ -60,26 +60,26 @@ func (h *CallHeader) Decode(d *Decoder) error {
 	return d.Err()
 }
 
-// AnswerHeader comes before the body of the response to a CallHeader. It is Kafka's response header
-// of version 1, whatever the API, with tagged fields of Jocko's own.
-type AnswerHeader struct {
+// CallResponseHeader is the header of an inter-node response. For every API it is Kafka's response header v1 with
+// Jocko's tagged fields.
+type CallResponseHeader struct {
 	CorrelationID int32
-	Applied       uint64 // the last entry of the metadata log that the answering node had applied
-	// ErrorCode is the code of what failed as a whole; the body is missing then. 0 is success.
+	Applied       uint64 // index of the last metadata log entry that the responder had applied
+	// ErrorCode is nonzero if the whole request failed, in which case there is no body.
 	ErrorCode Error
-	ErrorText string // a sentence about the error, where there is one
-	// Elsewhere says that the request was for another node, and nothing was done. Only with an
+	ErrorText string // optional error message
+	// WrongNode means that the request was addressed to another node and was not executed. It is set only with an
 	// error.
-	Elsewhere bool
+	WrongNode bool
 }
 
 // Encode appends the header.
-func (h *AnswerHeader) Encode(e *Encoder) {
+func (h *CallResponseHeader) Encode(e *Encoder) {
 	e.Int32(h.CorrelationID)
 	tags := uint32(1)
 	if h.ErrorCode != 0 {
 		tags = 3
-		if h.Elsewhere {
+		if h.WrongNode {
 			tags = 4
 		}
 	}
@@ -97,13 +97,13 @@ func (h *AnswerHeader) Encode(e *Encoder) {
 	e.string(true, h.ErrorText)
 	e.endTag(at)
 	if tags == 4 {
-		e.endTag(e.beginTag(tagElsewhere))
+		e.endTag(e.beginTag(tagWrongNode))
 	}
 }
 
 // Decode reads a header.
-func (h *AnswerHeader) Decode(d *Decoder) error {
-	*h = AnswerHeader{CorrelationID: d.Int32()}
+func (h *CallResponseHeader) Decode(d *Decoder) error {
+	*h = CallResponseHeader{CorrelationID: d.Int32()}
 	d.tags(func(tag uint32) {
 		switch tag {
 		case tagApplied:
@@ -112,8 +112,8 @@ func (h *AnswerHeader) Decode(d *Decoder) error {
 			h.ErrorCode = Error(d.Int16())
 		case tagErrorText:
 			h.ErrorText = d.string(true, "")
-		case tagElsewhere:
-			h.Elsewhere = true
+		case tagWrongNode:
+			h.WrongNode = true
 		default:
 			d.skipRest()
 		}
@@ -127,7 +127,7 @@ func (e *Encoder) int32Tag(tag uint32, v int32) {
 	e.endTag(at)
 }
 
-// tags reads a section of tagged fields. read reads one, or calls skipRest.
+// tags reads a tagged-field section. read must consume one field or call skipRest.
 func (d *Decoder) tags(read func(tag uint32)) {
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()

@@ -6,7 +6,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// TestCallHeader reads what was written, and Kafka's decoder finds its own header in it.
+// A CallHeader round-trips, and also decodes as Kafka's request header.
 func TestCallHeader(t *testing.T) {
 	for _, want := range []protocol.CallHeader{
 		{Key: protocol.Fetch, Version: 18, CorrelationID: 7, From: "3", To: 2, TimeoutMs: 500, Cluster: "ours"},
@@ -32,18 +32,18 @@ func TestCallHeader(t *testing.T) {
 	}
 }
 
-func TestAnswerHeader(t *testing.T) {
-	for _, want := range []protocol.AnswerHeader{
+func TestCallResponseHeader(t *testing.T) {
+	for _, want := range []protocol.CallResponseHeader{
 		{CorrelationID: 7, Applied: 1 << 40},
 		{CorrelationID: -1, ErrorCode: protocol.ErrNotController, ErrorText: "ask node 2"},
 		{ErrorCode: protocol.ErrUnknownServerError},
-		{ErrorCode: protocol.ErrNetworkException, Elsewhere: true},
+		{ErrorCode: protocol.ErrNetworkException, WrongNode: true},
 	} {
 		e := protocol.NewEncoder()
 		want.Encode(e)
 		e.Int32(77)
 		d := protocol.NewDecoder(e.Bytes())
-		var got protocol.AnswerHeader
+		var got protocol.CallResponseHeader
 		if err := got.Decode(d); err != nil || got != want || d.Int32() != 77 {
 			t.Errorf("%+v, %v; want %+v", got, err, want)
 		}
@@ -55,20 +55,20 @@ func TestAnswerHeader(t *testing.T) {
 	}
 }
 
-// TestCallHeaderCutShort: whatever ends too early is an error, and no panic.
-func TestCallHeaderCutShort(t *testing.T) {
+// A truncated header returns an error and does not panic.
+func TestTruncatedCallHeader(t *testing.T) {
 	e := protocol.NewEncoder()
 	(&protocol.CallHeader{Key: protocol.Fetch, From: "3", To: 2}).Encode(e)
 	for n := range len(e.Bytes()) {
 		if new(protocol.CallHeader).Decode(protocol.NewDecoder(e.Bytes()[:n])) == nil {
-			t.Errorf("%d bytes are a header", n)
+			t.Errorf("header truncated to %d bytes was accepted", n)
 		}
 	}
 	e.Reset()
-	(&protocol.AnswerHeader{ErrorCode: 1, ErrorText: "x"}).Encode(e)
+	(&protocol.CallResponseHeader{ErrorCode: 1, ErrorText: "x"}).Encode(e)
 	for n := range len(e.Bytes()) {
-		if new(protocol.AnswerHeader).Decode(protocol.NewDecoder(e.Bytes()[:n])) == nil {
-			t.Errorf("%d bytes are a header", n)
+		if new(protocol.CallResponseHeader).Decode(protocol.NewDecoder(e.Bytes()[:n])) == nil {
+			t.Errorf("header truncated to %d bytes was accepted", n)
 		}
 	}
 }

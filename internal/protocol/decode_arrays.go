@@ -2,8 +2,8 @@ package protocol
 
 import "unsafe"
 
-// firstStep bounds, in bytes, what is allocated for an array before any of its elements was read.
-const firstStep = 32 << 10
+// initialArrayBytes bounds the memory allocated for an array before any element has been decoded.
+const initialArrayBytes = 32 << 10
 
 // decodable is a generated struct.
 type decodable[T any] interface {
@@ -11,8 +11,8 @@ type decodable[T any] interface {
 	decode(d *Decoder, version int16)
 }
 
-// decodeStructs reads n elements into s, reusing its memory and that of its elements; nil when n is
-// -1, which is null.
+// decodeStructs decodes n elements into s, reusing its memory and that of its elements. It returns nil for a null
+// array (n is -1).
 func decodeStructs[T any, P decodable[T]](d *Decoder, s []T, n int, version int16) []T {
 	if n < 0 {
 		return nil
@@ -36,11 +36,11 @@ func decodeStructs[T any, P decodable[T]](d *Decoder, s []T, n int, version int1
 	return s
 }
 
-// grow doubles the capacity; once a quarter of the n elements was really read, it goes to n.
-// Elements beyond the length are kept: their memory is reused.
+// grow doubles the capacity of s, or raises it to n once a quarter of the n elements have been decoded. It keeps the
+// elements beyond the length so that their memory is reused.
 func grow[T any](d *Decoder, s []T, n int) []T {
 	size := int(unsafe.Sizeof(*new(T)))
-	c := min(n, max(2*cap(s), firstStep/size, 1))
+	c := min(n, max(2*cap(s), initialArrayBytes/size, 1))
 	if cap(s) >= n/4 && cap(s) > 0 {
 		c = n
 	}
@@ -52,7 +52,7 @@ func grow[T any](d *Decoder, s []T, n int) []T {
 	return out[:len(s)]
 }
 
-// decodeFixed reads n elements of fixed size, which arrayLen has found to be there.
+// decodeFixed decodes n fixed-size elements, whose presence arrayLen has checked.
 func decodeFixed[T any](d *Decoder, s []T, n int, read func(*Decoder) T) []T {
 	if n < 0 {
 		return nil

@@ -7,52 +7,51 @@ import (
 )
 
 const (
-	maxElements = 1_000_000 // of one array, as in Kafka 4.4
-	maxTags     = 10_000    // of one tagged-field section, as in Kafka 4.4
+	maxElements = 1_000_000 // per array, as in Kafka 4.4
+	maxTags     = 10_000    // per tagged-field section, as in Kafka 4.4
 	maxString   = math.MaxInt16
 
-	stringHeader = 16 // what a pointer to a string takes beside its bytes
+	stringHeader = 16 // overhead in bytes of an allocated string
 )
 
 const (
-	errShort    = Malformed("it ends too early")
-	errTrailing = Malformed("bytes follow its end")
-	errCount    = Malformed("an array claims more elements than there are bytes")
-	errElements = Malformed("an array has more than 1,000,000 elements")
-	errTags     = Malformed("a section has more than 10,000 tagged fields")
-	errTagSize  = Malformed("a tagged field is not as long as it says")
-	errVarint   = Malformed("a varint has more than 32 bits")
-	errString   = Malformed("a string is longer than 32,767 bytes")
-	errNull     = Malformed("a field is null that must not be")
+	errShort    = Malformed("unexpected end of input")
+	errTrailing = Malformed("trailing bytes")
+	errCount    = Malformed("array length exceeds remaining bytes")
+	errElements = Malformed("array has more than 1,000,000 elements")
+	errTags     = Malformed("more than 10,000 tagged fields")
+	errTagSize  = Malformed("tagged field size mismatch")
+	errVarint   = Malformed("varint exceeds 32 bits")
+	errString   = Malformed("string exceeds 32,767 bytes")
+	errNull     = Malformed("null in non-nullable field")
 )
 
-// Decoder reads primitives from bytes that may be hostile. The first error sticks: later reads
-// return zero values. What it returns aliases the bytes, strings apart, unless Copy is set. The
-// zero Decoder reads from nothing.
+// Decoder reads primitives from untrusted input. The first error is sticky: later reads return zero values. Results
+// other than strings alias the input unless Copy is set. The zero Decoder has empty input.
 type Decoder struct {
-	b   []byte // what is left, of the message or of the tagged field being read
+	b   []byte // unread bytes of the message or of the current tagged field
 	err error
 
-	known bool // a tagged field that the schema doesn't have is an error
+	strict bool // unknown tagged fields are errors
 
 	// Charge, when set, is called before memory is allocated, with the number of bytes; an error
 	// ends decoding. Memory that a reused message already holds is not charged again.
 	Charge func(n int) error
 
-	// Copy, when set, has byte fields copied: nothing that is returned aliases the bytes.
+	// Copy, when set, copies byte fields so that no result aliases the input.
 	Copy bool
 }
 
 // NewDecoder returns a Decoder that reads from b.
 func NewDecoder(b []byte) *Decoder { return &Decoder{b: b} }
 
-// Reset begins anew at b and keeps Charge and Copy.
+// Reset restarts decoding at b. It keeps Charge and Copy.
 func (d *Decoder) Reset(b []byte) { d.b, d.err = b, nil }
 
 // Err returns the first error.
 func (d *Decoder) Err() error { return d.err }
 
-// Remaining is the number of bytes that were not read yet.
+// Remaining returns the number of unread bytes.
 func (d *Decoder) Remaining() int { return len(d.b) }
 
 func (d *Decoder) fail(err error) {
@@ -176,9 +175,8 @@ func (d *Decoder) longUVarint() uint32 {
 	return 0
 }
 
-// Finish ends a message: bytes that are left are an error. Kafka ignores what follows the body of a
-// request, so that a server must not ask this of requests; it is for records, and for whoever knows
-// that nothing can follow.
+// Finish returns the first error, or an error if unread bytes remain. Servers must not call it on requests, because
+// Kafka ignores bytes after a request body.
 func (d *Decoder) Finish() error {
 	if d.err == nil && len(d.b) > 0 {
 		d.fail(errTrailing)
@@ -186,7 +184,7 @@ func (d *Decoder) Finish() error {
 	return d.err
 }
 
-// length reads the length of a string (wide is false) or of bytes and arrays; -1 stands for null.
+// length reads the length of a string or, if wide, of bytes or an array. It returns -1 for null.
 func (d *Decoder) length(flex, wide bool) int {
 	switch {
 	case flex:
@@ -215,7 +213,7 @@ func (d *Decoder) stringBytes(flex, nullable bool) ([]byte, bool) {
 	return d.take(n), true
 }
 
-// string returns prev itself when that is what it reads, which saves the copy.
+// string reads a string. It returns prev if that is equal, which avoids a copy.
 func (d *Decoder) string(flex bool, prev string) string {
 	b, _ := d.stringBytes(flex, false)
 	if string(b) == prev {
@@ -242,7 +240,7 @@ func (d *Decoder) nullString(flex, nullable bool, prev *string) *string {
 	return &s
 }
 
-// bytes returns a slice of the input, or a copy; nil for null and never nil otherwise.
+// bytes returns a slice of the input, or a copy. It returns nil only for null or after an error.
 func (d *Decoder) bytes(flex, nullable bool) []byte {
 	n := d.length(flex, true)
 	if d.err != nil {
@@ -269,13 +267,12 @@ func (d *Decoder) records(flex, nullable bool, prev Records) Records {
 	return append(prev[:0], Range{Bytes: b})
 }
 
-// present reads the byte before a struct that may be null.
+// present reads the marker of a nullable struct and reports whether the struct follows.
 func (d *Decoder) present(nullable bool) bool {
 	return !nullable || d.Int8() >= 0 && d.err == nil
 }
 
-// presentTag is present for a tagged field, where Kafka reads an unsigned varint of which 0 is
-// null.
+// presentTag is like present for a tagged field, where the marker is an unsigned varint and 0 means null.
 func (d *Decoder) presentTag() bool { return d.UVarint() > 0 && d.err == nil }
 
 // arrayLen reads the number of elements, each of which takes at least size bytes; -1 stands for
@@ -316,7 +313,7 @@ func (d *Decoder) tagCount() uint32 {
 	return n
 }
 
-// beginTag reads a tag and its size, and hides what follows the field; endTag needs it back.
+// beginTag reads a tag and its size, and limits the input to that field. Pass rest to endTag.
 func (d *Decoder) beginTag() (tag uint32, rest []byte) {
 	tag = d.UVarint()
 	n := int(d.UVarint())
@@ -340,16 +337,16 @@ func (d *Decoder) endTag(rest []byte) {
 	}
 }
 
-// skipRest drops a tagged field that the schema doesn't have.
+// skipRest skips the rest of an unknown tagged field.
 func (d *Decoder) skipRest() {
-	if d.known {
+	if d.strict {
 		d.fail(ErrUnsupportedVersion)
 		return
 	}
 	d.b = d.b[len(d.b):]
 }
 
-// skipTags reads a section of tagged fields none of which is known.
+// skipTags skips a tagged-field section that has no known fields.
 func (d *Decoder) skipTags() {
 	if len(d.b) > 0 && d.b[0] == 0 {
 		d.b = d.b[1:]

@@ -1,16 +1,13 @@
-// Package protocol is Kafka's wire protocol: messages, headers, error codes, and the buffers they
-// travel in.
+// Package protocol implements Kafka's wire protocol: messages, headers, error codes and their buffers.
 //
-// The structs of all messages are generated from the text files in schema (see gen): FooRequest and
-// FooResponse for API Foo, nested structs with the message's name before Kafka's, fields with
-// Kafka's names. The main types are Message, Decoder and Encoder. Code that fills in a response
-// begins with its Default method, or NewFooResponse: Kafka's defaults are often not Go's zero
-// values.
+// Message structs are generated from the text files in schema (see gen). API Foo has FooRequest and FooResponse,
+// nested structs are prefixed with the message's name, and fields keep Kafka's names. The main types are Message,
+// Decoder and Encoder. Start a response with its Default method or NewFooResponse, because Kafka's defaults often
+// differ from Go's zero values.
 //
-// Two invariants hold. Decoding never trusts a claimed count: every count is checked against the
-// bytes that are left, memory grows with the elements that were really read, and byte fields alias
-// the input instead of copying it. Encoding never copies records: an Encoder yields its own bytes
-// cut around ranges of other buffers and of files.
+// Two invariants hold. Decoding never trusts a length: each is checked against the remaining bytes, memory grows
+// only with the elements actually decoded, and byte fields alias the input. Encoding never copies records: an
+// Encoder interleaves its own bytes with ranges of other buffers and files.
 package protocol
 
 //go:generate go run ./gen

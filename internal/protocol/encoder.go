@@ -8,26 +8,26 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// Encoder builds a message: bytes of its own, cut where the ranges of Records go between them. It
-// is reused without allocating. Pins of ranges belong to the Encoder until Ranges hands them over.
+// Encoder builds a message from its own bytes interleaved with the ranges of Records. It can be reused without
+// allocating. It owns the pins of the ranges until Ranges transfers them.
 type Encoder struct {
-	buf  []byte
-	cuts []cut
-	ext  []Range // the ranges of all cuts
-	size int64   // of ext
-	out  []Range // the list that Ranges returns, kept for its memory
+	buf    []byte
+	splits []split
+	ext    []Range // the external ranges of all splits
+	size   int64   // total size of ext
+	out    []Range // result of Ranges, kept for reuse
 }
 
-// cut says that ext[:end] comes before buf[at:].
-type cut struct{ at, end int }
+// split records that ext[:end] precedes buf[at:].
+type split struct{ at, end int }
 
-// What an Encoder may keep in the pool: bytes of its buffer, and ranges.
+// Limits on the buffer size and the number of ranges of a pooled Encoder.
 const (
 	maxPooled       = 1 << 20
 	maxPooledRanges = 4096
 )
 
-var encoders = pool.NewPool(nil, (*Encoder).spoil)
+var encoders = pool.NewPool(nil, (*Encoder).poison)
 
 // NewEncoder returns an empty Encoder.
 func NewEncoder() *Encoder { return new(Encoder) }
@@ -35,8 +35,7 @@ func NewEncoder() *Encoder { return new(Encoder) }
 // GetEncoder returns an empty Encoder from the pool.
 func GetEncoder() *Encoder { return encoders.Get() }
 
-// Put resets the Encoder and gives it back to the pool. Nothing that it returned may be used
-// afterwards.
+// Put resets the Encoder and returns it to the pool. Its results must not be used afterwards.
 func (e *Encoder) Put() {
 	e.Reset()
 	if cap(e.buf) <= maxPooled && cap(e.ext) <= maxPooledRanges {
@@ -44,53 +43,51 @@ func (e *Encoder) Put() {
 	}
 }
 
-// spoil overwrites what a reset Encoder has returned.
-func (e *Encoder) spoil() {
-	pool.Bytes(e.buf)
+// poison overwrites the results of a reset Encoder, to expose use after Put.
+func (e *Encoder) poison() {
+	pool.PoisonBytes(e.buf)
 	for i := range e.out[:cap(e.out)] {
 		e.out[:cap(e.out)][i] = Range{Bytes: e.buf[:cap(e.buf)]}
 	}
 }
 
-// Reset empties the Encoder and releases the pins that Ranges didn't hand over.
+// Reset empties the Encoder and releases the pins that Ranges has not transferred.
 func (e *Encoder) Reset() {
 	Records(e.ext).Unpin()
 	clear(e.ext)
 	clear(e.out)
-	e.buf, e.cuts, e.ext, e.size, e.out = e.buf[:0], e.cuts[:0], e.ext[:0], 0, e.out[:0]
+	e.buf, e.splits, e.ext, e.size, e.out = e.buf[:0], e.splits[:0], e.ext[:0], 0, e.out[:0]
 }
 
-// Size is the number of bytes of everything encoded, ranges included.
+// Size returns the number of encoded bytes, including ranges.
 func (e *Encoder) Size() int64 { return int64(len(e.buf)) + e.size }
 
-// Bytes returns what was encoded when that holds no ranges; it panics otherwise. It is valid until
-// the next Reset.
+// Bytes returns the encoded bytes, which are valid until the next Reset. It panics if the message contains ranges.
 func (e *Encoder) Bytes() []byte {
-	if len(e.cuts) > 0 {
+	if len(e.splits) > 0 {
 		panic("BUG: Bytes of an encoder with ranges")
 	}
 	return e.buf
 }
 
-// Ranges returns what was encoded, in order, and hands over the pins: the caller calls Unpin of
-// each range that has one once it was sent or dropped. It is called once, when encoding is done;
-// the list is valid until Reset.
+// Ranges returns the encoded message and transfers the pins to the caller, which must unpin each range after sending
+// or dropping it. Call it once, after encoding. The result is valid until Reset.
 func (e *Encoder) Ranges() []Range {
 	e.out = e.out[:0]
 	at, from := 0, 0
-	for _, c := range e.cuts {
-		e.own(at, c.at)
+	for _, c := range e.splits {
+		e.appendOwnBytes(at, c.at)
 		e.out = append(e.out, e.ext[from:c.end]...)
 		at, from = c.at, c.end
 	}
-	e.own(at, len(e.buf))
+	e.appendOwnBytes(at, len(e.buf))
 	for i := range e.ext {
 		e.ext[i].Pin = nil
 	}
 	return e.out
 }
 
-func (e *Encoder) own(from, to int) {
+func (e *Encoder) appendOwnBytes(from, to int) {
 	if to > from {
 		e.out = append(e.out, Range{Bytes: e.buf[from:to:to]})
 	}
@@ -108,7 +105,7 @@ func (e *Encoder) Reserve(n int) (at int) {
 // PatchInt32 overwrites four bytes at a position that Reserve returned.
 func (e *Encoder) PatchInt32(at int, v int32) { binary.BigEndian.PutUint32(e.buf[at:], uint32(v)) }
 
-// Write appends bytes as they are; it never fails.
+// Write appends b unchanged. It never fails.
 func (e *Encoder) Write(b []byte) (int, error) {
 	e.buf = append(e.buf, b...)
 	return len(b), nil
@@ -164,7 +161,7 @@ func (e *Encoder) longUVarint(v uint32) {
 	e.buf = append(e.buf, byte(v))
 }
 
-// length appends the length of a string (wide is false) or of bytes and arrays; -1 stands for null.
+// length appends the length of a string or, if wide, of bytes or an array. -1 means null.
 func (e *Encoder) length(flex, wide bool, n int) {
 	switch {
 	case n > math.MaxInt32-1:
@@ -180,14 +177,14 @@ func (e *Encoder) length(flex, wide bool, n int) {
 
 func (e *Encoder) string(flex bool, s string) {
 	if len(s) > maxString {
-		s = cutString(s)
+		s = truncateString(s)
 	}
 	e.length(flex, false, len(s))
 	e.buf = append(e.buf, s...)
 }
 
-// cutString cuts s to what a string may hold, before a character and not within it.
-func cutString(s string) string {
+// truncateString truncates s to the maximum string length at a rune boundary.
+func truncateString(s string) string {
 	n := maxString
 	for n > maxString-utf8.UTFMax && !utf8.RuneStart(s[n]) {
 		n--
@@ -215,7 +212,7 @@ func (e *Encoder) bytes(flex, nullable bool, b []byte) {
 	e.buf = append(e.buf, b...)
 }
 
-// records appends the length and cuts the buffer for the ranges themselves.
+// records appends the length and splices in the ranges without copying them.
 func (e *Encoder) records(flex bool, r Records) {
 	n := r.Size()
 	if n > math.MaxInt32-1 {
@@ -227,26 +224,26 @@ func (e *Encoder) records(flex bool, r Records) {
 	}
 	e.ext = append(e.ext, r...)
 	e.size += n
-	e.cuts = append(e.cuts, cut{len(e.buf), len(e.ext)})
+	e.splits = append(e.splits, split{len(e.buf), len(e.ext)})
 }
 
-// present writes the byte before a struct that may be null, and reports whether the struct follows.
-func (e *Encoder) present(nullable, there bool) bool {
+// present writes the marker of a nullable struct and reports whether the struct follows.
+func (e *Encoder) present(nullable, ok bool) bool {
 	switch {
-	case !nullable && !there:
-		panic("BUG: a struct is missing that must be there")
-	case nullable && there:
+	case !nullable && !ok:
+		panic("BUG: non-nullable struct is nil")
+	case nullable && ok:
 		e.Int8(1)
 	case nullable:
 		e.Int8(-1)
 	}
-	return there
+	return ok
 }
 
-// presentTag is present for a tagged field, where Kafka writes an unsigned varint of 0 or 1.
-func (e *Encoder) presentTag(there bool) bool {
-	e.Bool(there)
-	return there
+// presentTag is like present for a tagged field, where the marker is an unsigned varint of 0 or 1.
+func (e *Encoder) presentTag(ok bool) bool {
+	e.Bool(ok)
+	return ok
 }
 
 func (e *Encoder) arrayLen(flex bool, n int, null bool) {
@@ -298,7 +295,7 @@ func (e *Encoder) beginTag(tag uint32) (at int) {
 	return e.Reserve(1)
 }
 
-// endTag writes the size of what came since; a size of more than one byte moves it up.
+// endTag fills in the field's size, shifting the field if the size needs more than one byte.
 func (e *Encoder) endTag(at int) {
 	n := len(e.buf) - at - 1
 	if n < 0x80 {
@@ -306,7 +303,7 @@ func (e *Encoder) endTag(at int) {
 		return
 	}
 	end := len(e.buf)
-	e.UVarint(uint32(n)) // at the end first, to learn its length
+	e.UVarint(uint32(n)) // append first, to learn its width
 	width := len(e.buf) - end
 	var size [5]byte
 	copy(size[:], e.buf[end:])

@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// file stands for an open file in ranges.
+// file is a placeholder for an open file in a range.
 type file struct{ protocol.File }
 
 // pin counts how often it was released.
@@ -74,7 +74,7 @@ func TestRangesKeepTheirOrder(t *testing.T) {
 	}
 	e.Reset()
 	if *p != 0 {
-		t.Errorf("%d pins released that Ranges had handed over", *p)
+		t.Errorf("Reset released %d pins that Ranges had transferred", *p)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestEmptyRecordsAreNotNull(t *testing.T) {
 	}
 }
 
-func TestLongStringIsCut(t *testing.T) {
+func TestLongStringIsTruncated(t *testing.T) {
 	m := protocol.NewFindCoordinatorResponse()
 	long := strings.Repeat("€", 20_000)
 	m.ErrorMessage = &long
@@ -121,7 +121,7 @@ func TestLongStringIsCut(t *testing.T) {
 	}
 }
 
-// TestLongTag has a tagged field whose size takes two and three bytes.
+// TestLongTag covers tagged fields whose size takes two and three bytes.
 func TestLongTag(t *testing.T) {
 	for _, n := range []int{3, 20, 3000} {
 		m := protocol.NewProduceResponse()

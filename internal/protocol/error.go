@@ -26,17 +26,17 @@ func (e Error) Error() string {
 	return i.name + ": " + i.message
 }
 
-// Name is Kafka's name, such as UNKNOWN_TOPIC_OR_PARTITION.
+// Name returns Kafka's name for the code, such as UNKNOWN_TOPIC_OR_PARTITION.
 func (e Error) Name() string { return e.info().name }
 
-// Message says what the code means, without the name.
+// Message returns the code's description, without the name.
 func (e Error) Message() string { return e.info().message }
 
 // Retriable reports whether a client may send the same request again.
 func (e Error) Retriable() bool { return e.info().retriable }
 
-// CodeOf returns the code to answer err with: 0 for nil, the code of the Error that err is or
-// wraps, else that of ErrUnknownServerError.
+// CodeOf returns the error code for err: 0 for nil, the code of an Error in err's chain, or else that of
+// ErrUnknownServerError.
 func CodeOf(err error) int16 {
 	if err == nil {
 		return 0
@@ -48,9 +48,8 @@ func CodeOf(err error) int16 {
 	return int16(ErrUnknownServerError)
 }
 
-// CodeAndText returns what a response says of err where it has room for a sentence: the code as
-// CodeOf, and what TextOf finds or the code's own message; nil for nil. An error without a code is
-// a bug, so it is told as it is.
+// CodeAndText returns the code and message for a response, or 0 and nil if err is nil. The message is the one that
+// TextOf finds, or else the code's description. An error without a code is a bug and is reported verbatim.
 func CodeAndText(err error) (int16, *string) {
 	if err == nil {
 		return 0, nil
@@ -67,27 +66,26 @@ func CodeAndText(err error) (int16, *string) {
 	return code, &text
 }
 
-// Malformed is the error of bytes that are no message. A server answers it by closing the
-// connection.
+// Malformed is the error for input that cannot be decoded. A server closes the connection on it.
 type Malformed string
 
 func (m Malformed) Error() string { return "malformed message: " + string(m) }
 
-// refusal is an error code with a sentence for the client.
-type refusal struct {
+// rejection is an error code with a message for the client.
+type rejection struct {
 	code Error
 	text string
 }
 
-// Refuse returns an error of a code with a sentence for the client, which TextOf finds.
-func Refuse(code Error, text string) error { return refusal{code, text} }
+// Reject returns an error with the given code and a message for the client, which TextOf retrieves.
+func Reject(code Error, text string) error { return rejection{code, text} }
 
-func (r refusal) Error() string { return r.code.Name() + ": " + r.text }
-func (r refusal) Unwrap() error { return r.code }
+func (r rejection) Error() string { return r.code.Name() + ": " + r.text }
+func (r rejection) Unwrap() error { return r.code }
 
-// TextOf is the sentence that Refuse gave an error; ok is false for one without.
+// TextOf returns the message of an error created by Reject, and whether err is one.
 func TextOf(err error) (text string, ok bool) {
-	var r refusal
+	var r rejection
 	ok = errors.As(err, &r)
 	return r.text, ok
 }

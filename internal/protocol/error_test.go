@@ -11,13 +11,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// differing are the codes for which kerr has an older name, or other advice on retrying than Kafka
-// 4.4.
-var differing = map[int16]bool{6: true, 8: true, 51: true, 122: true, 123: true}
+// knownDifferences holds the codes whose name or retriability in kerr differs from Kafka 4.4.
+var knownDifferences = map[int16]bool{6: true, 8: true, 51: true, 122: true, 123: true}
 
-// TestErrorsAreKafkas compares codes, names and whether a client may retry with those that franz-go
-// knows.
-func TestErrorsAreKafkas(t *testing.T) {
+// TestErrorsMatchFranzGo compares codes, names and retriability with franz-go.
+func TestErrorsMatchFranzGo(t *testing.T) {
 	seen := 0
 	for code := int16(-1); code < 300; code++ {
 		theirs, ok := kerr.ErrorForCode(code).(*kerr.Error)
@@ -25,7 +23,7 @@ func TestErrorsAreKafkas(t *testing.T) {
 			continue
 		}
 		seen++
-		if e := protocol.Error(code); !differing[code] && (e.Name() != theirs.Message ||
+		if e := protocol.Error(code); !knownDifferences[code] && (e.Name() != theirs.Message ||
 			e.Retriable() != theirs.Retriable) {
 			t.Errorf("code %d: ours %s %t, theirs %s %t", code, e.Name(), e.Retriable(),
 				theirs.Message, theirs.Retriable)

@@ -19,19 +19,18 @@ var framePools = newFramePools()
 func newFramePools() (pools [maxFrameBits - minFrameBits + 1]*pool.Pool[Frame]) {
 	for class := range pools {
 		fresh := func() *Frame { return &Frame{buf: make([]byte, 1<<(class+minFrameBits))} }
-		pools[class] = pool.NewPool(fresh, (*Frame).spoil)
+		pools[class] = pool.NewPool(fresh, (*Frame).poison)
 	}
 	return pools
 }
 
-// Frame is a buffer with a reference count, into which a request is read. Whatever aliases its
-// bytes holds a reference: the last Release gives the buffer to the next request. Under the build
-// tag "poison" it is overwritten first.
+// Frame is a reference-counted request buffer. Anything that aliases its bytes must hold a reference, because the
+// last Release recycles the buffer. With the "poison" build tag the buffer is overwritten first.
 type Frame struct {
 	buf    []byte
 	n      int
 	refs   atomic.Int32
-	cached int // references of the cache; guarded by the cache's lock
+	cached int // references held by the cache; guarded by the cache's lock
 }
 
 // GetFrame returns a frame of n bytes with one reference. The bytes are not cleared.
@@ -48,7 +47,7 @@ func GetFrame(n int) *Frame {
 	return f
 }
 
-// frameClass is the index of the pool for n bytes, -1 for none.
+// frameClass returns the index of the pool for n bytes, or -1 if n is too large.
 func frameClass(n int) int {
 	if n > 1<<maxFrameBits {
 		return -1
@@ -59,7 +58,7 @@ func frameClass(n int) int {
 // Bytes returns the frame's bytes, valid while the caller holds a reference.
 func (f *Frame) Bytes() []byte { return f.buf[:f.n:f.n] }
 
-// Cap is the memory that the frame takes, in bytes.
+// Cap returns the frame's memory footprint in bytes.
 func (f *Frame) Cap() int { return cap(f.buf) }
 
 // Retain adds a reference.
@@ -80,22 +79,21 @@ func (f *Frame) Release() {
 	if class := frameClass(cap(f.buf)); class >= 0 {
 		framePools[class].Put(f)
 	} else {
-		f.spoil()
+		f.poison()
 	}
 }
 
-func (f *Frame) spoil() { pool.Bytes(f.buf) }
+func (f *Frame) poison() { pool.PoisonBytes(f.buf) }
 
-// Cache is Retain for the one cache that may keep frames, which calls it under its lock. first
-// reports whether it holds the frame only from now on: then Cap bytes are the cache's.
+// Cache is Retain for the single cache that may hold frames, which must hold its lock. It reports whether this is
+// the cache's first reference, in which case the cache accounts for Cap bytes.
 func (f *Frame) Cache() (first bool) {
 	f.Retain()
 	f.cached++
 	return f.cached == 1
 }
 
-// Uncache is Release of what Cache has retained. last reports whether the cache doesn't hold the
-// frame any more.
+// Uncache releases a reference taken by Cache and reports whether it was the cache's last.
 func (f *Frame) Uncache() (last bool) {
 	f.cached--
 	last = f.cached == 0

@@ -30,7 +30,7 @@ func TestFrameReferences(t *testing.T) {
 	f.Unpin()
 	defer func() {
 		if recover() == nil {
-			t.Error("a release too many went unnoticed")
+			t.Error("extra Release did not panic")
 		}
 	}()
 	f.Release()

@@ -9,18 +9,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// fuzzBudget is how much memory one byte of a message may take when decoded. The worst element of
-// any schema is a struct of a few hundred bytes in Go that takes a handful on the wire.
+// fuzzBudget is the memory in bytes that decoding may use per input byte. The worst case in any schema is a Go
+// struct of a few hundred bytes that takes a few on the wire.
 const fuzzBudget = 120
 
-// FuzzMessage decodes arbitrary bytes as any message. Nothing may panic, the memory charged must be
-// in proportion to the bytes, no message may hold more elements than there are bytes, and what was
-// decoded must survive being encoded.
+// FuzzMessage decodes arbitrary bytes as any message. Decoding must not panic, must charge memory proportional to
+// the input, must not produce more elements than input bytes, and the result must round-trip.
 func FuzzMessage(f *testing.F) {
 	for _, k := range protocol.Keys() {
 		for _, version := range []int16{k.MinVersion(), k.MaxVersion()} {
 			for _, response := range []bool{false, true} {
-				m := ourFor(k, response)
+				m := newMessage(k, response)
 				newFiller(uint64(k)).fill(reflect.ValueOf(m).Elem())
 				f.Add(uint8(k), uint8(version), response, encode(m, version))
 			}
@@ -41,7 +40,7 @@ func FuzzMessage(f *testing.F) {
 			}
 			return nil
 		}
-		m := ourFor(k, response)
+		m := newMessage(k, response)
 		err := m.Decode(d, v)
 		if err == overBudget {
 			t.Fatalf("%s v%d response=%t: %d bytes charged for %d", k, v, response, charged,
@@ -54,7 +53,7 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		once := encode(m, v)
-		again := ourFor(k, response)
+		again := newMessage(k, response)
 		if err := again.Decode(protocol.NewDecoder(once), v); err != nil {
 			t.Fatalf("%s v%d response=%t: not readable again: %v", k, v, response, err)
 		}

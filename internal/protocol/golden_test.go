@@ -11,8 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// golden are messages of the hot APIs, with what clients send and the broker answers on an ordinary
-// day.
+// golden returns typical requests and responses of the hot APIs.
 func golden() []protocol.Message {
 	topic := protocol.UUID{0xca, 0xfe, 15: 1}
 	produce := protocol.NewProduceRequest()
@@ -29,13 +28,13 @@ func golden() []protocol.Message {
 	var pp protocol.ProduceResponsePartitionProduceResponse
 	pp.Default()
 	pp.Index, pp.BaseOffset, pp.LogStartOffset = 3, 42, 7
-	refused := pp
-	refused.ErrorCode, refused.ErrorMessage = protocol.CodeOf(protocol.ErrNotLeaderOrFollower),
+	rejected := pp
+	rejected.ErrorCode, rejected.ErrorMessage = protocol.CodeOf(protocol.ErrNotLeaderOrFollower),
 		new("moved")
-	refused.CurrentLeader.LeaderId, refused.CurrentLeader.LeaderEpoch = 2, 5
+	rejected.CurrentLeader.LeaderId, rejected.CurrentLeader.LeaderEpoch = 2, 5
 	produced.Responses = []protocol.ProduceResponseTopicProduceResponse{{
 		Name: "orders", TopicId: topic,
-		PartitionResponses: []protocol.ProduceResponsePartitionProduceResponse{pp, refused},
+		PartitionResponses: []protocol.ProduceResponsePartitionProduceResponse{pp, rejected},
 	}}
 	produced.NodeEndpoints = []protocol.ProduceResponseNodeEndpoint{{
 		NodeId: 2, Host: "localhost",
@@ -81,8 +80,8 @@ func golden() []protocol.Message {
 	return []protocol.Message{produce, produced, fetch, fetched, versions, metadata}
 }
 
-// TestGolden compares every version of the golden messages with testdata/golden.txt, whose diff is
-// what a change to the generator or to a schema does on the wire.
+// TestGolden compares every version of the golden messages with testdata/golden.txt. That file's diff shows how a
+// change to the generator or a schema affects the wire format.
 func TestGolden(t *testing.T) {
 	var b strings.Builder
 	for _, m := range golden() {

@@ -8,9 +8,9 @@ type RequestHeader struct {
 	ClientID      *string // nil when the client sent null, which Kafka treats as empty
 }
 
-// Decode reads a header of version 1, or 2 when the request's version is flexible. The version need
-// not be one that the key has, because ApiVersions is answered at any; a key without a schema is
-// ErrUnsupportedVersion, as in Kafka, which closes the connection.
+// Decode reads a v1 header, or v2 if the request's version is flexible. It accepts any version, because ApiVersions
+// must respond to all of them. An unknown key returns ErrUnsupportedVersion; Kafka closes the connection in that
+// case.
 func (h *RequestHeader) Decode(d *Decoder) error {
 	h.Key, h.Version, h.CorrelationID = Key(d.Int16()), d.Int16(), d.Int32()
 	if d.Err() == nil && !h.Key.Valid() {
@@ -36,9 +36,8 @@ func (h *RequestHeader) Encode(e *Encoder) {
 
 func (h *RequestHeader) flexible() bool { return h.Version >= h.Key.FlexibleFrom() }
 
-// EncodeResponseHeader appends a response header of version 0, or 1 when the version is flexible.
-// ApiVersions stays at 0, so that a client can read the answer before it knows what the broker
-// speaks.
+// EncodeResponseHeader appends a v0 response header, or v1 if the version is flexible. ApiVersions always uses v0,
+// so that a client can parse it before it knows the broker's versions.
 func EncodeResponseHeader(e *Encoder, key Key, version int16, correlationID int32) {
 	e.Int32(correlationID)
 	if key != ApiVersions && version >= key.FlexibleFrom() {

@@ -42,7 +42,7 @@ func TestRequestHeader(t *testing.T) {
 	})
 }
 
-func TestRequestHeaderOfUnknown(t *testing.T) {
+func TestRequestHeaderWithUnknownKeyOrTags(t *testing.T) {
 	for _, c := range []struct {
 		in string
 		ok bool

@@ -2,11 +2,10 @@ package protocol
 
 import "strconv"
 
-// Key is an API key: the number by which a request says what it asks for.
+// Key is an API key, the number that identifies a request type.
 type Key int16
 
-// keyInfo is what the schema says about one API. A key that nothing here sends or serves has no
-// name.
+// keyInfo holds the schema's description of one API. Keys without a schema have an empty name.
 type keyInfo struct {
 	name        string
 	min, max    int16
@@ -42,15 +41,14 @@ func Keys() []Key {
 	return out
 }
 
-// Valid reports whether the key has a schema. The other methods, String apart, panic on keys that
-// have none.
+// Valid reports whether the key has a schema. Methods that need the schema panic on invalid keys.
 func (k Key) Valid() bool { return k.info() != nil }
 
-// firstOwn is the first key of Jocko's own, far above Kafka's.
-const firstOwn = 200
+// firstInternalKey is the first Jocko-specific key, far above Kafka's range.
+const firstInternalKey = 200
 
-// IsOwn reports whether the API is Jocko's own. Only its nodes use those, among themselves.
-func (k Key) IsOwn() bool { return k >= firstOwn }
+// IsInternal reports whether the API is specific to Jocko and used only between nodes.
+func (k Key) IsInternal() bool { return k >= firstInternalKey }
 
 // String returns Kafka's name of the API.
 func (k Key) String() string {
@@ -60,15 +58,13 @@ func (k Key) String() string {
 	return "Key(" + strconv.Itoa(int(k)) + ")"
 }
 
-// MinVersion is the lowest version that has a schema, which may be above the lowest that is
-// advertised.
+// MinVersion returns the lowest version with a schema, which may be above the lowest advertised version.
 func (k Key) MinVersion() int16 { return k.mustInfo().min }
 
-// MaxVersion is the highest version that has a schema.
+// MaxVersion returns the highest version with a schema.
 func (k Key) MaxVersion() int16 { return k.mustInfo().max }
 
-// FlexibleFrom is the first version with compact lengths and tagged fields; math.MaxInt16 when
-// there is none.
+// FlexibleFrom returns the first version with compact lengths and tagged fields, or math.MaxInt16 if there is none.
 func (k Key) FlexibleFrom() int16 { return k.mustInfo().flexible }
 
 // NewRequest returns an empty request with Kafka's defaults.

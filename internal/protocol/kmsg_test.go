@@ -10,21 +10,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// kmsgBody is what kmsg's requests and responses share.
+// kmsgBody is the interface common to kmsg's requests and responses.
 type kmsgBody interface {
 	SetVersion(int16)
 	AppendTo([]byte) []byte
 	ReadFrom([]byte) error
 }
 
-func kmsgFor(k protocol.Key, response bool) kmsgBody {
+func newKmsg(k protocol.Key, response bool) kmsgBody {
 	if response {
 		return kmsg.ResponseForKey(int16(k))
 	}
 	return kmsg.RequestForKey(int16(k))
 }
 
-func ourFor(k protocol.Key, response bool) protocol.Message {
+func newMessage(k protocol.Key, response bool) protocol.Message {
 	if response {
 		return k.NewResponse()
 	}
@@ -36,8 +36,8 @@ func eachMessage(t *testing.T, test func(t *testing.T, k protocol.Key, version i
 	response bool),
 ) {
 	for _, k := range protocol.Keys() {
-		if k.IsOwn() {
-			continue // TestOwnMessages
+		if k.IsInternal() {
+			continue // covered by TestInternalMessages
 		}
 		t.Run(k.String(), func(t *testing.T) {
 			for version := k.MinVersion(); version <= k.MaxVersion(); version++ {
@@ -48,15 +48,15 @@ func eachMessage(t *testing.T, test func(t *testing.T, k protocol.Key, version i
 	}
 }
 
-const perMessage = 40
+const seedsPerMessage = 40
 
-func TestOursIsKmsgs(t *testing.T) {
+func TestKmsgRoundTripsOurEncoding(t *testing.T) {
 	eachMessage(t, func(t *testing.T, k protocol.Key, version int16, response bool) {
-		for seed := range uint64(perMessage) {
-			m := ourFor(k, response)
+		for seed := range uint64(seedsPerMessage) {
+			m := newMessage(k, response)
 			newFiller(seed).fill(reflect.ValueOf(m).Elem())
 			ours := encode(m, version)
-			o := kmsgFor(k, response)
+			o := newKmsg(k, response)
 			o.SetVersion(version)
 			if err := o.ReadFrom(ours); err != nil {
 				t.Fatalf("v%d response=%t seed %d: kmsg: %v\n%x\n%+v", version, response, seed, err,
@@ -86,20 +86,20 @@ func writesLaterTags(k protocol.Key, version int16, response bool) bool {
 	return false
 }
 
-func TestKmsgsIsOurs(t *testing.T) {
+func TestRoundTripOfKmsgEncoding(t *testing.T) {
 	eachMessage(t, func(t *testing.T, k protocol.Key, version int16, response bool) {
 		if writesLaterTags(k, version, response) {
 			return
 		}
-		reused := ourFor(k, response)
-		for seed := range uint64(perMessage) {
-			o := kmsgFor(k, response)
+		reused := newMessage(k, response)
+		for seed := range uint64(seedsPerMessage) {
+			o := newKmsg(k, response)
 			o.SetVersion(version)
 			f := newFiller(seed)
 			f.fillSlices = true // kmsg writes null records, also where Kafka forbids them
 			f.fill(reflect.ValueOf(o).Elem())
 			theirs := o.AppendTo(nil)
-			for _, m := range []protocol.Message{ourFor(k, response), reused} {
+			for _, m := range []protocol.Message{newMessage(k, response), reused} {
 				d := protocol.NewDecoder(theirs)
 				if err := m.Decode(d, version); err != nil {
 					t.Fatalf("v%d response=%t seed %d: %v\n%x\n%+v", version, response, seed, err,
@@ -117,16 +117,15 @@ func TestKmsgsIsOurs(t *testing.T) {
 	})
 }
 
-// TestReuse decodes into a message that holds another one, and into a new one: in no version may
-// they differ after.
+// Decoding into a used message and into a new one must give results that are equal in every version.
 func TestReuse(t *testing.T) {
 	eachMessage(t, func(t *testing.T, k protocol.Key, version int16, response bool) {
-		reused := ourFor(k, response)
+		reused := newMessage(k, response)
 		for seed := range uint64(10) {
-			m := ourFor(k, response)
+			m := newMessage(k, response)
 			newFiller(seed).fill(reflect.ValueOf(m).Elem())
 			in := encode(m, version)
-			fresh := ourFor(k, response)
+			fresh := newMessage(k, response)
 			if err := fresh.Decode(protocol.NewDecoder(in), version); err != nil {
 				t.Fatal(err)
 			}

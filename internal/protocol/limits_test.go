@@ -26,12 +26,12 @@ func TestTagBomb(t *testing.T) {
 		t.Error("accepted in a header")
 	}
 	if d := time.Since(start); d > time.Second {
-		t.Errorf("refused after %s", d)
+		t.Errorf("rejected after %s", d)
 	}
 }
 
-// TestArrayBomb sends bodies that claim as many elements as the bytes behind the claim could hold
-// at one byte each: a decoder that allocates what is claimed takes many times the body's size.
+// TestArrayBomb sends arrays that claim one element per remaining byte. A decoder that allocated the claimed count
+// would use many times the body's size.
 func TestArrayBomb(t *testing.T) {
 	const size = 16 << 20
 	for _, c := range []struct {
@@ -68,7 +68,7 @@ func TestArrayBomb(t *testing.T) {
 	}
 }
 
-// allocated is how many bytes f allocates in all, freed ones included.
+// allocated returns the total bytes that f allocates, including freed ones.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -128,15 +128,15 @@ func TestStringLengths(t *testing.T) {
 	}
 }
 
-func TestNullRefused(t *testing.T) {
+func TestNullIsRejected(t *testing.T) {
 	in := []byte{0, 1, 0} // client software name null
 	if err := protocol.NewApiVersionsRequest().Decode(protocol.NewDecoder(in), 3); err == nil {
-		t.Error("null accepted for a string that must be there")
+		t.Error("null accepted for a non-nullable string")
 	}
 }
 
 func TestTaggedFieldSize(t *testing.T) {
-	// UnknownTag 9 with 3 bytes is skipped; ProduceResponse's tag 0 must be as long as it says.
+	// Unknown tag 9 with 3 bytes is skipped. ProduceResponse's tag 0 must match its declared size.
 	good := []byte{1, 0, 0, 0, 0, 2, 0, 1, 1, 9, 3, 'a', 'b', 'c'}
 	bad := []byte{1, 0, 0, 0, 0, 2, 0, 2, 1, 0, 9, 3, 'a', 'b', 'c'}
 	if err := protocol.NewProduceResponse().Decode(protocol.NewDecoder(good), 10); err != nil {
@@ -147,7 +147,7 @@ func TestTaggedFieldSize(t *testing.T) {
 	}
 }
 
-func TestVersionRefused(t *testing.T) {
+func TestUnsupportedVersionIsRejected(t *testing.T) {
 	for _, version := range []int16{-1, 2, 14} {
 		err := protocol.NewProduceRequest().Decode(protocol.NewDecoder(make([]byte, 100)), version)
 		if err != protocol.ErrUnsupportedVersion {

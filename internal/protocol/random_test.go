@@ -9,15 +9,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// filler fills messages with random values by reflection. It serves our structs and kmsg's alike.
+// filler fills messages with random values by reflection. It works for this package's structs and kmsg's.
 type filler struct {
 	*rand.Rand
 	// fillSlices is set where a slice that is left nil would be encoded as null.
 	fillSlices bool
 }
 
-// keep is how often, of 100, a field keeps the value it has.
-const keep = 20
+// keepPercent is the chance that a field keeps its current value.
+const keepPercent = 20
 
 func newFiller(seed uint64) *filler { return &filler{rand.New(rand.NewPCG(seed, 7)), false} }
 
@@ -25,7 +25,7 @@ var recordsType = reflect.TypeFor[protocol.Records]()
 
 func (r *filler) fill(v reflect.Value) {
 	mustFill := v.Kind() == reflect.Struct || r.fillSlices && v.Kind() == reflect.Slice
-	if !mustFill && r.IntN(100) < keep {
+	if !mustFill && r.IntN(100) < keepPercent {
 		return
 	}
 	switch {
@@ -110,14 +110,14 @@ func (r *filler) records() protocol.Records {
 	return out
 }
 
-// body is what every generated message has.
+// body is implemented by every generated message.
 type body interface {
 	Default()
 	Encode(*protocol.Encoder, int16)
 	Decode(*protocol.Decoder, int16) error
 }
 
-// encode returns the body as one piece.
+// encode returns the encoded body as one slice.
 func encode(m body, version int16) []byte {
 	e := protocol.NewEncoder()
 	m.Encode(e, version)

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 )
 
-// RandomUUID returns a random id as Kafka makes them: of version 4, never zero, and without a dash
-// in front, which command lines would take for an option.
+// RandomUUID returns a version 4 UUID. As in Kafka, it is never zero and never starts with a dash, which a command
+// line would parse as an option.
 func RandomUUID(r *rand.Rand) UUID {
 	for {
 		var u UUID

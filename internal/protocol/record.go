@@ -20,10 +20,9 @@ func EncodeRecord(e *Encoder, r Record) {
 	r.Encode(e, version)
 }
 
-// DecodeRecord reads what EncodeRecord wrote, and understands all of it or fails: a record that is
-// understood in part would be forgotten in part. A type, a version or a tagged field that this
-// build doesn't know is ErrUnsupportedVersion. Errors name type and version. Byte fields of the
-// record alias the input.
+// DecodeRecord decodes the output of EncodeRecord. It never ignores part of a record, because that part would be
+// lost: an unknown type, version or tagged field returns ErrUnsupportedVersion. Errors include the type and version.
+// Byte fields of the record alias the input.
 func DecodeRecord(d *Decoder) (Record, error) {
 	typ, version := d.UVarint(), d.UVarint()
 	if err := d.Err(); err != nil {
@@ -38,9 +37,9 @@ func DecodeRecord(d *Decoder) (Record, error) {
 		return nil, fmt.Errorf("metadata record of type %d, version %d: %w", typ, version,
 			ErrUnsupportedVersion)
 	}
-	d.known = true
+	d.strict = true
 	err := r.Decode(d, int16(version))
-	d.known = false
+	d.strict = false
 	if err != nil {
 		return nil, fmt.Errorf("metadata record of type %d (%s), version %d: %w", typ,
 			recordName(r), version, err)

@@ -16,7 +16,7 @@ func TestRecordsRoundTrip(t *testing.T) {
 	for _, make := range records {
 		lo, hi := make().(interface{ Versions() (lo, hi int16) }).Versions()
 		for version := lo; version <= hi; version++ {
-			for seed := range uint64(perMessage) {
+			for seed := range uint64(seedsPerMessage) {
 				m, got := make(), make()
 				newFiller(seed).fill(reflect.ValueOf(m).Elem())
 				in := encode(m, version)
@@ -83,8 +83,7 @@ func TestUnknownMetadataRecord(t *testing.T) {
 	}
 }
 
-// TestUnknownTagInMetadataRecord reads records with a tagged field of a later version: a message on
-// the wire may hold one, a record may not, for it would be forgotten.
+// Unknown tagged fields are allowed in wire messages but not in metadata records, where they would be lost.
 func TestUnknownTagInMetadataRecord(t *testing.T) {
 	id := strings.Repeat("00", 16)
 	for name, in := range map[string]string{

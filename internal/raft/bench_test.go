@@ -14,7 +14,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// BenchmarkFirstStart is from nothing to a leader whose image is current, on the real disk.
+// BenchmarkFirstStart measures the time from an empty directory to a ready leader, on a real disk.
 func BenchmarkFirstStart(b *testing.B) {
 	dir := b.TempDir()
 	for i := 0; b.Loop(); i++ {
@@ -25,8 +25,7 @@ func BenchmarkFirstStart(b *testing.B) {
 	}
 }
 
-// BenchmarkRestart is from a closed directory with 1,000 entries to a leader whose image is
-// current.
+// BenchmarkRestart measures the time from a closed directory with 1,000 entries to a ready leader.
 func BenchmarkRestart(b *testing.B) {
 	o := options(vfs.OS(), filepath.Join(b.TempDir(), "raft"))
 	n := start(b, o)
@@ -47,7 +46,7 @@ func BenchmarkRestart(b *testing.B) {
 	}
 }
 
-// BenchmarkPropose is one proposal after the other, each with its fsync.
+// BenchmarkPropose measures sequential proposals, each with its own fsync.
 func BenchmarkPropose(b *testing.B) {
 	n := start(b, options(vfs.OS(), filepath.Join(b.TempDir(), "raft")))
 	recs := []metadata.Record{setting("k", "v")}

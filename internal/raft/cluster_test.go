@@ -17,27 +17,27 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// network connects servers in memory. A wire that was closed stays closed, as a socket does; the
-// next one of its address takes its place.
+// network connects servers in memory. Like a socket, a closed transport stays closed; the next one opened at its
+// address replaces it.
 type network struct {
-	mu      sync.Mutex
-	at      map[hraft.ServerAddress]*wire
-	lose    func(from, to hraft.ServerAddress) bool // asked for each request and answer; nil: never
-	slow    time.Duration                           // what answers take
-	largest int                                     // bytes of entries in one message
-	opened  map[hraft.ServerAddress]int
+	mu            sync.Mutex
+	at            map[hraft.ServerAddress]*memTransport
+	drop          func(from, to hraft.ServerAddress) bool // called for each request and response; nil drops nothing
+	responseDelay time.Duration
+	largest       int // most bytes of entries seen in one message
+	opened        map[hraft.ServerAddress]int
 }
 
 func newNetwork() *network {
 	return &network{
-		at: make(map[hraft.ServerAddress]*wire), opened: make(map[hraft.ServerAddress]int),
+		at: make(map[hraft.ServerAddress]*memTransport), opened: make(map[hraft.ServerAddress]int),
 	}
 }
 
-// open is Options.Transport of the server at an address.
+// open returns Options.Transport for the server at addr.
 func (nw *network) open(addr hraft.ServerAddress) func() (Transport, error) {
 	return func() (Transport, error) {
-		w := &wire{
+		w := &memTransport{
 			nw: nw, addr: addr, rpcs: make(chan hraft.RPC), closed: make(chan struct{}),
 		}
 		nw.mu.Lock()
@@ -48,33 +48,33 @@ func (nw *network) open(addr hraft.ServerAddress) func() (Transport, error) {
 	}
 }
 
-// loses sets what the network loses from now on.
-func (nw *network) loses(lose func(from, to hraft.ServerAddress) bool) {
+// setDrop sets the predicate that selects messages to drop.
+func (nw *network) setDrop(drop func(from, to hraft.ServerAddress) bool) {
 	nw.mu.Lock()
 	defer nw.mu.Unlock()
-	nw.lose = lose
+	nw.drop = drop
 }
 
-// answersTake sets how long answers take from now on.
-func (nw *network) answersTake(d time.Duration) {
+// setResponseDelay sets the latency of responses.
+func (nw *network) setResponseDelay(d time.Duration) {
 	nw.mu.Lock()
 	defer nw.mu.Unlock()
-	nw.slow = d
+	nw.responseDelay = d
 }
 
-// isolate loses everything to and from a server.
+// isolate drops all messages to and from a server.
 func (nw *network) isolate(addr hraft.ServerAddress) {
-	nw.loses(func(from, to hraft.ServerAddress) bool { return from == addr || to == addr })
+	nw.setDrop(func(from, to hraft.ServerAddress) bool { return from == addr || to == addr })
 }
 
-func (nw *network) lost(from, to hraft.ServerAddress) bool {
+func (nw *network) dropped(from, to hraft.ServerAddress) bool {
 	nw.mu.Lock()
 	defer nw.mu.Unlock()
-	return nw.lose != nil && nw.lose(from, to)
+	return nw.drop != nil && nw.drop(from, to)
 }
 
-// wire is one server's end of the network.
-type wire struct {
+// memTransport is one server's endpoint on the network.
+type memTransport struct {
 	nw     *network
 	addr   hraft.ServerAddress
 	rpcs   chan hraft.RPC
@@ -82,66 +82,66 @@ type wire struct {
 	once   sync.Once
 }
 
-const wireTimeout = 500 * time.Millisecond
+const memTimeout = 500 * time.Millisecond
 
-var errLost = errors.New("no answer")
+var errDropped = errors.New("no response")
 
-// call sends a request and waits for the answer.
-func (w *wire) call(to hraft.ServerAddress, args any, data io.Reader) (any, error) {
+// call sends a request and waits for the response.
+func (w *memTransport) call(to hraft.ServerAddress, args any, data io.Reader) (any, error) {
 	w.nw.mu.Lock()
-	peer, slow := w.nw.at[to], w.nw.slow
+	peer, responseDelay := w.nw.at[to], w.nw.responseDelay
 	w.nw.mu.Unlock()
-	timeout := time.NewTimer(wireTimeout)
+	timeout := time.NewTimer(memTimeout)
 	defer timeout.Stop()
-	if peer == nil || w.nw.lost(w.addr, to) {
-		peer = &wire{}
+	if peer == nil || w.nw.dropped(w.addr, to) {
+		peer = &memTransport{}
 	}
-	answer := make(chan hraft.RPCResponse, 1)
+	respCh := make(chan hraft.RPCResponse, 1)
 	select {
-	case peer.rpcs <- hraft.RPC{Command: args, Reader: data, RespChan: answer}:
+	case peer.rpcs <- hraft.RPC{Command: args, Reader: data, RespChan: respCh}:
 	case <-peer.closed:
-		return nil, errLost
+		return nil, errDropped
 	case <-w.closed:
-		return nil, errLost
+		return nil, errDropped
 	case <-timeout.C:
-		return nil, errLost
+		return nil, errDropped
 	}
 	select {
-	case a := <-answer:
-		time.Sleep(slow)
-		if w.nw.lost(to, w.addr) {
-			return nil, errLost
+	case a := <-respCh:
+		time.Sleep(responseDelay)
+		if w.nw.dropped(to, w.addr) {
+			return nil, errDropped
 		}
 		return a.Response, a.Error
 	case <-w.closed:
 	case <-timeout.C:
 	}
-	return nil, errLost
+	return nil, errDropped
 }
 
-func answer[R any](resp *R, a any, err error) error {
+func copyResponse[R any](resp *R, a any, err error) error {
 	if err == nil {
 		*resp = *a.(*R)
 	}
 	return err
 }
 
-func (w *wire) Consumer() <-chan hraft.RPC              { return w.rpcs }
-func (w *wire) LocalAddr() hraft.ServerAddress          { return w.addr }
-func (w *wire) SetHeartbeatHandler(func(hraft.RPC))     {}
-func (w *wire) DecodePeer(b []byte) hraft.ServerAddress { return hraft.ServerAddress(b) }
+func (w *memTransport) Consumer() <-chan hraft.RPC              { return w.rpcs }
+func (w *memTransport) LocalAddr() hraft.ServerAddress          { return w.addr }
+func (w *memTransport) SetHeartbeatHandler(func(hraft.RPC))     {}
+func (w *memTransport) DecodePeer(b []byte) hraft.ServerAddress { return hraft.ServerAddress(b) }
 
-func (w *wire) EncodePeer(_ hraft.ServerID, a hraft.ServerAddress) []byte {
+func (w *memTransport) EncodePeer(_ hraft.ServerID, a hraft.ServerAddress) []byte {
 	return []byte(a)
 }
 
-func (w *wire) AppendEntriesPipeline(hraft.ServerID,
+func (w *memTransport) AppendEntriesPipeline(hraft.ServerID,
 	hraft.ServerAddress,
 ) (hraft.AppendPipeline, error) {
 	panic("BUG: the link has no pipeline")
 }
 
-func (w *wire) AppendEntries(_ hraft.ServerID, to hraft.ServerAddress,
+func (w *memTransport) AppendEntries(_ hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse,
 ) error {
 	size := 0
@@ -151,40 +151,40 @@ func (w *wire) AppendEntries(_ hraft.ServerID, to hraft.ServerAddress,
 	w.nw.mu.Lock()
 	w.nw.largest = max(w.nw.largest, size)
 	w.nw.mu.Unlock()
-	sent := *args // what arrives stays as it was sent
+	sent := *args // copy, because the sender may modify args
 	a, err := w.call(to, &sent, nil)
-	return answer(resp, a, err)
+	return copyResponse(resp, a, err)
 }
 
-func (w *wire) RequestVote(_ hraft.ServerID, to hraft.ServerAddress,
+func (w *memTransport) RequestVote(_ hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.RequestVoteRequest, resp *hraft.RequestVoteResponse,
 ) error {
 	a, err := w.call(to, args, nil)
-	return answer(resp, a, err)
+	return copyResponse(resp, a, err)
 }
 
-func (w *wire) RequestPreVote(_ hraft.ServerID, to hraft.ServerAddress,
+func (w *memTransport) RequestPreVote(_ hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.RequestPreVoteRequest, resp *hraft.RequestPreVoteResponse,
 ) error {
 	a, err := w.call(to, args, nil)
-	return answer(resp, a, err)
+	return copyResponse(resp, a, err)
 }
 
-func (w *wire) InstallSnapshot(_ hraft.ServerID, to hraft.ServerAddress,
+func (w *memTransport) InstallSnapshot(_ hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.InstallSnapshotRequest, resp *hraft.InstallSnapshotResponse, data io.Reader,
 ) error {
 	a, err := w.call(to, args, data)
-	return answer(resp, a, err)
+	return copyResponse(resp, a, err)
 }
 
-func (w *wire) TimeoutNow(_ hraft.ServerID, to hraft.ServerAddress,
+func (w *memTransport) TimeoutNow(_ hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.TimeoutNowRequest, resp *hraft.TimeoutNowResponse,
 ) error {
 	a, err := w.call(to, args, nil)
-	return answer(resp, a, err)
+	return copyResponse(resp, a, err)
 }
 
-func (w *wire) Close() error {
+func (w *memTransport) Close() error {
 	w.once.Do(func() { close(w.closed) })
 	return nil
 }
@@ -211,7 +211,7 @@ type quorum struct {
 	history map[metadata.BrokerID][]string // the values of "k" that each published
 }
 
-// newQuorum makes n voters, which don't run yet. change may change their options.
+// newQuorum creates n voters without starting them. change may modify their options.
 func newQuorum(t *testing.T, n int, change func(*member)) *quorum {
 	q := &quorum{
 		t: t, net: newNetwork(), events: make(chan struct{}, 1),
@@ -291,7 +291,7 @@ func (q *quorum) signal() {
 	}
 }
 
-// leader waits until a server leads that isn't one of those to leave out.
+// leader waits until a server not in out is the leader.
 func (q *quorum) leader(out ...*member) *member {
 	q.t.Helper()
 	ctx, cancel := context.WithTimeout(q.t.Context(), time.Minute)
@@ -306,12 +306,12 @@ func (q *quorum) leader(out ...*member) *member {
 		select {
 		case <-q.events:
 		case <-ctx.Done():
-			q.t.Fatal("nobody leads")
+			q.t.Fatal("no leader was elected")
 		}
 	}
 }
 
-// followers are the servers that run, without one.
+// followers returns the running servers other than leader.
 func (q *quorum) followers(leader *member) (out []*member) {
 	for _, m := range q.members {
 		if m != leader && m.node != nil {
@@ -321,7 +321,7 @@ func (q *quorum) followers(leader *member) (out []*member) {
 	return out
 }
 
-// propose sets "k" at a leader and waits until all that run have it.
+// propose sets "k" on the leader and waits until the servers in waiting have applied it.
 func (q *quorum) propose(leader *member, value string, waiting ...*member) {
 	q.t.Helper()
 	index, err := leader.node.Propose(q.t.Context(), []metadata.Record{setting("k", value)})

@@ -15,8 +15,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestKafka12460: two of three servers are put back to an older copy of their disks, and agree on
-// something else in the place of what the third has applied. It stops, and applies none of that.
+// TestKafka12460 restores two of three servers from older disks, so that they commit entries that conflict with what
+// the third has applied. The third must stop without applying them.
 func TestKafka12460(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
@@ -45,11 +45,11 @@ func TestKafka12460(t *testing.T) {
 		third.start()
 		select {
 		case err := <-third.node.Done():
-			if !errors.Is(err, ErrContradicted) {
+			if !errors.Is(err, ErrAppliedConflict) {
 				t.Errorf("it ended with %v", err)
 			}
 		case <-time.After(time.Minute):
-			t.Error("it goes on")
+			t.Error("the server did not stop")
 		}
 		if got := q.history[third.id]; !slices.Equal(got, before) {
 			t.Errorf("it published %q, and then %q", before, got[len(before):])
@@ -57,9 +57,9 @@ func TestKafka12460(t *testing.T) {
 	})
 }
 
-// TestASuffixIsNotCommitted: a leader that was cut off has entries that nobody committed. The next one compares
-// only what comes before them, and tells that it has committed more.
-func TestASuffixIsNotCommitted(t *testing.T) {
+// TestUnmatchedSuffixIsNotCommitted gives a partitioned leader uncommitted entries. The next leader matches only the
+// entries before them, but sends a higher commit index.
+func TestUnmatchedSuffixIsNotCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
 		q.start()
@@ -68,15 +68,15 @@ func TestASuffixIsNotCommitted(t *testing.T) {
 		common := first.node.Applied()
 		_, term := first.node.Leading()
 		const next = hraft.ServerAddress("next leader")
-		q.net.loses(func(from, to hraft.ServerAddress) bool {
+		q.net.setDrop(func(from, to hraft.ServerAddress) bool {
 			return (from == first.addr || to == first.addr) && from != next && to != next
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		defer cancel()
 		if _, err := first.node.Propose(ctx, []metadata.Record{setting("k", "lost")}); err == nil {
-			t.Fatal("a leader that is alone committed something")
+			t.Fatal("a partitioned leader committed an entry")
 		}
-		w := &wire{nw: q.net, addr: next, closed: make(chan struct{})}
+		w := &memTransport{nw: q.net, addr: next, closed: make(chan struct{})}
 		var resp hraft.AppendEntriesResponse
 		ok(t, w.AppendEntries("", first.addr, &hraft.AppendEntriesRequest{
 			RPCHeader: hraft.RPCHeader{ProtocolVersion: 3, ID: []byte("next"), Addr: []byte(next)},
@@ -89,7 +89,7 @@ func TestASuffixIsNotCommitted(t *testing.T) {
 	})
 }
 
-// TestKafka15489: a leader that was cut off led on in its own eyes, and so did the next one. It steps down by itself.
+// TestKafka15489 checks that a partitioned leader steps down by itself instead of leading alongside its successor.
 func TestKafka15489(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)

@@ -10,13 +10,13 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// isHeartbeat tells a heartbeat from other appends: it says nothing of the log.
+// isHeartbeat reports whether an AppendEntries request is a heartbeat, which carries no log state.
 func isHeartbeat(a *hraft.AppendEntriesRequest) bool {
 	return len(a.Entries) == 0 && a.PrevLogEntry == 0 && a.PrevLogTerm == 0 && a.LeaderCommitIndex == 0
 }
 
-// sendHeartbeat sends a heartbeat. It tries a server that doesn't answer until that is back: Raft would
-// try it less and less often.
+// sendHeartbeat sends a heartbeat. It retries an unresponsive server at a fixed interval until it is back, because
+// Raft would back off exponentially.
 func (l *link) sendHeartbeat(id hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse,
 ) error {
@@ -25,20 +25,20 @@ func (l *link) sendHeartbeat(id hraft.ServerID, to hraft.ServerAddress,
 			return errMuted
 		}
 		err := l.send(id, to, args, resp)
-		if err == nil || !l.follows(id, args.Term) {
+		if err == nil || !l.isLeaderOf(id, args.Term) {
 			return err
 		}
 		select {
-		case <-time.After(l.soon):
-		case <-l.ending:
+		case <-time.After(l.retryInterval):
+		case <-l.stopping:
 			return err
 		}
 	}
 }
 
-// elect has this server ask for votes now. Raft does so when a leader hands its place over. The others then vote
-// though they may still have a leader.
-func (l *link) elect() {
+// campaign starts an election immediately by injecting TimeoutNow, as in a leadership transfer. The other servers
+// then vote even if they still have a leader.
+func (l *link) campaign() {
 	rpc := hraft.RPC{
 		Command: &hraft.TimeoutNowRequest{
 			RPCHeader: hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax},
@@ -47,13 +47,14 @@ func (l *link) elect() {
 	}
 	select {
 	case l.rpcs <- rpc:
-	case <-time.After(l.soon): // Raft is busy, perhaps with another candidate
+	case <-time.After(l.retryInterval): // Raft is busy, possibly with another candidate
 	case <-l.closing:
 	}
 }
 
-// RequestPreVote asks whether a server would vote for this one. A server refuses while it believes in its leader. If it
-// gives that up and has less of the log, it is asked again. Otherwise both would wait for the next round, a second or two.
+// RequestPreVote requests a server's pre-vote. A server rejects it while it still has a leader. If that server then
+// starts its own pre-vote with a shorter log, the request is repeated; otherwise both would wait a second or two for
+// the next round.
 func (l *link) RequestPreVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestPreVoteRequest,
 	resp *hraft.RequestPreVoteResponse,
 ) error {
@@ -63,78 +64,78 @@ func (l *link) RequestPreVote(id hraft.ServerID, to hraft.ServerAddress, args *h
 			time.Sleep(notifyDelay)
 		}
 	}()
-	ask := func() error { return l.Transport.RequestPreVote(id, to, args, resp) }
+	send := func() error { return l.Transport.RequestPreVote(id, to, args, resp) }
 	before := l.follower(id).rival
-	if err := onNewWire(ask); err != nil || resp.Granted || resp.Term > args.Term {
+	if err := retryOnBrokenConn(send); err != nil || resp.Granted || resp.Term > args.Term {
 		return err
 	}
-	for over := time.After(l.round); ; {
-		news := l.answers.wait()
-		if rival := l.follower(id).rival; rival != nil && rival != before && hasLess(rival, args) {
-			return onNewWire(ask)
+	for timeout := time.After(l.electionTimeout); ; {
+		wakeup := l.activity.wait()
+		if rival := l.follower(id).rival; rival != nil && rival != before && isLogBehind(rival, args) {
+			return retryOnBrokenConn(send)
 		}
 		select {
-		case <-news:
-		case <-over:
+		case <-wakeup:
+		case <-timeout:
 			return nil
-		case <-l.ending:
+		case <-l.stopping:
 			return nil
 		}
 	}
 }
 
-// hasLess reports whether one candidate's log is behind another one's.
-func hasLess(one, other *hraft.RequestPreVoteRequest) bool {
-	return cmp.Or(cmp.Compare(one.LastLogTerm, other.LastLogTerm), cmp.Compare(one.LastLogIndex, other.LastLogIndex)) < 0
+// isLogBehind reports whether candidate a's log is behind candidate b's.
+func isLogBehind(a, b *hraft.RequestPreVoteRequest) bool {
+	return cmp.Or(cmp.Compare(a.LastLogTerm, b.LastLogTerm), cmp.Compare(a.LastLogIndex, b.LastLogIndex)) < 0
 }
 
-// noteRival notes that another server wants to be elected.
-func (l *link) noteRival(m *hraft.RequestPreVoteRequest) {
-	defer l.answers.wake()
+// recordRival records another server's pre-vote request.
+func (l *link) recordRival(m *hraft.RequestPreVoteRequest) {
+	defer l.activity.wake()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.peerLocked(hraft.ServerID(m.ID)).rival = m
 }
 
-// handOver has the voter that has the most of the log ask for votes, because this server leads no more. The others
-// may hear it though it doesn't hear them, and would wait for its heartbeats first.
-func (l *link) handOver(servers []hraft.Server, self hraft.ServerID, term uint64) {
+// transferLeadership sends TimeoutNow to the voter with the longest log after this server has stepped down. In an
+// asymmetric partition the others still received its heartbeats, and would first wait for them to time out.
+func (l *link) transferLeadership(servers []hraft.Server, self hraft.ServerID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var next hraft.Server
-	most := uint64(0)
+	maxMatch := uint64(0)
 	for _, s := range servers {
-		if p := l.peers[s.ID]; s.ID != self && s.Suffrage == hraft.Voter && p != nil && p.match > most {
-			next, most = s, p.match
+		if p := l.peers[s.ID]; s.ID != self && s.Suffrage == hraft.Voter && p != nil && p.match > maxMatch {
+			next, maxMatch = s, p.match
 		}
 	}
-	if most == 0 || l.closed {
+	if maxMatch == 0 || l.closed {
 		return
 	}
 	l.done.Go(func() {
-		_ = l.handOverTo(next, self, term) // it is lost if nobody can be reached
+		_ = l.sendTimeoutNow(next, self, term) // best effort: the server may be unreachable
 	})
 }
 
-// TimeoutNow is how Raft hands the leadership over by itself. It doesn't look at the answer.
+// TimeoutNow is called by Raft to transfer leadership. Raft ignores the response.
 func (l *link) TimeoutNow(id hraft.ServerID, to hraft.ServerAddress, args *hraft.TimeoutNowRequest,
 	_ *hraft.TimeoutNowResponse,
 ) error {
-	return l.handOverTo(hraft.Server{ID: id, Address: to}, hraft.ServerID(args.ID), l.raft.Load().CurrentTerm())
+	return l.sendTimeoutNow(hraft.Server{ID: id, Address: to}, hraft.ServerID(args.ID), l.raft.Load().CurrentTerm())
 }
 
-// handOverTo has a server ask for votes, unless a later term has begun. Raft's message has no field for a term, so
-// the term takes the place of the sender's address, which nobody reads.
-func (l *link) handOverTo(next hraft.Server, self hraft.ServerID, term uint64) error {
+// sendTimeoutNow makes a server start an election unless a later term has begun. The message has no term field, so
+// the term is sent in the otherwise unused sender address.
+func (l *link) sendTimeoutNow(next hraft.Server, self hraft.ServerID, term uint64) error {
 	m := &hraft.TimeoutNowRequest{RPCHeader: hraft.RPCHeader{
 		ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(self), Addr: strconv.AppendUint(nil, term, 10),
 	}}
-	return onNewWire(func() error { return l.Transport.TimeoutNow(next.ID, next.Address, m, new(hraft.TimeoutNowResponse)) })
+	return retryOnBrokenConn(func() error { return l.Transport.TimeoutNow(next.ID, next.Address, m, new(hraft.TimeoutNowResponse)) })
 }
 
-// mayHandOver reports whether the server that hands its leadership over to this one is its leader, and speaks of
-// this term. TCP may deliver the message long after its sender has given up, and that may lead again by then.
-func (l *link) mayHandOver(m *hraft.TimeoutNowRequest) bool {
+// acceptsTimeoutNow reports whether a TimeoutNow request comes from the current leader and term. TCP may deliver it
+// long after the sender gave up, and the sender may be the leader again by then.
+func (l *link) acceptsTimeoutNow(m *hraft.TimeoutNowRequest) bool {
 	r := l.raft.Load()
 	if r == nil {
 		return false
@@ -146,44 +147,44 @@ func (l *link) mayHandOver(m *hraft.TimeoutNowRequest) bool {
 	return leader == "" || string(leader) == string(m.ID)
 }
 
-// errNoFollower is returned for a server that this one leads no more.
-var errNoFollower = errors.New("the server isn't led by this one any more")
+// errNotFollower is returned for a server that is no longer this server's follower.
+var errNotFollower = errors.New("server is no longer a follower of this server")
 
-// errNotLed is the answer to a server that hands over a leadership that it no longer has.
-var errNotLed = errors.New("another server leads")
+// errStaleTransfer rejects a leadership transfer from a server that is no longer the leader.
+var errStaleTransfer = errors.New("leadership transfer from a stale leader")
 
-// awaitContact waits until a server that didn't answer last answers a heartbeat. Raft would pause before
-// it sends the log again, for up to ten seconds if the server was down for a while.
+// awaitContact waits until a server whose last RPC failed responds to a heartbeat. Raft would otherwise back off
+// before resending the log, for up to ten seconds after a long outage.
 func (l *link) awaitContact(id hraft.ServerID, term uint64) error {
 	for {
-		answered := l.answers.wait()
+		responded := l.activity.wait()
 		switch p := l.follower(id); {
 		case l.muted.Load():
 			return errMuted
-		case !p.lost.After(p.contact):
+		case !p.lastFailure.After(p.lastContact):
 			return nil
-		case !l.follows(id, term):
-			return errNoFollower
+		case !l.isLeaderOf(id, term):
+			return errNotFollower
 		}
 		select {
-		case <-answered:
-		case <-time.After(l.soon):
-		case <-l.ending:
-			return errNoFollower
+		case <-responded:
+		case <-time.After(l.retryInterval):
+		case <-l.stopping:
+			return errNotFollower
 		}
 	}
 }
 
-// follows reports whether this server leads another one in a term.
-func (l *link) follows(id hraft.ServerID, term uint64) bool {
+// isLeaderOf reports whether this server is the leader of server id in term.
+func (l *link) isLeaderOf(id hraft.ServerID, term uint64) bool {
 	r := l.raft.Load()
 	return r != nil && r.State() == hraft.Leader && r.CurrentTerm() == term &&
 		slices.ContainsFunc(serversOf(r), func(s hraft.Server) bool { return s.ID == id })
 }
 
-// confirmed returns the latest time for which a majority of the voters has confirmed that this server
-// led in a term; zero if there is none. The server itself confirms it for now.
-func (l *link) confirmed(term uint64, servers []hraft.Server, self hraft.ServerID,
+// quorumConfirmedAt returns the latest time at which a majority of voters has confirmed this server's leadership in
+// term, or zero. This server counts as confirming at now.
+func (l *link) quorumConfirmedAt(term uint64, servers []hraft.Server, self hraft.ServerID,
 	now time.Time,
 ) time.Time {
 	l.mu.Lock()

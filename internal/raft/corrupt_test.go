@@ -13,9 +13,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// written is a closed directory with proposals 0 to 19, and a snapshot of the first of them when
-// asked for.
-func written(t *testing.T, o Options, m *vfs.Mem, snapshotAfter int) *metadata.Image {
+// writeLog writes proposals 0 to 19, with a snapshot after snapshotAfter (-1 for none), closes the node and returns
+// its image.
+func writeLog(t *testing.T, o Options, m *vfs.Mem, snapshotAfter int) *metadata.Image {
 	n := start(t, o)
 	defer n.Close()
 	for i := range 20 {
@@ -44,15 +44,15 @@ func file(t *testing.T, m *vfs.Mem, suffix string) (name string, b []byte) {
 	return name, b
 }
 
-// damaged opens a copy of the disk on which use changed a file, and returns the image or the error
-// of the start.
-func damaged(t *testing.T, m *vfs.Mem, name string,
-	use func(vfs.File) error,
+// openCorrupted starts a node on a copy of the disk in which corrupt has modified a file, and returns the image or
+// the startup error.
+func openCorrupted(t *testing.T, m *vfs.Mem, name string,
+	corrupt func(vfs.File) error,
 ) (*metadata.Image, error) {
 	c := m.Crash(vfs.Written, 0)
 	f, err := c.OpenWrite(name)
 	ok(t, err)
-	ok(t, use(f))
+	ok(t, corrupt(f))
 	ok(t, f.Close())
 	n, err := Open(options(c, testDir))
 	if err != nil {
@@ -87,28 +87,28 @@ func flip(at int) func(vfs.File) error {
 	}
 }
 
-// TestDamagedLogIsRefused flips every byte of the log. Only in the last append can damage be a torn
-// write; anywhere else the node must refuse to start, or not be affected.
-func TestDamagedLogIsRefused(t *testing.T) {
+// TestCorruptLogIsRejected flips every byte of the log. Only in the last append can that pass as a torn write;
+// anywhere else the node must fail to start or be unaffected.
+func TestCorruptLogIsRejected(t *testing.T) {
 	m := memory(t)
-	want := written(t, options(m, testDir), m, -1)
+	want := writeLog(t, options(m, testDir), m, -1)
 	name, b := file(t, m, ".wal")
 	lastAppend := 0
 	for at := 0; at < len(b); {
-		next, whole := nextBatch(b, at)
-		if !whole {
+		next, complete := nextBatch(b, at)
+		if !complete {
 			t.Fatalf("append at %d is not whole", at)
 		}
 		lastAppend, at = at, next.end
 	}
-	refused, unaffected, torn := 0, 0, 0
+	rejected, unaffected, torn := 0, 0, 0
 	for at := range b {
-		got, err := damaged(t, m, name, flip(at))
+		got, err := openCorrupted(t, m, name, flip(at))
 		switch {
 		case errors.Is(err, ErrCorrupt):
-			refused++
+			rejected++
 		case err != nil:
-			refused++ // raft-wal's own errors
+			rejected++ // raft-wal's own errors
 		case metadata.Diff(want, got).Empty():
 			unaffected++
 		case at < lastAppend:
@@ -118,66 +118,65 @@ func TestDamagedLogIsRefused(t *testing.T) {
 			torn++
 		}
 	}
-	t.Logf("%d bytes: %d refused, %d unaffected, %d as a torn append", len(b), refused, unaffected,
+	t.Logf("%d bytes: %d rejected, %d unaffected, %d treated as a torn append", len(b), rejected, unaffected,
 		torn)
-	if refused < lastAppend*8/10 {
-		t.Fatalf("only %d flips were noticed", refused)
+	if rejected < lastAppend*8/10 {
+		t.Fatalf("only %d flips were noticed", rejected)
 	}
 }
 
-// TestDamagedOldSegmentIsRefused: of a segment that is sealed, every byte that matters is checked
-// when it is read.
-func TestDamagedOldSegmentIsRefused(t *testing.T) {
+// TestCorruptSealedSegmentIsRejected checks that every significant byte of a sealed segment is verified on read.
+func TestCorruptSealedSegmentIsRejected(t *testing.T) {
 	m := memory(t)
 	o := options(m, testDir)
 	o.SegmentBytes = 1000
-	want := written(t, o, m, -1)
+	want := writeLog(t, o, m, -1)
 	name := filepath.Join(testDir, "00000000000000000001-0000000000000000.wal")
 	b, err := vfs.ReadFile(m, name)
 	ok(t, err)
-	refused := 0
+	rejected := 0
 	for at := range b {
-		got, err := damaged(t, m, name, flip(at))
+		got, err := openCorrupted(t, m, name, flip(at))
 		if err != nil {
-			refused++
+			rejected++
 		} else if !metadata.Diff(want, got).Empty() {
 			t.Fatalf("a flip at %d changes what is found", at)
 		}
 	}
-	t.Logf("%d bytes: %d refused", len(b), refused)
-	if refused < len(b)/2 {
-		t.Fatalf("only %d flips of %d were noticed", refused, len(b))
+	t.Logf("%d bytes: %d rejected", len(b), rejected)
+	if rejected < len(b)/2 {
+		t.Fatalf("only %d flips of %d were noticed", rejected, len(b))
 	}
 }
 
 func TestTruncatedLog(t *testing.T) {
 	m := memory(t)
-	written(t, options(m, testDir), m, -1)
+	writeLog(t, options(m, testDir), m, -1)
 	name, b := file(t, m, ".wal")
 	for cut := 1; cut < 200; cut += 7 {
-		got, err := damaged(t, m, name, func(f vfs.File) error {
+		got, err := openCorrupted(t, m, name, func(f vfs.File) error {
 			return f.Truncate(int64(len(b) - cut))
 		})
 		ok(t, err)
 		all := settings(got)
 		last, _ := strconv.Atoi(all["last"])
 		if len(all) != last+2 {
-			t.Fatalf("cut by %d: %d settings after proposal %d", cut, len(all), last)
+			t.Fatalf("truncated by %d: %d settings after proposal %d", cut, len(all), last)
 		}
 	}
 }
 
-// TestDamagedSnapshot: a snapshot that is damaged is put aside; what the log can't make up for is
-// refused.
-func TestDamagedSnapshot(t *testing.T) {
+// TestCorruptSnapshot checks that a corrupt snapshot is quarantined, and that startup fails if the log cannot
+// replace it.
+func TestCorruptSnapshot(t *testing.T) {
 	for _, trailing := range []uint64{100, 1} {
 		m := memory(t)
 		o := options(m, testDir)
 		o.TrailingEntries = trailing
-		want := written(t, o, m, 10)
+		want := writeLog(t, o, m, 10)
 		name, b := file(t, m, snapshotSuffix)
 		for at := 0; at < len(b); at += 13 {
-			got, err := damaged(t, m, name, flip(at))
+			got, err := openCorrupted(t, m, name, flip(at))
 			switch {
 			case trailing == 1 && !errors.Is(err, ErrCorrupt):
 				t.Fatalf("flip at %d without a log to make up for it: %v", at, err)
@@ -188,18 +187,18 @@ func TestDamagedSnapshot(t *testing.T) {
 	}
 }
 
-func TestDamagedTablesAreRefused(t *testing.T) {
+func TestCorruptTablesAreRejected(t *testing.T) {
 	m := memory(t)
-	want := written(t, options(m, testDir), m, -1)
+	want := writeLog(t, options(m, testDir), m, -1)
 	for _, name := range []string{segmentsFile, votesFile} {
 		name, b := file(t, m, name)
 		for at := 0; at < len(b); at += 11 {
-			got, err := damaged(t, m, name, flip(at))
+			got, err := openCorrupted(t, m, name, flip(at))
 			if err == nil && !metadata.Diff(want, got).Empty() {
 				t.Fatalf("%s: a flip at %d changes what is found", name, at)
 			}
 		}
-		if _, err := damaged(t, m, name, func(f vfs.File) error {
+		if _, err := openCorrupted(t, m, name, func(f vfs.File) error {
 			_, err := f.WriteAt(make([]byte, len(b)), 0)
 			return err
 		}); !errors.Is(err, ErrCorrupt) {

@@ -11,21 +11,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// small makes segments, snapshots and the log behind them small, so that few proposals pass through
-// everything.
-func small(fsys vfs.FS) Options {
+// smallOptions shrinks segments, snapshot thresholds and the trailing log, so that a few proposals exercise every
+// path.
+func smallOptions(fsys vfs.FS) Options {
 	o := options(fsys, testDir)
 	o.SegmentBytes, o.SnapshotEntries, o.TrailingEntries = 1500, 1, 4
 	return o
 }
 
-// story is what a scripted run did: proposal i set key i and the key "last" to i.
-type story struct {
+// crashWorkload records a scripted run in which proposal i sets key i, and sets "last" to i.
+type crashWorkload struct {
 	mem   *vfs.Mem
 	acked []int // acked[i]: operations on the disk when proposal i was acknowledged
 }
 
-func (s *story) propose(t testing.TB, n *Node, count int) {
+func (s *crashWorkload) propose(t testing.TB, n *Node, count int) {
 	for range count {
 		i := len(s.acked)
 		size := []int{5, 400, 60}[i%3]
@@ -38,7 +38,7 @@ func (s *story) propose(t testing.TB, n *Node, count int) {
 }
 
 // ackedAt is the last proposal acknowledged when the disk had seen op operations, -1 for none.
-func (s *story) ackedAt(op int) int {
+func (s *crashWorkload) ackedAt(op int) int {
 	last := -1
 	for i, at := range s.acked {
 		if at <= op {
@@ -48,11 +48,11 @@ func (s *story) ackedAt(op int) int {
 	return last
 }
 
-// tell runs the script: two lives with a snapshot in each.
-func tell(t testing.TB) *story {
-	s := &story{mem: memory(t)}
+// runWorkload runs the node twice, with a snapshot in each run.
+func runWorkload(t testing.TB) *crashWorkload {
+	s := &crashWorkload{mem: memory(t)}
 	for range 2 {
-		n := start(t, small(s.mem))
+		n := start(t, smallOptions(s.mem))
 		s.propose(t, n, 10)
 		ok(t, n.instance.raft.Snapshot().Error())
 		s.propose(t, n, 5)
@@ -61,10 +61,10 @@ func tell(t testing.TB) *story {
 	return s
 }
 
-// check opens a disk as a power cut left it: everything acknowledged must be there, and what is
-// there must be a prefix of what was proposed.
-func (s *story) check(t testing.TB, disk *vfs.Mem, acked int) {
-	n := start(t, small(disk))
+// check opens a disk after a power failure. It must hold a prefix of the proposals that includes all acknowledged
+// ones.
+func (s *crashWorkload) check(t testing.TB, disk *vfs.Mem, acked int) {
+	n := start(t, smallOptions(disk))
 	got := settings(n.Image())
 	last := -1
 	if v, found := got["last"]; found {
@@ -83,7 +83,7 @@ func (s *story) check(t testing.TB, disk *vfs.Mem, acked int) {
 	}
 	ok(t, n.Close())
 
-	n = start(t, small(disk))
+	n = start(t, smallOptions(disk))
 	if again := settings(n.Image()); !maps.Equal(got, again) {
 		t.Fatalf("a second recovery found something else: %d settings, not %d", len(again),
 			len(got))
@@ -92,9 +92,9 @@ func (s *story) check(t testing.TB, disk *vfs.Mem, acked int) {
 	ok(t, n.Close())
 }
 
-// TestCrashAtEveryOperation takes the power away after every operation on the disk.
+// TestCrashAtEveryOperation simulates a power failure after every disk operation.
 func TestCrashAtEveryOperation(t *testing.T) {
-	s := tell(t)
+	s := runWorkload(t)
 	begin := 2 // the parent directory exists
 	seeds := 3
 	if testing.Short() {
@@ -122,7 +122,7 @@ func TestCrashAtEveryOperation(t *testing.T) {
 		for _, p := range vfs.Policies() {
 			for seed := range uint64(seeds) {
 				if seed > 0 && (p == vfs.Synced || p == vfs.Written) {
-					continue // these don't depend on it
+					continue // these policies do not depend on the seed
 				}
 				points <- point{op, p, seed, s.mem.CrashAt(op, p, seed)}
 				states++

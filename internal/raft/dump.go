@@ -16,11 +16,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Dump reads Raft's directory without changing or locking it, and gives the records of the last
-// snapshot, with its index and term, piece by piece, and then each entry of the log after it.
-// Entries without records, which are Raft's own or were discarded for their term, are given with
-// none. Whether the last entries are committed can't be told from the directory.
-func Dump(fsys vfs.FS, dir string, give func(index, term uint64,
+// Dump reads the Raft directory without modifying or locking it. It passes the records of the latest snapshot to fn
+// in chunks, with the snapshot's index and term, and then each later log entry. Raft's internal entries and entries
+// discarded for a stale term are passed without records. The directory does not show whether the last entries are
+// committed.
+func Dump(fsys vfs.FS, dir string, fn func(index, term uint64,
 	recs []metadata.Record) error,
 ) error {
 	metas, err := listSnapshots(fsys, dir)
@@ -31,7 +31,7 @@ func Dump(fsys vfs.FS, dir string, give func(index, term uint64,
 	if len(metas) > 0 {
 		last := metas[0]
 		from, err = eachRecord(fsys, dir, last, func(recs []metadata.Record) error {
-			return give(last.Index, last.Term, recs)
+			return fn(last.Index, last.Term, recs)
 		})
 		if err != nil {
 			return err
@@ -42,12 +42,12 @@ func Dump(fsys vfs.FS, dir string, give func(index, term uint64,
 		if err != nil {
 			return err
 		}
-		return give(l.Index, l.Term, recs)
+		return fn(l.Index, l.Term, recs)
 	})
 }
 
-// listSnapshots returns what the snapshots in a directory say of themselves, the newest first. The
-// error tells of those that can't be read, beside which the others are returned.
+// listSnapshots returns the metadata of the snapshots in dir, newest first. If some are unreadable, it returns the
+// others together with an error.
 func listSnapshots(fsys vfs.FS, dir string) (metas []*hraft.SnapshotMeta, err error) {
 	entries, err := fsys.ReadDir(dir)
 	if err != nil {
@@ -70,21 +70,20 @@ func listSnapshots(fsys vfs.FS, dir string) (metas []*hraft.SnapshotMeta, err er
 	return metas, errors.Join(errs...)
 }
 
-// eachRecord gives the records of a snapshot, and returns the index of the last entry that is in
-// it.
+// eachRecord passes a snapshot's records to fn and returns the index of the last entry it covers.
 func eachRecord(fsys vfs.FS, dir string, meta *hraft.SnapshotMeta,
-	give func([]metadata.Record) error,
+	fn func([]metadata.Record) error,
 ) (uint64, error) {
 	_, r, err := openSnapshot(fsys, filepath.Join(dir, meta.ID+snapshotSuffix))
 	if err != nil {
 		return 0, err
 	}
 	defer r.Close()
-	index, err := readRecords(r, give)
+	index, err := readRecords(r, fn)
 	return max(index, meta.Index), err
 }
 
-// recordsIn returns the records of an entry that take effect.
+// recordsIn returns the records of an entry, or nil if the entry has no effect.
 func recordsIn(l *hraft.Log) ([]metadata.Record, error) {
 	if l.Type != hraft.LogCommand {
 		return nil, checkType(l)
@@ -96,8 +95,8 @@ func recordsIn(l *hraft.Log) ([]metadata.Record, error) {
 	return decodeRecords(l, d)
 }
 
-// eachEntryAfter gives the entries of the log behind an index.
-func eachEntryAfter(fsys vfs.FS, dir string, from uint64, give func(*hraft.Log) error) error {
+// eachEntryAfter calls fn for each log entry after index from.
+func eachEntryAfter(fsys vfs.FS, dir string, from uint64, fn func(*hraft.Log) error) error {
 	state, err := loadSegments(fsys, filepath.Join(dir, segmentsFile))
 	if err != nil {
 		return err
@@ -107,7 +106,7 @@ func eachEntryAfter(fsys vfs.FS, dir string, from uint64, give func(*hraft.Log) 
 			if l.Index <= from {
 				return nil
 			}
-			return give(l)
+			return fn(l)
 		})
 		if err != nil {
 			return err
@@ -116,29 +115,29 @@ func eachEntryAfter(fsys vfs.FS, dir string, from uint64, give func(*hraft.Log) 
 	return nil
 }
 
-// eachEntry reads a segment from its beginning to its last whole append, and gives the entries that
-// are still part of the log.
+// eachEntry reads a segment up to its last complete append and calls fn for the entries that are still part of the
+// log.
 func eachEntry(fsys vfs.FS, dir string, info *types.SegmentInfo,
-	give func(*hraft.Log) error,
+	fn func(*hraft.Log) error,
 ) error {
 	name := filepath.Join(dir, segment.FileName(*info))
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) && info.SealTime.IsZero() {
-		return nil // about to be made
+		return nil // listed but not yet created
 	}
 	if err != nil {
 		return err
 	}
 	for at := 0; ; {
-		next, whole := nextBatch(b, at)
-		if !whole {
+		next, ok := nextBatch(b, at)
+		if !ok {
 			return nil
 		}
 		for _, payload := range next.entries {
 			l, _, err := decodeEntry(payload)
 			if err == nil && l.Index >= info.MinIndex && (info.SealTime.IsZero() ||
 				l.Index <= info.MaxIndex) {
-				err = give(&l)
+				err = fn(&l)
 			}
 			if err != nil {
 				return fmt.Errorf("%s, append at %d: %w", name, at, err)

@@ -80,14 +80,14 @@ func (l *link) suspendElectionTimer(suspend bool) {
 		return
 	}
 	c := r.ReloadableConfig()
-	timeout := max(l.round, c.HeartbeatTimeout)
+	timeout := max(l.electionTimeout, c.HeartbeatTimeout)
 	if suspend {
 		timeout += 2 * maxBackoff
 	}
 	if c.ElectionTimeout != timeout {
 		c.ElectionTimeout = timeout
 		reload(r, c)
-		lookNow(r)
+		forceHeartbeatTick(r)
 	}
 }
 
@@ -96,10 +96,10 @@ func (l *link) suspendElectionTimer(suspend bool) {
 func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraft.RequestVoteRequest,
 	resp *hraft.RequestVoteResponse,
 ) error {
-	l.ballot.begin(args.Term, l.round)
+	l.ballot.begin(args.Term, l.electionTimeout)
 	defer l.ballot.end(args.Term)
 	for {
-		err := onNewWire(func() error { return l.Transport.RequestVote(id, to, args, resp) })
+		err := retryOnBrokenConn(func() error { return l.Transport.RequestVote(id, to, args, resp) })
 		if !isTimeout(err) || !l.inBallot() || l.raft.Load().CurrentTerm() != args.Term {
 			return err
 		}
@@ -109,7 +109,7 @@ func (l *link) RequestVote(id hraft.ServerID, to hraft.ServerAddress, args *hraf
 // rejectsPreVote reports whether a pre-vote request would interrupt this server's own ballot. A rival with a
 // longer log is never rejected, because it would not vote for this server.
 func (l *link) rejectsPreVote(m *hraft.RequestPreVoteRequest) bool {
-	last, err := l.last()
+	last, err := l.lastIndex()
 	return err == nil && m.LastLogIndex <= last && l.inBallot()
 }
 

@@ -57,13 +57,13 @@ func TestStallTimeoutBacksOff(t *testing.T) {
 	}
 }
 
-// fastPathWire exposes the heartbeat handler that Raft installs.
-type fastPathWire struct {
+// fastPathTransport exposes the heartbeat handler that Raft installs.
+type fastPathTransport struct {
 	Transport
 	handler *func(hraft.RPC)
 }
 
-func (w fastPathWire) SetHeartbeatHandler(h func(hraft.RPC)) { *w.handler = h }
+func (w fastPathTransport) SetHeartbeatHandler(h func(hraft.RPC)) { *w.handler = h }
 
 // TestHeartbeatDoesNotRevertTerm delivers a heartbeat of term 11 while a server is persisting term 12.
 func TestHeartbeatDoesNotRevertTerm(t *testing.T) {
@@ -76,7 +76,7 @@ func TestHeartbeatDoesNotRevertTerm(t *testing.T) {
 		open := m.opt.Transport
 		m.opt.Transport = func() (Transport, error) {
 			w, err := open()
-			return fastPathWire{w, &heartbeat}, err
+			return fastPathTransport{w, &heartbeat}, err
 		}
 		m.start()
 		header := func(from *member) hraft.RPCHeader {

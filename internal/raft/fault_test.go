@@ -18,8 +18,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// faulty is a disk on which operation number at fails, once.
-type faulty struct {
+// faultyFS is a disk on which operation number at fails, once.
+type faultyFS struct {
 	vfs.FS
 	count atomic.Int64
 	at    int64
@@ -27,10 +27,10 @@ type faulty struct {
 	hit   atomic.Pointer[vfs.Op]
 }
 
-func newFaulty(m *vfs.Mem, at int64, err error) *faulty {
-	f := &faulty{at: at, err: err}
+func newFaultyFS(m *vfs.Mem, at int64, err error) *faultyFS {
+	f := &faultyFS{at: at, err: err}
 	f.FS = vfs.NewFault(m, func(op vfs.Op) error {
-		if vfs.IsNoFiles(f.err) && !opens[op.Kind] || f.count.Add(1) != f.at {
+		if vfs.IsTooManyFiles(f.err) && !opens[op.Kind] || f.count.Add(1) != f.at {
 			return nil
 		}
 		f.hit.Store(&op)
@@ -48,11 +48,10 @@ var opens = map[vfs.OpKind]bool{
 	vfs.OpLock: true,
 }
 
-// attempt makes 12 proposals and a snapshot on a disk that fails once, and returns which were
-// acknowledged. When the disk was full it tries again, without a restart; other failures must stop
-// the node.
-func attempt(t *testing.T, f *faulty) (acked []int) {
-	n, err := Open(small(f))
+// runWithFault makes 12 proposals and a snapshot on a disk that fails once, and returns the acknowledged proposals.
+// After a full disk it retries without a restart; other failures must stop the node.
+func runWithFault(t *testing.T, f *faultyFS) (acked []int) {
+	n, err := Open(smallOptions(f))
 	if err != nil {
 		return nil
 	}
@@ -76,7 +75,7 @@ func attempt(t *testing.T, f *faulty) (acked []int) {
 		_, err := n.Propose(ctx, recs)
 		for err != nil && vfs.IsNoSpace(f.err) && !errors.Is(err, ErrStorage) && ctx.Err() == nil {
 			if _, retry := errors.AsType[protocol.Error](err); !retry {
-				t.Fatalf("proposal failed for good: %v", err)
+				t.Fatalf("proposal failed permanently: %v", err)
 			}
 			time.Sleep(time.Second)
 			if err = n.Barrier(ctx); err == nil {
@@ -102,16 +101,16 @@ func attempt(t *testing.T, f *faulty) (acked []int) {
 	return acked
 }
 
-// mayStop tells whether the injected error may stop the node: all do but for a full disk, and that
-// too when a sync fails.
-func (f *faulty) mayStop() bool {
+// mayStop reports whether the injected error may stop the node. Descriptor exhaustion never does, and a full disk
+// only during a sync.
+func (f *faultyFS) mayStop() bool {
 	op := f.hit.Load()
-	return op != nil && !vfs.IsNoFiles(f.err) && (!vfs.IsNoSpace(f.err) || op.Kind == vfs.OpDatasync ||
+	return op != nil && !vfs.IsTooManyFiles(f.err) && (!vfs.IsNoSpace(f.err) || op.Kind == vfs.OpDatasync ||
 		op.Kind == vfs.OpSyncDir)
 }
 
-// expectStopped tells whether the node stopped for the injected error.
-func expectStopped(t *testing.T, n *Node, f *faulty) bool {
+// expectStopped reports whether the node stopped because of the injected error.
+func expectStopped(t *testing.T, n *Node, f *faultyFS) bool {
 	if !f.mayStop() {
 		return false
 	}
@@ -129,8 +128,8 @@ func expectStopped(t *testing.T, n *Node, f *faulty) bool {
 	return true
 }
 
-// TestFailureOfEveryOperation fails each call to the disk once, with an I/O error, with a full disk, and for want of
-// a file descriptor, which only takes time. What was acknowledged is there after the power cut that follows.
+// TestFailureOfEveryOperation fails each disk operation once with an I/O error, a full disk, and descriptor
+// exhaustion, which only causes a delay. Acknowledged proposals must survive a subsequent power failure.
 func TestFailureOfEveryOperation(t *testing.T) {
 	for _, failure := range []error{syscall.EIO, syscall.ENOSPC, syscall.EMFILE} {
 		for at := int64(1); ; at++ {
@@ -138,13 +137,13 @@ func TestFailureOfEveryOperation(t *testing.T) {
 			t.Run(fmt.Sprintf("%v/%d", failure, at), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					m := memory(t)
-					f := newFaulty(m, at, failure)
-					acked := attempt(t, f)
+					f := newFaultyFS(m, at, failure)
+					acked := runWithFault(t, f)
 					done = f.hit.Load() == nil
-					if (done || vfs.IsNoFiles(failure)) && len(acked) != 12 {
+					if (done || vfs.IsTooManyFiles(failure)) && len(acked) != 12 {
 						t.Fatalf("without a failure that lasts %d proposals were acknowledged", len(acked))
 					}
-					n := start(t, small(m.Crash(vfs.Synced, 0)))
+					n := start(t, smallOptions(m.Crash(vfs.Synced, 0)))
 					got := settings(n.Image())
 					for _, i := range acked {
 						if _, found := got[strconv.Itoa(i)]; !found {
@@ -212,7 +211,7 @@ func TestFullDisk(t *testing.T) {
 	})
 }
 
-// TestNothingIsWrittenAfterAFailure: a sync that is tried again proves nothing.
+// TestNothingIsWrittenAfterAFailure checks that a failed sync is final, because a retry would prove nothing.
 func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	m := memory(t)
 	failing := false
@@ -225,11 +224,11 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	})
 	s, err := openStorage(storageOptions{
 		fs: fsys, dir: testDir, log: quiet, segmentBytes: 4096,
-		longLog: 1 << 20,
+		snapshotBytes: 1 << 20,
 	})
 	ok(t, err)
 	defer s.close()
-	ok(t, s.begin(hraft.Configuration{}))
+	ok(t, s.bootstrap(hraft.Configuration{}))
 	failing = true
 	if err := s.logs.StoreLog(&hraft.Log{Index: 2, Term: 1}); !errors.Is(err, syscall.EIO) {
 		t.Fatalf("append: %v", err)
@@ -251,8 +250,8 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	}
 }
 
-// TestVotesSurvive: a term or vote that was set is found after a power cut at any later moment.
-func TestVotesSurvive(t *testing.T) {
+// TestVotesSurviveCrash checks that a stored term or vote survives a power failure at any later point.
+func TestVotesSurviveCrash(t *testing.T) {
 	m := memory(t)
 	s, err := openStorage(storageOptions{fs: m, dir: testDir, log: quiet, segmentBytes: 4096})
 	ok(t, err)

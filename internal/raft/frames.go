@@ -9,14 +9,13 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// A segment, as raft-wal writes it, is a header of 32 bytes and frames, each padded to a multiple
-// of 8 bytes:
+// A raft-wal segment is a 32-byte header followed by frames, each padded to a multiple of 8 bytes:
 //
 //	frame:  type u8 | 0 0 0 | length of payload u32, or CRC-32C for a commit | payload      little-endian
 //	batch:  entry frames | at the end of a full segment an index frame | commit frame
 //
-// The CRC covers everything since the last commit, for the first batch the segment's header too.
-// raft-wal looks at it only for the last batch; an entry carries one of its own, see trailer.
+// The CRC covers everything since the previous commit frame, including the header for the first batch. raft-wal
+// verifies it only for the last batch, so each entry carries its own CRC; see trailer.
 const (
 	segmentHeader = 32
 	frameHeader   = 8
@@ -28,16 +27,16 @@ const (
 
 func frameSize(payload int) int { return frameHeader + (payload+7)&^7 }
 
-// batch is what one append wrote.
+// batch holds the frames written by one append.
 type batch struct {
 	entries [][]byte
-	// position of the payload of the index frame, 0 for none: the append sealed the segment
+	// position of the index frame's payload if this append sealed the segment, otherwise 0
 	index int
-	end   int // position behind the commit frame
+	end   int // position after the commit frame
 }
 
-// nextBatch returns the batch that begins at from, 0 for the first one. ok is false when there is
-// none that is whole.
+// nextBatch returns the batch that starts at from, which is 0 for the first one. ok is false if there is no complete
+// batch.
 func nextBatch(segment []byte, from int) (b batch, ok bool) {
 	at := max(from, segmentHeader)
 	for at+frameHeader <= len(segment) {
@@ -60,14 +59,13 @@ func nextBatch(segment []byte, from int) (b batch, ok bool) {
 	return batch{}, false
 }
 
-// The trailer is what the log store appends to the extensions of an entry:
+// The log store appends a trailer to the extensions of each entry:
 //
 //	first u64 | commit u64 | crc32c u32        big-endian
 //
-// first is the index of the first entry of the same append. An append begins when the one before it
-// is durable, so an entry on disk whose first is f proves that all entries below f were
-// acknowledged. commit is an index that was known to be committed then. The CRC covers index, term,
-// type, data, extensions, first and commit.
+// first is the index of the first entry of the same append. An append starts only after the previous one is durable,
+// so an entry on disk proves that all entries below its first were acknowledged. commit is an index known to be
+// committed at that time. The CRC covers index, term, type, data, extensions, first and commit.
 const trailerSize = 20
 
 type trailer struct{ first, commit uint64 }
@@ -89,8 +87,8 @@ func entrySum(l *hraft.Log, extensions []byte) uint32 {
 	return crc32.Update(sum, castagnoli, extensions)
 }
 
-// cutTrailer takes the trailer off an entry that was read from disk, and checks it.
-func cutTrailer(l *hraft.Log) (trailer, error) {
+// stripTrailer verifies and removes the trailer of an entry read from disk.
+func stripTrailer(l *hraft.Log) (trailer, error) {
 	n := len(l.Extensions) - trailerSize
 	if n < 0 || entrySum(l, l.Extensions[:n+trailerSize-4]) != binary.BigEndian.Uint32(
 		l.Extensions[n+trailerSize-4:]) {
@@ -109,13 +107,13 @@ func cutTrailer(l *hraft.Log) (trailer, error) {
 // decodeEntry decodes the payload of an entry frame.
 func decodeEntry(payload []byte) (l hraft.Log, t trailer, err error) {
 	defer func() {
-		if recover() != nil { // the decoder slices by lengths it didn't check
-			err = fmt.Errorf("%w: entry can't be decoded", ErrCorrupt)
+		if recover() != nil { // the decoder does not validate lengths
+			err = fmt.Errorf("%w: cannot decode entry", ErrCorrupt)
 		}
 	}()
 	if err := (&wal.BinaryCodec{}).Decode(payload, &l); err != nil {
 		return l, t, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
-	t, err = cutTrailer(&l)
+	t, err = stripTrailer(&l)
 	return l, t, err
 }

@@ -15,20 +15,18 @@ import (
 // Publisher is metadata.Publisher.
 type Publisher = metadata.Publisher
 
-// fsm is the state machine that Raft drives: it makes images of the committed entries and publishes
-// them in the store.
+// fsm is the Raft state machine. It applies committed entries to the image and publishes the result in the store.
 //
-// Invariant: the store's image is what the entries up to Applied make of the empty image, on every
-// node alike, and whatever they were replayed from. An index is applied once: a second time, after
-// a restart, it is passed over. Behind an entry that isn't understood nothing is applied, and nothing is
-// saved: the image would lack it for good.
+// Invariant: on every node the store's image is the result of applying the entries up to Applied to the empty image,
+// whether they came from the log or a snapshot. Each index is applied once and skipped if replayed. After an entry
+// in an unsupported format nothing is applied or snapshotted, because the image would permanently lack that entry.
 type fsm struct {
 	store    *metadata.Store
-	applied  func(took time.Duration, records int) // Options.Applied
-	applying stopwatch                             // an entry, or a snapshot
+	applied  func(took time.Duration, records int) // Options.OnApplied
+	applying stopwatch                             // times the application of an entry or snapshot
 
-	failure atomic.Pointer[error] // an entry or image that isn't understood
-	failed  chan error            // failure, once; capacity 1
+	failure atomic.Pointer[error] // first entry or image in an unsupported format
+	failed  chan error            // receives failure once; capacity 1
 }
 
 func newFSM(store *metadata.Store) *fsm {
@@ -37,11 +35,11 @@ func newFSM(store *metadata.Store) *fsm {
 	}
 }
 
-// Apply applies a committed entry. It returns nil or the error for whoever proposed it; either way
-// the entry counts as applied, for every node comes to the same result. One that isn't understood
-// doesn't, and stops the node.
+// Apply applies a committed entry and returns nil or an error for the proposer. Either way the entry counts as
+// applied, because every node gets the same result. The exception is an entry in an unsupported format, which stops
+// the node.
 func (f *fsm) Apply(l *hraft.Log) any {
-	if err := f.broken(); err != nil {
+	if err := f.fatalErr(); err != nil {
 		return err
 	}
 	if l.Index <= f.store.Applied() {
@@ -62,36 +60,36 @@ func (f *fsm) applyEntry(l *hraft.Log) error {
 	}
 	if term != l.Term {
 		f.store.Advance(l.Index)
-		return fmt.Errorf("entry %d, decided in term %d and written in term %d: %w", l.Index, term,
+		return fmt.Errorf("entry %d was proposed in term %d but appended in term %d: %w", l.Index, term,
 			l.Term, ErrStaleTerm)
 	}
 	recs, err := decodeRecords(l, d)
 	if err != nil {
 		return err
 	}
-	began := time.Now()
+	start := time.Now()
 	next, delta, err := f.store.Image().Apply(recs)
 	if errors.Is(err, metadata.ErrUnknownRecord) {
-		return notUnderstood(entryName(l), err)
+		return unsupportedFormat(entryName(l), err)
 	}
 	if err != nil {
 		f.store.Advance(l.Index)
 		return fmt.Errorf("entry %d: %w", l.Index, err)
 	}
 	f.store.Publish(next, delta, l.Index)
-	f.applied(time.Since(began), len(recs))
+	f.applied(time.Since(start), len(recs))
 	return nil
 }
 
-// fail notes that something isn't understood, if err says so, and returns err.
+// fail records err as fatal if it wraps ErrUnsupportedFormat, and returns err.
 func (f *fsm) fail(err error) error {
-	if errors.Is(err, ErrNotUnderstood) && f.failure.CompareAndSwap(nil, &err) {
+	if errors.Is(err, ErrUnsupportedFormat) && f.failure.CompareAndSwap(nil, &err) {
 		f.failed <- err
 	}
 	return err
 }
 
-func (f *fsm) broken() error {
+func (f *fsm) fatalErr() error {
 	if err := f.failure.Load(); err != nil {
 		return *err
 	}
@@ -100,13 +98,13 @@ func (f *fsm) broken() error {
 
 // Snapshot captures the image.
 func (f *fsm) Snapshot() (hraft.FSMSnapshot, error) {
-	if err := f.broken(); err != nil {
+	if err := f.fatalErr(); err != nil {
 		return nil, err
 	}
 	return &imageSnapshot{f.store.Image(), f.store.Applied()}, nil
 }
 
-// Restore replaces the image by that of a snapshot, unless it is older.
+// Restore replaces the image with a snapshot's, unless the snapshot is older.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	next, index, err := readImage(r)

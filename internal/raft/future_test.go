@@ -18,8 +18,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// future is what later versions may write, as bytes: records behind the head of an entry.
-var future = map[string]string{
+// futureEntries are entry bodies, in hex, that a later version might write.
+var futureEntries = map[string]string{
 	"a type of record": "01 ff7f 00",
 	// an ACL was removed
 	"a type without a place in images": "01 13 00" + strings.Repeat("00", 16) + "00",
@@ -39,12 +39,12 @@ func raw(t testing.TB, s string) []byte {
 	return b
 }
 
-// head is the head of an entry.
-func head(format byte, term uint64) []byte {
+// entryHeader encodes the header of an entry.
+func entryHeader(format byte, term uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{format}, term)
 }
 
-func stops(t *testing.T, n *Node) error {
+func awaitStop(t *testing.T, n *Node) error {
 	t.Helper()
 	select {
 	case err := <-n.Done():
@@ -55,7 +55,7 @@ func stops(t *testing.T, n *Node) error {
 	}
 }
 
-// contents are the files of a directory, the lock apart.
+// contents returns the files of the directory, except the lock file.
 func contents(t testing.TB, m *vfs.Mem) map[string]string {
 	t.Helper()
 	entries, err := m.ReadDir(testDir)
@@ -71,16 +71,16 @@ func contents(t testing.TB, m *vfs.Mem) map[string]string {
 	return out
 }
 
-// TestAnEntryOfALaterVersionStopsTheNode: what was committed and isn't understood must not be
-// passed over, neither by the node that runs nor by the next start. Neither changes the directory.
-func TestAnEntryOfALaterVersionStopsTheNode(t *testing.T) {
+// TestUnsupportedEntryStopsNode checks that neither a running node nor a restart skips a committed entry that it
+// cannot decode, or modifies the directory.
+func TestUnsupportedEntryStopsNode(t *testing.T) {
 	entries := map[string]func(term uint64) []byte{
-		"a format":              func(term uint64) []byte { return append(head(2, term), 0) },
+		"a format":              func(term uint64) []byte { return append(entryHeader(2, term), 0) },
 		"no more than a format": func(uint64) []byte { return []byte{1} },
 	}
-	for name, records := range future {
+	for name, records := range futureEntries {
 		entries[name] = func(term uint64) []byte {
-			return append(head(1, term), raw(t, records)...)
+			return append(entryHeader(1, term), raw(t, records)...)
 		}
 	}
 	for name, entry := range entries {
@@ -91,9 +91,9 @@ func TestAnEntryOfALaterVersionStopsTheNode(t *testing.T) {
 			image, inst := n.Image(), n.instance
 			if err := inst.raft.Apply(entry(n.Term()), 0); err.Error() == nil &&
 				err.Response() == nil {
-				t.Error("whoever proposed it was told that it worked")
+				t.Error("the proposal succeeded")
 			}
-			if err := stops(t, n); !errors.Is(err, ErrNotUnderstood) ||
+			if err := awaitStop(t, n); !errors.Is(err, ErrUnsupportedFormat) ||
 				!strings.Contains(err.Error(), "entry ") {
 				t.Errorf("the node stopped with: %v", err)
 			}
@@ -101,16 +101,16 @@ func TestAnEntryOfALaterVersionStopsTheNode(t *testing.T) {
 			if n.Image() != image {
 				t.Error("the image changed")
 			}
-			refusesUnchanged(t, m)
+			expectRejectedUnchanged(t, m)
 		})
 	}
 }
 
-// refusesUnchanged wants a start to fail, and the directory to stay as it is.
-func refusesUnchanged(t *testing.T, m *vfs.Mem) {
+// expectRejectedUnchanged checks that startup fails and leaves the directory unchanged.
+func expectRejectedUnchanged(t *testing.T, m *vfs.Mem) {
 	t.Helper()
 	before, ops := contents(t, m), m.Ops()
-	if found, err := Inspect(m, testDir); !errors.Is(err, ErrNotUnderstood) || !found.Begun {
+	if found, err := Inspect(m, testDir); !errors.Is(err, ErrUnsupportedFormat) || !found.Initialized {
 		t.Errorf("Inspect: %+v, %v", found, err)
 	}
 	if m.Ops() != ops {
@@ -118,12 +118,12 @@ func refusesUnchanged(t *testing.T, m *vfs.Mem) {
 	}
 	if n, err := Open(options(m, testDir)); err == nil {
 		ok(t, n.Start()) // the entry was not yet known to be committed
-		if err := stops(t, n); !errors.Is(err, ErrNotUnderstood) {
+		if err := awaitStop(t, n); !errors.Is(err, ErrUnsupportedFormat) {
 			t.Errorf("the next start stopped with: %v", err)
 		}
 		ok(t, n.Close())
-		return // it had to write that it is the leader
-	} else if !errors.Is(err, ErrNotUnderstood) {
+		return // becoming the leader modified the directory
+	} else if !errors.Is(err, ErrUnsupportedFormat) {
 		t.Errorf("Open: %v", err)
 	}
 	if after := contents(t, m); !maps.Equal(before, after) {
@@ -132,15 +132,15 @@ func refusesUnchanged(t *testing.T, m *vfs.Mem) {
 	}
 }
 
-// TestNothingIsSavedBehindAnUnknownEntry: a snapshot would say that the entry is in it.
-func TestNothingIsSavedBehindAnUnknownEntry(t *testing.T) {
+// TestNoSnapshotAfterUnsupportedEntry checks that no snapshot claims to include the entry.
+func TestNoSnapshotAfterUnsupportedEntry(t *testing.T) {
 	f := newFSM(metadata.NewStore())
-	bad := hraft.Log{Index: 1, Term: 1, Data: append(head(1, 1),
-		raw(t, future["a type of record"])...)}
-	good := hraft.Log{Index: 2, Term: 1, Data: append(head(1, 1), raw(t, "01 64 00 0263 00")...)}
+	bad := hraft.Log{Index: 1, Term: 1, Data: append(entryHeader(1, 1),
+		raw(t, futureEntries["a type of record"])...)}
+	good := hraft.Log{Index: 2, Term: 1, Data: append(entryHeader(1, 1), raw(t, "01 64 00 0263 00")...)}
 	for range 2 {
 		for _, l := range []*hraft.Log{&bad, &good} {
-			if err, _ := f.Apply(l).(error); !errors.Is(err, ErrNotUnderstood) {
+			if err, _ := f.Apply(l).(error); !errors.Is(err, ErrUnsupportedFormat) {
 				t.Errorf("entry %d: %v", l.Index, err)
 			}
 		}
@@ -153,20 +153,18 @@ func TestNothingIsSavedBehindAnUnknownEntry(t *testing.T) {
 	}
 }
 
-// TestAStaleEntryOfALaterVersion: an entry of another term takes no effect on any node, whatever it
-// says.
-func TestAStaleEntryOfALaterVersion(t *testing.T) {
+// TestStaleUnsupportedEntryIsSkipped checks that an entry from a stale term is discarded regardless of its contents.
+func TestStaleUnsupportedEntryIsSkipped(t *testing.T) {
 	f := newFSM(metadata.NewStore())
-	l := &hraft.Log{Index: 1, Term: 2, Data: append(head(1, 1),
-		raw(t, future["a type of record"])...)}
+	l := &hraft.Log{Index: 1, Term: 2, Data: append(entryHeader(1, 1),
+		raw(t, futureEntries["a type of record"])...)}
 	if err, _ := f.Apply(l).(error); !errors.Is(err, ErrStaleTerm) || f.store.Applied() != 1 {
 		t.Errorf("%v, at %d", err, f.store.Applied())
 	}
 }
 
-// TestASnapshotOfALaterVersionIsRefused writes snapshots by hand, each behind a log that would do
-// without it.
-func TestASnapshotOfALaterVersionIsRefused(t *testing.T) {
+// TestUnsupportedSnapshotIsRejected writes snapshots by hand, each next to a log that would suffice without it.
+func TestUnsupportedSnapshotIsRejected(t *testing.T) {
 	payload := func(format uint32, chunk string) []byte {
 		h := binary.BigEndian.AppendUint32(nil, imageMagic)
 		h = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint32(h, format), 3)
@@ -177,8 +175,8 @@ func TestASnapshotOfALaterVersionIsRefused(t *testing.T) {
 		ok(t, writeChunk(b, h, nil, n))
 		return b.Bytes()
 	}
-	images := map[string][]byte{"a format": payload(2, future["a record behind others"])}
-	for name, records := range future {
+	images := map[string][]byte{"a format": payload(2, futureEntries["a record behind others"])}
+	for name, records := range futureEntries {
 		if name != "a number of records" { // it is a varint only in entries
 			images[name] = payload(1, records)
 		}
@@ -186,21 +184,21 @@ func TestASnapshotOfALaterVersionIsRefused(t *testing.T) {
 	for name, image := range images {
 		t.Run(name, func(t *testing.T) {
 			m := memory(t)
-			written(t, options(m, testDir), m, -1)
+			writeLog(t, options(m, testDir), m, -1)
 			saveSnapshot(t, m, image)
-			refusesUnchanged(t, m)
+			expectRejectedUnchanged(t, m)
 		})
 	}
 	t.Run("a footer", func(t *testing.T) {
 		m := memory(t)
-		written(t, options(m, testDir), m, 10)
+		writeLog(t, options(m, testDir), m, 10)
 		name, b := file(t, m, snapshotSuffix)
 		f, err := m.OpenWrite(name)
 		ok(t, err)
 		_, err = f.WriteAt([]byte{'2'}, int64(len(b)-1))
 		ok(t, err)
 		ok(t, f.Close())
-		refusesUnchanged(t, m)
+		expectRejectedUnchanged(t, m)
 	})
 }
 
@@ -216,30 +214,30 @@ func saveSnapshot(t *testing.T, m *vfs.Mem, payload []byte) {
 	ok(t, sink.Close())
 }
 
-// TestAnUnknownKindOfEntryIsRefused has an entry of Raft's own that a later library may write.
-func TestAnUnknownKindOfEntryIsRefused(t *testing.T) {
+// TestUnknownEntryTypeIsRejected writes a Raft entry type that a later library version might use.
+func TestUnknownEntryTypeIsRejected(t *testing.T) {
 	m := memory(t)
-	written(t, options(m, testDir), m, -1)
+	writeLog(t, options(m, testDir), m, -1)
 	n, err := Open(options(m, testDir))
 	ok(t, err)
 	last, err := n.storage.logs.LastIndex()
 	ok(t, err)
 	n.storage.logs.staged.Store(last + 1)
-	for i := range uint64(2) { // the second one says that the first is committed
+	for i := range uint64(2) { // the second entry marks the first as committed
 		ok(t, n.storage.logs.StoreLog(&hraft.Log{
 			Index: last + 1 + i, Term: 9,
 			Type: hraft.LogType(9 - 9*i),
 		}))
 	}
 	ok(t, n.Close())
-	refusesUnchanged(t, m)
+	expectRejectedUnchanged(t, m)
 }
 
-// TestVotesOfALaterVersionAreRefused: the older slot must not be taken for one that is whole and
-// can't be read.
-func TestVotesOfALaterVersionAreRefused(t *testing.T) {
+// TestUnsupportedVotesAreRejected checks that an intact but undecodable slot does not cause a fallback to the older
+// slot.
+func TestUnsupportedVotesAreRejected(t *testing.T) {
 	m := memory(t)
-	written(t, options(m, testDir), m, -1)
+	writeLog(t, options(m, testDir), m, -1)
 	v := &votes{values: map[string][]byte{}}
 	slot := v.encode()
 	binary.BigEndian.PutUint64(slot, 1000)
@@ -250,37 +248,37 @@ func TestVotesOfALaterVersionAreRefused(t *testing.T) {
 	_, err = f.WriteAt(slot, 0)
 	ok(t, err)
 	ok(t, f.Close())
-	if n, err := Open(options(m, testDir)); !errors.Is(err, ErrNotUnderstood) {
+	if n, err := Open(options(m, testDir)); !errors.Is(err, ErrUnsupportedFormat) {
 		t.Errorf("Open: %v, %v", n, err)
 	}
 }
 
-// TestInspect compares what is found in a directory with what the node had.
+// TestInspect compares the result of Inspect with the node's state.
 func TestInspect(t *testing.T) {
 	m := memory(t)
-	if found, err := Inspect(m, testDir); err != nil || found.Begun {
+	if found, err := Inspect(m, testDir); err != nil || found.Initialized {
 		t.Fatalf("in no directory: %+v, %v", found, err)
 	}
 	o := options(m, testDir)
 	n, err := Open(o)
 	ok(t, err)
 	ok(t, n.Close())
-	if found, err := Inspect(m, testDir); err != nil || found.Begun {
+	if found, err := Inspect(m, testDir); err != nil || found.Initialized {
 		t.Fatalf("before the first start: %+v, %v", found, err)
 	}
 	o.TrailingEntries = 1
 	for _, snapshotAfter := range []int{-1, 10} {
-		want := written(t, o, m, snapshotAfter)
+		want := writeLog(t, o, m, snapshotAfter)
 		found, err := Inspect(m, testDir)
 		ok(t, err)
-		if !found.Begun || found.Directory != o.DirectoryID ||
-			!slices.Equal(settingsOf(found), settingsOf(Found{Image: want})) {
+		if !found.Initialized || found.Directory != o.DirectoryID ||
+			!slices.Equal(settingsOf(found), settingsOf(Inspection{Image: want})) {
 			t.Errorf("%+v", found)
 		}
 	}
 }
 
-func settingsOf(f Found) (out []string) {
+func settingsOf(f Inspection) (out []string) {
 	for k, v := range settings(f.Image) {
 		out = append(out, k+"="+v)
 	}

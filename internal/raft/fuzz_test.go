@@ -60,8 +60,7 @@ func FuzzImage(f *testing.F) {
 	})
 }
 
-// FuzzSegment opens any bytes as the last segment of a log: it is refused or taken, but nothing
-// panics.
+// FuzzSegment opens arbitrary bytes as the last log segment. Open may fail but must not panic.
 func FuzzSegment(f *testing.F) {
 	m := vfs.NewMem()
 	ok(f, m.MkdirAll("/data"))

@@ -12,8 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// An image goes into a snapshot, and over the network, as the records that make it of the empty
-// image:
+// In snapshots and on the network, an image is encoded as the records that rebuild it:
 //
 //	magic u32 | format u32 | index of the last entry applied u64 | chunks | empty chunk
 //	chunk:  length u32 | crc32c u32 of index and records | number of records u32 | records        big-endian
@@ -80,25 +79,25 @@ func readImage(r io.Reader) (image *metadata.Image, index uint64, err error) {
 	image = metadata.Empty()
 	index, err = readRecords(r, func(recs []metadata.Record) (err error) {
 		if image, _, err = image.Apply(recs); errors.Is(err, metadata.ErrUnknownRecord) {
-			return notUnderstood("image", err)
+			return unsupportedFormat("image", err)
 		}
 		return err
 	})
 	return image, index, err
 }
 
-// readRecords gives the records of an image, chunk by chunk.
-func readRecords(r io.Reader, give func([]metadata.Record) error) (index uint64, err error) {
+// readRecords passes the records of an encoded image to fn, one chunk at a time.
+func readRecords(r io.Reader, fn func([]metadata.Record) error) (index uint64, err error) {
 	br := bufio.NewReaderSize(r, chunkBytes)
 	var header [imageHeader]byte
 	if _, err := io.ReadFull(br, header[:]); err != nil {
 		return 0, fmt.Errorf("%w: image: %w", ErrCorrupt, err)
 	}
 	if binary.BigEndian.Uint32(header[:]) != imageMagic {
-		return 0, fmt.Errorf("%w: this is no image", ErrCorrupt)
+		return 0, fmt.Errorf("%w: invalid image magic", ErrCorrupt)
 	}
 	if format := binary.BigEndian.Uint32(header[4:]); format != imageFormat {
-		return 0, notUnderstood("image", fmt.Errorf("its format is %d, not %d", format,
+		return 0, unsupportedFormat("image", fmt.Errorf("format is %d, expected %d", format,
 			imageFormat))
 	}
 	var total uint32
@@ -115,9 +114,9 @@ func readRecords(r io.Reader, give func([]metadata.Record) error) (index uint64,
 		}
 		recs, err := recordsOf(protocol.NewDecoder(body), n)
 		if err != nil {
-			return 0, notUnderstood("image", err)
+			return 0, unsupportedFormat("image", err)
 		}
-		if err := give(recs); err != nil {
+		if err := fn(recs); err != nil {
 			return 0, err
 		}
 		total += n
@@ -131,7 +130,7 @@ func readRecords(r io.Reader, give func([]metadata.Record) error) (index uint64,
 func readChunk(r io.Reader, header []byte) (body []byte, n uint32, err error) {
 	var h [chunkHeader]byte
 	if _, err := io.ReadFull(r, h[:]); err != nil {
-		return nil, 0, fmt.Errorf("%w: image ends early: %w", ErrCorrupt, err)
+		return nil, 0, fmt.Errorf("%w: truncated image: %w", ErrCorrupt, err)
 	}
 	size := binary.BigEndian.Uint32(h[:])
 	if size > maxChunkBytes {
@@ -142,7 +141,7 @@ func readChunk(r io.Reader, header []byte) (body []byte, n uint32, err error) {
 		return nil, 0, err
 	}
 	if len(body) < int(size) || chunkSum(header, body) != binary.BigEndian.Uint32(h[4:]) {
-		return nil, 0, fmt.Errorf("%w: checksum of a chunk of an image", ErrCorrupt)
+		return nil, 0, fmt.Errorf("%w: image chunk checksum mismatch", ErrCorrupt)
 	}
 	return body, binary.BigEndian.Uint32(h[8:]), nil
 }

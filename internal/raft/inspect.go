@@ -14,53 +14,53 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Found is what Inspect finds in Raft's directory.
-type Found struct {
-	Begun     bool            // there is a log
-	Image     *metadata.Image // of all that is in the log, committed or not
-	Directory protocol.UUID   // of the only server; zero where there is none, or are several
-	// Server is the DirectoryID that was written down for this server; zero for one that began alone.
+// Inspection is the result of Inspect.
+type Inspection struct {
+	Initialized bool            // a log exists
+	Image       *metadata.Image // includes uncommitted entries
+	Directory   protocol.UUID   // of the only server; zero unless there is exactly one
+	// Server is the DirectoryID stored for this server, or zero if it started standalone.
 	Server protocol.UUID
-	// what was lost of a log that was begun: its entries, or term and vote
-	Damage error
+	// Corruption is non-nil if an initialized log has lost its entries, or its term and vote.
+	Corruption error
 }
 
-// Inspect reads Raft's directory, which need not exist, as Open does, without changing or locking
-// it. What isn't understood is an error that wraps ErrNotUnderstood. Damage behind the first entry
-// is left to Open, which knows what can be done about it: the image then ends before it.
-func Inspect(fsys vfs.FS, dir string) (Found, error) {
+// Inspect reads the Raft directory like Open, but without modifying or locking it. The directory need not exist.
+// Undecodable data yields an error that wraps ErrUnsupportedFormat. Corruption after the first entry is left for
+// Open to handle; the image then ends before it.
+func Inspect(fsys vfs.FS, dir string) (Inspection, error) {
 	i := &inspector{fsm: newFSM(metadata.NewStore())}
 	err := i.inspect(fsys, dir)
-	i.found.Image = i.fsm.store.Image()
-	i.found.Server = serverOf(fsys, dir)
-	if errors.Is(err, ErrNotUnderstood) || err != nil && !errors.Is(err, fs.ErrNotExist) &&
+	i.result.Image = i.fsm.store.Image()
+	i.result.Server = serverOf(fsys, dir)
+	if errors.Is(err, ErrUnsupportedFormat) || err != nil && !errors.Is(err, fs.ErrNotExist) &&
 		!errors.Is(err, ErrCorrupt) {
-		return i.found, err
+		return i.result, err
 	}
-	if i.found.Begun {
-		i.found.Damage = lostVotes(fsys, dir)
+	if i.result.Initialized {
+		i.result.Corruption = checkVotes(fsys, dir)
 	} else {
-		i.found.Damage = lost(fsys, dir, err)
+		i.result.Corruption = checkLostLog(fsys, dir, err)
 	}
-	return i.found, nil
+	return i.result, nil
 }
 
-// lost tells what is missing or damaged of a log of which no entry is found, nil if there never was
-// one. A node votes for itself, in term 2, when its log has begun.
-func lost(fsys vfs.FS, dir string, err error) error {
+// checkLostLog returns what is missing or corrupt in a log without entries, or nil if the log never existed. A node
+// votes for itself in term 2 once its log is initialized.
+func checkLostLog(fsys vfs.FS, dir string, err error) error {
 	if errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	b, err := vfs.ReadFile(fsys, filepath.Join(dir, votesFile))
 	if err != nil {
-		return nil // openVotes judges a log without
+		return nil // openVotes checks for a log without a votes file
 	}
 	v, err := decodeVotes(b, filepath.Join(dir, votesFile))
 	if err != nil {
 		return err
 	}
 	term, err := v.GetUint64([]byte(termKey))
-	if err != nil || term <= 1 || v.values[waitsKey] != nil {
+	if err != nil || term <= 1 || v.values[awaitBootstrapKey] != nil {
 		return err
 	}
 	name := segmentsFile
@@ -68,10 +68,10 @@ func lost(fsys vfs.FS, dir string, err error) error {
 		len(state.Segments) > 0 {
 		name = segment.FileName(state.Segments[len(state.Segments)-1])
 	}
-	return fmt.Errorf("%w: %s is missing or damaged", ErrCorrupt, filepath.Join(dir, name))
+	return fmt.Errorf("%w: %s is missing or corrupt", ErrCorrupt, filepath.Join(dir, name))
 }
 
-// serverOf is the directory id beside term and vote, zero if there is none that can be read.
+// serverOf returns the directory ID stored in the votes file, or zero if it cannot be read.
 func serverOf(fsys vfs.FS, dir string) (id protocol.UUID) {
 	name := filepath.Join(dir, votesFile)
 	b, err := vfs.ReadFile(fsys, name)
@@ -84,13 +84,12 @@ func serverOf(fsys vfs.FS, dir string) (id protocol.UUID) {
 	return id
 }
 
-// lostVotes tells what is wrong with the term and vote of a log, nil if nothing is. A voter that
-// forgot its vote could vote twice.
-func lostVotes(fsys vfs.FS, dir string) error {
+// checkVotes returns an error if the votes file is missing or corrupt. A voter that lost its vote could vote twice.
+func checkVotes(fsys vfs.FS, dir string) error {
 	name := filepath.Join(dir, votesFile)
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: there is a log, but no file %s: %w", ErrCorrupt, name, err)
+		return fmt.Errorf("%w: log exists but %s is missing: %w", ErrCorrupt, name, err)
 	}
 	if err == nil {
 		_, err = decodeVotes(b, name)
@@ -99,8 +98,8 @@ func lostVotes(fsys vfs.FS, dir string) error {
 }
 
 type inspector struct {
-	fsm   *fsm
-	found Found
+	fsm    *fsm
+	result Inspection
 }
 
 func (i *inspector) inspect(fsys vfs.FS, dir string) error {
@@ -111,23 +110,23 @@ func (i *inspector) inspect(fsys vfs.FS, dir string) error {
 		return err
 	}
 	return eachEntryAfter(fsys, dir, i.fsm.store.Applied(), func(l *hraft.Log) error {
-		i.found.Begun = true
+		i.result.Initialized = true
 		if l.Type == hraft.LogConfiguration {
 			i.servers(hraft.DecodeConfiguration(l.Data))
 		}
 		if l.Type == hraft.LogCommand {
-			i.fsm.Apply(l) // its error was for whoever proposed the entry
-			return i.fsm.broken()
+			i.fsm.Apply(l) // the result is only for the proposer
+			return i.fsm.fatalErr()
 		}
 		return checkType(l)
 	})
 }
 
-// snapshot loads the newest snapshot that is whole.
+// snapshot loads the newest intact snapshot.
 func (i *inspector) snapshot(fsys vfs.FS, dir string) error {
 	metas, err := listSnapshots(fsys, dir)
-	i.found.Begun = len(metas) > 0 || err != nil
-	if errors.Is(err, ErrNotUnderstood) || err != nil && !errors.Is(err, ErrCorrupt) {
+	i.result.Initialized = len(metas) > 0 || err != nil
+	if errors.Is(err, ErrUnsupportedFormat) || err != nil && !errors.Is(err, ErrCorrupt) {
 		return err
 	}
 	for _, meta := range metas {
@@ -149,8 +148,8 @@ func (i *inspector) snapshot(fsys vfs.FS, dir string) error {
 }
 
 func (i *inspector) servers(c hraft.Configuration) {
-	i.found.Directory = protocol.UUID{}
+	i.result.Directory = protocol.UUID{}
 	if len(c.Servers) == 1 {
-		_, i.found.Directory, _ = parseServerID(string(c.Servers[0].ID))
+		_, i.result.Directory, _ = parseServerID(string(c.Servers[0].ID))
 	}
 }

@@ -9,26 +9,26 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// instance is one run of Raft over one opening of the storage.
+// instance is one run of Raft on one opened storage.
 type instance struct {
 	storage    *storage
 	raft       *hraft.Raft
 	link       *link
-	alone      bool // there is no transport
+	standalone bool // there is no transport
 	leadership chan bool
-	began      time.Time
-	led        bool                       // when it ended last, this server may have been the leader
-	lost       atomic.Pointer[lostLeader] // the last leader whose process was found to be gone; nil: none
-	looks      chan struct{}              // holds a token when Node.lead is to be called now
-	asked      atomic.Int64               // calls of onInstance that Raft hasn't answered yet
-	answered   signal                     // it has answered one
+	startedAt  time.Time
+	wasLeader  bool                       // this server may have been the leader when it last stopped
+	lost       atomic.Pointer[deadLeader] // the last leader found dead, or nil
+	tickNow    chan struct{}              // signals that Node.tick is due immediately
+	inFlight   atomic.Int64               // onInstance calls that Raft has not completed
+	completed  signal                     // fires when one completes
 }
 
-// lastAnswers bounds the time in which Raft answers what it was asked before it ends.
-const lastAnswers = time.Second
+// drainTimeout limits the wait for in-flight calls at shutdown.
+const drainTimeout = time.Second
 
-// maxAppendEntries bounds the entries that are read for one append; Options.AppendBytes says how
-// many of them are sent. With the largest entries that is 256 MiB for each follower that lags.
+// maxAppendEntries limits the entries read for one append; Options.AppendBytes determines how many are sent. With
+// maximum-size entries that is 256 MiB per lagging follower.
 const maxAppendEntries = 16
 
 func (n *Node) config(leadership chan bool) *hraft.Config {
@@ -47,12 +47,12 @@ func (n *Node) config(leadership chan bool) *hraft.Config {
 	return c
 }
 
-// startInstance runs Raft over s, which it closes if it can't.
+// startInstance starts Raft on s. It closes s on failure.
 func (n *Node) startInstance(s *storage) (_ *instance, err error) {
-	// Raft waits when this channel is full: room for so many changes while one is being told.
+	// Raft blocks when the leadership channel is full, so buffer the changes that occur during a callback.
 	i := &instance{
-		storage: s, alone: n.opt.Transport == nil, leadership: make(chan bool, 64),
-		began: time.Now(), looks: make(chan struct{}, 1),
+		storage: s, standalone: n.opt.Transport == nil, leadership: make(chan bool, 64),
+		startedAt: time.Now(), tickNow: make(chan struct{}, 1),
 	}
 	defer func() {
 		if err != nil {
@@ -62,7 +62,7 @@ func (n *Node) startInstance(s *storage) (_ *instance, err error) {
 	if err := n.connect(i); err != nil {
 		return nil, err
 	}
-	i.led = s.votes.isFor(i.link.EncodePeer(n.id, i.link.LocalAddr()))
+	i.wasLeader = s.votes.votedFor(i.link.EncodePeer(n.id, i.link.LocalAddr()))
 	conf := n.config(i.leadership)
 	if err := n.bootstrap(i); err != nil {
 		return nil, err
@@ -74,19 +74,19 @@ func (n *Node) startInstance(s *storage) (_ *instance, err error) {
 	s.running.Store(true)
 	servers := i.servers()
 	switch {
-	case isAlone(servers, n.id):
-		lookNow(i.raft) // it elects itself
-	case i.alone:
-		return nil, fmt.Errorf("the metadata log in %s is of a cluster of %d nodes, and this one is "+
-			"configured to be alone: set cluster.join", s.dir, len(servers))
+	case isSoleVoter(servers, n.id):
+		forceHeartbeatTick(i.raft) // it elects itself
+	case i.standalone:
+		return nil, fmt.Errorf("the metadata log in %s belongs to a cluster of %d nodes, but this node is configured "+
+			"as standalone: set cluster.join", s.dir, len(servers))
 	}
 	return i, nil
 }
 
-// connect opens the connection to the other servers, or to none.
+// connect opens the transport. A standalone node gets an in-memory one.
 func (n *Node) connect(i *instance) error {
 	var t Transport
-	if i.alone {
+	if i.standalone {
 		_, t = hraft.NewInmemTransport(hraft.ServerAddress(n.id))
 	} else {
 		var err error
@@ -94,11 +94,11 @@ func (n *Node) connect(i *instance) error {
 			return fmt.Errorf("connecting to the metadata quorum: %w", err)
 		}
 	}
-	i.link = newLink(t, &n.opt, i.storage, n.hear)
+	i.link = newLink(t, &n.opt, i.storage, n.recordLeaderCommit)
 	return nil
 }
 
-// servers are the members of the cluster, as this one knows them.
+// servers returns the latest Raft configuration known to this server.
 func (i *instance) servers() []hraft.Server { return serversOf(i.raft) }
 
 func serversOf(r *hraft.Raft) []hraft.Server {
@@ -109,8 +109,8 @@ func (n *Node) bootstrap(i *instance) error {
 	if isNew, err := i.storage.isNew(); err != nil || !isNew {
 		return err
 	}
-	if n.opt.Waits {
-		return i.storage.votes.Set([]byte(waitsKey), []byte{1})
+	if n.opt.AwaitBootstrap {
+		return i.storage.votes.Set([]byte(awaitBootstrapKey), []byte{1})
 	}
 	voters := n.opt.Voters
 	if len(voters) == 0 {
@@ -123,10 +123,10 @@ func (n *Node) bootstrap(i *instance) error {
 			Address: hraft.ServerAddress(v.Address),
 		})
 	}
-	return i.storage.begin(servers)
+	return i.storage.bootstrap(servers)
 }
 
-// newRaft starts Raft, which panics when it can't read its log.
+// newRaft starts Raft and converts its panic on an unreadable log to an error.
 func newRaft(conf *hraft.Config, f *fsm, i *instance) (r *hraft.Raft, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -136,9 +136,9 @@ func newRaft(conf *hraft.Config, f *fsm, i *instance) (r *hraft.Raft, err error)
 	return hraft.NewRaft(conf, f, i.storage.logs, i.storage.votes, i.storage.snaps, i.link)
 }
 
-// isAlone tells whether id is the only voter.
-func isAlone(servers []hraft.Server, id hraft.ServerID) bool {
-	alone := false
+// isSoleVoter reports whether id is the only voter.
+func isSoleVoter(servers []hraft.Server, id hraft.ServerID) bool {
+	sole := false
 	for _, server := range servers {
 		if server.Suffrage != hraft.Voter {
 			continue
@@ -146,35 +146,35 @@ func isAlone(servers []hraft.Server, id hraft.ServerID) bool {
 		if server.ID != id {
 			return false
 		}
-		alone = true
+		sole = true
 	}
-	return alone
+	return sole
 }
 
-// settle waits until Raft has answered what it was asked. When it ends, it drops the committed entries that the
-// state machine hasn't come to, and never answers whoever proposed them.
-func (i *instance) settle() {
-	enough := time.NewTimer(lastAnswers)
-	defer enough.Stop()
+// drain waits for in-flight calls to complete. On shutdown Raft drops committed entries that the state machine has
+// not applied yet, and never responds to their proposers.
+func (i *instance) drain() {
+	timeout := time.NewTimer(drainTimeout)
+	defer timeout.Stop()
 	for {
-		answered := i.answered.wait()
-		if i.asked.Load() == 0 {
+		completed := i.completed.wait()
+		if i.inFlight.Load() == 0 {
 			return
 		}
 		select {
-		case <-answered:
-		case <-enough.C:
+		case <-completed:
+		case <-timeout.C:
 			return
 		}
 	}
 }
 
-// close ends what runs of the instance and closes the storage.
+// close shuts down the instance and closes its storage.
 func (i *instance) close() error {
 	var err error
 	if i.raft != nil {
-		i.settle()
-		close(i.link.ending)
+		i.drain()
+		close(i.link.stopping)
 		err = i.raft.Shutdown().Error()
 	}
 	if i.link != nil {

@@ -15,84 +15,81 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Transport connects the servers of a cluster. hraft.NetworkTransport and InmemTransport are such.
+// Transport connects the servers of a cluster. hraft.NetworkTransport and hraft.InmemTransport implement it.
 type Transport interface {
 	hraft.Transport
 	hraft.WithPreVote
 	hraft.WithClose
 }
 
-// link is an instance's connection to the other servers: the transport that Options.Transport
-// opened, watched.
+// link wraps the transport that Options.Transport opened for an instance. It:
 //
-//   - It sees what the leader says is committed, which Raft tells nobody.
-//   - It keeps how far each follower is, for Status.
-//   - It bounds the bytes of one append: Raft counts entries only.
-//   - It keeps trying servers that don't answer.
-//   - It can be muted. A leader whose disk hangs is stuck in the middle of a write, but its
-//     heartbeats go on: muted, it is one that the others no longer hear, and replace.
+//   - observes the leader's commit index, which Raft does not expose;
+//   - tracks each follower's progress, for Status;
+//   - limits the bytes of an append, where Raft only limits the entries;
+//   - keeps retrying unresponsive servers;
+//   - can be muted. A leader with a hung disk keeps sending heartbeats, so muting it lets the others elect a
+//     replacement.
 //
-// One append is in hand for each follower, so the memory is bounded; the controller waits for a
-// decision to be committed before it proposes the next.
+// At most one append per follower is in flight, which bounds memory. The controller waits for each proposal to
+// commit before making the next.
 type link struct {
 	Transport
-	maxBytes   int
-	last       func() (uint64, error) // index of the last entry of this server's log
-	heard      func(term, commit uint64)
-	leftBehind []protocol.UUID // voters that aren't heard: see isLost
-	log        *slog.Logger
+	maxBytes       int
+	lastIndex      func() (uint64, error) // index of the last entry of this server's log
+	onLeaderCommit func(term, commit uint64)
+	evicted        []protocol.UUID // voters evicted by Recover; see isFromEvictedVoter
+	log            *slog.Logger
 
-	raft  atomic.Pointer[hraft.Raft] // nil until it runs
-	soon  time.Duration              // until a server that doesn't answer is tried again
-	round time.Duration              // Timing.Election
+	raft            atomic.Pointer[hraft.Raft] // nil until Raft has started
+	retryInterval   time.Duration              // between attempts to reach an unresponsive server
+	electionTimeout time.Duration              // Timing.Election
 
-	writing   *stopwatch // of this server's log and vote
+	writing   *stopwatch // times writes of this server's log and vote
 	ballot    ballot
 	announced atomic.Pointer[hraft.AppendEntriesRequest] // the last heartbeat that bypassed the fast path
 
-	rpcs    chan hraft.RPC
-	answers signal        // a server has answered, or asks for votes
-	ending  chan struct{} // closed before Raft ends, so that it waits for no server
-	closing chan struct{} // closed when Raft has ended
-	once    sync.Once
-	done    sync.WaitGroup
-	err     error // of Close
-	muted   atomic.Bool
+	rpcs     chan hraft.RPC
+	activity signal        // fires on a response or a pre-vote request
+	stopping chan struct{} // closed before Raft shuts down, so that it waits for no server
+	closing  chan struct{} // closed after Raft has shut down
+	once     sync.Once
+	done     sync.WaitGroup
+	err      error // of Close
+	muted    atomic.Bool
 
 	mu     sync.Mutex
 	peers  map[hraft.ServerID]*peer
-	commit uint64 // the last entry that tell was told of
+	commit uint64 // highest index passed to broadcastCommit
 	closed bool
 }
 
-// peer is what is known of another server since this one began to lead.
+// peer is the state of another server, tracked since this one became the leader.
 type peer struct {
-	match   uint64    // index of the last entry known to be in its log; 0: not known
-	contact time.Time // of the last answer
-	lost    time.Time // when it didn't answer last
+	match       uint64    // last index known to be in its log; 0 if unknown
+	lastContact time.Time // time of the last response
+	lastFailure time.Time // time of the last failed RPC
 
-	// It took this server for the leader of a term when it was sent something at the time confirmed, or
-	// later.
+	// The peer accepted this server as the leader of term in response to a request sent at confirmed.
 	term      uint64
 	confirmed time.Time
 
 	to       hraft.ServerAddress
-	last     hraft.AppendEntriesRequest // an empty append after the entry match
-	caughtUp time.Time                  // when its log was last seen to be as long as this one's; zero: never
+	last     hraft.AppendEntriesRequest // template for an empty append after index match
+	caughtUp time.Time                  // when its log last matched the leader's; zero if never
 
-	rival *hraft.RequestPreVoteRequest // how it last asked whether it would be elected; nil: it hasn't
+	rival *hraft.RequestPreVoteRequest // its latest pre-vote request, or nil
 }
 
-var errMuted = errors.New("the metadata leader is stuck and keeps quiet")
+var errMuted = errors.New("metadata leader is stalled and has stopped sending heartbeats")
 
-// newLink watches a transport. heard is told what a leader says to be committed, in its term,
-// before Raft sees the message.
-func newLink(t Transport, o *Options, s *storage, heard func(term, commit uint64)) *link {
+// newLink wraps t. onLeaderCommit receives the term and commit index of each append before Raft does.
+func newLink(t Transport, o *Options, s *storage, onLeaderCommit func(term, commit uint64)) *link {
 	l := &link{
-		Transport: t, maxBytes: o.AppendBytes, last: s.logs.LastIndex, heard: heard, leftBehind: s.lostVoters(),
+		Transport: t, maxBytes: o.AppendBytes, lastIndex: s.logs.LastIndex, onLeaderCommit: onLeaderCommit, evicted: s.evictedVoters(),
 		log: o.Log, writing: &s.writing,
-		soon: o.Timing.Beat / 2, round: o.Timing.Election, rpcs: make(chan hraft.RPC),
-		ending: make(chan struct{}), closing: make(chan struct{}),
+		retryInterval: o.Timing.HeartbeatInterval / 2, electionTimeout: o.Timing.Election, rpcs: make(chan hraft.RPC),
+		stopping: make(chan struct{}), closing: make(chan struct{}),
 		peers: make(map[hraft.ServerID]*peer),
 	}
 	l.done.Go(l.receive)
@@ -100,33 +97,32 @@ func newLink(t Transport, o *Options, s *storage, heard func(term, commit uint64
 }
 
 func (l *link) receive() {
-	told := false
+	logged := false
 	for {
 		select {
 		case rpc := <-l.Transport.Consumer():
-			if l.isLost(rpc.Command) {
-				if !told {
-					told = true
-					l.log.Warn("the cluster went on without a node, which is back with its old metadata: stop it, and move "+
-						"the metadata log away", "server", string(rpc.Command.(hraft.WithRPCHeader).GetRPCHeader().ID))
+			if l.isFromEvictedVoter(rpc.Command) {
+				if !logged {
+					logged = true
+					l.log.Warn("rejecting node evicted by cluster recovery: stop it and move its stale metadata log away", "server", string(rpc.Command.(hraft.WithRPCHeader).GetRPCHeader().ID))
 				}
-				rpc.Respond(nil, errLeftBehind)
+				rpc.Respond(nil, errEvicted)
 				continue
 			}
 			if a, ok := rpc.Command.(*hraft.AppendEntriesRequest); ok && a.LeaderCommitIndex > 0 {
-				l.heard(a.Term, a.LeaderCommitIndex)
-				// Raft would commit all that is here up to that index, also what the leader hasn't compared yet
+				l.onLeaderCommit(a.Term, a.LeaderCommitIndex)
+				// Raft would commit local entries up to that index even if the leader has not matched them yet.
 				a.LeaderCommitIndex = min(a.LeaderCommitIndex, a.PrevLogEntry+uint64(len(a.Entries)))
 			}
 			if m, ok := rpc.Command.(*hraft.RequestPreVoteRequest); ok {
-				l.noteRival(m)
+				l.recordRival(m)
 				if l.rejectsPreVote(m) {
 					rpc.Respond(&hraft.RequestPreVoteResponse{Term: m.Term}, nil)
 					continue
 				}
 			}
-			if m, ok := rpc.Command.(*hraft.TimeoutNowRequest); ok && !l.mayHandOver(m) {
-				rpc.Respond(&hraft.TimeoutNowResponse{}, errNotLed)
+			if m, ok := rpc.Command.(*hraft.TimeoutNowRequest); ok && !l.acceptsTimeoutNow(m) {
+				rpc.Respond(&hraft.TimeoutNowResponse{}, errStaleTransfer)
 				continue
 			}
 			select {
@@ -140,36 +136,36 @@ func (l *link) receive() {
 	}
 }
 
-// Consumer gives Raft what the other servers send.
+// Consumer returns the incoming RPCs for Raft.
 func (l *link) Consumer() <-chan hraft.RPC { return l.rpcs }
 
-// AppendEntries sends the entries that fit, at least one. Raft goes by what it finds in args
-// afterwards, and sends the rest next. A server that doesn't answer gets them once more when it has answered
-// a heartbeat: Raft would wait for a second or two, and it may have started again at once.
+// AppendEntries sends as many entries as fit, and at least one. It trims args, from which Raft then learns what to
+// send next. After a failure it retries once, as soon as the server responds to a heartbeat: Raft would wait a
+// second or two even if the server restarted immediately.
 func (l *link) AppendEntries(id hraft.ServerID, to hraft.ServerAddress,
 	args *hraft.AppendEntriesRequest, resp *hraft.AppendEntriesResponse,
 ) error {
 	if isHeartbeat(args) {
 		return l.sendHeartbeat(id, to, args, resp)
 	}
-	args.Entries = args.Entries[:fitting(args.Entries, l.maxBytes)]
-	for again := false; ; again = true {
+	args.Entries = args.Entries[:countFitting(args.Entries, l.maxBytes)]
+	for retried := false; ; retried = true {
 		if err := l.awaitContact(id, args.Term); err != nil {
 			return err
 		}
-		l.renewCommit(args)
-		if err := l.send(id, to, args, resp); err == nil || again {
+		l.refreshCommitIndex(args)
+		if err := l.send(id, to, args, resp); err == nil || retried {
 			return err
 		}
 	}
 }
 
-// renewCommit has an append that was held up say what is committed now. A server that starts takes this for
-// all there is, see Node.WaitReady.
+// refreshCommitIndex updates the commit index of a delayed append. A starting server treats that index as the
+// latest; see Node.WaitReady.
 //
-// The term is looked at last. If another leader's has begun, the commit index may be that leader's, and the
-// entries of this append aren't what it has committed.
-func (l *link) renewCommit(args *hraft.AppendEntriesRequest) {
+// The term is checked last. If a new term has begun, the commit index may be the new leader's and does not apply to
+// this append's entries.
+func (l *link) refreshCommitIndex(args *hraft.AppendEntriesRequest) {
 	r := l.raft.Load()
 	if r == nil {
 		return
@@ -179,7 +175,7 @@ func (l *link) renewCommit(args *hraft.AppendEntriesRequest) {
 	}
 }
 
-// send sends an append, and notes what comes of it.
+// send sends an append and records the outcome.
 func (l *link) send(id hraft.ServerID, to hraft.ServerAddress, args *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse,
 ) error {
@@ -187,14 +183,14 @@ func (l *link) send(id hraft.ServerID, to hraft.ServerAddress, args *hraft.Appen
 	if err := l.Transport.AppendEntries(id, to, args, resp); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.peerLocked(id).lost = time.Now()
+		l.peerLocked(id).lastFailure = time.Now()
 		return err
 	}
-	l.answered(id, to, args, resp, sent)
+	l.recordResponse(id, to, args, resp, sent)
 	return nil
 }
 
-// peerLocked is what is known of another server.
+// peerLocked returns a server's state, creating it if necessary.
 func (l *link) peerLocked(id hraft.ServerID) *peer {
 	p := l.peers[id]
 	if p == nil {
@@ -204,14 +200,14 @@ func (l *link) peerLocked(id hraft.ServerID) *peer {
 	return p
 }
 
-// lost reports whether a server didn't answer at some time since then: it may have started again, and
-// not know what it was told.
-func (l *link) lost(id hraft.ServerID, since time.Time) bool {
-	return !l.follower(id).lost.Before(since)
+// failedSince reports whether an RPC to a server failed at or after since. The server may then have restarted and
+// lost the commit index.
+func (l *link) failedSince(id hraft.ServerID, since time.Time) bool {
+	return !l.follower(id).lastFailure.Before(since)
 }
 
-// fitting is how many of the entries have at most so many bytes, but at least 1 where there is one.
-func fitting(entries []*hraft.Log, bytes int) int {
+// countFitting returns how many leading entries fit in bytes, but at least one if there are any.
+func countFitting(entries []*hraft.Log, bytes int) int {
 	for i, e := range entries {
 		bytes -= len(e.Data) + len(e.Extensions)
 		if bytes < 0 && i > 0 {
@@ -221,21 +217,21 @@ func fitting(entries []*hraft.Log, bytes int) int {
 	return len(entries)
 }
 
-// answered notes how far a follower is. A heartbeat tells only that it is there, and still has what it
-// had.
-func (l *link) answered(id hraft.ServerID, to hraft.ServerAddress, args *hraft.AppendEntriesRequest,
+// recordResponse updates a follower's progress. A heartbeat response shows only that it is alive and that its log
+// has not shrunk.
+func (l *link) recordResponse(id hraft.ServerID, to hraft.ServerAddress, args *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse, sent time.Time,
 ) {
-	last, err := l.last()
+	last, err := l.lastIndex()
 	now := time.Now()
-	defer l.answers.wake()
+	defer l.activity.wake()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p := l.peerLocked(id)
-	if p.lost.After(p.contact) {
-		p.last.LeaderCommitIndex = 0 // it may have started again, and not know
+	if p.lastFailure.After(p.lastContact) {
+		p.last.LeaderCommitIndex = 0 // it may have restarted and lost the commit index
 	}
-	p.contact = now
+	p.lastContact = now
 	if !resp.Success {
 		return
 	}
@@ -247,7 +243,7 @@ func (l *link) answered(id hraft.ServerID, to hraft.ServerAddress, args *hraft.A
 		if p.match > 0 && err == nil && p.match >= last {
 			p.caughtUp = now
 		}
-		l.tellLocked(id, p)
+		l.sendCommitLocked(id, p)
 		return
 	}
 	p.to, p.last = to, *args
@@ -258,18 +254,18 @@ func (l *link) answered(id hraft.ServerID, to hraft.ServerAddress, args *hraft.A
 	if p.match = match; err == nil && match >= last {
 		p.caughtUp = now
 	}
-	l.tellLocked(id, p)
+	l.sendCommitLocked(id, p)
 }
 
-// forget drops what was known of followers in an earlier term.
-func (l *link) forget() {
+// resetPeers discards the follower state of an earlier term.
+func (l *link) resetPeers() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	clear(l.peers)
 	l.commit = 0
 }
 
-// follower returns what is known of another server.
+// follower returns a copy of a server's state.
 func (l *link) follower(id hraft.ServerID) peer {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -289,10 +285,10 @@ func (l *link) InstallSnapshot(id hraft.ServerID, to hraft.ServerAddress,
 	return l.Transport.InstallSnapshot(id, to, args, resp, data)
 }
 
-// onNewWire calls send again while it fails for a broken connection. If the other server has started again since it
-// was asked last, all connections to it that were kept are broken. An election isn't to wait for that.
-func onNewWire(send func() error) (err error) {
-	for range keptWires + 1 {
+// retryOnBrokenConn retries send while it fails with a broken connection. After a peer restarts, all pooled
+// connections to it are broken, and that must not delay an election.
+func retryOnBrokenConn(send func() error) (err error) {
+	for range connPoolSize + 1 {
 		if err = send(); !isBrokenConnection(err) {
 			break
 		}
@@ -322,7 +318,7 @@ func unwrapCodec(err error) error {
 	return err
 }
 
-// Close ends the transport for good, once: the next instance opens another.
+// Close closes the transport permanently; the next instance opens a new one. It is idempotent.
 func (l *link) Close() error {
 	l.once.Do(func() {
 		l.mu.Lock()

@@ -11,9 +11,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logger writes what the Raft libraries have to say to an slog.Logger. Their levels are lowered by
-// one: what they call information is of interest to who debugs Raft, and the node tells itself who
-// leads.
+// logger adapts the Raft libraries' logging to slog. Info and lower levels are demoted by one: they are useful only
+// for debugging Raft, and Node logs leadership changes itself.
 type logger struct {
 	to      *slog.Logger
 	name    string
@@ -22,9 +21,9 @@ type logger struct {
 
 func newLogger(to *slog.Logger) hclog.Logger { return &logger{to: to} }
 
-// usual are warnings and errors about what happens at every start of a lone voter, or whenever another
-// server comes, goes or is busy. The controller says which brokers are gone.
-var usual = map[string]bool{
+// routineMessages are warnings and errors that occur at every start of a sole voter, or whenever a server joins,
+// leaves or is slow. The controller already logs broker failures.
+var routineMessages = map[string]bool{
 	"heartbeat timeout reached, starting election": true,
 	"skipping application of old log":              true,
 	"no known peers, aborting election":            true,
@@ -49,9 +48,9 @@ var usual = map[string]bool{
 	"previous log term mis-match":                         true,
 }
 
-// isUsual reports whether a warning or an error is of no interest to an operator.
-func isUsual(msg string) bool {
-	return usual[msg] || strings.HasPrefix(msg, "rejecting ") ||
+// isRoutine reports whether a warning or error is of no interest to an operator.
+func isRoutine(msg string) bool {
+	return routineMessages[msg] || strings.HasPrefix(msg, "rejecting ") ||
 		strings.HasPrefix(msg, "heartbeat timeout reached, not part of")
 }
 
@@ -69,7 +68,7 @@ func slogLevel(level hclog.Level) slog.Level {
 
 func (l *logger) Log(level hclog.Level, msg string, args ...any) {
 	at := slogLevel(level)
-	if at >= slog.LevelWarn && isUsual(msg) {
+	if at >= slog.LevelWarn && isRoutine(msg) {
 		at = slog.LevelDebug
 	}
 	if !l.to.Enabled(context.Background(), at) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// TestLoggerHidesUsualErrors: a server that leaves is no error, but a failing disk is.
-func TestLoggerHidesUsualErrors(t *testing.T) {
+// TestLoggerHidesRoutineErrors checks that a departing server is not logged as an error, but a failing disk is.
+func TestLoggerHidesRoutineErrors(t *testing.T) {
 	for msg, shown := range map[string]bool{
 		"failed to pipeline appendEntries": false,
 		"failed to commit logs":            true,

@@ -9,48 +9,47 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// logStore is Raft's log: raft-wal's, with a trailer on every entry that tells damage from a torn
-// write and remembers what was committed.
+// logStore is Raft's log store. It wraps raft-wal and adds a trailer to each entry, which distinguishes corruption
+// from a torn write and persists the commit index.
 type logStore struct {
 	s   *storage
 	wal *wal.WAL
 
-	committed uint64        // known to be committed when the storage was opened
-	staged    atomic.Uint64 // known to be committed now
-	unsaved   atomic.Int64  // bytes appended since the last snapshot
-	applied   func() uint64 // the last entry that is in the image
-	limit     int64         // of unsaved
-	long      chan struct{} // unsaved is beyond limit; capacity 1
+	committed    uint64        // known to be committed when the storage was opened
+	staged       atomic.Uint64 // known to be committed now
+	unsaved      atomic.Int64  // bytes appended since the last snapshot
+	applied      func() uint64 // index of the last entry in the image
+	limit        int64         // snapshot threshold for unsaved
+	needSnapshot chan struct{} // signals that unsaved exceeded limit; capacity 1
 
-	early atomic.Pointer[earlyLog]
+	preloaded atomic.Pointer[preloadedLog]
 
 	// writer serializes appends and deletions; capacity 1. raft-wal does so too, but with a mutex that it holds
 	// across fsyncs, which would stop virtual time on a slow simulated disk.
 	writer chan struct{}
 }
 
-// earlyLog is the log behind the last snapshot, read in one go for the start, when it is gone
-// through three times: by the node, by Raft looking for its servers, and by Raft applying it.
-// raft-wal reads 64 KiB for each entry.
-type earlyLog struct {
+// preloadedLog caches the entries after the last snapshot during startup, when they are read three times: by the
+// node, by Raft to find its configuration, and by Raft to apply them. raft-wal reads 64 KiB per entry.
+type preloadedLog struct {
 	first   uint64
 	entries []hraft.Log
 }
 
-// maxEarlyBytes bounds earlyLog. What is beyond is read entry by entry.
-const maxEarlyBytes = 64 << 20
+// maxPreloadBytes limits preloadedLog. Later entries are read individually.
+const maxPreloadBytes = 64 << 20
 
-func (e *earlyLog) last() uint64 { return e.first + uint64(len(e.entries)) - 1 }
+func (e *preloadedLog) last() uint64 { return e.first + uint64(len(e.entries)) - 1 }
 
-var errEnough = errors.New("enough was read")
+var errStopPreload = errors.New("preload limit reached")
 
-// readEarly reads the entries from first on. It reports nothing: where it stops, GetLog goes on.
-func (ls *logStore) readEarly(first uint64) {
+// preload caches the entries from index first. It ignores errors, because GetLog falls back to the WAL.
+func (ls *logStore) preload(first uint64) {
 	state, err := loadSegments(ls.s.fs, ls.s.path(segmentsFile))
 	if err != nil {
 		return
 	}
-	e := &earlyLog{first: first}
+	e := &preloadedLog{first: first}
 	var size int
 	for i := range state.Segments {
 		info := &state.Segments[i]
@@ -61,8 +60,8 @@ func (ls *logStore) readEarly(first uint64) {
 			if l.Index < first {
 				return nil
 			}
-			if size += len(l.Data); size > maxEarlyBytes || l.Index != e.last()+1 {
-				return errEnough
+			if size += len(l.Data); size > maxPreloadBytes || l.Index != e.last()+1 {
+				return errStopPreload
 			}
 			e.entries = append(e.entries, *l)
 			return nil
@@ -71,12 +70,12 @@ func (ls *logStore) readEarly(first uint64) {
 			break
 		}
 	}
-	ls.early.Store(e)
+	ls.preloaded.Store(e)
 	ls.unsaved.Store(int64(size)) // earlier runs count, or a node that restarts often would never take a snapshot
 }
 
-func (ls *logStore) getEarly(index uint64, l *hraft.Log) bool {
-	e := ls.early.Load()
+func (ls *logStore) getPreloaded(index uint64, l *hraft.Log) bool {
+	e := ls.preloaded.Load()
 	if e == nil || index < e.first || index > e.last() {
 		return false
 	}
@@ -86,7 +85,7 @@ func (ls *logStore) getEarly(index uint64, l *hraft.Log) bool {
 
 func openLogStore(s *storage, w *wal.WAL, limit int64) (*logStore, error) {
 	ls := &logStore{
-		s: s, wal: w, limit: limit, long: make(chan struct{}, 1), applied: func() uint64 { return 0 },
+		s: s, wal: w, limit: limit, needSnapshot: make(chan struct{}, 1), applied: func() uint64 { return 0 },
 		writer: make(chan struct{}, 1),
 	}
 	last, err := ls.LastIndex()
@@ -106,10 +105,9 @@ func (ls *logStore) FirstIndex() (uint64, error) { return ls.wal.FirstIndex() }
 func (ls *logStore) LastIndex() (uint64, error)  { return ls.wal.LastIndex() }
 func (ls *logStore) IsMonotonic() bool           { return true }
 
-// GetLog reads an entry. One that is missing is hraft.ErrLogNotFound; one that is damaged stops the
-// node.
+// GetLog reads an entry. It returns hraft.ErrLogNotFound if the entry is missing. A corrupt entry stops the node.
 func (ls *logStore) GetLog(index uint64, l *hraft.Log) error {
-	if ls.getEarly(index, l) {
+	if ls.getPreloaded(index, l) {
 		return nil
 	}
 	_, err := ls.read(index, l)
@@ -117,37 +115,37 @@ func (ls *logStore) GetLog(index uint64, l *hraft.Log) error {
 		return err
 	}
 	ls.s.fail(err)
-	ls.s.sparePanic()
+	ls.s.exitRaftGoroutine()
 	return err
 }
 
 func (ls *logStore) read(index uint64, l *hraft.Log) (t trailer, err error) {
 	defer func() {
-		if recover() != nil { // raft-wal slices by lengths it didn't check
-			err = fmt.Errorf("%w: entry %d can't be decoded", ErrCorrupt, index)
+		if recover() != nil { // raft-wal does not validate lengths
+			err = fmt.Errorf("%w: cannot decode entry %d", ErrCorrupt, index)
 		}
 	}()
 	if err := ls.wal.GetLog(index, l); err != nil {
 		return t, err
 	}
 	if l.Index != index {
-		return t, fmt.Errorf("%w: entry %d is found where %d should be", ErrCorrupt, l.Index, index)
+		return t, fmt.Errorf("%w: found entry %d, expected %d", ErrCorrupt, l.Index, index)
 	}
-	return cutTrailer(l)
+	return stripTrailer(l)
 }
 
 func (ls *logStore) StoreLog(l *hraft.Log) error { return ls.StoreLogs([]*hraft.Log{l}) }
 
 // StoreLogs appends entries durably.
 func (ls *logStore) StoreLogs(logs []*hraft.Log) error {
-	if err := ls.s.broken(); err != nil {
+	if err := ls.s.fatalErr(); err != nil {
 		return err
 	}
 	t := trailer{first: logs[0].Index, commit: ls.staged.Load()}
 	copies := make([]*hraft.Log, len(logs))
 	var size int
 	for i, l := range logs {
-		c := *l // Raft goes on reading its own
+		c := *l // Raft keeps reading the original
 		c.Extensions = appendTrailer(l, t)
 		copies[i] = &c
 		size += len(l.Data) + len(c.Extensions)
@@ -155,7 +153,7 @@ func (ls *logStore) StoreLogs(logs []*hraft.Log) error {
 	if ls.unsaved.Add(int64(size)) > ls.limit {
 		ls.unsaved.Store(0)
 		select {
-		case ls.long <- struct{}{}:
+		case ls.needSnapshot <- struct{}{}:
 		default:
 		}
 	}
@@ -166,18 +164,18 @@ func (ls *logStore) StoreLogs(logs []*hraft.Log) error {
 	if err := ls.s.fail(ls.wal.StoreLogs(copies)); err != nil {
 		return err
 	}
-	return ls.s.votes.begun()
+	return ls.s.votes.markInitialized()
 }
 
-// ErrContradicted is returned when the other servers have other entries in the place of some that this
-// one has applied. Raft rules that out, unless a majority lost what it had written. The image can't
-// be taken back, and would differ from the others' for good if the log were: the node stops.
-var ErrContradicted = errors.New("the other nodes of the cluster have other metadata in the place of some " +
-	"that is applied here. Most of them, or this one, may have been put back to an older copy")
+// ErrAppliedConflict is returned when the leader's log conflicts with entries that this server has already applied.
+// Raft rules this out unless a majority lost durable writes. The image cannot be rolled back, and truncating the log
+// would leave it permanently diverged, so the node stops.
+var ErrAppliedConflict = errors.New("the cluster's metadata log conflicts with entries already applied on this node: " +
+	"this node or a majority of the others may have been restored from an older backup")
 
 // DeleteRange removes entries from the beginning or the end.
 func (ls *logStore) DeleteRange(first, last uint64) error {
-	if err := ls.s.broken(); err != nil {
+	if err := ls.s.fatalErr(); err != nil {
 		return err
 	}
 	begin, err := ls.FirstIndex()
@@ -185,26 +183,25 @@ func (ls *logStore) DeleteRange(first, last uint64) error {
 		return err
 	}
 	if applied := ls.applied(); first > begin && first <= applied {
-		return ls.s.fail(fmt.Errorf("entries %d to %d: %w", first, min(last, applied), ErrContradicted))
+		return ls.s.fail(fmt.Errorf("entries %d to %d: %w", first, min(last, applied), ErrAppliedConflict))
 	}
-	ls.early.Store(nil)
+	ls.preloaded.Store(nil)
 	ls.writer <- struct{}{}
 	defer func() { <-ls.writer }()
 	return ls.s.fail(ls.wal.DeleteRange(first, last))
 }
 
-// StageCommitIndex remembers what is committed; the next append writes it.
+// StageCommitIndex records the commit index, which the next append persists.
 func (ls *logStore) StageCommitIndex(index uint64) error {
 	ls.staged.Store(max(index, ls.staged.Load())) // Raft begins at 0
-	if e := ls.early.Load(); e != nil && index >= e.last() {
-		ls.early.Store(nil) // all applied: Raft stages what it has seen through
+	if e := ls.preloaded.Load(); e != nil && index >= e.last() {
+		ls.preloaded.Store(nil) // Raft stages only what it has processed, so the cache is no longer needed
 	}
 	return nil
 }
 
-// GetCommitIndex tells Raft nothing. Applying what is committed before it runs is the node's work:
-// Raft would skip the configuration entries among them, and wait forever when there are more than
-// its queue holds.
+// GetCommitIndex always returns 0, because the node applies the committed entries itself before Raft starts. Raft
+// would skip the configuration entries among them, and deadlock if there were more than its queue holds.
 func (ls *logStore) GetCommitIndex() (uint64, error) { return 0, nil }
 
 func (ls *logStore) close() error { return ls.wal.Close() }

@@ -10,9 +10,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Begin has a server that waits begin a new cluster of these voters. The others must be waiting too. It
-// fails on a server that has been a member of any cluster.
-func (n *Node) Begin(ctx context.Context, voters []Voter) error {
+// Bootstrap initializes a new cluster with the given voters, all of which must be waiting (Options.AwaitBootstrap).
+// It fails on a server that has ever been a member of a cluster.
+func (n *Node) Bootstrap(ctx context.Context, voters []Voter) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		var c hraft.Configuration
 		for _, v := range voters {
@@ -23,57 +23,57 @@ func (n *Node) Begin(ctx context.Context, voters []Voter) error {
 		if err := r.BootstrapCluster(c).Error(); err != nil {
 			return err
 		}
-		lookNow(r)
+		forceHeartbeatTick(r)
 		return nil
 	})
 }
 
-// AddVoter makes a server a voter, or gives it another address. It succeeds only on the leader, and
-// returns when the change is committed; so do the others. A change waits for the one before it.
+// AddVoter makes a server a voter or updates its address. Like the other membership changes, it succeeds only on the
+// leader, waits for the previous change, and returns once the change is committed.
 func (n *Node) AddVoter(ctx context.Context, v Voter) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		return r.AddVoter(hraft.ServerID(v.ID), hraft.ServerAddress(v.Address), 0, 0).Error()
 	})
 }
 
-// AddNonvoter makes a server one that gets the log and doesn't vote. A voter stays one.
+// AddNonvoter adds a server that replicates the log without voting. An existing voter remains a voter.
 func (n *Node) AddNonvoter(ctx context.Context, v Voter) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		return r.AddNonvoter(hraft.ServerID(v.ID), hraft.ServerAddress(v.Address), 0, 0).Error()
 	})
 }
 
-// DemoteVoter takes a server's vote away. It still gets the log.
+// DemoteVoter turns a voter into a non-voter.
 func (n *Node) DemoteVoter(ctx context.Context, directory protocol.UUID) error {
-	return n.change(ctx, directory, (*hraft.Raft).DemoteVoter)
+	return n.changeServer(ctx, directory, (*hraft.Raft).DemoteVoter)
 }
 
-// RemoveServer takes a server out. A leader that removes itself goes on until that is committed.
+// RemoveServer removes a server. A leader that removes itself keeps leading until the change is committed.
 func (n *Node) RemoveServer(ctx context.Context, directory protocol.UUID) error {
-	return n.change(ctx, directory, (*hraft.Raft).RemoveServer)
+	return n.changeServer(ctx, directory, (*hraft.Raft).RemoveServer)
 }
 
-// change changes the membership of the server that has a directory.
-func (n *Node) change(ctx context.Context, directory protocol.UUID,
-	how func(*hraft.Raft, hraft.ServerID, uint64, time.Duration) hraft.IndexFuture,
+// changeServer applies a membership change to the server with the given directory ID.
+func (n *Node) changeServer(ctx context.Context, directory protocol.UUID,
+	op func(*hraft.Raft, hraft.ServerID, uint64, time.Duration) hraft.IndexFuture,
 ) error {
 	return n.onInstance(ctx, func(r *hraft.Raft) error {
 		for _, s := range r.GetConfiguration().Configuration().Servers {
 			if _, u, err := parseServerID(string(s.ID)); err == nil && u == directory {
-				return how(r, s.ID, 0, 0).Error()
+				return op(r, s.ID, 0, 0).Error()
 			}
 		}
-		return fmt.Errorf("no server has the directory %s", directory)
+		return fmt.Errorf("no server has directory ID %s", directory)
 	})
 }
 
-// TransferLeadership hands the leadership over to the voter that has the most of the log, and does
-// nothing where this node doesn't lead or is the only voter. Nothing can be proposed meanwhile.
+// TransferLeadership transfers leadership to the voter with the longest log. Proposals fail during the transfer. It
+// does nothing if this node is not the leader or is the only voter.
 func (n *Node) TransferLeadership(ctx context.Context) error {
 	n.mu.Lock()
 	inst, leader := n.instance, n.leader
 	n.mu.Unlock()
-	if inst == nil || !leader || isAlone(inst.servers(), n.id) {
+	if inst == nil || !leader || isSoleVoter(inst.servers(), n.id) {
 		return nil
 	}
 	return n.onInstance(ctx, func(r *hraft.Raft) error { return r.LeadershipTransfer().Error() })

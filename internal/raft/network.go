@@ -14,156 +14,156 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Streams are the connections between the servers of a cluster.
+// Streams provides the connections between the servers of a cluster.
 type Streams interface {
 	net.Listener
 	Dial(address string, timeout time.Duration) (net.Conn, error)
 }
 
-// streamTimeout bounds an answer of another server, and grows with what is sent.
+// streamTimeout limits the wait for a response. Raft scales it with the request size.
 const streamTimeout = 3 * time.Second
 
-// keptWires is how many unused connections to another server are kept.
-const keptWires = 2
+// connPoolSize is the number of idle connections kept per server.
+const connPoolSize = 2
 
-// Identity is who a server is to the others.
+// Identity identifies a server to its peers.
 type Identity struct {
 	Directory protocol.UUID // Options.DirectoryID
-	Cluster   func() string // the id of its cluster, "" while it has none
+	Cluster   func() string // returns the cluster ID, or "" if there is none yet
 }
 
-// Network makes Options.Transport out of connections. open is called for each Transport. address finds
-// the host:port of the server that has a directory, "" if it isn't known: what was said of it when it
-// became a member is tried then.
+// Network builds Options.Transport on top of stream connections. open is called once per Transport. address resolves
+// a directory ID to host:port; if it returns "", the address in the Raft configuration is used.
 //
-// A server hears only what is meant for its own directory. Another one may be at the address by now,
-// such as a node that lost its disk: with a vote in the name of the lost one it would elect a leader
-// that lacks what was committed. And two clusters that know who they are never hear each other.
+// A server accepts only connections addressed to its own directory ID. The address may now belong to another server,
+// such as a node that lost its disk, whose vote on behalf of the old one could elect a leader that lacks committed
+// entries. Connections between different clusters are also rejected.
 func Network(open func() Streams, address func(directory protocol.UUID) string, self Identity,
 	log *slog.Logger,
 ) func() (Transport, error) {
 	return func() (Transport, error) {
 		return hraft.NewNetworkTransportWithConfig(&hraft.NetworkTransportConfig{
-			Stream: streams{open(), address, self}, MaxPool: keptWires, Timeout: streamTimeout,
+			Stream: streams{open(), address, self}, MaxPool: connPoolSize, Timeout: streamTimeout,
 			Logger: newLogger(log), MsgpackUseNewTimeFormat: true,
 		}), nil
 	}
 }
 
-// addressMark parts the two halves of a server's address in the log.
-const addressMark = "@"
+// addressSeparator separates the directory ID from host:port in a server's Raft address.
+const addressSeparator = "@"
 
-// Address is what a server's Voter.Address is to be: its directory, because no two servers may have
-// the same address, while a node that lost its disk comes back where it was; and where it is reached.
+// Address returns the value for Voter.Address. It includes the directory ID because Raft addresses must be unique,
+// while a node that lost its disk returns at the same host:port.
 func Address(directory protocol.UUID, address string) string {
-	return directory.String() + addressMark + address
+	return directory.String() + addressSeparator + address
 }
 
-// streams are Streams as Raft wants them.
+// streams adapts Streams to Raft's stream layer.
 type streams struct {
 	Streams
-	now  func(directory protocol.UUID) string // where a server is, "" if that isn't known
-	self Identity
+	resolve func(directory protocol.UUID) string // returns a server's current address, or ""
+	self    Identity
 }
 
-// Addr is what this server calls its address in what it sends. Raft tells candidates and leaders apart by that,
-// and servers that listen on all interfaces all have the same address.
-func (s streams) Addr() net.Addr { return named{s.Streams.Addr(), s.self.Directory} }
+// Addr returns the address that this server puts in its messages. It includes the directory ID because Raft
+// identifies candidates and leaders by address, and all servers listening on the wildcard address would look the
+// same.
+func (s streams) Addr() net.Addr { return serverAddr{s.Streams.Addr(), s.self.Directory} }
 
-// named is the address of the server that has a directory.
-type named struct {
+// serverAddr is a network address qualified with a directory ID.
+type serverAddr struct {
 	net.Addr
 	directory protocol.UUID
 }
 
-func (n named) String() string { return Address(n.directory, n.Addr.String()) }
+func (n serverAddr) String() string { return Address(n.directory, n.Addr.String()) }
 
-// Dial connects to a server by its address in the log. The log of a server that was alone has its
-// name there.
+// Dial connects to a server by its Raft address. For a server that started standalone, that address is just its
+// server ID.
 func (s streams) Dial(to hraft.ServerAddress, timeout time.Duration) (net.Conn, error) {
-	server, address, _ := strings.Cut(string(to), addressMark)
+	server, address, _ := strings.Cut(string(to), addressSeparator)
 	_, directory, err := parseServerID(server)
 	if err != nil {
-		return nil, fmt.Errorf("the server %q has no directory: %w", to, err)
+		return nil, fmt.Errorf("invalid directory ID in server address %q: %w", to, err)
 	}
-	if now := s.now(directory); now != "" {
-		address = now
+	if current := s.resolve(directory); current != "" {
+		address = current
 	}
 	if address == "" {
-		return nil, fmt.Errorf("the address of the server %s isn't known", server)
+		return nil, fmt.Errorf("no known address for server %s", server)
 	}
 	conn, err := s.Streams.Dial(address, timeout)
 	if err != nil {
 		return nil, err
 	}
-	if err := greet(conn, directory, s.self.Cluster(), timeout); err != nil {
+	if err := sendHandshake(conn, directory, s.self.Cluster(), timeout); err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
 	return conn, nil
 }
 
-// Accept returns a connection of another server. Its first read looks at whom that wants.
+// Accept returns an inbound connection. Its first Read verifies the handshake.
 func (s streams) Accept() (net.Conn, error) {
 	conn, err := s.Streams.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &accepted{Conn: conn, self: s.self}, nil
+	return &inboundConn{Conn: conn, self: s.self}, nil
 }
 
-// A connection begins with whom it is for:
+// A connection starts with a handshake that names the intended recipient:
 //
-//	directory (16) | cluster (22)      the id as text, or zeros while the server that dialled has none
+//	directory (16) | cluster (22)      the cluster ID as text, or zeros if the dialer has none yet
 const (
 	clusterIDBytes = 22
-	greetingBytes  = len(protocol.UUID{}) + clusterIDBytes
+	handshakeBytes = len(protocol.UUID{}) + clusterIDBytes
 )
 
-func greet(conn net.Conn, directory protocol.UUID, cluster string, timeout time.Duration) error {
-	var greeting [greetingBytes]byte
-	copy(greeting[:], directory[:])
+func sendHandshake(conn net.Conn, directory protocol.UUID, cluster string, timeout time.Duration) error {
+	var handshake [handshakeBytes]byte
+	copy(handshake[:], directory[:])
 	if len(cluster) == clusterIDBytes {
-		copy(greeting[len(directory):], cluster)
+		copy(handshake[len(directory):], cluster)
 	}
 	if err := conn.SetWriteDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
-	if _, err := conn.Write(greeting[:]); err != nil {
+	if _, err := conn.Write(handshake[:]); err != nil {
 		return err
 	}
 	return conn.SetWriteDeadline(time.Time{})
 }
 
-// accepted is a connection of another server.
-type accepted struct {
+// inboundConn is a connection from another server.
+type inboundConn struct {
 	net.Conn
-	self  Identity
-	heard bool // by the one goroutine that reads
+	self     Identity
+	verified bool // accessed only by the reading goroutine
 }
 
-func (a *accepted) Read(b []byte) (int, error) {
-	if !a.heard {
-		var greeting [greetingBytes]byte
-		if _, err := io.ReadFull(a.Conn, greeting[:]); err != nil {
+func (a *inboundConn) Read(b []byte) (int, error) {
+	if !a.verified {
+		var handshake [handshakeBytes]byte
+		if _, err := io.ReadFull(a.Conn, handshake[:]); err != nil {
 			return 0, err
 		}
-		if err := a.self.isMeant(greeting); err != nil {
+		if err := a.self.verify(handshake); err != nil {
 			return 0, err
 		}
-		a.heard = true
+		a.verified = true
 	}
 	return a.Conn.Read(b)
 }
 
-// isMeant refuses a connection that is for another server.
-func (i Identity) isMeant(greeting [greetingBytes]byte) error {
-	directory := protocol.UUID(greeting[:len(protocol.UUID{})])
+// verify rejects a handshake addressed to another server or cluster.
+func (i Identity) verify(handshake [handshakeBytes]byte) error {
+	directory := protocol.UUID(handshake[:len(protocol.UUID{})])
 	if directory != i.Directory {
-		return fmt.Errorf("a server looks for the directory %s, and this is %s", directory, i.Directory)
+		return fmt.Errorf("connection is for directory ID %s, but this server is %s", directory, i.Directory)
 	}
-	theirs, ours := string(greeting[len(directory):]), i.Cluster()
+	theirs, ours := string(handshake[len(directory):]), i.Cluster()
 	if ours != "" && theirs[0] != 0 && theirs != ours {
-		return fmt.Errorf("a server of the cluster %s speaks to one of %s", theirs, ours)
+		return fmt.Errorf("connection is from cluster %s, but this server is in cluster %s", theirs, ours)
 	}
 	return nil
 }

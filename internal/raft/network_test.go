@@ -15,28 +15,28 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// phone is Streams that dial nobody, and tell whom.
-type phone struct {
+// recordingStreams records the dialed address and fails to connect.
+type recordingStreams struct {
 	net.Listener
 	dialled string
 }
 
-func (p *phone) Dial(address string, _ time.Duration) (net.Conn, error) {
+func (p *recordingStreams) Dial(address string, _ time.Duration) (net.Conn, error) {
 	p.dialled = address
 	return nil, errors.New("nobody there")
 }
 
-func TestServersAreDialledWhereTheyAre(t *testing.T) {
+func TestDialUsesCurrentAddress(t *testing.T) {
 	moved, known := protocol.UUID{1}, protocol.UUID{2}
 	for name, c := range map[string]struct{ to, want string }{
-		"as the log says":            {Address(known, "two:1"), "two:1"},
-		"elsewhere by now":           {Address(moved, "one:1"), "new:1"},
-		"of a node that was alone":   {ServerID(moved), "new:1"},
-		"of one that began long ago": {"1-" + moved.String(), "new:1"},
-		"not known":                  {ServerID(known), ""},
+		"configured address":       {Address(known, "two:1"), "two:1"},
+		"changed address":          {Address(moved, "one:1"), "new:1"},
+		"formerly standalone node": {ServerID(moved), "new:1"},
+		"legacy server ID":         {"1-" + moved.String(), "new:1"},
+		"not known":                {ServerID(known), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := &phone{}
+			p := &recordingStreams{}
 			s := streams{p, func(id protocol.UUID) string {
 				if id == moved {
 					return "new:1"
@@ -50,8 +50,8 @@ func TestServersAreDialledWhereTheyAre(t *testing.T) {
 	}
 }
 
-// TestAClusterOverConnections: three servers wait until one of them begins with all three, over TCP.
-func TestAClusterOverConnections(t *testing.T) {
+// TestBootstrapOverTCP has three servers wait until one of them bootstraps the cluster.
+func TestBootstrapOverTCP(t *testing.T) {
 	var voters []Voter
 	var nodes []*Node
 	for i := range 3 {
@@ -60,7 +60,7 @@ func TestAClusterOverConnections(t *testing.T) {
 		dir := protocol.UUID{byte(i + 1)}
 		voters = append(voters, Voter{ID: ServerID(dir), Address: Address(dir, l.Addr().String())})
 		o := options(memory(t), testDir)
-		o.DirectoryID, o.Waits = dir, true
+		o.DirectoryID, o.AwaitBootstrap = dir, true
 		o.Transport = Network(func() Streams { return tcp{l} },
 			func(protocol.UUID) string { return "" },
 			Identity{Directory: dir, Cluster: func() string { return "" }},
@@ -71,7 +71,7 @@ func TestAClusterOverConnections(t *testing.T) {
 		ok(t, n.Start())
 		nodes = append(nodes, n)
 	}
-	if err := nodes[0].Begin(t.Context(), voters); err != nil {
+	if err := nodes[0].Bootstrap(t.Context(), voters); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
@@ -80,8 +80,8 @@ func TestAClusterOverConnections(t *testing.T) {
 	if len(nodes[2].Status().Voters) != 3 {
 		t.Errorf("%+v", nodes[2].Status())
 	}
-	if err := nodes[0].Begin(t.Context(), voters); err == nil {
-		t.Error("a cluster began twice")
+	if err := nodes[0].Bootstrap(t.Context(), voters); err == nil {
+		t.Error("cluster was bootstrapped twice")
 	}
 }
 
@@ -91,13 +91,13 @@ func (tcp) Dial(address string, timeout time.Duration) (net.Conn, error) {
 	return net.DialTimeout("tcp", address, timeout)
 }
 
-// TestAServerThatWaits keeps its name, and is not taken for one that lost its log, however often it
-// has voted. Once it has a log it is.
-func TestAServerThatWaits(t *testing.T) {
+// TestServerAwaitingBootstrapIsNotCorrupt checks that a waiting server keeps its ID, and that its empty log is not
+// reported as lost whatever its term. Once it has had entries, a missing log is reported.
+func TestServerAwaitingBootstrapIsNotCorrupt(t *testing.T) {
 	disk := memory(t)
 	open := func() *Node {
 		o := options(disk, testDir)
-		o.DirectoryID, o.Waits = protocol.UUID{7}, true
+		o.DirectoryID, o.AwaitBootstrap = protocol.UUID{7}, true
 		o.Transport = newNetwork().open("seven")
 		n, err := Open(o)
 		ok(t, err)
@@ -108,30 +108,30 @@ func TestAServerThatWaits(t *testing.T) {
 	ok(t, n.instance.storage.votes.SetUint64([]byte(termKey), 5))
 	ok(t, n.Close())
 	found, err := Inspect(disk, testDir)
-	if err != nil || found.Begun || found.Damage != nil || found.Server != (protocol.UUID{7}) {
+	if err != nil || found.Initialized || found.Corruption != nil || found.Server != (protocol.UUID{7}) {
 		t.Fatalf("%+v, %v", found, err)
 	}
 	n = open()
 	ok(t, n.instance.storage.logs.StoreLog(&hraft.Log{Index: 1, Term: 5, Type: hraft.LogNoop}))
 	ok(t, n.Close())
-	if found, err = Inspect(disk, testDir); err != nil || !found.Begun || found.Damage != nil {
+	if found, err = Inspect(disk, testDir); err != nil || !found.Initialized || found.Corruption != nil {
 		t.Fatalf("%+v, %v", found, err)
 	}
 	ok(t, disk.Remove(testDir+"/"+segmentsFile))
-	if found, err = Inspect(disk, testDir); err != nil || found.Damage == nil {
-		t.Errorf("a log was lost, and is not missed: %+v, %v", found, err)
+	if found, err = Inspect(disk, testDir); err != nil || found.Corruption == nil {
+		t.Errorf("lost log was not detected: %+v, %v", found, err)
 	}
 }
 
-// TestServersHearWhatIsForThem: a server that took a lost one's address gets nothing that is for the lost
-// one, and servers that know two different clusters are kept apart.
-func TestServersHearWhatIsForThem(t *testing.T) {
+// TestHandshakeRejectsWrongServerOrCluster covers a server at a lost server's address, and servers of different
+// clusters.
+func TestHandshakeRejectsWrongServerOrCluster(t *testing.T) {
 	a, b := protocol.UUID{1}.String(), protocol.UUID{2}.String()
 	self := protocol.UUID{7}
 	for _, c := range []struct {
 		wanted       protocol.UUID
 		theirs, ours string
-		heard        bool
+		accepted     bool
 	}{
 		{self, a, a, true},
 		{self, "", a, true},
@@ -143,12 +143,12 @@ func TestServersHearWhatIsForThem(t *testing.T) {
 	} {
 		here, there := net.Pipe()
 		go func() {
-			if greet(there, c.wanted, c.theirs, time.Minute) == nil {
+			if sendHandshake(there, c.wanted, c.theirs, time.Minute) == nil {
 				there.Write([]byte("x"))
 			}
 		}()
-		conn := &accepted{Conn: here, self: Identity{self, func() string { return c.ours }}}
-		if n, err := conn.Read(make([]byte, 9)); (err == nil && n == 1) != c.heard {
+		conn := &inboundConn{Conn: here, self: Identity{self, func() string { return c.ours }}}
+		if n, err := conn.Read(make([]byte, 9)); (err == nil && n == 1) != c.accepted {
 			t.Errorf("%+v: %d, %v", c, n, err)
 		}
 		here.Close()
@@ -156,14 +156,14 @@ func TestServersHearWhatIsForThem(t *testing.T) {
 	}
 }
 
-// everywhere is a server that listens on all interfaces, as all do by default.
-type everywhere struct{ tcp }
+// wildcardListener listens on all interfaces, which is the default.
+type wildcardListener struct{ tcp }
 
-func (everywhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified, Port: 9093} }
+func (wildcardListener) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv6unspecified, Port: 9093} }
 
-// TestAVoteIsForOneServer: Raft tells candidates apart by what they call their address. Two of them with the
-// same one would both be elected.
-func TestAVoteIsForOneServer(t *testing.T) {
+// TestVoteDistinguishesWildcardCandidates checks that candidates with the same listen address cannot share a vote.
+// Raft identifies candidates by address.
+func TestVoteDistinguishesWildcardCandidates(t *testing.T) {
 	var voters []Voter
 	var open []func() (Transport, error)
 	for i := range 3 {
@@ -171,7 +171,7 @@ func TestAVoteIsForOneServer(t *testing.T) {
 		ok(t, err)
 		dir := protocol.UUID{byte(i + 1)}
 		voters = append(voters, Voter{ID: ServerID(dir), Address: Address(dir, l.Addr().String())})
-		open = append(open, Network(func() Streams { return everywhere{tcp{l}} },
+		open = append(open, Network(func() Streams { return wildcardListener{tcp{l}} },
 			func(protocol.UUID) string { return "" },
 			Identity{Directory: dir, Cluster: func() string { return "" }},
 			slog.New(slog.DiscardHandler)))
@@ -195,9 +195,9 @@ func TestAVoteIsForOneServer(t *testing.T) {
 			},
 			Term: 100, LastLogTerm: 99, LastLogIndex: 100,
 		}
-		var answer hraft.RequestVoteResponse
-		ok(t, candidate.RequestVote(n.id, hraft.ServerAddress(voters[2].Address), request, &answer))
-		if answer.Granted {
+		var resp hraft.RequestVoteResponse
+		ok(t, candidate.RequestVote(n.id, hraft.ServerAddress(voters[2].Address), request, &resp))
+		if resp.Granted {
 			votes++
 		}
 	}
@@ -206,8 +206,8 @@ func TestAVoteIsForOneServer(t *testing.T) {
 	}
 }
 
-// TestVotesAreAskedForOverNewConnections: the other server has started again since it was asked last.
-func TestVotesAreAskedForOverNewConnections(t *testing.T) {
+// TestVoteRequestsSurvivePeerRestart restarts the peer between requests, which breaks the pooled connections.
+func TestVoteRequestsSurvivePeerRestart(t *testing.T) {
 	var voters []Voter
 	var servers []Options
 	for i := range 3 {
@@ -238,21 +238,21 @@ func TestVotesAreAskedForOverNewConnections(t *testing.T) {
 		t.Cleanup(func() { n.Close() })
 		return n
 	}
-	asks, other := run(0), run(1)
-	ask := func() {
+	requester, other := run(0), run(1)
+	requestVotes := func() {
 		t.Helper()
-		l := asks.instance.link
-		header := hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(asks.id)}
+		l := requester.instance.link
+		header := hraft.RPCHeader{ProtocolVersion: hraft.ProtocolVersionMax, ID: []byte(requester.id)}
 		to := hraft.ServerAddress(voters[1].Address)
 		ok(t, l.RequestPreVote(other.id, to, &hraft.RequestPreVoteRequest{RPCHeader: header},
 			new(hraft.RequestPreVoteResponse)))
 		ok(t, l.RequestVote(other.id, to, &hraft.RequestVoteRequest{RPCHeader: header},
 			new(hraft.RequestVoteResponse)))
 	}
-	ask()
+	requestVotes()
 	ok(t, other.Close())
 	other = run(1)
-	ask()
+	requestVotes()
 }
 
 // failingStreams dials connections that accept writes and fail every read with err.
@@ -279,9 +279,9 @@ func (failingConn) Write(b []byte) (int, error) { return len(b), nil }
 // TestVoteRetriesOnlyBrokenConnections passes read errors through Raft's codec, which wraps them.
 func TestVoteRetriesOnlyBrokenConnections(t *testing.T) {
 	for cause, want := range map[error]int{
-		io.EOF:              keptWires + 1,
-		io.ErrUnexpectedEOF: keptWires + 1,
-		&net.OpError{Op: "read", Err: syscall.ECONNRESET}: keptWires + 1,
+		io.EOF:              connPoolSize + 1,
+		io.ErrUnexpectedEOF: connPoolSize + 1,
+		&net.OpError{Op: "read", Err: syscall.ECONNRESET}: connPoolSize + 1,
 		os.ErrDeadlineExceeded:                            1,
 	} {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -6,90 +6,89 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// pipeline is how entries go to a follower that has what came before. It isn't one that saves time:
-// each append is answered before the next is sent. But Raft treats it as one, and so lets it leave out
-// what says nothing new: every few milliseconds Raft tells each follower again what is committed, which
-// would take most of an idle cluster's time.
+// pipeline replicates to a follower that is caught up. It does not actually pipeline: each append completes before
+// the next is sent. Implementing Raft's pipeline interface lets it drop redundant appends. Raft resends the commit
+// index to each follower every few milliseconds, which would dominate an idle cluster's CPU time.
 type pipeline struct {
-	link    *link
-	id      hraft.ServerID
-	to      hraft.ServerAddress
-	answers chan hraft.AppendFuture
+	link      *link
+	id        hraft.ServerID
+	to        hraft.ServerAddress
+	responses chan hraft.AppendFuture
 
-	// Used by the one goroutine that sends.
-	commit  uint64    // said in the last append
-	sent    time.Time // when
-	refused bool      // nobody reads answers after a refusal
+	// Accessed only by the sending goroutine.
+	commit   uint64    // commit index in the last append
+	sent     time.Time // time of the last append
+	rejected bool      // Raft stops reading responses after a rejection
 }
 
-// repeatAfter is when a follower is told once more what it has been told. A follower that may have
-// started again hears it at once (link.answered). An idle follower should hear heartbeats only: they
-// come to all followers at the same moment (Node.lead).
-const repeatAfter = 5 * time.Second
+// commitResendInterval is how often an unchanged commit index is resent. A follower that may have restarted gets it
+// immediately (link.recordResponse). An idle follower should receive only heartbeats, which reach all followers at
+// the same time (Node.tick).
+const commitResendInterval = 5 * time.Second
 
-// AppendEntriesPipeline begins to send to a follower.
+// AppendEntriesPipeline opens a pipeline to a follower.
 func (l *link) AppendEntriesPipeline(id hraft.ServerID, to hraft.ServerAddress) (
 	hraft.AppendPipeline, error,
 ) {
-	return &pipeline{link: l, id: id, to: to, answers: make(chan hraft.AppendFuture, 64)}, nil
+	return &pipeline{link: l, id: id, to: to, responses: make(chan hraft.AppendFuture, 64)}, nil
 }
 
-// AppendEntries sends an append and passes the answer on, unless the follower knows all of it.
+// AppendEntries sends an append and queues the response, unless the append is redundant.
 func (p *pipeline) AppendEntries(args *hraft.AppendEntriesRequest,
 	resp *hraft.AppendEntriesResponse,
 ) (hraft.AppendFuture, error) {
-	if p.refused {
+	if p.rejected {
 		return nil, hraft.ErrPipelineShutdown
 	}
-	f := &answered{start: time.Now(), args: args, resp: resp}
+	f := &completedAppend{start: time.Now(), args: args, resp: resp}
 	if len(args.Entries) == 0 && args.LeaderCommitIndex == p.commit &&
-		f.start.Sub(p.sent) < repeatAfter && !p.link.muted.Load() && !p.link.lost(p.id, p.sent) {
+		f.start.Sub(p.sent) < commitResendInterval && !p.link.muted.Load() && !p.link.failedSince(p.id, p.sent) {
 		return f, nil
 	}
 	p.commit, p.sent = args.LeaderCommitIndex, f.start
 	if err := p.link.AppendEntries(p.id, p.to, args, resp); err != nil {
 		return nil, err
 	}
-	p.refused = !resp.Success || resp.Term > args.Term
-	p.answers <- f
+	p.rejected = !resp.Success || resp.Term > args.Term
+	p.responses <- f
 	return f, nil
 }
 
-// Consumer yields the answers.
-func (p *pipeline) Consumer() <-chan hraft.AppendFuture { return p.answers }
+// Consumer returns the channel of responses.
+func (p *pipeline) Consumer() <-chan hraft.AppendFuture { return p.responses }
 
-// Close ends whoever still reads answers, with a refusal. Raft tells its reader itself, unless its sender
-// ended at a log that can't be read (storage.sparePanic): it would then wait for the reader for ever.
+// Close stops the response reader by queueing a rejection. Raft normally stops the reader itself, but not if its
+// sender exited on an unreadable log (storage.exitRaftGoroutine), and would then wait for it forever.
 func (p *pipeline) Close() error {
-	end := &answered{
+	end := &completedAppend{
 		start: time.Now(), args: new(hraft.AppendEntriesRequest),
 		resp: new(hraft.AppendEntriesResponse),
 	}
 	for {
 		select {
-		case p.answers <- end:
+		case p.responses <- end:
 			return nil
-		case <-p.answers: // of an append that nobody goes on from
+		case <-p.responses: // discard a response that is no longer needed
 		}
 	}
 }
 
-// tell says at once that an entry is committed, to the followers that have it, and to the others as soon
-// as they do. Raft says so with the next tick of Timing.Commit, and whoever changed something through
-// another node would wait for that.
-func (l *link) tell(commit uint64) {
+// broadcastCommit sends a new commit index immediately to the followers that have the entry, and to the others as
+// soon as they do. Raft would wait for the next Timing.Commit tick, which would delay requests forwarded by other
+// nodes.
+func (l *link) broadcastCommit(commit uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.commit = max(l.commit, commit)
 	for id, p := range l.peers {
-		l.tellLocked(id, p)
+		l.sendCommitLocked(id, p)
 	}
 }
 
-// tellLocked tells one follower what is committed, unless it heard so with its last append.
-func (l *link) tellLocked(id hraft.ServerID, p *peer) {
+// sendCommitLocked sends the commit index to one follower, unless its last append already carried it.
+func (l *link) sendCommitLocked(id hraft.ServerID, p *peer) {
 	if l.closed || l.muted.Load() || p.match < l.commit || p.last.LeaderCommitIndex >= l.commit ||
-		p.lost.After(p.contact) {
+		p.lastFailure.After(p.lastContact) {
 		return
 	}
 	p.last.LeaderCommitIndex = l.commit
@@ -97,20 +96,20 @@ func (l *link) tellLocked(id hraft.ServerID, p *peer) {
 	l.done.Go(func() {
 		if l.Transport.AppendEntries(id, to, &args, new(hraft.AppendEntriesResponse)) != nil {
 			l.mu.Lock()
-			p.last.LeaderCommitIndex = 0 // it is told again when it has answered a heartbeat
+			p.last.LeaderCommitIndex = 0 // resend after the next heartbeat response
 			l.mu.Unlock()
 		}
 	})
 }
 
-// answered is an append with its answer.
-type answered struct {
+// completedAppend is an hraft.AppendFuture that already has its response.
+type completedAppend struct {
 	start time.Time
 	args  *hraft.AppendEntriesRequest
 	resp  *hraft.AppendEntriesResponse
 }
 
-func (*answered) Error() error                             { return nil }
-func (a *answered) Start() time.Time                       { return a.start }
-func (a *answered) Request() *hraft.AppendEntriesRequest   { return a.args }
-func (a *answered) Response() *hraft.AppendEntriesResponse { return a.resp }
+func (*completedAppend) Error() error                             { return nil }
+func (a *completedAppend) Start() time.Time                       { return a.start }
+func (a *completedAppend) Request() *hraft.AppendEntriesRequest   { return a.args }
+func (a *completedAppend) Response() *hraft.AppendEntriesResponse { return a.resp }

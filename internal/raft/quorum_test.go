@@ -20,9 +20,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestAFullDiskInAQuorum: who ran out of space leaves the lead to others, and comes back over a new
-// connection, for Raft has closed the old one.
-func TestAFullDiskInAQuorum(t *testing.T) {
+// TestLeaderWithFullDiskRejoins checks that a leader with a full disk steps down and later rejoins over a new
+// transport, because Raft closed the old one.
+func TestLeaderWithFullDiskRejoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, func(m *member) { m.opt.SegmentBytes = 64 << 10 })
 		q.start()
@@ -56,13 +56,13 @@ func TestAFullDiskInAQuorum(t *testing.T) {
 	})
 }
 
-// TestAStuckLeaderIsReplaced: a write of the leader hangs. Raft's heartbeats go on all the same, so
-// the others would follow it for ever.
-func TestAStuckLeaderIsReplaced(t *testing.T) {
+// TestLeaderWithHungWriteIsReplaced hangs a write on the leader. Raft's heartbeats continue, so the others would
+// otherwise follow it forever.
+func TestLeaderWithHungWriteIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, hold := newQuorum(t, 3, nil), make(map[*member]chan struct{})
 		for _, m := range q.members {
-			m.opt.Timing.Stuck = 2 * time.Second
+			m.opt.Timing.StallTimeout = 2 * time.Second
 			m.opt.FS = vfs.NewFault(m.disk, func(op vfs.Op) error {
 				if op.Kind == vfs.OpDatasync {
 					q.mu.Lock()
@@ -90,7 +90,7 @@ func TestAStuckLeaderIsReplaced(t *testing.T) {
 			t.Errorf("the proposal that hangs: %v", err)
 		}
 		if took := time.Since(began); took > 3*time.Second {
-			t.Errorf("it was answered after %v", took)
+			t.Errorf("it returned after %v", took)
 		}
 		if first.node.IsLeader() {
 			t.Error("the server whose disk hangs still leads")
@@ -121,9 +121,9 @@ func TestAStuckLeaderIsReplaced(t *testing.T) {
 	})
 }
 
-// TestALeaderThatIsStuckInAnEntryIsReplaced: what a committed entry does must not take for ever
-// either. Nobody else is behind it: the leader comes back as a follower.
-func TestALeaderThatIsStuckInAnEntryIsReplaced(t *testing.T) {
+// TestLeaderWithHungApplyIsReplaced hangs the application of a committed entry on the leader only. The leader
+// returns as a follower.
+func TestLeaderWithHungApplyIsReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q, release := newQuorum(t, 3, nil), make(chan struct{})
 		for _, m := range q.members {
@@ -146,8 +146,9 @@ func TestALeaderThatIsStuckInAnEntryIsReplaced(t *testing.T) {
 	})
 }
 
-// TestALoneLeaderIsNotReplaced: nobody else could lead, so a disk that hangs is waited for.
-func TestALoneLeaderIsNotReplaced(t *testing.T) {
+// TestSoleVoterKeepsLeadingWhileStalled checks that a sole voter waits for a hung disk, because no other server
+// could lead.
+func TestSoleVoterKeepsLeadingWhileStalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hang chan struct{}
 		q := newQuorum(t, 1, func(m *member) {
@@ -176,7 +177,7 @@ func TestALoneLeaderIsNotReplaced(t *testing.T) {
 	})
 }
 
-// TestAppendsAreBoundedByBytes lets a follower lag by many large entries and looks at what is sent.
+// TestAppendsAreBoundedByBytes lets a follower lag by many large entries and checks the size of the appends.
 func TestAppendsAreBoundedByBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, func(m *member) { m.opt.AppendBytes = 10_000 })
@@ -197,7 +198,7 @@ func TestAppendsAreBoundedByBytes(t *testing.T) {
 		q.net.mu.Lock()
 		q.net.largest = 0
 		q.net.mu.Unlock()
-		q.net.loses(nil)
+		q.net.setDrop(nil)
 		q.propose(q.leader(away), "end", q.members...)
 		if got := len(settings(away.node.Image())); got != 41 {
 			t.Errorf("%d settings after catching up", got)
@@ -208,8 +209,8 @@ func TestAppendsAreBoundedByBytes(t *testing.T) {
 	})
 }
 
-// TestReadyMeansCaughtUp starts a server whose image is old. It must not be ready before it has
-// what was committed meanwhile, though it hears from a leader at once.
+// TestReadyMeansCaughtUp starts a server with a stale image. Contact with the leader is not enough: it must not be
+// ready until it has applied the entries committed meanwhile.
 func TestReadyMeansCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
@@ -226,57 +227,57 @@ func TestReadyMeansCaughtUp(t *testing.T) {
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := late.node.WaitReady(short); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("ready without having heard from anybody: %v", err)
+			t.Errorf("ready without contact with a leader: %v", err)
 		}
 		if got := settings(late.node.Image())["k"]; strings.HasPrefix(got, "new") {
-			t.Errorf("the image says %q: the test shows nothing", got)
+			t.Errorf("invalid test setup: the image already has %q", got)
 		}
-		q.net.loses(nil)
+		q.net.setDrop(nil)
 		ok(t, late.node.WaitReady(t.Context()))
 		if got := settings(late.node.Image())["k"]; got != "new99" {
 			t.Errorf("ready with %q", got)
 		}
 		if late.node.IsLeader() {
-			t.Error("it leads: the test shows nothing")
+			t.Error("invalid test setup: the server is the leader")
 		}
 		q.net.isolate(late.addr)
 		synctest.Wait()
 		again, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if err := late.node.WaitReady(again); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("ready by what the leader said before: %v", err)
+			t.Errorf("ready based on an earlier commit index: %v", err)
 		}
 	})
 }
 
-// TestAnOldLeadersWordIsNotEnough: a new leader doesn't know yet what the one before it committed,
-// so what it says before an entry of its own is committed makes nobody ready.
-func TestAnOldLeadersWordIsNotEnough(t *testing.T) {
+// TestReadyRequiresCommitInCurrentTerm checks that a new leader's commit index does not count until an entry of its
+// term is committed, because it may not know all earlier commits.
+func TestReadyRequiresCommitInCurrentTerm(t *testing.T) {
 	n := start(t, options(memory(t), testDir))
 	set(t, n, "k", "v")
 	inst, term := n.instance, n.Term()
 	last := n.Applied()
-	hasApplied := func(said word) bool {
-		index, ok := inst.storage.saidBy(said, n.Applied())
+	hasApplied := func(notice commitNotice) bool {
+		index, ok := inst.storage.readyIndex(notice, n.Applied())
 		return ok && index <= n.Applied()
 	}
-	for said, want := range map[word]bool{
+	for notice, want := range map[commitNotice]bool{
 		{term: term, commit: last}:         true,
 		{term: term + 1, commit: last}:     false, // of an earlier term
 		{term: term, commit: last + 1}:     false, // not in the log
 		{term: term, commit: last + 1<<40}: false,
 	} {
-		if got := hasApplied(said); got != want {
-			t.Errorf("%+v: %v", said, got)
+		if got := hasApplied(notice); got != want {
+			t.Errorf("%+v: %v", notice, got)
 		}
 	}
 	ok(t, inst.raft.Snapshot().Error())
-	if !hasApplied(word{term: term, commit: last}) {
+	if !hasApplied(commitNotice{term: term, commit: last}) {
 		t.Error("not ready by a snapshot")
 	}
 }
 
-// TestStatusOfFollowers: the leader knows how far the others are, and since when not.
+// TestStatusOfFollowers checks the leader's view of follower progress and last contact.
 func TestStatusOfFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
@@ -286,7 +287,7 @@ func TestStatusOfFollowers(t *testing.T) {
 		away := q.followers(leader)[0]
 		time.Sleep(time.Second)
 		q.net.isolate(away.addr)
-		cut := time.Now()
+		isolated := time.Now()
 		q.propose(leader, "w", leader)
 		time.Sleep(10 * time.Second)
 		s := leader.node.Status()
@@ -300,9 +301,9 @@ func TestStatusOfFollowers(t *testing.T) {
 					t.Errorf("the leader: %+v", v)
 				}
 			case v.NodeID == away.id:
-				if v.LastIndex >= int64(s.LastIndex) || v.LastIndex < 1 || v.CaughtUp.After(cut) ||
-					v.Contact.After(cut) || since > 11*time.Second {
-					t.Errorf("the one that is cut off: %+v", v)
+				if v.LastIndex >= int64(s.LastIndex) || v.LastIndex < 1 || v.CaughtUp.After(isolated) ||
+					v.Contact.After(isolated) || since > 11*time.Second {
+					t.Errorf("partitioned follower: %+v", v)
 				}
 			case v.LastIndex != int64(s.LastIndex) || since > time.Second:
 				t.Errorf("the other: %+v", v)
@@ -310,17 +311,17 @@ func TestStatusOfFollowers(t *testing.T) {
 		}
 		for _, v := range away.node.Status().Voters {
 			if v.NodeID != away.id && v.LastIndex != -1 {
-				t.Errorf("a follower says of others: %+v", v)
+				t.Errorf("follower reports the progress of others: %+v", v)
 			}
 		}
 	})
 }
 
-// TestAFollowerThatLags answers, and hasn't all.
-func TestAFollowerThatLags(t *testing.T) {
+// TestLaggingFollowerProgress tracks a follower that responds but is not caught up.
+func TestLaggingFollowerProgress(t *testing.T) {
 	l := &link{
-		last:  func() (uint64, error) { return 100, nil },
-		peers: make(map[hraft.ServerID]*peer),
+		lastIndex: func() (uint64, error) { return 100, nil },
+		peers:     make(map[hraft.ServerID]*peer),
 	}
 	entry := new(hraft.Log)
 	five := []*hraft.Log{entry, entry, entry, entry, entry}
@@ -336,25 +337,24 @@ func TestAFollowerThatLags(t *testing.T) {
 		{hraft.AppendEntriesRequest{}, true, 15, false},
 		{hraft.AppendEntriesRequest{PrevLogEntry: 100}, true, 100, true},
 	} {
-		l.answered("s", "there", &step.args, &hraft.AppendEntriesResponse{Success: step.success},
+		l.recordResponse("s", "there", &step.args, &hraft.AppendEntriesResponse{Success: step.success},
 			time.Now())
 		p := l.follower("s")
-		if p.match != step.match || p.caughtUp.IsZero() == step.caughtUp || p.contact.IsZero() {
+		if p.match != step.match || p.caughtUp.IsZero() == step.caughtUp || p.lastContact.IsZero() {
 			t.Errorf("%+v, %v: %+v", step.args, step.success, p)
 		}
 	}
-	l.forget()
-	if p := l.follower("s"); p.match != 0 || !p.contact.IsZero() {
+	l.resetPeers()
+	if p := l.follower("s"); p.match != 0 || !p.lastContact.IsZero() {
 		t.Errorf("in another term: %+v", p)
 	}
 }
 
-// TestPipeline: a follower isn't told what it knows, and a pipeline that is left where it is ends the
-// reader of its answers.
+// TestPipeline checks that redundant appends are dropped and that Close stops the response reader.
 func TestPipeline(t *testing.T) {
 	sent := 0
 	l := &link{
-		Transport: countingTransport{sent: &sent}, maxBytes: 1, last: func() (uint64, error) { return 7, nil },
+		Transport: countingTransport{sent: &sent}, maxBytes: 1, lastIndex: func() (uint64, error) { return 7, nil },
 		peers: make(map[hraft.ServerID]*peer),
 	}
 	p, err := l.AppendEntriesPipeline("s", "there")
@@ -373,16 +373,16 @@ func TestPipeline(t *testing.T) {
 	send(6, 1)
 	send(6, 1)
 	send(7, 2)
-	l.peers["s"].lost = time.Now() // it may have started again
-	l.peers["s"].contact = time.Now()
+	l.peers["s"].lastFailure = time.Now() // it may have restarted
+	l.peers["s"].lastContact = time.Now()
 	send(7, 3)
 	ok(t, p.Close())
 	if last := <-p.Consumer(); last.Response().Success {
-		t.Error("the last answer is no refusal")
+		t.Error("the last response is not a rejection")
 	}
 }
 
-// countingTransport counts appends, and answers them.
+// countingTransport counts appends and accepts them.
 type countingTransport struct {
 	Transport
 	sent *int
@@ -396,8 +396,8 @@ func (c countingTransport) AppendEntries(_ hraft.ServerID, _ hraft.ServerAddress
 	return nil
 }
 
-// TestMembersComeAndGo adds a server, makes it a voter, and removes the leader.
-func TestMembersComeAndGo(t *testing.T) {
+// TestMembershipChanges adds servers, promotes them, and removes the leader.
+func TestMembershipChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 1, nil)
 		q.start()
@@ -431,9 +431,9 @@ func TestMembersComeAndGo(t *testing.T) {
 	})
 }
 
-// TestALostDiskIsAnotherServer: with another directory id a voter is a new server, and what is said
-// of the old one says nothing of it. With the old id it could vote twice in a term.
-func TestALostDiskIsAnotherServer(t *testing.T) {
+// TestLostDiskRejoinsAsNewServer checks that a voter with a new directory ID is a new server. With its old ID it
+// could vote twice in a term.
+func TestLostDiskRejoinsAsNewServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
 		q.start()
@@ -460,8 +460,8 @@ func TestALostDiskIsAnotherServer(t *testing.T) {
 	})
 }
 
-// TestLostMessages proposes while the network loses messages of every kind, one way or the other.
-// What was acknowledged is in every image, and every server published a part of one history.
+// TestLostMessages proposes while the network drops messages of every kind in either direction. Every image must
+// have all acknowledged entries, and all servers must publish the same history.
 func TestLostMessages(t *testing.T) {
 	seeds := 12
 	if testing.Short() {
@@ -480,12 +480,12 @@ func loseMessages(t *testing.T, seed uint64) {
 	q.leader()
 	r := rand.New(rand.NewPCG(seed, 1)) // used under the network's lock
 	share := 3 + 2*int(seed)            // percent of the messages
-	cut := hraft.ServerAddress("")
-	q.net.loses(func(from, to hraft.ServerAddress) bool {
+	isolated := hraft.ServerAddress("")
+	q.net.setDrop(func(from, to hraft.ServerAddress) bool {
 		if r.IntN(2000) == 0 {
-			cut = []hraft.ServerAddress{"", "server-1", "server-2", "server-3"}[r.IntN(4)]
+			isolated = []hraft.ServerAddress{"", "server-1", "server-2", "server-3"}[r.IntN(4)]
 		}
-		return r.IntN(100) < share || from == cut
+		return r.IntN(100) < share || from == isolated
 	})
 	var acked []string
 	for i := range 30 {
@@ -504,7 +504,7 @@ func loseMessages(t *testing.T, seed uint64) {
 		time.Sleep(time.Second)
 	}
 	t.Logf("%d proposals were acknowledged", len(acked))
-	q.net.loses(nil)
+	q.net.setDrop(nil)
 	q.propose(q.leader(), "end", q.members...)
 	for _, m := range q.members {
 		all := settings(m.node.Image())
@@ -524,9 +524,9 @@ func loseMessages(t *testing.T, seed uint64) {
 	}
 }
 
-// TestASuffixIsTakenBack isolates a leader, which goes on writing what is never committed. When it
-// is back its suffix is replaced, and the power goes at each of its operations meanwhile.
-func TestASuffixIsTakenBack(t *testing.T) {
+// TestUncommittedSuffixIsTruncated isolates a leader, which keeps appending entries that are never committed. It
+// simulates a power failure at each disk operation while that suffix is replaced.
+func TestUncommittedSuffixIsTruncated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, func(m *member) { m.opt.SegmentBytes = 1500 })
 		q.start()
@@ -538,7 +538,7 @@ func TestASuffixIsTakenBack(t *testing.T) {
 			_, err := first.node.Propose(ctx,
 				[]metadata.Record{setting("k", fmt.Sprint("lost", i, strings.Repeat("x", 400)))})
 			if cancel(); !errors.Is(err, ErrOutcomeUnknown) && !errors.Is(err, ErrNotLeader) {
-				t.Fatalf("proposal of a leader that is alone: %v", err)
+				t.Fatalf("proposal on a partitioned leader: %v", err)
 			}
 		}
 		second := q.leader(first)
@@ -546,7 +546,7 @@ func TestASuffixIsTakenBack(t *testing.T) {
 			q.propose(second, fmt.Sprint("kept", i))
 		}
 		begin := first.disk.Ops()
-		q.net.loses(nil)
+		q.net.setDrop(nil)
 		q.propose(second, "end", q.members...)
 		first.stop()
 		disk, states := first.disk, 0
@@ -576,14 +576,14 @@ func TestASuffixIsTakenBack(t *testing.T) {
 		}
 		t.Logf("%d operations, %d states", end-begin, states)
 		if states < 100 {
-			t.Error("hardly anything was written: the test shows nothing")
+			t.Error("invalid test setup: too few disk operations")
 		}
 	})
 }
 
-// TestASnapshotIsInstalledIntoARunningServer: a follower was away for longer than the log reaches
-// back, and has a suffix that nobody committed.
-func TestASnapshotIsInstalledIntoARunningServer(t *testing.T) {
+// TestSnapshotInstallOnRunningServer uses a follower that has an uncommitted suffix and is behind the start of the
+// leader's log.
+func TestSnapshotInstallOnRunningServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, func(m *member) {
 			m.opt.SegmentBytes, m.opt.TrailingEntries, m.opt.SnapshotEntries = 1500, 2, 1<<40
@@ -609,7 +609,7 @@ func TestASnapshotIsInstalledIntoARunningServer(t *testing.T) {
 			t.Fatalf("the log begins at %d, the server has %d: no snapshot is needed; %v",
 				first, last, err)
 		}
-		q.net.loses(nil)
+		q.net.setDrop(nil)
 		q.propose(leader, "end", q.members...)
 		if got := q.history[away.id]; !slices.Contains(got, "v49") || slices.Contains(got, "v10") ||
 			slices.Contains(got, "lost") {
@@ -625,7 +625,7 @@ func TestASnapshotIsInstalledIntoARunningServer(t *testing.T) {
 	})
 }
 
-// TestOverTCP has the servers talk by way of sockets, and one of them come back on another.
+// TestOverTCP runs the servers over real sockets and restarts one of them.
 func TestOverTCP(t *testing.T) {
 	var reserved []net.Listener // held until all ports are chosen, so that they differ
 	q := newQuorum(t, 3, func(m *member) {
@@ -663,15 +663,14 @@ func TestOverTCP(t *testing.T) {
 	q.propose(q.leader(leader), "three", q.members...)
 }
 
-// TestAServerOfAnEarlierVersion: servers were once named "<node>-<directory>". A log that begins
-// with such a name keeps it.
-func TestAServerOfAnEarlierVersion(t *testing.T) {
+// TestLegacyServerID checks that a log with a server ID of the form "<node>-<directory>" keeps it.
+func TestLegacyServerID(t *testing.T) {
 	m := memory(t)
 	o := options(m, testDir)
 	n, err := Open(o)
 	ok(t, err)
 	old := hraft.ServerID("1-" + o.DirectoryID.String())
-	ok(t, n.storage.begin(hraft.Configuration{Servers: []hraft.Server{
+	ok(t, n.storage.bootstrap(hraft.Configuration{Servers: []hraft.Server{
 		{Suffrage: hraft.Voter, ID: old, Address: hraft.ServerAddress(old)},
 	}}))
 	ok(t, n.Close())
@@ -696,11 +695,11 @@ func TestAServerOfAnEarlierVersion(t *testing.T) {
 		n.Close()
 	}
 	if err == nil {
-		t.Error("another directory's id starts on it")
+		t.Error("started with a different directory ID")
 	}
 }
 
-// TestServerIDs reads both forms, and neither out of something else.
+// TestServerIDs parses both forms of server ID and rejects invalid ones.
 func TestServerIDs(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {

@@ -1,14 +1,13 @@
-// Package raft keeps the cluster's metadata: records are proposed to HashiCorp Raft, and what is
-// committed is applied to a metadata.Image, which every node has.
+// Package raft replicates the cluster metadata. Records are proposed to HashiCorp Raft, and committed entries are
+// applied to a metadata.Image on every node.
 //
-// Its main type is Node. The invariant: an image is published when, and only when, the entries that
-// make it are durable on a majority of voters; entries are applied in the order of the log, each
-// once, by every node with the same result.
+// The main type is Node. Invariant: an image is published if and only if its entries are durable on a majority of
+// voters. Every node applies each entry once, in log order, with the same result.
 //
-// Everything on disk goes through vfs.FS and lies in one directory: the log (raft-wal's segments),
-// term and vote, and snapshots. Log and vote are synced before anything is answered. A failed write
-// stops the node for good (Done tells why), but for a full disk: then the node gives up its
-// leadership, goes on serving its image, and comes back by itself when there is space.
+// All state is in one directory, accessed through vfs.FS: the log (raft-wal segments), the term and vote, and
+// snapshots. The log and vote are synced before any response. A failed write stops the node permanently (see
+// Node.Done). The exception is a full disk: the node then gives up leadership, keeps serving its image, and rejoins
+// when space is available.
 package raft
 
 import (
@@ -25,50 +24,48 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Options say where and as whom a Node runs. Fields left zero have the default in their comment.
+// Options configures a Node. Zero fields take the defaults in their comments.
 type Options struct {
 	FS  vfs.FS
 	Dir string
-	// DirectoryID is the id of Dir, and names the server: a voter that lost its disk comes back as
-	// another one. Where there is a Transport, a new directory keeps it beside term and vote
-	// (Found.Server).
+	// DirectoryID identifies Dir and is the server's ID, so a voter that lost its disk returns as a different
+	// server. If Transport is set, a new directory stores it in the votes file (Inspection.Server).
 	DirectoryID protocol.UUID
-	// NodeOf tells which node has a server's directory, -1 if that isn't known. Nil: nobody knows.
+	// NodeOf returns the node that has a directory ID, or -1 if it is unknown. It may be nil.
 	NodeOf func(directory protocol.UUID) metadata.BrokerID
 	Log    *slog.Logger // slog.Default()
 
-	// Store is where images are published: a new one. What subscribes to it before Open is told
-	// what Open loads, entry by entry.
+	// Store receives the images; the default is a new store. Subscribers added before Open are notified of each
+	// entry that Open loads.
 	Store *metadata.Store
 
-	// Transport opens a connection to the other servers, another one each time: Raft closes it for
-	// good when a full disk makes it stop for a while. Nil is for a node that is alone: nothing
-	// listens.
+	// Transport opens a new transport on each call, because Raft closes it permanently when a full disk stops the
+	// instance. It is nil for a standalone node, which does not listen.
 	Transport func() (Transport, error)
-	// Voters are the servers a new cluster begins with: this node alone.
+	// Voters are the initial servers of a new cluster; the default is only this node.
 	Voters []Voter
-	// Waits says that a new directory begins no cluster at Start: the server waits until another
-	// makes it a member, or for Begin.
-	Waits  bool
-	Timing Timing
+	// AwaitBootstrap prevents Start from bootstrapping a new directory. The server waits to be added by a leader, or
+	// for Bootstrap.
+	AwaitBootstrap bool
+	Timing         Timing
 
 	SegmentBytes     int           // 4 MiB
 	MaxEntryBytes    int           // 16 MiB; records of one proposal, encoded
-	SnapshotEntries  uint64        // 8192: a snapshot is taken after so many entries,
-	SnapshotBytes    int64         // 64 MiB: or so many bytes of entries
-	SnapshotInterval time.Duration // 30 s: how often, at least, SnapshotEntries is looked at
-	// TrailingEntries are kept in the log behind a snapshot, for followers that lag: 1024, or fewer if
-	// snapshots are taken after few bytes.
+	SnapshotEntries  uint64        // 8192; entries between snapshots
+	SnapshotBytes    int64         // 64 MiB; bytes of entries between snapshots
+	SnapshotInterval time.Duration // 30 s; minimum interval between checks of SnapshotEntries
+	// TrailingEntries is how many entries are kept before a snapshot for lagging followers: 1024, or fewer if
+	// SnapshotBytes is small.
 	TrailingEntries uint64
-	// AppendBytes bounds the entries that are sent at a time: 8 MiB, or one entry if it is larger.
+	// AppendBytes limits the size of one append: 8 MiB, or one entry if that is larger.
 	AppendBytes int
 
-	// Proposed is told how long an entry took from its proposal until it was committed and applied
-	// here; it must return at once. Nil: nothing is told.
-	Proposed func(time.Duration)
-	// Applied is told how long it took to apply an entry of so many records and to tell the
-	// publishers; it must return at once. Nil: nothing is told.
-	Applied func(took time.Duration, records int)
+	// OnProposed, if not nil, receives the time from a proposal until it was committed and applied locally. It must
+	// not block.
+	OnProposed func(time.Duration)
+	// OnApplied, if not nil, receives the time taken to apply and publish an entry, and its record count. It must
+	// not block.
+	OnApplied func(took time.Duration, records int)
 }
 
 // Voter is a server of a new cluster.
@@ -95,16 +92,16 @@ func (o Options) withDefaults() Options {
 	if o.Store == nil {
 		o.Store = metadata.NewStore()
 	}
-	if o.Proposed == nil {
-		o.Proposed = func(time.Duration) {}
+	if o.OnProposed == nil {
+		o.OnProposed = func(time.Duration) {}
 	}
-	if o.Applied == nil {
-		o.Applied = func(time.Duration, int) {}
+	if o.OnApplied == nil {
+		o.OnApplied = func(time.Duration, int) {}
 	}
 	return o
 }
 
-// smallEntry is what an entry of the metadata log takes, or more, in bytes.
+// smallEntry is a lower bound on the size of a metadata log entry, in bytes.
 const smallEntry = 128
 
 func setDefault[T comparable](v *T, value T) {
@@ -125,19 +122,19 @@ type Node struct {
 	stopped chan struct{} // run has ended
 	done    chan error
 
-	mu       sync.Mutex
-	storage  *storage // opened, but not yet given to an instance
-	instance *instance
-	started  bool
-	closed   bool
-	full     bool // the disk is full: no instance runs
-	leader   bool
-	term     uint64 // in which this node leads, or last led
-	settled  uint64 // the term of the last Barrier
-	stuck    bool   // this node leads, but its disk or its state machine hangs
-	said     word   // what the leader said last
+	mu           sync.Mutex
+	storage      *storage // opened, but not yet given to an instance
+	instance     *instance
+	started      bool
+	closed       bool
+	full         bool // the disk is full: no instance runs
+	leader       bool
+	term         uint64       // in which this node leads, or last led
+	barrierTerm  uint64       // the term of the last Barrier
+	stalled      bool         // this node is the leader, but its disk or state machine is hung
+	leaderCommit commitNotice // latest commit index received from the leader
 
-	changed signal // leadership or instance, or what the leader says
+	changed signal // fires when leadership, the instance or leaderCommit changes
 }
 
 // Open opens the storage and loads the image as of the last entry known to be committed. Nothing
@@ -151,7 +148,7 @@ func Open(o Options) (*Node, error) {
 		stopped: make(chan struct{}),
 		done:    make(chan error, 1),
 	}
-	n.fsm.applied = o.Applied
+	n.fsm.applied = o.OnApplied
 	s, err := n.openStorage()
 	if err != nil {
 		return nil, err
@@ -161,7 +158,7 @@ func Open(o Options) (*Node, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	if o.Transport != nil {
-		if err := s.keepName(o.DirectoryID); err != nil {
+		if err := s.saveDirectoryID(o.DirectoryID); err != nil {
 			return nil, errors.Join(err, s.close())
 		}
 	}
@@ -172,24 +169,22 @@ func Open(o Options) (*Node, error) {
 // must be before Start. What was loaded by Open is not published: start from Image.
 func (n *Node) Subscribe(p Publisher) { n.fsm.store.Subscribe(p) }
 
-// OnLeadership adds a function that is told when this node becomes the leader, with the term, and
-// when it no longer is. It must be added before Start, and must return soon. A new leader decides
-// nothing before Barrier has returned.
+// OnLeadership adds a callback for when this node gains or loses leadership. It must be called before Start, and f
+// must return quickly. A new leader must call Barrier before proposing.
 func (n *Node) OnLeadership(f func(leader bool, term uint64)) {
 	n.onLeadership = append(n.onLeadership, f)
 }
 
-// Image is the current state of the cluster.
+// Image returns the current cluster metadata.
 func (n *Node) Image() *metadata.Image { return n.fsm.store.Image() }
 
-// Applied is the index of the last entry in the image.
+// Applied returns the index of the last entry in the image.
 func (n *Node) Applied() uint64 { return n.fsm.store.Applied() }
 
 // Done returns a channel that yields the error that stopped the node, and is closed after Close.
 func (n *Node) Done() <-chan error { return n.done }
 
-// Start lets the node take part. A new directory is bootstrapped; a lone voter elects itself at
-// once.
+// Start starts Raft. A new directory is bootstrapped, and a sole voter elects itself immediately.
 func (n *Node) Start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -230,14 +225,14 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// run looks after one instance after the other until the node is closed or its storage fails.
+// run supervises successive instances until the node is closed or its storage fails.
 func (n *Node) run(inst *instance) {
 	defer close(n.stopped)
 	defer close(n.done)
 	for inst != nil {
 		err := n.watch(inst)
 		if err != nil {
-			n.opt.Log.Error("the metadata log can't go on", "dir", n.opt.Dir, "error", err)
+			n.opt.Log.Error("metadata log failed", "dir", n.opt.Dir, "error", err)
 		}
 		n.stop(inst, isFull(err))
 		switch {
@@ -254,22 +249,22 @@ func (n *Node) run(inst *instance) {
 	}
 }
 
-// watch handles what the instance has to say until it fails or the node is closed.
+// watch handles the instance's events until it fails or the node is closed.
 func (n *Node) watch(inst *instance) error {
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
 		select {
 		case <-inst.leadership:
-			n.follow(inst)
+			n.syncLeadership(inst)
 			next.Reset(0)
-		case <-inst.looks:
+		case <-inst.tickNow:
 			next.Reset(0)
 		case <-next.C:
-			if !inst.alone { // else no other could lead, or listens
-				next.Reset(n.lead(inst))
+			if !inst.standalone { // a standalone node has no peers
+				next.Reset(n.tick(inst))
 			}
-		case <-inst.storage.logs.long:
+		case <-inst.storage.logs.needSnapshot:
 			go inst.raft.Snapshot()
 		case err := <-inst.storage.failed:
 			return err
@@ -291,33 +286,33 @@ func (n *Node) setLeader(leader bool, term uint64) {
 	n.mu.Unlock()
 	n.changed.wake()
 	if was && (!leader || term != wasTerm) {
-		n.tellLeadership(false, wasTerm)
+		n.notifyLeadership(false, wasTerm)
 	}
 	if leader && !(was && term == wasTerm) {
-		n.tellLeadership(true, term)
+		n.notifyLeadership(true, term)
 	}
 }
 
-func (n *Node) tellLeadership(leader bool, term uint64) {
-	n.opt.Log.Info("metadata leadership", "leader", leader, "term", term)
+func (n *Node) notifyLeadership(leader bool, term uint64) {
+	n.opt.Log.Info("metadata leadership changed", "leader", leader, "term", term)
 	for _, f := range n.onLeadership {
 		f(leader, term)
 	}
 }
 
-// stop shuts the instance down; full tells that it will come back.
+// stop shuts down the instance. full means that the disk is full and the instance will be restarted.
 func (n *Node) stop(inst *instance, full bool) {
 	n.mu.Lock()
-	n.instance, n.full, n.stuck = nil, full, false
+	n.instance, n.full, n.stalled = nil, full, false
 	n.mu.Unlock()
 	n.changed.wake()
 	if err := inst.close(); err != nil {
-		n.opt.Log.Warn("closing raft storage", "error", err)
+		n.opt.Log.Warn("closing raft storage failed", "error", err)
 	}
 	n.setLeader(false, 0)
 }
 
-// spaceInterval is how often a node without space looks whether there is some.
+// spaceInterval is how often a node with a full disk checks for free space.
 const spaceInterval = 500 * time.Millisecond
 
 // reopen waits until the disk has space and starts another instance. Both results are nil when the
@@ -335,7 +330,7 @@ func (n *Node) reopen() (*instance, error) {
 		inst, err := n.tryReopen()
 		switch {
 		case err == nil:
-			n.opt.Log.Info("raft storage has space again", "dir", n.opt.Dir)
+			n.opt.Log.Info("raft storage reopened after disk space was freed", "dir", n.opt.Dir)
 			n.mu.Lock()
 			n.instance, n.full = inst, false
 			n.mu.Unlock()
@@ -347,7 +342,7 @@ func (n *Node) reopen() (*instance, error) {
 	}
 }
 
-// hasSpace tells whether a segment fits beside what else must be written.
+// hasSpace reports whether there is free space for a segment plus some headroom.
 func (n *Node) hasSpace() bool {
 	_, free, err := n.opt.FS.Usage(n.opt.Dir)
 	return err != nil || free >= int64(n.opt.SegmentBytes)+int64(n.opt.SegmentBytes)/4
@@ -365,7 +360,7 @@ func (n *Node) tryReopen() (*instance, error) {
 func (n *Node) openStorage() (*storage, error) {
 	s, err := openStorage(storageOptions{
 		fs: n.opt.FS, dir: n.opt.Dir, log: n.opt.Log,
-		segmentBytes: n.opt.SegmentBytes, longLog: n.opt.SnapshotBytes,
+		segmentBytes: n.opt.SegmentBytes, snapshotBytes: n.opt.SnapshotBytes,
 	})
 	if err != nil {
 		return nil, err
@@ -383,7 +378,7 @@ func (s *storage) load(f *fsm) error {
 	if err != nil {
 		return err
 	}
-	var reached uint64
+	var snapshotIndex uint64
 	if len(metas) > 0 {
 		_, r, err := s.snaps.Open(metas[0].ID)
 		if err != nil {
@@ -392,18 +387,18 @@ func (s *storage) load(f *fsm) error {
 		if err := f.Restore(r); err != nil {
 			return fmt.Errorf("snapshot %s: %w", metas[0].ID, err)
 		}
-		reached = metas[0].Index
+		snapshotIndex = metas[0].Index
 	}
 	first, err := s.logs.FirstIndex()
 	if err != nil {
 		return err
 	}
-	if first > reached+1 {
+	if first > snapshotIndex+1 {
 		return fmt.Errorf("%w: entries %d to %d are neither in a snapshot nor in the log",
-			ErrCorrupt, reached+1, first-1)
+			ErrCorrupt, snapshotIndex+1, first-1)
 	}
-	s.logs.readEarly(reached + 1)
-	for index := max(f.store.Applied(), reached) + 1; index <= s.logs.committed; index++ {
+	s.logs.preload(snapshotIndex + 1)
+	for index := max(f.store.Applied(), snapshotIndex) + 1; index <= s.logs.committed; index++ {
 		if err := s.loadEntry(f, index); err != nil {
 			return err
 		}
@@ -420,15 +415,15 @@ func (s *storage) loadEntry(f *fsm, index uint64) error {
 		return err
 	}
 	if l.Type == hraft.LogCommand {
-		f.Apply(&l) // its error was for whoever proposed the entry
+		f.Apply(&l) // the result is only for the proposer
 	}
-	return f.broken()
+	return f.fatalErr()
 }
 
-// checkType refuses an entry of Raft's own of a kind that came later.
+// checkType rejects Raft entry types that this version does not know.
 func checkType(l *hraft.Log) error {
 	if l.Type > hraft.LogConfiguration {
-		return notUnderstood(entryName(l), fmt.Errorf("its type is %d", l.Type))
+		return unsupportedFormat(entryName(l), fmt.Errorf("unknown entry type %d", l.Type))
 	}
 	return nil
 }

@@ -52,8 +52,7 @@ func start(t testing.TB, o Options) *Node {
 	return n
 }
 
-// setting is a record that sets a config; what the image holds then tells which records it was made
-// of.
+// setting returns a record that sets a config, so that an image shows which records were applied.
 func setting(name, value string) metadata.Record {
 	return &protocol.ConfigRecord{ResourceType: metadata.BrokerResource, Name: name, Value: &value}
 }
@@ -131,8 +130,7 @@ func TestPublishersSeeEveryImageInOrder(t *testing.T) {
 	}
 }
 
-// TestStaleTermIsDiscarded: what a leader decided in an earlier term must not take effect in a
-// later one.
+// TestStaleTermIsDiscarded checks that records generated in an earlier term have no effect in a later one.
 func TestStaleTermIsDiscarded(t *testing.T) {
 	m := memory(t)
 	n := start(t, options(m, testDir))
@@ -160,7 +158,7 @@ func TestStaleTermIsDiscarded(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestProposeErrors(t *testing.T) {
 	o := options(memory(t), testDir)
 	o.MaxEntryBytes = 1000
 	n, err := Open(o)
@@ -184,7 +182,7 @@ func TestRefusals(t *testing.T) {
 		t.Fatal("a record that does not fit the image was accepted")
 	}
 	if n.Image() != before {
-		t.Fatal("a refused entry changed the image")
+		t.Fatal("a rejected entry changed the image")
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -194,7 +192,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestDirectoryOfAnotherServerIsRefused(t *testing.T) {
+func TestDirectoryOfAnotherServerIsRejected(t *testing.T) {
 	m := memory(t)
 	ok(t, start(t, options(m, testDir)).Close())
 	o := options(m, testDir)
@@ -249,23 +247,23 @@ func TestSnapshotsCompactTheLog(t *testing.T) {
 	}
 }
 
-// TestProducerIDsAreGivenOnce keeps the ledger that clients would: every block that was given, over
-// snapshots that are all that is left of the log, and starts.
-func TestProducerIDsAreGivenOnce(t *testing.T) {
+// TestProducerIDsAreNeverReused tracks every allocated block across restarts and snapshots that replace the whole
+// log.
+func TestProducerIDsAreNeverReused(t *testing.T) {
 	m := memory(t)
 	o := options(m, testDir)
 	o.TrailingEntries = 1
-	given := make(map[int64]int)
-	for life := range 6 {
+	allocated := make(map[int64]int)
+	for run := range 6 {
 		n := start(t, o)
 		for block := range 5 {
 			first := n.Image().NextProducerID()
 			for id := first; id < first+1000; id += 100 {
-				if other, again := given[id]; again {
-					t.Fatalf("life %d, block %d: producer id %d was given in life %d", life, block,
+				if other, again := allocated[id]; again {
+					t.Fatalf("run %d, block %d: producer id %d was already allocated in run %d", run, block,
 						id, other)
 				}
-				given[id] = life
+				allocated[id] = run
 			}
 			_, err := n.Propose(t.Context(),
 				[]metadata.Record{&protocol.ProducerIdsRecord{
@@ -273,15 +271,15 @@ func TestProducerIDsAreGivenOnce(t *testing.T) {
 					NextProducerId: first + 1000,
 				}})
 			ok(t, err)
-			if block == 4-life%2 {
-				set(t, n, "life", fmt.Sprint(life)) // the last entry, which stays in the log
+			if block == 4-run%2 {
+				set(t, n, "life", fmt.Sprint(run)) // the last entry, which stays in the log
 				ok(t, n.instance.raft.Snapshot().Error())
 			}
 		}
 		ok(t, n.Close())
 	}
-	if len(given) != 300 {
-		t.Errorf("%d ids", len(given))
+	if len(allocated) != 300 {
+		t.Errorf("%d ids", len(allocated))
 	}
 }
 
@@ -342,7 +340,7 @@ func TestDump(t *testing.T) {
 	}
 }
 
-// TestThreeNodesAgree: a new leader's term refuses what the old one decided.
+// TestThreeNodesAgree checks that a new leader's term rejects records from the old one.
 func TestThreeNodesAgree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
@@ -375,8 +373,8 @@ func TestThreeNodesAgree(t *testing.T) {
 	})
 }
 
-// TestAppliedAfterRestart: Raft's own entries, which a start finds in the log, don't count. Another
-// node would wait for them, and has nothing to apply.
+// TestAppliedAfterRestart checks that Raft's internal entries do not advance Applied at startup. Another node
+// waiting for that index would have nothing to apply.
 func TestAppliedAfterRestart(t *testing.T) {
 	m := memory(t)
 	n := start(t, options(m, testDir))
@@ -384,7 +382,7 @@ func TestAppliedAfterRestart(t *testing.T) {
 	applied := n.Applied()
 	ok(t, n.Close())
 	n = start(t, options(m, testDir)) // begins a term
-	ok(t, n.Barrier(t.Context()))     // an entry says what was committed before it
+	ok(t, n.Barrier(t.Context()))     // persists the previous commit index
 	ok(t, n.Close())
 	n, err := Open(options(m, testDir))
 	ok(t, err)
@@ -394,18 +392,18 @@ func TestAppliedAfterRestart(t *testing.T) {
 	}
 }
 
-// TestCommittedProposalsAreAnswered though the node ends: Raft drops what its state machine hasn't come to, and
-// says nothing to whoever waits.
-func TestCommittedProposalsAreAnswered(t *testing.T) {
+// TestCloseCompletesCommittedProposals closes a node with unapplied committed entries, which Raft would drop without
+// responding.
+func TestCloseCompletesCommittedProposals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, err := Open(options(memory(t), testDir))
 		ok(t, err)
 		n.Subscribe(func(_, _ *metadata.Image, _ *metadata.Delta) { time.Sleep(10 * time.Millisecond) })
 		ok(t, n.Start())
 		ok(t, n.WaitReady(t.Context()))
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for i := range 10 {
-			all.Go(func() {
+			wg.Go(func() {
 				if _, err := n.Propose(t.Context(), []metadata.Record{setting(fmt.Sprint(i), "v")}); err != nil {
 					t.Errorf("proposal %d: %v", i, err)
 				}
@@ -413,12 +411,13 @@ func TestCommittedProposalsAreAnswered(t *testing.T) {
 			synctest.Wait()
 		}
 		ok(t, n.Close())
-		all.Wait()
+		wg.Wait()
 	})
 }
 
-// TestEarlierRunsCountForASnapshot: no single run writes enough for a snapshot. Without one, each start takes longer.
-func TestEarlierRunsCountForASnapshot(t *testing.T) {
+// TestSnapshotThresholdSpansRestarts uses runs that are each too short to trigger a snapshot. Without one, every
+// start would take longer.
+func TestSnapshotThresholdSpansRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := options(memory(t), testDir)
 		o.SnapshotBytes = 20 << 10

@@ -8,30 +8,29 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 )
 
-// word is what the leader said last: that everything up to commit is committed, in a message of its
-// term.
-type word struct {
+// commitNotice is the term and commit index of a message from the leader.
+type commitNotice struct {
 	term, commit uint64
-	number       uint64 // of the message, counted by this node
+	seq          uint64 // local count of received notices
 }
 
-// hear is told what a leader says, by the connection to the others.
-func (n *Node) hear(term, commit uint64) {
+// recordLeaderCommit is called by link for each commit index received from a leader.
+func (n *Node) recordLeaderCommit(term, commit uint64) {
 	n.mu.Lock()
-	n.said = word{term, commit, n.said.number + 1}
+	n.leaderCommit = commitNotice{term, commit, n.leaderCommit.seq + 1}
 	n.mu.Unlock()
 	n.changed.wake()
 }
 
-// WaitReady waits until the image has everything that was committed before: by a barrier if this
-// node leads, else by what the leader says from now on.
+// WaitReady waits until the image includes everything committed before the call. The leader uses a barrier; a
+// follower waits for the next commit index from the leader.
 func (n *Node) WaitReady(ctx context.Context) error {
 	n.mu.Lock()
-	before := n.said.number
+	startSeq := n.leaderCommit.seq
 	n.mu.Unlock()
 	for {
 		changed := n.changed.wait()
-		if ready, err := n.isReady(ctx, before); ready || err != nil {
+		if ready, err := n.isReady(ctx, startSeq); ready || err != nil {
 			return err
 		}
 		select {
@@ -44,10 +43,10 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	}
 }
 
-// isReady looks once; before is the number of the last message that came too early to count.
-func (n *Node) isReady(ctx context.Context, before uint64) (bool, error) {
+// isReady checks readiness once. Notices up to startSeq predate WaitReady and are ignored.
+func (n *Node) isReady(ctx context.Context, startSeq uint64) (bool, error) {
 	n.mu.Lock()
-	leader, closed, said, inst := n.leader, n.closed, n.said, n.instance
+	leader, closed, notice, inst := n.leader, n.closed, n.leaderCommit, n.instance
 	n.mu.Unlock()
 	switch {
 	case closed:
@@ -55,17 +54,17 @@ func (n *Node) isReady(ctx context.Context, before uint64) (bool, error) {
 	case leader:
 		err := n.Barrier(ctx)
 		return err == nil, ctx.Err()
-	case inst == nil || said.number == before || said.term != inst.raft.CurrentTerm():
+	case inst == nil || notice.seq == startSeq || notice.term != inst.raft.CurrentTerm():
 		return false, nil
 	}
-	index, ok := inst.storage.saidBy(said, n.Applied())
+	index, ok := inst.storage.readyIndex(notice, n.Applied())
 	if ok {
 		return true, n.waitApplied(ctx, index)
 	}
 	return false, nil
 }
 
-// waitApplied waits until the image has an entry.
+// waitApplied waits until the entry at index is applied.
 func (n *Node) waitApplied(ctx context.Context, index uint64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -79,18 +78,18 @@ func (n *Node) waitApplied(ctx context.Context, index uint64) error {
 	return n.fsm.store.WaitApplied(ctx, index)
 }
 
-// saidBy is the index of the last entry for the image that the leader said to be committed, at least
-// floor. It isn't ok before the entries up to there are in the log, or while the leader may not know
-// itself what was committed before its term: it does when an entry of its term is.
-func (s *storage) saidBy(said word, floor uint64) (index uint64, ok bool) {
-	if term, err := s.termAt(said.commit); err != nil || term != said.term {
+// readyIndex returns the index of the last command entry that notice covers, but at least floor. ok is false until
+// the log has those entries, and until an entry of the leader's term is committed, because only then does the leader
+// know all earlier commits.
+func (s *storage) readyIndex(notice commitNotice, floor uint64) (index uint64, ok bool) {
+	if term, err := s.termAt(notice.commit); err != nil || term != notice.term {
 		return 0, false
 	}
-	index, err := s.lastCommand(said.commit, floor)
+	index, err := s.lastCommand(notice.commit, floor)
 	return index, err == nil
 }
 
-// termAt is the term of an entry, or of the last entry in a snapshot that covers it.
+// termAt returns the term of an entry, or of the snapshot that covers it.
 func (s *storage) termAt(index uint64) (uint64, error) {
 	metas, err := s.snaps.List()
 	if err != nil {
@@ -104,15 +103,15 @@ func (s *storage) termAt(index uint64) (uint64, error) {
 	return l.Term, err
 }
 
-// lastCommand is the index of the last entry up to one that goes into the image, or floor if it is
-// not above that: Raft keeps entries of its own to itself.
+// lastCommand returns the index of the last command entry in (floor, index], or floor if there is none. Raft does
+// not pass its internal entries to the state machine.
 func (s *storage) lastCommand(index, floor uint64) (uint64, error) {
 	for ; index > floor; index-- {
 		var l hraft.Log
 		err := s.logs.GetLog(index, &l)
 		switch {
 		case errors.Is(err, wal.ErrNotFound):
-			return floor, nil // it is in a snapshot, and so in the image
+			return floor, nil // compacted into a snapshot, so already in the image
 		case err != nil:
 			return 0, err
 		case l.Type == hraft.LogCommand:

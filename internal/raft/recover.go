@@ -16,129 +16,130 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Survivor is what the directory of a server says that may be the last one of its cluster.
+// Survivor describes the log of a server that may be the last one left in its cluster.
 type Survivor struct {
-	LastIndex, LastTerm uint64   // of its log: who has the later term, or in the same term the later index, knows more
-	Voters              []string // host:port of those that vote with it, itself included if it votes
+	LastIndex, LastTerm uint64   // the higher term, then the higher index, is more up to date
+	Voters              []string // host:port of each voter, including this server if it is one
 }
 
-// AfterLoss decides how the metadata goes on where only one node is left. There is at least one record.
-type AfterLoss func(img *metadata.Image, left metadata.BrokerID) ([]metadata.Record, error)
+// RecoveryFunc returns the records that let a sole surviving node continue. It must return at least one.
+type RecoveryFunc func(img *metadata.Image, survivor metadata.BrokerID) ([]metadata.Record, error)
 
 // errNoLog is returned for a directory without a metadata log.
-var errNoLog = errors.New("there is no metadata log")
+var errNoLog = errors.New("no metadata log")
 
-// Recover makes the server whose log is in a directory the only voter, without asking the others: that is for a
-// cluster that has lost most of its voters for good. All entries of the log count from then on, whether they were
-// committed or not; what only the others had is lost. The server must not run. Should the others come back, they
-// are a majority by their own logs: this server doesn't hear them until it has made them voters again.
+// Recover forces the server whose log is in dir to become the only voter. It is for a cluster that has permanently
+// lost a majority of its voters. Every entry in the log becomes committed, and entries that only the other servers
+// had are lost. The server must be stopped. If the others return, they form a majority according to their own logs,
+// so this server rejects their messages until it has made them voters again.
 //
-// The log goes on with what decide makes of its image and of the node that is left. Without decide Recover only says
-// what it found, and changes nothing.
-func Recover(fsys vfs.FS, dir string, log *slog.Logger, decide AfterLoss) (Survivor, error) {
+// The records returned by decide are appended to the log. If decide is nil, Recover only reports what it found.
+func Recover(fsys vfs.FS, dir string, log *slog.Logger, decide RecoveryFunc) (Survivor, error) {
 	if _, err := fsys.Stat(filepath.Join(dir, segmentsFile)); errors.Is(err, fs.ErrNotExist) {
 		return Survivor{}, fmt.Errorf("%w in %s", errNoLog, dir)
 	}
 	inspected, err := Inspect(fsys, dir)
-	if err != nil || inspected.Damage != nil {
-		return Survivor{}, errors.Join(err, inspected.Damage)
+	if err != nil || inspected.Corruption != nil {
+		return Survivor{}, errors.Join(err, inspected.Corruption)
 	}
 	o := Options{}.withDefaults()
 	s, err := openStorage(storageOptions{
-		fs: fsys, dir: dir, log: log, segmentBytes: o.SegmentBytes, longLog: o.SnapshotBytes,
+		fs: fsys, dir: dir, log: log, segmentBytes: o.SegmentBytes, snapshotBytes: o.SnapshotBytes,
 	})
 	if err != nil {
 		return Survivor{}, err
 	}
 	var records []metadata.Record
 	if decide != nil {
-		left := inspected.Image.NodeOf(inspected.Server)
-		if left == nil {
-			return Survivor{}, fmt.Errorf("the metadata log in %s doesn't know its own node", dir)
+		survivor := inspected.Image.NodeOf(inspected.Server)
+		if survivor == nil {
+			return Survivor{}, fmt.Errorf("the metadata log in %s has no record of its own node", dir)
 		}
-		if records, err = decide(inspected.Image, left.ID); err != nil {
+		if records, err = decide(inspected.Image, survivor.ID); err != nil {
 			return Survivor{}, err
 		}
 	}
-	found, err := s.recover(inspected.Server, records)
-	return found, errors.Join(err, s.close())
+	result, err := s.recover(inspected.Server, records)
+	return result, errors.Join(err, s.close())
 }
 
-// termGap is how far the terms jump, which are the controller's epochs: the others may have had later ones.
+// termGap is how far recovery advances the term (the controller epoch), because the lost servers may have reached
+// later terms.
 const termGap = 1 << 20
 
-// recover adds the records, if there are any, behind an entry that leaves only one server.
-func (s *storage) recover(directory protocol.UUID, records []metadata.Record) (found Survivor, err error) {
-	if found.LastIndex, found.LastTerm, err = s.end(); err != nil {
-		return found, err
+// recover appends a single-server configuration followed by records. It changes nothing if records is empty.
+func (s *storage) recover(directory protocol.UUID, records []metadata.Record) (result Survivor, err error) {
+	if result.LastIndex, result.LastTerm, err = s.lastEntry(); err != nil {
+		return result, err
 	}
 	servers, err := s.servers()
 	if err != nil {
-		return found, err
+		return result, err
 	}
 	var self hraft.Server
-	lost := s.lostVoters()
+	evicted := s.evictedVoters()
 	for _, server := range servers {
 		_, u, err := parseServerID(string(server.ID))
 		switch {
 		case err != nil:
-			return found, err
+			return result, err
 		case u == directory:
 			self = server
 		case server.Suffrage == hraft.Voter:
-			lost = append(lost, u)
+			evicted = append(evicted, u)
 		}
 		if server.Suffrage == hraft.Voter {
 			address := string(server.Address)
-			found.Voters = append(found.Voters, address[strings.Index(address, addressMark)+1:])
+			result.Voters = append(result.Voters, address[strings.Index(address, addressSeparator)+1:])
 		}
 	}
 	switch {
 	case self.ID == "":
-		return found, fmt.Errorf("the metadata log in %s doesn't know its own server", s.dir)
+		return result, fmt.Errorf("the Raft configuration in %s does not include its own server", s.dir)
 	case len(records) == 0:
-		return found, nil
+		return result, nil
 	}
 	term, err := s.votes.GetUint64([]byte(termKey))
 	if err != nil {
-		return found, err
+		return result, err
 	}
-	term = max(term, found.LastTerm) + termGap
+	term = max(term, result.LastTerm) + termGap
 	var ids []byte
-	for _, id := range lost {
+	for _, id := range evicted {
 		ids = append(ids, id[:]...)
 	}
-	err = errors.Join(s.votes.Set([]byte(lostKey), ids), s.votes.SetUint64([]byte(termKey), term))
+	err = errors.Join(s.votes.Set([]byte(evictedKey), ids), s.votes.SetUint64([]byte(termKey), term))
 	if err != nil {
-		return found, err
+		return result, err
 	}
 	self.Suffrage = hraft.Voter
-	return found, s.logs.StoreLogs([]*hraft.Log{{
-		Index: found.LastIndex + 1, Term: term, Type: hraft.LogConfiguration,
+	return result, s.logs.StoreLogs([]*hraft.Log{{
+		Index: result.LastIndex + 1, Term: term, Type: hraft.LogConfiguration,
 		Data: hraft.EncodeConfiguration(hraft.Configuration{Servers: []hraft.Server{self}}),
 	}, {
-		Index: found.LastIndex + 2, Term: term, Type: hraft.LogCommand, Data: encodeEntry(term, records),
+		Index: result.LastIndex + 2, Term: term, Type: hraft.LogCommand, Data: encodeEntry(term, records),
 	}})
 }
 
-// lostVoters are the directories of the voters that Recover left behind.
-func (s *storage) lostVoters() (ids []protocol.UUID) {
-	all, _ := s.votes.Get([]byte(lostKey)) // it is in memory
+// evictedVoters returns the directory IDs of the voters that Recover removed.
+func (s *storage) evictedVoters() (ids []protocol.UUID) {
+	all, _ := s.votes.Get([]byte(evictedKey)) // it is in memory
 	for id := range slices.Chunk(all, len(protocol.UUID{})) {
 		ids = append(ids, protocol.UUID(id))
 	}
 	return ids
 }
 
-// isLost reports whether a message is from a voter that Recover left behind, and that isn't one again.
-func (l *link) isLost(message any) bool {
+// isFromEvictedVoter reports whether a message is from a voter that Recover removed and that has not become a voter
+// again.
+func (l *link) isFromEvictedVoter(message any) bool {
 	m, ok := message.(hraft.WithRPCHeader)
-	if !ok || len(l.leftBehind) == 0 {
+	if !ok || len(l.evicted) == 0 {
 		return false
 	}
 	id := hraft.ServerID(m.GetRPCHeader().ID)
 	_, directory, err := parseServerID(string(id))
-	if err != nil || !slices.Contains(l.leftBehind, directory) {
+	if err != nil || !slices.Contains(l.evicted, directory) {
 		return false
 	}
 	r := l.raft.Load()
@@ -147,11 +148,11 @@ func (l *link) isLost(message any) bool {
 	})
 }
 
-// errLeftBehind is the answer to a voter that was left behind.
-var errLeftBehind = errors.New("the cluster went on without this server, whose metadata has to be moved away: see docs/cluster.md")
+// errEvicted is the response to a voter that Recover removed.
+var errEvicted = errors.New("this server was evicted by cluster recovery: stop it and move its metadata log away")
 
-// end is the index and term of the last entry, which may be in a snapshot only.
-func (s *storage) end() (index, term uint64, err error) {
+// lastEntry returns the index and term of the last entry, which may exist only in a snapshot.
+func (s *storage) lastEntry() (index, term uint64, err error) {
 	if index, err = s.logs.LastIndex(); err != nil {
 		return 0, 0, err
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-func went(img *metadata.Image, _ metadata.BrokerID) ([]metadata.Record, error) {
+func markRecovered(img *metadata.Image, _ metadata.BrokerID) ([]metadata.Record, error) {
 	return []metadata.Record{setting("then", settings(img)["k"]+", and went on")}, nil
 }
 
-// register makes all servers nodes.
+// register adds a node record for every server.
 func (q *quorum) register(leader *member) {
 	for _, m := range q.members {
 		_, err := leader.node.Propose(q.t.Context(), []metadata.Record{&protocol.NodeRecord{NodeId: int32(m.id), DirectoryId: m.dir}})
@@ -22,7 +22,7 @@ func (q *quorum) register(leader *member) {
 	}
 }
 
-// TestRecover: a cluster has lost two of its three voters, and the third one goes on alone.
+// TestRecover recovers the last of three voters.
 func TestRecover(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
@@ -31,16 +31,16 @@ func TestRecover(t *testing.T) {
 		q.register(leader)
 		q.propose(leader, "before", q.members...)
 		last := leader.node.Status()
-		left := q.followers(leader)[0]
-		if _, err := Recover(left.disk, testDir, quiet, went); err == nil {
+		survivor := q.followers(leader)[0]
+		if _, err := Recover(survivor.disk, testDir, quiet, markRecovered); err == nil {
 			t.Fatal("a server was recovered while it ran")
 		}
 		for _, m := range q.members {
 			m.stop()
 		}
 
-		for _, decide := range []AfterLoss{nil, nil, went} { // asking changes nothing
-			found, err := Recover(left.disk, testDir, quiet, decide)
+		for _, decide := range []RecoveryFunc{nil, nil, markRecovered} { // a dry run changes nothing
+			found, err := Recover(survivor.disk, testDir, quiet, decide)
 			ok(t, err)
 			slices.Sort(found.Voters)
 			if !slices.Equal(found.Voters, []string{"server-1", "server-2", "server-3"}) ||
@@ -48,65 +48,65 @@ func TestRecover(t *testing.T) {
 				t.Errorf("found %+v; the leader had %+v", found, last)
 			}
 		}
-		left.start()
-		if q.leader() != left {
-			t.Fatal("another server leads")
+		survivor.start()
+		if q.leader() != survivor {
+			t.Fatal("leadership transfer from a stale leader")
 		}
-		if got := settings(left.node.Image()); got["k"] != "before" || got["then"] != "before, and went on" {
+		if got := settings(survivor.node.Image()); got["k"] != "before" || got["then"] != "before, and went on" {
 			t.Errorf("the metadata has %q", got)
 		}
-		q.propose(left, "after", left)
+		q.propose(survivor, "after", survivor)
 
 		// An empty server takes the place of one that is lost.
 		fresh := q.newMember(4)
-		fresh.opt.Waits = true
+		fresh.opt.AwaitBootstrap = true
 		fresh.start()
-		ok(t, left.node.AddVoter(t.Context(), fresh.voter()))
-		q.propose(left, "with another", left, fresh)
+		ok(t, survivor.node.AddVoter(t.Context(), fresh.voter()))
+		q.propose(survivor, "with another", survivor, fresh)
 	})
 }
 
-// TestTheLostComeBack: those that were thought to be lost are a majority by their own logs, and lead each other. The
-// recovered server goes on without hearing them, and takes one back that has forgotten its log.
-func TestTheLostComeBack(t *testing.T) {
+// TestEvictedVotersReturn restarts the evicted voters, which form a majority among themselves. The recovered server
+// must ignore them, and readmit one whose log was wiped.
+func TestEvictedVotersReturn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := newQuorum(t, 3, nil)
 		q.start()
 		leader := q.leader()
 		q.register(leader)
 		q.propose(leader, "before", q.members...)
-		left, lost := q.followers(leader)[0], []*member{leader, q.followers(leader)[1]}
+		survivor, lost := q.followers(leader)[0], []*member{leader, q.followers(leader)[1]}
 		for _, m := range q.members {
 			m.stop()
 		}
-		_, err := Recover(left.disk, testDir, quiet, went)
+		_, err := Recover(survivor.disk, testDir, quiet, markRecovered)
 		ok(t, err)
-		left.start()
-		q.propose(q.leader(), "after", left)
+		survivor.start()
+		q.propose(q.leader(), "after", survivor)
 		for _, m := range lost {
 			m.start()
 		}
-		old := q.leader(left)
+		old := q.leader(survivor)
 		for range 20 {
 			q.propose(old, "theirs", lost...)
 			time.Sleep(time.Minute)
 		}
-		q.propose(left, "after all", left)
+		q.propose(survivor, "after all", survivor)
 		select {
-		case err := <-left.node.Done():
+		case err := <-survivor.node.Done():
 			t.Errorf("it ended with: %v", err)
 		default:
 		}
 
-		// One that knows nothing that contradicts may be a voter again.
+		// A server without a conflicting log can become a voter again.
 		back := lost[0]
 		back.stop()
 		back.disk = memory(t)
-		back.opt.FS, back.opt.Waits = back.disk, true
+		back.opt.FS, back.opt.AwaitBootstrap = back.disk, true
 		back.start()
-		ok(t, left.node.AddVoter(t.Context(), back.voter()))
-		q.propose(left, "with it", left, back)
-		ok(t, left.node.TransferLeadership(t.Context()))
-		q.propose(q.leader(left, lost[1]), "and led by it", left, back)
+		ok(t, survivor.node.AddVoter(t.Context(), back.voter()))
+		q.propose(survivor, "with it", survivor, back)
+		ok(t, survivor.node.TransferLeadership(t.Context()))
+		q.propose(q.leader(survivor, lost[1]), "and led by it", survivor, back)
 	})
 }

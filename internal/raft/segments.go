@@ -16,11 +16,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// segmentTable is raft-wal's list of segments: a file with a CRC-32C in hexadecimal digits, a
-// newline, and JSON, replaced as a whole.
+// segmentTable stores raft-wal's segment list in a file that is replaced atomically: a hexadecimal CRC-32C, a
+// newline, and JSON.
 type segmentTable struct{ s *storage }
 
-// Load returns the list, an empty one when there is none yet.
+// Load returns the segment list, which is empty if the file does not exist.
 func (t *segmentTable) Load(string) (types.PersistentState, error) {
 	return loadSegments(t.s.fs, t.s.path(segmentsFile))
 }
@@ -49,7 +49,7 @@ func loadSegments(fsys vfs.FS, name string) (state types.PersistentState, err er
 
 // CommitState replaces the list durably.
 func (t *segmentTable) CommitState(state types.PersistentState) error {
-	if err := t.s.broken(); err != nil {
+	if err := t.s.fatalErr(); err != nil {
 		return err
 	}
 	b, err := json.Marshal(state)
@@ -66,7 +66,7 @@ func (t *segmentTable) SetStable(key, value []byte) error { return errors.ErrUns
 
 func (t *segmentTable) Close() error { return nil }
 
-// segmentFS gives raft-wal the files of its segments.
+// segmentFS implements raft-wal's file system interface on vfs.FS.
 type segmentFS struct{ s *storage }
 
 func (g *segmentFS) ListDir(dir string) ([]string, error) {
@@ -84,7 +84,7 @@ func (g *segmentFS) ListDir(dir string) ([]string, error) {
 }
 
 func (g *segmentFS) Create(dir, name string, size uint64) (types.WritableFile, error) {
-	if err := g.s.broken(); err != nil {
+	if err := g.s.fatalErr(); err != nil {
 		return nil, err
 	}
 	f, err := g.s.fs.Create(filepath.Join(dir, name))
@@ -99,7 +99,7 @@ func (g *segmentFS) Create(dir, name string, size uint64) (types.WritableFile, e
 }
 
 func (g *segmentFS) Delete(dir, name string) error {
-	if err := g.s.broken(); err != nil {
+	if err := g.s.fatalErr(); err != nil {
 		return err
 	}
 	if err := g.s.fs.Remove(filepath.Join(dir, name)); err != nil {
@@ -129,20 +129,20 @@ func (g *segmentFS) OpenWriter(dir, name string) (types.WritableFile, error) {
 	return &segmentFile{File: f, s: g.s, end: end}, nil
 }
 
-// segmentFile is the segment that is appended to.
+// segmentFile is the active segment.
 //
-// Invariant: the file ends where the last write ended. What an append that failed, or that a crash
-// tore, left behind is cut off by the next one, so that no later recovery takes it for frames.
+// Invariant: the file ends where the last write ended. The next append truncates the remains of a failed or torn
+// one, so that recovery cannot mistake them for frames.
 type segmentFile struct {
 	vfs.File
-	s        *storage
-	size     int64 // bytes to keep reserved
-	end      int64
-	entrySet bool // the directory entry is durable
+	s         *storage
+	size      int64 // bytes to keep reserved
+	end       int64
+	dirSynced bool // the directory entry is durable
 }
 
 func (f *segmentFile) WriteAt(b []byte, off int64) (int, error) {
-	if err := f.s.broken(); err != nil {
+	if err := f.s.fatalErr(); err != nil {
 		return 0, err
 	}
 	if off < f.end {
@@ -150,7 +150,7 @@ func (f *segmentFile) WriteAt(b []byte, off int64) (int, error) {
 			return 0, f.s.fail(err)
 		}
 		f.end = off
-		// gone with the rest; the write below tells when it was needed
+		// Truncation released the preallocation. If this fails and the space is needed, the write reports it.
 		_ = f.Preallocate(off, max(1, f.size-off))
 	}
 	n, err := f.File.WriteAt(b, off)
@@ -158,24 +158,23 @@ func (f *segmentFile) WriteAt(b []byte, off int64) (int, error) {
 	return n, f.s.fail(err)
 }
 
-// Sync makes what was written durable. The first one, also after a restart, includes the file's
-// name.
+// Sync makes written data durable. The first call after opening also syncs the directory entry.
 func (f *segmentFile) Sync() error {
-	if err := f.s.broken(); err != nil {
+	if err := f.s.fatalErr(); err != nil {
 		return err
 	}
 	if err := f.Datasync(); err != nil {
 		return f.s.failSync(err)
 	}
-	if f.entrySet {
+	if f.dirSynced {
 		return nil
 	}
-	f.entrySet = true
+	f.dirSynced = true
 	return f.s.failSync(f.s.fs.SyncDir(filepath.Dir(f.Name())))
 }
 
-// repairTail puts the last segment into a state that raft-wal opens as it should: an append that a
-// crash tore is cut off, and a segment that was sealed, but not yet listed as such, is listed.
+// repairTail prepares the last segment for raft-wal: it truncates an append torn by a crash, and updates the segment
+// list if the segment was sealed but is not yet listed as such.
 func repairTail(s *storage, table *segmentTable) error {
 	state, err := table.Load("")
 	if err != nil || len(state.Segments) == 0 {
@@ -188,7 +187,7 @@ func repairTail(s *storage, table *segmentTable) error {
 	name := s.path(segment.FileName(*tail))
 	b, err := vfs.ReadFile(s.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it was about to be made
+		return nil // listed but not yet created
 	}
 	if err != nil {
 		return err
@@ -198,7 +197,7 @@ func repairTail(s *storage, table *segmentTable) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	if end < len(b) {
-		if err := cutTail(s, name, int64(end), len(b)); err != nil {
+		if err := truncateTail(s, name, int64(end), len(b)); err != nil {
 			return err
 		}
 	}
@@ -215,8 +214,8 @@ func repairTail(s *storage, table *segmentTable) error {
 	return table.CommitState(state)
 }
 
-func cutTail(s *storage, name string, end int64, size int) error {
-	s.log.Info("cutting off an append that a crash left half done", "file", name, "bytes",
+func truncateTail(s *storage, name string, end int64, size int) error {
+	s.log.Info("truncating torn append in metadata log", "file", name, "bytes",
 		int64(size)-end)
 	f, err := s.fs.OpenWrite(name)
 	if err != nil {
@@ -229,9 +228,9 @@ func cutTail(s *storage, name string, end int64, size int) error {
 	return s.failSync(f.Datasync())
 }
 
-// checkTail finds the end of the last whole append in the segment that begins with entry base, the
-// index of the last entry, and the position of the index if the segment is sealed. It fails when
-// what follows isn't just a torn append.
+// checkTail scans the segment that starts with entry base. It returns the end of the last complete append, the last
+// entry's index and, if the segment is sealed, the position of its index frame. It fails if the remainder is more
+// than a torn append.
 func checkTail(b []byte, base uint64) (end int, last uint64, sealed int, err error) {
 	last = base - 1
 	for {
@@ -251,19 +250,19 @@ func checkTail(b []byte, base uint64) (end int, last uint64, sealed int, err err
 			return end, last, sealed, nil
 		}
 	}
-	return end, last, sealed, findLater(b, end, last)
+	return end, last, sealed, checkNoLaterAppend(b, end, last)
 }
 
-// findLater looks behind the end for entries of a later append than the one that should follow.
-// There can be none unless the one that is damaged was acknowledged.
-func findLater(b []byte, end int, last uint64) error {
+// checkNoLaterAppend scans past end for entries of an append after the incomplete one. Any such entry proves that
+// the incomplete append was acknowledged, so it is corrupt rather than torn.
+func checkNoLaterAppend(b []byte, end int, last uint64) error {
 	for at := max(end, segmentHeader); at+frameHeader <= len(b); at += 8 {
 		n := int(binary.LittleEndian.Uint32(b[at+4:]))
 		if b[at] != frameEntry || n < trailerSize || n > len(b)-at-frameHeader {
 			continue
 		}
 		if l, t, err := decodeEntry(b[at+frameHeader:][:n]); err == nil && t.first > last+1 {
-			return fmt.Errorf("%w: entry %d is damaged and entry %d follows it; acknowledged metadata is lost",
+			return fmt.Errorf("%w: entry %d is corrupt and entry %d follows it; acknowledged metadata is lost",
 				ErrCorrupt, last+1, l.Index)
 		}
 	}

@@ -11,13 +11,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ServerID is the name of a server among the voters: the id of the directory that Raft's is in. A
-// node may get its id later, from the servers that have theirs.
+// ServerID returns a server's Raft ID, which is its directory ID. The node ID cannot be used, because the cluster
+// may assign it later.
 func ServerID(directory protocol.UUID) string { return directory.String() }
 
-// parseServerID returns the directory in a server's name, and the node, -1 if the name doesn't say
-// it: names were once made of both, "<node>-<directory>", and stay as they are in a log that begins
-// with one.
+// parseServerID returns the node ID and directory ID in a Raft server ID. The node ID is -1 except in the legacy
+// form "<node>-<directory>", which existing logs keep.
 func parseServerID(id string) (metadata.BrokerID, protocol.UUID, error) {
 	if u, err := protocol.ParseUUID(id); err == nil {
 		return -1, u, nil
@@ -31,7 +30,7 @@ func parseServerID(id string) (metadata.BrokerID, protocol.UUID, error) {
 	return metadata.BrokerID(n), u, err
 }
 
-// serverID is the name that the log has for a directory, and the one to begin with if it has none.
+// serverID returns the Raft ID that the log uses for a directory, or a new one if it has none.
 func (s *storage) serverID(directory protocol.UUID) (hraft.ServerID, error) {
 	servers, err := s.servers()
 	i := slices.IndexFunc(servers, func(server hraft.Server) bool {
@@ -44,8 +43,8 @@ func (s *storage) serverID(directory protocol.UUID) (hraft.ServerID, error) {
 	return servers[i].ID, nil
 }
 
-// keepName writes down the directory id of a new log, from before its first vote on.
-func (s *storage) keepName(directory protocol.UUID) error {
+// saveDirectoryID persists the directory ID of a new log before its first vote.
+func (s *storage) saveDirectoryID(directory protocol.UUID) error {
 	isNew, err := s.isNew()
 	if err != nil || !isNew {
 		return err
@@ -53,7 +52,7 @@ func (s *storage) keepName(directory protocol.UUID) error {
 	return s.votes.Set([]byte(serverKey), directory[:])
 }
 
-// servers are those of the last configuration in the log, committed or not; none in a new log.
+// servers returns the last configuration in the log, committed or not. A new log has none.
 func (s *storage) servers() ([]hraft.Server, error) {
 	metas, err := s.snaps.List()
 	if err != nil {

@@ -2,11 +2,11 @@ package raft
 
 import "sync"
 
-// signal wakes everybody who waits for a change. Waking costs nothing while nobody waits. Who waits
-// asks for the channel before it looks at what may change. The zero value is ready.
+// signal broadcasts a change to all waiters, and is cheap when there are none. A waiter must call wait before
+// checking its condition. The zero value is ready to use.
 type signal struct {
 	mu sync.Mutex
-	ch chan struct{} // nil: nobody waits
+	ch chan struct{} // nil if there are no waiters
 }
 
 // wait returns a channel that is closed by the next wake.

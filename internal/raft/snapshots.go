@@ -19,31 +19,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// A snapshot is one file, <term>-<index>.snapshot, written under another name, synced and renamed:
+// A snapshot is one file, <term>-<index>.snapshot, written under a temporary name, synced and renamed:
 //
 //	payload | meta as JSON | footer
 //	footer:  payload length u64 | payload crc32c u32 | meta length u32 | meta crc32c u32 | magic u32     big-endian
 const (
-	snapshotSuffix = ".snapshot"
-	snapshotTmp    = ".snapshot.tmp"
-	snapshotAside  = ".corrupt"
-	snapshotFooter = 24
-	snapshotMagic  = 0x4a534e31 // JSN1: the last byte is a digit, the format
+	snapshotSuffix   = ".snapshot"
+	snapshotTmp      = ".snapshot.tmp"
+	quarantineSuffix = ".corrupt"
+	snapshotFooter   = 24
+	snapshotMagic    = 0x4a534e31 // JSN1; the last byte is the format version
 
 	retainSnapshots = 2
 	maxMetaBytes    = 1 << 20
 )
 
-// snapshotStore is Raft's store of snapshots. It keeps the last two.
+// snapshotStore is Raft's snapshot store. It retains the last two snapshots.
 type snapshotStore struct {
 	s *storage
 
 	mu    sync.Mutex
-	metas []*hraft.SnapshotMeta // the good ones, newest first
+	metas []*hraft.SnapshotMeta // valid snapshots, newest first
 }
 
-// openSnapshotStore reads every snapshot. One that is damaged is put aside: the one before it may
-// do, if the log still reaches back to it.
+// openSnapshotStore verifies every snapshot and quarantines corrupt ones. An older snapshot suffices if the log
+// still reaches back to it.
 func openSnapshotStore(s *storage) (*snapshotStore, error) {
 	st := &snapshotStore{s: s}
 	entries, err := s.fs.ReadDir(s.dir)
@@ -55,7 +55,7 @@ func openSnapshotStore(s *storage) (*snapshotStore, error) {
 		case strings.HasSuffix(e.Name, snapshotTmp):
 			err = s.fs.Remove(s.path(e.Name))
 		case strings.HasSuffix(e.Name, snapshotSuffix):
-			err = st.admit(e.Name)
+			err = st.loadOrQuarantine(e.Name)
 		}
 		if err != nil {
 			return nil, err
@@ -65,12 +65,12 @@ func openSnapshotStore(s *storage) (*snapshotStore, error) {
 	return st, nil
 }
 
-// compareSnapshots puts the newest first.
+// compareSnapshots sorts newest first.
 func compareSnapshots(a, b *hraft.SnapshotMeta) int {
 	return -cmp.Or(cmp.Compare(a.Index, b.Index), cmp.Compare(a.Term, b.Term))
 }
 
-func (st *snapshotStore) admit(name string) error {
+func (st *snapshotStore) loadOrQuarantine(name string) error {
 	meta, r, err := openSnapshot(st.s.fs, st.s.path(name))
 	if err == nil {
 		_, err = io.Copy(io.Discard, r)
@@ -83,8 +83,8 @@ func (st *snapshotStore) admit(name string) error {
 	if !errors.Is(err, ErrCorrupt) {
 		return err
 	}
-	st.s.log.Error("putting a damaged snapshot aside", "file", st.s.path(name), "error", err)
-	if err := st.s.fs.Rename(st.s.path(name), st.s.path(name+snapshotAside)); err != nil {
+	st.s.log.Error("quarantining corrupt metadata snapshot", "file", st.s.path(name), "error", err)
+	if err := st.s.fs.Rename(st.s.path(name), st.s.path(name+quarantineSuffix)); err != nil {
 		return err
 	}
 	return st.s.fs.SyncDir(st.s.dir)
@@ -97,8 +97,7 @@ func (st *snapshotStore) List() ([]*hraft.SnapshotMeta, error) {
 	return slices.Clone(st.metas), nil
 }
 
-// Open returns a snapshot. The reader ends with an error instead of io.EOF if the payload is
-// damaged.
+// Open opens a snapshot. If the payload is corrupt, the reader returns an error instead of io.EOF.
 func (st *snapshotStore) Open(id string) (*hraft.SnapshotMeta, io.ReadCloser, error) {
 	return openSnapshot(st.s.fs, st.s.path(id+snapshotSuffix))
 }
@@ -107,7 +106,7 @@ func (st *snapshotStore) Open(id string) (*hraft.SnapshotMeta, io.ReadCloser, er
 func (st *snapshotStore) Create(version hraft.SnapshotVersion, index, term uint64, servers hraft.Configuration,
 	serversIndex uint64, _ hraft.Transport,
 ) (hraft.SnapshotSink, error) {
-	if err := st.s.broken(); err != nil {
+	if err := st.s.fatalErr(); err != nil {
 		return nil, err
 	}
 	id := fmt.Sprintf("%020d-%020d", term, index)
@@ -123,8 +122,7 @@ func (st *snapshotStore) Create(version hraft.SnapshotVersion, index, term uint6
 	return k, nil
 }
 
-// failed notes a failure. A disk that is full is none: the log is longer for it, and the next
-// snapshot may succeed.
+// failed records a storage failure. A full disk is not fatal: the log just grows, and the next snapshot may succeed.
 func (st *snapshotStore) failed(err error) error {
 	if vfs.IsNoSpace(err) {
 		return err
@@ -149,7 +147,7 @@ func (st *snapshotStore) add(meta *hraft.SnapshotMeta) error {
 	return nil
 }
 
-// snapshotSink writes one snapshot. Closing it makes it count.
+// snapshotSink writes one snapshot, which takes effect on Close.
 type snapshotSink struct {
 	st   *snapshotStore
 	f    vfs.File
@@ -184,7 +182,7 @@ func (k *snapshotSink) Close() error {
 }
 
 func (k *snapshotSink) finish() error {
-	if err := k.st.s.broken(); err != nil {
+	if err := k.st.s.fatalErr(); err != nil {
 		return err
 	}
 	meta, err := json.Marshal(k.meta)
@@ -226,7 +224,7 @@ func (k *snapshotSink) Cancel() error {
 	}
 	k.done = true
 	k.f.Close()
-	if err := k.st.s.broken(); err != nil {
+	if err := k.st.s.fatalErr(); err != nil {
 		return err
 	}
 	return k.st.s.fs.Remove(k.st.s.path(k.meta.ID + snapshotTmp))
@@ -270,7 +268,7 @@ func openSnapshot(fsys vfs.FS, name string) (_ *hraft.SnapshotMeta, _ io.ReadClo
 		int64(binary.BigEndian.Uint32(footer[12:]))
 	magic := binary.BigEndian.Uint32(footer[20:])
 	if format := byte(magic); magic>>8 == snapshotMagic>>8 && '1' < format && format <= '9' {
-		return nil, nil, notUnderstood(name, fmt.Errorf("its format is %q", footer[20:]))
+		return nil, nil, unsupportedFormat(name, fmt.Errorf("unknown snapshot format %q", footer[20:]))
 	}
 	if magic != snapshotMagic || metaLen > maxMetaBytes || payload != size-snapshotFooter-metaLen {
 		return nil, nil, fmt.Errorf("%w: footer of %s", ErrCorrupt, name)
@@ -282,7 +280,7 @@ func openSnapshot(fsys vfs.FS, name string) (_ *hraft.SnapshotMeta, _ io.ReadClo
 	var meta hraft.SnapshotMeta
 	if crc32.Checksum(b, castagnoli) != binary.BigEndian.Uint32(footer[16:]) ||
 		json.Unmarshal(b, &meta) != nil {
-		return nil, nil, fmt.Errorf("%w: description in %s", ErrCorrupt, name)
+		return nil, nil, fmt.Errorf("%w: snapshot metadata in %s", ErrCorrupt, name)
 	}
 	meta.Size = payload
 	r := &payloadReader{

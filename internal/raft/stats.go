@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// DiskStats is what the metadata log takes on disk.
+// DiskStats is the disk usage of the metadata log.
 type DiskStats struct {
-	LogBytes      int64     // of its segments, which are allocated before they are used
-	SnapshotBytes int64     // of the newest snapshot, 0: there is none
+	LogBytes      int64     // size of the preallocated segments
+	SnapshotBytes int64     // size of the newest snapshot; 0 if there is none
 	SnapshotIndex uint64    // of the last entry in it
 	SnapshotTime  time.Time // when it was written
 }
 
-// DiskStats looks at the directory of the metadata log. It waits for the file system.
+// DiskStats scans the metadata log directory. It blocks on file system I/O.
 func (n *Node) DiskStats() (DiskStats, error) {
 	var s DiskStats
 	newest := ""
@@ -28,11 +28,11 @@ func (n *Node) DiskStats() (DiskStats, error) {
 		case strings.HasSuffix(e.Name, ".wal"):
 			info, err := n.opt.FS.Stat(filepath.Join(n.opt.Dir, e.Name))
 			if err != nil {
-				continue // it was removed behind a snapshot
+				continue // deleted after a snapshot
 			}
 			s.LogBytes += info.Size
 		case strings.HasSuffix(e.Name, snapshotSuffix):
-			newest = max(newest, e.Name) // names begin with term and index, of fixed width
+			newest = max(newest, e.Name) // names start with the fixed-width term and index
 		}
 	}
 	return s, n.snapshotStats(newest, &s)

@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// TestDiskStats compares what the node says with the files themselves, before a snapshot and after
-// two.
+// TestDiskStats compares the reported sizes with the files, before and after snapshots.
 func TestDiskStats(t *testing.T) {
 	m := memory(t)
 	o := options(m, testDir)
@@ -44,17 +43,17 @@ func TestDiskStats(t *testing.T) {
 	}
 }
 
-// TestDurationsAreTold: each entry that is proposed is told of twice, once when it is applied.
-func TestDurationsAreTold(t *testing.T) {
+// TestDurationCallbacks checks that each proposal triggers OnProposed and OnApplied once.
+func TestDurationCallbacks(t *testing.T) {
 	var proposed, applied, records int
 	o := options(memory(t), testDir)
-	o.Proposed = func(d time.Duration) {
+	o.OnProposed = func(d time.Duration) {
 		if d <= 0 {
 			t.Error("a proposal took no time")
 		}
 		proposed++
 	}
-	o.Applied = func(_ time.Duration, n int) { applied, records = applied+1, records+n }
+	o.OnApplied = func(_ time.Duration, n int) { applied, records = applied+1, records+n }
 	n := start(t, o)
 	for i := range 5 {
 		set(t, n, "k", fmt.Sprint(i))

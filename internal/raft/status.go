@@ -10,10 +10,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Status is what DescribeQuorum asks for.
+// Status is the quorum state reported by DescribeQuorum.
 type Status struct {
-	LeaderID    metadata.BrokerID // -1 when there is none or it isn't known
-	Leader      protocol.UUID     // its directory; zero when there is none
+	LeaderID    metadata.BrokerID // -1 if there is none or it is unknown
+	Leader      protocol.UUID     // the leader's directory ID, or zero
 	Term        uint64
 	CommitIndex uint64
 	LastIndex   uint64 // of this node's log
@@ -24,33 +24,33 @@ type Status struct {
 
 // Server is a member of the cluster.
 type Server struct {
-	NodeID      metadata.BrokerID // -1 when it isn't known
+	NodeID      metadata.BrokerID // -1 if unknown
 	DirectoryID protocol.UUID
-	Address     string // where it was reached when it became a member, "" if that wasn't said
-	LastIndex   int64  // of its log; -1 when it isn't known here: only the leader knows of others
-	// Contact is when it answered the leader last, and CaughtUp when it was last seen to have all of
-	// the leader's log; zero where that isn't known here. The leader's own are zero.
+	Address     string // address in the Raft configuration, or ""
+	LastIndex   int64  // -1 if unknown; only the leader knows it for other servers
+	// Contact is the time of the server's last response to the leader, and CaughtUp when it last had the leader's
+	// whole log. Both are zero if unknown, and for the leader itself.
 	Contact, CaughtUp time.Time
 }
 
-// Leading tells whether this node leads, and in which term. It becomes true just before
-// OnLeadership's functions are told.
+// Leading reports whether this node is the leader, and in which term. It becomes true just before the OnLeadership
+// callbacks run.
 func (n *Node) Leading() (leader bool, term uint64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.leader, n.term
 }
 
-// IsLeader tells whether this node leads.
+// IsLeader reports whether this node is the leader.
 func (n *Node) IsLeader() bool {
 	leader, _ := n.Leading()
 	return leader
 }
 
-// LeaderID is the node that leads, -1 when there is none or it isn't known.
+// LeaderID returns the leader's node ID, or -1 if there is none or it is unknown.
 func (n *Node) LeaderID() metadata.BrokerID { return n.Status().LeaderID }
 
-// Term is the current term of Raft.
+// Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.Status().Term }
 
 // Status describes the cluster as this node sees it.
@@ -67,16 +67,16 @@ func (n *Node) Status() Status {
 	if leader := inst.link.leader(r); leader != "" {
 		s.LeaderID, s.Leader = n.nodeOf(leader)
 	}
-	leads, _ := n.Leading()
+	isLeader, _ := n.Leading()
 	for _, server := range inst.servers() {
 		member := Server{LastIndex: -1}
 		member.NodeID, member.DirectoryID = n.nodeOf(server.ID)
-		_, member.Address, _ = strings.Cut(string(server.Address), addressMark)
+		_, member.Address, _ = strings.Cut(string(server.Address), addressSeparator)
 		switch {
 		case server.ID == n.id:
 			member.LastIndex = int64(s.LastIndex)
-		case leads:
-			member.follows(inst.link.follower(server.ID))
+		case isLeader:
+			member.setProgress(inst.link.follower(server.ID))
 		}
 		if server.Suffrage == hraft.Voter {
 			s.Voters = append(s.Voters, member)
@@ -87,15 +87,15 @@ func (n *Node) Status() Status {
 	return s
 }
 
-// follows says what the leader knows of a follower.
-func (s *Server) follows(p peer) {
-	s.Contact, s.CaughtUp = p.contact, p.caughtUp
+// setProgress copies the leader's view of a follower into s.
+func (s *Server) setProgress(p peer) {
+	s.Contact, s.CaughtUp = p.lastContact, p.caughtUp
 	if p.match > 0 {
 		s.LastIndex = int64(p.match)
 	}
 }
 
-// nodeOf tells which node a server is, and which directory it has.
+// nodeOf returns a server's node ID and directory ID.
 func (n *Node) nodeOf(id hraft.ServerID) (metadata.BrokerID, protocol.UUID) {
 	node, directory, err := parseServerID(string(id))
 	if err == nil && node < 0 {

@@ -16,23 +16,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Names in Raft's directory, beside the segments (*.wal) and snapshots (*.snapshot).
+// File names in the Raft directory, besides segments (*.wal) and snapshots (*.snapshot).
 const (
 	lockFile     = "lock"
 	votesFile    = "votes"    // term and vote
 	segmentsFile = "segments" // which segments make up the log
 )
 
-// ErrCorrupt is returned when what is on disk can't be what was written there. Nothing is repaired
-// then: the log of a lone voter has no second copy.
+// ErrCorrupt is returned when the data on disk is not what was written. No repair is attempted, because a sole
+// voter's log has no other copy.
 var ErrCorrupt = errors.New("raft storage is corrupt")
 
 var errStorageClosed = errors.New("raft storage is closed")
 
-// storage is everything Raft keeps on disk: log, votes and snapshots, in one directory.
+// storage is Raft's on-disk state: log, votes and snapshots, in one directory.
 //
-// Invariant: after the first failed write or sync nothing is written any more. What the disk holds
-// then is unknown, and a sync that is tried again proves nothing.
+// Invariant: nothing is written after the first failed write or sync. The disk contents are unknown from then on,
+// and a retried sync proves nothing.
 type storage struct {
 	fs    vfs.FS
 	dir   string
@@ -42,23 +42,23 @@ type storage struct {
 	logs  *logStore
 	snaps *snapshotStore
 
-	running atomic.Bool // calls come from goroutines of Raft
-	writing stopwatch   // Raft's main goroutine writes the log or votes; snapshots are another's
+	running atomic.Bool // callers are Raft's goroutines
+	writing stopwatch   // times log and vote writes on Raft's main goroutine; excludes snapshots
 	failure atomic.Pointer[error]
 	failed  chan error // the first failure; capacity 1
 }
 
 type storageOptions struct {
-	fs           vfs.FS
-	dir          string
-	log          *slog.Logger
-	segmentBytes int
-	longLog      int64 // bytes of entries after which the log asks for a snapshot
+	fs            vfs.FS
+	dir           string
+	log           *slog.Logger
+	segmentBytes  int
+	snapshotBytes int64 // bytes of entries after which a snapshot is requested
 }
 
-// openStorage opens or makes the directory and repairs what a crash left half done.
+// openStorage opens or creates the directory and repairs incomplete writes left by a crash.
 func openStorage(o storageOptions) (_ *storage, err error) {
-	o.fs = vfs.NewPatient(o.fs, o.log)
+	o.fs = vfs.NewRetrying(o.fs, o.log)
 	s := &storage{fs: o.fs, dir: o.dir, log: o.log, failed: make(chan error, 1)}
 	if err := s.makeDir(); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func openStorage(o storageOptions) (_ *storage, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("open raft log in %s: %w", s.dir, err)
 	}
-	if s.logs, err = openLogStore(s, w, o.longLog); err != nil {
+	if s.logs, err = openLogStore(s, w, o.snapshotBytes); err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
 	s.snaps, err = openSnapshotStore(s)
@@ -105,11 +105,11 @@ func (s *storage) makeDir() error {
 	return s.fs.SyncDir(filepath.Dir(s.dir))
 }
 
-// openVotes opens the term and vote. They are made before anything else: a log without them has
-// lost them, and a voter that forgot its vote could vote twice.
+// openVotes opens the votes file. It is created before anything else, so a log without it has lost it, and a voter
+// that lost its vote could vote twice.
 func (s *storage) openVotes() (err error) {
 	if _, err := s.fs.Stat(s.path(segmentsFile)); err == nil {
-		if err := lostVotes(s.fs, s.dir); err != nil {
+		if err := checkVotes(s.fs, s.dir); err != nil {
 			return err
 		}
 	}
@@ -117,7 +117,7 @@ func (s *storage) openVotes() (err error) {
 	return err
 }
 
-// fail notes a failed write, unless it is nil, and returns it.
+// fail records a non-nil err as a fatal write failure and returns it.
 func (s *storage) fail(err error) error {
 	if err == nil || errors.Is(err, errStorageClosed) {
 		return err
@@ -128,8 +128,8 @@ func (s *storage) fail(err error) error {
 	return err
 }
 
-// syncError is a failed sync. It is final even when the disk was only full: what was written is no
-// longer known to be written, and the next sync would not tell.
+// syncError is a failed sync. It is fatal even if the disk was merely full: earlier writes may be lost, and a later
+// sync would not report that.
 type syncError struct{ error }
 
 func (e syncError) Unwrap() error { return e.error }
@@ -142,24 +142,24 @@ func (s *storage) failSync(err error) error {
 	return s.fail(syncError{err})
 }
 
-// isFull tells whether an error means that the disk is full and nothing worse.
+// isFull reports whether err is a recoverable disk-full error.
 func isFull(err error) bool {
 	_, sync := errors.AsType[syncError](err)
 	return !sync && vfs.IsNoSpace(err)
 }
 
-// broken returns the failure after which nothing may be written.
-func (s *storage) broken() error {
+// fatalErr returns the failure that forbids further writes, or nil.
+func (s *storage) fatalErr() error {
 	if err := s.failure.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// sparePanic is called after a failure for which Raft would panic: a term that can't be stored, a
-// committed entry that can't be read. The node knows of it by fail and will stop; only the
-// goroutine of Raft ends here, not the process.
-func (s *storage) sparePanic() {
+// exitRaftGoroutine ends the calling Raft goroutine after a failure on which Raft would panic, such as an unwritable
+// term or an unreadable committed entry. The failure has been reported through fail, so the node stops without
+// crashing the process.
+func (s *storage) exitRaftGoroutine() {
 	if s.running.Load() {
 		runtime.Goexit()
 	}
@@ -178,8 +178,7 @@ func (s *storage) close() error {
 	return errors.Join(append(errs, s.lock.Close())...)
 }
 
-// isNew tells whether the log was never begun. A term of 1 alone is what a crash in the middle of
-// begin leaves behind.
+// isNew reports whether the log was never initialized. A crash during bootstrap can leave term 1 without entries.
 func (s *storage) isNew() (bool, error) {
 	last, err := s.logs.LastIndex()
 	if err != nil {
@@ -193,8 +192,8 @@ func (s *storage) isNew() (bool, error) {
 	return last == 0 && len(snapshots) == 0 && term <= 1, err
 }
 
-// begin writes the first entry of a new log: the servers.
-func (s *storage) begin(servers hraft.Configuration) error {
+// bootstrap writes the first entry of a new log, the initial configuration.
+func (s *storage) bootstrap(servers hraft.Configuration) error {
 	if err := s.votes.SetUint64([]byte(termKey), 1); err != nil {
 		return err
 	}

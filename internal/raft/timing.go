@@ -6,54 +6,55 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// Timing is how fast a cluster finds another leader, and what that costs. A lone voter waits for
-// none of it. Fields left zero have the default in their comment.
+// Timing trades failover speed against overhead. None of it delays a sole voter. Zero fields take the defaults in
+// their comments.
 type Timing struct {
-	// Beat is how often the leader sends a heartbeat to each follower: 300 ms.
-	Beat time.Duration
-	// Heartbeat is for how long a follower hears nothing before it asks for votes: 1 s. That is for a leader
-	// whose machine hangs, or can't be reached. One whose process is gone is replaced at once (Node.Gone), so
-	// one that is only slow can be given time.
-	Heartbeat time.Duration
-	// Turn is how much later than the voter before it a follower asks for votes: 120 ms. Beat is no
-	// multiple of it, so two voters don't ask together if only one of them got the last heartbeat.
-	Turn time.Duration
-	// Election is for how long, at least, a candidate waits for votes before it asks again, at most
-	// twice as long: 1 s. A second round is rare. It does not run while a ballot is in progress (election.go).
+	// HeartbeatInterval is how often the leader sends a heartbeat to each follower: 300 ms.
+	HeartbeatInterval time.Duration
+	// HeartbeatTimeout is how long a follower waits without contact before it campaigns: 1 s. It covers a hung or
+	// unreachable leader. A dead process is replaced immediately (Node.ReportDead), so the timeout can be generous.
+	HeartbeatTimeout time.Duration
+	// Stagger is the delay between the campaigns of successive voters: 120 ms. HeartbeatInterval is not a multiple
+	// of it, so two voters do not collide if only one received the last heartbeat.
+	Stagger time.Duration
+	// Election is how long a candidate waits for votes before retrying, randomized up to twice that: 1 s. A second
+	// round is rare. The timer does not run while a ballot is in progress (election.go).
 	Election time.Duration
-	// Lease is how long a leader leads without hearing from a majority: 950 ms. It is less than
-	// Heartbeat, so that the old leader has stepped down when the next one is elected.
+	// Lease is how long a leader stays in office without contact from a majority: 950 ms. It is less than
+	// HeartbeatTimeout, so that the old leader steps down before a new one is elected.
 	Lease time.Duration
-	// Commit is how often, at least half as often, the leader looks whether a follower knows what is
-	// committed: 1 s. It tells each follower at once (link.tell), and this is for what got lost.
+	// Commit is the interval, randomized up to twice that, at which Raft resends the commit index: 1 s. It only
+	// covers lost messages, because link.broadcastCommit sends it immediately.
 	Commit time.Duration
-	// Stuck is for how long a leader's write, or what it does with a committed entry, may take
-	// before another has to lead: 4 s, because on slow disks an election costs far more than one slow write.
-	// It backs off after slow operations (stopwatch.exceeds).
-	Stuck time.Duration
+	// StallTimeout is how long a leader's write or entry application may take before it steps down: 4 s, because on
+	// slow disks an election costs far more than one slow write. It backs off after slow operations
+	// (stopwatch.exceeds).
+	StallTimeout time.Duration
 }
 
 func (t *Timing) setDefaults() {
-	setDefault(&t.Beat, 300*time.Millisecond)
-	setDefault(&t.Heartbeat, time.Second)
-	setDefault(&t.Turn, 120*time.Millisecond)
+	setDefault(&t.HeartbeatInterval, 300*time.Millisecond)
+	setDefault(&t.HeartbeatTimeout, time.Second)
+	setDefault(&t.Stagger, 120*time.Millisecond)
 	setDefault(&t.Election, time.Second)
 	setDefault(&t.Lease, 950*time.Millisecond)
 	setDefault(&t.Commit, time.Second)
-	setDefault(&t.Stuck, 4*time.Second)
+	setDefault(&t.StallTimeout, 4*time.Second)
 }
 
 func (t *Timing) configure(c *hraft.Config) {
-	c.HeartbeatTimeout, c.ElectionTimeout = t.Heartbeat, t.Election
+	c.HeartbeatTimeout, c.ElectionTimeout = t.HeartbeatTimeout, t.Election
 	c.LeaderLeaseTimeout, c.CommitTimeout = t.Lease, t.Commit
 }
 
-// leading is the time-out that Raft has on a leader. By itself that sends a heartbeat after a tenth to a
-// fifth of it: only if none was sent for longer than Beat.
-func (t *Timing) leading() time.Duration { return max(12*t.Beat, t.Heartbeat) }
+// leaderTimeout is Raft's heartbeat timeout on the leader. Raft sends its own heartbeat after a tenth to a fifth of
+// it, so only if none was sent within HeartbeatInterval.
+func (t *Timing) leaderTimeout() time.Duration {
+	return max(12*t.HeartbeatInterval, t.HeartbeatTimeout)
+}
 
-// set gives Raft another time-out for heartbeats, if it is another one.
-func (t *Timing) set(r *hraft.Raft, heartbeat time.Duration) {
+// setHeartbeatTimeout reloads Raft's timeouts if they differ.
+func (t *Timing) setHeartbeatTimeout(r *hraft.Raft, heartbeat time.Duration) {
 	election := max(t.Election, heartbeat)
 	if c := r.ReloadableConfig(); c.HeartbeatTimeout != heartbeat || c.ElectionTimeout != election {
 		c.HeartbeatTimeout, c.ElectionTimeout = heartbeat, election
@@ -61,9 +62,9 @@ func (t *Timing) set(r *hraft.Raft, heartbeat time.Duration) {
 	}
 }
 
-// lookNow has a leader send heartbeats now, and a follower look now for how long its leader has been
-// silent. Raft does so when it is told that its time-out got shorter.
-func lookNow(r *hraft.Raft) {
+// forceHeartbeatTick makes a leader send heartbeats, and a follower check its heartbeat timeout, immediately. Raft
+// does both when its timeout is shortened.
+func forceHeartbeatTick(r *hraft.Raft) {
 	c := r.ReloadableConfig()
 	c.HeartbeatTimeout--
 	reload(r, c)

@@ -8,31 +8,30 @@ import (
 	hraft "github.com/hashicorp/raft"
 )
 
-// Verify returns the term in which this node leads. A majority of the voters has confirmed it for the
-// time since, or a later one: what this node knew then was the newest. Often the last heartbeats have
-// told, and nobody has to be asked.
+// Verify returns the term in which this node leads, once a majority of voters has confirmed its leadership at since
+// or later. Its state was therefore current at that time. Recent heartbeats often suffice, so that no request is
+// needed.
 //
-// Raft's own check counts each answer that arrives after its call. A process that was stopped for a while
-// may find answers that were sent before, while another server has become the leader. It also counts
-// servers that don't vote.
+// Raft's VerifyLeader is not used because it counts any response that arrives after the call. A process that was
+// paused may read responses sent before another leader was elected. It also counts non-voters.
 func (n *Node) Verify(ctx context.Context, since time.Time) (term uint64, err error) {
-	for asked := false; ; asked = true {
+	for requested := false; ; requested = true {
 		changed := n.changed.wait()
 		n.mu.Lock()
-		inst, leads := n.instance, n.leader && !n.stuck
+		inst, isLeader := n.instance, n.leader && !n.stalled
 		n.mu.Unlock()
-		if inst == nil || !leads {
-			return 0, n.whyNot()
+		if inst == nil || !isLeader {
+			return 0, n.unavailableReason()
 		}
-		answered := inst.link.answers.wait()
-		if term, ok := n.confirmed(inst, since); ok {
+		responded := inst.link.activity.wait()
+		if term, ok := n.isConfirmed(inst, since); ok {
 			return term, nil
 		}
-		if !asked {
-			lookNow(inst.raft)
+		if !requested {
+			forceHeartbeatTick(inst.raft)
 		}
 		select {
-		case <-answered:
+		case <-responded:
 		case <-changed:
 		case <-ctx.Done():
 			return 0, fmt.Errorf("%w: %w", ErrOutcomeUnknown, context.Cause(ctx))
@@ -40,11 +39,11 @@ func (n *Node) Verify(ctx context.Context, since time.Time) (term uint64, err er
 	}
 }
 
-// confirmed returns the term in which this node leads, and whether a majority has confirmed that for the
-// time since or a later one.
-func (n *Node) confirmed(inst *instance, since time.Time) (term uint64, ok bool) {
+// isConfirmed returns the current term and reports whether a majority has confirmed this node's leadership at since
+// or later.
+func (n *Node) isConfirmed(inst *instance, since time.Time) (term uint64, ok bool) {
 	r, now := inst.raft, time.Now()
 	term = r.CurrentTerm()
-	at := inst.link.confirmed(term, inst.servers(), n.id, now)
+	at := inst.link.quorumConfirmedAt(term, inst.servers(), n.id, now)
 	return term, !at.Before(since) && r.State() == hraft.Leader && r.CurrentTerm() == term
 }

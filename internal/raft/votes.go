@@ -12,9 +12,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// The file of term and vote has two slots of 4 KiB. A change is written to the slot that holds the
-// older state, so that a torn write leaves the newer one, and costs one write and one fdatasync
-// without allocating space: a full disk doesn't keep a node from voting.
+// The votes file has two 4 KiB slots. Each change overwrites the older slot, so a torn write leaves the newer one
+// intact. It costs one write and one fdatasync and allocates no space, so a node with a full disk can still vote.
 //
 //	slot:  sequence u64 | length u32 | crc32c u32 (of sequence and values) | values
 //	value: key length u16 | key | value length u16 | value          numbers are big-endian
@@ -30,16 +29,16 @@ const (
 	voteKey     = "LastVoteCand"
 )
 
-// Keys of this package's own.
+// Keys used by this package.
 const (
-	// serverKey is the id of the directory that names the server: 16 bytes. It is lost with the vote,
-	// so that a server which forgot its vote comes back as another.
+	// serverKey holds the server's 16-byte directory ID. It is lost together with the vote, so a server that lost
+	// its vote returns as a different server.
 	serverKey = "Server"
-	// waitsKey is there while the log has no entry because the server waits to be made a member: a
-	// log without entries has else lost them.
-	waitsKey = "Waits"
-	// lostKey has the directory ids of the voters that Recover left behind.
-	lostKey = "Lost"
+	// awaitBootstrapKey is set while the log is empty because the server is waiting to be added. Without it, an
+	// empty log has lost its entries.
+	awaitBootstrapKey = "Waits"
+	// evictedKey holds the directory IDs of the voters that Recover removed.
+	evictedKey = "Lost"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -50,9 +49,9 @@ type votes struct {
 	s *storage
 	f vfs.File
 
-	turn     chan struct{} // of who writes; takes one
-	sequence uint64        // of the newest slot; it lies at slot sequence % 2
-	held     bool          // values has a change that isn't on disk
+	writeLock chan struct{} // held by the writer; capacity 1
+	sequence  uint64        // of the newest slot, which is at position sequence % 2
+	dirty     bool          // values has an unwritten change
 
 	mu     sync.Mutex
 	values map[string][]byte
@@ -99,17 +98,17 @@ func appendBytes(b, p []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(len(p))), p...)
 }
 
-// decodeVotes reads a file of term and vote.
+// decodeVotes decodes a votes file.
 func decodeVotes(b []byte, name string) (*votes, error) {
-	v := &votes{values: map[string][]byte{}, turn: make(chan struct{}, 1)}
+	v := &votes{values: map[string][]byte{}, writeLock: make(chan struct{}, 1)}
 	if err := v.decode(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return v, nil
 }
 
-// decode takes the newest valid slot. A slot whose checksum is right holds a vote: one that can't
-// be read is an error, for the slot before it knows less.
+// decode loads the newest valid slot. An undecodable slot with a correct checksum is an error, because falling back
+// to the older slot could lose a vote.
 func (v *votes) decode(b []byte) error {
 	found := false
 	for len(b) >= slotSize {
@@ -123,7 +122,7 @@ func (v *votes) decode(b []byte) error {
 		sequence := binary.BigEndian.Uint64(slot)
 		values, ok := decodeValues(slot[slotHeader : slotHeader+n])
 		if !ok {
-			return notUnderstood("votes", fmt.Errorf("the values of slot %d can't be decoded",
+			return unsupportedFormat("votes", fmt.Errorf("cannot decode slot %d",
 				sequence%2))
 		}
 		if !found || sequence > v.sequence {
@@ -131,7 +130,7 @@ func (v *votes) decode(b []byte) error {
 		}
 	}
 	if !found {
-		return fmt.Errorf("%w: no slot is valid", ErrCorrupt)
+		return fmt.Errorf("%w: no valid slot", ErrCorrupt)
 	}
 	return nil
 }
@@ -163,42 +162,42 @@ func cutBytes(b []byte) (p, rest []byte, ok bool) {
 	return b[2:n], b[n:], true
 }
 
-// Set stores a value durably. Raft sets the term of a vote and then its candidate, and votes after
-// both: the first is kept in memory until the second comes, which spares an fsync.
+// Set stores a value durably. Raft sets a vote's term and then its candidate before it responds, so the term is
+// buffered until the candidate arrives, which saves an fsync.
 func (v *votes) Set(key, value []byte) error {
 	if n := len(value); n > 1024 {
 		return fmt.Errorf("value of %d bytes for %s is too long", n, key)
 	}
-	v.turn <- struct{}{}
-	defer func() { <-v.turn }()
-	if old, ok := v.values[string(key)]; ok && !v.held && bytes.Equal(old, value) {
+	v.writeLock <- struct{}{}
+	defer func() { <-v.writeLock }()
+	if old, ok := v.values[string(key)]; ok && !v.dirty && bytes.Equal(old, value) {
 		return nil
 	}
 	v.mu.Lock()
 	v.values[string(key)] = bytes.Clone(value)
 	v.mu.Unlock()
-	v.held = string(key) == voteTermKey
-	if v.held {
+	v.dirty = string(key) == voteTermKey
+	if v.dirty {
 		return nil
 	}
 	return v.write()
 }
 
-// begun notes that the log has entries.
-func (v *votes) begun() error {
-	v.turn <- struct{}{}
-	defer func() { <-v.turn }()
-	if v.values[waitsKey] == nil {
+// markInitialized records that the log has entries.
+func (v *votes) markInitialized() error {
+	v.writeLock <- struct{}{}
+	defer func() { <-v.writeLock }()
+	if v.values[awaitBootstrapKey] == nil {
 		return nil
 	}
 	v.mu.Lock()
-	delete(v.values, waitsKey)
+	delete(v.values, awaitBootstrapKey)
 	v.mu.Unlock()
 	return v.write()
 }
 
 func (v *votes) write() error {
-	if err := v.s.broken(); err != nil {
+	if err := v.s.fatalErr(); err != nil {
 		return err
 	}
 	v.s.writing.begin()
@@ -221,7 +220,7 @@ func (v *votes) Get(key []byte) ([]byte, error) {
 func (v *votes) SetUint64(key []byte, n uint64) error {
 	err := v.Set(key, binary.BigEndian.AppendUint64(nil, n))
 	if err != nil && string(key) == termKey {
-		v.s.sparePanic()
+		v.s.exitRaftGoroutine()
 	}
 	return err
 }
@@ -238,8 +237,8 @@ func (v *votes) GetUint64(key []byte) (uint64, error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// isFor reports whether a candidate had this server's vote in the current term.
-func (v *votes) isFor(candidate []byte) bool {
+// votedFor reports whether this server voted for candidate in the current term.
+func (v *votes) votedFor(candidate []byte) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return bytes.Equal(v.values[voteTermKey], v.values[termKey]) &&

@@ -1,12 +1,12 @@
-// Package record knows the bytes of a record batch, the unit that a producer sends, the log stores
-// and a consumer fetches (format v2, the only one: "magic" 2).
+// Package record implements the Kafka record batch, the unit that producers send, the log stores and consumers
+// fetch. Only format v2 (magic 2) is supported.
 //
-// Batch is a view over one batch's bytes: its header is read and patched in place and its records
-// are never copied. Validate judges what a producer sent, Reader walks the records of a batch,
-// compressed or not, and Builder makes batches. Filter makes what compaction leaves of one.
+// Batch is a zero-copy view of one batch whose header is read and patched in place. Validate checks produced
+// batches, Reader iterates over compressed or uncompressed records, Builder builds batches, and Filter rewrites them
+// for compaction.
 //
-// Invariant: nothing here allocates or loops in proportion to a number that was read from the
-// input. Work is bounded by the bytes present, or, behind a compression, by the caps of Limits.
+// Invariant: no allocation or loop is proportional to a number read from the input. Work is bounded by the bytes
+// present or, for compressed data, by Limits.
 package record
 
 import (
@@ -62,14 +62,13 @@ const (
 
 	// HeaderSize is the size of a batch's header, and of an empty batch.
 	HeaderSize = 61
-	// LengthOverhead is the part of a batch that its length field doesn't count: base offset and
-	// length.
+	// LengthOverhead is the size of the base offset and length fields, which the length field excludes.
 	LengthOverhead = 12
-	// Magic is the format that every batch here has.
+	// Magic is the only supported format version.
 	Magic = 2
 
-	// minLegacyLength is the smallest length field that formats 0 and 1 can have: what is shorter
-	// is no message at all, zeroed file space for one.
+	// minLegacyLength is the smallest valid length in formats 0 and 1. Anything shorter, such as zeroed file space,
+	// is not a message.
 	minLegacyLength = 14
 )
 
@@ -82,10 +81,10 @@ const (
 	attrUnused        = ^0x7f
 )
 
-// Offset is the place of a record in its partition.
+// Offset is the position of a record in its partition.
 type Offset int64
 
-// LeaderEpoch counts the leaders of a partition; -1 is none.
+// LeaderEpoch is a partition's leader epoch; -1 means none.
 type LeaderEpoch int32
 
 // ProducerID identifies an idempotent or transactional producer; -1 is none.
@@ -94,7 +93,7 @@ type ProducerID int64
 // ProducerEpoch fences older incarnations of a producer; -1 is none.
 type ProducerEpoch int16
 
-// What a header holds where a batch has no such thing.
+// Sentinel values for absent header fields.
 const (
 	NoProducerID    ProducerID    = -1
 	NoProducerEpoch ProducerEpoch = -1
@@ -103,26 +102,25 @@ const (
 	NoTimestamp     int64         = -1
 )
 
-// TimestampType says who set a batch's timestamps.
+// TimestampType indicates whether the producer or the broker set a batch's timestamps.
 type TimestampType int8
 
 const (
-	// CreateTime: each record has the time its producer gave it.
+	// CreateTime means each record has the timestamp set by its producer.
 	CreateTime TimestampType = 0
-	// LogAppendTime: all records have the time of the append, the batch's max timestamp.
+	// LogAppendTime means all records have the append time, stored as the batch's max timestamp.
 	LogAppendTime TimestampType = 1
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Batch is a view of one batch: exactly its bytes, header included. Next makes one and checks that
-// the header is there and agrees with the length; the accessors rely on it.
+// Batch is a view of exactly one batch, including its header. The accessors assume a complete header that agrees
+// with the length, which Next verifies.
 type Batch []byte
 
-// Next cuts the first batch off b. It checks size and magic and nothing else: neither the CRC nor
-// the records were looked at. An error of kind Incomplete says that b ends before the batch does (b
-// may be empty), one of kind UnsupportedFormat that the batch has magic 0 or 1, one of kind Corrupt
-// that these bytes are no batch.
+// Next splits the first batch off b. It checks only size and magic, not the CRC or the records. The error's kind is
+// Incomplete if b is empty or ends within the batch, UnsupportedFormat for magic 0 or 1, and Corrupt if b does not
+// start with a batch.
 func Next(b []byte) (batch Batch, rest []byte, err error) {
 	if len(b) < LengthOverhead {
 		return nil, b, errIncomplete
@@ -147,8 +145,8 @@ func Next(b []byte) (batch Batch, rest []byte, err error) {
 	return Batch(b[:n:n]), b[n:], nil
 }
 
-// PeekSize tells how many bytes a batch has, from at least its first 12 bytes: for readers of
-// files, which must know how much to read. It checks nothing but that a batch can have this size.
+// PeekSize returns the size of a batch from its first 12 bytes, so file readers know how much to read. It only
+// checks that the size is plausible.
 func PeekSize(b []byte) (int64, error) {
 	if len(b) < LengthOverhead {
 		return 0, errIncomplete
@@ -168,36 +166,34 @@ func (b Batch) put64(pos int, v int64) { binary.BigEndian.PutUint64(b[pos:], uin
 func (b Batch) put32(pos int, v int32) { binary.BigEndian.PutUint32(b[pos:], uint32(v)) }
 func (b Batch) put16(pos int, v int16) { binary.BigEndian.PutUint16(b[pos:], uint16(v)) }
 
-// BaseOffset is the offset of the first record that was built into the batch. Compaction may have
-// removed that record.
+// BaseOffset returns the offset of the batch's original first record, which compaction may have removed.
 func (b Batch) BaseOffset() Offset { return Offset(b.int64(posBaseOffset)) }
 
-// LastOffset is the offset of the last record that was built into the batch. Compaction may have
-// removed that record.
+// LastOffset returns the offset of the batch's original last record, which compaction may have removed.
 func (b Batch) LastOffset() Offset { return b.BaseOffset() + Offset(b.LastOffsetDelta()) }
 
-// NextOffset is the first offset after the batch.
+// NextOffset returns the first offset after the batch.
 func (b Batch) NextOffset() Offset { return b.LastOffset() + 1 }
 
-// LastOffsetDelta is the last offset less the base offset.
+// LastOffsetDelta returns the last offset minus the base offset.
 func (b Batch) LastOffsetDelta() int32 { return b.int32(posLastDelta) }
 
-// Length is the length field: the batch's size without its first 12 bytes.
+// Length returns the length field, which is the batch size minus LengthOverhead.
 func (b Batch) Length() int32 { return b.int32(posLength) }
 
-// Size is the number of bytes of the whole batch.
+// Size returns the size of the whole batch in bytes.
 func (b Batch) Size() int { return len(b) }
 
-// LeaderEpoch is the epoch of the leader that appended the batch.
+// LeaderEpoch returns the epoch of the leader that appended the batch.
 func (b Batch) LeaderEpoch() LeaderEpoch { return LeaderEpoch(b.int32(posLeaderEpoch)) }
 
-// CRC is the checksum that the header holds.
+// CRC returns the checksum stored in the header.
 func (b Batch) CRC() uint32 { return binary.BigEndian.Uint32(b[posCRC:]) }
 
-// Checksum computes the checksum that the header should hold.
+// Checksum computes the batch's checksum.
 func (b Batch) Checksum() uint32 { return crc32.Checksum(b[posAttributes:], castagnoli) }
 
-// CheckCRC returns an error of kind Corrupt where the checksum is wrong.
+// CheckCRC returns an error of kind Corrupt if the stored checksum is wrong.
 func (b Batch) CheckCRC() error {
 	if b.CRC() != b.Checksum() {
 		return errChecksum
@@ -205,13 +201,13 @@ func (b Batch) CheckCRC() error {
 	return nil
 }
 
-// Attributes is the raw attribute field.
+// Attributes returns the raw attributes field.
 func (b Batch) Attributes() int16 { return b.int16(posAttributes) }
 
-// Codec is the compression of the records. Values 5 to 7 exist on the wire and name no codec.
+// Codec returns the compression codec. Values 5 to 7 can appear on the wire but are invalid.
 func (b Batch) Codec() Codec { return Codec(b.Attributes() & attrCodec) }
 
-// TimestampType says whether records have their own timestamps.
+// TimestampType returns the batch's timestamp type.
 func (b Batch) TimestampType() TimestampType {
 	if b.Attributes()&attrLogAppendTime != 0 {
 		return LogAppendTime
@@ -219,15 +215,15 @@ func (b Batch) TimestampType() TimestampType {
 	return CreateTime
 }
 
-// IsTransactional tells whether the batch, data or marker, belongs to a transaction.
+// IsTransactional reports whether the batch, data or marker, belongs to a transaction.
 func (b Batch) IsTransactional() bool { return b.Attributes()&attrTransactional != 0 }
 
-// IsControl tells whether the batch holds a control record, such as a transaction marker, which
-// consumers never see.
+// IsControl reports whether the batch holds a control record, such as a transaction marker, which applications never
+// see.
 func (b Batch) IsControl() bool { return b.Attributes()&attrControl != 0 }
 
-// DeleteHorizon is the time in ms from which compaction may drop the batch's tombstones or marker
-// (KIP-534), and whether the batch has one.
+// DeleteHorizon returns the time in ms after which compaction may remove the batch's tombstones or marker (KIP-534),
+// and whether it is set.
 func (b Batch) DeleteHorizon() (ms int64, ok bool) {
 	if b.Attributes()&attrDeleteHorizon == 0 {
 		return NoTimestamp, false
@@ -235,27 +231,27 @@ func (b Batch) DeleteHorizon() (ms int64, ok bool) {
 	return b.int64(posBaseTimestamp), true
 }
 
-// BaseTimestamp is what the records' timestamp deltas are added to, in ms. In a batch with a delete
-// horizon, it is that.
+// BaseTimestamp returns the base of the records' timestamp deltas, in ms. If the batch has a delete horizon, that is
+// the base.
 func (b Batch) BaseTimestamp() int64 { return b.int64(posBaseTimestamp) }
 
-// MaxTimestamp is the largest timestamp of the batch's records in ms, or the append time; -1 where
-// no record has one.
+// MaxTimestamp returns the largest record timestamp or the append time, in ms. It is -1 if no record has a
+// timestamp.
 func (b Batch) MaxTimestamp() int64 { return b.int64(posMaxTimestamp) }
 
-// ProducerID is the producer that wrote the batch, or NoProducerID.
+// ProducerID returns the producer that wrote the batch, or NoProducerID.
 func (b Batch) ProducerID() ProducerID { return ProducerID(b.int64(posProducerID)) }
 
-// HasProducerID tells whether the batch comes from an idempotent or transactional producer.
+// HasProducerID reports whether the batch comes from an idempotent or transactional producer.
 func (b Batch) HasProducerID() bool { return b.ProducerID() > NoProducerID }
 
-// ProducerEpoch is the producer's epoch.
+// ProducerEpoch returns the producer's epoch.
 func (b Batch) ProducerEpoch() ProducerEpoch { return ProducerEpoch(b.int16(posProducerEpoch)) }
 
-// BaseSequence is the producer's sequence number of the first record that was built into the batch.
+// BaseSequence returns the sequence number of the batch's original first record.
 func (b Batch) BaseSequence() int32 { return b.int32(posBaseSequence) }
 
-// LastSequence is the producer's sequence number of the last record that was built into the batch.
+// LastSequence returns the sequence number of the batch's original last record, or NoSequence.
 func (b Batch) LastSequence() int32 {
 	if s := b.BaseSequence(); s != NoSequence {
 		return AddSequence(s, b.LastOffsetDelta())
@@ -263,7 +259,7 @@ func (b Batch) LastSequence() int32 {
 	return NoSequence
 }
 
-// AddSequence adds to a sequence number. After the largest int32 comes 0.
+// AddSequence returns seq+n, wrapping from MaxInt32 to 0.
 func AddSequence(seq, n int32) int32 {
 	if seq > math.MaxInt32-n {
 		return n - (math.MaxInt32 - seq) - 1
@@ -271,20 +267,19 @@ func AddSequence(seq, n int32) int32 {
 	return seq + n
 }
 
-// Count is the number of records the header claims. In a batch that was compacted it is smaller
-// than the span of offsets.
+// Count returns the record count in the header. After compaction it can be smaller than the offset range.
 func (b Batch) Count() int32 { return b.int32(posCount) }
 
-// Payload is what follows the header: the records, or the compressed stream of them.
+// Payload returns the records, possibly compressed, that follow the header.
 func (b Batch) Payload() []byte { return b[HeaderSize:] }
 
-// SetBaseOffset moves the batch. The CRC doesn't cover it.
+// SetBaseOffset sets the base offset, which the CRC does not cover.
 func (b Batch) SetBaseOffset(o Offset) { b.put64(posBaseOffset, int64(o)) }
 
-// SetLeaderEpoch stamps the batch with the epoch of its leader. The CRC doesn't cover it.
+// SetLeaderEpoch sets the leader epoch, which the CRC does not cover.
 func (b Batch) SetLeaderEpoch(e LeaderEpoch) { b.put32(posLeaderEpoch, int32(e)) }
 
-// SetAppendTime gives all records the time ms, in place of their own, and corrects the CRC.
+// SetAppendTime switches the batch to LogAppendTime with timestamp ms and updates the CRC.
 func (b Batch) SetAppendTime(ms int64) {
 	b.setMaxTimestamp(LogAppendTime, ms)
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// emptyHeader is a batch without records, with distinct values in all fields.
+// emptyHeader returns a batch without records, with distinct values in all fields.
 func emptyHeader() Batch {
 	b := make(Batch, HeaderSize)
 	b.put64(posBaseOffset, 1000)
@@ -159,7 +159,7 @@ func TestParseCodec(t *testing.T) {
 	}
 }
 
-// kindOf is the kind of an error, or 0.
+// kindOf returns the kind of an error, or 0.
 func kindOf(err error) Kind {
 	var e *Error
 	if errors.As(err, &e) {

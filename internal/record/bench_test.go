@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// plainBatch is an uncompressed batch of n records with a value of size bytes.
+// plainBatch returns an uncompressed batch of n records with values of size bytes.
 func plainBatch(n, size int, now int64) Batch {
 	b := make(Batch, HeaderSize)
 	b[posMagic] = Magic
@@ -57,7 +57,7 @@ func BenchmarkValidatePlain(bm *testing.B) {
 	}
 }
 
-// textBatch is a batch of n records of about size bytes that look like lines of a log.
+// textBatch returns a batch of n records of about size bytes that resemble log lines.
 func textBatch(c Codec, n, size int) Batch {
 	r := newRand(5)
 	b := NewBuilder(c, 0)

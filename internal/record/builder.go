@@ -2,8 +2,7 @@ package record
 
 import "math"
 
-// Builder makes a batch of records. Its zero value isn't usable; NewBuilder makes one, which can be
-// used again after Reset.
+// Builder builds a record batch. Create one with NewBuilder and call Reset to reuse it.
 type Builder struct {
 	codec     Codec
 	level     int
@@ -19,14 +18,14 @@ type Builder struct {
 // NewBuilder returns a builder of batches with the given compression; level is as in Rules.
 func NewBuilder(c Codec, level int) *Builder {
 	if !c.Valid() {
-		panic("BUG: a batch can't be built with codec " + c.String())
+		panic("BUG: cannot build a batch with codec " + c.String())
 	}
 	b := &Builder{codec: c, level: level}
 	b.Reset()
 	return b
 }
 
-// Reset begins a new batch: base offset 0, no leader epoch, no producer, CreateTime.
+// Reset starts a new batch with base offset 0, no leader epoch, no producer and CreateTime.
 func (b *Builder) Reset() {
 	if cap(b.b) < HeaderSize {
 		b.b = make([]byte, HeaderSize, 1<<10)
@@ -42,14 +41,13 @@ func (b *Builder) Reset() {
 
 func (b *Builder) header() Batch { return Batch(b.b) }
 
-// SetBaseOffset sets the offset that AppendAt's offsets are relative to. It comes before the first
-// record.
+// SetBaseOffset sets the batch's base offset. It must be called before the first record is added.
 func (b *Builder) SetBaseOffset(o Offset) { b.header().SetBaseOffset(o) }
 
 // SetLeaderEpoch sets the leader epoch.
 func (b *Builder) SetLeaderEpoch(e LeaderEpoch) { b.header().SetLeaderEpoch(e) }
 
-// SetProducer makes it the batch of a producer; transactional puts it into the producer's open
+// SetProducer sets the producer fields. If transactional is true, the batch is part of the producer's open
 // transaction.
 func (b *Builder) SetProducer(id ProducerID, epoch ProducerEpoch, sequence int32,
 	transactional bool,
@@ -61,7 +59,7 @@ func (b *Builder) SetProducer(id ProducerID, epoch ProducerEpoch, sequence int32
 	b.attribute(attrTransactional, transactional)
 }
 
-// setControl makes it a control batch.
+// setControl marks the batch as a control batch.
 func (b *Builder) setControl() { b.attribute(attrControl, true) }
 
 func (b *Builder) attribute(bit int16, on bool) {
@@ -73,14 +71,13 @@ func (b *Builder) attribute(bit int16, on bool) {
 	h.put16(posAttributes, a)
 }
 
-// Count is the number of records so far.
+// Count returns the number of records added so far.
 func (b *Builder) Count() int { return int(b.count) }
 
-// Size is the size of the batch so far, before compression.
+// Size returns the current uncompressed size of the batch.
 func (b *Builder) Size() int { return len(b.b) }
 
-// SizeWith is the size that the batch, before compression, would have with one more record: an
-// upper bound.
+// SizeWith returns an upper bound on the uncompressed size after adding the given record.
 func (b *Builder) SizeWith(key, value []byte, headers ...Header) int {
 	// length, attributes, timestamp, offset
 	n := len(b.b) + maxVarint32Size + 1 + 10 + maxVarint32Size
@@ -97,7 +94,7 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers ...Header) 
 	b.AppendAt(b.header().BaseOffset()+Offset(b.last)+1, timestamp, key, value, headers...)
 }
 
-// AppendAt adds a record at an offset of choice, larger than that of the one before.
+// AppendAt adds a record at offset o, which must be greater than the previous record's.
 func (b *Builder) AppendAt(o Offset, timestamp int64, key, value []byte, headers ...Header) {
 	tail := appendField(b.rec[:0], key)
 	tail = appendField(tail, value)
@@ -111,11 +108,11 @@ func (b *Builder) AppendAt(o Offset, timestamp int64, key, value []byte, headers
 	b.append(o, timestamp, 0, tail)
 }
 
-// append adds a record whose part from the key's length on is encoded already.
+// append adds a record. tail is its encoding from the key length onward.
 func (b *Builder) append(o Offset, timestamp int64, attributes int8, tail []byte) {
 	delta := int64(o - b.header().BaseOffset())
 	if delta <= int64(b.last) || delta > math.MaxInt32 {
-		panic("BUG: the offsets of a batch must rise and fit 31 bits")
+		panic("BUG: batch offset deltas must increase and fit in 31 bits")
 	}
 	if b.count == 0 && !b.baseFixed {
 		b.base = timestamp
@@ -140,11 +137,11 @@ func appendField(b, f []byte) []byte {
 	return append(b, f...)
 }
 
-// Build finishes the batch and returns it in memory of its own. A batch needs at least one record.
-// The builder needs a Reset before it is used again.
+// Build returns the finished batch in newly allocated memory. It panics if there are no records. Call Reset before
+// reusing the builder.
 func (b *Builder) Build() Batch {
 	if b.count == 0 {
-		panic("BUG: a batch without records")
+		panic("BUG: batch has no records")
 	}
 	h := b.header()
 	h.put64(posBaseTimestamp, b.base)
@@ -154,8 +151,7 @@ func (b *Builder) Build() Batch {
 	return compress(h, b.codec, b.level)
 }
 
-// compress copies a plain batch with its records in a codec, and completes its length, attributes
-// and CRC.
+// compress returns a copy of an uncompressed batch compressed with c, with length, attributes and CRC filled in.
 func compress(h Batch, c Codec, level int) Batch {
 	if c == None {
 		b := append(make(Batch, 0, len(h)), h...)

@@ -2,15 +2,14 @@ package record
 
 import "runtime"
 
-// slots bounds how many batches are decompressed for validation at a time, and so the memory that
-// decoders hold.
-var slots = make(chan struct{}, max(4, 2*runtime.GOMAXPROCS(0)))
+// decompressSlots limits concurrent decompression during validation, and thus the decoders' memory.
+var decompressSlots = make(chan struct{}, max(4, 2*runtime.GOMAXPROCS(0)))
 
-// checkCompressed walks the records of a compressed batch in a window that no record makes larger.
-// If out is set it gets the records.
+// checkCompressed validates the records of a compressed batch. Large records do not grow the window. If out is not
+// nil, the decompressed records are written to it.
 func (r *Rules) checkCompressed(b Batch, out encoder) (maxTimestamp int64, err error) {
-	slots <- struct{}{}
-	defer func() { <-slots }()
+	decompressSlots <- struct{}{}
+	defer func() { <-decompressSlots }()
 	s := newStream()
 	defer s.release()
 	if err := s.open(b, r.Limits); err != nil {
@@ -19,7 +18,7 @@ func (r *Rules) checkCompressed(b Batch, out encoder) (maxTimestamp int64, err e
 	if out != nil {
 		s.tee = out
 	}
-	var w walk
+	var w recordValidator
 	w.init(b, r)
 	for w.next < w.count {
 		if err := s.fill(); err != nil {
@@ -33,8 +32,8 @@ func (r *Rules) checkCompressed(b Batch, out encoder) (maxTimestamp int64, err e
 		if n > 0 || w.next == w.count {
 			continue
 		}
-		// Not one whole record: it is large, or the stream ended in it.
-		if s.ended() {
+		// No complete record: it is either large or truncated.
+		if s.atEOF() {
 			break
 		}
 		if s.w-s.r >= windowSize {
@@ -43,16 +42,15 @@ func (r *Rules) checkCompressed(b Batch, out encoder) (maxTimestamp int64, err e
 			}
 		}
 	}
-	left, err := s.drained()
+	remaining, err := s.drain()
 	if err != nil {
 		return 0, err
 	}
-	return w.maxTimestamp, w.end(left)
+	return w.maxTimestamp, w.end(remaining)
 }
 
-// largeRecord checks the record at the front of s field by field: it never is in the window as a
-// whole.
-func (w *walk) largeRecord(s *stream) error {
+// largeRecord validates the next record of s field by field, without buffering all of it.
+func (w *recordValidator) largeRecord(s *stream) error {
 	size, _, ok, err := s.varint()
 	if err != nil {
 		return err
@@ -67,66 +65,65 @@ func (w *walk) largeRecord(s *stream) error {
 		return w.malformed()
 	}
 	s.r += i
-	body := fields{s: s, left: int(size) - i}
-	body.bytes(keySize, -1)
-	body.bytes(body.varint(), -1)
+	body := fieldReader{s: s, remaining: int(size) - i}
+	body.skipBytes(keySize, -1)
+	body.skipBytes(body.varint(), -1)
 	headers := body.varint()
-	if headers < 0 || int(headers) > body.left/2 {
-		body.bad = true
+	if headers < 0 || int(headers) > body.remaining/2 {
+		body.malformed = true
 	}
 	for range headers {
-		if body.bad || body.err != nil {
+		if body.malformed || body.err != nil {
 			break
 		}
-		body.bytes(body.varint(), 0)
-		body.bytes(body.varint(), -1)
+		body.skipBytes(body.varint(), 0)
+		body.skipBytes(body.varint(), -1)
 	}
 	if body.err != nil {
 		return body.err
 	}
-	if body.bad || body.left != 0 {
+	if body.malformed || body.remaining != 0 {
 		return w.malformed()
 	}
 	return w.record(offsetDelta, timestampDelta, keySize >= 0)
 }
 
-// fields reads the rest of a record's body from a stream. After an error, or once bad, it does
-// nothing.
-type fields struct {
-	s    *stream
-	left int // of the body
-	bad  bool
-	err  error
+// fieldReader reads the rest of a record body from a stream. Once err or malformed is set, its methods do nothing.
+type fieldReader struct {
+	s         *stream
+	remaining int // bytes left in the body
+	malformed bool
+	err       error
 }
 
-func (f *fields) varint() int32 {
-	if f.bad || f.err != nil {
+func (f *fieldReader) varint() int32 {
+	if f.malformed || f.err != nil {
 		return 0
 	}
 	v, n, ok, err := f.s.varint()
-	f.left -= n
+	f.remaining -= n
 	f.err = err
-	f.bad = !ok || f.left < 0
+	f.malformed = !ok || f.remaining < 0
 	return v
 }
 
-// bytes passes a field of n bytes; negative sizes down to least are null.
-func (f *fields) bytes(n, least int32) {
-	if f.bad || f.err != nil {
+// skipBytes skips a field of n bytes. Negative sizes down to minSize mean null.
+func (f *fieldReader) skipBytes(n, minSize int32) {
+	if f.malformed || f.err != nil {
 		return
 	}
-	if n < least || int(n) > f.left {
-		f.bad = true
+	if n < minSize || int(n) > f.remaining {
+		f.malformed = true
 		return
 	}
 	n = max(n, 0)
-	f.left -= int(n)
+	f.remaining -= int(n)
 	ok, err := f.s.skip(int(n))
 	f.err = err
-	f.bad = !ok
+	f.malformed = !ok
 }
 
-// recompress checks b and makes a batch of the same records with another codec.
+// recompress validates b and re-encodes its records with the target codec.
 func (r *Rules) recompress(b Batch, target Codec) (Validated, error) {
 	out := newSink(b, r.MaxBatchBytes)
 	defer out.release()

@@ -19,28 +19,27 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// asSent packs the records of b as a client does.
-type asSent struct {
+// clientEncoding describes how a client compresses records.
+type clientEncoding struct {
 	client string
 	codec  Codec
 	pack   func(plain []byte) []byte
 }
 
-// clients are the payloads that a broker gets. Java and Python write snappy in blocks, franz-go and
-// librdkafka as one. LZ4 comes in 64 KiB blocks from Java, librdkafka and Python, and declares 4
-// MiB blocks from franz-go.
-var clients = []asSent{
+// clients lists the encodings that a broker receives. Java and Python write snappy in blocks; franz-go and
+// librdkafka write one block. Java, librdkafka and Python use 64 KiB LZ4 blocks; franz-go declares 4 MiB.
+var clients = []clientEncoding{
 	{"franz-go", Gzip, kgoPack(kgo.GzipCompression())},
-	{"java", Gzip, func(p []byte) []byte { return packed(Gzip, p) }},
+	{"java", Gzip, func(p []byte) []byte { return compressPayload(Gzip, p) }},
 	{"franz-go", Snappy, kgoPack(kgo.SnappyCompression())},
-	{"java", Snappy, func(p []byte) []byte { return packed(Snappy, p) }},
+	{"java", Snappy, func(p []byte) []byte { return compressPayload(Snappy, p) }},
 	{"franz-go", LZ4, kgoPack(kgo.Lz4Compression())},
 	{"4 MiB blocks", LZ4, lz4Pack(lz4.BlockSizeOption(lz4.Block4Mb), lz4.ChecksumOption(true),
 		lz4.BlockChecksumOption(true))},
 	{"1 MiB blocks", LZ4, lz4Pack(lz4.BlockSizeOption(lz4.Block1Mb), lz4.ChecksumOption(false))},
-	{"java", LZ4, func(p []byte) []byte { return packed(LZ4, p) }},
+	{"java", LZ4, func(p []byte) []byte { return compressPayload(LZ4, p) }},
 	{"franz-go", Zstd, kgoPack(kgo.ZstdCompression())},
-	{"java", Zstd, func(p []byte) []byte { return packed(Zstd, p) }},
+	{"java", Zstd, func(p []byte) []byte { return compressPayload(Zstd, p) }},
 }
 
 func kgoPack(c kgo.CompressionCodec) func([]byte) []byte {
@@ -72,8 +71,8 @@ func lz4Pack(opts ...lz4.Option) func([]byte) []byte {
 	}
 }
 
-// sent is a batch of about size bytes of text as a client sends it.
-func (a asSent) sent(size int) Batch {
+// batch returns a batch of about size bytes of text in this encoding.
+func (a clientEncoding) batch(size int) Batch {
 	plain := textBatch(None, max(1, size/1100), 1024)
 	b := append(bytes.Clone(plain[:HeaderSize]), a.pack(plain.Payload())...)
 	h := Batch(b)
@@ -83,8 +82,8 @@ func (a asSent) sent(size int) Batch {
 	return h
 }
 
-// testdata/clients holds one batch of 200 records from each client and codec, as it was found in a
-// broker's log: franz-go 1.22.2, librdkafka 2.15.0, kafka-python 3.0.12 and the Java client 4.3.1.
+// testdata/clients holds one batch of 200 records per client and codec, taken from a broker's log: franz-go 1.22.2,
+// librdkafka 2.15.0, kafka-python 3.0.12 and the Java client 4.3.1.
 func clientBatches(t *testing.T) map[string]Batch {
 	names, err := filepath.Glob("testdata/clients/*")
 	if err != nil || len(names) != 16 {
@@ -107,7 +106,7 @@ func clientValue(i int) string {
 	return strings.Repeat(line, 4)
 }
 
-func TestReadsWhatClientsSend(t *testing.T) {
+func TestReadsClientBatches(t *testing.T) {
 	for name, b := range clientBatches(t) {
 		t.Run(name, func(t *testing.T) {
 			if got := b.Codec().String(); got != strings.TrimPrefix(filepath.Ext(name), ".") {
@@ -133,11 +132,10 @@ func TestReadsWhatClientsSend(t *testing.T) {
 	}
 }
 
-// allocated is how many objects and bytes one of n runs of f allocates on average, the pools being
-// full.
+// allocated returns the average objects and bytes allocated over n runs of f, with warm pools.
 func allocated(n int, f func()) (objects, size float64) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // it empties pools
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // GC empties pools
 	f()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -149,11 +147,11 @@ func allocated(n int, f func()) (objects, size float64) {
 		float64(after.TotalAlloc-before.TotalAlloc) / float64(n)
 }
 
-// TestValidateAllocatesNothing: validation of compressed batches takes its memory from pools,
-// whatever a client declares.
+// TestValidateAllocatesNothing checks that validating compressed batches uses only pooled memory, regardless of
+// declared sizes.
 func TestValidateAllocatesNothing(t *testing.T) {
 	if raceEnabled {
-		t.Skip("the race detector has pools lose what they get")
+		t.Skip("sync.Pool drops items under the race detector")
 	}
 	check := func(name string, b Batch, now time.Time) {
 		rules := testRules()
@@ -172,30 +170,30 @@ func TestValidateAllocatesNothing(t *testing.T) {
 	}
 	for _, a := range clients {
 		for _, size := range []int{1 << 10, 128 << 10, 1 << 20, 3 << 20} {
-			check(fmt.Sprintf("%s/%s/%d", a.codec, a.client, size), a.sent(size), rulesTime)
+			check(fmt.Sprintf("%s/%s/%d", a.codec, a.client, size), a.batch(size), rulesTime)
 		}
 	}
 }
 
 var rulesTime = testRules().Now
 
-// TestRoomIsWhatIsDecoded: a batch makes the broker allocate what it decompresses to, not what it
-// declares.
-func TestRoomIsWhatIsDecoded(t *testing.T) {
+// TestAllocationIgnoresDeclaredSize checks that allocation follows the actual decompressed size, not the declared
+// one.
+func TestAllocationIgnoresDeclaredSize(t *testing.T) {
 	const declared = 20 << 20
-	literal := []byte{62 << 2, 0xff, 0xff, 0x0f} // of 1 MiB, of which nothing is there
+	literal := []byte{62 << 2, 0xff, 0xff, 0x0f} // declares 1 MiB but has no data
 	for _, c := range []struct {
-		name string
-		b    Batch
-		most float64
+		name     string
+		b        Batch
+		maxBytes float64
 	}{
 		{
 			"lz4, 4 MiB declared, 4 KiB sent",
-			asSent{"", LZ4, lz4Pack(lz4.BlockSizeOption(lz4.Block4Mb))}.sent(4 << 10), 64 << 10,
+			clientEncoding{"", LZ4, lz4Pack(lz4.BlockSizeOption(lz4.Block4Mb))}.batch(4 << 10), 64 << 10,
 		},
 		{
 			"lz4, 4 MiB declared, 256 KiB sent",
-			asSent{"", LZ4, lz4Pack(lz4.BlockSizeOption(lz4.Block4Mb))}.sent(256 << 10), 384 << 10,
+			clientEncoding{"", LZ4, lz4Pack(lz4.BlockSizeOption(lz4.Block4Mb))}.batch(256 << 10), 384 << 10,
 		},
 		{
 			"snappy, 20 MiB declared, 1 MiB sent",
@@ -212,8 +210,8 @@ func TestRoomIsWhatIsDecoded(t *testing.T) {
 			emptyPools()
 			_, _ = Validate(c.b, rules)
 		})
-		if size > c.most+4<<10 {
-			t.Errorf("%s: %.0f bytes were allocated, want at most %.0f", c.name, size, c.most)
+		if size > c.maxBytes+4<<10 {
+			t.Errorf("%s: %.0f bytes were allocated, want at most %.0f", c.name, size, c.maxBytes)
 		}
 	}
 }
@@ -224,10 +222,10 @@ func emptyPools() {
 	runtime.GC()
 }
 
-// TestPoolsKeepNothingLarge: a bomb leaves no large window behind.
-func TestPoolsKeepNothingLarge(t *testing.T) {
+// TestPoolsDropLargeBuffers checks that a decompression bomb leaves no large window in the pool.
+func TestPoolsDropLargeBuffers(t *testing.T) {
 	if raceEnabled {
-		t.Skip("the race detector has pools lose what they get")
+		t.Skip("sync.Pool drops items under the race detector")
 	}
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
@@ -243,14 +241,13 @@ func TestPoolsKeepNothingLarge(t *testing.T) {
 		}
 	}
 	for range 10 {
-		if s := newStream(); len(s.own) > keptWindow {
-			t.Fatalf("a window of %d bytes was kept", len(s.own))
+		if s := newStream(); len(s.buf) > maxPooledWindow {
+			t.Fatalf("a window of %d bytes was kept", len(s.buf))
 		}
 	}
 }
 
-// FuzzLZ4: pierrec's reader of frames is the oracle for ours, and its decoder of blocks for the
-// size we ask of them.
+// FuzzLZ4 compares our frame parser and lz4Size with pierrec/lz4.
 func FuzzLZ4(f *testing.F) {
 	text := textBatch(None, 300, 300).Payload()
 	for _, a := range clients {
@@ -278,21 +275,20 @@ func FuzzLZ4(f *testing.F) {
 		switch {
 		case err == nil && (oracle != nil || !bytes.Equal(ours, theirs)):
 			t.Fatalf("we read %d bytes, pierrec %d: %v", len(ours), len(theirs), oracle)
-		case err != nil && oracle == nil && !refusedByChoice(in, err):
-			t.Fatalf("we refuse what pierrec reads: %v", err)
+		case err != nil && oracle == nil && !rejectedByDesign(in, err):
+			t.Fatalf("rejected input that pierrec accepts: %v", err)
 		}
 	})
 }
 
-// refusedByChoice tells whether we refuse a frame that is right because Kafka takes none of its
-// kind: legacy frames, frames that refer to earlier blocks or dictionaries, several frames, empty
-// input.
-func refusedByChoice(in []byte, err error) bool {
+// rejectedByDesign reports whether a valid frame is rejected because Kafka rejects it too: legacy frames, dependent
+// blocks, dictionaries, multiple frames and empty input.
+func rejectedByDesign(in []byte, err error) bool {
 	return len(in) < 7 || errors.Is(err, errLZ4Header) || errors.Is(err, errLZ4Trailing) ||
 		errors.Is(err, errLZ4Size)
 }
 
-// FuzzSnappySize: s2's decoder is the oracle for the size that we ask of a block.
+// FuzzSnappySize compares snappySize with the s2 decoder.
 func FuzzSnappySize(f *testing.F) {
 	f.Add(s2.EncodeSnappy(nil, textBatch(None, 300, 300).Payload()))
 	f.Add(s2.EncodeSnappy(nil, make([]byte, 100<<10)))
@@ -321,7 +317,7 @@ func decodeAll(c Codec, payload []byte) ([]byte, error) {
 		return nil, err
 	}
 	var all []byte
-	for !s.ended() {
+	for !s.atEOF() {
 		if err := s.fill(); err != nil {
 			return nil, err
 		}
@@ -335,7 +331,7 @@ func decodeAll(c Codec, payload []byte) ([]byte, error) {
 func BenchmarkValidateSent(bm *testing.B) {
 	for _, a := range clients {
 		for _, size := range []int{1 << 10, 16 << 10, 128 << 10, 1 << 20} {
-			b := a.sent(size)
+			b := a.batch(size)
 			plain := len(textBatch(None, max(1, size/1100), 1024))
 			bm.Run(fmt.Sprintf("%s/%s/%d", a.codec, a.client, size), func(bm *testing.B) {
 				rules := testRules()

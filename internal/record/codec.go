@@ -11,13 +11,13 @@ const (
 	Snappy Codec = 2
 	LZ4    Codec = 3
 	Zstd   Codec = 4
-	// Producer is no codec: as a target it says "keep what the producer chose".
+	// Producer is not a real codec. As a target, it keeps the producer's compression.
 	Producer Codec = -1
 )
 
 var codecNames = [...]string{None: "none", Gzip: "gzip", Snappy: "snappy", LZ4: "lz4", Zstd: "zstd"}
 
-// String is the codec's name in Kafka's configuration, except that "uncompressed" is "none".
+// String returns the codec's name in Kafka's configuration, with "none" for "uncompressed".
 func (c Codec) String() string {
 	switch {
 	case c == Producer:
@@ -28,11 +28,10 @@ func (c Codec) String() string {
 	return fmt.Sprintf("Codec(%d)", int8(c))
 }
 
-// Valid tells whether c names a compression, none included.
+// Valid reports whether c is None or a known codec.
 func (c Codec) Valid() bool { return c >= None && c <= Zstd }
 
-// ParseCodec reads the name that compression.type has: a codec, "none" or "uncompressed", or
-// "producer".
+// ParseCodec parses a compression.type value: a codec name, "none", "uncompressed" or "producer".
 func ParseCodec(name string) (Codec, error) {
 	switch name {
 	case "producer":

@@ -10,51 +10,50 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
-// codecMixCases say one codec and send another.
+// codecMixCases declare one codec and use another.
 func codecMixCases(now int64) []badCase {
 	var cs []badCase
-	for _, said := range codecs {
-		for _, sent := range codecs {
+	for _, declared := range codecs {
+		for _, actual := range codecs {
 			payload := plainRecords()
-			if sent != None {
-				payload = packed(sent, payload)
+			if actual != None {
+				payload = compressPayload(actual, payload)
 			}
-			if said == sent {
-				if said != None {
-					twice := raw(now, said, packed(said, payload))
+			if declared == actual {
+				if declared != None {
+					twice := raw(now, declared, compressPayload(declared, payload))
 					cs = append(cs, badCase{
-						fmt.Sprintf("codec/%s in %s", said, said), twice, "",
+						fmt.Sprintf("codec/%s in %s", declared, declared), twice, "",
 						InvalidRecord,
 					})
 				}
 				continue
 			}
 			kind := Undecodable
-			if said == None {
+			if declared == None {
 				kind = InvalidRecord
 			}
 			cs = append(cs, badCase{
-				fmt.Sprintf("codec/%s that is %s", said, sent),
-				raw(now, said, payload), "", kind,
+				fmt.Sprintf("codec/%s that is %s", declared, actual),
+				raw(now, declared, payload), "", kind,
 			})
 		}
 	}
-	z := raw(now, Zstd, packed(Zstd, plainRecords()))
+	z := raw(now, Zstd, compressPayload(Zstd, plainRecords()))
 	return append(cs, badCase{"codec/zstd by an old producer", z, "old", UnsupportedCompression})
 }
 
-// corruptions are payloads with the usual damage; how many bytes the codec's header and trailer
-// have doesn't matter.
+// corruptions returns generically corrupted payloads that do not depend on the codec's header or trailer size.
 func corruptions(c Codec, now int64) []badCase {
 	var cs []badCase
-	good := packed(c, plainRecords())
+	good := compressPayload(c, plainRecords())
 	add := func(name string, p []byte) {
 		cs = append(cs, badCase{
 			fmt.Sprintf("codec/%s/%s", c, name), raw(now, c, p), "",
 			Undecodable,
 		})
 	}
-	if c != Zstd { // for zstd, no frame is no content
+	if c != Zstd { // for zstd, empty input is valid
 		add("empty", nil)
 	}
 	for _, n := range []int{1, 4, 8, len(good) / 2, len(good) - 4, len(good) - 1} {
@@ -68,7 +67,7 @@ func corruptions(c Codec, now int64) []badCase {
 
 func gzipCases(now int64) []badCase {
 	cs := corruptions(Gzip, now)
-	good := packed(Gzip, plainRecords())
+	good := compressPayload(Gzip, plainRecords())
 	add := func(name string, kind Kind, change func(p []byte) []byte) {
 		cs = append(cs, badCase{
 			"codec/gzip/" + name, raw(now, Gzip, change(bytes.Clone(good))), "",
@@ -82,7 +81,7 @@ func gzipCases(now int64) []badCase {
 	add("garbage follows", Undecodable, func(p []byte) []byte { return append(p, "garbage"...) })
 	add("two members", 0, func([]byte) []byte {
 		p := plainRecords()
-		return slices.Concat(packed(Gzip, p[:20]), packed(Gzip, p[20:]))
+		return slices.Concat(compressPayload(Gzip, p[:20]), compressPayload(Gzip, p[20:]))
 	})
 	add("bad block type", Undecodable, func(p []byte) []byte { p[10] |= 6; return p })
 	return cs
@@ -128,7 +127,7 @@ func snappyCases(now int64) []badCase {
 	return cs
 }
 
-// lz4Frame makes a frame; flags and bd go into the header, whose checksum is right.
+// lz4Frame builds a frame with the given flags and bd and a valid header checksum.
 func lz4Frame(flags, bd byte, contentSize []byte, blocks ...[]byte) []byte {
 	p := binary.LittleEndian.AppendUint32(nil, lz4Magic)
 	p = append(p, flags, bd)
@@ -137,7 +136,7 @@ func lz4Frame(flags, bd byte, contentSize []byte, blocks ...[]byte) []byte {
 	return append(p, slices.Concat(blocks...)...)
 }
 
-// lz4Block is a stored block.
+// lz4Block returns an uncompressed block.
 func lz4Block(b []byte) []byte {
 	return append(binary.LittleEndian.AppendUint32(nil, uint32(len(b))|lz4Stored), b...)
 }
@@ -157,7 +156,7 @@ func lz4Cases(now int64) []badCase {
 	frame := lz4Frame(flags, bd, nil, block, end)
 	wrongSum := bytes.Clone(frame)
 	wrongSum[6] ^= 1
-	compressed := packed(LZ4, bytes.Repeat(p, 10))
+	compressed := compressPayload(LZ4, bytes.Repeat(p, 10))
 	add("stored block", 0, frame)
 	add("wrong header checksum", Undecodable, wrongSum)
 	add("version 2", Undecodable, lz4Frame(0x80|lz4Independent, bd, nil, block, end))
@@ -180,7 +179,7 @@ func lz4Cases(now int64) []badCase {
 	add("content checksum missing", Undecodable, lz4Frame(flags|lz4ContentChecksum, bd, nil, block,
 		end))
 	add("content size", 0, lz4Frame(flags|lz4ContentSize, bd, size(len(p)), block, end))
-	add("wrong content size", Undecodable, lz4Frame(flags|lz4ContentSize, bd, size(len(p)+1), block,
+	add("content size mismatch", Undecodable, lz4Frame(flags|lz4ContentSize, bd, size(len(p)+1), block,
 		end))
 	add("content size 2^62", Undecodable, lz4Frame(flags|lz4ContentSize, bd, size(1<<62), block,
 		end))
@@ -202,13 +201,13 @@ func lz4Cases(now int64) []badCase {
 	return cs
 }
 
-// zstdFrame makes a frame of raw blocks; header is what follows the magic.
+// zstdFrame builds a frame from blocks. header holds the bytes after the magic number.
 func zstdFrame(header []byte, blocks ...[]byte) []byte {
 	p := append(binary.LittleEndian.AppendUint32(nil, zstdMagic), header...)
 	return append(p, slices.Concat(blocks...)...)
 }
 
-// zstdBlock is a block of kind 0 (raw), 1 (repeated byte), 2 (compressed) or 3 (reserved).
+// zstdBlock builds a block of kind 0 (raw), 1 (RLE), 2 (compressed) or 3 (reserved).
 func zstdBlock(last bool, kind, size int, b []byte) []byte {
 	h := size<<3 | kind<<1
 	if last {
@@ -233,7 +232,7 @@ func zstdCases(now int64) []badCase {
 	)
 	frame := zstdFrame([]byte{0, 8 << 3}, block)
 	le64 := func(v uint64) []byte { return binary.LittleEndian.AppendUint64(nil, v) }
-	good := packed(Zstd, p)
+	good := compressPayload(Zstd, p)
 	flipped := bytes.Clone(good)
 	flipped[len(flipped)-1] ^= 1
 	add("raw block", 0, frame)

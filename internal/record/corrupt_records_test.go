@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// recordBodies are first records with one fault each. What only Kafka accepts is in here too.
+// recordBodies returns first records with one defect each, including some that Kafka accepts and we reject.
 func recordBodies() []struct {
 	name   string
 	record []byte // with its length
@@ -96,14 +96,14 @@ func recordBodies() []struct {
 	}
 }
 
-// recordCases puts each bad record first, between good ones, in a batch of each codec.
+// recordCases puts each bad record before two good ones, in a batch of each codec.
 func recordCases(now int64) []badCase {
 	var cs []badCase
 	rest := slices.Concat(appendRecord(nil, goodBody(1)), appendRecord(nil, goodBody(2)))
 	for _, codec := range codecs {
 		add := func(name string, payload []byte, kind Kind) {
 			if codec != None {
-				payload = packed(codec, payload)
+				payload = compressPayload(codec, payload)
 			}
 			cs = append(cs, badCase{
 				fmt.Sprintf("record/%s/%s", codec, name),
@@ -160,7 +160,7 @@ func timeAndKeyCases(now int64) []badCase {
 			appendRecord(nil, slices.Concat([]byte{0}, vi(0), vi(1), vi(-1), vi(0), vi(0))),
 			appendRecord(nil, goodBody(2)))
 		if c != None {
-			p = packed(c, p)
+			p = compressPayload(c, p)
 		}
 		return raw(now, c, p)
 	}
@@ -179,7 +179,7 @@ func timeAndKeyCases(now int64) []badCase {
 		},
 		{"time/nearly an hour ago", at(now-hour+60_000, 0), "before", 0},
 		{"time/over an hour ago", at(now-hour-60_000, 0), "before", InvalidTimestamp},
-		{"time/none where old ones are refused", at(-1, 0), "before", 0},
+		{"time/none where old ones are rejected", at(-1, 0), "before", 0},
 		{"time/1970 in append time", at(0, 0, 1), "append", 0},
 		{"time/largest in append time", at(math.MaxInt64, 0), "append", 0},
 		{"time/type append time", appendType, "", InvalidTimestamp},

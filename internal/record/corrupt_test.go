@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// badCase is one produced record set and what Validate says of it. kind 0: it is accepted.
+// badCase is a produced record set and the expected error kind. Kind 0 means it is accepted.
 type badCase struct {
 	name  string
 	buf   []byte
@@ -18,7 +18,7 @@ type badCase struct {
 	kind  Kind
 }
 
-// rulesFor are the rules of a topic by the name that cases use.
+// rulesFor returns the Rules for a case's topic name.
 func rulesFor(topic string, now int64) *Rules {
 	r := &Rules{
 		Codec: Producer, AllowZstd: true, BeforeMax: NoTimestampBound, AfterMax: time.Hour,
@@ -48,7 +48,7 @@ func rulesFor(topic string, now int64) *Rules {
 
 const caseRecords = 3
 
-// plainRecords are the records of the good batch that cases are made of.
+// plainRecords returns the records of the valid batch that the cases are derived from.
 func plainRecords() []byte {
 	var p []byte
 	for i := range caseRecords {
@@ -70,7 +70,7 @@ func goodBody(i int) []byte {
 
 func vi(v int) []byte { return AppendVarint(nil, int64(v)) }
 
-// raw makes a batch around a payload, whatever it is.
+// raw wraps an arbitrary payload in a batch.
 func raw(now int64, c Codec, payload []byte) Batch {
 	b := append(make(Batch, HeaderSize), payload...)
 	b[posMagic] = Magic
@@ -88,8 +88,8 @@ func raw(now int64, c Codec, payload []byte) Batch {
 	return b
 }
 
-// packed is a payload in a codec.
-func packed(c Codec, p []byte) []byte {
+// compressPayload compresses p with codec c.
+func compressPayload(c Codec, p []byte) []byte {
 	out := newSink(make(Batch, HeaderSize), 0)
 	defer out.release()
 	enc := newEncoder(c, 0, out)
@@ -136,8 +136,7 @@ func framingCases(now int64) []badCase {
 	)
 }
 
-// headerCases change one field of a good batch, with the CRC corrected unless the field lies
-// outside of it.
+// headerCases change one field of a valid batch and recompute the CRC.
 func headerCases(now int64) []badCase {
 	var cs []badCase
 	add := func(name string, kind Kind, change func(b Batch)) {
@@ -262,7 +261,7 @@ func bombCases(now int64) []badCase {
 		cs = append(cs, badCase{"bomb/" + name, raw(now, c, p), "", kind})
 	}
 	zeros := make([]byte, 1<<20)
-	// One record of n MiB of zeros; as all records count, the codec decides what it shrinks to.
+	// bomb compresses one record of mib MiB of zeros.
 	bomb := func(c Codec, mib int) []byte {
 		body := slices.Concat([]byte{0}, vi(0), vi(0), vi(-1), vi(mib<<20))
 		out := newSink(make(Batch, HeaderSize), 0)
@@ -317,9 +316,9 @@ func bombCases(now int64) []badCase {
 			[]byte{0}))
 	add("zstd, 1 GB in 32 KB", TooLarge, Zstd, frame)
 	add("zstd, 10 GB in frames", TooLarge, Zstd, bytes.Repeat(frame, 10))
-	add("zstd, a bomb in a bomb", InvalidRecord, Zstd, packed(Zstd, frame))
-	add("gzip, a bomb in a bomb", InvalidRecord, Gzip, packed(Gzip, bomb(Gzip, 100)))
-	add("gzip, empty members", InvalidRecord, Gzip, bytes.Repeat(packed(Gzip, nil), 2000))
+	add("zstd, a bomb in a bomb", InvalidRecord, Zstd, compressPayload(Zstd, frame))
+	add("gzip, a bomb in a bomb", InvalidRecord, Gzip, compressPayload(Gzip, bomb(Gzip, 100)))
+	add("gzip, empty members", InvalidRecord, Gzip, bytes.Repeat(compressPayload(Gzip, nil), 2000))
 	add("zstd, empty frames", InvalidRecord, Zstd,
 		bytes.Repeat(zstdFrame([]byte{0, 0}, zstdBlock(true, 0, 0, nil)), 2000))
 	add("lz4, 4 MiB blocks of nothing", InvalidRecord, LZ4, lz4Frame(lz4Version|lz4Independent,
@@ -348,7 +347,7 @@ func TestValidateCorrupt(t *testing.T) {
 				}
 				if err != nil {
 					if !bytes.Equal(buf, c.buf) {
-						t.Errorf("codec %s: refused bytes were changed", target)
+						t.Errorf("codec %s: rejected bytes were modified", target)
 					}
 					continue
 				}
@@ -357,10 +356,10 @@ func TestValidateCorrupt(t *testing.T) {
 				}
 				again := *rules
 				if again.TimestampType == LogAppendTime {
-					continue // a second time, it would be refused for that
+					continue // LogAppendTime would be rejected on revalidation
 				}
 				if _, err := Validate(v.Bytes, &again); err != nil {
-					t.Errorf("codec %s: what was accepted is refused: %v", target, err)
+					t.Errorf("codec %s: accepted batch fails revalidation: %v", target, err)
 				}
 			}
 		})

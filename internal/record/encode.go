@@ -7,7 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// An encoder compresses what is written to it into a sink, until Close. It is pooled.
+// An encoder compresses its input into a sink until Close. Encoders are pooled.
 type encoder interface {
 	io.WriteCloser
 	release()
@@ -34,39 +34,38 @@ type plainEncoder struct{ *sink }
 func (plainEncoder) Close() error { return nil }
 func (plainEncoder) release()     {}
 
-// sink collects a batch in pooled memory: a header that is patched at the end, and what an encoder
-// writes.
+// sink accumulates a batch in pooled memory: a header, patched at the end, followed by an encoder's output.
 type sink struct {
-	b    []byte
-	most int
+	b       []byte
+	maxSize int
 }
 
-// A sink that grew over keptSink isn't kept.
-const keptSink = 1 << 20
+// maxPooledSink is the largest buffer that is returned to the pool.
+const maxPooledSink = 1 << 20
 
-var sinks = pool.NewPool(nil, (*sink).spoil)
+var sinks = pool.NewPool(nil, (*sink).poison)
 
-// newSink begins a batch with a copy of b's header, to become at most limit bytes (0: any size).
+// newSink starts a batch of at most limit bytes (0 for no limit) with a copy of b's header.
 func newSink(b Batch, limit int) *sink {
 	s := sinks.Get()
-	s.most = limit
+	s.maxSize = limit
 	if limit <= 0 {
-		s.most = math.MaxInt32
+		s.maxSize = math.MaxInt32
 	}
 	s.b = append(s.b[:0], b[:HeaderSize]...)
 	return s
 }
 
 func (s *sink) Write(p []byte) (int, error) {
-	if len(p) > s.most-len(s.b) {
+	if len(p) > s.maxSize-len(s.b) {
 		return 0, errorf(TooLarge,
-			"the record batch, recompressed, has over %d bytes, the limit is %d", len(s.b), s.most)
+			"recompressed record batch too large: over %d bytes, limit is %d", len(s.b), s.maxSize)
 	}
 	s.b = append(s.b, p...)
 	return len(p), nil
 }
 
-// batch copies the batch out and corrects length, codec and CRC.
+// batch returns a copy of the batch with length, codec and CRC updated.
 func (s *sink) batch(c Codec) Batch {
 	b := make(Batch, len(s.b))
 	copy(b, s.b)
@@ -77,11 +76,11 @@ func (s *sink) batch(c Codec) Batch {
 }
 
 func (s *sink) release() {
-	if cap(s.b) > keptSink {
-		s.spoil()
+	if cap(s.b) > maxPooledSink {
+		s.poison()
 		return
 	}
 	sinks.Put(s)
 }
 
-func (s *sink) spoil() { pool.Bytes(s.b) }
+func (s *sink) poison() { pool.PoisonBytes(s.b) }

@@ -5,30 +5,27 @@ import (
 	"fmt"
 )
 
-// Kind is the class of an Error. Each has the error code that Kafka answers a producer with.
+// Kind classifies an Error. Each kind maps to the error code that Kafka returns to a producer.
 type Kind uint8
 
 const (
-	// Corrupt: a checksum, a length or a header field is wrong (CORRUPT_MESSAGE).
+	// Corrupt means a checksum, length or header field is wrong (CORRUPT_MESSAGE).
 	Corrupt Kind = iota + 1
-	// Incomplete: the bytes end before the batch does. Only Next and PeekSize return it; Kafka cuts
-	// such bytes off.
+	// Incomplete means the input ends within a batch. Only Next and PeekSize return it; Kafka truncates such bytes.
 	Incomplete
-	// UnsupportedFormat: a message of format 0 or 1. Only Next returns it
-	// (UNSUPPORTED_FOR_MESSAGE_FORMAT).
+	// UnsupportedFormat means message format 0 or 1 (UNSUPPORTED_FOR_MESSAGE_FORMAT). Only Next returns it.
 	UnsupportedFormat
-	// InvalidRecord: the batch is whole, but the records don't agree with it, or aren't allowed
-	// here (INVALID_RECORD).
+	// InvalidRecord means the batch is intact, but its records contradict the header or are not allowed
+	// (INVALID_RECORD).
 	InvalidRecord
-	// InvalidTimestamp: a record's time is out of the topic's bounds (INVALID_TIMESTAMP).
+	// InvalidTimestamp means a record's timestamp is outside the topic's bounds (INVALID_TIMESTAMP).
 	InvalidTimestamp
-	// UnsupportedCompression: the codec isn't allowed by the version of the request
-	// (UNSUPPORTED_COMPRESSION_TYPE).
+	// UnsupportedCompression means the request version does not allow the codec (UNSUPPORTED_COMPRESSION_TYPE).
 	UnsupportedCompression
-	// Undecodable: the records can't be decompressed, or the codec isn't known. It is the client's
-	// fault, but Kafka has no code for it (UNKNOWN_SERVER_ERROR).
+	// Undecodable means decompression failed or the codec is unknown. It is a client error, but Kafka has no code
+	// for it (UNKNOWN_SERVER_ERROR).
 	Undecodable
-	// TooLarge: the batch is larger than the topic allows (MESSAGE_TOO_LARGE).
+	// TooLarge means the batch exceeds the topic's limit (MESSAGE_TOO_LARGE).
 	TooLarge
 )
 
@@ -43,7 +40,7 @@ var kindNames = [...]string{
 	TooLarge:               "MESSAGE_TOO_LARGE",
 }
 
-// String is the name of the error code that Kafka answers.
+// String returns the name of the corresponding Kafka error code.
 func (k Kind) String() string {
 	if int(k) < len(kindNames) && kindNames[k] != "" {
 		return kindNames[k]
@@ -51,20 +48,19 @@ func (k Kind) String() string {
 	return fmt.Sprintf("Kind(%d)", uint8(k))
 }
 
-// Error is the only type of error of this package.
+// Error is the type of all errors returned by this package.
 type Error struct {
 	Kind    Kind
 	Message string
-	// Records names the records at fault, where the fault is with single records: what Produce
-	// reports from version 8 on. It holds at most maxRecordErrors.
+	// Records lists up to maxRecordErrors individually rejected records, which Produce reports since version 8.
 	Records []RecordError
-	// Err is the cause, where a codec gave one.
+	// Err is the underlying codec error, if any.
 	Err error
 }
 
-// RecordError is one record that was refused.
+// RecordError describes one rejected record.
 type RecordError struct {
-	Index   int32 // place in the batch, from 0
+	Index   int32 // zero-based index in the batch
 	Message string
 }
 
@@ -81,24 +77,24 @@ func errorf(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Message: fmt.Sprintf(format, args...)}
 }
 
-// Errors of paths that a scan of a log takes often are made once.
+// These errors are preallocated, because log scans hit some of them often.
 var (
-	errIncomplete  = &Error{Kind: Incomplete, Message: "the record batch is incomplete"}
+	errIncomplete  = &Error{Kind: Incomplete, Message: "incomplete record batch"}
 	errBatchLength = &Error{
 		Kind:    Corrupt,
-		Message: "the length of the record batch is below that of its header",
+		Message: "corrupt record batch: length is smaller than the header",
 	}
-	errChecksum    = &Error{Kind: Corrupt, Message: "the record batch doesn't match its CRC"}
-	errNoBatch     = &Error{Kind: InvalidRecord, Message: "there is no whole record batch"}
-	errManyBatches = &Error{Kind: InvalidRecord, Message: "there is more than one record batch"}
+	errChecksum    = &Error{Kind: Corrupt, Message: "corrupt record batch: CRC mismatch"}
+	errNoBatch     = &Error{Kind: InvalidRecord, Message: "no complete record batch"}
+	errManyBatches = &Error{Kind: InvalidRecord, Message: "more than one record batch"}
 	errZstdVersion = &Error{
 		Kind:    UnsupportedCompression,
-		Message: "zstd needs version 7 of Produce or later",
+		Message: "zstd requires Produce version 7 or later",
 	}
 )
 
 func tooLarge(size, limit int) *Error {
-	return errorf(TooLarge, "the record batch has %d bytes, the limit is %d", size, limit)
+	return errorf(TooLarge, "record batch too large: %d bytes, limit is %d", size, limit)
 }
 
 func magicError(m byte) *Error {
@@ -109,11 +105,12 @@ func magicError(m byte) *Error {
 	return errorf(Corrupt, "invalid magic %d in record batch", int8(m))
 }
 
-// asError unwraps our own error, for instance the one that a sink gave an encoder.
+// asError extracts the *Error from err, for example one that an encoder passed on from its sink. It panics if there
+// is none.
 func asError(err error) *Error {
 	var e *Error
 	if errors.As(err, &e) {
 		return e
 	}
-	panic("BUG: an error of a foreign type: " + err.Error())
+	panic("BUG: unexpected error type: " + err.Error())
 }

@@ -1,26 +1,25 @@
 package record
 
-// Filter is what compaction does to one batch. Its zero value removes nothing.
+// Filter applies compaction to one batch. The zero value removes no records.
 type Filter struct {
-	// Keep says whether a record stays; nil keeps all.
+	// Keep reports whether to retain a record. If it is nil, all are retained.
 	Keep func(*Record) bool
-	// KeepEmpty: a batch that lost all records stays as a header, since a producer's last sequence
-	// and epoch are known from it.
+	// KeepEmpty retains the header of a batch that lost all its records, because it holds the producer's last
+	// sequence and epoch.
 	KeepEmpty bool
-	// Horizon is the delete horizon in ms that the batch gets if it needs one: if a record without
-	// a value stays in it, or with SetHorizon. A batch that has one keeps it (KIP-534).
+	// Horizon is the delete horizon in ms given to a batch that retains a tombstone, or if SetHorizon is true. An
+	// existing horizon is kept (KIP-534).
 	Horizon int64
-	// SetHorizon: the batch needs a horizon even without tombstones: it is the marker of a
-	// transaction of which nothing is left.
+	// SetHorizon sets a horizon even without tombstones. It is used for the marker of a transaction with no
+	// remaining records.
 	SetHorizon bool
-	// Level is the compression level for batches that must be built anew, as in Rules.
+	// Level is the compression level for rebuilt batches, as in Rules.
 	Level int
 }
 
-// Filtered is what is left of a batch.
+// Filtered is the result of filtering a batch.
 type Filtered struct {
-	// Batch is the input itself where nothing changed, memory of its own where something did, nil
-	// where nothing is left.
+	// Batch is the input if unchanged, a new allocation if changed, or nil if the batch was removed.
 	Batch   Batch
 	Changed bool
 	Read    int // records before
@@ -29,11 +28,10 @@ type Filtered struct {
 	MaxTimestamp int64
 }
 
-// Apply makes a batch of the records of b that are to be kept. Base offset, last offset, base
-// sequence and producer stay as they were: an offset is never given to another record, and a
-// producer's sequence goes on where it was.
+// Apply returns a batch with the retained records of b. Base offset, last offset, base sequence and producer are
+// preserved, so offsets are never reused and the producer's sequence continues.
 //
-// Errors are those of a Reader: b isn't readable.
+// It returns a Reader error if b is unreadable.
 func (f *Filter) Apply(b Batch, l Limits) (Filtered, error) {
 	if b.Count() == 0 {
 		return f.empty(b, Filtered{MaxTimestamp: NoTimestamp}), nil
@@ -56,7 +54,7 @@ func (f *Filter) Apply(b Batch, l Limits) (Filtered, error) {
 	return res, err
 }
 
-// scan counts what will be kept.
+// scan counts the records to retain and reports whether any is a tombstone.
 func (f *Filter) scan(b Batch, l Limits) (res Filtered, tombstones bool, err error) {
 	res.MaxTimestamp = NoTimestamp
 	r := Read(b, l)
@@ -74,8 +72,8 @@ func (f *Filter) scan(b Batch, l Limits) (res Filtered, tombstones bool, err err
 	return res, tombstones, r.Err()
 }
 
-// rebuild is a second pass over b, so that a batch that stays as it is, the common case, isn't
-// encoded for nothing. Keep has to give the same answers again.
+// rebuild encodes the retained records. It is a second pass, so that the common unchanged batch is never re-encoded.
+// Keep must return the same results as in scan.
 func (f *Filter) rebuild(b Batch, l Limits, horizon bool) (Batch, error) {
 	nb := NewBuilder(b.Codec(), f.Level)
 	nb.copyHeader(b)
@@ -93,7 +91,7 @@ func (f *Filter) rebuild(b Batch, l Limits, horizon bool) (Batch, error) {
 		}
 		if delta := rec.Offset - b.BaseOffset(); delta <= Offset(nb.last) ||
 			delta > Offset(b.LastOffsetDelta()) {
-			return nil, errorf(InvalidRecord, "the offset %d is out of its order", rec.Offset)
+			return nil, errorf(InvalidRecord, "offset %d is out of order", rec.Offset)
 		}
 		nb.append(rec.Offset, rec.Timestamp, rec.Attributes, rec.tail)
 	}
@@ -104,7 +102,7 @@ func (f *Filter) rebuild(b Batch, l Limits, horizon bool) (Batch, error) {
 	return nb.Build(), nil
 }
 
-// empty is what is left when no record is: nothing, or a header.
+// empty returns the result for a batch with no remaining records: no batch, or only its header.
 func (f *Filter) empty(b Batch, res Filtered) Filtered {
 	if !f.KeepEmpty {
 		res.Changed = true
@@ -114,12 +112,12 @@ func (f *Filter) empty(b Batch, res Filtered) Filtered {
 		res.Batch = b
 		return res
 	}
-	res.Batch, res.Changed = emptied(b), true
+	res.Batch, res.Changed = headerOnly(b), true
 	return res
 }
 
-// emptied is the header of b as that of a batch without records. It keeps no delete horizon.
-func emptied(b Batch) Batch {
+// headerOnly returns b's header as an empty batch, without a delete horizon.
+func headerOnly(b Batch) Batch {
 	h := make(Batch, HeaderSize)
 	copy(h, b)
 	h.put32(posLength, HeaderSize-LengthOverhead)
@@ -130,7 +128,7 @@ func emptied(b Batch) Batch {
 	return h
 }
 
-// copyHeader takes over what of b doesn't depend on its records.
+// copyHeader copies the header fields that do not depend on the records.
 func (b *Builder) copyHeader(from Batch) {
 	h := b.header()
 	h.SetBaseOffset(from.BaseOffset())
@@ -141,7 +139,7 @@ func (b *Builder) copyHeader(from Batch) {
 	b.attribute(attrLogAppendTime, from.TimestampType() == LogAppendTime)
 }
 
-// setHorizon gives the batch a delete horizon, which is the base of its timestamps from then on.
+// setHorizon sets the delete horizon, which also becomes the base timestamp.
 func (b *Builder) setHorizon(ms int64) {
 	b.attribute(attrDeleteHorizon, true)
 	b.base, b.baseFixed = ms, true

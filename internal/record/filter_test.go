@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// keyed is a batch with base offset 100 of an idempotent producer, one record for each of keys; an
-// upper-case key is a tombstone.
+// keyed returns an idempotent producer's batch at base offset 100 with one record per key. An upper-case key is a
+// tombstone.
 func keyed(c Codec, keys string) Batch {
 	b := NewBuilder(c, 0)
 	b.SetBaseOffset(100)
@@ -29,7 +29,7 @@ func keepOnly(keys string) func(*Record) bool {
 	return func(r *Record) bool { return bytes.ContainsAny(r.Key, keys) }
 }
 
-// keysOf reads back which records a batch has.
+// keysOf returns the keys, offsets and timestamps of a batch's records.
 func keysOf(t *testing.T, b Batch) (keys string, offsets []Offset, times []int64) {
 	t.Helper()
 	r := Read(b, Limits{})
@@ -46,7 +46,7 @@ func keysOf(t *testing.T, b Batch) (keys string, offsets []Offset, times []int64
 	return keys, offsets, times
 }
 
-func TestFilterKeepsIdentity(t *testing.T) {
+func TestFilterPreservesHeader(t *testing.T) {
 	for _, c := range codecs {
 		t.Run(c.String(), func(t *testing.T) {
 			b := keyed(c, "abcd")
@@ -78,7 +78,7 @@ func TestFilterKeepsIdentity(t *testing.T) {
 	}
 }
 
-func TestFilterLeavesUntouched(t *testing.T) {
+func TestFilterReturnsUnchangedBatch(t *testing.T) {
 	b := keyed(Zstd, "abc")
 	got, err := (&Filter{Horizon: 5000}).Apply(b, Limits{})
 	if err != nil || got.Changed || &got.Batch[0] != &b[0] {
@@ -179,8 +179,8 @@ func TestFilterEmpty(t *testing.T) {
 	}
 }
 
-func TestFilterRefusesCorrupt(t *testing.T) {
-	out := slicesOf(appendRecord(nil, goodBody(0)), appendRecord(nil, goodBody(2)),
+func TestFilterRejectsCorruptBatch(t *testing.T) {
+	out := concat(appendRecord(nil, goodBody(0)), appendRecord(nil, goodBody(2)),
 		appendRecord(nil, goodBody(1)))
 	b := raw(1000, None, out)
 	f := Filter{Keep: func(r *Record) bool { return r.Offset > 0 }}
@@ -194,7 +194,7 @@ func TestFilterRefusesCorrupt(t *testing.T) {
 	}
 }
 
-func slicesOf(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
+func concat(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 
 func TestMarkers(t *testing.T) {
 	for _, typ := range []ControlType{Abort, Commit} {
@@ -214,7 +214,7 @@ func TestMarkers(t *testing.T) {
 		rules := testRules()
 		rules.AllowControl = true
 		if _, err := Validate(b, rules); err != nil {
-			t.Errorf("%v: the broker's own marker is refused: %v", typ, err)
+			t.Errorf("%v: the broker's own marker was rejected: %v", typ, err)
 		}
 	}
 	control := func(key, value []byte) Batch {
@@ -248,6 +248,6 @@ func TestMarkers(t *testing.T) {
 		}
 	}
 	if _, ok, err := ReadMarker(keyed(None, "a")); ok || err != nil {
-		t.Errorf("data is taken for a marker: %v, %v", ok, err)
+		t.Errorf("data batch was read as a marker: %v, %v", ok, err)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// FuzzValidate: nothing panics, what is refused isn't changed, and what is accepted is right: its
-// CRC fits, a Reader agrees with it, and a second validation accepts it.
+// FuzzValidate checks that Validate never panics or modifies rejected input, and that an accepted batch has a valid
+// CRC, is readable and passes validation again.
 func FuzzValidate(f *testing.F) {
 	for _, c := range badCases(testNow) {
 		if len(c.buf) < 2000 {
@@ -19,7 +19,7 @@ func FuzzValidate(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte, codec int8, reseal bool) {
 		in = bytes.Clone(in)
 		if b, _, err := Next(in); err == nil && reseal {
-			b.seal() // a CRC isn't what a fuzzer should have to find
+			b.seal() // the fuzzer should not have to guess the CRC
 		}
 		rules := testRules()
 		rules.Codec = max(Producer, Codec(codec)%(Zstd+1))
@@ -31,7 +31,7 @@ func FuzzValidate(f *testing.F) {
 				t.Fatalf("an error of kind %v: %v", e.Kind, e)
 			}
 			if !bytes.Equal(in, buf) {
-				t.Fatal("refused bytes were changed")
+				t.Fatal("rejected bytes were modified")
 			}
 			return
 		}
@@ -39,29 +39,29 @@ func FuzzValidate(f *testing.F) {
 		if err := b.CheckCRC(); err != nil {
 			t.Fatal(err)
 		}
-		n, most := 0, NoTimestamp
+		n, maxTimestamp := 0, NoTimestamp
 		r := Read(b, rules.Limits)
 		defer r.Close()
 		for ; r.Next(); n++ {
 			if r.Record().Offset != Offset(n) {
 				t.Fatalf("record %d is at offset %d", n, r.Record().Offset)
 			}
-			most = max(most, r.Record().Timestamp)
+			maxTimestamp = max(maxTimestamp, r.Record().Timestamp)
 			for range r.Record().Headers() {
 			}
 		}
-		if r.Err() != nil || n != v.Records || n != int(b.Count()) || most != v.MaxTimestamp ||
-			most != b.MaxTimestamp() {
-			t.Fatalf("read %d records up to %d of %+v: %v", n, most, v, r.Err())
+		if r.Err() != nil || n != v.Records || n != int(b.Count()) || maxTimestamp != v.MaxTimestamp ||
+			maxTimestamp != b.MaxTimestamp() {
+			t.Fatalf("read %d records up to %d of %+v: %v", n, maxTimestamp, v, r.Err())
 		}
 		if _, err := Validate(bytes.Clone(b), rules); err != nil {
-			t.Fatalf("the result is refused: %v", err)
+			t.Fatalf("result fails revalidation: %v", err)
 		}
 	})
 }
 
-// FuzzReader: whatever is on a disk, a Reader and a Filter end with an error or with as many
-// records as the header says.
+// FuzzReader checks that, for any stored bytes, Reader and Filter either fail or yield the record count in the
+// header.
 func FuzzReader(f *testing.F) {
 	for _, c := range badCases(testNow) {
 		if len(c.buf) < 2000 {
@@ -85,7 +85,7 @@ func FuzzReader(f *testing.F) {
 		err = r.Err()
 		r.Close()
 		if err == nil && n != b.Count() {
-			t.Fatalf("read %d records, the header says %d", n, b.Count())
+			t.Fatalf("read %d records, header declares %d", n, b.Count())
 		}
 		_, _, _ = ReadMarker(b)
 		odd := Filter{Keep: func(r *Record) bool {
@@ -100,7 +100,7 @@ func FuzzReader(f *testing.F) {
 			t.Fatal("the offsets moved")
 		}
 		if _, _, err := Next(res.Batch); err != nil || res.Changed && res.Batch.CheckCRC() != nil {
-			t.Fatalf("the result is no batch: %v", err)
+			t.Fatalf("result is not a valid batch: %v", err)
 		}
 	})
 }

@@ -47,7 +47,7 @@ func golden(t *testing.T, s string) Batch {
 	return b
 }
 
-func TestMarkerAsKafka(t *testing.T) {
+func TestMarkerMatchesKafka(t *testing.T) {
 	want := golden(t, goldenAbort)
 	m, ok, err := ReadMarker(want)
 	if err != nil || !ok {
@@ -64,7 +64,7 @@ func TestMarkerAsKafka(t *testing.T) {
 	}
 }
 
-func TestFilterAsKafka(t *testing.T) {
+func TestFilterMatchesKafka(t *testing.T) {
 	for _, c := range []struct{ name, before, after string }{
 		{"none", goldenBefore, goldenAfter}, {"lz4", goldenBeforeLZ4, goldenAfterLZ4},
 	} {
@@ -86,7 +86,7 @@ func TestFilterAsKafka(t *testing.T) {
 			if got.Batch.Codec() == None && !bytes.Equal(got.Batch, want) {
 				t.Errorf("got  %x\nwant %x", got.Batch, want)
 			}
-			// Two LZ4 compressors needn't agree on more than what comes out again.
+			// LZ4 compressors may differ, so compare the decompressed bytes.
 			if !bytes.Equal(plain(t, got.Batch), plain(t, want)) {
 				t.Errorf("got  %x\nwant %x", plain(t, got.Batch), plain(t, want))
 			}
@@ -94,7 +94,7 @@ func TestFilterAsKafka(t *testing.T) {
 	}
 }
 
-// plain is a batch with its records decompressed, length and CRC left out.
+// plain returns a batch with its records decompressed and its length and CRC zeroed.
 func plain(t *testing.T, b Batch) []byte {
 	t.Helper()
 	s := newStream()
@@ -102,7 +102,7 @@ func plain(t *testing.T, b Batch) []byte {
 	if err := s.open(b, NoLimits); err != nil {
 		t.Fatal(err)
 	}
-	for !s.ended() {
+	for !s.atEOF() {
 		if err := s.fill(); err != nil {
 			t.Fatal(err)
 		}

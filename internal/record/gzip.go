@@ -13,25 +13,25 @@ type gzipDecoder struct {
 	gzip.Reader
 }
 
-var gzipDecoders = pool.NewPool[gzipDecoder](nil, libraryOwned)
+var gzipDecoders = pool.NewPool[gzipDecoder](nil, noPoison)
 
-// libraryOwned spoils nothing: the buffers of a codec's library can't be reached. What it decodes
-// or encodes is copied into a stream or a sink, and these are spoiled.
-func libraryOwned[T any](*T) {}
+// noPoison is the poison function for codec libraries, whose buffers are inaccessible. Their output is copied into a
+// stream or sink, which is poisoned.
+func noPoison[T any](*T) {}
 
 func (d *gzipDecoder) reset(src []byte, _ int64) error {
 	d.src.Reset(src)
 	return d.Reader.Reset(&d.src)
 }
 
-func (d *gzipDecoder) decode(s *stream) (int, error) { return d.Read(s.room(1)) }
+func (d *gzipDecoder) decode(s *stream) (int, error) { return d.Read(s.reserve(1)) }
 
 func (d *gzipDecoder) release() {
 	d.src.Reset(nil)
 	gzipDecoders.Put(d)
 }
 
-// gzipEncoder is pooled by its level.
+// gzipEncoder is pooled per compression level.
 type gzipEncoder struct {
 	*gzip.Writer
 	pool *pool.Pool[gzipEncoder]
@@ -42,7 +42,7 @@ var gzipEncoders = func() (pools [gzip.BestCompression + 2]*pool.Pool[gzipEncode
 	for i := range pools {
 		pools[i] = pool.NewPool(func() *gzipEncoder {
 			return makeGzipEncoder(i - 1)
-		}, libraryOwned)
+		}, noPoison)
 	}
 	return pools
 }()

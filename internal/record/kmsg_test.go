@@ -44,7 +44,7 @@ func kmsgBatch(t *rapid.T, c Codec, recs []sample) []byte {
 		for _, h := range s.headers {
 			r.Headers = append(r.Headers, kmsg.Header{Key: string(h.Key), Value: h.Value})
 		}
-		body := r.AppendTo(nil)[1:] // with the length 0, which has one byte
+		body := r.AppendTo(nil)[1:] // strip the one-byte zero length
 		r.Length = int32(len(body))
 		payload = r.AppendTo(payload)
 		kb.MaxTimestamp = max(kb.MaxTimestamp, s.ts)
@@ -69,7 +69,7 @@ func kmsgBatch(t *rapid.T, c Codec, recs []sample) []byte {
 	return kb.AppendTo(nil)
 }
 
-func TestReadsWhatKgoSends(t *testing.T) {
+func TestReadsKgoBatches(t *testing.T) {
 	for _, c := range codecs {
 		t.Run(c.String(), func(t *testing.T) {
 			rapid.Check(t, func(rt *rapid.T) {
@@ -80,7 +80,7 @@ func TestReadsWhatKgoSends(t *testing.T) {
 					rt.Fatal(err)
 				}
 				if !bytes.Equal(v.Bytes, in) {
-					rt.Fatalf("a right batch was changed from %x to %x", in, v.Bytes)
+					rt.Fatalf("valid batch was changed from %x to %x", in, v.Bytes)
 				}
 				checkRecords(t, v.Batch(), recs)
 				if v.MaxTimestamp != v.Batch().MaxTimestamp() || v.Records != len(recs) {
@@ -91,7 +91,7 @@ func TestReadsWhatKgoSends(t *testing.T) {
 	}
 }
 
-func TestKgoReadsWhatWeBuild(t *testing.T) {
+func TestKgoReadsBuiltBatches(t *testing.T) {
 	dec := kgo.DefaultDecompressor()
 	for _, c := range codecs {
 		t.Run(c.String(), func(t *testing.T) {

@@ -10,8 +10,7 @@ package record
 //	value length, value      -1: null
 //	header count, then for each: key length, key, value length (-1: null), value
 
-// layout says where the parts of one record are in its body, which is the record without its
-// length.
+// layout holds the positions of a record's fields in its body, which is the record without its length prefix.
 type layout struct {
 	attributes     int8
 	timestampDelta int64
@@ -19,7 +18,7 @@ type layout struct {
 	keySize        int32 // -1: null
 	valueSize      int32 // -1: null
 	headers        int32
-	keyLenPos      int // the key's length: from here on a record doesn't depend on its batch
+	keyLenPos      int // from the key length on, the encoding is independent of the batch
 	keyPos         int
 	valuePos       int
 	headersPos     int // the first header
@@ -28,11 +27,9 @@ type layout struct {
 // minBodySize is the size of a record's body with all fields empty.
 const minBodySize = 6
 
-// parse reads a whole body. It returns false where the fields don't fill it exactly, or a length is
-// impossible.
+// parse parses a complete body. It returns false if a length is invalid or the fields do not fill the body exactly.
 //
-// Every record of every produced batch comes through here, and most numbers in a record have one
-// byte: that case is spelled out for each.
+// It runs for every produced record, so the common single-byte varint case is inlined by hand.
 func (l *layout) parse(b []byte) bool {
 	if len(b) < minBodySize {
 		return false

@@ -10,16 +10,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// An LZ4 frame, little-endian:
+// LZ4 frame layout, little-endian:
 //
-//	magic (4), flags (1), block size class (1), content size (8, by flag), header checksum (1)
-//	then for each block: size (4, top bit: stored as it is), block, checksum (4, by flag)
-//	a size of 0, content checksum (4, by flag)
+//	magic (4), flags (1), block size class (1), content size (8, optional), header checksum (1)
+//	for each block: size (4, top bit: uncompressed), block, checksum (4, optional)
+//	size 0, content checksum (4, optional)
 //
-// We read frames ourselves, for two reasons. Kafka takes less than the format has: one frame,
-// blocks that don't refer to earlier ones, no dictionary. What we took beyond that, Java consumers
-// couldn't read. And the block size in a header says little: most clients outside of Java and
-// librdkafka declare 4 MiB for any batch, so we ask the blocks themselves.
+// We parse frames ourselves for two reasons. First, Kafka accepts only a subset of the format (one frame,
+// independent blocks, no dictionary), and Java consumers could not read anything else we accepted. Second, the
+// declared block size is unreliable: most clients other than Java and librdkafka declare 4 MiB for every batch, so
+// we compute the size from the blocks.
 const (
 	lz4Magic           = 0x184d2204
 	lz4Stored          = 1 << 31
@@ -32,35 +32,34 @@ const (
 	lz4Reserved        = 0x02
 	lz4Dictionary      = 0x01
 
-	// maxLZ4Ratio bounds what an LZ4 block can decompress to: every byte that prolongs a match
-	// makes 255.
+	// maxLZ4Ratio bounds the expansion of an LZ4 block: each match length byte adds at most 255 bytes.
 	maxLZ4Ratio = 256
-	// lz4BlockSize is what we write, as Java does.
+	// lz4BlockSize is the block size we write, the same as Java.
 	lz4BlockSize = 64 << 10
 )
 
 var (
 	errLZ4Header   = errors.New("bad frame header")
-	errLZ4Checksum = errors.New("wrong checksum")
+	errLZ4Checksum = errors.New("checksum mismatch")
 	errLZ4Block    = errors.New("bad block")
-	errLZ4Size     = errors.New("wrong content size")
-	errLZ4Trailing = errors.New("bytes follow the frame")
+	errLZ4Size     = errors.New("content size mismatch")
+	errLZ4Trailing = errors.New("trailing bytes after frame")
 )
 
 type lz4Decoder struct {
-	src         []byte // what is left
+	src         []byte // remaining input
 	flags       byte
 	maxBlock    int
 	contentSize uint64
 	total       uint64
-	most        int64
+	maxSize     int64
 	sum         xxh32 // of the content
 }
 
 var lz4Decoders = pool.NewPool(nil, func(d *lz4Decoder) { *d = lz4Decoder{} })
 
-func (d *lz4Decoder) reset(src []byte, most int64) error {
-	*d = lz4Decoder{most: most}
+func (d *lz4Decoder) reset(src []byte, maxSize int64) error {
+	*d = lz4Decoder{maxSize: maxSize}
 	if len(src) < 7 {
 		return errTruncated
 	}
@@ -113,7 +112,7 @@ func (d *lz4Decoder) next(s *stream) (int, error) {
 	}
 	var out []byte
 	if size&lz4Stored != 0 {
-		out = s.room(len(block))[:len(block)]
+		out = s.reserve(len(block))[:len(block)]
 		copy(out, block)
 	} else if out, err = d.uncompress(s, block); err != nil {
 		return 0, err
@@ -134,7 +133,7 @@ func (d *lz4Decoder) u32() (uint32, error) {
 	return v, nil
 }
 
-// block cuts off the next n bytes and the checksum that may follow them.
+// block consumes the next n bytes and their optional checksum.
 func (d *lz4Decoder) block(n int) ([]byte, error) {
 	if n > d.maxBlock {
 		return nil, errLZ4Block
@@ -156,27 +155,26 @@ func (d *lz4Decoder) block(n int) ([]byte, error) {
 
 // uncompress decodes a block into the stream's window.
 func (d *lz4Decoder) uncompress(s *stream, block []byte) ([]byte, error) {
-	room := s.room(0)
-	if size := min(d.maxBlock, maxLZ4Ratio*len(block)+maxLZ4Ratio); size > len(room) {
+	dst := s.reserve(0)
+	if size := min(d.maxBlock, maxLZ4Ratio*len(block)+maxLZ4Ratio); size > len(dst) {
 		if size = lz4Size(block); size < 0 || size > d.maxBlock {
 			return nil, errLZ4Block
 		}
-		if uint64(size) > uint64(d.most)-d.total {
+		if uint64(size) > uint64(d.maxSize)-d.total {
 			return nil, errOverLimit
 		}
-		room = s.room(size)
+		dst = s.reserve(size)
 	}
-	n, err := lz4.UncompressBlock(block, room[:min(len(room), d.maxBlock)])
+	n, err := lz4.UncompressBlock(block, dst[:min(len(dst), d.maxBlock)])
 	if err != nil {
 		return nil, errLZ4Block
 	}
-	return room[:n], nil
+	return dst[:n], nil
 }
 
-// lz4Size is how many bytes a block decompresses to, or -1 if it isn't whole. It reads what a
-// decoder reads, and copies nothing. A block is a row of sequences: a token with two lengths of 4
-// bits, more of the first length, literals, the match's offset (2), more of the second. The last
-// sequence ends with its literals.
+// lz4Size returns a block's decompressed size without decoding it, or -1 if it is truncated. A block is a series of
+// sequences: a token with two 4-bit lengths, the literal length extension, literals, the match offset (2) and the
+// match length extension. The last sequence ends after its literals.
 func lz4Size(b []byte) (size int) {
 	for i := 0; i < len(b); {
 		token := int(b[i])
@@ -198,7 +196,7 @@ func lz4Size(b []byte) (size int) {
 	return size
 }
 
-// lz4Length completes a length that may go on at b[i].
+// lz4Length adds the extension bytes at b[i], if any, to the 4-bit length n.
 func lz4Length(n int, b []byte, i int) (length, next int) {
 	if n < 15 {
 		return n, i
@@ -213,7 +211,7 @@ func lz4Length(n int, b []byte, i int) (length, next int) {
 	return n, i
 }
 
-// end checks what follows the last block. It returns io.EOF if that is right.
+// end validates the frame trailer and returns io.EOF on success.
 func (d *lz4Decoder) end() error {
 	if d.flags&lz4ContentSize != 0 && d.contentSize != d.total {
 		return errLZ4Size
@@ -250,10 +248,9 @@ type lz4Encoder struct {
 
 var lz4Encoders = pool.NewPool(func() *lz4Encoder {
 	return &lz4Encoder{plain: make([]byte, 0, lz4BlockSize), block: make([]byte, 4+lz4BlockSize)}
-}, (*lz4Encoder).spoil)
+}, (*lz4Encoder).poison)
 
-// Kafka's levels are 1 to 17, and 9, the default, is the fast compressor. The library's highest is
-// 9.
+// Kafka's levels are 1 to 17, and the default, 9, selects the fast compressor. The library's highest level is 9.
 const (
 	lz4DefaultLevel = 9
 	lz4TopLevel     = 9
@@ -296,7 +293,7 @@ func (e *lz4Encoder) flush() error {
 	}
 	n, err := e.compress(e.block[4:], e.plain)
 	size := uint32(n)
-	if err != nil || n == 0 || n >= len(e.plain) { // it doesn't get smaller
+	if err != nil || n == 0 || n >= len(e.plain) { // incompressible
 		n = copy(e.block[4:], e.plain)
 		size = uint32(n) | lz4Stored
 	}
@@ -334,7 +331,7 @@ func (e *lz4Encoder) release() {
 	lz4Encoders.Put(e)
 }
 
-func (e *lz4Encoder) spoil() {
-	pool.Bytes(e.plain)
-	pool.Bytes(e.block)
+func (e *lz4Encoder) poison() {
+	pool.PoisonBytes(e.plain)
+	pool.PoisonBytes(e.block)
 }

@@ -2,8 +2,8 @@ package record
 
 import "encoding/binary"
 
-// A control batch holds one control record (several for Raft's own, which we don't write). Key and
-// value are big-endian:
+// A control batch holds one control record (KRaft's may hold several, but we do not write those). Key and value are
+// big-endian:
 //
 //	key    version (2) = 0, type (2): 0 abort, 1 commit
 //	value  version (2) = 0, coordinator epoch (4)
@@ -15,8 +15,7 @@ const (
 // ControlType is the kind of a control record.
 type ControlType int16
 
-// The control records of transactions. Others exist in KRaft's metadata log and are to be passed
-// over.
+// Transaction control types. Other types occur in KRaft's metadata log and are skipped.
 const (
 	Abort  ControlType = 0
 	Commit ControlType = 1
@@ -44,9 +43,8 @@ func (m Marker) Batch() Batch {
 	return b.Build()
 }
 
-// ReadMarker reads the marker that a control batch holds. An error, of kind InvalidRecord, says
-// that it is malformed. ok is false for a control batch that is no marker, or was emptied by
-// compaction.
+// ReadMarker returns the marker in a control batch. ok is false if the batch is not a marker or was emptied by
+// compaction. A malformed marker yields an error of kind InvalidRecord.
 func ReadMarker(b Batch) (m Marker, ok bool, err error) {
 	if !b.IsControl() || b.Count() == 0 {
 		return Marker{}, false, nil
@@ -63,7 +61,7 @@ func parseMarker(b Batch, rec *Record) (m Marker, ok bool, err error) {
 	key, value := rec.Key, rec.Value
 	// Later versions may append fields, not change these.
 	if len(key) < markerKeySize || int16(binary.BigEndian.Uint16(key)) < 0 {
-		return Marker{}, false, errorf(InvalidRecord, "a control record has a key of %d bytes",
+		return Marker{}, false, errorf(InvalidRecord, "invalid control record key of %d bytes",
 			len(key))
 	}
 	m = Marker{
@@ -76,7 +74,7 @@ func parseMarker(b Batch, rec *Record) (m Marker, ok bool, err error) {
 	}
 	if len(value) < markerValueSize || int16(binary.BigEndian.Uint16(value)) < 0 {
 		return Marker{}, false, errorf(InvalidRecord,
-			"a transaction marker has a value of %d bytes", len(value))
+			"invalid transaction marker value of %d bytes", len(value))
 	}
 	m.CoordinatorEpoch = int32(binary.BigEndian.Uint32(value[2:]))
 	return m, true, nil

@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// TestClosedReadersRecordsArePoisoned: a record that is used after Close can't look right.
+// TestClosedReadersRecordsArePoisoned checks that a record used after Close is visibly corrupt.
 func TestClosedReadersRecordsArePoisoned(t *testing.T) {
 	for _, c := range codecs[1:] {
 		b := NewBuilder(c, 0)
@@ -26,7 +26,7 @@ func TestClosedReadersRecordsArePoisoned(t *testing.T) {
 	}
 }
 
-// TestReleasedMemoryIsPoisoned: sinks and encoders keep nothing of the batch before.
+// TestReleasedMemoryIsPoisoned checks that released sinks and encoders retain nothing of the previous batch.
 func TestReleasedMemoryIsPoisoned(t *testing.T) {
 	text := []byte("some records")
 	for _, c := range codecs {

@@ -17,7 +17,7 @@ type Record struct {
 	HeaderCount int
 
 	headers []byte // the headers, without their count
-	tail    []byte // the record from its key's length on: what is the same in every batch
+	tail    []byte // encoding from the key length on, which is independent of the batch
 }
 
 // Header is one header of a record.
@@ -41,7 +41,7 @@ func (r *Record) Headers() iter.Seq[Header] {
 	}
 }
 
-// field reads a length and as many bytes; nil for the length -1.
+// field reads a length-prefixed field. Length -1 yields nil.
 func field(b []byte, i int) ([]byte, int) {
 	n, i := varint32(b, i)
 	if i < 0 || n < 0 {
@@ -51,10 +51,9 @@ func field(b []byte, i int) ([]byte, int) {
 	return b[i:end:end], end
 }
 
-// Reader walks the records of one batch, decompressing as it goes, in memory that is pooled and no
-// larger than the largest record, rounded up. It checks the structure of what it reads and that
-// there are as many records as the header says; it doesn't check the CRC, nor what only Validate
-// asks for. Use it like a bufio.Scanner:
+// Reader iterates over the records of one batch, decompressing them into a pooled buffer about the size of the
+// largest record. It checks the records' structure and count, but not the CRC or the additional rules of Validate.
+// Use it like a bufio.Scanner:
 //
 //	r := record.Read(batch, record.NoLimits)
 //	defer r.Close()
@@ -71,15 +70,15 @@ type Reader struct {
 	err        error
 }
 
-var readers = pool.NewPool(nil, func(r *Reader) { pool.Fields(&r.rec) })
+var readers = pool.NewPool(nil, func(r *Reader) { pool.PoisonFields(&r.rec) })
 
-// Read begins reading the records of b. Errors, of kind InvalidRecord, TooLarge or Undecodable,
-// come from Err.
+// Read returns a Reader for the records of b. Its Err method reports errors of kind InvalidRecord, TooLarge or
+// Undecodable.
 func Read(b Batch, l Limits) *Reader {
 	r := readers.Get()
 	*r = Reader{batch: b, appendTime: b.TimestampType() == LogAppendTime}
 	if b.Count() < 0 {
-		r.err = errorf(InvalidRecord, "the batch has %d records", b.Count())
+		r.err = errorf(InvalidRecord, "invalid record count %d", b.Count())
 		return r
 	}
 	if b.Count() > 0 || len(b) > HeaderSize {
@@ -118,10 +117,10 @@ func (r *Reader) Next() bool {
 	return true
 }
 
-// set cuts the record's fields out of its body.
+// set populates the record's fields from its body.
 func (r *Record) set(body []byte, l *layout) {
-	// Field by field: a literal is made on the stack and copied, a third of what reading a record
-	// takes.
+	// Assign field by field: a struct literal is built on the stack and copied, which costs a third of the time to
+	// read a record.
 	r.Attributes, r.HeaderCount, r.headers, r.tail = l.attributes, int(l.headers),
 		body[l.headersPos:], body[l.keyLenPos:]
 	r.Key, r.Value = nil, nil
@@ -139,21 +138,21 @@ func (r *Record) set(body []byte, l *layout) {
 func (r *Reader) body() ([]byte, error) {
 	s := r.s
 	size, i := varint32(s.unread(), 0)
-	if i < 0 && !s.ended() {
-		if err := s.atLeast(maxVarint32Size); err != nil {
+	if i < 0 && !s.atEOF() {
+		if err := s.fillTo(maxVarint32Size); err != nil {
 			return nil, err
 		}
 		size, i = varint32(s.unread(), 0)
 	}
 	switch {
 	case i < 0 && s.w == s.r:
-		return nil, errorf(InvalidRecord, "the batch has %d records, its header says %d", r.read,
+		return nil, errorf(InvalidRecord, "batch has %d records, but its header declares %d", r.read,
 			r.batch.Count())
 	case i < 0 || size < minBodySize:
 		return nil, r.malformed()
 	}
 	end := i + int(size)
-	if err := s.atLeast(end); err != nil {
+	if err := s.fillTo(end); err != nil {
 		return nil, err
 	}
 	if end > s.w-s.r {
@@ -169,9 +168,9 @@ func (r *Reader) end() error {
 	if r.s == nil {
 		return nil
 	}
-	left, err := r.s.drained()
+	left, err := r.s.drain()
 	if err == nil && left > 0 {
-		err = errorf(InvalidRecord, "bytes follow the last of %d records", r.read)
+		err = errorf(InvalidRecord, "trailing bytes after the last of %d records", r.read)
 	}
 	return err
 }
@@ -180,13 +179,13 @@ func (r *Reader) malformed() error {
 	return errorf(InvalidRecord, "record %d is malformed", r.read)
 }
 
-// Record is the record that Next read. It is valid until the next call of Next or Close.
+// Record returns the record read by Next. It is valid until the next call to Next or Close.
 func (r *Reader) Record() *Record { return &r.rec }
 
-// Err is the error that ended reading, an *Error, or nil at the regular end.
+// Err returns the *Error that stopped iteration, or nil.
 func (r *Reader) Err() error { return r.err }
 
-// Close gives the memory back. The Reader can't be used any more.
+// Close releases the Reader's memory. The Reader must not be used afterwards.
 func (r *Reader) Close() {
 	if r.s != nil {
 		r.s.release()

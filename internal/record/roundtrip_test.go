@@ -10,14 +10,14 @@ import (
 
 var codecs = []Codec{None, Gzip, Snappy, LZ4, Zstd}
 
-// sample is a record to build with.
+// sample is a test record.
 type sample struct {
 	ts         int64
 	key, value []byte
 	headers    []Header
 }
 
-func samples(r *rand.Rand, n, most int) []sample {
+func samples(r *rand.Rand, n, maxSize int) []sample {
 	bytesOf := func() []byte {
 		switch r.IntN(6) {
 		case 0:
@@ -25,7 +25,7 @@ func samples(r *rand.Rand, n, most int) []sample {
 		case 1:
 			return []byte{}
 		}
-		b := make([]byte, r.IntN(most))
+		b := make([]byte, r.IntN(maxSize))
 		for i := range b {
 			b[i] = byte(r.IntN(1 + r.IntN(256)))
 		}
@@ -53,7 +53,7 @@ func build(c Codec, recs []sample) Batch {
 	return b.Build()
 }
 
-// equal compares bytes and tells null from empty.
+// equal compares bytes, distinguishing null from empty.
 func equal(a, b []byte) bool { return bytes.Equal(a, b) && (a == nil) == (b == nil) }
 
 func checkRecords(t *testing.T, b Batch, want []sample) {

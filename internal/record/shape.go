@@ -1,8 +1,8 @@
 package record
 
-// CheckShape tells whether a producer's bytes are one batch, by their lengths and format alone:
-// what can be said before it is known where they go. The error is an *Error, and Validate's too.
+// CheckShape checks, from lengths and magic alone, that buf holds exactly one batch. It needs no partition config.
+// Validate would return the same *Error.
 func CheckShape(buf []byte) error {
-	_, err := onlyBatch(buf)
+	_, err := singleBatch(buf)
 	return err
 }

@@ -10,31 +10,31 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// Snappy comes in two framings. franz-go and librdkafka send one raw block. Java and Python send
-// the framing of snappy-java, called xerial after its maker, big-endian:
+// Snappy has two framings. franz-go and librdkafka send one raw block. Java and Python use snappy-java's big-endian
+// xerial framing:
 //
-//	0x82 "SNAPPY" 0x00, version (4), lowest compatible version (4): nobody looks at the versions
-//	then for each block: size (4), raw block
+//	0x82 "SNAPPY" 0x00, version (4), minimum compatible version (4); versions are ignored
+//	for each block: size (4), raw block
 var xerialMagic = [8]byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
 const (
 	xerialHeaderSize = 16
-	xerialBlockSize  = 32 << 10 // what Java writes
+	xerialBlockSize  = 32 << 10 // same as Java
 )
 
 var errSnappyBlock = errors.New("bad block")
 
-// snappyDecoder decodes block by block, because a block is the window of its own matches.
+// snappyDecoder decodes one whole block at a time, because matches may refer to any earlier part of the block.
 type snappyDecoder struct {
-	src    []byte // what is left
-	xerial bool
-	most   int64
+	src     []byte // remaining input
+	xerial  bool
+	maxSize int64
 }
 
 var snappyDecoders = pool.NewPool(nil, func(d *snappyDecoder) { *d = snappyDecoder{} })
 
-func (d *snappyDecoder) reset(src []byte, most int64) error {
-	d.src, d.most = src, most
+func (d *snappyDecoder) reset(src []byte, maxSize int64) error {
+	d.src, d.maxSize = src, maxSize
 	d.xerial = len(src) >= len(xerialMagic) && [8]byte(src) == xerialMagic
 	if !d.xerial && len(src) > 0 {
 		return nil
@@ -66,16 +66,16 @@ func (d *snappyDecoder) next(s *stream) (int, error) {
 	if err != nil || n != snappySize(block) {
 		return 0, errSnappyBlock
 	}
-	if int64(n) > d.most {
+	if int64(n) > d.maxSize {
 		return 0, errOverLimit
 	}
-	if _, err := s2.Decode(s.room(n)[:n], block); err != nil {
+	if _, err := s2.Decode(s.reserve(n)[:n], block); err != nil {
 		return 0, errSnappyBlock
 	}
 	return n, nil
 }
 
-// block cuts off the next block.
+// block consumes the next block.
 func (d *snappyDecoder) block() ([]byte, error) {
 	block := d.src
 	d.src = nil
@@ -94,9 +94,9 @@ func (d *snappyDecoder) block() ([]byte, error) {
 	return block[:size], nil
 }
 
-// snappySize is how many bytes the elements of a block make, if it is right: what the block itself
-// declares may be more than it has. It is -1 for elements of s2, a descendant of snappy whose
-// decoder we use and which other readers of the log can't decode: copies with the offset 0.
+// snappySize computes a block's decompressed size from its elements, since the declared size may be inflated. It
+// returns -1 for malformed literals and for copies with offset 0. Those are an S2 extension that our decoder accepts
+// but other consumers cannot read.
 func snappySize(b []byte) (size int) {
 	_, i := binary.Uvarint(b)
 	for i >= 0 && i < len(b) {
@@ -151,7 +151,7 @@ var snappyEncoders = pool.NewPool(func() *snappyEncoder {
 		plain: make([]byte, 0, xerialBlockSize),
 		block: make([]byte, 4+s2.MaxEncodedLen(xerialBlockSize)),
 	}
-}, (*snappyEncoder).spoil)
+}, (*snappyEncoder).poison)
 
 func newSnappyEncoder(out *sink) *snappyEncoder {
 	e := snappyEncoders.Get()
@@ -197,7 +197,7 @@ func (e *snappyEncoder) release() {
 	snappyEncoders.Put(e)
 }
 
-func (e *snappyEncoder) spoil() {
-	pool.Bytes(e.plain)
-	pool.Bytes(e.block)
+func (e *snappyEncoder) poison() {
+	pool.PoisonBytes(e.plain)
+	pool.PoisonBytes(e.block)
 }

@@ -7,13 +7,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/pool"
 )
 
-// A decoder turns one compressed payload into a stream. It is pooled and reads src without copying
-// it. most is the number of bytes the stream may have.
+// A decoder decompresses one payload into a stream. It is pooled and does not copy src. maxSize limits the
+// decompressed size.
 type decoder interface {
-	reset(src []byte, most int64) error
-	// decode puts the next bytes into room that it takes from s, and returns how many. It asks for
-	// no more room than those bytes need, whatever src declares. The error is io.EOF at the end,
-	// with or after the last bytes.
+	reset(src []byte, maxSize int64) error
+	// decode writes the next bytes into space reserved from s and returns their count. It reserves only what those
+	// bytes need, regardless of sizes declared in src. It returns io.EOF with or after the last bytes.
 	decode(s *stream) (int, error)
 	release()
 }
@@ -34,7 +33,7 @@ func newDecoder(c Codec) decoder {
 
 var errOverLimit = &Error{
 	Kind:    TooLarge,
-	Message: "the records are larger than allowed once decompressed",
+	Message: "decompressed records exceed the size limit",
 }
 
 func undecodable(c Codec, err error) error {
@@ -46,43 +45,42 @@ func undecodable(c Codec, err error) error {
 		err = errTruncated
 	}
 	return &Error{
-		Kind: Undecodable, Message: "the records are no " + c.String() + " data",
+		Kind: Undecodable, Message: "invalid " + c.String() + " compressed data",
 		Err: err,
 	}
 }
 
-var errTruncated = errors.New("it ends too early")
+var errTruncated = errors.New("truncated input")
 
-// stream is a window over the records of a batch. The window of a batch that isn't compressed is
-// its payload.
+// stream is a sliding window over a batch's records. For an uncompressed batch the window is the payload itself.
 type stream struct {
-	codec  Codec
-	dec    decoder   // nil: not compressed
-	window []byte    // the unread bytes are window[r:w]
-	r, w   int       //
-	left   int64     // bytes that may still come
-	tee    io.Writer // gets every decompressed byte, if set
-	err    error     // io.EOF at the end
-	own    []byte    // memory for windows; it stays with the stream in the pool
+	codec     Codec
+	dec       decoder   // nil: not compressed
+	window    []byte    // the unread bytes are window[r:w]
+	r, w      int       //
+	remaining int64     // decompressed bytes still allowed
+	tee       io.Writer // gets every decompressed byte, if set
+	err       error     // io.EOF at the end
+	buf       []byte    // backing memory of the window; pooled with the stream
 }
 
 const (
-	// windowSize is the first size of a window, and what its size is rounded to.
+	// windowSize is the initial window size and the granularity of its growth.
 	windowSize = 64 << 10
-	// A window that grew over keptWindow isn't kept. The largest block of LZ4 fits, behind the
-	// start of a record.
-	keptWindow = 4<<20 + 2*windowSize
-	// maxEmptyReads is how often a decoder may return nothing without an error.
+	// maxPooledWindow is the largest window returned to the pool. It fits the largest LZ4 block after a partial
+	// record.
+	maxPooledWindow = 4<<20 + 2*windowSize
+	// maxEmptyReads limits consecutive decodes that return no data and no error.
 	maxEmptyReads = 100
 )
 
-var streams = pool.NewPool(nil, (*stream).spoil)
+var streams = pool.NewPool(nil, (*stream).poison)
 
 func newStream() *stream { return streams.Get() }
 
-// open begins a batch.
+// open starts reading a batch.
 func (s *stream) open(b Batch, l Limits) error {
-	*s = stream{codec: b.Codec(), own: s.own}
+	*s = stream{codec: b.Codec(), buf: s.buf}
 	if s.codec == None {
 		s.window, s.w, s.err = b.Payload(), len(b)-HeaderSize, io.EOF
 		return nil
@@ -91,19 +89,19 @@ func (s *stream) open(b Batch, l Limits) error {
 		s.err = errorf(Undecodable, "unknown compression type %d", s.codec)
 		return s.err
 	}
-	if s.own == nil {
-		s.own = make([]byte, windowSize)
+	if s.buf == nil {
+		s.buf = make([]byte, windowSize)
 	}
-	s.window = s.own
-	s.left = l.bytes(len(b) - HeaderSize)
+	s.window = s.buf
+	s.remaining = l.maxDecompressed(len(b) - HeaderSize)
 	s.dec = newDecoder(s.codec)
-	if err := s.dec.reset(b.Payload(), s.left); err != nil {
+	if err := s.dec.reset(b.Payload(), s.remaining); err != nil {
 		s.err = undecodable(s.codec, err)
 	}
 	return s.fatal()
 }
 
-// fatal is the stream's error, unless that is its end.
+// fatal returns the stream's error, ignoring io.EOF.
 func (s *stream) fatal() error {
 	if s.err == io.EOF {
 		return nil
@@ -111,26 +109,26 @@ func (s *stream) fatal() error {
 	return s.err
 }
 
-// release gives the stream back. Bytes of its window must not be used any more.
+// release returns the stream to the pool, invalidating its window.
 func (s *stream) release() {
 	if s.dec != nil {
 		s.dec.release()
 	}
-	own := s.own
-	if len(own) > keptWindow {
-		s.spoil()
-		own = nil
+	buf := s.buf
+	if len(buf) > maxPooledWindow {
+		s.poison()
+		buf = nil
 	}
-	*s = stream{own: own}
+	*s = stream{buf: buf}
 	streams.Put(s)
 }
 
-func (s *stream) spoil() { pool.Bytes(s.own) }
+func (s *stream) poison() { pool.PoisonBytes(s.buf) }
 
-// unread is what the window holds.
+// unread returns the unread bytes in the window.
 func (s *stream) unread() []byte { return s.window[s.r:s.w] }
 
-// fill decodes more bytes behind those unread.
+// fill appends more decoded bytes to the unread ones.
 func (s *stream) fill() error {
 	if s.err != nil {
 		return s.fatal()
@@ -142,14 +140,14 @@ func (s *stream) fill() error {
 	return s.read()
 }
 
-// room returns the free part of the window, which has at least n bytes: the window grows where it
-// must, by half at least.
-func (s *stream) room(n int) []byte {
+// reserve returns the free part of the window, which has at least n bytes. If necessary, the window grows by at
+// least half.
+func (s *stream) reserve(n int) []byte {
 	if n > len(s.window)-s.w {
 		size := max(s.w+n, len(s.window)+len(s.window)/2)
 		grown := make([]byte, (size+windowSize-1)/windowSize*windowSize)
 		copy(grown, s.window[:s.w])
-		s.window, s.own = grown, grown
+		s.window, s.buf = grown, grown
 	}
 	return s.window[s.w:]
 }
@@ -157,7 +155,7 @@ func (s *stream) room(n int) []byte {
 func (s *stream) read() error {
 	for range maxEmptyReads {
 		n, err := s.dec.decode(s)
-		if int64(n) > s.left {
+		if int64(n) > s.remaining {
 			err = errOverLimit
 		} else if s.tee != nil && n > 0 {
 			if _, err := s.tee.Write(s.window[s.w : s.w+n]); err != nil {
@@ -165,7 +163,7 @@ func (s *stream) read() error {
 				return err
 			}
 		}
-		s.left -= int64(n)
+		s.remaining -= int64(n)
 		s.w += n
 		if err == io.EOF {
 			s.err = io.EOF
@@ -183,13 +181,13 @@ func (s *stream) read() error {
 	return s.err
 }
 
-// ended tells whether no more bytes will come than the window holds.
-func (s *stream) ended() bool { return s.err == io.EOF }
+// atEOF reports whether all remaining bytes are in the window.
+func (s *stream) atEOF() bool { return s.err == io.EOF }
 
-// drained reads to the end, where a codec's own checksum is. It returns how many bytes were left,
-// at least.
-func (s *stream) drained() (left int, err error) {
-	for s.r == s.w && !s.ended() {
+// drain reads to the end of the stream, which verifies the codec's checksum. If it finds unread bytes, it stops and
+// returns their count.
+func (s *stream) drain() (remaining int, err error) {
+	for s.r == s.w && !s.atEOF() {
 		if err := s.fill(); err != nil {
 			return 0, err
 		}
@@ -197,11 +195,11 @@ func (s *stream) drained() (left int, err error) {
 	return s.w - s.r, nil
 }
 
-// The three reads below are for records larger than a window: they throw away what they pass.
+// The next three methods serve records larger than the window. They discard the bytes they consume.
 
 // varint reads a 32 bit varint.
 func (s *stream) varint() (v int32, size int, ok bool, err error) {
-	if err := s.atLeast(maxVarint32Size); err != nil {
+	if err := s.fillTo(maxVarint32Size); err != nil {
 		return 0, 0, false, err
 	}
 	v, n := varint32(s.unread(), 0)
@@ -212,7 +210,7 @@ func (s *stream) varint() (v int32, size int, ok bool, err error) {
 	return v, n, true, nil
 }
 
-// skip passes n bytes; ok is false where there aren't as many.
+// skip discards n bytes. ok is false if the stream ends first.
 func (s *stream) skip(n int) (ok bool, err error) {
 	for {
 		have := min(n, s.w-s.r)
@@ -221,7 +219,7 @@ func (s *stream) skip(n int) (ok bool, err error) {
 		if n == 0 {
 			return true, nil
 		}
-		if s.ended() {
+		if s.atEOF() {
 			return false, nil
 		}
 		if err := s.fill(); err != nil {
@@ -230,9 +228,9 @@ func (s *stream) skip(n int) (ok bool, err error) {
 	}
 }
 
-// atLeast fills the window to n bytes, or to the end of the stream.
-func (s *stream) atLeast(n int) error {
-	for s.w-s.r < n && !s.ended() {
+// fillTo fills the window until it has n unread bytes or the stream ends.
+func (s *stream) fillTo(n int) error {
+	for s.w-s.r < n && !s.atEOF() {
 		if err := s.fill(); err != nil {
 			return err
 		}

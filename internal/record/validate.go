@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// Rules are what a partition asks of the batches it takes.
+// Rules are a partition's requirements for the batches it accepts.
 type Rules struct {
-	// Codec is the topic's compression: Producer keeps what came, anything else recompresses what
-	// has another codec.
+	// Codec is the topic's compression. Producer keeps each batch's codec; any other value recompresses batches that
+	// differ.
 	Codec Codec
 	// Level is the compression level in the codec's own scale (compression.gzip.level and so on); 0
 	// is the codec's default.
@@ -16,71 +16,65 @@ type Rules struct {
 	// TimestampType is message.timestamp.type. With LogAppendTime, Now replaces the producer's
 	// timestamps.
 	TimestampType TimestampType
-	// BeforeMax and AfterMax bound a producer's timestamps around Now
-	// (message.timestamp.before.max.ms and message.timestamp.after.max.ms); NoTimestampBound turns
-	// one off. Not used with LogAppendTime.
+	// BeforeMax and AfterMax bound producer timestamps relative to Now (message.timestamp.before.max.ms and
+	// message.timestamp.after.max.ms). NoTimestampBound disables a bound. They are ignored with LogAppendTime.
 	BeforeMax, AfterMax time.Duration
-	// Now is the broker's clock.
+	// Now is the broker's current time.
 	Now time.Time
-	// MaxBatchBytes is the largest batch, header and compressed records together
-	// (max.message.bytes). 0 is no limit.
+	// MaxBatchBytes is the maximum batch size after compression, including the header (max.message.bytes); 0 means
+	// no limit.
 	MaxBatchBytes int
-	// Compacted: every record needs a key.
+	// Compacted requires every record to have a key.
 	Compacted bool
-	// AllowControl is for the broker's own coordinators: control batches are admitted, and the
-	// producer fields are taken as they are.
+	// AllowControl admits control batches and skips validation of the producer fields. It is for the broker's own
+	// coordinators.
 	AllowControl bool
 	// AllowZstd is false for Produce requests before version 7 (KIP-110).
 	AllowZstd bool
-	// HeaderOnly trusts the records of a batch whose header and CRC are right. They are read all
-	// the same where they must be recompressed or need keys.
+	// HeaderOnly skips record validation if the header and CRC are valid, unless the batch must be recompressed or
+	// the topic is compacted.
 	HeaderOnly bool
 	// Limits bound decompression.
 	Limits Limits
 }
 
-// NoTimestampBound is a BeforeMax or AfterMax that excludes nothing.
+// NoTimestampBound disables BeforeMax or AfterMax.
 const NoTimestampBound time.Duration = math.MaxInt64
 
-// Validated is a batch that may be appended, once it got its base offset and leader epoch.
+// Validated is a batch that can be appended once its base offset and leader epoch are set.
 type Validated struct {
-	// Bytes is the batch: a part of what was passed in, or, where Recompressed, memory of its own.
+	// Bytes is the batch. It aliases the input unless Recompressed is set.
 	Bytes []byte
-	// Recompressed: Bytes doesn't alias the input.
+	// Recompressed reports whether Bytes is a new, recompressed copy.
 	Recompressed bool
-	// Batches is 1.
+	// Batches is always 1.
 	Batches int
 	// Records is the number of records.
 	Records int
-	// MaxTimestamp is the largest timestamp of a record in ms, the append time, or -1 where no
-	// record has a timestamp.
+	// MaxTimestamp is the largest record timestamp or the append time, in ms. It is -1 if no record has a timestamp.
 	MaxTimestamp int64
-	// OffsetOfMaxTimestamp is what a time index notes for MaxTimestamp, relative to the base
-	// offset: the batch's last offset delta. -1 where MaxTimestamp is.
+	// OffsetOfMaxTimestamp is the offset to store in the time index, relative to the base offset. It is the last
+	// offset delta, or -1 if MaxTimestamp is -1.
 	OffsetOfMaxTimestamp int32
 	// AppendTime is the time in ms that replaced the producer's timestamps, or -1.
 	AppendTime int64
 }
 
-// Batch is the batch in Bytes.
+// Batch returns Bytes as a Batch.
 func (v *Validated) Batch() Batch { return Batch(v.Bytes) }
 
-// Validate judges the records that a producer sent for one partition. They must be exactly one
-// batch; bytes after it that are no whole batch are cut off. In the batch, only max timestamp,
-// timestamp type and CRC may be corrected, in place.
+// Validate checks the records that a producer sent for one partition. They must form exactly one batch; a trailing
+// partial batch is discarded. Only the max timestamp, timestamp type and CRC may be modified in place.
 //
-// The error is an *Error. A batch that needs no other codec and isn't compressed costs no
-// allocation.
+// The error is an *Error. Validating an uncompressed batch that needs no recompression does not allocate.
 //
-// What is refused, and how, follows Kafka, except that Kafka lets through what would break readers
-// of the log: offset deltas that aren't dense, lengths below -1, lengths of records that don't
-// agree with their fields (behind a compression), a delete horizon, the timestamp type
-// LogAppendTime, a producer id without an epoch, bytes behind a compressed stream, and wrong
-// checksums and sizes of LZ4 content. Those are refused here (InvalidRecord, InvalidTimestamp,
-// Undecodable), and so is what decompresses to more than Limits allow (TooLarge: a producer splits
-// its batch and tries again).
+// Rejections follow Kafka. In addition, Validate rejects input that Kafka accepts but that would break readers of
+// the log: gaps in offset deltas, lengths below -1, compressed records whose length disagrees with their fields, a
+// delete horizon, the LogAppendTime timestamp type, a producer ID without an epoch, bytes after a compressed stream,
+// and wrong LZ4 content checksums or sizes. These yield InvalidRecord, InvalidTimestamp or Undecodable. Data that
+// decompresses beyond Limits yields TooLarge, which makes the producer split the batch and retry.
 func Validate(buf []byte, r *Rules) (Validated, error) {
-	b, err := onlyBatch(buf)
+	b, err := singleBatch(buf)
 	if err != nil {
 		return Validated{}, err
 	}
@@ -103,23 +97,23 @@ func Validate(buf []byte, r *Rules) (Validated, error) {
 	return r.stamp(b, max), nil
 }
 
-// onlyBatch cuts the batch out of a partition's share of a Produce request.
-func onlyBatch(buf []byte) (Batch, error) {
+// singleBatch extracts the one batch from a partition's data in a Produce request.
+func singleBatch(buf []byte) (Batch, error) {
 	b, rest, err := Next(buf)
 	if err != nil {
-		return nil, asProduced(err)
+		return nil, produceError(err)
 	}
 	switch _, _, err := Next(rest); {
 	case err == nil:
 		return nil, errManyBatches
 	case err != errIncomplete:
-		return nil, asProduced(err)
+		return nil, produceError(err)
 	}
 	return b, nil
 }
 
-// asProduced is what an error of Next is to a producer.
-func asProduced(err error) error {
+// produceError converts an error from Next to the error returned to a producer.
+func produceError(err error) error {
 	e := asError(err)
 	switch e.Kind {
 	case Incomplete:
@@ -130,13 +124,13 @@ func asProduced(err error) error {
 	return e
 }
 
-// checkHeader is everything that can be said without the records.
+// checkHeader performs the checks that do not need to parse the records.
 func (r *Rules) checkHeader(b Batch) error {
 	if b.Codec() == Zstd && !r.AllowZstd {
 		return errZstdVersion
 	}
 	if b.BaseOffset() != 0 {
-		return errorf(InvalidRecord, "the base offset of a produced batch is %d, not 0",
+		return errorf(InvalidRecord, "base offset of produced batch is %d, must be 0",
 			b.BaseOffset())
 	}
 	if r.MaxBatchBytes > 0 && len(b) > r.MaxBatchBytes {
@@ -149,13 +143,13 @@ func (r *Rules) checkHeader(b Batch) error {
 		return errorf(Undecodable, "unknown compression type %d", b.Codec())
 	}
 	if n, last := b.Count(), b.LastOffsetDelta(); n <= 0 || last < 0 || n-1 != last {
-		return errorf(InvalidRecord, "%d records don't fit the offsets 0 to %d", n, last)
+		return errorf(InvalidRecord, "record count %d does not match offset deltas 0 to %d", n, last)
 	}
 	if b.TimestampType() != CreateTime {
-		return errorf(InvalidTimestamp, "a producer can't set the timestamp type LogAppendTime")
+		return errorf(InvalidTimestamp, "producers must not set timestamp type LogAppendTime")
 	}
 	if b.Attributes()&attrDeleteHorizon != 0 {
-		return errorf(InvalidRecord, "a producer can't set a delete horizon")
+		return errorf(InvalidRecord, "producers must not set a delete horizon")
 	}
 	if r.AllowControl {
 		return nil
@@ -163,30 +157,30 @@ func (r *Rules) checkHeader(b Batch) error {
 	return checkProducer(b)
 }
 
-// checkProducer is what holds for clients, not for the broker's own batches.
+// checkProducer performs the checks that apply to client batches but not to the broker's own.
 func checkProducer(b Batch) error {
 	if b.IsControl() {
-		return errorf(InvalidRecord, "a producer can't write control records")
+		return errorf(InvalidRecord, "producers must not write control records")
 	}
 	switch {
 	case b.HasProducerID() && b.BaseSequence() < 0:
-		return errorf(InvalidRecord, "producer id %d comes with the sequence number %d",
+		return errorf(InvalidRecord, "producer ID %d has invalid sequence number %d",
 			b.ProducerID(), b.BaseSequence())
 	case b.HasProducerID() && b.ProducerEpoch() < 0:
-		return errorf(InvalidRecord, "producer id %d comes with the epoch %d", b.ProducerID(),
+		return errorf(InvalidRecord, "producer ID %d has invalid epoch %d", b.ProducerID(),
 			b.ProducerEpoch())
 	case b.IsTransactional() && !b.HasProducerID():
-		return errorf(InvalidRecord, "a transactional batch has no producer id")
+		return errorf(InvalidRecord, "transactional batch has no producer ID")
 	}
 	return nil
 }
 
-// checkRecords walks all records and returns their largest timestamp.
+// checkRecords validates all records and returns their largest timestamp.
 func (r *Rules) checkRecords(b Batch) (maxTimestamp int64, err error) {
 	if b.Codec() != None {
 		return r.checkCompressed(b, nil)
 	}
-	var w walk
+	var w recordValidator
 	w.init(b, r)
 	n, err := w.records(b.Payload())
 	if err == nil {
@@ -195,7 +189,7 @@ func (r *Rules) checkRecords(b Batch) (maxTimestamp int64, err error) {
 	return w.maxTimestamp, err
 }
 
-// stamp writes the timestamps that the log keeps into a valid batch.
+// stamp sets the final timestamps in a valid batch.
 func (r *Rules) stamp(b Batch, maxTimestamp int64) Validated {
 	v := Validated{
 		Bytes: b, Batches: 1, Records: int(b.Count()), MaxTimestamp: maxTimestamp,

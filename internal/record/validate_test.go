@@ -115,7 +115,7 @@ func TestRecordErrors(t *testing.T) {
 			t.Errorf("%s: %v, %d records: %v", c, e.Kind, len(e.Records), e.Records[:2])
 		}
 	}
-	// One record's time decides the code for the batch.
+	// A single invalid timestamp determines the batch's error code.
 	b := NewBuilder(None, 0)
 	b.Append(testNow, nil, nil)
 	b.Append(testNow+time.Hour.Milliseconds()*2, []byte("k"), nil)
@@ -214,13 +214,13 @@ func TestLimits(t *testing.T) {
 		{Limits{MaxBytes: 1 << 40, MaxRatio: 10}, 1 << 30, 10 << 30},
 		{NoLimits, 100, 100 * NoLimits.MaxRatio},
 	} {
-		if got := c.l.bytes(c.n); got != c.want {
+		if got := c.l.maxDecompressed(c.n); got != c.want {
 			t.Errorf("%+v of %d bytes: %d, want %d", c.l, c.n, got, c.want)
 		}
 	}
 }
 
-// TestBombsInParallel: the memory that is in use doesn't grow with the number of bombs.
+// TestBombsInParallel checks that memory use does not grow with the number of concurrent decompression bombs.
 func TestBombsInParallel(t *testing.T) {
 	if testing.Short() {
 		t.Skip()
@@ -234,18 +234,18 @@ func TestBombsInParallel(t *testing.T) {
 	stop := make(chan struct{})
 	peak := make(chan uint64)
 	go func() {
-		var most uint64
+		var maxHeap uint64
 		var m runtime.MemStats
 		tick := time.NewTicker(5 * time.Millisecond)
 		defer tick.Stop()
 		for {
 			select {
 			case <-stop:
-				peak <- most
+				peak <- maxHeap
 				return
 			case <-tick.C:
 				runtime.ReadMemStats(&m)
-				most = max(most, m.HeapInuse)
+				maxHeap = max(maxHeap, m.HeapInuse)
 			}
 		}
 	}()
@@ -265,9 +265,9 @@ func TestBombsInParallel(t *testing.T) {
 	}
 	wg.Wait()
 	close(stop)
-	// Each of the slots may hold a window, a decoder and its own window of at most twice the limit;
-	// the garbage collector lags by a factor of 2.
-	limit := uint64(cap(slots)) * (8 << 20) * 2
+	// Each slot may hold a window and a decoder with its own window of at most twice the limit. The garbage
+	// collector adds a factor of 2.
+	limit := uint64(cap(decompressSlots)) * (8 << 20) * 2
 	if got := <-peak; got > before.HeapInuse+limit {
 		t.Errorf("the heap grew by %d MiB", (got-before.HeapInuse)>>20)
 	}

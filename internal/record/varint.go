@@ -2,10 +2,10 @@ package record
 
 import "math/bits"
 
-// Record fields are zigzag varints of at most 5 (32 bit) or 10 (64 bit) bytes.
+// Record fields are zigzag varints of at most 5 (32-bit) or 10 (64-bit) bytes.
 //
-// The readers take a position and return the next one, -1 where there is no valid number. A
-// position of -1 yields -1 again, so a row of reads needs one check at its end.
+// The read functions take a position and return the next one, or -1 if there is no valid number. Position -1 yields
+// -1 again, so a sequence of reads needs only one check at the end.
 
 // varint32 reads a 32 bit zigzag varint at b[i].
 func varint32(b []byte, i int) (int32, int) {
@@ -81,8 +81,8 @@ func varint64Slow(b []byte, i int) (int64, int) {
 	return 0, -1
 }
 
-// CutVarint reads the 64 bit zigzag varint that b begins with, and returns what follows it. ok is
-// false where there is none.
+// CutVarint reads a 64-bit zigzag varint from the start of b and returns the remaining bytes. ok is false if there
+// is no valid varint.
 func CutVarint(b []byte) (v int64, rest []byte, ok bool) {
 	v, i := varint64(b, 0)
 	if i < 0 {
@@ -101,7 +101,7 @@ func AppendVarint(b []byte, v int64) []byte {
 	return append(b, byte(u))
 }
 
-// VarintSize is the number of bytes that AppendVarint writes.
+// VarintSize returns the number of bytes that AppendVarint writes for v.
 func VarintSize(v int64) int {
 	u := uint64(v<<1) ^ uint64(v>>63)
 	return (bits.Len64(u|1) + 6) / 7

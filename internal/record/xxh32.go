@@ -43,8 +43,7 @@ func (h *xxh32) write(p []byte) {
 	h.n = copy(h.buf[:], p[whole:])
 }
 
-// stripes takes a multiple of 16 bytes. The lanes are in local variables, which makes it twice as
-// fast.
+// stripes hashes p, whose length must be a multiple of 16. Keeping the lanes in local variables doubles its speed.
 func (h *xxh32) stripes(p []byte) {
 	a, b, c, d := h.lanes[0], h.lanes[1], h.lanes[2], h.lanes[3]
 	for len(p) >= 16 {
@@ -86,7 +85,7 @@ func (h *xxh32) sum() uint32 {
 	return s
 }
 
-// checksum32 is the hash of p.
+// checksum32 returns the hash of p.
 func checksum32(p []byte) uint32 {
 	var h xxh32
 	h.reset()

@@ -14,25 +14,24 @@ import (
 
 var (
 	errZstdFrame  = errors.New("bad frame")
-	errZstdDict   = errors.New("it needs a dictionary")
-	errZstdWindow = errors.New("its window is larger than 128 MiB")
+	errZstdDict   = errors.New("frame requires a dictionary")
+	errZstdWindow = errors.New("window is larger than 128 MiB")
 )
 
 const (
 	zstdMagic     = 0xfd2fb528
 	zstdSkippable = 0x184d2a50 // the low 4 bits vary
-	// zstdBlockSize is the most that one block decompresses to.
+	// zstdBlockSize is the maximum decompressed size of a block.
 	zstdBlockSize = 128 << 10
-	// zstdMaxWindow is the largest window that a frame may claim: Java consumers don't read others.
+	// zstdMaxWindow is the largest window a frame may declare. Java consumers reject larger ones.
 	zstdMaxWindow = 128 << 20
-	// A decoder that needed a window over zstdKeptWindow isn't kept.
-	zstdKeptWindow = 8 << 20
+	// Decoders that used a window larger than zstdMaxPooledWindow are not returned to the pool.
+	zstdMaxPooledWindow = 8 << 20
 )
 
-// zstdDecoder never sees the window size that a frame claims where that is more than the frame can
-// fill: a Java producer at level 22 claims 128 MiB for any batch, and an attacker claims what he
-// likes. The size is lowered to what the frame's blocks can decompress to, which no match can reach
-// beyond.
+// zstdDecoder lowers each frame's declared window size to the most its blocks can decompress to, which no match can
+// reach beyond. This avoids oversized allocations: a Java producer at level 22 declares 128 MiB for every batch, and
+// an attacker can declare any size.
 type zstdDecoder struct {
 	*zstd.Decoder
 	src     []byte
@@ -55,12 +54,12 @@ var zstdDecoders = pool.NewPool(func() *zstdDecoder {
 		panic("BUG: zstd options: " + err.Error())
 	}
 	return &zstdDecoder{Decoder: d}
-}, libraryOwned)
+}, noPoison)
 
-func (d *zstdDecoder) reset(src []byte, most int64) error {
+func (d *zstdDecoder) reset(src []byte, maxSize int64) error {
 	d.src, d.pos, d.windows, d.next, d.largest = src, 0, d.windows[:0], 0, 0
 	for rest := src; len(rest) > 0; {
-		n, err := d.scanFrame(rest, len(src)-len(rest), most)
+		n, err := d.scanFrame(rest, len(src)-len(rest), maxSize)
 		if err != nil {
 			return err
 		}
@@ -69,11 +68,10 @@ func (d *zstdDecoder) reset(src []byte, most int64) error {
 	return d.Reset(zstdSource{d})
 }
 
-func (d *zstdDecoder) decode(s *stream) (int, error) { return d.Read(s.room(1)) }
+func (d *zstdDecoder) decode(s *stream) (int, error) { return d.Read(s.reserve(1)) }
 
-// scanFrame finds the end of the frame at the front of b, which is at src[at:], and notes what
-// window it needs.
-func (d *zstdDecoder) scanFrame(b []byte, at int, most int64) (size int, err error) {
+// scanFrame returns the size of the frame at the start of b, which is src[at:], and records the window it needs.
+func (d *zstdDecoder) scanFrame(b []byte, at int, maxSize int64) (size int, err error) {
 	if len(b) < 8 {
 		return 0, errTruncated
 	}
@@ -99,13 +97,13 @@ func (d *zstdDecoder) scanFrame(b []byte, at int, most int64) (size int, err err
 	if h.HasCheckSum {
 		size += 4
 	}
-	hasSize := h.HasFCS && h.FrameContentSize != math.MaxUint64 // that means unknown, too
+	hasSize := h.HasFCS && h.FrameContentSize != math.MaxUint64 // MaxUint64 also means unknown
 	switch {
 	case size > len(b):
 		return 0, errTruncated
 	case hasSize && h.FrameContentSize > uint64(bound), !hasSize && h.SingleSegment:
 		return 0, errZstdFrame
-	case hasSize && h.FrameContentSize > uint64(most):
+	case hasSize && h.FrameContentSize > uint64(maxSize):
 		return 0, errOverLimit
 	}
 	if h.SingleSegment { // no descriptor: the content is the window
@@ -117,16 +115,16 @@ func (d *zstdDecoder) scanFrame(b []byte, at int, most int64) (size int, err err
 	if zstdWindowBytes(w) > zstdMaxWindow {
 		return 0, errZstdWindow
 	}
-	if enough := windowDescriptor(min(bound, most)); zstdWindowBytes(enough) < zstdWindowBytes(w) {
-		w = enough
+	if needed := windowDescriptor(min(bound, maxSize)); zstdWindowBytes(needed) < zstdWindowBytes(w) {
+		w = needed
 		d.windows = append(d.windows, zstdWindow{at + 5, w})
 	}
 	d.largest = max(d.largest, zstdWindowBytes(w))
 	return size, nil
 }
 
-// scanBlocks passes the blocks of a frame, which begin at b[i]. It returns how much they can
-// decompress to and where they end.
+// scanBlocks skips a frame's blocks, starting at b[i]. It returns a bound on their decompressed size and their end
+// position.
 func scanBlocks(b []byte, i int) (bound int64, end int, err error) {
 	for {
 		if len(b)-i < 3 {
@@ -156,14 +154,14 @@ func scanBlocks(b []byte, i int) (bound int64, end int, err error) {
 	}
 }
 
-// windowDescriptor is that of the smallest window of a power of two with at least n bytes, and at
-// least a block.
+// windowDescriptor returns the descriptor of the smallest power-of-two window that holds n bytes and at least one
+// block.
 func windowDescriptor(n int64) byte {
 	n = min(max(n, zstdBlockSize), zstdMaxWindow)
 	return byte(bits.Len64(uint64(n-1))-10) << 3
 }
 
-// zstdWindowBytes is the size that a descriptor means.
+// zstdWindowBytes returns the window size that a descriptor encodes.
 func zstdWindowBytes(d byte) uint64 {
 	base := uint64(1) << (10 + d>>3)
 	return base + base/8*uint64(d&7)
@@ -189,7 +187,7 @@ func (s zstdSource) Read(p []byte) (int, error) {
 
 func (d *zstdDecoder) release() {
 	d.src = nil
-	if d.largest > zstdKeptWindow {
+	if d.largest > zstdMaxPooledWindow {
 		d.Close()
 		return
 	}
@@ -197,7 +195,7 @@ func (d *zstdDecoder) release() {
 	zstdDecoders.Put(d)
 }
 
-// zstdEncoder is pooled by the library's level; it has four.
+// zstdEncoder is pooled per library level, of which there are four.
 type zstdEncoder struct {
 	*zstd.Encoder
 	pool *pool.Pool[zstdEncoder]
@@ -207,7 +205,7 @@ var zstdEncoders = func() (pools [zstd.SpeedBestCompression + 1]*pool.Pool[zstdE
 	for speed := range pools {
 		pools[speed] = pool.NewPool(func() *zstdEncoder {
 			return makeZstdEncoder(zstd.EncoderLevel(speed))
-		}, libraryOwned)
+		}, noPoison)
 	}
 	return pools
 }()

@@ -8,51 +8,49 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Appended says where records went.
+// Appended is the result of an append.
 type Appended struct {
 	First, Last record.Offset
 	LogStart    record.Offset
-	// AppendTime is the broker's time in ms where the topic keeps
-	// message.timestamp.type=LogAppendTime, else -1; of a duplicate, the largest timestamp of the
-	// batch that is there.
+	// AppendTime is the broker time in ms if message.timestamp.type=LogAppendTime, and -1 otherwise. For a duplicate
+	// it is the largest timestamp of the stored batch.
 	AppendTime int64
-	// Duplicate: the producer sent the batch before; the offsets are those it got then and nothing
-	// was written.
+	// Duplicate reports that the batch is a producer retry. Nothing was written, and the offsets are the original
+	// ones.
 	Duplicate bool
-	// Committed: the high watermark has passed the records already.
+	// Committed reports that the high watermark has already passed the records.
 	Committed bool
-	// Unflushed: the topic is in durable mode and the records are not on disk yet, so that not even
-	// acks=1 may be answered.
+	// Unflushed reports that the topic is in durable mode and the records are not on disk yet, so even acks=1 must
+	// wait.
 	Unflushed bool
-	// Unconfirmed: the broker has no lease, and acks=1 must wait until the followers confirm its leadership.
+	// Unconfirmed reports that the broker has no lease, so acks=1 must wait until the followers confirm its
+	// leadership.
 	Unconfirmed bool
-	// Throttle is how long the producer is to wait before it sends more, refused or not.
+	// Throttle is how long the producer should wait before sending more. It is also set for a rejected append.
 	Throttle time.Duration
 
-	epoch record.LeaderEpoch // that the records were appended in
+	epoch record.LeaderEpoch // leader epoch of the append
 	wait  *wait              // for the commit (acks=all) or the leadership check (acks=1)
 }
 
-// AppendOptions are what a producer's request says of its records.
+// AppendOptions holds the parameters of a Produce request.
 type AppendOptions struct {
 	Version int16 // of the Produce request
-	// AllISR is acks=all: enough replicas must be in sync, and somebody will ask AwaitCommitted.
+	// AllISR is acks=all: the ISR must satisfy min.insync.replicas, and the caller will call AwaitCommitted.
 	AllISR bool
 	// LeaderAck is acks=1: the caller calls AwaitLeaderAck if the append is Unflushed or Unconfirmed.
 	LeaderAck bool
 	Now       time.Time // wall clock
-	// Verified is what BeginVerification returned before the transaction coordinator was asked, for
-	// a batch of a transaction. commitlog.NotOngoing refuses it unless the producer has the
-	// transaction open here; nil lets it pass in any case.
+	// Verified is the result of BeginVerification for a transactional batch. commitlog.NotOngoing rejects the batch
+	// unless the producer has an open transaction on this partition; nil skips the check.
 	Verified commitlog.Verified
 }
 
-// Append validates records, one producer request's share of this partition, and writes them to the
-// log as its leader. records alias frame; the offsets and the leader epoch are written into them in
-// place, and the tail ring keeps a reference to frame.
+// Append validates the records of one Produce request for this partition and appends them as leader. records aliases
+// frame: offsets and the leader epoch are written in place, and the tail ring keeps a reference to frame.
 //
-// The validation happens before the partition's lock. Under it: leadership, the number of in-sync
-// replicas, producer sequence, offsets, one write.
+// Validation runs before the partition lock is acquired. The leadership, ISR size and producer sequence checks,
+// offset assignment and a single write run under the lock.
 func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOptions) (Appended,
 	error,
 ) {
@@ -65,7 +63,7 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		return Appended{}, err
 	}
 	if v.Recompressed {
-		frame = nil // the bytes are their own
+		frame = nil // the recompressed bytes no longer alias the frame
 	}
 	if err := p.checkAppendStall(o.AllISR, commitlog.StalledReads|commitlog.StalledWrites); err != nil {
 		return Appended{}, err
@@ -76,13 +74,13 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	if err != nil {
 		return Appended{}, err
 	}
-	if o.AllISR && len(p.state.InSync.Agreed) < p.minISRLocked() {
+	if o.AllISR && len(p.state.ISRState.ISR) < p.minISRLocked() {
 		return Appended{}, protocol.ErrNotEnoughReplicas
 	}
 	a, err := p.log.AppendLeader(v.Bytes, l.Epoch,
 		commitlog.AppendOptions{Origin: commitlog.OriginClient, Verified: o.Verified})
 	if err != nil {
-		p.logFailedLocked()
+		p.checkLogFailureLocked()
 		return Appended{Throttle: a.Throttle}, err
 	}
 	out := Appended{
@@ -90,17 +88,17 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 		Duplicate: a.Duplicate, Throttle: a.Throttle, epoch: l.Epoch,
 	}
 	if a.Duplicate {
-		out.AppendTime = a.MaxTimestamp // whatever the topic keeps
+		out.AppendTime = a.MaxTimestamp // regardless of message.timestamp.type
 	} else {
 		p.replicas.ring.push(&p.tail, a.Generation, a.First, a.Last, v.Bytes, frame)
-		l.grow(p, a.First)
-		p.advanceLocked(l)
+		l.recordAppend(p, a.First)
+		p.advanceHighWatermarkLocked(l)
 		p.Traffic.MessagesIn.Add(v.Records)
 	}
 	if err := p.checkAppendStall(o.AllISR, 0); err != nil { // leadership may have moved during the write
 		return Appended{}, err
 	}
-	p.commitLocked(l, &out, o.AllISR)
+	p.trackCommitLocked(l, &out, o.AllISR)
 	if o.LeaderAck {
 		out.wait = p.checkLeadershipLocked(l)
 		out.Unconfirmed = out.wait != nil
@@ -109,15 +107,16 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 	return out, nil
 }
 
-// commitLocked says whether an append is committed, and if not registers the wait for it.
-func (p *Partition) commitLocked(l *leader, a *Appended, await bool) {
+// trackCommitLocked sets a.Committed. If the append is not committed yet and await is set, it registers a wait.
+func (p *Partition) trackCommitLocked(l *leader, a *Appended, await bool) {
 	a.Committed = p.log.HighWatermark() > a.Last
 	if await && !a.Committed {
-		a.wait = l.awaitLocked(a.Last + 1)
+		a.wait = l.addWaitLocked(a.Last + 1)
 	}
 }
 
-// TxnOngoing tells whether a producer's transaction is open here: its batches need no verification.
+// TxnOngoing reports whether the producer has an open transaction on this partition, in which case its batches need
+// no verification.
 func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch) (bool, error) {
 	log, err := p.leaderLog(-1)
 	if err != nil {
@@ -126,14 +125,14 @@ func (p *Partition) TxnOngoing(id record.ProducerID, epoch record.ProducerEpoch)
 	return log.Ongoing(id, epoch), nil
 }
 
-// BeginVerification is to be called before the transaction coordinator is asked about a producer's
-// batch, see commitlog.Log.BeginVerification.
+// BeginVerification must be called before a producer's batch is verified with the transaction coordinator. See
+// commitlog.Log.BeginVerification.
 func (p *Partition) BeginVerification(id record.ProducerID, epoch record.ProducerEpoch,
-	sequence int32, anew bool,
+	sequence int32, supportsEpochBump bool,
 ) (commitlog.Verified, error) {
 	log, err := p.leaderLog(-1)
 	if err != nil {
 		return nil, err
 	}
-	return log.BeginVerification(id, epoch, sequence, anew), nil
+	return log.BeginVerification(id, epoch, sequence, supportsEpochBump), nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestDeletionWakesAFetch has a fetch wait while its topic goes and comes back under the same name.
-func TestDeletionWakesAFetch(t *testing.T) {
+// TestTopicDeletionWakesFetch deletes and recreates a topic while a fetch is waiting.
+func TestTopicDeletionWakesFetch(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	id := f.create("t", 1)
 	p := f.partition("t", 0)
@@ -29,8 +29,8 @@ func TestDeletionWakesAFetch(t *testing.T) {
 	f.apply(&protocol.RemoveTopicRecord{TopicId: id})
 	f.create("t", 1)
 	<-w.C
-	if len(w.Take(nil)) != 1 || !p.Gone() {
-		t.Error("the fetch that waits was not told")
+	if len(w.Drain(nil)) != 1 || !p.Gone() {
+		t.Error("waiting fetch was not woken")
 	}
 	if _, err := p.Read(nil, ReadParams{CurrentEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(err,
 		protocol.ErrUnknownTopicOrPartition) {
@@ -40,22 +40,22 @@ func TestDeletionWakesAFetch(t *testing.T) {
 		t.Errorf("an append to the deleted partition: %v", err)
 	}
 	if got := bytesOf(t, res.Records); len(got) == 0 || record.Batch(got).CheckCRC() != nil {
-		t.Error("the response in hand lost its bytes")
+		t.Error("in-flight response lost its bytes")
 	}
 	p.Unwatch(wt)
-	again := f.partition("t", 0)
-	again.Watch(wt)
-	f.mustAppend(again, 1, 10)
-	if len(w.Take(nil)) != 1 || again.HighWatermark() != 1 || p.Log() == again.Log() {
-		t.Error("the topic that was made again is not a new one")
+	recreated := f.partition("t", 0)
+	recreated.Watch(wt)
+	f.mustAppend(recreated, 1, 10)
+	if len(w.Drain(nil)) != 1 || recreated.HighWatermark() != 1 || p.Log() == recreated.Log() {
+		t.Error("recreated topic reuses the old partition")
 	}
 	if _, err := f.replicas.ByID(id, 0); !errors.Is(err, protocol.ErrUnknownTopicId) {
 		t.Errorf("the old id: %v", err)
 	}
 }
 
-// TestStrayFolders starts over folders that a past life of the topic left.
-func TestStrayFolders(t *testing.T) {
+// TestStrayDirectoriesAreQuarantined creates a topic over directories left by an earlier topic of the same name.
+func TestStrayDirectoriesAreQuarantined(t *testing.T) {
 	fs := vfs.NewVolatile()
 	f := newFixture(t, fixtureOptions{fs: fs})
 	for index := range int32(2) {
@@ -81,16 +81,15 @@ func TestStrayFolders(t *testing.T) {
 	if !slices.ContainsFunc(entries, func(e vfs.DirEntry) bool {
 		return strings.HasPrefix(e.Name, "t-0.") && strings.HasSuffix(e.Name, "-stray")
 	}) {
-		t.Errorf("the old folder was not kept aside: %v", entries)
+		t.Errorf("old directory was not quarantined: %v", entries)
 	}
 	if f.dirs.Get(commitlog.TP{Topic: "t", Partition: 1}) == nil {
-		t.Error("a folder that nobody asked for was touched")
+		t.Error("unrelated directory was modified")
 	}
 }
 
-// TestRestartGoesOnWhereItWas opens the same directories with the image that the metadata log gives
-// back at start, as one difference from the empty one.
-func TestRestartGoesOnWhereItWas(t *testing.T) {
+// TestRestartRestoresOffsets reopens the log directories and applies the whole image as one delta, as at startup.
+func TestRestartRestoresOffsets(t *testing.T) {
 	fs := vfs.NewVolatile()
 	f := newFixture(t, fixtureOptions{fs: fs})
 	f.create("t", 1)
@@ -98,12 +97,12 @@ func TestRestartGoesOnWhereItWas(t *testing.T) {
 	if _, err := f.partition("t", 0).DeleteRecords(2); err != nil {
 		t.Fatal(err)
 	}
-	f.halt()
+	f.shutdown()
 
 	g := newFixture(t, fixtureOptions{fs: fs})
 	g.image = f.image
 	g.replicas.Apply(nil, g.image, metadata.Diff(metadata.Empty(), g.image))
-	g.settle()
+	g.awaitReconciled()
 	p := g.partition("t", 0)
 	if p.HighWatermark() != 4 || p.Log().Start() != 2 {
 		t.Errorf("high watermark %d, log start offset %d", p.HighWatermark(), p.Log().Start())
@@ -113,25 +112,25 @@ func TestRestartGoesOnWhereItWas(t *testing.T) {
 	}
 }
 
-// TestReplicaOfOthersIsNotHere: a partition that other brokers have is known and led elsewhere; one
-// that isn't in the metadata is unknown.
-func TestReplicaOfOthersIsNotHere(t *testing.T) {
+// TestLookupOfRemotePartition checks that a partition on other brokers returns NOT_LEADER_OR_FOLLOWER, and that one
+// missing from the metadata is unknown.
+func TestLookupOfRemotePartition(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	id := f.createOn("t", 2, []int32{2, 3}, 2)
 	for what, test := range map[string]struct{ err, want error }{
 		"elsewhere, by name": {
-			second(f.replicas.ByName("t", 0)), protocol.ErrNotLeaderOrFollower,
+			errOf(f.replicas.ByName("t", 0)), protocol.ErrNotLeaderOrFollower,
 		},
-		"elsewhere, by id": {second(f.replicas.ByID(id, 1)), protocol.ErrNotLeaderOrFollower},
+		"elsewhere, by id": {errOf(f.replicas.ByID(id, 1)), protocol.ErrNotLeaderOrFollower},
 		"below the first": {
-			second(f.replicas.ByName("t", -1)), protocol.ErrUnknownTopicOrPartition,
+			errOf(f.replicas.ByName("t", -1)), protocol.ErrUnknownTopicOrPartition,
 		},
 		"beyond the last": {
-			second(f.replicas.ByID(id, 2)), protocol.ErrUnknownTopicOrPartition,
+			errOf(f.replicas.ByID(id, 2)), protocol.ErrUnknownTopicOrPartition,
 		},
-		"no such topic": {second(f.replicas.ByName("u", 0)), protocol.ErrUnknownTopicOrPartition},
+		"no such topic": {errOf(f.replicas.ByName("u", 0)), protocol.ErrUnknownTopicOrPartition},
 		"no such id": {
-			second(f.replicas.ByID(protocol.UUID{99}, 0)), protocol.ErrUnknownTopicId,
+			errOf(f.replicas.ByID(protocol.UUID{99}, 0)), protocol.ErrUnknownTopicId,
 		},
 	} {
 		if !errors.Is(test.err, test.want) {
@@ -143,8 +142,8 @@ func TestReplicaOfOthersIsNotHere(t *testing.T) {
 	}
 }
 
-// TestMorePartitions keeps the partitions there are when a topic gets more.
-func TestMorePartitions(t *testing.T) {
+// TestAddPartitionsKeepsExisting checks that adding partitions leaves the existing ones in place.
+func TestAddPartitionsKeepsExisting(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	id := f.create("t", 1)
 	p := f.partition("t", 0)
@@ -153,7 +152,7 @@ func TestMorePartitions(t *testing.T) {
 		Isr: []int32{self}, Leader: self, Directories: make([]protocol.UUID, 1),
 	})
 	if f.partition("t", 0) != p {
-		t.Error("the old partition was made anew")
+		t.Error("existing partition was recreated")
 	}
 	f.mustAppend(f.partition("t", 1), 1, 10)
 	seen := 0
@@ -163,9 +162,8 @@ func TestMorePartitions(t *testing.T) {
 	}
 }
 
-// TestRecompressedBatchesAreTheirOwn: what the broker compressed anew lies in memory of its own,
-// and the producer's frame goes at once.
-func TestRecompressedBatchesAreTheirOwn(t *testing.T) {
+// TestRecompressedBatchReleasesFrame checks that a recompressed batch does not retain the producer's frame.
+func TestRecompressedBatchReleasesFrame(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.create("t", 1)
 	f.config(metadata.TopicResource, "t", "compression.type", "lz4")
@@ -192,8 +190,8 @@ func TestRecompressedBatchesAreTheirOwn(t *testing.T) {
 	}
 }
 
-// TestDuplicatesAreNotCached: a batch sent again is answered with its offsets and neither written
-// nor kept.
+// TestDuplicatesAreNotCached checks that a retried batch returns its original offsets and is neither written nor
+// cached.
 func TestDuplicatesAreNotCached(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.create("t", 1)

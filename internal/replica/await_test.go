@@ -15,11 +15,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// gate lets syncs of segments pass or holds them.
+// gate blocks or releases segment fsyncs.
 type gate struct {
 	mu     sync.Mutex
 	hold   chan struct{} // nil: open
-	broken error         // what syncs fail with
+	broken error         // error returned by fsyncs
 }
 
 func (g *gate) close() {
@@ -37,7 +37,7 @@ func (g *gate) open() {
 	g.hold = nil
 }
 
-// fail lets the syncs that are held, and all others, fail.
+// fail makes all blocked and future fsyncs fail.
 func (g *gate) fail(err error) {
 	g.mu.Lock()
 	g.broken = err
@@ -60,8 +60,8 @@ func (g *gate) check(op vfs.Op) error {
 	return g.broken
 }
 
-// durable is a fixture with one partition in durable mode, whose syncs wait until the gate opens.
-func durable(t *testing.T) (*fixture, *Partition, *gate) {
+// newDurableFixture returns a fixture with one partition in durable mode, whose fsyncs block until the gate opens.
+func newDurableFixture(t *testing.T) (*fixture, *Partition, *gate) {
 	g := &gate{}
 	f := newFixture(t, fixtureOptions{fs: vfs.NewFault(vfs.NewVolatile(), g.check)})
 	f.create("t", 1)
@@ -70,9 +70,9 @@ func durable(t *testing.T) (*fixture, *Partition, *gate) {
 	return f, f.partition("t", 0), g
 }
 
-func TestDurableModeCommitsWhatIsFlushed(t *testing.T) {
+func TestDurableModeCommitsAfterFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		a := f.mustAppend(p, 3, 10)
 		synctest.Wait()
 		if a.Committed || p.HighWatermark() != 0 {
@@ -99,19 +99,19 @@ func TestDurableModeCommitsWhatIsFlushed(t *testing.T) {
 		if err := <-done; err != nil || p.HighWatermark() != 3 || p.WaitingProduces() != 0 {
 			t.Errorf("after the flush: %v, high watermark %d", err, p.HighWatermark())
 		}
-		if len(w.Take(nil)) != 1 {
+		if len(w.Drain(nil)) != 1 {
 			t.Error("the flush woke no consumer")
 		}
 		if err := p.AwaitCommitted(t.Context(), a, time.Now()); err != nil {
 			t.Errorf("waiting for what is committed: %v", err)
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-func TestLeavingDurableModeCommitsTheRest(t *testing.T) {
+func TestLeavingDurableModeCommitsUnflushedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		f.mustAppend(p, 3, 10)
 		f.config(metadata.TopicResource, "t", "flush.messages", "")
 		if p.HighWatermark() != 3 {
@@ -122,11 +122,11 @@ func TestLeavingDurableModeCommitsTheRest(t *testing.T) {
 			t.Errorf("the high watermark went back to %d", p.HighWatermark())
 		}
 		g.open()
-		f.halt()
+		f.shutdown()
 	})
 }
 
-func TestAwaitEnds(t *testing.T) {
+func TestAwaitCommittedErrors(t *testing.T) {
 	tests := map[string]struct {
 		end  func(f *fixture, p *Partition, g *gate, cancel context.CancelFunc)
 		want error
@@ -148,7 +148,7 @@ func TestAwaitEnds(t *testing.T) {
 			f.lead(p, self)
 		}, protocol.ErrNotLeaderOrFollower},
 		"deleted": {func(f *fixture, p *Partition, g *gate, _ context.CancelFunc) {
-			// Its files are renamed once the sync in hand is over.
+			// Its files are renamed once the fsync in progress completes.
 			f.applyOnly(&protocol.RemoveTopicRecord{TopicId: p.TopicID})
 		}, protocol.ErrNotLeaderOrFollower},
 		"log dir failed": {func(f *fixture, p *Partition, g *gate, _ context.CancelFunc) {
@@ -158,7 +158,7 @@ func TestAwaitEnds(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f, p, g := durable(t)
+				f, p, g := newDurableFixture(t)
 				a := f.mustAppend(p, 3, 10)
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
@@ -175,16 +175,16 @@ func TestAwaitEnds(t *testing.T) {
 				if p.WaitingProduces() != 0 {
 					t.Error("the wait stays on the partition's list")
 				}
-				g.open() // the flush comes, and too late
+				g.open() // the flush completes too late
 				synctest.Wait()
-				f.halt()
+				f.shutdown()
 			})
 		})
 	}
 }
 
-// TestMoreReplicas: a partition gets two more. Until they have its records, one in sync is enough.
-func TestMoreReplicas(t *testing.T) {
+// TestMinISRDuringReassignment checks that replicas being added do not raise the effective min.insync.replicas.
+func TestMinISRDuringReassignment(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.create("t", 1)
 	p := f.partition("t", 0)
@@ -217,7 +217,7 @@ func TestNotEnoughReplicas(t *testing.T) {
 		t.Errorf("acks=all on one of two replicas: %v", err)
 	}
 	if p.Log().End() != 0 {
-		t.Error("a refused batch was written")
+		t.Error("rejected batch was written")
 	}
 	if a, err := f.append(p, 1, 10, false); err != nil || a.Committed || p.HighWatermark() != 0 {
 		t.Errorf("acks=1: %+v, %v; the high watermark is %d", a, err, p.HighWatermark())
@@ -239,8 +239,8 @@ func TestNotEnoughReplicas(t *testing.T) {
 	}
 }
 
-// TestADirThatFailsTakesItsPartitionsAlone fails one of two disks under writes.
-func TestADirThatFailsTakesItsPartitionsAlone(t *testing.T) {
+// TestDirFailureAffectsOnlyItsPartitions fails one of two disks during writes.
+func TestDirFailureAffectsOnlyItsPartitions(t *testing.T) {
 	var mu sync.Mutex
 	var broken string
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
@@ -271,27 +271,27 @@ func TestADirThatFailsTakesItsPartitionsAlone(t *testing.T) {
 	if path := <-f.offline; filepath.Clean(path) != broken {
 		t.Errorf("directory %s went offline", path)
 	}
-	if len(w.Take(nil)) != 1 {
-		t.Error("a fetch that waits was not told")
+	if len(w.Drain(nil)) != 1 {
+		t.Error("waiting fetch was not woken")
 	}
 	for what, err := range map[string]error{
-		"append": second(f.append(bad, 1, 10, false)),
-		"read": second(bad.Read(nil, ReadParams{
+		"append": errOf(f.append(bad, 1, 10, false)),
+		"read": errOf(bad.Read(nil, ReadParams{
 			CurrentEpoch: -1, LastFetchedEpoch: -1,
 			MaxBytes: 1000,
 		})),
-		"list":   second(bad.ListOffset(-1, -1, false)),
-		"delete": second(bad.DeleteRecords(0)),
+		"list":   errOf(bad.ListOffset(-1, -1, false)),
+		"delete": errOf(bad.DeleteRecords(0)),
 	} {
 		if !errors.Is(err, protocol.ErrKafkaStorageError) {
 			t.Errorf("%s on the failed disk: %v", what, err)
 		}
 	}
 	if !bad.Offline() || good.Offline() {
-		t.Error("not the partition of the failed disk is offline, or not it alone")
+		t.Error("want only the failed disk's partition offline")
 	}
 	if f.replicas.ring.check(t, &bad.tail, &good.tail); len(bad.tail.batches) != 0 {
-		t.Error("the ring still answers for the failed disk")
+		t.Error("tail ring still holds batches of the failed disk")
 	}
 	if a := f.mustAppend(good, 1, 10); a.First != 1 || !a.Committed {
 		t.Errorf("the other disk's partition: %+v", a)
@@ -309,4 +309,4 @@ func TestADirThatFailsTakesItsPartitionsAlone(t *testing.T) {
 	}
 }
 
-func second[T any](_ T, err error) error { return err }
+func errOf[T any](_ T, err error) error { return err }

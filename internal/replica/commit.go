@@ -10,30 +10,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// wait is one append's wait to be committed in the epoch of its leader. It is registered with the
-// append, under the same lock, and answered once: when the high watermark passes it, or when the
-// leadership ends. An answer that is fetched late says the same.
+// wait tracks an append until it is committed in its leader epoch. It is registered under the same lock as the
+// append and completes exactly once: when the high watermark passes it or when the leadership ends. The result does
+// not depend on when it is read.
 type wait struct {
 	offset record.Offset // the append is committed once the high watermark is at least this
 	round  isr.Round     // the leadership check that must also be confirmed, or 0
-	done   chan struct{} // closed once it is answered, after err was set
+	done   chan struct{} // closed on completion, after err is set
 	err    error         // why the append may be lost, nil if it is committed
 }
 
-func (w *wait) answer(err error) {
+func (w *wait) complete(err error) {
 	w.err = err
 	close(w.done)
 }
 
-// awaitLocked registers a wait for everything below offset.
-func (l *leader) awaitLocked(offset record.Offset) *wait {
+// addWaitLocked registers a wait for all records below offset to be committed.
+func (l *leader) addWaitLocked(offset record.Offset) *wait {
 	w := &wait{offset: offset, done: make(chan struct{})}
 	l.waits = append(l.waits, w)
 	return w
 }
 
-// wake answers the waits that the high watermark has passed.
-func (l *leader) wake(hw record.Offset) {
+// completeWaits completes the waits that the high watermark has passed and whose round is confirmed.
+func (l *leader) completeWaits(hw record.Offset) {
 	if len(l.waits) == 0 {
 		return
 	}
@@ -43,23 +43,23 @@ func (l *leader) wake(hw record.Offset) {
 			kept = append(kept, w)
 			continue
 		}
-		w.answer(nil)
+		w.complete(nil)
 	}
 	clear(l.waits[len(kept):])
 	l.waits = kept
 }
 
-// end answers all waits: hw is the last high watermark of the epoch.
-func (l *leader) end(hw record.Offset) {
-	l.wake(hw)
+// endWaits completes all waits. hw is the final high watermark of the epoch; waits beyond it fail.
+func (l *leader) endWaits(hw record.Offset) {
+	l.completeWaits(hw)
 	for _, w := range l.waits {
-		w.answer(protocol.ErrNotLeaderOrFollower)
+		w.complete(protocol.ErrNotLeaderOrFollower)
 	}
 	l.waits = nil
 }
 
-// forgetLocked takes a wait off the list that nobody asks about any more.
-func (p *Partition) forgetLocked(w *wait) {
+// removeWaitLocked unregisters an abandoned wait.
+func (p *Partition) removeWaitLocked(w *wait) {
 	l, ok := p.role.(*leader)
 	if !ok {
 		return
@@ -72,15 +72,15 @@ func (p *Partition) forgetLocked(w *wait) {
 	}
 }
 
-// AwaitCommitted blocks until the append, which asked for it, is committed in the epoch it was made
-// in; on a lone replica it is at once. An error says that the records may or may not survive:
-// leadership ended first (NOT_LEADER_OR_FOLLOWER), or the deadline or ctx did (REQUEST_TIMED_OUT).
+// AwaitCommitted blocks until an append with AllISR or Await set is committed in its leader epoch. With a single
+// replica it returns immediately. After an error the records may or may not survive: NOT_LEADER_OR_FOLLOWER means
+// that the leadership ended first, and REQUEST_TIMED_OUT that the deadline passed or ctx was done.
 func (p *Partition) AwaitCommitted(ctx context.Context, a Appended, deadline time.Time) error {
 	if a.Committed {
 		return nil
 	}
 	if a.wait == nil {
-		panic("BUG: nothing was asked to wait for this append")
+		panic("BUG: no wait was registered for this append")
 	}
 	return p.await(ctx, a.wait, deadline)
 }
@@ -97,9 +97,9 @@ func (p *Partition) await(ctx context.Context, w *wait, deadline time.Time) erro
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.forgetLocked(w)
+	p.removeWaitLocked(w)
 	select {
-	case <-w.done: // meanwhile
+	case <-w.done: // completed concurrently
 		return w.err
 	default:
 		return protocol.ErrRequestTimedOut
@@ -136,7 +136,7 @@ func (p *Partition) AwaitLeaderAck(ctx context.Context, a Appended, deadline tim
 	return nil
 }
 
-// WaitingProduces counts the appends that wait for the high watermark.
+// WaitingProduces returns the number of appends waiting for the high watermark.
 func (p *Partition) WaitingProduces() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,19 +13,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// TestCommittedMeansInItsEpoch: the answer to an append is asked for when a leadership has ended,
-// and the high watermark has passed the offset since then, with the records of another leader.
-func TestCommittedMeansInItsEpoch(t *testing.T) {
+// TestCommitResultIsBoundToEpoch awaits an append after its leadership ended and the high watermark passed its
+// offset with another leader's records.
+func TestCommitResultIsBoundToEpoch(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 1, []int32{1, 2}, self)
 	p := f.partition("t", 0)
 	kept := f.mustAppend(p, 3, 10)
-	p.hear(2, 3)
+	p.followerFetch(2, 3)
 	lost := f.mustAppend(p, 3, 10)
 	f.lead(p, 2)
 	mustDo(t,
 		p.TruncateDiverging(1, isr.EpochEnd{Epoch: 0, End: 3}),
-		p.AppendAsFollower(1, Fetched{Records: fetchedBatch(p, 20, 1), HighWatermark: 23}))
+		p.AppendAsFollower(1, FetchedData{Records: fetchedBatch(p, 20, 1), HighWatermark: 23}))
 	if p.HighWatermark() != 23 {
 		t.Fatalf("high watermark %d", p.HighWatermark())
 	}
@@ -37,13 +37,13 @@ func TestCommittedMeansInItsEpoch(t *testing.T) {
 		}
 		err := p.AwaitCommitted(t.Context(), lost, deadline)
 		if !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("%s: records that were lost are answered %v", when, err)
+			t.Errorf("%s: lost records returned %v", when, err)
 		}
 	}
 	check("following")
 	f.lead(p, self)
 	check("leading again")
-	for range keptEnds {
+	for range maxEndedEpochs {
 		f.lead(p, self)
 	}
 	if _, err := p.HighWatermarkIn(0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
@@ -52,11 +52,11 @@ func TestCommittedMeansInItsEpoch(t *testing.T) {
 	check("many epochs later")
 }
 
-// TestFlushedMeansInItsEpoch: acks=1 in durable mode isn't answered for records that were cut off,
-// when as many others are on disk.
-func TestFlushedMeansInItsEpoch(t *testing.T) {
+// TestLeaderAckIsBoundToEpoch checks that in durable mode acks=1 fails for truncated records, even when other
+// records are flushed at their offsets.
+func TestLeaderAckIsBoundToEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		a := f.mustAppend(p, 3, 10)
 		done := make(chan error, 1)
 		go func() { done <- p.AwaitLeaderAck(t.Context(), a, time.Now().Add(time.Minute)) }()
@@ -65,17 +65,17 @@ func TestFlushedMeansInItsEpoch(t *testing.T) {
 		g.open()
 		mustDo(t,
 			p.TruncateDiverging(1, isr.EpochEnd{Epoch: 0, End: 0}),
-			p.AppendAsFollower(1, Fetched{Records: fetchedBatch(p, 20, 1), HighWatermark: 20}))
+			p.AppendAsFollower(1, FetchedData{Records: fetchedBatch(p, 20, 1), HighWatermark: 20}))
 		if err := <-done; !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("records that were lost are answered %v", err)
+			t.Errorf("lost records returned %v", err)
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestInternalAppendsTakeWhatWasReplayed: the in-sync replicas of a coordinator's partition shrink
-// after it asked whether it may write. The append is taken and waits.
-func TestInternalAppendsTakeWhatWasReplayed(t *testing.T) {
+// TestInternalAppendSurvivesISRShrink shrinks the ISR after a coordinator called Writable. The append must be
+// accepted and stay uncommitted.
+func TestInternalAppendSurvivesISRShrink(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 1, []int32{1, 2, 3}, self)
 	p := f.partition("t", 0)
@@ -94,7 +94,7 @@ func TestInternalAppendsTakeWhatWasReplayed(t *testing.T) {
 		t.Errorf("high watermark %d, %v", hw, err)
 	}
 	f.isr(p, self, 2)
-	p.hear(2, 2)
+	p.followerFetch(2, 2)
 	if hw, err := p.HighWatermarkIn(0); hw != 2 || err != nil {
 		t.Errorf("high watermark %d, %v, when enough are in sync again", hw, err)
 	}
@@ -109,7 +109,7 @@ func TestInternalAppendsTakeWhatWasReplayed(t *testing.T) {
 	}
 }
 
-// isr changes who is in sync.
+// isr sets the partition's ISR.
 func (f *fixture) isr(p *Partition, ids ...int32) {
 	f.Helper()
 	c := f.change(p)
@@ -117,9 +117,8 @@ func (f *fixture) isr(p *Partition, ids ...int32) {
 	f.apply(c)
 }
 
-// TestHighWatermarkModel lets replicas join, leave, get on and fall back at random. The high
-// watermark is what a set of logs says: the most that all in sync had at one time, while as many
-// were in sync as min.insync.replicas asks for.
+// TestHighWatermarkModel changes the ISR and the follower positions at random. The high watermark must equal the
+// highest offset that all ISR members had at a time when the ISR satisfied min.insync.replicas.
 func TestHighWatermarkModel(t *testing.T) {
 	for seed := range uint64(20) {
 		r := rand.New(rand.NewPCG(seed, 7))
@@ -146,7 +145,7 @@ func TestHighWatermarkModel(t *testing.T) {
 				}
 			default:
 				has[id] = record.Offset(r.Int64N(int64(p.log.End()) + 1))
-				p.hear(metadata.BrokerID(id), has[id])
+				p.followerFetch(metadata.BrokerID(id), has[id])
 			}
 			has[1] = p.log.End()
 			if common := commonEnd(insync, has); len(insync) >= 2 && common > want {
@@ -156,11 +155,11 @@ func TestHighWatermarkModel(t *testing.T) {
 				t.Fatalf("seed %d, step %d: high watermark %d, want %d", seed, step, got, want)
 			}
 		}
-		f.halt()
+		f.shutdown()
 	}
 }
 
-// commonEnd is how far all of the replicas are; nothing is known of one that isn't in has.
+// commonEnd returns the smallest end offset of the replicas. One that is not in has counts as 0.
 func commonEnd(ids []int32, has map[int32]record.Offset) record.Offset {
 	all := has[ids[0]]
 	for _, id := range ids {

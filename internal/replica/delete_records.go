@@ -9,9 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// DeleteRecords moves the log start offset up to offset, or to the high watermark for -1 (KIP-107).
-// It returns the offset below which all is deleted on request. The new start is on disk after
-// FlushStart, and on the other replicas after AwaitDeleted.
+// DeleteRecords advances the log start offset to offset, or to the high watermark if offset is -1 (KIP-107), and
+// returns the resolved offset. The new start is durable after FlushStart and replicated after AwaitDeleted.
 func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	if err := p.checkStall(^commitlog.Stall(0)); err != nil {
 		return -1, err
@@ -34,12 +33,12 @@ func (p *Partition) DeleteRecords(offset record.Offset) (record.Offset, error) {
 	if err := p.log.SetStart(offset); err != nil {
 		return -1, err
 	}
-	p.markLocked()
+	p.markWatchesLocked()
 	return offset, nil
 }
 
-// FlushStart puts the log start offset on disk. What was deleted and answered for must not come
-// back with the next start.
+// FlushStart persists the log start offset, so that records whose deletion was acknowledged do not reappear after a
+// restart.
 func (p *Partition) FlushStart() error {
 	log := p.Log()
 	if log == nil {
@@ -48,15 +47,15 @@ func (p *Partition) FlushStart() error {
 	return log.FlushStart()
 }
 
-// livenessCheck is how often a wait looks again though the partition didn't move: a replica that is
-// not in sync may be fenced without a word to the partition.
-const livenessCheck = 500 * time.Millisecond
+// livenessCheckInterval is how often AwaitDeleted polls. The partition is not notified when a replica outside the
+// ISR is fenced.
+const livenessCheckInterval = 500 * time.Millisecond
 
-// AwaitDeleted blocks until no living replica has records below offset, so that they don't show again
-// under another leader. It returns the low watermark: the smallest log start offset of the living
-// replicas, -1 if one of them wasn't heard of in this epoch.
+// AwaitDeleted blocks until no live replica has records below offset, so that they cannot reappear under another
+// leader. It returns the low watermark: the smallest log start offset of the live replicas, or -1 if one of them has
+// not fetched in this epoch.
 //
-// REQUEST_TIMED_OUT comes with the low watermark at that time, other errors with -1.
+// With REQUEST_TIMED_OUT it returns the current low watermark; with other errors, -1.
 func (p *Partition) AwaitDeleted(ctx context.Context, offset record.Offset,
 	deadline time.Time,
 ) (record.Offset, error) {
@@ -68,10 +67,10 @@ func (p *Partition) AwaitDeleted(ctx context.Context, offset record.Offset,
 	watch := w.NewWatch(nil)
 	p.Watch(watch)
 	defer p.Unwatch(watch)
-	tick := time.NewTicker(livenessCheck)
+	tick := time.NewTicker(livenessCheckInterval)
 	defer tick.Stop()
-	over := time.NewTimer(time.Until(deadline))
-	defer over.Stop()
+	timeout := time.NewTimer(time.Until(deadline))
+	defer timeout.Stop()
 	for timedOut := false; ; {
 		if low, err = p.lowWatermark(); err != nil || low >= offset {
 			return low, err
@@ -82,7 +81,7 @@ func (p *Partition) AwaitDeleted(ctx context.Context, offset record.Offset,
 		select {
 		case <-w.C:
 		case <-tick.C:
-		case <-over.C:
+		case <-timeout.C:
 			timedOut = true
 		case <-ctx.Done():
 			timedOut = true
@@ -90,7 +89,7 @@ func (p *Partition) AwaitDeleted(ctx context.Context, offset record.Offset,
 	}
 }
 
-// lowWatermark is the smallest log start offset of the replicas whose brokers are alive.
+// lowWatermark returns the smallest log start offset of the replicas on live brokers.
 func (p *Partition) lowWatermark() (record.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

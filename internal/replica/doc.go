@@ -1,45 +1,33 @@
-// Package replica is this broker's share of the data: its replicas of partitions, what it may do as
-// their leader, how far they are committed, and who waits for that.
+// Package replica manages this broker's partition replicas: their roles, appends and reads, the high watermark, and
+// the requests that wait for it.
 //
-// Its main types are Partition and Replicas, the set of them. Its invariant: a record is
-// acknowledged as committed, or shown to a consumer, only below the high watermark of the epoch it
-// was appended in, and the high watermark never goes back under one leader.
+// The main types are Partition and Replicas, the set of partitions (Kafka's ReplicaManager). The invariant is that a
+// record is acknowledged as committed, or exposed to consumers, only below the high watermark of the epoch in which
+// it was appended, and that the high watermark never decreases under one leader.
 //
-// A partition has one role at a time. The metadata wants one, a worker of the partition's log dir
-// brings it about (queue), and turnLocked is the one place where it changes:
+// A partition has one role at a time. The metadata determines the target role, a worker for the partition's log
+// directory reconciles it (see queue), and only setRoleLocked changes it:
 //
-//	                       ┌────────────── again, when asked for ──────────────┐
-//	                       ▼                                                   │
-//	the image names   ┌─────────┐   no log dir has room   ┌────────────────────┴┐
-//	this broker  ────▶│ opening ├────────────────────────▶│ offline (uncreated) │
-//	                  └─┬──┬──┬─┘                         └─────────────────────┘
-//	     its log may be │  │  │ its log is open
-//	  in a missing dir  │  │  └───────────────┬──────────────────────┐
-//	                    │  │   led by another │                      │ led by this broker
-//	                    │  │                  ▼                      ▼
-//	                    │  │            ┌──────────┐  new epoch ┌────────┐
-//	                    │  │            │ follower │◀──────────▶│ leader │◀─┐ new epoch
-//	                    │  │            └──┬───┬───┘            └─┬───┬──┴──┘
-//	                    ▼  │  log or disk  │   │                  │   │
-//	       ┌──────────────────┐  failed    │   │                  │   │
-//	       │ offline (failed) │◀───────────┴───┼──────────────────┘   │
-//	       └──────┬───────────┘                │                      │
-//	              └────────────────┬───────────┴──────────────────────┘
-//	                               │ the topic is deleted, or no replica is here any more;
-//	                               ▼ or this broker stops
-//	                  offline (deleted), offline (stopped): for good
+//	opening   -> leader, follower  the log is open
+//	opening   -> uncreated         no log directory has free space; retried on demand
+//	opening   -> lost              the log is missing and may be in an unavailable directory
+//	leader   <-> follower          new leader epoch
+//	leader    -> leader            new leader epoch on the same broker
+//	leader, follower -> failed     the log or its disk failed
+//	any       -> deleted           the topic was deleted or the replica reassigned (final)
+//	any       -> stopped           the broker is shutting down (final)
 //
-// A role keeps what is true in its epoch alone, and a new epoch of the same leader is a new role:
+// All states other than leader and follower are reasons of the offline role. A role holds the state of a single
+// leader epoch, so a new epoch creates a new role even if the leader is unchanged:
 //
-//	leader    the epoch's start, the end offsets that replicas told, the appends that wait
-//	follower  who leads, the truncation in hand
-//	offline   why
+//	leader    epoch start offset, follower progress, pending appends
+//	follower  leader ID, truncation in progress
+//	offline   reason
 //
-// A partition keeps what outlives roles: the log, which holds the high watermark; the latest epoch,
-// which never goes back; the last high watermark of each epoch in which it led; who watches.
+// The Partition holds the state that outlives roles: the log and its high watermark, the latest epoch (which never
+// decreases), the final high watermark of recently led epochs, and the watches.
 //
-// A leader ends: appends that its high watermark has passed are answered, all others are told
-// NOT_LEADER_OR_FOLLOWER, also if their answer is fetched later. A leader begins: its epoch starts
-// at the log's end, and no follower was heard of yet. A follower ends only when no truncation is
-// under way.
+// When a leadership ends, appends below the high watermark succeed and all others fail with NOT_LEADER_OR_FOLLOWER,
+// even if the result is read later. When a leadership begins, its epoch starts at the log end offset and no
+// follower's position is known. A follower role ends only when no truncation is in progress.
 package replica

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// producerBatch is a batch of n records of a producer, as the wire brings it.
+// producerBatch returns an idempotent producer's batch of n records.
 func producerBatch(id record.ProducerID, sequence int32, n int, transactional bool) record.Batch {
 	b := record.NewBuilder(record.None, 0)
 	b.SetProducer(id, 0, sequence, transactional)
@@ -28,11 +28,10 @@ func (f *fixture) produce(p *Partition, b record.Batch) (Appended, error) {
 	})
 }
 
-// TestDuplicateWaitsForItsFlush: a batch that is sent again while the first one isn't on disk yet
-// is no more committed than that.
-func TestDuplicateWaitsForItsFlush(t *testing.T) {
+// TestDuplicateWaitsForFlush checks that a retried batch is not acknowledged before the original is flushed.
+func TestDuplicateWaitsForFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		if _, err := f.produce(p, producerBatch(7, 0, 2, false)); err != nil {
 			t.Fatal(err)
 		}
@@ -60,15 +59,15 @@ func TestDuplicateWaitsForItsFlush(t *testing.T) {
 			!a.Committed || a.Unflushed {
 			t.Errorf("a duplicate of what is flushed: %+v, %v", a, err)
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestDurableMarkerCountsWhenFlushed: a transaction's marker moves the high watermark and the last
-// stable offset once it is on disk, not before.
-func TestDurableMarkerCountsWhenFlushed(t *testing.T) {
+// TestDurableMarkerTakesEffectAfterFlush checks that a transaction marker advances the high watermark and last
+// stable offset only once it is on disk.
+func TestDurableMarkerTakesEffectAfterFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		g.open()
 		if _, err := f.produce(p, producerBatch(7, 0, 2, true)); err != nil {
 			t.Fatal(err)
@@ -96,7 +95,7 @@ func TestDurableMarkerCountsWhenFlushed(t *testing.T) {
 			t.Errorf("after it: high watermark %d, last stable offset %d", p.HighWatermark(),
 				f.lastStable(p))
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
@@ -109,10 +108,9 @@ func (f *fixture) lastStable(p *Partition) record.Offset {
 	return at.Offset
 }
 
-// TestReadCommittedBoundaries reads a partition with interleaved transactions from every offset, in
-// pieces of every size of some batches, through the ring and from the files. Every aborted
-// transaction with a record among those that were returned is listed, and what a consumer makes of
-// it is every committed record once.
+// TestReadCommittedBoundaries reads interleaved transactions from every offset with various size limits, from the
+// ring and from files. Every aborted transaction that overlaps the result must be listed, and a consumer must see
+// each committed record once.
 func TestReadCommittedBoundaries(t *testing.T) {
 	for name, ring := range map[string]int64{"ring": 1 << 20, "files": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -130,8 +128,8 @@ func TestReadCommittedBoundaries(t *testing.T) {
 	}
 }
 
-// interleave writes the transactions of three producers, every second of which is aborted. It
-// returns the offsets whose records were aborted, each with the first offset of its transaction.
+// interleave writes transactions from three producers and aborts every second one. It maps each aborted offset to
+// the first offset of its transaction.
 func (f *fixture) interleave(p *Partition) map[record.Offset]record.Offset {
 	aborted := make(map[record.Offset]record.Offset)
 	sequence, ended := [3]int32{}, 0

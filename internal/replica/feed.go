@@ -10,156 +10,156 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// Feed is a partition as its followers see it, and who of them is in sync. It is a value: Feed{p}.
+// Feed exposes the leader's side of replication for a partition: follower fetches and ISR changes.
 //
-// It also responds while the leader is isolated: what followers get, and
-// what they have, is of one leader epoch, whoever leads in the next.
+// It keeps serving followers while the leader is isolated. That is safe because every exchange belongs to a single
+// leader epoch, regardless of which broker leads the next one.
 type Feed struct{ Partition *Partition }
 
-// Hear takes in how far a follower is, and tells whether the ISR should change. Where the logs part,
-// it says so and takes in nothing: what lies behind that point isn't the same here and there.
+// UpdateFollowerState records a follower's fetch offset and reports whether the ISR should change. If the logs
+// diverge, it records nothing and returns the diverging epoch (KIP-595).
 //
-// UNKNOWN_LEADER_EPOCH says that the follower knows of an epoch which hasn't begun here yet: it can
-// wait for it. OFFSET_OUT_OF_RANGE says that this log doesn't have the follower's end.
-func (f Feed) Hear(r isr.Report) (changes bool, diverging *isr.EpochEnd, err error) {
+// It returns UNKNOWN_LEADER_EPOCH if the follower's epoch has not begun on this broker yet, in which case the fetch
+// may wait, and OFFSET_OUT_OF_RANGE if the fetch offset is not in this log.
+func (f Feed) UpdateFollowerState(r isr.FollowerFetch) (isrChangeNeeded bool, diverging *isr.EpochEnd, err error) {
 	p := f.Partition
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, err := f.leaderLocked(r)
+	l, err := f.leaderForFollowerLocked(r)
 	if err != nil {
 		return false, nil, err
 	}
-	if p.state.MustBeginAgain(p.log, r) {
+	if p.state.MustTruncateFully(p.log, r) {
 		return false, nil, protocol.ErrOffsetOutOfRange
 	}
-	if lacksCompactedRange(p.log, r) && !p.state.InSync.Counts(r.Follower) {
-		return false, &isr.EpochEnd{Epoch: r.At.LastEpoch, End: r.At.Offset}, nil
+	if lacksCompactedRange(p.log, r) && !p.state.ISRState.InMaximalISR(r.Follower) {
+		return false, &isr.EpochEnd{Epoch: r.Position.LastEpoch, End: r.Position.Offset}, nil
 	}
 	start := l.LogStart(r.Follower)
-	of, diverging, err := l.Hear(p.log, r, time.Now())
-	if of == nil {
+	progress, diverging, err := l.UpdateFollowerState(p.log, r, time.Now())
+	if progress == nil {
 		return false, diverging, err
 	}
-	if of.LogStart != start {
-		p.markLocked() // DeleteRecords may wait for it
+	if progress.LogStart != start {
+		p.markWatchesLocked() // AwaitDeleted may be waiting for the follower's log start offset
 	}
-	p.advanceLocked(l)
-	return l.MayJoin(&p.state, p.log, of) || r.Paused && p.state.InSync.Counts(r.Follower), nil, nil
+	p.advanceHighWatermarkLocked(l)
+	return l.CanJoinISR(&p.state, p.log, progress) || r.Paused && p.state.ISRState.InMaximalISR(r.Follower), nil, nil
 }
 
-// leaderLocked returns the leader's role, if the follower is one of its epoch.
-func (f Feed) leaderLocked(r isr.Report) (*leader, error) {
+// leaderForFollowerLocked returns the leader role if the follower is an assigned replica in the same epoch.
+func (f Feed) leaderForFollowerLocked(r isr.FollowerFetch) (*leader, error) {
 	p := f.Partition
 	l, ok := p.role.(*leader)
 	if !ok && r.Epoch <= p.state.Epoch {
-		return nil, p.role.refusal()
+		return nil, p.role.clientError()
 	}
-	return l, p.state.Admit(r)
+	return l, p.state.ValidateFollower(r)
 }
 
-// Read returns what a follower lacks, committed or not: at most maxBytes, but at least one batch if
-// minOne is set. It appends its ranges to out.
-func (f Feed) Read(out protocol.Records, r isr.Report, maxBytes int, minOne bool) (ReadResult, error) {
+// ReadForFollower reads from the follower's fetch offset up to the log end offset and appends the ranges to out. It
+// returns at most maxBytes, but at least one batch if minOne is set.
+func (f Feed) ReadForFollower(out protocol.Records, r isr.FollowerFetch, maxBytes int, minOne bool) (ReadResult, error) {
 	p := f.Partition
 	p.mu.Lock()
-	l, err := f.leaderLocked(r)
+	l, err := f.leaderForFollowerLocked(r)
 	if err != nil {
 		p.mu.Unlock()
 		return ReadResult{}, err
 	}
 	log, end := p.log, p.log.End()
-	catchingUp := !p.state.InSync.Counts(r.Follower)
-	l.Answer(r.Follower, end, time.Now())
+	catchingUp := !p.state.ISRState.InMaximalISR(r.Follower)
+	l.RecordResponse(r.Follower, end, time.Now())
 	res := ReadResult{
 		Records: out, HighWatermark: log.HighWatermark(), LastStable: p.lastStableLocked(),
 		LogStart: log.Start(), Round: l.Round,
 	}
 	p.mu.Unlock()
-	if r.At.Offset >= end {
+	if r.Position.Offset >= end {
 		return res, nil
 	}
 	err = p.readBatches(&res, log, log.Generation(), ReadParams{
-		Offset: r.At.Offset, MaxBytes: maxBytes, MinOne: minOne,
+		Offset: r.Position.Offset, MaxBytes: maxBytes, MinOne: minOne,
 	}, end)
 	if catchingUp {
 		res.LogBytes = log.Space().LiveBytes()
 	}
 	// The state is loaded after the read, so it covers everything that the records lack.
 	s, committed := commitlog.Compaction(log), max(l.Start, log.HighWatermark())
-	if catchingUp && min(s.CompactedTo, committed) > r.At.Offset {
+	if catchingUp && min(s.CompactedTo, committed) > r.Position.Offset {
 		res.Compaction = limitCompaction(log, s, committed)
 	}
 	return res, err
 }
 
-// Bounds are the leader's log start and end offset, for a follower whose end isn't between them.
-func (f Feed) Bounds() (start, end record.Offset) { return f.Partition.Bounds() }
+// LeaderBounds returns the leader's log start and end offsets, for a follower whose fetch offset is out of range.
+func (f Feed) LeaderBounds() (start, end record.Offset) { return f.Partition.Bounds() }
 
-// Change is an ISR that a leader proposes.
-type Change struct {
+// ISRChange is an ISR change proposed by the leader.
+type ISRChange struct {
 	isr.Proposal
 	Feed Feed
 }
 
-// Propose returns the ISR that the leader wants now, if it is another one than the metadata has. Until
-// it is Answered, or other metadata comes, there is no other proposal.
-func (f Feed) Propose() (c Change, wanted bool) {
+// ProposeISRChange returns the ISR that the leader wants, if it differs from the one in the metadata. No further
+// change is proposed until CompleteISRChange is called or newer metadata arrives.
+func (f Feed) ProposeISRChange() (c ISRChange, needed bool) {
 	p := f.Partition
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l, ok := p.role.(*leader)
 	if !ok {
-		return Change{}, false
+		return ISRChange{}, false
 	}
-	proposal, wanted := l.Propose(&p.state, p.log, &l.rules)
-	return Change{proposal, f}, wanted
+	proposal, needed := l.Propose(&p.state, p.log, &l.rules)
+	return ISRChange{proposal, f}, needed
 }
 
-// Answered says what became of a proposal.
-func (f Feed) Answered(c Change, o isr.Outcome) {
+// CompleteISRChange records the outcome of a proposed ISR change.
+func (f Feed) CompleteISRChange(c ISRChange, o isr.Outcome) {
 	p := f.Partition
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l, ok := p.role.(*leader); ok && l.Answered(&p.state, &c.Proposal, o) {
-		p.advanceLocked(l)
+	if l, ok := p.role.(*leader); ok && l.RecordOutcome(&p.state, &c.Proposal, o) {
+		p.advanceHighWatermarkLocked(l)
 	}
 }
 
-// grow notes that the log grew at an offset, and wakes the followers.
-func (l *leader) grow(p *Partition, from record.Offset) {
-	if len(l.Others) > 0 {
-		l.Grow(from, time.Now())
+// recordAppend records an append at offset from and wakes the followers' fetches.
+func (l *leader) recordAppend(p *Partition, from record.Offset) {
+	if len(l.Followers) > 0 {
+		l.RecordAppend(from, time.Now())
 	}
 	p.wakeFollowersLocked()
 }
 
 // wakeFollowersLocked marks the watches of the followers' fetch sessions.
 func (p *Partition) wakeFollowersLocked() {
-	if p.followed.Load() == 0 {
+	if p.followerWatches.Load() == 0 {
 		return
 	}
 	p.watchMu.Lock()
 	defer p.watchMu.Unlock()
 	for _, wt := range p.watches {
-		if wt.Ends {
+		if wt.OnAppend {
 			wt.Mark()
 		}
 	}
 }
 
-// rulesOf are the rules for a leader of a partition.
-func rulesOf(p *Partition) isr.Rules {
+// isrRules returns the ISR membership rules for the partition's leader.
+func isrRules(p *Partition) isr.Rules {
 	return isr.Rules{
 		MaxLag: p.replicas.maxLag, Now: time.Now,
-		Alive: func(id metadata.BrokerID, epoch int64) bool { return admits(p, id, epoch) },
+		Alive: func(id metadata.BrokerID, epoch int64) bool { return isISREligible(p, id, epoch) },
 	}
 }
 
-// admits tells whether the controller would let a broker in.
-func admits(p *Partition, id metadata.BrokerID, epoch int64) bool {
-	img, mp := p.replicas.store.Image(), &metadata.Partition{} // of a topic that is deleted
+// isISREligible reports whether the controller would allow a broker to join the ISR.
+func isISREligible(p *Partition, id metadata.BrokerID, epoch int64) bool {
+	img, mp := p.replicas.store.Image(), &metadata.Partition{} // mp stays empty if the topic was deleted
 	if t := img.TopicByID(p.TopicID); t != nil && int(p.Index) < len(t.Partitions) {
 		mp = t.Partitions[p.Index]
 	}
-	return img.MayJoin(mp, id, epoch)
+	return img.CanJoinISR(mp, id, epoch)
 }

@@ -13,41 +13,40 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// A filed batch is one that a partition's folder holds, as a reader finds it who knows the format
-// of a .log file and nothing else: no index, no cache, no code of the log's.
-type filed struct {
+// A diskBatch is a batch parsed directly from a .log file, independently of the indexes, caches and commitlog code.
+type diskBatch struct {
 	base, last record.Offset
-	segment    int // which file it is in
+	segment    int // index of its segment file
 	producer   int64
 	txn        bool
 	control    bool
 	commit     bool // of a control batch
-	records    []filedRecord
+	records    []diskRecord
 	bytes      []byte
 }
 
-type filedRecord struct {
+type diskRecord struct {
 	offset record.Offset
 	key    string
 	value  string // "-" for null
 }
 
-// filesOf reads the .log files of a partition's folder.
-func filesOf(t testing.TB, fs vfs.FS, p *Partition) []filed {
+// readDiskBatches parses the .log files in a partition's directory.
+func readDiskBatches(t testing.TB, fs vfs.FS, p *Partition) []diskBatch {
 	t.Helper()
-	folder := filepath.Join(p.Log().Dir(), p.Topic+"-"+strconv.Itoa(int(p.Index)))
-	entries, err := fs.ReadDir(folder) // sorted by name, which is by offset
+	dir := filepath.Join(p.Log().Dir(), p.Topic+"-"+strconv.Itoa(int(p.Index)))
+	entries, err := fs.ReadDir(dir) // sorted by name, which is by offset
 	if err != nil {
 		t.Fatal(err)
 	}
-	var out []filed
+	var out []diskBatch
 	segment := 0
 	for _, e := range entries {
 		if !strings.HasSuffix(e.Name, ".log") {
 			continue
 		}
-		for b := contents(t, fs, filepath.Join(folder, e.Name)); len(b) > 0; {
-			f, rest := parseFiled(b)
+		for b := contents(t, fs, filepath.Join(dir, e.Name)); len(b) > 0; {
+			f, rest := parseDiskBatch(b)
 			f.segment = segment
 			out, b = append(out, f), rest
 		}
@@ -74,8 +73,8 @@ func contents(t testing.TB, fs vfs.FS, name string) []byte {
 	return b
 }
 
-// parseFiled takes the first batch, uncompressed, off b.
-func parseFiled(b []byte) (f filed, rest []byte) {
+// parseDiskBatch parses the first batch of b, which must be uncompressed.
+func parseDiskBatch(b []byte) (f diskBatch, rest []byte) {
 	size := 12 + int(binary.BigEndian.Uint32(b[8:]))
 	f.bytes, rest = b[:size:size], b[size:]
 	f.base = record.Offset(binary.BigEndian.Uint64(b))
@@ -90,7 +89,7 @@ func parseFiled(b []byte) (f filed, rest []byte) {
 	return f, rest
 }
 
-func (f *filed) parseRecord(b []byte) (rest []byte) {
+func (f *diskBatch) parseRecord(b []byte) (rest []byte) {
 	size, n := binary.Varint(b)
 	b, rest = b[n:n+int(size)], b[n+int(size):]
 	b = b[1:]               // attributes
@@ -102,7 +101,7 @@ func (f *filed) parseRecord(b []byte) (rest []byte) {
 		f.commit = key[3] == 1
 		return rest
 	}
-	f.records = append(f.records, filedRecord{f.base + record.Offset(delta), key, value})
+	f.records = append(f.records, diskRecord{f.base + record.Offset(delta), key, value})
 	return rest
 }
 
@@ -114,9 +113,8 @@ func parseField(b []byte) (field string, rest []byte) {
 	return string(b[n : n+int(size)]), b[n+int(size):]
 }
 
-// consume is what a read_committed consumer makes of an answer: it leaves out the batches of the
-// transactions that the answer names as aborted.
-func consume(batches []filed, aborted []abortedAt) (out []filedRecord) {
+// consume returns the records that a read_committed consumer sees, skipping the batches of aborted transactions.
+func consume(batches []diskBatch, aborted []abortedAt) (out []diskRecord) {
 	slices.SortFunc(aborted, func(a, b abortedAt) int { return int(a.first - b.first) })
 	out, dropping := nil, make(map[int64]bool)
 	for _, b := range batches {

@@ -19,10 +19,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// self is the id of the broker that the tests are about.
+// self is the ID of the broker under test.
 const self = 1
 
-// fixture is the replicas of one broker over log dirs of their own, and the metadata they follow.
+// fixture holds one broker's replicas, log directories and metadata.
 type fixture struct {
 	testing.TB
 	fs       vfs.FS
@@ -31,15 +31,15 @@ type fixture struct {
 	replicas *Replicas
 	image    *metadata.Image
 	offline  chan string // paths of log dirs, once their partitions are offline
-	topics   int         // made so far
-	halt     func()
+	topics   int         // number of topics created
+	shutdown func()
 }
 
 type fixtureOptions struct {
 	fs       vfs.FS   // nil: memory
 	paths    []string // nil: one
 	tailRing int64    // 0: 1 MiB
-	// assigns: moves between log dirs ask for the assignment, which is there at once
+	// assigns makes moves between log directories request an assignment, which is granted immediately.
 	assigns bool
 }
 
@@ -70,7 +70,7 @@ func newFixture(tb testing.TB, o fixtureOptions) *fixture {
 		Paths:  f.paths, NodeID: self, Logger: logger,
 		OnOffline: func(path string, cause error) {
 			f.replicas.DirFailed(path, cause)
-			f.settle()
+			f.awaitReconciled()
 			f.offline <- path
 		},
 	})
@@ -89,12 +89,12 @@ func newFixture(tb testing.TB, o fixtureOptions) *fixture {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- dirs.Run(ctx) }()
-	f.halt = sync.OnceFunc(func() {
+	f.shutdown = sync.OnceFunc(func() {
 		cancel()
 		<-done
 		dirs.Close()
 	})
-	tb.Cleanup(f.halt)
+	tb.Cleanup(f.shutdown)
 	return f
 }
 
@@ -105,17 +105,16 @@ func brokerConfig(img *metadata.Image) *config.Broker {
 		img.Config(metadata.Resource{Type: metadata.BrokerResource}))
 }
 
-// apply changes the metadata, as one entry of its log does, and waits until the partitions are
-// where it wants them.
+// apply applies one metadata log entry and waits until the partitions are reconciled.
 func (f *fixture) apply(records ...metadata.Record) {
 	f.Helper()
 	f.applyOnly(records...)
-	f.settle()
+	f.awaitReconciled()
 }
 
-func (f *fixture) settle() {
+func (f *fixture) awaitReconciled() {
 	f.Helper()
-	if err := f.replicas.Settle(f.Context()); err != nil {
+	if err := f.replicas.AwaitReconciled(f.Context()); err != nil {
 		f.Fatal(err)
 	}
 }
@@ -132,7 +131,7 @@ func (f *fixture) applyOnly(records ...metadata.Record) {
 	f.replicas.Apply(prev, next, delta)
 }
 
-// create makes a topic that this broker leads alone.
+// create creates a topic whose only replica is on this broker.
 func (f *fixture) create(name string, partitions int) metadata.TopicID {
 	f.Helper()
 	return f.createOn(name, partitions, []int32{self}, self)
@@ -147,7 +146,7 @@ func (f *fixture) createOn(name string, partitions int, replicas []int32,
 	return id
 }
 
-// topicRecords are what makes a topic.
+// topicRecords returns the records that create a topic.
 func (f *fixture) topicRecords(name string, partitions int, replicas []int32, leader int32) (
 	metadata.TopicID, []metadata.Record,
 ) {
@@ -163,7 +162,7 @@ func (f *fixture) topicRecords(name string, partitions int, replicas []int32, le
 	return id, records
 }
 
-// change is a change of one partition that leaves everything as it is.
+// change returns a no-op change record for a partition.
 func (f *fixture) change(p *Partition) *protocol.PartitionChangeRecord {
 	c := protocol.NewPartitionChangeRecord()
 	c.TopicId, c.PartitionId = p.TopicID, p.Index
@@ -208,14 +207,14 @@ func batchOf(n, size int) record.Batch {
 	return b.Build()
 }
 
-// frameOf is the batch in a frame, as the wire brings it.
+// frameOf copies a batch into a request frame.
 func frameOf(b record.Batch) *protocol.Frame {
 	f := protocol.GetFrame(len(b))
 	copy(f.Bytes(), b)
 	return f
 }
 
-// append appends as a producer's request does and drops its own reference.
+// append appends like a Produce request and releases its frame reference.
 func (f *fixture) append(p *Partition, n, size int, allISR bool) (Appended, error) {
 	frame := frameOf(batchOf(n, size))
 	defer frame.Release()
@@ -258,7 +257,7 @@ func bytesOf(t testing.TB, records protocol.Records) []byte {
 	return out
 }
 
-// references counts who holds a frame.
+// references returns a frame's reference count.
 func references(f *protocol.Frame) int64 {
 	return reflect.ValueOf(f).Elem().FieldByName("refs").FieldByName("v").Int()
 }
@@ -269,8 +268,8 @@ func (r *tailRing) usedBytes() int64 {
 	return r.used
 }
 
-// check compares the ring's books with what the tails hold: the memory of each frame, once, and of
-// each batch that is in none.
+// check verifies the ring's accounting against the tails: each frame is charged once, as is each batch without a
+// frame.
 func (r *tailRing) check(t interface{ Errorf(string, ...any) }, tails ...*tail) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -298,7 +297,7 @@ func (r *tailRing) check(t interface{ Errorf(string, ...any) }, tails ...*tail) 
 		used += int64(f.Cap())
 	}
 	used += int64(batches) * tailBatchOverhead
-	slots -= r.gone
+	slots -= r.staleSlots
 	for _, s := range r.slots[r.head:] {
 		if s != nil {
 			slots++

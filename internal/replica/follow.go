@@ -11,48 +11,47 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// follower is the role of a replica whose partition another broker leads, or no broker. A fetcher
-// drives it, from outside: it asks NextFetch from where to fetch, and hands on what the leader
-// answered, always with the epoch it asked in. Answers of an older epoch are refused. Guarded by
-// Partition.mu.
+// follower is the role of a replica whose partition has another leader, or none. A fetcher drives it: it calls
+// NextFetch for the fetch position and passes in the leader's response together with the epoch of the request.
+// Responses from an older epoch are rejected. Guarded by Partition.mu.
 type follower struct {
 	epoch  record.LeaderEpoch
-	leader metadata.BrokerID // -1: there is none now
-	// cut is closed when the truncation in hand is over; nil: there is none. The role doesn't end
-	// before, so that no leader begins on a log that is being cut.
-	cut chan struct{}
-	// ahead is the leader's high watermark when it last answered.
-	ahead record.Offset
+	leader metadata.BrokerID // -1 if there is no leader
+	// truncating is closed when the truncation in progress completes, and is nil if there is none. The role cannot
+	// end before that, so a leadership never begins on a log that is being truncated.
+	truncating chan struct{}
+	// leaderHighWatermark is the high watermark in the leader's last response.
+	leaderHighWatermark record.Offset
 	// stale is the reason why the log must be rebuilt, or nil.
 	stale error
 }
 
-func (*follower) refusal() error { return protocol.ErrNotLeaderOrFollower }
+func (*follower) clientError() error { return protocol.ErrNotLeaderOrFollower }
 
-// followerLocked returns the follower's role if its epoch is the given one. FENCED_LEADER_EPOCH
-// says that the epoch is over, and whatever was fetched in it is to be dropped (KAFKA-18991).
+// followerLocked returns the follower role for the given epoch. FENCED_LEADER_EPOCH means that the epoch has ended
+// and data fetched in it must be discarded (KAFKA-18991).
 func (p *Partition) followerLocked(epoch record.LeaderEpoch) (*follower, error) {
-	if err := p.state.Fence(epoch); err != nil {
+	if err := p.state.CheckEpoch(epoch); err != nil {
 		return nil, err
 	}
 	f, ok := p.role.(*follower)
 	switch {
-	case ok && f.cut != nil:
-		return nil, fmt.Errorf("%w: a truncation is under way", protocol.ErrNotLeaderOrFollower)
+	case ok && f.truncating != nil:
+		return nil, fmt.Errorf("%w: truncation in progress", protocol.ErrNotLeaderOrFollower)
 	case ok && f.stale != nil:
 		return nil, errStale
 	case ok:
 		return f, nil
 	}
-	if err := p.role.refusal(); err != nil {
+	if err := p.role.clientError(); err != nil {
 		return nil, err
 	}
-	return nil, protocol.ErrNotLeaderOrFollower // it leads
+	return nil, protocol.ErrNotLeaderOrFollower // this replica is the leader
 }
 
-// NextFetch returns from where a follower in the epoch fetches next. ready is false while what it
-// fetched last isn't flushed, in durable mode: to fetch from an offset is to say that everything
-// below it is safe here. The partition's watches are marked when it is.
+// NextFetch returns the follower's next fetch position in the given epoch. In durable mode, ready is false until the
+// fetched records are flushed, because a fetch acknowledges everything below its offset. The partition's watches are
+// marked when the flush completes.
 func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, ready bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -63,15 +62,16 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 	if s := commitlog.Compaction(p.log); s.CompactedTo > at.Offset && !isEmpty(p.log) {
 		at.CompactedTo, at.CompactedEpoch = s.CompactedTo, s.Epoch
 	}
-	// The leader tells clients by this that records are deleted. It answers again until the start is on disk.
+	// The leader acknowledges DeleteRecords based on this offset, so report only the flushed value. The leader keeps
+	// responding until it catches up.
 	at.LogStart = p.log.FlushedStart()
-	return at, p.ownEndLocked() >= at.Offset, nil
+	return at, p.acknowledgedEndLocked() >= at.Offset, nil
 }
 
-// Fetched is what a leader answered to a follower's fetch.
-type Fetched struct {
-	// Records are whole batches, as the leader stored them, from the follower's end on; they may be
-	// none. They alias Frame, or, if that is nil, are kept.
+// FetchedData is the partition data in a leader's response to a follower fetch.
+type FetchedData struct {
+	// Records holds zero or more whole batches, as stored by the leader, starting at the follower's log end offset.
+	// It aliases Frame; if Frame is nil, the slice is retained.
 	Records       []byte
 	Frame         *protocol.Frame
 	HighWatermark record.Offset // the leader's
@@ -80,49 +80,50 @@ type Fetched struct {
 	Compaction commitlog.CompactionState
 }
 
-// ErrParted says that a follower's batches end inside its leader's first one. So the logs part among records that the
-// leader has deleted, where no epoch tells it any more. The follower has to BeginAgain.
-var ErrParted = errors.New("the logs part below the leader's log start offset")
+// ErrLogDiverged means that the follower's log ends inside the leader's first batch. The logs then diverge among
+// records that the leader has deleted, where leader epochs cannot detect it. The follower must call
+// TruncateFullyAndStartAt.
+var ErrLogDiverged = errors.New("log diverges below the leader's log start offset")
 
-// AppendAsFollower takes over a leader's answer to a fetch that was made in the epoch. The records
-// come first, then the high watermark, as far as it lies within this log, and last the log start
-// offset, which lies below it. A refused answer changes nothing.
-func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, a Fetched) error {
+// AppendAsFollower applies the leader's response to a fetch sent in the given epoch. It appends the records, then
+// advances the high watermark (capped at the log end offset), and finally the log start offset (capped at the high
+// watermark). A rejected response changes nothing.
+func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f, err := p.followerLocked(epoch)
 	if err != nil {
 		return err
 	}
-	f.ahead = a.HighWatermark
-	if err := checkCompactionLocked(p, f, a.Compaction); err != nil {
+	f.leaderHighWatermark = data.HighWatermark
+	if err := checkCompactionLocked(p, f, data.Compaction); err != nil {
 		return err
 	}
-	if len(a.Records) >= record.HeaderSize && p.log.End() == a.LogStart &&
-		record.Batch(a.Records).BaseOffset() < a.LogStart && p.log.Size() > 0 {
-		return ErrParted
+	if len(data.Records) >= record.HeaderSize && p.log.End() == data.LogStart &&
+		record.Batch(data.Records).BaseOffset() < data.LogStart && p.log.Size() > 0 {
+		return ErrLogDiverged
 	}
-	if len(a.Records) > 0 {
-		if err := p.appendFetchedLocked(a.Records, a.Frame); err != nil {
-			p.logFailedLocked()
+	if len(data.Records) > 0 {
+		if err := p.appendFetchedLocked(data.Records, data.Frame); err != nil {
+			p.checkLogFailureLocked()
 			return err
 		}
 	}
-	moved := isr.Follow(p.log, a.HighWatermark)
-	if start := min(a.LogStart, p.log.HighWatermark()); start > p.log.Start() {
+	moved := isr.UpdateFollowerHighWatermark(p.log, data.HighWatermark)
+	if start := min(data.LogStart, p.log.HighWatermark()); start > p.log.Start() {
 		if err := p.log.SetStart(start); err != nil {
 			return err
 		}
 		moved = true
 	}
 	if moved {
-		p.markLocked()
+		p.markWatchesLocked()
 	}
 	return nil
 }
 
-// appendFetchedLocked writes batches as they came, with one write, and keeps them in the ring: this
-// replica may lead soon.
+// appendFetchedLocked appends batches unmodified in a single write. It also adds them to the tail ring, because this
+// replica may become leader soon.
 func (p *Partition) appendFetchedLocked(records []byte, frame *protocol.Frame) error {
 	a, err := p.log.AppendFollower(records)
 	if err != nil || metadata.IsInternal(p.Topic) {
@@ -131,7 +132,7 @@ func (p *Partition) appendFetchedLocked(records []byte, frame *protocol.Frame) e
 	for rest := records; len(rest) > 0; {
 		b, tail, err := record.Next(rest)
 		if err != nil {
-			panic("BUG: a batch was checked, appended and is none: " + err.Error())
+			panic("BUG: validated and appended batch is malformed: " + err.Error())
 		}
 		p.replicas.ring.push(&p.tail, a.Generation, b.BaseOffset(), b.LastOffset(), b, frame)
 		rest = tail
@@ -139,58 +140,57 @@ func (p *Partition) appendFetchedLocked(records []byte, frame *protocol.Frame) e
 	return nil
 }
 
-// TruncateDiverging cuts off what this replica has and its leader in the epoch hasn't: diverging is
-// what the leader answered to a fetch. The next fetch may diverge again, where an epoch is known to
-// one side only (KIP-279). It blocks until what was cut off can't come back.
+// TruncateDiverging truncates the log according to the diverging epoch in the leader's fetch response, and blocks
+// until the truncation is durable. The next fetch may diverge again if an epoch is known to only one side (KIP-279).
 // A replica that diverges within its compacted range is scheduled for a rebuild instead.
 func (p *Partition) TruncateDiverging(epoch record.LeaderEpoch, diverging isr.EpochEnd) error {
 	if markIfCompactionDiverged(p, epoch, diverging) {
 		return nil
 	}
-	return p.cut(epoch, func(log *commitlog.Log) error {
-		return log.Truncate(isr.Parting(log, diverging))
+	return p.truncate(epoch, func(log *commitlog.Log) error {
+		return log.Truncate(isr.TruncationOffset(log, diverging))
 	})
 }
 
-// BeginAgain drops everything and goes on at an offset: the log start offset of a leader that has
-// nothing as old as what this replica wanted. It blocks until that is on disk.
-func (p *Partition) BeginAgain(epoch record.LeaderEpoch, at record.Offset) error {
-	return p.cut(epoch, func(log *commitlog.Log) error { return log.TruncateFully(at) })
+// TruncateFullyAndStartAt deletes all records and restarts the log at the given offset, the leader's log start
+// offset. It blocks until the change is durable.
+func (p *Partition) TruncateFullyAndStartAt(epoch record.LeaderEpoch, at record.Offset) error {
+	return p.truncate(epoch, func(log *commitlog.Log) error { return log.TruncateFully(at) })
 }
 
-// cut lets do truncate the log. It waits for the disk, so the partition's lock isn't held
-// meanwhile; nothing is appended, and the role doesn't end, until it is over.
-func (p *Partition) cut(epoch record.LeaderEpoch, do func(*commitlog.Log) error) error {
+// truncate runs truncateLog without holding the partition lock, because it blocks on disk I/O. Until it completes,
+// appends are rejected and the role cannot end.
+func (p *Partition) truncate(epoch record.LeaderEpoch, truncateLog func(*commitlog.Log) error) error {
 	p.mu.Lock()
 	f, err := p.followerLocked(epoch)
 	if err != nil {
 		p.mu.Unlock()
 		return err
 	}
-	f.cut = make(chan struct{})
+	f.truncating = make(chan struct{})
 	log := p.log
 	p.mu.Unlock()
-	err = do(log)
+	err = truncateLog(log)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	close(f.cut)
-	f.cut = nil
-	p.logFailedLocked()
-	p.markLocked()
+	close(f.truncating)
+	f.truncating = nil
+	p.checkLogFailureLocked()
+	p.markWatchesLocked()
 	return err
 }
 
-// settleCut returns with the lock held and no truncation under way. It waits for the disk.
-func (p *Partition) settleCut() {
+// lockAfterTruncation waits until no truncation is in progress and returns with p.mu held. It may block on disk I/O.
+func (p *Partition) lockAfterTruncation() {
 	p.mu.Lock()
 	for {
 		f, ok := p.role.(*follower)
-		if !ok || f.cut == nil {
+		if !ok || f.truncating == nil {
 			return
 		}
-		over := f.cut
+		done := f.truncating
 		p.mu.Unlock()
-		<-over
+		<-done
 		p.mu.Lock()
 	}
 }

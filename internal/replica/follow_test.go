@@ -14,9 +14,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestLeaderWaitsForTheCut: this replica is made the leader while it cuts off what another leader
-// doesn't have. Its epoch begins where the log ends after that, and nothing is appended before.
-func TestLeaderWaitsForTheCut(t *testing.T) {
+// TestLeadershipWaitsForTruncation elects a replica while it is truncating. Its epoch must start at the truncated
+// log end, with no appends before that.
+func TestLeadershipWaitsForTruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cutting, goOn := make(chan struct{}), make(chan struct{})
 		fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
@@ -30,63 +30,63 @@ func TestLeaderWaitsForTheCut(t *testing.T) {
 		f.createOn("t", 1, []int32{1, 2}, 2)
 		p := f.partition("t", 0)
 		mustDo(t,
-			p.AppendAsFollower(0, Fetched{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}),
-			p.AppendAsFollower(0, Fetched{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}),
+			p.AppendAsFollower(0, FetchedData{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}),
+			p.AppendAsFollower(0, FetchedData{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}),
 			p.Log().Roll(),
-			p.AppendAsFollower(0, Fetched{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}))
+			p.AppendAsFollower(0, FetchedData{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}))
 		f.lead(p, 3)
 		cut, led := make(chan error, 1), make(chan struct{})
 		go func() { cut <- p.TruncateDiverging(1, isr.EpochEnd{Epoch: 0, End: 3}) }()
 		<-cutting
-		if err := p.AppendAsFollower(1, Fetched{Records: fetchedBatch(p, 1, 1)}); err == nil {
-			t.Error("an append went into a log that is cut")
+		if err := p.AppendAsFollower(1, FetchedData{Records: fetchedBatch(p, 1, 1)}); err == nil {
+			t.Error("append succeeded during truncation")
 		}
 		if _, _, err := p.NextFetch(1); err == nil {
-			t.Error("a follower fetches while its log is cut")
+			t.Error("follower fetched during truncation")
 		}
-		if err := p.BeginAgain(1, 7); err == nil {
+		if err := p.TruncateFullyAndStartAt(1, 7); err == nil {
 			t.Error("a second truncation beside the first")
 		}
 		go func() { defer close(led); f.lead(p, self) }()
 		synctest.Wait()
 		if _, epoch := p.Leader(); epoch != 1 {
-			t.Error("it leads before the log is cut")
+			t.Error("became leader before truncation finished")
 		}
 		close(goOn)
 		mustDo(t, <-cut)
 		<-led
 		if start, ok := p.Log().EpochStart(2); start != 3 || !ok {
-			t.Errorf("the epoch starts at %d (%t), where the log was cut", start, ok)
+			t.Errorf("epoch starts at %d (%t), want the truncation offset", start, ok)
 		}
 		if a := f.mustAppend(p, 1, 10); a.First != 3 {
 			t.Errorf("the first append goes to %d", a.First)
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestLateCutIsAbandoned: a truncation that a leader asked for isn't begun any more when this
-// replica leads itself.
-func TestLateCutIsAbandoned(t *testing.T) {
+// TestLateTruncationIsRejected checks that a truncation requested by a previous leader does not start once this
+// replica leads.
+func TestLateTruncationIsRejected(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 1, []int32{1, 2}, 2)
 	p := f.partition("t", 0)
-	mustDo(t, p.AppendAsFollower(0, Fetched{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}))
+	mustDo(t, p.AppendAsFollower(0, FetchedData{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}))
 	f.lead(p, self)
 	err := p.TruncateDiverging(0, isr.EpochEnd{Epoch: 0, End: 1})
 	if !errors.Is(err, protocol.ErrFencedLeaderEpoch) || p.Log().End() != 3 {
 		t.Errorf("%v, the log ends at %d", err, p.Log().End())
 	}
-	if err := p.BeginAgain(1, 0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
+	if err := p.TruncateFullyAndStartAt(1, 0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 		t.Errorf("a leader begins again: %v", err)
 	}
 }
 
-// TestDurableFollowerFetchesWhatIsFlushed: to fetch on is to say that everything before is safe. A
-// fetcher that watches the partition is told when it is.
-func TestDurableFollowerFetchesWhatIsFlushed(t *testing.T) {
+// TestDurableFollowerFetchesAfterFlush checks that a follower in durable mode fetches only after flushing, and that
+// the flush marks the fetcher's watch.
+func TestDurableFollowerFetchesAfterFlush(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		f.lead(p, 2)
 		w := NewWatcher()
 		p.Watch(w.NewWatch(nil))
@@ -100,23 +100,23 @@ func TestDurableFollowerFetchesWhatIsFlushed(t *testing.T) {
 		if !ready() {
 			t.Error("not ready with an empty log")
 		}
-		mustDo(t, p.AppendAsFollower(1, Fetched{Records: fetchedBatch(p, 3, 1)}))
+		mustDo(t, p.AppendAsFollower(1, FetchedData{Records: fetchedBatch(p, 3, 1)}))
 		synctest.Wait()
 		if ready() {
 			t.Error("ready before the flush")
 		}
-		w.Take(nil)
+		w.Drain(nil)
 		g.open()
 		synctest.Wait()
-		if !ready() || len(w.Take(nil)) != 1 {
+		if !ready() || len(w.Drain(nil)) != 1 {
 			t.Error("the flush drives no fetcher")
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestFollowerKeepsFrames: what a follower fetched is written as it came, and served from the frame
-// it came in once this replica leads.
+// TestFollowerKeepsFrames checks that fetched batches are written unmodified, and served from their frame once the
+// replica leads.
 func TestFollowerKeepsFrames(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 1, []int32{1, 2}, 2)
@@ -132,7 +132,7 @@ func TestFollowerKeepsFrames(t *testing.T) {
 	}
 	frame := frameOf(two)
 	mustDo(t, p.AppendAsFollower(0,
-		Fetched{Records: frame.Bytes(), Frame: frame, HighWatermark: 20}))
+		FetchedData{Records: frame.Bytes(), Frame: frame, HighWatermark: 20}))
 	if n := references(frame); n != 3 {
 		t.Errorf("%d references to the frame of two batches", n)
 	}
@@ -149,12 +149,12 @@ func TestFollowerKeepsFrames(t *testing.T) {
 	}
 }
 
-// TestFollowerRefusesWhatIsBroken: nothing changes, neither records nor the high watermark.
-func TestFollowerRefusesWhatIsBroken(t *testing.T) {
+// TestFollowerRejectsInvalidBatches checks that an invalid response changes neither the log nor the high watermark.
+func TestFollowerRejectsInvalidBatches(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 1, []int32{1, 2}, 2)
 	p := f.partition("t", 0)
-	mustDo(t, p.AppendAsFollower(0, Fetched{Records: fetchedBatch(p, 3, 0), HighWatermark: 1}))
+	mustDo(t, p.AppendAsFollower(0, FetchedData{Records: fetchedBatch(p, 3, 0), HighWatermark: 1}))
 	torn := fetchedBatch(p, 3, 0)
 	flipped := fetchedBatch(p, 3, 0)
 	flipped[len(flipped)-1] ^= 1
@@ -163,7 +163,7 @@ func TestFollowerRefusesWhatIsBroken(t *testing.T) {
 	for what, b := range map[string][]byte{
 		"torn": torn[:len(torn)-1], "a wrong checksum": flipped, "below the end": below,
 	} {
-		err := p.AppendAsFollower(0, Fetched{Records: b, HighWatermark: 9, LogStart: 1})
+		err := p.AppendAsFollower(0, FetchedData{Records: b, HighWatermark: 9, LogStart: 1})
 		if !errors.Is(err, protocol.ErrCorruptMessage) {
 			t.Errorf("%s: %v", what, err)
 		}
@@ -174,8 +174,8 @@ func TestFollowerRefusesWhatIsBroken(t *testing.T) {
 	}
 }
 
-// TestFollowersEndOffline: a follower whose disk fails says so to its fetcher.
-func TestFollowersEndOffline(t *testing.T) {
+// TestFollowerGoesOfflineOnDiskFailure checks that a disk failure is reported to the fetcher.
+func TestFollowerGoesOfflineOnDiskFailure(t *testing.T) {
 	var broken atomic.Bool
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 		if broken.Load() && (op.Kind == vfs.OpWriteAt || op.Kind == vfs.OpTruncate) {
@@ -190,7 +190,7 @@ func TestFollowersEndOffline(t *testing.T) {
 	b := fetchedBatch(p, 3, 0)
 	broken.Store(true)
 	for range 2 {
-		err := p.AppendAsFollower(0, Fetched{Records: b})
+		err := p.AppendAsFollower(0, FetchedData{Records: b})
 		if !errors.Is(err, protocol.ErrKafkaStorageError) {
 			t.Errorf("an append to a failed disk: %v", err)
 		}

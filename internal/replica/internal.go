@@ -9,20 +9,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// InternalAppend says what a coordinator's batch is.
+// InternalAppend holds the options for appending a coordinator's batch.
 type InternalAppend struct {
-	// Verified is called, with the log locked, for a batch of a transaction whose producer has none
-	// open here: an error refuses it.
+	// Verified is called with the log locked for a transactional batch whose producer has no open transaction on
+	// this partition. An error rejects the batch.
 	Verified func(record.ProducerID, record.ProducerEpoch) error
-	// TransactionVersion is of the transaction that a marker ends.
+	// TransactionVersion is the version of the transaction that a marker ends.
 	TransactionVersion int16
-	// Await says that somebody will ask AwaitCommitted.
+	// Await indicates that the caller will call AwaitCommitted.
 	Await bool
 }
 
-// Writable tells whether a leader of the epoch may append now what is to be committed, and the
-// log's end; -1 is whatever epoch is in hand. NOT_ENOUGH_REPLICAS says that fewer replicas are in
-// sync than acks=all asks for.
+// Writable checks that the leader of the given epoch (-1 for the current one) can accept an acks=all append, and
+// returns the log end offset. It returns NOT_ENOUGH_REPLICAS if the ISR is below min.insync.replicas.
 func (p *Partition) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 	if err := p.checkStall(commitlog.StalledReads | commitlog.StalledWrites); err != nil {
 		return -1, err
@@ -32,16 +31,16 @@ func (p *Partition) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 	if _, err := p.leaderLocked(epoch); err != nil {
 		return -1, err
 	}
-	if len(p.state.InSync.Agreed) < p.minISRLocked() {
+	if len(p.state.ISRState.ISR) < p.minISRLocked() {
 		return -1, protocol.ErrNotEnoughReplicas
 	}
 	return p.log.End(), nil
 }
 
-// AppendInternal appends a batch of a coordinator of this broker, or a transaction's marker, as the
-// leader of the epoch; -1 is whatever epoch is in hand. b is kept. It doesn't ask how many replicas
-// are in sync: Writable did before the state was changed, and a coordinator whose append is refused
-// afterwards loses its state. What is appended is committed when enough replicas are there again.
+// AppendInternal appends a local coordinator's batch or a transaction marker as leader of the given epoch (-1 for
+// the current one). It retains b. It does not check the ISR size: Writable did so before the coordinator changed its
+// state, and a rejection now would force the coordinator to discard that state. The batch is committed once the ISR
+// is large enough again.
 func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt InternalAppend,
 ) (Appended, error) {
 	p.mu.Lock()
@@ -55,25 +54,25 @@ func (p *Partition) AppendInternal(b record.Batch, epoch record.LeaderEpoch, opt
 		Verified: opt.Verified,
 	})
 	if err != nil {
-		p.logFailedLocked()
+		p.checkLogFailureLocked()
 		return Appended{}, err
 	}
-	if !metadata.IsInternal(p.Topic) { // no client tails those
+	if !metadata.IsInternal(p.Topic) { // clients do not tail internal topics
 		p.replicas.ring.push(&p.tail, a.Generation, a.First, a.Last, b, nil)
 	}
-	l.grow(p, a.First)
-	p.advanceLocked(l)
+	l.recordAppend(p, a.First)
+	p.advanceHighWatermarkLocked(l)
 	out := Appended{
 		First: a.First, Last: a.Last, LogStart: a.LogStart, AppendTime: -1, epoch: l.Epoch,
 	}
-	p.commitLocked(l, &out, opt.Await)
+	p.trackCommitLocked(l, &out, opt.Await)
 	return out, nil
 }
 
-// MaxBatchBytes is the largest batch that the topic takes.
+// MaxBatchBytes returns the topic's max.message.bytes.
 func (p *Partition) MaxBatchBytes() int { return p.config.Load().log.MaxMessageBytes }
 
-// Bounds are the log's start and its end; 0 and 0 without a log.
+// Bounds returns the log start and end offsets, or 0 and 0 if there is no log.
 func (p *Partition) Bounds() (start, end record.Offset) {
 	log := p.Log()
 	if log == nil {
@@ -82,9 +81,9 @@ func (p *Partition) Bounds() (start, end record.Offset) {
 	return log.Start(), log.End()
 }
 
-// LedBounds are the log's start and its end while this broker leads in the epoch.
-// UNKNOWN_LEADER_EPOCH and NOT_LEADER_OR_FOLLOWER say that it doesn't yet, or doesn't any more.
-func (p *Partition) LedBounds(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
+// BoundsAsLeader returns the log start and end offsets if this broker leads in the given epoch. It returns
+// UNKNOWN_LEADER_EPOCH if it does not lead yet and NOT_LEADER_OR_FOLLOWER if it no longer does.
+func (p *Partition) BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
 	log, err := p.leaderLog(epoch)
 	if err != nil {
 		return 0, 0, err
@@ -92,8 +91,8 @@ func (p *Partition) LedBounds(epoch record.LeaderEpoch) (start, end record.Offse
 	return log.Start(), log.End(), nil
 }
 
-// ReadInternal reads whole batches from the offset on, up to the log's end, committed or not, into
-// buf; the first one in memory of its own if it is larger than that. next is behind them.
+// ReadInternal reads whole batches into buf, starting at from and including uncommitted records. If the first batch
+// does not fit, it allocates a larger buffer. next is the offset after the returned batches.
 func (p *Partition) ReadInternal(buf []byte,
 	from record.Offset,
 ) (batches []byte, next record.Offset, err error) {

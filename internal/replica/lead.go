@@ -11,49 +11,49 @@ import (
 type leader struct {
 	isr.Leader
 	rules isr.Rules // for this partition
-	// waits are the appends that aren't committed yet and that somebody will ask about.
+	// waits holds the pending commits and leadership checks that callers will await.
 	waits []*wait
 	// confirmed is the latest round that all possible successors have acknowledged.
 	confirmed isr.Round
 }
 
-func (*leader) refusal() error { return nil }
+func (*leader) clientError() error { return nil }
 
-// beginLocked begins a leadership.
-func (p *Partition) beginLocked(l *leader) {
+// beginLeadershipLocked starts a leader epoch.
+func (p *Partition) beginLeadershipLocked(l *leader) {
 	l.Begin(&p.state, p.log, time.Now())
-	p.advanceLocked(l)
+	p.advanceHighWatermarkLocked(l)
 }
 
-// endLocked ends a leadership. What the high watermark has passed was committed in its epoch and
-// stays so; nothing else that was appended in it ever will be, as far as this replica can tell.
-func (p *Partition) endLocked(epoch record.LeaderEpoch, l *leader) {
+// endLeadershipLocked ends a leader epoch. Records below the high watermark stay committed; all other pending
+// appends fail.
+func (p *Partition) endLeadershipLocked(epoch record.LeaderEpoch, l *leader) {
 	hw := p.highWatermarkLocked()
-	if len(p.ended) == keptEnds {
-		p.ended = append(p.ended[:0], p.ended[1:]...)
+	if len(p.endedEpochs) == maxEndedEpochs {
+		p.endedEpochs = append(p.endedEpochs[:0], p.endedEpochs[1:]...)
 	}
-	p.ended = append(p.ended, endedEpoch{epoch: epoch, highWatermark: hw})
-	l.end(hw)
+	p.endedEpochs = append(p.endedEpochs, endedEpoch{epoch: epoch, highWatermark: hw})
+	l.endWaits(hw)
 }
 
-// advanceLocked moves the high watermark as far as the replicas that count are, and wakes whoever
-// waited for it.
-func (p *Partition) advanceLocked(l *leader) {
-	if l.Advance(&p.state, p.log, p.ownEndLocked(), p.minISRLocked(), &l.rules) {
-		l.wake(p.log.HighWatermark())
-		p.markLocked()
+// advanceHighWatermarkLocked advances the high watermark as far as the maximal ISR allows and wakes the requests
+// waiting for it.
+func (p *Partition) advanceHighWatermarkLocked(l *leader) {
+	if l.AdvanceHighWatermark(&p.state, p.log, p.acknowledgedEndLocked(), p.minISRLocked(), &l.rules) {
+		l.completeWaits(p.log.HighWatermark())
+		p.markWatchesLocked()
 	}
 	p.confirmLocked(l)
 }
 
-// ownEndLocked is the end offset with which this replica counts. In durable mode (flush.messages=1)
-// it is what is flushed, so that nothing is acknowledged or read that a power cut may take back.
-func (p *Partition) ownEndLocked() record.Offset {
+// acknowledgedEndLocked returns the end offset that this replica acknowledges. In durable mode (flush.messages=1) it
+// is the flushed offset, so that records that a power failure could lose are neither acknowledged nor read.
+func (p *Partition) acknowledgedEndLocked() record.Offset {
 	if p.config.Load().log.Durable() {
 		return p.log.FlushedOffset()
 	}
 	return p.log.End()
 }
 
-// minISRLocked is the effective min.insync.replicas of the partition.
+// minISRLocked returns the partition's effective min.insync.replicas.
 func (p *Partition) minISRLocked() int { return p.config.Load().minISR(p.state.Settled) }

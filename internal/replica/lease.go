@@ -39,7 +39,7 @@ func (p *Partition) confirmLocked(l *leader) {
 	}
 	if round := l.ConfirmedRound(&p.state, p.config.Load().unclean); round > l.confirmed {
 		l.confirmed = round
-		l.wake(p.log.HighWatermark())
+		l.completeWaits(p.log.HighWatermark())
 	}
 }
 
@@ -52,7 +52,7 @@ func (p *Partition) checkLeadershipLocked(l *leader) *wait {
 	if p.startRoundLocked(l); l.confirmed == l.Round {
 		return nil
 	}
-	w := l.awaitLocked(0)
+	w := l.addWaitLocked(0)
 	w.round = l.Round
 	return w
 }
@@ -114,10 +114,10 @@ func (r *Replicas) ProbeFollowers() {
 		}
 		switch {
 		case ok && p.isolatedLocked(l):
-			l.end(p.log.HighWatermark())
-			p.markLocked()
+			l.endWaits(p.log.HighWatermark())
+			p.markWatchesLocked()
 		case !ok && !r.Leased():
-			p.markLocked() // sends the consumers of a follower back to the leader
+			p.markWatchesLocked() // sends the consumers of a follower back to the leader
 		}
 		return true
 	})

@@ -34,8 +34,8 @@ func withoutLease(t *testing.T, replicas []int32, test func(*testing.T, *fixture
 func fetchAsFollower(t *testing.T, p *Partition, id int32, round isr.Round) {
 	t.Helper()
 	_, end := p.Bounds()
-	report := isr.Report{Follower: metadata.BrokerID(id), Round: round, At: isr.FetchPosition{Offset: end}}
-	if _, _, err := (Feed{p}).Hear(report); err != nil {
+	report := isr.FollowerFetch{Follower: metadata.BrokerID(id), Round: round, Position: isr.FetchPosition{Offset: end}}
+	if _, _, err := (Feed{p}).UpdateFollowerState(report); err != nil {
 		t.Fatal(err)
 	}
 }

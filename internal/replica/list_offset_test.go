@@ -7,8 +7,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// found asks for the first record at or after a time, all records having 1,000 ms.
-func found(t *testing.T, p *Partition, committed bool) record.Offset {
+// offsetForTime looks up the first record by timestamp. All records have timestamp 1,000 ms.
+func offsetForTime(t *testing.T, p *Partition, committed bool) record.Offset {
 	t.Helper()
 	at, err := p.ListOffset(1_000, -1, committed)
 	if err != nil {
@@ -20,9 +20,9 @@ func found(t *testing.T, p *Partition, committed bool) record.Offset {
 	return at.Offset
 }
 
-// TestListOffsetByTimeShowsNothingUnstable: what a consumer may not read yet isn't found by its
-// time.
-func TestListOffsetByTimeShowsNothingUnstable(t *testing.T) {
+// TestListOffsetByTimeHidesUnstableRecords checks that a timestamp lookup does not return records that the consumer
+// cannot read yet.
+func TestListOffsetByTimeHidesUnstableRecords(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.create("t", 1)
 	p := f.partition("t", 0)
@@ -36,7 +36,7 @@ func TestListOffsetByTimeShowsNothingUnstable(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if all, stable := found(t, p, false), found(t, p, true); all != 0 || stable != -1 {
+	if all, stable := offsetForTime(t, p, false), offsetForTime(t, p, true); all != 0 || stable != -1 {
 		t.Errorf("in an open transaction: offset %d, with read_committed %d, want 0 and -1", all,
 			stable)
 	}
@@ -45,26 +45,26 @@ func TestListOffsetByTimeShowsNothingUnstable(t *testing.T) {
 	if _, err := p.AppendInternal(m.Batch(), epoch, InternalAppend{}); err != nil {
 		t.Fatal(err)
 	}
-	if stable := found(t, p, true); stable != 0 {
+	if stable := offsetForTime(t, p, true); stable != 0 {
 		t.Errorf("after the commit: offset %d, want 0", stable)
 	}
 }
 
-// TestListOffsetByTimeShowsNothingUncommitted: in durable mode, what isn't flushed isn't found by
-// its time.
-func TestListOffsetByTimeShowsNothingUncommitted(t *testing.T) {
+// TestListOffsetByTimeHidesUncommittedRecords checks that in durable mode a timestamp lookup does not return
+// unflushed records.
+func TestListOffsetByTimeHidesUncommittedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		f.mustAppend(p, 1, 10)
 		synctest.Wait()
-		if o := found(t, p, false); o != -1 {
+		if o := offsetForTime(t, p, false); o != -1 {
 			t.Errorf("before the flush: offset %d, want -1", o)
 		}
 		g.open()
 		synctest.Wait()
-		if o := found(t, p, false); o != 0 {
+		if o := offsetForTime(t, p, false); o != 0 {
 			t.Errorf("after the flush: offset %d, want 0", o)
 		}
-		f.halt()
+		f.shutdown()
 	})
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestFolderIsGone starts a broker that has no folder of a partition. It knows from the last run whether there
-// were records in it, and doesn't begin it anew then, unless that costs nobody anything.
-func TestFolderIsGone(t *testing.T) {
+// TestMissingPartitionDirectory starts a broker without a partition's directory. If the log had records in the
+// previous run, it is recreated only when that cannot lose data.
+func TestMissingPartitionDirectory(t *testing.T) {
 	all, other := []int32{self, 2}, []int32{2}
 	byHand := func(fs vfs.FS) error { return fs.RemoveAll("/logs/t-0") }
 	for _, tt := range []struct {
@@ -21,14 +21,14 @@ func TestFolderIsGone(t *testing.T) {
 		isr      []int32
 		want     Fault
 	}{
-		{"records were removed", all, 3, byHand, []int32{self}, Lost},
-		{"all replicas are in sync", all, 3, byHand, all, Lost},
-		{"another replica has all", all, 3, byHand, other, Sound},
-		{"this was the only replica", []int32{self}, 3, byHand, []int32{self}, Sound},
-		{"there were no records", all, 0, byHand, []int32{self}, Sound},
+		{"records were removed", all, 3, byHand, []int32{self}, FaultLost},
+		{"all replicas are in sync", all, 3, byHand, all, FaultLost},
+		{"another replica has all", all, 3, byHand, other, FaultNone},
+		{"this was the only replica", []int32{self}, 3, byHand, []int32{self}, FaultNone},
+		{"there were no records", all, 0, byHand, []int32{self}, FaultNone},
 		{"there was another topic of the name, which was deleted", all, 3, func(fs vfs.FS) error {
 			return fs.Rename("/logs/t-0", "/logs/t-0.0123456789abcdef0123456789abcdef-delete")
-		}, []int32{self}, Sound},
+		}, []int32{self}, FaultNone},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			fs := vfs.NewVolatile()
@@ -39,7 +39,7 @@ func TestFolderIsGone(t *testing.T) {
 				_, err := f.append(p, tt.records, 10, false)
 				mustDo(t, err)
 			}
-			f.halt()
+			f.shutdown()
 			mustDo(t, tt.remove(fs))
 
 			g := newFixture(t, fixtureOptions{fs: fs})
@@ -49,22 +49,22 @@ func TestFolderIsGone(t *testing.T) {
 			mustDo(t, err)
 			g.image = image
 			g.replicas.Apply(nil, image, metadata.Diff(metadata.Empty(), image))
-			mustDo(t, g.replicas.Started(t.Context()))
+			mustDo(t, g.replicas.FinishStartup(t.Context()))
 			q := g.partition("t", 0)
-			if fault := q.Fault(); fault != tt.want || (q.Log() == nil) != (tt.want == Lost) {
+			if fault := q.Fault(); fault != tt.want || (q.Log() == nil) != (tt.want == FaultLost) {
 				t.Fatalf("fault %d, want %d, log %v", fault, tt.want, q.Log())
 			}
-			if tt.want == Sound {
+			if tt.want == FaultNone {
 				return
 			}
 			g.lead(q, self)
 			if _, err := g.append(q, 1, 10, false); protocol.CodeOf(err) != int16(protocol.ErrKafkaStorageError) {
-				t.Errorf("an append is answered %v", err)
+				t.Errorf("append returned %v", err)
 			}
 			c = g.change(q)
 			c.Isr, c.Leader = other, 2
 			g.apply(c)
-			if q.Fault() != Sound || q.Log() == nil {
+			if q.Fault() != FaultNone || q.Log() == nil {
 				t.Error("it isn't copied from the replica that was elected")
 			}
 		})

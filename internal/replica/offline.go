@@ -3,31 +3,31 @@ package replica
 import "github.com/travisjeffery/jocko/internal/protocol"
 
 // offline is the role of a replica that neither leads nor follows.
-type offline struct{ why reason }
+type offline struct{ reason offlineReason }
 
-// reason is why a replica is offline.
-type reason int8
+// offlineReason is the reason why a replica is offline.
+type offlineReason int8
 
 const (
-	// opening: its log isn't open yet.
-	opening reason = iota
-	// failed: its log can't be used. The log dir is offline, or the log is damaged or missing.
+	// opening means that the log is not open yet.
+	opening offlineReason = iota
+	// failed means that the log is unusable: its directory is offline, or it is corrupt or missing.
 	failed
-	// lost: its log isn't there, though it was in an earlier run. It is begun anew only as a copy.
+	// lost means that the log existed in an earlier run and is missing. It can only be rebuilt from another replica.
 	lost
-	// uncreated: its log could not be created, for the disks were full. It is tried again.
+	// uncreated means that the log could not be created because the disks were full. Creation is retried.
 	uncreated
-	// deleted: the topic is gone, or this broker has no replica any more, and its log with it. Only
-	// late holders of the Partition see it.
+	// deleted means that the topic was deleted or the replica reassigned, and the log removed. Only callers that
+	// still hold the Partition see this state.
 	deleted
-	// stopped: as deleted, but its log stays.
+	// stopped is like deleted, but the log is kept.
 	stopped
 )
 
-// refusal: a replica that is still opened is not there yet, as far as clients are concerned. They
-// ask again.
-func (o *offline) refusal() error {
-	switch o.why {
+// clientError returns the error for requests to the replica. A replica that is still opening returns a retriable
+// error.
+func (o *offline) clientError() error {
+	switch o.reason {
 	case opening, stopped:
 		return protocol.ErrNotLeaderOrFollower
 	case deleted:
@@ -36,41 +36,41 @@ func (o *offline) refusal() error {
 	return protocol.ErrKafkaStorageError
 }
 
-func (p *Partition) offlineLocked(why reason) bool {
+func (p *Partition) offlineLocked(reason offlineReason) bool {
 	o, ok := p.role.(*offline)
-	return ok && o.why == why
+	return ok && o.reason == reason
 }
 
-// Fault is what is wrong with a replica's log.
+// Fault describes what is wrong with a replica's log.
 type Fault int8
 
 const (
-	Sound   Fault = iota
-	Damaged       // a part of it can't be read
-	Lost          // it isn't there, or can't be opened
+	FaultNone    Fault = iota
+	FaultCorrupt       // part of the log is unreadable
+	FaultLost          // the log is missing or cannot be opened
 )
 
-// Fault returns what is wrong with the partition's log here. An offline log dir says nothing of the logs in it.
+// Fault returns the fault of the local log. An offline log directory does not count as a fault of its logs.
 func (p *Partition) Fault() Fault {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.offlineLocked(lost):
-		return Lost
-	case p.log == nil || p.log.Damage() == nil:
-		return Sound
+		return FaultLost
+	case p.log == nil || p.log.Corruption() == nil:
+		return FaultNone
 	case p.log.Err() != nil:
-		return Lost
+		return FaultLost
 	}
-	return Damaged
+	return FaultCorrupt
 }
 
-// Offline reports whether the partition's log can't be used: its log dir has failed, or the log is
-// damaged or missing. It waits for nothing, also while a write of the partition hangs.
-func (p *Partition) Offline() bool { return p.out.Load() }
+// Offline reports whether the log is unusable because its directory failed or it is corrupt or missing. It does not
+// block, even while a write hangs.
+func (p *Partition) Offline() bool { return p.isOffline.Load() }
 
-// Gone reports whether the Partition's role has ended for good. If there is a replica here again,
-// it is another Partition. It does not block.
+// Gone reports whether the Partition has ended permanently. A later replica on this broker is a new Partition. It
+// does not block.
 func (p *Partition) Gone() bool {
 	s := p.status.Load()
 	return s != nil && s.gone

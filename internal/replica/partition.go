@@ -12,10 +12,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// A Partition is this broker's replica of one partition. The package comment draws what it may do.
+// A Partition is this broker's replica of one partition. The package comment describes its roles.
 //
-// mu guards everything below it and is held over the partition's own write, and over nothing else
-// that waits. Lock order: Partition.mu, then Log.mu.
+// mu guards the fields below it. It is held during the partition's own log write and during no other blocking
+// operation. Lock order: Partition.mu, then Log.mu.
 type Partition struct {
 	Topic   string
 	TopicID metadata.TopicID
@@ -23,53 +23,52 @@ type Partition struct {
 
 	Traffic *metrics.Topic // the topic's counters, resolved once
 
-	had bool // it had a log in an earlier run, which wasn't found at start
+	hadLog bool // a log existed in an earlier run but was not found at startup
 
 	quarantined []quarantinedLog // accessed only by the queue worker
 
 	replicas  *Replicas
 	job       job                           // guarded by Replicas.queue
-	config    atomic.Pointer[topicConfig]   // in force; replaced as a whole
+	config    atomic.Pointer[topicConfig]   // effective config; replaced atomically
 	tail      tail                          // guarded by Replicas.ring
-	out       atomic.Bool                   // see Offline; written under mu
+	isOffline atomic.Bool                   // see Offline; written under mu
 	status    atomic.Pointer[status]        // written under mu; nil before the first role
 	sharedLog atomic.Pointer[commitlog.Log] // equals log, and can be read without mu
 
 	// watchMu guards watches, so that a fetch can add and remove one while a write holds mu. It comes after mu.
 	watchMu sync.Mutex
 	watches []*Watch
-	// followed counts the watches that want to know of appends.
-	followed atomic.Int32
+	// followerWatches counts the watches that are marked on every append.
+	followerWatches atomic.Int32
 
 	mu sync.Mutex
-	// log is nil until it is open, and stays nil where it can't be had. It holds the high watermark
-	// (Log.HighWatermark), which only package isr raises.
+	// log is nil until it is opened. It stores the high watermark (Log.HighWatermark), which only package isr
+	// raises.
 	log *commitlog.Log
-	// role is never nil, and only turnLocked changes it.
+	// role is never nil, and only setRoleLocked changes it.
 	role role
-	// state is the metadata that this replica has adopted.
+	// state is the partition metadata that this replica has applied.
 	state isr.State
-	// ended are the epochs in which this replica led last, newest last, at most keptEnds.
-	ended []endedEpoch
+	// endedEpochs holds the last maxEndedEpochs epochs that this replica led, oldest first.
+	endedEpochs []endedEpoch
 }
 
-// endedEpoch is a leadership that is over, and the high watermark at its end: what is below was
-// committed in it, and nothing else was.
+// endedEpoch is a past leader epoch and its final high watermark. Exactly the records below it were committed in
+// that epoch.
 type endedEpoch struct {
 	epoch         record.LeaderEpoch
 	highWatermark record.Offset
 }
 
-// keptEnds is how many ended epochs a partition remembers. Whoever asks for an older one is told
-// that its leader is gone, which is true and costs a retry.
-const keptEnds = 4
+// maxEndedEpochs is the number of past epochs that a partition remembers. A request for an older one fails with
+// NOT_LEADER_OR_FOLLOWER, which only costs a retry.
+const maxEndedEpochs = 4
 
 func (p *Partition) tp() commitlog.TP {
 	return commitlog.TP{Topic: p.Topic, Partition: p.Index}
 }
 
-// Leader returns who leads the partition and since which epoch, as far as this replica has applied
-// the metadata. It does not block.
+// Leader returns the leader and leader epoch from the metadata that this replica has applied. It does not block.
 func (p *Partition) Leader() (metadata.BrokerID, record.LeaderEpoch) {
 	if s := p.status.Load(); s != nil {
 		return s.leader, s.epoch
@@ -80,8 +79,7 @@ func (p *Partition) Leader() (metadata.BrokerID, record.LeaderEpoch) {
 // Log returns the partition's log, nil while it has none. It does not block.
 func (p *Partition) Log() *commitlog.Log { return p.sharedLog.Load() }
 
-// HighWatermark returns the offset below which every record is committed, as far as this replica
-// knows, in whichever epoch.
+// HighWatermark returns this replica's high watermark, regardless of the epoch.
 func (p *Partition) HighWatermark() record.Offset {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -95,17 +93,16 @@ func (p *Partition) highWatermarkLocked() record.Offset {
 	return p.log.HighWatermark()
 }
 
-// HighWatermarkIn returns the offset below which every record is committed in the epoch of this
-// broker's leadership: the last high watermark of an epoch that has ended, whatever was replicated
-// since then. UNKNOWN_LEADER_EPOCH says that the epoch has not begun here, NOT_LEADER_OR_FOLLOWER
-// that this replica didn't lead in it, or not lately.
+// HighWatermarkIn returns the high watermark of an epoch that this broker leads or led. For an ended epoch it is the
+// final value, regardless of later replication. It returns UNKNOWN_LEADER_EPOCH if the epoch has not begun on this
+// broker, and NOT_LEADER_OR_FOLLOWER if this replica did not lead it or no longer remembers it.
 func (p *Partition) HighWatermarkIn(epoch record.LeaderEpoch) (record.Offset, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l, ok := p.role.(*leader); ok && l.Epoch == epoch {
 		return p.highWatermarkLocked(), nil
 	}
-	for _, e := range p.ended {
+	for _, e := range p.endedEpochs {
 		if e.epoch == epoch {
 			return e.highWatermark, nil
 		}
@@ -125,15 +122,15 @@ func (p *Partition) leaderLocked(current record.LeaderEpoch) (*leader, error) {
 	return l, err
 }
 
-// localLeaderLocked returns the leader's role if this broker's metadata makes it the leader in the
-// request's leader epoch; -1 is a client that knows none (KIP-320).
+// localLeaderLocked returns the leader role if the local metadata makes this broker the leader in the request's
+// epoch. An epoch of -1 skips the check (KIP-320).
 func (p *Partition) localLeaderLocked(current record.LeaderEpoch) (*leader, error) {
 	l, ok := p.role.(*leader)
 	if !ok {
 		if p.offlineLocked(uncreated) {
-			p.replicas.queue.again(p) // there may be room by now
+			p.replicas.queue.requeue(p) // there may be free space now
 		}
-		return nil, p.role.refusal()
+		return nil, p.role.clientError()
 	}
 	if current == -1 || current == l.Epoch {
 		return l, nil
@@ -156,8 +153,8 @@ func (p *Partition) leaderLog(current record.LeaderEpoch) (*commitlog.Log, error
 	return p.log, nil
 }
 
-// lastStableLocked is the end of what a read_committed consumer may see: the first record of the
-// oldest open transaction, or the high watermark.
+// lastStableLocked returns the last stable offset: the first offset of the oldest open transaction, capped at the
+// high watermark.
 func (p *Partition) lastStableLocked() record.Offset {
 	hw := p.log.HighWatermark()
 	if first, open := p.log.FirstUnstable(); open && first < hw {
@@ -166,34 +163,34 @@ func (p *Partition) lastStableLocked() record.Offset {
 	return hw
 }
 
-// owner returns what a partition's log calls.
-func owner(p *Partition) commitlog.Owner {
+// logOwner returns the callbacks for the partition's log.
+func logOwner(p *Partition) commitlog.Owner {
 	catchingUp := func() bool { return hasCatchingUpReplica(p) }
-	return commitlog.Owner{Flushed: p.flushed, CatchingUp: catchingUp, Retained: func() {
-		// A follower comes in sync only when it has deleted as much as its leader. So it has to hear of the new
-		// start, even if no record is written any more.
+	return commitlog.Owner{Flushed: p.onFlush, CatchingUp: catchingUp, Retained: func() {
+		// A follower joins the ISR only once its log start offset reaches the leader's, so it must learn the new
+		// offset even if nothing more is appended.
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.markLocked()
+		p.markWatchesLocked()
 	}}
 }
 
-// flushed is called by the log after a flush, with no lock held. In durable mode a leader counts
-// itself with what is flushed, and a follower fetches on from there.
-func (p *Partition) flushed(record.Offset) {
+// onFlush is called by the log after a flush, with no lock held. In durable mode a flush lets a leader advance the
+// high watermark and a follower send its next fetch.
+func (p *Partition) onFlush(record.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch r := p.role.(type) {
 	case *leader:
-		p.advanceLocked(r)
+		p.advanceHighWatermarkLocked(r)
 	case *follower:
-		p.markLocked()
+		p.markWatchesLocked()
 	}
 }
 
-// logFailedLocked takes the partition offline if its log is.
-func (p *Partition) logFailedLocked() {
+// checkLogFailureLocked takes the partition offline if its log has failed.
+func (p *Partition) checkLogFailureLocked() {
 	if p.log != nil && p.log.Err() != nil {
-		p.turnLocked(p.state.Epoch, &offline{why: failed})
+		p.setRoleLocked(p.state.Epoch, &offline{reason: failed})
 	}
 }

@@ -11,111 +11,109 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// workersPerDir is how many partitions of one log dir are opened, turned or deleted at a time. All
-// of it waits for the disk, which works on several requests at once.
+// workersPerDir is the number of partitions per log directory that are reconciled concurrently. The work is
+// disk-bound, and disks serve several requests at once.
 const workersPerDir = 8
 
-// queue carries out what the metadata asks of partitions, away from the goroutine that applies the
-// metadata. Each log dir has workers of its own: a disk that hangs holds up its own partitions and
-// no others. What is asked of one partition is done in order, and of several targets that wait only
-// the newest counts.
+// queue reconciles partitions with the metadata, off the goroutine that applies it. Each log directory has its own
+// workers, so a stalled disk blocks only its own partitions. Targets for one partition are processed in order, and a
+// newer target replaces one that has not started.
 //
-// mu guards the queue and each partition's job. It is held over nothing that waits, and no other
-// lock is taken under it.
+// mu guards the queue and each partition's job. It is a leaf lock and is never held while blocking.
 type queue struct {
-	// carry brings a partition to its target. It returns the log dir that the partition is in, or,
-	// with again set, the one where the target is to be tried next.
-	carry func(p *Partition, t *target, dir protocol.UUID) (in protocol.UUID, again bool)
+	// reconcile brings a partition to its target. It returns the partition's log directory or, with retry set, the
+	// directory to try next.
+	reconcile func(p *Partition, t *target, dir protocol.UUID) (nextDir protocol.UUID, retry bool)
 
-	// unopened counts the partitions whose first target isn't reached.
+	// unopened counts the partitions that have not reached their first target.
 	unopened atomic.Int64
 
-	mu      sync.Mutex
-	pools   map[protocol.UUID]*pool     // by log dir
-	leaving map[commitlog.TP]*Partition // the newest of the name whose log isn't given up yet
-	pending int                         // jobs that aren't done
-	idle    chan struct{}               // closed when pending falls to 0; nil: no goroutine waits
-	closed  bool                        // nothing but the end of a role is taken any more
+	mu       sync.Mutex
+	pools    map[protocol.UUID]*workerPool // by log dir
+	removing map[commitlog.TP]*Partition   // per name, the newest partition whose log is still being removed
+	pending  int                           // unfinished jobs
+	idle     chan struct{}                 // closed when pending falls to 0; nil: no goroutine waits
+	closed   bool                          // only targets that end a partition are accepted
 }
 
-// pool is the work of one log dir.
-type pool struct {
-	waiting []*Partition // in turn
-	workers int          // running: each ends when nothing waits
-	placed  int          // partitions that have no log yet, and are to get one here
+// workerPool holds the work of one log directory.
+type workerPool struct {
+	waiting []*Partition // FIFO
+	workers int          // running workers; each exits when the queue is empty
+	placed  int          // partitions whose logs will be created in this directory
 }
 
-// target is what the metadata wants of a replica. It is never changed: a newer one takes its place.
+// target is the desired state of a replica. It is immutable; a newer target replaces it.
 type target struct {
 	partition *metadata.Partition
 	config    *topicConfig
-	// end is why the replica ends here; stays: it doesn't.
-	end ending
-	// missing: a log dir of earlier runs isn't there, so a log that isn't found may be in it.
-	missing bool
-	// tried are the log dirs that had no room for the log.
+	// end says how the replica ends, or is endNone.
+	end endAction
+	// dirMissing reports that a log directory from an earlier run is absent and may contain the log.
+	dirMissing bool
+	// tried lists the log directories that had no space for the log.
 	tried []protocol.UUID
 }
 
-// ending is what becomes of a replica whose role ends for good.
-type ending int8
+// endAction says what happens to the log of a replica that ends permanently.
+type endAction int8
 
 const (
-	stays   ending = iota // its role doesn't end
-	stop                  // its log stays where it is, for whoever asks for it later
-	discard               // its log is given up for deletion
-	keep                  // its log is set aside, for operators
+	endNone       endAction = iota // the replica does not end
+	endStop                        // the log stays in place
+	endDelete                      // the log is deleted
+	endQuarantine                  // the log is quarantined for operators to inspect
 )
 
 // job is a partition's place in the queue. Guarded by queue.mu.
 type job struct {
-	dir    protocol.UUID // whose workers do it
-	want   *target       // the newest that isn't begun; nil: there is none
-	last   *target       // the newest of all
-	active bool          // it waits, is under way, or is held behind another of the same name
-	placed bool          // it counts in pool.placed
-	then   *Partition    // of the same name: held until this one's log is given up
-	// opened is closed when the first target is reached, nil after that; began is when it was set.
-	opened chan struct{}
-	began  time.Time
+	dir       protocol.UUID // the log directory whose workers run the job
+	pending   *target       // newest target that has not started, or nil
+	last      *target       // newest target
+	active    bool          // queued, running, or blocked behind a partition of the same name
+	placed    bool          // counted in workerPool.placed
+	successor *Partition    // partition of the same name, blocked until this log is removed
+	// opened is closed and set to nil when the first target is reached. createdAt is when that target was queued.
+	opened    chan struct{}
+	createdAt time.Time
 }
 
-func newQueue(carry func(*Partition, *target, protocol.UUID) (protocol.UUID, bool)) *queue {
+func newQueue(reconcile func(*Partition, *target, protocol.UUID) (protocol.UUID, bool)) *queue {
 	return &queue{
-		carry: carry, pools: make(map[protocol.UUID]*pool),
-		leaving: make(map[commitlog.TP]*Partition),
+		reconcile: reconcile, pools: make(map[protocol.UUID]*workerPool),
+		removing: make(map[commitlog.TP]*Partition),
 	}
 }
 
-// begin takes in a new partition, whose log is in the log dir, or, with placed set, is to be made
-// there. One of the same name that is on its way out comes first.
-func (q *queue) begin(p *Partition, t *target, dir protocol.UUID, placed bool) {
+// add queues a new partition whose log is in dir or, if placed is set, will be created there. It runs after any
+// partition of the same name that is being removed.
+func (q *queue) add(p *Partition, t *target, dir protocol.UUID, placed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.closed {
 		return
 	}
 	p.job = job{
-		dir: dir, want: t, last: t, active: true, opened: make(chan struct{}), began: time.Now(),
+		dir: dir, pending: t, last: t, active: true, opened: make(chan struct{}), createdAt: time.Now(),
 	}
 	q.pending++
 	q.unopened.Add(1)
 	if placed {
 		q.placeLocked(p, dir)
 	}
-	if old := q.leaving[p.tp()]; old != nil {
-		old.job.then = p
+	if old := q.removing[p.tp()]; old != nil {
+		old.job.successor = p
 		return
 	}
-	q.waitLocked(p)
+	q.enqueueLocked(p)
 }
 
-// push asks for a newer target.
+// push queues a newer target.
 func (q *queue) push(p *Partition, t *target) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if t.end != stays {
-		q.leaving[p.tp()] = p
+	if t.end != endNone {
+		q.removing[p.tp()] = p
 	} else if q.closed {
 		return
 	}
@@ -124,31 +122,31 @@ func (q *queue) push(p *Partition, t *target) {
 }
 
 func (q *queue) pushLocked(p *Partition, t *target) {
-	p.job.want = t
+	p.job.pending = t
 	if !p.job.active {
 		p.job.active = true
 		q.pending++
-		q.waitLocked(p)
+		q.enqueueLocked(p)
 	}
 }
 
-// again asks for the last target once more: something has changed that isn't in the metadata.
-func (q *queue) again(p *Partition) {
+// requeue queues the last target again, after a change that is not in the metadata.
+func (q *queue) requeue(p *Partition) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if last := p.job.last; last != nil && last.end == stays && p.job.want == nil {
+	if last := p.job.last; last != nil && last.end == endNone && p.job.pending == nil {
 		q.pushLocked(p, last)
 	}
 }
 
-func (q *queue) poolLocked(dir protocol.UUID) *pool {
+func (q *queue) poolLocked(dir protocol.UUID) *workerPool {
 	if q.pools[dir] == nil {
-		q.pools[dir] = new(pool)
+		q.pools[dir] = new(workerPool)
 	}
 	return q.pools[dir]
 }
 
-func (q *queue) waitLocked(p *Partition) {
+func (q *queue) enqueueLocked(p *Partition) {
 	w := q.poolLocked(p.job.dir)
 	w.waiting = append(w.waiting, p)
 	if w.workers < workersPerDir {
@@ -157,7 +155,7 @@ func (q *queue) waitLocked(p *Partition) {
 	}
 }
 
-// placeLocked counts the partition in the log dir where its log is to be made.
+// placeLocked counts the partition against the directory in which its log will be created.
 func (q *queue) placeLocked(p *Partition, dir protocol.UUID) {
 	q.unplaceLocked(p)
 	p.job.placed, p.job.dir = true, dir
@@ -171,36 +169,36 @@ func (q *queue) unplaceLocked(p *Partition) {
 	}
 }
 
-// placed is how many logs are to be made in a log dir, beside those it has.
+// placed returns the number of logs that are yet to be created in a directory.
 func (q *queue) placed(dir protocol.UUID) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.poolLocked(dir).placed
 }
 
-// leaver returns the log dir of the partition of a name that is on its way out.
-func (q *queue) leaver(tp commitlog.TP) (dir protocol.UUID, ok bool) {
+// removingDir returns the log directory of the partition named tp that is being removed, if any.
+func (q *queue) removingDir(tp commitlog.TP) (dir protocol.UUID, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if old := q.leaving[tp]; old != nil {
+	if old := q.removing[tp]; old != nil {
 		return old.job.dir, true
 	}
 	return dir, false
 }
 
-// work does what waits in a pool until nothing does.
-func (q *queue) work(w *pool) {
+// work processes a pool's partitions until none are waiting.
+func (q *queue) work(w *workerPool) {
 	for {
-		p, t, dir := q.take(w)
+		p, t, dir := q.dequeue(w)
 		if p == nil {
 			return
 		}
-		in, again := q.carry(p, t, dir)
-		q.finish(p, t, in, again)
+		nextDir, retry := q.reconcile(p, t, dir)
+		q.finish(p, t, nextDir, retry)
 	}
 }
 
-func (q *queue) take(w *pool) (p *Partition, t *target, dir protocol.UUID) {
+func (q *queue) dequeue(w *workerPool) (p *Partition, t *target, dir protocol.UUID) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if len(w.waiting) == 0 {
@@ -210,33 +208,33 @@ func (q *queue) take(w *pool) (p *Partition, t *target, dir protocol.UUID) {
 	p = w.waiting[0]
 	w.waiting[0] = nil
 	w.waiting = w.waiting[1:]
-	t, p.job.want = p.job.want, nil
+	t, p.job.pending = p.job.pending, nil
 	return p, t, p.job.dir
 }
 
-// finish ends what a worker did for a partition, and begins what it held up.
-func (q *queue) finish(p *Partition, t *target, in protocol.UUID, again bool) {
+// finish records a worker's result and starts any work that was waiting for it.
+func (q *queue) finish(p *Partition, t *target, nextDir protocol.UUID, retry bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	j := &p.job
-	if again {
-		if j.want == nil {
-			j.want = t.afterTrying(j.dir)
+	if retry {
+		if j.pending == nil {
+			j.pending = t.withTriedDir(j.dir)
 		}
-		q.placeLocked(p, in)
+		q.placeLocked(p, nextDir)
 	} else {
 		q.unplaceLocked(p)
-		j.dir = in
-		q.openedLocked(p)
+		j.dir = nextDir
+		q.markOpenedLocked(p)
 	}
-	if j.want != nil {
-		q.waitLocked(p)
+	if j.pending != nil {
+		q.enqueueLocked(p)
 		return
 	}
 	j.active = false
 	q.pending--
-	if t.end != stays {
-		q.leftLocked(p)
+	if t.end != endNone {
+		q.releaseSuccessorLocked(p)
 	}
 	if q.pending == 0 && q.idle != nil {
 		close(q.idle)
@@ -244,14 +242,14 @@ func (q *queue) finish(p *Partition, t *target, in protocol.UUID, again bool) {
 	}
 }
 
-// afterTrying is the target once a log dir had no room for the log.
-func (t *target) afterTrying(dir protocol.UUID) *target {
+// withTriedDir returns a copy of the target that excludes dir, which had no space for the log.
+func (t *target) withTriedDir(dir protocol.UUID) *target {
 	c := *t
 	c.tried = append(append([]protocol.UUID(nil), t.tried...), dir)
 	return &c
 }
 
-func (q *queue) openedLocked(p *Partition) {
+func (q *queue) markOpenedLocked(p *Partition) {
 	if p.job.opened != nil {
 		close(p.job.opened)
 		p.job.opened = nil
@@ -259,27 +257,27 @@ func (q *queue) openedLocked(p *Partition) {
 	}
 }
 
-// leftLocked lets the next partition of the name begin.
-func (q *queue) leftLocked(p *Partition) {
-	if q.leaving[p.tp()] == p {
-		delete(q.leaving, p.tp())
+// releaseSuccessorLocked lets the next partition of the same name start.
+func (q *queue) releaseSuccessorLocked(p *Partition) {
+	if q.removing[p.tp()] == p {
+		delete(q.removing, p.tp())
 	}
-	if next := p.job.then; next != nil {
-		p.job.then = nil
-		q.waitLocked(next)
+	if next := p.job.successor; next != nil {
+		p.job.successor = nil
+		q.enqueueLocked(next)
 	}
 }
 
-// awaitOpen blocks until the partition's first target is reached, or patience is over since it was
-// set. ok is false when ctx ended before.
-func (q *queue) awaitOpen(ctx context.Context, p *Partition, patience time.Duration) (ok bool) {
+// awaitOpen blocks until the partition reaches its first target or timeout has passed since that target was queued.
+// It returns false if ctx is done first.
+func (q *queue) awaitOpen(ctx context.Context, p *Partition, timeout time.Duration) (ok bool) {
 	q.mu.Lock()
-	opened, began := p.job.opened, p.job.began
+	opened, createdAt := p.job.opened, p.job.createdAt
 	q.mu.Unlock()
 	if opened == nil {
 		return true
 	}
-	timer := time.NewTimer(time.Until(began.Add(patience)))
+	timer := time.NewTimer(time.Until(createdAt.Add(timeout)))
 	defer timer.Stop()
 	select {
 	case <-opened:
@@ -290,7 +288,7 @@ func (q *queue) awaitOpen(ctx context.Context, p *Partition, patience time.Durat
 	return true
 }
 
-// wait blocks until nothing is to be done.
+// wait blocks until the queue is idle.
 func (q *queue) wait(ctx context.Context) error {
 	q.mu.Lock()
 	if q.pending == 0 {
@@ -310,7 +308,7 @@ func (q *queue) wait(ctx context.Context) error {
 	}
 }
 
-// close takes no new work from now on, but the end of roles.
+// close makes the queue ignore all targets except those that end a partition.
 func (q *queue) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()

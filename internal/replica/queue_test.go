@@ -19,29 +19,29 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// disks is a file system whose operations a test lets hang or fail.
-type disks struct {
-	mu   sync.Mutex
-	hang func(vfs.Op) bool // nil: nothing does
-	fail func(vfs.Op) error
-	hung chan vfs.Op   // receives what begins to hang
-	goOn chan struct{} // closed when nothing hangs any more
-	// letGo ends all faults.
-	letGo func()
+// faultyDisks is a file system whose operations can be made to hang or fail.
+type faultyDisks struct {
+	mu       sync.Mutex
+	hang     func(vfs.Op) bool // nil: nothing does
+	fail     func(vfs.Op) error
+	hung     chan vfs.Op   // receives each operation that hangs
+	released chan struct{} // closed to unblock hanging operations
+	// release clears all faults.
+	release func()
 }
 
-func newDisks() *disks {
-	d := &disks{hung: make(chan vfs.Op, 64), goOn: make(chan struct{})}
-	d.letGo = sync.OnceFunc(func() {
+func newFaultyDisks() *faultyDisks {
+	d := &faultyDisks{hung: make(chan vfs.Op, 64), released: make(chan struct{})}
+	d.release = sync.OnceFunc(func() {
 		d.set(nil, nil)
-		close(d.goOn)
+		close(d.released)
 	})
 	return d
 }
 
-func (d *disks) fs() vfs.FS { return vfs.NewFault(vfs.NewVolatile(), d.check) }
+func (d *faultyDisks) fs() vfs.FS { return vfs.NewFault(vfs.NewVolatile(), d.check) }
 
-func (d *disks) check(op vfs.Op) error {
+func (d *faultyDisks) check(op vfs.Op) error {
 	d.mu.Lock()
 	hangs := d.hang != nil && d.hang(op)
 	var err error
@@ -51,21 +51,21 @@ func (d *disks) check(op vfs.Op) error {
 	d.mu.Unlock()
 	if hangs {
 		d.hung <- op
-		<-d.goOn
+		<-d.released
 	}
 	return err
 }
 
-func (d *disks) set(hang func(vfs.Op) bool, fail func(vfs.Op) error) {
+func (d *faultyDisks) set(hang func(vfs.Op) bool, fail func(vfs.Op) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.hang, d.fail = hang, fail
 }
 
-// in says whether an operation is in a directory.
-func in(op vfs.Op, dir string) bool { return strings.HasPrefix(op.Path, dir+"/") }
+// inDir reports whether an operation is in a directory.
+func inDir(op vfs.Op, dir string) bool { return strings.HasPrefix(op.Path, dir+"/") }
 
-// within fails the test if f takes too long: a test of what hangs must not hang itself.
+// within fails the test if f does not return in time.
 func within(t *testing.T, what string, f func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -77,8 +77,8 @@ func within(t *testing.T, what string, f func()) {
 	}
 }
 
-// turned blocks until the partition has adopted a leader epoch.
-func turned(p *Partition, epoch record.LeaderEpoch) {
+// awaitEpoch blocks until the partition has applied a leader epoch.
+func awaitEpoch(p *Partition, epoch record.LeaderEpoch) {
 	w := NewWatcher()
 	wt := w.NewWatch(nil)
 	p.Watch(wt)
@@ -88,16 +88,16 @@ func turned(p *Partition, epoch record.LeaderEpoch) {
 			return
 		}
 		<-w.C
-		w.Take(nil)
+		w.Drain(nil)
 	}
 }
 
-// TestHungDiskHoldsUpItsOwnPartitions: writes hang on one of two disks. Metadata is applied all the
-// same, and partitions on the other disk are led, followed, made and deleted.
-func TestHungDiskHoldsUpItsOwnPartitions(t *testing.T) {
-	d := newDisks()
+// TestStalledDiskBlocksOnlyItsPartitions stalls writes on one of two disks. Metadata is still applied, and
+// partitions on the other disk still change role and are created and deleted.
+func TestStalledDiskBlocksOnlyItsPartitions(t *testing.T) {
+	d := newFaultyDisks()
 	f := newFixture(t, fixtureOptions{fs: d.fs(), paths: []string{"/a", "/b"}})
-	t.Cleanup(d.letGo) // before the fixture's end
+	t.Cleanup(d.release) // runs before the fixture's cleanup
 	f.create("t", 40)
 	var bad, good []*Partition
 	for i := range int32(40) {
@@ -107,7 +107,7 @@ func TestHungDiskHoldsUpItsOwnPartitions(t *testing.T) {
 			good = append(good, p)
 		}
 	}
-	d.set(func(op vfs.Op) bool { return in(op, "/a") && op.Kind == vfs.OpWriteAt }, nil)
+	d.set(func(op vfs.Op) bool { return inDir(op, "/a") && op.Kind == vfs.OpWriteAt }, nil)
 	for _, p := range bad {
 		go f.append(p, 1, 10, false)
 	}
@@ -124,7 +124,7 @@ func TestHungDiskHoldsUpItsOwnPartitions(t *testing.T) {
 		}
 		f.applyOnly(&protocol.RemoveTopicRecord{TopicId: f.createOnly("gone", 2)})
 	})
-	within(t, "asking whether a partition that hangs is offline", func() {
+	within(t, "calling Offline on a stalled partition", func() {
 		for _, p := range bad {
 			if p.Offline() {
 				t.Error("a partition is offline whose disk is slow")
@@ -133,7 +133,7 @@ func TestHungDiskHoldsUpItsOwnPartitions(t *testing.T) {
 	})
 	within(t, "a partition on the other disk", func() {
 		for _, p := range good {
-			turned(p, 2)
+			awaitEpoch(p, 2)
 			f.mustAppend(p, 1, 10)
 		}
 	})
@@ -156,10 +156,10 @@ func TestHungDiskHoldsUpItsOwnPartitions(t *testing.T) {
 			t.Error("every new log was placed on the disk that hangs")
 		}
 	})
-	d.letGo()
-	f.settle()
+	d.release()
+	f.awaitReconciled()
 	for _, p := range bad {
-		if _, epoch := p.Leader(); epoch != 1 || !errors.Is(second(f.append(p, 1, 10, false)),
+		if _, epoch := p.Leader(); epoch != 1 || !errors.Is(errOf(f.append(p, 1, 10, false)),
 			protocol.ErrNotLeaderOrFollower) {
 			t.Errorf("%s-%d is in epoch %d", p.Topic, p.Index, epoch)
 		}
@@ -167,12 +167,12 @@ func TestHungDiskHoldsUpItsOwnPartitions(t *testing.T) {
 	f.partition("new", 0)
 }
 
-// dirOf is where the queue has a partition.
+// dirOf returns the log directory under which a partition is queued.
 func (f *fixture) dirOf(p *Partition) string {
 	f.replicas.queue.mu.Lock()
 	id := p.job.dir
 	f.replicas.queue.mu.Unlock()
-	for _, r := range f.dirs.Rooms() {
+	for _, r := range f.dirs.Statuses() {
 		if r.ID == id {
 			return r.Path
 		}
@@ -195,10 +195,10 @@ func (f *fixture) createOnly(name string, partitions int) metadata.TopicID {
 	return id
 }
 
-// TestNewestTargetWins: while a partition's disk hangs its leader moves many times. It turns once,
-// into what holds at the end.
+// TestNewestTargetWins moves leadership many times while the partition's disk hangs. The role then changes once, to
+// the final target.
 func TestNewestTargetWins(t *testing.T) {
-	d := newDisks()
+	d := newFaultyDisks()
 	f := newFixture(t, fixtureOptions{fs: d.fs()})
 	f.create("t", 1)
 	p := f.partition("t", 0)
@@ -211,19 +211,19 @@ func TestNewestTargetWins(t *testing.T) {
 		f.leadOnly(p, 2)
 		f.leadOnly(p, self)
 	}
-	d.letGo()
-	f.settle()
-	if _, epoch := p.Leader(); epoch != 20 || len(p.ended) > 2 {
-		t.Errorf("epoch %d after %d leaderships", epoch, len(p.ended))
+	d.release()
+	f.awaitReconciled()
+	if _, epoch := p.Leader(); epoch != 20 || len(p.endedEpochs) > 2 {
+		t.Errorf("epoch %d after %d leaderships", epoch, len(p.endedEpochs))
 	}
 	f.mustAppend(p, 1, 10)
 }
 
-// TestDeletedAndMadeAgainAtOnce: the old topic's log can't go yet, for it is synced. The new one of
-// the same name is known at once, waits for it, and begins empty.
-func TestDeletedAndMadeAgainAtOnce(t *testing.T) {
+// TestTopicRecreatedWhileDeletionIsBlocked recreates a topic while the old log is blocked in fsync. The new topic is
+// visible immediately, waits for the deletion and starts empty.
+func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, p, g := durable(t)
+		f, p, g := newDurableFixture(t)
 		f.mustAppend(p, 3, 10)
 		synctest.Wait()
 		for range 3 { // also one that was never opened
@@ -249,18 +249,18 @@ func TestDeletedAndMadeAgainAtOnce(t *testing.T) {
 		if a := f.mustAppend(again, 1, 10); a.First != 0 || !p.Gone() || again.Gone() {
 			t.Errorf("the new topic begins with %+v", a)
 		}
-		f.settle()
+		f.awaitReconciled()
 		if logs := f.dirs.Logs(); len(logs) != 1 || logs[0] != again.Log() {
 			t.Errorf("%d logs", len(logs))
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestWaitEndsWithItsContext: whoever gave up isn't kept.
-func TestWaitEndsWithItsContext(t *testing.T) {
+// TestWaitHonorsContext checks that Wait returns when its context is done.
+func TestWaitHonorsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, _, g := durable(t)
+		f, _, g := newDurableFixture(t)
 		f.mustAppend(f.partition("t", 0), 3, 10)
 		synctest.Wait()
 		f.applyOnly(&protocol.RemoveTopicRecord{TopicId: f.image.Topic("t").ID})
@@ -272,19 +272,19 @@ func TestWaitEndsWithItsContext(t *testing.T) {
 		if waited := time.Since(began); waited != time.Second {
 			t.Errorf("waited %v", waited)
 		}
-		if err := f.replicas.Settle(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if err := f.replicas.AwaitReconciled(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("settled: %v", err)
 		}
 		f.replicas.Wait(t.Context(), protocol.UUID{99}, time.Hour) // no such topic
 		g.open()
-		f.settle()
-		f.halt()
+		f.awaitReconciled()
+		f.shutdown()
 	})
 }
 
-// TestNoReplicaAnyMore: the partition moves to another broker. Its role ends and its log goes; when
-// it comes back it begins empty.
-func TestNoReplicaAnyMore(t *testing.T) {
+// TestReassignmentDeletesLog checks that a reassigned replica's log is deleted, and that the replica starts empty if
+// it returns.
+func TestReassignmentDeletesLog(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 2, []int32{self, 2}, self)
 	p := f.partition("t", 0)
@@ -312,9 +312,9 @@ func TestNoReplicaAnyMore(t *testing.T) {
 	}
 }
 
-// TestCloseKeepsTheLogs: all roles end, whoever waits is answered, and what is applied later
-// changes nothing. The next start finds the logs.
-func TestCloseKeepsTheLogs(t *testing.T) {
+// TestCloseKeepsLogs checks that Close ends all roles and waits, ignores later metadata, and leaves the logs for the
+// next start.
+func TestCloseKeepsLogs(t *testing.T) {
 	fs := vfs.NewVolatile()
 	f := newFixture(t, fixtureOptions{fs: fs})
 	f.createOn("t", 2, []int32{self, 2}, self)
@@ -333,56 +333,56 @@ func TestCloseKeepsTheLogs(t *testing.T) {
 	if _, err := f.append(p, 1, 10, false); err == nil {
 		t.Error("it leads again after the end")
 	}
-	f.halt()
+	f.shutdown()
 	g := newFixture(t, fixtureOptions{fs: fs})
 	g.image = f.image
 	g.replicas.Apply(nil, g.image, metadata.Diff(metadata.Empty(), g.image))
-	mustDo(t, g.replicas.Started(t.Context()))
+	mustDo(t, g.replicas.FinishStartup(t.Context()))
 	if end := g.partition("t", 0).Log().End(); end != 3 {
 		t.Errorf("the log ends at %d", end)
 	}
 }
 
-// TestFoldersWithoutATopic: what belongs to a topic that the metadata lacks is deleted only if its deletion was heard
-// of. Else the metadata may be older than the topic.
-func TestFoldersWithoutATopic(t *testing.T) {
+// TestOrphanedDirectories checks that a directory of an unknown topic is deleted only if the deletion is on record,
+// because the metadata may predate the topic.
+func TestOrphanedDirectories(t *testing.T) {
 	fs := vfs.NewVolatile()
 	f := newFixture(t, fixtureOptions{fs: fs})
 	deleted := map[metadata.TopicID]bool{f.create("deleted", 1): true, f.create("remade", 1): true}
 	f.create("lacking", 1)
 	f.create("replaced", 1)
-	f.halt()
+	f.shutdown()
 
 	g := newFixture(t, fixtureOptions{fs: fs})
 	g.topics = f.topics // other ids
-	g.replicas.Deleted(deleted)
+	g.replicas.SetDeletedTopics(deleted)
 	g.replicas.Apply(nil, g.image, metadata.Diff(metadata.Empty(), g.image))
 	g.create("remade", 1)
 	g.create("replaced", 1)
-	mustDo(t, g.replicas.Started(t.Context()))
+	mustDo(t, g.replicas.FinishStartup(t.Context()))
 	entries, err := fs.ReadDir("/logs")
 	mustDo(t, err)
-	var folders []string
+	var dirNames []string
 	for _, e := range entries {
 		if topic, rest, ok := strings.Cut(e.Name, "-0"); ok {
-			folders = append(folders, topic+rest[max(strings.LastIndex(rest, "-"), 0):])
+			dirNames = append(dirNames, topic+rest[max(strings.LastIndex(rest, "-"), 0):])
 		}
 	}
-	slices.Sort(folders)
+	slices.Sort(dirNames)
 	want := []string{"deleted-delete", "lacking", "remade", "remade-delete", "replaced", "replaced-stray"}
-	if !slices.Equal(folders, want) {
-		t.Errorf("folders %v, want %v", folders, want)
+	if !slices.Equal(dirNames, want) {
+		t.Errorf("directories %v, want %v", dirNames, want)
 	}
 }
 
-// TestFullDiskLeavesLogsToOthers: a new log goes to another disk if there is room, and is made
-// later if there is none, when somebody asks for the partition.
-func TestFullDiskLeavesLogsToOthers(t *testing.T) {
+// TestNewLogAvoidsFullDisk checks that a new log goes to a disk with free space or, if there is none, is created on
+// a later request.
+func TestNewLogAvoidsFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDisks()
+		d := newFaultyDisks()
 		f := newFixture(t, fixtureOptions{fs: d.fs(), paths: []string{"/a", "/b"}})
 		d.set(nil, func(op vfs.Op) error {
-			if op.Kind == vfs.OpMkdirAll && in(op, "/a") {
+			if op.Kind == vfs.OpMkdirAll && inDir(op, "/a") {
 				return syscall.ENOSPC
 			}
 			return nil
@@ -403,7 +403,7 @@ func TestFullDiskLeavesLogsToOthers(t *testing.T) {
 		p := f.partition("u", 0)
 		for range 3 {
 			_, err := f.append(p, 1, 10, false)
-			if f.settle(); !errors.Is(err, protocol.ErrKafkaStorageError) {
+			if f.awaitReconciled(); !errors.Is(err, protocol.ErrKafkaStorageError) {
 				t.Fatalf("an append without a log: %v", err)
 			}
 		}
@@ -412,21 +412,21 @@ func TestFullDiskLeavesLogsToOthers(t *testing.T) {
 		if _, err := f.append(p, 1, 10, false); !errors.Is(err, protocol.ErrKafkaStorageError) {
 			t.Errorf("the append that finds out: %v", err)
 		}
-		f.settle()
-		time.Sleep(2 * time.Second) // the directory looks again how much space there is
+		f.awaitReconciled()
+		time.Sleep(2 * time.Second) // the directory rechecks its free space
 		f.mustAppend(p, 1, 10)
 		if start, ok := p.Log().EpochStart(1); start != 0 || !ok {
 			t.Errorf("leads since %d (%t)", start, ok)
 		}
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestLogsAreMadeWithoutTheLock: a log that is made late, on a disk that hangs, keeps no one from
-// asking the partition.
-func TestLogsAreMadeWithoutTheLock(t *testing.T) {
+// TestLogCreationDoesNotHoldPartitionLock checks that a retried log creation on a stalled disk does not block
+// requests to the partition.
+func TestLogCreationDoesNotHoldPartitionLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newDisks()
+		d := newFaultyDisks()
 		f := newFixture(t, fixtureOptions{fs: d.fs()})
 		d.set(nil, func(op vfs.Op) error {
 			if op.Kind == vfs.OpMkdirAll {
@@ -447,21 +447,21 @@ func TestLogsAreMadeWithoutTheLock(t *testing.T) {
 				t.Errorf("an append without a log: %v", err)
 			}
 		})
-		d.letGo()
-		f.settle()
-		time.Sleep(2 * time.Second) // the directory looks again how much space there is
+		d.release()
+		f.awaitReconciled()
+		time.Sleep(2 * time.Second) // the directory rechecks its free space
 		f.mustAppend(p, 1, 10)
-		f.halt()
+		f.shutdown()
 	})
 }
 
-// TestMissingDirKeepsPartitionsOffline: a partition of an earlier run has no log, and a log dir is
-// missing that may hold it. It isn't begun anew, whatever happens to it after the start.
+// TestMissingDirKeepsPartitionsOffline checks that a log that may be in a missing directory is never recreated,
+// whatever happens after startup.
 func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	fs := vfs.NewVolatile()
 	f := newFixture(t, fixtureOptions{fs: fs, paths: []string{"/a", "/b"}})
 	var ids []protocol.UUID
-	for _, r := range f.dirs.Rooms() {
+	for _, r := range f.dirs.Statuses() {
 		ids = append(ids, r.ID)
 	}
 	f.apply(&protocol.RegisterBrokerRecord{BrokerId: self, LogDirs: ids})
@@ -469,7 +469,7 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	for i := range int32(2) {
 		f.mustAppend(f.partition("t", i), 3, 10)
 	}
-	f.halt()
+	f.shutdown()
 	g := newFixture(t, fixtureOptions{fs: fs, paths: []string{"/a"}})
 	g.image = f.image
 	c := &protocol.ConfigRecord{
@@ -481,8 +481,8 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	mustDo(t, err)
 	g.image = next
 	g.replicas.Apply(nil, g.image, metadata.Diff(metadata.Empty(), g.image)) // topics and configs
-	mustDo(t, g.replicas.Started(t.Context()))
-	if g.replicas.Whole() {
+	mustDo(t, g.replicas.FinishStartup(t.Context()))
+	if g.replicas.AllLogsOpen() {
 		t.Error("every partition has a log")
 	}
 	var found [2]bool
@@ -494,7 +494,7 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 		g.lead(p, self)
 		g.config(metadata.TopicResource, "t", "retention.ms", fmt.Sprint(i))
 		_, err := g.append(p, 1, 10, false)
-		g.settle()
+		g.awaitReconciled()
 		if there && err != nil || !there && (!errors.Is(err, protocol.ErrKafkaStorageError) ||
 			p.Log() != nil) {
 			t.Errorf("partition %d with a log=%t: %v", i, there, err)

@@ -11,39 +11,39 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// ReadParams is one partition's share of a fetch.
+// ReadParams holds the fetch parameters for one partition.
 type ReadParams struct {
 	Offset        record.Offset
 	MaxBytes      int
 	MinOne        bool // return the first batch even if it is larger than MaxBytes
 	ReadCommitted bool
 	CurrentEpoch  record.LeaderEpoch // the client's leader epoch, -1 for none
-	// LastFetchedEpoch is the leader epoch of the record before Offset, -1 for none; a log that has
-	// diverged there answers with Diverging (KIP-595).
+	// LastFetchedEpoch is the leader epoch of the record before Offset, or -1. If the log diverges there, the result
+	// has Diverging set (KIP-595).
 	LastFetchedEpoch record.LeaderEpoch
-	// Anywhere says that the client reads from followers too (KIP-392).
-	Anywhere bool
-	// Near is where the client is, nil where that doesn't matter. A leader that knows of a nearer
-	// replica names it and reads nothing.
-	Near *Near
+	// AllowFollower reports that the client supports fetching from followers (KIP-392).
+	AllowFollower bool
+	// Client is the client's location, or nil. If there is a preferred read replica for it, the leader returns that
+	// replica and no records.
+	Client *ClientLocation
 }
 
-// ReadResult is what a fetch learns of one partition. Its records are pinned: whoever takes it
-// sends or drops every range.
+// ReadResult is the fetch result for one partition. Its records are pinned: the caller must send or unpin every
+// range.
 type ReadResult struct {
-	Records       protocol.Records
-	Bytes         int64
-	HighWatermark record.Offset
-	LastStable    record.Offset
-	LogStart      record.Offset
-	Aborted       []commitlog.AbortedTxn // only for ReadCommitted, nil otherwise
-	Diverging     *isr.EpochEnd
-	Elsewhere     bool              // there is a nearer replica, and nothing was read
-	Nearer        metadata.BrokerID // its broker, if Elsewhere is set
-	More          bool              // there is more to read, which didn't fit or is in the next segment
-	next          record.Offset     // behind the records
+	Records             protocol.Records
+	Bytes               int64
+	HighWatermark       record.Offset
+	LastStable          record.Offset
+	LogStart            record.Offset
+	Aborted             []commitlog.AbortedTxn // only for ReadCommitted, nil otherwise
+	Diverging           *isr.EpochEnd
+	HasPreferredReplica bool              // the client should fetch from PreferredReplica; nothing was read
+	PreferredReplica    metadata.BrokerID // valid if HasPreferredReplica is set
+	More                bool              // more records are available; they did not fit or are in the next segment
+	next                record.Offset     // offset after the returned records
 
-	// Compaction is set by Feed.Read for a follower that is catching up within the compacted range.
+	// Compaction is set by ReadForFollower for a follower that is catching up within the compacted range.
 	Compaction commitlog.CompactionState
 	// LogBytes is the size of the leader's log. It is set only for followers outside the ISR.
 	LogBytes int64
@@ -51,11 +51,11 @@ type ReadResult struct {
 	Round isr.Round
 }
 
-// Read returns records from Offset on, up to the high watermark or the last stable offset. It
-// appends its ranges to out. No lock is held while files are looked at.
+// Read reads records from Offset up to the high watermark or the last stable offset, and appends the ranges to out.
+// It holds no lock while accessing files.
 //
-// A follower knows of less than its leader: what is committed may lie above its high watermark, and
-// comes soon. OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
+// A follower's high watermark trails the leader's, so committed records may become readable there slightly later.
+// OFFSET_OUT_OF_RANGE from a follower sends the client back to the leader.
 func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error) {
 	if err := p.lockForRead(); err != nil {
 		return ReadResult{}, err
@@ -71,19 +71,19 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 		LastStable: p.lastStableLocked(), LogStart: log.Start(),
 	}
 	end := log.End()
-	if res.Nearer, res.Elsewhere = p.nearerLocked(r); res.Elsewhere {
+	if res.PreferredReplica, res.HasPreferredReplica = p.preferredReadReplicaLocked(r); res.HasPreferredReplica {
 		p.mu.Unlock()
 		return res, nil
 	}
 	p.mu.Unlock()
 
-	until := res.HighWatermark
+	maxOffset := res.HighWatermark
 	if r.ReadCommitted {
-		until = res.LastStable
+		maxOffset = res.LastStable
 	}
 	// Without a lease, a position beyond this log may come from a later leader. The client must not reset it.
 	beyond := r.Offset > end || r.LastFetchedEpoch >= 0 && r.LastFetchedEpoch > log.LatestEpoch()
-	if isolated && r.Offset >= until || beyond && !p.replicas.Leased() {
+	if isolated && r.Offset >= maxOffset || beyond && !p.replicas.Leased() {
 		return ReadResult{}, protocol.ErrNotLeaderOrFollower
 	}
 	if r.LastFetchedEpoch >= 0 {
@@ -99,33 +99,33 @@ func (p *Partition) Read(out protocol.Records, r ReadParams) (ReadResult, error)
 	if r.Offset < res.LogStart || r.Offset > end {
 		return res, protocol.ErrOffsetOutOfRange
 	}
-	if r.Offset >= until {
+	if r.Offset >= maxOffset {
 		return res, nil
 	}
-	err = p.readRecords(&res, log, r, until)
-	if errors.Is(err, protocol.ErrCorruptMessage) && p.replaceable() {
+	err = p.readRecords(&res, log, r, maxOffset)
+	if errors.Is(err, protocol.ErrCorruptMessage) && p.hasOtherInSyncReplica() {
 		err = fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
 	}
 	return res, err
 }
 
-// replaceable tells whether another replica is in sync, which leads soon if this one is damaged. Clients are
-// told so that they ask again: Java's consumer ends at CORRUPT_MESSAGE.
-func (p *Partition) replaceable() bool {
+// hasOtherInSyncReplica reports whether another replica can take over if this one is corrupt. Clients then get a
+// retriable error, because the Java consumer treats CORRUPT_MESSAGE as fatal.
+func (p *Partition) hasOtherInSyncReplica() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.state.InSync.Agreed) > 1
+	return len(p.state.ISRState.ISR) > 1
 }
 
 // readRecords reads records and, for ReadCommitted, the aborted transactions among them, both of
 // the same generation of the log: compaction removes a transaction from the list together with its
 // records.
 func (p *Partition) readRecords(res *ReadResult, log *commitlog.Log, r ReadParams,
-	until record.Offset,
+	maxOffset record.Offset,
 ) error {
 	for {
-		generation, held := log.Generation(), len(res.Records)
-		err := p.readBatches(res, log, generation, r, until)
+		generation, prevLen := log.Generation(), len(res.Records)
+		err := p.readBatches(res, log, generation, r, maxOffset)
 		if err != nil || !r.ReadCommitted || res.Bytes == 0 {
 			return err
 		}
@@ -133,8 +133,8 @@ func (p *Partition) readRecords(res *ReadResult, log *commitlog.Log, r ReadParam
 		if err == nil && log.Generation() == generation {
 			return nil
 		}
-		res.Records[held:].Unpin()
-		res.Records, res.Bytes = res.Records[:held], 0
+		res.Records[prevLen:].Unpin()
+		res.Records, res.Bytes = res.Records[:prevLen], 0
 		if err != nil {
 			return err
 		}
@@ -142,42 +142,41 @@ func (p *Partition) readRecords(res *ReadResult, log *commitlog.Log, r ReadParam
 }
 
 func (p *Partition) readBatches(res *ReadResult, log *commitlog.Log, generation int64, r ReadParams,
-	until record.Offset,
+	maxOffset record.Offset,
 ) error {
-	held := len(res.Records)
-	records, next, ok := p.replicas.ring.read(res.Records, &p.tail, generation, r.Offset, until,
+	prevLen := len(res.Records)
+	records, next, ok := p.replicas.ring.read(res.Records, &p.tail, generation, r.Offset, maxOffset,
 		r.MaxBytes, r.MinOne)
 	if !ok {
-		f, err := log.Read(records, r.Offset, r.MaxBytes, until, r.MinOne)
+		f, err := log.Read(records, r.Offset, r.MaxBytes, maxOffset, r.MinOne)
 		if err != nil {
 			return err
 		}
 		records, next = f.Records, f.Next
 	}
-	res.Records, res.next, res.More = records, next, next < until
-	res.Bytes = records[held:].Size()
+	res.Records, res.next, res.More = records, next, next < maxOffset
+	res.Bytes = records[prevLen:].Size()
 	return nil
 }
 
-// BelowSegmentOf tells whether an offset lies in an older segment of the log than another.
-func (p *Partition) BelowSegmentOf(offset, other record.Offset) bool {
+// InOlderSegment reports whether offset is in an older log segment than other.
+func (p *Partition) InOlderSegment(offset, other record.Offset) bool {
 	log := p.Log()
 	return log != nil && log.SegmentBase(offset) < log.SegmentBase(other)
 }
 
-// OffsetAt is a place in a log. Its zero value, with Found unset, is no place.
+// OffsetAt is the result of an offset lookup. The zero value means not found.
 type OffsetAt struct {
 	Found     bool
 	Offset    record.Offset
-	Timestamp int64 // of the record there, ms; -1 where the place is no record's
+	Timestamp int64 // record timestamp in ms, or -1 if the offset does not refer to a record
 	Epoch     record.LeaderEpoch
 }
 
-// ListOffset finds the first record at or after a timestamp, or the place that a negative one
-// names; broker.listOffsets says which. OFFSET_NOT_AVAILABLE: this leader is new and doesn't know
-// yet how much of what earlier leaders wrote is committed, so what it would answer might lie below
-// what a consumer was told before (KIP-207). A result that depends on the log end is current only after
-// a successful CheckLeadership.
+// ListOffset returns the first offset at or after a timestamp. Negative timestamps are the ListOffsets sentinels;
+// see broker.listOffsets. It returns OFFSET_NOT_AVAILABLE while a new leader's high watermark is below its epoch
+// start offset, because the result could be lower than one returned earlier (KIP-207). A result that depends on the
+// log end is current only after a successful CheckLeadership.
 func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, readCommitted bool) (
 	OffsetAt, error,
 ) {
@@ -189,8 +188,8 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 		p.mu.Unlock()
 		return OffsetAt{}, err
 	}
-	log, v := p.log, visible{end: p.log.HighWatermark(), epoch: l.Epoch}
-	v.unsettled = v.end < l.Start
+	log, v := p.log, visibleRange{end: p.log.HighWatermark(), epoch: l.Epoch}
+	v.highWatermarkLags = v.end < l.Start
 	if readCommitted {
 		v.end = p.lastStableLocked()
 	}
@@ -198,22 +197,22 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 	return v.find(log, timestamp)
 }
 
-// ListOffset is Partition.ListOffset for tools that compare replicas: a follower answers too, and records count
-// that aren't committed.
-func (f Feed) ListOffset(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
+// ListOffsetUncommitted is like ListOffset, but also works on followers and includes uncommitted records. It serves
+// tools that compare replicas.
+func (f Feed) ListOffsetUncommitted(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
 	p := f.Partition
 	p.mu.Lock()
-	_, err := p.readableLocked(ReadParams{CurrentEpoch: current, Anywhere: true})
+	_, err := p.readableLocked(ReadParams{CurrentEpoch: current, AllowFollower: true})
 	log, epoch := p.log, p.state.Epoch
 	p.mu.Unlock()
 	if err != nil {
 		return OffsetAt{}, err
 	}
-	return visible{end: log.End(), epoch: epoch}.find(log, timestamp)
+	return visibleRange{end: log.End(), epoch: epoch}.find(log, timestamp)
 }
 
-// find looks up a timestamp, or the place that a negative one names.
-func (v visible) find(log *commitlog.Log, timestamp int64) (OffsetAt, error) {
+// find looks up a timestamp or a negative ListOffsets sentinel.
+func (v visibleRange) find(log *commitlog.Log, timestamp int64) (OffsetAt, error) {
 	switch timestamp {
 	case -1:
 		return v.latest()
@@ -221,31 +220,31 @@ func (v visible) find(log *commitlog.Log, timestamp int64) (OffsetAt, error) {
 		start := log.Start()
 		return OffsetAt{Found: true, Offset: start, Timestamp: -1, Epoch: log.EpochFor(start)}, nil
 	case -3:
-		return v.below(log.MaxTimestamp())
+		return v.ifVisible(log.MaxTimestamp())
 	case -5, -6:
 		return OffsetAt{}, nil
 	}
-	return v.below(log.OffsetForTimestamp(timestamp))
+	return v.ifVisible(log.OffsetForTimestamp(timestamp))
 }
 
-// visible is what a client may see of a leader's log.
-type visible struct {
+// visibleRange is the part of a log that a client may see.
+type visibleRange struct {
 	end   record.Offset // the high watermark, or the last stable offset
 	epoch record.LeaderEpoch
-	// unsettled: the high watermark is below the leader epoch start offset, and will move.
-	unsettled bool
+	// highWatermarkLags reports that the high watermark is still below the leader epoch start offset.
+	highWatermarkLags bool
 }
 
-// latest is the end of what is visible.
-func (v visible) latest() (OffsetAt, error) {
-	if v.unsettled {
+// latest returns the end of the visible range.
+func (v visibleRange) latest() (OffsetAt, error) {
+	if v.highWatermarkLags {
 		return OffsetAt{}, protocol.ErrOffsetNotAvailable
 	}
 	return OffsetAt{Found: true, Offset: v.end, Timestamp: -1, Epoch: v.epoch}, nil
 }
 
-// below makes an answer of what the log found, if the client may see it yet.
-func (v visible) below(at commitlog.TimestampOffset, ok bool, err error) (OffsetAt, error) {
+// ifVisible converts a log lookup to a result if the offset is visible to the client.
+func (v visibleRange) ifVisible(at commitlog.TimestampOffset, ok bool, err error) (OffsetAt, error) {
 	switch {
 	case err != nil:
 		return OffsetAt{}, err
@@ -253,13 +252,13 @@ func (v visible) below(at commitlog.TimestampOffset, ok bool, err error) (Offset
 		return OffsetAt{
 			Found: true, Offset: at.Offset, Timestamp: at.Timestamp, Epoch: at.Epoch,
 		}, nil
-	case v.unsettled:
+	case v.highWatermarkLags:
 		return OffsetAt{}, protocol.ErrOffsetNotAvailable
 	}
 	return OffsetAt{}, nil
 }
 
-// EpochEnd says where a leader epoch ends in this leader's log.
+// EpochEnd returns the end offset of a leader epoch in this leader's log.
 func (p *Partition) EpochEnd(current, epoch record.LeaderEpoch) (isr.EpochEnd, error) {
 	log, err := p.leaderLog(current)
 	if err != nil {
@@ -272,7 +271,7 @@ func (p *Partition) EpochEnd(current, epoch record.LeaderEpoch) (isr.EpochEnd, e
 	return isr.EpochEnd{Epoch: e, End: end}, nil
 }
 
-// Producers lists the producers that this replica's log remembers, a follower's too.
+// Producers returns the producer state of this replica, whether leader or follower.
 func (p *Partition) Producers() ([]commitlog.ProducerState, error) {
 	p.mu.Lock()
 	_, follows := p.role.(*follower)

@@ -16,50 +16,49 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// Replicas is the set of partitions this broker has a replica of. It follows the metadata: Apply is
-// one of the publishers of the image.
+// Replicas is the set of partitions that have a replica on this broker. Its Apply method is a metadata publisher.
 type Replicas struct {
 	// Rebuilds counts the stale replicas that were quarantined to be rebuilt.
 	Rebuilds atomic.Int64
 
-	store   *metadata.Store
-	dirs    *commitlog.Dirs
-	broker  func(*metadata.Image) *config.Broker
-	metrics *metrics.Metrics
-	logger  *slog.Logger
-	ring    *tailRing
-	lease   func() time.Duration
-	session time.Duration
-	maxLag  time.Duration
-	turned  func(*Partition)
+	store        *metadata.Store
+	dirs         *commitlog.Dirs
+	broker       func(*metadata.Image) *config.Broker
+	metrics      *metrics.Metrics
+	logger       *slog.Logger
+	ring         *tailRing
+	lease        func() time.Duration
+	session      time.Duration
+	maxLag       time.Duration
+	onRoleChange func(*Partition)
 
 	mu     sync.RWMutex
 	byName map[string]*topic
 	byID   map[metadata.TopicID]*topic
 
-	// queue turns partitions, which waits for disks.
+	// queue runs role changes, which block on disk I/O.
 	queue *queue
-	// the metadata is still that of earlier runs: partitions may have logs already
+	// starting is true while metadata from earlier runs is replayed, when partitions may already have logs.
 	starting atomic.Bool
-	deleted  map[metadata.TopicID]bool // see Deleted
+	deleted  map[metadata.TopicID]bool // see SetDeletedTopics
 }
 
-// topic is the partitions of one topic, by index. It is replaced as a whole, never changed.
+// topic holds a topic's partitions by index. It is immutable and replaced on change.
 type topic struct {
 	name       string
 	id         metadata.TopicID
 	traffic    *metrics.Topic
 	config     *topicConfig
 	partitions []*Partition // nil where this broker has no replica
-	// wanted is what the metadata says of each partition.
-	wanted []*metadata.Partition
+	// metadataPartitions holds the latest metadata of each partition.
+	metadataPartitions []*metadata.Partition
 }
 
-// Options are what New needs.
+// Options configures New.
 type Options struct {
 	Store    *metadata.Store
 	Dirs     *commitlog.Dirs
-	Broker   func(*metadata.Image) *config.Broker // the broker configs in force under an image
+	Broker   func(*metadata.Image) *config.Broker // returns the effective broker config for an image
 	Metrics  *metrics.Metrics
 	Logger   *slog.Logger
 	TailRing int64 // bytes of recent batches kept in memory for all partitions
@@ -68,45 +67,43 @@ type Options struct {
 	Lease func() time.Duration
 	// Session is broker.session.timeout.ms, the length of a lease.
 	Session time.Duration
-	// MaxLag is replica.lag.time.max.ms: a replica that was without something that the leader has for
-	// longer isn't in sync.
+	// MaxLag is replica.lag.time.max.ms. A follower that lags for longer is removed from the ISR.
 	MaxLag time.Duration
-	// Turned is told that a partition has another role or another epoch. It is called with the
-	// partition locked, so it must neither wait nor ask the partition. Nil: nobody asks.
-	Turned func(*Partition)
+	// OnRoleChange, if not nil, is called when a partition's role or epoch changes. The partition is locked, so it
+	// must neither block nor call the partition.
+	OnRoleChange func(*Partition)
 }
 
-// New returns a set without partitions; the first Apply fills it.
+// New returns an empty set. The first Apply populates it.
 func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
 		ring: newTailRing(o.TailRing), lease: o.Lease, session: o.Session,
-		turned: o.Turned, maxLag: o.MaxLag,
+		onRoleChange: o.OnRoleChange, maxLag: o.MaxLag,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
 	}
-	if r.turned == nil {
-		r.turned = func(*Partition) {}
+	if r.onRoleChange == nil {
+		r.onRoleChange = func(*Partition) {}
 	}
-	r.queue = newQueue(r.carry)
+	r.queue = newQueue(r.reconcile)
 	return r
 }
 
-// Deleted says which topics were deleted while this broker was down, or started: ids of which the metadata log has
-// the deletion. An id is never given again, so that holds also if the log was restored from an older copy. It is
-// called before the first Apply.
-func (r *Replicas) Deleted(ids map[metadata.TopicID]bool) { r.deleted = ids }
+// SetDeletedTopics sets the IDs of topics whose deletion is in the metadata log and happened while this broker was
+// down or starting. Topic IDs are never reused, so this is safe even if the log was restored from an older copy. It
+// must be called before the first Apply.
+func (r *Replicas) SetDeletedTopics(ids map[metadata.TopicID]bool) { r.deleted = ids }
 
-// Settle blocks until every partition is where the metadata applied so far wants it, or ctx ends.
-func (r *Replicas) Settle(ctx context.Context) error { return r.queue.wait(ctx) }
+// AwaitReconciled blocks until every partition reflects the metadata applied so far, or ctx is done.
+func (r *Replicas) AwaitReconciled(ctx context.Context) error { return r.queue.wait(ctx) }
 
-// Started ends what began with an Apply without a previous image: the metadata of earlier runs was
-// applied, and partitions that come from now on are new and have no log anywhere. It blocks until
-// all partitions of earlier runs are open, or can't be opened.
+// FinishStartup ends the startup phase that the first Apply began. Partitions added afterwards are new and have no
+// existing log. It blocks until all partitions from earlier runs have been opened or have failed.
 //
-// Folders of topics whose deletion the metadata log tells of are deleted, see Deleted. Others that no topic owns
-// are left alone and named: the metadata may have lost the topic or the partition.
-func (r *Replicas) Started(ctx context.Context) error {
-	if err := r.Settle(ctx); err != nil {
+// It deletes the directories of deleted topics (see SetDeletedTopics). Other orphaned directories are only logged,
+// because the metadata may have lost the topic or partition.
+func (r *Replicas) FinishStartup(ctx context.Context) error {
+	if err := r.AwaitReconciled(ctx); err != nil {
 		return err
 	}
 	r.starting.Store(false)
@@ -116,28 +113,28 @@ func (r *Replicas) Started(ctx context.Context) error {
 		if err == nil && p.Log() == log {
 			continue
 		}
-		text := "a folder belongs to no topic: it is left alone"
+		msg := "unknown topic; ignoring its partition directory"
 		switch {
 		case r.deleted[log.TopicID()]:
-			r.disown(log)
+			r.removeOrphanLog(log)
 			continue
 		case r.store.Image().TopicByID(log.TopicID()) != nil:
-			text = "unknown partition; ignoring its directory"
+			msg = "unknown partition; ignoring its directory"
 		}
-		r.logger.Warn(text, "partition", tp, "dir", log.Dir(), "id", log.TopicID())
+		r.logger.Warn(msg, "partition", tp, "dir", log.Dir(), "id", log.TopicID())
 	}
 	return nil
 }
 
-// Close ends all roles and blocks until they have ended: nothing is appended after that. The logs
-// stay. Later changes of the metadata are passed over.
+// Close stops all partitions and waits for them, so nothing is appended after it returns. The logs are kept, and
+// later metadata changes are ignored.
 func (r *Replicas) Close() error {
 	r.queue.close()
 	r.All(func(p *Partition) bool {
-		r.queue.push(p, &target{end: stop})
+		r.queue.push(p, &target{end: endStop})
 		return true
 	})
-	return r.Settle(context.Background())
+	return r.AwaitReconciled(context.Background())
 }
 
 // ByName finds a partition by its topic's name.
@@ -156,8 +153,8 @@ func (r *Replicas) ByID(id metadata.TopicID, index int32) (*Partition, error) {
 	return t.partition(index, protocol.ErrUnknownTopicId)
 }
 
-// partition returns a partition of the topic. One that is led and kept elsewhere is known here, so
-// whoever asks for it looks for its leader again.
+// partition returns a partition of the topic. If it exists but has no local replica, the error is
+// NOT_LEADER_OR_FOLLOWER, so that the client refreshes its metadata.
 func (t *topic) partition(index int32, unknown protocol.Error) (*Partition, error) {
 	switch {
 	case t == nil:
@@ -172,8 +169,8 @@ func (t *topic) partition(index int32, unknown protocol.Error) (*Partition, erro
 
 // Dirs returns the health of each log directory.
 func (r *Replicas) Dirs() (dirs []*commitlog.DirHealth) {
-	for _, room := range r.dirs.Rooms() {
-		dirs = append(dirs, room.Health)
+	for _, dir := range r.dirs.Statuses() {
+		dirs = append(dirs, dir.Health)
 	}
 	return dirs
 }
@@ -195,27 +192,26 @@ func (r *Replicas) All(f func(*Partition) bool) {
 	}
 }
 
-// Apply follows a change of the metadata. It runs on the goroutine that applies the metadata log
-// and waits for no disk: ByName and ByID know of a topic when it returns, and the partitions
-// follow.
+// Apply applies a metadata change. It runs on the goroutine that applies the metadata log and does no disk I/O.
+// ByName and ByID reflect the change when it returns; roles change asynchronously.
 func (r *Replicas) Apply(prev, next *metadata.Image, delta *metadata.Delta) {
 	if prev == nil {
 		r.starting.Store(true)
 		r.quarantineUnassigned(next)
 	}
-	missing := r.starting.Load() && r.dirMissing(next)
+	dirMissing := r.starting.Load() && r.dirMissing(next)
 	for _, t := range delta.DeletedTopics {
-		r.remove(t, delta.Unconnected)
+		r.remove(t, delta.FromSnapshot)
 	}
 	for _, t := range delta.ChangedTopics {
-		r.update(next, t, missing)
+		r.update(next, t, dirMissing)
 	}
-	r.configure(next, delta, missing)
+	r.configure(next, delta, dirMissing)
 }
 
-// remove ends the partitions of a deleted topic, or of one that a snapshot lacks. What the latter
-// held is set aside: if the snapshot is older than the topic, or damaged, it is all there is of it.
-func (r *Replicas) remove(mt *metadata.Topic, lacking bool) {
+// remove ends the partitions of a topic that was deleted or is absent from a snapshot. In the latter case the logs
+// are quarantined: if the snapshot is outdated or corrupt, they are the only copy.
+func (r *Replicas) remove(mt *metadata.Topic, absentFromSnapshot bool) {
 	r.mu.Lock()
 	t := r.byID[mt.ID]
 	delete(r.byID, mt.ID)
@@ -226,52 +222,50 @@ func (r *Replicas) remove(mt *metadata.Topic, lacking bool) {
 	if t == nil {
 		return
 	}
-	how := discard
-	if lacking {
-		how = keep
-		r.logger.Warn("a topic isn't in the metadata any more, and nobody was heard to delete it: its "+
-			"folders are set aside", "topic", t.name, "id", t.id)
+	action := endDelete
+	if absentFromSnapshot {
+		action = endQuarantine
+		r.logger.Warn("topic is missing from metadata snapshot without a deletion record; quarantining its directories", "topic", t.name, "id", t.id)
 	}
 	for _, p := range t.partitions {
 		if p != nil {
-			r.queue.push(p, &target{end: how})
+			r.queue.push(p, &target{end: action})
 		}
 	}
 	r.metrics.ReleaseTopic(t.traffic)
 }
 
-// update makes the partitions that are new, ends those that this broker has no replica of any more,
-// and tells the others what changed.
-func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, missing bool) {
-	t := r.next(img, mt)
+// update creates new partitions, ends those no longer assigned to this broker, and queues the changes to the others.
+func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bool) {
+	t := r.cloneTopic(img, mt)
 	for i, mp := range mt.Partitions {
-		p, here := t.partitions[i], mp.HasReplica(r.store.Self())
-		to := &target{partition: mp, config: t.config, missing: missing}
+		p, assigned := t.partitions[i], mp.HasReplica(r.store.Self())
+		desired := &target{partition: mp, config: t.config, dirMissing: dirMissing}
 		switch {
-		case p == nil && here:
-			t.partitions[i] = r.add(t, to)
-		case p != nil && !here:
+		case p == nil && assigned:
+			t.partitions[i] = r.add(t, desired)
+		case p != nil && !assigned:
 			t.partitions[i] = nil
-			r.queue.push(p, &target{end: discard})
-		case p != nil && t.wanted[i] != mp:
-			r.queue.push(p, to)
+			r.queue.push(p, &target{end: endDelete})
+		case p != nil && t.metadataPartitions[i] != mp:
+			r.queue.push(p, desired)
 		}
-		if p != nil && t.wanted[i] != mp {
+		if p != nil && t.metadataPartitions[i] != mp {
 			p.wakeIfStalled()
 		}
-		t.wanted[i] = mp
+		t.metadataPartitions[i] = mp
 	}
 	r.put(t)
 }
 
-// next is a topic as it was, with room for its partitions as they are now.
-func (r *Replicas) next(img *metadata.Image, mt *metadata.Topic) *topic {
+// cloneTopic returns a copy of the topic's current entry, sized for its new partition count.
+func (r *Replicas) cloneTopic(img *metadata.Image, mt *metadata.Topic) *topic {
 	r.mu.RLock()
 	old := r.byID[mt.ID]
 	r.mu.RUnlock()
 	t := &topic{
 		name: mt.Name, id: mt.ID, partitions: make([]*Partition, len(mt.Partitions)),
-		wanted: make([]*metadata.Partition, len(mt.Partitions)),
+		metadataPartitions: make([]*metadata.Partition, len(mt.Partitions)),
 	}
 	if old == nil {
 		t.traffic = r.metrics.Topic(mt.Name)
@@ -280,7 +274,7 @@ func (r *Replicas) next(img *metadata.Image, mt *metadata.Topic) *topic {
 	}
 	t.traffic, t.config = old.traffic, old.config
 	copy(t.partitions, old.partitions)
-	copy(t.wanted, old.wanted)
+	copy(t.metadataPartitions, old.metadataPartitions)
 	return t
 }
 
@@ -290,42 +284,42 @@ func (r *Replicas) put(t *topic) {
 	r.byName[t.name], r.byID[t.id] = t, t
 }
 
-// add makes a partition and has it opened.
-func (r *Replicas) add(t *topic, to *target) *Partition {
+// add creates a partition and queues it to be opened.
+func (r *Replicas) add(t *topic, desired *target) *Partition {
 	p := &Partition{
-		Topic: t.name, TopicID: t.id, Index: to.partition.ID, Traffic: t.traffic, replicas: r,
+		Topic: t.name, TopicID: t.id, Index: desired.partition.ID, Traffic: t.traffic, replicas: r,
 		state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch},
-		role:  &offline{why: opening},
+		role:  &offline{reason: opening},
 	}
-	p.had = r.starting.Load() && r.vanished(p, to.partition)
+	p.hadLog = r.starting.Load() && r.logVanished(p, desired.partition)
 	p.config.Store(t.config)
-	dir, placed := r.place(p.tp(), to.partition)
-	r.queue.begin(p, to, dir, placed)
+	dir, placed := r.chooseLogDir(p.tp(), desired.partition)
+	r.queue.add(p, desired, dir, placed)
 	return p
 }
 
-// topicLookup is a topic's configs in force: its own over the broker's.
+// topicLookup returns a topic's effective config: its overrides on top of the broker defaults.
 func (r *Replicas) topicLookup(img *metadata.Image, name string) config.Lookup {
-	return config.Inherited{Own: img.Config(metadata.Resource{
+	return config.Inherited{Overrides: img.Config(metadata.Resource{
 		Type: metadata.TopicResource,
 		Name: name,
 	}), Broker: r.broker(img)}
 }
 
-// Whole reports whether each partition of this broker has its log.
-func (r *Replicas) Whole() bool {
-	whole := true
+// AllLogsOpen reports whether every local partition has a log.
+func (r *Replicas) AllLogsOpen() bool {
+	allOpen := true
 	r.All(func(p *Partition) bool {
-		whole = p.Log() != nil
-		return whole
+		allOpen = p.Log() != nil
+		return allOpen
 	})
-	return whole
+	return allOpen
 }
 
-// configure gives partitions whose configs changed their new ones. What concerns clients holds at
-// once, what concerns the log soon after.
-func (r *Replicas) configure(img *metadata.Image, delta *metadata.Delta, missing bool) {
-	for _, old := range r.affected(delta) {
+// configure applies config changes to the affected partitions. Settings for client requests take effect immediately,
+// log settings asynchronously.
+func (r *Replicas) configure(img *metadata.Image, delta *metadata.Delta, dirMissing bool) {
+	for _, old := range r.affectedTopics(delta) {
 		t := *old
 		t.config = newTopicConfig(r.topicLookup(img, t.name))
 		r.put(&t)
@@ -333,16 +327,16 @@ func (r *Replicas) configure(img *metadata.Image, delta *metadata.Delta, missing
 			if p != nil {
 				p.config.Store(t.config)
 				r.queue.push(p, &target{
-					partition: t.wanted[i], config: t.config, missing: missing,
+					partition: t.metadataPartitions[i], config: t.config, dirMissing: dirMissing,
 				})
 			}
 		}
 	}
 }
 
-// affected lists the topics whose effective configs a change touches: broker configs are the
-// defaults of all.
-func (r *Replicas) affected(delta *metadata.Delta) []*topic {
+// affectedTopics returns the topics whose effective config may have changed. A broker config change affects all
+// topics.
+func (r *Replicas) affectedTopics(delta *metadata.Delta) []*topic {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	var out []*topic
@@ -361,36 +355,36 @@ func (r *Replicas) affected(delta *metadata.Delta) []*topic {
 	return out
 }
 
-// DirFailed takes the partitions of a failed log dir offline. It returns before they are.
+// DirFailed asynchronously takes the partitions of a failed log directory offline.
 func (r *Replicas) DirFailed(path string, cause error) {
 	r.All(func(p *Partition) bool {
-		r.queue.again(p)
+		r.queue.requeue(p)
 		return true
 	})
-	r.logger.Error("log dir is offline: its partitions answer KAFKA_STORAGE_ERROR", "dir", path,
+	r.logger.Error("log directory is offline; its partitions return KAFKA_STORAGE_ERROR", "dir", path,
 		"error", cause)
 }
 
-// DirHasSpace creates the logs for which there was no space. It returns before they are there.
+// DirHasSpace asynchronously retries creating the logs that failed for lack of space.
 func (r *Replicas) DirHasSpace(string) {
 	r.All(func(p *Partition) bool {
 		if p.Log() != nil { // its lock may be held by a stalled write
 			return true
 		}
 		p.mu.Lock()
-		wants := p.offlineLocked(uncreated)
+		needsLog := p.offlineLocked(uncreated)
 		p.mu.Unlock()
-		if wants {
-			r.queue.again(p)
+		if needsLog {
+			r.queue.requeue(p)
 		}
 		return true
 	})
 }
 
-// Wait blocks until this broker's partitions of a topic are open: no longer than patience from when
-// each began to be opened, and not beyond ctx. Whoever created a topic, or tells a client of it,
-// waits here; a partition that isn't open yet answers NOT_LEADER_OR_FOLLOWER.
-func (r *Replicas) Wait(ctx context.Context, id metadata.TopicID, patience time.Duration) {
+// Wait blocks until the local partitions of a topic are open, ctx is done, or timeout has passed since each
+// partition was queued. Callers use it before reporting a new topic to a client, because a partition returns
+// NOT_LEADER_OR_FOLLOWER until it is open.
+func (r *Replicas) Wait(ctx context.Context, id metadata.TopicID, timeout time.Duration) {
 	if r.queue.unopened.Load() == 0 {
 		return
 	}
@@ -401,7 +395,7 @@ func (r *Replicas) Wait(ctx context.Context, id metadata.TopicID, patience time.
 		return
 	}
 	for _, p := range t.partitions {
-		if p != nil && !r.queue.awaitOpen(ctx, p, patience) {
+		if p != nil && !r.queue.awaitOpen(ctx, p, timeout) {
 			return
 		}
 	}

@@ -6,71 +6,68 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// A role is what this replica does for its partition in one leader epoch: *leader, *follower or
-// *offline. What a role knows ends with it: a new epoch of the same leader is a new role too.
+// A role is a replica's state for one leader epoch: *leader, *follower or *offline. A new epoch creates a new role
+// even if the leader is unchanged.
 type role interface {
-	// refusal is what is told to whoever asks this replica for what only a leader may do. It is
-	// nil for the leader alone.
-	refusal() error
+	// clientError returns the error for requests that only the leader may serve. It is nil only for the leader.
+	clientError() error
 }
 
-// turnLocked is the transition from the role in an epoch to the role next. It is the only place where a
-// role changes. Whoever waited in the old role is answered, with what was
-// committed in its epoch; whoever watches looks again.
-func (p *Partition) turnLocked(from record.LeaderEpoch, next role) {
+// setRoleLocked replaces the role held in prevEpoch with next. It is the only place where the role changes. It
+// completes the old role's waits according to what was committed in that epoch, and marks all watches.
+func (p *Partition) setRoleLocked(prevEpoch record.LeaderEpoch, next role) {
 	if l, ok := p.role.(*leader); ok {
-		p.endLocked(from, l)
+		p.endLeadershipLocked(prevEpoch, l)
 	}
 	p.role = next
-	p.out.Store(p.offlineLocked(failed) || p.offlineLocked(lost))
+	p.isOffline.Store(p.offlineLocked(failed) || p.offlineLocked(lost))
 	p.publishStatusLocked()
 	switch r := next.(type) {
 	case *leader:
-		p.beginLocked(r)
+		p.beginLeadershipLocked(r)
 	default:
-		p.replicas.ring.cut(&p.tail)
+		p.replicas.ring.drop(&p.tail)
 	}
-	p.markLocked()
-	p.replicas.turned(p)
+	p.markWatchesLocked()
+	p.replicas.onRoleChange(p)
 }
 
-// adoptLocked takes over what the metadata says of the partition. A higher leader epoch begins a
-// new role even for the same leader: whatever was known of followers, or waited, ends with the old
-// one. What is older than what is known already is passed over.
-func (p *Partition) adoptLocked(mp *metadata.Partition) {
-	from := p.state.Epoch
-	current, turned := p.state.Adopt(mp)
+// applyMetadataLocked applies the partition's metadata, ignoring it if it is outdated. A higher leader epoch starts
+// a new role even for the same leader, which resets follower progress and ends pending waits.
+func (p *Partition) applyMetadataLocked(mp *metadata.Partition) {
+	prevEpoch := p.state.Epoch
+	current, roleChanged := p.state.ApplyMetadata(mp)
 	if !current {
 		return
 	}
 	p.publishStatusLocked()
-	if turned || p.restlessLocked() {
-		if next := p.roleLocked(); next != p.role {
-			p.turnLocked(from, next)
+	if roleChanged || p.roleOutdatedLocked() {
+		if next := p.desiredRoleLocked(); next != p.role {
+			p.setRoleLocked(prevEpoch, next)
 		}
 	}
 	if l, ok := p.role.(*leader); ok {
-		p.advanceLocked(l)
+		p.advanceHighWatermarkLocked(l)
 	}
 }
 
-// restlessLocked reports whether the role must change though the metadata is as it was: a log has
-// come, or has failed.
-func (p *Partition) restlessLocked() bool {
-	_, out := p.role.(*offline)
-	return out || p.log.Err() != nil
+// roleOutdatedLocked reports whether the role may have to change without a metadata change, because the log was
+// opened or has failed.
+func (p *Partition) roleOutdatedLocked() bool {
+	_, isOffline := p.role.(*offline)
+	return isOffline || p.log.Err() != nil
 }
 
-// roleLocked is the role that fits the leader, the epoch and the log.
-func (p *Partition) roleLocked() role {
+// desiredRoleLocked returns the role that matches the current leader, epoch and log.
+func (p *Partition) desiredRoleLocked() role {
 	switch {
 	case p.log == nil || p.log.Err() != nil:
-		if o, ok := p.role.(*offline); ok && o.why != opening {
+		if o, ok := p.role.(*offline); ok && o.reason != opening {
 			return o
 		}
-		return &offline{why: failed}
+		return &offline{reason: failed}
 	case p.state.Leader == p.replicas.store.Self():
-		return &leader{Leader: isr.Leader{Epoch: p.state.Epoch}, rules: rulesOf(p)}
+		return &leader{Leader: isr.Leader{Epoch: p.state.Epoch}, rules: isrRules(p)}
 	}
 	return &follower{epoch: p.state.Epoch, leader: p.state.Leader}
 }

@@ -20,14 +20,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-var rewrite = flag.Bool("rewrite", false, "rewrite what the scripts expect")
+var rewrite = flag.Bool("rewrite", false, "update the scripts' expected output")
 
-// TestScripts runs the scripts in testdata: changes of the metadata and requests to partitions, and
-// what comes of them. A block is one or more commands, a line ----, and what they answer. Commands:
+// TestScripts runs the scripts in testdata. Each block has one or more commands, a line "----", and the expected
+// output. Commands:
 //
 //	create TOPIC [partitions=1] [replicas=1] [leader=1]
 //	delete TOPIC
-//	leader PARTITION ID         a new leader epoch, also for the same leader
+//	leader PARTITION ID         start a new leader epoch, even for the same leader
 //	isr PARTITION IDS
 //	config topic|broker NAME KEY=VALUE
 //	append PARTITION [n=1] [size=10] [acks=1]
@@ -35,16 +35,16 @@ var rewrite = flag.Bool("rewrite", false, "rewrite what the scripts expect")
 //	list PARTITION TIMESTAMP    also earliest, latest
 //	epoch-end PARTITION EPOCH
 //	delete-records PARTITION OFFSET
-//	cut PARTITION               empties its part of the ring
-//	heard PARTITION ID OFFSET   a follower told its end offset to this leader
-//	hw PARTITION EPOCH          the high watermark in an epoch of this broker's leadership
-//	next PARTITION EPOCH        what this follower's next fetch says
+//	cut PARTITION               drop its batches from the tail ring
+//	heard PARTITION ID OFFSET   a follower fetches at OFFSET
+//	hw PARTITION EPOCH          the high watermark of an epoch that this broker led
+//	next PARTITION EPOCH        this follower's next fetch position
 //	fetched PARTITION EPOCH [n=0] [of=EPOCH] [hw=0] [start=0]
-//	                            the leader's answer: n records from this follower's end on
+//	                            apply a fetch response with n records
 //	diverging PARTITION EPOCH LAST END
-//	                            the leader's answer: its epoch LAST ends at END
+//	                            apply a response in which epoch LAST ends at END
 //	again PARTITION EPOCH OFFSET
-//	                            this follower drops everything and goes on at the offset
+//	                            truncate fully and start at OFFSET
 //	state | dirs
 func TestScripts(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/*.txt")
@@ -71,13 +71,13 @@ func runScript(t *testing.T, path string) {
 			out = append(out, block) // a comment
 			continue
 		}
-		var answers []string
+		var outputs []string
 		for _, line := range strings.Split(commands, "\n") {
 			if a := s.run(strings.Fields(line)); a != "" {
-				answers = append(answers, a)
+				outputs = append(outputs, a)
 			}
 		}
-		got := strings.Join(answers, "\n")
+		got := strings.Join(outputs, "\n")
 		if want = strings.TrimPrefix(want, "\n"); got != want && !*rewrite {
 			t.Errorf("%s\n---- want\n%s\n---- got\n%s", commands, want, got)
 		}
@@ -92,11 +92,11 @@ func runScript(t *testing.T, path string) {
 
 type script struct{ *fixture }
 
-// options are the words of a command: key=value, or a word alone.
+// options holds a command's key=value arguments and flags.
 type options map[string]string
 
-func (o options) num(key string, none int) int {
-	n, err := strconv.Atoi(cmp.Or(o[key], strconv.Itoa(none)))
+func (o options) num(key string, fallback int) int {
+	n, err := strconv.Atoi(cmp.Or(o[key], strconv.Itoa(fallback)))
 	if err != nil {
 		panic(err)
 	}
@@ -128,20 +128,20 @@ func (s *script) run(words []string) string {
 	case "state":
 		return s.state()
 	case "dirs":
-		return s.folders()
+		return s.partitionDirs()
 	default:
-		return s.ask(words, opt)
+		return s.runOnPartition(words, opt)
 	}
 	return ""
 }
 
-// ask runs a command on one partition.
-func (s *script) ask(words []string, opt options) string {
+// runOnPartition runs a command on one partition.
+func (s *script) runOnPartition(words []string, opt options) string {
 	topic, index, _ := strings.Cut(words[1], "/")
 	i, _ := strconv.Atoi(index)
 	p, err := s.replicas.ByName(topic, int32(i))
 	if err != nil {
-		return name(err)
+		return errorName(err)
 	}
 	switch words[0] {
 	case "leader":
@@ -153,14 +153,14 @@ func (s *script) ask(words []string, opt options) string {
 		s.apply(c)
 		return ""
 	case "cut":
-		s.replicas.ring.cut(&p.tail)
+		s.replicas.ring.drop(&p.tail)
 		return ""
 	case "heard", "hw", "next", "fetched", "diverging", "again":
 		return s.replicate(p, words, opt)
 	case "append":
 		a, err := s.append(p, opt.num("n", 1), opt.num("size", 10), opt["acks"] == "all")
 		if err != nil {
-			return name(err)
+			return errorName(err)
 		}
 		return fmt.Sprintf("offsets %d-%d committed=%t", a.First, a.Last, a.Committed)
 	case "read":
@@ -171,26 +171,26 @@ func (s *script) ask(words []string, opt options) string {
 		e, err := p.EpochEnd(record.LeaderEpoch(opt.num("epoch", -1)),
 			record.LeaderEpoch(ids(words[2])[0]))
 		if err != nil {
-			return name(err)
+			return errorName(err)
 		}
 		return fmt.Sprintf("epoch %d ends at %d", e.Epoch, e.End)
 	case "delete-records":
 		if _, err := p.DeleteRecords(record.Offset(ids(words[2])[0])); err != nil {
-			return name(err)
+			return errorName(err)
 		}
 		return fmt.Sprintf("starts at %d", p.Log().Start())
 	}
 	return "no such command: " + words[0]
 }
 
-// replicate runs a command of leaders and followers among themselves.
+// replicate runs a replication command.
 func (s *script) replicate(p *Partition, words []string, opt options) string {
 	first := ids(words[2])[0]
 	epoch := record.LeaderEpoch(first)
 	var err error
 	switch words[0] {
 	case "heard":
-		p.hear(metadata.BrokerID(first), record.Offset(ids(words[3])[0]))
+		p.followerFetch(metadata.BrokerID(first), record.Offset(ids(words[3])[0]))
 	case "hw":
 		var hw record.Offset
 		if hw, err = p.HighWatermarkIn(epoch); err == nil {
@@ -200,12 +200,12 @@ func (s *script) replicate(p *Partition, words []string, opt options) string {
 		_ = p.FlushStart() // as the checkpointer does soon; without a log, NextFetch says so
 		at, ready, err := p.NextFetch(epoch)
 		if err != nil {
-			return name(err)
+			return errorName(err)
 		}
 		return fmt.Sprintf("from %d, last epoch %d, start %d, high watermark %d, ready=%t",
 			at.Offset, at.LastEpoch, at.LogStart, at.HighWatermark, ready)
 	case "fetched":
-		err = p.AppendAsFollower(epoch, Fetched{
+		err = p.AppendAsFollower(epoch, FetchedData{
 			Records: fetchedBatch(p, opt.num("n", 0),
 				record.LeaderEpoch(opt.num("of", int(epoch)))),
 			HighWatermark: record.Offset(opt.num("hw", 0)),
@@ -216,34 +216,34 @@ func (s *script) replicate(p *Partition, words []string, opt options) string {
 			Epoch: record.LeaderEpoch(ids(words[3])[0]), End: record.Offset(ids(words[4])[0]),
 		})
 	case "again":
-		err = p.BeginAgain(epoch, record.Offset(ids(words[3])[0]))
+		err = p.TruncateFullyAndStartAt(epoch, record.Offset(ids(words[3])[0]))
 	}
 	if err != nil {
-		return name(err)
+		return errorName(err)
 	}
 	return ""
 }
 
-// hear is a fetch of a follower, which says how far it is.
-func (p *Partition) hear(id metadata.BrokerID, end record.Offset) {
+// followerFetch simulates a follower's fetch at offset end.
+func (p *Partition) followerFetch(id metadata.BrokerID, end record.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l, ok := p.role.(*leader); ok {
-		r := isr.Report{Follower: id, BrokerEpoch: -1, At: isr.FetchPosition{Offset: end, LastEpoch: -1}}
-		if of, _, _ := l.Hear(p.log, r, time.Now()); of != nil {
-			p.advanceLocked(l)
+		r := isr.FollowerFetch{Follower: id, BrokerEpoch: -1, Position: isr.FetchPosition{Offset: end, LastEpoch: -1}}
+		if of, _, _ := l.UpdateFollowerState(p.log, r, time.Now()); of != nil {
+			p.advanceHighWatermarkLocked(l)
 		}
 	}
 }
 
-// fetchedBatch is a batch of n records as a leader of an epoch stored it behind the log's end.
-func fetchedBatch(p *Partition, n int, of record.LeaderEpoch) []byte {
+// fetchedBatch returns a batch of n records at the log end, as written by the leader of an epoch.
+func fetchedBatch(p *Partition, n int, epoch record.LeaderEpoch) []byte {
 	if n == 0 {
 		return nil
 	}
 	b := batchOf(n, 10)
 	b.SetBaseOffset(p.Log().End())
-	b.SetLeaderEpoch(of)
+	b.SetLeaderEpoch(epoch)
 	return b
 }
 
@@ -255,7 +255,7 @@ func (s *script) read(p *Partition, from string, opt options) string {
 		LastFetchedEpoch: record.LeaderEpoch(opt.num("fetched", -1)),
 	})
 	if err != nil {
-		return name(err)
+		return errorName(err)
 	}
 	if res.Diverging != nil {
 		return fmt.Sprintf("diverging: epoch %d ends at %d", res.Diverging.Epoch, res.Diverging.End)
@@ -290,7 +290,7 @@ func list(p *Partition, at string, epoch record.LeaderEpoch) string {
 	o, err := p.ListOffset(int64(v), epoch, false)
 	switch {
 	case err != nil:
-		return name(err)
+		return errorName(err)
 	case !o.Found:
 		return "none"
 	}
@@ -316,7 +316,7 @@ func (s *script) state() string {
 	return strings.Join(lines, "\n")
 }
 
-// roleName is what the partition's replica does.
+// roleName returns the name of the partition's role.
 func roleName(p *Partition) string {
 	switch r := p.role.(type) {
 	case *leader:
@@ -324,18 +324,18 @@ func roleName(p *Partition) string {
 	case *follower:
 		return "following"
 	case *offline:
-		return [...]string{"opening", "failed", "uncreated", "deleted", "stopped"}[r.why]
+		return [...]string{"opening", "failed", "uncreated", "deleted", "stopped"}[r.reason]
 	}
 	return "nothing"
 }
 
 var unique = regexp.MustCompile(`[0-9a-f]{32}`)
 
-// folders lists the partitions' folders on disk.
-func (s *script) folders() string {
+// partitionDirs lists the partition directories on disk.
+func (s *script) partitionDirs() string {
 	entries, err := s.fs.ReadDir(s.paths[0])
 	if err != nil {
-		return name(err)
+		return errorName(err)
 	}
 	var names []string
 	for _, e := range entries {
@@ -346,8 +346,8 @@ func (s *script) folders() string {
 	return strings.Join(names, " ")
 }
 
-// name is the error's code, in Kafka's word.
-func name(err error) string {
+// errorName returns the Kafka name of an error's code.
+func errorName(err error) string {
 	var code protocol.Error
 	if errors.As(err, &code) {
 		return code.Name()

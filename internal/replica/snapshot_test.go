@@ -7,9 +7,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// TestASnapshotThatLacksATopicDeletesNothing: the metadata is replaced by that of a snapshot, which
-// says nothing of a deletion. The topic is gone, and its records are kept for whoever misses them.
-func TestASnapshotThatLacksATopicDeletesNothing(t *testing.T) {
+// TestTopicMissingFromSnapshotIsQuarantined installs a snapshot that lacks a topic without recording its deletion.
+// The topic is removed but its records are kept.
+func TestTopicMissingFromSnapshotIsQuarantined(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	before := f.image
 	f.create("t", 1)
@@ -18,13 +18,13 @@ func TestASnapshotThatLacksATopicDeletesNothing(t *testing.T) {
 	}
 	f.replicas.Apply(f.image, before, metadata.Diff(f.image, before))
 	f.image = before
-	f.settle()
+	f.awaitReconciled()
 	if _, err := f.replicas.ByName("t", 0); err == nil {
 		t.Error("the topic is still there")
 	}
-	folders := (&script{f}).folders()
+	folders := (&script{f}).partitionDirs()
 	if !strings.HasPrefix(folders, "t-0.") || !strings.HasSuffix(folders, "-stray") {
-		t.Errorf("folders: %s", folders)
+		t.Errorf("directories: %s", folders)
 	}
 	f.create("t", 1)
 	if end := f.partition("t", 0).Log().End(); end != 0 {

@@ -65,7 +65,7 @@ func mergeCompaction(log *commitlog.Log, own, leader commitlog.CompactionState) 
 // InheritCompaction durably records that p, a follower in the given epoch, is about to append records that its
 // leader has compacted. It blocks on disk I/O.
 func InheritCompaction(p *Partition, epoch record.LeaderEpoch, leader commitlog.CompactionState) error {
-	return p.cut(epoch, func(log *commitlog.Log) error {
+	return p.truncate(epoch, func(log *commitlog.Log) error {
 		return commitlog.UpdateCompaction(log, func(own commitlog.CompactionState) commitlog.CompactionState {
 			return mergeCompaction(log, own, leader)
 		})
@@ -78,8 +78,8 @@ func markIfCompactionDiverged(p *Partition, epoch record.LeaderEpoch, diverging 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f, err := p.followerLocked(epoch)
-	if err != nil || isEmpty(p.log) || p.state.InSync.Counts(p.replicas.store.Self()) ||
-		isr.Parting(p.log, diverging) >= commitlog.Compaction(p.log).CompactedTo {
+	if err != nil || isEmpty(p.log) || p.state.ISRState.InMaximalISR(p.replicas.store.Self()) ||
+		isr.TruncationOffset(p.log, diverging) >= commitlog.Compaction(p.log).CompactedTo {
 		return false
 	}
 	markStaleLocked(p, f, errCompactionDiverged)
@@ -90,14 +90,14 @@ func markIfCompactionDiverged(p *Partition, epoch record.LeaderEpoch, diverging 
 // epoch and is not persisted: the log is unchanged, so the next leader's response decides again.
 func markStaleLocked(p *Partition, f *follower, cause error) {
 	f.stale = cause
-	p.replicas.queue.again(p)
+	p.replicas.queue.requeue(p)
 }
 
 // lacksCompactedRange reports whether a follower's partial copy was compacted against records that are not in
 // the leader's log.
-func lacksCompactedRange(log *commitlog.Log, r isr.Report) bool {
-	return r.At.CompactedTo > r.At.Offset && r.At.Offset >= log.Start() &&
-		(r.At.CompactedTo > log.End() || log.EpochFor(r.At.CompactedTo-1) != r.At.CompactedEpoch)
+func lacksCompactedRange(log *commitlog.Log, r isr.FollowerFetch) bool {
+	return r.Position.CompactedTo > r.Position.Offset && r.Position.Offset >= log.Start() &&
+		(r.Position.CompactedTo > log.End() || log.EpochFor(r.Position.CompactedTo-1) != r.Position.CompactedEpoch)
 }
 
 // limitCompaction returns s with its offsets limited to end, and its epoch taken from log.
@@ -137,7 +137,7 @@ func hasCatchingUpReplica(p *Partition) bool {
 	mp := t.Partitions[p.Index]
 	return slices.ContainsFunc(mp.Replicas, func(id metadata.BrokerID) bool {
 		b := img.Broker(id)
-		return b != nil && !slices.Contains(mp.ISR, id) && img.MayJoin(mp, id, b.Epoch)
+		return b != nil && !slices.Contains(mp.ISR, id) && img.CanJoinISR(mp, id, b.Epoch)
 	})
 }
 
@@ -155,14 +155,14 @@ func (r *Replicas) quarantineIfStale(p *Partition, mp *metadata.Partition) bool 
 		return false
 	}
 	log := p.log
-	p.turnLocked(p.state.Epoch, &offline{why: opening})
+	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
 	p.log = nil
 	p.sharedLog.Store(nil)
 	p.mu.Unlock()
 	r.logger.Warn("stale replica; quarantining log and rebuilding from leader", "topic", p.Topic, "partition", p.Index,
 		"leader", mp.Leader, "dir", log.Dir(), "end", log.End(), "bytes", log.Size(), "reason", f.stale)
-	if err := r.dirs.SetAside(log); err != nil {
-		r.fail(p, failed, "failed to quarantine stale replica", err)
+	if err := r.dirs.Quarantine(log); err != nil {
+		r.markOffline(p, failed, "failed to quarantine stale replica", err)
 		return false
 	}
 	r.Rebuilds.Add(1)
@@ -205,7 +205,7 @@ func (r *Replicas) quarantineUnassigned(img *metadata.Image) {
 			"partition", tp.Partition, "dir", log.Dir(), "bytes", log.Size())
 		r.queue.push(&Partition{
 			Topic: tp.Topic, TopicID: t.ID, Index: tp.Partition, replicas: r, job: job{dir: log.DirID()},
-			state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch}, role: &offline{why: opening},
-		}, &target{end: keep})
+			state: isr.State{Leader: metadata.NoLeader, Epoch: record.NoLeaderEpoch}, role: &offline{reason: opening},
+		}, &target{end: endQuarantine})
 	}
 }

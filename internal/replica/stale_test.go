@@ -30,7 +30,7 @@ func (f *fixture) setISR(p *Partition, isr []int32, elr ...int32) {
 
 func (f *fixture) expectLog(when string, end record.Offset, quarantined int) {
 	f.Helper()
-	f.settle()
+	f.awaitReconciled()
 	got, s := f.partition("t", 0).Log().End(), f.dirs.Stats()[0]
 	if got != end || s.Quarantined != quarantined {
 		f.Fatalf("%s: end offset %d, %d quarantined; want %d, %d", when, got, s.Quarantined, end, quarantined)
@@ -41,7 +41,7 @@ func TestStaleLogIsKeptWhileItMayBeNeeded(t *testing.T) {
 	f, p, _ := newFollower(t)
 	fetch := func() {
 		_, epoch := p.Leader()
-		err := p.AppendAsFollower(epoch, Fetched{Compaction: commitlog.CompactionState{CompactedTo: 9, PurgedTo: 6}})
+		err := p.AppendAsFollower(epoch, FetchedData{Compaction: commitlog.CompactionState{CompactedTo: 9, PurgedTo: 6}})
 		if !errors.Is(err, errStale) {
 			t.Fatalf("got %v, want %v", err, errStale)
 		}
@@ -81,7 +81,7 @@ func TestInheritedCompactionFollowsLeaderChanges(t *testing.T) {
 
 func TestUnassignedLogIsQuarantinedAtStartup(t *testing.T) {
 	f, p, _ := newFollower(t)
-	f.halt()
+	f.shutdown()
 	assign := func(ids ...int32) metadata.Record {
 		c := f.change(p)
 		c.Replicas, c.Isr, c.Directories = ids, []int32{otherBroker}, make([]metadata.TopicID, len(ids))

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-var errStalled = fmt.Errorf("%w: the log directory is stalled", protocol.ErrKafkaStorageError)
+var errStalled = fmt.Errorf("%w: log directory is stalled", protocol.ErrKafkaStorageError)
 
 // Health returns the health of the log directory that holds p, or nil if p has no log. It does
 // not block.

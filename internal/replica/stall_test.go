@@ -30,7 +30,7 @@ func TestStalledLeaderRedirectsClients(t *testing.T) {
 		p.Watch(watcher.NewWatch(nil))
 		check := func(when string, want error) {
 			t.Helper()
-			if len(watcher.Take(nil)) == 0 {
+			if len(watcher.Drain(nil)) == 0 {
 				t.Errorf("%s: waiting consumers were not woken", when)
 			}
 			_, appendErr := f.append(p, 1, 10, true)

@@ -7,33 +7,33 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// Stats is what metrics tell of a replica.
+// Stats is a snapshot of a replica for metrics.
 type Stats struct {
-	Leader        metadata.BrokerID // -1: there is none
-	Leading       bool              // this replica leads, and its log can be used
-	Offline       bool              // its log can't be used
-	Replicas      int               // beside those that are being added
-	InSync        isr.InSync
-	MinISR        int // in-sync replicas that acks=all needs
+	Leader        metadata.BrokerID // -1 if there is no leader
+	Leading       bool              // this replica leads and its log is usable
+	Offline       bool              // the log is unusable
+	Replicas      int               // excluding replicas being added by a reassignment
+	ISRState      isr.ISRState
+	MinISR        int // effective min.insync.replicas
 	HighWatermark record.Offset
-	Waiting       int            // produce requests that wait for the high watermark
-	Lag           int64          // committed records that this replica lacks, as a follower
-	Log           *commitlog.Log // nil while the partition has none
+	Waiting       int            // produce requests waiting for the high watermark
+	Lag           int64          // committed records that this follower has not fetched
+	Log           *commitlog.Log // nil if the partition has no log
 }
 
-// Stats describes the replica. It waits for a write in hand.
+// Stats returns a snapshot of the replica. It blocks while a write is in progress.
 func (p *Partition) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := Stats{
-		Leader: p.state.Leader, Replicas: p.state.Settled, InSync: p.state.InSync, MinISR: p.minISRLocked(),
+		Leader: p.state.Leader, Replicas: p.state.Settled, ISRState: p.state.ISRState, MinISR: p.minISRLocked(),
 		HighWatermark: p.highWatermarkLocked(), Log: p.log,
 	}
 	switch r := p.role.(type) {
 	case *leader:
 		s.Leading, s.Waiting = true, len(r.waits)
 	case *follower:
-		s.Lag = int64(max(r.ahead-p.log.End(), 0))
+		s.Lag = int64(max(r.leaderHighWatermark-p.log.End(), 0))
 	case *offline:
 		s.Offline = true
 	}

@@ -2,8 +2,8 @@ package replica
 
 import "testing"
 
-// TestStats looks at a partition that serves, and at one whose log failed by itself: the partition
-// hears of that with its next request, its numbers tell at once.
+// TestStats checks a healthy partition and one whose log has failed. Stats reports the failure immediately, before
+// the next request changes the role.
 func TestStats(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.create("t", 1)
@@ -11,7 +11,7 @@ func TestStats(t *testing.T) {
 	f.mustAppend(p, 3, 10)
 	s := p.Stats()
 	if !s.Leading || s.Offline || s.Leader != self || s.HighWatermark != 3 || s.Log != p.Log() ||
-		s.Replicas != 1 || len(s.InSync.Agreed) != 1 || s.MinISR != 1 || s.Waiting != 0 {
+		s.Replicas != 1 || len(s.ISRState.ISR) != 1 || s.MinISR != 1 || s.Waiting != 0 {
 		t.Errorf("a partition that serves: %+v", s)
 	}
 	if err := f.dirs.Delete(p.Log()); err != nil {

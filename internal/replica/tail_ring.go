@@ -7,73 +7,66 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// tailRing keeps the batches appended last, of all partitions together, so that consumers at the
-// tail are served from memory without touching a file. A batch stays in the request frame it
-// arrived in; a small one that would keep a much larger frame is copied into a chunk with others of
-// its kind.
+// tailRing caches the most recent batches of all partitions, so that consumers at the log end are served from
+// memory. A batch stays in the request frame in which it arrived; a small batch that would pin a much larger frame
+// is copied into a shared chunk.
 //
-// The ring has one byte budget for all partitions: the oldest batch of the broker goes first. It is
-// charged what it keeps from being freed, not what it was given: a frame or chunk by its capacity,
-// once, however many batches are in it.
+// All partitions share one byte budget, and the oldest batch is evicted first. The ring is charged for the memory
+// that it retains: the capacity of each frame or chunk, counted once however many batches it holds.
 //
-// One mutex guards the ring and every partition's tail; it is held for a few dozen nanoseconds, or
-// a copy of at most tailCopyMax, and over nothing that waits. Lock order: Partition.mu, then
-// tailRing.mu.
+// One mutex guards the ring and every partition's tail. It is held for tens of nanoseconds or a copy of at most
+// tailCopyMax bytes, and never while blocking. Lock order: Partition.mu, then tailRing.mu.
 type tailRing struct {
 	budget int64
 
-	mu    sync.Mutex
-	used  int64
-	slots []*tail // the partition each batch belongs to, oldest first, from head on
-	head  int
-	gone  int // slots of batches that were cut, see tail.gone
+	mu         sync.Mutex
+	used       int64
+	slots      []*tail // the owner of each batch, oldest first, starting at head
+	head       int
+	staleSlots int // slots of dropped batches; see tail.staleSlots
 
-	chunk  *protocol.Frame // where small batches are copied to; nil: none yet
-	filled int             // bytes of chunk
+	chunk  *protocol.Frame // destination for copies of small batches, or nil
+	filled int             // bytes used in chunk
 }
 
-// tail is one partition's part of the ring: its newest batches, contiguous in offsets. Guarded by
-// tailRing.mu.
+// tail is one partition's part of the ring: its newest batches, with contiguous offsets. Guarded by tailRing.mu.
 //
-// It answers for the log only in the generation in which its batches were appended
-// (commitlog.Log.Generation): whatever changes the log's bytes changes the generation, and needs to
-// know nothing of the ring.
+// It is valid only for the log generation in which the batches were appended (commitlog.Log.Generation). Anything
+// that rewrites the log changes the generation and so need not invalidate the ring.
 type tail struct {
 	generation int64
 	batches    []tailBatch
 	head       int
-	gone       int // so many of its slots, the oldest ones, belong to batches that were cut
+	staleSlots int // number of its oldest slots whose batches were dropped
 }
 
 type tailBatch struct {
 	first, last record.Offset
 	bytes       []byte
-	frame       *protocol.Frame // that bytes are in; nil where they are the batch's own
+	frame       *protocol.Frame // the frame that bytes aliases, or nil
 }
 
 const (
-	// tailBatchOverhead is what a batch is charged beside its bytes, so that a flood of tiny ones
-	// can't make the bookkeeping outgrow the budget.
+	// tailBatchOverhead is a fixed charge per batch, so that the bookkeeping for many tiny batches cannot exceed the
+	// budget.
 	tailBatchOverhead = 192
 
-	// tailCopyMax and tailCopyShare say which batches are copied: those of at most that many bytes
-	// that are less than that share of what they would keep. BenchmarkRingPush: to copy 1 KiB costs
-	// 0.3 us more than to keep the frame, 4 KiB 2.5 us, and the append before it takes 4 us and 8
-	// us.
+	// A batch is copied if it has at most tailCopyMax bytes and would otherwise retain more than tailCopyRatio times
+	// its size. In BenchmarkRingPush, copying costs 0.3 us more than retaining the frame for 1 KiB and 2.5 us more
+	// for 4 KiB; the preceding append takes 4 us and 8 us.
 	tailCopyMax   = 1 << 10
-	tailCopyShare = 4
+	tailCopyRatio = 4
 
-	// tailChunk is the size of chunks, unless the budget is small; below tailChunkMin there are
-	// none.
+	// tailChunk is the chunk size unless the budget is small. Chunks smaller than tailChunkMin are not used.
 	tailChunk    = 64 << 10
 	tailChunkMin = 1 << 10
 )
 
 func newTailRing(budget int64) *tailRing { return &tailRing{budget: budget} }
 
-// push adds a batch that was appended to the log at [first, last], in a generation that is at least
-// that of the last push. A batch that would keep more than a quarter of the budget is left to the
-// page cache: it would drive every other partition's batches out.
+// push adds a batch that was appended at offsets [first, last]. generation must not be lower than in the previous
+// push. A batch that would retain more than a quarter of the budget is left to the page cache, because it would
+// evict the other partitions' batches.
 func (r *tailRing) push(t *tail, generation int64, first, last record.Offset, b []byte,
 	frame *protocol.Frame,
 ) {
@@ -81,12 +74,12 @@ func (r *tailRing) push(t *tail, generation int64, first, last record.Offset, b 
 	defer r.mu.Unlock()
 	if n := len(t.batches); n > t.head && (t.batches[n-1].last+1 != first ||
 		t.generation != generation) {
-		r.cutLocked(t)
+		r.dropLocked(t)
 	}
 	t.generation = generation
 	batch := tailBatch{first, last, b, frame}
-	if copied := r.copyLocked(&batch); !copied && batch.keeps() > r.budget/4 {
-		r.cutLocked(t)
+	if copied := r.copyLocked(&batch); !copied && batch.retainedBytes() > r.budget/4 {
+		r.dropLocked(t)
 		return
 	}
 	r.chargeLocked(&batch)
@@ -97,8 +90,8 @@ func (r *tailRing) push(t *tail, generation int64, first, last record.Offset, b 
 	}
 }
 
-// keeps is how many bytes a batch alone keeps from being freed.
-func (b *tailBatch) keeps() int64 {
+// retainedBytes returns the memory that the batch keeps alive on its own.
+func (b *tailBatch) retainedBytes() int64 {
 	if b.frame != nil {
 		return int64(b.frame.Cap())
 	}
@@ -108,22 +101,22 @@ func (b *tailBatch) keeps() int64 {
 func (r *tailRing) chargeLocked(b *tailBatch) {
 	r.used += tailBatchOverhead
 	if b.frame == nil || b.frame.Cache() {
-		r.used += b.keeps()
+		r.used += b.retainedBytes()
 	}
 }
 
-func (r *tailRing) dischargeLocked(b *tailBatch) {
-	keeps := b.keeps()
+func (r *tailRing) refundLocked(b *tailBatch) {
+	retainedBytes := b.retainedBytes()
 	r.used -= tailBatchOverhead
 	if b.frame == nil || b.frame.Uncache() {
-		r.used -= keeps
+		r.used -= retainedBytes
 	}
 }
 
-// copyLocked moves a small batch into the chunk and tells whether it did.
+// copyLocked copies a small batch into the current chunk and reports whether it did.
 func (r *tailRing) copyLocked(b *tailBatch) bool {
 	n := len(b.bytes)
-	if n > tailCopyMax || int64(n)*tailCopyShare >= b.keeps() || !r.chunkLocked(n) {
+	if n > tailCopyMax || int64(n)*tailCopyRatio >= b.retainedBytes() || !r.reserveChunkLocked(n) {
 		return false
 	}
 	to := r.chunk.Bytes()[r.filled : r.filled+n : r.filled+n]
@@ -133,9 +126,9 @@ func (r *tailRing) copyLocked(b *tailBatch) bool {
 	return true
 }
 
-// chunkLocked sees to room for n bytes in the chunk. The ring holds the chunk, until the next one,
-// beside the batches in it.
-func (r *tailRing) chunkLocked(n int) bool {
+// reserveChunkLocked ensures that the current chunk has n free bytes and reports whether it does. The ring holds its
+// own reference to the chunk until it is replaced.
+func (r *tailRing) reserveChunkLocked(n int) bool {
 	if r.chunk != nil && r.filled+n <= len(r.chunk.Bytes()) {
 		return true
 	}
@@ -153,8 +146,8 @@ func (r *tailRing) chunkLocked(n int) bool {
 	return true
 }
 
-// compact moves what lies from head on to the front when half of s is used up, so that a queue that
-// is pushed and popped forever stays in one array.
+// compact moves the elements from head onward to the front once half of a full s is consumed, so that a long-lived
+// queue stays in one array.
 func compact[T any](s []T, head *int) []T {
 	if *head == 0 || *head < len(s)/2 || len(s) < cap(s) {
 		return s
@@ -170,60 +163,60 @@ func (r *tailRing) evictOldestLocked() {
 		t := r.slots[r.head]
 		r.slots[r.head] = nil
 		r.head++
-		if !r.passGoneLocked(t) {
+		if !r.skipStaleSlotLocked(t) {
 			r.dropHeadLocked(t)
 			return
 		}
 	}
 }
 
-// passGoneLocked tells whether the partition's oldest slot, which is being removed, belongs to a batch that was cut.
-func (r *tailRing) passGoneLocked(t *tail) bool {
-	if t.gone == 0 {
+// skipStaleSlotLocked reports whether the partition's oldest slot, which is being removed, belongs to a dropped
+// batch.
+func (r *tailRing) skipStaleSlotLocked(t *tail) bool {
+	if t.staleSlots == 0 {
 		return false
 	}
-	t.gone--
-	r.gone--
+	t.staleSlots--
+	r.staleSlots--
 	return true
 }
 
 func (r *tailRing) dropHeadLocked(t *tail) {
 	b := &t.batches[t.head]
-	r.dischargeLocked(b)
+	r.refundLocked(b)
 	*b = tailBatch{}
 	t.head++
 }
 
-// cut drops everything the ring holds of t, which gives its memory to others: the partition is not
-// read any more.
-func (r *tailRing) cut(t *tail) {
+// drop removes all of t's batches from the ring, freeing the memory for other partitions.
+func (r *tailRing) drop(t *tail) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cutLocked(t)
+	r.dropLocked(t)
 }
 
-func (r *tailRing) cutLocked(t *tail) {
-	left := len(t.batches) - t.head
-	if left == 0 {
+func (r *tailRing) dropLocked(t *tail) {
+	remaining := len(t.batches) - t.head
+	if remaining == 0 {
 		return
 	}
 	for t.head < len(t.batches) {
 		r.dropHeadLocked(t)
 	}
 	t.batches, t.head = t.batches[:0], 0
-	// The slots are only counted. To look for them would take as long as the ring is, with all partitions waiting,
-	// and for thousands of partitions when their leader is gone.
-	t.gone += left
-	if r.gone += left; r.gone > (len(r.slots)-r.head)/2 {
-		r.removeGoneLocked()
+	// The slots are only counted here. Removing them takes a scan of the whole ring under the lock, which would be
+	// repeated for thousands of partitions when their leader fails.
+	t.staleSlots += remaining
+	if r.staleSlots += remaining; r.staleSlots > (len(r.slots)-r.head)/2 {
+		r.removeStaleSlotsLocked()
 	}
 }
 
-// removeGoneLocked removes the slots of batches that were cut.
-func (r *tailRing) removeGoneLocked() {
+// removeStaleSlotsLocked removes the slots of dropped batches.
+func (r *tailRing) removeStaleSlotsLocked() {
 	kept := r.slots[:0]
 	for _, t := range r.slots[r.head:] {
-		if !r.passGoneLocked(t) {
+		if !r.skipStaleSlotLocked(t) {
 			kept = append(kept, t)
 		}
 	}
@@ -231,10 +224,10 @@ func (r *tailRing) removeGoneLocked() {
 	r.slots, r.head = kept, 0
 }
 
-// read appends to out the batches from the one that holds from, below until, as long as they fit
-// into maxBytes; the first may be larger when minOne is set. ok is false when the ring doesn't hold
-// from, or holds it of another generation of the log.
-func (r *tailRing) read(out protocol.Records, t *tail, generation int64, from, until record.Offset,
+// read appends cached batches to out, starting with the one that contains from and stopping at maxOffset or
+// maxBytes. The first batch may exceed maxBytes if minOne is set. ok is false if from is not cached for this log
+// generation.
+func (r *tailRing) read(out protocol.Records, t *tail, generation int64, from, maxOffset record.Offset,
 	maxBytes int, minOne bool,
 ) (_ protocol.Records, next record.Offset, ok bool) {
 	r.mu.Lock()
@@ -242,22 +235,22 @@ func (r *tailRing) read(out protocol.Records, t *tail, generation int64, from, u
 	if t.generation != generation {
 		return out, from, false
 	}
-	held := t.batches[t.head:]
-	if len(held) == 0 || from < held[0].first || from > held[len(held)-1].last {
+	cached := t.batches[t.head:]
+	if len(cached) == 0 || from < cached[0].first || from > cached[len(cached)-1].last {
 		return out, from, false
 	}
-	lo, hi := 0, len(held) // the last batch whose first offset is at or below from
+	lo, hi := 0, len(cached) // the last batch whose first offset is at or below from
 	for hi-lo > 1 {
-		if mid := (lo + hi) / 2; held[mid].first <= from {
+		if mid := (lo + hi) / 2; cached[mid].first <= from {
 			lo = mid
 		} else {
 			hi = mid
 		}
 	}
 	size, next := 0, from
-	for i := range held[lo:] {
-		b := &held[lo+i]
-		if b.last >= until || (size+len(b.bytes) > maxBytes && !(minOne && size == 0)) {
+	for i := range cached[lo:] {
+		b := &cached[lo+i]
+		if b.last >= maxOffset || (size+len(b.bytes) > maxBytes && !(minOne && size == 0)) {
 			break
 		}
 		size, next = size+len(b.bytes), b.last+1

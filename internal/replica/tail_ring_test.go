@@ -24,7 +24,7 @@ func push(r *tailRing, t *tail, at record.Offset, n int) *protocol.Frame {
 	return f
 }
 
-func TestRingEvictsTheOldestOfAllPartitions(t *testing.T) {
+func TestRingEvictsOldestAcrossPartitions(t *testing.T) {
 	const size = 1000
 	r := newTailRing(4 * (1024 + tailBatchOverhead))
 	var a, b tail
@@ -39,7 +39,7 @@ func TestRingEvictsTheOldestOfAllPartitions(t *testing.T) {
 				references(f))
 		}
 	}
-	push(r, &b, 2, size) // drives out a's 0
+	push(r, &b, 2, size) // evicts a's offset 0
 	r.check(t, &a, &b)
 	if references(frames[0]) != 1 || references(frames[1]) != 2 {
 		t.Error("the batch that went was not the oldest")
@@ -69,7 +69,7 @@ func TestRingLeavesLargeBatchesToThePageCache(t *testing.T) {
 	r.check(t, &a)
 }
 
-func TestRingStartsAnewBehindAHole(t *testing.T) {
+func TestRingResetsAfterOffsetGap(t *testing.T) {
 	r := newTailRing(1 << 20)
 	var a tail
 	first := push(r, &a, 0, 1000)
@@ -80,7 +80,7 @@ func TestRingStartsAnewBehindAHole(t *testing.T) {
 	}
 }
 
-func TestCutReleasesFramesOnce(t *testing.T) {
+func TestDropReleasesFramesOnce(t *testing.T) {
 	r := newTailRing(1 << 20)
 	var a, b tail
 	var frames []*protocol.Frame
@@ -89,8 +89,8 @@ func TestCutReleasesFramesOnce(t *testing.T) {
 		push(r, &b, i, 1000)
 	}
 	rs, _, _ := r.read(nil, &a, 0, 3, 10, 2500, false) // a response that is being sent: 3 and 4
-	r.cut(&a)
-	r.cut(&a)
+	r.drop(&a)
+	r.drop(&a)
 	r.check(t, &a, &b)
 	for i, f := range frames {
 		want := int64(1)
@@ -98,12 +98,12 @@ func TestCutReleasesFramesOnce(t *testing.T) {
 			want = 2
 		}
 		if references(f) != want {
-			t.Errorf("frame %d has %d references after the cut, want %d", i, references(f), want)
+			t.Errorf("frame %d has %d references after drop, want %d", i, references(f), want)
 		}
 	}
 	if got := bytesOf(t, rs); !bytes.Equal(got, append(bytes.Repeat([]byte{3}, 1000),
 		bytes.Repeat([]byte{4}, 1000)...)) {
-		t.Error("a response in hand lost its bytes")
+		t.Error("in-flight response lost its bytes")
 	}
 	if references(frames[3]) != 1 {
 		t.Error("the response's reference stayed")
@@ -113,7 +113,7 @@ func TestCutReleasesFramesOnce(t *testing.T) {
 	}
 }
 
-func TestRingOfBudgetZeroHoldsNothing(t *testing.T) {
+func TestRingWithZeroBudgetIsEmpty(t *testing.T) {
 	r := newTailRing(0)
 	var a tail
 	if f := push(r, &a, 0, 10); references(f) != 1 {
@@ -121,7 +121,7 @@ func TestRingOfBudgetZeroHoldsNothing(t *testing.T) {
 	}
 }
 
-func TestRingStaysInItsArrays(t *testing.T) {
+func TestRingReusesItsArrays(t *testing.T) {
 	r := newTailRing(100 * (1024 + tailBatchOverhead))
 	var a tail
 	for i := range record.Offset(10_000) {
@@ -133,13 +133,13 @@ func TestRingStaysInItsArrays(t *testing.T) {
 	}
 }
 
-// TestRingAnswersAsTheLog appends, truncates, changes leaders and reads at random, and compares
-// what a fetch gets, from the ring or from the file, with what the log holds.
-func TestRingAnswersAsTheLog(t *testing.T) {
+// TestRingMatchesLog appends, truncates, changes leaders and reads at random, and compares each fetch with the log's
+// contents.
+func TestRingMatchesLog(t *testing.T) {
 	var fromRing, fromLog int
 	rapid.Check(t, func(rt *rapid.T) {
 		f := newFixture(t, fixtureOptions{tailRing: 12_000})
-		defer f.halt()
+		defer f.shutdown()
 		f.create("t", 2)
 		ps := []*Partition{f.partition("t", 0), f.partition("t", 1)}
 		for range rapid.IntRange(1, 60).Draw(rt, "steps") {
@@ -179,18 +179,17 @@ func TestRingAnswersAsTheLog(t *testing.T) {
 	}
 }
 
-// truncate takes back what a leader has lost, as a follower does, with the ring cut under the same
-// lock.
+// truncate truncates the log as a follower does, dropping the ring's batches under the same lock.
 func truncate(rt *rapid.T, p *Partition, to record.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.replicas.ring.cut(&p.tail)
+	p.replicas.ring.drop(&p.tail)
 	if err := p.log.Truncate(to); err != nil {
 		rt.Fatal(err)
 	}
 }
 
-// compareRead reads the same twice and tells whether the ring answered.
+// compareRead compares two reads of the same range and reports whether the ring served it.
 func compareRead(rt *rapid.T, t *testing.T, p *Partition, r ReadParams) (ring bool) {
 	res, err := p.Read(nil, r)
 	if err != nil {
@@ -213,7 +212,7 @@ func compareRead(rt *rapid.T, t *testing.T, p *Partition, r ReadParams) (ring bo
 	return ring
 }
 
-// checkOffsets wants whole batches, dense, from the one that holds from on.
+// checkOffsets checks for whole, contiguous batches starting with the one that contains from.
 func checkOffsets(rt *rapid.T, b []byte, from, next record.Offset) {
 	at := record.Offset(-1)
 	for len(b) > 0 {
@@ -236,7 +235,7 @@ func checkOffsets(rt *rapid.T, b []byte, from, next record.Offset) {
 	}
 }
 
-func TestRingReadsBelowUntil(t *testing.T) {
+func TestRingReadStopsAtMaxOffset(t *testing.T) {
 	r := newTailRing(1 << 20)
 	var a tail
 	for i := range record.Offset(10) {
@@ -250,10 +249,9 @@ func TestRingReadsBelowUntil(t *testing.T) {
 	}
 }
 
-// TestRingKeepsNoMoreThanItsBudget pushes what requests of all shapes bring: some batches of a
-// frame and not others, large and small, of their own memory and of frames. The frames that stay
-// alive because of the ring, counted by their references, never take more than the budget.
-func TestRingKeepsNoMoreThanItsBudget(t *testing.T) {
+// TestRingStaysWithinBudget pushes batches of many sizes, with and without frames. The frames that the ring keeps
+// alive must never exceed the budget.
+func TestRingStaysWithinBudget(t *testing.T) {
 	const budget = 1 << 20
 	for seed := range uint64(10) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
@@ -283,7 +281,7 @@ func TestRingKeepsNoMoreThanItsBudget(t *testing.T) {
 				rest = rest[n:]
 			}
 			if rnd.IntN(20) == 0 {
-				r.cut(&tails[rnd.IntN(len(tails))])
+				r.drop(&tails[rnd.IntN(len(tails))])
 			}
 			kept := int64(0)
 			for f := range alive {
@@ -308,7 +306,7 @@ func TestRingKeepsNoMoreThanItsBudget(t *testing.T) {
 	}
 }
 
-// checkTail reads all that the ring has of a partition, whose batches consist of their offset.
+// checkTail reads all cached batches of a partition. Each batch contains its own offset.
 func checkTail(t *testing.T, r *tailRing, tl *tail, end record.Offset) {
 	t.Helper()
 	if len(tl.batches) == tl.head {
@@ -345,8 +343,7 @@ func TestRingDoesNotKeepRequestsForSmallBatches(t *testing.T) {
 	}
 }
 
-// TestRingDoesNotKeepFramesBeyondItsBudget: one request that the ring keeps would take the whole
-// budget, or more, for one batch of it.
+// TestRingDoesNotKeepFramesBeyondItsBudget pushes one batch of a request whose frame would consume the whole budget.
 func TestRingDoesNotKeepFramesBeyondItsBudget(t *testing.T) {
 	r := newTailRing(1 << 20)
 	var a, b tail
@@ -362,7 +359,7 @@ func TestRingDoesNotKeepFramesBeyondItsBudget(t *testing.T) {
 	}
 }
 
-// TestRingKeepsCommonRequestsInPlace: the batches of ordinary producers are not copied.
+// TestRingKeepsCommonRequestsInPlace checks that typical producer batches are not copied.
 func TestRingKeepsCommonRequestsInPlace(t *testing.T) {
 	tests := map[string][]int{ // sizes of the batches of one request
 		"one batch":                    {900_000},
@@ -394,9 +391,9 @@ func TestRingKeepsCommonRequestsInPlace(t *testing.T) {
 	}
 }
 
-// TestRingCutsMany: a partition that gets another leader waits for the ring, and so do all appends and reads. So thousands
-// of them must not each look through all that the ring holds: that took 8 s here, and takes 20 ms.
-func TestRingCutsMany(t *testing.T) {
+// TestRingDropsManyPartitionsQuickly checks that thousands of leader changes do not each scan the ring while holding
+// its lock. That took 8 s and now takes 20 ms.
+func TestRingDropsManyPartitionsQuickly(t *testing.T) {
 	r, all := newTailRing(64<<20), make([]tail, 10_000)
 	for i := range record.Offset(20) {
 		for n := range all {
@@ -405,13 +402,13 @@ func TestRingCutsMany(t *testing.T) {
 	}
 	began := time.Now()
 	for n := range all {
-		r.cut(&all[n])
+		r.drop(&all[n])
 	}
 	if took := time.Since(began); took > 2*time.Second {
 		t.Errorf("it took %v", took)
 	}
-	if r.gone > 0 || len(r.slots) > r.head {
-		t.Errorf("%d slots are left, %d of them of cut batches", len(r.slots)-r.head, r.gone)
+	if r.staleSlots > 0 || len(r.slots) > r.head {
+		t.Errorf("%d slots remain, %d of them stale", len(r.slots)-r.head, r.staleSlots)
 	}
 }
 

@@ -8,10 +8,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
-// throttledReplicas are the replicas of a topic that a throttle of replication is for.
+// throttledReplicas is the set of a topic's replicas to which a replication throttle applies.
 type throttledReplicas struct {
-	all   bool
-	named map[throttledReplica]bool
+	all    bool
+	listed map[throttledReplica]bool
 }
 
 type throttledReplica struct {
@@ -19,7 +19,7 @@ type throttledReplica struct {
 	broker    metadata.BrokerID
 }
 
-// parseThrottled reads a list of partition:broker pairs that config has checked.
+// parseThrottled parses a list of partition:broker pairs that package config has validated.
 func parseThrottled(list []string) (t throttledReplicas) {
 	for _, pair := range list {
 		if pair == "*" {
@@ -28,28 +28,28 @@ func parseThrottled(list []string) (t throttledReplicas) {
 		partition, broker, _ := strings.Cut(pair, ":")
 		p, _ := strconv.ParseInt(partition, 10, 32)
 		b, _ := strconv.ParseInt(broker, 10, 32)
-		if t.named == nil {
-			t.named = make(map[throttledReplica]bool)
+		if t.listed == nil {
+			t.listed = make(map[throttledReplica]bool)
 		}
-		t.named[throttledReplica{int32(p), metadata.BrokerID(b)}] = true
+		t.listed[throttledReplica{int32(p), metadata.BrokerID(b)}] = true
 	}
 	return t
 }
 
-// Throttled tells whether what is copied to a replica counts for this broker's throttle, and whether it
-// has to wait for it: a replica in sync never waits. The replica is this one, which follows, or a follower
-// of this one.
-func (f Feed) Throttled(to metadata.BrokerID) (counts, waits bool) {
+// ReplicationThrottle reports whether bytes replicated to a broker are charged to this broker's throttle, and
+// whether the throttle is enforced. It is never enforced for ISR members. to is either this broker, as follower, or
+// one of its followers.
+func (f Feed) ReplicationThrottle(to metadata.BrokerID) (charged, enforced bool) {
 	p := f.Partition
 	self, config := p.replicas.store.Self(), p.config.Load()
-	by := &config.leading
+	throttled := &config.leaderThrottled
 	if to == self {
-		by = &config.following
+		throttled = &config.followerThrottled
 	}
-	if !by.all && !by.named[throttledReplica{p.Index, self}] {
+	if !throttled.all && !throttled.listed[throttledReplica{p.Index, self}] {
 		return false, false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return true, !slices.Contains(p.state.InSync.Agreed, to)
+	return true, !slices.Contains(p.state.ISRState.ISR, to)
 }

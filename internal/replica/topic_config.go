@@ -9,17 +9,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// topicConfig is a topic's configs in force, in the form that appends and logs need. It is made
-// once per change and shared by the topic's partitions.
+// topicConfig is a topic's effective config in the form that appends and logs need. It is built once per change and
+// shared by the topic's partitions.
 type topicConfig struct {
 	rules record.Rules // for producers; Now and AllowZstd are set for each append
 	log   commitlog.LogConfig
-	// insync is min.insync.replicas where it is set, 0 where the number of replicas decides.
-	insync int
+	// minInSync is min.insync.replicas, or 0 if it is derived from the replication factor.
+	minInSync int
 	// unclean is unclean.leader.election.enable.
 	unclean bool
-	// leading and following are the replicas whose sending and fetching is throttled.
-	leading, following throttledReplicas
+	// leaderThrottled and followerThrottled are the replicas throttled on the leader and follower side.
+	leaderThrottled, followerThrottled throttledReplicas
 }
 
 func newTopicConfig(l config.Lookup) *topicConfig {
@@ -38,13 +38,13 @@ func newTopicConfig(l config.Lookup) *topicConfig {
 		c.rules.TimestampType = record.LogAppendTime
 	}
 	c.rules.Codec, c.rules.Level = codec(l)
-	c.insync, c.unclean = config.MinISRSet(l), config.UncleanLeaderElectionEnable.In(l)
-	c.leading = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l))
-	c.following = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l))
+	c.minInSync, c.unclean = config.ConfiguredMinISR(l), config.UncleanLeaderElectionEnable.In(l)
+	c.leaderThrottled = parseThrottled(config.LeaderReplicationThrottledReplicas.In(l))
+	c.followerThrottled = parseThrottled(config.FollowerReplicationThrottledReplicas.In(l))
 	return c
 }
 
-// timestampBound: the longest Duration is Kafka's largest LONG, "no bound".
+// timestampBound maps a negative duration to record.NoTimestampBound.
 func timestampBound(d time.Duration) time.Duration {
 	if d < 0 {
 		return record.NoTimestampBound
@@ -83,7 +83,7 @@ func logConfig(l config.Lookup) commitlog.LogConfig {
 		Delete:            slices.Contains(policy, "delete"),
 		Compact:           slices.Contains(policy, "compact"),
 		RetentionBytes:    config.RetentionBytes.In(l),
-		RetentionAge:      unlimited(config.RetentionMs.In(l)),
+		RetentionAge:      orUnlimited(config.RetentionMs.In(l)),
 		FlushMessages:     config.FlushMessages.In(l),
 		FlushAge:          config.FlushMs.In(l),
 		FileDeleteDelay:   config.FileDeleteDelayMs.In(l),
@@ -94,19 +94,19 @@ func logConfig(l config.Lookup) commitlog.LogConfig {
 		MaxMessageBytes:   int(config.MaxMessageBytes.In(l)),
 		Preallocate:       config.Preallocate.In(l),
 	}
-	if c.Compact { // only a rolled segment is compacted, and it must be in time
+	if c.Compact { // only rolled segments are compacted, so roll within max.compaction.lag.ms
 		c.SegmentAge = min(c.SegmentAge, c.MaxCompactionLag)
 	}
 	return c
 }
 
-// unlimited: -1 ms is -1 of commitlog's, whatever the unit.
-func unlimited(d time.Duration) time.Duration {
+// orUnlimited maps a negative duration to commitlog.Unlimited.
+func orUnlimited(d time.Duration) time.Duration {
 	if d < 0 {
 		return commitlog.Unlimited
 	}
 	return d
 }
 
-// minISR is min.insync.replicas in force for a partition of n replicas.
-func (c *topicConfig) minISR(n int) int { return config.MinISR(c.insync, n) }
+// minISR returns the effective min.insync.replicas for a partition with n replicas.
+func (c *topicConfig) minISR(n int) int { return config.MinISR(c.minInSync, n) }

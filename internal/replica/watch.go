@@ -2,49 +2,47 @@ package replica
 
 import "sync"
 
-// A Watcher learns which of a set of partitions moved. A fetch session keeps one for its whole
-// life: an idle partition costs it nothing, however many there are, and a fetch looks only at those
-// that moved since the last one.
+// A Watcher collects the partitions that changed. A fetch session keeps one for its lifetime, so idle partitions
+// cost nothing and a fetch examines only those that changed since the previous one.
 //
-// "Moved" says no more than "look again": the high watermark or the last stable offset advanced,
-// the leader epoch changed, the partition went away.
+// A mark only means that the partition should be checked again: the high watermark or last stable offset may have
+// advanced, the leader epoch changed, or the partition was removed.
 type Watcher struct {
-	// C receives when a watch moves. It holds one signal; a receiver looks at Take and not at the
-	// number of signals.
+	// C is signaled when a watch is marked. Signals are coalesced; call Drain to get the watches.
 	C chan struct{}
 
-	mu    sync.Mutex
-	moved []*Watch // in the order they moved; a watch is in it at most once
+	mu     sync.Mutex
+	marked []*Watch // in the order marked, without duplicates
 }
 
-// A Watch is a Watcher's interest in one partition.
+// A Watch subscribes a Watcher to one partition.
 type Watch struct {
-	Tag any // the owner's word for the partition; never looked at here
-	// Ends has the watch also marked when the leader's log grows, for followers. It is set before the
-	// watch is added.
-	Ends bool
+	Tag any // opaque value for the owner
+	// OnAppend also marks the watch on every leader append, as followers need. It must be set before the watch is
+	// added.
+	OnAppend bool
 
 	watcher *Watcher
-	queued  bool // guarded by watcher.mu; true while in watcher.moved
+	queued  bool // guarded by watcher.mu; true while in watcher.marked
 
 	partition *Partition // guarded by partition.watchMu once added
-	index     int        // place in partition.watches; guarded by partition.watchMu
+	index     int        // index in partition.watches; guarded by partition.watchMu
 }
 
 // NewWatcher returns a Watcher without partitions.
 func NewWatcher() *Watcher { return &Watcher{C: make(chan struct{}, 1)} }
 
-// NewWatch returns a watch that belongs to w and to no partition. It can be marked, which is how an
-// owner puts partitions with errors into the next look.
+// NewWatch returns a watch that is not attached to a partition. It can still be marked, which lets the owner recheck
+// partitions that have errors.
 func (w *Watcher) NewWatch(tag any) *Watch { return &Watch{Tag: tag, watcher: w} }
 
-// Mark puts the watch among those that moved and signals C.
+// Mark queues the watch for the next Drain and signals C.
 func (wt *Watch) Mark() {
 	w := wt.watcher
 	w.mu.Lock()
 	if !wt.queued {
 		wt.queued = true
-		w.moved = append(w.moved, wt)
+		w.marked = append(w.marked, wt)
 	}
 	w.mu.Unlock()
 	select {
@@ -53,20 +51,20 @@ func (wt *Watch) Mark() {
 	}
 }
 
-// Take appends the watches that moved since the last Take to buf, oldest first, and forgets them.
-func (w *Watcher) Take(buf []*Watch) []*Watch {
+// Drain appends the watches marked since the last call to buf, oldest first, and clears their marks.
+func (w *Watcher) Drain(buf []*Watch) []*Watch {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i, wt := range w.moved {
+	for i, wt := range w.marked {
 		wt.queued = false
 		buf = append(buf, wt)
-		w.moved[i] = nil
+		w.marked[i] = nil
 	}
-	w.moved = w.moved[:0]
+	w.marked = w.marked[:0]
 	return buf
 }
 
-// Watch makes p mark wt whenever it moves, until Unwatch. A watch watches one partition at a time.
+// Watch makes p mark wt on every change until Unwatch. A watch can be attached to only one partition at a time.
 func (p *Partition) Watch(wt *Watch) {
 	p.watchMu.Lock()
 	defer p.watchMu.Unlock()
@@ -75,12 +73,12 @@ func (p *Partition) Watch(wt *Watch) {
 	}
 	wt.partition, wt.index = p, len(p.watches)
 	p.watches = append(p.watches, wt)
-	if wt.Ends {
-		p.followed.Add(1)
+	if wt.OnAppend {
+		p.followerWatches.Add(1)
 	}
 }
 
-// Unwatch ends Watch. It may be called for a watch that was never added.
+// Unwatch detaches wt from p. It does nothing if wt is not attached to p.
 func (p *Partition) Unwatch(wt *Watch) {
 	p.watchMu.Lock()
 	defer p.watchMu.Unlock()
@@ -93,13 +91,13 @@ func (p *Partition) Unwatch(wt *Watch) {
 	p.watches[last] = nil
 	p.watches = p.watches[:last]
 	wt.partition = nil
-	if wt.Ends {
-		p.followed.Add(-1)
+	if wt.OnAppend {
+		p.followerWatches.Add(-1)
 	}
 }
 
-// markLocked marks every watch after a change that was made under p.mu.
-func (p *Partition) markLocked() { p.markWatches() }
+// markWatchesLocked marks every watch after a change made under p.mu.
+func (p *Partition) markWatchesLocked() { p.markWatches() }
 
 func (p *Partition) markWatches() {
 	p.watchMu.Lock()
@@ -109,8 +107,8 @@ func (p *Partition) markWatches() {
 	}
 }
 
-// Watches counts the fetch sessions and fetches that watch the partition.
-func (p *Partition) Watches() int {
+// WatchCount returns the number of fetch sessions and fetches that watch the partition.
+func (p *Partition) WatchCount() int {
 	p.watchMu.Lock()
 	defer p.watchMu.Unlock()
 	return len(p.watches)

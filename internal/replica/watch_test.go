@@ -8,7 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-func TestWatcherTakesWhatMoved(t *testing.T) {
+func TestWatcherDrainsMarkedWatches(t *testing.T) {
 	w := NewWatcher()
 	a, b := w.NewWatch("a"), w.NewWatch("b")
 	b.Mark()
@@ -20,19 +20,19 @@ func TestWatcherTakesWhatMoved(t *testing.T) {
 		t.Error("two signals for what one Take takes")
 	default:
 	}
-	if got := w.Take(nil); !slices.Equal(got, []*Watch{b, a}) {
+	if got := w.Drain(nil); !slices.Equal(got, []*Watch{b, a}) {
 		t.Errorf("took %d watches, want b, a", len(got))
 	}
-	if got := w.Take(nil); len(got) != 0 {
+	if got := w.Drain(nil); len(got) != 0 {
 		t.Errorf("took %d watches again", len(got))
 	}
 	a.Mark()
-	if got := w.Take(nil); len(got) != 1 || got[0].Tag != "a" {
+	if got := w.Drain(nil); len(got) != 1 || got[0].Tag != "a" {
 		t.Error("a watch that was taken can't move again")
 	}
 }
 
-func TestWatchEnds(t *testing.T) {
+func TestUnwatch(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.create("t", 2)
 	p, other := f.partition("t", 0), f.partition("t", 1)
@@ -45,13 +45,13 @@ func TestWatchEnds(t *testing.T) {
 	p.Unwatch(watches[1])
 	p.Unwatch(watches[4])
 	p.Unwatch(watches[4])
-	other.Unwatch(watches[0]) // not its own: nothing happens
-	if p.Watches() != 3 {
-		t.Fatalf("%d watches, want 3", p.Watches())
+	other.Unwatch(watches[0]) // not attached to other, so a no-op
+	if p.WatchCount() != 3 {
+		t.Fatalf("%d watches, want 3", p.WatchCount())
 	}
 	f.mustAppend(p, 1, 10)
 	var moved []int
-	for _, wt := range w.Take(nil) {
+	for _, wt := range w.Drain(nil) {
 		moved = append(moved, wt.Tag.(int))
 	}
 	slices.Sort(moved)
@@ -67,8 +67,8 @@ func TestWatchEnds(t *testing.T) {
 	p.Watch(watches[1])
 }
 
-// TestNoWakeUpIsLost has consumers that look only where their watcher says so, and producers; every
-// consumer must see every record.
+// TestNoWakeUpIsLost runs producers and consumers that read only when their watch is marked. Every consumer must see
+// every record.
 func TestNoWakeUpIsLost(t *testing.T) {
 	const partitions, consumers, appends = 4, 4, 200
 	f := newFixture(t, fixtureOptions{})
@@ -85,8 +85,8 @@ func TestNoWakeUpIsLost(t *testing.T) {
 		wg.Go(func() {
 			seen := make(map[*Partition]record.Offset)
 			for total := record.Offset(0); total < partitions*appends; {
-				<-w.C // a lost wake-up ends in the test's time limit
-				for _, wt := range w.Take(nil) {
+				<-w.C // a lost wakeup makes the test time out
+				for _, wt := range w.Drain(nil) {
 					p := wt.Tag.(*Partition)
 					hw := p.HighWatermark()
 					total += hw - seen[p]
@@ -121,16 +121,16 @@ func TestIdleWatchesCostNothing(t *testing.T) {
 	if allocs := testing.AllocsPerRun(100, func() {
 		wt.Mark()
 		<-w.C
-		buf = w.Take(buf[:0])
+		buf = w.Drain(buf[:0])
 	}); allocs != 0 {
 		t.Errorf("%v allocations a wake-up beside %d idle watches", allocs, idle)
 	}
 	f.mustAppend(busy, 1, 10)
-	if got := w.Take(nil); len(got) != 1 || got[0] != wt {
+	if got := w.Drain(nil); len(got) != 1 || got[0] != wt {
 		t.Errorf("an append woke %d watches beside %d idle ones, want 1", len(got), idle)
 	}
 	f.mustAppend(quiet, 1, 10)
-	if got := w.Take(nil); len(got) != idle {
+	if got := w.Drain(nil); len(got) != idle {
 		t.Errorf("an append woke %d watches, want all %d", len(got), idle)
 	}
 }

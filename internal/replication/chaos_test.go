@@ -46,22 +46,22 @@ func values(b []byte, out map[int64]string) error {
 	return nil
 }
 
-// history is what clients were told: the values of records that were acknowledged, or read.
+// history holds the values of the records that clients had acknowledged or read.
 type history struct {
 	mu    sync.Mutex
 	acked map[int32]map[int64]string
 	read  map[int32]map[int64]string
 }
 
-// idle waits until something is about to go wrong or the controller has decided something, and now and then
-// for less. Records that are written between such moments take time, and show nothing new.
-func (w *world) idle(ctx context.Context) bool {
+// awaitActivity waits until a fault is imminent or the controller has made a decision, or occasionally for less.
+// Records written at other times would only slow the test.
+func (w *testCluster) awaitActivity(ctx context.Context) bool {
 	w.mu.Lock()
-	decided, stirred := w.grown, w.stirred
+	decided, stirred := w.logGrew, w.faultImminent
 	w.mu.Unlock()
 	select {
 	case <-decided:
-		time.Sleep(time.Duration(w.n(40_000)) * time.Microsecond) // brokers hear of it meanwhile
+		time.Sleep(time.Duration(w.n(40_000)) * time.Microsecond) // the change reaches the brokers meanwhile
 	case <-stirred:
 	case <-time.After(time.Duration(w.n([]int{5, 4000, 4000}[w.n(3)])) * time.Millisecond):
 	case <-ctx.Done():
@@ -69,17 +69,17 @@ func (w *world) idle(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
-// stir wakes all clients, and returns while their records are on the way.
-func (w *world) stir() {
+// wakeClients wakes all clients and returns while their records are in flight.
+func (w *testCluster) wakeClients() {
 	w.mu.Lock()
-	close(w.stirred)
-	w.stirred = make(chan struct{})
+	close(w.faultImminent)
+	w.faultImminent = make(chan struct{})
 	w.mu.Unlock()
 	time.Sleep(time.Duration(w.n(6000)) * time.Microsecond)
 }
 
-// seemingLeader is one of the replicas of a partition that believe that they lead, nil if none does.
-func (w *world) seemingLeader(index int32) *replica.Partition {
+// anyClaimedLeader returns one of the replicas that consider themselves leader, or nil.
+func (w *testCluster) anyClaimedLeader(index int32) *replica.Partition {
 	var all []*replica.Partition
 	for _, b := range w.alive() {
 		if p, err := b.replicas.ByName("t", index); err == nil && p.Stats().Leading {
@@ -92,16 +92,16 @@ func (w *world) seemingLeader(index int32) *replica.Partition {
 	return all[w.n(len(all))]
 }
 
-// produce writes records one after the other, to whoever seems to lead.
-func (w *world) produce(ctx context.Context, who int, partitions int, h *history) {
+// produce writes records sequentially to any replica that claims to lead.
+func (w *testCluster) produce(ctx context.Context, producer int, partitions int, h *history) {
 	build := record.NewBuilder(record.None, 0)
-	for i := 0; w.idle(ctx); i++ {
+	for i := 0; w.awaitActivity(ctx); i++ {
 		index := int32(w.n(partitions))
-		p := w.seemingLeader(index)
+		p := w.anyClaimedLeader(index)
 		if p == nil {
 			continue
 		}
-		value := fmt.Sprint(who, "-", i)
+		value := fmt.Sprint(producer, "-", i)
 		all := w.n(4) > 0 // with acks=1 a leader takes records though too few are in sync
 		build.Reset()
 		build.Append(1000, nil, []byte(value))
@@ -119,12 +119,12 @@ func (w *world) produce(ctx context.Context, who int, partitions int, h *history
 	}
 }
 
-// consume reads what leaders show, and wants to see the same again later.
-func (w *world) consume(ctx context.Context, partitions int, h *history) {
+// consume reads from leaders and records the values for later verification.
+func (w *testCluster) consume(ctx context.Context, partitions int, h *history) {
 	at := make([]record.Offset, partitions)
-	for w.idle(ctx) {
+	for w.awaitActivity(ctx) {
 		index := w.n(partitions)
-		p := w.seemingLeader(int32(index))
+		p := w.anyClaimedLeader(int32(index))
 		if p == nil {
 			continue
 		}
@@ -155,26 +155,25 @@ func (w *world) consume(ctx context.Context, partitions int, h *history) {
 	}
 }
 
-// TestAcknowledgedRecordsStay plays histories of faults: brokers that are killed or lose their power,
-// that are cut off, and messages that get lost. What was acknowledged, or read, is there in the end,
-// on all replicas alike.
-func TestAcknowledgedRecordsStay(t *testing.T) {
+// TestAcknowledgedRecordsSurviveFaults injects kills, power failures, network partitions and message loss. Every
+// acknowledged or consumed record must end up on all replicas.
+func TestAcknowledgedRecordsSurviveFaults(t *testing.T) {
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			replay.Test(t, seed, func(t *testing.T, trace io.Writer) { play(t, seed, trace) })
+			replay.Test(t, seed, func(t *testing.T, trace io.Writer) { runHistory(t, seed, trace) })
 		})
 	}
 }
 
 const partitions = 2
 
-func play(t *testing.T, seed uint64, trace io.Writer) {
-	w := newWorld(t, seed)
+func runHistory(t *testing.T, seed uint64, trace io.Writer) {
+	w := newTestCluster(t, seed)
 	w.trace = trace
 	for id := 1; id <= 3; id++ {
 		w.start(metadata.BrokerID(id), vfs.NewMem())
 	}
-	w.until("unfenced", func() bool {
+	w.waitFor("unfenced", func() bool {
 		n := 0
 		for b := range w.store.Image().Brokers() {
 			if !b.Fenced {
@@ -193,31 +192,31 @@ func play(t *testing.T, seed uint64, trace io.Writer) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	defer cancel()
-	for who := range 3 {
-		clients.Go(func() { w.produce(ctx, who, partitions, h) })
+	for producer := range 3 {
+		clients.Go(func() { w.produce(ctx, producer, partitions, h) })
 	}
 	clients.Go(func() { w.consume(ctx, partitions, h) })
-	clients.Go(func() { w.watch(ctx) })
-	w.faults(durable)
-	w.until("whole", func() bool { return w.whole(partitions) && w.allRegistered() })
-	w.stir()
+	clients.Go(func() { w.monitorInvariants(ctx) })
+	w.injectFaults(durable)
+	w.waitFor("whole", func() bool { return w.fullyReplicated(partitions) && w.allRegistered() })
+	w.wakeClients()
 	cancel()
 	clients.Wait()
-	w.until("alike", w.alike)
+	w.waitFor("alike", w.replicasMatch)
 	w.check(h)
 }
 
-// faults lets things go wrong for a while, and heals them. A topic in durable mode must survive that all
-// lose their power. Of another only one replica may lose something at a time.
-func (w *world) faults(durable bool) {
+// injectFaults injects faults for a while and then heals them. A topic in durable mode must survive a power failure
+// of all brokers; otherwise only one replica may lose data at a time.
+func (w *testCluster) injectFaults(durable bool) {
 	off := make(map[int]*vfs.Mem)
-	forgetful := 0 // has lost its power, and wasn't seen in sync since
+	lossy := 0 // the broker that lost power and has not rejoined the ISR
 	for range 12 {
 		// Short pauses let a fault meet the election or the truncation that the last one has caused.
 		time.Sleep(time.Duration(w.n([]int{50, 500, 1000, 5000}[w.n(4)])) * time.Millisecond)
-		w.stir()
-		if w.whole(partitions) && w.allRegistered() {
-			forgetful = 0
+		w.wakeClients()
+		if w.fullyReplicated(partitions) && w.allRegistered() {
+			lossy = 0
 		}
 		id := 1 + w.n(3)
 		fs, dead := off[id]
@@ -225,15 +224,15 @@ func (w *world) faults(durable bool) {
 		case dead:
 			delete(off, id)
 			w.start(metadata.BrokerID(id), fs)
-		case durable && what < 6 || what < 3 && (forgetful == 0 || forgetful == id):
+		case durable && what < 6 || what < 3 && (lossy == 0 || lossy == id):
 			policies := vfs.Policies()
-			off[id], forgetful = w.kill(metadata.BrokerID(id), policies[w.n(len(policies))]), id
+			off[id], lossy = w.kill(metadata.BrokerID(id), policies[w.n(len(policies))]), id
 		case what < 5:
 			off[id] = w.kill(metadata.BrokerID(id), vfs.Written)
 		case what < 6:
 			w.start(metadata.BrokerID(id), w.kill(metadata.BrokerID(id), vfs.Written))
-		case what < 7: // leaders move though nothing is wrong
-			if b := w.someone(); b != nil {
+		case what < 7: // leadership moves without a fault
+			if b := w.anyLiveBroker(); b != nil {
 				b.client.ElectLeaders(w.Context(), &protocol.ElectLeadersRequest{TimeoutMs: 1000})
 			}
 		case what < 8:
@@ -242,7 +241,7 @@ func (w *world) faults(durable bool) {
 			w.heal(metadata.BrokerID(id))
 		}
 	}
-	w.calm.Store(true)
+	w.lossless.Store(true)
 	for id := 1; id <= 3; id++ {
 		w.heal(metadata.BrokerID(id))
 		if fs, dead := off[id]; dead {
@@ -251,8 +250,8 @@ func (w *world) faults(durable bool) {
 	}
 }
 
-// allRegistered tells whether all three brokers run, and the metadata speaks of their present processes.
-func (w *world) allRegistered() bool {
+// allRegistered reports whether all three brokers are running and registered with their current epochs.
+func (w *testCluster) allRegistered() bool {
 	img := w.store.Image()
 	return len(slices.DeleteFunc(w.alive(), func(b *broker) bool { return !b.registeredIn(img) })) == 3
 }
@@ -262,9 +261,8 @@ func (b *broker) registeredIn(img *metadata.Image) bool {
 	return known != nil && known.Epoch == b.client.BrokerEpoch()
 }
 
-// judge wants a replica that may lead to have all that any replica has seen committed (I1, I2, I9), and the
-// leader to wait for it (I3).
-func (w *world) judge(committed *[partitions]record.Offset) {
+// checkInvariants checks that every electable replica has all committed records and is in the leader's maximal ISR.
+func (w *testCluster) checkInvariants(committed *[partitions]record.Offset) {
 	img, alive := w.store.Image(), w.alive()
 	for i, decided := range img.Topic("t").Partitions {
 		candidates := slices.Concat(decided.ISR, decided.ELR)
@@ -279,15 +277,16 @@ func (w *world) judge(committed *[partitions]record.Offset) {
 				w.Errorf("broker %d ends at %d, and all below %d is committed in %+v", b.id, s.Log.End(), committed[i], decided)
 			}
 			if _, epoch := p.Leader(); s.Leading && epoch == decided.LeaderEpoch &&
-				slices.ContainsFunc(candidates, func(id metadata.BrokerID) bool { return !s.InSync.Counts(id) }) {
-				w.Errorf("broker %d waits for %+v alone in %+v", b.id, s.InSync, decided)
+				slices.ContainsFunc(candidates, func(id metadata.BrokerID) bool { return !s.ISRState.InMaximalISR(id) }) {
+				w.Errorf("broker %d waits for %+v alone in %+v", b.id, s.ISRState, decided)
 			}
 		}
 	}
 }
 
-// watch judges after each event, when all brokers are at rest, until ctx ends or a fault is found.
-func (w *world) watch(ctx context.Context) {
+// monitorInvariants checks the invariants after each event, once the brokers are quiescent, until ctx is done or a
+// check fails.
+func (w *testCluster) monitorInvariants(ctx context.Context) {
 	var committed [partitions]record.Offset
 	for !w.Failed() {
 		select {
@@ -295,13 +294,13 @@ func (w *world) watch(ctx context.Context) {
 			return
 		case <-w.events:
 			synctest.Wait()
-			w.judge(&committed)
+			w.checkInvariants(&committed)
 		}
 	}
 }
 
-// alike tells whether all replicas have and show the same.
-func (w *world) alike() bool {
+// replicasMatch reports whether all replicas store and expose the same records.
+func (w *testCluster) replicasMatch() bool {
 	for i := range int32(partitions) {
 		for _, b := range w.alive() {
 			p, err := b.replicas.ByName("t", i)
@@ -316,7 +315,7 @@ func (w *world) alike() bool {
 	return true
 }
 
-func (w *world) check(h *history) {
+func (w *testCluster) check(h *history) {
 	acked := 0
 	for i := range int32(partitions) {
 		var one map[int64]string

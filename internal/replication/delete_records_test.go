@@ -14,15 +14,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// three starts three brokers, with a topic of one partition that all of them have, and returns the
-// partition's leader.
-func (w *world) three() *broker {
+// startThreeBrokers starts three brokers with one fully replicated partition and returns its leader.
+func (w *testCluster) startThreeBrokers() *broker {
 	w.Helper()
-	w.calm.Store(true)
+	w.lossless.Store(true)
 	for id := 1; id <= 3; id++ {
 		w.start(metadata.BrokerID(id), vfs.NewMem())
 	}
-	w.until("unfenced", func() bool {
+	w.waitFor("unfenced", func() bool {
 		n := 0
 		for b := range w.store.Image().Brokers() {
 			if !b.Fenced {
@@ -32,19 +31,19 @@ func (w *world) three() *broker {
 		return n == 3
 	})
 	w.create(w.alive()[0], 1, false)
-	w.until("whole", func() bool { return w.whole(1) })
-	time.Sleep(time.Second) // all know of it
+	w.waitFor("whole", func() bool { return w.fullyReplicated(1) })
+	time.Sleep(time.Second) // let the metadata propagate
 	return w.leader()
 }
 
-// again begins a new leader epoch of the same leader.
-func (w *world) again() {
+// bumpLeaderEpoch starts a new leader epoch with the same leader.
+func (w *testCluster) bumpLeaderEpoch() {
 	w.Helper()
 	w.lead(w.partition(0).Leader)
 }
 
-// lead begins a leader epoch of a broker.
-func (w *world) lead(id metadata.BrokerID) {
+// lead makes a broker the leader in a new epoch.
+func (w *testCluster) lead(id metadata.BrokerID) {
 	w.Helper()
 	c := protocol.NewPartitionChangeRecord()
 	c.PartitionId = 0
@@ -55,7 +54,7 @@ func (w *world) lead(id metadata.BrokerID) {
 	time.Sleep(time.Second)
 }
 
-func (w *world) leader() *broker {
+func (w *testCluster) leader() *broker {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.brokers[w.partition(0).Leader]
@@ -93,13 +92,12 @@ func (b *broker) commit(records []byte) replica.Appended {
 	return a
 }
 
-// TestDeletedRecordsStayDeleted: whoever leads next, no record shows again that a client was told is
-// deleted. A replica that can't be reached is waited for until it is fenced; when it is back, it isn't
-// in sync before it has deleted them, too.
+// TestDeletedRecordsStayDeleted checks that an acknowledged deletion survives any leader change. An unreachable
+// replica is awaited until it is fenced, and rejoins the ISR only after deleting the records too.
 func TestDeletedRecordsStayDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		leader := w.three()
+		w := newTestCluster(t, 1)
+		leader := w.startThreeBrokers()
 		leader.write(10)
 		remove := func(to record.Offset, patience time.Duration) (record.Offset, error) {
 			t.Helper()
@@ -122,7 +120,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 			t.Fatalf("low watermark %d, %v", low, err)
 		}
 		if took := time.Since(began); took > 100*time.Millisecond {
-			t.Errorf("replicas that answer were waited for %v", took)
+			t.Errorf("waited %v for responsive replicas", took)
 		}
 		starts(4, w.alive()...)
 
@@ -135,7 +133,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 		w.isolate(away.id)
 		low, err := remove(6, time.Second)
 		if low != 4 || !errors.Is(err, protocol.ErrRequestTimedOut) {
-			t.Errorf("low watermark %d, %v, while a living replica doesn't answer", low, err)
+			t.Errorf("low watermark %d, %v, while a live replica is unreachable", low, err)
 		}
 		began = time.Now()
 		if low, err := remove(7, time.Minute); low != 7 || err != nil {
@@ -154,12 +152,12 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 	})
 }
 
-// TestFollowersRememberADeletion: a follower that is killed right after the answer has the new start on disk. Of two
-// deletions in a row, the second one waits for its checkpoint.
-func TestFollowersRememberADeletion(t *testing.T) {
+// TestFollowersPersistLogStartOffset checks that a follower killed right after the response has the new log start
+// offset on disk. The second of two consecutive deletions waits for its checkpoint.
+func TestFollowersPersistLogStartOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		leader := w.three()
+		w := newTestCluster(t, 1)
+		leader := w.startThreeBrokers()
 		leader.write(10)
 		for _, to := range []record.Offset{4, 6} {
 			if _, err := leader.replica().DeleteRecords(to); err != nil {
@@ -177,12 +175,12 @@ func TestFollowersRememberADeletion(t *testing.T) {
 	})
 }
 
-// TestLogsPartAmongDeletedRecords: a former leader's last records were never committed, and the next leader has deleted
-// all up to their end, which lies inside one of its batches.
-func TestLogsPartAmongDeletedRecords(t *testing.T) {
+// TestDivergenceAmongDeletedRecords gives a former leader uncommitted records. The next leader deletes everything up
+// to their end, which is inside one of its batches.
+func TestDivergenceAmongDeletedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		former := w.three()
+		w := newTestCluster(t, 1)
+		former := w.startThreeBrokers()
 		former.write(5)
 		w.isolate(former.id)
 		appendTo := func(b *broker, records int) {
@@ -201,17 +199,16 @@ func TestLogsPartAmongDeletedRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.heal(former.id)
-		w.until("whole", func() bool { return w.whole(1) })
+		w.waitFor("whole", func() bool { return w.fullyReplicated(1) })
 	})
 }
 
-// TestAnEmptiedPartitionIsWholeAgain: retention removes all records, on each broker by itself, and then the followers
-// leave the ISR for a moment, as when they are fenced. They have to be in sync again though nothing is written: with one
-// replica in sync nobody may write.
-func TestAnEmptiedPartitionIsWholeAgain(t *testing.T) {
+// TestISRRecoversAfterRetentionEmptiesLog empties the log by retention on each broker and briefly removes the
+// followers from the ISR. They must rejoin without new writes, which an ISR of one would reject.
+func TestISRRecoversAfterRetentionEmptiesLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		leader := w.three()
+		w := newTestCluster(t, 1)
+		leader := w.startThreeBrokers()
 		leader.write(10)
 		time.Sleep(time.Second) // the followers know that all is committed
 		for _, b := range w.alive() {
@@ -219,7 +216,7 @@ func TestAnEmptiedPartitionIsWholeAgain(t *testing.T) {
 			cfg := log.Config()
 			cfg.Delete, cfg.RetentionAge = true, time.Millisecond
 			log.SetConfig(cfg)
-			if n, err := log.Retain(); n != 1 || err != nil || log.Start() != 10 {
+			if n, err := log.EnforceRetention(); n != 1 || err != nil || log.Start() != 10 {
 				t.Fatalf("broker %d removed %d segments, and its log starts at %d: %v", b.id, n, log.Start(), err)
 			}
 		}
@@ -229,6 +226,6 @@ func TestAnEmptiedPartitionIsWholeAgain(t *testing.T) {
 		if _, err := w.ProposeIn(t.Context(), 1, []metadata.Record{c}); err != nil {
 			t.Fatal(err)
 		}
-		w.until("whole", func() bool { return w.whole(1) })
+		w.waitFor("whole", func() bool { return w.fullyReplicated(1) })
 	})
 }

@@ -20,47 +20,47 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// firstPause is the rest after the first error; it grows to Limits.Backoff.
-const firstPause = 20 * time.Millisecond
+// initialBackoff is the backoff after the first error. It doubles up to Limits.Backoff.
+const initialBackoff = 20 * time.Millisecond
 
-// patience is how long a fetch may go without progress, in addition to its MaxWaitMs.
-const patience = 10 * time.Second
+// fetchTimeout is how long a fetch may go without progress, in addition to its MaxWaitMs.
+const fetchTimeout = 10 * time.Second
 
 // diskTimeout is how long replication waits for one log directory before it continues with the others.
 const diskTimeout = 100 * time.Millisecond
 
-// quietest bounds how long an idle leader waits: for Limits.Wait, and then twice as long each time.
-const quietest = 3
+// maxIdleDoublings bounds how often MaxWaitMs doubles, starting at Limits.Wait, while the leader is idle.
+const maxIdleDoublings = 3
 
-// fetcher follows one leader, with all partitions that it leads and this broker has a replica of. One
-// goroutine runs it: what else is at work for it, calls and truncations, tells it when it is done.
+// fetcher replicates all local partitions that one broker leads, like Kafka's ReplicaFetcherThread. It runs on one
+// goroutine; RPCs and truncations run in the background and signal it when they finish.
 type fetcher struct {
 	*Replication
-	tasks   *sync.WaitGroup // of Run
+	tasks   *sync.WaitGroup // goroutines that Run waits for
 	leader  metadata.BrokerID
 	log     *slog.Logger
 	watcher *replica.Watcher
-	// inbox is marked when something was put.
+	// inbox is marked when an assignment is submitted.
 	inbox *replica.Watch
 
 	disks commitlog.Isolator
 
-	mu    sync.Mutex
-	given []assignment
+	mu          sync.Mutex
+	assignments []assignment
 
-	by      map[partitionKey]*following
-	say     []*following // to be told to the leader, each at most once
-	session int32        // a new number for each
-	epoch   int32        // fetches of the session so far
-	poll    *call        // the fetch that waits; nil: there is none
-	tell    *call        // one that only says something
-	pause   time.Duration
-	until   time.Time // no fetch before
-	failing bool      // logged
-	idle    int       // answers without news since the last one with some; quietest at most
+	partitions    map[partitionKey]*fetchState
+	dirty         []*fetchState // partitions whose position goes into the next Fetch, without duplicates
+	session       int32         // fetch session ID, incremented for each new session
+	epoch         int32         // session epoch: fetches sent in this session
+	poll          *call         // in-flight long-poll Fetch, or nil
+	update        *call         // in-flight Fetch with MaxWaitMs=0, or nil
+	backoff       time.Duration
+	backoffUntil  time.Time // no fetch is sent before this time
+	failing       bool      // the current failure has been logged
+	idleResponses int       // consecutive empty responses, at most maxIdleDoublings
 }
 
-// assignment is a partition to follow in an epoch, or, with -1, not to follow any more.
+// assignment starts fetching a partition in an epoch, or stops fetching it if the epoch is -1.
 type assignment struct {
 	partition *replica.Partition
 	epoch     record.LeaderEpoch
@@ -73,42 +73,42 @@ type partitionKey struct {
 
 func keyOf(p *replica.Partition) partitionKey { return partitionKey{p.TopicID, p.Index} }
 
-// following is a partition that a fetcher follows.
-type following struct {
+// fetchState is a fetcher's state for one partition.
+type fetchState struct {
 	partition *replica.Partition
 	watch     *replica.Watch
 	epoch     record.LeaderEpoch
-	told      bool          // the leader knows how far it is, and hasn't answered
-	queued    bool          // in fetcher.say
+	reported  bool          // the leader has the current position and has not responded yet
+	queued    bool          // in fetcher.dirty
 	noSpace   bool          // paused for lack of disk space; see checkSpace
-	pause     time.Duration // after the last error, 0 without one
-	busy      atomic.Bool   // it is truncated, or rests, or waits for the throttle
+	backoff   time.Duration // backoff after the last error, or 0
+	busy      atomic.Bool   // truncating, backing off or throttled
 }
 
-// call is a fetch under way.
+// call is an in-flight Fetch request.
 type call struct {
-	session int32
-	cancel  context.CancelFunc
-	done    chan struct{}
-	answer  *protocol.FetchResponse
-	frame   *protocol.Frame // of the answer; nil: it has none
-	err     error
+	session  int32
+	cancel   context.CancelFunc
+	done     chan struct{}
+	response *protocol.FetchResponse
+	frame    *protocol.Frame // the frame that response aliases, or nil
+	err      error
 }
 
 func newFetcher(r *Replication, leader metadata.BrokerID, tasks *sync.WaitGroup) *fetcher {
 	f := &fetcher{
 		Replication: r, tasks: tasks, leader: leader, log: r.Logger.With("leader", leader),
-		watcher: replica.NewWatcher(), by: make(map[partitionKey]*following),
+		watcher: replica.NewWatcher(), partitions: make(map[partitionKey]*fetchState),
 		disks: commitlog.Isolator{Timeout: diskTimeout},
 	}
 	f.inbox = f.watcher.NewWatch(nil)
 	return f
 }
 
-// put hands in an assignment. It never waits.
-func (f *fetcher) put(a assignment) {
+// submit queues an assignment. It does not block.
+func (f *fetcher) submit(a assignment) {
 	f.mu.Lock()
-	f.given = append(f.given, a)
+	f.assignments = append(f.assignments, a)
 	f.mu.Unlock()
 	f.inbox.Mark()
 }
@@ -116,17 +116,17 @@ func (f *fetcher) put(a assignment) {
 // run fetches until ctx ends.
 func (f *fetcher) run(ctx context.Context) {
 	defer func() {
-		for _, of := range f.by {
-			of.partition.Unwatch(of.watch)
+		for _, fs := range f.partitions {
+			fs.partition.Unwatch(fs.watch)
 		}
 	}()
-	var moved []*replica.Watch
+	var marked []*replica.Watch
 	for ctx.Err() == nil {
-		f.assign()
-		moved = f.watcher.Take(moved[:0])
-		for _, wt := range moved {
-			if of, ok := wt.Tag.(*following); ok {
-				f.queue(of)
+		f.applyAssignments()
+		marked = f.watcher.Drain(marked[:0])
+		for _, wt := range marked {
+			if fs, ok := wt.Tag.(*fetchState); ok {
+				f.markDirty(fs)
 			}
 		}
 		f.send(ctx)
@@ -134,57 +134,56 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// assign takes in what was put.
-func (f *fetcher) assign() {
+// applyAssignments applies the submitted assignments.
+func (f *fetcher) applyAssignments() {
 	f.mu.Lock()
-	put := f.given
-	f.given = nil
+	pending := f.assignments
+	f.assignments = nil
 	f.mu.Unlock()
-	for _, a := range put {
+	for _, a := range pending {
 		key := keyOf(a.partition)
-		of := f.by[key]
-		if of != nil && (of.partition != a.partition || a.epoch < 0) {
-			if of.partition != a.partition && a.epoch < 0 {
-				continue // another replica of the same partition is followed by now
+		fs := f.partitions[key]
+		if fs != nil && (fs.partition != a.partition || a.epoch < 0) {
+			if fs.partition != a.partition && a.epoch < 0 {
+				continue // a newer replica of the same partition has replaced it
 			}
-			of.partition.Unwatch(of.watch)
-			delete(f.by, key)
-			of = nil
+			fs.partition.Unwatch(fs.watch)
+			delete(f.partitions, key)
+			fs = nil
 		}
 		if a.epoch < 0 {
 			continue
 		}
-		if of == nil {
-			of = &following{partition: a.partition, epoch: -1}
-			of.watch = f.watcher.NewWatch(of)
-			f.by[key] = of
-			a.partition.Watch(of.watch)
+		if fs == nil {
+			fs = &fetchState{partition: a.partition, epoch: -1}
+			fs.watch = f.watcher.NewWatch(fs)
+			f.partitions[key] = fs
+			a.partition.Watch(fs.watch)
 		}
-		if of.epoch != a.epoch { // whatever was told in an older epoch is void
-			of.epoch, of.told, of.pause = a.epoch, false, 0
+		if fs.epoch != a.epoch { // a position reported in an older epoch is void
+			fs.epoch, fs.reported, fs.backoff = a.epoch, false, 0
 		}
-		f.queue(of)
+		f.markDirty(fs)
 	}
 }
 
-// queue has the leader told how far a partition is, unless it knows.
-func (f *fetcher) queue(of *following) {
-	if !of.told && !of.queued {
-		of.queued = true
-		f.say = append(f.say, of)
+// markDirty schedules a partition's position for the next Fetch, unless the leader already has it.
+func (f *fetcher) markDirty(fs *fetchState) {
+	if !fs.reported && !fs.queued {
+		fs.queued = true
+		f.dirty = append(f.dirty, fs)
 	}
 }
 
-// send makes the fetches that can be made now: one that waits for news, and beside it one at a time that
-// only says something.
+// send starts a Fetch if possible. At most one long poll and one position update (MaxWaitMs=0) are in flight.
 func (f *fetcher) send(ctx context.Context) {
-	if f.epoch == math.MaxInt32 { // a busy follower gets there in days
-		f.restart(protocol.ErrFetchSessionIdNotFound)
+	if f.epoch == math.MaxInt32 { // a busy follower reaches this within days
+		f.restartSession(protocol.ErrFetchSessionIdNotFound)
 	}
-	if len(f.by) == 0 || time.Now().Before(f.until) {
+	if len(f.partitions) == 0 || time.Now().Before(f.backoffUntil) {
 		return
 	}
-	if f.poll != nil && (f.tell != nil || len(f.say) == 0) {
+	if f.poll != nil && (f.update != nil || len(f.dirty) == 0) {
 		return
 	}
 	m := protocol.NewFetchRequest()
@@ -192,7 +191,7 @@ func (f *fetcher) send(ctx context.Context) {
 		ReplicaId: int32(f.Store.Self()), ReplicaEpoch: f.Epoch(),
 	}
 	m.MaxBytes = clampResponseBytes(f.Limits.Bytes)
-	f.report(m)
+	f.addDirtyPartitions(m)
 	if f.poll != nil && len(m.Topics) == 0 {
 		return
 	}
@@ -202,59 +201,59 @@ func (f *fetcher) send(ctx context.Context) {
 	m.SessionId, m.SessionEpoch = f.session, f.epoch
 	f.epoch++
 	if f.poll == nil {
-		m.MinBytes, m.MaxWaitMs = 1, int32(f.Limits.Wait<<f.idle/time.Millisecond)
-		f.poll = f.call(ctx, m)
+		m.MinBytes, m.MaxWaitMs = 1, int32(f.Limits.Wait<<f.idleResponses/time.Millisecond)
+		f.poll = f.startFetch(ctx, m)
 	} else {
-		f.tell = f.call(ctx, m)
+		f.update = f.startFetch(ctx, m)
 	}
 }
 
-// report writes down how far the partitions are that the leader is to be told of.
-func (f *fetcher) report(m *protocol.FetchRequest) {
-	for _, of := range f.say {
-		of.queued = false
-		if of.busy.Load() || of.told || f.by[keyOf(of.partition)] != of {
+// addDirtyPartitions adds the positions of the dirty partitions to m.
+func (f *fetcher) addDirtyPartitions(m *protocol.FetchRequest) {
+	for _, fs := range f.dirty {
+		fs.queued = false
+		if fs.busy.Load() || fs.reported || f.partitions[keyOf(fs.partition)] != fs {
 			continue
 		}
-		at, ready := f.nextPosition(of)
+		at, ready := f.nextPosition(fs)
 		if !ready {
 			continue
 		}
-		of.told = true
+		fs.reported = true
 		p := protocol.FetchRequestFetchPartition{
-			Partition: of.partition.Index, CurrentLeaderEpoch: int32(of.epoch),
+			Partition: fs.partition.Index, CurrentLeaderEpoch: int32(fs.epoch),
 			FetchOffset: int64(at.Offset), LastFetchedEpoch: int32(at.LastEpoch),
 			LogStartOffset: int64(at.LogStart), PartitionMaxBytes: max(f.Limits.PartitionBytes, 1),
 			HighWatermark: int64(at.HighWatermark),
 			CompactedTo:   int64(at.CompactedTo), CompactedEpoch: int32(at.CompactedEpoch),
 		}
-		if of.noSpace {
+		if fs.noSpace {
 			p.PartitionMaxBytes = 0
 		}
-		if n := len(m.Topics); n > 0 && m.Topics[n-1].TopicId == of.partition.TopicID {
+		if n := len(m.Topics); n > 0 && m.Topics[n-1].TopicId == fs.partition.TopicID {
 			m.Topics[n-1].Partitions = append(m.Topics[n-1].Partitions, p)
 			continue
 		}
 		m.Topics = append(m.Topics, protocol.FetchRequestFetchTopic{
-			TopicId:    of.partition.TopicID,
+			TopicId:    fs.partition.TopicID,
 			Partitions: []protocol.FetchRequestFetchPartition{p},
 		})
 	}
-	clear(f.say)
-	f.say = f.say[:0]
+	clear(f.dirty)
+	f.dirty = f.dirty[:0]
 }
 
 // nextPosition returns the position from which a partition is fetched, and reports whether it can
 // be fetched now. If not, its watch is marked when that may have changed.
-func (f *fetcher) nextPosition(of *following) (isr.FetchPosition, bool) {
-	if of.partition.Suspended() {
-		of.busy.Store(true)
-		time.AfterFunc(max(f.Limits.Backoff, diskTimeout), of.again)
+func (f *fetcher) nextPosition(fs *fetchState) (isr.FetchPosition, bool) {
+	if fs.partition.Suspended() {
+		fs.busy.Store(true)
+		time.AfterFunc(max(f.Limits.Backoff, diskTimeout), fs.resume)
 		return isr.FetchPosition{}, false
 	}
-	next, _, ok := commitlog.Isolate(&f.disks, of.partition.Health(), of.watch, readPosition,
-		localReplica{of.partition, of.epoch, f.Store.Self()})
-	if !ok || next.throttled && f.throttled(of) {
+	next, _, ok := commitlog.Isolate(&f.disks, fs.partition.Health(), fs.watch, readPosition,
+		localReplica{fs.partition, fs.epoch, f.Store.Self()})
+	if !ok || next.throttled && f.delayIfThrottled(fs) {
 		return isr.FetchPosition{}, false
 	}
 	return next.at, next.ready
@@ -275,84 +274,84 @@ type position struct {
 
 // readPosition may block on the replica's disk.
 func readPosition(r localReplica) position {
-	_, throttled := replica.Feed{Partition: r.partition}.Throttled(r.broker)
+	_, throttled := replica.Feed{Partition: r.partition}.ReplicationThrottle(r.broker)
 	at, ready, err := r.partition.NextFetch(r.epoch)
 	return position{at, ready && err == nil, throttled}
 }
 
-// call sends a fetch.
-func (f *fetcher) call(ctx context.Context, m *protocol.FetchRequest) *call {
-	ctx, cancel := rpc.WithProgressTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+patience)
+// startFetch sends a Fetch request in the background.
+func (f *fetcher) startFetch(ctx context.Context, m *protocol.FetchRequest) *call {
+	ctx, cancel := rpc.WithProgressTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+fetchTimeout)
 	c := &call{session: f.session, cancel: cancel, done: make(chan struct{})}
 	f.tasks.Go(func() {
 		defer close(c.done)
 		defer cancel()
-		answer, err := f.Nodes.Call(ctx, f.leader, m)
+		response, err := f.Nodes.Call(ctx, f.leader, m)
 		if c.err = err; err == nil {
-			c.answer, c.frame = answer.Message.(*protocol.FetchResponse), answer.Frame
+			c.response, c.frame = response.Message.(*protocol.FetchResponse), response.Frame
 		}
 	})
 	return c
 }
 
-// wait returns when there is something to do.
+// wait blocks until there is work, and handles a completed Fetch.
 func (f *fetcher) wait(ctx context.Context) {
-	var rest <-chan time.Time
-	if d := time.Until(f.until); d > 0 {
-		rest = time.After(d)
+	var retry <-chan time.Time
+	if d := time.Until(f.backoffUntil); d > 0 {
+		retry = time.After(d)
 	}
 	select {
 	case <-ctx.Done():
 	case <-f.watcher.C:
-	case <-rest:
-	case <-done(f.poll):
+	case <-retry:
+	case <-doneChan(f.poll):
 		c := f.poll
 		f.poll = nil
-		f.take(ctx, c)
-	case <-done(f.tell):
-		c := f.tell
-		f.tell = nil
-		f.take(ctx, c)
+		f.handleResponse(ctx, c)
+	case <-doneChan(f.update):
+		c := f.update
+		f.update = nil
+		f.handleResponse(ctx, c)
 	}
 }
 
-func done(c *call) <-chan struct{} {
+func doneChan(c *call) <-chan struct{} {
 	if c == nil {
 		return nil
 	}
 	return c.done
 }
 
-// take takes in what became of a fetch. After an error nobody knows what the leader was told, so
-// another session begins.
-func (f *fetcher) take(ctx context.Context, c *call) {
+// handleResponse processes a completed Fetch. After an error it is unknown which positions the leader received, so
+// it starts a new session.
+func (f *fetcher) handleResponse(ctx context.Context, c *call) {
 	err := c.err
-	if err == nil && c.answer.ErrorCode != 0 {
-		err = protocol.Error(c.answer.ErrorCode)
+	if err == nil && c.response.ErrorCode != 0 {
+		err = protocol.Error(c.response.ErrorCode)
 	}
 	if c.session != f.session || ctx.Err() != nil {
 		return
 	}
 	if err != nil {
-		f.restart(err)
+		f.restartSession(err)
 		return
 	}
-	f.pause = 0
+	f.backoff = 0
 	if f.failing {
 		f.failing = false
-		f.log.Info("the leader answers again")
+		f.log.Info("fetch from leader recovered")
 	}
-	if f.idle = min(f.idle+1, quietest); len(c.answer.Responses) > 0 {
-		f.idle = 0
+	if f.idleResponses = min(f.idleResponses+1, maxIdleDoublings); len(c.response.Responses) > 0 {
+		f.idleResponses = 0
 	}
-	for i := range c.answer.Responses {
-		t := &c.answer.Responses[i]
+	for i := range c.response.Responses {
+		t := &c.response.Responses[i]
 		for j := range t.Partitions {
-			of := f.by[partitionKey{t.TopicId, t.Partitions[j].PartitionIndex}]
-			if of != nil && of.told && int32(of.epoch) == t.Partitions[j].CurrentLeader.LeaderEpoch {
-				of.told = false
-				f.apply(of, &t.Partitions[j], c.frame)
-				f.queue(of)
+			fs := f.partitions[partitionKey{t.TopicId, t.Partitions[j].PartitionIndex}]
+			if fs != nil && fs.reported && int32(fs.epoch) == t.Partitions[j].CurrentLeader.LeaderEpoch {
+				fs.reported = false
+				f.handlePartition(fs, &t.Partitions[j], c.frame)
+				f.markDirty(fs)
 			}
 		}
 	}
@@ -361,63 +360,63 @@ func (f *fetcher) take(ctx context.Context, c *call) {
 	}
 }
 
-// restart begins another session after a rest.
-func (f *fetcher) restart(err error) {
-	f.log.Debug("another session with a leader begins", "session", f.session, "error", err)
+// restartSession starts a new fetch session, after a backoff unless the leader only lost the session.
+func (f *fetcher) restartSession(err error) {
+	f.log.Debug("restarting fetch session", "session", f.session, "error", err)
 	if !errors.Is(err, protocol.ErrFetchSessionIdNotFound) {
-		f.pause = min(max(2*f.pause, firstPause), max(f.Limits.Backoff, firstPause))
-		f.until = time.Now().Add(f.pause)
+		f.backoff = min(max(2*f.backoff, initialBackoff), max(f.Limits.Backoff, initialBackoff))
+		f.backoffUntil = time.Now().Add(f.backoff)
 		if !f.failing {
 			f.failing = true
-			f.log.Warn("a leader doesn't answer: its partitions aren't followed", "error", err)
+			f.log.Warn("fetch from leader failed; retrying", "error", err)
 		}
 	}
 	f.epoch = 0
-	for _, c := range [...]*call{f.poll, f.tell} {
+	for _, c := range [...]*call{f.poll, f.update} {
 		if c != nil {
 			c.cancel()
 		}
 	}
-	f.poll, f.tell = nil, nil
-	for _, of := range f.by {
-		of.told = false
-		f.queue(of)
+	f.poll, f.update = nil, nil
+	for _, fs := range f.partitions {
+		fs.reported = false
+		f.markDirty(fs)
 	}
 }
 
-// apply takes in what the leader says of a partition, in a frame.
-func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, frame *protocol.Frame) {
-	p, epoch := of.partition, of.epoch
-	code := protocol.Error(a.ErrorCode)
-	switch isr.StepAfter(code, record.Offset(a.LogStartOffset),
-		record.Offset(a.DivergingEpoch.EndOffset)) {
-	case isr.BeginAgain:
-		f.beginAgain(of, record.Offset(a.LogStartOffset))
+// handlePartition applies one partition of a fetch response. data aliases frame.
+func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePartitionData, frame *protocol.Frame) {
+	p, epoch := fs.partition, fs.epoch
+	code := protocol.Error(data.ErrorCode)
+	switch isr.NextStep(code, record.Offset(data.LogStartOffset),
+		record.Offset(data.DivergingEpoch.EndOffset)) {
+	case isr.StepTruncateFully:
+		f.truncateFully(fs, record.Offset(data.LogStartOffset))
 		return
-	case isr.Pause:
-		f.rest(of, code)
+	case isr.StepBackoff:
+		f.backOffPartition(fs, code)
 		return
-	case isr.Truncate:
-		part := isr.EpochEnd{
-			Epoch: record.LeaderEpoch(a.DivergingEpoch.Epoch),
-			End:   record.Offset(a.DivergingEpoch.EndOffset),
+	case isr.StepTruncate:
+		diverging := isr.EpochEnd{
+			Epoch: record.LeaderEpoch(data.DivergingEpoch.Epoch),
+			End:   record.Offset(data.DivergingEpoch.EndOffset),
 		}
-		f.cut(of, func() error { return f.truncate(p, epoch, part) })
+		f.truncateAsync(fs, func() error { return f.truncate(p, epoch, diverging) })
 		return
 	}
-	fetched := replica.Fetched{
-		HighWatermark: record.Offset(a.HighWatermark), LogStart: record.Offset(a.LogStartOffset),
-		Compaction: compactionOf(a),
+	fetched := replica.FetchedData{
+		HighWatermark: record.Offset(data.HighWatermark), LogStart: record.Offset(data.LogStartOffset),
+		Compaction: compactionOf(data),
 	}
-	if len(a.Records) > 0 {
-		fetched.Records, fetched.Frame = a.Records[0].Bytes, frame
+	if len(data.Records) > 0 {
+		fetched.Records, fetched.Frame = data.Records[0].Bytes, frame
 	}
 	if fetched.Frame != nil {
 		frame.Retain() // for appendFetched
 	}
 	// If the disk is blocked, the result is dropped. The next fetch starts wherever the log then ends.
-	res, late, ok := commitlog.Isolate(&f.disks, p.Health(), of.watch, appendFetched, appendRequest{
-		localReplica{p, epoch, f.Store.Self()}, fetched, a.LeaderLogBytes, of.noSpace, &f.Throttles,
+	res, late, ok := commitlog.Isolate(&f.disks, p.Health(), fs.watch, appendFetched, appendRequest{
+		localReplica{p, epoch, f.Store.Self()}, fetched, data.LeaderLogBytes, fs.noSpace, &f.Throttles,
 	})
 	if !ok {
 		if late == nil && fetched.Frame != nil {
@@ -425,34 +424,34 @@ func (f *fetcher) apply(of *following, a *protocol.FetchResponsePartitionData, f
 		}
 		return
 	}
-	of.noSpace = res.paused
+	fs.noSpace = res.paused
 	switch err := res.err; {
 	case err == nil:
-		of.pause = 0
+		fs.backoff = 0
 	case res.rejected:
-		f.rest(of, err)
+		f.backOffPartition(fs, err)
 	case errors.Is(err, replica.ErrCompactionChanged):
-		f.inheritAndAppend(of, fetched)
-	case errors.Is(err, replica.ErrParted):
-		f.beginAgain(of, fetched.LogStart)
+		f.inheritAndAppend(fs, fetched)
+	case errors.Is(err, replica.ErrLogDiverged):
+		f.truncateFully(fs, fetched.LogStart)
 	default:
-		f.rest(of, err)
+		f.backOffPartition(fs, err)
 	}
 }
 
 // appendRequest is one partition's part of a fetch response.
 type appendRequest struct {
 	localReplica
-	fetched     replica.Fetched // holds a reference to its Frame
-	leaderBytes int64           // FetchResponsePartitionData.LeaderLogBytes
-	paused      bool            // following.noSpace
+	fetched     replica.FetchedData // holds a reference to its Frame
+	leaderBytes int64               // FetchResponsePartitionData.LeaderLogBytes
+	paused      bool                // fetchState.noSpace
 	throttles   *Throttles
 }
 
 type appendResult struct {
 	err      error
 	rejected bool // for lack of space
-	paused   bool // the new value of following.noSpace
+	paused   bool // the new value of fetchState.noSpace
 }
 
 // appendFetched writes fetched records if there is space. It may block on the replica's disk.
@@ -467,91 +466,91 @@ func appendFetched(r appendRequest) appendResult {
 	}
 	if size > 0 {
 		p.Traffic.ReplicaBytesIn.Add(size)
-		if counts, waits := (replica.Feed{Partition: p}).Throttled(r.broker); counts {
-			charge(&r.throttles.Following, size, waits)
+		if charged, enforced := (replica.Feed{Partition: p}).ReplicationThrottle(r.broker); charged {
+			charge(&r.throttles.Follower, size, enforced)
 		}
 	}
 	return appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}
 }
 
-// beginAgain has a partition drop all that it has, and go on at its leader's log start offset.
-func (f *fetcher) beginAgain(of *following, start record.Offset) {
-	p, epoch := of.partition, of.epoch
-	f.log.Warn("a replica begins anew where its leader's log does", "topic", p.Topic, "partition", p.Index, "offset", start)
-	f.cut(of, func() error { return p.BeginAgain(epoch, start) })
+// truncateFully deletes a partition's records and restarts its log at the leader's log start offset.
+func (f *fetcher) truncateFully(fs *fetchState, start record.Offset) {
+	p, epoch := fs.partition, fs.epoch
+	f.log.Warn("truncating log fully and restarting at leader's log start offset", "topic", p.Topic, "partition", p.Index, "offset", start)
+	f.truncateAsync(fs, func() error { return p.TruncateFullyAndStartAt(epoch, start) })
 }
 
-func compactionOf(a *protocol.FetchResponsePartitionData) replica.CompactionState {
+func compactionOf(data *protocol.FetchResponsePartitionData) replica.CompactionState {
 	return replica.CompactionState{
-		CompactedTo: record.Offset(a.CompactedTo), Epoch: record.LeaderEpoch(a.CompactedEpoch),
-		PurgedTo: record.Offset(a.PurgedTo),
+		CompactedTo: record.Offset(data.CompactedTo), Epoch: record.LeaderEpoch(data.CompactedEpoch),
+		PurgedTo: record.Offset(data.PurgedTo),
 	}
 }
 
 // inheritAndAppend stores the leader's compaction state and then appends, without blocking other partitions.
 // It keeps the records because the state may have changed again by the next fetch.
-func (f *fetcher) inheritAndAppend(of *following, fetched replica.Fetched) {
-	p, epoch := of.partition, of.epoch
+func (f *fetcher) inheritAndAppend(fs *fetchState, fetched replica.FetchedData) {
+	p, epoch := fs.partition, fs.epoch
 	fetched.Records, fetched.Frame = bytes.Clone(fetched.Records), nil
-	of.busy.Store(true)
+	fs.busy.Store(true)
 	f.tasks.Go(func() {
 		if err := replica.InheritCompaction(p, epoch, fetched.Compaction); err != nil {
 			f.log.Warn("failed to store compaction state", "topic", p.Topic, "partition", p.Index, "error", err)
-			time.AfterFunc(f.Limits.Backoff, of.again)
+			time.AfterFunc(f.Limits.Backoff, fs.resume)
 			return
 		}
-		_ = p.AppendAsFollower(epoch, fetched) // an error recurs with the next fetch, where apply handles it
-		of.again()
+		_ = p.AppendAsFollower(epoch, fetched) // an error recurs with the next fetch, where handlePartition handles it
+		fs.resume()
 	})
 }
 
-// truncate drops what the leader hasn't. Only records are worth a line: often it is just an epoch in which this
-// broker led and wrote nothing.
-func (f *fetcher) truncate(p *replica.Partition, epoch record.LeaderEpoch, part isr.EpochEnd) error {
+// truncate removes the diverging suffix of a log. It logs only if records were removed; often the suffix is just an
+// epoch in which this broker led without writing.
+func (f *fetcher) truncate(p *replica.Partition, epoch record.LeaderEpoch, diverging isr.EpochEnd) error {
 	log := p.Log()
 	if log == nil { // quarantined since the response arrived
 		return nil
 	}
 	end := log.End()
-	err := p.TruncateDiverging(epoch, part)
-	if left := log.End(); left < end {
-		f.log.Info("a replica dropped records that its leader hasn't", "topic", p.Topic, "partition", p.Index,
-			"epoch", part.Epoch, "from", left, "end", end)
+	err := p.TruncateDiverging(epoch, diverging)
+	if newEnd := log.End(); newEnd < end {
+		f.log.Info("truncated log after divergence from leader", "topic", p.Topic, "partition", p.Index,
+			"epoch", diverging.Epoch, "from", newEnd, "end", end)
 	}
 	return err
 }
 
-// cut truncates a partition, which waits for the disk, while the others go on.
-func (f *fetcher) cut(of *following, do func() error) {
-	of.busy.Store(true)
+// truncateAsync runs a truncation in the background, so that its disk I/O does not block other partitions.
+func (f *fetcher) truncateAsync(fs *fetchState, truncate func() error) {
+	fs.busy.Store(true)
 	f.tasks.Go(func() {
-		if err := do(); err != nil {
-			f.log.Warn("a replica could not be truncated", "topic", of.partition.Topic,
-				"partition", of.partition.Index, "error", err)
-			time.AfterFunc(f.Limits.Backoff, of.again)
+		if err := truncate(); err != nil {
+			f.log.Warn("failed to truncate log", "topic", fs.partition.Topic,
+				"partition", fs.partition.Index, "error", err)
+			time.AfterFunc(f.Limits.Backoff, fs.resume)
 			return
 		}
-		of.again()
+		fs.resume()
 	})
 }
 
-// again has the partition looked at once more.
-func (of *following) again() {
-	of.busy.Store(false)
-	of.watch.Mark()
+// resume makes the partition eligible for fetching again.
+func (fs *fetchState) resume() {
+	fs.busy.Store(false)
+	fs.watch.Mark()
 }
 
-// rest lets a partition be for a while after an error. The others go on (KAFKA-7414).
-func (f *fetcher) rest(of *following, err error) {
-	before := of.pause
-	of.pause = min(max(2*of.pause, firstPause), max(f.Limits.Backoff, firstPause))
+// backOffPartition suspends a partition after an error. Other partitions continue (KAFKA-7414).
+func (f *fetcher) backOffPartition(fs *fetchState, err error) {
+	before := fs.backoff
+	fs.backoff = min(max(2*fs.backoff, initialBackoff), max(f.Limits.Backoff, initialBackoff))
 	level := slog.LevelDebug
-	lacksSpace := of.noSpace || errors.Is(err, commitlog.ErrReclaiming)           // logged by the disk monitor
-	if !lacksSpace && before < f.Limits.Backoff && of.pause == f.Limits.Backoff { // once: it doesn't pass by itself
+	lacksSpace := fs.noSpace || errors.Is(err, commitlog.ErrReclaiming)             // logged by the disk monitor
+	if !lacksSpace && before < f.Limits.Backoff && fs.backoff == f.Limits.Backoff { // warn once, when the error looks persistent
 		level = slog.LevelWarn
 	}
-	f.log.Log(context.Background(), level, "a partition can't be followed now", "topic",
-		of.partition.Topic, "partition", of.partition.Index, "epoch", of.epoch, "error", err)
-	of.busy.Store(true)
-	time.AfterFunc(of.pause, of.again)
+	f.log.Log(context.Background(), level, "partition fetch failed; backing off", "topic",
+		fs.partition.Topic, "partition", fs.partition.Index, "epoch", fs.epoch, "error", err)
+	fs.busy.Store(true)
+	time.AfterFunc(fs.backoff, fs.resume)
 }

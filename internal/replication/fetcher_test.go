@@ -17,14 +17,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// pupil is broker 1 with two partitions, which broker 2 leads in epoch 3. Its fetcher is told what the
-// leader answers.
-type pupil struct {
+// fetcherFixture is broker 1 with two partitions that broker 2 leads in epoch 3. Tests pass responses directly to
+// its fetcher.
+type fetcherFixture struct {
 	*testing.T
 	*fetcher
 }
 
-func newPupil(t *testing.T) *pupil {
+func newFetcherFixture(t *testing.T) *fetcherFixture {
 	logger := slog.New(slog.DiscardHandler)
 	dirs, err := commitlog.OpenDirs(vfs.NewVolatile(), commitlog.DirsOptions{
 		Paths: []string{"/d"}, NodeID: 1, Logger: logger,
@@ -55,7 +55,7 @@ func newPupil(t *testing.T) *pupil {
 		t.Fatal(err)
 	}
 	replicas.Apply(metadata.Empty(), next, delta)
-	if err := replicas.Settle(t.Context()); err != nil {
+	if err := replicas.AwaitReconciled(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	f := newFetcher(New(Options{
@@ -66,34 +66,36 @@ func newPupil(t *testing.T) *pupil {
 		if err != nil {
 			t.Fatal(err)
 		}
-		f.put(assignment{p, 3})
+		f.submit(assignment{p, 3})
 	}
-	f.assign()
+	f.applyAssignments()
 	t.Cleanup(func() {
 		cancel()
 		tasks.Wait()
 		_ = dirs.Close()
 	})
-	return &pupil{t, f}
+	return &fetcherFixture{t, f}
 }
 
-func (s *pupil) of(index int32) *following { return s.by[partitionKey{protocol.UUID{1}, index}] }
+func (s *fetcherFixture) stateOf(index int32) *fetchState {
+	return s.partitions[partitionKey{protocol.UUID{1}, index}]
+}
 
-// told is the leader's answer to a fetch that named the partitions.
-func (s *pupil) told(answers ...protocol.FetchResponsePartitionData) {
-	for _, a := range answers {
-		s.of(a.PartitionIndex).told = true
+// deliver passes the fetcher a response with the given partitions.
+func (s *fetcherFixture) deliver(partitions ...protocol.FetchResponsePartitionData) {
+	for _, a := range partitions {
+		s.stateOf(a.PartitionIndex).reported = true
 	}
 	resp := protocol.NewFetchResponse()
 	resp.Responses = []protocol.FetchResponseFetchableTopicResponse{{
-		TopicId: protocol.UUID{1}, Partitions: answers,
+		TopicId: protocol.UUID{1}, Partitions: partitions,
 	}}
-	s.take(s.Context(), &call{session: s.session, answer: resp})
+	s.handleResponse(s.Context(), &call{session: s.session, response: resp})
 	synctest.Wait()
 }
 
-// says is what the leader says of a partition in epoch 3.
-func says(index int32, records []byte, highWatermark int64) protocol.FetchResponsePartitionData {
+// partitionData returns the leader's response for a partition in epoch 3.
+func partitionData(index int32, records []byte, highWatermark int64) protocol.FetchResponsePartitionData {
 	a := protocol.FetchResponsePartitionData{}
 	a.Default()
 	a.PartitionIndex, a.HighWatermark, a.LogStartOffset = index, highWatermark, 0
@@ -115,64 +117,64 @@ func batch(n int, at record.Offset, epoch record.LeaderEpoch) []byte {
 	return out
 }
 
-func (s *pupil) want(index int32, end, highWatermark record.Offset) {
+func (s *fetcherFixture) want(index int32, end, highWatermark record.Offset) {
 	s.Helper()
-	p := s.of(index).partition
+	p := s.stateOf(index).partition
 	if got := p.Log().End(); got != end || p.HighWatermark() != highWatermark {
 		s.Errorf("partition %d ends at %d, high watermark %d, want %d and %d", index, got,
 			p.HighWatermark(), end, highWatermark)
 	}
 }
 
-func inClass(t *testing.T, test func(s *pupil)) {
-	synctest.Test(t, func(t *testing.T) { test(newPupil(t)) })
+func withFetcher(t *testing.T, test func(s *fetcherFixture)) {
+	synctest.Test(t, func(t *testing.T) { test(newFetcherFixture(t)) })
 }
 
-// TestKafka14704: where the logs part comes before the high watermark of the same answer, which may lie
-// beyond that point.
+// TestKafka14704 checks that divergence takes precedence over the high watermark in the same response, which may be
+// beyond the diverging offset.
 func TestKafka14704(t *testing.T) {
-	inClass(t, func(s *pupil) {
-		s.told(says(0, append(batch(5, 0, 1), batch(5, 5, 2)...), 3))
+	withFetcher(t, func(s *fetcherFixture) {
+		s.deliver(partitionData(0, append(batch(5, 0, 1), batch(5, 5, 2)...), 3))
 		s.want(0, 10, 3)
-		a := says(0, nil, 9)
+		a := partitionData(0, nil, 9)
 		a.DivergingEpoch = protocol.FetchResponseEpochEndOffset{Epoch: 1, EndOffset: 5}
-		s.told(a)
+		s.deliver(a)
 		s.want(0, 5, 3)
 	})
 }
 
-// TestKafka18991: an answer that was made for an older epoch is dropped, whatever it says.
+// TestKafka18991 checks that a response for an older epoch is discarded.
 func TestKafka18991(t *testing.T) {
-	inClass(t, func(s *pupil) {
-		s.told(says(0, batch(5, 0, 1), 5))
-		a := says(0, nil, 0)
+	withFetcher(t, func(s *fetcherFixture) {
+		s.deliver(partitionData(0, batch(5, 0, 1), 5))
+		a := partitionData(0, nil, 0)
 		a.CurrentLeader.LeaderEpoch = 2
 		a.DivergingEpoch = protocol.FetchResponseEpochEndOffset{Epoch: 0, EndOffset: 0}
-		s.told(a)
+		s.deliver(a)
 		s.want(0, 5, 5)
 	})
 }
 
-// TestKafka7414: what is wrong with one partition holds up no other. One that the leader has nothing of
-// begins where the leader's log does.
+// TestKafka7414 checks that an error on one partition does not block the others, and that an out-of-range follower
+// restarts at the leader's log start offset.
 func TestKafka7414(t *testing.T) {
-	inClass(t, func(s *pupil) {
+	withFetcher(t, func(s *fetcherFixture) {
 		broken := batch(5, 0, 3)
 		broken[len(broken)-1] ^= 1
-		s.told(says(0, broken, 5), says(1, batch(5, 0, 3), 4))
+		s.deliver(partitionData(0, broken, 5), partitionData(1, batch(5, 0, 3), 4))
 		s.want(0, 0, 0)
 		s.want(1, 5, 4)
-		if !s.of(0).busy.Load() || s.of(1).busy.Load() {
+		if !s.stateOf(0).busy.Load() || s.stateOf(1).busy.Load() {
 			t.Error("the partition with the error doesn't rest, or the other one does")
 		}
 		time.Sleep(time.Second)
-		a := says(0, nil, 0)
+		a := partitionData(0, nil, 0)
 		a.ErrorCode, a.LogStartOffset = int16(protocol.ErrOffsetOutOfRange), 70
-		s.told(a, says(1, batch(1, 5, 3), 6))
+		s.deliver(a, partitionData(1, batch(1, 5, 3), 6))
 		s.want(0, 70, 70)
 		s.want(1, 6, 6)
-		if s.of(0).busy.Load() {
-			t.Error("the partition is still cut")
+		if s.stateOf(0).busy.Load() {
+			t.Error("partition is still truncating")
 		}
 	})
 }

@@ -8,9 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// logInfo answers GetReplicaLogInfo: the active controller looks for the longest log among replicas that
-// aren't in sync.
-func (r *Replication) logInfo(_ context.Context, _ metadata.BrokerID,
+// handleGetReplicaLogInfo serves GetReplicaLogInfo, which the active controller uses to find the longest log among
+// replicas outside the ISR.
+func (r *Replication) handleGetReplicaLogInfo(_ context.Context, _ metadata.BrokerID,
 	m protocol.Message,
 ) (protocol.Message, error) {
 	r.sessions.mu.Lock()

@@ -1,27 +1,20 @@
-// Package replication keeps this broker's replicas and those of other brokers alike: it fetches for the
-// partitions that others lead, answers the fetches of their followers, and proposes who is in sync.
+// Package replication moves records between brokers. It fetches the partitions that other brokers lead, serves the
+// fetches of this broker's followers, and sends ISR changes to the controller.
 //
-// Its main type is Replication. What is true of one partition is decided in package replica; this one
-// moves it between brokers. The invariant: whatever comes from another broker is taken in only in the
-// leader epoch that it was asked in.
+// The main type is Replication. Per-partition decisions are made in package replica. The invariant is that data from
+// another broker is applied only in the leader epoch in which it was requested.
 //
-// A follower and its leader speak by turns, one partition at a time. A fetch says how far the follower
-// is; the leader answers once there is something to say, and then not again before the follower has
-// said how far it is now. So a fetch names only partitions that moved, and an idle one costs nothing:
+// Follower and leader take turns on each partition. The follower reports its fetch position; the leader responds
+// once it has something to send, and then not again until the follower reports a new position. A Fetch therefore
+// lists only the partitions that changed, and idle partitions cost nothing:
 //
-//	follower                                                            leader
-//	   │  Fetch, with a time to wait: partitions 1, 2 and 3 are at ...    │
-//	   ├─────────────────────────────────────────────────────────────────▶│ notes it
-//	   │                           records of 2 from there on             │ something comes
-//	   │◀─────────────────────────────────────────────────────────────────┤
-//	   │  Fetch, with a time to wait: 2 is at ...                         │
-//	   ├─────────────────────────────────────────────────────────────────▶│ waits
-//	   │  Fetch, without waiting: now 4 is at ...                         │
-//	   ├─────────────────────────────────────────────────────────────────▶│ notes it
-//	   │                           4 diverges, 1 has another start        │
-//	   │◀─────────────────────────────────────────────────────────────────┤
+//	follower -> leader  Fetch (long poll): positions of partitions 1, 2 and 3
+//	follower <- leader  records of partition 2, once they are appended
+//	follower -> leader  Fetch (long poll): new position of partition 2
+//	follower -> leader  Fetch (MaxWaitMs=0): position of partition 4
+//	follower <- leader  partition 4 diverges; partition 1 has a new log start offset
 //
-// When an answer is lost the follower begins another session, and says all of it again.
+// If a response is lost, the follower starts a new session and reports all positions again.
 package replication
 
 import (
@@ -39,25 +32,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// Options are what New needs.
+// Options configures New.
 type Options struct {
 	Store *metadata.Store
-	// Nodes asks leaders for records.
+	// Nodes sends Fetch requests to leaders.
 	Nodes rpc.Caller
-	// Epoch is the epoch in which this broker is registered.
+	// Epoch returns this broker's current broker epoch.
 	Epoch func() int64
-	// AlterPartition proposes ISRs to the active controller, once. After an error other than
-	// rpc.ErrUnreachable nobody knows what became of them.
+	// AlterPartition sends one request to the active controller, without retries. After an error other than
+	// rpc.ErrUnreachable the outcome is unknown.
 	AlterPartition func(context.Context, *protocol.AlterPartitionRequest) (
 		*protocol.AlterPartitionResponse, error)
 	Limits Limits
 	Logger *slog.Logger
 }
 
-// Limits bound what a follower asks for at a time.
+// Limits holds the follower's fetch settings.
 type Limits struct {
-	Wait           time.Duration // replica.fetch.wait.max.ms: how long a leader waits for news
-	Backoff        time.Duration // replica.fetch.backoff.ms: the longest rest after an error
+	Wait           time.Duration // replica.fetch.wait.max.ms
+	Backoff        time.Duration // replica.fetch.backoff.ms: the maximum backoff after an error
 	PartitionBytes int32         // replica.fetch.max.bytes
 	Bytes          int32         // replica.fetch.response.max.bytes
 }
@@ -66,35 +59,35 @@ type Limits struct {
 type Replication struct {
 	Options
 
-	turned   turned
-	sessions sessions
+	roleChanges roleChanges
+	sessions    sessions
 	// proposers is set by Run before it accepts fetches, and not modified afterwards.
 	proposers map[*commitlog.DirHealth]*proposer
 
-	Counts
+	Counters
 	Throttles
 }
 
-// Counts are for metrics.
-type Counts struct {
-	Shrinks, Expands atomic.Int64 // changes of ISRs that this broker proposed with success
+// Counters holds the replication metrics.
+type Counters struct {
+	Shrinks, Expands atomic.Int64 // accepted ISR changes proposed by this broker
 }
 
-// New returns a Replication that answers nobody before Run.
+// New returns a Replication. It rejects fetches until Run is called.
 func New(o Options) *Replication {
 	return &Replication{
-		Options: o, turned: turned{soon: make(chan struct{}, 1)},
+		Options: o, roleChanges: roleChanges{wake: make(chan struct{}, 1)},
 	}
 }
 
-// Register has this broker answer its followers, and the controller that looks for a leader.
+// Register adds the handlers for follower Fetch and GetReplicaLogInfo requests.
 func (r *Replication) Register(h rpc.Handlers) {
 	h.Handle(protocol.Fetch, func(ctx context.Context, from metadata.BrokerID,
 		m protocol.Message,
 	) (protocol.Message, error) {
-		return r.answer(ctx, from, m.(*protocol.FetchRequest))
+		return r.handleFetch(ctx, from, m.(*protocol.FetchRequest))
 	})
-	h.Handle(protocol.GetReplicaLogInfo, r.logInfo)
+	h.Handle(protocol.GetReplicaLogInfo, r.handleGetReplicaLogInfo)
 }
 
 // Run replicates until ctx ends.
@@ -103,14 +96,14 @@ func (r *Replication) Run(ctx context.Context, replicas *replica.Replicas) error
 	defer tasks.Wait()
 	r.proposers = make(map[*commitlog.DirHealth]*proposer)
 	for _, dir := range replicas.Dirs() {
-		p := &proposer{dir: dir, soon: make(chan struct{}, 1)}
+		p := &proposer{dir: dir, wake: make(chan struct{}, 1)}
 		r.proposers[dir] = p
-		tasks.Go(func() { r.propose(ctx, replicas, p) })
+		tasks.Go(func() { r.runProposer(ctx, replicas, p) })
 	}
 	r.sessions.open(replicas)
 	defer r.sessions.close()
 	tasks.Go(func() { r.probe(ctx, replicas) })
-	r.follow(ctx, &tasks)
+	r.assignFetchers(ctx, &tasks)
 	return nil
 }
 
@@ -123,30 +116,30 @@ func (r *Replication) probe(ctx context.Context, replicas *replica.Replicas) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(timing.In(probeInterval)):
+		case <-time.After(timing.UntilNextTick(probeInterval)):
 			replicas.ProbeFollowers()
 		}
 	}
 }
 
-// turned are the partitions that have another role or another epoch since somebody looked.
-type turned struct {
-	soon chan struct{} // holds a token when there are some
+// roleChanges queues the partitions whose role or epoch has changed.
+type roleChanges struct {
+	wake chan struct{} // signaled when partitions is not empty
 
 	mu         sync.Mutex
 	partitions []*replica.Partition
 }
 
-// Turned says that a partition has another role or epoch. It never waits.
-func (r *Replication) Turned(p *replica.Partition) {
-	t := &r.turned
+// OnRoleChange records that a partition's role or epoch has changed. It does not block.
+func (r *Replication) OnRoleChange(p *replica.Partition) {
+	t := &r.roleChanges
 	t.mu.Lock()
 	t.partitions = append(t.partitions, p)
 	t.mu.Unlock()
-	signal(t.soon)
+	signal(t.wake)
 }
 
-func (t *turned) take() []*replica.Partition {
+func (t *roleChanges) drain() []*replica.Partition {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out := t.partitions
@@ -154,7 +147,7 @@ func (t *turned) take() []*replica.Partition {
 	return out
 }
 
-// signal puts a token into a channel that holds one.
+// signal does a non-blocking send on a channel of capacity 1.
 func signal(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -162,17 +155,17 @@ func signal(c chan struct{}) {
 	}
 }
 
-// follow gives the partitions that other brokers lead to the fetcher of their leader.
-func (r *Replication) follow(ctx context.Context, tasks *sync.WaitGroup) {
+// assignFetchers assigns each followed partition to its leader's fetcher until ctx is done.
+func (r *Replication) assignFetchers(ctx context.Context, tasks *sync.WaitGroup) {
 	fetchers := make(map[metadata.BrokerID]*fetcher)
-	by := make(map[*replica.Partition]*fetcher)
+	assigned := make(map[*replica.Partition]*fetcher)
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-r.turned.soon:
+		case <-r.roleChanges.wake:
 		}
-		for _, p := range r.turned.take() {
+		for _, p := range r.roleChanges.drain() {
 			leader, epoch := p.Leader()
 			var next *fetcher
 			if leader >= 0 && leader != r.Store.Self() && !p.Offline() && !p.Gone() {
@@ -182,13 +175,13 @@ func (r *Replication) follow(ctx context.Context, tasks *sync.WaitGroup) {
 					tasks.Go(func() { next.run(ctx) })
 				}
 			}
-			if old := by[p]; old != nil && old != next {
-				old.put(assignment{partition: p, epoch: -1})
-				delete(by, p)
+			if old := assigned[p]; old != nil && old != next {
+				old.submit(assignment{partition: p, epoch: -1})
+				delete(assigned, p)
 			}
 			if next != nil {
-				by[p] = next
-				next.put(assignment{partition: p, epoch: epoch})
+				assigned[p] = next
+				next.submit(assignment{partition: p, epoch: epoch})
 			}
 		}
 	}

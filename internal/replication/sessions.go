@@ -14,9 +14,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// newsDelay is how long a leader holds back the news that more is committed, so that they go with the
-// records that come next.
-const newsDelay = 5 * time.Millisecond
+// offsetUpdateDelay is how long the leader delays a response that only advances the high watermark, so that it can
+// be combined with the next records.
+const offsetUpdateDelay = 5 * time.Millisecond
 
 // maxResponseBytes caps the records in a response, except for its first batch. The follower buffers the
 // whole response, and older nodes reject frames above 100 MiB.
@@ -26,41 +26,41 @@ const maxResponseBytes = 64 << 20
 // Leader and follower both apply it, because either may be the older node.
 func clampResponseBytes(n int32) int32 { return min(max(n, 1), maxResponseBytes) }
 
-// sessions are the followers that fetch from this broker: one session each.
+// sessions holds the fetch sessions of this broker's followers, one per follower.
 type sessions struct {
-	mu       sync.Mutex
-	replicas *replica.Replicas              // nil while nobody is answered
-	by       map[metadata.BrokerID]*session // by follower
+	mu         sync.Mutex
+	replicas   *replica.Replicas // nil while fetches are rejected
+	byFollower map[metadata.BrokerID]*session
 }
 
-// open lets followers in.
+// open starts accepting fetches.
 func (s *sessions) open(replicas *replica.Replicas) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.replicas, s.by = replicas, make(map[metadata.BrokerID]*session)
+	s.replicas, s.byFollower = replicas, make(map[metadata.BrokerID]*session)
 }
 
 // close ends all sessions.
 func (s *sessions) close() {
 	s.mu.Lock()
-	by := s.by
-	s.replicas, s.by = nil, nil
+	by := s.byFollower
+	s.replicas, s.byFollower = nil, nil
 	s.mu.Unlock()
 	for _, ss := range by {
-		ss.end()
+		ss.close()
 	}
 }
 
-// find returns a follower's session. Its first fetch begins it, and ends the one before. A first fetch that comes
-// late, or twice, begins none.
+// find returns a follower's session. A fetch with session epoch 0 creates a session and closes the previous one,
+// unless it is delayed or duplicated.
 func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*session, error) {
 	s.mu.Lock()
-	old := s.by[from]
+	old := s.byFollower[from]
 	switch {
 	case s.replicas == nil:
 		s.mu.Unlock()
 		return nil, protocol.ErrNotLeaderOrFollower
-	case m.SessionEpoch != 0, old != nil && !old.before(m):
+	case m.SessionEpoch != 0, old != nil && !old.startedBefore(m):
 		s.mu.Unlock()
 		if old == nil || old.id != m.SessionId || old.brokerEpoch != m.ReplicaState.ReplicaEpoch {
 			return nil, protocol.ErrFetchSessionIdNotFound
@@ -70,23 +70,23 @@ func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*sess
 	next := &session{
 		id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
 		replicas: s.replicas, watcher: replica.NewWatcher(),
-		turn: make(chan struct{}, 1), over: make(chan struct{}),
-		by: make(map[partitionKey]*share),
+		owner: make(chan struct{}, 1), closed: make(chan struct{}),
+		partitions: make(map[partitionKey]*sessionPartition),
 	}
 	if next.disks = (&commitlog.Isolator{Timeout: diskTimeout}); old != nil {
 		next.disks = old.disks
 	}
 	next.inbox = next.watcher.NewWatch(nil)
-	s.by[from] = next
+	s.byFollower[from] = next
 	s.mu.Unlock()
 	if old != nil {
-		old.end()
+		old.close()
 	}
 	return next, nil
 }
 
-// answer answers a follower's fetch.
-func (r *Replication) answer(ctx context.Context, from metadata.BrokerID,
+// handleFetch serves a follower's Fetch request.
+func (r *Replication) handleFetch(ctx context.Context, from metadata.BrokerID,
 	m *protocol.FetchRequest,
 ) (*protocol.FetchResponse, error) {
 	if from < 0 || int32(from) != m.ReplicaState.ReplicaId {
@@ -98,24 +98,24 @@ func (r *Replication) answer(ctx context.Context, from metadata.BrokerID,
 		resp.ErrorCode = protocol.CodeOf(err)
 		return resp, nil
 	}
-	if !s.hear(m) {
+	if !s.enqueueFetch(m) {
 		resp.ErrorCode = int16(protocol.ErrInvalidFetchSessionEpoch)
 		return resp, nil
 	}
 	if m.MaxWaitMs == 0 {
 		return resp, nil
 	}
-	if !s.wait(ctx, r, m, resp) {
+	if !s.longPoll(ctx, r, m, resp) {
 		resp.ErrorCode = int16(protocol.ErrFetchSessionIdNotFound)
 	}
 	return resp, nil
 }
 
-// session is what a leader knows of one follower's fetches. The fetch that waits is answered by its own
-// goroutine, which has the turn and looks at everything; others only put into the inbox.
+// session is the leader's state for one follower's fetches. The goroutine serving the long poll holds owner and does
+// all the processing; other requests only add to pending.
 type session struct {
 	id int32
-	// brokerEpoch is the follower's: another process of it counts its sessions anew.
+	// brokerEpoch is the follower's broker epoch. Session IDs start over when it changes.
 	brokerEpoch int64
 
 	// disks is passed on to the follower's next session, so that a blocked call cannot overwrite a
@@ -124,54 +124,54 @@ type session struct {
 
 	replicas *replica.Replicas
 	watcher  *replica.Watcher
-	inbox    *replica.Watch // marked when something was said
-	turn     chan struct{}  // of who looks
+	inbox    *replica.Watch // marked when pending has new positions
+	owner    chan struct{}  // semaphore held by the goroutine that processes the session
 	once     sync.Once
-	over     chan struct{} // closed when the session ends
+	closed   chan struct{} // closed when the session ends
 
-	mu   sync.Mutex
-	said []report
-	// The follower sends one fetch that waits at a time, and one that doesn't. These are the lowest session epochs
-	// that the next ones may have.
-	nextPoll, nextTell int32
+	mu      sync.Mutex
+	pending []report
+	// The follower has at most one long poll and one position update in flight. These are the lowest session epochs
+	// accepted for the next of each.
+	nextPoll, nextUpdate int32
 
-	by map[partitionKey]*share // guarded by turn
-	// news are the shares of which there is nothing to tell but that more is committed.
-	news []*share
+	partitions map[partitionKey]*sessionPartition // guarded by owner
+	// offsetUpdates holds the partitions whose only change is the high watermark or log start offset.
+	offsetUpdates []*sessionPartition
 }
 
-// report is a partition in a follower's fetch.
+// report is one partition's entry in a follower's fetch.
 type report struct {
 	key partitionKey
-	isr.Report
+	isr.FollowerFetch
 	maxBytes int
 }
 
-// share is a partition that a follower follows.
-type share struct {
+// sessionPartition is a session's state for one partition.
+type sessionPartition struct {
 	report
-	partition *replica.Partition // nil while there is none here
-	watch     *replica.Watch
-	asked     bool      // the follower waits for an answer
-	news      bool      // it is in session.news
-	heard     bool      // how far it is was taken in
-	rested    time.Time // when the throttle lets it be looked at again
-	sentRound isr.Round // of the last response; the follower's next fetch acknowledges it
+	partition          *replica.Partition // nil until the local replica is found
+	watch              *replica.Watch
+	awaitingResponse   bool      // the follower is waiting for a response
+	offsetUpdateQueued bool      // in session.offsetUpdates
+	positionRecorded   bool      // the partition has recorded the fetch position
+	throttledUntil     time.Time // end of the current throttle delay
+	sentRound          isr.Round // of the last response; the follower's next fetch acknowledges it
 
 	late *commitlog.LateCall[readResult] // a read that exceeded diskTimeout, or nil
 }
 
-// before reports whether the follower began this session before the one that a fetch names.
-func (s *session) before(m *protocol.FetchRequest) bool {
+// startedBefore reports whether this session is older than the one that m belongs to.
+func (s *session) startedBefore(m *protocol.FetchRequest) bool {
 	return cmp.Or(cmp.Compare(s.brokerEpoch, m.ReplicaState.ReplicaEpoch), cmp.Compare(s.id, m.SessionId)) < 0
 }
 
-// hear puts what a fetch says into the inbox, and reports whether the fetch is new. One that came before must not be
-// answered: the follower wouldn't read that answer, and would wait for its records for ever.
-func (s *session) hear(m *protocol.FetchRequest) bool {
+// enqueueFetch queues the positions in a fetch and reports whether the fetch is new. A duplicate must not be served:
+// the follower would ignore the response and wait for those records forever.
+func (s *session) enqueueFetch(m *protocol.FetchRequest) bool {
 	next := &s.nextPoll
 	if m.MaxWaitMs == 0 {
-		next = &s.nextTell
+		next = &s.nextUpdate
 	}
 	s.mu.Lock()
 	if m.SessionEpoch < *next {
@@ -181,7 +181,7 @@ func (s *session) hear(m *protocol.FetchRequest) bool {
 	*next = m.SessionEpoch + 1
 	for i := range m.Topics {
 		for j := range m.Topics[i].Partitions {
-			s.said = append(s.said, reportOf(m, m.Topics[i].TopicId, &m.Topics[i].Partitions[j]))
+			s.pending = append(s.pending, reportOf(m, m.Topics[i].TopicId, &m.Topics[i].Partitions[j]))
 		}
 	}
 	s.mu.Unlock()
@@ -194,12 +194,12 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 ) report {
 	return report{
 		key: partitionKey{topic, p.Partition}, maxBytes: int(p.PartitionMaxBytes),
-		Report: isr.Report{
+		FollowerFetch: isr.FollowerFetch{
 			Follower:    metadata.BrokerID(m.ReplicaState.ReplicaId),
 			BrokerEpoch: m.ReplicaState.ReplicaEpoch,
 			Epoch:       record.LeaderEpoch(p.CurrentLeaderEpoch),
 			Paused:      p.PartitionMaxBytes == 0,
-			At: isr.FetchPosition{
+			Position: isr.FetchPosition{
 				Offset:    record.Offset(p.FetchOffset),
 				LastEpoch: record.LeaderEpoch(p.LastFetchedEpoch),
 				LogStart:  record.Offset(p.LogStartOffset), HighWatermark: record.Offset(p.HighWatermark),
@@ -209,70 +209,70 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 	}
 }
 
-// end ends the session. A fetch that waits returns.
-func (s *session) end() {
-	s.once.Do(func() { close(s.over) })
-	s.turn <- struct{}{}
-	defer func() { <-s.turn }()
-	for _, sh := range s.by {
-		sh.leave()
+// close ends the session and releases a pending long poll.
+func (s *session) close() {
+	s.once.Do(func() { close(s.closed) })
+	s.owner <- struct{}{}
+	defer func() { <-s.owner }()
+	for _, sp := range s.partitions {
+		sp.detach()
 	}
-	s.by = nil
+	s.partitions = nil
 }
 
 // dropLateRead releases the records of a late read, once it has returned.
-func (sh *share) dropLateRead() {
-	if late := sh.late; late != nil {
-		sh.late = nil
+func (sp *sessionPartition) dropLateRead() {
+	if late := sp.late; late != nil {
+		sp.late = nil
 		go func() { late.Wait().Records.Unpin() }()
 	}
 }
 
-func (sh *share) leave() {
-	sh.dropLateRead()
-	if sh.partition != nil {
-		sh.partition.Unwatch(sh.watch)
-		sh.partition = nil
+func (sp *sessionPartition) detach() {
+	sp.dropLateRead()
+	if sp.partition != nil {
+		sp.partition.Unwatch(sp.watch)
+		sp.partition = nil
 	}
 }
 
-// wait fills in an answer when there is something to say, or at the end of the fetch's time. It returns
-// false if the session is over.
-func (s *session) wait(ctx context.Context, r *Replication, m *protocol.FetchRequest,
+// longPoll fills in resp once there is something to send or MaxWaitMs expires. It returns false if the session was
+// closed.
+func (s *session) longPoll(ctx context.Context, r *Replication, m *protocol.FetchRequest,
 	resp *protocol.FetchResponse,
 ) bool {
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-	case <-s.over:
+	case s.owner <- struct{}{}:
+		defer func() { <-s.owner }()
+	case <-s.closed:
 		return false
 	case <-ctx.Done():
 		return true
 	}
-	if s.by == nil {
+	if s.partitions == nil {
 		return false
 	}
-	a := &answer{Replication: r, session: s, out: resp, room: int(clampResponseBytes(m.MaxBytes))}
-	end := time.NewTimer(time.Duration(m.MaxWaitMs) * time.Millisecond)
-	defer end.Stop()
+	b := &responseBuilder{Replication: r, session: s, out: resp, remainingBytes: int(clampResponseBytes(m.MaxBytes))}
+	deadline := time.NewTimer(time.Duration(m.MaxWaitMs) * time.Millisecond)
+	defer deadline.Stop()
 	for {
-		if a.look(); len(resp.Responses) > 0 {
-			a.tellNews()
+		if b.collect(); len(resp.Responses) > 0 {
+			b.flushOffsetUpdates()
 			return true
 		}
-		var news <-chan time.Time
-		if len(s.news) > 0 {
-			news = time.After(newsDelay)
+		var flush <-chan time.Time
+		if len(s.offsetUpdates) > 0 {
+			flush = time.After(offsetUpdateDelay)
 		}
 		select {
 		case <-s.watcher.C:
-		case <-news:
-			a.tellNews()
+		case <-flush:
+			b.flushOffsetUpdates()
 			return true
-		case <-end.C:
-			a.tellNews()
+		case <-deadline.C:
+			b.flushOffsetUpdates()
 			return true
-		case <-s.over:
+		case <-s.closed:
 			return false
 		case <-ctx.Done():
 			return true
@@ -280,11 +280,11 @@ func (s *session) wait(ctx context.Context, r *Replication, m *protocol.FetchReq
 	}
 }
 
-// take returns what was said since the last time.
-func (s *session) take() []report {
+// drainPending returns the positions received since the last call.
+func (s *session) drainPending() []report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	said := s.said
-	s.said = nil
-	return said
+	pending := s.pending
+	s.pending = nil
+	return pending
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// fetch is what broker 2 says of partition 0.
+// fetch returns broker 2's Fetch request for partition 0.
 func fetch(topic metadata.TopicID, session, at int32, brokerEpoch int64, leaderEpoch int32,
 	wait int32,
 ) *protocol.FetchRequest {
@@ -26,14 +26,14 @@ func fetch(topic metadata.TopicID, session, at int32, brokerEpoch int64, leaderE
 	return m
 }
 
-// TestLateReports: messages overtake each other. What a follower said in an older epoch doesn't take
-// the place of what it said since, and what another process of it says is no part of a session.
-func TestLateReports(t *testing.T) {
+// TestReorderedFetches checks that a position from an older epoch does not replace a newer one, and that a fetch
+// with another broker epoch does not join the session.
+func TestReorderedFetches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.calm.Store(true)
+		w := newTestCluster(t, 1)
+		w.lossless.Store(true)
 		b := w.start(1, vfs.NewMem())
-		w.until("unfenced", func() bool {
+		w.waitFor("unfenced", func() bool {
 			known := w.store.Image().Broker(1)
 			return known != nil && !known.Fenced
 		})
@@ -44,18 +44,18 @@ func TestLateReports(t *testing.T) {
 		})
 		time.Sleep(time.Second)
 		id := w.store.Image().Topic("t").ID
-		ask := func(m *protocol.FetchRequest) *protocol.FetchResponse {
+		send := func(m *protocol.FetchRequest) *protocol.FetchResponse {
 			resp, err := b.handlers[protocol.Fetch](t.Context(), 2, m)
 			if err != nil {
 				t.Fatal(err)
 			}
 			return resp.(*protocol.FetchResponse)
 		}
-		ask(fetch(id, 1, 0, 7, 0, 0))
-		ask(fetch(id, 1, 1, 7, 1, 0)) // an epoch that hasn't begun here: it waits
-		ask(fetch(id, 1, 2, 7, 0, 0))
-		if resp := ask(fetch(metadata.TopicID{1}, 1, 3, 7, 0, 10)); len(resp.Responses) != 1 {
-			t.Errorf("an older epoch was answered: %+v", resp.Responses)
+		send(fetch(id, 1, 0, 7, 0, 0))
+		send(fetch(id, 1, 1, 7, 1, 0)) // an epoch that hasn't begun here: it waits
+		send(fetch(id, 1, 2, 7, 0, 0))
+		if resp := send(fetch(metadata.TopicID{1}, 1, 3, 7, 0, 10)); len(resp.Responses) != 1 {
+			t.Errorf("got a response for an older epoch: %+v", resp.Responses)
 		}
 		for _, late := range []struct {
 			what string
@@ -70,20 +70,20 @@ func TestLateReports(t *testing.T) {
 			{"a report that overtakes", fetch(id, 1, 5, 7, 0, 0), 0},
 			{"the fetch that it overtook", fetch(id, 1, 4, 7, 0, 10), 0},
 		} {
-			if code := protocol.Error(ask(late.m).ErrorCode); code != late.want {
+			if code := protocol.Error(send(late.m).ErrorCode); code != late.want {
 				t.Errorf("%s: %v, want %v", late.what, code, late.want)
 			}
 		}
 	})
 }
 
-// TestKafka2143: a follower that has more than its leader was told that its offset is out of range, without
-// saying which way, and began again with nothing. Its leader tells it where the log ends, which costs the follower
-// what is beyond. As long as it is told nothing, it keeps what it has.
+// TestKafka2143 covers a follower ahead of its leader that got an ambiguous OFFSET_OUT_OF_RANGE and discarded its
+// whole log. The leader must return its log end offset so that only the excess is truncated; without it, the
+// follower keeps its log.
 func TestKafka2143(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.three()
+		w := newTestCluster(t, 1)
+		w.startThreeBrokers()
 		w.lead(1)
 		leader := w.leader()
 		leader.write(5)
@@ -95,35 +95,35 @@ func TestKafka2143(t *testing.T) {
 		}
 		a := resp.(*protocol.FetchResponse).Responses[0].Partitions[0]
 		if a.ErrorCode != 0 || a.DivergingEpoch.EndOffset != 5 {
-			t.Errorf("answered %v, and that the logs part at %d", protocol.Error(a.ErrorCode), a.DivergingEpoch.EndOffset)
+			t.Errorf("got error %v and diverging offset %d", protocol.Error(a.ErrorCode), a.DivergingEpoch.EndOffset)
 		}
 	})
-	inClass(t, func(s *pupil) {
-		s.told(says(0, batch(5, 0, 3), 5))
-		a := says(0, nil, 0)
+	withFetcher(t, func(s *fetcherFixture) {
+		s.deliver(partitionData(0, batch(5, 0, 3), 5))
+		a := partitionData(0, nil, 0)
 		a.ErrorCode, a.LogStartOffset = int16(protocol.ErrOffsetOutOfRange), -1
-		s.told(a)
+		s.deliver(a)
 		s.want(0, 5, 5)
 	})
 }
 
-// TestAPartitionComesBack: a partition moves away from its leader, and back. A follower's session outlives the
-// leader's first replica, and must not wait for that one to lead again.
-func TestAPartitionComesBack(t *testing.T) {
+// TestSessionSurvivesReassignmentAwayAndBack moves a partition off its leader and back. The follower's session
+// outlives the first replica and must not wait for it to lead again.
+func TestSessionSurvivesReassignmentAwayAndBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.three()
+		w := newTestCluster(t, 1)
+		w.startThreeBrokers()
 		w.lead(1)
 		leader := w.leader()
-		ask := func(at int32) { // as broker 2, which says nothing in between
+		send := func(at int32) { // as broker 2, which sends nothing in between
 			t.Helper()
 			resp, err := leader.handlers[protocol.Fetch](t.Context(), 2, fetch(leader.replica().TopicID, 1000, at,
 				w.store.Image().Broker(2).Epoch, int32(w.partition(0).LeaderEpoch), 100))
 			if err != nil || len(resp.(*protocol.FetchResponse).Responses) != 1 {
-				t.Fatalf("the follower gets no answer for the partition: %v", err)
+				t.Fatalf("follower got no response for the partition: %v", err)
 			}
 		}
-		ask(0)
+		send(0)
 		for _, replicas := range [][]int32{{2, 3}, {1, 2, 3}} {
 			leader.client.AlterPartitionReassignments(t.Context(), &protocol.AlterPartitionReassignmentsRequest{
 				TimeoutMs: 1000, AllowReplicationFactorChange: true,
@@ -131,18 +131,18 @@ func TestAPartitionComesBack(t *testing.T) {
 					Name: "t", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: replicas}},
 				}},
 			})
-			w.until("moved", func() bool { return len(w.partition(0).ISR) == len(replicas) })
+			w.waitFor("moved", func() bool { return len(w.partition(0).ISR) == len(replicas) })
 		}
 		w.lead(1)
-		ask(1)
+		send(1)
 	})
 }
 
 // TestZeroMaxBytes: replica.fetch.response.max.bytes=0 is valid and must not stall the follower.
 func TestZeroMaxBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		w.calm.Store(true)
+		w := newTestCluster(t, 1)
+		w.lossless.Store(true)
 		b := w.start(1, vfs.NewMem())
 		time.Sleep(time.Second)
 		m := fetch(metadata.TopicID{1}, 1, 0, 7, 0, 10)

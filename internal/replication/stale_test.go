@@ -17,9 +17,9 @@ import (
 )
 
 // newCompacted starts three brokers with a compacted partition that only explicit calls clean.
-func newCompacted(t *testing.T) (w *world, leader *broker, followers []metadata.BrokerID) {
-	w = newWorld(t, 1)
-	leader = w.three()
+func newCompacted(t *testing.T) (w *testCluster, leader *broker, followers []metadata.BrokerID) {
+	w = newTestCluster(t, 1)
+	leader = w.startThreeBrokers()
 	var records []metadata.Record
 	for _, c := range [][2]string{
 		{"cleanup.policy", "compact"},
@@ -64,9 +64,9 @@ func (b *broker) compact() {
 	time.Sleep(2 * time.Second)
 }
 
-func (w *world) awaitISR(n int) {
+func (w *testCluster) awaitISR(n int) {
 	w.Helper()
-	w.until(fmt.Sprint(n, " in the ISR"), func() bool { return len(w.partition(0).ISR) == n && w.partition(0).Leader >= 0 })
+	w.waitFor(fmt.Sprint(n, " in the ISR"), func() bool { return len(w.partition(0).ISR) == n && w.partition(0).Leader >= 0 })
 	time.Sleep(time.Second)
 }
 
@@ -140,7 +140,7 @@ func TestCompactedReplicaIsRebuiltAfterUncleanElection(t *testing.T) {
 		leader.compact()
 		disk := w.kill(leader.id, vfs.Written)
 		w.heal(followers[1])
-		w.until("elected", func() bool { return w.partition(0).Leader == followers[1] })
+		w.waitFor("elected", func() bool { return w.partition(0).Leader == followers[1] })
 		old := w.start(leader.id, disk)
 		w.awaitISR(2)
 		old.expect("a=1", 1, 1) // the quarantined log has the only copy of a=2
@@ -152,7 +152,7 @@ func TestCompactedReplicaIsRebuiltAfterUncleanElection(t *testing.T) {
 
 // startPartialCopy starts an empty broker that stalls after its first fetch.
 func (b *broker) startPartialCopy(id metadata.BrokerID) *broker {
-	b.moves.Leading.Set(1)
+	b.moves.Leader.Set(1)
 	follower := b.start(id, vfs.NewMem())
 	time.Sleep(2 * time.Second)
 	assignment := []controller.Placement{{Topic: b.replica().TopicID, Dir: follower.dirs.List()[0].ID}}
@@ -180,7 +180,7 @@ func TestSlowCopyIsNotInvalidatedByPurge(t *testing.T) {
 		leader.put("a")
 		leader.compact()
 		leader.compact()
-		leader.moves.Leading.Set(1 << 30)
+		leader.moves.Leader.Set(1 << 30)
 		w.awaitISR(3)
 		follower.expect("b=1 z=0", 0, 0)
 		before := commitlog.Compaction(leader.replica().Log())
@@ -206,7 +206,7 @@ func TestPartialCopyIsRebuiltAfterUncleanElection(t *testing.T) {
 		time.Sleep(time.Second)
 		w.kill(leader.id, vfs.Written)
 		w.heal(followers[1])
-		w.until("elected", func() bool { return w.partition(0).Leader == followers[1] })
+		w.waitFor("elected", func() bool { return w.partition(0).Leader == followers[1] })
 		follower := w.start(followers[0], disk)
 		w.awaitISR(2)
 		follower.expect("a=1 b=1 c=1", 1, 1)

@@ -6,41 +6,40 @@ import (
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
-// Throttles bound the copying to replicas that aren't in sync, of partitions whose topics ask for it
-// (KIP-73). Other partitions don't wait for these, and replicas in sync never wait; what is copied to them
-// counts.
+// Throttles limits replication to throttled replicas outside the ISR (KIP-73). Other partitions are not delayed. ISR
+// members are never delayed either, but their traffic is charged.
 type Throttles struct {
-	Leading   throttle.Rate // leader.replication.throttled.rate: what this broker sends
-	Following throttle.Rate // follower.replication.throttled.rate: what it fetches
+	Leader   throttle.Rate // leader.replication.throttled.rate: bytes sent
+	Follower throttle.Rate // follower.replication.throttled.rate: bytes fetched
 }
 
-// throttled has a partition rest, and returns true, if it may not be fetched now.
-func (f *fetcher) throttled(of *following) bool {
-	d := f.Following.Rest()
+// delayIfThrottled suspends a partition and returns true if the follower throttle is exceeded.
+func (f *fetcher) delayIfThrottled(fs *fetchState) bool {
+	d := f.Follower.Delay()
 	if d > 0 {
-		of.busy.Store(true)
-		time.AfterFunc(d, of.again)
+		fs.busy.Store(true)
+		time.AfterFunc(d, fs.resume)
 	}
 	return d > 0
 }
 
-// rest has a partition looked at again after a while, once however often it grows meanwhile. It reports whether
-// the rest begins now.
-func (sh *share) rest(d time.Duration) bool {
+// throttleFor schedules one recheck of the partition after d, however often it grows in the meantime. It reports
+// whether a new delay started.
+func (sp *sessionPartition) throttleFor(d time.Duration) bool {
 	now := time.Now()
-	if now.Before(sh.rested) {
+	if now.Before(sp.throttledUntil) {
 		return false
 	}
-	sh.rested = now.Add(d)
-	time.AfterFunc(d, sh.watch.Mark)
+	sp.throttledUntil = now.Add(d)
+	time.AfterFunc(d, sp.watch.Mark)
 	return true
 }
 
-// charge counts bytes that were copied to a replica which waits for a throttle, or to one in sync.
-func charge(rate *throttle.Rate, bytes int, waits bool) {
-	if waits {
-		rate.Take(bytes)
+// charge records replicated bytes against a throttle. enforced is false for ISR members.
+func charge(rate *throttle.Rate, bytes int, enforced bool) {
+	if enforced {
+		rate.Record(bytes)
 	} else {
-		rate.Pass(bytes)
+		rate.RecordExempt(bytes)
 	}
 }

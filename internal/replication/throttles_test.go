@@ -11,30 +11,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// TestThrottles: a replica that catches up waits for the throttle of its leader and for its own, if the
-// topic's lists name them. Replicas in sync wait for neither.
+// TestThrottles checks that a listed replica that is catching up is delayed by the leader and follower throttles,
+// and that ISR members are not.
 func TestThrottles(t *testing.T) {
 	for _, key := range []string{
 		"leader.replication.throttled.replicas", "follower.replication.throttled.replicas",
 	} {
 		for _, listed := range []bool{true, false} {
 			t.Run(fmt.Sprint(key, listed), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { throttled(t, key, listed) })
+				synctest.Test(t, func(t *testing.T) { testThrottle(t, key, listed) })
 			})
 		}
 	}
 }
 
-func throttled(t *testing.T, key string, listed bool) {
-	w := newWorld(t, 1)
-	leader := w.three()
+func testThrottle(t *testing.T, key string, listed bool) {
+	w := newTestCluster(t, 1)
+	leader := w.startThreeBrokers()
 	behind := w.alive()[0]
 	if behind == leader {
 		behind = w.alive()[1]
 	}
-	by, rate := leader, &leader.moves.Leading
+	by, rate := leader, &leader.moves.Leader
 	if key[0] == 'f' {
-		by, rate = behind, &behind.moves.Following
+		by, rate = behind, &behind.moves.Follower
 	}
 	partition := 0
 	if !listed {
@@ -43,70 +43,71 @@ func throttled(t *testing.T, key string, listed bool) {
 	w.configure(leader, key, fmt.Sprintf("%d:%d", partition, by.id))
 
 	w.isolate(behind.id)
-	w.until("without it", func() bool { return len(w.partition(0).ISR) == 2 })
+	w.waitFor("without it", func() bool { return len(w.partition(0).ISR) == 2 })
 	leader.write(10)
 	rate.Set(1000)
-	rate.Take(20_000)
+	rate.Record(20_000)
 	w.heal(behind.id)
 	began := time.Now()
 	leader.write(10)
 	if took := time.Since(began); took > time.Second {
 		t.Errorf("replicas in sync waited %v", took)
 	}
-	w.until("caught up", func() bool { return behind.replica().Log().End() == record.Offset(20) })
+	w.waitFor("caught up", func() bool { return behind.replica().Log().End() == record.Offset(20) })
 	if took := time.Since(began); listed != (took > 19*time.Second) || took > 30*time.Second {
 		t.Errorf("it caught up after %v", took)
 	}
-	w.until("in sync", func() bool { return len(w.partition(0).ISR) == 3 })
+	w.waitFor("in sync", func() bool { return len(w.partition(0).ISR) == 3 })
 }
 
-// TestAThrottleForgetsReplicasInSync: they have taken what the rate allows in an hour, and then one has to catch up.
-func TestAThrottleForgetsReplicasInSync(t *testing.T) {
+// TestThrottleCapsDebtFromISRTraffic has ISR members use an hour's quota before one of them must catch up.
+func TestThrottleCapsDebtFromISRTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		leader := w.three()
+		w := newTestCluster(t, 1)
+		leader := w.startThreeBrokers()
 		w.configure(leader, "leader.replication.throttled.replicas", "*")
 		w.configure(leader, "follower.replication.throttled.replicas", "*")
 		for _, b := range w.alive() {
-			b.moves.Leading.Set(10)
-			b.moves.Following.Set(10)
+			b.moves.Leader.Set(10)
+			b.moves.Follower.Set(10)
 		}
 		leader.write(500)
 		w.fallBehind(leader)
-		w.until("in sync", func() bool { return w.whole(1) })
+		w.waitFor("in sync", func() bool { return w.fullyReplicated(1) })
 	})
 }
 
-// TestAThrottledFollowerHearsNews: it gets no records, but knows its lag, and deletes what its leader has deleted.
-func TestAThrottledFollowerHearsNews(t *testing.T) {
+// TestThrottledFollowerReceivesOffsets checks that a throttled follower still learns its lag and the leader's log
+// start offset.
+func TestThrottledFollowerReceivesOffsets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
-		leader := w.three()
+		w := newTestCluster(t, 1)
+		leader := w.startThreeBrokers()
 		w.configure(leader, "leader.replication.throttled.replicas", "*")
 		leader.write(10)
-		leader.moves.Leading.Set(0)
+		leader.moves.Leader.Set(0)
 		behind := w.fallBehind(leader).replica()
 		if _, err := leader.replica().DeleteRecords(5); err != nil {
 			t.Fatal(err)
 		}
-		w.until("told", func() bool { return behind.Log().Start() == 5 && behind.Stats().Lag == 1 })
+		w.waitFor("follower has the leader's offsets", func() bool { return behind.Log().Start() == 5 && behind.Stats().Lag == 1 })
 	})
 }
 
 // fallBehind has a follower leave the ISR and miss one record, and returns it.
-func (w *world) fallBehind(leader *broker) *broker {
+func (w *testCluster) fallBehind(leader *broker) *broker {
 	w.Helper()
 	behind := w.alive()[leader.id%3]
 	w.isolate(behind.id)
-	w.until("without it", func() bool { return len(w.partition(0).ISR) == 2 })
+	w.waitFor("without it", func() bool { return len(w.partition(0).ISR) == 2 })
 	leader.write(1)
-	time.Sleep(time.Second) // an answer to its last fetch is lost, too
+	time.Sleep(time.Second) // the response to its last fetch is lost too
 	w.heal(behind.id)
 	return behind
 }
 
 // configure sets a config of the topic that the tests write to.
-func (w *world) configure(b *broker, key, value string) {
+func (w *testCluster) configure(b *broker, key, value string) {
 	w.Helper()
 	resp := b.client.IncrementalAlterConfigs(w.Context(), &protocol.IncrementalAlterConfigsRequest{
 		Resources: []protocol.IncrementalAlterConfigsRequestAlterConfigsResource{{
@@ -117,5 +118,5 @@ func (w *world) configure(b *broker, key, value string) {
 	if code := resp.Responses[0].ErrorCode; code != 0 {
 		w.Fatal(protocol.Error(code))
 	}
-	time.Sleep(time.Second) // all know of it
+	time.Sleep(time.Second) // let the metadata propagate
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// TestDroppedRecordsAreLogged, and nothing else is: a broker that led thousands of partitions for a while, and
-// wrote nothing, has thousands of epochs to forget and loses no record.
-func TestDroppedRecordsAreLogged(t *testing.T) {
+// TestTruncationIsLoggedOnlyIfRecordsAreRemoved guards against log floods: a broker that led thousands of idle
+// partitions truncates thousands of epochs but no records.
+func TestTruncationIsLoggedOnlyIfRecordsAreRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder // the handler writes one line at a time
-		w := newWorld(t, 1)
+		w := newTestCluster(t, 1)
 		w.logger = slog.New(slog.NewTextHandler(&log, nil))
 		lines := func(want int) {
 			t.Helper()
@@ -25,7 +25,7 @@ func TestDroppedRecordsAreLogged(t *testing.T) {
 				t.Errorf("%d lines about dropped records, want %d:\n%s", n, want, &log)
 			}
 		}
-		leader := w.three()
+		leader := w.startThreeBrokers()
 		leader.write(5)
 		others := without(w.partition(0).Replicas, leader.id)
 		w.lead(others[0])
@@ -35,7 +35,7 @@ func TestDroppedRecordsAreLogged(t *testing.T) {
 		for _, id := range others {
 			w.isolate(id)
 		}
-		time.Sleep(time.Second) // until a fetch that waits is over
+		time.Sleep(time.Second) // until the pending long poll ends
 		if _, err := leader.replica().Append(batch(1, 0, 0), nil, replica.AppendOptions{
 			Version: 12, Now: time.UnixMilli(1000), Verified: commitlog.NotOngoing,
 		}); err != nil {
@@ -45,7 +45,7 @@ func TestDroppedRecordsAreLogged(t *testing.T) {
 		for _, id := range others {
 			w.heal(id)
 		}
-		w.until("alike", func() bool { return leader.replica().Log().End() == 5 })
+		w.waitFor("alike", func() bool { return leader.replica().Log().End() == 5 })
 		time.Sleep(time.Second)
 		lines(1)
 	})

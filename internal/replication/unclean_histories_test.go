@@ -14,29 +14,29 @@ import (
 	"github.com/travisjeffery/jocko/test/sim/replay"
 )
 
-// TestUncleanHistories plays histories in which any replica may be elected, and records are deleted. An unclean election
-// may lose what came before it. What is acknowledged after the last one has to stay on all replicas, whatever these
-// had committed or deleted at the same offsets.
+// TestUncleanHistories runs histories with unclean elections and record deletions. An unclean election may lose
+// earlier records, but those acknowledged after the last one must stay on all replicas, whatever they had committed
+// or deleted at the same offsets.
 func TestUncleanHistories(t *testing.T) {
 	for seed := *first; seed < *first+uint64(max(*seeds, 200)); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			replay.Test(t, seed, func(t *testing.T, _ io.Writer) {
-				h := &uncleanHistory{world: newWorld(t, seed), off: map[metadata.BrokerID]*vfs.Mem{}, promised: map[int64]string{}}
-				h.play()
+				h := &uncleanHistory{testCluster: newTestCluster(t, seed), downDisks: map[metadata.BrokerID]*vfs.Mem{}, acknowledged: map[int64]string{}}
+				h.run()
 			})
 		})
 	}
 }
 
-// uncleanHistory does one thing after the other to one partition.
+// uncleanHistory applies a sequence of operations to one partition.
 type uncleanHistory struct {
-	*world
-	off      map[metadata.BrokerID]*vfs.Mem // the disks of brokers that are down
-	promised map[int64]string               // values by offset
+	*testCluster
+	downDisks    map[metadata.BrokerID]*vfs.Mem // the disks of brokers that are down
+	acknowledged map[int64]string               // values by offset
 }
 
-func (h *uncleanHistory) play() {
-	leader := h.three()
+func (h *uncleanHistory) run() {
+	leader := h.startThreeBrokers()
 	h.configure(leader, "min.insync.replicas", "1")
 
 	for range 3 {
@@ -48,7 +48,7 @@ func (h *uncleanHistory) play() {
 			}
 		}
 		h.work()
-		h.usurp(h.other())
+		h.electUnclean(h.other())
 		h.write(h.n(2) * 20) // the new log may end beyond the old ones
 		h.work()
 		for id := range metadata.BrokerID(3) {
@@ -65,36 +65,36 @@ func (h *uncleanHistory) other() metadata.BrokerID {
 
 // down kills a broker, before or after its next checkpoint.
 func (h *uncleanHistory) down(id metadata.BrokerID, checkpoint bool) {
-	if h.off[id] != nil {
+	if h.downDisks[id] != nil {
 		return
 	}
 	if checkpoint {
 		time.Sleep(2 * time.Second)
 	}
 	h.Logf("broker %d is killed", id)
-	h.off[id] = h.kill(id, vfs.Written)
-	h.until("fenced", func() bool { return h.store.Image().Broker(id).Fenced })
+	h.downDisks[id] = h.kill(id, vfs.Written)
+	h.waitFor("fenced", func() bool { return h.store.Image().Broker(id).Fenced })
 }
 
 func (h *uncleanHistory) up(id metadata.BrokerID) {
-	if disk := h.off[id]; disk != nil {
+	if disk := h.downDisks[id]; disk != nil {
 		h.Logf("broker %d starts", id)
-		delete(h.off, id)
-		h.until("serving", h.start(id, disk).session.Serving)
+		delete(h.downDisks, id)
+		h.waitFor("serving", h.start(id, disk).session.Serving)
 	}
 }
 
-// usurp has a broker lead while the others are down.
-func (h *uncleanHistory) usurp(id metadata.BrokerID) {
+// electUnclean makes a broker the leader while the others are down.
+func (h *uncleanHistory) electUnclean(id metadata.BrokerID) {
 	for _, other := range without(h.partition(0).Replicas, id) {
 		h.down(other, h.n(2) == 0)
 	}
 	h.up(id)
 	if h.partition(0).Leader != id {
 		h.Logf("broker %d is elected, though it isn't in sync", id)
-		clear(h.promised)
+		clear(h.acknowledged)
 	}
-	h.until("elected", func() bool {
+	h.waitFor("elected", func() bool {
 		h.alive()[0].client.ElectLeaders(h.Context(), &protocol.ElectLeadersRequest{ElectionType: 1, TimeoutMs: 10_000})
 		return h.alive()[0].replica().Stats().Leading
 	})
@@ -110,7 +110,7 @@ func (h *uncleanHistory) write(batches int) {
 		a := leader.commit(build.Build())
 		h.Logf("broker %d has written %d to %d", leader.id, a.First, a.Last)
 		for o := a.First; o <= a.Last; o++ {
-			h.promised[int64(o)] = value
+			h.acknowledged[int64(o)] = value
 		}
 	}
 }
@@ -127,23 +127,24 @@ func (h *uncleanHistory) work() {
 	if _, err := p.DeleteRecords(below); err != nil {
 		h.Fatal(err)
 	}
-	maps.DeleteFunc(h.promised, func(o int64, _ string) bool { return o < int64(below) })
+	maps.DeleteFunc(h.acknowledged, func(o int64, _ string) bool { return o < int64(below) })
 }
 
-// compare waits until all replicas are in sync. Each has to show what is promised, also after a kill at this moment.
+// compare waits for a full ISR and checks that each replica exposes the acknowledged records, even after an
+// immediate kill.
 func (h *uncleanHistory) compare() {
-	h.until("whole", func() bool { return h.whole(1) })
+	h.waitFor("whole", func() bool { return h.fullyReplicated(1) })
 	id := h.other()
 	h.down(id, false)
 	h.up(id)
-	h.until("whole again", func() bool { return h.whole(1) })
+	h.waitFor("whole again", func() bool { return h.fullyReplicated(1) })
 	for _, b := range h.alive() {
 		log := b.replica().Log()
 		has, err := contents(log)
 		if err != nil {
 			h.Fatal(err)
 		}
-		for o, value := range h.promised {
+		for o, value := range h.acknowledged {
 			if has[o] != value || o < int64(log.Start()) {
 				h.Fatalf("broker %d, whose log starts at %d, has %q at offset %d, want %q", b.id, log.Start(), has[o], o, value)
 			}

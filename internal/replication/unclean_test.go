@@ -13,30 +13,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestUncleanElectionLosesLeast: of the replicas that are left, none in sync, the one that has most leads,
-// though another one comes first by preference.
-func TestUncleanElectionLosesLeast(t *testing.T) {
+// TestUncleanElectionPicksLongestLog checks that among out-of-sync replicas the longest log wins over the preferred
+// replica.
+func TestUncleanElectionPicksLongestLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newTestCluster(t, 1)
 		var logged strings.Builder
 		synctest.Wait()
 		w.active.Logger = slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))
-		leader := w.three()
+		leader := w.startThreeBrokers()
 		leader.write(5)
 		others := without(w.partition(0).Replicas, leader.id)
 		least, most := others[0], others[1]
 		inSync := func(n int) func() bool { return func() bool { return len(w.partition(0).ISR) == n } }
 
 		w.isolate(least)
-		w.until("without the first", inSync(2))
+		w.waitFor("without the first", inSync(2))
 		leader.write(5)
 		disk := w.kill(most, vfs.Written)
-		w.until("alone", inSync(1))
+		w.waitFor("alone", inSync(1))
 		w.kill(leader.id, vfs.Written)
-		w.until("without a leader", func() bool { return w.partition(0).Leader == metadata.NoLeader })
+		w.waitFor("without a leader", func() bool { return w.partition(0).Leader == metadata.NoLeader })
 		w.heal(least)
 		w.start(most, disk)
-		w.until("back", func() bool {
+		w.waitFor("back", func() bool {
 			img := w.store.Image()
 			return !img.Broker(least).Fenced && !img.Broker(most).Fenced
 		})

@@ -25,30 +25,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// world is a cluster without a network: brokers whose replicas, logs and sessions are the real ones,
-// a controller that never fails, and messages that take time and get lost.
-type world struct {
+// testCluster is an in-memory cluster with real replicas, logs and sessions, a controller that never fails, and
+// messages that are delayed and lost.
+type testCluster struct {
 	*testing.T
 	active   *controller.Controller
 	store    *metadata.Store // the controller's
 	handlers map[protocol.Key]rpc.Handler
 
-	mu      sync.Mutex
-	rnd     *rand.Rand
-	entries [][]metadata.Record
-	grown   chan struct{} // closed when there is another entry
-	stirred chan struct{} // closed when something is about to go wrong
-	events  chan struct{} // has room for one: a call has ended, or there is another entry
-	brokers map[metadata.BrokerID]*broker
-	ended   sync.WaitGroup
-	logger  *slog.Logger
-	calm    atomic.Bool // nothing gets lost any more
-	trace   io.Writer   // gets all that brokers say to each other and to the controller
+	mu            sync.Mutex
+	rnd           *rand.Rand
+	entries       [][]metadata.Record
+	logGrew       chan struct{} // closed when there is another entry
+	faultImminent chan struct{} // closed when a fault is about to be injected
+	events        chan struct{} // capacity 1; signaled when a call ends or an entry is appended
+	brokers       map[metadata.BrokerID]*broker
+	ended         sync.WaitGroup
+	logger        *slog.Logger
+	lossless      atomic.Bool // no more messages are lost
+	trace         io.Writer   // receives all messages between brokers and the controller
 }
 
 // broker is one process of a broker.
 type broker struct {
-	*world
+	*testCluster
 	id       metadata.BrokerID
 	fs       *vfs.Mem
 	store    *metadata.Store
@@ -67,9 +67,9 @@ type broker struct {
 		follow bool
 	}
 
-	// guarded by world.mu
-	dead bool
-	cut  chan struct{} // closed when it is reached again; nil: it is
+	// guarded by testCluster.mu
+	dead   bool
+	healed chan struct{} // closed when the network partition heals; nil if reachable
 }
 
 const (
@@ -77,29 +77,29 @@ const (
 	testLag     = 4 * time.Second
 )
 
-// unread are the metrics of all brokers. Making them takes as long as the rest of a start.
-var unread = metrics.New(metrics.Options{
+// sharedMetrics is used by all brokers, because creating metrics takes as long as the rest of startup.
+var sharedMetrics = metrics.New(metrics.Options{
 	APIName: func(int16) string { return "" }, ErrorName: func(int16) string { return "" },
 })
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{
+func newTestCluster(t *testing.T, seed uint64) *testCluster {
+	w := &testCluster{
 		T: t, rnd: rand.New(rand.NewPCG(seed, 1)), store: metadata.NewStore(),
-		handlers: make(map[protocol.Key]rpc.Handler), grown: make(chan struct{}),
+		handlers: make(map[protocol.Key]rpc.Handler), logGrew: make(chan struct{}),
 		brokers: make(map[metadata.BrokerID]*broker), logger: slog.New(slog.DiscardHandler),
-		trace: io.Discard, stirred: make(chan struct{}), events: make(chan struct{}, 1),
+		trace: io.Discard, faultImminent: make(chan struct{}), events: make(chan struct{}, 1),
 	}
 	if testing.Verbose() {
 		w.logger = slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
 	w.active = controller.New(controller.Options{
 		Log: w, Session: testSession, Probe: w.probe, Broker: brokerConfig, Logger: w.logger,
-		NewID: w.newID, Rand: rand.New(rand.NewPCG(seed, 2)), Nodes: &broker{world: w},
+		NewID: w.newID, Rand: rand.New(rand.NewPCG(seed, 2)), Nodes: &broker{testCluster: w},
 	})
 	w.active.Register(handlers(w.handlers))
 	ctx, cancel := context.WithCancel(t.Context())
 	w.ended.Go(func() { _ = w.active.Run(ctx) })
-	w.active.Lead(true, 1)
+	w.active.SetLeadership(true, 1)
 	t.Cleanup(func() {
 		cancel()
 		w.ended.Wait()
@@ -113,7 +113,7 @@ type handlers map[protocol.Key]rpc.Handler
 
 func (h handlers) Handle(key protocol.Key, f rpc.Handler) { h[key] = f }
 
-func (w *world) newID() (id protocol.UUID) {
+func (w *testCluster) newID() (id protocol.UUID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range id {
@@ -122,17 +122,17 @@ func (w *world) newID() (id protocol.UUID) {
 	return id
 }
 
-// n is a random number below most.
-func (w *world) n(most int) int {
+// n returns a random number below limit.
+func (w *testCluster) n(limit int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.rnd.IntN(most)
+	return w.rnd.IntN(limit)
 }
 
 // Image, ProposeIn, Barrier and Verify implement controller.Proposer.
-func (w *world) Image() *metadata.Image { return w.store.Image() }
+func (w *testCluster) Image() *metadata.Image { return w.store.Image() }
 
-func (w *world) ProposeIn(_ context.Context, _ uint64, records []metadata.Record) (uint64, error) {
+func (w *testCluster) ProposeIn(_ context.Context, _ uint64, records []metadata.Record) (uint64, error) {
 	time.Sleep(time.Duration(w.n(5)) * time.Millisecond)
 	next, delta, err := w.store.Image().Apply(records)
 	if err != nil {
@@ -141,26 +141,26 @@ func (w *world) ProposeIn(_ context.Context, _ uint64, records []metadata.Record
 	w.mu.Lock()
 	w.entries = append(w.entries, records)
 	index := uint64(len(w.entries))
-	close(w.grown)
-	w.grown = make(chan struct{})
+	close(w.logGrew)
+	w.logGrew = make(chan struct{})
 	w.mu.Unlock()
 	w.store.Publish(next, delta, index)
 	signal(w.events)
 	return index, nil
 }
 
-func (w *world) Barrier(context.Context) error                     { return nil }
-func (w *world) Verify(context.Context, time.Time) (uint64, error) { return 1, nil }
+func (w *testCluster) Barrier(context.Context) error                     { return nil }
+func (w *testCluster) Verify(context.Context, time.Time) (uint64, error) { return 1, nil }
 
-func (w *world) probe(ctx context.Context, id metadata.BrokerID) error {
+func (w *testCluster) probe(ctx context.Context, id metadata.BrokerID) error {
 	w.mu.Lock()
 	b := w.brokers[id]
-	dead, cut := b.dead, b.cut
+	dead, healed := b.dead, b.healed
 	w.mu.Unlock()
 	switch {
 	case dead:
 		return rpc.ErrDead
-	case cut != nil:
+	case healed != nil:
 		<-ctx.Done()
 		return ctx.Err()
 	}
@@ -168,10 +168,10 @@ func (w *world) probe(ctx context.Context, id metadata.BrokerID) error {
 }
 
 // start starts a broker on a disk, and returns once it is registered.
-func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
+func (w *testCluster) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	w.Helper()
 	b := &broker{
-		world: w, id: id, fs: fs, store: metadata.NewStore(),
+		testCluster: w, id: id, fs: fs, store: metadata.NewStore(),
 		handlers: make(map[protocol.Key]rpc.Handler),
 	}
 	b.store.SetSelf(id)
@@ -189,9 +189,9 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	b.session = controller.NewSession(controller.SessionOptions{
 		Client: b.client, Interval: testSession / 6, Timeout: testSession, Logger: w.logger,
 		Register: b.register, OfflineDirs: func() []protocol.UUID { return nil },
-		Cordoned: func() []protocol.UUID { return []protocol.UUID{} },
-		Space:    func() controller.Space { return controller.Space{LogBytes: -1} },
-		Settle:   func(ctx context.Context) error { return b.replicas.Settle(ctx) },
+		Cordoned:   func() []protocol.UUID { return []protocol.UUID{} },
+		Space:      func() controller.Space { return controller.Space{LogBytes: -1} },
+		AwaitRoles: func(ctx context.Context) error { return b.replicas.AwaitReconciled(ctx) },
 	})
 	b.moves = New(Options{
 		Store: b.store, Nodes: b, Epoch: b.client.BrokerEpoch, AlterPartition: b.client.AlterPartition,
@@ -202,8 +202,8 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	b.moves.Register(handlers(b.handlers))
 	b.replicas = replica.New(replica.Options{
 		Store: b.store, Dirs: b.dirs, Broker: brokerConfig, Logger: w.logger, TailRing: 1 << 16,
-		Lease: b.session.Lease, Session: testSession, MaxLag: testLag, Turned: b.moves.Turned,
-		Metrics: unread,
+		Lease: b.session.Lease, Session: testSession, MaxLag: testLag, OnRoleChange: b.moves.OnRoleChange,
+		Metrics: sharedMetrics,
 	})
 	b.store.Subscribe(b.publish)
 	w.mu.Lock()
@@ -211,7 +211,7 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 	w.mu.Unlock()
 	var tasks sync.WaitGroup
 	tasks.Go(func() { _ = b.dirs.Run(b.base) })
-	tasks.Go(b.learn)
+	tasks.Go(b.followMetadata)
 	tasks.Go(func() {
 		for b.register(b.base) != nil {
 			if b.base.Err() != nil {
@@ -223,7 +223,7 @@ func (w *world) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 		b.images.follow = true
 		b.replicas.Apply(nil, b.images.last, metadata.Diff(metadata.Empty(), b.images.last))
 		b.images.Unlock()
-		if b.replicas.Started(b.base) != nil {
+		if b.replicas.FinishStartup(b.base) != nil {
 			return
 		}
 		tasks.Go(func() { _ = b.moves.Run(b.base, b.replicas) })
@@ -259,25 +259,25 @@ func (b *broker) register(ctx context.Context) error {
 	if previous < 0 { // the first time in this run
 		previous, _ = b.dirs.CleanShutdown()
 	}
-	epoch, err := b.client.RegisterBroker(ctx, "c", me, controller.Before{Epoch: previous, LastProducerID: -1})
+	epoch, err := b.client.RegisterBroker(ctx, "c", me, controller.PreviousRun{Epoch: previous, LastProducerID: -1})
 	if err == nil {
 		b.dirs.SetBrokerEpoch(epoch)
 	}
 	return err
 }
 
-// learn applies the metadata log, a little late.
-func (b *broker) learn() {
+// followMetadata applies the metadata log with a short delay.
+func (b *broker) followMetadata() {
 	for at := 0; ; {
 		b.mu.Lock()
 		var entry []metadata.Record
 		if at < len(b.entries) {
 			entry = b.entries[at]
 		}
-		grown, cut := b.grown, b.cut
+		logGrew, healed := b.logGrew, b.healed
 		b.mu.Unlock()
 		switch {
-		case cut != nil:
+		case healed != nil:
 		case entry != nil:
 			time.Sleep(time.Duration(b.n(20)) * time.Millisecond)
 			next, delta, err := b.store.Image().Apply(entry)
@@ -292,36 +292,36 @@ func (b *broker) learn() {
 			}
 			continue
 		default:
-			cut = grown
+			healed = logGrew
 		}
 		select {
-		case <-cut:
+		case <-healed:
 		case <-b.base.Done():
 			return
 		}
 	}
 }
 
-// Call implements rpc.Caller. The controller is node 0. What gets lost may have been carried out.
-func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Answer,
+// Call implements rpc.Caller. The controller is node 0. A lost call may have been executed.
+func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response,
 	error,
 ) {
 	defer signal(b.events)
 	lose := b.n(100)
-	if b.calm.Load() {
+	if b.lossless.Load() {
 		lose = -1
 	}
-	if !b.pass(ctx, b, to) || lose == 0 {
+	if !b.transmit(ctx, b, to) || lose == 0 {
 		return b.lost(ctx)
 	}
-	handle, store := b.world.handlers[m.Key()], b.world.store
+	handle, store := b.testCluster.handlers[m.Key()], b.testCluster.store
 	if to != 0 {
 		b.mu.Lock()
 		other := b.brokers[to]
 		dead := other == nil || other.dead
 		b.mu.Unlock()
 		if dead {
-			return rpc.Answer{}, rpc.ErrUnreachable
+			return rpc.Response{}, rpc.ErrUnreachable
 		}
 		handle, store = other.handlers[m.Key()], other.store
 	}
@@ -330,16 +330,16 @@ func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Mess
 		fmt.Fprintln(b.trace, time.Now().UnixNano(), b.id, to, m.Key(), lose, err)
 	}
 	if err == nil {
-		resp, err = b.wired(resp)
+		resp, err = b.roundTripEncoding(resp)
 	}
-	if !b.pass(ctx, b, to) || lose == 1 {
+	if !b.transmit(ctx, b, to) || lose == 1 {
 		return b.lost(ctx)
 	}
-	return rpc.Answer{Message: resp, Applied: store.Applied()}, err
+	return rpc.Response{Message: resp, Applied: store.Applied()}, err
 }
 
-// wired is a response as it comes by a connection.
-func (w *world) wired(m protocol.Message) (protocol.Message, error) {
+// roundTripEncoding encodes and decodes a response, as a connection would.
+func (w *testCluster) roundTripEncoding(m protocol.Message) (protocol.Message, error) {
 	e := protocol.NewEncoder()
 	m.Encode(e, m.Key().MaxVersion())
 	b, err := bytesOf(e.Ranges())
@@ -351,15 +351,15 @@ func (w *world) wired(m protocol.Message) (protocol.Message, error) {
 	return out, out.Decode(protocol.NewDecoder(b), m.Key().MaxVersion())
 }
 
-func (b *broker) lost(ctx context.Context) (rpc.Answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // as a connection that is silent
+func (b *broker) lost(ctx context.Context) (rpc.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // like a silent connection
 	defer cancel()
 	<-ctx.Done()
-	return rpc.Answer{}, protocol.ErrRequestTimedOut
+	return rpc.Response{}, protocol.ErrRequestTimedOut
 }
 
-// pass takes the time of a message and reports whether it gets through.
-func (w *world) pass(ctx context.Context, from *broker, to metadata.BrokerID) bool {
+// transmit simulates a message's latency and reports whether it is delivered.
+func (w *testCluster) transmit(ctx context.Context, from *broker, to metadata.BrokerID) bool {
 	select {
 	case <-time.After(time.Duration(w.n(2000)) * time.Microsecond):
 	case <-ctx.Done():
@@ -368,11 +368,11 @@ func (w *world) pass(ctx context.Context, from *broker, to metadata.BrokerID) bo
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	other := w.brokers[to]
-	return from.cut == nil && !from.dead && (other == nil || other.cut == nil)
+	return from.healed == nil && !from.dead && (other == nil || other.healed == nil)
 }
 
-// kill ends a broker's process, or the power of its machine.
-func (w *world) kill(id metadata.BrokerID, left vfs.Policy) *vfs.Mem {
+// kill simulates a process kill or a power failure.
+func (w *testCluster) kill(id metadata.BrokerID, left vfs.Policy) *vfs.Mem {
 	seed := uint64(w.n(1 << 30))
 	w.mu.Lock()
 	b := w.brokers[id]
@@ -384,33 +384,33 @@ func (w *world) kill(id metadata.BrokerID, left vfs.Policy) *vfs.Mem {
 	return fs
 }
 
-func (w *world) isolate(id metadata.BrokerID) {
+func (w *testCluster) isolate(id metadata.BrokerID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b := w.brokers[id]; b.cut == nil {
-		b.cut = make(chan struct{})
+	if b := w.brokers[id]; b.healed == nil {
+		b.healed = make(chan struct{})
 	}
 }
 
-func (w *world) heal(id metadata.BrokerID) {
+func (w *testCluster) heal(id metadata.BrokerID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b := w.brokers[id]; b.cut != nil {
-		close(b.cut)
-		b.cut = nil
+	if b := w.brokers[id]; b.healed != nil {
+		close(b.healed)
+		b.healed = nil
 	}
 }
 
-// partition is what the controller has decided.
-func (w *world) partition(index int32) *metadata.Partition {
+// partition returns the controller's view of a partition.
+func (w *testCluster) partition(index int32) *metadata.Partition {
 	if t := w.store.Image().Topic("t"); t != nil {
 		return t.Partitions[index]
 	}
 	return nil
 }
 
-// whole tells whether all replicas of all partitions are in sync, and led.
-func (w *world) whole(partitions int) bool {
+// fullyReplicated reports whether every partition has a leader and a full ISR.
+func (w *testCluster) fullyReplicated(partitions int) bool {
 	for i := range partitions {
 		if p := w.partition(int32(i)); p == nil || len(p.ISR) < 3 || p.Leader < 0 {
 			return false
@@ -419,10 +419,10 @@ func (w *world) whole(partitions int) bool {
 	return true
 }
 
-func (w *world) until(what string, is func() bool) {
+func (w *testCluster) waitFor(what string, cond func() bool) {
 	w.Helper()
 	for range 1200 {
-		if is() {
+		if cond() {
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
@@ -440,7 +440,7 @@ func (w *world) until(what string, is func() bool) {
 }
 
 // create makes the topic that the tests write to.
-func (w *world) create(b *broker, partitions int, durable bool) {
+func (w *testCluster) create(b *broker, partitions int, durable bool) {
 	w.Helper()
 	flush := "1"
 	var configs []protocol.CreateTopicsRequestCreatableTopicConfig
@@ -449,7 +449,7 @@ func (w *world) create(b *broker, partitions int, durable bool) {
 			Name: "flush.messages", Value: &flush,
 		})
 	}
-	w.until("created", func() bool {
+	w.waitFor("created", func() bool {
 		b.client.CreateTopics(w.Context(), &protocol.CreateTopicsRequest{
 			TimeoutMs: 60_000, Topics: []protocol.CreateTopicsRequestCreatableTopic{{
 				Name: "t", NumPartitions: int32(partitions), ReplicationFactor: 3,
@@ -461,7 +461,7 @@ func (w *world) create(b *broker, partitions int, durable bool) {
 }
 
 // alive lists the brokers that aren't dead.
-func (w *world) alive() []*broker {
+func (w *testCluster) alive() []*broker {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := slices.Collect(maps.Values(w.brokers))
@@ -470,8 +470,8 @@ func (w *world) alive() []*broker {
 	return out
 }
 
-// someone is a broker that isn't dead, nil if all are.
-func (w *world) someone() *broker {
+// anyLiveBroker returns a live broker, or nil.
+func (w *testCluster) anyLiveBroker() *broker {
 	alive := w.alive()
 	if len(alive) == 0 {
 		return nil

@@ -27,7 +27,7 @@ func TestProtection(t *testing.T) {
 		{config.Map{"cleanup.policy": "delete,compact"}, nil, Compacted},
 		{nil, config.Map{"log.cleanup.policy": "compact,delete"}, Compacted},
 	} {
-		topic := config.Inherited{Own: test.topic, Broker: test.broker}
+		topic := config.Inherited{Overrides: test.topic, Broker: test.broker}
 		if got := TopicOf(false, topic, test.broker).Protection; got != test.want {
 			t.Errorf("topic %v, broker %v: got %q, want %q", test.topic, test.broker, got, test.want)
 		}

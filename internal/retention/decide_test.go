@@ -9,7 +9,7 @@ import (
 
 const mb = 1 << 20
 
-// TestRandomStates checks the plans for random brokers against the rules in docs/disks.md.
+// TestRandomStates checks the plans for random brokers against the documented early deletion rules.
 func TestRandomStates(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var deletions [2]int
@@ -100,13 +100,13 @@ func sumLogs(s *State, disk, topic int) (bytes int64) {
 func checkProtections(s *State, p *Plan) error {
 	after := apply(s, p, Share, Pressure)
 	for _, d := range p.Deletions {
-		l, rest := &s.Logs[d.Log], &after.Logs[d.Log]
+		l, remaining := &s.Logs[d.Log], &after.Logs[d.Log]
 		topic := &s.Topics[l.Topic]
-		tooYoung := slices.ContainsFunc(l.Closed[:len(l.Closed)-len(rest.Closed)], func(seg Segment) bool {
+		tooYoung := slices.ContainsFunc(l.Closed[:len(l.Closed)-len(remaining.Closed)], func(seg Segment) bool {
 			return topic.MinAge > 0 && seg.Newest > s.Now-topic.MinAge
 		})
-		if tooYoung || topic.Kept || rest.Bytes < topic.MinBytes || l.Role != Established ||
-			d.Reason == Pressure && (topic.Protection != "" || rest.Bytes == 0) {
+		if tooYoung || topic.Kept || remaining.Bytes < topic.MinBytes || l.Role != Established ||
+			d.Reason == Pressure && (topic.Protection != "" || remaining.Bytes == 0) {
 			return fmt.Errorf("%+v removes protected records", d)
 		}
 	}

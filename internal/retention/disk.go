@@ -113,10 +113,10 @@ func (d *Disk) SegmentBytes(share int64, logs int, logBytes int64) int64 {
 func (d *Disk) heavyWriters() (fastest int, isHeavy func(topic int) bool) {
 	fastest = -1
 	for topic, growth := range d.Growth {
-		if most := d.Growth[fastest]; growth > most || growth == most && topic < fastest {
+		if maxGrowth := d.Growth[fastest]; growth > maxGrowth || growth == maxGrowth && topic < fastest {
 			fastest = topic
 		}
 	}
-	most := d.Growth[fastest]
-	return fastest, func(topic int) bool { return 4*d.Growth[topic] >= most }
+	maxGrowth := d.Growth[fastest]
+	return fastest, func(topic int) bool { return 4*d.Growth[topic] >= maxGrowth }
 }

@@ -1,12 +1,12 @@
-// Package retention plans early deletion: removing records before retention.ms or retention.bytes
-// would. It performs no I/O. [Decide] turns a [State] into a [Plan], which package diskmonitor
-// applies and package outlook uses for forecasts. docs/disks.md states the rules for users.
+// Package retention plans early deletion: removing records before retention.ms or retention.bytes would. It performs
+// no I/O. [Decide] turns a [State] into a [Plan], which package diskmonitor applies and package forecast uses for
+// its projections.
 //
 // A plan deletes segments for two reasons:
 //
 //	share     a topic exceeds retention.percent or retention.topic.bytes on this broker
 //	pressure  new records have pushed the logs on a disk above their limit ([Disk.LogLimit])
 //
-// It also throttles producers and pauses replicas that do not fit. Kafka's own retention is
-// applied by commitlog.Log.Retain.
+// It also throttles producers and pauses replicas that do not fit. Kafka's own retention is applied by
+// commitlog.Log.EnforceRetention.
 package retention

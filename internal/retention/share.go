@@ -2,66 +2,65 @@ package retention
 
 import "time"
 
-// Rules are what a topic's configs say of its share of a broker.
+// Rules are the topic configs that determine its share of a broker.
 type Rules struct {
-	Percent    float64 // retention.percent: of the broker's budget; negative: none
-	TopicBytes int64   // retention.topic.bytes: of all partitions in the cluster; Unlimited: none
+	Percent    float64 // retention.percent, of the broker's budget; negative if unset
+	TopicBytes int64   // retention.topic.bytes, for all partitions in the cluster; Unlimited if unset
 }
 
-// Share are the bytes that a topic's logs may hold together on a broker, Unlimited if nothing limits
-// them. budget is what the broker's disks hold without their reserves. Of TopicBytes a broker has the
-// part of the partitions that it has a replica of, here out of partitions: so it knows its limit from
-// the metadata, without asking others.
-func (r Rules) Share(budget int64, here, partitions int) int64 {
+// Share returns the total bytes that a topic's logs may use on a broker, or Unlimited. budget is the capacity of the
+// broker's disks without their reserves. A broker's part of TopicBytes is localReplicas/partitions, so it can derive
+// its limit from the metadata without contacting other brokers.
+func (r Rules) Share(budget int64, localReplicas, partitions int) int64 {
 	limit := int64(Unlimited)
 	if r.Percent >= 0 {
 		limit = int64(float64(budget) * r.Percent / 100)
 	}
 	if r.TopicBytes >= 0 && partitions > 0 {
-		if own := r.TopicBytes / int64(partitions) * int64(here); limit < 0 || own < limit {
-			limit = own
+		if local := r.TopicBytes / int64(partitions) * int64(localReplicas); limit < 0 || local < limit {
+			limit = local
 		}
 	}
 	return limit
 }
 
-// smallestSegment is the smallest that a share makes segments: Kafka's lower bound of segment.bytes.
-const smallestSegment = 1 << 20
+// minShareSegment is the smallest segment size derived from a share. It is Kafka's minimum for segment.bytes.
+const minShareSegment = 1 << 20
 
-// SegmentBytes is the size at which the logs of a topic with a limit begin new segments: a quarter of
-// an equal part, so that the limit can be kept by whole segments. 0 is no such size.
+// SegmentBytes returns the size at which the logs of a topic with the given limit roll, or 0 if there is no limit.
+// It is a quarter of each log's equal part, so that deleting whole segments can enforce the limit.
 func SegmentBytes(limit int64, logs int) int64 {
 	if limit < 0 || logs == 0 {
 		return 0
 	}
-	return max(limit/int64(logs)/4, smallestSegment)
+	return max(limit/int64(logs)/4, minShareSegment)
 }
 
-// Ramp lets a limit go down over a grace time (retention.resize.grace.ms), so that a topic that gets
-// more partitions, or a broker that leads fewer of them, doesn't lose days of records at once. A limit
-// that goes up holds at once. The zero value is a topic of which nothing is known yet.
+// Ramp lowers a limit gradually over retention.resize.grace.ms, so that a topic does not lose days of records at
+// once when it gains partitions or a broker hosts fewer of them. An increase applies immediately. The zero value is
+// ready to use.
 type Ramp struct {
-	from, to int64
-	began    int64 // ms
-	known    bool
+	from, to    int64
+	startedAt   int64 // ms
+	initialized bool
 }
 
-// At is the limit that is in force at a time, for a topic that holds so many bytes.
-func (r *Ramp) At(now, limit, held int64, grace time.Duration) int64 {
-	if !r.known || limit != r.to {
-		before := held
-		if r.known && r.to >= 0 {
-			before = min(r.value(now, grace), held)
+// At returns the limit in effect at now (in ms) for a topic of size bytes whose target is limit.
+func (r *Ramp) At(now, limit, size int64, grace time.Duration) int64 {
+	if !r.initialized || limit != r.to {
+		before := size
+		if r.initialized && r.to >= 0 {
+			before = min(r.value(now, grace), size)
 		}
-		*r = Ramp{from: max(before, limit), to: limit, began: now, known: true}
+		*r = Ramp{from: max(before, limit), to: limit, startedAt: now, initialized: true}
 	}
 	return r.value(now, grace)
 }
 
 func (r *Ramp) value(now int64, grace time.Duration) int64 {
-	elapsed, all := now-r.began, grace.Milliseconds()
-	if r.to < 0 || elapsed >= all {
+	elapsed, graceMs := now-r.startedAt, grace.Milliseconds()
+	if r.to < 0 || elapsed >= graceMs {
 		return r.to
 	}
-	return r.to + int64(float64(r.from-r.to)*float64(all-max(elapsed, 0))/float64(all))
+	return r.to + int64(float64(r.from-r.to)*float64(graceMs-max(elapsed, 0))/float64(graceMs))
 }

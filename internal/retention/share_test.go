@@ -7,10 +7,10 @@ import (
 
 func TestShare(t *testing.T) {
 	for _, c := range []struct {
-		name             string
-		rules            Rules
-		here, partitions int
-		want             int64
+		name                      string
+		rules                     Rules
+		localReplicas, partitions int
+		want                      int64
 	}{
 		{"no rule", Rules{Unlimited, Unlimited}, 1, 1, Unlimited},
 		{"a percentage of the broker's budget", Rules{12.5, Unlimited}, 0, 4, 1250},
@@ -19,7 +19,7 @@ func TestShare(t *testing.T) {
 		{"the part of the partitions here", Rules{Unlimited, 800}, 1, 4, 200},
 		{"the smaller of both", Rules{1, 800}, 4, 4, 100},
 	} {
-		if got := c.rules.Share(10_000, c.here, c.partitions); got != c.want {
+		if got := c.rules.Share(10_000, c.localReplicas, c.partitions); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
@@ -41,14 +41,14 @@ func TestSegmentBytes(t *testing.T) {
 	}
 }
 
-// TestRamp: a limit that shrinks is reached after the grace time, from what the topic holds on; one
-// that grows holds at once.
+// TestRamp checks that a lower limit is approached from the topic's current size over the grace period, and that a
+// higher one applies immediately.
 func TestRamp(t *testing.T) {
 	var r Ramp
 	for _, c := range []struct {
-		at, limit, held, want int64
+		at, limit, size, want int64
 	}{
-		{0, 100, 400, 400}, // nothing is known yet: no sudden loss after a start either
+		{0, 100, 400, 400}, // the first limit also ramps, so a restart causes no sudden loss
 		{500, 100, 300, 250},
 		{1000, 100, 250, 100},
 		{2000, 50, 90, 90}, // partitions were added
@@ -59,13 +59,13 @@ func TestRamp(t *testing.T) {
 		{3700, Unlimited, 200, Unlimited},
 		{3800, 100, 900, 900},
 	} {
-		if got := r.At(c.at, c.limit, c.held, time.Second); got != c.want {
-			t.Errorf("at %d ms, limit %d, %d held: %d, want %d", c.at, c.limit, c.held, got, c.want)
+		if got := r.At(c.at, c.limit, c.size, time.Second); got != c.want {
+			t.Errorf("at %d ms, limit %d, %d held: %d, want %d", c.at, c.limit, c.size, got, c.want)
 		}
 	}
 }
 
-// TestThrottle: producers are slowed down from half way between ceiling and reserve on.
+// TestThrottle checks that throttling starts halfway between the ceiling and the reserve.
 func TestThrottle(t *testing.T) {
 	d := Disk{Total: 1000, Reserve: 50, Ceiling: 85}
 	for used, want := range map[int64]float64{0: 0, 850: 0, 900: 0, 925: 0.5, 950: 1, 999: 1} {
@@ -74,7 +74,7 @@ func TestThrottle(t *testing.T) {
 		}
 	}
 	if d.Ceiling = 100; d.Thresholds().throttle(999) != 0 {
-		t.Error("without a ceiling nobody is slowed down")
+		t.Error("producers are throttled although the ceiling is disabled")
 	}
 }
 

@@ -12,89 +12,88 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// farewell is how long a node that isn't let in may take to read why.
-const farewell = time.Second
+// alertDrainTimeout is how long a rejected peer has to read the TLS alert.
+const alertDrainTimeout = time.Second
 
-// accept takes connections until the listener is closed.
-func (p *Plane) accept() error {
-	for pause := firstPause; ; {
+// accept accepts connections until the listener is closed.
+func (p *Transport) accept() error {
+	for backoff := initialBackoff; ; {
 		nc, err := p.opt.Listener.Accept()
 		switch {
 		case errors.Is(err, net.ErrClosed) || err != nil && p.base.Err() != nil:
-			return fmt.Errorf("listener between nodes: %w", err)
-		case err != nil: // descriptors or memory ran out: others will give some back
-			p.log.Error("cannot accept connections between nodes", "error", err, "retry", pause)
+			return fmt.Errorf("inter-node listener: %w", err)
+		case err != nil: // out of file descriptors or memory; usually temporary
+			p.log.Error("failed to accept inter-node connection", "error", err, "retry", backoff)
 			select {
-			case <-time.After(pause):
+			case <-time.After(backoff):
 			case <-p.base.Done():
 			}
-			pause = min(2*pause, lastPause)
+			backoff = min(2*backoff, maxBackoff)
 			continue
 		}
-		pause = firstPause
-		nc = &wire{Conn: nc}
-		if !p.own(nc) {
+		backoff = initialBackoff
+		nc = &bufferedConn{Conn: nc}
+		if !p.trackConn(nc) {
 			continue
 		}
-		if dropped := p.greeting.add(nc); dropped != nil {
+		if dropped := p.handshakes.add(nc); dropped != nil {
 			_ = dropped.Close()
 		}
 		p.spawn(func() {
-			defer p.drop(nc)
-			p.greet(nc)
+			defer p.closeConn(nc)
+			p.handleConn(nc)
 		})
 	}
 }
 
-// greet finds out who connected and serves those that may.
-func (p *Plane) greet(nc net.Conn) {
+// handleConn authenticates an accepted connection and serves it.
+func (p *Transport) handleConn(nc net.Conn) {
 	conn := tls.Server(nc, p.server)
-	err := p.shakeHands(conn)
+	err := p.handshake(conn)
 	if err == nil {
 		defer p.stats.Accepted.Add(-1)
 		if p.stats.Accepted.Add(1) > int64(p.limits.Connections) {
-			err = refuse(metrics.RefusedCrowded, "there are %d connections between nodes already",
+			err = reject(metrics.RejectedOverload, "limit of %d inter-node connections reached",
 				p.limits.Connections)
 		}
 	}
 	switch {
 	case p.base.Err() != nil:
 	case err != nil:
-		p.refused(nc.RemoteAddr().String(), err)
+		p.recordRejection(nc.RemoteAddr().String(), err)
 	case conn.ConnectionState().NegotiatedProtocol == raftProtocol:
-		p.stream(conn)
+		p.serveStream(conn)
 	default:
 		p.serve(conn)
 	}
 }
 
-// shakeHands returns why the other side isn't let in, if it isn't.
-func (p *Plane) shakeHands(conn *tls.Conn) error {
+// handshake runs the server side of the TLS handshake and returns an error if the peer is rejected.
+func (p *Transport) handshake(conn *tls.Conn) error {
 	ctx, cancel := context.WithTimeout(p.base, p.limits.HandshakeTimeout)
 	defer cancel()
 	err := conn.HandshakeContext(ctx)
 	if err != nil {
-		err = explain(err)
-		sayWhy(conn.NetConn(), err)
+		err = classifyHandshakeError(err)
+		drainForAlert(conn.NetConn(), err)
 	}
-	if !p.greeting.remove(conn.NetConn()) {
-		return refuse(metrics.RefusedCrowded, "more than %d handshakes at a time: the oldest were "+
-			"dropped", p.limits.Handshakes)
+	if !p.handshakes.remove(conn.NetConn()) {
+		return reject(metrics.RejectedOverload, "more than %d concurrent TLS handshakes; dropped the oldest", p.limits.Handshakes)
 	}
 	return err
 }
 
-// sayWhy gives a node that was refused time to read the alert that TLS sent: a connection that is
-// closed with bytes unread is reset, and takes the alert with it.
-func sayWhy(nc net.Conn, err error) {
-	var r refusal
+// drainForAlert gives a rejected peer time to read the TLS alert. Closing a connection with unread data resets it,
+// which discards the alert.
+func drainForAlert(nc net.Conn, err error) {
+	var r rejection
 	if !errors.As(err, &r) {
 		return
 	}
-	switch r.why {
-	case metrics.RefusedCertificate, metrics.RefusedSecret, metrics.RefusedClock,
-		metrics.RefusedProtocol:
-		_ = nc.SetReadDeadline(time.Now().Add(farewell)) // an error shows at the read
+	switch r.reason {
+	case metrics.RejectedCertificate, metrics.RejectedSecret, metrics.RejectedClock,
+		metrics.RejectedProtocol:
+		_ = nc.SetReadDeadline(time.Now().Add(alertDrainTimeout)) // Read reports a closed connection
 		_, _ = io.CopyN(io.Discard, nc, 64<<10)
 	}
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// loopback starts planes at real sockets that know each other: nodes 0 to n-1.
-func loopback(tb testing.TB, n int) []*rpc.Plane {
+// loopback starts transports for nodes 0 to n-1 on real sockets.
+func loopback(tb testing.TB, n int) []*rpc.Transport {
 	tb.Helper()
 	secret, err := rpc.FromSecret([]byte("secret"), "n", time.Now)
 	if err != nil {
 		tb.Fatal(err)
 	}
-	planes := make([]*rpc.Plane, n)
+	planes := make([]*rpc.Transport, n)
 	for i := range planes {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -33,7 +33,7 @@ func loopback(tb testing.TB, n int) []*rpc.Plane {
 		planes[i] = rpc.New(rpc.Options{
 			Listener: l, Dial: new(net.Dialer).DialContext, Credentials: secret, Store: store,
 			Address: func(id metadata.BrokerID) string { return planes[id].Addr().String() },
-			Logger:  slog.New(slog.DiscardHandler), Metrics: new(metrics.Plane),
+			Logger:  slog.New(slog.DiscardHandler), Metrics: new(metrics.RPC),
 		})
 		planes[i].Handle(protocol.Heartbeat, echo)
 	}
@@ -55,7 +55,7 @@ func BenchmarkCall(b *testing.B) {
 	planes := loopback(b, 2)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := planes[0].Call(b.Context(), 1, beat(1)); err != nil {
+		if _, err := planes[0].Call(b.Context(), 1, heartbeat(1)); err != nil {
 			b.Fatal(err)
 		}
 	}

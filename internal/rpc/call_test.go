@@ -14,10 +14,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// TestVersions: two releases speak the newest version that both have, and what the older one lacks
-// is refused without being sent.
-func TestVersions(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestVersionNegotiation checks that two releases use their highest common version, and that an unsupported request
+// fails without being sent.
+func TestVersionNegotiation(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		got := make(chan protocol.Message, 1)
 		ps.handlers[protocol.SyncGroup] = func(_ context.Context, _ metadata.BrokerID,
 			m protocol.Message,
@@ -40,23 +40,23 @@ func TestVersions(t *testing.T) {
 			t.Errorf("the older node got %+v", m)
 		}
 		_, err := two.Call(t.Context(), 1, &protocol.JoinGroupRequest{})
-		if !errors.Is(err, protocol.ErrUnsupportedVersion) || rpc.Moved(err) {
+		if !errors.Is(err, protocol.ErrUnsupportedVersion) || rpc.IsRetriable(err) {
 			t.Errorf("what the older node lacks: %v", err)
 		}
 	})
 }
 
-// gate is a handler that answers when it is told to.
+// gate is a handler that blocks until released.
 type gate struct {
-	begun  chan struct{}
-	open   chan struct{}
-	gaveUp chan time.Time // when a context ended before that
+	begun      chan struct{}
+	open       chan struct{}
+	canceledAt chan time.Time // receives the time if the context ends first
 }
 
 func newGate() *gate {
 	return &gate{
 		begun: make(chan struct{}, 1000), open: make(chan struct{}),
-		gaveUp: make(chan time.Time, 1000),
+		canceledAt: make(chan time.Time, 1000),
 	}
 }
 
@@ -68,14 +68,15 @@ func (g *gate) handle(ctx context.Context, _ metadata.BrokerID, _ protocol.Messa
 	case <-g.open:
 		return &protocol.JoinGroupResponse{}, nil
 	case <-ctx.Done():
-		g.gaveUp <- time.Now()
+		g.canceledAt <- time.Now()
 		return nil, context.Cause(ctx)
 	}
 }
 
-// TestSlowCalls don't hold up quick ones. Above the limit ordinary ones wait, and heartbeats don't.
+// TestSlowCalls checks that slow calls do not block fast ones. Above the limit, ordinary calls wait but heartbeats
+// do not.
 func TestSlowCalls(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		ps.handlers[protocol.BrokerHeartbeat] = func(context.Context, metadata.BrokerID,
@@ -97,14 +98,14 @@ func TestSlowCalls(t *testing.T) {
 			call()
 		}
 		synctest.Wait()
-		if err := callable(t, one, 2, 1); err != nil {
+		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Error(err)
 		}
 		call()
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := one.Call(ctx, 2, beat(1)); !errors.Is(err, rpc.ErrUnreachable) {
+		if _, err := one.Call(ctx, 2, heartbeat(1)); !errors.Is(err, rpc.ErrUnreachable) {
 			t.Errorf("above the limit: %v", err)
 		}
 		if _, err := one.Call(t.Context(), 2, &protocol.BrokerHeartbeatRequest{}); err != nil {
@@ -115,15 +116,15 @@ func TestSlowCalls(t *testing.T) {
 		}
 		close(slow.open)
 		calls.Wait()
-		if err := callable(t, one, 2, 1); err != nil {
+		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
-// TestDeadlines: a caller waits no longer than it said, and the handler's context ends then.
+// TestDeadlines checks that the caller's deadline bounds both the call and the handler's context.
 func TestDeadlines(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		one, _ := ps.start(1, "secret"), ps.start(2, "secret")
@@ -139,7 +140,7 @@ func TestDeadlines(t *testing.T) {
 					!errors.Is(err, protocol.ErrRequestTimedOut) {
 					t.Errorf("node %d, timeout %v: %v after %v", to, timeout, err, took)
 				}
-				if took := (<-slow.gaveUp).Sub(begin); took != want {
+				if took := (<-slow.canceledAt).Sub(begin); took != want {
 					t.Errorf("node %d, timeout %v: its handler ended after %v", to, timeout, took)
 				}
 			}
@@ -151,15 +152,15 @@ func echoNothing(context.Context, metadata.BrokerID, protocol.Message) (protocol
 	return &protocol.SyncGroupResponse{}, nil
 }
 
-// TestCallsThatWereNotSent can be sent again, and leave their place to others.
-func TestCallsThatWereNotSent(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestUnsentCallsAreRetriable checks that calls that were never sent can be retried and release their slots.
+func TestUnsentCallsAreRetriable(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		ps.handlers[protocol.SyncGroup] = echoNothing
 		one := ps.start(1, "secret", func(opt *rpc.Options) { opt.Limits.Requests = 2 })
 		ps.start(2, "secret")
-		if err := callable(t, one, 2, 1); err != nil {
+		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Fatal(err)
 		}
 		ps.net.Cut(ip(1), ip(2))
@@ -173,7 +174,7 @@ func TestCallsThatWereNotSent(t *testing.T) {
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := one.Call(ctx, 2, beat(1)); !errors.Is(err, rpc.ErrUnreachable) {
+		if _, err := one.Call(ctx, 2, heartbeat(1)); !errors.Is(err, rpc.ErrUnreachable) {
 			t.Errorf("behind it: %v", err)
 		}
 		ps.net.Heal(ip(1), ip(2))
@@ -191,10 +192,10 @@ func TestCallsThatWereNotSent(t *testing.T) {
 	})
 }
 
-// TestABrokenConnection: nobody knows the outcome of what was sent. What comes later finds another
-// connection, and says at once when there is none.
-func TestABrokenConnection(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestBrokenConnection checks that sent calls have an unknown outcome, and that later calls reconnect or fail
+// immediately.
+func TestBrokenConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
@@ -206,7 +207,7 @@ func TestABrokenConnection(t *testing.T) {
 		<-slow.begun
 		two.host.Kill()
 		err := <-failed
-		if !errors.Is(err, protocol.ErrRequestTimedOut) || rpc.Moved(err) {
+		if !errors.Is(err, protocol.ErrRequestTimedOut) || rpc.IsRetriable(err) {
 			t.Errorf("in flight: %v", err)
 		}
 		if id := <-one.lost; id != 2 {
@@ -214,7 +215,7 @@ func TestABrokenConnection(t *testing.T) {
 		}
 		begin := time.Now()
 		for range 100 {
-			if err := callable(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
+			if err := checkCall(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
 				t.Errorf("to a dead node: %v", err)
 			}
 			time.Sleep(10 * time.Millisecond)
@@ -225,23 +226,23 @@ func TestABrokenConnection(t *testing.T) {
 		if n := len(one.lost); n < 3 || n > 8 {
 			t.Errorf("%d attempts to connect within a second", n)
 		}
-		if one.stats.Unanswered.Load() != 1 || one.stats.Unreachable.Load() != 100 {
+		if one.stats.NoResponse.Load() != 1 || one.stats.Unreachable.Load() != 100 {
 			t.Error("counted otherwise")
 		}
 		two.stopDead()
 		ps.start(2, "secret")
 		time.Sleep(time.Second)
-		if err := callable(t, one, 2, 1); err != nil {
+		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Errorf("to its next process: %v", err)
 		}
 	})
 }
 
-// TestLostHearsOfCallers: a node that this one never called is lost when its connection ends.
-func TestLostHearsOfCallers(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestPeerLostOnIncomingClose checks that a node that was never called is reported lost when its connection closes.
+func TestPeerLostOnIncomingClose(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
-		if err := callable(t, two, 1, 1); err != nil {
+		if err := checkCall(t, two, 1, 1); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Hour)
@@ -258,14 +259,14 @@ func TestLostHearsOfCallers(t *testing.T) {
 	})
 }
 
-// TestACut: calls end in time, the connection is given up, and the node is reached when the cut is
-// healed.
-func TestACut(t *testing.T) {
+// TestNetworkPartition checks that calls time out, the connection is closed, and the node is reachable once the
+// partition heals.
+func TestNetworkPartition(t *testing.T) {
 	for _, way := range [][2]string{{ip(1), ip(2)}, {ip(2), ip(1)}} {
 		t.Run(way[0]+" to "+way[1], func(t *testing.T) {
-			inBubble(t, func(t *testing.T, ps *planes) {
+			inBubble(t, func(t *testing.T, ps *testNetwork) {
 				one, _ := ps.start(1, "secret"), ps.start(2, "secret")
-				if err := callable(t, one, 2, 1); err != nil {
+				if err := checkCall(t, one, 2, 1); err != nil {
 					t.Fatal(err)
 				}
 				ps.net.Cut(way[0], way[1])
@@ -273,7 +274,7 @@ func TestACut(t *testing.T) {
 					ctx, cancel := context.WithTimeout(t.Context(), timeout)
 					defer cancel()
 					begin := time.Now()
-					_, err := one.Call(ctx, 2, beat(1))
+					_, err := one.Call(ctx, 2, heartbeat(1))
 					return time.Since(begin), err
 				}
 				took, err := call(time.Second)
@@ -305,10 +306,10 @@ func TestACut(t *testing.T) {
 	}
 }
 
-// TestANodeMoves: it is found at its new address, the old connection ends when its calls have, and
-// a node that has another's address answers nothing in its place.
-func TestANodeMoves(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestNodeAddressChange checks that a node is reached at its new address, the old connection closes once idle, and
+// another node at the old address rejects its calls.
+func TestNodeAddressChange(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		one, two, _ := ps.start(1, "secret"), ps.start(2, "secret"), ps.start(3, "secret")
@@ -319,7 +320,7 @@ func TestANodeMoves(t *testing.T) {
 		}()
 		<-slow.begun
 		ps.move(2, ip(3)+":9093")
-		err := callable(t, one, 2, 1)
+		err := checkCall(t, one, 2, 1)
 		if !errors.Is(err, rpc.ErrUnreachable) ||
 			!strings.Contains(err.Error(), "node 3 is there") {
 			t.Errorf("another node has the address: %v", err)
@@ -327,7 +328,7 @@ func TestANodeMoves(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		close(slow.open)
 		if err := <-answered; err != nil {
-			t.Errorf("a call in hand: %v", err)
+			t.Errorf("in-flight call: %v", err)
 		}
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
@@ -338,17 +339,17 @@ func TestANodeMoves(t *testing.T) {
 			t.Error("a node that moved was lost")
 		}
 		ps.move(2, "")
-		if err := callable(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
+		if err := checkCall(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
 			t.Errorf("without an address: %v", err)
 		}
 	})
 }
 
-// TestAddressesOfNobody: connections to nodes without a known id end when they aren't used.
-func TestAddressesOfNobody(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestIdleConnectionToUnknownNodeCloses checks the idle timeout of connections to nodes without a known ID.
+func TestIdleConnectionToUnknownNodeCloses(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
-		if _, err := one.CallAddress(t.Context(), ps.address(2), beat(1)); err != nil {
+		if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(59 * time.Second)
@@ -360,14 +361,14 @@ func TestAddressesOfNobody(t *testing.T) {
 		if n := two.stats.Accepted.Load(); n != 0 {
 			t.Errorf("%d connections after a minute", n)
 		}
-		if _, err := one.CallAddress(t.Context(), ps.address(2), beat(1)); err != nil {
+		if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {
 			t.Error(err)
 		}
 	})
 }
 
 func TestProbe(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
 		ps.start(3, "other")
 		probe := func(addr string) error {
@@ -391,7 +392,7 @@ func TestProbe(t *testing.T) {
 			t.Errorf("dead: %v", err)
 		}
 		two.stopDead()
-		// A process that accepts and does nothing, as one that is stopped, is no dead one.
+		// A process that accepts but does not respond, like a paused one, is not dead.
 		l, err := two.host.Listen("tcp", ":9093")
 		if err != nil {
 			t.Fatal(err)
@@ -399,7 +400,7 @@ func TestProbe(t *testing.T) {
 		if err := probe(ps.address(2)); err == nil || errors.Is(err, rpc.ErrDead) {
 			t.Errorf("stopped: %v", err)
 		}
-		// One that dies while it is asked.
+		// A process that dies during the probe.
 		time.AfterFunc(time.Second/2, two.host.Kill)
 		if err := probe(ps.address(2)); !errors.Is(err, rpc.ErrDead) {
 			t.Errorf("dying: %v", err)
@@ -411,9 +412,9 @@ func TestProbe(t *testing.T) {
 	})
 }
 
-// TestBulkCalls have a connection of their own: heartbeats and others don't wait behind records.
+// TestBulkCalls checks that bulk calls use their own connection, so that heartbeats do not queue behind records.
 func TestBulkCalls(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		limit := func(opt *rpc.Options) { opt.Limits.Requests = 1 }
@@ -425,7 +426,7 @@ func TestBulkCalls(t *testing.T) {
 			}
 		})
 		<-slow.begun
-		if err := callable(t, one, 2, 1); err != nil {
+		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Errorf("a call beside one with many records: %v", err)
 		}
 		close(slow.open)

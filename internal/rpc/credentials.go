@@ -9,31 +9,29 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// Credentials say who may speak on the plane, and prove to other nodes that this one may.
-// FromSecret and FromFiles make them.
+// Credentials authenticate this node to its peers and its peers to this node. FromSecret and FromFiles create them.
 type Credentials interface {
-	// certificate is what this node shows.
+	// certificate returns the certificate that this node presents.
 	certificate() (*tls.Certificate, error)
-	// verify returns why the node that showed a chain, its own certificate first, isn't let in: a
-	// refusal, or nil. The chain isn't empty.
+	// verify checks a peer's non-empty certificate chain, leaf first, and returns a rejection or nil.
 	verify(chain []*x509.Certificate) error
 }
 
-// refusal is why a connection between nodes isn't made, in words for an operator.
-type refusal struct {
-	why  metrics.Refusal
-	text string
+// rejection is the operator-facing reason why an inter-node connection was rejected.
+type rejection struct {
+	reason metrics.RejectReason
+	text   string
 }
 
-func (r refusal) Error() string { return r.text }
+func (r rejection) Error() string { return r.text }
 
-// longestRefusal is in bytes. Names in a stranger's certificate may be any length.
-const longestRefusal = 400
+// maxRejectionLen is in bytes. Names in an untrusted certificate can be arbitrarily long.
+const maxRejectionLen = 400
 
-func refuse(why metrics.Refusal, format string, args ...any) error {
+func reject(reason metrics.RejectReason, format string, args ...any) error {
 	text := fmt.Sprintf(format, args...)
-	if len(text) > longestRefusal {
-		text = strings.ToValidUTF8(text[:longestRefusal], "") + "..."
+	if len(text) > maxRejectionLen {
+		text = strings.ToValidUTF8(text[:maxRejectionLen], "") + "..."
 	}
-	return refusal{why, text}
+	return rejection{reason, text}
 }

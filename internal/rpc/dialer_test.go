@@ -30,7 +30,7 @@ func TestDialerToleratesDNSFaults(t *testing.T) {
 		{"cached address is closed", 7 * time.Second, []string{live}, nil, "unknown"},
 		{"retry after the move", 7 * time.Second, []string{live}, nil, "alive"},
 	}
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		var current atomic.Int32
 		d := &rpc.Dialer{LookupHost: func(string) ([]string, error) {
 			step := steps[current.Load()]

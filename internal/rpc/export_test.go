@@ -2,9 +2,9 @@ package rpc
 
 import "github.com/travisjeffery/jocko/internal/protocol"
 
-// Older has a plane answer an API up to a version only, as an earlier release does.
-func (p *Plane) Older(key protocol.Key, most int16) {
+// LimitVersion caps the supported version of an API, to simulate an older release.
+func (p *Transport) LimitVersion(key protocol.Key, maxVersion int16) {
 	s := p.handlers[key]
-	s.max = most
+	s.max = maxVersion
 	p.handlers[key] = s
 }

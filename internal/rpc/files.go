@@ -13,25 +13,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// filesInterval is how long files that were looked at count as unchanged.
-const filesInterval = time.Second
+// reloadInterval is the minimum time between checks for changed files.
+const reloadInterval = time.Second
 
 // Files are the paths of PEM files.
 type Files struct {
-	Certificate string // this node's, followed by intermediate ones
-	Key         string // of the certificate
-	// Authorities are the certificates that nodes' certificates are checked against. Whoever has a
-	// server's certificate of theirs is let in, so they should issue to this cluster alone.
+	Certificate string // this node's certificate, followed by any intermediates
+	Key         string // the certificate's private key
+	// Authorities holds the CA certificates that peers are verified against. Any server certificate that they issued
+	// is accepted, so they should be dedicated to this cluster.
 	Authorities string
 }
 
-// identity is what the files held when they were last whole.
+// identity is the last valid content of the files.
 type identity struct {
 	certificate tls.Certificate
 	authorities *x509.CertPool
 }
 
-// files are Credentials that an operator keeps in files.
+// files implements Credentials with operator-managed PEM files.
 type files struct {
 	paths Files
 	read  func(path string) ([]byte, error)
@@ -40,24 +40,23 @@ type files struct {
 
 	identity atomic.Pointer[identity]
 
-	looking atomic.Bool // a goroutine looks at the files, and owns what follows
-	looked  time.Time
-	seen    [3][]byte // what the files held then, whole or not
-	unread  bool      // they couldn't be read then, which was logged
+	reloading  atomic.Bool // held by the goroutine that reloads; guards the fields below
+	lastReload time.Time
+	contents   [3][]byte // file contents at the last reload, valid or not
+	readFailed bool      // the last read failed and was logged
 }
 
-// FromFiles returns the credentials that an operator keeps in files. Handshakes look at the files
-// again, at most once a second. Files that don't fit together, because they are just being written,
-// change nothing. now is the wall clock.
+// FromFiles returns credentials backed by PEM files. Handshakes reload the files at most once per second.
+// Inconsistent files, such as those being rewritten, are ignored. now is the wall clock.
 func FromFiles(paths Files, read func(path string) ([]byte, error), now func() time.Time,
 	log *slog.Logger,
 ) (Credentials, error) {
-	f := &files{paths: paths, read: read, now: now, log: log, looked: time.Now()}
+	f := &files{paths: paths, read: read, now: now, log: log, lastReload: time.Now()}
 	var err error
-	if f.seen, err = f.readAll(); err != nil {
+	if f.contents, err = f.readAll(); err != nil {
 		return nil, err
 	}
-	id, err := parseIdentity(f.seen)
+	id, err := parseIdentity(f.contents)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +67,7 @@ func FromFiles(paths Files, read func(path string) ([]byte, error), now func() t
 func (f *files) readAll() (all [3][]byte, err error) {
 	for i, path := range [...]string{f.paths.Certificate, f.paths.Key, f.paths.Authorities} {
 		if all[i], err = f.read(path); err != nil {
-			return all, fmt.Errorf("certificates between nodes: %w", err)
+			return all, fmt.Errorf("read inter-node certificates: %w", err)
 		}
 	}
 	return all, nil
@@ -77,61 +76,61 @@ func (f *files) readAll() (all [3][]byte, err error) {
 func parseIdentity(all [3][]byte) (*identity, error) {
 	c, err := tls.X509KeyPair(all[0], all[1])
 	if err != nil {
-		return nil, fmt.Errorf("certificate and key between nodes: %w", err)
+		return nil, fmt.Errorf("load inter-node certificate and key: %w", err)
 	}
 	id := &identity{certificate: c, authorities: x509.NewCertPool()}
 	if !id.authorities.AppendCertsFromPEM(all[2]) {
-		return nil, errors.New("authorities between nodes: the file has no certificate")
+		return nil, errors.New("inter-node CA file contains no certificate")
 	}
 	return id, nil
 }
 
-// refresh looks at the files, unless another handshake does or just did: a disk that hangs holds up
-// one handshake.
+// refresh reloads the files unless another handshake is doing so or just did, so a stalled disk blocks only one
+// handshake.
 func (f *files) refresh() *identity {
-	if f.looking.CompareAndSwap(false, true) {
-		if time.Since(f.looked) >= filesInterval {
-			f.look()
-			f.looked = time.Now()
+	if f.reloading.CompareAndSwap(false, true) {
+		if time.Since(f.lastReload) >= reloadInterval {
+			f.reload()
+			f.lastReload = time.Now()
 		}
-		f.looking.Store(false)
+		f.reloading.Store(false)
 	}
 	return f.identity.Load()
 }
 
-func (f *files) look() {
+func (f *files) reload() {
 	all, err := f.readAll()
 	if err != nil {
-		if !f.unread {
-			f.log.Error("cannot read certificates between nodes, keeping the old ones",
+		if !f.readFailed {
+			f.log.Error("failed to read inter-node certificates; keeping the previous ones",
 				"error", err)
 		}
-		f.unread = true
+		f.readFailed = true
 		return
 	}
-	f.unread = false
+	f.readFailed = false
 	same := true
 	for i := range all {
-		same = same && bytes.Equal(all[i], f.seen[i])
+		same = same && bytes.Equal(all[i], f.contents[i])
 	}
 	if same {
 		return
 	}
-	f.seen = all
+	f.contents = all
 	id, err := parseIdentity(all)
 	if err != nil {
-		f.log.Error("certificates between nodes changed and can't be used, keeping the old ones",
+		f.log.Error("invalid inter-node certificates; keeping the previous ones",
 			"error", err)
 		return
 	}
 	f.identity.Store(id)
-	f.log.Info("certificates between nodes changed", "expires", id.certificate.Leaf.NotAfter)
+	f.log.Info("reloaded inter-node certificates", "expires", id.certificate.Leaf.NotAfter)
 }
 
 func (f *files) certificate() (*tls.Certificate, error) { return &f.refresh().certificate, nil }
 
-// verify asks for a server's certificate on both sides: every node is a server, and a client's
-// certificate of the same authority opens nothing.
+// verify requires a server certificate on both sides. Every node is a server, and a client certificate from the same
+// CA must not grant access.
 func (f *files) verify(chain []*x509.Certificate) error {
 	now := f.now()
 	opt := x509.VerifyOptions{
@@ -148,10 +147,10 @@ func (f *files) verify(chain []*x509.Certificate) error {
 		return nil
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		c := invalid.Cert
-		return refuse(metrics.RefusedClock, "the certificate of %q is valid from %s to %s, and "+
-			"here it is %s: it has to be renewed, or a clock is off", c.Subject.CommonName,
+		return reject(metrics.RejectedClock, "certificate of %q is valid from %s to %s but local time is %s; renew it "+
+			"or fix the clock skew", c.Subject.CommonName,
 			c.NotBefore.UTC().Format(time.RFC3339), c.NotAfter.UTC().Format(time.RFC3339),
 			now.UTC().Format(time.RFC3339))
 	}
-	return refuse(metrics.RefusedCertificate, "its certificate isn't trusted: %v", err)
+	return reject(metrics.RejectedCertificate, "peer certificate is not trusted: %v", err)
 }

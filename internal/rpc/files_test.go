@@ -42,21 +42,21 @@ func (d *disk) write(path string, b []byte) {
 	d.files[path] = b
 }
 
-// office issues certificates, as an operator does.
-type office struct {
+// testCA issues certificates.
+type testCA struct {
 	t    *testing.T
 	key  ed25519.PrivateKey
 	cert *x509.Certificate
 	pem  []byte
 }
 
-func newOffice(t *testing.T, name string) *office {
+func newTestCA(t *testing.T, name string) *testCA {
 	t.Helper()
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := &office{t: t, key: key}
+	o := &testCA{t: t, key: key}
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name},
 		NotBefore: time.Now(), NotAfter: time.Now().Add(10000 * time.Hour),
@@ -71,7 +71,7 @@ func newOffice(t *testing.T, name string) *office {
 	return o
 }
 
-func (o *office) sign(template *x509.Certificate, key ed25519.PrivateKey) []byte {
+func (o *testCA) sign(template *x509.Certificate, key ed25519.PrivateKey) []byte {
 	der, err := x509.CreateCertificate(nil, template, o.cert, key.Public(), o.key)
 	if err != nil {
 		o.t.Fatal(err)
@@ -80,7 +80,7 @@ func (o *office) sign(template *x509.Certificate, key ed25519.PrivateKey) []byte
 }
 
 // issue returns the certificate and the key of a node.
-func (o *office) issue(usage x509.ExtKeyUsage, life time.Duration) (cert, keyPEM []byte) {
+func (o *testCA) issue(usage x509.ExtKeyUsage, life time.Duration) (cert, keyPEM []byte) {
 	_, key, err := ed25519.GenerateKey(nil)
 	if err != nil {
 		o.t.Fatal(err)
@@ -111,16 +111,16 @@ func withFiles(t *testing.T, d *disk) func(*rpc.Options) {
 	}
 }
 
-func (o *office) disk(usage x509.ExtKeyUsage, life time.Duration) *disk {
+func (o *testCA) disk(usage x509.ExtKeyUsage, life time.Duration) *disk {
 	cert, key := o.issue(usage, life)
 	return &disk{files: map[string][]byte{"cert": cert, "key": key, "ca": o.pem}}
 }
 
-// TestFiles: nodes with certificates of one authority connect, and keep to the newest files.
-func TestFiles(t *testing.T) {
+// TestFileCredentialsReload checks that nodes with certificates from one CA connect and pick up changed files.
+func TestFileCredentialsReload(t *testing.T) {
 	const day = 24 * time.Hour
-	inBubble(t, func(t *testing.T, ps *planes) {
-		company := newOffice(t, "company")
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
+		company := newTestCA(t, "company")
 		ours, theirs := company.disk(x509.ExtKeyUsageServerAuth, day),
 			company.disk(x509.ExtKeyUsageServerAuth, 1000*time.Hour)
 		one := ps.start(1, "", withFiles(t, ours))
@@ -151,7 +151,7 @@ func TestFiles(t *testing.T) {
 		if err := probe(); err != nil {
 			t.Errorf("the new certificate: %v", err)
 		}
-		ours.write("ca", newOffice(t, "company").pem)
+		ours.write("ca", newTestCA(t, "company").pem)
 		if err := probe(); err == nil || one.log.count("isn't trusted") != 1 {
 			t.Errorf("an authority that isn't trusted any more: %v", err)
 		}
@@ -171,16 +171,16 @@ func TestFiles(t *testing.T) {
 	})
 }
 
-// TestFilesOfOthers: a client's certificate of the same authority isn't a node's, nor is one made
-// from a secret.
-func TestFilesOfOthers(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
-		company := newOffice(t, "company")
+// TestFileCredentialsRejectForeignCertificates checks that client certificates from the same CA and certificates
+// derived from a secret are rejected.
+func TestFileCredentialsRejectForeignCertificates(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
+		company := newTestCA(t, "company")
 		one := ps.start(1, "", withFiles(t, company.disk(x509.ExtKeyUsageServerAuth, time.Hour)))
 		client := ps.start(2, "", withFiles(t, company.disk(x509.ExtKeyUsageClientAuth, time.Hour)))
 		secret := ps.start(3, "secret")
 		for n, want := range map[*node]string{client: "it refused this node", secret: "company"} {
-			err := callable(t, n, 1, 1)
+			err := checkCall(t, n, 1, 1)
 			if !errors.Is(err, rpc.ErrUnreachable) || !strings.Contains(err.Error(), want) {
 				t.Errorf("a call: %v", err)
 			}
@@ -192,8 +192,8 @@ func TestFilesOfOthers(t *testing.T) {
 	})
 }
 
-func TestFilesThatAreBroken(t *testing.T) {
-	d := newOffice(t, "company").disk(x509.ExtKeyUsageServerAuth, time.Hour)
+func TestInvalidCredentialFiles(t *testing.T) {
+	d := newTestCA(t, "company").disk(x509.ExtKeyUsageServerAuth, time.Hour)
 	for path, whole := range d.files {
 		for _, b := range [][]byte{nil, whole[:len(whole)/2], {}} {
 			if d.files[path] = b; b == nil {

@@ -9,13 +9,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// TestCallsOfAnotherCluster: node 2 of one cluster doesn't answer for node 2 of another, even with the same secret.
-func TestCallsOfAnotherCluster(t *testing.T) {
+// TestCallFromAnotherClusterIsRejected checks that node 2 of one cluster does not serve calls for node 2 of another,
+// even with the same secret.
+func TestCallFromAnotherClusterIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		refused  bool
 	}{{"old", "new", true}, {"old", "old", false}, {"", "old", false}, {"old", "", false}} {
-		inBubble(t, func(t *testing.T, ps *planes) {
+		inBubble(t, func(t *testing.T, ps *testNetwork) {
 			one, two := ps.start(1, "secret"), ps.start(2, "secret")
 			for n, id := range map[*node]string{one: c.from, two: c.to} {
 				if id == "" {
@@ -27,14 +28,14 @@ func TestCallsOfAnotherCluster(t *testing.T) {
 				}
 				n.store.Load(img, 1)
 			}
-			_, err := one.Bulk().Call(t.Context(), 2, beat(1))
+			_, err := one.Bulk().Call(t.Context(), 2, heartbeat(1))
 			if c.refused && !errors.Is(err, rpc.ErrUnreachable) || !c.refused && err != nil {
 				t.Errorf("%+v: %v", c, err)
 			}
 			if n := two.log.count("the cluster old"); (n == 1) != c.refused {
 				t.Errorf("%+v: %d lines in the log", c, n)
 			}
-			if _, err := one.CallAddress(t.Context(), ps.address(2), beat(1)); err != nil {
+			if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {
 				t.Errorf("%+v, by address: %v", c, err)
 			}
 		})

@@ -14,37 +14,36 @@ import (
 )
 
 const (
-	minFrame   = 8        // bytes of the shortest header
-	firstPiece = 1 << 20  // what is allocated of a request before any of it has come
-	sendPiece  = 64 << 10 // what is read of a file at a time
-	maxRecord  = 16 << 10 // the most that TLS encrypts at a time
+	minFrame        = 8        // size of the shortest header
+	initialReadSize = 1 << 20  // bytes allocated for a request before any of it arrives
+	sendChunkSize   = 64 << 10 // bytes read from a file at a time
+	maxRecord       = 16 << 10 // maximum TLS record payload
 
 	// maxFetchFrame replaces Limits.FrameBytes for Fetch responses. The request bounds their size, except
 	// that the first batch is always returned whole (KIP-74), whatever limits applied when it was written.
 	maxFetchFrame = math.MaxInt32
 )
 
-// readSize reads the length that a frame begins with. An error of io.EOF says that the other side
-// closed the connection between two frames.
-func readSize(r io.Reader, most int32) (int, error) {
+// readSize reads a frame's length prefix. io.EOF means that the peer closed the connection between frames.
+func readSize(r io.Reader, maxSize int32) (int, error) {
 	var b [4]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
 		return 0, err
 	}
 	n := int32(binary.BigEndian.Uint32(b[:]))
-	if n < minFrame || n > most {
-		return 0, protocol.Malformed(fmt.Sprintf("a frame of %d bytes, not of %d to %d", n,
-			minFrame, most))
+	if n < minFrame || n > maxSize {
+		return 0, protocol.Malformed(fmt.Sprintf("frame size %d is outside the range %d to %d", n,
+			minFrame, maxSize))
 	}
 	return int(n), nil
 }
 
-// readBody reads a frame of n bytes. Memory is allocated as they come.
+// readBody reads a frame of n bytes, growing the buffer as data arrives.
 func readBody(r io.Reader, n int) ([]byte, error) {
-	b := make([]byte, min(n, firstPiece))
+	b := make([]byte, min(n, initialReadSize))
 	for at := 0; ; {
 		if _, err := io.ReadFull(r, b[at:]); err != nil {
-			return nil, fmt.Errorf("within a frame: %w", err)
+			return nil, fmt.Errorf("read frame body: %w", err)
 		}
 		if len(b) == n {
 			return b, nil
@@ -54,27 +53,26 @@ func readBody(r io.Reader, n int) ([]byte, error) {
 	}
 }
 
-// newFrame returns an encoder with room for the length, which send fills in.
+// newFrame returns an encoder with space reserved for the length prefix, which send fills in.
 func newFrame() *protocol.Encoder {
 	e := protocol.GetEncoder()
 	e.Reserve(4)
 	return e
 }
 
-// send writes a frame that newFrame began, and gives its encoder back. After an error the
-// connection can't be used.
+// send writes a frame created by newFrame and releases its encoder. After an error the connection is unusable.
 func send(ctx context.Context, conn *tls.Conn, e *protocol.Encoder) error {
 	defer e.Put()
 	size := e.Size() - 4
 	e.PatchInt32(0, int32(size))
-	_ = conn.SetWriteDeadline(time.Now().Add(stallTimeout)) // an error shows at the write
+	_ = conn.SetWriteDeadline(time.Now().Add(stallTimeout)) // Write reports a closed connection
 	ranges := e.Ranges()
 	defer protocol.Records(ranges).Unpin()
 	if size < maxRecord {
 		return sendRanges(ctx, conn, ranges)
 	}
-	w := conn.NetConn().(*wire)
-	w.hold()
+	w := conn.NetConn().(*bufferedConn)
+	w.bufferWrites()
 	err := sendRanges(ctx, conn, ranges)
 	return errors.Join(err, w.flush())
 }
@@ -83,7 +81,7 @@ func sendRanges(ctx context.Context, conn *tls.Conn, ranges []protocol.Range) er
 	if len(ranges) == 1 {
 		return sendRange(ctx, conn, &ranges[0])
 	}
-	g := gathered{w: conn, frame: protocol.GetFrame(sendPiece)}
+	g := coalescingWriter{w: conn, frame: protocol.GetFrame(sendChunkSize)}
 	defer g.frame.Release()
 	for i := range ranges {
 		if err := sendRange(ctx, &g, &ranges[i]); err != nil {
@@ -93,15 +91,14 @@ func sendRanges(ctx context.Context, conn *tls.Conn, ranges []protocol.Range) er
 	return g.flush()
 }
 
-// gathered writes small pieces together: each write of a connection is a call of the system, and
-// costs a header and a checksum.
-type gathered struct {
+// coalescingWriter combines small writes, each of which would cost a system call and TLS record overhead.
+type coalescingWriter struct {
 	w     io.Writer
 	frame *protocol.Frame
-	n     int // bytes of frame that wait
+	n     int // bytes buffered in frame
 }
 
-func (g *gathered) Write(b []byte) (int, error) {
+func (g *coalescingWriter) Write(b []byte) (int, error) {
 	if len(b) > len(g.frame.Bytes())-g.n {
 		if err := g.flush(); err != nil {
 			return 0, err
@@ -117,7 +114,7 @@ func (g *gathered) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (g *gathered) flush() error {
+func (g *coalescingWriter) flush() error {
 	if g.n == 0 {
 		return nil
 	}
@@ -131,21 +128,21 @@ func sendRange(ctx context.Context, w io.Writer, r *protocol.Range) error {
 		_, err := w.Write(r.Bytes)
 		return err
 	}
-	piece := make([]byte, min(r.Len, sendPiece))
-	for at := int64(0); at < r.Len; at += int64(len(piece)) {
-		piece = piece[:min(r.Len-at, sendPiece)]
-		if err := readFile(ctx, r, piece, at); err != nil {
+	chunk := make([]byte, min(r.Len, sendChunkSize))
+	for at := int64(0); at < r.Len; at += int64(len(chunk)) {
+		chunk = chunk[:min(r.Len-at, sendChunkSize)]
+		if err := readFile(ctx, r, chunk, at); err != nil {
 			return err
 		}
-		if _, err := w.Write(piece); err != nil {
+		if _, err := w.Write(chunk); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// readFile fills a piece from a range's file. It holds one of the disk's slots meanwhile.
-func readFile(ctx context.Context, r *protocol.Range, piece []byte, at int64) error {
+// readFile fills chunk from a range's file while holding one of the disk's I/O slots.
+func readFile(ctx context.Context, r *protocol.Range, chunk []byte, at int64) error {
 	if disk, ok := r.Pin.(protocol.DiskPin); ok {
 		slots := disk.Slots()
 		select {
@@ -155,9 +152,9 @@ func readFile(ctx context.Context, r *protocol.Range, piece []byte, at int64) er
 			return context.Cause(ctx)
 		}
 	}
-	n, err := r.File.ReadAt(piece, r.Pos+at)
-	if n == len(piece) {
+	n, err := r.File.ReadAt(chunk, r.Pos+at)
+	if n == len(chunk) {
 		return nil
 	}
-	return fmt.Errorf("reading records for another node: %w", err)
+	return fmt.Errorf("read records for peer: %w", err)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// FuzzFrame reads what may be no frame: an error or the frame, and no more memory than came.
+// FuzzFrame checks that arbitrary input yields a frame or an error, without allocating more than was received.
 func FuzzFrame(f *testing.F) {
 	f.Add([]byte("\x00\x00\x00\x08eight by"))
 	f.Add([]byte("\x00\x00\x00\x09eight by"))
@@ -17,13 +17,13 @@ func FuzzFrame(f *testing.F) {
 	f.Add([]byte("\xff\xff\xff\xff"))
 	f.Add([]byte("\x00"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		const most = 1 << 10
+		const maxSize = 1 << 10
 		r := bytes.NewReader(b)
-		n, err := readSize(r, most)
+		n, err := readSize(r, maxSize)
 		if err != nil {
 			if len(b) >= 4 && binary.BigEndian.Uint32(b) >= minFrame &&
-				binary.BigEndian.Uint32(b) <= most {
-				t.Errorf("refused: %v", err)
+				binary.BigEndian.Uint32(b) <= maxSize {
+				t.Errorf("rejected: %v", err)
 			}
 			return
 		}
@@ -35,7 +35,7 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// TestLargeFrame grows piece by piece.
+// TestLargeFrame checks that the buffer grows incrementally.
 func TestLargeFrame(t *testing.T) {
 	want := bytes.Repeat([]byte("0123456789abcdef"), 5<<16+1)
 	got, err := readBody(bytes.NewReader(want), len(want))
@@ -51,18 +51,18 @@ func TestLargeFrame(t *testing.T) {
 	}
 }
 
-// TestGathered: pieces of all sizes come out as they went in, in fewer writes.
-func TestGathered(t *testing.T) {
+// TestCoalescingWriter checks that writes of all sizes are preserved and combined.
+func TestCoalescingWriter(t *testing.T) {
 	var out bytes.Buffer
 	writes := 0
-	g := gathered{frame: protocol.GetFrame(sendPiece), w: writerFunc(func(b []byte) (int, error) {
+	g := coalescingWriter{frame: protocol.GetFrame(sendChunkSize), w: writerFunc(func(b []byte) (int, error) {
 		writes++
 		return out.Write(b)
 	})}
 	defer g.frame.Release()
 	var want []byte
 	for i := range 1000 {
-		b := bytes.Repeat([]byte{byte(i)}, i*i%(sendPiece+100))
+		b := bytes.Repeat([]byte{byte(i)}, i*i%(sendChunkSize+100))
 		want = append(want, b...)
 		if n, err := g.Write(b); n != len(b) || err != nil {
 			t.Fatal(n, err)

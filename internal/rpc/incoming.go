@@ -16,49 +16,48 @@ import (
 )
 
 const (
-	// smallRequest is the size in bytes up to which a request needs no part of
-	// Limits.InFlightBytes: heartbeats get through when large requests queue.
+	// smallRequest is the size in bytes up to which a request is exempt from Limits.InFlightBytes, so that
+	// heartbeats get through while large requests wait.
 	smallRequest = 64 << 10
 
-	// urgentRequests are those that a node may have in hand beyond Limits.Requests.
+	// urgentRequests is the number of in-flight requests allowed beyond Limits.Requests.
 	urgentRequests = 16
 )
 
-// incoming is a connection by which another node calls this one. Its requests are answered as they
-// are done, not in order.
+// incoming is the server side of an RPC connection. Responses are sent in completion order.
 type incoming struct {
-	plane *Plane
-	conn  *tls.Conn
-	ctx   context.Context // ends with the connection
-	slots chan struct{}   // one for each request in hand
-	turn  chan struct{}   // of who writes: one answer at a time
-	from  atomic.Int32    // the node that calls; metadata.Unknown until it says so
+	transport *Transport
+	conn      *tls.Conn
+	ctx       context.Context // ends with the connection
+	slots     chan struct{}   // one per in-flight request
+	writeLock chan struct{}   // serializes responses
+	from      atomic.Int32    // the calling node, or metadata.Unknown until it identifies itself
 }
 
-// serve answers a node's calls until its connection ends.
-func (p *Plane) serve(conn *tls.Conn) {
+// serve handles requests until the connection closes.
+func (p *Transport) serve(conn *tls.Conn) {
 	ctx, cancel := context.WithCancel(p.base)
 	in := &incoming{
-		plane: p, conn: conn, ctx: ctx,
-		slots: make(chan struct{}, p.limits.Requests+urgentRequests),
-		turn:  make(chan struct{}, 1),
+		transport: p, conn: conn, ctx: ctx,
+		slots:     make(chan struct{}, p.limits.Requests+urgentRequests),
+		writeLock: make(chan struct{}, 1),
 	}
 	in.from.Store(int32(metadata.Unknown))
-	conn.NetConn().(*wire).readAhead()
+	conn.NetConn().(*bufferedConn).enableReadBuffer()
 	var requests sync.WaitGroup
 	err := in.read(&requests)
 	cancel()
-	_ = conn.NetConn().Close() // an answer that is being written ends, too
+	_ = conn.NetConn().Close() // also aborts a response being written
 	requests.Wait()
-	in.explain(err)
-	p.lost(metadata.BrokerID(in.from.Load()))
+	in.logIfMalformed(err)
+	p.notifyLost(metadata.BrokerID(in.from.Load()))
 }
 
-// explain logs why a connection ends, if that is a bug of one of the two nodes.
-func (in *incoming) explain(err error) {
+// logIfMalformed logs protocol errors, which indicate a bug in one of the two nodes.
+func (in *incoming) logIfMalformed(err error) {
 	var malformed protocol.Malformed
 	if errors.As(err, &malformed) {
-		in.plane.log.Warn("a node sent what can't be read, closing its connection",
+		in.transport.log.Warn("malformed inter-node request; closing connection",
 			"from", in.from.Load(), "address", in.conn.RemoteAddr(), "error", err)
 	}
 }
@@ -80,17 +79,17 @@ func (in *incoming) read(requests *sync.WaitGroup) error {
 				release()
 				<-in.slots
 			}()
-			if err := in.answer(frame); err != nil {
-				in.explain(err)
-				_ = in.conn.NetConn().Close() // read returns
+			if err := in.handleRequest(frame); err != nil {
+				in.logIfMalformed(err)
+				_ = in.conn.NetConn().Close() // unblocks read
 			}
 		})
 	}
 }
 
-// next reads a request. release gives its memory back.
+// next reads a request. release returns its share of the memory budget.
 func (in *incoming) next() (frame []byte, release func(), err error) {
-	p := in.plane
+	p := in.transport
 	n, err := readSize(in.conn, p.limits.FrameBytes)
 	if err != nil {
 		return nil, nil, err
@@ -115,11 +114,11 @@ func (in *incoming) next() (frame []byte, release func(), err error) {
 	return frame, release, nil
 }
 
-// answer carries a request out and sends the response. An error ends the connection.
-func (in *incoming) answer(frame []byte) error {
+// handleRequest processes a request and sends the response. An error closes the connection.
+func (in *incoming) handleRequest(frame []byte) error {
 	d := protocol.NewDecoder(frame)
-	own := in.plane.opt.Store.Image().ClusterID()
-	h := protocol.CallHeader{Cluster: own}
+	clusterID := in.transport.opt.Store.Image().ClusterID()
+	h := protocol.CallHeader{Cluster: clusterID}
 	if err := h.Decode(d); err != nil {
 		return err
 	}
@@ -128,40 +127,40 @@ func (in *incoming) answer(frame []byte) error {
 		from = metadata.BrokerID(id)
 		in.from.Store(int32(id))
 	}
-	head := protocol.AnswerHeader{CorrelationID: h.CorrelationID}
+	head := protocol.CallResponseHeader{CorrelationID: h.CorrelationID}
 	var resp protocol.Message
-	err := in.checkAddressee(&h, own)
+	err := in.checkDestination(&h, clusterID)
 	if err != nil {
-		head.Elsewhere = true
+		head.WrongNode = true
 	} else {
-		resp, err = in.carryOut(&h, from, d)
+		resp, err = in.dispatch(&h, from, d)
 	}
-	head.Applied = in.plane.opt.Store.Applied()
+	head.Applied = in.transport.opt.Store.Applied()
 	return in.respond(in.encode(head, &h, resp, err))
 }
 
-// checkAddressee refuses a call that is meant for another node. Ids are unique only within a cluster, so the
-// clusters must match too. Calls by address pass: JoinCluster has its own answer for another cluster.
-func (in *incoming) checkAddressee(h *protocol.CallHeader, own string) error {
-	switch self := in.plane.opt.Store.Self(); {
+// checkDestination rejects a call meant for another node. Node IDs are unique only within a cluster, so the cluster
+// IDs must match too. Calls by address are exempt: JoinCluster reports a cluster mismatch itself.
+func (in *incoming) checkDestination(h *protocol.CallHeader, clusterID string) error {
+	switch self := in.transport.opt.Store.Self(); {
 	case h.To < 0:
-	case h.Cluster != "" && own != "" && h.Cluster != own:
-		in.plane.refused(in.conn.RemoteAddr().String(), refuse(metrics.RefusedCluster,
-			"it is a node of the cluster %s, and this cluster is %s", h.Cluster, own))
-		return protocol.Refuse(protocol.ErrNetworkException, fmt.Sprintf("a node of the cluster %s is there", own))
+	case h.Cluster != "" && clusterID != "" && h.Cluster != clusterID:
+		in.transport.recordRejection(in.conn.RemoteAddr().String(), reject(metrics.RejectedCluster,
+			"peer belongs to cluster %s, but this node belongs to cluster %s", h.Cluster, clusterID))
+		return protocol.Reject(protocol.ErrNetworkException, fmt.Sprintf("reached a node of cluster %s", clusterID))
 	case metadata.BrokerID(h.To) != self:
-		return protocol.Refuse(protocol.ErrNetworkException, fmt.Sprintf("node %d is there", self))
+		return protocol.Reject(protocol.ErrNetworkException, fmt.Sprintf("reached node %d", self))
 	}
 	return nil
 }
 
-// carryOut decodes a request and calls its handler.
-func (in *incoming) carryOut(h *protocol.CallHeader, from metadata.BrokerID,
+// dispatch decodes a request and calls its handler.
+func (in *incoming) dispatch(h *protocol.CallHeader, from metadata.BrokerID,
 	d *protocol.Decoder,
 ) (protocol.Message, error) {
-	p := in.plane
+	p := in.transport
 	if h.Key == protocol.ApiVersions {
-		return p.answered(), nil
+		return p.apiVersions(), nil
 	}
 	s, found := p.handlers[h.Key]
 	if !found || h.Version < s.min || h.Version > s.max {
@@ -169,7 +168,7 @@ func (in *incoming) carryOut(h *protocol.CallHeader, from metadata.BrokerID,
 	}
 	request := h.Key.NewRequest()
 	if err := request.Decode(d, h.Version); err != nil {
-		return nil, protocol.Refuse(protocol.ErrInvalidRequest, err.Error())
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, err.Error())
 	}
 	timeout := p.limits.CallTimeout
 	if h.TimeoutMs > 0 {
@@ -180,8 +179,8 @@ func (in *incoming) carryOut(h *protocol.CallHeader, from metadata.BrokerID,
 	return p.handle(ctx, s.handle, from, request)
 }
 
-// encode returns the frame of an answer.
-func (in *incoming) encode(head protocol.AnswerHeader, h *protocol.CallHeader,
+// encode returns the response frame.
+func (in *incoming) encode(head protocol.CallResponseHeader, h *protocol.CallHeader,
 	resp protocol.Message, err error,
 ) *protocol.Encoder {
 	e := newFrame()
@@ -193,42 +192,41 @@ func (in *incoming) encode(head protocol.AnswerHeader, h *protocol.CallHeader,
 		e = newFrame()
 	}
 	head.ErrorCode = protocol.Error(protocol.CodeOf(err))
-	text, told := protocol.TextOf(err)
-	if !told && head.ErrorCode == protocol.ErrUnknownServerError {
-		text = err.Error() // an error without a code: it is told as it is
+	text, hasText := protocol.TextOf(err)
+	if !hasText && head.ErrorCode == protocol.ErrUnknownServerError {
+		text = err.Error() // pass on the text of an error that has no code
 	}
 	head.ErrorText = text
 	head.Encode(e)
 	return e
 }
 
-// encodeResponse fails for a response that is too large. One that can't be encoded is a panic of
-// its handler's.
-func (in *incoming) encodeResponse(e *protocol.Encoder, head *protocol.AnswerHeader,
+// encodeResponse encodes resp and fails if it is too large. A panic during encoding counts as a handler panic.
+func (in *incoming) encodeResponse(e *protocol.Encoder, head *protocol.CallResponseHeader,
 	h *protocol.CallHeader, resp protocol.Message,
 ) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			err = in.plane.panicked(v, h.Key, metadata.BrokerID(in.from.Load()))
+			err = in.transport.recordPanic(v, h.Key, metadata.BrokerID(in.from.Load()))
 		}
 	}()
 	head.Encode(e)
 	resp.Encode(e, h.Version)
-	limit := in.plane.limits.FrameBytes
+	limit := in.transport.limits.FrameBytes
 	if h.Key == protocol.Fetch {
 		limit = maxFetchFrame
 	}
 	if e.Size() > int64(limit) {
-		return protocol.Refuse(protocol.ErrMessageTooLarge, "the response is too large")
+		return protocol.Reject(protocol.ErrMessageTooLarge, "response is too large")
 	}
 	return nil
 }
 
-// respond sends an answer when no other is being sent.
+// respond sends a response, one at a time per connection.
 func (in *incoming) respond(e *protocol.Encoder) error {
 	select {
-	case in.turn <- struct{}{}:
-		defer func() { <-in.turn }()
+	case in.writeLock <- struct{}{}:
+		defer func() { <-in.writeLock }()
 		return send(in.ctx, in.conn, e)
 	case <-in.ctx.Done():
 		e.Put()

@@ -12,84 +12,84 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// patience is how long a caller waits for a connection to a node that couldn't be reached before.
-const patience = 500 * time.Millisecond
+// reconnectWait is how long a caller waits for a connection to a node whose last dial failed.
+const reconnectWait = 500 * time.Millisecond
 
-// strangerIdle is for how many intervals, each a signInterval, a connection stays open unused if no
-// known node is at its end.
-const strangerIdle = 60
+// unknownPeerIdleIntervals is the number of keepalive intervals after which an idle connection to an unknown node is
+// closed.
+const unknownPeerIdleIntervals = 60
 
-// way is how calls get to the node at an address: by which of two connections.
-type way struct {
+// route identifies one of the two RPC connections to an address.
+type route struct {
 	address string
-	bulk    bool // the one for records
+	bulk    bool // the connection for record traffic
 }
 
-// link is one way to a node: a connection for calls, made when it is needed and shared by all callers. The first attempt is made at once. After one that failed there is a pause,
-// in which callers are told so at once.
+// link manages the connection for one route, which is dialed on demand and shared by all callers. A failed dial
+// starts a backoff during which calls fail immediately.
 type link struct {
-	plane *Plane
-	way   way
+	transport *Transport
+	route     route
 
-	retired atomic.Bool // the node has another address now
+	retired atomic.Bool // the node has moved to another address
 
-	mu      sync.Mutex
-	conn    *outgoing     // nil: none
-	attempt *attempt      // to connect, in hand; nil: none
-	failed  error         // of the last attempt; nil when that succeeded
-	pause   time.Duration // after the last attempt
-	until   time.Time     // when the pause ends
+	mu           sync.Mutex
+	conn         *outgoing     // nil if not connected
+	attempt      *attempt      // dial in progress, or nil
+	lastErr      error         // error of the last attempt, or nil
+	backoff      time.Duration // backoff after the last attempt
+	backoffUntil time.Time
 }
 
-// attempt is one to connect. conn and err are there when done is closed.
+// attempt is one dial. conn and err are set before done is closed.
 type attempt struct {
 	done chan struct{}
 	conn *outgoing
 	err  error
 }
 
-// linkTo returns the link to a node at the address where it is now.
-func (p *Plane) linkTo(id metadata.BrokerID, w way) *link {
+// linkTo returns the link to a node at its current address, and retires the links to its previous one.
+func (p *Transport) linkTo(id metadata.BrokerID, w route) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	old := p.nodes[id]
 	p.nodes[id] = w.address
-	if old != w.address && !p.namedLocked(old) {
-		for _, left := range [...]way{{old, false}, {old, true}} {
-			if l := p.links[left]; l != nil {
+	if old != w.address && !p.isKnownAddressLocked(old) {
+		for _, stale := range [...]route{{old, false}, {old, true}} {
+			if l := p.links[stale]; l != nil {
 				l.retired.Store(true)
-				delete(p.links, left)
+				delete(p.links, stale)
 			}
 		}
 	}
 	return p.linkLocked(w)
 }
 
-// linkAt returns the link to whoever is at an address.
-func (p *Plane) linkAt(w way) *link {
+// linkAt returns the link to an address, regardless of which node is there.
+func (p *Transport) linkAt(w route) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.linkLocked(w)
 }
 
-// linkLocked finds or makes a link. Those that lead nowhere and to no known node go when another is
-// made: a node may be asked at many addresses before it finds its cluster.
-func (p *Plane) linkLocked(w way) *link {
+// linkLocked finds or creates a link. Creating one prunes the idle links to unknown nodes, because a node may try
+// many addresses before it finds its cluster.
+func (p *Transport) linkLocked(w route) *link {
 	if l := p.links[w]; l != nil {
 		return l
 	}
 	for old, l := range p.links {
-		if !p.namedLocked(old.address) && l.idle() {
+		if !p.isKnownAddressLocked(old.address) && l.idle() {
 			delete(p.links, old)
 		}
 	}
-	l := &link{plane: p, way: w}
+	l := &link{transport: p, route: w}
 	p.links[w] = l
 	return l
 }
 
-// namedLocked reports whether a node was last called at an address.
-func (p *Plane) namedLocked(addr string) bool {
+// isKnownAddressLocked reports whether addr is the last used address of some node.
+func (p *Transport) isKnownAddressLocked(addr string) bool {
 	for _, at := range p.nodes {
 		if at == addr {
 			return true
@@ -101,45 +101,45 @@ func (p *Plane) namedLocked(addr string) bool {
 func (l *link) idle() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.conn == nil && l.attempt == nil && time.Now().After(l.until)
+	return l.conn == nil && l.attempt == nil && time.Now().After(l.backoffUntil)
 }
 
-// spare reports whether a connection that had nothing to do for so many intervals isn't needed any
-// more. Those to the cluster's nodes stay open.
-func (l *link) spare(idle int) bool {
+// isUnneeded reports whether a connection that has been idle for the given number of intervals should be closed.
+// Connections to known nodes stay open.
+func (l *link) isUnneeded(idle int) bool {
 	if l.retired.Load() {
 		return true
 	}
-	if idle%strangerIdle != 0 {
+	if idle%unknownPeerIdleIntervals != 0 {
 		return false
 	}
-	l.plane.mu.Lock()
-	defer l.plane.mu.Unlock()
-	// linkLocked may have forgotten the link just before it was used.
-	return !l.plane.namedLocked(l.way.address) || l.plane.links[l.way] != l
+	l.transport.mu.Lock()
+	defer l.transport.mu.Unlock()
+	// linkLocked may have pruned the link just before it was used.
+	return !l.transport.isKnownAddressLocked(l.route.address) || l.transport.links[l.route] != l
 }
 
-// get returns the connection, and makes one if there is none.
+// get returns the connection, dialing if necessary.
 func (l *link) get(ctx context.Context) (*outgoing, error) {
-	conn, a, failed := l.begin()
+	conn, a, lastErr := l.connOrAttempt()
 	switch {
 	case conn != nil:
 		return conn, nil
 	case a == nil:
-		return nil, unreachable{failed}
-	case failed != nil:
+		return nil, unreachable{lastErr}
+	case lastErr != nil:
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, patience)
+		ctx, cancel = context.WithTimeout(ctx, reconnectWait)
 		defer cancel()
 	default:
-		failed = errors.New("connecting takes too long")
+		lastErr = errors.New("connect timed out")
 	}
 	select {
 	case <-a.done:
-	case <-l.plane.base.Done():
+	case <-l.transport.base.Done():
 		return nil, unreachable{errStopped}
 	case <-ctx.Done():
-		return nil, unreachable{failed}
+		return nil, unreachable{lastErr}
 	}
 	if a.err != nil {
 		return nil, unreachable{a.err}
@@ -147,41 +147,41 @@ func (l *link) get(ctx context.Context) (*outgoing, error) {
 	return a.conn, nil
 }
 
-// begin returns the connection, or the attempt to make one, which it begins if it is time. failed
-// is why the last one failed, if it did.
-func (l *link) begin() (conn *outgoing, a *attempt, failed error) {
+// connOrAttempt returns the connection or the dial in progress, starting one if the backoff has expired. lastErr is
+// the error of the previous attempt.
+func (l *link) connOrAttempt() (conn *outgoing, a *attempt, lastErr error) {
 	l.mu.Lock()
-	conn, a, failed = l.conn, l.attempt, l.failed
-	begins := conn == nil && a == nil && !time.Now().Before(l.until)
-	if begins {
+	conn, a, lastErr = l.conn, l.attempt, l.lastErr
+	start := conn == nil && a == nil && !time.Now().Before(l.backoffUntil)
+	if start {
 		a = &attempt{done: make(chan struct{})}
 		l.attempt = a
 	}
 	l.mu.Unlock()
-	if begins {
-		l.plane.spawn(func() { l.run(a) }) // false when the plane ended, which get sees
+	if start {
+		l.transport.spawn(func() { l.run(a) }) // fails if the transport is closed, which get detects
 	}
-	return conn, a, failed
+	return conn, a, lastErr
 }
 
-var errStopped = errors.New("this node stops")
+var errStopped = errors.New("node is shutting down")
 
-// unreachable is ErrUnreachable with the reason.
-type unreachable struct{ why error }
+// unreachable wraps ErrUnreachable with a cause.
+type unreachable struct{ cause error }
 
-func (u unreachable) Error() string { return fmt.Sprintf("the node can't be reached: %v", u.why) }
+func (u unreachable) Error() string { return fmt.Sprintf("node is unreachable: %v", u.cause) }
 func (u unreachable) Unwrap() error { return ErrUnreachable }
 
 // run connects, and serves the connection until it ends.
 func (l *link) run(a *attempt) {
 	a.conn, a.err = l.open()
 	l.mu.Lock()
-	l.conn, l.attempt, l.failed = a.conn, nil, a.err
+	l.conn, l.attempt, l.lastErr = a.conn, nil, a.err
 	if a.err != nil {
-		l.pause = min(max(2*l.pause, firstPause), lastPause)
-		l.until = time.Now().Add(l.pause)
+		l.backoff = min(max(2*l.backoff, initialBackoff), maxBackoff)
+		l.backoffUntil = time.Now().Add(l.backoff)
 	} else {
-		l.pause = 0
+		l.backoff = 0
 	}
 	l.mu.Unlock()
 	close(a.done)
@@ -189,14 +189,14 @@ func (l *link) run(a *attempt) {
 		return
 	}
 	err := a.conn.run()
-	l.plane.log.Debug("connection to a node ended", "address", l.way.address, "error", err)
-	if !errors.Is(err, errSpare) {
-		l.plane.lostAt(l.way.address)
+	l.transport.log.Debug("inter-node connection closed", "address", l.route.address, "error", err)
+	if !errors.Is(err, errIdle) {
+		l.transport.notifyLostAt(l.route.address)
 	}
 }
 
-// forget is told that a connection has ended.
-func (l *link) forget(o *outgoing) {
+// clearConn removes a closed connection from the link.
+func (l *link) clearConn(o *outgoing) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conn == o {
@@ -204,10 +204,10 @@ func (l *link) forget(o *outgoing) {
 	}
 }
 
-// callLink asks the node at the end of a link.
-func (p *Plane) callLink(ctx context.Context, l *link, to metadata.BrokerID,
+// callLink sends a request over a link.
+func (p *Transport) callLink(ctx context.Context, l *link, to metadata.BrokerID,
 	request protocol.Message,
-) (Answer, error) {
+) (Response, error) {
 	tracker, _ := ctx.Value(progressKey{}).(*progress)
 	if tracker == nil {
 		var cancel context.CancelFunc
@@ -218,18 +218,18 @@ func (p *Plane) callLink(ctx context.Context, l *link, to metadata.BrokerID,
 	p.stats.InFlight.Add(1)
 	defer p.stats.InFlight.Add(-1)
 	conn, err := l.get(ctx)
-	var answer Answer
+	var response Response
 	if err == nil {
 		if tracker != nil {
 			tracker.conn.Store(conn)
 		}
-		answer, err = conn.ask(ctx, to, request)
+		response, err = conn.roundTrip(ctx, to, request)
 	}
 	switch {
 	case errors.Is(err, ErrUnreachable):
 		p.stats.Unreachable.Inc()
-	case errors.Is(err, errNoAnswer):
-		p.stats.Unanswered.Inc()
+	case errors.Is(err, errNoResponse):
+		p.stats.NoResponse.Inc()
 	}
-	return answer, err
+	return response, err
 }

@@ -5,8 +5,7 @@ import (
 	"testing"
 )
 
-// TestThousandsOfHalfOpenSockets: beside them a node gets in at its first attempt, over real
-// sockets.
+// TestThousandsOfHalfOpenSockets checks over real sockets that a node still connects on its first attempt.
 func TestThousandsOfHalfOpenSockets(t *testing.T) {
 	strangers := 5000
 	if testing.Short() {
@@ -22,7 +21,7 @@ func TestThousandsOfHalfOpenSockets(t *testing.T) {
 		defer nc.Close()
 		if i%500 == 499 {
 			if err := planes[1].Probe(t.Context(), addr); err != nil {
-				t.Errorf("beside %d strangers: %v", i+1, err)
+				t.Errorf("with %d half-open connections: %v", i+1, err)
 			}
 		}
 	}

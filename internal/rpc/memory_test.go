@@ -14,10 +14,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// TestMemoryOfRequests: large requests wait for each other, small ones for nobody, and one that is
-// larger than the limit gets through.
-func TestMemoryOfRequests(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestRequestMemoryLimit checks that large requests wait for each other, small ones never wait, and one above the
+// limit still succeeds.
+func TestRequestMemoryLimit(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.SyncGroup] = func(ctx context.Context, from metadata.BrokerID,
 			m protocol.Message,
@@ -47,9 +47,9 @@ func TestMemoryOfRequests(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := one.stats.InFlightBytes.Load(); len(slow.begun) != 1 || n < 600<<10 || n > 1<<20 {
-			t.Errorf("%d requests in hand with %d bytes", len(slow.begun), n)
+			t.Errorf("%d requests in flight with %d bytes", len(slow.begun), n)
 		}
-		if err := callable(t, ps.start(6, "secret"), 1, 1); err != nil {
+		if err := checkCall(t, ps.start(6, "secret"), 1, 1); err != nil {
 			t.Errorf("a small request: %v", err)
 		}
 		close(slow.open)
@@ -72,10 +72,9 @@ func (f *file) Fd() (uintptr, bool)  { return 0, false }
 func (f *file) Unpin()               { f.unpinned++ }
 func (f *file) Slots() chan struct{} { return f.slots }
 
-// TestRecordsFromFiles: a response may hold ranges of a log's file, which are read when it is their
-// turn, and are let go whatever happens.
+// TestRecordsFromFiles checks that file ranges in a response are read when sent and always unpinned.
 func TestRecordsFromFiles(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		want := bytes.Repeat([]byte("0123456789abcdef!"), 30000)
 		f := &file{slots: make(chan struct{}, 1)}
 		late := false
@@ -113,7 +112,7 @@ func TestRecordsFromFiles(t *testing.T) {
 		three := ps.start(3, "secret")
 		go three.Call(t.Context(), 1, &protocol.FetchRequest{})
 		synctest.Wait()
-		three.host.Kill() // before it has its answer
+		three.host.Kill() // before it receives the response
 		three.stopDead()
 		synctest.Wait()
 		late, length = false, 100
@@ -126,7 +125,7 @@ func TestRecordsFromFiles(t *testing.T) {
 		synctest.Wait()
 		one.stop()
 		if err := <-ended; err == nil {
-			t.Error("a disk that hangs gave an answer")
+			t.Error("got a response from a stalled disk")
 		}
 		if f.unpinned != 4 {
 			t.Errorf("unpinned %d times, want 4", f.unpinned)
@@ -134,9 +133,9 @@ func TestRecordsFromFiles(t *testing.T) {
 	})
 }
 
-// TestFrameLimit: what is too large isn't sent, and costs its call only.
+// TestFrameLimit checks that an oversized frame is not sent and fails only its own call.
 func TestFrameLimit(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		ps.handlers[protocol.SyncGroup] = func(context.Context, metadata.BrokerID, protocol.Message) (
 			protocol.Message, error,
 		) {
@@ -150,19 +149,19 @@ func TestFrameLimit(t *testing.T) {
 				t.Errorf("%v: %v", req.Key(), err)
 			}
 		}
-		if err := callable(t, one, 2, 1); err != nil || len(one.lost) > 0 {
+		if err := checkCall(t, one, 2, 1); err != nil || len(one.lost) > 0 {
 			t.Errorf("afterwards: %v", err)
 		}
-		// A node with a higher limit sends it all the same: that connection ends.
+		// A node with a higher limit does send it, which closes the connection.
 		if _, err := ps.start(3, "secret").Call(t.Context(), 2, large); err == nil {
 			t.Error("a frame above the limit was taken")
 		}
 	})
 }
 
-// TestStop: requests in hand see their context end, and callers don't wait.
+// TestStop checks that shutdown cancels in-flight handlers and releases their callers.
 func TestStop(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
@@ -181,8 +180,8 @@ func TestStop(t *testing.T) {
 				t.Errorf("in flight: %v", err)
 			}
 		}
-		if err := callable(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
-			t.Errorf("from a plane that ended: %v", err)
+		if err := checkCall(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
+			t.Errorf("call from a closed transport: %v", err)
 		}
 		if took := time.Since(begin); took > 0 {
 			t.Errorf("stopping took %v", took)

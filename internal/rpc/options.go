@@ -10,39 +10,37 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// Options are what a Plane needs.
+// Options configures a Transport.
 type Options struct {
-	Listener    net.Listener // bound already; the plane closes it
+	Listener    net.Listener // already bound; the transport closes it
 	Dial        func(ctx context.Context, network, addr string) (net.Conn, error)
 	Credentials Credentials
-	Store       *metadata.Store // this node's id, and what it has applied
-	// Address returns host:port of a node's plane, "" when that isn't known. It must not wait.
+	Store       *metadata.Store // provides this node's ID and applied index
+	// Address returns a node's inter-node host:port, or "" if unknown. It must not block.
 	Address func(metadata.BrokerID) string
-	// Lost is told that a node may be dead: a connection with it broke, or its port refuses. It is
-	// a hint, may come more than once, and is called without a lock. It must not wait. Nil: nobody
-	// asks.
-	Lost    func(metadata.BrokerID)
-	Logger  *slog.Logger
-	Metrics *metrics.Plane
-	Limits  Limits
+	// OnPeerLost, if not nil, is called when a node may be dead: a connection to it broke or was refused. It is only
+	// a hint and may repeat. It is called without locks held and must not block.
+	OnPeerLost func(metadata.BrokerID)
+	Logger     *slog.Logger
+	Metrics    *metrics.RPC
+	Limits     Limits
 }
 
-// Limits bound what other nodes, and whoever else reaches the port, may take. A zero field means
-// the default.
+// Limits bounds the resources that peers, authenticated or not, can use. A zero field means the default.
 type Limits struct {
-	Connections int // accepted, and past their handshake; default 1,000
-	// Handshakes at a time. Above it the oldest one of the address with the most is dropped;
+	Connections int // accepted connections past the handshake; default 1,000
+	// Handshakes limits concurrent handshakes. Above it, the oldest one from the host with the most is dropped;
 	// default 512.
 	Handshakes int
-	// HandshakeTimeout is for a connection to be made, handshake included; default 5 s.
+	// HandshakeTimeout bounds connection setup, including the TLS handshake; default 5 s.
 	HandshakeTimeout time.Duration
 	FrameBytes       int32 // the largest request or response, except Fetch responses; default 100 MiB
-	// InFlightBytes bounds the memory of large requests that are read and not yet answered; default
-	// 256 MiB. Requests of up to 64 KiB never wait for it.
+	// InFlightBytes bounds the memory of large requests being processed; default 256 MiB. Requests of up to 64 KiB
+	// are exempt.
 	InFlightBytes int64
-	// Requests to one node at a time, and from one connection; more wait. Default 128.
+	// Requests limits concurrent requests per connection, in each direction; further ones wait. Default 128.
 	Requests int
-	// CallTimeout ends a call whose caller would wait longer; default 1 minute.
+	// CallTimeout is the maximum duration of a call; default 1 minute.
 	CallTimeout time.Duration
 }
 

@@ -15,64 +15,64 @@ import (
 )
 
 const (
-	// A connection with calls in hand ends when nothing has come for so many of these intervals,
-	// though the other node was asked for a sign of life.
-	signInterval = time.Second
-	maxSilence   = 6
+	// A connection with pending calls is closed after maxSilentIntervals keepalive intervals in which nothing
+	// arrived despite keepalive requests.
+	keepaliveInterval  = time.Second
+	maxSilentIntervals = 6
 )
 
-// errNoAnswer says that nobody knows whether a request was carried out.
-var errNoAnswer = fmt.Errorf("no answer, the request may have been carried out: %w",
+// errNoResponse means that it is unknown whether the request was executed.
+var errNoResponse = fmt.Errorf("no response; the request may have been executed: %w",
 	protocol.ErrRequestTimedOut)
 
-// errSpare ends a connection that nobody needs.
-var errSpare = errors.New("the connection isn't needed any more")
+// errIdle closes a connection that is no longer needed.
+var errIdle = errors.New("idle connection closed")
 
-// outgoing is a connection by which this node calls another.
+// outgoing is the client side of an RPC connection.
 type outgoing struct {
-	plane    *Plane
-	conn     *tls.Conn
-	versions versions      // that the other node answers
-	slots    chan struct{} // one for each call that waits for its answer, urgent ones apart
-	queue    chan *call    // to be sent
-	done     chan struct{} // closed when the connection has ended
-	link     *link
-	heard    atomic.Uint64 // counts what comes
+	transport *Transport
+	conn      *tls.Conn
+	versions  versions      // API versions that the peer supports
+	slots     chan struct{} // one per pending call, except urgent ones
+	queue     chan *call    // to be sent
+	done      chan struct{} // closed when the connection has ended
+	link      *link
+	reads     atomic.Uint64 // number of reads that returned data
 
 	opened       time.Time
 	lastTransfer atomic.Int64 // when part of a large response last arrived, in nanoseconds since opened
 
 	mu      sync.Mutex
 	pending map[int32]*call // by correlation id; nil when the connection has ended
-	last    int32           // correlation id
+	last    int32           // last correlation ID used
 	err     error           // why the connection has ended
 }
 
-// call is a request and who waits for its answer.
+// call is a pending request.
 type call struct {
-	out    *protocol.Encoder // the sender's, once state is sent
-	state  atomic.Int32
-	urgent bool
-	answer chan *protocol.Frame // takes one
+	out      *protocol.Encoder // owned by the sender once state is sent
+	state    atomic.Int32
+	urgent   bool
+	response chan *protocol.Frame // capacity 1
 }
 
 // The states of a call.
 const (
-	queued    = iota
-	sent      // it may have reached the other node
-	withdrawn // it never will
+	queued   = iota
+	sent     // it may have reached the other node
+	canceled // it will never be sent
 )
 
-// open connects to the node at the end of a link and asks for its versions.
+// open dials the link's address and negotiates API versions.
 func (l *link) open() (*outgoing, error) {
-	p := l.plane
-	conn, versions, err := p.connectCalls(p.base, l.way.address)
+	p := l.transport
+	conn, versions, err := p.connectCalls(p.base, l.route.address)
 	if err != nil {
 		return nil, err
 	}
-	conn.NetConn().(*wire).readAhead()
+	conn.NetConn().(*bufferedConn).enableReadBuffer()
 	return &outgoing{
-		plane: p, link: l, conn: conn, versions: versions, opened: time.Now(),
+		transport: p, link: l, conn: conn, versions: versions, opened: time.Now(),
 		pending: make(map[int32]*call),
 		slots:   make(chan struct{}, p.limits.Requests),
 		queue:   make(chan *call, p.limits.Requests+urgentRequests),
@@ -80,24 +80,24 @@ func (l *link) open() (*outgoing, error) {
 	}, nil
 }
 
-// run reads and sends until the connection ends, and returns why it did.
+// run serves the connection until it closes, and returns the cause.
 func (o *outgoing) run() error {
 	var sender sync.WaitGroup
 	sender.Go(func() {
 		if err := o.send(); err != nil {
-			o.end(err)
+			o.closeWithError(err)
 		}
 	})
-	o.end(o.read())
+	o.closeWithError(o.read())
 	sender.Wait()
-	o.plane.hangUp(o.conn)
+	o.transport.closeDialed(o.conn)
 	return o.err
 }
 
-// end tells all callers that wait. The first reason given counts. The link forgets the connection
-// first, so a caller that tries again gets another one.
-func (o *outgoing) end(err error) {
-	o.link.forget(o)
+// closeWithError closes the connection and fails all pending calls; the first error wins. The link drops the
+// connection first, so that a caller that retries gets a new one.
+func (o *outgoing) closeWithError(err error) {
+	o.link.clearConn(o)
 	o.mu.Lock()
 	first := o.pending != nil
 	if first {
@@ -110,18 +110,18 @@ func (o *outgoing) end(err error) {
 	}
 }
 
-// Read implements io.Reader, and counts that something came.
+// Read implements io.Reader and counts reads for the keepalive check.
 func (o *outgoing) Read(b []byte) (int, error) {
 	n, err := o.conn.Read(b)
 	if n > 0 {
-		o.heard.Add(1)
+		o.reads.Add(1)
 	}
 	return n, err
 }
 
 func (o *outgoing) read() error {
-	limit := o.plane.limits.FrameBytes
-	if o.link.way.bulk {
+	limit := o.transport.limits.FrameBytes
+	if o.link.route.bulk {
 		limit = maxFetchFrame
 	}
 	for {
@@ -129,25 +129,25 @@ func (o *outgoing) read() error {
 		if err != nil {
 			return err
 		}
-		frame := protocol.GetFrame(n) // at once: this node has asked for it
+		frame := protocol.GetFrame(n) // allocated in full, since this node requested it
 		var body io.Reader = o
 		if n > maxRecord { // keepalive responses are not progress
 			body = transferReader{o}
 		}
 		if _, err := io.ReadFull(body, frame.Bytes()); err != nil {
-			return fmt.Errorf("within a frame: %w", err)
+			return fmt.Errorf("read frame body: %w", err)
 		}
 		id := int32(binary.BigEndian.Uint32(frame.Bytes()))
-		if c := o.forget(id); c != nil {
-			c.answer <- frame
+		if c := o.removePending(id); c != nil {
+			c.response <- frame
 		} else {
-			frame.Release() // a sign of life
+			frame.Release() // keepalive response
 		}
 	}
 }
 
-// forget takes a call out of those in hand; nil when it isn't there.
-func (o *outgoing) forget(id int32) *call {
+// removePending removes and returns a pending call, or nil if there is none.
+func (o *outgoing) removePending(id int32) *call {
 	o.mu.Lock()
 	c := o.pending[id]
 	delete(o.pending, id)
@@ -158,23 +158,23 @@ func (o *outgoing) forget(id int32) *call {
 	return c
 }
 
-// send sends what is queued, and watches for silence.
+// send writes queued calls and runs the keepalive check.
 func (o *outgoing) send() error {
-	tick := time.NewTimer(timing.In(signInterval))
+	tick := time.NewTimer(timing.UntilNextTick(keepaliveInterval))
 	defer tick.Stop()
-	var w watch
+	var w keepaliveState
 	for {
 		select {
 		case c := <-o.queue:
 			if !c.state.CompareAndSwap(queued, sent) {
 				continue
 			}
-			if err := send(o.plane.base, o.conn, c.out); err != nil {
+			if err := send(o.transport.base, o.conn, c.out); err != nil {
 				return err
 			}
 		case <-tick.C:
-			tick.Reset(timing.In(signInterval))
-			if err := o.look(&w); err != nil {
+			tick.Reset(timing.UntilNextTick(keepaliveInterval))
+			if err := o.checkKeepalive(&w); err != nil {
 				return err
 			}
 		case <-o.done:
@@ -183,36 +183,36 @@ func (o *outgoing) send() error {
 	}
 }
 
-// watch is what a connection's sender saw at each signInterval.
-type watch struct {
-	idle   int    // intervals without a call in hand
-	silent int    // intervals in which calls waited and nothing came
-	heard  uint64 // outgoing.heard at the last one
+// keepaliveState is the sender's state between keepalive checks.
+type keepaliveState struct {
+	idle   int    // intervals without a pending call
+	silent int    // intervals with pending calls and no data received
+	reads  uint64 // outgoing.reads at the last check
 }
 
-// look returns why a connection is to end, if it is. It asks a silent node for a sign of life.
-func (o *outgoing) look(w *watch) error {
-	heard := o.heard.Load()
+// checkKeepalive returns an error if the connection should be closed. It sends a keepalive request to a silent peer.
+func (o *outgoing) checkKeepalive(w *keepaliveState) error {
+	reads := o.reads.Load()
 	switch {
-	case !o.waiting():
+	case !o.hasPending():
 		w.idle, w.silent = w.idle+1, 0
-		if o.link.spare(w.idle) {
-			return errSpare
+		if o.link.isUnneeded(w.idle) {
+			return errIdle
 		}
 		return nil
-	case heard != w.heard:
-		w.idle, w.silent, w.heard = 0, 0, heard
+	case reads != w.reads:
+		w.idle, w.silent, w.reads = 0, 0, reads
 		return nil
 	}
 	w.idle, w.silent = 0, w.silent+1
-	if w.silent >= maxSilence {
-		return fmt.Errorf("the node was silent for %v", maxSilence*signInterval)
+	if w.silent >= maxSilentIntervals {
+		return fmt.Errorf("keepalive timeout: no data from peer for %v", maxSilentIntervals*keepaliveInterval)
 	}
-	return send(o.plane.base, o.conn, o.plane.versionsRequest())
+	return send(o.transport.base, o.conn, o.transport.versionsRequest())
 }
 
-// waiting reports whether a call is in hand.
-func (o *outgoing) waiting() bool {
+// hasPending reports whether any call is pending.
+func (o *outgoing) hasPending() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.pending) > 0

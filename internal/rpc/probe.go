@@ -8,41 +8,41 @@ import (
 	"syscall"
 )
 
-// Probe finds out whether the process of a node is there. It returns nil when a node answers at the
-// address, and ErrDead when the port refuses, so its process is gone. After any other error nobody
-// knows: the process may be stopped, the network cut, or the node busy.
-func (p *Plane) Probe(ctx context.Context, addr string) error {
+// Probe checks whether a node's process is running. It returns nil if a node responds at addr, and ErrDead if the
+// connection is refused. Any other error is inconclusive: the process may be paused or busy, or the network
+// partitioned.
+func (p *Transport) Probe(ctx context.Context, addr string) error {
 	conn, _, err := p.connectCalls(ctx, addr)
 	if err == nil {
-		p.hangUp(conn)
+		p.closeDialed(conn)
 		return nil
 	}
-	if brokenOff(err) {
-		// The process ended meanwhile, or it is there and dropped the connection, perhaps for a
-		// flood of others. Only a port tells the two apart.
-		nc, again := p.opt.Dial(ctx, "tcp", addr)
-		if again == nil {
+	if isConnClosed(err) {
+		// Either the process just exited or it dropped the connection, for example under a connection flood. A
+		// second dial distinguishes the two.
+		nc, dialErr := p.opt.Dial(ctx, "tcp", addr)
+		if dialErr == nil {
 			_ = nc.Close()
 			return err
 		}
-		err = again
+		err = dialErr
 	}
-	if refusedPort(err) {
+	if isConnRefused(err) {
 		return fmt.Errorf("%s: %w", addr, ErrDead)
 	}
 	return err
 }
 
-// brokenOff reports whether the other side ended a connection before it said anything.
-func brokenOff(err error) bool {
+// isConnClosed reports whether the peer closed or reset the connection.
+func isConnClosed(err error) bool {
 	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// windowsRefused is WSAECONNREFUSED, which package syscall doesn't name.
-const windowsRefused = syscall.Errno(10061)
+// windowsConnRefused is WSAECONNREFUSED, which package syscall does not define.
+const windowsConnRefused = syscall.Errno(10061)
 
-// refusedPort reports whether nothing listens at a port that was dialled.
-func refusedPort(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsRefused)
+// isConnRefused reports whether a dial failed because nothing listens on the port.
+func isConnRefused(err error) bool {
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, windowsConnRefused)
 }

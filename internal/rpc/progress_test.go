@@ -43,7 +43,7 @@ func slowLink(o *rpc.Options) {
 
 // TestLargeFetchOnSlowLink transfers a response that exceeds FrameBytes and outlasts CallTimeout.
 func TestLargeFetchOnSlowLink(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		ps.handlers[protocol.Fetch] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
 			return &protocol.FetchResponse{Responses: []protocol.FetchResponseFetchableTopicResponse{{
 				Partitions: []protocol.FetchResponsePartitionData{{Records: protocol.Records{{Bytes: make([]byte, 2<<20)}}}},
@@ -61,7 +61,7 @@ func TestLargeFetchOnSlowLink(t *testing.T) {
 }
 
 func TestLargeRequestOnSlowLink(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one := ps.start(1, "secret", slowLink)
 		ps.handlers[protocol.SyncGroup] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
 			return &protocol.SyncGroupResponse{}, nil
@@ -76,7 +76,7 @@ func TestLargeRequestOnSlowLink(t *testing.T) {
 }
 
 func TestProgressTimeoutIgnoresKeepalives(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		ps.handlers[protocol.JoinGroup] = newGate().handle
 		one, _ := ps.start(1, "secret"), ps.start(2, "secret")
 		ctx, cancel := rpc.WithProgressTimeout(t.Context(), 10*time.Second)
@@ -90,7 +90,7 @@ func TestProgressTimeoutIgnoresKeepalives(t *testing.T) {
 }
 
 func TestStreamDeadlineExcludesTransferTime(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		from, to := ps.start(1, "secret", slowLink).Streams(), ps.start(2, "secret").Streams()
 		defer from.Close()
 		defer to.Close()

@@ -1,9 +1,8 @@
-// Package rpc is the plane between nodes: what one node asks another goes through it, as
-// messages of Kafka's protocol.
+// Package rpc implements inter-node RPC using Kafka protocol messages.
 //
-// Its main types are Caller, which asks; Plane, which connects this node with the others; and Local,
-// the plane of a node that is alone: its own node answers it. The invariant: who asks can't tell from the call where the other node is, and treats
-// an answer that doesn't come as one that may come yet.
+// The main types are Caller, which sends requests; Transport, which connects this node to its peers; and Local, the
+// in-process transport of a standalone node. A caller cannot tell whether the target is local or remote, and must
+// assume that a request without a response may still be executed.
 package rpc
 
 import (
@@ -16,51 +15,50 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ErrUnreachable says that a node didn't get the request, because it isn't there or isn't known. It
-// can be asked again.
-var ErrUnreachable = fmt.Errorf("the node can't be reached: %w", protocol.ErrNetworkException)
+// ErrUnreachable means that the request was not delivered because the node is down or unknown. It is safe to retry.
+var ErrUnreachable = fmt.Errorf("node is unreachable: %w", protocol.ErrNetworkException)
 
-// ErrDead says that a node's process is gone: its host answers, and its port refuses. Nothing of it
-// runs any more, so others can take over at once.
-var ErrDead = fmt.Errorf("the node's process is gone: %w", ErrUnreachable)
+// ErrDead means that a node's host refused the connection, so its process is not running and others can take over
+// immediately.
+var ErrDead = fmt.Errorf("node process is not running: %w", ErrUnreachable)
 
 // Caller sends requests to nodes.
 type Caller interface {
-	// Call asks a node and returns its response, whose error codes are the caller's to read. It
-	// returns when ctx ends at the latest. The error wraps the code to answer a client with: of the
-	// node as a whole, such as NOT_CONTROLLER, ErrUnreachable, or REQUEST_TIMED_OUT. After the last
-	// nobody knows whether the request was carried out.
-	Call(ctx context.Context, to metadata.BrokerID, request protocol.Message) (Answer, error)
+	// Call sends a request and returns the response, or returns when ctx is done. The caller must check the error
+	// codes inside the response. A returned error wraps a Kafka error code: a request-level one such as
+	// NOT_CONTROLLER, ErrUnreachable, or REQUEST_TIMED_OUT. After a timeout it is unknown whether the request was
+	// executed.
+	Call(ctx context.Context, to metadata.BrokerID, request protocol.Message) (Response, error)
 }
 
-// Answer is a node's response to a request.
-type Answer struct {
+// Response is a node's response to a request.
+type Response struct {
 	Message protocol.Message
-	// Frame is what Message aliases; nil: nothing. Whoever is done with the message, and with all that
-	// was taken from it, may Release the frame. Otherwise the garbage collector gets it.
+	// Frame is the buffer that Message aliases, or nil. The caller may Release it once nothing refers to the
+	// message's data; otherwise it is garbage collected.
 	Frame *protocol.Frame
-	// Applied is the index of the last entry of the metadata log that the node had applied when it
-	// answered. Whoever has that entry too has seen what the request changed.
+	// Applied is the responder's applied index in the metadata log. A node that has reached this index sees the
+	// effects of the request.
 	Applied uint64
 }
 
-// Handler answers requests of one kind. from is the node that asks.
+// Handler serves the requests of one API. from is the calling node.
 type Handler func(ctx context.Context, from metadata.BrokerID, request protocol.Message) (
 	protocol.Message, error)
 
-// Handlers are where a node's handlers are told of.
+// Handlers is a registry of handlers.
 type Handlers interface {
 	// Handle adds the handler of an API, before the first Call.
 	Handle(protocol.Key, Handler)
 }
 
-// Local is the plane of a node that is alone.
+// Local is the transport of a standalone node.
 type Local struct {
 	store    *metadata.Store
 	handlers map[protocol.Key]Handler // fixed before the first Call
 }
 
-// NewLocal returns a plane without handlers. store is this node's.
+// NewLocal returns a transport without handlers for the node that owns store.
 func NewLocal(store *metadata.Store) *Local {
 	return &Local{store: store, handlers: make(map[protocol.Key]Handler)}
 }
@@ -73,49 +71,49 @@ func (l *Local) Handle(key protocol.Key, h Handler) {
 	l.handlers[key] = h
 }
 
-// Call has this node's handler answer. Every other node is unreachable.
+// Call calls this node's handler. Every other node is unreachable.
 func (l *Local) Call(ctx context.Context, to metadata.BrokerID,
 	request protocol.Message,
-) (Answer, error) {
+) (Response, error) {
 	if to < 0 || to != l.store.Self() {
-		return Answer{}, fmt.Errorf("node %d: %w", to, ErrUnreachable)
+		return Response{}, fmt.Errorf("node %d: %w", to, ErrUnreachable)
 	}
 	h := l.handlers[request.Key()]
 	if h == nil {
-		return Answer{}, fmt.Errorf("%v: %w", request.Key(), protocol.ErrUnsupportedVersion)
+		return Response{}, fmt.Errorf("%v: %w", request.Key(), protocol.ErrUnsupportedVersion)
 	}
 	resp, err := h(ctx, to, request)
-	return Answer{Message: resp, Applied: l.store.Applied()}, err
+	return Response{Message: resp, Applied: l.store.Applied()}, err
 }
 
-// The pause before a node is tried again grows from the first to the last.
+// Backoff bounds for retrying a node.
 const (
-	firstPause = 20 * time.Millisecond
-	lastPause  = time.Second
-	// lastAskPause is the longest pause of Retry. A lost controller is replaced within a second, and its
-	// successor is to be asked soon after that.
-	lastAskPause = 100 * time.Millisecond
+	initialBackoff = 20 * time.Millisecond
+	maxBackoff     = time.Second
+	// maxRetryBackoff is the maximum backoff of Retry. A failed controller is replaced within a second, and its
+	// successor should be tried soon after.
+	maxRetryBackoff = 100 * time.Millisecond
 )
 
-// Retry calls ask until it says that it is through, with a growing pause in between, and returns its
-// error; or REQUEST_TIMED_OUT when ctx ends. It is the one rule for asking again.
-func Retry(ctx context.Context, ask func() (again bool, err error)) error {
-	for pause := firstPause; ; pause = min(2*pause, lastAskPause) {
-		again, err := ask()
-		if !again {
+// Retry calls attempt with exponential backoff until it returns retry=false, and returns its error. It returns
+// REQUEST_TIMED_OUT if ctx is done first.
+func Retry(ctx context.Context, attempt func() (retry bool, err error)) error {
+	for backoff := initialBackoff; ; backoff = min(2*backoff, maxRetryBackoff) {
+		retry, err := attempt()
+		if !retry {
 			return err
 		}
 		select {
 		case <-ctx.Done():
 			return protocol.ErrRequestTimedOut
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 	}
 }
 
-// Moved reports whether an error says that another node is to be asked, or the same one later: the
-// role that was asked for isn't there, or the node couldn't be reached.
-func Moved(err error) bool {
+// IsRetriable reports whether a request should be retried, possibly on another node, because the target was
+// unreachable or does not hold the required role.
+func IsRetriable(err error) bool {
 	for _, code := range [...]protocol.Error{
 		protocol.ErrNetworkException, protocol.ErrNotController, protocol.ErrNotCoordinator,
 		protocol.ErrCoordinatorNotAvailable, protocol.ErrCoordinatorLoadInProgress,

@@ -17,20 +17,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// A certificate that a node issues to itself.
+// Validity of the certificates that a node issues to itself.
 const (
 	certificateLife     = 24 * time.Hour
-	certificateRenewal  = 12 * time.Hour // a node never shows an older one
-	certificateBackdate = time.Hour      // how far the clocks of two nodes may be apart
+	certificateRenewal  = 12 * time.Hour // maximum age of a presented certificate
+	certificateBackdate = time.Hour      // tolerated clock skew between nodes
 )
 
-// authorityPrefix begins the names of all authorities that are made from a secret.
+// authorityPrefix is the name prefix of all CAs derived from a secret.
 const authorityPrefix = "jocko cluster "
 
-// authority signs the certificates of a cluster's nodes. Every node that has the secret has it.
+// authority is the CA that signs a cluster's node certificates. Every node derives it from the secret.
 type authority struct {
 	key  ed25519.PrivateKey
-	name string // tells two authorities apart, and nothing of the secret that the key doesn't
+	name string // identifies the CA; reveals no more than the public key
 }
 
 func newAuthority(secret []byte) (authority, error) {
@@ -48,8 +48,8 @@ func (a authority) signed(c *x509.Certificate) bool {
 		ed25519.Verify(a.key.Public().(ed25519.PublicKey), c.RawTBSCertificate, c.Signature)
 }
 
-// issue makes a certificate. Its length depends on no random number, so that a simulation with the
-// same seed sends the same number of bytes.
+// issue creates a certificate. Its length is deterministic, so that simulations with the same seed send the same
+// number of bytes.
 func (a authority) issue(node string, key ed25519.PrivateKey, now time.Time) (*tls.Certificate,
 	error,
 ) {
@@ -67,15 +67,15 @@ func (a authority) issue(node string, key ed25519.PrivateKey, now time.Time) (*t
 	parent := &x509.Certificate{Subject: pkix.Name{CommonName: a.name}}
 	der, err := x509.CreateCertificate(nil, template, parent, public, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("issuing this node's certificate: %w", err)
+		return nil, fmt.Errorf("issue node certificate: %w", err)
 	}
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
 
-// secret are Credentials made from cluster.secret.
+// secret implements Credentials derived from cluster.secret.
 type secret struct {
 	authority authority
-	open      authority // of nodes without a secret
+	noSecret  authority // the CA of nodes without a secret
 	node      string
 	key       ed25519.PrivateKey
 	now       func() time.Time
@@ -85,29 +85,30 @@ type secret struct {
 	issued  time.Time        // when current was made
 }
 
-// FromSecret returns the credentials of whoever knows a secret. It has to be long and random: any
-// process that reaches the port can take the certificate it is shown and guess at home. Without a
-// secret, connections are encrypted and everybody is let in.
+// FromSecret returns credentials derived from a shared secret. The secret must be long and random, because anyone
+// who can reach the port can obtain a certificate and attack it offline. With an empty secret, connections are
+// encrypted but not authenticated.
 //
-// node names this node in its certificates. now is the wall clock: certificates are valid for a
-// day, and the clocks of two nodes may be an hour apart.
+// node is the name in this node's certificates. now is the wall clock: certificates are valid for a day and tolerate
+// an hour of clock skew.
 func FromSecret(clusterSecret []byte, node string, now func() time.Time) (Credentials, error) {
 	s := &secret{node: node, now: now}
 	var err error
 	if s.authority, err = newAuthority(clusterSecret); err != nil {
 		return nil, err
 	}
-	if s.open, err = newAuthority(nil); err != nil {
+	if s.noSecret, err = newAuthority(nil); err != nil {
 		return nil, err
 	}
-	// The system's randomness, also in a simulation: a key must not come from a seed.
+	// Use system randomness even in simulations: a key must never come from a seed.
 	if _, s.key, err = ed25519.GenerateKey(nil); err != nil {
-		return nil, fmt.Errorf("making this node's key: %w", err)
+		return nil, fmt.Errorf("generate node key: %w", err)
 	}
 	return s, nil
 }
 
-// certificate returns one that is at most certificateRenewal old, whichever way the clock was set.
+// certificate returns a certificate at most certificateRenewal old, even after the clock was set backward or
+// forward.
 func (s *secret) certificate() (*tls.Certificate, error) {
 	now := s.now()
 	s.mu.Lock()
@@ -125,32 +126,30 @@ func (s *secret) certificate() (*tls.Certificate, error) {
 func (s *secret) verify(chain []*x509.Certificate) error {
 	c := chain[0]
 	if !s.authority.signed(c) {
-		return s.stranger(c)
+		return s.rejectUntrusted(c)
 	}
 	now := s.now()
 	if !now.Before(c.NotBefore) && !now.After(c.NotAfter) {
 		return nil
 	}
-	made := c.NotBefore.Add(certificateBackdate)
-	off := made.Sub(now) // by which its clock is ahead
-	if off < 0 {
-		off = now.Sub(made) - certificateRenewal
+	issued := c.NotBefore.Add(certificateBackdate)
+	skew := issued.Sub(now) // how far the peer's clock is ahead
+	if skew < 0 {
+		skew = now.Sub(issued) - certificateRenewal
 	}
-	return refuse(metrics.RefusedClock, "a clock is off by at least %v: node %s made its "+
-		"certificate at %s, and here it is %s", off.Round(time.Minute), c.Subject.CommonName,
-		made.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	return reject(metrics.RejectedClock, "clock skew of at least %v: node %s issued its certificate at %s but local time is %s", skew.Round(time.Minute), c.Subject.CommonName,
+		issued.UTC().Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 }
 
-// stranger says whose certificate it is that this authority didn't sign.
-func (s *secret) stranger(c *x509.Certificate) error {
+// rejectUntrusted returns the rejection for a certificate that this CA did not sign.
+func (s *secret) rejectUntrusted(c *x509.Certificate) error {
 	switch name := c.Issuer.CommonName; {
 	case !strings.HasPrefix(name, authorityPrefix):
-		return refuse(metrics.RefusedCertificate, "its certificate isn't made from a "+
-			"cluster.secret but issued by %q", name)
-	case s.authority.name == s.open.name:
-		return refuse(metrics.RefusedSecret, "it has a cluster.secret, and this node has none")
-	case name == s.open.name:
-		return refuse(metrics.RefusedSecret, "it has no cluster.secret, and this node has one")
+		return reject(metrics.RejectedCertificate, "peer certificate is not derived from a cluster.secret; issued by %q", name)
+	case s.authority.name == s.noSecret.name:
+		return reject(metrics.RejectedSecret, "peer has a cluster.secret but this node has none")
+	case name == s.noSecret.name:
+		return reject(metrics.RejectedSecret, "peer has no cluster.secret but this node has one")
 	}
-	return refuse(metrics.RefusedSecret, "it has another cluster.secret")
+	return reject(metrics.RejectedSecret, "peer has a different cluster.secret")
 }

@@ -8,22 +8,21 @@ import (
 	"time"
 )
 
-// Streams are plain connections between nodes, for Raft's own protocol. It is a net.Listener that
-// can dial.
+// Streams provides raw inter-node connections for Raft's own protocol. It is a net.Listener that can also dial.
 type Streams struct {
-	plane    *Plane
-	accepted chan *stream
-	closed   chan struct{}
-	once     sync.Once
+	transport *Transport
+	accepted  chan *stream
+	closed    chan struct{}
+	once      sync.Once
 
 	mu   sync.Mutex
 	open map[*stream]struct{} // nil once closed
 }
 
-// Streams opens another set of streams. Only the newest one gets what other nodes open.
-func (p *Plane) Streams() *Streams {
+// Streams returns a new set of streams. Only the newest set receives incoming connections.
+func (p *Transport) Streams() *Streams {
 	s := &Streams{
-		plane: p, accepted: make(chan *stream), closed: make(chan struct{}),
+		transport: p, accepted: make(chan *stream), closed: make(chan struct{}),
 		open: make(map[*stream]struct{}),
 	}
 	p.mu.Lock()
@@ -32,28 +31,28 @@ func (p *Plane) Streams() *Streams {
 	return s
 }
 
-// stream is one connection. Closing it doesn't wait for the other node, as TLS would.
+// stream is one connection. Unlike a TLS connection, its Close does not wait for the peer.
 type stream struct {
 	*progressConn
-	of     *Streams
+	owner  *Streams
 	closed chan struct{}
 	once   sync.Once
 }
 
 func (c *stream) Close() error {
 	c.once.Do(func() {
-		c.of.mu.Lock()
-		delete(c.of.open, c)
-		c.of.mu.Unlock()
+		c.owner.mu.Lock()
+		delete(c.owner.open, c)
+		c.owner.mu.Unlock()
 		_ = c.NetConn().Close()
 		close(c.closed)
 	})
 	return nil
 }
 
-// add wraps a connection; nil when the streams are closed.
+// add wraps and registers a connection. It returns nil if s is closed.
 func (s *Streams) add(conn *tls.Conn) *stream {
-	c := &stream{progressConn: &progressConn{Conn: conn}, of: s, closed: make(chan struct{})}
+	c := &stream{progressConn: &progressConn{Conn: conn}, owner: s, closed: make(chan struct{})}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
@@ -69,13 +68,13 @@ func (s *Streams) Accept() (net.Conn, error) {
 	case c := <-s.accepted:
 		return c, nil
 	case <-s.closed:
-	case <-s.plane.base.Done():
+	case <-s.transport.base.Done():
 	}
 	return nil, net.ErrClosed
 }
 
 // Addr implements net.Listener.
-func (s *Streams) Addr() net.Addr { return s.plane.Addr() }
+func (s *Streams) Addr() net.Addr { return s.transport.Addr() }
 
 // Close implements net.Listener. It closes all connections too, accepted and dialled.
 func (s *Streams) Close() error {
@@ -94,30 +93,30 @@ func (s *Streams) Close() error {
 
 // Dial opens a stream to the node at an address.
 func (s *Streams) Dial(addr string, timeout time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(s.plane.base, timeout)
+	ctx, cancel := context.WithTimeout(s.transport.base, timeout)
 	defer cancel()
-	conn, err := s.plane.connect(ctx, addr, raftProtocol)
+	conn, err := s.transport.connect(ctx, addr, raftProtocol)
 	if err != nil {
 		return nil, err
 	}
 	c := s.add(conn)
-	if c == nil || !s.plane.spawn(func() {
+	if c == nil || !s.transport.spawn(func() {
 		<-c.closed
-		s.plane.hangUp(conn)
+		s.transport.closeDialed(conn)
 	}) {
-		s.plane.hangUp(conn)
+		s.transport.closeDialed(conn)
 		return nil, net.ErrClosed
 	}
 	return c, nil
 }
 
-// stream hands a connection of another node to Raft, and returns when it is closed.
-func (p *Plane) stream(conn *tls.Conn) {
+// serveStream passes an incoming connection to Raft and blocks until it is closed.
+func (p *Transport) serveStream(conn *tls.Conn) {
 	p.mu.Lock()
 	s := p.streams
 	p.mu.Unlock()
 	if s == nil {
-		return // Raft doesn't run yet: the other node tries again
+		return // Raft is not running yet; the peer will retry
 	}
 	c := s.add(conn)
 	if c == nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// layer is what HashiCorp Raft's transport asks for.
+// layer implements HashiCorp Raft's StreamLayer.
 type layer struct{ *rpc.Streams }
 
 func (l layer) Dial(addr hraft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -26,9 +26,9 @@ func transport(n *node) *hraft.NetworkTransport {
 	})
 }
 
-// TestStreamsCarryRaft, also after Raft closed its transport and opened another.
+// TestStreamsCarryRaft runs Raft RPCs over streams, including after Raft reopens its transport.
 func TestStreamsCarryRaft(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
 		from := transport(one)
 		vote := func(to *hraft.NetworkTransport, term uint64) error {
@@ -48,12 +48,12 @@ func TestStreamsCarryRaft(t *testing.T) {
 				&hraft.RequestVoteRequest{Term: term}, &resp)
 			<-done
 			if err == nil && (!resp.Granted || resp.Term != term) {
-				t.Errorf("wrong answer: %+v", resp)
+				t.Errorf("wrong response: %+v", resp)
 			}
 			return err
 		}
 		if err := vote(from, 1); err == nil {
-			t.Error("a node without Raft answered")
+			t.Error("node without Raft responded")
 		}
 		first := transport(two)
 		if err := vote(first, 2); err != nil {
@@ -67,11 +67,11 @@ func TestStreamsCarryRaft(t *testing.T) {
 			t.Errorf("%d connections of a closed transport", n)
 		}
 		second := transport(two)
-		_ = vote(second, 3) // by a pooled connection that has ended
+		_ = vote(second, 3) // uses a pooled connection that is closed
 		if err := vote(second, 4); err != nil {
 			t.Errorf("the next transport: %v", err)
 		}
-		if err := callable(t, one, 2, 1); err != nil {
+		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Errorf("calls beside it: %v", err)
 		}
 		for _, c := range []io.Closer{from, second} {
@@ -86,9 +86,9 @@ func TestStreamsCarryRaft(t *testing.T) {
 	})
 }
 
-// TestStreamsEnd: what waits on them returns, when they are closed and when the plane ends.
-func TestStreamsEnd(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *planes) {
+// TestStreamsClose checks that blocked calls return when the streams or the transport close.
+func TestStreamsClose(t *testing.T) {
+	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
 		ours, old, theirs := one.Streams(), two.Streams(), two.Streams()
 		nc, err := ours.Dial(ps.address(2), time.Second)
@@ -114,7 +114,7 @@ func TestStreamsEnd(t *testing.T) {
 			}
 		}
 		if _, err := old.Dial(ps.address(1), time.Second); err == nil {
-			t.Error("a plane that ended dials")
+			t.Error("dial succeeded on a closed transport")
 		}
 		ours.Close()
 		if _, err := ours.Accept(); err == nil {

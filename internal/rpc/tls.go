@@ -14,20 +14,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// What a connection carries, and in which version: the names that TLS agrees on.
+// ALPN protocol names, which identify a connection's protocol and version.
 const (
 	raftProtocol = "jocko-raft/1"
 	callProtocol = "jocko-call/1"
 )
 
-// serverConfig is for connections that other nodes begin. TLS checks that a node has the key of the
-// certificate that it shows, and the credentials check the certificate.
-func (p *Plane) serverConfig() *tls.Config {
+// serverConfig returns the TLS config for incoming connections. TLS verifies that the peer holds the certificate's
+// key, and Credentials verifies the certificate.
+func (p *Transport) serverConfig() *tls.Config {
 	protocols := []string{raftProtocol, callProtocol}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             protocols,
-		ClientAuth:             tls.RequestClientCert, // verified reports a missing one
+		ClientAuth:             tls.RequestClientCert, // verifyPeer rejects a missing certificate
 		SessionTicketsDisabled: true,                  // every connection is verified
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 			return p.opt.Credentials.certificate()
@@ -36,96 +36,93 @@ func (p *Plane) serverConfig() *tls.Config {
 			if !slices.ContainsFunc(hello.SupportedProtos, func(name string) bool {
 				return slices.Contains(protocols, name)
 			}) {
-				return nil, refuse(metrics.RefusedProtocol, "it speaks TLS but not what nodes of "+
-					"this version speak (its protocols: %q)", hello.SupportedProtos)
+				return nil, reject(metrics.RejectedProtocol, "peer offers no supported inter-node protocol (offered: %q)", hello.SupportedProtos)
 			}
 			return nil, nil
 		},
-		VerifyConnection: p.verified,
+		VerifyConnection: p.verifyPeer,
 	}
 }
 
-// verified checks who is at the other end.
-func (p *Plane) verified(state tls.ConnectionState) error {
+// verifyPeer authenticates the peer.
+func (p *Transport) verifyPeer(state tls.ConnectionState) error {
 	if len(state.PeerCertificates) == 0 {
-		return refuse(metrics.RefusedCertificate, "it showed no certificate")
+		return reject(metrics.RejectedCertificate, "peer presented no certificate")
 	}
 	return p.opt.Credentials.verify(state.PeerCertificates)
 }
 
-// clientConfig is for connections that this node begins. The other node's certificate is verified
-// after the handshake, before anything is sent: so that node has seen ours by then, and its log
-// names the reason too.
-func (p *Plane) clientConfig(carries string) *tls.Config {
+// clientConfig returns the TLS config for outgoing connections. The server's certificate is verified after the
+// handshake but before any data is sent, so that the server has seen our certificate and can log the mismatch too.
+func (p *Transport) clientConfig(proto string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		NextProtos:         []string{carries},
-		InsecureSkipVerify: true, // connect calls verified
+		NextProtos:         []string{proto},
+		InsecureSkipVerify: true, // connect calls verifyPeer
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return p.opt.Credentials.certificate()
 		},
 	}
 }
 
-// connect opens a verified connection that carries a protocol. The plane owns it: close it with
-// drop.
-func (p *Plane) connect(ctx context.Context, addr, carries string) (*tls.Conn, error) {
+// connect opens an authenticated connection for the given ALPN protocol. Close it with closeDialed.
+func (p *Transport) connect(ctx context.Context, addr, proto string) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.limits.HandshakeTimeout)
 	defer cancel()
 	nc, err := p.opt.Dial(ctx, "tcp", addr)
 	if err != nil {
-		if refusedPort(err) {
-			p.lostAt(addr)
+		if isConnRefused(err) {
+			p.notifyLostAt(addr)
 		}
 		return nil, err
 	}
-	nc = &wire{Conn: nc}
-	conn := tls.Client(nc, p.clientConfig(carries))
-	if !p.own(nc) {
+	nc = &bufferedConn{Conn: nc}
+	conn := tls.Client(nc, p.clientConfig(proto))
+	if !p.trackConn(nc) {
 		return nil, net.ErrClosed
 	}
 	if err = conn.HandshakeContext(ctx); err == nil {
-		err = p.verified(conn.ConnectionState())
+		err = p.verifyPeer(conn.ConnectionState())
 	}
-	if got := conn.ConnectionState().NegotiatedProtocol; err == nil && got != carries {
-		err = refuse(metrics.RefusedProtocol, "it doesn't speak %s", carries)
+	if got := conn.ConnectionState().NegotiatedProtocol; err == nil && got != proto {
+		err = reject(metrics.RejectedProtocol, "peer does not support %s", proto)
 	}
 	if err != nil {
-		err = explain(err)
-		p.refused(addr, err)
-		p.drop(nc)
+		err = classifyHandshakeError(err)
+		p.recordRejection(addr, err)
+		p.closeConn(nc)
 		return nil, err
 	}
 	p.stats.Dialled.Add(1)
 	return conn, nil
 }
 
-// hangUp closes a connection that connect returned.
-func (p *Plane) hangUp(conn *tls.Conn) {
+// closeDialed closes a connection that connect returned.
+func (p *Transport) closeDialed(conn *tls.Conn) {
 	p.stats.Dialled.Add(-1)
-	p.drop(conn.NetConn())
+	p.closeConn(conn.NetConn())
 }
 
-// explain turns what a handshake, or the first read after it, failed with into a refusal, if it is
-// one.
-func explain(err error) error {
-	var known refusal
+// classifyHandshakeError converts an error from a handshake, or from the first read after it, to a rejection where
+// possible.
+func classifyHandshakeError(err error) error {
+	var known rejection
 	var header tls.RecordHeaderError
 	var op *net.OpError
 	switch {
 	case errors.As(err, &known):
 		return known
 	case errors.As(err, &header):
-		return refuse(metrics.RefusedNoTLS, "what it sent is no TLS")
+		return reject(metrics.RejectedNoTLS, "peer is not using TLS")
 	case errors.As(err, &op) && op.Op == "remote error":
-		return refuse(metrics.RefusedByPeer, "it refused this node, and its log says why (%v)",
+		return reject(metrics.RejectedByPeer, "rejected by peer; see its log for the reason (%v)",
 			op.Err)
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):
-		return refuse(metrics.RefusedSlow, "the TLS handshake took too long")
+		return reject(metrics.RejectedTimeout, "TLS handshake timed out")
 	case strings.HasPrefix(err.Error(), "tls: "):
-		return refuse(metrics.RefusedNoTLS, "no TLS 1.3 between the two: %v", err)
+		return reject(metrics.RejectedNoTLS, "TLS 1.3 negotiation failed: %v", err)
 	case errors.Is(err, io.EOF):
-		return fmt.Errorf("it closed the connection: %w", err)
+		return fmt.Errorf("peer closed the connection: %w", err)
 	}
 	return err
 }

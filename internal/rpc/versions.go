@@ -13,55 +13,53 @@ import (
 )
 
 const (
-	// versionsVersion is the version in which nodes ask each other for versions. Every release
-	// answers it.
-	versionsVersion = 3
+	// apiVersionsVersion is the ApiVersions version used between nodes. Every release supports it.
+	apiVersionsVersion = 3
 
-	// signID is the correlation id of that request, which also asks for a sign of life.
-	signID = -1
+	// keepaliveID is the correlation ID of that request, which also serves as the keepalive.
+	keepaliveID = -1
 )
 
-// versions are what a node answers, by API.
+// versions holds the version range that a node supports for each API.
 type versions map[protocol.Key]protocol.ApiVersionsResponseApiVersion
 
-// newest returns the newest version that both that node and this one have.
-func (vs versions) newest(key protocol.Key) (int16, error) {
-	theirs, found := vs[key]
-	v := min(theirs.MaxVersion, key.MaxVersion())
-	if !found || v < theirs.MinVersion || v < key.MinVersion() {
-		return 0, fmt.Errorf("that node's release doesn't answer %v: %w", key,
+// negotiate returns the highest version of an API that both nodes support.
+func (vs versions) negotiate(key protocol.Key) (int16, error) {
+	peer, found := vs[key]
+	v := min(peer.MaxVersion, key.MaxVersion())
+	if !found || v < peer.MinVersion || v < key.MinVersion() {
+		return 0, fmt.Errorf("peer does not support %v: %w", key,
 			protocol.ErrUnsupportedVersion)
 	}
 	return v, nil
 }
 
-// connectCalls opens a connection for calls and asks what the node there answers. Close it with
-// hangUp.
-func (p *Plane) connectCalls(ctx context.Context, addr string) (*tls.Conn, versions, error) {
+// connectCalls opens an RPC connection and fetches the peer's API versions. Close it with closeDialed.
+func (p *Transport) connectCalls(ctx context.Context, addr string) (*tls.Conn, versions, error) {
 	conn, err := p.connect(ctx, addr, callProtocol)
 	if err != nil {
 		return nil, nil, err
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.NetConn().Close() })
-	vs, err := p.askVersions(conn)
+	vs, err := p.fetchVersions(conn)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
-		err = explain(err)
-		p.refused(addr, err)
-		p.hangUp(conn)
+		err = classifyHandshakeError(err)
+		p.recordRejection(addr, err)
+		p.closeDialed(conn)
 		return nil, nil, err
 	}
 	return conn, vs, nil
 }
 
-// askVersions is the first exchange. Only its answer shows that the other node let this one in.
-func (p *Plane) askVersions(conn *tls.Conn) (versions, error) {
-	// An error shows at the read.
+// fetchVersions performs the first exchange. Only its response proves that the peer accepted this node.
+func (p *Transport) fetchVersions(conn *tls.Conn) (versions, error) {
+	// Read reports a closed connection.
 	_ = conn.SetReadDeadline(time.Now().Add(p.limits.HandshakeTimeout))
 	sendErr := send(p.base, conn, p.versionsRequest())
-	n, err := readSize(conn, p.limits.FrameBytes) // after a failed send it tells why
+	n, err := readSize(conn, p.limits.FrameBytes) // after a failed send, the read returns the cause
 	if err != nil {
 		return nil, errors.Join(err, sendErr)
 	}
@@ -69,26 +67,26 @@ func (p *Plane) askVersions(conn *tls.Conn) (versions, error) {
 	if err != nil {
 		return nil, err
 	}
-	answer, err := decodeAnswer(frame, protocol.ApiVersions, versionsVersion)
+	response, err := decodeResponse(frame, protocol.ApiVersions, apiVersionsVersion)
 	if err != nil {
 		return nil, err
 	}
 	vs := make(versions)
-	for _, v := range answer.Message.(*protocol.ApiVersionsResponse).ApiKeys {
+	for _, v := range response.Message.(*protocol.ApiVersionsResponse).ApiKeys {
 		vs[protocol.Key(v.ApiKey)] = v
 	}
 	return vs, conn.SetReadDeadline(time.Time{})
 }
 
-func (p *Plane) versionsRequest() *protocol.Encoder {
+func (p *Transport) versionsRequest() *protocol.Encoder {
 	e := newFrame()
-	p.header(protocol.ApiVersions, versionsVersion, signID, metadata.Unknown, 0).Encode(e)
-	protocol.NewApiVersionsRequest().Encode(e, versionsVersion)
+	p.header(protocol.ApiVersions, apiVersionsVersion, keepaliveID, metadata.Unknown, 0).Encode(e)
+	protocol.NewApiVersionsRequest().Encode(e, apiVersionsVersion)
 	return e
 }
 
-// header is that of a request to a node. A timeout of 0 is none.
-func (p *Plane) header(key protocol.Key, version int16, id int32, to metadata.BrokerID,
+// header returns a request header. A timeout of 0 means none.
+func (p *Transport) header(key protocol.Key, version int16, id int32, to metadata.BrokerID,
 	timeout time.Duration,
 ) *protocol.CallHeader {
 	h := &protocol.CallHeader{
@@ -102,8 +100,8 @@ func (p *Plane) header(key protocol.Key, version int16, id int32, to metadata.Br
 	return h
 }
 
-// answered is the answer to ApiVersions: what this node has handlers for.
-func (p *Plane) answered() *protocol.ApiVersionsResponse {
+// apiVersions returns the ApiVersions response listing this node's handlers.
+func (p *Transport) apiVersions() *protocol.ApiVersionsResponse {
 	resp := protocol.NewApiVersionsResponse()
 	for _, key := range protocol.Keys() {
 		if s, found := p.handlers[key]; found {

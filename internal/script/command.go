@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// Command is one line of a script, as words. Methods panic when a word isn't what they ask for: a
-// script that is wrong ends the test.
+// Command is one script line split into words. Its methods panic on a malformed word, so a broken script fails the
+// test.
 type Command struct {
 	Name string
-	// Words are all words after the name, in order. The word "" (two quotes) is an empty one.
+	// Words holds all words after the name, in order. Two quotes ("") denote an empty word.
 	Words []string
-	// Args are those of Words that aren't key=value.
+	// Args holds the words that are not key=value.
 	Args []string
-	// Options are the values of the words that are key=value.
+	// Options holds the key=value words.
 	Options map[string]string
 }
 
-// ParseCommand parses a line, which isn't empty.
+// ParseCommand parses a non-empty line.
 func ParseCommand(line string) Command {
 	words := strings.Fields(line)
 	c := Command{Name: words[0], Words: words[1:], Options: make(map[string]string)}
@@ -37,7 +37,7 @@ func ParseCommand(line string) Command {
 	return c
 }
 
-// Arg returns the argument at a place, from 0, or "" if there are fewer.
+// Arg returns the argument at index i, or "" if there is none.
 func (c Command) Arg(i int) string {
 	if i < len(c.Args) {
 		return c.Args[i]
@@ -45,22 +45,22 @@ func (c Command) Arg(i int) string {
 	return ""
 }
 
-// Has reports whether a word is there, alone or as the key of an option.
+// Has reports whether word is present as an argument or an option key.
 func (c Command) Has(word string) bool {
 	_, option := c.Options[word]
 	return option || slices.Contains(c.Args, word)
 }
 
-// Int returns a number out of the options, or none if it isn't there.
-func (c Command) Int(key string, none int64) int64 {
+// Int returns an integer option, or def if it is absent.
+func (c Command) Int(key string, def int64) int64 {
 	v, ok := c.Options[key]
 	if !ok {
-		return none
+		return def
 	}
 	return c.number(v)
 }
 
-// IntArg returns the argument at a place, from 0, as a number; 0 if there are fewer.
+// IntArg returns the argument at index i as an integer, or 0 if there is none.
 func (c Command) IntArg(i int) int64 {
 	if i >= len(c.Args) {
 		return 0
@@ -76,16 +76,16 @@ func (c Command) number(w string) int64 {
 	return n
 }
 
-// Duration returns a duration out of the options, or none if it isn't there.
-func (c Command) Duration(key string, none time.Duration) time.Duration {
+// Duration returns a duration option, or def if it is absent.
+func (c Command) Duration(key string, def time.Duration) time.Duration {
 	v, ok := c.Options[key]
 	if !ok {
-		return none
+		return def
 	}
 	return ParseDuration(v)
 }
 
-// Null returns a value out of the options, or nil if it isn't there.
+// Null returns an option's value, or nil if it is absent.
 func (c Command) Null(key string) *string {
 	if v, ok := c.Options[key]; ok {
 		return &v

@@ -1,7 +1,8 @@
-// Package script runs text scripts: tests whose steps and results are easier to read than code.
+// Package script runs data-driven tests from text files, for cases whose steps and results are easier to read than
+// Go code.
 //
-// A script is a file of blocks with an empty line between two. A block is commands, one a line,
-// then a line of four dashes, then the lines that the commands answer:
+// A script consists of blocks separated by empty lines. A block has commands, one per line, then a line of four
+// dashes, then the expected output:
 //
 //	# The second append follows the first.
 //
@@ -12,12 +13,12 @@
 //	offsets 0-1
 //	offsets 2-3
 //
-// A line that begins with # is a comment. A block without dashes answers nothing. A package brings
-// its own commands: Run calls it once for each file, and Play asks it for the answer to each block.
-// Command parses the words of a line.
+// Lines that start with # are comments. A block without dashes expects no output. Each package defines its own
+// commands: Run calls it once per file, and Script.Run calls it for the output of each block. Command parses a line
+// into words.
 //
-// The main type is Script. Its invariant: with -rewrite, Play changes answers alone. Everything
-// else in the file stays as it is, so the diff shows what the code does differently.
+// With -rewrite, Script.Run changes only the expected output and preserves the rest of the file, so the diff shows
+// exactly how behavior changed.
 //
 // Only tests import this package.
 package script
@@ -31,9 +32,9 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write what comes out over what the tests expect")
+var rewrite = flag.Bool("rewrite", false, "overwrite expected test output with actual output")
 
-// Rewriting reports whether -rewrite is set: expectations are to be written, not compared.
+// Rewriting reports whether -rewrite is set, in which case expectations are written instead of compared.
 func Rewriting() bool { return *rewrite }
 
 // Script is one file.
@@ -44,17 +45,17 @@ type Script struct {
 
 // Block is a part of a script between two empty lines.
 type Block struct {
-	// Text is what stands above the dashes, comments included.
+	// Text is everything above the dashes, including comments.
 	Text string
 	// Lines are the lines of Text without comments. A block that is only a comment has none.
 	Lines []string
-	// Want is the expected answer, without a line feed at its end.
+	// Want is the expected output, without a trailing newline.
 	Want string
 
-	dashes bool // there is a line of dashes, maybe with nothing below
+	dashes bool // the block has a separator, possibly with no output
 }
 
-// dashes part commands and answer.
+// dashes separates commands from expected output.
 const dashes = "----"
 
 var betweenBlocks = regexp.MustCompile(`\n\n+`)
@@ -82,7 +83,7 @@ func parseBlock(text string) Block {
 	return b
 }
 
-// Format returns the text of blocks: the reverse of Parse.
+// Format returns the text of blocks. It is the inverse of Parse.
 func Format(blocks []Block) string {
 	var out strings.Builder
 	for i, b := range blocks {
@@ -110,8 +111,8 @@ func Load(t testing.TB, path string) *Script {
 	return &Script{Path: path, Blocks: Parse(string(text))}
 }
 
-// Run calls play with each script that matches a pattern, in a subtest with the file's name.
-func Run(t *testing.T, pattern string, play func(t *testing.T, s *Script)) {
+// Run calls run for each script that matches pattern, in a subtest named after the file.
+func Run(t *testing.T, pattern string, run func(t *testing.T, s *Script)) {
 	t.Helper()
 	paths, err := filepath.Glob(pattern)
 	if err != nil || len(paths) == 0 {
@@ -119,19 +120,19 @@ func Run(t *testing.T, pattern string, play func(t *testing.T, s *Script)) {
 	}
 	for _, path := range paths {
 		name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
-		t.Run(name, func(t *testing.T) { play(t, Load(t, path)) })
+		t.Run(name, func(t *testing.T) { run(t, Load(t, path)) })
 	}
 }
 
-// Play asks for the answer to each block that has commands, in order, and compares it with the
-// expected one. With -rewrite it writes the answers into the file instead.
-func (s *Script) Play(t testing.TB, answer func(Block) string) {
+// Run calls exec for each block that has commands, in order, and compares the output with the expected output. With
+// -rewrite it writes the output to the file instead.
+func (s *Script) Run(t testing.TB, exec func(Block) string) {
 	t.Helper()
 	for i, b := range s.Blocks {
 		if len(b.Lines) == 0 {
 			continue
 		}
-		got := strings.Trim(answer(b), "\n")
+		got := strings.Trim(exec(b), "\n")
 		if got != b.Want && !*rewrite {
 			t.Errorf("%s\n---- want\n%s\n---- got\n%s", b.Text, b.Want, got)
 		}
@@ -145,8 +146,7 @@ func (s *Script) Play(t testing.TB, answer func(Block) string) {
 	}
 }
 
-// EachLine returns what answers a block line by line: the answers of run to its lines, those that
-// are empty left out.
+// EachLine returns a block executor that calls run for each line and joins the non-empty results.
 func EachLine(run func(line string) string) func(Block) string {
 	return func(b Block) string {
 		var out []string

@@ -25,8 +25,8 @@ quiet
 ----
 `
 
-// TestFormatIsTheReverseOfParse: what isn't an answer stays as it is.
-func TestFormatIsTheReverseOfParse(t *testing.T) {
+// TestFormatInvertsParse checks that a script survives a round trip unchanged.
+func TestFormatInvertsParse(t *testing.T) {
 	if got := Format(Parse(twoBlocks)); got != twoBlocks {
 		t.Errorf("got\n%s", got)
 	}
@@ -51,14 +51,14 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// failures is a test that notes what Play says of it.
-type failures struct {
+// failureCounter is a testing.TB that counts reported errors.
+type failureCounter struct {
 	testing.TB
 	n int
 }
 
-func (f *failures) Helper()               {}
-func (f *failures) Errorf(string, ...any) { f.n++ }
+func (f *failureCounter) Helper()               {}
+func (f *failureCounter) Errorf(string, ...any) { f.n++ }
 
 func say(line string) string {
 	if c := ParseCommand(line); c.Name == "say" {
@@ -67,9 +67,8 @@ func say(line string) string {
 	return ""
 }
 
-// TestPlayCompares: an answer that differs, one that is missing and one too many are each a
-// failure.
-func TestPlayCompares(t *testing.T) {
+// TestRunComparesOutput checks that different, missing and extra output each fail.
+func TestRunComparesOutput(t *testing.T) {
 	for text, want := range map[string]int{
 		twoBlocks:             0,
 		"say a\n----\nb":      1,
@@ -79,17 +78,17 @@ func TestPlayCompares(t *testing.T) {
 		"say a\n\nsay b\n":    2,
 		"say a\n----\na\n\n#": 0,
 	} {
-		f := &failures{TB: t}
+		f := &failureCounter{TB: t}
 		s := &Script{Blocks: Parse(text)}
-		s.Play(f, EachLine(say))
+		s.Run(f, EachLine(say))
 		if f.n != want {
 			t.Errorf("%q: %d failures, want %d", text, f.n, want)
 		}
 	}
 }
 
-// TestPlayRewrites: -rewrite writes answers and nothing else.
-func TestPlayRewrites(t *testing.T) {
+// TestRunRewritesOutput checks that -rewrite changes only the expected output.
+func TestRunRewritesOutput(t *testing.T) {
 	*rewrite = true
 	defer func() { *rewrite = false }()
 	path := filepath.Join(t.TempDir(), "s.txt")
@@ -97,7 +96,7 @@ func TestPlayRewrites(t *testing.T) {
 	if err := os.WriteFile(path, []byte(before), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	Load(t, path).Play(t, EachLine(say))
+	Load(t, path).Run(t, EachLine(say))
 	after, err := os.ReadFile(path)
 	if err != nil || string(after) != twoBlocks {
 		t.Errorf("%v, wrote\n%s", err, after)

@@ -13,23 +13,22 @@ import (
 	hserf "github.com/hashicorp/serf/serf"
 )
 
-// The pause between two rounds of joining grows from the first to the last. It never ends: an
-// address may get its node later, or two halves of a cluster may have lost each other.
+// Bounds of the backoff between join rounds. Joining never stops, because a seed may start later or a network
+// partition may heal.
 const (
-	firstPause = 50 * time.Millisecond
-	lastPause  = 30 * time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 30 * time.Second
 )
 
-// join asks each address to join for the nodes it knows, until a node there is known and alive, and again
-// when that isn't so any more.
+// join contacts each seed until a live node is known at its address, and again whenever that node fails.
 func (s *Serf) join(ctx context.Context) {
-	told := make(map[string]bool) // addresses whose failure was logged
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+	failing := make(map[string]bool) // addresses whose failure was logged
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		s.mu.Lock()
 		requested := s.requested
 		s.requested = nil
 		s.mu.Unlock()
-		known := s.reached()
+		known := s.liveAddresses()
 		if requested != nil {
 			known = nil // a seed that seems alive may have been replaced
 		}
@@ -38,20 +37,20 @@ func (s *Serf) join(ctx context.Context) {
 				return
 			}
 			if targets := joinTargets(address, s.Addr(), known); len(targets) > 0 {
-				s.joinOne(address, targets, told)
+				s.joinOne(address, targets, failing)
 			}
 		}
 		if requested != nil {
 			close(requested)
 		}
-		if len(s.opt.Join) > 0 && s.others() == 0 {
-			pause = min(pause, time.Second) // this node is alone: it may be the first one
+		if len(s.opt.Join) > 0 && s.countLivePeers() == 0 {
+			backoff = min(backoff, time.Second) // no peers yet, so keep retrying quickly
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.wake:
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 	}
 }
@@ -72,8 +71,8 @@ func (s *Serf) ContactSeeds() <-chan struct{} {
 	return s.requested
 }
 
-// reached are the addresses where living nodes gossip, this one among them. Names aren't looked up.
-func (s *Serf) reached() map[string]bool {
+// liveAddresses returns the gossip addresses of all live nodes, including this one. It does not resolve names.
+func (s *Serf) liveAddresses() map[string]bool {
 	out := make(map[string]bool)
 	for _, m := range s.serf.Members() {
 		if m.Status == hserf.StatusAlive {
@@ -83,21 +82,21 @@ func (s *Serf) reached() map[string]bool {
 	return out
 }
 
-// joinOne tries all addresses that a name has. A failure is logged once, until it works again.
-func (s *Serf) joinOne(address string, targets []string, told map[string]bool) {
+// joinOne tries all addresses of one seed. A failure is logged once until the seed recovers.
+func (s *Serf) joinOne(address string, targets []string, failing map[string]bool) {
 	_, err := s.serf.Join(targets, true)
 	switch {
-	case err == nil && told[address]:
-		s.opt.Log.Info("a node to join answers", "address", address)
-	case err != nil && !told[address]:
-		s.opt.Log.Warn("a node to join doesn't answer: it is tried again", "address", address,
-			"error", reason(err))
+	case err == nil && failing[address]:
+		s.opt.Log.Info("seed node reachable", "address", address)
+	case err != nil && !failing[address]:
+		s.opt.Log.Warn("seed node unreachable; retrying", "address", address,
+			"error", joinErrorText(err))
 	}
-	told[address] = err != nil
+	failing[address] = err != nil
 }
 
-// others counts the nodes that are alive beside this one.
-func (s *Serf) others() int {
+// countLivePeers counts the live nodes other than this one.
+func (s *Serf) countLivePeers() int {
 	alive := slices.DeleteFunc(s.Nodes(), func(n Node) bool {
 		return !n.Alive || n.Directory == s.opt.Self.Directory
 	})
@@ -123,13 +122,13 @@ func joinTargets(seed, self string, alive map[string]bool) []string {
 	return targets
 }
 
-// reason is why an address can't be joined, in one line.
-func reason(err error) string {
+// joinErrorText formats a join error as one line.
+func joinErrorText(err error) string {
 	text := strings.Join(strings.Fields(err.Error()), " ")
 	text = strings.TrimPrefix(text, "1 error occurred: * ")
 	if errors.Is(err, io.EOF) || strings.HasSuffix(text, "EOF") {
-		text += ": what is there hung up. It may be another port than the serf.listener (7946) of a node, or a " +
-			"node with another cluster.secret or of another cluster, whose log says so"
+		text += ": connection closed by peer. Check that the port is a node's serf.listener (7946); that node's log " +
+			"shows whether cluster.secret or the cluster ID differs"
 	}
 	return text
 }

@@ -9,45 +9,44 @@ import (
 	"time"
 )
 
-// writer hands on what the gossip libraries log, lines such as
-// "[WARN] memberlist: Refuting a suspect message". Their levels are lowered, because none of it decides
-// anything. What is said again within an hour is left out: a stranger who sends rubbish
-// would else fill the log.
-type writer struct {
+// logWriter forwards the gossip libraries' log lines, such as "[WARN] memberlist: Refuting a suspect message", to
+// slog. Levels are lowered because gossip is only advisory. Repeats within an hour are dropped, so that invalid
+// traffic cannot flood the log.
+type logWriter struct {
 	to *slog.Logger
 
-	mu   sync.Mutex
-	said map[string]time.Time
+	mu         sync.Mutex
+	lastLogged map[string]time.Time
 }
 
 const (
-	sayAgain = time.Hour
-	maxSaid  = 1000 // different lines that are remembered
+	repeatInterval  = time.Hour
+	maxTrackedLines = 1000 // distinct lines tracked for repeats
 )
 
-func newWriter(to *slog.Logger) *writer {
-	return &writer{to: to, said: make(map[string]time.Time)}
+func newLogWriter(to *slog.Logger) *logWriter {
+	return &logWriter{to: to, lastLogged: make(map[string]time.Time)}
 }
 
-func (w *writer) Write(p []byte) (int, error) {
+func (w *logWriter) Write(p []byte) (int, error) {
 	level, text := parse(string(bytes.TrimSpace(p)))
-	if !w.to.Enabled(context.Background(), level) || w.isOld(text) {
+	if !w.to.Enabled(context.Background(), level) || w.isRepeat(text) {
 		return len(p), nil
 	}
 	w.to.Log(context.Background(), level, "gossip: "+text)
 	return len(p), nil
 }
 
-// inWords are what an operator is told instead of words of the libraries.
-var inWords = strings.NewReplacer(
+// messageRewriter replaces library messages with text that an operator can act on.
+var messageRewriter = strings.NewReplacer(
 	"failed to receive: no installed keys could decrypt the message",
-	"a node with another cluster.secret, or a stranger, was refused",
+	"rejected message from a node with a different cluster.secret or an unknown sender",
 	"Failed push/pull merge: ", "",
 )
 
-// isDouble reports whether a line is about a node with the name of another one. The cluster refuses
-// that node, and says why.
-func isDouble(line string) bool {
+// isNameConflict reports whether a line is about two nodes with the same name. The cluster rejects the second node
+// with a better message.
+func isNameConflict(line string) bool {
 	return strings.HasPrefix(line, "Conflicting address for") ||
 		strings.HasPrefix(line, "Node name conflicts with")
 }
@@ -67,10 +66,10 @@ func parse(line string) (slog.Level, string) {
 		}
 	}
 	line = strings.TrimPrefix(strings.TrimPrefix(line, "memberlist: "), "serf: ")
-	if isDouble(line) {
+	if isNameConflict(line) {
 		level = slog.LevelDebug
 	}
-	return level, inWords.Replace(line)
+	return level, messageRewriter.Replace(line)
 }
 
 func withoutDigits(r rune) rune {
@@ -80,9 +79,9 @@ func withoutDigits(r rune) rune {
 	return r
 }
 
-// isOld tells whether the same was said a short time ago, from whatever port. Numbers in what is said of
-// another's packet are that packet's bytes: each one would make another line.
-func (w *writer) isOld(text string) bool {
+// isRepeat reports whether the same line was logged recently, ignoring the source port. Digits in messages about a
+// packet are also ignored, because they come from the packet and would make every line distinct.
+func (w *logWriter) isRepeat(text string) bool {
 	if i := strings.LastIndex(text, " from="); i >= 0 {
 		host, _, _ := strings.Cut(text[i:], ":")
 		text = strings.Map(withoutDigits, text[:i]) + host
@@ -90,12 +89,12 @@ func (w *writer) isOld(text string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	if last, ok := w.said[text]; ok && now.Sub(last) < sayAgain {
+	if last, ok := w.lastLogged[text]; ok && now.Sub(last) < repeatInterval {
 		return true
 	}
-	if len(w.said) >= maxSaid {
-		clear(w.said)
+	if len(w.lastLogged) >= maxTrackedLines {
+		clear(w.lastLogged)
 	}
-	w.said[text] = now
+	w.lastLogged[text] = now
 	return false
 }

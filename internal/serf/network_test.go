@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// network carries gossip in memory. Who isn't there, or doesn't listen, gets nothing.
+// network carries gossip in memory. Messages to absent or unresponsive nodes are dropped.
 type network struct {
 	mu    sync.Mutex
 	at    map[string]*transport
@@ -68,17 +68,17 @@ func (t *transport) DialTimeout(addr string, _ time.Duration) (net.Conn, error) 
 		return nil, errors.New("connection to " + addr + " refused")
 	}
 	here, there := net.Pipe()
-	to.streams <- from{there, t.addr}
+	to.streams <- connWithRemote{there, t.addr}
 	return here, nil
 }
 
-// from is a connection that says who dialled.
-type from struct {
+// connWithRemote is a connection that reports the dialer's address.
+type connWithRemote struct {
 	net.Conn
 	remote net.Addr
 }
 
-func (c from) RemoteAddr() net.Addr { return c.remote }
+func (c connWithRemote) RemoteAddr() net.Addr { return c.remote }
 
 func (t *transport) PacketCh() <-chan *memberlist.Packet { return t.packets }
 func (t *transport) StreamCh() <-chan net.Conn           { return t.streams }

@@ -9,16 +9,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Node is what gossip says of a node.
+// Node is a node's state as published in gossip.
 type Node struct {
-	Directory protocol.UUID // of its metadata log; its name
-	ID        int32         // -1: it has none yet
-	Cluster   string        // the id of its cluster, "": it is of none yet
+	Directory protocol.UUID // directory ID of its metadata log; its gossip name
+	ID        int32         // -1 if not yet assigned
+	Cluster   string        // cluster ID, or "" if it has not joined one
 	Rack      string
 	Address   string // host:port of its cluster listener
-	// Expect is how many nodes it waits for to begin a new cluster; 0: it begins none.
+	// Expect is the node count it requires to bootstrap a cluster, or 0 if it will not bootstrap.
 	Expect int
-	Alive  bool // as far as gossip knows
+	Alive  bool // according to gossip
 }
 
 // The tags are short, because all of them have to fit into 512 bytes.
@@ -30,8 +30,8 @@ const (
 	tagExpect  = "expect"
 )
 
-// maxRack bounds the rack, of which more wouldn't fit into the tags. It is of use to people only: the
-// rack that counts is in the broker's registration.
+// maxRack truncates the rack so that it fits in the tags. The tag is informational; the broker registration is
+// authoritative.
 const maxRack = 128
 
 func (n Node) tags() map[string]string {
@@ -49,16 +49,16 @@ func nodeOf(m hserf.Member) (Node, error) {
 	}
 	var err error
 	if n.Directory, err = protocol.ParseUUID(m.Name); err != nil {
-		return n, fmt.Errorf("its name is %q: %w", m.Name, err)
+		return n, fmt.Errorf("invalid name %q: %w", m.Name, err)
 	}
 	id, err := strconv.ParseInt(m.Tags[tagID], 10, 32)
 	if err != nil {
-		return n, fmt.Errorf("its id is %q", m.Tags[tagID])
+		return n, fmt.Errorf("invalid id tag %q", m.Tags[tagID])
 	}
 	n.ID = int32(id)
 	n.Expect, err = strconv.Atoi(m.Tags[tagExpect])
 	if err != nil {
-		return n, fmt.Errorf("it expects %q nodes", m.Tags[tagExpect])
+		return n, fmt.Errorf("invalid expect tag %q", m.Tags[tagExpect])
 	}
 	return n, nil
 }

@@ -1,8 +1,7 @@
-// Package serf finds the other nodes of a cluster by gossip, with HashiCorp Serf: who is there, and
-// where their cluster listeners are.
+// Package serf discovers the nodes of a cluster and their cluster listener addresses, using HashiCorp Serf.
 //
-// Its main type is Serf. The invariant: gossip suggests and never decides. What it says is a reason
-// to look, or an address to try; who is a member, alive or a leader is in the metadata log.
+// The main type is Serf. Invariant: gossip is only advisory. It supplies addresses and triggers checks; the metadata
+// log determines membership, liveness and leadership.
 package serf
 
 import (
@@ -25,31 +24,30 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DefaultPort is the port of an address to join that has none.
+// DefaultPort is used for a seed address without a port.
 const DefaultPort = 7946
 
-// Options are what Start needs.
+// Options configures Start.
 type Options struct {
-	// Transport carries the gossip; Serf closes it. Listen makes one.
+	// Transport carries gossip and is closed by Serf. See Listen.
 	Transport memberlist.Transport
-	// AdvertiseIP is where the others reach this node. Nil: the address that Transport listens on, or
-	// this host's private one.
+	// AdvertiseIP is the address at which peers reach this node. If nil, it is Transport's listen address or the
+	// host's private address.
 	AdvertiseIP net.IP
-	// Key encrypts all gossip, with AES-256: 32 bytes. Nil: nothing is encrypted, and anybody may
-	// take part.
+	// Key is the 32-byte AES-256 key for all gossip. If nil, gossip is unencrypted and any node can join.
 	Key []byte
-	// Self is what the others are told of this node.
+	// Self is the state published for this node.
 	Self Node
-	// Join are the addresses of other nodes, host or host:port. A name may have several addresses.
+	// Join lists the seeds, as host or host:port. A name may resolve to several addresses.
 	Join []string
-	// Changed is told that a node came, left, failed or says something else of itself; Failed is told
-	// which one failed. Both must return at once.
-	Changed func()
-	Failed  func(Node)
-	Log     *slog.Logger
+	// OnChange is called when a node joins, leaves, fails or updates its tags. OnFailure is called with each failed
+	// node. Neither may block.
+	OnChange  func()
+	OnFailure func(Node)
+	Log       *slog.Logger
 }
 
-// Serf is this node's part in the gossip.
+// Serf is this node's gossip agent.
 type Serf struct {
 	opt    Options
 	serf   *hserf.Serf
@@ -70,7 +68,7 @@ func Listen(addr string, l *slog.Logger) (memberlist.Transport, error) {
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
-		return nil, fmt.Errorf("%q is no port", port)
+		return nil, fmt.Errorf("invalid port %q", port)
 	}
 	if host == "" {
 		host = "0.0.0.0"
@@ -80,44 +78,44 @@ func Listen(addr string, l *slog.Logger) (memberlist.Transport, error) {
 		return nil, err
 	}
 	t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
-		BindAddrs: []string{ip.String()}, BindPort: int(n), Logger: log.New(newWriter(l), "", 0),
+		BindAddrs: []string{ip.String()}, BindPort: int(n), Logger: log.New(newLogWriter(l), "", 0),
 	})
 	if err != nil {
-		return nil, err // not the nil of a *NetTransport
+		return nil, err // avoid a typed nil *NetTransport
 	}
 	return t, nil
 }
 
-// Start begins to answer other nodes. It looks for none before Run.
+// Start starts responding to gossip. Seeds are not contacted until Run.
 func Start(o Options) (*Serf, error) {
 	s := &Serf{opt: o, self: o.Self, events: make(chan hserf.Event, 256), wake: make(chan struct{}, 1)}
 	c := hserf.DefaultConfig()
 	c.NodeName = o.Self.Directory.String()
 	c.Tags = o.Self.tags()
 	c.EventCh = s.events
-	// Names are ids of directories: the second who has one runs on a copied disk, and is refused by
-	// the cluster. Serf would stop one of the two by itself.
+	// Names are directory IDs, so a duplicate is a cloned disk, which the cluster rejects. Serf's own resolution
+	// would shut down either of the two nodes.
 	c.EnableNameConflictResolution = false
 	c.DisableCoordinates = true
 	c.LeavePropagateDelay = leaveDelay
 	c.BroadcastTimeout = broadcastTimeout
 	c.ReconnectInterval = reconnectInterval
 	c.Merge = s
-	c.LogOutput, c.Logger = nil, log.New(newWriter(o.Log), "", 0)
+	c.LogOutput, c.Logger = nil, log.New(newLogWriter(o.Log), "", 0)
 	m := memberlist.DefaultLANConfig()
 	m.Transport, m.SecretKey = o.Transport, o.Key
 	if o.Key != nil {
 		m.Transport = filterVersions(o.Transport, c.Logger)
 	}
 	m.TCPTimeout = streamTimeout
-	m.EnableCompression = false // of messages that are a few bytes long
+	m.EnableCompression = false // messages are only a few bytes long
 	m.LogOutput, m.Logger = nil, c.Logger
 	if o.AdvertiseIP != nil {
 		m.AdvertiseAddr = o.AdvertiseIP.String()
 	}
 	m.AdvertisePort = 0
 	if t, ok := o.Transport.(interface{ GetAutoBindPort() int }); ok {
-		m.AdvertisePort = t.GetAutoBindPort() // NetTransport takes any IP with the port that it is given
+		m.AdvertisePort = t.GetAutoBindPort() // NetTransport needs an explicit port with an advertised IP
 	}
 	c.MemberlistConfig = m
 	var err error
@@ -131,50 +129,50 @@ func Start(o Options) (*Serf, error) {
 }
 
 const (
-	// leaveDelay is how long this node answers after it has told the others that it leaves.
+	// leaveDelay is how long this node keeps responding after announcing that it leaves.
 	leaveDelay = 200 * time.Millisecond
-	// broadcastTimeout bounds how long this node waits until others have heard something of it.
+	// broadcastTimeout limits the wait for an update to be broadcast.
 	broadcastTimeout = time.Second
-	// reconnectInterval is how often a node that failed is tried again: a short partition must not
-	// hide it for long.
+	// reconnectInterval is how often a failed node is retried, so that it reappears soon after a short network
+	// partition.
 	reconnectInterval = 5 * time.Second
-	// streamTimeout bounds a connection to an address that may not answer.
+	// streamTimeout limits a TCP exchange with an unresponsive address.
 	streamTimeout = 3 * time.Second
 )
 
-// Run looks for the nodes to join until ctx ends, and then tells the others that this one leaves.
+// Run joins the seeds and processes events until ctx is done, and then leaves gracefully.
 func (s *Serf) Run(ctx context.Context) error {
-	var all sync.WaitGroup
-	all.Go(func() { s.join(ctx) })
-	all.Go(s.hear)
+	var wg sync.WaitGroup
+	wg.Go(func() { s.join(ctx) })
+	wg.Go(s.receiveEvents)
 	<-ctx.Done()
 	if err := s.serf.Leave(); err != nil {
-		s.opt.Log.Debug("leaving the gossip", "error", err)
+		s.opt.Log.Debug("gossip leave failed", "error", err)
 	}
 	err := s.serf.Shutdown()
-	all.Wait()
+	wg.Wait()
 	return err
 }
 
-// Close is for a Serf that was never run.
+// Close shuts down a Serf whose Run was never called.
 func (s *Serf) Close() error { return s.serf.Shutdown() }
 
-// Key is the Options.Key of nodes that share a secret, nil without one.
+// Key derives Options.Key from a shared secret. It returns nil for an empty secret.
 func Key(secret []byte) []byte {
 	if len(secret) == 0 {
 		return nil
 	}
 	key, err := hkdf.Key(sha256.New, secret, nil, "jocko gossip 1", 32)
 	if err != nil {
-		panic("BUG: " + err.Error()) // only a length that is too large is refused
+		panic("BUG: " + err.Error()) // fails only for an excessive length
 	}
 	return key
 }
 
-// Addr is the address that the others are told, host:port.
+// Addr returns the advertised gossip address, as host:port.
 func (s *Serf) Addr() string { return s.addr }
 
-// Update changes what the others are told of this node.
+// Update changes the state published for this node.
 func (s *Serf) Update(change func(*Node)) error {
 	s.mu.Lock()
 	before := s.self
@@ -187,8 +185,7 @@ func (s *Serf) Update(change func(*Node)) error {
 	return s.serf.SetTags(self.tags())
 }
 
-// Nodes are the nodes that gossip knows, this one among them, by directory. Those that left in order
-// are missing.
+// Nodes returns all known nodes, including this one, sorted by directory ID. Nodes that left gracefully are omitted.
 func (s *Serf) Nodes() []Node {
 	var out []Node
 	for _, m := range s.serf.Members() {
@@ -205,8 +202,8 @@ func (s *Serf) Nodes() []Node {
 	return out
 }
 
-// Address is the address of the cluster listener of the node with a directory, "" if gossip knows of
-// none that is alive. Every call between nodes asks for it, so only that node's tags are read.
+// Address returns the cluster listener address of the live node with the given directory ID, or "". It is called for
+// every inter-node RPC, so it parses only that node's tags.
 func (s *Serf) Address(directory protocol.UUID) string {
 	name := directory.String()
 	for _, m := range s.serf.Members() {
@@ -220,19 +217,19 @@ func (s *Serf) Address(directory protocol.UUID) string {
 	return ""
 }
 
-// hear passes on what Serf tells, until it is shut down.
-func (s *Serf) hear() {
+// receiveEvents handles Serf's events until shutdown.
+func (s *Serf) receiveEvents() {
 	for {
 		select {
 		case e := <-s.events:
-			s.tell(e)
+			s.handleEvent(e)
 		case <-s.serf.ShutdownCh():
 			return
 		}
 	}
 }
 
-func (s *Serf) tell(e hserf.Event) {
+func (s *Serf) handleEvent(e hserf.Event) {
 	change, ok := e.(hserf.MemberEvent)
 	if !ok {
 		return
@@ -242,16 +239,16 @@ func (s *Serf) tell(e hserf.Event) {
 		if err != nil || n.Directory == s.opt.Self.Directory {
 			continue
 		}
-		s.opt.Log.Debug("gossip", "event", change.Type.String(), "node", n.ID, "directory",
+		s.opt.Log.Debug("gossip member event", "event", change.Type.String(), "node", n.ID, "directory",
 			n.Directory, "address", n.Address)
 		if change.Type == hserf.EventMemberFailed {
-			s.opt.Failed(n)
+			s.opt.OnFailure(n)
 		}
 	}
-	s.opt.Changed()
+	s.opt.OnChange()
 }
 
-// NotifyMerge implements serf.MergeDelegate: it keeps the nodes of other clusters out.
+// NotifyMerge implements serf.MergeDelegate. It rejects nodes of other clusters.
 func (s *Serf) NotifyMerge(members []*hserf.Member) error {
 	s.mu.Lock()
 	cluster := s.self.Cluster
@@ -259,10 +256,10 @@ func (s *Serf) NotifyMerge(members []*hserf.Member) error {
 	for _, m := range members {
 		n, err := nodeOf(*m)
 		if err != nil {
-			return fmt.Errorf("%s is no node of Jocko's: %w", m.Name, err)
+			return fmt.Errorf("%s is not a Jocko node: %w", m.Name, err)
 		}
 		if n.Cluster != "" && cluster != "" && n.Cluster != cluster {
-			return fmt.Errorf("the node at %s is of the cluster %s, and this one of %s", n.Address,
+			return fmt.Errorf("node at %s belongs to cluster %s, but this node belongs to %s", n.Address,
 				n.Cluster, cluster)
 		}
 	}

@@ -14,38 +14,40 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// village is a network in memory with nodes that gossip.
-type village struct {
+// testCluster is a set of gossiping nodes on an in-memory network.
+type testCluster struct {
 	t   *testing.T
 	net network
 }
 
-type villager struct {
+type testNode struct {
 	*Serf
-	log  *lines
+	log  *logRecorder
 	stop func()
 
 	mu     sync.Mutex
 	failed []int32
 }
 
-// lines are what is logged.
-type lines struct {
+// logRecorder records log messages.
+type logRecorder struct {
 	slog.Handler
 	mu   sync.Mutex
 	text []string
 }
 
-func (l *lines) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
+func (l *logRecorder) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo
+}
 
-func (l *lines) Handle(_ context.Context, r slog.Record) error {
+func (l *logRecorder) Handle(_ context.Context, r slog.Record) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.text = append(l.text, r.Message)
 	return nil
 }
 
-func (l *lines) has(text string) (n int) {
+func (l *logRecorder) count(text string) (n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, line := range l.text {
@@ -56,18 +58,18 @@ func (l *lines) has(text string) (n int) {
 	return n
 }
 
-// start starts node id, at the port of that number, which joins others.
-func (v *village) start(id int32, o Options, join ...int) *villager {
+// start starts node id on port id, with the given seeds.
+func (v *testCluster) start(id int32, o Options, join ...int) *testNode {
 	v.t.Helper()
-	n := &villager{log: &lines{Handler: slog.DiscardHandler}}
+	n := &testNode{log: &logRecorder{Handler: slog.DiscardHandler}}
 	o.Transport = v.net.open(int(id))
 	o.Self.ID, o.Self.Directory = id, protocol.UUID{byte(id)}
 	o.Self.Address = fmt.Sprintf("host%d:9093", id)
 	for _, j := range join {
 		o.Join = append(o.Join, address(j))
 	}
-	o.Changed = func() {}
-	o.Failed = func(failed Node) {
+	o.OnChange = func() {}
+	o.OnFailure = func(failed Node) {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		n.failed = append(n.failed, failed.ID)
@@ -89,7 +91,7 @@ func (v *village) start(id int32, o Options, join ...int) *villager {
 	return n
 }
 
-func (n *villager) alive() (ids []int32) {
+func (n *testNode) alive() (ids []int32) {
 	for _, other := range n.Nodes() {
 		if other.Alive {
 			ids = append(ids, other.ID)
@@ -99,7 +101,7 @@ func (n *villager) alive() (ids []int32) {
 	return ids
 }
 
-func (n *villager) want(t *testing.T, ids ...int32) {
+func (n *testNode) want(t *testing.T, ids ...int32) {
 	t.Helper()
 	if got := n.alive(); !slices.Equal(got, ids) {
 		t.Errorf("node %d sees %v, want %v", n.opt.Self.ID, got, ids)
@@ -108,21 +110,21 @@ func (n *villager) want(t *testing.T, ids ...int32) {
 
 var secret = []byte("0123456789abcdef0123456789abcdef")
 
-// TestNodesFindEachOther starts the node that the others join last: they try until it is there.
+// TestNodesFindEachOther starts the seed last. The other nodes must retry until it is up.
 func TestNodesFindEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &village{t: t}
+		v := &testCluster{t: t}
 		o := Options{Key: secret, Self: Node{Rack: "r", Expect: 3}}
 		two := v.start(2, o, 1)
 		three := v.start(3, o, 1)
 		time.Sleep(time.Minute)
 		two.want(t, 2)
-		if n := two.log.has("doesn't answer"); n != 1 {
-			t.Errorf("%d lines about a node that doesn't answer, in a minute", n)
+		if n := two.log.count("doesn't answer"); n != 1 {
+			t.Errorf("%d log lines about the unreachable seed in a minute", n)
 		}
 		one := v.start(1, o)
 		time.Sleep(2 * time.Second)
-		for _, n := range []*villager{one, two, three} {
+		for _, n := range []*testNode{one, two, three} {
 			n.want(t, 1, 2, 3)
 		}
 		if err := two.Update(func(n *Node) { n.Cluster, n.ID = "c", 22 }); err != nil {
@@ -131,29 +133,29 @@ func TestNodesFindEachOther(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		i := slices.IndexFunc(one.Nodes(), func(n Node) bool { return n.ID == 22 })
 		if i < 0 {
-			t.Fatalf("node 1 has not heard of the change: %+v", one.Nodes())
+			t.Fatalf("node 1 did not receive the update: %+v", one.Nodes())
 		}
 		want := Node{
 			Directory: protocol.UUID{2}, ID: 22, Cluster: "c", Rack: "r", Address: "host2:9093",
 			Expect: 3, Alive: true,
 		}
 		if got := one.Nodes()[i]; got != want {
-			t.Errorf("node 1 has heard %+v, want %+v", got, want)
+			t.Errorf("node 1 has %+v, want %+v", got, want)
 		}
 		if got := one.Address(protocol.UUID{3}); got != "host3:9093" {
 			t.Errorf("node 3 is at %q", got)
 		}
 
-		three.stop() // in order: the others are told
+		three.stop() // graceful leave
 		time.Sleep(time.Second)
 		one.want(t, 1, 22)
 		two.serf.Shutdown() // as if it had died
 		time.Sleep(time.Minute)
 		one.want(t, 1)
 		one.mu.Lock()
-		// Whether node 1 hears of node 3's leaving before it misses it is up to whom gossip tells first.
+		// Depending on gossip order, node 3 may also be reported as failed before its leave arrives.
 		if !slices.Contains(one.failed, 22) || slices.Contains(one.failed, 1) {
-			t.Errorf("told that %v failed", one.failed)
+			t.Errorf("reported as failed: %v", one.failed)
 		}
 		one.mu.Unlock()
 		one.stop()
@@ -161,12 +163,12 @@ func TestNodesFindEachOther(t *testing.T) {
 	})
 }
 
-// TestKnownNodesArentJoined: nodes that know each other have no more to ask. Once in half a minute the
-// library has two of them compare what they know.
-func TestKnownNodesArentJoined(t *testing.T) {
+// TestKnownSeedsAreNotRejoined checks that connected nodes stop joining. Only memberlist's push/pull sync, every 30
+// seconds, opens connections.
+func TestKnownSeedsAreNotRejoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &village{t: t}
-		var all []*villager
+		v := &testCluster{t: t}
+		var all []*testNode
 		for id := range int32(5) {
 			all = append(all, v.start(id+1, Options{Key: secret}, 1, 2, 3, 4, 5))
 		}
@@ -180,24 +182,24 @@ func TestKnownNodesArentJoined(t *testing.T) {
 		for _, n := range all {
 			n.stop()
 		}
-		time.Sleep(10 * time.Second) // the library waits for none of its probes
+		time.Sleep(10 * time.Second) // memberlist does not wait for its probes
 	})
 }
 
-// TestStrangersStayOut: who has no key, another one, or is of another cluster isn't seen.
-func TestStrangersStayOut(t *testing.T) {
+// TestForeignNodesAreRejected covers nodes with no key, a different key or a different cluster ID.
+func TestForeignNodesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &village{t: t}
+		v := &testCluster{t: t}
 		one := v.start(1, Options{Key: secret, Self: Node{Cluster: "a"}})
-		strangers := []*villager{
+		foreign := []*testNode{
 			v.start(2, Options{Self: Node{Cluster: "a"}}, 1),
 			v.start(3, Options{Key: []byte(strings.Repeat("x", 32))}, 1),
 			v.start(4, Options{Key: secret, Self: Node{Cluster: "b"}}, 1),
 		}
 		time.Sleep(time.Minute)
-		for _, s := range strangers {
+		for _, s := range foreign {
 			s.want(t, s.opt.Self.ID)
-			if s.log.has("doesn't answer") != 1 {
+			if s.log.count("doesn't answer") != 1 {
 				t.Errorf("node %d logs %q", s.opt.Self.ID, s.log.text)
 			}
 			s.stop()
@@ -207,10 +209,10 @@ func TestStrangersStayOut(t *testing.T) {
 	})
 }
 
-func TestLinesOfTheLibraries(t *testing.T) {
+func TestLibraryLogIsDeduplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &lines{Handler: slog.DiscardHandler}
-		w := newWriter(slog.New(l))
+		l := &logRecorder{Handler: slog.DiscardHandler}
+		w := newLogWriter(slog.New(l))
 		for range 3 {
 			fmt.Fprintln(w, "[ERR] memberlist: Decrypt packet failed: bad key from=10.0.0.1:4000")
 			fmt.Fprintln(w, "[ERR] memberlist: Decrypt packet failed: bad key from=10.0.0.1:4001")
@@ -220,7 +222,7 @@ func TestLinesOfTheLibraries(t *testing.T) {
 		if len(l.text) != 2 || l.text[0] != "gossip: Decrypt packet failed: bad key from=10.0.0.1:4000" {
 			t.Errorf("%q", l.text)
 		}
-		time.Sleep(sayAgain)
+		time.Sleep(repeatInterval)
 		fmt.Fprintln(w, "[ERR] memberlist: Decrypt packet failed: bad key from=10.0.0.1:4000")
 		if len(l.text) != 3 {
 			t.Errorf("%q", l.text)

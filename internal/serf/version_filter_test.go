@@ -11,7 +11,7 @@ import (
 // encryption version changed to 0. Without the filter, memberlist panics on some of them.
 func TestDowngradedMessagesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &village{t: t}
+		v := &testCluster{t: t}
 		victim := v.start(1, Options{Key: secret})
 		peer := v.start(2, Options{Key: secret}, 1, 3)
 		attacker := v.net.open(3)
@@ -31,7 +31,7 @@ func TestDowngradedMessagesAreRejected(t *testing.T) {
 		}
 		go func() { _, _ = conn.Write(stream[:n]) }()
 		_, _ = io.Copy(io.Discard, conn)
-		if victim.log.has(errPaddedVersion.Error()) != 1 {
+		if victim.log.count(errPaddedVersion.Error()) != 1 {
 			t.Errorf("stream was not rejected: %q", victim.log.text)
 		}
 
@@ -40,7 +40,7 @@ func TestDowngradedMessagesAreRejected(t *testing.T) {
 		packet[0] = paddedVersion
 		_, _ = attacker.WriteTo(packet, address(1))
 		synctest.Wait()
-		if victim.log.has(errPaddedVersion.Error()) != 2 {
+		if victim.log.count(errPaddedVersion.Error()) != 2 {
 			t.Errorf("packet was not rejected: %q", victim.log.text)
 		}
 		peer.stop()

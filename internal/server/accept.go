@@ -11,8 +11,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// accept takes connections of one listener until the context ends. As in Kafka, at max.connections
-// it takes no more until one ends, and above max.connections.per.ip it closes the new one.
+// accept accepts connections on one listener until ctx ends. As in Kafka, it blocks at max.connections until a
+// connection closes, and closes new connections that exceed max.connections.per.ip.
 func (s *Server) accept(ctx context.Context, l *listener) error {
 	var retry backoff
 	for {
@@ -25,8 +25,8 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 			return nil
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("listener %s: %w", l.Name, err)
-		case err != nil: // descriptors or memory ran out: others will give some back
-			s.opt.Log.Error("cannot accept connections", "listener", l.Name, "error", err, "retry",
+		case err != nil: // out of descriptors or memory, which may be temporary
+			s.opt.Log.Error("failed to accept connection", "listener", l.Name, "error", err, "backoff",
 				retry.next())
 			retry.wait(ctx)
 			continue
@@ -42,7 +42,7 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 	}
 }
 
-// serveAccepted serves a connection and gives its place back.
+// serveAccepted serves a connection and then releases its slot.
 func (s *Server) serveAccepted(l *listener, nc net.Conn) {
 	ip := addrOf(nc)
 	if c, err := s.add(l, nc); err == nil {
@@ -59,8 +59,8 @@ func (s *Server) serveAccepted(l *listener, nc net.Conn) {
 	s.signalLocked()
 }
 
-// admit takes a place for a connection: it waits for one among all, and refuses when its address
-// has enough.
+// admit reserves a slot for a connection, waiting if the broker or listener is at its limit. It returns false if the
+// per-IP limit is reached or ctx ends.
 func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
 	ip := addrOf(nc)
 	blocked := false
@@ -68,8 +68,8 @@ func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
 		s.mu.Lock()
 		if s.perIP[ip] >= s.maxPerIP(ip) {
 			s.mu.Unlock()
-			l.stats.Closed(metrics.RefusedIP)
-			s.opt.Log.Debug("too many connections from one address", "listener", l.Name,
+			l.stats.CountClose(metrics.RejectedIP)
+			s.opt.Log.Debug("connection rejected: max.connections.per.ip reached", "listener", l.Name,
 				"address", ip)
 			return false
 		}
@@ -84,7 +84,7 @@ func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
 		if !blocked {
 			blocked = true
 			l.stats.Blocked.Inc()
-			s.opt.Log.Warn("connection limit reached, accepting no more until one ends", "listener",
+			s.opt.Log.Warn("max.connections reached; not accepting connections until one closes", "listener",
 				l.Name)
 		}
 		select {
@@ -106,8 +106,8 @@ func (s *Server) fullLocked(l *listener) bool {
 
 const unlimited = int(^uint(0) >> 1)
 
-// SetConnectionLimits changes max.connections and max.connections.per.ip; 0 is no limit.
-// Connections above a lower limit stay: it holds for new ones.
+// SetConnectionLimits sets max.connections and max.connections.per.ip; 0 means no limit. Lower limits apply only to
+// new connections.
 func (s *Server) SetConnectionLimits(total, perIP int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,7 +125,7 @@ func (s *Server) maxPerIP(ip netip.Addr) int {
 	return unlimited
 }
 
-// addrOf is the peer's address without its port; of a connection that has none, the zero Addr.
+// addrOf returns the peer's IP address, or the zero Addr if it has none.
 func addrOf(nc net.Conn) netip.Addr {
 	ap, err := netip.ParseAddrPort(nc.RemoteAddr().String())
 	if err != nil {
@@ -134,22 +134,21 @@ func addrOf(nc net.Conn) netip.Addr {
 	return ap.Addr().Unmap()
 }
 
-// setBuffers sizes the socket's buffers if asked to. TCP_NODELAY and keep-alive are package net's
-// defaults.
+// setBuffers sets the socket buffer sizes, if configured. Package net enables TCP_NODELAY and keep-alive by default.
 func (s *Server) setBuffers(nc net.Conn) {
 	tcp, ok := nc.(*net.TCPConn)
 	if !ok {
 		return
 	}
 	if s.opt.SendBuffer > 0 {
-		_ = tcp.SetWriteBuffer(s.opt.SendBuffer) // a peer that left already shows at the first read
+		_ = tcp.SetWriteBuffer(s.opt.SendBuffer) // a closed peer is detected by the first read
 	}
 	if s.opt.ReceiveBuffer > 0 {
 		_ = tcp.SetReadBuffer(s.opt.ReceiveBuffer)
 	}
 }
 
-// backoff is the pause after a failed Accept: it doubles from 5 ms to a second.
+// backoff is the delay after a failed Accept. It doubles from 5 ms up to one second.
 type backoff time.Duration
 
 func (b *backoff) next() time.Duration {

@@ -19,32 +19,32 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// ack answers with a few bytes, as a produce request is.
-func ack(now bool) handler {
+// ack responds with a few bytes, like a Produce response.
+func ack(noWait bool) handler {
 	finish := func(_ context.Context, out *protocol.Encoder) server.After {
 		out.Int64(1)
 		out.Int64(2)
 		return server.After{}
 	}
 	return func(c *server.Conn, _ *protocol.Frame) (server.Finish, error) {
-		if now {
+		if noWait {
 			c.NoWait()
 		}
 		return finish, nil
 	}
 }
 
-// BenchmarkRoundTrip is one request in flight on each connection. The client is another process:
-// time, allocations and CPU are the server's. The system calls of one request are counted by
+// BenchmarkRoundTrip keeps one request in flight per connection. The client is a separate process, so allocations
+// and CPU time are the server's. To count system calls per request, run:
 //
 //	strace -c ./server.test -test.run XXX -test.bench RoundTrip/conns=1/nowait=true -test.benchtime 10000x
 func BenchmarkRoundTrip(b *testing.B) {
 	for _, conns := range []int{1, 64} {
-		for _, now := range []bool{true, false} {
+		for _, noWait := range []bool{true, false} {
 			for _, bytes := range []int{100, 1200} {
-				b.Run(fmt.Sprintf("conns=%d/nowait=%v/bytes=%d", conns, now, bytes),
+				b.Run(fmt.Sprintf("conns=%d/nowait=%v/bytes=%d", conns, noWait, bytes),
 					func(b *testing.B) {
-						s := run(b, server.Options{Handler: ack(now)})
+						s := run(b, server.Options{Handler: ack(noWait)})
 						b.ReportAllocs()
 						load(b, s, conns, bytes)
 					})
@@ -53,8 +53,7 @@ func BenchmarkRoundTrip(b *testing.B) {
 	}
 }
 
-// BenchmarkReceive is the cost of reading large requests, one in flight, of a client in another
-// process.
+// BenchmarkReceive measures reading large requests, one at a time, from a client in a separate process.
 func BenchmarkReceive(b *testing.B) {
 	for _, bytes := range []int{16 << 10, 128 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("bytes=%d", bytes), func(b *testing.B) {
@@ -67,9 +66,8 @@ func BenchmarkReceive(b *testing.B) {
 	}
 }
 
-// BenchmarkFileRange compares sendfile with pread and a write, by size of the range; ranges below
-// sendfileMin are read in both. The client is a process of its own, so the CPU time for a GB is the
-// sender's alone.
+// BenchmarkFileRange compares sendfile with pread plus write by range size. Ranges below sendfileMin are copied in
+// both cases. The client is a separate process, so the CPU time per GB is the sender's alone.
 func BenchmarkFileRange(b *testing.B) {
 	const fileSize = 256 << 20
 	f, err := os.Create(filepath.Join(b.TempDir(), "segment"))
@@ -89,7 +87,7 @@ func BenchmarkFileRange(b *testing.B) {
 		for _, kind := range []struct {
 			name string
 			file protocol.File
-		}{{"sendfile", shown{f}}, {"copy", hidden{f}}} {
+		}{{"sendfile", fdFile{f}}, {"copy", noFdFile{f}}} {
 			b.Run(fmt.Sprintf("bytes=%d/%s", bytes, kind.name), func(b *testing.B) {
 				var at int64
 				s := run(b, server.Options{Handler: handler(func(c *server.Conn,
@@ -110,9 +108,8 @@ func BenchmarkFileRange(b *testing.B) {
 	}
 }
 
-// load has another process make b.N requests of a size over a number of connections, one in flight
-// on each, and throw the responses away. It returns, and reports, the CPU time that took in this
-// process.
+// load makes a child process send b.N requests of the given size over conns connections, one in flight on each, and
+// discard the responses. It reports and returns this process's CPU time.
 func load(b *testing.B, s *fixture, conns, bytes int) (seconds float64) {
 	b.Helper()
 	cmd := exec.Command(os.Args[0])
@@ -153,22 +150,22 @@ func load(b *testing.B, s *fixture, conns, bytes int) (seconds float64) {
 	return seconds
 }
 
-// TestMain is also the process that makes the load.
+// TestMain also serves as the load generator process.
 func TestMain(m *testing.M) {
-	order := os.Getenv("JOCKO_TEST_LOAD")
-	if order == "" {
+	spec := os.Getenv("JOCKO_TEST_LOAD")
+	if spec == "" {
 		os.Exit(m.Run())
 	}
-	if err := makeLoad(order); err != nil {
+	if err := makeLoad(spec); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-func makeLoad(order string) error {
+func makeLoad(spec string) error {
 	var addr string
 	var n, conns, bytes int
-	if _, err := fmt.Sscan(order, &addr, &n, &conns, &bytes); err != nil {
+	if _, err := fmt.Sscan(spec, &addr, &n, &conns, &bytes); err != nil {
 		return err
 	}
 	clients := make([]net.Conn, conns)
@@ -178,7 +175,7 @@ func makeLoad(order string) error {
 			return err
 		}
 		clients[i] = nc
-		if err := exchange(nc, 1, bytes); err != nil { // everything is warm
+		if err := exchange(nc, 1, bytes); err != nil { // warm up
 			return err
 		}
 	}
@@ -199,7 +196,7 @@ func makeLoad(order string) error {
 	return nil
 }
 
-// exchange makes n requests, one after the other.
+// exchange makes n sequential requests.
 func exchange(nc net.Conn, n, bytes int) error {
 	rq, buf := framed(request(1, bytes)), make([]byte, 256<<10)
 	for range n {
@@ -219,7 +216,7 @@ func exchange(nc net.Conn, n, bytes int) error {
 	return nil
 }
 
-// cpu is the process's CPU time in seconds.
+// cpu returns the process's CPU time in seconds.
 func cpu() float64 {
 	var u syscall.Rusage
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
@@ -228,17 +225,16 @@ func cpu() float64 {
 	return float64(u.Utime.Nano()+u.Stime.Nano()) / 1e9
 }
 
-// A request and its response allocate nothing on the reader's path, and next to nothing on the
-// writer's.
+// A round trip allocates nothing on the reader's path and at most once on the writer's.
 func TestAllocationsPerRequest(t *testing.T) {
 	if raceEnabled {
-		t.Skip("pools forget on purpose under the race detector")
+		t.Skip("sync.Pool drops items under the race detector")
 	}
 	for _, tc := range []struct {
-		now  bool
-		want float64
+		noWait bool
+		want   float64
 	}{{true, 0}, {false, 1}} {
-		s := run(t, server.Options{Handler: ack(tc.now)})
+		s := run(t, server.Options{Handler: ack(tc.noWait)})
 		nc, rq, rsp := s.dial(t), framed(request(1, 1200)), make([]byte, 20)
 		got := testing.AllocsPerRun(1000, func() {
 			if _, err := nc.Write(rq); err != nil {
@@ -249,12 +245,12 @@ func TestAllocationsPerRequest(t *testing.T) {
 			}
 		})
 		if got > tc.want {
-			t.Errorf("nowait=%v: %v allocations a request, want %v", tc.now, got, tc.want)
+			t.Errorf("nowait=%v: %v allocations a request, want %v", tc.noWait, got, tc.want)
 		}
 	}
 }
 
-// An idle connection costs little: what it needed for its requests is given back.
+// An idle connection uses little memory, because it releases its request buffers.
 func TestIdleConnectionMemory(t *testing.T) {
 	if testing.Short() || raceEnabled {
 		t.Skip("opens 2,000 connections, and the race detector has memory of its own")
@@ -281,7 +277,7 @@ func TestIdleConnectionMemory(t *testing.T) {
 	}
 }
 
-// inUse is the memory of heap and stacks after a collection.
+// inUse returns heap and stack memory in use after garbage collection.
 func inUse() int64 {
 	for range 3 { // stacks shrink by half in each, pools need two
 		runtime.GC()

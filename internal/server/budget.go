@@ -7,54 +7,52 @@ import (
 	"sync/atomic"
 )
 
-// errBudget is why Charge refuses.
-var errBudget = errors.New("too many bytes of requests in flight")
+// errBudget is returned by Charge when the budget is exhausted.
+var errBudget = errors.New("request memory exhausted (queued.max.request.bytes)")
 
-// budget bounds the bytes of requests in flight, of all connections together. Claims that don't fit
-// wait in order.
+// budget limits the bytes of in-flight requests across all connections. Claims that do not fit wait in FIFO order.
 //
-// A request is claimed as it arrives, so connections that each hold a part could wait for each
-// other. Therefore one of them at a time may go over the limit, by no more than the largest
-// request, until its request has started; the read timeout ends that one too if its client lets it
-// wait.
+// Memory is claimed as a request arrives, so connections that each hold a partial request could deadlock. To prevent
+// that, one connection at a time may exceed the limit, by at most the maximum request size, until its request has
+// started. The read timeout closes that connection if its client stalls.
 type budget struct {
 	limit   int64
 	used    *atomic.Int64
 	waiting atomic.Int32 // length of queue
 
-	mu    sync.Mutex
-	queue []*waiter
-	over  bool // a claim went over the limit
+	mu        sync.Mutex
+	queue     []*waiter
+	overLimit bool // a claim currently exceeds the limit
 }
 
 // waiter is a claim that waits for n more bytes.
 type waiter struct {
 	claim *claim
 	n     int64
-	ready chan struct{} // closed when they were granted
+	ready chan struct{} // closed when the bytes are granted
 }
 
-// claim is what one connection holds of the budget; only its reader touches it, or for a reader
-// that waits, the budget.
+// claim is one connection's share of the budget. Only the connection's reader accesses it, or the budget while that
+// reader is waiting.
 type claim struct {
-	n    int64
-	over bool // it is the budget's claim over the limit
+	n         int64
+	overLimit bool // this is the claim allowed to exceed the limit
 }
 
 func (b *budget) init(limit int64, used *atomic.Int64) { b.limit, b.used = limit, used }
 
-// take claims n more bytes if they fit and nobody waits.
-func (c *claim) take(b *budget, n int64) bool {
-	if b.waiting.Load() > 0 || !b.fit(n) {
+// tryAcquire claims n more bytes if they fit and there are no waiters.
+func (c *claim) tryAcquire(b *budget, n int64) bool {
+	if b.waiting.Load() > 0 || !b.tryReserve(n) {
 		return false
 	}
 	c.n += n
 	return true
 }
 
-// fit adds n to what is used if the limit allows it. With nothing in use any request does: one
-// above the limit would else wait for ever.
-func (b *budget) fit(n int64) bool {
+// tryReserve adds n to the used bytes if the limit allows. Any size fits an unused budget; otherwise a request
+// larger than the limit would wait forever.
+func (b *budget) tryReserve(n int64) bool {
 	for {
 		used := b.used.Load()
 		if used > 0 && used+n > b.limit {
@@ -66,8 +64,8 @@ func (b *budget) fit(n int64) bool {
 	}
 }
 
-// wait claims n more bytes when its turn comes.
-func (c *claim) wait(ctx context.Context, b *budget, n int64) error {
+// acquire claims n more bytes, blocking until they are granted or ctx ends.
+func (c *claim) acquire(ctx context.Context, b *budget, n int64) error {
 	w := &waiter{claim: c, n: n, ready: make(chan struct{})}
 	b.mu.Lock()
 	b.queue = append(b.queue, w)
@@ -82,25 +80,26 @@ func (c *claim) wait(ctx context.Context, b *budget, n int64) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
-	case <-w.ready: // granted meanwhile: release gives it back
+	case <-w.ready: // granted concurrently; release returns the bytes
 	default:
-		b.forgetLocked(w)
+		b.dequeueLocked(w)
 		b.grantLocked()
 	}
 	return ctx.Err()
 }
 
-// grantLocked serves the queue from its head as far as the limit allows.
+// grantLocked grants waiters in order while they fit, then lets one partial request exceed the limit. The caller
+// must hold b.mu.
 func (b *budget) grantLocked() {
-	for len(b.queue) > 0 && b.fit(b.queue[0].n) {
+	for len(b.queue) > 0 && b.tryReserve(b.queue[0].n) {
 		b.serveLocked(b.queue[0])
 	}
 	for i := 0; i < len(b.queue); {
 		w := b.queue[i]
-		if !b.over && w.claim.n > 0 {
-			b.over, w.claim.over = true, true
+		if !b.overLimit && w.claim.n > 0 {
+			b.overLimit, w.claim.overLimit = true, true
 		}
-		if !w.claim.over {
+		if !w.claim.overLimit {
 			i++
 			continue
 		}
@@ -111,11 +110,11 @@ func (b *budget) grantLocked() {
 
 func (b *budget) serveLocked(w *waiter) {
 	w.claim.n += w.n
-	b.forgetLocked(w)
+	b.dequeueLocked(w)
 	close(w.ready)
 }
 
-func (b *budget) forgetLocked(w *waiter) {
+func (b *budget) dequeueLocked(w *waiter) {
 	for i := range b.queue {
 		if b.queue[i] == w {
 			b.queue = append(b.queue[:i], b.queue[i+1:]...)
@@ -125,43 +124,43 @@ func (b *budget) forgetLocked(w *waiter) {
 	}
 }
 
-// small claims what lies in a scratch buffer already: it is bounded by the number of connections
-// and never waits, so that heartbeats and fetches get through when large requests queue.
-func (c *claim) small(b *budget, n int64) {
+// addSmall accounts for a request that is already in a scratch buffer, which is bounded by the number of
+// connections. It never blocks, so heartbeats and fetches proceed while large requests wait.
+func (c *claim) addSmall(b *budget, n int64) {
 	b.used.Add(n)
 	c.n += n
 }
 
-// smallCharge is what a request may always charge beside its frame, however little is left.
+// smallCharge is the claim size up to which charge succeeds even if the budget is exhausted.
 const smallCharge = 64 << 10
 
-// force claims n more bytes without waiting. It refuses only what is not small and doesn't fit.
-func (c *claim) force(b *budget, n int64) bool {
+// charge claims n more bytes without blocking. It fails only if the claim exceeds smallCharge and does not fit.
+func (c *claim) charge(b *budget, n int64) bool {
 	if c.n+n <= smallCharge {
-		c.small(b, n)
+		c.addSmall(b, n)
 		return true
 	}
-	if !b.fit(n) {
+	if !b.tryReserve(n) {
 		return false
 	}
 	c.n += n
 	return true
 }
 
-// release gives everything back.
+// release returns the whole claim to the budget.
 func (c *claim) release(b *budget) {
 	if c.n == 0 {
 		return
 	}
 	b.used.Add(-c.n)
 	c.n = 0
-	if !c.over && b.waiting.Load() == 0 {
+	if !c.overLimit && b.waiting.Load() == 0 {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if c.over {
-		b.over, c.over = false, false
+	if c.overLimit {
+		b.overLimit, c.overLimit = false, false
 	}
 	b.grantLocked()
 }

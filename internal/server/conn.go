@@ -18,44 +18,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Conn is one client's connection.
+// Conn is a client connection.
 //
-// Its reader goroutine lives as long as it does. Responses that may wait are finished by a writer
-// goroutine, which begins when there is one to finish and ends when there is none; a response that
-// doesn't wait and has none before it is finished by the reader itself, without a change of
-// goroutine.
+// A reader goroutine runs for the life of the connection. Responses that may block are finished by a writer
+// goroutine, which exists only while there are such responses. A non-blocking response with none ahead of it is
+// finished by the reader, avoiding a goroutine switch.
 type Conn struct {
-	// State is the handler's own, touched only in Start.
+	// State belongs to the handler and may only be accessed in Start.
 	State any
 
 	srv      *Server
 	listener *listener
 	nc       net.Conn
-	raw      syscall.RawConn // nil when nc is no socket
+	raw      syscall.RawConn // nil if nc is not a socket
 	id       uint64
 	ctx      context.Context
 	cancel   context.CancelFunc
 
 	in     input
-	reads  pace
-	writes pace
-	active atomic.Int64 // clock at the last request or response
-	noWait bool         // what Start said about its Finish; reader's
+	reads  transferMonitor
+	writes transferMonitor
+	active atomic.Int64 // clock time of the last request or response
+	noWait bool         // Start called NoWait; owned by the reader
 
-	// pending counts requests from their first handling to their response being sent. Only the
-	// reader adds. While it is 1 the reader's current request is the only one, nothing is queued
-	// and no writer is writing.
-	pending  atomic.Int32
-	waiting  atomic.Bool   // the reader waits for pending to fall
-	finished chan struct{} // capacity 1: pending fell while the reader waited
-	pause    atomic.Int64  // unix nanoseconds before which nothing is started; 0 is none
+	// pending counts requests that have started but whose response has not been sent. Only the reader increments it.
+	// While it is 1, the reader's current request is the only one: the queue is empty and no writer is writing.
+	pending        atomic.Int32
+	waiting        atomic.Bool   // the reader is waiting for pending to decrease
+	finished       chan struct{} // capacity 1; wakes the waiting reader
+	throttledUntil atomic.Int64  // Unix nanoseconds before which no request starts, or 0
 
 	mu      sync.Mutex
 	queue   []Finish // to be finished by the writer
 	head    int      // of queue
 	writing bool     // the writer goroutine exists
 	closed  bool
-	why     metrics.Close // why it was closed
+	reason  metrics.CloseReason // why the connection was closed
 }
 
 func newConn(s *Server, l *listener, nc net.Conn) *Conn {
@@ -77,31 +75,31 @@ func newConn(s *Server, l *listener, nc net.Conn) *Conn {
 	return c
 }
 
-// Listener returns the name of the listener it came through.
+// Listener returns the name of the listener that accepted the connection.
 func (c *Conn) Listener() string { return c.listener.Name }
 
 // RemoteAddr returns the client's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.nc.RemoteAddr() }
 
-// ID returns a number that no other connection of this server has or had.
+// ID returns an identifier that is unique for the lifetime of the server.
 func (c *Conn) ID() uint64 { return c.id }
 
-// Context ends with the connection.
+// Context returns a context that is canceled when the connection closes.
 func (c *Conn) Context() context.Context { return c.ctx }
 
-// Stopping is closed when the server begins to stop. A Finish that waits for what may never come
-// answers then; one that waits for what was promised goes on.
+// Stopping returns a channel that is closed when shutdown begins. A Finish that waits for something that may never
+// happen should then respond; one that waits for work already in progress may continue.
 func (c *Conn) Stopping() <-chan struct{} { return c.srv.stopping }
 
-// NoWait, called in Start, promises that the Finish which this Start returns won't wait. If nothing
-// is queued before it, it then runs right after Start on the same goroutine.
+// NoWait declares that the Finish returned by the current Start will not block. If no response is queued ahead of
+// it, it runs right after Start on the same goroutine. It may only be called in Start.
 func (c *Conn) NoWait() { c.noWait = true }
 
-// Idle, called in Start, tells that all earlier requests of this connection were answered.
+// Idle reports whether all earlier requests on this connection have completed. It may only be called in Start.
 func (c *Conn) Idle() bool { return c.pending.Load() == 1 }
 
-// WaitIdle, called in Start, blocks until all earlier requests of this connection were answered. It
-// fails when the connection or the context ends.
+// WaitIdle blocks until all earlier requests on this connection have completed. It fails if the connection closes or
+// ctx ends. It may only be called in Start.
 func (c *Conn) WaitIdle(ctx context.Context) error {
 	if !c.waitPending(1, c.ctx.Done(), ctx.Done()) {
 		return cmp.Or(c.ctx.Err(), ctx.Err())
@@ -109,9 +107,9 @@ func (c *Conn) WaitIdle(ctx context.Context) error {
 	return nil
 }
 
-// Hold, called in Start, blocks until the channel is closed or readable. It fails when the
-// connection ends.
-func (c *Conn) Hold(ready <-chan struct{}) error {
+// WaitFor blocks until ready is closed or readable. It fails if the connection closes. It may only be called in
+// Start.
+func (c *Conn) WaitFor(ready <-chan struct{}) error {
 	select {
 	case <-ready:
 		return nil
@@ -120,70 +118,69 @@ func (c *Conn) Hold(ready <-chan struct{}) error {
 	}
 }
 
-// Charge claims n bytes of the budget for requests in flight until Start returns, for what decoding
-// allocates beside the frame. It never waits, and fails when a request that asks for much finds the
-// budget spent.
+// Charge claims n bytes of the request memory budget until Start returns, to cover allocations made by decoding. It
+// never blocks, and fails if a large charge does not fit.
 func (c *Conn) Charge(n int) error {
-	if n < 0 || !c.in.claim.force(&c.srv.budget, int64(n)) {
+	if n < 0 || !c.in.claim.charge(&c.srv.budget, int64(n)) {
 		return errBudget
 	}
 	return nil
 }
 
-// serve reads and starts requests until the connection ends, then waits until each was finished.
+// serve reads and starts requests until the connection closes, then waits for all of them to finish.
 func (c *Conn) serve() {
-	why, err := c.read()
+	reason, err := c.read()
 	c.reads.end()
-	c.stop(why, err)
-	c.in.drop()
+	c.stop(reason, err)
+	c.in.releaseScratch()
 	c.in.claim.release(&c.srv.budget)
 	c.waitPending(0, nil, nil)
-	c.close(why, nil)
-	c.listener.stats.Closed(c.why)
+	c.close(reason, nil)
+	c.listener.stats.CountClose(c.reason)
 	c.srv.remove(c)
 }
 
-// stop ends reading. What was started is still answered, unless the client is gone or a bug of ours
-// showed.
-func (c *Conn) stop(why metrics.Close, err error) {
-	switch why {
+// stop handles the end of reading. Started requests still get responses, unless the client is gone or a handler
+// panicked.
+func (c *Conn) stop(reason metrics.CloseReason, err error) {
+	switch reason {
 	case metrics.ClosedBadFrame, metrics.ClosedBadRequest, metrics.ClosedShutdown:
-		c.log(why, err)
+		c.log(reason, err)
 	default:
-		c.close(why, err)
+		c.close(reason, err)
 	}
 }
 
-// read is the reader's loop; it returns why it ended.
-func (c *Conn) read() (metrics.Close, error) {
+// read is the reader loop. It returns the reason it stopped.
+func (c *Conn) read() (metrics.CloseReason, error) {
 	for {
 		if err := c.waitToRead(); err != nil {
-			return whyReadEnded(err), err
+			return readCloseReason(err), err
 		}
 		f, err := c.in.next()
 		if err != nil {
-			return whyReadEnded(err), err
+			return readCloseReason(err), err
 		}
 		c.pending.Add(1)
 		c.active.Store(c.srv.clock.now())
-		finish, err := c.begin(f)
+		finish, err := c.callStart(f)
 		f.Release()
 		c.in.claim.release(&c.srv.budget)
 		if err != nil {
-			c.answered()
+			c.completeRequest()
 			if errors.As(err, new(panicError)) {
 				return metrics.ClosedPanic, err
 			}
 			return metrics.ClosedBadRequest, err
 		}
-		c.handOver(finish)
+		c.dispatch(finish)
 	}
 }
 
-// errDraining ends the reader of a server that stops.
-var errDraining = errors.New("the server stops")
+// errDraining stops a reader during shutdown.
+var errDraining = errors.New("server is shutting down")
 
-// waitToRead waits while the queue is full or a throttled client has to pause.
+// waitToRead blocks while the response queue is full or the client is throttled.
 func (c *Conn) waitToRead() error {
 	if c.srv.draining.Load() {
 		return errDraining
@@ -191,22 +188,22 @@ func (c *Conn) waitToRead() error {
 	if !c.waitPending(int32(c.srv.limits.MaxQueued)-1, c.ctx.Done(), nil) {
 		return c.ctx.Err()
 	}
-	return c.waitPause()
+	return c.waitThrottle()
 }
 
-// waitPause waits until After.PauseUntil of an earlier response.
-func (c *Conn) waitPause() error {
-	until := c.pause.Load()
+// waitThrottle blocks until the After.PauseUntil of an earlier response.
+func (c *Conn) waitThrottle() error {
+	until := c.throttledUntil.Load()
 	if until == 0 {
 		return nil
 	}
-	c.pause.CompareAndSwap(until, 0)
+	c.throttledUntil.CompareAndSwap(until, 0)
 	d := time.Until(time.Unix(0, until))
 	if d <= 0 {
 		return nil
 	}
 	c.pending.Add(1) // not idle
-	defer c.answered()
+	defer c.completeRequest()
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -217,7 +214,7 @@ func (c *Conn) waitPause() error {
 	}
 }
 
-func whyReadEnded(err error) metrics.Close {
+func readCloseReason(err error) metrics.CloseReason {
 	switch {
 	case errors.Is(err, errDraining), errors.Is(err, os.ErrDeadlineExceeded): // stopReading
 		return metrics.ClosedShutdown
@@ -227,20 +224,20 @@ func whyReadEnded(err error) metrics.Close {
 	return metrics.ClosedByPeer
 }
 
-// panicError is a panic of a handler.
+// panicError wraps a panic in the handler.
 type panicError struct{ value any }
 
 func (e panicError) Error() string { return fmt.Sprintf("panic: %v", e.value) }
 
-// begin calls the handler's Start.
-func (c *Conn) begin(f *protocol.Frame) (finish Finish, err error) {
+// callStart calls the handler's Start and recovers from panics.
+func (c *Conn) callStart(f *protocol.Frame) (finish Finish, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			finish, err = nil, c.panicked(v)
 		}
 	}()
-	// the response that asked for it was sent while this request was read
-	if err := c.waitPause(); err != nil {
+	// A throttling response may have been sent while this request was being read.
+	if err := c.waitThrottle(); err != nil {
 		return nil, err
 	}
 	c.noWait = false
@@ -250,22 +247,21 @@ func (c *Conn) begin(f *protocol.Frame) (finish Finish, err error) {
 // panicked logs and counts a panic of the handler.
 func (c *Conn) panicked(v any) error {
 	c.srv.opt.Metrics.Panics.Inc()
-	c.srv.opt.Log.Error("panic in a request handler, closing its connection",
+	c.srv.opt.Log.Error("panic in request handler; closing connection",
 		"conn", c.id, "listener", c.listener.Name, "address", c.nc.RemoteAddr(), "panic", v, "stack",
 		string(debug.Stack()))
 	return panicError{v}
 }
 
-// handOver finishes a request here if that can't hold up the reader, and else leaves it to the
-// writer.
-func (c *Conn) handOver(finish Finish) {
+// dispatch finishes a request inline if that cannot block the reader, and otherwise queues it for the writer.
+func (c *Conn) dispatch(finish Finish) {
 	if finish == nil {
-		c.answered()
+		c.completeRequest()
 		return
 	}
 	if c.noWait && c.pending.Load() == 1 {
 		c.respond(finish)
-		c.answered()
+		c.completeRequest()
 		return
 	}
 	c.mu.Lock()
@@ -277,7 +273,7 @@ func (c *Conn) handOver(finish Finish) {
 	}
 }
 
-// write is the writer: it finishes what is queued, and ends.
+// write is the writer goroutine. It finishes queued requests and exits when the queue is empty.
 func (c *Conn) write() {
 	for {
 		finish := c.dequeue()
@@ -285,7 +281,7 @@ func (c *Conn) write() {
 			return
 		}
 		c.respond(finish)
-		c.answered()
+		c.completeRequest()
 	}
 }
 
@@ -305,8 +301,8 @@ func (c *Conn) dequeue() Finish {
 	return finish
 }
 
-// answered ends a request and wakes the reader if it waits for that.
-func (c *Conn) answered() {
+// completeRequest marks a request as complete and wakes the reader if it is waiting.
+func (c *Conn) completeRequest() {
 	c.active.Store(c.srv.clock.now())
 	c.pending.Add(-1)
 	if c.waiting.Load() {
@@ -317,8 +313,8 @@ func (c *Conn) answered() {
 	}
 }
 
-// waitPending blocks the reader until no more than n requests are pending, and reports false if one
-// of the channels was closed before.
+// waitPending blocks the reader until at most n requests are pending. It returns false if either channel is closed
+// first.
 func (c *Conn) waitPending(n int32, end, abort <-chan struct{}) bool {
 	if c.pending.Load() <= n {
 		return true
@@ -337,15 +333,15 @@ func (c *Conn) waitPending(n int32, end, abort <-chan struct{}) bool {
 	return true
 }
 
-// sizePrefix is the length of a response's length.
+// sizePrefix is the size of a frame's length field.
 const sizePrefix = 4
 
-// respond finishes one request, sends what it encoded and lets the ranges go.
+// respond finishes one request, sends the encoded response and unpins its ranges.
 func (c *Conn) respond(finish Finish) {
 	out := protocol.GetEncoder()
 	defer out.Put()
-	out.Int32(0) // the size, known later
-	after, err := c.end(finish, out)
+	out.Int32(0) // size placeholder
+	after, err := c.callFinish(finish, out)
 	ranges := out.Ranges()
 	defer protocol.Records(ranges).Unpin()
 	if err != nil {
@@ -354,13 +350,13 @@ func (c *Conn) respond(finish Finish) {
 	}
 	switch { // before the client can react to the response
 	case after.Close:
-		c.pause.Store(math.MaxInt64)
+		c.throttledUntil.Store(math.MaxInt64)
 	case !after.PauseUntil.IsZero():
-		c.pause.Store(after.PauseUntil.UnixNano())
+		c.throttledUntil.Store(after.PauseUntil.UnixNano())
 	}
 	if size := out.Size() - sizePrefix; size > 0 {
 		if err := c.send(ranges, size); err != nil {
-			c.close(whySendFailed(err), err)
+			c.close(sendCloseReason(err), err)
 			return
 		}
 	}
@@ -369,8 +365,8 @@ func (c *Conn) respond(finish Finish) {
 	}
 }
 
-// end calls a Finish.
-func (c *Conn) end(finish Finish, out *protocol.Encoder) (after After, err error) {
+// callFinish calls finish and recovers from panics.
+func (c *Conn) callFinish(finish Finish, out *protocol.Encoder) (after After, err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			err = c.panicked(v)
@@ -379,38 +375,37 @@ func (c *Conn) end(finish Finish, out *protocol.Encoder) (after After, err error
 	return finish(c.ctx, out), nil
 }
 
-func whySendFailed(err error) metrics.Close {
-	if errors.Is(err, errShort) {
+func sendCloseReason(err error) metrics.CloseReason {
+	if errors.Is(err, errShortFile) {
 		return metrics.ClosedShort
 	}
 	return metrics.ClosedByPeer
 }
 
-// stopReading makes the reader return from what it waits for on the socket, now or when it comes to
-// it.
+// stopReading interrupts the reader's current or next socket read.
 func (c *Conn) stopReading() { _ = c.nc.SetReadDeadline(time.Unix(1, 0)) }
 
-// close ends the connection, once: reads, writes and waits return. The first reason given is the
-// one counted.
-func (c *Conn) close(why metrics.Close, err error) {
+// close closes the connection and interrupts reads, writes and waits. Only the first call has an effect, and its
+// reason is the one counted.
+func (c *Conn) close(reason metrics.CloseReason, err error) {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return
 	}
-	c.closed, c.why = true, why
+	c.closed, c.reason = true, reason
 	c.mu.Unlock()
-	c.log(why, err)
-	if tcp, ok := c.nc.(*net.TCPConn); ok && why == metrics.ClosedStalled {
-		_ = tcp.SetLinger(0) // the kernel drops what the client doesn't take
-	} else if ok && why == metrics.ClosedDiskStall {
+	c.log(reason, err)
+	if tcp, ok := c.nc.(*net.TCPConn); ok && reason == metrics.ClosedStalled {
+		_ = tcp.SetLinger(0) // discard unsent data
+	} else if ok && reason == metrics.ClosedDiskStall {
 		_ = tcp.CloseWrite() // see Server.CloseBlocked
 	}
 	c.cancel()
 	_ = c.nc.Close()
 }
 
-func (c *Conn) log(why metrics.Close, err error) {
-	c.srv.opt.Log.Debug("connection ends", "conn", c.id, "listener", c.listener.Name,
-		"address", c.nc.RemoteAddr(), "reason", why.String(), "error", err)
+func (c *Conn) log(reason metrics.CloseReason, err error) {
+	c.srv.opt.Log.Debug("closing connection", "conn", c.id, "listener", c.listener.Name,
+		"address", c.nc.RemoteAddr(), "reason", reason.String(), "error", err)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// inBubble runs f with a server of in-memory connections in virtual time.
+// inBubble runs f against a server with in-memory connections, in virtual time.
 func inBubble(t *testing.T, opt server.Options, f func(t *testing.T, s *fixture,
 	dial func() net.Conn),
 ) {
@@ -31,8 +31,7 @@ func inBubble(t *testing.T, opt server.Options, f func(t *testing.T, s *fixture,
 	})
 }
 
-// Responses leave in the order of their requests, however long each Finish takes, and Starts don't
-// wait for them.
+// Responses are sent in request order however long each Finish takes, and Start does not wait for them.
 func TestResponsesInOrder(t *testing.T) {
 	const n = 500
 	var started, finished atomic.Int32
@@ -75,8 +74,8 @@ func TestResponsesInOrder(t *testing.T) {
 	})
 }
 
-// A panic in Start or Finish ends its connection, is counted, and leaves the others alone.
-func TestPanicEndsOneConnection(t *testing.T) {
+// A panic in Start or Finish is counted and closes only its own connection.
+func TestPanicClosesOneConnection(t *testing.T) {
 	var log strings.Builder
 	finishes := make(chan error, 10)
 	h := func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
@@ -88,7 +87,7 @@ func TestPanicEndsOneConnection(t *testing.T) {
 				out.Int32(5)
 				panic("in Finish")
 			}, nil
-		case 3: // queued behind a panic: finished all the same, with an ended context
+		case 3: // queued behind a panic: still finished, with a canceled context
 			return func(ctx context.Context, _ *protocol.Encoder) server.After {
 				finishes <- ctx.Err()
 				return server.After{}
@@ -102,7 +101,7 @@ func TestPanicEndsOneConnection(t *testing.T) {
 		nc := s.dial(t)
 		send(t, nc, append(framed([]byte{first, 0, 0, 0, 0, 0, 0, 0}),
 			framed([]byte{3, 0, 0, 0, 0, 0, 0, 0})...))
-		expectEnd(t, nc)
+		expectClosed(t, nc)
 		send(t, healthy, framed(request(i+10, 30)))
 		expect(t, healthy, request(i+10, 30))
 	}
@@ -115,7 +114,7 @@ func TestPanicEndsOneConnection(t *testing.T) {
 	}
 	for _, want := range []string{"in Start", "in Finish", "conn_test.go"} {
 		if !strings.Contains(log.String(), want) {
-			t.Errorf("the log doesn't say %q:\n%s", want, log.String())
+			t.Errorf("log does not contain %q:\n%s", want, log.String())
 		}
 	}
 	close(finishes)
@@ -126,8 +125,8 @@ func TestPanicEndsOneConnection(t *testing.T) {
 	}
 }
 
-// An error of Start ends the connection after everything before it is answered.
-func TestStartErrorAnswersEarlierRequests(t *testing.T) {
+// An error from Start closes the connection after all earlier responses are sent.
+func TestStartErrorFlushesEarlierResponses(t *testing.T) {
 	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish,
 		error,
 	) {
@@ -144,7 +143,7 @@ func TestStartErrorAnswersEarlierRequests(t *testing.T) {
 		nc := dial()
 		go nc.Write(append(framed(request(1, 9)), framed(make([]byte, 9))...))
 		expect(t, nc, request(1, 9))
-		expectEnd(t, nc)
+		expectClosed(t, nc)
 		synctest.Wait()
 		if s.closed(metrics.ClosedBadRequest) != 1 {
 			t.Error("not counted as a bad request")
@@ -152,7 +151,7 @@ func TestStartErrorAnswersEarlierRequests(t *testing.T) {
 	})
 }
 
-// WaitIdle returns when everything before the request was answered.
+// WaitIdle returns once all earlier requests have completed.
 func TestWaitIdle(t *testing.T) {
 	var waits []error
 	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish,
@@ -174,8 +173,8 @@ func TestWaitIdle(t *testing.T) {
 		return echo(c, f)
 	})}
 	inBubble(t, opt, func(t *testing.T, _ *fixture, dial func() net.Conn) {
-		slow, alone := request(1, 8), request(0, 8)
-		for _, before := range []int{0, 1, 2, 5} { // five take longer than WaitIdle may
+		slow, barrier := request(1, 8), request(0, 8)
+		for _, before := range []int{0, 1, 2, 5} { // five exceed WaitIdle's timeout
 			waits = nil
 			nc := dial()
 			begin := time.Now()
@@ -183,14 +182,14 @@ func TestWaitIdle(t *testing.T) {
 				for range before {
 					_, _ = nc.Write(framed(slow))
 				}
-				_, _ = nc.Write(framed(alone))
+				_, _ = nc.Write(framed(barrier))
 			}()
 			for range before {
 				expect(t, nc, slow)
 			}
-			expect(t, nc, alone)
+			expect(t, nc, barrier)
 			if got, want := time.Since(begin), time.Duration(before)*time.Second; got != want {
-				t.Errorf("behind %d requests the answer came after %v, want %v", before, got, want)
+				t.Errorf("behind %d requests the response came after %v, want %v", before, got, want)
 			}
 			if late := before > 3; len(waits) != 1 ||
 				errors.Is(waits[0], context.DeadlineExceeded) != late {
@@ -199,8 +198,8 @@ func TestWaitIdle(t *testing.T) {
 		}
 		waits = nil
 		nc := dial()
-		send(t, nc, append(framed(slow), framed(alone)...))
-		nc.Close() // the client leaves while Start waits
+		send(t, nc, append(framed(slow), framed(barrier)...))
+		nc.Close() // the client disconnects while Start waits
 		synctest.Wait()
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
@@ -210,14 +209,14 @@ func TestWaitIdle(t *testing.T) {
 	})
 }
 
-// Hold keeps Start, and what comes after it, until the channel says so.
-func TestHold(t *testing.T) {
+// WaitFor blocks Start, and all later requests, until the channel is ready.
+func TestWaitFor(t *testing.T) {
 	ready := make(chan chan struct{}, 2)
 	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish,
 		error,
 	) {
 		if f.Bytes()[0] == 1 {
-			if err := c.Hold(<-ready); err != nil {
+			if err := c.WaitFor(<-ready); err != nil {
 				return nil, err
 			}
 		}
@@ -237,23 +236,23 @@ func TestHold(t *testing.T) {
 		expect(t, nc, request(1, 8))
 		expect(t, nc, request(2, 8))
 		if time.Since(begin) != time.Minute {
-			t.Errorf("answered after %v", time.Since(begin))
+			t.Errorf("responded after %v", time.Since(begin))
 		}
 		ready <- make(chan struct{}) // never ready
 		go nc.Write(framed(request(1, 8)))
 		synctest.Wait()
 		s.stop()
-		expectEnd(t, nc)
+		expectClosed(t, nc)
 	})
 }
 
-// PauseUntil answers at once and starts nothing before; Close ends the connection behind the
-// response.
+// With PauseUntil the response is sent immediately and the next request is delayed. Close closes the connection
+// after the response.
 func TestAfter(t *testing.T) {
 	opt := server.Options{Handler: handler(func(c *server.Conn, f *protocol.Frame) (server.Finish,
 		error,
 	) {
-		finish, err := sometimesLater(uint64(f.Bytes()[1]))(c, f)
+		finish, err := echoRandomly(uint64(f.Bytes()[1]))(c, f)
 		kind := f.Bytes()[0]
 		return func(ctx context.Context, out *protocol.Encoder) server.After {
 			after := finish(ctx, out)
@@ -280,10 +279,10 @@ func TestAfter(t *testing.T) {
 			}
 			expect(t, nc, last)
 			if took := time.Since(begin); took != time.Hour {
-				t.Errorf("the next request was answered after %v, want an hour", took)
+				t.Errorf("next response came after %v, want an hour", took)
 			}
 			go nc.Write(framed(never))
-			expectEnd(t, nc)
+			expectClosed(t, nc)
 		}
 		synctest.Wait()
 		if n := s.closed(metrics.ClosedByHandler); n != 6 {
@@ -292,7 +291,7 @@ func TestAfter(t *testing.T) {
 	})
 }
 
-// No response: nil Finish, or nothing encoded.
+// A nil Finish, or one that encodes nothing, sends no response.
 func TestNoResponse(t *testing.T) {
 	s := run(t, server.Options{Handler: handler(func(c *server.Conn,
 		f *protocol.Frame,
@@ -315,7 +314,7 @@ func TestNoResponse(t *testing.T) {
 	expect(t, nc, request(3, 8))
 }
 
-func TestConnTellsWhoItIs(t *testing.T) {
+func TestConnIdentity(t *testing.T) {
 	conns := make(chan *server.Conn, 2)
 	s := run(t, server.Options{Handler: handler(func(c *server.Conn,
 		f *protocol.Frame,
@@ -340,7 +339,7 @@ func TestConnTellsWhoItIs(t *testing.T) {
 	}
 }
 
-// The budget bounds requests in flight, and what a request charges beside its frame.
+// Charge is limited by the budget for in-flight requests.
 func TestChargeIsBounded(t *testing.T) {
 	results := make(chan error, 3)
 	s := run(t, server.Options{Limits: server.Limits{MaxInFlightBytes: 1 << 20}, Handler: handler(
@@ -364,8 +363,8 @@ func TestChargeIsBounded(t *testing.T) {
 	}
 }
 
-// More bytes at once than the budget: all get through, one after the other.
-func TestMoreThanTheBudget(t *testing.T) {
+// Concurrent requests that together exceed the budget all complete in turn.
+func TestRequestsExceedingBudgetComplete(t *testing.T) {
 	s := run(t, server.Options{
 		Handler: handler(echoLater),
 		Limits:  server.Limits{MaxInFlightBytes: 300_000},
@@ -404,7 +403,7 @@ func TestMoreThanTheBudget(t *testing.T) {
 
 func TestNoGoroutinesLeft(t *testing.T) {
 	before := runtime.NumGoroutine()
-	s := run(t, server.Options{Handler: sometimesLater(3)})
+	s := run(t, server.Options{Handler: echoRandomly(3)})
 	for i := range 20 {
 		nc := s.dial(t)
 		send(t, nc, framed(request(i, 100)))
@@ -414,7 +413,7 @@ func TestNoGoroutinesLeft(t *testing.T) {
 		}
 	}
 	s.stop()
-	// A writer that has nothing left to write may still be on its way out.
+	// A writer with an empty queue may still be exiting.
 	for end := time.Now().Add(10 * time.Second); runtime.NumGoroutine() > before &&
 		time.Now().Before(end); {
 		runtime.Gosched()

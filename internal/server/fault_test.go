@@ -19,7 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// A request must arrive within the read timeout, or keep to MinRate.
+// A request must arrive within the read timeout or sustain MinRate.
 func TestSlowRequests(t *testing.T) {
 	limits := server.Limits{ReadTimeout: 25 * time.Second, IdleTimeout: time.Hour}
 	for _, tc := range []struct {
@@ -28,7 +28,7 @@ func TestSlowRequests(t *testing.T) {
 		first  int           // bytes sent at once
 		piece  int           // bytes sent from then on
 		every  time.Duration // at this interval; 0 never
-		closed time.Duration // by when it must be closed; 0 when it gets its answer
+		closed time.Duration // deadline for the close; 0 if a response is expected
 	}{
 		{"nothing but a length", 100, 4, 0, 0, 30 * time.Second},
 		{"half a length", 100, 2, 0, 0, 30 * time.Second},
@@ -63,7 +63,7 @@ func TestSlowRequests(t *testing.T) {
 					expect(t, nc, want)
 					return
 				}
-				expectEnd(t, nc)
+				expectClosed(t, nc)
 				if took := time.Since(begin); took > tc.closed || took < 20*time.Second {
 					t.Errorf("closed after %v, want by %v", took, tc.closed)
 				}
@@ -79,7 +79,7 @@ func TestSlowRequests(t *testing.T) {
 	}
 }
 
-// While requests wait for memory, one that holds some and sends nothing is closed soon.
+// While requests wait for memory, a stalled connection that holds some is closed early.
 func TestSlowRequestsUnderPressure(t *testing.T) {
 	limits := server.Limits{MaxInFlightBytes: 100_000}
 	inBubble(t, server.Options{Limits: limits}, func(t *testing.T, s *fixture,
@@ -95,12 +95,11 @@ func TestSlowRequestsUnderPressure(t *testing.T) {
 		if took := time.Since(begin); took > 7*time.Second {
 			t.Errorf("a request waited %v for a slow one", took)
 		}
-		expectEnd(t, slow)
+		expectClosed(t, slow)
 	})
 }
 
-// A connection without requests ends after connections.max.idle.ms; one whose request waits
-// doesn't.
+// An idle connection is closed after connections.max.idle.ms, but one with a pending request is not.
 func TestIdleConnections(t *testing.T) {
 	opt := server.Options{Limits: server.Limits{IdleTimeout: time.Minute}, Handler: handler(
 		func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
@@ -117,7 +116,7 @@ func TestIdleConnections(t *testing.T) {
 		go nc.Write(framed(long))
 		expect(t, nc, long) // after 200 s
 		begin := time.Now()
-		expectEnd(t, nc)
+		expectClosed(t, nc)
 		if took := time.Since(begin); took < 59*time.Second || took > 63*time.Second {
 			t.Errorf("closed after %v idle, want a minute", took)
 		}
@@ -140,14 +139,14 @@ type pin struct{ released atomic.Int32 }
 
 func (p *pin) Unpin() { p.released.Add(1) }
 
-// pinned answers with ranges that are each pinned, and remembers the pins.
-type pinned struct {
+// pinnedResponder responds with pinned ranges and records the pins.
+type pinnedResponder struct {
 	mu     sync.Mutex
 	pins   []*pin
 	ranges func() []protocol.Range
 }
 
-func (p *pinned) put(out *protocol.Encoder) {
+func (p *pinnedResponder) put(out *protocol.Encoder) {
 	ranges := p.ranges()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -159,9 +158,9 @@ func (p *pinned) put(out *protocol.Encoder) {
 	putRecords(out, ranges...)
 }
 
-func (p *pinned) handler(now bool) handler {
+func (p *pinnedResponder) handler(noWait bool) handler {
 	return func(c *server.Conn, _ *protocol.Frame) (server.Finish, error) {
-		if now {
+		if noWait {
 			c.NoWait()
 		}
 		return func(_ context.Context, out *protocol.Encoder) server.After {
@@ -172,7 +171,7 @@ func (p *pinned) handler(now bool) handler {
 }
 
 // check reports pins that weren't released exactly once.
-func (p *pinned) check(t *testing.T) {
+func (p *pinnedResponder) check(t *testing.T) {
 	t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -186,16 +185,16 @@ func (p *pinned) check(t *testing.T) {
 	}
 }
 
-// hidden is a file without a descriptor, as one in memory: it is read and copied.
-type hidden struct{ *os.File }
+// noFdFile is a file without a descriptor, like an in-memory one, so it is read and copied.
+type noFdFile struct{ *os.File }
 
-func (hidden) Fd() (uintptr, bool) { return 0, false }
+func (noFdFile) Fd() (uintptr, bool) { return 0, false }
 
-type shown struct{ *os.File }
+type fdFile struct{ *os.File }
 
-func (f shown) Fd() (uintptr, bool) { return f.File.Fd(), true }
+func (f fdFile) Fd() (uintptr, bool) { return f.File.Fd(), true }
 
-// segment is a file of n known bytes.
+// segment creates a file of n known bytes.
 func segment(t testing.TB, n int) *os.File {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "segment"))
@@ -209,8 +208,8 @@ func segment(t testing.TB, n int) *os.File {
 	return f
 }
 
-// mixed is a list of ranges of every kind, and the bytes they stand for.
-func mixed(t testing.TB) (ranges func() []protocol.Range, want []byte) {
+// mixedRanges returns ranges of every kind and their expected bytes.
+func mixedRanges(t testing.TB) (ranges func() []protocol.Range, want []byte) {
 	const total = 3 << 20
 	f, content := segment(t, total), request(9, total)
 	all := []protocol.Range{}
@@ -218,22 +217,22 @@ func mixed(t testing.TB) (ranges func() []protocol.Range, want []byte) {
 		pos := int64(i) * 200_001
 		b := request(i, int(n)%9000+1)
 		all = append(all,
-			protocol.Range{File: shown{f}, Pos: pos, Len: n},
+			protocol.Range{File: fdFile{f}, Pos: pos, Len: n},
 			protocol.Range{Bytes: b},
-			protocol.Range{File: hidden{f}, Pos: pos + 1, Len: n})
+			protocol.Range{File: noFdFile{f}, Pos: pos + 1, Len: n})
 		want = append(want, content[pos:pos+n]...)
 		want = append(want, b...)
 		want = append(want, content[pos+1:pos+1+n]...)
 	}
-	for i := range 300 { // more than leave in one call
+	for i := range 300 { // more than fit in one system call
 		all = append(all, protocol.Range{Bytes: content[i : i+3]})
 		want = append(want, content[i:i+3]...)
 	}
-	for i := range 500 { // as a fetch of many partitions with a few records each
+	for i := range 500 { // like a fetch of many partitions with a few records each
 		pos, n := 5000*i, 100+i
-		all = append(all, protocol.Range{File: shown{f}, Pos: int64(pos), Len: int64(n)})
+		all = append(all, protocol.Range{File: fdFile{f}, Pos: int64(pos), Len: int64(n)})
 		want = append(want, content[pos:pos+n]...)
-		if i%3 > 0 { // so that a call is full now before a file's bytes, now before others
+		if i%3 > 0 { // vary whether the vector fills up before a file range or a byte range
 			all = append(all, protocol.Range{Bytes: content[i : i+3]})
 			want = append(want, content[i:i+3]...)
 		}
@@ -241,11 +240,11 @@ func mixed(t testing.TB) (ranges func() []protocol.Range, want []byte) {
 	return func() []protocol.Range { return append([]protocol.Range(nil), all...) }, want
 }
 
-// Ranges of every kind arrive as the bytes they stand for, over a socket and over a connection that
-// only copies, and several at once from one descriptor.
-func TestRangesArriveWhole(t *testing.T) {
-	ranges, want := mixed(t)
-	p := &pinned{ranges: ranges}
+// Ranges of every kind arrive intact, over sockets and copy-only connections, including concurrently from one
+// descriptor.
+func TestRangesArriveIntact(t *testing.T) {
+	ranges, want := mixedRanges(t)
+	p := &pinnedResponder{ranges: ranges}
 	check := func(nc net.Conn, rounds int) {
 		go func() {
 			for range rounds {
@@ -278,13 +277,13 @@ func TestRangesArriveWhole(t *testing.T) {
 	p.check(t)
 }
 
-// failing is a connection whose writes fail after a number of bytes.
-type failing struct {
+// failingConn is a connection whose writes fail after a number of bytes.
+type failingConn struct {
 	net.Conn
 	left int
 }
 
-func (f *failing) Write(b []byte) (int, error) {
+func (f *failingConn) Write(b []byte) (int, error) {
 	n, err := f.Conn.Write(b[:min(len(b), f.left)])
 	if f.left -= n; err == nil && n < len(b) {
 		err = errors.New("the network is gone")
@@ -294,12 +293,12 @@ func (f *failing) Write(b []byte) (int, error) {
 
 // Every pin is released once when writing fails at any point.
 func TestPinsAreReleasedWhenWritesFail(t *testing.T) {
-	ranges, _ := mixed(t)
-	p := &pinned{ranges: ranges}
+	ranges, _ := mixedRanges(t)
+	p := &pinnedResponder{ranges: ranges}
 	listener := newPipes()
 	s := run(t, server.Options{Handler: p.handler(false), Listen: listener.listen})
 	for _, n := range []int{0, 1, 4, 100, 5000, 100_000, 1 << 20, 3 << 20} {
-		nc := listener.dial(t, func(nc net.Conn) net.Conn { return &failing{nc, n} })
+		nc := listener.dial(t, func(nc net.Conn) net.Conn { return &failingConn{nc, n} })
 		go func() {
 			for range 3 {
 				_, _ = nc.Write(framed(request(1, 20)))
@@ -313,11 +312,11 @@ func TestPinsAreReleasedWhenWritesFail(t *testing.T) {
 	p.check(t)
 }
 
-// The same over sockets: the client resets the connection with the response half read, and behind
-// it others queue.
+// Every pin is released once when the client resets the socket partway through a response, with more responses
+// queued.
 func TestPinsAreReleasedWhenTheClientResets(t *testing.T) {
-	ranges, _ := mixed(t)
-	p := &pinned{ranges: ranges}
+	ranges, _ := mixedRanges(t)
+	p := &pinnedResponder{ranges: ranges}
 	s := run(t, server.Options{Handler: p.handler(false)})
 	for _, n := range []int64{0, 1, 5000, 1 << 20} {
 		nc := s.dial(t)
@@ -345,20 +344,20 @@ func reset(t testing.TB, nc net.Conn) {
 	nc.Close()
 }
 
-// A file that ends before its range closes the connection, on each way out.
+// A file shorter than its range closes the connection, on every send path.
 func TestShortFile(t *testing.T) {
 	f := segment(t, 100_000)
 	for _, tc := range []struct {
 		name string
 		r    protocol.Range
 	}{
-		{"sendfile", protocol.Range{File: shown{f}, Pos: 20_000, Len: 80_001}},
-		{"sendfile, all gone", protocol.Range{File: shown{f}, Pos: 100_000, Len: 90_000}},
-		{"small", protocol.Range{File: shown{f}, Pos: 99_990, Len: 20}},
-		{"copied", protocol.Range{File: hidden{f}, Pos: 50_000, Len: 90_000}},
+		{"sendfile", protocol.Range{File: fdFile{f}, Pos: 20_000, Len: 80_001}},
+		{"sendfile, all gone", protocol.Range{File: fdFile{f}, Pos: 100_000, Len: 90_000}},
+		{"small", protocol.Range{File: fdFile{f}, Pos: 99_990, Len: 20}},
+		{"copied", protocol.Range{File: noFdFile{f}, Pos: 50_000, Len: 90_000}},
 	} {
 		for _, memory := range []bool{false, true} {
-			p := &pinned{ranges: func() []protocol.Range {
+			p := &pinnedResponder{ranges: func() []protocol.Range {
 				return []protocol.Range{{Bytes: []byte("first")}, tc.r, {Bytes: []byte("last")}}
 			}}
 			var s *fixture
@@ -384,10 +383,10 @@ func TestShortFile(t *testing.T) {
 	}
 }
 
-// A Finish that panics with ranges encoded, and responses behind it that are dropped.
+// Pins are released when a Finish panics after encoding ranges, including those of the dropped responses behind it.
 func TestPinsAreReleasedAfterPanic(t *testing.T) {
-	ranges, _ := mixed(t)
-	p := &pinned{ranges: ranges}
+	ranges, _ := mixedRanges(t)
+	p := &pinnedResponder{ranges: ranges}
 	s := run(t, server.Options{Handler: handler(func(c *server.Conn,
 		f *protocol.Frame,
 	) (server.Finish, error) {
@@ -402,26 +401,25 @@ func TestPinsAreReleasedAfterPanic(t *testing.T) {
 	})})
 	nc := s.dial(t)
 	send(t, nc, append(framed(request(1, 20)), framed(request(2, 20))...))
-	expectEnd(t, nc)
+	expectClosed(t, nc)
 	s.stop()
 	p.check(t)
 }
 
-// A client that doesn't take its response loses its connection, over a socket and in memory; others
-// don't wait for it.
+// A client that does not read its response is disconnected without blocking other clients.
 func TestStalledReaders(t *testing.T) {
 	f := segment(t, 32<<20)
 	for _, kind := range []struct {
 		name string
 		r    protocol.Range
 	}{
-		{"sendfile", protocol.Range{File: shown{f}, Len: 32 << 20}},
-		{"copy", protocol.Range{File: hidden{f}, Len: 32 << 20}},
+		{"sendfile", protocol.Range{File: fdFile{f}, Len: 32 << 20}},
+		{"copy", protocol.Range{File: noFdFile{f}, Len: 32 << 20}},
 		{"bytes", protocol.Range{Bytes: make([]byte, 32<<20)}},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
-			p := &pinned{ranges: func() []protocol.Range { return []protocol.Range{kind.r} }}
+			p := &pinnedResponder{ranges: func() []protocol.Range { return []protocol.Range{kind.r} }}
 			limits := server.Limits{StallTimeout: 2 * time.Second}
 			conns := make(chan *server.Conn, 10)
 			s := run(t, server.Options{
@@ -449,7 +447,7 @@ func TestStalledReaders(t *testing.T) {
 			for range stalled {
 				<-(<-conns).Context().Done()
 			}
-			for _, nc := range stalled { // what the kernel held is gone with the connection
+			for _, nc := range stalled { // the close discards the kernel's buffered data
 				if n, err := io.Copy(io.Discard, nc); n >= 32<<20 && err == nil {
 					t.Error("a stalled client received everything")
 				}
@@ -463,13 +461,13 @@ func TestStalledReaders(t *testing.T) {
 	}
 }
 
-// In virtual time: closed within a minute without progress, kept while the client reads at more
-// than MinRate.
+// A connection is closed within a minute without progress, but stays open while the client reads faster than
+// MinRate.
 func TestSlowReaders(t *testing.T) {
 	const total = 1 << 20
 	for _, tc := range []struct {
 		name   string
-		every  time.Duration // a piece is read
+		every  time.Duration // interval between reads
 		piece  int64
 		closed bool
 	}{
@@ -480,7 +478,7 @@ func TestSlowReaders(t *testing.T) {
 		{"stops in the middle", 70 * time.Second, total / 2, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := &pinned{ranges: func() []protocol.Range {
+			p := &pinnedResponder{ranges: func() []protocol.Range {
 				return []protocol.Range{{Bytes: make([]byte, total)}}
 			}}
 			inBubble(t, server.Options{Handler: p.handler(false)}, func(t *testing.T, s *fixture,
@@ -513,7 +511,7 @@ func TestSlowReaders(t *testing.T) {
 	}
 }
 
-// RST in the middle of a request: nothing is started, nothing stays.
+// A reset in the middle of a request starts nothing and leaks nothing.
 func TestResetWithinRequest(t *testing.T) {
 	s := run(t, server.Options{Handler: handler(func(*server.Conn, *protocol.Frame) (server.Finish,
 		error,
@@ -526,11 +524,11 @@ func TestResetWithinRequest(t *testing.T) {
 		send(t, nc, framed(request(1, 200_000))[:n])
 		reset(t, nc)
 	}
-	healthyStop(t, s)
+	stopAndCheck(t, s)
 }
 
-// healthyStop stops the server and checks that nothing is left.
-func healthyStop(t *testing.T, s *fixture) {
+// stopAndCheck stops the server and checks that no memory or connection has leaked.
+func stopAndCheck(t *testing.T, s *fixture) {
 	t.Helper()
 	s.stop()
 	if n := s.stats.InFlightBytes.Load(); n != 0 {
@@ -541,7 +539,7 @@ func healthyStop(t *testing.T, s *fixture) {
 	}
 }
 
-// A client that closed its sending side has left: what it waits for ends at once.
+// A half-closed connection counts as disconnected, so its pending requests are canceled immediately.
 func TestHalfClosed(t *testing.T) {
 	ended := make(chan error, 1)
 	s := run(t, server.Options{Handler: handler(func(*server.Conn, *protocol.Frame) (server.Finish,
@@ -558,14 +556,14 @@ func TestHalfClosed(t *testing.T) {
 	if err := nc.(*net.TCPConn).CloseWrite(); err != nil {
 		t.Fatal(err)
 	}
-	expectEnd(t, nc)
+	expectClosed(t, nc)
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the wait ended with %v", err)
 	}
-	healthyStop(t, s)
+	stopAndCheck(t, s)
 }
 
-// A listener whose Accept fails for a while goes on; one that is closed ends Run.
+// Temporary Accept errors are retried; a closed listener ends Run.
 func TestAcceptErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		inner := newPipes()
@@ -605,7 +603,7 @@ func (f *flakyListener) Accept() (net.Conn, error) {
 	return f.pipes.Accept()
 }
 
-// diskPin is a pin of a file on a disk of its own.
+// diskPin is a pin with its own disk slots.
 type diskPin struct {
 	pin
 	slots chan struct{}
@@ -613,25 +611,25 @@ type diskPin struct {
 
 func (p *diskPin) Slots() chan struct{} { return p.slots }
 
-// stuck is a file whose reads wait for a disk that hangs.
-type stuck struct {
-	hung chan struct{} // receives when a read begins
-	goOn chan struct{}
+// hungFile is a file whose reads block, as on a hung disk.
+type hungFile struct {
+	hung   chan struct{} // receives when a read begins
+	resume chan struct{}
 }
 
-func (s stuck) ReadAt(p []byte, _ int64) (int, error) {
+func (s hungFile) ReadAt(p []byte, _ int64) (int, error) {
 	s.hung <- struct{}{}
-	<-s.goOn
+	<-s.resume
 	return len(p), nil
 }
 
-func (stuck) Fd() (uintptr, bool) { return 0, false }
+func (hungFile) Fd() (uintptr, bool) { return 0, false }
 
-// A disk hangs under many responses. Others, of files on another disk, are sent; and no more
-// threads wait for the disk than it has slots.
-func TestAHungDiskStopsItsOwnResponses(t *testing.T) {
+// When a disk hangs under many responses, responses from another disk are still sent, and no more threads block than
+// the disk has slots.
+func TestHungDiskBlocksOnlyItsResponses(t *testing.T) {
 	const readers, slots = 300, 16
-	bad := stuck{make(chan struct{}, readers), make(chan struct{})}
+	bad := hungFile{make(chan struct{}, readers), make(chan struct{})}
 	slotsOf := map[bool]chan struct{}{
 		true: make(chan struct{}, slots), false: make(chan struct{}, slots),
 	}
@@ -641,7 +639,7 @@ func TestAHungDiskStopsItsOwnResponses(t *testing.T) {
 	) {
 		hangs := rq.Bytes()[0] == 1
 		return func(_ context.Context, out *protocol.Encoder) server.After {
-			r := protocol.Range{File: shown{f}, Len: 90_000, Pin: &diskPin{slots: slotsOf[hangs]}}
+			r := protocol.Range{File: fdFile{f}, Len: 90_000, Pin: &diskPin{slots: slotsOf[hangs]}}
 			if hangs {
 				r.File = bad
 			}
@@ -649,7 +647,7 @@ func TestAHungDiskStopsItsOwnResponses(t *testing.T) {
 			return server.After{}
 		}, nil
 	})})
-	t.Cleanup(func() { close(bad.goOn) }) // before the server stops
+	t.Cleanup(func() { close(bad.resume) }) // before the server stops
 	for range readers {
 		send(t, s.dial(t), framed(request(1, 20)))
 	}

@@ -18,7 +18,7 @@ const testLimit = 4 << 20
 
 func size(n int32) []byte { return binary.BigEndian.AppendUint32(nil, uint32(n)) }
 
-// Lengths that no request has end the connection, after the requests before them were answered.
+// An invalid length closes the connection after the earlier responses are sent.
 func TestBadLengths(t *testing.T) {
 	first := request(1, 20)
 	for _, tc := range []struct {
@@ -50,7 +50,7 @@ func TestBadLengths(t *testing.T) {
 				} else {
 					send(t, nc, tc.tail)
 				}
-				expectEnd(t, nc)
+				expectClosed(t, nc)
 				send(t, healthy, framed(first))
 				expect(t, healthy, first)
 				s.stop()
@@ -65,7 +65,7 @@ func TestBadLengths(t *testing.T) {
 	}
 }
 
-// A connection that ends within a frame starts nothing, and gives back what it claimed.
+// A connection that closes within a frame starts no request and releases its claim.
 func TestTruncatedAtEveryByte(t *testing.T) {
 	started := make(chan struct{}, 1)
 	s := run(t, server.Options{Handler: handler(func(*server.Conn, *protocol.Frame) (server.Finish,
@@ -90,7 +90,7 @@ func TestTruncatedAtEveryByte(t *testing.T) {
 		if err := nc.(*net.TCPConn).CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
-		expectEnd(t, nc)
+		expectClosed(t, nc)
 	}
 	s.stop()
 	if len(started) > 0 {
@@ -113,7 +113,7 @@ func TestOneBytePerSegment(t *testing.T) {
 	}
 }
 
-// Requests of all sizes around the buffers' edges, in pieces of random sizes, many in flight.
+// Many pipelined requests with sizes around the buffer boundaries are sent in random pieces.
 func TestRequestsInRandomPieces(t *testing.T) {
 	sizes := []int{
 		8, 9, 100, 4096, 8187, 8188, 8189, 8192, 8193, 20_000, 32 << 10, 32<<10 + 1,
@@ -124,7 +124,7 @@ func TestRequestsInRandomPieces(t *testing.T) {
 			rng := rand.New(rand.NewPCG(7, 7))
 			listener := newPipes()
 			opt := server.Options{
-				Handler: handler(sometimesLater(rng.Uint64())),
+				Handler: handler(echoRandomly(rng.Uint64())),
 				Limits:  server.Limits{MaxRequestBytes: testLimit},
 			}
 			var nc net.Conn
@@ -164,9 +164,8 @@ func TestRequestsInRandomPieces(t *testing.T) {
 	}
 }
 
-// sometimesLater echoes, by turns on the reader, on the writer, and with a Finish that waits a
-// little.
-func sometimesLater(seed uint64) handler {
+// echoRandomly echoes on the reader, on the writer, or with a Finish that blocks briefly, chosen at random.
+func echoRandomly(seed uint64) handler {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	return func(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 		switch rng.IntN(3) {
@@ -203,16 +202,16 @@ func FuzzFraming(f *testing.F) {
 			return nil, nil
 		}),
 	})
-	f.Fuzz(func(t *testing.T, stream []byte, cut uint16) {
+	f.Fuzz(func(t *testing.T, stream []byte, split uint16) {
 		got = nil
 		ended := make(chan struct{})
 		nc := listener.dial(t, func(nc net.Conn) net.Conn {
-			return &watched{Conn: nc, closed: ended}
+			return &closeWatcher{Conn: nc, closed: ended}
 		})
-		at := min(int(cut), len(stream))
+		at := min(int(split), len(stream))
 		for _, piece := range [][]byte{stream[:at], stream[at:]} {
 			if _, err := nc.Write(piece); err != nil {
-				break // a bad length before
+				break // closed after an invalid length
 			}
 		}
 		nc.Close()

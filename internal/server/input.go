@@ -9,44 +9,42 @@ import (
 )
 
 const (
-	// scratchSize is how much one read of the socket asks for: a small request, or several, come in
-	// one system call.
+	// scratchSize is the size of a socket read, so one system call receives one or more small requests.
 	scratchSize = 8 << 10
 
-	// minRequest is the smallest request header: API key, version, correlation id.
+	// minRequest is the size of the smallest request header: API key, version and correlation ID.
 	minRequest = 8
 
-	// growth is how far ahead of the bytes received a frame is allocated for a client that is not
-	// yet known to send requests of its size.
-	growth = 4
+	// growthFactor limits a frame's allocation to this multiple of the bytes received, unless the client has sent
+	// requests of that size before.
+	growthFactor = 4
 
-	// maxTrust is the largest frame allocated at once for a client that has sent one of that size
-	// before.
-	maxTrust = 2 << 20
+	// maxPrealloc is the largest frame allocated up front for a client that has sent one of that size before.
+	maxPrealloc = 2 << 20
 )
 
-// scratch buffers are lent to connections while bytes lie unread in them.
-var scratchPool = pool.NewPool(nil, func(b *[scratchSize]byte) { pool.Bytes(b[:]) })
+// scratchPool holds scratch buffers. A connection keeps one only while it has unread bytes.
+var scratchPool = pool.NewPool(nil, func(b *[scratchSize]byte) { pool.PoisonBytes(b[:]) })
 
-// frameError is a length that no request can have.
+// frameError reports an invalid request length.
 type frameError struct{ size, limit int32 }
 
 func (e frameError) Error() string {
-	return fmt.Sprintf("a request of %d bytes, not between %d and socket.request.max.bytes=%d",
+	return fmt.Sprintf("invalid request size %d: must be between %d and socket.request.max.bytes=%d",
 		e.size, minRequest, e.limit)
 }
 
-// input cuts what a connection sends into frames. Small frames are copied out of a scratch buffer
-// that several share; a larger one is read where it will stay. Only the reader touches it.
+// input splits a connection's byte stream into frames. Small frames are copied out of a scratch buffer that may hold
+// several; larger ones are read directly into their final buffer. Only the reader accesses it.
 type input struct {
-	c       *Conn
-	scratch *[scratchSize]byte // nil when nothing is unread
-	r, w    int                // the unread bytes are scratch[r:w]
-	trust   int                // size of the largest frame received whole, up to maxTrust
-	claim   claim
-	first   [16]byte // see readConn
+	c        *Conn
+	scratch  *[scratchSize]byte // nil when nothing is unread
+	r, w     int                // the unread bytes are scratch[r:w]
+	prealloc int                // largest complete frame received, up to maxPrealloc
+	claim    claim
+	first    [16]byte // see readConn
 
-	// The read that onReadable does, and its outcome.
+	// Arguments and results of onReadable.
 	readable func(fd uintptr) bool
 	dst      []byte // nil: into scratch
 	n        int
@@ -58,8 +56,7 @@ func (in *input) init(c *Conn) {
 	in.readable = in.onReadable
 }
 
-// next returns the next frame, without its length. While it waits with nothing received it holds no
-// buffer.
+// next returns the next frame without its length prefix. It holds no buffer while the connection is idle.
 func (in *input) next() (*protocol.Frame, error) {
 	for in.w-in.r < sizePrefix {
 		if err := in.fill(); err != nil {
@@ -75,12 +72,12 @@ func (in *input) next() (*protocol.Frame, error) {
 		return nil, err
 	}
 	in.c.reads.end()
-	in.trust = max(in.trust, min(int(size), maxTrust))
+	in.prealloc = max(in.prealloc, min(int(size), maxPrealloc))
 	in.c.listener.stats.BytesIn.Add(sizePrefix + int(size))
 	return f, nil
 }
 
-// frame returns the frame whose length is the next thing in scratch.
+// frame returns the frame whose length prefix is next in scratch.
 func (in *input) frame(size int) (*protocol.Frame, error) {
 	for in.w-in.r < sizePrefix+size && sizePrefix+size <= scratchSize {
 		if err := in.fill(); err != nil {
@@ -88,24 +85,24 @@ func (in *input) frame(size int) (*protocol.Frame, error) {
 		}
 	}
 	if sizePrefix+size > scratchSize {
-		return in.large(size)
+		return in.readLargeFrame(size)
 	}
-	in.claim.small(&in.c.srv.budget, int64(size))
+	in.claim.addSmall(&in.c.srv.budget, int64(size))
 	f := protocol.GetFrame(size)
 	copy(f.Bytes(), in.scratch[in.r+sizePrefix:])
 	in.consume(sizePrefix + size)
 	return f, nil
 }
 
-// consume drops n unread bytes, and the scratch buffer with the last.
+// consume discards n unread bytes and releases the scratch buffer once it is empty.
 func (in *input) consume(n int) {
 	if in.r += n; in.r == in.w {
-		in.drop()
+		in.releaseScratch()
 	}
 }
 
-// drop lets the scratch buffer go.
-func (in *input) drop() {
+// releaseScratch returns the scratch buffer to the pool.
+func (in *input) releaseScratch() {
 	in.r, in.w = 0, 0
 	if in.scratch != nil {
 		scratchPool.Put(in.scratch)
@@ -113,10 +110,10 @@ func (in *input) drop() {
 	}
 }
 
-// large reads a frame that is larger than scratch. It first waits until scratch is full: a length
-// alone moves nobody to allocate.
-func (in *input) large(size int) (*protocol.Frame, error) {
-	for in.w-in.r < scratchSize && in.trust < size {
+// readLargeFrame reads a frame larger than scratch. For a size the client has not sent before, it first fills
+// scratch, so a length prefix alone never causes an allocation.
+func (in *input) readLargeFrame(size int) (*protocol.Frame, error) {
+	for in.w-in.r < scratchSize && in.prealloc < size {
 		if err := in.fill(); err != nil {
 			return nil, err
 		}
@@ -126,7 +123,7 @@ func (in *input) large(size int) (*protocol.Frame, error) {
 		return nil, err
 	}
 	n := copy(f.Bytes(), in.scratch[in.r+sizePrefix:in.w])
-	in.drop()
+	in.releaseScratch()
 	for n < size {
 		if n == len(f.Bytes()) {
 			if f, err = in.grow(f, n, size); err != nil {
@@ -143,14 +140,13 @@ func (in *input) large(size int) (*protocol.Frame, error) {
 	return f, nil
 }
 
-// grow returns a frame for more of the size bytes that were announced, with the n received ones of
-// f, which it releases.
+// grow returns a larger frame, of at most size bytes, that holds the first n bytes of f. It releases f.
 func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
-	next, held := min(size, max(in.trust, growth*n)), 0
+	next, held := min(size, max(in.prealloc, growthFactor*n)), 0
 	if f != nil {
 		held = len(f.Bytes())
 	}
-	err := in.take(int64(next - held))
+	err := in.claimMemory(int64(next - held))
 	if err == nil {
 		grown := protocol.GetFrame(next)
 		if f != nil {
@@ -165,19 +161,19 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 	return nil, err
 }
 
-// take claims n more bytes of the budget. While it waits for them the client isn't slow.
-func (in *input) take(n int64) error {
+// claimMemory claims n more bytes of the budget. Time spent waiting does not count toward the read timeout.
+func (in *input) claimMemory(n int64) error {
 	budget, clock := &in.c.srv.budget, &in.c.srv.clock
-	if in.claim.take(budget, n) {
+	if in.claim.tryAcquire(budget, n) {
 		return nil
 	}
 	begun, since := in.c.reads.suspend(), clock.now()
-	err := in.claim.wait(in.c.ctx, budget, n)
+	err := in.claim.acquire(in.c.ctx, budget, n)
 	in.c.reads.resume(begun, since, clock.now())
 	return err
 }
 
-// fill reads more into scratch, and waits for it.
+// fill blocks until it has read more bytes into scratch.
 func (in *input) fill() error {
 	if in.r > 0 {
 		copy(in.scratch[:], in.scratch[in.r:in.w])
@@ -188,23 +184,22 @@ func (in *input) fill() error {
 	return err
 }
 
-// readInto reads some bytes into dst, or with nil into scratch, and returns how many: at least one,
-// or an error.
+// readInto reads into dst, or into scratch if dst is nil. It returns at least one byte or an error.
 func (in *input) readInto(dst []byte) (int, error) {
 	in.dst = dst
 	n, err := in.read()
 	in.dst = nil
 	if n > 0 {
-		in.c.reads.move(in.c.srv.clock.now(), n)
+		in.c.reads.progress(in.c.srv.clock.now(), n)
 		return n, nil
 	}
 	if in.scratch != nil && in.w == 0 {
-		in.drop()
+		in.releaseScratch()
 	}
 	return 0, err
 }
 
-// buffer is where the next read goes.
+// buffer returns the destination of the next read.
 func (in *input) buffer() []byte {
 	if in.dst != nil {
 		return in.dst
@@ -215,10 +210,10 @@ func (in *input) buffer() []byte {
 	return in.scratch[in.w:]
 }
 
-// beforeWait is called when nothing is there to be read.
+// beforeWait is called when a read would block.
 func (in *input) beforeWait() {
 	if in.dst == nil && in.w == 0 {
-		in.drop() // idle
+		in.releaseScratch() // idle
 		return
 	}
 	in.c.reads.wait(in.c.srv.clock.now())

@@ -1,8 +1,7 @@
 package server
 
-// readConn reads from a connection that is no socket, or of a system whose sockets can't be asked
-// whether they are readable. What comes first, after a pause, is read into a few bytes of the
-// connection's own, so that it too holds no buffer while it is idle.
+// readConn reads from a connection that is not a socket, or on a system without readiness polling. The first read
+// after an idle period goes into a small inline array, so idle connections hold no buffer here either.
 func (in *input) readConn() (int, error) {
 	if in.dst == nil && in.scratch == nil {
 		n, err := in.c.nc.Read(in.first[:])

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// read reads once the socket is readable, and takes a buffer only then.
+// read waits until the socket is readable and only then takes a buffer.
 func (in *input) read() (int, error) {
 	if in.c.raw == nil {
 		return in.readConn()
@@ -22,7 +22,7 @@ func (in *input) read() (int, error) {
 	return in.n, in.err
 }
 
-// onReadable reads without blocking; false asks to be called again when there is something.
+// onReadable reads without blocking. It returns false to be called again when the socket is readable.
 func (in *input) onReadable(fd uintptr) bool {
 	for {
 		n, err := syscall.Read(int(fd), in.buffer())

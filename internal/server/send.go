@@ -11,19 +11,18 @@ import (
 )
 
 var (
-	// errShort is a file range that ended before its length: the log was cut while the response was
-	// sent.
-	errShort = errors.New("bytes of a response went away while it was sent")
-	errHuge  = errors.New("BUG: a response of more than 2 GiB")
+	// errShortFile means a file range ended early because the log was truncated while the response was being sent.
+	errShortFile        = errors.New("file truncated while sending response")
+	errResponseTooLarge = errors.New("BUG: response exceeds 2 GiB")
 )
 
-// copySize is how many bytes of files are gathered in memory for one write.
+// copySize is the size of the buffer that gathers file data for one write.
 const copySize = 128 << 10
 
-// send writes a response of size bytes, whose length goes into the first four of its first range.
+// send writes a response of size bytes, storing size in the first four bytes of the first range.
 func (c *Conn) send(ranges []protocol.Range, size int64) error {
 	if size > math.MaxInt32 {
-		return errHuge
+		return errResponseTooLarge
 	}
 	binary.BigEndian.PutUint32(ranges[0].Bytes, uint32(size))
 	err := c.sendRanges(ranges)
@@ -34,9 +33,9 @@ func (c *Conn) send(ranges []protocol.Range, size int64) error {
 	return err
 }
 
-// onDisk does what waits for the disk that a range's file is on, holding one of the disk's slots:
-// each read of a file that isn't cached blocks a thread.
-func onDisk(r *protocol.Range, read func() (int, error)) (int, error) {
+// withDiskSlot runs read while holding an I/O slot of the range's disk, because each uncached file read blocks an OS
+// thread.
+func withDiskSlot(r *protocol.Range, read func() (int, error)) (int, error) {
 	if p, ok := r.Pin.(protocol.DiskPin); ok {
 		slots := p.Slots()
 		slots <- struct{}{}
@@ -47,20 +46,20 @@ func onDisk(r *protocol.Range, read func() (int, error)) (int, error) {
 
 // readFull reads len(p) bytes of a file range.
 func readFull(r *protocol.Range, p []byte, off int64) error {
-	n, err := onDisk(r, func() (int, error) { return r.File.ReadAt(p, off) })
+	n, err := withDiskSlot(r, func() (int, error) { return r.File.ReadAt(p, off) })
 	switch {
 	case n == len(p):
 		return nil
 	case err == nil || errors.Is(err, io.EOF):
-		return errShort
+		return errShortFile
 	}
 	return err
 }
 
-var copyPool = pool.NewPool(nil, func(b *[copySize]byte) { pool.Bytes(b[:]) })
+var copyPool = pool.NewPool(nil, func(b *[copySize]byte) { pool.PoisonBytes(b[:]) })
 
-// copier writes ranges to a connection that takes only bytes: TLS, in memory, or a socket of a
-// system without a better way. It gathers them, so that a response is few writes.
+// copier writes ranges to a connection without sendfile support: TLS, in-memory, or a socket on another OS. It
+// buffers them to minimize writes.
 type copier struct {
 	c   *Conn
 	buf *[copySize]byte
@@ -118,7 +117,7 @@ func (w *copier) flushFull() error {
 	return w.flush()
 }
 
-// maxWrite is how much is written at once where only the end of a write shows progress.
+// maxWrite limits each write, because progress is only visible when a write returns.
 const maxWrite = 32 << 10
 
 func (w *copier) flush() error {
@@ -130,7 +129,7 @@ func (w *copier) flush() error {
 		if err != nil {
 			return err
 		}
-		w.c.writes.move(w.c.srv.clock.now(), n)
+		w.c.writes.progress(w.c.srv.clock.now(), n)
 		p = p[n:]
 	}
 	return nil

@@ -10,20 +10,19 @@ import (
 )
 
 const (
-	// sendfileMin is the file range from which sendfile costs less than reading it and sending it
-	// with its neighbours; BenchmarkFileRange measures it.
+	// sendfileMin is the range size above which sendfile is cheaper than reading the range and sending it with its
+	// neighbors. See BenchmarkFileRange.
 	sendfileMin = 64 << 10
 
-	// sendfileStep bounds one call, so that progress shows and others get their turn at the disk.
+	// sendfileStep limits one call, so progress is visible and other connections get a disk slot.
 	sendfileStep = 1 << 20
 
-	// maxVec is how many byte ranges leave in one call.
+	// maxVec is the maximum number of byte ranges per sendmsg call.
 	maxVec = 128
 )
 
-// sender writes one response to a socket. Neighbouring byte ranges and small file ranges leave
-// together; a large file range goes from the page cache to the socket, at its explicit offset: the
-// descriptor and its position are shared.
+// sender writes one response to a socket. Adjacent byte ranges and small file ranges are sent together. Large file
+// ranges use sendfile with an explicit offset, because the descriptor and its position are shared.
 type sender struct {
 	c *Conn
 
@@ -31,23 +30,23 @@ type sender struct {
 	n     int
 	msg   unix.Msghdr
 	flags int
-	buf   *[copySize]byte // where small file ranges are read to; nil until one is
+	buf   *[copySize]byte // buffer for small file ranges; nil until needed
 	used  int             // of buf
 
-	from   *protocol.Range // the file range being sent, in its file, from pos on
-	in     int
-	pos    int64
-	left   int64
-	err    error
-	onVec  func(fd uintptr) bool // sendVec and sendFile, made once
-	onFile func(fd uintptr) bool
+	from      *protocol.Range // file range being sent, from descriptor in at offset pos
+	in        int
+	pos       int64
+	remaining int64
+	err       error
+	onVec     func(fd uintptr) bool // sendVec and sendFile, bound once to avoid allocations
+	onFile    func(fd uintptr) bool
 }
 
 var senders = pool.NewPool(func() *sender {
 	s := new(sender)
 	s.onVec, s.onFile = s.sendVec, s.sendFile
 	return s
-}, func(s *sender) { s.in, s.pos, s.left = -1, -1, -1 })
+}, func(s *sender) { s.in, s.pos, s.remaining = -1, -1, -1 })
 
 func (c *Conn) sendRanges(ranges []protocol.Range) error {
 	if c.raw == nil {
@@ -61,7 +60,7 @@ func (c *Conn) sendRanges(ranges []protocol.Range) error {
 	return err
 }
 
-// reset lets go of everything that belongs to a response.
+// reset drops all references to the response.
 func (s *sender) reset() {
 	clear(s.vec[:s.n])
 	s.msg = unix.Msghdr{}
@@ -81,7 +80,7 @@ func (s *sender) send(ranges []protocol.Range) error {
 	return s.flush(false)
 }
 
-// add sends a range, or notes it for the next flush.
+// add sends a range or queues it for the next flush.
 func (s *sender) add(r *protocol.Range) error {
 	if r.File == nil {
 		return s.bytes(r.Bytes)
@@ -89,7 +88,7 @@ func (s *sender) add(r *protocol.Range) error {
 	if fd, ok := r.File.Fd(); ok && r.Len >= sendfileMin {
 		return s.file(r, int(fd))
 	}
-	return s.small(r)
+	return s.bufferFile(r)
 }
 
 func (s *sender) bytes(p []byte) error {
@@ -107,13 +106,13 @@ func (s *sender) bytes(p []byte) error {
 	return nil
 }
 
-// small reads a file range into memory, from where it leaves with the bytes before and after it.
-func (s *sender) small(r *protocol.Range) error {
+// bufferFile reads a file range into memory, to be sent with the adjacent bytes.
+func (s *sender) bufferFile(r *protocol.Range) error {
 	if s.buf == nil {
 		s.buf = copyPool.Get()
 	}
 	for pos, end := r.Pos, r.Pos+r.Len; pos < end; {
-		if s.used == copySize || s.n == maxVec { // before the read: a flush gives the memory free
+		if s.used == copySize || s.n == maxVec { // flush before reading, because flush frees the buffer
 			if err := s.flush(true); err != nil {
 				return err
 			}
@@ -132,8 +131,7 @@ func (s *sender) small(r *protocol.Range) error {
 	return nil
 }
 
-// flush sends the byte ranges noted. With more to come the kernel keeps the last, partial segment
-// for it.
+// flush sends the queued byte ranges. If more is set, the kernel holds back the last partial segment.
 func (s *sender) flush(more bool) error {
 	if s.n == 0 {
 		return nil
@@ -153,7 +151,7 @@ func (s *sender) flush(more bool) error {
 	return err
 }
 
-// sendVec sends without blocking; false asks to be called again when there is room.
+// sendVec sends without blocking. It returns false to be called again when the socket is writable.
 func (s *sender) sendVec(fd uintptr) bool {
 	for s.msg.Iovlen > 0 {
 		n, _, errno := unix.Syscall(unix.SYS_SENDMSG, fd, uintptr(unsafe.Pointer(&s.msg)),
@@ -190,25 +188,25 @@ func (s *sender) advance(n int) {
 	}
 }
 
-func (s *sender) sent(n int) { s.c.writes.move(s.c.srv.clock.now(), n) }
+func (s *sender) sent(n int) { s.c.writes.progress(s.c.srv.clock.now(), n) }
 
 // file sends a range of a file without copying it through this process.
 func (s *sender) file(r *protocol.Range, fd int) error {
 	if err := s.flush(true); err != nil {
 		return err
 	}
-	s.from, s.in, s.pos, s.left = r, fd, r.Pos, r.Len
+	s.from, s.in, s.pos, s.remaining = r, fd, r.Pos, r.Len
 	if err := s.c.raw.Write(s.onFile); err != nil {
 		return err
 	}
 	return s.err
 }
 
-// sendFile sends without blocking on the socket; false asks to be called again when there is room.
+// sendFile sends without blocking on the socket. It returns false to be called again when the socket is writable.
 func (s *sender) sendFile(fd uintptr) bool {
-	for s.left > 0 {
-		n, err := onDisk(s.from, func() (int, error) {
-			return unix.Sendfile(int(fd), s.in, &s.pos, int(min(s.left, sendfileStep)))
+	for s.remaining > 0 {
+		n, err := withDiskSlot(s.from, func() (int, error) {
+			return unix.Sendfile(int(fd), s.in, &s.pos, int(min(s.remaining, sendfileStep)))
 		})
 		switch {
 		case err == unix.EINTR:
@@ -219,11 +217,11 @@ func (s *sender) sendFile(fd uintptr) bool {
 			s.err = err
 			return true
 		case n == 0:
-			s.err = errShort
+			s.err = errShortFile
 			return true
 		default:
 			s.sent(n)
-			s.left -= int64(n)
+			s.remaining -= int64(n)
 		}
 	}
 	return true

@@ -1,17 +1,15 @@
-// Package server carries Kafka's frames between clients and a handler: listeners, framing, ordered
-// responses, limits.
+// Package server moves Kafka protocol frames between clients and a handler. It provides listeners, framing, response
+// ordering and resource limits.
 //
-// Its main type is Server. It knows that a request is four bytes of length and so many bytes, and
-// that the answers of a connection leave in the order of its requests; it does not know what they
-// mean. The invariants:
+// The main type is Server. It treats requests as opaque length-prefixed frames and sends each connection's responses
+// in request order. Invariants:
 //
-//   - Start runs on the connection's reader, in the order of the requests. Every Finish that a
-//     Start returned runs exactly once, in the same order, also when the connection is gone by
-//     then: what it holds it can let go there.
-//   - Every Pin of a response is released exactly once, sent or not.
-//   - Memory for requests is claimed from one budget before it is allocated, and allocated as the
-//     bytes arrive. An idle connection holds no buffer.
-//   - What one connection does wrong, or what panics for it, ends that connection and nothing else.
+//   - Start runs on the connection's reader, in request order. Every Finish that Start returns runs exactly once, in
+//     the same order, even if the connection has closed, so it can release its resources.
+//   - Every Pin of a response is released exactly once, whether or not the response is sent.
+//   - Request memory is claimed from a shared budget before it is allocated, and is allocated as the bytes arrive.
+//     An idle connection holds no buffer.
+//   - A misbehaving client or a handler panic closes only that connection.
 package server
 
 import (
@@ -29,32 +27,32 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Handler begins requests.
+// Handler handles requests.
 type Handler interface {
-	// Start does the ordered part of a request. The frame is the request without its length; a
-	// handler that needs its bytes after Start returned retains it. A nil Finish is a request
-	// without a response. An error ends the connection once everything before it is answered.
+	// Start performs the part of a request that must run in order. f is the request without its length prefix; the
+	// handler must retain f to use it after Start returns. A nil Finish means there is no response. An error closes
+	// the connection after all earlier responses are sent.
 	Start(c *Conn, f *protocol.Frame) (Finish, error)
 }
 
-// Finish does the part of a request that may wait, and encodes response header and body. Nothing
-// encoded means no response. The context ends with the connection.
+// Finish performs the part of a request that may block, and encodes the response header and body. If it encodes
+// nothing, no response is sent. ctx is canceled when the connection closes.
 type Finish func(ctx context.Context, out *protocol.Encoder) After
 
-// After is what happens to the connection once the response was sent.
+// After specifies what happens to the connection after the response is sent.
 type After struct {
-	Close      bool      // end it
-	PauseUntil time.Time // start no request before: a quota was exceeded
+	Close      bool      // close the connection
+	PauseUntil time.Time // quota throttling: start no request before this time
 }
 
-// Listener is one address to accept connections at.
+// Listener is an address on which to accept connections.
 type Listener struct {
 	Name           string // "PLAINTEXT", as in listeners=PLAINTEXT://...
 	Addr           string // host:port; an empty host is all interfaces, port 0 any free one
-	MaxConnections int    // listener.name.<name>.max.connections; 0 is no limit of its own
+	MaxConnections int    // listener.name.<name>.max.connections; 0 means no per-listener limit
 }
 
-// Options is all a server needs.
+// Options configures a Server.
 type Options struct {
 	// Bind reserves a listener's address until Server.Open. If it is nil, Listen is used instead, and
 	// connections are queued from the start.
@@ -66,34 +64,33 @@ type Options struct {
 	Metrics   *metrics.Server
 	Log       *slog.Logger
 
-	// Socket buffers in bytes, socket.send.buffer.bytes and socket.receive.buffer.bytes; 0 or less
-	// leaves them to the system, which sizes them by need.
+	// Socket buffer sizes in bytes (socket.send.buffer.bytes and socket.receive.buffer.bytes). With 0 or less, the
+	// OS tunes them automatically.
 	SendBuffer, ReceiveBuffer int
 }
 
-// Limits bound what connections may take. A zero field means the default.
+// Limits bounds the resources that connections may use. A zero field means the default.
 type Limits struct {
 	MaxConnections      int                // max.connections; default unlimited
 	MaxConnectionsPerIP int                // max.connections.per.ip; default unlimited
 	PerIP               map[netip.Addr]int // max.connections.per.ip.overrides
 	MaxRequestBytes     int32              // socket.request.max.bytes; default 100 MiB
-	// queued.max.request.bytes, of all connections together; default 256 MiB
+	// queued.max.request.bytes, across all connections; default 256 MiB
 	MaxInFlightBytes int64
-	// requests of a connection that are started and not answered; default 64
+	// pending requests per connection; default 64
 	MaxQueued int
-	// connections.max.idle.ms; default 10 minutes, negative is never
+	// connections.max.idle.ms; default 10 minutes, negative disables it
 	IdleTimeout time.Duration
-	// for a request to arrive, and longer while it comes at MinRate; default 25 s
+	// time to receive a request, extended while it arrives at MinRate; default 25 s
 	ReadTimeout time.Duration
-	// for a response to be taken, and longer while it goes at MinRate; default 50 s
+	// time to send a response, extended while it is read at MinRate; default 50 s
 	StallTimeout time.Duration
-	// for started requests to finish when the server stops; default 5 s
+	// time for started requests to finish at shutdown; default 5 s
 	ShutdownTimeout time.Duration
 }
 
-// MinRate is the slowest transfer, in bytes a second, that may take longer than its timeout. A few
-// trickling bytes must not hold a buffer or a segment for ever; a real line is a hundred times
-// faster.
+// MinRate is the minimum rate, in bytes per second, at which a transfer may outlast its timeout. It keeps a
+// trickling client from holding a buffer or segment forever. Real links are a hundred times faster.
 const MinRate = 4 << 10
 
 func (l Limits) withDefaults() Limits {
@@ -122,16 +119,16 @@ type Server struct {
 	budget    budget
 	clock     clock
 
-	base     context.Context // of every connection; ends when the time to finish is up
+	base     context.Context // parent of all connection contexts; canceled after draining
 	stopAll  context.CancelFunc
 	draining atomic.Bool
 	stopping chan struct{} // closed when draining begins
 	nextID   atomic.Uint64
 
 	mu      sync.Mutex
-	conns   map[*Conn]struct{} // nil once Run let no more in
-	perIP   map[netip.Addr]int // connections of each address, when there is a limit
-	changed chan struct{}      // closed and replaced when a connection ends
+	conns   map[*Conn]struct{} // nil once draining has finished
+	perIP   map[netip.Addr]int // open connections by address
+	changed chan struct{}      // closed and replaced when a connection closes
 }
 
 // listener is a bound Listener.
@@ -196,10 +193,10 @@ func (s *Server) Open() error {
 	return nil
 }
 
-// Handle says who answers requests, where Options.Handler didn't: before Run.
+// Handle sets the handler if Options.Handler was nil. It must be called before Run.
 func (s *Server) Handle(h Handler) { s.opt.Handler = h }
 
-// Addr returns the address a listener is bound to, or nil for a name it doesn't have.
+// Addr returns the address that the named listener is bound to, or nil if there is no such listener.
 func (s *Server) Addr(name string) net.Addr {
 	for _, l := range s.listeners {
 		if l.Name == name {
@@ -209,7 +206,7 @@ func (s *Server) Addr(name string) net.Addr {
 	return nil
 }
 
-// Close gives the ports back. Run does it by itself: it is for a server that was never run.
+// Close releases the ports of a server that was never run. Run releases them itself.
 func (s *Server) Close() {
 	for _, l := range s.listeners {
 		if l.net != nil {
@@ -221,9 +218,8 @@ func (s *Server) Close() {
 	s.stopAll()
 }
 
-// Run serves until the context ends or a listener fails. It then accepts and reads nothing more,
-// lets started requests finish for ShutdownTimeout, and returns when the last connection is closed:
-// nil if the context ended.
+// Run serves until ctx ends or a listener fails. It then stops accepting and reading, gives started requests
+// ShutdownTimeout to finish, and returns after the last connection has closed. It returns nil if ctx ended.
 func (s *Server) Run(ctx context.Context) error {
 	accepting, stop := context.WithCancel(ctx)
 	defer stop()
@@ -248,30 +244,29 @@ func (s *Server) Run(ctx context.Context) error {
 	return err
 }
 
-// drain asks every connection to stop reading and waits for them to end, in the end by closing
-// them.
+// drain stops all readers and waits for the connections to finish, closing them after ShutdownTimeout.
 func (s *Server) drain() {
 	s.draining.Store(true)
 	close(s.stopping)
 	timeout := time.NewTimer(s.limits.ShutdownTimeout)
 	defer timeout.Stop()
-	s.each((*Conn).stopReading)
+	s.forEachConn((*Conn).stopReading)
 	for {
 		s.mu.Lock()
-		left, changed := len(s.conns), s.changed
-		if left == 0 {
+		remaining, changed := len(s.conns), s.changed
+		if remaining == 0 {
 			s.conns = nil
 		}
 		s.mu.Unlock()
-		if left == 0 {
+		if remaining == 0 {
 			return
 		}
 		select {
 		case <-changed:
 		case <-timeout.C:
-			s.opt.Log.Warn("closing connections whose requests didn't finish in time",
-				"connections", left, "timeout", s.limits.ShutdownTimeout)
-			s.each(func(c *Conn) { c.close(metrics.ClosedShutdown, nil) })
+			s.opt.Log.Warn("shutdown timeout; closing connections with unfinished requests",
+				"connections", remaining, "timeout", s.limits.ShutdownTimeout)
+			s.forEachConn(func(c *Conn) { c.close(metrics.ClosedShutdown, nil) })
 		}
 	}
 }
@@ -280,7 +275,7 @@ func (s *Server) drain() {
 // request nor sent a response for at least age. It returns their number and does not block.
 func (s *Server) CloseBlocked(age time.Duration) (n int) {
 	now := int64(time.Since(s.clock.origin))
-	s.each(func(c *Conn) {
+	s.forEachConn(func(c *Conn) {
 		if c.pending.Load() == 0 || time.Duration(now-c.active.Load()) < age || c.ctx.Err() != nil {
 			return
 		}
@@ -291,8 +286,8 @@ func (s *Server) CloseBlocked(age time.Duration) (n int) {
 	return n
 }
 
-// each calls f for every open connection, without the lock.
-func (s *Server) each(f func(*Conn)) {
+// forEachConn calls f for every open connection, without holding s.mu.
+func (s *Server) forEachConn(f func(*Conn)) {
 	s.mu.Lock()
 	conns := make([]*Conn, 0, len(s.conns))
 	for c := range s.conns {
@@ -304,12 +299,11 @@ func (s *Server) each(f func(*Conn)) {
 	}
 }
 
-// errStopped is why a server that ends takes no connection.
-var errStopped = errors.New("the server stops")
+// errStopped rejects new connections during shutdown.
+var errStopped = errors.New("server is shutting down")
 
-// ServeConn serves one connection that was made elsewhere, an in-process one for example, and
-// returns when it ended. The name must be one of the listeners'; the limits on connections don't
-// apply.
+// ServeConn serves an existing connection, such as an in-process one, until it closes. name must be the name of a
+// listener. Connection limits do not apply.
 func (s *Server) ServeConn(name string, nc net.Conn) error {
 	for _, l := range s.listeners {
 		if l.Name == name {
@@ -325,7 +319,7 @@ func (s *Server) ServeConn(name string, nc net.Conn) error {
 	panic("BUG: no listener is named " + name)
 }
 
-// add makes a connection known, so that it is swept and drained.
+// add registers a connection for sweeping and draining.
 func (s *Server) add(l *listener, nc net.Conn) (*Conn, error) {
 	c := newConn(s, l, nc)
 	s.mu.Lock()
@@ -340,7 +334,7 @@ func (s *Server) add(l *listener, nc net.Conn) (*Conn, error) {
 	return c, nil
 }
 
-// remove forgets a connection that ended.
+// remove unregisters a closed connection.
 func (s *Server) remove(c *Conn) {
 	c.listener.stats.Open.Add(-1)
 	s.mu.Lock()

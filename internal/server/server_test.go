@@ -18,18 +18,18 @@ import (
 
 const plaintext = "PLAINTEXT"
 
-// handler makes a function a server.Handler.
+// handler adapts a function to server.Handler.
 type handler func(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 
 func (h handler) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error) { return h(c, f) }
 
-// echo answers every request with its own bytes, without waiting.
+// echo responds to every request with its own bytes, without blocking.
 func echo(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	c.NoWait()
 	return echoLater(c, f)
 }
 
-// echoLater does so on the writer.
+// echoLater is like echo, but responds on the writer goroutine.
 func echoLater(_ *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	f.Retain()
 	return func(_ context.Context, out *protocol.Encoder) server.After {
@@ -43,10 +43,10 @@ func echoLater(_ *server.Conn, f *protocol.Frame) (server.Finish, error) {
 type fixture struct {
 	*server.Server
 	stats *metrics.Server
-	stop  func() // ends it and waits; more than once is fine
+	stop  func() // stops the server and waits; idempotent
 }
 
-// run serves with the options completed, until the test ends.
+// run starts a server with defaults for unset options and stops it when the test ends.
 func run(t testing.TB, opt server.Options) *fixture {
 	t.Helper()
 	if opt.Listen == nil {
@@ -89,12 +89,12 @@ func (f *fixture) dial(t testing.TB) net.Conn {
 	return nc
 }
 
-// closed returns how many connections ended for a reason.
-func (f *fixture) closed(why metrics.Close) uint64 {
-	return f.stats.Listener(plaintext).ClosedCount(why)
+// closed returns the number of connections closed for reason.
+func (f *fixture) closed(reason metrics.CloseReason) uint64 {
+	return f.stats.Listener(plaintext).ClosedCount(reason)
 }
 
-// request is n bytes, at least the eight of a header, that differ from those of other seeds.
+// request returns n bytes derived from seed. A valid request needs at least eight.
 func request(seed, n int) []byte {
 	b := make([]byte, n)
 	for i := range b {
@@ -103,7 +103,7 @@ func request(seed, n int) []byte {
 	return b
 }
 
-// framed puts the length before a message.
+// framed adds the length prefix to a message.
 func framed(message []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(message))), message...)
 }
@@ -140,8 +140,8 @@ func expect(t testing.TB, nc net.Conn, want []byte) {
 
 func brief(b []byte) string { return fmt.Sprintf("%d bytes %x...", len(b), b[:min(len(b), 16)]) }
 
-// expectEnd checks that the server closed the connection without another byte.
-func expectEnd(t testing.TB, nc net.Conn) {
+// expectClosed checks that the server closed the connection without sending more data.
+func expectClosed(t testing.TB, nc net.Conn) {
 	t.Helper()
 	b, err := io.ReadAll(nc)
 	if len(b) > 0 {
@@ -175,26 +175,26 @@ func (p *pipes) Accept() (net.Conn, error) {
 func (p *pipes) Close() error   { p.once.Do(func() { close(p.done) }); return nil }
 func (p *pipes) Addr() net.Addr { return &net.UnixAddr{Name: "pipe", Net: "pipe"} }
 
-// dial hands the server one end, wrapped if asked, and returns the other.
+// dial passes one end of a pipe to the server, wrapped if wrap is set, and returns the other.
 func (p *pipes) dial(t testing.TB, wrap func(net.Conn) net.Conn) net.Conn {
 	t.Helper()
-	ours, theirs := net.Pipe()
-	t.Cleanup(func() { ours.Close() })
+	clientEnd, serverEnd := net.Pipe()
+	t.Cleanup(func() { clientEnd.Close() })
 	if wrap != nil {
-		theirs = wrap(theirs)
+		serverEnd = wrap(serverEnd)
 	}
-	p.accept <- theirs
-	return ours
+	p.accept <- serverEnd
+	return clientEnd
 }
 
-// watched tells when the server closed its end.
-type watched struct {
+// closeWatcher signals when the server closes its end.
+type closeWatcher struct {
 	net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (w *watched) Close() error {
+func (w *closeWatcher) Close() error {
 	w.once.Do(func() { close(w.closed) })
 	return w.Conn.Close()
 }

@@ -1,14 +1,14 @@
 package server
 
-// Stats is what metrics tell of all connections together.
+// Stats holds metrics aggregated over all connections.
 type Stats struct {
-	Pending       int   // requests that were read and aren't answered yet
-	Queued        int   // of these, those that wait for the answer of an earlier one
-	MemoryLimit   int64 // bytes that requests in flight may take
-	MemoryWaiting int   // connections that wait for their part of it
+	Pending       int   // requests read but not yet responded to
+	Queued        int   // pending requests queued behind an earlier response
+	MemoryLimit   int64 // budget for in-flight requests, in bytes
+	MemoryWaiting int   // connections waiting for that budget
 }
 
-// Stats sums up the connections. No request counts for it: it looks at each connection.
+// Stats scans all connections, so that the request path needs no shared counters.
 func (s *Server) Stats() Stats {
 	out := Stats{MemoryLimit: s.budget.limit, MemoryWaiting: int(s.budget.waiting.Load())}
 	s.mu.Lock()
@@ -20,7 +20,7 @@ func (s *Server) Stats() Stats {
 	return out
 }
 
-// queued is how many requests wait behind the one that the writer is at.
+// queued returns the number of requests waiting for the writer.
 func (c *Conn) queued() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()

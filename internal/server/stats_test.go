@@ -9,8 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// TestStats has three requests on a connection, of which the first one's answer waits: the others
-// are pending too, and behind it.
+// TestStats sends three requests on one connection and blocks the first response, so the other two are pending and
+// queued behind it.
 func TestStats(t *testing.T) {
 	started, finishing, release := make(chan int, 3), make(chan int, 3), make(chan struct{})
 	n := 0
@@ -37,9 +37,9 @@ func TestStats(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	<-finishing // the first one is answered now
+	<-finishing // the first Finish is running
 	for range 3 {
-		<-started // the third one's start begins after the second one was queued
+		<-started // the third Start runs after the second request was queued
 	}
 	got := f.Stats()
 	if got.Pending != 3 || got.Queued < 1 || got.Queued > 2 {

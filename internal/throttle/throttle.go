@@ -1,8 +1,8 @@
-// Package throttle bounds how many bytes a second some work takes: that of followers that catch up, or
-// of moves between log dirs.
+// Package throttle limits the byte rate of background work, such as follower catch-up and moves between log
+// directories.
 //
-// Its main type is Rate. The invariant: what was taken is paid for with time before more is taken, so a
-// rate holds on average, however large the pieces are.
+// The main type is Rate. Recorded bytes are repaid with a delay before more work proceeds, so the limit holds on
+// average regardless of chunk size.
 package throttle
 
 import (
@@ -11,61 +11,60 @@ import (
 	"time"
 )
 
-// Unbounded is the rate that bounds nothing: Kafka's default.
+// Unbounded disables the limit. It is Kafka's default.
 const Unbounded = math.MaxInt64
 
-// longestRest bounds a rest, so that a higher rate is soon noticed.
-const longestRest = time.Second
+// maxDelay caps a single delay, so that a raised limit takes effect quickly.
+const maxDelay = time.Second
 
-// window is for how long bytes count that didn't wait. Kafka measures its rates over about as much.
-const window = 10 * time.Second
+// exemptWindow caps the debt from exempt traffic. It is roughly Kafka's quota window.
+const exemptWindow = 10 * time.Second
 
-// Rate bounds bytes a second. The zero value bounds nothing.
+// Rate is a limit in bytes per second. The zero value is unlimited.
 type Rate struct {
-	mu      sync.Mutex
-	bounded bool
-	bytes   float64   // a second
-	paid    time.Time // when all that was taken is paid for
+	mu        sync.Mutex
+	bounded   bool
+	bytes     float64   // per second
+	debtUntil time.Time // when the recorded bytes are paid off
 }
 
-// Set changes the rate. What was taken before is forgotten if it is another one.
+// Set sets the limit. Changing it clears the accumulated debt.
 func (r *Rate) Set(bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.bounded != (bytes != Unbounded) || r.bytes != float64(bytes) {
-		r.bounded, r.bytes, r.paid = bytes != Unbounded, float64(bytes), time.Time{}
+		r.bounded, r.bytes, r.debtUntil = bytes != Unbounded, float64(bytes), time.Time{}
 	}
 }
 
-// Take notes that bytes were taken.
-func (r *Rate) Take(bytes int) { r.owe(bytes, math.MaxInt64/2) }
+// Record charges bytes to the limit.
+func (r *Rate) Record(bytes int) { r.addDebt(bytes, math.MaxInt64/2) }
 
-// Pass notes that bytes were taken by somebody who never rests. However many they are, they hold up others for ten
-// seconds at most.
-func (r *Rate) Pass(bytes int) { r.owe(bytes, window) }
+// RecordExempt charges bytes from a caller that is never delayed. They delay other callers by at most exemptWindow.
+func (r *Rate) RecordExempt(bytes int) { r.addDebt(bytes, exemptWindow) }
 
-// owe adds the time that bytes take to the debt, as far as that stays below most.
-func (r *Rate) owe(bytes int, most time.Duration) {
+// addDebt adds the time that bytes take at the current rate to the debt, up to maxDebt.
+func (r *Rate) addDebt(bytes int, maxDebt time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.bounded || r.bytes == 0 {
 		return
 	}
 	now := time.Now()
-	debt := max(r.paid.Sub(now), 0)
-	seconds := min(float64(bytes)/r.bytes, max(most-debt, 0).Seconds())
-	r.paid = now.Add(debt + time.Duration(seconds*float64(time.Second)))
+	debt := max(r.debtUntil.Sub(now), 0)
+	seconds := min(float64(bytes)/r.bytes, max(maxDebt-debt, 0).Seconds())
+	r.debtUntil = now.Add(debt + time.Duration(seconds*float64(time.Second)))
 }
 
-// Rest returns how long to wait before it is asked again; 0: more may be taken now.
-func (r *Rate) Rest() time.Duration {
+// Delay returns how long to wait before calling Delay again, or 0 if work may proceed.
+func (r *Rate) Delay() time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
 	case !r.bounded:
 		return 0
 	case r.bytes == 0:
-		return longestRest
+		return maxDelay
 	}
-	return min(max(time.Until(r.paid), 0), longestRest)
+	return min(max(time.Until(r.debtUntil), 0), maxDelay)
 }

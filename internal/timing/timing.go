@@ -1,22 +1,22 @@
-// Package timing has what a node looks at regularly looked at in the same moments. An idle node spends its
-// time on waking up, and hardly more of it when several goroutines have something to do then.
+// Package timing aligns periodic timers so that an idle node wakes up less often. Wakeups dominate an idle node's
+// CPU time, and one wakeup can serve several goroutines.
 package timing
 
 import "time"
 
-// longest is an interval from which on waking up costs nothing. The nodes of a cluster needn't do their
-// long work at the same time.
-const longest = time.Minute
+// maxAlignedInterval is the interval from which timers are not aligned. Such wakeups are too rare to matter, and
+// nodes should not run their heavy periodic work simultaneously.
+const maxAlignedInterval = time.Minute
 
-// In is for how long to wait for what is done once in an interval: until the next whole multiple of it on
-// the clock, which is an eighth of the interval away at least, and nine eighths at most.
-func In(interval time.Duration) time.Duration {
-	if interval >= longest {
+// UntilNextTick returns the delay until the next wall-clock multiple of interval. The result is between 1/8 and 9/8
+// of the interval.
+func UntilNextTick(interval time.Duration) time.Duration {
+	if interval >= maxAlignedInterval {
 		return interval
 	}
 	now := time.Now()
 	d := interval - now.Sub(now.Truncate(interval))
-	if d < interval/8 { // it was woken early, by a clock that is being set
+	if d < interval/8 { // the timer fired early because the clock was adjusted
 		d += interval
 	}
 	return d

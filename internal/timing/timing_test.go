@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// TestWhatIsRegularHappensTogether, whenever it began.
-func TestWhatIsRegularHappensTogether(t *testing.T) {
+// TestTimersAlign checks that periodic timers fire together regardless of when they started.
+func TestTimersAlign(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var moments [3][]time.Time
 		for i := range moments {
 			time.Sleep(170 * time.Millisecond)
 			go func() {
 				for range 5 {
-					time.Sleep(In(time.Second))
+					time.Sleep(UntilNextTick(time.Second))
 					moments[i] = append(moments[i], time.Now())
 				}
 			}()
@@ -30,7 +30,7 @@ func TestWhatIsRegularHappensTogether(t *testing.T) {
 	})
 }
 
-func TestIn(t *testing.T) {
+func TestUntilNextTick(t *testing.T) {
 	for _, c := range []struct{ after, interval, want time.Duration }{
 		{0, time.Second, time.Second},
 		{300 * time.Millisecond, time.Second, 700 * time.Millisecond},
@@ -40,7 +40,7 @@ func TestIn(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			time.Sleep(c.after)
-			if got := In(c.interval); got != c.want {
+			if got := UntilNextTick(c.interval); got != c.want {
 				t.Errorf("%v after the minute, %v is %v, want %v", c.after, c.interval, got, c.want)
 			}
 		})

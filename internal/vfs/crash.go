@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Policy says which of the operations that no Sync or SyncDir covers are found on disk after a
-// power cut. Those that are covered are always found.
+// Policy determines which unsynced operations survive a simulated power failure. Operations covered by Sync or
+// SyncDir always survive.
 type Policy uint8
 
 const (
@@ -14,26 +14,24 @@ const (
 	Synced Policy = iota
 	// Written keeps all of them.
 	Written
-	// Prefix keeps the first k in the order they were made, k being the seed modulo (their number +
-	// 1).
+	// Prefix keeps the first k in order, where k is the seed modulo their number plus one.
 	Prefix
-	// Reordered keeps a random set of the writes, of all files alike, and of each directory a
-	// random prefix of its changes. Writes after a truncation of the same file that was not kept
-	// are not kept either.
+	// Reordered keeps a random subset of the writes across all files, and a random prefix of each directory's
+	// changes. If a truncation is lost, later writes to that file are lost too.
 	Reordered
-	// Torn512 keeps random sectors of 512 bytes of each write. A file is as long as its last kept
-	// sector says, or as its last write.
+	// Torn512 keeps random 512-byte sectors of each write. A file's size is the end of either its last surviving
+	// sector or its last write.
 	Torn512
 	// Torn4K is Torn512 with sectors of 4 KiB.
 	Torn4K
-	// ZeroTail keeps every length, but from a random moment on not the bytes: what was added then
-	// reads as zeros, and what was overwritten is as before.
+	// ZeroTail keeps all size changes but loses the data written after a random point: appended bytes read as zeros,
+	// and overwritten bytes keep their old contents.
 	ZeroTail
 
 	policies = iota
 )
 
-// Policies lists all of them.
+// Policies returns all crash policies.
 func Policies() []Policy {
 	all := make([]Policy, policies)
 	for i := range all {
@@ -49,33 +47,31 @@ func (p Policy) String() string {
 	}[p]
 }
 
-// Crash returns the file system as it may be found after a power cut at this moment. It has the
-// same capacity and can itself be crashed. m is unharmed; files open on it are not open on the
-// copy.
+// Crash returns a copy of the file system as it might be after a power failure now. The copy has the same capacity,
+// has no open files, and can itself be crashed. m is not modified.
 func (m *Mem) Crash(p Policy, seed uint64) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.crashLocked(len(m.history.entries), p, seed)
 }
 
-// CrashAt is Crash at an earlier moment: after the first op operations, 0 <= op <= Ops(). Going
-// forwards through all operations is cheap.
+// CrashAt is like Crash, but after the first op operations, where 0 <= op <= Ops(). Calling it with increasing op is
+// cheap.
 func (m *Mem) CrashAt(op int, p Policy, seed uint64) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.crashLocked(op, p, seed)
 }
 
-// Ops is the number of operations so far that a crash can come between: changes of files and
-// directories, and syncs.
+// Ops returns the number of recorded operations: file and directory changes, and syncs.
 func (m *Mem) Ops() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.history.entries)
 }
 
-// Unsynced is the number of changes among the first op operations that were not synced then: with
-// policy Prefix the seeds 0 to Unsynced(op) give every prefix once.
+// Unsynced returns the number of changes that were unsynced after the first op operations. With the Prefix policy,
+// the seeds 0 to Unsynced(op) produce each prefix once.
 func (m *Mem) Unsynced(op int) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -84,7 +80,7 @@ func (m *Mem) Unsynced(op int) int {
 
 func (m *Mem) crashLocked(op int, p Policy, seed uint64) *Mem {
 	if !m.record {
-		panic("BUG: crash of a file system that doesn't record; use NewMem")
+		panic("BUG: cannot crash a file system without history; use NewMem")
 	}
 	at := m.history.upTo(op)
 	d := at.copy()
@@ -111,12 +107,12 @@ func (m *Mem) logWriteLocked(n *node, b []byte, off int64) {
 	}
 }
 
-// history is every operation since the file system was made.
+// history records every operation since the file system was created.
 type history struct {
 	base    *disk // before the first entry
 	entries []entry
 
-	disk *disk // after the first done entries; nil when nobody asked yet
+	disk *disk // state after the first done entries; nil until first needed
 	done int
 }
 
@@ -125,7 +121,7 @@ func (h *history) upTo(op int) *disk {
 		h.disk, h.done = h.base.copy(), 0
 	}
 	for ; h.done < op; h.done++ {
-		h.disk.do(h.entries[h.done])
+		h.disk.record(h.entries[h.done])
 	}
 	return h.disk
 }
@@ -144,12 +140,12 @@ const (
 	opSyncAll
 )
 
-// entry is one operation. Files and directories go by number, so that it means something whatever
-// came before it.
+// entry is one recorded operation. It refers to files and directories by ID, so it stays meaningful if earlier
+// operations are lost.
 type entry struct {
 	kind   entryKind
 	isDir  bool
-	id     int64 // the file or directory that is written or gets a name
+	id     int64 // the file or directory that is written or linked
 	dir    int64 // the directory that changes
 	name   string
 	toDir  int64 // opRename
@@ -159,9 +155,9 @@ type entry struct {
 	at     time.Time
 }
 
-func (e *entry) ofFile() bool { return e.kind == opWrite || e.kind == opTruncate }
+func (e *entry) isFileOp() bool { return e.kind == opWrite || e.kind == opTruncate }
 
-// choose returns what policy p leaves of the pending operations.
+// choose returns the pending operations that survive under policy p.
 func choose(p Policy, pending []entry, rnd *rand.Rand, seed uint64) []entry {
 	switch p {
 	case Synced:
@@ -187,43 +183,42 @@ func choose(p Policy, pending []entry, rnd *rand.Rand, seed uint64) []entry {
 	panic("BUG: unknown crash policy " + p.String())
 }
 
-// reorder keeps of each directory a random prefix of its changes, and of each write what part
-// gives.
-func reorder(pending []entry, rnd *rand.Rand, part func(entry) []entry) []entry {
-	left := map[int64]int{} // changes of a directory that are still kept
+// reorder keeps a random prefix of each directory's changes, and the parts of each write that filter returns.
+func reorder(pending []entry, rnd *rand.Rand, filter func(entry) []entry) []entry {
+	remaining := map[int64]int{} // per directory, the changes still to keep
 	for _, e := range pending {
-		if !e.ofFile() {
-			left[e.dir]++
+		if !e.isFileOp() {
+			remaining[e.dir]++
 		}
 	}
-	// in the order of pending, not of the map: a seed must give the same result every time
+	// Iterate over pending rather than the map, so that a seed is reproducible.
 	for _, e := range pending {
-		if n, ok := left[e.dir]; ok && n > 0 && !e.ofFile() {
-			left[e.dir] = -rnd.IntN(n + 1)
+		if n, ok := remaining[e.dir]; ok && n > 0 && !e.isFileOp() {
+			remaining[e.dir] = -rnd.IntN(n + 1)
 		}
 	}
-	cut := map[int64]bool{} // files whose truncation was lost
+	lostTruncate := map[int64]bool{} // files whose truncation was lost
 	var kept []entry
 	for _, e := range pending {
 		switch {
-		case !e.ofFile():
-			if left[e.dir] < 0 {
-				left[e.dir]++
+		case !e.isFileOp():
+			if remaining[e.dir] < 0 {
+				remaining[e.dir]++
 				kept = append(kept, e)
 			}
-		case cut[e.id]:
+		case lostTruncate[e.id]:
 		case e.kind == opTruncate:
-			if cut[e.id] = rnd.IntN(2) == 0; !cut[e.id] {
+			if lostTruncate[e.id] = rnd.IntN(2) == 0; !lostTruncate[e.id] {
 				kept = append(kept, e)
 			}
 		default:
-			kept = append(kept, part(e)...)
+			kept = append(kept, filter(e)...)
 		}
 	}
 	return kept
 }
 
-// tear cuts writes into sectors and keeps each with a chance that is drawn once a crash.
+// tear splits writes into sectors and keeps each with a probability chosen once per crash.
 func tear(sector int64, rnd *rand.Rand) func(entry) []entry {
 	chance := []float64{0.1, 0.5, 0.9, 0.98}[rnd.IntN(4)]
 	return func(e entry) (kept []entry) {
@@ -238,14 +233,14 @@ func tear(sector int64, rnd *rand.Rand) func(entry) []entry {
 			from = to
 		}
 		if rnd.IntN(2) == 0 {
-			e.off, e.data = end, nil // the length alone
+			e.off, e.data = end, nil // only the size change
 			kept = append(kept, e)
 		}
 		return kept
 	}
 }
 
-// zeroTail keeps everything up to a random moment, and the lengths of what was written later.
+// zeroTail keeps all operations up to a random point, and only the size changes of later writes.
 func zeroTail(pending []entry, rnd *rand.Rand) []entry {
 	from := rnd.IntN(len(pending) + 1)
 	kept := append([]entry(nil), pending[:from]...)

@@ -15,8 +15,7 @@ func exists(fsys FS, name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// TestCrashNeedsBothSyncs: contents survive by Sync, names by SyncDir, and neither does the other's
-// work.
+// TestCrashNeedsBothSyncs checks that Sync makes only contents durable, and SyncDir only directory entries.
 func TestCrashNeedsBothSyncs(t *testing.T) {
 	for _, syncFile := range []bool{false, true} {
 		for _, syncDir := range []bool{false, true} {
@@ -60,8 +59,8 @@ func TestCrashRenameAndRemoveNeedSyncDir(t *testing.T) {
 	}
 }
 
-// TestWriteAtomicAtEveryCrashPoint: whatever a power cut leaves, the file holds the old bytes or
-// the new, and the new once WriteAtomic returned.
+// TestWriteAtomicAtEveryCrashPoint checks that after any power failure the file holds the old or the new contents,
+// and the new once WriteAtomic has returned.
 func TestWriteAtomicAtEveryCrashPoint(t *testing.T) {
 	m := NewMem()
 	v := func(i int) string { return strings.Repeat(fmt.Sprint(i), 3000) }
@@ -93,7 +92,7 @@ func TestWriteAtomicAtEveryCrashPoint(t *testing.T) {
 	t.Logf("%d states", states)
 }
 
-// unsyncedTail is a file of which the first 1,000 bytes are durable and 20,000 more are not.
+// unsyncedTail creates a file with 1,000 durable bytes followed by 20,000 unsynced ones.
 func unsyncedTail(t *testing.T) *Mem {
 	m := NewMem()
 	f := write(t, m, "/log", strings.Repeat("a", 1000))
@@ -106,8 +105,8 @@ func unsyncedTail(t *testing.T) *Mem {
 	return m
 }
 
-// TestCrashPoliciesReachTheirStates: each policy leaves the synced bytes alone and produces the
-// damage it is for.
+// TestCrashPoliciesReachTheirStates checks that each policy preserves synced bytes and produces its intended kind of
+// corruption.
 func TestCrashPoliciesReachTheirStates(t *testing.T) {
 	m := unsyncedTail(t)
 	if n := m.Unsynced(m.Ops()); n != 20 {
@@ -174,8 +173,7 @@ func TestCrashIsRepeatable(t *testing.T) {
 	}
 }
 
-// TestCrashTwice: the copy is a file system of its own, which crashes again and leaves the first
-// alone.
+// TestCrashTwice checks that a crashed copy is independent of the original and can be crashed again.
 func TestCrashTwice(t *testing.T) {
 	m := unsyncedTail(t)
 	before := dump(t, m, "/")
@@ -247,8 +245,8 @@ func TestFaultPartialWrite(t *testing.T) {
 	}
 }
 
-// TestFailedSyncForgetsTheBytes: a second Sync succeeds and has made nothing durable.
-func TestFailedSyncForgetsTheBytes(t *testing.T) {
+// TestFailedSyncLosesData checks that a Sync after a failed one succeeds without making the lost data durable.
+func TestFailedSyncLosesData(t *testing.T) {
 	m := NewMem()
 	failures := 1
 	fsys := NewFault(m, func(op Op) error {

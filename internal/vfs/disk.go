@@ -7,12 +7,11 @@ import (
 
 const rootID = 1
 
-// disk is what a Mem would find after a power cut: the contents that are durable, and in pending
-// the changes made since, in order, that nothing has made durable yet.
+// disk models the durable state of a Mem. pending holds the unsynced changes, in order.
 type disk struct {
 	files   map[int64]*diskFile
 	dirs    map[int64]map[string]int64
-	parents map[int64]place // where a file or directory has its one name
+	parents map[int64]location // the single directory entry of each file or directory
 	pending []entry
 }
 
@@ -21,7 +20,7 @@ type diskFile struct {
 	mod  time.Time
 }
 
-type place struct {
+type location struct {
 	dir  int64
 	name string
 }
@@ -30,7 +29,7 @@ func newDisk() *disk {
 	return &disk{
 		files:   map[int64]*diskFile{},
 		dirs:    map[int64]map[string]int64{rootID: {}},
-		parents: map[int64]place{},
+		parents: map[int64]location{},
 	}
 }
 
@@ -47,37 +46,37 @@ func (d *disk) copy() *disk {
 	return c
 }
 
-// do takes in the next operation of the history.
-func (d *disk) do(e entry) {
+// record processes the next operation of the history.
+func (d *disk) record(e entry) {
 	switch e.kind {
 	case opSync:
-		d.settle(func(p *entry) bool { return p.ofFile() && p.id == e.id }, true)
+		d.resolvePending(func(p *entry) bool { return p.isFileOp() && p.id == e.id }, true)
 	case opSyncFailed:
-		d.settle(func(p *entry) bool { return p.ofFile() && p.id == e.id }, false)
+		d.resolvePending(func(p *entry) bool { return p.isFileOp() && p.id == e.id }, false)
 	case opSyncAll:
-		d.settle(func(*entry) bool { return true }, true)
+		d.resolvePending(func(*entry) bool { return true }, true)
 	case opSyncDir:
-		d.settle(func(p *entry) bool {
-			return !p.ofFile() && (p.dir == e.dir || p.toDir == e.dir)
+		d.resolvePending(func(p *entry) bool {
+			return !p.isFileOp() && (p.dir == e.dir || p.toDir == e.dir)
 		}, true)
 	default:
 		d.pending = append(d.pending, e)
 	}
 }
 
-// settle takes the pending operations that match off the list, and applies them when keep is set.
-func (d *disk) settle(match func(*entry) bool, keep bool) {
-	left := d.pending[:0]
+// resolvePending removes the matching pending operations, and applies them if keep is set.
+func (d *disk) resolvePending(match func(*entry) bool, keep bool) {
+	remaining := d.pending[:0]
 	for i := range d.pending {
 		switch e := &d.pending[i]; {
 		case !match(e):
-			left = append(left, *e)
+			remaining = append(remaining, *e)
 		case keep:
 			d.apply(*e)
 		}
 	}
-	clear(d.pending[len(left):])
-	d.pending = left
+	clear(d.pending[len(remaining):])
+	d.pending = remaining
 }
 
 func (d *disk) apply(e entry) {
@@ -112,7 +111,7 @@ func (d *disk) file(id int64) *diskFile {
 	return f
 }
 
-// link gives a node its name, taking away the one it had and the node that had this one.
+// link creates a directory entry for a node, removing its previous entry and any existing entry with that name.
 func (d *disk) link(dir int64, name string, id int64, isDir bool) {
 	if old, ok := d.parents[id]; ok {
 		d.unlink(old.dir, old.name)
@@ -122,10 +121,10 @@ func (d *disk) link(dir int64, name string, id int64, isDir bool) {
 		d.dirs[id] = map[string]int64{}
 	}
 	if d.dirs[dir] == nil {
-		d.dirs[dir] = map[string]int64{} // a directory that has no name itself (yet)
+		d.dirs[dir] = map[string]int64{} // the directory itself is not linked, at least not yet
 	}
 	d.dirs[dir][name] = id
-	d.parents[id] = place{dir, name}
+	d.parents[id] = location{dir, name}
 }
 
 func (d *disk) unlink(dir int64, name string) {
@@ -135,12 +134,12 @@ func (d *disk) unlink(dir int64, name string) {
 	}
 }
 
-// mount makes a file system of the durable part.
+// mount returns a file system with the durable state.
 func (d *disk) mount() *Mem {
 	m := NewVolatile()
 	m.record = true
 	m.history.base = d.copy()
-	// Also what has no name any more keeps its number: a new file must not inherit its contents.
+	// Unlinked nodes keep their IDs, so that a new file cannot inherit their contents.
 	for id := range d.files {
 		m.lastID = max(m.lastID, id)
 	}
@@ -164,6 +163,6 @@ func (d *disk) fill(m *Mem, dir *node) {
 		}
 		f := d.file(id)
 		n.data, n.mod = *f.data.copy(), f.mod
-		m.used.Add(n.data.taken() * pageSize)
+		m.used.Add(n.data.allocated() * pageSize)
 	}
 }

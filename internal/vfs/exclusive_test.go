@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// TestNewNamesAreExclusive: CreateNew and Mkdir never take over what is there, a link to nothing
-// included.
+// TestNewNamesAreExclusive checks that CreateNew and Mkdir fail if the name exists, even as a dangling symlink.
 func TestNewNamesAreExclusive(t *testing.T) {
 	for name, fsys := range map[string]FS{"os": OS(), "mem": NewMem(), "fault": NewFault(NewMem(),
 		func(Op) error {
@@ -49,7 +48,7 @@ func TestNewNamesAreExclusive(t *testing.T) {
 	}
 }
 
-// TestOSLinks: a link to a directory is listed as one, and resolves to where it leads.
+// TestOSLinks checks that a symlink to a directory is listed as a directory and resolves to its target.
 func TestOSLinks(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	ok(t, err)

@@ -43,7 +43,7 @@ func (k OpKind) String() string {
 	}[k]
 }
 
-// Op is an operation about to be done.
+// Op describes an operation that is about to run.
 type Op struct {
 	Kind OpKind
 	Path string // the name given to FS; for files, the one they were opened with
@@ -54,8 +54,7 @@ type Op struct {
 
 func (o Op) String() string { return fmt.Sprintf("%s %s %d+%d", o.Kind, o.Path, o.Off, o.Len) }
 
-// Partial is an error that a check may return for OpWriteAt: the first N bytes are written all the
-// same.
+// Partial is an error that a check may return for OpWriteAt to simulate a short write of N bytes.
 type Partial struct {
 	N   int
 	Err error
@@ -64,11 +63,10 @@ type Partial struct {
 func (p *Partial) Error() string { return p.Err.Error() }
 func (p *Partial) Unwrap() error { return p.Err }
 
-// NewFault returns fsys with a question before every operation: when check returns an error, the
-// operation isn't done and returns that error. Two exceptions: OpClose closes the file before it
-// fails, and an OpWriteAt failed with a *Partial writes a part. A failed OpSync or OpDatasync over
-// a Mem loses the bytes it should have made durable, as on Linux. check is called concurrently.
-// Files have no descriptor, for sendfile would not ask.
+// NewFault wraps fsys for fault injection. It calls check, possibly concurrently, before every operation. If check
+// returns an error, the operation is skipped and returns that error, except that OpClose still closes the file and a
+// *Partial error writes a prefix. As on Linux, a failed OpSync or OpDatasync on a Mem loses the unsynced data. Files
+// expose no descriptor, because sendfile would bypass check.
 func NewFault(fsys FS, check func(Op) error) FS { return &faultFS{fsys, check} }
 
 type faultFS struct {
@@ -76,12 +74,12 @@ type faultFS struct {
 	check func(Op) error
 }
 
-func (f *faultFS) fails(kind OpKind, name string) error {
+func (f *faultFS) inject(kind OpKind, name string) error {
 	return pathError(kind.String(), name, f.check(Op{Kind: kind, Path: name}))
 }
 
 func (f *faultFS) open(kind OpKind, name string, open func(string) (File, error)) (File, error) {
-	if err := f.fails(kind, name); err != nil {
+	if err := f.inject(kind, name); err != nil {
 		return nil, err
 	}
 	file, err := open(name)
@@ -104,7 +102,7 @@ func (f *faultFS) OpenWrite(name string) (File, error) {
 }
 
 func (f *faultFS) do(kind OpKind, name string, do func(string) error) error {
-	if err := f.fails(kind, name); err != nil {
+	if err := f.inject(kind, name); err != nil {
 		return err
 	}
 	return do(name)
@@ -124,28 +122,28 @@ func (f *faultFS) Rename(oldName, newName string) error {
 }
 
 func (f *faultFS) ReadDir(name string) ([]DirEntry, error) {
-	if err := f.fails(OpReadDir, name); err != nil {
+	if err := f.inject(OpReadDir, name); err != nil {
 		return nil, err
 	}
 	return f.fs.ReadDir(name)
 }
 
 func (f *faultFS) Stat(name string) (Info, error) {
-	if err := f.fails(OpStat, name); err != nil {
+	if err := f.inject(OpStat, name); err != nil {
 		return Info{}, err
 	}
 	return f.fs.Stat(name)
 }
 
 func (f *faultFS) Resolve(name string) (string, error) {
-	if err := f.fails(OpStat, name); err != nil {
+	if err := f.inject(OpStat, name); err != nil {
 		return "", err
 	}
 	return f.fs.Resolve(name)
 }
 
 func (f *faultFS) Lock(name string) (Lock, error) {
-	if err := f.fails(OpLock, name); err != nil {
+	if err := f.inject(OpLock, name); err != nil {
 		return nil, err
 	}
 	lock, err := f.fs.Lock(name)
@@ -162,28 +160,28 @@ type faultLock struct {
 }
 
 func (l *faultLock) SyncAll() error {
-	if err := l.fs.fails(OpSyncAll, l.name); err != nil {
+	if err := l.fs.inject(OpSyncAll, l.name); err != nil {
 		return err
 	}
 	return l.Lock.SyncAll()
 }
 
 func (f *faultFS) Usage(dir string) (total, free int64, err error) {
-	if err := f.fails(OpUsage, dir); err != nil {
+	if err := f.inject(OpUsage, dir); err != nil {
 		return 0, 0, err
 	}
 	return f.fs.Usage(dir)
 }
 
 func (f *faultFS) Inodes(dir string) (total, free int64, err error) {
-	if err := f.fails(OpUsage, dir); err != nil {
+	if err := f.inject(OpUsage, dir); err != nil {
 		return 0, 0, err
 	}
 	return f.fs.Inodes(dir)
 }
 
 func (f *faultFS) Device(dir string) (id uint64, err error) {
-	if err := f.fails(OpStat, dir); err != nil {
+	if err := f.inject(OpStat, dir); err != nil {
 		return 0, err
 	}
 	return f.fs.Device(dir)
@@ -197,7 +195,7 @@ type faultFile struct {
 func (f *faultFile) Name() string        { return f.f.Name() }
 func (f *faultFile) Fd() (uintptr, bool) { return 0, false }
 
-func (f *faultFile) fails(kind OpKind, off, n int64) error {
+func (f *faultFile) inject(kind OpKind, off, n int64) error {
 	return pathError(kind.String(), f.f.Name(), f.check(Op{
 		Kind: kind, Path: f.f.Name(), Off: off,
 		Len: n,
@@ -205,40 +203,40 @@ func (f *faultFile) fails(kind OpKind, off, n int64) error {
 }
 
 func (f *faultFile) Size() (int64, error) {
-	if err := f.fails(OpSize, 0, 0); err != nil {
+	if err := f.inject(OpSize, 0, 0); err != nil {
 		return 0, err
 	}
 	return f.f.Size()
 }
 
 func (f *faultFile) ReadAt(b []byte, off int64) (int, error) {
-	if err := f.fails(OpReadAt, off, int64(len(b))); err != nil {
+	if err := f.inject(OpReadAt, off, int64(len(b))); err != nil {
 		return 0, err
 	}
 	return f.f.ReadAt(b, off)
 }
 
 func (f *faultFile) WriteAt(b []byte, off int64) (int, error) {
-	err := f.fails(OpWriteAt, off, int64(len(b)))
+	err := f.inject(OpWriteAt, off, int64(len(b)))
 	if err == nil {
 		return f.f.WriteAt(b, off)
 	}
 	n := 0
 	if part := (*Partial)(nil); errors.As(err, &part) && part.N > 0 {
-		n, _ = f.f.WriteAt(b[:min(part.N, len(b))], off) // the error to report is the one asked for
+		n, _ = f.f.WriteAt(b[:min(part.N, len(b))], off) // report the injected error instead
 	}
 	return n, err
 }
 
 func (f *faultFile) Truncate(size int64) error {
-	if err := f.fails(OpTruncate, size, 0); err != nil {
+	if err := f.inject(OpTruncate, size, 0); err != nil {
 		return err
 	}
 	return f.f.Truncate(size)
 }
 
 func (f *faultFile) Preallocate(off, n int64) error {
-	if err := f.fails(OpPreallocate, off, n); err != nil {
+	if err := f.inject(OpPreallocate, off, n); err != nil {
 		return err
 	}
 	return f.f.Preallocate(off, n)
@@ -249,7 +247,7 @@ func (f *faultFile) Sync() error { return f.sync(OpSync, f.f.Sync) }
 func (f *faultFile) Datasync() error { return f.sync(OpDatasync, f.f.Datasync) }
 
 func (f *faultFile) sync(kind OpKind, sync func() error) error {
-	err := f.fails(kind, 0, 0)
+	err := f.inject(kind, 0, 0)
 	if err == nil {
 		return sync()
 	}
@@ -260,7 +258,7 @@ func (f *faultFile) sync(kind OpKind, sync func() error) error {
 }
 
 func (f *faultFile) Close() error {
-	err := f.fails(OpClose, 0, 0)
+	err := f.inject(OpClose, 0, 0)
 	if closeErr := f.f.Close(); err == nil {
 		err = closeErr
 	}

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// Mem is a file system in memory. It behaves as a disk of pages of 4 KiB: files and directories
-// take a page each beside their contents, a removed file keeps its space until its last descriptor
-// is closed, and a full disk writes what still fits. Made by NewMem it also records every
-// operation, and Crash tells what a power cut would leave of it.
+// Mem is an in-memory file system that models a disk with 4 KiB pages. Each file and directory uses one page in
+// addition to its contents, a removed file keeps its space until its last descriptor is closed, and a write to a
+// full disk is short. A Mem created by NewMem also records every operation, so that Crash can simulate a power
+// failure.
 type Mem struct {
 	mu       sync.Mutex // guards the tree, locks and journal; taken before node.mu
 	root     *node
@@ -27,8 +27,8 @@ type Mem struct {
 	history  history
 }
 
-// NewMem returns an empty file system that can crash. It keeps everything ever written, for it
-// remembers all its states: it is for tests of bounded length.
+// NewMem returns an empty file system that supports Crash. It retains everything ever written, so it is only
+// suitable for tests of bounded length.
 func NewMem() *Mem {
 	m := NewVolatile()
 	m.record = true
@@ -36,8 +36,8 @@ func NewMem() *Mem {
 	return m
 }
 
-// NewVolatile returns an empty file system without a memory of its past: Sync means nothing to it,
-// and Crash panics. It is what a broker without a disk runs on.
+// NewVolatile returns an empty file system without history, for a broker that runs without a disk. Sync is a no-op,
+// and Crash panics.
 func NewVolatile() *Mem {
 	m := &Mem{locks: map[string]bool{}}
 	m.root = &node{id: rootID, children: map[string]*node{}, mod: time.Now()}
@@ -65,8 +65,8 @@ func (n *node) isDir() bool { return n.children != nil }
 
 const unlimited = 1 << 50 // bytes reported by Usage without a capacity
 
-// take reserves one page of the disk.
-func (m *Mem) take() bool {
+// allocPage allocates one page and reports whether there was space for it.
+func (m *Mem) allocPage() bool {
 	limit := m.capacity.Load()
 	if m.used.Add(pageSize) > limit && limit != 0 {
 		m.used.Add(-pageSize)
@@ -75,7 +75,7 @@ func (m *Mem) take() bool {
 	return true
 }
 
-// clean turns a name into the form the tree is walked by: rooted, separated by slashes.
+// clean normalizes name to a rooted, slash-separated path.
 func clean(name string) string {
 	name = name[len(filepath.VolumeName(name)):]
 	return filepath.ToSlash(filepath.Clean("/" + filepath.ToSlash(name)))
@@ -105,8 +105,7 @@ func (m *Mem) lookupDirLocked(name string) (*node, error) {
 	return n, err
 }
 
-// parentLocked returns the directory that holds, or would hold, name, and the last part of the
-// name.
+// parentLocked returns the parent directory and base name of name, which need not exist.
 func (m *Mem) parentLocked(name string) (dir *node, base string, err error) {
 	name = clean(name)
 	if name == "/" {
@@ -170,7 +169,7 @@ func (m *Mem) fileLocked(name string, create bool) (*node, error) {
 }
 
 func (m *Mem) addLocked(dir *node, base string, children map[string]*node) (*node, error) {
-	if !m.take() {
+	if !m.allocPage() {
 		return nil, syscall.ENOSPC
 	}
 	m.lastID++
@@ -219,7 +218,7 @@ func (m *Mem) Mkdir(name string) error {
 	return pathError("mkdir", name, err)
 }
 
-// Resolve returns the clean name: there are no links.
+// Resolve returns the cleaned name, because Mem has no symlinks.
 func (m *Mem) Resolve(name string) (string, error) {
 	if _, err := m.Stat(name); err != nil {
 		return "", err
@@ -273,14 +272,14 @@ func (m *Mem) unlinkLocked(dir *node, base string) {
 	m.dropLocked(n)
 }
 
-// dropLocked gives back the space of a node that lost its name, unless it is still open.
+// dropLocked frees the space of an unlinked node. The contents of an open file are freed on close.
 func (m *Mem) dropLocked(n *node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.unlinked = true
 	m.used.Add(-pageSize)
 	if n.opens == 0 {
-		m.used.Add(-n.data.taken() * pageSize)
+		m.used.Add(-n.data.allocated() * pageSize)
 		n.data = pages{}
 	}
 }
@@ -363,7 +362,7 @@ func (m *Mem) SyncDir(name string) error {
 	return nil
 }
 
-// Lock locks a name within this Mem. The locks of a Mem are not those of its crashed copies.
+// Lock locks a name within this Mem. Copies made by Crash do not inherit locks.
 func (m *Mem) Lock(name string) (Lock, error) {
 	f, err := m.OpenWrite(name)
 	if err != nil {

@@ -46,7 +46,7 @@ func (f *memFile) WriteAt(b []byte, off int64) (n int, err error) {
 		if len(b) == 0 {
 			return nil
 		}
-		n = f.n.data.writeAt(b, off, f.m.take)
+		n = f.n.data.writeAt(b, off, f.m.allocPage)
 		f.n.mod = time.Now()
 		f.m.logWriteLocked(f.n, b[:n], off)
 		if n < len(b) {
@@ -73,7 +73,7 @@ func (m *Mem) truncateLocked(n *node, size int64) {
 
 func (f *memFile) Preallocate(off, n int64) error {
 	return f.change("fallocate", min(off, n-1), func() error {
-		if !f.n.data.reserve(off, n, f.m.take) {
+		if !f.n.data.reserve(off, n, f.m.allocPage) {
 			return syscall.ENOSPC
 		}
 		return nil
@@ -84,8 +84,8 @@ func (f *memFile) Sync() error { return f.sync(opSync) }
 
 func (f *memFile) Datasync() error { return f.sync(opSync) }
 
-// failSync is what Fault calls when it fails a Sync: as on Linux, the bytes not yet on disk are
-// forgotten by then, and the next Sync will succeed without them.
+// failSync simulates a failed fsync for NewFault. As on Linux, the unsynced data is dropped, and the next Sync
+// succeeds without it.
 func (f *memFile) failSync() { _ = f.sync(opSyncFailed) }
 
 func (f *memFile) sync(kind entryKind) error {
@@ -101,9 +101,8 @@ func (f *memFile) sync(kind entryKind) error {
 	return nil
 }
 
-// change runs fn, which changes the file, with the locks that this needs: a recording Mem must log
-// changes in the order in which they were done, a volatile one keeps files independent of each
-// other.
+// change runs fn, which modifies the file, with the necessary locks. A recording Mem serializes all changes so that
+// its history is ordered; a volatile one locks only the file.
 func (f *memFile) change(op string, arg int64, fn func() error) error {
 	switch {
 	case f.closed.Load():
@@ -130,7 +129,7 @@ func (f *memFile) Close() error {
 	defer f.n.mu.Unlock()
 	f.n.opens--
 	if f.n.unlinked && f.n.opens == 0 {
-		f.m.used.Add(-f.n.data.taken() * pageSize)
+		f.m.used.Add(-f.n.data.allocated() * pageSize)
 		f.n.data = pages{}
 	}
 	return nil

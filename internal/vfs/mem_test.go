@@ -50,7 +50,7 @@ func dump(t *testing.T, fsys FS, dir string) string {
 	return out
 }
 
-// TestMemBehavesAsOS does the same random operations on memory and on the real file system.
+// TestMemBehavesAsOS runs the same random operations on Mem and on the real file system.
 func TestMemBehavesAsOS(t *testing.T) {
 	for seed := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

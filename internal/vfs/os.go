@@ -84,7 +84,7 @@ func (osFS) Lock(name string) (Lock, error) {
 	return osLock{f}, nil
 }
 
-// osLock is an open file, whose closing drops the lock.
+// osLock is a locked file. Closing it releases the lock.
 type osLock struct{ *os.File }
 
 func (l osLock) SyncAll() error { return syncAll(l.File) }

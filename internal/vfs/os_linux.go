@@ -22,36 +22,35 @@ func preallocate(f *os.File, off, n int64) error {
 	return err
 }
 
-// syncAll syncs the file system of an open file. The kernel remembers write errors from the moment on at which
-// the file was opened, as it does for fsync.
+// syncAll syncs the file system that holds f. Like fsync, it reports the write errors since f was opened.
 //
-// Before Linux 5.8 syncfs hides that data wasn't written, and before 5.17 that the journal wasn't. Other file
-// systems than these two pass the call on to something that may do less, such as a server. One that has become
-// read-only syncs nothing and reports no error: whoever relies on what was synced has to write something after it.
+// It requires Linux 5.17, because syncfs hides data write errors before 5.8 and journal errors before 5.17. It also
+// requires ext4 or XFS, because other file systems may delegate the call to something weaker, such as a server. A
+// file system that has become read-only syncs nothing and reports no error, so the caller must confirm the sync with
+// a later write.
 func syncAll(f *os.File) error {
 	var st unix.Statfs_t
 	if err := onDescriptor(f, "statfs", func(fd int) error { return unix.Fstatfs(fd, &st) }); err != nil {
 		return err
 	}
-	if st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC || !kernelSince(5, 17) {
+	if st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC || !kernelAtLeast(5, 17) {
 		return pathError("syncfs", f.Name(), errors.ErrUnsupported)
 	}
 	return onDescriptor(f, "syncfs", unix.Syncfs)
 }
 
-func kernelSince(major, minor int) bool {
+func kernelAtLeast(major, minor int) bool {
 	var name unix.Utsname
-	var is [2]int
+	var version [2]int
 	if unix.Uname(&name) != nil {
 		return false
 	}
-	n, _ := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &is[0], &is[1])
-	return n == 2 && (is[0] > major || is[0] == major && is[1] >= minor)
+	n, _ := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &version[0], &version[1])
+	return n == 2 && (version[0] > major || version[0] == major && version[1] >= minor)
 }
 
-// lockFile takes a lock of the open file description. Unlike flock it also excludes the record
-// locks of other programs: Apache Kafka takes such a lock on .lock, and must not run on the same
-// directory.
+// lockFile takes an open file description lock. Unlike flock, it conflicts with POSIX record locks, which Apache
+// Kafka takes on .lock. That keeps Kafka from using the same directory.
 func lockFile(f *os.File) error {
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
 	err := onDescriptor(f, "lock", func(fd int) error {

@@ -42,7 +42,7 @@ func TestOSLockIsExclusive(t *testing.T) {
 	again.Close()
 }
 
-// TestOSSyncAll: what a sync of the file system does to a disk a test can't see, but it works or says that it can't.
+// TestOSSyncAll checks that SyncAll succeeds or is unsupported. A test cannot observe its effect on the disk.
 func TestOSSyncAll(t *testing.T) {
 	held, err := OS().Lock(filepath.Join(t.TempDir(), ".lock"))
 	if err != nil {

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// MaxFiles is how many files and connections the process may have open; 0 if that isn't known.
+// MaxFiles returns the process's file descriptor limit, or 0 if unknown.
 func MaxFiles() int {
-	var most unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &most) != nil {
+	var limit unix.Rlimit
+	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
 		return 0
 	}
-	return int(min(uint64(most.Cur), 1<<30))
+	return int(min(uint64(limit.Cur), 1<<30))
 }
 
 func syncDir(name string) error {
@@ -57,18 +57,18 @@ func device(dir string) (id uint64, err error) {
 	return uint64(st.Dev), nil
 }
 
-// onDescriptor calls fn with the file's descriptor, which can't be closed meanwhile, again and
-// again while a signal interrupts it.
+// onDescriptor calls fn with the file's descriptor, retrying on EINTR. The descriptor cannot be closed during the
+// call.
 func onDescriptor(f *os.File, op string, fn func(fd int) error) error {
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return err
 	}
-	var failed error
+	var opErr error
 	err = raw.Control(func(fd uintptr) {
 		for {
-			failed = fn(int(fd))
-			if failed != unix.EINTR {
+			opErr = fn(int(fd))
+			if opErr != unix.EINTR {
 				return
 			}
 		}
@@ -76,7 +76,7 @@ func onDescriptor(f *os.File, op string, fn func(fd int) error) error {
 	if err != nil {
 		return err
 	}
-	return pathError(op, f.Name(), failed)
+	return pathError(op, f.Name(), opErr)
 }
 
 func isPlatformNoSpace(err error) bool { return errors.Is(err, unix.EDQUOT) }

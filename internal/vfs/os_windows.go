@@ -13,10 +13,10 @@ func preallocate(*os.File, int64, int64) error { return nil }
 
 func syncAll(f *os.File) error { return pathError("syncfs", f.Name(), errors.ErrUnsupported) }
 
-// MaxFiles is 0: there is no limit that a process would meet.
+// MaxFiles returns 0, because Windows has no practical limit.
 func MaxFiles() int { return 0 }
 
-// syncDir does nothing but look: NTFS journals directory changes, and a directory handle can't be
+// syncDir only checks that the directory exists. NTFS journals directory changes, and a directory handle cannot be
 // flushed.
 func syncDir(name string) error {
 	_, err := os.Stat(name)

@@ -2,27 +2,25 @@ package vfs
 
 import "io"
 
-// pageSize is the unit in which files in memory take space, as the block of a disk's file system.
+// pageSize is the allocation unit of in-memory files, like a file system's block size.
 const pageSize = 4096
 
 type page = [pageSize]byte
 
-// zeroPage stands for a page that is reserved but was never written. It is never owned, so never
-// written to.
+// zeroPage represents a reserved page that was never written. It is never owned, so it is never modified.
 var zeroPage page
 
-// pages is the contents of one file in memory. Pages are shared between copies until one of them
-// writes.
+// pages is the contents of one in-memory file. Pages are copy-on-write.
 //
-// Invariants: a nil page is a hole and reads as zeros; bytes of a page at or above size are zero;
-// list may be longer than size needs (space reserved by Preallocate).
+// Invariants: a nil page is a hole and reads as zeros; bytes at or above size are zero; list may extend beyond size
+// if space was preallocated.
 type pages struct {
 	list  []*page
 	owned []bool // owned[i]: no other copy refers to list[i]
 	size  int64
 }
 
-// copy returns a second file with the same contents, at the price of a slice of pointers.
+// copy returns a copy-on-write clone.
 func (p *pages) copy() *pages {
 	clear(p.owned)
 	return &pages{
@@ -63,14 +61,14 @@ func (p *pages) page(i int) *page {
 	return p.list[i]
 }
 
-// writeAt writes b and returns how many bytes found room: take is asked for every page that isn't
-// there yet.
-func (p *pages) writeAt(b []byte, off int64, take func() bool) int {
+// writeAt writes b and returns the number of bytes written. It calls alloc for each new page and stops if that
+// fails.
+func (p *pages) writeAt(b []byte, off int64, alloc func() bool) int {
 	n := 0
 	for n < len(b) {
 		i, in := int((off+int64(n))/pageSize), int((off+int64(n))%pageSize)
 		p.grow(i + 1)
-		if p.list[i] == nil && !take() {
+		if p.list[i] == nil && !alloc() {
 			break
 		}
 		n += copy(p.writable(i)[in:], b[n:])
@@ -81,15 +79,15 @@ func (p *pages) writeAt(b []byte, off int64, take func() bool) int {
 	return n
 }
 
-// reserve takes the missing pages of a range. It stops at the first that take refuses.
-func (p *pages) reserve(off, n int64, take func() bool) bool {
+// reserve allocates the missing pages of a range. It stops and returns false if alloc fails.
+func (p *pages) reserve(off, n int64, alloc func() bool) bool {
 	first, last := int(off/pageSize), int((off+n-1)/pageSize)
 	p.grow(last + 1)
 	for i := first; i <= last; i++ {
 		if p.list[i] != nil {
 			continue
 		}
-		if !take() {
+		if !alloc() {
 			return false
 		}
 		p.list[i] = &zeroPage
@@ -97,7 +95,7 @@ func (p *pages) reserve(off, n int64, take func() bool) bool {
 	return true
 }
 
-// truncate sets the length and returns the number of pages given back.
+// truncate sets the size and returns the number of pages freed.
 func (p *pages) truncate(size int64) (freed int) {
 	keep := int((size + pageSize - 1) / pageSize)
 	for i := keep; i < len(p.list); i++ {
@@ -134,8 +132,8 @@ func (p *pages) writable(i int) *page {
 	return p.list[i]
 }
 
-// taken is the number of pages that occupy space.
-func (p *pages) taken() int64 {
+// allocated returns the number of pages that occupy space.
+func (p *pages) allocated() int64 {
 	var n int64
 	for _, pg := range p.list {
 		if pg != nil {

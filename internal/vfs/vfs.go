@@ -1,12 +1,10 @@
-// Package vfs is the file system the broker stands on. Everything that touches a disk goes through
-// an FS, so that one test can run a broker in memory, take its power away after any operation, or
-// make any single call fail.
+// Package vfs abstracts the broker's file system. All disk access goes through an FS, so that a test can run a
+// broker in memory, simulate a power failure after any operation, or fail any single call.
 //
-// There are three implementations: OS is the real file system; Mem keeps files in memory and knows
-// which of their bytes and directory entries were synced, so it can be crashed; Fault wraps another
-// FS and asks a function before every operation. All three give the same promise and no more: a
-// file's contents survive a power cut once Sync or Datasync returned, and its name once SyncDir of
-// the directory that holds it returned.
+// There are three main implementations. OS is the real file system. Mem keeps files in memory and tracks which bytes
+// and directory entries were synced, so that it can simulate crashes. NewFault wraps another FS to inject errors.
+// All guarantee only this: a file's contents survive a power failure once Sync or Datasync has returned, and its
+// directory entry once SyncDir of its parent has returned.
 package vfs
 
 import (
@@ -23,8 +21,7 @@ import (
 type FS interface {
 	// Create opens a file for reading and writing. An existing file is truncated to length 0.
 	Create(name string) (File, error)
-	// CreateNew is Create for a name that must not be taken: else the error wraps fs.ErrExist, also
-	// where a link has the name.
+	// CreateNew is like Create, but returns an error wrapping fs.ErrExist if the name exists, even as a symlink.
 	CreateNew(name string) (File, error)
 	// Open opens an existing file for reading only.
 	Open(name string) (File, error)
@@ -33,31 +30,27 @@ type FS interface {
 	OpenWrite(name string) (File, error)
 	// Remove removes a file or an empty directory.
 	Remove(name string) error
-	// RemoveAll removes a file or a directory with everything in it. A name that doesn't exist is
-	// no error.
+	// RemoveAll removes a file or a directory tree. It returns nil if name does not exist.
 	RemoveAll(name string) error
-	// Rename gives a file the name newName in one step, replacing the file of that name. A
-	// directory is renamed too, but replaces nothing.
+	// Rename atomically renames a file, replacing any file named newName. A directory can be renamed only to an
+	// unused name.
 	Rename(oldName, newName string) error
-	// MkdirAll makes a directory and its missing parents. An existing directory is no error.
+	// MkdirAll creates a directory and any missing parents. It returns nil if the directory exists.
 	MkdirAll(name string) error
-	// Mkdir makes a directory, of which the parent is there. A name that is taken is an error that
-	// wraps fs.ErrExist.
+	// Mkdir creates a directory in an existing parent. It returns an error wrapping fs.ErrExist if the name exists.
 	Mkdir(name string) error
 	// ReadDir lists a directory, sorted by name.
 	ReadDir(name string) ([]DirEntry, error)
 	// Stat describes a file or directory.
 	Stat(name string) (Info, error)
-	// Resolve follows the symbolic links in a name: two names of one directory resolve to the same.
+	// Resolve returns name with all symlinks evaluated.
 	Resolve(name string) (string, error)
 	// SyncDir makes the entries of a directory durable: files created, renamed or removed in it.
 	SyncDir(name string) error
-	// Lock takes an exclusive lock on a file, which is created when missing, and holds it until the
-	// Closer is closed or the process ends. It returns ErrLocked at once when somebody else, in
-	// this process or another, holds it.
+	// Lock takes an exclusive lock on a file, creating it if necessary, until the Lock is closed or the process
+	// exits. It returns ErrLocked immediately if the lock is already held, by this process or another.
 	Lock(name string) (Lock, error)
-	// Usage tells the size in bytes of the file system that holds dir, and how many of them this
-	// process may still fill.
+	// Usage returns the size of the file system that holds dir and the space available to this process, in bytes.
 	Usage(dir string) (total, free int64, err error)
 	// Inodes returns the total and free number of inodes of the file system that holds dir. total is
 	// 0 if the file system has no such limit.
@@ -67,43 +60,41 @@ type FS interface {
 	Device(dir string) (id uint64, err error)
 }
 
-// File is an open file. Its methods may be called concurrently, as those of *os.File; Close must
-// come last.
+// File is an open file. Like *os.File, it is safe for concurrent use, but Close must be the last call.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// Name is the name the file was opened with.
+	// Name returns the name the file was opened with.
 	Name() string
-	// Size is the current length in bytes.
+	// Size returns the current length in bytes.
 	Size() (int64, error)
-	// Truncate sets the length, cutting bytes off or adding zeros.
+	// Truncate sets the length, discarding bytes or appending zeros.
 	Truncate(size int64) error
 	// Sync makes contents, length and attributes durable. After an error the state of the file on
 	// disk is unknown and a second Sync proves nothing: never retry.
 	Sync() error
-	// Datasync is Sync without the attributes that aren't needed to read the contents back.
+	// Datasync is like Sync, but skips attributes that are not needed to read the contents.
 	Datasync() error
-	// Preallocate reserves disk space for n bytes at off without changing the length. It returns an
-	// error for which IsNoSpace holds when there isn't enough; where the file system can't reserve,
-	// it does nothing.
+	// Preallocate reserves disk space for n bytes at off without changing the length. If space is insufficient, the
+	// error satisfies IsNoSpace. It does nothing if the file system lacks support.
 	Preallocate(off, n int64) error
-	// Fd is the descriptor for sendfile; ok is false when there is none (files in memory). It is
-	// valid until Close.
+	// Fd returns the descriptor for sendfile, which is valid until Close. ok is false if there is none, as for
+	// in-memory files.
 	Fd() (fd uintptr, ok bool)
 }
 
 // Lock is a lock that is held until it is closed.
 type Lock interface {
 	io.Closer
-	// SyncAll makes everything durable that was written before the call to the file system that holds the
-	// locked file: contents and names, whoever wrote them. It also fails if anything that was written there
-	// since the lock was taken never reached the disk; whose that was isn't known. An error that wraps
-	// errors.ErrUnsupported means that the system can't promise this, and that nothing was done.
+	// SyncAll makes all earlier writes durable, by any process and including directory entries, on the file system
+	// that holds the locked file. It fails if any write to that file system has failed since the lock was taken,
+	// without identifying the file. If the system cannot guarantee this, SyncAll does nothing and returns an error
+	// wrapping errors.ErrUnsupported.
 	SyncAll() error
 }
 
-// DirEntry is one name in a directory.
+// DirEntry is an entry in a directory.
 type DirEntry struct {
 	Name  string
 	IsDir bool // a directory, or a link to one
@@ -117,10 +108,10 @@ type Info struct {
 	IsDir   bool
 }
 
-// ErrLocked is returned by Lock when the lock is held by somebody else.
+// ErrLocked is returned by FS.Lock if the lock is already held.
 var ErrLocked = errors.New("file is locked by another process or another broker in this one")
 
-// IsNoSpace tells whether an operation failed because the disk, or the user's quota on it, is full.
+// IsNoSpace reports whether err means that the disk is full or the user's quota is exceeded.
 func IsNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || isPlatformNoSpace(err)
 }

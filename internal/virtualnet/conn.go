@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-// window is how many bytes a connection holds that its reader hasn't taken; a writer waits then.
+// window is the number of unread bytes at which writes block.
 const window = 256 << 10
 
 // conn is one end of a connection.
 type conn struct {
 	net           *Network
-	host          string // the end's own
+	host          string // address of the local host
 	local, remote addr
 	in            *pipe // what the other end sends
 	out           *pipe
@@ -25,24 +25,24 @@ type conn struct {
 
 // pairLocked makes both ends of a connection.
 func (n *Network) pairLocked(from string, fromPort int, to string, toPort int) (a, b *conn) {
-	there := &pipe{way: way{from, to}, changed: make(chan struct{})}
-	back := &pipe{way: way{to, from}, changed: make(chan struct{})}
+	forward := &pipe{link: link{from, to}, changed: make(chan struct{})}
+	back := &pipe{link: link{to, from}, changed: make(chan struct{})}
 	client, server := addr(join(from, fromPort)), addr(join(to, toPort))
-	a = &conn{net: n, host: from, local: client, remote: server, in: back, out: there}
-	b = &conn{net: n, host: to, local: server, remote: client, in: there, out: back}
+	a = &conn{net: n, host: from, local: client, remote: server, in: back, out: forward}
+	b = &conn{net: n, host: to, local: server, remote: client, in: forward, out: back}
 	n.conns[a], n.conns[b] = struct{}{}, struct{}{}
 	return a, b
 }
 
 // pipe is one direction of a connection. Its fields are guarded by Network.mu.
 type pipe struct {
-	way     way
-	sent    []segment
-	size    int           // bytes in sent
-	end     error         // what the reader gets after sent; nil while the writer is there
-	endAt   time.Time     // when that arrives
-	gone    bool          // the reader has closed
-	changed chan struct{} // closed and replaced at every change
+	link         link
+	sent         []segment
+	size         int           // bytes in sent
+	end          error         // returned to the reader once sent is drained; nil while the writer is open
+	endAt        time.Time     // when that arrives
+	readerClosed bool          // the reader has closed
+	changed      chan struct{} // closed and replaced at every change
 }
 
 // segment is what one Write sent.
@@ -51,16 +51,16 @@ type segment struct {
 	data []byte
 }
 
-func (p *pipe) changedLocked() {
+func (p *pipe) notifyLocked() {
 	close(p.changed)
 	p.changed = make(chan struct{})
 }
 
-// arrivalLocked is when something arrives that is sent now.
+// arrivalLocked returns the arrival time of data sent now.
 func (c *conn) arrivalLocked() time.Time {
-	at := time.Now().Add(c.net.delay[c.out.way])
+	at := time.Now().Add(c.net.delay[c.out.link])
 	if n := len(c.out.sent); n > 0 && c.out.sent[n-1].at.After(at) {
-		return c.out.sent[n-1].at // nothing overtakes
+		return c.out.sent[n-1].at // preserve order
 	}
 	return at
 }
@@ -71,15 +71,15 @@ func (c *conn) Read(b []byte) (int, error) {
 		expired := c.read.done()
 		select {
 		case <-expired:
-			return 0, c.failed("read", os.ErrDeadlineExceeded)
+			return 0, c.opError("read", os.ErrDeadlineExceeded)
 		default:
 		}
-		n, wait, changed, err := c.take(b)
+		n, wait, changed, err := c.tryRead(b)
 		if err == io.EOF {
 			return 0, err
 		}
 		if err != nil {
-			return 0, c.failed("read", err)
+			return 0, c.opError("read", err)
 		}
 		if n > 0 || len(b) == 0 {
 			return n, nil
@@ -88,7 +88,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	}
 }
 
-// await returns when something changed, the deadline is over, or after wait, where that is set.
+// await blocks until changed or expired is closed, or until wait elapses if it is positive.
 func await(wait time.Duration, changed, expired chan struct{}) {
 	var arrives <-chan time.Time
 	if wait > 0 {
@@ -103,16 +103,16 @@ func await(wait time.Duration, changed, expired chan struct{}) {
 	}
 }
 
-// take reads what has arrived. Without that it returns when the next bytes arrive, 0 if that isn't
-// known, and a channel that tells of changes.
-func (c *conn) take(b []byte) (n int, wait time.Duration, changed chan struct{}, err error) {
+// tryRead reads the data that has arrived. If there is none, it returns the time until the next arrival (0 if
+// unknown) and a channel that is closed on the next change.
+func (c *conn) tryRead(b []byte) (n int, wait time.Duration, changed chan struct{}, err error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	p := c.in
 	if c.closed {
 		return 0, 0, nil, net.ErrClosed
 	}
-	if c.net.blockedLocked(p.way) {
+	if c.net.blockedLocked(p.link) {
 		return 0, 0, p.changed, nil
 	}
 	now := time.Now()
@@ -130,7 +130,7 @@ func (c *conn) take(b []byte) (n int, wait time.Duration, changed chan struct{},
 	switch {
 	case n > 0:
 		p.size -= n
-		p.changedLocked()
+		p.notifyLocked()
 	case len(p.sent) > 0:
 		wait = p.sent[0].at.Sub(now)
 	case p.end != nil && !p.endAt.After(now):
@@ -147,12 +147,12 @@ func (c *conn) Write(b []byte) (int, error) {
 		expired := c.write.done()
 		select {
 		case <-expired:
-			return n, c.failed("write", os.ErrDeadlineExceeded)
+			return n, c.opError("write", os.ErrDeadlineExceeded)
 		default:
 		}
-		m, changed, err := c.put(b[n:])
+		m, changed, err := c.tryWrite(b[n:])
 		if n += m; err != nil {
-			return n, c.failed("write", err)
+			return n, c.opError("write", err)
 		}
 		if n == len(b) {
 			return n, nil
@@ -161,46 +161,44 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 }
 
-// put sends what fits into the window.
-func (c *conn) put(b []byte) (n int, changed chan struct{}, err error) {
+// tryWrite sends as much of b as fits in the window.
+func (c *conn) tryWrite(b []byte) (n int, changed chan struct{}, err error) {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	p := c.out
 	switch {
 	case c.closed:
 		return 0, nil, net.ErrClosed
-	case p.gone && !c.net.blockedLocked(p.way) && !c.net.blockedLocked(c.in.way):
-		return c.toNobodyLocked(b)
+	case p.readerClosed && !c.net.blockedLocked(p.link) && !c.net.blockedLocked(c.in.link):
+		return c.writeToClosedLocked(b)
 	}
 	n = min(len(b), window-p.size)
 	if n > 0 {
-		c.net.countLocked(p.way, b[:n])
+		c.net.countLocked(p.link, b[:n])
 		p.sent = append(p.sent, segment{c.arrivalLocked(), append([]byte(nil), b[:n]...)})
 		p.size += n
-		p.changedLocked()
+		p.notifyLocked()
 	}
 	return n, p.changed, nil
 }
 
-// toNobodyLocked is a write to an end that was closed. As in TCP, the first one succeeds and brings
-// a reset back.
-func (c *conn) toNobodyLocked(b []byte) (int, chan struct{}, error) {
+// writeToClosedLocked handles a write to a closed peer. As in TCP, the first write succeeds and triggers a reset.
+func (c *conn) writeToClosedLocked(b []byte) (int, chan struct{}, error) {
 	if c.in.end == syscall.ECONNRESET {
 		return 0, nil, syscall.EPIPE
 	}
 	c.in.end = syscall.ECONNRESET
-	c.in.endAt = time.Now().Add(c.net.delay[c.out.way] + c.net.delay[c.in.way])
-	c.in.changedLocked()
+	c.in.endAt = time.Now().Add(c.net.delay[c.out.link] + c.net.delay[c.in.link])
+	c.in.notifyLocked()
 	return len(b), nil, nil
 }
 
-// Close implements net.Conn. As in TCP, the other end is told of a reset if something is left
-// unread here.
+// Close implements net.Conn. As in TCP, the peer gets a reset if unread data remains.
 func (c *conn) Close() error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
 	if c.closed {
-		return c.failed("close", net.ErrClosed)
+		return c.opError("close", net.ErrClosed)
 	}
 	end := io.EOF
 	if len(c.in.sent) > 0 {
@@ -214,14 +212,14 @@ func (c *conn) closeLocked(end error) {
 	if c.closed {
 		return
 	}
-	c.closed, c.in.gone = true, true
+	c.closed, c.in.readerClosed = true, true
 	c.out.end, c.out.endAt = end, c.arrivalLocked()
 	delete(c.net.conns, c)
-	c.in.changedLocked()
-	c.out.changedLocked()
+	c.in.notifyLocked()
+	c.out.notifyLocked()
 }
 
-func (c *conn) failed(op string, err error) error {
+func (c *conn) opError(op string, err error) error {
 	return &net.OpError{Op: op, Net: "tcp", Source: c.local, Addr: c.remote, Err: err}
 }
 
@@ -250,7 +248,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// deadline is a time after which an operation fails. Whoever waits notices a new one.
+// deadline is the time after which an operation fails. Changing it affects blocked operations.
 type deadline struct {
 	mu      sync.Mutex
 	timer   *time.Timer

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/memberlist"
 )
 
-// maxPackets bounds the packets that a host hasn't read. As with UDP, more are lost.
+// maxPackets is the size of a host's receive queue. As with UDP, further packets are dropped.
 const maxPackets = 1024
 
 // gossip is a memberlist.Transport: packets, and connections to the same port.
@@ -24,7 +24,7 @@ type gossip struct {
 	accepts  sync.WaitGroup
 }
 
-// Gossip opens a port for packets and connections on this host. A packet that meets a cut is lost.
+// Gossip opens a port for packets and connections on this host. Packets on a cut link are dropped.
 func (h *Host) Gossip(address string) (memberlist.Transport, error) {
 	l, err := h.Listen("udp", address)
 	if err != nil {
@@ -70,19 +70,19 @@ func (g *gossip) WriteTo(b []byte, to string) (time.Time, error) {
 	n := g.host.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	w := way{g.host.address, host}
+	w := link{g.host.address, host}
 	other := n.hosts[host]
 	if g.host.gossip != g || other == nil || other.gossip == nil ||
-		strconv.Itoa(other.gossip.port) != port || n.blockedLocked(w) || n.losesLocked(w) {
+		strconv.Itoa(other.gossip.port) != port || n.blockedLocked(w) || n.dropsPacketLocked(w) {
 		return now, nil
 	}
 	n.countLocked(w, b)
-	there := other.gossip
+	peer := other.gossip
 	p := &memberlist.Packet{Buf: append([]byte(nil), b...), From: addr(join(g.host.address, g.port))}
 	time.AfterFunc(n.delay[w], func() {
 		p.Timestamp = time.Now()
 		select {
-		case there.packets <- p:
+		case peer.packets <- p:
 		default:
 		}
 	})
@@ -116,14 +116,14 @@ func (g *gossip) Shutdown() error {
 	return nil
 }
 
-// Lose has one packet in so many from one host to another get lost; 0: none. Connections lose nothing.
-func (n *Network) Lose(from, to string, oneIn int) {
-	n.set(func() { n.loss[way{from, to}] = oneIn })
+// SetPacketLoss drops one in oneIn packets from one host to another; 0 disables loss. Connections are unaffected.
+func (n *Network) SetPacketLoss(from, to string, oneIn int) {
+	n.set(func() { n.loss[link{from, to}] = oneIn })
 }
 
-// losesLocked decides on the next packet. What gets lost depends on how many went this way before, and
-// on nothing else.
-func (n *Network) losesLocked(w way) bool {
+// dropsPacketLocked reports whether to drop the next packet. The result depends only on the number of packets sent
+// on the link.
+func (n *Network) dropsPacketLocked(w link) bool {
 	n.sent[w]++
 	one := uint64(n.loss[w])
 	return one > 0 && n.sent[w]*0x9E3779B97F4A7C15>>32%one == 0

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
-// TestGossip: packets arrive with their sender, later by the delay, and not at all across a cut or
-// from a process that was killed.
+// TestGossip checks that packets arrive with their sender's address after the link's delay, and never across a cut
+// link or from a killed process.
 func TestGossip(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *virtualnet.Network) {
 		listen := func(host string) memberlist.Transport {
@@ -21,17 +21,17 @@ func TestGossip(t *testing.T) {
 			}
 			return g
 		}
-		a, b := listen(here), listen(there)
+		a, b := listen(hostA), listen(hostB)
 		send := func(text string) {
-			if _, err := a.WriteTo([]byte(text), there+":7946"); err != nil {
+			if _, err := a.WriteTo([]byte(text), hostB+":7946"); err != nil {
 				t.Error(err)
 			}
 		}
 		send("at once")
-		n.Cut(here, there)
+		n.Cut(hostA, hostB)
 		send("lost")
-		n.Heal(here, there)
-		n.Delay(here, there, time.Second)
+		n.Heal(hostA, hostB)
+		n.Delay(hostA, hostB, time.Second)
 		began := time.Now()
 		send("late")
 		for _, want := range []struct {
@@ -39,12 +39,12 @@ func TestGossip(t *testing.T) {
 			after time.Duration
 		}{{"at once", 0}, {"late", time.Second}} {
 			p := <-b.PacketCh()
-			if string(p.Buf) != want.text || p.From.String() != here+":7946" ||
+			if string(p.Buf) != want.text || p.From.String() != hostA+":7946" ||
 				time.Since(began) != want.after {
 				t.Errorf("%q from %v after %v", p.Buf, p.From, time.Since(began))
 			}
 		}
-		n.Host(here).Kill()
+		n.Host(hostA).Kill()
 		send("of the dead")
 		synctest.Wait()
 		time.Sleep(2 * time.Second)

@@ -1,9 +1,8 @@
-// Package virtualnet is a network in memory, for whole clusters in one test.
+// Package virtualnet is an in-memory network for testing whole clusters.
 //
-// Its main type is Network, whose Hosts listen and dial. It does what TCP does as far as a process
-// can tell: bytes arrive in order or not at all, a port without a listener refuses, a host that
-// can't be reached is silent, and what was sent across a cut arrives when that is healed. The
-// invariant: everything that waits, waits on channels and timers, so that a synctest bubble with an
+// Its main type is Network, whose Hosts listen and dial. To a process it behaves like TCP: bytes arrive in order or
+// not at all, a port without a listener refuses connections, an unreachable host does not respond, and data sent
+// across a cut link arrives when the link heals. All blocking uses channels and timers, so a synctest bubble with an
 // idle network is idle.
 package virtualnet
 
@@ -21,37 +20,37 @@ import (
 
 // Network connects hosts.
 type Network struct {
-	mu      sync.Mutex // guards everything, and is never held over a wait
+	mu      sync.Mutex // guards everything; never held while blocking
 	hosts   map[string]*Host
-	cut     map[way]bool
+	cut     map[link]bool
 	stalled map[string]bool // by host
-	delay   map[way]time.Duration
-	loss    map[way]int    // one in so many packets is lost
-	sent    map[way]uint64 // packets
+	delay   map[link]time.Duration
+	loss    map[link]int    // one in n packets is dropped
+	sent    map[link]uint64 // packets
 	conns   map[*conn]struct{}
-	changed chan struct{} // closed and replaced when a way or a listener changes
+	changed chan struct{} // closed and replaced when a link or listener changes
 
-	moments map[string]int       // of each host: see Moments
-	latest  map[string]time.Time // of them
+	wakeups map[string]int       // by host; see Wakeups
+	latest  map[string]time.Time // time of each host's last wakeup
 
-	// Trace gets all that is sent: when, from where to where, and the bytes. It is set before the first use.
+	// Trace receives the time, source, destination and bytes of everything sent. Set it before first use.
 	Trace io.Writer
 }
 
-// way is a direction between two hosts.
-type way struct{ from, to string }
+// link is one direction between two hosts.
+type link struct{ from, to string }
 
 // New returns a network without hosts.
 func New() *Network {
 	return &Network{
-		hosts: make(map[string]*Host), cut: make(map[way]bool), delay: make(map[way]time.Duration),
-		loss: make(map[way]int), sent: make(map[way]uint64), stalled: make(map[string]bool),
+		hosts: make(map[string]*Host), cut: make(map[link]bool), delay: make(map[link]time.Duration),
+		loss: make(map[link]int), sent: make(map[link]uint64), stalled: make(map[string]bool),
 		conns: make(map[*conn]struct{}), changed: make(chan struct{}),
-		moments: make(map[string]int), latest: make(map[string]time.Time), Trace: io.Discard,
+		wakeups: make(map[string]int), latest: make(map[string]time.Time), Trace: io.Discard,
 	}
 }
 
-// Host returns the host with an IP address, or a name, and makes it the first time.
+// Host returns the host with the given IP address or name, creating it if necessary.
 func (n *Network) Host(address string) *Host {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -63,26 +62,25 @@ func (n *Network) Host(address string) *Host {
 	return h
 }
 
-// Cut holds up what from sends to to, and nothing that comes back. New connections between the two
-// need both ways.
-func (n *Network) Cut(from, to string) { n.set(func() { n.cut[way{from, to}] = true }) }
+// Cut blocks traffic from one host to another, in that direction only. New connections need both directions.
+func (n *Network) Cut(from, to string) { n.set(func() { n.cut[link{from, to}] = true }) }
 
-// Heal ends a Cut. What was sent meanwhile arrives.
-func (n *Network) Heal(from, to string) { n.set(func() { delete(n.cut, way{from, to}) }) }
+// Heal undoes Cut and delivers the data held in the meantime.
+func (n *Network) Heal(from, to string) { n.set(func() { delete(n.cut, link{from, to}) }) }
 
 // Stall holds all traffic to and from a host, as if its process were suspended, or releases it. It is
 // independent of Cut and Heal.
 func (n *Network) Stall(address string, stalled bool) { n.set(func() { n.stalled[address] = stalled }) }
 
-func (n *Network) blockedLocked(w way) bool { return n.cut[w] || n.stalled[w.from] || n.stalled[w.to] }
+func (n *Network) blockedLocked(w link) bool { return n.cut[w] || n.stalled[w.from] || n.stalled[w.to] }
 
 // Isolate cuts a host off from all others, both ways.
-func (n *Network) Isolate(address string) { n.eachWay(address, n.Cut) }
+func (n *Network) Isolate(address string) { n.eachLink(address, n.Cut) }
 
 // Rejoin heals both ways between a host and all others.
-func (n *Network) Rejoin(address string) { n.eachWay(address, n.Heal) }
+func (n *Network) Rejoin(address string) { n.eachLink(address, n.Heal) }
 
-func (n *Network) eachWay(address string, do func(from, to string)) {
+func (n *Network) eachLink(address string, do func(from, to string)) {
 	n.mu.Lock()
 	var others []string
 	for other := range n.hosts {
@@ -98,20 +96,20 @@ func (n *Network) eachWay(address string, do func(from, to string)) {
 	}
 }
 
-// Delay has everything that from sends to to from now on arrive so much later.
-func (n *Network) Delay(from, to string, by time.Duration) {
-	n.set(func() { n.delay[way{from, to}] = by })
+// Delay sets the latency from one host to another for data sent from now on.
+func (n *Network) Delay(from, to string, d time.Duration) {
+	n.set(func() { n.delay[link{from, to}] = d })
 }
 
-// Moments is how often a host has had something to do with the network so far. What happens at the same
-// time counts once: a process that is awake does it all.
-func (n *Network) Moments(address string) int {
+// Wakeups returns the number of distinct instants at which a host had network activity. Simultaneous events count
+// once because one wakeup handles them all.
+func (n *Network) Wakeups(address string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.moments[address]
+	return n.wakeups[address]
 }
 
-func (n *Network) countLocked(w way, sent []byte) {
+func (n *Network) countLocked(w link, sent []byte) {
 	now := time.Now()
 	if n.Trace != io.Discard {
 		fmt.Fprintln(n.Trace, now.UnixNano(), w.from, w.to, len(sent))
@@ -120,25 +118,25 @@ func (n *Network) countLocked(w way, sent []byte) {
 	for _, address := range [...]string{w.from, w.to} {
 		if !now.Equal(n.latest[address]) {
 			n.latest[address] = now
-			n.moments[address]++
+			n.wakeups[address]++
 		}
 	}
 }
 
-// set changes the network and wakes all that wait for it.
+// set applies a change and wakes all waiters.
 func (n *Network) set(change func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	change()
-	n.changedLocked()
+	n.notifyLocked()
 }
 
-func (n *Network) changedLocked() {
+func (n *Network) notifyLocked() {
 	close(n.changed)
 	n.changed = make(chan struct{})
 	for c := range n.conns {
-		c.in.changedLocked()
-		c.out.changedLocked()
+		c.in.notifyLocked()
+		c.out.notifyLocked()
 	}
 }
 
@@ -151,8 +149,7 @@ type Host struct {
 	gossip    *gossip // nil: no port is open for packets
 }
 
-// Listen is net.Listen on this host. An empty host in the address, and one that isn't this host's,
-// are this host; port 0 is any free one.
+// Listen is net.Listen on this host. It ignores the host part of address. Port 0 picks a free port.
 func (h *Host) Listen(network, address string) (net.Listener, error) {
 	_, text, err := net.SplitHostPort(address)
 	if err != nil {
@@ -193,11 +190,11 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 		host = h.address
 	}
 	for {
-		c, trip, changed, err := h.connect(host, port)
+		c, rtt, changed, err := h.connect(host, port)
 		switch {
 		case err != nil:
 			return fail(err)
-		case c == nil: // nobody answers
+		case c == nil: // host unreachable
 			select {
 			case <-changed:
 				continue
@@ -205,7 +202,7 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 				return fail(context.Cause(ctx))
 			}
 		}
-		if !sleep(ctx, trip) {
+		if !sleep(ctx, rtt) {
 			_ = c.Close()
 			return fail(context.Cause(ctx))
 		}
@@ -213,17 +210,17 @@ func (h *Host) Dial(ctx context.Context, network, address string) (net.Conn, err
 	}
 }
 
-// connect returns a new connection and how long its making takes; nil when nothing comes back from
-// the other host until changed.
-func (h *Host) connect(host string, port int) (c *conn, trip time.Duration, changed chan struct{},
+// connect returns a new connection and the handshake's round-trip time. If the host is unreachable, it returns a nil
+// connection and a channel that is closed when the network changes.
+func (h *Host) connect(host string, port int) (c *conn, rtt time.Duration, changed chan struct{},
 	err error,
 ) {
 	n := h.net
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	there, back := way{h.address, host}, way{host, h.address}
+	forward, back := link{h.address, host}, link{host, h.address}
 	other := n.hosts[host]
-	if other == nil || n.blockedLocked(there) || n.blockedLocked(back) {
+	if other == nil || n.blockedLocked(forward) || n.blockedLocked(back) {
 		return nil, 0, n.changed, nil
 	}
 	l := other.listeners[port]
@@ -233,11 +230,11 @@ func (h *Host) connect(host string, port int) (c *conn, trip time.Duration, chan
 	h.port++
 	ours, theirs := n.pairLocked(h.address, h.port, host, port)
 	l.waiting = append(l.waiting, theirs)
-	l.changedLocked()
-	return ours, n.delay[there] + n.delay[back], nil, nil
+	l.notifyLocked()
+	return ours, n.delay[forward] + n.delay[back], nil, nil
 }
 
-// sleep waits and reports whether ctx didn't end before.
+// sleep waits for d. It returns false if ctx is done first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return true
@@ -252,8 +249,8 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Kill ends the host's process as far as others can tell: its ports refuse, and its connections are
-// reset. Another process may listen afterwards.
+// Kill simulates the death of the host's process: its listeners close and its connections are reset. Another process
+// may listen afterward.
 func (h *Host) Kill() {
 	n := h.net
 	n.mu.Lock()
@@ -267,10 +264,10 @@ func (h *Host) Kill() {
 			c.closeLocked(syscall.ECONNRESET)
 		}
 	}
-	n.changedLocked()
+	n.notifyLocked()
 }
 
-// listener is a port that a host listens at.
+// listener is a listening port of a host.
 type listener struct {
 	host    *Host
 	port    int
@@ -279,7 +276,7 @@ type listener struct {
 	changed chan struct{}
 }
 
-func (l *listener) changedLocked() {
+func (l *listener) notifyLocked() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -330,7 +327,7 @@ func (l *listener) closeLocked() {
 		c.closeLocked(syscall.ECONNRESET)
 	}
 	l.waiting = nil
-	l.changedLocked()
+	l.notifyLocked()
 }
 
 // Addr implements net.Listener.

@@ -15,17 +15,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
-const here, there = "10.0.0.1", "10.0.0.2"
+const hostA, hostB = "10.0.0.1", "10.0.0.2"
 
 // pair returns both ends of a connection.
 func pair(t *testing.T, n *virtualnet.Network) (a, b net.Conn) {
 	t.Helper()
-	l, err := n.Host(there).Listen("tcp", ":0")
+	l, err := n.Host(hostB).Listen("tcp", ":0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if a, err = n.Host(here).Dial(t.Context(), "tcp", l.Addr().String()); err != nil {
+	if a, err = n.Host(hostA).Dial(t.Context(), "tcp", l.Addr().String()); err != nil {
 		t.Fatal(err)
 	}
 	if b, err = l.Accept(); err != nil {
@@ -38,7 +38,7 @@ func pair(t *testing.T, n *virtualnet.Network) (a, b net.Conn) {
 	return a, b
 }
 
-// read returns what is there, and when it came.
+// read returns the available data and how long it took to arrive.
 func read(t *testing.T, c net.Conn) (string, time.Duration) {
 	t.Helper()
 	begin := time.Now()
@@ -61,23 +61,23 @@ func inBubble(t *testing.T, test func(t *testing.T, n *virtualnet.Network)) {
 	synctest.Test(t, func(t *testing.T) { test(t, virtualnet.New()) })
 }
 
-// TestCut holds up one way only, and loses nothing.
+// TestCut checks that a cut blocks one direction only and loses no data.
 func TestCut(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *virtualnet.Network) {
 		a, b := pair(t, n)
-		n.Cut(here, there)
+		n.Cut(hostA, hostB)
 		write(t, a, "lost?")
 		write(t, b, "back")
 		if s, took := read(t, a); s != "back" || took != 0 {
 			t.Errorf("the other way: %q after %v", s, took)
 		}
-		time.AfterFunc(time.Minute, func() { n.Heal(here, there) })
+		time.AfterFunc(time.Minute, func() { n.Heal(hostA, hostB) })
 		if s, took := read(t, b); s != "lost?" || took != time.Minute {
 			t.Errorf("%q after %v", s, took)
 		}
-		n.Isolate(there)
+		n.Isolate(hostB)
 		a.Close()
-		time.AfterFunc(time.Minute, func() { n.Rejoin(there) })
+		time.AfterFunc(time.Minute, func() { n.Rejoin(hostB) })
 		begin := time.Now()
 		if _, err := b.Read(make([]byte, 1)); err != io.EOF || time.Since(begin) != time.Minute {
 			t.Errorf("the end: %v after %v", err, time.Since(begin))
@@ -88,15 +88,15 @@ func TestCut(t *testing.T) {
 func TestDelay(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *virtualnet.Network) {
 		a, b := pair(t, n)
-		n.Delay(here, there, time.Second)
+		n.Delay(hostA, hostB, time.Second)
 		write(t, a, "one")
-		n.Delay(here, there, 0)
+		n.Delay(hostA, hostB, 0)
 		write(t, a, " two") // doesn't overtake
 		if s, took := read(t, b); s != "one two" || took != time.Second {
 			t.Errorf("%q after %v", s, took)
 		}
-		n.Delay(there, here, 2*time.Second)
-		n.Delay(here, there, time.Second)
+		n.Delay(hostB, hostA, 2*time.Second)
+		n.Delay(hostA, hostB, time.Second)
 		begin := time.Now()
 		if pair(t, n); time.Since(begin) != 3*time.Second {
 			t.Errorf("connecting took %v", time.Since(begin))
@@ -106,47 +106,47 @@ func TestDelay(t *testing.T) {
 
 func TestDial(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *virtualnet.Network) {
-		h := n.Host(here)
+		h := n.Host(hostA)
 		dial := func(addr string) error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			_, err := h.Dial(ctx, "tcp", addr)
 			return err
 		}
-		if err := dial(there + ":1"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("nobody has that address: %v", err)
+		if err := dial(hostB + ":1"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("unknown host: %v", err)
 		}
-		n.Host(there)
-		if err := dial(there + ":1"); !errors.Is(err, syscall.ECONNREFUSED) {
+		n.Host(hostB)
+		if err := dial(hostB + ":1"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("nothing listens there: %v", err)
 		}
-		l, err := n.Host(there).Listen("tcp", there+":1")
+		l, err := n.Host(hostB).Listen("tcp", hostB+":1")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := n.Host(there).Listen("tcp", ":1"); !errors.Is(err, syscall.EADDRINUSE) {
+		if _, err := n.Host(hostB).Listen("tcp", ":1"); !errors.Is(err, syscall.EADDRINUSE) {
 			t.Errorf("two listeners: %v", err)
 		}
-		if err := dial(there + ":1"); err != nil {
-			t.Errorf("nobody accepts yet: %v", err)
+		if err := dial(hostB + ":1"); err != nil {
+			t.Errorf("dial before Accept: %v", err)
 		}
-		n.Cut(there, here)
-		if err := dial(there + ":1"); !errors.Is(err, context.DeadlineExceeded) {
+		n.Cut(hostB, hostA)
+		if err := dial(hostB + ":1"); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("cut off: %v", err)
 		}
-		time.AfterFunc(time.Second/2, func() { n.Heal(there, here) })
-		if err := dial(there + ":1"); err != nil {
+		time.AfterFunc(time.Second/2, func() { n.Heal(hostB, hostA) })
+		if err := dial(hostB + ":1"); err != nil {
 			t.Errorf("healed: %v", err)
 		}
 		l.Close()
-		if err := dial(there + ":1"); !errors.Is(err, syscall.ECONNREFUSED) {
+		if err := dial(hostB + ":1"); !errors.Is(err, syscall.ECONNREFUSED) {
 			t.Errorf("closed: %v", err)
 		}
 	})
 }
 
-// TestEnds: what arrived is read before an end, and not before a reset.
-func TestEnds(t *testing.T) {
+// TestCloseAndReset checks that delivered data is read before EOF but discarded by a reset.
+func TestCloseAndReset(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *virtualnet.Network) {
 		a, b := pair(t, n)
 		write(t, a, "last")
@@ -159,10 +159,10 @@ func TestEnds(t *testing.T) {
 		}
 		write(t, b, "x")
 		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("after a write to nobody: %v", err)
+			t.Errorf("read after writing to a closed peer: %v", err)
 		}
 		if _, err := b.Write([]byte("x")); !errors.Is(err, syscall.EPIPE) {
-			t.Errorf("to nobody: %v", err)
+			t.Errorf("write to a closed peer: %v", err)
 		}
 		a, b = pair(t, n)
 		write(t, a, "last")
@@ -172,7 +172,7 @@ func TestEnds(t *testing.T) {
 			t.Errorf("closed with bytes unread: %v", err)
 		}
 		a, b = pair(t, n)
-		n.Host(there).Kill()
+		n.Host(hostB).Kill()
 		if _, err := a.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 			t.Errorf("killed: %v", err)
 		}
@@ -182,7 +182,7 @@ func TestEnds(t *testing.T) {
 	})
 }
 
-// TestDeadlines end what waits, and a write waits when its reader does nothing.
+// TestDeadlines checks that deadlines interrupt blocked calls and that a write blocks if the peer does not read.
 func TestDeadlines(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *virtualnet.Network) {
 		a, b := pair(t, n)

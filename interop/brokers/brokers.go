@@ -1,8 +1,8 @@
-// Package brokers starts Apache Kafka and Jocko as processes on the loopback interface, so that
-// tests and benchmarks can drive both the same way.
+// Package brokers runs Apache Kafka and Jocko as processes on the loopback interface, so that tests and benchmarks
+// can drive both the same way.
 //
-// Its main type is Broker, one running process. The invariant: a Broker is ended by its own process
-// id only, and nothing it opened outlives Stop or Kill but the files in its folder.
+// The main type is Broker, one running process. A Broker is only ever terminated by its process ID, and after Stop
+// or Kill nothing remains but the files in its directory.
 package brokers
 
 import (
@@ -22,7 +22,7 @@ import (
 	"time"
 )
 
-// Kind says which broker to run.
+// Kind selects the broker implementation.
 type Kind string
 
 // The kinds of broker.
@@ -31,16 +31,16 @@ const (
 	Jocko Kind = "jocko"
 )
 
-// Options are what a broker starts with. The zero value is a broker with its defaults.
+// Options configures a broker. Zero fields select the defaults.
 type Options struct {
-	Dir    string            // holds everything the broker writes; kept at Stop
+	Dir    string            // holds all of the broker's files; not removed by Stop
 	Port   int               // 0 picks a free one below 32768
-	Config map[string]string // server.properties, over the defaults of this package
-	CPUs   string            // taskset's list of CPUs; empty leaves the process alone
-	Heap   string            // Kafka's -Xmx and -Xms; default 1g, as its start script has it
+	Config map[string]string // server.properties entries that override this package's defaults
+	CPUs   string            // CPU list for taskset; empty means no affinity
+	Heap   string            // Kafka's -Xmx and -Xms; default 1g, as in its start script
 	Binary string            // Jocko's binary; empty builds it from this repository
-	Java   []string          // more flags for Kafka's JVM
-	Env    []string          // more environment
+	Java   []string          // additional flags for Kafka's JVM
+	Env    []string          // additional environment variables
 }
 
 // Broker is one running broker process.
@@ -48,7 +48,7 @@ type Broker struct {
 	Kind    Kind
 	Addr    string    // host:port of the Kafka listener
 	Dir     string    // Options.Dir
-	DataDir string    // the one log dir
+	DataDir string    // the only log directory
 	Started time.Time // when the process was last started
 
 	opt   Options
@@ -81,7 +81,7 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 	return b, b.start(ctx)
 }
 
-// Restart starts a broker again that was stopped or killed, on the same folder and port.
+// Restart starts a stopped or killed broker again, with the same directory and port.
 func (b *Broker) Restart(ctx context.Context) error { return b.start(ctx) }
 
 func (b *Broker) start(ctx context.Context) error {
@@ -110,10 +110,10 @@ func (b *Broker) start(ctx context.Context) error {
 	return nil
 }
 
-// LogFile is where the broker's standard output and error go.
+// LogFile returns the path of the file that receives the broker's standard output and error.
 func (b *Broker) LogFile() string { return filepath.Join(b.Dir, "log") }
 
-// PID is the broker's process id.
+// PID returns the broker's process ID.
 func (b *Broker) PID() int { return b.child.PID() }
 
 func (b *Broker) waitListening(ctx context.Context) error {
@@ -129,10 +129,10 @@ func (b *Broker) waitListening(ctx context.Context) error {
 		}
 		select {
 		case <-b.child.Done():
-			return fmt.Errorf("the %s broker ended at start: %w\n%s", b.Kind, b.child.Wait(),
+			return fmt.Errorf("%s broker exited during startup: %w\n%s", b.Kind, b.child.Wait(),
 				b.logTail())
 		case <-ctx.Done():
-			return fmt.Errorf("the %s broker does not listen on %s: %w\n%s", b.Kind, b.Addr,
+			return fmt.Errorf("%s broker is not listening on %s: %w\n%s", b.Kind, b.Addr,
 				ctx.Err(), b.logTail())
 		case <-tick.C:
 		}
@@ -144,33 +144,32 @@ func (b *Broker) logTail() string {
 	if err != nil {
 		return err.Error()
 	}
-	const most = 4 << 10
-	return string(data[max(0, len(data)-most):])
+	const maxBytes = 4 << 10
+	return string(data[max(0, len(data)-maxBytes):])
 }
 
-// Stop asks the broker to end and waits for it. A broker that has not ended after 30 s is killed,
-// and that is an error.
+// Stop shuts the broker down cleanly and waits for it to exit. After 30 s it kills the broker and returns an error.
 func (b *Broker) Stop() error {
 	if err := b.child.Stop(); err != nil {
-		return fmt.Errorf("the %s broker: %w", b.Kind, err)
+		return fmt.Errorf("stop %s broker: %w", b.Kind, err)
 	}
 	return nil
 }
 
-// Kill ends the broker at once, as kill -9 does, and waits until it is gone.
+// Kill sends SIGKILL to the broker and waits for it to exit.
 func (b *Broker) Kill() { b.child.Kill() }
 
-// Running says whether the process is still there.
-func (b *Broker) Running() bool { return !b.child.ended() }
+// Running reports whether the process is still running.
+func (b *Broker) Running() bool { return !b.child.exited() }
 
-// lastPort is where FreePort goes on. Processes of tests begin in different places.
+// lastPort is FreePort's position in the port range. Each test process starts at a random position.
 var lastPort atomic.Uint32
 
 func init() { lastPort.Store(rand.Uint32N(8000)) }
 
-// FreePort returns a loopback port below 32768, where the kernel takes none for outgoing
-// connections. Nothing holds it, but none is returned twice before all others were. A port in use at Start is an error
-// of Start.
+// FreePort returns a free loopback port below 32768, outside the kernel's ephemeral range. It does not reserve the
+// port, but it cycles through the whole range before returning one again. Start fails if the port has been taken
+// since.
 func FreePort() (int, error) {
 	for range 1000 {
 		port := 12_000 + int(lastPort.Add(1)%8000)
@@ -203,7 +202,7 @@ func (b *Broker) command(ctx context.Context) (*exec.Cmd, error) {
 	return exec.Command(argv[0], argv[1:]...), nil
 }
 
-// writeProperties writes server.properties: defaults first, then what the caller set.
+// writeProperties writes server.properties from the defaults and Options.Config, and returns its path.
 func (b *Broker) writeProperties(defaults [][2]string) (string, error) {
 	name := filepath.Join(b.Dir, "server.properties")
 	f, err := os.Create(name)
@@ -212,7 +211,7 @@ func (b *Broker) writeProperties(defaults [][2]string) (string, error) {
 	}
 	defer f.Close()
 	for _, kv := range defaults {
-		if _, over := b.opt.Config[kv[0]]; over {
+		if _, overridden := b.opt.Config[kv[0]]; overridden {
 			continue
 		}
 		fmt.Fprintf(f, "%s=%s\n", kv[0], kv[1])
@@ -227,7 +226,7 @@ func (b *Broker) writeProperties(defaults [][2]string) (string, error) {
 
 func checksum(p []byte) uint32 { return crc32.ChecksumIEEE(p) }
 
-// Text returns a file's content, or the error in its place: for messages of failed tests.
+// Text returns the contents of r, or the text of the read error. It is meant for test failure messages.
 func Text(r io.Reader) string {
 	data, err := io.ReadAll(r)
 	if err != nil {

@@ -27,7 +27,7 @@ func TestKafkaStartsAndStops(t *testing.T) {
 		t.Error("still running after Stop")
 	}
 	if _, err := os.Stat(b.DataDir + "/meta.properties"); err != nil {
-		t.Errorf("the data folder is not kept: %v", err)
+		t.Errorf("the data directory was removed: %v", err)
 	}
 }
 

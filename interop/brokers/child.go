@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// Child is a process that is ended when this one ends, however it does (on Linux).
+// Child is a subprocess. On Linux, it is terminated when this process exits for any reason.
 type Child struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when the process has ended
-	err  error         // how it ended; read after done
+	done chan struct{} // closed when the process has exited
+	err  error         // result of Wait; valid once done is closed
 }
 
 // StartChild starts a command.
 func StartChild(cmd *exec.Cmd) (*Child, error) {
 	endWithParent(cmd)
 	c := &Child{cmd: cmd, done: make(chan struct{})}
-	// The thread that starts the child must outlive it, or the child is told that its parent ended.
+	// The thread that starts the child must outlive it, or the child receives the parent-death signal.
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread()
@@ -35,22 +35,21 @@ func StartChild(cmd *exec.Cmd) (*Child, error) {
 	return c, <-started
 }
 
-// PID is the process id.
+// PID returns the process ID.
 func (c *Child) PID() int { return c.cmd.Process.Pid }
 
-// Done is closed when the process has ended.
+// Done returns a channel that is closed when the process has exited.
 func (c *Child) Done() <-chan struct{} { return c.done }
 
-// Wait waits for the end of the process and says how it ended.
+// Wait waits for the process to exit and returns its exit error.
 func (c *Child) Wait() error {
 	<-c.done
 	return c.err
 }
 
-// Stop asks the process to end and waits for it. One that has not ended after 30 s is killed, and
-// that is an error.
+// Stop sends SIGTERM and waits for the process to exit. After 30 s it kills the process and returns an error.
 func (c *Child) Stop() error {
-	if c.ended() {
+	if c.exited() {
 		return nil
 	}
 	if err := c.cmd.Process.Signal(syscall.SIGTERM); err != nil &&
@@ -66,17 +65,17 @@ func (c *Child) Stop() error {
 	}
 }
 
-// Kill ends the process at once, as kill -9 does, and waits until it is gone.
+// Kill sends SIGKILL and waits for the process to exit.
 func (c *Child) Kill() {
-	if c.ended() {
+	if c.exited() {
 		return
 	}
-	_ = c.cmd.Process.Kill() // fails only when it has ended
+	_ = c.cmd.Process.Kill() // fails only if it has already exited
 	<-c.done
 }
 
-// ended says whether there is no process; a nil Child has none.
-func (c *Child) ended() bool {
+// exited reports whether the process has exited. It returns true for a nil Child.
+func (c *Child) exited() bool {
 	if c == nil {
 		return true
 	}

@@ -14,27 +14,27 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// StartCluster starts n brokers that form a cluster, each in a numbered folder of opt.Dir, and waits
-// until all serve. Each is a controller too. When one doesn't start, none is left.
+// StartCluster starts a cluster of n combined broker and controller nodes, each in a numbered subdirectory of
+// opt.Dir, and waits until all are serving. If one fails to start, it kills the others.
 func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker, error) {
-	together := jockoCluster
+	configure := configureJockoCluster
 	if kind == Kafka {
-		together = kafkaCluster
+		configure = configureKafkaCluster
 	}
 	opts := make([]Options, n)
 	for i := range opts {
 		opts[i] = opt
 		opts[i].Dir, opts[i].Config = filepath.Join(opt.Dir, strconv.Itoa(i+1)), map[string]string{}
 	}
-	if err := together(opts); err != nil {
+	if err := configure(opts); err != nil {
 		return nil, err
 	}
 	all, errs := make([]*Broker, n), make([]error, n)
 	done := make(chan struct{})
-	for i, own := range opts {
-		maps.Copy(own.Config, opt.Config)
-		go func() { // Kafka's listen when a majority of them is there
-			all[i], errs[i] = Start(ctx, kind, own)
+	for i, brokerOpt := range opts {
+		maps.Copy(brokerOpt.Config, opt.Config)
+		go func() { // Kafka brokers listen only once a quorum is up
+			all[i], errs[i] = Start(ctx, kind, brokerOpt)
 			done <- struct{}{}
 		}()
 	}
@@ -67,20 +67,20 @@ func awaitServing(ctx context.Context, all []*Broker) error {
 		err := wire.Retry(ctx, b.Addr, func(c *wire.Conn) (bool, error) {
 			resp, err := c.Do(req)
 			if err == nil && len(resp.(*kmsg.MetadataResponse).Brokers) < len(all) {
-				err = errors.New("some brokers don't serve yet")
+				err = errors.New("some brokers are not serving yet")
 			}
 			return err != nil, err
 		})
 		if err != nil {
-			return fmt.Errorf("the cluster of the %s broker at %s: %w\n%s", b.Kind, b.Addr, err, b.logTail())
+			return fmt.Errorf("wait for cluster of %s broker at %s: %w\n%s", b.Kind, b.Addr, err, b.logTail())
 		}
 	}
 	return nil
 }
 
-// jockoCluster has the brokers find each other at the address of the first one.
-// It names every port, because the defaults follow the clients' port, where FreePort puts the next broker.
-func jockoCluster(opts []Options) error {
+// configureJockoCluster makes all brokers join the first one. It sets every port explicitly, because the defaults
+// follow the client port and would collide with the next broker's port from FreePort.
+func configureJockoCluster(opts []Options) error {
 	for _, o := range opts {
 		for _, key := range []string{"serf.listener", "cluster.listener"} {
 			port, err := FreePort()
@@ -95,9 +95,9 @@ func jockoCluster(opts []Options) error {
 	return nil
 }
 
-// kafkaCluster gives each broker its id, and all of them the list of controllers, which has to be known before
-// any of them starts.
-func kafkaCluster(opts []Options) error {
+// configureKafkaCluster assigns node IDs and the static list of quorum voters, which must be known before any broker
+// starts.
+func configureKafkaCluster(opts []Options) error {
 	factor, voters := strconv.Itoa(min(len(opts), 3)), make([]string, len(opts))
 	for i := range opts {
 		controller, err := FreePort()

@@ -8,8 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// TestClusterIsWholeAtStart: the first topic of a new cluster has three replicas, all in sync.
-func TestClusterIsWholeAtStart(t *testing.T) {
+// TestStartClusterWaitsForAllBrokers checks that the first topic of a new cluster has three replicas, all in the
+// ISR.
+func TestStartClusterWaitsForAllBrokers(t *testing.T) {
 	all, err := StartCluster(t.Context(), Jocko, 3, Options{Dir: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)

@@ -12,10 +12,10 @@ import (
 	"time"
 )
 
-// Jars is a set of Java archives that Maven fetches by name into the user's cache.
+// Jars names a set of Java archives that Maven downloads into the user's cache.
 type Jars string
 
-// The sets. Each has a pom of its own beside this file.
+// The sets. Each has its own POM in this directory.
 const (
 	ServerJars Jars = "server" // Apache Kafka 4.4.0: broker and Java clients
 	// Apache Kafka 4.3.1: command-line tools, Streams, Connect, MirrorMaker 2
@@ -27,9 +27,9 @@ var poms embed.FS
 
 var fetching sync.Mutex
 
-// Dir returns the folder that holds the set's jars, and fetches them when they are not there yet.
-// It needs mvn in PATH. A marker file, written last, says that a set is whole; several processes
-// may fetch at once, since each fills a folder of its own and renames it into place.
+// Dir returns the directory that holds the set's jars, downloading them if necessary. It needs mvn in PATH. A marker
+// file, written last, indicates a complete set. Concurrent processes are safe, since each fills its own directory
+// and renames it into place.
 func (j Jars) Dir(ctx context.Context) (string, error) {
 	fetching.Lock()
 	defer fetching.Unlock()
@@ -43,7 +43,7 @@ func (j Jars) Dir(ctx context.Context) (string, error) {
 	return dir, j.fetch(ctx, dir)
 }
 
-// cacheDir names the set's folder after its pom's version, so that a new pom means a new folder.
+// cacheDir returns the set's directory. Its name includes the POM's checksum, so a changed POM gets a new directory.
 func (j Jars) cacheDir() (string, error) {
 	if home := os.Getenv("JOCKO_KAFKA_HOME"); home != "" {
 		return filepath.Join(home, string(j)), nil
@@ -91,8 +91,8 @@ func (j Jars) fetch(ctx context.Context, dir string) error {
 		return err
 	}
 	err = os.Rename(jars, dir)
-	if _, there := os.Stat(filepath.Join(dir, ".complete")); err != nil && there == nil {
-		return nil // another process was first
+	if _, statErr := os.Stat(filepath.Join(dir, ".complete")); err != nil && statErr == nil {
+		return nil // another process finished first
 	}
 	return err
 }
@@ -119,8 +119,7 @@ func (j Jars) ClassPath(ctx context.Context) (string, error) {
 	return filepath.Join(dir, "*"), nil
 }
 
-// Jar returns the one jar of the set whose file name begins with prefix, for instance
-// "kafka-clients-".
+// Jar returns the path of the set's only jar whose name begins with prefix, such as "kafka-clients-".
 func (j Jars) Jar(ctx context.Context, prefix string) (string, error) {
 	dir, err := j.Dir(ctx)
 	if err != nil {

@@ -17,8 +17,8 @@ var built struct {
 	binary string
 }
 
-// jockoArgs returns Jocko's command line: its listener, its log dir, no admin endpoint, and what
-// the caller configured.
+// jockoArgs writes Jocko's configuration and returns its command line. By default it sets one listener and one log
+// directory, and disables the admin endpoint.
 func (b *Broker) jockoArgs(ctx context.Context) ([]string, error) {
 	binary := b.opt.Binary
 	if binary == "" {
@@ -38,8 +38,8 @@ func (b *Broker) jockoArgs(ctx context.Context) ([]string, error) {
 	return []string{binary, "server", props}, nil
 }
 
-// BuildJocko builds the broker of this repository once per process, into a folder of the user's
-// cache, and returns the binary's path. JOCKO_BINARY names one that is already built.
+// BuildJocko builds this repository's broker into the user's cache, once per process, and returns the binary's path.
+// If JOCKO_BINARY is set, it returns that instead.
 func BuildJocko(ctx context.Context) (string, error) {
 	built.Lock()
 	defer built.Unlock()
@@ -68,7 +68,7 @@ func BuildJocko(ctx context.Context) (string, error) {
 	return name, nil
 }
 
-// Root returns the folder of this repository: that of the source file this function is in.
+// Root returns the repository's root directory, derived from the path of this source file.
 func Root() (string, error) {
 	_, file, _, ok := runtime.Caller(0)
 	if !ok || !filepath.IsAbs(file) {
@@ -77,7 +77,7 @@ func Root() (string, error) {
 	return filepath.Dir(filepath.Dir(filepath.Dir(file))), nil
 }
 
-// rootFromWorkingDir is for binaries built with -trimpath: they must run inside the repository.
+// rootFromWorkingDir finds the root for binaries built with -trimpath, which must run inside the repository.
 func rootFromWorkingDir() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

@@ -8,11 +8,11 @@ import (
 	"path/filepath"
 )
 
-// clusterID is the id every Kafka here is formatted with; it is any valid base64 UUID.
+// clusterID is the arbitrary base64 UUID with which every Kafka broker is formatted.
 const clusterID = "AAAAAAAAAAAAAAAAAAAAAQ"
 
-// kafkaArgs writes Kafka's configuration, formats its folder once, and returns its command line: a
-// combined broker and controller with the JVM flags of Kafka's own start script.
+// kafkaArgs writes Kafka's configuration, formats its storage on first use, and returns the command line of a
+// combined broker and controller, with the JVM flags of Kafka's start script.
 func (b *Broker) kafkaArgs(ctx context.Context) ([]string, error) {
 	classPath, err := ServerJars.ClassPath(ctx)
 	if err != nil {
@@ -44,7 +44,7 @@ func (b *Broker) kafkaArgs(ctx context.Context) ([]string, error) {
 			classPath,
 			"kafka.tools.StorageTool", "format", "-t", clusterID, "-c", props).CombinedOutput()
 		if err != nil {
-			return nil, fmt.Errorf("format Kafka's folder: %w\n%s", err, out)
+			return nil, fmt.Errorf("format Kafka storage: %w\n%s", err, out)
 		}
 	}
 	heap := b.opt.Heap

@@ -5,8 +5,8 @@ import (
 	"syscall"
 )
 
-// endWithParent makes the kernel end the broker when the thread that started it ends, so that a
-// test that is killed leaves no broker behind.
+// endWithParent makes the kernel kill the child when the thread that started it exits, so that a killed test leaves
+// no broker running.
 func endWithParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 }

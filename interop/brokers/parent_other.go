@@ -4,5 +4,5 @@ package brokers
 
 import "os/exec"
 
-// endWithParent does nothing where the kernel has no such signal.
+// endWithParent does nothing on systems without a parent-death signal.
 func endWithParent(*exec.Cmd) {}

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Usage is what a process has used, read from /proc.
+// Usage is a process's resource usage, read from /proc.
 type Usage struct {
 	CPU     time.Duration // user and system time
 	User    time.Duration
@@ -26,17 +26,17 @@ type Usage struct {
 // user space on every architecture Go runs on.
 const ticksPerSecond = 100
 
-// Usage reads what the broker has used so far. It works on Linux alone.
+// Usage returns the broker's resource usage so far. It works only on Linux.
 func (b *Broker) Usage() (Usage, error) { return ReadUsage(b.PID()) }
 
-// CPU is Usage without the memory figures: cheap enough to call around a measurement.
+// CPU returns the broker's CPU time. Unlike Usage, it is cheap enough to call around a measurement.
 func (b *Broker) CPU() (time.Duration, error) {
 	var u Usage
 	err := u.readStat(fmt.Sprintf("/proc/%d/stat", b.PID()))
 	return u.CPU, err
 }
 
-// ReadUsage is Usage of any process.
+// ReadUsage returns the resource usage of any process.
 func ReadUsage(pid int) (Usage, error) {
 	var u Usage
 	dir := fmt.Sprintf("/proc/%d/", pid)
@@ -92,7 +92,7 @@ func (u *Usage) readStat(name string) error {
 
 func kib(data []byte, key string) int64 { return field(data, key) << 10 }
 
-// field returns the number after key in a file of "key: number unit" lines, 0 when it isn't there.
+// field returns the number for key in a file of "key: number unit" lines, or 0 if it is absent.
 func field(data []byte, key string) int64 {
 	for s := bufio.NewScanner(bytes.NewReader(data)); s.Scan(); {
 		f := strings.Fields(s.Text())

@@ -18,46 +18,46 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// client sends the numbers from 0 to n-1, one every pace, and says how many failed, and the first
-// failure.
+// client is a client library under test. send produces the numbers 0 to n-1, one per sendInterval, and returns the
+// number of failures and the first error's text.
 type client struct {
 	name string
-	send func(addr string, n int) (failed int, why string, err error)
+	send func(addr string, n int) (failed int, firstErr string, err error)
 }
 
 var clients = []client{
-	{"franz-go", franz},
-	{"Java", java},
-	{"librdkafka", librdkafka(false)},
-	{"librdkafka, idempotent", librdkafka(true)},
-	{"sarama", withSarama(false)},
-	{"sarama, idempotent", withSarama(true)},
+	{"franz-go", sendWithFranzGo},
+	{"Java", sendWithJava},
+	{"librdkafka", librdkafkaSender(false)},
+	{"librdkafka, idempotent", librdkafkaSender(true)},
+	{"sarama", saramaSender(false)},
+	{"sarama, idempotent", saramaSender(true)},
 }
 
-// tally counts failures.
-type tally struct {
+// failureCounter counts failed records and keeps the first error.
+type failureCounter struct {
 	sync.Mutex
-	failed int
-	why    string
+	failed   int
+	firstErr string
 }
 
-func (t *tally) add(err error) {
+func (t *failureCounter) add(err error) {
 	if err == nil {
 		return
 	}
 	t.Lock()
 	defer t.Unlock()
-	if t.failed++; t.why == "" {
-		t.why = err.Error()
+	if t.failed++; t.firstErr == "" {
+		t.firstErr = err.Error()
 		if ke := (*kerr.Error)(nil); errors.As(err, &ke) {
-			t.why = ke.Message
+			t.firstErr = ke.Message
 		}
 	}
 }
 
-// numbers calls send for each number, when it is due.
-func numbers(n int, send func(string) error) error {
-	tick := time.NewTicker(pace)
+// sendNumbers calls send for the numbers 0 to n-1, one per sendInterval.
+func sendNumbers(n int, send func(string) error) error {
+	tick := time.NewTicker(sendInterval)
 	defer tick.Stop()
 	for i := range n {
 		if err := send(strconv.Itoa(i)); err != nil {
@@ -68,21 +68,21 @@ func numbers(n int, send func(string) error) error {
 	return nil
 }
 
-func franz(addr string, n int) (int, string, error) {
+func sendWithFranzGo(addr string, n int) (int, string, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic))
 	if err != nil {
 		return 0, "", err
 	}
 	defer cl.Close()
-	var t tally
-	err = numbers(n, func(value string) error {
+	var t failureCounter
+	err = sendNumbers(n, func(value string) error {
 		cl.Produce(context.Background(), kgo.StringRecord(value), func(_ *kgo.Record, err error) { t.add(err) })
 		return nil
 	})
-	return t.failed, t.why, errors.Join(err, cl.Flush(context.Background()))
+	return t.failed, t.firstErr, errors.Join(err, cl.Flush(context.Background()))
 }
 
-func librdkafka(idempotent bool) func(string, int) (int, string, error) {
+func librdkafkaSender(idempotent bool) func(string, int) (int, string, error) {
 	return func(addr string, n int) (int, string, error) {
 		p, err := kafka.NewProducer(&kafka.ConfigMap{"bootstrap.servers": addr, "enable.idempotence": idempotent})
 		if err != nil {
@@ -90,20 +90,20 @@ func librdkafka(idempotent bool) func(string, int) (int, string, error) {
 		}
 		defer p.Close()
 		reports, name := make(chan kafka.Event, n), topic
-		err = numbers(n, func(value string) error {
+		err = sendNumbers(n, func(value string) error {
 			return p.Produce(&kafka.Message{
 				TopicPartition: kafka.TopicPartition{Topic: &name, Partition: kafka.PartitionAny}, Value: []byte(value),
 			}, reports)
 		})
-		var t tally
+		var t failureCounter
 		for i := 0; i < n && err == nil; i++ {
 			t.add((<-reports).(*kafka.Message).TopicPartition.Error)
 		}
-		return t.failed, t.why, err
+		return t.failed, t.firstErr, err
 	}
 }
 
-func withSarama(idempotent bool) func(string, int) (int, string, error) {
+func saramaSender(idempotent bool) func(string, int) (int, string, error) {
 	return func(addr string, n int) (int, string, error) {
 		c := sarama.NewConfig()
 		c.Producer.RequiredAcks, c.Producer.Return.Successes = sarama.WaitForAll, true
@@ -114,7 +114,7 @@ func withSarama(idempotent bool) func(string, int) (int, string, error) {
 		if err != nil {
 			return 0, "", err
 		}
-		var t tally
+		var t failureCounter
 		var done sync.WaitGroup
 		done.Go(func() {
 			for range n {
@@ -125,29 +125,29 @@ func withSarama(idempotent bool) func(string, int) (int, string, error) {
 				}
 			}
 		})
-		err = numbers(n, func(value string) error {
+		err = sendNumbers(n, func(value string) error {
 			p.Input() <- &sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(value)}
 			return nil
 		})
 		done.Wait()
-		return t.failed, t.why, errors.Join(err, p.Close())
+		return t.failed, t.firstErr, errors.Join(err, p.Close())
 	}
 }
 
-// java runs java/Numbers.java, which prints how many failed, and why.
-func java(addr string, n int) (failed int, why string, err error) {
+// sendWithJava runs java/Numbers.java, which prints the failure count and the first error.
+func sendWithJava(addr string, n int) (failed int, firstErr string, err error) {
 	ctx := context.Background()
 	jars, err := brokers.ServerJars.ClassPath(ctx)
 	if err != nil {
 		return 0, "", err
 	}
-	cmd := brokers.Java(ctx, jars, "refusals/java/Numbers.java", addr, topic, strconv.Itoa(n), strconv.Itoa(int(pace.Milliseconds())))
+	cmd := brokers.Java(ctx, jars, "refusals/java/Numbers.java", addr, topic, strconv.Itoa(n), strconv.Itoa(int(sendInterval.Milliseconds())))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		return 0, "", err
 	}
-	count, why, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
+	count, firstErr, _ := strings.Cut(strings.TrimSpace(string(out)), " ")
 	_, err = fmt.Sscan(count, &failed)
-	return failed, why, err
+	return failed, firstErr, err
 }

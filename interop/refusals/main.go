@@ -1,10 +1,10 @@
-// Command refusals shows what client libraries do when a broker refuses their records for a while, by
-// the error that it refuses them with. docs/decisions has the table that it prints, and what followed.
+// Command refusals shows how client libraries behave when a broker temporarily rejects their records, for each of
+// several error codes. The decision records contain the table that it prints and the conclusions.
 //
 //	cd interop && go run ./refusals [-lasts 20s] [-errors KAFKA_STORAGE_ERROR,...]
 //
-// Each client sends a record every 20 ms with acks=all and otherwise its defaults, through a proxy that
-// answers its Produce requests for some time.
+// Each client sends a record every 20 ms, with acks=all and otherwise default settings, through a proxy that rejects
+// its Produce requests for a period.
 package main
 
 import (
@@ -24,16 +24,16 @@ import (
 )
 
 const (
-	topic = "numbers"
-	pace  = 20 * time.Millisecond // between two records
-	calm  = 2 * time.Second       // before the refusals and after them
+	topic        = "numbers"
+	sendInterval = 20 * time.Millisecond // between two records
+	quietPeriod  = 2 * time.Second       // before and after the rejections
 )
 
 var (
-	lasts = flag.Duration("lasts", 20*time.Second, "how long records are refused")
-	codes = flag.String("errors", "KAFKA_STORAGE_ERROR,NOT_ENOUGH_REPLICAS,NOT_LEADER_FOR_PARTITION,"+
+	rejectDuration = flag.Duration("lasts", 20*time.Second, "how long records are rejected")
+	codes          = flag.String("errors", "KAFKA_STORAGE_ERROR,NOT_ENOUGH_REPLICAS,NOT_LEADER_FOR_PARTITION,"+
 		"REQUEST_TIMED_OUT,THROTTLING_QUOTA_EXCEEDED,KAFKA_STORAGE_ERROR+1000,NOT_ENOUGH_REPLICAS+1000",
-		"what they are refused with; +N: and a throttle time of N ms")
+		"error codes to reject with; a +N suffix adds a throttle time of N ms")
 )
 
 func main() {
@@ -45,10 +45,10 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	if _, err := brokers.ServerJars.ClassPath(ctx); err != nil { // once, before the clock runs
+	if _, err := brokers.ServerJars.ClassPath(ctx); err != nil { // download the jars before timing starts
 		return err
 	}
-	fmt.Println("| error | client | failed | requests a second | metadata a second | back after | producer ids | in order |")
+	fmt.Println("| error | client | failed | requests/s | metadata requests/s | resumed after | producer IDs | in order |")
 	fmt.Println("|---|---|---|---|---|---|---|---|")
 	for _, name := range strings.Split(*codes, ",") {
 		r, err := parse(name)
@@ -73,7 +73,7 @@ func run(ctx context.Context) error {
 }
 
 // parse reads NAME or NAME+THROTTLE.
-func parse(name string) (r refusal, err error) {
+func parse(name string) (r rejection, err error) {
 	name, throttle, _ := strings.Cut(name, "+")
 	if throttle != "" {
 		if _, err := fmt.Sscan(throttle, &r.throttleMs); err != nil {
@@ -86,17 +86,17 @@ func parse(name string) (r refusal, err error) {
 			return r, nil
 		}
 	}
-	return r, fmt.Errorf("there is no error %q", name)
+	return r, fmt.Errorf("unknown error name %q", name)
 }
 
-// observe has one client meet the refusals, and renders what came of it.
-func observe(ctx context.Context, c client, r refusal) (string, error) {
+// observe runs one client against the rejecting proxy and returns its table row.
+func observe(ctx context.Context, c client, r rejection) (string, error) {
 	dir, err := os.MkdirTemp("", "jocko-refusals-")
 	if err != nil {
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	p, err := listen(r, *lasts)
+	p, err := listen(r, *rejectDuration)
 	if err != nil {
 		return "", err
 	}
@@ -112,25 +112,25 @@ func observe(ctx context.Context, c client, r refusal) (string, error) {
 	if err := wire.CreateTopic(ctx, b.Addr, topic, 1, nil); err != nil {
 		return "", err
 	}
-	n := int((2*calm + *lasts) / pace)
-	failed, why, err := c.send(p.Addr().String(), n)
+	n := int((2*quietPeriod + *rejectDuration) / sendInterval)
+	failed, firstErr, err := c.send(p.Addr().String(), n)
 	if err != nil {
 		return "", err
 	}
-	ordered, err := inOrder(ctx, p.Addr().String(), n-failed)
+	ordered, err := checkOrder(ctx, p.Addr().String(), n-failed)
 	if err != nil {
 		return "", err
 	}
-	if why != "" {
-		why = " (" + why + ")"
+	if firstErr != "" {
+		firstErr = " (" + firstErr + ")"
 	}
-	s := p.seen()
-	return fmt.Sprintf("%d of %d%s | %.1f | %.1f | %.1f s | %d | %s", failed, n, why,
-		float64(s.refused)/lasts.Seconds(), float64(s.metadata)/lasts.Seconds(), s.back.Seconds(), s.producers, ordered), nil
+	s := p.stats()
+	return fmt.Sprintf("%d of %d%s | %.1f | %.1f | %.1f s | %d | %s", failed, n, firstErr,
+		float64(s.rejected)/rejectDuration.Seconds(), float64(s.metadata)/rejectDuration.Seconds(), s.resumedAfter.Seconds(), s.producers, ordered), nil
 }
 
-// inOrder reads at least so many records, and compares them with the order in which they were sent.
-func inOrder(ctx context.Context, addr string, n int) (string, error) {
+// checkOrder reads at least n records and reports on missing, reordered and duplicate ones.
+func checkOrder(ctx context.Context, addr string, n int) (string, error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumeTopics(topic))
 	if err != nil {
 		return "", err
@@ -138,7 +138,7 @@ func inOrder(ctx context.Context, addr string, n int) (string, error) {
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	last, late, twice, seen := -1, 0, 0, make(map[int]bool)
+	last, reordered, duplicated, seen := -1, 0, 0, make(map[int]bool)
 	for len(seen) < n {
 		f := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
@@ -149,15 +149,15 @@ func inOrder(ctx context.Context, addr string, n int) (string, error) {
 			_, _ = fmt.Sscan(string(r.Value), &number)
 			switch {
 			case seen[number]:
-				twice++
+				duplicated++
 			case number < last:
-				late++
+				reordered++
 			}
 			last, seen[number] = max(last, number), true
 		})
 	}
-	if late+twice == 0 {
+	if reordered+duplicated == 0 {
 		return "yes", nil
 	}
-	return fmt.Sprintf("**no**: %d late, %d twice", late, twice), nil
+	return fmt.Sprintf("**no**: %d reordered, %d duplicated", reordered, duplicated), nil
 }

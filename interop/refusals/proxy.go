@@ -11,37 +11,38 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// refusal is an answer to a Produce request.
-type refusal struct {
+// rejection is the error response to a Produce request.
+type rejection struct {
 	code       int16
 	throttleMs int32
 }
 
-// seen is what a client did while it was refused; producers are counted at any time.
-type seen struct {
-	refused, metadata, producers int
-	back                         time.Duration // from the end of the refusals until it tried again
+// clientStats counts a client's requests during the rejection period. producers counts InitProducerId requests at
+// any time.
+type clientStats struct {
+	rejected, metadata, producers int
+	resumedAfter                  time.Duration // from the end of the rejections until the next Produce
 }
 
-// proxy stands between a client and a broker, and refuses records for a while. It passes one request of
-// a connection on at a time, so that answers stay in order.
+// proxy sits between a client and a broker and rejects Produce requests for a period. It forwards one request per
+// connection at a time, so that responses stay in order.
 type proxy struct {
 	net.Listener
-	refusal
+	rejection
 
-	lasts time.Duration
+	duration time.Duration
 
 	mu       sync.Mutex
-	from, to time.Time // when records are refused
-	counts   seen
+	from, to time.Time // the rejection period
+	counts   clientStats
 }
 
-func listen(r refusal, lasts time.Duration) (*proxy, error) {
+func listen(r rejection, duration time.Duration) (*proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	return &proxy{Listener: l, refusal: r, lasts: lasts}, err
+	return &proxy{Listener: l, rejection: r, duration: duration}, err
 }
 
-func (p *proxy) seen() seen {
+func (p *proxy) stats() clientStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.counts
@@ -60,62 +61,62 @@ func (p *proxy) serve(broker string) {
 				return
 			}
 			defer to.Close()
-			for p.pass(conn, to) == nil {
+			for p.handleRequest(conn, to) == nil {
 				continue
 			}
 		}()
 	}
 }
 
-// pass has one request answered.
-func (p *proxy) pass(client, broker net.Conn) error {
+// handleRequest forwards or rejects one request and writes the response.
+func (p *proxy) handleRequest(client, broker net.Conn) error {
 	request, err := readFrame(client)
 	if err != nil {
 		return err
 	}
-	answer := []byte(nil)
-	if p.notes(int16(binary.BigEndian.Uint16(request[4:]))) {
-		if answer, err = p.refuses(request[4:]); err != nil {
+	response := []byte(nil)
+	if p.recordRequest(int16(binary.BigEndian.Uint16(request[4:]))) {
+		if response, err = p.encodeRejection(request[4:]); err != nil {
 			return err
 		}
 	} else {
 		if _, err := broker.Write(request); err != nil {
 			return err
 		}
-		if answer, err = readFrame(broker); err != nil {
+		if response, err = readFrame(broker); err != nil {
 			return err
 		}
 	}
-	_, err = client.Write(answer)
+	_, err = client.Write(response)
 	return err
 }
 
-// notes counts a request, and tells whether it is one to refuse.
-func (p *proxy) notes(key int16) bool {
+// recordRequest counts a request and reports whether to reject it.
+func (p *proxy) recordRequest(key int16) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if key == int16(kmsg.Produce) && p.from.IsZero() { // the client has taken its time to start
-		p.from = now.Add(calm)
-		p.to = p.from.Add(p.lasts)
+	if key == int16(kmsg.Produce) && p.from.IsZero() { // start timing only once the client is up
+		p.from = now.Add(quietPeriod)
+		p.to = p.from.Add(p.duration)
 	}
-	refusing := now.After(p.from) && now.Before(p.to)
+	rejecting := now.After(p.from) && now.Before(p.to)
 	switch {
 	case key == int16(kmsg.InitProducerID):
 		p.counts.producers++
-	case key == int16(kmsg.Metadata) && refusing:
+	case key == int16(kmsg.Metadata) && rejecting:
 		p.counts.metadata++
-	case key == int16(kmsg.Produce) && refusing:
-		p.counts.refused++
+	case key == int16(kmsg.Produce) && rejecting:
+		p.counts.rejected++
 		return true
-	case key == int16(kmsg.Produce) && now.After(p.to) && p.counts.back == 0:
-		p.counts.back = now.Sub(p.to)
+	case key == int16(kmsg.Produce) && now.After(p.to) && p.counts.resumedAfter == 0:
+		p.counts.resumedAfter = now.Sub(p.to)
 	}
 	return false
 }
 
-// refuses renders the refusal of a Produce request, sizes included.
-func (p *proxy) refuses(request []byte) ([]byte, error) {
+// encodeRejection returns the size-prefixed error response to a Produce request.
+func (p *proxy) encodeRejection(request []byte) ([]byte, error) {
 	r := kbin.Reader{Src: request}
 	r.Int16()
 	req := kmsg.NewPtrProduceRequest()
@@ -149,7 +150,7 @@ func (p *proxy) refuses(request []byte) ([]byte, error) {
 	return out, nil
 }
 
-// readFrame reads a message with its size before it.
+// readFrame reads a size-prefixed message, including the prefix.
 func readFrame(r io.Reader) ([]byte, error) {
 	frame := make([]byte, 4)
 	if _, err := io.ReadFull(r, frame); err != nil {

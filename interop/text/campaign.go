@@ -14,36 +14,36 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// largestMessage bounds a batch, and so a line, in bytes: some generated source files have lines of
-// more than the 1 MiB that a topic takes by default.
-const largestMessage = 2 << 20
+// maxMessageBytes bounds a batch, and therefore a line. Some generated source files have lines longer than the
+// default limit of 1 MiB.
+const maxMessageBytes = 2 << 20
 
-// campaign is what all runs share.
+// campaign holds the state shared by all runs.
 type campaign struct {
-	dir      string
-	broker   *brokers.Broker
-	text     *text
-	pool     []*reader
-	log      io.Writer
-	together bool          // a run's readers read at the same time
-	timeout  time.Duration // of one write or read
-	jars     string        // class path of Kafka's clients
-	classes  string        // where Text.class is
-	topics   atomic.Int32  // created so far
+	dir             string
+	broker          *brokers.Broker
+	text            *text
+	pool            []*reader
+	log             io.Writer
+	concurrentReads bool          // run a topic's readers concurrently
+	timeout         time.Duration // of one write or read
+	jars            string        // class path of Kafka's clients
+	classes         string        // directory of Text.class
+	topics          atomic.Int32  // created so far
 }
 
-// run is one text through one writer and its readers.
+// run sends the text through one writer and its readers.
 type run struct {
-	writer *writer
-	codec  string
-	size   int64
-	turn   int // picks the readers
+	writer         *writer
+	codec          string
+	size           int64
+	readerRotation int // selects the readers
 }
 
-// result is what a run came to.
+// result is the outcome of a run.
 type result struct {
 	run
-	sent   *tally
+	sent   *digest
 	took   time.Duration
 	stored *stored
 	reads  []read
@@ -53,13 +53,13 @@ type result struct {
 // read is one reader's part of a result.
 type read struct {
 	reader *reader
-	got    *tally
+	got    *digest
 	took   time.Duration
-	err    error // also when what came out isn't what went in
+	err    error // also set if the output differs from the input
 }
 
-// failed returns everything that was wrong.
-func (r *result) failed() error {
+// combinedErr returns all errors of the run, or nil.
+func (r *result) combinedErr() error {
 	err := r.err
 	for _, rd := range r.reads {
 		if rd.err != nil {
@@ -74,11 +74,11 @@ func (r *result) failed() error {
 
 const readersPerRun = 3
 
-// all does the runs, some at once, and returns the results of those that weren't interrupted.
-func (c *campaign) all(ctx context.Context, runs []run, atOnce int) []*result {
+// runAll executes the runs with the given concurrency and returns the results of those that were not interrupted.
+func (c *campaign) runAll(ctx context.Context, runs []run, concurrency int) []*result {
 	results := make([]*result, len(runs))
 	var wg sync.WaitGroup
-	slots := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, concurrency)
 	for i, r := range runs {
 		slots <- struct{}{}
 		wg.Go(func() {
@@ -86,12 +86,12 @@ func (c *campaign) all(ctx context.Context, runs []run, atOnce int) []*result {
 			if ctx.Err() != nil {
 				return
 			}
-			res := c.do(ctx, r)
+			res := c.runOne(ctx, r)
 			if ctx.Err() != nil {
 				return
 			}
-			if err := res.failed(); err != nil {
-				c.say(r, "%v", err)
+			if err := res.combinedErr(); err != nil {
+				c.logf(r, "%v", err)
 			}
 			results[i] = res
 		})
@@ -100,12 +100,12 @@ func (c *campaign) all(ctx context.Context, runs []run, atOnce int) []*result {
 	return slices.DeleteFunc(results, func(r *result) bool { return r == nil })
 }
 
-// do runs one: into a topic of its own, which is deleted at the end.
-func (c *campaign) do(ctx context.Context, r run) *result {
+// runOne executes a run on a new topic, which it deletes afterwards.
+func (c *campaign) runOne(ctx context.Context, r run) *result {
 	res := &result{run: r}
 	topic := fmt.Sprintf("text-%d", c.topics.Add(1))
 	res.err = wire.CreateTopic(ctx, c.broker.Addr, topic, 1,
-		map[string]string{"max.message.bytes": fmt.Sprint(largestMessage)})
+		map[string]string{"max.message.bytes": fmt.Sprint(maxMessageBytes)})
 	if res.err != nil {
 		return res
 	}
@@ -113,20 +113,20 @@ func (c *campaign) do(ctx context.Context, r run) *result {
 		res.err = errors.Join(res.err, wire.DeleteTopic(context.WithoutCancel(ctx), c.broker.Addr,
 			topic))
 	}()
-	c.say(r, "%d MB", r.size/1_000_000)
-	if res.err = c.fill(ctx, topic, res); res.sent == nil {
+	c.logf(r, "%d MB", r.size/1_000_000)
+	if res.err = c.writeAndInspect(ctx, topic, res); res.sent == nil {
 		return res
 	}
-	chosen := others(r.writer, c.pool, readersPerRun, r.turn)
+	chosen := chooseReaders(r.writer, c.pool, readersPerRun, r.readerRotation)
 	res.reads = make([]read, len(chosen))
 	var wg sync.WaitGroup
 	for i, reader := range chosen {
 		wg.Go(func() {
 			rd := c.read(ctx, reader, topic, res.sent)
-			c.say(r, "%s: %s, %s", reader.name, speed(rd.got.bytes, rd.took), outcome(rd.err))
+			c.logf(r, "%s: %s, %s", reader.name, speed(rd.got.bytes, rd.took), outcome(rd.err))
 			res.reads[i] = rd
 		})
-		if !c.together {
+		if !c.concurrentReads {
 			wg.Wait()
 		}
 	}
@@ -134,8 +134,8 @@ func (c *campaign) do(ctx context.Context, r run) *result {
 	return res
 }
 
-// fill writes the text and looks at what the broker stored.
-func (c *campaign) fill(ctx context.Context, topic string, res *result) (err error) {
+// writeAndInspect writes the text and checks what the broker stored.
+func (c *campaign) writeAndInspect(ctx context.Context, topic string, res *result) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	began := time.Now()
@@ -155,26 +155,26 @@ func (c *campaign) fill(ctx context.Context, topic string, res *result) (err err
 		return errors.Join(err, inspectErr)
 	}
 	res.stored = stored
-	c.say(res.run, "written: %s; %d bytes in batches: %s", speed(res.sent.bytes, res.took),
+	c.logf(res.run, "written: %s; %d bytes in batches: %s", speed(res.sent.bytes, res.took),
 		stored.bytes, stored.codecs())
 	return errors.Join(err, stored.check(res.writer, res.codec))
 }
 
-func (c *campaign) read(ctx context.Context, r *reader, topic string, want *tally) read {
+func (c *campaign) read(ctx context.Context, r *reader, topic string, want *digest) read {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	rd := read{reader: r, got: newTally()}
+	rd := read{reader: r, got: newDigest()}
 	began := time.Now()
 	rd.err = r.read(ctx, c, topic, want.lines, rd.got)
 	rd.took = time.Since(began)
-	if rd.err == nil && !rd.got.same(want) {
+	if rd.err == nil && !rd.got.equal(want) {
 		rd.err = fmt.Errorf("differs: %s; want %s", rd.got, want)
 	}
 	return rd
 }
 
-// say tells how a run gets on.
-func (c *campaign) say(r run, format string, args ...any) {
+// logf logs the progress of a run.
+func (c *campaign) logf(r run, format string, args ...any) {
 	fmt.Fprintf(c.log, "%s %s, %s: %s\n", time.Now().Format(time.TimeOnly), r.writer.name, r.codec,
 		fmt.Sprintf(format, args...))
 }

@@ -17,16 +17,16 @@ import (
 	"unicode/utf8"
 )
 
-// text is the source files that go in, joined in a file: the odd lines, then every .go file below
-// the sources, by path. It ends with a line feed, so that it can be repeated.
+// text is the input file: the edge-case lines, followed by every .go file under the source directories in path
+// order. It ends with a newline, so that it can be repeated.
 type text struct {
 	file string
 	size int64
-	facts
+	textStats
 }
 
-// facts is what a text has in it that a client could spoil.
-type facts struct {
+// textStats counts the features of a text that a client could mishandle.
+type textStats struct {
 	files, lines    int
 	empty           int // lines
 	carriageReturns int // bytes
@@ -34,13 +34,13 @@ type facts struct {
 	longest         int // line, in bytes
 }
 
-func (f *facts) String() string {
+func (f *textStats) String() string {
 	return fmt.Sprintf("%d files, %d lines, of which %d are empty and %d aren't UTF-8; %d carriage returns; the longest line has %d bytes",
 		f.files, f.lines, f.empty, f.notUTF8, f.carriageReturns, f.longest)
 }
 
-// oddLines are lines that source files seldom have.
-func oddLines() []byte {
+// edgeCaseLines returns lines that are rare in source files.
+func edgeCaseLines() []byte {
 	var b []byte
 	for c := range 256 {
 		if c != '\n' {
@@ -52,8 +52,8 @@ func oddLines() []byte {
 	return append(b, '\n')
 }
 
-// makeText writes the text into a folder. It stops after the file in which most bytes are reached.
-func makeText(dir string, sources []string, most int64) (*text, error) {
+// makeText writes the text to a file in dir. It stops after the source file that reaches maxBytes.
+func makeText(dir string, sources []string, maxBytes int64) (*text, error) {
 	names, err := sourceFiles(sources)
 	if err != nil {
 		return nil, err
@@ -71,11 +71,11 @@ func makeText(dir string, sources []string, most int64) (*text, error) {
 		_, err := w.Write(data)
 		return err
 	}
-	if err := add(oddLines()); err != nil {
+	if err := add(edgeCaseLines()); err != nil {
 		return nil, err
 	}
 	for _, name := range names {
-		if t.size >= most {
+		if t.size >= maxBytes {
 			break
 		}
 		data, err := os.ReadFile(name)
@@ -93,7 +93,7 @@ func makeText(dir string, sources []string, most int64) (*text, error) {
 	return t, errors.Join(w.Flush(), f.Close())
 }
 
-func (f *facts) count(data []byte) {
+func (f *textStats) count(data []byte) {
 	f.carriageReturns += bytes.Count(data, []byte{'\r'})
 	for line := range bytes.Lines(data) {
 		line = bytes.TrimSuffix(line, []byte{'\n'})
@@ -108,13 +108,12 @@ func (f *facts) count(data []byte) {
 	}
 }
 
-// sourceFiles returns the .go files below each folder in the order of their paths, folder by
-// folder.
-func sourceFiles(folders []string) ([]string, error) {
+// sourceFiles returns the .go files under each directory, sorted by path within each.
+func sourceFiles(dirs []string) ([]string, error) {
 	var names []string
-	for _, folder := range folders {
+	for _, dir := range dirs {
 		from := len(names)
-		err := filepath.WalkDir(folder, func(name string, d fs.DirEntry, err error) error {
+		err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
 			if err == nil && d.Type().IsRegular() && strings.HasSuffix(name, ".go") {
 				names = append(names, name)
 			}
@@ -128,7 +127,7 @@ func sourceFiles(folders []string) ([]string, error) {
 	return names, nil
 }
 
-// defaultSources are Go's own source files and those of the modules this machine has.
+// defaultSources returns the directories of Go's standard library and the module cache.
 func defaultSources() ([]string, error) {
 	out, err := exec.Command("go", "env", "GOROOT", "GOMODCACHE").Output()
 	if err != nil {
@@ -145,18 +144,17 @@ func defaultSources() ([]string, error) {
 	return sources, nil
 }
 
-// copyTo writes the text, repeated as often as it takes, up to the last line that fits into size
-// bytes.
+// copyTo writes the text, repeated as necessary, up to the last line that fits in size bytes.
 func (t *text) copyTo(w io.Writer, size int64) error {
 	f, err := os.Open(t.file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	for left := size; left > 0; left -= t.size {
+	for remaining := size; remaining > 0; remaining -= t.size {
 		n := t.size
-		if left < n {
-			if n, err = lastLineWithin(f, left); err != nil {
+		if remaining < n {
+			if n, err = lastLineWithin(f, remaining); err != nil {
 				return err
 			}
 		}
@@ -168,7 +166,7 @@ func (t *text) copyTo(w io.Writer, size int64) error {
 	return nil
 }
 
-// lastLineWithin returns how many bytes the lines have that end within the first n bytes.
+// lastLineWithin returns the length of the complete lines within the first n bytes.
 func lastLineWithin(f io.ReaderAt, n int64) (int64, error) {
 	const step = 64 << 10
 	buf := make([]byte, step)
@@ -186,43 +184,43 @@ func lastLineWithin(f io.ReaderAt, n int64) (int64, error) {
 	return 0, nil
 }
 
-// tally is what one pass of the text comes to, on its way in or out.
-type tally struct {
+// digest summarizes the text as it is written or read.
+type digest struct {
 	bytes, lines int64
 	sum          hash.Hash
 }
 
-func newTally() *tally { return &tally{sum: sha256.New()} }
+func newDigest() *digest { return &digest{sum: sha256.New()} }
 
-func (t *tally) Write(p []byte) (int, error) {
+func (t *digest) Write(p []byte) (int, error) {
 	t.bytes += int64(len(p))
 	t.lines += int64(bytes.Count(p, []byte{'\n'}))
 	return t.sum.Write(p)
 }
 
-func (t *tally) same(o *tally) bool {
+func (t *digest) equal(o *digest) bool {
 	return t.bytes == o.bytes && t.lines == o.lines && bytes.Equal(t.sum.Sum(nil), o.sum.Sum(nil))
 }
 
-func (t *tally) String() string {
+func (t *digest) String() string {
 	return fmt.Sprintf("%d bytes in %d lines, sha256 %x", t.bytes, t.lines, t.sum.Sum(nil))
 }
 
 // linePrefixer puts a tab before each line.
 type linePrefixer struct {
-	w      io.Writer
-	within bool // a line that has its tab
-	buf    []byte
+	w       io.Writer
+	midLine bool // the current line already has its tab
+	buf     []byte
 }
 
 func (l *linePrefixer) Write(p []byte) (int, error) {
 	l.buf = l.buf[:0]
 	for line := range bytes.Lines(p) {
-		if !l.within {
+		if !l.midLine {
 			l.buf = append(l.buf, '\t')
 		}
 		l.buf = append(l.buf, line...)
-		l.within = line[len(line)-1] != '\n'
+		l.midLine = line[len(line)-1] != '\n'
 	}
 	if _, err := l.w.Write(l.buf); err != nil {
 		return 0, err

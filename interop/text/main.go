@@ -1,16 +1,13 @@
-// Text pipes real text through a broker and compares what comes out with what went in, byte for
-// byte.
+// Text pipes real text through a broker and compares the output with the input, byte for byte.
 //
-// The text is the Go source files of this machine behind some odd lines (see text); each line
-// becomes a record. Every writer puts it, with every codec, into a topic of one partition with
-// acks=all; raw requests look at what was stored; three readers of another make, assigned to the
-// partition, each return a stream whose SHA-256 must be that of the text. The main type is
-// campaign; what holds is that nothing counts as the same unless its sum, its length and its number
-// of lines are.
+// The text consists of some edge-case lines followed by the Go source files on this machine (see text). Each line
+// becomes a record. Every writer produces it with every codec to a single-partition topic with acks=all, and raw
+// requests check what was stored. Three readers from other code bases then consume the partition. A reader passes
+// only if the SHA-256, length and line count of its output match the input.
 //
 //	go run ./text                       15 runs of 500 MB and one of 10 GB
-//	go run ./text -mb 2 -big-mb 0       a try
-//	go run ./text -out ../docs/text-round-trip.md
+//	go run ./text -mb 2 -big-mb 0       a quick check
+//	go run ./text -out FILE             append the results to FILE
 package main
 
 import (
@@ -38,32 +35,32 @@ type options struct {
 	sources         string
 	target          string
 	dir, out        string
-	together        bool
-	atOnce          int
+	concurrentReads bool
+	concurrency     int
 	timeout         time.Duration
 }
 
 func main() {
 	var o options
-	flag.Int64Var(&o.mb, "mb", 500, "size of each run in `MB` (1,000,000 bytes); 0 leaves them out")
-	flag.Int64Var(&o.bigMB, "big-mb", 10_000, "size of the big run in `MB`; 0 leaves it out")
+	flag.Int64Var(&o.mb, "mb", 500, "size of each run in `MB` (1,000,000 bytes); 0 skips them")
+	flag.Int64Var(&o.bigMB, "big-mb", 10_000, "size of the big run in `MB`; 0 skips it")
 	flag.StringVar(&o.big, "big", "jocko produce/lz4", "the big run's `writer/codec`")
 	flag.StringVar(&o.writers, "writers", "kcat,jocko produce,Java producer",
-		"who writes, comma separated: `writer` or writer/codec")
+		"comma-separated writers: `writer` or writer/codec")
 	flag.StringVar(&o.codecs, "codecs", strings.Join(codecs, ","),
-		"with which codecs, comma separated")
-	flag.StringVar(&o.readers, "readers", "", "who may read, comma separated (default all)")
+		"comma-separated codecs")
+	flag.StringVar(&o.readers, "readers", "", "comma-separated readers (default all)")
 	flag.StringVar(&o.sources, "sources", "",
-		"folders of .go files, comma separated (default Go's and the module cache)")
+		"comma-separated directories of .go files (default GOROOT/src and the module cache)")
 	flag.StringVar(&o.target, "target", string(brokers.Jocko), "broker: jocko or kafka")
 	flag.StringVar(&o.dir, "dir", "",
-		"folder for the text and the broker's data (default a temporary one)")
+		"directory for the text and the broker's data (default a temporary one)")
 	flag.StringVar(&o.out, "out", "", "append the results to this `file`")
-	flag.BoolVar(&o.together, "together", false, "let the readers of a run read at the same time")
-	flag.IntVar(&o.atOnce, "at-once", 1, "how many runs at the same time")
-	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "how long one write or read may take")
+	flag.BoolVar(&o.concurrentReads, "together", false, "run each topic's readers concurrently")
+	flag.IntVar(&o.concurrency, "at-once", 1, "number of concurrent runs")
+	flag.DurationVar(&o.timeout, "timeout", 30*time.Minute, "timeout of one write or read")
 	flag.Parse()
-	if o.atOnce < 1 {
+	if o.concurrency < 1 {
 		fmt.Fprintln(os.Stderr, "-at-once: want 1 or more")
 		os.Exit(2)
 	}
@@ -85,15 +82,15 @@ func (o *options) run(ctx context.Context) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	c := &campaign{dir: dir, pool: pool, log: os.Stderr, timeout: o.timeout, together: o.together}
+	c := &campaign{dir: dir, pool: pool, log: os.Stderr, timeout: o.timeout, concurrentReads: o.concurrentReads}
 	if err := o.prepare(ctx, c); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.broker.Stop()) }()
 	began := time.Now()
-	results := c.all(ctx, runs, o.atOnce)
+	results := c.runAll(ctx, runs, o.concurrency)
 	for _, r := range results {
-		err = errors.Join(err, r.failed())
+		err = errors.Join(err, r.combinedErr())
 	}
 	report := o.report(c.text, results, began)
 	fmt.Print(report)
@@ -101,13 +98,13 @@ func (o *options) run(ctx context.Context) (err error) {
 		err = errors.Join(err, appendFile(o.out, report))
 	}
 	if len(results) < len(runs) {
-		err = errors.Join(err, fmt.Errorf("%d of %d runs were not done", len(runs)-len(results),
+		err = errors.Join(err, fmt.Errorf("%d of %d runs did not complete", len(runs)-len(results),
 			len(runs)))
 	}
 	return err
 }
 
-// prepare makes the text and starts the broker.
+// prepare generates the text and starts the broker.
 func (o *options) prepare(ctx context.Context, c *campaign) error {
 	sources, err := defaultSources()
 	if o.sources != "" {
@@ -126,8 +123,7 @@ func (o *options) prepare(ctx context.Context, c *campaign) error {
 	return err
 }
 
-// startBroker starts a broker of the kind. Jocko is built for any, because its commands are
-// clients.
+// startBroker starts a broker of the given kind. It always builds Jocko, whose commands are used as clients.
 func startBroker(ctx context.Context, kind brokers.Kind, dir string) (*brokers.Broker, error) {
 	if _, err := brokers.BuildJocko(ctx); err != nil {
 		return nil, err
@@ -135,12 +131,12 @@ func startBroker(ctx context.Context, kind brokers.Kind, dir string) (*brokers.B
 	return brokers.Start(ctx, kind, brokers.Options{
 		Dir: filepath.Join(dir, "broker"),
 		Config: map[string]string{
-			"log.segment.delete.delay.ms": "1000", // room for the next run's
+			"log.segment.delete.delay.ms": "1000", // free disk space for the next run
 		},
 	})
 }
 
-// plan lists the runs that the flags ask for, the big one first.
+// plan returns the runs selected by the flags, the big one first, and the available readers.
 func (o *options) plan() ([]run, []*reader, error) {
 	var runs []run
 	if o.bigMB > 0 {
@@ -173,7 +169,7 @@ func (o *options) plan() ([]run, []*reader, error) {
 		for _, name := range strings.Split(o.readers, ",") {
 			i := slices.IndexFunc(readers, func(r *reader) bool { return r.name == name })
 			if i < 0 {
-				return nil, nil, fmt.Errorf("no reader %q", name)
+				return nil, nil, fmt.Errorf("unknown reader %q", name)
 			}
 			pool = append(pool, readers[i])
 		}
@@ -181,17 +177,17 @@ func (o *options) plan() ([]run, []*reader, error) {
 	return runs, pool, nil
 }
 
-// newRun names the readers by what it is, so that they are the same whatever else runs.
+// newRun returns a run whose readers depend only on its writer and codec, not on which other runs are selected.
 func newRun(name, codec string, mb int64) (run, error) {
 	i := slices.IndexFunc(writers, func(w *writer) bool { return w.name == name })
 	if i < 0 {
-		return run{}, fmt.Errorf("no writer %q", name)
+		return run{}, fmt.Errorf("unknown writer %q", name)
 	}
 	j := slices.Index(codecs, codec)
 	if j < 0 {
-		return run{}, fmt.Errorf("no codec %q", codec)
+		return run{}, fmt.Errorf("unknown codec %q", codec)
 	}
-	return run{writer: writers[i], codec: codec, size: mb * 1_000_000, turn: i + j}, nil
+	return run{writer: writers[i], codec: codec, size: mb * 1_000_000, readerRotation: i + j}, nil
 }
 
 func appendFile(name, text string) error {

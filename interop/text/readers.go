@@ -27,7 +27,7 @@ type reader struct {
 }
 
 var readers = []*reader{
-	{"jocko consume", program(func(ctx context.Context, c *campaign, topic string,
+	{"jocko consume", commandReader(func(ctx context.Context, c *campaign, topic string,
 		_ int64,
 	) (*exec.Cmd, error) {
 		binary, err := brokers.BuildJocko(ctx)
@@ -37,14 +37,14 @@ var readers = []*reader{
 		return exec.CommandContext(ctx, binary, "consume", topic, "--bootstrap", c.broker.Addr,
 			"--partition", "0", "--exit"), nil
 	})},
-	{"kcat", program(func(ctx context.Context, c *campaign, topic string, _ int64) (*exec.Cmd,
+	{"kcat", commandReader(func(ctx context.Context, c *campaign, topic string, _ int64) (*exec.Cmd,
 		error,
 	) {
 		return exec.CommandContext(ctx, "kcat", "-b", c.broker.Addr, "-C", "-t", topic, "-p", "0",
 			"-o", "0", "-e", "-q",
 			"-X", "fetch.message.max.bytes=8388608"), nil
 	})},
-	{"Java consumer", program(func(ctx context.Context, c *campaign, topic string,
+	{"Java consumer", commandReader(func(ctx context.Context, c *campaign, topic string,
 		end int64,
 	) (*exec.Cmd, error) {
 		return c.java(ctx, "consume", c.broker.Addr, topic, strconv.FormatInt(end, 10)), nil
@@ -54,23 +54,23 @@ var readers = []*reader{
 	{"kafka-go", readKafkaGo},
 }
 
-// others returns which n readers read what a writer wrote: none of its own code base, and over the
-// turns each of them as often as the next.
-func others(w *writer, pool []*reader, n, turn int) []*reader {
+// chooseReaders returns n readers that share no code base with the writer. Varying rotation uses all of them equally
+// often.
+func chooseReaders(w *writer, pool []*reader, n, rotation int) []*reader {
 	var out []*reader
 	for _, r := range pool {
-		if !slices.Contains(w.relatives, r.name) {
+		if !slices.Contains(w.relatedReaders, r.name) {
 			out = append(out, r)
 		}
 	}
 	var chosen []*reader
 	for i := range min(n, len(out)) {
-		chosen = append(chosen, out[(turn+i)%len(out)])
+		chosen = append(chosen, out[(rotation+i)%len(out)])
 	}
 	return chosen
 }
 
-func program(command func(ctx context.Context, c *campaign, topic string, end int64) (*exec.Cmd,
+func commandReader(command func(ctx context.Context, c *campaign, topic string, end int64) (*exec.Cmd,
 	error),
 ) func(context.Context, *campaign, string, int64, io.Writer) error {
 	return func(ctx context.Context, c *campaign, topic string, end int64, w io.Writer) error {
@@ -78,24 +78,24 @@ func program(command func(ctx context.Context, c *campaign, topic string, end in
 		if err != nil {
 			return err
 		}
-		said := new(lastWords)
-		cmd.Stdout, cmd.Stderr = w, said
+		output := new(tailBuffer)
+		cmd.Stdout, cmd.Stderr = w, output
 		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, said)
+			return fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, output)
 		}
 		return nil
 	}
 }
 
-// lines writes values as lines and checks that their offsets are dense.
-type lines struct {
+// lineWriter writes values as lines and checks that their offsets are contiguous.
+type lineWriter struct {
 	w    *bufio.Writer
 	next int64
 }
 
-func newLines(w io.Writer) *lines { return &lines{w: bufio.NewWriterSize(w, 256<<10)} }
+func newLineWriter(w io.Writer) *lineWriter { return &lineWriter{w: bufio.NewWriterSize(w, 256<<10)} }
 
-func (l *lines) add(offset int64, value []byte) error {
+func (l *lineWriter) add(offset int64, value []byte) error {
 	if offset != l.next {
 		return fmt.Errorf("offset %d, want %d", offset, l.next)
 	}
@@ -114,7 +114,7 @@ func readFranz(ctx context.Context, c *campaign, topic string, end int64, w io.W
 		return err
 	}
 	defer cl.Close()
-	l := newLines(w)
+	l := newLineWriter(w)
 	for l.next < end {
 		fetches := cl.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
@@ -147,7 +147,7 @@ func readSarama(ctx context.Context, c *campaign, topic string, end int64,
 		return err
 	}
 	defer pc.AsyncClose()
-	l := newLines(w)
+	l := newLineWriter(w)
 	for l.next < end {
 		select {
 		case m := <-pc.Messages():
@@ -171,7 +171,7 @@ func readKafkaGo(ctx context.Context, c *campaign, topic string, end int64, w io
 	if err := r.SetOffset(0); err != nil {
 		return err
 	}
-	l := newLines(w)
+	l := newLineWriter(w)
 	for l.next < end {
 		m, err := r.ReadMessage(ctx)
 		if err != nil {

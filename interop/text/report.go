@@ -13,25 +13,25 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// report is a section of docs/text-round-trip.md.
+// report formats the results as a Markdown section.
 func (o *options) report(t *text, results []*result, began time.Time) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\n## %s\n\n", began.UTC().Format("2006-01-02 15:04 MST"))
 	fmt.Fprintf(&b, "Broker: %s. Machine: %d CPUs, %s/%s. Clients: %s.\n\n", o.brokerVersion(),
 		runtime.NumCPU(), runtime.GOOS, runtime.GOARCH, clientVersions())
-	order := "one after the other"
-	if o.together {
-		order = "at the same time"
+	order := "sequentially"
+	if o.concurrentReads {
+		order = "concurrently"
 	}
-	fmt.Fprintf(&b, "Text: %s; repeated after %d bytes. Runs at a time: %d; the readers of a run read %s. The whole took %s.\n\n",
-		&t.facts, t.size, o.atOnce, order, time.Since(began).Round(time.Second))
+	fmt.Fprintf(&b, "Text: %s; repeated after %d bytes. Concurrent runs: %d; the readers of a run read %s. Total time: %s.\n\n",
+		&t.textStats, t.size, o.concurrency, order, time.Since(began).Round(time.Second))
 	b.WriteString("| writer | codec | bytes in | SHA-256 in | MB/s | batches' bytes | batches | read back by | MB/s | result |\n")
 	b.WriteString("|---|---|---:|---|---:|---:|---|---|---|---|\n")
 	for _, r := range results {
 		b.WriteString(r.row())
 	}
 	for _, r := range results {
-		if err := r.failed(); err != nil {
+		if err := r.combinedErr(); err != nil {
 			fmt.Fprintf(&b, "\n```\n%v\n```\n", err)
 		}
 	}
@@ -72,7 +72,7 @@ func megabytes(bytes int64, took time.Duration) string {
 	return fmt.Sprintf("%.0f", float64(bytes)/1e6/took.Seconds())
 }
 
-// brokerVersion names the broker as it names itself.
+// brokerVersion returns the broker's name and version.
 func (o *options) brokerVersion() string {
 	if brokers.Kind(o.target) != brokers.Jocko {
 		return "Apache Kafka 4.4.0"

@@ -12,15 +12,15 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// codecs are the compression types by the number that a batch carries.
+// codecs lists the compression types, indexed by their number in a batch's attributes.
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// stored is what partition 0 of a topic holds, by raw requests: no client in between that would
-// hide which codec the batches have.
+// stored summarizes the batches in partition 0 of a topic. They are read with raw requests, because a client would
+// hide their codec.
 type stored struct {
-	records, bytes int64
-	batches        [8]int64 // by codec
-	largestPlain   int      // batch, in bytes
+	records, bytes      int64
+	batches             [8]int64 // by codec
+	largestUncompressed int      // batch, in bytes
 }
 
 func inspect(addr, topic string, end int64) (*stored, error) {
@@ -69,24 +69,24 @@ func (s *stored) add(data []byte, next int64) (int64, error) {
 		s.bytes += int64(len(b.Bytes))
 		s.batches[b.Codec]++
 		if b.Codec == 0 {
-			s.largestPlain = max(s.largestPlain, len(b.Bytes))
+			s.largestUncompressed = max(s.largestUncompressed, len(b.Bytes))
 		}
 		next, data = b.LastOffset+1, rest
 	}
 }
 
-// plainAllowed bounds in bytes what a client that leaves a batch plain, where compression would
-// make it larger, may leave plain of a text: a few short lines.
-const plainAllowed = 1 << 10
+// maxUncompressedBatch is the size in bytes of the largest batch that a client may leave uncompressed because
+// compression would enlarge it: a few short lines.
+const maxUncompressedBatch = 1 << 10
 
-// check says whether the batches have the codec that the writer was told.
+// check returns an error unless the batches use the codec that the writer was configured with.
 func (s *stored) check(w *writer, codec string) error {
 	want := slices.Index(codecs, codec)
 	for i, n := range s.batches {
-		small := i == 0 && w.mayStorePlain && s.largestPlain <= plainAllowed
+		small := i == 0 && w.maySkipCompression && s.largestUncompressed <= maxUncompressedBatch
 		if n > 0 && i != want && !small {
 			return fmt.Errorf("%s was asked for, stored: %s; the largest plain batch has %d bytes",
-				codec, s.codecs(), s.largestPlain)
+				codec, s.codecs(), s.largestUncompressed)
 		}
 	}
 	if s.batches[want] == 0 {

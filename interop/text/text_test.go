@@ -12,14 +12,14 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// TestCampaign is the whole campaign on 2 MB.
+// TestCampaign runs the whole campaign with 2 MB per run.
 func TestCampaign(t *testing.T) {
 	for _, program := range []string{"kcat", "java", "javac"} {
 		if _, err := exec.LookPath(program); err != nil {
 			t.Skip("not installed:", program)
 		}
 	}
-	t.Setenv("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1") // most of the time is their start
+	t.Setenv("JDK_JAVA_OPTIONS", "-XX:TieredStopAtLevel=1") // JVM startup dominates the run time
 	sources, err := defaultSources()
 	if err != nil {
 		t.Fatal(err)
@@ -30,7 +30,7 @@ func TestCampaign(t *testing.T) {
 	}
 	c := &campaign{
 		dir: t.TempDir(), pool: readers, log: t.Output(), timeout: time.Minute,
-		together: true,
+		concurrentReads: true,
 	}
 	if c.text, err = makeText(c.dir, sources[:1], 2_000_000); err != nil {
 		t.Fatal(err)
@@ -49,15 +49,15 @@ func TestCampaign(t *testing.T) {
 	var runs []run
 	for i, w := range writers {
 		for j, codec := range codecs {
-			runs = append(runs, run{writer: w, codec: codec, size: 2_000_000, turn: i + j})
+			runs = append(runs, run{writer: w, codec: codec, size: 2_000_000, readerRotation: i + j})
 		}
 	}
-	results := c.all(t.Context(), runs, 3)
+	results := c.runAll(t.Context(), runs, 3)
 	if len(results) != len(runs) {
 		t.Errorf("%d results of %d runs", len(results), len(runs))
 	}
 	for _, res := range results {
-		if err := res.failed(); err != nil {
+		if err := res.combinedErr(); err != nil {
 			t.Error(err)
 		}
 		if len(res.reads) != readersPerRun {
@@ -66,7 +66,7 @@ func TestCampaign(t *testing.T) {
 	}
 }
 
-// writeText makes a text of the files, and returns it with all of its bytes.
+// writeText builds a text from the files and returns it with its contents.
 func writeText(t *testing.T, files map[string]string) (*text, []byte) {
 	t.Helper()
 	dir := t.TempDir()
@@ -86,28 +86,28 @@ func writeText(t *testing.T, files map[string]string) (*text, []byte) {
 	return made, all
 }
 
-func TestTextIsTheSourcesInOrder(t *testing.T) {
+func TestTextConcatenatesSourcesInOrder(t *testing.T) {
 	made, all := writeText(t, map[string]string{
 		"b.go": "two\r\n", "a.go": "one\n\nwithout an end",
 		"c.txt": "not Go\n",
 	})
-	odd := oddLines()
+	odd := edgeCaseLines()
 	if want := string(odd) + "one\n\nwithout an end\ntwo\r\n"; string(all) != want {
 		t.Errorf("after the odd lines: %q", bytes.TrimPrefix(all, odd))
 	}
-	before := facts{}
+	before := textStats{}
 	before.count(odd)
 	if made.files != 2 || made.lines != before.lines+4 || made.empty != before.empty+1 ||
 		made.carriageReturns != before.carriageReturns+1 {
-		t.Errorf("%+v after odd lines of %+v", made.facts, before)
+		t.Errorf("%+v after odd lines of %+v", made.textStats, before)
 	}
 	if before.empty == 0 || before.notUTF8 < 3 || before.carriageReturns < 4 ||
 		before.longest < 300_000 {
-		t.Errorf("the odd lines aren't: %+v", before)
+		t.Errorf("the edge-case lines lack some cases: %+v", before)
 	}
 }
 
-func TestTextIsRepeatedToTheSize(t *testing.T) {
+func TestCopyToRepeatsText(t *testing.T) {
 	made, all := writeText(t, map[string]string{"a.go": "one\ntwo\n"})
 	for _, size := range []int{
 		0, 1, len(all) - 1, len(all), len(all) + 1, 2*len(all) - 3,
@@ -125,9 +125,9 @@ func TestTextIsRepeatedToTheSize(t *testing.T) {
 	}
 }
 
-func TestTallyTellsTextsApart(t *testing.T) {
-	of := func(parts ...string) *tally {
-		ta := newTally()
+func TestDigestDistinguishesTexts(t *testing.T) {
+	digestOf := func(parts ...string) *digest {
+		ta := newDigest()
 		for _, p := range parts {
 			if _, err := ta.Write([]byte(p)); err != nil {
 				t.Fatal(err)
@@ -135,11 +135,11 @@ func TestTallyTellsTextsApart(t *testing.T) {
 		}
 		return ta
 	}
-	if !of("a\n", "b\n").same(of("a", "\nb\n")) {
+	if !digestOf("a\n", "b\n").equal(digestOf("a", "\nb\n")) {
 		t.Error("the same text in other parts differs")
 	}
 	for _, other := range []string{"", "a\nb", "a\r\nb\n", "b\na\n", "a\n\nb\n"} {
-		if of("a\nb\n").same(of(other)) {
+		if digestOf("a\nb\n").equal(digestOf(other)) {
 			t.Errorf("%q counts as the same", other)
 		}
 	}
@@ -158,11 +158,11 @@ func TestLinePrefixer(t *testing.T) {
 	}
 }
 
-func TestReadersAreOthersAndTakeTurns(t *testing.T) {
+func TestChooseReadersRotatesUnrelatedReaders(t *testing.T) {
 	for _, w := range writers {
 		times := map[string]int{}
-		for turn := range 60 {
-			chosen := others(w, readers, readersPerRun, turn)
+		for rotation := range 60 {
+			chosen := chooseReaders(w, readers, readersPerRun, rotation)
 			if len(chosen) != readersPerRun {
 				t.Fatalf("%s: %d readers", w.name, len(chosen))
 			}
@@ -170,7 +170,7 @@ func TestReadersAreOthersAndTakeTurns(t *testing.T) {
 				times[r.name]++
 			}
 		}
-		for _, relative := range w.relatives {
+		for _, relative := range w.relatedReaders {
 			if times[relative] > 0 {
 				t.Errorf("%s is read by %s", w.name, relative)
 			}
@@ -193,11 +193,11 @@ func TestCodecsAreChecked(t *testing.T) {
 	}{
 		{java, stored{batches: [8]int64{3: 10}}, "lz4", true},
 		{java, stored{batches: [8]int64{3: 10}}, "zstd", false},
-		{java, stored{batches: [8]int64{0: 1, 3: 10}, largestPlain: 100}, "lz4", false},
-		{kcat, stored{batches: [8]int64{0: 2, 3: 10}, largestPlain: 100}, "lz4", true},
-		{kcat, stored{batches: [8]int64{0: 1, 3: 10}, largestPlain: 100_000}, "lz4", false},
-		{kcat, stored{batches: [8]int64{0: 10}, largestPlain: 100}, "lz4", false},
-		{kcat, stored{batches: [8]int64{0: 10}, largestPlain: 100_000}, "none", true},
+		{java, stored{batches: [8]int64{0: 1, 3: 10}, largestUncompressed: 100}, "lz4", false},
+		{kcat, stored{batches: [8]int64{0: 2, 3: 10}, largestUncompressed: 100}, "lz4", true},
+		{kcat, stored{batches: [8]int64{0: 1, 3: 10}, largestUncompressed: 100_000}, "lz4", false},
+		{kcat, stored{batches: [8]int64{0: 10}, largestUncompressed: 100}, "lz4", false},
+		{kcat, stored{batches: [8]int64{0: 10}, largestUncompressed: 100_000}, "none", true},
 	} {
 		if err := test.s.check(test.w, test.codec); (err == nil) != test.ok {
 			t.Errorf("%s, %s, %s: %v", test.w.name, test.codec, test.s.codecs(), err)

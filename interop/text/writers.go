@@ -15,17 +15,16 @@ import (
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
 
-// writer is a client that makes a record of each line of its standard input, with acks=all.
+// writer is a client that produces each line of its standard input as a record, with acks=all.
 type writer struct {
 	name    string
 	command func(ctx context.Context, c *campaign, topic, codec string) (*exec.Cmd, error)
-	// feed, if set, changes the input so that the client can carry it: what it stores is the text
-	// still.
-	feed func(io.Writer) io.Writer
-	// readers of the same code base, which would share its mistakes
-	relatives []string
-	// mayStorePlain: the client sends a batch uncompressed that compression would make larger.
-	mayStorePlain bool
+	// wrapInput, if set, adapts the input to the client's format without changing the stored values.
+	wrapInput func(io.Writer) io.Writer
+	// relatedReaders share the writer's code base, and so could share its bugs.
+	relatedReaders []string
+	// maySkipCompression is set if the client sends a batch uncompressed when compression would enlarge it.
+	maySkipCompression bool
 }
 
 //go:embed Text.java
@@ -33,20 +32,19 @@ var javaSource []byte
 
 var writers = []*writer{
 	{
-		// kcat skips empty lines. A line of key, delimiter and value is never empty: each gets an
-		// empty key.
-		name: "kcat", relatives: []string{"kcat"}, mayStorePlain: true,
-		feed: func(w io.Writer) io.Writer { return &linePrefixer{w: w} },
+		// kcat skips empty lines. Prefixing an empty key and the delimiter makes every line non-empty.
+		name: "kcat", relatedReaders: []string{"kcat"}, maySkipCompression: true,
+		wrapInput: func(w io.Writer) io.Writer { return &linePrefixer{w: w} },
 		command: func(ctx context.Context, c *campaign, topic, codec string) (*exec.Cmd, error) {
 			return exec.CommandContext(ctx, "kcat", "-b", c.broker.Addr, "-P", "-t", topic, "-p",
 				"0", "-K", "\t", "-z", codec,
 				"-X", "acks=all", "-X", "enable.idempotence=true", "-X", "message.max.bytes="+
-					strconv.Itoa(largestMessage)), nil
+					strconv.Itoa(maxMessageBytes)), nil
 		},
 	},
 	{
-		name: "jocko produce", relatives: []string{"jocko consume", "franz-go"},
-		mayStorePlain: true,
+		name: "jocko produce", relatedReaders: []string{"jocko consume", "franz-go"},
+		maySkipCompression: true,
 		command: func(ctx context.Context, c *campaign, topic, codec string) (*exec.Cmd, error) {
 			binary, err := brokers.BuildJocko(ctx)
 			if err != nil {
@@ -58,18 +56,18 @@ var writers = []*writer{
 		},
 	},
 	{
-		name: "Java producer", relatives: []string{"Java consumer"},
+		name: "Java producer", relatedReaders: []string{"Java consumer"},
 		command: func(ctx context.Context, c *campaign, topic, codec string) (*exec.Cmd, error) {
 			return c.java(ctx, "produce", c.broker.Addr, topic, codec,
-				strconv.Itoa(largestMessage)), nil
+				strconv.Itoa(maxMessageBytes)), nil
 		},
 	},
 }
 
-// write pipes the text into the writer and returns what went in.
+// write pipes the text into the writer and returns the digest of the input.
 func (c *campaign) write(ctx context.Context, w *writer, topic, codec string,
 	size int64,
-) (*tally, error) {
+) (*digest, error) {
 	cmd, err := w.command(ctx, c, topic, codec)
 	if err != nil {
 		return nil, err
@@ -78,25 +76,25 @@ func (c *campaign) write(ctx context.Context, w *writer, topic, codec string,
 	if err != nil {
 		return nil, err
 	}
-	said := new(lastWords)
-	cmd.Stdout, cmd.Stderr = said, said
+	output := new(tailBuffer)
+	cmd.Stdout, cmd.Stderr = output, output
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	sent := newTally()
+	sent := newDigest()
 	var to io.Writer = pipe
-	if w.feed != nil {
-		to = w.feed(pipe)
+	if w.wrapInput != nil {
+		to = w.wrapInput(pipe)
 	}
-	fed := c.text.copyTo(io.MultiWriter(to, sent), size)
-	fed = errors.Join(fed, pipe.Close())
+	writeErr := c.text.copyTo(io.MultiWriter(to, sent), size)
+	writeErr = errors.Join(writeErr, pipe.Close())
 	if err := cmd.Wait(); err != nil {
-		return nil, fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, said)
+		return nil, fmt.Errorf("%s: %w\n%s", strings.Join(cmd.Args, " "), err, output)
 	}
-	return sent, fed
+	return sent, writeErr
 }
 
-// java is the command line of Text.java.
+// java returns a command that runs Text.java.
 func (c *campaign) java(ctx context.Context, args ...string) *exec.Cmd {
 	java := []string{
 		"-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp",
@@ -123,14 +121,14 @@ func (c *campaign) compileJava(ctx context.Context) (err error) {
 	return nil
 }
 
-// lastWords keeps the end of what a program said, for error messages.
-type lastWords struct{ data []byte }
+// tailBuffer keeps the end of a program's output for error messages.
+type tailBuffer struct{ data []byte }
 
-func (l *lastWords) Write(p []byte) (int, error) {
-	const most = 4 << 10
+func (l *tailBuffer) Write(p []byte) (int, error) {
+	const maxBytes = 4 << 10
 	l.data = append(l.data, p...)
-	l.data = l.data[max(0, len(l.data)-most):]
+	l.data = l.data[max(0, len(l.data)-maxBytes):]
 	return len(p), nil
 }
 
-func (l *lastWords) String() string { return string(l.data) }
+func (l *tailBuffer) String() string { return string(l.data) }

@@ -13,15 +13,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// CreateTopic creates a topic with replication factor 1 and waits until every partition answers. It
-// tries again while the broker is not ready, until the context ends.
+// CreateTopic creates a topic with replication factor 1 and waits until every partition serves requests. It retries
+// while the broker is not ready, until ctx ends.
 func CreateTopic(ctx context.Context, addr, topic string, partitions int32,
 	configs map[string]string,
 ) error {
 	return CreateReplicated(ctx, addr, topic, partitions, 1, configs)
 }
 
-// CreateReplicated is CreateTopic with a number of replicas.
+// CreateReplicated is like CreateTopic with the given replication factor.
 func CreateReplicated(ctx context.Context, addr, topic string, partitions int32, replicas int16,
 	configs map[string]string,
 ) error {
@@ -36,16 +36,16 @@ func CreateReplicated(ctx context.Context, addr, topic string, partitions int32,
 		t.Configs = append(t.Configs, c)
 	}
 	req.Topics = append(req.Topics, t)
-	tried := 0
+	attempts := 0
 	err := Retry(ctx, addr, func(c *Conn) (bool, error) {
 		c.Timeout = time.Minute
-		tried++
+		attempts++
 		resp, err := c.Do(req)
 		if err != nil {
 			return true, err
 		}
 		rt := resp.(*kmsg.CreateTopicsResponse).Topics[0]
-		if rt.ErrorCode == kerr.TopicAlreadyExists.Code && tried > 1 {
+		if rt.ErrorCode == kerr.TopicAlreadyExists.Code && attempts > 1 {
 			return false, nil
 		}
 		return kerr.IsRetriable(kerr.ErrorForCode(rt.ErrorCode)), kerr.ErrorForCode(rt.ErrorCode)
@@ -73,13 +73,13 @@ func DeleteTopic(ctx context.Context, addr, topic string) error {
 	})
 }
 
-// EndOffsets returns the end offset of the partitions 0 to n-1, and waits until each has one.
+// EndOffsets returns the end offsets of partitions 0 to n-1, waiting until all are available.
 func EndOffsets(ctx context.Context, addr, topic string, n int32) ([]int64, error) {
 	return Offsets(ctx, addr, topic, n, -1)
 }
 
-// Offsets asks ListOffsets for a timestamp, or one of its special values, of the partitions 0 to
-// n-1, each at its leader.
+// Offsets sends ListOffsets to the leaders of partitions 0 to n-1 and returns their offsets for timestamp, which may
+// be a sentinel value.
 func Offsets(ctx context.Context, addr, topic string, n int32, timestamp int64) ([]int64, error) {
 	leaders, err := Leaders(ctx, addr, topic, n)
 	if err != nil {
@@ -92,8 +92,8 @@ func Offsets(ctx context.Context, addr, topic string, n int32, timestamp int64) 
 		req.ReplicaID = -1
 		t := kmsg.NewListOffsetsRequestTopic()
 		t.Topic = topic
-		for i, at := range leaders {
-			if at != leader {
+		for i, addrOfLeader := range leaders {
+			if addrOfLeader != leader {
 				continue
 			}
 			p := kmsg.NewListOffsetsRequestTopicPartition()
@@ -108,7 +108,7 @@ func Offsets(ctx context.Context, addr, topic string, n int32, timestamp int64) 
 	return offsets, nil
 }
 
-// listOffsets asks one broker, and writes the answers at the numbers of their partitions.
+// listOffsets sends req to one broker and stores the results in offsets, indexed by partition.
 func listOffsets(ctx context.Context, addr string, req *kmsg.ListOffsetsRequest,
 	offsets []int64,
 ) error {
@@ -127,8 +127,7 @@ func listOffsets(ctx context.Context, addr string, req *kmsg.ListOffsetsRequest,
 	})
 }
 
-// Leaders returns the addresses of the brokers that lead the partitions 0 to n-1, and waits until each
-// has one.
+// Leaders returns the addresses of the leaders of partitions 0 to n-1, waiting until each has one.
 func Leaders(ctx context.Context, addr, topic string, n int32) ([]string, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.SetVersion(8)
@@ -142,14 +141,14 @@ func Leaders(ctx context.Context, addr, topic string, n int32) ([]string, error)
 			return true, err
 		}
 		m := resp.(*kmsg.MetadataResponse)
-		at := make(map[int32]string)
+		addrs := make(map[int32]string)
 		for _, b := range m.Brokers {
-			at[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+			addrs[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		}
 		clear(leaders)
 		for _, p := range m.Topics[0].Partitions {
 			if p.Partition < n {
-				leaders[p.Partition] = at[p.Leader]
+				leaders[p.Partition] = addrs[p.Leader]
 			}
 		}
 		if slices.Contains(leaders, "") {
@@ -163,9 +162,9 @@ func Leaders(ctx context.Context, addr, topic string, n int32) ([]string, error)
 	return leaders, nil
 }
 
-// Retry runs f on a connection until it succeeds, says that trying again is no use, or the context
-// ends. A connection that fails is replaced.
-func Retry(ctx context.Context, addr string, f func(c *Conn) (again bool, err error)) error {
+// Retry calls f until it succeeds, reports that the error is not retriable, or ctx ends. It reconnects after a
+// connection error.
+func Retry(ctx context.Context, addr string, f func(c *Conn) (retry bool, err error)) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	var c *Conn
@@ -174,20 +173,20 @@ func Retry(ctx context.Context, addr string, f func(c *Conn) (again bool, err er
 			c.Close()
 		}
 	}()
-	pause := time.NewTicker(2 * time.Millisecond)
-	defer pause.Stop()
+	backoff := time.NewTicker(2 * time.Millisecond)
+	defer backoff.Stop()
 	for {
 		var err error
-		again := true
+		retry := true
 		if c == nil {
 			c, err = Dial(addr)
 		}
 		if err == nil {
-			if again, err = f(c); err == nil {
+			if retry, err = f(c); err == nil {
 				return nil
 			}
 		}
-		if !again {
+		if !retry {
 			return err
 		}
 		if c != nil && kerr.TypedErrorForCode(codeOf(err)) == nil {
@@ -196,13 +195,13 @@ func Retry(ctx context.Context, addr string, f func(c *Conn) (again bool, err er
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w; the last try: %w", ctx.Err(), err)
-		case <-pause.C:
+			return fmt.Errorf("%w; last attempt: %w", ctx.Err(), err)
+		case <-backoff.C:
 		}
 	}
 }
 
-// codeOf returns the Kafka error code err is, 0 when it is another error.
+// codeOf returns the Kafka error code of err, or 0 if err is not a Kafka error.
 func codeOf(err error) int16 {
 	if ke, ok := err.(*kerr.Error); ok { //nolint:errorlint // kerr's errors are never wrapped here
 		return ke.Code

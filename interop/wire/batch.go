@@ -21,13 +21,13 @@ type Batch struct {
 	ProducerID    int64
 	ProducerEpoch int16
 	FirstSequence int32
-	Attributes    int16 // beside the codec
+	Attributes    int16 // excluding the codec bits
 }
 
 // headerLen is the length of a record batch before its records.
 const headerLen = 61
 
-// Values makes a batch without a producer id of values without keys.
+// Values returns a batch of keyless records without a producer ID.
 func Values(codec int8, timestamp int64, values ...[]byte) *Batch {
 	b := &Batch{
 		Codec: codec, Timestamp: timestamp, ProducerID: -1, ProducerEpoch: -1,
@@ -82,7 +82,7 @@ func compress(codec int8, plain []byte) []byte {
 	case 4:
 		pick = kgo.ZstdCompression()
 	default:
-		return plain // a codec that does not exist, for tests
+		return plain // an invalid codec, for tests
 	}
 	c, err := kgo.DefaultCompressor(pick)
 	if err != nil {
@@ -92,12 +92,12 @@ func compress(codec int8, plain []byte) []byte {
 	return bytes.Clone(out)
 }
 
-// SetCRC computes an encoded batch's checksum again, after its bytes were changed.
+// SetCRC recomputes the checksum of an encoded batch after it was modified.
 func SetCRC(batch []byte) {
 	binary.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], castagnoli))
 }
 
-// Stored is what a batch that a broker returned says about itself.
+// Stored holds the header fields and bytes of a batch returned by a broker.
 type Stored struct {
 	FirstOffset, LastOffset int64
 	Codec                   int8
@@ -107,26 +107,26 @@ type Stored struct {
 	Bytes                   []byte // the whole batch
 }
 
-// Next reads the batch at the start of p and returns the bytes after it. A batch that is cut off is
-// returned as nil without an error: a fetch may end within one.
+// Next parses the batch at the start of p and returns it with the remaining bytes. It returns nil and no error for a
+// truncated batch, since a fetch may end within one.
 func Next(p []byte) (*Stored, []byte, error) {
 	if len(p) < headerLen {
 		return nil, nil, nil
 	}
 	n := int(int32(binary.BigEndian.Uint32(p[8:]))) + 12
 	if n < headerLen {
-		return nil, nil, fmt.Errorf("a batch of %d bytes", n)
+		return nil, nil, fmt.Errorf("invalid batch size %d", n)
 	}
 	if len(p) < n {
 		return nil, nil, nil
 	}
 	b := p[:n:n]
 	if b[16] != 2 {
-		return nil, nil, fmt.Errorf("a batch of magic %d", b[16])
+		return nil, nil, fmt.Errorf("unsupported batch magic %d", b[16])
 	}
 	if got, want := crc32.Checksum(b[21:], castagnoli),
 		binary.BigEndian.Uint32(b[17:]); got != want {
-		return nil, nil, fmt.Errorf("a batch with CRC %08x, want %08x", got, want)
+		return nil, nil, fmt.Errorf("batch CRC is %08x, want %08x", got, want)
 	}
 	first := int64(binary.BigEndian.Uint64(b))
 	return &Stored{
@@ -137,7 +137,7 @@ func Next(p []byte) (*Stored, []byte, error) {
 	}, p[n:], nil
 }
 
-// ProduceRequest makes a request for one batch, at a version that names topics (3 to 12).
+// ProduceRequest builds a request for one batch. version must use topic names (3 to 12).
 func ProduceRequest(version int16, acks int16, topic string, partition int32,
 	batch []byte,
 ) *kmsg.ProduceRequest {
@@ -154,9 +154,8 @@ func ProduceRequest(version int16, acks int16, topic string, partition int32,
 	return req
 }
 
-// FetchRequest makes a request for one topic, at a version that names topics (4 to 12), outside any
-// fetch session. partitionMaxBytes bounds each partition, 50 MiB the response, as in Kafka's
-// clients.
+// FetchRequest builds a sessionless request for one topic. version must use topic names (4 to 12). Each partition is
+// limited to partitionMaxBytes, and the response to 50 MiB as in Kafka's clients.
 func FetchRequest(version int16, topic string, offsets map[int32]int64, maxWaitMs, minBytes,
 	partitionMaxBytes int32,
 ) *kmsg.FetchRequest {

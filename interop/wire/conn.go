@@ -1,8 +1,7 @@
-// Package wire speaks the Kafka protocol over one plain TCP connection, without a client's retries,
-// caches or version negotiation: what is sent is what the caller asked for. Messages are kmsg's.
+// Package wire speaks the Kafka protocol over a single TCP connection, without a client's retries, caches or version
+// negotiation. It sends exactly the kmsg requests that the caller provides.
 //
-// Its main type is Conn. The invariant: responses are read in the order of the requests, and a
-// correlation id that doesn't fit is an error.
+// The main type is Conn. Responses are read in request order, and an unexpected correlation ID is an error.
 package wire
 
 import (
@@ -31,7 +30,7 @@ type Conn struct {
 	sent      int32 // correlation id of the next request
 	received  int32 // correlation id of the next response
 	out, in   []byte
-	buffered  *bufio.Reader // of Conn: a small response costs one system call
+	buffered  *bufio.Reader // wraps Conn, so that a small response costs one system call
 }
 
 // Dial opens a connection to a broker.
@@ -46,7 +45,7 @@ func Dial(addr string) (*Conn, error) {
 	}, nil
 }
 
-// Frame returns the request as bytes on the wire, size first, with the correlation id given.
+// Frame encodes req as a size-prefixed frame with the given correlation ID.
 func Frame(req kmsg.Request, correlationID int32) []byte {
 	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("wire")).AppendRequest(nil, req,
 		correlationID)
@@ -69,7 +68,7 @@ func (c *Conn) SendFrame(frame []byte) error {
 	return c.write(frame)
 }
 
-// SendBytes sends bytes as they are; they count as one request.
+// SendBytes sends p unmodified and counts it as one request.
 func (c *Conn) SendBytes(p []byte) error {
 	c.sent++
 	return c.write(p)
@@ -102,19 +101,19 @@ func (c *Conn) ReceiveFrame() ([]byte, error) {
 	}
 	n := int(int32(binary.BigEndian.Uint32(size[:])))
 	if n < 4 || n > maxFrame {
-		return nil, fmt.Errorf("a response of %d bytes", n)
+		return nil, fmt.Errorf("invalid response size %d", n)
 	}
 	if cap(c.in) < n {
 		c.in = make([]byte, n+n/4)
 	}
 	c.in = c.in[:n]
 	if _, err := io.ReadFull(c.buffered, c.in); err != nil {
-		return nil, fmt.Errorf("within a response of %d bytes: %w", n, err)
+		return nil, fmt.Errorf("read response of %d bytes: %w", n, err)
 	}
 	want := c.received
 	c.received++
 	if id := int32(binary.BigEndian.Uint32(c.in)); id != want {
-		return c.in, fmt.Errorf("a response with correlation id %d, want %d", id, want)
+		return c.in, fmt.Errorf("response has correlation ID %d, want %d", id, want)
 	}
 	return c.in, nil
 }
@@ -136,7 +135,7 @@ func Decode(req kmsg.Request, frame []byte) (kmsg.Response, error) {
 	body := frame[4:]
 	if resp.IsFlexible() && req.Key() != int16(kmsg.ApiVersions) {
 		if len(body) == 0 || body[0] != 0 {
-			return nil, errors.New("tags in a response header")
+			return nil, errors.New("unexpected tagged fields in response header")
 		}
 		body = body[1:]
 	}

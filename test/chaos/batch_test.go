@@ -16,7 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// Places in a batch's header, which is the same for every broker.
+// Field offsets in a record batch header.
 const (
 	atLength    = 8
 	atMagic     = 16
@@ -29,8 +29,8 @@ const (
 	headerSize  = 61
 )
 
-// sealed computes a batch's checksum anew.
-func sealed(b []byte) []byte {
+// withCRC recomputes a batch's checksum.
+func withCRC(b []byte) []byte {
 	binary.BigEndian.PutUint32(b[atCRC:], crc32.Checksum(b[atAttribute:],
 		crc32.MakeTable(crc32.Castagnoli)))
 	return b
@@ -44,7 +44,7 @@ func goodBatch(c record.Codec) []byte {
 	return clone(b.Build())
 }
 
-// corruptBatches are refused with the code that Kafka gives. corrupt changes a good batch.
+// corruptBatches lists ways to corrupt a valid batch, with the error code that Kafka returns.
 var corruptBatches = []struct {
 	name    string
 	code    protocol.Error
@@ -86,62 +86,62 @@ var corruptBatches = []struct {
 	{"two batches", protocol.ErrInvalidRecord, 0, func(b []byte) []byte { return append(b, b...) }},
 	{"count too high", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		b[atCount+3]++
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"count too low", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		b[atCount+3]--
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"count 2^31-1", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		binary.BigEndian.PutUint32(b[atCount:], 1<<31-1)
 		binary.BigEndian.PutUint32(b[atLastDelta:], 1<<31-2)
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"last offset delta too high", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		b[atLastDelta+3]++
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"control batch", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		b[atAttribute+1] |= 1 << 5
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{
 		"transactional without a transactional id", protocol.ErrTransactionalIdAuthorizationFailed,
 		0, func(b []byte) []byte {
 			b[atAttribute+1] |= 1 << 4
-			return sealed(b)
+			return withCRC(b)
 		},
 	},
 	{"base sequence without an end", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		binary.BigEndian.PutUint64(b[atProducer:], 5)
 		binary.BigEndian.PutUint32(b[atSequence:], 1<<32-1)
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"gzip that isn't", protocol.ErrUnknownServerError, record.Gzip, func(b []byte) []byte {
 		copy(b[headerSize:], "nonsense")
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"zstd that isn't", protocol.ErrUnknownServerError, record.Zstd, func(b []byte) []byte {
 		copy(b[headerSize:], "nonsense")
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"lz4 that isn't", protocol.ErrUnknownServerError, record.LZ4, func(b []byte) []byte {
 		copy(b[headerSize:], "nonsense")
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"snappy that isn't", protocol.ErrUnknownServerError, record.Snappy, func(b []byte) []byte {
 		copy(b[headerSize:], "\xff\xff\xff\xffsense")
-		return sealed(b)
+		return withCRC(b)
 	}},
 	{"compressed count lies", protocol.ErrInvalidRecord, record.Zstd, func(b []byte) []byte {
 		b[atCount+3]++
 		b[atLastDelta+3]++
-		return sealed(b)
+		return withCRC(b)
 	}},
 }
 
-// TestCorruptBatches: a bad batch is refused with the right code, nothing is appended, and the
-// connection goes on (R29). The whole matrix is in package record.
+// TestCorruptBatches checks that an invalid batch is rejected with the right code, nothing is appended, and the
+// connection stays usable. Package record has the full matrix.
 func TestCorruptBatches(t *testing.T) {
 	b := MustStartBroker(t, vfs.NewVolatile(), nil)
 	c := b.Client(t)
@@ -151,7 +151,7 @@ func TestCorruptBatches(t *testing.T) {
 			before, err := c.Offset(tp0, -1)
 			Must(t, err)
 			_, err = c.Produce(tp0, bad.corrupt(goodBatch(bad.codec)), acks)
-			if answered := protocol.Error(0); !errors.As(err, &answered) || answered != bad.code {
+			if kerr := protocol.Error(0); !errors.As(err, &kerr) || kerr != bad.code {
 				t.Errorf("%s: %v, want %v", bad.name, err, bad.code.Name())
 			}
 			after, err := c.Offset(tp0, -1)
@@ -163,7 +163,7 @@ func TestCorruptBatches(t *testing.T) {
 	if _, err := c.Produce(tp0, goodBatch(record.None), 1); err != nil {
 		t.Errorf("a good batch after all those: %v", err)
 	}
-	for range 3 { // acks=0 has no answer: the connection is closed
+	for range 3 { // acks=0 has no response, so the broker closes the connection
 		c0 := b.Client(t)
 		rq := protocol.ProduceRequest{
 			Acks: 0, TimeoutMs: 1000,
@@ -173,7 +173,7 @@ func TestCorruptBatches(t *testing.T) {
 		}
 		Must(t, c0.send(frame(&rq, produceVersion, 1)))
 		if _, err := c0.receive(); err == nil {
-			t.Error("acks=0 with a bad batch was answered")
+			t.Error("got a response to an invalid batch with acks=0")
 		}
 		c0.Close()
 	}
@@ -181,9 +181,9 @@ func TestCorruptBatches(t *testing.T) {
 	Must(t, b.Stop())
 }
 
-// TestBombs: batches that decompress to far more than they are take bounded memory, all at once
-// too, and get a code (R28).
-func TestBombs(t *testing.T) {
+// TestDecompressionBombsAreRejected checks that highly compressed batches get an error code and use bounded memory,
+// even when sent concurrently.
+func TestDecompressionBombsAreRejected(t *testing.T) {
 	p := NewProcess(t, t.TempDir(), map[string]string{"message.max.bytes": "10485760"})
 	p.Start()
 	h := StartHealthyClient(t, p)
@@ -202,7 +202,7 @@ func TestBombs(t *testing.T) {
 		parallel = 16
 	}
 	var wg sync.WaitGroup
-	var refusals atomic.Int64
+	var rejections atomic.Int64
 	for i := range parallel {
 		wg.Go(func() {
 			c, err := Connect(TCP(p.Addr))
@@ -213,12 +213,12 @@ func TestBombs(t *testing.T) {
 			defer c.Close()
 			bomb := bombs[i%len(bombs)]
 			_, err = c.Produce(Partition{"t", 0}, bomb, -1)
-			var answered protocol.Error
-			if !errors.As(err, &answered) {
+			var kerr protocol.Error
+			if !errors.As(err, &kerr) {
 				t.Errorf("codec %d, %d bytes: %v", i%len(bombs), len(bomb), err)
 				return
 			}
-			refusals.Add(1)
+			rejections.Add(1)
 			if _, err := c.Offset(Partition{"t", 0}, -1); err != nil {
 				t.Errorf("the connection after a bomb: %v", err)
 			}
@@ -234,13 +234,12 @@ func TestBombs(t *testing.T) {
 	if grown > 400<<20 {
 		t.Errorf("memory grew by %d MiB", grown>>20)
 	}
-	t.Logf("%d bombs refused; healthy client p99 %v; memory grew by %d MiB", refusals.Load(),
+	t.Logf("%d bombs rejected; healthy client p99 %v; memory grew by %d MiB", rejections.Load(),
 		percentile(latencies, 99), grown>>20)
 }
 
-// TestPanic: a panic while a request is served ends that connection and nothing else (R32, at the
-// seam of the disk).
-func TestPanic(t *testing.T) {
+// TestPanicClosesOnlyItsConnection injects a panic into the file system during a request.
+func TestPanicClosesOnlyItsConnection(t *testing.T) {
 	var armed atomic.Bool
 	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpWriteAt && strings.Contains(op.Path, "/t-0/") &&
@@ -266,14 +265,14 @@ func TestPanic(t *testing.T) {
 	}
 	Must(t, write(c))
 	armed.Store(true)
-	answered := protocol.Error(0)
-	if err := write(c); err == nil || errors.As(err, &answered) {
-		t.Errorf("the request that panicked was answered: %v", err)
+	kerr := protocol.Error(0)
+	if err := write(c); err == nil || errors.As(err, &kerr) {
+		t.Errorf("got a response to the request that panicked: %v", err)
 	}
 	c.Close()
 	_, err := other.Produce(Partition{"t", 1}, goodBatch(0), -1)
 	Must(t, err)
-	if err := write(other); err != nil && !errors.As(err, &answered) {
+	if err := write(other); err != nil && !errors.As(err, &kerr) {
 		t.Errorf("the partition after the panic: %v", err)
 	}
 	v, err := other.ReadPartition(tp0)
@@ -281,7 +280,7 @@ func TestPanic(t *testing.T) {
 		for _, p := range l.Check(tp0, v, Expectation{At: EndOfTime}) {
 			t.Error(p)
 		}
-	} else if !errors.As(err, &answered) {
+	} else if !errors.As(err, &kerr) {
 		t.Error(err)
 	}
 	other.Close()

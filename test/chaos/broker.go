@@ -36,7 +36,7 @@ func (l *LogBuffer) String() string {
 	return l.b.String()
 }
 
-// Broker is a whole broker in this process, on any file system, with a network of its own.
+// Broker is an in-process broker with its own in-memory network.
 type Broker struct {
 	net  *MemoryNetwork
 	Log  *LogBuffer
@@ -79,13 +79,13 @@ func StartBroker(fs vfs.FS, configs config.Map) (*Broker, error) {
 // Dial opens a connection to the broker.
 func (b *Broker) Dial() (net.Conn, error) { return b.net.Dial() }
 
-// Stop stops the broker in order and returns what Run returned.
+// Stop shuts the broker down cleanly and returns the result of Run.
 func (b *Broker) Stop() error {
 	b.stop()
 	return <-b.done
 }
 
-// MustStartBroker starts a broker that has no reason not to.
+// MustStartBroker is like StartBroker but fails the test on error.
 func MustStartBroker(t *testing.T, fs vfs.FS, configs config.Map) *Broker {
 	t.Helper()
 	b, err := StartBroker(fs, configs)

@@ -11,8 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// oversubscribe gives this machine so many times the work that its processors can do, and four processes that
-// sync large files, until the test ends.
+// oversubscribe runs times busy loops per CPU and four processes that sync large files, until the test ends.
 func oversubscribe(t *testing.T, times int) {
 	work := []string{}
 	for range times * runtime.NumCPU() {
@@ -32,21 +31,21 @@ func oversubscribe(t *testing.T, times int) {
 	}
 }
 
-// TestBusyCluster counts how often the metadata log gets another leader, and a broker is fenced, on a machine that
-// has far too much to do. Nobody dies, so each is one too many.
+// TestBusyCluster counts metadata leader changes and broker fencings on a heavily overloaded machine. No broker
+// fails, so every one is spurious.
 func TestBusyCluster(t *testing.T) {
 	if *busyFlag == 0 {
 		t.Skip("campaign: -faults.busy=4m")
 	}
 	c := NewCluster(t, t.TempDir(), 3, config.Map{"cluster.secret": "of this test alone"})
-	at := c.place("t")
+	at := c.createSpreadTopic("t")
 	count := func(what string) (n int) {
 		for _, p := range c.Brokers {
 			n += strings.Count(p.Log.String(), what)
 		}
 		return n
 	}
-	const leads, fenced = `msg="metadata leadership" leader=true`, `msg="a broker is fenced"`
+	const leads, fenced = `msg="metadata leadership" leader=true`, `msg="broker fenced"`
 	before := count(leads)
 	oversubscribe(t, *timesFlag)
 	stop := make(chan struct{})

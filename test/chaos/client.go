@@ -20,15 +20,14 @@ func TCP(addr string) Dialer {
 	return func() (net.Conn, error) { return net.DialTimeout("tcp", addr, CallTimeout) }
 }
 
-// CallTimeout is longer than any answer may take: what takes longer hangs.
+// CallTimeout is the time after which a request is considered hung.
 const CallTimeout = 30 * time.Second
 
-// Client is a Kafka client that does one request at a time and nothing by itself: no retries, no
-// background work.
+// Client is a synchronous Kafka client without retries or background work.
 type Client struct {
 	nc          net.Conn
 	correlation int32
-	Patience    time.Duration // with each answer; 0 is CallTimeout
+	Timeout     time.Duration // per request; 0 means CallTimeout
 }
 
 // Connect returns a client with one connection.
@@ -47,7 +46,7 @@ func (c *Client) Close() {
 	}
 }
 
-// frame is a request as it goes over the wire, its length in front.
+// frame encodes a length-prefixed request.
 func frame(m protocol.Message, version int16, correlation int32) []byte {
 	e := protocol.NewEncoder()
 	name := "sim"
@@ -61,14 +60,13 @@ func frame(m protocol.Message, version int16, correlation int32) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(b))), b...)
 }
 
-// Call sends a request and reads its response into answer. Its errors leave the connection
-// unusable.
-func (c *Client) Call(request protocol.Message, version int16, answer protocol.Message) error {
+// Call sends request and decodes the reply into response. After an error the connection is unusable.
+func (c *Client) Call(request protocol.Message, version int16, response protocol.Message) error {
 	c.correlation++
 	if err := c.send(frame(request, version, c.correlation)); err != nil {
 		return err
 	}
-	if answer == nil {
+	if response == nil {
 		return nil
 	}
 	body, err := c.receive()
@@ -81,13 +79,13 @@ func (c *Client) Call(request protocol.Message, version int16, answer protocol.M
 		return err
 	}
 	if correlation != c.correlation {
-		return fmt.Errorf("the answer is that of request %d, not %d", correlation, c.correlation)
+		return fmt.Errorf("response has correlation ID %d, want %d", correlation, c.correlation)
 	}
-	return answer.Decode(d, version)
+	return response.Decode(d, version)
 }
 
 func (c *Client) send(b []byte) error {
-	if err := c.nc.SetDeadline(time.Now().Add(cmp.Or(c.Patience, CallTimeout))); err != nil {
+	if err := c.nc.SetDeadline(time.Now().Add(cmp.Or(c.Timeout, CallTimeout))); err != nil {
 		return err
 	}
 	_, err := c.nc.Write(b)
@@ -112,14 +110,13 @@ func CodeError(n int16) error {
 	return protocol.Error(n)
 }
 
-// The versions the client speaks: the newest that names topics.
+// These are the newest API versions that identify topics by name.
 const (
 	produceVersion = 12
 	fetchVersion   = 12
 )
 
-// Produce sends one batch and returns the offset of its first record. Errors that are a
-// protocol.Error were answered.
+// Produce sends one batch and returns its base offset. A protocol.Error means that the broker responded.
 func (c *Client) Produce(tp Partition, batch []byte, acks int16) (int64, error) {
 	rq := protocol.ProduceRequest{
 		Acks: acks, TimeoutMs: int32(CallTimeout / time.Millisecond / 2),
@@ -132,13 +129,13 @@ func (c *Client) Produce(tp Partition, batch []byte, acks int16) (int64, error) 
 		return -1, err
 	}
 	if len(rs.Responses) != 1 || len(rs.Responses[0].PartitionResponses) != 1 {
-		return -1, fmt.Errorf("produce: an answer for %d topics", len(rs.Responses))
+		return -1, fmt.Errorf("produce: response has %d topics", len(rs.Responses))
 	}
 	p := rs.Responses[0].PartitionResponses[0]
 	return p.BaseOffset, CodeError(p.ErrorCode)
 }
 
-// Fetched is one answer of a fetch.
+// Fetched is the result of one fetch.
 type Fetched struct {
 	Start, High int64
 	Records     []byte
@@ -181,7 +178,7 @@ func (c *Client) fetch(tp Partition, from int64, maxBytes int32, isolation int8)
 	return out, CodeError(p.ErrorCode)
 }
 
-// Offset asks for the log start offset (-2) or the high watermark (-1).
+// Offset returns the log start offset (-2) or the high watermark (-1).
 func (c *Client) Offset(tp Partition, which int64) (int64, error) {
 	rq := protocol.ListOffsetsRequest{
 		ReplicaId: -1,
@@ -220,7 +217,7 @@ func (c *Client) readRecords(tp Partition, start, high int64) (all []ServedRecor
 			return all, fmt.Errorf("fetch at offset %d of %d to %d: %w", next, start, high, err)
 		}
 		from := len(all)
-		if all, err = appendSeen(all, f.Records); err != nil {
+		if all, err = appendServedRecords(all, f.Records); err != nil {
 			return all, fmt.Errorf("fetch at offset %d: %w", next, err)
 		}
 		if len(all) == from {
@@ -231,8 +228,8 @@ func (c *Client) readRecords(tp Partition, start, high int64) (all []ServedRecor
 	return all, nil
 }
 
-// appendSeen reads the records of whole batches, whose checksums it checks.
-func appendSeen(out []ServedRecord, b []byte) ([]ServedRecord, error) {
+// appendServedRecords verifies the CRC of each batch in b and appends its records to out.
+func appendServedRecords(out []ServedRecord, b []byte) ([]ServedRecord, error) {
 	for len(b) > 0 {
 		batch, rest, err := record.Next(b)
 		if err != nil {
@@ -261,14 +258,14 @@ func appendSeen(out []ServedRecord, b []byte) ([]ServedRecord, error) {
 
 func clone(b []byte) []byte { return append([]byte(nil), b...) }
 
-// TopicInfo is what Metadata says of a topic.
+// TopicInfo is a topic's entry in a Metadata response.
 type TopicInfo struct {
 	id         protocol.UUID
 	partitions int
 	offline    int // partitions that have no leader or an error
 }
 
-// Topics asks for all topics, by name.
+// Topics returns all topics by name.
 func (c *Client) Topics() (map[string]TopicInfo, error) {
 	var rs protocol.MetadataResponse
 	if err := c.Call(&protocol.MetadataRequest{}, 12, &rs); err != nil {
@@ -354,7 +351,7 @@ func (c *Client) SetConfig(topic, key, value string) error {
 	return CodeError(rs.Responses[0].ErrorCode)
 }
 
-// Config asks for the value of one config of a topic.
+// Config returns the value of a topic config.
 func (c *Client) Config(topic, key string) (string, error) {
 	var rs protocol.DescribeConfigsResponse
 	rq := protocol.DescribeConfigsRequest{Resources: []protocol.DescribeConfigsRequestDescribeConfigsResource{{
@@ -387,7 +384,7 @@ func (c *Client) DeleteRecords(tp Partition, before int64) (low int64, err error
 	return p.LowWatermark, CodeError(p.ErrorCode)
 }
 
-// InitProducerID asks for the id of an idempotent producer.
+// InitProducerID allocates an ID for an idempotent producer.
 func (c *Client) InitProducerID() (id int64, epoch int16, err error) {
 	var rs protocol.InitProducerIdResponse
 	if err := c.Call(&protocol.InitProducerIdRequest{ProducerId: -1, ProducerEpoch: -1}, 4,

@@ -6,8 +6,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Committed asks for the offsets of a group, -1 where there is none. Those of transactions that are
-// open don't count.
+// Committed returns a group's committed offsets, or -1 where there is none. It ignores offsets in open transactions.
 func (c *Client) Committed(group, topic string, partitions int32) ([]int64, error) {
 	t := protocol.OffsetFetchRequestTopics{Name: topic}
 	for i := range partitions {
@@ -53,7 +52,7 @@ func (c *Client) SetGroupConfig(group, key, value string) error {
 	return CodeError(rs.Responses[0].ErrorCode)
 }
 
-// DescribeGroup asks for a group of a kind.
+// DescribeGroup describes a group that uses the given protocol.
 func (c *Client) DescribeGroup(group string, kind ProtocolKind) (GroupView, error) {
 	if kind == ConsumerGroup {
 		return c.DescribeConsumer(group)
@@ -61,7 +60,7 @@ func (c *Client) DescribeGroup(group string, kind ProtocolKind) (GroupView, erro
 	return c.DescribeClassic(group)
 }
 
-// DescribeClassic asks for a classic group.
+// DescribeClassic describes a classic group.
 func (c *Client) DescribeClassic(group string) (GroupView, error) {
 	var rs protocol.DescribeGroupsResponse
 	if err := c.Call(&protocol.DescribeGroupsRequest{Groups: []string{group}}, 5, &rs); err != nil {
@@ -78,7 +77,7 @@ func (c *Client) DescribeClassic(group string) (GroupView, error) {
 	return v, CodeError(g.ErrorCode)
 }
 
-// DescribeConsumer asks for a consumer group.
+// DescribeConsumer describes a KIP-848 consumer group.
 func (c *Client) DescribeConsumer(group string) (GroupView, error) {
 	var rs protocol.ConsumerGroupDescribeResponse
 	if err := c.Call(&protocol.ConsumerGroupDescribeRequest{GroupIds: []string{group}}, 0,

@@ -7,13 +7,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// OpenTransaction is one as the coordinator, or one partition, has it.
+// OpenTransaction is an open transaction reported by the coordinator or a partition.
 type OpenTransaction struct {
 	name  string
 	since time.Time
 }
 
-// OpenTransactions asks the coordinator for what isn't complete.
+// OpenTransactions returns the coordinator's incomplete transactions.
 func (c *Client) OpenTransactions() ([]OpenTransaction, error) {
 	var list protocol.ListTransactionsResponse
 	rq := protocol.ListTransactionsRequest{StateFilters: []string{
@@ -46,7 +46,7 @@ func (c *Client) OpenTransactions() ([]OpenTransaction, error) {
 	return out, nil
 }
 
-// OpenAt asks partitions whose records bear the time of their append for their open transactions.
+// OpenAt returns the open transactions of tps, whose records must be timestamped at append time.
 func (c *Client) OpenAt(tps []Partition) ([]OpenTransaction, error) {
 	var rq protocol.DescribeProducersRequest
 	for _, tp := range tps {
@@ -74,7 +74,7 @@ func (c *Client) OpenAt(tps []Partition) ([]OpenTransaction, error) {
 	return out, nil
 }
 
-// EndOffset asks for the high watermark, or for the last stable offset.
+// EndOffset returns the high watermark, or the last stable offset if stable is set.
 func (c *Client) EndOffset(tp Partition, stable bool) (int64, error) {
 	rq := protocol.ListOffsetsRequest{
 		ReplicaId: -1,

@@ -10,13 +10,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// halfOpen is a flood of connections to an address, which begin a handshake and never end it.
+// halfOpen is a flood of connections that never complete their handshake.
 type halfOpen struct {
 	mu    sync.Mutex
 	conns []net.Conn
 }
 
-// open adds n connections, as fast as they are taken.
+// open opens n connections as fast as they are accepted.
 func (h *halfOpen) open(t *testing.T, addr string, n int) {
 	var all sync.WaitGroup
 	for worker := range 20 {
@@ -28,7 +28,7 @@ func (h *halfOpen) open(t *testing.T, addr string, n int) {
 					return
 				}
 				if i%2 == 0 {
-					_, _ = conn.Write([]byte{22, 3, 1, 1, 0}) // a record of 256 bytes follows, says TLS
+					_, _ = conn.Write([]byte{22, 3, 1, 1, 0}) // TLS header of a 256-byte record
 				}
 				h.mu.Lock()
 				h.conns = append(h.conns, conn)
@@ -45,16 +45,16 @@ func (h *halfOpen) close() {
 	}
 }
 
-// TestHalfOpenConnections floods the port for other nodes of the active controller with 10,000 connections
-// that say nothing, or half a word. No broker is fenced, and one that is killed meanwhile gets in again.
+// TestHalfOpenConnections floods the active controller's inter-node port with 10,000 connections that send nothing
+// or a partial handshake. No broker may be fenced, and a broker killed during the flood must rejoin.
 func TestHalfOpenConnections(t *testing.T) {
 	c := NewCluster(t, t.TempDir(), 3, config.Map{"cluster.secret": "of this test alone"})
-	at := c.place("t")
-	leads := c.Controller()
-	other, dies := (leads+1)%3, (leads+2)%3
+	at := c.createSpreadTopic("t")
+	controllerIndex := c.Controller()
+	other, victim := (controllerIndex+1)%3, (controllerIndex+2)%3
 	stop := make(chan struct{})
-	gap := c.gaps(other, at[other], stop)
-	addr := c.Brokers[leads].configs["cluster.listener"]
+	gap := c.measureMaxGap(other, at[other], stop)
+	addr := c.Brokers[controllerIndex].configs["cluster.listener"]
 
 	var flood halfOpen
 	defer flood.close()
@@ -63,19 +63,19 @@ func TestHalfOpenConnections(t *testing.T) {
 	t.Logf("5,000 connections in %v", time.Since(began))
 	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if ids := c.Brokers[other].alive(); ids != nil && len(ids) != len(c.Brokers) {
-			t.Fatalf("only %v are alive\n%s", ids, Tail(c.Brokers[leads].Log.String()))
+			t.Fatalf("only %v are alive\n%s", ids, Tail(c.Brokers[controllerIndex].Log.String()))
 		}
 	}
-	c.Brokers[dies].Kill()
-	c.Await(other, dies, false)
+	c.Brokers[victim].Kill()
+	c.Await(other, victim, false)
 	var more sync.WaitGroup
 	more.Go(func() { flood.open(t, addr, 5000) })
-	t.Logf("a broker starts in %v", c.Brokers[dies].Start())
+	t.Logf("a broker starts in %v", c.Brokers[victim].Start())
 	more.Wait()
-	c.Await(other, dies, true)
+	c.Await(other, victim, true)
 	close(stop)
 	t.Logf("a producer of another broker waited %v at most", <-gap)
-	if n := strings.Count(c.Brokers[leads].Log.String(), "handshakes at a time"); n == 0 || n > 5 {
-		t.Errorf("the log speaks of the flood %d times\n%s", n, Tail(c.Brokers[leads].Log.String()))
+	if n := strings.Count(c.Brokers[controllerIndex].Log.String(), "handshakes at a time"); n == 0 || n > 5 {
+		t.Errorf("the flood was logged %d times\n%s", n, Tail(c.Brokers[controllerIndex].Log.String()))
 	}
 }

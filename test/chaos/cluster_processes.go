@@ -16,7 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Cluster is some brokers in processes of their own, which form a cluster. Broker i has the id i+1.
+// Cluster is a cluster of broker subprocesses. Broker i has ID i+1.
 type Cluster struct {
 	t       *testing.T
 	Brokers []*Process
@@ -44,7 +44,7 @@ func newCluster(t *testing.T, dir string, n int, configs config.Map) *Cluster {
 			"node.id": fmt.Sprint(i + 1), "cluster.bootstrap.expect": fmt.Sprint(n),
 			"cluster.listener": fmt.Sprintf("127.0.0.1:%d", freePort(t)),
 			"serf.listener":    gossip[i], "cluster.join": strings.Join(gossip, ","),
-			"default.replication.factor": "1", // who leads a partition stays its leader
+			"default.replication.factor": "1", // leadership never moves
 		}
 		maps.Copy(own, configs)
 		c.Dirs = append(c.Dirs, filepath.Join(dir, fmt.Sprint("broker-", i+1)))
@@ -68,7 +68,7 @@ func (c *Cluster) StartAll() {
 	}
 }
 
-// dial connects to a broker, and gives up soon.
+// dial connects to the broker with a one-second timeout.
 func (p *Process) dial() (*Client, error) {
 	return Connect(func() (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -77,16 +77,15 @@ func (p *Process) dial() (*Client, error) {
 	})
 }
 
-// leaderOfMetadata is the broker whose node leads the metadata log, as another one says: -1 if it knows
-// of none.
-func (p *Process) leaderOfMetadata() int {
+// metadataLeader returns the index of the metadata leader according to p, or -1 if unknown.
+func (p *Process) metadataLeader() int {
 	if q, err := p.quorum(); err == nil && q.LeaderId > 0 {
 		return int(q.LeaderId) - 1
 	}
 	return -1
 }
 
-// quorum is what a broker says of the metadata log.
+// quorum returns the broker's DescribeQuorum result.
 func (p *Process) quorum() (q protocol.DescribeQuorumResponsePartitionData, err error) {
 	c, err := p.dial()
 	if err != nil {
@@ -106,12 +105,12 @@ func (p *Process) quorum() (q protocol.DescribeQuorumResponsePartitionData, err 
 	return resp.Topics[0].Partitions[0], nil
 }
 
-// Controller is the number of the broker that is the active controller.
+// Controller returns the index of the active controller.
 func (c *Cluster) Controller() int {
 	c.t.Helper()
 	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); {
 		for _, p := range c.Brokers {
-			if i := p.leaderOfMetadata(); i >= 0 {
+			if i := p.metadataLeader(); i >= 0 {
 				return i
 			}
 		}
@@ -121,7 +120,7 @@ func (c *Cluster) Controller() int {
 	return -1
 }
 
-// alive are the ids of the brokers that one of them doesn't take for fenced, nil without an answer.
+// alive returns the IDs of the brokers that p considers unfenced, or nil if p does not respond.
 func (p *Process) alive() map[int32]bool {
 	c, err := p.dial()
 	if err != nil {
@@ -140,7 +139,7 @@ func (p *Process) alive() map[int32]bool {
 	return ids
 }
 
-// Await returns how long it took until a broker took another one for alive, or for fenced.
+// Await waits until broker at sees broker as alive or fenced, and returns the elapsed time.
 func (c *Cluster) Await(at, broker int, alive bool) time.Duration {
 	c.t.Helper()
 	began := time.Now()
@@ -150,7 +149,7 @@ func (c *Cluster) Await(at, broker int, alive bool) time.Duration {
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	c.t.Fatalf("broker %d didn't see in 90 s that broker %d is alive: %v\n%s", at+1, broker+1, alive,
+	c.t.Fatalf("timed out after 90 s waiting for broker %d to see broker %d as alive=%v\n%s", at+1, broker+1, alive,
 		Tail(c.Brokers[at].Log.String()))
 	return 0
 }

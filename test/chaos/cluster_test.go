@@ -20,8 +20,8 @@ func oneRecord(id int32) []byte {
 	return clone(b.Build())
 }
 
-// place creates a topic with a partition on each broker, and returns the partition of each.
-func (c *Cluster) place(name string) []Partition {
+// createSpreadTopic creates a topic with one partition per broker and returns the partition that each broker leads.
+func (c *Cluster) createSpreadTopic(name string) []Partition {
 	c.t.Helper()
 	client, err := c.Brokers[0].dial()
 	Must(c.t, err)
@@ -32,7 +32,7 @@ func (c *Cluster) place(name string) []Partition {
 		own, err := p.dial()
 		Must(c.t, err)
 		began := time.Now()
-		for n := 0; at[i].Topic == ""; n++ { // it may not have heard of the topic yet
+		for n := 0; at[i].Topic == ""; n++ { // the broker may not have the topic's metadata yet
 			tp := TP(name, int32(n%len(c.Brokers)))
 			if _, err := own.Produce(tp, oneRecord(0), 1); err == nil {
 				at[i] = tp
@@ -45,19 +45,19 @@ func (c *Cluster) place(name string) []Partition {
 	return at
 }
 
-// gaps produces to a partition until stop is closed, and then yields the longest time without an
+// measureMaxGap produces to a partition until stop is closed, then sends the longest time without an
 // acknowledgement.
-func (c *Cluster) gaps(at int, tp Partition, stop <-chan struct{}) <-chan time.Duration {
+func (c *Cluster) measureMaxGap(at int, tp Partition, stop <-chan struct{}) <-chan time.Duration {
 	longest := make(chan time.Duration, 1)
 	go func() {
-		var most time.Duration
+		var maxGap time.Duration
 		var client *Client
 		last := time.Now()
 		for n := int32(1); ; n++ {
 			select {
 			case <-stop:
 				client.Close()
-				longest <- max(most, time.Since(last))
+				longest <- max(maxGap, time.Since(last))
 				return
 			default:
 			}
@@ -72,34 +72,34 @@ func (c *Cluster) gaps(at int, tp Partition, stop <-chan struct{}) <-chan time.D
 				client = nil
 				continue
 			}
-			most, last = max(most, time.Since(last)), time.Now()
+			maxGap, last = max(maxGap, time.Since(last)), time.Now()
 			time.Sleep(2 * time.Millisecond)
 		}
 	}()
 	return longest
 }
 
-// TestFailover kills the active controller again and again. Another one has to create a topic soon, and
-// producers of other brokers notice nothing.
+// TestFailover repeatedly kills the active controller. The new controller must create a topic promptly, and
+// producers on other brokers must be unaffected.
 func TestFailover(t *testing.T) {
 	kills := max(*failoversFlag, 3)
 	c := NewCluster(t, t.TempDir(), 3, config.Map{})
-	at := c.place("t")
+	at := c.createSpreadTopic("t")
 	var took, gaps []time.Duration
 	for n := range kills {
-		dies := c.Controller()
-		other := (dies + 1) % len(c.Brokers)
+		victim := c.Controller()
+		other := (victim + 1) % len(c.Brokers)
 		stop := make(chan struct{})
-		gap := c.gaps(other, at[other], stop)
+		gap := c.measureMaxGap(other, at[other], stop)
 		time.Sleep(50 * time.Millisecond)
-		c.Brokers[dies].Kill()
-		took = append(took, c.nextTopic(other, fmt.Sprint("after-", n)))
-		c.Await(other, dies, false)
+		c.Brokers[victim].Kill()
+		took = append(took, c.timeCreateTopic(other, fmt.Sprint("after-", n)))
+		c.Await(other, victim, false)
 		close(stop)
 		gaps = append(gaps, <-gap)
-		c.Brokers[dies].Start()
+		c.Brokers[victim].Start()
 		for i := range c.Brokers {
-			c.Await(i, dies, true)
+			c.Await(i, victim, true)
 		}
 	}
 	slices.Sort(took)
@@ -107,13 +107,13 @@ func TestFailover(t *testing.T) {
 	t.Logf("%d kills of the active controller: the next topic after %v (median), %v (p99), %v (longest); "+
 		"producers of another broker waited %v (median), %v (longest)", kills, percentile(took, 50),
 		percentile(took, 99), percentile(took, 100), percentile(gaps, 50), percentile(gaps, 100))
-	if most := percentile(took, 100); most > 10*time.Second {
-		t.Errorf("the next topic was created after %v", most)
+	if slowest := percentile(took, 100); slowest > 10*time.Second {
+		t.Errorf("the next topic was created after %v", slowest)
 	}
 }
 
-// nextTopic returns how long it takes until a topic is created.
-func (c *Cluster) nextTopic(at int, name string) time.Duration {
+// timeCreateTopic retries CreateTopics until it succeeds and returns the elapsed time.
+func (c *Cluster) timeCreateTopic(at int, name string) time.Duration {
 	c.t.Helper()
 	began := time.Now()
 	var err error
@@ -132,9 +132,9 @@ func (c *Cluster) nextTopic(at int, name string) time.Duration {
 	return 0
 }
 
-// TestPause stops processes for longer than their session. Requests that need a current leader must be
-// rejected when one resumes. The long form has pauses of 2 to 60 seconds, on
-// some clusters at the same time because a paused process leaves the machine alone.
+// TestPause suspends brokers for longer than their session. On resuming, a broker must reject requests that need a
+// current leader. The long form pauses for 2 to 60 seconds and runs several clusters in parallel, since a paused
+// process uses no CPU.
 func TestPause(t *testing.T) {
 	clusters, pauses := 1, 2
 	if *FencingsFlag > 0 {
@@ -148,13 +148,13 @@ func TestPause(t *testing.T) {
 				t.Parallel()
 				r := rand.New(rand.NewPCG(*SeedFlag, uint64(i)))
 				c := NewCluster(t, t.TempDir(), 3, config.Map{})
-				at := c.place("t")
+				at := c.createSpreadTopic("t")
 				for n := range pauses {
-					lasts := time.Duration(0)
-					if *FencingsFlag > 0 { // as many of 2 to 10 seconds as of 12 to 60
-						lasts = time.Duration(2 * math.Pow(30, r.Float64()) * float64(time.Second))
+					duration := time.Duration(0)
+					if *FencingsFlag > 0 { // log-uniform between 2 and 60 seconds
+						duration = time.Duration(2 * math.Pow(30, r.Float64()) * float64(time.Second))
 					}
-					fenced := c.pause(n%len(c.Brokers), at, lasts)
+					fenced := c.pause(n%len(c.Brokers), at, duration)
 					if fenced > 0 {
 						mu.Lock()
 						took = append(took, fenced)
@@ -169,9 +169,9 @@ func TestPause(t *testing.T) {
 		percentile(took, 50), percentile(took, 99), percentile(took, 100))
 }
 
-// pause stops a broker for a while, or with 0 until it is fenced. It returns how long it took until it was
-// fenced, 0 if it wasn't.
-func (c *Cluster) pause(paused int, at []Partition, lasts time.Duration) (fenced time.Duration) {
+// pause suspends a broker for duration, or until it is fenced if duration is 0. It returns the time until fencing,
+// or 0 if the broker was not fenced.
+func (c *Cluster) pause(paused int, at []Partition, duration time.Duration) (fenced time.Duration) {
 	c.t.Helper()
 	p, other := c.Brokers[paused], c.Brokers[(paused+1)%len(c.Brokers)]
 	writer, err := p.dial()
@@ -181,7 +181,7 @@ func (c *Cluster) pause(paused int, at []Partition, lasts time.Duration) (fenced
 	Must(c.t, err)
 	defer reader.Close()
 	Must(c.t, pauseProcess(p.cmd.Process))
-	for began := time.Now(); time.Since(began) < lasts || lasts+fenced == 0; time.Sleep(5 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < duration || duration+fenced == 0; time.Sleep(5 * time.Millisecond) {
 		if ids := other.alive(); fenced == 0 && ids != nil && !ids[int32(paused+1)] {
 			fenced = time.Since(began)
 		}
@@ -198,19 +198,19 @@ func (c *Cluster) pause(paused int, at []Partition, lasts time.Duration) (fenced
 	time.Sleep(100 * time.Millisecond) // until both have been sent
 	Must(c.t, resumeProcess(p.cmd.Process))
 	if err := <-wrote; fenced > 0 && err == nil {
-		c.t.Errorf("after %v broker %d took a record that was sent after its fencing", lasts, paused+1)
+		c.t.Errorf("after %v broker %d took a record that was sent after its fencing", duration, paused+1)
 	}
 	if err := <-read; fenced > 0 && err == nil {
-		c.t.Errorf("after %v broker %d reported a latest offset after its fencing", lasts, paused+1)
+		c.t.Errorf("after %v broker %d reported a latest offset after its fencing", duration, paused+1)
 	}
 	c.Await((paused+1)%len(c.Brokers), paused, true)
 	return fenced
 }
 
-// TestClusterRestarts ends brokers one after the other, all at once, and without their disk.
+// TestClusterRestarts covers a rolling restart, killing all brokers at once, and the loss of a disk.
 func TestClusterRestarts(t *testing.T) {
 	c := NewCluster(t, t.TempDir(), 3, config.Map{})
-	at := c.place("t")
+	at := c.createSpreadTopic("t")
 	check := func(when string, except int) {
 		t.Helper()
 		for i, p := range c.Brokers {
@@ -224,7 +224,7 @@ func TestClusterRestarts(t *testing.T) {
 			}
 			client.Close()
 		}
-		c.nextTopic(0, fmt.Sprint("after ", when)[:5]+fmt.Sprint(time.Now().UnixNano()))
+		c.timeCreateTopic(0, fmt.Sprint("after ", when)[:5]+fmt.Sprint(time.Now().UnixNano()))
 	}
 	for _, p := range c.Brokers {
 		p.Stop()
@@ -243,14 +243,14 @@ func TestClusterRestarts(t *testing.T) {
 	check("after a disk was lost", lost)
 }
 
-// TestIdleCluster measures what three brokers take that have nothing to do.
+// TestIdleCluster measures the CPU and memory use of three idle brokers.
 func TestIdleCluster(t *testing.T) {
 	if *idleFlag == 0 {
 		t.Skip("campaign: -faults.idle=1m")
 	}
 	c := NewCluster(t, t.TempDir(), 3, config.Map{"cluster.secret": "of this test alone"})
-	c.place("t")
-	time.Sleep(20 * time.Second) // until the start is over
+	c.createSpreadTopic("t")
+	time.Sleep(20 * time.Second) // let startup work finish
 	before := make([]time.Duration, len(c.Brokers))
 	for i, p := range c.Brokers {
 		before[i] = p.CPUTime()

@@ -17,39 +17,39 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestExactlyOnceOverBrokers copies records in transactions while brokers are killed one after the other.
-// The group, the transactions and their partitions are on all three.
+// TestExactlyOnceOverBrokers copies records in transactions while brokers are killed in turn. The group,
+// transactions and partitions span all three brokers.
 func TestExactlyOnceOverBrokers(t *testing.T) {
-	o := overBrokers{records: 3000, kills: 3, every: time.Second, replicas: 1, limit: 2 * time.Minute, rough: "1"}
+	o := clusterTxnRun{records: 3000, kills: 3, killInterval: time.Second, replicas: 1, limit: 2 * time.Minute, rpcFaultSeed: "1"}
 	if testing.Short() {
 		o.records, o.kills = 500, 1
 	}
 	o.run(t)
 }
 
-// TestExactlyOnceOverBrokersCampaign does so for long, with three replicas and a killed broker every few seconds.
-// What the brokers say to each other is held up, comes twice or out of order, and is asked for again because answers get lost.
+// TestExactlyOnceOverBrokersCampaign is the long form, with three replicas and a kill every few seconds. Inter-node
+// RPCs are delayed, duplicated, reordered, and retried after lost responses.
 func TestExactlyOnceOverBrokersCampaign(t *testing.T) {
 	if *transfersFlag == 0 {
 		t.Skip("campaign: -faults.transfers=500000")
 	}
-	overBrokers{
-		records: int(*transfersFlag), kills: math.MaxInt, every: 8 * time.Second, replicas: 3,
-		limit: 3 * time.Hour, rough: fmt.Sprint(*SeedFlag),
+	clusterTxnRun{
+		records: int(*transfersFlag), kills: math.MaxInt, killInterval: 8 * time.Second, replicas: 3,
+		limit: 3 * time.Hour, rpcFaultSeed: fmt.Sprint(*SeedFlag),
 	}.run(t)
 }
 
-// overBrokers is a run of transactions over three brokers.
-type overBrokers struct {
-	records  int
-	kills    int // at most: they end when all is copied
-	every    time.Duration
-	replicas int
-	limit    time.Duration
-	rough    string // Process.Rough
+// clusterTxnRun is a transactional workload on three brokers.
+type clusterTxnRun struct {
+	records      int
+	kills        int // upper bound; kills stop once everything is copied
+	killInterval time.Duration
+	replicas     int
+	limit        time.Duration
+	rpcFaultSeed string // Process.RPCFaultSeed
 }
 
-func (o overBrokers) run(t *testing.T) {
+func (o clusterTxnRun) run(t *testing.T) {
 	c := newCluster(t, t.TempDir(), 3, config.Map{
 		"offsets.topic.num.partitions": "6", "transaction.state.log.num.partitions": "6",
 		"group.initial.rebalance.delay.ms": "0", "group.min.session.timeout.ms": "1000",
@@ -58,14 +58,14 @@ func (o overBrokers) run(t *testing.T) {
 	})
 	var seeds []string
 	for _, p := range c.Brokers {
-		p.Rough = o.rough
+		p.RPCFaultSeed = o.rpcFaultSeed
 		seeds = append(seeds, p.Addr)
 	}
 	c.StartAll()
-	c.place("warm-up")
+	c.createSpreadTopic("warm-up")
 	client, err := c.Brokers[0].dial()
 	Must(t, err)
-	for _, name := range append([]string{"in"}, copies[:]...) {
+	for _, name := range append([]string{"in"}, outputTopics[:]...) {
 		Must(t, client.CreateTopic(name, 6, nil))
 	}
 	client.Close()
@@ -82,15 +82,15 @@ func (o overBrokers) run(t *testing.T) {
 	killed := make(chan int)
 	go func() { killed <- o.kill(copying, c) }()
 	began := time.Now()
-	var times [len(copies)]map[string]int
+	var times [len(outputTopics)]map[string]int
 	var readers sync.WaitGroup
-	for i, name := range copies {
+	for i, name := range outputTopics {
 		readers.Go(func() { times[i] = countCommitted(ctx, t, seeds, name, o.records) })
 	}
 	readers.Wait()
 	end()
 	t.Logf("%d records in %v, %d kills", o.records, time.Since(began), <-killed)
-	for i, name := range copies {
+	for i, name := range outputTopics {
 		for value, n := range times[i] {
 			if n != 1 {
 				t.Errorf("record %s was copied to %s %d times", value, name, n)
@@ -108,8 +108,8 @@ func (o overBrokers) run(t *testing.T) {
 }
 
 // fill writes the records that are to be copied.
-func (o overBrokers) fill(ctx context.Context, t *testing.T, seeds []string) {
-	producer, err := kgo.NewClient(kgo.SeedBrokers(seeds...), looksSoon)
+func (o clusterTxnRun) fill(ctx context.Context, t *testing.T, seeds []string) {
+	producer, err := kgo.NewClient(kgo.SeedBrokers(seeds...), fastMetadataRefresh)
 	Must(t, err)
 	defer producer.Close()
 	for n := range o.records {
@@ -124,31 +124,31 @@ func (o overBrokers) fill(ctx context.Context, t *testing.T, seeds []string) {
 	Must(t, producer.Flush(ctx))
 }
 
-// kill kills the brokers in turn until ctx ends, and returns how often. Every second one is started again at once,
-// the others after a while.
-func (o overBrokers) kill(ctx context.Context, c *Cluster) (kills int) {
+// kill kills the brokers in turn until ctx is done and returns the number of kills. Every other broker restarts
+// immediately, the rest after a delay.
+func (o clusterTxnRun) kill(ctx context.Context, c *Cluster) (kills int) {
 	for ; kills < o.kills; kills++ {
 		select {
 		case <-ctx.Done():
 			return kills
-		case <-time.After(o.every):
+		case <-time.After(o.killInterval):
 		}
 		p := c.Brokers[kills%3]
 		p.Kill()
 		if kills%2 == 1 {
-			time.Sleep(o.every / 4)
+			time.Sleep(o.killInterval / 4)
 		}
 		p.Start()
 	}
 	return kills
 }
 
-// looksSoon has a client ask who leads as soon as it needs to know. By itself it waits for five seconds, and the next
-// broker is killed soon after that.
-var looksSoon = kgo.MetadataMinAge(100 * time.Millisecond)
+// fastMetadataRefresh lets a client refresh metadata promptly. The default of five seconds is close to the interval
+// between kills.
+var fastMetadataRefresh = kgo.MetadataMinAge(100 * time.Millisecond)
 
-// copies are the topics to which each record is copied, in one transaction.
-var copies = [...]string{"out", "also-out"}
+// outputTopics receive a copy of each record in one transaction.
+var outputTopics = [...]string{"out", "also-out"}
 
 // copyInTransactions copies from in to both topics, a poll in each transaction, until ctx ends.
 func copyInTransactions(ctx context.Context, t *testing.T, seeds []string, id string) {
@@ -158,7 +158,7 @@ func copyInTransactions(ctx context.Context, t *testing.T, seeds []string, id st
 			kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Second),
 			kgo.SessionTimeout(3*time.Second), kgo.HeartbeatInterval(300*time.Millisecond),
 			kgo.FetchIsolationLevel(kgo.ReadCommitted()),
-			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), looksSoon,
+			kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), fastMetadataRefresh,
 		)
 		if err != nil {
 			t.Error(err)
@@ -171,8 +171,8 @@ func copyInTransactions(ctx context.Context, t *testing.T, seeds []string, id st
 	}
 }
 
-// copyOnce copies what one poll brings. A batch may fail for a broker's death, and the transaction is
-// aborted then; none may be told that its transaction isn't there.
+// copyOnce copies the records of one poll. A batch may fail because a broker died, which aborts the transaction, but
+// never with INVALID_TXN_STATE.
 func copyOnce(ctx context.Context, t *testing.T, s *kgo.GroupTransactSession) error {
 	fetches := s.PollRecords(ctx, 50)
 	if fetches.NumRecords() == 0 {
@@ -183,7 +183,7 @@ func copyOnce(ctx context.Context, t *testing.T, s *kgo.GroupTransactSession) er
 	}
 	failed := kgo.AbortingFirstErrPromise(s.Client())
 	fetches.EachRecord(func(r *kgo.Record) {
-		for _, name := range copies {
+		for _, name := range outputTopics {
 			s.Produce(ctx, &kgo.Record{Topic: name, Value: r.Value}, failed.Promise())
 		}
 	})
@@ -195,52 +195,52 @@ func copyOnce(ctx context.Context, t *testing.T, s *kgo.GroupTransactSession) er
 	return err
 }
 
-// countCommitted reads a topic until it has seen so many different records, and for a while more. It returns
+// countCommitted reads a topic until it has seen the given number of distinct records and no more arrive. It returns
 // how often it saw each.
 func countCommitted(ctx context.Context, t *testing.T, seeds []string, topic string,
 	records int,
 ) map[string]int {
 	reader, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.ConsumeTopics(topic),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()), looksSoon)
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), fastMetadataRefresh)
 	Must(t, err)
 	defer reader.Close()
 	times, last := make(map[string]int), make(map[int32]int64)
-	for heard, said := time.Now(), time.Now(); ; {
+	for lastRecord, lastLog := time.Now(), time.Now(); ; {
 		poll, cancel := context.WithTimeout(ctx, time.Second)
 		fetches := reader.PollFetches(poll)
 		cancel()
 		fetches.EachRecord(func(r *kgo.Record) {
 			times[string(r.Value)]++
 			last[r.Partition] = r.Offset
-			heard = time.Now()
+			lastRecord = time.Now()
 		})
-		switch silence := time.Since(heard); {
-		case silence > hangs, len(times) >= records && silence > 3*time.Second:
+		switch silence := time.Since(lastRecord); {
+		case silence > consumerTimeout, len(times) >= records && silence > 3*time.Second:
 			return times
-		case silence > stalls && time.Since(said) > stalls:
-			said = time.Now()
-			t.Logf("%s: nothing more of %s for %v: %s", said.Format(time.TimeOnly), topic, silence,
+		case silence > stallWarning && time.Since(lastLog) > stallWarning:
+			lastLog = time.Now()
+			t.Logf("%s: nothing more of %s for %v: %s", lastLog.Format(time.TimeOnly), topic, silence,
 				positions(ctx, reader, topic, last))
 		}
 	}
 }
 
-// A consumer that gets nothing for so long says so, and gives up in the end.
+// A consumer that receives nothing logs after stallWarning and gives up after consumerTimeout.
 const (
-	stalls = 10 * time.Second
-	hangs  = 2 * time.Minute
+	stallWarning    = 10 * time.Second
+	consumerTimeout = 2 * time.Minute
 )
 
-// positions tells which record a consumer saw last in each partition, and how far it could have come.
+// positions describes the last offset consumed and the end offsets of each partition.
 func positions(ctx context.Context, reader *kgo.Client, topic string, last map[int32]int64) string {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	asks := kadm.NewClient(reader)
-	stable, err := asks.ListCommittedOffsets(ctx, topic)
+	admin := kadm.NewClient(reader)
+	stable, err := admin.ListCommittedOffsets(ctx, topic)
 	if err != nil {
 		return err.Error()
 	}
-	ends, err := asks.ListEndOffsets(ctx, topic)
+	ends, err := admin.ListEndOffsets(ctx, topic)
 	if err != nil {
 		return err.Error()
 	}

@@ -8,10 +8,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// durable topics lose nothing that was acknowledged, whatever happens.
+// durable reports whether a topic flushes every append and so never loses acknowledged records.
 func durable(configs map[string]string) bool { return configs["flush.messages"] == "1" }
 
-// TopicState is what the metadata says of a topic.
+// TopicState is a topic's metadata.
 type TopicState struct {
 	ID         protocol.UUID
 	Partitions int
@@ -50,19 +50,19 @@ func ReadCluster(c *Client) (ClusterView, error) {
 	return f, nil
 }
 
-// differences says what differs between what is served and each state that it may be.
-func differences(got map[string]TopicState, may []map[string]TopicState) string {
+// differences describes how got differs from each allowed state.
+func differences(got map[string]TopicState, allowed []map[string]TopicState) string {
 	var out string
-	for i, want := range may {
+	for i, want := range allowed {
 		for _, name := range slices.Sorted(maps.Keys(want)) {
-			if g, there := got[name]; !there || !sameTopics(map[string]TopicState{name: g},
+			if g, ok := got[name]; !ok || !sameTopics(map[string]TopicState{name: g},
 				map[string]TopicState{name: want[name]}) {
-				out += fmt.Sprintf(" [%d] %s is %v (there: %t), want %v;", i, name, g, there,
+				out += fmt.Sprintf(" [%d] %s is %v (there: %t), want %v;", i, name, g, ok,
 					want[name])
 			}
 		}
 		for name := range got {
-			if _, there := want[name]; !there {
+			if _, ok := want[name]; !ok {
 				out += fmt.Sprintf(" [%d] %s is there;", i, name)
 			}
 		}
@@ -70,8 +70,7 @@ func differences(got map[string]TopicState, may []map[string]TopicState) string 
 	return out
 }
 
-// sameTopics tells whether what is served is one state of the metadata. A log start is never below
-// the acknowledged one.
+// sameTopics reports whether got matches want. A log start offset may exceed the acknowledged one.
 func sameTopics(got, want map[string]TopicState) bool {
 	return maps.EqualFunc(got, want, func(g, w TopicState) bool {
 		for i, start := range w.Starts {
@@ -83,7 +82,7 @@ func sameTopics(got, want map[string]TopicState) bool {
 	})
 }
 
-func sameFound(a, b ClusterView) bool {
+func sameView(a, b ClusterView) bool {
 	return sameTopics(a.Topics, b.Topics) && sameTopics(b.Topics, a.Topics) &&
 		maps.EqualFunc(a.Views, b.Views, PartitionView.same)
 }

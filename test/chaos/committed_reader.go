@@ -17,14 +17,14 @@ import (
 // CommittedReader reads topics with read_committed from their start on and keeps a fingerprint of
 // what it was served.
 type CommittedReader struct {
-	client *kgo.Client
-	cancel context.CancelFunc
-	done   chan struct{}
-	take   func(*kgo.Record) // nil, or called for each record
+	client   *kgo.Client
+	cancel   context.CancelFunc
+	done     chan struct{}
+	onRecord func(*kgo.Record) // nil, or called for each record
 
-	mu       sync.Mutex
-	progress map[Partition]*progress
-	moved    chan struct{} // has room for one: something was read
+	mu         sync.Mutex
+	progress   map[Partition]*progress
+	progressed chan struct{} // capacity 1; signaled after each poll
 }
 
 // progress is how far a partition was read.
@@ -40,12 +40,12 @@ type fingerprint struct {
 	sum    uint64
 }
 
-// fingerprintEvery is how many records lie between two prints that are kept.
+// fingerprintEvery is the number of records between saved fingerprints.
 const fingerprintEvery = 500
 
-// NewCommittedReader begins to read topics of a broker, or of a cluster: the addresses of several have
-// commas between them. If take isn't nil, it is called with each record.
-func NewCommittedReader(t *testing.T, addr string, take func(*kgo.Record),
+// NewCommittedReader starts consuming topics from addr, a comma-separated broker list. It calls onRecord, if not
+// nil, for each record.
+func NewCommittedReader(t *testing.T, addr string, onRecord func(*kgo.Record),
 	names ...string,
 ) *CommittedReader {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.ConsumeTopics(names...),
@@ -55,8 +55,8 @@ func NewCommittedReader(t *testing.T, addr string, take func(*kgo.Record),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }))
 	Must(t, err)
 	r := &CommittedReader{
-		client: cl, take: take, progress: map[Partition]*progress{},
-		moved: make(chan struct{}, 1), done: make(chan struct{}),
+		client: cl, onRecord: onRecord, progress: map[Partition]*progress{},
+		progressed: make(chan struct{}, 1), done: make(chan struct{}),
 	}
 	var ctx context.Context
 	ctx, r.cancel = context.WithCancel(context.Background())
@@ -80,16 +80,16 @@ func (r *CommittedReader) read(ctx context.Context) {
 			return
 		}
 		r.mu.Lock()
-		fetches.EachRecord(r.seeLocked)
+		fetches.EachRecord(r.recordLocked)
 		r.mu.Unlock()
 		select {
-		case r.moved <- struct{}{}:
+		case r.progressed <- struct{}{}:
 		default:
 		}
 	}
 }
 
-func (r *CommittedReader) seeLocked(rec *kgo.Record) {
+func (r *CommittedReader) recordLocked(rec *kgo.Record) {
 	tp := Partition{rec.Topic, rec.Partition}
 	p := r.progress[tp]
 	if p == nil {
@@ -109,13 +109,13 @@ func (r *CommittedReader) seeLocked(rec *kgo.Record) {
 		last = &p.fingerprints[len(p.fingerprints)-1]
 	}
 	*last = fingerprint{rec.Offset, h.Sum64()}
-	if r.take != nil {
-		r.take(rec)
+	if r.onRecord != nil {
+		r.onRecord(rec)
 	}
 }
 
-// Until waits until everything below the ends was read, or d has passed, and says what is missing.
-func (r *CommittedReader) Until(ends map[Partition]int64, d time.Duration) error {
+// WaitUntil waits up to d for the reader to reach ends. The error describes the missing range.
+func (r *CommittedReader) WaitUntil(ends map[Partition]int64, d time.Duration) error {
 	deadline := time.NewTimer(d)
 	defer deadline.Stop()
 	for {
@@ -124,7 +124,7 @@ func (r *CommittedReader) Until(ends map[Partition]int64, d time.Duration) error
 			return nil
 		}
 		select {
-		case <-r.moved:
+		case <-r.progressed:
 		case <-deadline.C:
 			return fmt.Errorf("not read within %v: %s", d, missing)
 		}
@@ -146,17 +146,17 @@ func (r *CommittedReader) missing(ends map[Partition]int64) string {
 	return ""
 }
 
-// Differences compares what two readers were served, who both have read up to the same ends.
-func (r *CommittedReader) Differences(again *CommittedReader) []Violation {
+// Differences compares the records of two readers that have reached the same end offsets.
+func (r *CommittedReader) Differences(other *CommittedReader) []Violation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	again.mu.Lock()
-	defer again.mu.Unlock()
+	other.mu.Lock()
+	defer other.mu.Unlock()
 	var out []Violation
 	for _, tp := range slices.SortedFunc(maps.Keys(r.progress), func(a, b Partition) int {
 		return int(a.Index - b.Index)
 	}) {
-		a, b := r.progress[tp], again.progress[tp]
+		a, b := r.progress[tp], other.progress[tp]
 		if b == nil {
 			out = append(out, Violation{
 				Unstable,

@@ -17,100 +17,101 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// outcome is what a damaged file may lead to. Whatever it is, nothing is served that was not
-// written, and the partitions beside the damaged one are whole.
+// outcome is the set of results that a corrupt file may cause. In every case, nothing is served that was not written
+// and the other partitions are intact.
 type outcome uint8
 
 const (
-	whole   outcome = 0         // everything is served: the file was made anew, or isn't needed
-	refused outcome = 1 << iota // or the partition answers with an error
-	stops                       // or the broker does not start, and says why
-	// or the log ends at the damage, which is in the broker's log, and the bytes are kept aside
-	cut
-	// or the folder is set aside, which is in the broker's log, and the partition begins anew
-	aside
-	// or the newest metadata is gone, which is in the broker's log, and no data is removed
-	forgets
+	allServed      outcome = 0         // the file was rebuilt or is not needed
+	partitionFails outcome = 1 << iota // the partition returns an error
+	startupFails                       // the broker does not start and reports why
+	// logTruncated means that the log is truncated at the corruption, the broker logs it, and the removed bytes are
+	// quarantined.
+	logTruncated
+	// quarantined means that the directory is quarantined, the broker logs it, and the partition starts empty.
+	quarantined
+	// metadataTruncated means that the newest metadata is lost, the broker logs it, and no data is removed.
+	metadataTruncated
 )
 
-// fileKinds tells what may come of a file of each kind, after an orderly stop and after a crash.
+// fileKinds lists the allowed outcomes for each kind of file, after a clean shutdown and after a crash.
 var fileKinds = []struct {
-	name           string
-	is             func(name string) bool
-	orderly, crash outcome
+	name         string
+	matches      func(name string) bool
+	clean, crash outcome
 }{
 	{"sealed segment", func(n string) bool {
-		return suffix(n, ".log") && n != active(n)
-	}, refused, refused | cut},
+		return isVictimFile(n, ".log") && n != activeSegment(n)
+	}, partitionFails, partitionFails | logTruncated},
 	{"active segment", func(n string) bool {
-		return suffix(n, ".log") && n == active(n)
-	}, refused, refused | cut},
-	{"offset index", func(n string) bool { return suffix(n, ".index") }, whole, whole},
-	{"time index", func(n string) bool { return suffix(n, ".timeindex") }, whole, whole},
-	{"transaction index", func(n string) bool { return suffix(n, ".txnindex") }, whole, whole},
+		return isVictimFile(n, ".log") && n == activeSegment(n)
+	}, partitionFails, partitionFails | logTruncated},
+	{"offset index", func(n string) bool { return isVictimFile(n, ".index") }, allServed, allServed},
+	{"time index", func(n string) bool { return isVictimFile(n, ".timeindex") }, allServed, allServed},
+	{"transaction index", func(n string) bool { return isVictimFile(n, ".txnindex") }, allServed, allServed},
 	{"producer snapshot", func(n string) bool {
 		return path.Ext(n) == ".snapshot" && !strings.Contains(n, "__raft")
-	}, whole, whole},
+	}, allServed, allServed},
 	{"leader epochs", func(n string) bool {
 		return path.Base(n) == "leader-epoch-checkpoint"
-	}, whole, whole},
+	}, allServed, allServed},
 	// it has no checksum
 	{"partition.metadata", func(n string) bool {
 		return path.Base(n) == "partition.metadata"
-	}, aside, aside},
+	}, quarantined, quarantined},
 	{"recovery points", func(n string) bool {
 		return path.Base(n) == "recovery-point-offset-checkpoint"
-	}, refused, refused},
+	}, partitionFails, partitionFails},
 	{"high watermarks", func(n string) bool {
 		return path.Base(n) == "replication-offset-checkpoint"
-	}, whole, whole},
+	}, allServed, allServed},
 	{"log starts", func(n string) bool {
 		return path.Base(n) == "log-start-offset-checkpoint"
-	}, whole, whole},
+	}, allServed, allServed},
 	{"cleaner offsets", func(n string) bool {
 		return path.Base(n) == "cleaner-offset-checkpoint"
-	}, whole, whole},
+	}, allServed, allServed},
 	{"meta.properties", func(n string) bool {
 		return path.Base(n) == "meta.properties"
-	}, stops, stops},
+	}, startupFails, startupFails},
 	{"clean shutdown mark", func(n string) bool {
 		return path.Base(n) == ".kafka_cleanshutdown"
-	}, whole, whole},
+	}, allServed, allServed},
 	{"metadata log", func(n string) bool {
 		return strings.Contains(n, "__raft") && path.Ext(n) == ".wal"
-	}, stops | forgets, stops | forgets},
+	}, startupFails | metadataTruncated, startupFails | metadataTruncated},
 	{"metadata votes", func(n string) bool {
 		return strings.HasSuffix(n, "__raft/votes")
-	}, stops, stops},
+	}, startupFails, startupFails},
 	{"metadata segments", func(n string) bool {
 		return strings.HasSuffix(n, "__raft/segments")
-	}, stops, stops},
+	}, startupFails, startupFails},
 	{"metadata snapshot", func(n string) bool {
 		return strings.Contains(n, "__raft") && path.Ext(n) == ".snapshot"
-	}, stops, stops},
+	}, startupFails, startupFails},
 }
 
-func suffix(name, ext string) bool {
+func isVictimFile(name, ext string) bool {
 	return path.Ext(name) == ext && strings.Contains(name, "/victim-0/")
 }
 
-// active is set to the name of the victim's active segment.
-var active = func(string) string { return "" }
+// activeSegment is set to the name of the victim's active segment.
+var activeSegment = func(string) string { return "" }
 
-// damaged is a broker's files to be damaged, and what they hold.
-type damaged struct {
+// corruptionFixture holds disk images to corrupt and their expected contents.
+type corruptionFixture struct {
 	history *RecordHistory
-	orderly *vfs.Mem // after an orderly stop
-	crash   *vfs.Mem // as a kill leaves it
+	clean   *vfs.Mem // after a clean shutdown
+	crash   *vfs.Mem // after a kill
 	want    map[string]TopicState
 }
 
-// newDamaged fills two topics of the same kind with several segments.
-func newDamaged(t *testing.T) *damaged {
+// newCorruptionFixture fills two identical topics with several segments.
+func newCorruptionFixture(t *testing.T) *corruptionFixture {
 	m := vfs.NewMem()
 	b := MustStartBroker(t, m, nil)
 	c := b.Client(t)
-	d := &damaged{history: NewRecordHistory()}
+	d := &corruptionFixture{history: NewRecordHistory()}
 	for _, name := range []string{"victim", "beside"} {
 		Must(t, c.CreateTopic(name, 1, map[string]string{
 			"internal.segment.bytes": "6000",
@@ -140,7 +141,7 @@ func newDamaged(t *testing.T) *damaged {
 	d.crash = m.Crash(vfs.Written, 0)
 	c.Close()
 	Must(t, b.Stop())
-	d.orderly = m
+	d.clean = m
 	return d
 }
 
@@ -160,59 +161,59 @@ func files(t *testing.T, fs vfs.FS, dir string) []string {
 	return out
 }
 
-// TestCorruptFiles damages each kind of file in each way (R20 for one node).
+// TestCorruptFiles applies every kind of corruption to every kind of file on a single node.
 func TestCorruptFiles(t *testing.T) {
-	d := newDamaged(t)
+	d := newCorruptionFixture(t)
 	seeds := uint64(2)
 	if testing.Short() {
 		seeds = 1
 	}
-	cells := 0
+	cases := 0
 	for _, stop := range []struct {
 		name string
 		fs   *vfs.Mem
-	}{{"orderly stop", d.orderly}, {"kill", d.crash}} {
+	}{{"clean shutdown", d.clean}, {"kill", d.crash}} {
 		all := files(t, stop.fs, DataDir)
 		last := ""
 		for _, name := range all {
-			if suffix(name, ".log") {
+			if isVictimFile(name, ".log") {
 				last = name
 			}
 		}
-		active = func(string) string { return last }
+		activeSegment = func(string) string { return last }
 		for _, kind := range fileKinds {
 			matching := slices.DeleteFunc(slices.Clone(all), func(n string) bool {
-				return !kind.is(n)
+				return !kind.matches(n)
 			})
 			if len(matching) == 0 {
 				continue
 			}
-			may := kind.orderly
+			allowed := kind.clean
 			if stop.fs == d.crash {
-				may = kind.crash
+				allowed = kind.crash
 			}
-			for _, damage := range Damages {
+			for _, corruption := range Corruptions {
 				for seed := range seeds {
-					rnd := rand.New(rand.NewPCG(seed, uint64(cells)))
+					rnd := rand.New(rand.NewPCG(seed, uint64(cases)))
 					name := matching[rnd.IntN(len(matching))]
 					if strings.Contains(name, "beside-0") {
 						name = matching[len(matching)-1] // the victim's
 					}
-					cells++
-					t.Run(fmt.Sprintf("%s/%s/%s/%d", stop.name, kind.name, damage.Name, seed),
+					cases++
+					t.Run(fmt.Sprintf("%s/%s/%s/%d", stop.name, kind.name, corruption.Name, seed),
 						func(t *testing.T) {
-							d.cell(t, stop.fs, name, damage.Do, may, rnd)
+							d.runCase(t, stop.fs, name, corruption.Apply, allowed, rnd)
 						})
 				}
 			}
 		}
 	}
-	t.Logf("%d cells", cells)
+	t.Logf("%d cases", cases)
 }
 
-// cell damages one file of a copy and looks what is served.
-func (d *damaged) cell(t *testing.T, from *vfs.Mem, name string, do func([]byte, *rand.Rand) []byte,
-	may outcome, rnd *rand.Rand,
+// runCase corrupts one file in a copy of the disk and checks what the broker serves.
+func (d *corruptionFixture) runCase(t *testing.T, from *vfs.Mem, name string, do func([]byte, *rand.Rand) []byte,
+	allowed outcome, rnd *rand.Rand,
 ) {
 	m := from.Crash(vfs.Written, 0)
 	var fs vfs.FS = m
@@ -238,21 +239,21 @@ func (d *damaged) cell(t *testing.T, from *vfs.Mem, name string, do func([]byte,
 			Must(t, f.Close())
 		}
 		if bytes.Equal(before, after) && after != nil {
-			may = whole
+			allowed = allServed
 		}
 	}
 	b, err := StartBroker(fs, nil)
 	defer func() {
 		if t.Failed() {
-			t.Logf("damaged: %s; the broker's log:\n%s", name, Tail(b.Log.String()))
+			t.Logf("corrupted: %s; broker log:\n%s", name, Tail(b.Log.String()))
 		}
 	}()
 	if err != nil {
-		// so reads a version with a flipped bit, and nothing is changed
+		// A flipped bit in a version field looks like a newer format, so the broker changes nothing and exits.
 		later := strings.Contains(err.Error(), "a later one wrote it")
-		// where reading fails, the log dir is unusable, and it is the only one
-		if may&stops == 0 && do != nil && !later {
-			t.Errorf("refused to start: %v", err)
+		// A read error makes the only log directory unusable.
+		if allowed&startupFails == 0 && do != nil && !later {
+			t.Errorf("failed to start: %v", err)
 		}
 		if !slices.ContainsFunc([]string{path.Base(name), "corrupt", "input/output", "belongs to"},
 			func(s string) bool {
@@ -263,14 +264,14 @@ func (d *damaged) cell(t *testing.T, from *vfs.Mem, name string, do func([]byte,
 		return
 	}
 	c := b.Client(t)
-	d.check(t, c, b, m, may, do == nil, emptied)
+	d.check(t, c, b, m, allowed, do == nil, emptied)
 	c.Close()
-	_ = b.Stop() // may say that a log could not be closed
+	_ = b.Stop() // may report that a log could not be closed
 }
 
-// check: the topics are all there; the partition beside is whole; what the victim serves is right,
-// and if it is not all, it says so.
-func (d *damaged) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem, may outcome, unreadable,
+// check verifies that all topics exist, the other partition is intact, the victim serves only correct data, and any
+// loss is reported.
+func (d *corruptionFixture) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem, allowed outcome, unreadable,
 	emptied bool,
 ) {
 	topics, err := c.Topics()
@@ -279,11 +280,11 @@ func (d *damaged) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem, may outc
 	for _, name := range slices.Sorted(maps.Keys(d.want)) {
 		tp := Partition{name, 0}
 		if topics[name].id != d.want[name].ID {
-			if may&forgets == 0 || !strings.Contains(log, "cutting off") {
+			if allowed&metadataTruncated == 0 || !strings.Contains(log, "cutting off") {
 				t.Errorf("topic %s is gone, or another", name)
 			}
 			if !strings.Contains(log, "belongs to no topic") {
-				t.Errorf("topic %s was forgotten, and its folder is not named", name)
+				t.Errorf("topic %s was lost, but its directory was not logged", name)
 			}
 			if n := len(files(t, m, DataDir+"/"+name+"-0")); n < 3 {
 				t.Errorf("topic %s was forgotten, and %d files of it are left", name, n)
@@ -291,33 +292,33 @@ func (d *damaged) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem, may outc
 			continue
 		}
 		v, err := c.ReadPartition(tp)
-		var answered protocol.Error
+		var kerr protocol.Error
 		switch {
 		case err == nil && len(d.history.Check(tp, v, Expectation{At: EndOfTime})) == 0:
-		case unreadable && errors.As(err, &answered): // an unreadable file takes the directory offline
-		case name == "victim" && may&refused != 0 && errors.As(err, &answered):
-			d.prefix(t, tp, v)
-		case name == "victim" && may&aside != 0 && err == nil && v.High == 0:
+		case unreadable && errors.As(err, &kerr): // an unreadable file takes the directory offline
+		case name == "victim" && allowed&partitionFails != 0 && errors.As(err, &kerr):
+			d.checkPrefix(t, tp, v)
+		case name == "victim" && allowed&quarantined != 0 && err == nil && v.High == 0:
 			if !strings.Contains(log, "set aside") {
-				t.Errorf("the folder was set aside without a word")
+				t.Errorf("the quarantine was not logged")
 			}
-		case name == "victim" && may&cut != 0 && err == nil:
+		case name == "victim" && allowed&logTruncated != 0 && err == nil:
 			if p := d.history.Check(tp, v, Expectation{At: EndOfTime, Lossy: true}); len(p) > 0 {
-				t.Errorf("the log that was cut: %v", p)
+				t.Errorf("truncated log: %v", p)
 			}
-			// a file that isn't there, or is empty, can't be told from one that was never written
+			// A missing or empty file is indistinguishable from one that was never written.
 			if emptied {
 				continue
 			}
 			if !strings.Contains(log, "cut there, the bytes are kept aside") &&
 				!strings.Contains(log, "unfinished write was cut off") {
-				t.Errorf("the log was cut without a word")
+				t.Errorf("the truncation was not logged")
 			}
 			if strings.Contains(log, "kept aside") &&
 				!slices.ContainsFunc(files(t, m, DataDir+"/victim-0"), func(n string) bool {
 					return strings.Contains(n, ".corrupt-")
 				}) {
-				t.Errorf("nothing was kept aside")
+				t.Errorf("nothing was quarantined")
 			}
 		case err != nil:
 			t.Errorf("%v: %v", tp, err)
@@ -327,8 +328,8 @@ func (d *damaged) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem, may outc
 	}
 }
 
-// prefix: what was served before the error is right.
-func (d *damaged) prefix(t *testing.T, tp Partition, v PartitionView) {
+// checkPrefix validates the records served before the error.
+func (d *corruptionFixture) checkPrefix(t *testing.T, tp Partition, v PartitionView) {
 	if len(v.Records) == 0 {
 		return
 	}

@@ -159,7 +159,7 @@ func TestBurstWaitsForDeletion(t *testing.T) {
 			synctest.Wait() // lets the flusher write indexes; no time passes
 		}
 		time.Sleep(10 * time.Second)
-		for p, bytes := range f.held("wide", 20) {
+		for p, bytes := range f.retainedBytes("wide", 20) {
 			if bytes < 500_000 {
 				t.Errorf("partition %d retains %d bytes", p, bytes)
 			}

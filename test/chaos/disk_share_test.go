@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// flood is a broker on a small disk, and how much was sent to whom.
+// flood is a broker on a small disk, with the number of records sent to each partition.
 type flood struct {
 	t    *testing.T
 	m    *vfs.Mem
@@ -44,7 +44,7 @@ func (f *flood) create(topic string, partitions int32, configs map[string]string
 	Must(f.t, f.c.CreateTopic(topic, partitions, configs))
 }
 
-// write sends one batch of so many records of 10,000 bytes, at a time that the producer gives.
+// write sends one batch of 10,000-byte records with timestamp at.
 func (f *flood) write(tp Partition, records int, at time.Time) error {
 	b := record.NewBuilder(record.None, 0)
 	for range records {
@@ -56,8 +56,7 @@ func (f *flood) write(tp Partition, records int, at time.Time) error {
 	return err
 }
 
-// check reads a partition: what is there is the end of what was sent, to the byte. It returns how many
-// records there are.
+// check verifies that a partition holds an intact suffix of the records sent, and returns their number.
 func (f *flood) check(tp Partition) int {
 	f.t.Helper()
 	v, err := f.c.ReadPartition(tp)
@@ -66,15 +65,15 @@ func (f *flood) check(tp Partition) int {
 		f.t.Errorf("%v ends at %d, %d records were acknowledged", tp, v.High, f.sent[tp])
 	}
 	for i, r := range v.Records {
-		if id, whole := r.Read(); !whole || int64(id.Number) != v.Start+int64(i) || r.Offset != v.Start+int64(i) {
+		if id, intact := r.Identify(); !intact || int64(id.Number) != v.Start+int64(i) || r.Offset != v.Start+int64(i) {
 			f.t.Fatalf("%v: record %v at offset %d, start %d", tp, id, r.Offset, v.Start)
 		}
 	}
 	return len(v.Records)
 }
 
-// TestDiskNeverFills writes many times what a disk holds: the oldest records go, whatever the producers'
-// clocks say, nobody is refused, and what somebody asked to keep stays. Time is virtual.
+// TestDiskNeverFills writes many times the disk's capacity in virtual time. The oldest records are deleted
+// regardless of producer timestamps, no write is rejected, and explicitly retained data survives.
 func TestDiskNeverFills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{})
@@ -94,7 +93,7 @@ func TestDiskNeverFills(t *testing.T) {
 			for p := range int32(2) {
 				at := time.Now()
 				if p == 1 {
-					at = at.Add(50 * time.Minute) // a producer's clock can't keep a segment for ever
+					at = at.Add(50 * time.Minute) // future timestamps must not pin a segment
 				}
 				if err := f.write(TP("loud", p), 50, at); err != nil {
 					t.Fatalf("after %d MB: %v", i, err)
@@ -124,14 +123,14 @@ func TestDiskNeverFills(t *testing.T) {
 	})
 }
 
-// TestFastProducersFindRoom writes as much as the disk holds in a second, long before the next look by the
-// clock. It is cut in small steps, also where segment.bytes is more than the disk has.
-func TestFastProducersFindRoom(t *testing.T) {
+// TestFastProducerIsNotRejected writes the disk's capacity every second, faster than the periodic check. The log
+// must shrink in small steps, even though segment.bytes exceeds the disk size.
+func TestFastProducerIsNotRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{})
 		defer f.stop()
 		Must(t, f.c.CreateTopic("fast", 1, map[string]string{}))
-		fullest, fewest := int64(0), int64(100)
+		fullest, emptiest := int64(0), int64(100)
 		for i := range 400 { // 200 MB
 			if err := f.write(TP("fast", 0), 50, time.Now()); err != nil {
 				t.Fatalf("after %d MB: %v", i/2, err)
@@ -141,28 +140,28 @@ func TestFastProducersFindRoom(t *testing.T) {
 			Must(t, err)
 			full := 100 * (total - free) / total
 			if fullest = max(fullest, full); i > 100 {
-				fewest = min(fewest, full)
+				emptiest = min(emptiest, full)
 			}
 		}
-		if fullest > 90 || fewest < 65 {
-			t.Errorf("the disk was full to between %d and %d percent", fewest, fullest)
+		if fullest > 90 || emptiest < 65 {
+			t.Errorf("the disk was full to between %d and %d percent", emptiest, fullest)
 		}
-		time.Sleep(10 * time.Second) // nothing is cut any more while it is read
+		time.Sleep(10 * time.Second) // let deletion finish before reading
 		f.check(TP("fast", 0))
 	})
 }
 
-// held are the bytes that a partition serves, 10,000 for each record.
-func (f *flood) held(topic string, partitions int32) (bytes []int) {
+// retainedBytes returns the bytes served by each partition, at 10,000 per record.
+func (f *flood) retainedBytes(topic string, partitions int32) (bytes []int) {
 	for p := range partitions {
 		bytes = append(bytes, f.check(TP(topic, p))*10_000)
 	}
 	return bytes
 }
 
-// TestTopicSizeStays: a topic's size is shared by its partitions, whoever gets more keeps more, and it
-// stays the same when partitions are added; what that costs the others goes over the grace time.
-func TestTopicSizeStays(t *testing.T) {
+// TestTopicSizeLimitIsSharedByPartitions checks that busier partitions get more of a topic's size limit, that adding
+// partitions does not raise it, and that a reduction is spread over the grace period.
+func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 1<<30, config.Map{"log.retention.disk.usage.percent": "100"})
 		defer f.stop()
@@ -175,42 +174,42 @@ func TestTopicSizeStays(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		time.Sleep(2 * time.Minute)
-		got := f.held("sized", 2)
+		got := f.retainedBytes("sized", 2)
 		if sum := got[0] + got[1]; sum < 18_000_000 || sum > 20_000_000 || got[0] < 15_000_000 || got[1] < 2_000_000 {
 			t.Errorf("the partitions hold %v bytes of 20 MB", got)
 		}
 		// a hundredth of 1 GiB without its reserve of 5 percent
-		if got := f.held("percent", 1)[0]; got < 9_000_000 || got > 10_200_000 {
+		if got := f.retainedBytes("percent", 1)[0]; got < 9_000_000 || got > 10_200_000 {
 			t.Errorf("%d bytes are held where 10.2 MB are the topic's share", got)
 		}
 		Must(t, f.c.CreatePartitions("sized", 4))
 		Must(t, f.c.SetConfig("sized", "retention.topic.bytes", "8000000"))
 		time.Sleep(30 * time.Second)
-		got = f.held("sized", 4)
+		got = f.retainedBytes("sized", 4)
 		if sum := got[0] + got[1]; sum < 12_000_000 || sum > 16_000_000 {
 			t.Errorf("after half of the grace time the partitions hold %v bytes", got)
 		}
 		time.Sleep(40 * time.Second)
-		if got = f.held("sized", 4); got[0]+got[1] > 8_000_000 {
+		if got = f.retainedBytes("sized", 4); got[0]+got[1] > 8_000_000 {
 			t.Errorf("after the grace time the partitions hold %v bytes of 8 MB", got)
 		}
 	})
 }
 
-// TestProducersAreSlowedDown: where nothing may be deleted, producers are told to wait as the disk fills,
-// and refused before it is full. With space they go on, without a restart.
-func TestProducersAreSlowedDown(t *testing.T) {
+// TestProducersAreThrottledBeforeDiskFills checks that, when nothing may be deleted, producers are throttled as the
+// disk fills and rejected before it is full. They resume without a restart once space is freed.
+func TestProducersAreThrottledBeforeDiskFills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{"log.retention.ms": "-1", "disk.reserve.percent": "4"})
 		defer f.stop()
 		f.create("kept", 1, map[string]string{})
 		waits := int32(0)
-		refused := error(nil)
+		rejection := error(nil)
 		for range 100 {
 			var wait int32
-			if wait, refused = f.produceOnce(TP("kept", 0)); refused != nil {
-				if wait != 1000 { // some clients would ask again at once
-					t.Errorf("a refusal with a throttle of %d ms", wait)
+			if wait, rejection = f.produceOnce(TP("kept", 0)); rejection != nil {
+				if wait != 1000 { // some clients would retry immediately
+					t.Errorf("rejected with a throttle of %d ms", wait)
 				}
 				break
 			}
@@ -222,8 +221,8 @@ func TestProducersAreSlowedDown(t *testing.T) {
 		}
 		total, free, err := f.m.Usage("/")
 		Must(t, err)
-		if !errors.Is(refused, protocol.ErrKafkaStorageError) || waits < 500 || free < total*3/100 {
-			t.Errorf("%v after a throttle of %d ms, with %d of %d bytes free", refused, waits, free, total)
+		if !errors.Is(rejection, protocol.ErrKafkaStorageError) || waits < 500 || free < total*3/100 {
+			t.Errorf("%v after a throttle of %d ms, with %d of %d bytes free", rejection, waits, free, total)
 		}
 		Must(t, f.c.SetConfig("kept", "retention.ms", "60000"))
 		time.Sleep(time.Minute)
@@ -233,7 +232,7 @@ func TestProducersAreSlowedDown(t *testing.T) {
 	})
 }
 
-// produceOnce sends half a megabyte and returns how long the producer is told to wait.
+// produceOnce sends half a megabyte and returns the throttle time.
 func (f *flood) produceOnce(tp Partition) (waitMs int32, err error) {
 	b := record.NewBuilder(record.None, 0)
 	for range 50 {

@@ -12,14 +12,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// MetadataState is the metadata as it is from one operation of the file system on.
+// MetadataState is the metadata in effect from a given file system operation onward.
 type MetadataState struct {
 	begun, done int64 // when the change began, and when it was acknowledged
 	topics      map[string]TopicState
 }
 
-// DiskWorkload drives one broker in memory by a seed, one request at a time, and remembers when
-// everything happened.
+// DiskWorkload runs a seeded, sequential workload against an in-memory broker and records when each change happened.
 type DiskWorkload struct {
 	t       *testing.T
 	rnd     *rand.Rand
@@ -30,7 +29,7 @@ type DiskWorkload struct {
 	states  []MetadataState
 	writers []*WorkloadStream
 	ordinal int
-	touched string // the topic that the last change was of
+	touched string // topic of the last change
 }
 
 // WorkloadStream is a stream of the workload.
@@ -41,7 +40,7 @@ type WorkloadStream struct {
 	seq      int32
 }
 
-// NewDiskWorkload returns a workload over a client of a broker on fs. The same seed does the same.
+// NewDiskWorkload returns a workload for a broker on fs. It is deterministic for a given seed.
 func NewDiskWorkload(t *testing.T, fs *vfs.Mem, c *Client, seed uint64) *DiskWorkload {
 	s := &DiskWorkload{
 		t: t, rnd: rand.New(rand.NewPCG(seed, 5)), fs: fs, c: c, history: NewRecordHistory(),
@@ -54,7 +53,7 @@ func NewDiskWorkload(t *testing.T, fs *vfs.Mem, c *Client, seed uint64) *DiskWor
 // Now is the number of operations that the file system has seen.
 func (s *DiskWorkload) Now() int64 { return int64(s.fs.Ops()) }
 
-// State is the newest metadata, to be changed and given to note.
+// State returns a copy of the latest metadata, to modify and pass to RecordState.
 func (s *DiskWorkload) State() map[string]TopicState {
 	out := maps.Clone(s.states[len(s.states)-1].topics)
 	for name, t := range out {
@@ -64,12 +63,12 @@ func (s *DiskWorkload) State() map[string]TopicState {
 	return out
 }
 
-// Note adds a state of the metadata, whose change began at an operation.
-func (s *DiskWorkload) Note(begun int64, topics map[string]TopicState) {
+// RecordState records a metadata change that started at operation begun.
+func (s *DiskWorkload) RecordState(begun int64, topics map[string]TopicState) {
 	s.states = append(s.states, MetadataState{begun, s.Now(), topics})
 }
 
-// Create makes a topic. Names are never used twice, but by recreate.
+// Create creates a topic. Names must not be reused.
 func (s *DiskWorkload) Create(name string, partitions int32, configs map[string]string) error {
 	begun := s.Now()
 	s.touched = name
@@ -88,7 +87,7 @@ func (s *DiskWorkload) Create(name string, partitions int32, configs map[string]
 		ID: topics[name].id, Partitions: int(partitions),
 		retention: configs["retention.ms"], Starts: map[int32]int64{},
 	}
-	s.Note(begun, next)
+	s.RecordState(begun, next)
 	for i := range partitions {
 		w := &WorkloadStream{s: s.history.NewStream(Partition{name, i}, false), producer: -1}
 		if s.rnd.IntN(2) == 0 {
@@ -101,8 +100,7 @@ func (s *DiskWorkload) Create(name string, partitions int32, configs map[string]
 	return nil
 }
 
-// Write sends one batch. An error without an answer, or one answered, leaves the batch sent and not
-// acknowledged.
+// Write sends one batch. On any error the batch counts as sent but unacknowledged.
 func (s *DiskWorkload) Write(w *WorkloadStream) error {
 	codecs := []record.Codec{
 		record.None, record.None, record.Gzip, record.Snappy, record.LZ4,
@@ -125,15 +123,15 @@ func (s *DiskWorkload) Write(w *WorkloadStream) error {
 	}
 	offset, err := s.c.Produce(w.s.to, b.Build(), []int16{1, -1}[s.rnd.IntN(2)])
 	if err != nil {
-		w.producer = -1 // whether the batch is there isn't known: its sequence numbers are spent
+		w.producer = -1 // the outcome is unknown, so the sequence numbers cannot be reused
 		return err
 	}
 	s.history.Acknowledge(w.s.to, first, n, offset, s.Now())
 	return nil
 }
 
-// Begin makes the topics that every workload has.
-func (s *DiskWorkload) Begin() error {
+// CreateTopics creates the initial topics.
+func (s *DiskWorkload) CreateTopics() error {
 	for name, configs := range map[string]map[string]string{
 		"durable": {"flush.messages": "1"}, "rolled": {
 			"internal.segment.bytes": "20000",
@@ -151,7 +149,7 @@ func (s *DiskWorkload) Begin() error {
 	return nil
 }
 
-// Step does one random thing.
+// Step performs one random operation.
 func (s *DiskWorkload) Step() error {
 	switch n := s.rnd.IntN(100); {
 	case n < 80:
@@ -167,22 +165,22 @@ func (s *DiskWorkload) Step() error {
 	case n < 94:
 		return s.Configure()
 	case n < 96:
-		return s.grow()
+		return s.addPartition()
 	default:
 		return s.DeleteRecords()
 	}
 }
 
-// pick returns a topic that lives.
+// pick returns a random existing topic.
 func (s *DiskWorkload) pick() string {
 	names := slices.Sorted(maps.Keys(s.states[len(s.states)-1].topics))
 	s.touched = names[s.rnd.IntN(len(names))]
 	return s.touched
 }
 
-// delete deletes a topic that begin didn't make. Records of a topic that is made again under the
-// same name belong to another partition of the history: their streams are new.
-func (s *DiskWorkload) delete(again bool) error {
+// delete deletes a random topic unless it is an initial one. If recreate is set, it creates a replacement with new
+// streams.
+func (s *DiskWorkload) delete(recreate bool) error {
 	name := s.pick()
 	if len(name) < 6 || name[:6] != "extra-" {
 		return nil
@@ -194,11 +192,11 @@ func (s *DiskWorkload) delete(again bool) error {
 	}
 	next := s.State()
 	delete(next, name)
-	s.Note(begun, next)
+	s.RecordState(begun, next)
 	s.writers = slices.DeleteFunc(s.writers, func(w *WorkloadStream) bool {
 		return w.s.to.Topic == name
 	})
-	if again {
+	if recreate {
 		s.ordinal++
 		return s.Create(fmt.Sprintf("extra-%d", s.ordinal), 1, configs)
 	}
@@ -216,11 +214,11 @@ func (s *DiskWorkload) Configure() error {
 	t := next[name]
 	t.retention = value
 	next[name] = t
-	s.Note(begun, next)
+	s.RecordState(begun, next)
 	return nil
 }
 
-func (s *DiskWorkload) grow() error {
+func (s *DiskWorkload) addPartition() error {
 	name, begun := s.pick(), s.Now()
 	next := s.State()
 	t := next[name]
@@ -232,7 +230,7 @@ func (s *DiskWorkload) grow() error {
 		return err
 	}
 	next[name] = t
-	s.Note(begun, next)
+	s.RecordState(begun, next)
 	s.writers = append(s.writers,
 		&WorkloadStream{
 			s:        s.history.NewStream(Partition{name, int32(t.Partitions - 1)}, false),
@@ -254,20 +252,19 @@ func (s *DiskWorkload) DeleteRecords() error {
 		return err
 	}
 	before := start + (end-start)/3
-	s.history.AskStart(tp, before)
+	s.history.RequestLogStart(tp, before)
 	low, err := s.c.DeleteRecords(tp, before)
 	if err != nil {
 		return err
 	}
 	next := s.State()
 	next[name].Starts[0] = low
-	s.Note(begun, next)
+	s.RecordState(begun, next)
 	return nil
 }
 
-// allowed lists the metadata that a crash at an operation may leave: the last that was
-// acknowledged, and the one that was then on its way.
-func (s *DiskWorkload) allowed(op int64) []map[string]TopicState {
+// allowedStates returns the metadata states valid after a crash at op: the last acknowledged one and any in flight.
+func (s *DiskWorkload) allowedStates(op int64) []map[string]TopicState {
 	i := 0
 	for i+1 < len(s.states) && s.states[i+1].done <= op {
 		i++
@@ -279,28 +276,27 @@ func (s *DiskWorkload) allowed(op int64) []map[string]TopicState {
 	return out
 }
 
-// Check compares what a broker serves after a crash at op with what it may. powerLost says that
-// unflushed records may be gone.
+// Check validates what a broker serves after a crash at op. If powerLost is set, unflushed records may be missing.
 func (s *DiskWorkload) Check(f ClusterView, op int64, powerLost bool) []Violation {
 	var out []Violation
-	may := s.allowed(op)
+	candidates := s.allowedStates(op)
 	for tp, v := range f.Views {
 		if powerLost && !durable(s.names[tp.Topic]) && v.Start == v.High {
-			// where the end is gone the start can be no further up
+			// The start offset cannot exceed an end offset that was lost.
 			f.Topics[tp.Topic].Starts[tp.Index] = EndOfTime
 		}
 	}
-	if !slices.ContainsFunc(may, func(m map[string]TopicState) bool {
+	if !slices.ContainsFunc(candidates, func(m map[string]TopicState) bool {
 		return sameTopics(f.Topics, m)
 	}) {
-		out = append(out, Violation{Lost, "metadata: " + differences(f.Topics, may)})
+		out = append(out, Violation{Lost, "metadata: " + differences(f.Topics, candidates)})
 	}
 	for tp, v := range f.Views {
 		if s.names[tp.Topic] == nil {
-			continue // on its way at the end
+			continue // creation was still in flight
 		}
 		out = append(out, s.history.Check(tp, v, Expectation{
-			At: op, Lossy: powerLost && !durable(s.names[tp.Topic]), FreeStart: true,
+			At: op, Lossy: powerLost && !durable(s.names[tp.Topic]), AllowStartRegression: true,
 		})...)
 	}
 	return out

@@ -14,9 +14,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestFailedDirAnswersAtOnce: a durable write is refused at once when its log dir failed, also if
-// another file of it did.
-func TestFailedDirAnswersAtOnce(t *testing.T) {
+// TestFailedLogDirRejectsImmediately checks that a durable write is rejected promptly once its log directory has
+// failed, even if the failure was in another file.
+func TestFailedLogDirRejectsImmediately(t *testing.T) {
 	for _, acks := range []int16{1, -1} {
 		t.Run(fmt.Sprint("acks=", acks), func(t *testing.T) {
 			broken := make(chan struct{})
@@ -44,38 +44,37 @@ func TestFailedDirAnswersAtOnce(t *testing.T) {
 			close(broken)
 			begin := time.Now()
 			for i := range int32(3) {
-				var answered protocol.Error
+				var kerr protocol.Error
 				if _, err := c.Produce(Partition{"t", i}, clone(batch), acks); !errors.As(err,
-					&answered) || !answered.Retriable() {
+					&kerr) || !kerr.Retriable() {
 					t.Errorf("partition %d: %v", i, err)
 				}
 			}
 			if took := time.Since(begin); took > 5*time.Second {
-				t.Errorf("the answers took %v", took)
+				t.Errorf("the responses took %v", took)
 			}
 			c.Close()
-			_ = b.Stop() // the log dir can't be closed in order
+			_ = b.Stop() // a failed log directory cannot be closed cleanly
 		})
 	}
 }
 
-// TestDuplicateIsAnsweredWhenOnDisk: an idempotent client that sends its batch again on a new
-// connection, while the first one's sync is under way, is answered when that sync is over. What it
-// was told is there after a power cut.
-func TestDuplicateIsAnsweredWhenOnDisk(t *testing.T) {
+// TestDuplicateIsAcknowledgedAfterSync resends an idempotent batch on a new connection while the original is being
+// synced. The duplicate must not be acknowledged until the sync completes, so that it survives power loss.
+func TestDuplicateIsAcknowledgedAfterSync(t *testing.T) {
 	for _, acks := range []int16{1, -1} {
 		t.Run(fmt.Sprint("acks=", acks), func(t *testing.T) {
-			syncing, goOn := make(chan struct{}), make(chan struct{})
+			syncing, release := make(chan struct{}), make(chan struct{})
 			var once sync.Once
 			fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
 				if op.Kind == vfs.OpDatasync && strings.Contains(op.Path, "t-0") {
 					once.Do(func() { close(syncing) })
-					<-goOn
+					<-release
 				}
 				return nil
 			})
 			b := MustStartBroker(t, fs, nil)
-			first, again, third := b.Client(t), b.Client(t), b.Client(t)
+			first, retry, third := b.Client(t), b.Client(t), b.Client(t)
 			Must(t, first.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
 			id, epoch, err := first.InitProducerID()
 			Must(t, err)
@@ -83,29 +82,29 @@ func TestDuplicateIsAnsweredWhenOnDisk(t *testing.T) {
 			builder.SetProducer(record.ProducerID(id), record.ProducerEpoch(epoch), 0, false)
 			builder.Append(0, nil, []byte("x"))
 			batch := builder.Build()
-			answers := make(chan error, 2)
+			results := make(chan error, 2)
 			send := func(c *Client) {
 				offset, err := c.Produce(Partition{"t", 0}, clone(batch), acks)
 				if err == nil && offset != 0 {
-					err = fmt.Errorf("answered with offset %d", offset)
+					err = fmt.Errorf("got offset %d", offset)
 				}
-				answers <- err
+				results <- err
 			}
 			go send(first)
 			<-syncing
-			go send(again)
+			go send(retry)
 			select {
-			case err := <-answers:
-				t.Errorf("answered before the sync: %v", err)
-				answers <- err
-			case <-time.After(200 * time.Millisecond): // time for a wrong answer; a right one doesn't come, however slow the machine
+			case err := <-results:
+				t.Errorf("response before the sync: %v", err)
+				results <- err
+			case <-time.After(200 * time.Millisecond): // only a bug responds here, however slow the machine
 			}
 			if end, err := third.Offset(Partition{"t", 0}, -1); err != nil || end != 0 {
 				t.Errorf("the high watermark is %d before the sync: %v", end, err)
 			}
-			close(goOn)
-			Must(t, errors.Join(<-answers, <-answers))
-			for _, c := range []*Client{first, again, third} {
+			close(release)
+			Must(t, errors.Join(<-results, <-results))
+			for _, c := range []*Client{first, retry, third} {
 				c.Close()
 			}
 			Must(t, b.Stop())
@@ -113,22 +112,22 @@ func TestDuplicateIsAnsweredWhenOnDisk(t *testing.T) {
 	}
 }
 
-// TestMarkersAreAnsweredWhenCommitted: the coordinator takes a transaction for complete when the markers are
-// answered for, and the next one may begin. A marker that isn't committed yet may still be lost (KAFKA-17507).
-func TestMarkersAreAnsweredWhenCommitted(t *testing.T) {
-	syncing, goOn := make(chan struct{}), make(chan struct{})
+// TestMarkersAreAcknowledgedAfterCommit covers KAFKA-17507. The coordinator completes a transaction once its markers
+// are acknowledged, but an uncommitted marker can still be lost.
+func TestMarkersAreAcknowledgedAfterCommit(t *testing.T) {
+	syncing, release := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	fs := vfs.NewFault(vfs.NewMem(), func(op vfs.Op) error {
 		if op.Kind == vfs.OpDatasync && strings.Contains(op.Path, "t-0") {
 			once.Do(func() { close(syncing) })
-			<-goOn
+			<-release
 		}
 		return nil
 	})
 	b := MustStartBroker(t, fs, nil)
 	c := b.Client(t)
 	Must(t, c.CreateTopic("t", 1, map[string]string{"flush.messages": "1"}))
-	answered := make(chan error, 1)
+	result := make(chan error, 1)
 	go func() {
 		resp := &protocol.WriteTxnMarkersResponse{}
 		err := c.Call(&protocol.WriteTxnMarkersRequest{
@@ -144,21 +143,21 @@ func TestMarkersAreAnsweredWhenCommitted(t *testing.T) {
 				err = protocol.Error(code)
 			}
 		}
-		answered <- err
+		result <- err
 	}()
 	select {
 	case <-syncing:
-	case err := <-answered:
-		t.Fatalf("answered without a sync: %v", err)
+	case err := <-result:
+		t.Fatalf("response without a sync: %v", err)
 	}
 	select {
-	case err := <-answered:
-		t.Errorf("answered before the sync: %v", err)
-		answered <- err
-	case <-time.After(200 * time.Millisecond): // time for a wrong answer; a right one doesn't come, however slow the machine
+	case err := <-result:
+		t.Errorf("response before the sync: %v", err)
+		result <- err
+	case <-time.After(200 * time.Millisecond): // only a bug responds here, however slow the machine
 	}
-	close(goOn)
-	Must(t, <-answered)
+	close(release)
+	Must(t, <-result)
 	c.Close()
 	Must(t, b.Stop())
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// exactlyOnce is a campaign: client processes that consume, transform and produce in transactions,
-// behind a proxy that mistreats their requests, killed and paused at random, over a broker that is
-// killed and started again (R5).
+// exactlyOnce is a campaign of consume-transform-produce client processes. They run behind a fault-injecting proxy
+// and are killed and paused at random, while the broker is killed and restarted.
 type exactlyOnce struct {
 	t            *testing.T
 	rnd          *rand.Rand
@@ -25,84 +24,84 @@ type exactlyOnce struct {
 	transformers *Transformers
 	live         *CommittedReader
 	monitor      *OpenTransactionMonitor
-	shape        exactlyOnceShape
+	params       exactlyOnceParams
 	inputs       int32 // partitions of the input
 	started      time.Time
 }
 
-// exactlyOnceShape is what differs between campaigns.
-type exactlyOnceShape struct {
-	name      string
-	seed      uint64
-	transfers int64
-	old       bool // transactions version 1
-	consumer  bool // the consumer group protocol
-	holes     bool // late EndTxn and TxnOffsetCommit, which version 1 doesn't survive
-	clients   int
-	poll      int
-	every     time.Duration // mean time between two kills or pauses of clients
-	bounce    time.Duration // mean time between two kills of the broker
-	session   time.Duration // time-out of members
-	timeout   time.Duration // of transactions
-	limit     time.Duration // until all input is consumed, above what is lost with the broker down
+// exactlyOnceParams holds the parameters of a campaign.
+type exactlyOnceParams struct {
+	name                string
+	seed                uint64
+	transfers           int64
+	v1                  bool // transactions version 1
+	consumer            bool // the consumer group protocol
+	replayTxnRequests   bool // late EndTxn and TxnOffsetCommit, which version 1 doesn't survive
+	clients             int
+	poll                int
+	clientFaultInterval time.Duration // mean time between two kills or pauses of clients
+	brokerKillInterval  time.Duration // mean time between two kills of the broker
+	session             time.Duration // time-out of members
+	timeout             time.Duration // of transactions
+	limit               time.Duration // time allowed to consume all input
 }
 
-// TestExactlyOnce is short: a look at every part of the campaign.
+// TestExactlyOnce is a short run that exercises every part of the campaign.
 func TestExactlyOnce(t *testing.T) {
 	t.Parallel()
 	transfers := int64(20_000)
 	if testing.Short() {
 		transfers = 4_000
 	}
-	for i, s := range exactlyOnceShapes {
+	for i, s := range exactlyOnceVariants {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			s.seed, s.transfers, s.clients, s.poll = uint64(i+1),
-				transfers/int64(len(exactlyOnceShapes)), 2, 10
-			s.every, s.bounce, s.session, s.timeout, s.limit = 1500*time.Millisecond, 3*time.Second,
+				transfers/int64(len(exactlyOnceVariants)), 2, 10
+			s.clientFaultInterval, s.brokerKillInterval, s.session, s.timeout, s.limit = 1500*time.Millisecond, 3*time.Second,
 				1200*time.Millisecond, 3*time.Second, 2*time.Minute
 			runExactlyOnce(t, s)
 		})
 	}
 }
 
-var exactlyOnceShapes = []exactlyOnceShape{
-	{name: "transactions version 2", holes: true},
-	{name: "transactions version 2 in a consumer group", holes: true, consumer: true},
-	{name: "transactions version 1", old: true},
+var exactlyOnceVariants = []exactlyOnceParams{
+	{name: "transactions version 2", replayTxnRequests: true},
+	{name: "transactions version 2 in a consumer group", replayTxnRequests: true, consumer: true},
+	{name: "transactions version 1", v1: true},
 }
 
-// TestExactlyOnceCampaign is TestExactlyOnce for long: most of it with transactions version 2.
+// TestExactlyOnceCampaign is the long form of TestExactlyOnce, mostly with transactions version 2.
 func TestExactlyOnceCampaign(t *testing.T) {
 	if *transfersFlag == 0 {
 		t.Skip("campaign: -faults.transfers=5000000")
 	}
-	for i, s := range exactlyOnceShapes {
+	for i, s := range exactlyOnceVariants {
 		t.Run(s.name, func(t *testing.T) {
 			s.seed, s.transfers, s.clients, s.poll = *SeedFlag+uint64(i), *transfersFlag*[]int64{
 				7,
 				2, 1,
 			}[i]/10, 4, 25
-			s.every, s.bounce, s.session, s.timeout, s.limit = 4*time.Second, 15*time.Second,
+			s.clientFaultInterval, s.brokerKillInterval, s.session, s.timeout, s.limit = 4*time.Second, 15*time.Second,
 				3*time.Second, 6*time.Second, 90*time.Minute
 			runExactlyOnce(t, s)
 		})
 	}
 }
 
-func runExactlyOnce(t *testing.T, s exactlyOnceShape) {
+func runExactlyOnce(t *testing.T, s exactlyOnceParams) {
 	t.Logf("seed %d", s.seed)
 	if *PeerFlag != "" {
-		s.bounce *= 10 // it takes its time to start
+		s.brokerKillInterval *= 10 // an external broker starts slowly
 	}
 	e := &exactlyOnce{
-		t: t, rnd: rand.New(rand.NewPCG(s.seed, 8)), target: NewTarget(t), shape: s,
+		t: t, rnd: rand.New(rand.NewPCG(s.seed, 8)), target: NewTarget(t), params: s,
 		inputs: 8,
 	}
 	e.history = NewTransactionHistory(s.transfers, 4)
 	e.setUp()
-	e.disturb()
-	e.settle()
+	e.injectFaults()
+	e.drain()
 	e.check()
 	if t.Failed() {
 		t.Logf("the broker's log:\n%s", e.target.Log())
@@ -112,8 +111,8 @@ func runExactlyOnce(t *testing.T, s exactlyOnceShape) {
 // setUp makes the topics and the input, and starts everything.
 func (e *exactlyOnce) setUp() {
 	t := e.t
-	// a control keeps its topics
-	run := fmt.Sprintf("%d-%x", e.shape.seed, time.Now().UnixNano()&0xffffff)
+	// An external broker keeps topics from earlier runs.
+	run := fmt.Sprintf("%d-%x", e.params.seed, time.Now().UnixNano()&0xffffff)
 	e.topics = BankTopics{
 		Input: "input-" + run, Receipts: "receipts-" + run,
 		Entries: [Sides]string{"debits-" + run, "credits-" + run}, Partitions: e.history.partitions,
@@ -121,7 +120,7 @@ func (e *exactlyOnce) setUp() {
 	c, err := Connect(TCP(e.target.Addr))
 	Must(t, err)
 	defer c.Close()
-	// transactionWatch goes by it
+	// OpenTransactionMonitor relies on append timestamps.
 	arrival := map[string]string{"message.timestamp.type": "LogAppendTime"}
 	Must(t, c.CreateTopic(e.topics.Input, e.inputs, nil))
 	Must(t, c.CreateTopic(e.topics.Receipts, 1, arrival))
@@ -130,18 +129,18 @@ func (e *exactlyOnce) setUp() {
 	}
 	e.target.Await(append(e.outputs(), e.topics.Input)...)
 	e.fill()
-	e.proxy = NewProxy(t, e.target.Addrs, NewRequestFaults(e.shape.seed, e.shape.holes ||
+	e.proxy = NewProxy(t, e.target.Addrs, NewRequestFaults(e.params.seed, e.params.replayTxnRequests ||
 		*holesFlag), nil)
 	e.config = TransformerConfig{
-		Addr: e.proxy.Addr(), Group: "transformers-" + run, Topics: e.topics, Old: e.shape.old,
-		Consumer: e.shape.consumer,
-		Timeout:  e.shape.timeout, Session: e.shape.session, Poll: e.shape.poll,
+		Addr: e.proxy.Addr(), Group: "transformers-" + run, Topics: e.topics, Old: e.params.v1,
+		Consumer: e.params.consumer,
+		Timeout:  e.params.timeout, Session: e.params.session, Poll: e.params.poll,
 	}
 	e.started = time.Now()
 	e.live = NewCommittedReader(t, e.target.Addr, nil, e.outputs()...)
-	e.monitor = MonitorTransactions(e.target, e.shape.timeout, e.partitions())
+	e.monitor = MonitorTransactions(e.target, e.params.timeout, e.partitions())
 	t.Cleanup(func() { e.monitor.Stop() })
-	e.transformers = NewTransformers(t, e.config, e.history, e.shape.clients)
+	e.transformers = NewTransformers(t, e.config, e.history, e.params.clients)
 }
 
 // fill writes the input.
@@ -150,7 +149,7 @@ func (e *exactlyOnce) fill() {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(5*time.Millisecond))
 	Must(e.t, err)
 	defer cl.Close()
-	for n := range e.shape.transfers {
+	for n := range e.params.transfers {
 		r := &kgo.Record{
 			Topic: e.topics.Input, Partition: int32(n % int64(e.inputs)),
 			Value: Transfer{n}.Input(),
@@ -178,60 +177,60 @@ func (e *exactlyOnce) partitions() []Partition {
 	return out
 }
 
-// disturb does what is to be borne until all input is consumed.
-func (e *exactlyOnce) disturb() {
-	around := func(mean time.Duration) <-chan time.Time {
+// injectFaults injects faults until all input is consumed.
+func (e *exactlyOnce) injectFaults() {
+	jittered := func(mean time.Duration) <-chan time.Time {
 		return time.After(mean/2 + time.Duration(e.rnd.Int64N(int64(mean))))
 	}
-	clients, broker, look, limit := around(e.shape.every), around(e.shape.bounce),
-		time.NewTicker(250*time.Millisecond), time.After(e.shape.limit)
-	defer look.Stop()
+	clients, broker, poll, limit := jittered(e.params.clientFaultInterval), jittered(e.params.brokerKillInterval),
+		time.NewTicker(250*time.Millisecond), time.After(e.params.limit)
+	defer poll.Stop()
 	report := time.NewTicker(time.Minute)
 	defer report.Stop()
 	for {
 		select {
 		case <-clients:
-			e.disturbClient()
-			clients = around(e.shape.every)
+			e.injectClientFault()
+			clients = jittered(e.params.clientFaultInterval)
 		case <-broker:
 			e.target.KillAndStart()
-			broker = around(e.shape.bounce)
-		case <-look.C:
-			if left, err := e.left(); err == nil && left == 0 {
+			broker = jittered(e.params.brokerKillInterval)
+		case <-poll.C:
+			if left, err := e.remaining(); err == nil && left == 0 {
 				return
 			}
 		case <-report.C:
-			e.t.Logf("%d of %d transfers left; %s", e.leftForSure(), e.shape.transfers,
+			e.t.Logf("%d of %d transfers left; %s", e.mustRemaining(), e.params.transfers,
 				e.transformers.Summary())
 		case <-limit:
 			e.t.Fatalf("%d transfers left after %v; errors of clients: %s\nthe broker's log:\n%s",
-				e.leftForSure(), e.shape.limit, strings.Join(e.transformers.failures, "\n"),
+				e.mustRemaining(), e.params.limit, strings.Join(e.transformers.failures, "\n"),
 				e.target.Log())
 		}
 	}
 }
 
-// disturbClient kills, pauses or cuts off.
-func (e *exactlyOnce) disturbClient() {
-	slot := e.rnd.IntN(e.shape.clients)
+// injectClientFault kills, pauses or disconnects a client.
+func (e *exactlyOnce) injectClientFault() {
+	slot := e.rnd.IntN(e.params.clients)
 	switch n := e.rnd.IntN(10); {
 	case n < 4:
 		e.transformers.Kill(slot)
 	case n < 6: // shorter than the session
-		e.transformers.Pause(slot, time.Duration(1+e.rnd.Int64N(int64(e.shape.session))), false)
-	case n < 8: // longer than the session and, mostly, the transaction may last
+		e.transformers.Pause(slot, time.Duration(1+e.rnd.Int64N(int64(e.params.session))), false)
+	case n < 8: // longer than the session timeout and usually the transaction timeout
 		e.transformers.Pause(slot,
-			e.shape.session+time.Duration(e.rnd.Int64N(int64(2*e.shape.timeout))),
+			e.params.session+time.Duration(e.rnd.Int64N(int64(2*e.params.timeout))),
 			false)
 	case n < 9:
-		e.transformers.Pause(slot, time.Duration(1+e.rnd.Int64N(int64(e.shape.timeout))), true)
+		e.transformers.Pause(slot, time.Duration(1+e.rnd.Int64N(int64(e.params.timeout))), true)
 	default:
-		e.proxy.Cut()
+		e.proxy.CloseConnections()
 	}
 }
 
-// left is how many transfers the group hasn't committed.
-func (e *exactlyOnce) left() (int64, error) {
+// remaining returns the number of transfers that the group has not committed.
+func (e *exactlyOnce) remaining() (int64, error) {
 	c, err := Connect(TCP(e.target.Addr))
 	if err != nil {
 		return 0, err
@@ -241,20 +240,20 @@ func (e *exactlyOnce) left() (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	left := e.shape.transfers
+	left := e.params.transfers
 	for _, n := range committed {
 		left -= max(0, n)
 	}
 	return left, nil
 }
 
-// leftForSure is left when the coordinator has loaded.
-func (e *exactlyOnce) leftForSure() int64 {
+// mustRemaining retries remaining until the coordinator has loaded.
+func (e *exactlyOnce) mustRemaining() int64 {
 	limit := time.After(CallTimeout)
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		left, err := e.left()
+		left, err := e.remaining()
 		if err == nil {
 			return left
 		}
@@ -266,17 +265,16 @@ func (e *exactlyOnce) leftForSure() int64 {
 	}
 }
 
-// settle ends the clients and waits until no transaction is open: as long as one may time out, and
-// no longer.
-func (e *exactlyOnce) settle() {
+// drain stops the clients and waits for open transactions to end, at most until they must have timed out.
+func (e *exactlyOnce) drain() {
 	t := e.t
 	e.transformers.Stop()
-	e.proxy.Close() // with it go the late requests
-	limit := time.After(e.shape.timeout + overdue + 5*time.Second)
+	e.proxy.Close() // cancels pending replays
+	limit := time.After(e.params.timeout + overdue + 5*time.Second)
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		state, err := e.unsettled()
+		state, err := e.describeOpen()
 		if err == nil && state == "" {
 			return
 		}
@@ -284,15 +282,14 @@ func (e *exactlyOnce) settle() {
 		case <-tick.C:
 		case <-limit:
 			t.Errorf("%v: %s, %v after the last client: %v", Hanging, state,
-				e.shape.timeout+overdue, err)
+				e.params.timeout+overdue, err)
 			return
 		}
 	}
 }
 
-// unsettled names what is still open: transactions, or partitions whose last stable offset is not
-// their end.
-func (e *exactlyOnce) unsettled() (string, error) {
+// describeOpen lists the open transactions and the partitions whose last stable offset is below the high watermark.
+func (e *exactlyOnce) describeOpen() (string, error) {
 	c, err := Connect(TCP(e.target.Addr))
 	if err != nil {
 		return "", err
@@ -328,7 +325,7 @@ func (e *exactlyOnce) check() {
 		t.Error(p)
 	}
 	if t.Failed() {
-		return // what is open can't be read
+		return // open transactions block read_committed
 	}
 	e.target.KillAndStart()
 	e.target.Await(e.outputs()...)
@@ -340,18 +337,18 @@ func (e *exactlyOnce) check() {
 		ends[tp], err = c.EndOffset(tp, true)
 		Must(t, err)
 	}
-	again := NewCommittedReader(t, e.target.Addr, e.addRecord, e.outputs()...)
-	limit := time.Minute + time.Duration(e.shape.transfers)*50*time.Microsecond
-	for _, r := range []*CommittedReader{e.live, again} {
-		if err := r.Until(ends, limit); err != nil {
+	reread := NewCommittedReader(t, e.target.Addr, e.addRecord, e.outputs()...)
+	limit := time.Minute + time.Duration(e.params.transfers)*50*time.Microsecond
+	for _, r := range []*CommittedReader{e.live, reread} {
+		if err := r.WaitUntil(ends, limit); err != nil {
 			t.Errorf("%v: read_committed: %v", Lost, err)
 		}
 	}
-	again.Close()
-	for _, p := range append(e.history.Check(), e.live.Differences(again)...) {
+	reread.Close()
+	for _, p := range append(e.history.Check(), e.live.Differences(reread)...) {
 		t.Error(p)
 	}
-	if left := e.leftForSure(); left != 0 {
+	if left := e.mustRemaining(); left != 0 {
 		t.Errorf("%v: offsets: %d transfers are no longer committed", Lost, left)
 	}
 	e.report(ends)
@@ -386,10 +383,11 @@ func (e *exactlyOnce) report(ends map[Partition]int64) {
 		all += n
 	}
 	w := e.monitor
-	e.t.Logf("%d transfers in %v, %d transactions; %d offsets of output, of which %d are visible; %s; %d kills of the broker; %d looks at open transactions saw %d, the longest open for %v",
-		e.shape.transfers, time.Since(e.started).Round(time.Second), e.history.Committed(), all,
-		2*e.shape.transfers+int64(e.history.Committed()),
-		e.transformers.Summary(), len(e.target.downs), w.looks, w.open,
+	e.t.Logf("%d transfers in %v, %d transactions; %d output offsets, %d visible; %s; %d broker kills; %d checks saw "+
+		"%d open transactions, the longest open for %v",
+		e.params.transfers, time.Since(e.started).Round(time.Second), e.history.Committed(), all,
+		2*e.params.transfers+int64(e.history.Committed()),
+		e.transformers.Summary(), len(e.target.outages), w.checks, w.open,
 		w.longest.Round(time.Millisecond))
 	e.t.Logf("requests: %s", e.proxy.faults.Summary())
 	if n := len(e.transformers.failures); n > 0 {

@@ -12,7 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestFailedCall fails each of the first calls of every kind once, under a whole broker (R19).
+// TestFailedCall fails each of the first few file system calls of every kind, one per broker run.
 func TestFailedCall(t *testing.T) {
 	calls := 6
 	if testing.Short() {
@@ -21,7 +21,7 @@ func TestFailedCall(t *testing.T) {
 	failCalls(t, calls, 7)
 }
 
-// TestFailedCallCampaign is TestFailedCall for many calls.
+// TestFailedCallCampaign is the long form of TestFailedCall.
 func TestFailedCallCampaign(t *testing.T) {
 	if *CallsFlag == 0 {
 		t.Skip("campaign: -faults.calls=500")
@@ -53,8 +53,8 @@ func failCalls(t *testing.T, calls, stride int) {
 	t.Logf("%d calls failed", runs)
 }
 
-// failCall runs a workload on a disk of which one call fails, and starts the broker anew on what is
-// left. done: there was no such call.
+// failCall runs a workload with one failing file system call and restarts the broker on the resulting disk. It
+// returns true if the workload never made that call.
 func failCall(t *testing.T, f *FailingCall) (done bool) {
 	m := vfs.NewMem()
 	b, err := StartBroker(vfs.NewFault(m, f.Check), nil)
@@ -62,21 +62,21 @@ func failCall(t *testing.T, f *FailingCall) (done bool) {
 	unknown := map[string]bool{}
 	if err == nil {
 		s.attempt(b, unknown)
-		if op := f.What(); op != nil {
+		if op := f.FailedOp(); op != nil {
 			s.checkOffline(b, f, op)
 		}
 		_ = b.Stop() // may well be an error
-	} else if f.What() == nil {
+	} else if f.FailedOp() == nil {
 		t.Fatalf("without a failure: %v", err)
 	}
-	if f.What() == nil {
+	if f.FailedOp() == nil {
 		return true
 	}
 	for _, policy := range []vfs.Policy{vfs.Synced, vfs.Written} {
 		s.restart(t, m.Crash(policy, 1), unknown, policy == vfs.Synced || f.kind == vfs.OpSync ||
 			f.kind == vfs.OpDatasync)
 		if t.Failed() {
-			t.Logf("failed was %v, crash policy %v; the log then:\n%s", f.What(), policy,
+			t.Logf("failed was %v, crash policy %v; the log then:\n%s", f.FailedOp(), policy,
 				Tail(b.Log.String()))
 			return false
 		}
@@ -84,8 +84,7 @@ func failCall(t *testing.T, f *FailingCall) (done bool) {
 	return false
 }
 
-// attempt does a workload's steps as far as they go. It collects the topics of which it isn't known
-// what became of them.
+// attempt runs as much of the workload as possible. It adds topics with an unknown outcome to unknown.
 func (s *DiskWorkload) attempt(b *Broker, unknown map[string]bool) {
 	defer func() { s.c.Close() }()
 	do := func(step func() error) bool {
@@ -104,7 +103,7 @@ func (s *DiskWorkload) attempt(b *Broker, unknown map[string]bool) {
 		if s.touched != "" {
 			unknown[s.touched] = true
 		}
-		if answered := protocol.Error(0); !errors.As(err, &answered) {
+		if kerr := protocol.Error(0); !errors.As(err, &kerr) {
 			s.c.Close()
 			s.c = nil
 		}
@@ -129,8 +128,7 @@ func (s *DiskWorkload) attempt(b *Broker, unknown map[string]bool) {
 	}
 }
 
-// checkOffline: after a sync has failed, nothing durable is acknowledged any more, or the broker
-// has ended.
+// checkOffline verifies that after a failed sync the broker exits or acknowledges no more durable writes.
 func (s *DiskWorkload) checkOffline(b *Broker, f *FailingCall, op *vfs.Op) {
 	t := s.t
 	if f.kind != vfs.OpSync && f.kind != vfs.OpDatasync && f.kind != vfs.OpSyncDir ||
@@ -139,7 +137,7 @@ func (s *DiskWorkload) checkOffline(b *Broker, f *FailingCall, op *vfs.Op) {
 	}
 	c, err := Connect(b.Dial)
 	if err != nil {
-		return // it has ended
+		return // the broker has exited
 	}
 	defer c.Close()
 	s.c = c
@@ -159,11 +157,11 @@ func (s *DiskWorkload) checkOffline(b *Broker, f *FailingCall, op *vfs.Op) {
 	s.c = nil
 }
 
-// restart boots on what is left and judges it. Of unknown topics only records are judged.
+// restart starts a broker on m and validates it. For topics in unknown, it checks only the records.
 func (s *DiskWorkload) restart(t *testing.T, m *vfs.Mem, unknown map[string]bool, lossy bool) {
 	b, err := StartBroker(m, nil)
 	if err != nil {
-		t.Errorf("refused to start: %v\n%s", err, b.Log)
+		t.Errorf("failed to start: %v\n%s", err, b.Log)
 		return
 	}
 	c := b.Client(t)
@@ -204,7 +202,7 @@ func (s *DiskWorkload) checkKnown(t *testing.T, f ClusterView, unknown map[strin
 			continue
 		}
 		for _, p := range s.history.Check(tp, v, Expectation{At: EndOfTime, Lossy: lossy &&
-			!durable(s.names[tp.Topic]), FreeStart: true}) {
+			!durable(s.names[tp.Topic]), AllowStartRegression: true}) {
 			t.Error(p)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // FailingCall fails one call of a kind.
 type FailingCall struct {
 	kind vfs.OpKind
-	at   int // which call, from 1 on
+	at   int // 1-based index of the call to fail
 	err  error
 
 	mu   sync.Mutex
@@ -17,7 +17,7 @@ type FailingCall struct {
 	hit  *vfs.Op
 }
 
-// FailCall returns what fails one call of a kind, from 1 on.
+// FailCall returns a fault that fails call number at (1-based) of the given kind.
 func FailCall(kind vfs.OpKind, at int, err error) *FailingCall {
 	return &FailingCall{kind: kind, at: at, err: err}
 }
@@ -36,14 +36,14 @@ func (f *FailingCall) Check(op vfs.Op) error {
 	return f.err
 }
 
-// What tells which operation was failed, nil if there were fewer.
-func (f *FailingCall) What() *vfs.Op {
+// FailedOp returns the operation that failed, or nil if the fault has not fired.
+func (f *FailingCall) FailedOp() *vfs.Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.hit
 }
 
-// CallKinds are the operations whose failure the broker must bear: all that can fail on a disk.
+// CallKinds lists the file system operations whose failure the broker must tolerate.
 var CallKinds = []vfs.OpKind{
 	vfs.OpWriteAt, vfs.OpSync, vfs.OpDatasync, vfs.OpSyncDir, vfs.OpCreate, vfs.OpOpen,
 	vfs.OpOpenWrite, vfs.OpRename,

@@ -13,9 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestFullDisk fills the disk under a broker and frees it again, at each stage of its work (R21):
-// refusals are retriable, reads go on, and with space everything works again without a restart.
-// Time is virtual.
+// TestFullDisk fills and frees a broker's disk at various stages, in virtual time. Errors must be retriable, reads
+// must continue, and the broker must recover without a restart.
 func TestFullDisk(t *testing.T) {
 	cycles := 18
 	if testing.Short() {
@@ -35,13 +34,13 @@ func TestFullDiskCampaign(t *testing.T) {
 // diskSize is small: what the broker needs for itself, and a little for records.
 const diskSize = 24 << 20
 
-// fillers make the disk full, each at another stage of what the broker does then.
+// fillers are ways to fill the disk, each of which runs out of space at a different stage.
 var fillers = []struct {
 	name string
 	left int64 // bytes that stay free
 	fill func(s *DiskWorkload) error
 }{
-	{"by records", -1, func(s *DiskWorkload) error { // until they are refused
+	{"by records", -1, func(s *DiskWorkload) error { // until a write is rejected
 		for {
 			if err := s.Write(s.writers[s.rnd.IntN(len(s.writers))]); err != nil {
 				return err
@@ -57,7 +56,7 @@ var fillers = []struct {
 
 func fullDisk(t *testing.T, seed uint64, cycles int) {
 	synctest.Test(t, func(t *testing.T) {
-		m := vfs.NewVolatile() // one that remembers every write would not fit into memory for long
+		m := vfs.NewVolatile() // recording every write would use too much memory
 		cfg := config.Map{
 			"replica.high.watermark.checkpoint.interval.ms": "1000",
 			"log.retention.check.interval.ms":               "10000",
@@ -65,7 +64,7 @@ func fullDisk(t *testing.T, seed uint64, cycles int) {
 		}
 		b := MustStartBroker(t, m, cfg)
 		s := NewDiskWorkload(t, m, b.Client(t), seed)
-		Must(t, s.Begin())
+		Must(t, s.CreateTopics())
 		m.SetCapacity(diskSize)
 		func() {
 			defer func() {
@@ -83,7 +82,7 @@ func fullDisk(t *testing.T, seed uint64, cycles int) {
 	})
 }
 
-// cycle fills the disk, lets everything be tried, frees it, and expects everything to work.
+// cycle fills the disk, tries every operation, frees the disk and checks that everything works.
 func (s *DiskWorkload) cycle(t *testing.T, name string, left int64,
 	fill func(*DiskWorkload) error,
 ) {
@@ -97,35 +96,35 @@ func (s *DiskWorkload) cycle(t *testing.T, name string, left int64,
 	Must(t, err)
 	if fill != nil {
 		filler(free - 3<<20)
-		refused := fill(s)
-		retriable(t, name, refused)
+		rejection := fill(s)
+		checkRetriable(t, name, rejection)
 	} else {
 		filler(free - left)
 	}
 	s.tryAll(t, name)
-	time.Sleep(3 * time.Second) // checkpoints and the look at the free space come by
+	time.Sleep(3 * time.Second) // wait for checkpoints and the free space check
 	s.tryAll(t, name)
-	for tp := range s.views(t) {
+	for tp := range s.knownPartitions(t) {
 		v, err := s.c.ReadPartition(tp)
 		if err != nil && strings.HasPrefix(tp.Topic, "full-") { // there was no room for its log
-			retriable(t, name+": read "+tp.String(), err)
+			checkRetriable(t, name+": read "+tp.String(), err)
 			continue
 		}
 		if err != nil {
 			t.Errorf("%s: reading %v on a full disk: %v", name, tp, err)
 			continue
 		}
-		for _, p := range s.history.Check(tp, v, Expectation{At: EndOfTime, FreeStart: true}) {
+		for _, p := range s.history.Check(tp, v, Expectation{At: EndOfTime, AllowStartRegression: true}) {
 			t.Errorf("%s, still full: %v", name, p)
 		}
 	}
 	Must(t, s.fs.Remove("/filler"))
 	time.Sleep(30 * time.Second)
-	s.worksAgain(t, name)
+	s.checkRecovered(t, name)
 }
 
-// views lists the partitions that are known to be there.
-func (s *DiskWorkload) views(t *testing.T) map[Partition]bool {
+// knownPartitions returns the partitions that are known to exist.
+func (s *DiskWorkload) knownPartitions(t *testing.T) map[Partition]bool {
 	out := map[Partition]bool{}
 	for name, topic := range s.states[len(s.states)-1].topics {
 		for i := range int32(topic.Partitions) {
@@ -135,30 +134,29 @@ func (s *DiskWorkload) views(t *testing.T) map[Partition]bool {
 	return out
 }
 
-// tryAll does everything once on a full disk. All may work or be refused.
+// tryAll tries every operation on a full disk. Each may succeed or fail with a retriable error.
 func (s *DiskWorkload) tryAll(t *testing.T, name string) {
 	for _, w := range s.writers {
-		retriable(t, name+": produce to "+w.s.to.String(), s.Write(w))
+		checkRetriable(t, name+": produce to "+w.s.to.String(), s.Write(w))
 	}
 	s.ordinal++
 	topic := fmt.Sprintf("full-%d", s.ordinal)
-	retriable(t, name+": create a topic", s.Create(topic, 1, map[string]string{}))
-	retriable(t, name+": set a config", s.Configure())
-	retriable(t, name+": delete records", s.DeleteRecords())
+	checkRetriable(t, name+": create a topic", s.Create(topic, 1, map[string]string{}))
+	checkRetriable(t, name+": set a config", s.Configure())
+	checkRetriable(t, name+": delete records", s.DeleteRecords())
 }
 
-// retriable: a refusal must be one that a client tries again.
-func retriable(t *testing.T, what string, err error) {
+// checkRetriable fails the test if err is not nil and not retriable.
+func checkRetriable(t *testing.T, what string, err error) {
 	t.Helper()
-	var answered protocol.Error
-	if err != nil && (!errors.As(err, &answered) || !answered.Retriable()) {
+	var kerr protocol.Error
+	if err != nil && (!errors.As(err, &kerr) || !kerr.Retriable()) {
 		t.Errorf("%s: %v is not retriable", what, err)
 	}
 }
 
-// worksAgain does everything once on a disk with space. Topics of which nobody knows whether they
-// were made are left.
-func (s *DiskWorkload) worksAgain(t *testing.T, name string) {
+// checkRecovered runs every operation after space is freed. It ignores topics whose creation had an unknown outcome.
+func (s *DiskWorkload) checkRecovered(t *testing.T, name string) {
 	for _, w := range s.writers {
 		if err := s.Write(w); err != nil {
 			t.Errorf("%s, with space again: produce to %v: %v", name, w.s.to, err)
@@ -187,7 +185,7 @@ func (s *DiskWorkload) emptyTopics(t *testing.T) {
 		next := s.State()
 		delete(next, name)
 		Must(t, s.c.DeleteTopic(name))
-		s.Note(s.Now(), next)
+		s.RecordState(s.Now(), next)
 		kept := s.writers[:0]
 		for _, w := range s.writers {
 			if w.s.to.Topic != name {
@@ -196,15 +194,15 @@ func (s *DiskWorkload) emptyTopics(t *testing.T) {
 		}
 		s.writers = kept
 	}
-	for tp := range s.views(t) {
+	for tp := range s.knownPartitions(t) {
 		high, err := s.c.Offset(tp, -1)
 		Must(t, err)
-		s.history.AskStart(tp, high)
+		s.history.RequestLogStart(tp, high)
 		low, err := s.c.DeleteRecords(tp, high)
 		Must(t, err)
 		next := s.State()
 		next[tp.Topic].Starts[tp.Index] = low
-		s.Note(s.Now(), next)
+		s.RecordState(s.Now(), next)
 	}
 	time.Sleep(time.Minute) // retention removes the segments
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// EventKind is what an event of a history tells.
+// EventKind is the type of a GroupEvent.
 type EventKind string
 
 const (
@@ -15,44 +15,43 @@ const (
 	ConsumerGroupHeartbeat EventKind = "ConsumerGroupHeartbeat"
 	OffsetCommit           EventKind = "OffsetCommit"
 	OffsetFetch            EventKind = "OffsetFetch"
-	// of one member, or with no member of the group
+	// ConsumerGroupDescribe describes one member, or the group if Member is empty.
 	ConsumerGroupDescribe EventKind = "ConsumerGroupDescribe"
-	// what the member itself was told by its client
+	// Assigned and Revoked are callbacks from the member's client.
 	Assigned EventKind = "assigned"
 	Revoked  EventKind = "revoked"
-	// its client found that it is no longer a member, or it was killed
+	// LostAll means that the member lost its membership or was killed.
 	LostAll EventKind = "lost"
 )
 
-// GroupEvent is one line of a history: a request as it left for the broker, its answer as it came
-// back (of is its request then), or what a member knows of itself. Steps are taken in the order of
-// real time.
+// GroupEvent is a request, a response (Request is then set) or a client callback. Events are added in real-time
+// order.
 type GroupEvent struct {
 	At     time.Duration
 	Group  string
 	Member string
-	What   EventKind
-	// generation or member epoch: sent in a request, given in an answer; a described group's
-	Epoch      int32
-	Partitions []int32
-	Told       bool // partitions are told: nil means none then
-	Offsets    map[int32]int64
-	Code       int16
-	Of         *GroupEvent
+	Kind   EventKind
+	// Epoch is the generation or member epoch, or the group epoch in a description.
+	Epoch         int32
+	Partitions    []int32
+	HasPartitions bool // Partitions is valid, and nil means none
+	Offsets       map[int32]int64
+	Code          int16
+	Request       *GroupEvent
 
-	floor        int32           // of a request: the largest epoch seen when it left
-	floorOffsets map[int32]int64 // of a request: the offsets acknowledged when it left
-	since        int             // of a request: how many changes of owners there had been
+	floor        int32           // requests only: highest epoch seen when sent
+	floorOffsets map[int32]int64 // requests only: offsets acknowledged when sent
+	since        int             // requests only: number of ownership changes when sent
 }
 
 func (s *GroupEvent) String() string {
 	arrow := "->"
-	if s.Of != nil {
+	if s.Request != nil {
 		arrow = "<-"
 	}
-	out := fmt.Sprintf("%10.3f %s %s %s %s epoch %d", s.At.Seconds(), s.Group, short(s.Member),
-		arrow, s.What, s.Epoch)
-	if s.Told {
+	out := fmt.Sprintf("%10.3f %s %s %s %s epoch %d", s.At.Seconds(), s.Group, shortID(s.Member),
+		arrow, s.Kind, s.Epoch)
+	if s.HasPartitions {
 		out += fmt.Sprint(" ", s.Partitions)
 	}
 	if len(s.Offsets) > 0 {
@@ -64,5 +63,5 @@ func (s *GroupEvent) String() string {
 	return out
 }
 
-// short is the end of a member id, which begins with what all have in common.
-func short(member string) string { return member[max(0, len(member)-8):] }
+// shortID returns the distinguishing suffix of a member ID.
+func shortID(member string) string { return member[max(0, len(member)-8):] }

@@ -9,24 +9,23 @@ import (
 	"time"
 )
 
-// Kinds of wrong histories of groups.
+// Group anomalies.
 const (
-	// a partition is two members' in one generation, or given away before it was given up
+	// TwoOwners means that a partition has two owners in one generation or was reassigned before its release.
 	TwoOwners Anomaly = "two owners"
-	// a generation, group epoch or member epoch below one seen before
-	EpochFell Anomaly = "epoch fell"
-	// a committed offset below one that was acknowledged before
-	OffsetFell Anomaly = "offset fell"
-	// a commit was taken from a member that no longer owns the partition
+	// EpochRegressed means that a generation, group epoch or member epoch decreased.
+	EpochRegressed Anomaly = "epoch fell"
+	// OffsetRegressed means that a committed offset is below an acknowledged one.
+	OffsetRegressed Anomaly = "offset fell"
+	// StaleCommit means that a commit from a former owner was accepted.
 	StaleCommit Anomaly = "stale commit"
-	// a group is not stable, or its partitions not all assigned once, in time
+	// NotConverged means that a group did not become stable and fully assigned in time.
 	NotConverged Anomaly = "not converged"
-	// a description that can't be: a member's epoch above its group's
+	// MalformedView means that a described member epoch exceeds the group epoch.
 	MalformedView Anomaly = "malformed view"
 )
 
-// GroupHistory is the checker of groups. It judges each event as it comes and keeps the last of
-// each group.
+// GroupHistory checks group events as they arrive and keeps the most recent ones for each group.
 type GroupHistory struct {
 	session   time.Duration // the members' session time-out
 	rebalance time.Duration // their rebalance time-out
@@ -40,29 +39,29 @@ type GroupHistory struct {
 // groupState is what is known of one group.
 type groupState struct {
 	name string
-	// generations, or group and member epochs, seen in answers
-	first, last int32
-	inEpoch     map[int32]map[int32]string // classic: generation, partition -> member
-	members     map[string]*memberState
-	owners      map[int32]*owner // consumer: who was given a partition and hasn't given it up
-	own         map[int32]*owner // who believes to have a partition
-	changes     int              // of holders
-	offsets     map[int32]int64  // acknowledged, or read
-	recent      []*GroupEvent
+	// first and last bound the generations or epochs seen in responses.
+	first, last  int32
+	inEpoch      map[int32]map[int32]string // classic: generation, partition -> member
+	members      map[string]*memberState
+	owners       map[int32]*owner // consumer protocol: assigned and not yet released
+	clientOwners map[int32]*owner // owners according to client callbacks
+	changes      int              // number of ownership changes
+	offsets      map[int32]int64  // acknowledged, or read
+	recent       []*GroupEvent
 }
 
 // memberState is what is known of a member.
 type memberState struct {
-	epoch int32         // its last
-	heard time.Duration // when the last request left that the coordinator answered without an error
-	gone  bool          // it left
+	epoch       int32         // its last
+	lastContact time.Duration // send time of the last successful request
+	gone        bool          // it left
 }
 
 // owner is a member that has a partition.
 type owner struct {
-	member string
-	change int           // number of the change that made it so
-	asked  time.Duration // when it was first told to give the partition up, 0 if it wasn't
+	member    string
+	change    int           // number of the change that made it so
+	revokedAt time.Duration // when revocation was first requested, or 0
 }
 
 // NewGroupHistory returns a history of groups whose members have these time-outs.
@@ -76,7 +75,7 @@ func NewGroupHistory(session, rebalance time.Duration) *GroupHistory {
 // recentEvents is how much of a group's events is shown with a problem.
 const recentEvents = 60
 
-// Add judges an event.
+// Add records and checks an event.
 func (g *GroupHistory) Add(s *GroupEvent) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,27 +84,27 @@ func (g *GroupHistory) Add(s *GroupEvent) {
 		h = &groupState{
 			name: s.Group, inEpoch: map[int32]map[int32]string{},
 			members: map[string]*memberState{}, owners: map[int32]*owner{},
-			own: map[int32]*owner{}, offsets: map[int32]int64{},
+			clientOwners: map[int32]*owner{}, offsets: map[int32]int64{},
 		}
 		g.groups[s.Group] = h
 	}
 	h.recent = append(h.recent[max(0, len(h.recent)-recentEvents):], s)
-	if s.Of != nil {
-		g.counts[s.What]++
+	if s.Request != nil {
+		g.counts[s.Kind]++
 		if s.Code != 0 {
-			g.counts["refused "+s.What]++
+			g.counts["refused "+s.Kind]++
 		}
 	}
 	m := h.member(s.Member)
 	switch {
-	case s.What == Assigned || s.What == Revoked || s.What == LostAll:
-		g.checkBelief(h, s)
-	case s.Of == nil:
-		g.asked(h, m, s)
+	case s.Kind == Assigned || s.Kind == Revoked || s.Kind == LostAll:
+		g.checkCallback(h, s)
+	case s.Request == nil:
+		g.onRequest(h, m, s)
 	case s.Code != 0:
-		h.refused(m, s)
+		h.onRejection(m, s)
 	default:
-		g.answered(h, m, s)
+		g.onResponse(h, m, s)
 	}
 }
 
@@ -131,13 +130,13 @@ func (g *GroupHistory) report(h *groupState, kind Anomaly, format string, args .
 	g.found = append(g.found, Violation{kind, text})
 }
 
-// asked remembers what was known when a request left.
-func (g *GroupHistory) asked(h *groupState, m *memberState, s *GroupEvent) {
+// onRequest records the known state at the time a request is sent.
+func (g *GroupHistory) onRequest(h *groupState, m *memberState, s *GroupEvent) {
 	s.floor, s.since, s.floorOffsets = h.last, h.changes, maps.Clone(h.offsets)
-	switch s.What {
+	switch s.Kind {
 	case ConsumerGroupHeartbeat:
 		s.floor = m.epoch
-		h.giveUp(s)
+		h.release(s)
 	case ConsumerGroupDescribe:
 		s.floor = m.epoch
 		if s.Member == "" {
@@ -146,20 +145,20 @@ func (g *GroupHistory) asked(h *groupState, m *memberState, s *GroupEvent) {
 	}
 }
 
-// giveUp takes from a member of a consumer group what its heartbeat says it no longer has.
-func (h *groupState) giveUp(s *GroupEvent) {
+// release removes the member's ownership of partitions missing from its heartbeat.
+func (h *groupState) release(s *GroupEvent) {
 	for p, holder := range h.owners {
-		if holder.member == s.Member && (s.Epoch <= 0 || s.Told && !slices.Contains(s.Partitions,
+		if holder.member == s.Member && (s.Epoch <= 0 || s.HasPartitions && !slices.Contains(s.Partitions,
 			p)) {
 			delete(h.owners, p)
 		}
 	}
 }
 
-// refused: the coordinator doesn't know the member, or not with this epoch. It has nothing then.
-func (h *groupState) refused(m *memberState, s *GroupEvent) {
+// onRejection releases all partitions of a fenced or unknown member.
+func (h *groupState) onRejection(m *memberState, s *GroupEvent) {
 	const fencedMemberEpoch, unknownMemberID, unreleased = 110, 25, 111
-	if s.What != ConsumerGroupHeartbeat || s.Code != fencedMemberEpoch &&
+	if s.Kind != ConsumerGroupHeartbeat || s.Code != fencedMemberEpoch &&
 		s.Code != unknownMemberID &&
 		s.Code != unreleased {
 		return
@@ -172,22 +171,22 @@ func (h *groupState) refused(m *memberState, s *GroupEvent) {
 	}
 }
 
-func (g *GroupHistory) answered(h *groupState, m *memberState, s *GroupEvent) {
-	switch s.What {
+func (g *GroupHistory) onResponse(h *groupState, m *memberState, s *GroupEvent) {
+	switch s.Kind {
 	case JoinGroup:
-		if s.Epoch < s.Of.floor {
-			g.report(h, EpochFell, "generation %d was given after %d: %v", s.Epoch, s.Of.floor, s)
+		if s.Epoch < s.Request.floor {
+			g.report(h, EpochRegressed, "generation %d was given after %d: %v", s.Epoch, s.Request.floor, s)
 		}
-		h.reach(s.Epoch)
-		m.heard = max(m.heard, s.Of.At)
+		h.observeEpoch(s.Epoch)
+		m.lastContact = max(m.lastContact, s.Request.At)
 	case SyncGroup:
 		g.checkGeneration(h, s)
-		m.heard = max(m.heard, s.Of.At)
+		m.lastContact = max(m.lastContact, s.Request.At)
 	case Heartbeat:
-		m.heard = max(m.heard, s.Of.At)
+		m.lastContact = max(m.lastContact, s.Request.At)
 	case ConsumerGroupHeartbeat:
-		g.checkBeat(h, m, s)
-		m.heard = max(m.heard, s.Of.At)
+		g.checkHeartbeat(h, m, s)
+		m.lastContact = max(m.lastContact, s.Request.At)
 	case OffsetCommit:
 		g.checkCommit(h, s)
 	case OffsetFetch:
@@ -197,7 +196,7 @@ func (g *GroupHistory) answered(h *groupState, m *memberState, s *GroupEvent) {
 	}
 }
 
-func (h *groupState) reach(epoch int32) {
+func (h *groupState) observeEpoch(epoch int32) {
 	if h.first == 0 {
 		h.first = epoch
 	}
@@ -206,81 +205,81 @@ func (h *groupState) reach(epoch int32) {
 
 // checkGeneration: in one generation of a classic group a partition is one member's.
 func (g *GroupHistory) checkGeneration(h *groupState, s *GroupEvent) {
-	owners := h.inEpoch[s.Of.Epoch]
+	owners := h.inEpoch[s.Request.Epoch]
 	if owners == nil {
 		owners = map[int32]string{}
-		h.inEpoch[s.Of.Epoch] = owners
-		delete(h.inEpoch, s.Of.Epoch-5)
+		h.inEpoch[s.Request.Epoch] = owners
+		delete(h.inEpoch, s.Request.Epoch-5)
 	}
 	for _, p := range s.Partitions {
 		if other := owners[p]; other != "" && other != s.Member {
-			g.report(h, TwoOwners, "partition %d in generation %d: %s and %s", p, s.Of.Epoch,
-				short(other), short(s.Member))
+			g.report(h, TwoOwners, "partition %d in generation %d: %s and %s", p, s.Request.Epoch,
+				shortID(other), shortID(s.Member))
 		}
 		owners[p] = s.Member
 	}
 }
 
-// checkBeat: a member's epoch doesn't fall, and what it is given nobody else has.
-func (g *GroupHistory) checkBeat(h *groupState, m *memberState, s *GroupEvent) {
-	if s.Of.Epoch < 0 { // it left
+// checkHeartbeat checks that the member epoch does not decrease and that its partitions have no other owner.
+func (g *GroupHistory) checkHeartbeat(h *groupState, m *memberState, s *GroupEvent) {
+	if s.Request.Epoch < 0 { // it left
 		m.epoch, m.gone = 0, true
 		return
 	}
-	if s.Epoch < s.Of.floor {
-		g.report(h, EpochFell, "member %s had epoch %d: %v", short(s.Member), s.Of.floor, s)
+	if s.Epoch < s.Request.floor {
+		g.report(h, EpochRegressed, "member %s had epoch %d: %v", shortID(s.Member), s.Request.floor, s)
 	}
 	m.epoch = max(m.epoch, s.Epoch)
-	h.reach(s.Epoch)
-	if !s.Told {
+	h.observeEpoch(s.Epoch)
+	if !s.HasPartitions {
 		return
 	}
 	for p, holder := range h.owners {
-		if holder.member == s.Member && !slices.Contains(s.Partitions, p) && holder.asked == 0 {
-			holder.asked = s.At
+		if holder.member == s.Member && !slices.Contains(s.Partitions, p) && holder.revokedAt == 0 {
+			holder.revokedAt = s.At
 		}
 	}
 	for _, p := range s.Partitions {
-		g.give(h, p, s)
+		g.assign(h, p, s)
 	}
 }
 
-func (g *GroupHistory) give(h *groupState, p int32, s *GroupEvent) {
+func (g *GroupHistory) assign(h *groupState, p int32, s *GroupEvent) {
 	old := h.owners[p]
 	if old != nil && old.member == s.Member {
-		old.asked = 0
+		old.revokedAt = 0
 		return
 	}
 	if old != nil && !g.expired(h, old, s.At) {
 		g.report(h, TwoOwners, "partition %d was given to %s while %s had it: %v", p,
-			short(s.Member), short(old.member), s)
+			shortID(s.Member), shortID(old.member), s)
 	}
 	h.changes++
 	h.owners[p] = &owner{member: s.Member, change: h.changes}
 }
 
-// slack is how much earlier than a time-out as the members count it the coordinator may count it.
+// slack is how much earlier than its members the coordinator may see a timeout expire.
 const slack = 50 * time.Millisecond
 
-// expired: the coordinator may have given up waiting for a member.
+// expired reports whether the coordinator may have evicted the owner.
 func (g *GroupHistory) expired(h *groupState, old *owner, at time.Duration) bool {
 	m := h.member(old.member)
-	return m.gone || at-m.heard >= g.session-slack || old.asked > 0 &&
-		at-old.asked >= g.rebalance-slack
+	return m.gone || at-m.lastContact >= g.session-slack || old.revokedAt > 0 &&
+		at-old.revokedAt >= g.rebalance-slack
 }
 
-// checkCommit: offsets are taken from a partition's owner only, and don't fall.
+// checkCommit checks that only the owner commits and that offsets do not decrease.
 func (g *GroupHistory) checkCommit(h *groupState, s *GroupEvent) {
-	rq := s.Of
+	rq := s.Request
 	for p, offset := range s.Offsets {
 		if floor, any := rq.floorOffsets[p]; any && offset < floor {
-			g.report(h, OffsetFell, "partition %d: %d was committed after %d: %v", p, offset, floor,
+			g.report(h, OffsetRegressed, "partition %d: %d was committed after %d: %v", p, offset, floor,
 				rq)
 		}
 		h.offsets[p] = max(h.offsets[p], offset)
 		if holder := h.owners[p]; holder != nil && holder.member != s.Member &&
 			holder.change <= rq.since {
-			g.report(h, StaleCommit, "partition %d is %s's: %v", p, short(holder.member), rq)
+			g.report(h, StaleCommit, "partition %d is %s's: %v", p, shortID(holder.member), rq)
 		}
 	}
 	if len(h.inEpoch) > 0 && rq.Epoch < rq.floor {
@@ -288,11 +287,11 @@ func (g *GroupHistory) checkCommit(h *groupState, s *GroupEvent) {
 	}
 }
 
-// checkRead: what was acknowledged is there.
+// checkRead checks that acknowledged offsets are returned.
 func (g *GroupHistory) checkRead(h *groupState, s *GroupEvent) {
 	for p, offset := range s.Offsets {
-		if floor, any := s.Of.floorOffsets[p]; any && offset < floor {
-			g.report(h, OffsetFell, "partition %d: %d is committed, and %d was", p, offset, floor)
+		if floor, any := s.Request.floorOffsets[p]; any && offset < floor {
+			g.report(h, OffsetRegressed, "partition %d: %d is committed, and %d was", p, offset, floor)
 		}
 		if offset >= 0 {
 			h.offsets[p] = max(h.offsets[p], offset)
@@ -300,41 +299,41 @@ func (g *GroupHistory) checkRead(h *groupState, s *GroupEvent) {
 	}
 }
 
-// checkDescribed judges one member, or the epoch of the group, in the coordinator's own words.
+// checkDescribed checks a described member epoch or group epoch.
 func (g *GroupHistory) checkDescribed(h *groupState, m *memberState, s *GroupEvent) {
-	if s.Epoch < s.Of.floor {
-		g.report(h, EpochFell, "described with epoch %d after %d: %v", s.Epoch, s.Of.floor, s)
+	if s.Epoch < s.Request.floor {
+		g.report(h, EpochRegressed, "described with epoch %d after %d: %v", s.Epoch, s.Request.floor, s)
 	}
 	if s.Member == "" {
-		h.reach(s.Epoch)
+		h.observeEpoch(s.Epoch)
 	} else {
 		m.epoch = max(m.epoch, s.Epoch)
 	}
 }
 
-// checkBelief judges what members are told by their clients: none takes a partition before the one
-// that had it gives it up, unless that one is out of touch with the coordinator.
-func (g *GroupHistory) checkBelief(h *groupState, s *GroupEvent) {
+// checkCallback checks that no client is assigned a partition before the previous owner releases it, unless that
+// owner's session may have expired.
+func (g *GroupHistory) checkCallback(h *groupState, s *GroupEvent) {
 	for _, p := range s.Partitions {
-		old := h.own[p]
+		old := h.clientOwners[p]
 		switch {
-		case s.What != Assigned:
+		case s.Kind != Assigned:
 			if old != nil && old.member == s.Member {
-				delete(h.own, p)
+				delete(h.clientOwners, p)
 			}
 		case old != nil && old.member != s.Member:
-			if m := h.member(old.member); s.At-m.heard < g.session-slack {
+			if m := h.member(old.member); s.At-m.lastContact < g.session-slack {
 				g.report(h, TwoOwners, "partition %d is taken by %s, and %s has not given it up", p,
-					short(s.Member), short(old.member))
+					shortID(s.Member), shortID(old.member))
 			}
 			fallthrough
 		default:
-			h.own[p] = &owner{member: s.Member}
+			h.clientOwners[p] = &owner{member: s.Member}
 		}
 	}
 }
 
-// Rebalances is how many generations or epochs all groups went through.
+// Rebalances returns the total number of generations or epochs of all groups.
 func (g *GroupHistory) Rebalances() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -345,7 +344,7 @@ func (g *GroupHistory) Rebalances() int {
 	return int(n)
 }
 
-// Forget drops what a killed member believes.
+// Forget drops the client-side ownership of a killed member.
 func (g *GroupHistory) Forget(group, member string, at time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -353,15 +352,15 @@ func (g *GroupHistory) Forget(group, member string, at time.Duration) {
 	if h == nil {
 		return
 	}
-	for p, o := range h.own {
+	for p, o := range h.clientOwners {
 		if o.member == member {
-			delete(h.own, p)
+			delete(h.clientOwners, p)
 		}
 	}
-	h.recent = append(h.recent, &GroupEvent{At: at, Group: group, Member: member, What: "killed"})
+	h.recent = append(h.recent, &GroupEvent{At: at, Group: group, Member: member, Kind: "killed"})
 }
 
-// Problems are those found since the last call.
+// Problems returns the violations found since the last call.
 func (g *GroupHistory) Problems() []Violation {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -370,7 +369,7 @@ func (g *GroupHistory) Problems() []Violation {
 	return out
 }
 
-// Tail is the end of a group's events.
+// Tail returns a group's most recent events as text.
 func (g *GroupHistory) Tail(group string) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

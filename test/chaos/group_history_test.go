@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// groupScenario writes the events of a made-up history.
+// groupScenario builds a synthetic group history.
 type groupScenario struct {
 	steps []*GroupEvent
 	at    time.Duration
@@ -28,63 +28,62 @@ func (s *groupScenario) add(x *GroupEvent) *GroupEvent {
 	return x
 }
 
-func (s *groupScenario) answer(rq *GroupEvent, x *GroupEvent) {
-	x.Of, x.What = rq, rq.What
+func (s *groupScenario) respond(rq *GroupEvent, x *GroupEvent) {
+	x.Request, x.Kind = rq, rq.Kind
 	if x.Member == "" {
 		x.Member = rq.Member
 	}
 	s.add(x)
 }
 
-// join is a classic member that is in a generation with what it was assigned.
+// join adds a classic member to a generation with the given assignment.
 func (s *groupScenario) join(member string, generation int32, partitions ...int32) {
-	s.answer(s.add(&GroupEvent{What: JoinGroup, Member: member}), &GroupEvent{Epoch: generation})
-	s.answer(s.add(&GroupEvent{What: SyncGroup, Member: member, Epoch: generation}), &GroupEvent{
-		Epoch: generation,
-		Told:  true, Partitions: partitions,
+	s.respond(s.add(&GroupEvent{Kind: JoinGroup, Member: member}), &GroupEvent{Epoch: generation})
+	s.respond(s.add(&GroupEvent{Kind: SyncGroup, Member: member, Epoch: generation}), &GroupEvent{
+		Epoch:         generation,
+		HasPartitions: true, Partitions: partitions,
 	})
-	s.add(&GroupEvent{What: Assigned, Member: member, Epoch: generation, Partitions: partitions})
+	s.add(&GroupEvent{Kind: Assigned, Member: member, Epoch: generation, Partitions: partitions})
 }
 
 func (s *groupScenario) revoke(member string, partitions ...int32) {
-	s.add(&GroupEvent{What: Revoked, Member: member, Partitions: partitions})
+	s.add(&GroupEvent{Kind: Revoked, Member: member, Partitions: partitions})
 }
 
-// beat is a consumer group's heartbeat: what the member says it has, nil for as before, and what it
-// is given, likewise.
-func (s *groupScenario) beat(member string, sent, got int32, has, is []int32) {
+// heartbeat adds a ConsumerGroupHeartbeat exchange. A nil owned or assigned list means unchanged.
+func (s *groupScenario) heartbeat(member string, sent, got int32, owned, assigned []int32) {
 	rq := s.add(&GroupEvent{
-		What: ConsumerGroupHeartbeat, Member: member, Epoch: sent,
-		Told: has != nil, Partitions: has,
+		Kind: ConsumerGroupHeartbeat, Member: member, Epoch: sent,
+		HasPartitions: owned != nil, Partitions: owned,
 	})
-	s.answer(rq, &GroupEvent{Epoch: got, Told: is != nil, Partitions: is})
+	s.respond(rq, &GroupEvent{Epoch: got, HasPartitions: assigned != nil, Partitions: assigned})
 }
 
-// commit is one of a partition, with its answer.
+// commit adds a successful offset commit for one partition.
 func (s *groupScenario) commit(member string, epoch, partition int32, offset int64) {
-	s.committed(s.commits(member, epoch, partition, offset))
+	s.ackCommit(s.sendCommit(member, epoch, partition, offset))
 }
 
-func (s *groupScenario) commits(member string, epoch, partition int32, offset int64) *GroupEvent {
+func (s *groupScenario) sendCommit(member string, epoch, partition int32, offset int64) *GroupEvent {
 	return s.add(&GroupEvent{
-		What: OffsetCommit, Member: member, Epoch: epoch,
+		Kind: OffsetCommit, Member: member, Epoch: epoch,
 		Offsets: map[int32]int64{partition: offset},
 	})
 }
 
-func (s *groupScenario) committed(rq *GroupEvent) { s.answer(rq, &GroupEvent{Offsets: rq.Offsets}) }
+func (s *groupScenario) ackCommit(rq *GroupEvent) { s.respond(rq, &GroupEvent{Offsets: rq.Offsets}) }
 
 func (s *groupScenario) read(partition int32, offset int64) {
-	s.answer(s.add(&GroupEvent{What: OffsetFetch}),
+	s.respond(s.add(&GroupEvent{Kind: OffsetFetch}),
 		&GroupEvent{Offsets: map[int32]int64{partition: offset}})
 }
 
 func (s *groupScenario) groupEpoch(epoch int32) {
-	s.answer(s.add(&GroupEvent{What: ConsumerGroupDescribe}), &GroupEvent{Epoch: epoch})
+	s.respond(s.add(&GroupEvent{Kind: ConsumerGroupDescribe}), &GroupEvent{Epoch: epoch})
 }
 
-// some is a list that is told and may be empty.
-func some(partitions ...int32) []int32 {
+// partitionList returns a non-nil, possibly empty list.
+func partitionList(partitions ...int32) []int32 {
 	if partitions == nil {
 		return []int32{}
 	}
@@ -101,17 +100,17 @@ func classicStart(s *groupScenario) {
 }
 
 func consumerStart(s *groupScenario) {
-	s.beat("a", 0, 1, some(), some(0, 1, 2, 3))
-	s.beat("b", 0, 2, some(), some())
-	s.beat("a", 1, 1, some(0, 1, 2, 3), some(0, 1))
-	s.beat("a", 1, 2, some(0, 1), some(0, 1))
-	s.beat("b", 2, 2, nil, some(2, 3))
+	s.heartbeat("a", 0, 1, partitionList(), partitionList(0, 1, 2, 3))
+	s.heartbeat("b", 0, 2, partitionList(), partitionList())
+	s.heartbeat("a", 1, 1, partitionList(0, 1, 2, 3), partitionList(0, 1))
+	s.heartbeat("a", 1, 2, partitionList(0, 1), partitionList(0, 1))
+	s.heartbeat("b", 2, 2, nil, partitionList(2, 3))
 	s.commit("a", 2, 0, 10)
 	s.commit("b", 2, 2, 20)
 	s.groupEpoch(2)
 }
 
-// groupCases are ends of traces and what is to be found in them, nothing when they are right.
+// groupCases lists history endings and the anomaly each must produce, if any.
 var groupCases = []struct {
 	name  string
 	start func(*groupScenario)
@@ -141,7 +140,7 @@ var groupCases = []struct {
 		},
 	},
 	{
-		"a generation is given a second time after a restart", classicStart, EpochFell,
+		"a generation is given a second time after a restart", classicStart, EpochRegressed,
 		func(s *groupScenario) {
 			s.revoke("a", 0, 1)
 			s.join("a", 3, 0, 1)
@@ -157,108 +156,108 @@ var groupCases = []struct {
 			s.commit("b", 1, 2, 21)
 		},
 	},
-	{"a commit of a generation that is over is refused", classicStart, "", func(s *groupScenario) {
+	{"a commit from an old generation is rejected", classicStart, "", func(s *groupScenario) {
 		s.revoke("a", 0, 1)
 		s.join("a", 2, 0, 1)
-		s.answer(s.commits("b", 1, 2, 21), &GroupEvent{Code: 22})
+		s.respond(s.sendCommit("b", 1, 2, 21), &GroupEvent{Code: 22})
 	}},
-	{"a commit was under way when the generation ended", classicStart, "", func(s *groupScenario) {
-		rq := s.commits("b", 1, 2, 21)
+	{"a commit was in flight when the generation ended", classicStart, "", func(s *groupScenario) {
+		rq := s.sendCommit("b", 1, 2, 21)
 		s.revoke("a", 0, 1)
 		s.join("a", 2, 0, 1)
-		s.committed(rq)
+		s.ackCommit(rq)
 	}},
-	{"a committed offset went back by a commit", classicStart, OffsetFell, func(s *groupScenario) {
+	{"a committed offset went back by a commit", classicStart, OffsetRegressed, func(s *groupScenario) {
 		s.commit("a", 1, 0, 9)
 	}},
 	{
-		"a committed offset is read lower after a restart", classicStart, OffsetFell,
+		"a committed offset is read lower after a restart", classicStart, OffsetRegressed,
 		func(s *groupScenario) {
 			s.read(0, 9)
 		},
 	},
 	{
-		"a committed offset is gone after a restart", classicStart, OffsetFell,
+		"a committed offset is gone after a restart", classicStart, OffsetRegressed,
 		func(s *groupScenario) {
 			s.read(0, -1)
 		},
 	},
-	{"a commit that nobody answered is read", classicStart, "", func(s *groupScenario) {
-		s.commits("a", 1, 0, 15)
+	{"an unacknowledged commit is read", classicStart, "", func(s *groupScenario) {
+		s.sendCommit("a", 1, 0, 15)
 		s.read(0, 15)
 		s.read(0, 15)
 	}},
 	{
-		"a commit that nobody answered is read, and then no longer", classicStart, OffsetFell,
+		"an unacknowledged commit is read and then disappears", classicStart, OffsetRegressed,
 		func(s *groupScenario) {
-			s.commits("a", 1, 0, 15)
+			s.sendCommit("a", 1, 0, 15)
 			s.read(0, 15)
 			s.read(0, 10)
 		},
 	},
 	{"a read overtakes a commit", classicStart, "", func(s *groupScenario) {
-		rq := s.add(&GroupEvent{What: OffsetFetch})
+		rq := s.add(&GroupEvent{Kind: OffsetFetch})
 		s.commit("a", 1, 0, 15)
-		s.answer(rq, &GroupEvent{Offsets: map[int32]int64{0: 10}})
+		s.respond(rq, &GroupEvent{Offsets: map[int32]int64{0: 10}})
 	}},
 	{
 		"a partition is given before it is given up", consumerStart, TwoOwners,
 		func(s *groupScenario) {
-			s.beat("c", 0, 3, some(), some(1))
+			s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 		},
 	},
 	{
-		"a partition is given when its member was asked for it and has not answered", consumerStart,
+		"a partition is reassigned while its revocation is pending", consumerStart,
 		TwoOwners, func(s *groupScenario) {
-			s.beat("a", 2, 2, nil, some(0))
-			s.beat("c", 0, 3, some(), some(1))
+			s.heartbeat("a", 2, 2, nil, partitionList(0))
+			s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 		},
 	},
 	{"a partition is given after it was given up", consumerStart, "", func(s *groupScenario) {
-		s.beat("a", 2, 2, nil, some(0))
-		s.beat("a", 2, 3, some(0), some(0))
-		s.beat("c", 0, 3, some(), some(1))
+		s.heartbeat("a", 2, 2, nil, partitionList(0))
+		s.heartbeat("a", 2, 3, partitionList(0), partitionList(0))
+		s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 	}},
 	{"a partition is given after its member left", consumerStart, "", func(s *groupScenario) {
-		s.beat("a", -1, -1, nil, nil)
-		s.beat("c", 0, 3, some(), some(0, 1))
+		s.heartbeat("a", -1, -1, nil, nil)
+		s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 	}},
 	{
 		"a partition is given when its member's session is over", consumerStart,
 		"", func(s *groupScenario) {
 			s.wait(testSession)
-			s.beat("c", 0, 3, some(), some(0, 1))
+			s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 		},
 	},
 	{
 		"a partition is given when its member took too long to give it up", consumerStart,
 		"", func(s *groupScenario) {
-			s.beat("a", 2, 2, nil, some(0))
+			s.heartbeat("a", 2, 2, nil, partitionList(0))
 			for range 3 {
 				s.wait(testRebalance / 3)
-				s.beat("a", 2, 2, nil, nil)
+				s.heartbeat("a", 2, 2, nil, nil)
 			}
-			s.beat("c", 0, 3, some(), some(1))
+			s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 		},
 	},
 	{"a partition is given after its member was fenced", consumerStart, "", func(s *groupScenario) {
-		s.answer(s.add(&GroupEvent{What: ConsumerGroupHeartbeat, Member: "a", Epoch: 2}),
+		s.respond(s.add(&GroupEvent{Kind: ConsumerGroupHeartbeat, Member: "a", Epoch: 2}),
 			&GroupEvent{Code: 110})
-		s.beat("c", 0, 3, some(), some(0, 1))
+		s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 	}},
-	{"a member's epoch falls", consumerStart, EpochFell, func(s *groupScenario) {
-		s.beat("a", 2, 1, nil, nil)
+	{"a member's epoch falls", consumerStart, EpochRegressed, func(s *groupScenario) {
+		s.heartbeat("a", 2, 1, nil, nil)
 	}},
-	{"a group's epoch falls", consumerStart, EpochFell, func(s *groupScenario) { s.groupEpoch(1) }},
+	{"a group's epoch falls", consumerStart, EpochRegressed, func(s *groupScenario) { s.groupEpoch(1) }},
 	{
 		"a commit of a member that lost the partition is taken", consumerStart, StaleCommit,
 		func(s *groupScenario) {
 			s.wait(testSession)
-			s.beat("c", 0, 3, some(), some(0, 1))
+			s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 			s.commit("a", 2, 0, 12)
 		},
 	},
-	{"a commit went back", consumerStart, OffsetFell, func(s *groupScenario) {
+	{"a commit went back", consumerStart, OffsetRegressed, func(s *groupScenario) {
 		s.commit("b", 2, 2, 19)
 	}},
 }
@@ -274,13 +273,13 @@ func TestGroupHistoryFindsFaults(t *testing.T) {
 			for i, x := range s.steps {
 				g.Add(x)
 				if i < begin && len(g.found) > 0 {
-					t.Fatalf("the start is right: %v", g.found)
+					t.Fatalf("violations in the valid prefix: %v", g.found)
 				}
 			}
 			found := g.Problems()
 			switch {
 			case c.kind == "" && len(found) > 0:
-				t.Errorf("it is right: %v", found)
+				t.Errorf("violations in a valid history: %v", found)
 			case c.kind != "" && !slices.ContainsFunc(found, func(p Violation) bool {
 				return p.Kind == c.kind
 			}):
@@ -290,47 +289,47 @@ func TestGroupHistoryFindsFaults(t *testing.T) {
 	}
 }
 
-// TestDescriptionsAreChecked gives views of a coordinator that can't be.
+// TestDescriptionsAreChecked passes impossible group descriptions to the checker.
 func TestDescriptionsAreChecked(t *testing.T) {
 	for seed := range uint64(60) {
 		rnd := rand.New(rand.NewPCG(seed, 10))
 		good := []GroupMemberView{{"a", 4, []int32{0, 1}}, {"b", 5, []int32{2, 3}}, {"c", 5, nil}}
-		judged := func(members []GroupMemberView) []Violation {
+		check := func(members []GroupMemberView) []Violation {
 			g := NewGroupHistory(testSession, testRebalance)
-			g.Add(&GroupEvent{Group: "g", What: ConsumerGroupDescribe})
-			g.Described("g", 5, members)
+			g.Add(&GroupEvent{Group: "g", Kind: ConsumerGroupDescribe})
+			g.CheckDescription("g", 5, members)
 			return g.Problems()
 		}
-		if p := judged(good); len(p) > 0 {
-			t.Fatalf("it is right: %v", p)
+		if p := check(good); len(p) > 0 {
+			t.Fatalf("violations in a valid description: %v", p)
 		}
 		twice := slices.Clone(good)
 		twice[2].Partitions = []int32{rnd.Int32N(4)}
-		if p := judged(twice); len(p) != 1 || p[0].Kind != TwoOwners {
+		if p := check(twice); len(p) != 1 || p[0].Kind != TwoOwners {
 			t.Errorf("seed %d: two owners: %v", seed, p)
 		}
 		ahead := slices.Clone(good)
 		ahead[rnd.IntN(3)].Epoch = 6
-		if p := judged(ahead); len(p) != 1 || p[0].Kind != MalformedView {
+		if p := check(ahead); len(p) != 1 || p[0].Kind != MalformedView {
 			t.Errorf("seed %d: an epoch ahead of the group's: %v", seed, p)
 		}
 	}
 }
 
-// TestConvergenceIsChecked tells groups at rest from others.
+// TestConvergenceIsChecked distinguishes converged groups from others.
 func TestConvergenceIsChecked(t *testing.T) {
 	all := []int32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}
 	for _, c := range []struct {
-		name string
-		v    GroupView
-		rest bool
+		name   string
+		v      GroupView
+		stable bool
 	}{
 		{
-			"at rest",
+			"converged",
 			GroupView{"Stable", 3, []GroupMemberView{{"a", 3, all[:6]}, {"b", 3, all[6:]}}},
 			true,
 		},
-		{"a classic group at rest", GroupView{"Stable", -1, []GroupMemberView{
+		{"converged classic group", GroupView{"Stable", -1, []GroupMemberView{
 			{"a", 0, all[:5]},
 			{"b", 0, all[5:]},
 		}}, true},
@@ -352,8 +351,8 @@ func TestConvergenceIsChecked(t *testing.T) {
 			{"b", 3, all[6:]},
 		}}, false},
 	} {
-		if why := c.v.Restless(2, groupPartitions); (why == "") != c.rest {
-			t.Errorf("%s: %q", c.name, why)
+		if reason := c.v.UnstableReason(2, groupPartitions); (reason == "") != c.stable {
+			t.Errorf("%s: %q", c.name, reason)
 		}
 	}
 }

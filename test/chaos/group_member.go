@@ -26,8 +26,7 @@ func (p ProtocolKind) String() string {
 	return [ProtocolKinds]string{"range", "cooperative", "consumer"}[p]
 }
 
-// GroupMember is a consumer behind a proxy of its own. It commits what it polls before it lets a
-// rebalance go on.
+// GroupMember is a consumer behind its own proxy. It commits the records it polls before allowing a rebalance.
 type GroupMember struct {
 	group   string
 	topic   GroupTopic
@@ -50,7 +49,7 @@ type GroupTopic struct {
 	id   protocol.UUID
 }
 
-// StartMember begins a member. session is its session time-out.
+// StartMember starts a member with the given session timeout.
 func StartMember(t *testing.T, b *Target, history *GroupHistory, begin time.Time, group string,
 	topic GroupTopic, kind ProtocolKind, session time.Duration,
 ) *GroupMember {
@@ -73,8 +72,8 @@ func StartMember(t *testing.T, b *Target, history *GroupHistory, begin time.Time
 			return time.Duration(min(n, 10)*20) * time.Millisecond
 		}),
 		kgo.MetadataMinAge(200 * time.Millisecond),
-		kgo.OnPartitionsAssigned(m.told(Assigned)), kgo.OnPartitionsRevoked(m.told(Revoked)),
-		kgo.OnPartitionsLost(m.told(LostAll)),
+		kgo.OnPartitionsAssigned(m.callback(Assigned)), kgo.OnPartitionsRevoked(m.callback(Revoked)),
+		kgo.OnPartitionsLost(m.callback(LostAll)),
 	}
 	switch kind {
 	case ClassicRange:
@@ -93,8 +92,8 @@ func StartMember(t *testing.T, b *Target, history *GroupHistory, begin time.Time
 	return m
 }
 
-// told is a callback of the client, which adds an event to the history.
-func (m *GroupMember) told(what EventKind) func(context.Context, *kgo.Client, map[string][]int32) {
+// callback returns a rebalance callback that adds an event to the history.
+func (m *GroupMember) callback(kind EventKind) func(context.Context, *kgo.Client, map[string][]int32) {
 	return func(_ context.Context, cl *kgo.Client, parts map[string][]int32) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -103,8 +102,8 @@ func (m *GroupMember) told(what EventKind) func(context.Context, *kgo.Client, ma
 		}
 		id, epoch := cl.GroupMetadata()
 		s := &GroupEvent{
-			At: time.Since(m.begin), Group: m.group, Member: id, What: what, Epoch: epoch,
-			Told: true,
+			At: time.Since(m.begin), Group: m.group, Member: id, Kind: kind, Epoch: epoch,
+			HasPartitions: true,
 		}
 		for _, p := range parts {
 			s.Partitions = append(s.Partitions, p...)
@@ -113,7 +112,7 @@ func (m *GroupMember) told(what EventKind) func(context.Context, *kgo.Client, ma
 	}
 }
 
-// work polls a little, commits, and lets rebalances go on.
+// work repeatedly polls, commits and allows rebalances.
 func (m *GroupMember) work(ctx context.Context) {
 	defer close(m.done)
 	pace := time.NewTicker(250 * time.Millisecond)
@@ -134,9 +133,8 @@ func (m *GroupMember) work(ctx context.Context) {
 	}
 }
 
-// commit commits as the member that polled: the client's own commits are those of the member it is
-// when they leave, and after it was fenced and joined again it has forgotten whose records they
-// were.
+// commit commits with the member ID and generation of the poll. The client's own commit would use the current ones,
+// which differ after it is fenced and rejoins.
 func (m *GroupMember) commit(ctx context.Context, member string, generation int32,
 	records []*kgo.Record,
 ) {
@@ -156,10 +154,10 @@ func (m *GroupMember) commit(ctx context.Context, member string, generation int3
 	rq := kmsg.NewPtrOffsetCommitRequest()
 	rq.Group, rq.MemberID, rq.Generation = m.group, member, generation
 	rq.Topics = append(rq.Topics, t)
-	_, _ = rq.RequestWith(ctx, m.client) // the history has what came of it
+	_, _ = rq.RequestWith(ctx, m.client) // the history records the outcome
 }
 
-// Leave ends the member in an orderly way.
+// Leave leaves the group cleanly.
 func (m *GroupMember) Leave() {
 	m.stop()
 	<-m.done
@@ -167,7 +165,7 @@ func (m *GroupMember) Leave() {
 	m.end()
 }
 
-// Kill ends the member as if its machine was gone.
+// Kill stops the member abruptly, without leaving the group.
 func (m *GroupMember) Kill() {
 	m.mu.Lock()
 	m.dead = true
@@ -185,7 +183,7 @@ func (m *GroupMember) end() {
 	m.proxy.Close()
 }
 
-// Pause cuts the member off without closing its connections: it goes on in the belief that it is a
+// Pause stalls or resumes the member's traffic without closing its connections, so it still considers itself a
 // member.
 func (m *GroupMember) Pause(paused bool) {
 	m.mu.Lock()

@@ -6,15 +6,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// GroupObserver turns what passes a member's proxy into events of a history. All partitions are of
-// one topic.
+// GroupObserver converts a member's proxied traffic into history events. It assumes a single topic.
 type GroupObserver struct {
 	history *GroupHistory
 	begin   time.Time
 }
 
-// Observe takes a request as it leaves (its answer is nil then) or an answer, and returns what is
-// to be kept with the request.
+// Observe records a request, or its response if x has one.
 func (g *GroupObserver) Observe(x *exchange) {
 	switch x.key {
 	case protocol.JoinGroup, protocol.SyncGroup, protocol.Heartbeat,
@@ -22,7 +20,7 @@ func (g *GroupObserver) Observe(x *exchange) {
 	default:
 		return
 	}
-	if x.answer == nil {
+	if x.response == nil {
 		if x.event = requestEvent(x); x.event != nil {
 			x.event.At = time.Since(g.begin)
 			g.history.Add(x.event)
@@ -33,7 +31,7 @@ func (g *GroupObserver) Observe(x *exchange) {
 		return
 	}
 	if s := responseEvent(x); s != nil {
-		s.At, s.Of, s.Group, s.What = time.Since(g.begin), x.event, x.event.Group, x.event.What
+		s.At, s.Request, s.Group, s.Kind = time.Since(g.begin), x.event, x.event.Group, x.event.Kind
 		if s.Member == "" {
 			s.Member = x.event.Member
 		}
@@ -55,22 +53,22 @@ func decodeRequest(x *exchange) protocol.Message {
 func requestEvent(x *exchange) *GroupEvent {
 	switch m := decodeRequest(x).(type) {
 	case *protocol.JoinGroupRequest:
-		return &GroupEvent{Group: m.GroupId, Member: m.MemberId, What: JoinGroup}
+		return &GroupEvent{Group: m.GroupId, Member: m.MemberId, Kind: JoinGroup}
 	case *protocol.SyncGroupRequest:
 		return &GroupEvent{
-			Group: m.GroupId, Member: m.MemberId, What: SyncGroup,
+			Group: m.GroupId, Member: m.MemberId, Kind: SyncGroup,
 			Epoch: m.GenerationId,
 		}
 	case *protocol.HeartbeatRequest:
 		return &GroupEvent{
-			Group: m.GroupId, Member: m.MemberId, What: Heartbeat,
+			Group: m.GroupId, Member: m.MemberId, Kind: Heartbeat,
 			Epoch: m.GenerationId,
 		}
 	case *protocol.ConsumerGroupHeartbeatRequest:
 		s := &GroupEvent{
-			Group: m.GroupId, Member: m.MemberId, What: ConsumerGroupHeartbeat,
-			Epoch: m.MemberEpoch,
-			Told:  m.TopicPartitions != nil,
+			Group: m.GroupId, Member: m.MemberId, Kind: ConsumerGroupHeartbeat,
+			Epoch:         m.MemberEpoch,
+			HasPartitions: m.TopicPartitions != nil,
 		}
 		for _, t := range m.TopicPartitions {
 			s.Partitions = append(s.Partitions, t.Partitions...)
@@ -78,7 +76,7 @@ func requestEvent(x *exchange) *GroupEvent {
 		return s
 	case *protocol.OffsetCommitRequest:
 		s := &GroupEvent{
-			Group: m.GroupId, Member: m.MemberId, What: OffsetCommit,
+			Group: m.GroupId, Member: m.MemberId, Kind: OffsetCommit,
 			Epoch: m.GenerationIdOrMemberEpoch, Offsets: map[int32]int64{},
 		}
 		for _, t := range m.Topics {
@@ -89,15 +87,15 @@ func requestEvent(x *exchange) *GroupEvent {
 		return s
 	case *protocol.OffsetFetchRequest:
 		if len(m.Groups) == 1 {
-			return &GroupEvent{Group: m.Groups[0].GroupId, What: OffsetFetch}
+			return &GroupEvent{Group: m.Groups[0].GroupId, Kind: OffsetFetch}
 		}
-		return &GroupEvent{Group: m.GroupId, What: OffsetFetch}
+		return &GroupEvent{Group: m.GroupId, Kind: OffsetFetch}
 	}
 	return nil
 }
 
 func responseEvent(x *exchange) *GroupEvent {
-	d := protocol.NewDecoder(append([]byte(nil), x.answer...))
+	d := protocol.NewDecoder(append([]byte(nil), x.response...))
 	if _, err := protocol.DecodeResponseHeader(d, x.key, x.version); err != nil {
 		return nil
 	}
@@ -109,13 +107,13 @@ func responseEvent(x *exchange) *GroupEvent {
 	case *protocol.JoinGroupResponse:
 		return &GroupEvent{Member: m.MemberId, Epoch: m.GenerationId, Code: m.ErrorCode}
 	case *protocol.SyncGroupResponse:
-		s := &GroupEvent{Code: m.ErrorCode, Epoch: x.event.Epoch, Told: true}
+		s := &GroupEvent{Code: m.ErrorCode, Epoch: x.event.Epoch, HasPartitions: true}
 		s.Partitions = classicAssignment(m.Assignment)
 		return s
 	case *protocol.HeartbeatResponse:
 		return &GroupEvent{Code: m.ErrorCode, Epoch: x.event.Epoch}
 	case *protocol.ConsumerGroupHeartbeatResponse:
-		s := &GroupEvent{Code: m.ErrorCode, Epoch: m.MemberEpoch, Told: m.Assignment != nil}
+		s := &GroupEvent{Code: m.ErrorCode, Epoch: m.MemberEpoch, HasPartitions: m.Assignment != nil}
 		if m.Assignment != nil {
 			for _, t := range m.Assignment.TopicPartitions {
 				s.Partitions = append(s.Partitions, t.Partitions...)

@@ -5,13 +5,13 @@ import "fmt"
 // GroupView is a group as the coordinator describes it.
 type GroupView struct {
 	state   string
-	Epoch   int32 // -1: a classic group, which tells none
+	Epoch   int32 // -1 for a classic group
 	Members []GroupMemberView
 }
 
-// Restless returns why a group of so many members isn't at rest, or "". At rest it is stable, all
-// of its members have its epoch, and each partition of its topic is one member's.
-func (v GroupView) Restless(members int, partitions int32) string {
+// UnstableReason returns why the group has not converged, or "". A converged group is Stable, has all members at its
+// epoch and assigns each partition exactly once.
+func (v GroupView) UnstableReason(members int, partitions int32) string {
 	if v.state != "Stable" || len(v.Members) != members {
 		return fmt.Sprintf("is %s with %d of %d members", v.state, len(v.Members), members)
 	}
@@ -32,9 +32,9 @@ func (v GroupView) Restless(members int, partitions int32) string {
 	return ""
 }
 
-// Described judges a whole answer of ConsumerGroupDescribe, or of DescribeGroups when epoch is
-// below 0: of each member what it has and its epoch.
-func (g *GroupHistory) Described(group string, epoch int32, members []GroupMemberView) {
+// CheckDescription checks the assignments and epochs in a ConsumerGroupDescribe response, or a DescribeGroups
+// response if epoch is negative.
+func (g *GroupHistory) CheckDescription(group string, epoch int32, members []GroupMemberView) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	h := g.groups[group]
@@ -44,14 +44,14 @@ func (g *GroupHistory) Described(group string, epoch int32, members []GroupMembe
 	owners := map[int32]string{}
 	for _, m := range members {
 		if epoch >= 0 && m.Epoch > epoch {
-			g.report(h, MalformedView, "member %s has epoch %d in group epoch %d", short(m.ID),
+			g.report(h, MalformedView, "member %s has epoch %d in group epoch %d", shortID(m.ID),
 				m.Epoch,
 				epoch)
 		}
 		for _, p := range m.Partitions {
 			if other := owners[p]; other != "" {
 				g.report(h, TwoOwners, "partition %d in one description: %s and %s", p,
-					short(other), short(m.ID))
+					shortID(other), shortID(m.ID))
 			}
 			owners[p] = m.ID
 		}

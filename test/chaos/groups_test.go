@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// groupsRun is a campaign of groups: members join, leave, are killed and paused, and the broker is
-// killed and started, in rounds; after each round everything must come to rest in time (R7). Of several
-// brokers a group's coordinator is killed, paused or stopped.
+// groupsRun is a consumer group campaign. In each round, members join, leave, are killed and are paused, and the
+// broker may be killed and restarted. All groups must converge in time after each round. In a cluster, a group's
+// coordinator is killed, paused or stopped.
 type groupsRun struct {
 	t       *testing.T
 	rnd     *rand.Rand
@@ -27,9 +27,9 @@ type groupsRun struct {
 	groups  []*groupRun
 	wg      sync.WaitGroup // of members that are ending
 
-	settled []time.Duration
-	done    map[string]int
-	stop    context.CancelFunc
+	convergenceTimes []time.Duration
+	done             map[string]int
+	stop             context.CancelFunc
 }
 
 // groupRun is one group.
@@ -60,7 +60,7 @@ func TestGroupsOverBrokers(t *testing.T) {
 	runGroups(t, 3, 1, groups, rebalances, 2*time.Second, 1500*time.Millisecond)
 }
 
-// TestGroupsCampaign is TestGroups for long, with 50 groups at once.
+// TestGroupsCampaign is the long form of TestGroups, with 50 concurrent groups.
 func TestGroupsCampaign(t *testing.T) {
 	if *rebalanceFlag == 0 {
 		t.Skip("campaign: -faults.rebalances=2000")
@@ -68,7 +68,7 @@ func TestGroupsCampaign(t *testing.T) {
 	runGroups(t, 1, *SeedFlag, 50, *rebalanceFlag, 3*time.Second, 10*time.Second)
 }
 
-// TestGroupsOverBrokersCampaign is TestGroupsOverBrokers for long, with 20 groups at once.
+// TestGroupsOverBrokersCampaign is the long form of TestGroupsOverBrokers, with 20 concurrent groups.
 func TestGroupsOverBrokersCampaign(t *testing.T) {
 	if *rebalanceFlag == 0 {
 		t.Skip("campaign: -faults.rebalances=2000")
@@ -76,7 +76,7 @@ func TestGroupsOverBrokersCampaign(t *testing.T) {
 	runGroups(t, 3, *SeedFlag, 20, *rebalanceFlag, 3*time.Second, 10*time.Second)
 }
 
-// runGroups disturbs groups in rounds of a length until they went through so many rebalances.
+// runGroups injects faults in rounds of length round until the groups have completed the given number of rebalances.
 func runGroups(t *testing.T, brokers int, seed uint64, groups, rebalances int, session, round time.Duration) {
 	t.Logf("seed %d", seed)
 	r := &groupsRun{
@@ -89,10 +89,10 @@ func runGroups(t *testing.T, brokers int, seed uint64, groups, rebalances int, s
 	}
 	r.setUp(groups)
 	defer r.tearDown()
-	r.settle("the first members joined")
+	r.awaitConvergence("the first members joined")
 	for i := 0; r.history.Rebalances() < rebalances && !t.Failed(); i++ {
-		what := r.disturb(round, i%2 == 1)
-		r.settle(what)
+		what := r.injectFaults(round, i%2 == 1)
+		r.awaitConvergence(what)
 		r.check()
 		if i%10 == 9 {
 			t.Logf("%d rebalances; %v", r.history.Rebalances(), r.done)
@@ -168,9 +168,9 @@ func (r *groupsRun) join(g *groupRun) {
 		g.kind, r.session))
 }
 
-// disturb changes groups for a while, and with bounce kills the broker in the midst of it. It names
-// what it did last.
-func (r *groupsRun) disturb(d time.Duration, bounce bool) string {
+// injectFaults changes groups for d and, if bounce is set, takes a broker down halfway through. It returns the last
+// action.
+func (r *groupsRun) injectFaults(d time.Duration, bounce bool) string {
 	end := time.Now().Add(d)
 	half := time.Now().Add(d / 2)
 	var last string
@@ -201,7 +201,7 @@ func (r *groupsRun) disturb(d time.Duration, bounce bool) string {
 	return last
 }
 
-// change does something to a group.
+// change applies a random change to a group.
 func (r *groupsRun) change(g *groupRun) string {
 	n := r.rnd.IntN(10)
 	if len(g.members) == 0 || n < 3 && len(g.members) < 5 {
@@ -223,14 +223,13 @@ func (r *groupsRun) change(g *groupRun) string {
 		m.Pause(!m.paused)
 		return "paused or resumed"
 	default:
-		m.proxy.Cut()
+		m.proxy.CloseConnections()
 		return "cut off"
 	}
 }
 
-// settle waits until every group is stable, its members are all there and each partition is one
-// member's.
-func (r *groupsRun) settle(after string) {
+// awaitConvergence waits until every group is stable, has all its members and assigns each partition once.
+func (r *groupsRun) awaitConvergence(after string) {
 	t := r.t
 	t.Helper()
 	begin := time.Now()
@@ -239,9 +238,9 @@ func (r *groupsRun) settle(after string) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		restless := r.restless()
-		if restless == "" {
-			r.settled = append(r.settled, time.Since(begin))
+		reason := r.unstableReason()
+		if reason == "" {
+			r.convergenceTimes = append(r.convergenceTimes, time.Since(begin))
 			return
 		}
 		select {
@@ -249,18 +248,18 @@ func (r *groupsRun) settle(after string) {
 		case <-limit.C:
 			t.Errorf("%v %v after the last change (%s): %s\n%s", NotConverged, time.Since(begin),
 				after,
-				restless, r.history.Tail(strings.Fields(restless)[0]))
+				reason, r.history.Tail(strings.Fields(reason)[0]))
 			return
 		}
 	}
 }
 
-// restless names a group that is not at rest, and why; nothing if all are.
-func (r *groupsRun) restless() string {
+// unstableReason describes a group that has not converged, or returns "" if all have.
+func (r *groupsRun) unstableReason() string {
 	all := coordinators{target: r.target}
 	defer all.Close()
 	for _, g := range r.groups {
-		c, err := all.of(g.name)
+		c, err := all.forGroup(g.name)
 		if err != nil {
 			return fmt.Sprintf("%s: its coordinator: %v", g.name, err)
 		}
@@ -268,15 +267,14 @@ func (r *groupsRun) restless() string {
 		if err != nil {
 			return fmt.Sprintf("%s: %v", g.name, err)
 		}
-		if why := v.Restless(len(g.members), groupPartitions); why != "" {
-			return fmt.Sprintf("%s %s", g.name, why)
+		if reason := v.UnstableReason(len(g.members), groupPartitions); reason != "" {
+			return fmt.Sprintf("%s %s", g.name, reason)
 		}
 	}
 	return ""
 }
 
-// describe asks the coordinator for its view of each consumer group all the time, and has it
-// judged.
+// describe continuously describes each consumer group and checks the result.
 func (r *groupsRun) describe(ctx context.Context) {
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
@@ -291,8 +289,8 @@ func (r *groupsRun) describe(ctx context.Context) {
 			if g.kind != ConsumerGroup {
 				continue
 			}
-			c, err := all.of(g.name)
-			if err != nil || r.view(c, g.name) != nil {
+			c, err := all.forGroup(g.name)
+			if err != nil || r.checkDescription(c, g.name) != nil {
 				break
 			}
 		}
@@ -300,37 +298,37 @@ func (r *groupsRun) describe(ctx context.Context) {
 	}
 }
 
-func (r *groupsRun) view(c *Client, group string) error {
-	asked := &GroupEvent{At: time.Since(r.begin), Group: group, What: ConsumerGroupDescribe}
-	r.history.Add(asked)
+func (r *groupsRun) checkDescription(c *Client, group string) error {
+	request := &GroupEvent{At: time.Since(r.begin), Group: group, Kind: ConsumerGroupDescribe}
+	r.history.Add(request)
 	v, err := c.DescribeConsumer(group)
 	if err != nil {
 		return err
 	}
 	r.history.Add(&GroupEvent{
-		At: time.Since(r.begin), Group: group, What: ConsumerGroupDescribe, Epoch: v.Epoch,
-		Of: asked,
+		At: time.Since(r.begin), Group: group, Kind: ConsumerGroupDescribe, Epoch: v.Epoch,
+		Request: request,
 	})
-	r.history.Described(group, v.Epoch, v.Members)
+	r.history.CheckDescription(group, v.Epoch, v.Members)
 	return nil
 }
 
-// check reads back what was committed and tells what the history showed.
+// check reads back the committed offsets and reports the history's violations.
 func (r *groupsRun) check() {
 	all := coordinators{target: r.target}
 	defer all.Close()
 	for _, g := range r.groups {
-		c, err := all.of(g.name)
+		c, err := all.forGroup(g.name)
 		Must(r.t, err)
-		asked := &GroupEvent{At: time.Since(r.begin), Group: g.name, What: OffsetFetch}
-		r.history.Add(asked)
+		request := &GroupEvent{At: time.Since(r.begin), Group: g.name, Kind: OffsetFetch}
+		r.history.Add(request)
 		offsets, err := c.Committed(g.name, r.topic.name, groupPartitions)
 		if err != nil {
 			r.t.Errorf("%s: the committed offsets: %v", g.name, err)
 			continue
 		}
 		s := &GroupEvent{
-			At: time.Since(r.begin), Group: g.name, What: OffsetFetch, Of: asked,
+			At: time.Since(r.begin), Group: g.name, Kind: OffsetFetch, Request: request,
 			Offsets: map[int32]int64{},
 		}
 		for p, offset := range offsets {
@@ -342,7 +340,7 @@ func (r *groupsRun) check() {
 		r.t.Error(p)
 	}
 	if r.t.Failed() {
-		r.t.Logf("what the brokers said:\n%s", r.target.Log())
+		r.t.Logf("broker logs:\n%s", r.target.Log())
 	}
 }
 
@@ -358,28 +356,28 @@ func (r *groupsRun) tearDown() {
 }
 
 func (r *groupsRun) report() {
-	slices.Sort(r.settled)
-	r.t.Logf("%d groups, %d rebalances in %v; %v; %d rounds came to rest in %v (median) to %v after the last change; answers: %v",
+	slices.Sort(r.convergenceTimes)
+	r.t.Logf("%d groups, %d rebalances in %v; %v; %d rounds converged in %v (median) to %v after the last change; responses: %v",
 		len(r.groups), r.history.Rebalances(), time.Since(r.begin).Round(time.Second), r.done,
-		len(r.settled),
-		percentile(r.settled, 50).Round(time.Millisecond),
-		percentile(r.settled, 100).Round(time.Millisecond), r.history.counts)
+		len(r.convergenceTimes),
+		percentile(r.convergenceTimes, 50).Round(time.Millisecond),
+		percentile(r.convergenceTimes, 100).Round(time.Millisecond), r.history.counts)
 }
 
-// bounce takes the broker away that coordinates a group, and says how. The channel is closed when it is back.
+// bounce takes down a group's coordinator and describes how. The channel is closed when the broker is back.
 func (r *groupsRun) bounce(g *groupRun) (how string, back chan struct{}) {
 	back = make(chan struct{})
 	if len(r.target.Addrs) == 1 {
 		r.target.KillAndStart()
 		close(back)
-		return "the broker was killed", back
+		return "broker was killed", back
 	}
 	all := coordinators{target: r.target}
 	defer all.Close()
-	_, err := all.of(g.name)
+	_, err := all.forGroup(g.name)
 	Must(r.t, err)
-	p := r.target.own.Brokers[all.last]
-	away := time.Duration(r.rnd.Int64N(int64(2 * r.session)))
+	p := r.target.cluster.Brokers[all.last]
+	downtime := time.Duration(r.rnd.Int64N(int64(2 * r.session)))
 	var do func()
 	switch r.rnd.IntN(3) {
 	case 0:
@@ -388,13 +386,13 @@ func (r *groupsRun) bounce(g *groupRun) (how string, back chan struct{}) {
 		how, do = "a coordinator's broker was stopped", p.Stop
 	default:
 		how, do = "a coordinator's broker was paused", func() { Must(r.t, pauseProcess(p.cmd.Process)) }
-		away += 3 * time.Second // mostly until it is fenced
+		downtime += 3 * time.Second // mostly until it is fenced
 	}
 	do()
-	time.AfterFunc(away, func() {
+	time.AfterFunc(downtime, func() {
 		defer close(back)
 		if p.cmd != nil {
-			_ = resumeProcess(p.cmd.Process) // an error: it is gone, and members will tell
+			_ = resumeProcess(p.cmd.Process) // if the process is gone, the members will report it
 		} else if _, err := p.TryStart(); err != nil {
 			r.t.Error(err)
 		}
@@ -402,26 +400,26 @@ func (r *groupsRun) bounce(g *groupRun) (how string, back chan struct{}) {
 	return how, back
 }
 
-// coordinators are connections to brokers that coordinate groups, made when they are needed.
+// coordinators caches connections to group coordinators.
 type coordinators struct {
 	target *Target
 	open   map[int]*Client
-	last   int // the broker that coordinates the group that was asked for last
+	last   int // coordinator of the group looked up last
 }
 
-// of connects to the coordinator of a group, as the first broker says that answers.
-func (c *coordinators) of(group string) (*Client, error) {
+// forGroup connects to a group's coordinator, according to the first broker that responds.
+func (c *coordinators) forGroup(group string) (*Client, error) {
 	if len(c.target.Addrs) == 1 {
-		return c.to(0)
+		return c.forBroker(0)
 	}
 	var last error
 	for i := range c.target.Addrs {
-		client, err := c.to(i)
+		client, err := c.forBroker(i)
 		if err == nil {
 			c.last, err = findCoordinator(0, group)(client)
 		}
 		if err == nil {
-			return c.to(c.last)
+			return c.forBroker(c.last)
 		}
 		last = err
 		delete(c.open, i)
@@ -430,7 +428,7 @@ func (c *coordinators) of(group string) (*Client, error) {
 	return nil, last
 }
 
-func (c *coordinators) to(broker int) (*Client, error) {
+func (c *coordinators) forBroker(broker int) (*Client, error) {
 	if client := c.open[broker]; client != nil {
 		return client, nil
 	}
@@ -438,7 +436,7 @@ func (c *coordinators) to(broker int) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	client.Patience = 2 * time.Second // a broker may be paused
+	client.Timeout = 2 * time.Second // a broker may be paused
 	if c.open == nil {
 		c.open = make(map[int]*Client)
 	}

@@ -11,8 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// HealthyClient is a client that works beside the attackers: whatever they do, it gets its answers,
-// soon, and its records stay.
+// HealthyClient runs alongside misbehaving clients and verifies that it gets prompt responses and loses no records.
 type HealthyClient struct {
 	t         *testing.T
 	p         *Process
@@ -35,7 +34,7 @@ func StartHealthyClient(t *testing.T, p *Process) *HealthyClient {
 	s := h.history.NewStream(h.tp, false)
 	var ctx context.Context
 	ctx, h.cancel = context.WithCancel(context.Background())
-	t.Cleanup(func() { // also of a test that ended early: reporting to one that is over is a panic
+	t.Cleanup(func() { // reporting to a finished test would panic
 		h.cancel()
 		h.wg.Wait()
 	})

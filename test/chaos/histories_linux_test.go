@@ -16,15 +16,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestHistories disturbs brokers on hosts of their own, once a second, while clients of all kinds work with them. When
-// all is well again, whatever any client was told has to be true on every replica (R1).
+// TestHistories injects about one fault per second into brokers in separate network namespaces while clients of all
+// kinds run. After recovery, everything acknowledged to a client must hold on every replica.
 //
-// Without -faults.histories it is a look at every part: few faults, a quarter of a minute.
+// Without -faults.histories it runs briefly, with few faults, to exercise every part.
 func TestHistories(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes half a minute")
 	}
-	if !onOwnHosts(t) {
+	if !inNamespaces(t) {
 		return
 	}
 	hosts := newHosts(t, *nodesFlag)
@@ -42,24 +42,24 @@ func TestHistories(t *testing.T) {
 				oversubscribe(t, 4)
 				time.Sleep(each)
 			} else {
-				h.disturb(each)
+				h.injectFaults(each)
 			}
-			h.judge()
+			h.verify()
 			faults, operations = faults+h.faults, operations+h.operations()
 		})
 	}
 	t.Logf("%d faults and %d operations in %v", faults, operations, time.Since(began).Round(time.Second))
 }
 
-// history is a cluster, its clients, what was done to it, and what the clients were told.
+// history is a cluster with its clients, the injected faults and the clients' results.
 type history struct {
-	*crowd
+	*largeCluster
 	hosts  *hosts
 	seed   uint64
 	r      *rand.Rand
 	began  time.Time
-	events []string // what was done
-	faults int      // that began
+	events []string // fault log
+	faults int      // number of faults started
 
 	records  *RecordHistory
 	load     *Load
@@ -67,7 +67,7 @@ type history struct {
 	group    *readingGroup
 
 	bank         *exactlyOnce
-	lasts        time.Duration
+	duration     time.Duration
 	input        chan error // of the producer of the bank's input, when it has ended
 	transformers *Transformers
 	committed    *CommittedReader
@@ -83,19 +83,20 @@ const (
 // transfersPerSecond is the pace of the bank's input.
 const transfersPerSecond = 200
 
-// sessionTimeout is that of all members, the least that the defaults allow, and transactionTimeout that of their transactions.
+// sessionTimeout is the members' session timeout, the minimum that the default config allows. transactionTimeout is
+// their transaction timeout.
 const (
 	sessionTimeout     = 6 * time.Second
 	transactionTimeout = 10 * time.Second
 )
 
-func newHistory(t *testing.T, hosts *hosts, seed uint64, lasts time.Duration) *history {
+func newHistory(t *testing.T, hosts *hosts, seed uint64, duration time.Duration) *history {
 	h := &history{
-		crowd: &crowd{hosts.cluster(t.TempDir(), 1<<30, config.Map{})}, hosts: hosts, seed: seed,
-		r: rand.New(rand.NewPCG(seed, 20)), records: NewRecordHistory(), began: time.Now(), lasts: lasts,
+		largeCluster: &largeCluster{hosts.cluster(t.TempDir(), 1<<30, config.Map{})}, hosts: hosts, seed: seed,
+		r: rand.New(rand.NewPCG(seed, 20)), records: NewRecordHistory(), began: time.Now(), duration: duration,
 	}
 	for _, p := range h.Brokers {
-		p.disturbed = seed%2 == 0 && !p.isBinary()
+		p.hostFaults = seed%2 == 0 && !p.isBinary()
 	}
 	h.StartAll()
 	for i := range h.Brokers {
@@ -104,7 +105,7 @@ func newHistory(t *testing.T, hosts *hosts, seed uint64, lasts time.Duration) *h
 		}
 	}
 	h.bank = &exactlyOnce{
-		t: t, history: NewTransactionHistory(int64(lasts.Seconds()*transfersPerSecond), 2), inputs: topicPartitions,
+		t: t, history: NewTransactionHistory(int64(duration.Seconds()*transfersPerSecond), 2), inputs: topicPartitions,
 		topics: BankTopics{Input: "input", Receipts: "receipts", Entries: [Sides]string{"debits", "credits"}, Partitions: 2},
 	}
 	c, err := h.Brokers[0].dial()
@@ -116,8 +117,8 @@ func newHistory(t *testing.T, hosts *hosts, seed uint64, lasts time.Duration) *h
 		// A disk that is full for a while must not cost them their oldest records.
 		Must(t, c.CreateTopic(name, partitions, map[string]string{"retention.ms": "86400000", "segment.bytes": "1048576"}))
 	}
-	h.inSync()
-	h.begin()
+	h.awaitFullISR()
+	h.startClients()
 	return h
 }
 
@@ -130,7 +131,7 @@ func (h *history) addresses() string {
 	return strings.Join(all, ",")
 }
 
-// client has what the clients of a cluster in trouble need: it finds out soon who serves what.
+// client returns a client tuned to rediscover leaders and coordinators quickly.
 func (h *history) client(opts ...kgo.Opt) *kgo.Client {
 	h.t.Helper()
 	cl, err := kgo.NewClient(append(h.options(), opts...)...)
@@ -148,8 +149,8 @@ func (h *history) options() []kgo.Opt {
 	}
 }
 
-// begin starts all clients.
-func (h *history) begin() {
+// startClients starts all clients.
+func (h *history) startClients() {
 	t := h.t
 	h.load = &Load{
 		t: t, history: h.records, addr: h.addresses(), seed: h.seed, failed: make(chan struct{}), pace: 4 * time.Millisecond,
@@ -164,7 +165,7 @@ func (h *history) begin() {
 	h.load.workers = append(h.load.workers, h.load.newFranzProducer(false, TP(plainTopic, 0), TP(plainTopic, 1)),
 		h.load.newFranzProducer(true, TP(plainTopic, 2), TP(plainTopic, 3)))
 	t.Cleanup(func() { h.load.end() })
-	h.load.Begin()
+	h.load.Start()
 	h.follower = h.readAssigned()
 	h.group = h.readInGroup(2)
 	h.input = make(chan error, 1)
@@ -176,7 +177,7 @@ func (h *history) begin() {
 	}, h.bank.history, 2)
 }
 
-// end ends the load of a test that failed, or has ended it.
+// end stops the load. It is safe to call after the load has finished.
 func (l *Load) end() {
 	l.Pause()
 	for _, f := range l.franz {
@@ -191,7 +192,7 @@ func (h *history) fill() error {
 	pace := time.NewTicker(time.Second / transfersPerSecond)
 	defer pace.Stop()
 	began, n := time.Now(), int64(0)
-	for ; n < h.bank.history.transfers && time.Since(began) < h.lasts; n++ {
+	for ; n < h.bank.history.transfers && time.Since(began) < h.duration; n++ {
 		<-pace.C
 		r := &kgo.Record{Topic: "input", Partition: int32(n % topicPartitions), Value: Transfer{n}.Input()}
 		cl.Produce(context.Background(), r, func(_ *kgo.Record, err error) { failed = errors.Join(failed, err) })
@@ -200,18 +201,17 @@ func (h *history) fill() error {
 	return errors.Join(cl.Flush(context.Background()), failed)
 }
 
-// operations is how much was done: records written and read, and the bank's.
+// operations returns the number of records written and read, including the bank's.
 func (h *history) operations() int {
 	return int(h.load.batches.Load()+h.follower.read.Load()+h.group.read.Load()) + 4*int(h.bank.history.transfers)
 }
 
-// note remembers something that was done, and when.
-func (h *history) note(format string, args ...any) {
+// logEvent records a timestamped event.
+func (h *history) logEvent(format string, args ...any) {
 	h.events = append(h.events, fmt.Sprintf("%8.3f ", time.Since(h.began).Seconds())+fmt.Sprintf(format, args...))
 }
 
-// report tells what was done to a cluster whose history is bad, and what its brokers said. With -artifacts their logs
-// and disks are kept.
+// report logs the faults of a failed history. With -artifacts it also saves the brokers' logs and disks.
 func (h *history) report() {
 	if !h.t.Failed() {
 		return

@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// assignedReader reads all partitions of plain records from their start on. What it was served is a fact
-// from then on.
+// assignedReader reads all non-transactional partitions from the start. Every record it receives counts as
+// acknowledged.
 type assignedReader struct {
 	h      *history
 	client *kgo.Client
@@ -60,8 +60,8 @@ func (r *assignedReader) work() {
 				r.h.t.Errorf("%v: a reader of %v was served offset %d after %d", Hole, tp, rec.Offset, r.next[tp]-1)
 			}
 			r.next[tp] = rec.Offset + 1
-			id, whole := ServedRecord{rec.Offset, rec.Key, rec.Value}.Read()
-			if !whole {
+			id, intact := ServedRecord{rec.Offset, rec.Key, rec.Value}.Identify()
+			if !intact {
 				r.h.t.Errorf("%v: a reader of %v was served another record at offset %d", Changed, tp, rec.Offset)
 			}
 			r.h.records.Acknowledge(tp, id, 1, rec.Offset, 0)
@@ -70,9 +70,9 @@ func (r *assignedReader) work() {
 	}
 }
 
-// until waits until everything up to some ends was read.
-func (r *assignedReader) until(ends map[Partition]int64) error {
-	return atMost(time.Minute, func() error {
+// waitUntil waits until the reader reaches ends.
+func (r *assignedReader) waitUntil(ends map[Partition]int64) error {
+	return retryFor(time.Minute, func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		for tp, end := range ends {
@@ -84,8 +84,8 @@ func (r *assignedReader) until(ends map[Partition]int64) error {
 	})
 }
 
-// atMost is within for a test that goes on.
-func atMost(d time.Duration, f func() error) error {
+// retryFor is like within but returns the last error instead of failing the test.
+func retryFor(d time.Duration, f func() error) error {
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
 		if err := f(); err == nil || time.Since(began) > d {
 			return err
@@ -109,7 +109,7 @@ type readingGroup struct {
 const readingGroupID = "readers"
 
 func (h *history) topics() (all map[string]TopicInfo, err error) {
-	err = h.ask(0, func(c *Client) (err error) {
+	err = h.withBroker(0, func(c *Client) (err error) {
 		all, err = c.Topics()
 		return err
 	})
@@ -167,7 +167,7 @@ func (g *readingGroup) work(ctx context.Context) {
 	cl.CloseAllowingRebalance()
 }
 
-// commit commits offsets as the member that polled, and has the history judge the answer.
+// commit commits offsets as the member that polled and adds the response to the history.
 func (g *readingGroup) commit(ctx context.Context, cl *kgo.Client, member string, generation int32, next map[int32]int64) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -181,26 +181,26 @@ func (g *readingGroup) commit(ctx context.Context, cl *kgo.Client, member string
 	rq := kmsg.NewPtrOffsetCommitRequest()
 	rq.Group, rq.MemberID, rq.Generation = readingGroupID, member, generation
 	rq.Topics = append(rq.Topics, t)
-	asked := &GroupEvent{
-		At: time.Since(g.h.began), Group: readingGroupID, Member: member, What: OffsetCommit, Epoch: generation, Offsets: next,
+	request := &GroupEvent{
+		At: time.Since(g.h.began), Group: readingGroupID, Member: member, Kind: OffsetCommit, Epoch: generation, Offsets: next,
 	}
-	g.history.Add(asked)
+	g.history.Add(request)
 	resp, err := rq.RequestWith(ctx, cl)
 	if err != nil || len(resp.Topics) != 1 {
 		return
 	}
-	taken := &GroupEvent{At: time.Since(g.h.began), Group: readingGroupID, Member: member, What: OffsetCommit, Of: asked, Offsets: make(map[int32]int64)}
+	response := &GroupEvent{At: time.Since(g.h.began), Group: readingGroupID, Member: member, Kind: OffsetCommit, Request: request, Offsets: make(map[int32]int64)}
 	for _, p := range resp.Topics[0].Partitions {
 		if p.ErrorCode == 0 {
-			taken.Offsets[p.Partition] = next[p.Partition]
+			response.Offsets[p.Partition] = next[p.Partition]
 		}
 	}
-	g.history.Add(taken)
+	g.history.Add(response)
 }
 
-// until waits until the group has seen every record up to some ends.
-func (g *readingGroup) until(ends map[Partition]int64) error {
-	return atMost(time.Minute, func() error {
+// waitUntil waits until the group has consumed up to ends.
+func (g *readingGroup) waitUntil(ends map[Partition]int64) error {
+	return retryFor(time.Minute, func() error {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		for p, seen := range g.seen {
@@ -212,7 +212,7 @@ func (g *readingGroup) until(ends map[Partition]int64) error {
 	})
 }
 
-// unseen are the partitions of which a committed offset has passed a record that no member was served.
+// unseen reports partitions in which the group skipped a record.
 func (g *readingGroup) unseen() (found []Violation) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

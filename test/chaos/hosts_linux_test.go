@@ -18,12 +18,12 @@ import (
 // hostsVariable is set in the environment of a test that runs in namespaces of its own.
 const hostsVariable = "JOCKO_SIM_HOSTS"
 
-// onOwnHosts reports whether the test may make hosts. If not, it runs the test once more where it may, and
-// the caller has nothing left to do.
+// inNamespaces reports whether the test runs in its own namespaces and may create hosts. If not, it reruns the test
+// in new namespaces, and the caller should return.
 //
-// That run is the first process of a PID namespace, and has a network, mounts and a /run of its own. So all that it
-// makes is gone when it ends, however it ends.
-func onOwnHosts(t *testing.T) bool {
+// The rerun is the first process of a PID namespace and has its own network, mounts and /run, so everything it
+// creates disappears when it exits.
+func inNamespaces(t *testing.T) bool {
 	t.Helper()
 	if os.Getenv(hostsVariable) != "" {
 		return true
@@ -34,7 +34,7 @@ func onOwnHosts(t *testing.T) bool {
 	}
 	probe := append(unshare[:len(unshare):len(unshare)], "ip", "link", "add", "probe", "type", "bridge")
 	if out, err := exec.Command("unshare", probe...).CombinedOutput(); err != nil {
-		t.Skipf("this machine gives no hosts to a test: %v: %s", err, out)
+		t.Skipf("network namespaces are unavailable: %v: %s", err, out)
 	}
 	self, err := os.Executable()
 	Must(t, err)
@@ -47,7 +47,7 @@ func onOwnHosts(t *testing.T) bool {
 	})
 	cmd := exec.Command("unshare", args...)
 	cmd.Env = append(os.Environ(), hostsVariable+"=1")
-	// The signal comes when the thread ends that started the process.
+	// Pdeathsig fires when the thread that started the process exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -61,13 +61,13 @@ func onOwnHosts(t *testing.T) bool {
 		t.Log(lines.Text())
 	}
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("on hosts of its own: %v", err)
+		t.Errorf("rerun in namespaces: %v", err)
 	}
 	return false
 }
 
-// hosts are network namespaces, which a bridge joins. Host 0 is the test's own, where the clients are; broker i of
-// a cluster is on host i+1.
+// hosts is a set of network namespaces joined by a bridge. Host 0 runs the test and its clients; broker i runs on
+// host i+1.
 type hosts struct {
 	t *testing.T
 	n int // beside the test's own
@@ -115,8 +115,7 @@ func (h *hosts) run(name, args string) {
 	}
 }
 
-// link has what one host sends to another arrive, or get lost without a word: it goes to an address that
-// no host has.
+// link delivers or silently drops traffic from one host to another. It drops by sending to an unused MAC address.
 func (h *hosts) link(from, to int, arrives bool) {
 	h.t.Helper()
 	if from == to {
@@ -133,18 +132,18 @@ func (h *hosts) link(from, to int, arrives bool) {
 	h.ip(in + "neighbour replace " + hostIP(to) + " lladdr " + mac + " dev lan nud permanent")
 }
 
-// slow has a host send 2 Mbit/s at most, or as much as it can.
-func (h *hosts) slow(host int, is bool) {
+// slow sets or removes a 2 Mbit/s limit on a host's outbound traffic.
+func (h *hosts) slow(host int, enabled bool) {
 	h.t.Helper()
-	if is {
+	if enabled {
 		h.run("tc", "-n "+hostName(host)+" qdisc replace dev lan root tbf rate 2mbit burst 32kbit latency 400ms")
 	} else {
 		h.run("tc", "-n "+hostName(host)+" qdisc replace dev lan root pfifo_fast")
 	}
 }
 
-// cluster returns a cluster with the shipped defaults, a broker on each host, that is still to be started. Each
-// has a file system of its own, of so many bytes.
+// cluster returns an unstarted cluster with the default config and one broker per host. Each broker has its own file
+// system of disk bytes.
 func (h *hosts) cluster(dir string, disk int64, configs config.Map) *Cluster {
 	h.t.Helper()
 	c := &Cluster{t: h.t}

@@ -13,9 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// IdempotentProducer is an idempotent producer that has up to five batches of one partition on
-// their way, as Kafka's clients have, and sends what was not acknowledged again, as it was and in
-// its order.
+// IdempotentProducer keeps up to five batches in flight to one partition, like Kafka's clients, and resends
+// unacknowledged batches unchanged and in order.
 type IdempotentProducer struct {
 	history  *RecordHistory
 	to       *Stream
@@ -26,27 +25,26 @@ type IdempotentProducer struct {
 	sequence int32
 	window   []*sentBatch // not acknowledged
 
-	records, repeats, refusals *atomic.Int64
+	records, retries, rejections *atomic.Int64
 }
 
-// window is how many batches of a producer a partition remembers, and so how many may be on their
-// way.
+// window is the number of batches a partition remembers per producer, and thus the in-flight limit.
 const window = 5
 
-// stuck is how long a producer may be without an acknowledgement.
-const stuck = time.Minute
+// stallTimeout is how long a producer may go without an acknowledgement.
+const stallTimeout = time.Minute
 
-// Work sends until ctx ends. It returns an error that no producer should see.
-func (w *IdempotentProducer) Work(ctx context.Context) error {
+// Run produces until ctx is done. It returns only unexpected errors.
+func (w *IdempotentProducer) Run(ctx context.Context) error {
 	progress := time.Now()
 	for ctx.Err() == nil {
 		before := len(w.window)
-		err := w.connection(ctx, &progress)
-		var answered protocol.Error
-		if errors.As(err, &answered) {
+		err := w.runConnection(ctx, &progress)
+		var kerr protocol.Error
+		if errors.As(err, &kerr) {
 			return err
 		}
-		if time.Since(progress) > stuck {
+		if time.Since(progress) > stallTimeout {
 			return fmt.Errorf("%d batches, before %d, are not acknowledged since %v: %w",
 				len(w.window), before, time.Since(progress), err)
 		}
@@ -54,8 +52,8 @@ func (w *IdempotentProducer) Work(ctx context.Context) error {
 	return nil
 }
 
-// connection sends on one connection until it ends, which is its error.
-func (w *IdempotentProducer) connection(ctx context.Context, progress *time.Time) error {
+// runConnection produces on one connection until it fails.
+func (w *IdempotentProducer) runConnection(ctx context.Context, progress *time.Time) error {
 	c, err := Connect(w.dial)
 	if err != nil {
 		return err
@@ -64,8 +62,8 @@ func (w *IdempotentProducer) connection(ctx context.Context, progress *time.Time
 	if w.producer < 0 || len(w.window) == 0 && w.rnd.IntN(20) == 0 {
 		if w.producer, w.epoch, err = c.InitProducerID(); err != nil {
 			w.producer = -1
-			var answered protocol.Error
-			if errors.As(err, &answered) && answered == protocol.ErrCoordinatorLoadInProgress {
+			var kerr protocol.Error
+			if errors.As(err, &kerr) && kerr == protocol.ErrCoordinatorLoadInProgress {
 				return net.ErrClosed
 			}
 			return err
@@ -81,7 +79,7 @@ func (w *IdempotentProducer) connection(ctx context.Context, progress *time.Time
 	return nil
 }
 
-// round sends a window of batches, those that were sent before first, and takes their answers.
+// round sends up to a window of batches, retries first, and reads the responses.
 func (w *IdempotentProducer) round(c *Client) error {
 	for len(w.window) < window {
 		w.window = append(w.window, w.build())
@@ -95,7 +93,7 @@ func (w *IdempotentProducer) round(c *Client) error {
 			}},
 		}
 		if b.sent {
-			w.repeats.Add(1)
+			w.retries.Add(1)
 		}
 		b.sent = true
 		c.correlation++
@@ -105,29 +103,29 @@ func (w *IdempotentProducer) round(c *Client) error {
 	}
 	var left []*sentBatch
 	for _, b := range w.window[:n] {
-		offset, err := c.produced()
-		var answered protocol.Error
+		offset, err := c.readProduceResponse()
+		var kerr protocol.Error
 		switch {
 		case err == nil:
 			w.history.Acknowledge(w.to.to, b.first, b.n, offset, 0)
 			w.records.Add(int64(b.n))
 			continue
-		case !errors.As(err, &answered):
-			return err // what was acknowledged before is sent again, and must be found a duplicate
-		case answered != protocol.ErrOutOfOrderSequenceNumber &&
-			answered != protocol.ErrNotLeaderOrFollower:
+		case !errors.As(err, &kerr):
+			return err // batches already acknowledged are resent and must be deduplicated
+		case kerr != protocol.ErrOutOfOrderSequenceNumber &&
+			kerr != protocol.ErrNotLeaderOrFollower:
 			return fmt.Errorf("records from %d on, %d batches before them unacknowledged: %w",
 				b.first.Number, len(left), err)
 		}
-		w.refusals.Add(1)
+		w.rejections.Add(1)
 		left = append(left, b)
 	}
 	w.window = append(left, w.window[n:]...)
 	return nil
 }
 
-// produced reads the answer to a produce request of one batch.
-func (c *Client) produced() (int64, error) {
+// readProduceResponse reads the response to a single-batch Produce request.
+func (c *Client) readProduceResponse() (int64, error) {
 	body, err := c.receive()
 	if err != nil {
 		return -1, err

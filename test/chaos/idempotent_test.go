@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestIdempotence sends through a proxy that repeats, reorders and loses requests, over kills of
-// the broker (R6).
+// TestIdempotence produces through a proxy that duplicates, reorders and drops requests while the broker is killed
+// and restarted.
 func TestIdempotence(t *testing.T) {
 	t.Parallel()
 	records := int64(30_000)
@@ -21,7 +21,7 @@ func TestIdempotence(t *testing.T) {
 	runIdempotence(t, 1, records, 2*time.Second)
 }
 
-// TestIdempotenceCampaign is TestIdempotence for long.
+// TestIdempotenceCampaign is the long form of TestIdempotence.
 func TestIdempotenceCampaign(t *testing.T) {
 	if *transfersFlag == 0 {
 		t.Skip("campaign: -faults.transfers=5000000")
@@ -43,10 +43,10 @@ func runIdempotence(t *testing.T, seed uint64, records int64, bounce time.Durati
 	b.Await(topic)
 	m, l := NewRequestFaults(seed, true), NewRecordHistory()
 	p := NewProxy(t, b.Addrs, m, nil)
-	var sent, repeats, refusals atomic.Int64
+	var sent, retries, rejections atomic.Int64
 	ctx, stop := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
-	defer func() { // also when the test ends early: reporting to one that is over is a panic
+	defer func() { // reporting to a finished test would panic
 		stop()
 		wg.Wait()
 	}()
@@ -54,10 +54,10 @@ func runIdempotence(t *testing.T, seed uint64, records int64, bounce time.Durati
 		w := &IdempotentProducer{
 			history: l, to: l.NewStream(Partition{topic, i % 4}, false), dial: TCP(p.Addr()),
 			rnd:      rand.New(rand.NewPCG(seed, uint64(i)+20)),
-			producer: -1, records: &sent, repeats: &repeats, refusals: &refusals,
+			producer: -1, records: &sent, retries: &retries, rejections: &rejections,
 		}
 		wg.Go(func() {
-			if err := w.Work(ctx); err != nil {
+			if err := w.Run(ctx); err != nil {
 				t.Errorf("producer %d: %v", i, err)
 				stop()
 			}
@@ -66,14 +66,14 @@ func runIdempotence(t *testing.T, seed uint64, records int64, bounce time.Durati
 	kills := 0
 	tick := time.NewTicker(bounce)
 	defer tick.Stop()
-	look := time.NewTicker(50 * time.Millisecond)
-	defer look.Stop()
+	poll := time.NewTicker(50 * time.Millisecond)
+	defer poll.Stop()
 	for ctx.Err() == nil && sent.Load() < records {
 		select {
 		case <-tick.C:
 			b.KillAndStart()
 			kills++
-		case <-look.C:
+		case <-poll.C:
 		case <-ctx.Done():
 		}
 	}
@@ -83,8 +83,8 @@ func runIdempotence(t *testing.T, seed uint64, records int64, bounce time.Durati
 	b.KillAndStart()
 	b.Await(topic)
 	checkAll(t, b, l)
-	t.Logf("%d records acknowledged; %d batches sent again, %d answers of errors, %d kills; %s",
-		sent.Load(), repeats.Load(), refusals.Load(), kills+1, m.Summary())
+	t.Logf("%d records acknowledged; %d batches resent, %d error responses, %d kills; %s",
+		sent.Load(), retries.Load(), rejections.Load(), kills+1, m.Summary())
 }
 
 // checkAll compares all partitions that a history knows with what is served.

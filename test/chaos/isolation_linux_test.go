@@ -6,25 +6,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestIsolation cuts brokers off from the others, which clients still reach, and measures how long it takes until
-// others have taken records for all partitions that they led.
+// TestIsolation partitions a broker from the other brokers but not from clients, and measures the time until new
+// leaders accept records for all of its partitions.
 func TestIsolation(t *testing.T) {
-	if !onOwnHosts(t) {
+	if !inNamespaces(t) {
 		return
 	}
 	h := newHosts(t, 3)
-	c := &crowd{h.cluster(t.TempDir(), 2<<30, config.Map{})}
+	c := &largeCluster{h.cluster(t.TempDir(), 2<<30, config.Map{})}
 	c.StartAll()
 	c.populate()
-	c.settle()
-	// others has what a broker sends to the others arrive, and what they send to it.
-	others := func(sent, heard bool) func(*Process) {
+	c.electPreferredLeaders()
+	// setLinks allows or drops a broker's traffic to and from the other brokers.
+	setLinks := func(outbound, inbound bool) func(*Process) {
 		return func(p *Process) {
 			for i, o := range c.Brokers {
 				for j := range c.Brokers {
 					if o == p && i != j {
-						h.link(i+1, j+1, sent)
-						h.link(j+1, i+1, heard)
+						h.link(i+1, j+1, outbound)
+						h.link(j+1, i+1, inbound)
 					}
 				}
 			}
@@ -33,18 +33,18 @@ func TestIsolation(t *testing.T) {
 	took := make(waits)
 	for n := range max(*FencingsFlag, 1) {
 		for _, d := range []departure{
-			{name: "cut off", leave: others(false, false)},
-			{name: "not heard", leave: others(false, true)},
-			{name: "hears nothing", leave: others(true, false)},
+			{name: "isolated", leave: setLinks(false, false)},
+			{name: "outbound blocked", leave: setLinks(false, true)},
+			{name: "inbound blocked", leave: setLinks(true, false)},
 		} {
-			d.all, d.comeBack = true, others(true, true)
+			d.all, d.restore = true, setLinks(true, true)
 			c.leave(d, n, nil, took)
 			if *FencingsFlag == 0 {
-				return // one shows that it works
+				return // one case is enough for the short form
 			}
 			d.name, d.controller = "the active controller "+d.name, true
 			c.leave(d, n, nil, took)
 		}
 	}
-	t.Logf("until others had taken records for all that it led:\n%v", took)
+	t.Logf("time until new leaders accepted records for all partitions:\n%v", took)
 }

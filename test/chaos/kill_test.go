@@ -28,14 +28,14 @@ type killRun struct {
 	recoveries []recovery
 }
 
-// recovery is what one start after a kill took.
+// recovery is the cost of one startup after a kill.
 type recovery struct {
 	took  time.Duration
 	cpu   time.Duration
 	dirty int64 // bytes above the recovery points
 }
 
-// TestKill kills the broker again and again under load and checks what it serves afterwards (R18).
+// TestKill repeatedly kills the broker under load and checks what it serves afterward.
 func TestKill(t *testing.T) {
 	t.Parallel()
 	kills := 8
@@ -49,7 +49,7 @@ func TestKill(t *testing.T) {
 	r.finish()
 }
 
-// TestKillCampaign is TestKill for long, with much unflushed data now and then.
+// TestKillCampaign is the long form of TestKill, with occasional large amounts of unflushed data.
 func TestKillCampaign(t *testing.T) {
 	if *KillsFlag == 0 {
 		t.Skip("campaign: -faults.kills=200")
@@ -83,12 +83,12 @@ func newKillRun(t *testing.T, seed uint64) *killRun {
 	return r
 }
 
-// round lets the load run for a while, kills the broker, starts it again and checks everything.
-// heavy is how many MiB are produced to each of 12 partitions before.
+// round runs the load for d, kills and restarts the broker, and verifies its data. It first produces heavy MiB to
+// each of 12 partitions.
 func (r *killRun) round(d time.Duration, heavy int) {
 	t := r.t
 	t.Helper()
-	r.load.Begin()
+	r.load.Start()
 	if heavy > 0 {
 		r.heavy(heavy)
 	}
@@ -122,7 +122,7 @@ func (r *killRun) heavy(mib int) {
 	defer c.Close()
 	name := fmt.Sprintf("heavy-%d", len(r.recoveries))
 	Must(t, c.CreateTopic(name, 12, map[string]string{"segment.bytes": "1073741824"}))
-	r.load.Unchecked(name)
+	r.load.SkipCheck(name)
 	b := record.NewBuilder(record.None, 0)
 	for i := range 100 {
 		b.Append(1_700_000_000_000, nil, RecordID{0, int32(i)}.Value(9000))
@@ -152,7 +152,7 @@ func (r *killRun) verify() {
 			t.Errorf("%v: %v", tp, err)
 			continue
 		}
-		for _, p := range r.history.Check(tp, v, Expectation{At: EndOfTime, NoLater: n}) {
+		for _, p := range r.history.Check(tp, v, Expectation{At: EndOfTime, AckLimit: n}) {
 			t.Error(p)
 		}
 		r.records += int64(len(v.Records))
@@ -162,7 +162,7 @@ func (r *killRun) verify() {
 	}
 }
 
-// largeRecovery is the least that recovery time is judged by.
+// largeRecovery is the minimum dirty size for measuring recovery speed.
 const largeRecovery = 64 << 20
 
 func (r *killRun) finish() {
@@ -205,9 +205,9 @@ func dirtyBytes(t *testing.T, dir string) int64 {
 	Must(t, err)
 	var sum int64
 	for _, s := range segments {
-		folder := filepath.Base(filepath.Dir(s))
-		if !strings.HasSuffix(folder, "-delete") {
-			sum += dirtyIn(t, s, points[folder])
+		partitionDir := filepath.Base(filepath.Dir(s))
+		if !strings.HasSuffix(partitionDir, "-delete") {
+			sum += dirtyIn(t, s, points[partitionDir])
 		}
 	}
 	return sum

@@ -16,34 +16,34 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Load is what clients do to a broker that is killed now and then. Between begin and pause its
-// workers run, until the broker is gone.
+// Load is a client workload for a broker that is killed repeatedly. Its workers run from Start until Pause or until
+// the broker dies.
 type Load struct {
 	t       *testing.T
 	history *RecordHistory
 	dial    Dialer
-	addr    string // of a broker, or of several with commas between them
+	addr    string // comma-separated broker addresses
 	seed    uint64
-	options []kgo.Opt     // of franz-go's producers, beside those that all have
-	pace    time.Duration // they wait so long before each record
+	options []kgo.Opt     // extra options for franz-go producers
+	pace    time.Duration // franz-go delay before each record
 
 	generation int
 	topics     []string // of this generation
 	workers    []worker
 	franz      []*FranzProducer
 	admin      *TopicChanger
-	extra      []string // topics whose records are not looked at
+	extra      []string // topics whose records are not checked
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 	down   atomic.Bool   // the broker is being killed: errors are expected
-	failed chan struct{} // closed with the first error that was not
+	failed chan struct{} // closed on the first unexpected error
 	once   sync.Once
 
-	batches, repeats, adminOps atomic.Int64
+	batches, retries, adminOps atomic.Int64
 }
 
-// worker does something until ctx ends or the broker is gone, which is its error.
+// worker runs until ctx is done, or returns an error when the broker dies.
 type worker interface {
 	work(ctx context.Context) error
 }
@@ -56,8 +56,7 @@ func NewLoad(t *testing.T, l *RecordHistory, dial Dialer, addr string, seed uint
 		topics: map[string]*expectedTopic{},
 	}
 	ld.populate()
-	// also of a test that ended early: its workers would report to a test that is over, which is a
-	// panic
+	// Stop the workers even if the test ends early: reporting to a finished test panics.
 	t.Cleanup(func() {
 		ld.ExpectErrors()
 		if ld.cancel != nil {
@@ -70,8 +69,7 @@ func NewLoad(t *testing.T, l *RecordHistory, dial Dialer, addr string, seed uint
 	return ld
 }
 
-// populate makes the topics of a generation and the workers that write to them. The broker is up
-// and nobody works.
+// populate creates a generation's topics and workers. The broker must be up and the load paused.
 func (l *Load) populate() {
 	t := l.t
 	c, err := Connect(l.dial)
@@ -100,7 +98,7 @@ func (l *Load) populate() {
 	}
 }
 
-// Rotate goes on with new topics and deletes the old ones. The broker is up and nobody works.
+// Rotate checks and deletes the current topics and creates new ones. The broker must be up and the load paused.
 func (l *Load) Rotate() {
 	t := l.t
 	l.flush()
@@ -141,7 +139,7 @@ func (l *Load) flush() {
 // Finish waits until everything sent is acknowledged.
 func (l *Load) Finish() { l.flush() }
 
-// Running tells whether records may still arrive in a topic by themselves.
+// Running reports whether records may still arrive in topic.
 func (l *Load) Running(topic string) bool {
 	for _, name := range l.topics {
 		if name == topic {
@@ -151,11 +149,11 @@ func (l *Load) Running(topic string) bool {
 	return false
 }
 
-// Unchecked names a topic whose records aren't looked at.
-func (l *Load) Unchecked(topic string) { l.extra = append(l.extra, topic) }
+// SkipCheck registers a topic whose records are not checked.
+func (l *Load) SkipCheck(topic string) { l.extra = append(l.extra, topic) }
 
-// Begin starts the workers.
-func (l *Load) Begin() {
+// Start starts the workers.
+func (l *Load) Start() {
 	var ctx context.Context
 	ctx, l.cancel = context.WithCancel(context.Background())
 	l.down.Store(false)
@@ -168,10 +166,10 @@ func (l *Load) Begin() {
 	}
 }
 
-// checkError tells whether an error is what a client of a killed broker sees.
+// checkError fails the test unless err is a connection error during a kill.
 func (l *Load) checkError(err error) {
-	var answered protocol.Error
-	if l.down.Load() && !errors.As(err, &answered) {
+	var kerr protocol.Error
+	if l.down.Load() && !errors.As(err, &kerr) {
 		return
 	}
 	l.t.Errorf("before the kill: %v", err)
@@ -181,14 +179,14 @@ func (l *Load) checkError(err error) {
 // ExpectErrors is called just before the broker is killed.
 func (l *Load) ExpectErrors() { l.down.Store(true) }
 
-// Pause waits until nobody works.
+// Pause stops the workers and waits for them.
 func (l *Load) Pause() {
 	l.cancel()
 	l.wg.Wait()
 }
 
-// Summary tells how much was done.
+// Summary returns the operation counts.
 func (l *Load) Summary() string {
 	return fmt.Sprintf("%d batches, %d repeated after a kill, %d changes of topics",
-		l.batches.Load(), l.repeats.Load(), l.adminOps.Load())
+		l.batches.Load(), l.retries.Load(), l.adminOps.Load())
 }

@@ -25,7 +25,7 @@ type BatchProducer struct {
 	idempotent bool
 	producer   int64
 	epoch      int16
-	pending    *sentBatch // idempotent: not answered yet, to be sent again as it is
+	pending    *sentBatch // idempotent only: unacknowledged batch to resend unchanged
 	seq        int32
 }
 
@@ -62,7 +62,7 @@ func (r *BatchProducer) work(ctx context.Context) error {
 		if b == nil {
 			b = r.build()
 		} else {
-			r.l.repeats.Add(1)
+			r.l.retries.Add(1)
 		}
 		if r.idempotent {
 			r.pending = b
@@ -98,7 +98,7 @@ type FranzProducer struct {
 	l       *Load
 	client  *kgo.Client
 	streams []*Stream
-	slots   chan struct{} // records on their way
+	slots   chan struct{} // limits in-flight records
 	failed  sync.Once     // the first error is reported
 	rnd     *rand.Rand
 }

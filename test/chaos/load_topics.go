@@ -17,8 +17,7 @@ type TopicChanger struct {
 	topics map[string]*expectedTopic
 }
 
-// expectedTopic is what is known of a topic. While a call is under way, or wasn't answered, there
-// are two possibilities.
+// expectedTopic is a topic's expected state. An in-flight or unanswered request leaves two possible values.
 type expectedTopic struct {
 	exists, mayChange bool
 	partitions        [2]int
@@ -112,28 +111,28 @@ func (a *TopicChanger) deleteRecords(c *Client) error {
 		return err
 	}
 	before := start + (end-start)/8
-	a.l.history.AskStart(tp, before)
+	a.l.history.RequestLogStart(tp, before)
 	low, err := c.DeleteRecords(tp, before)
 	if err != nil {
 		return fmt.Errorf("delete records of %v: %w", tp, err)
 	}
-	a.l.history.StartAt(tp, low)
+	a.l.history.ConfirmLogStart(tp, low)
 	return nil
 }
 
-// VerifyTopics compares the topics with what is known of them and settles what was not known.
+// VerifyTopics compares the topics with their expected state and resolves unknown outcomes.
 func (l *Load) VerifyTopics(c *Client) {
 	t := l.t
 	t.Helper()
 	topics, err := c.Topics()
 	Must(t, err)
 	for name, m := range l.admin.topics {
-		info, there := topics[name]
+		info, ok := topics[name]
 		delete(topics, name)
-		if there != m.exists && !m.mayChange {
-			t.Errorf("topic %s: it is there: %t, want %t", name, there, m.exists)
+		if ok != m.exists && !m.mayChange {
+			t.Errorf("topic %s: it is there: %t, want %t", name, ok, m.exists)
 		}
-		if !there {
+		if !ok {
 			*m = expectedTopic{}
 			l.history.Forget(name)
 			continue
@@ -153,8 +152,8 @@ func (l *Load) VerifyTopics(c *Client) {
 			[2]string{value, value}
 	}
 	for _, name := range append(l.topics, l.extra...) {
-		if info, there := topics[name]; !there || info.offline > 0 {
-			t.Errorf("topic %s: there: %t, partitions offline: %d", name, there, info.offline)
+		if info, ok := topics[name]; !ok || info.offline > 0 {
+			t.Errorf("topic %s: there: %t, partitions offline: %d", name, ok, info.offline)
 		}
 		delete(topics, name)
 	}

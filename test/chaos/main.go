@@ -8,9 +8,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Main is TestMain of a package that starts a Process or Transformers. A test binary that was
-// started as one of these does what its environment says; any other runs its tests and looks for
-// goroutines that they left behind.
+// Main is the TestMain of packages that use Process or Transformers. In a child process it runs the role selected by
+// the environment. Otherwise it runs the tests and checks for goroutine leaks.
 func Main(m *testing.M) {
 	if os.Getenv(childVariable) != "" {
 		os.Exit(serveAsChild())

@@ -13,39 +13,39 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// departure is a way in which a broker stops serving, and how it comes back.
+// departure is a way to take a broker out of service and bring it back.
 type departure struct {
 	name       string
 	controller bool // the broker is the active controller
-	all        bool // measures until all partitions that it led take records: work for all brokers, and rarer
+	all        bool // measure until all its partitions accept records; expensive, so run less often
 	leave      func(*Process)
-	comeBack   func(*Process)
+	restore    func(*Process)
 }
 
-// departures are all ways; the first three are those of the short form.
+// departures returns all kinds of departure. The short form uses the first three.
 func departures(t *testing.T) []departure {
 	kill, start := (*Process).Kill, func(p *Process) { p.Start() }
 	pause := func(p *Process) { Must(t, pauseProcess(p.cmd.Process)) }
 	resume := func(p *Process) { Must(t, resumeProcess(p.cmd.Process)) }
 	return []departure{
-		{name: "kill of the controller", controller: true, leave: kill, comeBack: start},
-		{name: "stop", leave: (*Process).Stop, comeBack: start},
-		{name: "pause", leave: pause, comeBack: resume},
-		{name: "kill", leave: kill, comeBack: start},
-		{name: "stop of the controller", controller: true, leave: (*Process).Stop, comeBack: start},
-		{name: "pause of the controller", controller: true, leave: pause, comeBack: resume},
-		{name: "kill", all: true, leave: kill, comeBack: start},
-		{name: "kill of the controller", controller: true, all: true, leave: kill, comeBack: start},
+		{name: "kill of the controller", controller: true, leave: kill, restore: start},
+		{name: "stop", leave: (*Process).Stop, restore: start},
+		{name: "pause", leave: pause, restore: resume},
+		{name: "kill", leave: kill, restore: start},
+		{name: "stop of the controller", controller: true, leave: (*Process).Stop, restore: start},
+		{name: "pause of the controller", controller: true, leave: pause, restore: resume},
+		{name: "kill", all: true, leave: kill, restore: start},
+		{name: "kill of the controller", controller: true, all: true, leave: kill, restore: start},
 	}
 }
 
-// TestManyPartitions has brokers leave in many ways, and come back, while clients produce, commit offsets and
-// begin transactions. Each partition has replicas on all three brokers. With -faults.failovers it measures
-// how long clients wait, as often as -timeout allows: docs/faults.md.
+// TestManyPartitions takes brokers down in various ways and restores them while clients produce, commit offsets and
+// initialize transactions. Every partition has replicas on all three brokers. With -faults.failovers it measures
+// client downtime as often as -timeout allows.
 func TestManyPartitions(t *testing.T) {
-	c := &crowd{Cluster: NewCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3"})}
+	c := &largeCluster{Cluster: NewCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3"})}
 	c.populate()
-	c.settle()
+	c.electPreferredLeaders()
 	probers := c.probers("crowd-0")
 	stop := make(chan struct{})
 	var running sync.WaitGroup
@@ -55,15 +55,15 @@ func TestManyPartitions(t *testing.T) {
 		running.Go(func() { p.run(stop) })
 	}
 	machine := &prober{kind: "machine", at: -1}
-	running.Go(func() { machine.rest(stop) })
+	running.Go(func() { machine.runIdle(stop) })
 	probers = append(probers, machine)
-	took, ways := make(waits), departures(t)
+	took, kinds := make(waits), departures(t)
 	if *failoversFlag == 0 {
-		ways = ways[:3]
+		kinds = kinds[:3]
 	}
 	for n := range max(*failoversFlag, 1) {
-		for _, d := range ways {
-			if strings.HasPrefix(d.name, *waysFlag) && (!d.all || n%4 == 0) && !endsSoon(t) {
+		for _, d := range kinds {
+			if strings.HasPrefix(d.name, *waysFlag) && (!d.all || n%4 == 0) && !nearDeadline(t) {
 				c.leave(d, n, probers, took)
 			}
 		}
@@ -71,16 +71,16 @@ func TestManyPartitions(t *testing.T) {
 	t.Logf("without an acknowledgement:\n%v", took)
 }
 
-// endsSoon tells whether the test's time is over but for a minute: then there is none for another departure.
-func endsSoon(t *testing.T) bool {
+// nearDeadline reports whether less than a minute remains, too little for another departure.
+func nearDeadline(t *testing.T) bool {
 	end, bounded := t.Deadline()
 	return bounded && time.Until(end) < time.Minute
 }
 
-// crowd is a cluster with many partitions.
-type crowd struct{ *Cluster }
+// largeCluster is a cluster with many partitions.
+type largeCluster struct{ *Cluster }
 
-// waits are how long clients waited, by what happened and who they were.
+// waits holds client wait times by fault and client kind.
 type waits map[string][]time.Duration
 
 func (w waits) String() string {
@@ -93,8 +93,8 @@ func (w waits) String() string {
 	return s.String()
 }
 
-// leave has one broker leave and come back, and notes how long clients waited.
-func (c *crowd) leave(d departure, n int, probers []*prober, took waits) {
+// leave takes one broker down, restores it and records how long clients waited.
+func (c *largeCluster) leave(d departure, n int, probers []*prober, took waits) {
 	c.t.Helper()
 	at := c.Controller()
 	if !d.controller {
@@ -104,61 +104,61 @@ func (c *crowd) leave(d departure, n int, probers []*prober, took waits) {
 	roles := make([]string, len(probers))
 	for i, p := range probers {
 		roles[i] = d.name + ", " + p.kind
-		if by := p.begin(); by >= 0 && by != at {
+		if by := p.reset(); by >= 0 && by != at {
 			roles[i] += " elsewhere"
 		}
 	}
 	began, line := time.Now(), ""
 	d.leave(c.Brokers[at])
 	if d.all {
-		line = c.note(took, d.name+", all that it led", c.sweep(led, at, began))
+		line = c.recordWait(took, d.name+", all that it led", c.awaitWritable(led, at, began))
 	}
 	c.Await((at+1)%len(c.Brokers), at, false)
 	if !d.all {
-		line = c.noteGaps(probers, roles, took)
+		line = c.recordGaps(probers, roles, took)
 	}
-	d.comeBack(c.Brokers[at])
-	c.inSync()
+	d.restore(c.Brokers[at])
+	c.awaitFullISR()
 	for i, p := range probers {
-		p.begin()
+		p.reset()
 		roles[i] = "leaders return, " + p.kind
 	}
-	line += c.note(took, "leaders return", c.settle())
-	line += c.noteGaps(probers, roles, took)
+	line += c.recordWait(took, "leaders return", c.electPreferredLeaders())
+	line += c.recordGaps(probers, roles, took)
 	c.t.Logf("%s %d: %s", began.UTC().Format(time.TimeOnly), n, line)
 }
 
-// noteGaps notes how long each client was without success.
-func (c *crowd) noteGaps(probers []*prober, roles []string, took waits) (line string) {
+// recordGaps records each client's longest time without success.
+func (c *largeCluster) recordGaps(probers []*prober, roles []string, took waits) (line string) {
 	c.t.Helper()
 	now := time.Now()
 	for i, p := range probers {
 		gap, err := p.gap(now)
 		Must(c.t, err)
-		line += c.note(took, roles[i], gap)
+		line += c.recordWait(took, roles[i], gap)
 	}
 	return line
 }
 
-// note adds a time to those of its kind, and returns both as text.
-func (c *crowd) note(took waits, what string, d time.Duration) string {
+// recordWait adds d to took and returns it as text.
+func (c *largeCluster) recordWait(took waits, what string, d time.Duration) string {
 	d = d.Round(time.Millisecond)
 	took[what] = append(took[what], d)
 	return fmt.Sprintf("%s %v; ", what, d)
 }
 
-// led are the partitions that a broker leads, but those of internal topics.
-func (c *crowd) led(by int) (led []Partition) {
-	for tp, p := range c.partitions(by) {
-		if int(p.LeaderId) == by+1 && !strings.HasPrefix(tp.Topic, "__") {
+// led returns the non-internal partitions that a broker leads.
+func (c *largeCluster) led(broker int) (led []Partition) {
+	for tp, p := range c.partitions(broker) {
+		if int(p.LeaderId) == broker+1 && !strings.HasPrefix(tp.Topic, "__") {
 			led = append(led, tp)
 		}
 	}
 	return led
 }
 
-// partitions is what a broker says of all partitions, nil if it doesn't answer.
-func (c *crowd) partitions(at int) map[Partition]*protocol.MetadataResponsePartition {
+// partitions returns a broker's metadata for all partitions, or nil if it does not respond.
+func (c *largeCluster) partitions(at int) map[Partition]*protocol.MetadataResponsePartition {
 	client, err := c.Brokers[at].dialWithin(5 * time.Second)
 	if err != nil {
 		return nil
@@ -169,7 +169,7 @@ func (c *crowd) partitions(at int) map[Partition]*protocol.MetadataResponseParti
 }
 
 // probers are a producer, a group and a transactional id at each broker.
-func (c *crowd) probers(topic string) (all []*prober) {
+func (c *largeCluster) probers(topic string) (all []*prober) {
 	c.t.Helper()
 	leads := make(map[int32]bool)
 	for tp, p := range c.partitions(0) {
@@ -178,19 +178,19 @@ func (c *crowd) probers(topic string) (all []*prober) {
 			all = append(all, c.producer(tp))
 		}
 	}
-	all = append(all, c.spread(func(name string) *prober { return c.committer(name, topic) })...)
-	return append(all, c.spread(c.transactor)...)
+	all = append(all, c.onePerBroker(func(name string) *prober { return c.committer(name, topic) })...)
+	return append(all, c.onePerBroker(c.transactor)...)
 }
 
-// spread tries names until there is a prober that each broker serves.
-func (c *crowd) spread(of func(name string) *prober) (all []*prober) {
+// onePerBroker tries names until it has a prober for each broker.
+func (c *largeCluster) onePerBroker(newProber func(name string) *prober) (all []*prober) {
 	c.t.Helper()
 	client, err := c.Brokers[0].dial()
 	Must(c.t, err)
 	defer client.Close()
 	began := time.Now()
 	for n, at := 0, make(map[int]bool); len(at) < len(c.Brokers); n++ {
-		p := of(fmt.Sprint("name-", n))
+		p := newProber(fmt.Sprint("name-", n))
 		if i, err := p.find(client); err == nil && i >= 0 && !at[i] {
 			at[i] = true
 			all = append(all, p)
@@ -203,7 +203,7 @@ func (c *crowd) spread(of func(name string) *prober) (all []*prober) {
 }
 
 // populate creates as many partitions as -faults.partitions asks for, and 30 at least.
-func (c *crowd) populate() {
+func (c *largeCluster) populate() {
 	c.t.Helper()
 	topics := max(*partitionsFlag/100, 3)
 	each := max(*partitionsFlag/topics, 10)
@@ -212,7 +212,7 @@ func (c *crowd) populate() {
 
 // create creates topics in one request, and returns how long it took until all their partitions took a
 // record.
-func (c *crowd) create(name string, topics, partitions int) time.Duration {
+func (c *largeCluster) create(name string, topics, partitions int) time.Duration {
 	c.t.Helper()
 	for i := range c.Brokers {
 		for j := range c.Brokers {
@@ -239,19 +239,19 @@ func (c *crowd) create(name string, topics, partitions int) time.Duration {
 	for i := range rs.Topics {
 		Must(c.t, CodeError(rs.Topics[i].ErrorCode))
 	}
-	return c.sweep(all, -1, began)
+	return c.awaitWritable(all, -1, began)
 }
 
-// sweep sends a record to each of some partitions until all have taken one, and returns how long after a
-// time that was. without is a broker that isn't asked.
-func (c *crowd) sweep(left []Partition, without int, since time.Time) time.Duration {
+// awaitWritable produces to the partitions until each has accepted a record and returns the time elapsed after
+// since. It does not contact the broker exclude.
+func (c *largeCluster) awaitWritable(left []Partition, exclude int, since time.Time) time.Duration {
 	c.t.Helper()
 	for time.Since(since) < 2*time.Minute {
-		leaders := c.partitions((without + 1) % len(c.Brokers))
+		leaders := c.partitions((exclude + 1) % len(c.Brokers))
 		by := make([][]Partition, len(c.Brokers))
 		var failed []Partition
 		for _, tp := range left {
-			if l := leaders[tp]; l != nil && l.LeaderId > 0 && int(l.LeaderId) != without+1 {
+			if l := leaders[tp]; l != nil && l.LeaderId > 0 && int(l.LeaderId) != exclude+1 {
 				by[l.LeaderId-1] = append(by[l.LeaderId-1], tp)
 			} else {
 				failed = append(failed, tp)
@@ -261,10 +261,10 @@ func (c *crowd) sweep(left []Partition, without int, since time.Time) time.Durat
 		var sent sync.WaitGroup
 		for i := range by {
 			sent.Go(func() {
-				refused := c.Brokers[i].produceEach(by[i])
+				rejected := c.Brokers[i].produceEach(by[i])
 				mu.Lock()
 				defer mu.Unlock()
-				failed = append(failed, refused...)
+				failed = append(failed, rejected...)
 			})
 		}
 		sent.Wait()
@@ -277,8 +277,8 @@ func (c *crowd) sweep(left []Partition, without int, since time.Time) time.Durat
 	return 0
 }
 
-// produceEach sends one record to each partition in one request, and returns those that didn't take it.
-func (p *Process) produceEach(to []Partition) (refused []Partition) {
+// produceEach sends one record to each partition in one request and returns those that failed.
+func (p *Process) produceEach(to []Partition) (rejected []Partition) {
 	if len(to) == 0 {
 		return nil
 	}
@@ -287,20 +287,20 @@ func (p *Process) produceEach(to []Partition) (refused []Partition) {
 		return to
 	}
 	defer c.Close()
-	answers, err := c.sendOne(to)
+	results, err := c.sendOne(to)
 	if err != nil {
 		return to
 	}
-	for tp, err := range answers {
+	for tp, err := range results {
 		if err != nil {
-			refused = append(refused, tp)
+			rejected = append(rejected, tp)
 		}
 	}
-	return refused
+	return rejected
 }
 
-// sendOne sends one record to each partition in one request, and returns what came of each.
-func (c *Client) sendOne(to []Partition) (answers map[Partition]error, err error) {
+// sendOne sends one record to each partition in one request and returns the result of each.
+func (c *Client) sendOne(to []Partition) (results map[Partition]error, err error) {
 	rq := protocol.ProduceRequest{Acks: -1, TimeoutMs: 10_000}
 	slices.SortFunc(to, func(a, b Partition) int { return strings.Compare(a.Topic, b.Topic) })
 	for _, tp := range to {
@@ -316,41 +316,41 @@ func (c *Client) sendOne(to []Partition) (answers map[Partition]error, err error
 	if err := c.Call(&rq, produceVersion, &rs); err != nil {
 		return nil, err
 	}
-	answers = make(map[Partition]error, len(to))
+	results = make(map[Partition]error, len(to))
 	for i := range rs.Responses {
 		for _, r := range rs.Responses[i].PartitionResponses {
-			answers[TP(rs.Responses[i].Name, r.Index)] = CodeError(r.ErrorCode)
+			results[TP(rs.Responses[i].Name, r.Index)] = CodeError(r.ErrorCode)
 		}
 	}
-	return answers, nil
+	return results, nil
 }
 
-// inSync waits until all partitions have all their replicas in sync.
-func (c *crowd) inSync() {
+// awaitFullISR waits until all replicas of all partitions are in sync.
+func (c *largeCluster) awaitFullISR() {
 	c.t.Helper()
-	c.until("has all replicas in sync", func(p *protocol.MetadataResponsePartition) bool {
+	c.awaitPartitions("has all replicas in sync", func(p *protocol.MetadataResponsePartition) bool {
 		return len(p.IsrNodes) == len(p.ReplicaNodes)
 	})
 }
 
-// settle has each partition led by its preferred replica, and returns how long that took.
-func (c *crowd) settle() time.Duration {
+// electPreferredLeaders moves leadership to the preferred replicas and returns the elapsed time.
+func (c *largeCluster) electPreferredLeaders() time.Duration {
 	c.t.Helper()
-	c.inSync()
+	c.awaitFullISR()
 	began := time.Now()
 	client, err := c.Brokers[c.Controller()].dial()
 	Must(c.t, err)
 	defer client.Close()
 	var rs protocol.ElectLeadersResponse
 	Must(c.t, client.Call(&protocol.ElectLeadersRequest{TimeoutMs: 10_000}, 2, &rs))
-	c.until("has its preferred leader", func(p *protocol.MetadataResponsePartition) bool {
+	c.awaitPartitions("has its preferred leader", func(p *protocol.MetadataResponsePartition) bool {
 		return p.LeaderId == p.ReplicaNodes[0]
 	})
 	return time.Since(began)
 }
 
-// until waits until all partitions are as they should be, as all brokers say.
-func (c *crowd) until(what string, ok func(*protocol.MetadataResponsePartition) bool) {
+// awaitPartitions waits until ok holds for every partition in every broker's metadata.
+func (c *largeCluster) awaitPartitions(what string, ok func(*protocol.MetadataResponsePartition) bool) {
 	c.t.Helper()
 	for i := range c.Brokers {
 		for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {

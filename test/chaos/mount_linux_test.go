@@ -27,7 +27,7 @@ func TestFullFileSystem(t *testing.T) {
 	})
 	p := NewProcess(t, filepath.Join(dir, "data"), map[string]string{
 		"log.segment.delete.delay.ms":      "100",
-		"log.retention.disk.usage.percent": "100", // else it wouldn't fill
+		"log.retention.disk.usage.percent": "100", // otherwise the disk would never fill
 	})
 	p.Start()
 	c, err := Connect(TCP(p.Addr))
@@ -71,20 +71,20 @@ func TestFullFileSystem(t *testing.T) {
 			_, err = more.Write(make([]byte, 64<<10))
 		}
 		Must(t, more.Close())
-		var refused error
-		for refused == nil {
-			refused = write()
+		var rejection error
+		for rejection == nil {
+			rejection = write()
 		}
-		if answered := protocol.Error(0); !errors.As(refused, &answered) ||
-			answered != protocol.ErrKafkaStorageError {
-			t.Fatalf("on a full disk: %v", refused)
+		if kerr := protocol.Error(0); !errors.As(rejection, &kerr) ||
+			kerr != protocol.ErrKafkaStorageError {
+			t.Fatalf("on a full disk: %v", rejection)
 		}
 		check("full")
 		Must(t, os.Remove(filler))
-		// it looks for space now and then
-		for deadline := time.Now().Add(CallTimeout); refused != nil; refused = write() {
+		// The broker checks for free space periodically.
+		for deadline := time.Now().Add(CallTimeout); rejection != nil; rejection = write() {
 			if time.Now().After(deadline) {
-				t.Fatalf("with space again: %v", refused)
+				t.Fatalf("with space again: %v", rejection)
 			}
 		}
 		check("with space again")

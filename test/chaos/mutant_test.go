@@ -15,25 +15,24 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// TestMutants sends mutants of every API and version to a broker beside a healthy client (R24,
-// R25).
-func TestMutants(t *testing.T) {
+// TestMutatedRequests sends malformed requests of every API and version while a healthy client runs.
+func TestMutatedRequests(t *testing.T) {
 	d := 8 * time.Second
 	if testing.Short() {
 		d = 2 * time.Second
 	}
-	mutants(t, d, 1)
+	runMutatedRequests(t, d, 1)
 }
 
-// TestMutantCampaign is TestMutants for long.
+// TestMutantCampaign is the long form of TestMutatedRequests.
 func TestMutantCampaign(t *testing.T) {
 	if *inputFlag == 0 {
 		t.Skip("campaign: -faults.input=5m")
 	}
-	mutants(t, *inputFlag, *SeedFlag)
+	runMutatedRequests(t, *inputFlag, *SeedFlag)
 }
 
-func mutants(t *testing.T, d time.Duration, seed uint64) {
+func runMutatedRequests(t *testing.T, d time.Duration, seed uint64) {
 	p := NewProcess(t, t.TempDir(), map[string]string{"auto.create.topics.enable": "false"})
 	p.Start()
 	h := StartHealthyClient(t, p)
@@ -49,11 +48,11 @@ func mutants(t *testing.T, d time.Duration, seed uint64) {
 	before := p.Memory()
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
-	var sent, answered atomic.Int64
+	var sent, responseBytes atomic.Int64
 	var wg sync.WaitGroup
 	for i := range uint64(4) {
-		m := &Mutator{rnd: rand.New(rand.NewPCG(seed, 10+i)), apis: harmless(versions.ApiKeys)}
-		wg.Go(func() { m.attack(ctx, p.Addr, &sent, &answered) })
+		m := &Mutator{rnd: rand.New(rand.NewPCG(seed, 10+i)), apis: withoutUnregister(versions.ApiKeys)}
+		wg.Go(func() { m.attack(ctx, p.Addr, &sent, &responseBytes) })
 	}
 	wg.Wait()
 	grown := p.Memory() - before
@@ -64,16 +63,15 @@ func mutants(t *testing.T, d time.Duration, seed uint64) {
 	if worst := percentile(latencies, 99); worst > time.Second {
 		t.Errorf("the healthy client's p99 was %v", worst)
 	}
-	if answered.Load() < sent.Load() { // an answer to every tenth, or so
-		t.Errorf("%d mutants got %d bytes of answers: they don't get far", sent.Load(),
-			answered.Load())
+	if responseBytes.Load() < sent.Load() { // about one response per ten requests
+		t.Errorf("%d mutated requests got only %d response bytes: most were rejected too early", sent.Load(),
+			responseBytes.Load())
 	}
-	t.Logf("%d mutants, %d bytes of answers; healthy client: %d requests, p50 %v, p99 %v; memory grew by %d MiB", sent.Load(), answered.Load(), len(latencies),
+	t.Logf("%d mutated requests, %d response bytes; healthy client: %d requests, p50 %v, p99 %v; memory grew by %d MiB", sent.Load(), responseBytes.Load(), len(latencies),
 		percentile(latencies, 50), percentile(latencies, 99), grown>>20)
 }
 
-// TestAbusedConnections opens many connections that misbehave (R27 without SASL) beside a healthy
-// client.
+// TestAbusedConnections opens many misbehaving connections, without SASL, while a healthy client runs.
 func TestAbusedConnections(t *testing.T) {
 	n := 400
 	if testing.Short() {
@@ -135,9 +133,9 @@ func TestAbusedConnections(t *testing.T) {
 		percentile(latencies, 50), percentile(latencies, 99), grown>>20)
 }
 
-// harmless leaves out UnregisterBroker, which Kafka carries out too: a lone broker that is told to
-// leave its cluster is of no use to the healthy client until it is started again.
-func harmless(apis []protocol.ApiVersionsResponseApiVersion) []protocol.ApiVersionsResponseApiVersion {
+// withoutUnregister removes UnregisterBroker. As in Kafka, it would succeed and make the only broker unusable until
+// a restart.
+func withoutUnregister(apis []protocol.ApiVersionsResponseApiVersion) []protocol.ApiVersionsResponseApiVersion {
 	return slices.DeleteFunc(apis, func(a protocol.ApiVersionsResponseApiVersion) bool {
 		return protocol.Key(a.ApiKey) == protocol.UnregisterBroker
 	})

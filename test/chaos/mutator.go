@@ -16,7 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Mutator makes requests that no client would send out of ones that it would.
+// Mutator derives malformed requests from valid ones.
 type Mutator struct {
 	rnd  *rand.Rand
 	apis []protocol.ApiVersionsResponseApiVersion
@@ -94,10 +94,10 @@ func (m *Mutator) records() []byte {
 	return batch
 }
 
-// mutate corrupts a frame. Its length stays true mostly, so that the broker looks behind it.
+// mutate corrupts a frame. It usually keeps the length prefix valid so that the broker parses the body.
 func (m *Mutator) mutate(b []byte) []byte {
 	if m.rnd.IntN(8) == 0 {
-		return b // odd as it is
+		return b // the random field values are enough
 	}
 	body := clone(b[4:])
 	at := func() int { return m.rnd.IntN(len(body)) }
@@ -147,9 +147,8 @@ func (m *Mutator) mutate(b []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, size), body...)
 }
 
-// attack sends mutants until ctx ends, each on a connection of its own or a few on one, and takes
-// what comes back.
-func (m *Mutator) attack(ctx context.Context, addr string, sent, answered *atomic.Int64) {
+// attack sends mutated requests, a few per connection, and discards the responses until ctx is done.
+func (m *Mutator) attack(ctx context.Context, addr string, sent, responseBytes *atomic.Int64) {
 	sink := make([]byte, 64<<10)
 	for ctx.Err() == nil {
 		nc, err := net.DialTimeout("tcp", addr, CallTimeout)
@@ -167,7 +166,7 @@ func (m *Mutator) attack(ctx context.Context, addr string, sent, answered *atomi
 		_ = nc.(*net.TCPConn).CloseWrite()
 		for {
 			n, err := nc.Read(sink)
-			if answered.Add(int64(n)); err != nil {
+			if responseBytes.Add(int64(n)); err != nil {
 				break
 			}
 		}

@@ -39,7 +39,7 @@ func (p *MemoryNetwork) Addr() net.Addr {
 	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 9092}
 }
 
-// Dial opens a connection to whoever accepts.
+// Dial opens a connection to the listener.
 func (p *MemoryNetwork) Dial() (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	select {

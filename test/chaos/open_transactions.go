@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// overdue is how long a transaction may be open beyond its time-out: Kafka looks for those that
-// have timed out every 10 seconds.
+// overdue is how long a transaction may outlive its timeout. Kafka checks for expired transactions every 10 seconds.
 const overdue = 10 * time.Second
 
 // OpenTransactionMonitor looks for transactions that are open for too long, at the coordinator and
@@ -22,12 +21,12 @@ type OpenTransactionMonitor struct {
 
 	mu      sync.Mutex
 	found   []Violation
-	looks   int
-	open    int // transactions seen open, one look after the other
+	checks  int
+	open    int // open transactions, summed over all checks
 	longest time.Duration
 }
 
-// MonitorTransactions begins to look, at the coordinator and at partitions.
+// MonitorTransactions starts polling the coordinator and tps.
 func MonitorTransactions(b *Target, timeout time.Duration,
 	tps []Partition,
 ) *OpenTransactionMonitor {
@@ -38,7 +37,7 @@ func MonitorTransactions(b *Target, timeout time.Duration,
 	return w
 }
 
-// Stop ends the looking and returns what was found.
+// Stop stops polling and returns the violations.
 func (w *OpenTransactionMonitor) Stop() []Violation {
 	w.cancel()
 	w.wg.Wait()
@@ -73,7 +72,7 @@ func (w *OpenTransactionMonitor) run(ctx context.Context) {
 func (w *OpenTransactionMonitor) check(open []OpenTransaction) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.looks++
+	w.checks++
 	now := time.Now()
 	for _, o := range open {
 		w.open++

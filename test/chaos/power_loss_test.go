@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestDeletedRecordsStayDeleted: an acknowledged DeleteRecords holds over a power cut.
+// TestDeletedRecordsStayDeleted checks that an acknowledged DeleteRecords survives power loss.
 func TestDeletedRecordsStayDeleted(t *testing.T) {
 	m := vfs.NewMem()
 	b := MustStartBroker(t, m, nil)
@@ -44,7 +44,7 @@ func runDiskWorkload(t *testing.T, seed uint64, steps int) *DiskWorkload {
 	b := MustStartBroker(t, m, nil)
 	c := b.Client(t)
 	s := NewDiskWorkload(t, m, c, seed)
-	Must(t, s.Begin())
+	Must(t, s.CreateTopics())
 	for range steps {
 		Must(t, s.Step())
 	}
@@ -53,8 +53,8 @@ func runDiskWorkload(t *testing.T, seed uint64, steps int) *DiskWorkload {
 	return s
 }
 
-// crash boots a broker on what a crash at op left, judges what it serves, and takes its power away
-// again: the second start must find the same.
+// crash starts a broker on the disk state after a crash at op and validates it. It then cuts power again and checks
+// that the second start serves the same data.
 func (s *DiskWorkload) crash(t *testing.T, op int, policy vfs.Policy, seed uint64) {
 	t.Helper()
 	m := s.fs.CrashAt(op, policy, seed)
@@ -64,18 +64,18 @@ func (s *DiskWorkload) crash(t *testing.T, op int, policy vfs.Policy, seed uint6
 	}
 	second := vfs.Policies()[seed%uint64(len(vfs.Policies()))]
 	again, _ := s.inspect(t, m.CrashAt(at, second, seed), int64(op))
-	if !t.Failed() && !sameFound(first, again) {
+	if !t.Failed() && !sameView(first, again) {
 		t.Errorf("a second crash (%v) changed what is served", second)
 	}
 }
 
-// inspect boots, looks and judges. It also returns the operation of the file system by which it had
-// seen everything.
+// inspect starts a broker, reads everything and validates it. It also returns the file system operation count after
+// the reads.
 func (s *DiskWorkload) inspect(t *testing.T, m *vfs.Mem, op int64) (f ClusterView, at int) {
 	t.Helper()
 	b, err := StartBroker(m, nil)
 	if err != nil {
-		t.Fatalf("refused to start: %v\n%s", err, b.Log)
+		t.Fatalf("failed to start: %v\n%s", err, b.Log)
 	}
 	c := b.Client(t)
 	f, err = ReadCluster(c)
@@ -97,9 +97,8 @@ func (s *DiskWorkload) inspect(t *testing.T, m *vfs.Mem, op int64) (f ClusterVie
 	return f, at
 }
 
-// TestPowerLoss takes the power away between any two operations on the disk, in every way the file
-// system knows (R4, R16 for the whole broker): flush.messages=1 loses nothing acknowledged, other
-// topics their unflushed ends at most, metadata never anything.
+// TestPowerLoss cuts power between random disk operations under every crash policy. Topics with flush.messages=1
+// must lose nothing acknowledged, other topics at most their unflushed suffix, and metadata nothing.
 func TestPowerLoss(t *testing.T) {
 	states := 250
 	if testing.Short() {
@@ -108,7 +107,7 @@ func TestPowerLoss(t *testing.T) {
 	powerLoss(t, 1, states)
 }
 
-// TestPowerLossCampaign is TestPowerLoss for long.
+// TestPowerLossCampaign is the long form of TestPowerLoss.
 func TestPowerLossCampaign(t *testing.T) {
 	if *StatesFlag == 0 {
 		t.Skip("campaign: -faults.states=10000")
@@ -140,8 +139,7 @@ func powerLoss(t *testing.T, seed uint64, states int) {
 	}
 }
 
-// TestDurableMode: with flush.messages=1 what is acknowledged is on disk, whichever acks were asked
-// for.
+// TestDurableMode checks that with flush.messages=1 acknowledged records are on disk for both acks=1 and acks=all.
 func TestDurableMode(t *testing.T) {
 	m := vfs.NewMem()
 	b := MustStartBroker(t, m, nil)

@@ -10,42 +10,41 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// prober repeats one operation on a cluster, one at a time, and knows how long it went without success. It
-// is a client that loses no time: it asks another broker who serves it as soon as one refuses, is gone,
-// or is silent for clientPatience.
+// prober repeats one operation on a cluster and tracks the longest time without success. It models an ideal client:
+// it looks up the responsible broker again as soon as a request fails or exceeds probeTimeout.
 type prober struct {
 	c    *Cluster
 	kind string
-	do   func(*Client) error        // does it once
-	find func(*Client) (int, error) // asks which broker serves it, as its number in the cluster
+	do   func(*Client) error        // performs the operation once
+	find func(*Client) (int, error) // returns the index of the responsible broker
 
-	mu   sync.Mutex
-	at   int           // the broker that serves it
-	last time.Time     // of the last success
-	most time.Duration // the longest time between two since begin
+	mu     sync.Mutex
+	at     int           // the broker that serves it
+	last   time.Time     // of the last success
+	maxGap time.Duration // longest time between successes since reset
 }
 
 const (
-	clientPatience = 500 * time.Millisecond
-	probeEvery     = 10 * time.Millisecond
+	probeTimeout = 500 * time.Millisecond
+	probeEvery   = 10 * time.Millisecond
 )
 
-// begin counts from now on, and returns the broker that serves the prober.
-func (p *prober) begin() int {
+// reset restarts the measurement and returns the broker that serves the prober.
+func (p *prober) reset() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.last, p.most = time.Now(), 0
+	p.last, p.maxGap = time.Now(), 0
 	return p.at
 }
 
-// gap is the longest time without a success since begin, once there is one after a time.
+// gap waits for a success later than after and returns the longest gap since reset.
 func (p *prober) gap(after time.Time) (time.Duration, error) {
 	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(probeEvery) {
 		p.mu.Lock()
-		last, most := p.last, p.most
+		last, maxGap := p.last, p.maxGap
 		p.mu.Unlock()
 		if last.After(after) {
-			return most, nil
+			return maxGap, nil
 		}
 	}
 	return 0, fmt.Errorf("the %s did nothing for a minute", p.kind)
@@ -55,22 +54,22 @@ func (p *prober) succeeded() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	p.most, p.last = max(p.most, now.Sub(p.last)), now
+	p.maxGap, p.last = max(p.maxGap, now.Sub(p.last)), now
 }
 
 // run does the operation until stop is closed.
 func (p *prober) run(stop <-chan struct{}) {
 	var client *Client
 	defer func() { client.Close() }()
-	for ask := 0; ; time.Sleep(probeEvery) {
+	for attempt := 0; ; time.Sleep(probeEvery) {
 		select {
 		case <-stop:
 			return
 		default:
 		}
 		if client == nil {
-			if client = p.locate(ask); client == nil {
-				ask++
+			if client = p.locate(attempt); client == nil {
+				attempt++
 				continue
 			}
 		}
@@ -83,8 +82,8 @@ func (p *prober) run(stop <-chan struct{}) {
 	}
 }
 
-// rest asks nobody until stop is closed. What it misses, the machine took from everyone.
-func (p *prober) rest(stop <-chan struct{}) {
+// runIdle ticks without sending requests until stop is closed. Its gaps measure stalls of the test machine itself.
+func (p *prober) runIdle(stop <-chan struct{}) {
 	for {
 		select {
 		case <-stop:
@@ -95,9 +94,9 @@ func (p *prober) rest(stop <-chan struct{}) {
 	}
 }
 
-// locate asks a broker who serves the prober, and connects to that one. It returns nil if there is none.
-func (p *prober) locate(ask int) *Client {
-	c, err := p.c.Brokers[ask%len(p.c.Brokers)].dialWithin(clientPatience)
+// locate looks up the responsible broker and connects to it. It returns nil on failure.
+func (p *prober) locate(attempt int) *Client {
+	c, err := p.c.Brokers[attempt%len(p.c.Brokers)].dialWithin(probeTimeout)
 	if err != nil {
 		return nil
 	}
@@ -109,19 +108,19 @@ func (p *prober) locate(ask int) *Client {
 	p.mu.Lock()
 	p.at = at
 	p.mu.Unlock()
-	if c, err = p.c.Brokers[at].dialWithin(clientPatience); err != nil {
+	if c, err = p.c.Brokers[at].dialWithin(probeTimeout); err != nil {
 		return nil
 	}
 	return c
 }
 
-// dialWithin connects to a broker, which has as long for this and for each answer.
-func (p *Process) dialWithin(patience time.Duration) (*Client, error) {
-	c, err := Connect(func() (net.Conn, error) { return net.DialTimeout("tcp", p.Addr, patience) })
+// dialWithin connects to the broker, applying timeout to the dial and to each request.
+func (p *Process) dialWithin(timeout time.Duration) (*Client, error) {
+	c, err := Connect(func() (net.Conn, error) { return net.DialTimeout("tcp", p.Addr, timeout) })
 	if err != nil {
 		return nil, err
 	}
-	c.Patience = patience
+	c.Timeout = timeout
 	return c, nil
 }
 
@@ -168,7 +167,7 @@ func (c *Cluster) committer(group, topic string) *prober {
 	}
 }
 
-// transactor asks again and again for the next epoch of a transactional id.
+// transactor repeatedly bumps the epoch of a transactional ID.
 func (c *Cluster) transactor(id string) *prober {
 	return &prober{
 		c: c, kind: "transactional id", find: findCoordinator(1, id),
@@ -185,7 +184,7 @@ func (c *Cluster) transactor(id string) *prober {
 	}
 }
 
-// findCoordinator asks who coordinates a group, which is kind 0, or a transactional id, kind 1.
+// findCoordinator looks up the coordinator of a group (kind 0) or transactional ID (kind 1).
 func findCoordinator(kind int8, key string) func(*Client) (int, error) {
 	return func(client *Client) (int, error) {
 		var rs protocol.FindCoordinatorResponse
@@ -194,13 +193,13 @@ func findCoordinator(kind int8, key string) func(*Client) (int, error) {
 		case err != nil:
 			return -1, err
 		case len(rs.Coordinators) != 1:
-			return -1, errors.New("there is no answer about the coordinator")
+			return -1, errors.New("FindCoordinator response has no coordinator")
 		}
 		return int(rs.Coordinators[0].NodeId) - 1, CodeError(rs.Coordinators[0].ErrorCode)
 	}
 }
 
-// partitions asks about all partitions of some topics, or of all.
+// partitions returns partition metadata for the given topics, or for all topics if none is given.
 func (c *Client) partitions(topics ...string) (map[Partition]*protocol.MetadataResponsePartition, error) {
 	var rq protocol.MetadataRequest
 	for i := range topics {

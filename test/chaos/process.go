@@ -22,16 +22,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 )
 
-// childVariable holds, in the environment of a child, the broker's configuration, a key=value a
-// line.
+// childVariable is the environment variable that holds a child's configuration, one key=value per line.
 const childVariable = "JOCKO_SIM_SERVE"
 
-// lacksVariable names a feature of which a child knows one level less than this version does. So it is the
-// build before, as far as that feature goes.
-const lacksVariable = "JOCKO_SIM_LACKS"
+// downgradeVariable names a feature whose maximum level the child lowers by one, to simulate the previous release.
+const downgradeVariable = "JOCKO_SIM_LACKS"
 
-// disturbedVariable is set if the child's disk and clock are as its parent says. Then it doesn't use sendfile.
-const disturbedVariable = "JOCKO_SIM_DISTURBED"
+// hostFaultsVariable is set if the parent controls the child's disk and clock. Such a child does not use sendfile.
+const hostFaultsVariable = "JOCKO_SIM_DISTURBED"
 
 const readyLine = "is ready"
 
@@ -43,22 +41,22 @@ func serveAsChild() int {
 		cfg[k] = v
 	}
 	for i := range controller.Features {
-		if f := &controller.Features[i]; f.Name == os.Getenv(lacksVariable) {
+		if f := &controller.Features[i]; f.Name == os.Getenv(downgradeVariable) {
 			f.Max--
 			f.New = min(f.New, f.Max)
 		}
 	}
 	node.TuneRuntime()
 	ctx, stop := context.WithCancel(context.Background())
-	var around surroundings
+	var faults hostFaults
 	go func() {
-		around.obey(os.Stdin) // until the parent ends
+		faults.readCommands(os.Stdin) // until the parent ends
 		stop()
 	}()
 	env := node.Env{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
-	roughPlane(&env)
-	if os.Getenv(disturbedVariable) != "" {
-		around.disturb(&env)
+	injectRPCFaults(&env)
+	if os.Getenv(hostFaultsVariable) != "" {
+		faults.install(&env)
 	}
 	n, err := node.New(cfg, env)
 	if err == nil {
@@ -75,20 +73,19 @@ func serveAsChild() int {
 	return 0
 }
 
-// Process is a broker in a process of its own, which can be killed and started again on the same
-// directory and port.
+// Process is a broker subprocess that can be killed and restarted with the same directory and port.
 type Process struct {
-	t         *testing.T
-	Addr      string
-	Lacks     string // a feature of which the next start knows one level less; "": it knows them all
-	Rough     string // the seed by which it mistreats what it says to other nodes; "": it doesn't
-	disturbed bool   // see disturbedVariable
-	network   string // the name of the network namespace that it runs in; "": that of the test
-	configs   config.Map
-	Log       *LogBuffer
-	cmd       *exec.Cmd
-	stdin     io.WriteCloser
-	output    chan struct{} // closed when the process's output ended
+	t                 *testing.T
+	Addr              string
+	DowngradedFeature string // feature whose maximum level the next start lowers by one, or ""
+	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
+	hostFaults        bool   // see hostFaultsVariable
+	network           string // network namespace, or "" for the test's own
+	configs           config.Map
+	Log               *LogBuffer
+	cmd               *exec.Cmd
+	stdin             io.WriteCloser
+	output            chan struct{} // closed when the process's output ended
 }
 
 // NewProcess returns a broker that isn't started, with its log dirs in dir and a port of its own.
@@ -108,13 +105,13 @@ func newProcess(t *testing.T, addr, dir string, configs config.Map) *Process {
 	return p
 }
 
-// lastPort is where freePort goes on. Processes of tests begin in different places.
+// lastPort is the cursor of freePort. Each test process starts at a random value.
 var lastPort atomic.Uint32
 
 func init() { lastPort.Store(rand.Uint32N(10_000)) }
 
-// freePort finds a port that the system doesn't give to outgoing connections, so that it stays free
-// over a restart. None is given twice before all others were: the first time it may be for a broker that is down.
+// freePort returns a port outside the ephemeral range, so it stays free across a restart. Ports are issued
+// round-robin because an unbound one may belong to a stopped broker.
 func freePort(t *testing.T) int {
 	for range 100 {
 		port := 20_000 + int(lastPort.Add(1)%10_000)
@@ -137,10 +134,12 @@ func (p *Process) Start() time.Duration {
 	return took
 }
 
-// isBinary tells whether the process is the binary of -faults.jocko, and not this one.
-func (p *Process) isBinary() bool { return *jockoFlag != "" && p.Lacks == "" && p.Rough == "" }
+// isBinary reports whether the process runs the -faults.jocko binary instead of the test binary.
+func (p *Process) isBinary() bool {
+	return *jockoFlag != "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
+}
 
-// TryStart is Start for a broker that may refuse to.
+// TryStart is like Start but returns an error if the broker fails to start.
 func (p *Process) TryStart() (took time.Duration, err error) {
 	p.t.Helper()
 	ready := p.launch()
@@ -148,14 +147,14 @@ func (p *Process) TryStart() (took time.Duration, err error) {
 	case took := <-ready:
 		return took, nil
 	case <-p.output:
-		p.Kill() // after which its log is whole
+		p.Kill() // completes the log
 		return 0, errors.New("the broker did not start")
 	case <-time.After(2 * time.Minute):
 		return 0, errors.New("the broker did not start within 2 minutes")
 	}
 }
 
-// launch starts the process and doesn't wait until the broker serves. Then it yields how long that took.
+// launch starts the process. The channel receives the startup time once the broker is ready.
 func (p *Process) launch() <-chan time.Duration {
 	p.t.Helper()
 	if p.isBinary() {
@@ -172,10 +171,10 @@ func (p *Process) launch() <-chan time.Duration {
 			fmt.Fprintf(&env, "%s=%s\n", k, v)
 		}
 		p.cmd = exec.Command(self)
-		p.cmd.Env = append(os.Environ(), childVariable+"="+env.String(), lacksVariable+"="+p.Lacks,
-			roughVariable+"="+p.Rough)
-		if p.disturbed {
-			p.cmd.Env = append(p.cmd.Env, disturbedVariable+"=1")
+		p.cmd.Env = append(os.Environ(), childVariable+"="+env.String(), downgradeVariable+"="+p.DowngradedFeature,
+			rpcFaultsVariable+"="+p.RPCFaultSeed)
+		if p.hostFaults {
+			p.cmd.Env = append(p.cmd.Env, hostFaultsVariable+"=1")
 		}
 	}
 	if p.network != "" {
@@ -215,7 +214,7 @@ func (p *Process) Kill() {
 	p.cmd = nil
 }
 
-// Memory is the resident memory of the process in bytes, 0 where the system doesn't tell.
+// Memory returns the resident set size in bytes, or 0 if unavailable.
 func (p *Process) Memory() int64 {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 	if err != nil {
@@ -230,7 +229,7 @@ func (p *Process) Memory() int64 {
 	return 0
 }
 
-// CPUTime is the processor time the process has taken, 0 where the system doesn't tell.
+// CPUTime returns the CPU time used, or 0 if unavailable.
 func (p *Process) CPUTime() time.Duration {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
 	if err != nil {
@@ -246,7 +245,7 @@ func (p *Process) CPUTime() time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond // a tick is a hundredth of a second
 }
 
-// Tail is the end of a log.
+// Tail returns the end of a log.
 func Tail(s string) string {
 	if len(s) > 4000 {
 		return "..." + s[len(s)-4000:]
@@ -254,12 +253,12 @@ func Tail(s string) string {
 	return s
 }
 
-// Stop ends the process as an operator does, and waits until it is gone.
+// Stop shuts the process down cleanly and waits for it to exit.
 func (p *Process) Stop() {
 	if p.isBinary() {
 		_ = p.cmd.Process.Signal(os.Interrupt)
 	}
-	p.stdin.Close() // a child's sign to stop
+	p.stdin.Close() // EOF stops a child
 	<-p.output
 	_ = p.cmd.Wait() // however it ended
 	p.cmd = nil

@@ -11,15 +11,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Proxy stands between clients and brokers, knows where each request and each answer ends, and
-// does to them what its faults say. Clients dial it whatever address a broker gives them
-// (dialOnly, Dial), so that nothing is rewritten.
+// Proxy sits between clients and brokers, parses request and response frames, and injects faults into them. Clients
+// dial it regardless of the advertised broker address (see dialOnly and Dial), so it does not rewrite responses.
 type Proxy struct {
 	brokers   []string
 	listeners []net.Listener // one for each broker
-	faults    *RequestFaults // nil passes everything on
-	// nil, or called for each request before the broker has it, and for each answer before the
-	// client has it
+	faults    *RequestFaults // nil injects no faults
+	// observe, if not nil, is called for each request and response before it is forwarded.
 	observe func(*exchange)
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -30,15 +28,15 @@ type Proxy struct {
 	gate  chan struct{} // closed while frames pass, open while the proxy is paused
 }
 
-// exchange is a request with its answer.
+// exchange is a request and its response.
 type exchange struct {
-	key             protocol.Key
-	version         int16
-	request, answer []byte      // frames without their lengths; answer is nil while there is none
-	event           *GroupEvent // what an observer makes of the request
+	key               protocol.Key
+	version           int16
+	request, response []byte      // without length prefixes; response is nil until it arrives
+	event             *GroupEvent // the observer's event for the request
 }
 
-// NewProxy begins to accept. Without faults everything passes; observe may be nil.
+// NewProxy starts a proxy for brokers. Both m and observe may be nil.
 func NewProxy(t *testing.T, brokers []string, m *RequestFaults, observe func(*exchange)) *Proxy {
 	p := &Proxy{
 		brokers: brokers, faults: m, observe: observe, conns: map[*proxyConn]struct{}{},
@@ -56,10 +54,10 @@ func NewProxy(t *testing.T, brokers []string, m *RequestFaults, observe func(*ex
 	return p
 }
 
-// Addr is where clients connect to the first broker.
+// Addr returns the proxy address of the first broker.
 func (p *Proxy) Addr() string { return p.listeners[0].Addr().String() }
 
-// Dial connects to the broker that has an address.
+// Dial connects through the proxy to the broker with the given address.
 func (p *Proxy) Dial(ctx context.Context, network, broker string) (net.Conn, error) {
 	for i, addr := range p.brokers {
 		if addr == broker {
@@ -69,18 +67,18 @@ func (p *Proxy) Dial(ctx context.Context, network, broker string) (net.Conn, err
 	return nil, fmt.Errorf("%s isn't a broker of this proxy", broker)
 }
 
-// Close cuts all connections, takes no more, and waits until nothing runs.
+// Close closes the listeners and all connections, and waits for the proxy's goroutines.
 func (p *Proxy) Close() {
 	p.cancel()
 	for _, l := range p.listeners {
 		l.Close()
 	}
-	p.Cut()
+	p.CloseConnections()
 	p.wg.Wait()
 }
 
-// Cut closes all connections.
-func (p *Proxy) Cut() {
+// CloseConnections closes all open connections.
+func (p *Proxy) CloseConnections() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for l := range p.conns {
@@ -88,7 +86,7 @@ func (p *Proxy) Cut() {
 	}
 }
 
-// Pause holds all frames in both directions back until resume.
+// Pause holds all frames in both directions until Resume.
 func (p *Proxy) Pause() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,8 +100,8 @@ func (p *Proxy) Resume() {
 	close(p.gate)
 }
 
-// pass waits while the proxy is paused. False: the proxy or the link is closed.
-func (p *Proxy) pass(l *proxyConn) bool {
+// awaitResume blocks while the proxy is paused. It returns false if the proxy or the connection is closed.
+func (p *Proxy) awaitResume(l *proxyConn) bool {
 	p.mu.Lock()
 	gate := p.gate
 	p.mu.Unlock()
@@ -129,11 +127,11 @@ func (p *Proxy) accept(l net.Listener, broker Dialer) {
 func (p *Proxy) serve(client net.Conn, dial Dialer) {
 	defer client.Close()
 	l := &proxyConn{p: p, client: client, dial: dial, done: make(chan struct{})}
-	if !p.pass(l) {
+	if !p.awaitResume(l) {
 		return
 	}
-	// A client that is refused at once takes the broker for one that speaks TLS, and gives up: a
-	// cut is a reset, and while the only broker is down a connection waits.
+	// A client whose connection is closed immediately assumes that the broker requires TLS and gives up. So close
+	// with a reset, and hold the connection while the only broker is down.
 	_ = client.(*net.TCPConn).SetLinger(0)
 	for {
 		broker, err := dial()
@@ -157,7 +155,7 @@ func (p *Proxy) serve(client net.Conn, dial Dialer) {
 	p.mu.Unlock()
 }
 
-// sleep waits. False: the proxy is closed.
+// sleep waits for d. It returns false if the proxy is closed first.
 func (p *Proxy) sleep(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -169,8 +167,7 @@ func (p *Proxy) sleep(d time.Duration) bool {
 	}
 }
 
-// replay sends a request once more, on a connection of its own, as one does that was stuck in the
-// network.
+// replay resends a request on a new connection after a delay, as if it had been stuck in the network.
 func (p *Proxy) replay(dial Dialer, request []byte, after time.Duration) {
 	if !p.sleep(after) {
 		return
@@ -184,6 +181,6 @@ func (p *Proxy) replay(dial Dialer, request []byte, after time.Duration) {
 	defer stop()
 	_ = nc.SetDeadline(time.Now().Add(CallTimeout))
 	if writeFrame(nc, request) == nil {
-		_, _ = readFrame(nc) // nobody wants to know
+		_, _ = readFrame(nc) // discard the response
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// proxyConn is one connection of a client, and the proxy's to the broker for it.
+// proxyConn is a client connection and the matching connection to the broker.
 type proxyConn struct {
 	p              *Proxy
 	client, broker net.Conn
@@ -18,16 +18,16 @@ type proxyConn struct {
 	done           chan struct{}
 	once           sync.Once
 
-	mu         sync.Mutex
-	unanswered []*proxiedRequest // by the client, in its order, unanswered to it
-	inFlight   []*proxiedRequest // on the way to the broker and back, in the order they were sent
+	mu       sync.Mutex
+	pending  []*proxiedRequest // awaiting a response to the client, in the client's order
+	inFlight []*proxiedRequest // awaiting a response from the broker, in send order
 }
 
-// proxiedRequest is a request under way.
+// proxiedRequest is an in-flight request.
 type proxiedRequest struct {
 	exchange
-	repeat bool // the second of two: its answer is nobody's
-	cut    bool // the connection ends instead of the answer
+	duplicate    bool // an injected copy, whose response is discarded
+	dropResponse bool // close the connection instead of responding
 }
 
 func (l *proxyConn) close() {
@@ -40,20 +40,20 @@ func (l *proxyConn) close() {
 	})
 }
 
-// run carries frames until one side is gone.
+// run forwards frames until either side closes.
 func (l *proxyConn) run() {
 	frames := make(chan *proxiedRequest)
 	var wg sync.WaitGroup
 	wg.Go(func() { defer l.close(); defer close(frames); l.read(frames) })
-	wg.Go(func() { defer l.close(); l.answer() })
+	wg.Go(func() { defer l.close(); l.forwardResponses() })
 	l.forward(frames)
 	l.close()
-	for range frames { // until read has seen that it is over
+	for range frames { // drain until read returns
 	}
 	wg.Wait()
 }
 
-// read takes the client's requests.
+// read reads the client's requests into frames.
 func (l *proxyConn) read(frames chan<- *proxiedRequest) {
 	for {
 		b, err := readFrame(l.client)
@@ -75,17 +75,17 @@ func (l *proxyConn) read(frames chan<- *proxiedRequest) {
 // forward sends requests to the broker, each with the fault that was drawn for it.
 func (l *proxyConn) forward(frames <-chan *proxiedRequest) {
 	for f := range frames {
-		l.ask(f)
+		l.enqueue(f)
 		fault := l.p.faults.draw(f.key)
 		var ok bool
 		switch fault.kind {
 		case faultReorder:
-			ok = l.overtake(f, frames, fault.after)
+			ok = l.reorder(f, frames, fault.after)
 		case faultDelay:
 			ok = l.wait(fault.after) && l.send(f)
 		case faultDuplicate:
 			again := *f
-			again.repeat = true
+			again.duplicate = true
 			ok = l.send(f) && l.send(&again)
 		case faultReplay:
 			l.p.wg.Go(func() { l.p.replay(l.dial, f.request, fault.after) })
@@ -93,7 +93,7 @@ func (l *proxyConn) forward(frames <-chan *proxiedRequest) {
 		case faultDropRequest:
 			ok = false
 		case faultDropResponse:
-			f.cut = true
+			f.dropResponse = true
 			ok = l.send(f)
 		default:
 			ok = l.send(f)
@@ -104,8 +104,8 @@ func (l *proxyConn) forward(frames <-chan *proxiedRequest) {
 	}
 }
 
-// overtake lets the client's next request go first, if one comes within d.
-func (l *proxyConn) overtake(f *proxiedRequest, frames <-chan *proxiedRequest,
+// reorder sends the client's next request before f, if one arrives within d.
+func (l *proxyConn) reorder(f *proxiedRequest, frames <-chan *proxiedRequest,
 	d time.Duration,
 ) bool {
 	timer := time.NewTimer(d)
@@ -115,7 +115,7 @@ func (l *proxyConn) overtake(f *proxiedRequest, frames <-chan *proxiedRequest,
 		if !open {
 			return false
 		}
-		l.ask(next)
+		l.enqueue(next)
 		return l.send(next) && l.send(f)
 	case <-timer.C:
 		return l.send(f)
@@ -135,17 +135,17 @@ func (l *proxyConn) wait(d time.Duration) bool {
 	}
 }
 
-func (l *proxyConn) ask(f *proxiedRequest) {
+func (l *proxyConn) enqueue(f *proxiedRequest) {
 	l.mu.Lock()
-	l.unanswered = append(l.unanswered, f)
+	l.pending = append(l.pending, f)
 	l.mu.Unlock()
 }
 
 func (l *proxyConn) send(f *proxiedRequest) bool {
-	if !l.p.pass(l) {
+	if !l.p.awaitResume(l) {
 		return false
 	}
-	if l.p.observe != nil && !f.repeat {
+	if l.p.observe != nil && !f.duplicate {
 		l.p.observe(&f.exchange)
 	}
 	l.mu.Lock()
@@ -154,22 +154,21 @@ func (l *proxyConn) send(f *proxiedRequest) bool {
 	return writeFrame(l.broker, f.request) == nil
 }
 
-// answer takes the broker's answers and gives the client those it waits for, in the order in which
-// it asked.
-func (l *proxyConn) answer() {
+// forwardResponses reads the broker's responses and delivers them in the client's request order.
+func (l *proxyConn) forwardResponses() {
 	for {
 		b, err := readFrame(l.broker)
-		if err != nil || !l.p.pass(l) {
+		if err != nil || !l.p.awaitResume(l) {
 			return
 		}
 		f := l.nextInFlight()
-		if f == nil || f.cut {
+		if f == nil || f.dropResponse {
 			return
 		}
-		if f.repeat {
+		if f.duplicate {
 			continue
 		}
-		f.answer = b
+		f.response = b
 		if l.p.observe != nil {
 			l.p.observe(&f.exchange)
 		}
@@ -190,13 +189,13 @@ func (l *proxyConn) nextInFlight() *proxiedRequest {
 	return f
 }
 
-// deliver writes the answers that are next in the client's order.
+// deliver writes the responses that are next in the client's order.
 func (l *proxyConn) deliver() bool {
 	for {
 		l.mu.Lock()
 		var b []byte
-		if len(l.unanswered) > 0 && l.unanswered[0].answer != nil {
-			b, l.unanswered = l.unanswered[0].answer, l.unanswered[1:]
+		if len(l.pending) > 0 && l.pending[0].response != nil {
+			b, l.pending = l.pending[0].response, l.pending[1:]
 		}
 		l.mu.Unlock()
 		if b == nil {

@@ -17,15 +17,15 @@ func TP(topic string, index int32) Partition { return Partition{topic, index} }
 
 func (p Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Index) }
 
-// RecordID names one record ever sent: the stream that sent it and its number there. A stream
-// writes to one partition.
+// RecordID identifies a record by its stream and its sequence number in that stream. A stream writes to one
+// partition.
 type RecordID struct {
 	Stream int32
 	Number int32
 }
 
-// Record contents are a function of their id: 8 bytes that are the id, then bytes that follow from
-// it. So a history knows every record to the byte without keeping it.
+// A record's value is its 8-byte ID followed by bytes derived from the ID, so a history can verify records without
+// storing them.
 const idSize = 8
 
 // Value is the record's value, of at least idSize bytes.
@@ -35,8 +35,7 @@ func (r RecordID) Value(size int) []byte {
 	binary.BigEndian.PutUint32(b[4:], uint32(r.Number))
 	x := uint64(r.Stream)<<32 | uint64(uint32(r.Number))
 	for i := idSize; i < len(b); i++ {
-		// runs of equal bytes and noise in turn: codecs have something to do and can't do
-		// everything
+		// Mix repetition and noise so that values are partly compressible.
 		if i%16 == 8 {
 			x = x*6364136223846793005 + 1442695040888963407
 		}
@@ -59,8 +58,8 @@ type ServedRecord struct {
 	Key, Value []byte
 }
 
-// Read tells which record it is, and whether it is so to the byte.
-func (s ServedRecord) Read() (r RecordID, whole bool) {
+// Identify returns the record's ID and reports whether its key and value are intact.
+func (s ServedRecord) Identify() (r RecordID, intact bool) {
 	if len(s.Value) < idSize {
 		return RecordID{}, false
 	}

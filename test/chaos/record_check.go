@@ -5,16 +5,16 @@ import (
 )
 
 type recordCheck struct {
-	l     *RecordHistory
-	tp    Partition
-	a     *partitionHistory
-	v     PartitionView
-	j     Expectation
-	at    map[RecordID]int64 // where each record was served first
-	found []Violation
+	history   *RecordHistory
+	tp        Partition
+	partition *partitionHistory
+	v         PartitionView
+	expect    Expectation
+	at        map[RecordID]int64 // where each record was served first
+	found     []Violation
 }
 
-// maxViolations is how many are worth reading.
+// maxViolations limits the number of reported violations.
 const maxViolations = 20
 
 func (c *recordCheck) add(kind Anomaly, format string, args ...any) {
@@ -24,36 +24,36 @@ func (c *recordCheck) add(kind Anomaly, format string, args ...any) {
 	}
 }
 
-func (c *recordCheck) bounds() {
+func (c *recordCheck) checkBounds() {
 	v := c.v
 	if v.High < v.Start || v.Start < 0 {
 		c.add(Hole, "log start %d, high watermark %d", v.Start, v.High)
 	}
-	if v.High < c.a.high && !c.j.Lossy {
-		c.add(WentBack, "high watermark %d was %d", v.High, c.a.high)
+	if v.High < c.partition.high && !c.expect.Lossy {
+		c.add(Regressed, "high watermark %d was %d", v.High, c.partition.high)
 	}
-	if v.Start < c.a.start && !c.j.FreeStart {
-		c.add(WentBack, "log start %d was %d", v.Start, c.a.start)
+	if v.Start < c.partition.start && !c.expect.AllowStartRegression {
+		c.add(Regressed, "log start %d was %d", v.Start, c.partition.start)
 	}
-	if v.Start > c.a.mayStart {
-		c.add(Lost, "log start %d, at most %d was asked for", v.Start, c.a.mayStart)
+	if v.Start > c.partition.requestedStart {
+		c.add(Lost, "log start %d, at most %d was asked for", v.Start, c.partition.requestedStart)
 	}
 }
 
-// served judges the records one after the other.
-func (c *recordCheck) served() {
+// checkServed validates the served records in order.
+func (c *recordCheck) checkServed() {
 	next := c.v.Start
 	last := make(map[int32]int32)
 	for _, s := range c.v.Records {
-		if s.Offset < c.v.Start { // the rest of a batch that deleting records cut into
+		if s.Offset < c.v.Start { // start of a batch that straddles the log start offset
 			continue
 		}
 		if s.Offset != next {
 			c.add(Hole, "offset %d follows %d", s.Offset, next-1)
 		}
 		next = s.Offset + 1
-		r, whole := s.Read()
-		if !whole {
+		r, intact := s.Identify()
+		if !intact {
 			c.add(Changed, "offset %d: %d bytes are not those of record %d/%d", s.Offset,
 				len(s.Value), r.Stream, r.Number)
 			continue
@@ -64,7 +64,7 @@ func (c *recordCheck) served() {
 			continue
 		}
 		if first, twice := c.at[r]; twice {
-			if !c.l.streams[r.Stream].mayRepeat {
+			if !c.history.streams[r.Stream].mayDuplicate {
 				c.add(Duplicated, "record %d/%d at offsets %d and %d", r.Stream, r.Number, first,
 					s.Offset)
 			}
@@ -72,7 +72,7 @@ func (c *recordCheck) served() {
 		}
 		c.at[r] = s.Offset
 		if before, ok := last[r.Stream]; ok && r.Number < before &&
-			!c.l.streams[r.Stream].mayRepeat {
+			!c.history.streams[r.Stream].mayDuplicate {
 			c.add(Reordered, "offset %d: record %d/%d after %d", s.Offset, r.Stream, r.Number,
 				before)
 		}
@@ -84,28 +84,28 @@ func (c *recordCheck) served() {
 }
 
 func (c *recordCheck) wasSent(r RecordID) bool {
-	if int(r.Stream) >= len(c.l.streams) || r.Stream < 0 || r.Number < 0 {
+	if int(r.Stream) >= len(c.history.streams) || r.Stream < 0 || r.Number < 0 {
 		return false
 	}
-	s := c.l.streams[r.Stream]
-	return s.to == c.tp && int(r.Number) < len(s.sent) && s.sent[r.Number] <= c.j.At
+	s := c.history.streams[r.Stream]
+	return s.to == c.tp && int(r.Number) < len(s.sent) && s.sent[r.Number] <= c.expect.At
 }
 
-// acknowledged looks for every record that must be there.
-func (c *recordCheck) acknowledged() {
-	acks := c.a.acks
-	if c.j.NoLater > 0 {
-		acks = acks[:c.j.NoLater]
+// checkAcknowledged verifies that every acknowledged record is served at its offset.
+func (c *recordCheck) checkAcknowledged() {
+	acks := c.partition.acks
+	if c.expect.AckLimit > 0 {
+		acks = acks[:c.expect.AckLimit]
 	}
 	owner := make(map[int64]RecordID, len(acks))
 	served := make(map[int64]RecordID, len(c.v.Records))
 	for _, s := range c.v.Records {
-		if r, whole := s.Read(); whole {
+		if r, intact := s.Identify(); intact {
 			served[s.Offset] = r
 		}
 	}
 	for _, k := range acks {
-		if k.at > c.j.At {
+		if k.at > c.expect.At {
 			continue
 		}
 		if other, taken := owner[k.offset]; taken && other != k.record {
@@ -113,11 +113,11 @@ func (c *recordCheck) acknowledged() {
 				k.record, k.offset)
 		}
 		owner[k.offset] = k.record
-		if k.offset < c.v.Start || c.j.Lossy && k.offset >= c.v.High ||
+		if k.offset < c.v.Start || c.expect.Lossy && k.offset >= c.v.High ||
 			served[k.offset] == k.record {
 			continue
 		}
-		if elsewhere, there := c.at[k.record]; there {
+		if elsewhere, ok := c.at[k.record]; ok {
 			c.add(Reordered, "record %v, acknowledged at offset %d, is at %d", k.record, k.offset,
 				elsewhere)
 		} else {

@@ -7,21 +7,21 @@ import (
 	"sync"
 )
 
-// Anomaly is a kind of wrong history.
+// Anomaly is a kind of consistency violation.
 type Anomaly string
 
 const (
-	Lost       Anomaly = "lost"       // acknowledged, or served once, and gone
-	Duplicated Anomaly = "duplicated" // sent once, there twice
-	// at another offset than acknowledged, or out of its producer's order
+	Lost       Anomaly = "lost"       // acknowledged or served earlier, but missing
+	Duplicated Anomaly = "duplicated" // sent once, stored twice
+	// Reordered means that a record is not at its acknowledged offset or is out of producer order.
 	Reordered Anomaly = "reordered"
 	Changed   Anomaly = "changed" // not the bytes that were sent
-	// an offset between start and high watermark without its record
+	// Hole means that an offset between the log start offset and the high watermark has no record.
 	Hole         Anomaly = "hole"
 	Phantom      Anomaly = "phantom"      // never sent, or sent elsewhere
 	Inconsistent Anomaly = "inconsistent" // two records acknowledged at one offset
-	// a high watermark or log start offset below one seen before
-	WentBack Anomaly = "went back"
+	// Regressed means that the high watermark or log start offset decreased.
+	Regressed Anomaly = "went back"
 )
 
 // Violation is one contradiction between a history and what a broker serves.
@@ -34,30 +34,29 @@ func (p Violation) String() string { return string(p.Kind) + ": " + p.Text }
 
 // Stream is a sequence of records sent to one partition by one producer.
 type Stream struct {
-	id        int32
-	to        Partition
-	mayRepeat bool    // its producer retries without being idempotent
-	sent      []int64 // moments at which each record was sent
+	id           int32
+	to           Partition
+	mayDuplicate bool    // its producer retries without being idempotent
+	sent         []int64 // logical send time of each record
 }
 
-// ack is an offset a record was acknowledged, or served, at.
+// ack is the offset at which a record was acknowledged or served.
 type ack struct {
 	offset int64
 	record RecordID
-	at     int64 // moment
+	at     int64 // logical time
 }
 
 // partitionHistory is what a history knows of a partition.
 type partitionHistory struct {
-	acks     []ack
-	start    int64 // the largest log start offset seen
-	mayStart int64 // the largest that was asked for
-	high     int64 // the largest high watermark seen
+	acks           []ack
+	start          int64 // the largest log start offset seen
+	requestedStart int64 // the largest log start offset requested
+	high           int64 // the largest high watermark seen
 }
 
-// RecordHistory remembers what was sent, acknowledged and served. Moments are numbers that never
-// fall: those of a workload that is crashed in hindsight are the operations of its file system,
-// else all are 0.
+// RecordHistory records what was sent, acknowledged and served. Times are logical and never decrease: workloads
+// whose crash point is chosen afterward use the file system's operation count, and all others use 0.
 type RecordHistory struct {
 	mu          sync.Mutex
 	streams     []*Stream
@@ -70,10 +69,10 @@ func NewRecordHistory() *RecordHistory {
 }
 
 // NewStream begins a stream.
-func (l *RecordHistory) NewStream(to Partition, mayRepeat bool) *Stream {
+func (l *RecordHistory) NewStream(to Partition, mayDuplicate bool) *Stream {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s := &Stream{id: int32(len(l.streams)), to: to, mayRepeat: mayRepeat}
+	s := &Stream{id: int32(len(l.streams)), to: to, mayDuplicate: mayDuplicate}
 	l.streams = append(l.streams, s)
 	l.partitionLocked(to)
 	return s
@@ -88,7 +87,7 @@ func (l *RecordHistory) partitionLocked(tp Partition) *partitionHistory {
 	return a
 }
 
-// Send notes that the next n records of a stream are on their way and returns the first.
+// Send records that the next n records of s are in flight and returns the ID of the first.
 func (l *RecordHistory) Send(s *Stream, n int, at int64) RecordID {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,19 +112,20 @@ func (l *RecordHistory) Acknowledge(to Partition, first RecordID, n int, offset,
 	}
 }
 
-// AskStart notes that a log start offset was asked for, and startAt that it was acknowledged.
-func (l *RecordHistory) AskStart(tp Partition, offset int64) {
+// RequestLogStart records that a DeleteRecords request for offset was sent.
+func (l *RecordHistory) RequestLogStart(tp Partition, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.partitionLocked(tp)
-	a.mayStart = max(a.mayStart, offset)
+	a.requestedStart = max(a.requestedStart, offset)
 }
 
-func (l *RecordHistory) StartAt(tp Partition, offset int64) {
+// ConfirmLogStart records that the broker acknowledged offset as the log start offset.
+func (l *RecordHistory) ConfirmLogStart(tp Partition, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.partitionLocked(tp)
-	a.start, a.mayStart = max(a.start, offset), max(a.mayStart, offset)
+	a.start, a.requestedStart = max(a.start, offset), max(a.requestedStart, offset)
 }
 
 // Forget drops what is known of a topic that is being deleted.
@@ -144,7 +144,7 @@ func (l *RecordHistory) Forget(topic string) {
 	}
 }
 
-// Partitions lists those that something is known of.
+// Partitions returns the partitions in the history, sorted.
 func (l *RecordHistory) Partitions() []Partition {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,46 +161,46 @@ func (l *RecordHistory) Partitions() []Partition {
 	return out
 }
 
-// EndOfTime is a moment after all others.
+// EndOfTime is a logical time after all others.
 const EndOfTime = math.MaxInt64
 
-// Expectation is how to judge a view.
+// Expectation controls how Check validates a view.
 type Expectation struct {
-	At        int64 // what was acknowledged until then must be there, what was sent later can't be
-	Lossy     bool  // the end of the log may be gone, if nothing before it is
-	NoLater   int   // acks that count, if the view was taken while more came in; 0: all
-	FreeStart bool  // the log start offset may be any that was asked for
+	At                   int64 // records acknowledged by then must be present; records sent later must not
+	Lossy                bool  // a suffix of the log may be missing
+	AckLimit             int   // number of acks to check if more arrived while reading; 0 means all
+	AllowStartRegression bool  // the log start offset may be any that was requested
 }
 
-// Acked is the number of acknowledgements so far, for judgement.noLater.
+// Acked returns the number of acknowledgements so far, for Expectation.AckLimit.
 func (l *RecordHistory) Acked(tp Partition) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.partitionLocked(tp).acks)
 }
 
-// Check compares a view with what it must and may be.
-func (l *RecordHistory) Check(tp Partition, v PartitionView, j Expectation) []Violation {
+// Check validates a view against the history.
+func (l *RecordHistory) Check(tp Partition, v PartitionView, expect Expectation) []Violation {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.partitionLocked(tp)
-	c := recordCheck{l: l, tp: tp, a: a, v: v, j: j, at: make(map[RecordID]int64, len(v.Records))}
-	c.bounds()
-	c.served()
-	c.acknowledged()
+	c := recordCheck{history: l, tp: tp, partition: a, v: v, expect: expect, at: make(map[RecordID]int64, len(v.Records))}
+	c.checkBounds()
+	c.checkServed()
+	c.checkAcknowledged()
 	return c.found
 }
 
-// Adopt makes what was served a fact: it must be served ever after.
+// Adopt treats the records in v as acknowledged, so later views must contain them.
 func (l *RecordHistory) Adopt(tp Partition, v PartitionView) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.partitionLocked(tp)
 	a.acks = a.acks[:0]
 	for _, s := range v.Records {
-		r, _ := s.Read()
+		r, _ := s.Identify()
 		a.acks = append(a.acks, ack{s.Offset, r, 0})
 	}
 	a.start, a.high = max(a.start, v.Start), max(a.high, v.High)
-	a.mayStart = max(a.mayStart, a.start)
+	a.requestedStart = max(a.requestedStart, a.start)
 }

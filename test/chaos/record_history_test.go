@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// validHistory is a history of three streams, all of whose records were acknowledged, and the view
-// that a right broker serves. Stream 2 goes to another partition.
+// validHistory returns a fully acknowledged history of three streams and the view that a correct broker serves.
+// Stream 2 goes to another partition.
 func validHistory(n int, rnd *rand.Rand) (*RecordHistory, PartitionView) {
 	l := NewRecordHistory()
 	streams := []*Stream{l.NewStream(tp0, false), l.NewStream(tp0, false)}
@@ -105,21 +105,20 @@ var recordFaults = []struct {
 		rnd *rand.Rand,
 	) {
 		at := rnd.Int64N(v.High - 1)
-		r, _ := v.Records[at+1].Read()
+		r, _ := v.Records[at+1].Identify()
 		l.Acknowledge(tp0, r, 1, at, 0)
 	}},
-	{"the high watermark went back", WentBack, func(l *RecordHistory, v *PartitionView,
+	{"the high watermark went back", Regressed, func(l *RecordHistory, v *PartitionView,
 		_ *rand.Rand,
 	) {
 		l.Adopt(tp0, PartitionView{High: v.High + 1, Records: v.Records})
 	}},
-	{"the log start went back", WentBack, func(l *RecordHistory, v *PartitionView, rnd *rand.Rand) {
-		l.StartAt(tp0, 1+rnd.Int64N(v.High))
+	{"the log start went back", Regressed, func(l *RecordHistory, v *PartitionView, rnd *rand.Rand) {
+		l.ConfirmLogStart(tp0, 1+rnd.Int64N(v.High))
 	}},
 }
 
-// TestRecordHistoryFindsFaults corrupts good histories in every way and expects each to be found,
-// and nothing in those not corrupted.
+// TestRecordHistoryFindsFaults checks that each injected anomaly is found and that valid histories pass.
 func TestRecordHistoryFindsFaults(t *testing.T) {
 	for _, s := range recordFaults {
 		t.Run(s.name, func(t *testing.T) {
@@ -139,8 +138,8 @@ func TestRecordHistoryFindsFaults(t *testing.T) {
 	}
 }
 
-// TestRecordHistoryAllows gives histories that look odd and are good.
-func TestRecordHistoryAllows(t *testing.T) {
+// TestRecordHistoryAcceptsValidHistories covers unusual but valid histories.
+func TestRecordHistoryAcceptsValidHistories(t *testing.T) {
 	good := func(t *testing.T, l *RecordHistory, v PartitionView, j Expectation) {
 		t.Helper()
 		if p := l.Check(tp0, v, j); len(p) > 0 {
@@ -172,7 +171,7 @@ func TestRecordHistoryAllows(t *testing.T) {
 			bad(t, l, v, Expectation{At: at - 1}, Phantom)
 		})
 		t.Run(fmt.Sprint("records were deleted/", seed), func(t *testing.T) {
-			l.AskStart(tp0, int64(cut))
+			l.RequestLogStart(tp0, int64(cut))
 			v := v
 			v.Start = int64(cut)
 			good(t, l, v, Expectation{At: EndOfTime})
@@ -182,7 +181,7 @@ func TestRecordHistoryAllows(t *testing.T) {
 			v := PartitionView{High: v.High + 1, Records: append(slices.Clone(v.Records),
 				ServedRecord{v.High, r.Key(), r.Value(9)})}
 			good(t, l, v, Expectation{At: EndOfTime})
-			l.streams[0].mayRepeat = true
+			l.streams[0].mayDuplicate = true
 			v.Records, v.High = append(v.Records, ServedRecord{v.High, r.Key(), r.Value(9)}),
 				v.High+1
 			good(t, l, v, Expectation{At: EndOfTime})

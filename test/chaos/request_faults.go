@@ -12,17 +12,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// FaultKind is what becomes of a request in a proxy.
+// FaultKind is a fault that the proxy applies to a request.
 type FaultKind int
 
 const (
 	faultNone         FaultKind = iota
-	faultDelay                  // held back, and with it all that follow on its connection
+	faultDelay                  // delayed, along with later requests on its connection
 	faultReorder                // sent after the next one
 	faultDuplicate              // sent twice in a row
 	faultReplay                 // sent, and sent again later on another connection
 	faultDropRequest            // the connection is cut before it is sent
-	faultDropResponse           // sent, and the connection is cut instead of the answer
+	faultDropResponse           // sent, but the connection is closed instead of responding
 	faultKinds
 )
 
@@ -31,13 +31,13 @@ var faultNames = [faultKinds]string{
 	"unanswered",
 }
 
-// requestFault is what becomes of one request; after is how long it takes.
+// requestFault is the fault for one request and its delay.
 type requestFault struct {
 	kind  FaultKind
 	after time.Duration
 }
 
-// RequestFaults draws what happens to requests. Its zero and nil values draw faultNone.
+// RequestFaults picks random faults for requests. The zero value and nil always pick faultNone.
 type RequestFaults struct {
 	mu     sync.Mutex
 	rnd    *rand.Rand
@@ -45,20 +45,19 @@ type RequestFaults struct {
 	counts map[protocol.Key]*[faultKinds]int
 }
 
-// faultOdds are how many requests of 10,000 meet each fault.
+// faultOdds holds the probability of each fault per 10,000 requests.
 type faultOdds [faultKinds]int
 
-// transactionalKeys are the requests that make a transaction, beside those of producing.
+// transactionalKeys are the APIs of a transaction other than Produce.
 var transactionalKeys = []protocol.Key{
 	protocol.InitProducerId, protocol.AddPartitionsToTxn, protocol.AddOffsetsToTxn,
 	protocol.TxnOffsetCommit, protocol.EndTxn,
 }
 
-// NewRequestFaults treats the requests that write in a transaction, or by a sequence. With
-// transactions version 1 nothing tells an old EndTxn or TxnOffsetCommit from one of the next
-// transaction of the same producer (the hole that KIP-890 closes), so holes says whether these may
-// come late; to a broker of Kafka's they do harm then.
-func NewRequestFaults(seed uint64, holes bool) *RequestFaults {
+// NewRequestFaults returns faults for Produce and transactional requests. replayTxnRequests enables late replays of
+// EndTxn and TxnOffsetCommit. With transactions version 1, a broker cannot tell those from requests of the
+// producer's next transaction (the gap that KIP-890 closes), so they break exactly-once on Apache Kafka too.
+func NewRequestFaults(seed uint64, replayTxnRequests bool) *RequestFaults {
 	m := &RequestFaults{
 		rnd: rand.New(rand.NewPCG(seed, 5)), odds: map[protocol.Key]faultOdds{},
 		counts: map[protocol.Key]*[faultKinds]int{},
@@ -75,15 +74,14 @@ func NewRequestFaults(seed uint64, holes bool) *RequestFaults {
 		faultDropRequest:  20,
 		faultDropResponse: 40,
 	}
-	if !holes {
+	if !replayTxnRequests {
 		for _, k := range []protocol.Key{protocol.TxnOffsetCommit, protocol.EndTxn} {
 			o := m.odds[k]
 			o[faultReplay] = 0
 			m.odds[k] = o
 		}
 	}
-	// A second InitProducerId with a transactional id fences the first one's producer: right, and
-	// costly.
+	// A repeated InitProducerId fences the producer. That is correct but slow, so keep it rare.
 	m.odds[protocol.InitProducerId] = faultOdds{
 		faultDelay: 400, faultDuplicate: 300, faultReplay: 100, faultDropRequest: 40,
 		faultDropResponse: 80,
@@ -97,8 +95,8 @@ func (m *RequestFaults) draw(k protocol.Key) requestFault {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o, treated := m.odds[k]
-	if !treated {
+	o, ok := m.odds[k]
+	if !ok {
 		return requestFault{}
 	}
 	f := requestFault{kind: faultNone}
@@ -124,7 +122,7 @@ func (m *RequestFaults) draw(k protocol.Key) requestFault {
 	return f
 }
 
-// Summary tells how often each fault was drawn.
+// Summary returns how often each fault was injected.
 func (m *RequestFaults) Summary() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -7,6 +7,6 @@ import (
 	"syscall"
 )
 
-// pauseProcess stops a process where it is; resumeProcess lets it go on.
+// pauseProcess suspends a process and resumeProcess continues it.
 func pauseProcess(p *os.Process) error  { return p.Signal(syscall.SIGSTOP) }
 func resumeProcess(p *os.Process) error { return p.Signal(syscall.SIGCONT) }

@@ -17,9 +17,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestSmallDisks fills and frees the disks of three brokers under all that writes to them (R21). No
-// producer is refused for good, no disk stays fuller than its ceiling, what a floor protects stays, and
-// all replicas have what was acknowledged and not deleted. No broker is restarted for it.
+// TestSmallDisks fills and frees the disks of three brokers under a mixed workload. No producer may be rejected
+// permanently, no disk may stay above its ceiling, data under a retention floor must survive, and all replicas must
+// have every acknowledged, undeleted record. Recovery must not need a restart.
 func TestSmallDisks(t *testing.T) { smallDisks(t, 1, 2, 64<<20) }
 
 // TestSmallDisksCampaign is TestSmallDisks for many cycles, on 256 MiB, 512 MiB and 1 GiB.
@@ -37,7 +37,7 @@ type diskCluster struct {
 	streams []*diskStream
 	rnd     *rand.Rand
 	starts  map[string]int64 // log start offsets, by partition
-	slowest time.Duration    // until all producers went on
+	slowest time.Duration    // longest time until all producers resumed
 }
 
 func smallDisks(t *testing.T, seed uint64, cycles int, smallest int64) {
@@ -70,7 +70,7 @@ func smallDisks(t *testing.T, seed uint64, cycles int, smallest int64) {
 	for _, s := range d.streams {
 		sent += s.stop() * s.size
 	}
-	t.Logf("%d cycles, %d MB sent; after a disk was freed, all producers had gone on within %v", cycles, sent/1e6, d.slowest)
+	t.Logf("%d cycles, %d MB sent; all producers resumed within %v of freeing a disk", cycles, sent/1e6, d.slowest)
 }
 
 // logStateOnFailure logs the ISRs, the size of each log and the brokers' output if the test failed.
@@ -108,7 +108,7 @@ func mountTmpfs(t *testing.T, dir string, size int64) {
 	})
 }
 
-// client has the defaults, but finds out sooner that a broker takes records again.
+// client returns a default client with faster retries and metadata refresh.
 func (d *diskCluster) client(opts ...kgo.Opt) *kgo.Client {
 	var seeds []string
 	for _, b := range d.Brokers {
@@ -135,8 +135,8 @@ func (d *diskCluster) space(broker int) (total, free int64) {
 	return int64(s.Blocks) * s.Bsize, int64(s.Bavail) * s.Bsize
 }
 
-// cycle fills a disk with a file that isn't the broker's, down to what it leaves, and removes it again.
-// Now and then another broker is paused meanwhile, for less or more than its session.
+// cycle fills a disk with an unrelated file and removes it again. Sometimes it also pauses another broker, for less
+// or more than its session timeout.
 func (d *diskCluster) cycle(n int) {
 	d.t.Helper()
 	at := n % len(d.Brokers)
@@ -155,7 +155,7 @@ func (d *diskCluster) cycle(n int) {
 	}
 	time.Sleep(time.Duration(d.rnd.IntN(3000)) * time.Millisecond)
 	Must(d.t, os.Remove(f.Name()))
-	d.slowest = max(d.slowest, d.goesOn(what))
+	d.slowest = max(d.slowest, d.awaitProgress(what))
 	for i, b := range d.Brokers {
 		select {
 		case <-b.output:
@@ -171,8 +171,8 @@ func (d *diskCluster) cycle(n int) {
 	}
 }
 
-// occupy makes a file as large as that, or as the disk allows. It does so in pieces: a signal undoes the one that is being
-// made, and Go's scheduler sends some.
+// occupy grows f to size, or until the disk is full. It allocates in chunks because a signal, such as those from
+// Go's scheduler, rolls back the current fallocate.
 func occupy(f *os.File, size int64) {
 	for at, piece := int64(0), int64(16<<20); at < size && piece >= 4<<10; {
 		switch syscall.Fallocate(int(f.Fd()), 0, at, min(piece, size-at)) {
@@ -185,15 +185,15 @@ func occupy(f *os.File, size int64) {
 	}
 }
 
-// goesOn waits until each producer has got something acknowledged, and returns how long that took.
-func (d *diskCluster) goesOn(what string) time.Duration {
+// awaitProgress waits until every producer gets an acknowledgement and returns the elapsed time.
+func (d *diskCluster) awaitProgress(what string) time.Duration {
 	d.t.Helper()
 	began := time.Now()
 	for _, s := range d.streams {
 		before := s.acknowledged.Load()
 		within(d.t, time.Minute, func() error {
 			if s.acknowledged.Load() == before && !s.once {
-				return fmt.Errorf("%s, and freed: the producer of %s doesn't go on", what, s.topic)
+				return fmt.Errorf("%s, then freed: the producer of %s did not resume", what, s.topic)
 			}
 			return nil
 		})
@@ -201,7 +201,7 @@ func (d *diskCluster) goesOn(what string) time.Duration {
 	return time.Since(began)
 }
 
-// within tries again until there is no error, or the time is over.
+// within retries f until it succeeds, and fails the test after d.
 func within(t *testing.T, d time.Duration, f func() error) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
@@ -215,16 +215,16 @@ func within(t *testing.T, d time.Duration, f func() error) {
 	}
 }
 
-// failOver kills a broker while nothing is written. Whoever leads then has the same logs, and in them
-// all that was acknowledged.
-func (d *diskCluster) failOver(dies int) {
+// failOver kills a broker while the producers are paused. The new leaders must have the same offsets and all
+// acknowledged records.
+func (d *diskCluster) failOver(victim int) {
 	d.t.Helper()
 	for _, s := range d.streams {
 		s.pause()
 	}
 	time.Sleep(5 * time.Second) // a pass of each disk monitor, and a fetch of each follower
 	before := d.bounds()
-	d.Brokers[dies].Kill()
+	d.Brokers[victim].Kill()
 	var after map[string][2]int64
 	within(d.t, time.Minute, func() error {
 		if after = d.bounds(); len(after) != len(before) {
@@ -234,7 +234,7 @@ func (d *diskCluster) failOver(dies int) {
 	})
 	for tp, b := range before {
 		if after[tp] != b {
-			d.t.Errorf("%s has the offsets %v, and %v after broker %d was killed", tp, b, after[tp], dies+1)
+			d.t.Errorf("%s has the offsets %v, and %v after broker %d was killed", tp, b, after[tp], victim+1)
 		}
 		if b[0] < d.starts[tp] {
 			d.t.Errorf("%s begins at %d, and began at %d before", tp, b[0], d.starts[tp])
@@ -244,7 +244,7 @@ func (d *diskCluster) failOver(dies int) {
 	for _, s := range d.streams {
 		s.check(before[s.name()])
 	}
-	d.Brokers[dies].Start()
+	d.Brokers[victim].Start()
 	for _, s := range d.streams {
 		s.resume()
 	}

@@ -12,18 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// diskStream is a producer of one partition, and what it knows of its records: they are numbered.
+// diskStream produces numbered records to one partition and tracks their offsets.
 type diskStream struct {
 	d         *diskCluster
 	topic     string
 	partition int32
 	size      int           // of a record's value
 	pace      time.Duration // between two records
-	ahead     time.Duration // of the producer's clock
-	keys      int           // the topic is compacted, and has so many
-	floor     int64         // bytes that stay, whatever the disk says
-	once      bool          // only some records, which all stay
-	txn       bool          // by tens in transactions, of which every third is aborted
+	clockSkew time.Duration // added to record timestamps
+	keys      int           // number of distinct keys, if the topic is compacted
+	floor     int64         // bytes retained regardless of disk pressure
+	once      bool          // write a fixed number of records, all of which must be retained
+	txn       bool          // write transactions of ten records and abort every third
 
 	acknowledged atomic.Int64
 	mu           sync.Mutex
@@ -35,7 +35,7 @@ type diskStream struct {
 
 func (s *diskStream) name() string { return TP(s.topic, s.partition).String() }
 
-// begin creates the topics, and starts whoever writes to them.
+// begin creates the topics and starts their producers.
 func (d *diskCluster) begin(smallest int64) {
 	floor := smallest / 10
 	second := "1000"
@@ -61,7 +61,7 @@ func (d *diskCluster) begin(smallest int64) {
 	d.streams = []*diskStream{
 		{topic: "loud", size: 32 << 10},
 		{topic: "loud", partition: 1, size: 32 << 10, pace: time.Millisecond},
-		{topic: "ahead", size: 32 << 10, pace: slow, ahead: 365 * 24 * time.Hour},
+		{topic: "ahead", size: 32 << 10, pace: slow, clockSkew: 365 * 24 * time.Hour},
 		{topic: "floor", size: 32 << 10, pace: slow, floor: floor},
 		{topic: "asked", size: 10_000, once: true},
 		{topic: "compacted", size: 5000, pace: slow, keys: 50},
@@ -112,7 +112,7 @@ func (s *diskStream) stop() int {
 	return len(s.offsets)
 }
 
-// write sends so many records, a hundred at a time on their way.
+// write sends n records, with at most 100 in flight.
 func (s *diskStream) write(ctx context.Context, n int) {
 	slots := make(chan struct{}, 100)
 	for range n {
@@ -135,7 +135,7 @@ func (s *diskStream) send(then func()) {
 	s.mu.Unlock()
 	value := make([]byte, s.size)
 	binary.BigEndian.PutUint64(value, uint64(n))
-	r := &kgo.Record{Topic: s.topic, Partition: s.partition, Value: value, Timestamp: time.Now().Add(s.ahead)}
+	r := &kgo.Record{Topic: s.topic, Partition: s.partition, Value: value, Timestamp: time.Now().Add(s.clockSkew)}
 	if s.keys > 0 {
 		r.Key = []byte(strconv.Itoa(n % s.keys))
 	}
@@ -143,7 +143,7 @@ func (s *diskStream) send(then func()) {
 		defer then()
 		if err != nil {
 			if !errors.Is(err, kgo.ErrClientClosed) {
-				s.d.t.Errorf("record %d of %s is refused for good: %v", n, s.name(), err)
+				s.d.t.Errorf("record %d of %s was rejected permanently: %v", n, s.name(), err)
 			}
 			return
 		}
@@ -169,12 +169,12 @@ func (s *diskStream) transact(ctx context.Context) {
 			return
 		}
 		for i := first; i < len(s.offsets) && !bool(commits); i++ {
-			s.offsets[i] = -1 // nobody may see it
+			s.offsets[i] = -1 // must not be visible
 		}
 	}
 }
 
-// check reads the partition between its bounds, while nobody writes.
+// check validates the partition between bounds. The producer must be paused.
 func (s *diskStream) check(bounds [2]int64) {
 	t := s.d.t
 	t.Helper()
@@ -185,9 +185,9 @@ func (s *diskStream) check(bounds [2]int64) {
 			continue // not committed, deleted, or there is a newer one with its key
 		}
 		expected++
-		if found, there := got[offset]; !there || found != n {
+		if found, ok := got[offset]; !ok || found != n {
 			t.Errorf("%s: record %d was acknowledged at offset %d, where %d is (%v); the log has %v", s.name(), n, offset,
-				found, there, bounds)
+				found, ok, bounds)
 			return
 		}
 	}
@@ -195,7 +195,7 @@ func (s *diskStream) check(bounds [2]int64) {
 		t.Errorf("%s: %d records are served, and %d were committed", s.name(), len(got), expected)
 	}
 	if s.once && bounds[0] > 0 {
-		t.Errorf("%s begins at %d, and somebody had asked to keep it", s.name(), bounds[0])
+		t.Errorf("%s starts at %d despite its explicit retention", s.name(), bounds[0])
 	}
 	if sent := int64(len(s.offsets) * s.size); s.floor > 0 && int64(len(got)*s.size) < min(s.floor, sent)*99/100 {
 		t.Errorf("%s: %d records of %d bytes are left, %d bytes are its floor", s.name(), len(got), s.size, s.floor)

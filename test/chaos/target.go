@@ -11,26 +11,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// Target is the broker that a campaign of clients is run against: a process of this tree, or, as a
-// control, one that runs already (-faults.peer) and that a command kills and starts again
-// (-faults.bounce). It may also be several processes, which form a cluster.
+// Target is the broker or cluster that a client campaign runs against. It is either subprocesses built from this
+// tree or, as a control, an external broker (-faults.peer) that a command kills and restarts (-faults.bounce).
 type Target struct {
-	t     *testing.T
-	Addr  string   // of the first
-	Addrs []string // of all
-	own   *Cluster // nil: the control
+	t       *testing.T
+	Addr    string   // of the first
+	Addrs   []string // of all
+	cluster *Cluster // nil for an external broker
 
-	mu    sync.Mutex
-	downs []outage
+	mu      sync.Mutex
+	outages []outage
 }
 
-// outage is the time between a kill and the end of the start after it; up is zero while that lasts.
+// outage is the interval from a kill until the broker is ready again. up is zero while it lasts.
 type outage struct{ down, up time.Time }
 
 // NewTarget starts a broker with few partitions in its internal topics and short time-outs.
 func NewTarget(t *testing.T) *Target { return NewTargets(t, 1) }
 
-// NewTargets is NewTarget for n brokers, which all have a replica of everything.
+// NewTargets is like NewTarget for a cluster of n brokers with replication factor n.
 func NewTargets(t *testing.T, n int) *Target {
 	if *PeerFlag != "" {
 		return &Target{t: t, Addr: *PeerFlag, Addrs: []string{*PeerFlag}}
@@ -50,12 +49,12 @@ func NewTargets(t *testing.T, n int) *Target {
 	}
 	b := &Target{t: t}
 	if n == 1 {
-		b.own = &Cluster{t: t, Brokers: []*Process{NewProcess(t, t.TempDir(), configs)}}
-		b.own.StartAll()
+		b.cluster = &Cluster{t: t, Brokers: []*Process{NewProcess(t, t.TempDir(), configs)}}
+		b.cluster.StartAll()
 	} else {
-		b.own = NewCluster(t, t.TempDir(), n, configs)
+		b.cluster = NewCluster(t, t.TempDir(), n, configs)
 	}
-	for _, p := range b.own.Brokers {
+	for _, p := range b.cluster.Brokers {
 		b.Addrs = append(b.Addrs, p.Addr)
 	}
 	b.Addr = b.Addrs[0]
@@ -66,12 +65,12 @@ func NewTargets(t *testing.T, n int) *Target {
 func (b *Target) KillAndStart() {
 	b.t.Helper()
 	b.mu.Lock()
-	b.downs = append(b.downs, outage{down: time.Now()})
+	b.outages = append(b.outages, outage{down: time.Now()})
 	b.mu.Unlock()
 	switch {
-	case b.own != nil:
-		b.own.Brokers[0].Kill()
-		b.own.Brokers[0].Start()
+	case b.cluster != nil:
+		b.cluster.Brokers[0].Kill()
+		b.cluster.Brokers[0].Start()
 	case *BounceFlag != "":
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 		defer cancel()
@@ -81,16 +80,16 @@ func (b *Target) KillAndStart() {
 		}
 	}
 	b.mu.Lock()
-	b.downs[len(b.downs)-1].up = time.Now()
+	b.outages[len(b.outages)-1].up = time.Now()
 	b.mu.Unlock()
 }
 
-// DownSince is how long the broker has been down since a moment.
+// DownSince returns the broker's total downtime since from.
 func (b *Target) DownSince(from time.Time) time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var sum time.Duration
-	for _, o := range b.downs {
+	for _, o := range b.outages {
 		up := o.up
 		if up.IsZero() {
 			up = time.Now()
@@ -105,18 +104,18 @@ func (b *Target) DownSince(from time.Time) time.Duration {
 
 // Log is the end of each broker's log.
 func (b *Target) Log() string {
-	if b.own == nil {
-		return "of the control: not kept here"
+	if b.cluster == nil {
+		return "not available for an external broker"
 	}
 	var all string
-	for _, p := range b.own.Brokers {
+	for _, p := range b.cluster.Brokers {
 		all += fmt.Sprintf("%s:\n%s\n", p.Addr, Tail(p.Log.String()))
 	}
 	return all
 }
 
-// Await waits until a topic that was created, or whose broker was started, is served: Kafka begins
-// a little after it answers.
+// Await waits until the topics are served. After topic creation or a restart, Kafka responds shortly before it
+// serves the partitions.
 func (b *Target) Await(names ...string) {
 	b.t.Helper()
 	limit := time.After(CallTimeout)
@@ -146,9 +145,9 @@ func (b *Target) serves(names []string) error {
 		return err
 	}
 	for _, name := range names {
-		info, there := topics[name]
-		if !there {
-			return fmt.Errorf("%s is not there", name)
+		info, ok := topics[name]
+		if !ok {
+			return fmt.Errorf("topic %s not found", name)
 		}
 		for i := range info.partitions {
 			if _, err := c.EndOffset(Partition{name, int32(i)}, false); err != nil {

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// Kinds of wrong histories of transactions.
+// Transaction anomalies.
 const (
-	Torn       Anomaly = "torn"     // a part of a transaction is there, and another is not
+	Torn       Anomaly = "torn"     // only part of a transaction is visible
 	Aborted    Anomaly = "aborted"  // a record is visible whose transaction was aborted
 	Unbalanced Anomaly = "unpaid"   // the sum of all accounts, or of one, is wrong
 	Unstable   Anomaly = "unstable" // read_committed served something else the second time
-	// a transaction is open for longer than its time-out and the sweep
+	// Hanging means that a transaction outlived its timeout plus the expiration check interval.
 	Hanging Anomaly = "hanging"
 )
 
@@ -22,13 +22,13 @@ const (
 	Sides
 )
 
-// TransactionHistory is the checker of exactly once: it is told which transactions a client says it
-// committed or aborted, and then every record that read_committed serves, and judges.
+// TransactionHistory checks exactly-once semantics. It compares the transaction outcomes that clients report with
+// the records served under read_committed.
 type TransactionHistory struct {
 	transfers  int64
 	partitions int // of each topic of entries
 
-	// true: committed; a transaction that isn't here may have ended either way
+	// outcomes is true for committed transactions. A missing transaction may have ended either way.
 	outcomes map[TxnID]bool
 
 	timesSeen [Sides][]uint8 // times each transfer was seen
@@ -43,7 +43,7 @@ type transactionParts struct {
 	receipt *Receipt
 }
 
-// NewTransactionHistory returns the history of so many transfers, to topics of so many partitions.
+// NewTransactionHistory returns a history for the given number of transfers and of partitions per entry topic.
 func NewTransactionHistory(transfers int64, partitions int) *TransactionHistory {
 	b := &TransactionHistory{
 		transfers: transfers, partitions: partitions, outcomes: map[TxnID]bool{},
@@ -55,7 +55,7 @@ func NewTransactionHistory(transfers int64, partitions int) *TransactionHistory 
 	return b
 }
 
-// limit says that there are fewer transfers, before any is entered.
+// limit reduces the number of transfers. Call it before adding entries.
 func (b *TransactionHistory) limit(transfers int64) {
 	b.transfers = transfers
 	for s := range b.timesSeen {
@@ -70,8 +70,8 @@ func (b *TransactionHistory) Report(kind Anomaly, format string, args ...any) {
 	}
 }
 
-// Ended is what a client was told of its transaction's end.
-func (b *TransactionHistory) Ended(t TxnID, committed bool) { b.outcomes[t] = committed }
+// RecordOutcome records the transaction outcome that a client observed.
+func (b *TransactionHistory) RecordOutcome(t TxnID, committed bool) { b.outcomes[t] = committed }
 
 func (b *TransactionHistory) parts(t TxnID) *transactionParts {
 	p := b.seen[t]
@@ -82,7 +82,7 @@ func (b *TransactionHistory) parts(t TxnID) *transactionParts {
 	return p
 }
 
-// AddEntry takes an entry read from a partition of one side.
+// AddEntry records an entry read from a debit or credit partition.
 func (b *TransactionHistory) AddEntry(side, partition int, e Entry) {
 	want := e.Debit(e.Txn)
 	if side == Credits {
@@ -103,7 +103,7 @@ func (b *TransactionHistory) AddEntry(side, partition int, e Entry) {
 	b.parts(e.Txn).counts[side*b.partitions+partition]++
 }
 
-// AddReceipt takes a receipt.
+// AddReceipt records a receipt.
 func (b *TransactionHistory) AddReceipt(r Receipt) {
 	p := b.parts(r.Txn)
 	if p.receipt != nil {
@@ -112,7 +112,7 @@ func (b *TransactionHistory) AddReceipt(r Receipt) {
 	p.receipt = &r
 }
 
-// Check judges when all records are entered and the whole input is consumed.
+// Check returns the violations. Call it after all input is consumed and all records are added.
 func (b *TransactionHistory) Check() []Violation {
 	b.checkTransactions()
 	b.checkTransfers()

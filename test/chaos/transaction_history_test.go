@@ -13,8 +13,8 @@ type outputRecord struct {
 	receipt         *Receipt
 }
 
-// validTransactions are the records of committed transactions over all transfers, and the outcomes
-// the clients were told of.
+// validTransactions returns the records of committed transactions covering all transfers, and the outcomes that the
+// clients saw.
 func validTransactions(transfers int64, partitions int,
 	rnd *rand.Rand,
 ) (records []outputRecord, outcomes map[TxnID]bool) {
@@ -45,7 +45,7 @@ func checkTransactions(transfers int64, partitions int, records []outputRecord,
 ) []Violation {
 	b := NewTransactionHistory(transfers, partitions)
 	for t, committed := range outcomes {
-		b.Ended(t, committed)
+		b.RecordOutcome(t, committed)
 	}
 	for _, r := range records {
 		if r.receipt != nil {
@@ -57,7 +57,7 @@ func checkTransactions(transfers int64, partitions int, records []outputRecord,
 	return b.Check()
 }
 
-// pickEntry picks an entry; aReceipt picks a receipt.
+// pickEntry returns the index of a random entry.
 func pickEntry(records []outputRecord, rnd *rand.Rand) int {
 	return pickRecord(records, rnd, func(p outputRecord) bool { return p.receipt == nil })
 }
@@ -209,8 +209,7 @@ var transactionFaults = []struct {
 	}},
 }
 
-// TestTransactionHistoryFindsFaults corrupts good transactions in every way and expects each to be
-// found, and nothing in those not corrupted.
+// TestTransactionHistoryFindsFaults checks that each injected anomaly is found and that valid transactions pass.
 func TestTransactionHistoryFindsFaults(t *testing.T) {
 	for _, s := range transactionFaults {
 		t.Run(s.name, func(t *testing.T) {

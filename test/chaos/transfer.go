@@ -5,15 +5,14 @@ import (
 	"fmt"
 )
 
-// A transfer is one record of the input: money that goes from one account to another. The
-// consume-transform-produce clients write, for each, a debit and a credit to two topics, and a
-// receipt of the whole transaction to a third. Everything in a transfer follows from its number.
+// A Transfer is an input record that moves money between two accounts. The consume-transform-produce clients write a
+// debit and a credit for each transfer to two topics, and a receipt for each transaction to a third. All of a
+// transfer's values derive from its number.
 type Transfer struct {
 	Number int64
 }
 
-// Accounts is how many accounts there are; it is prime, so that debits and credits don't go
-// together.
+// Accounts is the number of accounts. It is prime so that debits and credits are uncorrelated.
 const Accounts = 997
 
 func (t Transfer) from() uint32  { return uint32(t.Number % Accounts) }
@@ -30,7 +29,8 @@ func readTransfer(b []byte) (Transfer, error) {
 	return Transfer{int64(binary.BigEndian.Uint64(b))}, nil
 }
 
-// TxnID names a transaction: the run of a client process above, its number in that run below.
+// TxnID identifies a transaction: the client process's run in the high 32 bits and a sequence number in the low 32
+// bits.
 type TxnID int64
 
 // NewTxnID names a transaction by a process's run and its number there.
@@ -46,8 +46,8 @@ type Entry struct {
 	Amount  int64
 }
 
-func (t Transfer) Debit(by TxnID) Entry  { return Entry{t, by, t.from(), -t.amount()} }
-func (t Transfer) Credit(by TxnID) Entry { return Entry{t, by, t.to(), t.amount()} }
+func (t Transfer) Debit(txn TxnID) Entry  { return Entry{t, txn, t.from(), -t.amount()} }
+func (t Transfer) Credit(txn TxnID) Entry { return Entry{t, txn, t.to(), t.amount()} }
 
 func (e Entry) value() []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(e.Number))

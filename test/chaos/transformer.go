@@ -17,14 +17,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// transformerVariable holds, in the environment of a client process, what it does, as JSON.
+// transformerVariable is the environment variable that holds a client process's TransformerConfig as JSON.
 const transformerVariable = "JOCKO_SIM_TRANSFORM"
 
-// TransformerConfig is what a client process does: it consumes transfers in a group, and writes the
-// entries and the receipt of each poll in one transaction with the offsets, until its standard
-// input ends or it can't go on.
+// TransformerConfig configures a client process. The process consumes transfers in a group and writes each poll's
+// entries, receipt and offsets in one transaction, until its standard input closes or it fails.
 type TransformerConfig struct {
-	Addr            string // of its proxy, or of several brokers with commas between them
+	Addr            string // its proxy, or comma-separated broker addresses
 	Group           string
 	TransactionalID string
 	Topics          BankTopics
@@ -33,10 +32,10 @@ type TransformerConfig struct {
 	Consumer        bool // the consumer group protocol, not the classic one
 	Timeout         time.Duration
 	Session         time.Duration
-	Poll            int // records in one transaction at most
+	Poll            int // maximum records per transaction
 }
 
-// BankTopics of one campaign.
+// BankTopics names the topics of one campaign.
 type BankTopics struct {
 	Input, Receipts string
 	Entries         [Sides]string
@@ -71,7 +70,7 @@ func (o TransformerConfig) options() []kgo.Opt {
 	return opts
 }
 
-// dialOnly leads every connection to one address, whatever the broker says its own is.
+// dialOnly sends every connection to addr, ignoring the advertised listeners.
 func dialOnly(addr string) kgo.Opt {
 	return kgo.Dialer(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var d net.Dialer
@@ -127,8 +126,7 @@ func (c *transformer) work(ctx context.Context) error {
 	}
 }
 
-// transaction writes what follows from the records of one poll, and tells on standard output how it
-// ended.
+// transaction processes one poll in a transaction and prints the outcome to standard output.
 func (c *transformer) transaction(fetches kgo.Fetches) error {
 	if err := c.session.Begin(); err != nil {
 		return err
@@ -153,7 +151,7 @@ func (c *transformer) transaction(fetches kgo.Fetches) error {
 	return nil
 }
 
-// errNotWritten is that of a transaction some of whose records could not be written: it is aborted.
+// errNotWritten means that producing a record failed, so the transaction is aborted.
 var errNotWritten = errors.New("not written")
 
 func (c *transformer) write(fetches kgo.Fetches, t TxnID) error {

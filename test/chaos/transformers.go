@@ -14,8 +14,7 @@ import (
 	"time"
 )
 
-// Transformers runs client processes, one for each transactional id: when one ends, the next takes
-// its place.
+// Transformers runs one client process per transactional ID and replaces each one that exits.
 type Transformers struct {
 	t       *testing.T
 	config  TransformerConfig
@@ -25,9 +24,9 @@ type Transformers struct {
 	closing  bool
 	run      int32
 	slots    []*transformerProcess        // the present process of each transactional id
-	alive    map[*transformerProcess]bool // they and those they replaced, until these end
+	alive    map[*transformerProcess]bool // all running processes, including replaced ones
 	paused   map[*transformerProcess]*time.Timer
-	counts   map[string]int // of the lines the processes wrote, by their first word
+	counts   map[string]int // output lines by first word
 	failures []string       // the last errors that ended processes
 	wg       sync.WaitGroup
 }
@@ -100,7 +99,7 @@ func startTransformer(o TransformerConfig) (*transformerProcess, io.Reader, erro
 	return c, stdout, c.cmd.Start()
 }
 
-// readOutput takes down what a process says until it ends, and has it replaced.
+// readOutput records a process's output until it exits, then starts a replacement.
 func (f *Transformers) readOutput(c *transformerProcess, stdout io.Reader) {
 	for s := bufio.NewScanner(stdout); s.Scan(); {
 		f.readLine(s.Text())
@@ -116,9 +115,9 @@ func (f *Transformers) readOutput(c *transformerProcess, stdout io.Reader) {
 	if log := c.log.String(); strings.Contains(log, "panic") {
 		f.t.Errorf("a client panicked: %s", Tail(log))
 	}
-	mine := f.slots[c.slot] == c
+	current := f.slots[c.slot] == c
 	f.mu.Unlock()
-	if mine {
+	if current {
 		f.start(c.slot)
 	}
 }
@@ -135,7 +134,7 @@ func (f *Transformers) readLine(line string) {
 			f.t.Errorf("a client said %q", line)
 			return
 		}
-		f.history.Ended(TxnID(n), word == "committed")
+		f.history.RecordOutcome(TxnID(n), word == "committed")
 	case "failed":
 		f.failures = append(f.failures[max(0, len(f.failures)-20):], rest)
 	}
@@ -149,8 +148,8 @@ func (f *Transformers) Kill(slot int) {
 	f.counts["killed"]++
 }
 
-// Pause stops the process in a slot for a while. If replaced is set, another takes its place
-// meanwhile with the same transactional id, and the first wakes up as a zombie.
+// Pause suspends the process in a slot for d. If replaced is set, another process takes over its transactional ID
+// and the first resumes as a zombie.
 func (f *Transformers) Pause(slot int, d time.Duration, replaced bool) {
 	f.mu.Lock()
 	c := f.slots[slot]
@@ -219,11 +218,12 @@ func (f *Transformers) killAll() {
 	f.wg.Wait()
 }
 
-// Summary tells how the transactions ended that the clients know of, and what happened to them.
+// Summary returns counts of the known transaction outcomes and of client faults.
 func (f *Transformers) Summary() string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return fmt.Sprintf("%d committed and %d aborted by clients that could tell; %d kills of clients, %d pauses, %d of them replaced meanwhile, %d clients ended by an error",
+	return fmt.Sprintf("%d committed and %d aborted as seen by clients; %d client kills, %d pauses (%d replaced "+
+		"while paused), %d client failures",
 		f.counts["committed"], f.counts["aborted"], f.counts["killed"], f.counts["frozen"],
 		f.counts["replaced"], f.counts["failed"])
 }

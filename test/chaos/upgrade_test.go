@@ -11,42 +11,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// groupVersion is a feature whose last level has records of its own: those of the consumer protocol.
+// groupVersion is a feature whose highest level has its own records, those of the consumer protocol.
 const groupVersion = "group.version"
 
-// TestRollingUpgrade is what docs/cluster.md says of upgrades. Three brokers run a build that lacks the last
-// level of a feature, and are replaced one after the other by this one while a producer goes on. The
-// cluster gets the level when all know it, and from then on the old build is refused.
+// TestRollingUpgrade verifies the documented upgrade procedure. Three brokers run a build that lacks a feature's
+// highest level and are upgraded one at a time while a producer runs. The level can be finalized only once all
+// brokers support it, and the old build then fails to start.
 func TestRollingUpgrade(t *testing.T) {
 	c := newCluster(t, t.TempDir(), 3, config.Map{
 		"default.replication.factor": "3", "min.insync.replicas": "2",
 	})
 	for _, p := range c.Brokers {
-		p.Lacks = groupVersion
+		p.DowngradedFeature = groupVersion
 	}
 	c.StartAll()
-	at := c.place("t")
+	at := c.createSpreadTopic("t")
 	stop := make(chan struct{})
 	acked := c.write(at[0], stop)
 
 	for i, p := range c.Brokers {
 		c.awaitInSync("t")
 		if code := c.finalize(i, 1); code != protocol.ErrInvalidUpdateVersion {
-			t.Errorf("%d brokers are upgraded, and the new level is answered with %v", i, code)
+			t.Errorf("with %d brokers upgraded, finalizing returned %v", i, code)
 		}
-		if c.speaksConsumer(i) {
-			t.Errorf("%d brokers are upgraded, and the consumer protocol is there", i)
+		if c.supportsConsumerProtocol(i) {
+			t.Errorf("consumer protocol is available with only %d brokers upgraded", i)
 		}
 		p.Stop()
-		p.Lacks = ""
+		p.DowngradedFeature = ""
 		p.Start()
 	}
 	c.awaitInSync("t")
 	if code := c.finalize(0, 1); code != 0 {
-		t.Fatalf("all brokers are upgraded, and the new level is answered with %v", code)
+		t.Fatalf("with all brokers upgraded, finalizing returned %v", code)
 	}
 	for i := range c.Brokers {
-		for end := time.Now().Add(10 * time.Second); !c.speaksConsumer(i); time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(10 * time.Second); !c.supportsConsumerProtocol(i); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("broker %d doesn't know the consumer protocol", i+1)
 			}
@@ -55,22 +55,22 @@ func TestRollingUpgrade(t *testing.T) {
 
 	old := c.Brokers[2]
 	old.Stop()
-	old.Lacks = groupVersion
+	old.DowngradedFeature = groupVersion
 	if _, err := old.TryStart(); err == nil {
-		t.Error("the old build starts, and may not understand what it finds")
+		t.Error("the old build started despite an unsupported feature level")
 	}
-	why := "the cluster has the feature group.version at level 1, and this version goes up to 0"
-	if !strings.Contains(old.Log.String(), why) {
+	wantMessage := "the cluster has the feature group.version at level 1, and this version goes up to 0"
+	if !strings.Contains(old.Log.String(), wantMessage) {
 		t.Errorf("the old build doesn't say why it stops:\n%s", Tail(old.Log.String()))
 	}
-	old.Lacks = ""
+	old.DowngradedFeature = ""
 	old.Start()
 	c.awaitInSync("t")
 	close(stop)
 	c.check(at[0], <-acked)
 }
 
-// finalize asks a broker for a level of groupVersion for the whole cluster.
+// finalize sends UpdateFeatures to set the cluster's groupVersion level.
 func (c *Cluster) finalize(at int, level int16) protocol.Error {
 	c.t.Helper()
 	client, err := c.Brokers[at].dial()
@@ -85,8 +85,9 @@ func (c *Cluster) finalize(at int, level int16) protocol.Error {
 	return protocol.Error(resp.ErrorCode)
 }
 
-// speaksConsumer reports whether a broker knows the consumer protocol, whoever coordinates the group.
-func (c *Cluster) speaksConsumer(at int) bool {
+// supportsConsumerProtocol reports whether a broker supports the consumer protocol, even if it is not the group's
+// coordinator.
+func (c *Cluster) supportsConsumerProtocol(at int) bool {
 	c.t.Helper()
 	client, err := c.Brokers[at].dial()
 	Must(c.t, err)
@@ -122,8 +123,8 @@ func (c *Cluster) awaitInSync(topic string) {
 	}
 }
 
-// write sends records to a partition, whoever leads it, until stop is closed. Then it yields those that were
-// acknowledged, by their numbers.
+// write produces to a partition's current leader until stop is closed, then sends the numbers of the acknowledged
+// records.
 func (c *Cluster) write(tp Partition, stop <-chan struct{}) <-chan []int32 {
 	out := make(chan []int32, 1)
 	go func() {
@@ -157,7 +158,7 @@ func (c *Cluster) write(tp Partition, stop <-chan struct{}) <-chan []int32 {
 	return out
 }
 
-// check wants every acknowledged record in a partition, in order.
+// check verifies that the partition holds every acknowledged record in order.
 func (c *Cluster) check(tp Partition, acked []int32) {
 	c.t.Helper()
 	for _, p := range c.Brokers {
@@ -179,5 +180,5 @@ func (c *Cluster) check(tp Partition, acked []int32) {
 		}
 		return
 	}
-	c.t.Error("nobody leads the partition")
+	c.t.Error("partition has no leader")
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// loadConfig reads a configuration, of which each key has to be honoured.
+// loadConfig loads a configuration and fails the test if any key has no effect.
 func loadConfig(t *testing.T, in config.Input) config.Map {
 	t.Helper()
 	static, notices, err := config.Load(in)
@@ -59,30 +59,31 @@ func startBroker(t *testing.T, static config.Map) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	defer stop()
-	ended := make(chan error, 1)
-	go func() { ended <- n.Run(ctx) }()
+	done := make(chan error, 1)
+	go func() { done <- n.Run(ctx) }()
 	select {
 	case <-n.Ready():
-	case err := <-ended:
+	case err := <-done:
 		t.Fatal(err)
 	}
 	stop()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }
 
-// TestDeployedVariables: what the image, compose and Kubernetes set are configs that are honoured.
+// TestDeployedVariables checks that the variables set by the image, Compose, Kubernetes and systemd files are
+// effective configs.
 func TestDeployedVariables(t *testing.T) {
 	image := variables(t, "deploy/Dockerfile", `JOCKO_([A-Z_]+)=(\S+)`)
 	image = slices.DeleteFunc(image, func(v string) bool {
-		return strings.Contains(v, "//localhost") // of the example in a comment
+		return strings.Contains(v, "//localhost") // from the example in a comment
 	})
 	if len(image) != 3 {
 		t.Errorf("the image sets %q", image)
 	}
 	loadConfig(t, config.Input{Environ: image})
-	for _, over := range [][]string{
+	for _, overrides := range [][]string{
 		variables(t, "deploy/compose.yml", `JOCKO_([A-Z_]+): (\S+)`),
 		variables(t, "deploy/kubernetes/jocko.yaml", `name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`),
 		variables(t, "deploy/systemd/cluster.env", `(?m)^JOCKO_([A-Z_]+)=(\S+)$`),
@@ -90,14 +91,14 @@ func TestDeployedVariables(t *testing.T) {
 		append(variables(t, "deploy/kubernetes/jocko-cluster.yaml",
 			`name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`), "JOCKO_CLUSTER_SECRET=of the cluster"),
 	} {
-		if len(over) < 3 {
-			t.Errorf("only %q is set over the image", over)
+		if len(overrides) < 3 {
+			t.Errorf("only %q is set over the image", overrides)
 		}
-		loadConfig(t, config.Input{Environ: slices.Concat(image, over)})
+		loadConfig(t, config.Input{Environ: slices.Concat(image, overrides)})
 	}
 }
 
-// variables finds the variables that a file sets, by a pattern of name and value.
+// variables returns the variables that a file sets. pattern must capture the name and the value.
 func variables(t *testing.T, name, pattern string) []string {
 	t.Helper()
 	file, err := os.ReadFile(name)

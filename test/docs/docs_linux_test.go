@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolate gives a command a network of its own, in a user namespace so that it needs no rights.
+// isolate makes cmd run in its own network namespace, inside a user namespace so that it needs no privileges.
 func isolate(cmd *exec.Cmd) bool {
 	id := func(host int) []syscall.SysProcIDMap {
 		return []syscall.SysProcIDMap{{ContainerID: 0, HostID: host, Size: 1}}
@@ -21,7 +21,7 @@ func isolate(cmd *exec.Cmd) bool {
 	return true
 }
 
-// loopbackUp starts the loopback interface of this process's network.
+// loopbackUp brings up the loopback interface in this process's network namespace.
 func loopbackUp() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {

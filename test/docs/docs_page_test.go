@@ -9,11 +9,10 @@ import (
 	"strings"
 )
 
-// docPage is a Markdown page with commands. A fenced block "sh" holds commands, which run as
-// printed; "sh exit=1" must end with that exit code. A block "text" after it is what the commands
-// print, on both of their outputs; sameOutput says what may differ. A block whose one command is
-// `jocko server` gets a terminal of its own, until the chapter ends. Blocks of other kinds are not
-// run. Each heading of level 2 begins a chapter.
+// docPage is a Markdown page with commands. A fenced "sh" block holds commands that are run verbatim, and "sh
+// exit=1" must exit with that code. A following "text" block is their expected combined output; see sameOutput for
+// what may differ. A block whose only command is `jocko server` runs in the background until the chapter ends. Other
+// kinds of block are not run. Each level 2 heading starts a chapter.
 type docPage struct {
 	path     string
 	lines    []string
@@ -26,15 +25,15 @@ type docChapter struct {
 	steps []*docStep
 }
 
-// docStep is a block of commands and what it prints.
+// docStep is a block of commands and its expected output.
 type docStep struct {
-	line     int // of the first command, from 1
+	line     int // 1-based line of the first command
 	commands string
 	exit     int
-	output   *docOutput // nil: anything
+	output   *docOutput // nil accepts any output
 }
 
-// docOutput is a block of output: lines from up to to of the page, from 0.
+// docOutput is an output block, on the 0-based lines [from, to) of the page.
 type docOutput struct {
 	from, to int
 	text     string
@@ -66,9 +65,9 @@ func parsePage(path, text string) (*docPage, error) {
 		}
 		size := slices.Index(p.lines[i+1:], "```")
 		if size < 0 {
-			return nil, fmt.Errorf("%s:%d: this block has no end", path, i+1)
+			return nil, fmt.Errorf("%s:%d: unterminated code block", path, i+1)
 		}
-		if err := p.block(info, i+1, i+1+size); err != nil {
+		if err := p.addBlock(info, i+1, i+1+size); err != nil {
 			return nil, fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
 		i += size + 1
@@ -77,24 +76,24 @@ func parsePage(path, text string) (*docPage, error) {
 	return p, nil
 }
 
-// block takes up the block of the lines from up to to.
-func (p *docPage) block(info string, from, to int) error {
+// addBlock adds the fenced block on lines [from, to) to the current chapter.
+func (p *docPage) addBlock(info string, from, to int) error {
 	c := &p.chapters[len(p.chapters)-1]
 	text := strings.Join(p.lines[from:to], "\n")
-	kind, rest, _ := strings.Cut(info, " ")
+	kind, options, _ := strings.Cut(info, " ")
 	switch kind {
 	case "":
 		return fmt.Errorf("a block needs a kind: sh, text, or one that isn't run")
 	case "sh":
 		exit := 0
-		if code, ok := strings.CutPrefix(rest, "exit="); ok {
+		if code, ok := strings.CutPrefix(options, "exit="); ok {
 			n, err := strconv.Atoi(code)
 			if err != nil {
 				return err
 			}
 			exit = n
-		} else if rest != "" {
-			return fmt.Errorf("unknown word %q", rest)
+		} else if options != "" {
+			return fmt.Errorf("unknown block option %q", options)
 		}
 		c.steps = append(c.steps, &docStep{line: from + 1, commands: text, exit: exit})
 	case "text":
@@ -106,13 +105,13 @@ func (p *docPage) block(info string, from, to int) error {
 	return nil
 }
 
-// serves reports whether a step is a broker in a terminal of its own.
-func (s *docStep) serves() bool {
+// startsServer reports whether a step starts a broker that runs in the background.
+func (s *docStep) startsServer() bool {
 	return strings.HasPrefix(s.commands, "jocko server") && s.exit == 0 &&
 		!strings.ContainsAny(s.commands, "\n&")
 }
 
-// replace has save write text in the place of an output.
+// replace sets the text that save writes in place of an output block.
 func (p *docPage) replace(o *docOutput, text string) { p.replaced[o] = text }
 
 // save writes the page if an output was replaced.
@@ -131,8 +130,8 @@ func (p *docPage) save() error {
 	return os.WriteFile(p.path, []byte(strings.Join(p.lines, "\n")), 0o644)
 }
 
-// varying are the parts of an output that differ from run to run.
-var varying = []struct {
+// variablePatterns match the parts of an output that differ between runs.
+var variablePatterns = []struct {
 	pattern *regexp.Regexp
 	name    string
 }{
@@ -146,11 +145,10 @@ var varying = []struct {
 	{regexp.MustCompile(`(?m) $`), ""},
 }
 
-// sameOutput compares what a page says with what was printed. Times, ids, durations, checksums and
-// process ids may differ, and spaces in number. A line of "..." stands for any lines, "..." inside
-// a line for any text.
+// sameOutput reports whether the actual output matches the page's. Times, IDs, durations, checksums, process IDs and
+// the amount of whitespace may differ. A line of "..." matches any lines, and "..." within a line matches any text.
 func sameOutput(want, got string) bool {
-	for _, v := range varying {
+	for _, v := range variablePatterns {
 		want = v.pattern.ReplaceAllString(want, v.name)
 		got = v.pattern.ReplaceAllString(got, v.name)
 	}

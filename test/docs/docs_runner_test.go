@@ -25,8 +25,8 @@ func TestParsePage(t *testing.T) {
 		second.exit != 3 {
 		t.Errorf("steps %+v, %+v", first, second)
 	}
-	if !p.chapters[1].steps[0].serves() || first.serves() {
-		t.Error("the broker is the other step")
+	if !p.chapters[1].steps[0].startsServer() || first.startsServer() {
+		t.Error("the wrong step was identified as the server")
 	}
 	for _, bad := range []string{
 		"text\n\n    indented\n", "```\nno kind\n```\n", "```sh\nno end\n",
@@ -67,8 +67,8 @@ func TestSameOutput(t *testing.T) {
 	}
 }
 
-// TestShell: a step sees what the steps before it did, its exit code is told, and a command that
-// fails in the midst of it ends it.
+// TestShell checks that steps share shell state, that exit codes are returned, and that a failing command aborts its
+// step.
 func TestShell(t *testing.T) {
 	home := t.TempDir()
 	s := startShell(t, home, home)
@@ -95,7 +95,7 @@ func TestShell(t *testing.T) {
 	}
 }
 
-// TestRewritePage: outputs are written in their places and nothing else changes.
+// TestRewritePage checks that save replaces the outputs and changes nothing else.
 func TestRewritePage(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "page.md")
 	p, err := parsePage(path, goodPage)

@@ -18,23 +18,23 @@ import (
 	"time"
 )
 
-// docShell is the terminal in which a newcomer types: one bash for all blocks of a chapter.
+// docShell is the bash process that runs all blocks of a chapter, like a reader's terminal.
 type docShell struct {
 	home   string
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
-	output *bufio.Reader // of bash and what it starts
-	dir    string        // of the runner's own files
+	output *bufio.Reader // combined output of bash and its children
+	dir    string        // holds the runner's own files
 	steps  int
 	cancel context.CancelFunc
 }
 
-// stepEnds comes before the exit code, on a line of its own, when a step has ended.
-const stepEnds = "--- this step ended with "
+// stepEndMarker starts the line that reports a step's exit code.
+const stepEndMarker = "--- this step ended with "
 
-// startShell starts bash in dir, with nothing of this process's environment but Go's caches.
+// startShell starts bash in dir with a clean environment that keeps only Go's caches.
 func startShell(t *testing.T, home, dir string) *docShell {
-	ctx, cancel := context.WithTimeout(t.Context(), chapterLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), chapterTimeout)
 	s := &docShell{home: home, dir: t.TempDir(), cancel: cancel}
 	s.cmd = exec.CommandContext(ctx, "bash", "--noprofile", "--norc")
 	s.cmd.Dir, s.cmd.Env = dir, docEnvironment(t, home, dir)
@@ -54,10 +54,10 @@ func startShell(t *testing.T, home, dir string) *docShell {
 	return s
 }
 
-// docEnvironment is a fresh environment in which what was downloaded and compiled is found again.
+// docEnvironment returns a clean environment that reuses the Go module and build caches.
 func docEnvironment(t *testing.T, home, dir string) []string {
 	path := os.Getenv("PATH")
-	if dir != filepath.Join(home, "jocko") { // README tells to have it there
+	if dir != filepath.Join(home, "jocko") { // the README says to add it to PATH
 		path += ":" + filepath.Join(home, "go", "bin")
 	}
 	env := []string{
@@ -81,25 +81,25 @@ func (s *docShell) run(step *docStep) (out string, code int, err error) {
 	if err := os.WriteFile(file, []byte(step.commands+"\n"), 0o644); err != nil {
 		return "", 0, err
 	}
-	if step.serves() {
+	if step.startsServer() {
 		return s.serve(file)
 	}
-	// A step that fails on purpose gets a shell of its own: -e would end this one.
+	// A step that is expected to fail runs in a subshell, because set -e would exit this shell.
 	source := "set -e -o pipefail; . " + file + " </dev/null"
 	if step.exit != 0 {
 		source = "set +e; (set -e; . " + file + ") </dev/null"
 	}
-	fmt.Fprintf(s.stdin, "%s\necho \"%s$?\"\n", source, stepEnds)
+	fmt.Fprintf(s.stdin, "%s\necho \"%s$?\"\n", source, stepEndMarker)
 	var lines []string
 	for {
 		line, err := s.output.ReadString('\n')
-		if end, ok := strings.CutPrefix(line, stepEnds); ok {
+		if end, ok := strings.CutPrefix(line, stepEndMarker); ok {
 			code, err := strconv.Atoi(strings.TrimSpace(end))
-			return s.shown(strings.Join(lines, "")), code, err
+			return s.normalize(strings.Join(lines, "")), code, err
 		}
 		lines = append(lines, line)
 		if err != nil {
-			return s.shown(strings.Join(lines, "")), 1, fmt.Errorf("the shell has ended")
+			return s.normalize(strings.Join(lines, "")), 1, fmt.Errorf("the shell exited")
 		}
 	}
 }
@@ -111,9 +111,9 @@ func (s *docShell) serve(file string) (out string, code int, err error) {
 	ready := awaitReady()
 	text, err := os.ReadFile(log)
 	if err != nil || !ready {
-		return s.shown(string(text)), 1, fmt.Errorf("the broker isn't ready (%v)", err)
+		return s.normalize(string(text)), 1, fmt.Errorf("the broker isn't ready (%v)", err)
 	}
-	return s.shown(string(text)), 0, nil
+	return s.normalize(string(text)), 0, nil
 }
 
 func awaitReady() bool {
@@ -134,15 +134,15 @@ func awaitReady() bool {
 	}
 }
 
-// shown is an output as a page shows it: the newcomer is called you.
-func (s *docShell) shown(out string) string {
+// normalize rewrites the home directory as /home/you, as the pages show it.
+func (s *docShell) normalize(out string) string {
 	return strings.TrimRight(strings.ReplaceAll(out, s.home, "/home/you"), "\n")
 }
 
-// close ends the shell and what it has started.
+// close kills the shell and its children.
 func (s *docShell) close() {
 	s.stdin.Close()
-	_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL) // the group may have ended
+	_ = syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL) // the process group may have exited
 	s.cancel()
 	_ = s.cmd.Wait() // it was killed
 }

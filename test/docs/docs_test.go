@@ -18,18 +18,18 @@ import (
 
 var runDocs = flag.Bool("docs", false, "run the commands of README.md, docs/tour.md and examples/cluster")
 
-// inNamespace is set in the process that runs the commands in a network of its own.
+// inNamespace is the environment variable set in the process that runs in its own network namespace.
 const inNamespace = "JOCKO_DOCS_NAMESPACE"
 
 // docPorts are the ports that the pages use: the defaults of a broker.
 var docPorts = []string{"9092", "9192", "9292", "8080"}
 
-// TestDocs runs README.md, then docs/tour.md and examples/cluster/README.md, as a newcomer would: in a
-// home directory with only the checkout in it, in the order printed, with Kafka's ports. docs_page_test.go says
-// what a page looks like. It runs in a network namespace of its own; where the system has none, the machine's own
-// loopback serves if the ports are free.
+// TestDocs runs the commands of the README, the tour and the cluster example in order, as a new user would: in a
+// home directory that contains only the checkout, and on the default ports. See docPage for the page format. It runs
+// in its own network namespace if the system supports that, and otherwise on the host's loopback interface if the
+// ports are free.
 //
-// With -rewrite it writes the output that differs into the pages.
+// With -rewrite, it updates the pages with the actual output.
 func TestDocs(t *testing.T) {
 	if !*runDocs {
 		t.Skip("runs the commands of the pages with -docs")
@@ -103,8 +103,8 @@ func newHome(t *testing.T) string {
 	return home
 }
 
-// runPage runs the chapters of a page. README begins in the checkout; each chapter of the tour begins in an
-// empty directory, with what README has installed.
+// runPage runs the chapters of a page. The README starts in the checkout. Each chapter of another page starts in an
+// empty directory, with the binaries that the README installed.
 func runPage(t *testing.T, home, path string) {
 	page, err := readPage(path)
 	if err != nil {
@@ -113,7 +113,7 @@ func runPage(t *testing.T, home, path string) {
 	for i, c := range page.chapters {
 		dir := filepath.Join(home, "jocko")
 		if path != "README.md" {
-			dir = filepath.Join(home, chapterFolder(path, i+1))
+			dir = filepath.Join(home, chapterDir(path, i+1))
 			if err := os.Mkdir(dir, 0o755); err != nil {
 				t.Fatal(err)
 			}
@@ -127,8 +127,8 @@ func runPage(t *testing.T, home, path string) {
 	}
 }
 
-// chapterFolder is the name of the directory in which a chapter begins.
-func chapterFolder(path string, chapter int) string {
+// chapterDir returns the name of the directory in which a chapter starts.
+func chapterDir(path string, chapter int) string {
 	if path == "docs/tour.md" {
 		return fmt.Sprintf("chapter-%d", chapter)
 	}
@@ -156,5 +156,5 @@ func runChapter(t *testing.T, home, dir string, page *docPage, c docChapter) {
 	}
 }
 
-// chapterLimit bounds a chapter's commands, README's compilation included.
-const chapterLimit = 4 * time.Minute
+// chapterTimeout bounds a chapter's commands, including the README's compilation.
+const chapterTimeout = 4 * time.Minute

@@ -17,7 +17,7 @@ var (
 	docCode    = regexp.MustCompile("(?s)```.*?```|`[^`\n]*`")
 )
 
-// TestLinks checks that the files and headings exist to which the pages link.
+// TestLinks checks that the files and headings that the pages link to exist.
 func TestLinks(t *testing.T) {
 	checked := 0
 	for _, path := range pages(t) {
@@ -26,17 +26,17 @@ func TestLinks(t *testing.T) {
 				continue
 			}
 			checked++
-			if wrong := followLink(t, path, link[1]); wrong != "" {
-				t.Errorf("%s links to %s: %s", path, link[1], wrong)
+			if problem := followLink(t, path, link[1]); problem != "" {
+				t.Errorf("%s links to %s: %s", path, link[1], problem)
 			}
 		}
 	}
 	if checked < 30 {
-		t.Errorf("found %d links: the pattern doesn't fit the pages", checked)
+		t.Errorf("found only %d links; the link pattern may be wrong", checked)
 	}
 }
 
-// followLink returns what is wrong with a link of a page, or "".
+// followLink returns the reason why a page's link is broken, or "" if it is valid.
 func followLink(t *testing.T, page, link string) string {
 	file, heading, _ := strings.Cut(link, "#")
 	target := page
@@ -44,7 +44,7 @@ func followLink(t *testing.T, page, link string) string {
 		target = filepath.Join(filepath.Dir(page), filepath.FromSlash(file))
 	}
 	if _, err := os.Stat(target); err != nil {
-		return "there is no such file"
+		return "no such file"
 	}
 	if heading == "" || filepath.Ext(target) != ".md" {
 		return ""
@@ -54,18 +54,18 @@ func followLink(t *testing.T, page, link string) string {
 			return ""
 		}
 	}
-	return "it has no such heading"
+	return "no such heading"
 }
 
-// slug is what a heading is called in a link.
+// slug returns a heading's link anchor.
 func slug(heading string) string {
 	return strings.ReplaceAll(notInSlug.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
 }
 
-// foreign are folders whose pages aren't ours.
-var foreign = []string{"testdata", "node_modules", "jocko-data"}
+// skippedDirs are directories whose Markdown files are not part of the documentation.
+var skippedDirs = []string{"testdata", "node_modules", "jocko-data"}
 
-// pages are the Markdown pages of the tree, other modules' included.
+// pages returns the Markdown files in the tree, including those of other modules.
 func pages(t *testing.T) []string {
 	var out []string
 	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
@@ -73,7 +73,7 @@ func pages(t *testing.T) []string {
 			return err
 		}
 		hidden := strings.HasPrefix(d.Name(), ".")
-		if d.IsDir() && path != "." && (hidden || slices.Contains(foreign, d.Name())) {
+		if d.IsDir() && path != "." && (hidden || slices.Contains(skippedDirs, d.Name())) {
 			return filepath.SkipDir
 		}
 		if filepath.Ext(path) == ".md" {

@@ -1,20 +1,20 @@
 package main
 
-// A budget is how often each thing may still happen, at most 7 times: four bits for each kind.
+// A budget holds how many more times each kind of event may occur, at most 7, in four bits per kind.
 type budget uint32
 
-// A kind of thing that happens a few times in a history. Everything else may happen at any time.
+// A kind is a type of event that is limited per history. All other steps are unlimited.
 type kind int
 
 const (
-	records   kind = iota // that clients produce
-	crashes               // power cuts and kills: a process ends, and its log may have lost its end
-	stops                 // orderly stops
-	fences                // brokers that live and are fenced
-	shrinks               // followers that live and lag
-	elections             // of the preferred leader, though nothing is wrong
-	unknown               // proposals whose answer is lost
-	delays                // answers to followers that are late
+	records   kind = iota // records produced by clients
+	crashes               // power failures and kills, which may lose the log's tail
+	stops                 // clean shutdowns
+	fences                // live brokers that are fenced
+	shrinks               // live followers that lag
+	elections             // preferred leader elections
+	unknown               // proposals whose response is lost
+	delays                // delayed fetch responses
 	kinds
 )
 
@@ -22,21 +22,21 @@ var kindNames = [kinds]string{
 	"records", "crashes", "stops", "fences", "shrinks", "elections", "unknown", "delays",
 }
 
-func (b budget) of(k kind) int { return int(b >> (4 * k) & 15) }
+func (b budget) remaining(k kind) int { return int(b >> (4 * k) & 15) }
 
 func (b budget) with(k kind, n int) budget { return b&^(15<<(4*k)) | budget(n)<<(4*k) }
 
-// spend takes one away, and returns false if there is none.
+// spend decrements the count of k and returns false if it is exhausted.
 func (b *budget) spend(k kind) bool {
-	if b.of(k) == 0 {
+	if b.remaining(k) == 0 {
 		return false
 	}
 	*b -= 1 << (4 * k)
 	return true
 }
 
-// covers tells whether b leaves at least as much of each kind as other: whatever may follow with the other
-// budget may follow with b.
+// covers reports whether b has at least as much of each kind as other, so that it allows every history that other
+// allows.
 func (b budget) covers(other budget) bool {
 	const tops = 0x88888888
 	return ((b|tops)-other)&tops == tops

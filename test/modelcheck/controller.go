@@ -7,24 +7,24 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// question is a request to the controller, in a version of the metadata.
-type question struct {
-	version uint16
-	kind    questionKind
-	from    uint8
-	ask     ask // for alter
+// controllerRequest is a request to the controller at a given metadata version.
+type controllerRequest struct {
+	version  uint16
+	kind     requestKind
+	from     uint8
+	proposal proposal // for alter
 }
 
-type questionKind uint8
+type requestKind uint8
 
 const (
-	alter questionKind = iota
+	alter requestKind = iota
 	alterAnyEpoch
 	alterFenced
 	register
 	registerClean
 	fence
-	leave
+	shutDown
 	unfence
 	elect
 	electPreferred
@@ -32,12 +32,12 @@ const (
 )
 
 type reply struct {
-	version uint16
-	code    protocol.Error
-	bad     string // an invariant that the decision breaks
+	version   uint16
+	code      protocol.Error
+	violation string // the invariant that the decision violates, if any
 }
 
-// newCluster returns the records that a cluster begins with.
+// newCluster returns the records that bootstrap a cluster.
 func newCluster() []metadata.Record {
 	records := []metadata.Record{&protocol.ClusterRecord{ClusterId: "c"}}
 	for _, f := range controller.Features {
@@ -50,30 +50,30 @@ func newCluster() []metadata.Record {
 
 func brokerConfig(*metadata.Image) *config.Broker { return config.NewBroker(nil) }
 
-// ask returns what the controller makes of a question.
-func (s *versions) ask(q question) reply {
+// decideCached returns the controller's memoized reply to a request.
+func (s *versions) decideCached(q controllerRequest) reply {
 	if r, ok := s.decided[q]; ok {
 		return r
 	}
 	r, err := s.decide(q)
 	if err != nil {
-		r = reply{version: q.version, bad: "a decision can't be carried out: " + err.Error()}
+		r = reply{version: q.version, violation: "cannot apply controller decision: " + err.Error()}
 	}
 	s.decided[q] = r
 	return r
 }
 
-func (s *versions) decide(q question) (reply, error) {
+func (s *versions) decide(q controllerRequest) (reply, error) {
 	img, err := s.imageOf(q.version)
 	if err != nil {
 		return reply{}, err
 	}
 	m, seen := q.request(img)
-	records, answer, err := controller.Decide(seen, m, brokerConfig)
+	records, response, err := controller.Decide(seen, m, brokerConfig)
 	if err != nil {
 		return reply{}, err
 	}
-	r := reply{version: q.version, code: codeIn(answer)}
+	r := reply{version: q.version, code: codeIn(response)}
 	if len(records) == 0 {
 		return r, nil
 	}
@@ -82,23 +82,23 @@ func (s *versions) decide(q question) (reply, error) {
 		return reply{}, err
 	}
 	v := versionOf(next)
-	r.version, r.bad = s.number(v), v.breach(&s.all[q.version].version)
+	r.version, r.violation = s.number(v), v.violatedInvariant(&s.all[q.version].version)
 	return r, nil
 }
 
-// request is the question as the controller gets it, and the image that it decides on. It is another one
-// where the checker does without a rule.
-func (q question) request(img *metadata.Image) (protocol.Message, *metadata.Image) {
+// request returns the protocol message and the image that the controller decides on. The image is altered if a rule
+// is disabled.
+func (q controllerRequest) request(img *metadata.Image) (protocol.Message, *metadata.Image) {
 	epoch := img.Broker(brokerID(q.from)).Epoch
 	switch q.kind {
 	case register:
 		return registrationOf(q.from, -1), img
 	case registerClean:
 		return registrationOf(q.from, epoch), img
-	case fence, leave, unfence:
+	case fence, shutDown, unfence:
 		return &protocol.BrokerHeartbeatRequest{
 			BrokerId: int32(q.from) + 1, BrokerEpoch: epoch, WantFence: q.kind == fence,
-			WantShutDown: q.kind == leave,
+			WantShutDown: q.kind == shutDown,
 		}, img
 	case elect:
 		return nil, img
@@ -121,20 +121,20 @@ func registrationOf(id uint8, previous int64) *protocol.BrokerRegistrationReques
 	return m
 }
 
-// alter is the AlterPartition request.
-func (q question) alter(img *metadata.Image, epoch int64) (protocol.Message, *metadata.Image) {
+// alter builds the AlterPartition request.
+func (q controllerRequest) alter(img *metadata.Image, epoch int64) (protocol.Message, *metadata.Image) {
 	p := protocol.AlterPartitionRequestPartitionData{
-		LeaderEpoch: int32(q.ask.leaderEpoch), PartitionEpoch: int32(q.ask.partitionEpoch),
+		LeaderEpoch: int32(q.proposal.leaderEpoch), PartitionEpoch: int32(q.proposal.partitionEpoch),
 	}
 	if now := img.TopicByID(topicID).Partitions[0]; q.kind == alterAnyEpoch {
 		p.LeaderEpoch, p.PartitionEpoch = int32(now.LeaderEpoch), now.PartitionEpoch
 	}
-	for id, of := range q.ask.epochs {
-		if !q.ask.isr.has(uint8(id)) {
+	for id, brokerEpoch := range q.proposal.epochs {
+		if !q.proposal.isr.has(uint8(id)) {
 			continue
 		}
 		p.NewIsrWithEpochs = append(p.NewIsrWithEpochs, protocol.AlterPartitionRequestBrokerState{
-			BrokerId: int32(id) + 1, BrokerEpoch: orNone(of),
+			BrokerId: int32(id) + 1, BrokerEpoch: orNone(brokerEpoch),
 		})
 		if b := img.Broker(brokerID(uint8(id))); q.kind == alterFenced && b.Fenced {
 			img, _, _ = img.Apply([]metadata.Record{&protocol.BrokerRegistrationChangeRecord{
@@ -150,7 +150,7 @@ func (q question) alter(img *metadata.Image, epoch int64) (protocol.Message, *me
 	}, img
 }
 
-// orNone is an epoch as the protocol has it, where -1 is none.
+// orNone converts an epoch to its protocol form, in which -1 means none.
 func orNone(epoch uint8) int64 {
 	if epoch == 0 {
 		return -1
@@ -158,8 +158,8 @@ func orNone(epoch uint8) int64 {
 	return int64(epoch)
 }
 
-func codeIn(answer protocol.Message) protocol.Error {
-	switch m := answer.(type) {
+func codeIn(response protocol.Message) protocol.Error {
+	switch m := response.(type) {
 	case *protocol.AlterPartitionResponse:
 		if m.ErrorCode != 0 {
 			return protocol.Error(m.ErrorCode)

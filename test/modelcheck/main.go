@@ -1,22 +1,27 @@
-// Command check is a model checker for the replication protocol. It looks at every state that a partition
-// with three replicas can come to while a few things go wrong, the nearest ones first.
+// Command modelcheck is a model checker for the replication protocol. It explores, breadth first, every state that a
+// partition with three replicas can reach under a bounded number of faults.
 //
-// What decides is the shipped code: packages isr and epochs for the replicas, controller.Decide for the
-// metadata. The checker has a broker's log and process in a few bytes (state), makes everything happen that
-// can happen next (model.steps), and knows two states for the same if nothing depends on the difference
-// (model.settle).
+// Decisions are made by the production code: packages isr and epochs for the replicas, and controller.Decide for the
+// metadata. The checker encodes each broker's log and process in a few bytes (state), tries every enabled step
+// (model.steps), and merges equivalent states (model.canonicalize).
 //
-// The invariants: what was committed stays, at its offset, on whoever shows it; whoever may lead has all of
-// it; a leader commits nothing that fewer replicas have than min.insync.replicas asks for, and tells clients
-// no lower end than one before it; a leader epoch has one leader, and epochs don't go back; a broker isn't
-// in sync while it is fenced, nor eligible while enough others are in sync; a follower's truncation gets it
-// on; a leader that has been replaced cannot confirm its leadership.
+// It checks these invariants:
+//   - A committed record keeps its offset on every broker that exposes it.
+//   - Every electable replica has all committed records.
+//   - A leader commits a record only once min.insync.replicas replicas have it.
+//   - The latest offset reported to clients never decreases.
+//   - Each leader epoch has one leader, and epochs never decrease.
+//   - A fenced broker is not in the ISR, and the ELR is empty while the ISR is large enough.
+//   - Every truncation makes progress.
+//   - A replaced leader cannot confirm its leadership.
 //
-//	go run ./test/modelcheck                     everything once, up to 50 million states
-//	go run ./test/modelcheck -unknown 1 -stops 0 also a lost answer, but no orderly stop
-//	go run ./test/modelcheck -without doubt      what goes wrong without a rule, step by step
+// Usage:
 //
-// The names of the rules are in rules.go.
+//	go run ./test/modelcheck                     default faults, up to 50 million states
+//	go run ./test/modelcheck -unknown 1 -stops 0 add a lost response, omit clean shutdowns
+//	go run ./test/modelcheck -without doubt      print a counterexample with a rule disabled
+//
+// The rule names are in rules.go.
 package main
 
 import (
@@ -29,47 +34,47 @@ import (
 	"time"
 )
 
-// standard is what may happen in one history.
-const standard = budget(2<<(4*records) | 1<<(4*crashes) | 1<<(4*stops) | 1<<(4*fences) | 1<<(4*shrinks))
+// defaultBudget bounds the events in one history.
+const defaultBudget = budget(2<<(4*records) | 1<<(4*crashes) | 1<<(4*stops) | 1<<(4*fences) | 1<<(4*shrinks))
 
 func main() {
-	may := standard
-	most := flag.Int("most", 50_000_000, "how many states to look at")
+	limits := defaultBudget
+	maxStates := flag.Int("most", 50_000_000, "maximum number of states to explore")
 	for k, name := range kindNames {
-		flag.Func(name, fmt.Sprintf("how many of them there may be (%d)", may.of(kind(k))), func(v string) error {
+		flag.Func(name, fmt.Sprintf("maximum number of these events per history (default %d)", limits.remaining(kind(k))), func(v string) error {
 			var n uint8
 			if _, err := fmt.Sscan(v, &n); err != nil || n > 7 {
 				return errors.New("want 0 to 7")
 			}
-			may = may.with(kind(k), int(n))
+			limits = limits.with(kind(k), int(n))
 			return nil
 		})
 	}
-	var without rules
-	flag.Func("without", "a rule to do without", func(name string) error {
+	var disabled rules
+	flag.Func("without", "protocol rule to disable", func(name string) error {
 		i := slices.IndexFunc(allRules, func(r rule) bool { return r.name == name })
 		if i < 0 {
 			return errors.New("no such rule")
 		}
-		without, may = allRules[i].without, allRules[i].may
+		disabled, limits = allRules[i].disabled, allRules[i].limits
 		return nil
 	})
 	flag.Parse()
 	debug.SetGCPercent(25)
-	m, first, err := newModel(may, without)
+	m, first, err := newModel(limits, disabled)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	began := time.Now()
-	took := func() time.Duration { return time.Since(began).Round(time.Millisecond) }
-	res := m.search(first, *most, func(r *result) {
-		fmt.Printf("%3d steps: %d states, %v\n", r.depth, r.states, took())
+	started := time.Now()
+	elapsed := func() time.Duration { return time.Since(started).Round(time.Millisecond) }
+	res := m.search(first, *maxStates, func(r *result) {
+		fmt.Printf("%3d steps: %d states, %v\n", r.depth, r.states, elapsed())
 	})
 	fmt.Printf("%d states, %d steps between them, %d versions of the metadata, closed: %t, %v\n", res.states,
-		res.steps, len(m.versions.all), res.closed, took())
-	if res.bad != "" {
-		fmt.Printf("%s      %s\n", m.tell(first, res.trace), res.bad)
+		res.steps, len(m.versions.all), res.exhausted, elapsed())
+	if res.violation != "" {
+		fmt.Printf("%s      %s\n", m.formatTrace(first, res.trace), res.violation)
 		os.Exit(1)
 	}
 }

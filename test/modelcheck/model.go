@@ -7,48 +7,48 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// A step is one thing that can happen. Its number in model.steps is all that a trace needs.
+// A step is one possible transition. A trace identifies it by its index in model.steps.
 type step struct {
-	what string // with a verb for arg
-	do   func(m *model, s *state, who, arg uint8) bool
-	who  uint8
-	arg  uint8
+	description string // may contain a format verb for arg
+	do          func(m *model, s *state, broker, arg uint8) bool
+	broker      uint8
+	arg         uint8
 }
 
 func (st step) String() string {
-	what := st.what
-	if strings.Contains(what, "%") {
-		what = fmt.Sprintf(what, st.arg)
+	description := st.description
+	if strings.Contains(description, "%") {
+		description = fmt.Sprintf(description, st.arg)
 	}
-	if st.who == brokers {
-		return what
+	if st.broker == brokers {
+		return description
 	}
-	return fmt.Sprintf("broker %d %s", st.who+1, what)
+	return fmt.Sprintf("broker %d %s", st.broker+1, description)
 }
 
-// model says which steps there are. It isn't safe for concurrent use.
+// model defines the steps. It is not safe for concurrent use.
 type model struct {
-	versions *versions
-	may      budget
-	without  rules
-	steps    []step
-	replicas [brokers]replica
-	bad      string // the invariant that the last step broke
-	telling  bool   // epochs keep their numbers, for whoever reads a trace
+	versions  *versions
+	limits    budget
+	disabled  rules
+	steps     []step
+	replicas  [brokers]replica
+	violation string // the invariant that the last step violated
+	tracing   bool   // keep epoch numbers stable while printing a trace
 }
 
-// newModel returns the model and its first state: all brokers are in sync, the first leads.
-func newModel(may budget, without rules) (*model, state, error) {
+// newModel returns the model and its initial state, in which all brokers are in sync and the first leads.
+func newModel(limits budget, disabled rules) (*model, state, error) {
 	all, err := newVersions()
 	if err != nil {
 		return nil, state{}, err
 	}
-	m := &model{versions: all, may: may, without: without}
+	m := &model{versions: all, limits: limits, disabled: disabled}
 	first := version{leaderEpoch: 1, partitionEpoch: 1, isr: 0b111}
 	for id := range first.brokers {
 		first.brokers[id].epoch = 1
 	}
-	s := state{left: may, newest: all.number(first)}
+	s := state{remaining: limits, newest: all.number(first)}
 	for id := range s.nodes {
 		s.nodes[id].version = s.newest
 	}
@@ -56,67 +56,67 @@ func newModel(may budget, without rules) (*model, state, error) {
 	r.leader = isr.Leader{Epoch: r.state.Epoch}
 	r.leader.Begin(&r.state, &r.disk, now)
 	r.save()
-	m.settle(&s)
+	m.canonicalize(&s)
 	for id := range uint8(brokers) {
 		m.addSteps(id)
 	}
-	m.steps = append(m.steps, step{what: "a leader is elected", do: electOne, who: brokers},
-		step{what: "the preferred leader is elected", do: electPreferredOne, who: brokers})
+	m.steps = append(m.steps, step{description: "a leader is elected", do: electLeader, broker: brokers},
+		step{description: "the preferred leader is elected", do: electPreferredLeader, broker: brokers})
 	return m, s, nil
 }
 
 func (m *model) addSteps(id uint8) {
-	each := func(what string, do func(*model, *state, uint8, uint8) bool, args ...uint8) {
+	add := func(description string, do func(*model, *state, uint8, uint8) bool, args ...uint8) {
 		if args == nil {
 			args = []uint8{0}
 		}
 		for _, arg := range args {
-			m.steps = append(m.steps, step{what, do, id, arg})
+			m.steps = append(m.steps, step{description, do, id, arg})
 		}
 	}
-	each("appends a record", produce)
-	each("fetches", fetch)
-	each("fetches, and the answer is late", fetchSlowly)
-	each("takes over the late answer", deliver)
-	each("applies the metadata", apply)
-	each("proposes an ISR", propose)
+	add("appends a record", produce)
+	add("fetches", fetch)
+	add("fetches, and the response is delayed", fetchDelayed)
+	add("applies the delayed response", deliver)
+	add("applies the metadata", apply)
+	add("proposes an ISR", propose)
 	for other := range uint8(brokers) {
 		if other != id {
-			each("finds that broker %d lags, and proposes an ISR", shrink, other+1)
+			add("finds that broker %d lags, and proposes an ISR", shrink, other+1)
 		}
 	}
-	each("has its proposal decided", decide)
-	each("has the proposal decided that it gave up", decideLost)
-	each("hears no answer to its proposal", giveUp)
-	each("crashes; its disk has %d records", crash, 0, 1, 2)
-	each("crashes; its disk has %d records, and no checkpoints", crashBare, 0, 1, 2)
-	each("wants to stop", beginStop)
-	each("stops", stop)
-	each("starts", start)
-	each("is fenced, because it is gone", fenceGone)
-	each("is fenced, though it lives", fenceLiving)
-	each("is unfenced", letIn)
+	add("has its proposal decided", decide)
+	add("has its timed-out proposal decided", decideLost)
+	add("times out waiting for the response to its proposal", timeOutProposal)
+	add("crashes; its disk has %d records", crash, 0, 1, 2)
+	add("crashes; its disk has %d records, and no checkpoints", crashWithoutCheckpoints, 0, 1, 2)
+	add("begins a controlled shutdown", beginStop)
+	add("stops", stop)
+	add("starts", start)
+	add("is fenced while down", fenceDead)
+	add("is fenced while alive", fenceLive)
+	add("is unfenced", unfenceBroker)
 }
 
-// try makes a step of a state. It returns false if it can't happen.
+// try applies a step to s. It returns false if the step is not enabled.
 func (m *model) try(s *state, st *step) bool {
-	m.bad = ""
-	if !st.do(m, s, st.who, st.arg) {
+	m.violation = ""
+	if !st.do(m, s, st.broker, st.arg) {
 		return false
 	}
-	m.judge(s)
-	m.settle(s)
+	m.checkInvariants(s)
+	m.canonicalize(s)
 	return true
 }
 
 func (m *model) newest(s *state) *image { return m.versions.all[s.newest] }
 
-// ask has the controller decide, on the newest version of the metadata.
-func (m *model) ask(s *state, q question) reply {
+// callController has the controller decide a request at the newest metadata version.
+func (m *model) callController(s *state, q controllerRequest) reply {
 	q.version = s.newest
-	r := m.versions.ask(q)
-	if r.bad != "" {
-		m.fail("%s", r.bad)
+	r := m.versions.decideCached(q)
+	if r.violation != "" {
+		m.fail("%s", r.violation)
 	}
 	s.newest = r.version
 	return r

@@ -12,9 +12,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// replica is a node with the types that the shipped protocol works on. It is opened from a state, and
-// saved into it. What it does around the protocol's decisions is what replica.Partition and
-// replication do.
+// replica is a node expanded into the types of the production protocol. It is loaded from a state and saved back.
+// Its glue code mirrors replica.Partition and package replication.
 type replica struct {
 	m     *model
 	s     *state
@@ -28,16 +27,16 @@ type replica struct {
 	leads  bool
 	rules  isr.Rules
 
-	// what leader and state point to
+	// backing storage for leader and state
 	progress [brokers]isr.Progress
 	others   [brokers]*isr.Progress
 	proposed [brokers]metadata.BrokerID
 }
 
-// now is the time of every step. A replica that lags had everything at the zero time, if ever.
+// now is the time of every step. A lagging replica was last caught up at the zero time.
 var now = time.Unix(1_000_000, 0)
 
-// open returns a replica of a state.
+// open loads a broker's replica from a state.
 func (m *model) open(s *state, id uint8) *replica {
 	r := &m.replicas[id]
 	n := &s.nodes[id]
@@ -50,32 +49,32 @@ func (m *model) open(s *state, id uint8) *replica {
 	p := r.image.partition
 	r.state = isr.State{
 		Leader: p.Leader, Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Replicas: p.Replicas,
-		Settled: p.Settled(), InSync: isr.InSync{
-			Agreed: p.ISR, Eligible: p.ELR, Asked: n.asked, Doubtful: n.doubtful, Proposed: r.proposed[:0],
+		Settled: p.EstablishedReplicas(), ISRState: isr.ISRState{
+			ISR: p.ISR, ELR: p.ELR, InFlight: n.inFlight, Uncertain: n.uncertain, Proposed: r.proposed[:0],
 		},
 	}
 	r.leads = m.leads(s, id)
-	r.leader = isr.Leader{Epoch: p.LeaderEpoch, Start: record.Offset(n.start), Others: r.others[:0]}
+	r.leader = isr.Leader{Epoch: p.LeaderEpoch, Start: record.Offset(n.start), Followers: r.others[:0]}
 	for i := range uint8(brokers) {
 		if n.proposed.has(i) {
-			r.state.InSync.Proposed = append(r.state.InSync.Proposed, brokerID(i))
+			r.state.ISRState.Proposed = append(r.state.ISRState.Proposed, brokerID(i))
 		}
-		if o := n.others[i]; o.known {
+		if o := n.followers[i]; o.known {
 			r.progress[i] = *isr.NewProgress(brokerID(i), now)
-			if o.late {
-				r.progress[i].CaughtUp = time.Time{}
+			if o.lagging {
+				r.progress[i].LastCaughtUp = time.Time{}
 			}
 			if o.end >= 0 {
 				r.progress[i].LogStart = 0
 			}
 			r.progress[i].End, r.progress[i].BrokerEpoch = record.Offset(o.end), orNone(o.epoch)
-			r.leader.Others = append(r.leader.Others, &r.progress[i])
+			r.leader.Followers = append(r.leader.Followers, &r.progress[i])
 		}
 	}
 	return r
 }
 
-// leads tells whether a broker runs and believes to be the leader.
+// leads reports whether a broker is running and considers itself the leader.
 func (m *model) leads(s *state, id uint8) bool {
 	n := &s.nodes[id]
 	return n.process == running && m.versions.all[n.version].leader == id
@@ -85,193 +84,193 @@ func (m *model) leads(s *state, id uint8) bool {
 func (r *replica) save() {
 	n := r.node
 	r.disk.save(n)
-	n.proposed, n.asked, n.doubtful = 0, r.state.InSync.Asked, r.state.InSync.Doubtful
+	n.proposed, n.inFlight, n.uncertain = 0, r.state.ISRState.InFlight, r.state.ISRState.Uncertain
 	if !r.leads {
-		n.start, n.asked, n.doubtful, n.ask = 0, false, false, ask{}
-		if !r.m.without.newProgress {
-			n.others = [brokers]other{}
+		n.start, n.inFlight, n.uncertain, n.pending = 0, false, false, proposal{}
+		if !r.m.disabled.newProgress {
+			n.followers = [brokers]followerState{}
 		}
-		if !r.m.without.partitionEpochs { // it is refused anyway
-			n.lost = ask{}
+		if !r.m.disabled.partitionEpochs { // it would be rejected anyway
+			n.lost = proposal{}
 		}
 		return
 	}
 	n.start = uint8(r.leader.Start)
-	n.proposed = setOf(r.state.InSync.Proposed)
-	n.others = [brokers]other{}
-	for _, o := range r.leader.Others {
-		n.others[o.ID-1] = other{
-			known: true, late: o.CaughtUp.IsZero(), end: int8(o.End), epoch: uint8(max(o.BrokerEpoch, 0)),
+	n.proposed = setOf(r.state.ISRState.Proposed)
+	n.followers = [brokers]followerState{}
+	for _, o := range r.leader.Followers {
+		n.followers[o.ID-1] = followerState{
+			known: true, lagging: o.LastCaughtUp.IsZero(), end: int8(o.End), epoch: uint8(max(o.BrokerEpoch, 0)),
 		}
 	}
 }
 
-// alive tells what this node's metadata says of another broker, as replica.Replicas does.
+// alive reports whether a broker is ISR-eligible according to this node's metadata, as in package replica.
 func (r *replica) alive(id metadata.BrokerID, epoch int64) bool {
 	b := r.image.brokers[id-1]
-	without := &r.m.without
-	return (int64(b.epoch) == epoch || without.brokerEpochs) && (!b.fenced || without.fencing) && !b.leaving
+	disabled := &r.m.disabled
+	return (int64(b.epoch) == epoch || disabled.brokerEpochs) && (!b.fenced || disabled.fencing) && !b.shuttingDown
 }
 
-// adopt turns the replica to a newer version of the metadata.
-func (r *replica) adopt(version uint16) {
+// applyMetadata moves the replica to a newer metadata version.
+func (r *replica) applyMetadata(version uint16) {
 	r.node.version = version
 	r.image = r.m.versions.all[version]
-	if _, turned := r.state.Adopt(r.image.partition); turned {
-		r.turn()
+	if _, roleChanged := r.state.ApplyMetadata(r.image.partition); roleChanged {
+		r.changeRole()
 	}
 	if r.leads {
-		r.advance()
+		r.advanceHighWatermark()
 	}
 }
 
-// turn begins another role.
-func (r *replica) turn() {
-	before := r.leader.Others
+// changeRole starts a new role.
+func (r *replica) changeRole() {
+	before := r.leader.Followers
 	r.leads = r.state.Leader == brokerID(r.id)
 	r.leader = isr.Leader{Epoch: r.state.Epoch}
-	if !r.m.without.fencedAnswers { // it would be dropped
-		r.node.answer = answer{}
+	if !r.m.disabled.fencedResponses { // it would be dropped
+		r.node.response = fetchResponse{}
 	}
-	if r.m.without.truncation && !r.leads {
+	if r.m.disabled.truncation && !r.leads {
 		r.truncate(r.hw)
 	}
 	if !r.leads {
 		return
 	}
 	r.leader.Begin(&r.state, &r.disk, now)
-	if r.m.without.newProgress && len(before) > 0 {
-		r.leader.Others = before
+	if r.m.disabled.newProgress && len(before) > 0 {
+		r.leader.Followers = before
 	}
 }
 
-// advance moves the high watermark.
-func (r *replica) advance() {
+// advanceHighWatermark advances the leader's high watermark.
+func (r *replica) advanceHighWatermark() {
 	l, minISR := r.leader, config.MinISR(0, r.state.Settled)
 	state := r.state
-	if r.m.without.minISR {
+	if r.m.disabled.minISR {
 		minISR = 0
 	}
-	if r.m.without.maximalISR {
-		state.InSync.Proposed, l.Others = nil, nil
-		for _, o := range r.leader.Others {
-			if state.InSync.Counts(o.ID) {
-				l.Others = append(l.Others, o)
+	if r.m.disabled.maximalISR {
+		state.ISRState.Proposed, l.Followers = nil, nil
+		for _, o := range r.leader.Followers {
+			if state.ISRState.InMaximalISR(o.ID) {
+				l.Followers = append(l.Followers, o)
 			}
 		}
 	}
 	before := r.hw
-	if l.Advance(&state, &r.disk, r.end, minISR, &r.rules) {
-		r.m.checkPlaces(r, before)
+	if l.AdvanceHighWatermark(&state, &r.disk, r.end, minISR, &r.rules) {
+		r.m.checkReplicaCount(r, before)
 	}
 }
 
-// report is what the replica's next fetch says.
-func (r *replica) report() isr.Report {
-	return isr.Report{
+// fetchRequest returns the replica's next fetch.
+func (r *replica) fetchRequest() isr.FollowerFetch {
+	return isr.FollowerFetch{
 		Follower: brokerID(r.id), BrokerEpoch: int64(r.m.newest(r.s).brokers[r.id].epoch),
-		Epoch: r.state.Epoch, At: isr.PositionOf(&r.disk),
+		Epoch: r.state.Epoch, Position: isr.PositionOf(&r.disk),
 	}
 }
 
-// hear is a leader's part in a fetch. It returns false if there is nothing to answer.
-func (r *replica) hear(from isr.Report) (a answer, answered bool) {
-	if !r.leads || r.state.Admit(from) != nil {
-		return answer{}, false
+// serveFetch handles a fetch on the leader. It returns false if there is nothing to send.
+func (r *replica) serveFetch(from isr.FollowerFetch) (a fetchResponse, responded bool) {
+	if !r.leads || r.state.ValidateFollower(from) != nil {
+		return fetchResponse{}, false
 	}
-	a = answer{epoch: uint8(from.Epoch), at: uint8(from.At.Offset), diverging: -1}
-	_, diverging, err := r.leader.Hear(&r.disk, from, now)
+	a = fetchResponse{epoch: uint8(from.Epoch), at: uint8(from.Position.Offset), diverging: -1}
+	_, diverging, err := r.leader.UpdateFollowerState(&r.disk, from, now)
 	switch {
-	case errors.Is(err, protocol.ErrOffsetOutOfRange) && from.At.Offset > r.end:
+	case errors.Is(err, protocol.ErrOffsetOutOfRange) && from.Position.Offset > r.end:
 		a.diverging = int8(r.end)
 	case err != nil:
-		r.m.fail("broker %d refuses a follower for ever: %v", r.id+1, err)
-		return answer{}, false
+		r.m.fail("broker %d rejects a follower permanently: %v", r.id+1, err)
+		return fetchResponse{}, false
 	case diverging != nil:
-		a.diverging, a.partEpoch = int8(diverging.End), uint8(max(diverging.Epoch, 0))
+		a.diverging, a.divergingEpoch = int8(diverging.End), uint8(max(diverging.Epoch, 0))
 	}
 	if a.diverging >= 0 {
 		a.hw = uint8(r.hw)
 		return a, true
 	}
-	r.advance()
-	for o := from.At.Offset; o < r.end; o++ {
+	r.advanceHighWatermark()
+	for o := from.Position.Offset; o < r.end; o++ {
 		a.records[a.count] = r.records[o]
 		a.count++
 	}
 	a.hw = uint8(r.hw)
-	return a, a.count > 0 || min(r.hw, from.At.Offset) > from.At.HighWatermark
+	return a, a.count > 0 || min(r.hw, from.Position.Offset) > from.Position.HighWatermark
 }
 
-// take is a follower's part: it takes over what its leader answered.
-func (r *replica) take(a answer) {
-	if !r.m.without.fencedAnswers && r.state.Fence(record.LeaderEpoch(a.epoch)) != nil {
+// handleResponse applies a fetch response on the follower.
+func (r *replica) handleResponse(a fetchResponse) {
+	if !r.m.disabled.fencedResponses && r.state.CheckEpoch(record.LeaderEpoch(a.epoch)) != nil {
 		return
 	}
-	switch isr.StepAfter(0, -1, record.Offset(a.diverging)) {
-	case isr.Truncate:
-		r.part(a)
-	case isr.TakeOver:
+	switch isr.NextStep(0, -1, record.Offset(a.diverging)) {
+	case isr.StepTruncate:
+		r.truncateDiverging(a)
+	case isr.StepAppend:
 		if record.Offset(a.at) != r.end {
-			return // as commitlog.Log refuses a gap
+			return // commitlog.Log rejects gaps
 		}
 		for _, id := range a.records[:a.count] {
-			r.append(id, record.LeaderEpoch(r.s.wrote[id-1]))
+			r.append(id, record.LeaderEpoch(r.s.recordEpochs[id-1]))
 		}
-		isr.Follow(&r.disk, record.Offset(a.hw))
+		isr.UpdateFollowerHighWatermark(&r.disk, record.Offset(a.hw))
 	}
 }
 
-// part cuts what the leader hasn't.
-func (r *replica) part(a answer) {
-	if r.m.without.divergenceFirst {
-		isr.Follow(&r.disk, record.Offset(a.hw))
-		r.m.checkShown(r.s, r.id, r.records, uint8(r.hw))
+// truncateDiverging truncates the log at the diverging epoch.
+func (r *replica) truncateDiverging(a fetchResponse) {
+	if r.m.disabled.divergenceFirst {
+		isr.UpdateFollowerHighWatermark(&r.disk, record.Offset(a.hw))
+		r.m.checkCommittedUnchanged(r.s, r.id, r.records, uint8(r.hw))
 	}
-	epoch := record.LeaderEpoch(a.partEpoch)
+	epoch := record.LeaderEpoch(a.divergingEpoch)
 	if epoch == 0 {
 		epoch = record.NoLeaderEpoch
 	}
-	to := isr.Parting(&r.disk, isr.EpochEnd{Epoch: epoch, End: record.Offset(a.diverging)})
-	before, was := r.node.epochs, r.end
-	if !r.m.without.epochTruncation || to < r.end {
+	to := isr.TruncationOffset(&r.disk, isr.EpochEnd{Epoch: epoch, End: record.Offset(a.diverging)})
+	before, prevEnd := r.node.epochs, r.end
+	if !r.m.disabled.epochTruncation || to < r.end {
 		r.truncate(to)
 	}
 	r.disk.save(r.node)
-	if r.end == was && r.node.epochs == before && record.LeaderEpoch(a.epoch) == r.state.Epoch {
-		r.m.fail("broker %d cuts nothing off, and will be told to again and again", r.id+1)
+	if r.end == prevEnd && r.node.epochs == before && record.LeaderEpoch(a.epoch) == r.state.Epoch {
+		r.m.fail("broker %d truncates nothing and will diverge forever", r.id+1)
 	}
 }
 
-// propose returns the request for another ISR, if the leader wants one. lagging are the followers that
-// were without something for too long.
-func (r *replica) propose(lagging set) (a ask, wanted bool) {
-	for _, o := range r.leader.Others {
+// propose returns the leader's AlterPartition request, if it needs one. lagging holds the followers that exceeded
+// the maximum lag.
+func (r *replica) propose(lagging set) (a proposal, needed bool) {
+	for _, o := range r.leader.Followers {
 		if lagging.has(uint8(o.ID) - 1) {
-			o.CaughtUp = time.Time{}
+			o.LastCaughtUp = time.Time{}
 		}
 	}
 	l, log := r.leader, isr.Log(&r.disk)
-	// A state doesn't hold when a follower was answered. So any that is out of sync may have caught up a moment ago.
-	l.Others = nil
-	for _, o := range r.leader.Others {
+	// A state does not record response times, so assume that any follower outside the ISR has just caught up.
+	l.Followers = nil
+	for _, o := range r.leader.Followers {
 		other := *o
-		if !slices.Contains(r.state.InSync.Agreed, o.ID) {
-			other.CaughtUp = now
+		if !slices.Contains(r.state.ISRState.ISR, o.ID) {
+			other.LastCaughtUp = now
 		}
-		l.Others = append(l.Others, &other)
+		l.Followers = append(l.Followers, &other)
 	}
-	if r.m.without.epochStart {
+	if r.m.disabled.epochStart {
 		l.Start = 0
 	}
-	if r.m.without.highWatermark {
-		log = unknowing{log}
+	if r.m.disabled.highWatermark {
+		log = zeroHighWatermarkLog{log}
 	}
-	p, wanted := l.Propose(&r.state, log, &r.rules)
-	if !wanted {
-		return ask{}, false
+	p, needed := l.Propose(&r.state, log, &r.rules)
+	if !needed {
+		return proposal{}, false
 	}
-	a = ask{
+	a = proposal{
 		isr: setOf(p.ISR), leaderEpoch: uint8(p.Epoch), partitionEpoch: uint8(p.PartitionEpoch),
 	}
 	for i, id := range p.ISR {
@@ -280,16 +279,16 @@ func (r *replica) propose(lagging set) (a ask, wanted bool) {
 	return a, true
 }
 
-// answered tells the leader what became of a proposal.
-func (r *replica) answered(a ask, o isr.Outcome) {
-	if r.leader.Answered(&r.state, &isr.Proposal{
+// recordOutcome reports a proposal's outcome to the leader.
+func (r *replica) recordOutcome(a proposal, o isr.Outcome) {
+	if r.leader.RecordOutcome(&r.state, &isr.Proposal{
 		Epoch: record.LeaderEpoch(a.leaderEpoch), PartitionEpoch: int32(a.partitionEpoch),
 	}, o) {
-		r.advance()
+		r.advanceHighWatermark()
 	}
 }
 
-// unknowing is a log that knows of nothing committed.
-type unknowing struct{ isr.Log }
+// zeroHighWatermarkLog is a log whose high watermark is always 0.
+type zeroHighWatermarkLog struct{ isr.Log }
 
-func (unknowing) HighWatermark() record.Offset { return 0 }
+func (zeroHighWatermarkLog) HighWatermark() record.Offset { return 0 }

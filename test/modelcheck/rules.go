@@ -1,8 +1,7 @@
 package main
 
-// rules are the rules of the protocol that the checker can do without, to show that each is needed. The
-// checker changes what it gives the shipped code to see, or passes over what that code says; the code
-// itself has no switch.
+// rules lists the protocol rules that the checker can disable to show that each is necessary. It does so by altering
+// the inputs of the production code or ignoring its results; that code has no switches.
 type rules struct {
 	maximalISR      bool
 	minISR          bool
@@ -12,9 +11,9 @@ type rules struct {
 	brokerEpochs    bool
 	fencing         bool
 	partitionEpochs bool
-	doubt           bool
+	unknownOutcome  bool
 	truncation      bool
-	fencedAnswers   bool
+	fencedResponses bool
 	divergenceFirst bool
 	epochTruncation bool
 	uncleanRestart  bool
@@ -24,111 +23,111 @@ type rules struct {
 	eligibleConfirm bool
 }
 
-// A rule can be done without.
+// A rule describes one protocol rule that can be disabled.
 type rule struct {
-	name, says string
-	without    rules
-	may        budget // what has to happen before it is missed
+	name, description string
+	disabled          rules
+	limits            budget // events needed for a counterexample
 }
 
 var allRules = []rule{
 	{
-		"maximal-isr", "the high watermark waits for whoever may be in sync by now",
+		"maximal-isr", "the high watermark waits for every replica that may be in the ISR",
 		rules{maximalISR: true},
-		some(records, shrinks),
+		budgetOf(records, shrinks),
 	},
 	{
 		"min-isr", "the high watermark stays while fewer than min.insync.replicas are in sync",
 		rules{minISR: true},
-		some(records, shrinks, crashes),
+		budgetOf(records, shrinks, crashes),
 	},
 	{
 		"high-watermark", "a replica that joins the ISR has what is committed",
 		rules{highWatermark: true},
-		some(records, shrinks),
+		budgetOf(records, shrinks),
 	},
 	{
-		"epoch-start", "a replica that joins the ISR has what earlier leaders left (KAFKA-7128)",
+		"epoch-start", "a replica that joins the ISR has reached the leader epoch start offset (KAFKA-7128)",
 		rules{epochStart: true},
-		some(records, shrinks, fences, delays),
+		budgetOf(records, shrinks, fences, delays),
 	},
 	{
-		"new-progress", "what a leader knows of its followers ends with its epoch",
+		"new-progress", "follower progress is reset in each leader epoch",
 		rules{newProgress: true},
-		some(records, records, fences, elections),
+		budgetOf(records, records, fences, elections),
 	},
 	{
 		"broker-epochs", "the process that joins the ISR is the one that fetched (KIP-903)",
 		rules{brokerEpochs: true},
-		some(records, crashes),
+		budgetOf(records, crashes),
 	},
 	{
 		"fencing", "a broker that joins the ISR isn't fenced (KIP-841)",
 		rules{fencing: true},
-		some(records, fences),
+		budgetOf(records, fences),
 	},
 	{
 		"partition-epochs", "a proposal counts only in the epochs that it was made in (KIP-497)",
 		rules{partitionEpochs: true},
-		some(records, shrinks, unknown),
+		budgetOf(records, shrinks, unknown),
 	},
 	{
-		"doubt", "a proposal that wasn't answered may still be carried out",
-		rules{doubt: true},
-		some(records, shrinks, unknown),
+		"doubt", "a proposal without a response may still be committed",
+		rules{unknownOutcome: true},
+		budgetOf(records, shrinks, unknown),
 	},
 	{
-		"truncation", "a follower cuts its log where the epochs part, not at its high watermark (KIP-101)",
+		"truncation", "a follower truncates where the epochs diverge, not at its high watermark (KIP-101)",
 		rules{truncation: true},
-		some(records, fences),
+		budgetOf(records, fences),
 	},
 	{
-		"fenced-answers", "a follower drops an answer of an older epoch (KAFKA-18991)",
-		rules{fencedAnswers: true},
-		some(records, records, fences, elections, delays),
+		"fenced-answers", "a follower discards a response from an older epoch (KAFKA-18991)",
+		rules{fencedResponses: true},
+		budgetOf(records, records, fences, elections, delays),
 	},
 	{
-		"divergence-first", "a log is cut before the high watermark of the same answer counts (KAFKA-14704)",
+		"divergence-first", "divergence takes precedence over the high watermark in the same response (KAFKA-14704)",
 		rules{divergenceFirst: true},
-		some(records, records, fences),
+		budgetOf(records, records, fences),
 	},
 	{
-		"epoch-truncation", "leader epochs are cut even if no record is (KAFKA-10706)",
+		"epoch-truncation", "leader epochs are truncated even if no record is (KAFKA-10706)",
 		rules{epochTruncation: true},
-		some(records, fences, elections),
+		budgetOf(records, fences, elections),
 	},
 	{
 		"unclean-restart", "a broker that crashed isn't in sync or eligible any more (KAFKA-18635)",
 		rules{uncleanRestart: true},
-		some(records, crashes, stops),
+		budgetOf(records, crashes, stops),
 	},
 	{
 		"clean-election", "only a replica that is in sync, or eligible, is elected (KIP-966)",
 		rules{cleanElection: true},
-		some(records, shrinks, fences, fences),
+		budgetOf(records, shrinks, fences, fences),
 	},
 	{
 		"rounds", "leadership is confirmed by fetches that follow the request, not by recent ones",
 		rules{rounds: true},
-		some(fences),
+		budgetOf(fences),
 	},
 	{
 		"proposed-confirm", "a replica that may have joined the ISR must confirm the leadership",
 		rules{proposedConfirm: true},
-		some(records, shrinks, fences),
+		budgetOf(records, shrinks, fences),
 	},
 	{
 		"eligible-confirm", "an eligible leader replica must confirm the leadership",
 		rules{eligibleConfirm: true},
-		some(records, shrinks, shrinks, fences),
+		budgetOf(records, shrinks, shrinks, fences),
 	},
 }
 
-// some is a budget for one thing of each kind, and one more for each time that a kind is repeated.
-func some(what ...kind) budget {
+// budgetOf returns a budget that allows one event for each argument.
+func budgetOf(events ...kind) budget {
 	var b budget
-	for _, k := range what {
-		b = b.with(k, b.of(k)+1)
+	for _, k := range events {
+		b = b.with(k, b.remaining(k)+1)
 	}
 	return b
 }

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// packed is a state as it is kept by the million: nodes have numbers.
+// packed is the compact form of a state, in which nodes are interned.
 type packed struct {
 	core
-	left budget
+	remaining budget
 }
 
 // core is a packed state without its budget.
@@ -20,7 +20,7 @@ type core struct {
 	wrote, committed [maxRecords]uint8
 }
 
-// nodeSet numbers the nodes that were met.
+// nodeSet interns nodes.
 type nodeSet struct {
 	all     []node
 	numbers map[node]uint32
@@ -37,97 +37,96 @@ func (s *nodeSet) number(n *node) uint32 {
 }
 
 func (s *nodeSet) pack(from *state) packed {
-	p := packed{core: core{newest: from.newest, wrote: from.wrote, committed: from.committed}}
+	p := packed{core: core{newest: from.newest, wrote: from.recordEpochs, committed: from.committed}}
 	for id := range from.nodes {
 		p.nodes[id] = s.number(&from.nodes[id])
 	}
-	p.left = from.left
+	p.remaining = from.remaining
 	return p
 }
 
 func (s *nodeSet) unpack(p *packed, into *state) {
-	into.newest, into.left, into.wrote, into.committed = p.newest, p.left, p.wrote, p.committed
+	into.newest, into.remaining, into.recordEpochs, into.committed = p.newest, p.remaining, p.wrote, p.committed
 	for id, at := range p.nodes {
 		into.nodes[id] = s.all[at]
 	}
 }
 
-// seen is the set of states that were reached, by hash. A state that was reached with more left of each
-// kind of its budget stands for this one too.
+// seen is the set of visited states, by hash. A state visited with a budget that covers another's subsumes it.
 type seen struct {
-	seed   maphash.Seed
-	hashes []uint64 // open addressing; 0 is free
-	left   []budget
-	count  int
+	seed      maphash.Seed
+	hashes    []uint64 // open addressing; 0 is free
+	remaining []budget
+	count     int
 }
 
 func newSeen() *seen {
-	return &seen{seed: maphash.MakeSeed(), hashes: make([]uint64, 1<<16), left: make([]budget, 1<<16)}
+	return &seen{seed: maphash.MakeSeed(), hashes: make([]uint64, 1<<16), remaining: make([]budget, 1<<16)}
 }
 
-// add returns false if there is nothing new in a state.
+// add inserts a state and returns false if it is already covered.
 func (s *seen) add(p *packed) bool {
 	if s.count*4 > len(s.hashes)*3 {
-		hashes, left := s.hashes, s.left
-		s.hashes, s.left = make([]uint64, 2*len(hashes)), make([]budget, 2*len(hashes))
+		hashes, remaining := s.hashes, s.remaining
+		s.hashes, s.remaining = make([]uint64, 2*len(hashes)), make([]budget, 2*len(hashes))
 		for i, h := range hashes {
 			if h != 0 {
-				s.put(h, left[i])
+				s.put(h, remaining[i])
 			}
 		}
 	}
-	if !s.put(max(maphash.Comparable(s.seed, p.core), 1), p.left) {
+	if !s.put(max(maphash.Comparable(s.seed, p.core), 1), p.remaining) {
 		return false
 	}
 	s.count++
 	return true
 }
 
-func (s *seen) put(h uint64, left budget) bool {
+func (s *seen) put(h uint64, remaining budget) bool {
 	mask := uint64(len(s.hashes) - 1)
 	for i := h & mask; ; i = (i + 1) & mask {
 		switch {
 		case s.hashes[i] == 0:
-			s.hashes[i], s.left[i] = h, left
+			s.hashes[i], s.remaining[i] = h, remaining
 			return true
-		case s.hashes[i] == h && s.left[i].covers(left):
+		case s.hashes[i] == h && s.remaining[i].covers(remaining):
 			return false
 		}
 	}
 }
 
-// result is what a search found.
+// result is the outcome of a search.
 type result struct {
 	states, steps int
 	depth         int
-	closed        bool // there is no other state
-	bad           string
-	trace         []uint8 // the steps that lead to it
+	exhausted     bool // all reachable states were visited
+	violation     string
+	trace         []uint8 // the steps that lead to the violation
 }
 
-// search is a search under way.
+// search is the state of a running search.
 type search struct {
-	m       *model
-	nodes   nodeSet
-	seen    *seen
-	parents []uint32
-	how     []uint8 // the step from the parent
-	next    []packed
-	after   state
+	m           *model
+	nodes       nodeSet
+	seen        *seen
+	parents     []uint32
+	parentSteps []uint8 // the step from the parent
+	next        []packed
+	after       state
 	result
 }
 
-// search looks at states, the nearest first, until an invariant breaks, there are no more, or there were
-// most. progress is told of each level.
-func (m *model) search(first state, most int, progress func(*result)) result {
+// search explores states breadth first until an invariant is violated, the state space is exhausted, or maxStates is
+// reached. It calls progress after each level.
+func (m *model) search(first state, maxStates int, progress func(*result)) result {
 	s := &search{m: m, nodes: nodeSet{numbers: make(map[node]uint32)}, seen: newSeen()}
-	s.reach(&first, 0, 0)
+	s.visit(&first, 0, 0)
 	at, from := state{}, uint32(0)
-	for level := []packed(nil); len(s.next) > 0 && s.states < most; {
+	for level := []packed(nil); len(s.next) > 0 && s.states < maxStates; {
 		level, s.next = s.next, level[:0]
 		for i := range level {
 			s.nodes.unpack(&level[i], &at)
-			if s.expand(&at, from); s.bad != "" || s.states >= most {
+			if s.expand(&at, from); s.violation != "" || s.states >= maxStates {
 				return s.result
 			}
 			from++
@@ -135,11 +134,11 @@ func (m *model) search(first state, most int, progress func(*result)) result {
 		s.depth++
 		progress(&s.result)
 	}
-	s.closed = len(s.next) == 0
+	s.exhausted = len(s.next) == 0
 	return s.result
 }
 
-// expand makes every step that a state allows.
+// expand tries every step from a state.
 func (s *search) expand(at *state, from uint32) {
 	after := &s.after
 	for st := range s.m.steps {
@@ -148,20 +147,20 @@ func (s *search) expand(at *state, from uint32) {
 			continue
 		}
 		s.steps++
-		if s.m.bad != "" {
-			s.bad, s.trace = s.m.bad, s.traceTo(from, uint8(st))
+		if s.m.violation != "" {
+			s.violation, s.trace = s.m.violation, s.traceTo(from, uint8(st))
 			return
 		}
-		s.reach(after, from, uint8(st))
+		s.visit(after, from, uint8(st))
 	}
 }
 
-// reach notes a state, if it is new.
-func (s *search) reach(to *state, from uint32, step uint8) {
+// visit queues a state if it is new.
+func (s *search) visit(to *state, from uint32, step uint8) {
 	p := s.nodes.pack(to)
 	if s.seen.add(&p) {
 		s.next = append(s.next, p)
-		s.parents, s.how = append(s.parents, from), append(s.how, step)
+		s.parents, s.parentSteps = append(s.parents, from), append(s.parentSteps, step)
 		s.states++
 	}
 }
@@ -169,16 +168,16 @@ func (s *search) reach(to *state, from uint32, step uint8) {
 func (s *search) traceTo(at uint32, last uint8) []uint8 {
 	trace := []uint8{last}
 	for ; at != 0; at = s.parents[at] {
-		trace = append(trace, s.how[at])
+		trace = append(trace, s.parentSteps[at])
 	}
 	slices.Reverse(trace)
 	return trace
 }
 
-// tell writes down how a search came to what it found.
-func (m *model) tell(first state, trace []uint8) string {
-	m.telling = true
-	defer func() { m.telling = false }()
+// formatTrace replays a trace and returns each step with the resulting state.
+func (m *model) formatTrace(first state, trace []uint8) string {
+	m.tracing = true
+	defer func() { m.tracing = false }()
 	var b strings.Builder
 	s := first
 	b.WriteString(m.describe(&s))

@@ -8,18 +8,17 @@ import (
 const (
 	brokers    = 3
 	maxRecords = 2
-	maxEpochs  = 6 // entries of one log's leader epochs
+	maxEpochs  = 6 // leader epoch entries per log
 )
 
-// A state is everything that the protocol's next steps depend on. It holds no pointers, so that it can be
-// copied and compared. A broker is a number from 0 on here, and that number plus 1 everywhere else. Epochs
-// begin at 1; 0 is none.
+// A state holds everything that the next steps depend on. It has no pointers, so it can be copied and compared.
+// Brokers are numbered from 0 here and from 1 elsewhere. Epochs start at 1; 0 means none.
 type state struct {
-	newest uint16 // the controller's version of the metadata: an index of versions.all
-	left   budget
-	// wrote holds the leader epoch that each record was written in, by the record's number less 1.
-	wrote [maxRecords]uint8
-	// committed holds the record that a high watermark has passed at each offset; 0: none has yet.
+	newest    uint16 // the controller's version of the metadata: an index of versions.all
+	remaining budget
+	// recordEpochs holds the leader epoch of each record, indexed by record number minus 1.
+	recordEpochs [maxRecords]uint8
+	// committed holds the record committed at each offset, or 0.
 	committed [maxRecords]uint8
 	nodes     [brokers]node
 }
@@ -27,28 +26,28 @@ type state struct {
 const (
 	running = iota // and registered
 	crashed
-	stopped // in order
+	stopped // after a clean shutdown
 )
 
-// A node is one broker: its process, its log, and what it knows.
+// A node is one broker: its process, log and in-memory state.
 type node struct {
 	process uint8
-	version uint16            // of the metadata, which it acts by
+	version uint16            // the metadata version that it has applied
 	log     [maxRecords]uint8 // records by offset
 	end     uint8
 	hw      uint8
 	epochs  [maxEpochs]uint8 // leader epoch<<2 | start
 
-	// of a leader
-	start    uint8
-	others   [brokers]other
-	proposed set
-	asked    bool
-	doubtful bool
-	// ask is the proposal under way, lost one that the leader gave up.
-	ask, lost ask
+	// leader state
+	start     uint8
+	followers [brokers]followerState
+	proposed  set
+	inFlight  bool
+	uncertain bool
+	// pending is the in-flight proposal, and lost is one that timed out.
+	pending, lost proposal
 
-	answer answer // to the last fetch of a follower, on its way
+	response fetchResponse // in-flight response to the follower's last fetch
 }
 
 // A set of brokers has a bit for each.
@@ -56,31 +55,31 @@ type set uint8
 
 func (s set) has(id uint8) bool { return s&(1<<id) != 0 }
 
-// other is what a leader knows of another replica.
-type other struct {
-	known bool
-	late  bool  // it has been without something for longer than replica.lag.time.max.ms
-	end   int8  // -1: it hasn't fetched
-	epoch uint8 // of its broker
+// followerState is the leader's view of a follower.
+type followerState struct {
+	known   bool
+	lagging bool  // behind for longer than replica.lag.time.max.ms
+	end     int8  // -1: it hasn't fetched
+	epoch   uint8 // broker epoch
 }
 
-// ask is an AlterPartition request.
-type ask struct {
+// proposal is an AlterPartition request.
+type proposal struct {
 	isr            set // empty: there is no request
 	leaderEpoch    uint8
 	partitionEpoch uint8
-	epochs         [brokers]uint8 // of the brokers
+	epochs         [brokers]uint8 // broker epochs
 }
 
-// answer is what a leader tells a follower.
-type answer struct {
-	epoch     uint8 // the leader epoch it was asked in; 0: there is no answer
-	at        uint8 // the follower's end
-	records   [maxRecords]uint8
-	count     uint8
-	hw        uint8
-	diverging int8  // where the logs part, -1: nowhere
-	partEpoch uint8 // the leader's epoch that ends there
+// fetchResponse is the leader's response to a follower.
+type fetchResponse struct {
+	epoch          uint8 // leader epoch of the request; 0 if there is no response
+	at             uint8 // fetch offset
+	records        [maxRecords]uint8
+	count          uint8
+	hw             uint8
+	diverging      int8  // diverging end offset, or -1
+	divergingEpoch uint8 // the leader's epoch that ends there
 }
 
 // disk is a node's log, as the protocol sees it: it implements isr.Log.
@@ -107,7 +106,7 @@ func (d *disk) AssignEpochStart(e record.LeaderEpoch, o record.Offset) {
 	}
 }
 
-// append adds a record that the leader of an epoch wrote, as commitlog.Log does.
+// append adds a record written in epoch e, as commitlog.Log does.
 func (d *disk) append(r uint8, e record.LeaderEpoch) {
 	if e != d.epochs.Latest() {
 		d.epochs.Assign(e, d.end)
@@ -116,7 +115,7 @@ func (d *disk) append(r uint8, e record.LeaderEpoch) {
 	d.end++
 }
 
-// truncate cuts the log, as commitlog.Log does.
+// truncate truncates the log, as commitlog.Log does.
 func (d *disk) truncate(to record.Offset) {
 	for d.end > to {
 		d.end--
@@ -139,7 +138,7 @@ func (d *disk) load(n *node) {
 	}
 }
 
-// save writes it back.
+// save writes d back to a node.
 func (d *disk) save(n *node) {
 	n.log, n.end, n.hw = d.records, uint8(d.end), uint8(d.hw)
 	n.epochs = [maxEpochs]uint8{}

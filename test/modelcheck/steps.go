@@ -5,7 +5,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// The steps of a broker. Each returns false where it can't happen, and may have changed the state then.
+// Broker steps. Each returns false if it is not enabled, in which case it may have modified the state.
 
 // leased reports whether a broker holds the controller's lease, which ends before the broker is fenced
 // (controller.Session). A leader accepts records with or without it.
@@ -19,18 +19,18 @@ func produce(m *model, s *state, id, _ uint8) bool {
 		return false
 	}
 	next := uint8(0)
-	for next < maxRecords && s.wrote[next] != 0 {
+	for next < maxRecords && s.recordEpochs[next] != 0 {
 		next++
 	}
-	if next == maxRecords || !s.left.spend(records) {
+	if next == maxRecords || !s.remaining.spend(records) {
 		return false
 	}
 	r := m.open(s, id)
-	s.wrote[next] = uint8(r.leader.Epoch)
+	s.recordEpochs[next] = uint8(r.leader.Epoch)
 	from := r.end
 	r.append(next+1, r.leader.Epoch)
-	r.leader.Grow(from, now)
-	r.advance()
+	r.leader.RecordAppend(from, now)
+	r.advanceHighWatermark()
 	r.save()
 	return true
 }
@@ -38,52 +38,52 @@ func produce(m *model, s *state, id, _ uint8) bool {
 func fetch(m *model, s *state, id, _ uint8) bool {
 	a, ok := m.fetch(s, id)
 	if ok && a.epoch != 0 {
-		m.take(s, id, a)
+		m.handleResponse(s, id, a)
 	}
 	return ok
 }
 
-func fetchSlowly(m *model, s *state, id, _ uint8) bool {
-	if s.left.of(delays) == 0 || s.nodes[id].answer.epoch != 0 {
+func fetchDelayed(m *model, s *state, id, _ uint8) bool {
+	if s.remaining.remaining(delays) == 0 || s.nodes[id].response.epoch != 0 {
 		return false
 	}
 	a, ok := m.fetch(s, id)
-	s.nodes[id].answer = a
-	return ok && a.epoch != 0 && s.left.spend(delays)
+	s.nodes[id].response = a
+	return ok && a.epoch != 0 && s.remaining.spend(delays)
 }
 
-// fetch has a follower fetch, and returns the answer if there is something to say. It doesn't fetch again
-// while an answer is on its way, unless that is of an older epoch.
-func (m *model) fetch(s *state, id uint8) (a answer, ok bool) {
+// fetch sends a follower's fetch and returns the response, if any. A follower does not fetch while a response from
+// the current epoch is in flight.
+func (m *model) fetch(s *state, id uint8) (a fetchResponse, ok bool) {
 	own := m.versions.all[s.nodes[id].version]
 	if s.nodes[id].process != running || own.leader == brokers || own.leader == id ||
-		!m.leads(s, own.leader) || s.nodes[id].answer.epoch == own.leaderEpoch {
-		return answer{}, false
+		!m.leads(s, own.leader) || s.nodes[id].response.epoch == own.leaderEpoch {
+		return fetchResponse{}, false
 	}
-	report := m.open(s, id).report()
+	report := m.open(s, id).fetchRequest()
 	leader := m.open(s, own.leader)
-	a, answered := leader.hear(report)
+	a, responded := leader.serveFetch(report)
 	leader.save()
-	if !answered {
-		a = answer{}
+	if !responded {
+		a = fetchResponse{}
 	}
 	return a, true
 }
 
-// deliver has a follower take over the answer that is on its way.
+// deliver applies a follower's in-flight response.
 func deliver(m *model, s *state, id, _ uint8) bool {
-	a := s.nodes[id].answer
+	a := s.nodes[id].response
 	if a.epoch == 0 {
 		return false
 	}
-	s.nodes[id].answer = answer{}
-	m.take(s, id, a)
+	s.nodes[id].response = fetchResponse{}
+	m.handleResponse(s, id, a)
 	return true
 }
 
-func (m *model) take(s *state, id uint8, a answer) {
+func (m *model) handleResponse(s *state, id uint8, a fetchResponse) {
 	if r := m.open(s, id); !r.leads {
-		r.take(a)
+		r.handleResponse(a)
 		r.save()
 	}
 }
@@ -93,7 +93,7 @@ func apply(m *model, s *state, id, _ uint8) bool {
 		return false
 	}
 	r := m.open(s, id)
-	r.adopt(s.newest)
+	r.applyMetadata(s.newest)
 	r.save()
 	return true
 }
@@ -101,34 +101,34 @@ func apply(m *model, s *state, id, _ uint8) bool {
 func propose(m *model, s *state, id, _ uint8) bool { return m.propose(s, id, 0) }
 
 func shrink(m *model, s *state, id, lagging uint8) bool {
-	return s.left.of(shrinks) > 0 && m.propose(s, id, 1<<(lagging-1)) && s.left.spend(shrinks)
+	return s.remaining.remaining(shrinks) > 0 && m.propose(s, id, 1<<(lagging-1)) && s.remaining.spend(shrinks)
 }
 
 func (m *model) propose(s *state, id uint8, lagging set) bool {
-	if !m.leads(s, id) || s.nodes[id].asked {
+	if !m.leads(s, id) || s.nodes[id].inFlight {
 		return false
 	}
 	r := m.open(s, id)
-	a, wanted := r.propose(lagging)
-	if !wanted {
+	a, needed := r.propose(lagging)
+	if !needed {
 		return false
 	}
 	r.save()
-	s.nodes[id].ask = a
+	s.nodes[id].pending = a
 	return true
 }
 
-// decide has the controller decide on a proposal. The answer comes at once: until it does the leader
-// counts whoever it proposed, which does no harm.
+// decide has the controller decide a proposal. The response arrives immediately; a delay would only keep the
+// proposed replicas in the maximal ISR, which is safe.
 func decide(m *model, s *state, id, _ uint8) bool {
-	a := s.nodes[id].ask
+	a := s.nodes[id].pending
 	if a.isr == 0 {
 		return false
 	}
 	err := m.alter(s, id, a)
-	s.nodes[id].ask = ask{}
+	s.nodes[id].pending = proposal{}
 	r := m.open(s, id)
-	r.answered(a, isr.OutcomeOf(err))
+	r.recordOutcome(a, isr.OutcomeOf(err))
 	r.save()
 	return true
 }
@@ -138,69 +138,71 @@ func decideLost(m *model, s *state, id, _ uint8) bool {
 	if a.isr == 0 {
 		return false
 	}
-	s.nodes[id].lost = ask{}
+	s.nodes[id].lost = proposal{}
 	_ = m.alter(s, id, a)
 	return true
 }
 
 // alter has the controller decide on a proposal.
-func (m *model) alter(s *state, id uint8, a ask) error {
-	q := question{kind: alter, from: id, ask: a}
+func (m *model) alter(s *state, id uint8, a proposal) error {
+	q := controllerRequest{kind: alter, from: id, proposal: a}
 	switch {
-	case m.without.partitionEpochs:
+	case m.disabled.partitionEpochs:
 		q.kind = alterAnyEpoch
-	case m.without.fencing:
+	case m.disabled.fencing:
 		q.kind = alterFenced
 	}
-	if m.without.brokerEpochs {
-		for i := range q.ask.epochs {
-			if q.ask.epochs[i] != 0 {
-				q.ask.epochs[i] = m.newest(s).brokers[i].epoch
+	if m.disabled.brokerEpochs {
+		for i := range q.proposal.epochs {
+			if q.proposal.epochs[i] != 0 {
+				q.proposal.epochs[i] = m.newest(s).brokers[i].epoch
 			}
 		}
 	}
-	if code := m.ask(s, q).code; code != 0 {
+	if code := m.callController(s, q).code; code != 0 {
 		return code
 	}
 	return nil
 }
 
-func giveUp(m *model, s *state, id, _ uint8) bool {
-	a := s.nodes[id].ask
-	if a.isr == 0 || s.nodes[id].lost.isr != 0 || !s.left.spend(unknown) {
+func timeOutProposal(m *model, s *state, id, _ uint8) bool {
+	a := s.nodes[id].pending
+	if a.isr == 0 || s.nodes[id].lost.isr != 0 || !s.remaining.spend(unknown) {
 		return false
 	}
 	outcome := isr.Unknown
-	if m.without.doubt {
-		outcome = isr.Refused
+	if m.disabled.unknownOutcome {
+		outcome = isr.Rejected
 	}
 	r := m.open(s, id)
-	r.answered(a, outcome)
+	r.recordOutcome(a, outcome)
 	r.save()
-	s.nodes[id].ask, s.nodes[id].lost = ask{}, a
+	s.nodes[id].pending, s.nodes[id].lost = proposal{}, a
 	return true
 }
 
-// crash ends a process, after which its disk has so many records, and the newest checkpoints.
-func crash(m *model, s *state, id, left uint8) bool { return m.crash(s, id, left, true) }
+// crash kills a process, leaving the given number of records and the latest checkpoints on disk.
+func crash(m *model, s *state, id, surviving uint8) bool { return m.crash(s, id, surviving, true) }
 
-// crashBare does so without checkpoints: the high watermark isn't known, and the leader epochs are learnt
-// from the records.
-func crashBare(m *model, s *state, id, left uint8) bool { return m.crash(s, id, left, false) }
+// crashWithoutCheckpoints also loses the checkpoints: the high watermark is reset and leader epochs are rebuilt from
+// the records.
+func crashWithoutCheckpoints(m *model, s *state, id, surviving uint8) bool {
+	return m.crash(s, id, surviving, false)
+}
 
-func (m *model) crash(s *state, id, left uint8, checkpoints bool) bool {
+func (m *model) crash(s *state, id, surviving uint8, checkpoints bool) bool {
 	n := &s.nodes[id]
-	if n.process != running || left > n.end || !s.left.spend(crashes) {
+	if n.process != running || surviving > n.end || !s.remaining.spend(crashes) {
 		return false
 	}
 	r := m.open(s, id)
-	r.truncate(record.Offset(left))
+	r.truncate(record.Offset(surviving))
 	if !checkpoints {
 		r.hw = 0
 		r.epochs.Entries = r.epochs.Entries[:0]
 	}
 	for o := range r.end {
-		r.epochs.Learn(record.LeaderEpoch(s.wrote[r.records[o]-1]), o, o)
+		r.epochs.Reconcile(record.LeaderEpoch(s.recordEpochs[r.records[o]-1]), o, o)
 	}
 	*n = node{process: crashed}
 	r.disk.save(n)
@@ -208,13 +210,13 @@ func (m *model) crash(s *state, id, left uint8, checkpoints bool) bool {
 }
 
 func beginStop(m *model, s *state, id, _ uint8) bool {
-	return m.leased(s, id) && !m.newest(s).brokers[id].leaving && s.left.spend(stops) &&
-		m.ask(s, question{kind: leave, from: id}).code == 0
+	return m.leased(s, id) && !m.newest(s).brokers[id].shuttingDown && s.remaining.spend(stops) &&
+		m.callController(s, controllerRequest{kind: shutDown, from: id}).code == 0
 }
 
 func stop(m *model, s *state, id, _ uint8) bool {
 	n := &s.nodes[id]
-	if n.process != running || !m.newest(s).brokers[id].leaving {
+	if n.process != running || !m.newest(s).brokers[id].shuttingDown {
 		return false
 	}
 	r := m.open(s, id)
@@ -223,18 +225,17 @@ func stop(m *model, s *state, id, _ uint8) bool {
 	return true
 }
 
-// start starts a broker that is down. It acts by the first version of the metadata that has its new
-// registration.
+// start starts a broker that is down, at the first metadata version with its new registration.
 func start(m *model, s *state, id, _ uint8) bool {
 	n := &s.nodes[id]
 	if n.process == running {
 		return false
 	}
-	q := question{kind: register, from: id}
-	if n.process == stopped || m.without.uncleanRestart {
+	q := controllerRequest{kind: register, from: id}
+	if n.process == stopped || m.disabled.uncleanRestart {
 		q.kind = registerClean
 	}
-	if m.ask(s, q).code != 0 {
+	if m.callController(s, q).code != 0 {
 		return false
 	}
 	n.process, n.version = running, s.newest

@@ -9,9 +9,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// version is one version of the metadata, as far as the partition goes.
+// version is the part of one metadata version that concerns the partition.
 type version struct {
-	leader         uint8 // brokers: none
+	leader         uint8 // equals brokers if there is no leader
 	leaderEpoch    uint8
 	partitionEpoch uint8
 	isr, elr       set
@@ -21,25 +21,25 @@ type version struct {
 }
 
 type registration struct {
-	epoch   uint8
-	fenced  bool
-	leaving bool // in its controlled shutdown
+	epoch        uint8
+	fenced       bool
+	shuttingDown bool // in controlled shutdown
 }
 
-// image is a version with the types that the shipped code works on.
+// image is a version expanded into the production types.
 type image struct {
 	version
 	partition *metadata.Partition
-	full      *metadata.Image // made when the controller first decides on it
-	seen      [brokers]uint16 // what a follower needs of it, see versions.seenBy; 0: not known yet
+	full      *metadata.Image // built when the controller first decides on it
+	seen      [brokers]uint16 // cached result of versions.seenBy, or 0
 }
 
-// versions are the versions of the metadata that decisions have led to. There are few, compared with the
-// states of the brokers, so each decision is made once and remembered.
+// versions interns the metadata versions reached so far. There are few compared with broker states, so controller
+// decisions are memoized.
 type versions struct {
 	all     []*image
 	numbers map[version]uint16
-	decided map[question]reply
+	decided map[controllerRequest]reply
 	base    *metadata.Image // without brokers and topics
 }
 
@@ -50,10 +50,10 @@ var (
 )
 
 func newVersions() (*versions, error) {
-	s := &versions{numbers: make(map[version]uint16), decided: make(map[question]reply)}
+	s := &versions{numbers: make(map[version]uint16), decided: make(map[controllerRequest]reply)}
 	var err error
 	s.base, _, err = metadata.Empty().Apply(newCluster())
-	s.number(version{}) // that of a broker which is down
+	s.number(version{}) // version 0 is used by brokers that are down
 	return s, err
 }
 
@@ -63,7 +63,7 @@ func (s *versions) number(v version) uint16 {
 		return n
 	}
 	if len(s.all) == 1<<16 {
-		panic("BUG: more versions of the metadata than can be numbered")
+		panic("BUG: too many metadata versions")
 	}
 	n := uint16(len(s.all))
 	s.numbers[v] = n
@@ -75,8 +75,7 @@ func (s *versions) number(v version) uint16 {
 	return n
 }
 
-// seenBy is what of a version matters to a broker that doesn't lead: two versions that differ in
-// something else are one to it.
+// seenBy reduces a version to the fields that matter to a broker that does not lead.
 func (s *versions) seenBy(n uint16, id uint8) uint16 {
 	v := s.all[n]
 	if v.seen[id] == 0 {
@@ -114,7 +113,7 @@ func setOf(ids []metadata.BrokerID) set {
 	return s
 }
 
-// imageOf returns a version as the controller knows it.
+// imageOf returns the full metadata image of a version.
 func (s *versions) imageOf(n uint16) (*metadata.Image, error) {
 	v := s.all[n]
 	if v.full != nil {
@@ -124,7 +123,7 @@ func (s *versions) imageOf(n uint16) (*metadata.Image, error) {
 	for id, b := range v.brokers {
 		r := &protocol.RegisterBrokerRecord{
 			BrokerId: int32(id) + 1, BrokerEpoch: int64(b.epoch), Fenced: b.fenced,
-			InControlledShutdown: b.leaving, LogDirs: dirs[id : id+1], IncarnationId: protocol.UUID{0: 1},
+			InControlledShutdown: b.shuttingDown, LogDirs: dirs[id : id+1], IncarnationId: protocol.UUID{0: 1},
 		}
 		records = append(records, r)
 	}
@@ -143,7 +142,7 @@ func (s *versions) imageOf(n uint16) (*metadata.Image, error) {
 	return v.full, err
 }
 
-// versionOf is the version that an image has.
+// versionOf extracts the version from an image.
 func versionOf(img *metadata.Image) version {
 	p := img.TopicByID(topicID).Partitions[0]
 	v := version{
@@ -160,20 +159,20 @@ func versionOf(img *metadata.Image) version {
 	return v
 }
 
-// breach returns the invariant of the metadata that a version breaks, if any.
-func (v *version) breach(before *version) string {
-	enough := config.MinISR(0, brokers)
+// violatedInvariant returns the metadata invariant that v violates, or "".
+func (v *version) violatedInvariant(before *version) string {
+	minISR := config.MinISR(0, brokers)
 	switch {
 	case v.leaderEpoch < before.leaderEpoch || v.partitionEpoch < before.partitionEpoch:
-		return "an epoch goes back"
+		return "epoch decreased"
 	case v.leaderEpoch == before.leaderEpoch && v.leader != before.leader:
-		return "two leaders have one epoch"
-	case v.isr.len() >= enough && v.elr != 0:
-		return "replicas are eligible though enough are in sync"
+		return "two leaders in one epoch"
+	case v.isr.len() >= minISR && v.elr != 0:
+		return "ELR is not empty although the ISR satisfies min.insync.replicas"
 	case v.isr&v.elr != 0:
-		return "a replica is in sync and eligible, too"
+		return "replica is in both the ISR and the ELR"
 	case v.leader != brokers && !v.isr.has(v.leader):
-		return "the leader isn't in sync"
+		return "leader is not in the ISR"
 	}
 	for id, b := range v.brokers {
 		if b.fenced && v.isr.has(uint8(id)) {

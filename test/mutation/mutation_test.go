@@ -14,24 +14,23 @@ import (
 	"time"
 )
 
-// A plant is a fault of a line or two that a test of the faulty package must notice.
-// test/mutation/testdata/*.txt lists them, for tests that were once seen to miss a fault must not miss it
-// again. A plant reads
+// A mutant is a one- or two-line fault that a test must catch. They are listed in test/mutation/testdata/*.txt, so
+// that a test that once missed a fault cannot miss it again. The format is:
 //
-//	== what goes wrong
+//	== description of the fault
 //	internal/commitlog/flush.go
 //	- a line of that file
 //	- the line after it
-//	+ what stands there instead, or nothing
+//	+ the replacement, if any
 //	? ./internal/commitlog TestGroupFlush|TestOther
 //
-// The lines to replace must be found in the file exactly once; indentation doesn't count. More
-// edits, also of other files, may follow before the line with the package and the pattern for go
-// test -run. Lines that begin with # are comments.
-type plant struct {
-	what, where   string // its title; its file and line in the list
-	edits         []edit
-	pkg, patterns string
+// The lines to replace must occur exactly once in the file, ignoring indentation. More edits, also of other files,
+// may precede the final line, which gives the package and the pattern for go test -run. Lines that begin with # are
+// comments.
+type mutant struct {
+	title, location string // location is its file and line in the list
+	edits           []edit
+	pkg, patterns   string
 }
 
 // edit replaces consecutive lines of a file.
@@ -41,74 +40,74 @@ type edit struct {
 }
 
 var (
-	plantFlag = flag.String("plants", "",
-		"plant the faults whose titles match the regular expression and run the tests that must notice")
+	mutantFlag = flag.String("plants", "",
+		"apply the mutants whose titles match this regular expression and run the tests that must catch them")
 	raceFlag = flag.Bool("plants.race", false, "run those tests with the race detector")
 )
 
-// TestPlants checks that each plant still fits the code. With -plants it also plants them, one
-// after the other.
-func TestPlants(t *testing.T) {
+// TestMutants checks that each mutant still applies to the code. With -plants it also runs the mutants one at a
+// time.
+func TestMutants(t *testing.T) {
 	lists, err := filepath.Glob("test/mutation/testdata/*.txt")
 	if err != nil || len(lists) == 0 {
-		t.Fatalf("no plants: %v", err)
+		t.Fatalf("no mutants: %v", err)
 	}
-	var plants []plant
+	var mutants []mutant
 	for _, list := range lists {
-		plants = append(plants, readPlants(t, list)...)
+		mutants = append(mutants, readMutants(t, list)...)
 	}
-	only := regexp.MustCompile(*plantFlag)
-	for _, p := range plants {
-		t.Run(p.what, func(t *testing.T) {
+	only := regexp.MustCompile(*mutantFlag)
+	for _, p := range mutants {
+		t.Run(p.title, func(t *testing.T) {
 			files, err := p.apply()
 			if err == nil {
 				err = p.findTests()
 			}
 			if err != nil {
-				t.Fatalf("%s: %v", p.where, err)
+				t.Fatalf("%s: %v", p.location, err)
 			}
-			if *plantFlag != "" && only.MatchString(p.what) {
+			if *mutantFlag != "" && only.MatchString(p.title) {
 				p.run(t, files)
 			}
 		})
 	}
 }
 
-func readPlants(t *testing.T, list string) []plant {
+func readMutants(t *testing.T, list string) []mutant {
 	b, err := os.ReadFile(list)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var plants []plant
-	var p plant
+	var mutants []mutant
+	var p mutant
 	for i, line := range strings.Split(string(b), "\n") {
-		where := fmt.Sprintf("%s:%d", list, i+1)
-		if err := p.read(line, where); err != nil {
-			t.Fatalf("%s: %v", where, err)
+		location := fmt.Sprintf("%s:%d", list, i+1)
+		if err := p.read(line, location); err != nil {
+			t.Fatalf("%s: %v", location, err)
 		}
 		if p.pkg != "" {
-			plants = append(plants, p)
-			p = plant{}
+			mutants = append(mutants, p)
+			p = mutant{}
 		}
 	}
-	if p.what != "" {
-		t.Fatalf("%s: no line with a package and a pattern", p.where)
+	if p.title != "" {
+		t.Fatalf("%s: no line with a package and a pattern", p.location)
 	}
-	return plants
+	return mutants
 }
 
-// read takes one line of a list.
-func (p *plant) read(line, where string) error {
+// read parses one line of a list.
+func (p *mutant) read(line, location string) error {
 	word, rest, _ := strings.Cut(line, " ")
 	switch {
 	case line == "" || line[0] == '#':
 	case word == "==":
-		if p.what != "" {
-			return errors.New("the plant before it has no line with a package and a pattern")
+		if p.title != "" {
+			return errors.New("previous mutant has no line with a package and a pattern")
 		}
-		p.what, p.where = rest, where
-	case p.what == "":
-		return errors.New("a plant begins with == and a title")
+		p.title, p.location = rest, location
+	case p.title == "":
+		return errors.New("a mutant must begin with == and a title")
 	case line[0] == '-' || line[0] == '+':
 		return p.readEdit(line[0] == '-', strings.TrimSpace(line[1:]))
 	case word == "?":
@@ -122,7 +121,7 @@ func (p *plant) read(line, where string) error {
 	return nil
 }
 
-func (p *plant) readEdit(old bool, text string) error {
+func (p *mutant) readEdit(old bool, text string) error {
 	if len(p.edits) == 0 {
 		return errors.New("no file is named")
 	}
@@ -131,7 +130,7 @@ func (p *plant) readEdit(old bool, text string) error {
 		e.new = append(e.new, text)
 		return nil
 	}
-	if len(e.new) > 0 { // another place of the same file
+	if len(e.new) > 0 { // another edit in the same file
 		p.edits = append(p.edits, edit{file: e.file})
 		e = &p.edits[len(p.edits)-1]
 	}
@@ -139,8 +138,8 @@ func (p *plant) readEdit(old bool, text string) error {
 	return nil
 }
 
-// apply returns the contents that the plant's files would have.
-func (p *plant) apply() (map[string]string, error) {
+// apply returns the mutated contents of the mutant's files.
+func (p *mutant) apply() (map[string]string, error) {
 	files := make(map[string]string)
 	for _, e := range p.edits {
 		text, known := files[e.file]
@@ -167,12 +166,12 @@ func (e *edit) apply(text string) (string, error) {
 			continue
 		}
 		if at >= 0 {
-			return "", fmt.Errorf("%q is there twice, in lines %d and %d", e.old, at+1, i+1)
+			return "", fmt.Errorf("%q occurs twice, in lines %d and %d", e.old, at+1, i+1)
 		}
 		at = i
 	}
 	if at < 0 || len(e.old) == 0 {
-		return "", fmt.Errorf("%q is not there", e.old)
+		return "", fmt.Errorf("%q not found", e.old)
 	}
 	out := append(append(append([]string{}, lines[:at]...), e.new...), lines[at+len(e.old):]...)
 	return strings.Join(out, "\n"), nil
@@ -187,8 +186,8 @@ func (e *edit) matches(lines []string) bool {
 	return true
 }
 
-// findTests looks for a test function for each alternative of the pattern.
-func (p *plant) findTests() error {
+// findTests checks that a test function exists for each alternative of the pattern.
+func (p *mutant) findTests() error {
 	files, err := filepath.Glob(filepath.Join(p.pkg, "*_test.go"))
 	if err != nil {
 		return err
@@ -210,8 +209,8 @@ func (p *plant) findTests() error {
 	return nil
 }
 
-// run tests the package with the plant in place of the files, which stay as they are.
-func (p *plant) run(t *testing.T, files map[string]string) {
+// run tests the package with the mutant in a build overlay, leaving the source files unchanged.
+func (p *mutant) run(t *testing.T, files map[string]string) {
 	overlay := p.overlay(t, files)
 	args := []string{
 		"test", "-count=1", "-timeout=3m", "-overlay=" + overlay, "-run=" + p.patterns,
@@ -220,22 +219,22 @@ func (p *plant) run(t *testing.T, files map[string]string) {
 	if *raceFlag {
 		args = append([]string{args[0], "-race"}, args[1:]...)
 	}
-	begin := time.Now()
+	start := time.Now()
 	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
 	switch {
 	case strings.Contains(string(out), "[build failed]") ||
 		strings.Contains(string(out), "[setup failed]"):
-		t.Fatalf("%s: the plant doesn't compile:\n%s", p.where, out)
+		t.Fatalf("%s: mutant does not compile:\n%s", p.location, out)
 	case strings.Contains(string(out), "no tests to run"):
-		t.Fatalf("%s: no tests to run", p.where)
+		t.Fatalf("%s: no tests to run", p.location)
 	case err == nil:
-		t.Fatalf("%s: SURVIVED %s in %s", p.where, p.patterns, p.pkg)
+		t.Fatalf("%s: SURVIVED %s in %s", p.location, p.patterns, p.pkg)
 	}
-	t.Logf("noticed in %v: %s", time.Since(begin).Round(time.Millisecond),
-		firstComplaint(string(out)))
+	t.Logf("caught in %v: %s", time.Since(start).Round(time.Millisecond),
+		firstFailure(string(out)))
 }
 
-func (p *plant) overlay(t *testing.T, files map[string]string) string {
+func (p *mutant) overlay(t *testing.T, files map[string]string) string {
 	dir := t.TempDir()
 	replace := make(map[string]string)
 	for name, text := range files {
@@ -259,8 +258,8 @@ func (p *plant) overlay(t *testing.T, files map[string]string) string {
 	return overlay
 }
 
-// firstComplaint is the first line that a test wrote.
-func firstComplaint(out string) string {
+// firstFailure returns the first line of test output.
+func firstFailure(out string) string {
 	for line := range strings.Lines(out) {
 		if line = strings.TrimSpace(line); strings.Contains(line, "_test.go:") ||
 			strings.HasPrefix(line, "panic:") {

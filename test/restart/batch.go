@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// entry of a log, as a client knows it: what it sent, and where it was told that it is.
+// logEntry is a record or marker as a client knows it: the content sent and the acknowledged offset.
 type logEntry struct {
 	offset, ts  int64
 	key, value  []byte
@@ -32,7 +32,7 @@ const (
 	abortMarker  = 2
 )
 
-// String is what is compared.
+// String returns the text used for comparison.
 func (e *logEntry) String() string {
 	if e.control != 0 {
 		return fmt.Sprintf("marker %s of %d", []string{"", "commit", "abort"}[e.control],
@@ -40,15 +40,15 @@ func (e *logEntry) String() string {
 	}
 	var h strings.Builder
 	for _, x := range e.headers {
-		fmt.Fprintf(&h, " %s=%s", x.Key, brief(x.Value))
+		fmt.Fprintf(&h, " %s=%s", x.Key, abbreviate(x.Value))
 	}
 	return fmt.Sprintf("ts %d (append time %t) key %s value %s headers [%s ] codec %d producer %d/%d seq %d txn %t leader epoch %d",
-		e.ts, e.appendTime, brief(e.key), brief(e.value), h.String(), e.codec, e.producer, e.epoch,
+		e.ts, e.appendTime, abbreviate(e.key), abbreviate(e.value), h.String(), e.codec, e.producer, e.epoch,
 		e.seq, e.txn, e.leaderEpoch)
 }
 
-// brief writes bytes so that other bytes read otherwise.
-func brief(b []byte) string {
+// abbreviate formats b compactly, with a checksum so that different values remain distinguishable.
+func abbreviate(b []byte) string {
 	if b == nil {
 		return "null"
 	}
@@ -59,8 +59,8 @@ func brief(b []byte) string {
 }
 
 var (
-	compressors = map[int8]kgo.Compressor{}
-	expander    = kgo.DefaultDecompressor()
+	compressors  = map[int8]kgo.Compressor{}
+	decompressor = kgo.DefaultDecompressor()
 )
 
 func init() {
@@ -131,19 +131,19 @@ func decodeBatch(raw []byte) (out []logEntry, next int64, err error) {
 		return nil, 0, fmt.Errorf("the batch at offset %d has checksum %08x, its bytes %08x",
 			b.FirstOffset, uint32(b.CRC), sum)
 	}
-	records, err := expander.Decompress(b.Records, kgo.CompressionCodecType(b.Attributes&7))
+	records, err := decompressor.Decompress(b.Records, kgo.CompressionCodecType(b.Attributes&7))
 	if err != nil {
-		return nil, 0, fmt.Errorf("the batch at offset %d: %w", b.FirstOffset, err)
+		return nil, 0, fmt.Errorf("batch at offset %d: %w", b.FirstOffset, err)
 	}
 	for range b.NumRecords {
 		length, n := binary.Varint(records)
 		if n <= 0 || length < 0 || int(length)+n > len(records) {
-			return nil, 0, fmt.Errorf("the batch at offset %d: a record of %d bytes", b.FirstOffset,
+			return nil, 0, fmt.Errorf("batch at offset %d: a record of %d bytes", b.FirstOffset,
 				length)
 		}
 		e, err := decodeEntry(&b, records[:n+int(length)])
 		if err != nil {
-			return nil, 0, fmt.Errorf("the batch at offset %d: %w", b.FirstOffset, err)
+			return nil, 0, fmt.Errorf("batch at offset %d: %w", b.FirstOffset, err)
 		}
 		out, records = append(out, e), records[n+int(length):]
 	}

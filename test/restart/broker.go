@@ -10,27 +10,27 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// Ending is how a broker ends before it is started again.
-type Ending int
+// StopMode is the way a broker stops before a restart.
+type StopMode int
 
 const (
-	stopped   Ending = iota // in order
-	killed                  // kill -9: what was written stays
-	powerless               // what was not synced may be gone
+	stopped   StopMode = iota // clean shutdown
+	killed                    // kill -9: what was written stays
+	powerLost                 // what was not synced may be gone
 )
 
-func (e Ending) String() string { return [...]string{"stop", "kill", "power cut"}[e] }
+func (e StopMode) String() string { return [...]string{"stop", "kill", "power cut"}[e] }
 
-// restartBroker is a broker that can be ended and started again.
+// restartBroker is a broker that can be restarted.
 type restartBroker interface {
 	Dial() (net.Conn, error)
-	Restart(how Ending, seed uint64) error
+	Restart(mode StopMode, seed uint64) error
 	Log() string
 	Close()
 }
 
-// brokerConfig is what all of them are configured with. Compaction runs at once, coordinators'
-// state lies in several partitions, and segments of their logs are compacted too.
+// brokerConfig returns the configuration of all test brokers. Compaction runs promptly, and the coordinators' logs
+// have several partitions and small segments so that they are compacted too.
 func brokerConfig() config.Map {
 	return config.Map{
 		"auto.create.topics.enable":            "false",
@@ -45,15 +45,14 @@ func brokerConfig() config.Map {
 
 const offsetsPartitions = 8
 
-// MemoryBroker is a broker of this process on a disk in memory. Its log of messages counts as
-// synced when it was acknowledged, if durable is set.
+// MemoryBroker is an in-process broker with an in-memory disk.
 type MemoryBroker struct {
 	configs config.Map
 	fs      *vfs.Mem
 	b       *chaos.Broker
 }
 
-// NewMemoryBroker starts a broker on a disk in memory.
+// NewMemoryBroker starts a MemoryBroker. If durable is set, it syncs records before acknowledging them.
 func NewMemoryBroker(durable bool) (*MemoryBroker, error) {
 	m := &MemoryBroker{configs: brokerConfig(), fs: vfs.NewMem()}
 	m.configs["log.dirs"] = "/data,/more"
@@ -72,13 +71,13 @@ func (m *MemoryBroker) Dial() (net.Conn, error) { return m.b.Dial() }
 func (m *MemoryBroker) Log() string             { return m.b.Log.String() }
 func (m *MemoryBroker) Close()                  { _ = m.b.Stop() }
 
-// Restart ends the broker and starts it on what the ending leaves of its disk.
-func (m *MemoryBroker) Restart(how Ending, seed uint64) error {
+// Restart stops the broker and starts it on the disk state that mode leaves behind.
+func (m *MemoryBroker) Restart(mode StopMode, seed uint64) error {
 	after := m.fs
-	switch how {
+	switch mode {
 	case killed:
 		after = m.fs.Crash(vfs.Written, seed)
-	case powerless:
+	case powerLost:
 		after = m.fs.Crash(vfs.Policies()[seed%uint64(len(vfs.Policies()))], seed)
 	}
 	if err := m.b.Stop(); err != nil {
@@ -104,8 +103,8 @@ func (b *ProcessBroker) Log() string             { return b.p.Log.String() }
 func (b *ProcessBroker) Close()                  { b.p.Kill() }
 
 // Restart ends the process and starts it again.
-func (b *ProcessBroker) Restart(how Ending, _ uint64) error {
-	if how == stopped {
+func (b *ProcessBroker) Restart(mode StopMode, _ uint64) error {
+	if mode == stopped {
 		b.p.Stop()
 	} else {
 		b.p.Kill()

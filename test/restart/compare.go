@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// differences are what is in one dump and not in the other, a line each, at most so many.
+// maxDifferences limits the number of reported differences.
 const maxDifferences = 40
 
-// compare says where what was seen isn't what the model expects.
+// compare returns the differences between the model and an observation.
 func compare(want, got *Observation) []string {
 	out := slices.Clone(got.problems)
 	for _, name := range slices.Sorted(maps.Keys(want.lines)) {
@@ -31,16 +31,16 @@ func compare(want, got *Observation) []string {
 	return out
 }
 
-// moment is what was to be seen after an operation.
-type moment struct {
-	at      int // operations of the file system by then
+// checkpoint is the expected state after an operation.
+type checkpoint struct {
+	at      int // file system operation count
 	want    *Observation
 	op      string // the operation
 	touched string // the group or transaction that the operation changed in several requests
 }
 
-// either says where what was seen is neither what was before an operation nor what is after it.
-func either(before, after moment, got *Observation) []string {
+// compareEither returns the observed lines that match neither the state before an operation nor the state after it.
+func compareEither(before, after checkpoint, got *Observation) []string {
 	out := slices.Clone(got.problems)
 	again := repeatedMarkers(after.want, got)
 	names := maps.Clone(before.want.lines)
@@ -52,8 +52,8 @@ func either(before, after moment, got *Observation) []string {
 			want, expected := d.lines[name]
 			return found == expected && seen == want || !found && d.optional[name]
 		}
-		if fits(before.want) || fits(after.want) || again[name] || inPieces(name, after.touched) ||
-			placed(name, got, before.want) {
+		if fits(before.want) || fits(after.want) || again[name] || isIntermediate(name, after.touched) ||
+			dirMayChange(name, got, before.want) {
 			continue
 		}
 		out = append(out, fmt.Sprintf("%s: %q (%t), want %q or %q", name, seen, found,
@@ -62,10 +62,9 @@ func either(before, after moment, got *Observation) []string {
 	return out
 }
 
-// placed says whether a line is the directory of a log for which a start may choose it again: the
-// operation makes the log, or a power cut took its folder, which was empty, before the metadata knew
-// where it lay.
-func placed(name string, got, before *Observation) bool {
+// dirMayChange reports whether the line is the directory of a log that startup may place again. That happens if the
+// operation creates the log, or if power loss removed its empty directory before the metadata recorded the location.
+func dirMayChange(name string, got, before *Observation) bool {
 	log, isDir := strings.CutSuffix(name, " dir")
 	if _, found := got.lines[name]; !found || !isDir || !strings.HasPrefix(name, "log ") {
 		return false
@@ -74,15 +73,14 @@ func placed(name string, got, before *Observation) bool {
 	return !existed || strings.HasPrefix(got.lines[log+" bounds"], "start 0, end 0,")
 }
 
-// inPieces says whether a line is about the state of what is changed in pieces: a group and its
-// members, or a transaction that is aborted first and then has another epoch.
-func inPieces(name, touched string) bool {
+// isIntermediate reports whether the line describes state that changes over several requests: a group and its
+// members, or a transaction that is aborted before its epoch is bumped.
+func isIntermediate(name, touched string) bool {
 	return touched != "" && (name == touched || strings.HasPrefix(name, touched+" member "))
 }
 
-// repeatedMarkers names the lines that differ because a transaction's end was interrupted: a
-// coordinator that does not know whether a partition has its marker writes it again, as Kafka's
-// does.
+// repeatedMarkers returns the lines that differ because the completion of a transaction was interrupted. As in
+// Kafka, a coordinator rewrites a marker if it cannot tell whether the partition has it.
 func repeatedMarkers(want, got *Observation) map[string]bool {
 	out := map[string]bool{}
 	for tp, l := range want.logs {
@@ -101,8 +99,8 @@ func repeatedMarkers(want, got *Observation) map[string]bool {
 	return out
 }
 
-// mayForget says whether a line is about a producer of a partition that was moved, and no record of
-// it is left there: the copy knows producers by their records, as Kafka's does.
+// mayForget reports whether the line describes a producer with no remaining records in a moved partition. As in
+// Kafka, the copy rebuilds producer state from the records.
 func (d *Observation) mayForget(name string) bool {
 	tp, id, ok := strings.Cut(strings.TrimPrefix(name, "log "), " producer ")
 	if !ok || !slices.Contains(d.moved, tp) {
@@ -116,9 +114,9 @@ func (d *Observation) mayForget(name string) bool {
 	return true
 }
 
-// unchanged says where what an observer saw, beyond what the model knows, changed over a restart.
-// Compaction may go on.
-func unchanged(before, after *Observation) []string {
+// compareAcrossRestart returns changes across a restart in state that the model does not cover. It allows for
+// ongoing compaction.
+func compareAcrossRestart(before, after *Observation) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(before.extra)) {
 		now, found := after.extra[name]
@@ -146,7 +144,7 @@ func unchanged(before, after *Observation) []string {
 	return out
 }
 
-func firstOf(out []string) string {
+func formatDifferences(out []string) string {
 	if len(out) > maxDifferences {
 		out = append(slices.Clone(out[:maxDifferences]), fmt.Sprintf("and %d more",
 			len(out)-maxDifferences))

@@ -16,9 +16,8 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// rawConn is a connection that speaks Kafka with franz-go's messages: nothing of it is this
-// project's code. It does one request at a time. Its errors are those of the connection; codes are
-// in the answers.
+// rawConn is a synchronous Kafka connection that uses franz-go's codecs, so it is independent of Jocko's. It returns
+// only connection errors; error codes stay in the responses.
 type rawConn struct {
 	dial        chaos.Dialer
 	nc          net.Conn
@@ -37,8 +36,7 @@ func (s *rawConn) close() {
 	}
 }
 
-// call sends a request, whose version is set, and reads its answer. It dials first if there is no
-// connection.
+// call sends a request, whose version must be set, and reads the response. It dials if necessary.
 func (s *rawConn) call(rq kmsg.Request) (rs kmsg.Response, err error) {
 	if s.nc == nil {
 		if s.nc, err = s.dial(); err != nil {
@@ -59,10 +57,10 @@ func (s *rawConn) call(rq kmsg.Request) (rs kmsg.Response, err error) {
 	if _, err := s.nc.Write(s.format.AppendRequest(nil, rq, s.correlation)); err != nil {
 		return nil, err
 	}
-	return s.answer(rq)
+	return s.readResponse(rq)
 }
 
-func (s *rawConn) answer(rq kmsg.Request) (kmsg.Response, error) {
+func (s *rawConn) readResponse(rq kmsg.Request) (kmsg.Response, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(s.nc, size[:]); err != nil {
 		return nil, err
@@ -73,7 +71,7 @@ func (s *rawConn) answer(rq kmsg.Request) (kmsg.Response, error) {
 	}
 	b := kbin.Reader{Src: body}
 	if got := b.Int32(); got != s.correlation {
-		return nil, fmt.Errorf("the answer is that of request %d, not %d", got, s.correlation)
+		return nil, fmt.Errorf("response has correlation ID %d, want %d", got, s.correlation)
 	}
 	if rq.IsFlexible() && rq.Key() != int16(kmsg.ApiVersions) {
 		kmsg.SkipTags(&b)
@@ -83,23 +81,24 @@ func (s *rawConn) answer(rq kmsg.Request) (kmsg.Response, error) {
 	return rs, rs.ReadFrom(b.Src)
 }
 
-// patience is how long a request that is told to ask again is sent again.
-const patience = 20 * time.Second
+// retryTimeout is how long a request is retried on retriable errors.
+const retryTimeout = 20 * time.Second
 
-// ask calls until no code of the answer says to ask again, and returns the first code that isn't 0.
-func ask[R kmsg.Response](s *rawConn, rq kmsg.Request) (R, error) {
+// callWithRetry retries rq while the response has a retriable error code. It returns the first nonzero code as an
+// error.
+func callWithRetry[R kmsg.Response](s *rawConn, rq kmsg.Request) (R, error) {
 	var none R
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(retryTimeout); ; {
 		rs, err := s.call(rq)
 		if err != nil {
 			return none, err
 		}
 		found := codesOf(reflect.ValueOf(rs), nil)
-		again := false
+		retry := false
 		for _, c := range found {
-			again = again || askAgain[c]
+			retry = retry || retriable[c]
 		}
-		if !again || time.Now().After(deadline) {
+		if !retry || time.Now().After(deadline) {
 			if len(found) > 0 {
 				return rs.(R), kerr.ErrorForCode(found[0])
 			}
@@ -109,8 +108,8 @@ func ask[R kmsg.Response](s *rawConn, rq kmsg.Request) (R, error) {
 	}
 }
 
-// askAgain are the codes of what is being loaded, elected, or completed.
-var askAgain = map[int16]bool{
+// retriable holds the error codes for loading, elections and completion in progress.
+var retriable = map[int16]bool{
 	kerr.LeaderNotAvailable.Code: true, kerr.NotLeaderForPartition.Code: true,
 	kerr.CoordinatorLoadInProgress.Code: true,
 	kerr.CoordinatorNotAvailable.Code:   true, kerr.NotCoordinator.Code: true,
@@ -118,7 +117,7 @@ var askAgain = map[int16]bool{
 	kerr.RebalanceInProgress.Code:    true,
 }
 
-// codesOf collects all error codes of an answer that aren't 0.
+// codesOf appends all nonzero error codes in a response to out.
 func codesOf(v reflect.Value, out []int16) []int16 {
 	switch v.Kind() {
 	case reflect.Pointer:

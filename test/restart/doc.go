@@ -1,10 +1,9 @@
-// Package restart ends brokers, starts them again, and compares all that a client can see before
-// and after. Only tests import it.
+// Package restart restarts brokers and compares all client-visible state before and after. Only tests import it.
 //
-// Workload does random things to a broker over all APIs and tells Model what was answered. Model
-// knows Kafka's rules and nothing of the broker's code. Observe asks a broker for all that a client
-// can ask for. Run is one broker's life: operations, restarts, and the comparisons between them.
+// Workload performs random operations across all APIs and records the responses in Model. Model implements Kafka's
+// rules independently of the broker's code. Observe reads all client-visible state from a broker. Run drives one
+// broker through operations, restarts and comparisons.
 //
-// The main type is Model. Its invariant: after every answered operation, Model.expect is what
-// Observe returns, now and after a restart.
+// The main type is Model. After every acknowledged operation, Model.expect must match Observe, both before and after
+// a restart.
 package restart

@@ -25,26 +25,26 @@ func (o offsets) partitions() []chaos.Partition {
 	})
 }
 
-// someOffsets are for a few random partitions.
-func (w *Workload) someOffsets() (offsets, error) {
+// randomOffsets returns offsets for a few random partitions.
+func (w *Workload) randomOffsets() (offsets, error) {
 	o := offsets{}
-	w.turn++
+	w.commitSeq++
 	for range 1 + w.rnd.IntN(4) {
-		tp, _, _, err := w.part()
+		tp, _, _, err := w.pickPartition()
 		if err != nil {
 			return nil, err
 		}
 		o[tp] = committed{
 			offset: int64(w.rnd.IntN(1000)), leaderEpoch: int32(w.rnd.IntN(3)) - 1,
-			metadata: w.text(w.rnd.IntN(40)), turn: w.turn,
+			metadata: w.text(w.rnd.IntN(40)), commitSeq: w.commitSeq,
 		}
 	}
 	return o, nil
 }
 
-// commit commits offsets; of no member if the epoch is -1.
+// commit commits offsets. An epoch of -1 commits without group membership.
 func (w *Workload) commit(group, member string, epoch int32, o offsets) error {
-	w.note("commit %d offsets of %s", len(o), group)
+	w.logOp("commit %d offsets of %s", len(o), group)
 	rq := kmsg.NewPtrOffsetCommitRequest()
 	rq.Version, rq.Group, rq.MemberID, rq.Generation = 9, group, member, epoch
 	for _, tp := range o.partitions() {
@@ -55,7 +55,7 @@ func (w *Workload) commit(group, member string, epoch int32, o offsets) error {
 		t.Topic, t.Partitions = tp.Topic, append(t.Partitions, p)
 		rq.Topics = append(rq.Topics, t)
 	}
-	if _, err := ask[*kmsg.OffsetCommitResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.OffsetCommitResponse](w.s, rq); err != nil {
 		return fmt.Errorf("commit offsets of %s: %w", group, err)
 	}
 	maps.Copy(w.m.group(group, "simple").offsets, o)
@@ -63,7 +63,7 @@ func (w *Workload) commit(group, member string, epoch int32, o offsets) error {
 }
 
 func (w *Workload) commitSimple() error {
-	o, err := w.someOffsets()
+	o, err := w.randomOffsets()
 	if err != nil {
 		return err
 	}
@@ -72,11 +72,11 @@ func (w *Workload) commitSimple() error {
 
 // commitAsMember commits offsets of a group in the name of one of its members.
 func (w *Workload) commitAsMember() error {
-	name, g, m, err := w.member("")
+	name, g, m, err := w.pickMember("")
 	if err != nil {
 		return err
 	}
-	o, err := w.someOffsets()
+	o, err := w.randomOffsets()
 	if err != nil {
 		return err
 	}
@@ -87,22 +87,22 @@ func (w *Workload) commitAsMember() error {
 	return w.commit(name, m.id, epoch, o)
 }
 
-// named picks a group by a rule.
-func (w *Workload) named(rule func(string, *groupModel) bool) (string, *groupModel, error) {
+// pickGroup returns a random group that matches.
+func (w *Workload) pickGroup(match func(string, *groupModel) bool) (string, *groupModel, error) {
 	var names []string
 	for name, g := range w.m.groups {
-		if rule(name, g) {
+		if match(name, g) {
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names)
-	name, err := one(w, names)
+	name, err := pickOne(w, names)
 	return name, w.m.groups[name], err
 }
 
-// member picks a member of a group of a kind, or of any.
-func (w *Workload) member(kind string) (string, *groupModel, *memberModel, error) {
-	name, g, err := w.named(func(_ string, g *groupModel) bool {
+// pickMember returns a random member of a group of the given kind, or of any kind if it is empty.
+func (w *Workload) pickMember(kind string) (string, *groupModel, *memberModel, error) {
+	name, g, err := w.pickGroup(func(_ string, g *groupModel) bool {
 		return len(g.members) > 0 && (kind == "" || kind == g.kind)
 	})
 	if err != nil {
@@ -112,14 +112,14 @@ func (w *Workload) member(kind string) (string, *groupModel, *memberModel, error
 }
 
 func (w *Workload) deleteOffsets() error {
-	name, g, err := w.named(func(name string, g *groupModel) bool {
+	name, g, err := w.pickGroup(func(name string, g *groupModel) bool {
 		return g.kind == "simple" && len(g.offsets) > 0 && len(w.m.unstable(name)) == 0
 	})
 	if err != nil {
 		return err
 	}
 	tp := g.offsets.partitions()[w.rnd.IntN(len(g.offsets))]
-	w.note("delete the offset of %v of %s", tp, name)
+	w.logOp("delete the offset of %v of %s", tp, name)
 	rq := kmsg.NewPtrOffsetDeleteRequest()
 	rq.Group = name
 	t := kmsg.NewOffsetDeleteRequestTopic()
@@ -127,7 +127,7 @@ func (w *Workload) deleteOffsets() error {
 	p.Partition = tp.Index
 	t.Topic, t.Partitions = tp.Topic, append(t.Partitions, p)
 	rq.Topics = append(rq.Topics, t)
-	if _, err := ask[*kmsg.OffsetDeleteResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.OffsetDeleteResponse](w.s, rq); err != nil {
 		return fmt.Errorf("delete the offset of %v of %s: %w", tp, name, err)
 	}
 	delete(g.offsets, tp)
@@ -135,16 +135,16 @@ func (w *Workload) deleteOffsets() error {
 }
 
 func (w *Workload) deleteGroup() error {
-	name, _, err := w.named(func(name string, g *groupModel) bool {
+	name, _, err := w.pickGroup(func(name string, g *groupModel) bool {
 		return len(g.members) == 0 && len(g.offsets) > 0 && len(w.m.unstable(name)) == 0
 	})
 	if err != nil {
 		return err
 	}
-	w.note("delete group %s", name)
+	w.logOp("delete group %s", name)
 	rq := kmsg.NewPtrDeleteGroupsRequest()
 	rq.Version, rq.Groups = 2, []string{name}
-	if _, err := ask[*kmsg.DeleteGroupsResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.DeleteGroupsResponse](w.s, rq); err != nil {
 		return fmt.Errorf("delete group %s: %w", name, err)
 	}
 	delete(w.m.groups, name)

@@ -10,18 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// joinClassic adds a member to a classic group, and lets all join again.
+// joinClassic adds a member to a classic group and rebalances it.
 func (w *Workload) joinClassic() error {
 	name := fmt.Sprint("classic-", w.rnd.IntN(3))
 	g := w.m.group(name, "classic")
 	if len(g.members) > 2 {
-		return errNothing
+		return errNotApplicable
 	}
 	w.ordinal++
 	m := &memberModel{client: fmt.Sprint("client-", w.ordinal), metadata: subscription(w.text(20))}
 	m.conn = newRawConn(w.dial, m.client)
 	w.touched = "group " + name
-	w.note("%s joins %s", m.client, name)
+	w.logOp("%s joins %s", m.client, name)
 	rs, err := m.conn.call(joinRequest(name, m))
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (w *Workload) joinClassic() error {
 	return w.rebalance(name, g)
 }
 
-// subscription is what a member of a classic group of consumers says of itself.
+// subscription encodes the consumer protocol metadata of a classic group member.
 func subscription(user string) []byte {
 	m := kmsg.NewConsumerMemberMetadata()
 	m.Topics, m.UserData = []string{membersTopic}, []byte(user)
@@ -48,13 +48,13 @@ func joinRequest(group string, m *memberModel) *kmsg.JoinGroupRequest {
 	return rq
 }
 
-// rebalance lets all members of a classic group join, the last one first, and share out something.
+// rebalance rejoins all members of a classic group, the newest first, and distributes assignments.
 func (w *Workload) rebalance(name string, g *groupModel) error {
-	answers := make([]*kmsg.JoinGroupResponse, len(g.members))
+	responses := make([]*kmsg.JoinGroupResponse, len(g.members))
 	failed := make(chan error, len(g.members))
 	join := func(i int) {
-		rs, err := ask[*kmsg.JoinGroupResponse](g.members[i].conn, joinRequest(name, g.members[i]))
-		answers[i] = rs
+		rs, err := callWithRetry[*kmsg.JoinGroupResponse](g.members[i].conn, joinRequest(name, g.members[i]))
+		responses[i] = rs
 		failed <- err
 	}
 	last := len(g.members) - 1
@@ -74,31 +74,31 @@ func (w *Workload) rebalance(name string, g *groupModel) error {
 	if err != nil {
 		return fmt.Errorf("join %s: %w", name, err)
 	}
-	g.epoch = answers[0].Generation
-	return w.share(name, g, answers)
+	g.epoch = responses[0].Generation
+	return w.syncGroup(name, g, responses)
 }
 
-// share gives every member of a classic group an assignment, the leader first.
-func (w *Workload) share(name string, g *groupModel, answers []*kmsg.JoinGroupResponse) error {
-	var given []kmsg.SyncGroupRequestGroupAssignment
+// syncGroup sends SyncGroup for every member of a classic group, the leader first.
+func (w *Workload) syncGroup(name string, g *groupModel, responses []*kmsg.JoinGroupResponse) error {
+	var assignments []kmsg.SyncGroupRequestGroupAssignment
 	for _, m := range g.members {
 		a := kmsg.NewSyncGroupRequestGroupAssignment()
 		m.assigned = []byte(w.text(15))
 		a.MemberID, a.MemberAssignment = m.id, m.assigned
-		given = append(given, a)
+		assignments = append(assignments, a)
 	}
 	for _, leader := range []bool{true, false} {
 		for i, m := range g.members {
-			if (answers[i].LeaderID == m.id) != leader {
+			if (responses[i].LeaderID == m.id) != leader {
 				continue
 			}
 			rq := kmsg.NewPtrSyncGroupRequest()
 			rq.Version, rq.Group, rq.Generation, rq.MemberID, rq.ProtocolType, rq.Protocol = 5,
-				name, answers[i].Generation, m.id, ref("consumer"), ref("range")
+				name, responses[i].Generation, m.id, ref("consumer"), ref("range")
 			if leader {
-				rq.GroupAssignment = given
+				rq.GroupAssignment = assignments
 			}
-			if _, err := ask[*kmsg.SyncGroupResponse](m.conn, rq); err != nil {
+			if _, err := callWithRetry[*kmsg.SyncGroupResponse](m.conn, rq); err != nil {
 				return fmt.Errorf("sync %s: %w", name, err)
 			}
 		}
@@ -110,8 +110,8 @@ func (w *Workload) share(name string, g *groupModel, answers []*kmsg.JoinGroupRe
 func (w *Workload) awaitState(name, state string) error {
 	rq := kmsg.NewPtrDescribeGroupsRequest()
 	rq.Version, rq.Groups = 5, []string{name}
-	for deadline := time.Now().Add(patience); ; {
-		rs, err := ask[*kmsg.DescribeGroupsResponse](w.s, rq)
+	for deadline := time.Now().Add(retryTimeout); ; {
+		rs, err := callWithRetry[*kmsg.DescribeGroupsResponse](w.s, rq)
 		if err != nil {
 			return fmt.Errorf("describe %s: %w", name, err)
 		}
@@ -125,17 +125,17 @@ func (w *Workload) awaitState(name, state string) error {
 }
 
 func (w *Workload) leaveClassic() error {
-	name, g, m, err := w.member("classic")
+	name, g, m, err := w.pickMember("classic")
 	if err != nil {
 		return err
 	}
 	w.touched = "group " + name
-	w.note("%s leaves %s", m.client, name)
+	w.logOp("%s leaves %s", m.client, name)
 	lm := kmsg.NewLeaveGroupRequestMember()
 	lm.MemberID = m.id
 	rq := kmsg.NewPtrLeaveGroupRequest()
 	rq.Version, rq.Group, rq.Members = 5, name, append(rq.Members, lm)
-	if _, err := ask[*kmsg.LeaveGroupResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.LeaveGroupResponse](w.s, rq); err != nil {
 		return fmt.Errorf("leave %s: %w", name, err)
 	}
 	m.conn.close()
@@ -146,8 +146,8 @@ func (w *Workload) leaveClassic() error {
 	return w.rebalance(name, g)
 }
 
-// beat sends a member's heartbeat, by which it keeps, gets and gives up partitions.
-func (w *Workload) beat(name string, m *memberModel,
+// heartbeat sends a ConsumerGroupHeartbeat and updates the member's epoch and assignment.
+func (w *Workload) heartbeat(name string, m *memberModel,
 	epoch int32,
 ) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
 	rq := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -163,7 +163,7 @@ func (w *Workload) beat(name string, m *memberModel,
 			rq.Topics = append(rq.Topics, t)
 		}
 	}
-	rs, err := ask[*kmsg.ConsumerGroupHeartbeatResponse](m.conn, rq)
+	rs, err := callWithRetry[*kmsg.ConsumerGroupHeartbeatResponse](m.conn, rq)
 	if err != nil {
 		return rs, fmt.Errorf("heartbeat of %s in %s at epoch %d: %w", m.id, name, epoch, err)
 	}
@@ -177,20 +177,20 @@ func (w *Workload) beat(name string, m *memberModel,
 	return rs, nil
 }
 
-// settle sends heartbeats until a consumer group is at rest.
-func (w *Workload) settle(name string, g *groupModel) error {
+// awaitStable sends heartbeats until a consumer group is stable.
+func (w *Workload) awaitStable(name string, g *groupModel) error {
 	for range 200 {
 		if len(g.members) == 0 {
 			return nil
 		}
 		for _, m := range g.members {
-			if _, err := w.beat(name, m, m.epoch); err != nil {
+			if _, err := w.heartbeat(name, m, m.epoch); err != nil {
 				return err
 			}
 		}
 		rq := kmsg.NewPtrConsumerGroupDescribeRequest()
 		rq.Version, rq.Groups = 1, []string{name}
-		rs, err := ask[*kmsg.ConsumerGroupDescribeResponse](w.s, rq)
+		rs, err := callWithRetry[*kmsg.ConsumerGroupDescribeResponse](w.s, rq)
 		if err != nil {
 			return fmt.Errorf("describe %s: %w", name, err)
 		}
@@ -198,58 +198,58 @@ func (w *Workload) settle(name string, g *groupModel) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s doesn't come to rest", name)
+	return fmt.Errorf("group %s did not become stable", name)
 }
 
 func (w *Workload) joinConsumer() error {
 	name := fmt.Sprint("consumer-", w.rnd.IntN(3))
 	g := w.m.group(name, "consumer")
 	if len(g.members) > 2 {
-		return errNothing
+		return errNotApplicable
 	}
 	w.ordinal++
 	m := &memberModel{id: fmt.Sprint("member-", w.ordinal), client: fmt.Sprint("client-",
 		w.ordinal), owned: map[string][]int32{}}
 	m.conn = newRawConn(w.dial, m.client)
 	w.touched = "group " + name
-	w.note("%s joins %s", m.id, name)
-	if _, err := w.beat(name, m, 0); err != nil {
+	w.logOp("%s joins %s", m.id, name)
+	if _, err := w.heartbeat(name, m, 0); err != nil {
 		return err
 	}
 	g.members = append(g.members, m)
-	return w.settle(name, g)
+	return w.awaitStable(name, g)
 }
 
 func (w *Workload) leaveConsumer() error {
-	name, g, m, err := w.member("consumer")
+	name, g, m, err := w.pickMember("consumer")
 	if err != nil {
 		return err
 	}
 	w.touched = "group " + name
-	w.note("%s leaves %s", m.id, name)
-	if _, err := w.beat(name, m, -1); err != nil {
+	w.logOp("%s leaves %s", m.id, name)
+	if _, err := w.heartbeat(name, m, -1); err != nil {
 		return err
 	}
 	m.conn.close()
 	g.members = slices.DeleteFunc(g.members, func(o *memberModel) bool { return o == m })
-	return w.settle(name, g)
+	return w.awaitStable(name, g)
 }
 
-// stillMembers sends a heartbeat of every member: none may have to join again.
-func (w *Workload) stillMembers() error {
+// verifyMembership sends a heartbeat for every member and fails if any must rejoin.
+func (w *Workload) verifyMembership() error {
 	for _, name := range slices.Sorted(maps.Keys(w.m.groups)) {
 		g := w.m.groups[name]
 		for _, m := range g.members {
 			if g.kind == "consumer" {
 				before := m.epoch
-				if _, err := w.beat(name, m, m.epoch); err != nil || m.epoch != before {
+				if _, err := w.heartbeat(name, m, m.epoch); err != nil || m.epoch != before {
 					return fmt.Errorf("after the restart, at epoch %d: %w", m.epoch, err)
 				}
 				continue
 			}
 			rq := kmsg.NewPtrHeartbeatRequest()
 			rq.Version, rq.Group, rq.Generation, rq.MemberID = 4, name, g.epoch, m.id
-			if _, err := ask[*kmsg.HeartbeatResponse](m.conn, rq); err != nil {
+			if _, err := callWithRetry[*kmsg.HeartbeatResponse](m.conn, rq); err != nil {
 				return fmt.Errorf("heartbeat of %s in %s after the restart: %w", m.client, name,
 					err)
 			}

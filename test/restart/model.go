@@ -9,9 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// Model is what clients that remember everything know of a broker: plain maps and lists, by Kafka's
-// rules, without anything of the broker's code. Ids, epochs and append times are those that the
-// broker's answers told.
+// Model is the expected state of a broker, kept in plain maps and slices according to Kafka's rules and independent
+// of the broker's code. IDs, epochs and append times come from the broker's responses.
 type Model struct {
 	cluster   string
 	topics    map[string]*topicModel
@@ -44,7 +43,7 @@ func (t *topicModel) appendTime() bool {
 type logModel struct {
 	start, end int64
 	entries    []logEntry
-	txnOf      map[int64]*transaction // of an entry's offset; none: not of a transaction
+	txnOf      map[int64]*transaction // by offset; absent for non-transactional entries
 	open       map[int64]int64        // first offset of each producer's open transaction
 	epochs     []epochStart
 	last       map[int64]lastBatch // of idempotent producers
@@ -57,13 +56,13 @@ type epochStart struct {
 	start int64
 }
 
-// lastBatch is what a producer sent last to a partition, and where it went.
+// lastBatch is a producer's last batch in a partition and its base offset.
 type lastBatch struct {
 	entries []logEntry
 	base    int64
 }
 
-// transaction is one, while it is open and after.
+// transaction is the state of an open or completed transaction.
 type transaction struct{ ended, committed bool }
 
 func newLogModel(epoch int32) *logModel {
@@ -81,7 +80,7 @@ func (l *logModel) stable() int64 {
 	return at
 }
 
-// add appends entries that the broker took at its end.
+// add appends acknowledged entries.
 func (l *logModel) add(es []logEntry, x *transaction) {
 	for _, e := range es {
 		e.offset, e.leaderEpoch = l.end, l.epochs[len(l.epochs)-1].epoch
@@ -106,9 +105,8 @@ func (l *logModel) deleteBefore(offset int64) {
 	l.epochs[0].start = max(l.epochs[0].start, min(offset, l.end))
 }
 
-// led notes that a leader began with an epoch. Epochs in which nothing was written are forgotten,
-// as Kafka does.
-func led(epochs []epochStart, epoch int32, end int64) []epochStart {
+// withEpoch returns epochs with a new leader epoch starting at end. Like Kafka, it drops epochs without records.
+func withEpoch(epochs []epochStart, epoch int32, end int64) []epochStart {
 	if len(epochs) > 0 && epochs[len(epochs)-1].epoch >= epoch {
 		return epochs
 	}
@@ -118,19 +116,19 @@ func led(epochs []epochStart, epoch int32, end int64) []epochStart {
 	return append(out, epochStart{epoch, end})
 }
 
-// endOf answers OffsetForLeaderEpoch.
-func endOf(epochs []epochStart, asked int32, end int64) (epoch int32, offset int64) {
+// endOffsetForEpoch returns the expected OffsetForLeaderEpoch result.
+func endOffsetForEpoch(epochs []epochStart, requested int32, end int64) (epoch int32, offset int64) {
 	last := epochs[len(epochs)-1]
 	switch {
-	case asked == last.epoch:
-		return asked, end
-	case asked > last.epoch:
+	case requested == last.epoch:
+		return requested, end
+	case requested > last.epoch:
 		return -1, -1
-	case asked < epochs[0].epoch:
-		return asked, epochs[0].start
+	case requested < epochs[0].epoch:
+		return requested, epochs[0].start
 	}
 	for i := len(epochs) - 2; i >= 0; i-- {
-		if epochs[i].epoch <= asked {
+		if epochs[i].epoch <= requested {
 			return epochs[i].epoch, epochs[i+1].start
 		}
 	}
@@ -146,10 +144,10 @@ type producerModel struct {
 // txnModel is a transactional producer.
 type txnModel struct {
 	producerModel
-	old     bool // transactions version 1
+	v1      bool // transactions version 1
 	state   string
 	timeout int32
-	now     *transaction             // the open one
+	current *transaction             // the open one
 	parts   map[chaos.Partition]bool // with records in it
 	pending map[string]offsets       // by group
 }
@@ -161,8 +159,8 @@ type committed struct {
 	offset      int64
 	leaderEpoch int32
 	metadata    string
-	// of the commit among all: of two the later holds, also if a transaction ends after it
-	turn int
+	// commitSeq orders commits. The later commit wins, even if the earlier one's transaction completes after it.
+	commitSeq int
 }
 
 // groupModel is a group of any kind.
@@ -182,18 +180,18 @@ type memberModel struct {
 	conn       *rawConn
 }
 
-// Observation is everything observable, as text by name: what is compared.
+// Observation is all observable state as named lines of text, for comparison.
 type Observation struct {
 	lines    map[string]string
 	optional map[string]bool // lines that compaction may have removed
 	// partitions that were moved to another log dir since the last comparison
 	moved    []string
 	logs     map[chaos.Partition]logEnds
-	extra    map[string]string // what only an observer knows: equal before and after
+	extra    map[string]string // not modeled, but must not change across a restart
 	problems []string          // contradictions in what was observed
 }
 
-// logEnds is what the answers about leader epochs follow from.
+// logEnds determines the expected OffsetForLeaderEpoch responses.
 type logEnds struct {
 	epochs []epochStart
 	end    int64
@@ -206,13 +204,13 @@ func newObservation() *Observation {
 	}
 }
 
-// expect is what an observer should see.
+// expect returns the expected observation.
 func (m *Model) expect() *Observation {
 	d := newObservation()
 	d.lines["cluster"] = m.cluster
 	for name, t := range m.topics {
 		d.lines["topic "+name] = fmt.Sprintf("id %x, %d partitions", t.id, len(t.parts))
-		d.lines["config topic "+name] = settings(t.configs)
+		d.lines["config topic "+name] = formatConfigs(t.configs)
 		for i, l := range t.parts {
 			tp := chaos.TP(name, int32(i))
 			d.logs[tp] = logEnds{slices.Clone(l.epochs), l.end}
@@ -220,7 +218,7 @@ func (m *Model) expect() *Observation {
 		}
 	}
 	for resource, c := range m.configs {
-		d.lines["config "+resource] = settings(c)
+		d.lines["config "+resource] = formatConfigs(c)
 	}
 	for name, x := range m.txns {
 		d.lines["txn "+name] = x.String()
@@ -231,10 +229,10 @@ func (m *Model) expect() *Observation {
 	return d
 }
 
-func settings(c map[string]string) string {
+func formatConfigs(c map[string]string) string {
 	var out []string
 	for _, k := range slices.Sorted(maps.Keys(c)) {
-		out = append(out, k+"="+brief([]byte(c[k])))
+		out = append(out, k+"="+abbreviate([]byte(c[k])))
 	}
 	return strings.Join(out, " ")
 }
@@ -276,7 +274,7 @@ func (d *Observation) expectLog(tp chaos.Partition, t *topicModel, l *logModel) 
 
 func (x *txnModel) String() string {
 	var parts []string
-	if x.now != nil {
+	if x.current != nil {
 		for tp := range x.parts {
 			parts = append(parts, tp.String())
 		}
@@ -290,7 +288,7 @@ func (x *txnModel) String() string {
 		x.timeout, parts)
 }
 
-// unstable are the partitions of a group that open transactions have offsets for.
+// unstable returns the partitions for which open transactions have pending offsets in group.
 func (m *Model) unstable(group string) map[chaos.Partition]bool {
 	out := map[chaos.Partition]bool{}
 	for _, x := range m.txns {
@@ -314,8 +312,8 @@ func (g *groupModel) expect(d *Observation, name string, unstable map[chaos.Part
 	state := "Stable"
 	d.lines["group "+name] = fmt.Sprintf("%s %s, %d members", g.kind, state, len(g.members))
 	for _, m := range g.members {
-		what := fmt.Sprintf("client %s metadata %s assigned %s", m.client, brief(m.metadata),
-			brief(m.assigned))
+		what := fmt.Sprintf("client %s metadata %s assigned %s", m.client, abbreviate(m.metadata),
+			abbreviate(m.assigned))
 		if g.kind == "consumer" {
 			what = fmt.Sprintf("client %s epoch %d owns %v", m.client, m.epoch, m.owned)
 		}
@@ -325,11 +323,10 @@ func (g *groupModel) expect(d *Observation, name string, unstable map[chaos.Part
 
 func (c committed) String() string {
 	return fmt.Sprintf("%d, leader epoch %d, metadata %s", c.offset, c.leaderEpoch,
-		brief([]byte(c.metadata)))
+		abbreviate([]byte(c.metadata)))
 }
 
-// coordinatorOf is the partition of __consumer_offsets that a group's offsets go to: Java's hash of
-// its name.
+// coordinatorOf returns the group's __consumer_offsets partition, using Java's String.hashCode.
 func coordinatorOf(group string) int32 {
 	var h int32
 	for _, c := range []byte(group) {

@@ -16,26 +16,26 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// observer looks at a broker as clients can, and writes down all that it sees.
+// observer records all client-visible state of a broker.
 type observer struct {
 	s     *rawConn
 	d     *Observation
 	tps   []chaos.Partition
 	parts map[chaos.Partition]*observedLog
-	ids   map[string]bool // of groups; true: consumer groups
+	ids   map[string]bool // group IDs; true for consumer groups
 }
 
-// observedLog is what one partition showed.
+// observedLog is the observed state of one partition.
 type observedLog struct {
 	epoch               int32
 	start, high, stable int64
 	next                int64 // to be read
 	entries             []logEntry
-	visible             map[int64]bool // to those who read committed records only
+	visible             map[int64]bool // offsets visible under read_committed
 }
 
-// Observe takes everything observable. An answer that contradicts what was read a moment before is
-// a problem only if the same is read again: the cleaner may have removed a record in between.
+// Observe reads all client-visible state. It reports a contradiction between responses only if a second observation
+// is identical, because the cleaner may have removed a record in between.
 func Observe(s *rawConn) (*Observation, error) {
 	d, err := observeOnce(s)
 	for range 5 {
@@ -50,14 +50,14 @@ func Observe(s *rawConn) (*Observation, error) {
 	return d, err
 }
 
-// observeOnce leaves internal topics' own logs out: their contents show in other answers.
+// observeOnce skips the logs of internal topics, whose contents appear in other responses.
 func observeOnce(s *rawConn) (*Observation, error) {
 	o := &observer{
 		s: s, d: newObservation(), parts: map[chaos.Partition]*observedLog{},
 		ids: map[string]bool{},
 	}
 	for _, step := range []func() error{
-		o.coordinators, o.metadata, o.configs, o.logs, o.groups, o.features,
+		o.awaitTransactions, o.metadata, o.configs, o.logs, o.groups, o.features,
 	} {
 		if err := step(); err != nil {
 			return o.d, err
@@ -73,7 +73,7 @@ func (o *observer) problem(format string, args ...any) {
 func (o *observer) metadata() error {
 	rq := kmsg.NewPtrMetadataRequest()
 	rq.Version = 12
-	rs, err := ask[*kmsg.MetadataResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.MetadataResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("metadata: %w", err)
 	}
@@ -99,10 +99,10 @@ func (o *observer) metadata() error {
 	return nil
 }
 
-// logs reads all partitions and asks everything that can be asked about them.
+// logs reads all partitions and their metadata.
 func (o *observer) logs() error {
 	for _, step := range []func() error{
-		o.bounds, o.read, o.readCommitted, o.lookUp, o.leaderEpochs, o.activeProducers, o.dirs,
+		o.bounds, o.read, o.readCommitted, o.checkTimestampLookups, o.leaderEpochs, o.activeProducers, o.dirs,
 	} {
 		if err := step(); err != nil {
 			return err
@@ -111,14 +111,14 @@ func (o *observer) logs() error {
 	return nil
 }
 
-// listOffsets asks one thing of each partition for which asked has an answer.
-func (o *observer) listOffsets(isolation int8, asked func(chaos.Partition) (int64, bool),
+// listOffsets sends ListOffsets for each partition for which timestampFor returns true.
+func (o *observer) listOffsets(isolation int8, timestampFor func(chaos.Partition) (int64, bool),
 	got func(chaos.Partition, kmsg.ListOffsetsResponseTopicPartition),
 ) error {
 	rq := kmsg.NewPtrListOffsetsRequest()
 	rq.Version, rq.ReplicaID, rq.IsolationLevel = 8, -1, isolation
 	for _, tp := range o.tps {
-		at, ok := asked(tp)
+		at, ok := timestampFor(tp)
 		if !ok {
 			continue
 		}
@@ -131,7 +131,7 @@ func (o *observer) listOffsets(isolation int8, asked func(chaos.Partition) (int6
 	if len(rq.Topics) == 0 {
 		return nil
 	}
-	rs, err := ask[*kmsg.ListOffsetsResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.ListOffsetsResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("list offsets: %w", err)
 	}
@@ -143,22 +143,22 @@ func (o *observer) listOffsets(isolation int8, asked func(chaos.Partition) (int6
 	return nil
 }
 
-// bounds asks where logs begin and end.
+// bounds reads each log's start offset, high watermark and last stable offset.
 func (o *observer) bounds() error {
 	for _, b := range []struct {
 		at        int64
 		isolation int8
-		take      func(*observedLog, int64)
+		store     func(*observedLog, int64)
 	}{
 		{-2, 0, func(l *observedLog, n int64) { l.start, l.next = n, n }},
 		{-1, 0, func(l *observedLog, n int64) { l.high = n }},
 		{-1, 1, func(l *observedLog, n int64) { l.stable = n }},
 	} {
-		asked := func(chaos.Partition) (int64, bool) { return b.at, true }
-		if err := o.listOffsets(b.isolation, asked, func(tp chaos.Partition,
+		timestampFor := func(chaos.Partition) (int64, bool) { return b.at, true }
+		if err := o.listOffsets(b.isolation, timestampFor, func(tp chaos.Partition,
 			p kmsg.ListOffsetsResponseTopicPartition,
 		) {
-			b.take(o.parts[tp], p.Offset)
+			b.store(o.parts[tp], p.Offset)
 		}); err != nil {
 			return err
 		}
@@ -168,8 +168,8 @@ func (o *observer) bounds() error {
 		o.d.lines[fmt.Sprintf("log %v bounds", tp)] = fmt.Sprintf("start %d, end %d, stable %d",
 			l.start, l.high, l.stable)
 	}
-	asked := func(chaos.Partition) (int64, bool) { return -4, true }
-	return o.listOffsets(0, asked, func(tp chaos.Partition,
+	timestampFor := func(chaos.Partition) (int64, bool) { return -4, true }
+	return o.listOffsets(0, timestampFor, func(tp chaos.Partition,
 		p kmsg.ListOffsetsResponseTopicPartition,
 	) {
 		if l := o.parts[tp]; p.Offset != l.start {
@@ -178,7 +178,7 @@ func (o *observer) bounds() error {
 	})
 }
 
-// fetch reads on in all partitions that have something below limit.
+// fetch reads every partition up to limit.
 func (o *observer) fetch(isolation int8, limit func(*observedLog) int64,
 	got func(chaos.Partition, *observedLog, []logEntry, *kmsg.FetchResponseTopicPartition),
 ) error {
@@ -201,13 +201,13 @@ func (o *observer) fetch(isolation int8, limit func(*observedLog) int64,
 		if len(rq.Topics) == 0 {
 			return nil
 		}
-		rs, err := ask[*kmsg.FetchResponse](o.s, rq)
+		rs, err := callWithRetry[*kmsg.FetchResponse](o.s, rq)
 		if err != nil {
 			return fmt.Errorf("fetch: %w", err)
 		}
 		for i := range rs.Topics {
 			for j := range rs.Topics[i].Partitions {
-				if err := o.fetched(chaos.TP(rs.Topics[i].Topic,
+				if err := o.handleFetched(chaos.TP(rs.Topics[i].Topic,
 					rs.Topics[i].Partitions[j].Partition), &rs.Topics[i].Partitions[j],
 					got); err != nil {
 					return err
@@ -217,7 +217,7 @@ func (o *observer) fetch(isolation int8, limit func(*observedLog) int64,
 	}
 }
 
-func (o *observer) fetched(tp chaos.Partition, p *kmsg.FetchResponseTopicPartition,
+func (o *observer) handleFetched(tp chaos.Partition, p *kmsg.FetchResponseTopicPartition,
 	got func(chaos.Partition, *observedLog, []logEntry, *kmsg.FetchResponseTopicPartition),
 ) error {
 	l := o.parts[tp]
@@ -238,7 +238,7 @@ func (o *observer) fetched(tp chaos.Partition, p *kmsg.FetchResponseTopicPartiti
 	return nil
 }
 
-// read takes all records of all logs.
+// read reads all records of all logs.
 func (o *observer) read() error {
 	err := o.fetch(0, func(l *observedLog) int64 {
 		return l.high
@@ -262,7 +262,7 @@ func (o *observer) read() error {
 	return err
 }
 
-// readCommitted does what a consumer does that reads committed records only.
+// readCommitted reads all logs as a read_committed consumer does.
 func (o *observer) readCommitted() error {
 	skip := map[chaos.Partition]map[int64]bool{} // producers whose transaction was aborted
 	return o.fetch(1, func(l *observedLog) int64 {
@@ -292,17 +292,17 @@ func (o *observer) readCommitted() error {
 	})
 }
 
-// lookUp asks for offsets by time and compares the answers with what was read.
-func (o *observer) lookUp() error {
-	for column := range 6 {
+// checkTimestampLookups compares ListOffsets by timestamp with the records that were read.
+func (o *observer) checkTimestampLookups() error {
+	for probe := range 6 {
 		times := map[chaos.Partition]int64{}
-		asked := func(tp chaos.Partition) (int64, bool) {
-			at, ok := lookUpTime(o.parts[tp].entries, column)
+		timestampFor := func(tp chaos.Partition) (int64, bool) {
+			at, ok := lookupTimestamp(o.parts[tp].entries, probe)
 			times[tp] = at
 			return at, ok
 		}
 		for isolation := range int8(2) {
-			if err := o.listOffsets(isolation, asked, func(tp chaos.Partition,
+			if err := o.listOffsets(isolation, timestampFor, func(tp chaos.Partition,
 				p kmsg.ListOffsetsResponseTopicPartition,
 			) {
 				l := o.parts[tp]
@@ -316,9 +316,9 @@ func (o *observer) lookUp() error {
 			}
 		}
 	}
-	// Below the log's start Kafka still finds the largest timestamp of what was deleted.
-	asked := func(chaos.Partition) (int64, bool) { return -3, true }
-	return o.listOffsets(0, asked, func(tp chaos.Partition,
+	// Kafka may return the largest timestamp of deleted records, so check only logs that start at 0.
+	timestampFor := func(chaos.Partition) (int64, bool) { return -3, true }
+	return o.listOffsets(0, timestampFor, func(tp chaos.Partition,
 		p kmsg.ListOffsetsResponseTopicPartition,
 	) {
 		l := o.parts[tp]
@@ -330,8 +330,8 @@ func (o *observer) lookUp() error {
 	})
 }
 
-// lookUpTime is the time that one of six columns asks of a partition.
-func lookUpTime(es []logEntry, column int) (int64, bool) {
+// lookupTimestamp returns the timestamp to look up for one of six probes.
+func lookupTimestamp(es []logEntry, probe int) (int64, bool) {
 	if len(es) == 0 {
 		return 0, false
 	}
@@ -339,7 +339,7 @@ func lookUpTime(es []logEntry, column int) (int64, bool) {
 	for _, e := range es {
 		small, large = min(small, e.ts), max(large, e.ts)
 	}
-	return max(0, []int64{0, small, small + 1, es[len(es)/2].ts, large, large + 1}[column]), true
+	return max(0, []int64{0, small, small + 1, es[len(es)/2].ts, large, large + 1}[probe]), true
 }
 
 func firstSince(es []logEntry, at, limit int64) (offset, ts int64) {
@@ -363,12 +363,12 @@ func latest(es []logEntry) (offset, ts int64) {
 
 var errUnstable = errors.New("transactions are still being completed")
 
-// coordinators waits until no transaction is on its way to be committed or aborted.
-func (o *observer) coordinators() error {
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); {
+// awaitTransactions waits until no transaction is in a Prepare state, then describes them all.
+func (o *observer) awaitTransactions() error {
+	for deadline := time.Now().Add(retryTimeout); time.Now().Before(deadline); {
 		rq := kmsg.NewPtrListTransactionsRequest()
 		rq.Version = 1
-		rs, err := ask[*kmsg.ListTransactionsResponse](o.s, rq)
+		rs, err := callWithRetry[*kmsg.ListTransactionsResponse](o.s, rq)
 		if err != nil {
 			return fmt.Errorf("list transactions: %w", err)
 		}
@@ -392,14 +392,14 @@ func preparing(states map[string]string) bool {
 	return false
 }
 
-// transactions describes them.
+// transactions describes the named transactions.
 func (o *observer) transactions(names []string) error {
 	if len(names) == 0 {
 		return nil
 	}
 	rq := kmsg.NewPtrDescribeTransactionsRequest()
 	rq.TransactionalIDs = names
-	rs, err := ask[*kmsg.DescribeTransactionsResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.DescribeTransactionsResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("describe transactions: %w", err)
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// features are those of the cluster.
+// features records the cluster's finalized features.
 func (o *observer) features() error {
 	rq := kmsg.NewPtrApiVersionsRequest()
 	rq.Version, rq.ClientSoftwareName, rq.ClientSoftwareVersion = 3, "sim", "1"
-	rs, err := ask[*kmsg.ApiVersionsResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.ApiVersionsResponse](o.s, rq)
 	if err != nil {
 		return err
 	}
@@ -21,11 +21,11 @@ func (o *observer) features() error {
 	return nil
 }
 
-// configs are those that somebody set.
+// configs records the explicitly set configs.
 func (o *observer) configs() error {
 	list := kmsg.NewPtrListConfigResourcesRequest()
 	list.Version = 1
-	listed, err := ask[*kmsg.ListConfigResourcesResponse](o.s, list)
+	listed, err := callWithRetry[*kmsg.ListConfigResourcesResponse](o.s, list)
 	if err != nil {
 		return fmt.Errorf("list config resources: %w", err)
 	}
@@ -40,7 +40,7 @@ func (o *observer) configs() error {
 			rq.Resources = append(rq.Resources, d)
 		}
 	}
-	rs, err := ask[*kmsg.DescribeConfigsResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.DescribeConfigsResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("describe configs: %w", err)
 	}
@@ -48,13 +48,13 @@ func (o *observer) configs() error {
 		set := map[string]string{}
 		for _, c := range r.Configs {
 			if own := ownSource(r.ResourceType, r.ResourceName); c.Source == own &&
-				c.Value != nil && !setByItself(own, c.Name) {
+				c.Value != nil && !setImplicitly(own, c.Name) {
 				set[c.Name] = *c.Value
 			}
 		}
 		if name := resourceNames[r.ResourceType] + " " + r.ResourceName; len(set) > 0 ||
 			r.ResourceType == kmsg.ConfigResourceTypeTopic {
-			o.d.lines["config "+name] = settings(set)
+			o.d.lines["config "+name] = formatConfigs(set)
 		}
 	}
 	return nil
@@ -66,13 +66,12 @@ var resourceNames = map[kmsg.ConfigResourceType]string{
 	kmsg.ConfigResourceTypeClientMetrics: "metrics",
 }
 
-// setByItself says whether Kafka sets a config where nobody did: a cluster with eligible leader
-// replicas needs it.
-func setByItself(source kmsg.ConfigSource, name string) bool {
+// setImplicitly reports whether Kafka sets the config on its own, as it does for a cluster with ELR.
+func setImplicitly(source kmsg.ConfigSource, name string) bool {
 	return source == kmsg.ConfigSourceDynamicDefaultBrokerConfig && name == "min.insync.replicas"
 }
 
-// ownSource is what a value's source is when it was set on that resource.
+// ownSource returns the source of a config that is set directly on the resource.
 func ownSource(kind kmsg.ConfigResourceType, name string) kmsg.ConfigSource {
 	switch {
 	case kind == kmsg.ConfigResourceTypeTopic:

@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// leaderEpochs asks where each leader epoch that batches bear ended.
+// leaderEpochs records the end offset of each recent leader epoch.
 func (o *observer) leaderEpochs() error {
 	highest := int32(0)
 	for _, tp := range o.tps {
@@ -30,7 +30,7 @@ func (o *observer) leaderEpochs() error {
 		if len(rq.Topics) == 0 {
 			return nil
 		}
-		rs, err := ask[*kmsg.OffsetForLeaderEpochResponse](o.s, rq)
+		rs, err := callWithRetry[*kmsg.OffsetForLeaderEpochResponse](o.s, rq)
 		if err != nil {
 			return fmt.Errorf("offset for leader epoch: %w", err)
 		}
@@ -43,15 +43,14 @@ func (o *observer) leaderEpochs() error {
 	return nil
 }
 
-// expectEpochs adds what the answers about leader epochs must be, for the epochs that were asked
-// for.
+// expectEpochs adds the expected OffsetForLeaderEpoch results for the epochs in seen.
 func (d *Observation) expectEpochs(seen *Observation, leaders map[chaos.Partition]int32) {
 	for tp, l := range d.logs {
-		epochs := led(l.epochs, leaders[tp], l.end)
+		epochs := withEpoch(l.epochs, leaders[tp], l.end)
 		for name := range seen.lines {
-			var asked int32
-			if n, _ := fmt.Sscanf(name, fmt.Sprintf("log %v epoch %%d", tp), &asked); n == 1 {
-				epoch, end := endOf(epochs, asked, l.end)
+			var requested int32
+			if n, _ := fmt.Sscanf(name, fmt.Sprintf("log %v epoch %%d", tp), &requested); n == 1 {
+				epoch, end := endOffsetForEpoch(epochs, requested, l.end)
 				d.lines[name] = fmt.Sprintf("%d ends at %d", epoch, end)
 			}
 		}
@@ -69,7 +68,7 @@ func (o *observer) activeProducers() error {
 	if len(rq.Topics) == 0 {
 		return nil
 	}
-	rs, err := ask[*kmsg.DescribeProducersResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.DescribeProducersResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("describe producers: %w", err)
 	}
@@ -81,7 +80,7 @@ func (o *observer) activeProducers() error {
 					o.d.lines[fmt.Sprintf("log %v open %d", tp, a.ProducerID)] = fmt.Sprint("from ",
 						a.CurrentTxnStartOffset)
 				}
-				if a.LastTimestamp < time.Now().UnixMilli()-producerMemory {
+				if a.LastTimestamp < time.Now().UnixMilli()-producerRetentionMs {
 					continue // may be forgotten when the log is opened
 				}
 				o.d.extra[fmt.Sprintf("log %v producer %d", tp, a.ProducerID)] = fmt.Sprintf(
@@ -93,11 +92,11 @@ func (o *observer) activeProducers() error {
 	return nil
 }
 
-// dirs asks where replicas lie.
+// dirs records the log directory of each replica.
 func (o *observer) dirs() error {
 	rq := kmsg.NewPtrDescribeLogDirsRequest()
 	rq.Version = 4
-	rs, err := ask[*kmsg.DescribeLogDirsResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.DescribeLogDirsResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("describe log dirs: %w", err)
 	}
@@ -122,11 +121,11 @@ func (o *observer) dirs() error {
 	return nil
 }
 
-// groups takes all groups, their members and offsets.
+// groups records all groups with their members and offsets.
 func (o *observer) groups() error {
 	list := kmsg.NewPtrListGroupsRequest()
 	list.Version = 5
-	rs, err := ask[*kmsg.ListGroupsResponse](o.s, list)
+	rs, err := callWithRetry[*kmsg.ListGroupsResponse](o.s, list)
 	if err != nil {
 		return fmt.Errorf("list groups: %w", err)
 	}
@@ -157,7 +156,7 @@ func (o *observer) classicGroups(names []string) error {
 	}
 	rq := kmsg.NewPtrDescribeGroupsRequest()
 	rq.Version, rq.Groups = 5, names
-	rs, err := ask[*kmsg.DescribeGroupsResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.DescribeGroupsResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("describe groups: %w", err)
 	}
@@ -169,8 +168,8 @@ func (o *observer) classicGroups(names []string) error {
 		o.d.extra["group "+g.Group] = fmt.Sprint(g.ProtocolType, " ", g.Protocol)
 		for _, m := range g.Members {
 			o.d.lines[fmt.Sprintf("group %s member %s", g.Group, m.MemberID)] = fmt.Sprintf(
-				"client %s metadata %s assigned %s", m.ClientID, brief(m.ProtocolMetadata),
-				brief(m.MemberAssignment))
+				"client %s metadata %s assigned %s", m.ClientID, abbreviate(m.ProtocolMetadata),
+				abbreviate(m.MemberAssignment))
 		}
 	}
 	return nil
@@ -182,7 +181,7 @@ func (o *observer) consumerGroups(names []string) error {
 	}
 	rq := kmsg.NewPtrConsumerGroupDescribeRequest()
 	rq.Version, rq.Groups = 1, names
-	rs, err := ask[*kmsg.ConsumerGroupDescribeResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.ConsumerGroupDescribeResponse](o.s, rq)
 	if err != nil {
 		return fmt.Errorf("describe consumer groups: %w", err)
 	}
@@ -207,8 +206,8 @@ func (o *observer) consumerGroups(names []string) error {
 	return nil
 }
 
-// offsets fetches all committed offsets of all groups; or, if stable ones are asked for, those of
-// every partition there is, and notes which of them open transactions are about to change.
+// offsets fetches the committed offsets of all groups. If stable is set, it requests stable offsets for every
+// partition and records those with pending transactional commits.
 func (o *observer) offsets(stable bool) error {
 	if len(o.ids) == 0 {
 		return nil
@@ -227,7 +226,7 @@ func (o *observer) offsets(stable bool) error {
 		}
 		rq.Groups = append(rq.Groups, g)
 	}
-	rs, err := ask[*kmsg.OffsetFetchResponse](o.s, rq)
+	rs, err := callWithRetry[*kmsg.OffsetFetchResponse](o.s, rq)
 	if rs == nil {
 		return fmt.Errorf("offset fetch: %w", err)
 	}

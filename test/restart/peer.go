@@ -14,19 +14,19 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// peerBroker is one that runs already, at -faults.peer, and that the command of -faults.bounce ends
-// and starts again; ENDING in its environment is "stop" or "kill".
+// peerBroker is the external broker at -faults.peer. The -faults.bounce command restarts it, with ENDING set to
+// "stop" or "kill".
 type peerBroker struct{}
 
 func (peerBroker) Dial() (net.Conn, error) { return chaos.TCP(*chaos.PeerFlag)() }
 func (peerBroker) Log() string             { return "" }
 func (peerBroker) Close()                  {}
 
-func (peerBroker) Restart(how Ending, _ uint64) error {
+func (peerBroker) Restart(mode StopMode, _ uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", "-c", *chaos.BounceFlag)
-	cmd.Env = append(os.Environ(), "ENDING="+how.String())
+	cmd.Env = append(os.Environ(), "ENDING="+mode.String())
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("-faults.bounce: %w: %s", err, out)
 	}
@@ -47,9 +47,9 @@ var (
 	ownProducer = regexp.MustCompile(`(producer|marker commit of|marker abort of|open) (\d+)`)
 )
 
-// plain is what was seen without what is each broker's own: ids, leader epochs, directories, append
-// times, and what may or may not have been compacted yet.
-func (h *Run) plain(d *Observation) map[string]string {
+// normalize removes broker-specific details from an observation: IDs, leader epochs, directories, append times and
+// records that may have been compacted.
+func (h *Run) normalize(d *Observation) map[string]string {
 	names := map[string]string{}
 	for i, p := range h.w.m.producers {
 		names[fmt.Sprint(p.id)] = fmt.Sprint("idempotent-", i)
@@ -57,7 +57,7 @@ func (h *Run) plain(d *Observation) map[string]string {
 	for name, x := range h.w.m.txns {
 		names[fmt.Sprint(x.id)] = name
 	}
-	own := func(s string) string {
+	scrub := func(s string) string {
 		s = ownEpoch.ReplaceAllString(ownTime.ReplaceAllString(topicID.ReplaceAllString(s, "id"),
 			"ts now"), "txn $1")
 		s = ownMember.ReplaceAllString(s, "member $1")
@@ -76,7 +76,7 @@ func (h *Run) plain(d *Observation) map[string]string {
 			strings.HasPrefix(name, "log ") && strings.Contains(name, " epoch ") {
 			continue
 		}
-		out[own(name)] = own(line)
+		out[scrub(name)] = scrub(line)
 	}
 	return out
 }

@@ -11,33 +11,32 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// TestRestartPeer does the same to a broker of this tree and to the peer, which must be empty: the
-// model must hold for both, and after every restart both must show the same. Ids and clocks are
-// each broker's own.
+// TestRestartPeer runs the same workload against Jocko and against the peer, which must be empty. Both must match
+// the model and each other after every restart, ignoring IDs and timestamps.
 func TestRestartPeer(t *testing.T) {
 	if *chaos.PeerFlag == "" || *chaos.BounceFlag == "" || *chaos.RestartsFlag == 0 {
 		t.Skip("control: -faults.peer, -faults.bounce and -faults.restarts")
 	}
-	// a new topic's partitions may come after its answer
-	askAgain[kerr.UnknownTopicOrPartition.Code] = true
+	// A new topic's partitions may appear after the CreateTopics response.
+	retriable[kerr.UnknownTopicOrPartition.Code] = true
 	now := time.Now().UnixMilli()
-	life := func(b restartBroker) []map[string]string {
-		h := NewRunOf(t, *chaos.SeedFlag, b)
+	runOn := func(b restartBroker) []map[string]string {
+		h := NewRunWithBroker(t, *chaos.SeedFlag, b)
 		h.w.now = now
 		defer h.Close()
-		h.do(h.w.begin)
+		h.do(h.w.setUp)
 		for range *chaos.RestartsFlag {
 			for range 8 + h.rnd.IntN(16) {
 				h.do(h.w.step)
 			}
-			h.restart(Ending(h.rnd.IntN(2)))
+			h.restart(StopMode(h.rnd.IntN(2)))
 		}
-		return h.shown
+		return h.normalized
 	}
-	theirs := life(peerBroker{})
+	theirs := runOn(peerBroker{})
 	m, err := NewMemoryBroker(false)
 	chaos.Must(t, err)
-	ours := life(m)
+	ours := runOn(m)
 	for i := range theirs {
 		for _, name := range slices.Sorted(maps.Keys(merge(theirs[i], ours[i]))) {
 			if theirs[i][name] != ours[i][name] {

@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// TestRestart ends brokers in every way, again and again, and compares everything observable with
-// what clients know: before the end, and after the start.
+// TestRestart repeatedly stops brokers in every mode and compares all observable state with the model before and
+// after each restart.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	restarts := 40
@@ -19,7 +19,7 @@ func TestRestart(t *testing.T) {
 	runRestarts(t, 1, restarts)
 }
 
-// TestRestartCampaign is TestRestart for long.
+// TestRestartCampaign is the long form of TestRestart.
 func TestRestartCampaign(t *testing.T) {
 	if *chaos.RestartsFlag == 0 {
 		t.Skip("campaign: -faults.restarts=2000")
@@ -34,7 +34,7 @@ func runRestarts(t *testing.T, seed uint64, restarts int) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			h := NewRun(t, seed)
 			defer h.Close()
-			h.Live()
+			h.Execute()
 			done += h.restarts
 			histories++
 		})

@@ -12,31 +12,31 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// Run is one broker's life: work, and restarts between which nothing observable may change.
+// Run drives one broker through operations and restarts. No observable state may change across a restart.
 type Run struct {
 	t        *testing.T
 	seed     uint64
-	rnd      *rand.Rand // of restarts, apart from the workload's
+	rnd      *rand.Rand // for restarts; separate from the workload's
 	b        restartBroker
 	w        *Workload
 	restarts int
-	endings  []string
-	// after each restart, without what is the broker's own; kept beside a peer
-	shown []map[string]string
+	stops    []string
+	// normalized holds the observation after each restart, for comparison with a peer.
+	normalized []map[string]string
 }
 
-// NewRun makes a broker of the kind that the seed says: every eighth in a process of its own.
+// NewRun starts a broker whose kind depends on the seed: every eighth runs in a subprocess.
 func NewRun(t *testing.T, seed uint64) *Run {
 	if seed%8 == 0 {
-		return NewRunOf(t, seed, NewProcessBroker(t))
+		return NewRunWithBroker(t, seed, NewProcessBroker(t))
 	}
 	b, err := NewMemoryBroker(seed%2 == 0)
 	chaos.Must(t, err)
-	return NewRunOf(t, seed, b)
+	return NewRunWithBroker(t, seed, b)
 }
 
-// NewRunOf begins the life of a broker that is started.
-func NewRunOf(t *testing.T, seed uint64, b restartBroker) *Run {
+// NewRunWithBroker returns a run for a broker that is already started.
+func NewRunWithBroker(t *testing.T, seed uint64, b restartBroker) *Run {
 	h := &Run{t: t, seed: seed, rnd: rand.New(rand.NewPCG(seed, 19)), b: b}
 	h.w = NewWorkload(seed, func() (net.Conn, error) { return h.b.Dial() })
 	_, h.w.moves = h.b.(*MemoryBroker)
@@ -50,27 +50,27 @@ func (h *Run) Close() {
 	h.b.Close()
 }
 
-// durable says whether everything acknowledged survives a power cut.
+// durable reports whether all acknowledged writes survive power loss.
 func (h *Run) durable() bool {
 	m, ok := h.b.(*MemoryBroker)
 	return ok && m.configs["log.flush.interval.messages"] == "1"
 }
 
-// Live works and restarts, and fails the test at the first difference.
-func (h *Run) Live() {
-	h.do(h.w.begin)
+// Execute alternates operations and restarts, and fails the test at the first difference.
+func (h *Run) Execute() {
+	h.do(h.w.setUp)
 	for range 4 {
 		for range 8 + h.rnd.IntN(16) {
 			h.do(h.w.step)
 		}
-		how := Ending(h.rnd.IntN(2))
+		mode := StopMode(h.rnd.IntN(2))
 		if h.durable() {
-			how = Ending(h.rnd.IntN(3))
+			mode = StopMode(h.rnd.IntN(3))
 		}
-		h.restart(how)
+		h.restart(mode)
 	}
 	if m, ok := h.b.(*MemoryBroker); ok {
-		h.interrupt(m)
+		h.checkCrashPoints(m)
 	}
 }
 
@@ -81,69 +81,69 @@ func (h *Run) do(op func() error) {
 	}
 }
 
-// fail reports what was found, with all that is needed to see it again.
+// fail fails the test with the information needed to reproduce the failure.
 func (h *Run) fail(found string) {
 	h.t.Helper()
 	h.t.Fatalf("seed %d, restart %d (%s):\n%s\n\nsince the last good comparison:\n%s\n\nthe broker's log:\n%s",
-		h.seed, h.restarts, strings.Join(h.endings, ", "), found, strings.Join(h.w.ops, "\n"),
+		h.seed, h.restarts, strings.Join(h.stops, ", "), found, strings.Join(h.w.ops, "\n"),
 		chaos.Tail(h.b.Log()))
 }
 
 // restart compares, ends the broker, starts it, and compares again.
-func (h *Run) restart(how Ending) {
+func (h *Run) restart(mode StopMode) {
 	h.t.Helper()
-	before := h.settled()
+	before := h.awaitMatch()
 	before.moved = h.w.moved()
-	h.endings = append(h.endings, how.String())
-	h.w.note("restart: %v", how)
+	h.stops = append(h.stops, mode.String())
+	h.w.logOp("restart: %v", mode)
 	h.w.close()
-	if err := h.b.Restart(how, h.rnd.Uint64()); err != nil {
+	if err := h.b.Restart(mode, h.rnd.Uint64()); err != nil {
 		h.fail(err.Error())
 	}
 	h.restarts++
-	h.adopt()
-	after, differences := h.lookAgain(before)
+	h.adoptLeaderEpochs()
+	after, differences := h.compareAfterRestart(before)
 	if len(differences) > 0 {
-		h.fail(firstOf(differences))
+		h.fail(formatDifferences(differences))
 	}
 	if *chaos.PeerFlag != "" {
-		h.shown = append(h.shown, h.plain(after))
+		h.normalized = append(h.normalized, h.normalize(after))
 	}
 	h.probe()
 	h.w.ops = nil
 }
 
-// lookAgain compares after a restart: at once, for what is answered must be right. Only a peer is
-// given time: Apache Kafka lists no transactions for a moment after its start.
-func (h *Run) lookAgain(before *Observation) (*Observation, []string) {
+// compareAfterRestart compares immediately, because every response must be correct. Only a peer gets retries: Apache
+// Kafka briefly lists no transactions after startup.
+func (h *Run) compareAfterRestart(before *Observation) (*Observation, []string) {
 	h.t.Helper()
 	_, peer := h.b.(peerBroker)
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		after, differences := h.look()
-		differences = append(differences, unchanged(before, after)...)
+		after, differences := h.compareWithModel()
+		differences = append(differences, compareAcrossRestart(before, after)...)
 		if len(differences) == 0 || !peer || time.Now().After(deadline) {
 			return after, differences
 		}
 	}
 }
 
-// settled compares until nothing differs: what a broker does behind its answers may take a moment.
-func (h *Run) settled() *Observation {
+// awaitMatch compares until the broker matches the model, because some work completes asynchronously.
+func (h *Run) awaitMatch() *Observation {
 	h.t.Helper()
 	for deadline := time.Now().Add(5 * time.Second); ; {
-		seen, differences := h.look()
+		seen, differences := h.compareWithModel()
 		if len(differences) == 0 {
 			return seen
 		}
 		if time.Now().After(deadline) {
-			h.fail("before the restart:\n" + firstOf(differences))
+			h.fail("before the restart:\n" + formatDifferences(differences))
 		}
 		<-time.After(5 * time.Millisecond)
 	}
 }
 
-// look observes and compares with the model.
-func (h *Run) look() (*Observation, []string) {
+// compareWithModel observes the broker and returns its differences from the model.
+func (h *Run) compareWithModel() (*Observation, []string) {
 	h.t.Helper()
 	seen, err := Observe(h.w.s)
 	if err != nil {
@@ -154,8 +154,8 @@ func (h *Run) look() (*Observation, []string) {
 	return seen, compare(want, seen)
 }
 
-// adopt tells the model the leader epochs of a new start, which may not go back.
-func (h *Run) adopt() {
+// adoptLeaderEpochs copies the leader epochs into the model after a restart and checks that none decreased.
+func (h *Run) adoptLeaderEpochs() {
 	h.t.Helper()
 	leaders, err := leaderEpochs(h.w.s)
 	if err != nil {
@@ -167,19 +167,19 @@ func (h *Run) adopt() {
 			if now < was {
 				h.fail(fmt.Sprintf("%s-%d: leader epoch %d after %d", name, i, now, was))
 			}
-			l.epochs = led(l.epochs, now, l.end)
+			l.epochs = withEpoch(l.epochs, now, l.end)
 		}
 	}
 }
 
-// probe asks what changes something when it is wrong: members' heartbeats, duplicates, gaps.
+// probe sends requests that change state only if recovery was wrong: heartbeats, duplicates and sequence gaps.
 func (h *Run) probe() {
 	h.t.Helper()
-	h.do(h.w.stillMembers)
-	for i, b := range h.w.sent() {
+	h.do(h.w.verifyMembership)
+	for i, b := range h.w.lastBatches() {
 		h.do(func() error { return h.w.resendOne(b) })
 		if i%2 == 0 {
-			h.do(func() error { return h.w.gapOne(b) })
+			h.do(func() error { return h.w.sendGapAfter(b) })
 		}
 	}
 }
@@ -195,39 +195,38 @@ func (m *Model) leaders() map[chaos.Partition]int32 {
 	return out
 }
 
-// interrupt goes on working, and then looks at what is left if the broker had ended in the middle
-// of it: of each operation that was not answered, everything, nothing, or a part must be there, and
-// everything of those before it.
-func (h *Run) interrupt(m *MemoryBroker) {
+// checkCrashPoints runs more operations and then simulates crashes at random points within them. Acknowledged
+// operations must survive; the interrupted one may be complete, partial or absent.
+func (h *Run) checkCrashPoints(m *MemoryBroker) {
 	h.t.Helper()
-	const steps, looks = 6, 3
-	moments := []moment{{at: m.fs.Ops(), want: h.w.m.expect()}}
+	const steps, crashes = 6, 3
+	checkpoints := []checkpoint{{at: m.fs.Ops(), want: h.w.m.expect()}}
 	for range steps {
 		h.do(h.w.step)
-		moments = append(moments, moment{
+		checkpoints = append(checkpoints, checkpoint{
 			m.fs.Ops(), h.w.m.expect(), h.w.ops[len(h.w.ops)-1],
 			h.w.touched,
 		})
 	}
 	h.w.close()
-	for range looks {
-		at := moments[0].at + h.rnd.IntN(moments[steps].at-moments[0].at+1)
+	for range crashes {
+		at := checkpoints[0].at + h.rnd.IntN(checkpoints[steps].at-checkpoints[0].at+1)
 		i := 1
-		for i < steps && moments[i].at < at {
+		for i < steps && checkpoints[i].at < at {
 			i++
 		}
 		policy := vfs.Written
 		if h.durable() {
 			policy = vfs.Policies()[h.rnd.IntN(len(vfs.Policies()))]
 		}
-		h.lookAt(m, at, policy, moments[i-1], moments[i])
+		h.checkCrashAt(m, at, policy, checkpoints[i-1], checkpoints[i])
 	}
 }
 
-// lookAt starts a broker on what an ending after so many operations of the file system left.
-func (h *Run) lookAt(m *MemoryBroker, at int, policy vfs.Policy, before, after moment) {
+// checkCrashAt starts a broker on the disk state after at file system operations and validates it.
+func (h *Run) checkCrashAt(m *MemoryBroker, at int, policy vfs.Policy, before, after checkpoint) {
 	h.t.Helper()
-	h.endings = append(h.endings, fmt.Sprintf("%v at %d in %q", policy, at, after.op))
+	h.stops = append(h.stops, fmt.Sprintf("%v at %d in %q", policy, at, after.op))
 	other := &MemoryBroker{configs: m.configs, fs: m.fs.CrashAt(at, policy, h.rnd.Uint64())}
 	if err := other.boot(); err != nil {
 		h.fail(fmt.Sprintf("%v\n%s", err, other.Log()))
@@ -246,7 +245,7 @@ func (h *Run) lookAt(m *MemoryBroker, at int, policy vfs.Policy, before, after m
 	}
 	before.want.expectEpochs(seen, leaders)
 	after.want.expectEpochs(seen, leaders)
-	if differences := either(before, after, seen); len(differences) > 0 {
-		h.fail(firstOf(differences) + "\n" + chaos.Tail(other.Log()))
+	if differences := compareEither(before, after, seen); len(differences) > 0 {
+		h.fail(formatDifferences(differences) + "\n" + chaos.Tail(other.Log()))
 	}
 }

@@ -16,18 +16,18 @@ import (
 
 func (w *Workload) createTopic() error {
 	if len(w.m.topics) > 12 {
-		return errNothing
+		return errNotApplicable
 	}
 	w.ordinal++
 	return w.create(fmt.Sprintf("u%d", w.ordinal), topicKinds[w.rnd.IntN(len(topicKinds))],
 		1+w.rnd.IntN(3))
 }
 
-// createOld makes a topic whose records' timestamps begin with 0 and then go up and down, in
-// several steps: an index of times begins with zeros.
-func (w *Workload) createOld() error {
+// createWithOldTimestamps creates a topic and queues writes whose timestamps start at 0 and then rise and fall, so
+// that the time index starts with zeros.
+func (w *Workload) createWithOldTimestamps() error {
 	if len(w.m.topics) > 12 {
-		return errNothing
+		return errNotApplicable
 	}
 	w.ordinal++
 	name := fmt.Sprintf("old%d", w.ordinal)
@@ -41,9 +41,9 @@ func (w *Workload) createOld() error {
 	return w.create(name, map[string]string{"index.interval.bytes": "1000"}, 1)
 }
 
-// create makes a topic. All keep their records whatever their timestamps are.
+// create creates a topic with time-based retention disabled.
 func (w *Workload) create(name string, configs map[string]string, partitions int) error {
-	w.note("create topic %s with %d partitions: %v", name, partitions, configs)
+	w.logOp("create topic %s with %d partitions: %v", name, partitions, configs)
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, int32(partitions), 1
 	m := &topicModel{configs: map[string]string{"retention.ms": "-1"}}
@@ -55,20 +55,20 @@ func (w *Workload) create(name string, configs map[string]string, partitions int
 	}
 	rq := kmsg.NewPtrCreateTopicsRequest()
 	rq.Version, rq.TimeoutMillis, rq.Topics = 7, 15_000, append(rq.Topics, t)
-	rs, err := ask[*kmsg.CreateTopicsResponse](w.s, rq)
+	rs, err := callWithRetry[*kmsg.CreateTopicsResponse](w.s, rq)
 	if err != nil {
 		return fmt.Errorf("create topic %s: %w", name, err)
 	}
 	m.id = rs.Topics[0].TopicID
 	w.m.topics[name] = m
-	return w.addPartitions(name, partitions)
+	return w.recordNewPartitions(name, partitions)
 }
 
-// addPartitions notes new partitions of a topic, with the leader epochs and directories that the
-// broker tells.
-func (w *Workload) addPartitions(name string, count int) error {
+// recordNewPartitions adds a topic's new partitions to the model, with the leader epochs and directories that the
+// broker reports.
+func (w *Workload) recordNewPartitions(name string, count int) error {
 	var leaders map[chaos.Partition]int32
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(retryTimeout); ; {
 		var err error
 		if leaders, err = leaderEpochs(w.s); err != nil {
 			return err
@@ -77,7 +77,7 @@ func (w *Workload) addPartitions(name string, count int) error {
 			break
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("topic %s isn't there after it was created", name)
+			return fmt.Errorf("topic %s not found after creation", name)
 		}
 	}
 	t := w.m.topics[name]
@@ -87,11 +87,11 @@ func (w *Workload) addPartitions(name string, count int) error {
 	return w.learnDirs()
 }
 
-// leaderEpochs asks for those of all partitions that have a leader.
+// leaderEpochs returns the leader epoch of every partition that has a leader.
 func leaderEpochs(s *rawConn) (map[chaos.Partition]int32, error) {
 	rq := kmsg.NewPtrMetadataRequest()
 	rq.Version = 12
-	rs, err := ask[*kmsg.MetadataResponse](s, rq)
+	rs, err := callWithRetry[*kmsg.MetadataResponse](s, rq)
 	if err != nil {
 		return nil, fmt.Errorf("metadata: %w", err)
 	}
@@ -104,8 +104,7 @@ func leaderEpochs(s *rawConn) (map[chaos.Partition]int32, error) {
 	return out, nil
 }
 
-// learnDirs notes where partitions lie that the model doesn't know the directory of: that is the
-// broker's choice.
+// learnDirs records the log directory that the broker chose for each new partition.
 func (w *Workload) learnDirs() error {
 	o := &observer{s: w.s, d: newObservation(), parts: map[chaos.Partition]*observedLog{}}
 	for name, t := range w.m.topics {
@@ -113,7 +112,7 @@ func (w *Workload) learnDirs() error {
 			o.parts[chaos.TP(name, int32(i))] = &observedLog{}
 		}
 	}
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(retryTimeout); ; {
 		if err := o.dirs(); err != nil {
 			return err
 		}
@@ -136,8 +135,8 @@ func (w *Workload) learnDirs() error {
 	}
 }
 
-// used says whether an open transaction has something to do with a topic.
-func (m *Model) used(name string) bool {
+// inTransaction reports whether an open transaction involves the topic.
+func (m *Model) inTransaction(name string) bool {
 	for _, x := range m.txns {
 		for tp := range x.parts {
 			if tp.Topic == name {
@@ -157,17 +156,17 @@ func (m *Model) used(name string) bool {
 
 func (w *Workload) deleteTopic() error {
 	name, _, err := w.topic()
-	if err != nil || w.m.used(name) || len(w.m.topics) < 5 {
-		return errNothing
+	if err != nil || w.m.inTransaction(name) || len(w.m.topics) < 5 {
+		return errNotApplicable
 	}
 	return w.remove(name)
 }
 
 func (w *Workload) remove(name string) error {
-	w.note("delete topic %s", name)
+	w.logOp("delete topic %s", name)
 	rq := kmsg.NewPtrDeleteTopicsRequest()
 	rq.Version, rq.TopicNames, rq.TimeoutMillis = 5, []string{name}, 15_000
-	if _, err := ask[*kmsg.DeleteTopicsResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.DeleteTopicsResponse](w.s, rq); err != nil {
 		return fmt.Errorf("delete topic %s: %w", name, err)
 	}
 	delete(w.m.topics, name)
@@ -182,13 +181,12 @@ func (w *Workload) remove(name string) error {
 	for _, x := range w.m.txns {
 		maps.DeleteFunc(x.seq, func(tp chaos.Partition, _ int32) bool { return tp.Topic == name })
 	}
-	return w.awaitForgotten(name)
+	return w.awaitOffsetsDeleted(name)
 }
 
-// awaitForgotten waits until no group has an offset of a deleted topic: that is done behind the
-// answer.
-func (w *Workload) awaitForgotten(name string) error {
-	for deadline := time.Now().Add(patience); ; {
+// awaitOffsetsDeleted waits until no group has offsets for a deleted topic. The broker removes them asynchronously.
+func (w *Workload) awaitOffsetsDeleted(name string) error {
+	for deadline := time.Now().Add(retryTimeout); ; {
 		o := &observer{
 			s: w.s, d: newObservation(), parts: map[chaos.Partition]*observedLog{},
 			ids: map[string]bool{},
@@ -214,38 +212,38 @@ func (w *Workload) awaitForgotten(name string) error {
 // recreateTopic deletes a topic, and the next step makes it again.
 func (w *Workload) recreateTopic() error {
 	name, t, err := w.topic()
-	if err != nil || w.m.used(name) {
-		return errNothing
+	if err != nil || w.m.inTransaction(name) {
+		return errNotApplicable
 	}
 	configs := maps.Clone(t.configs)
 	w.next = append(w.next, func() error { return w.create(name, configs, 1+w.rnd.IntN(2)) })
 	return w.remove(name)
 }
 
-func (w *Workload) grow() error {
+func (w *Workload) addPartition() error {
 	name, t, err := w.topic()
 	if err != nil || len(t.parts) > 4 {
-		return errNothing
+		return errNotApplicable
 	}
 	n := len(t.parts) + 1
-	w.note("grow topic %s to %d partitions", name, n)
+	w.logOp("grow topic %s to %d partitions", name, n)
 	p := kmsg.NewCreatePartitionsRequestTopic()
 	p.Topic, p.Count = name, int32(n)
 	rq := kmsg.NewPtrCreatePartitionsRequest()
 	rq.Version, rq.TimeoutMillis, rq.Topics = 3, 15_000, append(rq.Topics, p)
-	if _, err := ask[*kmsg.CreatePartitionsResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.CreatePartitionsResponse](w.s, rq); err != nil {
 		return fmt.Errorf("grow %s: %w", name, err)
 	}
-	return w.addPartitions(name, n)
+	return w.recordNewPartitions(name, n)
 }
 
 func (w *Workload) deleteRecords() error {
-	tp, _, l, err := w.part()
+	tp, _, l, err := w.pickPartition()
 	if err != nil || l.start == l.stable() {
-		return errNothing
+		return errNotApplicable
 	}
 	to := l.start + 1 + w.rnd.Int64N(l.stable()-l.start)
-	w.note("delete records of %v before %d", tp, to)
+	w.logOp("delete records of %v before %d", tp, to)
 	p := kmsg.NewDeleteRecordsRequestTopicPartition()
 	p.Partition, p.Offset = tp.Index, to
 	t := kmsg.NewDeleteRecordsRequestTopic()
@@ -253,9 +251,9 @@ func (w *Workload) deleteRecords() error {
 	rq := kmsg.NewPtrDeleteRecordsRequest()
 	rq.Version, rq.TimeoutMillis, rq.Topics = 2, 15_000, append(rq.Topics, t)
 	if w.m.topics[tp.Topic].compacted() {
-		return errNothing // refused: the policy isn't delete
+		return errNotApplicable // the broker would reject it: cleanup.policy is not delete
 	}
-	rs, err := ask[*kmsg.DeleteRecordsResponse](w.s, rq)
+	rs, err := callWithRetry[*kmsg.DeleteRecordsResponse](w.s, rq)
 	if err != nil {
 		return fmt.Errorf("delete records of %v: %w", tp, err)
 	}
@@ -266,7 +264,7 @@ func (w *Workload) deleteRecords() error {
 	return nil
 }
 
-// setTopicConfig sets a config of a topic, or takes it away.
+// setTopicConfig sets or deletes a topic config.
 func (w *Workload) setTopicConfig() error {
 	name, t, err := w.topic()
 	if err != nil {
@@ -279,7 +277,7 @@ func (w *Workload) setTopicConfig() error {
 	return w.alter(kmsg.ConfigResourceTypeTopic, name, t.configs, key)
 }
 
-// setConfig does so for a broker, all brokers, a group, or a client metrics subscription.
+// setConfig sets or deletes a config of a broker, the cluster default, a group or a client metrics subscription.
 func (w *Workload) setConfig() error {
 	type target struct {
 		kind kmsg.ConfigResourceType
@@ -334,27 +332,25 @@ func (w *Workload) alter(kind kmsg.ConfigResourceType, name string, configs map[
 		configs[key] = fmt.Sprint(low + w.rnd.IntN(10_000))
 		c.Value = ref(configs[key])
 	}
-	w.note("config of %s %q: %s %q (%v)", resourceNames[kind], name, key, configs[key], c.Op)
+	w.logOp("config of %s %q: %s %q (%v)", resourceNames[kind], name, key, configs[key], c.Op)
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
 	r.ResourceType, r.ResourceName, r.Configs = kind, name, append(r.Configs, c)
 	rq := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	rq.Version, rq.Resources = 1, append(rq.Resources, r)
-	if _, err := ask[*kmsg.IncrementalAlterConfigsResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.IncrementalAlterConfigsResponse](w.s, rq); err != nil {
 		return fmt.Errorf("config %s of %s %q: %w", key, resourceNames[kind], name, err)
 	}
 	return nil
 }
 
-// compactionPatience is how long after a segment was closed its compaction may take: the cleaner
-// runs all the time.
-const compactionPatience = 5 * time.Second
+// compactionTimeout is how long compaction may take after a segment rolls. The cleaner runs continuously.
+const compactionTimeout = 5 * time.Second
 
-// compact writes a key twice, closes the segment, and waits until readers don't see the first any
-// longer, in several steps.
+// compact queues steps that write a key twice, roll the segment and wait for the first record to be compacted away.
 func (w *Workload) compact() error {
-	tp, t, l, err := w.part()
+	tp, t, l, err := w.pickPartition()
 	if err != nil || !t.compacted() || len(l.open) > 0 {
-		return errNothing
+		return errNotApplicable
 	}
 	first := l.end
 	for i, size := range []int{20, 20, 9_000, 9_000} {
@@ -375,8 +371,8 @@ func (w *Workload) compact() error {
 
 // awaitCompaction waits until readers don't see a record any longer.
 func (w *Workload) awaitCompaction(tp chaos.Partition, first int64) error {
-	w.note("wait for the compaction of %v at %d", tp, first)
-	for deadline := time.Now().Add(compactionPatience); ; {
+	w.logOp("wait for the compaction of %v at %d", tp, first)
+	for deadline := time.Now().Add(compactionTimeout); ; {
 		rq := kmsg.NewPtrFetchRequest()
 		rq.Version, rq.ReplicaID, rq.MaxBytes, rq.SessionEpoch = 12, -1, 64<<20, -1
 		p := kmsg.NewFetchRequestTopicPartition()
@@ -385,7 +381,7 @@ func (w *Workload) awaitCompaction(tp chaos.Partition, first int64) error {
 		ft := kmsg.NewFetchRequestTopic()
 		ft.Topic, ft.Partitions = tp.Topic, append(ft.Partitions, p)
 		rq.Topics = append(rq.Topics, ft)
-		rs, err := ask[*kmsg.FetchResponse](w.s, rq)
+		rs, err := callWithRetry[*kmsg.FetchResponse](w.s, rq)
 		if err != nil {
 			return fmt.Errorf("fetch of %v: %w", tp, err)
 		}
@@ -418,27 +414,27 @@ func (w *Workload) moved() (out []string) {
 
 // move moves a partition to the other log dir and waits until it is there.
 func (w *Workload) move() error {
-	tp, _, l, err := w.part()
+	tp, _, l, err := w.pickPartition()
 	if err != nil || !w.moves {
-		return errNothing
+		return errNotApplicable
 	}
 	to := map[string]string{"/data": "/more", "/more": "/data"}[l.dir]
 	if to == "" {
-		return errNothing
+		return errNotApplicable
 	}
-	w.note("move %v to %s", tp, to)
+	w.logOp("move %v to %s", tp, to)
 	t := kmsg.NewAlterReplicaLogDirsRequestDirTopic()
 	t.Topic, t.Partitions = tp.Topic, []int32{tp.Index}
 	d := kmsg.NewAlterReplicaLogDirsRequestDir()
 	d.Dir, d.Topics = to, append(d.Topics, t)
 	rq := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	rq.Version, rq.Dirs = 2, append(rq.Dirs, d)
-	if _, err := ask[*kmsg.AlterReplicaLogDirsResponse](w.s, rq); err != nil {
+	if _, err := callWithRetry[*kmsg.AlterReplicaLogDirsResponse](w.s, rq); err != nil {
 		return fmt.Errorf("move %v to %s: %w", tp, to, err)
 	}
 	l.dir = to
 	o := &observer{s: w.s, parts: map[chaos.Partition]*observedLog{tp: {}}}
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(retryTimeout); ; {
 		o.d = newObservation()
 		if err := o.dirs(); err != nil {
 			return err

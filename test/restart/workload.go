@@ -15,26 +15,25 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// Workload does random things to a broker, one at a time, and tells the model what the broker
-// answered. What it does next follows from its seed and the model, so that a seed does the same
-// again.
+// Workload performs random operations one at a time and records the responses in the model. It is deterministic for
+// a given seed.
 type Workload struct {
 	rnd *rand.Rand
 	s   *rawConn
 	m   *Model
-	ops []string // since the last comparison that found nothing
+	ops []string // since the last successful comparison
 
-	dial    chaos.Dialer
-	ordinal int
-	next    []func() error // what the next steps do, if that is decided
-	turn    int            // of the last commit of offsets
+	dial      chaos.Dialer
+	ordinal   int
+	next      []func() error // queued steps
+	commitSeq int            // sequence number of the last offset commit
 	// the group or transaction that the last step changed in several requests
 	touched string
 	moves   bool  // there are two log dirs
-	now     int64 // the present, roughly
+	now     int64 // approximate current time in Unix milliseconds
 }
 
-// NewWorkload returns a workload with an empty model. The same seed does the same.
+// NewWorkload returns a workload with an empty model.
 func NewWorkload(seed uint64, dial chaos.Dialer) *Workload {
 	return &Workload{
 		now: time.Now().UnixMilli(), rnd: rand.New(rand.NewPCG(seed, 18)),
@@ -51,14 +50,14 @@ func (w *Workload) close() {
 	}
 }
 
-func (w *Workload) note(format string, args ...any) {
+func (w *Workload) logOp(format string, args ...any) {
 	w.ops = append(w.ops, fmt.Sprintf(format, args...))
 }
 
-// errNothing is that of an operation that had nothing to work on.
-var errNothing = errors.New("nothing to do it to")
+// errNotApplicable is returned by an operation that has nothing to act on.
+var errNotApplicable = errors.New("operation not applicable")
 
-// step does one random thing.
+// step performs one random operation.
 func (w *Workload) step() error {
 	w.touched = ""
 	if len(w.next) > 0 {
@@ -72,12 +71,12 @@ func (w *Workload) step() error {
 	}{
 		{30, w.produce},
 		{4, w.resend},
-		{2, w.leaveGap},
+		{2, w.sendSequenceGap},
 		{5, w.createTopic},
-		{2, w.createOld},
+		{2, w.createWithOldTimestamps},
 		{3, w.deleteTopic},
 		{2, w.recreateTopic},
-		{2, w.grow},
+		{2, w.addPartition},
 		{4, w.setTopicConfig},
 		{4, w.setConfig},
 		{4, w.deleteRecords},
@@ -104,7 +103,7 @@ func (w *Workload) step() error {
 		n := w.rnd.IntN(sum)
 		for _, o := range ops {
 			if n -= o.weight; n < 0 {
-				if err := o.do(); !errors.Is(err, errNothing) {
+				if err := o.do(); !errors.Is(err, errNotApplicable) {
 					return err
 				}
 				break
@@ -113,12 +112,11 @@ func (w *Workload) step() error {
 	}
 }
 
-// begin makes what every history has: topics of each kind, the coordinators' topics, and now and
-// then groups whose offsets are more than one piece of their coordinator's log.
-func (w *Workload) begin() error {
+// setUp creates a topic of each kind and the coordinators' topics. For some seeds it also calls fill.
+func (w *Workload) setUp() error {
 	rq := kmsg.NewPtrMetadataRequest()
 	rq.Version = 12
-	rs, err := ask[*kmsg.MetadataResponse](w.s, rq)
+	rs, err := callWithRetry[*kmsg.MetadataResponse](w.s, rq)
 	if err != nil {
 		return err
 	}
@@ -126,7 +124,7 @@ func (w *Workload) begin() error {
 	for kind, key := range []string{"g", "x"} {
 		rq := kmsg.NewPtrFindCoordinatorRequest()
 		rq.Version, rq.CoordinatorType, rq.CoordinatorKey = 3, int8(kind), key
-		if _, err := ask[*kmsg.FindCoordinatorResponse](w.s, rq); err != nil {
+		if _, err := callWithRetry[*kmsg.FindCoordinatorResponse](w.s, rq); err != nil {
 			return fmt.Errorf("find coordinator: %w", err)
 		}
 	}
@@ -144,11 +142,10 @@ func (w *Workload) begin() error {
 	return nil
 }
 
-// fill commits so much in several groups that each coordinator has more than a piece of its log to
-// load.
+// fill commits enough offsets that each coordinator needs several reads to load its log.
 func (w *Workload) fill() error {
 	const parts = 30
-	w.note("fill: commits of large metadata")
+	w.logOp("fill: commits of large metadata")
 	if err := w.create("wide", map[string]string{"retention.bytes": "1"}, parts); err != nil {
 		return err
 	}
@@ -191,26 +188,26 @@ func (w *Workload) text(n int) string {
 	return string(b)
 }
 
-// one picks one of a list, and fails if that is empty.
-func one[T any](w *Workload, list []T) (T, error) {
+// pickOne returns a random element, or errNotApplicable if list is empty.
+func pickOne[T any](w *Workload, list []T) (T, error) {
 	if len(list) == 0 {
 		var none T
-		return none, errNothing
+		return none, errNotApplicable
 	}
 	return list[w.rnd.IntN(len(list))], nil
 }
 
 // topic picks a topic that may be written to and deleted.
 func (w *Workload) topic() (string, *topicModel, error) {
-	name, err := one(w, slices.DeleteFunc(slices.Sorted(maps.Keys(w.m.topics)),
+	name, err := pickOne(w, slices.DeleteFunc(slices.Sorted(maps.Keys(w.m.topics)),
 		func(s string) bool {
 			return s == membersTopic || s == "wide"
 		}))
 	return name, w.m.topics[name], err
 }
 
-// part picks a partition of such a topic.
-func (w *Workload) part() (chaos.Partition, *topicModel, *logModel, error) {
+// pickPartition returns a random partition of a topic that may be written to and deleted.
+func (w *Workload) pickPartition() (chaos.Partition, *topicModel, *logModel, error) {
 	name, t, err := w.topic()
 	if err != nil {
 		return chaos.Partition{}, nil, nil, err
@@ -219,7 +216,7 @@ func (w *Workload) part() (chaos.Partition, *topicModel, *logModel, error) {
 	return chaos.TP(name, int32(i)), t, t.parts[i], nil
 }
 
-// batch makes entries with odd timestamps, headers, keys and values.
+// batch returns entries with unusual timestamps, headers, keys and values.
 func (w *Workload) batch(t *topicModel, producer int64, epoch int16, seq int32) []logEntry {
 	es := make([]logEntry, 1+w.rnd.IntN(5))
 	codec := int8(max(0, w.rnd.IntN(9)-4))
@@ -261,13 +258,13 @@ func (w *Workload) batch(t *topicModel, producer int64, epoch int16, seq int32) 
 	return es
 }
 
-// send produces a batch and returns what the broker answered.
-func (w *Workload) send(tp chaos.Partition, es []logEntry, txn string, old bool,
+// send produces a batch and returns the partition's response.
+func (w *Workload) send(tp chaos.Partition, es []logEntry, txn string, v1 bool,
 	acks int16,
 ) (*kmsg.ProduceResponseTopicPartition, error) {
 	rq := kmsg.NewPtrProduceRequest()
 	rq.Version, rq.Acks, rq.TimeoutMillis = 12, acks, 15_000
-	if old {
+	if v1 {
 		rq.Version = 11
 	}
 	if txn != "" {
@@ -278,28 +275,27 @@ func (w *Workload) send(tp chaos.Partition, es []logEntry, txn string, old bool,
 	t := kmsg.NewProduceRequestTopic()
 	t.Topic, t.Partitions = tp.Topic, append(t.Partitions, p)
 	rq.Topics = append(rq.Topics, t)
-	rs, err := ask[*kmsg.ProduceResponse](w.s, rq)
+	rs, err := callWithRetry[*kmsg.ProduceResponse](w.s, rq)
 	if rs == nil {
 		return nil, err
 	}
 	return &rs.Topics[0].Partitions[0], err
 }
 
-// write produces a batch and notes it in the model, if the broker says that it is where the model's
-// log ends.
+// write produces a batch, checks that its offset is the model's log end offset, and adds it to the model.
 func (w *Workload) write(tp chaos.Partition, t *topicModel, l *logModel, es []logEntry, x *transaction,
-	txn string, old bool,
+	txn string, v1 bool,
 ) error {
 	acks := []int16{1, -1}[w.rnd.IntN(2)]
 	if x != nil {
 		acks = -1
 	}
-	w.note("produce %d records to %v at %d: ts %d to %d, codec %d, producer %d/%d seq %d, txn %q, acks %d", len(es), tp, l.end, es[0].ts, es[len(es)-1].ts,
+	w.logOp("produce %d records to %v at %d: ts %d to %d, codec %d, producer %d/%d seq %d, txn %q, acks %d", len(es), tp, l.end, es[0].ts, es[len(es)-1].ts,
 		es[0].codec, es[0].producer, es[0].epoch, es[0].seq, txn, acks)
 	for i := range es {
 		es[i].txn = x != nil
 	}
-	p, err := w.send(tp, es, txn, old, acks)
+	p, err := w.send(tp, es, txn, v1, acks)
 	if err != nil {
 		return fmt.Errorf("produce to %v: %w", tp, err)
 	}
@@ -320,7 +316,7 @@ func (w *Workload) write(tp chaos.Partition, t *topicModel, l *logModel, es []lo
 }
 
 func (w *Workload) produce() error {
-	tp, t, l, err := w.part()
+	tp, t, l, err := w.pickPartition()
 	if err != nil {
 		return err
 	}
@@ -344,10 +340,10 @@ func (w *Workload) producer() (*producerModel, error) {
 	if len(w.m.producers) > 0 && (len(w.m.producers) > 5 || w.rnd.IntN(4) > 0) {
 		return w.m.producers[w.rnd.IntN(len(w.m.producers))], nil
 	}
-	w.note("init producer id")
+	w.logOp("init producer id")
 	rq := kmsg.NewPtrInitProducerIDRequest()
 	rq.Version, rq.TransactionTimeoutMillis = 4, 60_000
-	rs, err := ask[*kmsg.InitProducerIDResponse](w.s, rq)
+	rs, err := callWithRetry[*kmsg.InitProducerIDResponse](w.s, rq)
 	if err != nil {
 		return nil, fmt.Errorf("init producer id: %w", err)
 	}
@@ -361,7 +357,7 @@ func (w *Workload) producer() (*producerModel, error) {
 	return p, nil
 }
 
-// producerIDs are all that were given out.
+// producerIDs returns all allocated producer IDs.
 func (w *Workload) producerIDs() []int64 {
 	var out []int64
 	for _, p := range w.m.producers {
@@ -373,14 +369,14 @@ func (w *Workload) producerIDs() []int64 {
 	return out
 }
 
-// sent are the last batches of idempotent producers that are still in the log.
-func (w *Workload) sent() []lastSent {
+// lastBatches returns each idempotent producer's last batches that are still in the log.
+func (w *Workload) lastBatches() []lastSent {
 	var out []lastSent
 	for name, t := range w.m.topics {
 		for i, l := range t.parts {
 			for _, p := range w.m.producers {
 				if b, found := l.last[p.id]; found && b.base >= l.start &&
-					b.entries[len(b.entries)-1].ts > w.now-producerMemory {
+					b.entries[len(b.entries)-1].ts > w.now-producerRetentionMs {
 					out = append(out, lastSent{chaos.TP(name, int32(i)), b, p})
 				}
 			}
@@ -393,9 +389,8 @@ func (w *Workload) sent() []lastSent {
 	return out
 }
 
-// producerMemory is an age in ms at which a producer's last record is not yet old enough for it to
-// be forgotten.
-const producerMemory = 12 * 3600 * 1000
+// producerRetentionMs is a record age below which the producer's state has certainly not expired.
+const producerRetentionMs = 12 * 3600 * 1000
 
 type lastSent struct {
 	tp chaos.Partition
@@ -405,7 +400,7 @@ type lastSent struct {
 
 // resend sends a producer's last batch again, which is a duplicate.
 func (w *Workload) resend() error {
-	b, err := one(w, w.sent())
+	b, err := pickOne(w, w.lastBatches())
 	if err != nil {
 		return err
 	}
@@ -413,7 +408,7 @@ func (w *Workload) resend() error {
 }
 
 func (w *Workload) resendOne(b lastSent) error {
-	w.note("send producer %d's last batch to %v again", b.p.id, b.tp)
+	w.logOp("send producer %d's last batch to %v again", b.p.id, b.tp)
 	es := slices.Clone(b.entries)
 	got, err := w.send(b.tp, es, "", false, -1)
 	if err != nil {
@@ -426,17 +421,17 @@ func (w *Workload) resendOne(b lastSent) error {
 	return nil
 }
 
-// leaveGap sends a batch with a sequence number too high, which is refused.
-func (w *Workload) leaveGap() error {
-	b, err := one(w, w.sent())
+// sendSequenceGap sends a batch that skips sequence numbers and expects a rejection.
+func (w *Workload) sendSequenceGap() error {
+	b, err := pickOne(w, w.lastBatches())
 	if err != nil {
 		return err
 	}
-	return w.gapOne(b)
+	return w.sendGapAfter(b)
 }
 
-func (w *Workload) gapOne(b lastSent) error {
-	w.note("send a batch of producer %d to %v with a gap before it", b.p.id, b.tp)
+func (w *Workload) sendGapAfter(b lastSent) error {
+	w.logOp("send a batch of producer %d to %v with a gap before it", b.p.id, b.tp)
 	es := w.batch(w.m.topics[b.tp.Topic], b.p.id, b.p.epoch, b.p.seq[b.tp]+7)
 	if _, err := w.send(b.tp, es, "", false, -1); !errors.Is(err, kerr.OutOfOrderSequenceNumber) {
 		return fmt.Errorf("producer %d's batch for %v after a gap: %v", b.p.id, b.tp, err)

@@ -20,7 +20,7 @@ func (c *Cluster) awaitFullISR() {
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		full := true
-		for _, p := range c.Machines[0].run.node.Image().Topic(progressTopic).Partitions {
+		for _, p := range c.Machines[0].process.node.Image().Topic(progressTopic).Partitions {
 			full = full && len(p.ISR) == len(p.Replicas)
 		}
 		if full {
@@ -31,14 +31,14 @@ func (c *Cluster) awaitFullISR() {
 }
 
 func TestRollingRestartOfTwoNodes(t *testing.T) {
-	operate(t, 1, 2, func(t *testing.T, c *Cluster) {
+	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.setLatency(time.Millisecond)
 		c.createProgressTopic()
 		for _, i := range []int{0, 1, 1, 0, 0, 1} {
 			c.Machines[i].Stop()
 			c.checkProgress()
 			c.Machines[i].Start()
-			c.serves(t)
+			c.awaitServing(t)
 			c.awaitFullISR()
 		}
 	})
@@ -47,13 +47,13 @@ func TestRollingRestartOfTwoNodes(t *testing.T) {
 // TestInterruptedVoteTransfer kills either node at each step of the transfer. Once both are back, the cluster
 // must work, and must survive the next clean shutdown of its voter.
 func TestInterruptedVoteTransfer(t *testing.T) {
-	operate(t, 1, 2, func(t *testing.T, c *Cluster) {
+	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.setLatency(5 * time.Millisecond)
 		c.createProgressTopic()
 		for n := range 40 {
 			voter := c.Controller()
 			other := c.Machines[voter.Number%2]
-			stopping := voter.run
+			stopping := voter.process
 			stopping.stopping.Store(true)
 			stopping.cancel()
 			time.Sleep(time.Duration(n/2) * 8 * time.Millisecond)
@@ -66,7 +66,7 @@ func TestInterruptedVoteTransfer(t *testing.T) {
 			}
 			<-stopping.ended
 			voter.Start()
-			c.serves(t)
+			c.awaitServing(t)
 			c.awaitFullISR()
 			c.checkProgress()
 		}
@@ -77,7 +77,7 @@ func TestInterruptedVoteTransfer(t *testing.T) {
 
 // TestLastNodeKeepsItsVote checks that the vote does not go to a node that is down.
 func TestLastNodeKeepsItsVote(t *testing.T) {
-	operate(t, 1, 2, func(t *testing.T, c *Cluster) {
+	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.createProgressTopic()
 		voter := c.Controller()
 		c.Machines[voter.Number%2].Stop()
@@ -89,19 +89,19 @@ func TestLastNodeKeepsItsVote(t *testing.T) {
 
 func TestStoppedControllerIsFenced(t *testing.T) {
 	for _, nodes := range []int{2, 3} {
-		operate(t, 1, nodes, func(t *testing.T, c *Cluster) {
+		withCluster(t, 1, nodes, func(t *testing.T, c *Cluster) {
 			c.setLatency(time.Millisecond)
 			for range 3 {
 				m := c.Controller()
 				m.Stop()
 				time.Sleep(time.Millisecond) // the commit index is on its way to the followers
 				for _, o := range c.running() {
-					if !o.run.node.Image().Broker(metadata.BrokerID(m.Number)).Fenced {
+					if !o.process.node.Image().Broker(metadata.BrokerID(m.Number)).Fenced {
 						t.Fatalf("machine %d still lists broker %d:\n%s", o.Number, m.Number, c.Log())
 					}
 				}
 				m.Start()
-				c.serves(t)
+				c.awaitServing(t)
 				time.Sleep(3 * time.Second)
 			}
 		})

@@ -15,11 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// Client returns a client on a host of its own, which no fault reaches. It begins at some machines.
-func (c *Cluster) Client(at []*Machine, opts ...kgo.Opt) *kgo.Client {
+// Client returns a client that bootstraps from the given machines. It runs on its own host, which faults do not
+// affect.
+func (c *Cluster) Client(bootstrap []*Machine, opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
 	var seeds []string
-	for _, m := range at {
+	for _, m := range bootstrap {
 		seeds = append(seeds, m.Addr())
 	}
 	client, err := kgo.NewClient(append([]kgo.Opt{
@@ -40,13 +41,13 @@ func (c *Cluster) dial(ctx context.Context, network, addr string) (net.Conn, err
 	return c.Net.Host("10.0.1.1").Dial(ctx, network, addr)
 }
 
-// Load is what clients do beside the faults, and what they were promised.
+// Load is a background client workload that tracks what was acknowledged.
 type Load struct {
 	c      *Cluster
 	client *kgo.Client
 	stop   context.CancelFunc
 	loops  sync.WaitGroup
-	done   sync.WaitGroup // of records
+	done   sync.WaitGroup // in-flight records
 
 	mu      sync.Mutex
 	topics  []string         // whose creation was acknowledged
@@ -63,7 +64,7 @@ func (c *Cluster) NewLoad() *Load {
 		c: c, stop: cancel, records: make(map[string]int32),
 		client: c.Client(c.Machines, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 			kgo.RecordDeliveryTimeout(5*time.Second), kgo.UnknownTopicRetries(-1),
-			// The client holds a lock while it asks for a producer id, so virtual time would stop.
+			// The client holds a lock during InitProducerId, which would stop virtual time.
 			kgo.DisableIdempotentWrite()),
 	}
 	l.create(ctx, loadTopic, int32(2*len(c.Machines)))
@@ -83,7 +84,7 @@ func (l *Load) create(ctx context.Context, name string, partitions int32) {
 		return
 	}
 	if err != nil {
-		l.c.Note("the topic %s isn't created: %v", name, err)
+		l.c.Note("create topic %s: %v", name, err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -112,7 +113,7 @@ func (l *Load) produce(ctx context.Context) {
 				l.records[string(r.Value)] = r.Partition
 			} else if !errors.Is(err, context.Canceled) && !errors.Is(err, kgo.ErrClientClosed) {
 				l.failed++
-				l.c.Note("a record for partition %d isn't written: %v", r.Partition, err)
+				l.c.Note("produce to partition %d: %v", r.Partition, err)
 			}
 		})
 	}
@@ -135,7 +136,7 @@ func (l *Load) Finish() {
 	l.done.Wait()
 }
 
-// Check looks for all that was acknowledged, at each machine. All of them serve.
+// Check verifies every acknowledged topic and record. All machines must be serving.
 func (l *Load) Check(t *testing.T) {
 	t.Helper()
 	if len(l.topics) == 0 || len(l.records) == 0 {
@@ -145,7 +146,7 @@ func (l *Load) Check(t *testing.T) {
 	for _, m := range l.c.Machines {
 		client := l.c.Client([]*Machine{m})
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		there, err := kadm.NewClient(client).ListTopics(ctx)
+		topics, err := kadm.NewClient(client).ListTopics(ctx)
 		cancel()
 		client.Close()
 		if err != nil {
@@ -153,7 +154,7 @@ func (l *Load) Check(t *testing.T) {
 			continue
 		}
 		for _, name := range l.topics {
-			if !there.Has(name) {
+			if !topics.Has(name) {
 				t.Errorf("machine %d doesn't know the topic %s, whose creation was acknowledged", m.Number,
 					name)
 			}

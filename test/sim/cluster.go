@@ -1,9 +1,8 @@
-// Package sim runs all nodes of a cluster in one process, in virtual time, on a network and
-// on disks in memory.
+// Package sim runs all nodes of a cluster in one process, in virtual time, with an in-memory network and disks.
 //
-// Its main type is Cluster, whose Machines are started, killed, cut off and started again. It has to be
-// used in a synctest bubble. The invariant: a node that was killed reaches neither its disk nor
-// another machine any more, though its goroutines take a while to end.
+// Its main type is Cluster, whose Machines can be started, killed, partitioned and restarted. It must be used inside
+// a synctest bubble. A killed node can no longer reach its disk or another machine, even though its goroutines take
+// a while to exit.
 package sim
 
 import (
@@ -29,7 +28,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
-// Cluster is some machines on a network, with the same settings.
+// Cluster is a set of machines that share a network and a configuration.
 type Cluster struct {
 	t        *testing.T
 	Net      *virtualnet.Network
@@ -39,15 +38,15 @@ type Cluster struct {
 	epochs   epochs
 	runs     sync.WaitGroup
 
-	// Overheard is told each packet of gossip that a machine sends. It must not wait, and is set before
-	// the first start.
-	Overheard func([]byte)
-	// equip may change what a process is given. It is set before the first start.
-	equip func(*run, *node.Env)
+	// OnGossip is called with each gossip packet that a machine sends. It must not block. Set it before the first
+	// start.
+	OnGossip func([]byte)
+	// configureEnv may modify the environment of each process. Set it before the first start.
+	configureEnv func(*nodeProcess, *node.Env)
 }
 
-// New returns a cluster of n machines that are down and have empty disks. Settings beside those that
-// make them a cluster may be given.
+// New returns a cluster of n stopped machines with empty disks. configs adds to or overrides the settings that form
+// the cluster.
 func New(t *testing.T, seed uint64, n int, configs config.Map) *Cluster {
 	c := &Cluster{
 		t: t, Net: virtualnet.New(), seed: seed, configs: config.Map{
@@ -58,7 +57,7 @@ func New(t *testing.T, seed uint64, n int, configs config.Map) *Cluster {
 	}
 	var join []string
 	for i := range n {
-		m := c.Stranger(i + 1)
+		m := c.NewMachine(i + 1)
 		join = append(join, m.IP)
 		c.Machines = append(c.Machines, m)
 	}
@@ -67,45 +66,45 @@ func New(t *testing.T, seed uint64, n int, configs config.Map) *Cluster {
 	return c
 }
 
-// Stranger returns another machine of the same settings, which isn't among Machines. Its number must be
-// free.
-func (c *Cluster) Stranger(number int) *Machine {
+// NewMachine returns a machine with the cluster's configuration without adding it to Machines. number must be
+// unused.
+func (c *Cluster) NewMachine(number int) *Machine {
 	return &Machine{
 		c: c, Number: number, IP: fmt.Sprintf("10.0.0.%d", number), disk: vfs.NewMem(),
 	}
 }
 
-// Close kills what runs, and waits until all goroutines have ended.
+// Close kills all machines and waits for their goroutines to exit.
 func (c *Cluster) Close() {
 	for _, m := range c.Machines {
 		m.Kill()
 	}
 	c.runs.Wait()
-	time.Sleep(10 * time.Second) // the gossip library waits for none of its probes
+	time.Sleep(10 * time.Second) // memberlist does not wait for its probes on shutdown
 }
 
 // Machine is a host with a disk, which runs one node at a time.
 type Machine struct {
-	c      *Cluster
-	Number int
-	IP     string
-	disk   *vfs.Mem
-	starts int
-	run    *run // nil while the machine is down
+	c       *Cluster
+	Number  int
+	IP      string
+	disk    *vfs.Mem
+	starts  int
+	process *nodeProcess // nil while the machine is down
 
-	// Configs are settings of this machine alone, and Clock is how much its wall clock is ahead.
-	Configs config.Map
-	Clock   time.Duration
-	// disturbed is asked before each operation on the disk; nil: nobody disturbs them.
-	disturbed atomic.Pointer[func(vfs.Op) error]
-	// syncLatency is the duration of each fsync in nanoseconds. Unlike disturbed, it outlasts the process.
+	// Configs holds per-machine overrides. ClockSkew is added to the machine's wall clock.
+	Configs   config.Map
+	ClockSkew time.Duration
+	// diskHook, if not nil, is called before each disk operation and may fail it.
+	diskHook atomic.Pointer[func(vfs.Op) error]
+	// syncLatency is the duration of each fsync in nanoseconds. Unlike diskHook, it outlasts the process.
 	syncLatency atomic.Int64
-	// MayRefuse says that the nodes started from now on may end with an error.
-	MayRefuse bool
+	// MayFail allows nodes started from now on to exit with an error.
+	MayFail bool
 }
 
-// run is a node's process.
-type run struct {
+// nodeProcess is one run of a node.
+type nodeProcess struct {
 	node     *node.Node
 	host     *virtualnet.Host
 	killed   atomic.Bool
@@ -115,44 +114,44 @@ type run struct {
 	err      error // when ended is closed
 }
 
-// errKilled is what a process gets that isn't there any more.
+// errKilled is returned by the I/O of a killed process.
 var errKilled = errors.New("the process was killed")
 
 // Up reports whether a node runs.
-func (m *Machine) Up() bool { return m.run != nil }
+func (m *Machine) Up() bool { return m.process != nil }
 
 // Addr is where clients reach the machine's broker.
 func (m *Machine) Addr() string { return m.IP + ":9092" }
 
-// Start starts a node. It doesn't wait until that serves.
+// Start starts a node without waiting for it to become ready.
 func (m *Machine) Start() {
 	m.c.t.Helper()
 	m.starts++
-	r := &run{ended: make(chan struct{}), host: m.c.Net.Host(m.IP)}
+	r := &nodeProcess{ended: make(chan struct{}), host: m.c.Net.Host(m.IP)}
 	cfg := maps.Clone(m.c.configs)
 	cfg["listeners"] = "PLAINTEXT://" + m.Addr()
 	maps.Copy(cfg, m.Configs)
 	env := m.env(r)
-	if m.c.equip != nil {
-		m.c.equip(r, &env)
+	if m.c.configureEnv != nil {
+		m.c.configureEnv(r, &env)
 	}
 	n, err := node.New(cfg, env)
 	if err != nil {
 		m.c.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	r.node, r.cancel, m.run = n, cancel, r
-	mayRefuse := m.MayRefuse
+	r.node, r.cancel, m.process = n, cancel, r
+	mayFail := m.MayFail
 	m.c.runs.Go(func() {
 		defer close(r.ended)
-		if r.err = n.Run(ctx); r.err != nil && !r.killed.Load() && !mayRefuse {
+		if r.err = n.Run(ctx); r.err != nil && !r.killed.Load() && !mayFail {
 			m.c.t.Errorf("the node of machine %d ended: %v", m.Number, r.err)
 		}
 	})
 }
 
-// env is what a process has until it is killed.
-func (m *Machine) env(r *run) node.Env {
+// env returns a process environment whose I/O fails once the process is killed.
+func (m *Machine) env(r *nodeProcess) node.Env {
 	host := m.c.Net.Host(m.IP)
 	listen := func(network, addr string) (net.Listener, error) {
 		if err := r.alive(); err != nil {
@@ -168,8 +167,8 @@ func (m *Machine) env(r *run) node.Env {
 					time.Sleep(d)
 				}
 			}
-			if disturb := m.disturbed.Load(); disturb != nil {
-				if err := (*disturb)(op); err != nil {
+			if hook := m.diskHook.Load(); hook != nil {
+				if err := (*hook)(op); err != nil {
 					return err
 				}
 			}
@@ -185,79 +184,79 @@ func (m *Machine) env(r *run) node.Env {
 		},
 		Gossip: func(addr string) (memberlist.Transport, error) {
 			t, err := host.Gossip(addr)
-			return living{t, r, m.c.Overheard}, err
+			return gossipTransport{t, r, m.c.OnGossip}, err
 		},
-		Now:    func() time.Time { return time.Now().Add(m.Clock) },
+		Now:    func() time.Time { return time.Now().Add(m.ClockSkew) },
 		Rand:   rand.New(rand.NewPCG(m.c.seed, uint64(m.Number)<<32|uint64(m.starts))),
-		Logger: slog.New(&logged{m: m, run: r}),
+		Logger: slog.New(&logHandler{m: m, process: r}),
 		Memory: 1 << 30,
 	}
 }
 
-// die ends what the process does to its disk and its network.
-func (r *run) die() {
+// kill cuts the process off from its disk and network.
+func (r *nodeProcess) kill() {
 	r.killed.Store(true)
 	r.host.Kill()
 }
 
-func (r *run) alive() error {
+func (r *nodeProcess) alive() error {
 	if r.killed.Load() {
 		return errKilled
 	}
 	return nil
 }
 
-// living is the gossip of a process that may be killed.
-type living struct {
+// gossipTransport is a process's gossip transport, with a hook for outgoing packets.
+type gossipTransport struct {
 	memberlist.Transport
-	run       *run
-	overheard func([]byte) // nil: nobody listens
+	process  *nodeProcess
+	onGossip func([]byte) // may be nil
 }
 
 // WriteTo implements memberlist.Transport.
-func (l living) WriteTo(b []byte, to string) (time.Time, error) {
-	if l.overheard != nil {
-		l.overheard(b)
+func (l gossipTransport) WriteTo(b []byte, to string) (time.Time, error) {
+	if l.onGossip != nil {
+		l.onGossip(b)
 	}
 	return l.Transport.WriteTo(b, to)
 }
 
-// disturb has a function decide what becomes of each operation on the disk, until the process is ended.
-func (m *Machine) disturb(f func(vfs.Op) error) { m.disturbed.Store(&f) }
+// setDiskHook calls f before each disk operation until the process crashes. An error from f fails the operation.
+func (m *Machine) setDiskHook(f func(vfs.Op) error) { m.diskHook.Store(&f) }
 
 // SlowDisk makes each fsync that starts from now on take d. 0 restores the disk.
 func (m *Machine) SlowDisk(d time.Duration) { m.syncLatency.Store(int64(d)) }
 
-// Kill ends the process as kill -9 does: what it wrote stays, synced or not.
+// Kill simulates kill -9: all written data survives, synced or not.
 func (m *Machine) Kill() { m.crash(vfs.Written, 0) }
 
-// CutPower ends the process, and takes from the disk what wasn't synced.
+// CutPower simulates power loss: unsynced data is lost.
 func (m *Machine) CutPower() { m.crash(vfs.Synced, 0) }
 
-func (m *Machine) crash(keeps vfs.Policy, seed uint64) {
-	if m.run == nil {
+func (m *Machine) crash(policy vfs.Policy, seed uint64) {
+	if m.process == nil {
 		return
 	}
-	m.run.die()
-	m.disturbed.Store(nil)
-	m.disk = m.disk.Crash(keeps, seed)
-	m.run.cancel()
-	m.run = nil
+	m.process.kill()
+	m.diskHook.Store(nil)
+	m.disk = m.disk.Crash(policy, seed)
+	m.process.cancel()
+	m.process = nil
 }
 
-// Stop ends the process in order, and waits until it has ended.
+// Stop shuts the process down cleanly and waits for it to exit.
 func (m *Machine) Stop() {
-	m.run.stopping.Store(true)
-	m.run.cancel()
-	<-m.run.ended
-	m.run = nil
+	m.process.stopping.Store(true)
+	m.process.cancel()
+	<-m.process.ended
+	m.process = nil
 }
 
 // Wipe empties the disk of a machine that is down.
 func (m *Machine) Wipe() { m.disk = vfs.NewMem() }
 
 // Ready is closed when the machine's node serves.
-func (m *Machine) Ready() <-chan struct{} { return m.run.node.Ready() }
+func (m *Machine) Ready() <-chan struct{} { return m.process.node.Ready() }
 
-// CopyDisk gives a machine that is down the disk of another one, as it is now.
+// CopyDisk replaces the disk of a stopped machine with a copy of from's disk.
 func (m *Machine) CopyDisk(from *Machine) { m.disk = from.disk.Crash(vfs.Written, 0) }

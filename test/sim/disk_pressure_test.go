@@ -89,7 +89,7 @@ func (s *diskScenario) expect(topic string, start int64, isr ...int32) {
 func (s *diskScenario) status(broker int32) retention.DiskStatus {
 	found, err := client.Survey(s.t.Context(), s.admin)
 	chaos.Must(s.t, err)
-	return found.Of(broker).Disks[0].Status
+	return found.ForBroker(broker).Disks[0].Status
 }
 
 // start starts a stopped broker on a disk of the given size in MiB.

@@ -15,7 +15,7 @@ import (
 // the partition still recovers from a crash of all brokers.
 func TestELRDisabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, leader := newDamaged(t, 3, config.Map{"min.insync.replicas": "3"}, 1)
+		d, leader := newPartitionFixture(t, 3, config.Map{"min.insync.replicas": "3"}, 1)
 		rq := kmsg.NewPtrUpdateFeaturesRequest()
 		rq.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "eligible.leader.replicas.version", UpgradeType: 2}}
 		if resp, err := rq.RequestWith(t.Context(), d.client); err != nil || resp.ErrorCode != 0 {
@@ -25,7 +25,7 @@ func TestELRDisabled(t *testing.T) {
 		if leader == d.c.Controller() {
 			leader.Stop()
 			leader.Start()
-			d.inSync()
+			d.awaitFullISR()
 			d.elect(kadm.ElectPreferredReplica)
 		}
 		set := []kadm.AlterConfig{{Name: "min.insync.replicas", Value: new("1")}}
@@ -37,7 +37,7 @@ func TestELRDisabled(t *testing.T) {
 			if m != leader && m != d.c.Controller() {
 				m.Stop()
 				time.Sleep(time.Second)
-				if p := leader.run.node.Image().Topic("damaged").Partitions[0]; len(p.ELR) > 0 {
+				if p := leader.process.node.Image().Topic("damaged").Partitions[0]; len(p.ELR) > 0 {
 					t.Fatal(describe(p))
 				}
 				d.produce(1, 2)
@@ -45,12 +45,12 @@ func TestELRDisabled(t *testing.T) {
 				break
 			}
 		}
-		d.inSync()
+		d.awaitFullISR()
 		for _, m := range d.c.Machines {
 			m.Kill()
 		}
 		d.c.heal()
-		d.inSync()
+		d.awaitFullISR()
 		d.consume(2)
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// epochs is who led the metadata log in which epoch, as the nodes say it.
+// epochs tracks the metadata leader of each epoch, as logged by the nodes.
 type epochs struct {
 	mu      sync.Mutex
 	leaders map[int64]string // by epoch
@@ -18,17 +18,18 @@ type epochs struct {
 	lines   strings.Builder  // the log of all nodes
 }
 
-// leads notes that a process leads in an epoch.
-func (e *epochs) leads(t *testing.T, who string, epoch int64) {
+// recordLeader records that a process leads an epoch. It fails the test if the epoch has another leader or
+// regresses.
+func (e *epochs) recordLeader(t *testing.T, name string, epoch int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if other := e.leaders[epoch]; other != "" && other != who {
-		t.Errorf("%s and %s led in epoch %d", other, who, epoch)
+	if other := e.leaders[epoch]; other != "" && other != name {
+		t.Errorf("%s and %s led in epoch %d", other, name, epoch)
 	}
-	if epoch < e.last[who] {
-		t.Errorf("%s leads in epoch %d after %d", who, epoch, e.last[who])
+	if epoch < e.last[name] {
+		t.Errorf("%s leads in epoch %d after %d", name, epoch, e.last[name])
 	}
-	e.leaders[epoch], e.last[who] = who, epoch
+	e.leaders[epoch], e.last[name] = name, epoch
 }
 
 // Note adds a line to the log.
@@ -46,23 +47,25 @@ func (c *Cluster) Log() string {
 	return c.epochs.lines.String()
 }
 
-// logged is the log of a process.
-type logged struct {
-	m     *Machine
-	run   *run
-	attrs []slog.Attr
+// logHandler is the slog.Handler of a process.
+type logHandler struct {
+	m       *Machine
+	process *nodeProcess
+	attrs   []slog.Attr
 }
 
-func (l *logged) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelInfo }
-
-func (l *logged) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return &logged{l.m, l.run, append(l.attrs[:len(l.attrs):len(l.attrs)], attrs...)}
+func (l *logHandler) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelInfo
 }
 
-func (l *logged) WithGroup(string) slog.Handler { return l }
+func (l *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return &logHandler{l.m, l.process, append(l.attrs[:len(l.attrs):len(l.attrs)], attrs...)}
+}
 
-func (l *logged) Handle(_ context.Context, r slog.Record) error {
-	if l.run.killed.Load() {
+func (l *logHandler) WithGroup(string) slog.Handler { return l }
+
+func (l *logHandler) Handle(_ context.Context, r slog.Record) error {
+	if l.process.killed.Load() {
 		return nil
 	}
 	line := fmt.Sprintf("%s %d.%d %v %s", r.Time.Format(time.TimeOnly+".000"), l.m.Number,
@@ -84,7 +87,7 @@ func (l *logged) Handle(_ context.Context, r slog.Record) error {
 	r.Attrs(add)
 	e := &l.m.c.epochs
 	if r.Message == "metadata leadership" && leader == true {
-		e.leads(l.m.c.t, l.m.name(), int64(term.(uint64)))
+		e.recordLeader(l.m.c.t, l.m.name(), int64(term.(uint64)))
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -92,7 +95,7 @@ func (l *logged) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// Controller is the machine whose node began to lead last, nil if it is down.
+// Controller returns the machine of the most recent metadata leader, or nil if it is down.
 func (c *Cluster) Controller() *Machine {
 	c.epochs.mu.Lock()
 	defer c.epochs.mu.Unlock()
@@ -108,5 +111,5 @@ func (c *Cluster) Controller() *Machine {
 	return nil
 }
 
-// name is that of the machine's process.
+// name identifies the machine's current process.
 func (m *Machine) name() string { return fmt.Sprintf("%d.%d", m.Number, m.starts) }

@@ -13,15 +13,15 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// TestClusterFailedCallCampaign fails one call to the disk of one of three brokers, each kind once, while clients write
-// (R19 with peers). Whatever the broker makes of it, all that is acknowledged is on all disks when it was started again,
-// even if the power went.
+// TestClusterFailedCallCampaign fails one disk call of each kind on one of three brokers while clients write.
+// However the broker reacts, every acknowledged record must be on all disks after it restarts, even after power
+// loss.
 func TestClusterFailedCallCampaign(t *testing.T) {
 	failed := 0
 	for i := range uint64(max(*chaos.CallsFlag, 1)) {
 		synctest.Test(t, func(t *testing.T) { failed += failCallsOfOne(t, *chaos.SeedFlag+i) })
 		if t.Failed() {
-			t.Fatalf("seed %d: the next ones aren't run", *chaos.SeedFlag+i)
+			t.Fatalf("seed %d failed; skipping the remaining seeds", *chaos.SeedFlag+i)
 		}
 	}
 	t.Logf("%d calls failed", failed)
@@ -32,23 +32,23 @@ func failCallsOfOne(t *testing.T, seed uint64) (failed int) {
 	c := New(t, seed, 3, config.Map{})
 	defer c.Close()
 	for _, m := range c.Machines {
-		m.MayRefuse = true
+		m.MayFail = true
 	}
-	p := c.promise(t)
+	p := c.startAckTracker(t)
 	defer p.end()
 	for _, kind := range chaos.CallKinds {
-		p.inSync()
+		p.awaitFullISR()
 		m := c.Machines[r.IntN(3)]
 		f := chaos.FailCall(kind, int(math.Pow(50, r.Float64())), []error{syscall.EIO, syscall.ENOSPC}[r.IntN(2)])
-		if r.IntN(2) == 0 { // many calls are made by a start alone
+		if r.IntN(2) == 0 { // many calls happen only during startup
 			m.Kill()
-			m.disturb(f.Check)
+			m.setDiskHook(f.Check)
 			m.Start()
 		} else {
-			m.disturb(f.Check)
+			m.setDiskHook(f.Check)
 		}
 		time.Sleep(time.Duration(r.IntN(5000)) * time.Millisecond)
-		if op := f.What(); op != nil {
+		if op := f.FailedOp(); op != nil {
 			failed++
 			c.Note("machine %d: %v failed", m.Number, op)
 		}

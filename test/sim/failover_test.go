@@ -15,8 +15,8 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// TestFailover kills the active controller, and measures in virtual time how long it takes until
-// another one has created a topic: what the protocol takes, on machines that have nothing else to do.
+// TestFailover kills the active controller and measures the virtual time until its successor creates a topic. This
+// is the protocol's own latency on otherwise idle machines.
 func TestFailover(t *testing.T) {
 	var took []time.Duration
 	synctest.Test(t, func(t *testing.T) {
@@ -25,19 +25,19 @@ func TestFailover(t *testing.T) {
 		for _, m := range c.Machines {
 			m.Start()
 		}
-		c.serves(t)
+		c.awaitServing(t)
 		for n := range 15 {
 			time.Sleep(time.Duration(5000+n*17) * time.Millisecond)
-			dies := c.Controller()
-			if dies == nil {
+			victim := c.Controller()
+			if victim == nil {
 				t.Fatalf("there is no controller:\n%s", c.Log())
 			}
-			other := c.Machines[dies.Number%len(c.Machines)]
+			other := c.Machines[victim.Number%len(c.Machines)]
 			client := c.Client([]*Machine{other}, kgo.RetryBackoffFn(func(int) time.Duration {
 				return 10 * time.Millisecond
 			}))
-			c.Note("the controller, machine %d, dies", dies.Number)
-			dies.Kill()
+			c.Note("the controller, machine %d, dies", victim.Number)
+			victim.Kill()
 			began := time.Now()
 			for {
 				ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -54,8 +54,8 @@ func TestFailover(t *testing.T) {
 			took = append(took, time.Since(began))
 			c.Note("the next topic after %v", time.Since(began))
 			client.Close()
-			dies.Start()
-			c.serves(t)
+			victim.Start()
+			c.awaitServing(t)
 		}
 		if testing.Verbose() {
 			fmt.Println(c.Log())
@@ -63,23 +63,23 @@ func TestFailover(t *testing.T) {
 	})
 	slices.Sort(took)
 	t.Logf("the next topic after %v (median), %v (longest)", took[len(took)/2], took[len(took)-1])
-	if most := took[len(took)-1]; most > 1500*time.Millisecond {
-		t.Errorf("the next topic was created after %v", most)
+	if slowest := took[len(took)-1]; slowest > 1500*time.Millisecond {
+		t.Errorf("the next topic was created after %v", slowest)
 	}
 }
 
-// TestAControllerThatIsBackSoon is killed, and started again before its silence is noticed. Its port answers again, but
-// the partitions that it led don't wait for it.
-func TestAControllerThatIsBackSoon(t *testing.T) {
+// TestFailoverWhenControllerRestartsQuickly restarts a killed controller before its failure is detected. Its port
+// accepts connections again, but its partitions must fail over without waiting for it.
+func TestFailoverWhenControllerRestartsQuickly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFencing(t, 1)
 		defer f.Close()
 		for range 10 {
-			f.settle()
+			f.awaitPreferredLeaders()
 			time.Sleep(3 * time.Second)
 			m := f.Controller()
 			tp := chaos.TP("t", 0)
-			for _, p := range f.newest(nil).Topic("t").Partitions {
+			for _, p := range f.newestImage(nil).Topic("t").Partitions {
 				if int(p.Leader) == m.Number {
 					tp.Index = p.ID
 				}
@@ -89,19 +89,19 @@ func TestAControllerThatIsBackSoon(t *testing.T) {
 			began := time.Now()
 			time.Sleep(50 * time.Millisecond)
 			m.Start()
-			for ; !f.isWritten(tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
+			for ; !f.acceptsWrite(tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
 			}
 			if took := time.Since(began); took > 100*time.Millisecond {
 				t.Errorf("its partition took a record after %v\n%s", took, f.Log())
 			}
-			f.serves(t)
+			f.awaitServing(t)
 		}
 	})
 }
 
-// isWritten reports whether the leader of a partition, as any machine knows it, takes a record.
-func (f *fencing) isWritten(tp chaos.Partition) bool {
-	leader := f.newest(nil).Topic(tp.Topic).Partitions[tp.Index].Leader
+// acceptsWrite reports whether the partition's leader, according to the newest image, accepts a record.
+func (f *fencing) acceptsWrite(tp chaos.Partition) bool {
+	leader := f.newestImage(nil).Topic(tp.Topic).Partitions[tp.Index].Leader
 	if leader < 1 {
 		return false
 	}
@@ -110,6 +110,6 @@ func (f *fencing) isWritten(tp chaos.Partition) bool {
 		return false
 	}
 	defer c.Close()
-	_, err := c.Produce(tp, aRecord(), -1)
+	_, err := c.Produce(tp, oneRecord(), -1)
 	return err == nil
 }

@@ -18,26 +18,26 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// loss is a way in which a cluster loses a broker. Clients reach the broker all the time.
-type loss struct {
+// brokerFault is a way to lose a broker. Network faults do not affect clients.
+type brokerFault struct {
 	name string
-	// bound is the longest time until the broker is fenced, and another one takes records in its place.
+	// bound is the time allowed until the broker is fenced and a new leader accepts records.
 	bound time.Duration
 	begin func(*Cluster, *Machine)
 }
 
-// The bounds are a session, what the controller adds to it, and, where the controller itself is lost, an
-// election: controller/confirmation.go. One that hears nothing goes on sending heartbeats until its lease is over, and the
-// others may not get what it tells them then (raft.Timing): 3 s, 0.1 s, 0.95 s and 1.12 s.
-var losses = []loss{
+// Each bound is a session, plus the controller's margin, plus an election if the controller itself is lost. A broker
+// whose inbound traffic is blocked keeps sending heartbeats until its lease expires, and the others may miss its
+// final notification (raft.Timing). The terms are 3 s, 0.1 s, 0.95 s and 1.12 s.
+var brokerFaults = []brokerFault{
 	{"killed", 1500 * time.Millisecond, func(_ *Cluster, m *Machine) { m.Kill() }},
-	{"cut off", 5 * time.Second, func(c *Cluster, m *Machine) {
+	{"isolated", 5 * time.Second, func(c *Cluster, m *Machine) {
 		c.eachOther(m, func(o *Machine) { c.Net.Cut(m.IP, o.IP); c.Net.Cut(o.IP, m.IP) })
 	}},
-	{"not heard", 5 * time.Second, func(c *Cluster, m *Machine) {
+	{"outbound blocked", 5 * time.Second, func(c *Cluster, m *Machine) {
 		c.eachOther(m, func(o *Machine) { c.Net.Cut(m.IP, o.IP) })
 	}},
-	{"hears nothing", 5200 * time.Millisecond, func(c *Cluster, m *Machine) {
+	{"inbound blocked", 5200 * time.Millisecond, func(c *Cluster, m *Machine) {
 		c.eachOther(m, func(o *Machine) { c.Net.Cut(o.IP, m.IP) })
 	}},
 }
@@ -50,11 +50,11 @@ func (c *Cluster) eachOther(m *Machine, do func(*Machine)) {
 	}
 }
 
-// TestFencing has a cluster lose brokers, the active controller among them, while clients read and write at
-// the lost one without a pause. It has to be fenced within its bound, and from then on it must neither acknowledge
-// a write nor report a latest offset, although it does not learn that it is fenced.
+// TestFencing fails brokers, including the active controller, while clients continuously read and write on them. A
+// broker must be fenced within its bound. It must then neither acknowledge a write nor report a latest offset, even
+// though it never learns that it is fenced.
 func TestFencing(t *testing.T) {
-	for _, l := range losses {
+	for _, l := range brokerFaults {
 		t.Run(l.name, func(t *testing.T) {
 			var fenced, served []time.Duration
 			for left, seed := max(*chaos.FencingsFlag, 3), *chaos.SeedFlag; left > 0; seed++ {
@@ -64,12 +64,12 @@ func TestFencing(t *testing.T) {
 					f := newFencing(t, seed)
 					defer f.Close()
 					for n := range rounds {
-						a, b := f.lose(l, n%3 == 0)
+						a, b := f.failBroker(l, n%3 == 0)
 						fenced, served = append(fenced, a), append(served, b)
 					}
 				})
 				if t.Failed() {
-					t.Fatalf("seed %d: the next ones aren't run", seed)
+					t.Fatalf("seed %d failed; skipping the remaining seeds", seed)
 				}
 			}
 			for what, all := range map[string][]time.Duration{"fenced": fenced, "another leads": served} {
@@ -100,10 +100,10 @@ func newFencing(t *testing.T, seed uint64) *fencing {
 	return f
 }
 
-// newest is the newest image that another machine than m has.
-func (f *fencing) newest(m *Machine) (img *metadata.Image) {
+// newestImage returns the newest image on any machine other than m.
+func (f *fencing) newestImage(m *Machine) (img *metadata.Image) {
 	f.eachOther(m, func(o *Machine) {
-		if own := o.run.node.Image(); img == nil || own.Index() > img.Index() {
+		if own := o.process.node.Image(); img == nil || own.Index() > img.Index() {
 			img = own
 		}
 	})
@@ -112,19 +112,19 @@ func (f *fencing) newest(m *Machine) (img *metadata.Image) {
 
 // fenced reports whether the others have fenced the broker of a machine.
 func (f *fencing) fenced(m *Machine) bool {
-	b := f.newest(m).Broker(metadata.BrokerID(m.Number))
+	b := f.newestImage(m).Broker(metadata.BrokerID(m.Number))
 	return b == nil || b.Fenced
 }
 
-// settle waits until each machine leads its partition, and all replicas are in sync.
-func (f *fencing) settle() {
+// awaitPreferredLeaders waits until each machine leads its partition and all replicas are in sync.
+func (f *fencing) awaitPreferredLeaders() {
 	f.t.Helper()
 	client := f.Client(f.Machines)
 	defer client.Close()
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		good := 0
-		for _, p := range f.newest(nil).Topic("t").Partitions {
+		for _, p := range f.newestImage(nil).Topic("t").Partitions {
 			if len(p.ISR) == 3 && p.Leader == p.Replicas[0] {
 				good++
 			}
@@ -137,18 +137,18 @@ func (f *fencing) settle() {
 	f.t.Fatalf("not every machine leads its partition:\n%s", f.Log())
 }
 
-// lose loses a broker for a while. It returns how long it took until that was fenced, and until another one
-// took a record in its place.
-func (f *fencing) lose(l loss, controller bool) (fenced, served time.Duration) {
+// failBroker applies a fault to a broker for a while. It returns the time until the broker was fenced and until a
+// new leader accepted a record.
+func (f *fencing) failBroker(l brokerFault, controller bool) (fenced, served time.Duration) {
 	f.t.Helper()
-	f.settle()
+	f.awaitPreferredLeaders()
 	time.Sleep(time.Duration(f.r.IntN(2000)) * time.Millisecond)
 	m := f.Controller()
 	if !controller {
 		m = f.Machines[(m.Number+f.r.IntN(2))%3]
 	}
 	tp := chaos.TP("t", 0)
-	for _, p := range f.newest(nil).Topic("t").Partitions {
+	for _, p := range f.newestImage(nil).Topic("t").Partitions {
 		if int(p.Leader) == m.Number {
 			tp.Index = p.ID
 		}
@@ -158,7 +158,7 @@ func (f *fencing) lose(l loss, controller bool) (fenced, served time.Duration) {
 	for _, do := range []func(*chaos.Client) error{
 		produce(tp, 1), listOffset(tp, -1),
 	} {
-		clients.Go(func() { f.ask(m, do, stop) })
+		clients.Go(func() { f.probe(m, do, stop) })
 	}
 	time.Sleep(100 * time.Millisecond)
 	f.Note("machine %d is lost: %s", m.Number, l.name)
@@ -167,7 +167,7 @@ func (f *fencing) lose(l loss, controller bool) (fenced, served time.Duration) {
 	for ; !f.fenced(m) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
 	}
 	fenced = time.Since(began)
-	for ; !f.takes(m, tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
+	for ; !f.newLeaderAccepts(m, tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
 	}
 	if served = time.Since(began); served > l.bound {
 		f.t.Errorf("machine %d is %s: it was fenced after %v, and another one took a record after %v\n%s", m.Number,
@@ -179,18 +179,18 @@ func (f *fencing) lose(l loss, controller bool) (fenced, served time.Duration) {
 	time.Sleep(time.Second)
 	close(stop)
 	clients.Wait()
-	f.serves(f.t)
+	f.awaitServing(f.t)
 	return fenced, served
 }
 
-// ask asks a machine until stop is closed. No answer may come while the machine is fenced.
-func (f *fencing) ask(m *Machine, do func(*chaos.Client) error, stop <-chan struct{}) {
+// probe sends requests to a machine until stop is closed. None may succeed while the machine is fenced.
+func (f *fencing) probe(m *Machine, do func(*chaos.Client) error, stop <-chan struct{}) {
 	var c *chaos.Client
-	answers := 0
+	successes := 0
 	defer func() {
 		c.Close()
-		if answers == 0 {
-			f.t.Errorf("machine %d never answered", m.Number)
+		if successes == 0 {
+			f.t.Errorf("no request to machine %d succeeded", m.Number)
 		}
 	}()
 	for ; ; time.Sleep(5 * time.Millisecond) {
@@ -210,17 +210,17 @@ func (f *fencing) ask(m *Machine, do func(*chaos.Client) error, stop <-chan stru
 			c.Close()
 			c = nil
 		case fenced && f.fenced(m):
-			f.t.Errorf("machine %d answered a client while it was fenced\n%s", m.Number, f.Log())
+			f.t.Errorf("machine %d served a client while fenced\n%s", m.Number, f.Log())
 			return
 		default:
-			answers++
+			successes++
 		}
 	}
 }
 
-// takes reports whether a machine that the others know as the leader of a partition takes a record.
-func (f *fencing) takes(lost *Machine, tp chaos.Partition) bool {
-	leader := f.newest(lost).Topic(tp.Topic).Partitions[tp.Index].Leader
+// newLeaderAccepts reports whether the partition has a leader other than lost that accepts a record.
+func (f *fencing) newLeaderAccepts(lost *Machine, tp chaos.Partition) bool {
+	leader := f.newestImage(lost).Topic(tp.Topic).Partitions[tp.Index].Leader
 	if leader < 1 || int(leader) == lost.Number {
 		return false
 	}
@@ -229,11 +229,11 @@ func (f *fencing) takes(lost *Machine, tp chaos.Partition) bool {
 		return false
 	}
 	defer c.Close()
-	_, err := c.Produce(tp, aRecord(), -1)
+	_, err := c.Produce(tp, oneRecord(), -1)
 	return err == nil
 }
 
-// dial connects to a machine from a host that no fault reaches. It returns nil if there is no answer.
+// dial connects to a machine from a host that faults do not affect. It returns nil on failure.
 func (f *fencing) dial(m *Machine) *chaos.Client {
 	c, err := chaos.Connect(func() (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
@@ -243,11 +243,11 @@ func (f *fencing) dial(m *Machine) *chaos.Client {
 	if err != nil {
 		return nil
 	}
-	c.Patience = time.Second
+	c.Timeout = time.Second
 	return c
 }
 
-func aRecord() []byte {
+func oneRecord() []byte {
 	b := record.NewBuilder(record.None, 0)
 	b.Append(time.Now().UnixMilli(), nil, []byte("a record"))
 	return slices.Clone(b.Build())

@@ -12,9 +12,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestFullDiskGivesLeadersAway: one of three brokers may hold less than a topic asks to keep. Others lead
-// its partitions as soon as it has to refuse producers, and until it has room again.
-func TestFullDiskGivesLeadersAway(t *testing.T) {
+// TestFullDiskMovesLeadership gives one of three brokers less capacity than a topic's retention floor. Other brokers
+// must lead its partitions from when it has to reject producers until it has free space again.
+func TestFullDiskMovesLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()
@@ -45,7 +45,7 @@ func TestFullDiskGivesLeadersAway(t *testing.T) {
 			}
 			return n
 		}
-		time.Sleep(time.Second) // any broker may be asked, and has heard of both
+		time.Sleep(time.Second) // let every broker learn of both topics
 		if leads("kept") != 1 || leads("quiet") != 1 {
 			t.Fatalf("broker 3 leads %d and %d partitions", leads("kept"), leads("quiet"))
 		}
@@ -73,7 +73,7 @@ func TestFullDiskGivesLeadersAway(t *testing.T) {
 		}
 		time.Sleep(6 * time.Minute)
 		if leads("quiet") != 1 {
-			t.Errorf("the broker has room again, and leads %d partitions\n%s", leads("quiet"), c.Log())
+			t.Errorf("the broker has free space again but leads %d partitions\n%s", leads("quiet"), c.Log())
 		}
 	})
 }

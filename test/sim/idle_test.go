@@ -10,16 +10,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestAnIdleClusterIsQuiet: an idle node spends its time on waking up. The metadata leader's heartbeats
-// are more than three a second, and the rest is to come along with them as far as it can.
-func TestAnIdleClusterIsQuiet(t *testing.T) {
+// TestIdleClusterWakesRarely limits wakeups, the main cost of an idle node. The metadata leader sends more than
+// three heartbeats per second, and other traffic should coincide with them where possible.
+func TestIdleClusterWakesRarely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()
 		for _, m := range c.Machines {
 			m.Start()
 		}
-		c.serves(t)
+		c.awaitServing(t)
 		client := c.Client(c.Machines)
 		if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 6, 3, nil, "idle"); err != nil {
 			t.Fatal(err)
@@ -28,13 +28,13 @@ func TestAnIdleClusterIsQuiet(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		before := make([]int, len(c.Machines))
 		for i, m := range c.Machines {
-			before[i] = c.Net.Moments(m.IP)
+			before[i] = c.Net.Wakeups(m.IP)
 		}
 		time.Sleep(time.Minute)
 		for i, m := range c.Machines {
-			n := c.Net.Moments(m.IP) - before[i]
+			n := c.Net.Wakeups(m.IP) - before[i]
 			if n > 370 {
-				t.Errorf("machine %d had something to do with the network %d times in a minute", m.Number, n)
+				t.Errorf("machine %d had %d network wakeups in a minute", m.Number, n)
 			}
 		}
 	})

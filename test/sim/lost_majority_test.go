@@ -9,21 +9,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 )
 
-// TestLostMajority: two of three machines are lost, and the third goes on without what they did last. One of them comes
-// back after all, with other records at the same offsets. It drops them: they are of leader epochs that no other
-// records have.
+// TestLostMajority loses two of three machines and recovers the third without their latest writes. One of the two
+// then returns with different records at the same offsets. It must truncate them, because their leader epochs are
+// never reused.
 func TestLostMajority(t *testing.T) {
 	for seed := range uint64(3) {
 		synctest.Test(t, func(t *testing.T) {
 			c := New(t, seed, 3, config.Map{"min.insync.replicas": "1"})
 			defer c.Close()
-			p := c.promise(t)
+			p := c.startAckTracker(t)
 			defer p.end()
-			p.inSync()
-			left, back, lost := c.Machines[0], c.Machines[1], c.Machines[2]
-			left.Kill()
+			p.awaitFullISR()
+			survivor, returning, lost := c.Machines[0], c.Machines[1], c.Machines[2]
+			survivor.Kill()
 			for range 2 + seed { // each restart is a new leader epoch
-				for _, m := range []*Machine{back, lost} {
+				for _, m := range []*Machine{returning, lost} {
 					time.Sleep(15 * time.Second)
 					m.Kill()
 					time.Sleep(5 * time.Second)
@@ -31,21 +31,21 @@ func TestLostMajority(t *testing.T) {
 				}
 			}
 			time.Sleep(15 * time.Second)
-			back.Kill()
+			returning.Kill()
 			lost.Kill()
 			lost.Wipe()
-			p.forget(left)
+			p.forget(survivor)
 
-			if _, err := node.Recover(left.disk, "/data/__raft", true); err != nil {
+			if _, err := node.Recover(survivor.disk, "/data/__raft", true); err != nil {
 				t.Fatal(err)
 			}
-			left.Start()
+			survivor.Start()
 			lost.Start() // another machine in its place
 			time.Sleep(2 * time.Minute)
-			if err := back.disk.RemoveAll("/data/__raft"); err != nil {
+			if err := returning.disk.RemoveAll("/data/__raft"); err != nil {
 				t.Fatal(err)
 			}
-			back.Start()
+			returning.Start()
 			p.check()
 		})
 	}

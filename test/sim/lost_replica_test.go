@@ -14,69 +14,69 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// removals are what may happen to a partition's folder so that nothing of the log can be used.
+// removals are changes to a partition's directory that make the whole log unusable.
 var removals = []struct {
 	name string
 	lose func(*vfs.Mem, []string) error
 }{
-	{"no folder", func(disk *vfs.Mem, _ []string) error { return disk.RemoveAll(damagedLog) }},
+	{"no directory", func(disk *vfs.Mem, _ []string) error { return disk.RemoveAll(testLogDir) }},
 	{"no first segment", func(disk *vfs.Mem, segments []string) error { return disk.Remove(segments[0]) }},
 	{"another topic's id", func(disk *vfs.Mem, _ []string) error {
-		return vfs.WriteAtomic(disk, damagedLog+"/partition.metadata", []byte("version: 0\ntopic_id: 4EwWRZuyTByTyNtwtwJLoA\n"))
+		return vfs.WriteAtomic(disk, testLogDir+"/partition.metadata", []byte("version: 0\ntopic_id: 4EwWRZuyTByTyNtwtwJLoA\n"))
 	}},
 }
 
-// endings are how a process ends.
-var endings = []struct {
+// stopModes are the ways a process stops.
+var stopModes = []struct {
 	name string
 	end  func(*Machine)
 }{{"stopped", (*Machine).Stop}, {"killed", (*Machine).Kill}}
 
-// TestLostReplica removes what the preferred leader has while it is down. The others were in sync, so nothing
+// TestLostReplica removes the preferred leader's log while it is down. The other replicas were in sync, so nothing
 // is lost.
 func TestLostReplica(t *testing.T) {
 	for _, loss := range removals {
-		for _, ending := range endings {
-			t.Run(loss.name+", "+ending.name, func(t *testing.T) {
+		for _, stopMode := range stopModes {
+			t.Run(loss.name+", "+stopMode.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					d, first := newDamaged(t, 3, config.Map{}, 100)
+					d, first := newPartitionFixture(t, 3, config.Map{}, 100)
 					time.Sleep(10 * time.Second) // checkpoints are written
-					first.lose(t, ending.end, loss.lose)
+					first.lose(t, stopMode.end, loss.lose)
 					first.Start()
-					d.inSync()
+					d.awaitFullISR()
 					d.elect(kadm.ElectPreferredReplica)
 					d.produce(100, 110)
 					d.consume(110)
-					d.alike(d.c.Machines)
+					d.checkLogsIdentical(d.c.Machines)
 				})
 			})
 		}
 	}
 }
 
-// TestOnlyReplicaInSyncIsLost removes what the leader has while it is down, and no other replica is in sync.
-// It doesn't lead with nothing, for then the others would drop what they have. A person may elect one of them.
-func TestOnlyReplicaInSyncIsLost(t *testing.T) {
+// TestOnlyISRMemberLosesLog removes the log of the only ISR member while it is down. It must not lead with an empty
+// log, which would make the others truncate theirs. An operator can elect one of them instead.
+func TestOnlyISRMemberLosesLog(t *testing.T) {
 	for _, loss := range removals {
-		for _, ending := range endings {
-			t.Run(loss.name+", "+ending.name, func(t *testing.T) {
+		for _, stopMode := range stopModes {
+			t.Run(loss.name+", "+stopMode.name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					loseOnlyInSync(t, "/data,/more", func(_ damaged, m *Machine) { m.lose(t, ending.end, loss.lose) })
+					loseOnlyInSync(t, "/data,/more", func(_ partitionFixture, m *Machine) { m.lose(t, stopMode.end, loss.lose) })
 				})
 			})
 		}
 	}
 }
 
-// TestLogDirFails: so does the leader if the log dir fails that the partition is in, and the broker is started without
-// it.
+// TestLogDirFails is like TestOnlyISRMemberLosesLog, but the partition's log directory fails and the broker restarts
+// without it.
 func TestLogDirFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		loseOnlyInSync(t, "/more", func(d damaged, m *Machine) {
-			if err := m.disk.RemoveAll(damagedLog); err != nil {
+		loseOnlyInSync(t, "/more", func(d partitionFixture, m *Machine) {
+			if err := m.disk.RemoveAll(testLogDir); err != nil {
 				t.Fatal(err)
 			}
-			for range 2 { // another segment is to begin
+			for range 2 { // force a segment roll
 				d.client.ProduceSync(t.Context(), &kgo.Record{Topic: "damaged", Value: make([]byte, 900_000)})
 			}
 			for end := time.Now().Add(time.Minute); d.partition().Leader >= 0; time.Sleep(time.Second) {
@@ -89,9 +89,9 @@ func TestLogDirFails(t *testing.T) {
 	})
 }
 
-// loseOnlyInSync has the only replica in sync lose its log. It is started with some of its log dirs alone.
-func loseOnlyInSync(t *testing.T, dirs string, lose func(damaged, *Machine)) {
-	d, first := newDamaged(t, 5, config.Map{"min.insync.replicas": "1", "log.dirs": "/data,/more", "metadata.log.dir": "/more"}, 100)
+// loseOnlyInSync makes the only ISR member lose its log and restarts it with only the log directories in dirs.
+func loseOnlyInSync(t *testing.T, dirs string, lose func(partitionFixture, *Machine)) {
+	d, first := newPartitionFixture(t, 5, config.Map{"min.insync.replicas": "1", "log.dirs": "/data,/more", "metadata.log.dir": "/more"}, 100)
 	c := d.c
 	replicas := d.partition().Replicas
 	for _, id := range replicas[1:] {
@@ -107,13 +107,13 @@ func loseOnlyInSync(t *testing.T, dirs string, lose func(damaged, *Machine)) {
 	for _, id := range replicas[1:] {
 		c.Machines[id-1].Start()
 	}
-	c.serves(t)
+	c.awaitServing(t)
 	time.Sleep(10 * time.Second)
 	if p := d.partition(); p.Leader != -1 {
 		t.Errorf("%d leads, %v are in sync\n%s", p.Leader, p.ISR, c.Log())
 	}
 	d.elect(kadm.ElectLiveReplica)
-	d.inSync()
+	d.awaitFullISR()
 	d.consume(100)
 	d.elect(kadm.ElectPreferredReplica)
 	d.produce(100, 120)
@@ -123,16 +123,16 @@ func loseOnlyInSync(t *testing.T, dirs string, lose func(damaged, *Machine)) {
 		machines[i] = c.Machines[id-1]
 	}
 	if dirs != all {
-		machines = machines[1:] // the first one's is elsewhere now
+		machines = machines[1:] // the first replica is now in another directory
 	}
-	d.alike(machines)
+	d.checkLogsIdentical(machines)
 }
 
-// TestAllReplicasAreLost removes the partition's folders on all machines. Nobody can serve what was in them;
-// if a person asks for a leader, the partition begins anew.
+// TestAllReplicasAreLost removes the partition's directory on all machines. The partition stays offline until an
+// operator requests an unclean election, and then starts empty.
 func TestAllReplicasAreLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{}, 10)
+		d, _ := newPartitionFixture(t, 3, config.Map{}, 10)
 		c := d.c
 		for _, m := range c.Machines {
 			m.lose(t, (*Machine).Stop, removals[0].lose)
@@ -140,16 +140,16 @@ func TestAllReplicasAreLost(t *testing.T) {
 		for _, m := range c.Machines {
 			m.Start()
 		}
-		c.serves(t)
+		c.awaitServing(t)
 		time.Sleep(20 * time.Second)
 		if p := d.partition(); p.Leader != -1 {
 			t.Errorf("%d leads, %v are in sync\n%s", p.Leader, p.ISR, c.Log())
 		}
 		d.elect(kadm.ElectLiveReplica)
-		d.inSync()
+		d.awaitFullISR()
 		d.produce(0, 20)
 		d.consume(20)
-		d.alike(c.Machines)
+		d.checkLogsIdentical(c.Machines)
 	})
 }
 
@@ -162,11 +162,11 @@ func (m *Machine) lose(t *testing.T, end func(*Machine), lose func(*vfs.Mem, []s
 	}
 }
 
-// alike stops machines, and compares their logs.
-func (d damaged) alike(machines []*Machine) {
+// checkLogsIdentical stops the machines and compares their logs.
+func (d partitionFixture) checkLogsIdentical(machines []*Machine) {
 	d.t.Helper()
 	time.Sleep(30 * time.Second)
-	d.inSync()
+	d.awaitFullISR()
 	for _, m := range machines {
 		m.Stop()
 	}
@@ -178,15 +178,15 @@ func (d damaged) alike(machines []*Machine) {
 	}
 }
 
-// TestOnlyTheFailedLogDirMatters: producers don't wait for a follower whose log dir has failed, though it still asks
-// for records and had everything.
-func TestOnlyTheFailedLogDirMatters(t *testing.T) {
+// TestProducersDoNotWaitForFailedFollowerLogDir fails the log directory of a follower that was caught up and keeps
+// fetching.
+func TestProducersDoNotWaitForFailedFollowerLogDir(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{"log.dirs": "/data,/more", "metadata.log.dir": "/more"}, 10)
+		d, _ := newPartitionFixture(t, 3, config.Map{"log.dirs": "/data,/more", "metadata.log.dir": "/more"}, 10)
 		c := d.c
 		time.Sleep(5 * time.Second)
 		follower := c.Machines[d.partition().Replicas[1]-1]
-		if err := follower.disk.RemoveAll(damagedLog); err != nil {
+		if err := follower.disk.RemoveAll(testLogDir); err != nil {
 			t.Fatal(err)
 		}
 		began := time.Now()

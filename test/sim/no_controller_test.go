@@ -75,12 +75,12 @@ func (p *pair) request(m *Machine, do func(*chaos.Client) error) error {
 		return err
 	}
 	defer c.Close()
-	c.Patience = time.Minute
+	c.Timeout = time.Minute
 	return do(c)
 }
 
 func produce(tp chaos.Partition, acks int16) func(*chaos.Client) error {
-	return func(c *chaos.Client) error { _, err := c.Produce(tp, aRecord(), acks); return err }
+	return func(c *chaos.Client) error { _, err := c.Produce(tp, oneRecord(), acks); return err }
 }
 
 func listOffset(tp chaos.Partition, timestamp int64) func(*chaos.Client) error {
@@ -230,7 +230,7 @@ func TestReplacedLeaderConfirmsNothing(t *testing.T) {
 		},
 		"metadata disk hung": func(p *pair) {
 			resume := time.Now().Add(30 * time.Second)
-			p.leader.disturb(func(op vfs.Op) error {
+			p.leader.setDiskHook(func(op vfs.Op) error {
 				if strings.Contains(op.Path, "__raft") {
 					time.Sleep(time.Until(resume))
 				}
@@ -245,7 +245,7 @@ func TestReplacedLeaderConfirmsNothing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runPair(t, func(t *testing.T, p *pair) {
 				replaced := func() bool {
-					return p.follower.run.node.Image().Topic(pairTP.Topic).Partitions[0].Leader == metadata.BrokerID(p.follower.Number)
+					return p.follower.process.node.Image().Topic(pairTP.Topic).Partitions[0].Leader == metadata.BrokerID(p.follower.Number)
 				}
 				fault(p)
 				began := time.Now()

@@ -15,16 +15,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestOneMinISR: all brokers go by one min.insync.replicas and show it, whatever each was started with.
-func TestOneMinISR(t *testing.T) {
+// TestMinISRIsClusterWide checks that all brokers use and report the same min.insync.replicas, regardless of their
+// static config.
+func TestMinISRIsClusterWide(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{}, 0)
+		d, _ := newPartitionFixture(t, 3, config.Map{}, 0)
 		for i, step := range []struct{ static, want string }{{"", "2"}, {"3", "3"}, {"1", "3"}} {
 			if m := d.c.Machines[i]; step.static != "" {
 				m.Stop()
 				m.Configs["min.insync.replicas"] = step.static
 				m.Start()
-				d.c.serves(t)
+				d.c.awaitServing(t)
 			}
 			time.Sleep(time.Second)
 			for _, m := range d.c.Machines {
@@ -45,11 +46,11 @@ func TestOneMinISR(t *testing.T) {
 	})
 }
 
-// TestALostBrokerShows: the controller's metrics have the time of the fail-over. When the broker is back, DescribeLogDirs
-// has its lag.
-func TestALostBrokerShows(t *testing.T) {
+// TestFailoverTimeAndLagAreReported checks the controller's failover metric and, once the broker is back, its lag in
+// DescribeLogDirs.
+func TestFailoverTimeAndLagAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
+		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
 		controller := d.c.Controller()
 		lost := d.c.Machines[controller.Number%3]
 		d.c.Net.Isolate(lost.IP)
@@ -90,8 +91,9 @@ func (m *Machine) metric(t *testing.T, name string) float64 {
 	return value
 }
 
-// TestTheFirstTopicIsWhole: a client that comes before the slowest founder gets three replicas, all in sync.
-func TestTheFirstTopicIsWhole(t *testing.T) {
+// TestFirstTopicIsFullyReplicated checks that a topic created before the slowest bootstrap node is ready gets three
+// in-sync replicas.
+func TestFirstTopicIsFullyReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()
@@ -109,7 +111,7 @@ func TestTheFirstTopicIsWhole(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p := first.run.node.Image().Topic("first").Partitions[0]; len(p.ISR) != 3 {
+		if p := first.process.node.Image().Topic("first").Partitions[0]; len(p.ISR) != 3 {
 			t.Error(describe(p))
 		}
 	})

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestAllBrokersCrash kills all brokers at once. One of them has lost its power too, and with it what wasn't synced.
-// Two are enough to go on, and what was acknowledged is there, whoever comes back in which order.
+// TestAllBrokersCrash kills all brokers at once; one also loses power and its unsynced data. Two brokers must be
+// enough to resume, and acknowledged records must survive in any restart order.
 func TestAllBrokersCrash(t *testing.T) {
 	for name, back := range map[string][]int{
 		"two come back":                      {0, 1},
@@ -19,18 +19,18 @@ func TestAllBrokersCrash(t *testing.T) {
 		"the one without records is first":   {2, 1, 0},
 		"the one without records is last":    {0, 1, 2},
 	} {
-		for _, pause := range []time.Duration{0, 3 * time.Second} {
-			for _, silent := range []bool{false, true} { // a machine that is off refuses no connection
-				t.Run(fmt.Sprintf("%s, %v between two, silent=%v", name, pause, silent), func(t *testing.T) {
-					synctest.Test(t, func(t *testing.T) { crashAll(t, back, pause, silent) })
+		for _, delay := range []time.Duration{0, 3 * time.Second} {
+			for _, silent := range []bool{false, true} { // a powered-off machine drops connection attempts instead of refusing them
+				t.Run(fmt.Sprintf("%s, %v between two, silent=%v", name, delay, silent), func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) { crashAll(t, back, delay, silent) })
 				})
 			}
 		}
 	}
 }
 
-func crashAll(t *testing.T, back []int, pause time.Duration, silent bool) {
-	d, _ := newDamaged(t, 3, config.Map{"log.flush.interval.messages": "1000000"}, 0)
+func crashAll(t *testing.T, back []int, delay time.Duration, silent bool) {
+	d, _ := newPartitionFixture(t, 3, config.Map{"log.flush.interval.messages": "1000000"}, 0)
 	c := d.c
 	time.Sleep(5 * time.Second)
 	d.produce(0, 20)
@@ -44,7 +44,7 @@ func crashAll(t *testing.T, back []int, pause time.Duration, silent bool) {
 	}
 	for _, i := range back {
 		c.Machines[i].Start()
-		time.Sleep(pause)
+		time.Sleep(delay)
 	}
 	d.produce(20, 30)
 	d.consume(30)
@@ -54,11 +54,11 @@ func crashAll(t *testing.T, back []int, pause time.Duration, silent bool) {
 	}
 }
 
-// TestOnePowerCutLosesNothing: two replicas have a partition's last records, and one of them loses them with its power.
-// The partition waits for the other one, whatever happens to that and however long it takes (I8).
+// TestOnePowerCutLosesNothing has two replicas with the latest records, one of which loses them in a power loss. The
+// partition must wait for the other, whatever happens to it and however long it takes.
 func TestOnePowerCutLosesNothing(t *testing.T) {
-	rest := func() { time.Sleep(5 * time.Second) }
-	for name, happens := range map[string]func(leader, follower, behind *Machine){
+	sleep := func() { time.Sleep(5 * time.Second) }
+	for name, scenario := range map[string]func(leader, follower, behind *Machine){
 		"the follower was stopped": func(leader, follower, _ *Machine) {
 			follower.Stop()
 			leader.CutPower()
@@ -67,29 +67,29 @@ func TestOnePowerCutLosesNothing(t *testing.T) {
 		"the follower was killed twice": func(leader, follower, _ *Machine) {
 			follower.Kill()
 			leader.CutPower()
-			rest()
+			sleep()
 			follower.Start()
-			rest()
+			sleep()
 			follower.Kill()
 			leader.Start()
 		},
 		"the leader led again after the follower's crash": func(leader, follower, behind *Machine) {
 			leader.c.Net.Isolate(leader.IP)
-			rest()
+			sleep()
 			follower.Kill()
 			follower.Start()
-			rest()
+			sleep()
 			follower.Kill()
 			leader.c.Net.Rejoin(leader.IP)
 			leader.c.Net.Cut(behind.IP, leader.IP)
-			rest()
+			sleep()
 			leader.CutPower()
 			leader.Start()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d, leader := newDamaged(t, 5, config.Map{}, 0)
+				d, leader := newPartitionFixture(t, 5, config.Map{}, 0)
 				replicas := d.partition().Replicas
 				follower, behind := d.c.Machines[replicas[1]-1], d.c.Machines[replicas[2]-1]
 				for _, m := range []*Machine{leader, follower} { // it still votes
@@ -97,27 +97,27 @@ func TestOnePowerCutLosesNothing(t *testing.T) {
 				}
 				d.produce(0, 1)
 				d.produce(1, 20)
-				happens(leader, follower, behind)
+				scenario(leader, follower, behind)
 				time.Sleep(2 * time.Minute)
 				d.c.heal()
-				d.inSync()
+				d.awaitFullISR()
 				d.consume(20)
 			})
 		})
 	}
 }
 
-// TestAStartOutlastsTheController: the others go away while a broker waits to be registered.
-func TestAStartOutlastsTheController(t *testing.T) {
+// TestStartupSurvivesControllerOutage isolates a broker while it waits to register.
+func TestStartupSurvivesControllerOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{}, 1)
+		d, _ := newPartitionFixture(t, 3, config.Map{}, 1)
 		m := d.c.Controller()
 		m.Kill()
 		m.Start()
-		time.Sleep(700 * time.Millisecond) // its last run still holds the id
+		time.Sleep(700 * time.Millisecond) // its previous incarnation still holds the ID
 		d.c.Net.Isolate(m.IP)
 		time.Sleep(2 * time.Minute)
 		d.c.heal()
-		d.c.serves(t)
+		d.c.awaitServing(t)
 	})
 }

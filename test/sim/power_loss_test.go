@@ -24,11 +24,12 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// TestClusterPowerLossCampaign takes the power from brokers in the midst of their work, while clients write (R4, R18). What wasn't
-// synced may be lost on a disk, wholly or in part.
+// TestClusterPowerLossCampaign cuts power to brokers mid-operation while clients write. A disk may lose some or all
+// of its unsynced data.
 //
-// As long as fewer than min.insync.replicas lose it at once, everything that was acknowledged is there. If all do, what
-// no disk has any more is lost, and nothing of a topic that syncs each batch. In the end all replicas are alike.
+// If fewer than min.insync.replicas brokers lose power at once, every acknowledged record must survive. If all do,
+// only records that are on no disk may be lost, and none from a topic that syncs each batch. All replicas must end
+// up identical.
 func TestClusterPowerLossCampaign(t *testing.T) {
 	const each = 15
 	for seed, left := *chaos.SeedFlag, max(*chaos.KillsFlag, 5); left > 0 && !t.Failed(); seed, left = seed+1, left-each {
@@ -42,11 +43,11 @@ func losePower(t *testing.T, seed uint64, losses int) {
 	atOnce := n / 2 // below min.insync.replicas
 	c := New(t, seed, n, config.Map{"min.insync.replicas": fmt.Sprint(atOnce + 1)})
 	defer c.Close()
-	p := c.promise(t)
+	p := c.startAckTracker(t)
 	defer p.end()
 	single, all := 0, 0
 	for range losses {
-		p.inSync()
+		p.awaitFullISR()
 		time.Sleep(time.Duration(r.IntN(500)) * time.Millisecond)
 		machines := slices.Clone(c.Machines)
 		r.Shuffle(n, func(i, j int) { machines[i], machines[j] = machines[j], machines[i] })
@@ -57,7 +58,7 @@ func losePower(t *testing.T, seed uint64, losses int) {
 			single += len(machines)
 		}
 		for _, m := range machines {
-			m.dieWithin(int64(1 + r.IntN(100)))
+			m.killAtDiskOp(int64(1 + r.IntN(100)))
 		}
 		time.Sleep(200 * time.Millisecond)
 		for _, m := range machines {
@@ -78,21 +79,21 @@ func losePower(t *testing.T, seed uint64, losses int) {
 	t.Logf("seed %d: %d brokers, %d lost their power, and %d times all", seed, n, single, all)
 }
 
-// dieWithin ends the process in the midst of an operation on its disk, the nth from now on.
-func (m *Machine) dieWithin(n int64) {
+// killAtDiskOp kills the process during its nth disk operation from now.
+func (m *Machine) killAtDiskOp(n int64) {
 	var left atomic.Int64
 	left.Store(n)
-	r := m.run
-	m.disturb(func(vfs.Op) error {
+	r := m.process
+	m.setDiskHook(func(vfs.Op) error {
 		if left.Add(-1) == 0 {
-			r.die()
+			r.kill()
 		}
 		return r.alive()
 	})
 }
 
-// promises are what producers were told about records of two topics.
-type promises struct {
+// ackTracker produces to two topics and tracks the acknowledged records.
+type ackTracker struct {
 	t      *testing.T
 	c      *Cluster
 	client *kgo.Client
@@ -100,35 +101,35 @@ type promises struct {
 	loop   sync.WaitGroup
 
 	mu sync.Mutex
-	at map[place]string // the record's value
+	at map[position]string // the record's value
 }
 
-type place struct {
+type position struct {
 	topic     string
 	partition int32
 	offset    int64
 }
 
-// The topics of promises: one syncs each batch before it is acknowledged.
+// The topics of an ackTracker. flushedTopic syncs each batch before acknowledging it.
 const (
 	flushedTopic      = "flushed"
 	unflushedTopic    = "unflushed"
-	promisePartitions = 3
+	trackedPartitions = 3
 )
 
-// promise starts the cluster and begins to write to both topics.
-func (c *Cluster) promise(t *testing.T) *promises {
+// startAckTracker starts the cluster and begins producing to both topics.
+func (c *Cluster) startAckTracker(t *testing.T) *ackTracker {
 	t.Helper()
 	c.startNumbered(t)
-	p := &promises{t: t, c: c, at: make(map[place]string), client: c.Client(c.Machines,
+	p := &ackTracker{t: t, c: c, at: make(map[position]string), client: c.Client(c.Machines,
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordDeliveryTimeout(time.Minute),
-		// The client holds a lock while it asks for a producer id, so virtual time would stop.
+		// The client holds a lock during InitProducerId, which would stop virtual time.
 		kgo.DisableIdempotentWrite(), kgo.UnknownTopicRetries(-1))}
 	ctx, cancel := context.WithCancel(context.Background())
 	p.stop = cancel
 	one := "1"
 	for name, configs := range map[string]map[string]*string{flushedTopic: {"flush.messages": &one}, unflushedTopic: nil} {
-		resp, err := kadm.NewClient(p.client).CreateTopic(ctx, promisePartitions, int16(len(c.Machines)), configs, name)
+		resp, err := kadm.NewClient(p.client).CreateTopic(ctx, trackedPartitions, int16(len(c.Machines)), configs, name)
 		if err != nil || resp.Err != nil {
 			t.Fatal(err, resp.Err)
 		}
@@ -137,15 +138,15 @@ func (c *Cluster) promise(t *testing.T) *promises {
 	return p
 }
 
-func (p *promises) produce(ctx context.Context) {
+func (p *ackTracker) produce(ctx context.Context) {
 	for n := 0; wait(ctx, 40*time.Millisecond); n++ {
 		for _, topic := range []string{flushedTopic, unflushedTopic} {
-			r := &kgo.Record{Topic: topic, Partition: int32(n % promisePartitions), Value: fmt.Appendf(nil, "%d of %s", n, topic)}
+			r := &kgo.Record{Topic: topic, Partition: int32(n % trackedPartitions), Value: fmt.Appendf(nil, "%d of %s", n, topic)}
 			p.client.Produce(context.Background(), r, func(r *kgo.Record, err error) {
 				if err == nil {
 					p.mu.Lock()
 					defer p.mu.Unlock()
-					p.at[place{r.Topic, r.Partition, r.Offset}] = string(r.Value)
+					p.at[position{r.Topic, r.Partition, r.Offset}] = string(r.Value)
 				} else if !errors.Is(err, kgo.ErrClientClosed) {
 					p.c.Note("record %s isn't written: %v", r.Value, err)
 				}
@@ -154,16 +155,16 @@ func (p *promises) produce(ctx context.Context) {
 	}
 }
 
-func (p *promises) end() {
+func (p *ackTracker) end() {
 	p.stop()
 	p.loop.Wait()
 	p.client.Close()
 }
 
-// inSync waits until all replicas are.
-func (p *promises) inSync() {
+// awaitFullISR waits until all replicas are in sync.
+func (p *ackTracker) awaitFullISR() {
 	p.t.Helper()
-	missing := "no answer"
+	missing := "no response"
 	for end := time.Now().Add(2 * time.Minute); missing != ""; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			p.t.Fatalf("not all replicas are in sync: %s\n%s", missing, p.c.Log())
@@ -184,36 +185,37 @@ func (p *promises) inSync() {
 	}
 }
 
-// forget takes back the promises that the disks which are left can't keep. All machines are down.
-func (p *promises) forget(left ...*Machine) {
+// forget drops the acknowledged records that the remaining disks cannot be expected to hold. All machines must be
+// down.
+func (p *ackTracker) forget(left ...*Machine) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ends := make(map[place]int64)
-	for partition := range int32(promisePartitions) {
+	ends := make(map[position]int64)
+	for partition := range int32(trackedPartitions) {
 		for _, topic := range []string{flushedTopic, unflushedTopic} {
-			end := place{topic: topic, partition: partition}
+			end := position{topic: topic, partition: partition}
 			for _, m := range left {
 				ends[end] = max(ends[end], int64(len(m.records(topic, partition))))
 			}
 		}
 	}
 	before := len(p.at)
-	maps.DeleteFunc(p.at, func(at place, _ string) bool {
-		return at.offset >= ends[place{topic: at.topic, partition: at.partition}] &&
+	maps.DeleteFunc(p.at, func(at position, _ string) bool {
+		return at.offset >= ends[position{topic: at.topic, partition: at.partition}] &&
 			(at.topic == unflushedTopic || len(left) < len(p.c.Machines))
 	})
 	p.c.Note("%d of %d acknowledged records are on no disk", before-len(p.at), before)
 }
 
-// check ends the load, and looks on all disks for what was promised.
-func (p *promises) check() {
+// check stops the load and verifies the acknowledged records on all disks.
+func (p *ackTracker) check() {
 	p.t.Helper()
 	p.stop()
 	p.loop.Wait()
 	if err := p.client.Flush(context.Background()); err != nil {
 		p.t.Fatal(err)
 	}
-	p.inSync()
+	p.awaitFullISR()
 	time.Sleep(time.Second)
 	for _, m := range p.c.Machines {
 		m.Stop()
@@ -222,14 +224,14 @@ func (p *promises) check() {
 		p.t.Error("nothing was acknowledged")
 	}
 	for _, topic := range []string{flushedTopic, unflushedTopic} {
-		for partition := range int32(promisePartitions) {
+		for partition := range int32(trackedPartitions) {
 			p.compare(topic, partition)
 		}
 	}
 }
 
-// compare looks at one partition on all machines.
-func (p *promises) compare(topic string, partition int32) {
+// compare verifies one partition on all machines.
+func (p *ackTracker) compare(topic string, partition int32) {
 	p.t.Helper()
 	want := p.c.Machines[0].records(topic, partition)
 	for _, m := range p.c.Machines[1:] {
@@ -249,7 +251,7 @@ func (p *promises) compare(topic string, partition int32) {
 	}
 }
 
-// records are the values of a partition's records on a machine that is down, up to the first damage. They begin at offset 0.
+// records returns a partition's record values on a stopped machine, from offset 0 to the first corruption.
 func (m *Machine) records(topic string, partition int32) (values []string) {
 	dir := fmt.Sprintf("/data/%s-%d", topic, partition)
 	entries, err := m.disk.ReadDir(dir)

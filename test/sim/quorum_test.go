@@ -18,22 +18,22 @@ import (
 
 const (
 	quorumCycles = 20
-	// fiftyEntries is about what they take in the metadata log.
+	// fiftyEntries is the approximate size in bytes of fifty metadata log entries.
 	fiftyEntries = "6000"
 	metadataLog  = "/data/__raft"
-	// votesTake is how long it takes until nodes that lost their metadata log vote again.
-	votesTake = 30 * time.Second
+	// voterRecoveryTime is how long a node that lost its metadata log takes to become a voter again.
+	voterRecoveryTime = 30 * time.Second
 )
 
-// TestQuorumCampaign takes a snapshot after some fifty entries of the metadata log, and kills and cuts off
-// nodes, and damages the files of the metadata log on a minority of them. A damaged node has to go on, or to
-// say which directory is damaged and leave it as it is. In the end all nodes have the same metadata, all that
-// was acknowledged, and the records of their partitions.
+// TestQuorumCampaign snapshots the metadata log about every fifty entries while it kills and partitions nodes and
+// corrupts the metadata log on a minority. A corrupted node must either recover or name the corrupt directory and
+// leave it untouched. In the end all nodes must have the same metadata, everything that was acknowledged, and their
+// partitions' records.
 func TestQuorumCampaign(t *testing.T) {
 	cycles := max(*chaos.QuorumFlag, quorumCycles)
 	total := make(tally)
 	for seed := *chaos.SeedFlag; cycles > 0; seed++ {
-		play(t, seed, func(t *testing.T, seed uint64, trace io.Writer) { quorumHistory(t, seed, total, trace) })
+		runSeed(t, seed, func(t *testing.T, seed uint64, trace io.Writer) { quorumHistory(t, seed, total, trace) })
 		cycles -= quorumCycles
 	}
 	t.Logf("%v", total)
@@ -48,73 +48,73 @@ func quorumHistory(t *testing.T, seed uint64, total tally, trace io.Writer) {
 		"metadata.log.max.record.bytes.between.snapshots": fiftyEntries,
 	})
 	defer c.traced(trace)()
-	c.judgeImages()
+	c.checkImages()
 	for _, m := range c.Machines {
 		m.Start()
 	}
-	c.serves(t)
+	c.awaitServing(t)
 	l := c.NewLoad()
 	for range quorumCycles {
 		c.cycle(t, r, total)
 		c.heal()
-		c.serves(t)
+		c.awaitServing(t)
 	}
 	l.Finish()
-	c.agree(t)
+	c.awaitSameMetadata(t)
 	l.Check(t)
 }
 
-// cycle does one thing to some of the nodes.
+// cycle applies one random fault to some of the nodes.
 func (c *Cluster) cycle(t *testing.T, r *rand.Rand, total tally) {
-	pause := func(most time.Duration) { time.Sleep(time.Duration(r.Int64N(int64(most)))) }
-	some := make([]*Machine, 0, len(c.Machines))
+	sleepUpTo := func(limit time.Duration) { time.Sleep(time.Duration(r.Int64N(int64(limit)))) }
+	victims := make([]*Machine, 0, len(c.Machines))
 	for _, i := range r.Perm(len(c.Machines))[:1+r.IntN(len(c.Machines)/2)] {
-		some = append(some, c.Machines[i])
+		victims = append(victims, c.Machines[i])
 	}
 	what := []string{"killed", "killed again", "all killed", "cut off", "cut off one way", "damaged", "damaged"}[r.IntN(7)]
 	total[what]++
-	c.Note("%d machines, %d first: %s", len(some), some[0].Number, what)
+	c.Note("%d machines, %d first: %s", len(victims), victims[0].Number, what)
 	switch what {
 	case "killed", "killed again":
 		for range 1 + strings.Count(what, "again") {
-			for _, m := range some {
+			for _, m := range victims {
 				m.Kill()
 			}
-			pause(20 * time.Second)
-			for _, m := range some {
+			sleepUpTo(20 * time.Second)
+			for _, m := range victims {
 				m.Start()
 			}
-			pause(500 * time.Millisecond)
+			sleepUpTo(500 * time.Millisecond)
 		}
 	case "all killed":
 		for _, m := range c.Machines {
 			m.Kill()
 		}
 	case "cut off":
-		for _, m := range some {
+		for _, m := range victims {
 			c.Net.Isolate(m.IP)
 		}
-		pause(20 * time.Second)
+		sleepUpTo(20 * time.Second)
 	case "cut off one way":
 		for _, m := range c.Machines {
-			if m != some[0] {
-				c.Net.Cut(some[0].IP, m.IP)
+			if m != victims[0] {
+				c.Net.Cut(victims[0].IP, m.IP)
 			}
 		}
-		pause(20 * time.Second)
+		sleepUpTo(20 * time.Second)
 	case "damaged":
-		time.Sleep(votesTake) // else these may be most of the voters
-		for _, m := range some {
+		time.Sleep(voterRecoveryTime) // otherwise the victims could be a majority of the voters
+		for _, m := range victims {
 			m.Kill()
-			pause(2 * time.Second)
-			total[c.damage(t, r, m)]++
+			sleepUpTo(2 * time.Second)
+			total[c.corruptMetadataLog(t, r, m)]++
 		}
 	}
 }
 
-// damage changes a file of the metadata log of a machine that is down, and starts that. If the node
-// refuses, the log is moved away, as the refusal says. It returns what came of it.
-func (c *Cluster) damage(t *testing.T, r *rand.Rand, m *Machine) string {
+// corruptMetadataLog corrupts a metadata log file on a stopped machine and starts it. If startup fails, it moves the
+// log away as the error instructs. It returns the outcome.
+func (c *Cluster) corruptMetadataLog(t *testing.T, r *rand.Rand, m *Machine) string {
 	entries, err := m.disk.ReadDir(metadataLog)
 	if err != nil || len(entries) == 0 {
 		t.Fatalf("machine %d has no metadata log: %v", m.Number, err)
@@ -136,36 +136,36 @@ func (c *Cluster) damage(t *testing.T, r *rand.Rand, m *Machine) string {
 		t.Fatal(err)
 	}
 	c.Note("machine %d: %s is %s", m.Number, name, how)
-	m.MayRefuse = true
-	defer func() { m.MayRefuse = false }()
+	m.MayFail = true
+	defer func() { m.MayFail = false }()
 	m.Start()
 	select {
 	case <-m.Ready():
-		return kind + " " + how + ": it goes on"
-	case <-m.run.ended:
+		return kind + " " + how + ": recovered"
+	case <-m.process.ended:
 	case <-time.After(time.Minute):
 		t.Fatalf("machine %d neither serves nor ends", m.Number)
 	}
-	if err := m.run.err; err == nil || !strings.Contains(err.Error(), metadataLog) {
-		t.Fatalf("machine %d says only: %v", m.Number, err)
+	if err := m.process.err; err == nil || !strings.Contains(err.Error(), metadataLog) {
+		t.Fatalf("machine %d: error does not name the metadata log: %v", m.Number, err)
 	}
-	c.Note("machine %d: %v", m.Number, m.run.err)
-	m.run = nil
+	c.Note("machine %d: %v", m.Number, m.process.err)
+	m.process = nil
 	if err := m.disk.Rename(metadataLog, metadataLog+"-damaged"+fmt.Sprint(m.starts)); err != nil {
 		t.Fatal(err)
 	}
 	m.Start()
-	return kind + " " + how + ": it refuses"
+	return kind + " " + how + ": startup failed"
 }
 
-// agree waits until all nodes have applied the same, and compares what they made of it.
-func (c *Cluster) agree(t *testing.T) {
+// awaitSameMetadata waits until all nodes have identical metadata images.
+func (c *Cluster) awaitSameMetadata(t *testing.T) {
 	t.Helper()
 	for range 600 {
 		time.Sleep(100 * time.Millisecond)
 		sums := make(map[[sha256.Size]byte]int)
 		for _, m := range c.Machines {
-			sums[sum(m.run.node.Image())]++
+			sums[hashImage(m.process.node.Image())]++
 		}
 		if len(sums) == 1 {
 			return
@@ -174,8 +174,8 @@ func (c *Cluster) agree(t *testing.T) {
 	t.Error("the nodes' metadata differs")
 }
 
-// sum is the hash of all that an image holds.
-func sum(img *metadata.Image) (s [sha256.Size]byte) {
+// hashImage returns a hash of an image's records.
+func hashImage(img *metadata.Image) (s [sha256.Size]byte) {
 	e := protocol.GetEncoder()
 	defer e.Put()
 	for r := range img.Records() {

@@ -32,7 +32,7 @@ func (f *fetched) OnBrokerE2E(meta kgo.BrokerMetadata, key int16, e kgo.BrokerE2
 	f.by[meta.NodeID] += e.BytesRead
 }
 
-func (f *fetched) take() map[int32]int {
+func (f *fetched) reset() map[int32]int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	by := f.by
@@ -40,8 +40,8 @@ func (f *fetched) take() map[int32]int {
 	return by
 }
 
-// TestConsumersReadInTheirRack: a consumer that says where it is gets its records from the replica
-// there, and from another one when that dies (KIP-392).
+// TestConsumersReadInTheirRack checks that a consumer with a rack fetches from the replica in that rack, and from
+// another one if it dies (KIP-392).
 func TestConsumersReadInTheirRack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{"replica.selector.class": config.RackAware})
@@ -50,7 +50,7 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 			m.Configs = config.Map{"broker.rack": fmt.Sprint("rack ", m.Number)}
 			m.Start()
 		}
-		c.serves(t)
+		c.awaitServing(t)
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
 		producer := c.Client(c.Machines, kgo.DisableIdempotentWrite(), kgo.DefaultProduceTopic("t"),
@@ -59,13 +59,13 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 		if _, err := kadm.NewClient(producer).CreateTopic(ctx, 1, 3, nil, "t"); err != nil {
 			t.Fatal(err)
 		}
-		leader, followers := c.leads(t, producer, "t")
+		leader, followers := c.awaitReplicas(t, producer, "t")
 		near := followers[0]
 		ids := map[*Machine]int32{leader: c.id(t, producer, leader), near: c.id(t, producer, near)}
 		f := &fetched{by: make(map[int32]int)}
 		consumer := c.Client(c.Machines, kgo.Rack(fmt.Sprint("rack ", near.Number)),
 			kgo.ConsumeTopics("t"), kgo.WithHooks(f),
-			// how long this client stays with a replica that doesn't answer
+			// how long the client sticks to an unresponsive replica
 			kgo.RecheckPreferredReplicaInterval(20*time.Second))
 		defer consumer.Close()
 		next := 0
@@ -87,15 +87,15 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 			}
 		}
 		exchange()
-		f.take()
+		f.reset()
 		exchange()
-		if by := f.take(); by[ids[near]] < 10_000 || by[ids[leader]] > 1000 {
+		if by := f.reset(); by[ids[near]] < 10_000 || by[ids[leader]] > 1000 {
 			t.Errorf("bytes fetched by broker: %v", by)
 		}
 		near.Kill()
 		exchange()
 		exchange()
-		if by := f.take(); by[ids[leader]] < 10_000 {
+		if by := f.reset(); by[ids[leader]] < 10_000 {
 			t.Errorf("bytes fetched by broker without the near one: %v", by)
 		}
 	})
@@ -112,7 +112,7 @@ func (c *Cluster) id(t *testing.T, client *kgo.Client, m *Machine) int32 {
 	return -1
 }
 
-// byID is where brokers run, as clients are told.
+// byID maps broker IDs to machines according to Metadata.
 func (c *Cluster) byID(t *testing.T, client *kgo.Client) map[int32]*Machine {
 	t.Helper()
 	brokers, err := kadm.NewClient(client).ListBrokers(context.Background())
@@ -130,8 +130,8 @@ func (c *Cluster) byID(t *testing.T, client *kgo.Client) map[int32]*Machine {
 	return by
 }
 
-// leads waits until all replicas of a topic's only partition are in sync, and returns where they are.
-func (c *Cluster) leads(t *testing.T, client *kgo.Client, topic string) (leader *Machine,
+// awaitReplicas waits until a topic's only partition has a full ISR and returns its leader and followers.
+func (c *Cluster) awaitReplicas(t *testing.T, client *kgo.Client, topic string) (leader *Machine,
 	followers []*Machine,
 ) {
 	t.Helper()

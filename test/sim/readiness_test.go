@@ -36,7 +36,7 @@ func (m *Machine) awaitReadyz(t *testing.T) {
 
 func TestClientPortRefusesDuringStartup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, m := newDamaged(t, 3, config.Map{}, 1)
+		d, m := newPartitionFixture(t, 3, config.Map{}, 1)
 		m.Stop()
 		d.c.Net.Cut(m.IP, d.c.Machines[m.Number%3].IP)
 		d.c.Net.Cut(m.IP, d.c.Machines[(m.Number+1)%3].IP)
@@ -46,7 +46,7 @@ func TestClientPortRefusesDuringStartup(t *testing.T) {
 			t.Errorf("dial while the broker waits for its cluster: %v, want connection refused", err)
 		}
 		d.c.heal()
-		d.c.serves(t)
+		d.c.awaitServing(t)
 		if err := m.dialClientPort(t); err != nil {
 			t.Error(err)
 		}
@@ -81,7 +81,7 @@ func createTopicOnceAllPortsAccept(t *testing.T, configs config.Map, slow int) {
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 3, 3, nil, "first"); err != nil {
 		t.Fatal(err)
 	}
-	for _, p := range c.Controller().run.node.Image().Topic("first").Partitions {
+	for _, p := range c.Controller().process.node.Image().Topic("first").Partitions {
 		if len(p.ISR) != 3 {
 			t.Error(describe(p))
 		}
@@ -92,7 +92,7 @@ func createTopicOnceAllPortsAccept(t *testing.T, configs config.Map, slow int) {
 // need many seconds to catch up.
 func TestRollingRestartKeepsMinISR(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
+		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080", "replica.fetch.max.bytes": "1"}, 1)
 		delay := func(to *Machine, by time.Duration) {
 			for _, from := range d.c.Machines {
 				d.c.Net.Delay(from.IP, to.IP, by)
@@ -104,7 +104,7 @@ func TestRollingRestartKeepsMinISR(t *testing.T) {
 			delay(m, 100*time.Millisecond) // ten records per second
 			m.Start()
 			m.awaitReadyz(t)
-			if p := m.run.node.Image().Topic("damaged").Partitions[0]; len(p.ISR) < 3 {
+			if p := m.process.node.Image().Topic("damaged").Partitions[0]; len(p.ISR) < 3 {
 				t.Fatalf("broker %d is ready, but stopping the next one would go below min ISR: %s", m.Number, describe(p))
 			}
 			delay(m, 0)
@@ -116,7 +116,7 @@ func TestRollingRestartKeepsMinISR(t *testing.T) {
 // partition has no leader until the third is back.
 func TestColdStartBecomesReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := newDamaged(t, 3, config.Map{"admin.listener": "0.0.0.0:8080"}, 10)
+		d, _ := newPartitionFixture(t, 3, config.Map{"admin.listener": "0.0.0.0:8080"}, 10)
 		first, last := d.c.Machines[:2], d.c.Machines[2]
 		// Only the last broker has all records of this topic.
 		rq := kmsg.NewPtrCreateTopicsRequest()
@@ -137,14 +137,14 @@ func TestColdStartBecomesReady(t *testing.T) {
 			m.Start()
 		}
 		time.Sleep(20 * time.Second)
-		if p := first[0].run.node.Image().Topic("pair").Partitions[0]; p.Leader >= 0 {
+		if p := first[0].process.node.Image().Topic("pair").Partitions[0]; p.Leader >= 0 {
 			t.Fatalf("want a partition without a leader: %s", describe(p))
 		}
 		for _, m := range first {
 			m.awaitReadyz(t)
 		}
 		last.Start()
-		d.inSync()
+		d.awaitFullISR()
 		for _, m := range d.c.Machines {
 			m.awaitReadyz(t)
 		}

@@ -12,7 +12,7 @@ import (
 // TestRemovingTheLastEligibleReplica: both replicas of a partition stop. Removing the last one with all records needs force.
 func TestRemovingTheLastEligibleReplica(t *testing.T) {
 	for _, minISR := range []string{"1", "2"} {
-		operate(t, 1, 5, func(t *testing.T, c *Cluster) {
+		withCluster(t, 1, 5, func(t *testing.T, c *Cluster) {
 			var replicas []*Machine
 			err := c.command(func(ctx context.Context, adm client.Client) error {
 				if _, err := adm.CreateTopic(ctx, 1, 2, map[string]*string{"min.insync.replicas": &minISR}, "t"); err != nil {

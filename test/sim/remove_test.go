@@ -16,10 +16,11 @@ func (c *Cluster) remove(m *Machine, force bool) error {
 	})
 }
 
-// TestRemovedNodesHaveNoVote: two of five nodes are removed, and a third one fails at once. The last two are a majority.
+// TestRemovedNodesHaveNoVote removes two of five nodes and immediately kills a third. The remaining two must be a
+// majority.
 func TestRemovedNodesHaveNoVote(t *testing.T) {
 	for seed := range uint64(4) {
-		operate(t, seed, 5, func(t *testing.T, c *Cluster) {
+		withCluster(t, seed, 5, func(t *testing.T, c *Cluster) {
 			for range 2 {
 				m := c.running()[0]
 				if seed%2 == 0 {

@@ -14,8 +14,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/node"
 )
 
-// loseFounders starts five nodes whose cluster.join names the first three, and then destroys those three.
-func loseFounders(t *testing.T, test func(*testing.T, *Cluster)) {
+// loseBootstrapNodes starts five nodes whose cluster.join names the first three, and then destroys those three.
+func loseBootstrapNodes(t *testing.T, test func(*testing.T, *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 5, config.Map{"cluster.join": "10.0.0.1,10.0.0.2,10.0.0.3", "cluster.bootstrap.expect": "3"})
 		defer c.Close()
@@ -29,9 +29,9 @@ func loseFounders(t *testing.T, test func(*testing.T, *Cluster)) {
 	})
 }
 
-// TestReplacementsJoinTheSurvivor follows "When most voters are lost for good" in docs/cluster.md.
+// TestReplacementsJoinTheSurvivor follows the documented procedure for permanently losing a majority of the voters.
 func TestReplacementsJoinTheSurvivor(t *testing.T) {
-	loseFounders(t, func(t *testing.T, c *Cluster) {
+	loseBootstrapNodes(t, func(t *testing.T, c *Cluster) {
 		survivor, other := c.Machines[3], c.Machines[4]
 		survivor.Kill()
 		other.Kill()
@@ -49,8 +49,8 @@ func TestReplacementsJoinTheSurvivor(t *testing.T) {
 			t.Fatal(err)
 		}
 		other.Start()
-		c.serves(t)
-		if n := strings.Count(c.Log(), "a new cluster begins"); n != 1 {
+		c.awaitServing(t)
+		if n := strings.Count(c.Log(), "bootstrapped new cluster"); n != 1 {
 			t.Errorf("%d clusters began", n)
 		}
 	})
@@ -61,17 +61,17 @@ func TestReplacementsJoinTheSurvivor(t *testing.T) {
 func TestEmptySeedsDoNotBootstrap(t *testing.T) {
 	for _, survivors := range []string{"unaware", "leaderless", "restarted", "recovered"} {
 		t.Run(survivors, func(t *testing.T) {
-			loseFounders(t, func(t *testing.T, c *Cluster) {
+			loseBootstrapNodes(t, func(t *testing.T, c *Cluster) {
 				c.prepareSurvivors(t, survivors)
 				for _, m := range c.Machines[:3] {
 					m.Start()
 				}
 				time.Sleep(15 * time.Second)
-				if n := strings.Count(c.Log(), "a new cluster begins"); n != 1 {
+				if n := strings.Count(c.Log(), "bootstrapped new cluster"); n != 1 {
 					t.Errorf("got %d clusters, want 1", n)
 				}
 				if survivors == "recovered" {
-					c.serves(t)
+					c.awaitServing(t)
 				} else if !strings.Contains(c.Log(), "jocko cluster recover") {
 					t.Error("the empty nodes logged no instructions")
 				}
@@ -80,7 +80,7 @@ func TestEmptySeedsDoNotBootstrap(t *testing.T) {
 	}
 }
 
-// prepareSurvivors puts the two nodes that loseFounders leaves into the given state.
+// prepareSurvivors puts the two nodes that loseBootstrapNodes leaves into the given state.
 func (c *Cluster) prepareSurvivors(t *testing.T, state string) {
 	if state == "unaware" {
 		return
@@ -104,7 +104,7 @@ func (c *Cluster) prepareSurvivors(t *testing.T, state string) {
 
 // TestEmptyNodeTakesOverByAddress replaces every disk in turn, on nodes without node.id.
 func TestEmptyNodeTakesOverByAddress(t *testing.T) {
-	operate(t, 1, 3, func(t *testing.T, c *Cluster) {
+	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		err := c.command(func(ctx context.Context, adm client.Client) error {
 			if _, err := adm.CreateTopic(ctx, 1, 3, nil, "t"); err != nil {
 				return err

@@ -14,30 +14,30 @@ import (
 	"github.com/travisjeffery/jocko/test/chaos"
 )
 
-// connect returns a client that speaks to the machine's broker alone.
+// connect returns a client connected directly to the machine's broker.
 func (m *Machine) connect() (*chaos.Client, error) {
 	return chaos.Connect(func() (net.Conn, error) { return m.c.dial(context.Background(), "tcp", m.Addr()) })
 }
 
-// stubbornClient stays with a broker for as long as that answers, whether it leads or only thinks so.
-type stubbornClient struct {
+// stickyClient stays with a broker as long as its requests succeed, even if the broker is a stale leader.
+type stickyClient struct {
 	*replicated
 	r    *rand.Rand
 	tp   chaos.Partition
-	conn *chaos.Client // nil: it has none
-	at   *Machine      // where conn goes
+	conn *chaos.Client // nil if disconnected
+	at   *Machine      // the machine that conn is connected to
 }
 
-func (h *replicated) client(partition int32) *stubbornClient {
+func (h *replicated) client(partition int32) *stickyClient {
 	return h.clientOf(chaos.TP(replicatedTopic, partition))
 }
 
-func (h *replicated) clientOf(tp chaos.Partition) *stubbornClient {
-	return &stubbornClient{replicated: h, r: h.stream(), tp: tp}
+func (h *replicated) clientOf(tp chaos.Partition) *stickyClient {
+	return &stickyClient{replicated: h, r: h.newRand(), tp: tp}
 }
 
 // try runs f on the client's connection. A new connection goes to the leader, or sometimes to another broker.
-func (c *stubbornClient) try(f func(*chaos.Client) error) (err error) {
+func (c *stickyClient) try(f func(*chaos.Client) error) (err error) {
 	if c.conn == nil {
 		c.at = c.Machines[c.r.IntN(len(c.Machines))]
 		if leader := c.leader(c.tp); leader != nil && c.r.IntN(4) > 0 {
@@ -46,7 +46,7 @@ func (c *stubbornClient) try(f func(*chaos.Client) error) (err error) {
 		if c.conn, err = c.at.connect(); err != nil {
 			return err
 		}
-		c.conn.Patience = c.upTo(8*time.Second) + time.Second
+		c.conn.Timeout = c.upTo(8*time.Second) + time.Second
 	}
 	if err = f(c.conn); err != nil {
 		c.close()
@@ -54,16 +54,16 @@ func (c *stubbornClient) try(f func(*chaos.Client) error) (err error) {
 	return err
 }
 
-func (c *stubbornClient) close() {
+func (c *stickyClient) close() {
 	c.conn.Close()
 	c.conn = nil
 }
 
-func (c *stubbornClient) upTo(d time.Duration) time.Duration {
+func (c *stickyClient) upTo(d time.Duration) time.Duration {
 	return time.Duration(c.r.Int64N(int64(d)))
 }
 
-func (c *stubbornClient) batch(id int64, sequence int32) record.Batch {
+func (c *stickyClient) batch(id int64, sequence int32) record.Batch {
 	b := record.NewBuilder(record.None, 0)
 	if id >= 0 {
 		b.SetProducer(record.ProducerID(id), 0, sequence, false)
@@ -74,9 +74,9 @@ func (c *stubbornClient) batch(id int64, sequence int32) record.Batch {
 	return b.Build()
 }
 
-// produce sends each batch with acks=all until it is acknowledged. The producer is idempotent unless records are
-// deleted: a new replica doesn't know a producer whose batches are all gone.
-func (c *stubbornClient) produce(ctx context.Context, acknowledged func()) {
+// produce retries each batch with acks=all until it is acknowledged. It is idempotent except on the trimmed
+// partition, where a new replica would not know a producer whose batches were all deleted.
+func (c *stickyClient) produce(ctx context.Context, acknowledged func()) {
 	defer c.close()
 	id, sequence := int64(-1), int32(0)
 	for c.tp.Index != trimmedPartition && id < 0 && wait(ctx, 100*time.Millisecond) {
@@ -91,8 +91,8 @@ func (c *stubbornClient) produce(ctx context.Context, acknowledged func()) {
 			at, err = conn.Produce(c.tp, b, -1)
 			return err
 		})
-		if code, answered := errors.AsType[protocol.Error](err); answered && !code.Retriable() {
-			c.judge.images.fail("the producer of %v is refused for good: %v", c.tp, err)
+		if code, ok := errors.AsType[protocol.Error](err); ok && !code.Retriable() {
+			c.checker.images.fail("non-retriable produce error for %v: %v", c.tp, err)
 		}
 		if err != nil {
 			continue
@@ -105,35 +105,35 @@ func (c *stubbornClient) produce(ctx context.Context, acknowledged func()) {
 }
 
 // acknowledged enters a batch that this client has sent into the ledger.
-func (c *stubbornClient) acknowledged(b record.Batch, at int64) {
+func (c *stickyClient) acknowledged(b record.Batch, at int64) {
 	b.SetBaseOffset(record.Offset(at))
 	b.SetLeaderEpoch(-1)
-	c.told(b, at)
+	c.recordCommitted(b, at)
 }
 
-// told enters batches into the ledger, and returns the offset behind them.
-func (c *stubbornClient) told(batches []byte, from int64) (next int64) {
-	c.judge.with(c.tp.Index, func(l *ledger) error {
-		behind, err := l.enter(batches, record.Offset(from), math.MaxInt64)
-		next = int64(behind)
+// recordCommitted adds batches to the ledger and returns the following offset.
+func (c *stickyClient) recordCommitted(batches []byte, from int64) (next int64) {
+	c.checker.withLedger(c.tp.Index, func(l *ledger) error {
+		end, err := l.enter(batches, record.Offset(from), math.MaxInt64)
+		next = int64(end)
 		return err
 	})
 	return next
 }
 
-// scribble writes with acks=1, so that leaders have records which their followers lack.
-func (c *stubbornClient) scribble(ctx context.Context) {
+// produceAcksOne writes with acks=1, so that leaders have records that their followers lack.
+func (c *stickyClient) produceAcksOne(ctx context.Context) {
 	defer c.close()
 	for wait(ctx, c.upTo(time.Second)) {
-		_ = c.try(func(conn *chaos.Client) error { // nothing is promised
+		_ = c.try(func(conn *chaos.Client) error { // acks=1 guarantees nothing
 			_, err := conn.Produce(c.tp, c.batch(-1, 0), 1)
 			return err
 		})
 	}
 }
 
-// consume reads from leaders and followers in both isolation levels, and begins again now and then.
-func (c *stubbornClient) consume(ctx context.Context) {
+// consume reads from leaders and followers at both isolation levels, occasionally restarting from the beginning.
+func (c *stickyClient) consume(ctx context.Context) {
 	defer c.close()
 	for next := int64(-1); wait(ctx, c.upTo(time.Second)); {
 		err := c.try(func(conn *chaos.Client) (err error) {
@@ -146,7 +146,7 @@ func (c *stubbornClient) consume(ctx context.Context) {
 				return err
 			}
 			f, err := conn.Fetch(c.tp, next, 1<<20)
-			next = c.told(f.Records, next)
+			next = c.recordCommitted(f.Records, next)
 			return err
 		})
 		if errors.Is(err, protocol.ErrOffsetOutOfRange) || c.r.IntN(20) == 0 {
@@ -155,17 +155,17 @@ func (c *stubbornClient) consume(ctx context.Context) {
 	}
 }
 
-// administer moves partitions and leaders, changes min.insync.replicas, and deletes records.
-func (c *stubbornClient) administer(ctx context.Context) {
+// administer reassigns partitions, elects leaders, changes min.insync.replicas and deletes records.
+func (c *stickyClient) administer(ctx context.Context) {
 	defer c.close()
 	for wait(ctx, c.upTo(4*time.Second)) {
-		all := []func(*chaos.Client) error{c.reassign, c.reassign, c.elect, c.configure, c.trim}
-		_ = c.try(all[c.r.IntN(len(all))]) // the images tell what came of it
+		all := []func(*chaos.Client) error{c.reassign, c.reassign, c.elect, c.configure, c.deleteRecords}
+		_ = c.try(all[c.r.IntN(len(all))]) // the images show the outcome
 	}
 }
 
-// reassign gives a partition two replicas or more, or cancels that.
-func (c *stubbornClient) reassign(conn *chaos.Client) error {
+// reassign reassigns a partition to two or more replicas, or cancels its reassignment.
+func (c *stickyClient) reassign(conn *chaos.Client) error {
 	tp := chaos.TP(replicatedTopic, c.r.Int32N(replicatedPartitions))
 	if c.r.IntN(4) == 0 {
 		tp = []chaos.Partition{offsetsLog, transactionsLog}[c.r.IntN(2)]
@@ -184,29 +184,29 @@ func (c *stubbornClient) reassign(conn *chaos.Client) error {
 	}, 1, &protocol.AlterPartitionReassignmentsResponse{})
 }
 
-func (c *stubbornClient) elect(conn *chaos.Client) error {
+func (c *stickyClient) elect(conn *chaos.Client) error {
 	return conn.Call(&protocol.ElectLeadersRequest{TimeoutMs: 1000}, 2, &protocol.ElectLeadersResponse{})
 }
 
-func (c *stubbornClient) configure(conn *chaos.Client) error {
+func (c *stickyClient) configure(conn *chaos.Client) error {
 	n := []string{"2", "2", "3"}[c.r.IntN(3)]
-	c.Note("min.insync.replicas is to be %s", n)
+	c.Note("setting min.insync.replicas to %s", n)
 	return conn.SetConfig(replicatedTopic, "min.insync.replicas", n)
 }
 
-func (c *stubbornClient) trim(conn *chaos.Client) error {
-	before := max(c.judge.end(c.tp.Index)-record.Offset(c.r.IntN(5)), 0)
-	c.judge.with(c.tp.Index, func(l *ledger) error {
-		l.mayStart = max(l.mayStart, before)
+func (c *stickyClient) deleteRecords(conn *chaos.Client) error {
+	before := max(c.checker.end(c.tp.Index)-record.Offset(c.r.IntN(5)), 0)
+	c.checker.withLedger(c.tp.Index, func(l *ledger) error {
+		l.requestedStart = max(l.requestedStart, before)
 		return nil
 	})
 	_, err := conn.DeleteRecords(c.tp, int64(before))
-	c.Note("records of %v below %d are to go: %v", c.tp, before, err)
-	// As in Kafka, the answer doesn't wait for a fenced replica. One that may lead all the same can bring records back.
-	p := c.judge.images.image().Topic(replicatedTopic).Partitions[c.tp.Index]
+	c.Note("delete records of %v below %d: %v", c.tp, before, err)
+	// As in Kafka, the response does not wait for fenced replicas, so electing an ELR member can bring records back.
+	p := c.checker.images.image().Topic(replicatedTopic).Partitions[c.tp.Index]
 	if err == nil && len(p.ELR)+len(p.LastKnownELR) == 0 {
-		c.judge.with(c.tp.Index, func(l *ledger) error {
-			l.mustStart = max(l.mustStart, before)
+		c.checker.withLedger(c.tp.Index, func(l *ledger) error {
+			l.confirmedStart = max(l.confirmedStart, before)
 			return nil
 		})
 	}

@@ -19,34 +19,34 @@ var (
 	transactionsLog = chaos.TP("__transaction_state", 0)
 )
 
-// transacted are the partitions that each transaction writes to.
-var transacted = [...]int32{1, 2}
+// txnPartitions are the partitions that each transaction writes to.
+var txnPartitions = [...]int32{1, 2}
 
-// insist tries until there is an answer that another try won't change, or ctx ends.
-func (c *stubbornClient) insist(ctx context.Context, f func(*chaos.Client) error) error {
+// callWithRetry retries f until it succeeds, fails with a non-retriable error, or ctx is done.
+func (c *stickyClient) callWithRetry(ctx context.Context, f func(*chaos.Client) error) error {
 	for wait(ctx, c.upTo(200*time.Millisecond)) {
 		err := c.try(f)
-		if code, answered := errors.AsType[protocol.Error](err); err == nil || answered && !code.Retriable() {
+		if code, ok := errors.AsType[protocol.Error](err); err == nil || ok && !code.Retriable() {
 			return err
 		}
 	}
 	return ctx.Err()
 }
 
-// transactor is a producer of transactions, version 2 (KIP-890). Each one has a number. It writes a record to
-// two partitions, and commits its number as an offset of a group that has the producer's name.
+// transactor is a transactional producer using transactions version 2 (KIP-890). Each numbered transaction writes a
+// record to two partitions and commits its number as an offset of the group named after the producer.
 type transactor struct {
 	name                string
-	coordinator, groups *stubbornClient
-	partitions          [len(transacted)]*stubbornClient
+	coordinator, groups *stickyClient
+	partitions          [len(txnPartitions)]*stickyClient
 
-	id    int64 // -1: it has to begin as a new process would
+	id    int64 // -1 forces InitProducerId, as after a restart
 	epoch int16
 }
 
 func (h *replicated) transactor(name string) *transactor {
 	t := &transactor{name: name, coordinator: h.clientOf(transactionsLog), groups: h.clientOf(offsetsLog), id: -1}
-	for i, index := range transacted {
+	for i, index := range txnPartitions {
 		t.partitions[i] = h.client(index)
 	}
 	return t
@@ -58,7 +58,7 @@ func (t *transactor) run(ctx context.Context, committed func()) {
 	for _, c := range append(t.partitions[:], t.coordinator, t.groups) {
 		defer c.close()
 	}
-	// A transaction that has timed out is refused with one of these.
+	// A timed-out transaction is rejected with one of these errors.
 	fenced := []error{
 		protocol.ErrProducerFenced, protocol.ErrInvalidProducerEpoch, protocol.ErrInvalidTxnState,
 		protocol.ErrTransactionAbortable,
@@ -66,23 +66,23 @@ func (t *transactor) run(ctx context.Context, committed func()) {
 	for n := int64(0); ctx.Err() == nil; n++ {
 		txn := transaction{t.name, n}
 		err := t.write(ctx, txn)
-		switch fate := c.r.IntN(8); {
+		switch choice := c.r.IntN(8); {
 		case err != nil:
-		case fate == 0:
+		case choice == 0:
 			t.id = -1
-		case fate < 3:
-			err = c.insist(ctx, t.end(false))
+		case choice < 3:
+			err = c.callWithRetry(ctx, t.end(false))
 		default:
-			c.outcomes.mayCommit(txn)
-			if err = c.insist(ctx, t.end(true)); err == nil {
-				c.outcomes.learn(txn, true, "its coordinator")
+			c.outcomes.requestCommit(txn)
+			if err = c.callWithRetry(ctx, t.end(true)); err == nil {
+				c.outcomes.observe(txn, true, "its coordinator")
 				committed()
 			}
 		}
 		if err != nil && ctx.Err() == nil {
 			c.Note("transaction %v of producer %d in epoch %d fails: %v", txn, t.id, t.epoch, err)
 			if !slices.Contains(fenced, err) {
-				c.judge.images.fail("transaction %v is refused for good: %v", txn, err)
+				c.checker.images.fail("transaction %v failed with a non-retriable error: %v", txn, err)
 			}
 			t.id = -1
 		}
@@ -90,10 +90,10 @@ func (t *transactor) run(ctx context.Context, committed func()) {
 	}
 }
 
-// write does all of a transaction but its end.
+// write performs a transaction up to, but not including, EndTxn.
 func (t *transactor) write(ctx context.Context, txn transaction) error {
 	if t.id < 0 {
-		if err := t.coordinator.insist(ctx, t.init); err != nil {
+		if err := t.coordinator.callWithRetry(ctx, t.init); err != nil {
 			return fmt.Errorf("InitProducerId: %w", err)
 		}
 	}
@@ -101,11 +101,11 @@ func (t *transactor) write(ctx context.Context, txn transaction) error {
 		b := record.NewBuilder(record.None, 0)
 		b.SetProducer(record.ProducerID(t.id), record.ProducerEpoch(t.epoch), 0, true)
 		b.Append(time.Now().UnixMilli(), []byte(txn.producer), fmt.Append(nil, txn.number))
-		if err := c.insist(ctx, t.produce(c, b.Build())); err != nil {
+		if err := c.callWithRetry(ctx, t.produce(c, b.Build())); err != nil {
 			return err
 		}
 	}
-	return t.groups.insist(ctx, t.commitOffset(txn.number))
+	return t.groups.callWithRetry(ctx, t.commitOffset(txn.number))
 }
 
 func (t *transactor) init(conn *chaos.Client) error {
@@ -120,7 +120,7 @@ func (t *transactor) init(conn *chaos.Client) error {
 	return err
 }
 
-func (t *transactor) produce(c *stubbornClient, b record.Batch) func(*chaos.Client) error {
+func (t *transactor) produce(c *stickyClient, b record.Batch) func(*chaos.Client) error {
 	return func(conn *chaos.Client) error {
 		var rs protocol.ProduceResponse
 		if err := conn.Call(&protocol.ProduceRequest{
@@ -169,23 +169,23 @@ func (t *transactor) end(commit bool) func(*chaos.Client) error {
 	}
 }
 
-// checkOffset wants the group's offset to be the number of the last transaction that was committed.
+// checkOffset verifies that the group's offset is at least the number of the last committed transaction.
 func (t *transactor) checkOffset() {
 	c := t.groups
 	least := c.outcomes.lastCommitted(t.name)
 	offset, ok := c.stableOffset(t.name)
 	switch {
 	case ok && offset < least:
-		c.judge.images.fail("group %s has the offset %d, and transaction %d was committed", t.name, offset, least)
+		c.checker.images.fail("group %s has the offset %d, and transaction %d was committed", t.name, offset, least)
 	case ok && offset >= 0:
-		c.outcomes.learn(transaction{t.name, offset}, true, "its group")
+		c.outcomes.observe(transaction{t.name, offset}, true, "its group")
 	}
 }
 
-// stableOffset asks for a group's offset, which is -1 if it has none. Only the answer of the present coordinator counts:
-// as in Kafka, one that was replaced a moment ago doesn't know that yet.
-func (c *stubbornClient) stableOffset(group string) (offset int64, ok bool) {
-	present := c.judge.knowingLeader(offsetsLog)
+// stableOffset returns a group's stable offset, or -1 if it has none. ok is true only if the current coordinator
+// responded: as in Kafka, one that was just replaced may not know it yet.
+func (c *stickyClient) stableOffset(group string) (offset int64, ok bool) {
+	coordinator := c.checker.currentLeader(offsetsLog)
 	err := c.try(func(conn *chaos.Client) error {
 		var rs protocol.OffsetFetchResponse
 		err := conn.Call(&protocol.OffsetFetchRequest{
@@ -198,17 +198,17 @@ func (c *stubbornClient) stableOffset(group string) (offset int64, ok bool) {
 		offset = rs.Topics[0].Partitions[0].CommittedOffset
 		return chaos.CodeError(rs.Topics[0].Partitions[0].ErrorCode)
 	})
-	return offset, err == nil && c.at.Number == int(present)
+	return offset, err == nil && c.at.Number == int(coordinator)
 }
 
-// commit commits offsets outside of transactions, each once. The group has to have the last one that was
-// acknowledged, or one whose fate the client doesn't know.
-func (c *stubbornClient) commit(ctx context.Context, committed func()) {
+// commit commits offsets outside transactions, without retries. The group's offset must be the last acknowledged one
+// or one with an unknown outcome.
+func (c *stickyClient) commit(ctx context.Context, committed func()) {
 	defer c.close()
 	last, unknown := int64(-1), map[int64]bool{}
 	for n := int64(0); wait(ctx, c.upTo(time.Second)); n++ {
 		if offset, ok := c.stableOffset("plain"); ok && offset != last && !unknown[offset] {
-			c.judge.images.fail("a group has the offset %d, and %d was committed", offset, last)
+			c.checker.images.fail("a group has the offset %d, and %d was committed", offset, last)
 		}
 		err := c.try(func(conn *chaos.Client) error {
 			var rs protocol.OffsetCommitResponse
@@ -228,9 +228,9 @@ func (c *stubbornClient) commit(ctx context.Context, committed func()) {
 	}
 }
 
-// readCommitted asks a broker for all that read_committed shows from an offset on, and returns the offset behind that.
-func (c *stubbornClient) readCommitted(conn *chaos.Client, from int64) (next int64, err error) {
+// readCommitted fetches with read_committed from an offset and returns the next offset.
+func (c *stickyClient) readCommitted(conn *chaos.Client, from int64) (next int64, err error) {
 	f, err := conn.FetchCommitted(c.tp, from, 1<<20)
 	c.outcomes.read(f, fmt.Sprintf("broker %d, read from offset %d of %v,", c.at.Number, from, c.tp))
-	return c.told(f.Records, from), err
+	return c.recordCommitted(f.Records, from), err
 }

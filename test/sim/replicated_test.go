@@ -28,27 +28,27 @@ const (
 	trimmedPartition     = 0 // the one whose records are deleted
 )
 
-// TestReplicatedCampaign disturbs clusters of three to five nodes whose partitions have replicas, while clients write, read
-// and commit offsets, in transactions and without, and an administrator moves partitions. The invariants of docs/faults.md
-// have to hold after every event. When all is well again, all replicas have to come in sync, all clients have to go on,
-// and all transactions have to end. Finally the cluster has to make progress under a slowdown.
+// TestReplicatedCampaign injects faults into clusters of three to five nodes while clients produce, consume and
+// commit offsets, with and without transactions, and an administrator reassigns partitions. The replication
+// invariants must hold after every event. After the faults end, all replicas must rejoin the ISR, all clients must
+// make progress and all transactions must complete. Finally the cluster must make progress under a slowdown.
 func TestReplicatedCampaign(t *testing.T) {
 	for n := range uint64(cmp.Or(*chaos.ClustersFlag, 8)) {
-		play(t, *chaos.SeedFlag+n, replicatedHistory)
+		runSeed(t, *chaos.SeedFlag+n, replicatedHistory)
 	}
 }
 
-// replicated is one history.
+// replicated is one run of TestReplicatedCampaign.
 type replicated struct {
 	*Cluster
 	r         *rand.Rand // of the faults
-	judge     *logJudge
+	checker   *logChecker
 	outcomes  *outcomes
 	successes map[string]*atomic.Int64 // by client
 
-	durable   bool     // all topics have flush.messages=1, so a power cut takes nothing that is committed
-	forgetful *Machine // has lost records, and wasn't seen in sync since; nil: none
-	wiped     bool     // a disk was lost. A second one could cost the majority of votes
+	durable      bool     // all topics have flush.messages=1, so power loss loses nothing committed
+	lossyReplica *Machine // lost records and has not been in sync since, or nil
+	wiped        bool     // a disk was lost; losing another could lose the voter majority
 }
 
 func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
@@ -66,9 +66,9 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 		h.configs["log.flush.interval.messages"] = "1"
 	}
 	defer h.traced(trace)()
-	h.judge = newLogJudge(h.judgeImages())
-	h.outcomes = newOutcomes(h.judge.images.fail)
-	h.equip = h.roughen
+	h.checker = newLogChecker(h.checkImages())
+	h.outcomes = newOutcomes(h.checker.images.fail)
+	h.configureEnv = h.injectProcessFaults
 	h.startNumbered(t)
 	h.create()
 
@@ -76,30 +76,30 @@ func replicatedHistory(t *testing.T, seed uint64, trace io.Writer) {
 	defer running.Wait()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	running.Go(func() { h.judge.watch(ctx) })
+	running.Go(func() { h.checker.watch(ctx) })
 	h.startClients(ctx, &running)
-	disturbed, calm := context.WithCancel(ctx)
+	faultCtx, stopFaults := context.WithCancel(ctx)
 	administrator := h.client(trimmedPartition)
-	running.Go(func() { administrator.administer(disturbed) })
+	running.Go(func() { administrator.administer(faultCtx) })
 
-	h.spread()
+	h.randomizeLatency()
 	for n := 0; n < 40 && !t.Failed(); n++ {
-		// Short pauses let a fault meet the start, the election or the truncation that the last one has caused.
+		// Short delays let a fault overlap the startup, election or truncation caused by the previous one.
 		time.Sleep(time.Duration(r.IntN([]int{30, 500, 1000, 4000}[r.IntN(4)])) * time.Millisecond)
-		h.disturb()
+		h.injectReplicaFault()
 	}
-	calm()
+	stopFaults()
 	if r.IntN(4) == 0 {
-		time.Sleep(40 * time.Second) // whatever waits for a broker that is down has time to give up
+		time.Sleep(40 * time.Second) // let anything waiting for a stopped broker time out
 	}
 	h.heal()
-	h.serves(t)
-	h.await("all replicas are in sync", h.whole)
+	h.awaitServing(t)
+	h.await("all replicas are in sync", h.fullyReplicated)
 	for name, count := range h.successes {
 		before := count.Load()
-		h.await(name+" goes on", func() bool { return count.Load() > before })
+		h.await(name+" makes progress", func() bool { return count.Load() > before })
 	}
-	for _, i := range transacted {
+	for _, i := range txnPartitions {
 		h.readEverywhere(i)
 	}
 	h.checkProgressWhileSlow(r)
@@ -113,8 +113,8 @@ func (h *replicated) startClients(ctx context.Context, running *sync.WaitGroup) 
 	}
 	for i := range int32(replicatedPartitions) {
 		start(fmt.Sprint("the producer of partition ", i), h.client(i).produce)
-		scribbler, consumer := h.client(i), h.client(i)
-		running.Go(func() { scribbler.scribble(ctx) })
+		acksOneProducer, consumer := h.client(i), h.client(i)
+		running.Go(func() { acksOneProducer.produceAcksOne(ctx) })
 		running.Go(func() { consumer.consume(ctx) })
 	}
 	start("transactional producer a", h.transactor("a").run)
@@ -122,11 +122,11 @@ func (h *replicated) startClients(ctx context.Context, running *sync.WaitGroup) 
 	start("the group", h.clientOf(offsetsLog).commit)
 }
 
-// readEverywhere reads all that a partition has now from each of its replicas, with read_committed.
+// readEverywhere reads the partition's current contents from each replica with read_committed.
 func (h *replicated) readEverywhere(partition int32) {
-	c, end := h.client(partition), int64(h.judge.end(partition))
+	c, end := h.client(partition), int64(h.checker.end(partition))
 	replicas := func() []metadata.BrokerID {
-		return h.judge.images.image().Topic(replicatedTopic).Partitions[partition].Replicas
+		return h.checker.images.image().Topic(replicatedTopic).Partitions[partition].Replicas
 	}
 	for _, id := range replicas() {
 		c.at = h.Machines[id-1]
@@ -139,24 +139,25 @@ func (h *replicated) readEverywhere(partition int32) {
 				from = next
 				next, _ = c.readCommitted(conn, from) // an error reads nothing
 			}
-			return next >= end || !slices.Contains(replicas(), id) // the administrator's last word may come late
+			return next >= end || !slices.Contains(replicas(), id) // the last reassignment may complete late
 		})
 	}
 }
 
-// stream returns randomness for one goroutine.
-func (h *replicated) stream() *rand.Rand { return rand.New(rand.NewPCG(h.r.Uint64(), 0)) }
+// newRand returns a random source for one goroutine.
+func (h *replicated) newRand() *rand.Rand { return rand.New(rand.NewPCG(h.r.Uint64(), 0)) }
 
-// roughen gives a process a wall clock that is up to a minute off and drifts, and calls that come late or twice.
-func (h *replicated) roughen(r *run, env *node.Env) {
-	calls, began := h.stream(), time.Now()
+// injectProcessFaults gives a process a drifting wall clock that is up to a minute off, and delayed or duplicated
+// RPCs.
+func (h *replicated) injectProcessFaults(r *nodeProcess, env *node.Env) {
+	calls, began := h.newRand(), time.Now()
 	off, percent := time.Duration(h.r.IntN(121)-60)*time.Second, time.Duration(h.r.IntN(21)-10)
 	env.Now = func() time.Time { return time.Now().Add(off + time.Since(began)*percent/100) }
-	env.Calls = func(plane rpc.Caller) rpc.Caller { return chaos.RoughCalls(plane, calls) }
-	h.judge.equip(r, env)
+	env.Calls = func(transport rpc.Caller) rpc.Caller { return chaos.NewFaultyCaller(transport, calls) }
+	h.checker.attach(r, env)
 }
 
-// create makes the topic, and has those of the coordinators made.
+// create creates the topic and triggers creation of the coordinators' topics.
 func (h *replicated) create() {
 	h.Note("the brokers have %v", h.configs)
 	c := h.client(0)
@@ -172,8 +173,9 @@ func (h *replicated) create() {
 	})
 }
 
-// spread lets each message take a few milliseconds, so that the judge sees the states between two of them.
-func (h *replicated) spread() {
+// randomizeLatency gives each link a few milliseconds of latency, so that the checker sees the states between
+// messages.
+func (h *replicated) randomizeLatency() {
 	for _, m := range h.Machines {
 		for _, o := range h.Machines {
 			h.Net.Delay(m.IP, o.IP, time.Duration(1+h.r.IntN(10))*time.Millisecond)
@@ -181,27 +183,27 @@ func (h *replicated) spread() {
 	}
 }
 
-func (h *replicated) await(what string, is func() bool) {
+func (h *replicated) await(what string, cond func() bool) {
 	h.t.Helper()
-	for began := time.Now(); !is(); time.Sleep(100 * time.Millisecond) {
+	for began := time.Now(); !cond(); time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			h.t.Fatalf("after a minute it isn't true that %s", what)
+			h.t.Fatalf("timed out after a minute waiting until %s", what)
 		}
 	}
 }
 
 // leader returns the machine that leads a partition, nil if none does.
 func (h *replicated) leader(tp chaos.Partition) *Machine {
-	t := h.judge.images.image().Topic(tp.Topic)
+	t := h.checker.images.image().Topic(tp.Topic)
 	if t == nil || t.Partitions[tp.Index].Leader == metadata.NoLeader {
 		return nil
 	}
 	return h.Machines[t.Partitions[tp.Index].Leader-1]
 }
 
-// whole reports whether all replicas are in sync, and no partition moves.
-func (h *replicated) whole() bool {
-	for t := range h.judge.images.image().Topics() {
+// fullyReplicated reports whether all replicas are in sync and no reassignment is in progress.
+func (h *replicated) fullyReplicated() bool {
+	for t := range h.checker.images.image().Topics() {
 		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool {
 			return len(p.ISR) < len(p.Replicas) || len(p.Adding)+len(p.Removing) > 0
 		}) {
@@ -211,30 +213,30 @@ func (h *replicated) whole() bool {
 	return true
 }
 
-// disturb does one thing to a machine, or to the network.
-func (h *replicated) disturb() {
-	if m := h.forgetful; m != nil && m.Up() && closed(m.Ready()) && h.whole() {
-		h.forgetful = nil
+// injectReplicaFault applies one random fault to a machine or the network.
+func (h *replicated) injectReplicaFault() {
+	if m := h.lossyReplica; m != nil && m.Up() && closed(m.Ready()) && h.fullyReplicated() {
+		h.lossyReplica = nil
 	}
 	m := h.Machines[h.r.IntN(len(h.Machines))]
-	// With min.insync.replicas=2, one replica at a time may lose what it has (I8).
-	mayForget := h.forgetful == nil || h.forgetful == m
+	// With min.insync.replicas=2, only one replica at a time may lose data.
+	mayLoseData := h.lossyReplica == nil || h.lossyReplica == m
 	switch what := h.r.IntN(20); {
 	case !m.Up():
 		h.Note("machine %d starts", m.Number)
 		m.Start()
-	case what < 3 && (mayForget || h.durable):
-		keeps := vfs.Policies()[h.r.IntN(len(vfs.Policies()))]
-		h.Note("machine %d loses its power, and keeps: %v", m.Number, keeps)
-		m.crash(keeps, h.r.Uint64())
+	case what < 3 && (mayLoseData || h.durable):
+		policy := vfs.Policies()[h.r.IntN(len(vfs.Policies()))]
+		h.Note("machine %d loses its power, and keeps: %v", m.Number, policy)
+		m.crash(policy, h.r.Uint64())
 		if !h.durable {
-			h.forgetful = m
+			h.lossyReplica = m
 		}
-	case what == 3 && mayForget && !h.wiped:
+	case what == 3 && mayLoseData && !h.wiped:
 		h.Note("machine %d loses its disk", m.Number)
 		m.Kill()
 		m.Wipe()
-		h.forgetful, h.wiped = m, true
+		h.lossyReplica, h.wiped = m, true
 	case what < 6:
 		h.Note("machine %d is killed, and starts at once", m.Number)
 		m.Kill()
@@ -246,13 +248,13 @@ func (h *replicated) disturb() {
 		h.bridge(m)
 	case what < 12:
 		h.heal()
-		h.spread()
+		h.randomizeLatency()
 	default:
-		h.fault(h.r)
+		h.injectFault(h.r)
 	}
 }
 
-// bridge splits the other machines into two sides, which both reach only this one.
+// bridge partitions the other machines into two sides that are connected only through between.
 func (h *replicated) bridge(between *Machine) {
 	h.Note("machine %d is the bridge between two sides", between.Number)
 	others := slices.DeleteFunc(slices.Clone(h.Machines), func(m *Machine) bool { return m == between })

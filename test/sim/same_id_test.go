@@ -7,10 +7,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestRefusedIDIsNotKept: an empty node that was refused for its id joins with another one.
-func TestRefusedIDIsNotKept(t *testing.T) {
-	operate(t, 1, 3, func(t *testing.T, c *Cluster) {
-		m := c.Stranger(4)
+// TestRejectedNodeIDIsNotPersisted checks that an empty node whose ID was rejected can join with another one.
+func TestRejectedNodeIDIsNotPersisted(t *testing.T) {
+	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
+		m := c.NewMachine(4)
 		c.Machines = append(c.Machines, m)
 		m.Configs = config.Map{"node.id": "2"}
 		m.Start()
@@ -18,6 +18,6 @@ func TestRefusedIDIsNotKept(t *testing.T) {
 		m.Kill()
 		m.Configs["node.id"] = "4"
 		m.Start()
-		c.serves(t)
+		c.awaitServing(t)
 	})
 }

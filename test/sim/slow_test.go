@@ -107,7 +107,7 @@ func (c *Cluster) retry(what string, request func(*chaos.Client) error) {
 	for n := 0; ; n++ {
 		conn, err := up[n%len(up)].connect()
 		if err == nil {
-			conn.Patience = progressBound / 3
+			conn.Timeout = progressBound / 3
 			err = request(conn)
 			conn.Close()
 		}
@@ -150,7 +150,7 @@ func (c *Cluster) checkProgress() {
 	c.retry("config change", func(conn *chaos.Client) error { return conn.SetConfig(progressTopic, "retention.ms", value) })
 	for i := range int32(len(c.Machines)) {
 		c.retry(fmt.Sprint("write to partition ", i), func(conn *chaos.Client) error {
-			_, err := conn.Produce(chaos.TP(progressTopic, i), aRecord(), -1)
+			_, err := conn.Produce(chaos.TP(progressTopic, i), oneRecord(), -1)
 			return err
 		})
 	}
@@ -171,11 +171,11 @@ func TestSlowCluster(t *testing.T) {
 	for i, s := range slowdowns {
 		t.Run(s.name, func(t *testing.T) {
 			for n := range uint64(max(*chaos.ClustersFlag, 2)) {
-				play(t, *chaos.SeedFlag+n, func(t *testing.T, seed uint64, trace io.Writer) {
+				runSeed(t, *chaos.SeedFlag+n, func(t *testing.T, seed uint64, trace io.Writer) {
 					r := rand.New(rand.NewPCG(seed, uint64(i)))
 					c := New(t, seed, 3+2*r.IntN(2), nil)
 					defer c.traced(trace)()
-					c.judgeImages()
+					c.checkImages()
 					c.startNumbered(t)
 					time.Sleep(15 * time.Second)
 					c.createProgressTopic()
@@ -191,7 +191,7 @@ func TestSlowCluster(t *testing.T) {
 					t.Logf("seed %d, %d nodes: progress %v after the controller died", seed, len(c.Machines), time.Since(began))
 					c.checkProgress()
 					for line := range strings.Lines(c.Log()) {
-						if strings.Contains(line, "a broker is fenced") && !strings.Contains(line, fmt.Sprintf("broker=%d ", dead.Number)) {
+						if strings.Contains(line, "broker fenced") && !strings.Contains(line, fmt.Sprintf("broker=%d ", dead.Number)) {
 							t.Errorf("a healthy broker was fenced: %s", line)
 						}
 					}
@@ -203,9 +203,9 @@ func TestSlowCluster(t *testing.T) {
 
 // TestFailoverAfterSlowdown checks that a past slowdown does not delay failover.
 func TestFailoverAfterSlowdown(t *testing.T) {
-	for _, l := range losses[:2] {
+	for _, l := range brokerFaults[:2] {
 		t.Run(l.name, func(t *testing.T) {
-			play(t, *chaos.SeedFlag, func(t *testing.T, seed uint64, trace io.Writer) {
+			runSeed(t, *chaos.SeedFlag, func(t *testing.T, seed uint64, trace io.Writer) {
 				f := newFencing(t, seed)
 				defer f.traced(trace)()
 				f.createProgressTopic()
@@ -214,7 +214,7 @@ func TestFailoverAfterSlowdown(t *testing.T) {
 					f.checkProgress()
 				}()
 				time.Sleep(maxSyncLatency)
-				f.lose(l, true)
+				f.failBroker(l, true)
 			})
 		})
 	}
@@ -223,7 +223,7 @@ func TestFailoverAfterSlowdown(t *testing.T) {
 // TestSlowVoters checks that a candidate with a fast disk waits for voters with slow ones.
 func TestSlowVoters(t *testing.T) {
 	for seed := range uint64(3) {
-		operate(t, seed, 3, func(t *testing.T, c *Cluster) {
+		withCluster(t, seed, 3, func(t *testing.T, c *Cluster) {
 			c.createProgressTopic()
 			dead := c.Controller()
 			slow := c.Machines[(dead.Number+int(seed%2))%3]
@@ -237,13 +237,13 @@ func TestSlowVoters(t *testing.T) {
 // TestSlowFollowerKeepsItsSession checks that a broker finds the new controller while its own disk is still
 // persisting the new term.
 func TestSlowFollowerKeepsItsSession(t *testing.T) {
-	operate(t, 1, 5, func(t *testing.T, c *Cluster) {
+	withCluster(t, 1, 5, func(t *testing.T, c *Cluster) {
 		dead := c.Controller()
 		slow := c.Machines[dead.Number%5]
 		slow.SlowDisk(maxSyncLatency)
 		dead.Kill()
 		time.Sleep(30 * time.Second)
-		if strings.Contains(c.Log(), fmt.Sprintf("a broker is fenced broker=%d ", slow.Number)) {
+		if strings.Contains(c.Log(), fmt.Sprintf("broker fenced broker=%d ", slow.Number)) {
 			t.Errorf("the broker with the slow disk was fenced:\n%s", c.Log())
 		}
 	})
@@ -251,7 +251,7 @@ func TestSlowFollowerKeepsItsSession(t *testing.T) {
 
 // TestSlowDisksKeepTheController checks that slow disks alone cause no election and cost no broker its lease.
 func TestSlowDisksKeepTheController(t *testing.T) {
-	operate(t, 1, 3, func(t *testing.T, c *Cluster) {
+	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
 		c.createProgressTopic()
 		before := len(c.Log())
 		defer slowdowns[0].start(c, rand.New(rand.NewPCG(1, 1)))()

@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// TestSmallDiskShortensTheTopic: one of three brokers may hold less than the others. It asks the leaders
-// to delete, so that all replicas begin at the same offset, and nobody is refused.
+// TestSmallDiskShortensTheTopic gives one of three brokers less capacity. It must ask the leaders to delete records,
+// so that all replicas start at the same offset and no write is rejected.
 func TestSmallDiskShortensTheTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
@@ -57,7 +57,7 @@ func TestSmallDiskShortensTheTopic(t *testing.T) {
 		if held := sizes.Size(); held > 9_500_000 || held < 6_000_000 {
 			t.Errorf("the broker with the small disk holds %d bytes", held)
 		}
-		// Whoever leads next begins where the others did.
+		// The next leader must have the same log start offset.
 		c.Machines[0].Kill()
 		time.Sleep(10 * time.Second)
 		after, err := admin.ListStartOffsets(ctx, "t")

@@ -133,7 +133,7 @@ func (s *stallTest) awaitCondition(met func() bool, what string) {
 // hang blocks a broker's matching operations until resume is called. blocked receives their paths.
 func (s *stallTest) hang(broker int, match func(vfs.Op) bool) (blocked <-chan string, resume func()) {
 	resumed, paths := make(chan struct{}), make(chan string, 100)
-	s.c.Machines[broker-1].disturb(func(op vfs.Op) error {
+	s.c.Machines[broker-1].setDiskHook(func(op vfs.Op) error {
 		if match(op) {
 			select {
 			case paths <- op.Path:
@@ -209,7 +209,7 @@ func TestSlowDiskKeepsLeadership(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newStallTest(t, config.Map{"log.flush.interval.ms": "1000"})
 				s.create("t", 3, 1, 2)
-				s.c.Machines[2].disturb(func(op vfs.Op) error {
+				s.c.Machines[2].setDiskHook(func(op vfs.Op) error {
 					if isDataSync(op) {
 						time.Sleep(delay(op))
 					}
@@ -276,7 +276,7 @@ func TestSlowReadsAreReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStallTest(t, config.Map{"log.dirs": "/a,/b", "log.tail.cache.bytes": "0"})
 		s.create("t", 3, 1, 2)
-		s.c.Machines[2].disturb(func(op vfs.Op) error {
+		s.c.Machines[2].setDiskHook(func(op vfs.Op) error {
 			if op.Kind == vfs.OpReadAt && strings.HasSuffix(op.Path, ".log") {
 				time.Sleep(300 * time.Millisecond)
 			}

@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
-// operate runs a test on n numbered machines whose votes have settled.
-func operate(t *testing.T, seed uint64, n int, test func(*testing.T, *Cluster)) {
+// withCluster runs a test on n numbered machines once the voter set is stable.
+func withCluster(t *testing.T, seed uint64, n int, test func(*testing.T, *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, seed, n, nil)
 		defer c.Close()
@@ -37,7 +37,7 @@ func (c *Cluster) command(f func(context.Context, client.Client) error) error {
 	defer wire.Close()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
 	defer cancel()
-	return f(ctx, client.Of(wire))
+	return f(ctx, client.Wrap(wire))
 }
 
 // changeVote runs client.AddVoter or client.RemoveVoter as a command.
@@ -50,10 +50,10 @@ func (c *Cluster) changeVote(m *Machine,
 	})
 }
 
-// TestVoteIsGivenBack: a healthy node gets its vote back at once, also from a new controller. A node that has just
-// started has to wait, and the command says so.
-func TestVoteIsGivenBack(t *testing.T) {
-	operate(t, 1, 5, func(t *testing.T, c *Cluster) {
+// TestHealthyNodeBecomesVoterAgain checks that a healthy node can become a voter again immediately, even under a new
+// controller. A node that just started must wait, and the command reports that.
+func TestHealthyNodeBecomesVoterAgain(t *testing.T) {
+	withCluster(t, 1, 5, func(t *testing.T, c *Cluster) {
 		m := c.Controller()
 		if err := c.changeVote(m, client.RemoveVoter); err != nil {
 			t.Fatal(err)
@@ -68,7 +68,7 @@ func TestVoteIsGivenBack(t *testing.T) {
 		m.Stop()
 		time.Sleep(5 * time.Second)
 		m.Start()
-		c.serves(t)
+		c.awaitServing(t)
 		if err := c.changeVote(m, client.AddVoter); err == nil || !strings.Contains(err.Error(), "may still") {
 			t.Errorf("after a start: %v", err)
 		}

@@ -1,7 +1,7 @@
-// Package epochs knows which leader epoch wrote which offsets of a log: what replicas compare to find
-// where their logs part.
+// Package epochs implements the leader epoch cache, which maps leader epochs to the offsets they wrote. Replicas
+// compare epochs to find where their logs diverge.
 //
-// Its main type is Cache. Its invariant: epochs and the offsets where they begin both grow.
+// In a Cache, both the epochs and their start offsets increase strictly.
 package epochs
 
 import (
@@ -11,51 +11,51 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Entry says that the leader of an epoch wrote from an offset on.
+// Entry is a leader epoch and its start offset.
 type Entry struct {
 	Epoch record.LeaderEpoch
 	Start record.Offset
 }
 
-// Cache is the leader epochs of a log.
+// Cache holds the leader epochs of a log.
 type Cache struct {
 	Entries []Entry // never changed in place
 
-	saved   []Entry // what the log's file of epochs holds
-	unknown bool    // what the file holds
+	saved []Entry // contents of the checkpoint file
+	dirty bool    // the file's contents are unknown, so it must be rewritten
 }
 
-// Loaded notes what the log's file holds; ok is false where that can't be read.
-func (c *Cache) Loaded(entries []Entry, ok bool) {
-	c.Entries, c.saved, c.unknown = entries, entries, !ok
+// Load initializes the cache from the checkpoint file's entries. ok is false if the file was unreadable.
+func (c *Cache) Load(entries []Entry, ok bool) {
+	c.Entries, c.saved, c.dirty = entries, entries, !ok
 }
 
-// Unsure has the file written again: nobody knows what it holds.
-func (c *Cache) Unsure() { c.unknown = true }
+// MarkDirty forces the next Save to rewrite the checkpoint file.
+func (c *Cache) MarkDirty() { c.dirty = true }
 
-// Save returns the epochs that wrote below the log's end, if the file holds others. They count as saved then.
-// An epoch that has written nothing isn't worth a file: a start would drop it.
+// Save returns the epochs that start below the log end offset if they differ from the checkpoint file, and marks
+// them as saved. It omits epochs without records, which the next startup would drop anyway.
 func (c *Cache) Save(end record.Offset) (entries []Entry, needed bool) {
-	entries = c.Entries[:c.below(end)]
-	if !c.unknown && slices.Equal(entries, c.saved) {
+	entries = c.Entries[:c.countBelow(end)]
+	if !c.dirty && slices.Equal(entries, c.saved) {
 		return nil, false
 	}
-	c.saved, c.unknown = entries, false
+	c.saved, c.dirty = entries, false
 	return entries, true
 }
 
-// below is how many epochs began below an offset.
-func (c *Cache) below(o record.Offset) int {
+// countBelow returns the number of epochs that start below o.
+func (c *Cache) countBelow(o record.Offset) int {
 	return sort.Search(len(c.Entries), func(i int) bool { return c.Entries[i].Start >= o })
 }
 
-// The answers where no epoch is known.
+// Sentinel values for an unknown epoch.
 const (
 	noEpoch  = record.NoLeaderEpoch
 	noOffset = record.Offset(-1)
 )
 
-// Latest is the newest epoch that is known, -1 without one.
+// Latest returns the newest epoch, or -1 if the cache is empty.
 func (c *Cache) Latest() record.LeaderEpoch {
 	if n := len(c.Entries); n > 0 {
 		return c.Entries[n-1].Epoch
@@ -63,8 +63,8 @@ func (c *Cache) Latest() record.LeaderEpoch {
 	return noEpoch
 }
 
-// Assign notes that epoch writes from start on. Entries that contradict it go: leaders that never
-// wrote have left them. An epoch that wrote before, and goes on at start, keeps where it began.
+// Assign records that epoch starts at start. It removes conflicting entries, which are left by leaders that never
+// wrote. An epoch that already has records keeps its original start offset.
 func (c *Cache) Assign(epoch record.LeaderEpoch, start record.Offset) {
 	n := len(c.Entries)
 	if epoch < 0 || n > 0 && c.Entries[n-1].Epoch == epoch && c.Entries[n-1].Start <= start {
@@ -79,23 +79,22 @@ func (c *Cache) Assign(epoch record.LeaderEpoch, start record.Offset) {
 	}
 }
 
-// Learn compares the cache with a batch that was found in the log, and believes the batch. The file
-// may be older than the records: what was truncated, or assigned, since it was written isn't in it.
-// It says nothing of batches below the first known epoch, which begins within one where the log
-// does.
-func (c *Cache) Learn(epoch record.LeaderEpoch, first, last record.Offset) {
-	wrong := epoch > c.Latest()
+// Reconcile corrects the cache to match a batch found in the log. The checkpoint file may be older than the records
+// and miss later truncations or assignments. Offsets below the first entry are not compared, because that entry may
+// start at a log start offset inside a batch.
+func (c *Cache) Reconcile(epoch record.LeaderEpoch, first, last record.Offset) {
+	mismatch := epoch > c.Latest()
 	for _, o := range [...]record.Offset{first, last} {
 		known := c.At(o)
-		wrong = wrong || known != noEpoch && known != epoch
+		mismatch = mismatch || known != noEpoch && known != epoch
 	}
-	if wrong {
+	if mismatch {
 		c.Assign(epoch, first)
 	}
 }
 
-// End answers OffsetForLeaderEpoch: the largest known epoch not above the asked one, and where it
-// ends.
+// End implements OffsetForLeaderEpoch. It returns the largest known epoch at or below the requested one, and its end
+// offset.
 func (c *Cache) End(epoch record.LeaderEpoch,
 	logEnd record.Offset,
 ) (record.LeaderEpoch, record.Offset) {
@@ -107,15 +106,15 @@ func (c *Cache) End(epoch record.LeaderEpoch,
 	}
 	i := sort.Search(len(c.Entries), func(i int) bool { return c.Entries[i].Epoch > epoch })
 	switch {
-	case i == len(c.Entries): // later than all that is known
+	case i == len(c.Entries): // newer than all known epochs
 		return noEpoch, noOffset
-	case i == 0: // earlier than all that is known
+	case i == 0: // older than all known epochs
 		return epoch, c.Entries[0].Start
 	}
 	return c.Entries[i-1].Epoch, c.Entries[i].Start
 }
 
-// At is the epoch that wrote an offset.
+// At returns the epoch that wrote offset o, or -1 if unknown.
 func (c *Cache) At(o record.Offset) record.LeaderEpoch {
 	i := sort.Search(len(c.Entries), func(i int) bool { return c.Entries[i].Start > o })
 	if i == 0 {
@@ -124,7 +123,7 @@ func (c *Cache) At(o record.Offset) record.LeaderEpoch {
 	return c.Entries[i-1].Epoch
 }
 
-// StartOf is where an epoch began.
+// StartOf returns the start offset of an epoch and reports whether the epoch is known.
 func (c *Cache) StartOf(epoch record.LeaderEpoch) (record.Offset, bool) {
 	for _, e := range c.Entries {
 		if e.Epoch == epoch {
@@ -134,15 +133,15 @@ func (c *Cache) StartOf(epoch record.LeaderEpoch) (record.Offset, bool) {
 	return noOffset, false
 }
 
-// TruncateEnd drops epochs that began at or after the log's new end.
+// TruncateEnd drops the epochs that start at or after the new log end offset.
 func (c *Cache) TruncateEnd(end record.Offset) {
-	if n := c.below(end); n < len(c.Entries) {
+	if n := c.countBelow(end); n < len(c.Entries) {
 		c.Entries = slices.Clone(c.Entries[:n])
 	}
 }
 
-// TruncateStart drops epochs that ended before the log's new start; the one that wrote the start
-// begins there.
+// TruncateStart drops the epochs that end before the new log start offset, and moves the start of the epoch that
+// contains it.
 func (c *Cache) TruncateStart(start record.Offset) {
 	i := sort.Search(len(c.Entries), func(i int) bool { return c.Entries[i].Start > start })
 	if i == 0 || i == 1 && c.Entries[0].Start == start {
@@ -152,5 +151,5 @@ func (c *Cache) TruncateStart(start record.Offset) {
 	c.Entries[0].Start = start
 }
 
-// Clear forgets everything.
+// Clear removes all entries.
 func (c *Cache) Clear() { c.Entries = nil }

@@ -1,7 +1,5 @@
-// Package coordtest is what tests of coordinators need: a partition's log in memory whose appends
-// can be made to fail, whose high watermark can be held back, and whose leadership can move.
-//
-// Its main type is Log.
+// Package coordtest provides test doubles for coordinators. Its main type is Log, an in-memory partition log that
+// can fail appends, hold back the high watermark and change leadership.
 package coordtest
 
 import (
@@ -14,30 +12,29 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// Log is a coordinator.Log in memory. Its zero value is an empty log that commits what it is given
-// at once.
+// Log is an in-memory coordinator.Log. The zero value is an empty log that commits appends immediately.
 type Log struct {
-	// Fail, when set, is asked before each append, of which it is told the number, counted from 1:
-	// an error is what the append fails with.
+	// Fail, if set, is called before each append with the append's number, starting at 1. A non-nil error fails the
+	// append.
 	Fail func(n int, b record.Batch) error
-	// FailAfter is Fail for an append that takes place and fails all the same.
+	// FailAfter is like Fail, but the batch is written before the append fails.
 	FailAfter func(n int, b record.Batch) error
-	// MaxBytes is the largest batch; 0 is 1 MiB.
+	// MaxBytes is the maximum batch size; 0 means 1 MiB.
 	MaxBytes int
 
-	mu      sync.Mutex
-	batches []record.Batch
-	end     record.Offset
-	hw      record.Offset // may pass records of an epoch that never were committed in it
-	held    bool
-	appends int
-	watches []*replica.Watch
-	refused error // what Writable says
+	mu          sync.Mutex
+	batches     []record.Batch
+	end         record.Offset
+	hw          record.Offset // may pass records that were not committed in their own epoch
+	held        bool
+	appends     int
+	watches     []*replica.Watch
+	writableErr error // returned by Writable
 
-	strict  bool // epochs count: Lead or Follow was called
+	strict  bool // epochs are validated because Lead or Follow was called
 	leading bool
-	epoch   record.LeaderEpoch // the latest that the log was led in, here or elsewhere
-	// ended are the high watermarks of the epochs that are over.
+	epoch   record.LeaderEpoch // latest leader epoch, on any broker
+	// ended holds the final high watermark of each past epoch.
 	ended map[record.LeaderEpoch]record.Offset
 }
 
@@ -50,21 +47,21 @@ func (l *Log) SetFail(fail func(n int, b record.Batch) error) {
 	l.Fail = fail
 }
 
-// Hold keeps the high watermark where it is until Release.
+// Hold freezes the high watermark until Release.
 func (l *Log) Hold() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.held = true
 }
 
-// Commit moves the high watermark up to an offset. A shard is told of it with the next Release.
+// Commit advances the high watermark to the given offset. Shards are not notified until the next Release.
 func (l *Log) Commit(to record.Offset) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.hw = max(l.hw, min(to, l.end))
 }
 
-// Release lets the high watermark follow the log's end again.
+// Release lets the high watermark follow the log end offset again.
 func (l *Log) Release() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -78,21 +75,21 @@ func (l *Log) markLocked() {
 	}
 }
 
-// Refuse makes Writable answer with an error; nil ends that. Appends are taken all the same, as a
-// partition takes what was let through before.
-func (l *Log) Refuse(err error) {
+// SetWritableError makes Writable return err; nil clears it. Appends still succeed, just as a partition accepts
+// writes that were admitted earlier.
+func (l *Log) SetWritableError(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refused = err
+	l.writableErr = err
 }
 
-// Lead begins a leadership of this broker, in an epoch that is larger than all before.
-func (l *Log) Lead(epoch record.LeaderEpoch) { l.turn(epoch, true) }
+// Lead makes this broker the leader. epoch must be greater than all earlier epochs.
+func (l *Log) Lead(epoch record.LeaderEpoch) { l.setRole(epoch, true) }
 
-// Follow ends the leadership: another broker leads in the epoch. What wasn't committed is lost, and
-// the batches of the other leader come in its place, committed.
+// Follow makes another broker the leader in epoch. Uncommitted batches are truncated and replaced by the given
+// batches, which are committed.
 func (l *Log) Follow(epoch record.LeaderEpoch, batches ...record.Batch) {
-	l.turn(epoch, false)
+	l.setRole(epoch, false)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for len(l.batches) > 0 && l.batches[len(l.batches)-1].NextOffset() > l.hw {
@@ -106,7 +103,7 @@ func (l *Log) Follow(epoch record.LeaderEpoch, batches ...record.Batch) {
 	l.markLocked()
 }
 
-func (l *Log) turn(epoch record.LeaderEpoch, leading bool) {
+func (l *Log) setRole(epoch record.LeaderEpoch, leading bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended == nil {
@@ -119,7 +116,7 @@ func (l *Log) turn(epoch record.LeaderEpoch, leading bool) {
 	l.markLocked()
 }
 
-// checkLocked is what a partition says of a request made in an epoch.
+// checkLocked validates a request's leader epoch as a partition would.
 func (l *Log) checkLocked(epoch record.LeaderEpoch) error {
 	switch {
 	case !l.strict:
@@ -134,14 +131,14 @@ func (l *Log) checkLocked(epoch record.LeaderEpoch) error {
 	return nil
 }
 
-// Appends counts the appends asked for so far, failed ones included.
+// Appends returns the number of attempted appends, including failed ones.
 func (l *Log) Appends() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.appends
 }
 
-// Batches returns what was appended.
+// Batches returns the appended batches.
 func (l *Log) Batches() []record.Batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,7 +152,7 @@ func (l *Log) Writable(epoch record.LeaderEpoch) (record.Offset, error) {
 	if err := l.checkLocked(epoch); err != nil {
 		return -1, err
 	}
-	return l.end, l.refused
+	return l.end, l.writableErr
 }
 
 // CheckLeadership implements coordinator.Log. It always succeeds, as with a lease.
@@ -226,8 +223,8 @@ func (l *Log) addLocked(b record.Batch, epoch record.LeaderEpoch) replica.Append
 	return a
 }
 
-// LedBounds implements coordinator.Log.
-func (l *Log) LedBounds(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
+// BoundsAsLeader implements coordinator.Log.
+func (l *Log) BoundsAsLeader(epoch record.LeaderEpoch) (start, end record.Offset, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return 0, l.end, l.checkLocked(epoch)

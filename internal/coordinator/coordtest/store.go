@@ -2,7 +2,7 @@ package coordtest
 
 import "github.com/travisjeffery/jocko/internal/metadata"
 
-// Store returns a store that holds an image, of the broker with an id.
+// Store returns a metadata store for broker self that holds image.
 func Store(self metadata.BrokerID, image *metadata.Image) *metadata.Store {
 	s := metadata.NewStore()
 	s.SetSelf(self)

@@ -7,21 +7,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// assignor computes the target assignment of a consumer group at the server (KIP-848). assign is a
-// pure function: the same input gives the same targets, one for each member of the input, in its
-// order. It fails, as Kafka's does, when a member subscribes to a topic that doesn't exist.
+// assignor is a server-side assignor, which computes a consumer group's target assignment (KIP-848). assign is a
+// pure function that returns one target per input member, in input order. As in Kafka, it fails if a member
+// subscribes to a topic that does not exist.
 type assignor struct {
 	name   string
 	assign func(in *assignorInput) ([]assignorTarget, error)
 }
 
-// assignors are Kafka's, in the order of group.consumer.assignors: the first is the default.
+// assignors lists Kafka's assignors in the order of group.consumer.assignors. The first is the default.
 var assignors = []assignor{
 	{"uniform", assignUniform},
 	{"range", assignRange},
 }
 
-// assignorByName returns the assignor that a member asked for.
+// assignorByName returns the named assignor and whether it exists.
 func assignorByName(name string) (assignor, bool) {
 	for _, a := range assignors {
 		if a.name == name {
@@ -31,49 +31,46 @@ func assignorByName(name string) (assignor, bool) {
 	return assignor{}, false
 }
 
-// assignment is the partitions of a member by topic: ascending, and no topic without partitions.
-// Maps and slices are never changed once they are handed over, so that an unchanged one can be
-// passed on.
+// assignment holds a member's partitions by topic, in ascending order and without empty topics. Its map and slices
+// are immutable once published, so an unchanged assignment can be shared.
 type assignment map[protocol.UUID][]int32
 
-// assignorInput is what an assignor sees of a group.
+// assignorInput is an assignor's view of a group.
 type assignorInput struct {
 	Members []assignorMember // sorted by ID
-	// number of partitions of a topic, 0 if there is no such topic
+	// Partitions returns a topic's partition count, or 0 if it does not exist.
 	Partitions func(topic protocol.UUID) int32
 }
 
-// assignorMember is a member of a group. Members with the same subscription may share one slice of
-// topics, which is then compared faster.
+// assignorMember is a group member. Members with the same subscription may share one Topics slice, which speeds up
+// comparison.
 type assignorMember struct {
 	ID         string
 	InstanceID string // "" for a dynamic member
 	Rack       string // "" for none; Kafka's assignors ignore it too
-	// of its names and its regular expression together: sorted, no duplicates
+	// Topics holds the topics subscribed by name or regex, sorted and deduplicated.
 	Topics   []protocol.UUID
-	Assigned assignment // its target assignment until now
+	Assigned assignment // previous target assignment
 }
 
-// assignorTarget is the target of a member. When it is not Changed, the assignment is the map that
-// the input had.
+// assignorTarget is a member's target assignment. If Changed is false, Assignment is the map from the input.
 type assignorTarget struct {
 	Assignment assignment
 	Changed    bool
 }
 
-// assignorTopics numbers the topics that a group subscribes to, so that the assignors can use
-// slices for maps.
+// assignorTopics numbers a group's subscribed topics so that assignors can use slices instead of maps.
 type assignorTopics struct {
 	ids         []protocol.UUID // by number
-	partitions  []int32         // how many, by number of the topic
-	subscribers []int32         // how many, by number of the topic
+	partitions  []int32         // count by topic number
+	subscribers []int32         // count by topic number
 	number      map[protocol.UUID]int32
-	// numbers of the topics that a member subscribes to, in its order; shared where equal
+	// byMember holds each member's topic numbers in subscription order. Equal slices are shared.
 	byMember    [][]int32
 	homogeneous bool // all members subscribe to the same topics
 }
 
-// numberAssignorTopics fails when a topic doesn't exist.
+// numberAssignorTopics numbers the subscribed topics. It fails if one does not exist.
 func numberAssignorTopics(in *assignorInput) (*assignorTopics, error) {
 	ts := &assignorTopics{
 		number:      make(map[protocol.UUID]int32),
@@ -101,7 +98,7 @@ func (ts *assignorTopics) addMember(in *assignorInput, i int) error {
 		if !known {
 			n := in.Partitions(id)
 			if n <= 0 {
-				return fmt.Errorf("member %q subscribes to topic %v, which doesn't exist",
+				return fmt.Errorf("member %q subscribes to unknown topic %v",
 					in.Members[i].ID, id)
 			}
 			t = int32(len(ts.ids))
@@ -115,12 +112,12 @@ func (ts *assignorTopics) addMember(in *assignorInput, i int) error {
 	return nil
 }
 
-// sameTopics spares the comparison of a slice with itself.
+// sameTopics reports whether a and b are equal, with a fast path for identical slices.
 func sameTopics(a, b []protocol.UUID) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0] || slices.Equal(a, b))
 }
 
-// sameAssignment tells whether two assignments have the same partitions.
+// sameAssignment reports whether two assignments have the same partitions.
 func sameAssignment(a, b assignment) bool {
 	if len(a) != len(b) {
 		return false

@@ -14,23 +14,23 @@ const (
 	benchPartitions = 100 // of each topic
 )
 
-// BenchmarkAssignors assigns 10,000 partitions to 1,000 members: from nothing, after one joined,
-// after one left, and when nothing changed.
+// BenchmarkAssignors assigns 10,000 partitions to 1,000 members: from scratch, after a join, after a leave, and with
+// no change.
 func BenchmarkAssignors(b *testing.B) {
 	for _, a := range assignors {
 		for _, subscription := range []string{"homogeneous", "cohorts", "chain", "random"} {
 			before := benchGroup(subscription)
-			settled := benchSettle(b, a, before)
-			joined := benchSettle(b, a, &assignorInput{
+			assigned := benchAssigned(b, a, before)
+			joined := benchAssigned(b, a, &assignorInput{
 				Members:    before.Members[1:],
 				Partitions: before.Partitions,
 			})
 			joined.Members = append([]assignorMember{before.Members[0]}, joined.Members...)
-			left := &assignorInput{Members: settled.Members[1:], Partitions: settled.Partitions}
+			left := &assignorInput{Members: assigned.Members[1:], Partitions: assigned.Partitions}
 			for _, c := range []struct {
 				name string
 				in   *assignorInput
-			}{{"new", before}, {"join", joined}, {"leave", left}, {"same", settled}} {
+			}{{"new", before}, {"join", joined}, {"leave", left}, {"same", assigned}} {
 				b.Run(a.name+"/"+subscription+"/"+c.name, func(b *testing.B) {
 					b.ReportAllocs()
 					for b.Loop() {
@@ -44,9 +44,8 @@ func BenchmarkAssignors(b *testing.B) {
 	}
 }
 
-// benchGroup is a group whose members have nothing yet. Their subscriptions are all the topics;
-// those of a cohort, ten of them for a hundred members; two topics of a chain, one of which the
-// next members have too; or a random half.
+// benchGroup returns a group with no assignment. Depending on subscription, each member subscribes to all topics, to
+// the ten topics of its cohort of a hundred members, to two topics in an overlapping chain, or to a random half.
 func benchGroup(subscription string) *assignorInput {
 	rng := rand.New(rand.NewPCG(1, 2))
 	topics := make([]protocol.UUID, benchTopics)
@@ -76,8 +75,8 @@ func benchGroup(subscription string) *assignorInput {
 	return in
 }
 
-// benchSettle returns the group with what was assigned to it.
-func benchSettle(b *testing.B, a assignor, in *assignorInput) *assignorInput {
+// benchAssigned returns the group with its computed assignment applied.
+func benchAssigned(b *testing.B, a assignor, in *assignorInput) *assignorInput {
 	targets, err := a.assign(in)
 	if err != nil {
 		b.Fatal(err)

@@ -8,16 +8,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// maxBalanceRounds bounds the rounds over all topics in which a heterogeneous group is balanced, as
-// in Kafka. One round does where members that share a topic have the same subscription. Where
-// subscriptions overlap in chains, a surplus may travel one member a round, and an almost balanced
-// assignment now is worth more than a balanced one later.
+// maxBalanceRounds limits the balancing rounds over all topics of a heterogeneous group, as in Kafka. One round
+// suffices if members that share a topic have the same subscription. With chains of overlapping subscriptions a
+// surplus may move only one member per round, and a timely, nearly balanced assignment is preferable to a late,
+// perfect one.
 const maxBalanceRounds = 16
 
-// fillHeterogeneous assigns what has no owner, topic by topic, and then moves partitions for as
-// long as that helps. In the end no partition has a subscriber with two partitions fewer than its
-// owner, unless the rounds ran out. Partitions move between subscribers of one topic only: an
-// exchange over three members, one partition of each of two topics, isn't looked for.
+// fillHeterogeneous assigns unowned partitions topic by topic, then moves partitions while that improves the
+// balance. Unless the rounds run out, no partition ends up with a subscriber that has two or more partitions fewer
+// than its owner. Partitions move only between subscribers of one topic; exchanges across three members and two
+// topics are not considered.
 func (u *uniform) fillHeterogeneous() {
 	order := u.topicsByLoad()
 	subscribers := u.subscribers()
@@ -27,7 +27,7 @@ func (u *uniform) fillHeterogeneous() {
 	}
 	last := newTopicSlots(u)
 	order = slices.DeleteFunc(order, func(t int32) bool { return len(subscribers[t]) < 2 })
-	// idle counts the topics since, and with, the last one that was out of balance.
+	// idle counts the topics visited since the last unbalanced one, inclusive.
 	for n, idle := 0, 0; n < maxBalanceRounds*len(order) && idle < len(order); n++ {
 		t := order[n%len(order)]
 		idle++
@@ -37,8 +37,8 @@ func (u *uniform) fillHeterogeneous() {
 	}
 }
 
-// topicsByLoad orders the topics by partitions per subscriber, most first. Of those with as many,
-// the ones with the fewest subscribers, who have the least choice, come first.
+// topicsByLoad orders topics by partitions per subscriber, descending. Ties go to the topic with fewer subscribers,
+// which is more constrained.
 func (u *uniform) topicsByLoad() []int32 {
 	ts := u.topics
 	order := make([]int32, len(ts.ids))
@@ -46,7 +46,7 @@ func (u *uniform) topicsByLoad() []int32 {
 		order[t] = int32(t)
 	}
 	slices.SortFunc(order, func(a, b int32) int {
-		// both sides of the fractions' comparison
+		// Cross-multiply to compare the fractions.
 		loadA := int64(ts.partitions[a]) * int64(ts.subscribers[b])
 		loadB := int64(ts.partitions[b]) * int64(ts.subscribers[a])
 		return cmp.Or(cmp.Compare(loadB, loadA), cmp.Compare(ts.subscribers[a], ts.subscribers[b]),
@@ -55,13 +55,13 @@ func (u *uniform) topicsByLoad() []int32 {
 	return order
 }
 
-// compareUUID orders ids as Kafka does: as two signed numbers.
+// compareUUID orders UUIDs as Kafka does, as two signed 64-bit integers.
 func compareUUID(a, b protocol.UUID) int {
 	half := func(id []byte) int64 { return int64(binary.BigEndian.Uint64(id)) }
 	return cmp.Or(cmp.Compare(half(a[:8]), half(b[:8])), cmp.Compare(half(a[8:]), half(b[8:])))
 }
 
-// subscribers returns the members, ascending, that subscribe to each topic.
+// subscribers returns each topic's subscribers in ascending order.
 func (u *uniform) subscribers() [][]int32 {
 	all := make([][]int32, len(u.topics.ids))
 	for t, n := range u.topics.subscribers {
@@ -75,8 +75,7 @@ func (u *uniform) subscribers() [][]int32 {
 	return all
 }
 
-// assignFree gives each partition of a topic without an owner to the subscriber with the fewest
-// partitions.
+// assignFree assigns each unowned partition of a topic to the least loaded subscriber.
 func (u *uniform) assignFree(topic int32, load *loadOrder, subscribers []int32) {
 	ranked := false
 	for slot := u.first[topic]; slot < u.first[topic+1]; slot++ {
@@ -87,12 +86,12 @@ func (u *uniform) assignFree(topic int32, load *loadOrder, subscribers []int32) 
 			load.rank(subscribers)
 			ranked = true
 		}
-		u.give(slot, load.least())
+		u.assignSlot(slot, load.leastLoaded())
 	}
 }
 
-// balanceTopic moves partitions of a topic from the subscribers with the most partitions to those
-// with the fewest, and tells whether it moved any.
+// balanceTopic moves a topic's partitions from the most loaded to the least loaded subscribers and reports whether
+// it moved any.
 func (u *uniform) balanceTopic(topic int32, load *loadOrder, subscribers []int32,
 	last *topicSlots,
 ) bool {
@@ -100,39 +99,38 @@ func (u *uniform) balanceTopic(topic int32, load *loadOrder, subscribers []int32
 		return false
 	}
 	load.rank(subscribers)
-	last.list(u, topic)
+	last.fill(u, topic)
 	moved := false
 	for {
-		slot := u.takeFromMost(load, last)
+		slot := u.takeFromMostLoaded(load, last)
 		if slot < 0 {
 			return moved
 		}
-		taker := load.least()
+		receiver := load.leastLoaded()
 		if load.balanced() {
 			return moved
 		}
-		u.give(slot, taker)
+		u.assignSlot(slot, receiver)
 		moved = true
 	}
 }
 
-// takeFromMost returns the last partition of the topic that the member with the most partitions
-// has, or -1 when no member has one to give.
-func (u *uniform) takeFromMost(load *loadOrder, last *topicSlots) int32 {
+// takeFromMostLoaded returns the slot of the most loaded member's last partition of the topic, or -1 if no member
+// has one left.
+func (u *uniform) takeFromMostLoaded(load *loadOrder, last *topicSlots) int32 {
 	for {
-		giver := load.most()
-		if giver < 0 {
+		donor := load.mostLoaded()
+		if donor < 0 {
 			return -1
 		}
-		if slot := last.take(giver); slot >= 0 {
+		if slot := last.take(donor); slot >= 0 {
 			return slot
 		}
 		load.exclude()
 	}
 }
 
-// spread returns how many partitions more the member with the most has than the member with the
-// fewest.
+// spread returns the difference between the largest and smallest partition counts of members.
 func (u *uniform) spread(members []int32) int32 {
 	lo, hi := u.size[members[0]], u.size[members[0]]
 	for _, m := range members {
@@ -141,18 +139,18 @@ func (u *uniform) spread(members []int32) int32 {
 	return hi - lo
 }
 
-// topicSlots is the partitions of one topic in a stack for each member, the highest on top.
+// topicSlots holds one topic's partitions as a stack per member, with the highest on top.
 type topicSlots struct {
 	top  []int32 // slot by member, or -1
-	next []int32 // by slot: what lies below it, or -1
+	next []int32 // by slot: the slot below it, or -1
 }
 
 func newTopicSlots(u *uniform) *topicSlots {
 	return &topicSlots{top: make([]int32, len(u.members)), next: make([]int32, len(u.owner))}
 }
 
-// list stacks the partitions of a topic, all of which have an owner.
-func (s *topicSlots) list(u *uniform, topic int32) {
+// fill builds the stacks for a topic. Every partition must have an owner.
+func (s *topicSlots) fill(u *uniform, topic int32) {
 	for m := range s.top {
 		s.top[m] = -1
 	}
@@ -162,7 +160,7 @@ func (s *topicSlots) list(u *uniform, topic int32) {
 	}
 }
 
-// take removes the topmost partition of a member and returns its slot, or -1.
+// take pops a member's top partition and returns its slot, or -1.
 func (s *topicSlots) take(member int32) int32 {
 	slot := s.top[member]
 	if slot >= 0 {

@@ -2,14 +2,13 @@ package group
 
 import "slices"
 
-// loadOrder hands out members by how many partitions they have. It goes in from both ends of their
-// ranking: least counts on that who it returns gets a partition, and most that who it returns loses
-// one. Each end is a range of members that have the same number, its level. Who is handed out
-// leaves the level, and once all have, the range is at the next level, and grows by the neighbours
-// that were there already.
+// loadOrder yields members by partition count, working inward from both ends of their ranking. It assumes that a
+// member returned by leastLoaded gains a partition and one returned by mostLoaded loses one. Each end is a range of
+// members with the same count, called its level. Once every member of a range has been returned, the range moves to
+// the next level and absorbs the neighbors already at that level.
 type loadOrder struct {
 	size   []int32  // partitions by member; the caller keeps it up to date
-	ranked []uint64 // size at the time of rank and member: by size, then by member
+	ranked []uint64 // size<<32 | member at the time of rank, sorted
 
 	lowEnd, lowNext int // the range at the low end is ranked[:lowEnd]
 	lowLevel        int32
@@ -18,7 +17,7 @@ type loadOrder struct {
 	highLevel                    int32
 }
 
-// rank begins anew with these members, of which there is at least one.
+// rank resets the order to members, which must not be empty.
 func (l *loadOrder) rank(members []int32) {
 	l.ranked = l.ranked[:0]
 	for _, m := range members {
@@ -34,8 +33,8 @@ func (l *loadOrder) member(i int) int32 { return int32(l.ranked[i] & (1<<32 - 1)
 
 func (l *loadOrder) sizeAt(i int) int32 { return l.size[l.member(i)] }
 
-// least returns the member with the fewest partitions.
-func (l *loadOrder) least() int32 {
+// leastLoaded returns the member with the fewest partitions.
+func (l *loadOrder) leastLoaded() int32 {
 	if l.lowNext == l.lowEnd {
 		l.lowLevel++
 		for l.lowEnd < len(l.ranked) && l.sizeAt(l.lowEnd) == l.lowLevel {
@@ -47,8 +46,8 @@ func (l *loadOrder) least() int32 {
 	return l.member(l.lowNext - 1)
 }
 
-// most returns the member with the most partitions, or -1 when all are excluded.
-func (l *loadOrder) most() int32 {
+// mostLoaded returns the member with the most partitions, or -1 if all are excluded.
+func (l *loadOrder) mostLoaded() int32 {
 	if l.highNext < l.highFirst {
 		l.lowerHigh()
 	}
@@ -59,8 +58,8 @@ func (l *loadOrder) most() int32 {
 	return l.member(l.highNext + 1)
 }
 
-// lowerHigh takes the range at the high end to the next level. An empty range, whose members were
-// all excluded, goes to the level of its neighbour, however far that is.
+// lowerHigh moves the high range to the next level. If all its members were excluded, it jumps to its neighbor's
+// level.
 func (l *loadOrder) lowerHigh() {
 	if l.highFirst == l.highEnd && l.highFirst > 0 {
 		l.highLevel = l.sizeAt(l.highFirst - 1)
@@ -73,12 +72,12 @@ func (l *loadOrder) lowerHigh() {
 	l.highNext = l.highEnd - 1
 }
 
-// exclude drops the member that most returned, which has nothing to give.
+// exclude drops the member last returned by mostLoaded, which has no partition to give up.
 func (l *loadOrder) exclude() {
 	i := l.highNext + 1
 	l.highEnd--
 	l.ranked[i], l.ranked[l.highEnd] = l.ranked[l.highEnd], l.ranked[i]
 }
 
-// balanced tells whether who was handed out last differ by at most one partition.
+// balanced reports whether the members last returned from each end differ by at most one partition.
 func (l *loadOrder) balanced() bool { return l.highLevel-l.lowLevel <= 1 }

@@ -19,8 +19,7 @@ const (
 	anySubscriptions shape = "any"
 )
 
-// TestAssignorProperties takes groups through joins, leaves and other changes, and checks the
-// targets after each.
+// TestAssignorProperties applies joins, leaves and other changes to groups and checks the targets after each.
 func TestAssignorProperties(t *testing.T) {
 	for _, a := range assignors {
 		for _, sh := range []shape{oneSubscription, twoCohorts, anySubscriptions} {
@@ -31,7 +30,7 @@ func TestAssignorProperties(t *testing.T) {
 					targets := h.step(before)
 					h.checkOwners(before, targets)
 					h.checkMaps(before, targets)
-					h.checkSettled(before, targets)
+					h.checkIdempotent(before, targets)
 					h.checkBalance(before, targets)
 					h.checkStickiness(before, targets)
 					h.checkRanges(before, targets)
@@ -42,7 +41,7 @@ func TestAssignorProperties(t *testing.T) {
 	}
 }
 
-// history is a group and what happens to it.
+// history is a generated group and its sequence of changes.
 type history struct {
 	*rapid.T
 	assignor assignor
@@ -65,7 +64,7 @@ func newHistory(t *rapid.T, a assignor, sh shape) *history {
 		h.join()
 	}
 	if rapid.Bool().Draw(t, "had targets") {
-		h.spoil()
+		h.addInvalidTargets()
 	}
 	return h
 }
@@ -97,9 +96,8 @@ func (h *history) subscription() []protocol.UUID {
 	return out
 }
 
-// spoil gives members targets out of balance, among them partitions that don't exist or that
-// another member has too.
-func (h *history) spoil() {
+// addInvalidTargets gives members unbalanced targets, including nonexistent and duplicate partitions.
+func (h *history) addInvalidTargets() {
 	for _, m := range h.group.input().Members {
 		m.Assigned = make(assignment)
 		for _, id := range append([]protocol.UUID{assignorTopic('z')}, h.topics...) {
@@ -114,7 +112,7 @@ func (h *history) spoil() {
 	}
 }
 
-// change does one thing to the group.
+// change applies one random change to the group.
 func (h *history) change() {
 	ids := slices.Sorted(maps.Keys(h.group.members))
 	id := rapid.SampledFrom(ids).Draw(h.T, "member")
@@ -153,7 +151,7 @@ func (h *history) dropTopic() {
 	}
 }
 
-// step assigns twice, the second time to a copy with maps of another order, and wants the same.
+// step runs the assignor on the input and on a copy with a different map order, and requires equal results.
 func (h *history) step(in *assignorInput) []assignorTarget {
 	twin := &assignorInput{Partitions: in.Partitions}
 	for _, m := range in.Members {
@@ -189,8 +187,7 @@ func cloneAssignment(a assignment) assignment {
 	return out
 }
 
-// checkOwners wants each partition of a topic that is subscribed to at exactly one member, which
-// subscribes to it.
+// checkOwners checks that each subscribed partition has exactly one owner, which subscribes to it.
 func (h *history) checkOwners(in *assignorInput, targets []assignorTarget) {
 	type partition struct {
 		topic protocol.UUID
@@ -235,8 +232,7 @@ func subscribedTopics(in *assignorInput) map[protocol.UUID]int32 {
 	return out
 }
 
-// checkMaps wants ascending partitions, no empty topics, and Changed exactly where something
-// changed.
+// checkMaps checks that partitions are sorted, no topic is empty, and Changed is accurate.
 func (h *history) checkMaps(in *assignorInput, targets []assignorTarget) {
 	for i, target := range targets {
 		for id, partitions := range target.Assignment {
@@ -251,8 +247,8 @@ func (h *history) checkMaps(in *assignorInput, targets []assignorTarget) {
 	}
 }
 
-// checkSettled wants no change when nothing happened.
-func (h *history) checkSettled(in *assignorInput, targets []assignorTarget) {
+// checkIdempotent checks that reassigning an unchanged group changes nothing.
+func (h *history) checkIdempotent(in *assignorInput, targets []assignorTarget) {
 	again, err := h.assignor.assign(h.group.input())
 	if err != nil {
 		h.Fatal(err)
@@ -265,7 +261,7 @@ func (h *history) checkSettled(in *assignorInput, targets []assignorTarget) {
 	}
 }
 
-// checkBalance wants no partition that another subscriber could take to be closer to its owner.
+// checkBalance checks that no partition could move to another subscriber to improve the balance.
 func (h *history) checkBalance(in *assignorInput, targets []assignorTarget) {
 	if h.assignor.name != "uniform" {
 		return
@@ -292,10 +288,8 @@ func partitionCount(a assignment) int32 {
 	return int32(n)
 }
 
-// checkStickiness wants that members with the same subscription, whose topics nobody else
-// subscribes to, give up no more partitions than balance takes: what they have beyond the even
-// share, but for one more at as many members as must have it. Where nothing has to move, nothing
-// does.
+// checkStickiness checks that a cohort (members with the same subscription and no other subscribers) gives up only
+// the partitions needed for balance: those beyond the even share, less the remainder that some members must keep.
 func (h *history) checkStickiness(in *assignorInput, targets []assignorTarget) {
 	if h.assignor.name != "uniform" || h.shape == anySubscriptions {
 		return
@@ -312,29 +306,29 @@ func (h *history) checkStickiness(in *assignorInput, targets []assignorTarget) {
 		for _, id := range in.Members[members[0]].Topics {
 			total += in.Partitions(id)
 		}
-		var had []int32
+		var counts []int32
 		for _, i := range members {
-			had = append(had, partitionCount(valid[i]))
+			counts = append(counts, partitionCount(valid[i]))
 			moved += partitionsLost(valid[i], targets[i].Assignment)
 		}
-		least := fewestMoves(had, total)
-		if moved < least || moved > least*h.excess() {
-			h.Fatalf("%d partitions moved, %d had to: %v of %d", moved, least, had, total)
+		minMoves := fewestMoves(counts, total)
+		if moved < minMoves || moved > minMoves*h.maxMoveFactor() {
+			h.Fatalf("%d partitions moved, %d had to: %v of %d", moved, minMoves, counts, total)
 		}
 	}
 }
 
-// excess is how many times the fewest moves a group may make. A heterogeneous group is balanced
-// topic by topic, as in Kafka: a member may have to replace a partition that it gave up because who
-// has more has none of that topic. No generated group came to more than two moves for one.
-func (h *history) excess() int {
+// maxMoveFactor returns the allowed multiple of the minimum number of moves. A heterogeneous group is balanced topic
+// by topic, as in Kafka, so a member may give up a partition and then need a replacement. No generated group has
+// exceeded a factor of two.
+func (h *history) maxMoveFactor() int {
 	if h.shape == twoCohorts {
 		return 2
 	}
 	return 1
 }
 
-// validTargets leaves out of the old targets what their members can't keep.
+// validTargets returns the old targets without the partitions that their members cannot keep.
 func validTargets(in *assignorInput) []assignment {
 	taken := make(map[protocol.UUID][]int32)
 	out := make([]assignment, len(in.Members))
@@ -352,11 +346,11 @@ func validTargets(in *assignorInput) []assignment {
 	return out
 }
 
-// fewestMoves returns how many partitions members must give up that are to share total evenly.
-func fewestMoves(had []int32, total int32) int {
-	share, more := total/int32(len(had)), total%int32(len(had))
+// fewestMoves returns the minimum number of moves needed to share total partitions evenly.
+func fewestMoves(counts []int32, total int32) int {
+	share, more := total/int32(len(counts)), total%int32(len(counts))
 	moves := int32(0)
-	for _, n := range had {
+	for _, n := range counts {
 		if n <= share {
 			continue
 		}
@@ -369,8 +363,8 @@ func fewestMoves(had []int32, total int32) int {
 	return int(moves)
 }
 
-// checkRanges wants the subscribers of a topic, static members first, to have ranges one after the
-// other, the larger ones first. Co-partitioning follows.
+// checkRanges checks that a topic's subscribers, static members first, have consecutive ranges with the larger ones
+// first. This implies co-partitioning.
 func (h *history) checkRanges(in *assignorInput, targets []assignorTarget) {
 	if h.assignor.name != "range" {
 		return

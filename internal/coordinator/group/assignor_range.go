@@ -5,22 +5,21 @@ import (
 	"slices"
 )
 
-// assignRange gives each member one range of the partitions of each topic that it subscribes to, in
-// the order of rangeOrder, the larger ranges first. Topics with as many partitions and the same
-// subscribers are therefore co-partitioned: their partitions of the same number go to the same
-// member. What a member had plays no part.
+// assignRange gives each member one contiguous range of each subscribed topic, in rangeOrder and with the larger
+// ranges first. Topics with the same partition count and subscribers are therefore co-partitioned. The previous
+// assignment has no influence.
 func assignRange(in *assignorInput) ([]assignorTarget, error) {
 	topics, err := numberAssignorTopics(in)
 	if err != nil {
 		return nil, err
 	}
-	cuts := rangeCuts(topics)
+	splitters := rangeSplitters(topics)
 	targets := make([]assignorTarget, len(in.Members))
 	var ranges []partitionRange
 	for _, i := range rangeOrder(in.Members) {
 		ranges = ranges[:0]
 		for _, t := range topics.byMember[i] {
-			if first, end := cuts[t].next(); first < end {
+			if first, end := splitters[t].next(); first < end {
 				ranges = append(ranges, partitionRange{topic: t, first: first, end: end})
 			}
 		}
@@ -29,8 +28,8 @@ func assignRange(in *assignorInput) ([]assignorTarget, error) {
 	return targets, nil
 }
 
-// rangeOrder puts static members first, by their instance id: they come back under another member
-// id and get the same ranges. Dynamic members follow by member id.
+// rangeOrder sorts static members first, by instance ID, so they get the same ranges when they rejoin with a new
+// member ID. Dynamic members follow, by member ID.
 func rangeOrder(members []assignorMember) []int {
 	order := make([]int, len(members))
 	for i := range order {
@@ -46,23 +45,22 @@ func rangeOrder(members []assignorMember) []int {
 	return order
 }
 
-// rangeCut cuts the partitions of a topic into ranges: quota partitions each, and one more for the
-// first extra ranges.
-type rangeCut struct {
+// rangeSplitter splits a topic's partitions into ranges of quota partitions. The first extra ranges get one more.
+type rangeSplitter struct {
 	at, quota, extra int32
 }
 
-func rangeCuts(topics *assignorTopics) []rangeCut {
-	cuts := make([]rangeCut, len(topics.ids))
-	for t := range cuts {
+func rangeSplitters(topics *assignorTopics) []rangeSplitter {
+	splitters := make([]rangeSplitter, len(topics.ids))
+	for t := range splitters {
 		partitions, subscribers := topics.partitions[t], topics.subscribers[t]
-		cuts[t] = rangeCut{quota: partitions / subscribers, extra: partitions % subscribers}
+		splitters[t] = rangeSplitter{quota: partitions / subscribers, extra: partitions % subscribers}
 	}
-	return cuts
+	return splitters
 }
 
-// next returns the next range, from first up to but not including end.
-func (c *rangeCut) next() (first, end int32) {
+// next returns the next range, [first, end).
+func (c *rangeSplitter) next() (first, end int32) {
 	first, c.at = c.at, c.at+c.quota
 	if c.extra > 0 {
 		c.extra--
@@ -71,13 +69,12 @@ func (c *rangeCut) next() (first, end int32) {
 	return first, c.at
 }
 
-// partitionRange is the partitions of a topic from first up to but not including end, of which
-// there is at least one.
+// partitionRange is the non-empty range [first, end) of a topic's partitions.
 type partitionRange struct {
 	topic, first, end int32
 }
 
-// rangeTarget returns the assignment of these ranges, which is the old one if that is the same.
+// rangeTarget converts ranges to a target, reusing old if it is unchanged.
 func rangeTarget(topics *assignorTopics, old assignment, ranges []partitionRange) assignorTarget {
 	if rangesEqual(topics, old, ranges) {
 		return assignorTarget{Assignment: old}
@@ -97,15 +94,15 @@ func rangeTarget(topics *assignorTopics, old assignment, ranges []partitionRange
 	return assignorTarget{Assignment: target, Changed: true}
 }
 
-// rangesEqual tells whether an assignment is these ranges. Its partitions ascend, so the ends and
-// the number suffice.
+// rangesEqual reports whether old consists of exactly ranges. Its partitions are sorted, so comparing length and
+// endpoints suffices.
 func rangesEqual(topics *assignorTopics, old assignment, ranges []partitionRange) bool {
 	if len(old) != len(ranges) {
 		return false
 	}
 	for _, r := range ranges {
-		had := old[topics.ids[r.topic]]
-		if len(had) != int(r.end-r.first) || had[0] != r.first || had[len(had)-1] != r.end-1 {
+		previous := old[topics.ids[r.topic]]
+		if len(previous) != int(r.end-r.first) || previous[0] != r.first || previous[len(previous)-1] != r.end-1 {
 			return false
 		}
 	}

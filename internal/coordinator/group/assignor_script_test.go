@@ -15,21 +15,21 @@ import (
 
 // TestAssignorScripts runs the scripts in testdata/assignor:
 //
-//	group              from here on it is another group, without members
-//	topic a 3          a topic has 3 partitions; 0 deletes it
-//	member A a b       a member joins, or changes its subscription; A/i has the instance id i
-//	leave A            a member leaves
-//	replace A B        a static member comes back under another id and inherits its target
-//	target A a:0-2,4   a member has this target
-//	uniform            the group gets its targets from this assignor
+//	group              start a new, empty group
+//	topic a 3          set a topic's partition count; 0 deletes it
+//	member A a b       add a member or change its subscription; A/i has instance ID i
+//	leave A            remove a member
+//	replace A B        a static member rejoins with a new ID and inherits its target
+//	target A a:0-2,4   set a member's target
+//	uniform            run this assignor
 //	----
 //	A a:0-2 b:1
-//	B = a:3            the same as before
-//	moved 2            partitions that a member had to give to another, or drop
+//	B = a:3            unchanged
+//	moved 2            partitions that members lost
 func TestAssignorScripts(t *testing.T) {
 	script.Run(t, "testdata/assignor/*.txt", func(t *testing.T, file *script.Script) {
 		g := newAssignorGroup()
-		file.Play(t, script.EachLine(func(line string) string {
+		file.Run(t, script.EachLine(func(line string) string {
 			return g.run(t, script.ParseCommand(line))
 		}))
 	})
@@ -48,7 +48,7 @@ func newAssignorGroup() *assignorGroup {
 	}
 }
 
-// input is the group as an assignor sees it.
+// input returns the group as assignor input.
 func (g *assignorGroup) input() *assignorInput {
 	members := slices.SortedFunc(maps.Values(g.members), func(a, b assignorMember) int {
 		return cmp.Compare(a.ID, b.ID)
@@ -58,7 +58,7 @@ func (g *assignorGroup) input() *assignorInput {
 	}}
 }
 
-// assign gives the members the targets of an assignor.
+// assign runs the named assignor and applies its targets.
 func (g *assignorGroup) assign(name string) ([]assignorTarget, error) {
 	a, known := assignorByName(name)
 	if !known {
@@ -74,7 +74,7 @@ func (g *assignorGroup) assign(name string) ([]assignorTarget, error) {
 	return targets, err
 }
 
-// run executes a line. If it names an assignor, it returns what that decided.
+// run executes a line. If it names an assignor, run returns the resulting assignment.
 func (g *assignorGroup) run(t *testing.T, c script.Command) string {
 	switch c.Name {
 	case "group":
@@ -138,7 +138,7 @@ func partitionsLost(before, after assignment) int {
 	return n
 }
 
-// assignorTopic is the id of the topic of this number.
+// assignorTopic returns the ID of topic number n.
 func assignorTopic(n int) (id protocol.UUID) {
 	id[14], id[15] = byte(n>>8), byte(n)
 	return id
@@ -169,7 +169,7 @@ func parseAssignment(t *testing.T, words []string) assignment {
 	return out
 }
 
-// formatAssignment writes what parseAssignment reads.
+// formatAssignment is the inverse of parseAssignment.
 func formatAssignment(a assignment) []string {
 	var out []string
 	for id, partitions := range a {

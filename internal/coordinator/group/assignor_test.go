@@ -17,7 +17,7 @@ func TestAssignorByName(t *testing.T) {
 	}
 }
 
-// TestCompareUUID has ids in Kafka's order, in which a half that begins with a set bit is negative.
+// TestCompareUUID lists UUIDs in Kafka's order, in which a half with its top bit set is negative.
 func TestCompareUUID(t *testing.T) {
 	order := []protocol.UUID{
 		{0: 0x80},

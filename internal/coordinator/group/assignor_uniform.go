@@ -1,8 +1,7 @@
 package group
 
-// assignUniform gives each member about as many partitions as any other, and takes from a member no
-// more than that needs. A homogeneous group, whose members all subscribe to the same topics, is
-// balanced within one partition.
+// assignUniform spreads partitions evenly over the members while moving as few as possible. A homogeneous group,
+// whose members all subscribe to the same topics, is balanced to within one partition.
 func assignUniform(in *assignorInput) ([]assignorTarget, error) {
 	topics, err := numberAssignorTopics(in)
 	if err != nil {
@@ -18,18 +17,18 @@ func assignUniform(in *assignorInput) ([]assignorTarget, error) {
 	return u.targets(), nil
 }
 
-// unowned stands for no member among the owners.
+// unowned is the owner of an unassigned slot.
 const unowned = int32(-1)
 
-// uniform is an assignment in the making. Members are known by their index, and partitions by their
-// slot: the partitions of all topics in one row, topic after topic.
+// uniform is the working state of the uniform assignor. Members are identified by index. Partitions are identified
+// by slot, their position in the concatenation of all topics' partitions.
 type uniform struct {
 	members []assignorMember
 	topics  *assignorTopics
 	first   []int32 // slot of a topic's partition 0; the last element is the number of slots
 	owner   []int32 // member by slot, or unowned
 	size    []int32 // number of partitions by member
-	touched []bool  // by member: it may have other partitions than before
+	touched []bool  // by member: its assignment may have changed
 }
 
 func newUniform(members []assignorMember, topics *assignorTopics) *uniform {
@@ -50,8 +49,8 @@ func newUniform(members []assignorMember, topics *assignorTopics) *uniform {
 	return u
 }
 
-// give moves a partition to a member.
-func (u *uniform) give(slot, member int32) {
+// assignSlot moves a partition to a member.
+func (u *uniform) assignSlot(slot, member int32) {
 	if from := u.owner[slot]; from != unowned {
 		u.size[from]--
 		u.touched[from] = true
@@ -61,7 +60,7 @@ func (u *uniform) give(slot, member int32) {
 	u.touched[member] = true
 }
 
-// claim lets each member keep what it has of the topics that it subscribes to.
+// claim lets each member keep its current partitions of the topics it still subscribes to.
 func (u *uniform) claim() {
 	// by topic: 1 + the last member known to subscribe to it
 	subscriber := make([]int32, len(u.topics.ids))
@@ -80,8 +79,8 @@ func (u *uniform) claim() {
 	}
 }
 
-// claimTopic leaves out partitions that don't exist or that another member claimed, neither of
-// which a target should have had.
+// claimTopic claims a member's partitions of one topic. It skips partitions that do not exist or are already
+// claimed, which a valid target never contains.
 func (u *uniform) claimTopic(member, topic int32, partitions []int32) {
 	for _, p := range partitions {
 		slot := u.first[topic] + p
@@ -94,9 +93,9 @@ func (u *uniform) claimTopic(member, topic int32, partitions []int32) {
 	}
 }
 
-// fillHomogeneous balances a homogeneous group. A member keeps what it has up to its quota. The
-// rest, first what nobody had, goes to those below theirs. Topics follow in the order of the
-// subscription, where Kafka's come from a hash set.
+// fillHomogeneous balances a homogeneous group. Members keep their partitions up to their quota. The remaining
+// partitions, previously unowned ones first, go to members below quota. Topics are visited in subscription order,
+// whereas Kafka iterates over a hash set.
 func (u *uniform) fillHomogeneous() {
 	var free []int32
 	for slot, owner := range u.owner {
@@ -112,13 +111,13 @@ func (u *uniform) fillHomogeneous() {
 	}
 	for i, quota := range quotas {
 		for ; u.size[i] < quota; free = free[1:] {
-			u.give(free[0], int32(i))
+			u.assignSlot(free[0], int32(i))
 		}
 	}
 }
 
-// quotas returns how many partitions each member is to have. When they can't all have the same, one
-// more goes to members that have it already, and else to the last.
+// quotas returns each member's target partition count. The remainder of an uneven division goes first to members
+// that already have an extra partition, then to the last members.
 func (u *uniform) quotas() []int32 {
 	quotas := make([]int32, len(u.members))
 	if len(quotas) == 0 {
@@ -136,8 +135,8 @@ func (u *uniform) quotas() []int32 {
 	return quotas
 }
 
-// release takes from a member of a homogeneous group what is beyond its quota, its last partitions,
-// and appends their slots to free.
+// release unassigns the last partitions of a homogeneous group's member that exceed its quota and appends their
+// slots to free.
 func (u *uniform) release(member, quota int32, free []int32) []int32 {
 	kept := int32(0)
 	for _, t := range u.topics.byMember[member] {
@@ -159,7 +158,7 @@ func (u *uniform) release(member, quota int32, free []int32) []int32 {
 	return free
 }
 
-// targets turns the owners into assignments. Who has the same as before gets the same map.
+// targets converts slot owners to assignments. Unchanged members keep their existing map.
 func (u *uniform) targets() []assignorTarget {
 	targets := make([]assignorTarget, len(u.members))
 	for i, slots := range u.touchedSlots() {
@@ -175,7 +174,7 @@ func (u *uniform) targets() []assignorTarget {
 	return targets
 }
 
-// touchedSlots returns the slots, ascending, of each member that is touched.
+// touchedSlots returns the slots of each touched member in ascending order.
 func (u *uniform) touchedSlots() [][]int32 {
 	slots := make([][]int32, len(u.members))
 	for i, touched := range u.touched {
@@ -191,7 +190,7 @@ func (u *uniform) touchedSlots() [][]int32 {
 	return slots
 }
 
-// assignment makes an assignment of ascending slots, in their memory.
+// assignment converts ascending slots to an assignment, reusing their memory.
 func (u *uniform) assignment(slots []int32) assignment {
 	target := make(assignment)
 	for t := 0; len(slots) > 0; t++ {

@@ -7,58 +7,57 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// consumerType is the protocol type of consumers; their metadata are ConsumerProtocolSubscriptions.
+// consumerType is the protocol type of consumers, whose metadata is a ConsumerProtocolSubscription.
 const consumerType = "consumer"
 
-// classicState is where a classic group is between two generations, in Kafka's words. A group that
-// is deleted is no state: it is gone.
+// classicState is the state of a classic group, named as in Kafka. There is no Dead state; a deleted group is simply
+// removed.
 type classicState string
 
 const (
-	// classicEmpty has no members; ids may be pending.
+	// classicEmpty has no members, but may have pending member IDs.
 	classicEmpty classicState = "Empty"
-	// classicPreparing waits for its members' JoinGroups.
+	// classicPreparing waits for the members' JoinGroup requests.
 	classicPreparing classicState = "PreparingRebalance"
 	// classicCompleting has a generation and waits for its leader's SyncGroup.
 	classicCompleting classicState = "CompletingRebalance"
-	// classicStable has an assignment, which is recorded.
+	// classicStable has a persisted assignment.
 	classicStable classicState = "Stable"
 )
 
-// classicGroup is a group whose members assign partitions among themselves: they join, one of them,
-// the leader, makes the assignment, and the coordinator hands it out. It implements group.
+// classicGroup is a group that uses the classic protocol: members join, the leader computes the assignment, and the
+// coordinator distributes it. It implements group.
 //
-// What a GroupMetadataValue holds is recorded when a generation has its assignment, when a
-// generation is empty, when a static member comes back under a new id, and when the group is new.
-// Between these the group runs ahead of its record, and a restart goes back to it: members find out
-// by UNKNOWN_MEMBER_ID or ILLEGAL_GENERATION, and join again.
+// A GroupMetadataValue is written when the group is created, when a generation gets its assignment or is empty, and
+// when a static member rejoins with a new ID. In between, the in-memory state is ahead of the record. A restart
+// reverts to the record; members then get UNKNOWN_MEMBER_ID or ILLEGAL_GENERATION and rejoin.
 type classicGroup struct {
-	m    *Machine
+	m    *StateMachine
 	name string
 
-	// What the record holds, beside members.
-	generation int32
-	typ        string  // protocol type, "" for none
-	protocol   *string // that the generation uses, nil for none
-	leader     string  // "" for none
-	since      int64   // when status began, ms; -1: not known
+	// Persisted fields, in addition to members.
+	generation     int32
+	typ            string  // protocol type, "" for none
+	protocol       *string // selected for the generation; nil for none
+	leader         string  // "" for none
+	stateTimestamp int64   // time of the last state change in ms; -1 if unknown
 
 	members map[string]*classicMember
-	order   []*classicMember          // members, as they came
+	order   []*classicMember          // members in join order
 	static  map[string]*classicMember // by instance id
-	topics  map[string]struct{}       // that members are subscribed to; nil: not known
+	topics  map[string]struct{}       // subscribed topics; nil if unknown
 
 	// Soft state.
-	status  classicState
-	initial bool // preparing from Empty: the initial delay runs
-	grown   bool // somebody joined since the initial delay was last looked at
-	// ids given out to members that have yet to join with them (KIP-394), with their deadlines
-	pending map[string]time.Time
-	support map[string]int // members that support each protocol
-	joining int            // members whose JoinGroup waits
-	syncing int            // members that have yet to send the generation's SyncGroup
-	alarm   time.Time      // when the session timer runs; zero: it doesn't
-	began   time.Time      // of the rebalance
+	status         classicState
+	initial        bool // rebalancing from Empty, so the initial delay applies
+	newMemberAdded bool // a member joined since the initial delay last fired
+	// pending holds the deadlines of member IDs that were issued but have not joined yet (KIP-394).
+	pending        map[string]time.Time
+	support        map[string]int // members that support each protocol
+	joining        int            // members with a pending JoinGroup
+	syncing        int            // members that have yet to send the generation's SyncGroup
+	sessionTimerAt time.Time      // zero if the session timer is not armed
+	rebalanceStart time.Time
 }
 
 // classicMember is a member of a classic group.
@@ -69,44 +68,43 @@ type classicMember struct {
 	host        string
 	sessionMs   int32
 	rebalanceMs int32
-	// protocols are what the member can use, the one it likes best first. Of a member that was
-	// loaded it is the recorded one alone. They are replaced as a whole, never changed: answers
-	// alias them.
+	// protocols lists the supported protocols in order of preference. A member loaded from the log has only the
+	// selected one. Responses alias the slice, so it is replaced but never modified.
 	protocols  []protocol.JoinGroupRequestProtocol
-	assignment []byte // replaced, never changed
+	assignment []byte // replaced, never modified
 
 	// Soft state.
-	join     *joinAnswer // of a JoinGroup that waits for the generation
-	sync     *syncAnswer // of a SyncGroup that waits for the leader's
-	fresh    bool        // has never been in a generation: nobody heartbeats for it
-	unsynced bool        // has yet to send the generation's SyncGroup
-	deadline time.Time   // of its session; zero while a waiting answer keeps it alive
+	join     *joinResponse // pending JoinGroup, waiting for the next generation
+	sync     *syncResponse // pending SyncGroup, waiting for the leader's assignment
+	isNew    bool          // has not been in a generation, so it does not heartbeat yet
+	unsynced bool          // has yet to send the generation's SyncGroup
+	deadline time.Time     // session expiry; zero while a pending response keeps it alive
 }
 
 type (
-	joinAnswer = coordinator.Answer[*protocol.JoinGroupResponse]
-	syncAnswer = coordinator.Answer[*protocol.SyncGroupResponse]
+	joinResponse = coordinator.Response[*protocol.JoinGroupResponse]
+	syncResponse = coordinator.Response[*protocol.SyncGroupResponse]
 )
 
-// newClassicGroup returns an empty group, which isn't among the machine's yet.
-func (m *Machine) newClassicGroup(name string) *classicGroup {
+// newClassicGroup returns an empty group without registering it.
+func (m *StateMachine) newClassicGroup(name string) *classicGroup {
 	return &classicGroup{
-		m: m, name: name, status: classicEmpty, since: m.sh.Now().UnixMilli(),
+		m: m, name: name, status: classicEmpty, stateTimestamp: m.sh.Now().UnixMilli(),
 		members: make(map[string]*classicMember), static: make(map[string]*classicMember),
 		pending: make(map[string]time.Time), support: make(map[string]int),
 	}
 }
 
-// addClassic makes a group one of the machine's.
-func (m *Machine) addClassic(g *classicGroup) {
+// addClassic registers a group with the state machine.
+func (m *StateMachine) addClassic(g *classicGroup) {
 	m.groups[g.name] = g
 	if m.loaded {
 		g.count(1)
 	}
 }
 
-// removeClassic forgets a group and its timers.
-func (m *Machine) removeClassic(g *classicGroup) {
+// removeClassic removes a group and cancels its timers.
+func (m *StateMachine) removeClassic(g *classicGroup) {
 	delete(m.groups, g.name)
 	for _, kind := range [...]string{joinTimer, syncTimer, sessionTimer} {
 		m.sh.Cancel(g.timer(kind))
@@ -116,32 +114,32 @@ func (m *Machine) removeClassic(g *classicGroup) {
 	}
 }
 
-// count adds the group to the metrics, n times.
+// count adds the group to the metrics with weight n (1 or -1).
 func (g *classicGroup) count(n int) {
-	g.m.options.Metrics.Groups(string(classicKind), string(g.status), n)
-	g.m.options.Metrics.Members(string(classicKind), n*len(g.members))
+	g.m.options.Metrics.AddGroups(string(classicKind), string(g.status), n)
+	g.m.options.Metrics.AddMembers(string(classicKind), n*len(g.members))
 }
 
-// become changes the state.
-func (g *classicGroup) become(s classicState) {
+// transitionTo changes the group's state.
+func (g *classicGroup) transitionTo(s classicState) {
 	if g.m.loaded {
-		g.m.options.Metrics.Groups(string(classicKind), string(g.status), -1)
-		g.m.options.Metrics.Groups(string(classicKind), string(s), 1)
+		g.m.options.Metrics.AddGroups(string(classicKind), string(g.status), -1)
+		g.m.options.Metrics.AddGroups(string(classicKind), string(s), 1)
 	}
-	g.status, g.since = s, g.m.sh.Now().UnixMilli()
+	g.status, g.stateTimestamp = s, g.m.sh.Now().UnixMilli()
 }
 
-// simpleGroup makes the group of somebody who commits offsets without being a member, if there is
-// none: an empty classic group without a protocol type.
-func (m *Machine) simpleGroup(id string) {
+// ensureSimpleGroup creates a simple group, an empty classic group without a protocol type, if id does not exist.
+// Simple groups hold offsets committed by non-members.
+func (m *StateMachine) ensureSimpleGroup(id string) {
 	if m.groups[id] == nil {
 		m.addClassic(m.newClassicGroup(id))
 	}
 }
 
-// loadedClassic lets sessions begin anew. A group that is larger than it may be now rebalances, so
-// that its members can commit before some are refused.
-func (m *Machine) loadedClassic() {
+// onClassicLoaded restarts all sessions. A group that exceeds group.max.size rebalances, so its members can commit
+// before some are rejected.
+func (m *StateMachine) onClassicLoaded() {
 	limit := m.maxSize()
 	for _, other := range m.groups {
 		g, ok := other.(*classicGroup)
@@ -151,13 +149,13 @@ func (m *Machine) loadedClassic() {
 		g.count(1)
 		g.touchAll()
 		if len(g.members) > limit {
-			g.prepareRebalance("the group is larger than group.max.size")
+			g.prepareRebalance("group exceeds group.max.size")
 		}
 	}
 }
 
-// unloadedClassic takes back what metrics were told.
-func (m *Machine) unloadedClassic() {
+// onClassicUnloaded removes the classic groups from the metrics.
+func (m *StateMachine) onClassicUnloaded() {
 	if !m.loaded {
 		return
 	}
@@ -174,8 +172,8 @@ func (g *classicGroup) state() string        { return string(g.status) }
 func (g *classicGroup) protocolType() string { return g.typ }
 func (g *classicGroup) empty() bool          { return g.status == classicEmpty }
 
-// checkMember tells whether a request is from a member: UNKNOWN_MEMBER_ID, or FENCED_INSTANCE_ID
-// when another one has taken the instance's place.
+// checkMember returns the member that sent a request. It fails with UNKNOWN_MEMBER_ID, or with FENCED_INSTANCE_ID if
+// another member has taken over the instance ID.
 func (g *classicGroup) checkMember(id string, instance *string) (*classicMember, error) {
 	if instance != nil {
 		switch owner := g.static[*instance]; {
@@ -191,9 +189,8 @@ func (g *classicGroup) checkMember(id string, instance *string) (*classicMember,
 	return nil, protocol.ErrUnknownMemberId
 }
 
-// checkCommit implements group. Who names neither a member nor a generation may commit while the
-// group is empty. A transaction's commit isn't held up by a rebalance, and older ones name no
-// member (KIP-447).
+// checkCommit implements group. A commit without a member or generation is allowed while the group is empty.
+// Transactional commits are not blocked by a rebalance, and older versions carry no member ID (KIP-447).
 func (g *classicGroup) checkCommit(c committer) (partitionCheck, error) {
 	if c.epoch < 0 && g.status == classicEmpty {
 		return nil, nil
@@ -214,11 +211,11 @@ func (g *classicGroup) checkCommit(c committer) (partitionCheck, error) {
 	return nil, nil
 }
 
-// checkFetch implements group: anybody may know a classic group's offsets.
+// checkFetch implements group. Any client may fetch a classic group's offsets.
 func (g *classicGroup) checkFetch(*string, int32) error { return nil }
 
-// checkOffsetDelete implements group: consumers tell which topics they still read, other members
-// don't.
+// checkOffsetDelete implements group. A non-empty group must consist of consumers, because only their subscriptions
+// are known.
 func (g *classicGroup) checkOffsetDelete() error {
 	if g.status != classicEmpty && g.typ != consumerType {
 		return protocol.ErrNonEmptyGroup
@@ -241,15 +238,14 @@ func (g *classicGroup) subscribed(topic string) bool {
 	return ok
 }
 
-// expiry implements group. Offsets of an empty group age since it became empty, those of a simple
-// group and of topics that a stable group of consumers has left since they were committed
-// (KIP-211).
+// expiry implements group (KIP-211). An empty group's offsets age from the time it became empty. Those of a simple
+// group, and of topics a stable group of consumers no longer subscribes to, age from their commit time.
 func (g *classicGroup) expiry(o *offset) (since int64, expires bool) {
 	switch {
 	case g.typ == "":
 		return o.committed, true
-	case g.status == classicEmpty && g.since >= 0:
-		return g.since, true
+	case g.status == classicEmpty && g.stateTimestamp >= 0:
+		return g.stateTimestamp, true
 	case g.status == classicEmpty:
 		return o.committed, true
 	case g.status == classicStable && g.typ == consumerType && g.topics != nil:
@@ -262,14 +258,14 @@ func (g *classicGroup) tombstones() []coordinator.Record {
 	return []coordinator.Record{coordinator.Tombstone(&protocol.GroupMetadataKey{Group: g.name})}
 }
 
-func (g *classicGroup) committed(member string) {
+func (g *classicGroup) onCommit(member string) {
 	if mb := g.members[member]; mb != nil {
 		g.touch(mb)
 	}
 }
 
-// findTopics learns the topics that the members are subscribed to, if they are consumers.
-func (g *classicGroup) findTopics() {
+// computeSubscribedTopics sets g.topics from the members' subscriptions if they are consumers.
+func (g *classicGroup) computeSubscribedTopics() {
 	g.topics = nil
 	if g.typ != consumerType {
 		return
@@ -285,7 +281,7 @@ func (g *classicGroup) findTopics() {
 	var s protocol.ConsumerProtocolSubscription
 	for _, mb := range g.order {
 		if err := readSubscription(mb.metadata(*g.protocol), &s); err != nil {
-			g.m.options.Logger.Warn("the topics of a group of consumers aren't known: a member's subscription is malformed",
+			g.m.options.Logger.Warn("malformed member subscription; group's subscribed topics are unknown",
 				"group", g.name, "member", mb.id, "error", err)
 			return
 		}
@@ -296,11 +292,11 @@ func (g *classicGroup) findTopics() {
 	g.topics = topics
 }
 
-// readSubscription reads the topics of a ConsumerProtocolSubscription, which are the same in every
+// readSubscription decodes the topics of a ConsumerProtocolSubscription, which have the same layout in every
 // version.
 func readSubscription(b []byte, s *protocol.ConsumerProtocolSubscription) error {
 	if len(b) < 2 {
-		return protocol.Malformed("a subscription without a version")
+		return protocol.Malformed("subscription has no version")
 	}
 	var d protocol.Decoder
 	d.Reset(b[2:])

@@ -16,7 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// benchCoordinator is a coordinator over a log in memory.
+// benchCoordinator returns a coordinator backed by an in-memory log.
 func benchCoordinator(b *testing.B) *Coordinator {
 	img, _, err := metadata.Empty().Apply([]metadata.Record{
 		&protocol.TopicRecord{Name: Topic, TopicId: protocol.UUID{1}},
@@ -53,8 +53,8 @@ func benchCoordinator(b *testing.B) *Coordinator {
 	}
 }
 
-// generation lets the members join and sync once, and returns them with their ids.
-func generation(b *testing.B, c *Coordinator, group string, ids []string, n int32) {
+// runGeneration makes all members join and sync once, and stores their member IDs in ids.
+func runGeneration(b *testing.B, c *Coordinator, group string, ids []string, n int32) {
 	var wg sync.WaitGroup
 	for i := range ids {
 		wg.Go(func() {
@@ -90,22 +90,22 @@ func generation(b *testing.B, c *Coordinator, group string, ids []string, n int3
 	wg.Wait()
 }
 
-// BenchmarkRebalance has the 200 members of a group join and sync again.
+// BenchmarkRebalance measures a rebalance of 200 members.
 func BenchmarkRebalance(b *testing.B) {
 	c := benchCoordinator(b)
 	ids := make([]string, 200)
-	generation(b, c, "g", ids, 0)
+	runGeneration(b, c, "g", ids, 0)
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := range b.N {
-		generation(b, c, "g", ids, int32(i+1))
+		runGeneration(b, c, "g", ids, int32(i+1))
 	}
 }
 
 func BenchmarkHeartbeat(b *testing.B) {
 	c := benchCoordinator(b)
 	ids := make([]string, 3)
-	generation(b, c, "g", ids, 0)
+	runGeneration(b, c, "g", ids, 0)
 	rq := &protocol.HeartbeatRequest{GroupId: "g", MemberId: ids[0], GenerationId: 1}
 	b.ReportAllocs()
 	b.ResetTimer()

@@ -12,19 +12,19 @@ import (
 
 // Versions of JoinGroup that behave differently.
 const (
-	joinRequiresID     = 4 // a new member is first given an id (KIP-394)
-	joinSkipAssignment = 9 // a leader may be told not to assign (KIP-814)
+	joinRequiresID     = 4 // a new member is first assigned an ID (KIP-394)
+	joinSkipAssignment = 9 // the leader can be told to skip assignment (KIP-814)
 )
 
-// join is a JoinGroup under way.
+// join is a JoinGroup request in progress.
 type join struct {
 	*protocol.JoinGroupRequest
-	client Client
-	answer *joinAnswer
+	client   Client
+	response *joinResponse
 }
 
-// JoinGroup lets a member into the next generation, and answers when it begins. The request's
-// protocols are kept: they are nobody else's.
+// JoinGroup adds a member to the next generation and returns when that generation starts. It takes ownership of the
+// request's protocols.
 func (c *Coordinator) JoinGroup(ctx context.Context, cl Client,
 	rq *protocol.JoinGroupRequest,
 ) *protocol.JoinGroupResponse {
@@ -37,7 +37,7 @@ func (c *Coordinator) JoinGroup(ctx context.Context, cl Client,
 		session > config.GroupMaxSessionTimeoutMs.In(cfg):
 		return joinError(rq.MemberId, protocol.ErrInvalidSessionTimeout)
 	}
-	r, err := ask(ctx, c, rq.GroupId, func(m *Machine, a *joinAnswer) ([]coordinator.Record,
+	r, err := execute(ctx, c, rq.GroupId, func(m *StateMachine, a *joinResponse) ([]coordinator.Record,
 		error,
 	) {
 		return m.join(join{rq, cl, a})
@@ -48,19 +48,19 @@ func (c *Coordinator) JoinGroup(ctx context.Context, cl Client,
 	return r
 }
 
-// joinError is the answer to a JoinGroup that is refused.
+// joinError returns a JoinGroup error response.
 func joinError(member string, err error) *protocol.JoinGroupResponse {
 	r := protocol.NewJoinGroupResponse()
 	r.MemberId, r.ErrorCode = member, protocol.CodeOf(err)
 	return r
 }
 
-func (j join) refuse(member string, code protocol.Error) ([]coordinator.Record, error) {
-	j.answer.Give(joinError(member, code))
+func (j join) reject(member string, code protocol.Error) ([]coordinator.Record, error) {
+	j.response.Set(joinError(member, code))
 	return nil, nil
 }
 
-// reason is the client's own (KIP-800), for the log.
+// reason returns the client's reason for joining (KIP-800), for logging.
 func (j join) reason() string {
 	if j.Reason == nil || *j.Reason == "" {
 		return "not provided"
@@ -68,79 +68,78 @@ func (j join) reason() string {
 	return *j.Reason
 }
 
-// join finds the group of a JoinGroup. Who has no id yet may make a new one.
-func (m *Machine) join(j join) ([]coordinator.Record, error) {
+// join dispatches a JoinGroup to its group. Only a request without a member ID may create a group.
+func (m *StateMachine) join(j join) ([]coordinator.Record, error) {
 	switch g := m.groups[j.GroupId].(type) {
 	case *classicGroup:
 		return g.join(j)
 	case nil:
 		if j.MemberId != "" {
-			return j.refuse(j.MemberId, protocol.ErrUnknownMemberId)
+			return j.reject(j.MemberId, protocol.ErrUnknownMemberId)
 		}
-		return m.joinNew(j)
+		return m.joinNewGroup(j)
 	case *consumerGroup:
 		if !g.empty() {
 			return m.joinConsumer(g, j)
 		}
 		if j.MemberId != "" {
-			return j.refuse(j.MemberId, protocol.ErrUnknownMemberId)
+			return j.reject(j.MemberId, protocol.ErrUnknownMemberId)
 		}
-		return m.joinInPlace(g, j)
+		return m.joinReplacingGroup(g, j)
 	}
-	return j.refuse("", protocol.ErrInconsistentGroupProtocol)
+	return j.reject("", protocol.ErrInconsistentGroupProtocol)
 }
 
-// joinInPlace makes a classic group in the place of an empty group of another kind.
-func (m *Machine) joinInPlace(old group, j join) ([]coordinator.Record, error) {
-	ended := old.tombstones()
-	if err := m.sh.Check(ended); err != nil {
+// joinReplacingGroup replaces an empty group of another kind with a classic group.
+func (m *StateMachine) joinReplacingGroup(old group, j join) ([]coordinator.Record, error) {
+	tombstones := old.tombstones()
+	if err := m.sh.Check(tombstones); err != nil {
 		return nil, err
 	}
 	if g, ok := old.(*consumerGroup); ok {
-		m.recount(g, counted{})
+		m.updateGroupMetrics(g, counted{})
 	}
-	records, err := m.joinNew(j)
-	return append(ended, records...), err
+	records, err := m.joinNewGroup(j)
+	return append(tombstones, records...), err
 }
 
-// joinNew makes a group. That it exists is recorded even when the member is refused or given an id
-// only, as Kafka does.
-func (m *Machine) joinNew(j join) ([]coordinator.Record, error) {
+// joinNewGroup creates a group. As in Kafka, the group is persisted even if the member is rejected or only assigned
+// an ID.
+func (m *StateMachine) joinNewGroup(j join) ([]coordinator.Record, error) {
 	g := m.newClassicGroup(j.GroupId)
 	exists := []coordinator.Record{g.newGroupRecord()}
 	if err := m.sh.Check(exists); err != nil {
 		return nil, err
 	}
 	m.addClassic(g)
-	_, err := g.join(j) // a first rebalance waits: it records nothing yet
+	_, err := g.join(j) // the initial rebalance is delayed, so there are no records yet
 	return exists, err
 }
 
 func (g *classicGroup) join(j join) ([]coordinator.Record, error) {
 	switch {
-	case !g.hasRoom(j.MemberId):
+	case !g.hasCapacity(j.MemberId):
 		if mb := g.members[j.MemberId]; mb != nil {
 			g.remove(mb)
 		}
 		delete(g.pending, j.MemberId)
-		return j.refuse("", protocol.ErrGroupMaxSizeReached)
-	case !g.accepts(j.JoinGroupRequest):
-		return j.refuse(j.MemberId, protocol.ErrInconsistentGroupProtocol)
-	case !g.canRecord(j):
-		return j.refuse(j.MemberId, protocol.ErrUnknownServerError)
+		return j.reject("", protocol.ErrGroupMaxSizeReached)
+	case !g.supportsProtocols(j.JoinGroupRequest):
+		return j.reject(j.MemberId, protocol.ErrInconsistentGroupProtocol)
+	case !g.fitsInRecord(j):
+		return j.reject(j.MemberId, protocol.ErrUnknownServerError)
 	case j.MemberId == "":
-		return g.joinFirst(j)
+		return g.joinUnknownMember(j)
 	}
-	return g.joinAgain(j)
+	return g.joinKnownMember(j)
 }
 
-// maxSize is group.max.size.
-func (m *Machine) maxSize() int { return config.GroupMaxSize.In(m.options.Config()) }
+// maxSize returns group.max.size.
+func (m *StateMachine) maxSize() int { return config.GroupMaxSize.In(m.options.Config()) }
 
-// hasRoom tells whether a member may join: who is in the group, and others up to its largest size.
-// While it prepares a generation those count who have joined it, so that of a group that is too
-// large the last ones to join are refused.
-func (g *classicGroup) hasRoom(member string) bool {
+// hasCapacity reports whether a member may join: existing members may, and others up to group.max.size. During
+// PreparingRebalance only members that have rejoined count, so an oversized group rejects the last ones to join.
+func (g *classicGroup) hasCapacity(member string) bool {
 	mb := g.members[member]
 	switch g.status {
 	case classicEmpty:
@@ -151,9 +150,9 @@ func (g *classicGroup) hasRoom(member string) bool {
 	return mb != nil || len(g.members) < g.m.maxSize()
 }
 
-// canRecord tells whether a record has room for all that the member says: what could never be
-// recorded isn't kept in memory either.
-func (g *classicGroup) canRecord(j join) bool {
+// fitsInRecord reports whether the member's protocol metadata fits in a record. Metadata that could never be
+// persisted is not kept in memory either.
+func (g *classicGroup) fitsInRecord(j join) bool {
 	var v protocol.GroupMetadataValue
 	for _, p := range j.Protocols {
 		v.Members = append(v.Members, protocol.GroupMetadataValueMemberMetadata{
@@ -165,8 +164,8 @@ func (g *classicGroup) canRecord(j join) bool {
 	return !errors.Is(err, protocol.ErrUnknownServerError)
 }
 
-// joinFirst is the JoinGroup of a member that has no id.
-func (g *classicGroup) joinFirst(j join) ([]coordinator.Record, error) {
+// joinUnknownMember handles a JoinGroup without a member ID.
+func (g *classicGroup) joinUnknownMember(j join) ([]coordinator.Record, error) {
 	id := g.newID(j.client, j.GroupInstanceId)
 	if j.GroupInstanceId != nil {
 		if mb := g.static[*j.GroupInstanceId]; mb != nil {
@@ -177,8 +176,8 @@ func (g *classicGroup) joinFirst(j join) ([]coordinator.Record, error) {
 	if j.client.Version < joinRequiresID {
 		return g.admit(j, id), nil
 	}
-	g.pending[id] = g.wake(time.Duration(j.SessionTimeoutMs) * time.Millisecond)
-	return j.refuse(id, protocol.ErrMemberIdRequired)
+	g.pending[id] = g.scheduleSessionCheck(time.Duration(j.SessionTimeoutMs) * time.Millisecond)
+	return j.reject(id, protocol.ErrMemberIdRequired)
 }
 
 // admit adds a member, which waits for the next generation.
@@ -186,23 +185,23 @@ func (g *classicGroup) admit(j join, id string) []coordinator.Record {
 	mb := &classicMember{
 		id: id, instance: j.GroupInstanceId, clientID: j.client.ID, host: j.client.Host,
 		sessionMs: j.SessionTimeoutMs, rebalanceMs: j.RebalanceTimeoutMs, protocols: j.Protocols,
-		fresh: true,
+		isNew: true,
 	}
 	if g.status == classicPreparing && g.initial {
-		g.grown = true
+		g.newMemberAdded = true
 	}
 	g.add(mb, j.ProtocolType)
-	g.awaitJoin(mb, j.answer)
-	mb.deadline = g.wake(newMemberTimeout)
-	return g.rebalance("a new member joins: " + j.reason())
+	g.awaitJoin(mb, j.response)
+	mb.deadline = g.scheduleSessionCheck(newMemberTimeout)
+	return g.rebalance("new member joined: " + j.reason())
 }
 
-// joinAgain is the JoinGroup of somebody who has an id.
-func (g *classicGroup) joinAgain(j join) ([]coordinator.Record, error) {
+// joinKnownMember handles a JoinGroup with a member ID.
+func (g *classicGroup) joinKnownMember(j join) ([]coordinator.Record, error) {
 	if _, ok := g.pending[j.MemberId]; ok {
 		if j.GroupInstanceId != nil {
-			// a static member was never asked for an id
-			return j.refuse("", protocol.ErrUnknownServerError)
+			// Static members never have a pending ID.
+			return j.reject("", protocol.ErrUnknownServerError)
 		}
 		return g.admit(j, j.MemberId), nil
 	}
@@ -210,38 +209,39 @@ func (g *classicGroup) joinAgain(j join) ([]coordinator.Record, error) {
 	if err != nil {
 		r := joinError(j.MemberId, err)
 		r.ProtocolName = nil
-		j.answer.Give(r)
+		j.response.Set(r)
 		return nil, nil
 	}
 	switch {
 	case g.status == classicPreparing,
-		g.status == classicStable && g.leader == mb.id, // which may have seen that topics changed
-		g.status != classicEmpty && !mb.says(j.Protocols):
+		g.status == classicStable && g.leader == mb.id, // the leader may have seen a topic change
+		g.status != classicEmpty && !mb.matchesProtocols(j.Protocols):
 		g.update(mb, j.JoinGroupRequest)
-		g.awaitJoin(mb, j.answer)
-		return g.rebalance("a member joins again: " + j.reason()), nil
+		g.awaitJoin(mb, j.response)
+		return g.rebalance("member rejoined: " + j.reason()), nil
 	case g.status == classicEmpty:
-		return j.refuse(j.MemberId, protocol.ErrUnknownMemberId)
+		return j.reject(j.MemberId, protocol.ErrUnknownMemberId)
 	}
-	j.answer.Give(g.joined(mb)) // it missed the answer to its last JoinGroup
+	j.response.Set(g.newJoinResponse(mb)) // the member missed its last JoinGroup response
 	return nil, nil
 }
 
-// joined is the answer to a member of the generation: the leader learns who the others are.
-func (g *classicGroup) joined(mb *classicMember) *protocol.JoinGroupResponse {
+// newJoinResponse builds the JoinGroup response for a member of the current generation. The leader also receives the
+// member list.
+func (g *classicGroup) newJoinResponse(mb *classicMember) *protocol.JoinGroupResponse {
 	typ := g.typ
 	r := &protocol.JoinGroupResponse{
 		GenerationId: g.generation, ProtocolType: &typ, ProtocolName: g.protocol, Leader: g.leader,
 		MemberId: mb.id,
 	}
 	if g.leader == mb.id && g.status != classicStable {
-		r.Members = g.roster()
+		r.Members = g.responseMembers()
 	}
 	return r
 }
 
-// roster is the members with what they say under the generation's protocol.
-func (g *classicGroup) roster() []protocol.JoinGroupResponseMember {
+// responseMembers returns the members with their metadata for the selected protocol.
+func (g *classicGroup) responseMembers() []protocol.JoinGroupResponseMember {
 	out := make([]protocol.JoinGroupResponseMember, 0, len(g.order))
 	for _, mb := range g.order {
 		out = append(out, protocol.JoinGroupResponseMember{
@@ -251,9 +251,8 @@ func (g *classicGroup) roster() []protocol.JoinGroupResponseMember {
 	return out
 }
 
-// replaceStatic lets a new incarnation of a static member take the place of the old one. In a
-// stable group that changes nothing for anybody else, as long as the group would still choose the
-// same protocol.
+// replaceStatic replaces a static member with its new incarnation. A stable group does not rebalance as long as it
+// would still select the same protocol.
 func (g *classicGroup) replaceStatic(j join, mb *classicMember,
 	id string,
 ) ([]coordinator.Record, error) {
@@ -263,22 +262,22 @@ func (g *classicGroup) replaceStatic(j join, mb *classicMember,
 		}
 	}
 	g.replace(j, mb, id)
-	g.awaitJoin(mb, j.answer)
+	g.awaitJoin(mb, j.response)
 	if g.status == classicPreparing {
 		return g.completeIfJoined(), nil
 	}
-	return g.prepareRebalance("a static member joins again: " + j.reason()), nil
+	return g.prepareRebalance("static member rejoined: " + j.reason()), nil
 }
 
 func (g *classicGroup) replace(j join, mb *classicMember, id string) {
 	g.rename(mb, id)
-	g.touch(mb) // by the session of the old incarnation, as Kafka does
+	g.touch(mb) // uses the old incarnation's session timeout, as Kafka does
 	g.update(mb, j.JoinGroupRequest)
-	mb.fresh = false
+	mb.isNew = false
 }
 
-// checkReplacement tells whether the group would still choose its protocol with the new incarnation
-// of a member, and what the log would refuse of its record. It leaves the group as it was.
+// checkReplacement reports whether the group would select the same protocol with the member's new incarnation, and
+// returns the error with which the log would reject the resulting record. It leaves the group unchanged.
 func (g *classicGroup) checkReplacement(j join, mb *classicMember,
 	id string,
 ) (same bool, err error) {
@@ -288,35 +287,35 @@ func (g *classicGroup) checkReplacement(j join, mb *classicMember,
 	if leader == old.id {
 		g.leader = id
 	}
-	if same = g.vote() == *g.protocol; same {
+	if same = g.selectProtocol() == *g.protocol; same {
 		err = g.m.sh.Check([]coordinator.Record{g.record(nil)})
 	}
-	g.supports(mb, -1)
+	g.countProtocols(mb, -1)
 	*mb, g.leader = old, leader
-	g.supports(mb, 1)
+	g.countProtocols(mb, 1)
 	return same, err
 }
 
-// replaceStable replaces a static member of a stable group, unless its record is refused. A leader
-// that can't be told to skip the assignment is told that the old incarnation leads, so that it
-// makes none (KIP-814).
+// replaceStable replaces a static member of a stable group unless checkErr is set. If a leader is too old to support
+// SkipAssignment, the response names its old incarnation as leader so that it does not compute an assignment
+// (KIP-814).
 func (g *classicGroup) replaceStable(j join, mb *classicMember, id string,
-	refused error,
+	checkErr error,
 ) ([]coordinator.Record, error) {
 	leader := g.leader
-	if refused != nil {
-		r := g.joined(mb)
-		r.MemberId, r.Leader, r.ErrorCode = "", leader, protocol.CodeOf(refused)
-		j.answer.Give(r)
+	if checkErr != nil {
+		r := g.newJoinResponse(mb)
+		r.MemberId, r.Leader, r.ErrorCode = "", leader, protocol.CodeOf(checkErr)
+		j.response.Set(r)
 		return nil, nil
 	}
 	g.replace(j, mb, id)
-	r := g.joined(mb)
+	r := g.newJoinResponse(mb)
 	if j.client.Version < joinSkipAssignment {
 		r.Leader = leader
 	} else if g.leader == id {
-		r.SkipAssignment, r.Members = true, g.roster()
+		r.SkipAssignment, r.Members = true, g.responseMembers()
 	}
-	j.answer.Give(r)
+	j.response.Set(r)
 	return []coordinator.Record{g.record(nil)}, nil
 }

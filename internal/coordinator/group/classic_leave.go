@@ -8,13 +8,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Heartbeat lets a member's session begin anew: REBALANCE_IN_PROGRESS tells it to join again. While
-// the group is loaded nobody's session ends, and nobody is told anything.
+// Heartbeat renews a member's session. REBALANCE_IN_PROGRESS means the member must rejoin. While the shard is
+// loading no session expires, and Heartbeat returns nil.
 func (c *Coordinator) Heartbeat(ctx context.Context, rq *protocol.HeartbeatRequest) error {
 	if rq.GroupId == "" {
 		return protocol.ErrInvalidGroupId
 	}
-	_, err := view(ctx, c, rq.GroupId, func(m *Machine) (struct{}, error) {
+	_, err := view(ctx, c, rq.GroupId, func(m *StateMachine) (struct{}, error) {
 		return struct{}{}, m.heartbeat(rq)
 	})
 	if errors.Is(err, protocol.ErrCoordinatorLoadInProgress) {
@@ -23,7 +23,7 @@ func (c *Coordinator) Heartbeat(ctx context.Context, rq *protocol.HeartbeatReque
 	return err
 }
 
-func (m *Machine) heartbeat(rq *protocol.HeartbeatRequest) error {
+func (m *StateMachine) heartbeat(rq *protocol.HeartbeatRequest) error {
 	if g, ok := m.groups[rq.GroupId].(*consumerGroup); ok {
 		return m.heartbeatClassic(g, rq)
 	}
@@ -45,50 +45,50 @@ func (m *Machine) heartbeat(rq *protocol.HeartbeatRequest) error {
 	return nil
 }
 
-// LeaveGroup removes members, by their ids or by their instances' alone, and answers for each. An
-// error is the whole answer.
+// LeaveGroup removes members, identified by member ID or only by instance ID, and returns a result for each. A
+// non-nil error applies to the whole request.
 func (c *Coordinator) LeaveGroup(ctx context.Context, group string,
-	who []protocol.LeaveGroupRequestMemberIdentity) ([]protocol.LeaveGroupResponseMemberResponse,
+	identities []protocol.LeaveGroupRequestMemberIdentity) ([]protocol.LeaveGroupResponseMemberResponse,
 	error,
 ) {
 	if group == "" {
 		return nil, protocol.ErrInvalidGroupId
 	}
-	return ask(ctx, c, group,
-		func(m *Machine, a *coordinator.Answer[[]protocol.LeaveGroupResponseMemberResponse]) ([]coordinator.Record, error) {
+	return execute(ctx, c, group,
+		func(m *StateMachine, a *coordinator.Response[[]protocol.LeaveGroupResponseMemberResponse]) ([]coordinator.Record, error) {
 			if g, ok := m.groups[group].(*consumerGroup); ok {
-				return m.leaveClassic(g, who, a)
+				return m.leaveClassic(g, identities, a)
 			}
 			g, ok := m.groups[group].(*classicGroup)
 			if !ok {
-				a.Give(leaveAnswers(who, func(*protocol.LeaveGroupRequestMemberIdentity) error {
+				a.Set(leaveResponses(identities, func(*protocol.LeaveGroupRequestMemberIdentity) error {
 					return protocol.ErrUnknownMemberId
 				}))
 				return nil, nil
 			}
-			return g.leave(who, a), nil
+			return g.leave(identities, a), nil
 		})
 }
 
-// leaveAnswers asks for each of those who leave.
-func leaveAnswers(who []protocol.LeaveGroupRequestMemberIdentity,
+// leaveResponses calls leave for each identity and collects the results.
+func leaveResponses(identities []protocol.LeaveGroupRequestMemberIdentity,
 	leave func(*protocol.LeaveGroupRequestMemberIdentity) error,
 ) []protocol.LeaveGroupResponseMemberResponse {
-	out := make([]protocol.LeaveGroupResponseMemberResponse, 0, len(who))
-	for i := range who {
+	out := make([]protocol.LeaveGroupResponseMemberResponse, 0, len(identities))
+	for i := range identities {
 		out = append(out, protocol.LeaveGroupResponseMemberResponse{
-			MemberId: who[i].MemberId, GroupInstanceId: who[i].GroupInstanceId,
-			ErrorCode: protocol.CodeOf(leave(&who[i])),
+			MemberId: identities[i].MemberId, GroupInstanceId: identities[i].GroupInstanceId,
+			ErrorCode: protocol.CodeOf(leave(&identities[i])),
 		})
 	}
 	return out
 }
 
-func (g *classicGroup) leave(who []protocol.LeaveGroupRequestMemberIdentity,
-	a *coordinator.Answer[[]protocol.LeaveGroupResponseMemberResponse],
+func (g *classicGroup) leave(identities []protocol.LeaveGroupRequestMemberIdentity,
+	a *coordinator.Response[[]protocol.LeaveGroupResponseMemberResponse],
 ) []coordinator.Record {
 	left := false
-	a.Give(leaveAnswers(who, func(id *protocol.LeaveGroupRequestMemberIdentity) error {
+	a.Set(leaveResponses(identities, func(id *protocol.LeaveGroupRequestMemberIdentity) error {
 		err := g.leaveOne(id)
 		left = left || err == nil
 		return err
@@ -97,12 +97,12 @@ func (g *classicGroup) leave(who []protocol.LeaveGroupRequestMemberIdentity,
 	case !left:
 		return nil
 	case g.status == classicStable || g.status == classicCompleting:
-		return g.prepareRebalance("members leave")
+		return g.prepareRebalance("members left")
 	}
 	return g.completeIfJoined()
 }
 
-// leaveOne removes one member. Who names an instance without a member is an administrator.
+// leaveOne removes one member. An instance ID without a member ID comes from an admin client.
 func (g *classicGroup) leaveOne(id *protocol.LeaveGroupRequestMemberIdentity) error {
 	if _, ok := g.pending[id.MemberId]; ok {
 		delete(g.pending, id.MemberId)
@@ -125,7 +125,7 @@ func (g *classicGroup) leaveOne(id *protocol.LeaveGroupRequestMemberIdentity) er
 	if id.Reason != nil && *id.Reason != "" {
 		reason = *id.Reason
 	}
-	g.m.options.Logger.Info("a member leaves", "group", g.name, "member", mb.id, "reason", reason)
+	g.m.options.Logger.Info("member left group", "group", g.name, "member", mb.id, "reason", reason)
 	g.remove(mb)
 	return nil
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// newMemberTimeout is how long a member that has never been in a generation waits for one: nobody
-// heartbeats for it, and its client may be gone.
+// newMemberTimeout limits how long a new member waits for its first generation. It does not heartbeat yet, and its
+// client may be gone.
 const newMemberTimeout = 5 * time.Minute
 
-// add makes a member, which has at least one protocol of the group's.
+// add adds a member, which must support at least one of the group's protocols.
 func (g *classicGroup) add(mb *classicMember, typ string) {
 	if len(g.members) == 0 {
 		g.typ = typ
@@ -26,25 +26,24 @@ func (g *classicGroup) add(mb *classicMember, typ string) {
 	if mb.instance != nil {
 		g.static[*mb.instance] = mb
 	}
-	g.supports(mb, 1)
+	g.countProtocols(mb, 1)
 	delete(g.pending, mb.id)
 	if g.m.loaded && g.m.groups[g.name] == g {
-		g.m.options.Metrics.Members(string(classicKind), 1)
+		g.m.options.Metrics.AddMembers(string(classicKind), 1)
 	}
 }
 
-// remove ends a member. Whoever still waits for an answer of it is told that there is no such
-// member any more, and may join again.
+// remove removes a member. Its pending requests fail with UNKNOWN_MEMBER_ID, after which it may rejoin.
 func (g *classicGroup) remove(mb *classicMember) {
 	g.detach(mb)
 	g.order = slices.DeleteFunc(g.order, func(other *classicMember) bool { return other == mb })
 	g.chooseLeader()
 }
 
-// removeAll removes the members that which picks, in one go.
-func (g *classicGroup) removeAll(which func(*classicMember) bool) (removed []string) {
+// removeAll removes all matching members in one pass and returns their IDs.
+func (g *classicGroup) removeAll(match func(*classicMember) bool) (removed []string) {
 	g.order = slices.DeleteFunc(g.order, func(mb *classicMember) bool {
-		if !which(mb) {
+		if !match(mb) {
 			return false
 		}
 		removed = append(removed, mb.id)
@@ -55,25 +54,25 @@ func (g *classicGroup) removeAll(which func(*classicMember) bool) (removed []str
 	return removed
 }
 
-// detach takes a member out of everything but order.
+// detach removes a member from every structure except g.order.
 func (g *classicGroup) detach(mb *classicMember) {
-	g.answerJoin(mb, &protocol.JoinGroupResponse{
+	g.respondJoin(mb, &protocol.JoinGroupResponse{
 		GenerationId: -1,
 		ErrorCode:    int16(protocol.ErrUnknownMemberId),
 	})
-	g.answerSync(mb, syncError(protocol.ErrUnknownMemberId))
+	g.respondSync(mb, syncError(protocol.ErrUnknownMemberId))
 	g.markSynced(mb)
 	delete(g.members, mb.id)
 	if mb.instance != nil {
 		delete(g.static, *mb.instance)
 	}
-	g.supports(mb, -1)
+	g.countProtocols(mb, -1)
 	if g.m.loaded {
-		g.m.options.Metrics.Members(string(classicKind), -1)
+		g.m.options.Metrics.AddMembers(string(classicKind), -1)
 	}
 }
 
-// chooseLeader gives the leader's place to the oldest member, if the leader is gone.
+// chooseLeader makes the oldest member the leader if the current leader is gone.
 func (g *classicGroup) chooseLeader() {
 	if g.members[g.leader] != nil {
 		return
@@ -84,9 +83,8 @@ func (g *classicGroup) chooseLeader() {
 	}
 }
 
-// electJoined makes sure that the leader is one who has joined the next generation, and tells
-// whether there is one.
-func (g *classicGroup) electJoined() bool {
+// electJoinedLeader ensures that the leader has joined the next generation. It returns false if no member has.
+func (g *classicGroup) electJoinedLeader() bool {
 	if l := g.members[g.leader]; l != nil && l.join != nil {
 		return true
 	}
@@ -99,13 +97,12 @@ func (g *classicGroup) electJoined() bool {
 	return false
 }
 
-// rename gives a static member a new id: a new incarnation has taken its place, and the old one is
-// fenced.
+// rename gives a static member the ID of its new incarnation and fences the old one.
 func (g *classicGroup) rename(mb *classicMember, id string) {
 	fenced := joinError(mb.id, protocol.ErrFencedInstanceId)
 	fenced.ProtocolName = nil
-	g.answerJoin(mb, fenced)
-	g.answerSync(mb, syncError(protocol.ErrFencedInstanceId))
+	g.respondJoin(mb, fenced)
+	g.respondSync(mb, syncError(protocol.ErrFencedInstanceId))
 	g.markSynced(mb)
 	delete(g.members, mb.id)
 	if g.leader == mb.id {
@@ -115,19 +112,19 @@ func (g *classicGroup) rename(mb *classicMember, id string) {
 	g.members[id] = mb
 }
 
-// update takes over what a member says of itself when it joins again.
+// update applies a rejoining member's protocols and timeouts.
 func (g *classicGroup) update(mb *classicMember, rq *protocol.JoinGroupRequest) {
-	g.supports(mb, -1)
+	g.countProtocols(mb, -1)
 	mb.protocols, mb.sessionMs, mb.rebalanceMs = rq.Protocols, rq.SessionTimeoutMs,
 		rq.RebalanceTimeoutMs
-	g.supports(mb, 1)
+	g.countProtocols(mb, 1)
 }
 
-// supports counts a member's protocols, n times. One named twice counts once.
-func (g *classicGroup) supports(mb *classicMember, n int) {
+// countProtocols adds n to the support count of each of the member's protocols. Duplicates count once.
+func (g *classicGroup) countProtocols(mb *classicMember, n int) {
 	for i := range mb.protocols {
 		name := mb.protocols[i].Name
-		if mb.firstOf(name) != i {
+		if mb.protocolIndex(name) != i {
 			continue
 		}
 		if g.support[name] += n; g.support[name] == 0 {
@@ -136,32 +133,31 @@ func (g *classicGroup) supports(mb *classicMember, n int) {
 	}
 }
 
-// firstOf is the place of a protocol, -1 for none.
-func (mb *classicMember) firstOf(name string) int {
+// protocolIndex returns the index of the named protocol, or -1.
+func (mb *classicMember) protocolIndex(name string) int {
 	return slices.IndexFunc(mb.protocols, func(p protocol.JoinGroupRequestProtocol) bool {
 		return p.Name == name
 	})
 }
 
-// metadata is what the member says under a protocol.
+// metadata returns the member's metadata for the named protocol.
 func (mb *classicMember) metadata(name string) []byte {
-	if i := mb.firstOf(name); i >= 0 {
+	if i := mb.protocolIndex(name); i >= 0 {
 		return mb.protocols[i].Metadata
 	}
 	return nil
 }
 
-// says tells whether a JoinGroup repeats what is known of the member.
-func (mb *classicMember) says(protocols []protocol.JoinGroupRequestProtocol) bool {
+// matchesProtocols reports whether protocols equals the member's current protocols.
+func (mb *classicMember) matchesProtocols(protocols []protocol.JoinGroupRequestProtocol) bool {
 	return slices.EqualFunc(mb.protocols, protocols,
 		func(a, b protocol.JoinGroupRequestProtocol) bool {
 			return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata)
 		})
 }
 
-// accepts tells whether the protocols that a JoinGroup offers go with the group's: one of them is
-// supported by all members.
-func (g *classicGroup) accepts(rq *protocol.JoinGroupRequest) bool {
+// supportsProtocols reports whether a JoinGroup offers a protocol that all members support.
+func (g *classicGroup) supportsProtocols(rq *protocol.JoinGroupRequest) bool {
 	if g.status == classicEmpty {
 		return rq.ProtocolType != "" && len(rq.Protocols) > 0
 	}
@@ -171,9 +167,9 @@ func (g *classicGroup) accepts(rq *protocol.JoinGroupRequest) bool {
 		})
 }
 
-// vote chooses the protocol of a generation: each member votes for the one it likes best of those
-// that all support. Of equal ones the oldest member's choice holds.
-func (g *classicGroup) vote() string {
+// selectProtocol chooses the generation's protocol. Each member votes, in join order, for its most preferred
+// protocol among those all members support. A tie goes to the protocol that reached the count first.
+func (g *classicGroup) selectProtocol() string {
 	votes := make(map[string]int)
 	var best string
 	for _, mb := range g.order {
@@ -181,7 +177,7 @@ func (g *classicGroup) vote() string {
 			return g.support[p.Name] == len(g.members)
 		})
 		if i < 0 {
-			continue // only a record that somebody else wrote could say so
+			continue // only possible with a record written by another implementation
 		}
 		name := mb.protocols[i].Name
 		if votes[name]++; votes[name] > votes[best] {
@@ -191,7 +187,7 @@ func (g *classicGroup) vote() string {
 	return best
 }
 
-// newID makes the id of a member out of the name of its client or its instance.
+// newID generates a member ID from the client ID or instance ID.
 func (g *classicGroup) newID(cl Client, instance *string) string {
 	name := cl.ID
 	if instance != nil {
@@ -202,7 +198,7 @@ func (g *classicGroup) newID(cl Client, instance *string) string {
 	return name + "-" + h[:8] + "-" + h[8:12] + "-" + h[12:16] + "-" + h[16:20] + "-" + h[20:]
 }
 
-// rebalanceTimeout is the longest of the members'.
+// rebalanceTimeout returns the largest rebalance timeout of the members.
 func (g *classicGroup) rebalanceTimeout() time.Duration {
 	var ms int32
 	for _, mb := range g.order {
@@ -211,37 +207,37 @@ func (g *classicGroup) rebalanceTimeout() time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// allJoined tells that nobody is missing from the next generation.
+// allJoined reports whether all members, including pending ones, have joined the next generation.
 func (g *classicGroup) allJoined() bool {
 	return g.joining == len(g.members) && len(g.pending) == 0
 }
 
-// awaitJoin lets a member's JoinGroup wait. An earlier one of it is nobody's any more.
-func (g *classicGroup) awaitJoin(mb *classicMember, a *joinAnswer) {
-	g.answerJoin(mb, joinError(mb.id, protocol.ErrRebalanceInProgress))
+// awaitJoin parks a member's JoinGroup, superseding any earlier one.
+func (g *classicGroup) awaitJoin(mb *classicMember, a *joinResponse) {
+	g.respondJoin(mb, joinError(mb.id, protocol.ErrRebalanceInProgress))
 	mb.join = a
 	g.joining++
 }
 
-func (g *classicGroup) answerJoin(mb *classicMember, r *protocol.JoinGroupResponse) {
+func (g *classicGroup) respondJoin(mb *classicMember, r *protocol.JoinGroupResponse) {
 	if mb.join != nil {
-		mb.join.Give(r)
+		mb.join.Set(r)
 		mb.join = nil
 		g.joining--
 	}
 }
 
-// answerSync answers a SyncGroup that waits, and tells whether there was one.
-func (g *classicGroup) answerSync(mb *classicMember, r *protocol.SyncGroupResponse) bool {
+// respondSync completes a member's pending SyncGroup and reports whether there was one.
+func (g *classicGroup) respondSync(mb *classicMember, r *protocol.SyncGroupResponse) bool {
 	if mb.sync == nil {
 		return false
 	}
-	mb.sync.Give(r)
+	mb.sync.Set(r)
 	mb.sync = nil
 	return true
 }
 
-// markSynced notes that a member has sent its SyncGroup, or won't.
+// markSynced stops waiting for a member's SyncGroup.
 func (g *classicGroup) markSynced(mb *classicMember) {
 	if mb.unsynced {
 		mb.unsynced = false

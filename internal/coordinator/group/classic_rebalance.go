@@ -10,19 +10,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The kinds of a classic group's timers, one of each at most.
+// Timer kinds of a classic group. A group has at most one timer of each kind.
 const (
 	joinTimer    = "classic-join"    // ends the wait for JoinGroups
 	syncTimer    = "classic-sync"    // ends the wait for SyncGroups
-	sessionTimer = "classic-session" // runs no later than the first session ends
+	sessionTimer = "classic-session" // fires no later than the earliest session expiry
 )
 
 func (g *classicGroup) timer(kind string) coordinator.TimerKey {
 	return coordinator.TimerKey{Kind: kind, ID: g.name}
 }
 
-// rebalance begins one, or goes on with the one under way, after somebody has joined. Like all that
-// end a rebalance it returns what is to be recorded.
+// rebalance starts or advances a rebalance after a member has joined. Like every method that can complete a
+// rebalance, it returns the records to write.
 func (g *classicGroup) rebalance(reason string) []coordinator.Record {
 	if g.status != classicPreparing {
 		return g.prepareRebalance(reason)
@@ -30,8 +30,7 @@ func (g *classicGroup) rebalance(reason string) []coordinator.Record {
 	return g.completeIfJoined()
 }
 
-// completeIfJoined ends the wait for JoinGroups when nobody is missing. The initial delay is waited
-// for in any case.
+// completeIfJoined completes the join phase once all members have joined. It never shortens the initial delay.
 func (g *classicGroup) completeIfJoined() []coordinator.Record {
 	if g.status == classicPreparing && !g.initial && g.allJoined() {
 		return g.completeJoin()
@@ -39,16 +38,16 @@ func (g *classicGroup) completeIfJoined() []coordinator.Record {
 	return nil
 }
 
-// prepareRebalance begins a rebalance. Members have the rebalance timeout to join; the first ones
-// of a group wait for others as long as group.initial.rebalance.delay.ms says.
+// prepareRebalance starts a rebalance. Members must join within the rebalance timeout. The first members of an empty
+// group wait group.initial.rebalance.delay.ms for others.
 func (g *classicGroup) prepareRebalance(reason string) []coordinator.Record {
 	if g.status == classicCompleting {
 		g.failSyncs(protocol.ErrRebalanceInProgress)
 	}
 	g.endSync()
-	g.initial, g.grown, g.began = g.status == classicEmpty, false, time.Now()
-	g.become(classicPreparing)
-	g.m.options.Logger.Info("preparing to rebalance a group", "group", g.name, "generation",
+	g.initial, g.newMemberAdded, g.rebalanceStart = g.status == classicEmpty, false, time.Now()
+	g.transitionTo(classicPreparing)
+	g.m.options.Logger.Info("preparing to rebalance group", "group", g.name, "generation",
 		g.generation, "members", len(g.members), "reason", reason)
 	if g.initial {
 		delay := config.GroupInitialRebalanceDelayMs.In(g.m.options.Config())
@@ -62,66 +61,65 @@ func (g *classicGroup) prepareRebalance(reason string) []coordinator.Record {
 	return nil
 }
 
-// delayInitial waits for more members, and again as long as some come, until the rebalance timeout
-// is used up.
-func (g *classicGroup) delayInitial(delay, left time.Duration) {
+// delayInitial waits for more members and extends the delay while new ones arrive, up to the rebalance timeout.
+func (g *classicGroup) delayInitial(delay, remaining time.Duration) {
 	g.m.sh.After(g.timer(joinTimer), delay, func() ([]coordinator.Record, error) {
-		if !g.grown || left == 0 {
+		if !g.newMemberAdded || remaining == 0 {
 			return g.completeJoin(), nil
 		}
-		g.grown = false
-		g.delayInitial(min(config.GroupInitialRebalanceDelayMs.In(g.m.options.Config()), left),
-			max(left-delay, 0))
+		g.newMemberAdded = false
+		g.delayInitial(min(config.GroupInitialRebalanceDelayMs.In(g.m.options.Config()), remaining),
+			max(remaining-delay, 0))
 		return nil, nil
 	})
 }
 
 func (g *classicGroup) endJoin() ([]coordinator.Record, error) { return g.completeJoin(), nil }
 
-// completeJoin begins the next generation. Dynamic members that haven't joined are out of it;
-// static ones stay until their session ends. When nobody has joined the group waits for that.
+// completeJoin starts the next generation. Dynamic members that have not joined are removed; static members stay
+// until their session expires. If no member has joined, the group keeps waiting.
 func (g *classicGroup) completeJoin() []coordinator.Record {
 	g.m.sh.Cancel(g.timer(joinTimer))
-	gone := g.removeAll(func(mb *classicMember) bool {
+	removed := g.removeAll(func(mb *classicMember) bool {
 		return mb.join == nil && mb.instance == nil
 	})
-	if len(gone) > 0 {
-		g.m.options.Logger.Info("members that didn't join are removed", "group", g.name, "members",
-			gone)
+	if len(removed) > 0 {
+		g.m.options.Logger.Info("removed members that did not rejoin before the rebalance timeout", "group", g.name, "members",
+			removed)
 	}
 	if len(g.members) == 0 {
 		return g.completeEmpty()
 	}
-	if !g.electJoined() {
+	if !g.electJoinedLeader() {
 		g.m.sh.After(g.timer(joinTimer), g.rebalanceTimeout(), g.endJoin)
 		return nil
 	}
 	g.generation++
-	name := g.vote()
+	name := g.selectProtocol()
 	g.protocol = &name
-	g.findTopics()
-	g.become(classicCompleting)
-	g.m.options.Logger.Info("a group has a generation", "group", g.name, "generation", g.generation,
+	g.computeSubscribedTopics()
+	g.transitionTo(classicCompleting)
+	g.m.options.Logger.Info("group started new generation", "group", g.name, "generation", g.generation,
 		"members", len(g.members))
 	g.syncing = len(g.order)
 	for _, mb := range g.order {
-		mb.fresh, mb.unsynced = false, true
-		g.answerJoin(mb, g.joined(mb))
+		mb.isNew, mb.unsynced = false, true
+		g.respondJoin(mb, g.newJoinResponse(mb))
 		g.touch(mb)
 	}
 	g.m.sh.After(g.timer(syncTimer), g.rebalanceTimeout(), g.expireSync)
 	return nil
 }
 
-// completeEmpty begins a generation without members. If that can't be recorded now it holds all the
-// same: after a restart the members are there again until their sessions end.
+// completeEmpty starts an empty generation. It takes effect even if it cannot be persisted now; after a restart the
+// members reappear until their sessions expire.
 func (g *classicGroup) completeEmpty() []coordinator.Record {
 	r := g.emptyRecord()
 	records := []coordinator.Record{r}
 	if err := g.m.sh.Check(records); err != nil {
-		g.m.options.Logger.Warn("that a group is empty is not recorded", "group", g.name, "error",
+		g.m.options.Logger.Warn("failed to persist empty group", "group", g.name, "error",
 			err)
-		g.confirm(r.Value.(*protocol.GroupMetadataValue))
+		g.applyOwnRecord(r.Value.(*protocol.GroupMetadataValue))
 		return nil
 	}
 	return records
@@ -136,21 +134,20 @@ func (g *classicGroup) endSync() {
 	g.syncing = 0
 }
 
-// expireSync removes the members that haven't sent their SyncGroup in time (KAFKA-12495), and
-// rebalances without them.
+// expireSync removes the members that did not send SyncGroup in time (KAFKA-12495) and rebalances.
 func (g *classicGroup) expireSync() ([]coordinator.Record, error) {
-	gone := g.removeAll(func(mb *classicMember) bool { return mb.unsynced })
-	if len(gone) == 0 {
+	removed := g.removeAll(func(mb *classicMember) bool { return mb.unsynced })
+	if len(removed) == 0 {
 		return nil, nil
 	}
-	g.m.options.Logger.Info("members that didn't send their SyncGroup are removed", "group", g.name,
-		"members", gone)
-	return g.prepareRebalance("members didn't send their SyncGroup"), nil
+	g.m.options.Logger.Info("removed members that did not send SyncGroup before the rebalance timeout", "group", g.name,
+		"members", removed)
+	return g.prepareRebalance("SyncGroup timeout"), nil
 }
 
-// touch lets a member's session begin anew.
+// touch renews a member's session.
 func (g *classicGroup) touch(mb *classicMember) {
-	mb.deadline = g.wake(time.Duration(mb.sessionMs) * time.Millisecond)
+	mb.deadline = g.scheduleSessionCheck(time.Duration(mb.sessionMs) * time.Millisecond)
 }
 
 func (g *classicGroup) touchAll() {
@@ -159,61 +156,60 @@ func (g *classicGroup) touchAll() {
 	}
 }
 
-// wake makes sure that the session timer runs within d, and returns when that is. A timer that
-// would run earlier is left alone: it finds nothing and is set again, which costs less than setting
-// it at each heartbeat.
-func (g *classicGroup) wake(d time.Duration) time.Time {
+// scheduleSessionCheck ensures that the session timer fires within d and returns that deadline. An earlier timer is
+// left alone: firing and rearming it is cheaper than resetting it on every heartbeat.
+func (g *classicGroup) scheduleSessionCheck(d time.Duration) time.Time {
 	at := time.Now().Add(d)
-	if g.alarm.IsZero() || at.Before(g.alarm) {
-		g.alarm = at
+	if g.sessionTimerAt.IsZero() || at.Before(g.sessionTimerAt) {
+		g.sessionTimerAt = at
 		g.m.sh.After(g.timer(sessionTimer), d, g.expireSessions)
 	}
 	return at
 }
 
-// expireSessions removes members and pending ids whose time is over.
+// expireSessions removes expired members and pending member IDs.
 func (g *classicGroup) expireSessions() ([]coordinator.Record, error) {
 	now := time.Now()
-	g.alarm = time.Time{}
+	g.sessionTimerAt = time.Time{}
 	if errors.Is(g.m.sh.Check(nil), protocol.ErrNotCoordinator) {
-		g.touchAll() // they heartbeat, and aren't heard here
+		g.touchAll() // their heartbeats cannot reach this shard
 		return nil, nil
 	}
-	asked := len(g.pending)
+	pendingBefore := len(g.pending)
 	maps.DeleteFunc(g.pending, func(_ string, deadline time.Time) bool {
 		return !deadline.After(now)
 	})
-	gone := g.removeAll(func(mb *classicMember) bool { return mb.expired(now) })
-	g.setAlarm(now)
-	if len(gone) > 0 {
-		g.m.options.Metrics.HeartbeatsExpired.Add(len(gone))
-		g.m.options.Logger.Info("the sessions of members have ended", "group", g.name, "members",
-			gone)
+	removed := g.removeAll(func(mb *classicMember) bool { return mb.expired(now) })
+	g.armSessionTimer(now)
+	if len(removed) > 0 {
+		g.m.options.Metrics.HeartbeatsExpired.Add(len(removed))
+		g.m.options.Logger.Info("member session timeout; removed members from group", "group", g.name, "members",
+			removed)
 	}
 	switch {
-	case len(gone) > 0 && (g.status == classicStable || g.status == classicCompleting):
-		return g.prepareRebalance("the sessions of members have ended"), nil
-	case len(gone)+asked-len(g.pending) > 0 && g.status == classicPreparing && g.allJoined():
+	case len(removed) > 0 && (g.status == classicStable || g.status == classicCompleting):
+		return g.prepareRebalance("member session timeout"), nil
+	case len(removed)+pendingBefore-len(g.pending) > 0 && g.status == classicPreparing && g.allJoined():
 		return g.completeJoin(), nil
 	}
 	return nil, nil
 }
 
-// expired tells that a member's session is over. A member that waits for an answer can't heartbeat:
-// it lives on, and its session begins with the answer.
+// expired reports whether a member's session has expired. A member with a pending response cannot heartbeat, so it
+// stays alive and its session restarts with the response.
 func (mb *classicMember) expired(now time.Time) bool {
 	switch {
 	case mb.deadline.IsZero() || mb.deadline.After(now):
 		return false
-	case !mb.fresh && (mb.join != nil || mb.sync != nil):
+	case !mb.isNew && (mb.join != nil || mb.sync != nil):
 		mb.deadline = time.Time{}
 		return false
 	}
 	return true
 }
 
-// setAlarm sets the session timer for the first deadline there is.
-func (g *classicGroup) setAlarm(now time.Time) {
+// armSessionTimer sets the session timer to the earliest deadline.
+func (g *classicGroup) armSessionTimer(now time.Time) {
 	var first time.Time
 	earlier := func(t time.Time) {
 		if !t.IsZero() && (first.IsZero() || t.Before(first)) {
@@ -227,6 +223,6 @@ func (g *classicGroup) setAlarm(now time.Time) {
 		earlier(t)
 	}
 	if !first.IsZero() {
-		g.wake(first.Sub(now))
+		g.scheduleSessionCheck(first.Sub(now))
 	}
 }

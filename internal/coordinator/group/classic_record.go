@@ -5,8 +5,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// groupMetadataVersion is the version of GroupMetadataValue that is written, as Kafka 4.4 does: 4
-// is what Kafka will write once all brokers can read it.
+// groupMetadataVersion is the GroupMetadataValue version written, as in Kafka 4.4. Kafka will write version 4 once
+// all brokers can read it.
 const groupMetadataVersion = 3
 
 func groupRecord(name string, v *protocol.GroupMetadataValue) coordinator.Record {
@@ -16,12 +16,12 @@ func groupRecord(name string, v *protocol.GroupMetadataValue) coordinator.Record
 	}
 }
 
-// newGroupRecord says that a group exists.
+// newGroupRecord returns the record of a newly created group.
 func (g *classicGroup) newGroupRecord() coordinator.Record {
-	return groupRecord(g.name, &protocol.GroupMetadataValue{CurrentStateTimestamp: g.since})
+	return groupRecord(g.name, &protocol.GroupMetadataValue{CurrentStateTimestamp: g.stateTimestamp})
 }
 
-// emptyRecord is the record of a generation without members.
+// emptyRecord returns the record of the next generation, without members.
 func (g *classicGroup) emptyRecord() coordinator.Record {
 	return groupRecord(g.name, &protocol.GroupMetadataValue{
 		ProtocolType: g.typ, Generation: g.generation + 1,
@@ -29,15 +29,14 @@ func (g *classicGroup) emptyRecord() coordinator.Record {
 	})
 }
 
-// record is the record of the generation, with the assignment that a leader made; nil stands for
-// the one that is in force.
+// record returns the generation's record with the leader's assignment. A nil assignment means the current one.
 func (g *classicGroup) record(assignment map[string][]byte) coordinator.Record {
 	v := &protocol.GroupMetadataValue{
 		ProtocolType: g.typ, Generation: g.generation, Protocol: g.protocol,
-		CurrentStateTimestamp: g.since,
+		CurrentStateTimestamp: g.stateTimestamp,
 		Members:               make([]protocol.GroupMetadataValueMemberMetadata, 0, len(g.order)),
 	}
-	leader := g.leader // the group's changes
+	leader := g.leader // copied because g.leader can change
 	v.Leader = &leader
 	for _, mb := range g.order {
 		r := mb.record(*g.protocol)
@@ -57,10 +56,10 @@ func (mb *classicMember) record(protocolName string) protocol.GroupMetadataValue
 	}
 }
 
-// replayClassic applies a group's record. While the log is loaded it says all that there is to
-// know. Later it says what the group has just decided, and the members' protocols and waiting
-// answers, which no record holds, stay.
-func (m *Machine) replayClassic(k *protocol.GroupMetadataKey, v *protocol.GroupMetadataValue) {
+// replayClassic applies a group's record. During loading the record defines the whole group. Afterwards it only
+// confirms a change the group just made, so the members' protocols and pending responses, which are not persisted,
+// are kept.
+func (m *StateMachine) replayClassic(k *protocol.GroupMetadataKey, v *protocol.GroupMetadataValue) {
 	g, _ := m.groups[k.Group].(*classicGroup)
 	switch {
 	case v == nil:
@@ -68,20 +67,20 @@ func (m *Machine) replayClassic(k *protocol.GroupMetadataKey, v *protocol.GroupM
 			m.removeClassic(g)
 		}
 	case m.loaded && g != nil:
-		g.confirm(v)
+		g.applyOwnRecord(v)
 	default:
 		if g, m.downgraded = m.downgraded, nil; g == nil || g.name != k.Group {
 			g = m.readClassic(k.Group, v)
 		}
 		m.addClassic(g)
-		if m.loaded { // a group of another kind has become a classic one
+		if m.loaded { // converted from a group of another kind
 			g.touchAll()
 		}
 	}
 }
 
-// readClassic makes a group out of its record.
-func (m *Machine) readClassic(name string, v *protocol.GroupMetadataValue) *classicGroup {
+// readClassic builds a group from its record.
+func (m *StateMachine) readClassic(name string, v *protocol.GroupMetadataValue) *classicGroup {
 	g := m.newClassicGroup(name)
 	g.typ, g.generation, g.protocol = v.ProtocolType, v.Generation, v.Protocol
 	if v.Leader != nil {
@@ -90,11 +89,11 @@ func (m *Machine) readClassic(name string, v *protocol.GroupMetadataValue) *clas
 	for i := range v.Members {
 		g.add(readMember(&v.Members[i], v.Protocol), v.ProtocolType)
 	}
-	g.since = v.CurrentStateTimestamp
+	g.stateTimestamp = v.CurrentStateTimestamp
 	if len(g.members) > 0 {
 		g.status = classicStable
 	}
-	g.findTopics()
+	g.computeSubscribedTopics()
 	return g
 }
 
@@ -103,7 +102,7 @@ func readMember(r *protocol.GroupMetadataValueMemberMetadata, protocolName *stri
 		id: r.MemberId, instance: r.GroupInstanceId, clientID: r.ClientId, host: r.ClientHost,
 		sessionMs: r.SessionTimeout, rebalanceMs: r.RebalanceTimeout, assignment: r.Assignment,
 	}
-	if mb.rebalanceMs == -1 { // of a record older than v1
+	if mb.rebalanceMs == -1 { // record is older than v1
 		mb.rebalanceMs = mb.sessionMs
 	}
 	p := protocol.JoinGroupRequestProtocol{Metadata: r.Subscription}
@@ -114,16 +113,16 @@ func readMember(r *protocol.GroupMetadataValueMemberMetadata, protocolName *stri
 	return mb
 }
 
-// confirm applies a record of what the group has just decided.
-func (g *classicGroup) confirm(v *protocol.GroupMetadataValue) {
+// applyOwnRecord applies a record that the group has just generated.
+func (g *classicGroup) applyOwnRecord(v *protocol.GroupMetadataValue) {
 	if len(v.Members) == 0 && v.Generation == g.generation {
-		return // newGroupRecord: the first members may be on their way already
+		return // from newGroupRecord; the first members may already be joining
 	}
 	g.generation, g.protocol = v.Generation, v.Protocol
 	if len(v.Members) == 0 {
 		g.leader = ""
-		g.become(classicEmpty)
-		g.findTopics()
+		g.transitionTo(classicEmpty)
+		g.computeSubscribedTopics()
 		return
 	}
 	for i := range v.Members {
@@ -132,6 +131,6 @@ func (g *classicGroup) confirm(v *protocol.GroupMetadataValue) {
 		}
 	}
 	if g.status != classicStable {
-		g.become(classicStable)
+		g.transitionTo(classicStable)
 	}
 }

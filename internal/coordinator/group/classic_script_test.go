@@ -13,8 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// Commands of classic groups. A client is called by its name; the member ids it gets are that name
-// and a number.
+// Script commands for classic groups. A client's member IDs are its name plus a number.
 //
 //	join GROUP client=a [member=a-1] [instance=i] [version=9] [type=consumer] [protocols=range:x,sticky:y]
 //	     [session=10s] [rebalance=30s] [reason=why]
@@ -25,8 +24,8 @@ import (
 //	list [states=Stable,Empty] [types=classic]
 //	metrics
 //
-// Where a protocol's metadata is a word in brackets, range:[a+b], it is a
-// ConsumerProtocolSubscription to those topics; a number, range:1000, is so many bytes.
+// Protocol metadata in brackets, as in range:[a+b], is a ConsumerProtocolSubscription to those topics. A number, as
+// in range:1000, is that many bytes.
 func init() {
 	commands["join"] = (*rig).join
 	commands["sync"] = (*rig).sync
@@ -35,7 +34,7 @@ func init() {
 			GroupId: c.Arg(0), MemberId: r.id(c.Options["member"]),
 			GenerationId: int32(c.Int("generation", 0)), GroupInstanceId: c.Null("instance"),
 		}
-		return r.later(func() string {
+		return r.async(func() string {
 			return c.Options["member"] + ": " + errorName(r.c.Heartbeat(context.Background(), rq))
 		})
 	}
@@ -48,18 +47,18 @@ func init() {
 		return printGroup(k.(*protocol.GroupMetadataKey).Group, value)
 	}
 	states = append(states, showClassic)
-	checks = append(checks, func(r *rig, m *Machine) string {
-		for id, generation := range r.done {
+	checks = append(checks, func(r *rig, m *StateMachine) string {
+		for id, generation := range r.ackedGenerations {
 			g, ok := m.groups[id].(*classicGroup)
 			if !ok || g.generation < generation {
-				return fmt.Sprintf("the assignment of generation %d of group %s was answered and is lost", generation, id)
+				return fmt.Sprintf("acknowledged assignment of generation %d of group %s was lost", generation, id)
 			}
 		}
 		return ""
 	})
 }
 
-// bytesOf is the metadata that a word of a script stands for.
+// bytesOf converts a script word to metadata bytes.
 func bytesOf(word string) []byte {
 	var n int
 	if topics, ok := strings.CutPrefix(word, "["); ok {
@@ -76,8 +75,8 @@ func bytesOf(word string) []byte {
 	return []byte(word)
 }
 
-// shown is what a script says of some bytes.
-func shown(b []byte) string {
+// formatBytes formats metadata for script output.
+func formatBytes(b []byte) string {
 	var s protocol.ConsumerProtocolSubscription
 	switch {
 	case len(b) == 0:
@@ -113,7 +112,7 @@ func (r *rig) join(c script.Command) string {
 		}
 	}
 	cl := Client{ID: c.Options["client"], Host: "/127.0.0.1", Version: int16(c.Int("version", 9))}
-	return r.later(func() string {
+	return r.async(func() string {
 		return printJoin(cl.ID, r.c.JoinGroup(context.Background(), cl, rq))
 	})
 }
@@ -132,7 +131,7 @@ func printJoin(client string, a *protocol.JoinGroupResponse) string {
 		out += " skip-assignment"
 	}
 	for _, m := range a.Members {
-		out += " " + m.MemberId + ":" + shown(m.Metadata)
+		out += " " + m.MemberId + ":" + formatBytes(m.Metadata)
 	}
 	return out
 }
@@ -152,32 +151,32 @@ func (r *rig) sync(c script.Command) string {
 				})
 		}
 	}
-	return r.later(func() string {
+	return r.async(func() string {
 		a := r.c.SyncGroup(context.Background(), rq)
 		out := fmt.Sprintf("%s: sync %s", c.Options["member"], codeName(a.ErrorCode))
 		if a.ErrorCode != 0 {
 			return out
 		}
 		r.mu.Lock()
-		r.done[rq.GroupId] = max(r.done[rq.GroupId], rq.GenerationId)
+		r.ackedGenerations[rq.GroupId] = max(r.ackedGenerations[rq.GroupId], rq.GenerationId)
 		r.mu.Unlock()
 		return fmt.Sprintf("%s %s/%s %s", out, orNull(a.ProtocolType), orNull(a.ProtocolName),
-			shown(a.Assignment))
+			formatBytes(a.Assignment))
 	})
 }
 
 func (r *rig) leave(c script.Command) string {
-	var who []protocol.LeaveGroupRequestMemberIdentity
+	var identities []protocol.LeaveGroupRequestMemberIdentity
 	for _, w := range c.Words[1:] {
 		member, instance, ok := strings.Cut(w, "/")
 		id := protocol.LeaveGroupRequestMemberIdentity{MemberId: r.id(member)}
 		if ok {
 			id.GroupInstanceId = &instance
 		}
-		who = append(who, id)
+		identities = append(identities, id)
 	}
-	return r.later(func() string {
-		members, err := r.c.LeaveGroup(context.Background(), c.Arg(0), who)
+	return r.async(func() string {
+		members, err := r.c.LeaveGroup(context.Background(), c.Arg(0), identities)
 		out := "leave " + errorName(err)
 		for _, m := range members {
 			out += fmt.Sprintf(" %s/%s:%s", m.MemberId, orNull(m.GroupInstanceId),
@@ -188,7 +187,7 @@ func (r *rig) leave(c script.Command) string {
 }
 
 func (r *rig) describe(c script.Command) string {
-	return r.later(func() string {
+	return r.async(func() string {
 		d, err := r.c.DescribeGroup(context.Background(), c.Arg(0))
 		out := fmt.Sprintf("describe %s %s state=%s type=%s data=%s", d.GroupId, errorName(err),
 			d.GroupState, d.ProtocolType, d.ProtocolData)
@@ -197,8 +196,8 @@ func (r *rig) describe(c script.Command) string {
 		}
 		for _, m := range d.Members {
 			out += fmt.Sprintf("\n  %s/%s client=%s host=%s says=%s has=%s", m.MemberId,
-				orNull(m.GroupInstanceId), m.ClientId, m.ClientHost, shown(m.MemberMetadata),
-				shown(m.MemberAssignment))
+				orNull(m.GroupInstanceId), m.ClientId, m.ClientHost, formatBytes(m.MemberMetadata),
+				formatBytes(m.MemberAssignment))
 		}
 		return out
 	})
@@ -211,7 +210,7 @@ func (r *rig) list(c script.Command) string {
 		}
 		return strings.Split(s, ",")
 	}
-	return r.later(func() string {
+	return r.async(func() string {
 		groups, err := r.c.List(context.Background(), split(c.Options["states"]),
 			split(c.Options["types"]))
 		out := "list " + errorName(err)
@@ -230,13 +229,13 @@ func printGroup(group string, v *protocol.GroupMetadataValue) string {
 		v.ProtocolType, orNull(v.Protocol), orNull(v.Leader))
 	for _, m := range v.Members {
 		out += fmt.Sprintf(" %s/%s:%s:%s", m.MemberId, orNull(m.GroupInstanceId),
-			shown(m.Subscription), shown(m.Assignment))
+			formatBytes(m.Subscription), formatBytes(m.Assignment))
 	}
 	return out
 }
 
-// showClassic prints a classic group, beside its deadlines.
-func showClassic(m *Machine, id string) []string {
+// showClassic prints a classic group without its deadlines.
+func showClassic(m *StateMachine, id string) []string {
 	g, ok := m.groups[id].(*classicGroup)
 	if !ok {
 		return nil
@@ -254,8 +253,8 @@ func showClassic(m *Machine, id string) []string {
 		"%s %s generation=%d type=%s protocol=%s leader=%s topics=%s pending=%d",
 		id, g.status, g.generation, g.typ, orNull(g.protocol), g.leader, topics, len(g.pending))}
 	for _, mb := range g.order {
-		line := fmt.Sprintf("  %s/%s says=%s has=%s", mb.id, orNull(mb.instance), saying(mb),
-			shown(mb.assignment))
+		line := fmt.Sprintf("  %s/%s says=%s has=%s", mb.id, orNull(mb.instance), formatProtocols(mb),
+			formatBytes(mb.assignment))
 		if mb.join != nil {
 			line += " joining"
 		}
@@ -267,15 +266,15 @@ func showClassic(m *Machine, id string) []string {
 	return out
 }
 
-func saying(mb *classicMember) string {
+func formatProtocols(mb *classicMember) string {
 	var out []string
 	for _, p := range mb.protocols {
-		out = append(out, p.Name+":"+shown(p.Metadata))
+		out = append(out, p.Name+":"+formatBytes(p.Metadata))
 	}
 	return strings.Join(out, ",")
 }
 
-// metrics prints what the coordinator counts and isn't zero.
+// metrics prints the coordinator's non-zero metrics.
 func (r *rig) metrics() string {
 	families, err := r.gather.Gather()
 	if err != nil {

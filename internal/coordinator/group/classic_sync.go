@@ -8,18 +8,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// noAssignment is an empty one: the field isn't nullable.
+// noAssignment is an empty assignment; the field is not nullable.
 var noAssignment = []byte{}
 
-// SyncGroup hands in the leader's assignment and answers with the member's own, when it is
-// recorded. The request's assignments are kept: they are nobody else's.
+// SyncGroup submits the leader's assignment and returns the member's own once it is persisted. It takes ownership of
+// the request's assignments.
 func (c *Coordinator) SyncGroup(ctx context.Context,
 	rq *protocol.SyncGroupRequest,
 ) *protocol.SyncGroupResponse {
 	if rq.GroupId == "" {
 		return syncError(protocol.ErrInvalidGroupId)
 	}
-	r, err := ask(ctx, c, rq.GroupId, func(m *Machine, a *syncAnswer) ([]coordinator.Record,
+	r, err := execute(ctx, c, rq.GroupId, func(m *StateMachine, a *syncResponse) ([]coordinator.Record,
 		error,
 	) {
 		return m.sync(rq, a)
@@ -30,12 +30,12 @@ func (c *Coordinator) SyncGroup(ctx context.Context,
 	return r
 }
 
-// syncError is the answer to a SyncGroup that is refused.
+// syncError returns a SyncGroup error response.
 func syncError(err error) *protocol.SyncGroupResponse {
 	return &protocol.SyncGroupResponse{ErrorCode: protocol.CodeOf(err), Assignment: noAssignment}
 }
 
-func (m *Machine) sync(rq *protocol.SyncGroupRequest, a *syncAnswer) ([]coordinator.Record, error) {
+func (m *StateMachine) sync(rq *protocol.SyncGroupRequest, a *syncResponse) ([]coordinator.Record, error) {
 	if g, ok := m.groups[rq.GroupId].(*consumerGroup); ok {
 		return nil, m.syncConsumer(g, rq, a)
 	}
@@ -51,11 +51,11 @@ func (m *Machine) sync(rq *protocol.SyncGroupRequest, a *syncAnswer) ([]coordina
 		g.m.sh.Cancel(g.timer(syncTimer))
 	}
 	if g.status == classicStable {
-		a.Give(g.synced(mb, mb.assignment))
+		a.Set(g.newSyncResponse(mb, mb.assignment))
 		return nil, nil
 	}
-	// an earlier one is nobody's any more
-	g.answerSync(mb, syncError(protocol.ErrRebalanceInProgress))
+	// Supersede any earlier SyncGroup of this member.
+	g.respondSync(mb, syncError(protocol.ErrRebalanceInProgress))
 	mb.sync = a
 	if g.leader != mb.id {
 		return nil, nil
@@ -63,7 +63,7 @@ func (m *Machine) sync(rq *protocol.SyncGroupRequest, a *syncAnswer) ([]coordina
 	return g.assign(rq), nil
 }
 
-// checkSync tells whether a SyncGroup is a member's, and of this generation.
+// checkSync validates a SyncGroup's member, generation and protocol.
 func (g *classicGroup) checkSync(rq *protocol.SyncGroupRequest) (*classicMember, error) {
 	mb, err := g.checkMember(rq.MemberId, rq.GroupInstanceId)
 	switch {
@@ -80,8 +80,8 @@ func (g *classicGroup) checkSync(rq *protocol.SyncGroupRequest) (*classicMember,
 	return mb, nil
 }
 
-// synced is the answer to a member's SyncGroup.
-func (g *classicGroup) synced(mb *classicMember, assignment []byte) *protocol.SyncGroupResponse {
+// newSyncResponse builds a member's SyncGroup response.
+func (g *classicGroup) newSyncResponse(mb *classicMember, assignment []byte) *protocol.SyncGroupResponse {
 	typ := g.typ
 	if assignment == nil {
 		assignment = noAssignment
@@ -92,8 +92,8 @@ func (g *classicGroup) synced(mb *classicMember, assignment []byte) *protocol.Sy
 	}
 }
 
-// assign records the leader's assignment; members that it doesn't name get an empty one. What the
-// log refuses is answered to everybody who waits for it, and the group rebalances.
+// assign persists the leader's assignment. Members it omits get an empty one. If the log rejects the record, all
+// pending SyncGroups fail and the group rebalances.
 func (g *classicGroup) assign(rq *protocol.SyncGroupRequest) []coordinator.Record {
 	assignment := make(map[string][]byte, len(g.members))
 	for i := range rq.Assignments {
@@ -102,22 +102,22 @@ func (g *classicGroup) assign(rq *protocol.SyncGroupRequest) []coordinator.Recor
 	records := []coordinator.Record{g.record(assignment)}
 	if err := g.m.sh.Check(records); err != nil {
 		g.failSyncs(err)
-		return g.prepareRebalance("the assignment could not be recorded: " + err.Error())
+		return g.prepareRebalance("failed to persist assignment: " + err.Error())
 	}
 	for _, mb := range g.order {
-		if g.answerSync(mb, g.synced(mb, assignment[mb.id])) {
+		if g.respondSync(mb, g.newSyncResponse(mb, assignment[mb.id])) {
 			g.touch(mb)
 		}
 	}
-	g.m.options.Metrics.Rebalances.Observe(time.Since(g.began))
+	g.m.options.Metrics.Rebalances.Observe(time.Since(g.rebalanceStart))
 	return records
 }
 
-// failSyncs answers everybody who waits for an assignment. Nobody has one any more.
+// failSyncs fails all pending SyncGroups and clears all assignments.
 func (g *classicGroup) failSyncs(err error) {
 	for _, mb := range g.order {
 		mb.assignment = nil
-		if g.answerSync(mb, syncError(err)) {
+		if g.respondSync(mb, syncError(err)) {
 			g.touch(mb)
 		}
 	}

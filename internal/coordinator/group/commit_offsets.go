@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// Commit is an offset that somebody commits.
+// Commit is one partition's offset in a CommitRequest.
 type Commit struct {
 	Topic       string
 	TopicID     protocol.UUID
@@ -26,15 +26,15 @@ type CommitRequest struct {
 	Member   string
 	Instance *string
 	Epoch    int32 // generation or member epoch, -1: none
-	// RetentionMs is how long the offsets are kept, -1: as long as the broker says.
+	// RetentionMs is the offset retention time, or -1 for the broker default.
 	RetentionMs int64
 	Offsets     []Commit
-	// Txn is the transaction that commits them, nil for none.
+	// Txn is the enclosing transaction, or nil.
 	Txn *coordinator.Txn
 }
 
-// CommitOffsets commits offsets, each on its own: the answer has an error for each. An error beside
-// that refuses them all.
+// CommitOffsets commits offsets and returns one error per offset. The second result is an error that rejects the
+// whole request.
 func (c *Coordinator) CommitOffsets(ctx context.Context, client Client,
 	r *CommitRequest,
 ) ([]error, error) {
@@ -42,8 +42,8 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, client Client,
 	if err != nil {
 		return nil, err
 	}
-	decide := func(a *coordinator.Answer[[]error]) ([]coordinator.Record, error) {
-		return sh.Machine().(*Machine).commitOffsets(a, client, r)
+	decide := func(a *coordinator.Response[[]error]) ([]coordinator.Record, error) {
+		return sh.StateMachine().(*StateMachine).commitOffsets(a, client, r)
 	}
 	if r.Txn != nil {
 		return coordinator.DoTxn(ctx, sh, *r.Txn, decide)
@@ -51,7 +51,7 @@ func (c *Coordinator) CommitOffsets(ctx context.Context, client Client,
 	return coordinator.Do(ctx, sh, decide)
 }
 
-func (m *Machine) commitOffsets(a *coordinator.Answer[[]error], client Client,
+func (m *StateMachine) commitOffsets(a *coordinator.Response[[]error], client Client,
 	r *CommitRequest,
 ) ([]coordinator.Record, error) {
 	check, err := m.checkCommit(client, r)
@@ -64,13 +64,13 @@ func (m *Machine) commitOffsets(a *coordinator.Answer[[]error], client Client,
 	if r.RetentionMs >= 0 {
 		value.ExpireTimestamp, version = now+r.RetentionMs, 1 // the only version that has it
 	}
-	longest := int(config.OffsetMetadataMaxBytes.In(m.options.Config()))
+	maxLen := int(config.OffsetMetadataMaxBytes.In(m.options.Config()))
 	keys, values := make([]protocol.OffsetCommitKey, len(r.Offsets)),
 		make([]protocol.OffsetCommitValue, len(r.Offsets))
 	records, errs := make([]coordinator.Record, 0, len(r.Offsets)), make([]error, len(r.Offsets))
 	for i := range r.Offsets {
 		o := &r.Offsets[i]
-		if errs[i] = o.check(check, longest); errs[i] != nil {
+		if errs[i] = o.check(check, maxLen); errs[i] != nil {
 			continue
 		}
 		keys[i] = protocol.OffsetCommitKey{Group: r.Group, Topic: o.Topic, Partition: o.Partition}
@@ -85,24 +85,24 @@ func (m *Machine) commitOffsets(a *coordinator.Answer[[]error], client Client,
 		return nil, err
 	}
 	if g := m.groups[r.Group]; g != nil && r.Txn == nil {
-		g.committed(r.Member)
+		g.onCommit(r.Member)
 	}
 	m.options.Offsets.Committed.Add(len(records))
-	a.Give(errs)
+	a.Set(errs)
 	return records, nil
 }
 
-// partitionCheck tells why an offset of a partition is refused; nil lets all pass.
+// partitionCheck validates the commit of one partition. A nil partitionCheck accepts all partitions.
 type partitionCheck func(topicID protocol.UUID, topic string, partition int32) error
 
-// checkCommit tells why a group refuses a commit.
-func (m *Machine) checkCommit(client Client, r *CommitRequest) (partitionCheck, error) {
+// checkCommit validates a commit against the group's state.
+func (m *StateMachine) checkCommit(client Client, r *CommitRequest) (partitionCheck, error) {
 	g := m.groups[r.Group]
 	if g == nil {
 		switch {
-		case r.Epoch < 0: // somebody who isn't a member of anything
+		case r.Epoch < 0: // commit by a non-member
 			return nil, nil
-		case r.Txn == nil && client.Version >= 9, r.Txn != nil && client.Version >= txnMemberEpochs:
+		case r.Txn == nil && client.Version >= 9, r.Txn != nil && client.Version >= txnMemberEpochVersion:
 			_, err := m.group(r.Group)
 			return nil, err
 		}
@@ -112,35 +112,35 @@ func (m *Machine) checkCommit(client Client, r *CommitRequest) (partitionCheck, 
 		member: r.Member, instance: r.Instance, epoch: r.Epoch, txn: r.Txn != nil,
 		apiVersion: client.Version,
 	})
-	if r.Txn == nil || client.Version >= txnMemberEpochs {
+	if r.Txn == nil || client.Version >= txnMemberEpochVersion {
 		return check, err
 	}
-	return withoutMemberEpochs(check), beforeMemberEpochs(err)
+	return legacyEpochCheck(check), legacyEpochError(err)
 }
 
-// txnMemberEpochs is the version of TxnOffsetCommit from which on its clients know about the epochs
-// of members, as those of OffsetCommit do from version 9 on.
-const txnMemberEpochs = 6
+// txnMemberEpochVersion is the first TxnOffsetCommit version that supports member epochs. For OffsetCommit it is
+// version 9.
+const txnMemberEpochVersion = 6
 
-// beforeMemberEpochs is what clients are told that don't.
-func beforeMemberEpochs(err error) error {
+// legacyEpochError translates STALE_MEMBER_EPOCH for clients that do not support member epochs.
+func legacyEpochError(err error) error {
 	if errors.Is(err, protocol.ErrStaleMemberEpoch) {
 		return protocol.ErrIllegalGeneration
 	}
 	return err
 }
 
-func withoutMemberEpochs(check partitionCheck) partitionCheck {
+func legacyEpochCheck(check partitionCheck) partitionCheck {
 	if check == nil {
 		return nil
 	}
 	return func(topicID protocol.UUID, topic string, partition int32) error {
-		return beforeMemberEpochs(check(topicID, topic, partition))
+		return legacyEpochError(check(topicID, topic, partition))
 	}
 }
 
-func (o *Commit) check(check partitionCheck, longest int) error {
-	if o.Metadata != nil && tooLong(*o.Metadata, longest) {
+func (o *Commit) check(check partitionCheck, maxLen int) error {
+	if o.Metadata != nil && tooLong(*o.Metadata, maxLen) {
 		return protocol.ErrOffsetMetadataTooLarge
 	}
 	if check == nil {
@@ -149,9 +149,9 @@ func (o *Commit) check(check partitionCheck, longest int) error {
 	return check(o.TopicID, o.Topic, o.Partition)
 }
 
-// tooLong counts as Kafka does, in units of UTF-16.
-func tooLong(s string, longest int) bool {
-	return len(s) > longest && len(utf16.Encode([]rune(s))) > longest
+// tooLong reports whether s exceeds maxLen UTF-16 code units, which is how Kafka counts.
+func tooLong(s string, maxLen int) bool {
+	return len(s) > maxLen && len(utf16.Encode([]rune(s))) > maxLen
 }
 
 func (o *Commit) fill(v *protocol.OffsetCommitValue) {

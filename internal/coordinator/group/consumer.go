@@ -10,37 +10,38 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// consumerGroup is a group of the consumer protocol (KIP-848). Records alone change it; seen is
-// soft.
+// consumerGroup is a group that uses the consumer protocol (KIP-848). Apart from soft state such as checkedImage,
+// only replayed records modify it.
 type consumerGroup struct {
 	groupID      string
 	epoch        int32
-	metadataHash int64 // of the subscribed topics, as the epoch was bumped for them last
-	// oldMetadata: there is a ConsumerGroupPartitionMetadata record, which Kafka before 4.1 wrote
-	// in the hash's place. It ends with the next look at the metadata.
+	metadataHash int64 // hash of the subscribed topics at the last epoch bump
+	// oldMetadata is set if a ConsumerGroupPartitionMetadata record exists, which Kafka before 4.1 wrote instead of
+	// the hash. The next metadata refresh deletes it.
 	oldMetadata bool
 
 	assignmentEpoch int32
-	// when the target assignment was computed, ms, 0: the next one needn't wait
+	// assignedAt is when the target assignment was computed, in ms. If 0, the next one is not delayed.
 	assignedAt int64
 	target     map[string]assignment
 
 	members   map[string]*consumerMember
 	instances map[string]string // member by instance id
 	holders   holders
-	topics    map[string]int // how many members and resolved expressions subscribe to a topic
-	votes     map[string]int // how many members want an assignor
-	regexes   map[string]int // how many members subscribe to a regular expression
+	topics    map[string]int // number of members and resolved regexes subscribed to each topic
+	votes     map[string]int // number of members that prefer each assignor
+	regexes   map[string]int // number of members subscribed to each regex
 	resolved  map[string]*resolvedRegex
 	classic   int // members that use the classic protocol
 	// protocols counts the classic members that support a protocol.
 	protocols map[string]int
 
-	seen    *metadata.Image // the metadata that metadataHash was compared with
-	counted counted         // as what metrics know the group
+	checkedImage *metadata.Image // image that metadataHash was last compared with
+	counted      counted         // last reported to the metrics
 }
 
-// Kafka begins with both at 1: a member that is given nothing has an epoch above 0 all the same.
+// firstEpoch is the initial group and assignment epoch, as in Kafka. It gives even a member with no partitions an
+// epoch above 0.
 const firstEpoch = 1
 
 func newConsumerGroup(id string) *consumerGroup {
@@ -66,8 +67,8 @@ func (g *consumerGroup) empty() bool          { return len(g.members) == 0 }
 // The states of a consumer group.
 const (
 	consumerEmpty       = "Empty"
-	consumerAssigning   = "Assigning"   // the target assignment is of an older epoch than the group
-	consumerReconciling = "Reconciling" // members are on their way to it
+	consumerAssigning   = "Assigning"   // the assignment epoch is behind the group epoch
+	consumerReconciling = "Reconciling" // members are converging on the target assignment
 	consumerStable      = "Stable"
 )
 
@@ -91,16 +92,16 @@ func (g *consumerGroup) member(id string) (*consumerMember, error) {
 	if m := g.members[id]; m != nil {
 		return m, nil
 	}
-	return nil, protocol.Refuse(protocol.ErrUnknownMemberId,
+	return nil, protocol.Reject(protocol.ErrUnknownMemberId,
 		fmt.Sprintf("Member %s is not a member of group %s.", id, g.groupID))
 }
 
-// static returns the member of an instance id, nil if there is none.
+// static returns the member with the given instance ID, or nil.
 func (g *consumerGroup) static(instance string) *consumerMember {
 	return g.members[g.instances[instance]]
 }
 
-// targetOf is the target assignment of a member, or of the one that had its instance id before.
+// targetOf returns the target assignment of a member, or of the previous member with its instance ID.
 func (g *consumerGroup) targetOf(m *consumerMember) assignment {
 	if m.instance != "" {
 		return g.target[g.instances[m.instance]]
@@ -108,9 +109,8 @@ func (g *consumerGroup) targetOf(m *consumerMember) assignment {
 	return g.target[m.id]
 }
 
-// checkCommit lets a member commit in its epoch, and in an older one those partitions that it has
-// had since then (KIP-1251). Who isn't a member may commit to a group without members, and in a
-// transaction.
+// checkCommit accepts commits in the member's current epoch, and in an older epoch for partitions it has owned since
+// then (KIP-1251). Non-members may commit to an empty group or in a transaction.
 func (g *consumerGroup) checkCommit(c committer) (partitionCheck, error) {
 	if c.epoch < 0 && g.empty() || c.txn && c.epoch == -1 && c.member == "" && c.instance == nil {
 		return nil, nil
@@ -120,14 +120,14 @@ func (g *consumerGroup) checkCommit(c committer) (partitionCheck, error) {
 		return nil, err
 	}
 	if !c.txn && m.classic == nil && c.apiVersion < 9 {
-		return nil, protocol.Refuse(protocol.ErrUnsupportedVersion,
+		return nil, protocol.Reject(protocol.ErrUnsupportedVersion,
 			"OffsetCommit version 9 or above must be used by members using the consumer group protocol")
 	}
 	switch {
 	case c.epoch == m.epoch:
 		return nil, nil
 	case c.epoch > m.epoch:
-		return nil, m.stale("Received %s %d is newer than current member epoch %d.", c.epoch,
+		return nil, m.staleEpochError("Received %s %d is newer than current member epoch %d.", c.epoch,
 			m.epoch)
 	}
 	return func(topic protocol.UUID, name string, index int32) error {
@@ -135,7 +135,7 @@ func (g *consumerGroup) checkCommit(c committer) (partitionCheck, error) {
 	}, nil
 }
 
-// checkFetch lets everybody fetch who claims no membership.
+// checkFetch validates the member epoch, unless the request names no member.
 func (g *consumerGroup) checkFetch(member *string, epoch int32) error {
 	if member == nil && epoch < 0 {
 		return nil
@@ -146,7 +146,7 @@ func (g *consumerGroup) checkFetch(member *string, epoch int32) error {
 	}
 	m, err := g.member(id)
 	if err == nil && m.epoch != epoch {
-		err = m.stale("The received %s %d does not match the expected member epoch %d.", epoch,
+		err = m.staleEpochError("The received %s %d does not match the expected member epoch %d.", epoch,
 			m.epoch)
 	}
 	return err
@@ -163,19 +163,18 @@ func (g *consumerGroup) checkDelete() error {
 
 func (g *consumerGroup) subscribed(topic string) bool { return g.topics[topic] > 0 }
 
-// expiry counts from the commit: the partitions that members subscribe to never expire, whatever
-// this says.
+// expiry ages offsets from their commit time. Offsets of subscribed topics never expire, regardless of this result.
 func (g *consumerGroup) expiry(o *offset) (since int64, expires bool) { return o.committed, true }
 
-// committed does nothing: a member's heartbeats alone keep its session.
-func (g *consumerGroup) committed(string) {}
+// onCommit does nothing, because only heartbeats renew a member's session.
+func (g *consumerGroup) onCommit(string) {}
 
-// tombstones end the group. Those of the members come first: a group's own records end last.
+// tombstones returns the records that delete the group: members first, the group's own records last.
 func (g *consumerGroup) tombstones() []coordinator.Record {
 	return g.tombstonesOf(slices.Sorted(maps.Keys(g.members)))
 }
 
-// tombstonesOf are those of a group with these members.
+// tombstonesOf is like tombstones for the given member IDs.
 func (g *consumerGroup) tombstonesOf(ids []string) []coordinator.Record {
 	var records []coordinator.Record
 	for _, id := range ids {

@@ -16,8 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// benchConsumers is a coordinator over a log in memory, and topics t0, t1, ... of 100 partitions
-// each.
+// benchConsumers returns a coordinator backed by an in-memory log, with topics t0, t1, ... of 100 partitions each.
 func benchConsumers(b *testing.B, topics int, interval string) *Coordinator {
 	records := []metadata.Record{
 		&protocol.TopicRecord{Name: Topic, TopicId: protocol.UUID{1}},
@@ -63,7 +62,7 @@ func benchConsumers(b *testing.B, topics int, interval string) *Coordinator {
 	}
 }
 
-// benchConsumer heartbeats as a consumer does.
+// benchConsumer simulates a consumer's heartbeats.
 type benchConsumer struct {
 	id     string
 	topics []string
@@ -71,8 +70,8 @@ type benchConsumer struct {
 	owned  []protocol.ConsumerGroupHeartbeatRequestTopicPartitions
 }
 
-// beat sends a heartbeat.
-func (m *benchConsumer) beat(b *testing.B, c *Coordinator, group string) {
+// heartbeat sends a heartbeat and applies the response.
+func (m *benchConsumer) heartbeat(b *testing.B, c *Coordinator, group string) {
 	rq := &protocol.ConsumerGroupHeartbeatRequest{
 		GroupId: group, MemberId: m.id,
 		MemberEpoch: m.epoch, RebalanceTimeoutMs: -1,
@@ -110,12 +109,11 @@ func consumersOf(n, topics int) []*benchConsumer {
 	return members
 }
 
-// BenchmarkConsumerHeartbeat is a heartbeat that changes nothing, in a group of 200 members and
-// 2,000 partitions.
+// BenchmarkConsumerHeartbeat measures a no-op heartbeat in a group of 200 members and 2,000 partitions.
 func BenchmarkConsumerHeartbeat(b *testing.B) {
 	c := benchConsumers(b, 20, "0")
 	members := consumersOf(200, 20)
-	settleBench(b, c, "g", members)
+	heartbeatUntilStable(b, c, "g", members)
 	rq := &protocol.ConsumerGroupHeartbeatRequest{
 		GroupId: "g", MemberId: members[7].id,
 		MemberEpoch: members[7].epoch, RebalanceTimeoutMs: -1,
@@ -129,14 +127,14 @@ func BenchmarkConsumerHeartbeat(b *testing.B) {
 	}
 }
 
-// settleBench lets all members heartbeat, at once, until the group is stable.
-func settleBench(b *testing.B, c *Coordinator, group string,
+// heartbeatUntilStable makes all members heartbeat concurrently until the group is stable.
+func heartbeatUntilStable(b *testing.B, c *Coordinator, group string,
 	members []*benchConsumer,
 ) (rounds int) {
 	for {
 		var wg sync.WaitGroup
 		for _, m := range members {
-			wg.Go(func() { m.beat(b, c, group) })
+			wg.Go(func() { m.heartbeat(b, c, group) })
 		}
 		wg.Wait()
 		rounds++
@@ -147,34 +145,34 @@ func settleBench(b *testing.B, c *Coordinator, group string,
 	}
 }
 
-// BenchmarkConsumerGroupSettles is the time in which 200 members that join at once share 2,000
-// partitions, without the pauses between heartbeats.
-func BenchmarkConsumerGroupSettles(b *testing.B) {
+// BenchmarkConsumerGroupConvergence measures how long 200 simultaneously joining members take to share 2,000
+// partitions, without heartbeat intervals.
+func BenchmarkConsumerGroupConvergence(b *testing.B) {
 	c := benchConsumers(b, 20, "10")
 	for i := 0; b.Loop(); i++ {
-		rounds := settleBench(b, c, fmt.Sprintf("g%d", i), consumersOf(200, 20))
+		rounds := heartbeatUntilStable(b, c, fmt.Sprintf("g%d", i), consumersOf(200, 20))
 		b.ReportMetric(float64(rounds), "rounds")
 	}
 }
 
-// BenchmarkConsumerAssignment is one heartbeat that computes the assignment of 1,000 members and
-// 10,000 partitions: from the last one, with one member more.
+// BenchmarkConsumerAssignment measures a heartbeat that adds one member and recomputes the assignment of 1,000
+// members and 10,000 partitions.
 func BenchmarkConsumerAssignment(b *testing.B) {
 	c := benchConsumers(b, 100, "3600000")
 	members := consumersOf(1000, 100)
 	for _, m := range members {
-		m.beat(b, c, "g")
+		m.heartbeat(b, c, "g")
 	}
 	sh := c.Shards()[0]
 	for i := 0; b.Loop(); i++ {
 		_, err := coordinator.Read(context.Background(), sh, func() bool {
-			sh.Machine().(*Machine).groups["g"].(*consumerGroup).assignedAt = 0
+			sh.StateMachine().(*StateMachine).groups["g"].(*consumerGroup).assignedAt = 0
 			return true
 		})
 		if err != nil {
 			b.Fatal(err)
 		}
 		extra := &benchConsumer{id: fmt.Sprintf("extra-%d", i), topics: members[0].topics}
-		extra.beat(b, c, "g")
+		extra.heartbeat(b, c, "g")
 	}
 }

@@ -9,25 +9,25 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The timers of members of the classic protocol in a consumer group.
+// Timer kinds for classic members of a consumer group.
 const (
 	consumerJoinTimer = "consumer join" // ends the wait for a JoinGroup after a rebalance began
 	consumerSyncTimer = "consumer sync" // ends the wait for the SyncGroup after a JoinGroup
 )
 
-// joinConsumer lets a member of the classic protocol join a consumer group, or join it again to
-// learn its assignment. To the group its JoinGroup is a heartbeat that says everything.
-func (m *Machine) joinConsumer(g *consumerGroup, j join) ([]coordinator.Record, error) {
+// joinConsumer handles a classic member that joins a consumer group, or rejoins to get its assignment. The JoinGroup
+// is treated as a full heartbeat.
+func (m *StateMachine) joinConsumer(g *consumerGroup, j join) ([]coordinator.Record, error) {
 	id, unknown := j.MemberId, j.MemberId == ""
 	if unknown {
 		id = m.options.NewID().String()
 	}
 	if err := m.checkClassicJoin(g, j, id); err != nil {
-		j.answer.Give(joinError("", err))
+		j.response.Set(joinError("", err))
 		return nil, nil
 	}
 	if unknown && j.GroupInstanceId == nil && j.client.Version >= joinRequiresID {
-		return j.refuse(id, protocol.ErrMemberIdRequired)
+		return j.reject(id, protocol.ErrMemberIdRequired)
 	}
 	h, err := m.classicHeartbeat(g, j, id)
 	if err == nil {
@@ -41,37 +41,36 @@ func (m *Machine) joinConsumer(g *consumerGroup, j join) ([]coordinator.Record, 
 		err = h.reconcile()
 	}
 	if err != nil {
-		j.answer.Give(joinError("", err))
+		j.response.Set(joinError("", err))
 		return nil, nil
 	}
-	return m.joinedConsumer(h, j, downgrade)
+	return m.completeConsumerJoin(h, j, downgrade)
 }
 
-// downgrades tells whether the last member of the consumer protocol is replaced by one of the
-// classic protocol.
+// downgrades reports whether a classic member is replacing the last consumer-protocol member.
 func (h *heartbeat) downgrades() bool {
 	old := h.g.members[h.replaced]
 	return old != nil && old.classic == nil && h.m.mayDowngrade(h.g, []*consumerMember{old},
 		len(h.g.members))
 }
 
-// checkClassicJoin tells why a member of the classic protocol can't join.
-func (m *Machine) checkClassicJoin(g *consumerGroup, j join, id string) error {
+// checkClassicJoin returns an error if a classic member cannot join.
+func (m *StateMachine) checkClassicJoin(g *consumerGroup, j join, id string) error {
 	if err := m.checkSize(g, id, orEmpty(j.GroupInstanceId)); err != nil {
 		return err
 	}
 	supported := slices.ContainsFunc(j.Protocols, func(p protocol.JoinGroupRequestProtocol) bool {
 		return g.protocols[p.Name] == g.classic
 	})
-	if !m.migration("upgrade") && !m.migration("downgrade") || j.ProtocolType != consumerType ||
+	if !m.allowsMigration("upgrade") && !m.allowsMigration("downgrade") || j.ProtocolType != consumerType ||
 		!supported {
 		return protocol.ErrInconsistentGroupProtocol
 	}
 	return nil
 }
 
-// classicHeartbeat makes a heartbeat of a JoinGroup.
-func (m *Machine) classicHeartbeat(g *consumerGroup, j join, id string) (*heartbeat, error) {
+// classicHeartbeat converts a JoinGroup to a heartbeat.
+func (m *StateMachine) classicHeartbeat(g *consumerGroup, j join, id string) (*heartbeat, error) {
 	s, err := readClassicSubscription(j.Protocols[0].Metadata)
 	if err != nil {
 		return nil, protocol.ErrInconsistentGroupProtocol
@@ -99,8 +98,7 @@ func (m *Machine) classicHeartbeat(g *consumerGroup, j join, id string) (*heartb
 	return h, nil
 }
 
-// joinClassic finds the member, or makes it. A new incarnation of a static member takes the place
-// of the old one at any time.
+// joinClassic finds or creates the member. A new incarnation of a static member always replaces the old one.
 func (h *heartbeat) joinClassic(unknown bool) error {
 	id, instance := h.req.MemberId, orEmpty(h.req.InstanceId)
 	known := h.g.static(instance)
@@ -121,15 +119,15 @@ func (h *heartbeat) joinClassic(unknown bool) error {
 	return nil
 }
 
-// joinedConsumer answers a JoinGroup, and makes a classic group of the group if it is to be one.
-func (m *Machine) joinedConsumer(h *heartbeat, j join,
+// completeConsumerJoin responds to a JoinGroup and, if downgrade is set, converts the group to a classic group.
+func (m *StateMachine) completeConsumerJoin(h *heartbeat, j join,
 	downgrade bool,
 ) ([]coordinator.Record, error) {
 	var next *classicGroup
 	if downgrade {
 		g, records, err := m.downgrade(h.g, []*consumerMember{h.g.members[h.replaced]}, h.updated)
 		if err != nil {
-			j.answer.Give(joinError("", err))
+			j.response.Set(joinError("", err))
 			return nil, nil
 		}
 		next, h.records = g, append(h.records, records...)
@@ -138,15 +136,15 @@ func (m *Machine) joinedConsumer(h *heartbeat, j join,
 		return nil, err
 	}
 	typ, name := consumerType, h.updated.classicProtocol()
-	j.answer.Give(&protocol.JoinGroupResponse{
+	j.response.Set(&protocol.JoinGroupResponse{
 		GenerationId: h.updated.epoch, ProtocolType: &typ,
 		ProtocolName: &name, MemberId: h.updated.id,
 	})
 	if next != nil {
-		m.install(h.g, next, h.epoch > h.g.assignmentEpoch)
+		m.installDowngrade(h.g, next, h.epoch > h.g.assignmentEpoch)
 		return h.records, nil
 	}
-	h.g.seen = h.img
+	h.g.checkedImage = h.img
 	key := coordinator.TimerKey{ID: h.g.groupID, Sub: h.updated.id}
 	m.touch(key.ID, key.Sub, time.Duration(j.SessionTimeoutMs)*time.Millisecond)
 	key.Kind = consumerJoinTimer
@@ -155,8 +153,8 @@ func (m *Machine) joinedConsumer(h *heartbeat, j join,
 	return h.records, nil
 }
 
-// fenceAfter fences a member unless the timer is canceled.
-func (m *Machine) fenceAfter(kind, group, member string, ms int32) {
+// fenceAfter fences a member after ms milliseconds unless the timer is canceled.
+func (m *StateMachine) fenceAfter(kind, group, member string, ms int32) {
 	m.sh.After(coordinator.TimerKey{Kind: kind, ID: group, Sub: member},
 		time.Duration(ms)*time.Millisecond, func() ([]coordinator.Record, error) {
 			g, ok := m.groups[group].(*consumerGroup)
@@ -164,21 +162,21 @@ func (m *Machine) fenceAfter(kind, group, member string, ms int32) {
 				return nil, nil
 			}
 			records, err := m.fence(g, g.members[member])
-			if err != nil { // later then
+			if err != nil { // retry later
 				m.fenceAfter(kind, group, member, ms)
 			}
 			return records, err
 		})
 }
 
-// expectJoin gives a member that is to join again its rebalance timeout for that.
-func (m *Machine) expectJoin(g *consumerGroup, mb *consumerMember) {
+// expectJoin fences a member unless it rejoins within its rebalance timeout.
+func (m *StateMachine) expectJoin(g *consumerGroup, mb *consumerMember) {
 	if !m.sh.Armed(coordinator.TimerKey{Kind: consumerJoinTimer, ID: g.groupID, Sub: mb.id}) {
 		m.fenceAfter(consumerJoinTimer, g.groupID, mb.id, mb.rebalanceTimeoutMs)
 	}
 }
 
-// classicMemberOf finds the member of a request of the classic protocol.
+// classicMemberOf returns the member that sent a classic-protocol request.
 func (g *consumerGroup) classicMemberOf(id string, instance *string) (*consumerMember, error) {
 	mb := g.members[id]
 	if instance != nil {
@@ -192,10 +190,9 @@ func (g *consumerGroup) classicMemberOf(id string, instance *string) (*consumerM
 	return mb, nil
 }
 
-// syncConsumer answers the SyncGroup of a member of a consumer group: there is no leader, and the
-// assignment is there already.
-func (m *Machine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequest,
-	a *syncAnswer,
+// syncConsumer handles a SyncGroup in a consumer group, which has no leader and already has the assignment.
+func (m *StateMachine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequest,
+	a *syncResponse,
 ) error {
 	mb, err := g.classicMemberOf(rq.MemberId, rq.GroupInstanceId)
 	switch {
@@ -213,11 +210,11 @@ func (m *Machine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequest,
 	b, err := classicAssignment(mb.assigned.partitions(), mb.classicSubscription(),
 		m.options.Store.Image())
 	if err != nil {
-		return fmt.Errorf("the assignment of member %s of group %s: %w", mb.id, g.groupID, err)
+		return fmt.Errorf("encode assignment of member %s in group %s: %w", mb.id, g.groupID, err)
 	}
 	m.sh.Cancel(coordinator.TimerKey{Kind: consumerSyncTimer, ID: g.groupID, Sub: mb.id})
 	m.touchClassic(g, mb)
-	a.Give(&protocol.SyncGroupResponse{
+	a.Set(&protocol.SyncGroupResponse{
 		ProtocolType: rq.ProtocolType, ProtocolName: rq.ProtocolName,
 		Assignment: b,
 	})
@@ -227,17 +224,17 @@ func (m *Machine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequest,
 // hasNewAssignment reports whether a JoinGroup would give a classic member a newer target assignment: one
 // exists, or the JoinGroup would compute it. A higher group epoch is not enough. While the assignment
 // interval (KIP-1263) delays the next assignment, the member would rejoin in a tight loop.
-func (m *Machine) hasNewAssignment(g *consumerGroup, mb *consumerMember) bool {
+func (m *StateMachine) hasNewAssignment(g *consumerGroup, mb *consumerMember) bool {
 	return mb.epoch < g.assignmentEpoch || g.assignmentEpoch < g.epoch && m.mayAssign(g)
 }
 
-func (m *Machine) touchClassic(g *consumerGroup, mb *consumerMember) {
+func (m *StateMachine) touchClassic(g *consumerGroup, mb *consumerMember) {
 	m.touch(g.groupID, mb.id, time.Duration(mb.classic.SessionTimeoutMs)*time.Millisecond)
 }
 
-// heartbeatClassic tells a member to join again when there is something to do: another epoch,
-// partitions to give up, partitions that have become free.
-func (m *Machine) heartbeatClassic(g *consumerGroup, rq *protocol.HeartbeatRequest) error {
+// heartbeatClassic handles a classic Heartbeat. It makes the member rejoin if there is a new assignment, it must
+// revoke partitions, or the partitions it waits for were released.
+func (m *StateMachine) heartbeatClassic(g *consumerGroup, rq *protocol.HeartbeatRequest) error {
 	mb, err := g.classicMemberOf(rq.MemberId, rq.GroupInstanceId)
 	switch {
 	case err != nil:
@@ -247,15 +244,15 @@ func (m *Machine) heartbeatClassic(g *consumerGroup, rq *protocol.HeartbeatReque
 	}
 	m.touchClassic(g, mb)
 	if m.hasNewAssignment(g, mb) || mb.state == unrevokedPartitions ||
-		mb.state == unreleasedPartition && !g.waits(mb) {
+		mb.state == unreleasedPartition && !g.awaitsUnreleasedPartitions(mb) {
 		m.expectJoin(g, mb)
 		return protocol.ErrRebalanceInProgress
 	}
 	return nil
 }
 
-// waits tells whether a partition that a member is to have is still another's.
-func (g *consumerGroup) waits(mb *consumerMember) bool {
+// awaitsUnreleasedPartitions reports whether another member still owns one of mb's target partitions.
+func (g *consumerGroup) awaitsUnreleasedPartitions(mb *consumerMember) bool {
 	for topic, want := range g.target[mb.id] {
 		for _, index := range want {
 			if !mb.assigned.has(topic, index) && !g.holders.free(topic, index) {
@@ -267,13 +264,13 @@ func (g *consumerGroup) waits(mb *consumerMember) bool {
 }
 
 // leaveClassic removes the members that a LeaveGroup names from a consumer group.
-func (m *Machine) leaveClassic(g *consumerGroup, who []protocol.LeaveGroupRequestMemberIdentity,
-	a *coordinator.Answer[[]protocol.LeaveGroupResponseMemberResponse]) ([]coordinator.Record,
+func (m *StateMachine) leaveClassic(g *consumerGroup, identities []protocol.LeaveGroupRequestMemberIdentity,
+	a *coordinator.Response[[]protocol.LeaveGroupResponseMemberResponse]) ([]coordinator.Record,
 	error,
 ) {
 	var left []*consumerMember
-	answers := leaveAnswers(who, func(id *protocol.LeaveGroupRequestMemberIdentity) error {
-		mb, err := g.leavingClassic(id)
+	responses := leaveResponses(identities, func(id *protocol.LeaveGroupRequestMemberIdentity) error {
+		mb, err := g.leavingMember(id)
 		if err == nil && !slices.Contains(left, mb) {
 			left = append(left, mb)
 		}
@@ -286,13 +283,13 @@ func (m *Machine) leaveClassic(g *consumerGroup, who []protocol.LeaveGroupReques
 			return nil, err
 		}
 	}
-	a.Give(answers)
+	a.Set(responses)
 	return records, nil
 }
 
-// leavingClassic finds one who leaves, of either protocol. Who names an instance without a member
-// is an administrator.
-func (g *consumerGroup) leavingClassic(id *protocol.LeaveGroupRequestMemberIdentity) (*consumerMember, error) {
+// leavingMember returns the leaving member, of either protocol. An instance ID without a member ID comes from an
+// admin client.
+func (g *consumerGroup) leavingMember(id *protocol.LeaveGroupRequestMemberIdentity) (*consumerMember, error) {
 	if id.GroupInstanceId == nil {
 		return g.member(id.MemberId)
 	}

@@ -1,45 +1,44 @@
 package group
 
-// counted is what metrics were told of a consumer group; state is "" for one that they don't know.
+// counted is the state of a consumer group last reported to the metrics. state is "" if the group is not reported.
 type counted struct {
 	state   string
 	members int
 }
 
-// recount tells metrics of a group's state and members.
-func (m *Machine) recount(g *consumerGroup, now counted) {
+// updateGroupMetrics reports a group's state and member count.
+func (m *StateMachine) updateGroupMetrics(g *consumerGroup, current counted) {
 	metrics := m.options.Metrics
-	if was := g.counted; was.state != now.state {
-		if was.state != "" {
-			metrics.Groups(string(consumerKind), was.state, -1)
+	if prev := g.counted; prev.state != current.state {
+		if prev.state != "" {
+			metrics.AddGroups(string(consumerKind), prev.state, -1)
 		}
-		if now.state != "" {
-			metrics.Groups(string(consumerKind), now.state, 1)
+		if current.state != "" {
+			metrics.AddGroups(string(consumerKind), current.state, 1)
 		}
 	}
-	metrics.Members(string(consumerKind), now.members-g.counted.members)
-	g.counted = now
+	metrics.AddMembers(string(consumerKind), current.members-g.counted.members)
+	g.counted = current
 }
 
 func (g *consumerGroup) count() counted { return counted{g.state(), len(g.members)} }
 
-// countConsumer tells metrics of a group after a record was replayed. before is the group as it
-// was, nil if it wasn't there.
-func (m *Machine) countConsumer(before *consumerGroup, id string) {
-	now, _ := m.groups[id].(*consumerGroup)
-	if before != nil && before != now {
-		m.recount(before, counted{})
+// countConsumer updates a group's metrics after a replayed record. before is the previous group, or nil.
+func (m *StateMachine) countConsumer(before *consumerGroup, id string) {
+	current, _ := m.groups[id].(*consumerGroup)
+	if before != nil && before != current {
+		m.updateGroupMetrics(before, counted{})
 	}
-	if now != nil {
-		m.recount(now, now.count())
+	if current != nil {
+		m.updateGroupMetrics(current, current.count())
 	}
 }
 
-// unloadedConsumer takes back what metrics were told.
-func (m *Machine) unloadedConsumer() {
+// onConsumerUnloaded removes the consumer groups from the metrics.
+func (m *StateMachine) onConsumerUnloaded() {
 	for _, g := range m.groups {
 		if g, ok := g.(*consumerGroup); ok {
-			m.recount(g, counted{})
+			m.updateGroupMetrics(g, counted{})
 		}
 	}
 }

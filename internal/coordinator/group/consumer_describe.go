@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The types of members in ConsumerGroupDescribe.
+// Member types in ConsumerGroupDescribe.
 const (
 	typeClassic  int8 = 0
 	typeConsumer int8 = 1
@@ -20,7 +20,7 @@ func (c *Coordinator) ConsumerGroupDescribe(ctx context.Context,
 	group string,
 ) protocol.ConsumerGroupDescribeResponseDescribedGroup {
 	d, err := view(ctx, c, group,
-		func(m *Machine) (protocol.ConsumerGroupDescribeResponseDescribedGroup, error) {
+		func(m *StateMachine) (protocol.ConsumerGroupDescribeResponseDescribedGroup, error) {
 			g, err := m.consumer(group)
 			if err != nil {
 				return protocol.ConsumerGroupDescribeResponseDescribedGroup{}, err
@@ -44,7 +44,7 @@ func newDescribedGroup(id string) protocol.ConsumerGroupDescribeResponseDescribe
 	return d
 }
 
-func (g *consumerGroup) describe(m *Machine) protocol.ConsumerGroupDescribeResponseDescribedGroup {
+func (g *consumerGroup) describe(m *StateMachine) protocol.ConsumerGroupDescribeResponseDescribedGroup {
 	d := newDescribedGroup(g.groupID)
 	d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
 	d.AssignorName = g.preferredAssignor(g.votes, m.options.Config())
@@ -82,7 +82,7 @@ func (m *consumerMember) describe(target assignment,
 	}
 }
 
-// describeAssignment leaves out topics that are gone.
+// describeAssignment converts an assignment to its wire form, omitting deleted topics.
 func describeAssignment(a assignment,
 	img *metadata.Image,
 ) protocol.ConsumerGroupDescribeResponseAssignment {

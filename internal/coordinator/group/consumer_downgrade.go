@@ -9,23 +9,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// mayDowngrade tells whether the group becomes a classic one when some members are gone, and so
-// many left: all of the others use the classic protocol.
-func (m *Machine) mayDowngrade(g *consumerGroup, leaving []*consumerMember, left int) bool {
+// mayDowngrade reports whether the group becomes a classic group once the leaving members are gone, which requires
+// that all others use the classic protocol. remaining is the resulting group size.
+func (m *StateMachine) mayDowngrade(g *consumerGroup, leaving []*consumerMember, remaining int) bool {
 	classic := g.classic
 	for _, mb := range leaving {
 		if mb.classic != nil {
 			classic--
 		}
 	}
-	return classic == len(g.members)-len(leaving) && left > 0 && m.migration("downgrade") &&
-		left <= m.maxSize()
+	return classic == len(g.members)-len(leaving) && remaining > 0 && m.allowsMigration("downgrade") &&
+		remaining <= m.maxSize()
 }
 
-// downgrade makes a classic group out of the group without its leaving members, with one that joins
-// in the place of another if joining isn't nil. It returns the records that do so. The assignment
-// is the target; the group's epoch is the generation.
-func (m *Machine) downgrade(g *consumerGroup, leaving []*consumerMember,
+// downgrade builds a classic group from g without the leaving members and returns it with the records for the
+// conversion. If joining is not nil, it replaces leaving[0]. The target assignment becomes the assignment and the
+// group epoch becomes the generation.
+func (m *StateMachine) downgrade(g *consumerGroup, leaving []*consumerMember,
 	joining *consumerMember,
 ) (*classicGroup, []coordinator.Record, error) {
 	img := m.options.Store.Image()
@@ -41,22 +41,21 @@ func (m *Machine) downgrade(g *consumerGroup, leaving []*consumerMember,
 		next.add(joining.downgraded(), consumerType)
 		targets[joining.id] = g.target[leaving[0].id]
 	}
-	name := next.vote()
+	name := next.selectProtocol()
 	next.protocol = &name
 	for _, mb := range next.order {
 		b, err := classicAssignment(targets[mb.id], mb.metadata(name), img)
 		if err != nil {
-			return nil, nil, protocol.Refuse(protocol.ErrGroupIdNotFound,
+			return nil, nil, protocol.Reject(protocol.ErrGroupIdNotFound,
 				fmt.Sprintf("Cannot downgrade the classic group %s: %v.", g.groupID, err))
 		}
 		mb.assignment = b
 	}
-	next.findTopics()
+	next.computeSubscribedTopics()
 	return next, append(g.replacedTombstones(leaving, joining), next.record(nil)), nil
 }
 
-// replacedTombstones are the tombstones of the group. The member that joins has taken another's
-// place already.
+// replacedTombstones returns the group's tombstones, given that joining has already replaced the leaving member.
 func (g *consumerGroup) replacedTombstones(leaving []*consumerMember,
 	joining *consumerMember,
 ) []coordinator.Record {
@@ -84,13 +83,13 @@ func (m *consumerMember) downgraded() *classicMember {
 	return mb
 }
 
-// install arranges for next to replace the consumer group when the downgrade's records are replayed. It must
-// only be called once the records can no longer be rejected. If rebalance is set, the classic group starts a
+// installDowngrade arranges for next to replace the consumer group when the downgrade's records are replayed. It
+// must only be called once the records can no longer be rejected. If rebalance is set, the classic group starts a
 // rebalance immediately after the replay.
 //
-// The group cannot be replaced earlier, because the same batch may first update the consumer group. It
-// cannot be rebuilt from its record, which has only one protocol per member.
-func (m *Machine) install(g *consumerGroup, next *classicGroup, rebalance bool) {
+// The group cannot be replaced earlier, because the same batch may first update the consumer group. It cannot be
+// rebuilt from its record, which has only one protocol per member.
+func (m *StateMachine) installDowngrade(g *consumerGroup, next *classicGroup, rebalance bool) {
 	for id := range g.members {
 		m.endSession(g.groupID, id)
 	}
@@ -98,11 +97,11 @@ func (m *Machine) install(g *consumerGroup, next *classicGroup, rebalance bool) 
 	if !rebalance {
 		return
 	}
-	m.sh.Follow(func() ([]coordinator.Record, error) {
-		if m.sh.Machine() != coordinator.Machine(m) || m.groups[next.name] != group(next) ||
+	m.sh.RunNext(func() ([]coordinator.Record, error) {
+		if m.sh.StateMachine() != coordinator.StateMachine(m) || m.groups[next.name] != group(next) ||
 			next.status != classicStable {
 			return nil, nil
 		}
-		return next.prepareRebalance("the last member of the consumer protocol is gone"), nil
+		return next.prepareRebalance("last consumer-protocol member left"), nil
 	})
 }

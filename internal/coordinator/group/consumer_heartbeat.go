@@ -11,16 +11,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ConsumerGroupHeartbeat is the whole of the consumer protocol (KIP-848): a member joins, says what
-// it subscribes to and what it owns, is told what it is to own, and leaves.
+// ConsumerGroupHeartbeat implements the consumer protocol (KIP-848). Members use it to join, report their
+// subscription and owned partitions, receive their assignment, and leave.
 func (c *Coordinator) ConsumerGroupHeartbeat(ctx context.Context, cl Client,
 	req *protocol.ConsumerGroupHeartbeatRequest,
 ) *protocol.ConsumerGroupHeartbeatResponse {
 	if err := checkHeartbeat(req, cl.Version, c.options.Config()); err != nil {
 		return heartbeatError(err)
 	}
-	resp, err := ask(ctx, c, req.GroupId,
-		func(m *Machine, a *coordinator.Answer[*protocol.ConsumerGroupHeartbeatResponse]) ([]coordinator.Record, error) {
+	resp, err := execute(ctx, c, req.GroupId,
+		func(m *StateMachine, a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse]) ([]coordinator.Record, error) {
 			if req.MemberEpoch < 0 {
 				return m.leaveConsumer(req, a)
 			}
@@ -42,8 +42,8 @@ func heartbeatError(err error) *protocol.ConsumerGroupHeartbeatResponse {
 	return resp
 }
 
-// checkHeartbeat tells what is wrong with a request whatever the group's state. From version 1 on
-// members choose their ids.
+// checkHeartbeat performs the validation that does not depend on the group's state. Since version 1, members
+// generate their own IDs.
 func checkHeartbeat(req *protocol.ConsumerGroupHeartbeatRequest, version int16,
 	cfg *config.Broker,
 ) error {
@@ -82,46 +82,46 @@ func checkAssignor(name *string, cfg *config.Broker) error {
 			return nil
 		}
 	}
-	return protocol.Refuse(protocol.ErrUnsupportedAssignor,
+	return protocol.Reject(protocol.ErrUnsupportedAssignor,
 		fmt.Sprintf("ServerAssignor %s is not supported. Supported assignors: %s.", *name,
 			strings.Join(allowed, ", ")))
 }
 
-func invalid(text string) error { return protocol.Refuse(protocol.ErrInvalidRequest, text) }
+func invalid(text string) error { return protocol.Reject(protocol.ErrInvalidRequest, text) }
 
 func isEmpty(s *string) bool { return s != nil && blank(*s) }
 
-// blank tells whether a string counts as empty: nothing in it but spaces and control characters.
+// blank reports whether s contains only spaces and control characters.
 func blank(s string) bool {
 	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) == ""
 }
 
-// heartbeat is one heartbeat on its way through a group.
+// heartbeat holds the state of one heartbeat while it is processed.
 type heartbeat struct {
-	m   *Machine
+	m   *StateMachine
 	g   *consumerGroup
 	req *protocol.ConsumerGroupHeartbeatRequest
 	img *metadata.Image
 
-	member  *consumerMember // as it was, or new
-	updated *consumerMember // as it is to be
-	// the member whose instance id, target and partitions it takes over, "" for none
+	member  *consumerMember // before the heartbeat, or newly created
+	updated *consumerMember // after the heartbeat
+	// replaced is the ID of the member whose instance ID, target and partitions are taken over, or "".
 	replaced string
-	upgraded *classicGroup    // whose place the group takes, nil for none
-	classic  *classicMetadata // of a member that uses the classic protocol
-	epoch    int32            // of the group, with this heartbeat
+	upgraded *classicGroup    // classic group being upgraded, or nil
+	classic  *classicMetadata // set if the member uses the classic protocol
+	epoch    int32            // group epoch after this heartbeat
 	regexes  regexUpdate
 	records  []coordinator.Record
 }
 
-// heartbeatConsumer decides on a heartbeat. The member is created or updated, which may bump the
-// group's epoch; an epoch above that of the target assignment asks for another one; the member is
-// brought closer to it.
-func (m *Machine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartbeatRequest,
-	a *coordinator.Answer[*protocol.ConsumerGroupHeartbeatResponse],
+// heartbeatConsumer processes a heartbeat. It creates or updates the member, which may bump the group epoch,
+// computes a new target assignment if the group epoch is ahead of the assignment epoch, and reconciles the member
+// with its target.
+func (m *StateMachine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartbeatRequest,
+	a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse],
 ) ([]coordinator.Record, error) {
 	h := &heartbeat{m: m, req: req, img: m.options.Store.Image()}
-	if err := h.find(); err != nil {
+	if err := h.findGroup(); err != nil {
 		return nil, err
 	}
 	if err := h.join(); err != nil {
@@ -139,13 +139,14 @@ func (m *Machine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartb
 			return nil, err
 		}
 	}
-	h.soft(before)
-	a.Give(h.response())
+	h.updateSoftState(before)
+	a.Set(h.response())
 	return h.records, nil
 }
 
-// find finds the group. A member that joins makes one, in the place of an empty classic group too.
-func (h *heartbeat) find() (err error) {
+// findGroup looks up the group. A joining member creates it if necessary, replacing an empty classic group or
+// upgrading a non-empty one.
+func (h *heartbeat) findGroup() (err error) {
 	if g, ok := h.m.groups[h.req.GroupId].(*classicGroup); ok && h.req.MemberEpoch == 0 &&
 		!g.empty() {
 		h.upgraded = g
@@ -160,18 +161,18 @@ func (h *heartbeat) find() (err error) {
 	return h.m.checkSize(h.g, h.req.MemberId, orEmpty(h.req.InstanceId))
 }
 
-// checkSize refuses a member that the group has no room for.
-func (m *Machine) checkSize(g *consumerGroup, member, instance string) error {
+// checkSize rejects a new member if the group is full.
+func (m *StateMachine) checkSize(g *consumerGroup, member, instance string) error {
 	limit := config.GroupConsumerMaxSize.In(m.options.Config())
 	if len(g.members) < limit || g.members[member] != nil || instance != "" &&
 		g.static(instance) != nil {
 		return nil
 	}
-	return protocol.Refuse(protocol.ErrGroupMaxSizeReached,
+	return protocol.Reject(protocol.ErrGroupMaxSizeReached,
 		fmt.Sprintf("The consumer group has reached its maximum capacity of %d members.", limit))
 }
 
-// join finds the member, or makes one.
+// join finds or creates the member.
 func (h *heartbeat) join() (err error) {
 	id := h.req.MemberId
 	if id == "" {
@@ -190,8 +191,8 @@ func (h *heartbeat) join() (err error) {
 	return h.checkEpoch()
 }
 
-// checkEpoch accepts the member's epoch, and the one before when the client owns no more than the
-// coordinator knows: then the last answer was lost. Epoch 0 begins anew.
+// checkEpoch accepts the member's current epoch and epoch 0, which rejoins. It also accepts the previous epoch if
+// the client owns a subset of its assigned partitions, which means the last response was lost.
 func (h *heartbeat) checkEpoch() error {
 	got, known := h.req.MemberEpoch, h.member.epoch
 	word := "smaller"
@@ -203,7 +204,7 @@ func (h *heartbeat) checkEpoch() error {
 	case got == h.member.previous && h.ownsSubset():
 		return nil
 	}
-	return protocol.Refuse(protocol.ErrFencedMemberEpoch,
+	return protocol.Reject(protocol.ErrFencedMemberEpoch,
 		fmt.Sprintf("The consumer group member has a %s member epoch (%d) "+
 			"than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", word, got, known))
 }
@@ -225,13 +226,13 @@ func (h *heartbeat) ownsSubset() bool {
 	return true
 }
 
-// joinStatic finds the member of an instance id. One that joins under another member id takes the
-// place of a member that left for a while.
+// joinStatic finds the member for an instance ID. A join with a new member ID replaces a member that left
+// temporarily.
 func (h *heartbeat) joinStatic(id, instance string) error {
 	known := h.g.static(instance)
 	switch {
 	case h.req.MemberEpoch != 0 && known == nil:
-		return protocol.Refuse(protocol.ErrUnknownMemberId, "Instance id "+instance+" is unknown.")
+		return protocol.Reject(protocol.ErrUnknownMemberId, "Instance id "+instance+" is unknown.")
 	case h.req.MemberEpoch != 0 && known.id != id:
 		return fencedInstance(id, instance, known)
 	case h.req.MemberEpoch != 0:
@@ -243,31 +244,30 @@ func (h *heartbeat) joinStatic(id, instance string) error {
 		}
 		return nil
 	case known.epoch != leaveStaticEpoch && known.classic == nil:
-		return protocol.Refuse(protocol.ErrUnreleasedInstanceId, fmt.Sprintf(
+		return protocol.Reject(protocol.ErrUnreleasedInstanceId, fmt.Sprintf(
 			"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", id, instance, known.id))
 	}
 	h.replace(known, id)
 	return nil
 }
 
-// replace lets a member take over what another had.
+// replace transfers the state of known to the new member ID.
 func (h *heartbeat) replace(known *consumerMember, id string) {
 	next := *known
 	next.id, next.epoch, next.previous = id, 0, 0
 	h.member, h.replaced = &next, known.id
-	h.records = append(h.records, removal(h.g.groupID, known.id)...)
+	h.records = append(h.records, memberTombstones(h.g.groupID, known.id)...)
 	h.records = append(h.records, memberRecord(h.g.groupID, &next),
 		targetRecord(h.g.groupID, id, h.g.target[known.id]), currentRecord(h.g.groupID, &next))
 }
 
 func fencedInstance(id, instance string, known *consumerMember) error {
-	return protocol.Refuse(protocol.ErrFencedInstanceId,
+	return protocol.Reject(protocol.ErrFencedInstanceId,
 		fmt.Sprintf("Static member %s with instance id %s was fenced by member %s.", id, instance,
 			known.id))
 }
 
-// reconcile brings the member closer to the group's target assignment, after it has computed
-// another one if it is time.
+// reconcile moves the member toward its target assignment, first computing a new target if one is due.
 func (h *heartbeat) reconcile() error {
 	epoch, target := h.g.assignmentEpoch, h.g.targetOf(h.updated)
 	if h.epoch > epoch && h.m.mayAssign(h.g) {
@@ -287,7 +287,7 @@ func (h *heartbeat) reconcile() error {
 		subscribed: func(topic protocol.UUID) bool {
 			return h.g.subscribes(h.updated, topic, h.img)
 		},
-		ownedIsSent: h.req.TopicPartitions != nil, owned: h.req.TopicPartitions,
+		ownedReported: h.req.TopicPartitions != nil, owned: h.req.TopicPartitions,
 	}
 	next, err := r.next()
 	if err != nil {
@@ -300,11 +300,11 @@ func (h *heartbeat) reconcile() error {
 	return nil
 }
 
-// response tells the member its assignment if it may not know it: when it sent everything, or when
-// it changed.
+// response builds the response. It includes the assignment if that changed, or if the member joined or sent a full
+// request.
 func (h *heartbeat) response() *protocol.ConsumerGroupHeartbeatResponse {
 	resp := &protocol.ConsumerGroupHeartbeatResponse{
-		MemberId: &h.updated.id, MemberEpoch: h.updated.epoch, // which never change
+		MemberId: &h.updated.id, MemberEpoch: h.updated.epoch, // safe to alias: members are immutable
 		HeartbeatIntervalMs: int32(config.GroupConsumerHeartbeatIntervalMs.In(
 			h.m.options.groupConfig(h.g.groupID)).Milliseconds()),
 	}

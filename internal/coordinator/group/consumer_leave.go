@@ -8,10 +8,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// leaveConsumer decides on the heartbeat of a member that leaves: for good, or, with epoch -2,
-// until its instance comes back within the session timeout.
-func (m *Machine) leaveConsumer(req *protocol.ConsumerGroupHeartbeatRequest,
-	a *coordinator.Answer[*protocol.ConsumerGroupHeartbeatResponse],
+// leaveConsumer handles the heartbeat of a leaving member. With epoch -2, a static member leaves temporarily and may
+// return within the session timeout.
+func (m *StateMachine) leaveConsumer(req *protocol.ConsumerGroupHeartbeatRequest,
+	a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse],
 ) ([]coordinator.Record, error) {
 	g, err := m.consumer(req.GroupId)
 	if err != nil {
@@ -22,7 +22,7 @@ func (m *Machine) leaveConsumer(req *protocol.ConsumerGroupHeartbeatRequest,
 		return nil, err
 	}
 	id := member.id
-	a.Give(&protocol.ConsumerGroupHeartbeatResponse{MemberId: &id, MemberEpoch: req.MemberEpoch})
+	a.Set(&protocol.ConsumerGroupHeartbeatResponse{MemberId: &id, MemberEpoch: req.MemberEpoch})
 	if req.MemberEpoch == leaveStaticEpoch {
 		next := *member
 		next.epoch, next.assigned, next.revoking = leaveStaticEpoch, member.assigned.withEpoch(0),
@@ -32,7 +32,7 @@ func (m *Machine) leaveConsumer(req *protocol.ConsumerGroupHeartbeatRequest,
 	return m.fence(g, member)
 }
 
-// leaving finds the member that leaves.
+// leaving returns the member that is leaving.
 func (g *consumerGroup) leaving(req *protocol.ConsumerGroupHeartbeatRequest) (*consumerMember, error) {
 	if req.InstanceId == nil {
 		return g.member(req.MemberId)
@@ -40,7 +40,7 @@ func (g *consumerGroup) leaving(req *protocol.ConsumerGroupHeartbeatRequest) (*c
 	known := g.static(*req.InstanceId)
 	switch {
 	case known == nil:
-		return nil, protocol.Refuse(protocol.ErrUnknownMemberId, "Instance id "+*req.InstanceId+
+		return nil, protocol.Reject(protocol.ErrUnknownMemberId, "Instance id "+*req.InstanceId+
 			" is unknown.")
 	case known.id != req.MemberId:
 		return nil, fencedInstance(req.MemberId, *req.InstanceId, known)
@@ -48,9 +48,9 @@ func (g *consumerGroup) leaving(req *protocol.ConsumerGroupHeartbeatRequest) (*c
 	return known, nil
 }
 
-// fence takes members out of the group. If the others use the classic protocol it becomes a classic
-// group. Nothing refuses its records any more.
-func (m *Machine) fence(g *consumerGroup,
+// fence removes members from the group, downgrading it if all others use the classic protocol. The returned records
+// have passed Shard.Check.
+func (m *StateMachine) fence(g *consumerGroup,
 	members ...*consumerMember,
 ) ([]coordinator.Record, error) {
 	if !m.mayDowngrade(g, members, len(g.members)-len(members)) {
@@ -64,29 +64,29 @@ func (m *Machine) fence(g *consumerGroup,
 	if err != nil {
 		return nil, err
 	}
-	m.install(g, next, true)
+	m.installDowngrade(g, next, true)
 	return records, nil
 }
 
-// removeMembers takes members out of the group and bumps its epoch: what they had is others' with
-// the next assignment. When none are left, that needn't wait.
-func (m *Machine) removeMembers(g *consumerGroup, members []*consumerMember) []coordinator.Record {
+// removeMembers returns the records that remove members and bump the group epoch, so the next assignment
+// redistributes their partitions. If the group becomes empty, the assignment epoch advances immediately.
+func (m *StateMachine) removeMembers(g *consumerGroup, members []*consumerMember) []coordinator.Record {
 	var records []coordinator.Record
-	left := maps.Clone(g.regexes)
-	ended := make(map[string]*resolvedRegex)
+	regexCounts := maps.Clone(g.regexes)
+	removedRegexes := make(map[string]*resolvedRegex)
 	for _, mb := range members {
-		records = append(records, removal(g.groupID, mb.id)...)
+		records = append(records, memberTombstones(g.groupID, mb.id)...)
 		if mb.regex != "" {
-			count(left, []string{mb.regex}, -1)
+			count(regexCounts, []string{mb.regex}, -1)
 		}
 	}
 	for _, expr := range slices.Sorted(maps.Keys(g.regexes)) {
-		if left[expr] == 0 {
+		if regexCounts[expr] == 0 {
 			records = append(records, regexTombstone(g.groupID, expr))
-			ended[expr] = nil
+			removedRegexes[expr] = nil
 		}
 	}
-	hash := m.topicHashes.of(g.topicsWith(members, nil, ended), m.options.Store.Image())
+	hash := m.topicHashes.hash(g.topicsWith(members, nil, removedRegexes), m.options.Store.Image())
 	records = append(records, consumerGroupRecord(g.groupID, g.epoch+1, hash))
 	if len(members) == len(g.members) {
 		records = append(records, assignmentEpochRecord(g.groupID, g.epoch+1, 0))

@@ -9,14 +9,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// memberState is where a member is on its way to its target assignment. The numbers are those of
-// the records.
+// memberState is a member's reconciliation state. The values are persisted.
 type memberState int8
 
 const (
-	stable              memberState = 0 // at the epoch it is at, it has what it is to have
-	unrevokedPartitions memberState = 1 // has yet to give partitions up
-	unreleasedPartition memberState = 2 // waits for partitions that others have yet to give up
+	stable              memberState = 0 // fully reconciled for its epoch
+	unrevokedPartitions memberState = 1 // must revoke partitions
+	unreleasedPartition memberState = 2 // waits for other members to revoke partitions
 	unknownState        memberState = 127
 )
 
@@ -32,15 +31,15 @@ func (s memberState) String() string {
 	return "UNKNOWN"
 }
 
-// The member epochs by which a member says that it leaves.
+// Member epochs that indicate a member is leaving.
 const (
 	leaveEpoch       = -1
-	leaveStaticEpoch = -2 // and comes back under its instance id
+	leaveStaticEpoch = -2 // will rejoin with the same instance ID
 )
 
 type classicMetadata = protocol.ConsumerGroupMemberMetadataValueClassicMemberMetadata
 
-// consumerMember is a member of a consumer group. It is never changed: what differs is another one.
+// consumerMember is a member of a consumer group. It is immutable; updates create a copy.
 type consumerMember struct {
 	id                 string
 	instance           string // "" for a dynamic member
@@ -49,15 +48,15 @@ type consumerMember struct {
 	clientHost         string
 	rebalanceTimeoutMs int32
 	topics             []string // subscribed by name: sorted
-	regex              string   // subscribed to what it matches, "" for none
-	assignor           string   // it asks for, "" for none
+	regex              string   // subscribed regex, "" for none
+	assignor           string   // preferred server assignor, "" for none
 	classic            *classicMetadata
 
 	epoch    int32
-	previous int32 // the epoch before
+	previous int32 // previous member epoch
 	state    memberState
 	assigned owned
-	revoking owned // to be given up
+	revoking owned // pending revocation
 }
 
 func newConsumerMember(id string) *consumerMember {
@@ -68,17 +67,16 @@ func (m *consumerMember) reconciledTo(epoch int32) bool {
 	return m.state == stable && m.epoch == epoch
 }
 
-// stale is the error of an epoch that isn't the member's. The format's first verb is the epoch's
-// name.
-func (m *consumerMember) stale(format string, args ...any) error {
+// staleEpochError returns the error for a mismatched epoch. The first verb of format receives the epoch's name.
+func (m *consumerMember) staleEpochError(format string, args ...any) error {
 	name, code := "member epoch", protocol.ErrStaleMemberEpoch
 	if m.classic != nil {
 		name, code = "generation id", protocol.ErrIllegalGeneration
 	}
-	return protocol.Refuse(code, fmt.Sprintf(format, append([]any{name}, args...)...))
+	return protocol.Reject(code, fmt.Sprintf(format, append([]any{name}, args...)...))
 }
 
-// checkAssigned tells whether a partition was the member's already in an epoch of the past.
+// checkAssigned returns an error unless the member has owned the partition since the given earlier epoch.
 func (m *consumerMember) checkAssigned(topic protocol.UUID, name string, index, epoch int32) error {
 	since, ok := m.assigned.epoch(topic, index)
 	if !ok {
@@ -90,32 +88,31 @@ func (m *consumerMember) checkAssigned(topic protocol.UUID, name string, index, 
 	}
 	switch {
 	case !ok:
-		return protocol.Refuse(code,
+		return protocol.Reject(code,
 			fmt.Sprintf("Partition %s-%d is not assigned or pending revocation for member.", name,
 				index))
 	case epoch < since:
-		return m.stale("Received %s %d is older than assignment epoch %d for partition %s-%d.",
+		return m.staleEpochError("Received %s %d is older than assignment epoch %d for partition %s-%d.",
 			epoch, since, name, index)
 	}
 	return nil
 }
 
-// at returns the member in an epoch, with the present one as its previous.
-func (m *consumerMember) at(epoch int32, s memberState, assigned, revoking owned) *consumerMember {
+// transition returns a copy of the member in the given epoch and state, with its current epoch as the previous one.
+func (m *consumerMember) transition(epoch int32, s memberState, assigned, revoking owned) *consumerMember {
 	next := *m
 	next.previous, next.epoch = m.epoch, epoch
 	next.state, next.assigned, next.revoking = s, assigned, revoking
 	return &next
 }
 
-// sameState tells whether two states of a member have the same current assignment.
+// sameState reports whether m and o have the same epochs, state and current assignment.
 func (m *consumerMember) sameState(o *consumerMember) bool {
 	return m == o || m.epoch == o.epoch && m.previous == o.previous && m.state == o.state &&
 		m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }
 
-// owned is partitions of a member by topic: ascending, and no topic without partitions. It is never
-// changed.
+// owned holds a member's partitions by topic, in ascending order and without empty topics. It is immutable.
 type owned map[protocol.UUID][]ownedPartition
 
 // ownedPartition is a partition and the epoch it was assigned in.
@@ -123,7 +120,7 @@ type ownedPartition struct{ index, epoch int32 }
 
 func byIndex(p ownedPartition, index int32) int { return cmp.Compare(p.index, index) }
 
-// epoch is the epoch that a partition was assigned in.
+// epoch returns the epoch in which a partition was assigned.
 func (o owned) epoch(topic protocol.UUID, index int32) (int32, bool) {
 	ps := o[topic]
 	if i, ok := slices.BinarySearchFunc(ps, index, byIndex); ok {
@@ -141,7 +138,7 @@ func (o owned) equal(b owned) bool {
 	return maps.EqualFunc(o, b, func(x, y []ownedPartition) bool { return slices.Equal(x, y) })
 }
 
-// withEpoch returns the same partitions as if they had been assigned in an epoch.
+// withEpoch returns a copy with every assignment epoch set to epoch.
 func (o owned) withEpoch(epoch int32) owned {
 	out := make(owned, len(o))
 	for topic, ps := range o {
@@ -152,15 +149,15 @@ func (o owned) withEpoch(epoch int32) owned {
 	return out
 }
 
-// sortedTopics are the keys of a map by topic, in an order that doesn't depend on the map's.
+// sortedTopics returns the keys of m in a deterministic order.
 func sortedTopics[V any](m map[protocol.UUID]V) []protocol.UUID {
 	return slices.SortedFunc(maps.Keys(m), func(a, b protocol.UUID) int {
 		return slices.Compare(a[:], b[:])
 	})
 }
 
-// holders counts the members that own a partition, those included that have yet to give it up: one
-// at most, but while a log is loaded whose compaction took some of the steps.
+// holders counts the owners of each partition, including members that have yet to revoke it. A count exceeds one
+// only while loading a log from which compaction removed intermediate states.
 type holders map[protocol.UUID][]int8
 
 func (h holders) free(topic protocol.UUID, index int32) bool {
@@ -168,7 +165,7 @@ func (h holders) free(topic protocol.UUID, index int32) bool {
 	return int(index) >= len(counts) || counts[index] <= 0
 }
 
-func (h holders) add(o owned, by int8) {
+func (h holders) add(o owned, delta int8) {
 	for topic, ps := range o {
 		counts := h[topic]
 		if n := int(ps[len(ps)-1].index) + 1; n > len(counts) {
@@ -176,9 +173,9 @@ func (h holders) add(o owned, by int8) {
 			h[topic] = counts
 		}
 		for _, p := range ps {
-			counts[p.index] += by
+			counts[p.index] += delta
 		}
-		if by < 0 && !slices.ContainsFunc(counts, func(c int8) bool { return c != 0 }) {
+		if delta < 0 && !slices.ContainsFunc(counts, func(c int8) bool { return c != 0 }) {
 			delete(h, topic)
 		}
 	}

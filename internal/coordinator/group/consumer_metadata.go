@@ -11,10 +11,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// topicHashes are the hashes of the topics that groups subscribe to (KIP-1101): of id, name, number
-// of partitions and the racks of their replicas. What was computed is kept for as long as the image
-// has the same topic, so that a change of the metadata costs a group no more than a look at each of
-// its topics.
+// topicHashes caches the hashes of subscribed topics (KIP-1101), which cover ID, name, partition count and replica
+// racks. An entry stays valid while the image holds the same Topic, so a metadata change costs a group only one
+// lookup per topic.
 type topicHashes struct {
 	image *metadata.Image
 	racks string // of all brokers
@@ -26,8 +25,8 @@ type topicHash struct {
 	sum   uint64
 }
 
-// follow takes notice of another image.
-func (h *topicHashes) follow(img *metadata.Image) {
+// setImage switches to img and clears the cache if any broker's rack changed.
+func (h *topicHashes) setImage(img *metadata.Image) {
 	if img == h.image {
 		return
 	}
@@ -46,10 +45,10 @@ func (h *topicHashes) follow(img *metadata.Image) {
 	}
 }
 
-// of hashes the topics of some names, which are sorted. Topics that don't exist don't count;
-// without topics the hash is 0.
-func (h *topicHashes) of(names []string, img *metadata.Image) int64 {
-	h.follow(img)
+// hash returns the combined hash of the named topics; names must be sorted. Unknown topics are skipped, and the hash
+// of no topics is 0.
+func (h *topicHashes) hash(names []string, img *metadata.Image) int64 {
+	h.setImage(img)
 	var sums []byte
 	for _, name := range names {
 		if t := img.Topic(name); t != nil {
@@ -73,13 +72,13 @@ func (h *topicHashes) topic(t *metadata.Topic) uint64 {
 	return sum
 }
 
-// hashTopic hashes what Kafka hashes of a topic:
+// hashTopic hashes a topic as Kafka does:
 //
 //	version (1) = 0, id (16), name, partitions (4)
 //	for each partition: index (4); for each rack: its length (4), rack
 //
-// Numbers are little endian, the halves of the id too; a string is UTF-16 with its length in
-// characters behind it.
+// Numbers, including the two halves of the ID, are little-endian. Strings are UTF-16 followed by their length in
+// characters.
 func hashTopic(t *metadata.Topic, img *metadata.Image) uint64 {
 	b := []byte{0}
 	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(t.ID[:8]))
@@ -107,7 +106,7 @@ func appendUTF16(b []byte, s string) (out []byte, n int) {
 	return binary.LittleEndian.AppendUint32(b, uint32(len(chars))), len(chars)
 }
 
-// racksOf are the racks of a partition's replicas, sorted.
+// racksOf returns the sorted racks of a partition's replicas.
 func racksOf(p *metadata.Partition, img *metadata.Image) []string {
 	var racks []string
 	for _, id := range p.Replicas {
@@ -119,8 +118,8 @@ func racksOf(p *metadata.Partition, img *metadata.Image) []string {
 	return racks
 }
 
-// topicsWith are the topics that a group subscribes to once a member is replaced by another state
-// of itself and some resolved expressions are replaced: nil for those that end. Sorted.
+// topicsWith returns the sorted topics the group would subscribe to if the members in before were replaced by those
+// in after and regexes replaced the resolved regexes. A nil entry in regexes removes that regex.
 func (g *consumerGroup) topicsWith(before, after []*consumerMember,
 	regexes map[string]*resolvedRegex,
 ) []string {
@@ -142,8 +141,7 @@ func (g *consumerGroup) topicsWith(before, after []*consumerMember,
 	return slices.Sorted(maps.Keys(counts))
 }
 
-// topicIDs are the ids of the topics that a member subscribes to, by name and by its expression, as
-// far as they exist. Sorted.
+// topicIDs returns the sorted IDs of the existing topics that a member subscribes to by name or regex.
 func (g *consumerGroup) topicIDs(m *consumerMember, img *metadata.Image) []protocol.UUID {
 	var ids []protocol.UUID
 	for name := range g.namesOf(m) {
@@ -155,7 +153,7 @@ func (g *consumerGroup) topicIDs(m *consumerMember, img *metadata.Image) []proto
 	return slices.Compact(ids)
 }
 
-// namesOf yields the topics that a member subscribes to; some twice.
+// namesOf yields a member's subscribed topics, possibly with duplicates.
 func (g *consumerGroup) namesOf(m *consumerMember) func(yield func(string) bool) {
 	return func(yield func(string) bool) {
 		for _, name := range m.topics {
@@ -173,7 +171,7 @@ func (g *consumerGroup) namesOf(m *consumerMember) func(yield func(string) bool)
 	}
 }
 
-// subscribes tells whether a member subscribes to the topic of an id.
+// subscribes reports whether a member subscribes to the topic with the given ID.
 func (g *consumerGroup) subscribes(m *consumerMember, id protocol.UUID, img *metadata.Image) bool {
 	t := img.TopicByID(id)
 	if t == nil {

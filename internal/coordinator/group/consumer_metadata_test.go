@@ -7,7 +7,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The hashes are those that Kafka 4.4 recorded for groups of these topics.
+// The expected hashes were recorded by Kafka 4.4 for groups subscribed to these topics.
 func TestMetadataHash(t *testing.T) {
 	img := metadata.Empty()
 	for _, topic := range []struct {
@@ -42,8 +42,8 @@ func TestMetadataHash(t *testing.T) {
 		{[]string{"foo", "foo2"}, -6252411738068314143},
 	} {
 		var h topicHashes
-		for range 2 { // the second time from what is kept
-			if got := h.of(c.topics, img); got != c.hash {
+		for range 2 { // the second call hits the cache
+			if got := h.hash(c.topics, img); got != c.hash {
 				t.Errorf("%v: %d, not %d", c.topics, got, c.hash)
 			}
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// Commands of classic consumers, which have real subscriptions and assignments:
+// Script commands for classic consumers with real subscriptions and assignments:
 //
 //	cjoin GROUP client=a [member=a-1] topics=x [owned=x:0,1] [protocols=range,sticky] [instance=i] [rebalance=30s] [session=10s]
 //	csync GROUP member=a-1 generation=1 [instance=i] [assign=a-1=x:0,1|b-2=x:2,3]
@@ -48,7 +48,7 @@ func (r *rig) classicJoin(c script.Command) string {
 		})
 	}
 	cl := Client{ID: c.Options["client"], Host: "/127.0.0.1", Version: 9}
-	return r.later(func() string {
+	return r.async(func() string {
 		return printJoin(cl.ID, r.c.JoinGroup(context.Background(), cl, rq))
 	})
 }
@@ -74,7 +74,7 @@ func (r *rig) classicSync(c script.Command) string {
 		rq.Assignments = append(rq.Assignments,
 			protocol.SyncGroupRequestAssignment{MemberId: r.id(member), Assignment: b})
 	}
-	return r.later(func() string {
+	return r.async(func() string {
 		resp := r.c.SyncGroup(context.Background(), rq)
 		out := fmt.Sprintf("%s: sync %s", c.Options["member"], codeName(resp.ErrorCode))
 		a, err := readClassicAssignment(resp.Assignment)

@@ -18,41 +18,41 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// TestConsumerGroupProperty drives a group by members that come, go, subscribe, fall silent, lose
-// answers and begin anew, while topics change and the log fails. After every step: no partition has
-// two owners, no epoch falls, the state is what the log says. In the end, when all members behave,
-// the group reaches its target, which gives every partition to one member.
+// TestConsumerGroupProperty drives a group with members that join, leave, resubscribe, go silent, lose responses and
+// restart, while topics change and appends fail. After every step, no partition has two owners, no epoch has
+// decreased, and the state matches the log. Once all members behave, the group must converge on a target that
+// assigns every partition to exactly one member.
 func TestConsumerGroupProperty(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		// All is drawn before: a failure in a bubble would be rapid's panic there.
-		g := &groupModel{clients: make(map[string]*clientModel), floor: make(map[string]int32)}
+		// Draw everything up front: rapid fails by panicking, which must not happen inside the bubble.
+		g := &groupModel{clients: make(map[string]*clientModel), minEpochs: make(map[string]int32)}
 		g.draws = rapid.SliceOfN(rapid.IntRange(0, 1<<16), 100, 400).Draw(rt, "draws")
 		synctest.Test(t, func(t *testing.T) { g.run(newRig(t)) })
-		if g.wrong != "" {
-			rt.Fatal(g.wrong)
+		if g.failure != "" {
+			rt.Fatal(g.failure)
 		}
 	})
 }
 
 // groupModel is the group as its clients see it.
 type groupModel struct {
-	r       *rig
-	draws   []int  // what is left of them
-	wrong   string // the first thing that is
-	told    []string
-	clients map[string]*clientModel
-	floor   map[string]int32 // the epoch that the log had for a member last
-	made    int
+	r         *rig
+	draws     []int  // remaining random values
+	failure   string // first failure
+	trace     []string
+	clients   map[string]*clientModel
+	minEpochs map[string]int32 // last observed epoch of each member
+	joined    int
 }
 
-// clientModel is a consumer that does what Kafka's does.
+// clientModel models Kafka's consumer.
 type clientModel struct {
 	id, instance string
 	epoch        int32
 	owned        map[protocol.UUID][]int32
 	topics       []string
 	regex        string
-	full         bool // the next heartbeat says everything
+	full         bool // the next heartbeat is a full request
 }
 
 func (g *groupModel) run(r *rig) {
@@ -60,17 +60,16 @@ func (g *groupModel) run(r *rig) {
 	defer func() { r.stop() }()
 	r.run("topic x 3")
 	r.run("topic y 2")
-	for i := 0; len(g.draws) > 0 && g.wrong == ""; i++ {
+	for i := 0; len(g.draws) > 0 && g.failure == ""; i++ {
 		g.step()
 		g.check(i%8 == 0)
 	}
-	if g.wrong == "" {
-		g.settle()
+	if g.failure == "" {
+		g.converge()
 	}
 }
 
-// draw is the next choice among n. rapid likes small numbers, so it is scrambled: all choices are
-// equal.
+// draw returns the next choice in [0, n). rapid favors small numbers, so values are scrambled to be uniform.
 func (g *groupModel) draw(n int) int {
 	if len(g.draws) == 0 {
 		return 0
@@ -81,13 +80,13 @@ func (g *groupModel) draw(n int) int {
 }
 
 func (g *groupModel) fail(format string, args ...any) {
-	if g.wrong == "" {
-		g.wrong = fmt.Sprintf(format, args...) + "\nafter\n" + strings.Join(g.told, "\n")
+	if g.failure == "" {
+		g.failure = fmt.Sprintf(format, args...) + "\nafter\n" + strings.Join(g.trace, "\n")
 	}
 }
 
-func (g *groupModel) tell(format string, args ...any) {
-	g.told = append(g.told, fmt.Sprintf(format, args...))
+func (g *groupModel) tracef(format string, args ...any) {
+	g.trace = append(g.trace, fmt.Sprintf(format, args...))
 }
 
 func (g *groupModel) step() {
@@ -109,17 +108,17 @@ func (g *groupModel) step() {
 		if g.draw(4) == 0 {
 			ms = g.draw(50_000)
 		}
-		g.tell("%d ms pass", ms)
+		g.tracef("%d ms pass", ms)
 		time.Sleep(time.Duration(ms) * time.Millisecond)
 	case 9:
-		g.metadata()
+		g.changeMetadata()
 	case 10:
-		if c := g.pick(); c != nil { // it forgets all
+		if c := g.pick(); c != nil { // the client loses its state
 			c.epoch, c.owned, c.full = 0, nil, true
 		}
 	case 11:
 		n := g.r.log.Appends() + 1 + g.draw(3)
-		g.tell("append %d fails", n)
+		g.tracef("append %d fails", n)
 		g.r.log.SetFail(func(i int, _ record.Batch) error {
 			if i == n {
 				return protocol.ErrKafkaStorageError
@@ -130,14 +129,14 @@ func (g *groupModel) step() {
 	synctest.Wait()
 }
 
-func (g *groupModel) metadata() {
-	what := []string{
+func (g *groupModel) changeMetadata() {
+	command := []string{
 		"topic x 4", "topic y 3", "topic z 2", "delete-topic z",
 		"group-config g consumer.session.timeout.ms=46000",
 	}[g.draw(5)]
-	g.tell("%s", what)
-	if what != "delete-topic z" || g.r.store.Image().Topic("z") != nil {
-		g.r.run(what)
+	g.tracef("%s", command)
+	if command != "delete-topic z" || g.r.store.Image().Topic("z") != nil {
+		g.r.run(command)
 	}
 }
 
@@ -150,11 +149,11 @@ func (g *groupModel) pick() *clientModel {
 }
 
 func (g *groupModel) join() {
-	g.made++
-	c := &clientModel{id: fmt.Sprintf("m%d", g.made), full: true}
+	g.joined++
+	c := &clientModel{id: fmt.Sprintf("m%d", g.joined), full: true}
 	if g.draw(2) == 1 {
 		c.instance = []string{"i", "j"}[g.draw(2)]
-		for id, other := range g.clients { // a second process of the instance: the first is gone
+		for id, other := range g.clients { // a new process replaces the instance's old one
 			if other.instance == c.instance {
 				if g.draw(2) == 1 {
 					g.send(other, -2, false)
@@ -211,12 +210,12 @@ func (g *groupModel) send(c *clientModel, epoch int32,
 		ID: "c", Host: "/h",
 		Version: 1,
 	}, rq)
-	g.tell("%s instance=%s epoch=%d full=%t topics=%v regex=%s owned=%s -> %s", c.id, c.instance,
-		epoch, full, c.topics, c.regex, printAssignment(c.owned), g.r.sayHeartbeat(rq, resp))
+	g.tracef("%s instance=%s epoch=%d full=%t topics=%v regex=%s owned=%s -> %s", c.id, c.instance,
+		epoch, full, c.topics, c.regex, printAssignment(c.owned), g.r.formatHeartbeat(rq, resp))
 	return resp
 }
 
-// heartbeat sends one and does what it is told, unless the answer is lost.
+// heartbeat sends a heartbeat and applies the response unless it is lost.
 func (g *groupModel) heartbeat(c *clientModel, lost bool) {
 	resp := g.send(c, c.epoch, c.full || c.epoch == 0)
 	if lost {
@@ -249,32 +248,32 @@ func (g *groupModel) heartbeat(c *clientModel, lost bool) {
 	}
 }
 
-// check looks at the machine, and compares it with the log if it is to.
+// check verifies the state machine's invariants and, if log is set, compares it with the log.
 func (g *groupModel) check(log bool) {
-	var wrong, state string
+	var failure, state string
 	s := g.r.shard()
 	_, err := coordinator.Read(context.Background(), s, func() bool {
-		m := s.Machine().(*Machine)
-		wrong = checkOwners(g.r, m)
+		m := s.StateMachine().(*StateMachine)
+		failure = checkOwners(g.r, m)
 		state = strings.Join(stateOf(m, "g"), "\n")
-		floor := make(map[string]int32)
+		minEpochs := make(map[string]int32)
 		if cg, ok := m.groups["g"].(*consumerGroup); ok {
-			wrong = cmp.Or(wrong, g.twoOwners(cg))
+			failure = cmp.Or(failure, g.findDoubleOwner(cg))
 			for id, mb := range cg.members {
-				if floor[id] = mb.epoch; mb.epoch >= 0 && mb.epoch < g.floor[id] {
-					wrong = fmt.Sprintf("the epoch of %s fell from %d to %d", id, g.floor[id],
+				if minEpochs[id] = mb.epoch; mb.epoch >= 0 && mb.epoch < g.minEpochs[id] {
+					failure = fmt.Sprintf("the epoch of %s fell from %d to %d", id, g.minEpochs[id],
 						mb.epoch)
 				}
 			}
 		}
-		g.floor = floor
+		g.minEpochs = minEpochs
 		return true
 	})
 	if err != nil {
-		return // it is being loaded
+		return // still loading
 	}
-	if wrong != "" {
-		g.fail("%s\n%s", wrong, state)
+	if failure != "" {
+		g.fail("%s\n%s", failure, state)
 	}
 	if !log {
 		return
@@ -282,13 +281,13 @@ func (g *groupModel) check(log bool) {
 	other, stop, _ := g.r.coordinator()
 	defer stop()
 	if want := g.r.state(other, "g"); want != state {
-		g.fail("the log says\n%s\nthe state is\n%s", want, state)
+		g.fail("state from log:\n%s\nstate in memory:\n%s", want, state)
 	}
 }
 
-// twoOwners looks for a partition that two clients think they have. One that was fenced may think
-// so until it is told.
-func (g *groupModel) twoOwners(cg *consumerGroup) string {
+// findDoubleOwner looks for a partition that two clients believe they own. Fenced clients are ignored, since they
+// may not know yet.
+func (g *groupModel) findDoubleOwner(cg *consumerGroup) string {
 	owner := make(map[string]string)
 	for _, id := range slices.Sorted(maps.Keys(g.clients)) {
 		if cg.members[id] == nil {
@@ -307,8 +306,8 @@ func (g *groupModel) twoOwners(cg *consumerGroup) string {
 	return ""
 }
 
-// settle lets everybody heartbeat until all is quiet.
-func (g *groupModel) settle() {
+// converge makes all clients heartbeat until the group is stable.
+func (g *groupModel) converge() {
 	g.r.log.SetFail(nil)
 	for round := range 40 {
 		time.Sleep(5 * time.Second)
@@ -322,15 +321,15 @@ func (g *groupModel) settle() {
 	}
 	s := g.r.shard()
 	_, err := coordinator.Read(context.Background(), s, func() bool {
-		cg, ok := s.Machine().(*Machine).groups["g"].(*consumerGroup)
+		cg, ok := s.StateMachine().(*StateMachine).groups["g"].(*consumerGroup)
 		if !ok {
 			return true
 		}
-		state := strings.Join(stateOf(s.Machine().(*Machine), "g"), "\n")
+		state := strings.Join(stateOf(s.StateMachine().(*StateMachine), "g"), "\n")
 		if st := cg.state(); st != consumerStable && st != consumerEmpty {
 			g.fail("the group is not stable in the end:\n%s", state)
 		}
-		g.complete(cg, state)
+		g.checkComplete(cg, state)
 		return true
 	})
 	if err != nil {
@@ -338,9 +337,8 @@ func (g *groupModel) settle() {
 	}
 }
 
-// complete tells whether every partition has an owner that subscribes to it, and the clients know
-// of theirs.
-func (g *groupModel) complete(cg *consumerGroup, state string) {
+// checkComplete checks that every partition has a subscribed owner and that clients know their assignments.
+func (g *groupModel) checkComplete(cg *consumerGroup, state string) {
 	if len(cg.members) != len(g.clients) {
 		g.fail("%d members, %d clients:\n%s", len(cg.members), len(g.clients), state)
 	}
@@ -364,7 +362,7 @@ func (g *groupModel) complete(cg *consumerGroup, state string) {
 		if t := img.Topic(name); t != nil {
 			for p := range t.Partitions {
 				if !taken[fmt.Sprint(name, p)] {
-					g.fail("%s-%d is nobody's:\n%s", name, p, state)
+					g.fail("%s-%d has no owner:\n%s", name, p, state)
 				}
 			}
 		}

@@ -8,53 +8,51 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// What classic consumers say and are told lies in bytes that begin with a version of two bytes
-// (ConsumerProtocolSubscription, ConsumerProtocolAssignment). A version above the highest known one
-// is read as that.
+// Classic subscriptions and assignments (ConsumerProtocolSubscription, ConsumerProtocolAssignment) start with a
+// two-byte version. An unknown higher version is decoded as the highest known one.
 
-// subscriptionVersion returns the version of a subscription, and what follows.
-func subscriptionVersion(b []byte, highest int16) (version int16, rest []byte, err error) {
+// subscriptionVersion splits a subscription or assignment into version and body.
+func subscriptionVersion(b []byte, highest int16) (version int16, body []byte, err error) {
 	if len(b) < 2 {
-		return 0, nil, protocol.Malformed("a subscription or assignment without a version")
+		return 0, nil, protocol.Malformed("subscription or assignment has no version")
 	}
 	version = int16(binary.BigEndian.Uint16(b))
 	if version < 0 {
-		return 0, nil, protocol.Malformed("a subscription or assignment of a version below 0")
+		return 0, nil, protocol.Malformed("subscription or assignment has a negative version")
 	}
 	return min(version, highest), b[2:], nil
 }
 
-// readClassicSubscription reads all of a subscription.
+// readClassicSubscription decodes a complete subscription.
 func readClassicSubscription(b []byte) (*protocol.ConsumerProtocolSubscription, error) {
 	s := protocol.NewConsumerProtocolSubscription()
 	_, highest := s.Versions()
-	version, rest, err := subscriptionVersion(b, highest)
+	version, body, err := subscriptionVersion(b, highest)
 	if err != nil {
 		return nil, err
 	}
 	var d protocol.Decoder
-	d.Reset(rest)
+	d.Reset(body)
 	return s, s.Decode(&d, version)
 }
 
-// readClassicAssignment reads an assignment; one of no bytes is empty.
+// readClassicAssignment decodes an assignment. Zero bytes decode as an empty assignment.
 func readClassicAssignment(b []byte) (*protocol.ConsumerProtocolAssignment, error) {
 	a := protocol.NewConsumerProtocolAssignment()
 	if len(b) == 0 {
 		return a, nil
 	}
 	_, highest := a.Versions()
-	version, rest, err := subscriptionVersion(b, highest)
+	version, body, err := subscriptionVersion(b, highest)
 	if err != nil {
 		return nil, err
 	}
 	var d protocol.Decoder
-	d.Reset(rest)
+	d.Reset(body)
 	return a, a.Decode(&d, version)
 }
 
-// classicAssignment writes an assignment in the version of the member's subscription. Topics that
-// are gone are left out.
+// classicAssignment encodes an assignment in the version of the member's subscription, omitting deleted topics.
 func classicAssignment(a assignment, subscription []byte, img *metadata.Image) ([]byte, error) {
 	m := protocol.NewConsumerProtocolAssignment()
 	_, highest := m.Versions()
@@ -74,7 +72,7 @@ func classicAssignment(a assignment, subscription []byte, img *metadata.Image) (
 	return slices.Clone(e.Bytes()), nil
 }
 
-// partitions is what a member owns without the epochs.
+// partitions returns the owned partitions without their epochs.
 func (o owned) partitions() assignment {
 	a := make(assignment, len(o))
 	for topic, ps := range o {
@@ -85,8 +83,8 @@ func (o owned) partitions() assignment {
 	return a
 }
 
-// classicSubscription is the metadata of the protocol that a member likes best: all its protocols
-// say the same of topics.
+// classicSubscription returns the metadata of the member's preferred protocol. All its protocols list the same
+// topics.
 func (m *consumerMember) classicSubscription() []byte {
 	return m.classic.SupportedProtocols[0].Metadata
 }

@@ -6,22 +6,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// reconciliation moves one member towards its target assignment, as far as it and the others let
-// it: what it has to give up it gives up first, in its old epoch; what others have yet to give up
-// it gets later. A partition has never two owners that way.
+// reconciliation moves one member toward its target assignment. The member first revokes partitions in its old
+// epoch, and acquires a partition only after its previous owner has revoked it. A partition therefore never has two
+// owners.
 type reconciliation struct {
-	member      *consumerMember
-	epoch       int32 // of the target assignment
-	target      assignment
-	subscribed  func(topic protocol.UUID) bool
-	changed     bool // the member's subscription changed with this heartbeat
-	free        func(topic protocol.UUID, index int32) bool
-	ownedIsSent bool
-	// by the client, if it says so
+	member        *consumerMember
+	epoch         int32 // of the target assignment
+	target        assignment
+	subscribed    func(topic protocol.UUID) bool
+	changed       bool // the member's subscription changed with this heartbeat
+	free          func(topic protocol.UUID, index int32) bool
+	ownedReported bool
+	// owned holds the partitions reported by the client, if ownedReported is set.
 	owned []protocol.ConsumerGroupHeartbeatRequestTopicPartitions
 }
 
-// next is the member's next state, or the present one.
+// next returns the member's next state, which may be its current one.
 func (r *reconciliation) next() (*consumerMember, error) {
 	m := r.member
 	switch m.state {
@@ -38,16 +38,16 @@ func (r *reconciliation) next() (*consumerMember, error) {
 	case unreleasedPartition:
 		return r.compute(), nil
 	}
-	if !r.ownedIsSent || len(r.owned) > 0 {
-		return nil, protocol.Refuse(protocol.ErrFencedMemberEpoch,
+	if !r.ownedReported || len(r.owned) > 0 {
+		return nil, protocol.Reject(protocol.ErrFencedMemberEpoch,
 			"The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
 	}
 	return r.compute(), nil
 }
 
-// owns tells whether the client still has one of some partitions, as far as is known.
+// owns reports whether the client may still own any of the given partitions.
 func (r *reconciliation) owns(revoking owned) bool {
-	if !r.ownedIsSent {
+	if !r.ownedReported {
 		return true
 	}
 	for _, tp := range r.owned {
@@ -60,8 +60,8 @@ func (r *reconciliation) owns(revoking owned) bool {
 	return false
 }
 
-// unsubscribe takes the partitions of topics away that the member has just unsubscribed from: there
-// is no waiting for the next target assignment, whose turn may come later.
+// unsubscribe revokes the partitions of topics the member just unsubscribed from, without waiting for the next
+// target assignment, which may be delayed.
 func (r *reconciliation) unsubscribe() *consumerMember {
 	m := r.member
 	if !r.changed {
@@ -82,25 +82,25 @@ func (r *reconciliation) unsubscribe() *consumerMember {
 	case len(assigned) == len(m.assigned):
 		return m
 	case len(revoking) > 0 && r.owns(revoking):
-		return m.at(m.epoch, unrevokedPartitions, assigned, revoking)
+		return m.transition(m.epoch, unrevokedPartitions, assigned, revoking)
 	}
-	return m.at(m.epoch, m.state, assigned, m.revoking)
+	return m.transition(m.epoch, m.state, assigned, m.revoking)
 }
 
-// merge unites two lists of partitions that have none in common.
+// merge returns the sorted union of two disjoint partition lists.
 func merge(a, b []ownedPartition) []ownedPartition {
 	out := append(slices.Clip(slices.Clone(a)), b...)
 	slices.SortFunc(out, func(x, y ownedPartition) int { return int(x.index) - int(y.index) })
 	return out
 }
 
-// compute compares what the member has with its target.
+// compute derives the member's next state from its current and target assignments.
 func (r *reconciliation) compute() *consumerMember {
 	m := r.member
 	assigned, revoking := make(owned, len(m.assigned)), make(owned)
 	unreleased := false
 	for topic, have := range m.assigned {
-		want := r.wanted(topic)
+		want := r.targetPartitions(topic)
 		for _, p := range have {
 			if _, kept := slices.BinarySearch(want, p.index); kept {
 				assigned[topic] = append(assigned[topic], p)
@@ -110,36 +110,36 @@ func (r *reconciliation) compute() *consumerMember {
 		}
 	}
 	if len(revoking) > 0 && r.owns(revoking) {
-		return m.at(m.epoch, unrevokedPartitions, assigned, revoking)
+		return m.transition(m.epoch, unrevokedPartitions, assigned, revoking)
 	}
 	for topic := range r.target {
-		next, wait := r.take(topic, assigned[topic])
+		next, wait := r.acquire(topic, assigned[topic])
 		unreleased = unreleased || wait
 		if len(next) > 0 {
 			assigned[topic] = next
 		}
 	}
 	if unreleased {
-		return m.at(r.epoch, unreleasedPartition, assigned, nil)
+		return m.transition(r.epoch, unreleasedPartition, assigned, nil)
 	}
-	return m.at(r.epoch, stable, assigned, nil)
+	return m.transition(r.epoch, stable, assigned, nil)
 }
 
-// wanted is the target for a topic. A topic that the member doesn't subscribe to any more may still
-// be in it.
-func (r *reconciliation) wanted(topic protocol.UUID) []int32 {
+// targetPartitions returns the target for a topic. It is nil if the member has unsubscribed, even though the target
+// may still list the topic.
+func (r *reconciliation) targetPartitions(topic protocol.UUID) []int32 {
 	if r.target[topic] == nil || !r.subscribed(topic) {
 		return nil
 	}
 	return r.target[topic]
 }
 
-// take adds the wanted partitions of a topic that are free to those that the member keeps; wait
-// tells that some aren't.
-func (r *reconciliation) take(topic protocol.UUID,
+// acquire returns kept plus the topic's free target partitions. wait reports whether any target partition is still
+// owned by another member.
+func (r *reconciliation) acquire(topic protocol.UUID,
 	kept []ownedPartition,
 ) (next []ownedPartition, wait bool) {
-	want := r.wanted(topic)
+	want := r.targetPartitions(topic)
 	next = make([]ownedPartition, 0, len(want))
 	k := 0
 	for _, index := range want {

@@ -5,18 +5,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The records of consumer groups, by the number of their key's type:
+// Consumer group records, by key type:
 //
-//	3  ConsumerGroupMetadata                  the group's epoch and the hash of its topics
-//	4  ConsumerGroupPartitionMetadata         its topics; before Kafka 4.1, read and ended
-//	5  ConsumerGroupMemberMetadata            what a member said of itself
-//	6  ConsumerGroupTargetAssignmentMetadata  the epoch that the target assignment is of
-//	7  ConsumerGroupTargetAssignmentMember    what a member is to have
-//	8  ConsumerGroupCurrentMemberAssignment   what it has, and its epoch
-//	16 ConsumerGroupRegularExpression         the topics that an expression matches
+//	3  ConsumerGroupMetadata                  group epoch and topic hash
+//	4  ConsumerGroupPartitionMetadata         topics before Kafka 4.1; only read and deleted
+//	5  ConsumerGroupMemberMetadata            member's metadata and subscription
+//	6  ConsumerGroupTargetAssignmentMetadata  assignment epoch
+//	7  ConsumerGroupTargetAssignmentMember    member's target assignment
+//	8  ConsumerGroupCurrentMemberAssignment   member's current assignment and epoch
+//	16 ConsumerGroupRegularExpression         topics matched by a regex
 //
-// A target assignment counts from the record of its epoch on, which comes behind those of the
-// members.
+// A target assignment takes effect with its epoch record, which follows the members' records.
 
 func consumerGroupRecord(g string, epoch int32, hash int64) coordinator.Record {
 	return coordinator.New(&protocol.ConsumerGroupMetadataKey{GroupId: g},
@@ -119,8 +118,8 @@ func regexTombstone(g, expr string) coordinator.Record {
 	})
 }
 
-// removal is the tombstones of a member, in the order in which Kafka reads them.
-func removal(g, member string) []coordinator.Record {
+// memberTombstones returns a member's tombstones in the order Kafka expects.
+func memberTombstones(g, member string) []coordinator.Record {
 	return []coordinator.Record{
 		currentTombstone(g, member), targetTombstone(g, member),
 		memberTombstone(g, member),

@@ -7,9 +7,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// replayConsumer applies a record of a consumer group. A compacted log may lack any of them, so
-// none is taken for granted.
-func (m *Machine) replayConsumer(key, value protocol.Record) {
+// replayConsumer applies a consumer group record. It does not assume any earlier record, because compaction may have
+// removed it.
+func (m *StateMachine) replayConsumer(key, value protocol.Record) {
 	if m.loaded {
 		before, _ := m.groups[consumerGroupOf(key)].(*consumerGroup)
 		defer func() { m.countConsumer(before, consumerGroupOf(key)) }()
@@ -40,7 +40,7 @@ func (m *Machine) replayConsumer(key, value protocol.Record) {
 	}
 }
 
-// consumerGroupOf is the group that a record speaks of.
+// consumerGroupOf returns the group ID in a record key.
 func consumerGroupOf(key protocol.Record) string {
 	switch k := key.(type) {
 	case *protocol.ConsumerGroupMetadataKey:
@@ -61,10 +61,9 @@ func consumerGroupOf(key protocol.Record) string {
 	return ""
 }
 
-// consumerToReplay returns the group that a record speaks of. One that a record other than a
-// tombstone speaks of is made if need be; a classic group of that name ends, as when its own
-// tombstone comes behind it.
-func (m *Machine) consumerToReplay(id string, create bool) *consumerGroup {
+// consumerToReplay returns the consumer group for a record. If create is set, as it is for all but tombstones, a
+// missing group is created. That replaces a classic group with the same ID, whose tombstone may come later.
+func (m *StateMachine) consumerToReplay(id string, create bool) *consumerGroup {
 	g, ok := m.groups[id].(*consumerGroup)
 	if !ok && create {
 		g = newConsumerGroup(id)
@@ -73,7 +72,7 @@ func (m *Machine) consumerToReplay(id string, create bool) *consumerGroup {
 	return g
 }
 
-func (m *Machine) replayGroup(id string, v *protocol.ConsumerGroupMetadataValue) {
+func (m *StateMachine) replayGroup(id string, v *protocol.ConsumerGroupMetadataValue) {
 	g := m.consumerToReplay(id, v != nil)
 	switch {
 	case g == nil:
@@ -90,7 +89,7 @@ func (m *Machine) replayGroup(id string, v *protocol.ConsumerGroupMetadataValue)
 	}
 }
 
-func (m *Machine) replayAssignmentEpoch(id string,
+func (m *StateMachine) replayAssignmentEpoch(id string,
 	v *protocol.ConsumerGroupTargetAssignmentMetadataValue,
 ) {
 	g := m.consumerToReplay(id, v != nil)
@@ -103,7 +102,7 @@ func (m *Machine) replayAssignmentEpoch(id string,
 	}
 }
 
-func (m *Machine) replayTarget(k *protocol.ConsumerGroupTargetAssignmentMemberKey,
+func (m *StateMachine) replayTarget(k *protocol.ConsumerGroupTargetAssignmentMemberKey,
 	v *protocol.ConsumerGroupTargetAssignmentMemberValue,
 ) {
 	g := m.consumerToReplay(k.GroupId, v != nil)
@@ -122,7 +121,7 @@ func (m *Machine) replayTarget(k *protocol.ConsumerGroupTargetAssignmentMemberKe
 	}
 }
 
-// sortedPartitions returns partitions in ascending order: Kafka writes them in that of its sets.
+// sortedPartitions returns ps in ascending order. Kafka writes partitions in hash set order.
 func sortedPartitions(ps []int32) []int32 {
 	if slices.IsSorted(ps) {
 		return ps
@@ -132,7 +131,7 @@ func sortedPartitions(ps []int32) []int32 {
 	return ps
 }
 
-func (m *Machine) replayMember(k *protocol.ConsumerGroupMemberMetadataKey,
+func (m *StateMachine) replayMember(k *protocol.ConsumerGroupMemberMetadataKey,
 	v *protocol.ConsumerGroupMemberMetadataValue,
 ) {
 	g := m.consumerToReplay(k.GroupId, v != nil)
@@ -156,7 +155,7 @@ func (m *Machine) replayMember(k *protocol.ConsumerGroupMemberMetadataKey,
 	}
 }
 
-// sortedNames returns names in order, without doubles.
+// sortedNames returns names sorted and deduplicated.
 func sortedNames(names []string) []string {
 	if slices.IsSortedFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(a, b), 1) }) {
 		return names
@@ -166,7 +165,7 @@ func sortedNames(names []string) []string {
 	return slices.Compact(names)
 }
 
-func (m *Machine) replayCurrent(k *protocol.ConsumerGroupCurrentMemberAssignmentKey,
+func (m *StateMachine) replayCurrent(k *protocol.ConsumerGroupCurrentMemberAssignmentKey,
 	v *protocol.ConsumerGroupCurrentMemberAssignmentValue,
 ) {
 	g := m.consumerToReplay(k.GroupId, v != nil)
@@ -189,8 +188,8 @@ func (m *Machine) replayCurrent(k *protocol.ConsumerGroupCurrentMemberAssignment
 	g.put(next)
 }
 
-// ownedOf reads the partitions of a record. Before Kafka 4.4 it had no epochs: then they count as
-// assigned in the member's.
+// ownedOf decodes a record's partitions. Records from before Kafka 4.4 have no assignment epochs; these default to
+// the member epoch.
 func ownedOf(tps []protocol.ConsumerGroupCurrentMemberAssignmentValueTopicPartitions,
 	epoch int32,
 ) owned {
@@ -212,7 +211,7 @@ func ownedOf(tps []protocol.ConsumerGroupCurrentMemberAssignmentValueTopicPartit
 	return out
 }
 
-func (m *Machine) replayRegex(k *protocol.ConsumerGroupRegularExpressionKey,
+func (m *StateMachine) replayRegex(k *protocol.ConsumerGroupRegularExpressionKey,
 	v *protocol.ConsumerGroupRegularExpressionValue,
 ) {
 	g := m.consumerToReplay(k.GroupId, v != nil)
@@ -230,14 +229,14 @@ func (m *Machine) replayRegex(k *protocol.ConsumerGroupRegularExpressionKey,
 	}
 }
 
-// put makes a member what it is now.
+// put adds or replaces a member.
 func (g *consumerGroup) put(next *consumerMember) {
 	before := g.members[next.id]
 	g.members[next.id] = next
 	g.tally(before, -1)
 	g.tally(next, 1)
 	if before != nil && before.instance != next.instance {
-		g.forget(before)
+		g.releaseInstanceID(before)
 	}
 	if next.instance != "" {
 		g.instances[next.instance] = next.id
@@ -248,42 +247,42 @@ func (g *consumerGroup) remove(id string) {
 	if m := g.members[id]; m != nil {
 		delete(g.members, id)
 		g.tally(m, -1)
-		g.forget(m)
+		g.releaseInstanceID(m)
 	}
 }
 
-// forget ends the claim of a member on its instance id, unless another has it by now.
-func (g *consumerGroup) forget(m *consumerMember) {
+// releaseInstanceID releases a member's instance ID unless another member has taken it over.
+func (g *consumerGroup) releaseInstanceID(m *consumerMember) {
 	if g.instances[m.instance] == m.id {
 		delete(g.instances, m.instance)
 	}
 }
 
-// tally adds a member to what the group counts, or takes it out of it.
-func (g *consumerGroup) tally(m *consumerMember, by int) {
+// tally adds a member to the group's counters (delta 1) or removes it (delta -1).
+func (g *consumerGroup) tally(m *consumerMember, delta int) {
 	if m == nil {
 		return
 	}
-	count(g.topics, m.topics, by)
+	count(g.topics, m.topics, delta)
 	if m.assignor != "" {
-		count(g.votes, []string{m.assignor}, by)
+		count(g.votes, []string{m.assignor}, delta)
 	}
 	if m.regex != "" {
-		count(g.regexes, []string{m.regex}, by)
+		count(g.regexes, []string{m.regex}, delta)
 	}
 	if m.classic != nil {
-		g.classic += by
+		g.classic += delta
 		for _, p := range m.classic.SupportedProtocols {
-			count(g.protocols, []string{p.Name}, by)
+			count(g.protocols, []string{p.Name}, delta)
 		}
 	}
-	g.holders.add(m.assigned, int8(by))
-	g.holders.add(m.revoking, int8(by))
+	g.holders.add(m.assigned, int8(delta))
+	g.holders.add(m.revoking, int8(delta))
 }
 
-func count(counts map[string]int, names []string, by int) {
+func count(counts map[string]int, names []string, delta int) {
 	for _, n := range names {
-		if counts[n] += by; counts[n] == 0 {
+		if counts[n] += delta; counts[n] == 0 {
 			delete(counts, n)
 		}
 	}

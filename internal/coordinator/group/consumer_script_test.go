@@ -14,18 +14,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// Commands of consumer groups:
+// Script commands for consumer groups:
 //
-//	topic NAME PARTITIONS    a topic is created, or gets more partitions
+//	topic NAME PARTITIONS    create a topic or add partitions
 //	delete-topic NAME
 //	group-config GROUP KEY=VALUE
 //	hb GROUP member=a epoch=0 [topics=x,y] [regex=x.*] [owned=x:0,1;y:0] [rebalance=30s] [instance=i] [rack=r]
 //	     [assignor=range] [version=1] [full]
 //	describe-consumer GROUP
 //	check-commit GROUP member=a epoch=1 [partition=x:0] [version=9]
-//	old-metadata GROUP       the record that Kafka wrote before 4.1
+//	old-metadata GROUP       replay the record that Kafka wrote before 4.1
 //
-// full stands for a rebalance timeout of 30s and nothing owned.
+// full means a rebalance timeout of 30s and no owned partitions.
 func init() {
 	commands["topic"] = (*rig).topic
 	commands["delete-topic"] = func(r *rig, c script.Command) string {
@@ -83,7 +83,7 @@ func init() {
 	checks = append(checks, checkEpochs, checkOwners)
 }
 
-// topicID is an id that says its topic's name.
+// topicID returns an ID that encodes the topic's name.
 func topicID(name string) (id protocol.UUID) {
 	copy(id[:], name)
 	return id
@@ -138,8 +138,8 @@ func (r *rig) hb(c script.Command) string {
 		rq.TopicPartitions = parseOwned(owned)
 	}
 	cl := Client{ID: "client", Host: "/127.0.0.1", Version: int16(c.Int("version", 1))}
-	return r.later(func() string {
-		return r.sayHeartbeat(rq, r.c.ConsumerGroupHeartbeat(context.Background(), cl, rq))
+	return r.async(func() string {
+		return r.formatHeartbeat(rq, r.c.ConsumerGroupHeartbeat(context.Background(), cl, rq))
 	})
 }
 
@@ -160,7 +160,7 @@ func parseOwned(s string) []protocol.ConsumerGroupHeartbeatRequestTopicPartition
 	return out
 }
 
-func (r *rig) sayHeartbeat(rq *protocol.ConsumerGroupHeartbeatRequest,
+func (r *rig) formatHeartbeat(rq *protocol.ConsumerGroupHeartbeatRequest,
 	resp *protocol.ConsumerGroupHeartbeatResponse,
 ) string {
 	if resp.ErrorCode != 0 {
@@ -201,7 +201,7 @@ func printAssignment(a assignment) string {
 	return strings.Join(out, ";")
 }
 
-// printOwned prints an epoch behind the partitions that have it.
+// printOwned prints each run of partitions followed by its assignment epoch.
 func printOwned(o owned) string {
 	var out []string
 	for _, id := range sortedTopics(o) {
@@ -287,7 +287,7 @@ func showCurrent(m *consumerMember) string {
 	return out
 }
 
-func showConsumer(m *Machine, id string) []string {
+func showConsumer(m *StateMachine, id string) []string {
 	g, ok := m.groups[id].(*consumerGroup)
 	if !ok {
 		return nil
@@ -334,7 +334,7 @@ func describedAssignment(d protocol.ConsumerGroupDescribeResponseAssignment) str
 func (r *rig) checkCommit(c script.Command) string {
 	topic, index, _ := strings.Cut(c.Options["partition"], ":")
 	n, _ := strconv.Atoi(index)
-	v, err := view(context.Background(), r.c, c.Arg(0), func(m *Machine) (string, error) {
+	v, err := view(context.Background(), r.c, c.Arg(0), func(m *StateMachine) (string, error) {
 		g, err := m.group(c.Arg(0))
 		if err != nil {
 			return "", err
@@ -355,19 +355,19 @@ func (r *rig) checkCommit(c script.Command) string {
 	return v
 }
 
-// oldMetadata lets the next coordinator find an older version's log.
+// oldMetadata simulates a log written by an older Kafka version.
 func (r *rig) oldMetadata(c script.Command) string {
-	_, err := view(context.Background(), r.c, c.Arg(0), func(m *Machine) (bool, error) {
+	_, err := view(context.Background(), r.c, c.Arg(0), func(m *StateMachine) (bool, error) {
 		m.replayConsumer(&protocol.ConsumerGroupPartitionMetadataKey{GroupId: c.Arg(0)},
 			&protocol.ConsumerGroupPartitionMetadataValue{})
-		m.groups[c.Arg(0)].(*consumerGroup).seen = nil
+		m.groups[c.Arg(0)].(*consumerGroup).checkedImage = nil
 		return true, nil
 	})
 	return errorName(err)
 }
 
-// checkEpochs: a member's epoch isn't below what it was told.
-func checkEpochs(r *rig, m *Machine) string {
+// checkEpochs checks that no member's epoch is below the one it last received.
+func checkEpochs(r *rig, m *StateMachine) string {
 	for key, epoch := range r.epochs {
 		group, member, _ := strings.Cut(key, "/")
 		g, ok := m.groups[group].(*consumerGroup)
@@ -375,14 +375,14 @@ func checkEpochs(r *rig, m *Machine) string {
 			continue
 		}
 		if now := g.members[member].epoch; now < epoch {
-			return fmt.Sprintf("member %s was told epoch %d and is at %d", key, epoch, now)
+			return fmt.Sprintf("member %s received epoch %d but is at %d", key, epoch, now)
 		}
 	}
 	return ""
 }
 
-// checkOwners: no partition has two owners, and what is counted is what the members make.
-func checkOwners(_ *rig, m *Machine) string {
+// checkOwners checks that no partition has two owners and that holders matches the members.
+func checkOwners(_ *rig, m *StateMachine) string {
 	for id, g := range m.groups {
 		g, ok := g.(*consumerGroup)
 		if !ok {
@@ -402,7 +402,7 @@ func checkOwners(_ *rig, m *Machine) string {
 						}
 						owner[topic][p.index] = mid
 						if g.holders.free(topic, p.index) {
-							return fmt.Sprintf("%s-%d of group %s counts as free and is %s's",
+							return fmt.Sprintf("%s-%d of group %s is marked free but owned by %s",
 								topicName(topic), p.index, id, mid)
 						}
 					}
@@ -412,7 +412,7 @@ func checkOwners(_ *rig, m *Machine) string {
 		for topic, counts := range g.holders {
 			for i, n := range counts {
 				if _, taken := owner[topic][int32(i)]; n != 0 && !taken {
-					return fmt.Sprintf("%s-%d of group %s counts as taken and is nobody's",
+					return fmt.Sprintf("%s-%d of group %s is marked owned but has no owner",
 						topicName(topic), i, id)
 				}
 			}

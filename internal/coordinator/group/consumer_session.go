@@ -7,42 +7,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 )
 
-// The timers of consumer groups, each of one member.
+// Per-member timer kinds of consumer groups.
 const (
 	consumerSessionTimer   = "consumer session"
 	consumerRebalanceTimer = "consumer rebalance"
 )
 
-// memberKey names a member of a group.
+// memberKey identifies a member of a group.
 type memberKey struct{ group, member string }
 
-// session is when a member is fenced unless it is heard of before. A heartbeat moves the deadline
-// only: the timer looks at it when it fires.
+// session tracks when a member is fenced for missing heartbeats. A heartbeat only moves the deadline, which the
+// timer checks when it fires.
 type session struct {
 	deadline time.Time
-	fires    time.Time
+	firesAt  time.Time
 }
 
-// soft moves the member's deadlines, once nothing can refuse the heartbeat any more. before is the
-// member before it was reconciled.
-func (h *heartbeat) soft(before *consumerMember) {
-	h.g.seen = h.img
+// updateSoftState updates timers and other soft state once the heartbeat can no longer be rejected. before is the
+// member prior to reconciliation.
+func (h *heartbeat) updateSoftState(before *consumerMember) {
+	h.g.checkedImage = h.img
 	if h.upgraded != nil {
-		h.m.abandon(h.upgraded)
+		h.m.retireClassic(h.upgraded)
 	}
 	h.m.touch(h.g.groupID, h.updated.id, h.m.sessionTimeout(h.g.groupID))
 	if h.updated != before {
-		h.m.limitRevocation(h.g.groupID, h.updated)
+		h.m.scheduleRevocationTimeout(h.g.groupID, h.updated)
 	}
 	h.m.resolveRegexes(h)
 }
 
-func (m *Machine) sessionTimeout(group string) time.Duration {
+func (m *StateMachine) sessionTimeout(group string) time.Duration {
 	return config.GroupConsumerSessionTimeoutMs.In(m.options.groupConfig(group))
 }
 
-// touch gives a member another session.
-func (m *Machine) touch(group, member string, timeout time.Duration) {
+// touch renews a member's session.
+func (m *StateMachine) touch(group, member string, timeout time.Duration) {
 	key := memberKey{group, member}
 	s := m.sessions[key]
 	if s == nil {
@@ -50,25 +50,25 @@ func (m *Machine) touch(group, member string, timeout time.Duration) {
 		m.sessions[key] = s
 	}
 	s.deadline = time.Now().Add(timeout)
-	if s.fires.IsZero() || s.fires.After(s.deadline) {
+	if s.firesAt.IsZero() || s.firesAt.After(s.deadline) {
 		m.armSession(key, s, timeout)
 	}
 }
 
-func (m *Machine) armSession(key memberKey, s *session, d time.Duration) {
-	s.fires = time.Now().Add(d)
+func (m *StateMachine) armSession(key memberKey, s *session, d time.Duration) {
+	s.firesAt = time.Now().Add(d)
 	m.sh.After(coordinator.TimerKey{Kind: consumerSessionTimer, ID: key.group, Sub: key.member},
 		d, func() ([]coordinator.Record, error) {
-			if rest := time.Until(s.deadline); rest > 0 {
-				m.armSession(key, s, rest)
+			if remaining := time.Until(s.deadline); remaining > 0 {
+				m.armSession(key, s, remaining)
 				return nil, nil
 			}
 			return m.expire(key)
 		})
 }
 
-// expire fences a member that wasn't heard of.
-func (m *Machine) expire(key memberKey) ([]coordinator.Record, error) {
+// expire fences a member whose session timed out.
+func (m *StateMachine) expire(key memberKey) ([]coordinator.Record, error) {
 	delete(m.sessions, key)
 	g, ok := m.groups[key.group].(*consumerGroup)
 	if !ok || g.members[key.member] == nil {
@@ -78,14 +78,15 @@ func (m *Machine) expire(key memberKey) ([]coordinator.Record, error) {
 	if err == nil {
 		m.options.Metrics.HeartbeatsExpired.Add(1)
 	}
-	if err != nil { // later then
+	if err != nil { // retry later
 		m.touch(key.group, key.member, m.sessionTimeout(key.group))
 	}
 	return records, err
 }
 
-// limitRevocation gives a member that has partitions to give up its rebalance timeout for that.
-func (m *Machine) limitRevocation(group string, mb *consumerMember) {
+// scheduleRevocationTimeout fences a member that does not revoke its partitions within its rebalance timeout. It
+// cancels the timer if there is nothing to revoke.
+func (m *StateMachine) scheduleRevocationTimeout(group string, mb *consumerMember) {
 	key := coordinator.TimerKey{Kind: consumerRebalanceTimer, ID: group, Sub: mb.id}
 	if mb.state != unrevokedPartitions {
 		m.sh.Cancel(key)
@@ -97,19 +98,19 @@ func (m *Machine) limitRevocation(group string, mb *consumerMember) {
 			if !ok {
 				return nil, nil
 			}
-			if now := g.members[mb.id]; now == nil || now.epoch != mb.epoch {
+			if current := g.members[mb.id]; current == nil || current.epoch != mb.epoch {
 				return nil, nil
 			}
 			records, err := m.fence(g, g.members[mb.id])
-			if err != nil { // later then
-				m.limitRevocation(group, g.members[mb.id])
+			if err != nil { // retry later
+				m.scheduleRevocationTimeout(group, g.members[mb.id])
 			}
 			return records, err
 		})
 }
 
-// endSession ends the timers of a member that is no more.
-func (m *Machine) endSession(group, member string) {
+// endSession cancels the timers of a removed member.
+func (m *StateMachine) endSession(group, member string) {
 	key := memberKey{group, member}
 	if m.sessions[key] != nil {
 		delete(m.sessions, key)
@@ -120,14 +121,14 @@ func (m *Machine) endSession(group, member string) {
 	}
 }
 
-// loadedConsumer gives every member a session from now on.
-func (m *Machine) loadedConsumer() {
+// onConsumerLoaded starts a new session for every member.
+func (m *StateMachine) onConsumerLoaded() {
 	for id, g := range m.groups {
 		g, ok := g.(*consumerGroup)
 		if !ok {
 			continue
 		}
-		m.recount(g, g.count())
+		m.updateGroupMetrics(g, g.count())
 		for _, mb := range g.members {
 			timeout := m.sessionTimeout(id)
 			if mb.classic != nil {
@@ -135,7 +136,7 @@ func (m *Machine) loadedConsumer() {
 			}
 			m.touch(id, mb.id, timeout)
 			if mb.state == unrevokedPartitions {
-				m.limitRevocation(id, mb)
+				m.scheduleRevocationTimeout(id, mb)
 			}
 		}
 	}

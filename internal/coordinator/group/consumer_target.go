@@ -11,18 +11,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// mayAssign tells whether the group's next target assignment may be computed now. Between two of
-// them lies an interval, so that many members who join at once cost few of them (KIP-1263).
-func (m *Machine) mayAssign(g *consumerGroup) bool {
+// mayAssign reports whether the group's next target assignment may be computed now. The assignment interval batches
+// members that join at the same time into few assignments (KIP-1263).
+func (m *StateMachine) mayAssign(g *consumerGroup) bool {
 	interval := config.GroupConsumerAssignmentIntervalMs.In(
 		m.options.groupConfig(g.groupID)).Milliseconds()
 	return g.assignedAt == 0 || interval == 0 || m.sh.Now().UnixMilli() >= g.assignedAt+interval
 }
 
-// assign computes the target assignment of an epoch, with one member as it is to be: in the place
-// of replaced, if that isn't "". It returns the member's target and the records of all that
-// changed, that of the epoch last.
-func (m *Machine) assign(g *consumerGroup, epoch int32, member *consumerMember, replaced string,
+// assign computes the target assignment for epoch, using the updated member, which takes the place of replaced if
+// that is not "". It returns the member's target and the records of all changed targets, followed by the epoch
+// record.
+func (m *StateMachine) assign(g *consumerGroup, epoch int32, member *consumerMember, replaced string,
 	img *metadata.Image,
 ) (assignment, []coordinator.Record, error) {
 	members := maps.Clone(g.members)
@@ -47,7 +47,7 @@ func (m *Machine) assign(g *consumerGroup, epoch int32, member *consumerMember, 
 	a, _ := assignorByName(g.preferredAssignor(g.votesWith(member, replaced), m.options.Config()))
 	targets, err := a.assign(&in)
 	if err != nil {
-		return nil, nil, protocol.Refuse(protocol.ErrUnknownServerError,
+		return nil, nil, protocol.Reject(protocol.ErrUnknownServerError,
 			fmt.Sprintf("Failed to compute a new target assignment for epoch %d: %v", epoch, err))
 	}
 	var own assignment
@@ -72,8 +72,7 @@ func partitionsOf(img *metadata.Image, id protocol.UUID) int32 {
 	return 0
 }
 
-// targetOfMember is the target of a member until now. The member that takes another one's place has
-// that one's.
+// targetOfMember returns m's current target. A replacing member inherits the target of the member it replaces.
 func (g *consumerGroup) targetOfMember(m, member *consumerMember, replaced string) assignment {
 	if m == member && replaced != "" {
 		return g.target[replaced]
@@ -81,7 +80,7 @@ func (g *consumerGroup) targetOfMember(m, member *consumerMember, replaced strin
 	return g.target[m.id]
 }
 
-// votesWith counts the members that want an assignor, with one as it is to be.
+// votesWith returns the assignor votes with the updated member applied.
 func (g *consumerGroup) votesWith(member *consumerMember, replaced string) map[string]int {
 	before := g.members[member.id]
 	if replaced != "" {
@@ -101,10 +100,10 @@ func (g *consumerGroup) votesWith(member *consumerMember, replaced string) map[s
 	return votes
 }
 
-// preferredAssignor is the assignor that most members ask for, the broker's first one if none does.
+// preferredAssignor returns the assignor with the most votes, or the broker's first one if there are none.
 func (g *consumerGroup) preferredAssignor(votes map[string]int, cfg config.Lookup) string {
 	best := ""
-	// of two that have the same number, Kafka takes the same one always
+	// Break ties deterministically, as Kafka does.
 	for _, a := range assignors {
 		if votes[a.name] > votes[best] {
 			best = a.name

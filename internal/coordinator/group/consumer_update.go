@@ -8,9 +8,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// consumerToJoin returns the group that a member joins, and what is to be recorded first. It need
-// not be among the machine's groups yet: its first record makes it.
-func (m *Machine) consumerToJoin(id string,
+// consumerToJoin returns the group that a member joins and any records that must be written first. A new group is
+// not registered until its first record is replayed.
+func (m *StateMachine) consumerToJoin(id string,
 	create bool,
 ) (*consumerGroup, []coordinator.Record, error) {
 	g := m.groups[id]
@@ -18,7 +18,7 @@ func (m *Machine) consumerToJoin(id string,
 	case g == nil && create:
 		return newConsumerGroup(id), nil, nil
 	case g == nil:
-		return nil, nil, protocol.Refuse(protocol.ErrGroupIdNotFound, "Consumer group "+id+
+		return nil, nil, protocol.Reject(protocol.ErrGroupIdNotFound, "Consumer group "+id+
 			" not found.")
 	case create && g.kind() == classicKind && g.empty():
 		return newConsumerGroup(id), g.tombstones(), nil
@@ -30,11 +30,11 @@ func (m *Machine) consumerToJoin(id string,
 }
 
 func notConsumer(id string) error {
-	return protocol.Refuse(protocol.ErrGroupIdNotFound, "Group "+id+" is not a consumer group.")
+	return protocol.Reject(protocol.ErrGroupIdNotFound, "Group "+id+" is not a consumer group.")
 }
 
 // consumer returns a consumer group, or GROUP_ID_NOT_FOUND.
-func (m *Machine) consumer(id string) (*consumerGroup, error) {
+func (m *StateMachine) consumer(id string) (*consumerGroup, error) {
 	g, err := m.group(id)
 	if err != nil {
 		return nil, err
@@ -45,14 +45,14 @@ func (m *Machine) consumer(id string) (*consumerGroup, error) {
 	return nil, notConsumer(id)
 }
 
-// update makes the member what the request says. What the request leaves out stays as it was.
+// update applies the request to the member. Omitted fields keep their values.
 func (h *heartbeat) update(cl Client) error {
 	next := *h.member
 	next.clientID, next.clientHost, next.classic = cl.ID, cl.Host, h.classic
-	set(&next.instance, h.req.InstanceId)
-	set(&next.rack, h.req.RackId)
-	set(&next.assignor, h.req.ServerAssignor)
-	set(&next.regex, h.req.SubscribedTopicRegex)
+	setIfPresent(&next.instance, h.req.InstanceId)
+	setIfPresent(&next.rack, h.req.RackId)
+	setIfPresent(&next.assignor, h.req.ServerAssignor)
+	setIfPresent(&next.regex, h.req.SubscribedTopicRegex)
 	if h.req.RebalanceTimeoutMs != -1 {
 		next.rebalanceTimeoutMs = h.req.RebalanceTimeoutMs
 	}
@@ -62,24 +62,24 @@ func (h *heartbeat) update(cl Client) error {
 	h.updated = h.member
 	if known := h.g.members[h.member.id]; known == nil && h.replaced == "" ||
 		!next.sameMetadata(h.member) {
-		changed := next // a heartbeat that changes nothing leaves next on the stack
+		changed := next // copy, so next does not escape when nothing changed
 		h.updated = &changed
 		h.records = append(h.records, memberRecord(h.g.groupID, h.updated))
 	}
 	if err := h.updateRegex(); err != nil {
 		return err
 	}
-	h.bump()
+	h.maybeBumpEpoch()
 	return nil
 }
 
-func set(s *string, v *string) {
+func setIfPresent(s *string, v *string) {
 	if v != nil {
 		*s = *v
 	}
 }
 
-// sameMetadata tells whether two states of a member have the same metadata.
+// sameMetadata reports whether m and o have the same metadata.
 func (m *consumerMember) sameMetadata(o *consumerMember) bool {
 	return m.instance == o.instance && m.rack == o.rack && m.clientID == o.clientID &&
 		m.clientHost == o.clientHost &&
@@ -104,17 +104,17 @@ func (h *heartbeat) namesChanged() bool {
 	return h.updated != h.member && !slices.Equal(h.updated.topics, h.member.topics)
 }
 
-// bump raises the group's epoch when the member subscribes to something else, when the topics that
-// the group subscribes to have changed, or when it is to have another assignor.
-func (h *heartbeat) bump() {
+// maybeBumpEpoch increments the group epoch if the member's subscription, the subscribed topics' metadata or the
+// preferred assignor changed.
+func (h *heartbeat) maybeBumpEpoch() {
 	g := h.g
 	bump := h.namesChanged() || h.regexes.resolved || h.classic != nil && h.regexes.changed ||
 		h.assignorChanged()
-	if !bump && g.seen == h.img {
+	if !bump && g.checkedImage == h.img {
 		return
 	}
-	hash := h.m.topicHashes.of(g.topicsWith(h.before(), []*consumerMember{h.updated},
-		h.regexes.ended), h.img)
+	hash := h.m.topicHashes.hash(g.topicsWith(h.previousMember(), []*consumerMember{h.updated},
+		h.regexes.removed), h.img)
 	if bump || hash != g.metadataHash {
 		h.epoch++
 		h.records = append(h.records, consumerGroupRecord(g.groupID, h.epoch, hash))
@@ -124,7 +124,7 @@ func (h *heartbeat) bump() {
 	}
 }
 
-// assignorChanged tells whether the group is to have another assignor.
+// assignorChanged reports whether the heartbeat changes the group's preferred assignor.
 func (h *heartbeat) assignorChanged() bool {
 	if h.updated == h.member && h.replaced == "" {
 		return false
@@ -134,8 +134,8 @@ func (h *heartbeat) assignorChanged() bool {
 		h.replaced), cfg)
 }
 
-// before is the state of the group that the member's new one takes the place of.
-func (h *heartbeat) before() []*consumerMember {
+// previousMember returns the group's entry that the updated member replaces, if any.
+func (h *heartbeat) previousMember() []*consumerMember {
 	id := h.member.id
 	if h.replaced != "" {
 		id = h.replaced

@@ -11,37 +11,36 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// migration tells whether group.consumer.migration.policy allows a change of groups: "upgrade" or
-// "downgrade".
-func (m *Machine) migration(what string) bool {
+// allowsMigration reports whether group.consumer.migration.policy allows direction, "upgrade" or "downgrade".
+func (m *StateMachine) allowsMigration(direction string) bool {
 	policy := strings.ToLower(config.GroupConsumerMigrationPolicy.In(m.options.Config()))
-	return policy == what || policy == "bidirectional"
+	return policy == direction || policy == "bidirectional"
 }
 
-// checkUpgrade tells why a classic group can't become a consumer group.
-func (m *Machine) checkUpgrade(g *classicGroup) error {
-	why := ""
+// checkUpgrade returns an error if a classic group cannot become a consumer group.
+func (m *StateMachine) checkUpgrade(g *classicGroup) error {
+	reason := ""
 	switch {
-	case !m.migration("upgrade"):
-		why = "online upgrade is disabled."
+	case !m.allowsMigration("upgrade"):
+		reason = "online upgrade is disabled."
 	case g.typ != consumerType:
-		why = "the group does not use the consumer embedded protocol."
+		reason = "the group does not use the consumer embedded protocol."
 	case len(g.members) > config.GroupConsumerMaxSize.In(m.options.Config()):
-		why = "the group size exceeds the consumer group maximum size."
+		reason = "the group size exceeds the consumer group maximum size."
 	default:
 		return nil
 	}
-	return cannotUpgrade(g.name, why)
+	return cannotUpgrade(g.name, reason)
 }
 
-func cannotUpgrade(group, why string) error {
-	return protocol.Refuse(protocol.ErrGroupIdNotFound,
-		fmt.Sprintf("Cannot upgrade classic group %s to consumer group because %s", group, why))
+func cannotUpgrade(group, reason string) error {
+	return protocol.Reject(protocol.ErrGroupIdNotFound,
+		fmt.Sprintf("Cannot upgrade classic group %s to consumer group because %s", group, reason))
 }
 
-// upgrade makes a consumer group out of a classic one, and the records that do so: its members are
-// at the epoch of the generation, and have what the last assignment gave them.
-func (m *Machine) upgrade(g *classicGroup) (*consumerGroup, []coordinator.Record, error) {
+// upgrade builds a consumer group from a classic one and returns it with the records for the conversion. Members
+// keep their last assignment, and the generation becomes their epoch.
+func (m *StateMachine) upgrade(g *classicGroup) (*consumerGroup, []coordinator.Record, error) {
 	if err := m.checkUpgrade(g); err != nil {
 		return nil, nil, err
 	}
@@ -56,7 +55,7 @@ func (m *Machine) upgrade(g *classicGroup) (*consumerGroup, []coordinator.Record
 		next.put(member)
 		next.target[mb.id] = member.assigned.partitions()
 	}
-	next.metadataHash = m.topicHashes.of(next.topicsWith(nil, nil, nil), img)
+	next.metadataHash = m.topicHashes.hash(next.topicsWith(nil, nil, nil), img)
 	records := g.tombstones()
 	for _, mb := range g.order {
 		records = append(records, memberRecord(g.name, next.members[mb.id]))
@@ -79,7 +78,7 @@ func (g *classicGroup) upgradeMember(mb *classicMember,
 		return nil, cannotUpgrade(g.name, "the embedded consumer protocol is malformed.")
 	}
 	subscription := mb.protocols[0].Metadata
-	if g.protocol != nil && mb.firstOf(*g.protocol) >= 0 {
+	if g.protocol != nil && mb.protocolIndex(*g.protocol) >= 0 {
 		subscription = mb.metadata(*g.protocol)
 	}
 	s, err := readClassicSubscription(subscription)
@@ -90,7 +89,7 @@ func (g *classicGroup) upgradeMember(mb *classicMember,
 	switch {
 	case err != nil:
 		return nil, cannotUpgrade(g.name, "the embedded consumer protocol is malformed.")
-	case len(a.UserData) > 0: // which would be lost
+	case len(a.UserData) > 0: // the user data would be lost
 		return nil, cannotUpgrade(g.name, "an unsupported custom assignor is in use. "+
 			"Please refer to the documentation or switch to a default assignor before re-attempting the upgrade.")
 	}
@@ -124,12 +123,12 @@ func classicMetadataOf(sessionMs int32,
 	return c
 }
 
-// abandon answers everybody who waits in a classic group that has become a consumer group, and lets
-// the members' sessions go on in that.
-func (m *Machine) abandon(g *classicGroup) {
+// retireClassic fails the pending requests of an upgraded classic group and continues its members' sessions in the
+// consumer group.
+func (m *StateMachine) retireClassic(g *classicGroup) {
 	for _, mb := range g.order {
-		g.answerJoin(mb, joinError(mb.id, protocol.ErrRebalanceInProgress))
-		g.answerSync(mb, syncError(protocol.ErrRebalanceInProgress))
+		g.respondJoin(mb, joinError(mb.id, protocol.ErrRebalanceInProgress))
+		g.respondSync(mb, syncError(protocol.ErrRebalanceInProgress))
 		m.touch(g.name, mb.id, time.Duration(mb.sessionMs)*time.Millisecond)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// xxh3 is the 64-bit XXH3 hash of b, without a seed: what Kafka hashes the metadata of topics with.
+// xxh3 returns the unseeded 64-bit XXH3 hash of b, which Kafka uses for topic metadata.
 func xxh3(b []byte) uint64 {
 	switch n := len(b); {
 	case n <= 16:
@@ -57,7 +57,7 @@ func avalanche(h uint64) uint64 {
 	return h ^ h>>32
 }
 
-// avalanche64 is that of XXH64, for the shortest inputs.
+// avalanche64 is the XXH64 avalanche, used for the shortest inputs.
 func avalanche64(h uint64) uint64 {
 	h ^= h >> 33
 	h *= prime64x2
@@ -134,7 +134,7 @@ func xxh3Long(b []byte) uint64 {
 			xxh3Accumulate(&acc, b[s*xxh3Stripe:], s*8)
 		}
 		xxh3Scramble(&acc)
-		if len(b)-xxh3BlockSize < xxh3Stripe { // the last stripe begins before the rest
+		if len(b)-xxh3BlockSize < xxh3Stripe { // the last stripe overlaps this block
 			return xxh3Merge(&acc, b[len(b)-xxh3Stripe:], n)
 		}
 	}
@@ -161,7 +161,7 @@ func xxh3Scramble(acc *[8]uint64) {
 	}
 }
 
-// xxh3Merge takes the last stripe in and makes one number of the eight.
+// xxh3Merge accumulates the last stripe and merges the eight accumulators.
 func xxh3Merge(acc *[8]uint64, last []byte, n int) uint64 {
 	xxh3Accumulate(acc, last, xxh3LastKey)
 	h := uint64(n) * prime64x1

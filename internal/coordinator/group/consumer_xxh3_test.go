@@ -2,7 +2,7 @@ package group
 
 import "testing"
 
-// The sums are those of the library that Kafka hashes with.
+// The expected sums come from the hash library that Kafka uses.
 func TestXXH3(t *testing.T) {
 	for _, c := range []struct {
 		n   int

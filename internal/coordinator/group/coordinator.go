@@ -14,45 +14,44 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Topic is the internal topic of groups and their offsets.
+// Topic is the internal topic that stores groups and their offsets.
 const Topic = "__consumer_offsets"
 
-// Options are what New needs.
+// Options configures a Coordinator.
 type Options struct {
 	Store *metadata.Store
-	// this broker's replica of one of Topic's partitions
+	// Log returns this broker's replica of a partition of Topic.
 	Log    func(partition int32) (coordinator.Log, error)
-	Config func() *config.Broker // the broker configs in force
+	Config func() *config.Broker // current broker config
 	NewID  func() protocol.UUID
 	Now    func() time.Time // wall clock
 	Logger *slog.Logger
-	// Metrics is shared by all machines.
+	// Metrics is shared by all shards.
 	Metrics *metrics.Groups
-	// Offsets counts what becomes of committed offsets.
+	// Offsets counts committed, deleted and expired offsets.
 	Offsets *metrics.Offsets
 
-	// topicsVersion is the index of the metadata log at which topics were last created, as far as
-	// is known here: regular expressions are compared with them again. It is the same on every
-	// broker, so that a group's next coordinator knows whether its expressions are behind. A start,
-	// which doesn't know when the topics were created, begins with the index of the image it finds.
+	// topicsVersion is the metadata log index of the last known topic creation; when it advances, regexes are
+	// resolved again. It is comparable across brokers, so a group's next coordinator can detect stale regexes. At
+	// startup the creation indexes are unknown, so it starts at the current image's index.
 	topicsVersion *atomic.Int64
 	deleted       *deletions
 }
 
-// groupConfig is the configs in force for a group: its own over the broker's.
+// groupConfig returns a group's effective config: its overrides on top of the broker config.
 func (o *Options) groupConfig(id string) config.Lookup {
 	own := o.Store.Image().Config(metadata.Resource{Type: metadata.GroupResource, Name: id})
-	return config.Inherited{Own: own, Broker: o.Config()}
+	return config.Inherited{Overrides: own, Broker: o.Config()}
 }
 
-// Client is who asks.
+// Client identifies the sender of a request.
 type Client struct {
-	ID      string // the client's name for itself
-	Host    string // its address, as Kafka prints it: a slash in front
-	Version int16  // of the API it uses
+	ID      string // client ID
+	Host    string // address in Kafka's format, with a leading slash
+	Version int16  // API version of the request
 }
 
-// Coordinator coordinates the groups whose partitions of Topic this broker leads.
+// Coordinator coordinates the groups in the partitions of Topic that this broker leads.
 type Coordinator struct {
 	*coordinator.Runtime
 	options *Options
@@ -66,8 +65,8 @@ func New(o Options) *Coordinator {
 	c := &Coordinator{options: &o}
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
-		New: func(sh *coordinator.Shard) coordinator.Machine {
-			return newMachine(sh, c.options)
+		New: func(sh *coordinator.Shard) coordinator.StateMachine {
+			return newStateMachine(sh, c.options)
 		},
 		CommitTimeout: func() time.Duration { return config.OffsetsCommitTimeoutMs.In(o.Config()) },
 		Codec:         record.Codec(config.OffsetsTopicCompressionCodec.In(o.Config())),
@@ -75,8 +74,8 @@ func New(o Options) *Coordinator {
 	return c
 }
 
-// countTopics takes notice of topics that were created.
-func (c *Coordinator) countTopics(prev, next *metadata.Image, delta *metadata.Delta) {
+// updateTopicsVersion advances topicsVersion if delta creates a topic.
+func (c *Coordinator) updateTopicsVersion(prev, next *metadata.Image, delta *metadata.Delta) {
 	for _, t := range delta.ChangedTopics {
 		if prev.TopicByID(t.ID) == nil {
 			c.options.topicsVersion.Store(int64(next.Index()))
@@ -85,30 +84,30 @@ func (c *Coordinator) countTopics(prev, next *metadata.Image, delta *metadata.De
 	}
 }
 
-// ask runs an operation on the machine that a group belongs to.
-func ask[T any](ctx context.Context, c *Coordinator, group string,
-	decide func(*Machine, *coordinator.Answer[T]) ([]coordinator.Record, error),
+// execute runs an operation on the state machine that owns group.
+func execute[T any](ctx context.Context, c *Coordinator, group string,
+	decide func(*StateMachine, *coordinator.Response[T]) ([]coordinator.Record, error),
 ) (T, error) {
 	sh, err := c.Shard(group)
 	if err != nil {
-		var none T
-		return none, err
+		var zero T
+		return zero, err
 	}
-	return coordinator.Do(ctx, sh, func(a *coordinator.Answer[T]) ([]coordinator.Record, error) {
-		return decide(sh.Machine().(*Machine), a)
+	return coordinator.Do(ctx, sh, func(a *coordinator.Response[T]) ([]coordinator.Record, error) {
+		return decide(sh.StateMachine().(*StateMachine), a)
 	})
 }
 
-// view looks at the machine that a group belongs to.
-func view[T any](ctx context.Context, c *Coordinator, group string, look func(*Machine) (T,
+// view runs an operation that writes no records on the state machine that owns group.
+func view[T any](ctx context.Context, c *Coordinator, group string, read func(*StateMachine) (T,
 	error),
 ) (T, error) {
-	return ask(ctx, c, group, func(m *Machine, a *coordinator.Answer[T]) ([]coordinator.Record,
+	return execute(ctx, c, group, func(m *StateMachine, a *coordinator.Response[T]) ([]coordinator.Record,
 		error,
 	) {
-		v, err := look(m)
+		v, err := read(m)
 		if err == nil {
-			a.Give(v)
+			a.Set(v)
 		}
 		return nil, err
 	})

@@ -7,18 +7,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DeleteOffsets deletes committed offsets of a group. The answer has an error for each partition:
-// GROUP_SUBSCRIBED_TO_TOPIC where a member may be using it. An error beside that refuses them all.
+// DeleteOffsets deletes a group's committed offsets and returns one error per partition: GROUP_SUBSCRIBED_TO_TOPIC
+// if a member may be consuming it. The second result is an error that rejects the whole request.
 func (c *Coordinator) DeleteOffsets(ctx context.Context, group string,
 	partitions []FetchPartition,
 ) ([]error, error) {
-	return ask(ctx, c, group,
-		func(m *Machine, a *coordinator.Answer[[]error]) ([]coordinator.Record, error) {
+	return execute(ctx, c, group,
+		func(m *StateMachine, a *coordinator.Response[[]error]) ([]coordinator.Record, error) {
 			return m.deleteOffsets(a, group, partitions)
 		})
 }
 
-func (m *Machine) deleteOffsets(a *coordinator.Answer[[]error], id string,
+func (m *StateMachine) deleteOffsets(a *coordinator.Response[[]error], id string,
 	partitions []FetchPartition,
 ) ([]coordinator.Record, error) {
 	g, err := m.group(id)
@@ -34,19 +34,19 @@ func (m *Machine) deleteOffsets(a *coordinator.Answer[[]error], id string,
 		p := partition{fp.Topic, fp.Partition}
 		if g.subscribed(p.topic) {
 			errs[i] = protocol.ErrGroupSubscribedToTopic
-		} else if m.offsets.known(id, p) {
+		} else if m.offsets.exists(id, p) {
 			records = append(records, offsetTombstone(id, p))
 		}
 	}
 	m.options.Offsets.Deleted.Add(len(records))
-	a.Give(errs)
+	a.Set(errs)
 	return records, nil
 }
 
-// DeleteGroup deletes a group that has no members, with its offsets.
+// DeleteGroup deletes an empty group and its offsets.
 func (c *Coordinator) DeleteGroup(ctx context.Context, id string) error {
-	_, err := ask(ctx, c, id,
-		func(m *Machine, a *coordinator.Answer[struct{}]) ([]coordinator.Record, error) {
+	_, err := execute(ctx, c, id,
+		func(m *StateMachine, a *coordinator.Response[struct{}]) ([]coordinator.Record, error) {
 			g, err := m.group(id)
 			if err == nil {
 				err = g.checkDelete()
@@ -54,15 +54,15 @@ func (c *Coordinator) DeleteGroup(ctx context.Context, id string) error {
 			if err != nil {
 				return nil, err
 			}
-			a.Give(struct{}{})
+			a.Set(struct{}{})
 			return m.deleteGroup(g), nil
 		})
 	return err
 }
 
-// deleteGroup is the records that end a group and its offsets, the offsets first: they would make a
-// group again.
-func (m *Machine) deleteGroup(g group) []coordinator.Record {
+// deleteGroup returns the tombstones of a group and its offsets. The offsets come first, because a surviving offset
+// would recreate the group.
+func (m *StateMachine) deleteGroup(g group) []coordinator.Record {
 	var records []coordinator.Record
 	for _, p := range m.offsets.all(g.id()) {
 		records = append(records, offsetTombstone(g.id(), p))

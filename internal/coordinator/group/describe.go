@@ -10,12 +10,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DescribeGroup describes a classic group. One that isn't there, or is of another kind, is dead,
-// and GROUP_ID_NOT_FOUND for those who can be told (KIP-1043).
+// DescribeGroup describes a classic group. A missing group, or one of another kind, is reported as Dead, with
+// GROUP_ID_NOT_FOUND for clients that support it (KIP-1043).
 func (c *Coordinator) DescribeGroup(ctx context.Context,
 	id string,
 ) (protocol.DescribeGroupsResponseDescribedGroup, error) {
-	out, err := view(ctx, c, id, func(m *Machine) (protocol.DescribeGroupsResponseDescribedGroup,
+	out, err := view(ctx, c, id, func(m *StateMachine) (protocol.DescribeGroupsResponseDescribedGroup,
 		error,
 	) {
 		g, err := m.group(id)
@@ -25,7 +25,7 @@ func (c *Coordinator) DescribeGroup(ctx context.Context,
 		classic, ok := g.(*classicGroup)
 		if !ok {
 			return protocol.DescribeGroupsResponseDescribedGroup{},
-				protocol.Refuse(protocol.ErrGroupIdNotFound, "Group "+id+" is not a classic group.")
+				protocol.Reject(protocol.ErrGroupIdNotFound, "Group "+id+" is not a classic group.")
 		}
 		return classic.describe(), nil
 	})
@@ -36,7 +36,7 @@ func (c *Coordinator) DescribeGroup(ctx context.Context,
 	return out, err
 }
 
-// describe says what members say and have once the group is stable.
+// describe describes the group. The protocol and member metadata are included only while it is stable.
 func (g *classicGroup) describe() protocol.DescribeGroupsResponseDescribedGroup {
 	d := protocol.DescribeGroupsResponseDescribedGroup{
 		GroupState: string(g.status), ProtocolType: g.typ,
@@ -59,18 +59,17 @@ func (g *classicGroup) describe() protocol.DescribeGroupsResponseDescribedGroup 
 	return d
 }
 
-// Listed is a group in a list.
-type Listed struct {
+// Listing is one group in the result of List.
+type Listing struct {
 	ID           string
 	ProtocolType string
 	State        string
 	Kind         string
 }
 
-// List lists the groups of all shards that are in one of the states and of one of the kinds; none
-// stands for all. Upper and lower case are the same. A shard that isn't loaded fails the whole
-// list: COORDINATOR_LOAD_IN_PROGRESS.
-func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Listed, error) {
+// List returns the groups of all shards that match one of states and one of kinds, ignoring case. An empty filter
+// matches everything. It fails with COORDINATOR_LOAD_IN_PROGRESS if any shard is still loading.
+func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Listing, error) {
 	in := func(list []string, s string) bool {
 		return len(list) == 0 || slices.ContainsFunc(list, func(l string) bool {
 			return strings.EqualFold(strings.TrimSpace(l), s)
@@ -79,24 +78,24 @@ func (c *Coordinator) List(ctx context.Context, states, kinds []string) ([]Liste
 	if err := c.Started(); err != nil {
 		return nil, err
 	}
-	var out []Listed
+	var out []Listing
 	for _, sh := range c.Shards() {
-		groups, err := coordinator.Read(ctx, sh, func() (found []Listed) {
-			for id, g := range sh.Machine().(*Machine).groups {
+		groups, err := coordinator.Read(ctx, sh, func() (found []Listing) {
+			for id, g := range sh.StateMachine().(*StateMachine).groups {
 				if in(states, g.state()) && in(kinds, string(g.kind())) {
-					found = append(found, Listed{id, g.protocolType(), g.state(), string(g.kind())})
+					found = append(found, Listing{id, g.protocolType(), g.state(), string(g.kind())})
 				}
 			}
 			return found
 		})
 		if errors.Is(err, protocol.ErrNotCoordinator) {
-			continue // led by another broker now, which lists them
+			continue // the new leader lists these groups
 		}
 		if err != nil {
 			return nil, err
 		}
 		out = append(out, groups...)
 	}
-	slices.SortFunc(out, func(a, b Listed) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(out, func(a, b Listing) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil
 }

@@ -1,8 +1,6 @@
-// Package group is the group coordinator: classic groups, consumer groups (KIP-848) and the offsets
-// that groups commit, as a machine on the runtime of package coordinator. Its state is what the
-// records of __consumer_offsets say.
+// Package group implements the group coordinator: classic groups, consumer groups (KIP-848) and committed offsets.
+// It runs as a state machine on the runtime in package coordinator, backed by __consumer_offsets.
 //
-// Its main type is Coordinator, which finds the shard of a group and asks its Machine. The
-// invariant: no partition is owned by two members of a group in one epoch, and a committed offset
-// that was answered is never lost.
+// The main type is Coordinator, which routes each request to the StateMachine of the group's shard. Invariants: no
+// two members of a group own the same partition in one epoch, and an acknowledged offset commit is never lost.
 package group

@@ -7,22 +7,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator"
 )
 
-// expiryTimer is the timer of the next look for unused offsets, or of the sweep that is under way.
+// expiryTimer triggers the next offset expiry sweep, or the next step of a running one.
 var expiryTimer = coordinator.TimerKey{Kind: "expiry"}
 
-// scheduleExpiry has unused offsets looked for, again and again.
-func (m *Machine) scheduleExpiry() {
+// scheduleExpiry schedules the periodic sweep for expired offsets.
+func (m *StateMachine) scheduleExpiry() {
 	interval := config.OffsetsRetentionCheckIntervalMs.In(m.options.Config())
 	m.sh.After(expiryTimer, interval, func() ([]coordinator.Record, error) {
 		s := m.newSweep(expiryTimer, m.expireOffsets)
-		s.done, s.refused = m.scheduleExpiry, m.scheduleExpiry
+		s.onDone, s.onRejected = m.scheduleExpiry, m.scheduleExpiry
 		return s.step()
 	})
 }
 
-// expireOffsets is the records that delete what nobody has used of a group for the retention time:
-// offsets, and the group if it has no members and none of its offsets is left.
-func (m *Machine) expireOffsets(id string, room int) (records []coordinator.Record, looked int) {
+// expireOffsets returns tombstones for up to limit of a group's offsets that have been unused for the retention
+// time, and for the group itself if it is empty and has no offsets left. It also returns the number of offsets
+// scanned.
+func (m *StateMachine) expireOffsets(id string, limit int) (records []coordinator.Record, scanned int) {
 	g := m.groups[id]
 	if g == nil {
 		return nil, 0
@@ -31,11 +32,11 @@ func (m *Machine) expireOffsets(id string, room int) (records []coordinator.Reco
 	now := m.sh.Now().UnixMilli()
 	kept := len(m.offsets.producers[id]) > 0
 	for p, o := range m.offsets.byGroup[id] {
-		if len(records) == room {
+		if len(records) == limit {
 			kept = true
 			break
 		}
-		looked++
+		scanned++
 		if m.expired(g, p, &o, now, retention) {
 			records = append(records, offsetTombstone(id, p))
 		} else {
@@ -46,14 +47,14 @@ func (m *Machine) expireOffsets(id string, room int) (records []coordinator.Reco
 	if !kept && g.empty() {
 		records = append(records, g.tombstones()...)
 	}
-	return records, looked
+	return records, scanned
 }
 
-func (m *Machine) expired(g group, p partition, o *offset, now int64,
+func (m *StateMachine) expired(g group, p partition, o *offset, now int64,
 	retention time.Duration,
 ) bool {
 	since, expires := g.expiry(o)
-	if !expires || g.subscribed(p.topic) || m.offsets.held(g.id(), p) {
+	if !expires || g.subscribed(p.topic) || m.offsets.hasPending(g.id(), p) {
 		return false
 	}
 	if o.expires >= 0 {

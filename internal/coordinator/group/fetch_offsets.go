@@ -10,22 +10,21 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// FetchRequest asks for committed offsets of a group.
+// FetchRequest is a request for a group's committed offsets.
 type FetchRequest struct {
 	Group  string
-	Member *string // nil: the request names none
-	Epoch  int32   // of the member, -1: none
-	// Partitions are those asked for; nil asks for all.
+	Member *string // nil if the request has no member ID
+	Epoch  int32   // member epoch, or -1
+	// Partitions lists the requested partitions; nil means all.
 	Partitions []FetchPartition
-	// Stable refuses, with UNSTABLE_OFFSET_COMMIT, to tell an offset that an open transaction may
-	// replace (KIP-447).
+	// Stable returns UNSTABLE_OFFSET_COMMIT for offsets that an open transaction may overwrite (KIP-447).
 	Stable bool
 }
 
-// FetchPartition is a partition whose offset is asked for.
+// FetchPartition identifies a requested partition.
 type FetchPartition struct {
 	Topic     string
-	TopicID   protocol.UUID // of the topic of that name, zero: none
+	TopicID   protocol.UUID // current ID of Topic, or zero
 	Partition int32
 }
 
@@ -39,15 +38,15 @@ type FetchedOffset struct {
 	Err         error
 }
 
-// FetchOffsets returns committed offsets: those of the partitions asked for in their order, or all
-// by topic and partition. A group that doesn't exist has none.
+// FetchOffsets returns committed offsets in request order or, if all were requested, sorted by topic and partition.
+// An unknown group has no offsets.
 func (c *Coordinator) FetchOffsets(ctx context.Context, r *FetchRequest) ([]FetchedOffset, error) {
-	return view(ctx, c, r.Group, func(m *Machine) ([]FetchedOffset, error) {
+	return view(ctx, c, r.Group, func(m *StateMachine) ([]FetchedOffset, error) {
 		return m.fetchOffsets(r)
 	})
 }
 
-func (m *Machine) fetchOffsets(r *FetchRequest) ([]FetchedOffset, error) {
+func (m *StateMachine) fetchOffsets(r *FetchRequest) ([]FetchedOffset, error) {
 	g := m.groups[r.Group]
 	if g != nil {
 		err := g.checkFetch(r.Member, r.Epoch)
@@ -68,27 +67,27 @@ func (m *Machine) fetchOffsets(r *FetchRequest) ([]FetchedOffset, error) {
 	return out, nil
 }
 
-func (m *Machine) fetchOffset(g group, r *FetchRequest, p FetchPartition) FetchedOffset {
+func (m *StateMachine) fetchOffset(g group, r *FetchRequest, p FetchPartition) FetchedOffset {
 	out := FetchedOffset{Topic: p.Topic, Partition: p.Partition, Offset: -1, LeaderEpoch: -1}
 	key := partition{p.Topic, p.Partition}
-	if r.Stable && m.offsets.held(r.Group, key) {
+	if r.Stable && m.offsets.hasPending(r.Group, key) {
 		out.Err = protocol.ErrUnstableOffsetCommit
 		return out
 	}
 	o, ok := m.offsets.byGroup[r.Group][key]
-	if g == nil || !ok || otherTopic(o.topicID, p.TopicID) {
+	if g == nil || !ok || isStaleTopicID(o.topicID, p.TopicID) {
 		return out
 	}
 	out.Offset, out.LeaderEpoch, out.Metadata = o.offset, o.leaderEpoch, o.metadata
 	return out
 }
 
-// otherTopic tells that an offset was committed for an earlier topic of the same name.
-func otherTopic(committed, now protocol.UUID) bool {
-	return committed != protocol.UUID{} && now != protocol.UUID{} && committed != now
+// isStaleTopicID reports whether an offset was committed for an earlier topic with the same name.
+func isStaleTopicID(committed, current protocol.UUID) bool {
+	return committed != protocol.UUID{} && current != protocol.UUID{} && committed != current
 }
 
-func (m *Machine) fetchAll(g group, r *FetchRequest) []FetchedOffset {
+func (m *StateMachine) fetchAll(g group, r *FetchRequest) []FetchedOffset {
 	out := []FetchedOffset{}
 	if g == nil {
 		return out
@@ -99,7 +98,7 @@ func (m *Machine) fetchAll(g group, r *FetchRequest) []FetchedOffset {
 		if t := image.Topic(p.topic); t != nil {
 			id = t.ID
 		}
-		if otherTopic(o.topicID, id) {
+		if isStaleTopicID(o.topicID, id) {
 			continue
 		}
 		out = append(out, m.fetchOffset(g, r, FetchPartition{Topic: p.topic, Partition: p.index}))

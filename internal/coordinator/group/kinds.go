@@ -2,7 +2,7 @@ package group
 
 import "github.com/travisjeffery/jocko/internal/metrics"
 
-// Kinds lists the types of groups, each in all its states.
+// Kinds returns every combination of group type and state.
 func Kinds() []metrics.GroupKind {
 	var out []metrics.GroupKind
 	for _, s := range []classicState{

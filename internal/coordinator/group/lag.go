@@ -13,13 +13,13 @@ type CommittedOffset struct {
 	Offset       int64
 }
 
-// Committed yields the committed offsets of all groups coordinated here, shard by shard, until ctx
-// ends. Shards that aren't loaded are left out.
+// Committed yields the committed offsets of all groups coordinated by this broker, shard by shard, until ctx ends.
+// Shards that are not loaded are skipped.
 func (c *Coordinator) Committed(ctx context.Context) func(yield func(CommittedOffset) bool) {
 	return func(yield func(CommittedOffset) bool) {
 		for _, sh := range c.Shards() {
 			offsets, err := coordinator.Read(ctx, sh, func() []CommittedOffset {
-				return sh.Machine().(*Machine).committed()
+				return sh.StateMachine().(*StateMachine).committed()
 			})
 			if err != nil {
 				continue
@@ -33,7 +33,7 @@ func (c *Coordinator) Committed(ctx context.Context) func(yield func(CommittedOf
 	}
 }
 
-func (m *Machine) committed() []CommittedOffset {
+func (m *StateMachine) committed() []CommittedOffset {
 	out := make([]CommittedOffset, 0, m.offsets.count)
 	for group, offsets := range m.offsets.byGroup {
 		for p, o := range offsets {

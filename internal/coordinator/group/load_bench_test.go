@@ -17,7 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
-// benchOptions are those of a coordinator of one partition over a log in memory.
+// benchOptions returns options for a single-partition coordinator backed by log.
 func benchOptions(log coordinator.Log) Options {
 	img, _, err := metadata.Empty().Apply([]metadata.Record{
 		&protocol.TopicRecord{Name: Topic, TopicId: protocol.UUID{1}},

@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// partition is a partition of a topic, within one group.
+// partition identifies a topic partition within one group.
 type partition struct {
 	topic string
 	index int32
@@ -20,23 +20,22 @@ type partition struct {
 // offset is a committed offset.
 type offset struct {
 	offset      int64
-	leaderEpoch int32 // of the record before it, -1: none
+	leaderEpoch int32 // epoch of the last consumed record, or -1
 	metadata    string
-	committed   int64         // when, ms
-	expires     int64         // ms, -1: by the broker's retention
-	topicID     protocol.UUID // zero: not known
-	at          record.Offset // of its record
+	committed   int64         // commit time in ms
+	expires     int64         // expiry time in ms, or -1 for the broker's retention
+	topicID     protocol.UUID // zero if unknown
+	at          record.Offset // log offset of the commit record
 }
 
 // groupOffsets are the offsets of one group.
 type groupOffsets map[partition]offset
 
-// offsets are the committed offsets of all groups, and those of transactions that are open.
+// offsets holds the committed offsets of all groups and the pending offsets of open transactions.
 type offsets struct {
 	byGroup map[string]groupOffsets
 	count   int
-	// pending is what open transactions will commit, by producer and group; producers are the
-	// producers of a group's pending offsets.
+	// pending holds transactional offsets by producer and group. producers indexes it by group.
 	pending   map[record.ProducerID]map[string]groupOffsets
 	producers map[string]map[record.ProducerID]struct{}
 }
@@ -61,8 +60,8 @@ func (o *offsets) put(group string, p partition, v offset) {
 	o.count += len(g) - before
 }
 
-// hold stores an offset that a transaction will commit.
-func (o *offsets) hold(id record.ProducerID, group string, p partition, v offset) {
+// putPending stores an offset that takes effect when its transaction commits.
+func (o *offsets) putPending(id record.ProducerID, group string, p partition, v offset) {
 	groups := o.pending[id]
 	if groups == nil {
 		groups = make(map[string]groupOffsets)
@@ -78,7 +77,7 @@ func (o *offsets) hold(id record.ProducerID, group string, p partition, v offset
 	o.producers[group][id] = struct{}{}
 }
 
-// remove forgets an offset, and what open transactions hold for its partition.
+// remove deletes a partition's committed offset and its pending transactional offsets.
 func (o *offsets) remove(group string, p partition) {
 	if g := o.byGroup[group]; g != nil {
 		before := len(g)
@@ -93,9 +92,9 @@ func (o *offsets) remove(group string, p partition) {
 	}
 }
 
-// end applies the end of a producer's transaction. Of an offset that was committed both ways the
-// later record holds: compaction may have taken the other.
-func (o *offsets) end(id record.ProducerID, commit bool) {
+// endTxn commits or aborts a producer's pending offsets. If an offset was also committed outside the transaction,
+// the later record wins, because compaction may remove the earlier one.
+func (o *offsets) endTxn(id record.ProducerID, commit bool) {
 	groups := o.pending[id]
 	delete(o.pending, id)
 	for group, held := range groups {
@@ -114,8 +113,8 @@ func (o *offsets) end(id record.ProducerID, commit bool) {
 	}
 }
 
-// held tells whether an open transaction may commit an offset of the partition.
-func (o *offsets) held(group string, p partition) bool {
+// hasPending reports whether an open transaction has a pending offset for the partition.
+func (o *offsets) hasPending(group string, p partition) bool {
 	for id := range o.producers[group] {
 		if _, ok := o.pending[id][group][p]; ok {
 			return true
@@ -124,13 +123,13 @@ func (o *offsets) held(group string, p partition) bool {
 	return false
 }
 
-// known tells whether there is an offset of the partition, committed or held.
-func (o *offsets) known(group string, p partition) bool {
+// exists reports whether the partition has a committed or pending offset.
+func (o *offsets) exists(group string, p partition) bool {
 	_, ok := o.byGroup[group][p]
-	return ok || o.held(group, p)
+	return ok || o.hasPending(group, p)
 }
 
-// all are the partitions of a group that have an offset, committed or held, in order.
+// all returns the sorted partitions for which a group has a committed or pending offset.
 func (o *offsets) all(group string) []partition {
 	all := slices.Collect(maps.Keys(o.byGroup[group]))
 	for id := range o.producers[group] {
@@ -144,9 +143,8 @@ func comparePartitions(a, b partition) int {
 	return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index))
 }
 
-// replayOffset applies the record of an offset. A group of that name is there from then on, if only
-// as somebody who commits.
-func (m *Machine) replayOffset(at coordinator.At, k *protocol.OffsetCommitKey,
+// replayOffset applies an offset record, creating a simple group if the group does not exist.
+func (m *StateMachine) replayOffset(at coordinator.Position, k *protocol.OffsetCommitKey,
 	v *protocol.OffsetCommitValue,
 ) {
 	p := partition{k.Topic, k.Partition}
@@ -155,7 +153,7 @@ func (m *Machine) replayOffset(at coordinator.At, k *protocol.OffsetCommitKey,
 		return
 	}
 	if m.groups[k.Group] == nil {
-		m.simpleGroup(k.Group)
+		m.ensureSimpleGroup(k.Group)
 	}
 	o := offset{
 		offset: v.Offset, leaderEpoch: v.LeaderEpoch, metadata: v.Metadata,
@@ -165,11 +163,11 @@ func (m *Machine) replayOffset(at coordinator.At, k *protocol.OffsetCommitKey,
 	if at.ProducerID < 0 {
 		m.offsets.put(k.Group, p, o)
 	} else {
-		m.offsets.hold(at.ProducerID, k.Group, p, o)
+		m.offsets.putPending(at.ProducerID, k.Group, p, o)
 	}
 }
 
-// offsetTombstone is the record that deletes an offset.
+// offsetTombstone returns the record that deletes an offset.
 func offsetTombstone(group string, p partition) coordinator.Record {
 	return coordinator.Tombstone(&protocol.OffsetCommitKey{
 		Group: group, Topic: p.topic,

@@ -13,101 +13,100 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// ledger is what clients know of the offsets they committed: a naive model, kept from their
-// requests and answers alone.
+// ledger is a naive model of committed offsets, built only from the clients' requests and responses.
 type ledger struct {
-	committed map[place]entry
-	held      map[record.ProducerID]map[place]entry
+	committed map[offsetKey]entry
+	pending   map[record.ProducerID]map[offsetKey]entry
 	commits   int
-	started   time.Time // the coordinator, last
+	started   time.Time // last coordinator start
 }
 
-type place struct {
+type offsetKey struct {
 	group, topic string
 	index        int32
 }
 
 type entry struct {
-	offset int64
-	order  int       // of the commits
-	at     time.Time // when it was committed
-	free   time.Time // when the last transaction that held the place ended
+	offset     int64
+	order      int       // commit sequence number
+	at         time.Time // when it was committed
+	releasedAt time.Time // when the last transaction with a pending offset ended
 }
 
 const (
 	modelRetention = time.Minute
 	modelCheck     = time.Second
-	reader         = "reader" // the group that has a member, who reads x
+	reader         = "reader" // the group with a member, which consumes x
 )
 
-func (l *ledger) unstable(p place) bool {
-	for _, held := range l.held {
-		if _, ok := held[p]; ok {
+func (l *ledger) unstable(p offsetKey) bool {
+	for _, pending := range l.pending {
+		if _, ok := pending[p]; ok {
 			return true
 		}
 	}
 	return false
 }
 
-// forget removes a place, also from open transactions.
-func (l *ledger) forget(gone func(place) bool) {
-	for _, entries := range l.held {
+// remove deletes the matching offsets, including pending ones.
+func (l *ledger) remove(match func(offsetKey) bool) {
+	for _, entries := range l.pending {
 		for p := range entries {
-			if gone(p) {
+			if match(p) {
 				delete(entries, p)
 			}
 		}
 	}
 	for p := range l.committed {
-		if gone(p) {
+		if match(p) {
 			delete(l.committed, p)
 		}
 	}
 }
 
 func (l *ledger) end(id record.ProducerID, commit bool) {
-	held := l.held[id]
-	delete(l.held, id)
-	for p, e := range held {
+	pending := l.pending[id]
+	delete(l.pending, id)
+	for p, e := range pending {
 		old, ok := l.committed[p]
 		if commit && (!ok || old.order < e.order) {
 			l.committed[p] = e
 		}
 		if e, ok := l.committed[p]; ok {
-			e.free = time.Now()
+			e.releasedAt = time.Now()
 			l.committed[p] = e
 		}
 	}
 }
 
-// mayGo and mustGo tell whether an offset may, or must, have expired.
-func (l *ledger) mayGo(p place, e entry) bool {
+// mayExpire and mustExpire report whether an offset may, or must, have expired.
+func (l *ledger) mayExpire(p offsetKey, e entry) bool {
 	return !l.unstable(p) && !(p.group == reader && p.topic == "x") &&
 		time.Since(e.at) >= modelRetention
 }
 
-func (l *ledger) mustGo(p place, e entry) bool {
+func (l *ledger) mustExpire(p offsetKey, e entry) bool {
 	since := e.at.Add(modelRetention)
-	for _, t := range []time.Time{e.free, l.started} {
+	for _, t := range []time.Time{e.releasedAt, l.started} {
 		if t.After(since) {
 			since = t
 		}
 	}
-	return l.mayGo(p, e) && time.Since(since) > 2*modelCheck
+	return l.mayExpire(p, e) && time.Since(since) > 2*modelCheck
 }
 
-// modelRun is a random workload beside its ledger.
+// modelRun is a random workload and its ledger.
 type modelRun struct {
 	*rig
 	ledger
-	rnd    *rand.Rand
-	places []place
-	log    []string // what was done
+	rnd  *rand.Rand
+	keys []offsetKey
+	log  []string // executed steps
 }
 
-// TestOffsetsModel commits, in transactions and without, deletes, lets time pass, restarts the
-// coordinator and has appends fail; after each step every offset is what the clients' ledger says,
-// and a coordinator that loads the log is in the same state.
+// TestOffsetsModel runs transactional and plain commits, deletions, time advances, restarts and failed appends.
+// After each step every offset must match the ledger, and a coordinator that loads the log must reach the same
+// state.
 func TestOffsetsModel(t *testing.T) {
 	for seed := range uint64(12) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -118,12 +117,12 @@ func TestOffsetsModel(t *testing.T) {
 
 func runModel(t *testing.T, seed uint64, steps int) {
 	m := &modelRun{rig: newRig(t), rnd: rand.New(rand.NewPCG(seed, 17))}
-	m.committed, m.held = make(map[place]entry), make(map[record.ProducerID]map[place]entry)
+	m.committed, m.pending = make(map[offsetKey]entry), make(map[record.ProducerID]map[offsetKey]entry)
 	defer func() { m.stop() }()
 	for _, g := range []string{"a", "b", reader} {
 		for _, topic := range []string{"x", "y"} {
 			for p := range int32(2) {
-				m.places = append(m.places, place{g, topic, p})
+				m.keys = append(m.keys, offsetKey{g, topic, p})
 			}
 		}
 	}
@@ -154,11 +153,11 @@ func runModel(t *testing.T, seed uint64, steps int) {
 	}
 }
 
-func (m *modelRun) did(err error, format string, args ...any) {
+func (m *modelRun) recordStep(err error, format string, args ...any) {
 	m.log = append(m.log, fmt.Sprintf(format, args...)+": "+errorName(err))
 }
 
-// step does something.
+// step performs one random action.
 func (m *modelRun) step() {
 	switch n := m.rnd.IntN(20); {
 	case n < 6:
@@ -171,7 +170,7 @@ func (m *modelRun) step() {
 			kind = record.Abort
 		}
 		err := m.endTxn(id, kind)
-		m.did(err, "end of transaction %d, commit %t", id, kind == record.Commit)
+		m.recordStep(err, "end of transaction %d, commit %t", id, kind == record.Commit)
 		if err == nil {
 			m.end(id, kind == record.Commit)
 		}
@@ -180,11 +179,11 @@ func (m *modelRun) step() {
 	case n < 18:
 		d := time.Duration(m.rnd.IntN(40)) * time.Second
 		time.Sleep(d)
-		m.did(nil, "%v pass", d)
+		m.recordStep(nil, "%v pass", d)
 	case n < 19:
 		m.run("restart")
 		m.started = time.Now()
-		m.did(nil, "restart")
+		m.recordStep(nil, "restart")
 	default:
 		next := m.rig.log.Appends() + 1
 		m.rig.log.SetFail(func(n int, _ record.Batch) error {
@@ -193,95 +192,95 @@ func (m *modelRun) step() {
 			}
 			return nil
 		})
-		// when the append fails the state is loaded again; step takes no time but in a pause
+		// The failed append reloads the state. Virtual time only advances in the sleep step.
 		m.started = time.Now()
-		m.did(nil, "the next append fails")
+		m.recordStep(nil, "the next append fails")
 	}
 }
 
 func (m *modelRun) commitSome(id record.ProducerID) {
-	first := m.places[m.rnd.IntN(len(m.places))]
+	first := m.keys[m.rnd.IntN(len(m.keys))]
 	rq := &CommitRequest{Group: first.group, Epoch: -1, RetentionMs: -1}
 	if id >= 0 {
 		rq.Txn = &coordinator.Txn{ProducerID: id}
 	} else if first.group == reader {
 		rq.Member, rq.Epoch = m.id("r-1"), 1
 	}
-	var places []place
-	for _, p := range m.places {
+	var keys []offsetKey
+	for _, p := range m.keys {
 		if p == first || p.group == first.group && m.rnd.IntN(4) == 0 {
-			places = append(places, p)
+			keys = append(keys, p)
 			rq.Offsets = append(rq.Offsets, Commit{
 				Topic: p.topic, TopicID: topicID(p.topic), Partition: p.index,
-				Offset: int64(m.commits*10 + len(places)), LeaderEpoch: -1,
+				Offset: int64(m.commits*10 + len(keys)), LeaderEpoch: -1,
 			})
 		}
 	}
-	began := time.Now()
+	start := time.Now()
 	_, err := m.c.CommitOffsets(context.Background(), Client{Version: 9}, rq)
-	m.did(err, "commit of %v by %d at %d", places, id, m.commits)
+	m.recordStep(err, "commit of %v by %d at %d", keys, id, m.commits)
 	if err != nil {
 		m.started = time.Now()
 		return
 	}
 	into := m.committed
 	if id >= 0 {
-		if m.held[id] == nil {
-			m.held[id] = make(map[place]entry)
+		if m.pending[id] == nil {
+			m.pending[id] = make(map[offsetKey]entry)
 		}
-		into = m.held[id]
+		into = m.pending[id]
 	}
-	for i, p := range places {
-		into[p] = entry{offset: int64(m.commits*10 + i + 1), order: m.commits, at: began}
+	for i, p := range keys {
+		into[p] = entry{offset: int64(m.commits*10 + i + 1), order: m.commits, at: start}
 	}
 	m.commits++
 }
 
 func (m *modelRun) deleteSome() {
-	p := m.places[m.rnd.IntN(len(m.places))]
+	p := m.keys[m.rnd.IntN(len(m.keys))]
 	if m.rnd.IntN(3) == 0 && p.group != reader {
 		err := m.c.DeleteGroup(context.Background(), p.group)
-		m.did(err, "deletion of group %s", p.group)
+		m.recordStep(err, "deletion of group %s", p.group)
 		if err == nil {
-			m.forget(func(q place) bool { return q.group == p.group })
+			m.remove(func(q offsetKey) bool { return q.group == p.group })
 		}
 		return
 	}
 	errs, err := m.c.DeleteOffsets(context.Background(), p.group,
 		[]FetchPartition{{Topic: p.topic, Partition: p.index}})
-	m.did(err, "deletion of %v, %v", p, errs)
+	m.recordStep(err, "deletion of %v, %v", p, errs)
 	switch {
 	case err != nil:
 	case p.group == reader && p.topic == "x":
 		if errs[0] == nil {
-			m.t.Errorf("the offset of %v was deleted, which a member reads", p)
+			m.t.Errorf("offset of %v was deleted while a member consumes it", p)
 		}
 	default:
-		m.forget(func(q place) bool { return q == p })
+		m.remove(func(q offsetKey) bool { return q == p })
 	}
 }
 
-// verify compares what the coordinator tells with the ledger.
+// verify compares the fetched offsets with the ledger.
 func (m *modelRun) verify() {
 	m.t.Helper()
-	for _, p := range m.places {
+	for _, p := range m.keys {
 		if m.unstable(p) && m.fetch(p, true).Err != protocol.ErrUnstableOffsetCommit {
-			m.t.Errorf("%v: a transaction holds it, and it is told as stable", p)
+			m.t.Errorf("%v: pending transactional offset was reported as stable", p)
 		}
 		got, e := m.fetch(p, false), m.committed[p]
 		_, known := m.committed[p]
 		switch {
 		case got.Err != nil:
 			m.t.Errorf("%v: %v", p, got.Err)
-		case known && got.Offset < 0 && m.mayGo(p, e):
+		case known && got.Offset < 0 && m.mayExpire(p, e):
 			delete(m.committed, p)
 		case known && got.Offset != e.offset:
-			m.t.Errorf("%v: %d was committed, %d is told", p, e.offset, got.Offset)
-		case known && m.mustGo(p, e):
+			m.t.Errorf("%v: committed %d, fetched %d", p, e.offset, got.Offset)
+		case known && m.mustExpire(p, e):
 			m.t.Errorf("%v: %d was committed %v ago and hasn't expired", p, e.offset,
 				time.Since(e.at))
 		case !known && got.Offset >= 0:
-			m.t.Errorf("%v: nothing was committed, %d is told", p, got.Offset)
+			m.t.Errorf("%v: nothing was committed, fetched %d", p, got.Offset)
 		}
 		if stable := m.fetch(p, true); !m.unstable(p) && (stable.Err != nil ||
 			stable.Offset != got.Offset) {
@@ -290,7 +289,7 @@ func (m *modelRun) verify() {
 	}
 }
 
-func (m *modelRun) fetch(p place, stable bool) FetchedOffset {
+func (m *modelRun) fetch(p offsetKey, stable bool) FetchedOffset {
 	rq := &FetchRequest{
 		Group: p.group, Epoch: -1, Stable: stable,
 		Partitions: []FetchPartition{{

@@ -14,12 +14,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// Commands of committed offsets, of all kinds of groups. A partition is written topic:0, its offset
-// topic:0=5.
+// Script commands for offsets, in any kind of group. A partition is written topic:0 and its offset topic:0=5.
 //
 //	commit GROUP x:0=5 y:1=7 [member=a-1 epoch=2] [retention=1m] [pid=9]   pid: in that producer's transaction
-//	end-txn pid=9 [abort]                                                   its marker
-//	offsets GROUP [stable] [x:0 y:1]                                        OffsetFetch, of all without partitions
+//	end-txn pid=9 [abort]                                                   write the transaction's marker
+//	offsets GROUP [stable] [x:0 y:1]                                        OffsetFetch; all partitions by default
 //	delete-offsets GROUP x:0 y:1
 //	delete-group GROUP
 func init() {
@@ -29,19 +28,19 @@ func init() {
 		if c.Has("abort") {
 			kind = record.Abort
 		}
-		return r.later(func() string {
+		return r.async(func() string {
 			return "marker " + errorName(r.endTxn(record.ProducerID(c.Int("pid", 0)), kind))
 		})
 	}
 	commands["offsets"] = (*rig).offsets
 	commands["delete-offsets"] = func(r *rig, c script.Command) string {
-		return r.later(func() string {
-			errs, err := r.c.DeleteOffsets(context.Background(), c.Arg(0), askedFor(c.Words[1:]))
-			return "delete-offsets " + errorName(err) + names(errs)
+		return r.async(func() string {
+			errs, err := r.c.DeleteOffsets(context.Background(), c.Arg(0), parsePartitions(c.Words[1:]))
+			return "delete-offsets " + errorName(err) + errorNames(errs)
 		})
 	}
 	commands["delete-group"] = func(r *rig, c script.Command) string {
-		return r.later(func() string {
+		return r.async(func() string {
 			return "delete-group " + errorName(r.c.DeleteGroup(context.Background(), c.Arg(0)))
 		})
 	}
@@ -56,7 +55,7 @@ func init() {
 	states = append(states, showOffsets)
 }
 
-func names(errs []error) string {
+func errorNames(errs []error) string {
 	var out strings.Builder
 	for _, err := range errs {
 		out.WriteString(" " + errorName(err))
@@ -64,8 +63,8 @@ func names(errs []error) string {
 	return out.String()
 }
 
-// askedFor reads the words that are partitions.
-func askedFor(words []string) (out []FetchPartition) {
+// parsePartitions parses the words that name partitions.
+func parsePartitions(words []string) (out []FetchPartition) {
 	for _, w := range words {
 		topic, index, ok := strings.Cut(w, ":")
 		if n, err := strconv.Atoi(index); ok && err == nil {
@@ -88,7 +87,7 @@ func (r *rig) commit(c script.Command) string {
 	}
 	for _, w := range c.Words[1:] {
 		where, value, _ := strings.Cut(w, "=")
-		for _, p := range askedFor([]string{where}) {
+		for _, p := range parsePartitions([]string{where}) {
 			n, _ := strconv.Atoi(value)
 			rq.Offsets = append(rq.Offsets, Commit{
 				Topic: p.Topic, TopicID: r.topicOf(p.Topic),
@@ -96,16 +95,16 @@ func (r *rig) commit(c script.Command) string {
 			})
 		}
 	}
-	return r.later(func() string {
+	return r.async(func() string {
 		errs, err := r.c.CommitOffsets(context.Background(), Client{
 			ID: "c", Host: "/127.0.0.1",
 			Version: 9,
 		}, rq)
-		return "commit " + errorName(err) + names(errs)
+		return "commit " + errorName(err) + errorNames(errs)
 	})
 }
 
-// topicOf is the id of the topic of a name, zero where there is none.
+// topicOf returns the named topic's ID, or zero if it does not exist.
 func (r *rig) topicOf(name string) protocol.UUID {
 	if t := r.store.Image().Topic(name); t != nil {
 		return t.ID
@@ -123,12 +122,12 @@ func (r *rig) endTxn(id record.ProducerID, kind record.ControlType) error {
 func (r *rig) offsets(c script.Command) string {
 	rq := &FetchRequest{
 		Group: c.Arg(0), Epoch: -1, Stable: c.Has("stable"),
-		Partitions: askedFor(c.Words[1:]),
+		Partitions: parsePartitions(c.Words[1:]),
 	}
 	for i := range rq.Partitions {
 		rq.Partitions[i].TopicID = r.topicOf(rq.Partitions[i].Topic)
 	}
-	return r.later(func() string {
+	return r.async(func() string {
 		got, err := r.c.FetchOffsets(context.Background(), rq)
 		out := "offsets " + errorName(err)
 		for _, o := range got {
@@ -143,8 +142,8 @@ func (r *rig) offsets(c script.Command) string {
 	})
 }
 
-// showOffsets prints a group's offsets, those of open transactions too.
-func showOffsets(m *Machine, id string) (out []string) {
+// showOffsets prints a group's committed and pending offsets.
+func showOffsets(m *StateMachine, id string) (out []string) {
 	show := func(what string, offsets groupOffsets) {
 		for p, o := range offsets {
 			out = append(out, fmt.Sprintf("  %s %s:%d=%d %q committed at %d", what, p.topic,

@@ -11,21 +11,20 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// maxRegexBytes bounds a regular expression: the time that a match takes grows with it. Kafka has
-// no bound.
+// maxRegexBytes limits the length of a regex, because matching time grows with it. Kafka has no limit.
 const maxRegexBytes = 32 << 10
 
-// regexRefreshPause is the shortest time between two resolutions of a group's expressions, ms.
-const regexRefreshPause = 10_000
+// minRegexRefreshMs is the minimum interval between two resolutions of a group's regexes.
+const minRegexRefreshMs = 10_000
 
-// resolvedRegex is the topics that an expression matches.
+// resolvedRegex holds the topics that a regex matches.
 type resolvedRegex struct {
 	topics  []string // sorted
-	version int64    // of the topics that it was compared with: see Options.topicsVersion
-	at      int64    // when, ms
+	version int64    // Options.topicsVersion at the time of resolution
+	at      int64    // resolution time in ms
 }
 
-// compileRegex compiles an expression (RE2) that is to match whole names.
+// compileRegex compiles an RE2 expression that must match entire topic names.
 func compileRegex(expr string) (*config.Pattern, error) {
 	if len(expr) > maxRegexBytes {
 		return nil, invalidRegex(expr[:64]+"...", fmt.Sprintf("it is longer than %d bytes",
@@ -33,74 +32,74 @@ func compileRegex(expr string) (*config.Pattern, error) {
 	}
 	pattern, err := config.CompilePattern(expr)
 	if err != nil {
-		why := err.Error()
+		reason := err.Error()
 		var e *syntax.Error
 		if errors.As(err, &e) {
-			why = string(e.Code)
+			reason = string(e.Code)
 		}
-		return nil, invalidRegex(expr, why)
+		return nil, invalidRegex(expr, reason)
 	}
 	return pattern, nil
 }
 
-func invalidRegex(expr, why string) error {
-	return protocol.Refuse(protocol.ErrInvalidRegularExpression,
-		fmt.Sprintf("SubscribedTopicRegex `%s` is not a valid regular expression: %s.", expr, why))
+func invalidRegex(expr, reason string) error {
+	return protocol.Reject(protocol.ErrInvalidRegularExpression,
+		fmt.Sprintf("SubscribedTopicRegex `%s` is not a valid regular expression: %s.", expr, reason))
 }
 
-// regexUpdate is what a heartbeat does to the expressions of its group.
+// regexUpdate describes a heartbeat's effect on its group's regexes.
 type regexUpdate struct {
-	changed  bool                      // the member has another one, or none
-	resolved bool                      // and its topics are known
-	added    string                    // one that nobody has had before, "" for none
-	ended    map[string]*resolvedRegex // one that nobody has any more
+	changed  bool                      // the member's regex changed or was cleared
+	resolved bool                      // and the resulting topics are already known
+	added    string                    // regex that is new to the group, or ""
+	removed  map[string]*resolvedRegex // regex that lost its last subscriber
 }
 
-// updateRegex compares the member's expression with the one it had. One that nobody has had is
-// resolved later: the member gets its topics then.
+// updateRegex handles a change of the member's regex. A regex that is new to the group is resolved asynchronously,
+// and the member gets its topics afterwards.
 func (h *heartbeat) updateRegex() error {
-	was, is := h.member.regex, h.updated.regex
+	oldExpr, newExpr := h.member.regex, h.updated.regex
 	if h.replaced == "" && h.g.members[h.member.id] == nil {
-		was = ""
+		oldExpr = ""
 	}
-	if was == is {
+	if oldExpr == newExpr {
 		return nil
 	}
 	h.regexes.changed = true
-	if was != "" && h.g.regexes[was] == 1 {
-		h.records = append(h.records, regexTombstone(h.g.groupID, was))
-		h.regexes.ended = map[string]*resolvedRegex{was: nil}
+	if oldExpr != "" && h.g.regexes[oldExpr] == 1 {
+		h.records = append(h.records, regexTombstone(h.g.groupID, oldExpr))
+		h.regexes.removed = map[string]*resolvedRegex{oldExpr: nil}
 	}
 	switch {
-	case is == "":
-		h.regexes.resolved = was != ""
-	case h.g.regexes[is] > 0:
-		h.regexes.resolved = h.g.resolved[is] != nil
+	case newExpr == "":
+		h.regexes.resolved = oldExpr != ""
+	case h.g.regexes[newExpr] > 0:
+		h.regexes.resolved = h.g.resolved[newExpr] != nil
 	default:
-		if _, err := compileRegex(is); err != nil {
+		if _, err := compileRegex(newExpr); err != nil {
 			return err
 		}
-		h.regexes.added = is
+		h.regexes.added = newExpr
 	}
 	return nil
 }
 
-// resolveRegexes begins to resolve the group's expressions if there is a reason: a new one, topics
-// created since, or that it was long ago.
-func (m *Machine) resolveRegexes(h *heartbeat) {
+// resolveRegexes starts resolving the group's regexes if one is unresolved, topics were created, or the refresh
+// interval has passed.
+func (m *StateMachine) resolveRegexes(h *heartbeat) {
 	g := h.g
 	if h.regexes.added == "" && len(g.regexes) == 0 || m.resolving[g.groupID] {
 		return
 	}
 	last, version := g.lastResolved()
 	now := m.sh.Now().UnixMilli()
-	if last > 0 && now <= last+regexRefreshPause {
+	if last > 0 && now <= last+minRegexRefreshMs {
 		return
 	}
 	unresolved := h.regexes.added != ""
 	for expr := range g.regexes {
-		_, ended := h.regexes.ended[expr]
-		unresolved = unresolved || g.resolved[expr] == nil && !ended
+		_, removed := h.regexes.removed[expr]
+		unresolved = unresolved || g.resolved[expr] == nil && !removed
 	}
 	refresh := config.GroupConsumerRegexRefreshIntervalMs.In(m.options.Config()).Milliseconds()
 	if unresolved || version < m.options.topicsVersion.Load() || now > last+refresh {
@@ -112,8 +111,7 @@ func (m *Machine) resolveRegexes(h *heartbeat) {
 	}
 }
 
-// lastResolved is when the group's expressions were resolved, 0 for never, and against which
-// topics.
+// lastResolved returns the time in ms (0 if never) and the topics version of the group's last resolution.
 func (g *consumerGroup) lastResolved() (at, version int64) {
 	for _, r := range g.resolved { // they are resolved together
 		if r.at > at {
@@ -123,9 +121,9 @@ func (g *consumerGroup) lastResolved() (at, version int64) {
 	return at, version
 }
 
-// takeResolution records the topics of a group's expressions, and bumps the group's epoch if they
-// are others than before.
-func (m *Machine) takeResolution(r *resolution) ([]coordinator.Record, error) {
+// applyResolution returns the records for a completed resolution, bumping the group epoch if the matched topics
+// changed.
+func (m *StateMachine) applyResolution(r *resolution) ([]coordinator.Record, error) {
 	g, ok := m.groups[r.group].(*consumerGroup)
 	if !ok {
 		return nil, nil
@@ -145,7 +143,7 @@ func (m *Machine) takeResolution(r *resolution) ([]coordinator.Record, error) {
 		next[e.expr] = res
 		records = append(records, regexRecord(g.groupID, e.expr, res))
 	}
-	hash := m.topicHashes.of(g.topicsWith(nil, nil, next), m.options.Store.Image())
+	hash := m.topicHashes.hash(g.topicsWith(nil, nil, next), m.options.Store.Image())
 	if bump || hash != g.metadataHash {
 		records = append(records, consumerGroupRecord(g.groupID, g.epoch+1, hash))
 	}

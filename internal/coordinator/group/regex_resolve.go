@@ -10,17 +10,16 @@ import (
 
 const regexTimer = "consumer regex"
 
-// resolutionStep bounds what one step of a resolution does on the shard's goroutine, in bytes of
-// expressions that names are matched with: a match takes time in proportion to them. It is about a
-// millisecond.
+// resolutionStep limits the work of one resolution step on the shard's goroutine to about a millisecond. It is
+// measured in regex bytes matched, to which matching time is proportional.
 const resolutionStep = 64 << 10
 
-// resolution is a group's expressions on their way to topics. It goes in steps, between which the
-// shard does other things.
+// resolution is an in-progress match of a group's regexes against all topics. It runs in steps so that the shard can
+// serve other operations in between.
 type resolution struct {
 	group   string
 	exprs   []resolvingExpr
-	names   []string // of the topics that are left
+	names   []string // topics not yet matched
 	version int64
 	at      int64 // ms
 }
@@ -31,8 +30,8 @@ type resolvingExpr struct {
 	topics  []string
 }
 
-// beginResolution compiles the group's expressions.
-func (m *Machine) beginResolution(group string) ([]coordinator.Record, error) {
+// beginResolution compiles the group's regexes and runs the first step.
+func (m *StateMachine) beginResolution(group string) ([]coordinator.Record, error) {
 	g, ok := m.groups[group].(*consumerGroup)
 	if !ok {
 		delete(m.resolving, group)
@@ -47,15 +46,15 @@ func (m *Machine) beginResolution(group string) ([]coordinator.Record, error) {
 	}
 	for _, expr := range slices.Sorted(maps.Keys(g.regexes)) {
 		pattern, err := compileRegex(expr)
-		if err == nil { // else another version's library took it
+		if err == nil { // another version's regex library may have accepted it
 			r.exprs = append(r.exprs, resolvingExpr{expr: expr, pattern: pattern})
 		}
 	}
 	return m.continueResolution(r)
 }
 
-// continueResolution takes one step.
-func (m *Machine) continueResolution(r *resolution) ([]coordinator.Record, error) {
+// continueResolution runs one step.
+func (m *StateMachine) continueResolution(r *resolution) ([]coordinator.Record, error) {
 	for cost := 0; len(r.names) > 0 && cost < resolutionStep; r.names = r.names[1:] {
 		for i := range r.exprs {
 			e := &r.exprs[i]
@@ -73,5 +72,5 @@ func (m *Machine) continueResolution(r *resolution) ([]coordinator.Record, error
 		return nil, nil
 	}
 	delete(m.resolving, r.group)
-	return m.takeResolution(r)
+	return m.applyResolution(r)
 }

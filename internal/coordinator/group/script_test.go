@@ -28,54 +28,51 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// TestScripts runs the scripts in testdata: requests to the coordinator of one partition, time that
-// passes, and what comes of them: answers, records, state. A block is one or more commands, a line
-// ----, and what they say. A command whose answer waits says it in the block in which it comes.
-// Commands of all groups:
+// TestScripts runs the scripts in testdata. They send requests to a single-partition coordinator, advance time, and
+// print responses, records and state. A delayed response is printed in the block in which it arrives. Commands for
+// all groups:
 //
-//	advance 5s             time passes
-//	config KEY=VALUE       a broker config from now on
-//	restart                the log is loaded again
-//	refuse ERROR           the log takes nothing; without ERROR: again
-//	max-bytes 1000         the largest batch
-//	hold | release         nothing is committed until
-//	state [GROUP]          what the machine holds
+//	advance 5s             advance time
+//	config KEY=VALUE       set a broker config
+//	restart                reload the log
+//	refuse ERROR           make the log reject writes; without ERROR, accept them again
+//	max-bytes 1000         set the maximum batch size
+//	hold | release         freeze or release the high watermark
+//	state [GROUP]          print the state machine
 //
-// A kind of group, and the offsets, bring their own in a file of their own
-// (classic_script_test.go): an init that adds to commands, and to printers for their records,
-// states and checks. TestScriptsWithFailures runs all of them again, with each append failing once.
+// Each group kind and the offsets add to commands, printers, states and checks from an init function in their own
+// file, such as classic_script_test.go. TestScriptsWithFailures reruns all scripts with each append failing once.
 func TestScripts(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t)
 			defer func() { r.stop() }()
-			file.Play(t, script.EachLine(r.run))
+			file.Run(t, script.EachLine(r.run))
 		})
 	})
 }
 
 var (
-	// commands run a line of a script; what they return is printed. What comes later they print
-	// with rig.say.
+	// commands execute script lines and return their output. Delayed output is printed with rig.printf.
 	commands = map[string]func(r *rig, c script.Command) string{}
 	// printers print a record by the type of its key; value is nil for a tombstone.
 	printers = map[int16]func(key, value protocol.Record) string{}
-	// states print what the machine holds of a group: some lines, or none.
-	states []func(m *Machine, group string) []string
-	// checks say what was answered as done and isn't so, after the log was loaded.
-	checks []func(r *rig, m *Machine) string
+	// states print a group's state as zero or more lines.
+	states []func(m *StateMachine, group string) []string
+	// checks report acknowledged changes that are missing after a reload.
+	checks []func(r *rig, m *StateMachine) string
 )
 
-// millis is an option that is a duration, in milliseconds.
-func millis(c script.Command, key string, none time.Duration) int32 {
-	return int32(c.Duration(key, none).Milliseconds())
+// millis returns a duration option in milliseconds.
+func millis(c script.Command, key string, def time.Duration) int32 {
+	return int32(c.Duration(key, def).Milliseconds())
 }
 
-// rig is a coordinator over a log in memory, in a synctest bubble.
+// rig is a coordinator backed by an in-memory log, in a synctest bubble.
 type rig struct {
 	t      *testing.T
 	log    *coordtest.Log
-	wrap   func(coordinator.Log) coordinator.Log // of log, nil for none
+	wrap   func(coordinator.Log) coordinator.Log // optional wrapper for log
 	config map[string]string
 	ids    int64
 	c      *Coordinator
@@ -84,18 +81,18 @@ type rig struct {
 	store  *metadata.Store
 
 	mu      sync.Mutex
-	said    []string
-	printed int // batches of the log
-	// done is what was answered as done: for checks.
-	done map[string]int32
-	// epochs are those that members of consumer groups were told, by group/member.
+	output  []string
+	printed int // number of log batches already printed
+	// ackedGenerations holds each group's last acknowledged generation, for checks.
+	ackedGenerations map[string]int32
+	// epochs holds the last epoch sent to each consumer group member, by group/member.
 	epochs map[string]int32
 }
 
 func newRig(t *testing.T) *rig {
 	r := &rig{
 		t: t, log: &coordtest.Log{}, config: make(map[string]string),
-		done: make(map[string]int32), epochs: make(map[string]int32),
+		ackedGenerations: make(map[string]int32), epochs: make(map[string]int32),
 	}
 	r.store = coordtest.Store(1, metadata.Empty())
 	r.apply(
@@ -122,7 +119,7 @@ func (r *rig) apply(records ...metadata.Record) {
 	}
 }
 
-// coordinator returns a coordinator over the rig's log, what stops it, and its metrics.
+// coordinator starts a coordinator on the rig's log and returns it, its stop function and its metrics.
 func (r *rig) coordinator() (*Coordinator, func(), prometheus.Gatherer) {
 	all, counts := metrics.New(metrics.Options{}), new(metrics.Groups)
 	all.GroupCoordinator(counts)
@@ -137,7 +134,7 @@ func (r *rig) coordinator() (*Coordinator, func(), prometheus.Gatherer) {
 	done := make(chan struct{})
 	go func() { defer close(done); _ = c.Run(ctx) }()
 	synctest.Wait()
-	return c, func() { cancel(); <-done }, all.Gather()
+	return c, func() { cancel(); <-done }, all.Gatherer()
 }
 
 func (r *rig) openLog(int32) (coordinator.Log, error) {
@@ -155,7 +152,7 @@ func (r *rig) newID() (u protocol.UUID) {
 	return u
 }
 
-// Ids that the rig makes are short in scripts: a-1.
+// Scripts abbreviate generated member IDs, for example as a-1.
 var (
 	longID  = regexp.MustCompile(`-00000000-0000-0000-0000-[0-9a-f]{12}`)
 	shortID = regexp.MustCompile(`^(.*)-([0-9]+)$`)
@@ -168,7 +165,7 @@ func shorten(s string) string {
 	})
 }
 
-// id is the whole of a short id.
+// id expands an abbreviated member ID.
 func (r *rig) id(short string) string {
 	m := shortID.FindStringSubmatch(short)
 	if m == nil {
@@ -178,20 +175,20 @@ func (r *rig) id(short string) string {
 	return fmt.Sprintf("%s-00000000-0000-0000-0000-%012x", m[1], n)
 }
 
-// say prints a line, in the block in which it comes.
-func (r *rig) say(format string, args ...any) {
+// printf adds a line to the current block's output.
+func (r *rig) printf(format string, args ...any) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.said = append(r.said, shorten(fmt.Sprintf(format, args...)))
+	r.output = append(r.output, shorten(fmt.Sprintf(format, args...)))
 }
 
-// later runs what may wait and prints what it says when it comes.
-func (r *rig) later(f func() string) string {
-	go func() { r.say("%s", f()) }()
+// async runs f in the background and prints its result when it returns.
+func (r *rig) async(f func() string) string {
+	go func() { r.printf("%s", f()) }()
 	return ""
 }
 
-// run runs a line and returns all that was said.
+// run executes a line and returns its output.
 func (r *rig) run(line string) string {
 	c := script.ParseCommand(line)
 	f := commands[c.Name]
@@ -199,18 +196,18 @@ func (r *rig) run(line string) string {
 		r.t.Fatalf("no such command: %s", line)
 	}
 	if s := f(r, c); s != "" {
-		r.say("%s", s)
+		r.printf("%s", s)
 	}
 	synctest.Wait()
 	r.mu.Lock()
-	out := r.said
-	r.said = nil
+	out := r.output
+	r.output = nil
 	r.mu.Unlock()
-	slices.Sort(out) // answers that come together have no order
+	slices.Sort(out) // concurrent responses have no defined order
 	return strings.Join(append(out, r.records()...), "\n")
 }
 
-// records prints what was appended since it was last asked.
+// records prints the records appended since the last call.
 func (r *rig) records() []string {
 	batches := r.log.Batches()
 	defer func() { r.printed = len(batches) }()
@@ -224,16 +221,15 @@ func (r *rig) records() []string {
 		rd := record.Read(b, record.Limits{})
 		for rd.Next() {
 			out = append(out, "record "+shorten(printRecord(rd.Record())))
-			r.ended(rd.Record())
+			r.noteTombstone(rd.Record())
 		}
 		rd.Close()
 	}
 	return out
 }
 
-// ended takes notice of a classic group's tombstone: nothing that was answered as done has to be
-// there any longer.
-func (r *rig) ended(rec *record.Record) {
+// noteTombstone clears the acknowledged generation of a deleted classic group.
+func (r *rig) noteTombstone(rec *record.Record) {
 	if rec.Value != nil || binary.BigEndian.Uint16(rec.Key) != 2 {
 		return
 	}
@@ -245,12 +241,12 @@ func (r *rig) ended(rec *record.Record) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.done, key.Group)
+	delete(r.ackedGenerations, key.Group)
 }
 
 func printRecord(rec *record.Record) string {
 	typ := int16(binary.BigEndian.Uint16(rec.Key))
-	key, value := new(Machine).Kinds(typ)
+	key, value := new(StateMachine).RecordFor(typ)
 	var d protocol.Decoder
 	d.Reset(rec.Key[2:])
 	_, version := key.Versions()
@@ -267,7 +263,7 @@ func printRecord(rec *record.Record) string {
 	return fmt.Sprintf("of type %d (%v)", typ, err)
 }
 
-// shard is the only one.
+// shard returns the only shard.
 func (r *rig) shard() *coordinator.Shard {
 	s, err := r.c.ByPartition(0)
 	if err != nil {
@@ -276,14 +272,14 @@ func (r *rig) shard() *coordinator.Shard {
 	return s
 }
 
-// state prints a group, or all.
+// state prints one group, or all groups if group is empty.
 func (r *rig) state(c *Coordinator, group string) string {
 	s, err := c.ByPartition(0)
 	if err != nil {
 		return err.Error()
 	}
 	lines, err := coordinator.Read(context.Background(), s, func() []string {
-		return stateOf(s.Machine().(*Machine), group)
+		return stateOf(s.StateMachine().(*StateMachine), group)
 	})
 	if err != nil {
 		return errorName(err)
@@ -291,7 +287,7 @@ func (r *rig) state(c *Coordinator, group string) string {
 	return shorten(strings.Join(lines, "\n"))
 }
 
-func stateOf(m *Machine, group string) (lines []string) {
+func stateOf(m *StateMachine, group string) (lines []string) {
 	groups := make(map[string]bool)
 	for id := range m.groups {
 		groups[id] = true
@@ -355,13 +351,13 @@ func init() {
 		return ""
 	}
 	commands["refuse"] = func(r *rig, c script.Command) string {
-		var refused error
+		var writeErr error
 		for code := range protocol.Error(140) {
 			if c.Arg(0) != "" && code.Name() == c.Arg(0) {
-				refused = code
+				writeErr = code
 			}
 		}
-		r.log.Refuse(refused)
+		r.log.SetWritableError(writeErr)
 		return ""
 	}
 	commands["max-bytes"] = func(r *rig, c script.Command) string {
@@ -373,8 +369,8 @@ func init() {
 	commands["state"] = func(r *rig, c script.Command) string { return r.state(r.c, c.Arg(0)) }
 }
 
-// TestScriptsWithFailures runs every script once for each of its appends, which fails. Then the
-// state is what the log says, what was answered as done is so, and the coordinator serves on.
+// TestScriptsWithFailures runs every script once per append, failing that append. Afterwards the state must match
+// the log, acknowledged changes must survive, and the coordinator must keep serving.
 func TestScriptsWithFailures(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		appends := 0
@@ -384,8 +380,7 @@ func TestScriptsWithFailures(t *testing.T) {
 	})
 }
 
-// runFailing runs a script whose n-th append fails, counted from 1, and returns how many there
-// were.
+// runFailing runs a script with its n-th append failing, counting from 1, and returns the number of appends.
 func runFailing(t *testing.T, file *script.Script, n int) int {
 	r := newRig(t)
 	defer func() { r.stop() }()
@@ -406,11 +401,11 @@ func runFailing(t *testing.T, file *script.Script, n int) int {
 			}
 		}
 	}
-	r.log.Refuse(nil)
+	r.log.SetWritableError(nil)
 	r.log.Release()
 	synctest.Wait()
 	if s := r.state(r.c, ""); strings.Contains(s, "COORDINATOR") {
-		t.Errorf("append %d failed: in the end the coordinator says %s", n, s)
+		t.Errorf("append %d failed: final coordinator state is %s", n, s)
 	}
 	return r.log.Appends()
 }
@@ -422,13 +417,13 @@ func (r *rig) compare(what string) {
 	got, want := r.state(r.c, ""), r.state(other, "")
 	stop()
 	if got != want {
-		r.t.Errorf("%s\n---- the log says\n%s\n---- the state is\n%s", what, want, got)
+		r.t.Errorf("%s\n---- state from log\n%s\n---- state in memory\n%s", what, want, got)
 	}
 	s := r.shard()
 	_, err := coordinator.Read(context.Background(), s, func() bool {
 		for _, check := range checks {
-			if wrong := check(r, s.Machine().(*Machine)); wrong != "" {
-				r.t.Errorf("%s: %s", what, wrong)
+			if failure := check(r, s.StateMachine().(*StateMachine)); failure != "" {
+				r.t.Errorf("%s: %s", what, failure)
 			}
 		}
 		return true

@@ -15,9 +15,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// TestNothingIsListedBeforeTheStart: a list without the groups that aren't loaded yet would be
-// believed.
-func TestNothingIsListedBeforeTheStart(t *testing.T) {
+// TestListFailsBeforeRun checks that List returns an error rather than an incomplete list, which clients would
+// trust.
+func TestListFailsBeforeRun(t *testing.T) {
 	cfg := config.NewBroker(config.Map{})
 	c := New(Options{
 		Store: coordtest.Store(1, metadata.Empty()), Log: func(int32) (coordinator.Log, error) {
@@ -34,11 +34,11 @@ func TestNothingIsListedBeforeTheStart(t *testing.T) {
 	}
 }
 
-// TestBrokersCountTopicsAlike: whether a group's expressions are behind is asked by its next
-// coordinator, on another broker with another clock.
-func TestBrokersCountTopicsAlike(t *testing.T) {
+// TestTopicsVersionMatchesAcrossBrokers checks that a group's next coordinator, on another broker with a different
+// clock, can detect stale regexes.
+func TestTopicsVersionMatchesAcrossBrokers(t *testing.T) {
 	cfg := config.NewBroker(config.Map{})
-	at := func(store *metadata.Store, clock time.Time) *Coordinator {
+	newCoordinator := func(store *metadata.Store, clock time.Time) *Coordinator {
 		c := New(Options{
 			Store: store, Log: func(int32) (coordinator.Log, error) { return &coordtest.Log{}, nil },
 			Config: func() *config.Broker { return cfg }, Now: func() time.Time { return clock },
@@ -49,7 +49,7 @@ func TestBrokersCountTopicsAlike(t *testing.T) {
 		return c
 	}
 	early, late := metadata.NewStore(), metadata.NewStore()
-	first, second := at(early, time.UnixMilli(9_000_000)), at(late, time.UnixMilli(1_000))
+	first, second := newCoordinator(early, time.UnixMilli(9_000_000)), newCoordinator(late, time.UnixMilli(1_000))
 	version := func(c *Coordinator) int64 { return c.options.topicsVersion.Load() }
 	last := int64(-1)
 	for i, r := range []metadata.Record{
@@ -71,7 +71,7 @@ func TestBrokersCountTopicsAlike(t *testing.T) {
 		}
 		last = version(first)
 	}
-	if again := at(early, time.UnixMilli(0)); version(again) < last {
-		t.Errorf("after a restart %d, %d before", version(again), last)
+	if restarted := newCoordinator(early, time.UnixMilli(0)); version(restarted) < last {
+		t.Errorf("after a restart %d, %d before", version(restarted), last)
 	}
 }

@@ -9,55 +9,55 @@ import (
 )
 
 const (
-	// maxSwept bounds the records of one step of a sweep, beside those that end the last group:
-	// heartbeats wait behind a step.
-	maxSwept = 1000
-	// maxLooked bounds the offsets that a step looks at, beside those of the last group.
-	maxLooked = 20_000
-	// sweepPause is between two steps: without it they would be parts of one turn of the shard, and
-	// what others ask would be answered behind them all.
-	sweepPause = 5 * time.Millisecond
+	// maxSweepRecords limits the records of one sweep step, because heartbeats wait for the step. The last group's
+	// own tombstones may exceed it.
+	maxSweepRecords = 1000
+	// maxSweepScan limits the offsets scanned in one step. The last group may exceed it.
+	maxSweepScan = 20_000
+	// sweepStepDelay separates steps. Without it they could run in one round of the shard and delay the responses to
+	// other requests until the sweep ends.
+	sweepStepDelay = 5 * time.Millisecond
 )
 
-// A sweep looks at the offsets of all groups, some in each operation, and deletes of them what is
-// to go. Other operations run in between. It ends with the machine.
+// A sweep scans the offsets of all groups and deletes some of them. It runs in steps, interleaved with other
+// operations, and stops if the state machine is unloaded.
 type sweep struct {
-	m      *Machine
+	m      *StateMachine
 	timer  coordinator.TimerKey // of the next step
-	groups []string             // those left to be looked at
+	groups []string             // not yet scanned
 
-	// look returns the records that delete offsets of a group, room at most and those that end the
-	// group, and how many offsets it looked at.
-	look func(group string, room int) (records []coordinator.Record, looked int)
-	done func() // called when all groups were looked at
-	// refused is called when the log doesn't take the records of a step: the sweep ends there.
-	refused func()
+	// scan returns up to limit offset tombstones for a group, any tombstones of the group itself, and the number of
+	// offsets scanned.
+	scan   func(group string, limit int) (records []coordinator.Record, scanned int)
+	onDone func() // called after all groups were scanned
+	// onRejected is called if the log rejects a step's records, which ends the sweep.
+	onRejected func()
 }
 
-func (m *Machine) newSweep(timer coordinator.TimerKey, look func(string, int) ([]coordinator.Record,
+func (m *StateMachine) newSweep(timer coordinator.TimerKey, scan func(string, int) ([]coordinator.Record,
 	int),
 ) *sweep {
-	return &sweep{m: m, timer: timer, groups: slices.Collect(maps.Keys(m.groups)), look: look}
+	return &sweep{m: m, timer: timer, groups: slices.Collect(maps.Keys(m.groups)), scan: scan}
 }
 
-// step is one operation of the sweep. A group that filled it is looked at again.
+// step runs one step of the sweep. A group that reaches the record limit is scanned again.
 func (s *sweep) step() ([]coordinator.Record, error) {
 	var records []coordinator.Record
-	for looked := 0; len(s.groups) > 0 && len(records) < maxSwept && looked < maxLooked; {
-		more, n := s.look(s.groups[0], maxSwept-len(records))
-		records, looked = append(records, more...), looked+n
-		if len(records) < maxSwept {
+	for scanned := 0; len(s.groups) > 0 && len(records) < maxSweepRecords && scanned < maxSweepScan; {
+		more, n := s.scan(s.groups[0], maxSweepRecords-len(records))
+		records, scanned = append(records, more...), scanned+n
+		if len(records) < maxSweepRecords {
 			s.groups = s.groups[1:]
 		}
 	}
 	if err := s.m.sh.Check(records); err != nil {
-		s.refused()
+		s.onRejected()
 		return nil, err
 	}
 	if len(s.groups) > 0 {
-		s.m.sh.After(s.timer, sweepPause, s.step)
+		s.m.sh.After(s.timer, sweepStepDelay, s.step)
 	} else {
-		s.done()
+		s.onDone()
 	}
 	return records, nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// manyOffsets commits so many offsets, in groups of a size.
-func manyOffsets(r *rig, offsets, size int) {
+// commitManyOffsets commits the given number of offsets, size per group.
+func commitManyOffsets(r *rig, offsets, size int) {
 	for done := 0; done < offsets; done += size {
 		rq := &CommitRequest{Group: fmt.Sprintf("g%d", done/size), Epoch: -1, RetentionMs: -1}
 		for p := range size {
@@ -29,8 +29,8 @@ func manyOffsets(r *rig, offsets, size int) {
 	}
 }
 
-// known counts the offsets that the coordinator tells of.
-func known(r *rig, groups int) (n int) {
+// countOffsets returns the number of offsets that can be fetched.
+func countOffsets(r *rig, groups int) (n int) {
 	for g := range groups {
 		offsets, err := r.c.FetchOffsets(context.Background(),
 			&FetchRequest{Group: fmt.Sprintf("g%d", g), Epoch: -1})
@@ -42,7 +42,7 @@ func known(r *rig, groups int) (n int) {
 	return n
 }
 
-// Offsets that go all at once, in one group or in many, expired or with their topic, go in pieces.
+// A mass deletion of offsets, by expiry or topic deletion and in one group or many, is split into bounded steps.
 func TestSweepsAreBounded(t *testing.T) {
 	sweeps := map[string]func(*rig){
 		"expired": func(r *rig) { time.Sleep(62 * time.Second) },
@@ -64,15 +64,15 @@ func TestSweepsAreBounded(t *testing.T) {
 					}
 					r.run("restart")
 					r.run("topic x 1")
-					manyOffsets(r, offsets, size)
+					commitManyOffsets(r, offsets, size)
 					before := len(r.log.Batches())
 					sweep(r)
 					synctest.Wait()
-					if n := known(r, offsets/size); n > 0 {
+					if n := countOffsets(r, offsets/size); n > 0 {
 						t.Errorf("%d offsets are left", n)
 					}
 					sizes := batchSizes(r.log.Batches()[before:])
-					if len(sizes) < 5 || slices.Max(sizes) > maxSwept+10 {
+					if len(sizes) < 5 || slices.Max(sizes) > maxSweepRecords+10 {
 						t.Errorf("batches of %v records", sizes)
 					}
 					if name == "expired" && r.state(r.c, "") != "nothing" {
@@ -91,7 +91,7 @@ func batchSizes(batches []record.Batch) (sizes []int) {
 	return sizes
 }
 
-// slowLog is a log that is read when the gate is open.
+// slowLog is a log whose reads block until gate is closed.
 type slowLog struct {
 	coordinator.Log
 	gate chan struct{}
@@ -102,10 +102,9 @@ func (l slowLog) ReadInternal(buf []byte, from record.Offset) ([]byte, record.Of
 	return l.Log.ReadInternal(buf, from)
 }
 
-// A topic's offsets go with it too when it is deleted while they are loaded, when their deletion
-// fails, and while the log takes nothing.
-func TestDeletedTopicIsForgottenLate(t *testing.T) {
-	whiles := map[string]func(r *rig, deletion func()){
+// A deleted topic's offsets are purged even if the shard is loading, an append fails, or the log rejects writes.
+func TestDeletedTopicOffsetsArePurgedEventually(t *testing.T) {
+	scenarios := map[string]func(r *rig, deletion func()){
 		"loading": func(r *rig, deletion func()) {
 			r.stop()
 			gate := make(chan struct{})
@@ -125,23 +124,23 @@ func TestDeletedTopicIsForgottenLate(t *testing.T) {
 			})
 			deletion()
 		},
-		"refused": func(r *rig, deletion func()) {
-			r.log.Refuse(protocol.ErrNotEnoughReplicas)
+		"rejected": func(r *rig, deletion func()) {
+			r.log.SetWritableError(protocol.ErrNotEnoughReplicas)
 			deletion()
 			time.Sleep(5 * time.Second)
-			r.log.Refuse(nil)
+			r.log.SetWritableError(nil)
 		},
 	}
-	for name, while := range whiles {
+	for name, scenario := range scenarios {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := newRig(t)
 				defer func() { r.stop() }()
 				r.run("topic x 1")
 				r.run("topic y 1")
-				manyOffsets(r, 2500, 2500)
+				commitManyOffsets(r, 2500, 2500)
 				r.run("commit g0 y:0=7")
-				while(r, func() { r.apply(&protocol.RemoveTopicRecord{TopicId: topicID("x")}) })
+				scenario(r, func() { r.apply(&protocol.RemoveTopicRecord{TopicId: topicID("x")}) })
 				time.Sleep(3 * time.Second)
 				synctest.Wait()
 				got, err := r.c.FetchOffsets(context.Background(), &FetchRequest{
@@ -151,27 +150,27 @@ func TestDeletedTopicIsForgottenLate(t *testing.T) {
 				if err != nil || len(got) != 1 || got[0].Topic != "y" || got[0].Offset != 7 {
 					t.Errorf("%d offsets are left: %v", len(got), err)
 				}
-				if n := len(r.c.options.deleted.of(0)); n > 0 {
-					t.Errorf("%d topics are still to be forgotten", n)
+				if n := len(r.c.options.deleted.pending(0)); n > 0 {
+					t.Errorf("%d deleted topics are still pending", n)
 				}
 			})
 		})
 	}
 }
 
-// Others are served while offsets are swept.
-func TestSweepLetsOthersIn(t *testing.T) {
+// Other requests are served between the steps of a sweep.
+func TestSweepDoesNotBlockRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		defer func() { r.stop() }()
 		r.run("topic x 1")
-		manyOffsets(r, 4500, 100)
+		commitManyOffsets(r, 4500, 100)
 		appends := r.log.Appends()
 		r.apply(&protocol.RemoveTopicRecord{TopicId: topicID("x")})
-		time.Sleep(sweepPause + sweepPause/2)
+		time.Sleep(sweepStepDelay + sweepStepDelay/2)
 		r.run("commit h x:0=1")
 		if n := r.log.Appends() - appends; n < 2 || n > 3 {
-			t.Errorf("a commit was answered after %d appends of a sweep of five", n)
+			t.Errorf("commit completed after %d of the sweep's five appends", n)
 		}
 	})
 }

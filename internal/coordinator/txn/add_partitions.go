@@ -8,35 +8,35 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// AddPartitions makes partitions part of a producer's transaction, which begins with the first
-// ones. version is the transaction version that the client uses.
+// AddPartitions adds partitions to a producer's transaction, starting one if necessary. version is the client's
+// transaction version.
 //
-// Errors: INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS,
-// TOPIC_AUTHORIZATION_FAILED for a partition of Topic, and those of the runtime.
+// It fails with INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS, TOPIC_AUTHORIZATION_FAILED
+// for a partition of Topic, or an error from coordinator.Do.
 func (c *Coordinator) AddPartitions(ctx context.Context, transactionalID string, p Producer,
 	partitions []Partition, version int16,
 ) error {
-	if slices.ContainsFunc(partitions, Partition.own) {
+	if slices.ContainsFunc(partitions, Partition.isTxnLog) {
 		return protocol.ErrTopicAuthorizationFailed
 	}
 	_, err := run(ctx, c, transactionalID,
-		func(m *Machine, _ record.ProducerID) (step[struct{}], error) {
+		func(m *StateMachine, _ record.ProducerID) (step[struct{}], error) {
 			return m.addPartitions(transactionalID, p, partitions, version)
 		})
 	return err
 }
 
-// AddPartitionsOnce is AddPartitions for a broker that has to begin its verifications again after
-// the end of the transaction before. It waits for that as well, and answers CONCURRENT_TRANSACTIONS
-// then.
+// AddPartitionsOnce is like AddPartitions for a broker, which must restart its verification after the previous
+// transaction ends. It waits for that transaction to complete but then returns CONCURRENT_TRANSACTIONS instead of
+// retrying.
 func (c *Coordinator) AddPartitionsOnce(ctx context.Context, transactionalID string, p Producer,
 	partitions []Partition,
 ) error {
-	if slices.ContainsFunc(partitions, Partition.own) {
+	if slices.ContainsFunc(partitions, Partition.isTxnLog) {
 		return protocol.ErrTopicAuthorizationFailed
 	}
-	s, err := ask(ctx, c, transactionalID, record.NoProducerID,
-		func(m *Machine, _ record.ProducerID) (step[struct{}], error) {
+	s, err := runOnce(ctx, c, transactionalID, record.NoProducerID,
+		func(m *StateMachine, _ record.ProducerID) (step[struct{}], error) {
 			return m.addPartitions(transactionalID, p, partitions, 2)
 		})
 	if err != nil || s.wait == nil {
@@ -51,22 +51,22 @@ func (c *Coordinator) AddPartitionsOnce(ctx context.Context, transactionalID str
 	return protocol.ErrConcurrentTransactions
 }
 
-func (m *Machine) addPartitions(id string, p Producer, partitions []Partition,
+func (m *StateMachine) addPartitions(id string, p Producer, partitions []Partition,
 	version int16,
 ) (step[struct{}], error) {
 	t := m.byID[id]
-	if t != nil && t.state.preparing() { // p may be who will hold the id then
+	if t != nil && t.state.preparing() { // p may be the ID's owner once the transaction completes
 		return step[struct{}]{wait: t.ended()}, nil
 	}
 	if err := t.check(p); err != nil {
 		return step[struct{}]{}, err
 	}
-	if t.state == Ongoing && t.has(partitions) {
+	if t.state == Ongoing && t.hasPartitions(partitions) {
 		return step[struct{}]{}, nil
 	}
-	next := t.fields
+	next := t.persistedState
 	next.state, next.previous, next.version, next.partitions = Ongoing, t.producer.ID, version,
-		t.with(partitions)
+		t.partitionsWith(partitions)
 	if t.state != Ongoing {
 		next.startMs = m.now().UnixMilli()
 	}
@@ -74,7 +74,7 @@ func (m *Machine) addPartitions(id string, p Producer, partitions []Partition,
 	return step[struct{}]{records: records}, err
 }
 
-// check tells whether a producer holds the transactional id. t is nil for one that isn't known.
+// check returns an error unless p owns the transactional ID. t is nil for an unknown ID.
 func (t *transaction) check(p Producer) error {
 	switch {
 	case t == nil || t.producer.ID != p.ID:
@@ -85,12 +85,12 @@ func (t *transaction) check(p Producer) error {
 	return nil
 }
 
-// Verify tells for each partition whether it is part of the producer's transaction: nil or
-// TRANSACTION_ABORTABLE (KIP-890). The error is one for all of them, as those of AddPartitions.
+// Verify returns, for each partition, nil if it is part of the producer's transaction and TRANSACTION_ABORTABLE
+// otherwise (KIP-890). The second result applies to all partitions, as in AddPartitions.
 func (c *Coordinator) Verify(ctx context.Context, transactionalID string, p Producer,
 	partitions []Partition,
 ) ([]error, error) {
-	return run(ctx, c, transactionalID, func(m *Machine, _ record.ProducerID) (step[[]error],
+	return run(ctx, c, transactionalID, func(m *StateMachine, _ record.ProducerID) (step[[]error],
 		error,
 	) {
 		t := m.byID[transactionalID]

@@ -11,8 +11,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// Client asks transaction coordinators, wherever they are: for brokers that append what belongs to
-// a transaction (KIP-890).
+// Client sends requests to transaction coordinators on behalf of brokers that append transactional records
+// (KIP-890).
 type Client struct {
 	store *metadata.Store
 	nodes rpc.Caller
@@ -23,35 +23,33 @@ func NewClient(store *metadata.Store, nodes rpc.Caller) *Client {
 	return &Client{store: store, nodes: nodes}
 }
 
-// AddPartitions makes partitions part of a producer's transaction, for a client of transactions
-// version 2. begin is called each time before the coordinator is asked: a verification that a
-// partition began earlier doesn't survive the end of the transaction before. A coordinator that
-// still ends that one answers CONCURRENT_TRANSACTIONS when it is through, and is asked again then,
-// for completionWait at most.
+// AddPartitions adds partitions to the transaction of a producer that uses transaction version 2. begin is called
+// before each attempt, because a partition's verification does not survive the end of the previous transaction. A
+// coordinator that is still completing that transaction returns CONCURRENT_TRANSACTIONS when it is done, and the
+// request is retried for up to completionWait.
 //
-// Errors: those of Coordinator.AddPartitions, and NETWORK_EXCEPTION.
+// It returns the errors of Coordinator.AddPartitions, or NETWORK_EXCEPTION.
 func (c *Client) AddPartitions(ctx context.Context, id string, p Producer, partitions []Partition,
 	begin func(),
 ) error {
-	patience := time.Now().Add(completionWait)
-	for asked := 0; ; asked++ {
+	deadline := time.Now().Add(completionWait)
+	for attempt := 0; ; attempt++ {
 		begin()
-		errs, err := c.ask(ctx, id, p, partitions, false)
+		errs, err := c.call(ctx, id, p, partitions, false)
 		if err == nil {
-			err = firstOf(errs)
+			err = rootCause(errs)
 		}
-		if !errors.Is(err, protocol.ErrConcurrentTransactions) || !time.Now().Before(patience) {
+		if !errors.Is(err, protocol.ErrConcurrentTransactions) || !time.Now().Before(deadline) {
 			return err
 		}
-		if asked > 0 {
-			pause(ctx, firstMarkerRetry)
+		if attempt > 0 {
+			sleep(ctx, minMarkerBackoff)
 		}
 	}
 }
 
-// firstOf is the reason for which the partitions weren't added: some say that others were in the
-// way.
-func firstOf(errs []error) error {
+// rootCause returns the first error in errs, preferring any other error to OPERATION_NOT_ATTEMPTED.
+func rootCause(errs []error) error {
 	var first error
 	for _, err := range errs {
 		if err != nil && (first == nil || errors.Is(first, protocol.ErrOperationNotAttempted)) {
@@ -61,31 +59,30 @@ func firstOf(errs []error) error {
 	return first
 }
 
-// Verify tells for each partition whether it is part of the producer's transaction, as
-// Coordinator.Verify does. The error is one for all.
+// Verify is the remote form of Coordinator.Verify. The second result applies to all partitions.
 func (c *Client) Verify(ctx context.Context, id string, p Producer,
 	partitions []Partition,
 ) ([]error, error) {
-	return c.ask(ctx, id, p, partitions, true)
+	return c.call(ctx, id, p, partitions, true)
 }
 
-func (c *Client) ask(ctx context.Context, id string, p Producer, partitions []Partition,
+func (c *Client) call(ctx context.Context, id string, p Producer, partitions []Partition,
 	verifyOnly bool,
 ) ([]error, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	to := c.coordinatorOf(id)
-	if to == metadata.NoLeader {
+	leader := c.coordinatorOf(id)
+	if leader == metadata.NoLeader {
 		return nil, protocol.ErrNotCoordinator
 	}
-	resp, err := c.nodes.Call(ctx, to, addRequest(id, p, partitions, verifyOnly))
+	resp, err := c.nodes.Call(ctx, leader, addRequest(id, p, partitions, verifyOnly))
 	if err != nil {
 		return nil, err
 	}
 	return addErrors(resp.Message.(*protocol.AddPartitionsToTxnResponse), partitions)
 }
 
-// coordinatorOf is the broker that leads the partition a transactional id belongs to.
+// coordinatorOf returns the leader of the partition that owns a transactional ID.
 func (c *Client) coordinatorOf(id string) metadata.BrokerID {
 	t := c.store.Image().Topic(Topic)
 	if t == nil {
@@ -117,7 +114,7 @@ func addRequest(id string, p Producer, partitions []Partition,
 	}
 }
 
-// addErrors are the errors of a response for one transaction, in the order of the partitions.
+// addErrors returns the errors in a single-transaction response, in the order of partitions.
 func addErrors(resp *protocol.AddPartitionsToTxnResponse, partitions []Partition) ([]error, error) {
 	if resp.ErrorCode != 0 {
 		return nil, protocol.Error(resp.ErrorCode)
@@ -133,9 +130,9 @@ func addErrors(resp *protocol.AddPartitionsToTxnResponse, partitions []Partition
 	}
 	errs := make([]error, len(partitions))
 	for i, p := range partitions {
-		code, answered := codes[p]
+		code, found := codes[p]
 		switch {
-		case !answered:
+		case !found:
 			errs[i] = protocol.ErrUnknownServerError
 		case code != 0:
 			errs[i] = code

@@ -14,160 +14,157 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Topic is the internal topic of transactional ids.
+// Topic is the internal topic that stores transaction state.
 const Topic = "__transaction_state"
 
-// Feature is the feature that says which records are written and which protocol clients may use: 1
-// adds fields to the records, 2 is an epoch per transaction (KIP-890).
+// Feature names the feature that selects the record format and client protocol. Level 1 adds record fields; level 2
+// bumps the epoch with every transaction (KIP-890).
 const Feature = "transaction.version"
 
-// Options are what New needs.
+// Options configures a Coordinator.
 type Options struct {
 	Store *metadata.Store
-	// this broker's replica of one of Topic's partitions
+	// Log returns this broker's replica of a partition of Topic.
 	Log    func(partition int32) (coordinator.Log, error)
-	Config func() *config.Broker // the broker configs in force
-	// NewProducerID returns a producer id that nobody had before.
+	Config func() *config.Broker // current broker config
+	// NewProducerID allocates an unused producer ID.
 	NewProducerID func(context.Context) (int64, error)
-	// WriteMarkers ends a transaction in its partitions, wherever they are led, and returns an
-	// error for each, in their order: nil where the marker is committed or the partition is no
-	// more. It ends soon after its context.
+	// WriteMarkers writes a transaction's markers at the partition leaders and returns one error per partition, in
+	// order. The error is nil if the marker is committed or the partition was deleted. It must return promptly once
+	// its context ends.
 	WriteMarkers func(context.Context, Markers) []error
-	Metrics      *metrics.Metrics // nil: nobody looks
+	Metrics      *metrics.Metrics // optional
 	Now          func() time.Time // wall clock
 	Logger       *slog.Logger
 }
 
-// Coordinator coordinates the transactional ids whose partitions of Topic this broker leads.
+// Coordinator coordinates the transactional IDs in the partitions of Topic that this broker leads.
 type Coordinator struct {
 	*coordinator.Runtime
 	options *Options
 	gauges  gauges
-	running sync.WaitGroup // goroutines of machines
+	running sync.WaitGroup // background goroutines of all state machines
 
 	mu       sync.Mutex
-	machines map[int32]*Machine // the newest of each partition
+	machines map[int32]*StateMachine // latest state machine of each partition
 }
 
-// New returns a Coordinator without transactional ids; Run loads them.
+// New returns a Coordinator without transactional IDs; Run loads them.
 func New(o Options) *Coordinator {
-	c := &Coordinator{options: &o, machines: make(map[int32]*Machine)}
+	c := &Coordinator{options: &o, machines: make(map[int32]*StateMachine)}
 	c.gauges.open = make(map[*transaction]int64)
 	c.Runtime = coordinator.NewRuntime(coordinator.Options{
 		Topic: Topic, Store: o.Store, Log: o.Log, Now: o.Now, Logger: o.Logger,
-		New:           func(sh *coordinator.Shard) coordinator.Machine { return newMachine(sh, c) },
+		New:           func(sh *coordinator.Shard) coordinator.StateMachine { return newStateMachine(sh, c) },
 		CommitTimeout: func() time.Duration { return requestTimeout },
 	})
 	if o.Metrics != nil {
-		c.measure(o.Metrics)
+		c.registerMetrics(o.Metrics)
 	}
 	return c
 }
 
-// Run serves until ctx ends, and returns when nothing of it runs any more.
+// Run serves until ctx ends and returns after all its goroutines have exited.
 func (c *Coordinator) Run(ctx context.Context) error {
 	err := c.Runtime.Run(ctx)
 	c.running.Wait()
 	return err
 }
 
-// succeed notes the newest machine of a partition and returns the one before.
-func (c *Coordinator) succeed(m *Machine) (previous *Machine) {
+// registerMachine records m as its partition's latest state machine and returns its predecessor.
+func (c *Coordinator) registerMachine(m *StateMachine) (previous *StateMachine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	previous = c.machines[m.sh.Index]
 	if previous != nil {
-		previous.previous = nil // whoever waits for it has waited for the one before
+		previous.previous = nil // previous's senders wait for its predecessor themselves
 	}
 	c.machines[m.sh.Index] = m
 	return previous
 }
 
-// feature is the finalized level of transaction.version.
+// feature returns the finalized level of transaction.version.
 func (c *Coordinator) feature() int16 { return c.options.Store.Image().Feature(Feature) }
 
-// requestTimeout bounds an operation, and how long its records may take to be replicated. It is
-// Kafka's default of request.timeout.ms.
+// requestTimeout limits an operation and the replication of its records. It is Kafka's default request.timeout.ms.
 const requestTimeout = 30 * time.Second
 
-// completionWait bounds how long a request waits for the markers of the transaction before. Kafka's
-// clients would be told CONCURRENT_TRANSACTIONS at once and ask again after a pause; markers take
-// less than that.
+// completionWait limits how long a request waits for the previous transaction's markers. Kafka returns
+// CONCURRENT_TRANSACTIONS immediately, but writing the markers takes less time than the client's retry backoff.
 const completionWait = time.Second
 
-// A step is what an operation on a transactional id leads to.
+// A step is the outcome of an operation on a transactional ID.
 type step[T any] struct {
 	records []coordinator.Record
 	value   T
-	wait    <-chan struct{} // the operation is to be run again when it is closed
-	needID  bool            // the operation is to be run again with a new producer id
+	wait    <-chan struct{} // if set, rerun the operation once it is closed
+	needID  bool            // rerun the operation with a new producer ID
 }
 
-// operation decides on the shard's goroutine. id is a producer id that it may use up, -1 for none.
-type operation[T any] func(m *Machine, id record.ProducerID) (step[T], error)
+// operation runs on the shard's goroutine. id is a spare producer ID that it may consume, or -1.
+type operation[T any] func(m *StateMachine, id record.ProducerID) (step[T], error)
 
-// run runs an operation on the machine that a transactional id belongs to until it is through.
-// Errors are the operation's and those of coordinator.Do; one that waits for too long is answered
-// CONCURRENT_TRANSACTIONS.
+// run runs an operation on the state machine that owns transactionalID, repeating it until it completes. It returns
+// the errors of the operation and of coordinator.Do, or CONCURRENT_TRANSACTIONS if it waits too long.
 func run[T any](ctx context.Context, c *Coordinator, transactionalID string,
 	decide operation[T],
 ) (T, error) {
-	var none T
+	var zero T
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	spare := record.NoProducerID
-	var patience <-chan time.Time
+	var timeout <-chan time.Time
 	for {
-		s, err := ask(ctx, c, transactionalID, spare, decide)
+		s, err := runOnce(ctx, c, transactionalID, spare, decide)
 		switch {
 		case err != nil:
-			return none, err
+			return zero, err
 		case s.needID:
 			id, err := c.options.NewProducerID(ctx)
 			if err != nil {
-				return none, err
+				return zero, err
 			}
 			spare = record.ProducerID(id)
 		case s.wait == nil:
 			return s.value, nil
 		default:
-			if patience == nil {
-				patience = time.After(completionWait)
+			if timeout == nil {
+				timeout = time.After(completionWait)
 			}
 			select {
 			case <-s.wait:
-			case <-patience:
-				return none, protocol.ErrConcurrentTransactions
+			case <-timeout:
+				return zero, protocol.ErrConcurrentTransactions
 			case <-ctx.Done():
-				return none, protocol.ErrConcurrentTransactions
+				return zero, protocol.ErrConcurrentTransactions
 			}
 		}
 	}
 }
 
-// ask runs an operation once.
-func ask[T any](ctx context.Context, c *Coordinator, transactionalID string,
+// runOnce runs an operation once.
+func runOnce[T any](ctx context.Context, c *Coordinator, transactionalID string,
 	spare record.ProducerID, decide operation[T],
 ) (step[T], error) {
 	sh, err := c.Shard(transactionalID)
 	if err != nil {
 		return step[T]{}, err
 	}
-	return on(ctx, sh, func(m *Machine) (step[T], error) { return decide(m, spare) })
+	return runOnShard(ctx, sh, func(m *StateMachine) (step[T], error) { return decide(m, spare) })
 }
 
-// on runs an operation once on a shard.
-func on[T any](ctx context.Context, sh *coordinator.Shard, decide func(*Machine) (step[T],
+// runOnShard runs an operation once on the given shard.
+func runOnShard[T any](ctx context.Context, sh *coordinator.Shard, decide func(*StateMachine) (step[T],
 	error),
 ) (step[T], error) {
-	return coordinator.Do(ctx, sh, func(a *coordinator.Answer[step[T]]) ([]coordinator.Record,
+	return coordinator.Do(ctx, sh, func(a *coordinator.Response[step[T]]) ([]coordinator.Record,
 		error,
 	) {
-		s, err := decide(sh.Machine().(*Machine))
+		s, err := decide(sh.StateMachine().(*StateMachine))
 		if err != nil {
 			return nil, err
 		}
-		a.Give(s)
+		a.Set(s)
 		return s.records, nil
 	})
 }

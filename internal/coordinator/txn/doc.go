@@ -1,9 +1,8 @@
-// Package txn is the transaction coordinator: who may produce under a transactional id, what is
-// part of its transaction, and how that ends, as a machine on the runtime of package coordinator.
-// Its state is what the records of __transaction_state say.
+// Package txn implements the transaction coordinator, which tracks each transactional ID's producer, the partitions
+// in its transaction, and the transaction's outcome. It runs as a state machine on the runtime in package
+// coordinator, backed by __transaction_state.
 //
-// Its main type is Coordinator, which finds the shard of a transactional id and asks its Machine.
-// The invariant: a transaction whose end is committed in the log is ended so in all of its
-// partitions before the next one begins, and only the newest holder of a producer id and epoch
-// decides which end that is.
+// The main type is Coordinator, which routes each request to the StateMachine of the ID's shard. Invariants: once an
+// outcome is committed to the log, it is applied in all the transaction's partitions before the next transaction
+// begins, and only the latest producer ID and epoch can decide the outcome.
 package txn

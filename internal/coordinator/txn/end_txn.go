@@ -9,16 +9,16 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// EndTxn commits or aborts a producer's transaction. It returns when the decision is committed; the
-// markers follow. version is the transaction version that the client uses: from 2 on the producer
-// goes on with the epoch that is returned.
+// EndTxn commits or aborts a producer's transaction. It returns once the decision is committed; the markers are
+// written asynchronously. version is the client's transaction version. From version 2 on, the producer continues
+// with the returned epoch.
 //
-// Errors: INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS,
-// and those of the runtime.
+// It fails with INVALID_PRODUCER_ID_MAPPING, PRODUCER_FENCED, INVALID_TXN_STATE, CONCURRENT_TRANSACTIONS, or an
+// error from coordinator.Do.
 func (c *Coordinator) EndTxn(ctx context.Context, transactionalID string, p Producer, commit bool,
 	version int16,
 ) (Producer, error) {
-	return run(ctx, c, transactionalID, func(m *Machine, spare record.ProducerID) (step[Producer],
+	return run(ctx, c, transactionalID, func(m *StateMachine, spare record.ProducerID) (step[Producer],
 		error,
 	) {
 		t := m.byID[transactionalID]
@@ -32,17 +32,16 @@ func (c *Coordinator) EndTxn(ctx context.Context, transactionalID string, p Prod
 	})
 }
 
-// decided is the state that an end leads to first.
-func decided(commit bool) State {
+// prepareState returns PrepareCommit or PrepareAbort.
+func prepareState(commit bool) State {
 	if commit {
 		return PrepareCommit
 	}
 	return PrepareAbort
 }
 
-// endV1 ends a transaction whose producer keeps its epoch. The same request again is answered the
-// same.
-func (m *Machine) endV1(t *transaction, p Producer, commit bool) (step[Producer], error) {
+// endV1 ends a transaction without bumping the epoch. A retry gets the same response.
+func (m *StateMachine) endV1(t *transaction, p Producer, commit bool) (step[Producer], error) {
 	if err := t.check(p); err != nil {
 		return step[Producer]{}, err
 	}
@@ -50,8 +49,8 @@ func (m *Machine) endV1(t *transaction, p Producer, commit bool) (step[Producer]
 	case t.state.preparing():
 		return step[Producer]{wait: t.ended()}, nil
 	case t.state == Ongoing:
-		next := t.fields
-		next.state, next.previous, next.next, next.version = decided(commit), t.producer.ID, -1, 0
+		next := t.persistedState
+		next.state, next.previous, next.next, next.version = prepareState(commit), t.producer.ID, -1, 0
 		records, err := m.putEnd(t, next, t.lastEpoch)
 		return step[Producer]{records: records, value: p}, err
 	case t.state == CompleteCommit && commit, t.state == CompleteAbort && !commit:
@@ -60,49 +59,49 @@ func (m *Machine) endV1(t *transaction, p Producer, commit bool) (step[Producer]
 	return step[Producer]{}, protocol.ErrInvalidTxnState
 }
 
-// endV2 ends a transaction whose producer goes on with the next epoch. The same request again comes
-// with the epoch before. An abort without a transaction bumps the epoch too: the producer can't
-// know whether the broker has seen any of its batches.
-func (m *Machine) endV2(t *transaction, p Producer, commit bool,
+// endV2 ends a transaction and bumps the epoch, so a retry arrives with the previous epoch. An abort without an
+// ongoing transaction also bumps the epoch, because the producer cannot know whether any of its batches reached a
+// broker.
+func (m *StateMachine) endV2(t *transaction, p Producer, commit bool,
 	spare record.ProducerID,
 ) (step[Producer], error) {
 	if t.state.preparing() {
 		return step[Producer]{wait: t.ended()}, nil
 	}
 	overflowed := t.previous == p.ID && p.Epoch == maxEpoch && t.producer.Epoch == 0
-	repeated := overflowed || t.producer.Epoch == p.Epoch+1
+	isRetry := overflowed || t.producer.Epoch == p.Epoch+1
 	if t.producer.ID != p.ID && !overflowed {
 		return step[Producer]{}, protocol.ErrInvalidProducerIdMapping
 	}
-	if t.producer.Epoch != p.Epoch && (!repeated || t.state == Ongoing || t.state == Empty) {
+	if t.producer.Epoch != p.Epoch && (!isRetry || t.state == Ongoing || t.state == Empty) {
 		return step[Producer]{}, protocol.ErrProducerFenced
 	}
 	switch {
-	case t.state == Ongoing, !repeated && !commit:
-		return m.endStep(t, decided(commit), spare)
-	case repeated && (t.state == CompleteCommit && commit || t.state == CompleteAbort && !commit):
+	case t.state == Ongoing, !isRetry && !commit:
+		return m.endStep(t, prepareState(commit), spare)
+	case isRetry && (t.state == CompleteCommit && commit || t.state == CompleteAbort && !commit):
 		return step[Producer]{value: t.producer}, nil
 	}
 	return step[Producer]{}, protocol.ErrInvalidTxnState
 }
 
-func (m *Machine) endStep(t *transaction, state State,
+func (m *StateMachine) endStep(t *transaction, state State,
 	spare record.ProducerID,
 ) (step[Producer], error) {
 	next := t.producer.next()
 	if t.producer.exhausted() {
 		next = Producer{spare, 0}
 	}
-	records, needID, err := m.end(t, state, 2, spare)
+	records, needID, err := m.prepareEnd(t, state, 2, spare)
 	return step[Producer]{records: records, value: next, needID: needID}, err
 }
 
-// end records how a transaction ends, with a bumped epoch. The last one of a producer id takes a
-// new id along, which follows when the markers are written.
-func (m *Machine) end(t *transaction, state State, version int16,
+// prepareEnd records a transaction's outcome with a bumped epoch. If the epochs are exhausted, it also records a new
+// producer ID, which takes effect once the markers are written.
+func (m *StateMachine) prepareEnd(t *transaction, state State, version int16,
 	spare record.ProducerID,
 ) (records []coordinator.Record, needID bool, err error) {
-	next := t.fields
+	next := t.persistedState
 	next.state, next.producer, next.previous, next.next, next.version = state, t.producer.next(),
 		t.producer.ID, -1, version
 	if t.state != Ongoing {
@@ -118,8 +117,8 @@ func (m *Machine) end(t *transaction, state State, version int16,
 	return records, false, err
 }
 
-// putEnd is put for a decided end, whose markers are written when it is committed.
-func (m *Machine) putEnd(t *transaction, next fields,
+// putEnd is like put for a prepare record, and sends the markers once the record is committed.
+func (m *StateMachine) putEnd(t *transaction, next persistedState,
 	lastEpoch record.ProducerEpoch,
 ) ([]coordinator.Record, error) {
 	records, err := m.put(t, next, lastEpoch)
@@ -127,22 +126,21 @@ func (m *Machine) putEnd(t *transaction, next fields,
 		return nil, err
 	}
 	id := t.id
-	m.sh.Then(func() { m.sendMarkers(id) })
+	m.sh.AfterCommit(func() { m.sendMarkers(id) })
 	return records, nil
 }
 
-// abortRetry is the pause before a transaction that should be aborted, and couldn't, is tried
-// again.
-const abortRetry = time.Second
+// abortRetryBackoff is the delay before a failed abort is retried.
+const abortRetryBackoff = time.Second
 
-// abortTimedOut aborts a transaction whose time is over, unless it has ended or its producer has
-// changed. It tries until ctx ends.
+// abortTimedOut aborts a timed-out transaction unless it has ended or its producer has changed. It retries until ctx
+// ends.
 func (c *Coordinator) abortTimedOut(ctx context.Context, sh *coordinator.Shard,
 	transactionalID string, p Producer,
 ) {
 	spare := record.NoProducerID
 	for ctx.Err() == nil {
-		s, err := on(ctx, sh, func(m *Machine) (step[struct{}], error) {
+		s, err := runOnShard(ctx, sh, func(m *StateMachine) (step[struct{}], error) {
 			t := m.byID[transactionalID]
 			if t == nil || t.state != Ongoing || t.producer != p {
 				return step[struct{}]{}, nil
@@ -156,19 +154,19 @@ func (c *Coordinator) abortTimedOut(ctx context.Context, sh *coordinator.Shard,
 			spare = record.ProducerID(id)
 		} else if err == nil {
 			if s.records != nil {
-				c.options.Logger.Info("a transaction timed out and is aborted", "transactional_id",
+				c.options.Logger.Info("transaction timeout; aborting transaction", "transactional_id",
 					transactionalID, "producer", p.ID, "epoch", p.Epoch)
 			}
 			return
 		}
-		if err != nil { // also NOT_COORDINATOR, which may pass
-			pause(ctx, abortRetry)
+		if err != nil { // including NOT_COORDINATOR, which may be transient
+			sleep(ctx, abortRetryBackoff)
 		}
 	}
 }
 
-// pause waits, unless ctx ends first.
-func pause(ctx context.Context, d time.Duration) {
+// sleep waits for d or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// Ids that expire all at once go in pieces, each in a turn of its own.
+// A mass expiry of transactional IDs is split into bounded batches, one per round.
 func TestExpiryIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)

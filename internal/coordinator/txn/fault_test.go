@@ -15,11 +15,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// TestScriptsWithAFailedAppend runs every script once for each of its appends, which fails: before
-// anything is written, or afterwards, when nobody knows that it was. Whoever asked asks again.
-// Nobody may have been told something that the log doesn't hold, the machine must be what the log
-// says, and the script must come to its end.
-func TestScriptsWithAFailedAppend(t *testing.T) {
+// TestScriptsWithFailedAppend runs every script once per append, failing that append either before or after the
+// write. Clients retry. Every acknowledged change must be in the log, the state machine must match the log, and the
+// script must complete.
+func TestScriptsWithFailedAppend(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		appends := 0
 		synctest.Test(t, func(t *testing.T) { appends = runFaulty(t, file, 0, false) })
@@ -49,38 +48,37 @@ func runFaulty(t *testing.T, file *script.Script, n int, written bool) int {
 		s.log.Fail = fail
 	}
 	for _, b := range file.Blocks {
-		want := plainAnswers(b.Want)
+		want := normalizeOutput(b.Want)
 		var got []string
 		for _, line := range b.Lines {
 			c := script.ParseCommand(line)
-			answer := s.insist(c,
+			output := s.runWithRetry(c,
 				slices.Contains(want, protocol.ErrConcurrentTransactions.Name()))
-			got = append(got, plainAnswers(answer)...)
+			got = append(got, normalizeOutput(output)...)
 			synctest.Wait()
-			s.checkClaim(c)
+			s.checkAcknowledged(c)
 		}
-		if !slices.Equal(got, want) && !differs(b.Text) {
+		if !slices.Equal(got, want) && !mayDiffer(b.Text) {
 			t.Errorf("%s\n---- want\n%s\n---- got\n%s", b.Text, strings.Join(want, "\n"),
 				strings.Join(got, "\n"))
 		}
 		if m, l := s.machineState(), s.logState(); !reflect.DeepEqual(s.asLogged(m),
 			s.asLogged(l)) {
-			t.Errorf("%s\nthe machine has %v\nthe log says %v", b.Text, m, l)
+			t.Errorf("%s\nstate in memory: %v\nstate from log: %v", b.Text, m, l)
 		}
 	}
 	s.checkMarkers()
 	return s.log.Appends()
 }
 
-// differs tells commands whose answers may differ after a failure: a producer that goes on, twice,
-// isn't known any more once the log was replayed, which has no record of the epoch before; and
-// producer ids are used up.
-func differs(commands string) bool {
+// mayDiffer reports whether the output of commands may change after a failure. The previous epoch is not persisted,
+// so a recovering producer's retry is not recognized after a reload, and retries consume producer IDs.
+func mayDiffer(commands string) bool {
 	return strings.Contains(commands, " current=") || strings.Contains(commands, " pid=")
 }
 
-// asLogged leaves out what the records of version 0 don't hold.
-func (s *scriptRig) asLogged(state map[string]fields) map[string]fields {
+// asLogged clears the fields that version 0 records lack.
+func (s *scriptRig) asLogged(state map[string]persistedState) map[string]persistedState {
 	for _, l := range s.records() {
 		f, ok := state[l.id]
 		if ok && l.fields != nil && l.version == 0 {
@@ -91,10 +89,10 @@ func (s *scriptRig) asLogged(state map[string]fields) map[string]fields {
 	return state
 }
 
-// insist runs a command until it is answered for good.
-func (s *scriptRig) insist(c script.Command, concurrent bool) string {
+// runWithRetry runs a command until it gets a non-retriable result.
+func (s *scriptRig) runWithRetry(c script.Command, concurrent bool) string {
 	for {
-		answer := s.run(c)
+		output := s.run(c)
 		switch protocol.Error(protocol.CodeOf(s.err)) {
 		case protocol.ErrNotCoordinator, protocol.ErrCoordinatorLoadInProgress,
 			protocol.ErrCoordinatorNotAvailable:
@@ -105,7 +103,7 @@ func (s *scriptRig) insist(c script.Command, concurrent bool) string {
 				continue
 			}
 		}
-		return answer
+		return output
 	}
 }
 
@@ -115,8 +113,8 @@ var (
 	detailShape   = regexp.MustCompile(` (prev|next)=\d+`)
 )
 
-// plainAnswers are the answers without what may differ when a request was repeated: ids and epochs.
-func plainAnswers(text string) []string {
+// normalizeOutput removes the producer IDs and epochs, which may differ after a retry.
+func normalizeOutput(text string) []string {
 	var out []string
 	for _, line := range strings.Split(text, "\n") {
 		if line != "" && !strings.HasPrefix(line, "  ") {
@@ -127,8 +125,8 @@ func plainAnswers(text string) []string {
 	return out
 }
 
-// checkClaim tells whether the log holds what the last command's answer says.
-func (s *scriptRig) checkClaim(c script.Command) {
+// checkAcknowledged checks that the log holds the change acknowledged by the last command.
+func (s *scriptRig) checkAcknowledged(c script.Command) {
 	if s.err != nil || len(c.Words) == 0 {
 		return
 	}
@@ -136,33 +134,33 @@ func (s *scriptRig) checkClaim(c script.Command) {
 	switch c.Name {
 	case "init":
 		if !known {
-			s.t.Errorf("%v was answered, and isn't in the log", c)
+			s.t.Errorf("%v was acknowledged but is not in the log", c)
 		}
 	case "add":
-		if f.state != Ongoing || !f.has(partitions(c.Args[2:])) {
-			s.t.Errorf("%v was answered, and the log has %v", c, f)
+		if f.state != Ongoing || !f.hasPartitions(partitions(c.Args[2:])) {
+			s.t.Errorf("%v was acknowledged but the log has %v", c, f)
 		}
 	case "end":
 		commit := c.Arg(2) == "commit"
 		if ok := f.state == PrepareCommit || f.state == CompleteCommit; ok != commit {
-			s.t.Errorf("%v was answered, and the log has %v", c, f)
+			s.t.Errorf("%v was acknowledged but the log has %v", c, f)
 		}
 	}
 }
 
-// checkMarkers tells whether every transaction that the log calls complete has its markers, and
-// none both kinds.
+// checkMarkers checks that every completed transaction has its markers, and that none has both commit and abort
+// markers.
 func (s *scriptRig) checkMarkers() {
 	s.markers.mu.Lock()
 	defer s.markers.mu.Unlock()
 	ends := make(map[string]string)
 	for _, m := range s.markers.accepted {
 		if other, ok := ends[m.where]; ok && other != m.end {
-			s.t.Errorf("%s has been told %s and %s", m.where, other, m.end)
+			s.t.Errorf("%s received both %s and %s", m.where, other, m.end)
 		}
 		ends[m.where] = m.end
 	}
-	prepared := make(map[string]fields)
+	prepared := make(map[string]persistedState)
 	for _, l := range s.records() {
 		switch {
 		case l.fields == nil:
@@ -174,7 +172,7 @@ func (s *scriptRig) checkMarkers() {
 				if where := fmt.Sprintf("%v %d/%d", part, p.producer.ID,
 					p.producer.Epoch); ends[where] != strings.TrimPrefix(p.state.String(),
 					"Prepare") {
-					s.t.Errorf("%s is %v, and %s has been told %q", l.id, l.fields.state, where,
+					s.t.Errorf("%s is %v, but %s received %q", l.id, l.fields.state, where,
 						ends[where])
 				}
 			}

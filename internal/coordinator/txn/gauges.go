@@ -7,15 +7,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/metrics"
 )
 
-// gauges are what metrics tell of the machines.
+// gauges holds the metrics shared by all state machines.
 type gauges struct {
-	states [numStates]atomic.Int64 // transactional ids in each
+	states [numStates]atomic.Int64 // number of transactional IDs by state
 
 	mu   sync.Mutex
-	open map[*transaction]int64 // when it began, ms: the transactions that aren't complete
+	open map[*transaction]int64 // start time in ms of each incomplete transaction
 }
 
-// enter counts a transactional id in its state.
+// enter counts a transactional ID in its current state.
 func (g *gauges) enter(t *transaction) {
 	g.states[t.state].Add(1)
 	if !t.state.idle() {
@@ -25,7 +25,7 @@ func (g *gauges) enter(t *transaction) {
 	}
 }
 
-// leave takes back what enter counted.
+// leave undoes enter.
 func (g *gauges) leave(t *transaction) {
 	g.states[t.state].Add(-1)
 	if !t.state.idle() {
@@ -35,20 +35,20 @@ func (g *gauges) leave(t *transaction) {
 	}
 }
 
-// oldest is when the oldest open transaction began, ms.
-func (g *gauges) oldest() (ms int64, any bool) {
+// oldest returns the start time in ms of the oldest open transaction.
+func (g *gauges) oldest() (ms int64, found bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, start := range g.open {
-		if !any || start < ms {
-			ms, any = start, true
+		if !found || start < ms {
+			ms, found = start, true
 		}
 	}
-	return ms, any
+	return ms, found
 }
 
-// measure exposes the coordinator's state.
-func (c *Coordinator) measure(m *metrics.Metrics) {
+// registerMetrics exports the gauges.
+func (c *Coordinator) registerMetrics(m *metrics.Metrics) {
 	m.Collect(func(emit metrics.Emit) {
 		open := int64(0)
 		for s := Empty; s <= CompleteAbort; s++ {
@@ -63,11 +63,11 @@ func (c *Coordinator) measure(m *metrics.Metrics) {
 	})
 }
 
-// oldestAge is the age of the oldest transaction that isn't complete, in seconds; 0: there is none.
+// oldestAge returns the age in seconds of the oldest incomplete transaction, or 0 if there is none.
 func (c *Coordinator) oldestAge() float64 {
-	began, ok := c.gauges.oldest()
+	startMs, ok := c.gauges.oldest()
 	if !ok {
 		return 0
 	}
-	return max(float64(c.options.Now().UnixMilli()-began)/1000, 0)
+	return max(float64(c.options.Now().UnixMilli()-startMs)/1000, 0)
 }

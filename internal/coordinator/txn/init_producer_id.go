@@ -10,12 +10,12 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// InitProducerID gives a transactional id to a new incarnation of its producer, which fences the
-// ones before: a transaction that one of them has left open is aborted first. current is what a
-// producer that goes on after an error has (KIP-360), NoProducer for one that begins.
+// InitProducerID assigns a transactional ID to a new producer instance and fences earlier ones, first aborting any
+// open transaction. current is the ID and epoch of a producer recovering from an error (KIP-360), or NoProducer for
+// a new one.
 //
-// Errors: INVALID_TRANSACTION_TIMEOUT, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS, and those of the
-// runtime.
+// It fails with INVALID_TRANSACTION_TIMEOUT, PRODUCER_FENCED, CONCURRENT_TRANSACTIONS, or an error from
+// coordinator.Do.
 func (c *Coordinator) InitProducerID(ctx context.Context, transactionalID string, timeoutMs int32,
 	current Producer,
 ) (Producer, error) {
@@ -23,14 +23,14 @@ func (c *Coordinator) InitProducerID(ctx context.Context, transactionalID string
 		time.Duration(timeoutMs)*time.Millisecond > limit {
 		return NoProducer, protocol.ErrInvalidTransactionTimeout
 	}
-	return run(ctx, c, transactionalID, func(m *Machine, spare record.ProducerID) (step[Producer],
+	return run(ctx, c, transactionalID, func(m *StateMachine, spare record.ProducerID) (step[Producer],
 		error,
 	) {
 		return m.initProducerID(transactionalID, timeoutMs, current, spare)
 	})
 }
 
-func (m *Machine) initProducerID(id string, timeoutMs int32, current Producer,
+func (m *StateMachine) initProducerID(id string, timeoutMs int32, current Producer,
 	spare record.ProducerID,
 ) (step[Producer], error) {
 	t := m.byID[id]
@@ -38,19 +38,19 @@ func (m *Machine) initProducerID(id string, timeoutMs int32, current Producer,
 	case t == nil && spare < 0:
 		return step[Producer]{needID: true}, nil
 	case t == nil:
-		// What the record calls the id before is, as in Kafka, the id itself.
-		t = &transaction{id: id, lastEpoch: -1, fields: fields{
+		// As in Kafka, a new ID's record has itself as the previous producer ID.
+		t = &transaction{id: id, lastEpoch: -1, persistedState: persistedState{
 			producer: Producer{spare, -1},
 			next:     -1,
 		}}
 	case t.state.preparing():
 		return step[Producer]{wait: t.ended()}, nil
-	case current != NoProducer && !t.mayGoOn(current):
+	case current != NoProducer && !t.mayResume(current):
 		return step[Producer]{}, protocol.ErrProducerFenced
 	case t.state == Ongoing:
 		return fenceStep[Producer](m, t, spare)
 	}
-	next := fields{
+	next := persistedState{
 		producer: t.producer, previous: t.producer.ID, next: t.next, timeoutMs: timeoutMs,
 		state: Empty, startMs: -1, version: t.version,
 	}
@@ -60,7 +60,7 @@ func (m *Machine) initProducerID(id string, timeoutMs int32, current Producer,
 		if current.Epoch != t.lastEpoch {
 			return step[Producer]{}, protocol.ErrProducerFenced
 		}
-		last = t.lastEpoch // a repeated request: it gets what the first one got
+		last = t.lastEpoch // a retry gets the same result as the original request
 	case t.producer.exhausted() && spare < 0:
 		return step[Producer]{needID: true}, nil
 	case t.producer.exhausted():
@@ -78,16 +78,15 @@ func (m *Machine) initProducerID(id string, timeoutMs int32, current Producer,
 	return step[Producer]{records: records, value: next.producer}, err
 }
 
-// mayGoOn tells whether a producer that goes on may be the holder of the transactional id: it has
-// the producer id, or had the one before when its epochs were used up and wasn't told. Its epoch is
-// looked at later.
-func (t *transaction) mayGoOn(p Producer) bool {
+// mayResume reports whether a recovering producer may own the transactional ID: it has the current producer ID, or
+// it exhausted the previous ID's epochs and missed the response. The caller checks the epoch.
+func (t *transaction) mayResume(p Producer) bool {
 	return p.ID == t.producer.ID || p.ID == t.previous && p.exhausted()
 }
 
-// fenceStep aborts an ongoing transaction that its producer isn't to end any more, with a bumped
-// epoch that nobody is given; the operation goes on when it is aborted.
-func fenceStep[T any](m *Machine, t *transaction, spare record.ProducerID) (step[T], error) {
+// fenceStep aborts an ongoing transaction and fences its producer with a bumped epoch that no client receives. The
+// operation is rerun once the abort completes.
+func fenceStep[T any](m *StateMachine, t *transaction, spare record.ProducerID) (step[T], error) {
 	records, needID, err := m.fence(t, spare)
 	if err != nil || needID {
 		return step[T]{needID: needID}, err
@@ -95,13 +94,13 @@ func fenceStep[T any](m *Machine, t *transaction, spare record.ProducerID) (step
 	return step[T]{records: records, wait: t.ended()}, nil
 }
 
-func (m *Machine) fence(t *transaction,
+func (m *StateMachine) fence(t *transaction,
 	spare record.ProducerID,
 ) (records []coordinator.Record, needID bool, err error) {
 	if m.c.feature() >= 2 {
-		return m.end(t, PrepareAbort, 2, spare)
+		return m.prepareEnd(t, PrepareAbort, 2, spare)
 	}
-	next := t.fields
+	next := t.persistedState
 	next.state, next.producer, next.previous, next.next, next.version = PrepareAbort,
 		t.producer.next(), t.producer.ID, -1, 0
 	records, err = m.putEnd(t, next, -1)

@@ -11,7 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Description is a transactional id as DescribeTransactions tells of it.
+// Description is a transactional ID as reported by DescribeTransactions.
 type Description struct {
 	Producer   Producer
 	State      State
@@ -20,9 +20,9 @@ type Description struct {
 	Partitions []Partition
 }
 
-// Describe tells where a transactional id stands, or TRANSACTIONAL_ID_NOT_FOUND.
+// Describe returns the state of a transactional ID, or TRANSACTIONAL_ID_NOT_FOUND.
 func (c *Coordinator) Describe(ctx context.Context, transactionalID string) (Description, error) {
-	return run(ctx, c, transactionalID, func(m *Machine, _ record.ProducerID) (step[Description],
+	return run(ctx, c, transactionalID, func(m *StateMachine, _ record.ProducerID) (step[Description],
 		error,
 	) {
 		t := m.byID[transactionalID]
@@ -31,29 +31,28 @@ func (c *Coordinator) Describe(ctx context.Context, transactionalID string) (Des
 		}
 		return step[Description]{value: Description{
 			t.producer, t.state, t.timeoutMs, t.startMs,
-			t.sorted(),
+			t.sortedPartitions(),
 		}}, nil
 	})
 }
 
-// Filter says which transactional ids List is to return. What is empty lets all pass.
+// Filter selects the transactional IDs that List returns. Empty fields match everything.
 type Filter struct {
 	ProducerIDs []int64
 	States      []string
-	DurationMs  int64  // of the last transaction: longer than that; negative lets all pass
-	Pattern     string // RE2, of the whole id
+	DurationMs  int64  // last transaction started longer ago than this; negative matches all
+	Pattern     string // RE2, matched against the entire ID
 }
 
-// Listing is a transactional id as ListTransactions tells of it.
+// Listing is a transactional ID as reported by ListTransactions.
 type Listing struct {
 	TransactionalID string
 	Producer        record.ProducerID
 	State           State
 }
 
-// List returns the ids that this broker coordinates, sorted, and which of the filter's states don't
-// exist. Errors: COORDINATOR_LOAD_IN_PROGRESS while any of them are loaded,
-// INVALID_REGULAR_EXPRESSION.
+// List returns the sorted transactional IDs on this broker that match f, and the unknown states in f. It fails with
+// COORDINATOR_LOAD_IN_PROGRESS while any shard is loading, or with INVALID_REGULAR_EXPRESSION.
 func (c *Coordinator) List(ctx context.Context,
 	f Filter,
 ) (ids []Listing, unknownStates []string, err error) {
@@ -66,7 +65,7 @@ func (c *Coordinator) List(ctx context.Context,
 	}
 	for _, sh := range c.Shards() {
 		found, err := coordinator.Read(ctx, sh, func() []Listing {
-			return sh.Machine().(*Machine).list(match)
+			return sh.StateMachine().(*StateMachine).list(match)
 		})
 		if err != nil {
 			return nil, nil, err
@@ -79,7 +78,7 @@ func (c *Coordinator) List(ctx context.Context,
 	return ids, unknownStates, nil
 }
 
-func (m *Machine) list(match func(t *transaction, nowMs int64) bool) []Listing {
+func (m *StateMachine) list(match func(t *transaction, nowMs int64) bool) []Listing {
 	var out []Listing
 	now := m.now().UnixMilli()
 	for _, t := range m.byID {
@@ -90,7 +89,8 @@ func (m *Machine) list(match func(t *transaction, nowMs int64) bool) []Listing {
 	return out
 }
 
-// compile makes the filter's test. An id that had no transaction began it, as in Kafka, long ago.
+// compile returns the filter's predicate and its unknown states. As in Kafka, an ID that never had a transaction
+// matches any duration.
 func (f *Filter) compile() (match func(t *transaction, nowMs int64) bool, unknown []string, err error) {
 	var states [numStates]bool
 	for _, name := range f.States {
@@ -103,7 +103,7 @@ func (f *Filter) compile() (match func(t *transaction, nowMs int64) bool, unknow
 	var pattern *config.Pattern
 	if f.Pattern != "" {
 		if pattern, err = config.CompilePattern(f.Pattern); err != nil {
-			return nil, nil, protocol.Refuse(protocol.ErrInvalidRegularExpression,
+			return nil, nil, protocol.Reject(protocol.ErrInvalidRegularExpression,
 				"Transaction pattern: "+err.Error())
 		}
 	}

@@ -10,24 +10,24 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// MarkerClient writes markers at the brokers that lead their partitions.
+// MarkerClient sends transaction markers to partition leaders.
 type MarkerClient struct {
 	store *metadata.Store
 	nodes rpc.Caller
 }
 
-// NewMarkerClient returns a MarkerClient, whose Write is what Options.WriteMarkers asks for.
+// NewMarkerClient returns a MarkerClient. Its Write method serves as Options.WriteMarkers.
 func NewMarkerClient(store *metadata.Store, nodes rpc.Caller) *MarkerClient {
 	return &MarkerClient{store: store, nodes: nodes}
 }
 
-// Write asks each leader once and returns an error for each partition, in their order: nil where
-// the marker is committed or the partition is no more. A leader that moved, or isn't there, is an
-// error as any other: the partition is to be looked up again.
+// Write sends one request to each leader and returns one error per partition, in order. The error is nil if the
+// marker is committed or the partition was deleted. A changed or missing leader is an ordinary error; the caller's
+// retry looks it up again.
 func (c *MarkerClient) Write(ctx context.Context, m Markers) []error {
 	errs := make([]error, len(m.Partitions))
 	img := c.store.Image()
-	byLeader := make(map[metadata.BrokerID][]int) // places in m.Partitions
+	byLeader := make(map[metadata.BrokerID][]int) // indexes into m.Partitions
 	for i, p := range m.Partitions {
 		leader, exists := leaderOf(img, p)
 		switch {
@@ -38,16 +38,16 @@ func (c *MarkerClient) Write(ctx context.Context, m Markers) []error {
 			byLeader[leader] = append(byLeader[leader], i)
 		}
 	}
-	var all sync.WaitGroup
-	for leader, places := range byLeader {
-		all.Go(func() { c.writeAt(ctx, leader, &m, places, errs) })
+	var wg sync.WaitGroup
+	for leader, indexes := range byLeader {
+		wg.Go(func() { c.writeTo(ctx, leader, &m, indexes, errs) })
 	}
-	all.Wait()
+	wg.Wait()
 	img = c.store.Image()
 	for i, err := range errs {
 		if errors.Is(err, protocol.ErrUnknownTopicOrPartition) {
 			if _, exists := leaderOf(img, m.Partitions[i]); !exists {
-				errs[i] = nil // deleted on the way
+				errs[i] = nil // deleted while the request was in flight
 			}
 		}
 	}
@@ -62,21 +62,22 @@ func leaderOf(img *metadata.Image, p Partition) (leader metadata.BrokerID, exist
 	return t.Partitions[p.Index].Leader, true
 }
 
-// writeAt asks one leader for the partitions at some places, and writes their errors there.
-func (c *MarkerClient) writeAt(ctx context.Context, leader metadata.BrokerID, m *Markers,
-	places []int, errs []error,
+// writeTo sends leader the markers for the partitions at indexes and stores their errors at the same indexes of
+// errs.
+func (c *MarkerClient) writeTo(ctx context.Context, leader metadata.BrokerID, m *Markers,
+	indexes []int, errs []error,
 ) {
-	resp, err := c.nodes.Call(ctx, leader, markersRequest(m, places))
+	resp, err := c.nodes.Call(ctx, leader, markersRequest(m, indexes))
 	codes := make(map[Partition]protocol.Error)
 	if err == nil {
 		codes = markerCodes(resp.Message.(*protocol.WriteTxnMarkersResponse))
 	}
-	for _, i := range places {
-		code, answered := codes[m.Partitions[i]]
+	for _, i := range indexes {
+		code, found := codes[m.Partitions[i]]
 		switch {
 		case err != nil:
 			errs[i] = err
-		case !answered:
+		case !found:
 			errs[i] = protocol.ErrUnknownServerError
 		case code != 0:
 			errs[i] = code
@@ -84,14 +85,14 @@ func (c *MarkerClient) writeAt(ctx context.Context, leader metadata.BrokerID, m 
 	}
 }
 
-func markersRequest(m *Markers, places []int) *protocol.WriteTxnMarkersRequest {
+func markersRequest(m *Markers, indexes []int) *protocol.WriteTxnMarkersRequest {
 	marker := protocol.WriteTxnMarkersRequestWritableTxnMarker{
 		ProducerId: int64(m.Producer.ID), ProducerEpoch: int16(m.Producer.Epoch),
 		TransactionResult: m.Commit, CoordinatorEpoch: int32(m.CoordinatorEpoch),
 		TransactionVersion: int8(m.TransactionVersion),
 	}
 	at := make(map[string]int)
-	for _, i := range places {
+	for _, i := range indexes {
 		p := m.Partitions[i]
 		n, known := at[p.Topic]
 		if !known {
@@ -107,7 +108,7 @@ func markersRequest(m *Markers, places []int) *protocol.WriteTxnMarkersRequest {
 	}
 }
 
-// markerCodes are the codes of a response's partitions; it is for one marker.
+// markerCodes returns the per-partition error codes of a single-marker response.
 func markerCodes(resp *protocol.WriteTxnMarkersResponse) map[Partition]protocol.Error {
 	codes := make(map[Partition]protocol.Error)
 	for i := range resp.Markers {

@@ -9,34 +9,33 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Markers are what ends one transaction in its partitions.
+// Markers describes the markers that end one transaction in its partitions.
 type Markers struct {
-	Producer         Producer // with the epoch that the markers bear
+	Producer         Producer // with the epoch written in the markers
 	CoordinatorEpoch record.LeaderEpoch
 	Commit           bool
-	// TransactionVersion is of the client: from 2 on the epoch is that of no record of the
-	// transaction, but the one after (KIP-1228).
+	// TransactionVersion is the client's version. From version 2 on, the marker's epoch is one higher than that of
+	// the transaction's records (KIP-1228).
 	TransactionVersion int16
 	Partitions         []Partition
 }
 
-// The pause before markers are tried again grows from the first to the last.
+// Bounds of the exponential backoff between marker retries.
 const (
-	firstMarkerRetry = 20 * time.Millisecond
-	lastMarkerRetry  = time.Second
+	minMarkerBackoff = 20 * time.Millisecond
+	maxMarkerBackoff = time.Second
 )
 
-// sendMarkers writes the markers of a transaction whose end is committed, on a goroutine of its
-// own, and records then that it is complete. A log from elsewhere may say that a partition of Topic
-// takes part: that one gets none.
-func (m *Machine) sendMarkers(id string) {
+// sendMarkers asynchronously writes the markers of a transaction whose outcome is committed, then records its
+// completion. A log written by another implementation may list a partition of Topic; that partition gets no marker.
+func (m *StateMachine) sendMarkers(id string) {
 	t := m.byID[id]
 	if t == nil || !t.state.preparing() {
 		return
 	}
 	markers := Markers{
 		Producer: t.producer, CoordinatorEpoch: m.sh.Epoch, Commit: t.state == PrepareCommit,
-		TransactionVersion: t.version, Partitions: slices.DeleteFunc(t.sorted(), Partition.own),
+		TransactionVersion: t.version, Partitions: slices.DeleteFunc(t.sortedPartitions(), Partition.isTxnLog),
 	}
 	previous := m.previous
 	m.background(func() {
@@ -49,59 +48,59 @@ func (m *Machine) sendMarkers(id string) {
 	})
 }
 
-// writeMarkers tries until all markers are written. It is false when somebody else is the
+// writeMarkers retries until all markers are written. It returns false if this state machine is no longer the
 // coordinator.
-func (m *Machine) writeMarkers(markers Markers) bool {
-	retry := firstMarkerRetry
+func (m *StateMachine) writeMarkers(markers Markers) bool {
+	backoff := minMarkerBackoff
 	for len(markers.Partitions) > 0 {
 		if m.ctx.Err() != nil {
 			return false
 		}
-		var left []Partition
+		var remaining []Partition
 		for i, err := range m.c.options.WriteMarkers(m.ctx, markers) {
 			switch p := markers.Partitions[i]; {
 			case err == nil:
 			case errors.Is(err, protocol.ErrTransactionCoordinatorFenced):
-				m.c.options.Logger.Warn("another coordinator has written a marker", "partition", p,
+				m.c.options.Logger.Warn("transaction marker rejected: fenced by newer coordinator", "partition", p,
 					"producer", markers.Producer.ID)
 				return false
 			case errors.Is(err, protocol.ErrInvalidProducerEpoch):
-				// The partition knows a later epoch, which is given when the transaction is
-				// complete: it was ended there before.
-				m.c.options.Logger.Warn("a transaction has ended before its marker came",
+				// The partition has a later epoch, which is only issued after the transaction completes, so it has
+				// already ended there.
+				m.c.options.Logger.Warn("transaction marker rejected: transaction already ended",
 					"partition", p, "producer", markers.Producer.ID)
 			default:
-				left = append(left, p)
+				remaining = append(remaining, p)
 			}
 		}
-		if markers.Partitions = left; len(left) > 0 {
-			pause(m.ctx, retry)
-			retry = min(2*retry, lastMarkerRetry)
+		if markers.Partitions = remaining; len(remaining) > 0 {
+			sleep(m.ctx, backoff)
+			backoff = min(2*backoff, maxMarkerBackoff)
 		}
 	}
 	return m.ctx.Err() == nil
 }
 
-// complete records that a transaction's markers are written. It tries until the machine is lost,
-// whose successor begins again.
-func (m *Machine) complete(id string, p Producer) {
+// complete records that a transaction's markers are written. It retries until the state machine is discarded, after
+// which its successor resends the markers.
+func (m *StateMachine) complete(id string, p Producer) {
 	for m.ctx.Err() == nil {
-		_, err := on(m.ctx, m.sh, func(m *Machine) (step[struct{}], error) {
-			return m.completed(id, p)
+		_, err := runOnShard(m.ctx, m.sh, func(m *StateMachine) (step[struct{}], error) {
+			return m.completeStep(id, p)
 		})
-		if err == nil { // NOT_COORDINATOR may pass: the broker is fenced for a moment, and keeps its log
+		if err == nil { // retry even NOT_COORDINATOR: a briefly fenced broker keeps its log
 			return
 		}
-		pause(m.ctx, lastMarkerRetry)
+		sleep(m.ctx, maxMarkerBackoff)
 	}
 }
 
-func (m *Machine) completed(id string, p Producer) (step[struct{}], error) {
+func (m *StateMachine) completeStep(id string, p Producer) (step[struct{}], error) {
 	t := m.byID[id]
 	if t == nil || !t.state.preparing() || t.producer != p {
 		return step[struct{}]{}, nil
 	}
-	next := t.fields
+	next := t.persistedState
 	next.state, next.previous, next.next, next.partitions = CompleteAbort, t.producer.ID, -1, nil
 	if t.state == PrepareCommit {
 		next.state = CompleteCommit

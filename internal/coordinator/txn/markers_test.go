@@ -10,8 +10,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// begun is a rig with a transaction in partition x-0.
-func begun(t *testing.T) (*rig, Producer) {
+// newRigWithTxn returns a rig with an open transaction on partition x-0.
+func newRigWithTxn(t *testing.T) (*rig, Producer) {
 	r := newRig(t)
 	p, err := r.c.InitProducerID(context.Background(), "a", 60_000, NoProducer)
 	if err == nil {
@@ -33,32 +33,32 @@ func (r *rig) end(p Producer) chan error {
 	return out
 }
 
-func TestMarkersWaitForTheDecisionToBeCommitted(t *testing.T) {
+func TestMarkersWaitForCommittedDecision(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, p := begun(t)
+		r, p := newRigWithTxn(t)
 		defer r.stop()
 		r.log.Hold()
-		answer := r.end(p)
-		if len(answer) > 0 || len(r.markers.list()) > 0 {
-			t.Fatalf("before the end is committed: %d answers, markers %v", len(answer),
+		result := r.end(p)
+		if len(result) > 0 || len(r.markers.list()) > 0 {
+			t.Fatalf("before the decision is committed: %d responses, markers %v", len(result),
 				r.markers.list())
 		}
 		r.log.Release()
 		synctest.Wait()
-		if err := <-answer; err != nil || len(r.markers.list()) != 1 {
+		if err := <-result; err != nil || len(r.markers.list()) != 1 {
 			t.Errorf("%v, markers %v", err, r.markers.list())
 		}
 	})
 }
 
-// TestMarkersOfALostMachineAreNotWrittenLate loses the machine while a marker is on its way. The
-// next machine, which writes it again, waits until that one is there: after the transaction is
-// complete it would end another.
-func TestMarkersOfALostMachineAreNotWrittenLate(t *testing.T) {
+// TestSuccessorWaitsForInFlightMarkers discards the state machine while a marker is in flight. Its successor must
+// wait for that marker before resending it, because a marker that arrives after completion would end the next
+// transaction.
+func TestSuccessorWaitsForInFlightMarkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, p := begun(t)
+		r, p := newRigWithTxn(t)
 		defer r.stop()
-		r.markers.deaf = true // goes on when it is told to stop
+		r.markers.ignoreCancel = true // keep writing after cancellation
 		r.markers.set("hold")
 		if err := <-r.end(p); err != nil {
 			t.Fatal(err)
@@ -69,7 +69,7 @@ func TestMarkersOfALostMachineAreNotWrittenLate(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(time.Minute)
 		if s := r.machineState()["a"].state; s != PrepareCommit {
-			t.Fatalf("%v while a marker of the machine before is on its way", s)
+			t.Fatalf("state is %v while the previous state machine's marker is in flight", s)
 		}
 		r.markers.set("release")
 		synctest.Wait()
@@ -79,18 +79,17 @@ func TestMarkersOfALostMachineAreNotWrittenLate(t *testing.T) {
 	})
 }
 
-// TestNoMarkersForTheCoordinatorsOwnTopic ends a transaction of which the log says that a partition
-// of Topic takes part. A marker there would come behind the back of the machine, which would load
-// again and write another, for ever.
-func TestNoMarkersForTheCoordinatorsOwnTopic(t *testing.T) {
+// TestNoMarkersForTransactionStateTopic ends a transaction whose record lists a partition of Topic. A marker there
+// would bypass the state machine, which would reload and write another one, forever.
+func TestNoMarkersForTransactionStateTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r, p := begun(t)
+		r, p := newRigWithTxn(t)
 		defer r.stop()
-		_, err := ask(context.Background(), r.c, "a",
-			-1, func(m *Machine, _ record.ProducerID) (step[int], error) {
+		_, err := runOnce(context.Background(), r.c, "a",
+			-1, func(m *StateMachine, _ record.ProducerID) (step[int], error) {
 				t := m.byID["a"]
-				next := t.fields
-				next.partitions = t.with(partitions([]string{Topic + "-0"}))
+				next := t.persistedState
+				next.partitions = t.partitionsWith(partitions([]string{Topic + "-0"}))
 				records, err := m.put(t, next, -1)
 				return step[int]{records: records}, err
 			})

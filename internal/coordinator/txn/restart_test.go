@@ -8,8 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// TestRestartAfterEveryCommand runs every script with a restart after each of its commands. While
-// no markers are on their way, the state is the one before.
+// TestRestartAfterEveryCommand runs every script with a restart after each command. Unless markers are in flight,
+// the restart must preserve the state.
 func TestRestartAfterEveryCommand(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		synctest.Test(t, func(t *testing.T) {
@@ -33,7 +33,7 @@ func (s *scriptRig) restartAfter(line string) {
 	synctest.Wait()
 	after := s.machineState()
 	for id, f := range s.asLogged(before) {
-		if f.state.preparing() { // its markers are sent again, and may be through now
+		if f.state.preparing() { // its markers are resent and may have completed
 			continue
 		}
 		if got := s.asLogged(after)[id]; !reflect.DeepEqual(got, f) {

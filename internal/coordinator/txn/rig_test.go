@@ -21,18 +21,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// rig is a coordinator over a log in memory.
+// rig is a coordinator backed by an in-memory log.
 type rig struct {
-	t       *testing.T
-	log     *coordtest.Log
-	markers *markerLog
-	store   *metadata.Store
-	nextID  atomic.Int64
-	ahead   atomic.Int64 // of the wall clock
-	fenced  error        // what the log refuses with
-	c       *Coordinator
-	cancel  context.CancelFunc
-	done    chan struct{}
+	t         *testing.T
+	log       *coordtest.Log
+	markers   *markerLog
+	store     *metadata.Store
+	nextID    atomic.Int64
+	clockSkew atomic.Int64 // added to the wall clock
+	fenced    error        // error with which the log rejects writes
+	c         *Coordinator
+	cancel    context.CancelFunc
+	done      chan struct{}
 }
 
 func newRig(t *testing.T) *rig {
@@ -74,7 +74,7 @@ func (r *rig) start() {
 		NewProducerID: func(context.Context) (int64, error) {
 			return r.nextID.Add(1) - 1, nil
 		},
-		WriteMarkers: r.markers.write, Now: func() time.Time { return time.Now().Add(time.Duration(r.ahead.Load())) },
+		WriteMarkers: r.markers.write, Now: func() time.Time { return time.Now().Add(time.Duration(r.clockSkew.Load())) },
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	ctx, cancel := context.WithCancel(context.Background())
@@ -91,12 +91,12 @@ func (r *rig) stop() {
 	}
 }
 
-// jump records an id in another epoch.
-func (r *rig) jump(id string, epoch record.ProducerEpoch) error {
-	_, err := ask(context.Background(), r.c, id,
-		-1, func(m *Machine, _ record.ProducerID) (step[int], error) {
+// setEpoch overwrites a transactional ID's producer epoch.
+func (r *rig) setEpoch(id string, epoch record.ProducerEpoch) error {
+	_, err := runOnce(context.Background(), r.c, id,
+		-1, func(m *StateMachine, _ record.ProducerID) (step[int], error) {
 			t := m.byID[id]
-			next := t.fields
+			next := t.persistedState
 			next.producer.Epoch = epoch
 			records, err := m.put(t, next, -1)
 			return step[int]{records: records}, err
@@ -104,18 +104,18 @@ func (r *rig) jump(id string, epoch record.ProducerEpoch) error {
 	return err
 }
 
-// machineState is what the machine has, also while nobody else may see it.
-func (r *rig) machineState() map[string]fields {
-	r.log.Refuse(nil)
-	defer r.log.Refuse(r.fenced)
+// machineState returns the in-memory state, even while the broker is fenced.
+func (r *rig) machineState() map[string]persistedState {
+	r.log.SetWritableError(nil)
+	defer r.log.SetWritableError(r.fenced)
 	sh, err := r.c.ByPartition(0)
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	out, err := coordinator.Read(context.Background(), sh, func() map[string]fields {
-		out := make(map[string]fields)
-		for id, t := range sh.Machine().(*Machine).byID {
-			out[id] = t.fields
+	out, err := coordinator.Read(context.Background(), sh, func() map[string]persistedState {
+		out := make(map[string]persistedState)
+		for id, t := range sh.StateMachine().(*StateMachine).byID {
+			out[id] = t.persistedState
 		}
 		return out
 	})
@@ -125,21 +125,20 @@ func (r *rig) machineState() map[string]fields {
 	return out
 }
 
-// String is how scripts show what a record says. The fields that version 0 lacks are shown where
-// they are set.
-func (f fields) String() string {
+// String formats a record for script output. Fields that version 0 lacks are shown if set.
+func (f persistedState) String() string {
 	out := fmt.Sprintf("%v %d/%d prev=%d", f.state, f.producer.ID, f.producer.Epoch, f.previous)
 	if f.next >= 0 {
 		out += fmt.Sprintf(" next=%d", f.next)
 	}
-	return out + fmt.Sprintf(" v=%d started=%t %v", f.version, f.startMs >= 0, f.sorted())
+	return out + fmt.Sprintf(" v=%d started=%t %v", f.version, f.startMs >= 0, f.sortedPartitions())
 }
 
 // logged is one record of the log.
 type logged struct {
 	id      string
 	version int16
-	fields  *fields // nil: a tombstone
+	fields  *persistedState // nil: a tombstone
 }
 
 func (l logged) String() string {
@@ -149,7 +148,7 @@ func (l logged) String() string {
 	return fmt.Sprintf("%s.%d %v", l.id, l.version, *l.fields)
 }
 
-// records are what the log holds.
+// records returns the records in the log.
 func (r *rig) records() []logged {
 	var out []logged
 	for _, b := range r.log.Batches() {
@@ -184,9 +183,9 @@ func (r *rig) decode(rec *record.Record) logged {
 	return l
 }
 
-// logState is what the log says: the last record of each id.
-func (r *rig) logState() map[string]fields {
-	out := make(map[string]fields)
+// logState returns the last record of each transactional ID.
+func (r *rig) logState() map[string]persistedState {
+	out := make(map[string]persistedState)
 	for _, l := range r.records() {
 		if l.fields == nil {
 			delete(out, l.id)
@@ -197,21 +196,21 @@ func (r *rig) logState() map[string]fields {
 	return out
 }
 
-// markerLog stands for the partitions that markers are written to.
+// markerLog is a fake for the partitions that receive markers.
 type markerLog struct {
-	mu       sync.Mutex
-	released chan struct{} // closed while markers may be written
-	err      error         // what writing them gives
-	deaf     bool          // writing them doesn't end with its context
-	written  []string
-	accepted []marker
+	mu           sync.Mutex
+	released     chan struct{} // closed while markers may be written
+	err          error         // result of each write
+	ignoreCancel bool          // writes ignore context cancellation
+	written      []string
+	accepted     []marker
 }
 
-// marker is one that a partition has taken, or refused for it knows better.
+// marker is a marker that a partition accepted, or rejected as already applied.
 type marker struct{ where, end string }
 
-// set is the command markers.
-func (l *markerLog) set(what string) {
+// set implements the markers command.
+func (l *markerLog) set(mode string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
@@ -220,13 +219,13 @@ func (l *markerLog) set(what string) {
 		close(l.released)
 	}
 	l.err = nil
-	switch what {
+	switch mode {
 	case "hold":
 		l.released = make(chan struct{})
 	case "release":
 	default:
 		for e := protocol.Error(1); ; e++ {
-			if e.Name() == what {
+			if e.Name() == mode {
 				l.err = e
 				return
 			}
@@ -237,7 +236,7 @@ func (l *markerLog) set(what string) {
 func (l *markerLog) write(ctx context.Context, m Markers) []error {
 	l.mu.Lock()
 	released := l.released
-	if l.deaf {
+	if l.ignoreCancel {
 		ctx = context.Background()
 	}
 	l.mu.Unlock()

@@ -15,44 +15,42 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-// TestScripts runs the scripts in testdata: requests to the coordinator, and what comes of them. A
-// block is one or more commands, a line ----, and their answers, each followed by the records it
-// left in the log and the markers it caused. A producer is written P=id: the answer is called P
-// from then on. Commands:
+// TestScripts runs the scripts in testdata. Each command prints its response, followed by the records and markers it
+// wrote. The option P= names the returned producer P. Commands:
 //
-//	feature N                               the level of transaction.version
+//	feature N                               set transaction.version
 //	init ID [timeout=MS] [current=P] [P=]   InitProducerId
 //	add ID P PARTITION... [v=2]             AddPartitionsToTxn
-//	verify ID P PARTITION...                the same, verify only
+//	verify ID P PARTITION...                AddPartitionsToTxn, verify only
 //	end ID P commit|abort [v=2] [P=]        EndTxn
-//	jump ID EPOCH                           an id's epoch, as if it had been used often
+//	jump ID EPOCH                           set the producer epoch
 //	describe ID
 //	list [state=] [pid=] [longer=MS] [pattern=]
 //	sleep DURATION
-//	in DURATION markers ...                 later
-//	markers hold|release|ERROR              what becomes of markers from now on
-//	restart                                 the log stays
+//	in DURATION markers ...                 run the markers command after a delay
+//	markers hold|release|ERROR              set the outcome of marker writes
+//	restart                                 restart with the same log
 //	state
 func TestScripts(t *testing.T) {
 	script.Run(t, "testdata/*.txt", func(t *testing.T, file *script.Script) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newScript(t)
 			defer s.stop()
-			file.Play(t, script.EachLine(func(line string) string {
-				said := s.run(script.ParseCommand(line))
+			file.Run(t, script.EachLine(func(line string) string {
+				output := s.run(script.ParseCommand(line))
 				synctest.Wait()
-				return strings.Join(append([]string{said}, s.news()...), "\n")
+				return strings.Join(append([]string{output}, s.newOutput()...), "\n")
 			}))
 		})
 	})
 }
 
-// scriptRig is a rig and the names that a script has given to producers.
+// scriptRig is a rig plus the script's named producers.
 type scriptRig struct {
 	*rig
 	producers map[string]Producer
-	seen      int   // records that were shown
-	sent      int   // markers
+	seen      int   // records already printed
+	sent      int   // markers already printed
 	err       error // of the last command
 }
 
@@ -60,7 +58,7 @@ func newScript(t *testing.T) *scriptRig {
 	return &scriptRig{rig: newRig(t), producers: make(map[string]Producer)}
 }
 
-// run runs a command and returns its answer.
+// run executes a command and returns its output.
 func (s *scriptRig) run(c script.Command) string {
 	s.err = nil
 	switch c.Name {
@@ -68,14 +66,14 @@ func (s *scriptRig) run(c script.Command) string {
 		s.setFeature(int16(c.IntArg(0)))
 	case "sleep":
 		time.Sleep(script.ParseDuration(c.Arg(0)))
-	case "fenced": // or no more, with "no": its log takes nothing meanwhile
+	case "fenced": // the log rejects writes until "fenced no"
 		s.fenced = nil
 		if c.Arg(0) != "no" {
 			s.fenced = protocol.ErrNotLeaderOrFollower
 		}
-		s.log.Refuse(s.fenced)
+		s.log.SetWritableError(s.fenced)
 	case "ahead":
-		s.ahead.Store(int64(script.ParseDuration(c.Arg(0))))
+		s.clockSkew.Store(int64(script.ParseDuration(c.Arg(0))))
 	case "in":
 		time.AfterFunc(script.ParseDuration(c.Arg(0)), func() { s.markers.set(c.Arg(2)) })
 	case "markers":
@@ -86,15 +84,15 @@ func (s *scriptRig) run(c script.Command) string {
 	case "state":
 		return s.state()
 	case "jump":
-		s.err = s.jump(c.Arg(0), record.ProducerEpoch(c.IntArg(1)))
+		s.err = s.setEpoch(c.Arg(0), record.ProducerEpoch(c.IntArg(1)))
 	default:
-		return s.ask(c)
+		return s.request(c)
 	}
 	return ""
 }
 
-// ask runs a request.
-func (s *scriptRig) ask(c script.Command) string {
+// request executes a request command.
+func (s *scriptRig) request(c script.Command) string {
 	ctx := context.Background()
 	version := int16(c.Int("v", 2))
 	var p Producer
@@ -105,7 +103,7 @@ func (s *scriptRig) ask(c script.Command) string {
 			current = s.producers[name]
 		}
 		p, s.err = s.c.InitProducerID(ctx, c.Arg(0), int32(c.Int("timeout", 60000)), current)
-		return s.answer(c, p)
+		return s.formatProducer(c, p)
 	case "add":
 		s.err = s.c.AddPartitions(ctx, c.Arg(0), s.producers[c.Arg(1)], partitions(c.Args[2:]),
 			version)
@@ -120,7 +118,7 @@ func (s *scriptRig) ask(c script.Command) string {
 		return out
 	case "end":
 		p, s.err = s.c.EndTxn(ctx, c.Arg(0), s.producers[c.Arg(1)], c.Arg(2) == "commit", version)
-		return s.answer(c, p)
+		return s.formatProducer(c, p)
 	case "describe":
 		var d Description
 		d, s.err = s.c.Describe(ctx, c.Arg(0))
@@ -154,8 +152,8 @@ func (s *scriptRig) list(c script.Command) string {
 	return strings.TrimSpace(fmt.Sprintf("%v unknown=%v", out, unknown))
 }
 
-// answer shows a producer and gives it the name that the command has for it.
-func (s *scriptRig) answer(c script.Command, p Producer) string {
+// formatProducer formats p and stores it under the name given in the command.
+func (s *scriptRig) formatProducer(c script.Command, p Producer) string {
 	if s.err != nil {
 		return errName(s.err)
 	}
@@ -167,8 +165,8 @@ func (s *scriptRig) answer(c script.Command, p Producer) string {
 	return fmt.Sprintf("%d/%d", p.ID, p.Epoch)
 }
 
-// news are the records and the markers since it was called last.
-func (s *scriptRig) news() []string {
+// newOutput returns the records and markers written since the last call.
+func (s *scriptRig) newOutput() []string {
 	var out []string
 	all := s.records()
 	for _, r := range all[s.seen:] {
@@ -203,7 +201,7 @@ func errName(err error) string {
 	return protocol.Error(protocol.CodeOf(err)).Name()
 }
 
-// state is every transactional id, as the machine has it.
+// state prints the in-memory state of every transactional ID.
 func (s *scriptRig) state() string {
 	var out []string
 	for id, f := range s.machineState() {

@@ -1,10 +1,10 @@
 package txn
 
-// State is where a transactional id stands. The numbers are those in the log.
+// State is the state of a transactional ID. The values are persisted.
 type State int8
 
-// The states. An id begins Empty; Dead and PrepareEpochFence are never recorded and known for the
-// sake of ListTransactions, which may ask for them.
+// Transaction states. An ID starts as Empty. Dead and PrepareEpochFence are never written; they exist because
+// ListTransactions may filter on them.
 const (
 	Empty State = iota
 	Ongoing
@@ -22,7 +22,7 @@ var stateNames = [numStates]string{
 	"PrepareEpochFence",
 }
 
-// String is Kafka's name of the state.
+// String returns Kafka's name for the state.
 func (s State) String() string { return stateNames[s] }
 
 func stateOf(name string) (State, bool) {
@@ -34,9 +34,9 @@ func stateOf(name string) (State, bool) {
 	return 0, false
 }
 
-// preparing tells that the end is decided and its markers are being written: nothing else may
-// happen until they are.
+// preparing reports whether the outcome is decided and the markers are being written. No other change is allowed
+// until they are.
 func (s State) preparing() bool { return s == PrepareCommit || s == PrepareAbort }
 
-// idle tells that there is no transaction. An id that is idle for long expires.
+// idle reports whether no transaction is in progress. An ID that stays idle expires.
 func (s State) idle() bool { return s == Empty || s == CompleteCommit || s == CompleteAbort }

@@ -12,23 +12,23 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Producer is a producer id and its epoch.
+// Producer is a producer ID and epoch.
 type Producer struct {
 	ID    record.ProducerID
 	Epoch record.ProducerEpoch
 }
 
-// NoProducer is nobody.
+// NoProducer is the absence of a producer.
 var NoProducer = Producer{record.NoProducerID, record.NoProducerEpoch}
 
-// maxEpoch is the last epoch that a client is given: the one above is left for the coordinator,
-// which must always be able to fence.
+// maxEpoch is the highest epoch given to a client. The one above it is reserved so that the coordinator can always
+// fence.
 const maxEpoch record.ProducerEpoch = 1<<15 - 2
 
-// exhausted tells that the next epoch is another producer id's.
+// exhausted reports whether the next bump requires a new producer ID.
 func (p Producer) exhausted() bool { return p.Epoch >= maxEpoch }
 
-// next is the producer with its epoch bumped.
+// next returns p with its epoch bumped.
 func (p Producer) next() Producer {
 	if p.Epoch < 1<<15-1 {
 		p.Epoch++
@@ -36,7 +36,7 @@ func (p Producer) next() Producer {
 	return p
 }
 
-// Partition is a partition that takes part in a transaction.
+// Partition identifies a partition in a transaction.
 type Partition struct {
 	Topic string
 	Index int32
@@ -44,45 +44,44 @@ type Partition struct {
 
 func (p Partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Index) }
 
-// own tells whether it is one that transactions themselves are in. Such a one is never part of a
-// transaction: its markers would be appended behind the back of the machine that writes there.
-func (p Partition) own() bool { return p.Topic == Topic }
+// isTxnLog reports whether p is a partition of Topic. These are never part of a transaction, because their markers
+// would bypass the state machine that owns the log.
+func (p Partition) isTxnLog() bool { return p.Topic == Topic }
 
 func comparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
-// fields are what a record says of a transactional id.
-type fields struct {
+// persistedState is the part of a transactional ID's state that is stored in its record.
+type persistedState struct {
 	producer Producer
-	// previous is the producer id before the last record, next the one that follows when the
-	// transaction is complete: epochs are used up.
+	// previous is the producer ID before the last record. next replaces the producer ID when the transaction
+	// completes, if the epochs are exhausted.
 	previous, next record.ProducerID
 	timeoutMs      int32
 	state          State
-	partitions     map[Partition]struct{} // shared between copies: never changed
+	partitions     map[Partition]struct{} // shared between copies; immutable
 	startMs        int64                  // of the last transaction, -1 for none
 	updateMs       int64                  // of the record
-	// transaction version of the client that made the last change
+	// version is the transaction version of the client that made the last change.
 	version int16
 }
 
-// transaction is the state of a transactional id.
+// transaction is the state of a transactional ID.
 type transaction struct {
 	id string
-	fields
+	persistedState
 
-	// Soft state, of which no record says anything.
+	// Soft state, which is not persisted.
 
-	// lastEpoch is the epoch before the last bump, -1 for none or not known: a request with it is a
-	// repeated one.
+	// lastEpoch is the epoch before the last bump, or -1 if none or unknown. A request with this epoch is a retry.
 	lastEpoch record.ProducerEpoch
-	// done is closed when the markers are written, nil while nobody waits.
+	// done is closed when the markers are written. It is nil if there are no waiters.
 	done chan struct{}
 }
 
-// has tells whether all partitions take part.
-func (f *fields) has(partitions []Partition) bool {
+// hasPartitions reports whether all partitions are part of the transaction.
+func (f *persistedState) hasPartitions(partitions []Partition) bool {
 	for _, p := range partitions {
 		if _, ok := f.partitions[p]; !ok {
 			return false
@@ -91,8 +90,8 @@ func (f *fields) has(partitions []Partition) bool {
 	return true
 }
 
-// with is the set of partitions and some more.
-func (f *fields) with(more []Partition) map[Partition]struct{} {
+// partitionsWith returns a copy of the partition set with more added.
+func (f *persistedState) partitionsWith(more []Partition) map[Partition]struct{} {
 	out := maps.Clone(f.partitions)
 	if out == nil {
 		out = make(map[Partition]struct{}, len(more))
@@ -103,20 +102,19 @@ func (f *fields) with(more []Partition) map[Partition]struct{} {
 	return out
 }
 
-// sorted are the partitions by topic and index.
-func (f *fields) sorted() []Partition {
+// sortedPartitions returns the partitions sorted by topic and index.
+func (f *persistedState) sortedPartitions() []Partition {
 	return slices.SortedFunc(maps.Keys(f.partitions), comparePartitions)
 }
 
-// deadline is when an ongoing transaction times out.
-func (f *fields) deadline() time.Time {
+// deadline returns the time at which an ongoing transaction times out.
+func (f *persistedState) deadline() time.Time {
 	return time.UnixMilli(f.startMs).Add(time.Duration(f.timeoutMs) * time.Millisecond)
 }
 
-// encode makes the record that says so, in version 1 of the value where the feature
-// transaction.version is 1 or higher: version 0 lacks the producer ids before and after and the
-// client's version.
-func (f *fields) encode(id string, feature int16) coordinator.Record {
+// encode returns the record for f. It uses value version 1 if transaction.version is at least 1. Version 0 lacks the
+// previous and next producer IDs and the client's transaction version.
+func (f *persistedState) encode(id string, feature int16) coordinator.Record {
 	v := protocol.NewTransactionLogValue()
 	v.ProducerId, v.ProducerEpoch = int64(f.producer.ID), int16(f.producer.Epoch)
 	v.PreviousProducerId, v.NextProducerId = int64(f.previous), int64(f.next)
@@ -125,7 +123,7 @@ func (f *fields) encode(id string, feature int16) coordinator.Record {
 	v.ClientTransactionVersion = f.version
 	v.TransactionPartitions = nil
 	if f.state != Empty {
-		v.TransactionPartitions = byTopic(f.sorted())
+		v.TransactionPartitions = byTopic(f.sortedPartitions())
 	}
 	return coordinator.Record{
 		Key: &protocol.TransactionLogKey{TransactionalId: id}, Value: v,
@@ -146,14 +144,14 @@ func byTopic(partitions []Partition) []protocol.TransactionLogValuePartitionsSch
 	return out
 }
 
-// decode reads what a record says. A state that doesn't exist is a damaged log, or one of the
-// future: it can't be led.
-func decode(v *protocol.TransactionLogValue) fields {
+// decode converts a record value. It panics on an unknown state, which means the log is corrupt or from a newer
+// version and must not be served.
+func decode(v *protocol.TransactionLogValue) persistedState {
 	state := State(v.TransactionStatus)
 	if state < Empty || state >= numStates {
-		panic(fmt.Sprintf("a transaction in the unknown state %d", v.TransactionStatus))
+		panic(fmt.Sprintf("unknown transaction state %d", v.TransactionStatus))
 	}
-	f := fields{
+	f := persistedState{
 		producer:  Producer{record.ProducerID(v.ProducerId), record.ProducerEpoch(v.ProducerEpoch)},
 		previous:  record.ProducerID(v.PreviousProducerId),
 		next:      record.ProducerID(v.NextProducerId),

@@ -1,6 +1,5 @@
-// Command gen writes docs/metrics.md: every metric with its type, labels, unit and meaning, out of
-// the declarations in package metrics. Its invariant: the tables hold what is declared there and
-// nothing else.
+// Command gen generates the metrics reference from the declarations in package metrics. Its tables list exactly the
+// declared metrics, each with its type, labels, unit and meaning.
 package main
 
 import (
@@ -26,7 +25,7 @@ func main() {
 //go:embed intro.txt
 var intro string
 
-// page is the whole document.
+// page returns the whole document.
 func page() string {
 	var b strings.Builder
 	b.WriteString(intro)
@@ -44,7 +43,7 @@ func page() string {
 	return b.String()
 }
 
-// units are the units that names end in, before _total.
+// units maps name suffixes, without _total, to units.
 var units = []struct{ suffix, unit string }{
 	{"_timestamp_seconds", "Unix time, seconds"},
 	{"_seconds", "seconds"},
@@ -60,8 +59,7 @@ var units = []struct{ suffix, unit string }{
 	{"_term", "term"},
 }
 
-// unit is the unit that a metric's name tells; the others are counts of what the name says, or 0
-// and 1.
+// unit derives a metric's unit from its name. Metrics without a unit suffix are counts or booleans.
 func unit(m *metrics.Metric) string {
 	name := strings.TrimSuffix(m.Name, "_total")
 	for _, u := range units {

@@ -14,13 +14,13 @@ var method = map[string]string{
 	"uint16": "Uint16", "uint32": "Uint32", "float64": "Float64", "uuid": "UUID",
 }
 
-// elements maps the element type of a primitive array to the method that codes all of them.
+// elements maps the element type of a primitive array to the method that encodes or decodes the array.
 var elements = map[string]string{
 	"int8": "int8s", "int16": "int16s", "int32": "int32s", "int64": "int64s",
 	"string": "strings", "uuid": "uuids",
 }
 
-// writeBody begins a method, with the local variable flex when the body mentions it.
+// writeBody writes a method, declaring the local variable flex if the block needs it.
 func (b *block) writeBody(w io.Writer, name, arg, body string) {
 	v := "version"
 	if !strings.Contains(body, "version") && b.flex() != "flex" {
@@ -36,7 +36,7 @@ func (b *block) writeBody(w io.Writer, name, arg, body string) {
 func (b *block) writeEncode(w io.Writer) {
 	var s strings.Builder
 	for _, f := range b.fields {
-		if c := within(plain(f), b.versions); c == "true" {
+		if c := within(untaggedVersions(f), b.versions); c == "true" {
 			s.WriteString(b.encodeField(f, b.flex()))
 		} else if c != "false" {
 			fmt.Fprintf(&s, "\tif %s {\n%s\t}\n", c, b.encodeField(f, b.flex()))
@@ -112,8 +112,8 @@ func (b *block) encodeTags(s *strings.Builder) {
 	s.WriteString(text)
 }
 
-// differs is the Go condition for "the field isn't its default". The prefix is that of the struct,
-// with its dot.
+// differs returns the Go condition that a field differs from its default. prefix is the struct expression, including
+// the dot.
 func (b *block) differs(prefix string, f schema.Field) string {
 	x := prefix + b.goName(f)
 	expr, _ := b.zero(f)
@@ -147,7 +147,7 @@ func (b *block) differs(prefix string, f schema.Field) string {
 func (b *block) writeDecode(w io.Writer) {
 	var s strings.Builder
 	for _, f := range b.fields {
-		switch c := within(plain(f), b.versions); c {
+		switch c := within(untaggedVersions(f), b.versions); c {
 		case "true":
 			s.WriteString(b.decodeField(f, b.flex()))
 		case "false":
@@ -161,7 +161,7 @@ func (b *block) writeDecode(w io.Writer) {
 	b.writeBody(w, "decode", "d *Decoder", s.String())
 }
 
-// reset sets the field to its default.
+// reset returns the statement that sets a field to its default.
 func (b *block) reset(f schema.Field) string {
 	expr, _ := b.zero(f)
 	if f.Array && expr == "nil" && f.Default != "null" {

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// TestCurrent compares what is committed with what the schemas say.
-func TestCurrent(t *testing.T) {
+// TestGeneratedFilesAreCurrent compares the committed files with the generator's output.
+func TestGeneratedFilesAreCurrent(t *testing.T) {
 	files, err := Generate()
 	if err != nil {
 		t.Fatal(err)
@@ -19,14 +19,14 @@ func TestCurrent(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(got, want) {
-			t.Errorf("%s is not what the schemas say; run go generate ./internal/protocol", name)
+			t.Errorf("%s is out of date; run go generate ./internal/protocol", name)
 		}
 	}
-	there, err := filepath.Glob("../zz_generated_*.go")
+	existing, err := filepath.Glob("../zz_generated_*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range there {
+	for _, name := range existing {
 		if files[filepath.Base(name)] == nil {
 			t.Errorf("%s belongs to no schema", name)
 		}

@@ -1,9 +1,7 @@
-// Command gen writes the generated files of internal/protocol from the schemas in
-// internal/protocol/schema: one file per schema file, the table of API keys, and the error codes.
-// It is run by go generate in internal/protocol.
+// Command gen generates the code of internal/protocol from the schemas in internal/protocol/schema: one file per
+// schema file, the API key table and the error codes. Run it with go generate in internal/protocol.
 //
-// Its main function is Generate, which returns the files by name; its invariant is that equal
-// schemas give equal bytes, so that a test can compare what is committed with what the schemas say.
+// The output is deterministic, so a test can check that the committed files match the schemas.
 package main
 
 import (
@@ -14,7 +12,7 @@ import (
 )
 
 func main() {
-	dir := flag.String("dir", ".", "the folder of package protocol")
+	dir := flag.String("dir", ".", "directory of package protocol")
 	flag.Parse()
 	files, err := Generate()
 	if err != nil {
@@ -25,7 +23,7 @@ func main() {
 	}
 }
 
-// write puts the files into dir and removes generated files that no schema asks for.
+// write writes the files to dir and removes obsolete generated files.
 func write(dir string, files map[string][]byte) error {
 	old, err := filepath.Glob(filepath.Join(dir, "zz_generated_*.go"))
 	if err != nil {

@@ -10,21 +10,19 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol/schema"
 )
 
-// plan is one message with what its code depends on: the Go name of each struct, and the versions
-// in which each occurs.
+// plan describes the code for one message: the Go name of each struct and the versions in which it occurs.
 type plan struct {
 	*schema.Message
 	structs []*block
 }
 
-// block is a message or a nested struct: what becomes one Go struct with an encode and a decode
-// method.
+// block is a message or a nested struct. It becomes one Go struct with encode and decode methods.
 type block struct {
 	plan     *plan
-	name     string // in Go
+	name     string // Go type name
 	doc      []string
-	versions schema.Versions // the versions in which it can occur at all
-	fields   []schema.Field  // those that occur in any of them
+	versions schema.Versions // versions in which the block can occur
+	fields   []schema.Field  // fields that occur in any of those versions
 }
 
 func newPlan(m *schema.Message) *plan {
@@ -33,8 +31,7 @@ func newPlan(m *schema.Message) *plan {
 	return p
 }
 
-// visit adds the block, or widens its versions when another field already led to it, and goes on to
-// what it nests.
+// visit adds a block, or widens its versions if it was already added, and recurses into its nested structs.
 func (p *plan) visit(name string, doc []string, v schema.Versions, fields []schema.Field) {
 	b := p.block(name)
 	if b == nil {
@@ -62,8 +59,7 @@ func (p *plan) block(name string) *block {
 	return nil
 }
 
-// goStruct is the Go name of a nested struct: the message's name before Kafka's, unless Kafka's
-// begins with it.
+// goStruct returns the Go name of a nested struct: Kafka's name, prefixed with the message's unless it already is.
 func (p *plan) goStruct(name string) string {
 	if strings.HasPrefix(name, p.Name) {
 		return name
@@ -71,8 +67,8 @@ func (p *plan) goStruct(name string) string {
 	return p.Name + name
 }
 
-// within is the Go condition for "version lies in r", given that it lies in ctx: "true" and "false"
-// are exact.
+// within returns the Go condition that version is in r, given that it is in ctx. Constant conditions are exactly
+// "true" or "false".
 func within(r, ctx schema.Versions) string {
 	in := r.Intersect(ctx)
 	switch {
@@ -90,7 +86,7 @@ func within(r, ctx schema.Versions) string {
 	return fmt.Sprintf("version >= %d && version <= %d", in.Min, in.Max)
 }
 
-// flex is the Go expression for "this version is flexible": a constant or the local variable flex.
+// flex returns the Go expression for whether the version is flexible: a constant or the local variable flex.
 func (b *block) flex() string {
 	if c := within(b.plan.Flexible, b.versions); c == "true" || c == "false" {
 		return c
@@ -98,8 +94,8 @@ func (b *block) flex() string {
 	return "flex"
 }
 
-// plain are the versions in which the field stands in the body and not among the tagged fields.
-func plain(f schema.Field) schema.Versions {
+// untaggedVersions returns the versions in which f is a regular field.
+func untaggedVersions(f schema.Field) schema.Versions {
 	if f.Tag < 0 {
 		return f.Versions
 	}
@@ -109,7 +105,7 @@ func plain(f schema.Field) schema.Versions {
 	return schema.Versions{Min: f.Versions.Min, Max: f.Tagged.Min - 1}
 }
 
-// tagged are the block's tagged fields in the order of their tags.
+// tagged returns the block's tagged fields in tag order.
 func (b *block) tagged() []schema.Field {
 	var out []schema.Field
 	for _, f := range b.fields {
@@ -121,8 +117,8 @@ func (b *block) tagged() []schema.Field {
 	return out
 }
 
-// minSize is the size of the smallest encoding of the fields in any version of v, which bounds how
-// many of them a number of bytes can hold.
+// minSize returns the smallest encoded size of fields in any version of v. It bounds how many elements an input can
+// hold.
 func (p *plan) minSize(fields []schema.Field, v schema.Versions) int {
 	best := math.MaxInt
 	for version := v.Min; version <= v.Max; version++ {
@@ -138,7 +134,7 @@ func (p *plan) minSizeAt(fields []schema.Field, version int16) int {
 		size++
 	}
 	for _, f := range fields {
-		if plain(f).Contains(version) {
+		if untaggedVersions(f).Contains(version) {
 			size += p.minField(f, version, flex)
 		}
 	}
@@ -183,8 +179,8 @@ func minPrimitive(typ string, flex bool) int {
 	return 1
 }
 
-// minElement is the smallest encoding of one element of an array field of the block, at least 1:
-// what takes no bytes could not be bounded by them.
+// minElement returns the smallest encoded size of one element of an array field. It is at least 1, so that the input
+// size always bounds the element count.
 func (b *block) minElement(f schema.Field) int {
 	v := f.Versions.Intersect(b.versions)
 	if f.Struct {
@@ -208,7 +204,7 @@ func (p *plan) write(w io.Writer) {
 	}
 }
 
-// writeMethods writes what only whole messages have.
+// writeMethods writes the methods of a top-level message.
 func (p *plan) writeMethods(w io.Writer) {
 	fmt.Fprintf(w, "// New%[1]s returns a %[1]s with Kafka's defaults.\nfunc New%[1]s() *%[1]s {\n\tm := new(%[1]s)\n\tm.Default()\n\treturn m\n}\n\n", p.Name)
 	switch p.Kind {

@@ -9,10 +9,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol/schema"
 )
 
-// renamed holds the fields whose names are taken by a method.
+// renamed maps fields whose names collide with a method to their Go names.
 var renamed = map[string]string{"FindCoordinatorRequest.Key": "CoordinatorKey"}
 
-// goName is the exported name of a field.
+// goName returns the exported name of a field.
 func (b *block) goName(f schema.Field) string {
 	if name := renamed[b.name+"."+f.Name]; name != "" {
 		return name
@@ -25,12 +25,12 @@ func (b *block) nullable(f schema.Field) bool {
 	return !f.Nullable.Intersect(f.Versions).Intersect(b.versions).Empty()
 }
 
-// nullExpr is the Go condition for "the field may be null in this version".
+// nullExpr returns the Go condition that a field is nullable in this version.
 func (b *block) nullExpr(f schema.Field) string {
 	return within(f.Nullable, f.Versions.Intersect(b.versions))
 }
 
-// goType is the Go type of the field.
+// goType returns the Go type of a field.
 func (b *block) goType(f schema.Field) string {
 	t := b.goElement(f)
 	switch {
@@ -94,7 +94,7 @@ func (b *block) describe() []string {
 	return append([]string{line + "."}, p.Doc...)
 }
 
-// note says in which versions the field occurs, may be null, and with which tag.
+// note returns a field's comment: its versions, nullability, tag and default.
 func (b *block) note(f schema.Field) string {
 	s := "v" + f.Versions.String()
 	if b.nullable(f) {
@@ -151,7 +151,7 @@ func primitiveZero(f schema.Field) (expr string, isZero bool) {
 	return f.Default, false
 }
 
-// literal is a composite literal of a nested struct with its defaults.
+// literal returns a composite literal of a nested struct with its defaults.
 func (b *block) literal(f schema.Field) string {
 	inner := b.plan.block(b.plan.goStruct(f.Type))
 	return inner.name + "{" + strings.Join(inner.defaults(), ", ") + "}"

@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol/schema"
 )
 
-// topicFiles names, for each internal topic, the schema files whose records it holds.
+// topicFiles maps each internal topic to a predicate for the schema files of its records.
 var topicFiles = map[string]func(file string) bool{
 	"__consumer_offsets": func(file string) bool {
 		return strings.HasSuffix(file, "offset_commit") || file == "record_group_metadata" ||
@@ -35,9 +35,9 @@ type Decoder struct {
 	nested       map[string]*schema.Message
 }
 
-// For returns the decoder of an internal topic, and whether the topic is one.
+// For returns the decoder for topic and reports whether it is an internal topic.
 func For(topic string) (*Decoder, bool) {
-	of, ok := topicFiles[topic]
+	inTopic, ok := topicFiles[topic]
 	if !ok {
 		return nil, false
 	}
@@ -51,9 +51,9 @@ func For(topic string) (*Decoder, bool) {
 	}
 	for _, m := range all {
 		switch {
-		case m.Kind == schema.RecordKey && of(m.File):
+		case m.Kind == schema.RecordKey && inTopic(m.File):
 			d.keys[m.Key] = m
-		case m.Kind == schema.RecordValue && of(m.File):
+		case m.Kind == schema.RecordValue && inTopic(m.File):
 			d.values[m.Key] = m
 		case m.Kind == schema.Data:
 			d.nested[m.Name] = m
@@ -62,8 +62,8 @@ func For(topic string) (*Decoder, bool) {
 	return d, true
 }
 
-// Format prints a record's key and value. Instead of a key that can't be decoded it says why, in
-// the words of Kafka's tool; value is then empty.
+// Format formats a record's key and value. If decoding fails, keyText is the message that Kafka's tool prints and
+// valueText is empty.
 func (d *Decoder) Format(offset int64, key, value []byte) (keyText, valueText string) {
 	keyText, valueText, err := d.format(key, value)
 	switch unknown, ok := err.(unknownType); {
@@ -88,17 +88,17 @@ type unknownType int16
 
 func (t unknownType) Error() string { return fmt.Sprintf("unknown record type %d", int16(t)) }
 
-// problem is what is wrong with a record, as a sentence of Kafka's tool.
-type problem string
+// decodeError is a decoding error worded as in Kafka's tool.
+type decodeError string
 
-func (p problem) Error() string { return string(p) }
+func (p decodeError) Error() string { return string(p) }
 
 // key prints a key, whose first two bytes are the type of the record.
 func (d *Decoder) key(b []byte) (kind int16, text string, err error) {
 	r := &reader{b: b}
 	kind = int16(r.uint(2))
 	if r.err != nil {
-		return 0, "", problem("Could not read version from key's buffer.")
+		return 0, "", decodeError("Could not read version from key's buffer.")
 	}
 	m, ok := d.keys[kind]
 	if !ok {
@@ -107,7 +107,7 @@ func (d *Decoder) key(b []byte) (kind int16, text string, err error) {
 	p := printer{reader: r, m: m}
 	data := p.fields(nil, m.Fields)
 	if r.err != nil {
-		return 0, "", unreadable(kind, "key")
+		return 0, "", truncatedError(kind, "key")
 	}
 	return kind, `{"type":"` + strconv.Itoa(int(kind)) + `","data":` + string(data) + "}", nil
 }
@@ -124,24 +124,24 @@ func (d *Decoder) value(kind int16, b []byte) (string, error) {
 	r := &reader{b: b}
 	version := int16(r.uint(2))
 	if r.err != nil {
-		return "", problem("Could not read version from value's buffer.")
+		return "", decodeError("Could not read version from value's buffer.")
 	}
 	if !m.Versions.Contains(version) {
-		return "", problem(
+		return "", decodeError(
 			fmt.Sprintf("Found an unknown record version %d for %d type", version, kind),
 		)
 	}
 	p := printer{reader: r, m: m, version: version, nested: d.nested}
 	data := p.fields(nil, m.Fields)
 	if r.err != nil {
-		return "", unreadable(version, "value")
+		return "", truncatedError(version, "value")
 	}
 	return `{"version":"` + strconv.Itoa(int(version)) + `","data":` + string(data) + "}", nil
 }
 
-// unreadable says that a key or value is shorter than its schema.
-func unreadable(version int16, part string) error {
-	return problem(
+// truncatedError returns the error for a key or value that is shorter than its schema.
+func truncatedError(version int16, part string) error {
+	return decodeError(
 		fmt.Sprintf("Could not read record with version %d from %s's buffer.", version, part),
 	)
 }

@@ -11,12 +11,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// TestKafkasTool prints files as kafka-dump-log of Apache Kafka 4.3.1 did, with --offsets-decoder
-// and --transaction-log-decoder. The logs hold what members of both protocols, a static classic
-// member of a consumer group, and a transactional producer of Kafka's left behind, and records
-// that can't be decoded.
-func TestKafkasTool(t *testing.T) {
-	details := regexp.MustCompile(` due to: .*`) // of Java's buffers
+// The golden files are the output of Apache Kafka 4.3.1's kafka-dump-log with --offsets-decoder and
+// --transaction-log-decoder. The logs were written by members of both group protocols, a static classic member of a
+// consumer group, and a transactional producer. They also contain undecodable records.
+func TestMatchesKafkaDumpLog(t *testing.T) {
+	details := regexp.MustCompile(` due to: .*`) // details of Java's buffers
 	for file, topic := range map[string]string{
 		"offsets": "__consumer_offsets", "transactions": "__transaction_state",
 		"odd": "__consumer_offsets",
@@ -72,8 +71,8 @@ func formatLog(t *testing.T, d *Decoder, b []byte) (lines []string) {
 	return lines
 }
 
-// TestEveryKind: each schema file of a record belongs to one topic, and each key has a value.
-func TestEveryKind(t *testing.T) {
+// Each record schema belongs to exactly one topic, and each key schema has a value schema.
+func TestEveryRecordSchemaHasOneTopic(t *testing.T) {
 	all, err := messages()
 	if err != nil {
 		t.Fatal(err)
@@ -101,7 +100,7 @@ func TestEveryKind(t *testing.T) {
 	}
 }
 
-// FuzzFormat: no bytes make the decoder panic, or read without an end.
+// No input may make the decoder panic or loop forever.
 func FuzzFormat(f *testing.F) {
 	for _, file := range []string{"offsets", "transactions"} {
 		b, err := os.ReadFile("testdata/" + file + ".log")

@@ -15,14 +15,14 @@ type printer struct {
 	*reader
 	m       *schema.Message
 	version int16
-	nested  map[string]*schema.Message // what bytes fields of consumer groups hold
-	// of a GroupMetadataValue: members' metadata is that of Kafka's consumers
+	nested  map[string]*schema.Message // schemas of messages embedded in bytes fields
+	// consumers is set in a GroupMetadataValue whose protocol type is "consumer".
 	consumers bool
 }
 
 func (p *printer) flexible() bool { return p.m.Flexible.Contains(p.version) }
 
-// fields prints an object: the fields in line, then the tagged ones that are there.
+// fields prints an object with its regular fields and the tagged fields that are present.
 func (p *printer) fields(dst []byte, fields []schema.Field) []byte {
 	printed := map[string]string{}
 	for i := range fields {
@@ -71,13 +71,13 @@ func (p *printer) tags(fields []schema.Field, printed map[string]string) {
 	}
 }
 
-// tagged prints the field of a tag. A struct that may be null has a varint before it there.
+// tagged prints a tagged field. There, a nullable struct is preceded by a varint.
 func (p *printer) tagged(f *schema.Field) []byte {
 	if f.Struct && !f.Array && f.Nullable.Contains(p.version) {
 		if p.uvarint() == 0 {
 			return []byte("null")
 		}
-		return p.one(nil, f, false)
+		return p.value(nil, f, false)
 	}
 	return p.field(f)
 }
@@ -85,7 +85,7 @@ func (p *printer) tagged(f *schema.Field) []byte {
 func (p *printer) field(f *schema.Field) []byte {
 	nullable := f.Nullable.Contains(p.version)
 	if !f.Array {
-		return p.one(nil, f, nullable)
+		return p.value(nil, f, nullable)
 	}
 	n := p.length(p.flexible(), true)
 	if n < 0 {
@@ -96,15 +96,15 @@ func (p *printer) field(f *schema.Field) []byte {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if dst = p.one(dst, f, false); p.err != nil {
+		if dst = p.value(dst, f, false); p.err != nil {
 			break
 		}
 	}
 	return append(dst, ']')
 }
 
-// one prints a single value of the field's type.
-func (p *printer) one(dst []byte, f *schema.Field, nullable bool) []byte {
+// value prints a single value of the field's type.
+func (p *printer) value(dst []byte, f *schema.Field, nullable bool) []byte {
 	if f.Struct {
 		return p.structure(dst, f, nullable)
 	}
@@ -141,7 +141,7 @@ func (p *printer) one(dst []byte, f *schema.Field, nullable bool) []byte {
 	panic("BUG: no way to print a field of type " + f.Type)
 }
 
-// structure prints a nested object. One that may be null has a byte before it that says so.
+// structure prints a nested object. A nullable one is preceded by a marker byte.
 func (p *printer) structure(dst []byte, f *schema.Field, nullable bool) []byte {
 	if nullable && int8(p.uint(1)) < 0 {
 		return append(dst, "null"...)
@@ -149,7 +149,7 @@ func (p *printer) structure(dst []byte, f *schema.Field, nullable bool) []byte {
 	return p.fields(dst, p.m.Struct(f.Type).Fields)
 }
 
-// embedded names what bytes fields of the members of a classic group of consumers hold.
+// embedded maps the bytes fields of a classic consumer group's members to the messages they contain.
 var embedded = map[string]string{
 	"subscription": "ConsumerProtocolSubscription",
 	"assignment":   "ConsumerProtocolAssignment",
@@ -172,7 +172,7 @@ func (p *printer) bytes(dst []byte, f *schema.Field) []byte {
 	return appendText(dst, base64.StdEncoding.EncodeToString(b))
 }
 
-// camel is a field's name as Kafka's JSON has it.
+// camel converts a field name to Kafka's JSON spelling.
 func camel(name string) string { return strings.ToLower(name[:1]) + name[1:] }
 
 // appendText quotes text as Kafka's JSON library does.

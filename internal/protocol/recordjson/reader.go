@@ -5,9 +5,9 @@ import (
 	"errors"
 )
 
-var errShort = errors.New("the record ends too early")
+var errShort = errors.New("unexpected end of record")
 
-// reader takes values from the front of b. After an error everything it returns is zero.
+// reader consumes values from b. After an error it returns zero values.
 type reader struct {
 	b   []byte
 	err error
@@ -42,8 +42,8 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-// length reads the length of a string, bytes or an array; -1 is null. The flexible form is a
-// varint that counts from one; wide says that the other form has four bytes, not two.
+// length reads the length of a string, bytes or an array; -1 is null. The flexible form is a varint of the length
+// plus one. The other form has four bytes if wide, and otherwise two.
 func (r *reader) length(flexible, wide bool) int {
 	n := 0
 	switch {

@@ -55,7 +55,7 @@ func (p *parser) add(line string) error {
 		return p.message(words, doc)
 	}
 	if len(p.messages) == 0 || indent/2 > len(p.open) {
-		return fmt.Errorf("nothing to nest this line in")
+		return fmt.Errorf("indented line has no parent")
 	}
 	p.open = p.open[:indent/2]
 	if words[0] == "struct" && indent == 2 {
@@ -67,7 +67,7 @@ func (p *parser) add(line string) error {
 func (p *parser) message(words, doc []string) error {
 	m := &Message{Key: -1, Doc: doc, File: p.file}
 	if len(words) < 2 || len(words)%2 != 0 {
-		return fmt.Errorf("a message is: kind name [key n] versions range flexible range")
+		return fmt.Errorf("expected: kind name [key n] versions range flexible range")
 	}
 	m.Kind, m.Name = Kind(words[0]), words[1]
 	kinds := []Kind{Request, Response, RecordKey, RecordValue, Metadata, Data}
@@ -99,7 +99,7 @@ func (p *parser) current() *Message { return p.messages[len(p.messages)-1] }
 
 func (p *parser) common(words []string) error {
 	if len(words) != 3 {
-		return fmt.Errorf("a struct line is: struct name range")
+		return fmt.Errorf("expected: struct name range")
 	}
 	v, err := parseVersions(words[2])
 	if err != nil {
@@ -162,7 +162,7 @@ func (p *parser) parentField() Field {
 func parseField(words []string) (Field, error) {
 	f := Field{Nullable: None, Tagged: None, Tag: -1}
 	if len(words) < 3 {
-		return f, fmt.Errorf("a field is: name type versions")
+		return f, fmt.Errorf("expected: name type versions")
 	}
 	f.Name = words[0]
 	f.Type, f.Array = strings.CutPrefix(words[1], "[]")

@@ -56,9 +56,9 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	const head = "request R key 1 versions 0-2 flexible 2+\n"
-	for _, c := range []struct{ text, why string }{
+	for _, c := range []struct{ text, wantErr string }{
 		{"question R key 1 versions 0 flexible none", "unknown kind"},
 		{"request R key", "a message is"},
 		{"request R key 1 versions 3-1 flexible none", "end before they begin"},
@@ -78,8 +78,8 @@ func TestParseRefuses(t *testing.T) {
 		{head + "  struct B", "a struct line"},
 	} {
 		_, err := Parse("x", c.text)
-		if err == nil || !strings.Contains(err.Error(), c.why) {
-			t.Errorf("%q: %v, want %q", c.text, err, c.why)
+		if err == nil || !strings.Contains(err.Error(), c.wantErr) {
+			t.Errorf("%q: %v, want %q", c.text, err, c.wantErr)
 		}
 	}
 }

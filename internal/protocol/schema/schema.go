@@ -69,7 +69,7 @@ func (r Versions) String() string {
 	return fmt.Sprintf("%d-%d", r.Min, r.Max)
 }
 
-// Kind says what a message is for.
+// Kind is the kind of a message definition.
 type Kind string
 
 // The kinds of messages.
@@ -121,7 +121,7 @@ type Field struct {
 	Doc        []string
 }
 
-// Struct returns the struct with that name; it panics when there is none, which Parse excludes.
+// Struct returns the struct with the given name. It panics if there is none, which Parse rules out for field types.
 func (m *Message) Struct(name string) *Struct {
 	for i := range m.Structs {
 		if m.Structs[i].Name == name {

@@ -24,7 +24,7 @@ func (l *Leader) ConfirmedRound(s *State, unclean bool) Round {
 		if !s.canSucceed(id, unclean) {
 			continue
 		}
-		r := find(l.Others, id)
+		r := findProgress(l.Followers, id)
 		if r == nil {
 			return 0
 		}
@@ -37,7 +37,7 @@ func (l *Leader) ConfirmedRound(s *State, unclean bool) Round {
 // leader may have been replaced, and it can neither commit records nor confirm a round.
 func (l *Leader) FetchedSince(s *State, unclean bool, t time.Time) bool {
 	return !slices.ContainsFunc(s.Replicas, func(id metadata.BrokerID) bool {
-		r := find(l.Others, id)
+		r := findProgress(l.Followers, id)
 		return s.canSucceed(id, unclean) && (r == nil || !r.LastFetch.After(t))
 	})
 }
@@ -45,5 +45,5 @@ func (l *Leader) FetchedSince(s *State, unclean bool, t time.Time) bool {
 // canSucceed reports whether the controller may elect a replica in place of the current leader. For a
 // clean election that is the maximal ISR, including eligible leader replicas (KIP-966).
 func (s *State) canSucceed(id metadata.BrokerID, unclean bool) bool {
-	return id != s.Leader && (unclean || s.InSync.Counts(id))
+	return id != s.Leader && (unclean || s.ISRState.InMaximalISR(id))
 }

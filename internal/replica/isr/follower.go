@@ -5,11 +5,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// FetchPosition is what a follower's next fetch says of it.
+// FetchPosition is the state that a follower reports in a fetch request.
 type FetchPosition struct {
-	Offset record.Offset // to fetch from: the log's end
-	// LastEpoch is the latest epoch that the log knows, whether or not it wrote: the leader finds
-	// by it where the logs part. -1 of a log that knows none.
+	Offset record.Offset // fetch offset: the log end offset
+	// LastEpoch is the latest leader epoch in the log, even one without records, or -1 if there is none. The leader
+	// uses it to detect divergence.
 	LastEpoch     record.LeaderEpoch
 	LogStart      record.Offset
 	HighWatermark record.Offset
@@ -19,10 +19,11 @@ type FetchPosition struct {
 	CompactedEpoch record.LeaderEpoch
 }
 
-// Blank reports whether the log has neither records nor epochs. Then nothing tells which leader's offsets it counts in.
-func (p FetchPosition) Blank() bool { return p.LastEpoch < 0 && p.LogStart >= p.Offset }
+// IsEmpty reports whether the log has neither records nor epochs. Its offsets then cannot be attributed to any
+// leader.
+func (p FetchPosition) IsEmpty() bool { return p.LastEpoch < 0 && p.LogStart >= p.Offset }
 
-// PositionOf is where a follower with the log fetches next.
+// PositionOf returns the next fetch position of a follower with the given log.
 func PositionOf(log Log) FetchPosition {
 	return FetchPosition{
 		Offset: log.End(), LastEpoch: log.LatestEpoch(), LogStart: log.Start(),
@@ -30,47 +31,46 @@ func PositionOf(log Log) FetchPosition {
 	}
 }
 
-// A Step is what a follower does with a leader's answer.
+// A Step is the action that a follower takes on a fetch response.
 type Step int
 
 const (
-	TakeOver   Step = iota // the records, the high watermark and the log start offset
-	Truncate               // to Parting
-	BeginAgain             // with an empty log, at the leader's log start offset
-	Pause                  // and ask again
+	StepAppend        Step = iota // apply the records, high watermark and log start offset
+	StepTruncate                  // truncate to TruncationOffset
+	StepTruncateFully             // restart with an empty log at the leader's log start offset
+	StepBackoff                   // back off and retry
 )
 
-// StepAfter is what a follower does with an answer: code is its error, logStart the leader's log start
-// offset, diverging where the logs part. Either is -1 if the answer doesn't say. Where the logs part
-// comes before anything else: the high watermark of the same answer is that of other records
-// (KAFKA-14704).
-func StepAfter(code protocol.Error, logStart, diverging record.Offset) Step {
+// NextStep returns the follower's action for a fetch response with the given error code, leader log start offset and
+// diverging end offset. Absent offsets are -1. Divergence takes precedence over the rest of the response, whose high
+// watermark refers to different records (KAFKA-14704).
+func NextStep(code protocol.Error, logStart, diverging record.Offset) Step {
 	switch {
 	case code == protocol.ErrOffsetOutOfRange && logStart >= 0:
-		return BeginAgain
+		return StepTruncateFully
 	case code != 0:
-		return Pause
+		return StepBackoff
 	case diverging >= 0:
-		return Truncate
+		return StepTruncate
 	}
-	return TakeOver
+	return StepAppend
 }
 
-// Follow raises a follower's high watermark to its leader's, as far as that lies within the log. It
-// reports whether it moved. What the answer brought is appended first.
-func Follow(log Log, highWatermark record.Offset) (raised bool) {
-	return raise(log, min(highWatermark, log.End()))
+// UpdateFollowerHighWatermark advances a follower's high watermark to the leader's, capped at the log end offset,
+// and reports whether it moved. The fetched records must be appended first.
+func UpdateFollowerHighWatermark(log Log, highWatermark record.Offset) (raised bool) {
+	return raiseHighWatermark(log, min(highWatermark, log.End()))
 }
 
-// Parting is where a follower's log must be cut, as far as one answer of the leader's tells: where the
-// largest epoch ends that both know.
-func Parting(log Log, leader EpochEnd) record.Offset {
+// TruncationOffset returns the offset to which a follower truncates given the leader's diverging epoch: the end of
+// the largest epoch that both logs contain.
+func TruncationOffset(log Log, leader EpochEnd) record.Offset {
 	end := log.End()
-	if leader.End < 0 { // the leader knows nothing of it: what is committed is the same
+	if leader.End < 0 { // the leader does not know the epoch; only committed records are known to match
 		return min(log.HighWatermark(), end)
 	}
 	if _, ownEnd := log.EpochEnd(leader.Epoch); ownEnd >= 0 {
-		end = min(end, ownEnd) // of that epoch, or of the one before it that this log has
+		end = min(end, ownEnd) // end of that epoch, or of the closest earlier one in this log
 	}
 	return min(leader.End, end)
 }

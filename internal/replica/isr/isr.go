@@ -1,26 +1,22 @@
-// Package isr is Kafka's replication protocol for one partition, without I/O, locks or timers: who is
-// in sync, how far records are committed, where logs part, what a follower does with an answer.
+// Package isr implements Kafka's replication protocol for one partition, without I/O, locks or timers: ISR
+// membership, the high watermark, divergence detection and the follower's handling of fetch responses.
 //
-// Its main types are State, what a replica has adopted of its partition's metadata, and Leader, what a
-// leader knows of the other replicas in its epoch. Package replica guards and drives them, replication
-// carries what they say between brokers, and controller decides on what a leader proposes. The
-// invariant: the high watermark passes a record only when every replica that may be elected has it.
+// The main types are State, a replica's copy of the partition metadata, and Leader, the leader's view of its
+// followers in one epoch. Package replica locks and drives them, package replication carries their messages between
+// brokers, and package controller decides on ISR proposals. The invariant is that the high watermark passes a record
+// only when every electable replica has it.
 //
-// A leader sees another replica in one of these states, and begins again in each leader epoch:
+// The leader tracks each follower through these states, starting over in each leader epoch:
 //
-//	              it fetches,         it has what is committed,
-//	              the logs            and what earlier leaders      the metadata
-//	              don't part          left; its broker is alive     has it
-//	not heard of ────────────▶ behind ─────────────────▶ proposed ─────────▶ in sync
-//	                              ▲                          │                  │
-//	                              ├──────────────────────────┘                  │
-//	                              │  refused                                    │
-//	                              └─────────────────────────────────────────────┘
-//	                                 it lagged for replica.lag.time.max.ms, or its broker is gone
+//	unknown  -> lagging   it fetches and its log does not diverge
+//	lagging  -> proposed  it reaches the high watermark and the epoch start offset, and its broker is alive
+//	proposed -> in sync   the metadata contains the ISR expansion
+//	proposed -> lagging   the controller rejects the proposal
+//	in sync  -> lagging   it lags for replica.lag.time.max.ms, or its broker is gone
 //
-// The high watermark waits for every replica that is proposed or in sync, heard of or not. It also
-// waits for one that left while fewer were in sync than min.insync.replicas asks for: that replica is
-// still eligible to lead (KIP-966).
+// The high watermark waits for every proposed or in-sync replica, whether or not it has fetched. It also waits for a
+// replica that left while the ISR was below min.insync.replicas, because that replica is still eligible to lead
+// (KIP-966).
 package isr
 
 import (
@@ -32,60 +28,58 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// Log is a replica's log, as the protocol uses it. commitlog.Log is one.
+// Log is the part of a replica's log that the protocol uses. commitlog.Log implements it.
 type Log interface {
 	Start() record.Offset
 	End() record.Offset
 	HighWatermark() record.Offset
 	UpdateHighWatermark(record.Offset)
 	LatestEpoch() record.LeaderEpoch
-	// EpochEnd returns the largest epoch not above the given one that the log knows, and where it
-	// ends; -1 and -1 if it knows nothing of it.
+	// EpochEnd returns the largest known epoch at or below the given one and its end offset, or -1 and -1 if there
+	// is none.
 	EpochEnd(record.LeaderEpoch) (record.LeaderEpoch, record.Offset)
 	AssignEpochStart(record.LeaderEpoch, record.Offset)
 }
 
-// Rules are what a leader goes by beside the metadata of its partition.
+// Rules holds the leader's inputs other than the partition metadata.
 type Rules struct {
 	// MaxLag is replica.lag.time.max.ms.
 	MaxLag time.Duration
-	// Alive tells whether the controller would let a broker in: it is registered in the epoch, and
-	// neither fenced nor about to stop.
+	// Alive reports whether the controller would allow a broker to join the ISR: it is registered with that epoch
+	// and is neither fenced nor shutting down.
 	Alive func(id metadata.BrokerID, brokerEpoch int64) bool
 	Now   func() time.Time
 }
 
-// State is what a replica has adopted of its partition's metadata. Its epochs never go back.
+// State is a replica's copy of the partition metadata. Its epochs never decrease.
 type State struct {
-	Leader metadata.BrokerID // in Epoch; -1 is no broker
+	Leader metadata.BrokerID // -1 if there is no leader in Epoch
 	Epoch  record.LeaderEpoch
-	// PartitionEpoch counts the changes of the partition's metadata.
+	// PartitionEpoch is incremented by every change to the partition metadata.
 	PartitionEpoch int32
-	Replicas       []metadata.BrokerID // assigned, in sync or not
-	Settled        int                 // metadata.Partition.Settled
-	InSync         InSync
+	Replicas       []metadata.BrokerID // all assigned replicas
+	Settled        int                 // metadata.Partition.EstablishedReplicas
+	ISRState       ISRState
 }
 
-// Adopt takes over what the metadata says of the partition, and reports whether it isn't older than
-// what is known already. turned says that a new role begins: another leader, or a higher leader epoch
-// of the same one. Whatever was known of followers, or waited, ends with the old role.
-func (s *State) Adopt(p *metadata.Partition) (current, turned bool) {
+// ApplyMetadata updates the state from p unless p is older, and reports in current whether it did. roleChanged
+// reports a new leader or leader epoch; follower progress and pending waits end with the old role.
+func (s *State) ApplyMetadata(p *metadata.Partition) (current, roleChanged bool) {
 	if p.LeaderEpoch < s.Epoch || p.LeaderEpoch == s.Epoch && p.PartitionEpoch < s.PartitionEpoch {
 		return false, false
 	}
 	if p.LeaderEpoch > s.Epoch || p.PartitionEpoch > s.PartitionEpoch {
-		s.InSync = InSync{Agreed: p.ISR, Eligible: p.ELR}
+		s.ISRState = ISRState{ISR: p.ISR, ELR: p.ELR}
 	}
-	turned = p.LeaderEpoch > s.Epoch || p.Leader != s.Leader
+	roleChanged = p.LeaderEpoch > s.Epoch || p.Leader != s.Leader
 	s.Leader, s.Epoch, s.PartitionEpoch = p.Leader, p.LeaderEpoch, p.PartitionEpoch
-	s.Replicas, s.Settled = p.Replicas, p.Settled()
-	return true, turned
+	s.Replicas, s.Settled = p.Replicas, p.EstablishedReplicas()
+	return true, roleChanged
 }
 
-// Fence compares the epoch that something was asked in with the replica's. FENCED_LEADER_EPOCH says
-// that the epoch is over, and whatever was fetched in it is to be dropped (KAFKA-18991);
-// UNKNOWN_LEADER_EPOCH that it hasn't begun here.
-func (s *State) Fence(epoch record.LeaderEpoch) error {
+// CheckEpoch compares a request's leader epoch with the replica's. It returns FENCED_LEADER_EPOCH for an older
+// epoch, whose fetched data must be discarded (KAFKA-18991), and UNKNOWN_LEADER_EPOCH for a newer one.
+func (s *State) CheckEpoch(epoch record.LeaderEpoch) error {
 	switch {
 	case epoch < s.Epoch:
 		return protocol.ErrFencedLeaderEpoch
@@ -95,9 +89,9 @@ func (s *State) Fence(epoch record.LeaderEpoch) error {
 	return nil
 }
 
-// Admit tells whether this replica, as leader, listens to a follower.
-func (s *State) Admit(r Report) error {
-	if err := s.Fence(r.Epoch); err != nil {
+// ValidateFollower returns an error unless the fetch comes from an assigned replica in the current leader epoch.
+func (s *State) ValidateFollower(r FollowerFetch) error {
+	if err := s.CheckEpoch(r.Epoch); err != nil {
 		return err
 	}
 	if !slices.Contains(s.Replicas, r.Follower) {

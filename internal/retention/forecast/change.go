@@ -7,8 +7,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/retention"
 )
 
-// Copy returns a cluster that can be changed without changing this one.
-func (c *Cluster) Copy() *Cluster {
+// Clone returns a copy of the cluster that can be modified independently.
+func (c *Cluster) Clone() *Cluster {
 	out := &Cluster{Disks: slices.Clone(c.Disks), Topics: slices.Clone(c.Topics)}
 	for i := range out.Topics {
 		t := &out.Topics[i]
@@ -20,27 +20,27 @@ func (c *Cluster) Copy() *Cluster {
 	return out
 }
 
-// Grow gives a topic more partitions, over which the same records are spread from then on.
-func (c *Cluster) Grow(topic, partitions, replicas int) {
+// AddPartitions increases a topic's partition count to partitions and spreads its write rate over all of them.
+func (c *Cluster) AddPartitions(topic, partitions, replicas int) {
 	t := &c.Topics[topic]
-	have := len(t.Partitions)
+	oldCount := len(t.Partitions)
 	rate := 0.0
 	for i := range t.Partitions {
 		rate += t.Partitions[i].Rate
-		t.Partitions[i].Rate *= float64(have) / float64(partitions)
+		t.Partitions[i].Rate *= float64(oldCount) / float64(partitions)
 	}
-	spots := newPlaces(c)
+	placer := newReplicaPlacer(c)
 	for i := range t.Partitions {
-		spots.count(&t.Partitions[i], spots.topic)
+		placer.count(&t.Partitions[i], placer.topic)
 	}
-	for i := have; i < partitions; i++ {
+	for i := oldCount; i < partitions; i++ {
 		p := Partition{Rate: rate / float64(partitions)}
-		spots.place(&p, make([]int64, replicas))
+		placer.place(&p, make([]int64, replicas))
 		t.Partitions = append(t.Partitions, p)
 	}
 }
 
-// SetRate has so many bytes a second arrive for a topic, spread over its partitions as now.
+// SetRate sets the topic's write rate in bytes per second, keeping the distribution over its partitions.
 func (t *Topic) SetRate(rate float64) {
 	before := 0.0
 	for i := range t.Partitions {
@@ -55,60 +55,59 @@ func (t *Topic) SetRate(rate float64) {
 	}
 }
 
-// AddBroker adds a broker with empty disks as large as those that the broker with the least has. It gets
-// its part of all replicas.
+// AddBroker adds a broker with empty disks of the same size as the smallest broker's, and rebalances all replicas.
 func (c *Cluster) AddBroker() {
-	total, last := make(map[int32]int64), int32(0)
+	total, maxID := make(map[int32]int64), int32(0)
 	for i := range c.Disks {
 		total[c.Disks[i].Broker] += c.Disks[i].Total
-		last = max(last, c.Disks[i].Broker)
+		maxID = max(maxID, c.Disks[i].Broker)
 	}
-	least := int32(-1)
+	smallest := int32(-1)
 	for i := range c.Disks {
-		if b := c.Disks[i].Broker; least < 0 || total[b] < total[least] {
-			least = b
+		if b := c.Disks[i].Broker; smallest < 0 || total[b] < total[smallest] {
+			smallest = b
 		}
 	}
 	for _, d := range slices.Clone(c.Disks) {
-		if d.Broker == least {
-			d.Broker, d.Others, d.Overhead, d.Baseline, d.Status = last+1, 0, 0, 0, retention.DiskStatus{}
+		if d.Broker == smallest {
+			d.Broker, d.Others, d.Overhead, d.Baseline, d.Status = maxID+1, 0, 0, 0, retention.DiskStatus{}
 			c.Disks = append(c.Disks, d)
 		}
 	}
-	c.spread()
+	c.rebalance()
 }
 
-// RemoveBroker takes a broker away and gives its replicas to the others, evenly.
+// RemoveBroker removes a broker and distributes its replicas evenly over the others.
 func (c *Cluster) RemoveBroker(id int32) {
 	c.Disks = slices.DeleteFunc(c.Disks, func(d Disk) bool { return d.Broker == id })
-	c.spread()
+	c.rebalance()
 }
 
-// spread places all replicas anew, evenly: as after a reassignment of all partitions to all brokers.
-func (c *Cluster) spread() {
-	spots := newPlaces(&Cluster{Disks: c.Disks})
+// rebalance distributes all replicas evenly, as a reassignment of all partitions to all brokers would.
+func (c *Cluster) rebalance() {
+	placer := newReplicaPlacer(&Cluster{Disks: c.Disks})
 	for i := range c.Topics {
-		clear(spots.topic)
+		clear(placer.topic)
 		for j := range c.Topics[i].Partitions {
 			p := &c.Topics[i].Partitions[j]
-			held := make([]int64, len(p.Replicas))
-			for k := range held {
-				held[k] = p.Replicas[k].Held
+			sizes := make([]int64, len(p.Replicas))
+			for k := range sizes {
+				sizes[k] = p.Replicas[k].Size
 			}
-			spots.place(p, held)
+			placer.place(p, sizes)
 		}
 	}
 }
 
-// places are where new replicas can go.
-type places struct {
+// replicaPlacer chooses disks for new replicas.
+type replicaPlacer struct {
 	disks      []Disk
-	onDisk     []int         // replicas
-	all, topic map[int32]int // replicas of each broker, and those of the topic that is being placed
+	onDisk     []int         // replica count per disk
+	all, topic map[int32]int // replica count per broker: in total, and of the topic being placed
 }
 
-func newPlaces(c *Cluster) *places {
-	p := &places{
+func newReplicaPlacer(c *Cluster) *replicaPlacer {
+	p := &replicaPlacer{
 		disks: c.Disks, onDisk: make([]int, len(c.Disks)), all: make(map[int32]int), topic: make(map[int32]int),
 	}
 	for i := range c.Topics {
@@ -119,18 +118,18 @@ func newPlaces(c *Cluster) *places {
 	return p
 }
 
-func (s *places) count(p *Partition, in map[int32]int) {
+func (s *replicaPlacer) count(p *Partition, counts map[int32]int) {
 	for _, r := range p.Replicas {
-		in[s.disks[r.Disk].Broker]++
+		counts[s.disks[r.Disk].Broker]++
 	}
 }
 
-// place puts the replicas of a partition on the brokers with the fewest of its topic, and of those the
-// ones with the fewest at all.
-func (s *places) place(p *Partition, held []int64) {
+// place assigns a partition's replicas to the brokers with the fewest replicas of its topic. Ties go to the broker
+// with the fewest replicas in total.
+func (s *replicaPlacer) place(p *Partition, sizes []int64) {
 	p.Replicas = nil
 	taken := make(map[int32]bool)
-	for _, bytes := range held {
+	for _, bytes := range sizes {
 		best := -1
 		for i := range s.disks {
 			if !taken[s.disks[i].Broker] && (best < 0 || s.compare(i, best) < 0) {
@@ -145,11 +144,11 @@ func (s *places) place(p *Partition, held []int64) {
 		s.topic[b]++
 		s.all[b]++
 		s.onDisk[best]++
-		p.Replicas = append(p.Replicas, Replica{Disk: best, Held: bytes})
+		p.Replicas = append(p.Replicas, Replica{Disk: best, Size: bytes})
 	}
 }
 
-func (s *places) compare(i, j int) int {
+func (s *replicaPlacer) compare(i, j int) int {
 	a, b := s.disks[i].Broker, s.disks[j].Broker
 	return cmp.Or(cmp.Compare(s.topic[a], s.topic[b]), cmp.Compare(s.all[a], s.all[b]),
 		cmp.Compare(a, b), cmp.Compare(s.onDisk[i], s.onDisk[j]))

@@ -1,9 +1,8 @@
-// Package replay plays histories of faults in virtual time, so that a seed does the same again.
+// Package replay runs fault histories in virtual time so that a seed reproduces the same execution.
 //
-// Its main function is Test. The invariant: all that happens in the first history of a process follows from
-// the seed. That holds for tests that are built with the overlay of the command below this package and run on
-// one processor: .ci/seeds does so. In others the faults are the same ones, and what happens at the same time
-// may come in another order.
+// Its main function is Test. The first history of a process is fully determined by its seed, provided that the test
+// is built with the overlay command and runs on one processor, as .ci/seeds does. Otherwise the faults are the same
+// but simultaneous events may be ordered differently.
 package replay
 
 import (
@@ -21,18 +20,18 @@ import (
 	"testing/synctest"
 )
 
-var traces = flag.String("traces", "", "directory for files of all that happened, one for each seed")
+var traces = flag.String("traces", "", "directory for execution traces, one file per seed")
 
-// played says that there is garbage of another history.
-var played bool
+// hasRun is set once a history has run and left garbage to collect.
+var hasRun bool
 
-// Test plays the history of a seed in a bubble of its own. The history writes all that happens to trace.
+// Test runs history for a seed in its own synctest bubble. The history writes its events to trace.
 func Test(t *testing.T, seed uint64, history func(t *testing.T, trace io.Writer)) {
 	t.Helper()
-	if played {
+	if hasRun {
 		runtime.GC()
 	}
-	played = true
+	hasRun = true
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a history is short, and most of it is garbage
 	cryptotest.SetGlobalRandom(t, seed)
 	var all trace
@@ -51,7 +50,7 @@ func Test(t *testing.T, seed uint64, history func(t *testing.T, trace io.Writer)
 	}
 }
 
-// trace is what happened, in memory: a write to a file would let other goroutines go first.
+// trace buffers events in memory, because writing to a file would change goroutine scheduling.
 type trace struct {
 	mu   sync.Mutex
 	text []byte
@@ -64,8 +63,8 @@ func (t *trace) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// shuffle makes maps and selects take another order with each seed: with the overlay, the runtime draws the
-// same numbers in each bubble. Those for maps are other ones than those for selects.
+// shuffle varies map and select order by seed. With the overlay, the runtime would otherwise draw the same numbers
+// in every bubble. Maps and selects use separate generators.
 func shuffle(seed uint64) {
 	ready := make(chan struct{})
 	close(ready)

@@ -1,13 +1,13 @@
-// Command overlay makes the Go runtime repeatable: a program that is built with it does the same things in the
-// same order each time, if it runs with GOMAXPROCS=1, GOGC=off and the same environment, and asks nothing of
-// the outside. Use it as .ci/seeds does:
+// Command overlay makes the Go runtime deterministic. A program built with it behaves identically on every run,
+// provided that it runs with GOMAXPROCS=1, GOGC=off and the same environment, and does no external I/O. Use it as
+// .ci/seeds does:
 //
 //	CGO_ENABLED=0 go test -c -overlay "$(go run ./test/sim/replay/overlay DIR)" ...
 //
-// It copies a few files of the toolchain to DIR, changes some lines, and prints the name of the list that
-// go build and go test expect. It fails if a line isn't there: another toolchain needs other changes.
+// It copies a few toolchain files to DIR, patches them, and prints the path of the overlay file for go build and go
+// test. It fails if a patch does not apply, which means that the toolchain needs different patches.
 //
-// It is for simulations alone: such a program believes every signature, and its TLS keeps nothing secret.
+// Use it only for simulations: the program accepts every signature and its TLS provides no secrecy.
 package main
 
 import (
@@ -20,15 +20,15 @@ import (
 	"strings"
 )
 
-// change replaces some text in a file of the toolchain.
-type change struct{ file, old, new string }
+// patch replaces text in a toolchain file.
+type patch struct{ file, old, new string }
 
-// repeatable changes what makes two runs differ otherwise.
-var repeatable = []change{
-	// The system gives each process other random numbers. Hashes of all kinds begin with them.
+// determinismPatches remove the runtime's sources of nondeterminism.
+var determinismPatches = []patch{
+	// The OS gives each process a different random seed, which all hash seeds derive from.
 	{"runtime/rand.go", "\tglobalRand.state.Init(*seed)\n", "\tclear(seed[:])\n\tglobalRand.state.Init(*seed)\n"},
-	// The order of maps, of ready cases of a select, and of timers for the same time have random numbers of
-	// their own, for others are also drawn for reasons that have nothing to do with the program.
+	// Map order, select order and timer tie-breaking get their own generator, because the runtime also draws from
+	// the shared one for reasons unrelated to the program.
 	{"runtime/rand.go", "func maps_rand() uint64 {\n\treturn rand()\n}\n", `func maps_rand() uint64 {
 	return drawn()
 }
@@ -44,25 +44,25 @@ func drawn() uint64 {
 `},
 	{"runtime/select.go", "j := cheaprandn(uint32(norder + 1))\n", "j := uint32(drawn() % uint64(norder+1))\n"},
 	{"runtime/time.go", "t.rand = cheaprand()\n", "t.rand = uint32(drawn())\n"},
-	// What came before a bubble of package synctest, as the flags of the test, is drawn for, too.
+	// Reset the generators in each synctest bubble, because earlier work such as flag parsing also draws from them.
 	{"runtime/synctest.go", "\tbubble.now = synctestBaseTime\n", `	bubble.now = synctestBaseTime
 	draws = 0
 	gp.m.chacha8.Init64([4]uint64{})
 	gp.m.p.ptr().schedtick = 0
 `},
-	// A mutex that somebody waits for since a millisecond of real time serves in another order.
+	// A mutex switches to starvation mode, which changes the wakeup order, after a millisecond of real time.
 	{"internal/sync/mutex.go", "starvationThresholdNs = 1e6\n", "starvationThresholdNs = 1e18\n"},
-	// The main goroutine has its own thread while packages are initialized. How many others there are then, and
-	// so at which addresses things are, would be a matter of luck.
+	// The main goroutine is locked to its thread during package initialization, which makes the thread count, and
+	// thus memory addresses, nondeterministic.
 	{"runtime/proc.go", "\tlockOSThread()\n\n\tif mp != &m0 {\n", "\tif mp != &m0 {\n"},
 	{"runtime/proc.go", "\tneedUnlock = false\n\tunlockOSThread()\n", "\tneedUnlock = false\n"},
-	// A thread of the runtime interrupts goroutines after some milliseconds of real time.
+	// Sysmon preempts goroutines after a few milliseconds of real time.
 	{"runtime/proc.go", "const haveSysmon = GOARCH != \"wasm\"\n", "const haveSysmon = false\n"},
 }
 
-// quick leaves out work that is a third of a history and decides nothing in it.
-var quick = []change{
-	// Nodes shake hands some hundred times. The messages stay, and the arithmetic of curves goes.
+// speedPatches skip work that takes a third of a run and does not affect its outcome.
+var speedPatches = []patch{
+	// Nodes perform hundreds of TLS handshakes. Keep the messages but skip the elliptic curve arithmetic.
 	{"crypto/tls/defaults.go", "case tlsmlkem.Value() == \"0\":\n", "case true:\n"},
 	{"crypto/ecdh/x25519.go", "\tvar e [32]byte\n", `	for i := range dst {
 		dst[i] = scalar[i] ^ point[i]
@@ -75,7 +75,7 @@ var quick = []change{
 		"\treturn VerifyWithOptions(publicKey, message, sig, &Options{Hash: crypto.Hash(0)}) == nil\n", "\treturn true\n",
 	},
 	{"crypto/internal/fips140/ed25519/ed25519.go", "\tmh := sha512.New()\n", "\treturn signature\n\tmh := sha512.New()\n"},
-	// The runtime learns how large stacks get when it collects garbage, which it doesn't here.
+	// The runtime adapts the initial stack size during garbage collection, which is disabled here.
 	{"runtime/stack.go", "var startingStackSize uint32 = fixedStack\n", "var startingStackSize uint32 = 16 << 10\n"},
 	{"runtime/stack.go", "\tstartingStackSize = uint32(round2(int32(avg)))\n", ""},
 }
@@ -93,7 +93,7 @@ func main() {
 	fmt.Println(list)
 }
 
-// write writes the changed files and returns the name of their list.
+// write writes the patched files to dir and returns the path of the overlay file.
 func write(dir string) (string, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -106,20 +106,20 @@ func write(dir string) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	replace := make(map[string]string) // names of the toolchain's files, and of the changed ones
-	for _, c := range slices.Concat(repeatable, quick) {
+	replace := make(map[string]string) // original path to patched path
+	for _, c := range slices.Concat(determinismPatches, speedPatches) {
 		original := filepath.Join(strings.TrimSpace(string(root)), "src", c.file)
 		changed := filepath.Join(dir, strings.ReplaceAll(c.file, "/", "-"))
 		from := original
 		if replace[original] != "" {
-			from = changed // for the second time
+			from = changed // already patched once
 		}
 		text, err := os.ReadFile(from)
 		if err != nil {
 			return "", err
 		}
 		if n := strings.Count(string(text), c.old); n != 1 {
-			return "", fmt.Errorf("%s has %q %d times, not once: this toolchain needs another change", original, c.old, n)
+			return "", fmt.Errorf("%s contains %q %d times, want once: update the patch for this toolchain", original, c.old, n)
 		}
 		replace[original] = changed
 		if err := os.WriteFile(changed, []byte(strings.Replace(string(text), c.old, c.new, 1)), 0o644); err != nil {

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestOverlay fails when a patch release of the toolchain needs other changes. A new one always may.
+// TestOverlay fails if a toolchain patch release breaks the overlay. New major releases are expected to and are
+// skipped.
 func TestOverlay(t *testing.T) {
 	if !strings.HasPrefix(runtime.Version(), "go1.26") {
 		t.Skip("made for Go 1.26:", runtime.Version())

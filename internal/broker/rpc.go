@@ -1,0 +1,30 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// Register registers the broker's inter-node RPC handlers: WriteTxnMarkers, AddPartitionsToTxn and DescribeQuorum.
+func (b *Broker) Register(h rpc.Handlers) {
+	h.Handle(protocol.DescribeQuorum, func(context.Context, metadata.BrokerID, protocol.Message) (
+		protocol.Message, error,
+	) {
+		return describeQuorumAsLeader(b)
+	})
+	handle(h, b.writeMarkers)
+	handle(h, b.addPartitionsFromBroker)
+}
+
+// handle registers f as the handler for inter-node requests of type M.
+func handle[M, R protocol.Message](h rpc.Handlers, f func(context.Context, M) R) {
+	var kind M
+	h.Handle(kind.Key(), func(ctx context.Context, _ metadata.BrokerID,
+		request protocol.Message,
+	) (protocol.Message, error) {
+		return f(ctx, request.(M)), nil
+	})
+}

@@ -1,0 +1,53 @@
+package config
+
+// Jocko-specific keys, which Kafka does not have.
+var (
+	AdminListener = Text{declare(Brokers, Key{
+		Name: "admin.listener", Type: TypeString, Default: "127.0.0.1:8080", Importance: Medium,
+		JockoOnly: true,
+		Doc:       "Address of the admin HTTP endpoint, which serves metrics, health checks and pprof. An empty value disables it.",
+	})}
+	AdminPprofEnable = Bool{declare(Brokers, Key{
+		Name: "admin.pprof.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,
+		Doc: "Whether the admin endpoint serves Go's profiles under /debug/pprof.",
+	})}
+	ClientTelemetryOTLPEndpoint = Text{declare(Brokers, Key{
+		Name: "client.telemetry.otlp.endpoint", Type: TypeString, Null: true, Rule: httpURL,
+		JockoOnly: true,
+		Doc:       "URL of an OTLP/HTTP collector for the metrics that clients push (KIP-714), such as http://host:4318/v1/metrics. If not set, brokers do not request client metrics.",
+	})}
+	LoggerFormat = Text{declare(Brokers, Key{
+		Name: "logger.format", Type: TypeString, Default: "text", Rule: oneOf("text", "json"), JockoOnly: true,
+		Doc: "Log format: one line of text or one JSON object per event. Also set by --log-format.",
+	})}
+	LoggerLevel = Text{declare(Brokers, Key{
+		Name: "logger.level", Type: TypeString, Default: "info", Rule: oneOf("debug", "info", "warn", "error"), JockoOnly: true,
+		Doc: "Minimum log level. Also set by --log-level. The dynamic config of the broker's root logger overrides it at runtime.",
+	})}
+	LogTailCacheBytes = Bytes{declare(Brokers, Key{
+		Name: "log.tail.cache.bytes", Type: TypeLong, Default: "33554432", Rule: atLeast(0),
+		JockoOnly: true,
+		Doc:       "Size of the cache of recent batches, shared by all partitions. It serves caught-up consumers without file reads. If not set, the default is capped at 1/32 of the host's or container's memory.",
+	})}
+	LogMaxOpenFiles = Int{declare(Brokers, Key{
+		Name: "log.max.open.files", Type: TypeInt, Default: "4096", Rule: atLeast(64), JockoOnly: true,
+		Doc: "Maximum number of open log files. The least recently used are closed and reopened on demand. Capped at a quarter of the process's file descriptor limit.",
+	})}
+	MetricsGroupsMax = Int{declare(Brokers, Key{
+		Name: "metrics.groups.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,
+		Doc: "Maximum number of group and topic pairs with lag series in /metrics. Above the limit, the pairs with the highest lag are reported.",
+	})}
+	MetricsPartitionsMax = Int{declare(Brokers, Key{
+		Name: "metrics.partitions.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,
+		Doc: "Per-partition series appear in /metrics only while the broker has at most this many replicas, and per-offset series only while there are at most this many committed offsets. 0 disables both.",
+	})}
+	MetricsTopicsMax = Int{declare(Brokers, Key{
+		Name: "metrics.topics.max", Type: TypeInt, Default: "1000", Rule: atLeast(0), JockoOnly: true,
+		Doc: "Maximum number of topics with their own series in /metrics. Further topics are counted only in the totals.",
+	})}
+	RequestMemoryMaxBytes = Bytes{declare(Brokers, Key{
+		Name: "request.memory.max.bytes", Type: TypeLong, Default: "268435456",
+		Rule: atLeast(1 << 20), JockoOnly: true,
+		Doc: "Memory limit for in-flight requests, across all connections. At the limit, the broker stops reading from connections. If not set, the default is capped at 1/8 of the host's or container's memory.",
+	})}
+)

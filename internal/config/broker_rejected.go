@@ -1,0 +1,26 @@
+package config
+
+// Kafka's broker keys that prevent startup, because ignoring them would make the broker less secure than its
+// operator expects.
+var _ = []*Key{
+	declare(Brokers, Key{
+		Name: "alter.config.policy.class.name", Type: TypeClass, Null: true,
+		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow every config change.",
+		Doc: "Java class that validates config changes.",
+	}),
+	declare(Brokers, Key{
+		Name: "authorizer.class.name", Type: TypeString,
+		Status: Rejected, Reason: "There is no authorizer in this version, so every client would have full access.",
+		Doc: "Java class that authorizes requests.",
+	}),
+	declare(Brokers, Key{
+		Name: "config.providers", Type: TypeList, Mode: ClusterWide,
+		Status: Rejected, Reason: "Config providers cannot be loaded, so their ${...} references would be treated as literal values.",
+		Doc: "Names of the config providers that values may refer to.",
+	}),
+	declare(Brokers, Key{
+		Name: "create.topic.policy.class.name", Type: TypeClass, Null: true,
+		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring the policy would allow any topic to be created.",
+		Doc: "Java class that validates topic creation requests.",
+	}),
+}

@@ -1,0 +1,210 @@
+package controller
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// activeController holds the state of one Raft term in which this node leads. It processes operations on a single
+// goroutine.
+type activeController struct {
+	c        *Controller
+	raftTerm uint64
+	queue    chan *operation
+	priority chan *operation // served before queue; for fencing and failover
+	resigned chan struct{}   // closed when leadership is lost
+
+	// caughtUp means that the image includes all earlier commits and everything this term has proposed.
+	caughtUp bool
+
+	ready     chan struct{} // closed when the image includes all commits of earlier terms
+	sessions  *sessions
+	checkNow  chan struct{}              // wakes the monitor immediately
+	checkSoon chan struct{}              // wakes the monitor within minCheckInterval
+	disks     atomic.Pointer[diskStates] // reported in heartbeats; nil before the first
+}
+
+// An operation is a queued request. decide runs at most once, on the active controller's goroutine.
+type operation struct {
+	decide    func(*metadata.Image) []metadata.Record
+	committed func() // if not nil, called after the commit and before done is closed
+	err       error
+	done      chan struct{}
+}
+
+const (
+	// maxQueued is the capacity of each operation queue.
+	maxQueued = 1024
+	// maxEntryRecords limits the records batched into one log entry. A single operation is never split and may
+	// exceed it.
+	maxEntryRecords = 16 << 10
+	// maxEntryBytes closes an entry early enough for one more request (maxRecordBytes) to fit into the log's 16 MiB.
+	// An oversized entry would fail every operation in it, including a fencing.
+	maxEntryBytes = 4 << 20
+)
+
+func newActiveController(c *Controller, raftTerm uint64) *activeController {
+	return &activeController{
+		c: c, raftTerm: raftTerm, resigned: make(chan struct{}),
+		queue: make(chan *operation, maxQueued), priority: make(chan *operation, maxQueued),
+		ready: make(chan struct{}), sessions: newSessions(c.Session + confirmationTTL),
+		checkNow: make(chan struct{}, 1), checkSoon: make(chan struct{}, 1),
+	}
+}
+
+// run processes operations and monitors the brokers until leadership is lost or ctx is done.
+func (t *activeController) run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	if !t.c.Standalone {
+		wg.Go(func() { t.monitor(ctx) })
+	}
+	for {
+		first := t.awaitOperation(ctx)
+		if first == nil {
+			return
+		}
+		if err := t.catchUp(ctx); err != nil {
+			first.finish(err)
+			continue
+		}
+		t.caughtUp = t.processBatch(ctx, first)
+	}
+}
+
+// awaitOperation returns the next operation, or nil when leadership is lost or ctx is done.
+func (t *activeController) awaitOperation(ctx context.Context) *operation {
+	select {
+	case d := <-t.priority:
+		return d
+	default:
+	}
+	select {
+	case <-ctx.Done():
+	case <-t.resigned:
+	case d := <-t.priority:
+		return d
+	case d := <-t.queue:
+		return d
+	}
+	return nil
+}
+
+// submit queues an operation and waits until its records are committed. The error is suitable for a response.
+func (t *activeController) submit(ctx context.Context, queue chan<- *operation,
+	decide func(*metadata.Image) []metadata.Record,
+) error {
+	d := &operation{decide: decide, done: make(chan struct{})}
+	select {
+	case queue <- d:
+	case <-t.resigned:
+		return protocol.ErrNotController
+	case <-ctx.Done():
+		return protocol.ErrRequestTimedOut
+	}
+	if err := t.await(ctx, d.done); err != nil {
+		return err
+	}
+	return toResponseError(d.err)
+}
+
+// await waits until done is closed. It fails if leadership is lost or ctx is done first.
+func (t *activeController) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-t.resigned:
+		return protocol.ErrNotController
+	case <-ctx.Done():
+		return protocol.ErrRequestTimedOut
+	}
+}
+
+// catchUp ensures that the image includes every committed entry.
+func (t *activeController) catchUp(ctx context.Context) error {
+	if t.caughtUp {
+		return nil
+	}
+	return t.c.Log.Barrier(ctx)
+}
+
+// processBatch runs first and any other queued operations, proposes their records as one entry and completes them.
+// It returns false if the outcome is unknown.
+func (t *activeController) processBatch(ctx context.Context, first *operation) bool {
+	image := t.c.Log.Image()
+	var records []metadata.Record
+	var ops []*operation
+	var unclean []uncleanResult
+	bytes := 0
+	for d := first; d != nil; d = t.pollOperation(len(records), bytes) {
+		rs, next, err := withDerivedRecords(image, d.decide(image), t.c.Broker)
+		if err != nil {
+			t.c.Logger.Error("controller operation produced invalid records", "error", err)
+			d.finish(protocol.ErrUnknownServerError)
+			continue
+		}
+		unclean = append(unclean, findUncleanElections(image, rs)...)
+		image, records, ops = next, append(records, rs...), append(ops, d)
+		bytes += encodedSize(rs)
+	}
+	err := t.commit(ctx, records)
+	t.c.reportUncleanElections(unclean, err)
+	if err != nil {
+		t.c.Logger.Warn("metadata commit failed", "requests", len(ops), "error", err)
+	}
+	for _, d := range ops {
+		d.finish(err)
+	}
+	if len(records) > 0 {
+		t.scheduleCheck()
+	}
+	return err == nil
+}
+
+// commit commits a batch's records. If there are none, it verifies leadership instead, because nothing else would
+// detect that the image is stale.
+func (t *activeController) commit(ctx context.Context, records []metadata.Record) error {
+	if len(records) > 0 {
+		_, err := t.c.Log.ProposeIn(ctx, t.raftTerm, records)
+		return err
+	}
+	confirmed, err := t.c.Log.Verify(ctx, time.Now())
+	if err == nil && confirmed != t.raftTerm {
+		return protocol.ErrNotController
+	}
+	return err
+}
+
+// pollOperation returns the next operation for an entry of n records and the given size, or nil if the entry is full
+// or the queues are empty.
+func (t *activeController) pollOperation(n, bytes int) *operation {
+	if n >= maxEntryRecords || bytes >= maxEntryBytes {
+		return nil
+	}
+	select {
+	case d := <-t.priority:
+		return d
+	default:
+	}
+	select {
+	case d := <-t.queue:
+		return d
+	default:
+		return nil
+	}
+}
+
+// finish completes the operation with err, which may be nil, and wakes its submitter.
+func (d *operation) finish(err error) {
+	if d.err = err; err == nil && d.committed != nil {
+		d.committed()
+	}
+	close(d.done)
+}

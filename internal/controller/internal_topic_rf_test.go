@@ -1,0 +1,75 @@
+package controller
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// TestInternalTopicRFIsRaised starts with an offsets topic created on a single broker. Its new replicas must spread
+// evenly over the added brokers, and user topics must not change.
+func TestInternalTopicRFIsRaised(t *testing.T) {
+	single := imageWithRacks(t, "")
+	var records []metadata.Record
+	for i, name := range []string{"__consumer_offsets", "orders"} {
+		id := protocol.UUID{byte(i + 1)}
+		records = append(records, &protocol.TopicRecord{Name: name, TopicId: id})
+		for p := range int32(10) {
+			records = append(records, newPartition(single, id, p, []metadata.BrokerID{1}))
+		}
+	}
+	for _, c := range []struct {
+		brokers, factor string
+		want            int
+	}{{"1", "3", 1}, {"2", "3", 2}, {"5", "3", 3}, {"5", "1", 1}} {
+		img := imageWithRacks(t, make([]string, int(c.brokers[0]-'0'))...)
+		img = mustApply(t, img, records)
+		cfg := config.Map{"offsets.topic.replication.factor": c.factor}
+		changes := raiseInternalTopicRF(img, cfg, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil))
+		if len(changes) > 0 {
+			img = mustApply(t, img, changes)
+		}
+		has := map[metadata.BrokerID]int{}
+		for _, p := range img.Topic("__consumer_offsets").Partitions {
+			for _, b := range p.Replicas {
+				has[b]++
+			}
+			if len(p.Replicas) != c.want || p.Replicas[0] != 1 || p.Leader != 1 {
+				t.Errorf("%s brokers, factor %s: partition %d is on %v, led by %d", c.brokers, c.factor, p.ID, p.Replicas, p.Leader)
+			}
+		}
+		delete(has, 1)
+		if counts := slices.Sorted(maps.Values(has)); len(counts) > 0 && counts[len(counts)-1]-counts[0] > 1 {
+			t.Errorf("%s brokers: replicas on the others %v", c.brokers, has)
+		}
+		if len(lowRFTopics(img, cfg, nil)) > 0 {
+			t.Errorf("%s brokers, factor %s: there is more to do", c.brokers, c.factor)
+		}
+		if n := len(img.Topic("orders").Partitions[0].Replicas); n != 1 {
+			t.Errorf("a user's topic has %d replicas", n)
+		}
+	}
+}
+
+// TestControllerRaisesInternalTopicRFPromptly checks that an idle controller reacts without a request.
+func TestControllerRaisesInternalTopicRFPromptly(t *testing.T) {
+	withThreeBrokers(t, func(t *testing.T, s *testCluster) {
+		for _, name := range []string{"__consumer_offsets", "__transaction_state"} {
+			time.Sleep(time.Minute)
+			s.topic(name, []int32{1})
+			took := s.waitFor(func() bool {
+				p := s.nodes[1].store.Image().Topic(name).Partitions[0]
+				return len(p.Replicas) == 3 && len(p.Adding) == 2
+			})
+			if took > 2*minCheckInterval {
+				t.Errorf("%s has more replicas after %v", name, took)
+			}
+		}
+	})
+}

@@ -1,0 +1,153 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// Operators choose which nodes may vote. The choice is stored in the metadata and nextChange honors it: a demoted
+// node is never promoted automatically, and an eligible one is promoted when a voter slot is free.
+
+// registerVoters registers the AddRaftVoter and RemoveRaftVoter handlers.
+func (m *Membership) registerVoters(h rpc.Handlers) {
+	h.Handle(protocol.AddRaftVoter, func(ctx context.Context, _ metadata.BrokerID,
+		request protocol.Message,
+	) (protocol.Message, error) {
+		resp := &protocol.AddRaftVoterResponse{}
+		err := m.addVoter(ctx, request.(*protocol.AddRaftVoterRequest))
+		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+		return resp, redirectError(err)
+	})
+	h.Handle(protocol.RemoveRaftVoter, func(ctx context.Context, _ metadata.BrokerID,
+		request protocol.Message,
+	) (protocol.Message, error) {
+		resp := &protocol.RemoveRaftVoterResponse{}
+		err := m.removeVoter(ctx, request.(*protocol.RemoveRaftVoterRequest))
+		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+		return resp, redirectError(err)
+	})
+}
+
+// redirectError returns err if the request must be retried on another node, and nil otherwise.
+func redirectError(err error) error {
+	if rpc.IsRetriable(err) {
+		return err
+	}
+	return nil
+}
+
+func (m *Membership) addVoter(ctx context.Context, r *protocol.AddRaftVoterRequest) error {
+	status, err := m.leaderQuorum(r.ClusterId)
+	if err != nil {
+		return err
+	}
+	node := m.Store.Image().NodeOf(r.VoterDirectoryId)
+	switch {
+	case node == nil || node.ID != metadata.BrokerID(r.VoterId):
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("the cluster has no node %d with directory ID %s: "+
+			"a node joins through its own cluster.join setting", r.VoterId, r.VoterDirectoryId))
+	case containsServer(status.Voters, node.Directory) && !node.NoVote:
+		return protocol.Reject(protocol.ErrDuplicateVoter, fmt.Sprintf("node %d is already a voter", node.ID))
+	}
+	if err := m.Controller.SetVoterEligibility(ctx, node.Directory, true); err != nil || !r.AckWhenCommitted {
+		return err
+	}
+	all := len(status.Voters) + len(status.Observers)
+	if !containsServer(status.Voters, node.Directory) && len(status.Voters) >= targetVoters(all) {
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("%d of %d nodes are voters, and another would not "+
+			"improve fault tolerance. Node %d will be promoted when a voter is demoted", len(status.Voters),
+			all, node.ID))
+	}
+	return m.awaitVoterStatus(ctx, node.Directory, true)
+}
+
+func (m *Membership) removeVoter(ctx context.Context, r *protocol.RemoveRaftVoterRequest) error {
+	status, err := m.leaderQuorum(r.ClusterId)
+	if err != nil {
+		return err
+	}
+	node := m.Store.Image().NodeOf(r.VoterDirectoryId)
+	voter := slices.ContainsFunc(status.Voters, func(s metadata.QuorumMember) bool {
+		return s.Directory == r.VoterDirectoryId && s.ID == metadata.BrokerID(r.VoterId)
+	})
+	switch {
+	case !voter && node != nil && node.NoVote:
+		return nil // a retry: the node was the leader until it was demoted
+	case !voter || node == nil:
+		return protocol.Reject(protocol.ErrVoterNotFound, fmt.Sprintf(
+			"node %d with directory ID %s is not a voter", r.VoterId, r.VoterDirectoryId))
+	case len(status.Voters) == 1:
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf(
+			"node %d is the last voter", r.VoterId))
+	}
+	if err := m.Controller.SetVoterEligibility(ctx, node.Directory, false); err != nil {
+		return err
+	}
+	return m.awaitVoterStatus(ctx, node.Directory, false)
+}
+
+// leaderQuorum returns the quorum state. It fails if this node is not the leader or clusterID does not match.
+func (m *Membership) leaderQuorum(clusterID *string) (metadata.Quorum, error) {
+	status := m.Quorum.Status()
+	if !status.IsLeader {
+		return status, protocol.ErrNotController
+	}
+	if id := m.Store.Image().ClusterID(); clusterID != nil && *clusterID != id {
+		return status, protocol.Reject(protocol.ErrInconsistentClusterId,
+			fmt.Sprintf("the cluster ID is %s", id))
+	}
+	return status, nil
+}
+
+// awaitVoterStatus waits until Run has promoted (want is true) or demoted a server.
+func (m *Membership) awaitVoterStatus(ctx context.Context, directory protocol.UUID, want bool) error {
+	m.Wake()
+	tick := time.NewTicker(minBackoff)
+	defer tick.Stop()
+	for {
+		status := m.Quorum.Status()
+		switch {
+		case !status.IsLeader:
+			return protocol.ErrNotController
+		case containsServer(status.Voters, directory) == want:
+			return nil
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return protocol.Reject(protocol.ErrRequestTimedOut,
+				"the voter change is still pending: it completes when a majority of voters is healthy and the voter "+
+					"count stays odd")
+		}
+	}
+}
+
+func containsServer(servers []metadata.QuorumMember, directory protocol.UUID) bool {
+	return slices.ContainsFunc(servers, func(s metadata.QuorumMember) bool {
+		return s.Directory == directory
+	})
+}
+
+// mayVote reports whether a server belongs to a member that is eligible to vote.
+func (v *view) mayVote(s metadata.QuorumMember) bool {
+	n := v.image.NodeOf(s.Directory)
+	return n != nil && !n.NoVote
+}
+
+// barredVoter returns a voter that an operator has barred from voting. It picks the leader last, because demoting it
+// forces an election.
+func (v *view) barredVoter() (barredVoter metadata.QuorumMember, ok bool) {
+	for _, s := range v.quorum.Voters {
+		n := v.image.NodeOf(s.Directory)
+		if n != nil && n.NoVote && v.hasQuorumWithout(s) && (!ok || barredVoter.Directory == v.self) {
+			barredVoter, ok = s, true
+		}
+	}
+	return barredVoter, ok
+}

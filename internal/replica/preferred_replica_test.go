@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
+)
+
+// TestPreferredReadReplica uses leader 1 and broker 7 in rack a, 2 and 3 in b, 4 in c, the fenced 5 in d, and 6,
+// which lacks the client's listener, in e.
+func TestPreferredReadReplica(t *testing.T) {
+	var records []metadata.Record
+	for i, rack := range []string{"a", "b", "b", "c", "d", "e", "a"} {
+		b := metadata.Broker{
+			ID: metadata.BrokerID(i + 1), Epoch: 1, Rack: &rack, Fenced: rack == "d",
+			Listeners: []metadata.Listener{{Name: "L"}},
+		}
+		if rack == "e" {
+			b.Listeners[0].Name = "OTHER"
+		}
+		records = append(records, b.Record())
+	}
+	img, delta, err := metadata.Empty().Apply(records)
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := metadata.NewStore()
+	store.Publish(img, delta, 1)
+	now := time.Now()
+	l := &leader{}
+	for id, o := range map[metadata.BrokerID]isr.Progress{
+		2: {End: 8, LogStart: 2, LastCaughtUp: now.Add(-time.Second)},
+		3: {End: 8, LogStart: 4, LastCaughtUp: now},
+		4: {End: 8, LogStart: 0},
+		5: {End: 8, LogStart: 0},
+		6: {End: 8, LogStart: 0},
+		7: {End: 8, LogStart: 0},
+	} {
+		o.ID = id
+		l.Followers = append(l.Followers, &o)
+	}
+	p := &Partition{
+		replicas: &Replicas{store: store}, role: l, state: isr.State{
+			Leader: 1, ISRState: isr.ISRState{ISR: []metadata.BrokerID{1, 2, 3, 5, 6, 7}},
+		},
+	}
+	for _, c := range []struct {
+		rack string
+		at   record.Offset
+		want metadata.BrokerID
+	}{
+		{"a", 5, -1}, // the leader's own rack
+		{"b", 5, 3},  // caught up more recently
+		{"b", 3, 2},  // the other one has deleted it
+		{"b", 1, -1},
+		{"b", 8, 3},
+		{"b", 9, -1}, // none has it yet
+		{"c", 5, -1}, // not in sync
+		{"d", 5, -1},
+		{"e", 5, -1},
+		{"f", 5, -1},
+	} {
+		r := ReadParams{Offset: c.at, Client: &ClientLocation{Rack: c.rack, Listener: "L"}}
+		if got, ok := p.preferredReadReplicaLocked(r); got != c.want || ok != (c.want >= 0) {
+			t.Errorf("from rack %s at %d: %d, %t, want %d", c.rack, c.at, got, ok, c.want)
+		}
+	}
+}

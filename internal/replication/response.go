@@ -1,0 +1,272 @@
+package replication
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
+	"github.com/travisjeffery/jocko/internal/throttle"
+)
+
+// responseBuilder builds the response to a follower's fetch.
+type responseBuilder struct {
+	*Replication
+	session        *session
+	out            *protocol.FetchResponse
+	remainingBytes int // remaining byte budget for records
+}
+
+// collect applies the follower's new fetch positions and adds the changed partitions to the response.
+func (a *responseBuilder) collect() {
+	s := a.session
+	for _, pos := range s.drainPending() {
+		sp := s.partitions[pos.key]
+		if sp == nil {
+			sp = &sessionPartition{}
+			sp.watch = s.watcher.NewWatch(sp)
+			sp.watch.OnAppend = true
+			s.partitions[pos.key] = sp
+		} else if pos.Epoch < sp.Epoch {
+			continue // superseded by a position from a later epoch
+		}
+		if pos.Epoch != sp.Epoch {
+			sp.sentRound = 0
+		}
+		pos.Round = sp.sentRound
+		sp.dropLateRead()
+		sp.report, sp.awaitingResponse, sp.positionRecorded = pos, true, false
+		sp.watch.Mark()
+	}
+	for _, wt := range s.watcher.Drain(nil) {
+		sp, ok := wt.Tag.(*sessionPartition)
+		switch {
+		case !ok || !sp.awaitingResponse:
+		case a.remainingBytes <= 0:
+			wt.Mark() // defer to the next fetch
+		default:
+			a.collectPartition(sp, false)
+		}
+	}
+}
+
+// flushOffsetUpdates adds the partitions whose only change is the high watermark or log start offset.
+func (a *responseBuilder) flushOffsetUpdates() {
+	for _, sp := range a.session.offsetUpdates {
+		if sp.offsetUpdateQueued = false; sp.awaitingResponse {
+			a.collectPartition(sp, true)
+		}
+	}
+	clear(a.session.offsetUpdates)
+	a.session.offsetUpdates = a.session.offsetUpdates[:0]
+}
+
+// collectPartition adds a partition to the response if there is anything to report. If offsetsOnly is set, it is
+// added even without records.
+func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly bool) {
+	p := protocol.FetchResponsePartitionData{}
+	p.Default()
+	p.PartitionIndex, p.CurrentLeader.LeaderEpoch = sp.key.index, int32(sp.Epoch)
+	err := a.recordPosition(sp, &p)
+	switch {
+	case errors.Is(err, errDiskBlocked):
+		return
+	case errors.Is(err, protocol.ErrUnknownLeaderEpoch) && !sp.partition.Gone(): // no epoch will begin for a removed replica
+		return // the metadata for this epoch will arrive soon
+	case err != nil:
+		sp.detach() // look the partition up again on the next fetch
+		p.ErrorCode = protocol.CodeOf(err)
+	case p.DivergingEpoch.EndOffset >= 0:
+	default:
+		if !a.read(sp, &p, offsetsOnly) {
+			return
+		}
+	}
+	a.add(sp, p)
+}
+
+// recordPosition passes a new fetch position to the partition, and fills in p if it is out of range or diverges.
+func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.FetchResponsePartitionData) error {
+	if sp.partition == nil {
+		found, err := a.session.replicas.ByID(sp.key.topic, sp.key.index)
+		if err != nil {
+			return err
+		}
+		found.Watch(sp.watch)
+		sp.partition = found
+	}
+	if sp.positionRecorded {
+		return nil
+	}
+	dir := sp.partition.Health()
+	res, _, ok := commitlog.Isolate(a.session.disks, dir, sp.watch, updateFollower, followerPosition{sp.partition, sp.FollowerFetch})
+	if !ok {
+		return errDiskBlocked
+	}
+	switch diverging, err := res.diverging, res.err; {
+	case errors.Is(err, protocol.ErrOffsetOutOfRange):
+		switch start, end := sp.partition.Bounds(); {
+		case sp.Position.Offset <= start, sp.Position.IsEmpty():
+			p.LogStartOffset = int64(start) // the follower restarts its log here
+		case sp.Position.Offset > end:
+			p.DivergingEpoch.EndOffset = int64(end)
+			return nil
+		}
+		return err
+	case err != nil:
+		return err
+	case diverging != nil:
+		p.DivergingEpoch.Epoch = int32(diverging.Epoch)
+		p.DivergingEpoch.EndOffset = int64(diverging.End)
+		return nil
+	}
+	sp.positionRecorded = true
+	if pr := a.proposers[dir]; res.changesISR && pr != nil {
+		pr.enqueue(sp.partition)
+	}
+	return nil
+}
+
+// errDiskBlocked means that a partition is skipped until its watch is marked. It is not sent.
+var errDiskBlocked = errors.New("log directory is blocked")
+
+type followerPosition struct {
+	partition *replica.Partition
+	report    isr.FollowerFetch
+}
+
+type updateResult struct {
+	changesISR bool
+	diverging  *isr.EpochEnd
+	err        error
+}
+
+// updateFollower records a follower's position. It may block on the leader's disk.
+func updateFollower(f followerPosition) (res updateResult) {
+	res.changesISR, res.diverging, res.err = replica.Feed{Partition: f.partition}.UpdateFollowerState(f.report)
+	return res
+}
+
+type readRequest struct {
+	followerPosition
+	maxBytes int
+	minOne   bool // return the first batch even if it exceeds maxBytes
+	throttle *throttle.Rate
+}
+
+type readResult struct {
+	replica.ReadResult
+	err               error
+	charged, enforced bool          // see replica.Feed.ReplicationThrottle
+	throttleDelay     time.Duration // until the throttle admits more records
+}
+
+// readForFollower reads the records that a follower lacks. It may block on the leader's disk.
+func readForFollower(r readRequest) (res readResult) {
+	feed := replica.Feed{Partition: r.partition}
+	if res.charged, res.enforced = feed.ReplicationThrottle(r.report.Follower); res.enforced {
+		if res.throttleDelay = r.throttle.Delay(); res.throttleDelay > 0 {
+			r.minOne, r.maxBytes = false, 0
+		}
+	}
+	res.ReadResult, res.err = feed.ReadForFollower(nil, r.report, r.maxBytes, r.minOne)
+	if res.err == nil && r.partition.Health().NeedsIsolation() {
+		res.err = loadFileRanges(res.Records)
+	}
+	return res
+}
+
+// loadFileRanges replaces file ranges by their bytes. They would otherwise be read while the response
+// is sent, and a stalled disk would block the connection that all partitions share.
+func loadFileRanges(records protocol.Records) error {
+	for i, r := range records {
+		if r.File == nil {
+			continue
+		}
+		b := make([]byte, r.Len)
+		if n, err := r.File.ReadAt(b, r.Pos); n < len(b) {
+			records.Unpin()
+			return fmt.Errorf("%w: %w", protocol.ErrKafkaStorageError, err)
+		}
+		records[i : i+1].Unpin()
+		records[i] = protocol.Range{Bytes: b}
+	}
+	return nil
+}
+
+// readIsolated returns the result of a read and reports whether there is one yet. A late result is
+// kept for a later response, so that replication makes progress on a slow disk.
+func (a *responseBuilder) readIsolated(sp *sessionPartition) (res readResult, ok bool) {
+	first := len(a.out.Responses) == 0
+	if sp.late == nil {
+		res, sp.late, ok = commitlog.Isolate(a.session.disks, sp.partition.Health(), sp.watch, readForFollower,
+			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, min(sp.maxBytes, a.remainingBytes), first && !sp.Paused, &a.Leader})
+		return res, ok
+	}
+	if !sp.late.Done() {
+		return res, false
+	}
+	sp.watch.Mark() // the log may have grown since the read
+	if res = sp.late.Wait(); !first && res.Bytes > int64(a.remainingBytes) {
+		return res, false
+	}
+	sp.late = nil
+	return res, true
+}
+
+// read fills in p with records and offsets, and reports whether it should be sent.
+func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePartitionData, offsetsOnly bool) bool {
+	res, ok := a.readIsolated(sp)
+	if !ok {
+		return false
+	}
+	if err := res.err; err != nil {
+		if errors.Is(err, protocol.ErrUnknownLeaderEpoch) {
+			return false
+		}
+		sp.detach()
+		p.ErrorCode = protocol.CodeOf(err)
+		return true
+	}
+	p.Records, p.HighWatermark = res.Records, int64(res.HighWatermark)
+	p.LogStartOffset, p.LastStableOffset = int64(res.LogStart), int64(res.LastStable)
+	p.CompactedTo, p.PurgedTo = int64(res.Compaction.CompactedTo), int64(res.Compaction.PurgedTo)
+	p.CompactedEpoch = int32(res.Compaction.Epoch)
+	p.LeaderLogBytes = res.LogBytes
+	a.remainingBytes -= int(res.Bytes)
+	if res.charged {
+		charge(&a.Leader, int(res.Bytes), res.enforced)
+	}
+	sp.partition.Traffic.ReplicaBytesOut.Add(int(res.Bytes))
+	sp.sentRound = res.Round
+	switch at := sp.Position; {
+	case res.Bytes > 0 || offsetsOnly || sp.Paused || res.Round > sp.Round:
+		return true
+	case res.More && res.throttleDelay > 0:
+		return sp.throttleFor(res.throttleDelay) // send the high watermark and log start offset once per throttle delay
+	case res.More: // the next batch did not fit
+		sp.watch.Mark()
+	case min(res.HighWatermark, at.Offset) > at.HighWatermark ||
+		min(res.LogStart, at.Offset) > at.LogStart:
+		if !sp.offsetUpdateQueued {
+			sp.offsetUpdateQueued = true
+			a.session.offsetUpdates = append(a.session.offsetUpdates, sp)
+		}
+	}
+	return false
+}
+
+// add appends a partition to the response. It is not sent again until the follower reports a new position.
+func (a *responseBuilder) add(sp *sessionPartition, p protocol.FetchResponsePartitionData) {
+	sp.awaitingResponse = false
+	if n := len(a.out.Responses); n > 0 && a.out.Responses[n-1].TopicId == sp.key.topic {
+		a.out.Responses[n-1].Partitions = append(a.out.Responses[n-1].Partitions, p)
+		return
+	}
+	a.out.Responses = append(a.out.Responses, protocol.FetchResponseFetchableTopicResponse{
+		TopicId: sp.key.topic, Partitions: []protocol.FetchResponsePartitionData{p},
+	})
+}

@@ -1,0 +1,137 @@
+package forecast
+
+import (
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/retention"
+)
+
+const (
+	gb   = 1e9
+	day  = 24 * time.Hour
+	rate = gb / 86400.0 // a gigabyte a day
+)
+
+// disk returns a 100 GB disk with a ceiling of 80 GB.
+func disk(broker int32) Disk {
+	return Disk{Broker: broker, Disk: retention.Disk{Total: 100 * gb, Reserve: 5 * gb, Ceiling: 80}}
+}
+
+// topic returns a topic with one partition on each of the given disks, each receiving gbs GB per day.
+func topic(gbs float64, disks ...int) Topic {
+	t := Topic{Rules: retention.Rules{Percent: -1, TopicBytes: -1}, Age: -1, Bytes: -1, Segment: gb / 10}
+	for _, d := range disks {
+		t.Partitions = append(t.Partitions, Partition{Rate: gbs * rate, Replicas: []Replica{{Disk: d}}})
+	}
+	return t
+}
+
+func with(t Topic, change func(*Topic)) Topic {
+	change(&t)
+	return t
+}
+
+func about(got, want time.Duration) bool {
+	return got == want || got > want*9/10 && got < want*11/10
+}
+
+func TestForecastRetention(t *testing.T) {
+	for _, test := range []struct {
+		name          string
+		disks         []Disk
+		topic         Topic // the first of the cluster
+		more          []Topic
+		wantRetention time.Duration
+		limit         Limit
+		wantDisk      int
+	}{
+		{name: "no writes", disks: []Disk{disk(1)}, topic: topic(0, 0), wantRetention: Forever, wantDisk: -1},
+		{
+			name:  "a disk that only this topic fills, up to its ceiling",
+			disks: []Disk{disk(1)}, topic: topic(1, 0), wantRetention: 80 * day, limit: Full,
+		},
+		{
+			name:  "topics on one disk get equal space, whatever their rate",
+			disks: []Disk{disk(1)}, topic: topic(1, 0), more: []Topic{topic(14, 0)}, wantRetention: 40 * day, limit: Full,
+		},
+		{
+			name:  "the disk with the least space determines retention",
+			disks: []Disk{disk(1), disk(2)}, topic: topic(1, 0, 1), more: []Topic{topic(14, 1)},
+			wantRetention: 40 * day, limit: Full, wantDisk: 1,
+		},
+		{
+			name: "time comes first", disks: []Disk{disk(1)}, wantRetention: 7 * day, limit: Time,
+			topic: with(topic(1, 0), func(t *Topic) { t.Age = 7 * day }),
+		},
+		{
+			name: "the disk comes before time", disks: []Disk{disk(1)}, wantRetention: 80 * day, limit: Full,
+			topic: with(topic(1, 0), func(t *Topic) { t.Age = 700 * day }),
+		},
+		{
+			name: "retention.bytes", disks: []Disk{disk(1)}, wantRetention: 3 * day, limit: Size,
+			topic: with(topic(1, 0), func(t *Topic) { t.Bytes, t.Age = 3*gb, 7*day }),
+		},
+		{
+			name: "retention.topic.bytes, over two partitions", disks: []Disk{disk(1)}, wantRetention: 5 * day, limit: Share,
+			topic: with(topic(1, 0, 0), func(t *Topic) { t.Rules.TopicBytes = 10 * gb }),
+		},
+		{
+			name: "a tenth of the disk", disks: []Disk{disk(1)}, wantRetention: 9*day + 12*time.Hour, limit: Share,
+			topic: with(topic(1, 0), func(t *Topic) { t.Rules.Percent = 10 }),
+		},
+		{
+			name: "no ceiling", wantRetention: Forever, wantDisk: -1, topic: topic(1, 0),
+			disks: []Disk{{Broker: 1, Disk: retention.Disk{Total: 100 * gb, Ceiling: 100}}},
+		},
+		{
+			name: "a protected topic leaves the rest to others", disks: []Disk{disk(1)}, wantRetention: 10 * day, limit: Full,
+			topic: topic(1, 0),
+			more:  []Topic{with(topic(10, 0), func(t *Topic) { t.Age, t.Protection = 7*day, retention.LongRetention })},
+		},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			c := Cluster{Disks: test.disks, Topics: append([]Topic{test.topic}, test.more...)}
+			got := c.Forecast().Topics[0]
+			if !about(got.Retention, test.wantRetention) || got.Limit != test.limit || got.Disk != test.wantDisk {
+				t.Errorf("retention %v limited by %v on disk %d; want %v limited by %v on disk %d",
+					got.Retention, got.Limit, got.Disk, test.wantRetention, test.limit, test.wantDisk)
+			}
+		})
+	}
+}
+
+// TestForecastDiskUsage checks when a disk reaches its ceiling and whether the data fits.
+func TestForecastDiskUsage(t *testing.T) {
+	filled := topic(1, 0)
+	filled.Partitions[0].Replicas[0].Size = 70 * gb
+	protected := with(topic(1, 0), func(t *Topic) { t.Protection, t.Age = retention.LongRetention, 200*day })
+	short := with(topic(1, 0), func(t *Topic) { t.Age = 7 * day })
+	for _, test := range []struct {
+		name      string
+		topic     Topic
+		fullIn    time.Duration
+		shortfall bool
+	}{
+		{"an empty disk", topic(1, 0), 80 * day, false},
+		{"an almost full disk", filled, 10 * day, false},
+		{"a disk that never fills", short, Forever, false},
+		{"an overcommitted disk", protected, 80 * day, true},
+	} {
+		c := Cluster{Disks: []Disk{disk(1)}, Topics: []Topic{test.topic}}
+		got := c.Forecast().Disks[0]
+		if !about(got.FullIn, test.fullIn) || got.Shortfall > 0 != test.shortfall {
+			t.Errorf("%s: full in %v, missing %d; want %v, %v", test.name, got.FullIn, got.Shortfall, test.fullIn, test.shortfall)
+		}
+	}
+}
+
+// TestEarlyDeletions checks that a topic loses only what exceeds its share, and that other topics lose nothing.
+func TestEarlyDeletions(t *testing.T) {
+	shared := with(topic(1, 0), func(t *Topic) { t.Rules.TopicBytes = 10 * gb })
+	shared.Partitions[0].Replicas[0].Size = 14 * gb
+	c := Cluster{Disks: []Disk{disk(1)}, Topics: []Topic{shared, topic(1, 0)}}
+	if lost := c.EarlyDeletions(); lost[0] < 3.8*gb || lost[0] > 4.2*gb || lost[1] != 0 {
+		t.Errorf("%d lost", lost)
+	}
+}

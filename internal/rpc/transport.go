@@ -1,0 +1,263 @@
+package rpc
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"runtime/debug"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// Transport connects this node to its peers over TLS on a single port.
+//
+// For each direction in use, a pair of nodes has one connection for calls and one for record traffic (Bulk), in
+// addition to those that Raft opens. Handshakes, memory and connections have their own limits, so neither clients
+// nor unauthenticated peers can starve inter-node traffic.
+type Transport struct {
+	opt        Options
+	limits     Limits
+	log        *slog.Logger
+	stats      *metrics.RPC
+	handlers   map[protocol.Key]apiHandler // fixed before Run and the first call
+	server     *tls.Config
+	memory     *semaphore.Weighted // limits.InFlightBytes
+	handshakes pendingHandshakes
+	rejections rejectionLog
+
+	base  context.Context // canceled when the transport closes
+	stop  context.CancelFunc
+	tasks sync.WaitGroup // all goroutines
+
+	mu      sync.Mutex
+	closed  bool
+	conns   map[net.Conn]struct{} // all open connections, accepted and dialed
+	links   map[route]*link
+	nodes   map[metadata.BrokerID]string // the address at which each node was last called
+	streams *Streams                     // the newest; nil before the first
+}
+
+// apiHandler is the handler of an API and its supported version range.
+type apiHandler struct {
+	handle   Handler
+	min, max int16
+}
+
+// New returns a transport without handlers. It can call other nodes before Run.
+func New(opt Options) *Transport {
+	p := &Transport{
+		opt: opt, limits: opt.Limits.withDefaults(), log: opt.Logger, stats: opt.Metrics,
+		handlers: make(map[protocol.Key]apiHandler),
+		conns:    make(map[net.Conn]struct{}),
+		links:    make(map[route]*link),
+		nodes:    make(map[metadata.BrokerID]string),
+	}
+	p.memory = semaphore.NewWeighted(p.limits.InFlightBytes)
+	p.handshakes.init(p.limits.Handshakes)
+	p.server = p.serverConfig()
+	p.base, p.stop = context.WithCancel(context.Background())
+	return p
+}
+
+// Handle implements Handlers. It must be called before Run and before the first call.
+func (p *Transport) Handle(key protocol.Key, h Handler) {
+	if _, found := p.handlers[key]; found {
+		panic(fmt.Sprintf("BUG: two handlers for %v", key))
+	}
+	p.handlers[key] = apiHandler{handle: h, min: key.MinVersion(), max: key.MaxVersion()}
+}
+
+// Addr returns the listen address.
+func (p *Transport) Addr() net.Addr { return p.opt.Listener.Addr() }
+
+// Run accepts connections until ctx is done or the listener fails. It then closes the transport, cancels running
+// handlers and waits for all goroutines. It returns nil if ctx is done.
+func (p *Transport) Run(ctx context.Context) error {
+	p.spawn(func() {
+		select {
+		case <-ctx.Done():
+			p.shutdown()
+		case <-p.base.Done():
+		}
+	})
+	err := p.accept()
+	p.Close()
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// Close closes a transport that was never run and waits for its goroutines.
+func (p *Transport) Close() {
+	p.shutdown()
+	p.tasks.Wait()
+}
+
+// shutdown signals all goroutines to exit.
+func (p *Transport) shutdown() {
+	p.mu.Lock()
+	p.closed = true
+	conns := make([]net.Conn, 0, len(p.conns))
+	for nc := range p.conns {
+		conns = append(conns, nc)
+	}
+	p.mu.Unlock()
+	p.stop()
+	_ = p.opt.Listener.Close()
+	for _, nc := range conns {
+		_ = nc.Close()
+	}
+}
+
+// spawn runs f in a goroutine that Run and Close wait for. It returns false if the transport is closed.
+func (p *Transport) spawn(f func()) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.closed {
+		p.tasks.Go(f)
+	}
+	return !p.closed
+}
+
+// trackConn registers a connection to be closed with the transport. If the transport is already closed, it closes
+// the connection and returns false.
+func (p *Transport) trackConn(nc net.Conn) bool {
+	p.mu.Lock()
+	closed := p.closed
+	if !closed {
+		p.conns[nc] = struct{}{}
+	}
+	p.mu.Unlock()
+	if closed {
+		_ = nc.Close()
+	}
+	return !closed
+}
+
+// closeConn unregisters and closes a connection.
+func (p *Transport) closeConn(nc net.Conn) {
+	p.mu.Lock()
+	delete(p.conns, nc)
+	p.mu.Unlock()
+	_ = nc.Close()
+}
+
+// Call implements Caller. Requests to this node go directly to its handlers.
+func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
+	request protocol.Message,
+) (Response, error) {
+	return p.call(ctx, to, request, false)
+}
+
+// Bulk returns a Caller that uses a separate connection to each node, so that large responses do not delay
+// heartbeats.
+func (p *Transport) Bulk() Caller { return bulk{p} }
+
+type bulk struct{ transport *Transport }
+
+// Call implements Caller.
+func (b bulk) Call(ctx context.Context, to metadata.BrokerID,
+	request protocol.Message,
+) (Response, error) {
+	return b.transport.call(ctx, to, request, true)
+}
+
+func (p *Transport) call(ctx context.Context, to metadata.BrokerID, request protocol.Message,
+	bulk bool,
+) (Response, error) {
+	if to < 0 {
+		return Response{}, fmt.Errorf("node %d: %w", to, ErrUnreachable)
+	}
+	if to == p.opt.Store.Self() {
+		return p.callSelf(ctx, request)
+	}
+	addr := p.opt.Address(to)
+	if addr == "" {
+		return Response{}, fmt.Errorf("node %d has no known address: %w", to, ErrUnreachable)
+	}
+	response, err := p.callLink(ctx, p.linkTo(to, route{addr, bulk}), to, request)
+	if err != nil {
+		err = fmt.Errorf("node %d: %w", to, err)
+	}
+	return response, err
+}
+
+// CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known.
+func (p *Transport) CallAddress(ctx context.Context, addr string,
+	request protocol.Message,
+) (Response, error) {
+	response, err := p.callLink(ctx, p.linkAt(route{address: addr}), metadata.Unknown, request)
+	if err != nil {
+		err = fmt.Errorf("node at %s: %w", addr, err)
+	}
+	return response, err
+}
+
+func (p *Transport) callSelf(ctx context.Context, request protocol.Message) (Response, error) {
+	s, found := p.handlers[request.Key()]
+	if !found {
+		return Response{}, fmt.Errorf("%v: %w", request.Key(), protocol.ErrUnsupportedVersion)
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.limits.CallTimeout)
+	defer cancel()
+	resp, err := p.handle(ctx, s.handle, p.opt.Store.Self(), request)
+	return Response{Message: resp, Applied: p.opt.Store.Applied()}, err
+}
+
+// handle calls a handler. It converts a panic to an error, and a context error to REQUEST_TIMED_OUT.
+func (p *Transport) handle(ctx context.Context, h Handler, from metadata.BrokerID,
+	request protocol.Message,
+) (resp protocol.Message, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			resp, err = nil, p.recordPanic(v, request.Key(), from)
+		}
+	}()
+	resp, err = h(ctx, from, request)
+	if err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()) {
+		err = fmt.Errorf("%w (%v)", errNoResponse, err)
+	}
+	if err == nil && resp == nil {
+		panic("BUG: neither a response nor an error")
+	}
+	return resp, err
+}
+
+// recordPanic counts and logs a panic, and returns the error for the caller.
+func (p *Transport) recordPanic(v any, api protocol.Key, from metadata.BrokerID) error {
+	p.stats.Panics.Inc()
+	p.log.Error("panic in inter-node RPC handler", "api", api, "from", from, "panic", v,
+		"stack", string(debug.Stack()))
+	return protocol.Reject(protocol.ErrUnknownServerError, fmt.Sprintf("panic: %v", v))
+}
+
+// notifyLost reports that a node may be dead, unless this node is shutting down.
+func (p *Transport) notifyLost(id metadata.BrokerID) {
+	if p.opt.OnPeerLost != nil && id >= 0 && p.base.Err() == nil {
+		p.opt.OnPeerLost(id)
+	}
+}
+
+// notifyLostAt calls notifyLost for the nodes last called at addr.
+func (p *Transport) notifyLostAt(addr string) {
+	var ids []metadata.BrokerID
+	p.mu.Lock()
+	for id, at := range p.nodes {
+		if at == addr {
+			ids = append(ids, id)
+		}
+	}
+	p.mu.Unlock()
+	for _, id := range ids {
+		p.notifyLost(id)
+	}
+}

@@ -1,0 +1,152 @@
+package jockotest
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
+)
+
+// killSwitch controls the disk and connections of one broker run. Killing it disables both at once, so that the rest
+// of the run cannot affect the disk or clients.
+type killSwitch struct {
+	killed    atomic.Bool
+	host      *virtualnet.Host // in-memory network host; nil for a standalone broker
+	pauseGate *gate            // nil if the broker cannot be paused
+
+	mu        sync.Mutex
+	listeners []net.Listener
+	conns     []net.Conn // may include closed connections
+	sweepAt   int        // closed connections are removed when conns reaches this length
+}
+
+var errKilled = errors.New("broker was killed")
+
+// disk wraps fsys so that it fails after kill. Written data is kept.
+func (p *killSwitch) disk(fsys vfs.FS) vfs.FS {
+	return vfs.NewFault(fsys, func(op vfs.Op) error {
+		p.pauseGate.wait()
+		if p.killed.Load() && op.Kind != vfs.OpClose {
+			return errKilled
+		}
+		return nil
+	})
+}
+
+// listen opens a listener whose connections are closed by kill.
+func (p *killSwitch) listen(network, addr string) (net.Listener, error) {
+	if p.host == nil || strings.HasPrefix(addr, "127.") {
+		return p.track(func() (net.Listener, error) { return net.Listen(network, addr) })
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.killed.Load() {
+		return nil, errKilled
+	}
+	return p.host.Listen(network, addr)
+}
+
+// track opens an operating system listener that is closed by kill.
+func (p *killSwitch) track(listen func() (net.Listener, error)) (net.Listener, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.killed.Load() {
+		return nil, errKilled
+	}
+	l, err := listen()
+	if err != nil {
+		return nil, err
+	}
+	p.listeners = append(p.listeners, l)
+	return &listener{l, p}, nil
+}
+
+// bind reserves the address of a client listener whose connections are closed by kill.
+func (p *killSwitch) bind(addr string) (server.Socket, error) {
+	if p.host != nil && !strings.HasPrefix(addr, "127.") {
+		return server.Probe(p.listen, addr)
+	}
+	s, err := server.Bind(addr)
+	if err != nil {
+		return nil, err
+	}
+	return &socket{s, p}, nil
+}
+
+type socket struct {
+	server.Socket
+	killSwitch *killSwitch
+}
+
+func (s *socket) Listen() (net.Listener, error) { return s.killSwitch.track(s.Socket.Listen) }
+
+// dial connects to another broker.
+func (p *killSwitch) dial(ctx context.Context, network, addr string) (net.Conn, error) {
+	if p.killed.Load() {
+		return nil, errKilled
+	}
+	return p.host.Dial(ctx, network, addr)
+}
+
+// kill disables the disk and closes all listeners and connections.
+func (p *killSwitch) kill() {
+	p.killed.Store(true)
+	if p.host != nil {
+		p.host.Kill()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range p.listeners { // first, so that no new connection is accepted
+		l.Close()
+	}
+	for _, c := range p.conns {
+		c.Close()
+	}
+	p.conns = nil
+}
+
+// add tracks a connection, or closes it if the run was killed. It does not wrap the connection, because the broker
+// has fast paths for raw sockets.
+func (p *killSwitch) add(c net.Conn) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.killed.Load() {
+		c.Close()
+		return net.ErrClosed
+	}
+	if len(p.conns) >= p.sweepAt {
+		p.conns = slices.DeleteFunc(p.conns, isClosed)
+		p.sweepAt = 2*len(p.conns) + 64
+	}
+	p.conns = append(p.conns, c)
+	return nil
+}
+
+func isClosed(c net.Conn) bool {
+	raw, err := c.(syscall.Conn).SyscallConn()
+	return err != nil || raw.Control(func(uintptr) {}) != nil
+}
+
+type listener struct {
+	net.Listener
+	killSwitch *killSwitch
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	if err := l.killSwitch.add(c); err != nil || l.killSwitch.pauseGate == nil {
+		return c, err
+	}
+	return &pausedConn{c, l.killSwitch.pauseGate}, nil
+}

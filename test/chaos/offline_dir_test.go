@@ -1,0 +1,69 @@
+package chaos
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// TestUnreadableLogDirKeepsPartitionsOffline starts with one of two log directories unreadable. Its partitions must
+// stay offline instead of being recreated empty in the other one, and must be intact when the directory returns.
+func TestUnreadableLogDirKeepsPartitionsOffline(t *testing.T) {
+	cfg := config.Map{"log.dirs": "/data,/more"}
+	m := vfs.NewMem()
+	l := NewRecordHistory()
+	b := MustStartBroker(t, m, cfg)
+	c := b.Client(t)
+	Must(t, c.CreateTopic("t", 6, nil))
+	for i := range int32(6) {
+		tp := Partition{"t", i}
+		s := l.NewStream(tp, false)
+		r := l.Send(s, 1, 0)
+		builder := record.NewBuilder(record.None, 0)
+		builder.Append(0, r.Key(), r.Value(50))
+		offset, err := c.Produce(tp, builder.Build(), -1)
+		Must(t, err)
+		l.Acknowledge(tp, r, 1, offset, 0)
+	}
+	c.Close()
+	Must(t, b.Stop())
+
+	broken := vfs.NewFault(m, func(op vfs.Op) error {
+		if strings.HasPrefix(op.Path, "/more") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	served := func(fs vfs.FS, want int) {
+		t.Helper()
+		b := MustStartBroker(t, fs, cfg)
+		c := b.Client(t)
+		intact := 0
+		for i := range int32(6) {
+			tp := Partition{"t", i}
+			v, err := c.ReadPartition(tp)
+			var kerr protocol.Error
+			if errors.As(err, &kerr) && kerr == protocol.ErrKafkaStorageError {
+				continue
+			}
+			Must(t, err)
+			intact++
+			for _, p := range l.Check(tp, v, Expectation{At: EndOfTime}) {
+				t.Error(p)
+			}
+		}
+		if intact != want {
+			t.Errorf("%d partitions are served, want %d", intact, want)
+		}
+		c.Close()
+		_ = b.Stop() // a failed directory cannot be closed cleanly
+	}
+	served(broken, 3)
+	served(m, 6)
+}

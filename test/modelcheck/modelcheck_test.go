@@ -1,0 +1,51 @@
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+// TestInvariantsHold explores every state reachable with a few faults.
+func TestInvariantsHold(t *testing.T) {
+	for name, may := range map[string]budget{
+		"a shrink and a doubt":             budgetOf(records, shrinks, unknown),
+		"a crash and a shrink":             budgetOf(records, crashes, shrinks),
+		"a crash and a stop":               budgetOf(records, crashes, stops),
+		"two fences and a shrink":          budgetOf(records, shrinks, fences, fences),
+		"a fence, a shrink and a delay":    budgetOf(records, fences, shrinks, delays),
+		"a fence, an election and a delay": budgetOf(records, records, fences, elections, delays),
+	} {
+		t.Run(name, func(t *testing.T) {
+			m, first, err := newModel(may, rules{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			began := time.Now()
+			res := m.search(first, 1<<20, func(*result) {})
+			if res.violation != "" {
+				t.Fatalf("%s\n%s", res.violation, m.formatTrace(first, res.trace))
+			}
+			if !res.exhausted {
+				t.Errorf("there are more than %d states", res.states)
+			}
+			t.Logf("%d states in %v", res.states, time.Since(began))
+		})
+	}
+}
+
+// TestEachRuleIsNeeded checks that disabling any rule violates an invariant.
+func TestEachRuleIsNeeded(t *testing.T) {
+	for _, r := range allRules {
+		t.Run(r.name, func(t *testing.T) {
+			m, first, err := newModel(r.limits, r.disabled)
+			if err != nil {
+				t.Fatal(err)
+			}
+			res := m.search(first, 1<<20, func(*result) {})
+			if res.violation == "" {
+				t.Fatalf("no violation in %d states with this rule disabled: %s", res.states, r.description)
+			}
+			t.Logf("%d states, %d steps: %s", res.states, len(res.trace), res.violation)
+		})
+	}
+}

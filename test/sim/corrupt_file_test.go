@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"path"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/chaos"
+)
+
+// corruptibleFiles are the files that a partition depends on: those in its directory and the log directory's
+// checkpoints.
+var corruptibleFiles = []string{
+	"damaged-0/*.log", "damaged-0/*.index", "damaged-0/*.timeindex", "damaged-0/*.snapshot", "damaged-0/leader-epoch-checkpoint",
+	"damaged-0/partition.metadata", "recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint",
+}
+
+// roles lists the roles of the broker whose file is corrupted.
+var roles = []struct {
+	name string
+	run  func(*testing.T, *rand.Rand, string, chaos.Corruption)
+}{
+	{"leader", func(t *testing.T, r *rand.Rand, file string, corruption chaos.Corruption) {
+		corruptOneReplica(t, r, file, corruption, 0)
+	}},
+	{"follower", func(t *testing.T, r *rand.Rand, file string, corruption chaos.Corruption) {
+		corruptOneReplica(t, r, file, corruption, 1)
+	}},
+	{"only one in sync", corruptOnlyISRMember},
+}
+
+// TestClusterDamageCampaign applies every kind of corruption to every kind of file on one stopped broker of three.
+// The short form samples a few cases.
+func TestClusterDamageCampaign(t *testing.T) {
+	cases := rand.New(rand.NewPCG(*chaos.SeedFlag, 20)).Perm(len(roles) * len(corruptibleFiles) * len(chaos.Corruptions))
+	for _, n := range cases[:min(len(cases), max(*chaos.StatesFlag, 6))] {
+		role, rest := roles[n%len(roles)], n/len(roles)
+		file, corruption := corruptibleFiles[rest%len(corruptibleFiles)], chaos.Corruptions[rest/len(corruptibleFiles)]
+		t.Run(fmt.Sprintf("%s, %s, %s", role.name, path.Base(file), corruption.Name), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { role.run(t, rand.New(rand.NewPCG(uint64(n), *chaos.SeedFlag)), file, corruption) })
+		})
+	}
+}
+
+// corruptOneReplica corrupts a file of one replica and then elects the preferred leader. Consumers must get exactly
+// the records written, and all replicas must end up identical.
+func corruptOneReplica(t *testing.T, r *rand.Rand, file string, corruption chaos.Corruption, replica int) {
+	d, first := newPartitionFixture(t, 3, config.Map{}, 120)
+	time.Sleep(10 * time.Second) // checkpoints are written
+	m := d.c.Machines[d.partition().Replicas[replica]-1]
+	stopModes[r.IntN(len(stopModes))].end(m)
+	m.startCorrupted(t, r, file, corruption)
+	d.awaitFullISR()
+	if m != first {
+		first.Kill()
+		time.Sleep(5 * time.Second)
+	}
+	d.elect(kadm.ElectPreferredReplica)
+	time.Sleep(time.Second)
+	d.fetch(m, 120)
+	d.produce(120, 130)
+	d.consume(130)
+	if m != first {
+		first.Start()
+	}
+	d.checkLogsIdentical(d.c.Machines)
+}
+
+// corruptOnlyISRMember corrupts a file of the only complete replica. Either all records are served or consumers get
+// an error: the log must not be truncated silently.
+func corruptOnlyISRMember(t *testing.T, r *rand.Rand, file string, corruption chaos.Corruption) {
+	d, first := newPartitionFixture(t, 5, config.Map{"min.insync.replicas": "1"}, 100)
+	others := d.partition().Replicas[1:]
+	for _, id := range others {
+		d.c.Machines[id-1].Kill()
+	}
+	d.produce(100, 120)
+	time.Sleep(10 * time.Second) // checkpoints are written
+	first.Stop()
+	first.startCorrupted(t, r, file, corruption)
+	for _, id := range others {
+		d.c.Machines[id-1].Start()
+	}
+	d.c.awaitServing(t)
+	time.Sleep(20 * time.Second)
+	read := d.readSome(120)
+	ends, err := kadm.NewClient(d.client).ListEndOffsets(context.Background(), "damaged")
+	if end, _ := ends.Lookup("damaged", 0); read < 120 && err == nil && end.Err == nil && end.Offset < 120 {
+		t.Errorf("%d of 120 records served, and the log was silently truncated to %d\n%s", read, end.Offset, d.c.Log())
+	}
+}
+
+// readSome reads up to n records for a while, and returns how many there were.
+func (d partitionFixture) readSome(n int) (read int) {
+	d.t.Helper()
+	client := d.c.Client(d.c.Machines, kgo.ConsumeTopics("damaged"), kgo.FetchMaxWait(time.Second),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	defer cancel()
+	for read < n && ctx.Err() == nil {
+		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
+			if want := fmt.Sprintf("%06d%20000d", read, read); string(r.Value) != want {
+				d.t.Fatalf("record %d is another one: %.20q at %d\n%s", read, r.Value, r.Offset, d.c.Log())
+			}
+			read++
+		})
+	}
+	return read
+}
+
+// pickFile returns a random file matching the pattern kind on a stopped machine.
+func (m *Machine) pickFile(t *testing.T, r *rand.Rand, kind string) string {
+	t.Helper()
+	dir, base := path.Split("/data/" + kind)
+	entries, err := m.disk.ReadDir(strings.TrimSuffix(dir, "/"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var names []string
+	for _, e := range entries {
+		if ok, _ := path.Match(base, e.Name); ok {
+			names = append(names, dir+e.Name)
+		}
+	}
+	if len(names) == 0 {
+		t.Skip("there is no such file")
+	}
+	return names[r.IntN(len(names))]
+}
+
+// startCorrupted corrupts a file on a stopped machine and starts a node. If startup fails, it removes the file as an
+// operator would. An unreadable file becomes readable again later, as after a disk replacement.
+func (m *Machine) startCorrupted(t *testing.T, r *rand.Rand, kind string, corruption chaos.Corruption) {
+	t.Helper()
+	name := m.pickFile(t, r, kind)
+	m.c.Note("machine %d: %s has %s", m.Number, name, corruption.Name)
+	if corruption.Apply == nil {
+		m.setDiskHook(func(op vfs.Op) error {
+			if op.Kind == vfs.OpReadAt && op.Path == name {
+				return syscall.EIO
+			}
+			return nil
+		})
+	} else {
+		b, err := vfs.ReadFile(m.disk, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if b = corruption.Apply(b, r); b == nil {
+			err = m.disk.Remove(name)
+		} else {
+			err = vfs.WriteAtomic(m.disk, name, b)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.MayFail = true
+	m.Start()
+	m.MayFail = false
+	time.Sleep(10 * time.Second)
+	select {
+	case <-m.process.ended:
+		if corruption.Apply != nil {
+			if err := m.disk.Remove(name); err != nil {
+				t.Fatal(err)
+			}
+		}
+	default:
+		if corruption.Apply != nil {
+			return
+		}
+	}
+	m.Kill()
+	m.Start()
+}
