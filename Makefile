@@ -18,14 +18,14 @@ race:
 fuzz:
 	bash .ci/fuzz 60
 
-# The long forms of the fault tests of test/chaos, about two hours: docs/faults.md keeps their results.
+# The long forms of the fault tests of test/chaos, about two hours: docs/concepts/guarantees.md keeps their results.
 faults: build
 	go test -p 1 ./test/chaos ./test/restart ./test/sim -v -timeout 5h -run "Campaign|Failover" -faults.seed=$(SEED) -faults.jocko=$(CURDIR)/bin/jocko \
 		-faults.kills=200 -faults.states=10000 -faults.calls=500 -faults.cycles=200 -faults.input=5m \
 		-faults.transfers=5000000 -faults.rebalances=2000 -faults.restarts=2000 -faults.clusters=2000 \
 		-faults.quorum=2000 -faults.failovers=200
 
-# Brokers on hosts of their own, about one fault a second, and all that clients were told compared with what is there: docs/faults.md.
+# Brokers on hosts of their own, about one fault a second, and all that clients were told compared with what is there: docs/concepts/guarantees.md.
 # QUIET=1 has no faults, and more to do than there are processors. Both make network namespaces; with -artifacts the
 # brokers' logs and disks of a bad history are kept in HISTORIES.
 NODES ?= 3
@@ -40,12 +40,12 @@ histories:
 isolation:
 	go test ./test/chaos -run 'TestIsolation$$' -v -timeout 60m -faults.fencings=34 -faults.partitions=10000
 
-# The longest read and write gaps under several faults, beside Apache Kafka: docs/availability.md. It needs root.
+# The longest read and write gaps under several faults, beside Apache Kafka: docs/concepts/availability.md. It needs root.
 availability:
 	cd bench && go run ./availability
 
 # Three brokers with 10,000 partitions: how long clients wait when one is killed, stopped or paused, 200 times each.
-# It takes over an hour; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/faults.md keeps the results.
+# It takes over an hour; FAILOVERS=10 is a shorter form, and so is WAYS=kill, stop or pause. docs/concepts/guarantees.md keeps the results.
 FAILOVERS ?= 200
 failovers: build
 	go test ./test/chaos -run ManyPartitions -v -timeout 10h -faults.partitions=10000 \
@@ -57,7 +57,7 @@ fencing: build
 	go test ./test/chaos ./test/sim -run 'TestFencing|TestPause' -v -parallel 16 -timeout 60m -faults.fencings=200 \
 		-faults.seed=$(SEED) -faults.jocko=$(CURDIR)/bin/jocko
 
-# Stops, kills and power cuts of brokers under a random workload over all APIs, compared with what clients know: docs/faults.md.
+# Stops, kills and power cuts of brokers under a random workload over all APIs, compared with what clients know: docs/concepts/guarantees.md.
 restarts:
 	go test ./test/restart -run RestartCampaign -faults.restarts=2000 -faults.seed=$(SEED) -timeout 60m
 
@@ -73,7 +73,7 @@ again:
 check:
 	go run ./test/modelcheck
 
-# Three brokers on disks of 256 MiB to 1 GiB, which are filled and freed 200 times under load: docs/faults.md. It mounts
+# Three brokers on disks of 256 MiB to 1 GiB, which are filled and freed 200 times under load: docs/concepts/guarantees.md. It mounts
 # file systems; without root, run it as unshare -rm make disks.
 disks: build
 	go test ./test/chaos -run SmallDisksCampaign -v -timeout 2h -faults.cycles=200 -faults.seed=$(SEED) \
@@ -86,7 +86,7 @@ gen:
 rewrite:
 	go test $$(grep -rlE --include='*_test.go' 'internal/script"|flag.Bool\("rewrite"' . | grep -v '^./\(interop\|bench\)/' | xargs -r -n1 dirname | sort -u) -rewrite
 
-# Runs the commands of README.md and docs/tour.md; DOCS=-rewrite writes what they print.
+# Runs the commands of README.md and docs/getting-started/tour.md; DOCS=-rewrite writes what they print.
 docs:
 	go test -count=1 -run 'TestDocs|TestLinks' ./test/docs -docs $(DOCS)
 
@@ -96,7 +96,7 @@ PLANTS ?= .
 plants:
 	go test -count=1 -v -timeout 3h -run TestMutants ./test/mutation -plants '$(PLANTS)'
 
-# The plants that break one rule of docs/faults.md each, with the time until a test noticed.
+# The plants that break one rule of docs/concepts/guarantees.md each, with the time until a test noticed.
 mutants:
 	$(MAKE) plants PLANTS='^M[0-9]+ '
 
@@ -110,7 +110,7 @@ lint:
 interop:
 	cd interop && go test -timeout 20m -parallel 4 ./...
 
-# The same clients on three brokers, of which one is killed every ten seconds: docs/faults.md.
+# The same clients on three brokers, of which one is killed every ten seconds: docs/concepts/guarantees.md.
 KILLS ?= 180
 kills:
 	cd interop && go test -count=1 -v -timeout 3h -run 'TestKills$$' . -kills $(KILLS)
@@ -125,7 +125,7 @@ differential:
 
 # Real text through other clients and back, byte for byte: 15 runs of 500 MB and one of 10 GB.
 text:
-	cd interop && go run ./text -out ../docs/text-round-trip.md
+	cd interop && go run ./text -out ../test/results/text-round-trip.md
 
 bench:
 	cd bench && go run . -short
@@ -136,7 +136,7 @@ bench-full:
 examples:
 	cd examples/sarama && go vet ./... && go build ./...
 
-# Archives for all platforms, with checksums: docs/releasing.md.
+# Archives for all platforms, with checksums: docs/internals/releasing.md.
 release:
 	deploy/release $(VERSION)
 

@@ -112,7 +112,7 @@ func parse() (opt options, list bool, err error) {
 	flag.StringVar(&opt.dir, "dir", "",
 		"directory for broker data (default: the system's temporary directory)")
 	flag.StringVar(&opt.out, "out", "",
-		"append the table to this file; default docs/benchmarks.md when all pairs have both brokers, - for none")
+		"append the table to this file; default bench/results/history.md when all pairs have both brokers, - for none")
 	flag.StringVar(&opt.heap, "heap", "1g", "JVM heap size for Kafka")
 	flag.BoolVar(&opt.strict, "strict", false,
 		"drop a pair when the probes around it differ by more than 15 %")
@@ -142,7 +142,7 @@ func parse() (opt options, list bool, err error) {
 		if err != nil {
 			return opt, list, err
 		}
-		opt.out = filepath.Join(root, "docs", "benchmarks.md")
+		opt.out = filepath.Join(root, "bench", "results", "history.md")
 	}
 	if opt.pairs < 1 {
 		return opt, list, errors.New("-pairs must be 1 or more")

@@ -1,5 +1,5 @@
 # Three brokers that are one cluster, on this machine alone. To try it, the secret is in this file: make your own for
-# anything else, as docs/cluster.md says.
+# anything else, as docs/operations/cluster.md says.
 #
 #   docker compose -f deploy/compose-cluster.yml up --build
 #

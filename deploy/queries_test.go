@@ -24,7 +24,7 @@ import (
 // declared holds the kinds and labels of the metrics in the metrics reference, which is generated from their
 // declarations and checked against a scrape.
 var declared = func() map[string]declaration {
-	page, err := os.ReadFile("../docs/metrics.md")
+	page, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		panic(err)
 	}
@@ -188,7 +188,7 @@ func rules(t *testing.T) []rulefmt.Rule {
 // TestAlertRules checks that each rule is complete, that its metrics exist, and that the runbook has a section for
 // it.
 func TestAlertRules(t *testing.T) {
-	runbook, err := os.ReadFile("../docs/runbook.md")
+	runbook, err := os.ReadFile("../docs/operations/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +202,7 @@ func TestAlertRules(t *testing.T) {
 		if s := r.Labels["severity"]; s != "page" && s != "ticket" {
 			t.Errorf("%s has the severity %q", r.Alert, s)
 		}
-		want := "docs/runbook.md#" + strings.ToLower(r.Alert)
+		want := "docs/operations/runbook.md#" + strings.ToLower(r.Alert)
 		if r.Annotations["runbook_url"] != want ||
 			!strings.Contains(string(runbook), "\n## "+r.Alert+"\n") {
 			t.Errorf("the runbook has no section for %s, or %s is not its link", r.Alert,

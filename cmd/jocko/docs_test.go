@@ -13,7 +13,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "update the golden files")
 
-const docsFile = "../../docs/cli.md"
+const docsFile = "../../docs/reference/cli.md"
 
 const docsPreface = "# The command line\n\n<!-- Generated from the --help text by go test ./cmd/jocko -run TestDocs " +
 	"-rewrite. Do not edit. -->\n" +

@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-var rewriteDocs = flag.Bool("rewrite-docs", false, "rewrite docs/apis.md")
+var rewriteDocs = flag.Bool("rewrite-docs", false, "rewrite docs/reference/apis.md")
 
 // interNodeOnly is the reason given for APIs that are not on client listeners.
 const interNodeOnly = "between nodes only"
@@ -79,7 +79,7 @@ func TestKafka18659(t *testing.T) {
 
 // TestDocs compares the API reference with the table.
 func TestDocs(t *testing.T) {
-	const path = "../../docs/apis.md"
+	const path = "../../docs/reference/apis.md"
 	var b bytes.Buffer
 	b.WriteString("# APIs\n\nWhich APIs of Kafka 4.4's broker listener Jocko serves, and in which " +
 		"versions. Ask a running broker, of any make:\n\n    jocko api-versions\n\n" +
@@ -113,7 +113,7 @@ func TestDocs(t *testing.T) {
 	}
 	got, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(got, b.Bytes()) {
-		t.Errorf("docs/apis.md is not current (%v): go test ./internal/broker -run TestDocs -rewrite-docs", err)
+		t.Errorf("docs/reference/apis.md is not current (%v): go test ./internal/broker -run TestDocs -rewrite-docs", err)
 	}
 }
 

@@ -7,7 +7,7 @@
 // with a reason; none is silently ignored.
 package config
 
-//go:generate go run ./gen ../../docs/config.md
+//go:generate go run ./gen ../../docs/reference/config.md
 
 import (
 	"iter"

@@ -10,7 +10,7 @@
 //     or are capped by Limits (topics, groups, partitions). No label is taken directly from a client.
 package metrics
 
-//go:generate go run ./gen ../../docs/metrics.md
+//go:generate go run ./gen ../../docs/reference/metrics.md
 
 import (
 	"net/http"

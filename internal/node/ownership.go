@@ -135,7 +135,7 @@ func (n *Node) inspectDirs() (dirs []commitlog.Contents, err error) {
 	return dirs, nil
 }
 
-const unchangedHint = "Nothing was changed. See docs/refused-starts.md"
+const unchangedHint = "Nothing was changed. See docs/operations/troubleshooting.md"
 
 // checkUnowned rejects directories that hold data when the metadata log is new and so has no record of that data.
 func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
@@ -153,12 +153,12 @@ func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
 		case d.Partitions > 0:
 			return fmt.Errorf("there is no metadata log in %s, but %s holds %d partitions, such as %s, which cannot "+
 				"be used without it. Restore %s, or set metadata.log.dir to its location; to create a new cluster, "+
-				"empty the log dirs. If the partitions belong to Apache Kafka, see docs/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
+				"empty the log dirs. If the partitions belong to Apache Kafka, see docs/getting-started/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
 				d.Example, n.raftDir(), unchangedHint)
 		case d.ClusterID != "":
 			return fmt.Errorf("there is no metadata log in %s, but %s belongs to cluster %s. Restore %s, or set "+
 				"metadata.log.dir to its location; to create a new cluster, empty the log dirs. If the directory "+
-				"belongs to Apache Kafka, see docs/migrating.md. %s",
+				"belongs to Apache Kafka, see docs/getting-started/migrating.md. %s",
 				n.raftDir(), d.Path, d.ClusterID, n.raftDir(), unchangedHint)
 		}
 	}
@@ -172,7 +172,7 @@ func (n *Node) hasMetadataLog(raftDir string) bool {
 
 func kafkaDirError(d commitlog.Contents) error {
 	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which this version cannot open. Use a "+
-		"different log.dirs and migrate the topics as described in docs/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
+		"different log.dirs and migrate the topics as described in docs/getting-started/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
 }
 
 // checkOwned checks a directory against an existing metadata log. It rejects directories of another cluster or node,

@@ -290,10 +290,10 @@ func TestKafkaDirectoriesAreRejected(t *testing.T) {
 		"a further log dir": {map[string]string{
 			"meta.properties":    kafkaMeta,
 			"orders-0" + segment: "x",
-		}, []string{"docs/migrating.md"}},
+		}, []string{"docs/getting-started/migrating.md"}},
 		"an empty log dir": {
 			map[string]string{"meta.properties": kafkaMeta},
-			[]string{"is of the cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/migrating.md"},
+			[]string{"is of the cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/getting-started/migrating.md"},
 		},
 		"ZooKeeper mode": {map[string]string{
 			"meta.properties":    "#\nversion=0\nbroker.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\n",
@@ -302,7 +302,7 @@ func TestKafkaDirectoriesAreRejected(t *testing.T) {
 		"ZooKeeper mode, empty": {map[string]string{"meta.properties": "#\nversion=0\nbroker.id=1\n"}, []string{"of version 0"}},
 		"copied partition directories": {
 			map[string]string{"orders-0" + segment: "x"},
-			[]string{"docs/migrating.md"},
+			[]string{"docs/getting-started/migrating.md"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

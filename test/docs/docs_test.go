@@ -16,7 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-var runDocs = flag.Bool("docs", false, "run the commands of README.md, docs/tour.md and examples/cluster")
+var runDocs = flag.Bool("docs", false, "run the commands of README.md, docs/getting-started/tour.md and examples/cluster")
 
 // inNamespace is the environment variable set in the process that runs in its own network namespace.
 const inNamespace = "JOCKO_DOCS_NAMESPACE"
@@ -48,7 +48,7 @@ func TestDocs(t *testing.T) {
 	home := newHome(t)
 	runPage(t, home, "README.md")
 	if !t.Failed() {
-		runPage(t, home, "docs/tour.md")
+		runPage(t, home, "docs/getting-started/tour.md")
 	}
 	if !t.Failed() {
 		runPage(t, home, "examples/cluster/README.md")
@@ -129,7 +129,7 @@ func runPage(t *testing.T, home, path string) {
 
 // chapterDir returns the name of the directory in which a chapter starts.
 func chapterDir(path string, chapter int) string {
-	if path == "docs/tour.md" {
+	if path == "docs/getting-started/tour.md" {
 		return fmt.Sprintf("chapter-%d", chapter)
 	}
 	return fmt.Sprintf("%s-%d", filepath.Base(filepath.Dir(path)), chapter)
