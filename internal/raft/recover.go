@@ -53,10 +53,10 @@ func Recover(fsys vfs.FS, dir string, log *slog.Logger, decide RecoveryFunc) (Su
 	if decide != nil {
 		survivor := inspected.Image.NodeOf(inspected.Server)
 		if survivor == nil {
-			return Survivor{}, fmt.Errorf("the metadata log in %s has no record of its own node", dir)
+			return Survivor{}, errors.Join(fmt.Errorf("the metadata log in %s has no record of its own node", dir), s.close())
 		}
 		if records, err = decide(inspected.Image, survivor.ID); err != nil {
-			return Survivor{}, err
+			return Survivor{}, errors.Join(err, s.close())
 		}
 	}
 	result, err := s.recover(inspected.Server, records)
