@@ -118,7 +118,7 @@ func (s *serverRun) run(ctx context.Context, notices []config.Notice) error {
 		s.logNotice(notice)
 	}
 	if jockoKeys := config.JockoOnlyKeys(s.static); len(jockoKeys) > 0 {
-		s.logger.Info("Jocko-specific configs are set", "keys", strings.Join(jockoKeys, ","))
+		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
 	node.TuneRuntime()
 	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level})

@@ -111,7 +111,7 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	}
 	var found replica.OffsetAt
 	if epoch := record.LeaderEpoch(p.CurrentLeaderEpoch); m.ReplicaId == debuggingReplica {
-		found, err = replica.Feed{Partition: part}.ListOffsetUncommitted(p.Timestamp, epoch)
+		found, err = part.ListOffsetUncommitted(p.Timestamp, epoch)
 	} else {
 		found, err = part.ListOffset(p.Timestamp, epoch, m.IsolationLevel == 1)
 	}

@@ -16,13 +16,12 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-	own := localConfigs{b}
 	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
 		if err == nil {
-			err = own.checkTargetBroker(r.ResourceType, r.ResourceName)
+			err = b.checkTargetBroker(r.ResourceType, r.ResourceName)
 		}
 		if err == nil {
 			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
@@ -40,14 +39,14 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 		return &protocol.AlterConfigsResponse{Responses: denied}
 	}
 	resp := b.Controller.AlterConfigs(ctx, m)
-	own.awaitCordon(ctx, rq)
+	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
 }
 
 // checkTargetBroker rejects changes to another broker's configs or loggers, as Kafka does. Only that broker can
 // validate a value against its own configuration.
-func (b localConfigs) checkTargetBroker(resourceType int8, name string) error {
+func (b *Broker) checkTargetBroker(resourceType int8, name string) error {
 	if resourceType == metadata.BrokerLoggerResource || resourceType == metadata.BrokerResource && name != "" {
 		return b.checkSelf(name)
 	}

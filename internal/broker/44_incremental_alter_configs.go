@@ -16,13 +16,12 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	own := localConfigs{b}
 	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
 		if err == nil {
-			err = own.checkTargetBroker(r.ResourceType, r.ResourceName)
+			err = b.checkTargetBroker(r.ResourceType, r.ResourceName)
 		}
 		if err == nil {
 			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
@@ -40,7 +39,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 		return &protocol.IncrementalAlterConfigsResponse{Responses: denied}
 	}
 	resp := b.Controller.IncrementalAlterConfigs(ctx, m)
-	own.awaitCordon(ctx, rq)
+	b.awaitCordon(ctx, rq)
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
 }

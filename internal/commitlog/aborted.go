@@ -2,12 +2,14 @@ package commitlog
 
 import "github.com/travisjeffery/jocko/internal/record"
 
+// Transaction index lookups hold Log.mu to inspect a segment but not to read its file, so Log.AbortedTxns retries
+// if the segments change.
+
 // AbortedTxns returns the aborted transactions that overlap [from, to), in marker order.
 func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	for {
 		changes := l.generation.Load()
-		a := abortedLookup{l}
-		txns, err := a.find(from, to)
+		txns, err := l.findAbortedTxns(from, to)
 		if l.generation.Load() == changes {
 			return txns, err
 		}
@@ -15,12 +17,7 @@ func (l *Log) AbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	}
 }
 
-// abortedLookup searches the transaction indexes of a log. It holds Log.mu to inspect a segment but not to read its
-// file, so Log.AbortedTxns retries if the segments change.
-type abortedLookup struct{ log *Log }
-
-func (a *abortedLookup) find(from, to record.Offset) ([]AbortedTxn, error) {
-	l := a.log
+func (l *Log) findAbortedTxns(from, to record.Offset) ([]AbortedTxn, error) {
 	l.mu.Lock()
 	segments, logPath := l.segments, l.path
 	l.mu.Unlock()
@@ -31,7 +28,7 @@ func (a *abortedLookup) find(from, to record.Offset) ([]AbortedTxn, error) {
 		l.mu.Unlock()
 		if !loaded {
 			var err error
-			if txns, err = a.readSealedIndex(s, logPath); err != nil {
+			if txns, err = l.readSealedTxnIndex(s, logPath); err != nil {
 				return nil, l.readError(err)
 			}
 		}
@@ -43,10 +40,9 @@ func (a *abortedLookup) find(from, to record.Offset) ([]AbortedTxn, error) {
 	return out, nil
 }
 
-// readSealedIndex reads a sealed segment's transaction index. A corrupt index is rebuilt from the transaction
+// readSealedTxnIndex reads a sealed segment's transaction index. A corrupt index is rebuilt from the transaction
 // markers.
-func (a *abortedLookup) readSealedIndex(s *segment, logPath string) ([]AbortedTxn, error) {
-	l := a.log
+func (l *Log) readSealedTxnIndex(s *segment, logPath string) ([]AbortedTxn, error) {
 	l.mu.Lock()
 	exists := s.txns.onDisk
 	l.mu.Unlock()

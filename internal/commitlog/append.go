@@ -184,7 +184,7 @@ func (l *Log) AppendFollower(buf []byte) (Appended, error) {
 		return Appended{}, err
 	}
 	if a.First < l.End() && l.End() <= a.Last && len(l.segments) == 1 && l.segments[0].size == 0 {
-		tail{l}.rebaseEmptyLocked(a.First)
+		l.rebaseEmptyLocked(a.First)
 	}
 	if a.First < l.End() {
 		return Appended{}, fmt.Errorf("%w: append at offset %d is below the log end offset %d",
@@ -267,10 +267,10 @@ func checkReplicated(buf []byte) (Appended, error) {
 // writeLocked writes validated batches to the active segment, rolling it first if necessary, and updates the log's
 // state.
 func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
-	t, s := tail{l}, l.segments.active()
+	s := l.segments.active()
 	now := int64(0)
 	if s.firstTimestamp < 0 {
-		if err := t.readFirstTimestampLocked(s); err != nil {
+		if err := l.readFirstTimestampLocked(s); err != nil {
 			return err
 		}
 		now = l.env.nowMs()
@@ -279,9 +279,9 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	if (roll > 0 && s.size > roll-int64(len(buf)) ||
 		s.shouldRoll(l.cfg, int64(len(buf)), a.Last, a.MaxTimestamp, now)) &&
 		(s.size > 0 || !s.fits(a.Last)) {
-		s = t.rollLocked(a.First)
+		s = l.rollLocked(a.First)
 	}
-	if err := t.writeFileLocked(s, buf); err != nil {
+	if err := l.writeFileLocked(s, buf); err != nil {
 		l.env.counters.FailedAppends.Add(1)
 		return err
 	}
@@ -290,7 +290,7 @@ func (p *appender) writeLocked(l *Log, buf []byte, a *Appended) error {
 	a.Generation = l.Generation()
 	l.dir.recordAppend(int64(len(buf)))
 	l.dirty += int64(len(buf))
-	t.scheduleFlushesLocked()
+	l.scheduleFlushesLocked()
 	return nil
 }
 
@@ -325,8 +325,7 @@ func (l *Log) Roll() error {
 	if l.segments.active().size == 0 {
 		return nil
 	}
-	t := tail{l}
-	if err := t.createFileLocked(t.rollLocked(l.End())); err != nil {
+	if err := l.createFileLocked(l.rollLocked(l.End())); err != nil {
 		return l.dir.ioError("roll "+l.tp.String(), err)
 	}
 	return nil

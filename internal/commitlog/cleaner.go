@@ -182,7 +182,7 @@ func (c *cleaner) next() *Log {
 		if l.Health().Stall() != 0 || !l.Config().Compact || l.Err() != nil || !c.available(l) {
 			continue
 		}
-		p, err := dirtySearch{l}.find()
+		p, err := l.findDirtyPart()
 		if err != nil {
 			c.handleError(l, err)
 			continue

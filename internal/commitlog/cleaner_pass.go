@@ -58,7 +58,7 @@ func newCleanJob(ctx context.Context, c *cleaner, l *Log, opt CleanerOptions) *c
 // run compacts the section that was dirty at the start. It needs several passes if the keys do not fit in the offset
 // map.
 func (j *cleanJob) run() error {
-	p, err := dirtySearch{j.log}.find()
+	p, err := j.log.findDirtyPart()
 	if err == nil && p.trimUnsynced() {
 		if err = j.log.Flush(); err == nil {
 			p, err = j.dirtyPart()
@@ -74,7 +74,7 @@ func (j *cleanJob) run() error {
 
 // dirtyPart returns the log's cleanable range, limited to synced segments.
 func (j *cleanJob) dirtyPart() (dirtyPart, error) {
-	p, err := dirtySearch{j.log}.find()
+	p, err := j.log.findDirtyPart()
 	p.trimUnsynced()
 	return p, err
 }

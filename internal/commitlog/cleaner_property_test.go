@@ -266,7 +266,7 @@ func (m *cleanModel) checkState(t *testing.T, committed []keptRecord, cleaned re
 }
 
 func (m *cleanModel) clean(t *testing.T) {
-	p, err := dirtySearch{m.log}.find()
+	p, err := m.log.findDirtyPart()
 	if err != nil {
 		m.fatal(t, err)
 	}

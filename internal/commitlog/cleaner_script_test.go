@@ -132,7 +132,7 @@ func (s *cleanerScript) run(line string) string {
 	case "clean":
 		return s.check(s.dirs.CleanNow(context.Background(), s.log))
 	case "due":
-		p, err := dirtySearch{s.log}.find()
+		p, err := s.log.findDirtyPart()
 		return s.check(err) + fmt.Sprintf("%d to %d, %.2f dirty, waited %v, due %v\n", p.from, p.to,
 			p.ratio(), p.overdue, p.due())
 	case "dump":

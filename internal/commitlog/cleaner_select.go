@@ -8,6 +8,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
+// The search for the cleanable range holds Log.mu to inspect segments but not to read their files.
+
 // dirtyPart is the cleanable range of a log: complete sealed segments in which all transactions are decided.
 type dirtyPart struct {
 	sources    []cleanSource // starting at the first segment
@@ -51,25 +53,21 @@ func (p *dirtyPart) trimUnsynced() bool {
 	return false
 }
 
-// dirtySearch finds the cleanable range of a log. It holds Log.mu to inspect segments but not to read their files.
-type dirtySearch struct{ log *Log }
-
-// find returns the cleanable range. It ends at a segment boundary below the active segment, the high watermark, the
+// findDirtyPart returns the cleanable range. It ends at a segment boundary below the active segment, the high watermark, the
 // last stable offset, and the first segment with a record newer than min.compaction.lag.ms. The range is empty for
 // an unclaimed log.
-func (d dirtySearch) find() (dirtyPart, error) {
-	l := d.log
+func (l *Log) findDirtyPart() (dirtyPart, error) {
 	if !l.claimed.Load() {
 		return dirtyPart{}, nil
 	}
-	p, cfg := d.stable()
+	p, cfg := l.stableDirtyPart()
 	now := l.env.nowMs()
 	dirty := 0
 	for dirty < len(p.sources) && p.sources[dirty].next <= p.from {
 		dirty++
 	}
 	if cfg.MinCompactionLag > 0 {
-		n, err := d.countOlder(p.sources[dirty:], now-cfg.MinCompactionLag.Milliseconds())
+		n, err := l.countOlderSources(p.sources[dirty:], now-cfg.MinCompactionLag.Milliseconds())
 		if err != nil {
 			return p, err
 		}
@@ -86,7 +84,7 @@ func (d dirtySearch) find() (dirtyPart, error) {
 	if cfg.MaxCompactionLag == math.MaxInt64 {
 		return p, nil
 	}
-	first, err := d.firstTimestamp(p.sources[dirty:])
+	first, err := l.firstDirtyTimestamp(p.sources[dirty:])
 	lag := max(cfg.MaxCompactionLag, cfg.MinCompactionLag)
 	p.overdue = first > 0 && now-first > lag.Milliseconds()
 	return p, err
@@ -95,9 +93,8 @@ func (d dirtySearch) find() (dirtyPart, error) {
 // urgentDirtyRatio caps min.cleanable.dirty.ratio under DirPolicy.CompactUrgently.
 const urgentDirtyRatio = 0.1
 
-// stable lists the segments in which every offset is replicated and decided.
-func (d dirtySearch) stable() (dirtyPart, LogConfig) {
-	l := d.log
+// stableDirtyPart lists the segments in which every offset is replicated and decided.
+func (l *Log) stableDirtyPart() (dirtyPart, LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stable := l.HighWatermark()
@@ -122,11 +119,10 @@ func (d dirtySearch) stable() (dirtyPart, LogConfig) {
 	return p, *l.cfg
 }
 
-// countOlder returns the number of segments before the first one with a timestamp after latest.
-func (d dirtySearch) countOlder(sources []cleanSource, latest int64) (int, error) {
-	times := timeLookup(d)
+// countOlderSources returns the number of segments before the first one with a timestamp after latest.
+func (l *Log) countOlderSources(sources []cleanSource, latest int64) (int, error) {
 	for i, s := range sources {
-		ts, err := times.largest(s.seg)
+		ts, err := l.maxTimestampOf(s.seg)
 		if err != nil {
 			return 0, err
 		}
@@ -140,11 +136,11 @@ func (d dirtySearch) countOlder(sources []cleanSource, latest int64) (int, error
 	return len(sources), nil
 }
 
-// firstTimestamp returns the earliest timestamp of the segments' first batches, or 0 if none has one.
-func (d dirtySearch) firstTimestamp(sources []cleanSource) (int64, error) {
+// firstDirtyTimestamp returns the earliest timestamp of the segments' first batches, or 0 if none has one.
+func (l *Log) firstDirtyTimestamp(sources []cleanSource) (int64, error) {
 	earliest := int64(0)
 	for _, s := range sources {
-		ts, err := d.firstTimestampOf(s)
+		ts, err := l.firstTimestampOf(s)
 		if err != nil {
 			return 0, err
 		}
@@ -155,8 +151,7 @@ func (d dirtySearch) firstTimestamp(sources []cleanSource) (int64, error) {
 	return earliest, nil
 }
 
-func (d dirtySearch) firstTimestampOf(s cleanSource) (int64, error) {
-	l := d.log
+func (l *Log) firstTimestampOf(s cleanSource) (int64, error) {
 	l.mu.Lock()
 	known, logPath := s.seg.firstTimestamp, l.path
 	l.mu.Unlock()

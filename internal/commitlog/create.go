@@ -84,7 +84,7 @@ func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) 
 	d.mu.Unlock()
 	l := newLog(d.env, dir, tp, filepath.Join(dir.path, tp.String()), cfg)
 	l.claimed.Store(true)
-	err := partitionDir{l}.create(topicID)
+	err := l.createDir(topicID)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.creating, tp)
@@ -97,13 +97,8 @@ func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) 
 	return l, nil
 }
 
-// partitionDir creates, renames and retires a log's partition directory. Renaming and retiring require Log.flushMu,
-// which excludes flushes and truncations.
-type partitionDir struct{ log *Log }
-
-// create creates the partition directory and its partition.metadata. The first append creates the first .log file.
-func (f partitionDir) create(topicID protocol.UUID) error {
-	l := f.log
+// createDir creates the partition directory and its partition.metadata. The first append creates the first .log file.
+func (l *Log) createDir(topicID protocol.UUID) error {
 	if err := l.dir.checkpointer.purgeStale(l.tp); err != nil {
 		return err
 	}
@@ -126,7 +121,7 @@ func (f partitionDir) create(topicID protocol.UUID) error {
 	l.topicID = topicID
 	l.unsynced = unsyncedEntries{dir: true, contents: true}
 	l.dir.markEntryChanged()
-	tail{l}.addLocked(0)
+	l.addSegmentLocked(0)
 	return nil
 }
 
@@ -136,7 +131,7 @@ func (d *Dirs) Delete(l *Log) error {
 	d.unregister(l)
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	return partitionDir{l}.renameFlushLocked(dirDeleted)
+	return l.renameDirFlushLocked(dirDeleted)
 }
 
 // Quarantine takes a log that the metadata does not claim out of service and renames its directory with the -stray
@@ -145,7 +140,7 @@ func (d *Dirs) Quarantine(l *Log) error {
 	d.unregister(l)
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	return partitionDir{l}.renameFlushLocked(dirStray)
+	return l.renameDirFlushLocked(dirStray)
 }
 
 // unregister removes a log from the set. A log with the same name but another topic ID, if any, takes its place.
@@ -169,9 +164,8 @@ func (d *Dirs) unregister(l *Log) {
 	l.logDir().removeLog(l)
 }
 
-// renameFlushLocked renames the partition directory to the given kind. All later operations on the log fail.
-func (f partitionDir) renameFlushLocked(kind dirKind) error {
-	l := f.log
+// renameDirFlushLocked renames the partition directory to the given kind. All later operations on the log fail.
+func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	l.mu.Lock()
 	l.err = errDeleted
 	segments, dir, logPath := l.segments, l.dir, l.path
@@ -181,7 +175,7 @@ func (f partitionDir) renameFlushLocked(kind dirKind) error {
 		l.env.fds.drop(s)
 		l.env.indexes.drop(s)
 	}
-	f.retireMoveSourceFlushLocked(kind)
+	l.retireMoveSourceFlushLocked(kind)
 	if dir.Err() != nil {
 		return nil // the log is loaded again when the directory is back online
 	}
@@ -215,8 +209,7 @@ func (f partitionDir) renameFlushLocked(kind dirKind) error {
 }
 
 // retireMoveSourceFlushLocked renames the old directory of a moved log to the given kind.
-func (f partitionDir) retireMoveSourceFlushLocked(kind dirKind) {
-	l := f.log
+func (l *Log) retireMoveSourceFlushLocked(kind dirKind) {
 	l.mu.Lock()
 	source, delay := l.moveSource, l.cfg.FileDeleteDelay
 	l.moveSource = nil

@@ -9,11 +9,11 @@
 // including indexes, so recovery after an unclean shutdown scans only the rest. Every file is validated before use.
 // An invalid file is rebuilt from the batches if possible.
 //
-// Log holds the state and the public methods. Each operation is a separate type that refers to the log:
-//   - flushOp, truncation, removal, replacement, cleanJob, move and partitionDir modify its files
+// Log holds the state and the public methods. Operations with state or locks of their own are separate types:
+//   - flushOp, truncation, replacement, cleanJob and move modify its files
 //   - logLoader and recovery load it
-//   - appender and tail write to its end
-//   - readOp, view, timeLookup and abortedLookup read it
+//   - appender writes to its end
+//   - readOp and view read it
 //
 // Locks. Log.flushMu is acquired before Log.mu. Log.flushMu is held during truncation and background file changes.
 // Log.mu guards the in-memory state; the only blocking operation under it is an append's write. Functions named

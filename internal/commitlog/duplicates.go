@@ -33,7 +33,7 @@ func (d *Dirs) ResolveDuplicates(tp TP, assigned protocol.UUID) (*Log, error) {
 		dir := duplicate.logDir()
 		dir.removeLog(duplicate)
 		duplicate.flushMu.Lock()
-		err := partitionDir{duplicate}.renameFlushLocked(dirStray)
+		err := duplicate.renameDirFlushLocked(dirStray)
 		duplicate.flushMu.Unlock()
 		if err == nil {
 			err = dir.syncRoot()

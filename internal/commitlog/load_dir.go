@@ -235,7 +235,7 @@ func (o *logLoader) markOffline(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.segments) == 0 {
-		tail{l}.addLocked(0)
+		l.addSegmentLocked(0)
 	}
 	l.recoveryPoint.Store(int64(p.recovery))
 	l.start.Store(int64(p.start))

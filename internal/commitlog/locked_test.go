@@ -11,7 +11,7 @@ import (
 )
 
 // unshared lists the types and the method that run before the log is shared, and so need no lock.
-var unshared = []string{"logLoader", "recovery", "dirCleanup", "partitionDir.create"}
+var unshared = []string{"logLoader", "recovery", "dirCleanup", "Log.createDir"}
 
 // flushMuHeld lists the types that are documented to hold flushMu throughout.
 var flushMuHeld = []string{"flushOp", "truncation", "replacement"}

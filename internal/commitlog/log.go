@@ -152,8 +152,8 @@ func (l *Log) SetConfig(c LogConfig) {
 	if *l.cfg != c {
 		l.cfg = &c
 	}
-	if t := (tail{l}); t.unflushed() > 0 {
-		t.scheduleFlushesLocked()
+	if l.unflushed() > 0 {
+		l.scheduleFlushesLocked()
 	}
 }
 

@@ -9,6 +9,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
+// Timestamp lookups hold Log.mu to inspect a segment but not to read its files, so callers retry if the segments
+// change.
+
 // TimestampOffset is the result of a lookup by timestamp.
 type TimestampOffset struct {
 	Timestamp int64 // ms
@@ -21,28 +24,23 @@ type TimestampOffset struct {
 func (l *Log) OffsetForTimestamp(timestamp int64) (found TimestampOffset, ok bool, err error) {
 	for {
 		changes := l.generation.Load()
-		t := timeLookup{l}
-		found, ok, err = t.find(timestamp)
+		found, ok, err = l.findTimestamp(timestamp)
 		if err == nil || l.generation.Load() == changes {
 			return found, ok, l.readError(err)
 		}
 	}
 }
 
-// timeLookup searches a log by timestamp. It holds Log.mu to inspect a segment but not to read its files, so callers
-// retry if the segments change.
-type timeLookup struct{ log *Log }
-
-func (t *timeLookup) find(timestamp int64) (found TimestampOffset, ok bool, err error) {
-	for _, s := range t.log.segmentsSnapshot() {
-		largest, err := t.largest(s)
+func (l *Log) findTimestamp(timestamp int64) (found TimestampOffset, ok bool, err error) {
+	for _, s := range l.segmentsSnapshot() {
+		largest, err := l.maxTimestampOf(s)
 		if err != nil {
 			return found, false, err
 		}
 		if largest < timestamp {
 			continue
 		}
-		if found, ok, err = t.search(s, timestamp); ok || err != nil {
+		if found, ok, err = l.searchSegment(s, timestamp); ok || err != nil {
 			return found, ok, err
 		}
 	}
@@ -53,26 +51,24 @@ func (t *timeLookup) find(timestamp int64) (found TimestampOffset, ok bool, err 
 func (l *Log) MaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	for {
 		changes := l.generation.Load()
-		t := timeLookup{l}
-		found, ok, err = t.latest()
+		found, ok, err = l.findMaxTimestamp()
 		if err == nil || l.generation.Load() == changes {
 			return found, ok, l.readError(err)
 		}
 	}
 }
 
-func (t *timeLookup) latest() (found TimestampOffset, ok bool, err error) {
-	l := t.log
+func (l *Log) findMaxTimestamp() (found TimestampOffset, ok bool, err error) {
 	var best *segment
 	largest := int64(record.NoTimestamp)
 	for _, s := range l.segmentsSnapshot() {
-		ts, err := t.largest(s)
+		ts, err := l.maxTimestampOf(s)
 		if err != nil {
 			return found, false, err
 		}
 		// The record with that timestamp may be below the log start offset.
 		if start := l.Start(); ts > largest && s.base < start {
-			if ts, err = t.largestFrom(s, start); err != nil {
+			if ts, err = l.maxTimestampFrom(s, start); err != nil {
 				return found, false, err
 			}
 		}
@@ -83,15 +79,14 @@ func (t *timeLookup) latest() (found TimestampOffset, ok bool, err error) {
 	if best == nil {
 		return found, false, nil
 	}
-	return t.search(best, largest)
+	return l.searchSegment(best, largest)
 }
 
-// largestFrom returns the largest timestamp in a segment at or above offset from, or -1 if there is none. It reads
+// maxTimestampFrom returns the largest timestamp in a segment at or above offset from, or -1 if there is none. It reads
 // only batch headers, except for a batch that straddles from.
-func (t *timeLookup) largestFrom(s *segment, from record.Offset) (int64, error) {
-	l := t.log
+func (l *Log) maxTimestampFrom(s *segment, from record.Offset) (int64, error) {
 	l.mu.Lock()
-	v := t.viewLocked(s)
+	v := l.timeIndexViewLocked(s)
 	l.mu.Unlock()
 	largest := int64(record.NoTimestamp)
 	h, err := l.env.fds.reader(l.env.fs, s, v.logPath)
@@ -139,10 +134,9 @@ func (v *view) largestInBatch(h *handle, pos, size int64, from record.Offset) (i
 	return largest, err
 }
 
-// largest returns the largest timestamp in a segment, or -1 if there is none. It caches the value from the time
+// maxTimestampOf returns the largest timestamp in a segment, or -1 if there is none. It caches the value from the time
 // index.
-func (t *timeLookup) largest(s *segment) (int64, error) {
-	l := t.log
+func (l *Log) maxTimestampOf(s *segment) (int64, error) {
 	l.mu.Lock()
 	known := s.loaded || s.maxTimestamp >= 0 || s.size == 0
 	largest := s.maxTimestamp
@@ -162,14 +156,13 @@ func (t *timeLookup) largest(s *segment) (int64, error) {
 	return s.maxTimestamp, nil
 }
 
-// search returns the segment's first record at or above the log start offset whose timestamp is at or after the
+// searchSegment returns the segment's first record at or above the log start offset whose timestamp is at or after the
 // given one.
-func (t *timeLookup) search(s *segment, timestamp int64) (
+func (l *Log) searchSegment(s *segment, timestamp int64) (
 	found TimestampOffset, ok bool, err error,
 ) {
-	l := t.log
 	l.mu.Lock()
-	v := t.viewLocked(s)
+	v := l.timeIndexViewLocked(s)
 	inMemory, dropped, loaded := s.times.entries, s.times.dropped, s.loaded
 	l.mu.Unlock()
 	times, err := v.loadTimeIndex(inMemory, dropped, loaded)
@@ -225,9 +218,8 @@ func (v *view) timePosition(h *handle, times []timeEntry, timestamp int64) (int6
 	return pos, nil
 }
 
-// viewLocked is like Log.viewLocked, but s may have been removed from the log.
-func (t *timeLookup) viewLocked(s *segment) view {
-	l := t.log
+// timeIndexViewLocked is like Log.viewLocked, but s may have been removed from the log.
+func (l *Log) timeIndexViewLocked(s *segment) view {
 	if i := slices.Index(l.segments, s); i >= 0 {
 		return l.viewLocked(i, s.base)
 	}

@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -49,13 +51,8 @@ func (m *metaProperties) encode(now time.Time) []byte {
 	if m.directoryID != (protocol.UUID{}) {
 		p["directory.id"] = m.directoryID.String()
 	}
-	keys := make([]string, 0, len(p))
-	for k := range p {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
 	b := []byte("#\n#" + now.UTC().Format("Mon Jan 02 15:04:05 MST 2006") + "\n")
-	for _, k := range keys {
+	for _, k := range slices.Sorted(maps.Keys(p)) {
 		b = append(b, k+"="+propertyEscapes.Replace(p[k])+"\n"...)
 	}
 	return b
@@ -63,15 +60,13 @@ func (m *metaProperties) encode(now time.Time) []byte {
 
 func decodeMetaProperties(b []byte) (metaProperties, error) {
 	m := metaProperties{nodeID: -1, others: make(map[string]string)}
+	properties, err := config.ParseProperties(b)
+	if err != nil {
+		return m, fmt.Errorf("%s: %w", metaPropertiesFile, err)
+	}
 	version := ""
-	for line := range strings.Lines(string(b)) {
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' || line[0] == '!' {
-			continue
-		}
-		k, v, _ := strings.Cut(line, "=")
-		v = unescapeProperty(v)
-		var err error
+	for _, k := range slices.Sorted(maps.Keys(properties)) {
+		v := properties[k]
 		switch k {
 		case "version":
 			version = v
@@ -87,27 +82,13 @@ func decodeMetaProperties(b []byte) (metaProperties, error) {
 			m.others[k] = v
 		}
 		if err != nil {
-			return m, fmt.Errorf("%s: %q: %w", metaPropertiesFile, line, err)
+			return m, fmt.Errorf("%s: %q: %w", metaPropertiesFile, k+"="+v, err)
 		}
 	}
 	if version != "0" && version != "1" {
 		return m, fmt.Errorf("%s: unsupported version %q, expected 1", metaPropertiesFile, version)
 	}
 	return m, nil
-}
-
-func unescapeProperty(s string) string {
-	if !strings.Contains(s, `\`) {
-		return s
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] == '\\' && i+1 < len(s) {
-			i++
-		}
-		b.WriteByte(s[i])
-	}
-	return b.String()
 }
 
 // readMetaProperties reads a directory's meta.properties. found is false if the file does not exist.

@@ -149,8 +149,7 @@ func (d *Dirs) newMove(l *Log, to *logDir) (*move, error) {
 		return nil, to.ioError("create future log of "+l.tp.String(), err)
 	}
 	f := newLog(d.env, to, l.tp, path, l.Config())
-	pd := partitionDir{f}
-	if err := pd.create(l.TopicID()); err != nil {
+	if err := f.createDir(l.TopicID()); err != nil {
 		return nil, to.ioError("create future log of "+l.tp.String(), err)
 	}
 	to.mu.Lock()
@@ -201,8 +200,7 @@ func (m *move) retireFuture(kind dirKind) {
 	if !registered {
 		return
 	}
-	copied := partitionDir{m.future}
-	if err := copied.renameFlushLocked(kind); err != nil {
+	if err := m.future.renameDirFlushLocked(kind); err != nil {
 		m.to.env.opt.Logger.Warn("failed to remove future log", "path", m.future.path, "error",
 			err)
 	}
@@ -528,7 +526,7 @@ func (m *move) finishFlushLocked() (after func(), err error) {
 	if source == nil { // deleted concurrently
 		return after, nil
 	}
-	partitionDir{l}.retireMoveSourceFlushLocked(dirDeleted)
+	l.retireMoveSourceFlushLocked(dirDeleted)
 	l.generation.Add(1)
 	l.env.opt.Logger.Info("partition moved to another log directory", "partition", l.tp.String(),
 		"from", source.dir.path, "to", m.to.path)

@@ -124,7 +124,7 @@ func (o *logLoader) requestFlush() {
 	if n := len(l.segments); n > 1 && !l.segments[n-2].synced {
 		l.dir.flusher.request(l, flushAll)
 	}
-	tail{l}.scheduleFlushesLocked()
+	l.scheduleFlushesLocked()
 }
 
 // findSegments builds the segment list from the file names, and removes indexes that have no .log file.
@@ -167,10 +167,10 @@ func (o *logLoader) findSegments(files map[string]bool) error {
 		return err
 	}
 	if start := o.points.start; len(l.segments) == 0 && start > 0 {
-		return tail{l}.createSegmentLocked(start)
+		return l.createSegmentLocked(start)
 	}
 	if len(l.segments) == 0 {
-		tail{l}.addLocked(0)
+		l.addSegmentLocked(0)
 	}
 	return nil
 }

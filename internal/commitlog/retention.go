@@ -12,6 +12,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
+// Retention selects and unlists segments with Log.mu and Log.flushMu held, and renames their files with only
+// flushMu held.
+
 // SetStart advances the log start offset, for DeleteRecords or to follow the leader. Lower offsets become
 // unreadable, and the next retention pass removes the segments entirely below it. An offset at or below the current
 // one is ignored; one above the high watermark returns OFFSET_OUT_OF_RANGE.
@@ -77,22 +80,21 @@ func (l *Log) EnforceRetention() (int, error) {
 	if !l.claimed.Load() {
 		return 0, nil
 	}
-	r := removal{l}
-	n, err := r.removeDue()
+	n, err := l.removeDueSegments()
 	if errors.Is(err, errDeleted) {
 		return n, nil // the log was deleted after the caller listed it
 	}
 	return n, err
 }
 
-// removeDue removes segments by each rule of retention in turn.
-func (r *removal) removeDue() (int, error) {
-	n, err := r.removeWhile(r.belowStart())
-	if err != nil || !r.log.Config().Delete {
+// removeDueSegments removes segments by each rule of retention in turn.
+func (l *Log) removeDueSegments() (int, error) {
+	n, err := l.removeWhile(l.belowStart())
+	if err != nil || !l.Config().Delete {
 		return n, err
 	}
-	for _, expired := range []expiry{r.exceedsRetentionBytes(), r.exceedsRetentionAge()} {
-		m, err := r.removeWhile(expired)
+	for _, expired := range []expiry{l.exceedsRetentionBytes(), l.exceedsRetentionAge()} {
+		m, err := l.removeWhile(expired)
 		n += m
 		if err != nil {
 			return n, err
@@ -101,22 +103,17 @@ func (r *removal) removeDue() (int, error) {
 	return n, nil
 }
 
-// removal removes the oldest segments of a log. It selects and unlists them with Log.mu and Log.flushMu held, and
-// renames their files with only flushMu held.
-type removal struct{ log *Log }
-
 // expiry reports whether a segment may be removed. next is the base offset of the following segment. It is called
 // for the oldest segment first.
 type expiry func(s *segment, next record.Offset) bool
 
-func (r *removal) belowStart() expiry {
-	start := r.log.Start()
+func (l *Log) belowStart() expiry {
+	start := l.Start()
 	return func(_ *segment, next record.Offset) bool { return next <= start }
 }
 
 // exceedsRetentionBytes expires a segment only if at least retention.bytes remain without it.
-func (r *removal) exceedsRetentionBytes() expiry {
-	l := r.log
+func (l *Log) exceedsRetentionBytes() expiry {
 	limit := l.Config().RetentionBytes
 	excess := l.Size() - limit
 	return func(s *segment, _ record.Offset) bool {
@@ -128,8 +125,7 @@ func (r *removal) exceedsRetentionBytes() expiry {
 	}
 }
 
-func (r *removal) exceedsRetentionAge() expiry {
-	l := r.log
+func (l *Log) exceedsRetentionAge() expiry {
 	age := l.Config().RetentionAge
 	now := l.env.nowMs()
 	return func(s *segment, _ record.Offset) bool {
@@ -139,16 +135,14 @@ func (r *removal) exceedsRetentionAge() expiry {
 
 // removeWhile removes segments, oldest first, while they are expired. An expired active segment is rolled first, and
 // never removed if it is empty.
-func (r *removal) removeWhile(expired expiry) (int, error) {
-	l := r.log
-	times := timeLookup{l}
+func (l *Log) removeWhile(expired expiry) (int, error) {
 	for _, s := range l.segmentsSnapshot() {
-		if _, err := times.largest(s); err != nil {
+		if _, err := l.maxTimestampOf(s); err != nil {
 			return 0, l.readError(err)
 		}
 	}
 	l.flushMu.Lock()
-	n, after, err := r.removeFlushLocked(expired)
+	n, after, err := l.removeExpiredFlushLocked(expired)
 	l.flushMu.Unlock()
 	after()
 	l.mu.Lock()
@@ -160,21 +154,20 @@ func (r *removal) removeWhile(expired expiry) (int, error) {
 	return n, err
 }
 
-// removeFlushLocked implements removeWhile with flushMu held. The caller must invoke after with no lock held.
-func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err error) {
-	l := r.log
+// removeExpiredFlushLocked implements removeWhile with flushMu held. The caller must invoke after with no lock held.
+func (l *Log) removeExpiredFlushLocked(expired expiry) (n int, after func(), err error) {
 	after = func() {}
 	l.mu.Lock()
 	if err = l.checkLocked(); err == nil {
-		n = r.countExpiredLocked(expired)
+		n = l.countExpiredLocked(expired)
 	}
 	if n > 0 && n == len(l.segments) {
-		tail{l}.rollLocked(l.End())
+		l.rollLocked(l.End())
 	}
 	active := l.segments.active()
 	needsFile := n > 0 && !active.onDisk
 	if needsFile {
-		err = tail{l}.createFileLocked(active)
+		err = l.createFileLocked(active)
 	}
 	// The directory entry and producer snapshot of the new first segment must be durable before the old segments are
 	// removed.
@@ -186,10 +179,10 @@ func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err er
 		after, err = op.allFlushLocked()
 	}
 	if n > 0 && vfs.IsNoSpace(err) && l.Err() == nil {
-		n, err = r.prepareWithoutSpace(n)
+		n, err = l.prepareRemovalWithoutSpace(n)
 	}
 	if err == nil {
-		err = r.dropSegments(n)
+		err = l.dropSegments(n)
 	}
 	if err != nil {
 		return 0, after, l.logDir().ioError("remove segments of "+l.tp.String(), err)
@@ -197,12 +190,11 @@ func (r *removal) removeFlushLocked(expired expiry) (n int, after func(), err er
 	return n, after, nil
 }
 
-// prepareWithoutSpace prepares the removal of up to n segments when nothing can be written, and
+// prepareRemovalWithoutSpace prepares the removal of up to n segments when nothing can be written, and
 // returns how many may be removed. It makes only the new first segment's directory entry durable.
 // The producer snapshot follows with the next flush; a crash before that forgets producers whose
 // records were all removed.
-func (r *removal) prepareWithoutSpace(n int) (int, error) {
-	l := r.log
+func (l *Log) prepareRemovalWithoutSpace(n int) (int, error) {
 	l.mu.Lock()
 	for n > 0 && !l.segments[n].onDisk {
 		n--
@@ -213,8 +205,7 @@ func (r *removal) prepareWithoutSpace(n int) (int, error) {
 	return n, l.env.fs.SyncDir(logPath)
 }
 
-func (r *removal) countExpiredLocked(expired expiry) int {
-	l := r.log
+func (l *Log) countExpiredLocked(expired expiry) int {
 	hw := l.HighWatermark()
 	for i, s := range l.segments {
 		next := l.End()
@@ -232,8 +223,7 @@ func (r *removal) countExpiredLocked(expired expiry) int {
 
 // dropSegments removes the n oldest segments from the log. Their files are renamed now and deleted after
 // file.delete.delay.ms.
-func (r *removal) dropSegments(n int) error {
-	l := r.log
+func (l *Log) dropSegments(n int) error {
 	if n == 0 {
 		return nil
 	}
@@ -254,7 +244,7 @@ func (r *removal) dropSegments(n int) error {
 	l.mu.Unlock()
 	l.env.counters.DeletedSegments.Add(int64(n))
 	for _, s := range removed {
-		if err := r.retireSegment(s, logPath, trash, delay); err != nil {
+		if err := l.retireSegment(s, logPath, trash, delay); err != nil {
 			return err
 		}
 	}
@@ -262,10 +252,9 @@ func (r *removal) dropSegments(n int) error {
 }
 
 // retireSegment renames a segment's files and schedules their removal.
-func (r *removal) retireSegment(s *segment, logPath string, trash *trash,
+func (l *Log) retireSegment(s *segment, logPath string, trash *trash,
 	delay time.Duration,
 ) error {
-	l := r.log
 	l.mu.Lock()
 	l.snapshots = l.snapshots.without(s.base)
 	l.mu.Unlock()

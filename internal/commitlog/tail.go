@@ -9,9 +9,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// tail writes to the active segment and creates new ones. Log.mu must be held unless the log is still being loaded.
-// Its methods never fsync; the flusher flushes sealed segments.
-type tail struct{ log *Log }
+// This file writes to the active segment and creates new ones. Log.mu must be held unless the log is still being
+// loaded. Nothing here calls fsync; the flusher flushes sealed segments.
 
 // fits reports whether o is within the segment's range of relative offsets.
 func (s *segment) fits(o record.Offset) bool {
@@ -20,8 +19,7 @@ func (s *segment) fits(o record.Offset) bool {
 }
 
 // writeFileLocked performs the single write of an append. If the write fails, it truncates any partial data.
-func (t tail) writeFileLocked(s *segment, buf []byte) error {
-	l := t.log
+func (l *Log) writeFileLocked(s *segment, buf []byte) error {
 	h, err := l.env.fds.writer(l.env.failFastFS, s, l.path)
 	if err != nil {
 		return l.dir.ioError("open segment", err)
@@ -30,7 +28,7 @@ func (t tail) writeFileLocked(s *segment, buf []byte) error {
 	if !s.onDisk {
 		s.onDisk, l.unsynced.contents = true, true
 	}
-	t.preallocateLocked(s, h.file, int64(len(buf)))
+	l.preallocateLocked(s, h.file, int64(len(buf)))
 	if _, err := h.file.WriteAt(buf, s.size); err != nil {
 		if terr := h.file.Truncate(s.size); terr != nil && !vfs.IsNoSpace(err) {
 			l.failLocked(fmt.Errorf("%w: truncate after failed write: %w",
@@ -43,17 +41,15 @@ func (t tail) writeFileLocked(s *segment, buf []byte) error {
 
 // rebaseEmptyLocked moves the end of an empty log down to base, the first offset of the batch that contains the log
 // start offset.
-func (t tail) rebaseEmptyLocked(base record.Offset) {
-	l := t.log
-	t.replaceEmptyLocked(l.segments.active(), base)
+func (l *Log) rebaseEmptyLocked(base record.Offset) {
+	l.replaceEmptyLocked(l.segments.active(), base)
 	l.setEndLocked(base)
 	l.recoveryPoint.Store(int64(base))
 	l.flushed.Store(int64(base))
 }
 
-// addLocked adds an empty segment at base without creating its file.
-func (t tail) addLocked(base record.Offset) *segment {
-	l := t.log
+// addSegmentLocked adds an empty segment at base without creating its file.
+func (l *Log) addSegmentLocked(base record.Offset) *segment {
 	s := newSegment(base, l.env.nowMs())
 	s.jitter = l.env.jitter(l.cfg.SegmentJitter)
 	l.setSegmentsLocked(append(slices.Clone(l.segments), s))
@@ -62,13 +58,12 @@ func (t tail) addLocked(base record.Offset) *segment {
 
 // createSegmentLocked adds an empty segment and creates its file, whose name preserves the log end offset across a
 // restart.
-func (t tail) createSegmentLocked(base record.Offset) error {
-	return t.createFileLocked(t.addLocked(base))
+func (l *Log) createSegmentLocked(base record.Offset) error {
+	return l.createFileLocked(l.addSegmentLocked(base))
 }
 
 // createFileLocked creates a segment's empty .log file.
-func (t tail) createFileLocked(s *segment) error {
-	l := t.log
+func (l *Log) createFileLocked(s *segment) error {
 	h, err := l.env.fds.writer(l.env.fs, s, l.path)
 	if err != nil {
 		return err
@@ -79,23 +74,21 @@ func (t tail) createFileLocked(s *segment) error {
 }
 
 // rollLocked seals the active segment, queues it for the flusher, and starts a new one at base.
-func (t tail) rollLocked(base record.Offset) *segment {
-	l := t.log
+func (l *Log) rollLocked(base record.Offset) *segment {
 	old := l.segments.active()
 	if old.size == 0 {
-		return t.replaceEmptyLocked(old, base)
+		return l.replaceEmptyLocked(old, base)
 	}
 	old.addTime()
 	old.sealed, old.modified = true, l.env.nowMs()
-	s := t.addLocked(base)
+	s := l.addSegmentLocked(base)
 	s.snapshot = l.producers.encodeSnapshot()
 	l.dir.flusher.request(l, flushAll)
 	return s
 }
 
 // replaceEmptyLocked replaces an empty active segment with one at base.
-func (t tail) replaceEmptyLocked(old *segment, base record.Offset) *segment {
-	l := t.log
+func (l *Log) replaceEmptyLocked(old *segment, base record.Offset) *segment {
 	if old.base == base {
 		return old
 	}
@@ -120,8 +113,7 @@ const (
 
 // preallocateLocked preallocates space ahead of a growing segment, up to doubling its size. This makes writes
 // cheaper and reduces fragmentation. Errors are ignored.
-func (t tail) preallocateLocked(s *segment, f vfs.File, n int64) {
-	l := t.log
+func (l *Log) preallocateLocked(s *segment, f vfs.File, n int64) {
 	if s.size+n <= s.preallocated {
 		return
 	}
@@ -143,8 +135,7 @@ func (t tail) preallocateLocked(s *segment, f vfs.File, n int64) {
 }
 
 // readFirstTimestampLocked loads the first batch's timestamp for time-based rolling, unless it is already known.
-func (t tail) readFirstTimestampLocked(s *segment) error {
-	l := t.log
+func (l *Log) readFirstTimestampLocked(s *segment) error {
 	if s.firstTimestamp != timestampUnknown || s.size == 0 {
 		return nil
 	}
@@ -164,10 +155,9 @@ func (t tail) readFirstTimestampLocked(s *segment) error {
 }
 
 // scheduleFlushesLocked requests the flushes that are due after an append.
-func (t tail) scheduleFlushesLocked() {
-	l := t.log
+func (l *Log) scheduleFlushesLocked() {
 	switch {
-	case t.unflushed() >= l.cfg.FlushMessages:
+	case l.unflushed() >= l.cfg.FlushMessages:
 		l.dir.flusher.request(l, flushData)
 	case l.dirty >= flushBytes:
 		l.dir.flusher.request(l, flushAll)
@@ -178,4 +168,4 @@ func (t tail) scheduleFlushesLocked() {
 }
 
 // unflushed returns the number of offsets above the flushed offset.
-func (t tail) unflushed() int64 { return t.log.end.Load() - t.log.flushed.Load() }
+func (l *Log) unflushed() int64 { return l.end.Load() - l.flushed.Load() }

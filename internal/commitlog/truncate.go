@@ -288,7 +288,7 @@ func (t *truncation) truncateSegmentLocked(s *segment, c truncationPoint) (err e
 	s = l.segments.active()
 	s.addTime()
 	s.sealed = true
-	return tail{l}.createSegmentLocked(c.next)
+	return l.createSegmentLocked(c.next)
 }
 
 // restartSegmentLocked replaces the active segment with an empty one at next. If the base offset is unchanged, the
@@ -300,7 +300,7 @@ func (t *truncation) restartSegmentLocked(s *segment, next record.Offset) error 
 		if err := l.env.removeSegment(s, l.path); err != nil {
 			return err
 		}
-		return tail{l}.createSegmentLocked(next)
+		return l.createSegmentLocked(next)
 	}
 	err := l.env.removeFiles(s, l.path, indexSuffix, timeIndexSuffix, txnIndexSuffix)
 	if err != nil {
@@ -311,7 +311,7 @@ func (t *truncation) restartSegmentLocked(s *segment, next record.Offset) error 
 		return err
 	}
 	l.unsynced.contents = true
-	tail{l}.addLocked(next).onDisk = true
+	l.addSegmentLocked(next).onDisk = true
 	return nil
 }
 

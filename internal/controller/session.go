@@ -126,7 +126,7 @@ func (s *Session) Run(ctx context.Context) error {
 		if s.doHeartbeat(ctx, sent) {
 			backoff, next = minHeartbeatBackoff, timing.UntilNextTick(s.Interval)
 		} else {
-			next, backoff = backoff, min(2*backoff, maxHeartbeatBackoff)
+			next, backoff = backoff, timing.Backoff{Min: minHeartbeatBackoff, Max: maxHeartbeatBackoff}.Next(backoff)
 		}
 		s.logLeaseChange()
 	}

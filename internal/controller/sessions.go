@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // sessions tracks broker liveness for one controller term: each broker's last heartbeat, its applied metadata index,
@@ -48,11 +49,8 @@ type session struct {
 	probeBackoff time.Duration // between the next probe and the one after it
 }
 
-// Bounds of the backoff between probes of one broker.
-const (
-	minProbeBackoff = 100 * time.Millisecond
-	maxProbeBackoff = time.Second
-)
+// probeBackoff separates the probes of one broker.
+var probeBackoff = timing.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
 
 // applyTimeout is how long a broker that is behind may go without applying any metadata before it is
 // fenced. It allows for four consecutive fsyncs of 3 s: after an election, a follower writes its term, its
@@ -193,7 +191,7 @@ func (s *sessions) suspect(img *metadata.Image, b *metadata.Broker, now time.Tim
 	defer s.mu.Unlock()
 	sess := s.getLocked(img, b, now)
 	if !sess.suspected {
-		sess.suspected, sess.probed, sess.probeBackoff = true, false, minProbeBackoff
+		sess.suspected, sess.probed, sess.probeBackoff = true, false, probeBackoff.Min
 	}
 }
 
@@ -226,7 +224,7 @@ func (s *sessions) check(img *metadata.Image, now time.Time) (probe []*metadata.
 		}
 		if !sess.probing && !now.Before(sess.nextProbe) {
 			sess.probing, sess.nextProbe = true, now.Add(sess.probeBackoff)
-			sess.probeBackoff = min(2*sess.probeBackoff, maxProbeBackoff)
+			sess.probeBackoff = probeBackoff.Next(sess.probeBackoff)
 			probe = append(probe, b)
 		}
 		next = earlier(next, sess.nextProbe)

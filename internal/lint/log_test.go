@@ -12,8 +12,10 @@ import (
 
 var (
 	logMethods = []string{"Debug", "Info", "Warn", "Error"}
-	// A message starts in lower case and has no final period and no format verbs.
-	logMessage = regexp.MustCompile(`^[a-z][^%\n]*[^.!?:%\s]$`)
+	// A message starts in lower case or with an acronym, and has no final period and no format verbs.
+	logMessage = regexp.MustCompile(`^([a-z]|[A-Z]{2})[^%\n]*[^.!?:%\s]$`)
+	// A message names the event first.
+	logArticle = regexp.MustCompile(`^(a|an|the) `)
 	logKey     = regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
 )
 
@@ -33,8 +35,8 @@ func TestLogLines(t *testing.T) {
 			if !ok {
 				return true // not a logger method
 			}
-			if !logMessage.MatchString(message) {
-				t.Errorf("%s: log message %q isn't a lower-case sentence", path, message)
+			if !logMessage.MatchString(message) || logArticle.MatchString(message) {
+				t.Errorf("%s: log message %q must start with the event, in lower case, and be constant", path, message)
 			}
 			checkLogFields(t, path, message, call)
 			return true

@@ -25,7 +25,7 @@ var mayImport = map[string][]string{
 	"internal/protocol/recordjson": {"internal/protocol/schema"},
 	"internal/record":              {"internal/pool"},
 	"internal/commitlog/epochs":    {"internal/record"},
-	"internal/vfs":                 {},
+	"internal/vfs":                 {"internal/timing"},
 	"internal/config":              {},
 	"internal/config/gen":          {"internal/config"},
 	"internal/metrics":             {},
@@ -48,7 +48,7 @@ var mayImport = map[string][]string{
 
 	"internal/commitlog": {
 		"internal/commitlog/epochs", "internal/pool", "internal/protocol", "internal/timing", "internal/record",
-		"internal/retention", "internal/throttle", "internal/vfs",
+		"internal/config", "internal/retention", "internal/throttle", "internal/vfs",
 	},
 	"internal/metadata": {"internal/protocol", "internal/record"},
 
@@ -61,7 +61,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/rpc":  {"internal/metadata", "internal/metrics", "internal/protocol", "internal/timing"},
-	"internal/serf": {"internal/protocol"},
+	"internal/serf": {"internal/protocol", "internal/timing"},
 	"internal/membership": {
 		"internal/rpc", "internal/metadata", "internal/protocol", "internal/timing", "internal/serf",
 		"internal/vfs",
@@ -86,7 +86,7 @@ var mayImport = map[string][]string{
 		"internal/protocol", "internal/record",
 	},
 	"internal/coordinator/txn": {
-		"internal/rpc",
+		"internal/rpc", "internal/timing",
 		"internal/config", "internal/coordinator", "internal/metadata", "internal/metrics",
 		"internal/protocol", "internal/record",
 	},

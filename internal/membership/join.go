@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/serf"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -41,7 +42,8 @@ func (m *Membership) Join(ctx context.Context, id metadata.BrokerID) (JoinResult
 		warnAfter += m.BootstrapDelay
 	}
 	logged := make(map[string]bool) // messages already logged
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	policy := timing.Backoff{Min: minBackoff, Max: maxBackoff}
+	for backoff := policy.Min; ; backoff = policy.Next(backoff) {
 		result, err := m.tryJoin(ctx, id, logged)
 		if err != nil || result.ClusterID != "" {
 			return result, err

@@ -17,13 +17,9 @@ import (
 // assignInterval is how often the broker checks the log dir assignments of its replicas.
 const assignInterval = time.Second
 
-// assignments keeps the metadata's log dir assignments for this broker up to date.
-type assignments struct{ n *Node }
-
-// run reports the log dirs of new replicas until ctx ends. The controller needs them to move leadership off a failed
+// runDirAssignments reports the log dirs of new replicas until ctx ends. The controller needs them to move leadership off a failed
 // log dir, and to know that the broker has lost those replicas if it restarts without that log dir.
-func (a assignments) run(ctx context.Context) error {
-	n := a.n
+func (n *Node) runDirAssignments(ctx context.Context) error {
 	for seen, failed := uint64(0), false; ; {
 		select {
 		case <-ctx.Done():
@@ -39,7 +35,7 @@ func (a assignments) run(ctx context.Context) error {
 		settling, cancel := context.WithTimeout(ctx, config.LogDirStallTimeoutMs.In(n.static))
 		settled := n.replicas.AwaitReconciled(settling) == nil
 		cancel()
-		err := a.report(ctx)
+		err := n.reportDirAssignments(ctx)
 		if err == nil && settled {
 			seen = index
 		} else if err != nil && !failed && ctx.Err() == nil {
@@ -64,10 +60,9 @@ func (n *Node) assignReplica(ctx context.Context, tp commitlog.TP,
 	})
 }
 
-// report sends the controller the log dir of each replica whose assignment is missing or wrong: new replicas on a
+// reportDirAssignments sends the controller the log dir of each replica whose assignment is missing or wrong: new replicas on a
 // broker with several log dirs, replicas that an operator moved, and replicas on a disk that was lost or restored.
-func (a assignments) report(ctx context.Context) error {
-	n := a.n
+func (n *Node) reportDirAssignments(ctx context.Context) error {
 	image := n.store.Image()
 	b := image.Broker(n.store.Self())
 	// With a single log dir, an unassigned replica needs no assignment.

@@ -8,6 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 const (
@@ -55,7 +56,7 @@ func (p *peers) watchLeader(ctx context.Context) error {
 			backoff = minProbeBackoff
 		} else {
 			p.requestLeaderProbe()
-			backoff = min(2*backoff, maxProbeBackoff)
+			backoff = timing.Backoff{Min: minProbeBackoff, Max: maxProbeBackoff}.Next(backoff)
 		}
 		select {
 		case <-ctx.Done():

@@ -268,7 +268,7 @@ func (p *peers) startSession(ctx context.Context, comps *components) error {
 	session := controller.NewSession(controller.SessionOptions{
 		Client: p.n.controllerClient, Interval: interval, Timeout: timeout,
 		Register: p.n.register, OfflineDirs: p.n.dirs.Failed, AwaitRoles: p.n.replicas.AwaitReconciled,
-		Cordoned: cordon{p.n}.dirs, Space: func() controller.Space { return diskSpace(p.n) },
+		Cordoned: p.n.cordonedDirs, Space: func() controller.Space { return diskSpace(p.n) },
 		Logger: p.n.env.Logger,
 	})
 	p.session.Store(session)

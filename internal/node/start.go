@@ -185,7 +185,7 @@ func (n *Node) build(comps *components) {
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
-		DiskStatus: n.disks.DiskStatus, AwaitCordon: cordon{n}.await,
+		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon,
 	})
 	n.broker.Register(n.transport)
 	if n.replicating != nil {
@@ -244,13 +244,13 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		n.peers.awaitBootstrapBrokers(ctx)
 	}
 	if n.peers == nil {
-		comps.add("cordoned log dirs", cordon{n}.run, nil)
+		comps.add("cordoned log dirs", n.reportCordon, nil)
 	}
-	if err := n.peers.retryStartupStep(ctx, assignments{n}.report); err != nil {
+	if err := n.peers.retryStartupStep(ctx, n.reportDirAssignments); err != nil {
 		return err
 	}
 	if len(n.dirs.List()) > 1 {
-		comps.add("assignments", assignments{n}.run, nil)
+		comps.add("assignments", n.runDirAssignments, nil)
 	}
 	if err := n.server.Open(); err != nil {
 		return err

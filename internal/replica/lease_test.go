@@ -35,7 +35,7 @@ func fetchAsFollower(t *testing.T, p *Partition, id int32, round isr.Round) {
 	t.Helper()
 	_, end := p.Bounds()
 	report := isr.FollowerFetch{Follower: metadata.BrokerID(id), Round: round, Position: isr.FetchPosition{Offset: end}}
-	if _, _, err := (Feed{p}).UpdateFollowerState(report); err != nil {
+	if _, _, err := p.UpdateFollowerState(report); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -199,8 +199,7 @@ func (p *Partition) ListOffset(timestamp int64, current record.LeaderEpoch, read
 
 // ListOffsetUncommitted is like ListOffset, but also works on followers and includes uncommitted records. It serves
 // tools that compare replicas.
-func (f Feed) ListOffsetUncommitted(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
-	p := f.Partition
+func (p *Partition) ListOffsetUncommitted(timestamp int64, current record.LeaderEpoch) (OffsetAt, error) {
 	p.mu.Lock()
 	_, err := p.readableLocked(ReadParams{CurrentEpoch: current, AllowFollower: true})
 	log, epoch := p.log, p.state.Epoch

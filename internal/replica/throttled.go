@@ -39,8 +39,7 @@ func parseThrottled(list []string) (t throttledReplicas) {
 // ReplicationThrottle reports whether bytes replicated to a broker are charged to this broker's throttle, and
 // whether the throttle is enforced. It is never enforced for ISR members. to is either this broker, as follower, or
 // one of its followers.
-func (f Feed) ReplicationThrottle(to metadata.BrokerID) (charged, enforced bool) {
-	p := f.Partition
+func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (charged, enforced bool) {
 	self, config := p.replicas.store.Self(), p.config.Load()
 	throttled := &config.leaderThrottled
 	if to == self {

@@ -63,7 +63,7 @@ func (r *Replication) runProposer(ctx context.Context, replicas *replica.Replica
 			if p.Health() != pr.dir {
 				return true
 			}
-			if c, needed := (replica.Feed{Partition: p}).ProposeISRChange(); needed {
+			if c, needed := p.ProposeISRChange(); needed {
 				changes = append(changes, c)
 			}
 			return true
@@ -88,7 +88,7 @@ func (r *Replication) runProposer(ctx context.Context, replicas *replica.Replica
 		case <-time.After(proposalBackoff):
 		}
 		for i := range changes {
-			pr.enqueue(changes[i].Feed.Partition)
+			pr.enqueue(changes[i].Partition)
 		}
 	}
 }
@@ -113,7 +113,7 @@ func (r *Replication) sendAlterPartition(ctx context.Context, changes []replica.
 		if err == nil {
 			outcome = outcomeAt(resp, i)
 		}
-		c.Feed.CompleteISRChange(*c, outcome)
+		c.Partition.CompleteISRChange(*c, outcome)
 		if outcome != isr.Accepted {
 			allAccepted = false
 			continue
@@ -134,8 +134,8 @@ const maxLogged = 10
 func (r *Replication) logChanges(changes []replica.ISRChange) {
 	for i := range changes[:min(len(changes), maxLogged)] {
 		c := &changes[i]
-		r.Logger.Info("ISR change proposed", "topic", c.Feed.Partition.Topic,
-			"partition", c.Feed.Partition.Index, "from", c.PreviousISR, "to", c.ISR, "epoch", c.Epoch)
+		r.Logger.Info("ISR change proposed", "topic", c.Partition.Topic,
+			"partition", c.Partition.Index, "from", c.PreviousISR, "to", c.ISR, "epoch", c.Epoch)
 	}
 	if more := len(changes) - maxLogged; more > 0 {
 		r.Logger.Info("ISR change proposed for additional partitions", "partitions", more)
@@ -144,7 +144,7 @@ func (r *Replication) logChanges(changes []replica.ISRChange) {
 
 func alterPartitionTopic(c *replica.ISRChange) protocol.AlterPartitionRequestTopicData {
 	p := protocol.AlterPartitionRequestPartitionData{
-		PartitionIndex: c.Feed.Partition.Index, LeaderEpoch: int32(c.Epoch),
+		PartitionIndex: c.Partition.Index, LeaderEpoch: int32(c.Epoch),
 		PartitionEpoch: c.PartitionEpoch,
 	}
 	for i, id := range c.ISR {
@@ -153,7 +153,7 @@ func alterPartitionTopic(c *replica.ISRChange) protocol.AlterPartitionRequestTop
 		})
 	}
 	return protocol.AlterPartitionRequestTopicData{
-		TopicId:    c.Feed.Partition.TopicID,
+		TopicId:    c.Partition.TopicID,
 		Partitions: []protocol.AlterPartitionRequestPartitionData{p},
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // initialBackoff is the backoff after the first error. It doubles up to Limits.Backoff.
@@ -274,7 +275,7 @@ type position struct {
 
 // readPosition may block on the replica's disk.
 func readPosition(r localReplica) position {
-	_, throttled := replica.Feed{Partition: r.partition}.ReplicationThrottle(r.broker)
+	_, throttled := r.partition.ReplicationThrottle(r.broker)
 	at, ready, err := r.partition.NextFetch(r.epoch)
 	return position{at, ready && err == nil, throttled}
 }
@@ -364,7 +365,7 @@ func (f *fetcher) handleResponse(ctx context.Context, c *call) {
 func (f *fetcher) restartSession(err error) {
 	f.log.Debug("restarting fetch session", "session", f.session, "error", err)
 	if !errors.Is(err, protocol.ErrFetchSessionIdNotFound) {
-		f.backoff = min(max(2*f.backoff, initialBackoff), max(f.Limits.Backoff, initialBackoff))
+		f.backoff = timing.Backoff{Min: initialBackoff, Max: f.Limits.Backoff}.Next(f.backoff)
 		f.backoffUntil = time.Now().Add(f.backoff)
 		if !f.failing {
 			f.failing = true
@@ -466,7 +467,7 @@ func appendFetched(r appendRequest) appendResult {
 	}
 	if size > 0 {
 		p.Traffic.ReplicaBytesIn.Add(size)
-		if charged, enforced := (replica.Feed{Partition: p}).ReplicationThrottle(r.broker); charged {
+		if charged, enforced := p.ReplicationThrottle(r.broker); charged {
 			charge(&r.throttles.Follower, size, enforced)
 		}
 	}
@@ -543,7 +544,7 @@ func (fs *fetchState) resume() {
 // backOffPartition suspends a partition after an error. Other partitions continue (KAFKA-7414).
 func (f *fetcher) backOffPartition(fs *fetchState, err error) {
 	before := fs.backoff
-	fs.backoff = min(max(2*fs.backoff, initialBackoff), max(f.Limits.Backoff, initialBackoff))
+	fs.backoff = timing.Backoff{Min: initialBackoff, Max: f.Limits.Backoff}.Next(fs.backoff)
 	level := slog.LevelDebug
 	lacksSpace := fs.noSpace || errors.Is(err, commitlog.ErrReclaiming)             // logged by the disk monitor
 	if !lacksSpace && before < f.Limits.Backoff && fs.backoff == f.Limits.Backoff { // warn once, when the error looks persistent

@@ -91,7 +91,7 @@ func TestFetchFromFollower(t *testing.T) {
 		if _, err := p.ListOffset(-1, -1, false); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 			t.Errorf("a follower lists offsets: %v", err)
 		}
-		if at, err := (replica.Feed{Partition: p}).ListOffsetUncommitted(-1, -1); err != nil || at.Offset != 5 {
+		if at, err := p.ListOffsetUncommitted(-1, -1); err != nil || at.Offset != 5 {
 			t.Errorf("ListOffsetUncommitted = %+v, %v", at, err)
 		}
 

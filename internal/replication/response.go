@@ -146,7 +146,7 @@ type updateResult struct {
 
 // updateFollower records a follower's position. It may block on the leader's disk.
 func updateFollower(f followerPosition) (res updateResult) {
-	res.changesISR, res.diverging, res.err = replica.Feed{Partition: f.partition}.UpdateFollowerState(f.report)
+	res.changesISR, res.diverging, res.err = f.partition.UpdateFollowerState(f.report)
 	return res
 }
 
@@ -160,19 +160,18 @@ type readRequest struct {
 type readResult struct {
 	replica.ReadResult
 	err               error
-	charged, enforced bool          // see replica.Feed.ReplicationThrottle
+	charged, enforced bool          // see replica.Partition.ReplicationThrottle
 	throttleDelay     time.Duration // until the throttle admits more records
 }
 
 // readForFollower reads the records that a follower lacks. It may block on the leader's disk.
 func readForFollower(r readRequest) (res readResult) {
-	feed := replica.Feed{Partition: r.partition}
-	if res.charged, res.enforced = feed.ReplicationThrottle(r.report.Follower); res.enforced {
+	if res.charged, res.enforced = r.partition.ReplicationThrottle(r.report.Follower); res.enforced {
 		if res.throttleDelay = r.throttle.Delay(); res.throttleDelay > 0 {
 			r.minOne, r.maxBytes = false, 0
 		}
 	}
-	res.ReadResult, res.err = feed.ReadForFollower(nil, r.report, r.maxBytes, r.minOne)
+	res.ReadResult, res.err = r.partition.ReadForFollower(nil, r.report, r.maxBytes, r.minOne)
 	if res.err == nil && r.partition.Health().NeedsIsolation() {
 		res.err = loadFileRanges(res.Records)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // alertDrainTimeout is how long a rejected peer has to read the TLS alert.
@@ -28,7 +29,7 @@ func (p *Transport) accept() error {
 			case <-time.After(backoff):
 			case <-p.base.Done():
 			}
-			backoff = min(2*backoff, maxBackoff)
+			backoff = timing.Backoff{Min: initialBackoff, Max: maxBackoff}.Next(backoff)
 			continue
 		}
 		backoff = initialBackoff

@@ -10,6 +10,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // reconnectWait is how long a caller waits for a connection to a node whose last dial failed.
@@ -178,7 +179,7 @@ func (l *link) run(a *attempt) {
 	l.mu.Lock()
 	l.conn, l.attempt, l.lastErr = a.conn, nil, a.err
 	if a.err != nil {
-		l.backoff = min(max(2*l.backoff, initialBackoff), maxBackoff)
+		l.backoff = timing.Backoff{Min: initialBackoff, Max: maxBackoff}.Next(l.backoff)
 		l.backoffUntil = time.Now().Add(l.backoff)
 	} else {
 		l.backoff = 0

@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // ErrUnreachable means that the request was not delivered because the node is down or unknown. It is safe to retry.
@@ -98,7 +99,8 @@ const (
 // Retry calls attempt with exponential backoff until it returns retry=false, and returns its error. It returns
 // REQUEST_TIMED_OUT if ctx is done first.
 func Retry(ctx context.Context, attempt func() (retry bool, err error)) error {
-	for backoff := initialBackoff; ; backoff = min(2*backoff, maxRetryBackoff) {
+	policy := timing.Backoff{Min: initialBackoff, Max: maxRetryBackoff}
+	for backoff := policy.Min; ; backoff = policy.Next(backoff) {
 		retry, err := attempt()
 		if !retry {
 			return err

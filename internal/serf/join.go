@@ -11,19 +11,17 @@ import (
 	"time"
 
 	hserf "github.com/hashicorp/serf/serf"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// Bounds of the backoff between join rounds. Joining never stops, because a seed may start later or a network
-// partition may heal.
-const (
-	minBackoff = 50 * time.Millisecond
-	maxBackoff = 30 * time.Second
-)
+// joinBackoff separates join rounds. Joining never stops, because a seed may start later or a network partition
+// may heal.
+var joinBackoff = timing.Backoff{Min: 50 * time.Millisecond, Max: 30 * time.Second}
 
 // join contacts each seed until a live node is known at its address, and again whenever that node fails.
 func (s *Serf) join(ctx context.Context) {
 	failing := make(map[string]bool) // addresses whose failure was logged
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for backoff := joinBackoff.Min; ; backoff = joinBackoff.Next(backoff) {
 		s.mu.Lock()
 		requested := s.requested
 		s.requested = nil

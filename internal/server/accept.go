@@ -9,12 +9,13 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // accept accepts connections on one listener until ctx ends. As in Kafka, it blocks at max.connections until a
 // connection closes, and closes new connections that exceed max.connections.per.ip.
 func (s *Server) accept(ctx context.Context, l *listener) error {
-	var retry backoff
+	var backoff time.Duration
 	for {
 		nc, err := l.net.Accept()
 		switch {
@@ -26,12 +27,15 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("listener %s: %w", l.Name, err)
 		case err != nil: // out of descriptors or memory, which may be temporary
-			s.opt.Log.Error("failed to accept connection", "listener", l.Name, "error", err, "backoff",
-				retry.next())
-			retry.wait(ctx)
+			backoff = acceptBackoff.Next(backoff)
+			s.opt.Log.Error("failed to accept connection", "listener", l.Name, "error", err, "backoff", backoff)
+			select {
+			case <-time.After(backoff):
+			case <-ctx.Done():
+			}
 			continue
 		}
-		retry = 0
+		backoff = 0
 		l.stats.Accepted.Inc()
 		if !s.admit(ctx, l, nc) {
 			_ = nc.Close()
@@ -148,19 +152,5 @@ func (s *Server) setBuffers(nc net.Conn) {
 	}
 }
 
-// backoff is the delay after a failed Accept. It doubles from 5 ms up to one second.
-type backoff time.Duration
-
-func (b *backoff) next() time.Duration {
-	*b = min(max(*b*2, backoff(5*time.Millisecond)), backoff(time.Second))
-	return time.Duration(*b)
-}
-
-func (b *backoff) wait(ctx context.Context) {
-	t := time.NewTimer(time.Duration(*b))
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
+// acceptBackoff is the delay after a failed Accept.
+var acceptBackoff = timing.Backoff{Min: 5 * time.Millisecond, Max: time.Second}

@@ -1,5 +1,5 @@
-// Package timing aligns periodic timers so that an idle node wakes up less often. Wakeups dominate an idle node's
-// CPU time, and one wakeup can serve several goroutines.
+// Package timing computes retry backoffs, and aligns periodic timers so that an idle node wakes up less often.
+// Wakeups dominate an idle node's CPU time, and one wakeup can serve several goroutines.
 package timing
 
 import "time"

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // IsTooManyFiles reports whether err means that the process or system is out of file descriptors. The operation then
@@ -33,7 +35,8 @@ const (
 )
 
 func (p *retryingFS) retry(fn func() error) error {
-	for backoff := time.Duration(0); ; backoff = min(max(2*backoff, minBackoff), maxBackoff) {
+	policy := timing.Backoff{Min: minBackoff, Max: maxBackoff}
+	for backoff := time.Duration(0); ; backoff = policy.Next(backoff) {
 		err := fn()
 		if !IsTooManyFiles(err) {
 			return err

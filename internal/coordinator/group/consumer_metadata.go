@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode/utf16"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -60,7 +62,7 @@ func (h *topicHashes) hash(names []string, img *metadata.Image) int64 {
 	if len(sums) == 0 {
 		return 0
 	}
-	return int64(xxh3(sums))
+	return int64(xxh3.Hash(sums))
 }
 
 func (h *topicHashes) topic(t *metadata.Topic) uint64 {
@@ -95,7 +97,7 @@ func hashTopic(t *metadata.Topic, img *metadata.Image) uint64 {
 			binary.LittleEndian.PutUint32(b[at:], uint32(n))
 		}
 	}
-	return xxh3(b)
+	return xxh3.Hash(b)
 }
 
 func appendUTF16(b []byte, s string) (out []byte, n int) {

@@ -1,6 +1,10 @@
 package group
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/zeebo/xxh3"
+)
 
 // The expected sums come from the hash library that Kafka uses.
 func TestXXH3(t *testing.T) {
@@ -42,7 +46,7 @@ func TestXXH3(t *testing.T) {
 		for i := range b {
 			b[i] = byte(i*7 + 3)
 		}
-		if got := xxh3(b); got != c.sum {
+		if got := xxh3.Hash(b); got != c.sum {
 			t.Errorf("%d bytes: %#x, not %#x", c.n, got, c.sum)
 		}
 	}

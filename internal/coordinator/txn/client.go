@@ -43,7 +43,7 @@ func (c *Client) AddPartitions(ctx context.Context, id string, p Producer, parti
 			return err
 		}
 		if attempt > 0 {
-			sleep(ctx, minMarkerBackoff)
+			sleep(ctx, markerBackoff.Min)
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // Markers describes the markers that end one transaction in its partitions.
@@ -20,11 +21,8 @@ type Markers struct {
 	Partitions         []Partition
 }
 
-// Bounds of the exponential backoff between marker retries.
-const (
-	minMarkerBackoff = 20 * time.Millisecond
-	maxMarkerBackoff = time.Second
-)
+// markerBackoff separates the attempts to write markers.
+var markerBackoff = timing.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
 // sendMarkers asynchronously writes the markers of a transaction whose outcome is committed, then records its
 // completion. A log written by another implementation may list a partition of Topic; that partition gets no marker.
@@ -51,7 +49,7 @@ func (m *StateMachine) sendMarkers(id string) {
 // writeMarkers retries until all markers are written. It returns false if this state machine is no longer the
 // coordinator.
 func (m *StateMachine) writeMarkers(markers Markers) bool {
-	backoff := minMarkerBackoff
+	backoff := markerBackoff.Min
 	for len(markers.Partitions) > 0 {
 		if m.ctx.Err() != nil {
 			return false
@@ -75,7 +73,7 @@ func (m *StateMachine) writeMarkers(markers Markers) bool {
 		}
 		if markers.Partitions = remaining; len(remaining) > 0 {
 			sleep(m.ctx, backoff)
-			backoff = min(2*backoff, maxMarkerBackoff)
+			backoff = markerBackoff.Next(backoff)
 		}
 	}
 	return m.ctx.Err() == nil
@@ -91,7 +89,7 @@ func (m *StateMachine) complete(id string, p Producer) {
 		if err == nil { // retry even NOT_COORDINATOR: a briefly fenced broker keeps its log
 			return
 		}
-		sleep(m.ctx, maxMarkerBackoff)
+		sleep(m.ctx, markerBackoff.Max)
 	}
 }
 

@@ -164,7 +164,7 @@ func TestMarkersAreRetriedUntilWritten(t *testing.T) {
 					t.Fatalf("after an hour without its leader it is %v", s)
 				}
 				n.apply(t, c.change)
-				time.Sleep(2 * maxMarkerBackoff)
+				time.Sleep(2 * markerBackoff.Max)
 				if s := r.machineState()["a"].state; s != CompleteCommit {
 					t.Errorf("it is %v", s)
 				}
@@ -238,7 +238,7 @@ func TestKafka18654(t *testing.T) {
 			partitions([]string{"x-0"}), func() {})
 		took := time.Since(start)
 		if !errors.Is(err, protocol.ErrConcurrentTransactions) || took < completionWait ||
-			took > completionWait+minMarkerBackoff {
+			took > completionWait+markerBackoff.Min {
 			t.Errorf("%v after %v", err, took)
 		}
 	})

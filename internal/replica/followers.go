@@ -10,22 +10,18 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// Feed exposes the leader's side of replication for a partition: follower fetches and ISR changes.
-//
-// It keeps serving followers while the leader is isolated. That is safe because every exchange belongs to a single
-// leader epoch, regardless of which broker leads the next one.
-type Feed struct{ Partition *Partition }
+// This file is the leader's side of replication: follower fetches and ISR changes. An isolated leader still serves
+// followers, because what they fetch belongs to one leader epoch, whichever broker leads the next.
 
 // UpdateFollowerState records a follower's fetch offset and reports whether the ISR should change. If the logs
 // diverge, it records nothing and returns the diverging epoch (KIP-595).
 //
 // It returns UNKNOWN_LEADER_EPOCH if the follower's epoch has not begun on this broker yet, in which case the fetch
 // may wait, and OFFSET_OUT_OF_RANGE if the fetch offset is not in this log.
-func (f Feed) UpdateFollowerState(r isr.FollowerFetch) (isrChangeNeeded bool, diverging *isr.EpochEnd, err error) {
-	p := f.Partition
+func (p *Partition) UpdateFollowerState(r isr.FollowerFetch) (isrChangeNeeded bool, diverging *isr.EpochEnd, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	l, err := f.leaderForFollowerLocked(r)
+	l, err := p.leaderForFollowerLocked(r)
 	if err != nil {
 		return false, nil, err
 	}
@@ -48,8 +44,7 @@ func (f Feed) UpdateFollowerState(r isr.FollowerFetch) (isrChangeNeeded bool, di
 }
 
 // leaderForFollowerLocked returns the leader role if the follower is an assigned replica in the same epoch.
-func (f Feed) leaderForFollowerLocked(r isr.FollowerFetch) (*leader, error) {
-	p := f.Partition
+func (p *Partition) leaderForFollowerLocked(r isr.FollowerFetch) (*leader, error) {
 	l, ok := p.role.(*leader)
 	if !ok && r.Epoch <= p.state.Epoch {
 		return nil, p.role.clientError()
@@ -59,10 +54,9 @@ func (f Feed) leaderForFollowerLocked(r isr.FollowerFetch) (*leader, error) {
 
 // ReadForFollower reads from the follower's fetch offset up to the log end offset and appends the ranges to out. It
 // returns at most maxBytes, but at least one batch if minOne is set.
-func (f Feed) ReadForFollower(out protocol.Records, r isr.FollowerFetch, maxBytes int, minOne bool) (ReadResult, error) {
-	p := f.Partition
+func (p *Partition) ReadForFollower(out protocol.Records, r isr.FollowerFetch, maxBytes int, minOne bool) (ReadResult, error) {
 	p.mu.Lock()
-	l, err := f.leaderForFollowerLocked(r)
+	l, err := p.leaderForFollowerLocked(r)
 	if err != nil {
 		p.mu.Unlock()
 		return ReadResult{}, err
@@ -92,19 +86,15 @@ func (f Feed) ReadForFollower(out protocol.Records, r isr.FollowerFetch, maxByte
 	return res, err
 }
 
-// LeaderBounds returns the leader's log start and end offsets, for a follower whose fetch offset is out of range.
-func (f Feed) LeaderBounds() (start, end record.Offset) { return f.Partition.Bounds() }
-
 // ISRChange is an ISR change proposed by the leader.
 type ISRChange struct {
 	isr.Proposal
-	Feed Feed
+	Partition *Partition
 }
 
 // ProposeISRChange returns the ISR that the leader wants, if it differs from the one in the metadata. No further
 // change is proposed until CompleteISRChange is called or newer metadata arrives.
-func (f Feed) ProposeISRChange() (c ISRChange, needed bool) {
-	p := f.Partition
+func (p *Partition) ProposeISRChange() (c ISRChange, needed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l, ok := p.role.(*leader)
@@ -112,12 +102,11 @@ func (f Feed) ProposeISRChange() (c ISRChange, needed bool) {
 		return ISRChange{}, false
 	}
 	proposal, needed := l.Propose(&p.state, p.log, &l.rules)
-	return ISRChange{proposal, f}, needed
+	return ISRChange{proposal, p}, needed
 }
 
 // CompleteISRChange records the outcome of a proposed ISR change.
-func (f Feed) CompleteISRChange(c ISRChange, o isr.Outcome) {
-	p := f.Partition
+func (p *Partition) CompleteISRChange(c ISRChange, o isr.Outcome) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l, ok := p.role.(*leader); ok && l.RecordOutcome(&p.state, &c.Proposal, o) {
