@@ -251,7 +251,7 @@ func (s *Session) logLeaseChange() {
 		s.loggedError = ""
 		s.Logger.Info("controller lease acquired")
 	} else {
-		s.Logger.Warn("controller lease lost; serving committed records, and writes that the ISR confirms")
+		s.Logger.Warn("controller lease lost; writes now require a reachable ISR")
 	}
 }
 

@@ -39,7 +39,7 @@ func (n *Node) runDirAssignments(ctx context.Context) error {
 		if err == nil && settled {
 			seen = index
 		} else if err != nil && !failed && ctx.Err() == nil {
-			n.env.Logger.Warn("log dir assignment of new replicas failed; retrying", "error", err)
+			n.env.Logger.Warn("log directory assignment of new replicas failed; retrying", "error", err)
 		}
 		failed = err != nil
 	}

@@ -34,7 +34,7 @@ func (n *Node) awaitCordon(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, session)
 	defer cancel()
 	if err := n.images.await(ctx, func(img *metadata.Image) bool { return !n.cordonDiffers(img) }); err != nil {
-		n.env.Logger.Warn("cordoned log dirs not yet recorded in metadata", "error", err)
+		n.env.Logger.Warn("cordoned log directories not yet recorded in metadata", "error", err)
 	}
 }
 
@@ -43,7 +43,7 @@ func (n *Node) reportCordon(ctx context.Context) error {
 	for failed := false; n.images.await(ctx, n.cordonDiffers) == nil; {
 		err := n.controllerClient.Cordon(ctx, n.cordonedDirs())
 		if err != nil && !failed && ctx.Err() == nil {
-			n.env.Logger.Warn("cordoned log dirs not yet recorded in metadata", "error", err)
+			n.env.Logger.Warn("cordoned log directories not yet recorded in metadata", "error", err)
 		}
 		if failed = err != nil; failed {
 			select {

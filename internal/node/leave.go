@@ -35,7 +35,7 @@ func (n *Node) leave() error {
 		}
 	}
 	if err := n.leaveQuorum(); err != nil {
-		n.env.Logger.Warn("metadata quorum handover failed", "error", err)
+		n.env.Logger.Warn("metadata quorum leadership transfer failed", "error", err)
 	}
 	return nil
 }

@@ -150,7 +150,7 @@ func (n *Node) registeredDirs() []protocol.UUID {
 	for _, id := range b.Dirs {
 		if !slices.Contains(ids, id) {
 			ids = append(ids, id)
-			n.env.Logger.Error("previously registered log dir is missing", "id", id)
+			n.env.Logger.Error("previously registered log directory is missing", "id", id)
 		}
 	}
 	return ids
