@@ -13,7 +13,7 @@ import (
 //
 //   - Returns, per partition, the first record at or after a timestamp. Negative timestamps are special: -1 is the
 //     end (the high watermark, or the last stable offset for read_committed), -2 the log start offset, -3 the record
-//     with the largest timestamp (decision 10), -4 the start of the local log, -5 the end of the tiered log, and -6
+//     with the largest timestamp (decision 0010), -4 the start of the local log, -5 the end of the tiered log, and -6
 //     the earliest offset not uploaded.
 //   - If nothing matches, the offset is -1 without an error. Without tiered storage, -4 equals -2, and -5 and -6
 //     match nothing.

@@ -25,7 +25,7 @@ import (
 //
 // v0 the rebalance timeout is the session timeout. v1 rebalance timeout (KIP-62). v4 MEMBER_ID_REQUIRED: a new
 // member first gets an ID and then joins with it (KIP-394). v5 static members (KIP-345). v6 flexible. v7 protocol
-// type, nullable protocol name. v8 reason (KIP-800). v9 a returning leader is told to skip the assignment (KIP-814).
+// type, nullable protocol name. v8 reason (KIP-800). v9 a returning leader skips the assignment (KIP-814).
 func (b *Broker) joinGroup(ctx context.Context, rq *Request,
 	m *protocol.JoinGroupRequest,
 ) *protocol.JoinGroupResponse {

@@ -11,7 +11,7 @@ import (
 // CreatePartitions (key 37) is forwarded to the controller; see controller.createPartitions. Like CreateTopics, it
 // responds when the new local partitions are open.
 //
-// Insufficient disk space is handled as in CreateTopics. With validateOnly, a message with error code 0 also names
+// Insufficient disk space is handled as in CreateTopics. With ValidateOnly, a message with error code 0 also names
 // the broker that will retain less of a topic that has retention.topic.bytes.
 func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 	m *protocol.CreatePartitionsRequest,

@@ -17,11 +17,11 @@ type api struct {
 	minServed int16
 	max       int16
 
-	// handle serves a request after all earlier requests of the connection have been answered. An error closes the
+	// handle serves a request after all earlier requests on the connection have completed. An error closes the
 	// connection.
 	handle func(context.Context, *Broker, *Request) (protocol.Message, error)
 	// overlapping starts a request that may wait concurrently with later requests. Only Produce and Fetch use it
-	// (design decision 21).
+	// (decision 0001).
 	overlapping func(*Broker, *Request) (server.Finish, error)
 
 	auth access // permissions that the handler checks; the API is not served without it

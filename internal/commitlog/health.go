@@ -14,7 +14,7 @@ import (
 // Stall is the set of operations that have stalled in a log directory. It is 0 if there are none.
 type Stall uint32
 
-// The members of a Stall.
+// The flags of a Stall.
 const (
 	StalledReads Stall = 1 << iota
 	StalledWrites

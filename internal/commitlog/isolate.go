@@ -21,7 +21,7 @@ type blockedDir struct {
 	waiting map[Waiter]bool
 }
 
-// A Waiter is marked when a directory accepts calls again. It must be comparable.
+// A Waiter is notified through Mark when a directory accepts calls again. It must be comparable.
 type Waiter interface{ Mark() }
 
 // A LateCall is a call that exceeded the timeout and continues in the background.
@@ -47,8 +47,9 @@ func (c *LateCall[R]) Wait() R {
 }
 
 // Isolate calls f(arg), which may block on dir, and reports in ok whether it returned within the
-// timeout. If it is still running, late is not nil. Until it returns, further calls for dir are not
-// started, and late is nil. In both cases w, if not nil, is marked once dir accepts calls again.
+// timeout. If f times out, it continues in the background and late provides its result. Until f
+// returns, Isolate rejects further calls for dir without running them: ok is false and late is nil.
+// Whenever ok is false, w, if not nil, is marked once dir accepts calls again.
 //
 // f must not access state that the caller modifies. If dir is nil or the broker's only directory,
 // there is nothing to protect, and f is called directly without allocating.

@@ -16,7 +16,7 @@ type sessions struct {
 	timeout time.Duration // a broker is fenced after this long without a heartbeat
 
 	mu        sync.Mutex
-	lastCheck time.Time // time of the last call of check
+	lastCheck time.Time // time of the last call to check
 	nextCheck time.Time // deadline that call returned
 	brokers   map[metadata.BrokerID]*session
 	// expiredAt is the committed index at which the controller last decided to fence or replace each broker.
@@ -49,7 +49,7 @@ type session struct {
 	probeBackoff time.Duration // between the next probe and the one after it
 }
 
-// probeBackoff separates the probes of one broker.
+// probeBackoff is the delay between successive probes of one broker.
 var probeBackoff = timing.Backoff{Min: 100 * time.Millisecond, Max: time.Second}
 
 // applyTimeout is how long a broker that is behind may go without applying any metadata before it is
@@ -252,7 +252,7 @@ func (s *sessions) recordProbe(b *metadata.Broker, dead bool) {
 	}
 }
 
-// lastHeartbeat returns the time of the last heartbeat of a broker that has a session.
+// lastHeartbeat returns the time of a broker's last heartbeat. The broker must have a session.
 func (s *sessions) lastHeartbeat(id metadata.BrokerID) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,8 +266,8 @@ func (s *sessions) fenceReason(img *metadata.Image, b *metadata.Broker, now time
 	return s.fenceReasonLocked(img, b, now)
 }
 
-// expire is fenceReason for an operation that fences the broker unless the result is "". As in every operation, img
-// has the index of the last committed image.
+// expire is like fenceReason, but also records the decision in expiredAt. The calling controller operation must
+// fence the broker unless the result is "". img must have the index of the last committed image.
 func (s *sessions) expire(img *metadata.Image, b *metadata.Broker, now time.Time) (reason string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -45,7 +45,7 @@ type Shard struct {
 	encoder        *protocol.Encoder
 	watcher        *replica.Watcher
 	watch          *replica.Watch
-	moved          []*replica.Watch // buffer for watcher.Take
+	moved          []*replica.Watch // buffer for watcher.Drain
 	timers         map[TimerKey]*timer
 	open           map[*promise]struct{} // promises whose operation ended without a response
 	completed      []*promise            // by the current operation

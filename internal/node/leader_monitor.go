@@ -19,7 +19,7 @@ const (
 	maxProbeBackoff = time.Second
 )
 
-// suspect asks the controller to probe a node that may be dead. If that node is the controller, this node probes it.
+// suspect reports a possibly dead node to the controller. If that node is the controller, this node probes it.
 func (p *peers) suspect(id metadata.BrokerID) {
 	p.n.controller.Suspect(id)
 	if id == p.n.raft.LeaderID() {

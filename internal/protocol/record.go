@@ -12,7 +12,7 @@ import (
 //	| type | version | body            |
 //	+------+---------+-----------------+
 //
-// Records follow one another without a length between them: a body ends where its schema says.
+// Records have no length prefix: the schema determines where a body ends.
 func EncodeRecord(e *Encoder, r Record) {
 	_, version := r.Versions()
 	e.UVarint(uint32(r.RecordType()))

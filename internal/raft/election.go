@@ -8,8 +8,9 @@ import (
 )
 
 // An election takes up to four sequential fsyncs: term and vote, on the candidate and then on a voter. On slow
-// disks a fixed election timeout would abandon every round before its votes arrive. So the timeout only runs while
-// no ballot is in progress, and a candidate does not endorse rivals during its ballot. See decision 0028.
+// disks a fixed election timeout would abandon every round before its votes arrive. The timer is therefore
+// suspended during a ballot (one round of RequestVote calls), and the candidate rejects other candidates' pre-votes
+// until the ballot ends. See decision 0028.
 
 // maxBackoff bounds every timeout that backs off.
 const maxBackoff = 30 * time.Second
@@ -27,7 +28,7 @@ type ballot struct {
 	backoff  time.Duration // 0 for the first ballot after a leader was lost, then doubling from 2*base
 }
 
-// begin records a request. Each call is followed by one of end.
+// begin records a request. Each call must be paired with a call to end.
 func (b *ballot) begin(term uint64, base time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,8 +58,8 @@ func (b *ballot) reset() {
 	b.began, b.backoff = time.Time{}, 0
 }
 
-// awaitsVotes reports whether responses are outstanding and may still arrive. A voter needs two writes. It is
-// given twice that, judging by this server's write latency, plus the backoff in case its disk is slower.
+// awaitsVotes reports whether responses are outstanding and may still arrive. A voter needs two writes. The
+// limit is twice that, estimated from this server's write latency, plus the backoff in case its disk is slower.
 func (b *ballot) awaitsVotes(writeLatency time.Duration) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -138,7 +139,7 @@ func (l *link) SetHeartbeatHandler(handle func(hraft.RPC)) {
 }
 
 // leader returns the current leader, or "" if none is known. Raft reports a new leader only after persisting its
-// term. The broker must not wait for that, or a slow disk would cost it its session.
+// term. The broker must not wait for that, or its session could expire on a slow disk.
 func (l *link) leader(r *hraft.Raft) hraft.ServerID {
 	_, leader := r.LeaderWithID()
 	a, term := l.announced.Load(), r.CurrentTerm()

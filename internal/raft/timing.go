@@ -20,7 +20,7 @@ type Timing struct {
 	// Election is how long a candidate waits for votes before retrying, randomized up to twice that: 1 s. A second
 	// round is rare. The timer does not run while a ballot is in progress (election.go).
 	Election time.Duration
-	// Lease is how long a leader stays in office without contact from a majority: 950 ms. It is less than
+	// Lease is how long a leader keeps its role without contact from a majority: 950 ms. It is less than
 	// HeartbeatTimeout, so that the old leader steps down before a new one is elected.
 	Lease time.Duration
 	// Commit is the interval, randomized up to twice that, at which Raft resends the commit index: 1 s. It only

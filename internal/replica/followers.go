@@ -11,7 +11,7 @@ import (
 )
 
 // This file is the leader's side of replication: follower fetches and ISR changes. An isolated leader still serves
-// followers, because what they fetch belongs to one leader epoch, whichever broker leads the next.
+// followers, because fetched records are tied to one leader epoch, regardless of which broker leads the next.
 
 // UpdateFollowerState records a follower's fetch offset and reports whether the ISR should change. If the logs
 // diverge, it records nothing and returns the diverging epoch (KIP-595).

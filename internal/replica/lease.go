@@ -8,7 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// What a leader serves depends on what it knows about its leadership (decision 0027):
+// The requests that a leader serves depend on how it can confirm its leadership (decision 0027):
 //
 //	                     committed records   acks=all, fetch at the log end   acks=1, latest offset, coordinators
 //	controller lease     yes                 yes                              yes
@@ -19,7 +19,7 @@ import (
 func (r *Replicas) Leased() bool { return r.lease == nil || r.lease() > 0 }
 
 // isolatedLocked reports whether the leader has no lease and one of its possible successors has not
-// fetched for a broker session.
+// fetched within the broker session timeout.
 func (p *Partition) isolatedLocked(l *leader) bool {
 	return !p.replicas.Leased() &&
 		!l.FetchedSince(&p.state, p.config.Load().unclean, time.Now().Add(-p.replicas.session))
@@ -43,8 +43,8 @@ func (p *Partition) confirmLocked(l *leader) {
 	}
 }
 
-// checkLeadershipLocked returns a wait for the confirmation of the leadership, or nil if there is no need
-// for one: the broker holds the lease, or no other replica can be elected.
+// checkLeadershipLocked returns a wait that completes when leadership is confirmed, or nil if none is
+// needed: the broker holds the lease, or no other replica can be elected.
 func (p *Partition) checkLeadershipLocked(l *leader) *wait {
 	if p.replicas.Leased() {
 		return nil
@@ -65,7 +65,7 @@ type LeadershipCheck struct {
 	err       error
 }
 
-// CheckLeadership starts to confirm that this replica leads in the epoch, or in any epoch for -1. It
+// CheckLeadership starts a check that this replica is the leader in epoch, or in any epoch if it is -1. It
 // does not block. Once the check has succeeded, the replica's state reflects everything that any leader
 // acknowledged before this call. While the broker holds the lease, it succeeds without examining the
 // role, so the caller must still handle the errors of the operation itself.
@@ -84,8 +84,9 @@ func (p *Partition) CheckLeadership(epoch record.LeaderEpoch) LeadershipCheck {
 	return LeadershipCheck{partition: p, wait: p.checkLeadershipLocked(l), deadline: time.Now().Add(p.replicas.session)}
 }
 
-// Await blocks until the check is complete, at most one broker session after it started. It returns
-// NOT_LEADER_OR_FOLLOWER if the leadership was not confirmed, or the error of a request in another epoch.
+// Await blocks until the check completes, at most one broker session timeout after it started. It returns
+// NOT_LEADER_OR_FOLLOWER if leadership was not confirmed, or the error that prevented the check from
+// starting, such as a leader epoch mismatch.
 func (c LeadershipCheck) Await(ctx context.Context) error {
 	if c.wait == nil {
 		return c.err
@@ -96,9 +97,9 @@ func (c LeadershipCheck) Await(ctx context.Context) error {
 	return nil
 }
 
-// ProbeFollowers must be called several times per broker session. It does nothing while the lease is
-// renewed on time. Otherwise it makes the followers of idle partitions fetch, and fails the pending
-// requests of isolated leaders, so that their clients refresh their metadata. It never waits for a disk.
+// ProbeFollowers makes the followers of idle partitions fetch, and fails the pending requests of isolated
+// leaders so that their clients refresh their metadata. It does nothing while the lease is renewed on time.
+// It must be called several times per broker session timeout, and never blocks on disk I/O.
 func (r *Replicas) ProbeFollowers() {
 	if r.lease == nil || r.lease() > r.session/2 {
 		return
@@ -117,7 +118,7 @@ func (r *Replicas) ProbeFollowers() {
 			l.endWaits(p.log.HighWatermark())
 			p.markWatchesLocked()
 		case !ok && !r.Leased():
-			p.markWatchesLocked() // sends the consumers of a follower back to the leader
+			p.markWatchesLocked() // redirect this follower's consumers to the leader
 		}
 		return true
 	})

@@ -47,7 +47,7 @@ type workerPool struct {
 type target struct {
 	partition *metadata.Partition
 	config    *topicConfig
-	// end says how the replica ends, or is endNone.
+	// end specifies how to remove the replica, or is endNone.
 	end endAction
 	// dirMissing reports that a log directory from an earlier run is absent and may contain the log.
 	dirMissing bool
@@ -55,11 +55,11 @@ type target struct {
 	tried []protocol.UUID
 }
 
-// endAction says what happens to the log of a replica that ends permanently.
+// endAction specifies what happens to the log of a replica that is permanently stopped.
 type endAction int8
 
 const (
-	endNone       endAction = iota // the replica does not end
+	endNone       endAction = iota // the replica keeps running
 	endStop                        // the log stays in place
 	endDelete                      // the log is deleted
 	endQuarantine                  // the log is quarantined for operators to inspect

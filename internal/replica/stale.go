@@ -86,8 +86,8 @@ func markIfCompactionDiverged(p *Partition, epoch record.LeaderEpoch, diverging 
 	return true
 }
 
-// markStaleLocked stops a follower from fetching and schedules quarantineIfStale. The mark ends with the leader
-// epoch and is not persisted: the log is unchanged, so the next leader's response decides again.
+// markStaleLocked stops a follower from fetching and schedules quarantineIfStale. The mark lasts for one
+// leader epoch and is not persisted: the log is unchanged, so it is checked again against the next leader.
 func markStaleLocked(p *Partition, f *follower, cause error) {
 	f.stale = cause
 	p.replicas.queue.requeue(p)
@@ -106,8 +106,8 @@ func limitCompaction(log *commitlog.Log, s commitlog.CompactionState, end record
 	return commitlog.CompactionState{CompactedTo: to, Epoch: log.EpochFor(to - 1), PurgedTo: min(s.PurgedTo, to)}
 }
 
-// trimLeaderCompaction drops the part of an inherited compaction state that a new leader never fetched. There is
-// such a part only after the unclean election of a partial copy.
+// trimLeaderCompaction limits a new leader's inherited compaction state to the offsets that it fetched. This is
+// needed only after the unclean election of a partially rebuilt replica.
 func (r *Replicas) trimLeaderCompaction(p *Partition) {
 	p.mu.Lock()
 	l, leads := p.role.(*leader)

@@ -32,8 +32,8 @@ type Thresholds struct {
 func (d *Disk) Thresholds() Thresholds {
 	available := max(d.Total-d.Others, 0)
 	reject := max(available-d.Reserve, 0)
-	// On a crowded disk the reserve is a large part of what is available. At least two thirds of
-	// the configured margin then remain between the ceiling and the reserve.
+	// If other files use most of the disk, the reserve is a large part of the available space.
+	// Keep at least two thirds of the configured margin between the ceiling and the reserve.
 	ceiling := min(percent(available, d.Ceiling), reject-percent(reject, 100-d.Ceiling)*2/3)
 	margin := reject - ceiling
 	// The logs on a full disk exceed the ceiling by up to a segment, so a replacement disk of the

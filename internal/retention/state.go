@@ -14,15 +14,15 @@ type Topic struct {
 	Limit int64
 	// LimitIsLocal reports whether Limit depends on the size of this broker's disks.
 	LimitIsLocal bool
-	// Kept reports whether not even Limit applies: the topic is internal, or its cleanup policy
-	// does not include delete.
+	// Kept reports whether the topic is exempt from all early deletion, including Limit: it is
+	// internal, or its cleanup policy does not include delete.
 	Kept       bool
 	Protection Protection
 	MinAge     int64 // retention.min.ms: younger segments are never deleted early
 	MinBytes   int64 // retention.min.bytes: early deletion leaves each log at least this size
 }
 
-// Unlimited is the absence of a limit.
+// Unlimited means that no limit applies.
 const Unlimited = -1
 
 // Log is the log of one replica.
@@ -30,7 +30,7 @@ type Log struct {
 	Topic, Disk int   // indexes into the State
 	Bytes       int64 // size of all segments
 	Role        Role
-	// Lag is the number of bytes that a replica which is not Established still has to copy.
+	// Lag is the number of bytes that a Lagging or New replica still has to copy.
 	Lag int64
 	// Closed lists the sealed segments below the last stable offset, oldest first.
 	Closed []Segment
@@ -100,8 +100,8 @@ func (r Reason) String() string { return [...]string{"share", "pressure"}[r] }
 // Outcome describes a disk after the plan's deletions.
 type Outcome struct {
 	Size int64 // bytes of the logs, overhead included
-	// Excess is the number of bytes above the ceiling that cannot be deleted. It is 0 while the
-	// logs exceed the ceiling by no more than the granularity of segments explains.
+	// Excess is the number of bytes above the ceiling that cannot be deleted. It is 0 if the
+	// overshoot is due only to segment granularity.
 	Excess int64
 	// Cause is the main reason for Excess, and the zero value if there is no excess.
 	Cause Cause

@@ -75,7 +75,7 @@ type Limits struct {
 	MaxConnectionsPerIP int                // max.connections.per.ip; default unlimited
 	PerIP               map[netip.Addr]int // max.connections.per.ip.overrides
 	MaxRequestBytes     int32              // socket.request.max.bytes; default 100 MiB
-	// queued.max.request.bytes, across all connections; default 256 MiB
+	// queued.max.request.bytes or else request.memory.max.bytes, across all connections; default 256 MiB
 	MaxInFlightBytes int64
 	// pending requests per connection; default 64
 	MaxQueued int
@@ -280,7 +280,7 @@ func (s *Server) CloseBlocked(age time.Duration) (n int) {
 			return
 		}
 		n++
-		// Close waits for a sendfile that is blocked on the disk. The shutdown reaches the client anyway.
+		// Close waits for a sendfile that is blocked on the disk. The client still sees the socket shut down.
 		go c.close(metrics.ClosedDiskStall, nil)
 	})
 	return n

@@ -13,7 +13,7 @@ import (
 // Versions of JoinGroup that behave differently.
 const (
 	joinRequiresID     = 4 // a new member is first assigned an ID (KIP-394)
-	joinSkipAssignment = 9 // the leader can be told to skip assignment (KIP-814)
+	joinSkipAssignment = 9 // the response has SkipAssignment (KIP-814)
 )
 
 // join is a JoinGroup request in progress.

@@ -10,14 +10,14 @@
 //	  struct Name 0+
 //	    Field int32 0+
 //
-// A field is its name, its type, the versions that carry it, and then in this order, where they
-// apply: "nullable" with versions, "default" with a value, "tag" with a number and versions. A
+// A field line has a name, a type and a version range, followed by these optional clauses in
+// order: "nullable" with versions, "default" with a value, "tag" with a number and versions. A
 // struct's fields follow the first field of its type, or a "struct" line at the end of the message
 // when several fields share it. Lines that begin with "#" document the message or field below them;
 // blank lines separate messages.
 //
-// The main type is Message. A parsed Message is complete: every struct it names is in Structs,
-// every range is closed by the message's own versions when asked through Versions.Contains.
+// The main type is Message. A parsed Message is complete: every struct it names is in Structs.
+// An open-ended field range such as "3+" is implicitly limited to the message's own versions.
 package schema
 
 import (

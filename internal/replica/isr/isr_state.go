@@ -27,7 +27,8 @@ type ISRState struct {
 	Uncertain bool
 }
 
-// InMaximalISR reports whether the high watermark must wait for the replica.
+// InMaximalISR reports whether the high watermark must wait for the replica: it is in the ISR, in a pending
+// proposal or, unlike in Kafka's maximal ISR, in the ELR.
 func (s *ISRState) InMaximalISR(id metadata.BrokerID) bool {
 	return slices.Contains(s.ISR, id) || slices.Contains(s.ELR, id) ||
 		slices.Contains(s.Proposed, id)

@@ -135,7 +135,8 @@ func splitIntoSegments(bytes, size int64, rate float64) (closed []retention.Segm
 	return closed
 }
 
-// decide runs the planner for every broker and returns the outcome for each replica.
+// decide runs the planner for every broker and returns the outcome for each replica. If disks is not nil, it also
+// sets their FinalSize and Shortfall.
 func (w *clusterModel) decide(disks []DiskForecast) (all []*replicaModel) {
 	for _, b := range w.brokers {
 		plan := retention.Decide(&b.state)
