@@ -66,7 +66,7 @@ func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 // once, and returns the errors. It returns immediately while the broker holds the controller's lease.
 func (b *Broker) confirmLeaders(ctx context.Context, m *protocol.ListOffsetsRequest,
 ) map[*protocol.ListOffsetsRequestListOffsetsPartition]error {
-	if b.Replicas.Leased() || m.ReplicaId == debuggingReplica {
+	if m.ReplicaId == debuggingReplica {
 		return nil
 	}
 	checks := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]replica.LeadershipCheck)
@@ -75,8 +75,11 @@ func (b *Broker) confirmLeaders(ctx context.Context, m *protocol.ListOffsetsRequ
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)
-			if earliest := p.Timestamp == -2 || p.Timestamp == -4; err == nil && !earliest {
-				checks[p] = part.CheckLeadership(record.LeaderEpoch(p.CurrentLeaderEpoch))
+			if earliest := p.Timestamp == -2 || p.Timestamp == -4; err != nil || earliest {
+				continue
+			}
+			if check := part.CheckLeadership(record.LeaderEpoch(p.CurrentLeaderEpoch)); check != (replica.LeadershipCheck{}) {
+				checks[p] = check
 			}
 		}
 	}

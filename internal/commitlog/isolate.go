@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -116,16 +117,21 @@ func (in *Isolator) block(dir *DirHealth, w Waiter, done <-chan struct{}) {
 	b.add(w)
 	go func() {
 		<-done
-		for _, w := range in.unblock(dir) {
+		for _, w := range in.unblock(dir, w) {
 			w.Mark()
 		}
 	}()
 }
 
-func (in *Isolator) unblock(dir *DirHealth) []Waiter {
+// unblock records that the late call of w has returned. After the last such call it returns the waiters, with w at
+// the end: otherwise a busy partition on a slow disk would always be first, and starve the others.
+func (in *Isolator) unblock(dir *DirHealth, w Waiter) []Waiter {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	b := in.blocked[dir]
+	if i := slices.Index(b.waiters, w); i >= 0 {
+		b.waiters = append(slices.Delete(b.waiters, i, i+1), w)
+	}
 	if b.calls--; b.calls > 0 {
 		return nil
 	}

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
 	// leaveTimeout bounds the transfer of a stopping broker's partitions.
 	leaveTimeout = 5 * time.Second
 	// quorumHandoverTimeout bounds the transfer of its Raft leadership and vote, about ten sequential fsyncs.
-	quorumHandoverTimeout = 15 * time.Second
+	quorumHandoverTimeout = time.Minute
 	// leaderPollInterval is how often a stopping node checks for a new leader of the metadata log.
 	leaderPollInterval = 5 * time.Millisecond
 	// leaderlessTimeout is how long a stopping node waits while the metadata log has no leader. An election takes
@@ -55,7 +56,12 @@ func (n *Node) leaveQuorum() error {
 	if err := n.peers.member.AddSuccessor(ctx); err != nil {
 		return fmt.Errorf("promoting another voter: %w", err)
 	}
-	transferErr := n.raft.TransferLeadership(ctx) // after a timeout the transfer may still complete
+	// Raft abandons a transfer if the target is slow to catch up. With two voters the other node cannot be elected
+	// after this one has left, so the transfer is retried. After a timeout it may still complete.
+	transferErr := rpc.Retry(ctx, func() (retry bool, err error) {
+		err = n.raft.TransferLeadership(ctx)
+		return err != nil && len(n.raft.Status().Voters) == 2, err
+	})
 	if err := n.peers.member.AwaitDemotion(ctx); err != nil {
 		return errors.Join(transferErr, fmt.Errorf("waiting to lose the vote: %w", err))
 	}

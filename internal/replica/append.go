@@ -110,6 +110,13 @@ func (p *Partition) Append(records []byte, frame *protocol.Frame, o AppendOption
 // trackCommitLocked sets a.Committed. If the append is not committed yet and await is set, it registers a wait.
 func (p *Partition) trackCommitLocked(l *leader, a *Appended, await bool) {
 	a.Committed = p.log.HighWatermark() > a.Last
+	if await && p.state.NextElectionIsUnclean(p.config.Load().unclean) {
+		// The leader commits on its own, so the commit does not show that it is still the leader.
+		if a.wait = p.checkLeadershipLocked(l); a.wait != nil {
+			a.wait.offset, a.Committed = a.Last+1, false
+			return
+		}
+	}
 	if await && !a.Committed {
 		a.wait = l.addWaitLocked(a.Last + 1)
 	}

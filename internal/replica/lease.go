@@ -4,8 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
 // The requests that a leader serves depend on how it can confirm its leadership (decision 0027):
@@ -18,11 +20,28 @@ import (
 // Leased reports whether this broker holds the controller's lease. A standalone broker always does.
 func (r *Replicas) Leased() bool { return r.lease == nil || r.lease() > 0 }
 
-// isolatedLocked reports whether the leader has no lease and one of its possible successors has not
-// fetched within the broker session timeout.
+// hasValidLease reports whether the lease shows that this broker's view of p is current. The controller moves
+// leadership off a stalled disk without waiting for the lease, and that disk may also hold the metadata log.
+func (p *Partition) hasValidLease() bool { return p.replicas.Leased() && p.Health().Stall() == 0 }
+
+// RecordFetch records that a follower has sent a Fetch request, with or without partitions.
+func (r *Replicas) RecordFetch(follower metadata.BrokerID) {
+	if r.lease != nil && r.lease() <= r.session/2 { // only needed once the lease is overdue
+		r.lastFetch.Store(follower, time.Now())
+	}
+}
+
+// isolatedLocked reports whether the leader has no lease and has lost contact with a possible successor. A follower
+// may leave a partition out of its fetches while it flushes, so its other fetches count for up to the maximum lag.
 func (p *Partition) isolatedLocked(l *leader) bool {
-	return !p.replicas.Leased() &&
-		!l.FetchedSince(&p.state, p.config.Load().unclean, time.Now().Add(-p.replicas.session))
+	r := p.replicas
+	return !r.Leased() && l.AnySuccessor(&p.state, p.config.Load().unclean, func(f *isr.Progress) bool {
+		silence := time.Since(f.LastFetch)
+		if last, ok := r.lastFetch.Load(f.ID); ok && silence < r.maxLag {
+			silence = min(silence, time.Since(last.(time.Time)))
+		}
+		return silence >= r.session
+	})
 }
 
 // startRoundLocked starts a leadership check and wakes the followers' pending fetches.
@@ -46,7 +65,7 @@ func (p *Partition) confirmLocked(l *leader) {
 // checkLeadershipLocked returns a wait that completes when leadership is confirmed, or nil if none is
 // needed: the broker holds the lease, or no other replica can be elected.
 func (p *Partition) checkLeadershipLocked(l *leader) *wait {
-	if p.replicas.Leased() {
+	if p.hasValidLease() {
 		return nil
 	}
 	if p.startRoundLocked(l); l.confirmed == l.Round {
@@ -67,10 +86,10 @@ type LeadershipCheck struct {
 
 // CheckLeadership starts a check that this replica is the leader in epoch, or in any epoch if it is -1. It
 // does not block. Once the check has succeeded, the replica's state reflects everything that any leader
-// acknowledged before this call. While the broker holds the lease, it succeeds without examining the
+// acknowledged before this call. While the lease is valid, it succeeds without examining the
 // role, so the caller must still handle the errors of the operation itself.
 func (p *Partition) CheckLeadership(epoch record.LeaderEpoch) LeadershipCheck {
-	if p.replicas.Leased() {
+	if p.hasValidLease() {
 		return LeadershipCheck{}
 	}
 	if err := p.lockForRead(); err != nil {

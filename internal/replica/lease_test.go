@@ -111,5 +111,35 @@ func TestOnlyPossibleSuccessorsConfirm(t *testing.T) {
 		if err := p.CheckLeadership(-1).Await(t.Context()); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 			t.Errorf("sole ISR member with unclean elections: %v", err)
 		}
+		fetchAsFollower(t, p, 2, 0)
+		a := f.mustAppend(p, 1, 10)
+		if err := p.AwaitCommitted(t.Context(), a, time.Now().Add(time.Second)); err == nil {
+			t.Error("acks=all was acknowledged although replica 2 may have been elected since its fetch")
+		}
+	})
+	withoutLease(t, []int32{self, 2, 3}, func(t *testing.T, f *fixture, p *Partition) {
+		shrink := f.change(p)
+		shrink.Isr = []int32{self, 2}
+		f.apply(shrink)
+		f.config(int8(metadata.TopicResource), "t", "unclean.leader.election.enable", "true")
+		time.Sleep(time.Hour)
+		fetchAsFollower(t, p, 2, 0)
+		if _, err := f.append(p, 1, 10, true); err != nil {
+			t.Errorf("whole ISR is fetching, with unclean elections: %v", err)
+		}
+	})
+}
+
+// A follower in durable mode leaves a partition out of its fetches until it has flushed.
+func TestFlushingFollowerDoesNotIsolateLeader(t *testing.T) {
+	withoutLease(t, []int32{self, 2}, func(t *testing.T, f *fixture, p *Partition) {
+		f.replicas.maxLag = 10 * time.Second
+		for _, want := range []error{nil, nil, protocol.ErrNotLeaderOrFollower} {
+			time.Sleep(4 * time.Second)
+			f.replicas.RecordFetch(2)
+			if _, err := f.append(p, 1, 10, true); !errors.Is(err, want) {
+				t.Errorf("got %v, want %v", err, want)
+			}
+		}
 	})
 }

@@ -33,6 +33,9 @@ func TestStalledLeaderRedirectsClients(t *testing.T) {
 			if len(watcher.Drain(nil)) == 0 {
 				t.Errorf("%s: waiting consumers were not woken", when)
 			}
+			if err := p.CheckLeadership(-1).Await(t.Context()); !errors.Is(err, want) {
+				t.Errorf("%s: leadership check with a lease returned %v, want %v", when, err, want)
+			}
 			_, appendErr := f.append(p, 1, 10, true)
 			if readErr := readAt(p, 0, -1); !errors.Is(readErr, want) || !errors.Is(appendErr, want) {
 				t.Errorf("%s: read returned %v and append %v, want %v", when, readErr, appendErr, want)

@@ -37,7 +37,7 @@ func (a *responseBuilder) collect() {
 			sp.sentRound = 0
 		}
 		pos.Round = sp.sentRound
-		sp.dropLateRead()
+		sp.dropLateCalls()
 		sp.report, sp.awaitingResponse, sp.positionRecorded = pos, true, false
 		sp.watch.Mark()
 	}
@@ -102,7 +102,7 @@ func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.Fetch
 		return nil
 	}
 	dir := sp.partition.Health()
-	res, _, ok := commitlog.Isolate(a.session.disks, dir, sp.watch, updateFollower, followerPosition{sp.partition, sp.FollowerFetch})
+	res, ok := a.updateIsolated(sp, dir)
 	if !ok {
 		return errDiskBlocked
 	}
@@ -148,6 +148,18 @@ type updateResult struct {
 func updateFollower(f followerPosition) (res updateResult) {
 	res.changesISR, res.diverging, res.err = f.partition.UpdateFollowerState(f.report)
 	return res
+}
+
+// updateIsolated returns the result of recording the fetch position and reports whether there is one yet. A late
+// result is used by the next attempt, because on a slow disk every attempt is late.
+func (a *responseBuilder) updateIsolated(sp *sessionPartition, dir *commitlog.DirHealth) (res updateResult, ok bool) {
+	if sp.lateUpdate == nil {
+		res, sp.lateUpdate, ok = commitlog.Isolate(a.session.disks, dir, sp.watch, updateFollower,
+			followerPosition{sp.partition, sp.FollowerFetch})
+	} else if ok = sp.lateUpdate.Done(); ok {
+		res, sp.lateUpdate = sp.lateUpdate.Wait(), nil
+	}
+	return res, ok
 }
 
 type readRequest struct {

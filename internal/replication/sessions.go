@@ -98,6 +98,7 @@ func (r *Replication) handleFetch(ctx context.Context, from metadata.BrokerID,
 		resp.ErrorCode = protocol.CodeOf(err)
 		return resp, nil
 	}
+	s.replicas.RecordFetch(from)
 	if !s.enqueueFetch(m) {
 		resp.ErrorCode = int16(protocol.ErrInvalidFetchSessionEpoch)
 		return resp, nil
@@ -158,7 +159,8 @@ type sessionPartition struct {
 	throttledUntil     time.Time // end of the current throttle delay
 	sentRound          isr.Round // of the last response; the follower's next fetch acknowledges it
 
-	late *commitlog.LateCall[readResult] // a read that exceeded diskTimeout, or nil
+	late       *commitlog.LateCall[readResult]   // a read that exceeded diskTimeout, or nil
+	lateUpdate *commitlog.LateCall[updateResult] // likewise for recording the fetch position
 }
 
 // startedBefore reports whether this session is older than the one that m belongs to.
@@ -220,8 +222,9 @@ func (s *session) close() {
 	s.partitions = nil
 }
 
-// dropLateRead releases the records of a late read, once it has returned.
-func (sp *sessionPartition) dropLateRead() {
+// dropLateCalls releases the records of a late read, once it has returned.
+func (sp *sessionPartition) dropLateCalls() {
+	sp.lateUpdate = nil
 	if late := sp.late; late != nil {
 		sp.late = nil
 		go func() { late.Wait().Records.Unpin() }()
@@ -229,7 +232,7 @@ func (sp *sessionPartition) dropLateRead() {
 }
 
 func (sp *sessionPartition) detach() {
-	sp.dropLateRead()
+	sp.dropLateCalls()
 	if sp.partition != nil {
 		sp.partition.Unwatch(sp.watch)
 		sp.partition = nil

@@ -44,6 +44,17 @@ func TestRollingRestartOfTwoNodes(t *testing.T) {
 	})
 }
 
+func TestVoteTransferToSlowDisk(t *testing.T) {
+	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
+		c.setLatency(time.Millisecond)
+		c.createProgressTopic()
+		voter := c.Controller()
+		c.Machines[voter.Number%2].SlowDisk(maxSyncLatency)
+		voter.Stop()
+		c.checkProgress()
+	})
+}
+
 // TestInterruptedVoteTransfer kills either node at each step of the transfer. Once both are back, the cluster
 // must work, and must survive the next clean shutdown of its voter.
 func TestInterruptedVoteTransfer(t *testing.T) {

@@ -2,7 +2,6 @@ package isr
 
 import (
 	"slices"
-	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
@@ -21,7 +20,7 @@ type Round int64
 func (l *Leader) ConfirmedRound(s *State, unclean bool) Round {
 	confirmed := l.Round
 	for _, id := range s.Replicas {
-		if !s.canSucceed(id, unclean) {
+		if !s.isElectable(id, unclean) {
 			continue
 		}
 		r := findProgress(l.Followers, id)
@@ -33,17 +32,21 @@ func (l *Leader) ConfirmedRound(s *State, unclean bool) Round {
 	return confirmed
 }
 
-// FetchedSince reports whether every possible successor has fetched in this epoch after t. If not, the
-// leader may have been replaced, and it can neither commit records nor confirm a round.
-func (l *Leader) FetchedSince(s *State, unclean bool, t time.Time) bool {
-	return !slices.ContainsFunc(s.Replicas, func(id metadata.BrokerID) bool {
+// AnySuccessor reports whether f returns true for a possible successor. f is not called for one that the leader knows
+// nothing about; such a replica makes the result true.
+func (l *Leader) AnySuccessor(s *State, unclean bool, f func(*Progress) bool) bool {
+	return slices.ContainsFunc(s.Replicas, func(id metadata.BrokerID) bool {
 		r := findProgress(l.Followers, id)
-		return s.canSucceed(id, unclean) && (r == nil || !r.LastFetch.After(t))
+		return s.isElectable(id, unclean) && (r == nil || f(r))
 	})
 }
 
-// canSucceed reports whether the controller may elect a replica in place of the current leader. For a
-// clean election that is the maximal ISR, including eligible leader replicas (KIP-966).
-func (s *State) canSucceed(id metadata.BrokerID, unclean bool) bool {
-	return id != s.Leader && (unclean || s.ISRState.InMaximalISR(id))
+// isElectable reports whether the controller may elect a replica if it loses contact with the current leader: the
+// maximal ISR, including eligible leader replicas (KIP-966), or any replica if the election would be unclean.
+func (s *State) isElectable(id metadata.BrokerID, unclean bool) bool {
+	return id != s.Leader && (s.ISRState.InMaximalISR(id) || s.NextElectionIsUnclean(unclean))
 }
+
+// NextElectionIsUnclean reports whether the loss of the leader alone leads to an unclean election. unclean is the
+// topic's unclean.leader.election.enable.
+func (s *State) NextElectionIsUnclean(unclean bool) bool { return unclean && len(s.ISRState.ISR) == 1 }
