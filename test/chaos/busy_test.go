@@ -45,7 +45,7 @@ func TestBusyCluster(t *testing.T) {
 		}
 		return n
 	}
-	const leads, fenced = `msg="metadata leadership" leader=true`, `msg="broker fenced"`
+	const leads, fenced = `msg="metadata leadership changed" leader=true`, `msg="broker fenced"`
 	before := count(leads)
 	oversubscribe(t, *timesFlag)
 	stop := make(chan struct{})

@@ -75,7 +75,7 @@ func TestHalfOpenConnections(t *testing.T) {
 	c.Await(other, victim, true)
 	close(stop)
 	t.Logf("a producer of another broker waited %v at most", <-gap)
-	if n := strings.Count(c.Brokers[controllerIndex].Log.String(), "handshakes at a time"); n == 0 || n > 5 {
+	if n := strings.Count(c.Brokers[controllerIndex].Log.String(), "concurrent TLS handshakes"); n == 0 || n > 5 {
 		t.Errorf("the flood was logged %d times\n%s", n, Tail(c.Brokers[controllerIndex].Log.String()))
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -250,7 +251,7 @@ func (d *corruptionFixture) runCase(t *testing.T, from *vfs.Mem, name string, do
 	}()
 	if err != nil {
 		// A flipped bit in a version field looks like a newer format, so the broker changes nothing and exits.
-		later := strings.Contains(err.Error(), "a later one wrote it")
+		later := strings.Contains(err.Error(), "(expected 0); written by a newer version of jocko")
 		// A read error makes the only log directory unusable.
 		if allowed&startupFails == 0 && do != nil && !later {
 			t.Errorf("failed to start: %v", err)
@@ -259,7 +260,7 @@ func (d *corruptionFixture) runCase(t *testing.T, from *vfs.Mem, name string, do
 			func(s string) bool {
 				return strings.Contains(err.Error(), s)
 			}) {
-			t.Errorf("the error doesn't say what is wrong: %v", err)
+			t.Errorf("the error does not name the cause: %v", err)
 		}
 		return
 	}
@@ -268,6 +269,9 @@ func (d *corruptionFixture) runCase(t *testing.T, from *vfs.Mem, name string, do
 	c.Close()
 	_ = b.Stop() // may report that a log could not be closed
 }
+
+// quarantineMessage matches the log messages that report the quarantine of a whole partition directory.
+var quarantineMessage = regexp.MustCompile(`quarantining (its director|partition directory|one copy)`)
 
 // check verifies that all topics exist, the other partition is intact, the victim serves only correct data, and any
 // loss is reported.
@@ -280,14 +284,14 @@ func (d *corruptionFixture) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem
 	for _, name := range slices.Sorted(maps.Keys(d.want)) {
 		tp := Partition{name, 0}
 		if topics[name].id != d.want[name].ID {
-			if allowed&metadataTruncated == 0 || !strings.Contains(log, "cutting off") {
-				t.Errorf("topic %s is gone, or another", name)
+			if allowed&metadataTruncated == 0 || !strings.Contains(log, "truncating torn append in metadata log") {
+				t.Errorf("topic %s is missing or has another ID", name)
 			}
-			if !strings.Contains(log, "belongs to no topic") {
+			if !strings.Contains(log, "unknown topic; ignoring its partition directory") {
 				t.Errorf("topic %s was lost, but its directory was not logged", name)
 			}
 			if n := len(files(t, m, DataDir+"/"+name+"-0")); n < 3 {
-				t.Errorf("topic %s was forgotten, and %d files of it are left", name, n)
+				t.Errorf("topic %s was lost, and only %d of its files remain", name, n)
 			}
 			continue
 		}
@@ -299,7 +303,7 @@ func (d *corruptionFixture) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem
 		case name == "victim" && allowed&partitionFails != 0 && errors.As(err, &kerr):
 			d.checkPrefix(t, tp, v)
 		case name == "victim" && allowed&quarantined != 0 && err == nil && v.High == 0:
-			if !strings.Contains(log, "set aside") {
+			if !quarantineMessage.MatchString(log) {
 				t.Errorf("the quarantine was not logged")
 			}
 		case name == "victim" && allowed&logTruncated != 0 && err == nil:
@@ -310,11 +314,11 @@ func (d *corruptionFixture) check(t *testing.T, c *Client, b *Broker, m *vfs.Mem
 			if emptied {
 				continue
 			}
-			if !strings.Contains(log, "cut there, the bytes are kept aside") &&
-				!strings.Contains(log, "unfinished write was cut off") {
+			if !strings.Contains(log, "truncating log and quarantining the removed bytes") &&
+				!strings.Contains(log, "truncating incomplete write") {
 				t.Errorf("the truncation was not logged")
 			}
-			if strings.Contains(log, "kept aside") &&
+			if strings.Contains(log, "quarantining the removed bytes") &&
 				!slices.ContainsFunc(files(t, m, DataDir+"/victim-0"), func(n string) bool {
 					return strings.Contains(n, ".corrupt-")
 				}) {

@@ -116,7 +116,7 @@ const textRecordSize = 1000
 
 // produceText writes size bytes of prose, round-robin over the partitions.
 func produceText(t *testing.T, client *kgo.Client, topic string, partitions, size int) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "ARCHITECTURE.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "config.md"))
 	Must(t, err)
 	ring := bytes.Repeat(text, 2)
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)

@@ -2,7 +2,7 @@ package chaos
 
 import "flag"
 
-// Campaign sizes for this package and package restart. Zero selects the short form that go test ./... runs.
+// Campaign sizes for this package and package restart. Zero selects the short form that make integration runs.
 var (
 	KillsFlag  = flag.Int("faults.kills", 0, "number of kills in TestKillCampaign and of power losses in TestClusterPowerLossCampaign")
 	StatesFlag = flag.Int("faults.states", 0, "number of crash states in TestPowerLossCampaign and of corrupted files in TestClusterDamageCampaign")

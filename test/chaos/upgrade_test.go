@@ -48,7 +48,7 @@ func TestRollingUpgrade(t *testing.T) {
 	for i := range c.Brokers {
 		for end := time.Now().Add(10 * time.Second); !c.supportsConsumerProtocol(i); time.Sleep(10 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("broker %d doesn't know the consumer protocol", i+1)
+				t.Fatalf("broker %d does not support the consumer protocol", i+1)
 			}
 		}
 	}
@@ -59,9 +59,9 @@ func TestRollingUpgrade(t *testing.T) {
 	if _, err := old.TryStart(); err == nil {
 		t.Error("the old build started despite an unsupported feature level")
 	}
-	wantMessage := "the cluster has the feature group.version at level 1, and this version goes up to 0"
+	wantMessage := "cluster uses feature group.version at level 1, but this version supports levels up to 0"
 	if !strings.Contains(old.Log.String(), wantMessage) {
-		t.Errorf("the old build doesn't say why it stops:\n%s", Tail(old.Log.String()))
+		t.Errorf("the old build did not log why it exited:\n%s", Tail(old.Log.String()))
 	}
 	old.DowngradedFeature = ""
 	old.Start()

@@ -40,7 +40,7 @@ func (c *Cluster) Note(format string, args ...any) {
 		fmt.Sprintf(format, args...))
 }
 
-// Log is what all nodes have logged.
+// Log returns the combined log of all nodes.
 func (c *Cluster) Log() string {
 	c.epochs.mu.Lock()
 	defer c.epochs.mu.Unlock()
@@ -86,7 +86,7 @@ func (l *logHandler) Handle(_ context.Context, r slog.Record) error {
 	}
 	r.Attrs(add)
 	e := &l.m.c.epochs
-	if r.Message == "metadata leadership" && leader == true {
+	if r.Message == "metadata leadership changed" && leader == true {
 		e.recordLeader(l.m.c.t, l.m.name(), int64(term.(uint64)))
 	}
 	e.mu.Lock()

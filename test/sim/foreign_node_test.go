@@ -22,7 +22,7 @@ func TestMisconfiguredNodeIsRejected(t *testing.T) {
 		}, "cluster.secret"},
 		{"the disk of another cluster", func(_, other *Cluster, bad *Machine) {
 			bad.CopyDisk(other.Machines[0])
-		}, "are of the cluster"},
+		}, "log directories belong to cluster"},
 		{"a copied disk", func(c, _ *Cluster, bad *Machine) {
 			bad.CopyDisk(c.Machines[1])
 			bad.MayFail = true
@@ -78,7 +78,7 @@ func TestMisconfiguredNodeIsRejected(t *testing.T) {
 				}
 				var lines []string
 				for line := range strings.Lines(c.Log()[before:]) {
-					if strings.Contains(line, " isn't ") || strings.Contains(line, " WARN ") || strings.Contains(line, " ERROR ") {
+					if strings.Contains(line, " cluster bootstrap pending ") || strings.Contains(line, " WARN ") || strings.Contains(line, " ERROR ") {
 						lines = append(lines, line)
 					}
 				}

@@ -40,8 +40,8 @@ func TestMinISRIsClusterWide(t *testing.T) {
 				}
 			}
 		}
-		if !strings.Contains(d.c.Log(), "has no effect: the cluster-wide default counts node=1 cluster=3") {
-			t.Error("the log doesn't name the value that has no effect")
+		if !strings.Contains(d.c.Log(), "static min.insync.replicas ignored; cluster-wide default takes precedence node=1 cluster=3") {
+			t.Error("the ignored value was not logged")
 		}
 	})
 }

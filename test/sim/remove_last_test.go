@@ -41,7 +41,7 @@ func TestRemovingTheLastEligibleReplica(t *testing.T) {
 				}
 				time.Sleep(time.Second)
 			}
-			if err := c.remove(replicas[1], false); err == nil || !strings.Contains(err.Error(), "only replica that may lead") {
+			if err := c.remove(replicas[1], false); err == nil || !strings.Contains(err.Error(), "only eligible leader") {
 				t.Fatalf("min.insync.replicas=%s, without force: %v", minISR, err)
 			}
 			if err := c.remove(replicas[1], true); err != nil {

@@ -263,7 +263,7 @@ func TestSlowDisksKeepTheController(t *testing.T) {
 		for range 5 {
 			c.checkProgress()
 		}
-		if log := c.Log()[before:]; strings.Contains(log, "metadata leadership") || strings.Contains(log, "fenced") {
+		if log := c.Log()[before:]; strings.Contains(log, "metadata leadership changed") || strings.Contains(log, "fenced") {
 			t.Errorf("the slowdown disrupted the cluster:\n%s", log)
 		}
 	})
