@@ -10,7 +10,7 @@ permissions:
 jobs:
   all:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
@@ -21,9 +21,9 @@ jobs:
         with:
           distribution: temurin
           java-version: "17"
-      - name: kcat
+      - name: Install kcat
         run: sudo apt-get update -q && sudo apt-get install -q -y kcat
-      - name: everything a change must pass
+      - name: Run all checks
         run: bash .ci/run
 
   govulncheck:

@@ -125,6 +125,7 @@ var mayImport = map[string][]string{
 		"internal/config", "internal/controller", "internal/commitlog/epochs", "internal/replica/isr",
 		"internal/metadata", "internal/protocol", "internal/record",
 	},
+	"test/tier":               {},
 	"test/sim/replay":         {},
 	"test/sim/replay/overlay": {},
 	"internal/virtualnet":     {},

@@ -5,7 +5,7 @@ import "flag"
 // Campaign sizes for this package and package restart. Zero selects the short form that make integration runs.
 var (
 	KillsFlag  = flag.Int("faults.kills", 0, "number of kills in TestKillCampaign and of power losses in TestClusterPowerLossCampaign")
-	StatesFlag = flag.Int("faults.states", 0, "number of crash states in TestPowerLossCampaign and of corrupted files in TestClusterDamageCampaign")
+	StatesFlag = flag.Int("faults.states", 0, "number of crash states in TestPowerLossCampaign and of corrupted files in TestClusterCorruptionCampaign")
 	CallsFlag  = flag.Int("faults.calls", 0,
 		"number of calls of each kind to fail in TestFailedCallCampaign and TestClusterFailedCallCampaign")
 	cyclesFlag    = flag.Int("faults.cycles", 0, "fill and free cycles of TestFullDiskCampaign")

@@ -40,9 +40,9 @@ var roles = []struct {
 	{"only one in sync", corruptOnlyISRMember},
 }
 
-// TestClusterDamageCampaign applies every kind of corruption to every kind of file on one stopped broker of three.
+// TestClusterCorruptionCampaign applies every kind of corruption to every kind of file on one stopped broker of three.
 // The short form samples a few cases.
-func TestClusterDamageCampaign(t *testing.T) {
+func TestClusterCorruptionCampaign(t *testing.T) {
 	cases := rand.New(rand.NewPCG(*chaos.SeedFlag, 20)).Perm(len(roles) * len(corruptibleFiles) * len(chaos.Corruptions))
 	for _, n := range cases[:min(len(cases), max(*chaos.StatesFlag, 6))] {
 		role, rest := roles[n%len(roles)], n/len(roles)

@@ -1,0 +1,24 @@
+// Package tier assigns tests to tiers.
+//
+// The unit tier is what go test ./... runs by default. It needs only Go, starts no broker subprocesses and takes
+// about two minutes on two cores. The integration tier adds the tests that call Integration. Long-running campaigns
+// are listed in .ci/campaign.
+package tier
+
+import (
+	"os"
+	"testing"
+)
+
+// IntegrationEnv is the environment variable that enables the integration tier when set to 1. It has no JOCKO_
+// prefix because broker subprocesses inherit it and would parse it as a config key.
+const IntegrationEnv = "TEST_INTEGRATION"
+
+// Integration skips the test unless the integration tier is enabled. Call it first in a test that starts a broker
+// subprocess, needs root, or takes more than a few seconds.
+func Integration(t testing.TB) {
+	t.Helper()
+	if os.Getenv(IntegrationEnv) != "1" {
+		t.Skipf("integration test: set %s=1 or run make integration", IntegrationEnv)
+	}
+}
