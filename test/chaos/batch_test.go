@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // Field offsets in a record batch header.
@@ -184,6 +185,7 @@ func TestCorruptBatches(t *testing.T) {
 // TestDecompressionBombsAreRejected checks that highly compressed batches get an error code and use bounded memory,
 // even when sent concurrently.
 func TestDecompressionBombsAreRejected(t *testing.T) {
+	tier.Integration(t)
 	p := NewProcess(t, t.TempDir(), map[string]string{"message.max.bytes": "10485760"})
 	p.Start()
 	h := StartHealthyClient(t, p)

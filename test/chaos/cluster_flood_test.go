@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // halfOpen is a flood of connections that never complete their handshake.
@@ -48,6 +49,7 @@ func (h *halfOpen) close() {
 // TestHalfOpenConnections floods the active controller's inter-node port with 10,000 connections that send nothing
 // or a partial handshake. No broker may be fenced, and a broker killed during the flood must rejoin.
 func TestHalfOpenConnections(t *testing.T) {
+	tier.Integration(t)
 	c := NewCluster(t, t.TempDir(), 3, config.Map{"cluster.secret": "of this test alone"})
 	at := c.createSpreadTopic("t")
 	controllerIndex := c.Controller()

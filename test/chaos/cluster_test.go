@@ -12,6 +12,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func oneRecord(id int32) []byte {
@@ -82,6 +83,7 @@ func (c *Cluster) measureMaxGap(at int, tp Partition, stop <-chan struct{}) <-ch
 // TestFailover repeatedly kills the active controller. The new controller must create a topic promptly, and
 // producers on other brokers must be unaffected.
 func TestFailover(t *testing.T) {
+	tier.Integration(t)
 	kills := max(*failoversFlag, 3)
 	c := NewCluster(t, t.TempDir(), 3, config.Map{})
 	at := c.createSpreadTopic("t")
@@ -132,10 +134,12 @@ func (c *Cluster) timeCreateTopic(at int, name string) time.Duration {
 	return 0
 }
 
-// TestPause suspends brokers for longer than their session. On resuming, a broker must reject requests that need a
-// current leader. The long form pauses for 2 to 60 seconds and runs several clusters in parallel, since a paused
-// process uses no CPU.
+// TestPause suspends brokers for longer than their session. On resuming, a broker that was replaced as leader must
+// reject requests that need a current leader. The topic is replicated because a sole replica keeps serving (decision
+// 0027). The long form pauses for 2 to 60 seconds and runs several clusters in parallel, since a paused process uses
+// no CPU.
 func TestPause(t *testing.T) {
+	tier.Integration(t)
 	clusters, pauses := 1, 2
 	if *FencingsFlag > 0 {
 		clusters, pauses = 16, (*FencingsFlag+15)/16
@@ -147,9 +151,10 @@ func TestPause(t *testing.T) {
 			t.Run(fmt.Sprint(i), func(t *testing.T) {
 				t.Parallel()
 				r := rand.New(rand.NewPCG(*SeedFlag, uint64(i)))
-				c := NewCluster(t, t.TempDir(), 3, config.Map{})
+				c := &largeCluster{NewCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3"})}
 				at := c.createSpreadTopic("t")
 				for n := range pauses {
+					c.electPreferredLeaders()
 					duration := time.Duration(0)
 					if *FencingsFlag > 0 { // log-uniform between 2 and 60 seconds
 						duration = time.Duration(2 * math.Pow(30, r.Float64()) * float64(time.Second))
@@ -180,6 +185,13 @@ func (c *Cluster) pause(paused int, at []Partition, duration time.Duration) (fen
 	reader, err := p.dial()
 	Must(c.t, err)
 	defer reader.Close()
+	for began := time.Now(); ; time.Sleep(10 * time.Millisecond) { // the broker must be the leader before the pause
+		if _, err := writer.Produce(at[paused], oneRecord(0), -1); err == nil {
+			break
+		} else if time.Since(began) > 10*time.Second {
+			c.t.Fatalf("broker %d does not lead %v: %v", paused+1, at[paused], err)
+		}
+	}
 	Must(c.t, pauseProcess(p.cmd.Process))
 	for began := time.Now(); time.Since(began) < duration || duration+fenced == 0; time.Sleep(5 * time.Millisecond) {
 		if ids := other.alive(); fenced == 0 && ids != nil && !ids[int32(paused+1)] {
@@ -198,10 +210,10 @@ func (c *Cluster) pause(paused int, at []Partition, duration time.Duration) (fen
 	time.Sleep(100 * time.Millisecond) // until both have been sent
 	Must(c.t, resumeProcess(p.cmd.Process))
 	if err := <-wrote; fenced > 0 && err == nil {
-		c.t.Errorf("after %v broker %d took a record that was sent after its fencing", duration, paused+1)
+		c.t.Errorf("after %v broker %d acknowledged a record that was sent after it was fenced", duration, paused+1)
 	}
 	if err := <-read; fenced > 0 && err == nil {
-		c.t.Errorf("after %v broker %d reported a latest offset after its fencing", duration, paused+1)
+		c.t.Errorf("after %v broker %d reported a latest offset after it was fenced", duration, paused+1)
 	}
 	c.Await((paused+1)%len(c.Brokers), paused, true)
 	return fenced
@@ -209,6 +221,7 @@ func (c *Cluster) pause(paused int, at []Partition, duration time.Duration) (fen
 
 // TestClusterRestarts covers a rolling restart, killing all brokers at once, and the loss of a disk.
 func TestClusterRestarts(t *testing.T) {
+	tier.Integration(t)
 	c := NewCluster(t, t.TempDir(), 3, config.Map{})
 	at := c.createSpreadTopic("t")
 	check := func(when string, except int) {

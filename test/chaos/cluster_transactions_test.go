@@ -15,11 +15,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestExactlyOnceOverBrokers copies records in transactions while brokers are killed in turn. The group,
 // transactions and partitions span all three brokers.
 func TestExactlyOnceOverBrokers(t *testing.T) {
+	tier.Integration(t)
 	o := clusterTxnRun{records: 3000, kills: 3, killInterval: time.Second, replicas: 1, limit: 2 * time.Minute, rpcFaultSeed: "1"}
 	if testing.Short() {
 		o.records, o.kills = 500, 1

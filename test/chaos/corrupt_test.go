@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // outcome is the set of results that a corrupt file may cause. In every case, nothing is served that was not written
@@ -164,6 +165,7 @@ func files(t *testing.T, fs vfs.FS, dir string) []string {
 
 // TestCorruptFiles applies every kind of corruption to every kind of file on a single node.
 func TestCorruptFiles(t *testing.T) {
+	tier.Integration(t)
 	d := newCorruptionFixture(t)
 	seeds := uint64(2)
 	if testing.Short() {

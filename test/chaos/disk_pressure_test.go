@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // restart stops the broker and starts it on fs, which wraps the same disk.
@@ -45,6 +46,7 @@ func (f *flood) diskStatus() (status retention.DiskStatus) {
 }
 
 func TestOtherFilesNeverShrinkLogs(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 64<<20, config.Map{})
 		defer func() { f.stop() }()
@@ -96,6 +98,7 @@ func TestLostDiskStateDeletesNothing(t *testing.T) {
 }
 
 func TestProtectedFloodSparesOtherTopics(t *testing.T) {
+	tier.Integration(t)
 	for name, release := range map[string]func(*flood) error{
 		"delete topic":      func(f *flood) error { return f.c.DeleteTopic("flood") },
 		"remove protection": func(f *flood) error { return f.c.SetConfig("flood", "retention.ms", "86400000") },
@@ -127,6 +130,7 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 // TestEnablingTheCeiling frees a disk that filled up while early deletion was off. The history of
 // deletions survives a restart.
 func TestEnablingTheCeiling(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{"log.retention.disk.usage.percent": "100"})
 		defer func() { f.stop() }()
@@ -149,6 +153,7 @@ func TestEnablingTheCeiling(t *testing.T) {
 
 // TestBurstWaitsForDeletion writes without any pause, so that the monitor runs only when a write waits.
 func TestBurstWaitsForDeletion(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 32<<20, config.Map{})
 		defer f.stop()
@@ -168,6 +173,7 @@ func TestBurstWaitsForDeletion(t *testing.T) {
 }
 
 func TestPressureTriggersCompaction(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 32<<20, config.Map{"log.cleaner.backoff.ms": "3600000"})
 		defer f.stop()

@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // flood is a broker on a small disk, with the number of records sent to each partition.
@@ -75,6 +76,7 @@ func (f *flood) check(tp Partition) int {
 // TestDiskNeverFills writes many times the disk's capacity in virtual time. The oldest records are deleted
 // regardless of producer timestamps, no write is rejected, and explicitly retained data survives.
 func TestDiskNeverFills(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{})
 		defer f.stop()
@@ -126,6 +128,7 @@ func TestDiskNeverFills(t *testing.T) {
 // TestFastProducerIsNotRejected writes the disk's capacity every second, faster than the periodic check. The log
 // must shrink in small steps, even though segment.bytes exceeds the disk size.
 func TestFastProducerIsNotRejected(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{})
 		defer f.stop()
@@ -162,6 +165,7 @@ func (f *flood) retainedBytes(topic string, partitions int32) (bytes []int) {
 // TestTopicSizeLimitIsSharedByPartitions checks that busier partitions get more of a topic's size limit, that adding
 // partitions does not raise it, and that a reduction is spread over the grace period.
 func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 1<<30, config.Map{"log.retention.disk.usage.percent": "100"})
 		defer f.stop()

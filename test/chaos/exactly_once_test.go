@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // exactlyOnce is a campaign of consume-transform-produce client processes. They run behind a fault-injecting proxy
@@ -48,6 +50,7 @@ type exactlyOnceParams struct {
 
 // TestExactlyOnce is a short run that exercises every part of the campaign.
 func TestExactlyOnce(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	transfers := int64(20_000)
 	if testing.Short() {

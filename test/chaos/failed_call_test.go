@@ -10,10 +10,12 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestFailedCall fails each of the first few file system calls of every kind, one per broker run.
 func TestFailedCall(t *testing.T) {
+	tier.Integration(t)
 	calls := 6
 	if testing.Short() {
 		calls = 2

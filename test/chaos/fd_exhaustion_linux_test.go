@@ -10,11 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestFileDescriptorExhaustion temporarily leaves a broker without free file descriptors. Requests that need one
 // must wait or fail with a retriable error, and the broker must recover without a restart.
 func TestFileDescriptorExhaustion(t *testing.T) {
+	tier.Integration(t)
 	p := NewProcess(t, t.TempDir(), nil)
 	p.Start()
 	c, err := p.dial()

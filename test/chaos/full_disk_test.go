@@ -11,11 +11,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestFullDisk fills and frees a broker's disk at various stages, in virtual time. Errors must be retriable, reads
 // must continue, and the broker must recover without a restart.
 func TestFullDisk(t *testing.T) {
+	tier.Integration(t)
 	cycles := 18
 	if testing.Short() {
 		cycles = 6

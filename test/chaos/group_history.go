@@ -92,7 +92,7 @@ func (g *GroupHistory) Add(s *GroupEvent) {
 	if s.Request != nil {
 		g.counts[s.Kind]++
 		if s.Code != 0 {
-			g.counts["refused "+s.Kind]++
+			g.counts["rejected "+s.Kind]++
 		}
 	}
 	m := h.member(s.Member)

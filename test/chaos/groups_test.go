@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // groupsRun is a consumer group campaign. In each round, members join, leave, are killed and are paused, and the
@@ -43,6 +45,7 @@ const groupPartitions = 12
 
 // TestGroups is short: a few groups, some tens of rebalances.
 func TestGroups(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	groups, rebalances := 6, 40
 	if testing.Short() {
@@ -53,6 +56,7 @@ func TestGroups(t *testing.T) {
 
 // TestGroupsOverBrokers has the groups' coordinators on three brokers.
 func TestGroupsOverBrokers(t *testing.T) {
+	tier.Integration(t)
 	groups, rebalances := 6, 40
 	if testing.Short() {
 		groups, rebalances = 3, 10
@@ -224,7 +228,7 @@ func (r *groupsRun) change(g *groupRun) string {
 		return "paused or resumed"
 	default:
 		m.proxy.CloseConnections()
-		return "cut off"
+		return "disconnected"
 	}
 }
 

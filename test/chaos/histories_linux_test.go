@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestHistories injects about one fault per second into brokers in separate network namespaces while clients of all
@@ -21,6 +22,7 @@ import (
 //
 // Without -faults.histories it runs briefly, with few faults, to exercise every part.
 func TestHistories(t *testing.T) {
+	tier.Integration(t)
 	if testing.Short() {
 		t.Skip("it takes half a minute")
 	}

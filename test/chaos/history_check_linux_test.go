@@ -47,7 +47,7 @@ func (h *history) verify() {
 	for i, p := range h.Brokers {
 		for _, what := range []string{"panic", "DATA RACE"} { // races are reported only with -race
 			if _, rest, found := strings.Cut(p.Log.String(), what); found {
-				t.Errorf("broker %d says %s%.2000s", i+1, what, rest)
+				t.Errorf("broker %d logged %s%.2000s", i+1, what, rest)
 			}
 		}
 	}

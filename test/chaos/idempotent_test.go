@@ -8,11 +8,14 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestIdempotence produces through a proxy that duplicates, reorders and drops requests while the broker is killed
 // and restarted.
 func TestIdempotence(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	records := int64(30_000)
 	if testing.Short() {

@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestIsolation partitions a broker from the other brokers but not from clients, and measures the time until new
 // leaders accept records for all of its partitions.
 func TestIsolation(t *testing.T) {
+	tier.Integration(t)
 	if !inNamespaces(t) {
 		return
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // killRun is a series of kills of one broker under load.
@@ -37,6 +38,7 @@ type recovery struct {
 
 // TestKill repeatedly kills the broker under load and checks what it serves afterward.
 func TestKill(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	kills := 8
 	if testing.Short() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // departure is a way to take a broker out of service and bring it back.
@@ -43,6 +44,7 @@ func departures(t *testing.T) []departure {
 // initialize transactions. Every partition has replicas on all three brokers. With -faults.failovers it measures
 // client downtime as often as -timeout allows.
 func TestManyPartitions(t *testing.T) {
+	tier.Integration(t)
 	c := &largeCluster{Cluster: NewCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3"})}
 	c.populate()
 	c.electPreferredLeaders()

@@ -10,11 +10,13 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestFullFileSystem is TestFullDisk on a real file system, with a broker in a process of its own:
 // a tmpfs, where mounting is allowed.
 func TestFullFileSystem(t *testing.T) {
+	tier.Integration(t)
 	const size = 64 << 20
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64m"); err != nil {

@@ -13,10 +13,12 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestMutatedRequests sends malformed requests of every API and version while a healthy client runs.
 func TestMutatedRequests(t *testing.T) {
+	tier.Integration(t)
 	d := 8 * time.Second
 	if testing.Short() {
 		d = 2 * time.Second
@@ -73,6 +75,7 @@ func runMutatedRequests(t *testing.T, d time.Duration, seed uint64) {
 
 // TestAbusedConnections opens many misbehaving connections, without SASL, while a healthy client runs.
 func TestAbusedConnections(t *testing.T) {
+	tier.Integration(t)
 	n := 400
 	if testing.Short() {
 		n = 100
@@ -96,8 +99,8 @@ func TestAbusedConnections(t *testing.T) {
 		{"claims 2 GiB", []byte{0x7f, 0xff, 0xff, 0xff, 0, 3, 0, 12}, true},
 		{"claims less than nothing", []byte{0xff, 0xff, 0xff, 0xff}, true},
 		{"speaks HTTP", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), true},
-		{"opens and says nothing", nil, false},
-		{"asks once and stays", version, false},
+		{"connects and sends nothing", nil, false},
+		{"sends one request and stays idle", version, false},
 	}
 	var open []net.Conn
 	for i := range n {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestDeletedRecordsStayDeleted checks that an acknowledged DeleteRecords survives power loss.
@@ -100,6 +101,7 @@ func (s *DiskWorkload) inspect(t *testing.T, m *vfs.Mem, op int64) (f ClusterVie
 // TestPowerLoss cuts power between random disk operations under every crash policy. Topics with flush.messages=1
 // must lose nothing acknowledged, other topics at most their unflushed suffix, and metadata nothing.
 func TestPowerLoss(t *testing.T) {
+	tier.Integration(t)
 	states := 250
 	if testing.Short() {
 		states = 60

@@ -36,7 +36,7 @@ func (c *recordCheck) checkBounds() {
 		c.add(Regressed, "log start %d was %d", v.Start, c.partition.start)
 	}
 	if v.Start > c.partition.requestedStart {
-		c.add(Lost, "log start %d, at most %d was asked for", v.Start, c.partition.requestedStart)
+		c.add(Lost, "log start offset is %d, but deletion was requested only up to %d", v.Start, c.partition.requestedStart)
 	}
 }
 

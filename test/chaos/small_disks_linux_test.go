@@ -15,12 +15,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestSmallDisks fills and frees the disks of three brokers under a mixed workload. No producer may be rejected
 // permanently, no disk may stay above its ceiling, data under a retention floor must survive, and all replicas must
 // have every acknowledged, undeleted record. Recovery must not need a restart.
-func TestSmallDisks(t *testing.T) { smallDisks(t, 1, 2, 64<<20) }
+func TestSmallDisks(t *testing.T) {
+	tier.Integration(t)
+	smallDisks(t, 1, 2, 64<<20)
+}
 
 // TestSmallDisksCampaign is TestSmallDisks for many cycles, on 256 MiB, 512 MiB and 1 GiB.
 func TestSmallDisksCampaign(t *testing.T) {

@@ -127,7 +127,7 @@ func (b *TransactionHistory) checkTransactions() {
 		case p.receipt == nil:
 			b.Report(Torn, "transaction %v: %d entries and no receipt", t, p.counts)
 		case !slices.Equal(p.counts, p.receipt.Counts):
-			b.Report(Torn, "transaction %v: %d entries, the receipt says %d", t, p.counts,
+			b.Report(Torn, "transaction %v: %d entries, but its receipt lists %d", t, p.counts,
 				p.receipt.Counts)
 		}
 		if known && !committed {

@@ -200,7 +200,7 @@ var transactionFaults = []struct {
 		r[i].entry.Account = (r[i].entry.Account + 1) % Accounts
 		return r
 	}},
-	{"a transfer nobody asked for", Phantom, func(r []outputRecord, _ map[TxnID]bool,
+	{"a transfer without an input record", Phantom, func(r []outputRecord, _ map[TxnID]bool,
 		rnd *rand.Rand,
 	) []outputRecord {
 		i := pickEntry(r, rnd)

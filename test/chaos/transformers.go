@@ -131,7 +131,7 @@ func (f *Transformers) readLine(line string) {
 	case "committed", "aborted":
 		n, err := strconv.ParseInt(rest, 10, 64)
 		if err != nil {
-			f.t.Errorf("a client said %q", line)
+			f.t.Errorf("unexpected client output %q", line)
 			return
 		}
 		f.history.RecordOutcome(TxnID(n), word == "committed")

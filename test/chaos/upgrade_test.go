@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // groupVersion is a feature whose highest level has its own records, those of the consumer protocol.
@@ -18,6 +19,7 @@ const groupVersion = "group.version"
 // highest level and are upgraded one at a time while a producer runs. The level can be finalized only once all
 // brokers support it, and the old build then fails to start.
 func TestRollingUpgrade(t *testing.T) {
+	tier.Integration(t)
 	c := newCluster(t, t.TempDir(), 3, config.Map{
 		"default.replication.factor": "3", "min.insync.replicas": "2",
 	})

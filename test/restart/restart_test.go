@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestRestart repeatedly stops brokers in every mode and compares all observable state with the model before and
 // after each restart.
 func TestRestart(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	restarts := 40
 	if testing.Short() {

@@ -50,7 +50,7 @@ func (o *outcomes) observe(t transaction, committed bool, source string) {
 	case !known:
 		o.known[t] = outcome{committed, source}
 	case was.committed != committed:
-		o.fail("is transaction %v committed? %s says %v, and %s said %v", t, source, committed, was.source, was.committed)
+		o.fail("transaction %v: committed=%[3]v according to %[2]s, but %[5]v according to %[4]s", t, source, committed, was.source, was.committed)
 	}
 }
 

@@ -26,7 +26,7 @@ func TestMisconfiguredNodeIsRejected(t *testing.T) {
 		{"a copied disk", func(c, _ *Cluster, bad *Machine) {
 			bad.CopyDisk(c.Machines[1])
 			bad.MayFail = true
-		}, "copied"},
+		}, "cloned disk"},
 		{"the id of another node", func(_, _ *Cluster, bad *Machine) {
 			bad.Configs = config.Map{"node.id": "2"}
 			bad.MayFail = true

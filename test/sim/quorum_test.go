@@ -39,7 +39,7 @@ func TestQuorumCampaign(t *testing.T) {
 	t.Logf("%v", total)
 }
 
-// tally counts what happened.
+// tally counts faults and outcomes by name.
 type tally map[string]int
 
 func quorumHistory(t *testing.T, seed uint64, total tally, trace io.Writer) {
@@ -71,7 +71,7 @@ func (c *Cluster) cycle(t *testing.T, r *rand.Rand, total tally) {
 	for _, i := range r.Perm(len(c.Machines))[:1+r.IntN(len(c.Machines)/2)] {
 		victims = append(victims, c.Machines[i])
 	}
-	what := []string{"killed", "killed again", "all killed", "cut off", "cut off one way", "damaged", "damaged"}[r.IntN(7)]
+	what := []string{"killed", "killed again", "all killed", "partitioned", "partitioned one way", "corrupted", "corrupted"}[r.IntN(7)]
 	total[what]++
 	c.Note("%d machines, %d first: %s", len(victims), victims[0].Number, what)
 	switch what {
@@ -90,19 +90,19 @@ func (c *Cluster) cycle(t *testing.T, r *rand.Rand, total tally) {
 		for _, m := range c.Machines {
 			m.Kill()
 		}
-	case "cut off":
+	case "partitioned":
 		for _, m := range victims {
 			c.Net.Isolate(m.IP)
 		}
 		sleepUpTo(20 * time.Second)
-	case "cut off one way":
+	case "partitioned one way":
 		for _, m := range c.Machines {
 			if m != victims[0] {
 				c.Net.Cut(victims[0].IP, m.IP)
 			}
 		}
 		sleepUpTo(20 * time.Second)
-	case "damaged":
+	case "corrupted":
 		time.Sleep(voterRecoveryTime) // otherwise the victims could be a majority of the voters
 		for _, m := range victims {
 			m.Kill()
