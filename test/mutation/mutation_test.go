@@ -40,12 +40,12 @@ type edit struct {
 }
 
 var (
-	mutantFlag = flag.String("plants", "",
+	mutantFlag = flag.String("mutants", "",
 		"apply the mutants whose titles match this regular expression and run the tests that must catch them")
-	raceFlag = flag.Bool("plants.race", false, "run those tests with the race detector")
+	raceFlag = flag.Bool("mutants.race", false, "run those tests with the race detector")
 )
 
-// TestMutants checks that each mutant still applies to the code. With -plants it also runs the mutants one at a
+// TestMutants checks that each mutant still applies to the code. With -mutants it also runs the mutants one at a
 // time.
 func TestMutants(t *testing.T) {
 	lists, err := filepath.Glob("test/mutation/testdata/*.txt")
@@ -57,17 +57,17 @@ func TestMutants(t *testing.T) {
 		mutants = append(mutants, readMutants(t, list)...)
 	}
 	only := regexp.MustCompile(*mutantFlag)
-	for _, p := range mutants {
-		t.Run(p.title, func(t *testing.T) {
-			files, err := p.apply()
+	for _, m := range mutants {
+		t.Run(m.title, func(t *testing.T) {
+			files, err := m.apply()
 			if err == nil {
-				err = p.findTests()
+				err = m.findTests()
 			}
 			if err != nil {
-				t.Fatalf("%s: %v", p.location, err)
+				t.Fatalf("%s: %v", m.location, err)
 			}
-			if *mutantFlag != "" && only.MatchString(p.title) {
-				p.run(t, files)
+			if *mutantFlag != "" && only.MatchString(m.title) {
+				m.run(t, files)
 			}
 		})
 	}
@@ -79,69 +79,69 @@ func readMutants(t *testing.T, list string) []mutant {
 		t.Fatal(err)
 	}
 	var mutants []mutant
-	var p mutant
+	var m mutant
 	for i, line := range strings.Split(string(b), "\n") {
 		location := fmt.Sprintf("%s:%d", list, i+1)
-		if err := p.read(line, location); err != nil {
+		if err := m.read(line, location); err != nil {
 			t.Fatalf("%s: %v", location, err)
 		}
-		if p.pkg != "" {
-			mutants = append(mutants, p)
-			p = mutant{}
+		if m.pkg != "" {
+			mutants = append(mutants, m)
+			m = mutant{}
 		}
 	}
-	if p.title != "" {
-		t.Fatalf("%s: no line with a package and a pattern", p.location)
+	if m.title != "" {
+		t.Fatalf("%s: no line with a package and a pattern", m.location)
 	}
 	return mutants
 }
 
 // read parses one line of a list.
-func (p *mutant) read(line, location string) error {
+func (m *mutant) read(line, location string) error {
 	word, rest, _ := strings.Cut(line, " ")
 	switch {
 	case line == "" || line[0] == '#':
 	case word == "==":
-		if p.title != "" {
+		if m.title != "" {
 			return errors.New("previous mutant has no line with a package and a pattern")
 		}
-		p.title, p.location = rest, location
-	case p.title == "":
+		m.title, m.location = rest, location
+	case m.title == "":
 		return errors.New("a mutant must begin with == and a title")
 	case line[0] == '-' || line[0] == '+':
-		return p.readEdit(line[0] == '-', strings.TrimSpace(line[1:]))
+		return m.readEdit(line[0] == '-', strings.TrimSpace(line[1:]))
 	case word == "?":
-		p.pkg, p.patterns, _ = strings.Cut(rest, " ")
-		if p.pkg == "" || p.patterns == "" || len(p.edits) == 0 {
+		m.pkg, m.patterns, _ = strings.Cut(rest, " ")
+		if m.pkg == "" || m.patterns == "" || len(m.edits) == 0 {
 			return errors.New("want ? PACKAGE PATTERN after at least one edit")
 		}
 	default:
-		p.edits = append(p.edits, edit{file: line})
+		m.edits = append(m.edits, edit{file: line})
 	}
 	return nil
 }
 
-func (p *mutant) readEdit(old bool, text string) error {
-	if len(p.edits) == 0 {
+func (m *mutant) readEdit(old bool, text string) error {
+	if len(m.edits) == 0 {
 		return errors.New("no file is named")
 	}
-	e := &p.edits[len(p.edits)-1]
+	e := &m.edits[len(m.edits)-1]
 	if !old {
 		e.new = append(e.new, text)
 		return nil
 	}
 	if len(e.new) > 0 { // another edit in the same file
-		p.edits = append(p.edits, edit{file: e.file})
-		e = &p.edits[len(p.edits)-1]
+		m.edits = append(m.edits, edit{file: e.file})
+		e = &m.edits[len(m.edits)-1]
 	}
 	e.old = append(e.old, text)
 	return nil
 }
 
 // apply returns the mutated contents of the mutant's files.
-func (p *mutant) apply() (map[string]string, error) {
+func (m *mutant) apply() (map[string]string, error) {
 	files := make(map[string]string)
-	for _, e := range p.edits {
+	for _, e := range m.edits {
 		text, known := files[e.file]
 		if !known {
 			b, err := os.ReadFile(e.file)
@@ -187,8 +187,8 @@ func (e *edit) matches(lines []string) bool {
 }
 
 // findTests checks that a test function exists for each alternative of the pattern.
-func (p *mutant) findTests() error {
-	files, err := filepath.Glob(filepath.Join(p.pkg, "*_test.go"))
+func (m *mutant) findTests() error {
+	files, err := filepath.Glob(filepath.Join(m.pkg, "*_test.go"))
 	if err != nil {
 		return err
 	}
@@ -200,21 +200,21 @@ func (p *mutant) findTests() error {
 		}
 		text.Write(b)
 	}
-	for pattern := range strings.SplitSeq(p.patterns, "|") {
+	for pattern := range strings.SplitSeq(m.patterns, "|") {
 		name, _, _ := strings.Cut(strings.Trim(pattern, "^$"), "/")
 		if !strings.Contains(text.String(), "func "+name) {
-			return fmt.Errorf("no test of %s begins with %s", p.pkg, name)
+			return fmt.Errorf("no test of %s begins with %s", m.pkg, name)
 		}
 	}
 	return nil
 }
 
 // run tests the package with the mutant in a build overlay, leaving the source files unchanged.
-func (p *mutant) run(t *testing.T, files map[string]string) {
-	overlay := p.overlay(t, files)
+func (m *mutant) run(t *testing.T, files map[string]string) {
+	overlay := m.overlay(t, files)
 	args := []string{
-		"test", "-count=1", "-timeout=3m", "-overlay=" + overlay, "-run=" + p.patterns,
-		p.pkg,
+		"test", "-count=1", "-timeout=3m", "-overlay=" + overlay, "-run=" + m.patterns,
+		m.pkg,
 	}
 	if *raceFlag {
 		args = append([]string{args[0], "-race"}, args[1:]...)
@@ -224,17 +224,17 @@ func (p *mutant) run(t *testing.T, files map[string]string) {
 	switch {
 	case strings.Contains(string(out), "[build failed]") ||
 		strings.Contains(string(out), "[setup failed]"):
-		t.Fatalf("%s: mutant does not compile:\n%s", p.location, out)
+		t.Fatalf("%s: mutant does not compile:\n%s", m.location, out)
 	case strings.Contains(string(out), "no tests to run"):
-		t.Fatalf("%s: no tests to run", p.location)
+		t.Fatalf("%s: no tests to run", m.location)
 	case err == nil:
-		t.Fatalf("%s: SURVIVED %s in %s", p.location, p.patterns, p.pkg)
+		t.Fatalf("%s: SURVIVED %s in %s", m.location, m.patterns, m.pkg)
 	}
 	t.Logf("caught in %v: %s", time.Since(start).Round(time.Millisecond),
 		firstFailure(string(out)))
 }
 
-func (p *mutant) overlay(t *testing.T, files map[string]string) string {
+func (m *mutant) overlay(t *testing.T, files map[string]string) string {
 	dir := t.TempDir()
 	replace := make(map[string]string)
 	for name, text := range files {
