@@ -16,7 +16,7 @@ import (
 var rewriteDocs = flag.Bool("rewrite-docs", false, "rewrite docs/reference/apis.md")
 
 // interNodeOnly is the reason given for APIs that are not on client listeners.
-const interNodeOnly = "between nodes only"
+const interNodeOnly = "inter-node only"
 
 // unserved maps the Kafka 4.4 broker APIs that are not in the table to the reason.
 var unserved = map[protocol.Key]string{}
@@ -27,17 +27,17 @@ func init() {
 			unserved[k] = reason
 		}
 	}
-	exclude("needs share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
+	exclude("not supported: requires share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
 		protocol.ShareFetch, protocol.ShareAcknowledge,
 		protocol.InitializeShareGroupState, protocol.ReadShareGroupState,
 		protocol.WriteShareGroupState, protocol.DeleteShareGroupState,
 		protocol.ReadShareGroupStateSummary, protocol.DescribeShareGroupOffsets,
 		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
-	exclude("needs streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
+	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)
-	exclude("needs SASL: a stored credential would protect nothing",
+	exclude("not supported: requires SASL authentication",
 		protocol.AlterUserScramCredentials)
-	exclude("needs quotas: a stored one would bound nothing", protocol.AlterClientQuotas)
+	exclude("not supported: requires client quotas", protocol.AlterClientQuotas)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.FoundCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
@@ -65,7 +65,7 @@ func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 	}
 	for _, k := range protocol.Keys() {
 		if rows[k] == (unserved[k] != "") {
-			t.Errorf("%v has a row: %v, and a reason to have none: %q", k, rows[k], unserved[k])
+			t.Errorf("%v must be either served or excluded: served %v, exclusion reason %q", k, rows[k], unserved[k])
 		}
 	}
 }
@@ -81,11 +81,12 @@ func TestKafka18659(t *testing.T) {
 func TestDocs(t *testing.T) {
 	const path = "../../docs/reference/apis.md"
 	var b bytes.Buffer
-	b.WriteString("# APIs\n\nWhich APIs of Kafka 4.4's broker listener Jocko serves, and in which " +
-		"versions. Ask a running broker, of any make:\n\n    jocko api-versions\n\n" +
-		"The fourth column is what an authorizer is asked. There is none yet, so everything is " +
-		"allowed. The table is that of `internal/broker/apis.go`.\n\n" +
-		"| key | API | versions | asks for | |\n|---|---|---|---|---|\n")
+	b.WriteString("# Kafka APIs\n\nThis page lists the APIs of a Kafka 4.4 broker listener and the versions " +
+		"that Jocko supports. To query a running Jocko or Kafka broker, run:\n\n    jocko api-versions\n\n" +
+		"The Permissions column lists the ACL operations and resource types that each API checks. " +
+		"Jocko has no authorizer yet, so every request is allowed.\n\n" +
+		"The table is generated from `internal/broker/apis.go`.\n\n" +
+		"| Key | API | Versions | Permissions | Notes |\n|---|---|---|---|---|\n")
 	served := make(map[protocol.Key]api)
 	for _, a := range table() {
 		served[a.key] = a
@@ -93,14 +94,14 @@ func TestDocs(t *testing.T) {
 	for _, k := range protocol.Keys() {
 		a, ok := served[k]
 		switch {
-		case unserved[k] == interNodeOnly: // not of this listener
+		case unserved[k] == interNodeOnly: // not served on client listeners
 		case !ok:
 			fmt.Fprintf(&b, "| %d | %v | | | %s |\n", k, k, unserved[k])
 		case a.telemetry:
-			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | with `client.telemetry.otlp.endpoint` |\n",
+			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | requires `client.telemetry.otlp.endpoint` |\n",
 				k, k, a.min, a.max, a.auth)
 		case a.min != a.minServed:
-			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | advertised from %d, as Kafka does "+
+			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | advertised from version %d, as in Kafka "+
 				"(KAFKA-18659) |\n", k, k, a.minServed, a.max, a.auth, a.min)
 		default:
 			fmt.Fprintf(&b, "| %d | %v | %d-%d | %v | |\n", k, k, a.min, a.max, a.auth)
@@ -128,7 +129,7 @@ func TestAPIWithoutDeclaredAccessIsNotServed(t *testing.T) {
 	b := &Broker{byKey: make([]*api, protocol.Heartbeat+1)}
 	b.byKey[protocol.Heartbeat] = row
 	if _, err := b.Start(nil, frame); !errors.Is(err, errUnsupportedRequest) {
-		t.Errorf("it is served: %v", err)
+		t.Errorf("request was not rejected: %v", err)
 	}
 }
 

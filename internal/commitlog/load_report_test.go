@@ -44,19 +44,19 @@ func TestLongLoadIsReported(t *testing.T) {
 		if d, err = OpenDirs(slow, opt); err != nil {
 			t.Fatal(err)
 		}
-		var said strings.Builder
+		var logged strings.Builder
 		for line := range strings.Lines(log.String()) {
 			_, line, _ = strings.Cut(line, " ") // drop the timestamp
-			said.WriteString(line)
+			logged.WriteString(line)
 		}
 		want := `level=WARN msg="unclean shutdown detected; recovering logs" ` +
 			"dir=/d partitions=4\n"
 		for i, loaded := range []int{1, 2, 3} {
-			want += fmt.Sprintf(`level=INFO msg="still loading partitions" dir=/d loaded=%d of=4 `+
+			want += fmt.Sprintf(`level=INFO msg="still loading partitions" dir=/d loaded=%d total=4 `+
 				"seconds=%d\n", loaded, 5*(i+1))
 		}
-		if said.String() != want {
-			t.Errorf("logged\n%s\nwant\n%s", said.String(), want)
+		if logged.String() != want {
+			t.Errorf("logged\n%s\nwant\n%s", logged.String(), want)
 		}
 		if err := d.Close(); err != nil {
 			t.Fatal(err)

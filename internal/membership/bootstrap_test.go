@@ -89,7 +89,7 @@ func TestBootstrapNodeDies(t *testing.T) {
 			two.start()
 			time.Sleep(time.Hour)
 			if !bootstraps {
-				if len(w.clusters) != 0 || !strings.Contains(two.log(), "host1:9093 asked to begin") {
+				if len(w.clusters) != 0 || !strings.Contains(two.log(), "waiting for bootstrap node host1:9093") {
 					t.Errorf("%d clusters; log of node 2:\n%s", len(w.clusters), two.log())
 				}
 			}
@@ -155,8 +155,8 @@ func TestMismatchedExpectPreventsBootstrap(t *testing.T) {
 		if len(w.clusters) != 0 {
 			t.Errorf("%d clusters", len(w.clusters))
 		}
-		want := "3 nodes have to see each other to begin a cluster, and 2 do; the one at host3:9093 " +
-			"expects 5: cluster.bootstrap.expect has to be the same everywhere"
+		want := "bootstrap requires 3 nodes, found 2; the node at host3:9093 " +
+			"expects 5: cluster.bootstrap.expect must be the same on all nodes"
 		if n := strings.Count(one.log(), want); n != 2 {
 			t.Errorf("logged %d times:\n%s", n, one.log())
 		}
@@ -182,9 +182,9 @@ func TestBootstrapFailureIsLogged(t *testing.T) {
 		other.start()
 		time.Sleep(time.Minute)
 		for m, want := range map[*machine]string{
-			bootstrapNode: "but the node at host3:9093: node is already bootstrapping a cluster with the node at host9:9093",
-			other:         "the node at host1:9093 has not bootstrapped the cluster: see its log",
-			promised:      "the node at host9:9093 asked to begin a cluster together, and has to come back",
+			bootstrapNode: "bootstrap failed: node at host3:9093: node is already bootstrapping a cluster with the node at host9:9093",
+			other:         "bootstrap node host1:9093 has not bootstrapped the cluster: see its log",
+			promised:      "waiting for bootstrap node host9:9093 to return",
 		} {
 			if !strings.Contains(m.log(), want) {
 				t.Errorf("%s did not log %q:\n%s", m.self.Address, want, m.log())

@@ -76,7 +76,7 @@ func TestClonedDiskIsDetectedBeforeRaftStarts(t *testing.T) {
 				}}
 				err := m.CheckNotCloned(t.Context(), 1)
 				if errors.Is(err, errRejected) != c.rejected || len(c.transport.calls) != c.calls ||
-					strings.Count(log.String(), "can't join") != c.logLines {
+					strings.Count(log.String(), "cluster join rejected") != c.logLines {
 					t.Errorf("error %v, called %v, logged %s", err, c.transport.calls, &log)
 				}
 			})

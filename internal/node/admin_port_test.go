@@ -77,7 +77,7 @@ func TestStopWhileWaitingForCluster(t *testing.T) {
 type catchUpWatcher chan struct{}
 
 func (c catchUpWatcher) Write(line []byte) (int, error) {
-	if strings.Contains(string(line), "it catches up with the cluster") {
+	if strings.Contains(string(line), "catching up with the cluster") {
 		close(c)
 	}
 	return len(line), nil

@@ -19,7 +19,7 @@ func TestStandaloneNodeChecksDiskBudget(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if warned := strings.Contains(resp.ErrMessage, "Its disks have 90.0 MB for logs"); warned != (topic == "large") {
+		if warned := strings.Contains(resp.ErrMessage, "which has a log capacity of 90.0 MB"); warned != (topic == "large") {
 			t.Errorf("topic %s: unexpected message %q", topic, resp.ErrMessage)
 		}
 	}

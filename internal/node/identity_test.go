@@ -71,7 +71,7 @@ func TestNodeIDIsReadFromDirectories(t *testing.T) {
 	d := newDisk(t)
 	seven := config.Map{"node.id": "7", "log.dirs": "/a,/b"}
 	d.populate(seven)
-	d.expectStartFailure(config.Map{"node.id": "8", "log.dirs": "/a,/b"}, "is of node 7", "this is node 8")
+	d.expectStartFailure(config.Map{"node.id": "8", "log.dirs": "/a,/b"}, "belongs to node 7", "this is node 8")
 	n := run(t, Env{FS: d.Mem}, config.Map{"log.dirs": "/a,/b"})
 	if got := n.store.Self(); got != 7 {
 		t.Errorf("without node.id it is node %d", got)
@@ -85,5 +85,5 @@ func TestNodeIDIsReadFromDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	d.write("/b/meta.properties", strings.Replace(string(b), "node.id=7", "node.id=9", 1))
-	d.expectStartFailure(config.Map{"log.dirs": "/a,/b"}, "/b is of node 9", "this is node 7")
+	d.expectStartFailure(config.Map{"log.dirs": "/a,/b"}, "/b belongs to node 9", "this is node 7")
 }

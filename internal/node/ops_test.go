@@ -13,7 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// The broker is blocked while it opens its logs and again while it closes them. It must stay live throughout, or a
+// The broker is blocked while broker is starting: opening logs and again while it closes them. It must stay live throughout, or a
 // supervisor would kill it during a long recovery, and be ready only in between.
 func TestHealthFromStartToStop(t *testing.T) {
 	opening, open := make(chan struct{}), make(chan struct{})
@@ -54,7 +54,7 @@ func TestHealthFromStartToStop(t *testing.T) {
 	}
 	<-opening
 	check("/healthz", 200, "ok")
-	check("/readyz", 503, "it opens its logs")
+	check("/readyz", 503, "broker is starting: opening logs")
 	check("/metrics", 200, "jocko_ready 0\n")
 	close(open)
 	select {

@@ -229,11 +229,11 @@ func TestPartitionsWithoutMetadata(t *testing.T) {
 		},
 		"metadata log and partitions": {
 			[]string{"/data/__raft", "/data/t-0"},
-			[]string{"is of the cluster"},
+			[]string{"belongs to cluster"},
 		},
 		"only meta.properties": {
 			[]string{"/data/meta.properties"},
-			[]string{"no meta.properties that says whose they are"},
+			[]string{"but has no meta.properties"},
 		},
 		"metadata log segments": {
 			[]string{"/data/__raft/segments"},
@@ -282,23 +282,23 @@ func TestKafkaDirectoriesAreRejected(t *testing.T) {
 		"KRaft": {map[string]string{
 			"meta.properties": kafkaMeta, "__cluster_metadata-0" + segment: "x",
 			"orders-0" + segment: "x",
-		}, []string{"Apache Kafka's: it has __cluster_metadata-0"}},
+		}, []string{"Apache Kafka directory (it contains __cluster_metadata-0)"}},
 		"formatted": {map[string]string{
 			"meta.properties":      kafkaMeta,
 			"bootstrap.checkpoint": "x",
-		}, []string{"it has bootstrap.checkpoint"}},
+		}, []string{"it contains bootstrap.checkpoint"}},
 		"a further log dir": {map[string]string{
 			"meta.properties":    kafkaMeta,
 			"orders-0" + segment: "x",
 		}, []string{"docs/getting-started/migrating.md"}},
 		"an empty log dir": {
 			map[string]string{"meta.properties": kafkaMeta},
-			[]string{"is of the cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/getting-started/migrating.md"},
+			[]string{"belongs to cluster AAAAAAAAAAAAAAAAAAAAAQ", "docs/getting-started/migrating.md"},
 		},
 		"ZooKeeper mode": {map[string]string{
 			"meta.properties":    "#\nversion=0\nbroker.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAQ\n",
 			"orders-0" + segment: "x",
-		}, []string{"Apache Kafka's: it has meta.properties of version 0"}},
+		}, []string{"Apache Kafka directory (it contains meta.properties of version 0)"}},
 		"ZooKeeper mode, empty": {map[string]string{"meta.properties": "#\nversion=0\nbroker.id=1\n"}, []string{"of version 0"}},
 		"copied partition directories": {
 			map[string]string{"orders-0" + segment: "x"},
@@ -374,9 +374,9 @@ func TestForeignDirectoryIsRejected(t *testing.T) {
 	d := newDisk(t)
 	d.populate(nil)
 	d.expectStartFailure(config.Map{"node.id": "2"},
-		"is of node 1, says its meta.properties, and this is node 2")
+		"belongs to node 1 according to its meta.properties, but this is node 2")
 	d.populate(config.Map{"log.dirs": "/other"})
-	d.expectStartFailure(config.Map{"log.dirs": "/data,/other"}, "/other is of the cluster")
+	d.expectStartFailure(config.Map{"log.dirs": "/data,/other"}, "/other belongs to cluster")
 }
 
 // proposeRecord appends a record to the metadata log, as a later version might have.
@@ -400,14 +400,14 @@ func TestNewerMetadataIsRejected(t *testing.T) {
 		"a feature": {&protocol.FeatureLevelRecord{
 			Name:         "tiers.version",
 			FeatureLevel: 1,
-		}, "tiers.version at level 1, and this version doesn't know it"},
+		}, "tiers.version at level 1, which this version does not support"},
 		"a level": {&protocol.FeatureLevelRecord{
 			Name:         "metadata.version",
 			FeatureLevel: 99,
-		}, "metadata.version at level 99, and this version goes up to"},
+		}, "metadata.version at level 99, but this version supports levels up to"},
 		"an unsupported record": {
 			&protocol.RemoveAccessControlEntryRecord{},
-			"written by a later one",
+			"written by a newer version",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -445,7 +445,7 @@ func TestRunningNodeStopsAtUnsupportedRecord(t *testing.T) {
 	}
 	select {
 	case err := <-ended:
-		if err == nil || !strings.Contains(err.Error(), "written by a later one") {
+		if err == nil || !strings.Contains(err.Error(), "written by a newer version") {
 			t.Error(err)
 		}
 	case <-time.After(testTimeout):

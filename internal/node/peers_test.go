@@ -98,7 +98,7 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	registers := newLogWatcher("it registers")
+	registers := newLogWatcher("broker is starting: registering")
 	again := newNode(t, Env{FS: fs, Logger: slog.New(registers)}, nil)
 	again.connect = connected
 	ended, stop := runInBackground(t, again)

@@ -21,7 +21,7 @@ func TestTruncationIsLoggedOnlyIfRecordsAreRemoved(t *testing.T) {
 		lines := func(want int) {
 			t.Helper()
 			synctest.Wait()
-			if n := strings.Count(log.String(), "a replica dropped records"); n != want {
+			if n := strings.Count(log.String(), "truncated log after divergence"); n != want {
 				t.Errorf("%d lines about dropped records, want %d:\n%s", n, want, &log)
 			}
 		}

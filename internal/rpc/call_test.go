@@ -322,7 +322,7 @@ func TestNodeAddressChange(t *testing.T) {
 		ps.move(2, ip(3)+":9093")
 		err := checkCall(t, one, 2, 1)
 		if !errors.Is(err, rpc.ErrUnreachable) ||
-			!strings.Contains(err.Error(), "node 3 is there") {
+			!strings.Contains(err.Error(), "reached node 3") {
 			t.Errorf("another node has the address: %v", err)
 		}
 		time.Sleep(10 * time.Second)

@@ -134,7 +134,7 @@ func TestFileCredentialsReload(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(day)
-		if err := probe(); err == nil || !strings.Contains(err.Error(), "has to be renewed") {
+		if err := probe(); err == nil || !strings.Contains(err.Error(), "renew it") {
 			t.Errorf("an old certificate: %v", err)
 		}
 		cert, key := company.issue(x509.ExtKeyUsageServerAuth, 1000*time.Hour)
@@ -144,7 +144,7 @@ func TestFileCredentialsReload(t *testing.T) {
 				t.Error("a half-written pair is used")
 			}
 		}
-		if n := one.log.count("can't be used"); n != 1 {
+		if n := one.log.count("invalid inter-node certificates"); n != 1 {
 			t.Errorf("a half-written pair was logged %d times", n)
 		}
 		ours.write("key", key)
@@ -152,12 +152,12 @@ func TestFileCredentialsReload(t *testing.T) {
 			t.Errorf("the new certificate: %v", err)
 		}
 		ours.write("ca", newTestCA(t, "company").pem)
-		if err := probe(); err == nil || one.log.count("isn't trusted") != 1 {
-			t.Errorf("an authority that isn't trusted any more: %v", err)
+		if err := probe(); err == nil || one.log.count("is not trusted") != 1 {
+			t.Errorf("an authority that is no longer trusted: %v", err)
 		}
 		delete(ours.files, "ca")
 		_, _ = probe(), probe()
-		if n := one.log.count("cannot read certificates"); n != 1 {
+		if n := one.log.count("failed to read inter-node certificates"); n != 1 {
 			t.Errorf("a missing file was logged %d times", n)
 		}
 		time.Sleep(2 * time.Second)
@@ -179,14 +179,14 @@ func TestFileCredentialsRejectForeignCertificates(t *testing.T) {
 		one := ps.start(1, "", withFiles(t, company.disk(x509.ExtKeyUsageServerAuth, time.Hour)))
 		client := ps.start(2, "", withFiles(t, company.disk(x509.ExtKeyUsageClientAuth, time.Hour)))
 		secret := ps.start(3, "secret")
-		for n, want := range map[*node]string{client: "it refused this node", secret: "company"} {
+		for n, want := range map[*node]string{client: "rejected by peer", secret: "company"} {
 			err := checkCall(t, n, 1, 1)
 			if !errors.Is(err, rpc.ErrUnreachable) || !strings.Contains(err.Error(), want) {
 				t.Errorf("a call: %v", err)
 			}
 		}
 		synctest.Wait()
-		if one.log.count("isn't trusted") != 2 || secret.log.count(`issued by \"company\"`) != 1 {
+		if one.log.count("is not trusted") != 2 || secret.log.count(`issued by \"company\"`) != 1 {
 			t.Errorf("logged\n%s\n%s", one.log.text.String(), secret.log.text.String())
 		}
 	})

@@ -32,7 +32,7 @@ func TestCallFromAnotherClusterIsRejected(t *testing.T) {
 			if c.refused && !errors.Is(err, rpc.ErrUnreachable) || !c.refused && err != nil {
 				t.Errorf("%+v: %v", c, err)
 			}
-			if n := two.log.count("the cluster old"); (n == 1) != c.refused {
+			if n := two.log.count("peer belongs to cluster old"); (n == 1) != c.refused {
 				t.Errorf("%+v: %d lines in the log", c, n)
 			}
 			if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {

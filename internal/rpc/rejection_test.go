@@ -52,11 +52,11 @@ func TestUntrustedPeersAreRejected(t *testing.T) {
 		},
 		{
 			"a clock a year ahead", "secret", 365 * day, metrics.RejectedClock,
-			"a clock is off by at least 8760h0m0s", "a clock is off by at least 8748h0m0s",
+			"clock skew of at least 8760h0m0s", "clock skew of at least 8748h0m0s",
 		},
 		{
 			"a clock two days behind", "secret", -2 * day, metrics.RejectedClock,
-			"a clock is off by at least 36h0m0s", "a clock is off by at least 48h0m0s",
+			"clock skew of at least 36h0m0s", "clock skew of at least 48h0m0s",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -65,7 +65,7 @@ func TestUntrustedPeersAreRejected(t *testing.T) {
 				two := ps.start(2, c.secret, withClock(t, c.secret, c.clock))
 				for range 5 {
 					err := checkCall(t, two, 1, 1)
-					reason, _, _ := strings.Cut(c.two, " by at least") // the amount changes over time
+					reason, _, _ := strings.Cut(c.two, " of at least") // the amount changes over time
 					if !errors.Is(err, rpc.ErrUnreachable) || !strings.Contains(err.Error(), reason) {
 						t.Errorf("a call: %v", err)
 					}
@@ -122,10 +122,10 @@ func TestNonNodeClientsAreRejected(t *testing.T) {
 		{"a Kafka client", func(nc net.Conn) {
 			_, _ = nc.Write([]byte("\x00\x00\x00\x0a\x00\x12\x00\x00\x00\x00\x00\x01\xff\xff"))
 			_, _ = io.ReadAll(nc)
-		}, metrics.RejectedNoTLS, "no TLS"},
+		}, metrics.RejectedNoTLS, "peer is not using TLS"},
 		{
 			"silence", func(nc net.Conn) { _, _ = nc.Read(make([]byte, 1)) }, metrics.RejectedTimeout,
-			"took too long",
+			"TLS handshake timed out",
 		},
 		{
 			"no certificate", client(&tls.Config{NextProtos: call}), metrics.RejectedCertificate,
@@ -140,7 +140,7 @@ func TestNonNodeClientsAreRejected(t *testing.T) {
 		{"no protocol", client(&tls.Config{}), metrics.RejectedProtocol, "[]"},
 		{
 			"old TLS", client(&tls.Config{NextProtos: call, MaxVersion: tls.VersionTLS12}),
-			metrics.RejectedNoTLS, "no TLS 1.3",
+			metrics.RejectedNoTLS, "TLS 1.3 negotiation failed",
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -260,7 +260,7 @@ func TestConnectionLimit(t *testing.T) {
 		if err := checkCall(t, four, 1, 1); err != nil {
 			t.Errorf("when another has gone: %v", err)
 		}
-		if one.log.count("there are 2 connections") != 1 {
+		if one.log.count("limit of 2 inter-node connections") != 1 {
 			t.Errorf("logged\n%s", one.log.text.String())
 		}
 	})

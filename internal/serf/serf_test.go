@@ -119,7 +119,7 @@ func TestNodesFindEachOther(t *testing.T) {
 		three := v.start(3, o, 1)
 		time.Sleep(time.Minute)
 		two.want(t, 2)
-		if n := two.log.count("doesn't answer"); n != 1 {
+		if n := two.log.count("seed node unreachable"); n != 1 {
 			t.Errorf("%d log lines about the unreachable seed in a minute", n)
 		}
 		one := v.start(1, o)
@@ -199,7 +199,7 @@ func TestForeignNodesAreRejected(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, s := range foreign {
 			s.want(t, s.opt.Self.ID)
-			if s.log.count("doesn't answer") != 1 {
+			if s.log.count("seed node unreachable") != 1 {
 				t.Errorf("node %d logs %q", s.opt.Self.ID, s.log.text)
 			}
 			s.stop()

@@ -60,22 +60,22 @@ func TestParseErrors(t *testing.T) {
 	const head = "request R key 1 versions 0-2 flexible 2+\n"
 	for _, c := range []struct{ text, wantErr string }{
 		{"question R key 1 versions 0 flexible none", "unknown kind"},
-		{"request R key", "a message is"},
+		{"request R key", "expected: kind name"},
 		{"request R key 1 versions 3-1 flexible none", "end before they begin"},
 		{"request R key 1 versions none flexible none", "no versions"},
 		{"request R key x versions 0 flexible none", "invalid syntax"},
 		{"request R colour 1 versions 0 flexible none", "unknown attribute"},
-		{"  A int8 0+", "nothing to nest"},
+		{"  A int8 0+", "has no parent"},
 		{head + " A int8 0+", "odd indentation"},
-		{head + "    A int8 0+", "nothing to nest"},
-		{head + "  A int8", "a field is"},
+		{head + "    A int8 0+", "has no parent"},
+		{head + "  A int8", "expected: name type versions"},
 		{head + "  A int9 0+", "unknown type"},
 		{head + "  A int8 0+ tagged 1", "unknown attribute"},
 		{head + "  A int8 0+ tag 1 1+", "inflexible"},
 		{head + "  A B 0+", "not defined"},
 		{head + "  A B 0+\n    C B 0+", "contains itself"},
 		{head + "  A B 0+\n    X int8 0+\n  C B 0+\n    X int8 0+", "twice"},
-		{head + "  struct B", "a struct line"},
+		{head + "  struct B", "expected: struct name range"},
 	} {
 		_, err := Parse("x", c.text)
 		if err == nil || !strings.Contains(err.Error(), c.wantErr) {
