@@ -1,9 +1,9 @@
-# A container of one static binary, without a shell. Build it from the root of the repository:
+# An image with one static binary and no shell. Build it from the repository root:
 #
 #   docker build -f deploy/Dockerfile -t jocko .
 #   docker run -p 9092:9092 -v jocko:/var/lib/jocko -e JOCKO_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 jocko
 #
-# Clients are told the advertised listener, so it has to be an address that they reach.
+# Clients connect to the advertised listener, so it must be reachable from them.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -22,10 +22,10 @@ USER 65532:65532
 ENV JOCKO_LOG_DIRS=/var/lib/jocko \
     JOCKO_LISTENERS=PLAINTEXT://:9092 \
     JOCKO_ADMIN_LISTENER=:8080
-# Kafka clients; metrics and health. Neither asks who is there: publish 8080 to your monitoring alone.
+# 9092: Kafka clients. 8080: metrics and health checks. Neither is authenticated; expose 8080 only to monitoring.
 EXPOSE 9092 8080
 VOLUME /var/lib/jocko
-# A start may check logs for minutes; /healthz answers meanwhile.
+# Log recovery at startup can take minutes, during which the broker is live but not ready.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m CMD ["/usr/bin/jocko", "health"]
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/bin/jocko"]

@@ -1,9 +1,9 @@
-# Three brokers that are one cluster, on this machine alone. To try it, the secret is in this file: make your own for
-# anything else, as docs/operations/cluster.md says.
+# A three-broker cluster on localhost. The cluster secret in this file is for evaluation only; to generate your own,
+# see docs/operations/cluster.md.
 #
 #   docker compose -f deploy/compose-cluster.yml up --build
 #
-# Kafka is on localhost:9092, localhost:9192 and localhost:9292.
+# The brokers listen on localhost:9092, localhost:9192 and localhost:9292.
 x-jocko: &jocko
   build:
     context: ..

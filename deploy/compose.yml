@@ -1,8 +1,8 @@
-# A broker with Prometheus, the alert rules and the dashboard, on this machine alone:
+# A broker with Prometheus, the alert rules and the dashboard, reachable only from localhost:
 #
 #   docker compose -f deploy/compose.yml up --build
 #
-# Kafka is on localhost:9092, Prometheus on localhost:9090, Grafana on localhost:3000 (anybody who reaches it is admin).
+# Kafka is on localhost:9092, Prometheus on localhost:9090, Grafana on localhost:3000 (anonymous admin access).
 services:
   jocko:
     build:

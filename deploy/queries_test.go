@@ -235,7 +235,7 @@ var firing = map[string]map[string]string{
 	},
 	"JockoRequestMemoryFull": {"jocko_request_memory_waiting_connections": "3x240"},
 	"JockoTransactionHangs":  {"jocko_transactions_oldest_seconds": "3000+60x240"},
-	"JockoDamage":            {"jocko_log_corrupt_reads_total": "0x230 1x10"},
+	"JockoLogCorruption":     {"jocko_log_corrupt_reads_total": "0x230 1x10"},
 	"JockoUncleanElection":   {"jocko_unclean_leader_elections_total": "1x230 2x10"},
 	"JockoQuarantinedLogs":   {`jocko_log_dir_quarantined_bytes{dir="/d"}`: "4096x240"},
 	"JockoDiskOverCeiling":   {`jocko_log_dir_over_ceiling_bytes{dir="/d"}`: "4096x240"},

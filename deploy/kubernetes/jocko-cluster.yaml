@@ -1,10 +1,10 @@
-# Three brokers that are one cluster, as a StatefulSet with a disk for each. Clients inside Kubernetes begin at
-# jocko.default.svc:9092; change the namespace where it differs. Make the secret of the brokers first:
+# A three-broker cluster as a StatefulSet with one volume per broker. Clients inside Kubernetes bootstrap from
+# jocko.default.svc:9092; replace "default" if you use another namespace. Create the cluster secret first:
 #
 #   kubectl create secret generic jocko-cluster --from-literal=secret="$(head -c 32 /dev/urandom | base64)"
 #   kubectl apply -f deploy/kubernetes/jocko-cluster.yaml
 #
-# For more brokers raise replicas, and leave JOCKO_CLUSTER_BOOTSTRAP_EXPECT: it is for the first start alone.
+# To add brokers, increase replicas. Leave JOCKO_CLUSTER_BOOTSTRAP_EXPECT unchanged; it applies only to the first startup.
 apiVersion: v1
 kind: Service
 metadata:
@@ -24,7 +24,7 @@ metadata:
   labels: {app: jocko}
 spec:
   clusterIP: None
-  # Brokers have to find each other before any of them is ready, and metrics are of most interest then.
+  # Brokers must discover each other before any is ready, and metrics must be available while a broker is not ready.
   publishNotReadyAddresses: true
   selector: {app: jocko}
   ports:
@@ -33,7 +33,7 @@ spec:
     - {name: serf, port: 7946}
     - {name: serf-udp, port: 7946, protocol: UDP}
 ---
-# Not more than one broker at a time is taken from its host on purpose.
+# Voluntary disruptions, such as node drains, evict at most one broker at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -51,7 +51,7 @@ metadata:
 spec:
   serviceName: jocko-nodes
   replicas: 3
-  # All at once: the first one waits for the others.
+  # Start all pods together, because none becomes ready until a quorum forms.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {app: jocko}
@@ -62,9 +62,9 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
     spec:
-      # The variables that Kubernetes makes of a Service named jocko begin with JOCKO_, as those of configs do.
+      # Service links would set JOCKO_* environment variables, which the broker reads as configs.
       enableServiceLinks: false
-      # An orderly stop flushes all logs. One that is cut short is as safe, and makes the next start check them.
+      # A clean shutdown flushes all logs. Killing the broker is safe, but the next startup runs log recovery.
       terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
@@ -73,7 +73,7 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      # One host that fails takes one broker with it.
+      # Spread brokers across hosts, so that a host failure affects only one.
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
@@ -108,7 +108,7 @@ spec:
             - {name: cluster, containerPort: 9093}
             - {name: serf, containerPort: 7946}
             - {name: serf-udp, containerPort: 7946, protocol: UDP}
-          # Alive: the process answers, also while it recovers its logs. A broker that isn't is started again.
+          # Live: the process responds, including during log recovery.
           livenessProbe:
             httpGet: {path: /healthz, port: admin}
             periodSeconds: 10

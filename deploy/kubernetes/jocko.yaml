@@ -1,5 +1,6 @@
-# One broker as a StatefulSet with a disk of its own. Several replicas of it are no cluster, so replicas stays 1:
-# jocko-cluster.yaml is for three. Clients inside the cluster reach it at jocko.default.svc:9092; change the namespace where it differs.
+# A standalone broker as a StatefulSet with one volume. Keep replicas at 1, because more pods would not form a cluster;
+# use jocko-cluster.yaml for that. Clients inside Kubernetes connect to jocko.default.svc:9092; replace "default" if
+# you use another namespace.
 #
 #   kubectl apply -f deploy/kubernetes/jocko.yaml
 apiVersion: v1
@@ -19,7 +20,7 @@ metadata:
   labels: {app: jocko}
 spec:
   clusterIP: None
-  # Metrics are of most interest while the broker isn't ready.
+  # Keep metrics available while the broker is not ready.
   publishNotReadyAddresses: true
   selector: {app: jocko}
   ports:
@@ -42,9 +43,9 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "8080"
     spec:
-      # The variables that Kubernetes makes of a Service named jocko begin with JOCKO_, as those of configs do.
+      # Service links would set JOCKO_* environment variables, which the broker reads as configs.
       enableServiceLinks: false
-      # An orderly stop flushes all logs. One that is cut short is as safe, and makes the next start check them.
+      # A clean shutdown flushes all logs. Killing the broker is safe, but the next startup runs log recovery.
       terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
@@ -68,13 +69,13 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: admin, containerPort: 8080}
-          # Alive: the process answers, also while it recovers its logs. A broker that isn't is started again.
+          # Live: the process responds, including during log recovery.
           livenessProbe:
             httpGet: {path: /healthz, port: admin}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # Ready: it serves clients. It isn't while it starts and stops, and when every log directory has failed.
+          # Ready: the broker serves clients. The probe fails during startup and shutdown, and if all log directories are offline.
           readinessProbe:
             httpGet: {path: /readyz, port: admin}
             periodSeconds: 5

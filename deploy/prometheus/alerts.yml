@@ -1,5 +1,5 @@
-# Alert rules for Jocko. docs/operations/runbook.md has a section for each: what it means, what to look at, what to do.
-# Labels: severity "page" is for a person now, "ticket" for working hours.
+# Alert rules for Jocko. docs/operations/runbook.md describes the cause and the fix for each.
+# Severity "page" needs immediate attention; "ticket" can wait for working hours.
 # runbook_url is relative to the source tree: prefix it with the URL at which you host the docs.
 groups:
   - name: jocko
@@ -9,8 +9,8 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} can't be scraped"
-          description: "Prometheus has reached {{ $labels.instance }} for two minutes in vain."
+          summary: "{{ $labels.instance }} is down"
+          description: "Prometheus has been unable to scrape {{ $labels.instance }} for two minutes."
           runbook_url: docs/operations/runbook.md#jockodown
       - alert: JockoNotReady
         expr: jocko_ready == 0
@@ -18,57 +18,57 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          description: "/readyz of {{ $labels.instance }} has said no for ten minutes, and says why."
+          description: "The readiness check of {{ $labels.instance }} has failed for ten minutes. /readyz returns the reason."
           runbook_url: docs/operations/runbook.md#jockonotready
       - alert: JockoRestarts
         expr: changes(process_start_time_seconds{job="jocko"}[30m]) > 2
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} restarts again and again"
-          description: "{{ $labels.instance }} began {{ $value }} times more in the last 30 minutes."
+          summary: "{{ $labels.instance }} is restarting repeatedly"
+          description: "{{ $labels.instance }} restarted {{ $value }} times in the last 30 minutes."
           runbook_url: docs/operations/runbook.md#jockorestarts
       - alert: JockoPartitionsOffline
         expr: jocko_partitions_offline > 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} partitions can't be used"
-          description: "{{ $labels.instance }} counts {{ $value }} partitions without a leader or with a log that is offline."
+          summary: "{{ $value }} partitions are offline"
+          description: "{{ $labels.instance }} reports {{ $value }} partitions with no leader or an offline log."
           runbook_url: docs/operations/runbook.md#jockopartitionsoffline
       - alert: JockoLogDirOffline
         expr: jocko_log_dir_offline > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} failed"
-          description: "An I/O error took the log directory {{ $labels.dir }} of {{ $labels.instance }} out of use."
+          summary: "Log directory {{ $labels.dir }} on {{ $labels.instance }} is offline"
+          description: "Log directory {{ $labels.dir }} on {{ $labels.instance }} was taken offline after an I/O error."
           runbook_url: docs/operations/runbook.md#jockologdiroffline
       - alert: JockoLogDirStalled
         expr: max_over_time(jocko_log_dir_stalled[5m]) > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} has stalled"
+          summary: "Log directory {{ $labels.dir }} on {{ $labels.instance }} has stalled"
           description: "I/O in {{ $labels.dir }} stopped completing. Its replicas give up leadership and leave the ISR until it resumes."
           runbook_url: docs/operations/runbook.md#jockologdirstalled
       - alert: JockoDiskFull
         expr: jocko_log_dir_full > 0
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} is full"
-          description: "Producers to partitions in {{ $labels.dir }} are refused until there is space."
+          summary: "Log directory {{ $labels.dir }} on {{ $labels.instance }} is full"
+          description: "Produce requests for partitions in {{ $labels.dir }} are rejected until space is freed."
           runbook_url: docs/operations/runbook.md#jockodiskfull
       - alert: JockoDiskOverCeiling
         expr: jocko_log_dir_over_ceiling_bytes > 0
         for: 2m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} is above its ceiling"
+          summary: "Log directory {{ $labels.dir }} on {{ $labels.instance }} is above its usage ceiling"
           description: "Early deletion cannot free the space. Producers will be throttled, then rejected."
           runbook_url: docs/operations/runbook.md#jockodiskoverceiling
       - alert: JockoEarlyDeletion
         expr: increase(jocko_retention_early_bytes_total{reason="pressure"}[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Records were deleted early for the disks of {{ $labels.instance }}"
+          summary: "Disk pressure on {{ $labels.instance }} caused early deletion of records"
           description: "Topics retain less than their configured retention. jocko explain disk lists them."
           runbook_url: docs/operations/runbook.md#jockoearlydeletion
       - alert: JockoReplicasPaused
@@ -86,16 +86,16 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} will be full within 12 hours"
-          description: "At the pace of the last three hours the file system of {{ $labels.dir }} is full within 12 hours."
+          summary: "Log directory {{ $labels.dir }} on {{ $labels.instance }} will be full within 12 hours"
+          description: "At the growth rate of the last three hours, the file system of {{ $labels.dir }} will be full within 12 hours."
           runbook_url: docs/operations/runbook.md#jockodiskfillssoon
       - alert: JockoDiskHangs
         expr: jocko_metrics_stale_sources > 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "A disk of {{ $labels.instance }} hangs"
-          description: "Parts of the scrapes of {{ $labels.instance }} show old values, because a disk doesn't answer."
+          summary: "A disk on {{ $labels.instance }} is unresponsive"
+          description: "Some metrics of {{ $labels.instance }} are stale because disk I/O is blocked."
           runbook_url: docs/operations/runbook.md#jockodiskhangs
       - alert: JockoNoController
         expr: sum by (job) (jocko_controller_active) != 1
@@ -103,22 +103,22 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} active controllers in {{ $labels.job }}"
-          description: "Exactly one broker leads the metadata log. Without it, topics and configs can't be changed."
+          description: "A cluster needs exactly one active controller. Without one, leaders cannot be elected and topics and configs cannot be changed."
           runbook_url: docs/operations/runbook.md#jockonocontroller
       - alert: JockoMetadataStuck
         expr: jocko_metadata_committed_index - jocko_metadata_applied_index > 100
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} doesn't follow the metadata log"
-          description: "{{ $value }} entries are committed and not in the image of {{ $labels.instance }}."
+          summary: "{{ $labels.instance }} is not applying the metadata log"
+          description: "{{ $labels.instance }} has not applied {{ $value }} committed metadata log entries."
           runbook_url: docs/operations/runbook.md#jockometadatastuck
       - alert: JockoUnderMinISR
         expr: jocko_partitions_under_min_isr > 0
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} partitions refuse acks=all"
+          summary: "{{ $value }} partitions are under min ISR and reject acks=all writes"
           description: "{{ $labels.instance }} leads {{ $value }} partitions with fewer in-sync replicas than min.insync.replicas."
           runbook_url: docs/operations/runbook.md#jockounderminisr
       - alert: JockoUnderReplicated
@@ -127,7 +127,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value }} partitions are under-replicated"
-          description: "{{ $labels.instance }} leads {{ $value }} partitions with a replica that isn't in sync. A single broker has none."
+          description: "{{ $labels.instance }} leads {{ $value }} partitions with at least one replica that is not in the ISR."
           runbook_url: docs/operations/runbook.md#jockounderreplicated
       - alert: JockoConsumerLagGrows
         expr: >-
@@ -136,8 +136,8 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.group }} falls behind in {{ $labels.topic }}"
-          description: "The group {{ $labels.group }} is {{ $value | humanize }} records a second slower than the producers of {{ $labels.topic }}."
+          summary: "Lag of group {{ $labels.group }} on {{ $labels.topic }} is growing"
+          description: "The lag of group {{ $labels.group }} on topic {{ $labels.topic }} is growing by {{ $value | humanize }} records per second."
           runbook_url: docs/operations/runbook.md#jockoconsumerlaggrows
       - alert: JockoCompactionStuck
         expr: >-
@@ -147,8 +147,8 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "Compaction of {{ $labels.instance }} is stuck"
-          description: "Logs of {{ $labels.instance }} aren't compacted any more, or no cleaner thread has looked for hours. __consumer_offsets is among these logs."
+          summary: "Log compaction on {{ $labels.instance }} is stuck"
+          description: "{{ $labels.instance }} has uncleanable partitions, or its log cleaner has not run for six hours. This may affect __consumer_offsets."
           runbook_url: docs/operations/runbook.md#jockocompactionstuck
       - alert: JockoProduceSlow
         expr: >-
@@ -157,32 +157,32 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "Produce takes {{ $value | humanizeDuration }} at {{ $labels.instance }}"
-          description: "The 99th percentile of Produce has been above 500 ms for ten minutes."
+          summary: "Produce latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}"
+          description: "The 99th percentile of Produce latency has been above 500 ms for ten minutes."
           runbook_url: docs/operations/runbook.md#jockoproduceslow
       - alert: JockoRequestMemoryFull
         expr: jocko_request_memory_waiting_connections > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "Connections of {{ $labels.instance }} wait for request memory"
-          description: "{{ $value }} connections aren't read from, because requests in hand have taken all the memory they may."
+          summary: "Request memory on {{ $labels.instance }} is exhausted"
+          description: "{{ $value }} connections are blocked because in-flight requests have reached request.memory.max.bytes."
           runbook_url: docs/operations/runbook.md#jockorequestmemoryfull
       - alert: JockoTransactionHangs
         expr: jocko_transactions_oldest_seconds > 3600
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "A transaction is open for {{ $value | humanizeDuration }}"
-          description: "Consumers that read committed records don't get past it."
+          summary: "A transaction has been open for {{ $value | humanizeDuration }}"
+          description: "It holds back the last stable offset, which blocks read_committed consumers."
           runbook_url: docs/operations/runbook.md#jockotransactionhangs
-      - alert: JockoDamage
+      - alert: JockoLogCorruption
         expr: increase(jocko_log_corrupt_reads_total[1h]) > 0 or jocko_log_corrupt_recoveries_total > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Damaged records at {{ $labels.instance }}"
-          description: "Bytes on disk of {{ $labels.instance }} don't match their checksums."
-          runbook_url: docs/operations/runbook.md#jockodamage
+          summary: "Log corruption on {{ $labels.instance }}"
+          description: "Record batches on a disk of {{ $labels.instance }} failed checksum validation."
+          runbook_url: docs/operations/runbook.md#jockologcorruption
       - alert: JockoUncleanElection
         # The second term covers an election between a restart and the first scrape.
         expr: >-
@@ -191,7 +191,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "Unclean leader election by {{ $labels.instance }}"
-          description: "Acknowledged records may be lost. The log of {{ $labels.instance }} names the partitions."
+          description: "Acknowledged records may be lost. The log of {{ $labels.instance }} lists the partitions."
           runbook_url: docs/operations/runbook.md#jockouncleanelection
       - alert: JockoQuarantinedLogs
         expr: jocko_log_dir_quarantined_bytes > 0
@@ -205,6 +205,6 @@ groups:
         expr: increase(jocko_handler_panics_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "A request made {{ $labels.instance }} panic"
-          description: "It cost one connection, and its stack is in the log. It is a bug of Jocko's."
+          summary: "A request handler on {{ $labels.instance }} panicked"
+          description: "The broker closed the connection and logged the stack trace. This is a bug in Jocko; please report it."
           runbook_url: docs/operations/runbook.md#jockopanics

@@ -1,4 +1,4 @@
-# Prometheus for deploy/compose.yml. The job's name is the one that the alert rules and the dashboard expect.
+# Prometheus configuration for deploy/compose.yml. The alert rules and the dashboard expect the job name "jocko".
 global:
   scrape_interval: 15s
 rule_files:
