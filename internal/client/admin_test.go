@@ -36,15 +36,15 @@ func TestParseTrims(t *testing.T) {
 	}
 	for in, want := range map[string]string{
 		``:                  "the file is empty",
-		`{"partitions":[]}`: "names no partitions",
+		`{"partitions":[]}`: "lists no partitions",
 		`{"partitions":[{"topic":"t"}]}`: "partition 1 of the list: want topic, partition and " +
 			"offset",
 
-		`{"version":2,"partitions":[]}`: "version 2 is not known",
+		`{"version":2,"partitions":[]}`: "unsupported version 2",
 		`{"partition":[]}`:              "unknown field",
-		`{"partitions":[]} {}`:          "goes on behind",
+		`{"partitions":[]} {}`:          "unexpected data after the JSON object",
 
-		`{"partitions":[{"topic":"t","partition":0,"offset":-2}]}`: "a negative number",
+		`{"partitions":[{"topic":"t","partition":0,"offset":-2}]}`: "negative partition or offset",
 		`{"partitions":[{"topic":"t","partition":0,"offset":1},` +
 			`{"topic":"t","partition":0,"offset":2}]}`: "t/0 is listed twice",
 	} {

@@ -71,8 +71,8 @@ func TestOpenFailsFastOnNonKafkaPeer(t *testing.T) {
 			}()
 			return conn, nil
 		}))
-		want := "web:80 doesn't answer as a plain-text Kafka broker does: " +
-			"is it a Kafka port, and one without TLS and SASL?"
+		want := "web:80 did not send a Kafka response: " +
+			"check that it is a Kafka listener without TLS or SASL"
 		if err == nil || err.Error() != want || time.Since(began) != 0 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}

@@ -39,11 +39,11 @@ listener.name.plaintext.max.connections=5
 		t.Fatal(err)
 	}
 	want := map[string]string{
-		"process.roles": "Raft inside", "controller.quorum.voters": "Raft inside",
-		"controller.listener.names": "Raft inside",
-		"retention.ms":              "log.retention.ms", "flush.me": "No key of that name",
+		"process.roles": "embeds Raft", "controller.quorum.voters": "embeds Raft",
+		"controller.listener.names": "embeds Raft",
+		"retention.ms":              "log.retention.ms", "flush.me": "Unknown key",
 		"group.share.max.size":                    "Share groups",
-		"listener.name.plaintext.max.connections": "single listeners",
+		"listener.name.plaintext.max.connections": "Per-listener configs",
 	}
 	for _, n := range notices {
 		if want[n.Key] == "" || !strings.Contains(n.Text, want[n.Key]) || n.From != "f" {
@@ -63,11 +63,11 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 		"log.dir.capacity.bytes=500":                 "Value must be at least 1048576 or equal to -1",
 		"num.partitions=x":                           "Invalid value x for configuration num.partitions: Not a number of type INT",
 		"config.providers=a":                         "config.providers is set, but is not supported: Config providers",
-		"authorizer.class.name=x":                    "every client may do everything",
+		"authorizer.class.name=x":                    "every client would have full access",
 		"node.id=1\nbroker.id=2":                     "node.id is 1 and broker.id is 2",
 		"log.dirs=/a,,/b":                            "Configuration 'log.dirs' values must not be empty.",
 		"a=\\u12":                                    `f: malformed \uxxxx escape`,
-		"listeners=SSL://:9092":                      "Its security protocol is SSL, and this version has neither TLS nor SASL",
+		"listeners=SSL://:9092":                      "Its security protocol is SSL, but this version supports only PLAINTEXT",
 		"listeners=PLAINTEXT://:9092\nnode.id=-1":    "Invalid value -1 for configuration node.id: Value must be at least 0",
 		"ssl.keystore.password=a\nnum.partitions=":   "Invalid value  for configuration num.partitions",
 	} {
@@ -97,7 +97,7 @@ func TestLoadRejectsSecurityConfigs(t *testing.T) {
 		"listener.name.x.principal.builder.class=x",
 	} {
 		if _, _, err := Load(Input{File: []byte(in), FileName: "f"}); err == nil ||
-			!strings.Contains(err.Error(), "can't honour it") {
+			!strings.Contains(err.Error(), "is set, but is not supported") {
 			t.Errorf("%s: %v", in, err)
 		}
 	}
@@ -147,18 +147,18 @@ func TestLoadRejectsExternalQuorum(t *testing.T) {
 	const base = "node.id=1\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n" +
 		"advertised.listeners=PLAINTEXT://kafka-1:9092\n"
 	for in, want := range map[string]string{
-		"process.roles=broker": "process.roles is broker: in this version a node is its own cluster",
-		"process.roles=broker,controller\ncontroller.quorum.voters=1@a:9093,2@b:9093": "names the node 2, and this is node 1",
-		"controller.quorum.voters=2@a:9093":                                           "names the node 2, and this is node 1",
+		"process.roles=broker": "process.roles is broker: every Jocko node is both broker and controller",
+		"process.roles=broker,controller\ncontroller.quorum.voters=1@a:9093,2@b:9093": "lists node 2, but this is node 1",
+		"controller.quorum.voters=2@a:9093":                                           "lists node 2, but this is node 1",
 		"controller.quorum.voters=1@a:9093":                                           "",
 		"controller.quorum.bootstrap.servers=kafka-1:9093":                            "",
 		"controller.quorum.bootstrap.servers=localhost:9093":                          "",
 		"controller.quorum.bootstrap.servers=127.0.0.1:9093":                          "",
-		"controller.quorum.bootstrap.servers=kafka-2:9093":                            "names kafka-2:9093, which is no listener of this node",
-		"controller.quorum.bootstrap.servers=localhost:9193":                          "which is no listener of this node",
-		"controller.quorum.bootstrap.servers=localhost:9093,b:9093":                   "which is no listener of this node",
+		"controller.quorum.bootstrap.servers=kafka-2:9093":                            "lists kafka-2:9093, which is not a listener of this node",
+		"controller.quorum.bootstrap.servers=localhost:9193":                          "which is not a listener of this node",
+		"controller.quorum.bootstrap.servers=localhost:9093,b:9093":                   "which is not a listener of this node",
 		"controller.quorum.bootstrap.servers=localhost":                               "want host:port",
-		"zookeeper.connect=z:2181":                                                    "names a cluster of Apache Kafka's",
+		"zookeeper.connect=z:2181":                                                    "cannot join an Apache Kafka cluster",
 	} {
 		_, _, err := Load(Input{FileName: "f", File: []byte(base + in)})
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
@@ -185,15 +185,15 @@ func TestID(t *testing.T) {
 
 func TestParseEndpoints(t *testing.T) {
 	for _, c := range []struct{ listeners, advertised, protocols, inter, want string }{
-		{"", "", "", "", "PLAINTEXT=127.0.0.1:9092 told PLAINTEXT=127.0.0.1:9092 inter PLAINTEXT"},
-		{"plaintext://:9092", "", "", "", "PLAINTEXT=:9092 told PLAINTEXT=:9092 inter PLAINTEXT"},
+		{"", "", "", "", "PLAINTEXT=127.0.0.1:9092 advertised PLAINTEXT=127.0.0.1:9092 inter PLAINTEXT"},
+		{"plaintext://:9092", "", "", "", "PLAINTEXT=:9092 advertised PLAINTEXT=:9092 inter PLAINTEXT"},
 		{
 			"PLAINTEXT://0.0.0.0:0", "", "", "",
-			"PLAINTEXT=0.0.0.0:0 told PLAINTEXT=:0 inter PLAINTEXT",
+			"PLAINTEXT=0.0.0.0:0 advertised PLAINTEXT=:0 inter PLAINTEXT",
 		},
 		{
 			"PLAINTEXT://[::1]:1,A://h:2", "A://pub:7", "PLAINTEXT:PLAINTEXT,a:plaintext", "a",
-			"PLAINTEXT=[::1]:1 A=h:2 told PLAINTEXT=[::1]:1 A=pub:7 inter A",
+			"PLAINTEXT=[::1]:1 A=h:2 advertised PLAINTEXT=[::1]:1 A=pub:7 inter A",
 		},
 		{
 			"A://127.0.0.1:1,B://[::1]:1", "", "A:PLAINTEXT,B:PLAINTEXT", "",
@@ -224,7 +224,7 @@ func TestParseEndpoints(t *testing.T) {
 		},
 		{
 			"PLAINTEXT://h:1", "B://h:1", "", "",
-			"Invalid value B://h:1 for configuration advertised.listeners: There is no listener of that name",
+			"Invalid value B://h:1 for configuration advertised.listeners: There is not a listener of that name",
 		},
 		{
 			"PLAINTEXT://h:1", "PLAINTEXT://0.0.0.0:1", "", "",
@@ -232,7 +232,7 @@ func TestParseEndpoints(t *testing.T) {
 		},
 		{
 			"PLAINTEXT://h:1", "", "", "X",
-			"Invalid value X for configuration inter.broker.listener.name: There is no listener of that name",
+			"Invalid value X for configuration inter.broker.listener.name: There is not a listener of that name",
 		},
 	} {
 		in := make(Map)
@@ -248,7 +248,7 @@ func TestParseEndpoints(t *testing.T) {
 		if e, err := ParseEndpoints(in); err != nil {
 			got = err.Error()
 		} else {
-			got = showEndpoints(e.Listen) + "told " + showEndpoints(e.Advertised) + "inter " +
+			got = showEndpoints(e.Listen) + "advertised " + showEndpoints(e.Advertised) + "inter " +
 				e.InterBroker
 		}
 		if !strings.Contains(got, c.want) {
@@ -288,8 +288,8 @@ log.retention.hours=168
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "PLAINTEXT=:9092 told PLAINTEXT=localhost:9092 "
-	if got := showEndpoints(e.Listen) + "told " + showEndpoints(e.Advertised); got != want {
+	want := "PLAINTEXT=:9092 advertised PLAINTEXT=localhost:9092 "
+	if got := showEndpoints(e.Listen) + "advertised " + showEndpoints(e.Advertised); got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 	if _, err := ParseEndpoints(Map{
@@ -317,7 +317,7 @@ func TestLoadFlags(t *testing.T) {
 		!maps.Equal(got, want) {
 		t.Errorf("Load = %v, %v; want %v", got, err, want)
 	}
-	if want := (Notice{"advertised.listeners", "f", "--port goes over it."}); len(notices) != 1 ||
+	if want := (Notice{"advertised.listeners", "f", "--port overrides it."}); len(notices) != 1 ||
 		notices[0] != want {
 		t.Errorf("notices %v, want %v", notices, want)
 	}
@@ -336,7 +336,7 @@ func TestLoadCommandLine(t *testing.T) {
 		},
 		"superseded key": {
 			Input{Overrides: []string{"advertised.listeners=PLAINTEXT://h:1"}, Flags: []Flag{port}},
-			"--port and --override advertised.listeners say the same", true,
+			"--port conflicts with --override advertised.listeners", true,
 		},
 		"no key": {Input{Overrides: []string{"x"}}, "--override x: want key=value", true},
 		"unknown": {
@@ -351,14 +351,14 @@ func TestLoadCommandLine(t *testing.T) {
 		},
 		"one directory twice": {
 			Input{File: []byte("log.dirs=/a,/b,/a/"), FileName: "f"},
-			"log.dirs names the directory /a twice, as /a and as /a/", false,
+			"log.dirs lists directory /a twice, as /a and as /a/", false,
 		},
 	} {
 		_, _, err := Load(c.in)
 		var command *CommandLineError
 		if err == nil || !strings.Contains(err.Error(), c.want) ||
 			errors.As(err, &command) != c.command {
-			t.Errorf("%s: %v, of the command line: %v; want %q", name, err,
+			t.Errorf("%s: %v, command-line error: %v; want %q", name, err,
 				errors.As(err, &command), c.want)
 		}
 	}
