@@ -20,9 +20,12 @@ func newClusterDescribe() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	cmd := &cobra.Command{
-		Use:   "describe",
-		Short: "Show the cluster's id, controller, metadata quorum, features and brokers",
-		Args:  maxArgs(0),
+		Use:     "describe",
+		Short:   "Show the cluster's id, controller, metadata quorum, features and brokers",
+		Aliases: []string{"info"},
+		Example: `  jocko cluster describe
+  jocko cluster describe --bootstrap kafka-1:9092 --json`,
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				d, err := client.DescribeCluster(ctx, adm)

@@ -19,7 +19,11 @@ func newConfigSet() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "set TYPE [NAME] KEY=VALUE...",
 		Short: "Set configs",
-		Example: `  jocko config set topic orders retention.ms=3600000 cleanup.policy=compact
+		Long: `Set configs of a topic, broker, group or client metrics subscription.
+
+Sizes and durations may have a unit, such as 64MB or 7d. MB is 1,000,000 bytes and MiB is
+1,048,576 bytes; see jocko help units.`,
+		Example: `  jocko config set topic orders retention.ms=7d segment.bytes=64MiB
   jocko config set topic orders --append cleanup.policy=delete
   jocko config set cluster log.retention.ms=86400000`,
 		Args:              requireArgs("TYPE"),

@@ -32,9 +32,10 @@ type connection struct {
 
 func (c *connection) addFlags(cmd *cobra.Command) {
 	c.cmd = cmd
-	cmd.Flags().StringVar(&c.bootstrap, "bootstrap", "",
+	cmd.Flags().StringVarP(&c.bootstrap, "bootstrap", "b", "",
 		"`host:port` of one or more brokers, comma separated (default $"+bootstrapEnv+" or "+
 			defaultBootstrap+")")
+	addFlagAliases(cmd, "bootstrap", "bootstrap-server", "brokers")
 	cmd.Flags().DurationVar(&c.timeout, "timeout", defaultTimeout, "request timeout")
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 }

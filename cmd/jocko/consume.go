@@ -79,6 +79,7 @@ func newConsume() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVarP(&c.offset, "offset", "o", "beginning", "start position: "+startHelp)
+	f.Bool("from-beginning", false, "same as --offset beginning, which is the default")
 	f.StringVar(&c.until, "until", "",
 		"end position (exclusive): an offset, the first record at or after a past TIME, end, or -N (N before the end)")
 	f.BoolVar(&c.regex, "regex", false,
@@ -86,6 +87,8 @@ func newConsume() *cobra.Command {
 	f.Int32SliceVarP(&c.partitions, "partition", "p", nil, "partitions to read (default all)")
 	f.BoolVarP(&c.exit, "exit", "e", false, "exit at the end offsets observed at startup")
 	f.Int64VarP(&c.count, "count", "c", 0, "exit after this many records (0: no limit)")
+	addFlagAliases(cmd, "count", "max-messages")
+	f.Int64VarP(&c.count, "num", "n", 0, "same as --count")
 	f.StringVarP(&c.format, "format", "f", "", "`json`, or a template like '%k %s\\n'")
 	f.StringVarP(&c.delimiter, "delimiter", "D", `\n`,
 		`text to print after each record; escapes: \n \r \t \0 \xHH`)
@@ -102,6 +105,7 @@ func newConsume() *cobra.Command {
 		cmd.MarkFlagsMutuallyExclusive(format, "delimiter", "raw")
 		cmd.MarkFlagsMutuallyExclusive(format, "key-delimiter")
 	}
+	cmd.MarkFlagsMutuallyExclusive("from-beginning", "offset")
 	cmd.MarkFlagsMutuallyExclusive("format", "json")
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
 	c.group.addFlags(cmd, &c.conn)

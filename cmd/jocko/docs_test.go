@@ -19,11 +19,15 @@ const docsPreface = "# The command line\n\n<!-- Generated from the --help text b
 	"-rewrite. Do not edit. -->\n" +
 	"\nThis page lists every `jocko` command and its flags. The same text is available with `--help`:\n\n   " +
 	" jocko topic create --help\n" +
-	"\nAll commands except `server`, `health`, `dump-log`, `dump-metadata` and `version` use the Kafka " +
+	"\nAll commands except `server`, `health`, `dump-log`, `dump-metadata`, `cluster recover` and `version` use the Kafka " +
 	"protocol to connect to\n" +
 	"`--bootstrap` (default `$JOCKO_BOOTSTRAP` or 127.0.0.1:9092), so they work against any\n" +
 	"Kafka cluster. Results go to standard output and diagnostics to standard error. Exit codes: 0\n" +
 	"success, 1 failure, 2 usage error. `--json` is short for `--format json`.\n" +
+	"\nThe spellings of Kafka's tools and rpk also work: `--bootstrap-server`, `--brokers`, `-b`, `--replication-factor`,\n" +
+	"`--from-beginning`, `--compression`, `consume -n`, `topic produce`, `topic consume`, `cluster info` and `group seek`.\n" +
+	"In `jocko log-dirs`, `--brokers` takes broker IDs instead.\n" +
+	"Config values may have [units](#jocko-help-units), such as `64MB` or `7d`.\n" +
 	"\nTo enable tab completion, including topic names, run `source <(jocko completion bash)`. zsh, fish " +
 	"and powershell are also supported.\n"
 
@@ -32,6 +36,7 @@ func TestDocs(t *testing.T) {
 	var b bytes.Buffer
 	b.WriteString(docsPreface)
 	fmt.Fprintf(&b, "\n## jocko help times\n\n%s\n", timesHelp)
+	fmt.Fprintf(&b, "\n## jocko help units\n\n%s\n", unitsHelp)
 	documentCommand(&b, newRoot())
 	if *rewrite {
 		if err := os.WriteFile(docsFile, b.Bytes(), 0o644); err != nil {
@@ -50,11 +55,18 @@ func TestDocs(t *testing.T) {
 func documentCommand(b *bytes.Buffer, cmd *cobra.Command) {
 	if !cmd.HasSubCommands() {
 		fmt.Fprintf(b, "\n## %s\n\n", cmd.CommandPath())
+		if original := cmd.Annotations[aliasAnnotation]; original != "" {
+			fmt.Fprintf(b, "Same as [`%s`](#%s).\n", original, strings.ReplaceAll(original, " ", "-"))
+			return
+		}
 		about := cmd.Long
 		if about == "" {
 			about = cmd.Short + "."
 		}
 		fmt.Fprintf(b, "    %s\n\n%s\n", cmd.UseLine(), strings.TrimSpace(about))
+		for _, alias := range cmd.Aliases {
+			fmt.Fprintf(b, "\nAlias: `%s %s`.\n", cmd.Parent().CommandPath(), alias)
+		}
 		if cmd.Example != "" {
 			fmt.Fprintf(b, "\n```\n%s\n```\n", cmd.Example)
 		}

@@ -50,7 +50,7 @@ func TestErrorsHideLibraryText(t *testing.T) {
 		"closed": fakeBroker(t, func(c net.Conn) { c.Close() }),
 		"web": fakeBroker(t,
 			func(c net.Conn) { _, _ = io.WriteString(c, "HTTP/1.1 400 No\r\n\r\n") }),
-		"cut": truncatingProxy(t, broker, 200), "wrong": "host:port:9",
+		"truncated": truncatingProxy(t, broker, 200), "wrong": "host:port:9",
 		"portless": "127.0.0.1:many",
 	}
 	commands := [][]string{
@@ -239,9 +239,9 @@ func TestNoResponseWarning(t *testing.T) {
 		nil, io.Discard, &errOut); code != exitError {
 		t.Errorf("exit code %d", code)
 	}
-	want := "jocko: no broker answers at " + unresponsive + " yet, trying for 1.2s in all; " +
-		"--bootstrap host:port or $JOCKO_BOOTSTRAP names another\n" +
-		"jocko: no broker answered at " + unresponsive + " within 1.2s: is it a Kafka port?\n"
+	want := "jocko: no response from " + unresponsive + " yet, retrying for up to 1.2s; " +
+		"use --bootstrap host:port or $JOCKO_BOOTSTRAP to select another broker\n" +
+		"jocko: no broker responded at " + unresponsive + " within 1.2s: is it a Kafka port?\n"
 	if !strings.HasPrefix(errOut.String(), want) {
 		t.Errorf("got:\n%s\nwant:\n%s", errOut.String(), want)
 	}

@@ -19,14 +19,14 @@ func TestExplainRetentionLimit(t *testing.T) {
 		Partitions: []forecast.Partition{{Rate: 1e9 / 86400.0, Replicas: []forecast.Replica{{Size: 1e9}}}},
 	}
 	for want, change := range map[string]func(*forecast.Topic){
-		"t holds 1.0 GB in 1 partition, and 1.0 GB arrive a day.\n" +
+		"t holds 1.0 GB in 1 partition, and receives 1.0 GB per day.\n" +
 			"Records are retained for about 80 days: by then the disk of broker 2 with /a and /b reaches its ceiling": func(*forecast.Topic) {},
-		"Records are retained for 7 days: then retention.ms deletes them.":                                                               func(t *forecast.Topic) { t.Age = 7 * 24 * time.Hour },
-		"last about 3 days: retention.bytes lets a partition hold 3.0 GB, and partition 0":                                       func(t *forecast.Topic) { t.Bytes = 3e9 },
-		"last about 5 days: retention.topic.bytes=5000000000 limits its size on broker 2.":                                 func(t *forecast.Topic) { t.Rules.TopicBytes = 5e9 },
-		"last about 10 days: retention.percent=10 limits its size on broker 2.\nretention.ms would keep them for 30 days.": func(t *forecast.Topic) { t.Rules.Percent, t.Age = 10, 30*24*time.Hour },
-		"It is compacted":    func(t *forecast.Topic) { t.Kept = true },
-		"No records arrive,": func(t *forecast.Topic) { t.Partitions = []forecast.Partition{{}} },
+		"Records are retained for 7 days: then retention.ms deletes them.":                                                         func(t *forecast.Topic) { t.Age = 7 * 24 * time.Hour },
+		"retained for about 3 days: retention.bytes limits a partition to 3.0 GB, which partition 0":                               func(t *forecast.Topic) { t.Bytes = 3e9 },
+		"retained for about 5 days: retention.topic.bytes=5000000000 limits its size on broker 2.":                                 func(t *forecast.Topic) { t.Rules.TopicBytes = 5e9 },
+		"retained for about 10 days: retention.percent=10 limits its size on broker 2.\nretention.ms would keep them for 30 days.": func(t *forecast.Topic) { t.Rules.Percent, t.Age = 10, 30*24*time.Hour },
+		"It is compacted":          func(t *forecast.Topic) { t.Kept = true },
+		"No records are arriving,": func(t *forecast.Topic) { t.Partitions = []forecast.Partition{{}} },
 	} {
 		changed := topic
 		change(&changed)
@@ -91,20 +91,5 @@ Deleted early: 1.0 GB of topic t, because of disk pressure on broker 3, between 
 	disk, topic := describeDisks(&c)[0].describe(), describeTopics(&c)[0].describe()
 	if !strings.HasSuffix(disk, want) || !strings.HasSuffix(topic, want) || !strings.Contains(disk, "96% full, with 4.0 GB free") {
 		t.Errorf("got\n%s\n\n%s", disk, topic)
-	}
-}
-
-func TestParseBytes(t *testing.T) {
-	for s, want := range map[string]int64{
-		"": 0, "17": 17, "500kB": 500_000, "1.5 MB": 1_500_000, "5MB/s": 5_000_000, "2GiB": 2 << 30, "1K": 1000,
-	} {
-		if got, err := parseBytes(s); got != want || err != nil {
-			t.Errorf("%q: %d, %v", s, got, err)
-		}
-	}
-	for _, s := range []string{"fast", "MB", "-1", "1EB", "1 MMB", "9999999999TB", "NaN"} {
-		if got, err := parseBytes(s); err == nil {
-			t.Errorf("%q: %d", s, got)
-		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 
 func newGroup() *cobra.Command {
 	return commandGroup("group", "List, describe and delete groups, and manage their offsets",
-		newGroupList(), newGroupDescribe(), newGroupLag(), newGroupResetOffsets(),
+		newGroupList(), newGroupDescribe(), newGroupLag(), newGroupResetOffsets(), newGroupSeek(),
 		newGroupDeleteOffsets(), newGroupDelete())
 }
 

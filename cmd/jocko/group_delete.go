@@ -16,8 +16,10 @@ func newGroupDelete() *cobra.Command {
 	var choice groupSelector
 	var ifExists bool
 	cmd := &cobra.Command{
-		Use:               "delete GROUP...",
-		Short:             "Delete empty groups and their offsets",
+		Use:   "delete GROUP...",
+		Short: "Delete empty groups and their offsets",
+		Example: `  jocko group delete payments
+  jocko group delete --all-groups`,
 		Args:              choice.args,
 		ValidArgsFunction: completeGroups(&conn, 0),
 		RunE: func(cmd *cobra.Command, args []string) error {

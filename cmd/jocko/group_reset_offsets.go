@@ -28,10 +28,11 @@ type groupReset struct {
 	allTopics bool
 	execute   bool
 	export    bool
+	applyHint string // how to apply the plan after a dry run
 }
 
 func newGroupResetOffsets() *cobra.Command {
-	var c groupReset
+	c := groupReset{applyHint: "add --execute"}
 	cmd := &cobra.Command{
 		Use:   "reset-offsets GROUP...",
 		Short: "Change the committed offsets of groups that have no members",
@@ -67,6 +68,11 @@ func (c *groupReset) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
+	return c.reset(cmd, args, target)
+}
+
+// reset computes the new offsets of the selected groups, commits them if c.execute is set, and prints them.
+func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.ResetTarget) error {
 	scopes, err := parseTopicScopes(c.topics)
 	if err != nil {
 		return usagef("--topic: %w", err)
@@ -142,7 +148,7 @@ func (c *groupReset) print(cmd *cobra.Command, resets []client.OffsetReset, sing
 		return err
 	}
 	if !c.execute {
-		fmt.Fprintln(cmd.ErrOrStderr(), "Nothing was changed: add --execute to apply the plan.")
+		fmt.Fprintf(cmd.ErrOrStderr(), "Nothing was changed: %s to apply the plan.\n", c.applyHint)
 	}
 	return nil
 }

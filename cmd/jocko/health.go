@@ -32,6 +32,8 @@ the response. Exit codes: 0 healthy, 1 unhealthy or no response, 2 usage error.
 A broker is live as long as its process responds, including during log recovery. It is ready when
 it serves clients and has caught up after a restart. Restart a broker that is not live. In a
 rolling update, wait until a broker is ready before stopping the next one.`,
+		Example: `  jocko health
+  jocko health --live --admin kafka-1:8080`,
 		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)

@@ -40,16 +40,16 @@ func TestHealth(t *testing.T) {
 		want string
 	}{
 		{[]string{"--live", "--admin", addr}, "", exitOK, "ok"},
-		{[]string{"--admin", addr}, "", exitError, "not ready: the broker is starting: it opens"},
+		{[]string{"--admin", addr}, "", exitError, "not ready: broker is starting: opening logs"},
 		{[]string{"--live"}, addr, exitOK, "ok"},
 		{[]string{"--live"}, ":" + port, exitOK, "ok"},
 		{[]string{"--live"}, "0.0.0.0:" + port, exitOK, "ok"},
-		{[]string{"--admin", closed.Addr().String()}, "", exitError, "does not answer"},
+		{[]string{"--admin", closed.Addr().String()}, "", exitError, "cannot connect to"},
 		{
 			[]string{"--timeout", "50ms", "--admin", unresponsive.Addr().String()},
-			"", exitError, "did not answer in time",
+			"", exitError, "timed out waiting for",
 		},
-		{[]string{"--admin", "a b:1"}, "", exitUsage, "no address"},
+		{[]string{"--admin", "a b:1"}, "", exitUsage, "invalid address"},
 		{[]string{"extra"}, "", exitUsage, "extra"},
 	} {
 		t.Setenv(adminListenerEnv, tc.env)

@@ -161,7 +161,7 @@ func TestConsumeSurvivesBrokerRestart(t *testing.T) {
 	}
 	produce("before")
 	b.Stop()
-	want := "jocko: no broker of " + b.Addr() + " answers any more, still trying"
+	want := "jocko: lost connection to all brokers of " + b.Addr() + ", still retrying"
 	if warnings := bufio.NewScanner(stderr); !warnings.Scan() || warnings.Text() != want {
 		t.Errorf("got %q, want %q", warnings.Text(), want)
 	}

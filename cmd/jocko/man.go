@@ -20,9 +20,10 @@ func newMan() *cobra.Command {
 		Short: "Write manual pages into a directory",
 		Long: `Write a manual page for each command into DIR, creating it if necessary. Existing files
 that match jocko*.1 are removed first.`,
-		Hidden: true,
-		Args:   cobra.MatchAll(requireArgs("DIR"), maxArgs(1)),
-		RunE:   func(cmd *cobra.Command, args []string) error { return writeMan(cmd.Root(), args[0]) },
+		Hidden:  true,
+		Example: `  jocko man /usr/local/share/man/man1`,
+		Args:    cobra.MatchAll(requireArgs("DIR"), maxArgs(1)),
+		RunE:    func(cmd *cobra.Command, args []string) error { return writeMan(cmd.Root(), args[0]) },
 	}
 }
 
@@ -86,6 +87,9 @@ func manPage(cmd *cobra.Command) []byte {
 		about = cmd.Short + "."
 	}
 	manText(&b, about)
+	for _, alias := range cmd.Aliases {
+		fmt.Fprintf(&b, ".PP\nAlias: %s.\n", roff(cmd.Parent().CommandPath()+" "+alias))
+	}
 	manFlags(&b, cmd)
 	if cmd.Example != "" {
 		b.WriteString(".SH EXAMPLES\n")

@@ -15,6 +15,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
+// idempotentInFlight is the number of in-flight requests per broker of an idempotent kgo producer. It cannot be
+// configured.
+const idempotentInFlight = 5
+
 // perfLoad holds the flags of the perf commands that produce.
 type perfLoad struct {
 	conn       connection
@@ -44,11 +48,13 @@ func (l *perfLoad) addFlags(cmd *cobra.Command, linger time.Duration) {
 	f.IntVarP(&l.size, "size", "s", 1024, "size of each record's value in bytes")
 	f.Int32VarP(&l.partition, "partition", "p", -1, "produce to this partition only (-1: all)")
 	f.StringVarP(&l.codec, "codec", "z", "none", "compression: `none`, gzip, snappy, lz4 or zstd")
+	addFlagAliases(cmd, "codec", "compression", "compression-codec")
 	f.StringVarP(&l.acks, "acks", "a", "all", "required acks: `all`, 1 or 0")
 	f.BoolVar(&l.idempotent, "idempotent", true, "use an idempotent producer; requires --acks all")
 	f.Int32Var(&l.batchBytes, "batch-bytes", 1<<20, "maximum batch size in bytes")
 	f.DurationVar(&l.linger, "linger", linger, "how long to wait for a batch to fill")
-	f.IntVar(&l.inFlight, "in-flight", 5, "maximum in-flight requests per broker")
+	f.IntVar(&l.inFlight, "in-flight", idempotentInFlight,
+		"maximum in-flight requests per broker; other values require --idempotent=false, or --acks 1 or 0")
 	f.IntVar(&l.buffered, "buffered", 100_000,
 		"maximum records buffered in the client before producing blocks")
 	completeValues(cmd, "codec", "none", "gzip", "snappy", "lz4", "zstd")
@@ -65,6 +71,8 @@ func (l *perfLoad) check(minSize int) error {
 		return fmt.Errorf("--size: want at least %d", minSize)
 	case l.records < 0 || l.rate < 0:
 		return errors.New("--records and --rate can't be negative")
+	case l.inFlight < 1:
+		return errors.New("--in-flight: want at least 1")
 	case l.records == 0 && l.duration <= 0:
 		return errors.New("a positive --records or --duration is required")
 	}
@@ -110,6 +118,9 @@ func (l *perfLoad) options(cmd *cobra.Command, topic string) ([]kgo.Opt, error) 
 	if acks != -1 || !l.idempotent {
 		opts = append(opts, kgo.DisableIdempotentWrite(),
 			kgo.MaxProduceRequestsInflightPerBroker(l.inFlight))
+	} else if l.inFlight != idempotentInFlight {
+		return nil, fmt.Errorf("--in-flight %d requires --idempotent=false: the idempotent producer always allows %d",
+			l.inFlight, idempotentInFlight)
 	}
 	return opts, nil
 }

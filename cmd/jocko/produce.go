@@ -99,6 +99,7 @@ func (c *produce) addFlags(cmd *cobra.Command) {
 	f.IntVar(&c.rawBytes, "raw-bytes", 1<<19, "record size for --raw")
 	f.BoolVar(&c.whole, "whole", false, "send each file, or standard input, as one record")
 	f.StringVarP(&c.codec, "codec", "z", "none", "compression: `none`, gzip, snappy, lz4 or zstd")
+	addFlagAliases(cmd, "codec", "compression", "compression-codec")
 	f.IntVar(&c.level, "level", 0, "compression level (0: the codec's default)")
 	f.StringVarP(
 		&c.acks,

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// newRoot builds the command tree. To add a subcommand, add its constructor to the list.
+// newRoot builds the command tree. To add a subcommand, add its constructor to a section.
 func newRoot() *cobra.Command {
 	root := commandGroup("jocko", "A Kafka broker and its tools in one binary")
 	root.Long = `Jocko is a Kafka-compatible broker and its client and admin tools in one binary.
@@ -16,31 +16,17 @@ func newRoot() *cobra.Command {
 The tools use the Kafka protocol and work against any Kafka cluster. They connect to --bootstrap,
 which defaults to $JOCKO_BOOTSTRAP or 127.0.0.1:9092. Exit codes: 0 success, 1 failure, 2 usage
 error.`
-	for _, construct := range []func() *cobra.Command{
-		newServer,
-		newHealth,
-		newTopic,
-		newConfig,
-		newCluster,
-		newPartition,
-		newRecords,
-		newLogDirs,
-		newExplain,
-		newSimulate,
-		newAPIVersions,
-		newGroup,
-		newTxn,
-		newProduce,
-		newConsume,
-		newPerf,
-		newDumpLog,
-		newDumpMetadata,
-		newVersion,
-		newTimes,
-		newMan,
-	} {
-		root.AddCommand(construct())
-	}
+	root.Example = `  jocko server
+  jocko topic create orders --partitions 3
+  echo hello | jocko produce orders
+  jocko consume orders --exit`
+	addSection(root, "Run a broker", newServer(), newHealth())
+	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
+	addSection(root, "Manage a cluster", newTopic(), newPartition(), newRecords(), newGroup(), newTxn(), newConfig(),
+		newCluster())
+	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
+	addSection(root, "Troubleshoot", newAPIVersions(), newDumpLog(), newDumpMetadata())
+	root.AddCommand(newVersion(), newTimes(), newUnits(), newMan())
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.CompletionOptions.HiddenDefaultCmd = false
@@ -48,8 +34,17 @@ error.`
 	return root
 }
 
+// addSection adds commands to root under a heading of its help.
+func addSection(root *cobra.Command, title string, commands ...*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
+	for _, cmd := range commands {
+		cmd.GroupID = title
+	}
+	root.AddCommand(commands...)
+}
+
 // commandGroup returns a command that only holds subcommands. It prints its help if run without arguments and fails
-// on an unknown subcommand.
+// on an unknown subcommand. Its examples are the first example of each subcommand.
 func commandGroup(use, short string, commands ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   use,
@@ -64,6 +59,12 @@ func commandGroup(use, short string, commands ...*cobra.Command) *cobra.Command 
 	}
 	cmd.SuggestionsMinimumDistance = 2
 	cmd.AddCommand(commands...)
+	var examples []string
+	for _, child := range commands {
+		first, _, _ := strings.Cut(child.Example, "\n")
+		examples = append(examples, first)
+	}
+	cmd.Example = strings.Join(examples, "\n")
 	return cmd
 }
 

@@ -38,7 +38,7 @@ func TestLogRateLimit(t *testing.T) {
 		}
 		time.Sleep(lineInterval)
 		log.Info("topic created")
-		if got := b.String(); !strings.Contains(got, "left_out=900\n") {
+		if got := b.String(); !strings.Contains(got, "suppressed=900\n") {
 			t.Errorf("got %q", got)
 		}
 		b.Reset()

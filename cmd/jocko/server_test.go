@@ -37,7 +37,7 @@ func bannerOf(s *serverProcess, dir string) (banner, addr string) {
 func TestServerBanner(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	const head, tail = "Jocko dev is ready after S s.\n  clients  ADDR\n  data     DIR: ",
-		"\n  room     above 85% of the disk, new records displace the oldest of the largest unprotected topic\n  cluster  ID\nNext: jocko "
+		"\n  disk     above 85% usage, the oldest records of the largest unprotected topic are deleted\n  cluster  ID\nNext: jocko "
 	const create = "topic create greetings --partitions 3 --bootstrap ADDR\n"
 	const list = "topic list --bootstrap ADDR\n"
 	for i, c := range []struct {
@@ -78,7 +78,7 @@ func TestServerLogsJockoOnlyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := newServerProcess(t, "exec", file)
-	if banner := s.awaitReady(); !strings.Contains(banner, "  room     early deletion is off") {
+	if banner := s.awaitReady(); !strings.Contains(banner, "  disk     early deletion is off") {
 		t.Error(banner)
 	}
 	s.awaitLog("disk.reserve.percent")
@@ -92,8 +92,8 @@ func TestServerWarnsWhenReachable(t *testing.T) {
 	banner := s.awaitReady()
 	for _, want := range []string{
 		"  clients  example.org:9092\n",
-		"Warning: whoever reaches example.org:9092 (bound to all interfaces) may read, write and " +
-			"delete everything.",
+		"Warning: any client that can reach example.org:9092 (bound to all interfaces) can read, write and " +
+			"delete all data.",
 		"--bootstrap example.org:9092\n",
 	} {
 		if !strings.Contains(banner, want) {
@@ -116,7 +116,7 @@ func TestServerInUse(t *testing.T) {
 	}{
 		"directory": {
 			[]string{"--data", dir},
-			"jocko: the data directory " + dir + " is in use by ",
+			"jocko: data directory " + dir + " is in use by ",
 		},
 		"port": {
 			[]string{"--data", dir + "2", "--port", port},
@@ -141,7 +141,7 @@ func TestServerInUse(t *testing.T) {
 			lines := strings.Split(strings.TrimSpace(s.stderr.text()), "\n")
 			last := lines[len(lines)-1]
 			if !strings.HasPrefix(last, c.want) || canIdentifyHolder && !strings.Contains(last, pid) {
-				t.Errorf("it ends with %q, want %q and %q", last, c.want, pid)
+				t.Errorf("last line is %q, want %q and %q", last, c.want, pid)
 			}
 		})
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -38,7 +37,7 @@ Added brokers are assumed to have the same disks as the smallest broker. After b
 removed, replicas are assumed to be evenly balanced.`,
 		Example: `  jocko simulate --topic clicks --partitions 12 --rate 5MB
   jocko simulate --topic orders --partitions 24
-  jocko simulate --topic orders --config retention.topic.bytes=500000000000
+  jocko simulate --topic orders --config retention.topic.bytes=500GB
   jocko simulate --add-brokers 2`,
 		Args: maxArgs(0),
 		RunE: c.run,
@@ -48,9 +47,10 @@ removed, replicas are assumed to be evenly balanced.`,
 	f.IntVarP(&c.partitions, "partitions", "p", 0, "number of partitions of the topic")
 	f.IntVarP(&c.replicas, "replicas", "r", 0, "replication factor, for a new topic")
 	f.StringVar(&c.rate, "rate", "", "produce rate of the topic in `bytes` per second, such as 500kB or 5MB")
-	f.StringArrayVarP(&c.configs, "config", "c", nil, "topic config as `key=value`; may be repeated")
+	f.StringArrayVarP(&c.configs, "config", "c", nil, "topic config as `key=value` (see jocko help units); may be repeated")
 	f.IntVar(&c.addBrokers, "add-brokers", 0, "`number` of brokers to add")
 	f.Int32SliceVar(&c.removeBrokers, "remove-brokers", nil, "`ids` of the brokers to remove")
+	addFlagAliases(cmd, "replicas", "replication-factor")
 	cmd.MarkFlagsOneRequired("topic", "add-brokers", "remove-brokers")
 	completeTopicFlag(cmd, &c.conn, "topic")
 	c.changed = f.Changed
@@ -198,31 +198,4 @@ func printDisks(w io.Writer, disks []diskForecast) error {
 		})
 	}
 	return writeTable(w, []string{"BROKER", "DIRS", "USED", "CEILING", "REACHED IN", "SHORTFALL"}, rows)
-}
-
-// parseBytes parses a byte count with an optional decimal or binary unit.
-func parseBytes(s string) (int64, error) {
-	s = strings.TrimSuffix(strings.TrimSpace(s), "/s")
-	if s == "" {
-		return 0, nil
-	}
-	digits := strings.TrimRight(s, "kKMGTiB ")
-	units := []string{"", "k", "M", "G", "T"}
-	unit, step := strings.TrimSpace(s[len(digits):]), 1000.0
-	unit = strings.TrimSuffix(unit, "B")
-	if strings.HasSuffix(unit, "i") {
-		unit, step = strings.TrimSuffix(unit, "i"), 1024
-	}
-	n, err := strconv.ParseFloat(digits, 64)
-	power := slices.Index(units, strings.Replace(unit, "K", "k", 1))
-	if err != nil || !(n >= 0) || power < 0 {
-		return 0, fmt.Errorf("invalid byte count %q: want 1500000, 1500kB or 1.5MB", s)
-	}
-	for range power {
-		n *= step
-	}
-	if n > 1<<60 {
-		return 0, fmt.Errorf("%q is too large", s)
-	}
-	return int64(n), nil
 }

@@ -12,7 +12,8 @@ import (
 
 func newTopic() *cobra.Command {
 	return commandGroup("topic", "Create, list, describe, alter and delete topics",
-		newTopicCreate(), newTopicList(), newTopicDescribe(), newTopicAlter(), newTopicDelete())
+		newTopicCreate(), newTopicList(), newTopicDescribe(), newTopicAlter(), newTopicDelete(),
+		aliasUnder("topic", newProduce()), aliasUnder("topic", newConsume()))
 }
 
 // topicChange is the outcome of a change to one topic, as printed with --format json.
@@ -68,7 +69,7 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
 	return errors.Join(t.errs...)
 }
 
-// parseSettings parses key=value arguments and rejects duplicate keys.
+// parseSettings parses key=value arguments, converts values that have a unit, and rejects duplicate keys.
 func parseSettings(args []string) (map[string]string, error) {
 	settings := make(map[string]string, len(args))
 	for _, w := range args {
@@ -79,6 +80,10 @@ func parseSettings(args []string) (map[string]string, error) {
 		}
 		if _, duplicate := settings[key]; duplicate {
 			return nil, fmt.Errorf("%s is set twice", key)
+		}
+		value, err := convertUnit(key, value)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
 		}
 		settings[key] = value
 	}

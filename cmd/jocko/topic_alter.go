@@ -24,7 +24,7 @@ func newTopicAlter() *cobra.Command {
 		Use:   "alter TOPIC...",
 		Short: "Add partitions to topics, and change their configs",
 		Example: `  jocko topic alter orders --partitions 24
-  jocko topic alter orders --config retention.ms=3600000 --unset cleanup.policy`,
+  jocko topic alter orders --config retention.ms=1h --unset cleanup.policy`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
@@ -32,7 +32,7 @@ func newTopicAlter() *cobra.Command {
 	f := cmd.Flags()
 	f.Int32VarP(&c.partitions, "partitions", "p", 0, "increase the number of partitions to this total")
 	f.StringArrayVarP(&c.configs, "config", "c", nil,
-		"topic config to set as `key=value`; may be repeated")
+		"topic config to set as `key=value` (see jocko help units); may be repeated")
 	f.StringArrayVar(&c.unset, "unset", nil,
 		"topic config `key` to reset to its default; may be repeated")
 	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")

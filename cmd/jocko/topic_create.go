@@ -34,7 +34,7 @@ func newTopicCreate() *cobra.Command {
 		Use:   "create TOPIC...",
 		Short: "Create topics",
 		Example: `  jocko topic create orders
-  jocko topic create orders --partitions 12 --replicas 3 --config retention.ms=86400000
+  jocko topic create orders --partitions 12 --replicas 3 --config retention.ms=7d
   jocko topic create orders --assign 1,2:2,3`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -52,10 +52,11 @@ func newTopicCreate() *cobra.Command {
 		"assign replicas to `brokers`: 1,2:2,3 puts partition 0 on 1 and 2, partition 1 on 2 and 3",
 	)
 	f.StringArrayVarP(&c.configs, "config", "c", nil,
-		"topic config as `key=value`; may be repeated")
+		"topic config as `key=value` (see jocko help units); may be repeated")
 	f.BoolVar(&c.ifNotExists, "if-not-exists", false,
 		"ignore topics that already exist")
 	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
+	addFlagAliases(cmd, "replicas", "replication-factor")
 	cmd.MarkFlagsMutuallyExclusive("assign", "partitions")
 	cmd.MarkFlagsMutuallyExclusive("assign", "replicas")
 	c.conn.addFlags(cmd)

@@ -18,6 +18,7 @@ func newTopicDelete() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "delete TOPIC...",
 		Short:             "Delete topics and all of their records",
+		Example:           `  jocko topic delete orders refunds`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, topics []string) error {

@@ -16,8 +16,10 @@ func newTopicDescribe() *cobra.Command {
 	var conn connection
 	var format outputFormat
 	cmd := &cobra.Command{
-		Use:               "describe TOPIC...",
-		Short:             "Show topics with their partitions, replicas, offsets and configs",
+		Use:   "describe TOPIC...",
+		Short: "Show topics with their partitions, replicas, offsets and configs",
+		Example: `  jocko topic describe orders
+  jocko topic describe orders refunds --json`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&conn, 0),
 		RunE: func(cmd *cobra.Command, names []string) error {

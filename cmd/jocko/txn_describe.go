@@ -19,6 +19,7 @@ func newTxnDescribe() *cobra.Command {
 		Use: "describe TRANSACTIONAL-ID...",
 		Short: "Show the state of transactional ids and the partitions in their " +
 			"transactions",
+		Example:           `  jocko txn describe payments-1`,
 		Args:              requireArgs("TRANSACTIONAL-ID"),
 		ValidArgsFunction: completeTransactions(&conn, 0),
 		RunE: func(cmd *cobra.Command, ids []string) error {

@@ -18,6 +18,7 @@ func newTxnForceTerminate() *cobra.Command {
 		Long: `Abort the open transaction of a transactional ID through its coordinator, and fence
 its producer so that its next request fails. Starting a new producer with the same ID has the
 same effect.`,
+		Example:           `  jocko txn force-terminate payments-1`,
 		Args:              cobra.MatchAll(requireArgs("TRANSACTIONAL-ID"), maxArgs(1)),
 		ValidArgsFunction: completeTransactions(&conn, 1),
 		RunE: func(cmd *cobra.Command, args []string) error {

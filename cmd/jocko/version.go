@@ -48,7 +48,9 @@ func newVersion() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "version",
 		Short: "Print the version of this binary",
-		Args:  maxArgs(0),
+		Example: `  jocko version
+  jocko version --json`,
+		Args: maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			v := buildVersion()
 			if format.json() {

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+const groupSeekLong = `Move the committed offsets of a group that has no members, like rpk group seek.
+
+Unlike jocko group reset-offsets, which has more options, this command commits the new offsets
+immediately unless --dry-run is given. Without --topics, it moves every partition for which the
+group has a committed offset.
+
+As in rpk, a number is a Unix time in seconds (10 digits), milliseconds (13) or nanoseconds (19).`
+
+func newGroupSeek() *cobra.Command {
+	var c groupReset
+	var to string
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "seek GROUP",
+		Short: "Move a group's committed offsets to the start, the end or a time",
+		Long:  groupSeekLong,
+		Example: `  jocko group seek payments --to start
+  jocko group seek payments --to 2h --topics orders,refunds --dry-run`,
+		Args:              cobra.MatchAll(requireArgs("GROUP"), maxArgs(1)),
+		ValidArgsFunction: completeGroups(&c.conn, 1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			target, err := parseSeekTarget(to, time.Now())
+			if err != nil {
+				return usagef("--to: %w", err)
+			}
+			for _, topic := range c.topics {
+				if topic == "" || strings.Contains(topic, ":") {
+					return usagef("--topics: %q is not a topic name; to select partitions, use jocko group reset-offsets", topic)
+				}
+			}
+			c.execute, c.applyHint = !dryRun, "omit --dry-run"
+			return c.reset(cmd, args, target)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&to, "to", "", "new `position`: start, end, or the first record at or after a TIME (see jocko help times)")
+	f.StringSliceVar(&c.topics, "topics", nil, "move only these `topics`, comma separated")
+	f.BoolVar(&dryRun, "dry-run", false, "print the plan without applying it")
+	addFlagAliases(cmd, "topics", "topic")
+	cmd.MarkFlagsOneRequired("to")
+	completeValues(cmd, "to", "start", "end")
+	completeTopicFlag(cmd, &c.conn, "topics")
+	c.conn.addFlags(cmd)
+	c.format.addFlag(cmd)
+	return cmd
+}
+
+// parseSeekTarget parses --to. It rejects a number that is not a plausible Unix time: it is probably an offset, and
+// reading it as a time would rewind the group to the start of the log.
+func parseSeekTarget(s string, now time.Time) (client.ResetTarget, error) {
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
+		switch {
+		case n >= 1e9 && n < 1e10:
+			n *= 1000
+		case n >= 1e12 && n < 1e13:
+		case n >= 1e18:
+			n /= 1e6
+		default:
+			return client.ResetTarget{}, fmt.Errorf("%s is not a Unix time of 10, 13 or 19 digits; "+
+				"for an offset, use jocko group reset-offsets --to-offset", s)
+		}
+		return client.ResetTarget{Kind: client.ResetToTime, N: n}, nil
+	}
+	at, err := parseTime(s, now)
+	switch {
+	case err != nil:
+		return client.ResetTarget{}, err
+	case at == client.AtEarliest:
+		return client.ResetTarget{Kind: client.ResetToEarliest}, nil
+	case at == client.AtLatest:
+		return client.ResetTarget{Kind: client.ResetToLatest}, nil
+	}
+	return client.ResetTarget{Kind: client.ResetToTime, N: at}, nil
+}
