@@ -197,7 +197,7 @@ func TestParseEndpoints(t *testing.T) {
 		},
 		{
 			"A://127.0.0.1:1,B://[::1]:1", "", "A:PLAINTEXT,B:PLAINTEXT", "",
-			"A=127.0.0.1:1 B=[::1]:1 told A=127.0.0.1:1 B=[::1]:1 inter A",
+			"A=127.0.0.1:1 B=[::1]:1 advertised A=127.0.0.1:1 B=[::1]:1 inter A",
 		},
 		{
 			"PLAINTEXT://h", "", "", "",
@@ -224,7 +224,7 @@ func TestParseEndpoints(t *testing.T) {
 		},
 		{
 			"PLAINTEXT://h:1", "B://h:1", "", "",
-			"Invalid value B://h:1 for configuration advertised.listeners: There is not a listener of that name",
+			"Invalid value B://h:1 for configuration advertised.listeners: There is no listener of that name",
 		},
 		{
 			"PLAINTEXT://h:1", "PLAINTEXT://0.0.0.0:1", "", "",
@@ -232,7 +232,7 @@ func TestParseEndpoints(t *testing.T) {
 		},
 		{
 			"PLAINTEXT://h:1", "", "", "X",
-			"Invalid value X for configuration inter.broker.listener.name: There is not a listener of that name",
+			"Invalid value X for configuration inter.broker.listener.name: There is no listener of that name",
 		},
 	} {
 		in := make(Map)
