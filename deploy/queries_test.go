@@ -251,6 +251,7 @@ var healthy = map[string]string{
 	"jocko_partitions_offline":                                       "0x240",
 	`jocko_log_dir_offline{dir="/d"}`:                                "0x240",
 	`jocko_log_dir_full{dir="/d"}`:                                   "0x240",
+	`jocko_log_dir_stalled{dir="/d"}`:                                "0x240",
 	`jocko_log_dir_free_bytes{dir="/d"}`:                             "900000-2x240",
 	`jocko_log_dir_total_bytes{dir="/d"}`:                            "1000000x240",
 	"jocko_metrics_stale_sources":                                    "0x240",
