@@ -19,6 +19,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // stallTest is a cluster of three brokers whose metadata logs are on disks of their own.
@@ -365,6 +366,7 @@ func TestStalledWriteFailsOver(t *testing.T) {
 
 // Writes that are too slow to wait for, but have not stalled, must not let busy partitions starve any partition.
 func TestSlowWritesStarveNoPartition(t *testing.T) {
+	tier.Integration(t)
 	s := newRealTimeStallTest(t, config.Map{"log.dirs": "/a,/b", "replica.lag.time.max.ms": "3600000"})
 	ctx, cancel := context.WithCancel(t.Context())
 	var producers sync.WaitGroup
