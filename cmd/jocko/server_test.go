@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // canIdentifyHolder is true where errors name the process that holds a lock or a port.
@@ -35,6 +37,7 @@ func bannerOf(s *serverProcess, dir string) (banner, addr string) {
 
 // TestServerBanner checks the banner on first start, after a clean shutdown, and after a kill.
 func TestServerBanner(t *testing.T) {
+	tier.Integration(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	const head, tail = "Jocko dev is ready after S s.\n  clients  ADDR\n  data     DIR: ",
 		"\n  disk     above 85% usage, the oldest records of the largest unprotected topic are deleted\n  cluster  ID\nNext: jocko "
@@ -71,6 +74,7 @@ func TestServerBanner(t *testing.T) {
 // TestServerLogsJockoOnlyKeys checks that Jocko-specific keys are logged, and that a Kafka configuration file keeps
 // early deletion off.
 func TestServerLogsJockoOnlyKeys(t *testing.T) {
+	tier.Integration(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "server.properties")
 	if err := os.WriteFile(file, []byte("process.roles=broker,controller\nnode.id=1\n"+
@@ -86,6 +90,7 @@ func TestServerLogsJockoOnlyKeys(t *testing.T) {
 
 // TestServerWarnsWhenReachable checks the warning for a listener that is not bound to loopback.
 func TestServerWarnsWhenReachable(t *testing.T) {
+	tier.Integration(t)
 	s := newServerProcess(t, "exec", "--data", filepath.Join(t.TempDir(), "data"), "--override",
 		"listeners=PLAINTEXT://:0",
 		"--override", "advertised.listeners=PLAINTEXT://example.org:9092")
@@ -105,6 +110,7 @@ func TestServerWarnsWhenReachable(t *testing.T) {
 
 // TestServerInUse checks that a second broker on the same directory or port fails and names the first.
 func TestServerInUse(t *testing.T) {
+	tier.Integration(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	first := newServerProcess(t, "exec", "--data", dir)
 	_, addr := bannerOf(first, dir)
@@ -149,6 +155,7 @@ func TestServerInUse(t *testing.T) {
 
 // TestServerLogJSON checks that every log line is a JSON object and that stdout stays empty.
 func TestServerLogJSON(t *testing.T) {
+	tier.Integration(t)
 	s := newServerProcess(t, "exec", "--data", filepath.Join(t.TempDir(), "data"), "--log-format",
 		"json")
 	s.awaitLog(`"msg":"broker ready"`)
@@ -169,6 +176,7 @@ func TestServerLogJSON(t *testing.T) {
 
 // TestServerLogLevel sets the log level by flag and by environment variable.
 func TestServerLogLevel(t *testing.T) {
+	tier.Integration(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	s := newServerProcess(t, "exec", "--data", dir, "--log-level", "warn")
 	s.awaitReady()

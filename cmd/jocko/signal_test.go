@@ -9,11 +9,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestSignals checks that SIGINT, SIGTERM and SIGHUP cause a clean, logged shutdown, and that an ignored SIGHUP
 // stays ignored.
 func TestSignals(t *testing.T) {
+	tier.Integration(t)
 	// Children inherit ignored signals, such as SIGHUP under nohup. Handling it here restores its default effect in
 	// them.
 	hangUps := make(chan os.Signal, 1)
@@ -58,6 +61,7 @@ func TestSignals(t *testing.T) {
 
 // TestSecondSignal checks that a second signal kills a broker whose shutdown is blocked on a full stdout pipe.
 func TestSecondSignal(t *testing.T) {
+	tier.Integration(t)
 	s := newServerProcess(t, "exec", "--data", filepath.Join(t.TempDir(), "data"))
 	s.awaitReady()
 	s.fillOutput()

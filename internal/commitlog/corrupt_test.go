@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // corruptions are the ways in which TestCorruption corrupts a file.
@@ -64,6 +65,7 @@ var corruptions = []struct {
 // TestCorruption corrupts each file of a log in each way, after clean and unclean shutdowns. Reads must never return
 // bytes that were not written, and an intact log must be read unchanged.
 func TestCorruption(t *testing.T) {
+	tier.Integration(t)
 	for _, clean := range []bool{true, false} {
 		base, want, opt := corruptionLog(t, clean)
 		var files []string

@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // guarantee is a durability guarantee: after the given number of file operations, the records below durable and the
@@ -163,6 +164,7 @@ var allStates = flag.Bool("moves.all", false,
 // the two directories survive independently, as on two disks. All guarantees must hold, and a second recovery must
 // change nothing.
 func TestMoveCrash(t *testing.T) {
+	tier.Integration(t)
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			fs, opt, m := vfs.NewMem(), testOptions("/a", "/b"), &moveLedger{}

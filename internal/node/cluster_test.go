@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // runThreeNodes starts three empty nodes with the same settings.
@@ -42,6 +43,7 @@ func runThreeNodes(t *testing.T) (nodes []*runningNode) {
 
 // A broker is not ready when two of three voters are down.
 func TestNotReadyWithoutMajority(t *testing.T) {
+	tier.Integration(t)
 	nodes := runThreeNodes(t)
 	if err := nodes[0].checkReady(); err != nil {
 		t.Errorf("with all nodes: %v", err)
@@ -64,6 +66,7 @@ func TestNotReadyWithoutMajority(t *testing.T) {
 
 // TestThreeNodesFormACluster starts three empty nodes, and uses each.
 func TestThreeNodesFormACluster(t *testing.T) {
+	tier.Integration(t)
 	start := time.Now()
 	nodes := runThreeNodes(t)
 	t.Log(time.Since(start))
@@ -80,6 +83,7 @@ func TestThreeNodesFormACluster(t *testing.T) {
 
 // A node that is waiting for its cluster exits if its metadata log fails.
 func TestLogFailsDuringStart(t *testing.T) {
+	tier.Integration(t)
 	waiting := newLogWatcher("waiting to join cluster")
 	n := newNode(t, Env{FS: vfs.NewVolatile(), Logger: slog.New(waiting)}, config.Map{
 		"serf.listener": "127.0.0.1:0", "cluster.bootstrap.expect": "2",

@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestCordonedLogDirs cordons one log dir and then all of them (KIP-1066).
@@ -65,6 +66,7 @@ func TestCordonedLogDirs(t *testing.T) {
 
 // A topic created right after the response has no replica on the cordoned broker.
 func TestCordonTakesEffectBeforeResponse(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, nil)
 	adm := kadm.NewClient(s.client())
 	all := []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "cordoned.log.dirs", Value: kadm.StringPtr("*")}}
@@ -115,6 +117,7 @@ func brokerAlterFuncs(adm *kadm.Client) []alterFunc {
 
 // Only the broker itself knows its log dirs, so other brokers reject the change.
 func TestCordonThroughAnotherBroker(t *testing.T) {
+	tier.Integration(t)
 	cl := runCluster(t, 3, nil).client()
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{

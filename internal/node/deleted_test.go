@@ -9,11 +9,13 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // Topics are deleted, and one is recreated, while a broker is down. After restarting, it learns this from the
 // metadata log and deletes the old directories.
 func TestDeletedWhileDown(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, nil)
 	for _, topic := range []string{"gone", "again"} {
 		if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, topic); err != nil {

@@ -9,11 +9,13 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // kafka-reassign-partitions requests a log dir before the broker has the replica, and retries only on
 // REPLICA_NOT_AVAILABLE.
 func TestMoveOfAbsentReplica(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, config.Map{"log.dirs": "/data,/new"})
 	adm := kadm.NewClient(s.client())
 	if _, err := adm.CreateTopic(testContext(t), 1, 1, nil, "t"); err != nil {

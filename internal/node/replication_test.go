@@ -21,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/serf"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // host is the network of one node. Once it is killed, its listeners and connections are closed, so the node can no
@@ -223,6 +224,7 @@ func (s *testCluster) client(opts ...kgo.Opt) *kgo.Client {
 
 // In each round the leader loses power and its unflushed data. It rejoins as a follower before the next round.
 func TestAcknowledgedRecordsSurviveLeaderCrash(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, nil)
 	cl := s.client()
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
@@ -254,6 +256,7 @@ func TestAcknowledgedRecordsSurviveLeaderCrash(t *testing.T) {
 // Each node is shut down cleanly and restarted in turn. It transfers its leaderships first, so the producer is
 // barely interrupted.
 func TestRollingRestart(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, nil)
 	cl := s.client()
 	if _, err := kadm.NewClient(cl).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
@@ -301,6 +304,7 @@ func (s *testCluster) retryAdmin(call func(*kadm.Client) error) {
 
 // A group's committed offsets, including the latest, survive the loss of its coordinator.
 func TestOffsetsSurviveCoordinatorFailover(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, config.Map{"offsets.topic.num.partitions": "1"})
 	if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)

@@ -12,11 +12,13 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // Since the backup, other leaders have written in epochs that the restored metadata would assign again. All replicas
 // must follow, no record may be lost, and no epoch may be reused.
 func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
+	tier.Integration(t)
 	s := runCluster(t, 3, nil)
 	if _, err := kadm.NewClient(s.client()).CreateTopic(testContext(t), 1, 3, nil, "t"); err != nil {
 		t.Fatal(err)

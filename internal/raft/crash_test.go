@@ -9,6 +9,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // smallOptions shrinks segments, snapshot thresholds and the trailing log, so that a few proposals exercise every
@@ -94,6 +95,7 @@ func (s *crashWorkload) check(t testing.TB, disk *vfs.Mem, acked int) {
 
 // TestCrashAtEveryOperation simulates a power failure after every disk operation.
 func TestCrashAtEveryOperation(t *testing.T) {
+	tier.Integration(t)
 	s := runWorkload(t)
 	begin := 2 // the parent directory exists
 	seeds := 3

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // setLatency delays all messages between machines by d, so that the steps of a protocol can be told apart.
@@ -58,6 +59,7 @@ func TestVoteTransferToSlowDisk(t *testing.T) {
 // TestInterruptedVoteTransfer kills either node at each step of the transfer. Once both are back, the cluster
 // must work, and must survive the next clean shutdown of its voter.
 func TestInterruptedVoteTransfer(t *testing.T) {
+	tier.Integration(t)
 	withCluster(t, 1, 2, func(t *testing.T, c *Cluster) {
 		c.setLatency(5 * time.Millisecond)
 		c.createProgressTopic()

@@ -17,6 +17,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // corruptibleFiles are the files that a partition depends on: those in its directory and the log directory's
@@ -43,6 +44,7 @@ var roles = []struct {
 // TestClusterCorruptionCampaign applies every kind of corruption to every kind of file on one stopped broker of three.
 // The short form samples a few cases.
 func TestClusterCorruptionCampaign(t *testing.T) {
+	tier.Integration(t)
 	cases := rand.New(rand.NewPCG(*chaos.SeedFlag, 20)).Perm(len(roles) * len(corruptibleFiles) * len(chaos.Corruptions))
 	for _, n := range cases[:min(len(cases), max(*chaos.StatesFlag, 6))] {
 		role, rest := roles[n%len(roles)], n/len(roles)

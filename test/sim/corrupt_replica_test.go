@@ -17,6 +17,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 const testLogDir = "/data/damaged-0"
@@ -24,6 +25,7 @@ const testLogDir = "/data/damaged-0"
 // TestCorruptReplicaIsRebuilt corrupts a replica while its broker is down and then makes it the leader. Consumers
 // must get exactly the records written within a minute, and all replicas must be identical after another minute.
 func TestCorruptReplicaIsRebuilt(t *testing.T) {
+	tier.Integration(t)
 	for _, tt := range []struct {
 		name    string
 		corrupt func(*testing.T, *vfs.Mem, []string)

@@ -13,6 +13,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // diskScenario is a cluster of three brokers on small disks, with a client.
@@ -100,6 +101,7 @@ func (s *diskScenario) start(m *Machine, size int64) {
 }
 
 func TestFullFollowerLeavesISR(t *testing.T) {
+	tier.Integration(t)
 	runDiskScenario(t, [3]int64{64, 64, 64}, func(s *diskScenario) {
 		s.create("orders", 1, 2, 3)
 		s.produce("orders", 100)
@@ -120,6 +122,7 @@ func TestFullFollowerLeavesISR(t *testing.T) {
 }
 
 func TestAddedReplicaPausesUntilAccepted(t *testing.T) {
+	tier.Integration(t)
 	runDiskScenario(t, [3]int64{64, 64, 24}, func(s *diskScenario) {
 		s.create("orders", 1, 2)
 		s.create("local", 3)
@@ -146,6 +149,7 @@ func TestAddedReplicaPausesUntilAccepted(t *testing.T) {
 
 // TestRebuiltReplicaKeepsHistory replaces a volume in a cluster whose disks are all at the ceiling.
 func TestRebuiltReplicaKeepsHistory(t *testing.T) {
+	tier.Integration(t)
 	runDiskScenario(t, [3]int64{32, 32, 32}, func(s *diskScenario) {
 		s.create("orders", 1, 2, 3)
 		s.produce("orders", 400)

@@ -11,12 +11,14 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestClusterFailedCallCampaign fails one disk call of each kind on one of three brokers while clients write.
 // However the broker reacts, every acknowledged record must be on all disks after it restarts, even after power
 // loss.
 func TestClusterFailedCallCampaign(t *testing.T) {
+	tier.Integration(t)
 	failed := 0
 	for i := range uint64(max(*chaos.CallsFlag, 1)) {
 		synctest.Test(t, func(t *testing.T) { failed += failCallsOfOne(t, *chaos.SeedFlag+i) })

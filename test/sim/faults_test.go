@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/sim/replay"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func TestMain(m *testing.M) { chaos.Main(m) }
@@ -19,6 +20,7 @@ func TestMain(m *testing.M) { chaos.Main(m) }
 // topics and produce. After the faults end, every node must serve, make progress under a slowdown and have
 // everything that was acknowledged.
 func TestClusterCampaign(t *testing.T) {
+	tier.Integration(t)
 	seeds := uint64(cmp.Or(*chaos.ClustersFlag, 4))
 	for seed := *chaos.SeedFlag; seed < *chaos.SeedFlag+seeds; seed++ {
 		runSeed(t, seed, campaign)

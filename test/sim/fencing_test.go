@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // brokerFault is a way to lose a broker. Network faults do not affect clients.
@@ -54,6 +55,7 @@ func (c *Cluster) eachOther(m *Machine, do func(*Machine)) {
 // broker must be fenced within its bound. It must then neither acknowledge a write nor report a latest offset, even
 // though it never learns that it is fenced.
 func TestFencing(t *testing.T) {
+	tier.Integration(t)
 	for _, l := range brokerFaults {
 		t.Run(l.name, func(t *testing.T) {
 			var fenced, served []time.Duration

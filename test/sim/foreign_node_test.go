@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestMisconfiguredNodeIsRejected starts a node that must not join the cluster. It must not disrupt clients, and the
 // log must explain the problem in a few lines without repeating itself.
 func TestMisconfiguredNodeIsRejected(t *testing.T) {
+	tier.Integration(t)
 	for _, test := range []struct {
 		name        string
 		prepare     func(c, other *Cluster, bad *Machine)

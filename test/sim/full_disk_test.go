@@ -10,11 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestFullDiskMovesLeadership gives one of three brokers less capacity than a topic's retention floor. Other brokers
 // must lead its partitions from when it has to reject producers until it has free space again.
 func TestFullDiskMovesLeadership(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()

@@ -10,11 +10,13 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestReplayedGossip has an outsider replay gossip captured while two nodes left, died and returned, along with
 // corrupted packets. No broker may be fenced and clients must be unaffected.
 func TestReplayedGossip(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()

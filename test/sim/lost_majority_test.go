@@ -7,12 +7,14 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestLostMajority loses two of three machines and recovers the third without their latest writes. One of the two
 // then returns with different records at the same offsets. It must truncate them, because their leader epochs are
 // never reused.
 func TestLostMajority(t *testing.T) {
+	tier.Integration(t)
 	for seed := range uint64(3) {
 		synctest.Test(t, func(t *testing.T) {
 			c := New(t, seed, 3, config.Map{"min.insync.replicas": "1"})

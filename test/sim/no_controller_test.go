@@ -15,6 +15,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // pair is a cluster of five voters. Two of them, neither the controller, hold both replicas of partition
@@ -221,6 +222,7 @@ func fetchAtEnd(c *chaos.Client) error {
 // TestReplacedLeaderConfirmsNothing has the controller replace a leader that does not learn of it, while its
 // follower fetches until the last moment.
 func TestReplacedLeaderConfirmsNothing(t *testing.T) {
+	tier.Integration(t)
 	for name, fault := range map[string]func(*pair){
 		"controller unreachable": func(p *pair) {
 			for _, o := range p.others {

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestAllBrokersCrash kills all brokers at once; one also loses power and its unsynced data. Two brokers must be
 // enough to resume, and acknowledged records must survive in any restart order.
 func TestAllBrokersCrash(t *testing.T) {
+	tier.Integration(t)
 	for name, back := range map[string][]int{
 		"two come back":                      {0, 1},
 		"two come back, one without records": {0, 2},

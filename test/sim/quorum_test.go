@@ -14,6 +14,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 const (
@@ -30,6 +31,7 @@ const (
 // leave it untouched. In the end all nodes must have the same metadata, everything that was acknowledged, and their
 // partitions' records.
 func TestQuorumCampaign(t *testing.T) {
+	tier.Integration(t)
 	cycles := max(*chaos.QuorumFlag, quorumCycles)
 	total := make(tally)
 	for seed := *chaos.SeedFlag; cycles > 0; seed++ {

@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // loseBootstrapNodes starts five nodes whose cluster.join names the first three, and then destroys those three.
@@ -59,6 +60,7 @@ func TestReplacementsJoinTheSurvivor(t *testing.T) {
 // TestEmptySeedsDoNotBootstrap: all seeds restart empty with cluster.bootstrap.expect still set. They
 // do not know the addresses of the surviving members, so the survivors have to contact them.
 func TestEmptySeedsDoNotBootstrap(t *testing.T) {
+	tier.Integration(t)
 	for _, survivors := range []string{"unaware", "leaderless", "restarted", "recovered"} {
 		t.Run(survivors, func(t *testing.T) {
 			loseBootstrapNodes(t, func(t *testing.T, c *Cluster) {

@@ -20,6 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 const (
@@ -33,6 +34,7 @@ const (
 // invariants must hold after every event. After the faults end, all replicas must rejoin the ISR, all clients must
 // make progress and all transactions must complete. Finally the cluster must make progress under a slowdown.
 func TestReplicatedCampaign(t *testing.T) {
+	tier.Integration(t)
 	for n := range uint64(cmp.Or(*chaos.ClustersFlag, 8)) {
 		runSeed(t, *chaos.SeedFlag+n, replicatedHistory)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/test/chaos"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 const (
@@ -173,6 +174,7 @@ func (c *Cluster) checkProgressWhileSlow(r *rand.Rand) {
 // TestSlowCluster checks that a cluster makes progress under each slowdown, also if its controller dies before or
 // after the nodes have noticed the slowdown, and that no healthy broker is fenced.
 func TestSlowCluster(t *testing.T) {
+	tier.Integration(t)
 	for i, s := range slowdowns {
 		t.Run(s.name, func(t *testing.T) {
 			for n := range uint64(max(*chaos.ClustersFlag, 2)) {

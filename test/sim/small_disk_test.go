@@ -11,11 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestSmallDiskShortensTheTopic gives one of three brokers less capacity. It must ask the leaders to delete records,
 // so that all replicas start at the same offset and no write is rejected.
 func TestSmallDiskShortensTheTopic(t *testing.T) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})
 		defer c.Close()

@@ -340,6 +340,7 @@ func (c *fetchCounter) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, _ kgo.Broker
 // TestStalledWriteFailsOver checks that a producer whose request is stuck in the write, and a consumer
 // at the log end, follow the new leader.
 func TestStalledWriteFailsOver(t *testing.T) {
+	tier.Integration(t)
 	s := newRealTimeStallTest(t, config.Map{"log.dir.stall.timeout.ms": "1000"})
 	s.create("t", 3, 1, 2)
 	var fetches fetchCounter
@@ -400,6 +401,7 @@ func TestSlowWritesStarveNoPartition(t *testing.T) {
 
 // TestStalledDiskDoesNotBlockOthers disables stall detection: the other disk must not depend on it.
 func TestStalledDiskDoesNotBlockOthers(t *testing.T) {
+	tier.Integration(t)
 	s := newRealTimeStallTest(t, config.Map{
 		"log.dirs": "/a,/b", "log.dir.stall.timeout.ms": "3600000", "replica.lag.time.max.ms": "3600000",
 	})
