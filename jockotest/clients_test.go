@@ -13,11 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // All brokers return the same view of the cluster, including a stopped broker. Clients are sent only to live
 // brokers.
 func TestClusterDescribesItself(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3, jockotest.Config("offsets.topic.num.partitions", "6"))
 	createSpreadTopic(t, c)
@@ -185,6 +187,7 @@ func TestClusterLeaderHints(t *testing.T) {
 
 // Groups work whichever broker coordinates them and whichever hold their data.
 func TestClusterGroups(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	createSpreadTopic(t, c)

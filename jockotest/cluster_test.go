@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 func testContext(t testing.TB) context.Context {
@@ -96,6 +97,7 @@ func awaitLeaders(t *testing.T, addr string, want int) {
 
 // Whatever the fault, a broker's partitions go offline with it and return with all their records.
 func TestClusterFaults(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	for name, fault := range map[string]struct{ begin, end func(*jockotest.Broker) }{
 		"stop":    {(*jockotest.Broker).Stop, (*jockotest.Broker).Start},
@@ -118,6 +120,7 @@ func TestClusterFaults(t *testing.T) {
 
 // TestClusterRestart stops and then kills a whole cluster.
 func TestClusterRestart(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	createSpreadTopic(t, c)
@@ -133,6 +136,7 @@ func TestClusterRestart(t *testing.T) {
 
 // TestClusterInDirectories stores the brokers' data on disk.
 func TestClusterInDirectories(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	dir := t.TempDir()
 	for range 2 {
@@ -149,6 +153,7 @@ func TestClusterInDirectories(t *testing.T) {
 
 // A broker whose disk is replaced with an empty one rejoins the ISR automatically.
 func TestClusterLostDisk(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	cl := client(t, c.Addrs()[0])

@@ -9,11 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestClusterReassignment reassigns a partition from its only broker to the other two, and then to all three.
 // Finally it removes a killed broker, which redirects clients to the others after it restarts.
 func TestClusterReassignment(t *testing.T) {
+	tier.Integration(t)
 	t.Parallel()
 	c := jockotest.StartCluster(t, 3)
 	fresh := kgo.MetadataMinAge(10 * time.Millisecond)

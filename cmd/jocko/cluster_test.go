@@ -13,10 +13,12 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // TestCluster runs the scripts that need several brokers, each in its own cluster.
 func TestCluster(t *testing.T) {
+	tier.Integration(t)
 	clusterOf := func(s *testscript.TestScript) *jockotest.Cluster { return s.Value("cluster").(*jockotest.Cluster) }
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata/cluster",
