@@ -25,7 +25,7 @@ func NewProduceRequest() *ProduceRequest {
 // Key returns the API key.
 func (*ProduceRequest) Key() Key { return Produce }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ProduceRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -163,7 +163,7 @@ func NewProduceResponse() *ProduceResponse {
 // Key returns the API key.
 func (*ProduceResponse) Key() Key { return Produce }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ProduceResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -33,7 +33,7 @@ func NewFetchRequest() *FetchRequest {
 // Key returns the API key.
 func (*FetchRequest) Key() Key { return Fetch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*FetchRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -228,7 +228,7 @@ type FetchRequestFetchPartition struct {
 	PartitionMaxBytes  int32 // v0+
 	ReplicaDirectoryId UUID  // v17+, tag 0
 	HighWatermark      int64 // v18+, tag 1, default 9223372036854775807
-	// Jocko's own, between brokers: the follower's compaction state, if it extends beyond FetchOffset.
+	// Jocko extension, used between brokers: the follower's compaction state, if it extends beyond FetchOffset.
 	CompactedTo    int64 // v18+, tag 10000
 	CompactedEpoch int32 // v18+, tag 10001
 }
@@ -403,7 +403,7 @@ func NewFetchResponse() *FetchResponse {
 // Key returns the API key.
 func (*FetchResponse) Key() Key { return Fetch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*FetchResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.
@@ -537,7 +537,7 @@ type FetchResponsePartitionData struct {
 	AbortedTransactions  []FetchResponseAbortedTransaction // v4+, nullable
 	PreferredReadReplica int32                             // v11+, default -1
 	Records              Records                           // v0+, nullable
-	// Jocko's own, between brokers: the leader's compaction state, if it extends beyond FetchOffset.
+	// Jocko extension, used between brokers: the leader's compaction state, if it extends beyond FetchOffset.
 	CompactedTo    int64 // v18+, tag 10000
 	CompactedEpoch int32 // v18+, tag 10001
 	PurgedTo       int64 // v18+, tag 10002

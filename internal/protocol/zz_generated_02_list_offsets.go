@@ -25,7 +25,7 @@ func NewListOffsetsRequest() *ListOffsetsRequest {
 // Key returns the API key.
 func (*ListOffsetsRequest) Key() Key { return ListOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListOffsetsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -168,7 +168,7 @@ func NewListOffsetsResponse() *ListOffsetsResponse {
 // Key returns the API key.
 func (*ListOffsetsResponse) Key() Key { return ListOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListOffsetsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

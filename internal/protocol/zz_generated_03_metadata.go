@@ -25,7 +25,7 @@ func NewMetadataRequest() *MetadataRequest {
 // Key returns the API key.
 func (*MetadataRequest) Key() Key { return Metadata }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*MetadataRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -144,7 +144,7 @@ func NewMetadataResponse() *MetadataResponse {
 // Key returns the API key.
 func (*MetadataResponse) Key() Key { return Metadata }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*MetadataResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -27,7 +27,7 @@ func NewOffsetCommitRequest() *OffsetCommitRequest {
 // Key returns the API key.
 func (*OffsetCommitRequest) Key() Key { return OffsetCommit }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetCommitRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -192,7 +192,7 @@ func NewOffsetCommitResponse() *OffsetCommitResponse {
 // Key returns the API key.
 func (*OffsetCommitResponse) Key() Key { return OffsetCommit }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetCommitResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -25,7 +25,7 @@ func NewOffsetFetchRequest() *OffsetFetchRequest {
 // Key returns the API key.
 func (*OffsetFetchRequest) Key() Key { return OffsetFetch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetFetchRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -228,7 +228,7 @@ func NewOffsetFetchResponse() *OffsetFetchResponse {
 // Key returns the API key.
 func (*OffsetFetchResponse) Key() Key { return OffsetFetch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetFetchResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewFindCoordinatorRequest() *FindCoordinatorRequest {
 // Key returns the API key.
 func (*FindCoordinatorRequest) Key() Key { return FindCoordinator }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*FindCoordinatorRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -104,7 +104,7 @@ func NewFindCoordinatorResponse() *FindCoordinatorResponse {
 // Key returns the API key.
 func (*FindCoordinatorResponse) Key() Key { return FindCoordinator }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*FindCoordinatorResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -29,7 +29,7 @@ func NewJoinGroupRequest() *JoinGroupRequest {
 // Key returns the API key.
 func (*JoinGroupRequest) Key() Key { return JoinGroup }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*JoinGroupRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -152,7 +152,7 @@ func NewJoinGroupResponse() *JoinGroupResponse {
 // Key returns the API key.
 func (*JoinGroupResponse) Key() Key { return JoinGroup }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*JoinGroupResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -25,7 +25,7 @@ func NewHeartbeatRequest() *HeartbeatRequest {
 // Key returns the API key.
 func (*HeartbeatRequest) Key() Key { return Heartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*HeartbeatRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -89,7 +89,7 @@ func NewHeartbeatResponse() *HeartbeatResponse {
 // Key returns the API key.
 func (*HeartbeatResponse) Key() Key { return Heartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*HeartbeatResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewLeaveGroupRequest() *LeaveGroupRequest {
 // Key returns the API key.
 func (*LeaveGroupRequest) Key() Key { return LeaveGroup }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*LeaveGroupRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -134,7 +134,7 @@ func NewLeaveGroupResponse() *LeaveGroupResponse {
 // Key returns the API key.
 func (*LeaveGroupResponse) Key() Key { return LeaveGroup }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*LeaveGroupResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

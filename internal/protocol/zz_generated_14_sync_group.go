@@ -28,7 +28,7 @@ func NewSyncGroupRequest() *SyncGroupRequest {
 // Key returns the API key.
 func (*SyncGroupRequest) Key() Key { return SyncGroup }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*SyncGroupRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -145,7 +145,7 @@ func NewSyncGroupResponse() *SyncGroupResponse {
 // Key returns the API key.
 func (*SyncGroupResponse) Key() Key { return SyncGroup }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*SyncGroupResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewDescribeGroupsRequest() *DescribeGroupsRequest {
 // Key returns the API key.
 func (*DescribeGroupsRequest) Key() Key { return DescribeGroups }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeGroupsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -84,7 +84,7 @@ func NewDescribeGroupsResponse() *DescribeGroupsResponse {
 // Key returns the API key.
 func (*DescribeGroupsResponse) Key() Key { return DescribeGroups }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeGroupsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

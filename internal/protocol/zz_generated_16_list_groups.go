@@ -23,7 +23,7 @@ func NewListGroupsRequest() *ListGroupsRequest {
 // Key returns the API key.
 func (*ListGroupsRequest) Key() Key { return ListGroups }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListGroupsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -92,7 +92,7 @@ func NewListGroupsResponse() *ListGroupsResponse {
 // Key returns the API key.
 func (*ListGroupsResponse) Key() Key { return ListGroups }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListGroupsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewSaslHandshakeRequest() *SaslHandshakeRequest {
 // Key returns the API key.
 func (*SaslHandshakeRequest) Key() Key { return SaslHandshake }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*SaslHandshakeRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -66,7 +66,7 @@ func NewSaslHandshakeResponse() *SaslHandshakeResponse {
 // Key returns the API key.
 func (*SaslHandshakeResponse) Key() Key { return SaslHandshake }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*SaslHandshakeResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -25,7 +25,7 @@ func NewApiVersionsRequest() *ApiVersionsRequest {
 // Key returns the API key.
 func (*ApiVersionsRequest) Key() Key { return ApiVersions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ApiVersionsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -112,7 +112,7 @@ func NewApiVersionsResponse() *ApiVersionsResponse {
 // Key returns the API key.
 func (*ApiVersionsResponse) Key() Key { return ApiVersions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ApiVersionsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewCreateTopicsRequest() *CreateTopicsRequest {
 // Key returns the API key.
 func (*CreateTopicsRequest) Key() Key { return CreateTopics }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreateTopicsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -69,8 +69,8 @@ type CreateTopicsRequestCreatableTopic struct {
 	ReplicationFactor int16                                           // v0+
 	Assignments       []CreateTopicsRequestCreatableReplicaAssignment // v0+
 	Configs           []CreateTopicsRequestCreatableTopicConfig       // v0+
-	// Jocko's own, between nodes: the id that the topic is to have. The node that asks chooses it, so that a
-	// topic that it asks for twice is made once. Zero: whoever decides chooses it.
+	// Jocko extension, used between nodes: the ID of the new topic. The requesting node chooses it, so that a retry
+	// is idempotent. If it is zero, the controller chooses.
 	TopicId UUID // v7+, tag 10000
 }
 
@@ -208,7 +208,7 @@ func NewCreateTopicsResponse() *CreateTopicsResponse {
 // Key returns the API key.
 func (*CreateTopicsResponse) Key() Key { return CreateTopics }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreateTopicsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

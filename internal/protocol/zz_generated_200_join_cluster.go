@@ -4,11 +4,11 @@ package protocol
 
 // JoinClusterRequest is the request of API key 200, versions 0, flexible 0+.
 type JoinClusterRequest struct {
-	// The cluster that the node's directories are of; empty when they are of none.
+	// The cluster ID in the node's directories, or empty if they have none.
 	ClusterId string // v0+
-	// Names the node's metadata log: the id of the directory that it is in.
+	// The directory ID of the node's metadata log.
 	DirectoryId UUID // v0+
-	// -1 asks for an id that no other node has.
+	// -1 requests an unused node ID.
 	NodeId int32 // v0+, default -1
 	// host:port of the node's cluster listener.
 	Address string // v0+
@@ -29,7 +29,7 @@ func NewJoinClusterRequest() *JoinClusterRequest {
 // Key returns the API key.
 func (*JoinClusterRequest) Key() Key { return JoinCluster }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*JoinClusterRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -66,8 +66,7 @@ type JoinClusterResponse struct {
 	ErrorMessage *string // v0+, nullable
 	ClusterId    string  // v0+
 	NodeId       int32   // v0+, default -1
-	// host:port of the active controller's cluster listener, with NOT_CONTROLLER; empty when that isn't
-	// known.
+	// With NOT_CONTROLLER, host:port of the active controller's cluster listener, or empty if unknown.
 	ControllerAddress string // v0+
 }
 
@@ -86,7 +85,7 @@ func NewJoinClusterResponse() *JoinClusterResponse {
 // Key returns the API key.
 func (*JoinClusterResponse) Key() Key { return JoinCluster }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*JoinClusterResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

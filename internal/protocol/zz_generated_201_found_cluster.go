@@ -4,15 +4,15 @@ package protocol
 
 // FoundClusterRequest is the request of API key 201, versions 0, flexible 0+.
 type FoundClusterRequest struct {
-	// 0: the founder asks for a promise. 1: the founder says that an attempt is over: it didn't begin
-	// the cluster, and never will. 2: a node that has promised asks the founder whether the attempt is
-	// over. 3: a node asks who answers at an address.
+	// 0: the founder requests a promise. 1: the founder aborts an attempt, which did not bootstrap the cluster and
+	// never will. 2: a node that has promised queries whether the attempt was aborted. 3: a node requests the identity
+	// of the node at an address.
 	Question int8 // v0+
-	// The directory id of the founder.
+	// The directory ID of the founder.
 	Founder UUID // v0+
-	// Names the founder's attempt. Each one has another id.
+	// Uniquely identifies the founder's attempt.
 	Attempt UUID // v0+
-	// For a promise, all members by directory id, the founder included.
+	// For a promise, all members by directory ID, including the founder.
 	Members []FoundClusterRequestMember // v0+
 }
 
@@ -31,7 +31,7 @@ func NewFoundClusterRequest() *FoundClusterRequest {
 // Key returns the API key.
 func (*FoundClusterRequest) Key() Key { return FoundCluster }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*FoundClusterRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -93,7 +93,7 @@ func (m *FoundClusterRequestMember) decode(d *Decoder, _ int16) {
 type FoundClusterResponse struct {
 	ErrorCode    int16   // v0+
 	ErrorMessage *string // v0+, nullable
-	// The directory id of the node that answers.
+	// The directory ID of the responding node.
 	DirectoryId UUID // v0+
 }
 
@@ -112,7 +112,7 @@ func NewFoundClusterResponse() *FoundClusterResponse {
 // Key returns the API key.
 func (*FoundClusterResponse) Key() Key { return FoundCluster }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*FoundClusterResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

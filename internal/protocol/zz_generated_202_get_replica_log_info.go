@@ -22,7 +22,7 @@ func NewGetReplicaLogInfoRequest() *GetReplicaLogInfoRequest {
 // Key returns the API key.
 func (*GetReplicaLogInfoRequest) Key() Key { return GetReplicaLogInfo }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*GetReplicaLogInfoRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -95,7 +95,7 @@ func NewGetReplicaLogInfoResponse() *GetReplicaLogInfoResponse {
 // Key returns the API key.
 func (*GetReplicaLogInfoResponse) Key() Key { return GetReplicaLogInfo }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*GetReplicaLogInfoResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.
@@ -155,7 +155,7 @@ type GetReplicaLogInfoResponsePartitionLogInfo struct {
 	// The leader epoch of the last record, -1 if there is none.
 	LastWrittenLeaderEpoch int32 // v0+, default -1
 	LogEndOffset           int64 // v0+, default -1
-	// Set if the log can't be used.
+	// Set if the log is unavailable.
 	ErrorCode int16 // v0+
 }
 

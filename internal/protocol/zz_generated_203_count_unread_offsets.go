@@ -22,7 +22,7 @@ func NewCountUnreadOffsetsRequest() *CountUnreadOffsetsRequest {
 // Key returns the API key.
 func (*CountUnreadOffsetsRequest) Key() Key { return CountUnreadOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CountUnreadOffsetsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -100,7 +100,7 @@ func NewCountUnreadOffsetsResponse() *CountUnreadOffsetsResponse {
 // Key returns the API key.
 func (*CountUnreadOffsetsResponse) Key() Key { return CountUnreadOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CountUnreadOffsetsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewDeleteTopicsRequest() *DeleteTopicsRequest {
 // Key returns the API key.
 func (*DeleteTopicsRequest) Key() Key { return DeleteTopics }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteTopicsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -119,7 +119,7 @@ func NewDeleteTopicsResponse() *DeleteTopicsResponse {
 // Key returns the API key.
 func (*DeleteTopicsResponse) Key() Key { return DeleteTopics }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteTopicsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewDeleteRecordsRequest() *DeleteRecordsRequest {
 // Key returns the API key.
 func (*DeleteRecordsRequest) Key() Key { return DeleteRecords }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteRecordsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -221,7 +221,7 @@ func NewDeleteRecordsResponse() *DeleteRecordsResponse {
 // Key returns the API key.
 func (*DeleteRecordsResponse) Key() Key { return DeleteRecords }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteRecordsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

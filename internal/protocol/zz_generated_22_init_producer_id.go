@@ -25,7 +25,7 @@ func NewInitProducerIdRequest() *InitProducerIdRequest {
 // Key returns the API key.
 func (*InitProducerIdRequest) Key() Key { return InitProducerId }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*InitProducerIdRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -97,7 +97,7 @@ func NewInitProducerIdResponse() *InitProducerIdResponse {
 // Key returns the API key.
 func (*InitProducerIdResponse) Key() Key { return InitProducerId }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*InitProducerIdResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

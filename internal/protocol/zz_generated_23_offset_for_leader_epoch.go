@@ -23,7 +23,7 @@ func NewOffsetForLeaderEpochRequest() *OffsetForLeaderEpochRequest {
 // Key returns the API key.
 func (*OffsetForLeaderEpochRequest) Key() Key { return OffsetForLeaderEpoch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetForLeaderEpochRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -150,7 +150,7 @@ func NewOffsetForLeaderEpochResponse() *OffsetForLeaderEpochResponse {
 // Key returns the API key.
 func (*OffsetForLeaderEpochResponse) Key() Key { return OffsetForLeaderEpoch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetForLeaderEpochResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

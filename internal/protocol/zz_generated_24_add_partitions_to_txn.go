@@ -26,7 +26,7 @@ func NewAddPartitionsToTxnRequest() *AddPartitionsToTxnRequest {
 // Key returns the API key.
 func (*AddPartitionsToTxnRequest) Key() Key { return AddPartitionsToTxn }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AddPartitionsToTxnRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -189,7 +189,7 @@ func NewAddPartitionsToTxnResponse() *AddPartitionsToTxnResponse {
 // Key returns the API key.
 func (*AddPartitionsToTxnResponse) Key() Key { return AddPartitionsToTxn }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AddPartitionsToTxnResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -25,7 +25,7 @@ func NewAddOffsetsToTxnRequest() *AddOffsetsToTxnRequest {
 // Key returns the API key.
 func (*AddOffsetsToTxnRequest) Key() Key { return AddOffsetsToTxn }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AddOffsetsToTxnRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -83,7 +83,7 @@ func NewAddOffsetsToTxnResponse() *AddOffsetsToTxnResponse {
 // Key returns the API key.
 func (*AddOffsetsToTxnResponse) Key() Key { return AddOffsetsToTxn }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AddOffsetsToTxnResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

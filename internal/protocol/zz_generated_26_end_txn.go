@@ -25,7 +25,7 @@ func NewEndTxnRequest() *EndTxnRequest {
 // Key returns the API key.
 func (*EndTxnRequest) Key() Key { return EndTxn }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*EndTxnRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -85,7 +85,7 @@ func NewEndTxnResponse() *EndTxnResponse {
 // Key returns the API key.
 func (*EndTxnResponse) Key() Key { return EndTxn }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*EndTxnResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewWriteTxnMarkersRequest() *WriteTxnMarkersRequest {
 // Key returns the API key.
 func (*WriteTxnMarkersRequest) Key() Key { return WriteTxnMarkers }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*WriteTxnMarkersRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -138,7 +138,7 @@ func NewWriteTxnMarkersResponse() *WriteTxnMarkersResponse {
 // Key returns the API key.
 func (*WriteTxnMarkersResponse) Key() Key { return WriteTxnMarkers }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*WriteTxnMarkersResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

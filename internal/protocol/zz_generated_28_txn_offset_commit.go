@@ -29,7 +29,7 @@ func NewTxnOffsetCommitRequest() *TxnOffsetCommitRequest {
 // Key returns the API key.
 func (*TxnOffsetCommitRequest) Key() Key { return TxnOffsetCommit }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*TxnOffsetCommitRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -204,7 +204,7 @@ func NewTxnOffsetCommitResponse() *TxnOffsetCommitResponse {
 // Key returns the API key.
 func (*TxnOffsetCommitResponse) Key() Key { return TxnOffsetCommit }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*TxnOffsetCommitResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -28,7 +28,7 @@ func NewDescribeAclsRequest() *DescribeAclsRequest {
 // Key returns the API key.
 func (*DescribeAclsRequest) Key() Key { return DescribeAcls }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeAclsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -94,7 +94,7 @@ func NewDescribeAclsResponse() *DescribeAclsResponse {
 // Key returns the API key.
 func (*DescribeAclsResponse) Key() Key { return DescribeAcls }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeAclsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewCreateAclsRequest() *CreateAclsRequest {
 // Key returns the API key.
 func (*CreateAclsRequest) Key() Key { return CreateAcls }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreateAclsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -121,7 +121,7 @@ func NewCreateAclsResponse() *CreateAclsResponse {
 // Key returns the API key.
 func (*CreateAclsResponse) Key() Key { return CreateAcls }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreateAclsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

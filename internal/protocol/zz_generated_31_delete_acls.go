@@ -22,7 +22,7 @@ func NewDeleteAclsRequest() *DeleteAclsRequest {
 // Key returns the API key.
 func (*DeleteAclsRequest) Key() Key { return DeleteAcls }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteAclsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -121,7 +121,7 @@ func NewDeleteAclsResponse() *DeleteAclsResponse {
 // Key returns the API key.
 func (*DeleteAclsResponse) Key() Key { return DeleteAcls }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteAclsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

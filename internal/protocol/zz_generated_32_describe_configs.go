@@ -24,7 +24,7 @@ func NewDescribeConfigsRequest() *DescribeConfigsRequest {
 // Key returns the API key.
 func (*DescribeConfigsRequest) Key() Key { return DescribeConfigs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeConfigsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -122,7 +122,7 @@ func NewDescribeConfigsResponse() *DescribeConfigsResponse {
 // Key returns the API key.
 func (*DescribeConfigsResponse) Key() Key { return DescribeConfigs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeConfigsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

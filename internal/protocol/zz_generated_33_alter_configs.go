@@ -23,7 +23,7 @@ func NewAlterConfigsRequest() *AlterConfigsRequest {
 // Key returns the API key.
 func (*AlterConfigsRequest) Key() Key { return AlterConfigs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterConfigsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -144,7 +144,7 @@ func NewAlterConfigsResponse() *AlterConfigsResponse {
 // Key returns the API key.
 func (*AlterConfigsResponse) Key() Key { return AlterConfigs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterConfigsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewAlterReplicaLogDirsRequest() *AlterReplicaLogDirsRequest {
 // Key returns the API key.
 func (*AlterReplicaLogDirsRequest) Key() Key { return AlterReplicaLogDirs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterReplicaLogDirsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -139,7 +139,7 @@ func NewAlterReplicaLogDirsResponse() *AlterReplicaLogDirsResponse {
 // Key returns the API key.
 func (*AlterReplicaLogDirsResponse) Key() Key { return AlterReplicaLogDirs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterReplicaLogDirsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewDescribeLogDirsRequest() *DescribeLogDirsRequest {
 // Key returns the API key.
 func (*DescribeLogDirsRequest) Key() Key { return DescribeLogDirs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeLogDirsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -129,7 +129,7 @@ func NewDescribeLogDirsResponse() *DescribeLogDirsResponse {
 // Key returns the API key.
 func (*DescribeLogDirsResponse) Key() Key { return DescribeLogDirs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeLogDirsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.
@@ -181,14 +181,13 @@ type DescribeLogDirsResponseDescribeLogDirsResult struct {
 	TotalBytes  int64                                         // v4+, default -1
 	UsableBytes int64                                         // v4+, default -1
 	IsCordoned  bool                                          // v5+
-	// The others are Jocko's own, and tell what `jocko explain` needs to know of the disk: directories
-	// with the same number are on one.
+	// The remaining fields are Jocko extensions that describe the disk for `jocko explain`. Directories with the
+	// same number share a disk.
 	Disk int32 // v2+, tag 1000, default -1
-	// Of the disk's bytes, those that its log directories may hold, and out of them what producers
-	// don't get.
+	// The bytes that the disk's log directories may hold, and the part of them that is reserved from producers.
 	CapacityBytes int64 // v2+, tag 1001, default -1
 	ReserveBytes  int64 // v2+, tag 1002, default -1
-	// log.retention.disk.usage.percent in force.
+	// The effective log.retention.disk.usage.percent.
 	CeilingPercent int32 // v2+, tag 1003, default 100
 	// retention.DiskStatus as JSON, for the first directory of each disk.
 	DiskStatus []byte // v2+, tag 1004

@@ -22,7 +22,7 @@ func NewSaslAuthenticateRequest() *SaslAuthenticateRequest {
 // Key returns the API key.
 func (*SaslAuthenticateRequest) Key() Key { return SaslAuthenticate }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*SaslAuthenticateRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -76,7 +76,7 @@ func NewSaslAuthenticateResponse() *SaslAuthenticateResponse {
 // Key returns the API key.
 func (*SaslAuthenticateResponse) Key() Key { return SaslAuthenticate }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*SaslAuthenticateResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewCreatePartitionsRequest() *CreatePartitionsRequest {
 // Key returns the API key.
 func (*CreatePartitionsRequest) Key() Key { return CreatePartitions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreatePartitionsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -145,7 +145,7 @@ func NewCreatePartitionsResponse() *CreatePartitionsResponse {
 // Key returns the API key.
 func (*CreatePartitionsResponse) Key() Key { return CreatePartitions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreatePartitionsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

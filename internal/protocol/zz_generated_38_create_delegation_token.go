@@ -25,7 +25,7 @@ func NewCreateDelegationTokenRequest() *CreateDelegationTokenRequest {
 // Key returns the API key.
 func (*CreateDelegationTokenRequest) Key() Key { return CreateDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreateDelegationTokenRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -136,7 +136,7 @@ func NewCreateDelegationTokenResponse() *CreateDelegationTokenResponse {
 // Key returns the API key.
 func (*CreateDelegationTokenResponse) Key() Key { return CreateDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*CreateDelegationTokenResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewRenewDelegationTokenRequest() *RenewDelegationTokenRequest {
 // Key returns the API key.
 func (*RenewDelegationTokenRequest) Key() Key { return RenewDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*RenewDelegationTokenRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -78,7 +78,7 @@ func NewRenewDelegationTokenResponse() *RenewDelegationTokenResponse {
 // Key returns the API key.
 func (*RenewDelegationTokenResponse) Key() Key { return RenewDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*RenewDelegationTokenResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewExpireDelegationTokenRequest() *ExpireDelegationTokenRequest {
 // Key returns the API key.
 func (*ExpireDelegationTokenRequest) Key() Key { return ExpireDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ExpireDelegationTokenRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -78,7 +78,7 @@ func NewExpireDelegationTokenResponse() *ExpireDelegationTokenResponse {
 // Key returns the API key.
 func (*ExpireDelegationTokenResponse) Key() Key { return ExpireDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ExpireDelegationTokenResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

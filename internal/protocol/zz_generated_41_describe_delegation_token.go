@@ -22,7 +22,7 @@ func NewDescribeDelegationTokenRequest() *DescribeDelegationTokenRequest {
 // Key returns the API key.
 func (*DescribeDelegationTokenRequest) Key() Key { return DescribeDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeDelegationTokenRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -107,7 +107,7 @@ func NewDescribeDelegationTokenResponse() *DescribeDelegationTokenResponse {
 // Key returns the API key.
 func (*DescribeDelegationTokenResponse) Key() Key { return DescribeDelegationToken }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeDelegationTokenResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

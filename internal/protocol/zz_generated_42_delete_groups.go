@@ -22,7 +22,7 @@ func NewDeleteGroupsRequest() *DeleteGroupsRequest {
 // Key returns the API key.
 func (*DeleteGroupsRequest) Key() Key { return DeleteGroups }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteGroupsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -75,7 +75,7 @@ func NewDeleteGroupsResponse() *DeleteGroupsResponse {
 // Key returns the API key.
 func (*DeleteGroupsResponse) Key() Key { return DeleteGroups }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteGroupsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewElectLeadersRequest() *ElectLeadersRequest {
 // Key returns the API key.
 func (*ElectLeadersRequest) Key() Key { return ElectLeaders }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ElectLeadersRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -120,7 +120,7 @@ func NewElectLeadersResponse() *ElectLeadersResponse {
 // Key returns the API key.
 func (*ElectLeadersResponse) Key() Key { return ElectLeaders }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ElectLeadersResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

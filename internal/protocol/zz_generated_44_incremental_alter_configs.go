@@ -23,7 +23,7 @@ func NewIncrementalAlterConfigsRequest() *IncrementalAlterConfigsRequest {
 // Key returns the API key.
 func (*IncrementalAlterConfigsRequest) Key() Key { return IncrementalAlterConfigs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*IncrementalAlterConfigsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -147,7 +147,7 @@ func NewIncrementalAlterConfigsResponse() *IncrementalAlterConfigsResponse {
 // Key returns the API key.
 func (*IncrementalAlterConfigsResponse) Key() Key { return IncrementalAlterConfigs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*IncrementalAlterConfigsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

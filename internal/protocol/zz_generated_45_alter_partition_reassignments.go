@@ -24,7 +24,7 @@ func NewAlterPartitionReassignmentsRequest() *AlterPartitionReassignmentsRequest
 // Key returns the API key.
 func (*AlterPartitionReassignmentsRequest) Key() Key { return AlterPartitionReassignments }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterPartitionReassignmentsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -136,7 +136,7 @@ func NewAlterPartitionReassignmentsResponse() *AlterPartitionReassignmentsRespon
 // Key returns the API key.
 func (*AlterPartitionReassignmentsResponse) Key() Key { return AlterPartitionReassignments }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterPartitionReassignmentsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewListPartitionReassignmentsRequest() *ListPartitionReassignmentsRequest {
 // Key returns the API key.
 func (*ListPartitionReassignmentsRequest) Key() Key { return ListPartitionReassignments }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListPartitionReassignmentsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -100,7 +100,7 @@ func NewListPartitionReassignmentsResponse() *ListPartitionReassignmentsResponse
 // Key returns the API key.
 func (*ListPartitionReassignmentsResponse) Key() Key { return ListPartitionReassignments }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListPartitionReassignmentsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

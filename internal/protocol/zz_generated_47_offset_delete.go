@@ -23,7 +23,7 @@ func NewOffsetDeleteRequest() *OffsetDeleteRequest {
 // Key returns the API key.
 func (*OffsetDeleteRequest) Key() Key { return OffsetDelete }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetDeleteRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -115,7 +115,7 @@ func NewOffsetDeleteResponse() *OffsetDeleteResponse {
 // Key returns the API key.
 func (*OffsetDeleteResponse) Key() Key { return OffsetDelete }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*OffsetDeleteResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewDescribeClientQuotasRequest() *DescribeClientQuotasRequest {
 // Key returns the API key.
 func (*DescribeClientQuotasRequest) Key() Key { return DescribeClientQuotas }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeClientQuotasRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -114,7 +114,7 @@ func NewDescribeClientQuotasResponse() *DescribeClientQuotasResponse {
 // Key returns the API key.
 func (*DescribeClientQuotasResponse) Key() Key { return DescribeClientQuotas }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeClientQuotasResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewAlterClientQuotasRequest() *AlterClientQuotasRequest {
 // Key returns the API key.
 func (*AlterClientQuotasRequest) Key() Key { return AlterClientQuotas }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterClientQuotasRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -176,7 +176,7 @@ func NewAlterClientQuotasResponse() *AlterClientQuotasResponse {
 // Key returns the API key.
 func (*AlterClientQuotasResponse) Key() Key { return AlterClientQuotas }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterClientQuotasResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

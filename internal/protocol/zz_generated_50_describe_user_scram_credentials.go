@@ -22,7 +22,7 @@ func NewDescribeUserScramCredentialsRequest() *DescribeUserScramCredentialsReque
 // Key returns the API key.
 func (*DescribeUserScramCredentialsRequest) Key() Key { return DescribeUserScramCredentials }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeUserScramCredentialsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -93,7 +93,7 @@ func NewDescribeUserScramCredentialsResponse() *DescribeUserScramCredentialsResp
 // Key returns the API key.
 func (*DescribeUserScramCredentialsResponse) Key() Key { return DescribeUserScramCredentials }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeUserScramCredentialsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewAlterUserScramCredentialsRequest() *AlterUserScramCredentialsRequest {
 // Key returns the API key.
 func (*AlterUserScramCredentialsRequest) Key() Key { return AlterUserScramCredentials }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterUserScramCredentialsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -132,7 +132,7 @@ func NewAlterUserScramCredentialsResponse() *AlterUserScramCredentialsResponse {
 // Key returns the API key.
 func (*AlterUserScramCredentialsResponse) Key() Key { return AlterUserScramCredentials }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterUserScramCredentialsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewDescribeQuorumRequest() *DescribeQuorumRequest {
 // Key returns the API key.
 func (*DescribeQuorumRequest) Key() Key { return DescribeQuorum }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeQuorumRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -119,7 +119,7 @@ func NewDescribeQuorumResponse() *DescribeQuorumResponse {
 // Key returns the API key.
 func (*DescribeQuorumResponse) Key() Key { return DescribeQuorum }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeQuorumResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewAlterPartitionRequest() *AlterPartitionRequest {
 // Key returns the API key.
 func (*AlterPartitionRequest) Key() Key { return AlterPartition }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterPartitionRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -178,7 +178,7 @@ func NewAlterPartitionResponse() *AlterPartitionResponse {
 // Key returns the API key.
 func (*AlterPartitionResponse) Key() Key { return AlterPartition }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterPartitionResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewUpdateFeaturesRequest() *UpdateFeaturesRequest {
 // Key returns the API key.
 func (*UpdateFeaturesRequest) Key() Key { return UpdateFeatures }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*UpdateFeaturesRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -126,7 +126,7 @@ func NewUpdateFeaturesResponse() *UpdateFeaturesResponse {
 // Key returns the API key.
 func (*UpdateFeaturesResponse) Key() Key { return UpdateFeatures }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*UpdateFeaturesResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewDescribeClusterRequest() *DescribeClusterRequest {
 // Key returns the API key.
 func (*DescribeClusterRequest) Key() Key { return DescribeCluster }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeClusterRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -92,7 +92,7 @@ func NewDescribeClusterResponse() *DescribeClusterResponse {
 // Key returns the API key.
 func (*DescribeClusterResponse) Key() Key { return DescribeCluster }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeClusterResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

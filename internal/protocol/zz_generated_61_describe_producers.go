@@ -22,7 +22,7 @@ func NewDescribeProducersRequest() *DescribeProducersRequest {
 // Key returns the API key.
 func (*DescribeProducersRequest) Key() Key { return DescribeProducers }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeProducersRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -95,7 +95,7 @@ func NewDescribeProducersResponse() *DescribeProducersResponse {
 // Key returns the API key.
 func (*DescribeProducersResponse) Key() Key { return DescribeProducers }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeProducersResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

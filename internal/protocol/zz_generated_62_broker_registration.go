@@ -6,19 +6,19 @@ package protocol
 type BrokerRegistrationRequest struct {
 	BrokerId  int32  // v0+
 	ClusterId string // v0+
-	// Another one with each start.
+	// Changes with each start.
 	IncarnationId       UUID                                // v0+
 	Listeners           []BrokerRegistrationRequestListener // v0+
 	Features            []BrokerRegistrationRequestFeature  // v0+
 	Rack                *string                             // v0+, nullable
 	IsMigratingZkBroker bool                                // v1+
 	LogDirs             []UUID                              // v2+
-	// -1 unless the broker stopped in an orderly way.
+	// -1 unless the broker had a clean shutdown.
 	PreviousBrokerEpoch int64 // v3+, default -1
-	// Jocko's own: the largest producer id that the logs know.
+	// Jocko extension: the largest producer ID in the broker's logs.
 	LastProducerId int64 // v3+, tag 10001, default -1
-	// Jocko's own: partitions whose logs know later leader epochs than the metadata, which was restored
-	// from an older copy.
+	// Jocko extension: partitions whose logs have later leader epochs than the metadata, which indicates that the
+	// metadata was restored from a backup.
 	LaterEpochs []BrokerRegistrationRequestLaterEpoch // v3+, tag 10000
 }
 
@@ -37,7 +37,7 @@ func NewBrokerRegistrationRequest() *BrokerRegistrationRequest {
 // Key returns the API key.
 func (*BrokerRegistrationRequest) Key() Key { return BrokerRegistration }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*BrokerRegistrationRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -195,7 +195,7 @@ func (m *BrokerRegistrationRequestFeature) decode(d *Decoder, _ int16) {
 type BrokerRegistrationRequestLaterEpoch struct {
 	TopicId        UUID  // v3+
 	PartitionIndex int32 // v3+
-	// The latest that the log knows.
+	// The latest leader epoch in the log.
 	LeaderEpoch int32 // v3+
 }
 
@@ -240,7 +240,7 @@ func NewBrokerRegistrationResponse() *BrokerRegistrationResponse {
 // Key returns the API key.
 func (*BrokerRegistrationResponse) Key() Key { return BrokerRegistration }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*BrokerRegistrationResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -12,8 +12,8 @@ type BrokerHeartbeatRequest struct {
 	WantShutDown          bool   // v0+
 	OfflineLogDirs        []UUID // v1+, tag 0
 	CordonedLogDirs       []UUID // v2+, nullable, tag 1
-	// The next four are Jocko's own. Their tags are far above those that Kafka counts up.
-	// How many bytes logs may fill on the broker's disks, their reserves apart; -1 if nobody knows.
+	// The next four fields are Jocko extensions, with tags far above Kafka's. The log capacity of the broker's disks
+	// in bytes, excluding reserves, or -1 if unknown.
 	LogBytes int64 // v0+, tag 1000, default -1
 	// Log dirs that reject writes, or soon will because other files fill their disk.
 	FullLogDirs []UUID // v0+, tag 1001
@@ -38,7 +38,7 @@ func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
 // Key returns the API key.
 func (*BrokerHeartbeatRequest) Key() Key { return BrokerHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*BrokerHeartbeatRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -173,7 +173,7 @@ func NewBrokerHeartbeatResponse() *BrokerHeartbeatResponse {
 // Key returns the API key.
 func (*BrokerHeartbeatResponse) Key() Key { return BrokerHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*BrokerHeartbeatResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewUnregisterBrokerRequest() *UnregisterBrokerRequest {
 // Key returns the API key.
 func (*UnregisterBrokerRequest) Key() Key { return UnregisterBroker }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*UnregisterBrokerRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -69,7 +69,7 @@ func NewUnregisterBrokerResponse() *UnregisterBrokerResponse {
 // Key returns the API key.
 func (*UnregisterBrokerResponse) Key() Key { return UnregisterBroker }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*UnregisterBrokerResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

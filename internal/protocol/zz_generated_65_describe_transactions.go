@@ -22,7 +22,7 @@ func NewDescribeTransactionsRequest() *DescribeTransactionsRequest {
 // Key returns the API key.
 func (*DescribeTransactionsRequest) Key() Key { return DescribeTransactions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeTransactionsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -69,7 +69,7 @@ func NewDescribeTransactionsResponse() *DescribeTransactionsResponse {
 // Key returns the API key.
 func (*DescribeTransactionsResponse) Key() Key { return DescribeTransactions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeTransactionsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -25,7 +25,7 @@ func NewListTransactionsRequest() *ListTransactionsRequest {
 // Key returns the API key.
 func (*ListTransactionsRequest) Key() Key { return ListTransactions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListTransactionsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -93,7 +93,7 @@ func NewListTransactionsResponse() *ListTransactionsResponse {
 // Key returns the API key.
 func (*ListTransactionsResponse) Key() Key { return ListTransactions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListTransactionsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewAllocateProducerIdsRequest() *AllocateProducerIdsRequest {
 // Key returns the API key.
 func (*AllocateProducerIdsRequest) Key() Key { return AllocateProducerIds }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AllocateProducerIdsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -54,7 +54,7 @@ func (m *AllocateProducerIdsRequest) decode(d *Decoder, _ int16) {
 type AllocateProducerIdsResponse struct {
 	ThrottleTimeMs int32 // v0+
 	ErrorCode      int16 // v0+
-	// The first id of the block.
+	// The first ID of the block.
 	ProducerIdStart int64 // v0+
 	ProducerIdLen   int32 // v0+
 }
@@ -74,7 +74,7 @@ func NewAllocateProducerIdsResponse() *AllocateProducerIdsResponse {
 // Key returns the API key.
 func (*AllocateProducerIdsResponse) Key() Key { return AllocateProducerIds }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AllocateProducerIdsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -31,7 +31,7 @@ func NewConsumerGroupHeartbeatRequest() *ConsumerGroupHeartbeatRequest {
 // Key returns the API key.
 func (*ConsumerGroupHeartbeatRequest) Key() Key { return ConsumerGroupHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ConsumerGroupHeartbeatRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -134,7 +134,7 @@ func NewConsumerGroupHeartbeatResponse() *ConsumerGroupHeartbeatResponse {
 // Key returns the API key.
 func (*ConsumerGroupHeartbeatResponse) Key() Key { return ConsumerGroupHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ConsumerGroupHeartbeatResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewConsumerGroupDescribeRequest() *ConsumerGroupDescribeRequest {
 // Key returns the API key.
 func (*ConsumerGroupDescribeRequest) Key() Key { return ConsumerGroupDescribe }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ConsumerGroupDescribeRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -72,7 +72,7 @@ func NewConsumerGroupDescribeResponse() *ConsumerGroupDescribeResponse {
 // Key returns the API key.
 func (*ConsumerGroupDescribeResponse) Key() Key { return ConsumerGroupDescribe }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ConsumerGroupDescribeResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewGetTelemetrySubscriptionsRequest() *GetTelemetrySubscriptionsRequest {
 // Key returns the API key.
 func (*GetTelemetrySubscriptionsRequest) Key() Key { return GetTelemetrySubscriptions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*GetTelemetrySubscriptionsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -75,7 +75,7 @@ func NewGetTelemetrySubscriptionsResponse() *GetTelemetrySubscriptionsResponse {
 // Key returns the API key.
 func (*GetTelemetrySubscriptionsResponse) Key() Key { return GetTelemetrySubscriptions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*GetTelemetrySubscriptionsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -26,7 +26,7 @@ func NewPushTelemetryRequest() *PushTelemetryRequest {
 // Key returns the API key.
 func (*PushTelemetryRequest) Key() Key { return PushTelemetry }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*PushTelemetryRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -80,7 +80,7 @@ func NewPushTelemetryResponse() *PushTelemetryResponse {
 // Key returns the API key.
 func (*PushTelemetryResponse) Key() Key { return PushTelemetry }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*PushTelemetryResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

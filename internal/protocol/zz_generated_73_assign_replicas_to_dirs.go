@@ -24,7 +24,7 @@ func NewAssignReplicasToDirsRequest() *AssignReplicasToDirsRequest {
 // Key returns the API key.
 func (*AssignReplicasToDirsRequest) Key() Key { return AssignReplicasToDirs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AssignReplicasToDirsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -150,7 +150,7 @@ func NewAssignReplicasToDirsResponse() *AssignReplicasToDirsResponse {
 // Key returns the API key.
 func (*AssignReplicasToDirsResponse) Key() Key { return AssignReplicasToDirs }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AssignReplicasToDirsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

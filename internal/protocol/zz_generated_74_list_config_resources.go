@@ -22,7 +22,7 @@ func NewListConfigResourcesRequest() *ListConfigResourcesRequest {
 // Key returns the API key.
 func (*ListConfigResourcesRequest) Key() Key { return ListConfigResources }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListConfigResourcesRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -76,7 +76,7 @@ func NewListConfigResourcesResponse() *ListConfigResourcesResponse {
 // Key returns the API key.
 func (*ListConfigResourcesResponse) Key() Key { return ListConfigResources }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ListConfigResourcesResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewDescribeTopicPartitionsRequest() *DescribeTopicPartitionsRequest {
 // Key returns the API key.
 func (*DescribeTopicPartitionsRequest) Key() Key { return DescribeTopicPartitions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeTopicPartitionsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -130,7 +130,7 @@ func NewDescribeTopicPartitionsResponse() *DescribeTopicPartitionsResponse {
 // Key returns the API key.
 func (*DescribeTopicPartitionsResponse) Key() Key { return DescribeTopicPartitions }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeTopicPartitionsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -26,7 +26,7 @@ func NewShareGroupHeartbeatRequest() *ShareGroupHeartbeatRequest {
 // Key returns the API key.
 func (*ShareGroupHeartbeatRequest) Key() Key { return ShareGroupHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareGroupHeartbeatRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -86,7 +86,7 @@ func NewShareGroupHeartbeatResponse() *ShareGroupHeartbeatResponse {
 // Key returns the API key.
 func (*ShareGroupHeartbeatResponse) Key() Key { return ShareGroupHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareGroupHeartbeatResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

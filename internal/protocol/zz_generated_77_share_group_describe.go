@@ -23,7 +23,7 @@ func NewShareGroupDescribeRequest() *ShareGroupDescribeRequest {
 // Key returns the API key.
 func (*ShareGroupDescribeRequest) Key() Key { return ShareGroupDescribe }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareGroupDescribeRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -72,7 +72,7 @@ func NewShareGroupDescribeResponse() *ShareGroupDescribeResponse {
 // Key returns the API key.
 func (*ShareGroupDescribeResponse) Key() Key { return ShareGroupDescribe }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareGroupDescribeResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -33,7 +33,7 @@ func NewShareFetchRequest() *ShareFetchRequest {
 // Key returns the API key.
 func (*ShareFetchRequest) Key() Key { return ShareFetch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareFetchRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -226,7 +226,7 @@ func NewShareFetchResponse() *ShareFetchResponse {
 // Key returns the API key.
 func (*ShareFetchResponse) Key() Key { return ShareFetch }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareFetchResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

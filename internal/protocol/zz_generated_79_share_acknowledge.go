@@ -26,7 +26,7 @@ func NewShareAcknowledgeRequest() *ShareAcknowledgeRequest {
 // Key returns the API key.
 func (*ShareAcknowledgeRequest) Key() Key { return ShareAcknowledge }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareAcknowledgeRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -172,7 +172,7 @@ func NewShareAcknowledgeResponse() *ShareAcknowledgeResponse {
 // Key returns the API key.
 func (*ShareAcknowledgeResponse) Key() Key { return ShareAcknowledge }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ShareAcknowledgeResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -27,7 +27,7 @@ func NewAddRaftVoterRequest() *AddRaftVoterRequest {
 // Key returns the API key.
 func (*AddRaftVoterRequest) Key() Key { return AddRaftVoter }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AddRaftVoterRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -119,7 +119,7 @@ func NewAddRaftVoterResponse() *AddRaftVoterResponse {
 // Key returns the API key.
 func (*AddRaftVoterResponse) Key() Key { return AddRaftVoter }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AddRaftVoterResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

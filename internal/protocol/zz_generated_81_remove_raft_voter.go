@@ -24,7 +24,7 @@ func NewRemoveRaftVoterRequest() *RemoveRaftVoterRequest {
 // Key returns the API key.
 func (*RemoveRaftVoterRequest) Key() Key { return RemoveRaftVoter }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*RemoveRaftVoterRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -75,7 +75,7 @@ func NewRemoveRaftVoterResponse() *RemoveRaftVoterResponse {
 // Key returns the API key.
 func (*RemoveRaftVoterResponse) Key() Key { return RemoveRaftVoter }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*RemoveRaftVoterResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

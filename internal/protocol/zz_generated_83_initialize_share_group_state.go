@@ -23,7 +23,7 @@ func NewInitializeShareGroupStateRequest() *InitializeShareGroupStateRequest {
 // Key returns the API key.
 func (*InitializeShareGroupStateRequest) Key() Key { return InitializeShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*InitializeShareGroupStateRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -125,7 +125,7 @@ func NewInitializeShareGroupStateResponse() *InitializeShareGroupStateResponse {
 // Key returns the API key.
 func (*InitializeShareGroupStateResponse) Key() Key { return InitializeShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*InitializeShareGroupStateResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

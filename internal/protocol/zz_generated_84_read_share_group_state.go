@@ -23,7 +23,7 @@ func NewReadShareGroupStateRequest() *ReadShareGroupStateRequest {
 // Key returns the API key.
 func (*ReadShareGroupStateRequest) Key() Key { return ReadShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ReadShareGroupStateRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -122,7 +122,7 @@ func NewReadShareGroupStateResponse() *ReadShareGroupStateResponse {
 // Key returns the API key.
 func (*ReadShareGroupStateResponse) Key() Key { return ReadShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ReadShareGroupStateResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

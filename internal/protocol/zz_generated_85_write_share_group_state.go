@@ -23,7 +23,7 @@ func NewWriteShareGroupStateRequest() *WriteShareGroupStateRequest {
 // Key returns the API key.
 func (*WriteShareGroupStateRequest) Key() Key { return WriteShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*WriteShareGroupStateRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -172,7 +172,7 @@ func NewWriteShareGroupStateResponse() *WriteShareGroupStateResponse {
 // Key returns the API key.
 func (*WriteShareGroupStateResponse) Key() Key { return WriteShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*WriteShareGroupStateResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

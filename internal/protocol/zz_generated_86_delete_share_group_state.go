@@ -23,7 +23,7 @@ func NewDeleteShareGroupStateRequest() *DeleteShareGroupStateRequest {
 // Key returns the API key.
 func (*DeleteShareGroupStateRequest) Key() Key { return DeleteShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteShareGroupStateRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -119,7 +119,7 @@ func NewDeleteShareGroupStateResponse() *DeleteShareGroupStateResponse {
 // Key returns the API key.
 func (*DeleteShareGroupStateResponse) Key() Key { return DeleteShareGroupState }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteShareGroupStateResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

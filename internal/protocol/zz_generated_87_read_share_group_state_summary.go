@@ -23,7 +23,7 @@ func NewReadShareGroupStateSummaryRequest() *ReadShareGroupStateSummaryRequest {
 // Key returns the API key.
 func (*ReadShareGroupStateSummaryRequest) Key() Key { return ReadShareGroupStateSummary }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ReadShareGroupStateSummaryRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -122,7 +122,7 @@ func NewReadShareGroupStateSummaryResponse() *ReadShareGroupStateSummaryResponse
 // Key returns the API key.
 func (*ReadShareGroupStateSummaryResponse) Key() Key { return ReadShareGroupStateSummary }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*ReadShareGroupStateSummaryResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

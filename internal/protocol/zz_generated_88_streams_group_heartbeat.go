@@ -38,7 +38,7 @@ func NewStreamsGroupHeartbeatRequest() *StreamsGroupHeartbeatRequest {
 // Key returns the API key.
 func (*StreamsGroupHeartbeatRequest) Key() Key { return StreamsGroupHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*StreamsGroupHeartbeatRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -399,7 +399,7 @@ func NewStreamsGroupHeartbeatResponse() *StreamsGroupHeartbeatResponse {
 // Key returns the API key.
 func (*StreamsGroupHeartbeatResponse) Key() Key { return StreamsGroupHeartbeat }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*StreamsGroupHeartbeatResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -24,7 +24,7 @@ func NewStreamsGroupDescribeRequest() *StreamsGroupDescribeRequest {
 // Key returns the API key.
 func (*StreamsGroupDescribeRequest) Key() Key { return StreamsGroupDescribe }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*StreamsGroupDescribeRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -81,7 +81,7 @@ func NewStreamsGroupDescribeResponse() *StreamsGroupDescribeResponse {
 // Key returns the API key.
 func (*StreamsGroupDescribeResponse) Key() Key { return StreamsGroupDescribe }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*StreamsGroupDescribeResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewDescribeShareGroupOffsetsRequest() *DescribeShareGroupOffsetsRequest {
 // Key returns the API key.
 func (*DescribeShareGroupOffsetsRequest) Key() Key { return DescribeShareGroupOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeShareGroupOffsetsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -121,7 +121,7 @@ func NewDescribeShareGroupOffsetsResponse() *DescribeShareGroupOffsetsResponse {
 // Key returns the API key.
 func (*DescribeShareGroupOffsetsResponse) Key() Key { return DescribeShareGroupOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DescribeShareGroupOffsetsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

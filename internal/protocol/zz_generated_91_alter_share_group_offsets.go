@@ -23,7 +23,7 @@ func NewAlterShareGroupOffsetsRequest() *AlterShareGroupOffsetsRequest {
 // Key returns the API key.
 func (*AlterShareGroupOffsetsRequest) Key() Key { return AlterShareGroupOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterShareGroupOffsetsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -125,7 +125,7 @@ func NewAlterShareGroupOffsetsResponse() *AlterShareGroupOffsetsResponse {
 // Key returns the API key.
 func (*AlterShareGroupOffsetsResponse) Key() Key { return AlterShareGroupOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*AlterShareGroupOffsetsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -23,7 +23,7 @@ func NewDeleteShareGroupOffsetsRequest() *DeleteShareGroupOffsetsRequest {
 // Key returns the API key.
 func (*DeleteShareGroupOffsetsRequest) Key() Key { return DeleteShareGroupOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteShareGroupOffsetsRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -96,7 +96,7 @@ func NewDeleteShareGroupOffsetsResponse() *DeleteShareGroupOffsetsResponse {
 // Key returns the API key.
 func (*DeleteShareGroupOffsetsResponse) Key() Key { return DeleteShareGroupOffsets }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*DeleteShareGroupOffsetsResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -27,7 +27,7 @@ func (*StreamsGroupTopologyDescriptionUpdateRequest) Key() Key {
 	return StreamsGroupTopologyDescriptionUpdate
 }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*StreamsGroupTopologyDescriptionUpdateRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -200,7 +200,7 @@ func (*StreamsGroupTopologyDescriptionUpdateResponse) Key() Key {
 	return StreamsGroupTopologyDescriptionUpdate
 }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*StreamsGroupTopologyDescriptionUpdateResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -22,7 +22,7 @@ func NewUnregisterControllerRequest() *UnregisterControllerRequest {
 // Key returns the API key.
 func (*UnregisterControllerRequest) Key() Key { return UnregisterController }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*UnregisterControllerRequest) IsResponse() bool { return false }
 
 // Encode appends the message in the given version.
@@ -69,7 +69,7 @@ func NewUnregisterControllerResponse() *UnregisterControllerResponse {
 // Key returns the API key.
 func (*UnregisterControllerResponse) Key() Key { return UnregisterController }
 
-// IsResponse tells requests and responses apart.
+// IsResponse reports whether the message is a response.
 func (*UnregisterControllerResponse) IsResponse() bool { return true }
 
 // Encode appends the message in the given version.

@@ -4,30 +4,30 @@ package protocol
 
 // Kafka's error codes.
 const (
-	ErrUnknownServerError                     Error = -1  // something went wrong in the broker; its log says what
-	ErrOffsetOutOfRange                       Error = 1   // the log holds no such offset
-	ErrCorruptMessage                         Error = 2   // a batch is damaged: bad checksum, bad size, or a record without a key in a compacted topic
+	ErrUnknownServerError                     Error = -1  // unexpected broker error; see the broker's log
+	ErrOffsetOutOfRange                       Error = 1   // the offset is out of range
+	ErrCorruptMessage                         Error = 2   // corrupt batch: bad checksum, bad size, or a record without a key in a compacted topic
 	ErrUnknownTopicOrPartition                Error = 3   // there is no such topic or partition here
-	ErrInvalidFetchSize                       Error = 4   // the requested fetch size makes no sense
+	ErrInvalidFetchSize                       Error = 4   // invalid fetch size
 	ErrLeaderNotAvailable                     Error = 5   // the partition has no leader at the moment
-	ErrNotLeaderOrFollower                    Error = 6   // this broker isn't the leader of the partition, or no replica of it
-	ErrRequestTimedOut                        Error = 7   // the request could not be finished within its time
+	ErrNotLeaderOrFollower                    Error = 6   // this broker is not the leader or a replica of the partition
+	ErrRequestTimedOut                        Error = 7   // the request timed out
 	ErrBrokerNotAvailable                     Error = 8   // the broker is not available
 	ErrReplicaNotAvailable                    Error = 9   // the replica is not available on this broker
 	ErrMessageTooLarge                        Error = 10  // a batch is larger than the topic allows
-	ErrStaleControllerEpoch                   Error = 11  // the controller has moved on to a newer epoch
+	ErrStaleControllerEpoch                   Error = 11  // the controller epoch is stale
 	ErrOffsetMetadataTooLarge                 Error = 12  // the metadata string of a committed offset is too long
-	ErrNetworkException                       Error = 13  // the connection broke before the answer came
+	ErrNetworkException                       Error = 13  // the connection closed before the response arrived
 	ErrCoordinatorLoadInProgress              Error = 14  // the coordinator is still loading its state
 	ErrCoordinatorNotAvailable                Error = 15  // there is no coordinator at the moment
 	ErrNotCoordinator                         Error = 16  // this broker is not the coordinator
 	ErrInvalidTopicException                  Error = 17  // the topic's name is not allowed, or the operation is not allowed on this topic
 	ErrRecordListTooLarge                     Error = 18  // the batches together are larger than a segment
-	ErrNotEnoughReplicas                      Error = 19  // fewer replicas are in sync than min.insync.replicas asks for
-	ErrNotEnoughReplicasAfterAppend           Error = 20  // the batch was written, but to fewer replicas than min.insync.replicas asks for
+	ErrNotEnoughReplicas                      Error = 19  // the ISR is smaller than min.insync.replicas
+	ErrNotEnoughReplicasAfterAppend           Error = 20  // the batch was appended, but the ISR is smaller than min.insync.replicas
 	ErrInvalidRequiredAcks                    Error = 21  // acks must be -1, 0 or 1
-	ErrIllegalGeneration                      Error = 22  // the group has another generation by now
-	ErrInconsistentGroupProtocol              Error = 23  // the member's protocols have nothing in common with those of the group
+	ErrIllegalGeneration                      Error = 22  // the group generation is stale
+	ErrInconsistentGroupProtocol              Error = 23  // the member's protocols are incompatible with the group's
 	ErrInvalidGroupId                         Error = 24  // the group id is not allowed
 	ErrUnknownMemberId                        Error = 25  // the group has no such member
 	ErrInvalidSessionTimeout                  Error = 26  // the session timeout is outside the range that the broker allows
@@ -39,19 +39,19 @@ const (
 	ErrInvalidTimestamp                       Error = 32  // a record's timestamp is outside the range that the topic allows
 	ErrUnsupportedSaslMechanism               Error = 33  // the broker does not offer this SASL mechanism
 	ErrIllegalSaslState                       Error = 34  // this request is not allowed at this stage of authentication
-	ErrUnsupportedVersion                     Error = 35  // the broker does not speak this version of the API
-	ErrTopicAlreadyExists                     Error = 36  // a topic of this name exists already
+	ErrUnsupportedVersion                     Error = 35  // the broker does not support this API version
+	ErrTopicAlreadyExists                     Error = 36  // the topic already exists
 	ErrInvalidPartitions                      Error = 37  // the number of partitions is not allowed
 	ErrInvalidReplicationFactor               Error = 38  // the replication factor is below 1 or above the number of brokers
 	ErrInvalidReplicaAssignment               Error = 39  // the assignment of replicas is not allowed
 	ErrInvalidConfig                          Error = 40  // a config has a value that is not allowed
 	ErrNotController                          Error = 41  // this broker is not the active controller
-	ErrInvalidRequest                         Error = 42  // the request contradicts itself or lacks something
+	ErrInvalidRequest                         Error = 42  // the request is malformed or inconsistent
 	ErrUnsupportedForMessageFormat            Error = 43  // the message format does not support this
 	ErrPolicyViolation                        Error = 44  // the request breaks a policy of the cluster
-	ErrOutOfOrderSequenceNumber               Error = 45  // the batch does not follow the last one of its producer
-	ErrDuplicateSequenceNumber                Error = 46  // the batch was written already
-	ErrInvalidProducerEpoch                   Error = 47  // the producer's epoch is older than the one known here
+	ErrOutOfOrderSequenceNumber               Error = 45  // the batch has an out-of-order sequence number
+	ErrDuplicateSequenceNumber                Error = 46  // the batch is a duplicate
+	ErrInvalidProducerEpoch                   Error = 47  // the producer epoch is stale
 	ErrInvalidTxnState                        Error = 48  // the transaction is not in a state that allows this
 	ErrInvalidProducerIdMapping               Error = 49  // the transactional id belongs to another producer id
 	ErrInvalidTransactionTimeout              Error = 50  // the transaction timeout is above what the broker allows
@@ -60,10 +60,10 @@ const (
 	ErrTransactionalIdAuthorizationFailed     Error = 53  // not authorized for the transactional id
 	ErrSecurityDisabled                       Error = 54  // the broker runs without this security feature
 	ErrOperationNotAttempted                  Error = 55  // not attempted, because another part of the request failed
-	ErrKafkaStorageError                      Error = 56  // a disk error hit the log of the partition
+	ErrKafkaStorageError                      Error = 56  // disk error while accessing the partition's log
 	ErrLogDirNotFound                         Error = 57  // the broker has no such log directory
 	ErrSaslAuthenticationFailed               Error = 58  // authentication failed
-	ErrUnknownProducerId                      Error = 59  // the broker remembers nothing of this producer id
+	ErrUnknownProducerId                      Error = 59  // the broker has no state for this producer id
 	ErrReassignmentInProgress                 Error = 60  // the partition is being reassigned
 	ErrDelegationTokenAuthDisabled            Error = 61  // delegation tokens are turned off
 	ErrDelegationTokenNotFound                Error = 62  // there is no such delegation token
@@ -74,50 +74,50 @@ const (
 	ErrInvalidPrincipalType                   Error = 67  // this type of principal is not supported
 	ErrNonEmptyGroup                          Error = 68  // the group still has members
 	ErrGroupIdNotFound                        Error = 69  // there is no such group
-	ErrFetchSessionIdNotFound                 Error = 70  // the fetch session is gone
+	ErrFetchSessionIdNotFound                 Error = 70  // the fetch session was not found
 	ErrInvalidFetchSessionEpoch               Error = 71  // the fetch session's epoch is not the expected one
 	ErrListenerNotFound                       Error = 72  // the leader has no listener of this name
 	ErrTopicDeletionDisabled                  Error = 73  // deleting topics is turned off
 	ErrFencedLeaderEpoch                      Error = 74  // the leader epoch is older than the broker's
 	ErrUnknownLeaderEpoch                     Error = 75  // the leader epoch is newer than the broker's
-	ErrUnsupportedCompressionType             Error = 76  // the client's version does not know this compression
-	ErrStaleBrokerEpoch                       Error = 77  // the broker's epoch is an old one
-	ErrOffsetNotAvailable                     Error = 78  // a new leader can't tell its high watermark yet
-	ErrMemberIdRequired                       Error = 79  // join again with the member id that was handed out
-	ErrPreferredLeaderNotAvailable            Error = 80  // the preferred leader is not in sync, or gone
+	ErrUnsupportedCompressionType             Error = 76  // the client's version does not support this compression type
+	ErrStaleBrokerEpoch                       Error = 77  // the broker epoch is stale
+	ErrOffsetNotAvailable                     Error = 78  // the new leader's high watermark has not caught up yet
+	ErrMemberIdRequired                       Error = 79  // rejoin with the assigned member id
+	ErrPreferredLeaderNotAvailable            Error = 80  // the preferred leader is offline or not in the ISR
 	ErrGroupMaxSizeReached                    Error = 81  // the group is full
 	ErrFencedInstanceId                       Error = 82  // a newer instance has taken this group.instance.id
-	ErrEligibleLeadersNotAvailable            Error = 83  // none of the replicas that may lead is available
-	ErrElectionNotNeeded                      Error = 84  // the partition is led by the right replica already
+	ErrEligibleLeadersNotAvailable            Error = 83  // no eligible leader is available
+	ErrElectionNotNeeded                      Error = 84  // the partition does not need a leader election
 	ErrNoReassignmentInProgress               Error = 85  // the partition is not being reassigned
 	ErrGroupSubscribedToTopic                 Error = 86  // the group is subscribed to the topic
-	ErrInvalidRecord                          Error = 87  // a record of the batch is not allowed
+	ErrInvalidRecord                          Error = 87  // the batch contains an invalid record
 	ErrUnstableOffsetCommit                   Error = 88  // offsets of a running transaction are pending
-	ErrThrottlingQuotaExceeded                Error = 89  // a quota is used up: try again later
+	ErrThrottlingQuotaExceeded                Error = 89  // quota exceeded: retry later
 	ErrProducerFenced                         Error = 90  // a newer producer has taken this transactional id
 	ErrResourceNotFound                       Error = 91  // there is no such resource
 	ErrDuplicateResource                      Error = 92  // the same resource is named twice
-	ErrUnacceptableCredential                 Error = 93  // the credential is not good enough
+	ErrUnacceptableCredential                 Error = 93  // the credential does not meet the requirements
 	ErrInconsistentVoterSet                   Error = 94  // the sets of voters differ
 	ErrInvalidUpdateVersion                   Error = 95  // the feature can't be set to this level
 	ErrFeatureUpdateFailed                    Error = 96  // the features could not be updated
 	ErrPrincipalDeserializationFailure        Error = 97  // the principal could not be read from the envelope
 	ErrSnapshotNotFound                       Error = 98  // there is no such snapshot
 	ErrPositionOutOfRange                     Error = 99  // the snapshot has no such position
-	ErrUnknownTopicId                         Error = 100 // there is no topic of this id
+	ErrUnknownTopicId                         Error = 100 // there is no topic with this id
 	ErrDuplicateBrokerRegistration            Error = 101 // the broker id is registered by another process
 	ErrBrokerIdNotRegistered                  Error = 102 // the broker id is not registered
 	ErrInconsistentTopicId                    Error = 103 // the topic's id is not the one in the log
 	ErrInconsistentClusterId                  Error = 104 // the cluster has another id
 	ErrTransactionalIdNotFound                Error = 105 // there is no such transactional id
-	ErrFetchSessionTopicIdError               Error = 106 // the fetch session used topic names before, or ids
-	ErrIneligibleReplica                      Error = 107 // a replica may not join the in-sync set
+	ErrFetchSessionTopicIdError               Error = 106 // the fetch session mixes topic names and topic ids
+	ErrIneligibleReplica                      Error = 107 // a replica is not eligible to join the ISR
 	ErrNewLeaderElected                       Error = 108 // the change made another replica the leader
-	ErrOffsetMovedToTieredStorage             Error = 109 // the offset lies in tiered storage
+	ErrOffsetMovedToTieredStorage             Error = 109 // the offset has moved to tiered storage
 	ErrFencedMemberEpoch                      Error = 110 // the member's epoch is older than the group's: join again
 	ErrUnreleasedInstanceId                   Error = 111 // another member holds this instance id
 	ErrUnsupportedAssignor                    Error = 112 // the group supports none of the assignors
-	ErrStaleMemberEpoch                       Error = 113 // the member's epoch is not the current one: ask again after a heartbeat
+	ErrStaleMemberEpoch                       Error = 113 // the member epoch is stale: retry after a heartbeat
 	ErrMismatchedEndpointType                 Error = 114 // the request went to the wrong kind of endpoint
 	ErrUnsupportedEndpointType                Error = 115 // this kind of endpoint is not supported
 	ErrUnknownControllerId                    Error = 116 // there is no such controller
@@ -126,49 +126,49 @@ const (
 	ErrInvalidRegistration                    Error = 119 // the registration is not allowed
 	ErrTransactionAbortable                   Error = 120 // the transaction must be aborted
 	ErrInvalidRecordState                     Error = 121 // the acknowledged records are not held by this member
-	ErrShareSessionNotFound                   Error = 122 // the share session is gone
+	ErrShareSessionNotFound                   Error = 122 // the share session was not found
 	ErrInvalidShareSessionEpoch               Error = 123 // the share session's epoch is not the expected one
 	ErrFencedStateEpoch                       Error = 124 // the share state has a newer epoch
 	ErrInvalidVoterKey                        Error = 125 // the voter's key is not the broker's
 	ErrDuplicateVoter                         Error = 126 // the broker is a voter already
 	ErrVoterNotFound                          Error = 127 // there is no such voter
-	ErrInvalidRegularExpression               Error = 128 // the regular expression is not understood
+	ErrInvalidRegularExpression               Error = 128 // invalid regular expression
 	ErrRebootstrapRequired                    Error = 129 // the client must look up the cluster from its bootstrap servers again
 	ErrStreamsInvalidTopology                 Error = 130 // the topology is not allowed
 	ErrStreamsInvalidTopologyEpoch            Error = 131 // the topology's epoch is not allowed
-	ErrStreamsTopologyFenced                  Error = 132 // the topology's epoch is an old one
+	ErrStreamsTopologyFenced                  Error = 132 // the topology epoch is stale
 	ErrShareSessionLimitReached               Error = 133 // the broker can't hold more share sessions
-	ErrGroupDeletionFailed                    Error = 134 // the group could not be deleted; its own message says why
+	ErrGroupDeletionFailed                    Error = 134 // the group could not be deleted; see its error message
 	ErrStreamsTopologyDescriptionUpdateFailed Error = 135 // the topology's description could not be stored
 	ErrControllerIdNotRegistered              Error = 136 // the controller id is not registered
 )
 
 // errorCodes begins with code -1; code 0, which is no error, has no name.
 var errorCodes = [...]errorInfo{
-	0:   {"UNKNOWN_SERVER_ERROR", "something went wrong in the broker; its log says what", false},
-	2:   {"OFFSET_OUT_OF_RANGE", "the log holds no such offset", false},
-	3:   {"CORRUPT_MESSAGE", "a batch is damaged: bad checksum, bad size, or a record without a key in a compacted topic", true},
+	0:   {"UNKNOWN_SERVER_ERROR", "unexpected broker error; see the broker's log", false},
+	2:   {"OFFSET_OUT_OF_RANGE", "the offset is out of range", false},
+	3:   {"CORRUPT_MESSAGE", "corrupt batch: bad checksum, bad size, or a record without a key in a compacted topic", true},
 	4:   {"UNKNOWN_TOPIC_OR_PARTITION", "there is no such topic or partition here", true},
-	5:   {"INVALID_FETCH_SIZE", "the requested fetch size makes no sense", false},
+	5:   {"INVALID_FETCH_SIZE", "invalid fetch size", false},
 	6:   {"LEADER_NOT_AVAILABLE", "the partition has no leader at the moment", true},
-	7:   {"NOT_LEADER_OR_FOLLOWER", "this broker isn't the leader of the partition, or no replica of it", true},
-	8:   {"REQUEST_TIMED_OUT", "the request could not be finished within its time", true},
+	7:   {"NOT_LEADER_OR_FOLLOWER", "this broker is not the leader or a replica of the partition", true},
+	8:   {"REQUEST_TIMED_OUT", "the request timed out", true},
 	9:   {"BROKER_NOT_AVAILABLE", "the broker is not available", false},
 	10:  {"REPLICA_NOT_AVAILABLE", "the replica is not available on this broker", true},
 	11:  {"MESSAGE_TOO_LARGE", "a batch is larger than the topic allows", false},
-	12:  {"STALE_CONTROLLER_EPOCH", "the controller has moved on to a newer epoch", false},
+	12:  {"STALE_CONTROLLER_EPOCH", "the controller epoch is stale", false},
 	13:  {"OFFSET_METADATA_TOO_LARGE", "the metadata string of a committed offset is too long", false},
-	14:  {"NETWORK_EXCEPTION", "the connection broke before the answer came", true},
+	14:  {"NETWORK_EXCEPTION", "the connection closed before the response arrived", true},
 	15:  {"COORDINATOR_LOAD_IN_PROGRESS", "the coordinator is still loading its state", true},
 	16:  {"COORDINATOR_NOT_AVAILABLE", "there is no coordinator at the moment", true},
 	17:  {"NOT_COORDINATOR", "this broker is not the coordinator", true},
 	18:  {"INVALID_TOPIC_EXCEPTION", "the topic's name is not allowed, or the operation is not allowed on this topic", false},
 	19:  {"RECORD_LIST_TOO_LARGE", "the batches together are larger than a segment", false},
-	20:  {"NOT_ENOUGH_REPLICAS", "fewer replicas are in sync than min.insync.replicas asks for", true},
-	21:  {"NOT_ENOUGH_REPLICAS_AFTER_APPEND", "the batch was written, but to fewer replicas than min.insync.replicas asks for", true},
+	20:  {"NOT_ENOUGH_REPLICAS", "the ISR is smaller than min.insync.replicas", true},
+	21:  {"NOT_ENOUGH_REPLICAS_AFTER_APPEND", "the batch was appended, but the ISR is smaller than min.insync.replicas", true},
 	22:  {"INVALID_REQUIRED_ACKS", "acks must be -1, 0 or 1", false},
-	23:  {"ILLEGAL_GENERATION", "the group has another generation by now", false},
-	24:  {"INCONSISTENT_GROUP_PROTOCOL", "the member's protocols have nothing in common with those of the group", false},
+	23:  {"ILLEGAL_GENERATION", "the group generation is stale", false},
+	24:  {"INCONSISTENT_GROUP_PROTOCOL", "the member's protocols are incompatible with the group's", false},
 	25:  {"INVALID_GROUP_ID", "the group id is not allowed", false},
 	26:  {"UNKNOWN_MEMBER_ID", "the group has no such member", false},
 	27:  {"INVALID_SESSION_TIMEOUT", "the session timeout is outside the range that the broker allows", false},
@@ -180,19 +180,19 @@ var errorCodes = [...]errorInfo{
 	33:  {"INVALID_TIMESTAMP", "a record's timestamp is outside the range that the topic allows", false},
 	34:  {"UNSUPPORTED_SASL_MECHANISM", "the broker does not offer this SASL mechanism", false},
 	35:  {"ILLEGAL_SASL_STATE", "this request is not allowed at this stage of authentication", false},
-	36:  {"UNSUPPORTED_VERSION", "the broker does not speak this version of the API", false},
-	37:  {"TOPIC_ALREADY_EXISTS", "a topic of this name exists already", false},
+	36:  {"UNSUPPORTED_VERSION", "the broker does not support this API version", false},
+	37:  {"TOPIC_ALREADY_EXISTS", "the topic already exists", false},
 	38:  {"INVALID_PARTITIONS", "the number of partitions is not allowed", false},
 	39:  {"INVALID_REPLICATION_FACTOR", "the replication factor is below 1 or above the number of brokers", false},
 	40:  {"INVALID_REPLICA_ASSIGNMENT", "the assignment of replicas is not allowed", false},
 	41:  {"INVALID_CONFIG", "a config has a value that is not allowed", false},
 	42:  {"NOT_CONTROLLER", "this broker is not the active controller", true},
-	43:  {"INVALID_REQUEST", "the request contradicts itself or lacks something", false},
+	43:  {"INVALID_REQUEST", "the request is malformed or inconsistent", false},
 	44:  {"UNSUPPORTED_FOR_MESSAGE_FORMAT", "the message format does not support this", false},
 	45:  {"POLICY_VIOLATION", "the request breaks a policy of the cluster", false},
-	46:  {"OUT_OF_ORDER_SEQUENCE_NUMBER", "the batch does not follow the last one of its producer", false},
-	47:  {"DUPLICATE_SEQUENCE_NUMBER", "the batch was written already", false},
-	48:  {"INVALID_PRODUCER_EPOCH", "the producer's epoch is older than the one known here", false},
+	46:  {"OUT_OF_ORDER_SEQUENCE_NUMBER", "the batch has an out-of-order sequence number", false},
+	47:  {"DUPLICATE_SEQUENCE_NUMBER", "the batch is a duplicate", false},
+	48:  {"INVALID_PRODUCER_EPOCH", "the producer epoch is stale", false},
 	49:  {"INVALID_TXN_STATE", "the transaction is not in a state that allows this", false},
 	50:  {"INVALID_PRODUCER_ID_MAPPING", "the transactional id belongs to another producer id", false},
 	51:  {"INVALID_TRANSACTION_TIMEOUT", "the transaction timeout is above what the broker allows", false},
@@ -201,10 +201,10 @@ var errorCodes = [...]errorInfo{
 	54:  {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "not authorized for the transactional id", false},
 	55:  {"SECURITY_DISABLED", "the broker runs without this security feature", false},
 	56:  {"OPERATION_NOT_ATTEMPTED", "not attempted, because another part of the request failed", false},
-	57:  {"KAFKA_STORAGE_ERROR", "a disk error hit the log of the partition", true},
+	57:  {"KAFKA_STORAGE_ERROR", "disk error while accessing the partition's log", true},
 	58:  {"LOG_DIR_NOT_FOUND", "the broker has no such log directory", false},
 	59:  {"SASL_AUTHENTICATION_FAILED", "authentication failed", false},
-	60:  {"UNKNOWN_PRODUCER_ID", "the broker remembers nothing of this producer id", false},
+	60:  {"UNKNOWN_PRODUCER_ID", "the broker has no state for this producer id", false},
 	61:  {"REASSIGNMENT_IN_PROGRESS", "the partition is being reassigned", false},
 	62:  {"DELEGATION_TOKEN_AUTH_DISABLED", "delegation tokens are turned off", false},
 	63:  {"DELEGATION_TOKEN_NOT_FOUND", "there is no such delegation token", false},
@@ -215,50 +215,50 @@ var errorCodes = [...]errorInfo{
 	68:  {"INVALID_PRINCIPAL_TYPE", "this type of principal is not supported", false},
 	69:  {"NON_EMPTY_GROUP", "the group still has members", false},
 	70:  {"GROUP_ID_NOT_FOUND", "there is no such group", false},
-	71:  {"FETCH_SESSION_ID_NOT_FOUND", "the fetch session is gone", true},
+	71:  {"FETCH_SESSION_ID_NOT_FOUND", "the fetch session was not found", true},
 	72:  {"INVALID_FETCH_SESSION_EPOCH", "the fetch session's epoch is not the expected one", true},
 	73:  {"LISTENER_NOT_FOUND", "the leader has no listener of this name", true},
 	74:  {"TOPIC_DELETION_DISABLED", "deleting topics is turned off", false},
 	75:  {"FENCED_LEADER_EPOCH", "the leader epoch is older than the broker's", true},
 	76:  {"UNKNOWN_LEADER_EPOCH", "the leader epoch is newer than the broker's", true},
-	77:  {"UNSUPPORTED_COMPRESSION_TYPE", "the client's version does not know this compression", false},
-	78:  {"STALE_BROKER_EPOCH", "the broker's epoch is an old one", false},
-	79:  {"OFFSET_NOT_AVAILABLE", "a new leader can't tell its high watermark yet", true},
-	80:  {"MEMBER_ID_REQUIRED", "join again with the member id that was handed out", false},
-	81:  {"PREFERRED_LEADER_NOT_AVAILABLE", "the preferred leader is not in sync, or gone", true},
+	77:  {"UNSUPPORTED_COMPRESSION_TYPE", "the client's version does not support this compression type", false},
+	78:  {"STALE_BROKER_EPOCH", "the broker epoch is stale", false},
+	79:  {"OFFSET_NOT_AVAILABLE", "the new leader's high watermark has not caught up yet", true},
+	80:  {"MEMBER_ID_REQUIRED", "rejoin with the assigned member id", false},
+	81:  {"PREFERRED_LEADER_NOT_AVAILABLE", "the preferred leader is offline or not in the ISR", true},
 	82:  {"GROUP_MAX_SIZE_REACHED", "the group is full", false},
 	83:  {"FENCED_INSTANCE_ID", "a newer instance has taken this group.instance.id", false},
-	84:  {"ELIGIBLE_LEADERS_NOT_AVAILABLE", "none of the replicas that may lead is available", true},
-	85:  {"ELECTION_NOT_NEEDED", "the partition is led by the right replica already", true},
+	84:  {"ELIGIBLE_LEADERS_NOT_AVAILABLE", "no eligible leader is available", true},
+	85:  {"ELECTION_NOT_NEEDED", "the partition does not need a leader election", true},
 	86:  {"NO_REASSIGNMENT_IN_PROGRESS", "the partition is not being reassigned", false},
 	87:  {"GROUP_SUBSCRIBED_TO_TOPIC", "the group is subscribed to the topic", false},
-	88:  {"INVALID_RECORD", "a record of the batch is not allowed", false},
+	88:  {"INVALID_RECORD", "the batch contains an invalid record", false},
 	89:  {"UNSTABLE_OFFSET_COMMIT", "offsets of a running transaction are pending", true},
-	90:  {"THROTTLING_QUOTA_EXCEEDED", "a quota is used up: try again later", true},
+	90:  {"THROTTLING_QUOTA_EXCEEDED", "quota exceeded: retry later", true},
 	91:  {"PRODUCER_FENCED", "a newer producer has taken this transactional id", false},
 	92:  {"RESOURCE_NOT_FOUND", "there is no such resource", false},
 	93:  {"DUPLICATE_RESOURCE", "the same resource is named twice", false},
-	94:  {"UNACCEPTABLE_CREDENTIAL", "the credential is not good enough", false},
+	94:  {"UNACCEPTABLE_CREDENTIAL", "the credential does not meet the requirements", false},
 	95:  {"INCONSISTENT_VOTER_SET", "the sets of voters differ", false},
 	96:  {"INVALID_UPDATE_VERSION", "the feature can't be set to this level", false},
 	97:  {"FEATURE_UPDATE_FAILED", "the features could not be updated", false},
 	98:  {"PRINCIPAL_DESERIALIZATION_FAILURE", "the principal could not be read from the envelope", false},
 	99:  {"SNAPSHOT_NOT_FOUND", "there is no such snapshot", false},
 	100: {"POSITION_OUT_OF_RANGE", "the snapshot has no such position", false},
-	101: {"UNKNOWN_TOPIC_ID", "there is no topic of this id", true},
+	101: {"UNKNOWN_TOPIC_ID", "there is no topic with this id", true},
 	102: {"DUPLICATE_BROKER_REGISTRATION", "the broker id is registered by another process", false},
 	103: {"BROKER_ID_NOT_REGISTERED", "the broker id is not registered", false},
 	104: {"INCONSISTENT_TOPIC_ID", "the topic's id is not the one in the log", true},
 	105: {"INCONSISTENT_CLUSTER_ID", "the cluster has another id", false},
 	106: {"TRANSACTIONAL_ID_NOT_FOUND", "there is no such transactional id", false},
-	107: {"FETCH_SESSION_TOPIC_ID_ERROR", "the fetch session used topic names before, or ids", true},
-	108: {"INELIGIBLE_REPLICA", "a replica may not join the in-sync set", false},
+	107: {"FETCH_SESSION_TOPIC_ID_ERROR", "the fetch session mixes topic names and topic ids", true},
+	108: {"INELIGIBLE_REPLICA", "a replica is not eligible to join the ISR", false},
 	109: {"NEW_LEADER_ELECTED", "the change made another replica the leader", false},
-	110: {"OFFSET_MOVED_TO_TIERED_STORAGE", "the offset lies in tiered storage", false},
+	110: {"OFFSET_MOVED_TO_TIERED_STORAGE", "the offset has moved to tiered storage", false},
 	111: {"FENCED_MEMBER_EPOCH", "the member's epoch is older than the group's: join again", false},
 	112: {"UNRELEASED_INSTANCE_ID", "another member holds this instance id", false},
 	113: {"UNSUPPORTED_ASSIGNOR", "the group supports none of the assignors", false},
-	114: {"STALE_MEMBER_EPOCH", "the member's epoch is not the current one: ask again after a heartbeat", false},
+	114: {"STALE_MEMBER_EPOCH", "the member epoch is stale: retry after a heartbeat", false},
 	115: {"MISMATCHED_ENDPOINT_TYPE", "the request went to the wrong kind of endpoint", false},
 	116: {"UNSUPPORTED_ENDPOINT_TYPE", "this kind of endpoint is not supported", false},
 	117: {"UNKNOWN_CONTROLLER_ID", "there is no such controller", false},
@@ -267,19 +267,19 @@ var errorCodes = [...]errorInfo{
 	120: {"INVALID_REGISTRATION", "the registration is not allowed", false},
 	121: {"TRANSACTION_ABORTABLE", "the transaction must be aborted", false},
 	122: {"INVALID_RECORD_STATE", "the acknowledged records are not held by this member", false},
-	123: {"SHARE_SESSION_NOT_FOUND", "the share session is gone", true},
+	123: {"SHARE_SESSION_NOT_FOUND", "the share session was not found", true},
 	124: {"INVALID_SHARE_SESSION_EPOCH", "the share session's epoch is not the expected one", true},
 	125: {"FENCED_STATE_EPOCH", "the share state has a newer epoch", false},
 	126: {"INVALID_VOTER_KEY", "the voter's key is not the broker's", false},
 	127: {"DUPLICATE_VOTER", "the broker is a voter already", false},
 	128: {"VOTER_NOT_FOUND", "there is no such voter", false},
-	129: {"INVALID_REGULAR_EXPRESSION", "the regular expression is not understood", false},
+	129: {"INVALID_REGULAR_EXPRESSION", "invalid regular expression", false},
 	130: {"REBOOTSTRAP_REQUIRED", "the client must look up the cluster from its bootstrap servers again", false},
 	131: {"STREAMS_INVALID_TOPOLOGY", "the topology is not allowed", false},
 	132: {"STREAMS_INVALID_TOPOLOGY_EPOCH", "the topology's epoch is not allowed", false},
-	133: {"STREAMS_TOPOLOGY_FENCED", "the topology's epoch is an old one", false},
+	133: {"STREAMS_TOPOLOGY_FENCED", "the topology epoch is stale", false},
 	134: {"SHARE_SESSION_LIMIT_REACHED", "the broker can't hold more share sessions", true},
-	135: {"GROUP_DELETION_FAILED", "the group could not be deleted; its own message says why", false},
+	135: {"GROUP_DELETION_FAILED", "the group could not be deleted; see its error message", false},
 	136: {"STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", "the topology's description could not be stored", false},
 	137: {"CONTROLLER_ID_NOT_REGISTERED", "the controller id is not registered", false},
 }

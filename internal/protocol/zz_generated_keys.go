@@ -2,7 +2,7 @@
 
 package protocol
 
-// The API keys of the broker's listener, and of what brokers ask the controller.
+// API keys of client requests and of inter-node requests.
 const (
 	Produce                               Key = 0
 	Fetch                                 Key = 1

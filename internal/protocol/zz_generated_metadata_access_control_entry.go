@@ -27,7 +27,7 @@ func NewAccessControlEntryRecord() *AccessControlEntryRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*AccessControlEntryRecord) RecordType() int16 { return 18 }
 
 // Versions returns the lowest and the highest version.
@@ -87,7 +87,7 @@ func NewRemoveAccessControlEntryRecord() *RemoveAccessControlEntryRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*RemoveAccessControlEntryRecord) RecordType() int16 { return 19 }
 
 // Versions returns the lowest and the highest version.

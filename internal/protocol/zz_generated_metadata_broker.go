@@ -3,11 +3,11 @@
 package protocol
 
 // RegisterBrokerRecord is the metadata record of type 0, versions 0, flexible 0+.
-// A broker joined, or came back with a new incarnation. It starts fenced.
+// A broker registered, for the first time or as a new incarnation. It starts fenced.
 type RegisterBrokerRecord struct {
 	BrokerId      int32 // v0+
 	IncarnationId UUID  // v0+
-	// Grows with each registration in the cluster.
+	// Increases with each registration in the cluster.
 	BrokerEpoch          int64                                // v0+
 	EndPoints            []RegisterBrokerRecordBrokerEndpoint // v0+
 	Features             []RegisterBrokerRecordBrokerFeature  // v0+
@@ -30,7 +30,7 @@ func NewRegisterBrokerRecord() *RegisterBrokerRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*RegisterBrokerRecord) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.
@@ -141,7 +141,7 @@ func (m *RegisterBrokerRecordBrokerFeature) decode(d *Decoder, _ int16) {
 }
 
 // UnregisterBrokerRecord is the metadata record of type 1, versions 0, flexible 0+.
-// A broker left the cluster for good.
+// A broker was unregistered.
 type UnregisterBrokerRecord struct {
 	BrokerId    int32 // v0+
 	BrokerEpoch int64 // v0+
@@ -159,7 +159,7 @@ func NewUnregisterBrokerRecord() *UnregisterBrokerRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*UnregisterBrokerRecord) RecordType() int16 { return 1 }
 
 // Versions returns the lowest and the highest version.
@@ -190,13 +190,13 @@ func (m *UnregisterBrokerRecord) decode(d *Decoder, _ int16) {
 }
 
 // BrokerRegistrationChangeRecord is the metadata record of type 17, versions 0, flexible 0+.
-// What changed for a registered broker; what is at its default stays as it was.
+// A broker's registration changed. Fields with their default value are unchanged.
 type BrokerRegistrationChangeRecord struct {
 	BrokerId    int32 // v0+
 	BrokerEpoch int64 // v0+
 	// -1 unfences, 0 changes nothing, 1 fences.
 	Fenced int8 // v0+, tag 0
-	// 1 says that the broker is shutting down; only a new registration takes that back.
+	// 1 marks a controlled shutdown, which only a new registration clears.
 	InControlledShutdown int8   // v0+, tag 1
 	LogDirs              []UUID // v0+, nullable, tag 2
 	CordonedLogDirs      []UUID // v0+, nullable, tag 3
@@ -214,7 +214,7 @@ func NewBrokerRegistrationChangeRecord() *BrokerRegistrationChangeRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*BrokerRegistrationChangeRecord) RecordType() int16 { return 17 }
 
 // Versions returns the lowest and the highest version.

@@ -23,7 +23,7 @@ func NewClientQuotaRecord() *ClientQuotaRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ClientQuotaRecord) RecordType() int16 { return 14 }
 
 // Versions returns the lowest and the highest version.

@@ -5,7 +5,7 @@ package protocol
 // ClusterRecord is the metadata record of type 100, versions 0, flexible 0+.
 // Written once, by the first controller of a new cluster.
 type ClusterRecord struct {
-	// 22 characters of base64, as Kafka's cluster ids.
+	// 22 base64 characters, like Kafka's cluster IDs.
 	ClusterId string // v0+
 }
 
@@ -21,7 +21,7 @@ func NewClusterRecord() *ClusterRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ClusterRecord) RecordType() int16 { return 100 }
 
 // Versions returns the lowest and the highest version.
@@ -50,15 +50,15 @@ func (m *ClusterRecord) decode(d *Decoder, _ int16) {
 }
 
 // NodeRecord is the metadata record of type 101, versions 0, flexible 0+.
-// A node became a member of the cluster, or is reached elsewhere. It has the metadata log; whether it is a broker
-// too, its registration says.
+// A node joined the cluster or changed its address. It replicates the metadata log; registering as a broker is
+// separate.
 type NodeRecord struct {
 	NodeId int32 // v0+
-	// Names the node's metadata log: the server of the Raft group.
+	// The directory ID of the node's metadata log, which identifies its Raft server.
 	DirectoryId UUID // v0+
 	// host:port of its cluster listener.
 	Address string // v0+
-	// An operator took its vote in the metadata quorum: it gets none by itself.
+	// Set if an operator removed the node from the voters. It is then not promoted automatically.
 	NoVote bool // v0+
 }
 
@@ -74,7 +74,7 @@ func NewNodeRecord() *NodeRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*NodeRecord) RecordType() int16 { return 101 }
 
 // Versions returns the lowest and the highest version.
@@ -109,7 +109,7 @@ func (m *NodeRecord) decode(d *Decoder, _ int16) {
 }
 
 // RemoveNodeRecord is the metadata record of type 102, versions 0, flexible 0+.
-// A node was removed from the cluster for good.
+// A node was permanently removed from the cluster.
 type RemoveNodeRecord struct {
 	NodeId int32 // v0+
 }
@@ -126,7 +126,7 @@ func NewRemoveNodeRecord() *RemoveNodeRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*RemoveNodeRecord) RecordType() int16 { return 102 }
 
 // Versions returns the lowest and the highest version.

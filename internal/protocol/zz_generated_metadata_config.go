@@ -25,7 +25,7 @@ func NewConfigRecord() *ConfigRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConfigRecord) RecordType() int16 { return 4 }
 
 // Versions returns the lowest and the highest version.

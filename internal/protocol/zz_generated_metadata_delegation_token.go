@@ -26,7 +26,7 @@ func NewDelegationTokenRecord() *DelegationTokenRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*DelegationTokenRecord) RecordType() int16 { return 10 }
 
 // Versions returns the lowest and the highest version.
@@ -85,7 +85,7 @@ func NewRemoveDelegationTokenRecord() *RemoveDelegationTokenRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*RemoveDelegationTokenRecord) RecordType() int16 { return 26 }
 
 // Versions returns the lowest and the highest version.

@@ -21,7 +21,7 @@ func NewFeatureLevelRecord() *FeatureLevelRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*FeatureLevelRecord) RecordType() int16 { return 12 }
 
 // Versions returns the lowest and the highest version.

@@ -3,7 +3,7 @@
 package protocol
 
 // PartitionRecord is the metadata record of type 3, versions 0, flexible 0+.
-// The whole state of a partition.
+// The complete state of a partition.
 type PartitionRecord struct {
 	PartitionId      int32   // v0+, default -1
 	TopicId          UUID    // v0+
@@ -35,7 +35,7 @@ func NewPartitionRecord() *PartitionRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*PartitionRecord) RecordType() int16 { return 3 }
 
 // Versions returns the lowest and the highest version.
@@ -112,8 +112,8 @@ func (m *PartitionRecord) decode(d *Decoder, _ int16) {
 }
 
 // PartitionChangeRecord is the metadata record of type 5, versions 0, flexible 0+.
-// What changed in a partition; what is at its default stays as it was. Every change raises the partition epoch by one; a
-// change of leader, even to the same broker, also raises the leader epoch.
+// A partition changed. Fields with their default value are unchanged. Every change bumps the partition epoch;
+// setting the leader, even to the same broker, also bumps the leader epoch.
 type PartitionChangeRecord struct {
 	PartitionId int32   // v0+, default -1
 	TopicId     UUID    // v0+
@@ -141,7 +141,7 @@ func NewPartitionChangeRecord() *PartitionChangeRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*PartitionChangeRecord) RecordType() int16 { return 5 }
 
 // Versions returns the lowest and the highest version.
@@ -286,7 +286,7 @@ func (m *PartitionChangeRecord) decode(d *Decoder, _ int16) {
 }
 
 // ClearElrRecord is the metadata record of type 28, versions 0, flexible 0+.
-// Forgets the eligible leader replicas, of one topic or, without a name, of all.
+// Clears the eligible leader replicas of one topic or, if the name is empty, of all topics.
 type ClearElrRecord struct {
 	TopicName string // v0+
 }
@@ -303,7 +303,7 @@ func NewClearElrRecord() *ClearElrRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ClearElrRecord) RecordType() int16 { return 28 }
 
 // Versions returns the lowest and the highest version.

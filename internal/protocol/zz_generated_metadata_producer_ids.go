@@ -3,11 +3,11 @@
 package protocol
 
 // ProducerIdsRecord is the metadata record of type 15, versions 0, flexible 0+.
-// A block of producer ids was given to a broker.
+// A block of producer IDs was allocated to a broker.
 type ProducerIdsRecord struct {
 	BrokerId    int32 // v0+
 	BrokerEpoch int64 // v0+, default -1
-	// First id of the next block.
+	// The first ID of the next block.
 	NextProducerId int64 // v0+
 }
 
@@ -23,7 +23,7 @@ func NewProducerIdsRecord() *ProducerIdsRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ProducerIdsRecord) RecordType() int16 { return 15 }
 
 // Versions returns the lowest and the highest version.

@@ -2,7 +2,7 @@
 
 package protocol
 
-// NewMetadataRecord returns an empty record of the type, with the defaults set; nil when there is no such type.
+// NewMetadataRecord returns an empty record of the type, with defaults set, or nil if the type is unknown.
 func NewMetadataRecord(recordType int16) Record {
 	switch recordType {
 	case 18:

@@ -3,7 +3,7 @@
 package protocol
 
 // TopicRecord is the metadata record of type 2, versions 0, flexible 0+.
-// A topic was created. Its partitions follow as records of their own.
+// A topic was created. Its partitions follow as separate records.
 type TopicRecord struct {
 	Name    string // v0+
 	TopicId UUID   // v0+
@@ -21,7 +21,7 @@ func NewTopicRecord() *TopicRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*TopicRecord) RecordType() int16 { return 2 }
 
 // Versions returns the lowest and the highest version.
@@ -69,7 +69,7 @@ func NewRemoveTopicRecord() *RemoveTopicRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*RemoveTopicRecord) RecordType() int16 { return 9 }
 
 // Versions returns the lowest and the highest version.

@@ -26,7 +26,7 @@ func NewUserScramCredentialRecord() *UserScramCredentialRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*UserScramCredentialRecord) RecordType() int16 { return 11 }
 
 // Versions returns the lowest and the highest version.
@@ -83,7 +83,7 @@ func NewRemoveUserScramCredentialRecord() *RemoveUserScramCredentialRecord {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*RemoveUserScramCredentialRecord) RecordType() int16 { return 22 }
 
 // Versions returns the lowest and the highest version.

@@ -20,7 +20,7 @@ func NewConsumerGroupCurrentMemberAssignmentKey() *ConsumerGroupCurrentMemberAss
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupCurrentMemberAssignmentKey) RecordType() int16 { return 8 }
 
 // Versions returns the lowest and the highest version.
@@ -71,7 +71,7 @@ func NewConsumerGroupCurrentMemberAssignmentValue() *ConsumerGroupCurrentMemberA
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupCurrentMemberAssignmentValue) RecordType() int16 { return 8 }
 
 // Versions returns the lowest and the highest version.

@@ -20,7 +20,7 @@ func NewConsumerGroupMemberMetadataKey() *ConsumerGroupMemberMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupMemberMetadataKey) RecordType() int16 { return 5 }
 
 // Versions returns the lowest and the highest version.
@@ -73,7 +73,7 @@ func NewConsumerGroupMemberMetadataValue() *ConsumerGroupMemberMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupMemberMetadataValue) RecordType() int16 { return 5 }
 
 // Versions returns the lowest and the highest version.

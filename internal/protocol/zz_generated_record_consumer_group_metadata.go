@@ -19,7 +19,7 @@ func NewConsumerGroupMetadataKey() *ConsumerGroupMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupMetadataKey) RecordType() int16 { return 3 }
 
 // Versions returns the lowest and the highest version.
@@ -63,7 +63,7 @@ func NewConsumerGroupMetadataValue() *ConsumerGroupMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupMetadataValue) RecordType() int16 { return 3 }
 
 // Versions returns the lowest and the highest version.

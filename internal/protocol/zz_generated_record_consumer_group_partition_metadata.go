@@ -19,7 +19,7 @@ func NewConsumerGroupPartitionMetadataKey() *ConsumerGroupPartitionMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupPartitionMetadataKey) RecordType() int16 { return 4 }
 
 // Versions returns the lowest and the highest version.
@@ -62,7 +62,7 @@ func NewConsumerGroupPartitionMetadataValue() *ConsumerGroupPartitionMetadataVal
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupPartitionMetadataValue) RecordType() int16 { return 4 }
 
 // Versions returns the lowest and the highest version.

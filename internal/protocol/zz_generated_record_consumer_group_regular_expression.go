@@ -20,7 +20,7 @@ func NewConsumerGroupRegularExpressionKey() *ConsumerGroupRegularExpressionKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupRegularExpressionKey) RecordType() int16 { return 16 }
 
 // Versions returns the lowest and the highest version.
@@ -67,7 +67,7 @@ func NewConsumerGroupRegularExpressionValue() *ConsumerGroupRegularExpressionVal
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupRegularExpressionValue) RecordType() int16 { return 16 }
 
 // Versions returns the lowest and the highest version.

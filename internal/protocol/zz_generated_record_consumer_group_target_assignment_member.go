@@ -20,7 +20,7 @@ func NewConsumerGroupTargetAssignmentMemberKey() *ConsumerGroupTargetAssignmentM
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupTargetAssignmentMemberKey) RecordType() int16 { return 7 }
 
 // Versions returns the lowest and the highest version.
@@ -67,7 +67,7 @@ func NewConsumerGroupTargetAssignmentMemberValue() *ConsumerGroupTargetAssignmen
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupTargetAssignmentMemberValue) RecordType() int16 { return 7 }
 
 // Versions returns the lowest and the highest version.

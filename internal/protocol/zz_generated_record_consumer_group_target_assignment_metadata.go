@@ -19,7 +19,7 @@ func NewConsumerGroupTargetAssignmentMetadataKey() *ConsumerGroupTargetAssignmen
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupTargetAssignmentMetadataKey) RecordType() int16 { return 6 }
 
 // Versions returns the lowest and the highest version.
@@ -65,7 +65,7 @@ func NewConsumerGroupTargetAssignmentMetadataValue() *ConsumerGroupTargetAssignm
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ConsumerGroupTargetAssignmentMetadataValue) RecordType() int16 { return 6 }
 
 // Versions returns the lowest and the highest version.

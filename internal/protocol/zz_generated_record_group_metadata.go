@@ -19,7 +19,7 @@ func NewGroupMetadataKey() *GroupMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*GroupMetadataKey) RecordType() int16 { return 2 }
 
 // Versions returns the lowest and the highest version.
@@ -67,7 +67,7 @@ func NewGroupMetadataValue() *GroupMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*GroupMetadataValue) RecordType() int16 { return 2 }
 
 // Versions returns the lowest and the highest version.

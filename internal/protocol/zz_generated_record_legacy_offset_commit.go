@@ -21,7 +21,7 @@ func NewLegacyOffsetCommitKey() *LegacyOffsetCommitKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*LegacyOffsetCommitKey) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.
@@ -70,7 +70,7 @@ func NewLegacyOffsetCommitValue() *LegacyOffsetCommitValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*LegacyOffsetCommitValue) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.

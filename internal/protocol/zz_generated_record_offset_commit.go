@@ -21,7 +21,7 @@ func NewOffsetCommitKey() *OffsetCommitKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*OffsetCommitKey) RecordType() int16 { return 1 }
 
 // Versions returns the lowest and the highest version.
@@ -73,7 +73,7 @@ func NewOffsetCommitValue() *OffsetCommitValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*OffsetCommitValue) RecordType() int16 { return 1 }
 
 // Versions returns the lowest and the highest version.

@@ -20,7 +20,7 @@ func NewShareGroupCurrentMemberAssignmentKey() *ShareGroupCurrentMemberAssignmen
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupCurrentMemberAssignmentKey) RecordType() int16 { return 14 }
 
 // Versions returns the lowest and the highest version.
@@ -70,7 +70,7 @@ func NewShareGroupCurrentMemberAssignmentValue() *ShareGroupCurrentMemberAssignm
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupCurrentMemberAssignmentValue) RecordType() int16 { return 14 }
 
 // Versions returns the lowest and the highest version.

@@ -20,7 +20,7 @@ func NewShareGroupMemberMetadataKey() *ShareGroupMemberMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupMemberMetadataKey) RecordType() int16 { return 10 }
 
 // Versions returns the lowest and the highest version.
@@ -68,7 +68,7 @@ func NewShareGroupMemberMetadataValue() *ShareGroupMemberMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupMemberMetadataValue) RecordType() int16 { return 10 }
 
 // Versions returns the lowest and the highest version.

@@ -19,7 +19,7 @@ func NewShareGroupMetadataKey() *ShareGroupMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupMetadataKey) RecordType() int16 { return 11 }
 
 // Versions returns the lowest and the highest version.
@@ -63,7 +63,7 @@ func NewShareGroupMetadataValue() *ShareGroupMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupMetadataValue) RecordType() int16 { return 11 }
 
 // Versions returns the lowest and the highest version.

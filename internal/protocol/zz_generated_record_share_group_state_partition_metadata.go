@@ -19,7 +19,7 @@ func NewShareGroupStatePartitionMetadataKey() *ShareGroupStatePartitionMetadataK
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupStatePartitionMetadataKey) RecordType() int16 { return 15 }
 
 // Versions returns the lowest and the highest version.
@@ -64,7 +64,7 @@ func NewShareGroupStatePartitionMetadataValue() *ShareGroupStatePartitionMetadat
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupStatePartitionMetadataValue) RecordType() int16 { return 15 }
 
 // Versions returns the lowest and the highest version.

@@ -20,7 +20,7 @@ func NewShareGroupTargetAssignmentMemberKey() *ShareGroupTargetAssignmentMemberK
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupTargetAssignmentMemberKey) RecordType() int16 { return 13 }
 
 // Versions returns the lowest and the highest version.
@@ -65,7 +65,7 @@ func NewShareGroupTargetAssignmentMemberValue() *ShareGroupTargetAssignmentMembe
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupTargetAssignmentMemberValue) RecordType() int16 { return 13 }
 
 // Versions returns the lowest and the highest version.

@@ -19,7 +19,7 @@ func NewShareGroupTargetAssignmentMetadataKey() *ShareGroupTargetAssignmentMetad
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupTargetAssignmentMetadataKey) RecordType() int16 { return 12 }
 
 // Versions returns the lowest and the highest version.
@@ -65,7 +65,7 @@ func NewShareGroupTargetAssignmentMetadataValue() *ShareGroupTargetAssignmentMet
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareGroupTargetAssignmentMetadataValue) RecordType() int16 { return 12 }
 
 // Versions returns the lowest and the highest version.

@@ -21,7 +21,7 @@ func NewShareSnapshotKey() *ShareSnapshotKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareSnapshotKey) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.
@@ -75,7 +75,7 @@ func NewShareSnapshotValue() *ShareSnapshotValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareSnapshotValue) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.

@@ -21,7 +21,7 @@ func NewShareUpdateKey() *ShareUpdateKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareUpdateKey) RecordType() int16 { return 1 }
 
 // Versions returns the lowest and the highest version.
@@ -72,7 +72,7 @@ func NewShareUpdateValue() *ShareUpdateValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*ShareUpdateValue) RecordType() int16 { return 1 }
 
 // Versions returns the lowest and the highest version.

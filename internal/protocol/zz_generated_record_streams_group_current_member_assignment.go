@@ -20,7 +20,7 @@ func NewStreamsGroupCurrentMemberAssignmentKey() *StreamsGroupCurrentMemberAssig
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupCurrentMemberAssignmentKey) RecordType() int16 { return 22 }
 
 // Versions returns the lowest and the highest version.
@@ -75,7 +75,7 @@ func NewStreamsGroupCurrentMemberAssignmentValue() *StreamsGroupCurrentMemberAss
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupCurrentMemberAssignmentValue) RecordType() int16 { return 22 }
 
 // Versions returns the lowest and the highest version.

@@ -20,7 +20,7 @@ func NewStreamsGroupMemberMetadataKey() *StreamsGroupMemberMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupMemberMetadataKey) RecordType() int16 { return 19 }
 
 // Versions returns the lowest and the highest version.
@@ -73,7 +73,7 @@ func NewStreamsGroupMemberMetadataValue() *StreamsGroupMemberMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupMemberMetadataValue) RecordType() int16 { return 19 }
 
 // Versions returns the lowest and the highest version.

@@ -19,7 +19,7 @@ func NewStreamsGroupMetadataKey() *StreamsGroupMetadataKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupMetadataKey) RecordType() int16 { return 17 }
 
 // Versions returns the lowest and the highest version.
@@ -67,7 +67,7 @@ func NewStreamsGroupMetadataValue() *StreamsGroupMetadataValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupMetadataValue) RecordType() int16 { return 17 }
 
 // Versions returns the lowest and the highest version.

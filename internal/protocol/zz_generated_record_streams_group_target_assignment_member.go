@@ -20,7 +20,7 @@ func NewStreamsGroupTargetAssignmentMemberKey() *StreamsGroupTargetAssignmentMem
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupTargetAssignmentMemberKey) RecordType() int16 { return 21 }
 
 // Versions returns the lowest and the highest version.
@@ -69,7 +69,7 @@ func NewStreamsGroupTargetAssignmentMemberValue() *StreamsGroupTargetAssignmentM
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupTargetAssignmentMemberValue) RecordType() int16 { return 21 }
 
 // Versions returns the lowest and the highest version.

@@ -19,7 +19,7 @@ func NewStreamsGroupTargetAssignmentMetadataKey() *StreamsGroupTargetAssignmentM
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupTargetAssignmentMetadataKey) RecordType() int16 { return 20 }
 
 // Versions returns the lowest and the highest version.
@@ -65,7 +65,7 @@ func NewStreamsGroupTargetAssignmentMetadataValue() *StreamsGroupTargetAssignmen
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupTargetAssignmentMetadataValue) RecordType() int16 { return 20 }
 
 // Versions returns the lowest and the highest version.

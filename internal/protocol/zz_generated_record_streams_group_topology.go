@@ -19,7 +19,7 @@ func NewStreamsGroupTopologyKey() *StreamsGroupTopologyKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupTopologyKey) RecordType() int16 { return 23 }
 
 // Versions returns the lowest and the highest version.
@@ -63,7 +63,7 @@ func NewStreamsGroupTopologyValue() *StreamsGroupTopologyValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*StreamsGroupTopologyValue) RecordType() int16 { return 23 }
 
 // Versions returns the lowest and the highest version.

@@ -19,7 +19,7 @@ func NewTransactionLogKey() *TransactionLogKey {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*TransactionLogKey) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.
@@ -72,7 +72,7 @@ func NewTransactionLogValue() *TransactionLogValue {
 	return m
 }
 
-// RecordType returns the number that stands for this kind of record.
+// RecordType returns the record's type ID.
 func (*TransactionLogValue) RecordType() int16 { return 0 }
 
 // Versions returns the lowest and the highest version.

@@ -55,7 +55,7 @@ func keyTable(messages []*schema.Message) *bytes.Buffer {
 			requests = append(requests, m)
 		}
 	}
-	fmt.Fprintf(w, "// The API keys of the broker's listener, and of what brokers ask the controller.\nconst (\n")
+	fmt.Fprintf(w, "// API keys of client requests and of inter-node requests.\nconst (\n")
 	for _, m := range requests {
 		fmt.Fprintf(w, "\t%s Key = %d\n", apiName(m), m.Key)
 	}
@@ -94,7 +94,7 @@ func errorTable(codes []schema.ErrorCode) *bytes.Buffer {
 
 func metadataTable(messages []*schema.Message) *bytes.Buffer {
 	w := bytes.NewBufferString(header)
-	fmt.Fprintf(w, "// NewMetadataRecord returns an empty record of the type, with the defaults set; nil when there is no such type.\n")
+	fmt.Fprintf(w, "// NewMetadataRecord returns an empty record of the type, with defaults set, or nil if the type is unknown.\n")
 	fmt.Fprintf(w, "func NewMetadataRecord(recordType int16) Record {\n\tswitch recordType {\n")
 	for _, m := range messages {
 		if m.Kind == schema.Metadata {

@@ -212,10 +212,10 @@ func (p *plan) writeMethods(w io.Writer) {
 		api := strings.TrimSuffix(strings.TrimSuffix(p.Name, "Request"), "Response")
 		fmt.Fprintf(w, "// Key returns the API key.\nfunc (*%s) Key() Key { return %s }\n\n",
 			p.Name, api)
-		fmt.Fprintf(w, "// IsResponse tells requests and responses apart.\nfunc (*%s) IsResponse() bool { return %t }\n\n", p.Name, p.Kind == schema.Response)
+		fmt.Fprintf(w, "// IsResponse reports whether the message is a response.\nfunc (*%s) IsResponse() bool { return %t }\n\n", p.Name, p.Kind == schema.Response)
 	default:
 		if p.Key >= 0 {
-			fmt.Fprintf(w, "// RecordType returns the number that stands for this kind of record.\nfunc (*%s) RecordType() int16 { return %d }\n\n", p.Name, p.Key)
+			fmt.Fprintf(w, "// RecordType returns the record's type ID.\nfunc (*%s) RecordType() int16 { return %d }\n\n", p.Name, p.Key)
 		}
 		fmt.Fprintf(w, "// Versions returns the lowest and the highest version.\nfunc (*%s) Versions() (lo, hi int16) { return %d, %d }\n\n", p.Name, p.Versions.Min, p.Versions.Max)
 	}
