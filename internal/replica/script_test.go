@@ -35,15 +35,16 @@ var rewrite = flag.Bool("rewrite", false, "update the scripts' expected output")
 //	list PARTITION TIMESTAMP    also earliest, latest
 //	epoch-end PARTITION EPOCH
 //	delete-records PARTITION OFFSET
-//	cut PARTITION               drop its batches from the tail ring
-//	heard PARTITION ID OFFSET   a follower fetches at OFFSET
+//	evict PARTITION             drop its batches from the tail ring
+//	follower PARTITION ID OFFSET
+//	                            a follower fetches at OFFSET
 //	hw PARTITION EPOCH          the high watermark of an epoch that this broker led
 //	next PARTITION EPOCH        this follower's next fetch position
 //	fetched PARTITION EPOCH [n=0] [of=EPOCH] [hw=0] [start=0]
 //	                            apply a fetch response with n records
 //	diverging PARTITION EPOCH LAST END
 //	                            apply a response in which epoch LAST ends at END
-//	again PARTITION EPOCH OFFSET
+//	reset PARTITION EPOCH OFFSET
 //	                            truncate fully and start at OFFSET
 //	state | dirs
 func TestScripts(t *testing.T) {
@@ -152,10 +153,10 @@ func (s *script) runOnPartition(words []string, opt options) string {
 		c.Isr = ids(words[2])
 		s.apply(c)
 		return ""
-	case "cut":
+	case "evict":
 		s.replicas.ring.drop(&p.tail)
 		return ""
-	case "heard", "hw", "next", "fetched", "diverging", "again":
+	case "follower", "hw", "next", "fetched", "diverging", "reset":
 		return s.replicate(p, words, opt)
 	case "append":
 		a, err := s.append(p, opt.num("n", 1), opt.num("size", 10), opt["acks"] == "all")
@@ -189,7 +190,7 @@ func (s *script) replicate(p *Partition, words []string, opt options) string {
 	epoch := record.LeaderEpoch(first)
 	var err error
 	switch words[0] {
-	case "heard":
+	case "follower":
 		p.followerFetch(metadata.BrokerID(first), record.Offset(ids(words[3])[0]))
 	case "hw":
 		var hw record.Offset
@@ -215,7 +216,7 @@ func (s *script) replicate(p *Partition, words []string, opt options) string {
 		err = p.TruncateDiverging(epoch, isr.EpochEnd{
 			Epoch: record.LeaderEpoch(ids(words[3])[0]), End: record.Offset(ids(words[4])[0]),
 		})
-	case "again":
+	case "reset":
 		err = p.TruncateFullyAndStartAt(epoch, record.Offset(ids(words[3])[0]))
 	}
 	if err != nil {

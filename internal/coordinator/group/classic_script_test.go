@@ -195,7 +195,7 @@ func (r *rig) describe(c script.Command) string {
 			out += " " + text
 		}
 		for _, m := range d.Members {
-			out += fmt.Sprintf("\n  %s/%s client=%s host=%s says=%s has=%s", m.MemberId,
+			out += fmt.Sprintf("\n  %s/%s client=%s host=%s protocols=%s assignment=%s", m.MemberId,
 				orNull(m.GroupInstanceId), m.ClientId, m.ClientHost, formatBytes(m.MemberMetadata),
 				formatBytes(m.MemberAssignment))
 		}
@@ -253,7 +253,7 @@ func showClassic(m *StateMachine, id string) []string {
 		"%s %s generation=%d type=%s protocol=%s leader=%s topics=%s pending=%d",
 		id, g.status, g.generation, g.typ, orNull(g.protocol), g.leader, topics, len(g.pending))}
 	for _, mb := range g.order {
-		line := fmt.Sprintf("  %s/%s says=%s has=%s", mb.id, orNull(mb.instance), formatProtocols(mb),
+		line := fmt.Sprintf("  %s/%s protocols=%s assignment=%s", mb.id, orNull(mb.instance), formatProtocols(mb),
 			formatBytes(mb.assignment))
 		if mb.join != nil {
 			line += " joining"

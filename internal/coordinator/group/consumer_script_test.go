@@ -300,7 +300,7 @@ func showConsumer(m *StateMachine, id string) []string {
 	}
 	for _, mid := range slices.Sorted(maps.Keys(g.members)) {
 		mb := g.members[mid]
-		lines = append(lines, fmt.Sprintf("  %s %s, to have %s", mid, showCurrent(mb),
+		lines = append(lines, fmt.Sprintf("  %s %s, target %s", mid, showCurrent(mb),
 			printAssignment(g.target[mid])))
 	}
 	return lines
@@ -315,7 +315,7 @@ func (r *rig) describeConsumer(c script.Command) string {
 		d.GroupEpoch, d.AssignmentEpoch, d.AssignorName)}
 	for _, m := range d.Members {
 		lines = append(lines, fmt.Sprintf(
-			"  %s type=%d epoch=%d client=%s%s instance=%s rack=%s topics=%s regex=%q has %s, to have %s", m.MemberId, m.MemberType,
+			"  %s type=%d epoch=%d client=%s%s instance=%s rack=%s topics=%s regex=%q has %s, target %s", m.MemberId, m.MemberType,
 			m.MemberEpoch, m.ClientId, m.ClientHost, orNull(m.InstanceId), orNull(m.RackId),
 			strings.Join(m.SubscribedTopicNames, ","), orNull(m.SubscribedTopicRegex),
 			describedAssignment(m.Assignment), describedAssignment(m.TargetAssignment)))

@@ -35,7 +35,7 @@ import (
 //	advance 5s             advance time
 //	config KEY=VALUE       set a broker config
 //	restart                reload the log
-//	refuse ERROR           make the log reject writes; without ERROR, accept them again
+//	reject ERROR           make the log reject writes; without ERROR, accept them again
 //	max-bytes 1000         set the maximum batch size
 //	hold | release         freeze or release the high watermark
 //	state [GROUP]          print the state machine
@@ -350,7 +350,7 @@ func init() {
 		r.start()
 		return ""
 	}
-	commands["refuse"] = func(r *rig, c script.Command) string {
+	commands["reject"] = func(r *rig, c script.Command) string {
 		var writeErr error
 		for code := range protocol.Error(140) {
 			if c.Arg(0) != "" && code.Name() == c.Arg(0) {
