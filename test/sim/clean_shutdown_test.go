@@ -50,8 +50,10 @@ func TestVoteTransferToSlowDisk(t *testing.T) {
 		c.setLatency(time.Millisecond)
 		c.createProgressTopic()
 		voter := c.Controller()
-		c.Machines[voter.Number%2].SlowDisk(maxSyncLatency)
+		successor := c.Machines[voter.Number%2]
+		successor.SlowDisk(4 * time.Second) // longer than Raft waits for the target of a transfer
 		voter.Stop()
+		successor.SlowDisk(0)
 		c.checkProgress()
 	})
 }

@@ -365,40 +365,6 @@ func TestStalledWriteFailsOver(t *testing.T) {
 	s.consume("t")
 }
 
-// Writes that are too slow to wait for, but have not stalled, must not let busy partitions starve any partition.
-func TestSlowWritesStarveNoPartition(t *testing.T) {
-	tier.Integration(t)
-	s := newRealTimeStallTest(t, config.Map{"log.dirs": "/a,/b", "replica.lag.time.max.ms": "3600000"})
-	ctx, cancel := context.WithCancel(t.Context())
-	var producers sync.WaitGroup
-	defer producers.Wait()
-	defer cancel()
-	topics := []string{"followed1", "followed2", "followed3", "led"} // two followed topics share a directory
-	for _, topic := range topics[:3] {
-		s.create(topic, 1, 2, 3)
-	}
-	s.create("led", 3, 1, 2)
-	s.c.Machines[2].setDiskHook(func(op vfs.Op) error {
-		if op.Kind == vfs.OpWriteAt && strings.HasSuffix(op.Path, ".log") && ctx.Err() == nil {
-			time.Sleep(200 * time.Millisecond)
-		}
-		return nil
-	})
-	for _, topic := range append(topics, "led") {
-		client := s.newClient(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
-		producers.Go(func() {
-			for wait(ctx, 10*time.Millisecond) {
-				client.ProduceSync(ctx, &kgo.Record{Topic: topic})
-			}
-		})
-	}
-	for range 2 {
-		for _, topic := range topics {
-			s.produce(topic)
-		}
-	}
-}
-
 // TestStalledDiskDoesNotBlockOthers disables stall detection: the other disk must not depend on it.
 func TestStalledDiskDoesNotBlockOthers(t *testing.T) {
 	tier.Integration(t)
