@@ -55,6 +55,8 @@ type Options struct {
 	DiskStatus func(dir string) []byte
 	// AwaitCordon blocks until the metadata has this broker's cordoned log dirs. If nil, responses do not wait.
 	AwaitCordon func(context.Context)
+	// Outdated reports whether this broker's metadata is known to be out of date. It may be nil.
+	Outdated func() bool
 }
 
 // Broker handles Kafka requests.

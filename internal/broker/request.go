@@ -94,6 +94,9 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if err := c.WaitIdle(c.Context()); err != nil {
 		return nil, err
 	}
+	if (a.key == protocol.Metadata || a.key == protocol.FindCoordinator) && b.Outdated != nil && b.Outdated() {
+		return nil, errOutdated
+	}
 	m, err := a.handle(c.Context(), b, rq)
 	if err != nil {
 		return nil, err
@@ -101,6 +104,10 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	c.NoWait()
 	return b.respond(rq, m), nil
 }
+
+// errOutdated closes the connection, so that the client looks for leaders on another broker. A response would name
+// this broker, and the client would keep coming back.
+var errOutdated = errors.New("broker is fenced and its metadata is out of date")
 
 // respond returns the Finish of a request whose response is already known.
 func (b *Broker) respond(rq *Request, m protocol.Message) server.Finish {

@@ -121,9 +121,13 @@ func (l *offsetLister) resolveEnd(ctx context.Context, e End,
 func startPositions(ctx context.Context, topic *TopicRef, l offsetLister, start Start,
 	end End,
 ) ([]*Position, error) {
-	starts, ends, err := l.bounds(ctx)
-	if err != nil {
-		return nil, err
+	// A leader without a controller may serve records but no end offset, so that is requested only if it is needed.
+	var starts, ends map[int32]int64
+	if start != (Start{At: AtEarliest}) || end.Now || end.Until != nil {
+		var err error
+		if starts, ends, err = l.bounds(ctx); err != nil {
+			return nil, err
+		}
 	}
 	from, err := l.resolve(ctx, start, starts, ends)
 	if err != nil {

@@ -23,6 +23,9 @@ func (b *Broker) WithDynamic(perBroker, cluster map[string]string) *Broker {
 	return &Broker{static: b.static, perBroker: perBroker, cluster: cluster}
 }
 
+// WithoutPerBroker returns the configuration without this broker's own dynamic values.
+func (b *Broker) WithoutPerBroker() *Broker { return b.WithDynamic(nil, b.cluster) }
+
 // Lookup returns the value of a broker key from the first layer that sets it: per-broker, cluster-wide or static.
 func (b *Broker) Lookup(k *Key) (string, bool) {
 	if b == nil {

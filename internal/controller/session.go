@@ -45,6 +45,7 @@ type Session struct {
 
 	base     time.Time    // before any heartbeat
 	leaseEnd atomic.Int64 // when the lease ends, as nanoseconds after base
+	fenced   atomic.Bool  // according to the last heartbeat response
 
 	sendNow          chan struct{} // signals that a heartbeat is due immediately
 	shuttingDown     atomic.Bool   // controlled shutdown was requested
@@ -75,6 +76,15 @@ func NewSession(o SessionOptions) *Session {
 // Lease returns the time left on the lease; 0 or less if the broker has none. It is cheap enough to be
 // called for every request.
 func (s *Session) Lease() time.Duration { return time.Duration(s.leaseEnd.Load()) - time.Since(s.base) }
+
+// Outdated reports whether the controller has fenced this broker and the local metadata does not show that yet.
+func (s *Session) Outdated() bool {
+	if !s.fenced.Load() {
+		return false
+	}
+	self := s.Client.store.Image().Broker(s.Client.store.Self())
+	return self != nil && !self.Fenced
+}
 
 // Serving reports whether the broker holds the lease.
 func (s *Session) Serving() bool { return s.Lease() > 0 }
@@ -152,6 +162,7 @@ func (s *Session) doHeartbeat(ctx context.Context, sent time.Time) bool {
 		s.approved = true
 		close(s.shutdownApproved)
 	}
+	s.fenced.Store(resp.IsFenced)
 	if resp.IsFenced {
 		s.leaseEnd.Store(0)
 		return s.approved

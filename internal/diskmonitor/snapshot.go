@@ -34,8 +34,15 @@ func newTopicPolicy(img *metadata.Image, broker *config.Broker, t *metadata.Topi
 	configs := config.Inherited{
 		Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: broker,
 	}
+	policy := retention.TopicOf(metadata.IsInternal(t.Name), configs, broker)
+	// A deletion affects all replicas, so raising one broker's default must not remove the topic's protection.
+	shared := broker.WithoutPerBroker()
+	others := retention.TopicOf(false, config.Inherited{Overrides: configs.Overrides, Broker: shared}, shared)
+	if policy.Protection == "" && others.Protection == retention.LongRetention {
+		policy.Protection = others.Protection
+	}
 	return &topicPolicy{
-		Topic: t, policy: retention.TopicOf(metadata.IsInternal(t.Name), configs, broker),
+		Topic: t, policy: policy,
 		rules: retention.RulesOf(configs), grace: config.RetentionResizeGraceMs.In(configs),
 	}
 }

@@ -77,7 +77,8 @@ func (n *Node) reportDirAssignments(ctx context.Context) error {
 		if !ok || assigned == log.DirID() || singleDir && assigned == (protocol.UUID{}) {
 			return true
 		}
-		if p.Health().Stall() == 0 && log.Err() != nil { // Err blocks during a stalled write
+		// Nothing here may lock the log. If its disk hangs, the controller needs this report to move the leadership.
+		if p.Offline() {
 			return true
 		}
 		misplaced = append(misplaced, controller.Placement{

@@ -297,6 +297,15 @@ func (p *peers) warnDuplicateListeners() {
 	}
 }
 
+// metadataOutdated implements broker.Options.Outdated.
+func (n *Node) metadataOutdated() bool {
+	if n.peers == nil {
+		return false
+	}
+	s := n.peers.session.Load()
+	return s != nil && s.Outdated()
+}
+
 // lease returns the time left on the controller's lease; 0 or less if the broker has none.
 func (p *peers) lease() time.Duration {
 	if s := p.session.Load(); s != nil {

@@ -185,7 +185,7 @@ func (n *Node) build(comps *components) {
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
-		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon,
+		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated,
 	})
 	n.broker.Register(n.transport)
 	if n.replicating != nil {

@@ -268,6 +268,12 @@ func TestReplacedLeaderConfirmsNothing(t *testing.T) {
 				if !replaced() || !p.fenced(p.leader) {
 					t.Error("leader was not fenced within 15 s")
 				}
+				if name == "metadata disk hung" { // heartbeats still work, so the broker knows that it is fenced
+					time.Sleep(time.Second)
+					if p.request(p.leader, func(c *chaos.Client) error { _, err := c.Topics(); return err }) == nil {
+						t.Error("fenced broker served outdated metadata")
+					}
+				}
 				clients.Wait()
 				p.heal()
 				if time.Sleep(time.Minute); p.fenced(p.leader) {
