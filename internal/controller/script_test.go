@@ -81,10 +81,10 @@ func (s *scriptState) run(command string) string {
 		return s.after(rest)
 	case "dead":
 		return s.dead(rest)
-	case "mend":
+	case "elect-offline":
 		due := electForOfflinePartitions(s.image, s.broker, nil, rest == "late")
 		return s.show(slices.Concat(due.clean, due.unclean, due.crashed), nil)
-	case "relieve":
+	case "move-off-full-disks":
 		return s.show(moveLeadersOffFullDisks(s.image, s.spaces), nil)
 	case "balance":
 		return s.show(electPreferredLeaders(s.image, s.spaces), nil)
