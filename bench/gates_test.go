@@ -136,7 +136,7 @@ func compareCosts(t *testing.T, n float64, before, after, limit costs) {
 		per := (c.to - c.from) / n
 		t.Logf("%s per request: %.2f", c.name, per)
 		if per > c.limit {
-			t.Errorf("%.2f %s per request, at most %.0f are allowed", per, c.name, c.limit)
+			t.Errorf("got %.2f %s per request, want at most %.0f", per, c.name, c.limit)
 		}
 		if per <= 0 {
 			t.Errorf("%s did not change: the count is wrong", c.name)
@@ -148,7 +148,7 @@ func countCosts(t *testing.T, b *brokers.Broker, admin string) costs {
 	t.Helper()
 	io, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", b.PID()))
 	if err != nil {
-		t.Skip("the kernel doesn't count system calls here:", err)
+		t.Skip("system call counts are unavailable on this kernel:", err)
 	}
 	resp, err := http.Get("http://" + admin + "/metrics")
 	if err != nil {

@@ -33,10 +33,10 @@ func TestBucketsAreContiguous(t *testing.T) {
 	for ns := int64(0); ns < 1<<20; ns++ {
 		i := bucket(ns)
 		if i != last && i != last+1 {
-			t.Fatalf("%d ns is in bucket %d after %d", ns, i, last)
+			t.Fatalf("%d ns is in bucket %d, want the previous bucket %d or the next", ns, i, last)
 		}
 		if ns > bucketEnd(i) {
-			t.Fatalf("%d ns is past the end %d of its bucket", ns, bucketEnd(i))
+			t.Fatalf("%d ns exceeds its bucket's upper bound %d", ns, bucketEnd(i))
 		}
 		last = i
 	}

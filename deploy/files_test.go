@@ -116,7 +116,7 @@ func TestYAML(t *testing.T) {
 	documents(t, "grafana/provisioning/dashboards/jocko.yml")
 	documents(t, "prometheus/prometheus.yml")
 	if n := len(at(t, documents(t, "compose-cluster.yml")[0], "services").(map[string]any)); n != 3 {
-		t.Errorf("the cluster has %d services", n)
+		t.Errorf("got %d services in the cluster, want 3", n)
 	}
 	for _, id := range []string{"1", "2", "3"} {
 		got := at(t, documents(t, "compose-cluster.yml")[0], "services", "jocko-"+id, "environment", "JOCKO_NODE_ID")

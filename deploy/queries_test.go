@@ -200,12 +200,12 @@ func TestAlertRules(t *testing.T) {
 			}
 		}
 		if s := r.Labels["severity"]; s != "page" && s != "ticket" {
-			t.Errorf("%s has the severity %q", r.Alert, s)
+			t.Errorf("%s: got severity %q, want page or ticket", r.Alert, s)
 		}
 		want := "docs/operations/runbook.md#" + strings.ToLower(r.Alert)
 		if r.Annotations["runbook_url"] != want ||
 			!strings.Contains(string(runbook), "\n## "+r.Alert+"\n") {
-			t.Errorf("the runbook has no section for %s, or %s is not its link", r.Alert,
+			t.Errorf("runbook has no section for %s, or link %s is wrong", r.Alert,
 				r.Annotations["runbook_url"])
 		}
 	}
@@ -325,7 +325,7 @@ func TestAlertsFire(t *testing.T) {
 		}
 		for fault, series := range firing {
 			if got := fires(t, r.Expr, series); got != (fault == r.Alert) {
-				t.Errorf("under the fault of %s, %s fires: %v", fault, r.Alert, got)
+				t.Errorf("with the fault for %s: unexpected state of alert %s: firing = %v", fault, r.Alert, got)
 			}
 		}
 	}

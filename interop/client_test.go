@@ -91,13 +91,13 @@ func testProduce(t *testing.T, c client, codec, acks string, idempotent bool) {
 			t.Errorf("batch at %d: stored with codec %s, want %s", b.FirstOffset, got, codec)
 		}
 		if hasID := b.ProducerID >= 0; hasID != idempotent {
-			t.Errorf("batch at %d: producer id %d, idempotent %v", b.FirstOffset, b.ProducerID,
+			t.Errorf("batch at offset %d: producer ID %d does not match idempotent=%v", b.FirstOffset, b.ProducerID,
 				idempotent)
 		}
 	}
 	for i, r := range readAll(t, topic, 1, recordsPerJob) {
 		if r.Offset != int64(i) || string(r.Key) != key(i) || string(r.Value) != value(i) {
-			t.Fatalf("record %d: offset %d key %q value %.40q", i, r.Offset, r.Key, r.Value)
+			t.Fatalf("unexpected record %d: offset %d key %q value %.40q", i, r.Offset, r.Key, r.Value)
 		}
 		if len(r.Headers) != 1 || r.Headers[0].Key != "h" || string(r.Headers[0].Value) != "v" {
 			t.Fatalf("record %d: headers %v", i, r.Headers)

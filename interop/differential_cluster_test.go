@@ -79,7 +79,7 @@ func brokerOne(t *testing.T, all []*brokers.Broker) *brokers.Broker {
 			}
 		}
 	}
-	t.Fatalf("no broker has the id 1: %v", resp.Brokers)
+	t.Fatalf("no broker with ID 1 in %v", resp.Brokers)
 	return nil
 }
 

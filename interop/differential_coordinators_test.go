@@ -50,7 +50,7 @@ func TestDifferentialCoordinators(t *testing.T) {
 	all := c.scenarios()
 	for round := 0; d.sent < *coordinatorRequests; round++ {
 		if end, ok := t.Deadline(); ok && time.Until(end) < time.Minute {
-			t.Errorf("stopped after %d requests: no time is left for more", d.sent)
+			t.Errorf("stopped after %d requests: test deadline is too close", d.sent)
 			break
 		}
 		c.runRound(round, all)

@@ -57,7 +57,7 @@ func TestDifferential(t *testing.T) {
 	defer d.report()
 	for i, rq := range d.plan() {
 		if end, ok := t.Deadline(); ok && time.Until(end) < time.Minute {
-			t.Errorf("stopped after %d requests: no time is left for more", i)
+			t.Errorf("stopped after %d requests: test deadline is too close", i)
 			break
 		}
 		d.send(i, rq)
@@ -663,7 +663,7 @@ func (d *differential) compareLogs() {
 	}
 	d.compare(plannedRequest{key: int16(kmsg.Fetch), version: 11}, "logs at the end", nil,
 		outcome{status: "answer", tree: theirs}, outcome{status: "answer", tree: ours})
-	d.t.Logf("logs: %d facts compared", len(theirs))
+	d.t.Logf("logs: %d fields compared", len(theirs))
 }
 
 // logs reads all topics in full.

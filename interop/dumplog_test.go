@@ -66,7 +66,7 @@ func TestDumpLog(t *testing.T) {
 	}
 	after := dumpLog(t, b, "compacted")
 	if after.records >= before.records/2 || after.records < 500 {
-		t.Errorf("compacted, after: %d records of %d", after.records, before.records)
+		t.Errorf("after compaction: got %d of %d records, want at least 500 and fewer than half", after.records, before.records)
 	}
 	if plain := dumpLog(t, b, "plain"); plain.records != n || plain.snapshots < 1 {
 		t.Errorf("plain: %+v, want %d records", plain, n)

@@ -87,7 +87,7 @@ func testGroupTools(t *testing.T, protocol, kind string) {
 	checkOffsets(t, group, topic, [groupPartitions]int64{-1, 0, 13, 0})
 	contains(t, groups("--delete", "--group", group), "was successful")
 	if strings.Contains(groups("--list"), group) {
-		t.Error("the deleted group is listed")
+		t.Error("deleted group is still listed")
 	}
 }
 

@@ -197,7 +197,7 @@ func (s *groupTest) readAll(members ...string) {
 	})
 	for _, m := range members {
 		if !slices.Contains(slices.Collect(maps.Values(owner)), m) {
-			s.t.Errorf("%s has read nothing", m)
+			s.t.Errorf("%s consumed no records", m)
 		}
 	}
 }
@@ -205,12 +205,12 @@ func (s *groupTest) readAll(members ...string) {
 func (s *groupTest) checkRecord(member string, r consumedRecord, owner map[string]string) {
 	s.t.Helper()
 	if !s.unread[r.value] {
-		s.t.Fatalf("%s read %+v, which was read before", member, r)
+		s.t.Fatalf("%s consumed duplicate record %+v", member, r)
 	}
 	delete(s.unread, r.value)
 	tp := fmt.Sprintf("%s/%d", r.topic, r.partition)
 	if o, ok := owner[tp]; ok && o != member {
-		s.t.Fatalf("both %s and %s read %s", o, member, tp)
+		s.t.Fatalf("both %s and %s consumed from %s", o, member, tp)
 	}
 	owner[tp] = member
 }

@@ -101,7 +101,7 @@ func dumpInternal(t *testing.T, topic, decoder string) string {
 		files = append(files, found...)
 	}
 	if len(files) == 0 {
-		t.Fatalf("no segments of %s", topic)
+		t.Fatalf("no segments found for %s", topic)
 	}
 	return tool(t, "", "dump-log", decoder, "--files", strings.Join(files, ","))
 }

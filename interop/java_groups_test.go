@@ -62,16 +62,16 @@ func testStaticMembership(t *testing.T, c processGroups, protocol string) {
 		t.Fatal(err)
 	}
 	if !maps.EqualFunc(now, before, sameStrings) {
-		t.Errorf("the members own %v after one stopped, %v before", now, before)
+		t.Errorf("assignment after a member stopped: got %v, want %v", now, before)
 	}
 	s.write(5)
 	s.join(b, settings{"protocol": protocol, "instance": "second"})
 	s.readAll(a, b)
 	if now := s.awaitAssignment(a, b); !maps.EqualFunc(now, before, sameStrings) {
-		t.Errorf("the members own %v after one came back, %v before", now, before)
+		t.Errorf("assignment after a member rejoined: got %v, want %v", now, before)
 	}
 	if now := rebalances(t, c, a); now != count {
-		t.Errorf("the other member saw %s rebalances, %s before", now, count)
+		t.Errorf("rebalance count of the other member: got %s, want %s", now, count)
 	}
 }
 

@@ -37,7 +37,7 @@ func TestKcat(t *testing.T) {
 		out := output(t, exec.Command("kcat", "-b", c.addr, "-Q", "-t", fmt.Sprintf("%s:0:%d",
 			topic, at)), "")
 		if !strings.Contains(out, "offset 20") {
-			t.Errorf("the offset of %d: %s", at, out)
+			t.Errorf("offset for timestamp %d: got %s, want offset 20", at, out)
 		}
 	})
 }

@@ -124,7 +124,7 @@ func (l *ledger) recordRead(partition int32, offset int64, value string) {
 	if before, ok := l.read[at]; ok {
 		l.reread++
 		if before != value {
-			l.t.Errorf("%v: value %s was read, and then %s", at, before, value)
+			l.t.Errorf("%v: consumed value changed from %s to %s", at, before, value)
 		}
 	}
 	l.read[at] = value
@@ -150,7 +150,7 @@ func (l *ledger) watchCommitted(ctx context.Context) {
 		cl.Close()
 		offsets.Each(func(o kadm.OffsetResponse) {
 			if o.Err == nil && o.At < before[o.Partition] {
-				l.t.Errorf("%d: the committed offset went from %d back to %d", o.Partition, before[o.Partition],
+				l.t.Errorf("partition %d: committed offset regressed from %d to %d", o.Partition, before[o.Partition],
 					o.At)
 			}
 			before[o.Partition] = max(o.At, before[o.Partition])
@@ -182,7 +182,7 @@ func (l *ledger) compare(log map[int32][]*kgo.Record, expected map[position]stri
 	}
 	for at, value := range expected {
 		if stored[at] != value {
-			l.t.Errorf("%v: value %s was %s, and there is %q", at, value, what, stored[at])
+			l.t.Errorf("%v: value %s was %s, but the log contains %q", at, value, what, stored[at])
 		}
 	}
 }
@@ -196,10 +196,10 @@ func (l *ledger) checkWritten(log map[int32][]*kgo.Record, idempotent bool) {
 		for _, r := range recs {
 			v, err := strconv.Atoi(string(r.Value))
 			if err != nil || v >= l.sent {
-				l.t.Errorf("%d/%d: %q was not sent", p, r.Offset, r.Value)
+				l.t.Errorf("%d/%d: value %q was never produced", p, r.Offset, r.Value)
 			}
 			if idempotent && (v <= last || seen[v]) {
-				l.t.Errorf("%d/%d: value %d comes after %d, or twice", p, r.Offset, v, last)
+				l.t.Errorf("%d/%d: value %d after %d is out of order or duplicated", p, r.Offset, v, last)
 			}
 			seen[v], last = true, v
 		}

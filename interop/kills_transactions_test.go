@@ -55,7 +55,7 @@ func transactions(c continuousClient, newTransactor func(t *testing.T, addrs str
 		for name, end := range ends {
 			if n := seen[name]; n != 0 && end == "abort" || n != perTransaction && end == "commit" ||
 				n%perTransaction != 0 {
-				t.Errorf("transaction %s, %s: %d records are there", name, end, n)
+				t.Errorf("transaction %s (%s): unexpected record count %d", name, end, n)
 			}
 		}
 		return fmt.Sprintf("%d transactions, slowest %.1f s; %d reread", len(ends), slowest.Seconds(), l.reread)
@@ -116,7 +116,7 @@ func connectAndMirror(ctx context.Context, t *testing.T, addrs string, started f
 	})
 	copied, err := os.ReadFile(out)
 	if err != nil || dedupeLines(string(copied)) != want {
-		t.Errorf("%v: not all of %d lines are in the sink, in their order", err, n)
+		t.Errorf("%v: sink does not contain all %d lines in order", err, n)
 	}
 	for _, name := range []string{topic, "here." + topic} {
 		var got strings.Builder

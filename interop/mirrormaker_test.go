@@ -155,7 +155,7 @@ func awaitMirrored(t *testing.T, addr, topic string, partitions, perPartition in
 	for n := 0; n < partitions*perPartition; {
 		f := cl.PollFetches(ctx)
 		if err := f.Err(); err != nil {
-			t.Fatalf("%d of %d records of %s: %v", n, partitions*perPartition, topic, err)
+			t.Fatalf("consumed %d of %d records from %s: %v", n, partitions*perPartition, topic, err)
 		}
 		f.EachRecord(func(r *kgo.Record) {
 			if want := fmt.Sprintf("value-%d", next[r.Partition]%50); string(r.Value) != want {

@@ -74,7 +74,7 @@ func TestSchemas(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(theirs)) {
 		if !have[name] && isRequired(theirs, name) {
-			t.Errorf("%s: not in our schemas", name)
+			t.Errorf("%s: missing from our schemas", name)
 		}
 	}
 	t.Logf("%d messages compared, of %d definitions", len(have), len(theirs))
@@ -120,7 +120,7 @@ func definitions(t *testing.T) map[string]definition {
 		}
 	}
 	if len(all) < 200 {
-		t.Fatalf("only %d definitions in the jars", len(all))
+		t.Fatalf("got %d definitions in the jars, want at least 200", len(all))
 	}
 	return all
 }

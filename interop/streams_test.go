@@ -129,7 +129,7 @@ func (w *wordCount) checkCounts() {
 		}
 		for i, c := range counts {
 			if c != i+1 {
-				w.t.Errorf("%s: count %d has the value %d", word, i+1, c)
+				w.t.Errorf("%s: want count %d, got %d", word, i+1, c)
 				break
 			}
 		}
@@ -145,7 +145,7 @@ func (w *wordCount) reset() {
 	t.Helper()
 	before := groupOffsets(t, w.id, w.input)
 	if before == 0 {
-		t.Error("the application has committed nothing")
+		t.Error("application committed no offsets")
 	}
 	// Streams threads do not leave the group on shutdown, so wait for their sessions to expire.
 	admin(t, func(adm *kadm.Client) {
@@ -160,7 +160,7 @@ func (w *wordCount) reset() {
 	tool(t, "", "streams-reset", "--bootstrap-server", target(t).Addr, "--application-id", w.id,
 		"--input-topics", w.input)
 	if after := groupOffsets(t, w.id, w.input); after != 0 {
-		t.Errorf("offsets of %d input records are committed after the reset", after)
+		t.Errorf("got committed offsets for %d input records after the reset, want 0", after)
 	}
 	admin(t, func(adm *kadm.Client) {
 		retryFor(t, groupTimeout, func() error {

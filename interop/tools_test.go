@@ -15,7 +15,7 @@ func contains(t *testing.T, s string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
 		if !strings.Contains(s, part) {
-			t.Errorf("%q is missing in:\n%s", part, s)
+			t.Errorf("%q not found in:\n%s", part, s)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestKafkaTools(t *testing.T) {
 			t.Errorf("read %q", out)
 		}
 		if b := stored(t, topic, 0, 3); codecs[b[0].Codec] != "zstd" {
-			t.Errorf("stored with codec %s", codecs[b[0].Codec])
+			t.Errorf("got stored codec %s, want zstd", codecs[b[0].Codec])
 		}
 	})
 	t.Run("perf-producer", func(t *testing.T) {

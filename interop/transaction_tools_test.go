@@ -82,7 +82,7 @@ func TestTransactionTools(t *testing.T) {
 	// The tool sends InitProducerId, which leaves the state Empty.
 	expectRow(t, transactionsTool(t, "list"), id, inCluster("1"), producer, "Empty")
 	if err := cl.EndTransaction(t.Context(), kgo.TryCommit); err == nil {
-		t.Error("the terminated transaction could be committed")
+		t.Error("commit of a terminated transaction succeeded")
 	}
 	if err := (franzTransactions{target(t).Addr}).transact(id, topic, "next", 2,
 		"commit"); err != nil {

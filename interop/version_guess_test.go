@@ -44,7 +44,7 @@ func TestVersionGuess(t *testing.T) {
 		if got := versions.VersionGuess(kversion.SkipKeys(unsupportedKeys...)); got != "v4.4" {
 			t.Errorf("guesses %s", got)
 		}
-		t.Log("with every key:", versions.VersionGuess())
+		t.Log("version guess with all API keys:", versions.VersionGuess())
 	})
 	t.Run("kafka-python", func(t *testing.T) {
 		out := output(t, exec.Command(python(t), "python/guess_version.py", target(t).Addr), "")

@@ -66,10 +66,10 @@ func TestClusterDescribesItself(t *testing.T) {
 			}
 		}
 		if offline != 2 {
-			t.Errorf("%d partitions were on the broker that is gone", offline)
+			t.Errorf("got %d offline partitions for the stopped broker, want 2", offline)
 		}
 		if byBroker := countCoordinators(t, cl); byBroker[3] > 0 || byBroker[1] == 0 || byBroker[2] == 0 {
-			t.Errorf("coordinators, by broker: %v", byBroker)
+			t.Errorf("got coordinators by broker %v, want only brokers 1 and 2, both used", byBroker)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func TestClusterLogDirs(t *testing.T) {
 		n := 0
 		dirs[id].EachPartition(func(kadm.DescribedLogDirPartition) { n++ })
 		if n != 2 {
-			t.Errorf("broker %d has %d partitions", id, n)
+			t.Errorf("broker %d has %d partitions, want 2", id, n)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func consume(t *testing.T, b *jockotest.Broker, n int) {
 		}
 		fs.EachRecord(func(r *kgo.Record) {
 			if want := fmt.Sprint("v", got); string(r.Value) != want || r.Offset != int64(got) {
-				t.Fatalf("record %d is %q at offset %d", got, r.Value, r.Offset)
+				t.Fatalf("record %d: unexpected value %q or offset %d", got, r.Value, r.Offset)
 			}
 			got++
 		})

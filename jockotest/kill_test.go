@@ -43,7 +43,7 @@ func TestKill(t *testing.T) {
 		b.Kill()
 		b.Start()
 		if b.Addr() != addr {
-			t.Fatalf("the address went from %s to %s", addr, b.Addr())
+			t.Fatalf("address changed from %s to %s", addr, b.Addr())
 		}
 		expectValues(b, acked)
 	}
@@ -117,7 +117,7 @@ func TestClosedConnectionsAreReleased(t *testing.T) {
 	b.killSwitch.mu.Lock()
 	defer b.killSwitch.mu.Unlock()
 	if n := len(b.killSwitch.conns); n > 200 {
-		t.Errorf("%d connections are kept", n)
+		t.Errorf("got %d tracked connections, want at most 200", n)
 	}
 }
 

@@ -110,7 +110,7 @@ func TestRestartInMemoryKeepsTheData(t *testing.T) {
 	addr := b.Addr()
 	b.Restart()
 	if b.Addr() != addr {
-		t.Errorf("the address went from %s to %s", addr, b.Addr())
+		t.Errorf("address changed from %s to %s", addr, b.Addr())
 	}
 	consume(t, b, 100)
 }

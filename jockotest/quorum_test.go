@@ -82,7 +82,7 @@ func TestClusterVoters(t *testing.T) {
 		t.Fatal(err, removed)
 	}
 	if ids := voterIDs(describeQuorum(t, cl)); len(ids) != 2 || slices.Contains(ids, leader.ReplicaID) {
-		t.Fatalf("%v vote after %d lost its vote", ids, leader.ReplicaID)
+		t.Fatalf("got voters %v after removing voter %d, want the other two", ids, leader.ReplicaID)
 	}
 	unknown := kmsg.NewPtrRemoveRaftVoterRequest()
 	unknown.VoterID = leader.ReplicaID

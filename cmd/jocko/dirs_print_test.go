@@ -63,6 +63,6 @@ func TestAPIDifference(t *testing.T) {
 // TestKafkaRelease checks that the client package and the binary refer to the same Kafka release.
 func TestKafkaRelease(t *testing.T) {
 	if client.KafkaRelease != kafkaVersion {
-		t.Errorf("the library has %s, the binary %s", client.KafkaRelease, kafkaVersion)
+		t.Errorf("Kafka version mismatch: library has %s, binary has %s", client.KafkaRelease, kafkaVersion)
 	}
 }

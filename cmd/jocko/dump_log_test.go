@@ -60,7 +60,7 @@ func TestDumpLog(t *testing.T) {
 		t.Errorf("with the wrong decoder: %v\n%s", err, out)
 	}
 	if _, err := dump(dir); err == nil || !strings.Contains(err.Error(), "orders-0") {
-		t.Errorf("a directory of partitions: %v", err)
+		t.Errorf("dumping a log directory: got %v, want an error naming orders-0", err)
 	}
 	if _, err := dump(filepath.Join(dir, "none")); err == nil {
 		t.Error("want an error for a missing file")

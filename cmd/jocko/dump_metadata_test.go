@@ -51,7 +51,7 @@ func TestDumpMetadata(t *testing.T) {
 		}
 	}
 	if len(topicID) != 22 {
-		t.Errorf("the topic's id is %q", topicID)
+		t.Errorf("got topic ID %q, want 22 characters", topicID)
 	}
 	_, wait = startCommand(t, nil, io.Discard, "dump-metadata", dir+"/none")
 	if _, err := wait(); err == nil {

@@ -33,7 +33,7 @@ func newGroupDescribe() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				described, errs, err := client.LookUpGroups(ctx, adm, names)
+				described, errs, err := client.LookupGroups(ctx, adm, names)
 				found = append(found, described...)
 				failed = client.JoinGroupErrors(names, errs)
 				return errors.Join(err, client.AddGroupOffsets(ctx, adm, found))

@@ -36,7 +36,7 @@ func newGroupLag() *cobra.Command {
 					return err
 				}
 				var errs map[string]error
-				found, errs, err = client.LookUpGroups(ctx, adm, names)
+				found, errs, err = client.LookupGroups(ctx, adm, names)
 				failed = client.JoinGroupErrors(names, errs)
 				return errors.Join(err, client.AddGroupOffsets(ctx, adm, found))
 			})

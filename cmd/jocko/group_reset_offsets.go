@@ -90,7 +90,7 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 		if err != nil {
 			return err
 		}
-		found, missing, err := client.LookUpGroups(ctx, adm, names)
+		found, missing, err := client.LookupGroups(ctx, adm, names)
 		if err != nil {
 			return err
 		}

@@ -53,23 +53,23 @@ func TestHistogramBuckets(t *testing.T) {
 	for v := uint64(0); v < 1<<20; v++ {
 		b := bucketOf(v)
 		if b != last && b != last+1 {
-			t.Fatalf("bucket of %d is %d, of the value before %d", v, b, last)
+			t.Fatalf("bucketOf(%d) = %d, want the previous bucket %d or the next", v, b, last)
 		}
 		last = b
 		if got := bucketOf(bucketMiddle(b)); got != b {
-			t.Fatalf("the middle of bucket %d, %d, is in bucket %d", b, bucketMiddle(b), got)
+			t.Fatalf("midpoint of bucket %d (%d) maps to bucket %d", b, bucketMiddle(b), got)
 		}
 	}
 	var h histogram
 	if got := bucketOf(1<<63 - 1); got >= len(h.counts) {
-		t.Errorf("the largest duration is in bucket %d of %d", got, len(h.counts))
+		t.Errorf("maximum duration maps to bucket %d, want less than %d", got, len(h.counts))
 	}
 }
 
 func TestHistogramMergeAndEmpty(t *testing.T) {
 	var a, b, both histogram
 	if a.quantile(0.5) != 0 || a.mean() != 0 {
-		t.Error("an empty histogram isn't zero")
+		t.Error("empty histogram has a nonzero median or mean")
 	}
 	for i := range 1000 {
 		d := time.Duration(i) * time.Microsecond
@@ -84,7 +84,7 @@ func TestHistogramMergeAndEmpty(t *testing.T) {
 	both.record(-1)
 	a.merge(&b)
 	if a != both {
-		t.Error("the merged histogram isn't that of all values")
+		t.Error("merged histogram differs from the histogram of all values")
 	}
 }
 

@@ -111,7 +111,7 @@ func TestInterruptMember(t *testing.T) {
 		}
 		if got := do("", "group", "lag", group, "--by", "group"); !strings.HasSuffix(got,
 			group+"  0\n") {
-			t.Errorf("%s: the lag is\n%s", protocol, got)
+			t.Errorf("%s: want zero lag, got:\n%s", protocol, got)
 		}
 		do("", "group", "delete", group) // would fail if the group still had members
 	}
@@ -126,7 +126,7 @@ func TestProduceToUnknownTopic(t *testing.T) {
 	_, err := wait()
 	if !errors.Is(err, kerr.UnknownTopicOrPartition) ||
 		!strings.Contains(hintFor(err), "jocko topic create") {
-		t.Errorf("got %v, and the hint %q", err, hintFor(err))
+		t.Errorf("unexpected error %v or hint %q", err, hintFor(err))
 	}
 }
 

@@ -55,7 +55,7 @@ func (c *logDirs) run(cmd *cobra.Command, _ []string) error {
 	}
 	var dirs []client.LogDir
 	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		topics, err := client.LookUpScopes(ctx, adm, scopes)
+		topics, err := client.LookupScopes(ctx, adm, scopes)
 		if err == nil {
 			dirs, err = client.DescribeLogDirs(ctx, adm, c.brokers, topics)
 		}

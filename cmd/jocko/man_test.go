@@ -20,7 +20,7 @@ func TestManPages(t *testing.T) {
 		want[name] = true
 		have, err := os.ReadFile(filepath.Join(manDir, name))
 		if err != nil || !bytes.Equal(have, manPage(cmd)) {
-			t.Errorf("%s is not current (%v): go generate ./cmd/jocko", name, err)
+			t.Errorf("%s is out of date (%v): run go generate ./cmd/jocko", name, err)
 		}
 		return nil
 	})

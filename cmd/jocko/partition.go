@@ -67,7 +67,7 @@ func (c *partitionOffsets) run(cmd *cobra.Command, args []string) error {
 	}
 	var found []client.PartitionOffset
 	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		_, partitions, err := client.LookUpTopic(ctx, adm, args[0], only)
+		_, partitions, err := client.LookupTopic(ctx, adm, args[0], only)
 		if err != nil {
 			return err
 		}

@@ -103,7 +103,7 @@ func (c *recordsTrim) planner(args []string) (
 	}
 	point := client.TrimPoint{At: start.At, Absolute: start.Absolute}
 	return func(ctx context.Context, adm client.Client) ([]client.Trim, error) {
-		partitions, err := client.LookUpScopes(ctx, adm, scopes)
+		partitions, err := client.LookupScopes(ctx, adm, scopes)
 		if err != nil {
 			return nil, err
 		}

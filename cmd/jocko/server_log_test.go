@@ -34,7 +34,7 @@ func TestLogRateLimit(t *testing.T) {
 		}
 		log.Info("topic deleted")
 		if n := lines(); n != 1 {
-			t.Errorf("%d lines of another message", n)
+			t.Errorf("got %d lines for a different message, want 1", n)
 		}
 		time.Sleep(lineInterval)
 		log.Info("topic created")
@@ -63,7 +63,7 @@ func TestLogLimiterStateIsBounded(t *testing.T) {
 		c.allow(fmt.Sprint(i), time.Unix(0, 0))
 	}
 	if len(c.byMessage) > maxMessages {
-		t.Errorf("%d messages are remembered", len(c.byMessage))
+		t.Errorf("tracking %d messages, want at most maxMessages", len(c.byMessage))
 	}
 }
 

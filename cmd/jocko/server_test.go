@@ -102,7 +102,7 @@ func TestServerWarnsWhenReachable(t *testing.T) {
 		"--bootstrap example.org:9092\n",
 	} {
 		if !strings.Contains(banner, want) {
-			t.Errorf("%q is not in %s", want, banner)
+			t.Errorf("%q not found in banner %s", want, banner)
 		}
 	}
 	s.awaitLog("level=WARN")

@@ -84,7 +84,7 @@ func TestTimesHelp(t *testing.T) {
 		}
 	}
 	if examples != 11 {
-		t.Errorf("the page has %d examples", examples)
+		t.Errorf("got %d examples on the page, want 11", examples)
 	}
 }
 

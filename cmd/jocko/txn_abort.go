@@ -65,7 +65,7 @@ func (c *txnAbort) run(cmd *cobra.Command, args []string) error {
 		Result: "aborted",
 	}
 	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		if _, _, err := client.LookUpTopic(ctx, adm, t.Topic, only); err != nil {
+		if _, _, err := client.LookupTopic(ctx, adm, t.Topic, only); err != nil {
 			return err
 		}
 		if cmd.Flags().Changed("start-offset") {

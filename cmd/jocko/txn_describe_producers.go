@@ -30,7 +30,7 @@ func newTxnDescribeProducers() *cobra.Command {
 			found := []client.ProducerState{}
 			var failed error
 			err = conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				_, partitions, err := client.LookUpTopic(ctx, adm, args[0], only)
+				_, partitions, err := client.LookupTopic(ctx, adm, args[0], only)
 				if err != nil {
 					return err
 				}

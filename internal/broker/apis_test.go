@@ -53,14 +53,14 @@ func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 		}
 		last, rows[a.key] = a.key, true
 		if a.max != a.key.MaxVersion() || a.minServed != a.key.MinVersion() {
-			t.Errorf("%v is served at %d-%d, Kafka 4.4 serves %d-%d", a.key, a.minServed, a.max,
+			t.Errorf("%v: got versions %d-%d, want %d-%d as in Kafka 4.4", a.key, a.minServed, a.max,
 				a.key.MinVersion(), a.key.MaxVersion())
 		}
 		if !a.auth.declared() || (len(a.auth.permissions) > 0) == (a.auth.publicReason != "") {
 			t.Errorf("%v must declare either permissions or that it is public", a.key)
 		}
 		if (a.handle == nil) == (a.overlapping == nil) {
-			t.Errorf("%v needs one handler", a.key)
+			t.Errorf("%v must have exactly one handler", a.key)
 		}
 	}
 	for _, k := range protocol.Keys() {
@@ -73,7 +73,7 @@ func TestEveryAPIIsServedOrExcluded(t *testing.T) {
 // librdkafka disables compression for a broker that does not advertise Produce v0.
 func TestKafka18659(t *testing.T) {
 	if a := table()[protocol.Produce]; a.key != protocol.Produce || a.min != 0 {
-		t.Errorf("%v is advertised from version %d on", a.key, a.min)
+		t.Errorf("%v: got minimum advertised version %d, want 0", a.key, a.min)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestEveryAPIHasSourceFile(t *testing.T) {
 		})
 		file := fmt.Sprintf("%02d%s.go", a.key, name)
 		if _, err := os.Stat(file); err != nil {
-			t.Errorf("%v has no file of its own: %v", a.key, err)
+			t.Errorf("%v has no dedicated source file: %v", a.key, err)
 		}
 	}
 }

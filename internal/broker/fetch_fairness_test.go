@@ -134,7 +134,7 @@ func TestSessionRepeatsErrors(t *testing.T) {
 	c := newSessionClient(t, 1<<20, 1<<20, 2)
 	for n := range 3 {
 		if c.fetch(); c.errors[0] != n+1 || c.errors[1] != n+1 {
-			t.Fatalf("errors after %d fetches: %v", n+1, c.errors[:2])
+			t.Fatalf("after %d fetches: got error counts %v, want one per fetch", n+1, c.errors[:2])
 		}
 	}
 	c.create(2)
@@ -203,7 +203,7 @@ func TestMinBytesCountsToTheLastStableOffset(t *testing.T) {
 		}
 		start := time.Now()
 		if got := c.fetch(); len(got) != 1 || time.Since(start) < wait {
-			t.Errorf("isolation level %d: records of %v after %v", isolation, got,
+			t.Errorf("isolation level %d: got records from %v after %v, want one partition after the full wait", isolation, got,
 				time.Since(start))
 		}
 	}

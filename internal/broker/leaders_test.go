@@ -294,7 +294,7 @@ func TestFencedCoordinatorIsNotReturned(t *testing.T) {
 			KeyType: int8(kind), CoordinatorKeys: []string{"k"},
 		}, &resp)
 		if got := protocol.Error(resp.Coordinators[0].ErrorCode); got != want {
-			t.Errorf("coordinator of kind %d: %v", kind, got)
+			t.Errorf("coordinator type %d: unexpected error code %v", kind, got)
 		}
 	}
 }

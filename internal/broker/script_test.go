@@ -136,7 +136,7 @@ func (s *scriptState) configure(input string) bool {
 	for line := range strings.SplitSeq(input, "\n") {
 		key, value, ok := strings.Cut(strings.TrimPrefix(line, "config "), "=")
 		if !ok || s.broker != nil {
-			s.t.Fatalf("not a config, or too late: %s", line)
+			s.t.Fatalf("invalid config line, or broker already started: %s", line)
 		}
 		s.opts = append(s.opts, jockotest.Config(key, value))
 	}

@@ -84,7 +84,7 @@ func TestClientMetricsReachTheReceiver(t *testing.T) {
 		}
 	}
 	if text := <-got; text != "application/x-protobuf gzip otlp" {
-		t.Errorf("the receiver got %q", text)
+		t.Errorf("receiver got unexpected request %q", text)
 	}
 }
 
@@ -96,10 +96,10 @@ func TestNoReceiverNoTelemetry(t *testing.T) {
 	for _, k := range resp.ApiKeys {
 		if k.ApiKey == int16(protocol.GetTelemetrySubscriptions) ||
 			k.ApiKey == int16(protocol.PushTelemetry) {
-			t.Errorf("key %d is advertised without a receiver", k.ApiKey)
+			t.Errorf("API key %d is advertised without a receiver", k.ApiKey)
 		}
 	}
 	if _, err := s.send(protocol.PushTelemetry, 0, &protocol.PushTelemetryRequest{}); err == nil {
-		t.Error("PushTelemetry was answered without a receiver")
+		t.Error("PushTelemetry succeeded without a receiver, want an error")
 	}
 }

@@ -79,7 +79,7 @@ func checkHeader(t *testing.T, b *batch, codec string, list []Message) {
 	t.Helper()
 	view, rest, err := record.Next(b.buf)
 	if err != nil || len(rest) != 0 {
-		t.Fatalf("not one batch: %v, %d bytes left", err, len(rest))
+		t.Fatalf("want exactly one batch: got error %v, %d trailing bytes", err, len(rest))
 	}
 	if err := view.CheckCRC(); err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func checkHeader(t *testing.T, b *batch, codec string, list []Message) {
 		view.BaseSequence() != 7 ||
 		int(view.Count()) != len(list) || view.MaxTimestamp() != latest ||
 		view.BaseTimestamp() != list[0].timestamp {
-		t.Fatalf("header: codec %v, producer %d/%d, sequence %d, count %d, times %d %d",
+		t.Fatalf("unexpected batch header: codec %v, producer %d/%d, sequence %d, count %d, timestamps %d %d",
 			view.Codec(), view.ProducerID(), view.ProducerEpoch(), view.BaseSequence(),
 			view.Count(), view.BaseTimestamp(), view.MaxTimestamp())
 	}
@@ -179,7 +179,7 @@ func TestSealKeepsLimit(t *testing.T) {
 	plain := len(b.buf)
 	b.seal(compressor, new(bytes.Buffer), plain, ProducerIdentity{-1, -1})
 	if len(b.buf) != plain || record.Batch(b.buf).Codec() != record.None {
-		t.Errorf("%d bytes with %v; what doesn't compress must stay within the limit of %d",
+		t.Errorf("got %d bytes with codec %v, want incompressible data left uncompressed at %d bytes",
 			len(b.buf), record.Batch(b.buf).Codec(), plain)
 	}
 }
@@ -220,7 +220,7 @@ func TestBatcher(t *testing.T) {
 	}
 	// Java's producer puts the key "same" on partition 1 of 3.
 	if want := (&kgo.Record{Key: []byte("same")}); int(counts[b.byKey.Partition(want, 3)]) < 30 {
-		t.Errorf("records with one key are on several partitions: %v", counts)
+		t.Errorf("records with the same key went to multiple partitions: %v", counts)
 	}
 	if counts[0]+counts[1]+counts[2] != 31 || counts[2] == 0 {
 		t.Errorf("got %v records", counts)

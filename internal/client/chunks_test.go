@@ -118,7 +118,7 @@ func TestChunkReaderErrors(t *testing.T) {
 	_, err := readAll(t, newChunkReader([]byte("\n"), 10),
 		strings.NewReader(strings.Repeat("x", 2*chunkBytes)))
 	if !errors.Is(err, errRecordTooLong) {
-		t.Errorf("too long a record: %v", err)
+		t.Errorf("oversized record: got %v, want errRecordTooLong", err)
 	}
 	broken := errors.New("broken")
 	got, err := readAll(t, newChunkReader([]byte("\n"), 10),

@@ -126,7 +126,7 @@ func fillTopic(t *testing.T, c Client, topic string, partitions, partition int32
 		t.Fatal(err)
 	}
 	if p.Sent.Load() != int64(records) {
-		t.Fatalf("%d records were sent", p.Sent.Load())
+		t.Fatalf("sent %d records, want all of them", p.Sent.Load())
 	}
 }
 
@@ -140,7 +140,7 @@ func TestLagAndReset(t *testing.T) {
 		t.Fatal(err)
 	}
 	lag := func() int64 {
-		groups, failed, err := LookUpGroups(ctx, c, []string{"g"})
+		groups, failed, err := LookupGroups(ctx, c, []string{"g"})
 		if err != nil || len(failed) > 0 {
 			t.Fatal(err, failed)
 		}
@@ -154,9 +154,9 @@ func TestLagAndReset(t *testing.T) {
 		return *lags[0].Lag
 	}
 	if got := lag(); got != 6 {
-		t.Errorf("the lag is %d", got)
+		t.Errorf("got lag %d, want 6", got)
 	}
-	groups, _, err := LookUpGroups(ctx, c, []string{"g"})
+	groups, _, err := LookupGroups(ctx, c, []string{"g"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestLagAndReset(t *testing.T) {
 		t.Errorf("planned %+v, %v", plan, err)
 	}
 	if got := lag(); got != 6 {
-		t.Errorf("a plan changed the lag to %d", got)
+		t.Errorf("got lag %d after a dry run, want 6", got)
 	}
 	plan, err = r.Run(ctx, &groups[0], nil, true)
 	if err != nil || plan[0].Result != "reset" || lag() != 1 {
@@ -194,7 +194,7 @@ func TestTrim(t *testing.T) {
 	}
 	starts, err := c.ListStartOffsets(ctx, "t")
 	if o, _ := starts.Lookup("t", 0); err != nil || o.Offset != 3 {
-		t.Errorf("the log begins at %d, %v", o.Offset, err)
+		t.Errorf("got log start offset %d (error %v), want 3", o.Offset, err)
 	}
 }
 

@@ -31,7 +31,7 @@ func TestHandleResponseMatchesTopics(t *testing.T) {
 			t.Fatal(err)
 		}
 		if a.offset != 6 || b.offset != 7 {
-			t.Errorf("version %d: a is at %d, b at %d", version, a.offset, b.offset)
+			t.Errorf("version %d: got offsets a=%d, b=%d, want 6, 7", version, a.offset, b.offset)
 		}
 		close(f.Out)
 		var order string

@@ -99,7 +99,7 @@ func TestJSONRoundTrip(t *testing.T) {
 		}
 		if !sameBytes(got.key, m.key) || !sameBytes(got.value, m.value) ||
 			!sameHeaders(got.headers, m.headers) || got.timestamp != m.timestamp {
-			t.Fatalf("%+v came back as %+v by %s", m, got, line)
+			t.Fatalf("%+v round-tripped to %+v via %s", m, got, line)
 		}
 		for _, h := range m.headers {
 			if !utf8.ValidString(h.key) {
@@ -108,7 +108,7 @@ func TestJSONRoundTrip(t *testing.T) {
 		}
 	}
 	if nonUTF8 < 500 {
-		t.Errorf("only %d header keys that aren't UTF-8", nonUTF8)
+		t.Errorf("got %d non-UTF-8 header keys, want at least 500", nonUTF8)
 	}
 }
 

@@ -62,7 +62,7 @@ func DeleteOffsets(ctx context.Context, adm Client, group string,
 		partitions := s.Partitions
 		if partitions == nil {
 			var err error
-			if _, partitions, err = LookUpTopic(ctx, adm, s.Topic, nil); err != nil {
+			if _, partitions, err = LookupTopic(ctx, adm, s.Topic, nil); err != nil {
 				return nil, err
 			}
 		}

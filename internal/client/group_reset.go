@@ -95,7 +95,7 @@ func (r *Resetter) partitions(ctx context.Context,
 			scopes = append(scopes, TopicScope{topic, slices.Sorted(maps.Keys(offsets))})
 		}
 	}
-	return LookUpScopes(ctx, r.Adm, scopes)
+	return LookupScopes(ctx, r.Adm, scopes)
 }
 
 func (r *Resetter) planTopic(ctx context.Context, topic string, partitions []int32,

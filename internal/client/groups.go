@@ -31,12 +31,12 @@ func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 	return names, err
 }
 
-// LookUpGroups describes classic and consumer groups in request order, without their offsets. failed holds per-group
+// LookupGroups describes classic and consumer groups in request order, without their offsets. failed holds per-group
 // errors by name.
 //
 // Like Kafka's admin client, it first describes each group as a consumer group, and falls back to the classic API if
 // the group is not found or has the other type.
-func LookUpGroups(ctx context.Context, adm Client,
+func LookupGroups(ctx context.Context, adm Client,
 	names []string,
 ) (found []Group, failed map[string]error, err error) {
 	if len(names) == 0 {
@@ -91,7 +91,7 @@ func groupFromResponses(name string, consumer kadm.DescribedConsumerGroups,
 	return newConsumerDescription(g), nil
 }
 
-// JoinGroupErrors joins the errors of LookUpGroups in the order of names.
+// JoinGroupErrors joins the errors of LookupGroups in the order of names.
 func JoinGroupErrors(names []string, failed map[string]error) error {
 	var errs []error
 	for _, name := range names {
@@ -106,14 +106,14 @@ type TopicScope struct {
 	Partitions []int32
 }
 
-// LookUpScopes returns the partitions of each topic, sorted. A topic or partition that doesn't
+// LookupScopes returns the partitions of each topic, sorted. A topic or partition that doesn't
 // exist is an error.
-func LookUpScopes(ctx context.Context, adm Client,
+func LookupScopes(ctx context.Context, adm Client,
 	scopes []TopicScope,
 ) (map[string][]int32, error) {
 	found := map[string][]int32{}
 	for _, s := range scopes {
-		_, partitions, err := LookUpTopic(ctx, adm, s.Topic, s.Partitions)
+		_, partitions, err := LookupTopic(ctx, adm, s.Topic, s.Partitions)
 		if err != nil {
 			return nil, err
 		}

@@ -36,7 +36,7 @@ func (s *PartitionScope) find(ctx context.Context, adm Client) (map[string][]int
 		only = []int32{s.Partition}
 	}
 	if s.Topic != "" {
-		_, partitions, err := LookUpTopic(ctx, adm, s.Topic, only)
+		_, partitions, err := LookupTopic(ctx, adm, s.Topic, only)
 		if err != nil || s.Broker < 0 {
 			return map[string][]int32{s.Topic: partitions}, err
 		}

@@ -46,7 +46,7 @@ func TestJSONInput(t *testing.T) {
 			(key == nil || string(m.key) == key) && (len(m.headers) == 1) == (header != nil) &&
 			(header == nil || m.headers[0].key == header && m.headers[0].value == nil)
 		if at, ok := fields["timestamp"]; !same || ok && m.timestamp != at {
-			t.Fatalf("%s was read as %+v", line, m)
+			t.Fatalf("%s parsed incorrectly as %+v", line, m)
 		}
 	}
 }

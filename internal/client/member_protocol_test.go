@@ -7,6 +7,6 @@ import "testing"
 func TestPreferredProtocol(t *testing.T) {
 	g := GroupOptions{ID: "old", Protocol: GroupAuto}
 	if got, err := g.preferredProtocol(t.Context(), nil, false); got != GroupClassic || err != nil {
-		t.Errorf("with an old cluster: %s, %v", got, err)
+		t.Errorf("old cluster: got %s, %v, want the classic protocol", got, err)
 	}
 }

@@ -24,9 +24,9 @@ const (
 // ReadCommitted is the isolation level that hides open and aborted transactions.
 const ReadCommitted int8 = 1
 
-// LookUpTopic returns a topic's ID and its sorted partitions. If only is not nil, it checks that those partitions
+// LookupTopic returns a topic's ID and its sorted partitions. If only is not nil, it checks that those partitions
 // exist and returns them instead.
-func LookUpTopic(ctx context.Context, adm Client, topic string,
+func LookupTopic(ctx context.Context, adm Client, topic string,
 	only []int32,
 ) (kadm.TopicID, []int32, error) {
 	meta, err := adm.Metadata(ctx, topic)

@@ -26,7 +26,7 @@ func TestDescribeProducersRequests(t *testing.T) {
 			total[topic.Topic] += len(topic.Partitions)
 		}
 		if size == 0 || size > describeProducersBatch {
-			t.Errorf("a request for %d partitions", size)
+			t.Errorf("got a request for %d partitions, want 1 to describeProducersBatch", size)
 		}
 	}
 	if len(requests) != 4 || total["a"] != 1203 || total["b"] != 1 || total["c"] != 297 ||

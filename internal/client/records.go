@@ -64,7 +64,7 @@ func AddStartOffsets(ctx context.Context, adm Client, plan []Trim) error {
 		byTopic[line.Topic] = append(byTopic[line.Topic], line.Partition)
 	}
 	for topic, ids := range byTopic {
-		if _, _, err := LookUpTopic(ctx, adm, topic, ids); err != nil {
+		if _, _, err := LookupTopic(ctx, adm, topic, ids); err != nil {
 			return err
 		}
 		starts, err := offsetsAt(ctx, adm, topic, ids, AtEarliest)

@@ -17,7 +17,7 @@ func TestRoundRobinSpreadsSmallInput(t *testing.T) {
 		d := newRoundRobinPartitioner(first)
 		for p, n := range assignRecords(&d, 10, 3) {
 			if n < 2 || n > 4 {
-				t.Errorf("from %d: partition %d has %d of 10 records", first, p, n)
+				t.Errorf("starting at %d: partition %d got %d of 10 records, want 2 to 4", first, p, n)
 			}
 		}
 	}
@@ -28,7 +28,7 @@ func TestRoundRobinRotatesOnFlush(t *testing.T) {
 	d := newRoundRobinPartitioner(2)
 	for i := range 100 {
 		if got := d.next(3); got != (2+i)%3 {
-			t.Fatalf("line %d went to partition %d", i, got)
+			t.Fatalf("line %d went to unexpected partition %d", i, got)
 		}
 		d.onFlush(3)
 		d.onFlush(3) // no records since the last flush
@@ -57,7 +57,7 @@ func TestRoundRobinFillsBatches(t *testing.T) {
 	}
 	for p, n := range counts {
 		if n < 130_000 || n > 155_000 {
-			t.Errorf("partition %d has %d of 1,000,000 records", p, n)
+			t.Errorf("partition %d got %d of 1,000,000 records, want 130,000 to 155,000", p, n)
 		}
 	}
 }
@@ -78,6 +78,6 @@ func TestRoundRobinKeepsLongRunsUnderLoad(t *testing.T) {
 		}
 	}
 	if used > 2 {
-		t.Errorf("500 records went to %d partitions", used)
+		t.Errorf("500 records went to %d partitions, want at most 2", used)
 	}
 }

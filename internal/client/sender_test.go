@@ -286,6 +286,6 @@ func TestSendFatal(t *testing.T) {
 	f.sequence = -100
 	if _, err = sendRecords(t, f, 10, 5, ProducerIdentity{1, 0}, time.Second); !errors.Is(err,
 		kerr.OutOfOrderSequenceNumber) {
-		t.Errorf("a gap before the first batch is lost data: got %v", err)
+		t.Errorf("sequence gap before the first batch means data loss: got %v, want OUT_OF_ORDER_SEQUENCE_NUMBER", err)
 	}
 }

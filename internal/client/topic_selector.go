@@ -33,7 +33,7 @@ func (c *TopicSelector) Find(ctx context.Context, adm Client, only []int32) ([]R
 	}
 	topics := make([]ReadTopic, len(names))
 	for i, name := range names {
-		id, partitions, err := LookUpTopic(ctx, adm, name, only)
+		id, partitions, err := LookupTopic(ctx, adm, name, only)
 		if err != nil {
 			return nil, err
 		}

@@ -84,20 +84,20 @@ func checkPartialAppend(t *testing.T, n int, cause error) {
 func checkUntouched(t *testing.T, l *Log, want []byte) {
 	t.Helper()
 	if p := l.Producers(); l.End() != 2 || len(p) != 0 || l.LatestEpoch() != 0 {
-		t.Errorf("after the failed append: end %d, producers %v, epoch %d", l.End(), p,
+		t.Errorf("after failed append: got end offset %d, producers %v, epoch %d, want 2, none, 0", l.End(), p,
 			l.LatestEpoch())
 	}
 	if _, open := l.FirstUnstable(); open {
-		t.Error("a transaction began with an append that failed")
+		t.Error("failed append opened a transaction")
 	}
 	if got := readAll(t, l); !bytes.Equal(got, want) {
-		t.Errorf("the log has %d bytes, not %d", len(got), len(want))
+		t.Errorf("log contents differ: got %d bytes, want %d", len(got), len(want))
 	}
 	l.mu.Lock()
 	s, folder := l.segments.active(), l.path
 	l.mu.Unlock()
 	if info, err := l.env.fs.Stat(s.file(folder, logSuffix)); err != nil || info.Size != s.size {
-		t.Errorf("the file has %d bytes, the segment %d: %v", info.Size, s.size, err)
+		t.Errorf("got file size %d, want segment size %d: %v", info.Size, s.size, err)
 	}
 }
 
@@ -108,7 +108,7 @@ func retryAppend(t *testing.T, d *Dirs, partly bool) {
 	l := d.Get(TP{"t", 0})
 	left := batchesOf(t, l)
 	if len(left) != 1 && !partly {
-		t.Fatalf("%d batches are left, not one", len(left))
+		t.Fatalf("got %d remaining batches, want 1", len(left))
 	}
 	a, err := l.AppendLeader(manyBatches(), 3, AppendOptions{})
 	// Only the first batch may be present, so the retry cannot be treated as a duplicate.
@@ -195,14 +195,14 @@ func TestAppendFollower(t *testing.T) {
 			before, sent := readAll(t, l), bytes.Clone(test.buf)
 			a, err := l.AppendFollower(test.buf)
 			if !errors.Is(err, test.refused) || l.End() != test.end {
-				t.Fatalf("%+v, %v; the log ends at %d, not %d", a, err, l.End(), test.end)
+				t.Fatalf("append returned %+v, %v; got log end offset %d, want %d", a, err, l.End(), test.end)
 			}
 			want := slices.Concat(before, sent)
 			if test.refused != nil {
 				want = before
 			}
 			if got := readAll(t, l); !bytes.Equal(got, want) {
-				t.Errorf("the log has %d bytes, not those %d", len(got), len(want))
+				t.Errorf("log contents differ: got %d bytes, want %d", len(got), len(want))
 			}
 			if err := checkEpochs(l, batchesOf(t, l)); err != nil {
 				t.Error(err)
@@ -213,7 +213,7 @@ func TestAppendFollower(t *testing.T) {
 			after := openDirs(t, fs.Crash(vfs.Synced, 0), opt).Get(l.TP())
 			if err := after.Err(); err != nil || after.End() != test.end ||
 				!bytes.Equal(readAll(t, after), want) {
-				t.Errorf("after a power cut the log ends at %d: %v", after.End(), err)
+				t.Errorf("log differs after power loss: end offset %d, error %v", after.End(), err)
 			}
 		})
 	}
@@ -236,7 +236,7 @@ func TestLogStartInsideBatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if start := openDirs(t, fs.Crash(vfs.Written, 0), opt).Get(l.TP()).Start(); start != 12 {
-		t.Errorf("after a kill the log starts at %d", start)
+		t.Errorf("got log start offset %d after a kill, want 12", start)
 	}
 	if err := l.Flush(); err != nil {
 		t.Fatal(err)
@@ -247,7 +247,7 @@ func TestLogStartInsideBatch(t *testing.T) {
 	}
 	for _, f := range files {
 		if name := f.Name; strings.HasPrefix(name, "0") && !strings.HasPrefix(name, "00000000000000000010.") {
-			t.Errorf("there is a file %s", name)
+			t.Errorf("unexpected file %s", name)
 		}
 	}
 }

@@ -40,6 +40,6 @@ func TestCheckpointWritesAreCoalesced(t *testing.T) {
 		return after.TotalAlloc - before.TotalAlloc
 	}
 	if one, many := cost(1), cost(200); many > 20*one {
-		t.Errorf("one caller took %d bytes, and 200 took %d", one, many)
+		t.Errorf("1 caller cost %d bytes and 200 callers cost %d, want at most 20x", one, many)
 	}
 }

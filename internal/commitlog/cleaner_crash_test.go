@@ -83,12 +83,12 @@ func checkPartlyCompacted(t *testing.T, what string, l *Log, want map[string]str
 	}
 	for o, r := range all {
 		if before[o] != r {
-			t.Fatalf("%s: offset %d holds %s, was %s", what, o, r, before[o])
+			t.Fatalf("%s: offset %d: got %s, want %s", what, o, r, before[o])
 		}
 	}
 	for o, r := range after {
 		if all[o] != r {
-			t.Fatalf("%s: offset %d holds %q, should hold %s", what, o, all[o], r)
+			t.Fatalf("%s: offset %d: got %q, want %s", what, o, all[o], r)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func checkReadable(t *testing.T, what string, l *Log, want map[string]string,
 	}
 	for o, r := range all {
 		if before[o] != r {
-			t.Fatalf("%s: offset %d holds %s, was %s", what, o, r, before[o])
+			t.Fatalf("%s: offset %d: got %s, want %s", what, o, r, before[o])
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestCleanerCrash(t *testing.T) {
 	last := s.fs.Ops()
 	_, after := committedState(t, s.log)
 	if len(after) >= len(before) || last-first < 20 {
-		t.Fatalf("nothing to crash in: %d of %d records stay, %d operations", len(after),
+		t.Fatalf("too little compaction to test crashes: %d of %d records retained, %d operations", len(after),
 			len(before), last-first)
 	}
 	for op := first; op <= last; op++ {

@@ -214,7 +214,7 @@ func (m *cleanModel) check(t *testing.T, cleaned record.Offset) {
 	last := record.Offset(-1)
 	for _, r := range all {
 		if r != at[r.offset] || r.offset <= last {
-			m.rt.Fatalf("record %+v after offset %d was appended as %+v", r, last, at[r.offset])
+			m.rt.Fatalf("got record %+v after offset %d, want %+v in offset order", r, last, at[r.offset])
 		}
 		last = r.offset
 	}
@@ -244,7 +244,7 @@ func (m *cleanModel) checkState(t *testing.T, committed []keptRecord, cleaned re
 		}
 		if r.offset < cleaned {
 			if times[r.key]++; times[r.key] > 1 {
-				m.rt.Fatalf("key %s is more than once below %d: %v", r.key, cleaned, committed)
+				m.rt.Fatalf("key %s appears more than once below offset %d: %v", r.key, cleaned, committed)
 			}
 		}
 	}
@@ -260,7 +260,7 @@ func (m *cleanModel) checkState(t *testing.T, committed []keptRecord, cleaned re
 	for _, r := range latest {
 		if r.value == "" && m.now < r.timestamp+m.cfg.DeleteRetention.Milliseconds() &&
 			!tombstones[r.offset] {
-			m.rt.Fatalf("the tombstone %+v is gone at %d", r, m.now)
+			m.rt.Fatalf("tombstone %+v was removed too early, at time %d", r, m.now)
 		}
 	}
 }

@@ -72,19 +72,19 @@ func TestCleanerUncleanable(t *testing.T) {
 	c := d.CleanerCounters()
 	if !errors.Is(d.Uncleanable(bad), protocol.ErrCorruptMessage) || c.Uncleanable.Load() != 1 ||
 		c.Failures.Load() != 1 {
-		t.Errorf("uncleanable: %v, %d logs, %d failures", d.Uncleanable(bad), c.Uncleanable.Load(),
+		t.Errorf("corrupt log: unexpected state: uncleanable %v, %d uncleanable logs, %d failures", d.Uncleanable(bad), c.Uncleanable.Load(),
 			c.Failures.Load())
 	}
 	if d.Uncleanable(good) != nil || c.Passes.Load() != 1 || bad.Err() != nil ||
 		bad.logDir().Err() != nil {
-		t.Errorf("others: %v, %d passes, log %v, directory %v", d.Uncleanable(good),
+		t.Errorf("other logs were affected: uncleanable %v, %d passes, log error %v, directory error %v", d.Uncleanable(good),
 			c.Passes.Load(), bad.Err(), bad.logDir().Err())
 	}
 	if err := d.Delete(bad); err != nil {
 		t.Fatal(err)
 	}
 	if d.cleaner.next() != nil || c.Uncleanable.Load() != 0 {
-		t.Errorf("%d uncleanable logs after the deletion", c.Uncleanable.Load())
+		t.Errorf("got %d uncleanable logs after deletion, want none and nothing to clean", c.Uncleanable.Load())
 	}
 }
 
@@ -111,7 +111,7 @@ func TestCleanerResumesAfterRateIsRaised(t *testing.T) {
 		stop()
 		running.Wait()
 		if l.Size() > 20_000 {
-			t.Errorf("%d bytes are left", l.Size())
+			t.Errorf("got log size %d, want at most 20,000", l.Size())
 		}
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
@@ -142,15 +142,15 @@ func TestCleanerRun(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		synctest.Wait()
 		if n := d.CleanerCounters().BytesRead.Load(); n < 1_000_000 || n > 1_600_000 {
-			t.Errorf("%d bytes were read in 15 s", n)
+			t.Errorf("read %d bytes in 15 s, want 1,000,000 to 1,600,000", n)
 		}
 		if l.Size() < 1_000_000 {
-			t.Error("2 MB were read at 100 KB a second in 15 s")
+			t.Error("cleaner was not throttled: compacted 2 MB in 15 s with a 100 KB/s limit")
 		}
 		time.Sleep(30 * time.Second)
 		synctest.Wait()
 		if l.Size() > 20_000 {
-			t.Errorf("%d bytes are left", l.Size())
+			t.Errorf("got log size %d, want at most 20,000", l.Size())
 		}
 		stop()
 		running.Wait()
@@ -184,7 +184,7 @@ func TestCleanerPicksDirtiestLog(t *testing.T) {
 		order = append(order, l.tp.Topic)
 	}
 	if got := fmt.Sprint(order); got != "[t1 t2]" { // t0 isn't dirty enough
-		t.Errorf("compacted in the order %s", got)
+		t.Errorf("got compaction order %s, want [t1 t2]", got)
 	}
 	if n := d.CleanerCounters().MaxDirty.Load(); n != 30 {
 		t.Errorf("highest remaining dirty ratio is %d%%", n)
@@ -218,13 +218,13 @@ func TestCleanerPinned(t *testing.T) {
 			}
 			f.Records[0].Pin.Unpin()
 			if now := readAll(t, l); len(now) >= len(want)/5 {
-				t.Errorf("%d of %d bytes are left", len(now), len(want))
+				t.Errorf("%d of %d bytes remain, want less than a fifth", len(now), len(want))
 			}
 			if err := d.Close(); err != nil {
 				t.Fatal(err)
 			}
 			if n := d.OpenFiles(); n != 0 {
-				t.Errorf("%d files are open after the end", n)
+				t.Errorf("got %d open files after close, want 0", n)
 			}
 		})
 	}
@@ -294,7 +294,7 @@ func TestCleanerWithConcurrentOperations(t *testing.T) {
 	until(func() { readConsistent(t, l) })
 	until(func() {
 		if _, _, err := l.OffsetForTimestamp(int64(l.End()) / 2); err != nil {
-			t.Errorf("offset for a time: %v", err)
+			t.Errorf("OffsetForTimestamp: %v", err)
 		}
 		if _, err := l.AbortedTxns(l.Start(), l.End()); err != nil {
 			t.Errorf("aborted transactions: %v", err)
@@ -331,11 +331,11 @@ func TestCleanerWithConcurrentOperations(t *testing.T) {
 	_, all := committedState(t, l)
 	for _, i := range last {
 		if _, ok := all[record.Offset(i)]; !ok {
-			t.Errorf("record %d is gone", i)
+			t.Errorf("record %d is missing", i)
 		}
 	}
 	if d.Close() != nil || l.End() != record.Offset(rounds) {
-		t.Errorf("the log ends at %d", l.End())
+		t.Errorf("close failed or log end offset %d is wrong", l.End())
 	}
 }
 
@@ -354,7 +354,7 @@ func readConsistent(t *testing.T, l *Log) {
 		for len(b) > 0 {
 			batch, rest, err := record.Next(b)
 			if err != nil || batch.CheckCRC() != nil || batch.BaseOffset() < next {
-				t.Errorf("read at %d: batch %v after %d: %v", o, batch.BaseOffset(), next, err)
+				t.Errorf("read at %d: invalid batch at offset %v, want at least %d: %v", o, batch.BaseOffset(), next, err)
 				return
 			}
 			next, b = batch.NextOffset(), rest
@@ -367,11 +367,11 @@ func TestOffsetMap(t *testing.T) {
 	m := newOffsetMap(100*offsetSlotSize, 0.9, math.MaxInt32)
 	for i := range 90 {
 		if !m.put(fmt.Append(nil, i), record.Offset(i)) {
-			t.Fatalf("full after %d keys", i)
+			t.Fatalf("offset map is full after only %d keys", i)
 		}
 	}
 	if m.put([]byte("more"), 1) {
-		t.Error("91 keys in a map for 90")
+		t.Error("offset map with capacity 90 accepted a 91st key")
 	}
 	if !m.put([]byte("7"), 1000) || m.get([]byte("7")) != 1000 || m.get([]byte("8")) != 8 ||
 		m.get([]byte("none")) != -1 {
@@ -379,6 +379,6 @@ func TestOffsetMap(t *testing.T) {
 	}
 	if small := newOffsetMap(1<<30, 0.9, 10); len(small.slots) > minOffsetSlots ||
 		small.limit < 10 {
-		t.Errorf("%d slots, %d keys for a map of 10", len(small.slots), small.limit)
+		t.Errorf("offset map for 10 keys: unexpected size of %d slots, limit %d", len(small.slots), small.limit)
 	}
 }

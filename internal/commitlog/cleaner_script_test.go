@@ -246,7 +246,7 @@ func (s *cleanerScript) reopen(crash bool) string {
 	}
 	s.dirs = openDirs(s.t, s.fs, s.opt)
 	if s.log = s.dirs.Get(TP{cleanerTopic, 0}); s.log == nil {
-		s.t.Fatal("the log is gone")
+		s.t.Fatal("log is missing")
 	}
 	if !s.fixedHW {
 		s.log.UpdateHighWatermark(s.log.End())

@@ -65,7 +65,7 @@ func TestReadStopsAtCorruption(t *testing.T) {
 				if from < damagedAt {
 					got, next, err := l.ReadBytes(nil, from, 1<<20, l.End(), true)
 					if err != nil || next != damagedAt || !bytes.Equal(got, bytes.Join(want[from:damagedAt], nil)) {
-						t.Fatalf("%d bytes, the next at %d: %v", len(got), next, err)
+						t.Fatalf("got %d bytes, next offset %d, error %v; want everything before the corrupt batch", len(got), next, err)
 					}
 					if l.Corruption() == nil {
 						t.Error("log is not marked corrupt")

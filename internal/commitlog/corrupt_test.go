@@ -173,7 +173,7 @@ func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, wan
 	}
 	l := d.Get(TP{"crash", 0})
 	if l == nil {
-		t.Fatal("the log is gone")
+		t.Fatal("log is missing")
 	}
 	got, err := readUntilError(l)
 	if err != nil && strings.HasPrefix(err.Error(), "BUG") {
@@ -187,7 +187,7 @@ func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, wan
 	for _, b := range got {
 		b.SetLeaderEpoch(0) // not protected by the checksum or an ordering check
 		if !bytes.Contains(want, b) && l.Start() >= 3 {
-			t.Fatalf("offset %d: bytes that were never written", b.BaseOffset())
+			t.Fatalf("offset %d: read bytes that were never written", b.BaseOffset())
 		}
 	}
 	if l.Err() == nil && err == nil {
@@ -244,6 +244,6 @@ func checkOffsets(t *testing.T, l *Log, got []record.Batch) {
 		}
 	}
 	if n := len(got); n > 0 && got[n-1].NextOffset() != l.End() {
-		t.Fatalf("log ends at %d, its last batch at %d", l.End(), got[n-1].LastOffset())
+		t.Fatalf("log end offset %d does not follow the last batch's last offset %d", l.End(), got[n-1].LastOffset())
 	}
 }

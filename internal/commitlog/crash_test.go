@@ -227,7 +227,7 @@ func (w *workload) truncate() {
 	w.ok(w.log.Truncate(to))
 	end, durable := w.log.End(), w.m.durable
 	if end > to {
-		w.t.Fatalf("truncated to %d, end is %d", to, end)
+		w.t.Fatalf("truncated to %d, but log end offset is %d", to, end)
 	}
 	for n := len(w.m.batches); n > 0 && w.m.batches[n-1].next > end; n-- {
 		w.m.batches = w.m.batches[:n-1]
@@ -249,7 +249,7 @@ func (w *workload) append() {
 	a, err := w.log.AppendLeader(buf, w.epoch, opt)
 	w.ok(err)
 	if a.First != end || a.Duplicate {
-		w.t.Fatalf("%+v at the end %d", a, end)
+		w.t.Fatalf("got append result %+v, want a new batch at offset %d", a, end)
 	}
 	w.recordBatches(buf)
 }
@@ -289,7 +289,7 @@ func (w *workload) appendFollower() {
 	a, err := w.log.AppendFollower(buf)
 	w.ok(err)
 	if a.Last != next-1 || w.log.End() != next {
-		w.t.Fatalf("%+v, the log ends at %d, not %d", a, w.log.End(), next)
+		w.t.Fatalf("append returned %+v; got log end offset %d, want %d", a, w.log.End(), next)
 	}
 	w.recordBatches(buf)
 }
@@ -416,7 +416,7 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 	}
 	if l == nil {
 		if durable > 0 {
-			t.Fatalf("the log is gone, %d was durable", durable)
+			t.Fatalf("log is missing, but was durable up to offset %d", durable)
 		}
 		return
 	}
@@ -424,7 +424,7 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 		t.Fatalf("log is offline after the crash: %v", err)
 	}
 	if l.End() < durable {
-		t.Fatalf("log ends at %d, %d was durable", l.End(), durable)
+		t.Fatalf("got log end offset %d, want at least the durable offset %d", l.End(), durable)
 	}
 	got := batchesOf(t, l)
 	l.UpdateHighWatermark(l.End())
@@ -435,7 +435,7 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 		for _, m := range candidates {
 			t.Logf("model with bounds %d to %d: %v", m.start, m.end, m.checkPrefix(l, got))
 		}
-		t.Fatalf("log from %d to %d with %d batches isn't one that was written", l.Start(), l.End(),
+		t.Fatalf("recovered log (offsets %d to %d, %d batches) matches no written state", l.Start(), l.End(),
 			len(got))
 	}
 	checkReopened(t, d, l, fs, opt)
@@ -455,11 +455,11 @@ func checkReopened(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem, opt DirsOptions) 
 			!slices.EqualFunc(batchesOf(t, l), want, func(a, b modelBatch) bool {
 				return bytes.Equal(a.bytes, b.bytes)
 			}) {
-			t.Fatalf("second recovery: bounds %d to %d were %d to %d", l.Start(), l.End(), start,
+			t.Fatalf("second recovery changed the log: got offsets %d to %d, want %d to %d", l.Start(), l.End(), start,
 				end)
 		}
 		if got := l.Producers(); !slices.Equal(got, producers) {
-			t.Fatalf("second recovery: producers\n%v were\n%v", got, producers)
+			t.Fatalf("second recovery: got producers\n%v, want\n%v", got, producers)
 		}
 		if c := d.Counters(); c.TornTails.Load()+c.MidLogCorruptions.Load() > 0 {
 			t.Fatalf("second recovery truncated the log")
@@ -471,7 +471,7 @@ func checkReopened(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem, opt DirsOptions) 
 	d = openDirs(t, fs, opt)
 	l = d.Get(TP{"crash", 0})
 	if a := mustAppend(t, l, batch(1, 10, 5)); a.First != end {
-		t.Fatalf("append after recovery at %d, not %d", a.First, end)
+		t.Fatalf("append after recovery: got offset %d, want %d", a.First, end)
 	}
 	d.unlock()
 }
@@ -482,7 +482,7 @@ func batchesOf(t *testing.T, l *Log) []modelBatch {
 	for b := readAll(t, l); len(b) > 0; {
 		one, rest, err := record.Next(b)
 		if err != nil || one.CheckCRC() != nil {
-			t.Fatalf("log holds a bad batch: %v", err)
+			t.Fatalf("log contains a corrupt batch: %v", err)
 		}
 		out = append(out, modelBatch{one, one.BaseOffset(), one.NextOffset()})
 		b = rest
@@ -662,7 +662,7 @@ func TestCrashWhileRecreatingPartitions(t *testing.T) {
 		after := openDirs(t, fs.CrashAt(op, vfs.Written, 1), opt)
 		for _, l := range after.Logs() {
 			if err := l.Err(); err != nil {
-				t.Fatalf("ended after %d operations: %v: %v", op-begin, l.TP(), err)
+				t.Fatalf("stopped after %d operations: log %v is offline: %v", op-begin, l.TP(), err)
 			}
 		}
 	}

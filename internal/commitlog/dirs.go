@@ -145,7 +145,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 	}
 	health, activity := make(map[string]*DirHealth), make(map[string]*vfs.Activity)
 	for _, path := range opt.Paths {
-		h := &DirHealth{hasPeers: len(opt.Paths) > 1}
+		h := &DirHealth{hasOtherDirs: len(opt.Paths) > 1}
 		health[path], activity[path] = h, &h.activity
 	}
 	fsys = vfs.NewTracked(fsys, activity)

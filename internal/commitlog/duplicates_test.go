@@ -87,7 +87,7 @@ func TestResolveDuplicates(t *testing.T) {
 			}
 			if readable := l.Err() == nil; readable != (test.end >= 0) ||
 				readable && int(l.End()) != test.end {
-				t.Errorf("the log in %s ends at %d: %v", l.Dir(), l.End(), l.Err())
+				t.Errorf("unexpected log: directory %s, end offset %d, error %v", l.Dir(), l.End(), l.Err())
 			}
 			if got := listPartitionDirs(t, fs); got != test.want {
 				t.Errorf("afterwards: %s", got)
@@ -98,7 +98,7 @@ func TestResolveDuplicates(t *testing.T) {
 			d.unlock()
 			d = openDirs(t, fs.Crash(vfs.Synced, 0), opt)
 			if after := d.Get(TP{"t", 0}); after == nil || after.Dir() != l.Dir() {
-				t.Errorf("after a power cut the log is %v", after)
+				t.Errorf("after power loss: got log %v, want it in the same directory", after)
 			}
 		})
 	}
@@ -118,7 +118,7 @@ func TestResolveDuplicatesNoOp(t *testing.T) {
 		}
 		d = openDirs(t, fs, opt)
 		if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0" || d.Get(TP{"t", 0}).End() != 10 {
-			t.Errorf("%s: the log ends at %d", got, d.Get(TP{"t", 0}).End())
+			t.Errorf("got directories %s, log end offset %d, want /a/t-0 /b/t-0 and 10", got, d.Get(TP{"t", 0}).End())
 		}
 	}
 }
@@ -225,7 +225,7 @@ func TestMoveCanceledDuringAssignment(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d.nextMove() != nil {
-			t.Error("a move is left")
+			t.Error("a move is still pending")
 		}
 		d.unlock()
 	})
@@ -273,7 +273,7 @@ func TestMoveCrashResolvedByAssignment(t *testing.T) {
 					if before == "/a/moved-0 /b/moved-0" {
 						settled++
 						if l.DirID() != then {
-							t.Fatalf("%v was assigned, the log is in %s", then, l.Dir())
+							t.Fatalf("assigned to directory %v, but the log is in %s", then, l.Dir())
 						}
 					}
 					if err == nil {

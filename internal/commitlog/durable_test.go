@@ -44,7 +44,7 @@ func TestFlushedOffsetIsDurable(t *testing.T) {
 					n++
 				}
 				if n < 2 {
-					t.Errorf("the flush made %d operations", n)
+					t.Errorf("flush performed %d operations, want at least 2", n)
 				}
 			})
 		}

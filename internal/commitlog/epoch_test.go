@@ -106,12 +106,12 @@ func TestEpochs(t *testing.T) {
 			l := createLog(t, d, "t", opt.Config)
 			epochSteps(t, l, test.steps)
 			if l.LatestEpoch() != test.latest {
-				t.Errorf("the latest epoch is %d, not %d", l.LatestEpoch(), test.latest)
+				t.Errorf("got latest epoch %d, want %d", l.LatestEpoch(), test.latest)
 			}
 			for e := range record.LeaderEpoch(10) {
 				start, ok := l.EpochStart(e)
 				if want, known := test.starts[e]; ok != known || ok && start != want {
-					t.Errorf("epoch %d begins at %d (%v), not %d (%v)", e, start, ok, want, known)
+					t.Errorf("epoch %d: got start offset %d (%v), want %d (%v)", e, start, ok, want, known)
 				}
 			}
 			held := batchesOf(t, l)
@@ -130,7 +130,7 @@ func TestEpochs(t *testing.T) {
 							len(got), len(held))
 					}
 					if err := checkEpochs(after, got); err != nil {
-						t.Fatalf("after a power cut (%v, %d): %v", p, seed, err)
+						t.Fatalf("after power loss (%v, seed %d): %v", p, seed, err)
 					}
 				}
 			}

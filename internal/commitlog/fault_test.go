@@ -52,7 +52,7 @@ func TestFaults(t *testing.T) {
 						return // there are no more calls of this kind
 					}
 					if t.Failed() {
-						t.Fatalf("with call %d failing", n)
+						t.Fatalf("failed with a fault injected at call %d", n)
 					}
 				}
 			})
@@ -132,7 +132,7 @@ func (s *script) run(cause error) {
 // checkStorageError checks that a disk error is reported as KAFKA_STORAGE_ERROR.
 func (s *script) checkStorageError(err error) {
 	if err != nil && !errors.Is(err, protocol.ErrKafkaStorageError) {
-		s.t.Errorf("error without the code KAFKA_STORAGE_ERROR: %v", err)
+		s.t.Errorf("got %v, want KAFKA_STORAGE_ERROR", err)
 	}
 }
 
@@ -143,7 +143,7 @@ func (s *script) try(flush func() error) {
 	}
 	s.durable = s.log.End()
 	if s.log.FlushedOffset() < s.durable {
-		s.t.Errorf("flushed to %d, log ends at %d", s.log.FlushedOffset(), s.durable)
+		s.t.Errorf("got flushed offset %d, want at least %d", s.log.FlushedOffset(), s.durable)
 	}
 }
 
@@ -156,7 +156,7 @@ func (s *script) append() {
 	if err != nil {
 		s.checkStorageError(err)
 		if s.log.End() != end {
-			s.t.Errorf("a failed append moved the end from %d to %d", end, s.log.End())
+			s.t.Errorf("failed append moved the log end offset from %d to %d", end, s.log.End())
 		}
 		return
 	}
@@ -188,7 +188,7 @@ func (s *script) read() {
 	for len(b) > 0 {
 		one, rest, err := record.Next(b)
 		if err != nil || one.CheckCRC() != nil {
-			s.t.Errorf("a read returned a bad batch: %v", err)
+			s.t.Errorf("read returned a corrupt batch: %v", err)
 			return
 		}
 		b = rest
@@ -206,7 +206,7 @@ func (s *script) check(fs *vfs.Mem, opt DirsOptions) {
 	l := d.Get(TP{"crash", 0})
 	if l == nil {
 		if s.durable > 0 {
-			s.t.Errorf("log is gone, %d was durable", s.durable)
+			s.t.Errorf("log is missing, but was durable up to offset %d", s.durable)
 		}
 		return
 	}
@@ -218,7 +218,7 @@ func (s *script) check(fs *vfs.Mem, opt DirsOptions) {
 		return
 	}
 	if l.End() < s.durable {
-		s.t.Errorf("log ends at %d, %d was durable", l.End(), s.durable)
+		s.t.Errorf("got log end offset %d, want at least the durable offset %d", l.End(), s.durable)
 	}
 	m := model{batches: s.written, end: l.End(), start: l.End()}
 	if n := len(s.written); n > 0 {

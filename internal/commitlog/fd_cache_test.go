@@ -33,7 +33,7 @@ func TestPinnedFilesAreBounded(t *testing.T) {
 			}
 		}
 		if n := d.OpenFiles(); !minOne && n > opt.MaxOpenFiles+1 {
-			t.Errorf("one fetch pins %d files", n)
+			t.Errorf("one fetch pins %d files, want at most MaxOpenFiles+1", n)
 		}
 		held.Unpin()
 		if n := d.OpenFiles(); n > opt.MaxOpenFiles {

@@ -45,10 +45,10 @@ func TestFileDescriptorExhaustion(t *testing.T) {
 			}
 			none.Store(true)
 			if _, err := l.AppendLeader(batch(1, 10, 1), 0, AppendOptions{}); !errors.Is(err, protocol.ErrKafkaStorageError) {
-				t.Errorf("before %s: an append got %v", name, err)
+				t.Errorf("before %s: append: got %v, want KAFKA_STORAGE_ERROR", name, err)
 			}
 			if _, err := l.Read(nil, 0, 1<<20, l.End(), true); !errors.Is(err, protocol.ErrKafkaStorageError) {
-				t.Errorf("before %s: a read got %v", name, err)
+				t.Errorf("before %s: read: got %v, want KAFKA_STORAGE_ERROR", name, err)
 			}
 			time.AfterFunc(time.Minute, func() { none.Store(false) })
 			if err := do(); err != nil {

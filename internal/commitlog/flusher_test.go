@@ -53,7 +53,7 @@ func TestLeadershipWritesNothing(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := calls.Load() - before; n != 0 {
-			t.Errorf("a leadership without records called the file system %d times", n)
+			t.Errorf("leader epoch with no records made %d file system calls, want 0", n)
 		}
 		l.AssignEpochStart(8, l.End())
 		before = calls.Load()
@@ -61,7 +61,7 @@ func TestLeadershipWritesNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n := calls.Load() - before; n != 0 {
-			t.Errorf("a flush after a leadership without records called the file system %d times", n)
+			t.Errorf("flush after a leader epoch with no records made %d file system calls, want 0", n)
 		}
 	})
 }
@@ -102,12 +102,12 @@ func TestGroupFlush(t *testing.T) {
 			t.Errorf("flushed to %d, owner notified of %d", l.FlushedOffset(), told.Load())
 		}
 		if n := syncs.Load(); n > 20 {
-			t.Errorf("%d syncs for 200 appends in a row", n)
+			t.Errorf("got %d syncs for 200 consecutive appends, want at most 20", n)
 		}
 		stop()
 		crashed := openDirs(t, mem.Crash(vfs.Synced, 0), testOptions("/data"))
 		if end := crashed.Get(l.TP()).End(); end != 200 {
-			t.Errorf("after a power cut the log ends at %d", end)
+			t.Errorf("got log end offset %d after power loss, want 200", end)
 		}
 	})
 }
@@ -128,12 +128,12 @@ func TestFlushAge(t *testing.T) {
 			mustAppend(t, l, batch(1, 10, 1))
 			synctest.Wait()
 			if l.FlushedOffset() > end {
-				t.Errorf("flushed to %d before its time", l.FlushedOffset())
+				t.Errorf("flushed to offset %d too early", l.FlushedOffset())
 			}
 			time.Sleep(101 * time.Millisecond)
 			synctest.Wait()
 			if l.FlushedOffset() != end+2 {
-				t.Errorf("flushed to %d, not %d", l.FlushedOffset(), end+2)
+				t.Errorf("got flushed offset %d, want %d", l.FlushedOffset(), end+2)
 			}
 		}
 	})
@@ -160,15 +160,15 @@ func TestFailedSync(t *testing.T) {
 		mustAppend(t, other, batch(1, 10, 1))
 		broken.Store(true)
 		if err := l.WaitFlushed(t.Context(), 1); !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Errorf("waiting for a sync that fails: %v", err)
+			t.Errorf("WaitFlushed with a failing sync: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		broken.Store(false)
 		if err := l.Flush(); err == nil {
-			t.Error("a sync was tried again")
+			t.Error("Flush succeeded after a failed sync, want an error")
 		}
 		if _, err := l.AppendLeader(batch(1, 10, 1), 0, AppendOptions{}); !errors.Is(err,
 			protocol.ErrKafkaStorageError) {
-			t.Errorf("append to an offline directory: %v", err)
+			t.Errorf("append to an offline directory: got %v, want KAFKA_STORAGE_ERROR", err)
 		}
 		if b, _, err := l.ReadBytes(nil, 0, 1000, 1, true); err != nil || len(b) == 0 {
 			t.Errorf("read from an offline directory: %v", err)
@@ -194,7 +194,7 @@ func TestBackgroundFlush(t *testing.T) {
 			synctest.Wait()
 		}
 		if left := l.End() - l.RecoveryPoint(); left > 40 {
-			t.Errorf("%d MiB lie above the recovery point", left)
+			t.Errorf("got %d MiB above the recovery point, want at most 40", left)
 		}
 		time.Sleep(minCheckpointInterval)
 		synctest.Wait()
@@ -202,7 +202,7 @@ func TestBackgroundFlush(t *testing.T) {
 		crashed := openDirs(t, fs.Crash(vfs.Synced, 0), testOptions("/data"))
 		if got := crashed.Get(l.TP()); got.End() < l.RecoveryPoint() ||
 			got.RecoveryPoint() != l.RecoveryPoint() {
-			t.Errorf("after a crash: end %d, recovery point %d; before it %d", got.End(),
+			t.Errorf("after crash: got end offset %d, recovery point %d, want recovery point %d", got.End(),
 				got.RecoveryPoint(), l.RecoveryPoint())
 		}
 	})
@@ -225,7 +225,7 @@ func TestOpenFiles(t *testing.T) {
 				t.Fatalf("read %d bytes: %v", len(b), err)
 			}
 			if n := d.OpenFiles(); n > opt.MaxOpenFiles {
-				t.Fatalf("%d files are open", n)
+				t.Fatalf("got %d open files, want at most MaxOpenFiles", n)
 			}
 		}
 	}
@@ -245,7 +245,7 @@ func TestOpenFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := d.OpenFiles(); n != 0 {
-		t.Fatalf("%d files are open after the end", n)
+		t.Fatalf("got %d open files after close, want 0", n)
 	}
 }
 
@@ -262,7 +262,7 @@ func TestAllocations(t *testing.T) {
 			t.Fatal(err)
 		}
 	}); n > 0 {
-		t.Errorf("an append allocates %v times", n)
+		t.Errorf("got %v allocations per append, want 0", n)
 	}
 	ranges := make(protocol.Records, 0, 4)
 	o := record.Offset(0)
@@ -274,7 +274,7 @@ func TestAllocations(t *testing.T) {
 		f.Records[0].Pin.Unpin()
 		o = f.Next % 4000
 	}); n > 0 {
-		t.Errorf("a read allocates %v times", n)
+		t.Errorf("got %v allocations per read, want 0", n)
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
@@ -299,7 +299,7 @@ func TestLogStartOffsetIsCheckpointedPromptly(t *testing.T) {
 			time.Sleep(2 * minCheckpointInterval)
 			again := openDirs(t, fs.Crash(vfs.Synced, 0), opt)
 			if got := again.Get(l.tp).Start(); got != start {
-				t.Errorf("after a crash the log starts at %d, not %d", got, start)
+				t.Errorf("after crash: got log start offset %d, want %d", got, start)
 			}
 		}
 	})

@@ -35,10 +35,10 @@ func (s Stall) String() string {
 // DirHealth tracks whether the I/O of a log directory makes progress. Unlike an offline directory, a
 // stalled one recovers without a restart: no operation has failed, so its contents are intact.
 type DirHealth struct {
-	activity vfs.Activity
-	probing  atomic.Bool // the probe's fsync is in flight
-	stall    atomic.Uint32
-	hasPeers bool // the broker has other log directories
+	activity     vfs.Activity
+	probing      atomic.Bool // the probe's fsync is in flight
+	stall        atomic.Uint32
+	hasOtherDirs bool // the broker has other log directories
 }
 
 // Health returns the health of the directory that holds l, or nil if l is nil. It does not block.

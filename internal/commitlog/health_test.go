@@ -57,12 +57,12 @@ func (c *markCounter) Mark() { c.Add(1) }
 
 func TestIsolate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		in, slow, fast := &Isolator{Timeout: time.Second}, &DirHealth{hasPeers: true}, &DirHealth{hasPeers: true}
+		in, slow, fast := &Isolator{Timeout: time.Second}, &DirHealth{hasOtherDirs: true}, &DirHealth{hasOtherDirs: true}
 		sleep := func(d time.Duration) time.Duration { time.Sleep(d); return d }
 		var w markCounter
 		_, late, ok := Isolate(in, slow, &w, sleep, time.Minute)
 		if ok || late == nil || late.Done() {
-			t.Fatalf("slow call: late %v, ok %v", late, ok)
+			t.Fatalf("slow call: got late %v, ok %v, want a pending call", late, ok)
 		}
 		if _, late, ok := Isolate(in, slow, &w, sleep, 0); ok || late != nil {
 			t.Error("a call was started on a blocked directory")
@@ -73,7 +73,7 @@ func TestIsolate(t *testing.T) {
 		got := late.Wait()
 		synctest.Wait()
 		if _, _, ok := Isolate(in, slow, &w, sleep, 0); !ok || got != time.Minute || w.Load() != 1 {
-			t.Errorf("afterwards: ok %v, late result %v, %d marks", ok, got, w.Load())
+			t.Errorf("after unblocking: got ok %v, late result %v, %d marks, want true, 1m, 1", ok, got, w.Load())
 		}
 	})
 }

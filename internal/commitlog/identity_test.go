@@ -28,7 +28,7 @@ func TestSetIdentityDoesNotBlockLookups(t *testing.T) {
 		go func() { done <- d.SetIdentity("c", 3) }()
 		synctest.Wait()
 		if len(done) != 0 {
-			t.Fatalf("the identity is written already: %v", <-done)
+			t.Fatalf("identity write finished too early: %v", <-done)
 		}
 		if !d.mu.TryRLock() {
 			close(hang)
@@ -40,7 +40,7 @@ func TestSetIdentityDoesNotBlockLookups(t *testing.T) {
 			t.Fatal(err)
 		}
 		if cluster, node := d.Identity(); d.Get(l.TP()) != l || cluster != "c" || node != 3 {
-			t.Errorf("the identity is %s, %d", cluster, node)
+			t.Errorf("got cluster ID %s, node ID %d, want c, 3 and the same log", cluster, node)
 		}
 	})
 }

@@ -58,7 +58,7 @@ func Isolate[A, R any](in *Isolator, dir *DirHealth, w Waiter, f func(A) R, arg 
 	if !dir.NeedsIsolation() {
 		return f(arg), nil, true
 	}
-	if in.awaitIfBlocked(dir, w) {
+	if in.addWaiterIfBlocked(dir, w) {
 		return result, nil, false
 	}
 	call := startCall(f, arg)
@@ -74,7 +74,7 @@ func Isolate[A, R any](in *Isolator, dir *DirHealth, w Waiter, f func(A) R, arg 
 }
 
 // NeedsIsolation reports whether the broker has other log directories that a stall must not affect.
-func (h *DirHealth) NeedsIsolation() bool { return h != nil && h.hasPeers }
+func (h *DirHealth) NeedsIsolation() bool { return h != nil && h.hasOtherDirs }
 
 func startCall[A, R any](f func(A) R, arg A) *LateCall[R] {
 	call := &LateCall[R]{done: make(chan struct{})}
@@ -85,7 +85,7 @@ func startCall[A, R any](f func(A) R, arg A) *LateCall[R] {
 	return call
 }
 
-func (in *Isolator) awaitIfBlocked(dir *DirHealth, w Waiter) bool {
+func (in *Isolator) addWaiterIfBlocked(dir *DirHealth, w Waiter) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	b := in.blocked[dir]

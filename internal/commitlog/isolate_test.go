@@ -18,7 +18,7 @@ func (w orderedWaiter) Mark() { w.marked <- w.name }
 // On a slow disk every call is late. If its caller went first again, the others would never get a turn.
 func TestIsolatorResumesLateCallerLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		in, dir := &Isolator{Timeout: time.Second}, &DirHealth{hasPeers: true}
+		in, dir := &Isolator{Timeout: time.Second}, &DirHealth{hasOtherDirs: true}
 		slow := func(d time.Duration) bool { time.Sleep(d); return true }
 		marked := make(chan string, 3)
 		for _, name := range []string{"late", "second", "third", "late"} {

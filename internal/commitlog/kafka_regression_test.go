@@ -47,19 +47,19 @@ func TestAppendsAfterAFailure(t *testing.T) {
 			broken.Store(false)
 			end := l.End()
 			if _, err := l.AppendLeader(batch(1, 10, 4), 0, AppendOptions{}); !errors.Is(err, protocol.ErrKafkaStorageError) {
-				t.Errorf("the next append: %v", err)
+				t.Errorf("next append: got %v, want KAFKA_STORAGE_ERROR", err)
 			}
 			d.unlock()
 			again := openDirs(t, mem.Crash(vfs.Written, 0), opt).Get(l.TP())
 			next := record.Offset(0)
 			for _, b := range batchesOf(t, again) {
 				if b.base != next {
-					t.Errorf("a batch at %d, where %d comes next", b.base, next)
+					t.Errorf("got batch at offset %d, want %d", b.base, next)
 				}
 				next = b.next
 			}
 			if next != end {
-				t.Errorf("the log ends at %d, not %d", next, end)
+				t.Errorf("got log end offset %d, want %d", next, end)
 			}
 			if txns, err := again.AbortedTxns(0, 2); err != nil || len(txns) != 1 {
 				t.Errorf("aborted: %v, %v", txns, err)
@@ -85,10 +85,10 @@ func TestKafka19221(t *testing.T) {
 			_ = d.Close() // the next startup recovers from the failure
 			again := openDirs(t, mem, opt)
 			if _, ok := again.CleanShutdown(); ok {
-				t.Errorf("%s wasn't written (%v), and the stop was clean", suffix, cause)
+				t.Errorf("writing %s failed (%v), but the shutdown was marked clean", suffix, cause)
 			}
 			if at, ok, err := again.Get(l.TP()).OffsetForTimestamp(3); at.Offset != 3 || !ok || err != nil {
-				t.Errorf("the first record at 3 is found at %d: %v", at.Offset, err)
+				t.Errorf("OffsetForTimestamp(3) = %d, %v, want offset 3", at.Offset, err)
 			}
 		}
 	}

@@ -50,7 +50,7 @@ func TestKafkaDirectory(t *testing.T) {
 	}
 	theirs := openDirs(t, vfs.OS(), opt)
 	if _, ok := theirs.CleanShutdown(); !ok {
-		t.Error("Kafka's clean shutdown isn't seen as one")
+		t.Error("Kafka's clean shutdown was not recognized")
 	}
 	own := filepath.Join(t.TempDir(), "own")
 	opt.Paths = []string{own}
@@ -108,14 +108,14 @@ func copyLog(t *testing.T, d *Dirs, from *Log, cfg LogConfig) {
 		a, err1 := from.AbortedTxns(0, until)
 		b, err2 := to.AbortedTxns(0, until)
 		if err1 != nil || err2 != nil || len(a) != len(b) {
-			t.Errorf("%s: aborted transactions %d (%v) and %d (%v)", from.tp, len(a), err1, len(b),
+			t.Errorf("%s: aborted transaction counts differ: %d (%v) vs. %d (%v)", from.tp, len(a), err1, len(b),
 				err2)
 		}
 	}
 	f1, ok1 := from.FirstUnstable()
 	f2, ok2 := to.FirstUnstable()
 	if f1 != f2 || ok1 != ok2 {
-		t.Errorf("%s: first unstable offset %d %v and %d %v", from.tp, f1, ok1, f2, ok2)
+		t.Errorf("%s: first unstable offsets differ: %d (%v) vs. %d (%v)", from.tp, f1, ok1, f2, ok2)
 	}
 }
 
@@ -142,7 +142,7 @@ func compareDirs(t *testing.T, kafka fs.ReadFileFS, dir, own string) {
 		if err != nil {
 			t.Errorf("%s: %v", dir, err)
 		} else if !bytes.Equal(got, want) {
-			t.Errorf("%s/%s: %d bytes differ from Kafka's %d", dir, e.Name(), len(got),
+			t.Errorf("%s/%s: contents differ from Kafka's: got %d bytes, want %d", dir, e.Name(), len(got),
 				len(want))
 		}
 	}
@@ -187,7 +187,7 @@ func TestKafkaDump(t *testing.T) {
 			}
 		}
 		if len(g) != len(w) {
-			t.Errorf("%s: %d lines, Kafka's tool prints %d", path, len(g), len(w))
+			t.Errorf("%s: got %d lines, want %d as printed by Kafka's tool", path, len(g), len(w))
 		}
 	}
 }

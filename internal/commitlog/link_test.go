@@ -63,7 +63,7 @@ func (f *linkFixture) openAndCheck() (*Dirs, *Log) {
 	d := openDirs(f, vfs.OS(), f.opt)
 	l := d.Get(TP{"t", 0})
 	if l == nil || l.Err() != nil || l.Start() != 3 || !bytes.Equal(readAll(f, l), f.want) {
-		f.Fatalf("the log isn't as it was: %+v", l)
+		f.Fatalf("log is missing, offline or changed: %+v", l)
 	}
 	return d, l
 }
@@ -77,7 +77,7 @@ func TestSymlinkedPartitionDir(t *testing.T) {
 	d, l := f.openAndCheck()
 	b := batch(1, 100, 99)
 	if a := mustAppend(t, l, b); a.First != 10 {
-		t.Errorf("append at offset %d", a.First)
+		t.Errorf("appended at offset %d, want 10", a.First)
 	}
 	f.want = append(f.want, b...)
 	f.ok(d.Close())
@@ -110,7 +110,7 @@ func TestMoveSymlinkedPartitionDir(t *testing.T) {
 	f.ok(d.Close())
 	_, l = f.openAndCheck()
 	if l.Dir() != f.b {
-		t.Errorf("the log is in %s", l.Dir())
+		t.Errorf("log is in the wrong directory %s", l.Dir())
 	}
 }
 
@@ -139,10 +139,10 @@ func TestDanglingSymlink(t *testing.T) {
 				l := d.Get(TP{"t", 0})
 				if l == nil || !errors.Is(l.Err(), protocol.ErrKafkaStorageError) ||
 					d.dirs[0].Err() != nil {
-					t.Fatalf("the log is %+v, its directory %v", l, d.dirs[0].Err())
+					t.Fatalf("got log %+v, directory error %v, want an offline log in an online directory", l, d.dirs[0].Err())
 				}
 				if _, err := d.Create(TP{"t", 0}, protocol.UUID{1}, f.opt.Config); err == nil {
-					t.Error("a log is made in its place")
+					t.Error("Create replaced the offline log, want an error")
 				}
 				f.ok(d.Close())
 			}
@@ -171,7 +171,7 @@ func TestOfflineLogKeepsItsStart(t *testing.T) {
 	for range 2 {
 		d := openDirs(t, vfs.OS(), f.opt)
 		if l := d.Get(TP{"t", 0}); l == nil || l.Err() == nil {
-			t.Fatalf("without its first segment the log is %+v", l)
+			t.Fatalf("first segment missing: got log %+v, want it offline", l)
 		}
 		f.ok(d.Close())
 	}
@@ -187,7 +187,7 @@ func TestPartitionDirLinkedTwice(t *testing.T) {
 	f.ok(os.Symlink(f.a+"/t-0", f.b+"/u-0")) // another partition
 	d, _ := f.openAndCheck()
 	if len(d.duplicates[TP{"t", 0}]) > 0 {
-		t.Error("the link counts as a second log of the partition")
+		t.Error("symlink was treated as a duplicate log of the partition")
 	}
 	if u := d.Get(TP{"u", 0}); u == nil || u.Err() == nil {
 		t.Errorf("two partitions use one directory: %+v", u)
@@ -211,7 +211,7 @@ func TestLogDirLinkedTwice(t *testing.T) {
 	f.ok(os.RemoveAll(f.b))
 	f.ok(os.Symlink(f.a, f.b))
 	if _, err := OpenDirs(vfs.OS(), f.opt); !errors.Is(err, vfs.ErrLocked) {
-		t.Errorf("one directory under two names: %v", err)
+		t.Errorf("same directory under two names: got %v, want ErrLocked", err)
 	}
 }
 
@@ -257,7 +257,7 @@ func TestForeignFilesAreNotOverwritten(t *testing.T) {
 				t.Errorf("not rejected: %v", err)
 			}
 			if b, err := vfs.ReadFile(fs, step.file); err != nil || string(b) != "mine" {
-				t.Errorf("the file holds %q, %v", b, err)
+				t.Errorf("file was modified: got %q, %v", b, err)
 			}
 			if err := d.dirs[0].Err(); err != nil {
 				t.Errorf("the directory is offline: %v", err)

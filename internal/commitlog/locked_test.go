@@ -58,7 +58,7 @@ func TestLockedNames(t *testing.T) {
 		}
 	}
 	if calls < 50 {
-		t.Errorf("only %d calls were found", calls)
+		t.Errorf("found %d calls, want at least 50", calls)
 	}
 }
 

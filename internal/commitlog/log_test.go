@@ -96,7 +96,7 @@ func TestAppendReadReopen(t *testing.T) {
 				b := batch(3, 300, int64(1_700_000_000_000+i))
 				a := mustAppend(t, l, b)
 				if a.First != record.Offset(3*i) || a.Last != a.First+2 {
-					t.Fatalf("append %d got offsets %d to %d", i, a.First, a.Last)
+					t.Fatalf("append %d: unexpected offsets %d to %d", i, a.First, a.Last)
 				}
 				want = append(want, b...)
 			}
@@ -129,7 +129,7 @@ func TestAppendReadReopen(t *testing.T) {
 			}
 			b := batch(1, 10, 1_700_000_001_000)
 			if a := mustAppend(t, l, b); a.First != 300 {
-				t.Fatalf("append after reopen at %d", a.First)
+				t.Fatalf("append after reopen: got offset %d, want 300", a.First)
 			}
 			if err := d.Close(); err != nil {
 				t.Fatal(err)
@@ -157,11 +157,11 @@ func TestReadBounds(t *testing.T) {
 	}
 	if _, _, err := l.ReadBytes(nil, 201, 1, 300, true); !errors.Is(err,
 		protocol.ErrOffsetOutOfRange) {
-		t.Fatalf("read above the end: %v", err)
+		t.Fatalf("read past the log end: got %v, want OFFSET_OUT_OF_RANGE", err)
 	}
 	if b, next, err := l.ReadBytes(nil, 200, 1, 300, true); err != nil || len(b) != 0 ||
 		next != 200 {
-		t.Fatalf("read at the end: %d bytes, next %d, %v", len(b), next, err)
+		t.Fatalf("read at the log end: got %d bytes, next offset %d, error %v, want 0, 200, nil", len(b), next, err)
 	}
 }
 
@@ -171,7 +171,7 @@ func checkRead(t *testing.T, b []byte, next, from, until record.Offset, maxBytes
 	first := from / 4 * 4
 	if first+4 > until {
 		if len(b) != 0 || next != from {
-			t.Fatalf("read(%d, until %d) found %d bytes, next %d", from, until, len(b), next)
+			t.Fatalf("read(%d, until %d): got %d bytes, next offset %d, want an empty read", from, until, len(b), next)
 		}
 		return
 	}
@@ -179,7 +179,7 @@ func checkRead(t *testing.T, b []byte, next, from, until record.Offset, maxBytes
 	for n := 0; len(b) > 0; n++ {
 		batch, rest, err := record.Next(b)
 		if err != nil || batch.BaseOffset() != o || batch.CheckCRC() != nil {
-			t.Fatalf("read(%d): batch %d at %d: %v", from, n, batch.BaseOffset(), err)
+			t.Fatalf("read(%d): batch %d at offset %d is corrupt or misplaced: %v", from, n, batch.BaseOffset(), err)
 		}
 		b, o = rest, o+4
 	}
@@ -217,7 +217,7 @@ func TestTruncateUnderReader(t *testing.T) {
 	got := make([]byte, r.Len)
 	n, err := r.File.ReadAt(got, r.Pos)
 	if !bytes.HasPrefix(want, got[:n]) || n == 0 {
-		t.Errorf("a range that was handed out now has other bytes (%d, %v)", n, err)
+		t.Errorf("contents of a previously returned range changed (%d bytes, error %v)", n, err)
 	}
 	r.Pin.Unpin()
 	if s := l.Segments(); len(s) != 2 || s[1].Base != 4 {
@@ -228,7 +228,7 @@ func TestTruncateUnderReader(t *testing.T) {
 	}
 	d = openDirs(t, vfs.OS(), d.opt)
 	if l = d.Get(l.TP()); l.End() != 14 || l.EpochFor(3) != 0 || l.EpochFor(4) != 1 {
-		t.Errorf("after a restart: end %d, epochs %d and %d", l.End(), l.EpochFor(3), l.EpochFor(4))
+		t.Errorf("after restart: got end offset %d, epochs %d and %d, want 14, 0 and 1", l.End(), l.EpochFor(3), l.EpochFor(4))
 	}
 }
 
@@ -256,7 +256,7 @@ func TestTopicIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := d.Create(l.TP(), protocol.UUID{10}, d.opt.Config); err == nil {
-		t.Error("a second log was made for a partition")
+		t.Error("created a second log for the same partition, want an error")
 	}
 	// The second log must not inherit the recovery point of the first.
 	d = openDirs(t, fs.Crash(vfs.Synced, 0), testOptions("/data"))
@@ -265,7 +265,7 @@ func TestTopicIDs(t *testing.T) {
 		t.Fatalf("after a crash: %+v", l)
 	}
 	if err := l.SetTopicID(protocol.UUID{8}); err == nil {
-		t.Error("a log took another topic's id")
+		t.Error("SetTopicID accepted a different topic ID, want an error")
 	}
 	if err := d.Quarantine(l); err != nil {
 		t.Fatal(err)
@@ -305,7 +305,7 @@ func TestIdentity(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := OpenDirs(fs, opt); !errors.Is(err, vfs.ErrLocked) {
-		t.Errorf("a second broker opened the directories: %v", err)
+		t.Errorf("second broker opening the directories: got %v, want ErrLocked", err)
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
@@ -321,7 +321,7 @@ func TestIdentity(t *testing.T) {
 	} {
 		wrong()
 		if _, err := OpenDirs(fs, opt); !errors.Is(err, errForeign) {
-			t.Errorf("directories of another broker were opened: %v", err)
+			t.Errorf("opening another broker's directories: got %v, want errForeign", err)
 		}
 	}
 }

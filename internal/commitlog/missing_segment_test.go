@@ -52,7 +52,7 @@ func TestMissingOldestSegmentIsDetected(t *testing.T) {
 				l := openDirs(t, fs, opt).Get(TP{"orders", 0})
 				if err := l.Err(); !errors.Is(err, protocol.ErrKafkaStorageError) ||
 					!strings.Contains(err.Error(), "00000000000000000000.log is missing") || l.Corruption() == nil {
-					t.Fatalf("the log from %d on: %v", l.Start(), err)
+					t.Fatalf("log starting at %d: got %v, want a missing segment error", l.Start(), err)
 				}
 			}
 		})
@@ -103,7 +103,7 @@ func opensAfterDeletion(t *testing.T, fs *vfs.Mem, opt DirsOptions, killed ...in
 		t.Fatalf("killed after %d: %v", killed, l.Err())
 	}
 	if bases := []record.Offset{0, 10}; !slices.Contains(bases, l.Start()) || l.End() != 40 {
-		t.Fatalf("killed after %d, the log holds %d to %d", killed, l.Start(), l.End())
+		t.Fatalf("killed after %d: got offsets %d to %d, want 0 or 10 to 40", killed, l.Start(), l.End())
 	}
 	readAll(t, l)
 	return fs.Ops()
@@ -181,6 +181,6 @@ func TestCompactionGapsAreNotCorruption(t *testing.T) {
 		l.SetConfig(cfg)
 	}
 	if left > rolled/2 {
-		t.Errorf("of %d segments %d are left", rolled, left)
+		t.Errorf("rolled %d segments and %d remain, want at most half", rolled, left)
 	}
 }

@@ -140,11 +140,11 @@ func moveWorkload(t *testing.T, fs *vfs.Mem, opt DirsOptions, seed uint64,
 			}
 			synctest.Wait()
 			if l.Dir() != to {
-				t.Fatalf("the log is in %s, not %s", l.Dir(), to)
+				t.Fatalf("got log directory %s, want %s", l.Dir(), to)
 			}
 			left := map[string]string{"/a": "/b", "/b": "/a"}[to] + "/moved-0"
 			if _, err := fs.Crash(vfs.Synced, 0).Stat(left); err == nil {
-				t.Errorf("after the move a power cut brings %s back", left)
+				t.Errorf("%s reappears after power loss following the move", left)
 			}
 			work()
 		}
@@ -298,7 +298,7 @@ func TestMoveCrashKeepsLogStartOffset(t *testing.T) {
 				d := openDirs(t, fs.CrashAt(op, p, seed), opt)
 				if l := d.Get(TP{"t", 0}); l == nil || l.Err() != nil || l.Start() != 7 ||
 					l.End() < 10 {
-					t.Fatalf("crash after operation %d of %d to %d, %v, seed %d: %v from %d to %d",
+					t.Fatalf("crash after operation %d of %d to %d, %v, seed %d: got error %v, offsets %d to %d",
 						op, from, fs.Ops(), p, seed, l.Err(), l.Start(), l.End())
 				}
 				d.unlock()
@@ -328,7 +328,7 @@ func TestMoveCrashKeepsLogStartInsideBatch(t *testing.T) {
 			d := openDirs(t, fs.CrashAt(op, p, 1), opt)
 			if l := d.Get(TP{"t", 0}); l == nil || l.Err() != nil || l.Start() != 4 ||
 				l.End() != 9 {
-				t.Fatalf("crash after operation %d of %d to %d, %v: the log goes from %d to %d", op,
+				t.Fatalf("crash after operation %d of %d to %d, %v: unexpected log offsets %d to %d", op,
 					from, fs.Ops(), p, l.Start(), l.End())
 			}
 			d.unlock()

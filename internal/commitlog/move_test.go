@@ -42,7 +42,7 @@ func TestMove(t *testing.T) {
 			}
 		}()
 		if l.Dir() != "/a" {
-			t.Fatalf("log is in %s", l.Dir())
+			t.Fatalf("got log directory %s, want /a", l.Dir())
 		}
 		if err := d.Move(l, "/b"); err != nil {
 			t.Fatal(err)
@@ -52,7 +52,7 @@ func TestMove(t *testing.T) {
 		}
 		synctest.Wait()
 		if l.Dir() != "/b" {
-			t.Fatalf("after the move the log is in %s", l.Dir())
+			t.Fatalf("got log directory %s after the move, want /b", l.Dir())
 		}
 		add()
 		if !bytes.Equal(readAll(t, l), want) {
@@ -81,7 +81,7 @@ func moveFixture(t *testing.T) (*vfs.Mem, DirsOptions, *Dirs, *Log) {
 		mustAppend(t, l, batch(1, 100, int64(i)))
 	}
 	if l.Dir() != "/a" {
-		t.Fatalf("log is in %s", l.Dir())
+		t.Fatalf("got log directory %s, want /a", l.Dir())
 	}
 	return fs, opt, d, l
 }
@@ -113,16 +113,16 @@ func TestMoveOfADeletedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0-future" {
-		t.Fatalf("a move that waits: %s", got)
+		t.Fatalf("pending move: got %s, want /a/t-0 /b/t-0-future", got)
 	}
 	if err := d.Delete(l); err != nil {
 		t.Fatal(err)
 	}
 	if got := listPartitionDirs(t, fs); got != "/a/t-0-delete /b/t-0-delete" {
-		t.Errorf("after the deletion: %s", got)
+		t.Errorf("after deletion: got %s, want /a/t-0-delete /b/t-0-delete", got)
 	}
 	if m := d.nextMove(); m != nil {
-		t.Error("the move goes on")
+		t.Error("move is still pending after deletion")
 	}
 }
 
@@ -150,7 +150,7 @@ func TestMoveCanceledAfterCatchUp(t *testing.T) {
 	m.abort() // as runMoves does after a failure
 	if got := listPartitionDirs(t, fs); got != "/a/t-0" || !bytes.Equal(readAll(t, l), all) ||
 		d.dirs[1].Err() != nil {
-		t.Errorf("after it was ended: %s, %v", got, d.dirs[1].Err())
+		t.Errorf("after canceling the move: unexpected directories %s or error %v", got, d.dirs[1].Err())
 	}
 }
 
@@ -225,10 +225,10 @@ func TestMoveWithFullDestination(t *testing.T) {
 	}
 	full = true
 	if err := m.run(t.Context()); err == nil {
-		t.Fatal("the move ended on a full disk")
+		t.Fatal("move succeeded on a full disk, want an error")
 	}
 	if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0-future" || d.nextMove() != m {
-		t.Fatalf("on the full disk: %s", got)
+		t.Fatalf("full disk: got %s, want /a/t-0 /b/t-0-future and the move pending", got)
 	}
 	for name, cut := range map[string]error{"cut": l.Truncate(1), "fully": l.TruncateFully(1)} {
 		if !errors.Is(cut, protocol.ErrKafkaStorageError) {
@@ -242,7 +242,7 @@ func TestMoveWithFullDestination(t *testing.T) {
 		t.Error("reverse move accepted before the previous one is durable")
 	}
 	if d.nextMove() != m {
-		t.Error("the move is forgotten")
+		t.Error("move is no longer pending")
 	}
 	if err := l.FlushStart(); err == nil {
 		t.Error("log start offset reported durable before the move is")
@@ -274,11 +274,11 @@ func TestOrphanedFutureLogIsKept(t *testing.T) {
 	d = openDirs(t, offline, opt)
 	d.unlock()
 	if got := listPartitionDirs(t, mem); got != "/a/t-0 /b/t-0-future" {
-		t.Errorf("without its log's disk: %s", got)
+		t.Errorf("source disk missing: got %s, want /a/t-0 /b/t-0-future", got)
 	}
 	d = openDirs(t, mem, opt)
 	if d.nextMove() == nil {
-		t.Error("with the disk back, the move isn't resumed")
+		t.Error("move did not resume after the disk returned")
 	}
 	d.unlock()
 	if err := mem.RemoveAll("/a/t-0"); err != nil {
@@ -286,7 +286,7 @@ func TestOrphanedFutureLogIsKept(t *testing.T) {
 	}
 	d = openDirs(t, mem, opt)
 	if got := listPartitionDirs(t, mem); got != "/b/t-0-future" {
-		t.Errorf("without its log: %s", got)
+		t.Errorf("source log missing: got %s, want /b/t-0-future", got)
 	}
 	if _, err := d.Create(TP{"t", 0}, protocol.UUID{9}, opt.Config); err != nil {
 		t.Fatal(err)
@@ -294,7 +294,7 @@ func TestOrphanedFutureLogIsKept(t *testing.T) {
 	d.unlock()
 	openDirs(t, mem, opt)
 	if got := listPartitionDirs(t, mem); got != "/a/t-0 /b/t-0-stray" {
-		t.Errorf("beside a later topic of its name: %s", got)
+		t.Errorf("topic recreated with the same name: got %s, want /a/t-0 /b/t-0-stray", got)
 	}
 }
 
@@ -337,7 +337,7 @@ func TestDuplicateLogsWithDifferentTopicIDs(t *testing.T) {
 			}
 		}
 		if l := d.Get(TP{"t", 0}); l.End() != 6 || l.Err() != nil {
-			t.Errorf("the topic's log ends at %d", l.End())
+			t.Errorf("got log end offset %d, want 6 and the log online", l.End())
 		}
 	}
 }
@@ -394,18 +394,18 @@ func TestFollowerStartsWithinABatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	if l.Start() != 12 || l.End() != 15 || l.FlushedOffset() > 10 || l.RecoveryPoint() > 10 {
-		t.Errorf("log %d to %d, flushed to %d, recovery point %d", l.Start(), l.End(),
+		t.Errorf("got offsets %d to %d, flushed offset %d, recovery point %d, want 12 to 15 and both at most 10", l.Start(), l.End(),
 			l.FlushedOffset(), l.RecoveryPoint())
 	}
 	b.SetBaseOffset(14)
 	if _, err := l.AppendFollower(b); !errors.Is(err, protocol.ErrCorruptMessage) {
-		t.Errorf("a batch over the log's end: %v", err)
+		t.Errorf("batch overlapping the log end: got %v, want CORRUPT_MESSAGE", err)
 	}
 	if err := l.TruncateFully(20); err != nil {
 		t.Fatal(err)
 	}
 	b.SetBaseOffset(10)
 	if _, err := l.AppendFollower(b); !errors.Is(err, protocol.ErrCorruptMessage) {
-		t.Errorf("a batch that ends below an empty log's end: %v", err)
+		t.Errorf("batch ending below an empty log's end offset: got %v, want CORRUPT_MESSAGE", err)
 	}
 }

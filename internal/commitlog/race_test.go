@@ -57,7 +57,7 @@ func TestConcurrent(t *testing.T) {
 	}
 	d = openDirs(t, vfs.OS(), opt)
 	if l2 := d.Get(l.TP()); l2.End() != l.End() || l2.Err() != nil {
-		t.Fatalf("after a restart the log ends at %d, not %d: %v", l2.End(), l.End(), l2.Err())
+		t.Fatalf("after restart: got log end offset %d, want %d: %v", l2.End(), l.End(), l2.Err())
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
@@ -129,7 +129,7 @@ func followLog(t *testing.T, l *Log, done chan struct{}) {
 		for rest := b; len(rest) > 0; {
 			one, tail, err := record.Next(rest)
 			if err != nil || one.CheckCRC() != nil || one.BaseOffset() > from {
-				t.Errorf("read at %d found a bad batch: %v", from, err)
+				t.Errorf("read at %d returned an invalid batch: %v", from, err)
 				return
 			}
 			from, rest = one.NextOffset(), tail

@@ -32,11 +32,11 @@ func TestRandomNames(t *testing.T) {
 	fs, other := vfs.NewMem(), vfs.NewMem()
 	id, first := start(fs)
 	if again, deleted := start(other); again != id || deleted != first || first == "" {
-		t.Errorf("the seed made %s and %s, then %s and %s", id, first, again, deleted)
+		t.Errorf("same seed gave different results: %s and %s, then %s and %s", id, first, again, deleted)
 	}
 	_, second := start(fs) // already has an ID, so it draws fewer numbers
 	if again, third := start(fs); again != id || third == second || third == "" {
-		t.Errorf("starts with the same seed: %s, and %s after %s", again, third, second)
+		t.Errorf("restart with the same seed: got ID %s and name %s after %s, want the same ID and a new name", again, third, second)
 	}
 	a, err := EnsureID(fs, "/meta", 1, time.Time{}, rand.New(rand.NewPCG(1, 1)))
 	b, err2 := EnsureID(other, "/meta", 1, time.Time{}, rand.New(rand.NewPCG(1, 1)))

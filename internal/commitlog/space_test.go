@@ -32,7 +32,7 @@ func TestDiskFull(t *testing.T) {
 		for i := range 200 {
 			full += fillDisk(t, d, l, &want, 100+i*13)
 			if got := readAll(t, l); !bytes.HasSuffix(want, got) || len(got) == 0 {
-				t.Fatalf("cycle %d: %d bytes read aren't the last of %d written", i, len(got),
+				t.Fatalf("cycle %d: the %d bytes read are not a suffix of the %d written", i, len(got),
 					len(want))
 			}
 			l.UpdateHighWatermark(l.End())
@@ -51,7 +51,7 @@ func TestDiskFull(t *testing.T) {
 			}
 		}
 		if full < 200 {
-			t.Errorf("the disk was full %d times only", full)
+			t.Errorf("disk filled up %d times, want at least 200", full)
 		}
 		fs.SetCapacity(0)
 		if err := d.Close(); err != nil {
@@ -59,7 +59,7 @@ func TestDiskFull(t *testing.T) {
 		}
 		d = openDirs(t, fs, opt)
 		if got := readAll(t, d.Get(TP{"t", 0})); !bytes.HasSuffix(want, got) || len(got) == 0 {
-			t.Fatalf("after a restart, %d bytes read aren't the last of %d written", len(got),
+			t.Fatalf("after restart: the %d bytes read are not a suffix of the %d written", len(got),
 				len(want))
 		}
 	}
@@ -85,7 +85,7 @@ func TestAppendsDetectFullDisk(t *testing.T) {
 			free = capacity - l.Size()
 		}
 		if !errors.Is(err, protocol.ErrKafkaStorageError) || free > reserve || free < reserve-80_000 {
-			t.Errorf("capacity %d: %v with %d bytes free, the reserve is %d", capacity, err, free, reserve)
+			t.Errorf("capacity %d: got %v with %d bytes free, want KAFKA_STORAGE_ERROR just below the reserve of %d", capacity, err, free, reserve)
 		}
 		d.dirs[0].polledAt.Store(0) // the next check runs with the log's lock held
 		if _, err := l.AppendLeader(batch(1, 10_000, 0), 0, AppendOptions{}); !errors.Is(err, protocol.ErrKafkaStorageError) {
@@ -210,7 +210,7 @@ func TestFlushStartIsCoalesced(t *testing.T) {
 	for i, l := range logs {
 		if b, err := vfs.ReadFile(d.env.fs, "/a/"+logStartFile); err != nil ||
 			!strings.Contains(string(b), fmt.Sprintf("t%d 0 %d\n", i, l.Start())) {
-			t.Errorf("the checkpoint says %q, %v", b, err)
+			t.Errorf("unexpected checkpoint contents %q, error %v", b, err)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestLogsCacheIsInvalidated(t *testing.T) {
 			got = append(got, l.TP().Topic)
 		}
 		if !slices.Equal(got, names) {
-			t.Errorf("%v are listed, %v are there", got, names)
+			t.Errorf("got listing %v, want %v", got, names)
 		}
 	}
 	for _, name := range []string{"b", "c", "a"} {

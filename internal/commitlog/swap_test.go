@@ -71,7 +71,7 @@ func TestReplaceSegments(t *testing.T) {
 	}
 	r.Pin.Unpin()
 	if !bytes.Equal(readAll(t, l), half) {
-		t.Fatal("the log doesn't read as replaced")
+		t.Fatal("log contents do not match the replacement")
 	}
 	if len(writers) != 2 || len(l.Segments()) == 0 || l.Segments()[0].Size >= old[0].size {
 		t.Fatalf("segments %v", l.Segments())
@@ -96,7 +96,7 @@ func checkReplaced(t *testing.T, fs *vfs.Mem, opt DirsOptions, candidates ...[]b
 	}
 	got := readAll(t, l)
 	if !slices.ContainsFunc(candidates, func(b []byte) bool { return bytes.Equal(b, got) }) {
-		t.Fatalf("after a crash the log reads as neither, %d bytes", len(got))
+		t.Fatalf("after crash: log (%d bytes) matches neither the old nor the new contents", len(got))
 	}
 	if err := d.Close(); err != nil {
 		t.Fatal(err)

@@ -187,7 +187,7 @@ func TestTimestampLookupsMatchModel(t *testing.T) {
 					seed, trail))
 			}
 			if err := m.check(l); err != nil {
-				t.Fatalf("seed %d%s: after it: %v", seed, trail, err)
+				t.Fatalf("seed %d%s: check failed after the last step: %v", seed, trail, err)
 			}
 		}
 	}

@@ -119,12 +119,12 @@ func checkTruncatedLog(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem) {
 	next := l.Start()
 	for _, b := range got {
 		if b.base != next {
-			t.Fatalf("the batch at %d follows %d", b.base, next)
+			t.Fatalf("got batch at offset %d, want %d", b.base, next)
 		}
 		next = b.next
 	}
 	if next != l.End() {
-		t.Fatalf("the batches end at %d, the log at %d", next, l.End())
+		t.Fatalf("batches end at offset %d, want log end offset %d", next, l.End())
 	}
 	m := model{batches: got, start: l.Start(), end: l.End(), durable: l.End()}
 	if err := m.checkDerivedState(l); err != nil {
@@ -135,7 +135,7 @@ func checkTruncatedLog(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem) {
 	after := crashed.Get(l.TP())
 	if err := after.Err(); err != nil || after.End() != l.End() ||
 		!bytes.Equal(readAll(t, after), readAll(t, l)) {
-		t.Fatalf("after a power cut the log ends at %d, not %d: %v", after.End(), l.End(), err)
+		t.Fatalf("log differs after power loss: got end offset %d, want %d: %v", after.End(), l.End(), err)
 	}
 }
 
@@ -175,10 +175,10 @@ func TestTruncateMinimizesIO(t *testing.T) {
 				}
 				synced := op.Kind == vfs.OpSync || op.Kind == vfs.OpDatasync
 				if synced && strings.HasSuffix(op.Path, logSuffix) {
-					t.Errorf("records are synced: %v", op)
+					t.Errorf("unexpected sync of a segment file: %v", op)
 				}
 				if !test.writes {
-					t.Errorf("nothing was to be written: %v", op)
+					t.Errorf("unexpected write: %v", op)
 				}
 			}
 		})
@@ -210,7 +210,7 @@ func TestTruncateKeepsProducers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := l.EnforceRetention(); n != 1 || err != nil {
-		t.Fatalf("%d segments were removed: %v", n, err)
+		t.Fatalf("removed %d segments (error %v), want 1", n, err)
 	}
 	if err := l.Truncate(6); err != nil {
 		t.Fatal(err)

@@ -80,20 +80,20 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 	l.UpdateHighWatermark(l.End())
 	if p := l.Producers(); len(p) != 1 || p[0].ID != 1 || p[0].TxnStart != 3 ||
 		p[0].LastSequence != 1 {
-		t.Fatalf("producers %v: the one with an open transaction must be there, and no other", p)
+		t.Fatalf("got producers %v, want only the one with an open transaction", p)
 	}
 	if first, open := l.FirstUnstable(); !open || first != 3 {
-		t.Errorf("first unstable offset %d (%v), not 3", first, open)
+		t.Errorf("got first unstable offset %d (%v), want 3", first, open)
 	}
 	if a, err := l.AppendLeader(txnBatch(1, 0, 2, now.UnixMilli()), 0,
 		AppendOptions{}); err != nil || !a.Duplicate || a.First != 3 {
-		t.Errorf("a batch that was sent again: %+v, %v", a, err)
+		t.Errorf("retried batch: got %+v, %v, want a duplicate at offset 3", a, err)
 	}
 	mustAppend(t, l, txnBatch(1, 2, 1, now.UnixMilli())) // its transaction continues
 	marker := endTxn(t, l, 1, kind, now.UnixMilli())
 	l.UpdateHighWatermark(l.End())
 	if _, open := l.FirstUnstable(); open {
-		t.Error("the transaction is over and still unstable")
+		t.Error("completed transaction is still unstable")
 	}
 	got, err := l.AbortedTxns(0, l.End())
 	want := []AbortedTxn{{1, 3, marker, marker + 1}}
@@ -103,7 +103,7 @@ func idleTransaction(t *testing.T, restart string, kind record.ControlType, abor
 	now = now.Add(2 * time.Hour)
 	d.dirs[0].expireProducers(t.Context())
 	if p := l.Producers(); len(p) != 0 {
-		t.Errorf("producers %v are there long after their transactions", p)
+		t.Errorf("producers %v did not expire after their transactions ended", p)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestAbortedBoundaries(t *testing.T) {
 			want.add(buf)
 		}
 		if len(want.aborted) < 5 || len(l.Segments()) < 4 {
-			t.Fatalf("%d aborted transactions in %d segments", len(want.aborted), len(l.Segments()))
+			t.Fatalf("got %d aborted transactions in %d segments, want at least 5 in 4", len(want.aborted), len(l.Segments()))
 		}
 		checkAborted(t, l, want)
 		if err := l.Flush(); err != nil {
@@ -160,7 +160,7 @@ func checkAborted(t *testing.T, l *Log, want *referenceState) {
 			got, err := l.AbortedTxns(from, to)
 			if w := want.abortedIn(from, to); err != nil || !slices.Equal(got, w) &&
 				len(got)+len(w) > 0 {
-				t.Fatalf("aborted in [%d, %d): %v (%v), not %v", from, to, got, err, w)
+				t.Fatalf("aborted transactions in [%d, %d): got %v (%v), want %v", from, to, got, err, w)
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func TestDurableTransaction(t *testing.T) {
 				want = append(want, modelBatch{buf, a.First, a.Last + 1})
 				synctest.Wait()
 				if l.FlushedOffset() != l.End() {
-					t.Fatalf("flushed to %d, the log ends at %d", l.FlushedOffset(), l.End())
+					t.Fatalf("got flushed offset %d, want log end offset %d", l.FlushedOffset(), l.End())
 				}
 				crashed := openDirs(t, mem.Crash(vfs.Synced, 0), sameOptions(d))
 				defer crashed.unlock()
@@ -195,7 +195,7 @@ func TestDurableTransaction(t *testing.T) {
 				m := model{batches: want, end: l.End(), durable: l.End()}
 				if err := m.checkPrefix(after, batchesOf(t, after)); err != nil ||
 					after.End() != l.End() {
-					t.Fatalf("after a power cut the log ends at %d, not %d: %v", after.End(),
+					t.Fatalf("after power loss: got log end offset %d, want %d: %v", after.End(),
 						l.End(), err)
 				}
 			}

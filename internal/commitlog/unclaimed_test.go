@@ -140,11 +140,11 @@ func TestNothingUnclaimedIsRemoved(t *testing.T) {
 			for run := range 3 {
 				d = openDirs(t, fs, opt)
 				if n := len(d.Logs()); n != len(unclaimedConfigs()) {
-					t.Fatalf("run %d finds %d logs", run, n)
+					t.Fatalf("run %d: got %d logs, want one per config", run, n)
 				}
 				runFor(t, d, time.Minute)
 				if after := records(files(t, fs, "/")); !slices.Equal(after, before) {
-					t.Fatalf("run %d (crashes: %v) leaves\n%q\nof\n%q", run, crash, after, before)
+					t.Fatalf("run %d (crash: %v): got\n%q\nwant\n%q", run, crash, after, before)
 				}
 				if crash {
 					fs = fs.Crash(vfs.Written, 0)
@@ -177,12 +177,12 @@ func TestUnclaimedLogsKeepTheirProducers(t *testing.T) {
 	d.dirs[0].expireProducers(t.Context())
 	if a, err := l.AppendLeader(sent, 0, AppendOptions{}); err != nil || !a.Duplicate ||
 		a.First != 0 {
-		t.Errorf("a batch that was sent again: %+v, %v", a, err)
+		t.Errorf("retried batch: got %+v, %v, want a duplicate at offset 0", a, err)
 	}
 	l.SetConfig(opt.Config)
 	d.dirs[0].expireProducers(t.Context())
 	if p := l.Producers(); len(p) != 0 {
-		t.Errorf("the log is claimed, and producers %v are there", p)
+		t.Errorf("got producers %v after the log was claimed, want none", p)
 	}
 }
 
@@ -208,7 +208,7 @@ func claimAndExpire(t *testing.T, fs vfs.FS, opt DirsOptions) {
 	runFor(t, d, time.Minute)
 	for _, l := range d.Logs() {
 		if l.Size() > 0 {
-			t.Errorf("%s keeps %d bytes though it was claimed", l.TP(), l.Size())
+			t.Errorf("%s has %d bytes after being claimed, want 0", l.TP(), l.Size())
 		}
 	}
 	if err := d.Close(); err != nil {
@@ -275,7 +275,7 @@ func TestFailedStartKeepsTheBrokerEpoch(t *testing.T) {
 	}
 	d = openDirs(t, fs, opt)
 	if epoch, _ := d.CleanShutdown(); epoch != -1 {
-		t.Errorf("after an unclean stop and a failed start the epoch is %d", epoch)
+		t.Errorf("got epoch %d after an unclean shutdown and a failed start, want -1", epoch)
 	}
 }
 

@@ -54,17 +54,17 @@ func TestTopicFallsBackToTheBroker(t *testing.T) {
 
 func TestDefaults(t *testing.T) {
 	if got := RetentionMs.In(nil); got != 7*24*time.Hour {
-		t.Errorf("retention.ms is %v", got)
+		t.Errorf("retention.ms = %v, want 7 days", got)
 	}
 	if got := FlushMs.In(nil); got < 100*365*24*time.Hour {
-		t.Errorf("flush.ms, which is never, reads as %v", got)
+		t.Errorf("flush.ms = %v, want at least 100 years (never)", got)
 	}
 	if got := CleanupPolicy.In(Map{"cleanup.policy": " compact, delete "}); len(got) != 2 ||
 		got[0] != "compact" || got[1] != "delete" {
-		t.Errorf("cleanup.policy reads as %q", got)
+		t.Errorf("cleanup.policy = %q, want compact and delete", got)
 	}
 	if !Preallocate.In(Map{"preallocate": "TRUE"}) {
-		t.Error("TRUE reads as false")
+		t.Error("TRUE parsed as false")
 	}
 }
 

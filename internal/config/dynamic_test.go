@@ -29,7 +29,7 @@ func TestResolve(t *testing.T) {
 		stored := maps.Clone(c.perBroker)
 		b := NewBroker(Map{retention: "77"}).Resolve(c.perBroker, c.cluster)
 		if err := checkRelations(b); err != nil || len(b.Ignored()) != c.ignored || !maps.Equal(stored, c.perBroker) {
-			t.Errorf("%.40v over %v: error %v, ignored %v", stored, c.cluster, err, b.Ignored())
+			t.Errorf("per-broker config %.40v over cluster config %v: unexpected result: error %v, ignored %v", stored, c.cluster, err, b.Ignored())
 		}
 		for name, want := range c.want {
 			if got := Brokers.Get(name).raw(b); got != want {

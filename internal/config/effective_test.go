@@ -33,7 +33,7 @@ func TestReplicationFactor(t *testing.T) {
 			t.Errorf("%d of %d brokers, want %d", got, brokers, want)
 		}
 		if got := config.ReplicationFactor(two, brokers); got != 2 {
-			t.Errorf("2 is set: %d of %d brokers", got, brokers)
+			t.Errorf("got replication factor %d with %d brokers, want the configured 2", got, brokers)
 		}
 	}
 }

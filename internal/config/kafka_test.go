@@ -34,7 +34,7 @@ func TestKeysMatchKafka(t *testing.T) {
 				k.Internal, typ, importance, internal)
 		}
 		if k.DefaultNote == "" && k.kafkaDefault() != def && !(k.Null && def == "<none>") {
-			t.Errorf("%s: default %s, Kafka's is %s", name, k.kafkaDefault(), def)
+			t.Errorf("%s: got default %s, want Kafka's %s", name, k.kafkaDefault(), def)
 		}
 		if kind == "broker" && k.Mode.String() != mode && !modeExceptions[name] {
 			t.Errorf("%s: %v, in Kafka %s", name, k.Mode, mode)

@@ -30,11 +30,11 @@ func TestPropertiesMatchJava(t *testing.T) {
 		if (err != nil) != c.Refused {
 			t.Errorf("%q: error %v, rejected by Java: %v", c.File, err, c.Refused)
 		} else if !maps.Equal(got, c.Properties) {
-			t.Errorf("%q reads as %q, in Java as %q", c.File, got, c.Properties)
+			t.Errorf("parsing %q: got %q, want %q as in Java", c.File, got, c.Properties)
 		}
 	}
 	if cases < 600 {
-		t.Errorf("only %d cases were read", cases)
+		t.Errorf("read %d cases, want at least 600", cases)
 	}
 }
 
@@ -51,7 +51,7 @@ func FuzzParseProperties(f *testing.F) {
 	f.Fuzz(func(t *testing.T, file []byte) {
 		m, err := ParseProperties(file)
 		if err == nil && len(m) > len(file) {
-			t.Fatalf("%d properties out of %d bytes", len(m), len(file))
+			t.Fatalf("parsed %d properties from only %d bytes", len(m), len(file))
 		}
 	})
 }

@@ -41,7 +41,7 @@ func TestListsAreDeduplicated(t *testing.T) {
 	}
 	for _, e := range DescribeTopic(overrides, nil, 1) {
 		if e.Name == "cleanup.policy" && *e.Value != "compact,delete" {
-			t.Errorf("it is shown as %s", *e.Value)
+			t.Errorf("cleanup.policy = %s, want compact,delete", *e.Value)
 		}
 	}
 	for _, in := range []string{"compact,", ",", "a,,b"} {

@@ -47,7 +47,7 @@ func join(s *scriptState, body []byte) ([]metadata.Record, any, error) {
 		})
 	}
 	b := s.image.Broker(metadata.BrokerID(args.ID))
-	records, resp := registerBroker(s.image, m, s.sessions.holdsID(s.image, b, m.LogDirs, s.now))
+	records, resp := registerBroker(s.image, m, s.sessions.isIDInUse(s.image, b, m.LogDirs, s.now))
 	for _, r := range records {
 		if r, ok := r.(*protocol.RegisterBrokerRecord); ok {
 			r.Features = nil

@@ -310,7 +310,7 @@ func (s *testCluster) checkFenced(records []metadata.Record) {
 			continue
 		}
 		if n := s.nodes[metadata.BrokerID(c.BrokerId)]; !n.dead && n.session.Serving() {
-			s.t.Errorf("broker %d is fenced while it serves", c.BrokerId)
+			s.t.Errorf("broker %d was fenced while still serving", c.BrokerId)
 		}
 	}
 }

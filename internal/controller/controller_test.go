@@ -246,7 +246,7 @@ func TestCreateTopicsIsIdempotent(t *testing.T) {
 			return c.Name == "retention.ms" && *c.Value == "5"
 		})
 		if at < 0 {
-			t.Errorf("its config isn't in %+v", lost.Topics[0])
+			t.Errorf("topic config is missing from %+v", lost.Topics[0])
 		}
 		a, b := lost.Topics[0], made.Topics[0]
 		if a.TopicId != log.Image().Topic("a").ID || a.NumPartitions != b.NumPartitions ||
@@ -254,7 +254,7 @@ func TestCreateTopicsIsIdempotent(t *testing.T) {
 			t.Errorf("retried result is %+v, normal result is %+v", a, b)
 		}
 		if got := code(c.CreateTopics(t.Context(), create("a", 3))); got != protocol.ErrTopicAlreadyExists {
-			t.Errorf("another request for it: %v", got)
+			t.Errorf("new request for the same topic: got %v, want TOPIC_ALREADY_EXISTS", got)
 		}
 	})
 }
@@ -301,7 +301,7 @@ func TestLeadershipLostDuringOperation(t *testing.T) {
 		}
 		log.onVerify = nil
 		if got := c.createOnce(t, create("a", 1)); got != protocol.ErrTopicAlreadyExists {
-			t.Errorf("when it leads again: %v", got)
+			t.Errorf("after regaining leadership: got %v, want TOPIC_ALREADY_EXISTS", got)
 		}
 	})
 }
@@ -320,7 +320,7 @@ func TestTermChangeFailsPendingOperations(t *testing.T) {
 			t.Errorf("got %v after %v", got, time.Since(start))
 		}
 		if got := c.createOnce(t, create("b", 1)); got != protocol.ErrNotController {
-			t.Errorf("between two terms: %v", got)
+			t.Errorf("between terms: got %v, want NOT_CONTROLLER", got)
 		}
 		c.controller.SetLeadership(true, 2)
 		// The first term's proposal is in flight for a minute; the second term starts after it.
@@ -402,7 +402,7 @@ func TestBrokerEpochsAreNeverReused(t *testing.T) {
 		records, resp := registerStandalone(img, registrationRequest("c", metadata.Broker{ID: id}))
 		epoch := resp.BrokerEpoch
 		if epoch <= last {
-			t.Errorf("broker %d gets the epoch %d after %d", id, epoch, last)
+			t.Errorf("broker %d: got epoch %d, want greater than %d", id, epoch, last)
 		}
 		last = epoch
 		for _, records := range [][]metadata.Record{

@@ -78,7 +78,7 @@ func TestProducerIDsAreUniqueAcrossFailovers(t *testing.T) {
 						t.Fatal(err)
 					}
 					if other, ok := given[pid]; ok {
-						t.Fatalf("%d goes to %d, and went to %d", pid, id, other)
+						t.Fatalf("producer ID %d allocated to broker %d was already allocated to broker %d", pid, id, other)
 					}
 					given[pid] = id
 				}
@@ -89,7 +89,7 @@ func TestProducerIDsAreUniqueAcrossFailovers(t *testing.T) {
 		defer cancel()
 		s.nodes[3].client.epoch.Add(-1) // another incarnation has registered
 		if _, err := NewProducerIDs(s.nodes[3].client).Next(ctx); err == nil {
-			t.Error("a broker of an old epoch gets producer ids")
+			t.Error("broker with a stale epoch was allocated producer IDs")
 		}
 		s.nodes[3].client.epoch.Add(1)
 	})

@@ -38,15 +38,15 @@ func TestBrokersUnfenceQuicklyAndIdleWithoutWrites(t *testing.T) {
 			}
 		}
 		if took := time.Since(start); took > 100*time.Millisecond {
-			t.Errorf("three brokers serve after %v", took)
+			t.Errorf("three brokers took %v to start serving, want at most 100ms", took)
 		}
 		before := s.entryCount()
 		time.Sleep(time.Hour)
 		if n := s.entryCount() - before; n != 0 {
-			t.Errorf("%d entries in an idle hour", n)
+			t.Errorf("got %d log entries in an idle hour, want 0", n)
 		}
 		if got := s.serving(); len(got) != 3 {
-			t.Errorf("after an hour %v serve", got)
+			t.Errorf("got serving brokers %v after an hour, want all 3", got)
 		}
 	})
 }
@@ -107,7 +107,7 @@ func TestLeaseExpiresBeforeFencing(t *testing.T) {
 				stopped := s.waitFor(func() bool { return !s.nodes[3].session.Serving() })
 				fenced := stopped + s.waitFor(func() bool { return s.isFenced(3) })
 				if stopped > testSession || fenced > testSession+500*time.Millisecond {
-					t.Errorf("it stops serving after %v, and is fenced after %v", stopped, fenced)
+					t.Errorf("broker stopped serving after %v and was fenced after %v, want both by the session timeout", stopped, fenced)
 				}
 				time.Sleep(time.Minute)
 				s.heal(3)
@@ -115,7 +115,7 @@ func TestLeaseExpiresBeforeFencing(t *testing.T) {
 					t.Error("broker serves before reaching the controller")
 				}
 				if took := s.waitFor(s.nodes[3].session.Serving); took > time.Second {
-					t.Errorf("it serves again after %v", took)
+					t.Errorf("broker took %v to resume serving, want at most 1s", took)
 				}
 				if got, want := s.leaders(), "1@1[1]"; got != want {
 					t.Errorf("leaders %s, want %s", got, want)
@@ -179,10 +179,10 @@ func TestProbesOfLiveBrokerAreRateLimited(t *testing.T) {
 			time.Sleep(time.Millisecond)
 		}
 		if n := s.nodes[1].probes - probes; n > 110 || n == 0 {
-			t.Errorf("%d probes in ten seconds", n)
+			t.Errorf("got %d probes in 10s, want 1 to 110", n)
 		}
 		if s.isFenced(3) || s.entryCount() != before {
-			t.Error("a suspicion changed something")
+			t.Error("suspecting a broker fenced it or wrote log entries")
 		}
 	})
 }
@@ -267,7 +267,7 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 				t.Errorf("%s: %v", name, err)
 			}
 			if !s.nodes[3].session.Serving() {
-				t.Errorf("%s: the first doesn't serve any more", name)
+				t.Errorf("%s: the original broker stopped serving", name)
 			}
 		}
 	})
@@ -296,7 +296,7 @@ func TestFullClusterRestart(t *testing.T) {
 		}
 		joining.Wait()
 		if took := time.Since(start); took > testSession/2 {
-			t.Errorf("the brokers are back after %v", took)
+			t.Errorf("brokers took %v to resume serving, want at most half the session timeout", took)
 		}
 		time.Sleep(time.Second) // for the log end offset queries
 		if got := s.leaders(); strings.Contains(got, "-1@") {
@@ -320,12 +320,12 @@ func TestHeartbeatCancelsQueuedFencing(t *testing.T) {
 		s.heal(3)
 		time.Sleep(5 * time.Second)
 		if !s.nodes[3].session.Serving() {
-			t.Error("it doesn't serve")
+			t.Error("broker 3 is not serving")
 		}
 		for _, entry := range s.entries {
 			for _, r := range entry {
 				if c, ok := r.(*protocol.BrokerRegistrationChangeRecord); ok && c.Fenced == 1 {
-					t.Error("it was fenced")
+					t.Error("broker was unexpectedly fenced")
 				}
 			}
 		}
@@ -345,7 +345,7 @@ func TestSessionsStartWhenTheControllerIsReady(t *testing.T) {
 		s.heal(3)
 		time.Sleep(2 * testSession)
 		if n := s.entryCount() - before; n != 0 {
-			t.Errorf("%d entries were written: a broker was fenced", n)
+			t.Errorf("got %d log entries, want 0: a broker was fenced", n)
 		}
 	})
 }
@@ -383,7 +383,7 @@ func TestAllPreferredLeadersReturnInOneCheck(t *testing.T) {
 		time.Sleep(305 * time.Second) // leader.imbalance.check.interval.seconds is 300
 		for _, p := range s.nodes[1].store.Image().Topic("a").Partitions {
 			if p.Leader != 3 {
-				t.Fatalf("partition %d is led by broker %d", p.ID, p.Leader)
+				t.Fatalf("partition %d: got leader %d, want 3", p.ID, p.Leader)
 			}
 		}
 	})
@@ -406,7 +406,7 @@ func TestNoLeaseBeforeStalledBrokerIsFenced(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if since := time.Since(accepted); since < testSession {
-			t.Errorf("the broker was fenced %v after an accepted heartbeat", since)
+			t.Errorf("broker was fenced %v after an accepted heartbeat, before its session expired", since)
 		}
 	})
 }

@@ -41,18 +41,18 @@ func TestInternalTopicRFIsRaised(t *testing.T) {
 				has[b]++
 			}
 			if len(p.Replicas) != c.want || p.Replicas[0] != 1 || p.Leader != 1 {
-				t.Errorf("%s brokers, factor %s: partition %d is on %v, led by %d", c.brokers, c.factor, p.ID, p.Replicas, p.Leader)
+				t.Errorf("%s brokers, replication factor %s: partition %d has unexpected replicas %v or leader %d", c.brokers, c.factor, p.ID, p.Replicas, p.Leader)
 			}
 		}
 		delete(has, 1)
 		if counts := slices.Sorted(maps.Values(has)); len(counts) > 0 && counts[len(counts)-1]-counts[0] > 1 {
-			t.Errorf("%s brokers: replicas on the others %v", c.brokers, has)
+			t.Errorf("%s brokers: replicas are unbalanced across the other brokers: %v", c.brokers, has)
 		}
 		if len(lowRFTopics(img, cfg, nil)) > 0 {
-			t.Errorf("%s brokers, factor %s: there is more to do", c.brokers, c.factor)
+			t.Errorf("%s brokers, replication factor %s: some topics still have too few replicas", c.brokers, c.factor)
 		}
 		if n := len(img.Topic("orders").Partitions[0].Replicas); n != 1 {
-			t.Errorf("a user's topic has %d replicas", n)
+			t.Errorf("user topic has %d replicas, want 1", n)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestControllerRaisesInternalTopicRFPromptly(t *testing.T) {
 				return len(p.Replicas) == 3 && len(p.Adding) == 2
 			})
 			if took > 2*minCheckInterval {
-				t.Errorf("%s has more replicas after %v", name, took)
+				t.Errorf("%s took %v to gain replicas, want at most two check intervals", name, took)
 			}
 		}
 	})

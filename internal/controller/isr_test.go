@@ -77,7 +77,7 @@ func TestCancelReassignmentKeepsMinISR(t *testing.T) {
 		})
 		_, err := reassign(img, "a", &protocol.AlterPartitionReassignmentsRequestReassignablePartition{}, true, nil)
 		if (err != nil) != c.rejected {
-			t.Errorf("%v in sync, %v eligible: %v", c.isr, c.elr, err)
+			t.Errorf("ISR %v, ELR %v: unexpected result: error %v", c.isr, c.elr, err)
 		}
 	}
 }
@@ -111,7 +111,7 @@ func TestControlledShutdownMovesLeadersInBatches(t *testing.T) {
 	}
 	for _, p := range img.Topic("a").Partitions {
 		if p.Leader != 2 || len(p.ISR) != 1 {
-			t.Fatalf("partition %d is led by %d, in sync are %v", p.ID, p.Leader, p.ISR)
+			t.Fatalf("partition %d: got leader %d, ISR %v, want leader 2 alone in the ISR", p.ID, p.Leader, p.ISR)
 		}
 	}
 }

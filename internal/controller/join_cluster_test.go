@@ -88,7 +88,7 @@ func TestJoinCluster(t *testing.T) {
 		n := next.Node(test.want)
 		if resp.NodeId != int32(test.want) || resp.ClusterId != "c" || n == nil ||
 			n.Directory != test.req.DirectoryId || n.Address != "new" {
-			t.Errorf("%s: %+v, and node %d is %+v", test.name, resp, test.want, n)
+			t.Errorf("%s: unexpected response %+v or registration of node %d: %+v", test.name, resp, test.want, n)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestJoinNewCluster(t *testing.T) {
 	req := &protocol.JoinClusterRequest{DirectoryId: protocol.UUID{1}, NodeId: -1, ClusterId: "d"}
 	_, _, err := joinCluster(metadata.Empty(), req, false, newID)
 	if !errors.Is(err, protocol.ErrInconsistentClusterId) {
-		t.Errorf("a node of another cluster: %v", err)
+		t.Errorf("node from another cluster: got %v, want INCONSISTENT_CLUSTER_ID", err)
 	}
 	req.ClusterId = ""
 	_, resp, err := joinCluster(metadata.Empty(), req, false, newID)

@@ -141,7 +141,7 @@ func TestLargeRequestsDoNotOverflowAnEntry(t *testing.T) {
 		}
 		wg.Wait()
 		if log.entries < 4 {
-			t.Errorf("24 MB of records in %d entries", log.entries)
+			t.Errorf("24 MB of records written in %d entries, want at least 4", log.entries)
 		}
 	})
 }

@@ -158,7 +158,7 @@ func (u *maintenance) check(ctx context.Context, t *activeController, img *metad
 			u.enqueueUnclean(ctx, t, img, waitExpired)
 			return
 		}
-		if len(leaveStalledDirs(img, broker, s)) > 0 || len(moveLeadersOffFullDisks(img, s)) > 0 {
+		if len(moveLeadersOffStalledDirs(img, broker, s)) > 0 || len(moveLeadersOffFullDisks(img, s)) > 0 {
 			u.enqueue(t, t.moveLeadersOffBadDisks)
 			return
 		}

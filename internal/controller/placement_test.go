@@ -63,7 +63,7 @@ func TestPlacementSpreadsTopic(t *testing.T) {
 				}
 				all := slices.Compact(slices.Sorted(slices.Values(c.imageWithRacks)))
 				if len(in) != min(len(all), c.rf) {
-					t.Fatalf("%s: %v are in the racks %v", name, replicas, in)
+					t.Fatalf("%s: replicas %v span too few racks: %v", name, replicas, in)
 				}
 				if c.rf > 1 {
 					if successors[replicas[0]] == nil {
@@ -79,7 +79,7 @@ func TestPlacementSpreadsTopic(t *testing.T) {
 				}
 				low, high = min(low, has[id+1]), max(high, has[id+1])
 				if len(successors[id+1]) < c.successors {
-					t.Errorf("%s: only %v take over from %d", name, successors[id+1], id+1)
+					t.Errorf("%s: too few brokers (%v) take over leadership from broker %d", name, successors[id+1], id+1)
 				}
 			}
 			if high-low > c.spread {
@@ -105,14 +105,14 @@ func TestNewBrokerGetsFairShare(t *testing.T) {
 	img = mustApply(t, img, []metadata.Record{(&metadata.Broker{ID: 4, Epoch: 4}).Record()})
 	topic(2, 8, 2)
 	if l := img.Load(4); l.Leaders != 2 || l.Replicas != 4 {
-		t.Errorf("it got %+v of 8 partitions on 4 brokers", l)
+		t.Errorf("broker 4 got %+v of 8 partitions on 4 brokers, want 2 leaders and 4 replicas", l)
 	}
 	for id := range byte(20) {
 		topic(id+3, 1, 1)
 	}
 	for id := range metadata.BrokerID(4) {
 		if l := img.Load(id + 1); l.Leaders < 12 {
-			t.Errorf("after 20 small topics broker %d has %+v", id+1, l)
+			t.Errorf("after 20 small topics: broker %d has load %+v, want at least 12 leaders", id+1, l)
 		}
 	}
 }

@@ -116,7 +116,7 @@ func (s *testCluster) checkLeaders() {
 			for _, b := range p.ISR {
 				inSync = inSync || b == p.Leader
 				if !alive(img, b) {
-					s.t.Errorf("%s-%d has %d in sync, which isn't alive", topic.Name, p.ID, b)
+					s.t.Errorf("%s-%d has dead broker %d in its ISR", topic.Name, p.ID, b)
 				}
 			}
 			if !inSync {

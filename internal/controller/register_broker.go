@@ -102,7 +102,7 @@ func (c *Controller) handleRegistration(ctx context.Context, _ metadata.BrokerID
 		if c.Standalone {
 			return registerStandalone(img, m)
 		}
-		return registerBroker(img, m, t.sessions.holdsID(img, img.Broker(id), m.LogDirs, time.Now()))
+		return registerBroker(img, m, t.sessions.isIDInUse(img, img.Broker(id), m.LogDirs, time.Now()))
 	})
 	if err != nil {
 		return nil, err

@@ -67,7 +67,7 @@ func TestLeaseStartsWhenHeartbeatIsSent(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 			since := time.Since(start)
 			if want := since >= 900*time.Millisecond && since < testSession; s.Serving() != want {
-				t.Errorf("after %v it serves: %v", since, !want)
+				t.Errorf("after %v: Serving() = %v, want the opposite", since, !want)
 			}
 		}
 	})
@@ -88,18 +88,18 @@ func TestUnfencedBrokerWaitsForRoles(t *testing.T) {
 		n.applied.Store(7)
 		time.Sleep(20 * time.Second)
 		if s.Serving() {
-			t.Error("it serves before it has the image that unfenced it")
+			t.Error("broker is serving before it has the image that unfenced it")
 		}
 		n.store.Advance(7)
 		time.Sleep(500 * time.Millisecond)
 		if s.Serving() {
-			t.Error("it serves before its partitions have their roles")
+			t.Error("broker is serving before its partitions became leaders or followers")
 		}
 		rolesApplied.Store(true)
 		time.Sleep(time.Millisecond)
 		synctest.Wait()
 		if !s.Serving() {
-			t.Error("it doesn't serve")
+			t.Error("broker is not serving")
 		}
 	})
 }
@@ -127,19 +127,19 @@ func TestFencedBrokerDoesNotServe(t *testing.T) {
 	}, nil, func(t *testing.T, _ *twoNodes, s *Session) {
 		time.Sleep(time.Minute)
 		if !s.Serving() {
-			t.Error("it doesn't serve")
+			t.Error("broker is not serving")
 		}
 		fenced.Store(true)
 		time.Sleep(testInterval)
 		synctest.Wait()
 		if s.Serving() {
-			t.Error("it serves and is fenced")
+			t.Error("broker is serving while fenced")
 		}
 		fenced.Store(false)
 		time.Sleep(maxHeartbeatBackoff)
 		synctest.Wait()
 		if !s.Serving() {
-			t.Error("it doesn't serve again")
+			t.Error("broker did not resume serving")
 		}
 	})
 }
@@ -161,7 +161,7 @@ func TestFailedReregistrationIsRetriedAndLoggedOnce(t *testing.T) {
 		time.Sleep(time.Minute)
 		synctest.Wait()
 		if lines := strings.Count(log.String(), "\n"); lines != 1 || tries < 100 || tries > 121 {
-			t.Errorf("%d tries in a minute, and %d lines:\n%s", tries, lines, log)
+			t.Errorf("got %d attempts in a minute and %d log lines, want 100 to 121 and 1:\n%s", tries, lines, log)
 		}
 	}, func(s *Session) {
 		s.Logger = slog.New(slog.NewTextHandler(log, nil))

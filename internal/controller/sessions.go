@@ -140,10 +140,10 @@ func (s *sessions) canShutDown(img *metadata.Image, b *metadata.Broker, now time
 	return true
 }
 
-// holdsID reports whether the process that registered b is still alive, so that its ID is in use. If the new process
+// isIDInUse reports whether the process that registered b is still alive, so that its ID is in use. If the new process
 // has the same log directories, it acquired their locks, so the old process has released them unless they are a
 // copy. A few missed heartbeats then suffice instead of a full session timeout.
-func (s *sessions) holdsID(img *metadata.Image, b *metadata.Broker, dirs []protocol.UUID,
+func (s *sessions) isIDInUse(img *metadata.Image, b *metadata.Broker, dirs []protocol.UUID,
 	now time.Time,
 ) (held bool) {
 	if b == nil {

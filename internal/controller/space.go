@@ -91,8 +91,8 @@ func moveLeadersOffFullDisks(img *metadata.Image, s *diskStates) (records []meta
 	if !s.anyFull() {
 		return nil
 	}
-	for t := range img.Topics() {
-		for _, p := range t.Partitions {
+	for a := range img.Topics() {
+		for _, p := range a.Partitions {
 			if len(records) == maxLeaderMoves {
 				return records
 			}
@@ -104,7 +104,7 @@ func moveLeadersOffFullDisks(img *metadata.Image, s *diskStates) (records []meta
 			})
 			if next := firstAlive(img, p, writable); next != metadata.NoLeader {
 				records = append(records, &protocol.PartitionChangeRecord{
-					TopicId: t.ID, PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1,
+					TopicId: a.ID, PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1,
 				})
 			}
 		}
@@ -113,15 +113,15 @@ func moveLeadersOffFullDisks(img *metadata.Image, s *diskStates) (records []meta
 }
 
 // recordSpace records the disk state in a broker's heartbeat.
-func (t *activeController) recordSpace(id metadata.BrokerID, space Space) {
+func (a *activeController) recordSpace(id metadata.BrokerID, space Space) {
 	for {
-		before := t.disks.Load()
+		before := a.disks.Load()
 		next := before.with(id, space)
 		if next == before {
 			return
 		}
-		if t.disks.CompareAndSwap(before, next) {
-			t.scheduleCheck()
+		if a.disks.CompareAndSwap(before, next) {
+			a.scheduleCheck()
 			return
 		}
 	}
@@ -130,8 +130,8 @@ func (t *activeController) recordSpace(id metadata.BrokerID, space Space) {
 // diskStates returns the brokers' current disk state.
 func (c *Controller) diskStates(img *metadata.Image) (s *diskStates) {
 	if !c.Standalone {
-		if t, _ := c.current(); t != nil {
-			s = t.disks.Load()
+		if a, _ := c.current(); a != nil {
+			s = a.disks.Load()
 		}
 		return s
 	}
@@ -142,14 +142,14 @@ func (c *Controller) diskStates(img *metadata.Image) (s *diskStates) {
 }
 
 // moveLeadersOffBadDisks moves leadership off stalled disks or, if there is nothing to move, off full ones.
-func (t *activeController) moveLeadersOffBadDisks(img *metadata.Image) []metadata.Record {
-	if records := leaveStalledDirs(img, t.c.Broker(img), t.disks.Load()); len(records) > 0 {
-		t.c.Logger.Warn("log directory stalled; moving leadership and shrinking ISRs", "partitions", len(records))
+func (a *activeController) moveLeadersOffBadDisks(img *metadata.Image) []metadata.Record {
+	if records := moveLeadersOffStalledDirs(img, a.c.Broker(img), a.disks.Load()); len(records) > 0 {
+		a.c.Logger.Warn("log directory stalled; moving leadership and shrinking ISRs", "partitions", len(records))
 		return records
 	}
-	records := moveLeadersOffFullDisks(img, t.disks.Load())
+	records := moveLeadersOffFullDisks(img, a.disks.Load())
 	if len(records) > 0 {
-		t.c.Logger.Warn("disk full; moving leadership to other brokers", "partitions", len(records))
+		a.c.Logger.Warn("disk full; moving leadership to other brokers", "partitions", len(records))
 	}
 	return records
 }

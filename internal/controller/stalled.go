@@ -30,9 +30,9 @@ func (s *diskStates) isStalled(img *metadata.Image, p *metadata.Partition, id me
 	return slices.Contains(stalled, dir) || b != nil && allDirsIn(b, stalled)
 }
 
-// leaveStalledDirs returns up to maxLeaderMoves changes that move leadership off stalled log directories and remove
+// moveLeadersOffStalledDirs returns up to maxLeaderMoves changes that move leadership off stalled log directories and remove
 // their replicas from the ISR.
-func leaveStalledDirs(img *metadata.Image, broker config.Lookup, s *diskStates) (records []metadata.Record) {
+func moveLeadersOffStalledDirs(img *metadata.Image, broker config.Lookup, s *diskStates) (records []metadata.Record) {
 	if !s.anyStalled() {
 		return nil
 	}

@@ -113,7 +113,7 @@ func TestISRShrinkDuringRound(t *testing.T) {
 				return []coordinator.Record{set("a", 1)}, nil
 			}))
 		if r.machine.unloaded > 0 || r.machine.at["a"] != 1 {
-			t.Errorf("the machine was unloaded %d times, a is %d", r.machine.unloaded,
+			t.Errorf("state machine unloaded %d times, a = %d, want 0 and 1", r.machine.unloaded,
 				r.machine.at["a"])
 		}
 		if _, err := r.set("a", 2); !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
@@ -159,10 +159,10 @@ func TestRuntimeTracksLeadership(t *testing.T) {
 		log.Follow(4)
 		synctest.Wait()
 		if _, err := r.rt.Shard("any"); !errors.Is(err, protocol.ErrNotCoordinator) {
-			t.Errorf("a shard of another broker's partition: %v", err)
+			t.Errorf("shard for another broker's partition: got %v, want NOT_COORDINATOR", err)
 		}
 		if machine.unloaded != 1 || len(r.rt.Shards()) != 0 {
-			t.Errorf("unloaded %d times, %d shards", machine.unloaded, len(r.rt.Shards()))
+			t.Errorf("got %d unloads and %d shards, want 1 and 0", machine.unloaded, len(r.rt.Shards()))
 		}
 		_, err := coordinator.Read(context.Background(), old, func() bool { return true })
 		if !errors.Is(err, protocol.ErrNotCoordinator) {
@@ -173,7 +173,7 @@ func TestRuntimeTracksLeadership(t *testing.T) {
 			log.Lead(record.LeaderEpoch(epoch))
 			synctest.Wait()
 			if v := r.get("a"); v != int64(epoch-4) || int32(r.shard().Epoch) != epoch {
-				t.Errorf("in epoch %d of %d a is %d", r.shard().Epoch, epoch, v)
+				t.Errorf("got epoch %d, want %d; a = %d, want the epoch minus 4", r.shard().Epoch, epoch, v)
 			}
 			r.must(r.set("a", int64(epoch-3)))
 		}
@@ -199,7 +199,7 @@ func TestShardsOfOnePartitionDoNotOverlap(t *testing.T) {
 		close(resume)
 		synctest.Wait()
 		if r.machine == slow || slow.unloaded != 1 {
-			t.Errorf("the first machine was unloaded %d times", slow.unloaded)
+			t.Errorf("first state machine unloaded %d times, want it unloaded once and replaced", slow.unloaded)
 		}
 		r.must(r.set("a", 1))
 	})

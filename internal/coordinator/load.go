@@ -94,7 +94,7 @@ func (s *Shard) awaitLeadership(ctx context.Context) error {
 		}
 		select {
 		case <-s.watcher.C:
-			s.moved = s.watcher.Drain(s.moved[:0])
+			s.marked = s.watcher.Drain(s.marked[:0])
 		case <-timeout.C:
 			inbox = s.inbox
 		case o := <-inbox:

@@ -231,7 +231,7 @@ func loadAll(t *testing.T, logs []coordinator.Log, records, round int) {
 	_ = rt.Run(ctx) // until all are loaded or one fails
 	for _, a := range machines {
 		if a.mismatch != "" || round%2 == 0 && a.replayed != records {
-			t.Errorf("round %d: shard %d replayed %d records, wrong: %s", round, a.shard,
+			t.Errorf("round %d: shard %d replayed %d records, mismatch: %s", round, a.shard,
 				a.replayed, a.mismatch)
 		}
 	}
@@ -262,7 +262,7 @@ func TestPanicDuringLoadUnloadsStateMachine(t *testing.T) {
 			synctest.Wait()
 			if len(machines) != 2 || machines[0].unloaded != 1 || machines[1].unloaded != 0 ||
 				machines[1].replayed != 3 {
-				t.Errorf("a panic in %s: %d machines, the first unloaded %d times", panicIn,
+				t.Errorf("after a panic in %s: unexpected state: %d state machines, the first unloaded %d times", panicIn,
 					len(machines), machines[0].unloaded)
 			}
 			cancel()
@@ -331,7 +331,7 @@ func TestReplayedBytesOutliveLoadBuffers(t *testing.T) {
 		}
 		for i := range want {
 			if string(k.kept[i]) != want[i] {
-				t.Fatalf("byte field %d is %.30q", i, k.kept[i])
+				t.Fatalf("byte field %d has unexpected value %.30q", i, k.kept[i])
 			}
 		}
 	})

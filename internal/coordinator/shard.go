@@ -45,7 +45,7 @@ type Shard struct {
 	encoder        *protocol.Encoder
 	watcher        *replica.Watcher
 	watch          *replica.Watch
-	moved          []*replica.Watch // buffer for watcher.Drain
+	marked         []*replica.Watch // buffer for watcher.Drain
 	timers         map[TimerKey]*timer
 	open           map[*promise]struct{} // promises whose operation ended without a response
 	completed      []*promise            // by the current operation
@@ -138,7 +138,7 @@ func (s *Shard) serve(ctx context.Context) {
 		case o := <-s.inbox:
 			s.runRound(o)
 		case <-s.watcher.C:
-			s.moved = s.watcher.Drain(s.moved[:0])
+			s.marked = s.watcher.Drain(s.marked[:0])
 			s.releaseCommitted()
 		case <-expiry:
 			s.expire()
@@ -246,7 +246,7 @@ func (s *Shard) backOff(ctx context.Context, err error) {
 		case o := <-s.inbox:
 			s.runOp(o)
 		case <-s.watcher.C:
-			s.moved = s.watcher.Drain(s.moved[:0])
+			s.marked = s.watcher.Drain(s.marked[:0])
 		}
 	}
 }

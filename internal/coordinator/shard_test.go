@@ -169,7 +169,7 @@ func TestStateIsRestoredFromLog(t *testing.T) {
 	})
 	withRig(t, log, func(r *rig) {
 		if a, b := r.get("a"), r.get("b"); a != 2 || b != 5 {
-			t.Errorf("after a restart a is %d, b is %d", a, b)
+			t.Errorf("after restart: a = %d, b = %d, want 2, 5", a, b)
 		}
 	})
 }
@@ -237,7 +237,7 @@ func TestFailedAppendReplaysTheLog(t *testing.T) {
 		}
 		synctest.Wait()
 		if v := r.get("a"); v != 1 {
-			t.Errorf("a is %d after the replay", v)
+			t.Errorf("a = %d after replay, want 1", v)
 		}
 		r.must(r.set("a", 3))
 	})
@@ -296,7 +296,7 @@ func TestTimerIsReplacedAndCanceled(t *testing.T) {
 		arm(2*time.Second, 2)
 		time.Sleep(1500 * time.Millisecond)
 		if v := r.get("a"); v != 0 {
-			t.Errorf("a replaced timer ran: %d", v)
+			t.Errorf("replaced timer fired: a = %d, want 0", v)
 		}
 		time.Sleep(time.Second)
 		if v := r.get("a"); v != 2 {
@@ -310,11 +310,11 @@ func TestRejectedRecordLeavesStateUnchanged(t *testing.T) {
 	withRig(t, log, func(r *rig) {
 		long := string(make([]byte, 300))
 		if v, err := r.set(long, 1); !errors.Is(err, protocol.ErrUnknownServerError) {
-			t.Errorf("a record that is too large: %q, %v", v, err)
+			t.Errorf("oversized record: got %q, %v, want UNKNOWN_SERVER_ERROR", v, err)
 		}
 		log.SetWritableError(protocol.ErrNotEnoughReplicas)
 		if _, err := r.set("a", 1); !errors.Is(err, protocol.ErrCoordinatorNotAvailable) {
-			t.Errorf("too few replicas: %v", err)
+			t.Errorf("too few replicas: got %v, want COORDINATOR_NOT_AVAILABLE", err)
 		}
 		log.SetWritableError(nil)
 		if r.get("a") != 0 || r.machine.unloaded != 0 {
@@ -364,7 +364,7 @@ func TestTransactionalRecordsApplyOnCommit(t *testing.T) {
 	withRig(t, log, func(r *rig) {
 		r.must(nil, put(r, 1))
 		if v := r.get("a"); v != 0 {
-			t.Errorf("a is %d within the transaction", v)
+			t.Errorf("a = %d during the transaction, want 0", v)
 		}
 		end(r, record.Commit)
 		r.must(nil, put(r, 2))
@@ -373,11 +373,11 @@ func TestTransactionalRecordsApplyOnCommit(t *testing.T) {
 	})
 	withRig(t, log, func(r *rig) {
 		if v := r.get("a"); v != 1 {
-			t.Errorf("a is %d after a restart", v)
+			t.Errorf("a = %d after restart, want 1", v)
 		}
 		end(r, record.Commit)
 		if v := r.get("a"); v != 3 {
-			t.Errorf("a is %d after the open transaction ended", v)
+			t.Errorf("a = %d after the open transaction ended, want 3", v)
 		}
 		txn.Verified = func(record.ProducerID, record.ProducerEpoch) error {
 			return protocol.ErrInvalidTxnState
@@ -395,7 +395,7 @@ func TestPartitionForMatchesJavaHash(t *testing.T) {
 		"ж😀": 7,
 	} {
 		if got := coordinator.PartitionFor(key, 50); got != want {
-			t.Errorf("%q belongs to partition %d, not %d", key, got, want)
+			t.Errorf("PartitionFor(%q) = %d, want %d", key, got, want)
 		}
 	}
 }
@@ -420,7 +420,7 @@ func TestOperationIsNotTorn(t *testing.T) {
 		time.Sleep(time.Second)
 		for i, b := range log.Batches() {
 			if b.Count()%2 != 0 {
-				t.Errorf("batch %d has %d records", i, b.Count())
+				t.Errorf("batch %d has %d records, want an even number", i, b.Count())
 			}
 		}
 		if n := len(log.Batches()); n < 2 || n > 4 {

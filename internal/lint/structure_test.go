@@ -182,7 +182,7 @@ func TestNoUnusedImportEdges(t *testing.T) {
 		}
 		for _, imp := range allowed {
 			if !slices.Contains(imports, imp) {
-				t.Errorf("package %s may import %s and doesn't", dir, imp)
+				t.Errorf("package %s is allowed to import %s but does not", dir, imp)
 			}
 		}
 	}
@@ -193,7 +193,7 @@ func TestProductionCodeImportsNoTestPackages(t *testing.T) {
 	for dir, imports := range packages(t) {
 		for _, imp := range imports {
 			if isTestOnly(imp) && !isTestOnly(dir) {
-				t.Errorf("package %s imports %s, which is for tests", dir, imp)
+				t.Errorf("package %s imports test-only package %s", dir, imp)
 			}
 		}
 	}

@@ -276,7 +276,7 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		w.healNetwork()
 		time.Sleep(time.Minute)
 		if len(other.quorum.members) != 1 {
-			t.Error("a node that is promised to another has joined a cluster")
+			t.Error("node joined a cluster despite its promise to another node")
 		}
 
 		w.change(func() {
@@ -288,10 +288,10 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		joins.start() // its responses are dropped
 		time.Sleep(time.Minute)
 		if send(joins) == nil {
-			t.Error("a node that sees a cluster has made a promise")
+			t.Error("node made a promise despite having discovered a cluster")
 		}
 		if err := joins.node.promises.store(&promise{bootstrapNode: bootstrapNode.self.Directory}); !errors.Is(err, errJoining) {
-			t.Errorf("a node that may be a member has made a promise: %v", err)
+			t.Errorf("promise from a node that may already be a member: got %v, want it rejected", err)
 		}
 	})
 }
@@ -325,28 +325,28 @@ func TestLiveMemberKeepsItsIdentity(t *testing.T) {
 		}
 		for _, r := range []*protocol.JoinClusterRequest{copied, sameID} {
 			if code := send(r); code != 0 {
-				t.Errorf("node 2 is gone: %v", code)
+				t.Errorf("join after node 2 is gone: got %v, want success", code)
 			}
 		}
 		held.start()
 		time.Sleep(time.Second)
 		for _, r := range []*protocol.JoinClusterRequest{copied, sameID} {
 			if code := send(r); code != codeIDHeld {
-				t.Errorf("node 2 is alive: %v", code)
+				t.Errorf("join while node 2 is alive: got %v, want codeIDHeld", code)
 			}
 		}
 		sameAddress := &protocol.JoinClusterRequest{
 			DirectoryId: protocol.UUID{9}, NodeId: -1, Address: held.self.Address,
 		}
 		if code := send(sameAddress); code != codeIDHeld {
-			t.Errorf("join with the address of a live node: %v", code)
+			t.Errorf("join with the address of a live node: got %v, want codeIDHeld", code)
 		}
 		held.kill()
 		held.self.Directory = protocol.UUID{8} // another node has its address now
 		held.start()
 		time.Sleep(time.Second)
 		if code := send(copied); code != 0 {
-			t.Errorf("node 2 has moved: %v", code)
+			t.Errorf("join after node 2 moved: got %v, want success", code)
 		}
 	})
 }

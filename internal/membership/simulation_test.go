@@ -284,7 +284,7 @@ func (m *machine) replicate(q *quorumModel, after time.Duration) {
 		m.mu.Lock()
 		done = m.node != nil
 		if done && m.quorum != nil && m.quorum != q {
-			m.t.Errorf("%v votes in two clusters", m.self)
+			m.t.Errorf("%v is a voter in two clusters", m.self)
 		}
 		if done {
 			m.quorum = q

@@ -154,7 +154,7 @@ func TestNextChangeConverges(t *testing.T) {
 			before := v.healthyMajority()
 			v.apply(c)
 			if before && !v.healthyMajority() {
-				t.Fatalf("no majority is left: %s", history)
+				t.Fatalf("lost the healthy majority: %s", history)
 			}
 		}
 		v.checkConverged(t, history)
@@ -205,11 +205,11 @@ func (v *view) checkConverged(t *testing.T, history string) {
 		}
 		spare++
 		if len(v.quorum.Voters) == targetVoters(len(all)) && maxPerRack > max(own, racks[v.rackOf(s)]+1) {
-			t.Errorf("racks have %v voters: %s", racks, history)
+			t.Errorf("voters are unbalanced across racks %v: %s", racks, history)
 		}
 	}
 	if dead > 0 && spare > 0 {
-		t.Errorf("%d voters are dead and %d servers could replace them: %s", dead, spare, history)
+		t.Errorf("%d dead voters were not replaced despite %d spare servers: %s", dead, spare, history)
 	}
 	if have := len(v.quorum.Voters); have > maxVoters || have%2 == 0 && spare+dead > 0 {
 		t.Errorf("%d voters: %s", have, history)

@@ -42,7 +42,7 @@ func TestApplyIsLinear(t *testing.T) {
 			return after.TotalAlloc - before.TotalAlloc
 		}
 		if small, large := allocated(500), allocated(5000); large > 30*small {
-			t.Errorf("%s: %d bytes for 500 records, %d for 5,000", name, small, large)
+			t.Errorf("%s: allocated %d bytes for 500 records and %d for 5,000, want at most 30x", name, small, large)
 		}
 	}
 }

@@ -143,7 +143,7 @@ func TestDeltaListsOnlyChangedPartition(t *testing.T) {
 	}
 	img, delta, err := Empty().Apply(records)
 	if err != nil || len(delta.ChangedPartitions[id]) != 10_000 {
-		t.Fatalf("%v; %d partitions of a new topic", err, len(delta.ChangedPartitions[id]))
+		t.Fatalf("got error %v and %d changed partitions for a new topic, want 10,000", err, len(delta.ChangedPartitions[id]))
 	}
 	img, delta, err = img.Apply([]Record{&protocol.PartitionChangeRecord{
 		TopicId: id, PartitionId: 77, Leader: -2, LeaderRecoveryState: -1, Isr: []int32{1},
@@ -192,7 +192,7 @@ func TestSnapshotRebuildsImage(t *testing.T) {
 			t.Fatalf("snapshot differs:\n%v\n%v", view(img), view(again))
 		}
 		if d := Diff(img, again); !d.Empty() {
-			t.Fatalf("Diff of equal images: %+v", d)
+			t.Fatalf("Diff of equal images = %+v, want empty", d)
 		}
 	})
 }
@@ -207,7 +207,7 @@ func TestApplyReportsDelta(t *testing.T) {
 		}
 		want := Diff(before, next)
 		if !reflect.DeepEqual(names(want.DeletedTopics), names(delta.DeletedTopics)) {
-			t.Fatalf("deleted %v, Diff says %v", names(delta.DeletedTopics),
+			t.Fatalf("deleted topics differ: delta has %v, Diff has %v", names(delta.DeletedTopics),
 				names(want.DeletedTopics))
 		}
 		for _, topic := range want.ChangedTopics { // Apply may also list a topic that was changed back

@@ -348,7 +348,7 @@ func TestImageMatchesModel(t *testing.T) {
 			expectEqual(t, "image before", imageLines(before), beforeLines)
 			if d := Diff(before, img); d.Empty() != slices.Equal(diffable(beforeLines),
 				diffable(m.lines())) {
-				t.Fatalf("Diff says %+v of\n%q\n%q", d, beforeLines, m.lines())
+				t.Fatalf("unexpected Diff %+v between\n%q\nand\n%q", d, beforeLines, m.lines())
 			}
 		}
 	})
@@ -380,7 +380,7 @@ func TestDiffSeesEveryField(t *testing.T) {
 	}
 	broker, partition := Broker{ID: 1}, Partition{}
 	if d := Diff(imageOf(broker, partition), imageOf(broker, partition)); !d.Empty() {
-		t.Fatalf("of equal ones: %+v", d)
+		t.Fatalf("Diff of equal images = %+v, want empty", d)
 	}
 	for f := range reflect.ValueOf(broker).NumField() {
 		other := broker
@@ -418,7 +418,7 @@ func nonZeroValue(t *testing.T, typ reflect.Type) reflect.Value {
 	case reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
 		v.SetInt(1)
 	default:
-		t.Fatalf("no other value of %v is known", typ)
+		t.Fatalf("cannot generate a different value of type %v", typ)
 	}
 	return v
 }

@@ -65,7 +65,7 @@ func TestIndexIsAppliedAfterPublishersReturn(t *testing.T) {
 		go s.Publish(Empty(), new(Delta), 6)
 		synctest.Wait()
 		if len(applied) > 0 {
-			t.Errorf("%d is applied while a publisher runs", <-applied)
+			t.Errorf("%d was applied while a publisher was still running", <-applied)
 		}
 		close(hold)
 		got := []uint64{<-applied, <-applied}

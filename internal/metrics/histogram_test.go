@@ -20,7 +20,7 @@ func TestBoundsAreRound(t *testing.T) {
 			t.Errorf("%v is not a round duration", b)
 		}
 		if i > 0 && b < 2*bounds[i-1] {
-			t.Errorf("%v is less than twice %v: bucket relies on that", b, bounds[i-1])
+			t.Errorf("bound %v is less than twice %v, but bucket requires bounds to at least double", b, bounds[i-1])
 		}
 	}
 }

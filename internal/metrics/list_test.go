@@ -48,7 +48,7 @@ func TestNamesFollowPrometheusConventions(t *testing.T) {
 		}
 	}
 	if found != len(All()) {
-		t.Errorf("%d metrics are exposed, %d are declared", found, len(All()))
+		t.Errorf("got %d exposed metrics, want the %d declared", found, len(All()))
 	}
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
 	if err != nil {
@@ -70,7 +70,7 @@ func TestDeclarations(t *testing.T) {
 		}
 		seen[m.Name] = true
 		if !strings.HasPrefix(m.Name, "jocko_") {
-			t.Errorf("%s has another prefix", m.Name)
+			t.Errorf("%s lacks the jocko_ prefix", m.Name)
 		}
 		if !strings.HasSuffix(m.Help, ".") || strings.ContainsAny(m.Help, "|\n`") {
 			t.Errorf("%s: help %q is not a plain sentence", m.Name, m.Help)
@@ -80,7 +80,7 @@ func TestDeclarations(t *testing.T) {
 		}
 		for _, l := range m.Labels {
 			if strings.Contains(l, "client") {
-				t.Errorf("%s: clients choose the values of the label %s", m.Name, l)
+				t.Errorf("%s: label %s has client-controlled values", m.Name, l)
 			}
 		}
 	}

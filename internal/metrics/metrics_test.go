@@ -68,7 +68,7 @@ jocko_request_errors_total{api="Produce",error="UNKNOWN_SERVER_ERROR"} 1
 func TestAPIReturnsSameHandle(t *testing.T) {
 	m := newMetrics()
 	if first, second := m.API(0), m.API(0); first != second {
-		t.Error("two handles for one API key")
+		t.Error("got different handles for the same API key")
 	}
 }
 
@@ -135,7 +135,7 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 		l.BytesOut.Add(100)
 	})
 	if n != 0 {
-		t.Errorf("%v allocations for counting one request", n)
+		t.Errorf("got %v allocations to count one request, want 0", n)
 	}
 }
 

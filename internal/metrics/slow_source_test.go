@@ -76,11 +76,11 @@ func TestScrapeWhileADiskHangs(t *testing.T) {
 				"jocko_topics 2",
 			)
 			if took := time.Since(began); took != slowSourceTimeout {
-				t.Errorf("the scrape took %v", took)
+				t.Errorf("scrape took %v, want slowSourceTimeout", took)
 			}
 		}
 		if calls != 2 {
-			t.Errorf("the source that hangs was called %d times", calls-1)
+			t.Errorf("hung source was called %d times, want 1", calls-1)
 		}
 		close(hang)
 		synctest.Wait()

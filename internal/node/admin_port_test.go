@@ -51,11 +51,11 @@ func TestAdminPortFallback(t *testing.T) {
 			select {
 			case <-n.Ready():
 				if c.want != "" || n.AdminAddr() == "" {
-					t.Errorf("it listens on %q", n.AdminAddr())
+					t.Errorf("node started with unexpected admin address %q", n.AdminAddr())
 				}
 			case err := <-ended:
 				if c.want == "" || !strings.Contains(err.Error(), "admin.listener "+c.want) {
-					t.Errorf("it ended with %v", err)
+					t.Errorf("node exited with unexpected error %v", err)
 				}
 			}
 		})

@@ -197,9 +197,9 @@ func checkAllocs(t *testing.T, x *requestLoop, name string, maxAllocs, maxBytes 
 	t.Helper()
 	allocs, bytes := x.measureAllocs(2000)
 	x.check()
-	t.Logf("%s: %.2f allocations, %.0f bytes a request", name, allocs, bytes)
+	t.Logf("%s: %.2f allocations, %.0f bytes per request", name, allocs, bytes)
 	if allocs > maxAllocs || bytes > maxBytes {
-		t.Errorf("%s: more than %v allocations or %v bytes", name, maxAllocs, maxBytes)
+		t.Errorf("%s: exceeded the limit of %v allocations or %v bytes", name, maxAllocs, maxBytes)
 	}
 }
 

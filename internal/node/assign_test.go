@@ -42,7 +42,7 @@ func TestLogDirAssignmentsReachMetadata(t *testing.T) {
 	}
 	from := p.Log().DirID()
 	if assigned() != from {
-		t.Errorf("assigned to %v, and is in %v", assigned(), from)
+		t.Errorf("got assigned directory %v, want %v", assigned(), from)
 	}
 	var to string
 	for _, d := range n.dirs.List() {
@@ -58,11 +58,11 @@ func TestLogDirAssignmentsReachMetadata(t *testing.T) {
 	}
 	for ctx := testContext(t); p.Log().DirID() == from; runtime.Gosched() {
 		if ctx.Err() != nil {
-			t.Fatal("the replica isn't moved")
+			t.Fatal("timed out waiting for the replica to move")
 		}
 	}
 	if dir := p.Log().DirID(); assigned() != dir {
-		t.Errorf("assigned to %v, and was moved to %v", assigned(), dir)
+		t.Errorf("got assigned directory %v after the move, want %v", assigned(), dir)
 	}
 	if err := n.stop(); err != nil {
 		t.Fatal(err)

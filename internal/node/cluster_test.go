@@ -46,7 +46,7 @@ func TestNotReadyWithoutMajority(t *testing.T) {
 	tier.Integration(t)
 	nodes := runThreeNodes(t)
 	if err := nodes[0].checkReady(); err != nil {
-		t.Errorf("with all nodes: %v", err)
+		t.Errorf("not ready with all nodes running: %v", err)
 	}
 	var stops sync.WaitGroup
 	defer stops.Wait()
@@ -96,7 +96,7 @@ func TestLogFailsDuringStart(t *testing.T) {
 	select {
 	case err := <-ended:
 		if err == nil || !strings.Contains(err.Error(), "metadata log failed") {
-			t.Errorf("the node ended with %v", err)
+			t.Errorf("node exited with %v, want a metadata log failure", err)
 		}
 	case <-time.After(testTimeout):
 		t.Error("node is still waiting")

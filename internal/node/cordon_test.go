@@ -50,17 +50,17 @@ func TestCordonedLogDirs(t *testing.T) {
 	}
 	moved.Each(func(r kadm.AlterReplicaLogDirsResponse) {
 		if !errors.Is(r.Err, kerr.InvalidReplicaAssignment) {
-			t.Errorf("a move into the cordoned log dir: %v", r.Err)
+			t.Errorf("move to a cordoned log directory: got %v, want INVALID_REPLICA_ASSIGNMENT", r.Err)
 		}
 	})
 
 	set("*", 2)
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "u"); !errors.Is(err, kerr.InvalidReplicationFactor) {
-		t.Errorf("a topic, with all log dirs cordoned: %v", err)
+		t.Errorf("CreateTopic with all log directories cordoned: got %v, want INVALID_REPLICATION_FACTOR", err)
 	}
 	set("", 0)
 	if _, err := adm.CreateTopic(t.Context(), 1, 1, nil, "u"); err != nil {
-		t.Errorf("a topic, with no log dir cordoned any more: %v", err)
+		t.Errorf("CreateTopic after uncordoning: %v", err)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestCordonTakesEffectBeforeResponse(t *testing.T) {
 		}
 		resp, err := adm.CreateTopic(testContext(t), 1, left+1, nil, fmt.Sprint("t", i))
 		if !errors.Is(err, kerr.InvalidReplicationFactor) {
-			t.Errorf("%d replicas, with %d brokers left: %v %s", left+1, left, err, resp.ErrMessage)
+			t.Errorf("%d replicas on %d remaining brokers: got %v (%s), want INVALID_REPLICATION_FACTOR", left+1, left, err, resp.ErrMessage)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func TestCordonOfUnknownDir(t *testing.T) {
 			t.Errorf("case %d: %v %v, want %v", i, err, resps, test.want)
 		}
 		if dirs := config.CordonedLogDirs.In(n.current.Load()); len(dirs) > 0 {
-			t.Errorf("case %d: %v are cordoned", i, dirs)
+			t.Errorf("case %d: got cordoned directories %v, want none", i, dirs)
 		}
 	}
 }

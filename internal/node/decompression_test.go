@@ -98,7 +98,7 @@ func TestDecompressionIsCappedByDefault(t *testing.T) {
 	p.send("t", dense, true, "under a higher cap")
 	offsets, err := adm.ListOffsetsAfterMilli(testContext(t), 1, "t")
 	if o, _ := offsets.Lookup("t", 0); err != nil || o.Err != nil || o.Offset != 0 {
-		t.Errorf("the first record by its time: %+v, %v", o, err)
+		t.Errorf("ListOffsets by the first record's timestamp: got %+v, %v, want offset 0", o, err)
 	}
 }
 

@@ -94,10 +94,10 @@ func TestStreamsAreIndependent(t *testing.T) {
 	}
 	all.Wait()
 	if x, y := protocol.RandomUUID(a.ids), protocol.RandomUUID(b.ids); x != y {
-		t.Errorf("%s, and %s after draws from another stream", y, x)
+		t.Errorf("got %s, but %s after drawing from another stream; want the same UUID", y, x)
 	}
 	if a.sessions.Uint64() == b.ids.Uint64() {
-		t.Error("two streams are the same")
+		t.Error("two random streams produced the same value")
 	}
 }
 

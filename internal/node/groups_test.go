@@ -92,7 +92,7 @@ func (m *member) awaitPartitions(n int) {
 		select {
 		case got = <-m.owned:
 		case <-timeout:
-			m.t.Fatalf("the member has %d partitions, not %d", got, n)
+			m.t.Fatalf("timed out: member has %d partitions, want %d", got, n)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func expectRecords(t *testing.T, want []string, members ...*member) {
 		case r := <-members[len(members)-1].records:
 			got = append(got, r)
 		case <-timeout:
-			t.Fatalf("%d of %d records came", len(got), len(want))
+			t.Fatalf("timed out: got %d records, want %d", len(got), len(want))
 		}
 	}
 	slices.Sort(got)
@@ -189,7 +189,7 @@ func TestStaticMember(t *testing.T) {
 		t.Error("the other member lost its partitions")
 	}
 	if after := describeGroup(t, cl); after != before {
-		t.Errorf("the group was\n%s\nand is\n%s", before, after)
+		t.Errorf("group changed from\n%s\nto\n%s", before, after)
 	}
 	a.stop()
 	b.stop()
@@ -199,7 +199,7 @@ func TestStaticMember(t *testing.T) {
 	}
 	n = run(t, env, groupConfig)
 	if after := describeGroup(t, client(t, n.Addr())); after != before {
-		t.Errorf("the group was\n%s\nand is, after a restart\n%s", before, after)
+		t.Errorf("group changed across a restart from\n%s\nto\n%s", before, after)
 	}
 }
 

@@ -74,7 +74,7 @@ func TestNodeIDIsReadFromDirectories(t *testing.T) {
 	d.expectStartFailure(config.Map{"node.id": "8", "log.dirs": "/a,/b"}, "belongs to node 7", "this is node 8")
 	n := run(t, Env{FS: d.Mem}, config.Map{"log.dirs": "/a,/b"})
 	if got := n.store.Self(); got != 7 {
-		t.Errorf("without node.id it is node %d", got)
+		t.Errorf("node ID without node.id: got %d, want 7", got)
 	}
 	consume(t, n.Addr(), "t", 5)
 	if err := n.stop(); err != nil {

@@ -40,7 +40,7 @@ func TestBuffersFitSmallMemory(t *testing.T) {
 		}
 	}
 	if got := cleanerOptions(config.Map{}, small).DedupeBytes; got != 32<<20 {
-		t.Errorf("%d bytes for the cleaner's map of keys", got)
+		t.Errorf("cleaner DedupeBytes: got %d, want 32 MiB", got)
 	}
 }
 

@@ -154,7 +154,7 @@ func consume(t testing.TB, addr, topic string, n int) {
 		}
 		for r := range fs.RecordsAll() {
 			if want := fmt.Sprint("v", got); string(r.Value) != want || r.Offset != int64(got) {
-				t.Fatalf("record %d is %q at offset %d", got, r.Value, r.Offset)
+				t.Fatalf("record %d: unexpected value %q or offset %d", got, r.Value, r.Offset)
 			}
 			got++
 		}
@@ -218,10 +218,10 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 			_, ended, _ := launch(t, Env{FS: fs}, config.Map{key: value})
 			if err := <-ended; err == nil || !strings.Contains(err.Error(), l.Addr().String()) ||
 				!strings.Contains(err.Error(), "in use") {
-				t.Errorf("the error doesn't say which address is in use: %v", err)
+				t.Errorf("error does not report the address in use: %v", err)
 			}
 			if n := fs.Ops() - ops; n > 0 {
-				t.Errorf("%d operations on the disk", n)
+				t.Errorf("got %d disk operations, want 0", n)
 			}
 			again := run(t, Env{FS: fs}, nil)
 			produce(t, client(t, again.Addr()), "t", 0, 1)
@@ -266,7 +266,7 @@ func TestStopWithRequestsInFlight(t *testing.T) {
 		t.Error(err)
 	}
 	if elapsed := time.Since(start); elapsed > 10*time.Second {
-		t.Errorf("the stop took %v", elapsed)
+		t.Errorf("shutdown took %v, want at most 10s", elapsed)
 	}
 	cancel()
 	wg.Wait()
@@ -310,7 +310,7 @@ func TestRecoveryAfterKill(t *testing.T) {
 			crashed := disk.Crash(test.policy, 1)
 			again := run(t, Env{FS: crashed}, test.overrides)
 			if again.ClusterID() != n.ClusterID() {
-				t.Error("another cluster id after the restart")
+				t.Error("cluster ID changed after restart")
 			}
 			consume(t, again.Addr(), "t", 20)
 			produce(t, client(t, again.Addr()), "t", 20, 25)
@@ -343,7 +343,7 @@ func TestPanicClosesOnlyOneConnection(t *testing.T) {
 	produce(t, good, "t", 3, 6)
 	consume(t, n.Addr(), "t", 6)
 	if m := get(t, n, "/metrics"); !strings.Contains(m, "jocko_handler_panics_total 1") {
-		t.Error("the panic isn't counted once")
+		t.Error("jocko_handler_panics_total is not 1")
 	}
 }
 
@@ -398,7 +398,7 @@ func TestNotReadyWithoutLogDir(t *testing.T) {
 	mu.Unlock()
 	err := cl.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Value: []byte("v1")}).FirstErr()
 	if !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("produce on a broken disk: %v", err)
+		t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
 	}
 	rsp, err := http.Get("http://" + n.AdminAddr() + "/readyz")
 	if err != nil {
@@ -407,7 +407,7 @@ func TestNotReadyWithoutLogDir(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 	rsp.Body.Close()
 	if rsp.StatusCode != http.StatusServiceUnavailable {
-		t.Errorf("/readyz without a log dir: %s", rsp.Status)
+		t.Errorf("/readyz without a log directory: got %s, want 503", rsp.Status)
 	}
 	get(t, n, "/healthz")
 }
@@ -440,7 +440,7 @@ func TestDynamicConfigsTakeEffect(t *testing.T) {
 		Topic: "t",
 		Value: make([]byte, 200),
 	}).FirstErr(); !errors.Is(err, kerr.MessageTooLarge) {
-		t.Errorf("200 bytes under max.message.bytes=100: %v", err)
+		t.Errorf("200 bytes with max.message.bytes=100: got %v, want MessageTooLarge", err)
 	}
 	topic("retention.bytes", "1")
 	topic("segment.bytes", "1048576")
@@ -449,10 +449,10 @@ func TestDynamicConfigsTakeEffect(t *testing.T) {
 	}
 	produce(t, cl, "t", 3, 4)
 	if removed, err := log().EnforceRetention(); err != nil || removed == 0 {
-		t.Errorf("retention.bytes=1 removed %d segments, %v", removed, err)
+		t.Errorf("retention.bytes=1: removed %d segments, error %v; want at least one removed", removed, err)
 	}
 	if c := log().Config(); c.SegmentBytes != 1<<20 {
-		t.Errorf("segment.bytes in force: %d", c.SegmentBytes)
+		t.Errorf("effective segment.bytes: got %d, want 1 MiB", c.SegmentBytes)
 	}
 
 	// Broker configs are the defaults for topics without an override.
@@ -462,16 +462,16 @@ func TestDynamicConfigsTakeEffect(t *testing.T) {
 			Value: kadm.StringPtr("12345"),
 		}}))
 	if c := log().Config(); c.RetentionAge != 12345*time.Millisecond {
-		t.Errorf("log.retention.ms of the cluster in force: %v", c.RetentionAge)
+		t.Errorf("retention with cluster-wide log.retention.ms: got %v, want 12.345s", c.RetentionAge)
 	}
 	topic("retention.ms", "777")
 	if c := log().Config(); c.RetentionAge != 777*time.Millisecond {
-		t.Errorf("retention.ms of the topic in force: %v", c.RetentionAge)
+		t.Errorf("retention with topic retention.ms: got %v, want 777ms", c.RetentionAge)
 	}
 
 	setLogLevel(t, cl, "DEBUG")
 	if level.Level() != slog.LevelDebug {
-		t.Errorf("level of the log: %v", level.Level())
+		t.Errorf("log level: got %v, want DEBUG", level.Level())
 	}
 }
 
@@ -510,7 +510,7 @@ func TestStartFailsOnLockedDirectory(t *testing.T) {
 	run(t, Env{FS: fs}, nil)
 	_, ended, _ := launch(t, Env{FS: fs}, nil)
 	if err := <-ended; !errors.Is(err, vfs.ErrLocked) {
-		t.Errorf("a second node on the same directory: %v", err)
+		t.Errorf("second node on the same directory: got %v, want ErrLocked", err)
 	}
 }
 

@@ -61,7 +61,7 @@ func (d disk) expectStartFailure(cfg config.Map, substrings ...string) {
 			}
 		}
 	case <-n.Ready():
-		d.t.Fatalf("%v: the node starts", cfg)
+		d.t.Fatalf("%v: node started, want a startup error", cfg)
 	}
 	if d.Ops() != ops {
 		d.t.Errorf("%v: the failed start wrote to disk", cfg)
@@ -186,7 +186,7 @@ func TestMissingLogDir(t *testing.T) {
 		topics, err := kadm.NewClient(cl).ListTopics(t.Context(), "t")
 		if p := topics["t"].Partitions[0]; err != nil || p.Leader != -1 ||
 			!slices.Equal(p.OfflineReplicas, []int32{1}) {
-			t.Errorf("%v: the partition is %+v, %v", cfg, p, err)
+			t.Errorf("%v: got partition %+v, error %v; want replica 1 offline", cfg, p, err)
 		}
 		req := kmsg.NewPtrListOffsetsRequest()
 		req.Topics = []kmsg.ListOffsetsRequestTopic{{
@@ -195,7 +195,7 @@ func TestMissingLogDir(t *testing.T) {
 		resp, err := req.RequestWith(t.Context(), cl.Broker(1))
 		if err != nil ||
 			resp.Topics[0].Partitions[0].ErrorCode != kerr.KafkaStorageError.Code {
-			t.Errorf("%v: the partition's end is %+v, %v", cfg, resp, err)
+			t.Errorf("%v: ListOffsets: got %+v, %v; want KafkaStorageError", cfg, resp, err)
 		}
 		if d.exists(without + "/t-0") {
 			t.Errorf("%v: the partition was recreated", cfg)
@@ -359,7 +359,7 @@ func TestNewerPartitionVersionIsOffline(t *testing.T) {
 	n := run(t, Env{FS: d.Mem}, nil)
 	if log := n.dirs.Get(commitlog.TP{Topic: "t"}); log == nil || log.Err() == nil ||
 		!strings.Contains(log.Err().Error(), "version 1") {
-		t.Error("the partition is served")
+		t.Error("log did not fail with an error about version 1")
 	}
 	if err := n.stop(); err != nil {
 		t.Error(err)
@@ -422,7 +422,7 @@ func TestNewerMetadataIsRejected(t *testing.T) {
 					t.Error(err)
 				}
 			case <-n.Ready():
-				t.Error("the node starts")
+				t.Error("node started, want a startup error")
 			}
 			if d.Ops() != ops {
 				t.Error("the failed start wrote to disk")

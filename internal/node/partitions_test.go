@@ -153,7 +153,7 @@ func TestHungDiskBlocksOnlyItsPartitions(t *testing.T) {
 		}
 		err := producer.ProduceSync(testContext(t), &kgo.Record{Topic: "t", Partition: i}).FirstErr()
 		if err != nil {
-			t.Errorf("partition %d, on the disk that works: %v", i, err)
+			t.Errorf("partition %d on the healthy disk: %v", i, err)
 		}
 	}
 	value := "600000"

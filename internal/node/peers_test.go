@@ -105,21 +105,21 @@ func TestRestartedNodeIgnoresStaleMetadata(t *testing.T) {
 	select {
 	case <-registers.seen:
 	case err := <-ended:
-		t.Fatalf("the node ended: %v", err)
+		t.Fatalf("node exited unexpectedly: %v", err)
 	case <-again.Ready():
 		t.Fatal("the node is ready without being registered")
 	}
 	if got := again.store.Image().Topic("t").Partitions[0].Leader; got != 2 {
-		t.Errorf("it caught up to an image in which %d leads", got)
+		t.Errorf("leader after catching up: got %d, want 2", got)
 	}
 	if p, err := again.replicas.ByName("t", 0); err == nil {
-		t.Errorf("it has a role for the partition: %+v", p)
+		t.Errorf("unregistered node has a replica of the partition: %+v", p)
 	}
 	if err := stop(); err == nil {
-		t.Error("the node was registered")
+		t.Error("node registered, want an error")
 	}
 	if b, err := vfs.ReadFile(fs, epochsFile); err != nil || string(b) != string(epochs) {
-		t.Errorf("epochs were %q and are %q, %v", epochs, b, err)
+		t.Errorf("leader epoch file changed from %q to %q, error %v", epochs, b, err)
 	}
 }
 

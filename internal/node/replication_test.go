@@ -169,7 +169,7 @@ func (s *testCluster) ready(i int) {
 	select {
 	case <-s.nodes[i].Ready():
 	case <-time.After(testTimeout):
-		s.Fatalf("node %d isn't ready: %s", i, *s.nodes[i].notReadyReason.Load())
+		s.Fatalf("timed out waiting for node %d to be ready: %s", i, *s.nodes[i].notReadyReason.Load())
 	}
 }
 
@@ -282,7 +282,7 @@ func TestRollingRestart(t *testing.T) {
 	}
 	stop()
 	producer.Wait()
-	t.Logf("%d records, the longest time without an acknowledgement: %v", written, gap)
+	t.Logf("wrote %d records, longest gap between acknowledgements: %v", written, gap)
 	p := s.awaitPartition(0, "t", 0, "in sync", func(p *metadata.Partition) bool { return len(p.ISR) == 3 })
 	consume(t, s.nodes[s.indexOf(p.Leader)].Addr(), "t", written)
 }
@@ -330,8 +330,8 @@ func TestOffsetsSurviveCoordinatorFailover(t *testing.T) {
 		return err
 	})
 	if o, _ := got.Lookup("t", 0); o.At != 7 {
-		t.Fatalf("the committed offset is %d", o.At)
+		t.Fatalf("committed offset: got %d, want 7", o.At)
 	}
-	t.Log("the group is there again after", time.Since(start))
+	t.Log("group available again after", time.Since(start))
 	commit(8)
 }

@@ -141,6 +141,6 @@ func checkTransaction(t *testing.T, cl *kgo.Client, i int, want string) {
 		got += fmt.Sprint(" ", p.Topic, p.Partitions[0])
 	}
 	if got != want {
-		t.Errorf("%s was %q and is %q", id, want, got)
+		t.Errorf("%s changed from %q to %q", id, want, got)
 	}
 }

@@ -53,7 +53,7 @@ func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
 	}
 	produce(t, s.client(), "t", 13, 20)
 	after := s.awaitPartition(0, "t", 0, "in sync", inSync)
-	t.Logf("epochs: %d in the copy, %d in the logs, then %d", before.LeaderEpoch, later.LeaderEpoch,
+	t.Logf("leader epochs: %d in the backup, %d in the logs, %d after the restore", before.LeaderEpoch, later.LeaderEpoch,
 		after.LeaderEpoch)
 	if after.LeaderEpoch <= later.LeaderEpoch {
 		t.Error("a leader epoch was reused")

@@ -39,7 +39,7 @@ func scrape(t *testing.T, n *runningNode) samples {
 		}
 		v, err := strconv.ParseFloat(value, 64)
 		if err != nil {
-			t.Fatalf("%q is no series: %v", line, err)
+			t.Fatalf("invalid series %q: %v", line, err)
 		}
 		out[series] = v
 	}
@@ -143,7 +143,7 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 	bad := partitionInDir(t, n, "/data2")
 	broken.Store(true)
 	if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("produce on a broken disk: %v", err)
+		t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
 	}
 	fetchOnce(t, n, "t", bad, 0)
 	limits := map[string]*string{"retention.bytes": kadm.StringPtr("1048576"), "retention.topic.bytes": kadm.StringPtr("2097152")}
@@ -155,12 +155,12 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 	exposed := scrape(t, n).names()
 	for _, m := range metrics.All() {
 		if !exposed[m.Name] {
-			t.Errorf("%s is declared and not exposed", m.Name)
+			t.Errorf("%s is declared but not exposed", m.Name)
 		}
 		delete(exposed, m.Name)
 	}
 	for name := range exposed {
-		t.Errorf("%s is exposed and not declared", name)
+		t.Errorf("%s is exposed but not declared", name)
 	}
 	if got := get(t, n, "/healthz"); strings.TrimSpace(got) != "ok" {
 		t.Errorf("/healthz: %q", got)
@@ -214,15 +214,15 @@ func TestScrapeOfFailedDir(t *testing.T) {
 	})
 	if before["jocko_log_flush_duration_seconds_count"] < 4 ||
 		before["jocko_log_flush_duration_seconds_sum"] <= 0 {
-		t.Error("flushes are not counted, or take no time")
+		t.Error("flush count or duration was not recorded")
 	}
 	if before[`jocko_log_dir_log_bytes{dir="/data2"}`] <= 0 {
-		t.Error("logs with records take no space")
+		t.Error("jocko_log_dir_log_bytes is not positive for a directory with records")
 	}
 	bad := partitionInDir(t, n, "/data2")
 	broken.Store(true)
 	if err := send(t, n, "t", bad); !errors.Is(err, kerr.KafkaStorageError) {
-		t.Errorf("produce on a broken disk: %v", err)
+		t.Errorf("produce to a failed disk: got %v, want KafkaStorageError", err)
 	}
 	scrape(t, n).expect(t, samples{
 		"jocko_log_dirs": 2, "jocko_log_dirs_offline": 1, "jocko_partitions_offline": 2,
@@ -303,7 +303,7 @@ func TestScrapeOfTransactions(t *testing.T) {
 	}
 	if later := scrape(t, n); later["jocko_transactions_oldest_seconds"] >
 		open["jocko_transactions_oldest_seconds"]+testTimeout.Seconds() {
-		t.Error("the first transaction counts as open after its end")
+		t.Error("first transaction is still reported as open after it ended")
 	}
 }
 
@@ -331,7 +331,7 @@ func TestScrapeOfCompaction(t *testing.T) {
 	// The cleaner's own run is counted after the log has changed.
 	for ctx := testContext(t); scrape(t, n)["jocko_cleaner_runs_total"] == 0; runtime.Gosched() {
 		if ctx.Err() != nil {
-			t.Fatal("no run of the cleaner is counted")
+			t.Fatal("timed out waiting for a cleaner run to be counted")
 		}
 	}
 	m := scrape(t, n)
@@ -341,12 +341,12 @@ func TestScrapeOfCompaction(t *testing.T) {
 		"jocko_cleaner_read_records_total", "jocko_cleaner_kept_records_total",
 	} {
 		if m[series] <= 0 {
-			t.Errorf("%s is %v after a log was compacted", series, m[series])
+			t.Errorf("%s after compaction: got %v, want > 0", series, m[series])
 		}
 	}
 	if read, kept := m["jocko_cleaner_read_records_total"],
 		m["jocko_cleaner_kept_records_total"]; kept >= read {
-		t.Errorf("%v of %v records were kept of one key", kept, read)
+		t.Errorf("cleaner kept %v of %v records with the same key, want fewer", kept, read)
 	}
 	m.expect(
 		t,
@@ -371,7 +371,7 @@ func TestScrapeOfMetadata(t *testing.T) {
 		"jocko_metadata_apply_duration_seconds_count", "jocko_topics", "jocko_partitions",
 	} {
 		if after[series] <= before[series] {
-			t.Errorf("%s went from %v to %v", series, before[series], after[series])
+			t.Errorf("%s went from %v to %v, want an increase", series, before[series], after[series])
 		}
 	}
 	after.expect(t, samples{
@@ -381,7 +381,7 @@ func TestScrapeOfMetadata(t *testing.T) {
 		`jocko_node_info{cluster_id="` + n.ClusterID() + `",node_id="1",rack=""}`: 1,
 	})
 	if after["jocko_metadata_log_bytes"] <= 0 || after["jocko_metadata_term"] <= 0 {
-		t.Error("the metadata log takes no space, or has no term")
+		t.Error("jocko_metadata_log_bytes or jocko_metadata_term is not positive")
 	}
 }
 
@@ -403,7 +403,7 @@ func TestScrapeOfRecovery(t *testing.T) {
 	})
 	if m["jocko_recovery_duration_seconds"] <= 0 ||
 		m["jocko_start_duration_seconds"] < m["jocko_recovery_duration_seconds"] {
-		t.Error("recovery takes no time, or longer than the start")
+		t.Error("recovery duration is zero or exceeds the startup duration")
 	}
 	if err := n.stop(); err != nil {
 		t.Fatal(err)
@@ -426,7 +426,7 @@ func TestScrapeOfWaitingFetches(t *testing.T) {
 			break
 		}
 		if ctx.Err() != nil {
-			t.Fatal("no fetch waits")
+			t.Fatal("timed out waiting for a pending fetch")
 		}
 	}
 	if err := send(t, n, "t", 0); err != nil {
@@ -438,7 +438,7 @@ func TestScrapeOfWaitingFetches(t *testing.T) {
 	// The client may receive the response before the server counts it as written.
 	for ctx := testContext(t); scrape(t, n)["jocko_requests_pending"] != 0; runtime.Gosched() {
 		if ctx.Err() != nil {
-			t.Fatal("the answered fetch is still pending")
+			t.Fatal("completed fetch is still reported as pending")
 		}
 	}
 	scrape(t, n).expect(t, samples{`jocko_purgatory_requests{api="Fetch"}`: 0})
@@ -474,7 +474,7 @@ func TestSeriesAreBounded(t *testing.T) {
 		name, _, _ := strings.Cut(series, "{")
 		if strings.HasPrefix(name, "jocko_partition_") ||
 			strings.HasPrefix(name, "jocko_topic_") && strings.Contains(series, `topic="b"`) {
-			t.Errorf("%s is above a limit", series)
+			t.Errorf("%s is exposed although it exceeds a series limit", series)
 		}
 	}
 	kadm.NewClient(cl).DeleteTopics(testContext(t), "a")

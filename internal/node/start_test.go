@@ -36,13 +36,13 @@ func TestClusterIDIsCommittedBeforeLogDirs(t *testing.T) {
 			found++
 			log, err := raft.Inspect(disk, "/a/__raft")
 			if err != nil || log.Image.ClusterID() != c.ClusterID {
-				t.Fatalf("after %d operations %s is of cluster %s, and the metadata log of %q: %v",
+				t.Fatalf("after %d operations: %s has cluster ID %s, but the metadata log has %q, error %v",
 					op, dir, c.ClusterID, log.Image.ClusterID(), err)
 			}
 		}
 	}
 	if found == 0 {
-		t.Error("no log dir got an id")
+		t.Error("no log directory was assigned a cluster ID")
 	}
 }
 
@@ -85,7 +85,7 @@ func TestDeferredPublisher(t *testing.T) {
 	publisher.Wait()
 	first, ok := strings.CutPrefix(seen[0], "first ")
 	if !ok {
-		t.Fatalf("it began with %q", seen[0])
+		t.Fatalf("unexpected first entry %q", seen[0])
 	}
 	var from int
 	fmt.Sscan(first, &from)
@@ -105,7 +105,7 @@ func TestDeferredPublisher(t *testing.T) {
 		t.Error(err)
 	}
 	if err := deferred.await(ctx, has("never")); !errors.Is(err, context.Canceled) {
-		t.Errorf("waiting for what never comes: %v", err)
+		t.Errorf("await of a condition that is never met: got %v, want context.Canceled", err)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestRegistrationReportsPreviousEpoch(t *testing.T) {
 	}
 	reported, n := previous(fs)
 	if reported != -1 {
-		t.Errorf("before the first run: %d", reported)
+		t.Errorf("previous epoch on first start: got %d, want -1", reported)
 	}
 	first := n.store.Image().Broker(1).Epoch
 	if err := n.stop(); err != nil {
@@ -126,12 +126,12 @@ func TestRegistrationReportsPreviousEpoch(t *testing.T) {
 	}
 	reported, n = previous(fs)
 	if reported != first {
-		t.Errorf("after a stop in epoch %d: %d", first, reported)
+		t.Errorf("clean shutdown in epoch %d: got previous epoch %d", first, reported)
 	}
 	second := n.store.Image().Broker(1).Epoch
 	crashed := fs.Crash(vfs.Written, 0)
 	if reported, _ = previous(crashed); reported != -1 {
-		t.Errorf("after a kill in epoch %d: %d", second, reported)
+		t.Errorf("crash in epoch %d: got previous epoch %d, want -1", second, reported)
 	}
 }
 
@@ -155,6 +155,6 @@ func TestFailedStartKeepsPreviousEpoch(t *testing.T) {
 	}
 	again := run(t, Env{FS: fs}, nil)
 	if again.previousEpoch != epoch {
-		t.Errorf("after a stop in epoch %d and a start that failed: %d", epoch, again.previousEpoch)
+		t.Errorf("clean shutdown in epoch %d, then a failed start: got previous epoch %d", epoch, again.previousEpoch)
 	}
 }

@@ -108,7 +108,7 @@ func TestTxnCommitAndAbort(t *testing.T) {
 	go func() { read <- c.read(reader, 2) }() // waits on the last stable offset
 	select {
 	case got := <-read:
-		t.Fatalf("read %v within the transaction", got)
+		t.Fatalf("read %v while the transaction was open", got)
 	case <-time.After(200 * time.Millisecond):
 	}
 	c.must(p.EndTransaction(c.ctx, kgo.TryCommit))
@@ -136,7 +136,7 @@ func TestTxnNewIncarnationFencesTheOldOne(t *testing.T) {
 	c.produce(fresh, "new")
 	if err := old.EndTransaction(c.ctx, kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) &&
 		!errors.Is(err, kerr.InvalidProducerEpoch) {
-		t.Errorf("the old incarnation commits: %v", err)
+		t.Errorf("commit by the fenced producer: got %v, want a fencing error", err)
 	}
 	c.must(fresh.EndTransaction(c.ctx, kgo.TryCommit))
 	c.expect(c.read(c.consumer(), 1), "new")

@@ -115,7 +115,7 @@ func TestPortTaken(t *testing.T) {
 		Log: slog.New(slog.DiscardHandler), Metrics: http.NotFoundHandler(),
 	})
 	if err == nil || !strings.Contains(err.Error(), "admin.listener") {
-		t.Errorf("error %v doesn't name the key", err)
+		t.Errorf("error %v does not mention admin.listener", err)
 	}
 }
 
@@ -133,6 +133,6 @@ func TestRunFailsOnClosedListener(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.Run(context.Background()); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Run on a closed listener returned %v", err)
+		t.Errorf("Run on a closed listener: got %v, want net.ErrClosed", err)
 	}
 }

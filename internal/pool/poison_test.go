@@ -32,10 +32,10 @@ func TestPoolPoisonsReleasedValues(t *testing.T) {
 		t.Errorf("made %d, spoiled %d", made, spoiled)
 	}
 	if mine := string(*b) == "mine"; mine == pool.On {
-		t.Errorf("a released value holds %q", *b)
+		t.Errorf("released value contains %q, want it poisoned only if poisoning is enabled", *b)
 	}
 	if n := pool.NewPool[int](nil, nil).Get(); n == nil || *n != 0 {
-		t.Errorf("a new value is %v", n)
+		t.Errorf("new value: got %v, want a pointer to zero", n)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestPoisonFieldsCoversSliceCapacity(t *testing.T) {
 	pool.PoisonFields(&m)
 	pool.PoisonFields([]message{{}})
 	if name != "kept" || string(bytes) != "kept" || m.hidden != 5 || len(m.Inner) != 1 {
-		t.Error("memory of others was overwritten")
+		t.Error("poisoning overwrote memory the value does not own")
 	}
 	spoiled := m.N != 1 && m.Set && m.Name != "mine" && m.Nullable == nil && m.Bytes == nil &&
 		list[0].Offset != 0 && list[1].Offset != 0

@@ -27,7 +27,7 @@ func TestCallHeader(t *testing.T) {
 		var kafka protocol.RequestHeader
 		d = protocol.NewDecoder(e.Bytes())
 		if err := kafka.Decode(d); err != nil || *kafka.ClientID != want.From || d.Int32() != 77 {
-			t.Errorf("as Kafka's header: %+v, %v", kafka, err)
+			t.Errorf("decoding as a Kafka request header: unexpected result %+v, %v", kafka, err)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestCallResponseHeader(t *testing.T) {
 		d = protocol.NewDecoder(e.Bytes())
 		id, err := protocol.DecodeResponseHeader(d, protocol.Fetch, 18)
 		if err != nil || id != want.CorrelationID || d.Int32() != 77 {
-			t.Errorf("as Kafka's header: %d, %v", id, err)
+			t.Errorf("decoding as a Kafka response header: unexpected correlation ID %d or error %v", id, err)
 		}
 	}
 }

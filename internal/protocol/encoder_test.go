@@ -61,13 +61,13 @@ func TestRangesKeepTheirOrder(t *testing.T) {
 		t.Fatalf("ranges: %+v", got)
 	}
 	if got[0].Pin != nil || got[1].Pin != p || got[2].Pin != p {
-		t.Error("pins got lost")
+		t.Error("ranges do not have the expected pins")
 	}
 	if size != e.Size() {
-		t.Errorf("ranges have %d bytes, Size says %d", size, e.Size())
+		t.Errorf("ranges total %d bytes, but Size returns %d", size, e.Size())
 	}
 	if n := int64(own[0])<<24 | int64(own[1])<<16 | int64(own[2])<<8 | int64(own[3]); n != size-4 {
-		t.Errorf("frame size %d of %d", n, size-4)
+		t.Errorf("frame size: got %d, want %d", n, size-4)
 	}
 	if !bytes.Contains(own, []byte("\x37||")) { // 54 bytes, compact: 55
 		t.Errorf("the first ranges do not follow their length: %q", own)
@@ -88,10 +88,10 @@ func TestResetReleasesPins(t *testing.T) {
 	e.Reset()
 	e.Reset()
 	if *p != 2 {
-		t.Errorf("%d releases of 2 pins", *p)
+		t.Errorf("got %d pin releases, want 2", *p)
 	}
 	if e.Size() != 0 || len(e.Bytes()) != 0 || len(e.Ranges()) != 0 {
-		t.Error("not empty after Reset")
+		t.Error("encoder is not empty after Reset")
 	}
 }
 
@@ -136,7 +136,7 @@ func TestLongTag(t *testing.T) {
 		}
 		if len(got.NodeEndpoints) != n || got.NodeEndpoints[n-1].Host != "host" ||
 			d.Finish() != nil {
-			t.Errorf("%d endpoints came back as %d", n, len(got.NodeEndpoints))
+			t.Errorf("encoded %d endpoints, decoded %d", n, len(got.NodeEndpoints))
 		}
 	}
 }

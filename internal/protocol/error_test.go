@@ -25,7 +25,7 @@ func TestErrorsMatchFranzGo(t *testing.T) {
 		seen++
 		if e := protocol.Error(code); !knownDifferences[code] && (e.Name() != theirs.Message ||
 			e.Retriable() != theirs.Retriable) {
-			t.Errorf("code %d: ours %s %t, theirs %s %t", code, e.Name(), e.Retriable(),
+			t.Errorf("code %d: got %s (retriable %t), want %s (retriable %t)", code, e.Name(), e.Retriable(),
 				theirs.Message, theirs.Retriable)
 		}
 	}
@@ -56,7 +56,7 @@ func TestErrorText(t *testing.T) {
 	for code := int16(-2); code < 200; code++ {
 		e := protocol.Error(code)
 		if e.Name() == "" || e.Message() == "" || e.Error() == "" {
-			t.Errorf("code %d has no text", code)
+			t.Errorf("code %d has an empty name or message", code)
 		}
 	}
 	if e := protocol.Error(999); e.Name() != "Error(999)" || e.Retriable() {

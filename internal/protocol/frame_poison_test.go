@@ -15,12 +15,12 @@ func TestReleasePoisons(t *testing.T) {
 	f.Retain()
 	f.Release()
 	if string(b[:4]) != "mine" {
-		t.Error("poisoned while a reference was left")
+		t.Error("frame was poisoned while still referenced")
 	}
 	f.Release()
 	for _, c := range b {
 		if c != 0xdb {
-			t.Fatalf("bytes after the last release: %x", b)
+			t.Fatalf("frame was not poisoned after the last release: %x", b)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestFrameReferences(t *testing.T) {
 	f.Release()
 	copy(f.Bytes(), "still mine")
 	if string(f.Bytes()) != "still mine" {
-		t.Error("released too early")
+		t.Error("frame was released while still referenced")
 	}
 	f.Unpin()
 	defer func() {

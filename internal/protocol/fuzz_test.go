@@ -43,11 +43,11 @@ func FuzzMessage(f *testing.F) {
 		m := newMessage(k, response)
 		err := m.Decode(d, v)
 		if err == overBudget {
-			t.Fatalf("%s v%d response=%t: %d bytes charged for %d", k, v, response, charged,
+			t.Fatalf("%s v%d response=%t: over budget: charged %d bytes for %d bytes of input", k, v, response, charged,
 				len(in))
 		}
 		if n := elements(reflect.ValueOf(m).Elem()); n > len(in) {
-			t.Fatalf("%s v%d response=%t: %d elements out of %d bytes", k, v, response, n, len(in))
+			t.Fatalf("%s v%d response=%t: decoded %d elements from only %d bytes", k, v, response, n, len(in))
 		}
 		if err != nil {
 			return
@@ -55,7 +55,7 @@ func FuzzMessage(f *testing.F) {
 		once := encode(m, v)
 		again := newMessage(k, response)
 		if err := again.Decode(protocol.NewDecoder(once), v); err != nil {
-			t.Fatalf("%s v%d response=%t: not readable again: %v", k, v, response, err)
+			t.Fatalf("%s v%d response=%t: decoding the re-encoded message: %v", k, v, response, err)
 		}
 		if twice := encode(again, v); !bytes.Equal(once, twice) {
 			t.Fatalf("%s v%d response=%t: changed:\n%x\n%x", k, v, response, once, twice)
@@ -111,12 +111,12 @@ func FuzzRecord(f *testing.F) {
 			return
 		}
 		if n := elements(reflect.ValueOf(m).Elem()); n > len(in) {
-			t.Fatalf("%T v%d: %d elements out of %d bytes", m, version, n, len(in))
+			t.Fatalf("%T v%d: decoded %d elements from only %d bytes", m, version, n, len(in))
 		}
 		once := encode(m, int16(version))
 		again := records[which]()
 		if err := again.Decode(protocol.NewDecoder(once), int16(version)); err != nil {
-			t.Fatalf("%T v%d: not readable again: %v", m, version, err)
+			t.Fatalf("%T v%d: decoding the re-encoded message: %v", m, version, err)
 		}
 	})
 }

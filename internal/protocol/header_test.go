@@ -31,7 +31,7 @@ func TestRequestHeader(t *testing.T) {
 				t.Errorf("v%d: %+v", version, h)
 			}
 			if want := len(m.AppendTo(nil)); d.Remaining() != want {
-				t.Errorf("v%d: %d bytes left, the body has %d", version, d.Remaining(), want)
+				t.Errorf("v%d: got %d bytes after the header, want %d", version, d.Remaining(), want)
 			}
 			e := protocol.NewEncoder()
 			h.Encode(e)
@@ -87,7 +87,7 @@ func TestResponseHeader(t *testing.T) {
 		d := protocol.NewDecoder(e.Bytes())
 		id, err := protocol.DecodeResponseHeader(d, c.key, c.version)
 		if err != nil || id != 9 || d.Remaining() != 0 {
-			t.Errorf("%s v%d: read back as %d, %v, %d bytes left", c.key, c.version, id, err,
+			t.Errorf("%s v%d: got correlation ID %d, error %v, %d bytes remaining; want 9, nil, 0", c.key, c.version, id, err,
 				d.Remaining())
 		}
 	}

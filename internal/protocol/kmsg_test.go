@@ -63,7 +63,7 @@ func TestKmsgRoundTripsOurEncoding(t *testing.T) {
 					ours, m)
 			}
 			if theirs := o.AppendTo(nil); !bytes.Equal(ours, theirs) {
-				t.Fatalf("v%d response=%t seed %d:\nours   %x\ntheirs %x\n%+v", version, response,
+				t.Fatalf("v%d response=%t seed %d: encoding differs from kmsg:\ngot  %x\nwant %x\n%+v", version, response,
 					seed, ours, theirs, m)
 			}
 		}
@@ -109,7 +109,7 @@ func TestRoundTripOfKmsgEncoding(t *testing.T) {
 					t.Fatalf("v%d response=%t seed %d: %v", version, response, seed, err)
 				}
 				if ours := encode(m, version); !bytes.Equal(ours, theirs) {
-					t.Fatalf("v%d response=%t seed %d:\nours   %x\ntheirs %x\n%+v", version,
+					t.Fatalf("v%d response=%t seed %d: encoding differs from kmsg:\ngot  %x\nwant %x\n%+v", version,
 						response, seed, ours, theirs, o)
 				}
 			}
@@ -135,7 +135,7 @@ func TestReuse(t *testing.T) {
 			}
 			for v := k.MinVersion(); v <= k.MaxVersion(); v++ {
 				if a, b := encode(fresh, v), encode(reused, v); !bytes.Equal(a, b) {
-					t.Fatalf("v%d read, v%d written, seed %d:\nfresh  %x\nreused %x", version, v,
+					t.Fatalf("decoded as v%d, encoded as v%d, seed %d: encodings differ:\nfresh  %x\nreused %x", version, v,
 						seed, a, b)
 				}
 			}

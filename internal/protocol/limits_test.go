@@ -18,12 +18,12 @@ func TestTagBomb(t *testing.T) {
 	body := append([]byte{1, 1}, claim...) // two empty strings
 	start := time.Now()
 	if err := protocol.NewApiVersionsRequest().Decode(protocol.NewDecoder(body), 3); err == nil {
-		t.Error("accepted in a body")
+		t.Error("invalid request body was accepted")
 	}
 	header := append([]byte{0, 18, 0, 3, 0, 0, 0, 1, 0xff, 0xff}, claim...)
 	var h protocol.RequestHeader
 	if err := h.Decode(protocol.NewDecoder(header)); err == nil {
-		t.Error("accepted in a header")
+		t.Error("invalid request header was accepted")
 	}
 	if d := time.Since(start); d > time.Second {
 		t.Errorf("rejected after %s", d)
@@ -61,7 +61,7 @@ func TestArrayBomb(t *testing.T) {
 				}
 			})
 			if got > 10*size {
-				t.Errorf("%s v%d: %d elements: %d MiB allocated for %d MiB", c.key, c.version,
+				t.Errorf("%s v%d: %d elements: allocated %d MiB for %d MiB of input, want at most 10x", c.key, c.version,
 					count, got>>20, size>>20)
 			}
 		}
@@ -143,7 +143,7 @@ func TestTaggedFieldSize(t *testing.T) {
 		t.Error(err)
 	}
 	if err := protocol.NewProduceResponse().Decode(protocol.NewDecoder(bad), 10); err == nil {
-		t.Error("a tagged field with a byte too many was accepted")
+		t.Error("tagged field with a trailing byte was accepted")
 	}
 }
 
@@ -172,10 +172,10 @@ func TestCharge(t *testing.T) {
 		t.Fatal(err)
 	}
 	if least := 3000 * (10 + int(unsafe.Sizeof(got.TopicData[0]))); charged < least {
-		t.Errorf("%d bytes charged, at least %d were allocated", charged, least)
+		t.Errorf("charged %d bytes, want at least %d", charged, least)
 	}
 	d.Reset(in)
-	d.Charge = func(n int) error { t.Error("memory that is reused was charged"); return nil }
+	d.Charge = func(n int) error { t.Error("reused memory was charged"); return nil }
 	if err := got.Decode(d, 9); err != nil {
 		t.Fatal(err)
 	}
@@ -188,7 +188,7 @@ func TestCharge(t *testing.T) {
 		return nil
 	}
 	if err := protocol.NewProduceRequest().Decode(d, 9); err != full {
-		t.Errorf("budget of 50,000 bytes: %v", err)
+		t.Errorf("decoding with a 50,000-byte budget: got %v, want the budget error", err)
 	}
 }
 
@@ -207,12 +207,12 @@ func TestBytesAlias(t *testing.T) {
 		in[i]++
 	}
 	if string(p[0].Records) != "sfdpset" {
-		t.Errorf("records are a copy: %q", p[0].Records)
+		t.Errorf("records do not alias the input: %q", p[0].Records)
 	}
 	if cap(p[0].Records) != len(p[0].Records) {
 		t.Error("an append to the records would overwrite what follows them")
 	}
 	if p[1].Records != nil || p[2].Records == nil {
-		t.Errorf("null and empty are not told apart: %v %v", p[1].Records, p[2].Records)
+		t.Errorf("got records %v and %v, want null and empty", p[1].Records, p[2].Records)
 	}
 }

@@ -14,17 +14,17 @@ func TestRandomUUID(t *testing.T) {
 	for range 1000 {
 		u := protocol.RandomUUID(r)
 		if u[6]>>4 != 4 || u[8]>>6 != 2 {
-			t.Errorf("%x is no UUID of version 4", u)
+			t.Errorf("%x is not a version 4 UUID", u)
 		}
 		if strings.HasPrefix(u.String(), "-") {
-			t.Errorf("%s looks like an option", u)
+			t.Errorf("%s starts with a dash", u)
 		}
 		if seen[u] {
 			t.Errorf("%s came twice", u)
 		}
 		seen[u] = true
 		if other := protocol.RandomUUID(again); other != u {
-			t.Fatalf("%s and %s of one seed", u, other)
+			t.Fatalf("same seed produced different UUIDs: %s and %s", u, other)
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestMetadataRecords(t *testing.T) {
 		want = append(want, fmt.Sprintf("%T %x", r, encode(r.(body), 0)))
 	}
 	if len(want) < 19 {
-		t.Fatalf("only %d types of metadata records", len(want))
+		t.Fatalf("got %d metadata record types, want at least 19", len(want))
 	}
 	d := protocol.NewDecoder(e.Bytes())
 	for _, w := range want {
@@ -79,7 +79,7 @@ func TestUnknownMetadataRecord(t *testing.T) {
 		}
 	}
 	if _, err := protocol.DecodeRecord(protocol.NewDecoder(nil)); err == nil {
-		t.Error("no error for nothing")
+		t.Error("DecodeRecord of empty input succeeded, want an error")
 	}
 }
 

@@ -329,7 +329,7 @@ func (q *quorum) propose(leader *member, value string, waiting ...*member) {
 	for _, m := range waiting {
 		ok(q.t, m.node.opt.Store.WaitApplied(q.t.Context(), index))
 		if got := settings(m.node.Image())["k"]; got != value {
-			q.t.Fatalf("server %d has %q after entry %d, not %q", m.id, got, index, value)
+			q.t.Fatalf("server %d: got %q after entry %d, want %q", m.id, got, index, value)
 		}
 	}
 }

@@ -46,13 +46,13 @@ func TestKafka12460(t *testing.T) {
 		select {
 		case err := <-third.node.Done():
 			if !errors.Is(err, ErrAppliedConflict) {
-				t.Errorf("it ended with %v", err)
+				t.Errorf("node stopped with %v, want ErrAppliedConflict", err)
 			}
 		case <-time.After(time.Minute):
 			t.Error("the server did not stop")
 		}
 		if got := q.history[third.id]; !slices.Equal(got, before) {
-			t.Errorf("it published %q, and then %q", before, got[len(before):])
+			t.Errorf("node published %q, then unexpectedly %q", before, got[len(before):])
 		}
 	})
 }
@@ -84,7 +84,7 @@ func TestUnmatchedSuffixIsNotCommitted(t *testing.T) {
 		}, &resp))
 		synctest.Wait()
 		if got := settings(first.node.Image())["k"]; !resp.Success || got != "common" {
-			t.Errorf("accepted: %t; it has applied %q", resp.Success, got)
+			t.Errorf("got success %t, applied value %q; want true, \"common\"", resp.Success, got)
 		}
 	})
 }
@@ -98,7 +98,7 @@ func TestKafka15489(t *testing.T) {
 		q.net.isolate(first.addr)
 		time.Sleep(time.Second) // its lease is shorter
 		if first.node.IsLeader() {
-			t.Error("it leads without a majority")
+			t.Error("node is leader without a majority")
 		}
 	})
 }

@@ -69,7 +69,7 @@ func openCorrupted(t *testing.T, m *vfs.Mem, name string,
 		case stopped := <-n.Done():
 			return nil, stopped
 		default:
-			t.Fatalf("neither ready nor stopped: %v", err)
+			t.Fatalf("node is neither ready nor stopped: %v", err)
 		}
 	}
 	return n.Image(), nil
@@ -97,7 +97,7 @@ func TestCorruptLogIsRejected(t *testing.T) {
 	for at := 0; at < len(b); {
 		next, complete := nextBatch(b, at)
 		if !complete {
-			t.Fatalf("append at %d is not whole", at)
+			t.Fatalf("append at %d is incomplete", at)
 		}
 		lastAppend, at = at, next.end
 	}
@@ -112,7 +112,7 @@ func TestCorruptLogIsRejected(t *testing.T) {
 		case metadata.Diff(want, got).Empty():
 			unaffected++
 		case at < lastAppend:
-			t.Fatalf("a flip at %d, before the last append at %d, changes what is found", at,
+			t.Fatalf("bit flip at %d, before the last append at %d, changed the recovered image", at,
 				lastAppend)
 		default:
 			torn++
@@ -121,7 +121,7 @@ func TestCorruptLogIsRejected(t *testing.T) {
 	t.Logf("%d bytes: %d rejected, %d unaffected, %d treated as a torn append", len(b), rejected, unaffected,
 		torn)
 	if rejected < lastAppend*8/10 {
-		t.Fatalf("only %d flips were noticed", rejected)
+		t.Fatalf("only %d bit flips were detected", rejected)
 	}
 }
 
@@ -140,12 +140,12 @@ func TestCorruptSealedSegmentIsRejected(t *testing.T) {
 		if err != nil {
 			rejected++
 		} else if !metadata.Diff(want, got).Empty() {
-			t.Fatalf("a flip at %d changes what is found", at)
+			t.Fatalf("bit flip at %d changed the recovered image", at)
 		}
 	}
 	t.Logf("%d bytes: %d rejected", len(b), rejected)
 	if rejected < len(b)/2 {
-		t.Fatalf("only %d flips of %d were noticed", rejected, len(b))
+		t.Fatalf("only %d of %d bit flips were detected", rejected, len(b))
 	}
 }
 
@@ -179,9 +179,9 @@ func TestCorruptSnapshot(t *testing.T) {
 			got, err := openCorrupted(t, m, name, flip(at))
 			switch {
 			case trailing == 1 && !errors.Is(err, ErrCorrupt):
-				t.Fatalf("flip at %d without a log to make up for it: %v", at, err)
+				t.Fatalf("bit flip at %d with a truncated log: got %v, want ErrCorrupt", at, err)
 			case trailing == 100 && (err != nil || !metadata.Diff(want, got).Empty()):
-				t.Fatalf("flip at %d with the whole log: %v", at, err)
+				t.Fatalf("bit flip at %d with the full log: image not recovered, error %v", at, err)
 			}
 		}
 	}
@@ -195,19 +195,19 @@ func TestCorruptTablesAreRejected(t *testing.T) {
 		for at := 0; at < len(b); at += 11 {
 			got, err := openCorrupted(t, m, name, flip(at))
 			if err == nil && !metadata.Diff(want, got).Empty() {
-				t.Fatalf("%s: a flip at %d changes what is found", name, at)
+				t.Fatalf("%s: bit flip at %d changed the recovered image", name, at)
 			}
 		}
 		if _, err := openCorrupted(t, m, name, func(f vfs.File) error {
 			_, err := f.WriteAt(make([]byte, len(b)), 0)
 			return err
 		}); !errors.Is(err, ErrCorrupt) {
-			t.Fatalf("%s full of zeros: %v", name, err)
+			t.Fatalf("%s zeroed: got %v, want ErrCorrupt", name, err)
 		}
 	}
 	c := m.Crash(vfs.Written, 0)
 	ok(t, c.Remove(filepath.Join(testDir, votesFile)))
 	if _, err := Open(options(c, testDir)); !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("without the votes: %v", err)
+		t.Fatalf("Open without the vote files: got %v, want ErrCorrupt", err)
 	}
 }

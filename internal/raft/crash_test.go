@@ -72,21 +72,21 @@ func (s *crashWorkload) check(t testing.TB, disk *vfs.Mem, acked int) {
 		last, _ = strconv.Atoi(v)
 	}
 	if last < acked || last > acked+1 {
-		t.Fatalf("the last proposal found is %d, acknowledged were those up to %d", last, acked)
+		t.Fatalf("last recovered proposal is %d, last acknowledged is %d", last, acked)
 	}
 	for i := range last + 1 {
 		if _, found := got[strconv.Itoa(i)]; !found {
-			t.Fatalf("proposal %d is missing, %d is there", i, last)
+			t.Fatalf("proposal %d is missing although %d was recovered", i, last)
 		}
 	}
 	if last >= 0 && len(got) != last+2 {
-		t.Fatalf("%d settings after proposal %d", len(got), last)
+		t.Fatalf("unexpected setting count %d after proposal %d", len(got), last)
 	}
 	ok(t, n.Close())
 
 	n = start(t, smallOptions(disk))
 	if again := settings(n.Image()); !maps.Equal(got, again) {
-		t.Fatalf("a second recovery found something else: %d settings, not %d", len(again),
+		t.Fatalf("second recovery differs from the first: got %d settings, want %d", len(again),
 			len(got))
 	}
 	set(t, n, "usable", "yes")

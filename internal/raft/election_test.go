@@ -51,7 +51,7 @@ func TestStallTimeoutBacksOff(t *testing.T) {
 				}
 			}
 			if err := propose(6 * time.Second); !errors.Is(err, ErrOutcomeUnknown) {
-				t.Errorf("a slow write after %s: %v", after, err)
+				t.Errorf("slow write after %s: got %v, want ErrOutcomeUnknown", after, err)
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func TestHeartbeatDoesNotRevertTerm(t *testing.T) {
 		granted := (<-vote).Response.(*hraft.RequestVoteResponse).Granted
 		accepted := (<-ack).Response.(*hraft.AppendEntriesResponse).Success
 		if term := m.node.Term(); !granted || accepted || term != 12 {
-			t.Errorf("vote granted: %v, heartbeat accepted: %v, term %d", granted, accepted, term)
+			t.Errorf("got vote granted %v, heartbeat accepted %v, term %d; want true, false, 12", granted, accepted, term)
 		}
 	})
 }

@@ -21,13 +21,13 @@ func TestPartitionedLeaderIsReplacedQuickly(t *testing.T) {
 					first := q.leader()
 					time.Sleep(3*time.Second + time.Duration(n)*17*time.Millisecond)
 					if !first.node.IsLeader() {
-						t.Fatal("a leader was replaced for no reason")
+						t.Fatal("healthy leader was replaced")
 					}
 					q.net.isolate(first.addr)
 					began := time.Now()
 					q.leader(first)
 					if took := time.Since(began); took > 1700*time.Millisecond {
-						t.Errorf("loss %d: another one led after %v", n, took)
+						t.Errorf("leader loss %d: failover took %v, want at most 1.7s", n, took)
 					}
 					q.net.setDrop(nil)
 				}
@@ -52,7 +52,7 @@ func TestPartitionedLeaderIsReplacedByUpToDateVoter(t *testing.T) {
 			q.net.isolate(first.addr)
 			began := time.Now()
 			if q.leader(first); time.Since(began) > 1500*time.Millisecond {
-				t.Errorf("loss %d: another one led after %v", n, time.Since(began))
+				t.Errorf("leader loss %d: failover took %v, want at most 1.5s", n, time.Since(began))
 			}
 			q.net.setDrop(nil)
 		}
@@ -84,7 +84,7 @@ func TestCatchUpAfterLongPartition(t *testing.T) {
 			q.partitionFollower(away, leader, 5*time.Minute+time.Duration(n)*70*time.Millisecond)
 		}
 		if !leader.node.IsLeader() {
-			t.Error("a server that came back had the leader replaced")
+			t.Error("rejoining server caused a leader change")
 		}
 	})
 }
@@ -182,7 +182,7 @@ func TestOnlyVotersConfirmLeadership(t *testing.T) {
 		{ID: "e", Suffrage: hraft.Nonvoter},
 	}
 	if at := l.quorumConfirmedAt(7, servers, "a", now); !at.Equal(now.Add(-time.Second)) {
-		t.Errorf("confirmed for %v before", now.Sub(at))
+		t.Errorf("quorum confirmed %v ago, want 1s", now.Sub(at))
 	}
 	if at := l.quorumConfirmedAt(8, servers, "a", now); !at.IsZero() {
 		t.Errorf("confirmed in an unknown term, %v earlier", now.Sub(at))
@@ -214,7 +214,7 @@ func TestDeadLeaderIsReplacedImmediately(t *testing.T) {
 					first := q.leader()
 					time.Sleep(3*time.Second + time.Duration(n)*17*time.Millisecond)
 					if took := q.killLeader(first); took > 50*time.Millisecond {
-						t.Errorf("death %d: another one led after %v", n, took)
+						t.Errorf("leader crash %d: failover took %v, want at most 50ms", n, took)
 					}
 				}
 			})
@@ -235,10 +235,10 @@ func TestDeadLeaderIsReplacedByUpToDateVoter(t *testing.T) {
 			q.propose(first, fmt.Sprint("v", n), first, upToDate)
 			q.net.setDrop(nil)
 			if took := q.killLeader(first); took > 200*time.Millisecond {
-				t.Errorf("death %d: another one led after %v", n, took)
+				t.Errorf("leader crash %d: failover took %v, want at most 200ms", n, took)
 			}
 			if !upToDate.node.IsLeader() {
-				t.Errorf("death %d: a server leads that lacks an entry", n)
+				t.Errorf("leader crash %d: the up-to-date server was not elected", n)
 			}
 		}
 	})
@@ -268,7 +268,7 @@ func TestReportDeadIgnoresFollowersAndOldTerms(t *testing.T) {
 		_, term = third.node.Leading()
 		time.Sleep(time.Minute)
 		if _, now := third.node.Leading(); now != term {
-			t.Errorf("an old death counts: term %d after %d", now, term)
+			t.Errorf("earlier leader crash triggered an election: got term %d, want %d", now, term)
 		}
 	})
 }
@@ -304,7 +304,7 @@ func TestLeaderWithoutResponsesTransfersLeadership(t *testing.T) {
 			q.net.setDrop(func(_, to hraft.ServerAddress) bool { return to == first.addr })
 			began := time.Now()
 			if q.leader(first); time.Since(began) > first.node.opt.Timing.Lease+50*time.Millisecond {
-				t.Errorf("loss %d: another one led after %v", n, time.Since(began))
+				t.Errorf("leader loss %d: failover took %v, want at most the lease plus 50ms", n, time.Since(began))
 			}
 			q.net.setDrop(nil)
 		}

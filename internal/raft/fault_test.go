@@ -117,13 +117,13 @@ func expectStopped(t *testing.T, n *Node, f *faultyFS) bool {
 	select {
 	case err := <-n.Done():
 		if !errors.Is(err, f.err) {
-			t.Fatalf("node stopped for %v", err)
+			t.Fatalf("node stopped with %v, want the injected error", err)
 		}
 	case <-time.After(time.Minute):
 		t.Fatalf("node did not stop after %v", f.hit.Load())
 	}
 	if _, err := n.Propose(t.Context(), nil); !errors.Is(err, ErrStorage) {
-		t.Fatalf("proposal to a stopped node: %v", err)
+		t.Fatalf("proposal to a stopped node: got %v, want ErrStorage", err)
 	}
 	return true
 }
@@ -141,13 +141,13 @@ func TestFailureOfEveryOperation(t *testing.T) {
 					acked := runWithFault(t, f)
 					done = f.hit.Load() == nil
 					if (done || vfs.IsTooManyFiles(failure)) && len(acked) != 12 {
-						t.Fatalf("without a failure that lasts %d proposals were acknowledged", len(acked))
+						t.Fatalf("without a persistent failure: got %d acknowledged proposals, want 12", len(acked))
 					}
 					n := start(t, smallOptions(m.Crash(vfs.Synced, 0)))
 					got := settings(n.Image())
 					for _, i := range acked {
 						if _, found := got[strconv.Itoa(i)]; !found {
-							t.Fatalf("%v failed; proposal %d of %v is lost", f.hit.Load(), i, acked)
+							t.Fatalf("after a fault in %v: proposal %d was lost (acknowledged: %v)", f.hit.Load(), i, acked)
 						}
 					}
 					ok(t, n.Close())
@@ -176,7 +176,7 @@ func TestFullDisk(t *testing.T) {
 			fill, err := m.Create("/data/fill")
 			ok(t, err)
 			if _, err := fill.WriteAt(make([]byte, 2<<20), 0); !vfs.IsNoSpace(err) {
-				t.Fatalf("filling the disk: %v", err)
+				t.Fatalf("filling the disk: got %v, want ENOSPC", err)
 			}
 			for ; ; next++ { // until the reserved space of the segment is used up
 				_, err = n.Propose(t.Context(),
@@ -189,14 +189,14 @@ func TestFullDisk(t *testing.T) {
 				}
 			}
 			if e, retriable := errors.AsType[protocol.Error](err); !retriable || !e.Retriable() {
-				t.Fatalf("on a full disk: %v", err)
+				t.Fatalf("proposal on a full disk: got %v, want a retriable error", err)
 			}
 			time.Sleep(time.Minute)
 			if _, err := n.Propose(t.Context(), nil); !errors.Is(err, ErrNoSpace) {
 				t.Fatalf("a minute later: %v", err)
 			}
 			if got := settings(n.Image())["last"]; got != strconv.Itoa(next-1) {
-				t.Fatalf("the image has %s, acknowledged was %d", got, next-1)
+				t.Fatalf("last proposal in the image: got %s, want %d", got, next-1)
 			}
 			ok(t, fill.Close())
 			ok(t, m.Remove("/data/fill"))
@@ -242,11 +242,11 @@ func TestNothingIsWrittenAfterAFailure(t *testing.T) {
 	_, errs["snapshot"] = s.snaps.Create(1, 1, 1, hraft.Configuration{}, 1, nil)
 	for what, err := range errs {
 		if !errors.Is(err, syscall.EIO) {
-			t.Errorf("%s after a failed sync: %v", what, err)
+			t.Errorf("%s after a failed sync: got %v, want EIO", what, err)
 		}
 	}
 	if m.Ops() != ops {
-		t.Errorf("%d operations after a failed sync", m.Ops()-ops)
+		t.Errorf("got %d disk operations after a failed sync, want 0", m.Ops()-ops)
 	}
 }
 
@@ -285,7 +285,7 @@ func TestVotesSurviveCrash(t *testing.T) {
 				cand, _ := s.votes.Get([]byte("LastVoteCand"))
 				if h := history[known]; term < h.term ||
 					(term == h.term && string(cand) != h.cand) {
-					t.Fatalf("op %d %s: vote for %q in term %d, not for %q in term %d", op, p, cand,
+					t.Fatalf("op %d %s: got vote for %q in term %d, want %q in term %d", op, p, cand,
 						term, h.cand, h.term)
 				}
 				ok(t, s.close())

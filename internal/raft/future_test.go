@@ -50,7 +50,7 @@ func awaitStop(t *testing.T, n *Node) error {
 	case err := <-n.Done():
 		return err
 	case <-time.After(20 * time.Second):
-		t.Fatal("the node does not stop")
+		t.Fatal("timed out waiting for the node to stop")
 		return nil
 	}
 }
@@ -95,7 +95,7 @@ func TestUnsupportedEntryStopsNode(t *testing.T) {
 			}
 			if err := awaitStop(t, n); !errors.Is(err, ErrUnsupportedFormat) ||
 				!strings.Contains(err.Error(), "entry ") {
-				t.Errorf("the node stopped with: %v", err)
+				t.Errorf("node stopped with an unexpected error: %v", err)
 			}
 			ok(t, n.Close())
 			if n.Image() != image {
@@ -119,7 +119,7 @@ func expectRejectedUnchanged(t *testing.T, m *vfs.Mem) {
 	if n, err := Open(options(m, testDir)); err == nil {
 		ok(t, n.Start()) // the entry was not yet known to be committed
 		if err := awaitStop(t, n); !errors.Is(err, ErrUnsupportedFormat) {
-			t.Errorf("the next start stopped with: %v", err)
+			t.Errorf("restart: got %v, want ErrUnsupportedFormat", err)
 		}
 		ok(t, n.Close())
 		return // becoming the leader modified the directory
@@ -146,10 +146,10 @@ func TestNoSnapshotAfterUnsupportedEntry(t *testing.T) {
 		}
 	}
 	if f.store.Image().ClusterID() != "" || f.store.Applied() != 0 {
-		t.Errorf("the image goes on to entry %d", f.store.Applied())
+		t.Errorf("image advanced to entry %d, want it empty", f.store.Applied())
 	}
 	if s, err := f.Snapshot(); err == nil {
-		t.Errorf("a snapshot at entry %d", s.(*imageSnapshot).index)
+		t.Errorf("Snapshot succeeded at entry %d, want an error", s.(*imageSnapshot).index)
 	}
 }
 
@@ -257,14 +257,14 @@ func TestUnsupportedVotesAreRejected(t *testing.T) {
 func TestInspect(t *testing.T) {
 	m := memory(t)
 	if found, err := Inspect(m, testDir); err != nil || found.Initialized {
-		t.Fatalf("in no directory: %+v, %v", found, err)
+		t.Fatalf("Inspect of a missing directory: got %+v, %v; want uninitialized", found, err)
 	}
 	o := options(m, testDir)
 	n, err := Open(o)
 	ok(t, err)
 	ok(t, n.Close())
 	if found, err := Inspect(m, testDir); err != nil || found.Initialized {
-		t.Fatalf("before the first start: %+v, %v", found, err)
+		t.Fatalf("Inspect before the first start: got %+v, %v; want uninitialized", found, err)
 	}
 	o.TrailingEntries = 1
 	for _, snapshotAfter := range []int{-1, 10} {

@@ -21,14 +21,14 @@ func FuzzEntry(f *testing.F) {
 			recs, err = decodeRecords(l, d)
 		}
 		if len(recs) > len(b) {
-			t.Fatalf("%d records in %d bytes", len(recs), len(b))
+			t.Fatalf("decoded %d records from only %d bytes", len(recs), len(b))
 		}
 		m := newFSM(metadata.NewStore())
 		l.Term = term
 		m.Apply(l)
 		if err != nil && m.store.Image() != nil && !metadata.Diff(metadata.Empty(),
 			m.store.Image()).Empty() {
-			t.Fatal("an entry that can't be decoded changed the image")
+			t.Fatal("undecodable entry changed the image")
 		}
 	})
 }
@@ -55,7 +55,7 @@ func FuzzImage(f *testing.F) {
 		}
 		other, _, err := readImage(&again)
 		if err != nil || !metadata.Diff(image, other).Empty() {
-			t.Fatalf("an image differs from itself: %v", err)
+			t.Fatalf("image changed in a round trip, error %v", err)
 		}
 	})
 }

@@ -15,7 +15,7 @@ func TestLoggerHidesRoutineErrors(t *testing.T) {
 		var out strings.Builder
 		newLogger(slog.New(slog.NewTextHandler(&out, nil))).Error(msg)
 		if (out.Len() > 0) != shown {
-			t.Errorf("%s: the log has %q", msg, &out)
+			t.Errorf("%s: unexpected log output %q", msg, &out)
 		}
 	}
 }

@@ -202,7 +202,7 @@ func TestVoteDistinguishesWildcardCandidates(t *testing.T) {
 		}
 	}
 	if votes != 1 {
-		t.Errorf("%d servers got the same vote", votes)
+		t.Errorf("vote was granted to %d servers, want 1", votes)
 	}
 }
 

@@ -33,14 +33,14 @@ func TestLeaderWithFullDiskRejoins(t *testing.T) {
 		ok(t, err)
 		_, err = fill.WriteAt(make([]byte, 2<<20), 0)
 		if !vfs.IsNoSpace(err) {
-			t.Fatalf("filling the disk: %v", err)
+			t.Fatalf("filling the disk: got %v, want ENOSPC", err)
 		}
 		for err = nil; err == nil; { // until the reserved space of the segment is used up
 			_, err = first.node.Propose(t.Context(),
 				[]metadata.Record{setting("pad", string(make([]byte, 5000)))})
 		}
 		if e, is := errors.AsType[protocol.Error](err); !is || !e.Retriable() {
-			t.Fatalf("on a full disk: %v", err)
+			t.Fatalf("proposal on a full disk: got %v, want a retriable error", err)
 		}
 		second := q.leader(first)
 		q.propose(second, "without it", second)
@@ -49,7 +49,7 @@ func TestLeaderWithFullDiskRejoins(t *testing.T) {
 		ok(t, first.node.WaitReady(t.Context()))
 		q.propose(second, "with it", q.members...)
 		if n := q.net.opened[first.addr]; n != 2 {
-			t.Errorf("%d connections were opened", n)
+			t.Errorf("opened %d connections, want 2", n)
 		}
 		ok(t, second.node.TransferLeadership(t.Context()))
 		q.propose(q.leader(second), "at last", q.members...)
@@ -87,24 +87,24 @@ func TestLeaderWithHungWriteIsReplaced(t *testing.T) {
 		began := time.Now()
 		_, err := first.node.Propose(t.Context(), []metadata.Record{setting("k", "lost?")})
 		if !errors.Is(err, ErrOutcomeUnknown) {
-			t.Errorf("the proposal that hangs: %v", err)
+			t.Errorf("stalled proposal: got %v, want ErrOutcomeUnknown", err)
 		}
 		if took := time.Since(began); took > 3*time.Second {
 			t.Errorf("it returned after %v", took)
 		}
 		if first.node.IsLeader() {
-			t.Error("the server whose disk hangs still leads")
+			t.Error("server with a stalled disk is still the leader")
 		}
 		second := q.leader(first)
 		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("another led after %v", took)
+			t.Errorf("failover took %v, want at most 5s", took)
 		}
 		if _, now := second.node.Leading(); now <= term {
-			t.Errorf("in term %d after %d", now, term)
+			t.Errorf("got term %d, want > %d", now, term)
 		}
 		q.propose(second, "meanwhile", q.followers(first)...)
 		if err := first.node.Barrier(t.Context()); !errors.Is(err, ErrNotLeader) {
-			t.Errorf("a barrier of the server that is stuck: %v", err)
+			t.Errorf("Barrier on the stalled server: got %v, want ErrNotLeader", err)
 		}
 
 		q.mu.Lock()
@@ -137,7 +137,7 @@ func TestLeaderWithHungApplyIsReplaced(t *testing.T) {
 		first := q.leader()
 		_, err := first.node.Propose(t.Context(), []metadata.Record{setting("k", "hang")})
 		if !errors.Is(err, ErrOutcomeUnknown) {
-			t.Errorf("the proposal that hangs: %v", err)
+			t.Errorf("stalled proposal: got %v, want ErrOutcomeUnknown", err)
 		}
 		second := q.leader(first)
 		q.propose(second, "meanwhile", q.followers(first)...)
@@ -170,7 +170,7 @@ func TestSoleVoterKeepsLeadingWhileStalled(t *testing.T) {
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if !n.IsLeader() {
-			t.Error("it no longer leads")
+			t.Error("node lost leadership")
 		}
 		close(hang)
 		ok(t, <-done)
@@ -201,10 +201,10 @@ func TestAppendsAreBoundedByBytes(t *testing.T) {
 		q.net.setDrop(nil)
 		q.propose(q.leader(away), "end", q.members...)
 		if got := len(settings(away.node.Image())); got != 41 {
-			t.Errorf("%d settings after catching up", got)
+			t.Errorf("got %d settings after catching up, want 41", got)
 		}
 		if q.net.largest < 30_000 || q.net.largest > 31_000 {
-			t.Errorf("up to %d bytes were sent at a time", q.net.largest)
+			t.Errorf("largest send: got %d bytes, want 30,000 to 31,000", q.net.largest)
 		}
 	})
 }
@@ -273,7 +273,7 @@ func TestReadyRequiresCommitInCurrentTerm(t *testing.T) {
 	}
 	ok(t, inst.raft.Snapshot().Error())
 	if !hasApplied(commitNotice{term: term, commit: last}) {
-		t.Error("not ready by a snapshot")
+		t.Error("commit is not reported as applied after a snapshot")
 	}
 }
 
@@ -346,7 +346,7 @@ func TestLaggingFollowerProgress(t *testing.T) {
 	}
 	l.resetPeers()
 	if p := l.follower("s"); p.match != 0 || !p.lastContact.IsZero() {
-		t.Errorf("in another term: %+v", p)
+		t.Errorf("follower progress was not reset in a new term: %+v", p)
 	}
 }
 
@@ -410,7 +410,7 @@ func TestMembershipChanges(t *testing.T) {
 			ok(t, first.node.AddNonvoter(t.Context(), m.voter()))
 			ok(t, m.node.WaitReady(t.Context()))
 			if got := settings(m.node.Image())["k"]; got != "alone" {
-				t.Errorf("server %d is ready with %q", m.id, got)
+				t.Errorf("server %d became ready with value %q, want \"alone\"", m.id, got)
 			}
 			ok(t, first.node.AddVoter(t.Context(), m.voter()))
 		}
@@ -421,12 +421,12 @@ func TestMembershipChanges(t *testing.T) {
 		ok(t, first.node.RemoveServer(t.Context(), first.dir))
 		second := q.leader(first)
 		if s := second.node.Status(); len(s.Voters) != 3 {
-			t.Errorf("after the leader was removed: %+v", s)
+			t.Errorf("status after removing the leader: got %+v, want 3 voters", s)
 		}
 		first.stop()
 		q.propose(second, "three", q.followers(first)...)
 		if err := second.node.RemoveServer(t.Context(), first.dir); err == nil {
-			t.Error("a server that isn't there was removed")
+			t.Error("removing an unknown server succeeded, want an error")
 		}
 	})
 }
@@ -454,7 +454,7 @@ func TestLostDiskRejoinsAsNewServer(t *testing.T) {
 		q.propose(leader, "w", q.members...)
 		for _, v := range leader.node.Status().Voters {
 			if v.DirectoryID == gone {
-				t.Errorf("the lost directory still votes: %+v", v)
+				t.Errorf("lost directory is still a voter: %+v", v)
 			}
 		}
 	})
@@ -510,16 +510,16 @@ func loseMessages(t *testing.T, seed uint64) {
 		all := settings(m.node.Image())
 		for _, value := range acked {
 			if all[value] != "there" {
-				t.Errorf("%s was acknowledged and is not in the image of server %d", value, m.id)
+				t.Errorf("%s was acknowledged but is missing from the image of server %d", value, m.id)
 			}
 		}
 	}
 	if len(acked) == 0 {
-		t.Error("nothing was acknowledged")
+		t.Error("no proposal was acknowledged")
 	}
 	for _, m := range q.members {
 		if a, b := q.history[1], q.history[m.id]; !slices.Equal(a, b) {
-			t.Errorf("server 1 published %v, server %d %v", a, m.id, b)
+			t.Errorf("histories differ: server 1 published %v, server %d published %v", a, m.id, b)
 		}
 	}
 }
@@ -606,7 +606,7 @@ func TestSnapshotInstallOnRunningServer(t *testing.T) {
 		first, err := leader.node.instance.storage.logs.FirstIndex()
 		ok(t, err)
 		if last, err := away.node.instance.storage.logs.LastIndex(); err != nil || first <= last {
-			t.Fatalf("the log begins at %d, the server has %d: no snapshot is needed; %v",
+			t.Fatalf("log starts at %d and the follower is at %d, so no snapshot is needed; error %v",
 				first, last, err)
 		}
 		q.net.setDrop(nil)

@@ -77,17 +77,17 @@ func TestProposalIsAppliedAndSurvivesRestart(t *testing.T) {
 		})
 		ok(t, err)
 		if got := settings(n.Image())["last"]; got != fmt.Sprint(i) || n.Applied() != index {
-			t.Fatalf("after proposal %d the image has %q, index %d of %d", i, got, n.Applied(),
+			t.Fatalf("after proposal %d: got value %q at applied index %d, want index %d", i, got, n.Applied(),
 				index)
 		}
 	}
 	ok(t, n.Close())
 	if _, err := n.Propose(t.Context(), nil); !errors.Is(err, ErrClosed) {
-		t.Fatalf("propose after close: %v", err)
+		t.Fatalf("Propose after Close: got %v, want ErrClosed", err)
 	}
 	again := start(t, options(m, testDir))
 	if got := settings(again.Image()); len(got) != 11 || got["last"] != "9" {
-		t.Fatalf("after the restart: %v", got)
+		t.Fatalf("settings after restart: got %v, want 11 with last=9", got)
 	}
 }
 
@@ -101,7 +101,7 @@ func TestPublishersSeeEveryImageInOrder(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if prev != last || len(d.ChangedConfigs) != 1 {
-			t.Errorf("image %d does not follow the one before it, or its delta is %+v", seen, d)
+			t.Errorf("image %d does not follow its predecessor or has an unexpected delta %+v", seen, d)
 		}
 		last = next
 		seen++
@@ -119,14 +119,14 @@ func TestPublishersSeeEveryImageInOrder(t *testing.T) {
 	}
 	mu.Lock()
 	if seen != 20 || last != n.Image() {
-		t.Fatalf("%d images were published", seen)
+		t.Fatalf("published %d images, want 20 ending with the current one", seen)
 	}
 	mu.Unlock()
 	term := n.Term()
 	ok(t, n.Close())
 	if up, down := <-changes, <-changes; up != (change{true, term}) ||
 		down != (change{false, term}) {
-		t.Fatalf("leadership changes %v, %v in term %d", up, down, term)
+		t.Fatalf("unexpected leadership changes %v, %v in term %d", up, down, term)
 	}
 }
 
@@ -140,15 +140,15 @@ func TestStaleTermIsDiscarded(t *testing.T) {
 
 	n = start(t, options(m, testDir))
 	if _, term := n.Leading(); term <= old {
-		t.Fatalf("term %d after term %d", term, old)
+		t.Fatalf("got term %d, want > %d", term, old)
 	}
 	before := n.Image()
 	if _, err := n.ProposeIn(t.Context(), old,
 		[]metadata.Record{setting("k", "stale")}); !errors.Is(err, ErrStaleTerm) {
-		t.Fatalf("proposal of term %d: %v", old, err)
+		t.Fatalf("proposal in term %d: got %v, want ErrStaleTerm", old, err)
 	}
 	if n.Image() != before {
-		t.Fatal("a discarded entry made a new image")
+		t.Fatal("discarded entry produced a new image")
 	}
 	set(t, n, "other", "new")
 	ok(t, n.Close())
@@ -165,7 +165,7 @@ func TestProposeErrors(t *testing.T) {
 	ok(t, err)
 	if _, err := n.Propose(t.Context(), nil); !errors.Is(err, ErrNotLeader) ||
 		protocol.CodeOf(err) != int16(protocol.ErrNotController) {
-		t.Fatalf("propose before start: %v", err)
+		t.Fatalf("Propose before Start: got %v, want NOT_CONTROLLER", err)
 	}
 	ok(t, n.Start())
 	defer n.Close()
@@ -179,7 +179,7 @@ func TestProposeErrors(t *testing.T) {
 		setting("a", "b"),
 		&protocol.RemoveTopicRecord{TopicId: protocol.UUID{9}},
 	}); err == nil {
-		t.Fatal("a record that does not fit the image was accepted")
+		t.Fatal("record inconsistent with the image was accepted")
 	}
 	if n.Image() != before {
 		t.Fatal("a rejected entry changed the image")
@@ -201,12 +201,12 @@ func TestDirectoryOfAnotherServerIsRejected(t *testing.T) {
 	ok(t, err)
 	defer n.Close()
 	if err := n.Start(); err == nil {
-		t.Fatal("started on the directory of another server")
+		t.Fatal("Start on another server's directory succeeded, want an error")
 	}
 	n, err = Open(options(m, testDir))
 	ok(t, err)
 	if _, err := Open(options(m, testDir)); !errors.Is(err, vfs.ErrLocked) {
-		t.Fatalf("second open of a directory: %v", err)
+		t.Fatalf("second Open of a directory: got %v, want ErrLocked", err)
 	}
 	ok(t, n.Close())
 }
@@ -224,7 +224,7 @@ func TestSnapshotsCompactTheLog(t *testing.T) {
 	first, err := n.instance.storage.logs.FirstIndex()
 	ok(t, err)
 	if first < 100 {
-		t.Fatalf("the log begins at %d after %d entries", first, n.Applied())
+		t.Fatalf("log starts at %d after %d entries, want at least 100", first, n.Applied())
 	}
 	set(t, n, "after", "snapshot")
 	want := n.Image()
@@ -239,7 +239,7 @@ func TestSnapshotsCompactTheLog(t *testing.T) {
 		}
 	}
 	if snapshots != retainSnapshots {
-		t.Fatalf("%d snapshots are kept: %v", snapshots, entries)
+		t.Fatalf("got %d snapshots, want retainSnapshots: %v", snapshots, entries)
 	}
 	n = start(t, o)
 	if d := metadata.Diff(want, n.Image()); !d.Empty() {
@@ -328,7 +328,7 @@ func TestDump(t *testing.T) {
 		})
 		ok(t, err)
 		if d := metadata.Diff(image, n.Image()); !d.Empty() || last < n.Applied() {
-			t.Fatalf("what is dumped differs: %+v; ends at %d, not %d", d, last, n.Applied())
+			t.Fatalf("dump differs from the image by %+v; last index: got %d, want at least %d", d, last, n.Applied())
 		}
 	}
 	dump()
@@ -363,7 +363,7 @@ func TestThreeNodesAgree(t *testing.T) {
 			<-q.events
 		}
 		if _, err := first.node.Propose(t.Context(), stale); !errors.Is(err, ErrStaleTerm) {
-			t.Fatalf("proposal after a barrier of an earlier term: %v", err)
+			t.Fatalf("proposal after a barrier in an earlier term: got %v, want ErrStaleTerm", err)
 		}
 		for _, m := range q.members {
 			if got := q.history[m.id]; !slices.Equal(got, []string{"one", "two"}) {
@@ -388,7 +388,7 @@ func TestAppliedAfterRestart(t *testing.T) {
 	ok(t, err)
 	defer n.Close()
 	if n.Applied() != applied {
-		t.Errorf("%d was applied, and then %d", applied, n.Applied())
+		t.Errorf("applied index changed from %d to %d after reopening", applied, n.Applied())
 	}
 }
 
@@ -428,7 +428,7 @@ func TestSnapshotThresholdSpansRestarts(t *testing.T) {
 			s, err := n.DiskStats()
 			ok(t, err)
 			if taken := s.SnapshotIndex > 0; taken != (run == 2) {
-				t.Errorf("run %d: a snapshot was taken: %t", run, taken)
+				t.Errorf("run %d: snapshot taken = %t, want true only in run 2", run, taken)
 			}
 			ok(t, n.Close())
 		}

@@ -33,7 +33,7 @@ func TestRecover(t *testing.T) {
 		last := leader.node.Status()
 		survivor := q.followers(leader)[0]
 		if _, err := Recover(survivor.disk, testDir, quiet, markRecovered); err == nil {
-			t.Fatal("a server was recovered while it ran")
+			t.Fatal("Recover of a running server succeeded, want an error")
 		}
 		for _, m := range q.members {
 			m.stop()
@@ -45,7 +45,7 @@ func TestRecover(t *testing.T) {
 			slices.Sort(found.Voters)
 			if !slices.Equal(found.Voters, []string{"server-1", "server-2", "server-3"}) ||
 				found.LastIndex != last.LastIndex || found.LastTerm != last.Term {
-				t.Errorf("found %+v; the leader had %+v", found, last)
+				t.Errorf("got %+v, want the leader's last index and term from %+v", found, last)
 			}
 		}
 		survivor.start()
@@ -53,7 +53,7 @@ func TestRecover(t *testing.T) {
 			t.Fatal("leadership transfer from a stale leader")
 		}
 		if got := settings(survivor.node.Image()); got["k"] != "before" || got["then"] != "before, and went on" {
-			t.Errorf("the metadata has %q", got)
+			t.Errorf("unexpected settings after recovery: %q", got)
 		}
 		q.propose(survivor, "after", survivor)
 
@@ -94,7 +94,7 @@ func TestEvictedVotersReturn(t *testing.T) {
 		q.propose(survivor, "after all", survivor)
 		select {
 		case err := <-survivor.node.Done():
-			t.Errorf("it ended with: %v", err)
+			t.Errorf("node stopped unexpectedly: %v", err)
 		default:
 		}
 

@@ -17,7 +17,7 @@ func TestDiskStats(t *testing.T) {
 	s, err := n.DiskStats()
 	ok(t, err)
 	if s.LogBytes <= 0 || s.SnapshotBytes != 0 || s.SnapshotIndex != 0 || !s.SnapshotTime.IsZero() {
-		t.Errorf("before the first snapshot: %+v", s)
+		t.Errorf("unexpected stats before the first snapshot: %+v", s)
 	}
 	for i := range 3 {
 		for j := range 20 {
@@ -49,7 +49,7 @@ func TestDurationCallbacks(t *testing.T) {
 	o := options(memory(t), testDir)
 	o.OnProposed = func(d time.Duration) {
 		if d <= 0 {
-			t.Error("a proposal took no time")
+			t.Error("proposal duration is not positive")
 		}
 		proposed++
 	}

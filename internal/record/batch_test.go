@@ -62,20 +62,20 @@ func TestSettersAndCRC(t *testing.T) {
 	b.SetBaseOffset(5)
 	b.SetLeaderEpoch(6)
 	if err := b.CheckCRC(); err != nil {
-		t.Errorf("base offset and leader epoch are under the CRC: %v", err)
+		t.Errorf("CRC should not cover the base offset and leader epoch: %v", err)
 	}
 	b.SetAppendTime(987)
 	if err := b.CheckCRC(); err != nil {
 		t.Errorf("after SetAppendTime: %v", err)
 	}
 	if b.TimestampType() != LogAppendTime || b.MaxTimestamp() != 987 || b.BaseTimestamp() != 111 {
-		t.Errorf("after SetAppendTime: type %v, max %d, base %d", b.TimestampType(),
+		t.Errorf("after SetAppendTime: got type %v, max %d, base %d; want LogAppendTime, 987, 111", b.TimestampType(),
 			b.MaxTimestamp(), b.BaseTimestamp())
 	}
 	for i := posAttributes; i < HeaderSize; i++ {
 		b[i] ^= 1
 		if b.CheckCRC() == nil {
-			t.Errorf("a flipped bit in byte %d goes unnoticed", i)
+			t.Errorf("bit flip in byte %d was not detected", i)
 		}
 		b[i] ^= 1
 	}
@@ -85,14 +85,14 @@ func TestNext(t *testing.T) {
 	two := append(emptyHeader(), emptyHeader()...)
 	b, rest, err := Next(two)
 	if err != nil || len(b) != HeaderSize || len(rest) != HeaderSize {
-		t.Fatalf("Next of two batches: %d and %d bytes, %v", len(b), len(rest), err)
+		t.Fatalf("Next of two batches: got %d and %d bytes, error %v; want HeaderSize each", len(b), len(rest), err)
 	}
 	if cap(b) != HeaderSize {
 		t.Errorf("appending to the batch would overwrite the next one")
 	}
 	for n := range HeaderSize {
 		if _, _, err := Next(two[:n]); kindOf(err) != Incomplete {
-			t.Errorf("Next of %d bytes: %v", n, err)
+			t.Errorf("Next of %d bytes: got %v, want Incomplete", n, err)
 		}
 	}
 	for _, c := range []struct {
@@ -124,10 +124,10 @@ func TestPeekSize(t *testing.T) {
 		t.Errorf("PeekSize: %d, %v", n, err)
 	}
 	if _, err := PeekSize(make([]byte, 11)); kindOf(err) != Incomplete {
-		t.Errorf("PeekSize of 11 bytes: %v", err)
+		t.Errorf("PeekSize of 11 bytes: got %v, want Incomplete", err)
 	}
 	if _, err := PeekSize(make([]byte, 12)); kindOf(err) != Corrupt {
-		t.Errorf("PeekSize of zeros: %v", err)
+		t.Errorf("PeekSize of zeros: got %v, want Corrupt", err)
 	}
 }
 

@@ -110,7 +110,7 @@ func TestReadsClientBatches(t *testing.T) {
 	for name, b := range clientBatches(t) {
 		t.Run(name, func(t *testing.T) {
 			if got := b.Codec().String(); got != strings.TrimPrefix(filepath.Ext(name), ".") {
-				t.Fatal("the codec is", got)
+				t.Fatal("unexpected codec", got)
 			}
 			rules := testRules()
 			rules.Now = time.UnixMilli(b.MaxTimestamp())
@@ -162,7 +162,7 @@ func TestValidateAllocatesNothing(t *testing.T) {
 			}
 		})
 		if objects >= 0.5 || size >= 64 {
-			t.Errorf("%s: %.1f allocations of %.0f bytes", name, objects, size)
+			t.Errorf("%s: got %.1f allocations and %.0f bytes, want fewer than 0.5 and 64", name, objects, size)
 		}
 	}
 	for name, b := range clientBatches(t) {
@@ -242,7 +242,7 @@ func TestPoolsDropLargeBuffers(t *testing.T) {
 	}
 	for range 10 {
 		if s := newStream(); len(s.buf) > maxPooledWindow {
-			t.Fatalf("a window of %d bytes was kept", len(s.buf))
+			t.Fatalf("oversized window of %d bytes was pooled", len(s.buf))
 		}
 	}
 }
@@ -268,13 +268,13 @@ func FuzzLZ4(f *testing.F) {
 	f.Fuzz(func(t *testing.T, in []byte) {
 		block := make([]byte, 64<<10)
 		if n, err := lz4.UncompressBlock(in, block); err == nil && n > 0 && lz4Size(in) != n {
-			t.Fatalf("a block of %d bytes has the size %d", n, lz4Size(in))
+			t.Fatalf("block decompresses to %d bytes, but lz4Size returns %d", n, lz4Size(in))
 		}
 		ours, err := decodeAll(LZ4, in)
 		theirs, oracle := io.ReadAll(lz4.NewReader(bytes.NewReader(in)))
 		switch {
 		case err == nil && (oracle != nil || !bytes.Equal(ours, theirs)):
-			t.Fatalf("we read %d bytes, pierrec %d: %v", len(ours), len(theirs), oracle)
+			t.Fatalf("output differs from pierrec/lz4: got %d bytes, want %d (reference error %v)", len(ours), len(theirs), oracle)
 		case err != nil && oracle == nil && !rejectedByDesign(in, err):
 			t.Fatalf("rejected input that pierrec accepts: %v", err)
 		}
@@ -302,7 +302,7 @@ func FuzzSnappySize(f *testing.F) {
 		}
 		out, err := s2.Decode(nil, in)
 		if size := snappySize(in); err == nil && size >= 0 && size != len(out) {
-			t.Fatalf("a block of %d bytes has the size %d", len(out), size)
+			t.Fatalf("block decompresses to %d bytes, but snappySize returns %d", len(out), size)
 		}
 	})
 }

@@ -333,7 +333,7 @@ func TestValidateCorrupt(t *testing.T) {
 	seen := map[string]bool{}
 	for _, c := range cases {
 		if seen[c.name] {
-			t.Errorf("two cases are called %q", c.name)
+			t.Errorf("duplicate test case name %q", c.name)
 		}
 		seen[c.name] = true
 		t.Run(c.name, func(t *testing.T) {

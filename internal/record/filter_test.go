@@ -64,7 +64,7 @@ func TestFilterPreservesHeader(t *testing.T) {
 				t.Errorf("the header changed: %x", []byte(g[:HeaderSize]))
 			}
 			if _, ok := g.DeleteHorizon(); ok {
-				t.Error("a delete horizon without a tombstone")
+				t.Error("batch without a tombstone has a delete horizon")
 			}
 			keys, offsets, times := keysOf(t, g)
 			if keys != "bc" || offsets[0] != 101 || offsets[1] != 102 || times[0] != 1001 ||
@@ -94,7 +94,7 @@ func TestFilterHorizon(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ms, ok := first.Batch.DeleteHorizon(); !ok || ms != 5000 {
-		t.Fatalf("the tombstone's horizon is %d, %v", ms, ok)
+		t.Fatalf("tombstone delete horizon: got %d, %v; want 5000, true", ms, ok)
 	}
 	// A later run neither moves the horizon nor loses the records' times.
 	f = Filter{Horizon: 9000, Keep: keepOnly("B")}
@@ -103,10 +103,10 @@ func TestFilterHorizon(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ms, _ := second.Batch.DeleteHorizon(); ms != 5000 {
-		t.Errorf("the horizon moved to %d", ms)
+		t.Errorf("delete horizon: got %d, want 5000", ms)
 	}
 	if keys, _, times := keysOf(t, second.Batch); keys != "B" || times[0] != 1001 {
-		t.Errorf("kept %s with times %v", keys, times)
+		t.Errorf("got keys %s with timestamps %v, want B at 1001", keys, times)
 	}
 	third, err := f.Apply(second.Batch, Limits{})
 	if err != nil || third.Changed {
@@ -121,7 +121,7 @@ func TestFilterMarker(t *testing.T) {
 		t.Fatal(err)
 	}
 	if ms, ok := got.Batch.DeleteHorizon(); !ok || ms != 5000 {
-		t.Errorf("the marker's horizon is %d, %v", ms, ok)
+		t.Errorf("marker delete horizon: got %d, %v; want 5000, true", ms, ok)
 	}
 	back, ok, err := ReadMarker(got.Batch)
 	if err != nil || !ok || back != m {
@@ -140,7 +140,7 @@ func TestFilterAppendTime(t *testing.T) {
 		t.Errorf("type %d, max %d", got.Batch.TimestampType(), got.Batch.MaxTimestamp())
 	}
 	if keys, _, times := keysOf(t, got.Batch); keys != "ac" || times[1] != 7777 {
-		t.Errorf("kept %s with times %v", keys, times)
+		t.Errorf("got keys %s with timestamps %v, want ac with c at 7777", keys, times)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestFilterEmpty(t *testing.T) {
 		e.BaseOffset() != 100 || e.LastOffset() != 101 ||
 		e.ProducerID() != 7 || e.LastSequence() != 41 || e.MaxTimestamp() != b.MaxTimestamp() ||
 		e.BaseTimestamp() != NoTimestamp {
-		t.Errorf("the empty batch is %x", []byte(e))
+		t.Errorf("unexpected empty batch %x", []byte(e))
 	}
 	if _, _, err := Next(e); err != nil {
 		t.Error(err)
@@ -175,7 +175,7 @@ func TestFilterEmpty(t *testing.T) {
 	}
 	gone, err := (&Filter{}).Apply(e, Limits{})
 	if err != nil || gone.Batch != nil {
-		t.Errorf("an empty batch stays: %+v, %v", gone, err)
+		t.Errorf("empty batch was not removed: %+v, %v", gone, err)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestFilterRejectsCorruptBatch(t *testing.T) {
 	b := raw(1000, None, out)
 	f := Filter{Keep: func(r *Record) bool { return r.Offset > 0 }}
 	if _, err := f.Apply(b, Limits{}); kindOf(err) != InvalidRecord {
-		t.Errorf("offsets out of order: %v", err)
+		t.Errorf("out-of-order offsets: got %v, want InvalidRecord", err)
 	}
 	b = keyed(Zstd, "abc")
 	b[HeaderSize] ^= 1

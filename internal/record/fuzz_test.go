@@ -28,7 +28,7 @@ func FuzzValidate(f *testing.F) {
 		v, err := Validate(buf, rules)
 		if err != nil {
 			if e := asError(err); e.Kind == 0 || e.Message == "" || e.Kind == Incomplete {
-				t.Fatalf("an error of kind %v: %v", e.Kind, e)
+				t.Fatalf("unexpected error of kind %v: %v", e.Kind, e)
 			}
 			if !bytes.Equal(in, buf) {
 				t.Fatal("rejected bytes were modified")
@@ -44,7 +44,7 @@ func FuzzValidate(f *testing.F) {
 		defer r.Close()
 		for ; r.Next(); n++ {
 			if r.Record().Offset != Offset(n) {
-				t.Fatalf("record %d is at offset %d", n, r.Record().Offset)
+				t.Fatalf("record %d has unexpected offset %d", n, r.Record().Offset)
 			}
 			maxTimestamp = max(maxTimestamp, r.Record().Timestamp)
 			for range r.Record().Headers() {
@@ -52,7 +52,7 @@ func FuzzValidate(f *testing.F) {
 		}
 		if r.Err() != nil || n != v.Records || n != int(b.Count()) || maxTimestamp != v.MaxTimestamp ||
 			maxTimestamp != b.MaxTimestamp() {
-			t.Fatalf("read %d records up to %d of %+v: %v", n, maxTimestamp, v, r.Err())
+			t.Fatalf("read %d records with max timestamp %d, inconsistent with %+v, error %v", n, maxTimestamp, v, r.Err())
 		}
 		if _, err := Validate(bytes.Clone(b), rules); err != nil {
 			t.Fatalf("result fails revalidation: %v", err)
@@ -97,7 +97,7 @@ func FuzzReader(f *testing.F) {
 			return
 		}
 		if res.Batch.BaseOffset() != b.BaseOffset() || res.Batch.LastOffset() != b.LastOffset() {
-			t.Fatal("the offsets moved")
+			t.Fatal("batch offsets changed")
 		}
 		if _, _, err := Next(res.Batch); err != nil || res.Changed && res.Batch.CheckCRC() != nil {
 			t.Fatalf("result is not a valid batch: %v", err)

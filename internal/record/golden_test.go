@@ -42,7 +42,7 @@ func golden(t *testing.T, s string) Batch {
 	}
 	b, rest, err := Next(raw)
 	if err != nil || len(rest) > 0 || b.CheckCRC() != nil {
-		t.Fatalf("a golden batch is broken: %v", err)
+		t.Fatalf("golden batch is corrupt: %v", err)
 	}
 	return b
 }
@@ -72,7 +72,7 @@ func TestFilterMatchesKafka(t *testing.T) {
 			want := golden(t, c.after)
 			horizon, ok := want.DeleteHorizon()
 			if !ok {
-				t.Fatal("no delete horizon")
+				t.Fatal("batch has no delete horizon")
 			}
 			f := Filter{Keep: func(r *Record) bool { return r.Offset >= 2 }, Horizon: horizon}
 			got, err := f.Apply(golden(t, c.before), Limits{})

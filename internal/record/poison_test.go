@@ -21,7 +21,7 @@ func TestClosedReadersRecordsArePoisoned(t *testing.T) {
 		value := r.Record().Value
 		r.Close()
 		if !bytes.Equal(value, bytes.Repeat([]byte{pool.Byte}, len("value"))) {
-			t.Errorf("%s: after Close the value is %q", c, value)
+			t.Errorf("%s: value was not poisoned after Close: %q", c, value)
 		}
 	}
 }
@@ -49,7 +49,7 @@ func TestReleasedMemoryIsPoisoned(t *testing.T) {
 		out.release()
 		for i, p := range held {
 			if !bytes.Equal(p, bytes.Repeat([]byte{pool.Byte}, len(p))) {
-				t.Errorf("%s: buffer %d still holds %q", c, i, p[:min(len(p), 100)])
+				t.Errorf("%s: buffer %d was not poisoned: %q", c, i, p[:min(len(p), 100)])
 			}
 		}
 	}

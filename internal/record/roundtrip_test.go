@@ -111,13 +111,13 @@ func TestBuildReadValidate(t *testing.T) {
 					out := v.Batch()
 					if v.Recompressed != (target != Producer && target != c) ||
 						v.Recompressed == (&out[0] == &in[0]) {
-						t.Errorf("to %s: recompressed is %v", target, v.Recompressed)
+						t.Errorf("target %s: Recompressed = %v, inconsistent with the returned buffer", target, v.Recompressed)
 					}
 					if err := out.CheckCRC(); err != nil || v.Records != len(recs) {
 						t.Errorf("to %s: %v, %d records", target, err, v.Records)
 					}
 					if target != Producer && out.Codec() != target {
-						t.Errorf("to %s: codec is %s", target, out.Codec())
+						t.Errorf("target %s: got codec %s", target, out.Codec())
 					}
 					checkRecords(t, out, recs)
 				}

@@ -44,7 +44,7 @@ func TestReaderAllocations(t *testing.T) {
 			r.Close()
 		})
 		if allocs > 12 { // flate and zstd make a few tables for each stream
-			t.Errorf("%s: %v allocations for 500 records", c, allocs)
+			t.Errorf("%s: got %v allocations for 500 records, want at most 12", c, allocs)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestStampLogAppendTime(t *testing.T) {
 			t.Errorf("%s: %+v", c, v)
 		}
 		if _, _, times := keysOf(t, b); times[0] != v.AppendTime || times[4] != v.AppendTime {
-			t.Errorf("%s: the records' times are %v", c, times)
+			t.Errorf("%s: got record timestamps %v, want the append time", c, times)
 		}
 	}
 }
@@ -138,16 +138,16 @@ func TestHeaderOnly(t *testing.T) {
 	}
 	bad[posCRC] ^= 1
 	if _, err := Validate(bytes.Clone(bad), rules); kindOf(err) != Corrupt {
-		t.Errorf("the CRC isn't checked: %v", err)
+		t.Errorf("bad CRC: got %v, want Corrupt", err)
 	}
 	bad[posCRC] ^= 1
 	rules.Compacted = true
 	if _, err := Validate(bytes.Clone(bad), rules); kindOf(err) != InvalidRecord {
-		t.Errorf("keys aren't checked: %v", err)
+		t.Errorf("key validation: got %v, want InvalidRecord", err)
 	}
 	rules.Compacted, rules.Codec = false, Gzip
 	if _, err := Validate(bytes.Clone(bad), rules); kindOf(err) != InvalidRecord {
-		t.Errorf("records aren't checked before they are recompressed: %v", err)
+		t.Errorf("validation before recompression: got %v, want InvalidRecord", err)
 	}
 }
 
@@ -193,7 +193,7 @@ func TestLevels(t *testing.T) {
 				t.Fatalf("%s level %d: %v", c.codec, l, err)
 			}
 			if len(v.Bytes) >= len(b) {
-				t.Errorf("%s level %d doesn't compress", c.codec, l)
+				t.Errorf("%s level %d did not shrink the batch", c.codec, l)
 			}
 			checkRecords(t, v.Batch(), recs)
 		}

@@ -34,10 +34,10 @@ func TestTopicDeletionWakesFetch(t *testing.T) {
 	}
 	if _, err := p.Read(nil, ReadParams{CurrentEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(err,
 		protocol.ErrUnknownTopicOrPartition) {
-		t.Errorf("a read of the deleted partition: %v", err)
+		t.Errorf("read from a deleted partition: got %v, want ErrUnknownTopicOrPartition", err)
 	}
 	if _, err := f.append(p, 1, 10, false); !errors.Is(err, protocol.ErrUnknownTopicOrPartition) {
-		t.Errorf("an append to the deleted partition: %v", err)
+		t.Errorf("append to a deleted partition: got %v, want ErrUnknownTopicOrPartition", err)
 	}
 	if got := bytesOf(t, res.Records); len(got) == 0 || record.Batch(got).CheckCRC() != nil {
 		t.Error("in-flight response lost its bytes")
@@ -50,7 +50,7 @@ func TestTopicDeletionWakesFetch(t *testing.T) {
 		t.Error("recreated topic reuses the old partition")
 	}
 	if _, err := f.replicas.ByID(id, 0); !errors.Is(err, protocol.ErrUnknownTopicId) {
-		t.Errorf("the old id: %v", err)
+		t.Errorf("lookup by the old topic ID: got %v, want ErrUnknownTopicId", err)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestStrayDirectoriesAreQuarantined(t *testing.T) {
 	f.create("t", 1)
 	p := f.partition("t", 0)
 	if p.Log().End() != 0 || p.HighWatermark() != 0 {
-		t.Errorf("the new topic begins with %d records of the old one", p.Log().End())
+		t.Errorf("recreated topic is not empty: log end offset %d", p.Log().End())
 	}
 	f.mustAppend(p, 1, 10)
 	entries, err := fs.ReadDir("/logs")
@@ -105,10 +105,10 @@ func TestRestartRestoresOffsets(t *testing.T) {
 	g.awaitReconciled()
 	p := g.partition("t", 0)
 	if p.HighWatermark() != 4 || p.Log().Start() != 2 {
-		t.Errorf("high watermark %d, log start offset %d", p.HighWatermark(), p.Log().Start())
+		t.Errorf("got high watermark %d, log start offset %d; want 4, 2", p.HighWatermark(), p.Log().Start())
 	}
 	if a := g.mustAppend(p, 1, 10); a.First != 4 || !a.Committed {
-		t.Errorf("the next append: %+v", a)
+		t.Errorf("next append: got %+v, want committed at offset 4", a)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestLookupOfRemotePartition(t *testing.T) {
 		}
 	}
 	if len(f.dirs.Logs()) != 0 {
-		t.Error("a log was made for it")
+		t.Error("a log was created, want none")
 	}
 }
 
@@ -176,7 +176,7 @@ func TestRecompressedBatchReleasesFrame(t *testing.T) {
 		t.Fatal(err)
 	}
 	if references(frame) != 1 {
-		t.Errorf("%d references to a frame that nothing aliases", references(frame))
+		t.Errorf("got %d references to an unaliased frame, want 1", references(frame))
 	}
 	clear(frame.Bytes())
 	frame.Release()
@@ -214,7 +214,7 @@ func TestDuplicatesAreNotCached(t *testing.T) {
 		frame.Release()
 	}
 	if p.Log().End() != 1 {
-		t.Errorf("the log ends at %d", p.Log().End())
+		t.Errorf("log end offset: got %d, want 1", p.Log().End())
 	}
 	ps, err := p.Producers()
 	if err != nil || len(ps) != 1 || ps[0].ID != 7 {
@@ -227,6 +227,6 @@ func TestDuplicatesAreNotCached(t *testing.T) {
 		Version: 12, AllISR: true, Now: f.now(), Verified: commitlog.NotOngoing,
 	}); !errors.Is(err,
 		protocol.ErrInvalidTxnState) {
-		t.Errorf("a batch of a transaction: %v", err)
+		t.Errorf("transactional batch: got %v, want ErrInvalidTxnState", err)
 	}
 }

@@ -76,14 +76,14 @@ func TestDurableModeCommitsAfterFlush(t *testing.T) {
 		a := f.mustAppend(p, 3, 10)
 		synctest.Wait()
 		if a.Committed || p.HighWatermark() != 0 {
-			t.Fatalf("high watermark %d before the flush", p.HighWatermark())
+			t.Fatalf("append committed before the flush: high watermark %d", p.HighWatermark())
 		}
 		res, err := p.Read(nil, ReadParams{
 			MaxBytes: 1 << 20, MinOne: true, CurrentEpoch: -1,
 			LastFetchedEpoch: -1,
 		})
 		if err != nil || res.Bytes != 0 {
-			t.Fatalf("%d bytes (%v) were read that a power cut may take back", res.Bytes, err)
+			t.Fatalf("read before the flush: got %d bytes, error %v; want 0, nil", res.Bytes, err)
 		}
 		w := NewWatcher()
 		wt := w.NewWatch(nil)
@@ -97,13 +97,13 @@ func TestDurableModeCommitsAfterFlush(t *testing.T) {
 		g.open()
 		synctest.Wait()
 		if err := <-done; err != nil || p.HighWatermark() != 3 || p.WaitingProduces() != 0 {
-			t.Errorf("after the flush: %v, high watermark %d", err, p.HighWatermark())
+			t.Errorf("after the flush: got error %v, high watermark %d; want nil, 3 and no waiting produces", err, p.HighWatermark())
 		}
 		if len(w.Drain(nil)) != 1 {
-			t.Error("the flush woke no consumer")
+			t.Error("flush did not wake the consumer")
 		}
 		if err := p.AwaitCommitted(t.Context(), a, time.Now()); err != nil {
-			t.Errorf("waiting for what is committed: %v", err)
+			t.Errorf("AwaitCommitted for a committed append: %v", err)
 		}
 		f.shutdown()
 	})
@@ -119,7 +119,7 @@ func TestLeavingDurableModeCommitsUnflushedRecords(t *testing.T) {
 		}
 		f.config(metadata.TopicResource, "t", "flush.messages", "1")
 		if p.HighWatermark() != 3 {
-			t.Errorf("the high watermark went back to %d", p.HighWatermark())
+			t.Errorf("high watermark: got %d, want it to stay at 3", p.HighWatermark())
 		}
 		g.open()
 		f.shutdown()
@@ -170,10 +170,10 @@ func TestAwaitCommittedErrors(t *testing.T) {
 					t.Errorf("got %v, want %v", err, test.want)
 				}
 				if name == "deadline" && time.Since(start) != time.Second {
-					t.Errorf("the wait of 1 s took %v", time.Since(start))
+					t.Errorf("waited %v, want 1s", time.Since(start))
 				}
 				if p.WaitingProduces() != 0 {
-					t.Error("the wait stays on the partition's list")
+					t.Error("waiter was not removed from the partition")
 				}
 				g.open() // the flush completes too late
 				synctest.Wait()
@@ -192,16 +192,16 @@ func TestMinISRDuringReassignment(t *testing.T) {
 	c.Replicas, c.AddingReplicas = []int32{self, 2, 3}, []int32{2, 3}
 	f.apply(c)
 	if a, err := f.append(p, 1, 10, true); err != nil || !a.Committed {
-		t.Errorf("while they are added: %+v, %v", a, err)
+		t.Errorf("append while replicas are being added: got %+v, %v; want committed", a, err)
 	}
 	if s := p.Stats(); s.Replicas != 1 || s.MinISR != 1 {
-		t.Errorf("while they are added: %+v", s)
+		t.Errorf("stats while replicas are being added: got %+v, want Replicas and MinISR of 1", s)
 	}
 	c = f.change(p)
 	c.AddingReplicas = []int32{}
 	f.apply(c)
 	if _, err := f.append(p, 1, 10, true); !errors.Is(err, protocol.ErrNotEnoughReplicas) {
-		t.Errorf("with one of three in sync: %v", err)
+		t.Errorf("one of three replicas in sync: got %v, want ErrNotEnoughReplicas", err)
 	}
 }
 
@@ -214,28 +214,28 @@ func TestNotEnoughReplicas(t *testing.T) {
 	f.apply(c)
 	f.config(metadata.TopicResource, "t", "min.insync.replicas", "2")
 	if _, err := f.append(p, 1, 10, true); !errors.Is(err, protocol.ErrNotEnoughReplicas) {
-		t.Errorf("acks=all on one of two replicas: %v", err)
+		t.Errorf("acks=all with one of two replicas in sync: got %v, want ErrNotEnoughReplicas", err)
 	}
 	if p.Log().End() != 0 {
 		t.Error("rejected batch was written")
 	}
 	if a, err := f.append(p, 1, 10, false); err != nil || a.Committed || p.HighWatermark() != 0 {
-		t.Errorf("acks=1: %+v, %v; the high watermark is %d", a, err, p.HighWatermark())
+		t.Errorf("acks=1: got %+v, %v, high watermark %d; want uncommitted, nil, 0", a, err, p.HighWatermark())
 	}
 	f.config(metadata.TopicResource, "t", "min.insync.replicas", "")
 	if p.HighWatermark() != 1 {
-		t.Errorf("the high watermark is %d after the config went", p.HighWatermark())
+		t.Errorf("high watermark after removing the config: got %d, want 1", p.HighWatermark())
 	}
 	if _, err := f.append(p, 1, 10, true); err != nil {
-		t.Errorf("acks=all after the config went: %v", err)
+		t.Errorf("acks=all after removing the config: %v", err)
 	}
 	f.config(metadata.BrokerResource, "", "min.insync.replicas", "3")
 	if _, err := f.append(p, 1, 10, true); !errors.Is(err, protocol.ErrNotEnoughReplicas) {
-		t.Errorf("acks=all under the broker's min.insync.replicas: %v", err)
+		t.Errorf("acks=all below the broker's min.insync.replicas: got %v, want ErrNotEnoughReplicas", err)
 	}
 	f.create("alone", 1)
 	if _, err := f.append(f.partition("alone", 0), 1, 10, true); err != nil {
-		t.Errorf("acks=all where no other replica could be in sync: %v", err)
+		t.Errorf("acks=all on a single-replica partition: %v", err)
 	}
 }
 
@@ -256,7 +256,7 @@ func TestDirFailureAffectsOnlyItsPartitions(t *testing.T) {
 	f.create("t", 2)
 	bad, good := f.partition("t", 0), f.partition("t", 1)
 	if bad.Log().Dir() == good.Log().Dir() {
-		t.Fatal("both partitions are in one directory")
+		t.Fatal("both partitions are in the same log directory")
 	}
 	f.mustAppend(bad, 1, 10)
 	f.mustAppend(good, 1, 10)
@@ -266,10 +266,10 @@ func TestDirFailureAffectsOnlyItsPartitions(t *testing.T) {
 	broken = bad.Log().Dir()
 	mu.Unlock()
 	if _, err := f.append(bad, 1, 10, false); !errors.Is(err, protocol.ErrKafkaStorageError) {
-		t.Errorf("the failed write: %v", err)
+		t.Errorf("failed write: got %v, want ErrKafkaStorageError", err)
 	}
 	if path := <-f.offline; filepath.Clean(path) != broken {
-		t.Errorf("directory %s went offline", path)
+		t.Errorf("wrong directory went offline: %s", path)
 	}
 	if len(w.Drain(nil)) != 1 {
 		t.Error("waiting fetch was not woken")
@@ -284,7 +284,7 @@ func TestDirFailureAffectsOnlyItsPartitions(t *testing.T) {
 		"delete": errOf(bad.DeleteRecords(0)),
 	} {
 		if !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Errorf("%s on the failed disk: %v", what, err)
+			t.Errorf("%s on the failed disk: got %v, want ErrKafkaStorageError", what, err)
 		}
 	}
 	if !bad.Offline() || good.Offline() {
@@ -294,16 +294,16 @@ func TestDirFailureAffectsOnlyItsPartitions(t *testing.T) {
 		t.Error("tail ring still holds batches of the failed disk")
 	}
 	if a := f.mustAppend(good, 1, 10); a.First != 1 || !a.Committed {
-		t.Errorf("the other disk's partition: %+v", a)
+		t.Errorf("append on the healthy disk: got %+v, want committed at offset 1", a)
 	}
 	f.lead(bad, self)
 	if _, err := f.append(bad, 1, 10, false); !errors.Is(err, protocol.ErrKafkaStorageError) {
-		t.Errorf("a new leader epoch brought the failed log back: %v", err)
+		t.Errorf("append to the failed log in a new leader epoch: got %v, want ErrKafkaStorageError", err)
 	}
 	f.create("u", 2)
 	for i := range int32(2) {
 		if p := f.partition("u", i); p.Log().Dir() == broken {
-			t.Error("a new log in the failed directory")
+			t.Error("new log was placed in the failed directory")
 		}
 		f.mustAppend(f.partition("u", i), 1, 10)
 	}

@@ -33,7 +33,7 @@ func TestCommitResultIsBoundToEpoch(t *testing.T) {
 		t.Helper()
 		deadline := time.Now().Add(time.Minute)
 		if err := p.AwaitCommitted(t.Context(), kept, deadline); err != nil {
-			t.Errorf("%s: what was committed in its epoch: %v", when, err)
+			t.Errorf("%s: AwaitCommitted for an append committed in its own epoch: %v", when, err)
 		}
 		err := p.AwaitCommitted(t.Context(), lost, deadline)
 		if !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
@@ -47,7 +47,7 @@ func TestCommitResultIsBoundToEpoch(t *testing.T) {
 		f.lead(p, self)
 	}
 	if _, err := p.HighWatermarkIn(0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-		t.Errorf("an epoch of long ago: %v", err)
+		t.Errorf("HighWatermarkIn for an old epoch: got %v, want ErrNotLeaderOrFollower", err)
 	}
 	check("many epochs later")
 }
@@ -85,7 +85,7 @@ func TestInternalAppendSurvivesISRShrink(t *testing.T) {
 	f.isr(p, self)
 	a, err := p.AppendInternal(batchOf(2, 10), 0, InternalAppend{})
 	if err != nil || a.Committed || a.Last != 1 {
-		t.Errorf("an append with too few replicas in sync: %+v, %v", a, err)
+		t.Errorf("append below min ISR: got %+v, %v; want uncommitted with last offset 1", a, err)
 	}
 	if _, err := p.Writable(0); !errors.Is(err, protocol.ErrNotEnoughReplicas) {
 		t.Errorf("writable: %v", err)
@@ -96,16 +96,16 @@ func TestInternalAppendSurvivesISRShrink(t *testing.T) {
 	f.isr(p, self, 2)
 	p.followerFetch(2, 2)
 	if hw, err := p.HighWatermarkIn(0); hw != 2 || err != nil {
-		t.Errorf("high watermark %d, %v, when enough are in sync again", hw, err)
+		t.Errorf("high watermark after the ISR recovered: got %d, %v; want 2, nil", hw, err)
 	}
 	_, err = p.AppendInternal(batchOf(1, 10), 1, InternalAppend{})
 	if !errors.Is(err, protocol.ErrUnknownLeaderEpoch) {
-		t.Errorf("an append of an epoch to come: %v", err)
+		t.Errorf("append with a future leader epoch: got %v, want ErrUnknownLeaderEpoch", err)
 	}
 	f.lead(p, self)
 	_, err = p.AppendInternal(batchOf(1, 10), 0, InternalAppend{})
 	if !errors.Is(err, protocol.ErrFencedLeaderEpoch) {
-		t.Errorf("an append of an epoch that is over: %v", err)
+		t.Errorf("append with a stale leader epoch: got %v, want ErrFencedLeaderEpoch", err)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestDuplicateLogResolvedByAssignment(t *testing.T) {
 				t.Fatal(err)
 			}
 			if end := int64(p.Log().End()); end != test.end {
-				t.Errorf("the log in %s ends at %d, not %d", p.Log().Dir(), end, test.end)
+				t.Errorf("log end offset in %s: got %d, want %d", p.Log().Dir(), end, test.end)
 			}
 		})
 	}

@@ -40,7 +40,7 @@ func TestDuplicateWaitsForFlush(t *testing.T) {
 			t.Fatalf("sent again: %+v, %v", a, err)
 		}
 		if a.Committed || !a.Unflushed {
-			t.Errorf("a duplicate of what isn't flushed: %+v", a)
+			t.Errorf("duplicate of an unflushed batch: got %+v, want uncommitted and unflushed", a)
 		}
 		done := make(chan error, 2)
 		deadline := time.Now().Add(time.Minute)
@@ -48,7 +48,7 @@ func TestDuplicateWaitsForFlush(t *testing.T) {
 		go func() { done <- p.AwaitCommitted(t.Context(), a, deadline) }()
 		synctest.Wait()
 		if len(done) != 0 {
-			t.Errorf("%d of two waits ended before the flush", len(done))
+			t.Errorf("%d of 2 waiters completed before the flush, want 0", len(done))
 		}
 		g.open()
 		if err := errors.Join(<-done, <-done); err != nil {
@@ -57,7 +57,7 @@ func TestDuplicateWaitsForFlush(t *testing.T) {
 		synctest.Wait()
 		if a, err = f.produce(p, producerBatch(7, 0, 2, false)); err != nil || !a.Duplicate ||
 			!a.Committed || a.Unflushed {
-			t.Errorf("a duplicate of what is flushed: %+v, %v", a, err)
+			t.Errorf("duplicate of a flushed batch: got %+v, %v; want committed and flushed", a, err)
 		}
 		f.shutdown()
 	})
@@ -74,7 +74,7 @@ func TestDurableMarkerTakesEffectAfterFlush(t *testing.T) {
 		}
 		synctest.Wait()
 		if p.HighWatermark() != 2 || f.lastStable(p) != 0 {
-			t.Fatalf("high watermark %d, last stable offset %d", p.HighWatermark(), f.lastStable(p))
+			t.Fatalf("got high watermark %d, last stable offset %d; want 2, 0", p.HighWatermark(), f.lastStable(p))
 		}
 		g.close()
 		m := record.Marker{Type: record.Commit, ProducerID: 7}
@@ -84,7 +84,7 @@ func TestDurableMarkerTakesEffectAfterFlush(t *testing.T) {
 		}
 		synctest.Wait()
 		if a.Committed || p.HighWatermark() != 2 || f.lastStable(p) != 0 {
-			t.Errorf("before the flush: %+v, high watermark %d, last stable offset %d", a,
+			t.Errorf("before the flush: got %+v, high watermark %d, last stable offset %d; want uncommitted, 2, 0", a,
 				p.HighWatermark(), f.lastStable(p))
 		}
 		g.open()
@@ -92,7 +92,7 @@ func TestDurableMarkerTakesEffectAfterFlush(t *testing.T) {
 			t.Error(err)
 		}
 		if p.HighWatermark() != 3 || f.lastStable(p) != 3 {
-			t.Errorf("after it: high watermark %d, last stable offset %d", p.HighWatermark(),
+			t.Errorf("after the flush: got high watermark %d, last stable offset %d; want 3, 3", p.HighWatermark(),
 				f.lastStable(p))
 		}
 		f.shutdown()
@@ -184,7 +184,7 @@ func (f *fixture) checkCommitted(p *Partition, from record.Offset, maxBytes int,
 		ReadCommitted: true, CurrentEpoch: -1, LastFetchedEpoch: -1,
 	})
 	if err != nil || res.Bytes == 0 {
-		f.Fatalf("read at %d: %d bytes, %v", from, res.Bytes, err)
+		f.Fatalf("read at %d: got %d bytes, error %v; want data", from, res.Bytes, err)
 	}
 	listed := make(map[record.Offset]commitlog.AbortedTxn)
 	for _, a := range res.Aborted {
@@ -200,13 +200,13 @@ func (f *fixture) checkCommitted(p *Partition, from record.Offset, maxBytes int,
 			first, was := aborted[o]
 			a, is := listed[first]
 			if was && (!is || a.ProducerID != b.ProducerID() || a.LastOffset < o) {
-				f.Fatalf("read at %d of %d bytes: the transaction of %d, aborted, isn't in %v",
+				f.Fatalf("read at %d, max %d bytes: aborted transaction at offset %d is missing from %v",
 					from, maxBytes, o, res.Aborted)
 			}
 			for _, a := range res.Aborted {
 				if !was && a.ProducerID == b.ProducerID() && a.FirstOffset <= o &&
 					o <= a.LastOffset {
-					f.Fatalf("read at %d of %d bytes: %d, committed, is in %v", from, maxBytes, o,
+					f.Fatalf("read at %d, max %d bytes: committed offset %d is reported as aborted in %v", from, maxBytes, o,
 						a)
 				}
 			}

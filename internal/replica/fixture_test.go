@@ -283,7 +283,7 @@ func (r *tailRing) check(t interface{ Errorf(string, ...any) }, tails ...*tail) 
 		held := tl.batches[tl.head:]
 		for i, b := range held {
 			if i > 0 && held[i-1].last+1 != b.first {
-				t.Errorf("a hole in the tail: %d, then %d", held[i-1].last, b.first)
+				t.Errorf("gap in the tail between offsets %d and %d", held[i-1].last, b.first)
 			}
 			if b.frame != nil {
 				frames[b.frame] = true
@@ -304,7 +304,7 @@ func (r *tailRing) check(t interface{ Errorf(string, ...any) }, tails ...*tail) 
 		}
 	}
 	if used != r.used || batches != slots || used > r.budget {
-		t.Errorf("ring: %d bytes in %d slots by its books, %d in %d batches by the tails, budget %d",
+		t.Errorf("ring accounts for %d bytes in %d slots, tails hold %d bytes in %d batches, budget %d",
 			r.used, slots, used, batches, r.budget)
 	}
 }

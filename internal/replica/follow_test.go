@@ -45,7 +45,7 @@ func TestLeadershipWaitsForTruncation(t *testing.T) {
 			t.Error("follower fetched during truncation")
 		}
 		if err := p.TruncateFullyAndStartAt(1, 7); err == nil {
-			t.Error("a second truncation beside the first")
+			t.Error("second truncation succeeded during truncation")
 		}
 		go func() { defer close(led); f.lead(p, self) }()
 		synctest.Wait()
@@ -59,7 +59,7 @@ func TestLeadershipWaitsForTruncation(t *testing.T) {
 			t.Errorf("epoch starts at %d (%t), want the truncation offset", start, ok)
 		}
 		if a := f.mustAppend(p, 1, 10); a.First != 3 {
-			t.Errorf("the first append goes to %d", a.First)
+			t.Errorf("first append offset: got %d, want 3", a.First)
 		}
 		f.shutdown()
 	})
@@ -75,10 +75,10 @@ func TestLateTruncationIsRejected(t *testing.T) {
 	f.lead(p, self)
 	err := p.TruncateDiverging(0, isr.EpochEnd{Epoch: 0, End: 1})
 	if !errors.Is(err, protocol.ErrFencedLeaderEpoch) || p.Log().End() != 3 {
-		t.Errorf("%v, the log ends at %d", err, p.Log().End())
+		t.Errorf("got %v, log end offset %d; want ErrFencedLeaderEpoch, 3", err, p.Log().End())
 	}
 	if err := p.TruncateFullyAndStartAt(1, 0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-		t.Errorf("a leader begins again: %v", err)
+		t.Errorf("TruncateFullyAndStartAt on a leader: got %v, want ErrNotLeaderOrFollower", err)
 	}
 }
 
@@ -98,18 +98,18 @@ func TestDurableFollowerFetchesAfterFlush(t *testing.T) {
 			return ready
 		}
 		if !ready() {
-			t.Error("not ready with an empty log")
+			t.Error("follower with an empty log is not ready")
 		}
 		mustDo(t, p.AppendAsFollower(1, FetchedData{Records: fetchedBatch(p, 3, 1)}))
 		synctest.Wait()
 		if ready() {
-			t.Error("ready before the flush")
+			t.Error("follower is ready before the flush")
 		}
 		w.Drain(nil)
 		g.open()
 		synctest.Wait()
 		if !ready() || len(w.Drain(nil)) != 1 {
-			t.Error("the flush drives no fetcher")
+			t.Error("flush did not wake the fetcher")
 		}
 		f.shutdown()
 	})
@@ -134,7 +134,7 @@ func TestFollowerKeepsFrames(t *testing.T) {
 	mustDo(t, p.AppendAsFollower(0,
 		FetchedData{Records: frame.Bytes(), Frame: frame, HighWatermark: 20}))
 	if n := references(frame); n != 3 {
-		t.Errorf("%d references to the frame of two batches", n)
+		t.Errorf("got %d references to a frame with two batches, want 3", n)
 	}
 	frame.Release()
 	f.lead(p, self)
@@ -145,7 +145,7 @@ func TestFollowerKeepsFrames(t *testing.T) {
 		t.Fatalf("%d ranges, %v", len(res.Records), err)
 	}
 	if got := bytesOf(t, res.Records); !bytes.Equal(got, two[len(two)/2:]) {
-		t.Error("the second batch isn't served as it was fetched")
+		t.Error("second batch differs from the fetched bytes")
 	}
 }
 
@@ -169,7 +169,7 @@ func TestFollowerRejectsInvalidBatches(t *testing.T) {
 		}
 	}
 	if log := p.Log(); log.End() != 3 || p.HighWatermark() != 1 || log.Start() != 0 {
-		t.Errorf("the log is %d to %d, high watermark %d", log.Start(), log.End(),
+		t.Errorf("got log start offset %d, log end offset %d, high watermark %d; want 0, 3, 1", log.Start(), log.End(),
 			p.HighWatermark())
 	}
 }
@@ -192,7 +192,7 @@ func TestFollowerGoesOfflineOnDiskFailure(t *testing.T) {
 	for range 2 {
 		err := p.AppendAsFollower(0, FetchedData{Records: b})
 		if !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Errorf("an append to a failed disk: %v", err)
+			t.Errorf("append to a failed disk: got %v, want ErrKafkaStorageError", err)
 		}
 	}
 	<-f.offline

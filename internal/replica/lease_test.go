@@ -109,7 +109,7 @@ func TestOnlyPossibleSuccessorsConfirm(t *testing.T) {
 		}
 		f.config(int8(metadata.TopicResource), "t", "unclean.leader.election.enable", "true")
 		if err := p.CheckLeadership(-1).Await(t.Context()); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("sole ISR member with unclean elections: %v", err)
+			t.Errorf("sole ISR member with unclean elections: got %v, want ErrNotLeaderOrFollower", err)
 		}
 		fetchAsFollower(t, p, 2, 0)
 		a := f.mustAppend(p, 1, 10)

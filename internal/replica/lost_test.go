@@ -65,7 +65,7 @@ func TestMissingPartitionDirectory(t *testing.T) {
 			c.Isr, c.Leader = other, 2
 			g.apply(c)
 			if q.Fault() != FaultNone || q.Log() == nil {
-				t.Error("it isn't copied from the replica that was elected")
+				t.Error("replica is not restored from the elected leader: still faulty or without a log")
 			}
 		})
 	}

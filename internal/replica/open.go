@@ -78,7 +78,7 @@ func (p *Partition) openable() bool {
 
 // endPartition takes a partition offline permanently and wakes its waiters. It removes the log without holding the
 // partition lock, because that may wait for an fsync in progress.
-func (r *Replicas) endPartition(p *Partition, e endAction) {
+func (r *Replicas) endPartition(p *Partition, e removalAction) {
 	reason := deleted
 	if e == endStop {
 		reason = stopped

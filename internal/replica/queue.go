@@ -48,21 +48,21 @@ type target struct {
 	partition *metadata.Partition
 	config    *topicConfig
 	// end specifies how to remove the replica, or is endNone.
-	end endAction
+	end removalAction
 	// dirMissing reports that a log directory from an earlier run is absent and may contain the log.
 	dirMissing bool
 	// tried lists the log directories that had no space for the log.
 	tried []protocol.UUID
 }
 
-// endAction specifies what happens to the log of a replica that is permanently stopped.
-type endAction int8
+// removalAction specifies what happens to the log of a replica that is permanently stopped.
+type removalAction int8
 
 const (
-	endNone       endAction = iota // the replica keeps running
-	endStop                        // the log stays in place
-	endDelete                      // the log is deleted
-	endQuarantine                  // the log is quarantined for operators to inspect
+	endNone       removalAction = iota // the replica keeps running
+	endStop                            // the log stays in place
+	endDelete                          // the log is deleted
+	endQuarantine                      // the log is quarantined for operators to inspect
 )
 
 // job is a partition's place in the queue. Guarded by queue.mu.

@@ -127,7 +127,7 @@ func TestStalledDiskBlocksOnlyItsPartitions(t *testing.T) {
 	within(t, "calling Offline on a stalled partition", func() {
 		for _, p := range bad {
 			if p.Offline() {
-				t.Error("a partition is offline whose disk is slow")
+				t.Error("partition on a slow disk went offline")
 			}
 		}
 	})
@@ -153,7 +153,7 @@ func TestStalledDiskBlocksOnlyItsPartitions(t *testing.T) {
 			opened++
 		}
 		if opened == 0 {
-			t.Error("every new log was placed on the disk that hangs")
+			t.Error("every new log was placed on the stalled disk")
 		}
 	})
 	d.release()
@@ -161,7 +161,7 @@ func TestStalledDiskBlocksOnlyItsPartitions(t *testing.T) {
 	for _, p := range bad {
 		if _, epoch := p.Leader(); epoch != 1 || !errors.Is(errOf(f.append(p, 1, 10, false)),
 			protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("%s-%d is in epoch %d", p.Topic, p.Index, epoch)
+			t.Errorf("%s-%d: got leader epoch %d, want epoch 1 and appends rejected with ErrNotLeaderOrFollower", p.Topic, p.Index, epoch)
 		}
 	}
 	f.partition("new", 0)
@@ -214,7 +214,7 @@ func TestNewestTargetWins(t *testing.T) {
 	d.release()
 	f.awaitReconciled()
 	if _, epoch := p.Leader(); epoch != 20 || len(p.endedEpochs) > 2 {
-		t.Errorf("epoch %d after %d leaderships", epoch, len(p.endedEpochs))
+		t.Errorf("got leader epoch %d with %d ended epochs, want 20 with at most 2", epoch, len(p.endedEpochs))
 	}
 	f.mustAppend(p, 1, 10)
 }
@@ -230,24 +230,24 @@ func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 			f.applyOnly(&protocol.RemoveTopicRecord{TopicId: f.image.Topic("t").ID})
 			if _, err := f.replicas.ByName("t", 0); !errors.Is(err,
 				protocol.ErrUnknownTopicOrPartition) {
-				t.Errorf("the deleted topic: %v", err)
+				t.Errorf("deleted topic: got %v, want ErrUnknownTopicOrPartition", err)
 			}
 			f.createOnly("t", 1)
 		}
 		began := time.Now()
 		f.replicas.Wait(t.Context(), f.image.Topic("t").ID, time.Second)
 		if waited := time.Since(began); waited != time.Second {
-			t.Errorf("waited %v for a partition that can't be opened yet", waited)
+			t.Errorf("waited %v for a partition that cannot be opened yet, want 1s", waited)
 		}
 		again := f.partition("t", 0)
 		_, err := f.append(again, 1, 10, false)
 		if !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("before it is open: %v", err)
+			t.Errorf("before the log is open: got %v, want ErrNotLeaderOrFollower", err)
 		}
 		g.open()
 		f.replicas.Wait(t.Context(), again.TopicID, time.Minute)
 		if a := f.mustAppend(again, 1, 10); a.First != 0 || !p.Gone() || again.Gone() {
-			t.Errorf("the new topic begins with %+v", a)
+			t.Errorf("first append to the recreated topic: got %+v, want offset 0 with only the old partition gone", a)
 		}
 		f.awaitReconciled()
 		if logs := f.dirs.Logs(); len(logs) != 1 || logs[0] != again.Log() {
@@ -293,11 +293,11 @@ func TestReassignmentDeletesLog(t *testing.T) {
 	c.Replicas, c.Isr, c.Leader = []int32{2}, []int32{2}, 2
 	f.apply(c)
 	if !p.Gone() {
-		t.Error("its role goes on")
+		t.Error("replica is still active after being reassigned away")
 	}
 	err := p.AwaitCommitted(t.Context(), waiting, time.Now().Add(time.Minute))
 	if !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-		t.Errorf("an append that waits: %v", err)
+		t.Errorf("pending append: got %v, want ErrNotLeaderOrFollower", err)
 	}
 	if _, err := f.replicas.ByName("t", 0); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 		t.Errorf("by name: %v", err)
@@ -308,7 +308,7 @@ func TestReassignmentDeletesLog(t *testing.T) {
 	c.Replicas, c.Isr = []int32{2, self}, []int32{2}
 	f.apply(c)
 	if again := f.partition("t", 0); again == p || again.Log().End() != 0 {
-		t.Error("the old replica came back")
+		t.Error("old replica or its log was reused")
 	}
 }
 
@@ -323,15 +323,15 @@ func TestCloseKeepsLogs(t *testing.T) {
 	mustDo(t, f.replicas.Close())
 	err := p.AwaitCommitted(t.Context(), waiting, time.Now().Add(time.Minute))
 	if !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-		t.Errorf("an append that waits: %v", err)
+		t.Errorf("pending append: got %v, want ErrNotLeaderOrFollower", err)
 	}
 	if _, err := f.append(p, 1, 10, false); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-		t.Errorf("an append after the end: %v", err)
+		t.Errorf("append after shutdown: got %v, want ErrNotLeaderOrFollower", err)
 	}
 	f.lead(p, self)
 	f.create("u", 1)
 	if _, err := f.append(p, 1, 10, false); err == nil {
-		t.Error("it leads again after the end")
+		t.Error("replica became leader again after shutdown")
 	}
 	f.shutdown()
 	g := newFixture(t, fixtureOptions{fs: fs})
@@ -339,7 +339,7 @@ func TestCloseKeepsLogs(t *testing.T) {
 	g.replicas.Apply(nil, g.image, metadata.Diff(metadata.Empty(), g.image))
 	mustDo(t, g.replicas.FinishStartup(t.Context()))
 	if end := g.partition("t", 0).Log().End(); end != 3 {
-		t.Errorf("the log ends at %d", end)
+		t.Errorf("log end offset: got %d, want 3", end)
 	}
 }
 
@@ -390,7 +390,7 @@ func TestNewLogAvoidsFullDisk(t *testing.T) {
 		f.create("t", 3)
 		for i := range int32(3) {
 			if p := f.partition("t", i); p.Log() == nil || p.Log().Dir() != "/b" {
-				t.Fatalf("partition %d isn't on the disk that has room", i)
+				t.Fatalf("partition %d is not on the disk with free space", i)
 			}
 		}
 		d.set(nil, func(op vfs.Op) error {
@@ -404,13 +404,13 @@ func TestNewLogAvoidsFullDisk(t *testing.T) {
 		for range 3 {
 			_, err := f.append(p, 1, 10, false)
 			if f.awaitReconciled(); !errors.Is(err, protocol.ErrKafkaStorageError) {
-				t.Fatalf("an append without a log: %v", err)
+				t.Fatalf("append without a log: got %v, want ErrKafkaStorageError", err)
 			}
 		}
 		f.lead(p, self)
 		d.set(nil, nil)
 		if _, err := f.append(p, 1, 10, false); !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Errorf("the append that finds out: %v", err)
+			t.Errorf("first append after the disk recovered: got %v, want ErrKafkaStorageError", err)
 		}
 		f.awaitReconciled()
 		time.Sleep(2 * time.Second) // the directory rechecks its free space
@@ -438,13 +438,13 @@ func TestLogCreationDoesNotHoldPartitionLock(t *testing.T) {
 		p := f.partition("t", 0)
 		d.set(func(op vfs.Op) bool { return op.Kind == vfs.OpMkdirAll }, nil)
 		if _, err := f.append(p, 1, 10, false); !errors.Is(err, protocol.ErrKafkaStorageError) {
-			t.Errorf("an append without a log: %v", err)
+			t.Errorf("append without a log: got %v, want ErrKafkaStorageError", err)
 		}
 		<-d.hung
 		within(t, "a partition whose log is made", func() {
 			p.Leader()
 			if _, err := f.append(p, 1, 10, false); !errors.Is(err, protocol.ErrKafkaStorageError) {
-				t.Errorf("an append without a log: %v", err)
+				t.Errorf("append without a log: got %v, want ErrKafkaStorageError", err)
 			}
 		})
 		d.release()
@@ -483,7 +483,7 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	g.replicas.Apply(nil, g.image, metadata.Diff(metadata.Empty(), g.image)) // topics and configs
 	mustDo(t, g.replicas.FinishStartup(t.Context()))
 	if g.replicas.AllLogsOpen() {
-		t.Error("every partition has a log")
+		t.Error("AllLogsOpen: got true, want false")
 	}
 	var found [2]bool
 	for i := range found {
@@ -497,7 +497,7 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 		g.awaitReconciled()
 		if there && err != nil || !there && (!errors.Is(err, protocol.ErrKafkaStorageError) ||
 			p.Log() != nil) {
-			t.Errorf("partition %d with a log=%t: %v", i, there, err)
+			t.Errorf("partition %d (log exists: %t): unexpected state, error %v", i, there, err)
 		}
 	}
 }

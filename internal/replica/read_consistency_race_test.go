@@ -53,14 +53,14 @@ func TestReadCommittedDuringCompaction(t *testing.T) {
 		got, _ := readCommitted(t, p, from)
 		for _, r := range got {
 			if strings.HasPrefix(r.value, "drop") {
-				t.Errorf("a read of offset %d shows an aborted record: %v", from, r)
+				t.Errorf("read at offset %d returned an aborted record: %v", from, r)
 			}
 		}
 		if armed.Load() {
 			t.Fatal("read accessed no file")
 		}
 		if <-done; p.log.Generation() == 0 {
-			t.Error("nothing was compacted meanwhile")
+			t.Error("no compaction ran during the test")
 		}
 	}
 }
@@ -213,7 +213,7 @@ func TestConcurrentReadsAndCompaction(t *testing.T) {
 				got, next := readCommitted(t, p, at)
 				for _, r := range got {
 					if strings.HasPrefix(r.value, "drop") || l.stale(r, cleaned) {
-						t.Errorf("read from %d, compacted up to %d: %v", at, cleaned, r)
+						t.Errorf("read from %d, compacted up to %d: got aborted or stale record %v", at, cleaned, r)
 						return
 					}
 				}
@@ -246,7 +246,7 @@ func TestKafka9807(t *testing.T) {
 		}()
 		for !closed(begun) {
 			if got, _ := readCommitted(t, p, from); len(got) > 0 {
-				t.Fatalf("read while its transaction is open: %v", got)
+				t.Fatalf("read records of an open transaction: %v", got)
 			}
 		}
 		_, err := p.AppendInternal(record.Marker{ProducerID: 1}.Batch(), -1, InternalAppend{})

@@ -31,11 +31,11 @@ func TestReadsMatchSegmentFiles(t *testing.T) {
 	}
 	for _, step := range steps {
 		if total.did[step.name] == 0 {
-			t.Errorf("no workload did: %s", step.name)
+			t.Errorf("no workload ran step %s", step.name)
 		}
 	}
 	if total.ring < 1000 || total.files < 1000 {
-		t.Errorf("%d reads from the ring, %d from files: the test compares too little", total.ring,
+		t.Errorf("too little coverage: %d reads from the ring, %d from files, want at least 1000 each", total.ring,
 			total.files)
 	}
 }
@@ -396,7 +396,7 @@ func (w *workload) verifyRead(files []diskBatch, r ReadParams) {
 	got := bytesOf(w, res.Records)
 	want := readable(files, r, until, len(got))
 	if !bytes.Equal(got, joined(want)) {
-		w.Errorf("%+v: %d bytes from %T, the files have %d: %s", r, len(got), res.Records,
+		w.Errorf("%+v: got %d bytes from %T, want the %d bytes in the files: %s", r, len(got), res.Records,
 			len(joined(want)), offsetsOf(want))
 		return
 	}
@@ -468,7 +468,7 @@ func (w *workload) verifyCommitted(res ReadResult, batches []diskBatch) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		w.Errorf("read_committed shows %v, committed is %v; aborted: %v", got, want, aborted)
+		w.Errorf("read_committed: got %v, want %v; aborted: %v", got, want, aborted)
 	}
 }
 

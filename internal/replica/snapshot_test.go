@@ -20,7 +20,7 @@ func TestTopicMissingFromSnapshotIsQuarantined(t *testing.T) {
 	f.image = before
 	f.awaitReconciled()
 	if _, err := f.replicas.ByName("t", 0); err == nil {
-		t.Error("the topic is still there")
+		t.Error("deleted topic still exists")
 	}
 	folders := (&script{f}).partitionDirs()
 	if !strings.HasPrefix(folders, "t-0.") || !strings.HasSuffix(folders, "-stray") {
@@ -28,6 +28,6 @@ func TestTopicMissingFromSnapshotIsQuarantined(t *testing.T) {
 	}
 	f.create("t", 1)
 	if end := f.partition("t", 0).Log().End(); end != 0 {
-		t.Errorf("another topic of the name ends at %d", end)
+		t.Errorf("log end offset of the recreated topic: got %d, want 0", end)
 	}
 }

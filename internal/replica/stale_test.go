@@ -71,7 +71,7 @@ func TestInheritedCompactionFollowsLeaderChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := commitlog.Compaction(p.Log()); s.CompactedTo != 20 || s.PurgedTo != 5 {
-		t.Errorf("following an uncompacted leader: %+v", s)
+		t.Errorf("following an uncompacted leader: got %+v, want CompactedTo 20 and PurgedTo 5", s)
 	}
 	f.lead(p, self)
 	if s := commitlog.Compaction(p.Log()); s.CompactedTo != 5 {

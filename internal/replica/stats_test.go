@@ -12,12 +12,12 @@ func TestStats(t *testing.T) {
 	s := p.Stats()
 	if !s.Leading || s.Offline || s.Leader != self || s.HighWatermark != 3 || s.Log != p.Log() ||
 		s.Replicas != 1 || len(s.ISRState.ISR) != 1 || s.MinISR != 1 || s.Waiting != 0 {
-		t.Errorf("a partition that serves: %+v", s)
+		t.Errorf("unexpected stats for an online partition: %+v", s)
 	}
 	if err := f.dirs.Delete(p.Log()); err != nil {
 		t.Fatal(err)
 	}
 	if s := p.Stats(); s.Leading || !s.Offline || s.Leader != self {
-		t.Errorf("a partition whose log is gone: %+v", s)
+		t.Errorf("unexpected stats for an offline partition: %+v", s)
 	}
 }

@@ -42,14 +42,14 @@ func TestRingEvictsOldestAcrossPartitions(t *testing.T) {
 	push(r, &b, 2, size) // evicts a's offset 0
 	r.check(t, &a, &b)
 	if references(frames[0]) != 1 || references(frames[1]) != 2 {
-		t.Error("the batch that went was not the oldest")
+		t.Error("evicted batch was not the oldest")
 	}
 	if _, _, ok := r.read(nil, &a, 0, 0, 2, 1<<20, false); ok {
 		t.Error("an evicted batch was read")
 	}
 	if rs, next, ok := r.read(nil, &a, 0, 1, 2, 1<<20, false); !ok || next != 2 ||
 		len(bytesOf(t, rs)) != size {
-		t.Error("the newest batch of the partition is gone")
+		t.Error("newest batch of the partition was evicted")
 	}
 }
 
@@ -59,7 +59,7 @@ func TestRingLeavesLargeBatchesToThePageCache(t *testing.T) {
 	small := push(r, &a, 0, 1000)
 	large := push(r, &a, 1, 2000) // with its overhead more than a quarter
 	if references(small) != 1 || references(large) != 1 || r.usedBytes() != 0 {
-		t.Errorf("references %d and %d, %d bytes used: a hole would be left in the tail",
+		t.Errorf("got %d and %d references, %d bytes used; want 1, 1, 0 to avoid a gap in the tail",
 			references(small), references(large), r.usedBytes())
 	}
 	push(r, &a, 2, 1000)
@@ -76,7 +76,7 @@ func TestRingResetsAfterOffsetGap(t *testing.T) {
 	push(r, &a, 5, 1000)
 	r.check(t, &a)
 	if references(first) != 1 {
-		t.Error("the batch before the hole was kept")
+		t.Error("batch before the gap was not evicted")
 	}
 }
 
@@ -106,10 +106,10 @@ func TestDropReleasesFramesOnce(t *testing.T) {
 		t.Error("in-flight response lost its bytes")
 	}
 	if references(frames[3]) != 1 {
-		t.Error("the response's reference stayed")
+		t.Error("response's reference was not released")
 	}
 	if _, _, ok := r.read(nil, &b, 0, 0, 10, 1<<20, false); !ok {
-		t.Error("cutting one partition took another's batches")
+		t.Error("truncating one partition evicted another's batches")
 	}
 }
 
@@ -117,7 +117,7 @@ func TestRingWithZeroBudgetIsEmpty(t *testing.T) {
 	r := newTailRing(0)
 	var a tail
 	if f := push(r, &a, 0, 10); references(f) != 1 {
-		t.Error("a ring that is turned off kept a frame")
+		t.Error("disabled ring retained a frame")
 	}
 }
 
@@ -129,7 +129,7 @@ func TestRingReusesItsArrays(t *testing.T) {
 	}
 	r.check(t, &a)
 	if cap(a.batches) > 1000 || cap(r.slots) > 1000 {
-		t.Errorf("room for %d batches and %d slots, with 100 held", cap(a.batches), cap(r.slots))
+		t.Errorf("capacity is %d batches and %d slots with 100 in use, want at most 1000 each", cap(a.batches), cap(r.slots))
 	}
 }
 
@@ -174,7 +174,7 @@ func TestRingMatchesLog(t *testing.T) {
 		}
 	})
 	if fromRing == 0 || fromLog == 0 {
-		t.Errorf("%d reads from the ring, %d from the log: the test compares nothing", fromRing,
+		t.Errorf("got %d reads from the ring and %d from the log, want both > 0", fromRing,
 			fromLog)
 	}
 }
@@ -206,7 +206,7 @@ func compareRead(rt *rapid.T, t *testing.T, p *Partition, r ReadParams) (ring bo
 	}
 	if len(want) > len(got) || !bytes.Equal(got[:len(want)], want) || len(got) > r.MaxBytes &&
 		len(got) > len(want) {
-		rt.Fatalf("read of %+v: %d bytes, the log has %d up to %d", r, len(got), len(want), next)
+		rt.Fatalf("read %+v: got %d bytes that do not match the log's %d bytes up to offset %d", r, len(got), len(want), next)
 	}
 	checkOffsets(rt, got, r.Offset, res.next)
 	return ring
@@ -225,13 +225,13 @@ func checkOffsets(rt *rapid.T, b []byte, from, next record.Offset) {
 		}
 		if at < 0 && (batch.BaseOffset() > from || batch.LastOffset() < from) || at >= 0 &&
 			batch.BaseOffset() != at {
-			rt.Fatalf("batch of offsets %d to %d where %d was due", batch.BaseOffset(),
+			rt.Fatalf("got batch with offsets %d to %d, want offset %d", batch.BaseOffset(),
 				batch.LastOffset(), max(at, from))
 		}
 		at, b = batch.NextOffset(), rest
 	}
 	if at != next {
-		rt.Fatalf("the batches end at %d, the next read begins at %d", at, next)
+		rt.Fatalf("batches end at %d, but the next offset is %d", at, next)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestRingReadStopsAtMaxOffset(t *testing.T) {
 	for until := range record.Offset(11) {
 		rs, next, ok := r.read(nil, &a, 0, 0, until, 1<<20, true)
 		if n := len(bytesOf(t, rs)); !ok || next != until || n != int(until)*100 {
-			t.Errorf("until %d: %d bytes, next %d, %t", until, n, next, ok)
+			t.Errorf("read until %d: unexpected result: %d bytes, next %d, ok %t", until, n, next, ok)
 		}
 	}
 }
@@ -293,7 +293,7 @@ func TestRingStaysWithinBudget(t *testing.T) {
 				}
 			}
 			if kept > budget {
-				t.Fatalf("seed %d: %d bytes of frames live on, budget %d", seed, kept, budget)
+				t.Fatalf("seed %d: retained %d bytes of frames, want at most %d", seed, kept, budget)
 			}
 			i := rnd.IntN(len(tails))
 			checkTail(t, r, &tails[i], next[i])
@@ -319,7 +319,7 @@ func checkTail(t *testing.T, r *tailRing, tl *tail, end record.Offset) {
 	}
 	for i, rg := range records {
 		if want := byte(from) + byte(i); bytes.Count(rg.Bytes, []byte{want}) != len(rg.Bytes) {
-			t.Errorf("batch %d holds others' bytes", from+record.Offset(i))
+			t.Errorf("batch %d contains bytes of another batch", from+record.Offset(i))
 		}
 	}
 	records.Unpin()
@@ -334,12 +334,12 @@ func TestRingDoesNotKeepRequestsForSmallBatches(t *testing.T) {
 		f := protocol.GetFrame(1 << 20)
 		r.push(&a, 0, i, i, f.Bytes()[:70], f)
 		if references(f) != 1 {
-			t.Fatal("a request of 1 MiB is kept for 70 bytes of it")
+			t.Fatal("1 MiB request frame is retained for a 70-byte batch")
 		}
 		f.Release()
 	}
 	if rs, next, ok := r.read(nil, &a, 0, 0, 1000, 1<<20, true); !ok || next != 1000 {
-		t.Errorf("of 1000 batches of 70 bytes %d are held", len(rs))
+		t.Errorf("ring holds %d of 1000 70-byte batches, want all", len(rs))
 	}
 }
 
@@ -352,7 +352,7 @@ func TestRingDoesNotKeepFramesBeyondItsBudget(t *testing.T) {
 		f := protocol.GetFrame(size)
 		r.push(&a, 0, record.Offset(size), record.Offset(size), f.Bytes()[:10_000], f)
 		if references(f) != 1 || references(other) != 2 {
-			t.Errorf("a request of %d bytes is kept, or drove others out: %d and %d references",
+			t.Errorf("%d-byte request was retained or evicted others: got %d and %d references, want 1 and 2",
 				size, references(f), references(other))
 		}
 		f.Release()

@@ -17,18 +17,18 @@ func TestWatcherDrainsMarkedWatches(t *testing.T) {
 	<-w.C
 	select {
 	case <-w.C:
-		t.Error("two signals for what one Take takes")
+		t.Error("got two signals for one Drain, want one")
 	default:
 	}
 	if got := w.Drain(nil); !slices.Equal(got, []*Watch{b, a}) {
 		t.Errorf("took %d watches, want b, a", len(got))
 	}
 	if got := w.Drain(nil); len(got) != 0 {
-		t.Errorf("took %d watches again", len(got))
+		t.Errorf("second Drain returned %d watches, want 0", len(got))
 	}
 	a.Mark()
 	if got := w.Drain(nil); len(got) != 1 || got[0].Tag != "a" {
-		t.Error("a watch that was taken can't move again")
+		t.Error("drained watch did not fire again")
 	}
 }
 
@@ -61,7 +61,7 @@ func TestUnwatch(t *testing.T) {
 	other.Watch(watches[1]) // free again
 	defer func() {
 		if recover() == nil {
-			t.Error("a watch of two partitions went unnoticed")
+			t.Error("using one watch for two partitions did not panic")
 		}
 	}()
 	p.Watch(watches[1])
@@ -123,7 +123,7 @@ func TestIdleWatchesCostNothing(t *testing.T) {
 		<-w.C
 		buf = w.Drain(buf[:0])
 	}); allocs != 0 {
-		t.Errorf("%v allocations a wake-up beside %d idle watches", allocs, idle)
+		t.Errorf("got %v allocations per wake-up with %d idle watches, want 0", allocs, idle)
 	}
 	f.mustAppend(busy, 1, 10)
 	if got := w.Drain(nil); len(got) != 1 || got[0] != wt {

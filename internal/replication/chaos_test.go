@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	seeds = flag.Int("seeds", 12, "how many histories of faults to play")
+	seeds = flag.Int("seeds", 12, "number of fault histories to run")
 	first = flag.Uint64("first", 1, "the seed of the first")
 )
 
@@ -145,7 +145,7 @@ func (w *testCluster) consume(ctx context.Context, partitions int, h *history) {
 					continue
 				}
 				if was, ok := h.read[int32(index)][o]; ok && was != v {
-					w.Errorf("offset %d was read as %s, and is %s", o, was, v)
+					w.Errorf("value at offset %d changed from %s to %s", o, was, v)
 				}
 				h.read[int32(index)][o] = v
 			}
@@ -274,11 +274,11 @@ func (w *testCluster) checkInvariants(committed *[partitions]record.Offset) {
 			s := p.Stats()
 			committed[i] = max(committed[i], s.HighWatermark)
 			if slices.Contains(candidates, b.id) && s.Log.End() < committed[i] {
-				w.Errorf("broker %d ends at %d, and all below %d is committed in %+v", b.id, s.Log.End(), committed[i], decided)
+				w.Errorf("broker %d has log end offset %d, below committed offset %d, but is a leader candidate in %+v", b.id, s.Log.End(), committed[i], decided)
 			}
 			if _, epoch := p.Leader(); s.Leading && epoch == decided.LeaderEpoch &&
 				slices.ContainsFunc(candidates, func(id metadata.BrokerID) bool { return !s.ISRState.InMaximalISR(id) }) {
-				w.Errorf("broker %d waits for %+v alone in %+v", b.id, s.ISRState, decided)
+				w.Errorf("broker %d: maximal ISR of %+v omits a leader candidate of %+v", b.id, s.ISRState, decided)
 			}
 		}
 	}
@@ -331,12 +331,12 @@ func (w *testCluster) check(h *history) {
 			if one == nil {
 				one = all
 			} else if fmt.Sprint(one) != fmt.Sprint(all) {
-				w.Errorf("partition %d: broker %d has other records than the first", i, b.id)
+				w.Errorf("partition %d: records on broker %d differ from the first replica", i, b.id)
 			}
 			for what, told := range map[string]map[int64]string{"acknowledged": h.acked[i], "read": h.read[i]} {
 				for o, v := range told {
 					if all[o] != v {
-						w.Errorf("partition %d, broker %d: %s was %s at %d, and there is %q", i, b.id, v,
+						w.Errorf("partition %d, broker %d: %s was %s at offset %d, but the log has %q", i, b.id, v,
 							what, o, all[o])
 					}
 				}

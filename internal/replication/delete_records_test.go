@@ -140,7 +140,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 			t.Errorf("low watermark %d, %v", low, err)
 		}
 		if took := time.Since(began); took < time.Second || took > 2*testSession {
-			t.Errorf("a replica that is gone was waited for %v", took)
+			t.Errorf("waited %v for a dead replica, want between 1s and two session timeouts", took)
 		}
 		starts(7, leader, here)
 		starts(4, away)
@@ -217,7 +217,7 @@ func TestISRRecoversAfterRetentionEmptiesLog(t *testing.T) {
 			cfg.Delete, cfg.RetentionAge = true, time.Millisecond
 			log.SetConfig(cfg)
 			if n, err := log.EnforceRetention(); n != 1 || err != nil || log.Start() != 10 {
-				t.Fatalf("broker %d removed %d segments, and its log starts at %d: %v", b.id, n, log.Start(), err)
+				t.Fatalf("broker %d: got %d segments removed, log start offset %d, error %v; want 1, 10, nil", b.id, n, log.Start(), err)
 			}
 		}
 		c := protocol.NewPartitionChangeRecord()

@@ -165,7 +165,7 @@ func TestKafka7414(t *testing.T) {
 		s.want(0, 0, 0)
 		s.want(1, 5, 4)
 		if !s.stateOf(0).busy.Load() || s.stateOf(1).busy.Load() {
-			t.Error("the partition with the error doesn't rest, or the other one does")
+			t.Error("failed partition is not backing off, or the healthy one is")
 		}
 		time.Sleep(time.Second)
 		a := partitionData(0, nil, 0)

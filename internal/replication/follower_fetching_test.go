@@ -86,10 +86,10 @@ func TestFetchFromFollower(t *testing.T) {
 		if _, err := p.Read(nil, replica.ReadParams{
 			CurrentEpoch: -1, LastFetchedEpoch: -1,
 		}); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("a client that knows only of leaders gets %v", err)
+			t.Errorf("leader-only fetch from a follower: got %v, want ErrNotLeaderOrFollower", err)
 		}
 		if _, err := p.ListOffset(-1, -1, false); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
-			t.Errorf("a follower lists offsets: %v", err)
+			t.Errorf("ListOffset on a follower: got %v, want ErrNotLeaderOrFollower", err)
 		}
 		if at, err := p.ListOffsetUncommitted(-1, -1); err != nil || at.Offset != 5 {
 			t.Errorf("ListOffsetUncommitted = %+v, %v", at, err)

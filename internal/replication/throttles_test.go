@@ -51,11 +51,11 @@ func testThrottle(t *testing.T, key string, listed bool) {
 	began := time.Now()
 	leader.write(10)
 	if took := time.Since(began); took > time.Second {
-		t.Errorf("replicas in sync waited %v", took)
+		t.Errorf("write to in-sync replicas took %v, want at most 1s", took)
 	}
 	w.waitFor("caught up", func() bool { return behind.replica().Log().End() == record.Offset(20) })
 	if took := time.Since(began); listed != (took > 19*time.Second) || took > 30*time.Second {
-		t.Errorf("it caught up after %v", took)
+		t.Errorf("follower caught up after %v, want 19s to 30s if throttled and less otherwise", took)
 	}
 	w.waitFor("in sync", func() bool { return len(w.partition(0).ISR) == 3 })
 }

@@ -71,7 +71,7 @@ func (h *uncleanHistory) down(id metadata.BrokerID, checkpoint bool) {
 	if checkpoint {
 		time.Sleep(2 * time.Second)
 	}
-	h.Logf("broker %d is killed", id)
+	h.Logf("killed broker %d", id)
 	h.downDisks[id] = h.kill(id, vfs.Written)
 	h.waitFor("fenced", func() bool { return h.store.Image().Broker(id).Fenced })
 }
@@ -91,7 +91,7 @@ func (h *uncleanHistory) electUnclean(id metadata.BrokerID) {
 	}
 	h.up(id)
 	if h.partition(0).Leader != id {
-		h.Logf("broker %d is elected, though it isn't in sync", id)
+		h.Logf("unclean election of broker %d", id)
 		clear(h.acknowledged)
 	}
 	h.waitFor("elected", func() bool {
@@ -108,7 +108,7 @@ func (h *uncleanHistory) write(batches int) {
 			build.Append(1000, nil, []byte(value))
 		}
 		a := leader.commit(build.Build())
-		h.Logf("broker %d has written %d to %d", leader.id, a.First, a.Last)
+		h.Logf("broker %d wrote offsets %d to %d", leader.id, a.First, a.Last)
 		for o := a.First; o <= a.Last; o++ {
 			h.acknowledged[int64(o)] = value
 		}
@@ -123,7 +123,7 @@ func (h *uncleanHistory) work() {
 	}
 	p := h.leader().replica()
 	below := max(p.HighWatermark()-record.Offset(h.n(2)*h.n(10)), 0)
-	h.Logf("records below %d are deleted", below)
+	h.Logf("deleting records below offset %d", below)
 	if _, err := p.DeleteRecords(below); err != nil {
 		h.Fatal(err)
 	}

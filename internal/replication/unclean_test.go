@@ -47,7 +47,7 @@ func TestUncleanElectionPicksLongestLog(t *testing.T) {
 			},
 		})
 		if p := w.partition(0); p.Leader != most {
-			t.Errorf("%d leads, which has less than %d: %+v", p.Leader, most, resp)
+			t.Errorf("got leader %d, want %d, which has the longest log: %+v", p.Leader, most, resp)
 		}
 		want := fmt.Sprintf("topic=t partition=0 leader=%d", most)
 		if n := w.active.UncleanElections.Load(); n != 1 || !strings.Contains(logged.String(), want) {

@@ -431,12 +431,12 @@ func (w *testCluster) waitFor(what string, cond func() bool) {
 		for i := range int32(2) {
 			if p, err := b.replicas.ByName("t", i); err == nil {
 				s := p.Stats()
-				w.Logf("broker %d, partition %d: led by %d, to %d, high watermark %d", b.id, i,
+				w.Logf("broker %d, partition %d: leader %d, log end offset %d, high watermark %d", b.id, i,
 					s.Leader, s.Log.End(), s.HighWatermark)
 			}
 		}
 	}
-	w.Fatalf("after two minutes: not %s: %+v", what, w.store.Image().Topic("t"))
+	w.Fatalf("timed out after two minutes waiting for condition (%s): %+v", what, w.store.Image().Topic("t"))
 }
 
 // create makes the topic that the tests write to.

@@ -62,7 +62,7 @@ func TestBufferedConnBatchesWrites(t *testing.T) {
 			t.Errorf("%s took %d writes, want %d", tt.name, c.n, tt.recordingConn)
 		}
 		if !bytes.Equal(c.written, want) {
-			t.Fatalf("%s: other bytes were written than given", tt.name)
+			t.Fatalf("%s: written bytes differ from the input", tt.name)
 		}
 	}
 }

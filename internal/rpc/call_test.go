@@ -37,11 +37,11 @@ func TestVersionNegotiation(t *testing.T) {
 			t.Fatal(err)
 		}
 		if m := (<-got).(*protocol.SyncGroupRequest); m.GroupId != "g" || m.ProtocolType != nil {
-			t.Errorf("the older node got %+v", m)
+			t.Errorf("older node received an unexpected request %+v", m)
 		}
 		_, err := two.Call(t.Context(), 1, &protocol.JoinGroupRequest{})
 		if !errors.Is(err, protocol.ErrUnsupportedVersion) || rpc.IsRetriable(err) {
-			t.Errorf("what the older node lacks: %v", err)
+			t.Errorf("API unsupported by the older node: got %v, want non-retriable ErrUnsupportedVersion", err)
 		}
 	})
 }
@@ -106,13 +106,13 @@ func TestSlowCalls(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := one.Call(ctx, 2, heartbeat(1)); !errors.Is(err, rpc.ErrUnreachable) {
-			t.Errorf("above the limit: %v", err)
+			t.Errorf("call above the in-flight limit: got %v, want ErrUnreachable", err)
 		}
 		if _, err := one.Call(t.Context(), 2, &protocol.BrokerHeartbeatRequest{}); err != nil {
-			t.Errorf("a heartbeat above the limit: %v", err)
+			t.Errorf("heartbeat above the in-flight limit: %v", err)
 		}
 		if n := one.stats.InFlight.Load(); n != 10 {
-			t.Errorf("%d calls in flight", n)
+			t.Errorf("got %d calls in flight, want 10", n)
 		}
 		close(slow.open)
 		calls.Wait()
@@ -138,10 +138,10 @@ func TestDeadlines(t *testing.T) {
 				cancel()
 				if took := time.Since(begin); took != want ||
 					!errors.Is(err, protocol.ErrRequestTimedOut) {
-					t.Errorf("node %d, timeout %v: %v after %v", to, timeout, err, took)
+					t.Errorf("node %d, timeout %v: got %v after %v, want ErrRequestTimedOut at the deadline", to, timeout, err, took)
 				}
 				if took := (<-slow.canceledAt).Sub(begin); took != want {
-					t.Errorf("node %d, timeout %v: its handler ended after %v", to, timeout, took)
+					t.Errorf("node %d, timeout %v: handler was canceled after %v, want at the deadline", to, timeout, took)
 				}
 			}
 		}
@@ -211,20 +211,20 @@ func TestBrokenConnection(t *testing.T) {
 			t.Errorf("in flight: %v", err)
 		}
 		if id := <-one.lost; id != 2 {
-			t.Errorf("node %d was lost", id)
+			t.Errorf("got lost node %d, want 2", id)
 		}
 		begin := time.Now()
 		for range 100 {
 			if err := checkCall(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
-				t.Errorf("to a dead node: %v", err)
+				t.Errorf("call to a dead node: got %v, want ErrUnreachable", err)
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
 		if took := time.Since(begin); took != time.Second {
-			t.Errorf("100 calls to a dead node took %v", took)
+			t.Errorf("100 calls to a dead node took %v, want 1s", took)
 		}
 		if n := len(one.lost); n < 3 || n > 8 {
-			t.Errorf("%d attempts to connect within a second", n)
+			t.Errorf("got %d connection attempts in one second, want 3 to 8", n)
 		}
 		if one.stats.NoResponse.Load() != 1 || one.stats.Unreachable.Load() != 100 {
 			t.Error("counted otherwise")
@@ -233,7 +233,7 @@ func TestBrokenConnection(t *testing.T) {
 		ps.start(2, "secret")
 		time.Sleep(time.Second)
 		if err := checkCall(t, one, 2, 1); err != nil {
-			t.Errorf("to its next process: %v", err)
+			t.Errorf("call to the restarted node: %v", err)
 		}
 	})
 }
@@ -251,10 +251,10 @@ func TestPeerLostOnIncomingClose(t *testing.T) {
 		}
 		two.stop()
 		if id := <-one.lost; id != 2 {
-			t.Errorf("node %d was lost", id)
+			t.Errorf("got lost node %d, want 2", id)
 		}
 		if len(two.lost) > 0 {
-			t.Error("a node that stops lost others")
+			t.Error("stopping node reported its peers as lost")
 		}
 	})
 }
@@ -286,7 +286,7 @@ func TestNetworkPartition(t *testing.T) {
 					t.Errorf("%v after %v", err, took)
 				}
 				if id := <-one.lost; id != 2 {
-					t.Errorf("node %d was lost", id)
+					t.Errorf("got lost node %d, want 2", id)
 				}
 				took, err = call(time.Minute) // the first attempt to connect
 				if took > 5*time.Second || !errors.Is(err, rpc.ErrUnreachable) {
@@ -323,7 +323,7 @@ func TestNodeAddressChange(t *testing.T) {
 		err := checkCall(t, one, 2, 1)
 		if !errors.Is(err, rpc.ErrUnreachable) ||
 			!strings.Contains(err.Error(), "reached node 3") {
-			t.Errorf("another node has the address: %v", err)
+			t.Errorf("call to an address owned by another node: got %v, want an error naming node 3", err)
 		}
 		time.Sleep(10 * time.Second)
 		close(slow.open)
@@ -333,14 +333,14 @@ func TestNodeAddressChange(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		if n := two.stats.Accepted.Load(); n != 0 {
-			t.Errorf("%d connections to the old address", n)
+			t.Errorf("got %d connections to the old address, want 0", n)
 		}
 		if len(one.lost) > 0 {
-			t.Error("a node that moved was lost")
+			t.Error("node that changed address was reported as lost")
 		}
 		ps.move(2, "")
 		if err := checkCall(t, one, 2, 1); !errors.Is(err, rpc.ErrUnreachable) {
-			t.Errorf("without an address: %v", err)
+			t.Errorf("call to a node without an address: got %v, want ErrUnreachable", err)
 		}
 	})
 }
@@ -359,7 +359,7 @@ func TestIdleConnectionToUnknownNodeCloses(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		if n := two.stats.Accepted.Load(); n != 0 {
-			t.Errorf("%d connections after a minute", n)
+			t.Errorf("got %d connections after a minute, want 0", n)
 		}
 		if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {
 			t.Error(err)
@@ -407,7 +407,7 @@ func TestProbe(t *testing.T) {
 		}
 		l.Close()
 		if n := one.stats.Dialled.Load(); n != 0 {
-			t.Errorf("%d connections are left", n)
+			t.Errorf("got %d open connections, want 0", n)
 		}
 	})
 }
@@ -427,7 +427,7 @@ func TestBulkCalls(t *testing.T) {
 		})
 		<-slow.begun
 		if err := checkCall(t, one, 2, 1); err != nil {
-			t.Errorf("a call beside one with many records: %v", err)
+			t.Errorf("call concurrent with a large call: %v", err)
 		}
 		close(slow.open)
 		calls.Wait()

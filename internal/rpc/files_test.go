@@ -135,21 +135,21 @@ func TestFileCredentialsReload(t *testing.T) {
 		}
 		time.Sleep(day)
 		if err := probe(); err == nil || !strings.Contains(err.Error(), "renew it") {
-			t.Errorf("an old certificate: %v", err)
+			t.Errorf("expired certificate: got %v, want an error that says to renew it", err)
 		}
 		cert, key := company.issue(x509.ExtKeyUsageServerAuth, 1000*time.Hour)
 		ours.write("cert", cert) // and not the key yet
 		for range 3 {
 			if err := probe(); err == nil {
-				t.Error("a half-written pair is used")
+				t.Error("a partially written key pair was used")
 			}
 		}
 		if n := one.log.count("invalid inter-node certificates"); n != 1 {
-			t.Errorf("a half-written pair was logged %d times", n)
+			t.Errorf("partially written key pair was logged %d times, want 1", n)
 		}
 		ours.write("key", key)
 		if err := probe(); err != nil {
-			t.Errorf("the new certificate: %v", err)
+			t.Errorf("handshake with the new certificate: %v", err)
 		}
 		ours.write("ca", newTestCA(t, "company").pem)
 		if err := probe(); err == nil || one.log.count("is not trusted") != 1 {
@@ -158,7 +158,7 @@ func TestFileCredentialsReload(t *testing.T) {
 		delete(ours.files, "ca")
 		_, _ = probe(), probe()
 		if n := one.log.count("failed to read inter-node certificates"); n != 1 {
-			t.Errorf("a missing file was logged %d times", n)
+			t.Errorf("missing file was logged %d times, want 1", n)
 		}
 		time.Sleep(2 * time.Second)
 		before := ours.reads
@@ -166,7 +166,7 @@ func TestFileCredentialsReload(t *testing.T) {
 			_ = two.Probe(t.Context(), ps.address(1))
 		}
 		if n := ours.reads - before; n > 3 {
-			t.Errorf("%d files were read for 10 handshakes within a second", n)
+			t.Errorf("got %d file reads for 10 handshakes within a second, want at most 3", n)
 		}
 	})
 }
@@ -200,7 +200,7 @@ func TestInvalidCredentialFiles(t *testing.T) {
 				delete(d.files, path)
 			}
 			if _, err := rpc.FromFiles(paths, d.read, time.Now, slog.Default()); err == nil {
-				t.Errorf("%s with %d bytes is taken", path, len(b))
+				t.Errorf("%s with %d bytes was accepted, want an error", path, len(b))
 			}
 		}
 		d.files[path] = whole

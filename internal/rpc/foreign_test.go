@@ -33,7 +33,7 @@ func TestCallFromAnotherClusterIsRejected(t *testing.T) {
 				t.Errorf("%+v: %v", c, err)
 			}
 			if n := two.log.count("peer belongs to cluster old"); (n == 1) != c.refused {
-				t.Errorf("%+v: %d lines in the log", c, n)
+				t.Errorf("%+v: cluster mismatch was logged %d times, want once only if rejected", c, n)
 			}
 			if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {
 				t.Errorf("%+v, by address: %v", c, err)

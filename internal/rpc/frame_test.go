@@ -44,7 +44,7 @@ func TestLargeFrame(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(1, func() {
 		if _, err := readBody(io.LimitReader(bytes.NewReader(want), 9), 1<<30); err == nil {
-			t.Error("9 bytes are a frame")
+			t.Error("frame truncated to 9 bytes was accepted")
 		}
 	}); n > 10 {
 		t.Errorf("%v allocations", n)
@@ -69,7 +69,7 @@ func TestCoalescingWriter(t *testing.T) {
 		}
 	}
 	if err := g.flush(); err != nil || !bytes.Equal(out.Bytes(), want) {
-		t.Errorf("%d bytes came out, not %d: %v", out.Len(), len(want), err)
+		t.Errorf("flushed output differs: got %d bytes, want %d: %v", out.Len(), len(want), err)
 	}
 	if writes > 900 {
 		t.Errorf("%d writes", writes)

@@ -16,7 +16,7 @@ func TestThousandsOfHalfOpenSockets(t *testing.T) {
 	for i := range strangers {
 		nc, err := net.Dial("tcp", addr)
 		if err != nil {
-			t.Skipf("%d connections are all there are: %v", i, err)
+			t.Skipf("could open only %d connections: %v", i, err)
 		}
 		defer nc.Close()
 		if i%500 == 499 {

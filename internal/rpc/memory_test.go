@@ -41,7 +41,7 @@ func TestRequestMemoryLimit(t *testing.T) {
 				if err != nil {
 					t.Error(err)
 				} else if !bytes.Equal(answer.Message.(*protocol.SyncGroupResponse).Assignment, want) {
-					t.Error("other bytes came back")
+					t.Error("assignment in the response differs from the expected bytes")
 				}
 			})
 		}
@@ -56,7 +56,7 @@ func TestRequestMemoryLimit(t *testing.T) {
 		calls.Wait()
 		synctest.Wait()
 		if n := one.stats.InFlightBytes.Load(); n != 0 {
-			t.Errorf("%d bytes are left", n)
+			t.Errorf("got %d bytes in flight, want 0", n)
 		}
 	})
 }
@@ -106,7 +106,7 @@ func TestRecordsFromFiles(t *testing.T) {
 		}
 		length = int64(len(want) + 10) // a file that is shorter than it should be
 		if _, err := fetch(); !errors.Is(err, protocol.ErrRequestTimedOut) {
-			t.Errorf("of a short file: %v", err)
+			t.Errorf("fetch from a truncated file: got %v, want ErrRequestTimedOut", err)
 		}
 		late = true
 		three := ps.start(3, "secret")
@@ -154,7 +154,7 @@ func TestFrameLimit(t *testing.T) {
 		}
 		// A node with a higher limit does send it, which closes the connection.
 		if _, err := ps.start(3, "secret").Call(t.Context(), 2, large); err == nil {
-			t.Error("a frame above the limit was taken")
+			t.Error("frame above the size limit was accepted")
 		}
 	})
 }

@@ -110,7 +110,7 @@ func TestStreamDeadlineExcludesTransferTime(t *testing.T) {
 		start := time.Now()
 		_, err = conn.Read(make([]byte, 1))
 		if took := time.Since(start); !errors.Is(err, os.ErrDeadlineExceeded) || took != 3*time.Second {
-			t.Errorf("read ended after %v: %v", took, err)
+			t.Errorf("read returned after %v with %v, want ErrDeadlineExceeded after 3s", took, err)
 		}
 	})
 }

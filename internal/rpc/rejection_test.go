@@ -239,7 +239,7 @@ func TestHalfOpenConnections(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
 		if n := one.stats.RejectedCount(metrics.RejectedTimeout); n == 0 {
-			t.Error("those that were left never ended")
+			t.Error("remaining connections did not time out")
 		}
 	})
 }
@@ -253,12 +253,12 @@ func TestConnectionLimit(t *testing.T) {
 			t.Error(err)
 		}
 		if err := checkCall(t, four, 1, 1); !errors.Is(err, protocol.ErrNetworkException) {
-			t.Errorf("above the limit: %v", err)
+			t.Errorf("call above the limit: got %v, want ErrNetworkException", err)
 		}
 		two.stop()
 		time.Sleep(time.Second)
 		if err := checkCall(t, four, 1, 1); err != nil {
-			t.Errorf("when another has gone: %v", err)
+			t.Errorf("call after another peer disconnected: %v", err)
 		}
 		if one.log.count("limit of 2 inter-node connections") != 1 {
 			t.Errorf("logged\n%s", one.log.text.String())

@@ -24,7 +24,7 @@ func TestStandaloneNodeCallsItself(t *testing.T) {
 		return plane.Call(t.Context(), to, m)
 	}
 	if _, err := call(-1, &protocol.HeartbeatRequest{}); !errors.Is(err, rpc.ErrUnreachable) {
-		t.Errorf("a node that doesn't know who it is reaches itself: %v", err)
+		t.Errorf("self-call from a node without an ID: got %v, want ErrUnreachable", err)
 	}
 	store.SetSelf(3)
 	store.Advance(7)

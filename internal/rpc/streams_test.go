@@ -64,15 +64,15 @@ func TestStreamsCarryRaft(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := two.stats.Accepted.Load(); n != 0 {
-			t.Errorf("%d connections of a closed transport", n)
+			t.Errorf("closed transport has %d accepted connections, want 0", n)
 		}
 		second := transport(two)
 		_ = vote(second, 3) // uses a pooled connection that is closed
 		if err := vote(second, 4); err != nil {
-			t.Errorf("the next transport: %v", err)
+			t.Errorf("vote over the new transport: %v", err)
 		}
 		if err := checkCall(t, one, 2, 1); err != nil {
-			t.Errorf("calls beside it: %v", err)
+			t.Errorf("call alongside the Raft transport: %v", err)
 		}
 		for _, c := range []io.Closer{from, second} {
 			if err := c.Close(); err != nil {
@@ -81,7 +81,7 @@ func TestStreamsCarryRaft(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := one.stats.Dialled.Load(); n != 1 {
-			t.Errorf("%d connections are left", n)
+			t.Errorf("got %d dialled connections after Close, want 1", n)
 		}
 	})
 }
@@ -110,7 +110,7 @@ func TestStreamsClose(t *testing.T) {
 		two.stop()
 		for range 3 {
 			if <-ended == nil {
-				t.Error("no error at the end")
+				t.Error("blocked Read or Accept returned no error after shutdown")
 			}
 		}
 		if _, err := old.Dial(ps.address(1), time.Second); err == nil {
@@ -118,10 +118,10 @@ func TestStreamsClose(t *testing.T) {
 		}
 		ours.Close()
 		if _, err := ours.Accept(); err == nil {
-			t.Error("closed streams accept")
+			t.Error("Accept succeeded on closed streams")
 		}
 		if _, err := ours.Dial(ps.address(2), time.Second); err == nil {
-			t.Error("closed streams dial")
+			t.Error("Dial succeeded on closed streams")
 		}
 	})
 }

@@ -175,7 +175,7 @@ func TestNodesCallEachOther(t *testing.T) {
 		for from, n := range map[*node]metadata.BrokerID{one: 2, two: 1} {
 			for to := range metadata.BrokerID(2) {
 				if err := checkCall(t, from, to+1, 7); err != nil {
-					t.Errorf("to node %d: %v (and %d)", to+1, err, n)
+					t.Errorf("call to node %d: %v (caller's peer is %d)", to+1, err, n)
 				}
 			}
 		}
@@ -183,10 +183,10 @@ func TestNodesCallEachOther(t *testing.T) {
 		nobody.store.SetSelf(metadata.Unknown)
 		response, err = nobody.CallAddress(t.Context(), "10.0.0.1:9093", heartbeat(1))
 		if err != nil || response.Message.(*protocol.HeartbeatResponse).ErrorCode != -1 {
-			t.Errorf("from a node without an id: %+v, %v", response, err)
+			t.Errorf("call from a node without an ID: got %+v, %v, want error code -1", response, err)
 		}
 		if _, err := nobody.Call(t.Context(), -1, heartbeat(1)); !errors.Is(err, rpc.ErrUnreachable) {
-			t.Errorf("a node that doesn't know who it is reaches itself: %v", err)
+			t.Errorf("self-call from a node without an ID: got %v, want ErrUnreachable", err)
 		}
 	})
 }
@@ -236,7 +236,7 @@ func TestHandlerErrors(t *testing.T) {
 			Mechanism: strconv.Itoa(len(errs) + 1),
 		})
 		if protocol.CodeOf(err) != -1 {
-			t.Errorf("a response that can't be encoded: %v", err)
+			t.Errorf("unencodable response: got %v, want error code -1", err)
 		}
 		if err := checkCall(t, one, 2, 1); err != nil {
 			t.Errorf("after a panic: %v", err)

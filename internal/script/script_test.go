@@ -41,7 +41,7 @@ func TestParse(t *testing.T) {
 		t.Fatalf("%d blocks", len(blocks))
 	}
 	if n := len(blocks[0].Lines); n != 0 {
-		t.Errorf("a comment has %d commands", n)
+		t.Errorf("got %d commands in a comment block, want 0", n)
 	}
 	if got := strings.Join(blocks[2].Lines, "|"); got != "say a|say b|quiet" {
 		t.Errorf("commands %q", got)
@@ -125,7 +125,7 @@ func TestCommand(t *testing.T) {
 	}
 	defer func() {
 		if recover() == nil {
-			t.Error("a word that isn't a number passed")
+			t.Error("non-numeric argument did not panic")
 		}
 	}()
 	c.Int("wait", 0)

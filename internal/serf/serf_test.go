@@ -143,7 +143,7 @@ func TestNodesFindEachOther(t *testing.T) {
 			t.Errorf("node 1 has %+v, want %+v", got, want)
 		}
 		if got := one.Address(protocol.UUID{3}); got != "host3:9093" {
-			t.Errorf("node 3 is at %q", got)
+			t.Errorf("address of node 3: got %q, want host3:9093", got)
 		}
 
 		three.stop() // graceful leave
@@ -177,7 +177,7 @@ func TestKnownSeedsAreNotRejoined(t *testing.T) {
 			n.want(t, 1, 2, 3, 4, 5)
 		}
 		if v.net.dials > 50 {
-			t.Errorf("%d connections in a minute", v.net.dials)
+			t.Errorf("got %d dials in a minute, want at most 50", v.net.dials)
 		}
 		for _, n := range all {
 			n.stop()

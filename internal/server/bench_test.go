@@ -253,7 +253,7 @@ func TestAllocationsPerRequest(t *testing.T) {
 // An idle connection uses little memory, because it releases its request buffers.
 func TestIdleConnectionMemory(t *testing.T) {
 	if testing.Short() || raceEnabled {
-		t.Skip("opens 2,000 connections, and the race detector has memory of its own")
+		t.Skip("opens 2,000 connections, and the race detector skews memory usage")
 	}
 	const conns = 2000
 	s := run(t, server.Options{Handler: handler(echoLater)})
@@ -271,7 +271,7 @@ func TestIdleConnectionMemory(t *testing.T) {
 	}
 	after := inUse()
 	per := float64(after-before) / conns
-	t.Logf("%.0f bytes for an idle connection, its client's bare descriptor included", per)
+	t.Logf("%.0f bytes per idle connection, including the client's descriptor", per)
 	if per > 8<<10 {
 		t.Errorf("%.0f bytes for an idle connection, want at most 8 KiB", per)
 	}

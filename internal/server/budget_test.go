@@ -34,19 +34,19 @@ func TestBudgetGrantsInOrder(t *testing.T) {
 		b, ctx := newBudget(100), t.Context()
 		var first, second, third, fourth claim
 		if !first.tryAcquire(b, 80) {
-			t.Fatal("the first claim doesn't fit")
+			t.Fatal("first acquire failed within the limit")
 		}
 		if second.tryAcquire(b, 30) {
-			t.Fatal("a claim above the limit fits")
+			t.Fatal("acquire above the limit succeeded")
 		}
 		two := acquireAsync(ctx, b, &second, 30)
 		if third.tryAcquire(b, 1) {
-			t.Error("a claim overtook the queue")
+			t.Error("acquire succeeded ahead of queued waiters")
 		}
 		three := acquireAsync(ctx, b, &third, 70)
 		four := acquireAsync(ctx, b, &fourth, 1)
 		if granted(two) || granted(three) || granted(four) {
-			t.Error("granted above the limit")
+			t.Error("waiter was granted memory above the limit")
 		}
 		first.release(b)
 		if !granted(two) || !granted(three) || granted(four) {
@@ -55,12 +55,12 @@ func TestBudgetGrantsInOrder(t *testing.T) {
 		}
 		second.release(b)
 		if !granted(four) {
-			t.Error("the last wasn't granted")
+			t.Error("last waiter was not granted")
 		}
 		third.release(b)
 		fourth.release(b)
 		if n := b.used.Load(); n != 0 {
-			t.Errorf("%d bytes still claimed", n)
+			t.Errorf("got %d bytes in use, want 0", n)
 		}
 	})
 }
@@ -71,7 +71,7 @@ func TestBudgetLetsOneClaimExceedLimit(t *testing.T) {
 		b, ctx := newBudget(100), t.Context()
 		var fresh, first, second claim
 		if !first.tryAcquire(b, 50) || !second.tryAcquire(b, 50) {
-			t.Fatal("the first parts don't fit")
+			t.Fatal("initial acquires failed within the limit")
 		}
 		none := acquireAsync(ctx, b, &fresh, 10)
 		one := acquireAsync(ctx, b, &first, 200)
@@ -81,7 +81,7 @@ func TestBudgetLetsOneClaimExceedLimit(t *testing.T) {
 				granted(none), granted(one), granted(two))
 		}
 		if <-acquireAsync(ctx, b, &first, 300) != nil { // the same request may keep growing
-			t.Error("the claim over the limit wasn't served again")
+			t.Error("request already over the limit could not acquire more")
 		}
 		first.release(b)
 		if !granted(none) || !granted(two) {
@@ -91,7 +91,7 @@ func TestBudgetLetsOneClaimExceedLimit(t *testing.T) {
 		second.release(b)
 		fresh.release(b)
 		if n := b.used.Load(); n != 0 || b.overLimit {
-			t.Errorf("%d bytes still claimed, over the limit: %v", n, b.overLimit)
+			t.Errorf("got %d bytes in use and overLimit %v, want 0 and false", n, b.overLimit)
 		}
 	})
 }
@@ -106,16 +106,16 @@ func TestBudgetWaitIsCancelled(t *testing.T) {
 		two := acquireAsync(ctx, b, &second, 100)
 		three := acquireAsync(t.Context(), b, &third, 10)
 		if err := <-two; !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the cancelled wait returned %v", err)
+			t.Errorf("cancelled wait: got %v, want DeadlineExceeded", err)
 		}
 		first.release(b)
 		if !granted(three) {
-			t.Error("the claim behind the cancelled one wasn't granted")
+			t.Error("waiter queued behind the cancelled one was not granted")
 		}
 		second.release(b)
 		third.release(b)
 		if n := b.used.Load(); n != 0 || b.waiting.Load() != 0 {
-			t.Errorf("%d bytes claimed, %d waiting", n, b.waiting.Load())
+			t.Errorf("got %d bytes in use and %d waiting, want 0 and 0", n, b.waiting.Load())
 		}
 	})
 }
@@ -160,6 +160,6 @@ func TestTransferMonitor(t *testing.T) {
 	}
 	p.end()
 	if p.tooSlow(at(1e6), timeout) {
-		t.Error("too slow after the end")
+		t.Error("tooSlow returned true after end")
 	}
 }

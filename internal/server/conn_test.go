@@ -39,7 +39,7 @@ func TestResponsesInOrder(t *testing.T) {
 		error,
 	) {
 		if ahead := started.Add(1) - finished.Load(); ahead > 10 {
-			t.Errorf("%d requests started and not finished, above the limit", ahead)
+			t.Errorf("got %d requests in flight, want at most 10", ahead)
 		}
 		var delay time.Duration
 		if rand.IntN(4) == 0 {
@@ -120,7 +120,7 @@ func TestPanicClosesOneConnection(t *testing.T) {
 	close(finishes)
 	for err := range finishes {
 		if err == nil {
-			t.Error("a Finish behind the panic saw a live context")
+			t.Error("context of a Finish queued after the panic was not cancelled")
 		}
 	}
 }
@@ -146,7 +146,7 @@ func TestStartErrorFlushesEarlierResponses(t *testing.T) {
 		expectClosed(t, nc)
 		synctest.Wait()
 		if s.closed(metrics.ClosedBadRequest) != 1 {
-			t.Error("not counted as a bad request")
+			t.Error("closed connection was not counted as a bad request")
 		}
 	})
 }
@@ -193,7 +193,7 @@ func TestWaitIdle(t *testing.T) {
 			}
 			if late := before > 3; len(waits) != 1 ||
 				errors.Is(waits[0], context.DeadlineExceeded) != late {
-				t.Errorf("behind %d requests WaitIdle returned %v", before, waits)
+				t.Errorf("after %d pipelined requests: unexpected WaitIdle results %v", before, waits)
 			}
 		}
 		waits = nil
@@ -204,7 +204,7 @@ func TestWaitIdle(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		if len(waits) != 1 {
-			t.Errorf("WaitIdle of a client that left returned %v", waits)
+			t.Errorf("WaitIdle after the client disconnected: got %v, want one result", waits)
 		}
 	})
 }
@@ -275,7 +275,7 @@ func TestAfter(t *testing.T) {
 			expect(t, nc, pause)
 			go nc.Write(framed(last))
 			if took := time.Since(begin); took != 0 {
-				t.Errorf("throttled response came after %v", took)
+				t.Errorf("throttled response took %v, want no delay", took)
 			}
 			expect(t, nc, last)
 			if took := time.Since(begin); took != time.Hour {
@@ -335,7 +335,7 @@ func TestConnIdentity(t *testing.T) {
 		<-c.Context().Done()
 	}
 	if ids[0] == ids[1] {
-		t.Error("two connections have one id")
+		t.Error("two connections have the same ID")
 	}
 }
 
@@ -359,7 +359,7 @@ func TestChargeIsBounded(t *testing.T) {
 	}
 	s.stop()
 	if n := s.stats.InFlightBytes.Load(); n != 0 {
-		t.Errorf("%d bytes still claimed", n)
+		t.Errorf("got %d bytes in flight, want 0", n)
 	}
 }
 
@@ -397,7 +397,7 @@ func TestRequestsExceedingBudgetComplete(t *testing.T) {
 	}
 	s.stop()
 	if n := s.stats.InFlightBytes.Load(); n != 0 {
-		t.Errorf("%d bytes still claimed", n)
+		t.Errorf("got %d bytes in flight, want 0", n)
 	}
 }
 

@@ -69,10 +69,10 @@ func TestSlowRequests(t *testing.T) {
 				}
 				synctest.Wait()
 				if s.closed(metrics.ClosedSlow) != 1 {
-					t.Error("not counted as slow")
+					t.Error("closed connection was not counted as slow")
 				}
 				if n := s.stats.InFlightBytes.Load(); n != 0 {
-					t.Errorf("%d bytes still claimed", n)
+					t.Errorf("got %d bytes in flight, want 0", n)
 				}
 			})
 		})
@@ -93,7 +93,7 @@ func TestSlowRequestsUnderPressure(t *testing.T) {
 		go healthy.Write(framed(want))
 		expect(t, healthy, want)
 		if took := time.Since(begin); took > 7*time.Second {
-			t.Errorf("a request waited %v for a slow one", took)
+			t.Errorf("request waited %v behind a slow one, want at most 7s", took)
 		}
 		expectClosed(t, slow)
 	})
@@ -122,7 +122,7 @@ func TestIdleConnections(t *testing.T) {
 		}
 		synctest.Wait()
 		if s.closed(metrics.ClosedIdle) != 1 {
-			t.Error("not counted as idle")
+			t.Error("closed connection was not counted as idle")
 		}
 	})
 	opt.Limits.IdleTimeout = -1
@@ -180,7 +180,7 @@ func (p *pinnedResponder) check(t *testing.T) {
 	}
 	for i, pin := range p.pins {
 		if n := pin.released.Load(); n != 1 {
-			t.Errorf("pin %d of %d was released %d times", i, len(p.pins), n)
+			t.Errorf("pin %d of %d was released %d times, want 1", i, len(p.pins), n)
 		}
 	}
 }
@@ -258,7 +258,7 @@ func TestRangesArriveIntact(t *testing.T) {
 				return
 			}
 			if len(got) < len(want) || string(got[len(got)-len(want):]) != string(want) {
-				t.Errorf("received %s that don't end with the ranges' %s", brief(got), brief(want))
+				t.Errorf("got %s, want it to end with the file ranges %s", brief(got), brief(want))
 			}
 		}
 	}
@@ -372,12 +372,12 @@ func TestShortFile(t *testing.T) {
 			}
 			send(t, nc, framed(request(1, 20)))
 			if _, err := receive(nc); err == nil {
-				t.Errorf("%s: a whole response was received", tc.name)
+				t.Errorf("%s: got a complete response, want an error", tc.name)
 			}
 			s.stop()
 			p.check(t)
 			if s.closed(metrics.ClosedShort) != 1 {
-				t.Errorf("%s: not counted as a short file", tc.name)
+				t.Errorf("%s: closed connection was not counted as a short file", tc.name)
 			}
 		}
 	}
@@ -442,14 +442,14 @@ func TestStalledReaders(t *testing.T) {
 			healthy := s.dial(t)
 			send(t, healthy, framed(request(2, 20)))
 			if got, err := receive(healthy); err != nil || len(got) < 32<<20 {
-				t.Errorf("a reader beside stalled ones received %d bytes, %v", len(got), err)
+				t.Errorf("healthy client alongside stalled ones: got %d bytes, %v, want at least 32 MiB", len(got), err)
 			}
 			for range stalled {
 				<-(<-conns).Context().Done()
 			}
 			for _, nc := range stalled { // the close discards the kernel's buffered data
 				if n, err := io.Copy(io.Discard, nc); n >= 32<<20 && err == nil {
-					t.Error("a stalled client received everything")
+					t.Error("stalled client received the complete response")
 				}
 			}
 			s.stop()
@@ -516,7 +516,7 @@ func TestResetWithinRequest(t *testing.T) {
 	s := run(t, server.Options{Handler: handler(func(*server.Conn, *protocol.Frame) (server.Finish,
 		error,
 	) {
-		t.Error("a request was started")
+		t.Error("request was started unexpectedly")
 		return nil, nil
 	})})
 	for _, n := range []int{1, 4, 100, 9000, 100_000} {
@@ -532,7 +532,7 @@ func stopAndCheck(t *testing.T, s *fixture) {
 	t.Helper()
 	s.stop()
 	if n := s.stats.InFlightBytes.Load(); n != 0 {
-		t.Errorf("%d bytes still claimed", n)
+		t.Errorf("got %d bytes in flight, want 0", n)
 	}
 	if n := s.stats.Listener(plaintext).Open.Load(); n != 0 {
 		t.Errorf("%d connections still open", n)
@@ -558,7 +558,7 @@ func TestHalfClosed(t *testing.T) {
 	}
 	expectClosed(t, nc)
 	if err := <-ended; !errors.Is(err, context.Canceled) {
-		t.Errorf("the wait ended with %v", err)
+		t.Errorf("wait returned %v, want context.Canceled", err)
 	}
 	stopAndCheck(t, s)
 }
@@ -659,11 +659,11 @@ func TestHungDiskBlocksOnlyItsResponses(t *testing.T) {
 		_ = nc.SetReadDeadline(time.Now().Add(10 * time.Second))
 		send(t, nc, framed(request(2, 20)))
 		if got, err := receive(nc); err != nil || len(got) < 90_000 {
-			t.Fatalf("%d bytes from the disk that works, %v", len(got), err)
+			t.Fatalf("read from the healthy disk: got %d bytes, %v, want at least 90000", len(got), err)
 		}
 		nc.Close()
 	}
 	if n := len(bad.hung); n > 0 {
-		t.Errorf("%d more reads than the disk has slots", n)
+		t.Errorf("%d reads exceeded the disk's concurrency limit", n)
 	}
 }

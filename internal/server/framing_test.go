@@ -55,10 +55,10 @@ func TestBadLengths(t *testing.T) {
 				expect(t, healthy, first)
 				s.stop()
 				if s.closed(metrics.ClosedBadFrame) != 1 {
-					t.Error("the bad frame wasn't counted")
+					t.Error("closed connection was not counted as a bad frame")
 				}
 				if n := s.stats.InFlightBytes.Load(); n != 0 {
-					t.Errorf("%d bytes still claimed", n)
+					t.Errorf("got %d bytes in flight, want 0", n)
 				}
 			})
 		}
@@ -97,7 +97,7 @@ func TestTruncatedAtEveryByte(t *testing.T) {
 		t.Error("a truncated request was started")
 	}
 	if n := s.stats.InFlightBytes.Load(); n != 0 {
-		t.Errorf("%d bytes still claimed", n)
+		t.Errorf("got %d bytes in flight, want 0", n)
 	}
 }
 

@@ -145,10 +145,10 @@ func expectClosed(t testing.TB, nc net.Conn) {
 	t.Helper()
 	b, err := io.ReadAll(nc)
 	if len(b) > 0 {
-		t.Fatalf("received %s before the end", brief(b))
+		t.Fatalf("received %s, want the connection closed without data", brief(b))
 	}
 	if errors.Is(err, net.ErrClosed) {
-		t.Fatalf("our own end is closed: %v", err)
+		t.Fatalf("connection was closed by the client, not the server: %v", err)
 	}
 }
 

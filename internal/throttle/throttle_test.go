@@ -22,24 +22,24 @@ func TestRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r Rate
 		if d := transfer(&r, 100, 1<<30); d != 0 {
-			t.Errorf("without a rate 100 GiB took %v", d)
+			t.Errorf("100 GiB without a rate limit took %v, want 0", d)
 		}
 		r.Set(1000)
 		if d := transfer(&r, 11, 5000); d != 50*time.Second {
-			t.Errorf("50 kB at 1 kB a second took %v", d)
+			t.Errorf("50 kB at 1 kB/s took %v, want 50s", d)
 		}
 		time.Sleep(time.Hour) // idle time earns no credit
 		if d := transfer(&r, 11, 100); d != time.Second {
-			t.Errorf("1 kB at 1 kB a second took %v", d)
+			t.Errorf("1 kB at 1 kB/s took %v, want 1s", d)
 		}
 		r.Record(1 << 40)
 		r.Set(0)
 		if r.Delay() <= 0 {
-			t.Error("a rate of 0 lets something through")
+			t.Error("got no delay at a rate of 0")
 		}
 		r.Set(Unbounded)
 		if d := r.Delay(); d != 0 {
-			t.Errorf("the old rate holds for %v", d)
+			t.Errorf("delay after the rate change: got %v, want 0", d)
 		}
 	})
 }

@@ -36,7 +36,7 @@ func TestCrashNeedsBothSyncs(t *testing.T) {
 			}
 			b, err := ReadFile(after, "/a")
 			if want := map[bool]string{true: "data"}[syncFile]; err != nil || string(b) != want {
-				t.Fatalf("file synced: %v, found %q, %v", syncFile, b, err)
+				t.Fatalf("file synced: %v: unexpected content %q, %v", syncFile, b, err)
 			}
 		}
 	}
@@ -55,7 +55,7 @@ func TestCrashRenameAndRemoveNeedSyncDir(t *testing.T) {
 	}
 	ok(t, m.SyncDir("/"))
 	if got := dump(t, m.Crash(Synced, 0), "/"); got != "c=31 " {
-		t.Fatalf("after SyncDir found %s", got)
+		t.Fatalf("after SyncDir: got %s, want c=31", got)
 	}
 }
 
@@ -118,11 +118,11 @@ func TestCrashPoliciesReachTheirStates(t *testing.T) {
 			b, err := ReadFile(m.Crash(p, seed), "/log")
 			ok(t, err)
 			if !bytes.HasPrefix(b, bytes.Repeat([]byte{'a'}, 1000)) {
-				t.Fatalf("%s seed %d: synced bytes are gone", p, seed)
+				t.Fatalf("%s seed %d: synced bytes were lost", p, seed)
 			}
 			tail := b[1000:]
 			if i := bytes.Trim(tail, "b\x00"); len(i) > 0 {
-				t.Fatalf("%s seed %d: bytes that nobody wrote: %.20q", p, seed, i)
+				t.Fatalf("%s seed %d: found bytes that were never written: %.20q", p, seed, i)
 			}
 			lengths[len(b)] = true
 			for i := 1; i < len(tail); i++ {
@@ -146,7 +146,7 @@ func TestCrashPoliciesReachTheirStates(t *testing.T) {
 				t.Errorf("%s: lengths %v, %d holes", p, lengths, holes)
 			}
 			if (p != Reordered) != tornAt[0] {
-				t.Errorf("%s: cut at sectors: %v", p, tornAt[0])
+				t.Errorf("%s: torn at sector boundaries: got %v, want the opposite", p, tornAt[0])
 			}
 		case ZeroTail:
 			if len(lengths) != 1 || holes == 0 {
@@ -167,7 +167,7 @@ func TestCrashIsRepeatable(t *testing.T) {
 			first := dump(t, m.CrashAt(30, p, seed), "/")
 			m.CrashAt(3, p, seed) // going back and forth in the history changes nothing
 			if again := dump(t, m.CrashAt(30, p, seed), "/"); again != first {
-				t.Fatalf("%s seed %d differs from itself", p, seed)
+				t.Fatalf("%s seed %d: crash result is not deterministic", p, seed)
 			}
 		}
 	}
@@ -183,7 +183,7 @@ func TestCrashTwice(t *testing.T) {
 	ok(t, g.Sync())
 	second := first.Crash(Synced, 0)
 	if exists(second, "/new") {
-		t.Fatal("a name survived without SyncDir")
+		t.Fatal("directory entry survived the crash without SyncDir")
 	}
 	if b, _ := ReadFile(second, "/log"); len(b) != 4000 || b[0] != 'a' {
 		t.Fatalf("second crash left %d bytes beginning with %.1q", len(b), b)
@@ -195,10 +195,10 @@ func TestCrashTwice(t *testing.T) {
 		t.Fatalf("third crash left %d bytes beginning with %.1q", len(b), b)
 	}
 	if b, _ := ReadFile(third, "/new"); string(b) != "n" {
-		t.Fatalf("new file holds %q", b)
+		t.Fatalf("new file: got %q, want n", b)
 	}
 	if dump(t, m, "/") != before {
-		t.Fatal("the original changed")
+		t.Fatal("Crash modified the original file system")
 	}
 }
 
@@ -263,9 +263,9 @@ func TestFailedSyncLosesData(t *testing.T) {
 	}
 	ok(t, f.Sync())
 	if b, err := ReadFile(m, "/a"); err != nil || string(b) != "lost" {
-		t.Fatalf("before the power cut: %q, %v", b, err)
+		t.Fatalf("before the power loss: got %q, %v, want the written data", b, err)
 	}
 	if b, err := ReadFile(m.Crash(Written, 0), "/a"); err != nil || len(b) != 0 {
-		t.Fatalf("after the power cut: %q, %v", b, err)
+		t.Fatalf("after the power loss: got %q, %v, want an empty file", b, err)
 	}
 }

@@ -30,19 +30,19 @@ func TestNewNamesAreExclusive(t *testing.T) {
 			}
 			for _, n := range taken {
 				if _, err := fsys.CreateNew(n); !errors.Is(err, fs.ErrExist) {
-					t.Errorf("a file in the place of %s: %v", n, err)
+					t.Errorf("CreateNew over existing %s: got %v, want ErrExist", n, err)
 				}
 				if err := fsys.Mkdir(n); !errors.Is(err, fs.ErrExist) {
-					t.Errorf("a directory in the place of %s: %v", n, err)
+					t.Errorf("Mkdir over existing %s: got %v, want ErrExist", n, err)
 				}
 			}
 			if b, err := ReadFile(fsys, filepath.Join(dir, "f")); err != nil ||
 				string(b) != "mine" {
-				t.Errorf("the file holds %q, %v", b, err)
+				t.Errorf("existing file: got %q, %v, want it unchanged", b, err)
 			}
 			if err := fsys.Mkdir(filepath.Join(dir, "no", "parent")); !errors.Is(err,
 				fs.ErrNotExist) {
-				t.Errorf("a directory without a parent: %v", err)
+				t.Errorf("Mkdir without a parent: got %v, want ErrNotExist", err)
 			}
 		})
 	}
@@ -65,9 +65,9 @@ func TestOSLinks(t *testing.T) {
 	}
 	if to, err := OS().Resolve(filepath.Join(dir, "link")); err != nil ||
 		to != filepath.Join(dir, "real") {
-		t.Errorf("the link leads to %s, %v", to, err)
+		t.Errorf("symlink resolved to %s, %v, want its target", to, err)
 	}
 	if _, err := OS().Resolve(filepath.Join(dir, "nowhere")); err == nil {
-		t.Error("a link to nothing resolves")
+		t.Error("Resolve succeeded on a dangling symlink")
 	}
 }

@@ -63,15 +63,15 @@ func TestMemBehavesAsOS(t *testing.T) {
 			step := randomStep(rnd, pick)
 			inMem, onDisk := step.do(mem), step.do(OS())
 			if inMem != onDisk {
-				t.Fatalf("seed %d step %d %s: memory says %s, disk says %s", seed, i, step.what,
+				t.Fatalf("seed %d step %d %s: got %s in memory, want %s as on disk", seed, i, step.what,
 					inMem, onDisk)
 			}
 		}
 		if a, b := dump(t, mem, root), dump(t, OS(), root); a != b {
-			t.Fatalf("seed %d: memory holds\n%s\ndisk holds\n%s", seed, a, b)
+			t.Fatalf("seed %d: got in memory\n%s\nwant as on disk\n%s", seed, a, b)
 		}
 		if a, b := dump(t, mem.Crash(Written, 0), root), dump(t, mem, root); a != b {
-			t.Fatalf("seed %d: a crash that keeps everything gives\n%s\nnot\n%s", seed, a, b)
+			t.Fatalf("seed %d: after a crash that keeps all writes, got\n%s\nwant\n%s", seed, a, b)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestMemFullDisk(t *testing.T) {
 		t.Fatalf("length %d after a partial write, want %d", size, 9*pageSize)
 	}
 	if _, err := m.Create("/b"); !IsNoSpace(err) {
-		t.Fatalf("create on a full disk: %v", err)
+		t.Fatalf("create on a full disk: got %v, want ENOSPC", err)
 	}
 	if _, err := f.WriteAt([]byte("x"), 5); err != nil {
 		t.Fatalf("overwrite on a full disk: %v", err)
@@ -167,7 +167,7 @@ func TestMemFullDisk(t *testing.T) {
 	}
 	ok(t, f.Close())
 	if total, free, _ := m.Usage("/"); total != 10*pageSize || free != total {
-		t.Fatalf("%d of %d bytes free at the end", free, total)
+		t.Fatalf("got %d of %d bytes free at the end, want all of 10 pages", free, total)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestMemPreallocate(t *testing.T) {
 		t.Fatalf("length %d, want 1", size)
 	}
 	if err := f.Preallocate(0, 5*pageSize); !IsNoSpace(err) {
-		t.Fatalf("reserving more than there is: %v", err)
+		t.Fatalf("Preallocate beyond the capacity: got %v, want ENOSPC", err)
 	}
 	if _, err := f.WriteAt(make([]byte, 4*pageSize), 0); err != nil {
 		t.Fatalf("writing to reserved space: %v", err)
@@ -225,7 +225,7 @@ func TestMemLock(t *testing.T) {
 		t.Fatalf("second lock: %v", err)
 	}
 	if _, err := m.Crash(Written, 0).Lock("/.lock"); err != nil {
-		t.Fatalf("lock after a power cut: %v", err)
+		t.Fatalf("lock after a power loss: %v", err)
 	}
 	ok(t, held.Close())
 	_, err = m.Lock("/.lock")

@@ -89,7 +89,7 @@ func TestOSMissingFile(t *testing.T) {
 	one, err := OS().Device(dir)
 	other, oerr := OS().Device(filepath.Join(dir, ".."))
 	if err != nil || oerr != nil || one != other {
-		t.Errorf("two directories of one file system are on devices %d, %v and %d, %v", one, err, other, oerr)
+		t.Errorf("directories of one file system: got devices %d, %v and %d, %v, want the same device", one, err, other, oerr)
 	}
 	total, free, err := OS().Usage(dir)
 	if err != nil || total <= 0 || free <= 0 || free > total {

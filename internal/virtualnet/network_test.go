@@ -69,7 +69,7 @@ func TestCut(t *testing.T) {
 		write(t, a, "lost?")
 		write(t, b, "back")
 		if s, took := read(t, a); s != "back" || took != 0 {
-			t.Errorf("the other way: %q after %v", s, took)
+			t.Errorf("reverse direction: got %q after %v, want back without delay", s, took)
 		}
 		time.AfterFunc(time.Minute, func() { n.Heal(hostA, hostB) })
 		if s, took := read(t, b); s != "lost?" || took != time.Minute {
@@ -80,7 +80,7 @@ func TestCut(t *testing.T) {
 		time.AfterFunc(time.Minute, func() { n.Rejoin(hostB) })
 		begin := time.Now()
 		if _, err := b.Read(make([]byte, 1)); err != io.EOF || time.Since(begin) != time.Minute {
-			t.Errorf("the end: %v after %v", err, time.Since(begin))
+			t.Errorf("read after close: got %v after %v, want EOF after 1m", err, time.Since(begin))
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestDial(t *testing.T) {
 		}
 		n.Host(hostB)
 		if err := dial(hostB + ":1"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("nothing listens there: %v", err)
+			t.Errorf("dial without a listener: got %v, want ECONNREFUSED", err)
 		}
 		l, err := n.Host(hostB).Listen("tcp", hostB+":1")
 		if err != nil {
@@ -169,7 +169,7 @@ func TestCloseAndReset(t *testing.T) {
 		write(t, b, "unread")
 		a.Close()
 		if _, err := b.Read(make([]byte, 9)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("closed with bytes unread: %v", err)
+			t.Errorf("read after the peer closed with unread bytes: got %v, want ECONNRESET", err)
 		}
 		a, b = pair(t, n)
 		n.Host(hostB).Kill()
@@ -177,7 +177,7 @@ func TestCloseAndReset(t *testing.T) {
 			t.Errorf("killed: %v", err)
 		}
 		if _, err := b.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("in the killed process: %v", err)
+			t.Errorf("read in the killed process: got %v, want ErrClosed", err)
 		}
 	})
 }
@@ -213,7 +213,7 @@ func TestDeadlines(t *testing.T) {
 		time.AfterFunc(time.Second, func() { _ = a.SetReadDeadline(time.Unix(1, 0)) })
 		_, err = a.Read(make([]byte, 1))
 		if !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(begin) != time.Second {
-			t.Errorf("a deadline set meanwhile: %v after %v", err, time.Since(begin))
+			t.Errorf("deadline set while blocked: got %v after %v, want ErrDeadlineExceeded after 1s", err, time.Since(begin))
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestKafkaStartsAndStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	if u.CPU <= 0 || u.PSS < 1<<20 || u.FDs < 3 || u.Threads < 2 {
-		t.Errorf("usage of a running broker: %+v", u)
+		t.Errorf("implausible resource usage for a running broker: %+v", u)
 	}
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
@@ -34,9 +34,9 @@ func TestKafkaStartsAndStops(t *testing.T) {
 func TestReadUsageOfThisProcess(t *testing.T) {
 	u, err := ReadUsage(os.Getpid())
 	if err != nil {
-		t.Skip("no /proc here:", err)
+		t.Skip("/proc is not available:", err)
 	}
 	if u.RSS == 0 || u.Peak < u.RSS/2 || u.Maps == 0 {
-		t.Errorf("usage of this process: %+v", u)
+		t.Errorf("implausible resource usage for this process: %+v", u)
 	}
 }

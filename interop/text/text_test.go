@@ -54,7 +54,7 @@ func TestCampaign(t *testing.T) {
 	}
 	results := c.runAll(t.Context(), runs, 3)
 	if len(results) != len(runs) {
-		t.Errorf("%d results of %d runs", len(results), len(runs))
+		t.Errorf("got %d results, want %d", len(results), len(runs))
 	}
 	for _, res := range results {
 		if err := res.combinedErr(); err != nil {
@@ -93,13 +93,13 @@ func TestTextConcatenatesSourcesInOrder(t *testing.T) {
 	})
 	odd := edgeCaseLines()
 	if want := string(odd) + "one\n\nwithout an end\ntwo\r\n"; string(all) != want {
-		t.Errorf("after the odd lines: %q", bytes.TrimPrefix(all, odd))
+		t.Errorf("unexpected text after the edge-case lines: %q", bytes.TrimPrefix(all, odd))
 	}
 	before := textStats{}
 	before.count(odd)
 	if made.files != 2 || made.lines != before.lines+4 || made.empty != before.empty+1 ||
 		made.carriageReturns != before.carriageReturns+1 {
-		t.Errorf("%+v after odd lines of %+v", made.textStats, before)
+		t.Errorf("unexpected stats %+v; the edge-case lines alone have %+v", made.textStats, before)
 	}
 	if before.empty == 0 || before.notUTF8 < 3 || before.carriageReturns < 4 ||
 		before.longest < 300_000 {
@@ -136,11 +136,11 @@ func TestDigestDistinguishesTexts(t *testing.T) {
 		return ta
 	}
 	if !digestOf("a\n", "b\n").equal(digestOf("a", "\nb\n")) {
-		t.Error("the same text in other parts differs")
+		t.Error("digest differs when the same text is split differently")
 	}
 	for _, other := range []string{"", "a\nb", "a\r\nb\n", "b\na\n", "a\n\nb\n"} {
 		if digestOf("a\nb\n").equal(digestOf(other)) {
-			t.Errorf("%q counts as the same", other)
+			t.Errorf("different text %q has the same digest", other)
 		}
 	}
 }
@@ -172,7 +172,7 @@ func TestChooseReadersRotatesUnrelatedReaders(t *testing.T) {
 		}
 		for _, relative := range w.relatedReaders {
 			if times[relative] > 0 {
-				t.Errorf("%s is read by %s", w.name, relative)
+				t.Errorf("writer %s was paired with related reader %s", w.name, relative)
 			}
 		}
 		for name, n := range times {

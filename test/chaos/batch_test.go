@@ -162,7 +162,7 @@ func TestCorruptBatches(t *testing.T) {
 		}
 	}
 	if _, err := c.Produce(tp0, goodBatch(record.None), 1); err != nil {
-		t.Errorf("a good batch after all those: %v", err)
+		t.Errorf("producing a valid batch after the invalid ones: %v", err)
 	}
 	for range 3 { // acks=0 has no response, so the broker closes the connection
 		c0 := b.Client(t)
@@ -222,19 +222,19 @@ func TestDecompressionBombsAreRejected(t *testing.T) {
 			}
 			rejections.Add(1)
 			if _, err := c.Offset(Partition{"t", 0}, -1); err != nil {
-				t.Errorf("the connection after a bomb: %v", err)
+				t.Errorf("request after a decompression bomb: %v", err)
 			}
 		})
 	}
 	wg.Wait()
 	grown := p.Memory() - before
 	if high, err := c.Offset(Partition{"t", 0}, -1); err != nil || high != 0 {
-		t.Errorf("after the bombs the log ends at %d, %v", high, err)
+		t.Errorf("log end offset after the decompression bombs: got %d, %v, want 0", high, err)
 	}
 	c.Close()
 	latencies := h.Stop()
 	if grown > 400<<20 {
-		t.Errorf("memory grew by %d MiB", grown>>20)
+		t.Errorf("memory grew by %d MiB, want at most 400", grown>>20)
 	}
 	t.Logf("%d bombs rejected; healthy client p99 %v; memory grew by %d MiB", rejections.Load(),
 		percentile(latencies, 99), grown>>20)
@@ -275,7 +275,7 @@ func TestPanicClosesOnlyItsConnection(t *testing.T) {
 	_, err := other.Produce(Partition{"t", 1}, goodBatch(0), -1)
 	Must(t, err)
 	if err := write(other); err != nil && !errors.As(err, &kerr) {
-		t.Errorf("the partition after the panic: %v", err)
+		t.Errorf("producing to the partition after the panic: %v", err)
 	}
 	v, err := other.ReadPartition(tp0)
 	if err == nil {

@@ -56,7 +56,7 @@ func TestBusyCluster(t *testing.T) {
 	}
 	time.Sleep(*busyFlag)
 	close(stop)
-	t.Logf("%d times the work for %v: %d changes of the metadata leader, %d brokers fenced", *timesFlag, *busyFlag,
+	t.Logf("%dx load for %v: %d metadata leader changes, %d brokers fenced", *timesFlag, *busyFlag,
 		count(leads)-before, count(fenced))
 }
 

@@ -65,18 +65,18 @@ func TestHalfOpenConnections(t *testing.T) {
 	t.Logf("5,000 connections in %v", time.Since(began))
 	for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		if ids := c.Brokers[other].alive(); ids != nil && len(ids) != len(c.Brokers) {
-			t.Fatalf("only %v are alive\n%s", ids, Tail(c.Brokers[controllerIndex].Log.String()))
+			t.Fatalf("got live brokers %v, want all\n%s", ids, Tail(c.Brokers[controllerIndex].Log.String()))
 		}
 	}
 	c.Brokers[victim].Kill()
 	c.Await(other, victim, false)
 	var more sync.WaitGroup
 	more.Go(func() { flood.open(t, addr, 5000) })
-	t.Logf("a broker starts in %v", c.Brokers[victim].Start())
+	t.Logf("broker started in %v", c.Brokers[victim].Start())
 	more.Wait()
 	c.Await(other, victim, true)
 	close(stop)
-	t.Logf("a producer of another broker waited %v at most", <-gap)
+	t.Logf("longest producer stall on another broker: %v", <-gap)
 	if n := strings.Count(c.Brokers[controllerIndex].Log.String(), "concurrent TLS handshakes"); n == 0 || n > 5 {
 		t.Errorf("the flood was logged %d times\n%s", n, Tail(c.Brokers[controllerIndex].Log.String()))
 	}

@@ -116,7 +116,7 @@ func (c *Cluster) Controller() int {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	c.t.Fatal("there is no active controller")
+	c.t.Fatal("no active controller")
 	return -1
 }
 

@@ -38,7 +38,7 @@ func (c *Cluster) createSpreadTopic(name string) []Partition {
 			if _, err := own.Produce(tp, oneRecord(0), 1); err == nil {
 				at[i] = tp
 			} else if time.Since(began) > 10*time.Second {
-				c.t.Fatalf("broker %d leads no partition: %v", i+1, err)
+				c.t.Fatalf("broker %d is not the leader of any partition: %v", i+1, err)
 			}
 		}
 		own.Close()
@@ -110,7 +110,7 @@ func TestFailover(t *testing.T) {
 		"producers of another broker waited %v (median), %v (longest)", kills, percentile(took, 50),
 		percentile(took, 99), percentile(took, 100), percentile(gaps, 50), percentile(gaps, 100))
 	if slowest := percentile(took, 100); slowest > 10*time.Second {
-		t.Errorf("the next topic was created after %v", slowest)
+		t.Errorf("slowest topic creation after failover took %v, want at most 10s", slowest)
 	}
 }
 
@@ -130,7 +130,7 @@ func (c *Cluster) timeCreateTopic(at int, name string) time.Duration {
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	c.t.Fatalf("no topic in 30 s: %v\n%s", err, Tail(c.Brokers[at].Log.String()))
+	c.t.Fatalf("could not create a topic within 30s: %v\n%s", err, Tail(c.Brokers[at].Log.String()))
 	return 0
 }
 
@@ -170,7 +170,7 @@ func TestPause(t *testing.T) {
 		}
 	})
 	slices.Sort(took)
-	t.Logf("%d pauses, %d of them fenced: after %v (median), %v (p99), %v (longest)", clusters*pauses, len(took),
+	t.Logf("%d pauses, %d led to fencing after %v (median), %v (p99), %v (max)", clusters*pauses, len(took),
 		percentile(took, 50), percentile(took, 99), percentile(took, 100))
 }
 
@@ -233,7 +233,7 @@ func TestClusterRestarts(t *testing.T) {
 			client, err := p.dial()
 			Must(t, err)
 			if v, err := client.ReadPartition(at[i]); i != except && (err != nil || len(v.Records) != 1) {
-				t.Errorf("%s: broker %d serves %d records, %v", when, i+1, len(v.Records), err)
+				t.Errorf("%s: broker %d returned %d records, %v, want 1", when, i+1, len(v.Records), err)
 			}
 			client.Close()
 		}
@@ -252,7 +252,7 @@ func TestClusterRestarts(t *testing.T) {
 	lost := c.Controller()
 	c.Brokers[lost].Kill()
 	Must(t, os.RemoveAll(c.Dirs[lost]))
-	t.Logf("a broker without its disk starts in %v", c.Brokers[lost].Start())
+	t.Logf("broker with a wiped disk started in %v", c.Brokers[lost].Start())
 	check("after a disk was lost", lost)
 }
 

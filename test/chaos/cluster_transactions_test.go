@@ -95,7 +95,7 @@ func (o clusterTxnRun) run(t *testing.T) {
 	for i, name := range outputTopics {
 		for value, n := range times[i] {
 			if n != 1 {
-				t.Errorf("record %s was copied to %s %d times", value, name, n)
+				t.Errorf("record %s was copied to %s %d times, want 1", value, name, n)
 			}
 		}
 		if len(times[i]) != o.records {
@@ -191,7 +191,7 @@ func copyOnce(ctx context.Context, t *testing.T, s *kgo.GroupTransactSession) er
 	})
 	err := failed.Err()
 	if errors.Is(err, kerr.InvalidTxnState) {
-		t.Errorf("a batch of an open transaction: %v", err)
+		t.Errorf("batch in an open transaction was rejected: %v", err)
 	}
 	_, err = s.End(ctx, err == nil)
 	return err
@@ -221,7 +221,7 @@ func countCommitted(ctx context.Context, t *testing.T, seeds []string, topic str
 			return times
 		case silence > stallWarning && time.Since(lastLog) > stallWarning:
 			lastLog = time.Now()
-			t.Logf("%s: nothing more of %s for %v: %s", lastLog.Format(time.TimeOnly), topic, silence,
+			t.Logf("%s: no new records from %s for %v: %s", lastLog.Format(time.TimeOnly), topic, silence,
 				positions(ctx, reader, topic, last))
 		}
 	}

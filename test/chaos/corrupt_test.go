@@ -341,6 +341,6 @@ func (d *corruptionFixture) checkPrefix(t *testing.T, tp Partition, v PartitionV
 	}
 	v.High = v.Records[len(v.Records)-1].Offset + 1
 	if p := d.history.Check(tp, v, Expectation{At: EndOfTime, Lossy: true}); len(p) > 0 {
-		t.Errorf("served before the error: %v", p)
+		t.Errorf("violations in the records fetched before the error: %v", p)
 	}
 }

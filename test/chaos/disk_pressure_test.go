@@ -58,7 +58,7 @@ func TestOtherFilesNeverShrinkLogs(t *testing.T) {
 		f.restart(f.m, config.Map{})
 		time.Sleep(time.Minute)
 		if n := f.check(tp); n != 3000 {
-			t.Fatalf("%d of 3000 records are left without a producer", n)
+			t.Fatalf("got %d records with no producer running, want 3000", n)
 		}
 		var err error
 		for free := int64(6 << 20); err == nil; free -= 200 << 10 {
@@ -92,7 +92,7 @@ func TestLostDiskStateDeletesNothing(t *testing.T) {
 		f.restart(f.m, cfg)
 		time.Sleep(time.Minute)
 		if n := f.check(tp0); n != 2000 {
-			t.Errorf("%d of 2000 records are left", n)
+			t.Errorf("got %d records, want 2000", n)
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestBurstWaitsForDeletion(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		for p, bytes := range f.retainedBytes("wide", 20) {
 			if bytes < 500_000 {
-				t.Errorf("partition %d retains %d bytes", p, bytes)
+				t.Errorf("partition %d retains %d bytes, want at least 500000", p, bytes)
 			}
 		}
 	})

@@ -35,7 +35,7 @@ func startFlood(t *testing.T, capacity int64, cfg config.Map) *flood {
 func (f *flood) stop() {
 	f.c.Close()
 	if err := f.b.Stop(); err != nil || f.t.Failed() {
-		f.t.Errorf("ended with %v; the broker's log:\n%s", err, Tail(f.b.Log.String()))
+		f.t.Errorf("Stop returned %v; broker log:\n%s", err, Tail(f.b.Log.String()))
 	}
 }
 
@@ -63,11 +63,11 @@ func (f *flood) check(tp Partition) int {
 	v, err := f.c.ReadPartition(tp)
 	Must(f.t, err)
 	if v.High != int64(f.sent[tp]) {
-		f.t.Errorf("%v ends at %d, %d records were acknowledged", tp, v.High, f.sent[tp])
+		f.t.Errorf("%v: got high watermark %d, want %d (acknowledged records)", tp, v.High, f.sent[tp])
 	}
 	for i, r := range v.Records {
 		if id, intact := r.Identify(); !intact || int64(id.Number) != v.Start+int64(i) || r.Offset != v.Start+int64(i) {
-			f.t.Fatalf("%v: record %v at offset %d, start %d", tp, id, r.Offset, v.Start)
+			f.t.Fatalf("%v: corrupt or misplaced record %v at offset %d, log start offset %d", tp, id, r.Offset, v.Start)
 		}
 	}
 	return len(v.Records)
@@ -107,20 +107,20 @@ func TestDiskNeverFills(t *testing.T) {
 			fullest = max(fullest, 100*(total-free)/total)
 		}
 		if fullest > 90 {
-			t.Errorf("the disk was full to %d percent", fullest)
+			t.Errorf("disk usage peaked at %d percent, want at most 90", fullest)
 		}
 		loud := [2]int{f.check(TP("loud", 0)), f.check(TP("loud", 1))}
 		if loud[0] < 500 || loud[1] < 500 || loud[0] > 2*loud[1] || loud[1] > 2*loud[0] {
-			t.Errorf("%v records of the loud topic's partitions are there", loud)
+			t.Errorf("busy topic's partitions retain %v records, want at least 500 each and within a factor of 2", loud)
 		}
 		if n := f.check(TP("quiet", 0)); n != 200 {
-			t.Errorf("%d of 200 records of a small topic are left", n)
+			t.Errorf("small topic: got %d records, want 200", n)
 		}
 		if n := f.check(TP("asked", 0)); n != 200 {
-			t.Errorf("%d of 200 records are left that were to be kept for 30 days", n)
+			t.Errorf("topic with 30-day retention: got %d records, want 200", n)
 		}
 		if n := f.check(TP("floor", 0)); n != 200 {
-			t.Errorf("%d records are left where 1 MB is to stay", n)
+			t.Errorf("topic with a 1 MB retention floor: got %d records, want 200", n)
 		}
 	})
 }
@@ -147,7 +147,7 @@ func TestFastProducerIsNotRejected(t *testing.T) {
 			}
 		}
 		if fullest > 90 || emptiest < 65 {
-			t.Errorf("the disk was full to between %d and %d percent", emptiest, fullest)
+			t.Errorf("disk usage ranged from %d to %d percent, want within 65 to 90", emptiest, fullest)
 		}
 		time.Sleep(10 * time.Second) // let deletion finish before reading
 		f.check(TP("fast", 0))
@@ -180,22 +180,22 @@ func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		got := f.retainedBytes("sized", 2)
 		if sum := got[0] + got[1]; sum < 18_000_000 || sum > 20_000_000 || got[0] < 15_000_000 || got[1] < 2_000_000 {
-			t.Errorf("the partitions hold %v bytes of 20 MB", got)
+			t.Errorf("partitions retain %v bytes, want 18 to 20 MB in total, at least 15 MB and 2 MB", got)
 		}
 		// a hundredth of 1 GiB without its reserve of 5 percent
 		if got := f.retainedBytes("percent", 1)[0]; got < 9_000_000 || got > 10_200_000 {
-			t.Errorf("%d bytes are held where 10.2 MB are the topic's share", got)
+			t.Errorf("got %d bytes retained, want 9 to 10.2 MB (the topic's share)", got)
 		}
 		Must(t, f.c.CreatePartitions("sized", 4))
 		Must(t, f.c.SetConfig("sized", "retention.topic.bytes", "8000000"))
 		time.Sleep(30 * time.Second)
 		got = f.retainedBytes("sized", 4)
 		if sum := got[0] + got[1]; sum < 12_000_000 || sum > 16_000_000 {
-			t.Errorf("after half of the grace time the partitions hold %v bytes", got)
+			t.Errorf("halfway through the grace period: partitions retain %v bytes, want 12 to 16 MB in total", got)
 		}
 		time.Sleep(40 * time.Second)
 		if got = f.retainedBytes("sized", 4); got[0]+got[1] > 8_000_000 {
-			t.Errorf("after the grace time the partitions hold %v bytes of 8 MB", got)
+			t.Errorf("after the grace period: partitions retain %v bytes, want at most 8 MB in total", got)
 		}
 	})
 }
@@ -218,7 +218,7 @@ func TestProducersAreThrottledBeforeDiskFills(t *testing.T) {
 				break
 			}
 			if wait < waits {
-				t.Errorf("a throttle of %d ms after one of %d, with a fuller disk", wait, waits)
+				t.Errorf("throttle time dropped to %d ms from %d ms as the disk filled", wait, waits)
 			}
 			waits = wait
 			time.Sleep(3 * time.Second)
@@ -226,12 +226,13 @@ func TestProducersAreThrottledBeforeDiskFills(t *testing.T) {
 		total, free, err := f.m.Usage("/")
 		Must(t, err)
 		if !errors.Is(rejection, protocol.ErrKafkaStorageError) || waits < 500 || free < total*3/100 {
-			t.Errorf("%v after a throttle of %d ms, with %d of %d bytes free", rejection, waits, free, total)
+			t.Errorf("got %v after a throttle of %d ms with %d of %d bytes free, want a storage error after at least "+
+				"500 ms with 3 percent free", rejection, waits, free, total)
 		}
 		Must(t, f.c.SetConfig("kept", "retention.ms", "60000"))
 		time.Sleep(time.Minute)
 		if wait, err := f.produceOnce(TP("kept", 0)); err != nil || wait != 0 {
-			t.Errorf("with space: %v, a throttle of %d ms", err, wait)
+			t.Errorf("after freeing space: got %v and a throttle of %d ms, want no error or throttle", err, wait)
 		}
 	})
 }

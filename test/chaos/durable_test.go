@@ -100,7 +100,7 @@ func TestDuplicateIsAcknowledgedAfterSync(t *testing.T) {
 			case <-time.After(200 * time.Millisecond): // only a bug responds here, however slow the machine
 			}
 			if end, err := third.Offset(Partition{"t", 0}, -1); err != nil || end != 0 {
-				t.Errorf("the high watermark is %d before the sync: %v", end, err)
+				t.Errorf("high watermark before the sync: got %d, %v, want 0", end, err)
 			}
 			close(release)
 			Must(t, errors.Join(<-results, <-results))

@@ -107,7 +107,7 @@ func runExactlyOnce(t *testing.T, s exactlyOnceParams) {
 	e.drain()
 	e.check()
 	if t.Failed() {
-		t.Logf("the broker's log:\n%s", e.target.Log())
+		t.Logf("broker log:\n%s", e.target.Log())
 	}
 }
 
@@ -206,7 +206,7 @@ func (e *exactlyOnce) injectFaults() {
 			e.t.Logf("%d of %d transfers left; %s", e.mustRemaining(), e.params.transfers,
 				e.transformers.Summary())
 		case <-limit:
-			e.t.Fatalf("%d transfers left after %v; errors of clients: %s\nthe broker's log:\n%s",
+			e.t.Fatalf("%d transfers left after %v; client errors: %s\nbroker log:\n%s",
 				e.mustRemaining(), e.params.limit, strings.Join(e.transformers.failures, "\n"),
 				e.target.Log())
 		}
@@ -263,7 +263,7 @@ func (e *exactlyOnce) mustRemaining() int64 {
 		select {
 		case <-tick.C:
 		case <-limit:
-			e.t.Fatalf("the committed offsets: %v", err)
+			e.t.Fatalf("fetching committed offsets: %v", err)
 		}
 	}
 }
@@ -284,7 +284,7 @@ func (e *exactlyOnce) drain() {
 		select {
 		case <-tick.C:
 		case <-limit:
-			t.Errorf("%v: %s, %v after the last client: %v", Hanging, state,
+			t.Errorf("%v: %s, %v after the last client stopped: %v", Hanging, state,
 				e.params.timeout+overdue, err)
 			return
 		}
@@ -394,7 +394,7 @@ func (e *exactlyOnce) report(ends map[Partition]int64) {
 		w.longest.Round(time.Millisecond))
 	e.t.Logf("requests: %s", e.proxy.faults.Summary())
 	if n := len(e.transformers.failures); n > 0 {
-		e.t.Logf("some of the errors that ended clients: %s",
+		e.t.Logf("sample of fatal client errors: %s",
 			strings.Join(e.transformers.failures[max(0, n-5):], "; "))
 	}
 }

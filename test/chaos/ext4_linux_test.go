@@ -58,7 +58,7 @@ func TestShippedConfigOnSmallDisks(t *testing.T) {
 		}
 	}
 	if len(before) != partitions+1 || retained < capacity/3 {
-		t.Errorf("%d partitions retain %d bytes", len(before), retained)
+		t.Errorf("got %d partitions retaining %d bytes, want all partitions and at least a third of the capacity", len(before), retained)
 	}
 
 	foreign, err := os.Create(filepath.Join(d.Dirs[2], "foreign"))

@@ -78,7 +78,7 @@ func failCall(t *testing.T, f *FailingCall) (done bool) {
 		s.restart(t, m.Crash(policy, 1), unknown, policy == vfs.Synced || f.kind == vfs.OpSync ||
 			f.kind == vfs.OpDatasync)
 		if t.Failed() {
-			t.Logf("failed was %v, crash policy %v; the log then:\n%s", f.FailedOp(), policy,
+			t.Logf("failed operation %v, crash policy %v; broker log:\n%s", f.FailedOp(), policy,
 				Tail(b.Log.String()))
 			return false
 		}
@@ -178,7 +178,7 @@ func (s *DiskWorkload) restart(t *testing.T, m *vfs.Mem, unknown map[string]bool
 		t.Errorf("ended with %v", err)
 	}
 	if t.Failed() {
-		t.Logf("the restarted broker's log:\n%s", Tail(b.Log.String()))
+		t.Logf("broker log after the restart:\n%s", Tail(b.Log.String()))
 	}
 }
 

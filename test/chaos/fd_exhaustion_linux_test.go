@@ -67,10 +67,10 @@ func TestFileDescriptorExhaustion(t *testing.T) {
 	for began := time.Now(); len(all) > 0; time.Sleep(20 * time.Millisecond) {
 		all = p.produceEach(all)
 		if time.Since(began) > 10*time.Second {
-			t.Fatalf("with descriptors again, %v take no records:\n%s", all, Tail(p.Log.String()))
+			t.Fatalf("%v still reject writes after file descriptors were freed:\n%s", all, Tail(p.Log.String()))
 		}
 	}
 	if log := p.Log.String(); strings.Contains(log, "offline") {
-		t.Errorf("something went offline:\n%s", Tail(log))
+		t.Errorf("a partition or log directory went offline:\n%s", Tail(log))
 	}
 }

@@ -72,7 +72,7 @@ func fullDisk(t *testing.T, seed uint64, cycles int) {
 			defer func() {
 				s.c.Close()
 				if err := b.Stop(); err != nil || t.Failed() {
-					t.Errorf("ended with %v; the broker's log:\n%s", err, Tail(b.Log.String()))
+					t.Errorf("Stop returned %v; broker log:\n%s", err, Tail(b.Log.String()))
 				}
 			}()
 			for i := 0; i < cycles && !t.Failed(); i++ {
@@ -161,16 +161,16 @@ func checkRetriable(t *testing.T, what string, err error) {
 func (s *DiskWorkload) checkRecovered(t *testing.T, name string) {
 	for _, w := range s.writers {
 		if err := s.Write(w); err != nil {
-			t.Errorf("%s, with space again: produce to %v: %v", name, w.s.to, err)
+			t.Errorf("%s, after freeing space: produce to %v: %v", name, w.s.to, err)
 		}
 	}
 	s.ordinal++
 	topic := fmt.Sprintf("space-%d", s.ordinal)
 	if err := s.Create(topic, 1, map[string]string{}); err != nil {
-		t.Errorf("%s, with space again: create a topic: %v", name, err)
+		t.Errorf("%s, after freeing space: create a topic: %v", name, err)
 	}
 	if err := s.Configure(); err != nil {
-		t.Errorf("%s, with space again: set a config: %v", name, err)
+		t.Errorf("%s, after freeing space: set a config: %v", name, err)
 	}
 	s.emptyTopics(t)
 }

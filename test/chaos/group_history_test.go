@@ -283,7 +283,7 @@ func TestGroupHistoryFindsFaults(t *testing.T) {
 			case c.kind != "" && !slices.ContainsFunc(found, func(p Violation) bool {
 				return p.Kind == c.kind
 			}):
-				t.Errorf("%s is not found: %v", c.kind, found)
+				t.Errorf("violation %s was not detected, got %v", c.kind, found)
 			}
 		})
 	}
@@ -306,12 +306,12 @@ func TestDescriptionsAreChecked(t *testing.T) {
 		twice := slices.Clone(good)
 		twice[2].Partitions = []int32{rnd.Int32N(4)}
 		if p := check(twice); len(p) != 1 || p[0].Kind != TwoOwners {
-			t.Errorf("seed %d: two owners: %v", seed, p)
+			t.Errorf("seed %d: got %v, want one TwoOwners violation", seed, p)
 		}
 		ahead := slices.Clone(good)
 		ahead[rnd.IntN(3)].Epoch = 6
 		if p := check(ahead); len(p) != 1 || p[0].Kind != MalformedView {
-			t.Errorf("seed %d: an epoch ahead of the group's: %v", seed, p)
+			t.Errorf("seed %d: member epoch ahead of the group epoch: got %v, want one MalformedView violation", seed, p)
 		}
 	}
 }

@@ -328,7 +328,7 @@ func (r *groupsRun) check() {
 		r.history.Add(request)
 		offsets, err := c.Committed(g.name, r.topic.name, groupPartitions)
 		if err != nil {
-			r.t.Errorf("%s: the committed offsets: %v", g.name, err)
+			r.t.Errorf("%s: fetching committed offsets: %v", g.name, err)
 			continue
 		}
 		s := &GroupEvent{

@@ -50,7 +50,7 @@ func StartHealthyClient(t *testing.T, p *Process) *HealthyClient {
 			begin := time.Now()
 			offset, err := c.Produce(h.tp, b.Build(), -1)
 			if err != nil {
-				t.Errorf("the healthy client: %v", err)
+				t.Errorf("healthy client failed: %v", err)
 				return
 			}
 			h.latencies = append(h.latencies, time.Since(begin))

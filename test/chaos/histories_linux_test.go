@@ -24,7 +24,7 @@ import (
 func TestHistories(t *testing.T) {
 	tier.Integration(t)
 	if testing.Short() {
-		t.Skip("it takes half a minute")
+		t.Skip("takes about 30 seconds")
 	}
 	if !inNamespaces(t) {
 		return
@@ -218,14 +218,14 @@ func (h *history) report() {
 	if !h.t.Failed() {
 		return
 	}
-	h.t.Logf("seed %d, began at %s:\n%s", h.seed, h.began.UTC().Format(time.TimeOnly), strings.Join(h.events, "\n"))
+	h.t.Logf("seed %d, started at %s:\n%s", h.seed, h.began.UTC().Format(time.TimeOnly), strings.Join(h.events, "\n"))
 	dir := h.t.ArtifactDir()
 	for i, p := range h.Brokers {
 		p.Kill()
 		name := filepath.Join(dir, fmt.Sprint("broker-", i+1))
 		_ = os.WriteFile(name+".log", []byte(p.Log.String()), 0o600)
 		if err := os.CopyFS(name, os.DirFS(h.Dirs[i])); err != nil {
-			h.t.Logf("the disk of broker %d isn't kept: %v", i+1, err)
+			h.t.Logf("failed to save the data directory of broker %d: %v", i+1, err)
 		}
 	}
 }

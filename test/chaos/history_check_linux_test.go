@@ -17,13 +17,13 @@ func (h *history) verify() {
 	times := fmt.Sprintf("after the last fault all replicas were in sync in %.1f s", took.Seconds())
 	reached := func(what string) { times += fmt.Sprintf(", %s in %.1f s", what, time.Since(healed).Seconds()) }
 	if took > time.Minute {
-		t.Errorf("all replicas were in sync %v after the last fault", took)
+		t.Errorf("replicas took %v to get in sync after the last fault, want at most 1m", took)
 	}
 	h.load.Pause()
 	h.load.Finish()
 	reached("all records were acknowledged")
 	if err := <-h.input; err != nil {
-		t.Errorf("the bank's input: %v", err)
+		t.Errorf("producing the bank's input: %v", err)
 	}
 	h.endBank(reached)
 	h.awaitFullISR() // covers failures that were not yet detected earlier
@@ -129,7 +129,7 @@ func (h *history) checkOffsets() {
 			found := &GroupEvent{At: time.Since(h.began), Group: readingGroupID, Kind: OffsetFetch, Request: request, Offsets: make(map[int32]int64)}
 			for p, offset := range offsets {
 				if offset <= 0 {
-					h.t.Errorf("the group has committed nothing for partition %d", p)
+					h.t.Errorf("group has no committed offset for partition %d", p)
 				}
 				found.Offsets[int32(p)] = offset
 			}
@@ -194,7 +194,7 @@ func (h *history) endBank(reached func(string)) {
 		})
 	})
 	if err != nil {
-		t.Errorf("%v after the last fault: %v; errors of clients: %s", bankLimit, err, strings.Join(h.transformers.failures, "\n"))
+		t.Errorf("%v after the last fault: %v; client errors: %s", bankLimit, err, strings.Join(h.transformers.failures, "\n"))
 	}
 	reached("the bank's input was consumed")
 	h.transformers.Stop()

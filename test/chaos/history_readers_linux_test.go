@@ -57,12 +57,12 @@ func (r *assignedReader) work() {
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			if rec.Offset != r.next[tp] {
-				r.h.t.Errorf("%v: a reader of %v was served offset %d after %d", Hole, tp, rec.Offset, r.next[tp]-1)
+				r.h.t.Errorf("%v: consumer of %v got offset %d after %d", Hole, tp, rec.Offset, r.next[tp]-1)
 			}
 			r.next[tp] = rec.Offset + 1
 			id, intact := ServedRecord{rec.Offset, rec.Key, rec.Value}.Identify()
 			if !intact {
-				r.h.t.Errorf("%v: a reader of %v was served another record at offset %d", Changed, tp, rec.Offset)
+				r.h.t.Errorf("%v: consumer of %v got a different record at offset %d", Changed, tp, rec.Offset)
 			}
 			r.h.records.Acknowledge(tp, id, 1, rec.Offset, 0)
 			r.read.Add(1)

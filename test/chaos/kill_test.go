@@ -65,7 +65,7 @@ func TestKillCampaign(t *testing.T) {
 		r.round(time.Duration(50+r.rnd.IntN(1500))*time.Millisecond, heavy)
 		if i%10 == 9 {
 			r.load.Rotate()
-			t.Logf("%d kills, %d records acknowledged and found", i+1, r.records)
+			t.Logf("%d kills, %d records acknowledged and verified", i+1, r.records)
 		}
 	}
 	r.finish()
@@ -112,7 +112,7 @@ func (r *killRun) round(d time.Duration, heavy int) {
 	}
 	r.verify()
 	if t.Failed() {
-		t.Fatalf("the broker's log:\n%s", Tail(r.p.Log.String()))
+		t.Fatalf("broker log:\n%s", Tail(r.p.Log.String()))
 	}
 }
 
@@ -184,11 +184,11 @@ func (r *killRun) finish() {
 			gib+float64(rec.dirty)/(1<<30)
 	}
 	slices.Sort(starts)
-	t.Logf("%d kills: %s; starts with less than %d MiB to recover: median %v, longest %v",
+	t.Logf("%d kills: %s; startups with less than %d MiB to recover: median %v, max %v",
 		len(r.recoveries), r.load.Summary(), largeRecovery>>20, percentile(starts, 50),
 		percentile(starts, 100))
 	if gib > 0 {
-		t.Logf("larger recoveries, %.2f GiB in all: %.2f s and %.2f CPU seconds per dirty GiB", gib,
+		t.Logf("larger recoveries, %.2f GiB in total: %.2f s and %.2f CPU seconds per dirty GiB", gib,
 			took/gib, cpu/gib)
 	}
 }

@@ -129,7 +129,7 @@ func (l *Load) flush() {
 	defer cancel()
 	for _, f := range l.franz {
 		if err := f.client.Flush(ctx); err != nil {
-			l.t.Errorf("franz-go could not send what it had: %v", err)
+			l.t.Errorf("franz-go failed to flush: %v", err)
 		}
 		f.client.Close()
 	}
@@ -172,7 +172,7 @@ func (l *Load) checkError(err error) {
 	if l.down.Load() && !errors.As(err, &kerr) {
 		return
 	}
-	l.t.Errorf("before the kill: %v", err)
+	l.t.Errorf("unexpected error, not caused by a kill: %v", err)
 	l.once.Do(func() { close(l.failed) })
 }
 

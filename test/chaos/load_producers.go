@@ -151,7 +151,7 @@ func (f *FranzProducer) work(ctx context.Context) error {
 				return // the test is over
 			}
 			if err != nil {
-				f.failed.Do(func() { f.l.t.Errorf("franz-go to %v, record %v: %v", s.to, r, err) })
+				f.failed.Do(func() { f.l.t.Errorf("franz-go produce to %v, record %v: %v", s.to, r, err) })
 				return
 			}
 			f.l.history.Acknowledge(s.to, r, 1, rec.Offset, 0)

@@ -153,13 +153,13 @@ func (l *Load) VerifyTopics(c *Client) {
 	}
 	for _, name := range append(l.topics, l.extra...) {
 		if info, ok := topics[name]; !ok || info.offline > 0 {
-			t.Errorf("topic %s: there: %t, partitions offline: %d", name, ok, info.offline)
+			t.Errorf("topic %s: got exists=%t and %d offline partitions, want true and 0", name, ok, info.offline)
 		}
 		delete(topics, name)
 	}
 	for name := range topics {
 		if !strings.HasPrefix(name, "heavy-") {
-			t.Errorf("topic %s was never created", name)
+			t.Errorf("topic %s exists but was never created", name)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestManyPartitions(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("without an acknowledgement:\n%v", took)
+	t.Logf("time without an acknowledgement:\n%v", took)
 }
 
 // nearDeadline reports whether less than a minute remains, too little for another departure.
@@ -209,7 +209,7 @@ func (c *largeCluster) populate() {
 	c.t.Helper()
 	topics := max(*partitionsFlag/100, 3)
 	each := max(*partitionsFlag/topics, 10)
-	c.t.Logf("%d topics of %d partitions each take records after %v", topics, each, c.create("crowd", topics, each))
+	c.t.Logf("%d topics of %d partitions each became writable after %v", topics, each, c.create("crowd", topics, each))
 }
 
 // create creates topics in one request, and returns how long it took until all their partitions took a
@@ -275,7 +275,7 @@ func (c *largeCluster) awaitWritable(left []Partition, exclude int, since time.T
 		}
 		time.Sleep(probeEvery)
 	}
-	c.t.Fatalf("%d partitions take no records, such as %v", len(left), left[0])
+	c.t.Fatalf("%d partitions are not writable, including %v", len(left), left[0])
 	return 0
 }
 
@@ -367,7 +367,7 @@ func (c *largeCluster) awaitPartitions(what string, ok func(*protocol.MetadataRe
 				break
 			}
 			if time.Since(began) > 2*time.Minute {
-				c.t.Fatalf("broker %d: not every partition %s; %d of %d don't", i+1, what, bad, len(all))
+				c.t.Fatalf("broker %d: timed out waiting until every partition %s; %d of %d remain", i+1, what, bad, len(all))
 			}
 		}
 	}

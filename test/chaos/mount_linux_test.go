@@ -79,14 +79,14 @@ func TestFullFileSystem(t *testing.T) {
 		}
 		if kerr := protocol.Error(0); !errors.As(rejection, &kerr) ||
 			kerr != protocol.ErrKafkaStorageError {
-			t.Fatalf("on a full disk: %v", rejection)
+			t.Fatalf("write to a full disk: got %v, want ErrKafkaStorageError", rejection)
 		}
 		check("full")
 		Must(t, os.Remove(filler))
 		// The broker checks for free space periodically.
 		for deadline := time.Now().Add(CallTimeout); rejection != nil; rejection = write() {
 			if time.Now().After(deadline) {
-				t.Fatalf("with space again: %v", rejection)
+				t.Fatalf("write still rejected after freeing space: %v", rejection)
 			}
 		}
 		check("with space again")

@@ -60,10 +60,10 @@ func runMutatedRequests(t *testing.T, d time.Duration, seed uint64) {
 	grown := p.Memory() - before
 	latencies := h.Stop()
 	if grown > 192<<20 {
-		t.Errorf("the broker's memory grew by %d MiB", grown>>20)
+		t.Errorf("broker memory grew by %d MiB, want at most 192", grown>>20)
 	}
 	if worst := percentile(latencies, 99); worst > time.Second {
-		t.Errorf("the healthy client's p99 was %v", worst)
+		t.Errorf("healthy client's p99 latency: got %v, want at most 1s", worst)
 	}
 	if responseBytes.Load() < sent.Load() { // about one response per ten requests
 		t.Errorf("%d mutated requests got only %d response bytes: most were rejected too early", sent.Load(),
@@ -126,10 +126,10 @@ func TestAbusedConnections(t *testing.T) {
 		nc.Close()
 	}
 	if grown > 64<<20 {
-		t.Errorf("%d connections took %d MiB", n, grown>>20)
+		t.Errorf("%d connections used %d MiB, want at most 64", n, grown>>20)
 	}
 	if worst := percentile(latencies, 99); worst > time.Second {
-		t.Errorf("the healthy client's p99 was %v", worst)
+		t.Errorf("healthy client's p99 latency: got %v, want at most 1s", worst)
 	}
 	t.Logf("%d connections; healthy client: %d requests, p50 %v, p99 %v; memory grew by %d MiB", n,
 		len(latencies),

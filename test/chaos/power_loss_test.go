@@ -66,7 +66,7 @@ func (s *DiskWorkload) crash(t *testing.T, op int, policy vfs.Policy, seed uint6
 	second := vfs.Policies()[seed%uint64(len(vfs.Policies()))]
 	again, _ := s.inspect(t, m.CrashAt(at, second, seed), int64(op))
 	if !t.Failed() && !sameView(first, again) {
-		t.Errorf("a second crash (%v) changed what is served", second)
+		t.Errorf("a second crash (%v) changed the fetched data", second)
 	}
 }
 
@@ -93,7 +93,7 @@ func (s *DiskWorkload) inspect(t *testing.T, m *vfs.Mem, op int64) (f ClusterVie
 		t.Errorf("ended with %v", err)
 	}
 	if t.Failed() {
-		t.Logf("the broker's log:\n%s", Tail(b.Log.String()))
+		t.Logf("broker log:\n%s", Tail(b.Log.String()))
 	}
 	return f, at
 }

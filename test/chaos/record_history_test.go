@@ -126,12 +126,12 @@ func TestRecordHistoryFindsFaults(t *testing.T) {
 				rnd := rand.New(rand.NewPCG(seed, 1))
 				l, v := validHistory(5+int(seed), rnd)
 				if p := l.Check(tp0, v, Expectation{At: EndOfTime}); len(p) > 0 {
-					t.Fatalf("seed %d: a good history: %v", seed, p)
+					t.Fatalf("seed %d: violations reported for a valid history: %v", seed, p)
 				}
 				s.corrupt(l, &v, rnd)
 				p := l.Check(tp0, v, Expectation{At: EndOfTime})
 				if !slices.ContainsFunc(p, func(p Violation) bool { return p.Kind == s.kind }) {
-					t.Fatalf("seed %d: not found: %v", seed, p)
+					t.Fatalf("seed %d: injected violation was not detected, got %v", seed, p)
 				}
 			}
 		})
@@ -149,7 +149,7 @@ func TestRecordHistoryAcceptsValidHistories(t *testing.T) {
 	bad := func(t *testing.T, l *RecordHistory, v PartitionView, j Expectation, kind Anomaly) {
 		t.Helper()
 		if p := l.Check(tp0, v, j); len(p) == 0 || p[0].Kind != kind {
-			t.Errorf("not found to be %s: %v", kind, p)
+			t.Errorf("violation %s was not detected, got %v", kind, p)
 		}
 	}
 	for seed := range uint64(60) {

@@ -46,7 +46,7 @@ type diskCluster struct {
 
 func smallDisks(t *testing.T, seed uint64, cycles int, smallest int64) {
 	if testing.Short() {
-		t.Skip("it takes half a minute")
+		t.Skip("takes about 30 seconds")
 	}
 	dir := t.TempDir()
 	for i := range 3 {
@@ -163,7 +163,7 @@ func (d *diskCluster) cycle(n int) {
 	for i, b := range d.Brokers {
 		select {
 		case <-b.output:
-			d.t.Fatalf("%s: broker %d has ended", what, i+1)
+			d.t.Fatalf("%s: broker %d exited", what, i+1)
 		default:
 		}
 		within(d.t, 20*time.Second, func() error {
@@ -238,10 +238,10 @@ func (d *diskCluster) failOver(victim int) {
 	})
 	for tp, b := range before {
 		if after[tp] != b {
-			d.t.Errorf("%s has the offsets %v, and %v after broker %d was killed", tp, b, after[tp], victim+1)
+			d.t.Errorf("%s: offsets changed from %v to %v after broker %d was killed", tp, b, after[tp], victim+1)
 		}
 		if b[0] < d.starts[tp] {
-			d.t.Errorf("%s begins at %d, and began at %d before", tp, b[0], d.starts[tp])
+			d.t.Errorf("%s: log start offset regressed to %d from %d", tp, b[0], d.starts[tp])
 		}
 		d.starts[tp] = b[0]
 	}

@@ -102,7 +102,7 @@ func (s *diskStream) pause() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := s.client.Flush(ctx); err != nil {
-		s.d.t.Errorf("the last records of %s are never acknowledged", s.name())
+		s.d.t.Errorf("final records of %s were never acknowledged", s.name())
 	}
 }
 
@@ -186,19 +186,19 @@ func (s *diskStream) check(bounds [2]int64) {
 		}
 		expected++
 		if found, ok := got[offset]; !ok || found != n {
-			t.Errorf("%s: record %d was acknowledged at offset %d, where %d is (%v); the log has %v", s.name(), n, offset,
+			t.Errorf("%s: record %d was acknowledged at offset %d, but got record %d there (found: %v); log offsets %v", s.name(), n, offset,
 				found, ok, bounds)
 			return
 		}
 	}
 	if s.keys == 0 && len(got) != expected {
-		t.Errorf("%s: %d records are served, and %d were committed", s.name(), len(got), expected)
+		t.Errorf("%s: got %d records, want the %d committed", s.name(), len(got), expected)
 	}
 	if s.once && bounds[0] > 0 {
 		t.Errorf("%s starts at %d despite its explicit retention", s.name(), bounds[0])
 	}
 	if sent := int64(len(s.offsets) * s.size); s.floor > 0 && int64(len(got)*s.size) < min(s.floor, sent)*99/100 {
-		t.Errorf("%s: %d records of %d bytes are left, %d bytes are its floor", s.name(), len(got), s.size, s.floor)
+		t.Errorf("%s: %d records of %d bytes remain, below the retention floor of %d bytes", s.name(), len(got), s.size, s.floor)
 	}
 }
 
@@ -216,7 +216,7 @@ func (s *diskStream) read(bounds [2]int64) map[int64]int {
 	for next := bounds[0]; next < bounds[1]; {
 		f := cl.PollFetches(ctx)
 		if err := f.Err(); err != nil {
-			s.d.t.Errorf("reading %s at %d of %v: %v", s.name(), next, bounds, err)
+			s.d.t.Errorf("reading %s at offset %d in range %v: %v", s.name(), next, bounds, err)
 			return got
 		}
 		f.EachRecord(func(r *kgo.Record) {

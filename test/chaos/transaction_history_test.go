@@ -221,12 +221,12 @@ func TestTransactionHistoryFindsFaults(t *testing.T) {
 					records[i], records[j] = records[j], records[i]
 				})
 				if p := checkTransactions(n, 2, records, outcomes); len(p) > 0 {
-					t.Fatalf("seed %d: good transactions: %v", seed, p)
+					t.Fatalf("seed %d: violations reported for valid transactions: %v", seed, p)
 				}
 				records = s.corrupt(records, outcomes, rnd)
 				p := checkTransactions(n, 2, records, outcomes)
 				if !slices.ContainsFunc(p, func(p Violation) bool { return p.Kind == s.kind }) {
-					t.Fatalf("seed %d: not found: %v", seed, p)
+					t.Fatalf("seed %d: injected violation was not detected, got %v", seed, p)
 				}
 			}
 		})

@@ -67,7 +67,7 @@ func (f *Transformers) start(slot int) {
 	o.Run, o.TransactionalID = f.run, fmt.Sprintf("%s-%d", o.Group, slot)
 	c, stdout, err := startTransformer(o)
 	if err != nil {
-		f.t.Errorf("a client did not start: %v", err)
+		f.t.Errorf("client failed to start: %v", err)
 		return
 	}
 	c.slot = slot

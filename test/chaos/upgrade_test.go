@@ -178,7 +178,7 @@ func (c *Cluster) check(tp Partition, acked []int32) {
 			}
 		}
 		if next < len(acked) || next == 0 {
-			c.t.Errorf("of %d acknowledged records %d are there", len(acked), next)
+			c.t.Errorf("%d records were acknowledged, but found %d", len(acked), next)
 		}
 		return
 	}

@@ -80,7 +80,7 @@ func TestDeployedVariables(t *testing.T) {
 		return strings.Contains(v, "//localhost") // from the example in a comment
 	})
 	if len(image) != 3 {
-		t.Errorf("the image sets %q", image)
+		t.Errorf("image sets variables %q, want 3", image)
 	}
 	loadConfig(t, config.Input{Environ: image})
 	for _, overrides := range [][]string{
@@ -92,7 +92,7 @@ func TestDeployedVariables(t *testing.T) {
 			`name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`), "JOCKO_CLUSTER_SECRET=of the cluster"),
 	} {
 		if len(overrides) < 3 {
-			t.Errorf("only %q is set over the image", overrides)
+			t.Errorf("got overrides %q, want at least 3", overrides)
 		}
 		loadConfig(t, config.Input{Environ: slices.Concat(image, overrides)})
 	}

@@ -91,7 +91,7 @@ func TestShell(t *testing.T) {
 		}
 	}
 	if out, _, err := s.run(&docStep{commands: "echo before; false; echo after"}); err == nil {
-		t.Errorf("a command that failed passed: %q", out)
+		t.Errorf("failing command returned no error; output %q", out)
 	}
 }
 

@@ -32,7 +32,7 @@ var docPorts = []string{"9092", "9192", "9292", "8080"}
 // With -rewrite, it updates the pages with the actual output.
 func TestDocs(t *testing.T) {
 	if !*runDocs {
-		t.Skip("runs the commands of the pages with -docs")
+		t.Skip("use -docs to run the commands in the documentation")
 	}
 	if os.Getenv(inNamespace) == "" {
 		if ran, err := rerunIsolated(t); ran {
@@ -79,7 +79,7 @@ func requireFreePorts(t *testing.T) {
 	for _, port := range docPorts {
 		l, err := net.Listen("tcp", "127.0.0.1:"+port)
 		if err != nil {
-			t.Fatalf("the pages' commands need port %s or a network namespace of their own: %v", port, err)
+			t.Fatalf("documentation commands need port %s or their own network namespace: %v", port, err)
 		}
 		l.Close()
 	}

@@ -26,7 +26,7 @@ func TestInvariantsHold(t *testing.T) {
 				t.Fatalf("%s\n%s", res.violation, m.formatTrace(first, res.trace))
 			}
 			if !res.exhausted {
-				t.Errorf("there are more than %d states", res.states)
+				t.Errorf("state space not exhausted after %d states", res.states)
 			}
 			t.Logf("%d states in %v", res.states, time.Since(began))
 		})

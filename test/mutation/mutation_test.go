@@ -91,7 +91,7 @@ func readMutants(t *testing.T, list string) []mutant {
 		}
 	}
 	if m.title != "" {
-		t.Fatalf("%s: no line with a package and a pattern", m.location)
+		t.Fatalf("%s: missing the line with the package and test pattern", m.location)
 	}
 	return mutants
 }

@@ -40,7 +40,7 @@ func TestRestartPeer(t *testing.T) {
 	for i := range theirs {
 		for _, name := range slices.Sorted(maps.Keys(merge(theirs[i], ours[i]))) {
 			if theirs[i][name] != ours[i][name] {
-				t.Errorf("after restart %d: %s: the peer shows %q, this broker %q", i+1, name,
+				t.Errorf("after restart %d: %s: reference broker has %q, this broker has %q", i+1, name,
 					theirs[i][name], ours[i][name])
 			}
 		}

@@ -84,7 +84,7 @@ func (h *Run) do(op func() error) {
 // fail fails the test with the information needed to reproduce the failure.
 func (h *Run) fail(found string) {
 	h.t.Helper()
-	h.t.Fatalf("seed %d, restart %d (%s):\n%s\n\nsince the last good comparison:\n%s\n\nthe broker's log:\n%s",
+	h.t.Fatalf("seed %d, restart %d (%s):\n%s\n\nsince the last successful comparison:\n%s\n\nbroker log:\n%s",
 		h.seed, h.restarts, strings.Join(h.stops, ", "), found, strings.Join(h.w.ops, "\n"),
 		chaos.Tail(h.b.Log()))
 }

@@ -112,7 +112,7 @@ func TestStoppedControllerIsFenced(t *testing.T) {
 				time.Sleep(time.Millisecond) // the commit index is on its way to the followers
 				for _, o := range c.running() {
 					if !o.process.node.Image().Broker(metadata.BrokerID(m.Number)).Fenced {
-						t.Fatalf("machine %d still lists broker %d:\n%s", o.Number, m.Number, c.Log())
+						t.Fatalf("machine %d does not see broker %d as fenced:\n%s", o.Number, m.Number, c.Log())
 					}
 				}
 				m.Start()

@@ -140,7 +140,7 @@ func (l *Load) Finish() {
 func (l *Load) Check(t *testing.T) {
 	t.Helper()
 	if len(l.topics) == 0 || len(l.records) == 0 {
-		t.Errorf("%d topics and %d records were acknowledged, and %d were not", len(l.topics),
+		t.Errorf("got %d topics and %d records acknowledged (%d failed), want at least one of each", len(l.topics),
 			len(l.records), l.failed)
 	}
 	for _, m := range l.c.Machines {
@@ -155,7 +155,7 @@ func (l *Load) Check(t *testing.T) {
 		}
 		for _, name := range l.topics {
 			if !topics.Has(name) {
-				t.Errorf("machine %d doesn't know the topic %s, whose creation was acknowledged", m.Number,
+				t.Errorf("machine %d is missing topic %s, whose creation was acknowledged", m.Number,
 					name)
 			}
 		}
@@ -175,7 +175,7 @@ func (l *Load) readAll(t *testing.T) {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { delete(left, string(r.Value)) })
 	}
 	if len(left) > 0 {
-		t.Errorf("%d of %d acknowledged records are lost, of the partitions %v", len(left),
+		t.Errorf("%d of %d acknowledged records were lost, in partitions %v", len(left),
 			len(l.records), slices.Compact(slices.Sorted(maps.Values(left))))
 	}
 }

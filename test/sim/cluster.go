@@ -145,7 +145,7 @@ func (m *Machine) Start() {
 	m.c.runs.Go(func() {
 		defer close(r.ended)
 		if r.err = n.Run(ctx); r.err != nil && !r.killed.Load() && !mayFail {
-			m.c.t.Errorf("the node of machine %d ended: %v", m.Number, r.err)
+			m.c.t.Errorf("node on machine %d exited: %v", m.Number, r.err)
 		}
 	})
 }

@@ -114,7 +114,7 @@ func (d partitionFixture) readSome(n int) (read int) {
 	for read < n && ctx.Err() == nil {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) {
 			if want := fmt.Sprintf("%06d%20000d", read, read); string(r.Value) != want {
-				d.t.Fatalf("record %d is another one: %.20q at %d\n%s", read, r.Value, r.Offset, d.c.Log())
+				d.t.Fatalf("record %d: unexpected value %.20q at offset %d\n%s", read, r.Value, r.Offset, d.c.Log())
 			}
 			read++
 		})
@@ -137,7 +137,7 @@ func (m *Machine) pickFile(t *testing.T, r *rand.Rand, kind string) string {
 		}
 	}
 	if len(names) == 0 {
-		t.Skip("there is no such file")
+		t.Skip("no file matches the pattern")
 	}
 	return names[r.IntN(len(names))]
 }

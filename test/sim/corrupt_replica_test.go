@@ -125,7 +125,7 @@ func TestBrokerLeadsAfterOriginalDiskReturns(t *testing.T) {
 				t.Fatal(err)
 			}
 			if p := topics["damaged"].Partitions[0]; p.Leader != int32(first.Number) || p.Err != nil {
-				t.Errorf("machine %d names %d as leader, %v\n%s", m.Number, p.Leader, p.Err, c.Log())
+				t.Errorf("machine %d reports unexpected leader %d or error %v\n%s", m.Number, p.Leader, p.Err, c.Log())
 			}
 		}
 	})
@@ -223,7 +223,7 @@ func (d partitionFixture) awaitFullISR() {
 	d.t.Helper()
 	for end := time.Now().Add(time.Minute); len(d.partition().ISR) < 3; time.Sleep(time.Second) {
 		if time.Now().After(end) {
-			d.t.Fatalf("only %v are in sync\n%s", d.partition().ISR, d.c.Log())
+			d.t.Fatalf("timed out waiting for the ISR, got %v\n%s", d.partition().ISR, d.c.Log())
 		}
 	}
 }
@@ -280,7 +280,7 @@ func (d partitionFixture) consume(n int) {
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if want := fmt.Sprintf("%06d%20000d", next, next); string(r.Value) != want {
-				d.t.Fatalf("record %d is another one: %.20q at %d\n%s", next, r.Value, r.Offset, d.c.Log())
+				d.t.Fatalf("record %d: unexpected value %.20q at offset %d\n%s", next, r.Value, r.Offset, d.c.Log())
 			}
 			next++
 		})

@@ -109,7 +109,7 @@ func TestFullFollowerLeavesISR(t *testing.T) {
 		chaos.FillDisk(s.t, disk, 512<<10)
 		s.expect("orders", 0, 1, 2, 3)
 		if slowest := s.produce("orders", 200); slowest > 3*time.Second {
-			s.t.Errorf("a write waited %v for the ISR to shrink", slowest)
+			s.t.Errorf("write waited %v for the ISR to shrink, want at most 3s", slowest)
 		}
 		s.expect("orders", 0, 1, 2)
 		// Some space is not enough: catching up would cost the history that the others have.
@@ -142,7 +142,7 @@ func TestAddedReplicaPausesUntilAccepted(t *testing.T) {
 			[]kadm.AlterConfig{{Name: "log.retention.disk.shorten.for.catchup", Value: new("true")}})
 		chaos.Must(s.t, err)
 		if start := s.awaitISR("orders", 1, 2, 3); start < 100 || start > 200 {
-			s.t.Errorf("orders starts at %d", start)
+			s.t.Errorf("log start offset of orders: got %d, want 100 to 200", start)
 		}
 	})
 }

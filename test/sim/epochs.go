@@ -24,10 +24,10 @@ func (e *epochs) recordLeader(t *testing.T, name string, epoch int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if other := e.leaders[epoch]; other != "" && other != name {
-		t.Errorf("%s and %s led in epoch %d", other, name, epoch)
+		t.Errorf("both %s and %s were leader in epoch %d", other, name, epoch)
 	}
 	if epoch < e.last[name] {
-		t.Errorf("%s leads in epoch %d after %d", name, epoch, e.last[name])
+		t.Errorf("%s: leader epoch regressed to %d from %d", name, epoch, e.last[name])
 	}
 	e.leaders[epoch], e.last[name] = name, epoch
 }

@@ -30,7 +30,7 @@ func TestFailover(t *testing.T) {
 			time.Sleep(time.Duration(5000+n*17) * time.Millisecond)
 			victim := c.Controller()
 			if victim == nil {
-				t.Fatalf("there is no controller:\n%s", c.Log())
+				t.Fatalf("no active controller:\n%s", c.Log())
 			}
 			other := c.Machines[victim.Number%len(c.Machines)]
 			client := c.Client([]*Machine{other}, kgo.RetryBackoffFn(func(int) time.Duration {
@@ -62,9 +62,9 @@ func TestFailover(t *testing.T) {
 		}
 	})
 	slices.Sort(took)
-	t.Logf("the next topic after %v (median), %v (longest)", took[len(took)/2], took[len(took)-1])
+	t.Logf("topic creation after failover took %v (median), %v (max)", took[len(took)/2], took[len(took)-1])
 	if slowest := took[len(took)-1]; slowest > 1500*time.Millisecond {
-		t.Errorf("the next topic was created after %v", slowest)
+		t.Errorf("slowest topic creation after failover took %v, want at most 1.5s", slowest)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestFailoverWhenControllerRestartsQuickly(t *testing.T) {
 			for ; !f.acceptsWrite(tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
 			}
 			if took := time.Since(began); took > 100*time.Millisecond {
-				t.Errorf("its partition took a record after %v\n%s", took, f.Log())
+				t.Errorf("partition became writable after %v, want at most 100ms\n%s", took, f.Log())
 			}
 			f.awaitServing(t)
 		}

@@ -136,7 +136,7 @@ func (c *Cluster) awaitServing(t *testing.T) {
 		select {
 		case <-m.Ready():
 		case <-deadline:
-			t.Fatalf("machine %d doesn't serve", m.Number)
+			t.Fatalf("timed out waiting for machine %d to start serving", m.Number)
 		}
 	}
 }

@@ -136,7 +136,7 @@ func (f *fencing) awaitPreferredLeaders() {
 		}
 		_, _ = kadm.NewClient(client).ElectLeaders(context.Background(), kadm.ElectPreferredReplica, nil)
 	}
-	f.t.Fatalf("not every machine leads its partition:\n%s", f.Log())
+	f.t.Fatalf("not every machine is the leader of its partition:\n%s", f.Log())
 }
 
 // failBroker applies a fault to a broker for a while. It returns the time until the broker was fenced and until a
@@ -172,7 +172,7 @@ func (f *fencing) failBroker(l brokerFault, controller bool) (fenced, served tim
 	for ; !f.newLeaderAccepts(m, tp) && time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {
 	}
 	if served = time.Since(began); served > l.bound {
-		f.t.Errorf("machine %d is %s: it was fenced after %v, and another one took a record after %v\n%s", m.Number,
+		f.t.Errorf("machine %d is %s: failover too slow: fenced after %v, new leader accepted a record after %v\n%s", m.Number,
 			l.name, fenced, served, f.Log())
 	}
 	time.Sleep(time.Duration(f.r.IntN(20_000)) * time.Millisecond)

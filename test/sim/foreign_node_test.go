@@ -65,7 +65,7 @@ func TestMisconfiguredNodeIsRejected(t *testing.T) {
 				select {
 				case <-bad.process.ended:
 					if err := bad.process.err; err == nil || !strings.Contains(err.Error(), test.wantMessage) {
-						t.Errorf("it ended with %v", err)
+						t.Errorf("node exited with %v, want the expected error message", err)
 					}
 				default:
 					if bad.MayFail {
@@ -76,7 +76,7 @@ func TestMisconfiguredNodeIsRejected(t *testing.T) {
 				time.Sleep(time.Second)
 				l.Check(t)
 				if l.failed > 0 {
-					t.Errorf("%d requests of clients failed", l.failed)
+					t.Errorf("%d client requests failed", l.failed)
 				}
 				var lines []string
 				for line := range strings.Lines(c.Log()[before:]) {

@@ -49,7 +49,7 @@ func TestFullDiskMovesLeadership(t *testing.T) {
 		}
 		time.Sleep(time.Second) // let every broker learn of both topics
 		if leads("kept") != 1 || leads("quiet") != 1 {
-			t.Fatalf("broker 3 leads %d and %d partitions", leads("kept"), leads("quiet"))
+			t.Fatalf("broker 3 leads %d and %d partitions, want 1 and 1", leads("kept"), leads("quiet"))
 		}
 		var slowest time.Duration
 		for n := range 200 { // 12 MB
@@ -63,10 +63,10 @@ func TestFullDiskMovesLeadership(t *testing.T) {
 			slowest = max(slowest, time.Since(began))
 			time.Sleep(400 * time.Millisecond)
 		}
-		t.Logf("the slowest three records took %v", slowest)
+		t.Logf("slowest write of three records took %v", slowest)
 		for range 6 { // the preferred leaders are elected every 5 minutes
 			if leads("kept") != 0 || leads("quiet") != 0 {
-				t.Fatalf("the broker with a full disk leads %d and %d partitions\n%s", leads("kept"), leads("quiet"), c.Log())
+				t.Fatalf("broker with a full disk leads %d and %d partitions, want none\n%s", leads("kept"), leads("quiet"), c.Log())
 			}
 			time.Sleep(time.Minute)
 		}

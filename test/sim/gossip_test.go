@@ -72,15 +72,15 @@ func TestReplayedGossip(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		output := c.Log()[before:]
 		if strings.Contains(output, "fenced") || c.Controller() != controller {
-			t.Errorf("a node was fenced, or lost the lead:\n%s", output)
+			t.Errorf("a node was fenced or the controller changed:\n%s", output)
 		}
 		if l.failed > 0 {
-			t.Errorf("%d requests of clients failed", l.failed)
+			t.Errorf("%d client requests failed", l.failed)
 		}
 		warnings := strings.Count(output, " WARN ") + strings.Count(output, " ERROR ")
 		t.Logf("%d packets of %d kinds, %d warnings", sent, len(old), warnings)
 		if warnings > 30 {
-			t.Errorf("the log warns %d times:\n%s", warnings, output[:min(len(output), 4000)])
+			t.Errorf("got %d warnings in the log, want at most 30:\n%s", warnings, output[:min(len(output), 4000)])
 		}
 		l.Check(t)
 	})

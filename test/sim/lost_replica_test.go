@@ -81,7 +81,7 @@ func TestLogDirFails(t *testing.T) {
 			}
 			for end := time.Now().Add(time.Minute); d.partition().Leader >= 0; time.Sleep(time.Second) {
 				if time.Now().After(end) {
-					t.Fatalf("the log dir doesn't fail\n%s", d.c.Log())
+					t.Fatalf("timed out waiting for the log directory to fail\n%s", d.c.Log())
 				}
 			}
 			m.Kill()
@@ -110,7 +110,7 @@ func loseOnlyInSync(t *testing.T, dirs string, lose func(partitionFixture, *Mach
 	c.awaitServing(t)
 	time.Sleep(10 * time.Second)
 	if p := d.partition(); p.Leader != -1 {
-		t.Errorf("%d leads, %v are in sync\n%s", p.Leader, p.ISR, c.Log())
+		t.Errorf("got leader %d with ISR %v, want no leader\n%s", p.Leader, p.ISR, c.Log())
 	}
 	d.elect(kadm.ElectLiveReplica)
 	d.awaitFullISR()
@@ -143,7 +143,7 @@ func TestAllReplicasAreLost(t *testing.T) {
 		c.awaitServing(t)
 		time.Sleep(20 * time.Second)
 		if p := d.partition(); p.Leader != -1 {
-			t.Errorf("%d leads, %v are in sync\n%s", p.Leader, p.ISR, c.Log())
+			t.Errorf("got leader %d with ISR %v, want no leader\n%s", p.Leader, p.ISR, c.Log())
 		}
 		d.elect(kadm.ElectLiveReplica)
 		d.awaitFullISR()
@@ -173,7 +173,7 @@ func (d partitionFixture) checkLogsIdentical(machines []*Machine) {
 	want := machines[1].log(d.t)
 	for _, m := range machines {
 		if m.log(d.t) != want {
-			d.t.Errorf("the log of machine %d isn't that of machine %d\n%s", m.Number, machines[1].Number, d.c.Log())
+			d.t.Errorf("log of machine %d differs from that of machine %d\n%s", m.Number, machines[1].Number, d.c.Log())
 		}
 	}
 }
@@ -201,7 +201,7 @@ func TestProducersDoNotWaitForFailedFollowerLogDir(t *testing.T) {
 			t.Errorf("producers took %v\n%s", took, c.Log())
 		}
 		if isr := d.partition().ISR; len(isr) != 2 {
-			t.Errorf("%v are in sync", isr)
+			t.Errorf("got ISR %v, want 2 replicas", isr)
 		}
 	})
 }

@@ -166,7 +166,7 @@ func TestRequestsDoNotWaitForAnAbsentController(t *testing.T) {
 		}
 		began := time.Now()
 		if err := p.request(p.leader, autoCreate); err != nil || time.Since(began) > 2100*time.Millisecond {
-			t.Errorf("Metadata while the quorum is being lost: %v after %v", err, time.Since(began))
+			t.Errorf("Metadata during quorum loss: got %v after %v, want success within 2.1s", err, time.Since(began))
 		}
 		time.Sleep(10 * time.Second)
 		began = time.Now()

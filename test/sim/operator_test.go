@@ -65,7 +65,7 @@ func TestFailoverTimeAndLagAreReported(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		dirs, err := kadm.NewClient(d.client).DescribeBrokerLogDirs(t.Context(), int32(lost.Number), nil)
 		if p, _ := dirs.LookupPartition("damaged", 0); err != nil || p.OffsetLag < 40 || p.OffsetLag > 99 {
-			t.Errorf("the follower lags by %d records: %v", p.OffsetLag, err)
+			t.Errorf("follower lag: got %d records, %v, want 40 to 99", p.OffsetLag, err)
 		}
 	})
 }
@@ -82,7 +82,7 @@ func (m *Machine) metric(t *testing.T, name string) float64 {
 	page, err := io.ReadAll(resp.Body)
 	line := regexp.MustCompile(`(?m)^` + name + ` (.+)$`).FindSubmatch(page)
 	if line == nil {
-		t.Fatalf("there is no %s: %v", name, err)
+		t.Fatalf("%s not found: %v", name, err)
 	}
 	value, err := strconv.ParseFloat(string(line[1]), 64)
 	if err != nil {

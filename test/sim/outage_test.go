@@ -52,7 +52,7 @@ func crashAll(t *testing.T, back []int, delay time.Duration, silent bool) {
 	d.consume(30)
 	time.Sleep(time.Second) // the client caches metadata
 	if got := len(d.partition().ISR); got < len(back) {
-		t.Errorf("%d are in sync, and %v are back\n%s", got, slices.Sorted(slices.Values(back)), c.Log())
+		t.Errorf("got ISR size %d, want it to cover the restarted machines %v\n%s", got, slices.Sorted(slices.Values(back)), c.Log())
 	}
 }
 

@@ -76,7 +76,7 @@ func losePower(t *testing.T, seed uint64, losses int) {
 		}
 	}
 	p.check()
-	t.Logf("seed %d: %d brokers, %d lost their power, and %d times all", seed, n, single, all)
+	t.Logf("seed %d: %d brokers, %d single-broker power losses, %d cluster-wide", seed, n, single, all)
 }
 
 // killAtDiskOp kills the process during its nth disk operation from now.
@@ -221,7 +221,7 @@ func (p *ackTracker) check() {
 		m.Stop()
 	}
 	if len(p.at) == 0 {
-		p.t.Error("nothing was acknowledged")
+		p.t.Error("no records were acknowledged")
 	}
 	for _, topic := range []string{flushedTopic, unflushedTopic} {
 		for partition := range int32(trackedPartitions) {
@@ -236,7 +236,7 @@ func (p *ackTracker) compare(topic string, partition int32) {
 	want := p.c.Machines[0].records(topic, partition)
 	for _, m := range p.c.Machines[1:] {
 		if got := m.records(topic, partition); !slices.Equal(got, want) {
-			p.t.Errorf("%s-%d: machine %d has %d records, and the first one %d others\n%s", topic, partition, m.Number, len(got),
+			p.t.Errorf("%s-%d: replicas diverged: machine %d has %d records, the first machine has %d\n%s", topic, partition, m.Number, len(got),
 				len(want), p.c.Log())
 		}
 	}
@@ -247,7 +247,7 @@ func (p *ackTracker) compare(topic string, partition int32) {
 		}
 	}
 	if lost > 0 {
-		p.t.Errorf("%s-%d: %d acknowledged records are lost\n%s", topic, partition, lost, p.c.Log())
+		p.t.Errorf("%s-%d: %d acknowledged records were lost\n%s", topic, partition, lost, p.c.Log())
 	}
 }
 

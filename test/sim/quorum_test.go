@@ -146,7 +146,7 @@ func (c *Cluster) corruptMetadataLog(t *testing.T, r *rand.Rand, m *Machine) str
 		return kind + " " + how + ": recovered"
 	case <-m.process.ended:
 	case <-time.After(time.Minute):
-		t.Fatalf("machine %d neither serves nor ends", m.Number)
+		t.Fatalf("timed out waiting for machine %d to start serving or exit", m.Number)
 	}
 	if err := m.process.err; err == nil || !strings.Contains(err.Error(), metadataLog) {
 		t.Fatalf("machine %d: error does not name the metadata log: %v", m.Number, err)
@@ -173,7 +173,7 @@ func (c *Cluster) awaitSameMetadata(t *testing.T) {
 			return
 		}
 	}
-	t.Error("the nodes' metadata differs")
+	t.Error("metadata differs between nodes")
 }
 
 // hashImage returns a hash of an image's records.

@@ -81,7 +81,7 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 					records = consumer.PollFetches(ctx).Records()
 				}
 				if len(records) != 1 || string(records[0].Value) != value {
-					t.Fatalf("%d records instead of number %d", len(records), next)
+					t.Fatalf("got %d records, want only record %d", len(records), next)
 				}
 				next++
 			}
@@ -90,13 +90,13 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 		f.reset()
 		exchange()
 		if by := f.reset(); by[ids[near]] < 10_000 || by[ids[leader]] > 1000 {
-			t.Errorf("bytes fetched by broker: %v", by)
+			t.Errorf("got bytes fetched by broker %v, want most from the same-rack replica", by)
 		}
 		near.Kill()
 		exchange()
 		exchange()
 		if by := f.reset(); by[ids[leader]] < 10_000 {
-			t.Errorf("bytes fetched by broker without the near one: %v", by)
+			t.Errorf("without the same-rack replica: got bytes fetched by broker %v, want at least 10000 from the leader", by)
 		}
 	})
 }

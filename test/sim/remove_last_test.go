@@ -34,7 +34,7 @@ func TestRemovingTheLastEligibleReplica(t *testing.T) {
 			}
 			if minISR == "2" { // both are eligible, so removing one loses no records
 				if err := c.remove(replicas[0], false); err == nil || !strings.Contains(err.Error(), "under-replicated") {
-					t.Fatalf("first replica, without force: %v", err)
+					t.Fatalf("removing the first replica without force: got %v, want an under-replicated error", err)
 				}
 				if err := c.remove(replicas[0], true); err != nil {
 					t.Fatal(err)
@@ -42,7 +42,7 @@ func TestRemovingTheLastEligibleReplica(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			if err := c.remove(replicas[1], false); err == nil || !strings.Contains(err.Error(), "only eligible leader") {
-				t.Fatalf("min.insync.replicas=%s, without force: %v", minISR, err)
+				t.Fatalf("min.insync.replicas=%s, removing without force: got %v, want an only eligible leader error", minISR, err)
 			}
 			if err := c.remove(replicas[1], true); err != nil {
 				t.Error(err)

@@ -37,7 +37,7 @@ func TestRemovedNodesHaveNoVote(t *testing.T) {
 			err := c.command(func(ctx context.Context, adm client.Client) error {
 				nodes, err := client.DescribeVoters(ctx, adm)
 				if err == nil && len(nodes) != 3 {
-					t.Errorf("seed %d: the quorum is %+v", seed, nodes)
+					t.Errorf("seed %d: got quorum %+v, want 3 nodes", seed, nodes)
 				}
 				return err
 			})

@@ -75,7 +75,7 @@ func TestEmptySeedsDoNotBootstrap(t *testing.T) {
 				if survivors == "recovered" {
 					c.awaitServing(t)
 				} else if !strings.Contains(c.Log(), "jocko cluster recover") {
-					t.Error("the empty nodes logged no instructions")
+					t.Error("empty nodes did not log recovery instructions")
 				}
 			})
 		})

@@ -50,14 +50,14 @@ func TestSmallDiskShortensTheTopic(t *testing.T) {
 		sum := int64(0)
 		starts.Each(func(o kadm.ListedOffset) { sum += 400 - o.Offset })
 		if held := sum * 20_000; held > 9_000_000 || held < 6_000_000 {
-			t.Errorf("%d bytes are left where the smallest disk holds 10 MB\n%s", held, c.Log())
+			t.Errorf("got %d bytes retained, want 6 to 9 MB as the smallest disk is 10 MB\n%s", held, c.Log())
 		}
 		sizes, err := admin.DescribeBrokerLogDirs(ctx, 3, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if held := sizes.Size(); held > 9_500_000 || held < 6_000_000 {
-			t.Errorf("the broker with the small disk holds %d bytes", held)
+			t.Errorf("broker with the small disk retains %d bytes, want 6 to 9.5 MB", held)
 		}
 		// The next leader must have the same log start offset.
 		c.Machines[0].Kill()
@@ -68,7 +68,7 @@ func TestSmallDiskShortensTheTopic(t *testing.T) {
 		}
 		starts.Each(func(o kadm.ListedOffset) {
 			if now, _ := after.Lookup(o.Topic, o.Partition); now.Offset != o.Offset || now.Err != nil {
-				t.Errorf("partition %d begins at %d after a fail-over, and at %d before: %v", o.Partition, now.Offset, o.Offset, now.Err)
+				t.Errorf("partition %d: log start offset after failover: got %d, want %d: %v", o.Partition, now.Offset, o.Offset, now.Err)
 			}
 		})
 	})

@@ -95,7 +95,7 @@ func (s *stallTest) consume(topic string) {
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			if string(r.Value) != fmt.Sprint(n) {
-				s.Fatalf("record %d of %s is %q", n, topic, r.Value)
+				s.Fatalf("record %d of %s: unexpected value %q", n, topic, r.Value)
 			}
 			n++
 		})
@@ -180,7 +180,7 @@ func TestStalledDiskFailsOver(t *testing.T) {
 				before := epochs()
 				time.Sleep(time.Minute)
 				if after := epochs(); after != before {
-					t.Errorf("leader epochs went from %v to %v during the stall", before, after)
+					t.Errorf("leader epochs changed from %v to %v during the stall", before, after)
 				}
 				s.await("sole", 3, 3)
 				s.consume("sole")
@@ -263,7 +263,7 @@ func TestStalledReadDoesNotBlockOtherDisk(t *testing.T) {
 		began := time.Now()
 		s.produce("healthy")
 		if took := time.Since(began); took > time.Second {
-			t.Errorf("producing to the healthy disk took %v", took)
+			t.Errorf("producing to the healthy disk took %v, want at most 1s", took)
 		}
 		s.await("stalled", 1, 1, 2)
 		s.await("healthy", 3, 1, 2, 3)

@@ -169,11 +169,11 @@ func (h *history) step(in *assignorInput) []assignorTarget {
 	for i := range targets {
 		if targets[i].Changed != again[i].Changed ||
 			!sameAssignment(targets[i].Assignment, again[i].Assignment) {
-			h.Fatalf("%s got %v, and from the same input %v", in.Members[i].ID, targets[i],
+			h.Fatalf("nondeterministic assignment: %s got %v, then %v from the same input", in.Members[i].ID, targets[i],
 				again[i])
 		}
 		if !sameAssignment(twin.Members[i].Assigned, in.Members[i].Assigned) {
-			h.Fatalf("the input of %s was changed", in.Members[i].ID)
+			h.Fatalf("assignor modified the input of %s", in.Members[i].ID)
 		}
 	}
 	return targets
@@ -197,11 +197,11 @@ func (h *history) checkOwners(in *assignorInput, targets []assignorTarget) {
 	for i, target := range targets {
 		for id, partitions := range target.Assignment {
 			if !slices.Contains(in.Members[i].Topics, id) {
-				h.Fatalf("%s doesn't subscribe to %v", in.Members[i].ID, id)
+				h.Fatalf("%s is assigned topic %v without subscribing to it", in.Members[i].ID, id)
 			}
 			for _, n := range partitions {
 				if other, owned := owners[partition{id, n}]; owned {
-					h.Fatalf("%v-%d has the owners %s and %s", id, n, other, in.Members[i].ID)
+					h.Fatalf("%v-%d is assigned to both %s and %s", id, n, other, in.Members[i].ID)
 				}
 				owners[partition{id, n}] = in.Members[i].ID
 			}
@@ -212,12 +212,12 @@ func (h *history) checkOwners(in *assignorInput, targets []assignorTarget) {
 		want += int(n)
 		for p := range n {
 			if owners[partition{id, p}] == "" {
-				h.Fatalf("%v-%d has no owner", id, p)
+				h.Fatalf("%v-%d is unassigned", id, p)
 			}
 		}
 	}
 	if len(owners) != want {
-		h.Fatalf("%d partitions are assigned, of %d", len(owners), want)
+		h.Fatalf("got %d assigned partitions, want %d", len(owners), want)
 	}
 }
 
@@ -241,7 +241,7 @@ func (h *history) checkMaps(in *assignorInput, targets []assignorTarget) {
 			}
 		}
 		if target.Changed == sameAssignment(target.Assignment, in.Members[i].Assigned) {
-			h.Fatalf("%s had %v and has %v, changed: %v", in.Members[i].ID, in.Members[i].Assigned,
+			h.Fatalf("%s went from %v to %v, but Changed = %v", in.Members[i].ID, in.Members[i].Assigned,
 				target.Assignment, target.Changed)
 		}
 	}
@@ -255,7 +255,7 @@ func (h *history) checkIdempotent(in *assignorInput, targets []assignorTarget) {
 	}
 	for i := range again {
 		if again[i].Changed {
-			h.Fatalf("%s got %v, and then %v", in.Members[i].ID, targets[i].Assignment,
+			h.Fatalf("unstable assignment: %s got %v, then %v", in.Members[i].ID, targets[i].Assignment,
 				again[i].Assignment)
 		}
 	}
@@ -273,7 +273,7 @@ func (h *history) checkBalance(in *assignorInput, targets []assignorTarget) {
 			}
 			for id := range target.Assignment {
 				if slices.Contains(m.Topics, id) {
-					h.Fatalf("%s should have one of %v: %v %v", m.ID, id, targets[k], target)
+					h.Fatalf("unbalanced assignment: %s should get a partition of %v: %v vs. %v", m.ID, id, targets[k], target)
 				}
 			}
 		}
@@ -313,7 +313,7 @@ func (h *history) checkStickiness(in *assignorInput, targets []assignorTarget) {
 		}
 		minMoves := fewestMoves(counts, total)
 		if moved < minMoves || moved > minMoves*h.maxMoveFactor() {
-			h.Fatalf("%d partitions moved, %d had to: %v of %d", moved, minMoves, counts, total)
+			h.Fatalf("moved %d partitions, minimum is %d: counts %v, total %d", moved, minMoves, counts, total)
 		}
 	}
 }

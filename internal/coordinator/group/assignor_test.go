@@ -13,7 +13,7 @@ func TestAssignorByName(t *testing.T) {
 		}
 	}
 	if _, known := assignorByName("sticky"); known {
-		t.Error("sticky is known")
+		t.Error("assignor sticky was found, want it unknown")
 	}
 }
 

@@ -277,7 +277,7 @@ func (m *modelRun) verify() {
 		case known && got.Offset != e.offset:
 			m.t.Errorf("%v: committed %d, fetched %d", p, e.offset, got.Offset)
 		case known && m.mustExpire(p, e):
-			m.t.Errorf("%v: %d was committed %v ago and hasn't expired", p, e.offset,
+			m.t.Errorf("%v: offset %d committed %v ago should have expired", p, e.offset,
 				time.Since(e.at))
 		case !known && got.Offset >= 0:
 			m.t.Errorf("%v: nothing was committed, fetched %d", p, got.Offset)

@@ -67,11 +67,11 @@ func TestTopicsVersionMatchesAcrossBrokers(t *testing.T) {
 		}
 		_, created := r.(*protocol.TopicRecord)
 		if version(first) != version(second) || created != (version(first) > last) {
-			t.Errorf("after %T: %d and %d, %d before", r, version(first), version(second), last)
+			t.Errorf("after %T: unexpected versions %d and %d, previous version %d", r, version(first), version(second), last)
 		}
 		last = version(first)
 	}
 	if restarted := newCoordinator(early, time.UnixMilli(0)); version(restarted) < last {
-		t.Errorf("after a restart %d, %d before", version(restarted), last)
+		t.Errorf("got version %d after restart, want at least %d", version(restarted), last)
 	}
 }

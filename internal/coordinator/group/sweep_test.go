@@ -69,14 +69,14 @@ func TestSweepsAreBounded(t *testing.T) {
 					sweep(r)
 					synctest.Wait()
 					if n := countOffsets(r, offsets/size); n > 0 {
-						t.Errorf("%d offsets are left", n)
+						t.Errorf("got %d remaining offsets, want 0", n)
 					}
 					sizes := batchSizes(r.log.Batches()[before:])
 					if len(sizes) < 5 || slices.Max(sizes) > maxSweepRecords+10 {
-						t.Errorf("batches of %v records", sizes)
+						t.Errorf("got batch sizes %v, want at least 5 batches, none above maxSweepRecords+10", sizes)
 					}
 					if name == "expired" && r.state(r.c, "") != "nothing" {
-						t.Error("groups are left")
+						t.Error("expired groups were not deleted")
 					}
 				})
 			})
@@ -148,7 +148,7 @@ func TestDeletedTopicOffsetsArePurgedEventually(t *testing.T) {
 					Epoch: -1,
 				})
 				if err != nil || len(got) != 1 || got[0].Topic != "y" || got[0].Offset != 7 {
-					t.Errorf("%d offsets are left: %v", len(got), err)
+					t.Errorf("got %d remaining offsets (error %v), want only offset 7 of topic y", len(got), err)
 				}
 				if n := len(r.c.options.deleted.pending(0)); n > 0 {
 					t.Errorf("%d deleted topics are still pending", n)

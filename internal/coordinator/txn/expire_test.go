@@ -30,11 +30,11 @@ func TestExpiryIsBounded(t *testing.T) {
 		synctest.Wait()
 		batches := r.log.Batches()[before:]
 		if len(r.machineState()) > 0 || len(batches) != 3 {
-			t.Errorf("%d ids are left after %d batches", len(r.machineState()), len(batches))
+			t.Errorf("%d transactional IDs remain after %d batches, want 0 after 3", len(r.machineState()), len(batches))
 		}
 		for _, b := range batches {
 			if b.Count() > maxExpired {
-				t.Errorf("one batch of %d records", b.Count())
+				t.Errorf("got a batch of %d records, want at most maxExpired", b.Count())
 			}
 		}
 	})

@@ -37,10 +37,10 @@ func (s *scriptRig) restartAfter(line string) {
 			continue
 		}
 		if got := s.asLogged(after)[id]; !reflect.DeepEqual(got, f) {
-			s.t.Errorf("after %q %s was %v and is %v", line, id, f, got)
+			s.t.Errorf("after %q: restart changed %s from %v to %v", line, id, f, got)
 		}
 	}
 	if len(before) != len(after) {
-		s.t.Errorf("after %q there were %d ids and are %d", line, len(before), len(after))
+		s.t.Errorf("after %q: restart changed the number of transactional IDs from %d to %d", line, len(before), len(after))
 	}
 }

@@ -87,7 +87,7 @@ func (r *rig) stop() {
 	r.cancel()
 	<-r.done
 	if n := r.c.gauges.states[Ongoing].Load(); n != 0 || len(r.c.gauges.open) != 0 {
-		r.t.Errorf("after the end %d transactions are ongoing, %d open", n, len(r.c.gauges.open))
+		r.t.Errorf("after shutdown: got %d ongoing and %d open transactions, want 0", n, len(r.c.gauges.open))
 	}
 }
 

@@ -161,7 +161,7 @@ func TestMarkersAreRetriedUntilWritten(t *testing.T) {
 				}
 				time.Sleep(time.Hour)
 				if s := r.machineState()["a"].state; s != PrepareCommit {
-					t.Fatalf("after an hour without its leader it is %v", s)
+					t.Fatalf("got state %v after an hour without a partition leader, want PrepareCommit", s)
 				}
 				n.apply(t, c.change)
 				time.Sleep(2 * markerBackoff.Max)
@@ -280,7 +280,7 @@ func TestAddPartitionsOnceWaitsForPreviousTransaction(t *testing.T) {
 		}()
 		synctest.Wait()
 		if len(result) > 0 {
-			t.Fatalf("before the markers are written: %v", <-result)
+			t.Fatalf("got result %v before the markers were written", <-result)
 		}
 		close(hold)
 		if err := <-result; !errors.Is(err, protocol.ErrConcurrentTransactions) {

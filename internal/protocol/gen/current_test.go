@@ -28,7 +28,7 @@ func TestGeneratedFilesAreCurrent(t *testing.T) {
 	}
 	for _, name := range existing {
 		if files[filepath.Base(name)] == nil {
-			t.Errorf("%s belongs to no schema", name)
+			t.Errorf("%s is not generated from any schema", name)
 		}
 	}
 }

@@ -86,7 +86,7 @@ func TestEveryRecordSchemaHasOneTopic(t *testing.T) {
 			}
 			for kind := range d.keys {
 				if d.values[kind] == nil {
-					t.Errorf("%s: records of type %d have no value", topic, kind)
+					t.Errorf("%s: no value decoder for record type %d", topic, kind)
 				}
 			}
 		}
@@ -96,7 +96,7 @@ func TestEveryRecordSchemaHasOneTopic(t *testing.T) {
 		}
 	}
 	if _, ok := For("orders"); ok {
-		t.Error("an ordinary topic has a decoder")
+		t.Error("got a decoder for a non-internal topic")
 	}
 }
 
@@ -124,7 +124,7 @@ func FuzzFormat(f *testing.F) {
 		for topic := range topicFiles {
 			d, _ := For(topic)
 			if text, _ := d.Format(7, key, value); text == "" {
-				t.Error("nothing is printed")
+				t.Error("Format returned an empty string")
 			}
 		}
 	})

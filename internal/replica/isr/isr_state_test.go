@@ -72,7 +72,7 @@ func TestCanJoinISR(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := Progress{End: c.end}
 			if p.canJoinISR(c.highWatermark, c.start) != c.may {
-				t.Errorf("%+v: may join is %t", c, !c.may)
+				t.Errorf("%+v: unexpected canJoinISR result %t", c, !c.may)
 			}
 		})
 	}
@@ -94,7 +94,7 @@ func TestLaggingFollowerDoesNotRejoin(t *testing.T) {
 	}
 	two.recordFetch(7, 6, 6, at(31))
 	if p, _ := l.Propose(&s, log, rules); len(p.ISR) != 2 {
-		t.Errorf("it proposes %v after the follower has caught up", p.ISR)
+		t.Errorf("proposed ISR after the follower caught up: got %v, want 2 members", p.ISR)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestProposals(t *testing.T) {
 	checkInMaximalISR := func(id metadata.BrokerID, want bool) {
 		t.Helper()
 		if s.ISRState.InMaximalISR(id) != want {
-			t.Fatalf("that %d counts is %t", id, !want)
+			t.Fatalf("InMaximalISR(%d): unexpected result %t", id, !want)
 		}
 	}
 	propose("[]")
@@ -132,7 +132,7 @@ func TestProposals(t *testing.T) {
 	propose("[1 2 3]")
 	checkInMaximalISR(3, true)
 	if end := s.ISRState.minEndOffset(1, 9, []*Progress{{ID: 2, End: 8}, {ID: 3, End: 5}}); end != 5 {
-		t.Errorf("committed to %d while a replica may have come in that is at 5", end)
+		t.Errorf("minEndOffset: got %d, want 5, the end offset of a replica that may have joined the ISR", end)
 	}
 	propose("[]") // one at a time
 	s.ISRState.recordOutcome(Rejected)

@@ -10,7 +10,7 @@ import (
 // skipped.
 func TestOverlay(t *testing.T) {
 	if !strings.HasPrefix(runtime.Version(), "go1.26") {
-		t.Skip("made for Go 1.26:", runtime.Version())
+		t.Skip("requires Go 1.26, got", runtime.Version())
 	}
 	if _, err := write(t.TempDir()); err != nil {
 		t.Error(err)
