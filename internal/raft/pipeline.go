@@ -51,7 +51,19 @@ func (p *pipeline) AppendEntries(args *hraft.AppendEntriesRequest,
 	}
 	p.rejected = !resp.Success || resp.Term > args.Term
 	p.responses <- f
+	// Raft pipelines one batch per new entry or commit tick, so on an idle cluster a follower with a backlog would
+	// need minutes. Outside a pipeline, Raft sends until the follower has caught up.
+	last, err := p.link.lastIndex()
+	if !p.rejected && err == nil && last > args.PrevLogEntry+uint64(len(args.Entries))+maxAppendEntries {
+		p.rejected = true
+		p.responses <- newRejection()
+	}
 	return f, nil
+}
+
+// newRejection returns a response that makes Raft end the pipeline.
+func newRejection() *completedAppend {
+	return &completedAppend{start: time.Now(), args: new(hraft.AppendEntriesRequest), resp: new(hraft.AppendEntriesResponse)}
 }
 
 // Consumer returns the channel of responses.
@@ -60,10 +72,7 @@ func (p *pipeline) Consumer() <-chan hraft.AppendFuture { return p.responses }
 // Close stops the response reader by queueing a rejection. Raft normally stops the reader itself, but not if its
 // sender exited on an unreadable log (storage.exitRaftGoroutine), and would then wait for it forever.
 func (p *pipeline) Close() error {
-	end := &completedAppend{
-		start: time.Now(), args: new(hraft.AppendEntriesRequest),
-		resp: new(hraft.AppendEntriesResponse),
-	}
+	end := newRejection()
 	for {
 		select {
 		case p.responses <- end:

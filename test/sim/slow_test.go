@@ -270,3 +270,30 @@ func TestSlowDisksKeepTheController(t *testing.T) {
 		}
 	})
 }
+
+// A node that has missed many metadata changes must catch up at once, even if no further change follows.
+func TestPartitionedNodeCatchesUpOnIdleCluster(t *testing.T) {
+	withCluster(t, 1, 3, func(t *testing.T, c *Cluster) {
+		c.createProgressTopic()
+		controller := c.Controller()
+		behind := c.Machines[controller.Number%3]
+		c.Net.Isolate(behind.IP)
+		conn, err := controller.connect()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		for i := range 300 {
+			if err := conn.SetConfig(progressTopic, "retention.ms", fmt.Sprint(1_000_000+i)); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+		want := controller.process.node.Image().Index()
+		c.Net.Rejoin(behind.IP)
+		time.Sleep(7 * time.Second)
+		if got := behind.process.node.Image().Index(); got < want {
+			t.Errorf("applied index %d after 7 s, want at least %d", got, want)
+		}
+	})
+}
