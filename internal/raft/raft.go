@@ -184,18 +184,22 @@ func (n *Node) Applied() uint64 { return n.fsm.store.Applied() }
 // Done returns a channel that yields the error that stopped the node, and is closed after Close.
 func (n *Node) Done() <-chan error { return n.done }
 
-// Start starts Raft. A new directory is bootstrapped, and a sole voter elects itself immediately.
+// Start starts Raft. A new directory is bootstrapped, and a sole voter elects itself immediately. It must not be
+// called concurrently with Close.
 func (n *Node) Start() error {
 	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.started || n.closed {
+	s, closed := n.storage, n.closed
+	n.storage = nil
+	n.mu.Unlock()
+	if s == nil || closed {
 		panic("BUG: raft node started twice or after Close")
 	}
-	inst, err := n.startInstance(n.storage)
-	n.storage = nil
+	inst, err := n.startInstance(s) // may fsync, so the lock is not held
 	if err != nil {
 		return err
 	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	n.instance, n.started = inst, true
 	go n.run(inst)
 	return nil
