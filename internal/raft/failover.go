@@ -21,6 +21,10 @@ import (
 // The leader sends heartbeats to all followers at once, when this node triggers them. The followers' timeouts
 // therefore start together, which preserves the order.
 
+// successorTimeout is how long one of two voters refrains from campaigning after it transfers leadership. The other
+// voter needs several sequential fsyncs to take over, and on a slow disk a campaign would depose it before it has.
+const successorTimeout = 30 * time.Second
+
 // tick drives heartbeats and elections, and returns the time until the next call.
 func (n *Node) tick(inst *instance) time.Duration {
 	n.checkStalled(inst)
@@ -60,6 +64,9 @@ func (n *Node) tickFollower(inst *instance) time.Duration {
 		return t.HeartbeatInterval
 	}
 	timeout := t.HeartbeatTimeout + time.Duration(votersBefore(inst.servers(), leader, n.id))*t.Stagger
+	if time.Now().UnixNano() < inst.successorDeadline.Load() {
+		timeout = max(timeout, successorTimeout)
+	}
 	t.setHeartbeatTimeout(r, timeout)
 	lastContact := r.LastContact()
 	if lastContact.IsZero() && !inst.wasLeader { // a leader would have made contact within half the timeout

@@ -11,6 +11,8 @@ import (
 
 // instance is one run of Raft on one opened storage.
 type instance struct {
+	successorDeadline atomic.Int64 // Unix nanoseconds; see successorTimeout
+
 	storage    *storage
 	raft       *hraft.Raft
 	link       *link

@@ -76,5 +76,8 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 	if inst == nil || !leader || isSoleVoter(inst.servers(), n.id) {
 		return nil
 	}
+	if len(n.Status().Voters) == 2 {
+		inst.successorDeadline.Store(time.Now().Add(successorTimeout).UnixNano())
+	}
 	return n.onInstance(ctx, func(r *hraft.Raft) error { return r.LeadershipTransfer().Error() })
 }
