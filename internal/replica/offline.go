@@ -69,9 +69,6 @@ func (p *Partition) Fault() Fault {
 // block, even while a write hangs.
 func (p *Partition) Offline() bool { return p.isOffline.Load() }
 
-// Gone reports whether the replica was permanently stopped or deleted. If the partition is assigned to this broker
-// again, it gets a new Partition. Gone does not block.
-func (p *Partition) Gone() bool {
-	s := p.status.Load()
-	return s != nil && s.gone
-}
+// Gone reports whether the replica was permanently stopped or deleted, even if its log is still open. If the
+// partition is assigned to this broker again, it gets a new Partition. Gone does not block.
+func (p *Partition) Gone() bool { return p.gone.Load() }

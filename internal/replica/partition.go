@@ -32,6 +32,7 @@ type Partition struct {
 	config    atomic.Pointer[topicConfig]   // effective config; replaced atomically
 	tail      tail                          // guarded by Replicas.ring
 	isOffline atomic.Bool                   // see Offline; written under mu
+	gone      atomic.Bool                   // see Gone
 	status    atomic.Pointer[status]        // written under mu; nil before the first role
 	sharedLog atomic.Pointer[commitlog.Log] // equals log, and can be read without mu
 

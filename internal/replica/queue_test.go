@@ -226,8 +226,13 @@ func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 		f, p, g := newDurableFixture(t)
 		f.mustAppend(p, 3, 10)
 		synctest.Wait()
-		for range 3 { // also one that was never opened
+		session := NewWatcher()
+		p.Watch(session.NewWatch(nil))
+		for i := range 3 { // also one that was never opened
 			f.applyOnly(&protocol.RemoveTopicRecord{TopicId: f.image.Topic("t").ID})
+			if i == 0 && (!p.Gone() || len(session.Drain(nil)) != 1) {
+				t.Error("fetch session does not see the deletion when Apply returns")
+			}
 			if _, err := f.replicas.ByName("t", 0); !errors.Is(err,
 				protocol.ErrUnknownTopicOrPartition) {
 				t.Errorf("deleted topic: got %v, want ErrUnknownTopicOrPartition", err)

@@ -133,7 +133,7 @@ func (r *Replicas) FinishStartup(ctx context.Context) error {
 func (r *Replicas) Close() error {
 	r.queue.close()
 	r.All(func(p *Partition) bool {
-		r.queue.push(p, &target{end: endStop})
+		r.end(p, endStop)
 		return true
 	})
 	return r.AwaitReconciled(context.Background())
@@ -231,10 +231,18 @@ func (r *Replicas) remove(mt *metadata.Topic, absentFromSnapshot bool) {
 	}
 	for _, p := range t.partitions {
 		if p != nil {
-			r.queue.push(p, &target{end: action})
+			r.end(p, action)
 		}
 	}
 	r.metrics.ReleaseTopic(t.traffic)
+}
+
+// end permanently stops a partition. The log is closed asynchronously, but fetch sessions, which cache the partition,
+// are notified now, so that they agree with ByName and ByID.
+func (r *Replicas) end(p *Partition, action removalAction) {
+	p.gone.Store(true)
+	p.markWatches()
+	r.queue.push(p, &target{end: action})
 }
 
 // update creates new partitions, ends those no longer assigned to this broker, and queues the changes to the others.
@@ -248,7 +256,7 @@ func (r *Replicas) update(img *metadata.Image, mt *metadata.Topic, dirMissing bo
 			t.partitions[i] = r.add(t, desired)
 		case p != nil && !assigned:
 			t.partitions[i] = nil
-			r.queue.push(p, &target{end: endDelete})
+			r.end(p, endDelete)
 		case p != nil && t.metadataPartitions[i] != mp:
 			r.queue.push(p, desired)
 		}

@@ -92,10 +92,9 @@ func (p *Partition) wakeIfStalled() {
 type status struct {
 	leader metadata.BrokerID
 	epoch  record.LeaderEpoch
-	gone   bool
 }
 
-// publishStatusLocked must be called whenever the role, the leader or the leader epoch changes.
+// publishStatusLocked must be called whenever the leader or the leader epoch changes.
 func (p *Partition) publishStatusLocked() {
-	p.status.Store(&status{p.state.Leader, p.state.Epoch, p.offlineLocked(deleted) || p.offlineLocked(stopped)})
+	p.status.Store(&status{p.state.Leader, p.state.Epoch})
 }
