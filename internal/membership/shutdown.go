@@ -12,7 +12,7 @@ import (
 //
 //	1. It promotes another node (AddSuccessor).
 //	2. It transfers the Raft leadership to that node.
-//	3. The new leader demotes it (AwaitDemotion).
+//	3. The new leader demotes it, which ends OneOfTwoVoters.
 //
 // If this is interrupted, both nodes are voters, and nextChange reduces them to one when both are up. A leader must
 // not demote itself here: if it stopped before replicating that entry, it could neither campaign nor, having the
@@ -23,30 +23,25 @@ import (
 func (m *Membership) AddSuccessor(ctx context.Context) error {
 	m.stopping.Store(true)
 	m.Wake()
-	return m.pollQuorum(ctx, func(q metadata.Quorum) bool {
+	for {
+		q := m.Quorum.Status()
 		v := view{image: m.Store.Image(), quorum: q, self: m.Self.Directory, now: time.Now(), stopping: true}
-		_, ok := v.successor()
-		return !q.IsLeader || !ok
-	})
-}
-
-// AwaitDemotion blocks while this node is one of exactly two voters, because the other one has no majority
-// without it. It returns ctx's error if ctx ends first.
-func (m *Membership) AwaitDemotion(ctx context.Context) error {
-	return m.pollQuorum(ctx, func(q metadata.Quorum) bool {
-		return len(q.Voters) != 2 || !containsServer(q.Voters, m.Self.Directory)
-	})
-}
-
-func (m *Membership) pollQuorum(ctx context.Context, done func(metadata.Quorum) bool) error {
-	for !done(m.Quorum.Status()) {
+		if _, ok := v.successor(); !q.IsLeader || !ok {
+			return nil
+		}
 		select {
 		case <-time.After(minBackoff):
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
 	}
-	return nil
+}
+
+// OneOfTwoVoters reports whether this node is one of exactly two voters, so that the other one has no majority
+// without it.
+func (m *Membership) OneOfTwoVoters() bool {
+	q := m.Quorum.Status()
+	return len(q.Voters) == 2 && containsServer(q.Voters, m.Self.Directory)
 }
 
 // nextForShutdown returns the step of a vote transfer that is due. ok is false if the usual rules apply.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
-	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 const (
@@ -17,6 +16,8 @@ const (
 	quorumHandoverTimeout = time.Minute
 	// leaderPollInterval is how often a stopping node checks for a new leader of the metadata log.
 	leaderPollInterval = 5 * time.Millisecond
+	// demotionPollInterval is how often one of two voters checks whether its successor has demoted it.
+	demotionPollInterval = 50 * time.Millisecond
 	// leaderlessTimeout is how long a stopping node waits while the metadata log has no leader. An election takes
 	// less time, and without a majority there will be none.
 	leaderlessTimeout = 1500 * time.Millisecond
@@ -56,14 +57,16 @@ func (n *Node) leaveQuorum() error {
 	if err := n.peers.member.AddSuccessor(ctx); err != nil {
 		return fmt.Errorf("promoting another voter: %w", err)
 	}
-	// Raft abandons a transfer if the target is slow to catch up. With two voters the other node cannot be elected
-	// after this one has left, so the transfer is retried. After a timeout it may still complete.
-	transferErr := rpc.Retry(ctx, func() (retry bool, err error) {
-		err = n.raft.TransferLeadership(ctx)
-		return err != nil && len(n.raft.Status().Voters) == 2, err
-	})
-	if err := n.peers.member.AwaitDemotion(ctx); err != nil {
-		return errors.Join(transferErr, fmt.Errorf("waiting to lose the vote: %w", err))
+	// With two voters the other node has no majority after this one has left, so the transfer is repeated whenever
+	// this node still leads: Raft abandons a transfer to a slow target, and a slow successor may lose the leadership.
+	transferErr := n.raft.TransferLeadership(ctx)
+	for n.peers.member.OneOfTwoVoters() {
+		select {
+		case <-time.After(demotionPollInterval):
+		case <-ctx.Done():
+			return errors.Join(transferErr, fmt.Errorf("waiting to lose the vote: %w", context.Cause(ctx)))
+		}
+		transferErr = n.raft.TransferLeadership(ctx)
 	}
 	for led := n.cancelWhenLeaderless(ctx); n.raft.LeaderID() == metadata.NoLeader; {
 		select {

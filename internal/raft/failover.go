@@ -64,7 +64,7 @@ func (n *Node) tickFollower(inst *instance) time.Duration {
 		return t.HeartbeatInterval
 	}
 	timeout := t.HeartbeatTimeout + time.Duration(votersBefore(inst.servers(), leader, n.id))*t.Stagger
-	if time.Now().UnixNano() < inst.successorDeadline.Load() {
+	if deadline := inst.successorDeadline.Load(); deadline != nil && time.Now().Before(*deadline) {
 		timeout = max(timeout, successorTimeout)
 	}
 	t.setHeartbeatTimeout(r, timeout)

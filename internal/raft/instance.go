@@ -11,7 +11,7 @@ import (
 
 // instance is one run of Raft on one opened storage.
 type instance struct {
-	successorDeadline atomic.Int64 // Unix nanoseconds; see successorTimeout
+	successorDeadline atomic.Pointer[time.Time] // see successorTimeout
 
 	storage    *storage
 	raft       *hraft.Raft

@@ -77,7 +77,7 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 		return nil
 	}
 	if len(n.Status().Voters) == 2 {
-		inst.successorDeadline.Store(time.Now().Add(successorTimeout).UnixNano())
+		inst.successorDeadline.Store(new(time.Now().Add(successorTimeout)))
 	}
 	return n.onInstance(ctx, func(r *hraft.Raft) error { return r.LeadershipTransfer().Error() })
 }
