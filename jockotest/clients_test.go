@@ -32,20 +32,21 @@ func TestClusterDescribesItself(t *testing.T) {
 		rq := kmsg.NewPtrDescribeClusterRequest()
 		for _, fenced := range []bool{false, true} {
 			rq.IncludeFencedBrokers = fenced
-			resp, err := rq.RequestWith(testContext(t), cl)
-			if err != nil {
-				t.Fatal(err)
-			}
-			states := make(map[int32]bool)
-			for _, b := range resp.Brokers {
-				states[b.NodeID] = b.IsFenced
-			}
 			want := "map[1:false 2:false]"
 			if fenced {
 				want = "map[1:false 2:false 3:true]"
 			}
-			if fmt.Sprint(states) != want {
-				t.Errorf("brokers, fenced: %v", states)
+			// Fencing is a later metadata change than the loss of leadership.
+			states := make(map[int32]bool)
+			for ctx := testContext(t); fmt.Sprint(states) != want; {
+				resp, err := rq.RequestWith(ctx, cl)
+				if err != nil {
+					t.Fatalf("fenced state of the brokers is %v, want %s: %v", states, want, err)
+				}
+				clear(states)
+				for _, b := range resp.Brokers {
+					states[b.NodeID] = b.IsFenced
+				}
 			}
 		}
 		meta, err := kadm.NewClient(cl).Metadata(testContext(t), "t")

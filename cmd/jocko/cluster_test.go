@@ -4,12 +4,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/jockotest"
@@ -42,6 +44,11 @@ func TestCluster(t *testing.T) {
 						return int(b.ID) == id && b.Fenced
 					}), err
 				}))
+			},
+			// converge waits until all live brokers return the same metadata. A change is first visible on the broker
+			// that handled it, and the next command may connect to another.
+			"converge": func(s *testscript.TestScript, _ bool, _ []string) {
+				s.Check(await(clusterOf(s), brokersAgree))
 			},
 			// halt N stops a broker without waiting, for when the rest may have no quorum.
 			"halt": func(s *testscript.TestScript, _ bool, args []string) {
@@ -79,6 +86,21 @@ func parseIntArg(s *testscript.TestScript, arg string) int {
 	n, err := strconv.Atoi(arg)
 	s.Check(err)
 	return n
+}
+
+// brokersAgree reports whether all live brokers return the same brokers and topics.
+func brokersAgree(ctx context.Context, adm client.Client) (bool, error) {
+	first, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, adm.Wire)
+	if err != nil {
+		return false, err
+	}
+	for _, b := range first.Brokers {
+		other, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, adm.Wire.Broker(int(b.NodeID)))
+		if err != nil || !reflect.DeepEqual(other.Brokers, first.Brokers) || !reflect.DeepEqual(other.Topics, first.Topics) {
+			return false, ctx.Err()
+		}
+	}
+	return true, nil
 }
 
 // await polls the first broker until cond is true or fails.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -62,7 +63,17 @@ func produceTransaction(ctx context.Context, topic, id string, commit bool) erro
 	}).FirstErr(); err != nil || !commit {
 		return err // The client stays open, because closing it would end the transaction.
 	}
-	return cl.EndTransaction(ctx, kgo.TryCommit)
+	if err := cl.EndTransaction(ctx, kgo.TryCommit); err != nil {
+		return err
+	}
+	// EndTxn responds before the markers are written.
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+		txns, err := kadm.NewClient(cl).DescribeTransactions(ctx, id)
+		if err != nil || txns[id].State == "CompleteCommit" {
+			return err
+		}
+	}
+	return errors.New("timed out waiting for the commit markers")
 }
 
 // produceHangingTransaction sends a batch of a transaction that was never started. Brokers accept it only with a

@@ -16,7 +16,8 @@
 //   - readOp and view read it
 //
 // Locks. Log.flushMu is acquired before Log.mu. Log.flushMu is held during truncation and background file changes.
-// Log.mu guards the in-memory state; the only blocking operation under it is an append's write. Functions named
-// ...Locked require Log.mu, or the mutex of their own type. Functions named ...FlushLocked require Log.flushMu.
+// Log.mu guards the in-memory state; it is held during an append's write, a truncation of the last segment and the
+// last copy of a move, but never during an fsync. Functions named ...Locked require Log.mu, or the mutex of their own
+// type. Functions named ...FlushLocked require Log.flushMu.
 // Callers may hold their own lock, such as the partition's. Callbacks are invoked with no lock held.
 package commitlog

@@ -3,9 +3,12 @@ package node
 import (
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,16 +106,30 @@ func TestLogFailsDuringStart(t *testing.T) {
 	}
 }
 
-// freePorts returns ports that are free for TCP and UDP now.
+// lastPort is the offset of the last port that freePorts tried.
+var lastPort atomic.Uint32
+
+func init() { lastPort.Store(rand.Uint32N(10_000)) }
+
+// freePorts returns ports that are free for TCP and UDP now. They are below the ephemeral range, so that no outgoing
+// connection takes one before a node starts or restarts.
 func freePorts(t testing.TB, n int) (ports []int) {
 	t.Helper()
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
+	for tries := 0; len(ports) < n; tries++ {
+		if tries == 1000 {
+			t.Fatal("no free port found")
 		}
-		defer l.Close()
-		ports = append(ports, l.Addr().(*net.TCPAddr).Port)
+		port := 10_000 + int(lastPort.Add(1)%10_000)
+		addr := "127.0.0.1:" + strconv.Itoa(port)
+		tcp, err := net.Listen("tcp", addr)
+		if err != nil {
+			continue
+		}
+		if udp, err := net.ListenPacket("udp", addr); err == nil {
+			udp.Close()
+			ports = append(ports, port)
+		}
+		tcp.Close()
 	}
 	return ports
 }

@@ -1,11 +1,13 @@
 package node
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -26,11 +28,19 @@ func TestDeletedWhileDown(t *testing.T) {
 	}
 	s.kill(0, vfs.Written, 0)
 	s.retryAdmin(func(admin *kadm.Client) error {
-		_, err := admin.DeleteTopics(testContext(t), "gone", "again")
+		deleted, err := admin.DeleteTopics(testContext(t), "gone", "again")
+		for _, topic := range deleted {
+			if !errors.Is(topic.Err, kerr.UnknownTopicOrPartition) { // deleted by an earlier attempt
+				err = errors.Join(err, topic.Err)
+			}
+		}
 		return err
 	})
 	s.retryAdmin(func(admin *kadm.Client) error {
 		_, err := admin.CreateTopic(testContext(t), 1, 3, nil, "again")
+		if errors.Is(err, kerr.TopicAlreadyExists) { // created by an earlier attempt
+			return nil
+		}
 		return err
 	})
 	s.start(0)

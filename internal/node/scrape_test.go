@@ -515,7 +515,11 @@ func TestScrapeWhileDiskHangs(t *testing.T) {
 		t.Error(err)
 	}
 	const bytes = `jocko_log_dir_log_bytes{dir="/data"}`
-	if m := scrape(t, n); m["jocko_metrics_stale_sources"] != 0 || m[bytes] <= before[bytes] {
-		t.Error("scrape shows stale values after the disk recovered")
+	// A scrape may join the collection that began during the hang.
+	for deadline := time.Now().Add(testTimeout); m["jocko_metrics_stale_sources"] != 0 || m[bytes] <= before[bytes]; {
+		if time.Now().After(deadline) {
+			t.Fatal("scrape shows stale values after the disk recovered")
+		}
+		m = scrape(t, n)
 	}
 }

@@ -144,7 +144,7 @@ func TestTxnNewIncarnationFencesTheOldOne(t *testing.T) {
 
 func TestTxnTimeoutAborts(t *testing.T) {
 	c := newTxnCluster(t)
-	slow := c.producer("slow", kgo.TransactionTimeout(500*time.Millisecond))
+	slow := c.producer("slow", kgo.TransactionTimeout(2*time.Second))
 	c.must(slow.BeginTransaction())
 	c.produce(slow, "late")
 	other := c.producer("other")
