@@ -21,7 +21,7 @@ type topicForecast struct {
 	Partitions  int      `json:"partitions"`
 	Bytes       int64    `json:"bytes"` // across all replicas
 	BytesPerDay float64  `json:"bytes_per_day"`
-	Lasts       *float64 `json:"lasts_seconds"` // null if retention is unlimited
+	Retention   *float64 `json:"lasts_seconds"` // null if retention is unlimited
 	LimitedBy   string   `json:"limited_by"`    // none, time, size, share or disk
 	Partition   *int     `json:"partition"`     // with the shortest retention, if limited
 	Broker      *int32   `json:"broker"`        // with the shortest retention
@@ -55,7 +55,7 @@ func describeTopics(c *forecast.Cluster) []topicForecast {
 		}
 		if h.Retention != forecast.Forever {
 			seconds := math.Round(h.Retention.Seconds())
-			out.Lasts, out.Partition = &seconds, &h.Partition
+			out.Retention, out.Partition = &seconds, &h.Partition
 			out.Broker, out.Dirs = &c.Disks[h.Disk].Broker, c.Disks[h.Disk].Dirs
 		}
 		all = append(all, out)
@@ -68,7 +68,7 @@ func unknownTopicError(name string) error {
 }
 
 func (t *topicForecast) retentionText() string {
-	if t.Lasts == nil {
+	if t.Retention == nil {
 		return "forever"
 	}
 	return humanDuration(t.history.Retention)

@@ -335,7 +335,7 @@ func (f *fetch) find(p *fetchPartition) (*replica.Partition, error) {
 	if err := f.authorize(p.topic.key); err != nil {
 		return nil, err
 	}
-	if p.partition != nil && !p.partition.Gone() {
+	if p.partition != nil && !p.partition.Removed() {
 		return p.partition, nil
 	}
 	p.unwatch()

@@ -39,7 +39,7 @@ func init() {
 		protocol.AlterUserScramCredentials)
 	exclude("not supported: requires client quotas", protocol.AlterClientQuotas)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
-		protocol.JoinCluster, protocol.FoundCluster, protocol.AllocateProducerIds,
+		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
 		protocol.CountUnreadOffsets)
 }

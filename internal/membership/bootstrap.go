@@ -19,7 +19,7 @@ import (
 // A node that has promised joins nothing else, even across restarts, until it is a member or learns that the attempt
 // was aborted. An abort is final, so it does not matter when or how often a node learns of it.
 
-// Operations of a FoundCluster request.
+// Operations of a BootstrapCluster request.
 const (
 	opPromise int8 = iota
 	opAbort
@@ -83,11 +83,11 @@ func (m *Membership) bootstrap(ctx context.Context) error {
 
 // sendToMembers sends op concurrently to the other members of an attempt and returns the first error.
 func (m *Membership) sendToMembers(ctx context.Context, p *promise, op int8) error {
-	request := &protocol.FoundClusterRequest{
-		Question: op, Founder: p.bootstrapNode, Attempt: p.attempt,
+	request := &protocol.BootstrapClusterRequest{
+		Operation: op, BootstrapNode: p.bootstrapNode, Attempt: p.attempt,
 	}
 	for _, member := range p.members {
-		request.Members = append(request.Members, protocol.FoundClusterRequestMember{
+		request.Members = append(request.Members, protocol.BootstrapClusterRequestMember{
 			DirectoryId: member.Directory, Address: member.Address,
 		})
 	}
@@ -117,11 +117,11 @@ func (m *Membership) sendToMembers(ctx context.Context, p *promise, op int8) err
 	return nil
 }
 
-// sendBootstrapRequest sends a FoundCluster request and returns the responder's directory ID.
+// sendBootstrapRequest sends a BootstrapCluster request and returns the responder's directory ID.
 func (m *Membership) sendBootstrapRequest(ctx context.Context, address string,
-	request *protocol.FoundClusterRequest,
+	request *protocol.BootstrapClusterRequest,
 ) (responder protocol.UUID, err error) {
-	resp, _, err := call[*protocol.FoundClusterResponse](ctx, m.Transport, address, request)
+	resp, _, err := call[*protocol.BootstrapClusterResponse](ctx, m.Transport, address, request)
 	if err == nil && resp.ErrorCode != 0 {
 		err = errors.New(stringOrEmpty(resp.ErrorMessage))
 	}
@@ -137,8 +137,8 @@ func (m *Membership) checkPromisedAttempt(ctx context.Context) error {
 	if p == nil || !m.isNew() {
 		return nil
 	}
-	_, err := m.sendBootstrapRequest(ctx, p.address(p.bootstrapNode), &protocol.FoundClusterRequest{
-		Question: opCheckAborted, Founder: p.bootstrapNode, Attempt: p.attempt,
+	_, err := m.sendBootstrapRequest(ctx, p.address(p.bootstrapNode), &protocol.BootstrapClusterRequest{
+		Operation: opCheckAborted, BootstrapNode: p.bootstrapNode, Attempt: p.attempt,
 	})
 	if err != nil {
 		return nil // still in progress, or the bootstrap node is unreachable
@@ -146,14 +146,14 @@ func (m *Membership) checkPromisedAttempt(ctx context.Context) error {
 	return m.promises.release(p.attempt)
 }
 
-// handleBootstrap handles a FoundCluster request.
+// handleBootstrap handles a BootstrapCluster request.
 func (m *Membership) handleBootstrap(_ context.Context, _ metadata.BrokerID,
 	request protocol.Message,
 ) (protocol.Message, error) {
-	r := request.(*protocol.FoundClusterRequest)
-	resp := &protocol.FoundClusterResponse{DirectoryId: m.Self.Directory}
+	r := request.(*protocol.BootstrapClusterRequest)
+	resp := &protocol.BootstrapClusterResponse{DirectoryId: m.Self.Directory}
 	var err error
-	switch r.Question {
+	switch r.Operation {
 	case opPromise:
 		err = m.grantPromise(r)
 	case opAbort:
@@ -169,8 +169,8 @@ func (m *Membership) handleBootstrap(_ context.Context, _ metadata.BrokerID,
 }
 
 // grantPromise validates a bootstrap node's request and makes the promise.
-func (m *Membership) grantPromise(r *protocol.FoundClusterRequest) error {
-	p := &promise{bootstrapNode: r.Founder, attempt: r.Attempt}
+func (m *Membership) grantPromise(r *protocol.BootstrapClusterRequest) error {
+	p := &promise{bootstrapNode: r.BootstrapNode, attempt: r.Attempt}
 	for _, member := range r.Members {
 		p.members = append(p.members, Member{member.DirectoryId, member.Address})
 	}
@@ -190,10 +190,10 @@ func (m *Membership) grantPromise(r *protocol.FoundClusterRequest) error {
 
 // checkAborted returns nil only if this node's attempt was definitely aborted. It reads the promise first, because
 // the promise is kept until this node knows the voters of a successful attempt.
-func (m *Membership) checkAborted(r *protocol.FoundClusterRequest) error {
+func (m *Membership) checkAborted(r *protocol.BootstrapClusterRequest) error {
 	p := m.promises.current()
 	switch {
-	case r.Founder != m.Self.Directory:
+	case r.BootstrapNode != m.Self.Directory:
 		return errors.New("a different node is at this address")
 	case p != nil && p.attempt == r.Attempt:
 		return errors.New("bootstrap attempt is still in progress")

@@ -111,11 +111,11 @@ func TestReorderedBootstrapMessages(t *testing.T) {
 		bootstrapNode := w.add(1, 2)
 		first, second := protocol.UUID{1, 1}, protocol.UUID{1, 2}
 		send := func(op int8, attempt protocol.UUID) error {
-			r := &protocol.FoundClusterRequest{
-				Question: op, Founder: bootstrapNode.self.Directory, Attempt: attempt,
+			r := &protocol.BootstrapClusterRequest{
+				Operation: op, BootstrapNode: bootstrapNode.self.Directory, Attempt: attempt,
 			}
 			for _, o := range w.machines {
-				r.Members = append(r.Members, protocol.FoundClusterRequestMember{
+				r.Members = append(r.Members, protocol.BootstrapClusterRequestMember{
 					DirectoryId: o.self.Directory, Address: o.self.Address,
 				})
 			}
@@ -123,7 +123,7 @@ func TestReorderedBootstrapMessages(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if result := resp.(*protocol.FoundClusterResponse); result.ErrorCode != 0 {
+			if result := resp.(*protocol.BootstrapClusterResponse); result.ErrorCode != 0 {
 				return errors.New(*result.ErrorMessage)
 			}
 			return nil
@@ -168,10 +168,10 @@ func TestBootstrapFailureIsLogged(t *testing.T) {
 	withSimulation(t, 1, func(w *simulation) {
 		bootstrapNode, other, promised := w.add(1, 3), w.add(2, 3), w.add(3, 3)
 		promised.start()
-		gone := protocol.FoundClusterRequestMember{DirectoryId: protocol.UUID{9}, Address: "host9:9093"}
-		err := promised.node.grantPromise(&protocol.FoundClusterRequest{
-			Founder: gone.DirectoryId, Attempt: protocol.UUID{1},
-			Members: []protocol.FoundClusterRequestMember{
+		gone := protocol.BootstrapClusterRequestMember{DirectoryId: protocol.UUID{9}, Address: "host9:9093"}
+		err := promised.node.grantPromise(&protocol.BootstrapClusterRequest{
+			BootstrapNode: gone.DirectoryId, Attempt: protocol.UUID{1},
+			Members: []protocol.BootstrapClusterRequestMember{
 				gone, {DirectoryId: promised.self.Directory, Address: promised.self.Address}, {DirectoryId: protocol.UUID{8}},
 			},
 		})
@@ -262,9 +262,9 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		bootstrapNode, promised := w.add(1, 2), w.add(2, 2)
 		promised.start()
 		send := func(m *machine) error {
-			return m.node.grantPromise(&protocol.FoundClusterRequest{
-				Founder: bootstrapNode.self.Directory, Attempt: protocol.UUID{1},
-				Members: []protocol.FoundClusterRequestMember{
+			return m.node.grantPromise(&protocol.BootstrapClusterRequest{
+				BootstrapNode: bootstrapNode.self.Directory, Attempt: protocol.UUID{1},
+				Members: []protocol.BootstrapClusterRequestMember{
 					{DirectoryId: bootstrapNode.self.Directory, Address: bootstrapNode.self.Address},
 					{DirectoryId: m.self.Directory, Address: m.self.Address},
 				},

@@ -127,7 +127,7 @@ func New(o Options) (*Membership, error) {
 
 // Register registers the handlers for bootstrap, join, node removal and voter changes.
 func (m *Membership) Register(h rpc.Handlers) {
-	h.Handle(protocol.FoundCluster, m.handleBootstrap)
+	h.Handle(protocol.BootstrapCluster, m.handleBootstrap)
 	h.Handle(protocol.JoinCluster, m.handleJoin)
 	h.Handle(protocol.UnregisterController, m.handleUnregisterController)
 	m.registerVoters(h)

@@ -20,7 +20,7 @@ const (
 )
 
 var rejectReasonNames = [rejectReasons]string{
-	"no_tls", "protocol", "certificate", "secret", "clock", "refused_by_peer", "slow", "crowded", "cluster",
+	"no_tls", "protocol", "certificate", "secret", "clock", "rejected_by_peer", "timeout", "overload", "cluster",
 }
 
 // String returns the name used in metric labels and logs.
@@ -55,7 +55,7 @@ func (p *RPC) collect(emit Emit) {
 	emit(RPCCalls, p.Calls.value())
 	emit(RPCCallsInFlight, float64(p.InFlight.Load()))
 	emit(RPCCallErrors, p.Unreachable.value(), "unreachable")
-	emit(RPCCallErrors, p.NoResponse.value(), "no_answer")
+	emit(RPCCallErrors, p.NoResponse.value(), "no_response")
 	emit(RPCPanics, p.Panics.value())
 	emit(RPCRequestMemory, float64(p.InFlightBytes.Load()))
 }

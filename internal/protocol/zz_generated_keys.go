@@ -21,7 +21,7 @@ const (
 	ApiVersions                           Key = 18
 	CreateTopics                          Key = 19
 	JoinCluster                           Key = 200
-	FoundCluster                          Key = 201
+	BootstrapCluster                      Key = 201
 	GetReplicaLogInfo                     Key = 202
 	CountUnreadOffsets                    Key = 203
 	DeleteTopics                          Key = 20
@@ -129,8 +129,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewCreateTopicsRequest() }, func() Message { return NewCreateTopicsResponse() }},
 	JoinCluster: {"JoinCluster", 0, 0, 0,
 		func() Message { return NewJoinClusterRequest() }, func() Message { return NewJoinClusterResponse() }},
-	FoundCluster: {"FoundCluster", 0, 0, 0,
-		func() Message { return NewFoundClusterRequest() }, func() Message { return NewFoundClusterResponse() }},
+	BootstrapCluster: {"BootstrapCluster", 0, 0, 0,
+		func() Message { return NewBootstrapClusterRequest() }, func() Message { return NewBootstrapClusterResponse() }},
 	GetReplicaLogInfo: {"GetReplicaLogInfo", 0, 0, 0,
 		func() Message { return NewGetReplicaLogInfoRequest() }, func() Message { return NewGetReplicaLogInfoResponse() }},
 	CountUnreadOffsets: {"CountUnreadOffsets", 0, 0, 0,

@@ -29,7 +29,7 @@ func TestTopicDeletionWakesFetch(t *testing.T) {
 	f.apply(&protocol.RemoveTopicRecord{TopicId: id})
 	f.create("t", 1)
 	<-w.C
-	if len(w.Drain(nil)) != 1 || !p.Gone() {
+	if len(w.Drain(nil)) != 1 || !p.Removed() {
 		t.Error("waiting fetch was not woken")
 	}
 	if _, err := p.Read(nil, ReadParams{CurrentEpoch: -1, LastFetchedEpoch: -1}); !errors.Is(err,

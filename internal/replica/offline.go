@@ -69,9 +69,9 @@ func (p *Partition) Fault() Fault {
 // block, even while a write hangs.
 func (p *Partition) Offline() bool { return p.isOffline.Load() }
 
-// Gone reports whether the replica was permanently stopped or deleted. If the partition is assigned to this broker
-// again, it gets a new Partition. Gone does not block.
-func (p *Partition) Gone() bool {
+// Removed reports whether the replica was permanently stopped or deleted. If the partition is assigned to this broker
+// again, it gets a new Partition. Removed does not block.
+func (p *Partition) Removed() bool {
 	s := p.status.Load()
 	return s != nil && s.gone
 }

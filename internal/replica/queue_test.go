@@ -246,7 +246,7 @@ func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 		}
 		g.open()
 		f.replicas.Wait(t.Context(), again.TopicID, time.Minute)
-		if a := f.mustAppend(again, 1, 10); a.First != 0 || !p.Gone() || again.Gone() {
+		if a := f.mustAppend(again, 1, 10); a.First != 0 || !p.Removed() || again.Removed() {
 			t.Errorf("first append to the recreated topic: got %+v, want offset 0 with only the old partition gone", a)
 		}
 		f.awaitReconciled()
@@ -292,7 +292,7 @@ func TestReassignmentDeletesLog(t *testing.T) {
 	c := f.change(p)
 	c.Replicas, c.Isr, c.Leader = []int32{2}, []int32{2}, 2
 	f.apply(c)
-	if !p.Gone() {
+	if !p.Removed() {
 		t.Error("replica is still active after being reassigned away")
 	}
 	err := p.AwaitCommitted(t.Context(), waiting, time.Now().Add(time.Minute))

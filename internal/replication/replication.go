@@ -168,7 +168,7 @@ func (r *Replication) assignFetchers(ctx context.Context, tasks *sync.WaitGroup)
 		for _, p := range r.roleChanges.drain() {
 			leader, epoch := p.Leader()
 			var next *fetcher
-			if leader >= 0 && leader != r.Store.Self() && !p.Offline() && !p.Gone() {
+			if leader >= 0 && leader != r.Store.Self() && !p.Offline() && !p.Removed() {
 				if next = fetchers[leader]; next == nil {
 					next = newFetcher(r, leader, tasks)
 					fetchers[leader] = next

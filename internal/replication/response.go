@@ -74,7 +74,7 @@ func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly boo
 	switch {
 	case errors.Is(err, errDiskBlocked):
 		return
-	case errors.Is(err, protocol.ErrUnknownLeaderEpoch) && !sp.partition.Gone(): // no epoch will begin for a removed replica
+	case errors.Is(err, protocol.ErrUnknownLeaderEpoch) && !sp.partition.Removed(): // no epoch will begin for a removed replica
 		return // the metadata for this epoch will arrive soon
 	case err != nil:
 		sp.detach() // look the partition up again on the next fetch

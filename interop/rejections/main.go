@@ -1,7 +1,7 @@
-// Command refusals shows how client libraries behave when a broker temporarily rejects their records, for each of
+// Command rejections shows how client libraries behave when a broker temporarily rejects their records, for each of
 // several error codes. The decision records contain the table that it prints and the conclusions.
 //
-//	cd interop && go run ./refusals [-lasts 20s] [-errors KAFKA_STORAGE_ERROR,...]
+//	cd interop && go run ./rejections [-duration 20s] [-errors KAFKA_STORAGE_ERROR,...]
 //
 // Each client sends a record every 20 ms, with acks=all and otherwise default settings, through a proxy that rejects
 // its Produce requests for a period.
@@ -30,7 +30,7 @@ const (
 )
 
 var (
-	rejectDuration = flag.Duration("lasts", 20*time.Second, "how long records are rejected")
+	rejectDuration = flag.Duration("duration", 20*time.Second, "how long records are rejected")
 	codes          = flag.String("errors", "KAFKA_STORAGE_ERROR,NOT_ENOUGH_REPLICAS,NOT_LEADER_FOR_PARTITION,"+
 		"REQUEST_TIMED_OUT,THROTTLING_QUOTA_EXCEEDED,KAFKA_STORAGE_ERROR+1000,NOT_ENOUGH_REPLICAS+1000",
 		"error codes to reject with; a +N suffix adds a throttle time of N ms")
@@ -91,7 +91,7 @@ func parse(name string) (r rejection, err error) {
 
 // observe runs one client against the rejecting proxy and returns its table row.
 func observe(ctx context.Context, c client, r rejection) (string, error) {
-	dir, err := os.MkdirTemp("", "jocko-refusals-")
+	dir, err := os.MkdirTemp("", "jocko-rejections-")
 	if err != nil {
 		return "", err
 	}

@@ -141,7 +141,7 @@ func sendWithJava(addr string, n int) (failed int, firstErr string, err error) {
 	if err != nil {
 		return 0, "", err
 	}
-	cmd := brokers.Java(ctx, jars, "refusals/java/Numbers.java", addr, topic, strconv.Itoa(n), strconv.Itoa(int(sendInterval.Milliseconds())))
+	cmd := brokers.Java(ctx, jars, "rejections/java/Numbers.java", addr, topic, strconv.Itoa(n), strconv.Itoa(int(sendInterval.Milliseconds())))
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
