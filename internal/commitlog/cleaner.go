@@ -251,7 +251,7 @@ func (c *cleaner) clean(ctx context.Context, l *Log) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
-			l.env.opt.Logger.Error("compaction panicked", "partition", l.tp.String(), "panic", p,
+			l.env.opt.Logger.Error("compaction panicked", "topic", l.tp.Topic, "partition", l.tp.Partition, "panic", p,
 				"stack", string(debug.Stack()))
 			c.block(l, err, time.Time{})
 		}
@@ -283,12 +283,12 @@ func (c *cleaner) handleError(l *Log, err error) error {
 	var bad *record.Error
 	switch {
 	case errors.As(err, &bad), errors.As(err, &code) && code == protocol.ErrCorruptMessage:
-		l.env.opt.Logger.Error("compaction disabled for corrupt log", "partition",
-			l.tp.String(), "dir", l.Dir(), "error", err)
+		l.env.opt.Logger.Error("compaction disabled for corrupt log", "topic", l.tp.Topic, "partition", l.tp.Partition,
+			"dir", l.Dir(), "error", err)
 		c.block(l, err, time.Time{})
 		return err
 	case vfs.IsNoSpace(err):
-		l.env.opt.Logger.Warn("compaction failed; disk full", "partition", l.tp.String(),
+		l.env.opt.Logger.Warn("compaction failed; disk full", "topic", l.tp.Topic, "partition", l.tp.Partition,
 			"dir", l.Dir(), "error", err)
 		c.block(l, err, time.Now().Add(cleanRetryBackoff))
 	}

@@ -97,8 +97,8 @@ func (d *logDir) forEachParallel(saves []*flushOp, fn func(*flushOp) error) (don
 			for i := next.Add(1) - 1; i < int64(len(saves)); i = next.Add(1) - 1 {
 				if err := fn(saves[i]); err != nil {
 					failed[i] = true
-					d.env.opt.Logger.Warn("failed to flush partition at shutdown", "partition",
-						saves[i].log.tp.String(), "error", err)
+					d.env.opt.Logger.Warn("failed to flush partition at shutdown",
+						"topic", saves[i].log.tp.Topic, "partition", saves[i].log.tp.Partition, "error", err)
 				}
 			}
 		})

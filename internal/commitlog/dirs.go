@@ -457,9 +457,9 @@ func (d *logDir) enforceRetention(ctx context.Context) {
 			return
 		}
 		if n, err := l.EnforceRetention(); err != nil {
-			d.env.opt.Logger.Warn("retention failed", "partition", l.tp.String(), "error", err)
+			d.env.opt.Logger.Warn("retention failed", "topic", l.tp.Topic, "partition", l.tp.Partition, "error", err)
 		} else if n > 0 {
-			d.env.opt.Logger.Debug("segments removed", "partition", l.tp.String(), "segments", n,
+			d.env.opt.Logger.Debug("segments removed", "topic", l.tp.Topic, "partition", l.tp.Partition, "segments", n,
 				"start", int64(l.Start()))
 		}
 	}

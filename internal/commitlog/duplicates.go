@@ -28,7 +28,7 @@ func (d *Dirs) ResolveDuplicates(tp TP, assigned protocol.UUID) (*Log, error) {
 	kept, rejected := d.chooseDuplicate(tp, assigned)
 	for _, duplicate := range rejected {
 		d.opt.Logger.Warn("duplicate partition in several log directories; quarantining one copy",
-			"partition", tp.String(), "kept", kept.Dir(), "end", int64(kept.End()),
+			"topic", tp.Topic, "partition", tp.Partition, "kept", kept.Dir(), "end", int64(kept.End()),
 			"quarantined", duplicate.Dir(), "quarantined_end", int64(duplicate.End()), "assigned", assigned)
 		dir := duplicate.logDir()
 		dir.removeLog(duplicate)

@@ -218,8 +218,8 @@ func (v *view) rebuildIndexes() ([]offsetEntry, []timeEntry, error) {
 		return nil, nil, err
 	}
 	l.env.counters.RebuiltIndexes.Add(1)
-	l.env.opt.Logger.Warn("index rebuilt", "partition", l.tp.String(), "segment",
-		int64(v.seg.base))
+	l.env.opt.Logger.Warn("index rebuilt", "topic", l.tp.Topic, "partition", l.tp.Partition,
+		"segment", int64(v.seg.base))
 	if v.adoptRebuilt(s) {
 		return s.index.entries, s.times.entries, nil
 	}

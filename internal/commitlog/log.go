@@ -355,8 +355,8 @@ func (l *Log) failLocked(err error) {
 		l.err = err
 		l.generation.Add(1)
 		l.env.counters.CorruptLogs.Add(1)
-		l.env.opt.Logger.Error("partition is offline", "partition", l.tp.String(), "dir",
-			l.dir.path, "error", err)
+		l.env.opt.Logger.Error("partition is offline", "topic", l.tp.Topic, "partition", l.tp.Partition,
+			"dir", l.dir.path, "error", err)
 	}
 }
 

@@ -168,7 +168,7 @@ func (d *Dirs) resumeMoves() {
 			switch {
 			case m.log == nil || m.log.err != nil:
 				d.opt.Logger.Warn("future log has no readable source log; keeping it",
-					"partition", f.tp.String(), "path", f.path)
+					"topic", f.tp.Topic, "partition", f.tp.Partition, "path", f.path)
 			case m.log.topicID != f.topicID && f.err == nil:
 				m.retireFuture(dirStray)
 			case m.log.dir == to || f.err != nil:
@@ -221,8 +221,8 @@ func (d *Dirs) runMoves(ctx context.Context) {
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		d.opt.Logger.Warn("partition move to another log directory failed", "partition",
-			m.log.tp.String(), "to", m.to.path, "error", err)
+		d.opt.Logger.Warn("partition move to another log directory failed",
+			"topic", m.log.tp.Topic, "partition", m.log.tp.Partition, "to", m.to.path, "error", err)
 		if m.log.Err() != nil || m.to.Err() != nil {
 			d.dropMove(m)
 			continue
@@ -528,7 +528,7 @@ func (m *move) finishFlushLocked() (after func(), err error) {
 	}
 	l.retireMoveSourceFlushLocked(dirDeleted)
 	l.generation.Add(1)
-	l.env.opt.Logger.Info("partition moved to another log directory", "partition", l.tp.String(),
+	l.env.opt.Logger.Info("partition moved to another log directory", "topic", l.tp.Topic, "partition", l.tp.Partition,
 		"from", source.dir.path, "to", m.to.path)
 	return after, nil
 }

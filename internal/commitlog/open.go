@@ -210,8 +210,8 @@ func (o *logLoader) loadEpochs() error {
 	}
 	entries, err := decodeEpochs(b)
 	if l.epochs.Load(entries, err == nil); err != nil {
-		l.env.opt.Logger.Warn("corrupt leader epoch checkpoint; rebuilding", "partition", l.tp.String(),
-			"error", err)
+		l.env.opt.Logger.Warn("corrupt leader epoch checkpoint; rebuilding",
+			"topic", l.tp.Topic, "partition", l.tp.Partition, "error", err)
 	}
 	return nil
 }
@@ -263,7 +263,7 @@ func (o *logLoader) loadSegments() (scanned bool, err error) {
 			return true, err
 		}
 		l.env.opt.Logger.Warn("log inconsistent after clean shutdown; recovering",
-			"partition", l.tp.String())
+			"topic", l.tp.Topic, "partition", l.tp.Partition)
 		active.size = size
 	}
 	for _, s := range l.segments[max(l.segments.floor(p.recovery), 0):] {

@@ -77,8 +77,8 @@ func (p *producerLoader) loadSnapshot(limit record.Offset) (record.Offset, error
 		if err = p.state.loadSnapshot(b, snapshots[i], expired); err == nil {
 			return snapshots[i], nil
 		}
-		l.env.opt.Logger.Warn("removing corrupt producer snapshot", "partition", l.tp.String(), "offset",
-			int64(snapshots[i]), "error", err)
+		l.env.opt.Logger.Warn("removing corrupt producer snapshot", "topic", l.tp.Topic, "partition", l.tp.Partition,
+			"offset", int64(snapshots[i]), "error", err)
 		if err := p.removeSnapshot(logPath, snapshots[i]); err != nil {
 			return 0, err
 		}

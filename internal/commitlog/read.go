@@ -401,7 +401,7 @@ func markCorruptLocked(l *Log, text string, err error) {
 	if l.corruption == nil {
 		l.corruption = err
 		l.env.counters.CorruptLogs.Add(1)
-		l.env.opt.Logger.Error(text, "partition", l.tp.String(), "dir", l.dir.path, "error", err)
+		l.env.opt.Logger.Error(text, "topic", l.tp.Topic, "partition", l.tp.Partition, "dir", l.dir.path, "error", err)
 	}
 }
 

@@ -59,7 +59,7 @@ func (r *recovery) run() error {
 // because truncation starts the next segment without syncing the truncated file.
 func (r *recovery) finishTruncation(s *segment) error {
 	l := r.log
-	l.env.opt.Logger.Info("completing interrupted truncation", "partition", l.tp.String(),
+	l.env.opt.Logger.Info("completing interrupted truncation", "topic", l.tp.Topic, "partition", l.tp.Partition,
 		"segment", int64(s.base), "position", s.size, "offset", int64(s.next))
 	l.dir.flusher.request(l, flushAll)
 	return l.env.truncateFileLocked(s, l.path, s.size)
@@ -247,17 +247,16 @@ func (r *recovery) truncateTail(i int) error {
 	if nextValid >= 0 || lost > 0 {
 		l.env.counters.MidLogCorruptions.Add(1)
 		l.env.opt.Logger.Error("mid-log corruption detected; truncating log and quarantining the removed bytes",
-			"partition", l.tp.String(),
-			"dir", l.dir.path, "segment", int64(s.base), "position", s.size, "offset",
-			int64(s.next), "bytes", size-s.size+lost)
+			"topic", l.tp.Topic, "partition", l.tp.Partition, "dir", l.dir.path, "segment", int64(s.base),
+			"position", s.size, "offset", int64(s.next), "bytes", size-s.size+lost)
 		if err := r.quarantineTail(s, size, later); err != nil {
 			return err
 		}
 	} else {
 		l.env.counters.TornTails.Add(1)
-		l.env.opt.Logger.Info("truncating incomplete write at end of log", "partition", l.tp.String(),
-			"segment", int64(s.base),
-			"position", s.size, "offset", int64(s.next), "bytes", size-s.size)
+		l.env.opt.Logger.Info("truncating incomplete write at end of log",
+			"topic", l.tp.Topic, "partition", l.tp.Partition, "segment", int64(s.base), "position", s.size,
+			"offset", int64(s.next), "bytes", size-s.size)
 	}
 	if err := l.env.removeFromEnd(later, l.path); err != nil {
 		return err

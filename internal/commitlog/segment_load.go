@@ -134,8 +134,7 @@ func (o *logLoader) reindex(s *segment, size int64) error {
 	s.addTime()
 	s.checked = checkedRanges{from: size, to: size}
 	l.env.counters.RebuiltIndexes.Add(1)
-	l.env.opt.Logger.Warn("index rebuilt", "partition", l.tp.String(), "segment",
-		int64(s.base))
+	l.env.opt.Logger.Warn("index rebuilt", "topic", l.tp.Topic, "partition", l.tp.Partition, "segment", int64(s.base))
 	l.dir.flusher.request(l, flushAll)
 	return nil
 }

@@ -128,7 +128,8 @@ func (m *Monitor) removeSegments(logs []*commitlog.Log) {
 		g.Go(func() error {
 			m.runOnDir(l.Health(), func() {
 				if _, err := l.EnforceRetention(); err != nil && l.Err() == nil {
-					m.Logger.Warn("retention failed", "partition", l.TP().String(), "error", err)
+					m.Logger.Warn("retention failed", "topic", l.TP().Topic, "partition", l.TP().Partition,
+						"error", err)
 				}
 			})
 			return nil

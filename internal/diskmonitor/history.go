@@ -107,7 +107,8 @@ func (h *history) logFailure(d *deletion) {
 	defer h.mu.Unlock()
 	if time.Since(h.lastFailure) >= logInterval {
 		h.lastFailure = time.Now()
-		h.logger.Warn("early deletion failed", "partition", d.log.TP().String(), "error", d.err)
+		h.logger.Warn("early deletion failed", "topic", d.log.TP().Topic, "partition", d.log.TP().Partition,
+			"error", d.err)
 	}
 }
 

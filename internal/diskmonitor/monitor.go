@@ -186,7 +186,8 @@ func (m *Monitor) applyLogPolicies(s *snapshot, plan *retention.Plan) {
 		}
 		if isPaused && l.policy.CatchUp != commitlog.CatchUpPaused {
 			m.Logger.Warn("replica paused: it does not fit on the disk without shortening retention",
-				"partition", l.TP().String(), "dir", l.Dir(), "needed_bytes", log.Lag, "available_bytes", pause.Available)
+				"topic", l.TP().Topic, "partition", l.TP().Partition, "dir", l.Dir(), "needed_bytes", log.Lag,
+				"available_bytes", pause.Available)
 		}
 		dir := l.Health()
 		if policy != l.policy || l.policyPending {
@@ -203,7 +204,7 @@ func (m *Monitor) rollIfCompacted(l *commitlog.Log) {
 		return
 	}
 	if err := l.Roll(); err != nil {
-		m.Logger.Warn("segment roll failed", "partition", l.TP().String(), "error", err)
+		m.Logger.Warn("segment roll failed", "topic", l.TP().Topic, "partition", l.TP().Partition, "error", err)
 	}
 }
 

@@ -243,9 +243,10 @@ func (r *Replicas) removeOrphanLog(log *commitlog.Log) {
 	if r.deleted[log.TopicID()] {
 		msg, dispose = "topic was deleted while broker was down; deleting partition directory", r.dirs.Delete
 	}
-	r.logger.Warn(msg, "partition", log.TP(), "dir", log.Dir(), "id", log.TopicID())
+	r.logger.Warn(msg, "topic", log.TP().Topic, "partition", log.TP().Partition, "dir", log.Dir(), "id", log.TopicID())
 	if err := dispose(log); err != nil {
-		r.logger.Error("failed to remove partition directory", "partition", log.TP(), "dir", log.Dir(), "error", err)
+		r.logger.Error("failed to remove partition directory", "topic", log.TP().Topic, "partition", log.TP().Partition,
+			"dir", log.Dir(), "error", err)
 	}
 }
 
@@ -263,9 +264,11 @@ func assignedDir(mp *metadata.Partition, broker metadata.BrokerID) protocol.UUID
 // restoreTopicID sets the topic ID of a log whose partition.metadata was lost or corrupt, since the directory is all
 // that remains of the partition. If the ID cannot be written, the log is used without it or is already offline.
 func (r *Replicas) restoreTopicID(log *commitlog.Log, p *Partition) {
-	r.logger.Warn("partition directory has no topic ID; assuming the current topic of that name", "partition", log.TP(), "id", p.TopicID)
+	r.logger.Warn("partition directory has no topic ID; assuming the current topic of that name",
+		"topic", log.TP().Topic, "partition", log.TP().Partition, "id", p.TopicID)
 	if err := log.SetTopicID(p.TopicID); err != nil {
-		r.logger.Error("failed to write topic ID", "partition", log.TP(), "error", err)
+		r.logger.Error("failed to write topic ID", "topic", log.TP().Topic, "partition", log.TP().Partition,
+			"error", err)
 	}
 }
 

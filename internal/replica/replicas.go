@@ -123,7 +123,7 @@ func (r *Replicas) FinishStartup(ctx context.Context) error {
 		case r.store.Image().TopicByID(log.TopicID()) != nil:
 			msg = "unknown partition; ignoring its directory"
 		}
-		r.logger.Warn(msg, "partition", tp, "dir", log.Dir(), "id", log.TopicID())
+		r.logger.Warn(msg, "topic", tp.Topic, "partition", tp.Partition, "dir", log.Dir(), "id", log.TopicID())
 	}
 	return nil
 }

@@ -59,14 +59,14 @@ func (m *StateMachine) writeMarkers(markers Markers) bool {
 			switch p := markers.Partitions[i]; {
 			case err == nil:
 			case errors.Is(err, protocol.ErrTransactionCoordinatorFenced):
-				m.c.options.Logger.Warn("transaction marker rejected: fenced by newer coordinator", "partition", p,
-					"producer", markers.Producer.ID)
+				m.c.options.Logger.Warn("transaction marker rejected: fenced by newer coordinator",
+					"topic", p.Topic, "partition", p.Index, "producer", markers.Producer.ID)
 				return false
 			case errors.Is(err, protocol.ErrInvalidProducerEpoch):
 				// The partition has a later epoch, which is only issued after the transaction completes, so it has
 				// already ended there.
 				m.c.options.Logger.Warn("transaction marker rejected: transaction already ended",
-					"partition", p, "producer", markers.Producer.ID)
+					"topic", p.Topic, "partition", p.Index, "producer", markers.Producer.ID)
 			default:
 				remaining = append(remaining, p)
 			}
