@@ -117,7 +117,7 @@ func requestUntilReady[A kmsg.Response](p *runner, req kmsg.Request, ready func(
 	began := time.Now()
 	for {
 		resp, status := p.roundTrip(req)
-		good := status == "answer" && !isTransient(resp) && ready(resp.(A))
+		good := status == "response" && !isTransient(resp) && ready(resp.(A))
 		if good || time.Since(began) > transientTimeout || p.conn == nil {
 			return p.record(req, resp, status, time.Since(began)).(A)
 		}
@@ -142,7 +142,7 @@ func (p *runner) roundTrip(req kmsg.Request) (kmsg.Response, string) {
 		return nil, "closed"
 	}
 	resp, status := receive(p.conn, req)
-	if status != "answer" {
+	if status != "response" {
 		p.disconnect()
 	}
 	return resp, status
@@ -160,9 +160,9 @@ func receive(c *wire.Conn, req kmsg.Request) (kmsg.Response, string) {
 	}
 	resp, err := wire.Decode(req, frame)
 	if err != nil {
-		return nil, "an answer that can't be read: " + err.Error()
+		return nil, "undecodable response: " + err.Error()
 	}
-	return resp, "answer"
+	return resp, "response"
 }
 
 // pendingRequest is an in-flight request on its own connection.

@@ -248,7 +248,7 @@ func (d *differential) plan() []plannedRequest {
 
 // outcome is a broker's reaction to a request.
 type outcome struct {
-	status string // "answer", "no answer", "closed"
+	status string // "response", "no response", "closed"
 	tree   map[string]string
 }
 
@@ -261,7 +261,7 @@ func (d *differential) send(i int, p plannedRequest) {
 	label := fmt.Sprintf("request %d (seed %d): %s v%d", i, *differentialSeed,
 		kmsg.NameForKey(p.key), p.version)
 	if p.corrupt != nil {
-		label += " spoiled"
+		label += " mutated"
 	}
 	done := make(chan outcome)
 	go func() { done <- d.ours.roundTrip(p, build(p, d.ours)) }()
@@ -336,9 +336,9 @@ func (s *side) receive(c *wire.Conn, req kmsg.Request) outcome {
 	resp, err := wire.Decode(req, frame)
 	if err != nil {
 		s.disconnect()
-		return outcome{status: "an answer that can't be read: " + err.Error()}
+		return outcome{status: "undecodable response: " + err.Error()}
 	}
-	return outcome{status: "answer", tree: s.flatten(req, resp)}
+	return outcome{status: "response", tree: s.flatten(req, resp)}
 }
 
 // failureStatus returns the outcome status for a read error. It treats EOF and a reset alike.
@@ -346,7 +346,7 @@ func failureStatus(err error) string {
 	var timeout net.Error
 	switch {
 	case errors.As(err, &timeout) && timeout.Timeout():
-		return "no answer"
+		return "no response"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return "closed"
@@ -373,9 +373,9 @@ func (s *side) sendWithoutAcks(c *wire.Conn, frame []byte) outcome {
 		return outcome{status: failureStatus(err)}
 	}
 	if id := binary.BigEndian.Uint32(head[4:]); id != 7 {
-		return outcome{status: fmt.Sprintf("an answer with correlation id %d", id)}
+		return outcome{status: fmt.Sprintf("response with correlation id %d", id)}
 	}
-	return outcome{status: "no answer"}
+	return outcome{status: "no response"}
 }
 
 // sendCorrupted sends a possibly malformed frame on a separate connection.
@@ -397,10 +397,10 @@ func (s *side) sendCorrupted(frame []byte, req kmsg.Request) outcome {
 	if err != nil {
 		// The response has a different version than the request, as with ApiVersions. Compare only its leading error
 		// code.
-		return outcome{status: fmt.Sprintf("an answer that begins with %x",
+		return outcome{status: fmt.Sprintf("response that begins with %x",
 			respFrame[4:min(len(respFrame), 6)])}
 	}
-	return outcome{status: "answer", tree: s.flatten(req, resp)}
+	return outcome{status: "response", tree: s.flatten(req, resp)}
 }
 
 // compare records each difference of two outcomes.
@@ -493,7 +493,7 @@ func (d *differential) recordDifference(api string, version int16, corrupted boo
 	}
 	id := fmt.Sprintf("%s%s: Kafka %.80s, ours %.80s", api, short, theirs, ours)
 	if corrupted {
-		id = "spoiled " + id
+		id = "mutated " + id
 	}
 	f := d.found[id]
 	if f == nil {
@@ -507,7 +507,7 @@ func (d *differential) recordDifference(api string, version int16, corrupted boo
 	}
 	f.count++
 	acceptedByOne := strings.HasSuffix(path, ".ErrorCode") && (theirs == "0") != (ours == "0")
-	if acceptedByOne || (path == "" && theirs != "no answer") {
+	if acceptedByOne || (path == "" && theirs != "no response") {
 		d.diverged++
 	}
 }
@@ -575,7 +575,7 @@ func (d *differential) awaitSameState(label string) {
 			// reported once, not after every request from here on
 			d.known = [2]map[string]string{theirs, ours}
 			d.compare(plannedRequest{key: int16(kmsg.Metadata), version: 12}, "effects of "+label, nil,
-				outcome{status: "answer", tree: theirs}, outcome{status: "answer", tree: ours})
+				outcome{status: "response", tree: theirs}, outcome{status: "response", tree: ours})
 			return
 		}
 		<-tick.C
@@ -662,7 +662,7 @@ func (d *differential) compareLogs() {
 		d.t.Fatal(err)
 	}
 	d.compare(plannedRequest{key: int16(kmsg.Fetch), version: 11}, "logs at the end", nil,
-		outcome{status: "answer", tree: theirs}, outcome{status: "answer", tree: ours})
+		outcome{status: "response", tree: theirs}, outcome{status: "response", tree: ours})
 	d.t.Logf("logs: %d fields compared", len(theirs))
 }
 

@@ -55,7 +55,7 @@ func TestChangesAreLogged(t *testing.T) {
 			return err
 		}, `level=INFO msg="configs altered" WHO topic=a ` +
 			`changes="flush.ms deleted retention.ms=1000"`},
-		{"alter wrongly", func(ctx context.Context) error {
+		{"invalid alter", func(ctx context.Context) error {
 			_, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{
 				{Name: "retention.ms", Value: new("x")},
 			}, "a")

@@ -152,14 +152,14 @@ func TestAppendFollower(t *testing.T) {
 		refused error
 		end     record.Offset
 	}{
-		"at the end":   {at(3, 0, batch(2, 10, 1)), nil, 5},
-		"behind a gap": {at(10, 2, batch(2, 10, 1)), nil, 12},
+		"at the end":  {at(3, 0, batch(2, 10, 1)), nil, 5},
+		"after a gap": {at(10, 2, batch(2, 10, 1)), nil, 12},
 		"two with a gap": {
 			append(at(3, 0, batch(2, 10, 1)), at(9, 1, batch(1, 10, 1))...),
 			nil, 10,
 		},
 		"larger than a segment": {big, nil, 6},
-		"far behind a gap":      {at(1<<40, 0, batch(1, 10, 1)), nil, 1<<40 + 1},
+		"after a large gap":     {at(1<<40, 0, batch(1, 10, 1)), nil, 1<<40 + 1},
 		"two too far apart for a segment": {
 			append(at(3, 0, batch(2, 10, 1)), at(5+1<<31, 1, batch(1, 10, 1))...), nil, 6 + 1<<31,
 		},
@@ -167,8 +167,8 @@ func TestAppendFollower(t *testing.T) {
 			slices.Concat(at(3, 0, batch(1, 10, 1)), at(4+1<<31, 0, batch(1, 10, 1)),
 				at(5+1<<32, 0, batch(1, 10, 1))), nil, 6 + 1<<32,
 		},
-		"below the end": {at(2, 0, batch(2, 10, 1)), protocol.ErrCorruptMessage, 3},
-		"what is there": {at(0, 0, batch(3, 10, 1)), protocol.ErrCorruptMessage, 3},
+		"below the end":     {at(2, 0, batch(2, 10, 1)), protocol.ErrCorruptMessage, 3},
+		"duplicate offsets": {at(0, 0, batch(3, 10, 1)), protocol.ErrCorruptMessage, 3},
 		"out of order": {
 			append(at(5, 0, batch(2, 10, 1)), at(3, 0, batch(2, 10, 1))...),
 			protocol.ErrCorruptMessage, 3,
@@ -178,10 +178,10 @@ func TestAppendFollower(t *testing.T) {
 			protocol.ErrCorruptMessage, 3,
 		},
 		"wrong CRC": {flip(at(3, 0, batch(2, 10, 1))), protocol.ErrCorruptMessage, 3},
-		"wrong CRC behind": {append(at(3, 0, batch(2, 10, 1)),
+		"wrong CRC in second batch": {append(at(3, 0, batch(2, 10, 1)),
 			flip(at(5, 0, batch(2, 10, 1)))...), protocol.ErrCorruptMessage, 3},
-		"half a batch": {at(3, 0, batch(2, 10, 1))[:70], protocol.ErrCorruptMessage, 3},
-		"half a batch behind": {append(at(3, 0, batch(2, 10, 1)),
+		"truncated batch": {at(3, 0, batch(2, 10, 1))[:70], protocol.ErrCorruptMessage, 3},
+		"truncated second batch": {append(at(3, 0, batch(2, 10, 1)),
 			at(5, 0, batch(2, 10, 1))[:70]...), protocol.ErrCorruptMessage, 3},
 		"nothing": {nil, protocol.ErrCorruptMessage, 3},
 	}

@@ -22,10 +22,10 @@ func TestCloseWithSyncAll(t *testing.T) {
 		syncs bool  // each log is synced individually
 		clean bool
 	}{
-		"works":         {clean: true},
-		"not supported": {all: errors.ErrUnsupported, syncs: true, clean: true},
-		"another's":     {all: syscall.EIO, syncs: true, clean: true},
-		"one of ours":   {all: syscall.EIO, one: syscall.EIO, syncs: true},
+		"works":                        {clean: true},
+		"not supported":                {all: errors.ErrUnsupported, syncs: true, clean: true},
+		"sync error in unrelated file": {all: syscall.EIO, syncs: true, clean: true},
+		"sync error in own log":        {all: syscall.EIO, one: syscall.EIO, syncs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk, opt := vfs.NewMem(), testOptions("/a")

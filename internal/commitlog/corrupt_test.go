@@ -35,8 +35,8 @@ var corruptions = []struct {
 		}
 		return b
 	}},
-	{"cut short", func(b []byte, rnd *rand.Rand) []byte { return b[:rnd.IntN(len(b))] }},
-	{"cut between two batches", func(b []byte, rnd *rand.Rand) []byte {
+	{"truncated", func(b []byte, rnd *rand.Rand) []byte { return b[:rnd.IntN(len(b))] }},
+	{"truncated at a batch boundary", func(b []byte, rnd *rand.Rand) []byte {
 		at := 0
 		for end := rnd.IntN(len(b)); ; {
 			batch, _, err := record.Next(b[at:])

@@ -47,19 +47,19 @@ func TestResolveDuplicates(t *testing.T) {
 		want     string
 		end      int
 	}{
-		"the shorter is assigned": {assigned: "/b", believed: true, want: shorter, end: 5},
-		"the longer is assigned":  {assigned: "/a", believed: true, want: longer, end: 10},
-		"unassigned":              {assigned: "\x00", believed: true, want: longer, end: 10},
-		"lost":                    {assigned: "\x01", believed: true, want: longer, end: 10},
-		"assigned elsewhere":      {assigned: "\xff", believed: true, want: longer, end: 10},
-		"no Assign callback":      {assigned: "/b", want: longer, end: 10},
-		"the longer can't be read": {
+		"shorter log assigned": {assigned: "/b", believed: true, want: shorter, end: 5},
+		"longer log assigned":  {assigned: "/a", believed: true, want: longer, end: 10},
+		"unassigned":           {assigned: "\x00", believed: true, want: longer, end: 10},
+		"lost":                 {assigned: "\x01", believed: true, want: longer, end: 10},
+		"assigned elsewhere":   {assigned: "\xff", believed: true, want: longer, end: 10},
+		"no Assign callback":   {assigned: "/b", want: longer, end: 10},
+		"longer log unreadable": {
 			assigned: "\x00", believed: true, corrupt: "/a", want: shorter, end: 5,
 		},
-		"the assigned can't be read": {
+		"assigned log unreadable": {
 			assigned: "/b", believed: true, corrupt: "/b", want: shorter, end: -1,
 		},
-		"the unassigned can't be read": {
+		"unassigned log unreadable": {
 			assigned: "/b", believed: true, corrupt: "/a", want: shorter, end: 5,
 		},
 	}

@@ -21,12 +21,12 @@ func replicated(at record.Offset, epoch record.LeaderEpoch) []byte {
 
 // epochSteps applies a sequence of steps to a replica:
 //
-//	follow e   appends a batch from the leader of epoch e
-//	lead e     becomes leader in epoch e without writing
-//	cut n      truncates n offsets from the end, or at an offset above it
-//	epochs     flushes the leader epochs
-//	data       flushes the records
-//	roll       starts a new segment
+//	follow e    appends a batch from the leader of epoch e
+//	lead e      becomes leader in epoch e without writing
+//	truncate n  truncates n offsets from the end, or at an offset above it
+//	epochs      flushes the leader epochs
+//	data        flushes the records
+//	roll        starts a new segment
 func epochSteps(t *testing.T, l *Log, steps string) {
 	t.Helper()
 	for step := range strings.SplitSeq(steps, ", ") {
@@ -39,7 +39,7 @@ func epochSteps(t *testing.T, l *Log, steps string) {
 			_, err = l.AppendFollower(replicated(l.End(), record.LeaderEpoch(n)))
 		case "lead":
 			l.AssignEpochStart(record.LeaderEpoch(n), l.End())
-		case "cut":
+		case "truncate":
 			err = l.Truncate(l.End() - record.Offset(n))
 		case "epochs":
 			err = saveEpochs(l)
@@ -77,13 +77,13 @@ func TestEpochs(t *testing.T) {
 	}{
 		{"follow 4, follow 4, follow 5", 5, map[record.LeaderEpoch]record.Offset{4: 0, 5: 2}},
 		{"follow 4, lead 5", 5, map[record.LeaderEpoch]record.Offset{4: 0, 5: 1}},
-		{"follow 4, lead 5, cut 0", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
-		{"follow 4, lead 5, cut -7", 5, map[record.LeaderEpoch]record.Offset{4: 0, 5: 1}},
+		{"follow 4, lead 5, truncate 0", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
+		{"follow 4, lead 5, truncate -7", 5, map[record.LeaderEpoch]record.Offset{4: 0, 5: 1}},
 		// It led without writing, then follows a leader with more records from the previous epoch.
 		{"follow 4, follow 4, lead 5, follow 4", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
-		{"follow 4, lead 5, cut 0, follow 4", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
+		{"follow 4, lead 5, truncate 0, follow 4", 4, map[record.LeaderEpoch]record.Offset{4: 0}},
 		{
-			"follow 4, lead 7, epochs, cut 0, follow 6, data", 6,
+			"follow 4, lead 7, epochs, truncate 0, follow 6, data", 6,
 			map[record.LeaderEpoch]record.Offset{4: 0, 6: 1},
 		},
 		{
@@ -95,7 +95,7 @@ func TestEpochs(t *testing.T) {
 			map[record.LeaderEpoch]record.Offset{2: 0, 3: 1},
 		},
 		{
-			"follow 2, follow 5, follow 5, epochs, data, cut 2, follow 3, data, follow 4", 4,
+			"follow 2, follow 5, follow 5, epochs, data, truncate 2, follow 3, data, follow 4", 4,
 			map[record.LeaderEpoch]record.Offset{2: 0, 3: 1, 4: 2},
 		},
 	}

@@ -48,10 +48,10 @@ func TestGeneration(t *testing.T) {
 		{"truncation above the end", func(_ *Dirs, l *Log) error {
 			return l.Truncate(l.End() + 10)
 		}, false},
-		{"new beginning at the end", func(_ *Dirs, l *Log) error {
+		{"full truncation at the end", func(_ *Dirs, l *Log) error {
 			return l.TruncateFully(l.End())
 		}, true},
-		{"new beginning above the end", func(_ *Dirs, l *Log) error {
+		{"full truncation above the end", func(_ *Dirs, l *Log) error {
 			return l.TruncateFully(l.End() + 10)
 		}, true},
 		{"move", func(d *Dirs, l *Log) error { return moveTo(d, l, "/other") }, true},

@@ -102,7 +102,7 @@ func TestKafka16541(t *testing.T) {
 	l := createLog(t, d, "t", opt.Config)
 	epochSteps(t, l, "follow 1, follow 2, epochs, data")
 	begin := mem.Ops()
-	epochSteps(t, l, "follow 3, follow 4, data, cut 1, follow 7, data, epochs")
+	epochSteps(t, l, "follow 3, follow 4, data, truncate 1, follow 7, data, epochs")
 	for op := begin; op <= mem.Ops(); op++ {
 		for _, p := range vfs.Policies() {
 			after := openDirs(t, mem.CrashAt(op, p, uint64(op)), opt)

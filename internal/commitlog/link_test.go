@@ -238,7 +238,7 @@ func TestForeignFilesAreNotOverwritten(t *testing.T) {
 			l.SetConfig(c)
 			return errors.Join(appendOne(l), appendOne(l))
 		}},
-		{"retention of all", "/a/t-0/00000000000000000001.log", func(_ *Dirs, l *Log) error {
+		{"retention of all segments", "/a/t-0/00000000000000000001.log", func(_ *Dirs, l *Log) error {
 			err := appendOne(l)
 			l.UpdateHighWatermark(1)
 			_, err2 := l.EnforceRetention()

@@ -111,9 +111,9 @@ func corruptIndex(t *testing.T, fs vfs.FS, dir string, rnd *rand.Rand) string {
 		at := rnd.IntN(len(b))
 		how, b[at] = fmt.Sprintf("flipped at %d", at), b[at]^byte(1+rnd.IntN(255))
 	case n == 3 && len(b) > 0:
-		how, b = "cut", b[:rnd.IntN(len(b))]
+		how, b = "truncated", b[:rnd.IntN(len(b))]
 	case n == 4 && len(b) > 12:
-		how, b = "cut to an entry", b[:12*rnd.IntN(len(b)/12)]
+		how, b = "truncated at an entry boundary", b[:12*rnd.IntN(len(b)/12)]
 	default:
 		how = "zeros"
 		clear(b)
@@ -220,8 +220,8 @@ func (m *timeModel) retain(t *testing.T, l *Log, now, oldest int64, what string)
 	m.start = want
 }
 
-// TestTimeEntriesOfZeros checks that an all-zero first entry is valid unless more zeros follow.
-func TestTimeEntriesOfZeros(t *testing.T) {
+// TestZeroTimeIndexEntries checks that an all-zero first entry is valid unless more zeros follow.
+func TestZeroTimeIndexEntries(t *testing.T) {
 	zero, more := timeEntry{}, timeEntry{5, 2}
 	for _, test := range []struct {
 		file, want []timeEntry

@@ -22,10 +22,10 @@ func TestTruncateWithConcurrentAppends(t *testing.T) {
 		"within a batch": func(l *Log, o []record.Offset) error {
 			return l.Truncate(o[len(o)-2] + 1)
 		},
-		"over segments": func(l *Log, o []record.Offset) error {
+		"across segments": func(l *Log, o []record.Offset) error {
 			return l.Truncate(o[len(o)/3])
 		},
-		"to the beginning": func(l *Log, _ []record.Offset) error { return l.Truncate(0) },
+		"to the log start": func(l *Log, _ []record.Offset) error { return l.Truncate(0) },
 		"fully, below":     func(l *Log, _ []record.Offset) error { return l.TruncateFully(1) },
 		"fully, at the end": func(l *Log, _ []record.Offset) error {
 			return l.TruncateFully(l.End())
@@ -151,8 +151,8 @@ func TestTruncateMinimizesIO(t *testing.T) {
 		"above the end":               {"follow 3, follow 4, lead 5", 100, false},
 		"at the end of an idle epoch": {"follow 3, lead 4", 1, false},
 		"within the log":              {"follow 3, follow 3, data, follow 4, follow 5", 3, true},
-		"below what is on disk":       {"follow 3, follow 3, data, follow 4, data, follow 5", 1, true},
-		"over segments":               {"follow 3, follow 3, roll, follow 4, roll, follow 5", 1, true},
+		"below the flushed offset":    {"follow 3, follow 3, data, follow 4, data, follow 5", 1, true},
+		"across segments":             {"follow 3, follow 3, roll, follow 4, roll, follow 5", 1, true},
 	}
 	reads := []vfs.OpKind{vfs.OpOpen, vfs.OpReadAt, vfs.OpSize, vfs.OpClose, vfs.OpStat}
 	for name, test := range tests {

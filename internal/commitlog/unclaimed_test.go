@@ -89,9 +89,9 @@ func runFor(t *testing.T, d *Dirs, age time.Duration) {
 	}
 }
 
-// TestNothingUnclaimedIsRemoved checks that retention and compaction never modify logs without metadata, under any
+// TestUnclaimedLogsAreNotModified checks that retention and compaction never modify logs without metadata, under any
 // configuration and across restarts.
-func TestNothingUnclaimedIsRemoved(t *testing.T) {
+func TestUnclaimedLogsAreNotModified(t *testing.T) {
 	for _, crash := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			fs := vfs.NewMem()

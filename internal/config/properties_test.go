@@ -20,15 +20,15 @@ func TestPropertiesMatchJava(t *testing.T) {
 	for lines := bufio.NewScanner(f); lines.Scan(); cases++ {
 		var c struct {
 			File       string
-			Refused    bool
+			Rejected   bool
 			Properties Map
 		}
 		if err := json.Unmarshal(lines.Bytes(), &c); err != nil {
 			t.Fatal(err)
 		}
 		got, err := ParseProperties(latin1(c.File))
-		if (err != nil) != c.Refused {
-			t.Errorf("%q: error %v, rejected by Java: %v", c.File, err, c.Refused)
+		if (err != nil) != c.Rejected {
+			t.Errorf("%q: error %v, rejected by Java: %v", c.File, err, c.Rejected)
 		} else if !maps.Equal(got, c.Properties) {
 			t.Errorf("parsing %q: got %q, want %q as in Java", c.File, got, c.Properties)
 		}

@@ -233,7 +233,7 @@ func TestRegistrationIsRetried(t *testing.T) {
 			case 1: // the previous process is still considered alive
 				return rejectRegistration(protocol.ErrDuplicateBrokerRegistration), nil
 			case 2: // the connection breaks
-				return nil, fmt.Errorf("no answer: %w", protocol.ErrRequestTimedOut)
+				return nil, fmt.Errorf("no response: %w", protocol.ErrRequestTimedOut)
 			}
 			return &protocol.BrokerRegistrationResponse{BrokerEpoch: 7}, nil
 		}

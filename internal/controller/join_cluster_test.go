@@ -63,7 +63,7 @@ func TestJoinCluster(t *testing.T) {
 			protocol.ErrDuplicateBrokerRegistration,
 		},
 		{"a disk that was lost", request{DirectoryId: dir(9), NodeId: 2}, false, 2, nil},
-		{"before it had a broker", request{DirectoryId: dir(9), NodeId: 3}, false, 3, nil},
+		{"before broker registration", request{DirectoryId: dir(9), NodeId: 3}, false, 3, nil},
 		{"a formerly standalone node", request{DirectoryId: dir(9), NodeId: 4}, true, 4, nil},
 		{
 			"another node claims the standalone broker's id",

@@ -12,12 +12,12 @@ func TestLongestLog(t *testing.T) {
 		ends []logEnd // of the brokers 1, 2 and 3
 		want metadata.BrokerID
 	}{
-		"none is known":                    {nil, 1},
-		"the first of equals":              {[]logEnd{{1, 4}, {1, 5}, {1, 5}}, 2},
-		"the epoch counts first":           {[]logEnd{{1, 9}, {2, 5}}, 2},
-		"one has lost everything":          {[]logEnd{{-1, 0}, {0, 1}}, 2},
-		"one has deleted all that it had":  {[]logEnd{{1, 5}, {-1, 9}, {2, 9}}, 2},
-		"another has records beyond those": {[]logEnd{{1, 5}, {-1, 9}, {2, 10}}, 3},
+		"no log info":                         {nil, 1},
+		"tie picks the first replica":         {[]logEnd{{1, 4}, {1, 5}, {1, 5}}, 2},
+		"epoch takes precedence over offset":  {[]logEnd{{1, 9}, {2, 5}}, 2},
+		"one replica lost its log":            {[]logEnd{{-1, 0}, {0, 1}}, 2},
+		"one replica deleted all its records": {[]logEnd{{1, 5}, {-1, 9}, {2, 9}}, 2},
+		"another replica has later records":   {[]logEnd{{1, 5}, {-1, 9}, {2, 10}}, 3},
 	} {
 		logs := replicaLogs{}
 		for i, end := range c.ends {

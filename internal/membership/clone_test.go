@@ -43,10 +43,10 @@ func TestClonedDiskIsDetectedBeforeRaftStarts(t *testing.T) {
 		logLines  int // lines in the log
 		rejected  bool
 	}{
-		"same address":        {known: "here:1"},
-		"never a member":      {},
-		"moved":               {known: "there:1", calls: 1, transport: scriptedTransport{err: rpc.ErrUnreachable}},
-		"moved, another came": {known: "there:1", calls: 1},
+		"same address":              {known: "here:1"},
+		"never a member":            {},
+		"moved":                     {known: "there:1", calls: 1, transport: scriptedTransport{err: rpc.ErrUnreachable}},
+		"moved, old address reused": {known: "there:1", calls: 1},
 		"copied": {
 			known: "there:1", calls: 3, logLines: 1, transport: scriptedTransport{codes: []protocol.Error{
 				protocol.ErrDuplicateBrokerRegistration, protocol.ErrDuplicateBrokerRegistration,

@@ -90,7 +90,7 @@ func TestNextChange(t *testing.T) {
 		{"1 2- 4 | 3- 5", "promote 5", "dead observers do not block a replacement"},
 		{"1 2- 4 5 | 3-", "demote 2", "nor the demotion that completes it"},
 		{"1 2 3- |", "nothing", "no replacement is available"},
-		{"1 2- 3- | 4", "nothing", "a majority is gone: the log would take no change"},
+		{"1 2- 3- | 4", "nothing", "quorum is lost: no change can be committed"},
 		{"1 2- 3- 4 |", "demote 3", "two of three are a majority again"},
 		{"1 2- 3- 4- |", "nothing", "too few are healthy to demote any voter"},
 		{"1 2 3 4 |", "demote 4", "there is one too many"},

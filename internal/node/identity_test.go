@@ -19,7 +19,7 @@ import (
 // records and was shut down cleanly.
 func TestOpensDirectoryWithLegacyServerID(t *testing.T) {
 	d := newDisk(t)
-	d.unpack("testdata/server-named-by-node.tgz", "/data")
+	d.unpack("testdata/legacy-server-id.tgz", "/data")
 	for range 2 {
 		n := run(t, Env{FS: d.Mem}, nil)
 		if got := n.ClusterID(); got != "n7dqv3F4RmeeLptsBl-NDQ" {

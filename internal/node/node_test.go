@@ -300,8 +300,8 @@ func TestRecoveryAfterKill(t *testing.T) {
 		policy    vfs.Policy
 		overrides config.Map
 	}{
-		"killed":                  {vfs.Written, nil},
-		"power cut, durable mode": {vfs.Synced, config.Map{"log.flush.interval.messages": "1"}},
+		"killed":                   {vfs.Written, nil},
+		"power loss, durable mode": {vfs.Synced, config.Map{"log.flush.interval.messages": "1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := vfs.NewMem()

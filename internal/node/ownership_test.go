@@ -397,11 +397,11 @@ func TestNewerMetadataIsRejected(t *testing.T) {
 		record     metadata.Record
 		substrings string
 	}{
-		"a feature": {&protocol.FeatureLevelRecord{
+		"unknown feature": {&protocol.FeatureLevelRecord{
 			Name:         "tiers.version",
 			FeatureLevel: 1,
 		}, "tiers.version at level 1, which this version does not support"},
-		"a level": {&protocol.FeatureLevelRecord{
+		"unsupported feature level": {&protocol.FeatureLevelRecord{
 			Name:         "metadata.version",
 			FeatureLevel: 99,
 		}, "metadata.version at level 99, but this version supports levels up to"},

@@ -35,7 +35,7 @@ func TestCallHeader(t *testing.T) {
 func TestCallResponseHeader(t *testing.T) {
 	for _, want := range []protocol.CallResponseHeader{
 		{CorrelationID: 7, Applied: 1 << 40},
-		{CorrelationID: -1, ErrorCode: protocol.ErrNotController, ErrorText: "ask node 2"},
+		{CorrelationID: -1, ErrorCode: protocol.ErrNotController, ErrorText: "try node 2"},
 		{ErrorCode: protocol.ErrUnknownServerError},
 		{ErrorCode: protocol.ErrNetworkException, WrongNode: true},
 	} {

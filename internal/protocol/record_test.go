@@ -87,11 +87,11 @@ func TestUnknownMetadataRecord(t *testing.T) {
 func TestUnknownTagInMetadataRecord(t *testing.T) {
 	id := strings.Repeat("00", 16)
 	for name, in := range map[string]string{
-		"where no tag is known": "02 00 0274" + id + "01 09 01 00",
-		"beside a known one":    "05 00 00000001" + id + "02 01 04 00000002 2a 00",
+		"record without known tags": "02 00 0274" + id + "01 09 01 00",
+		"next to a known tag":       "05 00 00000001" + id + "02 01 04 00000002 2a 00",
 		"in a list": "00 00 00000001" + id +
 			"0000000000000007 02 0261 0268 2384 0000 01 00 02 ffff 01 00 00 00 01 01 00",
-		"behind what looks whole": "64 00 0263 01 00 00",
+		"after a complete record": "64 00 0263 01 00 00",
 	} {
 		b, err := hex.DecodeString(strings.ReplaceAll(in, " ", ""))
 		if err != nil {

@@ -20,16 +20,16 @@ import (
 
 // futureEntries are entry bodies, in hex, that a later version might write.
 var futureEntries = map[string]string{
-	"a type of record": "01 ff7f 00",
+	"unknown record type": "01 ff7f 00",
 	// an ACL was removed
-	"a type without a place in images": "01 13 00" + strings.Repeat("00", 16) + "00",
-	"a version of a record":            "01 02 01 0274" + strings.Repeat("00", 16) + "00",
-	"a tagged field":                   "01 02 00 0274" + strings.Repeat("00", 16) + "01 00 01 00",
-	"a record behind others":           "02 02 00 0274" + strings.Repeat("00", 16) + "00 ff7f 00",
-	"bytes behind the records":         "01 64 00 0263 00 00",
-	"fewer bytes than records":         "02 64 00 0263 00",
-	"a number of records":              "ffffff7f 64 00 0263 00",
-	"a field cut short":                "01 02 00 0974",
+	"record type unsupported in images":  "01 13 00" + strings.Repeat("00", 16) + "00",
+	"unknown record version":             "01 02 01 0274" + strings.Repeat("00", 16) + "00",
+	"unknown tagged field":               "01 02 00 0274" + strings.Repeat("00", 16) + "01 00 01 00",
+	"unknown record after known records": "02 02 00 0274" + strings.Repeat("00", 16) + "00 ff7f 00",
+	"trailing bytes":                     "01 64 00 0263 00 00",
+	"fewer records than declared":        "02 64 00 0263 00",
+	"oversized record count":             "ffffff7f 64 00 0263 00",
+	"truncated field":                    "01 02 00 0974",
 }
 
 func raw(t testing.TB, s string) []byte {
@@ -75,8 +75,8 @@ func contents(t testing.TB, m *vfs.Mem) map[string]string {
 // cannot decode, or modifies the directory.
 func TestUnsupportedEntryStopsNode(t *testing.T) {
 	entries := map[string]func(term uint64) []byte{
-		"a format":              func(term uint64) []byte { return append(entryHeader(2, term), 0) },
-		"no more than a format": func(uint64) []byte { return []byte{1} },
+		"unknown format":   func(term uint64) []byte { return append(entryHeader(2, term), 0) },
+		"format byte only": func(uint64) []byte { return []byte{1} },
 	}
 	for name, records := range futureEntries {
 		entries[name] = func(term uint64) []byte {
@@ -136,7 +136,7 @@ func expectRejectedUnchanged(t *testing.T, m *vfs.Mem) {
 func TestNoSnapshotAfterUnsupportedEntry(t *testing.T) {
 	f := newFSM(metadata.NewStore())
 	bad := hraft.Log{Index: 1, Term: 1, Data: append(entryHeader(1, 1),
-		raw(t, futureEntries["a type of record"])...)}
+		raw(t, futureEntries["unknown record type"])...)}
 	good := hraft.Log{Index: 2, Term: 1, Data: append(entryHeader(1, 1), raw(t, "01 64 00 0263 00")...)}
 	for range 2 {
 		for _, l := range []*hraft.Log{&bad, &good} {
@@ -157,7 +157,7 @@ func TestNoSnapshotAfterUnsupportedEntry(t *testing.T) {
 func TestStaleUnsupportedEntryIsSkipped(t *testing.T) {
 	f := newFSM(metadata.NewStore())
 	l := &hraft.Log{Index: 1, Term: 2, Data: append(entryHeader(1, 1),
-		raw(t, futureEntries["a type of record"])...)}
+		raw(t, futureEntries["unknown record type"])...)}
 	if err, _ := f.Apply(l).(error); !errors.Is(err, ErrStaleTerm) || f.store.Applied() != 1 {
 		t.Errorf("%v, at %d", err, f.store.Applied())
 	}
@@ -175,9 +175,9 @@ func TestUnsupportedSnapshotIsRejected(t *testing.T) {
 		ok(t, writeChunk(b, h, nil, n))
 		return b.Bytes()
 	}
-	images := map[string][]byte{"a format": payload(2, futureEntries["a record behind others"])}
+	images := map[string][]byte{"unknown format": payload(2, futureEntries["unknown record after known records"])}
 	for name, records := range futureEntries {
-		if name != "a number of records" { // it is a varint only in entries
+		if name != "oversized record count" { // it is a varint only in entries
 			images[name] = payload(1, records)
 		}
 	}
@@ -189,7 +189,7 @@ func TestUnsupportedSnapshotIsRejected(t *testing.T) {
 			expectRejectedUnchanged(t, m)
 		})
 	}
-	t.Run("a footer", func(t *testing.T) {
+	t.Run("unknown footer", func(t *testing.T) {
 		m := memory(t)
 		writeLog(t, options(m, testDir), m, 10)
 		name, b := file(t, m, snapshotSuffix)

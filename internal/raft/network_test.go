@@ -23,7 +23,7 @@ type recordingStreams struct {
 
 func (p *recordingStreams) Dial(address string, _ time.Duration) (net.Conn, error) {
 	p.dialled = address
-	return nil, errors.New("nobody there")
+	return nil, errors.New("no listener at address")
 }
 
 func TestDialUsesCurrentAddress(t *testing.T) {
@@ -33,7 +33,7 @@ func TestDialUsesCurrentAddress(t *testing.T) {
 		"changed address":          {Address(moved, "one:1"), "new:1"},
 		"formerly standalone node": {ServerID(moved), "new:1"},
 		"legacy server ID":         {"1-" + moved.String(), "new:1"},
-		"not known":                {ServerID(known), ""},
+		"unknown server":           {ServerID(known), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := &recordingStreams{}

@@ -102,7 +102,7 @@ func TestLeaderWithHungWriteIsReplaced(t *testing.T) {
 		if _, now := second.node.Leading(); now <= term {
 			t.Errorf("got term %d, want > %d", now, term)
 		}
-		q.propose(second, "meanwhile", q.followers(first)...)
+		q.propose(second, "concurrent", q.followers(first)...)
 		if err := first.node.Barrier(t.Context()); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("Barrier on the stalled server: got %v, want ErrNotLeader", err)
 		}
@@ -140,7 +140,7 @@ func TestLeaderWithHungApplyIsReplaced(t *testing.T) {
 			t.Errorf("stalled proposal: got %v, want ErrOutcomeUnknown", err)
 		}
 		second := q.leader(first)
-		q.propose(second, "meanwhile", q.followers(first)...)
+		q.propose(second, "concurrent", q.followers(first)...)
 		close(release)
 		q.propose(second, "after", q.members...)
 	})
@@ -402,15 +402,15 @@ func TestMembershipChanges(t *testing.T) {
 		q := newQuorum(t, 1, nil)
 		q.start()
 		first := q.leader()
-		q.propose(first, "alone")
+		q.propose(first, "standalone")
 		for id := range metadata.BrokerID(3) {
 			m := q.newMember(id + 2)
 			m.opt.Voters = []Voter{first.voter()}
 			m.start()
 			ok(t, first.node.AddNonvoter(t.Context(), m.voter()))
 			ok(t, m.node.WaitReady(t.Context()))
-			if got := settings(m.node.Image())["k"]; got != "alone" {
-				t.Errorf("server %d became ready with value %q, want \"alone\"", m.id, got)
+			if got := settings(m.node.Image())["k"]; got != "standalone" {
+				t.Errorf("server %d became ready with value %q, want \"standalone\"", m.id, got)
 			}
 			ok(t, first.node.AddVoter(t.Context(), m.voter()))
 		}

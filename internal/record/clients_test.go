@@ -201,7 +201,7 @@ func TestAllocationIgnoresDeclaredSize(t *testing.T) {
 				make([]byte, 1<<20)...)), 64 << 10,
 		},
 		{
-			"snappy, a literal that isn't there",
+			"snappy, missing literal",
 			raw(testNow, Snappy, append(binary.AppendUvarint(nil, 1<<20), literal...)), 64 << 10,
 		},
 	} {

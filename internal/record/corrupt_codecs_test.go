@@ -102,7 +102,7 @@ func snappyCases(now int64) []badCase {
 	}
 	_, n := binary.Uvarint(block)
 	add("raw", 0, block)
-	add("raw, cut", Undecodable, block[:len(block)-1])
+	add("raw, truncated", Undecodable, block[:len(block)-1])
 	add("raw, length one more", Undecodable, literal(uint64(len(plainRecords())+1), block[n:]))
 	add("raw, length one less", Undecodable, literal(uint64(len(plainRecords())-1), block[n:]))
 	add("raw, length 2^32-1", Undecodable, literal(math.MaxUint32, block[n:]))
@@ -110,7 +110,7 @@ func snappyCases(now int64) []badCase {
 	add("raw, length 8 MiB for a few bytes", Undecodable, literal(8<<20, block[n:]))
 	add("raw, copy before the start", Undecodable, []byte{4, 0x01, 0x10})
 	add("raw, an s2 repeat", Undecodable, slices.Concat([]byte{6, 0x04, 'a', 'b', 0x01, 0x00}))
-	add("xerial, cut header", Undecodable, head[:12])
+	add("xerial, truncated header", Undecodable, head[:12])
 	add("xerial, only a header", InvalidRecord, head)
 	add("xerial, version 0", 0, slices.Concat(head[:8], make([]byte, 8),
 		sized(len(block), block)[16:]))
@@ -123,7 +123,7 @@ func snappyCases(now int64) []badCase {
 	add("xerial, block size one more", Undecodable, sized(len(block)+1, block))
 	add("xerial, block size one less", Undecodable, sized(len(block)-1, block))
 	add("xerial, two bytes of a size follow", Undecodable, append(sized(len(block), block), 0, 0))
-	add("xerial, block cut", Undecodable, sized(len(block), block[:len(block)-3]))
+	add("xerial, truncated block", Undecodable, sized(len(block), block[:len(block)-3]))
 	return cs
 }
 
@@ -194,7 +194,7 @@ func lz4Cases(now int64) []badCase {
 	add("block size 2^31-1", Undecodable, lz4Frame(flags, bd, nil, le(math.MaxInt32), p, end))
 	add("match before the start", Undecodable, lz4Frame(flags, bd, nil, le(6),
 		[]byte{0x10, 'a', 9, 0, 0, 0}, end))
-	add("compressed block cut", Undecodable, compressed[:len(compressed)-9])
+	add("truncated compressed block", Undecodable, compressed[:len(compressed)-9])
 	add("legacy frame", Undecodable, slices.Concat(le(0x184c2102), le(uint32(len(p))), p))
 	add("skippable frame first", Undecodable, slices.Concat(le(zstdSkippable), le(3), []byte("abc"),
 		frame))

@@ -38,8 +38,8 @@ func recordBodies() []struct {
 		{"length -2^31", withLength(vi(math.MinInt32)), InvalidRecord},
 		{"length of 6 bytes", withLength(ones(6, 1)), InvalidRecord},
 		{"length of 10 bytes", withLength(ones(10, 1)), InvalidRecord},
-		{"length without end", bytes.Repeat([]byte{0xff}, 30), InvalidRecord},
-		{"length in 2 bytes where 1 does", withLength([]byte{byte(2*len(good)) | 0x80, 0}), 0},
+		{"unterminated length varint", bytes.Repeat([]byte{0xff}, 30), InvalidRecord},
+		{"non-minimal length varint", withLength([]byte{byte(2*len(good)) | 0x80, 0}), 0},
 		{"attributes set", body([]byte{0x7f}, good[1:]), 0},
 		{
 			"timestamp delta of 10 bytes", body([]byte{0}, ones(10, 1), vi(0), vi(-1), vi(-1),
@@ -65,7 +65,7 @@ func recordBodies() []struct {
 		{"null key and value", body(head, vi(-1), vi(-1), vi(0)), 0},
 		{"empty key and value", body(head, vi(0), vi(0), vi(0)), 0},
 		{"key length -2", body(head, vi(-2), vi(-1), vi(0)), InvalidRecord},
-		{"key length beyond", body(head, vi(100), []byte("k"), vi(-1), vi(0)), InvalidRecord},
+		{"key length out of bounds", body(head, vi(100), []byte("k"), vi(-1), vi(0)), InvalidRecord},
 		{
 			"key length 2^31-1", body(head, vi(math.MaxInt32), []byte("k"), vi(-1), vi(0)),
 			InvalidRecord,
@@ -73,7 +73,7 @@ func recordBodies() []struct {
 		{"key length -2^31", body(head, vi(math.MinInt32), vi(-1), vi(0)), InvalidRecord},
 		{"key length of 6 bytes", body(head, ones(6, 1), vi(-1), vi(0)), InvalidRecord},
 		{"value length -2", body(head, vi(-1), vi(-2), vi(0)), InvalidRecord},
-		{"value length beyond", body(head, vi(-1), vi(100), []byte("v"), vi(0)), InvalidRecord},
+		{"value length out of bounds", body(head, vi(-1), vi(100), []byte("v"), vi(0)), InvalidRecord},
 		{
 			"value length 2^31-1", body(head, vi(-1), vi(math.MaxInt32), []byte("v"), vi(0)),
 			InvalidRecord,
@@ -87,11 +87,11 @@ func recordBodies() []struct {
 		{"header count 2^31-1", body(kv, vi(math.MaxInt32), vi(0), vi(-1)), InvalidRecord},
 		{"header count -2^31", body(kv, vi(math.MinInt32)), InvalidRecord},
 		{"header key length -1", body(kv, vi(1), vi(-1), vi(-1)), InvalidRecord},
-		{"header key length beyond", body(kv, vi(1), vi(50), vi(-1)), InvalidRecord},
+		{"header key length out of bounds", body(kv, vi(1), vi(50), vi(-1)), InvalidRecord},
 		{"header value length -2", body(kv, vi(1), vi(0), vi(-2)), InvalidRecord},
-		{"header value length beyond", body(kv, vi(1), vi(0), vi(50)), InvalidRecord},
+		{"header value length out of bounds", body(kv, vi(1), vi(0), vi(50)), InvalidRecord},
 		{"header value null", body(kv, vi(1), vi(0), vi(-1)), 0},
-		{"header key no UTF-8", body(kv, vi(1), vi(2), []byte{0xff, 0xfe}, vi(-1)), 0},
+		{"header key invalid UTF-8", body(kv, vi(1), vi(2), []byte{0xff, 0xfe}, vi(-1)), 0},
 		{"a byte after the headers", body(good, []byte{0}), InvalidRecord},
 	}
 }

@@ -152,7 +152,7 @@ func TestAwaitCommittedErrors(t *testing.T) {
 			f.applyOnly(&protocol.RemoveTopicRecord{TopicId: p.TopicID})
 		}, protocol.ErrNotLeaderOrFollower},
 		"log dir failed": {func(f *fixture, p *Partition, g *gate, _ context.CancelFunc) {
-			g.fail(errors.New("the disk is gone"))
+			g.fail(errors.New("disk failed"))
 		}, protocol.ErrNotLeaderOrFollower},
 	}
 	for name, test := range tests {
@@ -233,8 +233,8 @@ func TestNotEnoughReplicas(t *testing.T) {
 	if _, err := f.append(p, 1, 10, true); !errors.Is(err, protocol.ErrNotEnoughReplicas) {
 		t.Errorf("acks=all below the broker's min.insync.replicas: got %v, want ErrNotEnoughReplicas", err)
 	}
-	f.create("alone", 1)
-	if _, err := f.append(f.partition("alone", 0), 1, 10, true); err != nil {
+	f.create("single", 1)
+	if _, err := f.append(f.partition("single", 0), 1, 10, true); err != nil {
 		t.Errorf("acks=all on a single-replica partition: %v", err)
 	}
 }

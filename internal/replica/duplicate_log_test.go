@@ -17,10 +17,10 @@ func TestDuplicateLogResolvedByAssignment(t *testing.T) {
 		assigned func(ids map[string]protocol.UUID) []protocol.UUID
 		end      int64
 	}{
-		{"the shorter", func(ids map[string]protocol.UUID) []protocol.UUID {
+		{"shorter log", func(ids map[string]protocol.UUID) []protocol.UUID {
 			return []protocol.UUID{ids["/a"], ids["/b"]}
 		}, 2},
-		{"the longer", func(ids map[string]protocol.UUID) []protocol.UUID {
+		{"longer log", func(ids map[string]protocol.UUID) []protocol.UUID {
 			return []protocol.UUID{ids["/b"], ids["/a"]}
 		}, 5},
 		{"none", func(map[string]protocol.UUID) []protocol.UUID { return nil }, 5},

@@ -23,7 +23,7 @@ func TestMissingPartitionDirectory(t *testing.T) {
 	}{
 		{"records were removed", all, 3, byHand, []int32{self}, FaultLost},
 		{"all replicas are in sync", all, 3, byHand, all, FaultLost},
-		{"another replica has all", all, 3, byHand, other, FaultNone},
+		{"another replica has all records", all, 3, byHand, other, FaultNone},
 		{"this was the only replica", []int32{self}, 3, byHand, []int32{self}, FaultNone},
 		{"there were no records", all, 0, byHand, []int32{self}, FaultNone},
 		{"there was another topic of the name, which was deleted", all, 3, func(fs vfs.FS) error {

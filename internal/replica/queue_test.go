@@ -138,7 +138,7 @@ func TestStalledDiskBlocksOnlyItsPartitions(t *testing.T) {
 		}
 	})
 	id := f.createOnly("new", 4)
-	within(t, "a wait that has its patience", func() {
+	within(t, "a wait with a timeout", func() {
 		f.replicas.Wait(t.Context(), id, time.Millisecond)
 	})
 	within(t, "a new log on the other disk", func() {

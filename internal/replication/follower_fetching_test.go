@@ -70,7 +70,7 @@ func TestFetchFromFollower(t *testing.T) {
 			bytes bool
 		}{
 			{"a record", 4, epoch, nil, true},
-			{"of whatever epoch", 0, -1, nil, true},
+			{"without an epoch", 0, -1, nil, true},
 			{"the end", 5, epoch, nil, false},
 			{"beyond the end", 6, epoch, protocol.ErrOffsetOutOfRange, false},
 			{"in an older epoch", 4, epoch - 1, protocol.ErrFencedLeaderEpoch, false},
@@ -101,10 +101,10 @@ func TestFetchFromFollower(t *testing.T) {
 		}
 		w.isolate(follower.id)
 		time.Sleep(2 * testSession)
-		sent("in the rack of one that is gone", 4, rack, metadata.NoLeader)
+		sent("in the rack of an unreachable replica", 4, rack, metadata.NoLeader)
 		if _, err := follower.read(4, -1, rack); !errors.Is(err, protocol.ErrNotLeaderOrFollower) {
 			t.Errorf("read from a follower without a lease: %v", err)
 		}
-		sent("in the rack of one that is there", 4, *w.store.Image().Broker(other.id).Rack, other.id)
+		sent("in the rack of a live replica", 4, *w.store.Image().Broker(other.id).Rack, other.id)
 	})
 }

@@ -62,13 +62,13 @@ func TestReorderedFetches(t *testing.T) {
 			m    *protocol.FetchRequest
 			want protocol.Error
 		}{
-			{"another process of the follower", fetch(id, 1, 1, 8, 0, 10), protocol.ErrFetchSessionIdNotFound},
-			{"the last fetch again", fetch(id, 1, 3, 7, 0, 10), protocol.ErrInvalidFetchSessionEpoch},
-			{"the first fetch again", fetch(id, 1, 0, 7, 0, 0), protocol.ErrInvalidFetchSessionEpoch},
+			{"restarted follower", fetch(id, 1, 1, 8, 0, 10), protocol.ErrFetchSessionIdNotFound},
+			{"duplicate of the last fetch", fetch(id, 1, 3, 7, 0, 10), protocol.ErrInvalidFetchSessionEpoch},
+			{"duplicate of the first fetch", fetch(id, 1, 0, 7, 0, 0), protocol.ErrInvalidFetchSessionEpoch},
 			{"an older session", fetch(id, 0, 0, 7, 0, 10), protocol.ErrFetchSessionIdNotFound},
 			{"an older process", fetch(id, 9, 0, 6, 0, 10), protocol.ErrFetchSessionIdNotFound},
-			{"a report that overtakes", fetch(id, 1, 5, 7, 0, 0), 0},
-			{"the fetch that it overtook", fetch(id, 1, 4, 7, 0, 10), 0},
+			{"reordered position update", fetch(id, 1, 5, 7, 0, 0), 0},
+			{"fetch delayed behind the update", fetch(id, 1, 4, 7, 0, 10), 0},
 		} {
 			if code := protocol.Error(send(late.m).ErrorCode); code != late.want {
 				t.Errorf("%s: %v, want %v", late.what, code, late.want)

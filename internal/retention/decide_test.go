@@ -143,9 +143,9 @@ func checkPressure(s *State, p *Plan) error {
 		case !d.Demand || d.Ceiling == 100:
 			return fmt.Errorf("%+v without demand or a ceiling", del)
 		case size+rounding < d.Baseline:
-			return fmt.Errorf("%+v makes room for other files", del)
+			return fmt.Errorf("%+v frees space for other files", del)
 		case sumLogs(after, l.Disk, -1)+rounding < d.Thresholds().Ceiling:
-			return fmt.Errorf("%+v is unnecessary, or makes room for a new replica", del)
+			return fmt.Errorf("%+v is unnecessary, or frees space for a new replica", del)
 		case d.Others+size+d.Reserve > d.Total:
 			return fmt.Errorf("%+v does not relieve the pressure", del)
 		}
@@ -242,8 +242,8 @@ func TestPressure(t *testing.T) {
 		cause  CauseKind
 	}{
 		{name: "below the ceiling", logs: []Log{logOf(0, 80, 5)}, want: []int64{80}},
-		{name: "the largest topic pays", logs: []Log{logOf(0, 30, 1), logOf(1, 60, 1)}, want: []int64{30, 55}},
-		{name: "an idle topic pays only down to the size of the writer", logs: []Log{logOf(0, 45, 1), logOf(1, 46, 1)}, want: []int64{40, 45}},
+		{name: "the largest topic is trimmed", logs: []Log{logOf(0, 30, 1), logOf(1, 60, 1)}, want: []int64{30, 55}},
+		{name: "an idle topic is trimmed only to the size of the active topic", logs: []Log{logOf(0, 45, 1), logOf(1, 46, 1)}, want: []int64{40, 45}},
 		{name: "an oversized segment is replaced", logs: []Log{logOf(0, 91, 80)}, want: []int64{11}},
 		{name: "the only segment stays", logs: []Log{logOf(0, 97, 97)}, want: []int64{97}, cause: NewestRecords},
 		{

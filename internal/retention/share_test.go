@@ -15,8 +15,8 @@ func TestShare(t *testing.T) {
 		{"no rule", Rules{Unlimited, Unlimited}, 1, 1, Unlimited},
 		{"a percentage of the broker's budget", Rules{12.5, Unlimited}, 0, 4, 1250},
 		{"nothing", Rules{0, Unlimited}, 1, 1, 0},
-		{"the topic's bytes, all partitions here", Rules{Unlimited, 800}, 4, 4, 800},
-		{"the part of the partitions here", Rules{Unlimited, 800}, 1, 4, 200},
+		{"topic limit, all partitions local", Rules{Unlimited, 800}, 4, 4, 800},
+		{"topic limit, some partitions local", Rules{Unlimited, 800}, 1, 4, 200},
 		{"the smaller of both", Rules{1, 800}, 4, 4, 100},
 	} {
 		if got := c.rules.Share(10_000, c.localReplicas, c.partitions); got != c.want {

@@ -43,9 +43,9 @@ func TestBufferedConnBatchesWrites(t *testing.T) {
 		recordingConn int
 	}{
 		{"a handshake", 3, 100, false, 3},
-		{"what fits", 7, maxRecord, true, 1},
-		{"more than that", 64, maxRecord, true, 8},
-		{"one that is larger than all that fits", 1, connBufferSize + 1, true, 1},
+		{"writes that fit the buffer", 7, maxRecord, true, 1},
+		{"writes that exceed the buffer", 64, maxRecord, true, 8},
+		{"one write larger than the buffer", 1, connBufferSize + 1, true, 1},
 		{"nothing", 0, 0, true, 0},
 	} {
 		c.n = 0

@@ -49,10 +49,10 @@ func TestRetry(t *testing.T) {
 		timeout, took        time.Duration
 		err, want            error
 	}{
-		"at once":      {attempts: 1, succeedsAt: 1, timeout: time.Minute},
-		"at once, bad": {attempts: 1, succeedsAt: 1, timeout: time.Minute, err: failed, want: failed},
-		"later":        {attempts: 4, succeedsAt: 4, timeout: time.Minute, took: 140 * time.Millisecond},
-		"never": {
+		"immediate success":     {attempts: 1, succeedsAt: 1, timeout: time.Minute},
+		"immediate error":       {attempts: 1, succeedsAt: 1, timeout: time.Minute, err: failed, want: failed},
+		"success after retries": {attempts: 4, succeedsAt: 4, timeout: time.Minute, took: 140 * time.Millisecond},
+		"timeout": {
 			attempts: 22, timeout: 2 * time.Second, took: 2 * time.Second, err: failed,
 			want: protocol.ErrRequestTimedOut,
 		},

@@ -30,14 +30,14 @@ func TestSlowRequests(t *testing.T) {
 		every  time.Duration // at this interval; 0 never
 		closed time.Duration // deadline for the close; 0 if a response is expected
 	}{
-		{"nothing but a length", 100, 4, 0, 0, 30 * time.Second},
-		{"half a length", 100, 2, 0, 0, 30 * time.Second},
+		{"length prefix only", 100, 4, 0, 0, 30 * time.Second},
+		{"partial length prefix", 100, 2, 0, 0, 30 * time.Second},
 		{"claims 100 MiB", 100 << 20, 4, 0, 0, 30 * time.Second},
 		{"a byte a second", 100, 4, 1, time.Second, 30 * time.Second},
 		{"stops in a large body", 1 << 20, 500_000, 0, 0, 30 * time.Second},
 		{"large and below the rate", 1 << 20, 8, 1000, time.Second, 30 * time.Second},
 		{"large and above the rate", 1 << 20, 8, 8000, time.Second, 0},
-		{"below the rate but soon done", 100, 4, 10, time.Second, 0},
+		{"below the rate but finishes in time", 100, 4, 10, time.Second, 0},
 		{"fast, then stops", 1 << 20, 900_000, 8000, time.Minute, 30 * time.Second},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -286,7 +286,7 @@ type failingConn struct {
 func (f *failingConn) Write(b []byte) (int, error) {
 	n, err := f.Conn.Write(b[:min(len(b), f.left)])
 	if f.left -= n; err == nil && n < len(b) {
-		err = errors.New("the network is gone")
+		err = errors.New("network failure")
 	}
 	return n, err
 }
@@ -352,7 +352,7 @@ func TestShortFile(t *testing.T) {
 		r    protocol.Range
 	}{
 		{"sendfile", protocol.Range{File: fdFile{f}, Pos: 20_000, Len: 80_001}},
-		{"sendfile, all gone", protocol.Range{File: fdFile{f}, Pos: 100_000, Len: 90_000}},
+		{"sendfile, file truncated to zero", protocol.Range{File: fdFile{f}, Pos: 100_000, Len: 90_000}},
 		{"small", protocol.Range{File: fdFile{f}, Pos: 99_990, Len: 20}},
 		{"copied", protocol.Range{File: noFdFile{f}, Pos: 50_000, Len: 90_000}},
 	} {

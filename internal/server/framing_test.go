@@ -114,7 +114,7 @@ func TestOneBytePerSegment(t *testing.T) {
 }
 
 // Many pipelined requests with sizes around the buffer boundaries are sent in random pieces.
-func TestRequestsInRandomPieces(t *testing.T) {
+func TestRandomlyFragmentedRequests(t *testing.T) {
 	sizes := []int{
 		8, 9, 100, 4096, 8187, 8188, 8189, 8192, 8193, 20_000, 32 << 10, 32<<10 + 1,
 		100_000, 128 << 10, 600_000, 3 << 20,

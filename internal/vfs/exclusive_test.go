@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestNewNamesAreExclusive checks that CreateNew and Mkdir fail if the name exists, even as a dangling symlink.
-func TestNewNamesAreExclusive(t *testing.T) {
+// TestCreateFailsIfPathExists checks that CreateNew and Mkdir fail if the name exists, even as a dangling symlink.
+func TestCreateFailsIfPathExists(t *testing.T) {
 	for name, fsys := range map[string]FS{"os": OS(), "mem": NewMem(), "fault": NewFault(NewMem(),
 		func(Op) error {
 			return nil

@@ -79,8 +79,8 @@ var corruptBatches = []struct {
 		binary.BigEndian.PutUint32(b[atLength:], uint32(len(b))+100)
 		return b
 	}},
-	{"cut short", protocol.ErrInvalidRecord, 0, func(b []byte) []byte { return b[:len(b)-1] }},
-	{"nothing but a header", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
+	{"truncated", protocol.ErrInvalidRecord, 0, func(b []byte) []byte { return b[:len(b)-1] }},
+	{"header only", protocol.ErrInvalidRecord, 0, func(b []byte) []byte {
 		return b[:headerSize]
 	}},
 	{"no records", protocol.ErrInvalidRecord, 0, func([]byte) []byte { return []byte{} }},
@@ -118,23 +118,23 @@ var corruptBatches = []struct {
 		binary.BigEndian.PutUint32(b[atSequence:], 1<<32-1)
 		return withCRC(b)
 	}},
-	{"gzip that isn't", protocol.ErrUnknownServerError, record.Gzip, func(b []byte) []byte {
+	{"invalid gzip", protocol.ErrUnknownServerError, record.Gzip, func(b []byte) []byte {
 		copy(b[headerSize:], "nonsense")
 		return withCRC(b)
 	}},
-	{"zstd that isn't", protocol.ErrUnknownServerError, record.Zstd, func(b []byte) []byte {
+	{"invalid zstd", protocol.ErrUnknownServerError, record.Zstd, func(b []byte) []byte {
 		copy(b[headerSize:], "nonsense")
 		return withCRC(b)
 	}},
-	{"lz4 that isn't", protocol.ErrUnknownServerError, record.LZ4, func(b []byte) []byte {
+	{"invalid lz4", protocol.ErrUnknownServerError, record.LZ4, func(b []byte) []byte {
 		copy(b[headerSize:], "nonsense")
 		return withCRC(b)
 	}},
-	{"snappy that isn't", protocol.ErrUnknownServerError, record.Snappy, func(b []byte) []byte {
+	{"invalid snappy", protocol.ErrUnknownServerError, record.Snappy, func(b []byte) []byte {
 		copy(b[headerSize:], "\xff\xff\xff\xffsense")
 		return withCRC(b)
 	}},
-	{"compressed count lies", protocol.ErrInvalidRecord, record.Zstd, func(b []byte) []byte {
+	{"wrong compressed record count", protocol.ErrInvalidRecord, record.Zstd, func(b []byte) []byte {
 		b[atCount+3]++
 		b[atLastDelta+3]++
 		return withCRC(b)

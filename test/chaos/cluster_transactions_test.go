@@ -18,9 +18,9 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-// TestExactlyOnceOverBrokers copies records in transactions while brokers are killed in turn. The group,
+// TestExactlyOnceAcrossBrokers copies records in transactions while brokers are killed in turn. The group,
 // transactions and partitions span all three brokers.
-func TestExactlyOnceOverBrokers(t *testing.T) {
+func TestExactlyOnceAcrossBrokers(t *testing.T) {
 	tier.Integration(t)
 	o := clusterTxnRun{records: 3000, kills: 3, killInterval: time.Second, replicas: 1, limit: 2 * time.Minute, rpcFaultSeed: "1"}
 	if testing.Short() {
@@ -29,9 +29,9 @@ func TestExactlyOnceOverBrokers(t *testing.T) {
 	o.run(t)
 }
 
-// TestExactlyOnceOverBrokersCampaign is the long form, with three replicas and a kill every few seconds. Inter-node
+// TestExactlyOnceAcrossBrokersCampaign is the long form, with three replicas and a kill every few seconds. Inter-node
 // RPCs are delayed, duplicated, reordered, and retried after lost responses.
-func TestExactlyOnceOverBrokersCampaign(t *testing.T) {
+func TestExactlyOnceAcrossBrokersCampaign(t *testing.T) {
 	if *transfersFlag == 0 {
 		t.Skip("campaign: -faults.transfers=500000")
 	}

@@ -25,26 +25,26 @@ var Corruptions = []Corruption{
 		}
 		return b
 	}},
-	{"zeros within", func(b []byte, rnd *rand.Rand) []byte {
+	{"zeroed range", func(b []byte, rnd *rand.Rand) []byte {
 		from := rnd.IntN(len(b) + 1)
 		clear(b[from:min(len(b), from+512)])
 		return b
 	}},
-	{"garbage within", func(b []byte, rnd *rand.Rand) []byte {
+	{"garbage range", func(b []byte, rnd *rand.Rand) []byte {
 		for i := rnd.IntN(len(b) + 1); i < len(b) && rnd.IntN(300) > 0; i++ {
 			b[i] = byte(rnd.Uint32())
 		}
 		return b
 	}},
-	{"cut to a part", func(b []byte, rnd *rand.Rand) []byte { return b[:rnd.IntN(len(b)+1)] }},
-	{"cut to nothing", func([]byte, *rand.Rand) []byte { return []byte{} }},
-	{"garbage behind its end", func(b []byte, rnd *rand.Rand) []byte {
+	{"truncated", func(b []byte, rnd *rand.Rand) []byte { return b[:rnd.IntN(len(b)+1)] }},
+	{"truncated to zero", func([]byte, *rand.Rand) []byte { return []byte{} }},
+	{"trailing garbage", func(b []byte, rnd *rand.Rand) []byte {
 		for range 100 {
 			b = append(b, byte(rnd.Uint32()))
 		}
 		return b
 	}},
-	{"a block twice", func(b []byte, rnd *rand.Rand) []byte {
+	{"duplicate block", func(b []byte, rnd *rand.Rand) []byte {
 		from := rnd.IntN(len(b) + 1)
 		block := clone(b[from:min(len(b), from+256)])
 		return slices.Insert(b, from, block...)

@@ -127,9 +127,9 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 	}
 }
 
-// TestEnablingTheCeiling frees a disk that filled up while early deletion was off. The history of
+// TestEnablingCeilingFreesFullDisk frees a disk that filled up while early deletion was off. The history of
 // deletions survives a restart.
-func TestEnablingTheCeiling(t *testing.T) {
+func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{"log.retention.disk.usage.percent": "100"})

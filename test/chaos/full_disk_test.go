@@ -51,8 +51,8 @@ var fillers = []struct {
 	}},
 	{"to the last page, then append", 0, nil},
 	{"with a page left, then append", 4096, nil},
-	{"with room for an append and no new segment", 12 << 10, nil},
-	{"with room for half of what follows", 100 << 10, nil},
+	{"with space for an append but no new segment", 12 << 10, nil},
+	{"with space for half of the later writes", 100 << 10, nil},
 	{"just above the reserve", diskSize/20 + 40<<10, nil},
 }
 

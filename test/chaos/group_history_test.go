@@ -124,23 +124,23 @@ var groupCases = []struct {
 			s.join("b", 2, 1, 2)
 		},
 	},
-	{"a partition is taken before it is given up", classicStart, TwoOwners, func(s *groupScenario) {
+	{"a partition is acquired before it is revoked", classicStart, TwoOwners, func(s *groupScenario) {
 		s.join("c", 2, 1)
 	}},
-	{"a partition is taken after it was given up", classicStart, "", func(s *groupScenario) {
+	{"a partition is acquired after it was revoked", classicStart, "", func(s *groupScenario) {
 		s.revoke("a", 0, 1)
 		s.join("a", 2, 0)
 		s.join("c", 2, 1)
 	}},
 	{
-		"a partition is taken from a member that is out of touch", classicStart,
+		"a partition is acquired from an unreachable member", classicStart,
 		"", func(s *groupScenario) {
 			s.wait(testSession)
 			s.join("c", 2, 0, 1)
 		},
 	},
 	{
-		"a generation is given a second time after a restart", classicStart, EpochRegressed,
+		"a generation is reused after a restart", classicStart, EpochRegressed,
 		func(s *groupScenario) {
 			s.revoke("a", 0, 1)
 			s.join("a", 3, 0, 1)
@@ -149,7 +149,7 @@ var groupCases = []struct {
 		},
 	},
 	{
-		"a commit of a generation that is over is taken", classicStart, StaleCommit,
+		"a commit from an old generation is accepted", classicStart, StaleCommit,
 		func(s *groupScenario) {
 			s.revoke("a", 0, 1)
 			s.join("a", 2, 0, 1)
@@ -167,17 +167,17 @@ var groupCases = []struct {
 		s.join("a", 2, 0, 1)
 		s.ackCommit(rq)
 	}},
-	{"a committed offset went back by a commit", classicStart, OffsetRegressed, func(s *groupScenario) {
+	{"a commit rewinds a committed offset", classicStart, OffsetRegressed, func(s *groupScenario) {
 		s.commit("a", 1, 0, 9)
 	}},
 	{
-		"a committed offset is read lower after a restart", classicStart, OffsetRegressed,
+		"a committed offset regresses after a restart", classicStart, OffsetRegressed,
 		func(s *groupScenario) {
 			s.read(0, 9)
 		},
 	},
 	{
-		"a committed offset is gone after a restart", classicStart, OffsetRegressed,
+		"a committed offset is lost after a restart", classicStart, OffsetRegressed,
 		func(s *groupScenario) {
 			s.read(0, -1)
 		},
@@ -201,7 +201,7 @@ var groupCases = []struct {
 		s.respond(rq, &GroupEvent{Offsets: map[int32]int64{0: 10}})
 	}},
 	{
-		"a partition is given before it is given up", consumerStart, TwoOwners,
+		"a partition is assigned before it is revoked", consumerStart, TwoOwners,
 		func(s *groupScenario) {
 			s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 		},
@@ -213,24 +213,24 @@ var groupCases = []struct {
 			s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 		},
 	},
-	{"a partition is given after it was given up", consumerStart, "", func(s *groupScenario) {
+	{"a partition is assigned after it was revoked", consumerStart, "", func(s *groupScenario) {
 		s.heartbeat("a", 2, 2, nil, partitionList(0))
 		s.heartbeat("a", 2, 3, partitionList(0), partitionList(0))
 		s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 	}},
-	{"a partition is given after its member left", consumerStart, "", func(s *groupScenario) {
+	{"a partition is assigned after its member left", consumerStart, "", func(s *groupScenario) {
 		s.heartbeat("a", -1, -1, nil, nil)
 		s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 	}},
 	{
-		"a partition is given when its member's session is over", consumerStart,
+		"a partition is assigned after its member's session expired", consumerStart,
 		"", func(s *groupScenario) {
 			s.wait(testSession)
 			s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 		},
 	},
 	{
-		"a partition is given when its member took too long to give it up", consumerStart,
+		"a partition is assigned after its member's rebalance timeout", consumerStart,
 		"", func(s *groupScenario) {
 			s.heartbeat("a", 2, 2, nil, partitionList(0))
 			for range 3 {
@@ -240,24 +240,24 @@ var groupCases = []struct {
 			s.heartbeat("c", 0, 3, partitionList(), partitionList(1))
 		},
 	},
-	{"a partition is given after its member was fenced", consumerStart, "", func(s *groupScenario) {
+	{"a partition is assigned after its member was fenced", consumerStart, "", func(s *groupScenario) {
 		s.respond(s.add(&GroupEvent{Kind: ConsumerGroupHeartbeat, Member: "a", Epoch: 2}),
 			&GroupEvent{Code: 110})
 		s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 	}},
-	{"a member's epoch falls", consumerStart, EpochRegressed, func(s *groupScenario) {
+	{"a member epoch decreases", consumerStart, EpochRegressed, func(s *groupScenario) {
 		s.heartbeat("a", 2, 1, nil, nil)
 	}},
-	{"a group's epoch falls", consumerStart, EpochRegressed, func(s *groupScenario) { s.groupEpoch(1) }},
+	{"a group epoch decreases", consumerStart, EpochRegressed, func(s *groupScenario) { s.groupEpoch(1) }},
 	{
-		"a commit of a member that lost the partition is taken", consumerStart, StaleCommit,
+		"a commit from a member that lost the partition is accepted", consumerStart, StaleCommit,
 		func(s *groupScenario) {
 			s.wait(testSession)
 			s.heartbeat("c", 0, 3, partitionList(), partitionList(0, 1))
 			s.commit("a", 2, 0, 12)
 		},
 	},
-	{"a commit went back", consumerStart, OffsetRegressed, func(s *groupScenario) {
+	{"a committed offset regresses", consumerStart, OffsetRegressed, func(s *groupScenario) {
 		s.commit("b", 2, 2, 19)
 	}},
 }

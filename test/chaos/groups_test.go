@@ -54,8 +54,8 @@ func TestGroups(t *testing.T) {
 	runGroups(t, 1, 1, groups, rebalances, 2*time.Second, 1500*time.Millisecond)
 }
 
-// TestGroupsOverBrokers has the groups' coordinators on three brokers.
-func TestGroupsOverBrokers(t *testing.T) {
+// TestGroupsAcrossBrokers has the groups' coordinators on three brokers.
+func TestGroupsAcrossBrokers(t *testing.T) {
 	tier.Integration(t)
 	groups, rebalances := 6, 40
 	if testing.Short() {
@@ -72,8 +72,8 @@ func TestGroupsCampaign(t *testing.T) {
 	runGroups(t, 1, *SeedFlag, 50, *rebalanceFlag, 3*time.Second, 10*time.Second)
 }
 
-// TestGroupsOverBrokersCampaign is the long form of TestGroupsOverBrokers, with 20 concurrent groups.
-func TestGroupsOverBrokersCampaign(t *testing.T) {
+// TestGroupsAcrossBrokersCampaign is the long form of TestGroupsAcrossBrokers, with 20 concurrent groups.
+func TestGroupsAcrossBrokersCampaign(t *testing.T) {
 	if *rebalanceFlag == 0 {
 		t.Skip("campaign: -faults.rebalances=2000")
 	}

@@ -94,10 +94,10 @@ func TestAbusedConnections(t *testing.T) {
 		closed bool // at once
 	}{
 		{"slow-loris", version[:9], false},
-		{"half a length", []byte{0, 0}, false},
+		{"partial length prefix", []byte{0, 0}, false},
 		{"claims 100 MiB", []byte{0x06, 0x40, 0, 0, 0, 3, 0, 12}, false},
 		{"claims 2 GiB", []byte{0x7f, 0xff, 0xff, 0xff, 0, 3, 0, 12}, true},
-		{"claims less than nothing", []byte{0xff, 0xff, 0xff, 0xff}, true},
+		{"claims a negative length", []byte{0xff, 0xff, 0xff, 0xff}, true},
 		{"speaks HTTP", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), true},
 		{"connects and sends nothing", nil, false},
 		{"sends one request and stays idle", version, false},

@@ -38,17 +38,17 @@ var recordFaults = []struct {
 	kind    Anomaly
 	corrupt func(l *RecordHistory, v *PartitionView, rnd *rand.Rand)
 }{
-	{"the last record is gone", Lost, func(_ *RecordHistory, v *PartitionView, _ *rand.Rand) {
+	{"the last record is lost", Lost, func(_ *RecordHistory, v *PartitionView, _ *rand.Rand) {
 		v.Records, v.High = v.Records[:len(v.Records)-1], v.High-1
 	}},
-	{"the first records are gone", Lost, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
+	{"the first records are lost", Lost, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
 		n := 1 + rnd.IntN(len(v.Records)-1)
 		v.Records, v.Start = v.Records[n:], v.Records[n].Offset
 	}},
-	{"everything is gone", Lost, func(_ *RecordHistory, v *PartitionView, _ *rand.Rand) {
+	{"all records are lost", Lost, func(_ *RecordHistory, v *PartitionView, _ *rand.Rand) {
 		*v = PartitionView{}
 	}},
-	{"one is gone and the rest moved up", Lost, func(_ *RecordHistory, v *PartitionView,
+	{"a record is lost and later offsets shift", Lost, func(_ *RecordHistory, v *PartitionView,
 		rnd *rand.Rand,
 	) {
 		i := rnd.IntN(len(v.Records) - 1)
@@ -58,12 +58,12 @@ var recordFaults = []struct {
 		}
 		v.High--
 	}},
-	{"one is there twice", Duplicated, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
+	{"a record is duplicated", Duplicated, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
 		r := v.Records[rnd.IntN(len(v.Records))]
 		r.Offset = v.High
 		v.Records, v.High = append(v.Records, r), v.High+1
 	}},
-	{"two changed places", Reordered, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
+	{"two records are reordered", Reordered, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
 		i := rnd.IntN(len(v.Records) - 1)
 		a, b := &v.Records[i], &v.Records[i+1]
 		a.Key, b.Key, a.Value, b.Value = b.Key, a.Key, b.Value, a.Value
@@ -72,7 +72,7 @@ var recordFaults = []struct {
 		b := v.Records[rnd.IntN(len(v.Records))].Value
 		b[idSize+rnd.IntN(len(b)-idSize)] ^= 1 << rnd.IntN(8)
 	}},
-	{"a value is cut short", Changed, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
+	{"a value is truncated", Changed, func(_ *RecordHistory, v *PartitionView, rnd *rand.Rand) {
 		r := &v.Records[rnd.IntN(len(v.Records))]
 		r.Value = r.Value[:idSize-1]
 	}},
@@ -101,19 +101,19 @@ var recordFaults = []struct {
 		r := RecordID{2, 3}
 		v.Records, v.High = append(v.Records, ServedRecord{v.High, r.Key(), r.Value(30)}), v.High+1
 	}},
-	{"two were acknowledged at one offset", Inconsistent, func(l *RecordHistory, v *PartitionView,
+	{"two records were acknowledged at one offset", Inconsistent, func(l *RecordHistory, v *PartitionView,
 		rnd *rand.Rand,
 	) {
 		at := rnd.Int64N(v.High - 1)
 		r, _ := v.Records[at+1].Identify()
 		l.Acknowledge(tp0, r, 1, at, 0)
 	}},
-	{"the high watermark went back", Regressed, func(l *RecordHistory, v *PartitionView,
+	{"the high watermark regressed", Regressed, func(l *RecordHistory, v *PartitionView,
 		_ *rand.Rand,
 	) {
 		l.Adopt(tp0, PartitionView{High: v.High + 1, Records: v.Records})
 	}},
-	{"the log start went back", Regressed, func(l *RecordHistory, v *PartitionView, rnd *rand.Rand) {
+	{"the log start offset regressed", Regressed, func(l *RecordHistory, v *PartitionView, rnd *rand.Rand) {
 		l.ConfirmLogStart(tp0, 1+rnd.Int64N(v.High))
 	}},
 }
@@ -156,7 +156,7 @@ func TestRecordHistoryAcceptsValidHistories(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		l, v := validHistory(20, rnd)
 		cut := 1 + rnd.IntN(len(v.Records)-1)
-		t.Run(fmt.Sprint("a power cut takes the end/", seed), func(t *testing.T) {
+		t.Run(fmt.Sprint("power loss truncates the tail/", seed), func(t *testing.T) {
 			short := PartitionView{High: int64(cut), Records: v.Records[:cut]}
 			good(t, l, short, Expectation{At: EndOfTime, Lossy: true})
 			bad(t, l, short, Expectation{At: EndOfTime}, Lost)

@@ -28,7 +28,7 @@ const (
 
 var faultNames = [faultKinds]string{
 	"passed", "delayed", "overtaken", "twice", "late", "unsent",
-	"unanswered",
+	"response dropped",
 }
 
 // requestFault is the fault for one request and its delay.

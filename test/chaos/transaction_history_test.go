@@ -93,12 +93,12 @@ var transactionFaults = []struct {
 	kind    Anomaly
 	corrupt func(records []outputRecord, outcomes map[TxnID]bool, rnd *rand.Rand) []outputRecord
 }{
-	{"an entry is there twice", Duplicated, func(r []outputRecord, _ map[TxnID]bool,
+	{"an entry is duplicated", Duplicated, func(r []outputRecord, _ map[TxnID]bool,
 		rnd *rand.Rand,
 	) []outputRecord {
 		return append(r, r[pickEntry(r, rnd)])
 	}},
-	{"a transaction is there twice", Duplicated, func(r []outputRecord, _ map[TxnID]bool,
+	{"a transaction is duplicated", Duplicated, func(r []outputRecord, _ map[TxnID]bool,
 		rnd *rand.Rand,
 	) []outputRecord {
 		for _, p := range r {
@@ -121,18 +121,18 @@ var transactionFaults = []struct {
 		}
 		return append(r, outputRecord{receipt: &rc})
 	}},
-	{"an entry is gone", Lost, func(r []outputRecord, _ map[TxnID]bool,
+	{"an entry is lost", Lost, func(r []outputRecord, _ map[TxnID]bool,
 		rnd *rand.Rand,
 	) []outputRecord {
 		i := pickEntry(r, rnd)
 		return slices.Delete(r, i, i+1)
 	}},
-	{"a transaction is gone", Lost, func(r []outputRecord, _ map[TxnID]bool,
+	{"a transaction is lost", Lost, func(r []outputRecord, _ map[TxnID]bool,
 		rnd *rand.Rand,
 	) []outputRecord {
 		return slices.DeleteFunc(r, inTransaction(txnIDOf(r[rnd.IntN(len(r))])))
 	}},
-	{"a committed transaction without transfers is gone", Lost, func(r []outputRecord,
+	{"a committed transaction without transfers is lost", Lost, func(r []outputRecord,
 		out map[TxnID]bool,
 		_ *rand.Rand,
 	) []outputRecord {
@@ -160,7 +160,7 @@ var transactionFaults = []struct {
 				q.partition == p.partition
 		})
 	}},
-	{"only the receipt is there", Torn, func(r []outputRecord, _ map[TxnID]bool,
+	{"only the receipt is present", Torn, func(r []outputRecord, _ map[TxnID]bool,
 		rnd *rand.Rand,
 	) []outputRecord {
 		t := txnIDOf(r[rnd.IntN(len(r))])

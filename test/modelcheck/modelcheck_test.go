@@ -8,7 +8,7 @@ import (
 // TestInvariantsHold explores every state reachable with a few faults.
 func TestInvariantsHold(t *testing.T) {
 	for name, may := range map[string]budget{
-		"a shrink and a doubt":             budgetOf(records, shrinks, unknown),
+		"a shrink and an unknown outcome":  budgetOf(records, shrinks, unknown),
 		"a crash and a shrink":             budgetOf(records, crashes, shrinks),
 		"a crash and a stop":               budgetOf(records, crashes, stops),
 		"two fences and a shrink":          budgetOf(records, shrinks, fences, fences),

@@ -42,7 +42,7 @@ var allRules = []rule{
 		budgetOf(records, shrinks, crashes),
 	},
 	{
-		"high-watermark", "a replica that joins the ISR has what is committed",
+		"high-watermark", "a replica that joins the ISR has all committed records",
 		rules{highWatermark: true},
 		budgetOf(records, shrinks),
 	},
@@ -82,7 +82,7 @@ var allRules = []rule{
 		budgetOf(records, fences),
 	},
 	{
-		"fenced-answers", "a follower discards a response from an older epoch (KAFKA-18991)",
+		"fenced-responses", "a follower discards a response from an older epoch (KAFKA-18991)",
 		rules{fencedResponses: true},
 		budgetOf(records, records, fences, elections, delays),
 	},

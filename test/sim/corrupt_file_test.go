@@ -38,7 +38,7 @@ var roles = []struct {
 	{"follower", func(t *testing.T, r *rand.Rand, file string, corruption chaos.Corruption) {
 		corruptOneReplica(t, r, file, corruption, 1)
 	}},
-	{"only one in sync", corruptOnlyISRMember},
+	{"only ISR member", corruptOnlyISRMember},
 }
 
 // TestClusterCorruptionCampaign applies every kind of corruption to every kind of file on one stopped broker of three.

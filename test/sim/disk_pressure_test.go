@@ -163,9 +163,9 @@ func TestRebuiltReplicaKeepsHistory(t *testing.T) {
 	})
 }
 
-// TestTightestBrokerRejoins restarts the broker that bounds retention, while the others retain more.
+// TestRetentionLimitingBrokerRejoins restarts the broker that bounds retention, while the others retain more.
 // Its history names the groups that had not read the deleted records.
-func TestTightestBrokerRejoins(t *testing.T) {
+func TestRetentionLimitingBrokerRejoins(t *testing.T) {
 	runDiskScenario(t, [3]int64{64, 64, 20}, func(s *diskScenario) {
 		s.create("orders", 1, 2, 3)
 		s.produce("orders", 100)

@@ -74,7 +74,7 @@ func TestFencing(t *testing.T) {
 					t.Fatalf("seed %d failed; skipping the remaining seeds", seed)
 				}
 			}
-			for what, all := range map[string][]time.Duration{"fenced": fenced, "another leads": served} {
+			for what, all := range map[string][]time.Duration{"fenced": fenced, "new leader serves": served} {
 				slices.Sort(all)
 				t.Logf("%d times %s, %s after %v (median), %v (p99), %v (longest)", len(all), l.name, what,
 					all[len(all)/2], all[len(all)*99/100], all[len(all)-1])

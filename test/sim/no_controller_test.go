@@ -219,9 +219,9 @@ func fetchAtEnd(c *chaos.Client) error {
 	return chaos.CodeError(resp.Responses[0].Partitions[0].ErrorCode)
 }
 
-// TestReplacedLeaderConfirmsNothing has the controller replace a leader that does not learn of it, while its
+// TestDeposedLeaderCannotConfirmLeadership has the controller replace a leader that does not learn of it, while its
 // follower fetches until the last moment.
-func TestReplacedLeaderConfirmsNothing(t *testing.T) {
+func TestDeposedLeaderCannotConfirmLeadership(t *testing.T) {
 	tier.Integration(t)
 	for name, fault := range map[string]func(*pair){
 		"controller unreachable": func(p *pair) {

@@ -16,10 +16,10 @@ import (
 func TestAllBrokersCrash(t *testing.T) {
 	tier.Integration(t)
 	for name, back := range map[string][]int{
-		"two come back":                      {0, 1},
-		"two come back, one without records": {0, 2},
-		"the one without records is first":   {2, 1, 0},
-		"the one without records is last":    {0, 1, 2},
+		"two restart":                        {0, 1},
+		"two restart, one with an empty log": {0, 2},
+		"empty replica restarts first":       {2, 1, 0},
+		"empty replica restarts last":        {0, 1, 2},
 	} {
 		for _, delay := range []time.Duration{0, 3 * time.Second} {
 			for _, silent := range []bool{false, true} { // a powered-off machine drops connection attempts instead of refusing them
@@ -56,9 +56,9 @@ func crashAll(t *testing.T, back []int, delay time.Duration, silent bool) {
 	}
 }
 
-// TestOnePowerCutLosesNothing has two replicas with the latest records, one of which loses them in a power loss. The
+// TestSinglePowerLossLosesNoRecords has two replicas with the latest records, one of which loses them in a power loss. The
 // partition must wait for the other, whatever happens to it and however long it takes.
-func TestOnePowerCutLosesNothing(t *testing.T) {
+func TestSinglePowerLossLosesNoRecords(t *testing.T) {
 	sleep := func() { time.Sleep(5 * time.Second) }
 	for name, scenario := range map[string]func(leader, follower, behind *Machine){
 		"the follower was stopped": func(leader, follower, _ *Machine) {

@@ -14,9 +14,9 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-// TestSmallDiskShortensTheTopic gives one of three brokers less capacity. It must ask the leaders to delete records,
+// TestSmallDiskShortensRetention gives one of three brokers less capacity. It must ask the leaders to delete records,
 // so that all replicas start at the same offset and no write is rejected.
-func TestSmallDiskShortensTheTopic(t *testing.T) {
+func TestSmallDiskShortensRetention(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := New(t, 1, 3, config.Map{})

@@ -21,27 +21,27 @@ func TestFollowerLag(t *testing.T) {
 		now     int
 		lags    bool
 	}{
-		"in sync, and not heard of for a while": {func(*Progress) {}, 10, 30, false},
-		"in sync, and not heard of for long":    {func(*Progress) {}, 10, 31, true},
-		"it has everything, for hours": {func(p *Progress) {
+		"no fetch for the maximum lag time":    {func(*Progress) {}, 10, 30, false},
+		"no fetch beyond the maximum lag time": {func(*Progress) {}, 10, 31, true},
+		"caught up on an idle partition": {func(p *Progress) {
 			p.recordFetch(1, 10, 10, at(1))
 		}, 10, 9999, false},
-		"it had everything for hours, until now": {func(p *Progress) {
+		"caught up until a recent append": {func(p *Progress) {
 			p.recordFetch(1, 10, 10, at(1))
 			p.recordAppend(10, at(9999))
 		}, 11, 9999 + 30, false},
-		"it had everything, long ago": {func(p *Progress) {
+		"last caught up beyond the maximum lag time": {func(p *Progress) {
 			p.recordFetch(1, 10, 10, at(1))
 			p.recordAppend(10, at(2))
 			p.recordAppend(11, at(40)) // it is already behind
 		}, 12, 40, true},
-		"it is always a little behind, under load": {func(p *Progress) {
+		"constant small lag under load": {func(p *Progress) {
 			for i := range 100 {
 				p.recordFetch(1, record.Offset(i), record.Offset(i+5), at(i))
 				p.recordResponse(record.Offset(i+1), at(i))
 			}
 		}, 104, 100, false},
-		"it fetches and doesn't get on": {func(p *Progress) {
+		"fetching without progress": {func(p *Progress) {
 			for i := range 100 {
 				p.recordFetch(1, 5, 10, at(i))
 				p.recordResponse(10, at(i))
@@ -62,12 +62,12 @@ func TestCanJoinISR(t *testing.T) {
 		end, highWatermark, start record.Offset
 		may                       bool
 	}{
-		"not heard of in this epoch":   {-1, 0, 0, false},
-		"nothing to have":              {0, 0, 0, true},
-		"without what is committed":    {5, 6, 0, false},
-		"with what is committed":       {6, 6, 0, true},
-		"kafka-7128":                   {6, 6, 7, false},
-		"with what earlier ones wrote": {7, 6, 7, true},
+		"no fetch in this epoch":           {-1, 0, 0, false},
+		"empty log":                        {0, 0, 0, true},
+		"below the high watermark":         {5, 6, 0, false},
+		"at the high watermark":            {6, 6, 0, true},
+		"kafka-7128":                       {6, 6, 7, false},
+		"at the leader epoch start offset": {7, 6, 7, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := Progress{End: c.end}

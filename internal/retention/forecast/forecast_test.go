@@ -61,11 +61,11 @@ func TestForecastRetention(t *testing.T) {
 			wantRetention: 40 * day, limit: Full, wantDisk: 1,
 		},
 		{
-			name: "time comes first", disks: []Disk{disk(1)}, wantRetention: 7 * day, limit: Time,
+			name: "time limit reached first", disks: []Disk{disk(1)}, wantRetention: 7 * day, limit: Time,
 			topic: with(topic(1, 0), func(t *Topic) { t.Age = 7 * day }),
 		},
 		{
-			name: "the disk comes before time", disks: []Disk{disk(1)}, wantRetention: 80 * day, limit: Full,
+			name: "disk limit reached before time limit", disks: []Disk{disk(1)}, wantRetention: 80 * day, limit: Full,
 			topic: with(topic(1, 0), func(t *Topic) { t.Age = 700 * day }),
 		},
 		{
