@@ -40,7 +40,7 @@ func (p pair) noisy() bool { return p.before.maxDifference(p.after) > 0.15 }
 
 // runWorkload runs the configured number of pairs of one workload in one placement.
 func (h *harness) runWorkload(ctx context.Context, w *workload, placement string) error {
-	fmt.Printf("== %s %s (%s)\n", w.id, w.title, placement)
+	fmt.Printf("== %s %s (%s)\n", w.name, w.title, placement)
 	restore, err := place(placement)
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func (h *harness) runWorkload(ctx context.Context, w *workload, placement string
 	}()
 	for _, kind := range h.opt.kinds {
 		r := &runner{h: h, w: w, kind: kind, placement: placement, dir: filepath.Join(h.opt.dir,
-			w.id+"-"+string(kind))}
+			w.name+"-"+string(kind))}
 		runners[kind] = r
 		if err := r.open(ctx); err != nil {
 			return err

@@ -2,8 +2,8 @@
 // their 95% confidence intervals, along with the machine's baseline performance.
 //
 //	go run . -list
-//	go run . -only P1,P9 -pairs 3 -short
-//	go run . -only P1 -brokers jocko -config admin.listener=127.0.0.1:8080   # to take a profile
+//	go run . -only produce-1kib,unbatched-produce -pairs 3 -short
+//	go run . -only produce-1kib -brokers jocko -config admin.listener=127.0.0.1:8080   # to take a profile
 //
 // Both brokers run on the same machine and file system, with a new topic for each run. The machine is probed before
 // and after every pair of runs, and Kafka is warmed up first. Every run reads back its records and verifies count,
@@ -58,7 +58,7 @@ func run() error {
 	}
 	if list {
 		for _, w := range workloads {
-			fmt.Printf("%-5s %-7s %s\n", w.id, w.placement, w.title)
+			fmt.Printf("%-28s %-7s %s\n", w.name, w.placement, w.title)
 		}
 		return nil
 	}
@@ -77,7 +77,7 @@ func run() error {
 	for _, w := range picked {
 		for _, p := range placements(w, opt.placement) {
 			if err := h.runWorkload(ctx, w, p); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", w.id, err))
+				errs = append(errs, fmt.Errorf("%s: %w", w.name, err))
 			}
 			if ctx.Err() != nil {
 				return errors.Join(append(errs, ctx.Err())...)
@@ -95,7 +95,7 @@ func parse() (opt options, list bool, err error) {
 	opt.config = map[string]string{}
 	var kinds string
 	flag.BoolVar(&list, "list", false, "list the workloads")
-	flag.StringVar(&opt.only, "only", "", "run these workloads: P1,P9,...")
+	flag.StringVar(&opt.only, "only", "", "run these comma-separated workloads or name prefixes, such as produce-1kib,fanout")
 	flag.IntVar(&opt.pairs, "pairs", 7, "pairs of runs")
 	flag.BoolVar(&opt.short, "short", false, "3 pairs, less data, a short warm-up, one placement")
 	flag.StringVar(&opt.placement, "placement", "",
@@ -107,8 +107,8 @@ func parse() (opt options, list bool, err error) {
 	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run")
 	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes written by a size-based run")
 	flag.Int64Var(&opt.steady, "steady-bytes", 20e9,
-		"bytes written by a steady-state run (P1s, P2s, P7as to P7ds)")
-	flag.Int64Var(&opt.logBytes, "log-bytes", 5e9, "bytes of the internal topic that G2 loads")
+		"bytes written by each steady-* workload")
+	flag.Int64Var(&opt.logBytes, "log-bytes", 5e9, "bytes of the internal topic in the load-offsets-* workloads")
 	flag.StringVar(&opt.dir, "dir", "",
 		"directory for broker data (default: the system's temporary directory)")
 	flag.StringVar(&opt.out, "out", "",
@@ -176,27 +176,20 @@ func selectWorkloads(only string, short bool) ([]*workload, error) {
 		}), nil
 	}
 	var picked []*workload
-	for id := range strings.SplitSeq(only, ",") {
-		if with, ok := measuredWith[strings.ToUpper(id)]; ok {
-			id = with
-		}
+	for name := range strings.SplitSeq(strings.ToLower(only), ",") {
 		n := len(picked)
 		for _, w := range workloads {
-			// P3 selects P3a, P3b and P3c. P1 does not select P10.
-			if strings.EqualFold(w.id, id) || strings.EqualFold(strings.TrimRight(w.id, "abcd"),
-				id) {
+			// A prefix selects a family: "fanout" selects fanout-20 and fanout-100.
+			if w.name == name || strings.HasPrefix(w.name, name+"-") {
 				picked = append(picked, w)
 			}
 		}
 		if len(picked) == n {
-			return nil, fmt.Errorf("unknown workload %q; see -list", id)
+			return nil, fmt.Errorf("unknown workload %q; see -list", name)
 		}
 	}
 	return picked, nil
 }
-
-// measuredWith maps an ID without a workload of its own to the workload that measures it.
-var measuredWith = map[string]string{"F2": "P1", "F13": "F12"}
 
 func placements(w *workload, requested string) []string {
 	switch requested {

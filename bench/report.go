@@ -13,12 +13,12 @@ import (
 
 // row is one line of the table: one value of one workload.
 type row struct {
-	id, placement, value string
-	jocko, kafka         float64 // medians
-	ratio, lo, hi        float64
-	pairs, noisy         int
-	goal                 goal
-	hasGoal              bool
+	workload, placement, value string
+	jocko, kafka               float64 // medians
+	ratio, lo, hi              float64
+	pairs, noisy               int
+	goal                       goal
+	hasGoal                    bool
 }
 
 func (h *harness) rows() []row {
@@ -52,7 +52,7 @@ func (res result) names() []string {
 }
 
 func (res result) row(name string) row {
-	r := row{id: res.w.id, placement: res.placement, value: name}
+	r := row{workload: res.w.name, placement: res.placement, value: name}
 	var jocko, kafka, ratios []float64
 	for _, p := range res.pairs {
 		a, okA := p.jocko[name]
@@ -127,11 +127,11 @@ func (h *harness) print(w io.Writer) {
 	fmt.Fprintf(w, "; runs of %s or %s MiB%s.\n", h.opt.seconds, formatNumber(float64(h.opt.bytes)/mib),
 		map[bool]string{true: ", short form"}[h.opt.short])
 	fmt.Fprintf(w, "Probes (median): %s.\n\n", h.medianProbes())
-	fmt.Fprintln(w, "| id | placement | value | Jocko | Kafka | ratio | 95 % | pairs (noisy) | floor | goal | absolute |")
+	fmt.Fprintln(w, "| workload | placement | value | Jocko | Kafka | ratio | 95 % | pairs (noisy) | floor | goal | absolute |")
 	fmt.Fprintln(w, "|---|---|---|---|---|---|---|---|---|---|---|")
 	for _, r := range h.rows() {
 		fmt.Fprintf(w, "| %s | %s | %s | %s | %s | %s | %s to %s | %d (%d) | %s | %s | %s |\n",
-			r.id, r.placement, r.value, formatNumber(r.jocko), formatNumber(r.kafka), formatNumber(r.ratio),
+			r.workload, r.placement, r.value, formatNumber(r.jocko), formatNumber(r.kafka), formatNumber(r.ratio),
 			formatNumber(r.lo), formatNumber(r.hi), r.pairs, r.noisy, r.bound(r.goal.floor),
 			r.bound(r.goal.goal), r.absolute())
 	}

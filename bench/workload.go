@@ -23,14 +23,14 @@ type values map[string]float64
 // workload is one benchmark with its goals. run measures it once. The harness repeats it, alternating between the
 // brokers.
 type workload struct {
-	id, title  string
-	placement  string            // the default
-	brokers    int               // cluster size and replication factor; 0 means 1
-	config     map[string]string // broker configuration
-	long       bool              // skipped by -short unless selected explicitly
-	ownBrokers bool              // run starts and stops its own brokers
-	run        func(ctx context.Context, e *env) (values, error)
-	goals      []goal
+	name, title string
+	placement   string            // the default
+	brokers     int               // cluster size and replication factor; 0 means 1
+	config      map[string]string // broker configuration
+	long        bool              // skipped by -short unless selected explicitly
+	ownBrokers  bool              // run starts and stops its own brokers
+	run         func(ctx context.Context, e *env) (values, error)
+	goals       []goal
 }
 
 // goal is a target for a value, either as a ratio to Kafka's or absolute.

@@ -11,7 +11,8 @@ import (
 // workloads lists the workloads in the order in which they run, with the project's performance goals.
 var workloads = []*workload{
 	{
-		id: "P1", title: "produce acks=1, 1 KiB values, 128 KiB batches, 6 partitions (and F2: memory under load)",
+		name:      "produce-1kib",
+		title:     "produce acks=1, 1 KiB values, 128 KiB batches, 6 partitions; also memory under load",
 		placement: pinned, run: produceRun(1024, 128<<10, acksLeader),
 		goals: []goal{
 			higher("MB/s", 1.2, 1.5), lower("CPU s/GB", 0.4, 0.2).atMost(0.8),
@@ -19,78 +20,88 @@ var workloads = []*workload{
 		},
 	},
 	{
-		id: "P1R", title: "P1 with pre-encoded requests, so that the broker is the bottleneck",
+		name:      "preencoded-produce",
+		title:     "produce-1kib with pre-encoded requests, so that the broker is the bottleneck",
 		placement: pinned,
 		run:       prebuiltRun(0, 1),
 		goals:     []goal{higher("MB/s", 1.2, 1.5), lower("CPU s/GB", 0.4, 0.2).atMost(0.8)},
 	},
 	{
-		id: "P2", title: "P1 with 100 B values", placement: pinned, run: produceRun(100, 128<<10, acksLeader),
+		name:  "produce-100b",
+		title: "produce-1kib with 100 B values", placement: pinned, run: produceRun(100, 128<<10, acksLeader),
 		goals: []goal{higher("records/s", 1, 1.3), lower("CPU s/GB", 0, 0.25)},
 	},
 	{
-		id: "P3a", title: "P1 with 10 KiB values", placement: pinned, run: produceRun(10<<10,
+		name: "produce-10kib", title: "produce-1kib with 10 KiB values", placement: pinned, run: produceRun(10<<10,
 			128<<10, acksLeader),
 		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
 	{
-		id: "P3b", title: "P1 with 100 KiB values", placement: pinned, run: produceRun(100<<10,
+		name: "produce-100kib", title: "produce-1kib with 100 KiB values", placement: pinned, run: produceRun(100<<10,
 			256<<10, acksLeader),
 		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
 	{
-		id: "P3c", title: "P1 with 1 MiB values", placement: pinned, run: produceRun(1<<20, 2<<20, acksLeader),
+		name:  "produce-1mib",
+		title: "produce-1kib with 1 MiB values", placement: pinned, run: produceRun(1<<20, 2<<20, acksLeader),
 		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
-	compressed("P7a", "gzip", 1),
-	compressed("P7b", "snappy", 2),
-	compressed("P7c", "lz4", 3),
-	compressed("P7d", "zstd", 4),
-	sentBy("P7ja", "gzip", "Java", javaSender),
-	sentBy("P7jb", "snappy", "Java", javaSender),
-	sentBy("P7jc", "lz4", "Java", javaSender),
-	sentBy("P7jd", "zstd", "Java", javaSender),
-	sentBy("P7ra", "gzip", "librdkafka", rdkafkaSender),
-	sentBy("P7rb", "snappy", "librdkafka", rdkafkaSender),
-	sentBy("P7rc", "lz4", "librdkafka", rdkafkaSender),
-	sentBy("P7rd", "zstd", "librdkafka", rdkafkaSender),
-	steady("P1s", "P1", produceRun(1024, 128<<10, acksLeader), higher("MB/s", 1.2, 1.5),
+	compressed("compressed-franzgo-gzip", "gzip", 1),
+	compressed("compressed-franzgo-snappy", "snappy", 2),
+	compressed("compressed-franzgo-lz4", "lz4", 3),
+	compressed("compressed-franzgo-zstd", "zstd", 4),
+	sentBy("compressed-java-gzip", "gzip", "Java", javaSender),
+	sentBy("compressed-java-snappy", "snappy", "Java", javaSender),
+	sentBy("compressed-java-lz4", "lz4", "Java", javaSender),
+	sentBy("compressed-java-zstd", "zstd", "Java", javaSender),
+	sentBy("compressed-librdkafka-gzip", "gzip", "librdkafka", rdkafkaSender),
+	sentBy("compressed-librdkafka-snappy", "snappy", "librdkafka", rdkafkaSender),
+	sentBy("compressed-librdkafka-lz4", "lz4", "librdkafka", rdkafkaSender),
+	sentBy("compressed-librdkafka-zstd", "zstd", "librdkafka", rdkafkaSender),
+	steady("steady-1kib", "produce-1kib", produceRun(1024, 128<<10, acksLeader), higher("MB/s", 1.2, 1.5),
 		lower("CPU s/GB", 0.4, 0.2)),
-	steady("P2s", "P2", produceRun(100, 128<<10, acksLeader), higher("records/s", 1, 1.3),
+	steady("steady-100b", "produce-100b", produceRun(100, 128<<10, acksLeader), higher("records/s", 1, 1.3),
 		lower("CPU s/GB", 0, 0.25)),
-	steady("P7as", "P7a (gzip)", prebuiltRun(1, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
-	steady("P7bs", "P7b (snappy)", prebuiltRun(2, 1), higher("MB/s", 1, 1.2),
+	steady("steady-gzip", "compressed-franzgo-gzip",
+		prebuiltRun(1, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
+	steady("steady-snappy", "compressed-franzgo-snappy", prebuiltRun(2, 1), higher("MB/s", 1, 1.2),
 		lower("CPU s/GB", 0, 0.7)),
-	steady("P7cs", "P7c (lz4)", prebuiltRun(3, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
-	steady("P7ds", "P7d (zstd)", prebuiltRun(4, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
+	steady("steady-lz4", "compressed-franzgo-lz4",
+		prebuiltRun(3, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
+	steady("steady-zstd", "compressed-franzgo-zstd",
+		prebuiltRun(4, 1), higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)),
 	{
-		id: "P8", title: "fsync before the acknowledgement (flush.messages=1), 64 producers, acks=all", placement: free,
+		name:  "fsync-produce",
+		title: "fsync before the acknowledgement (flush.messages=1), 64 producers, acks=all", placement: free,
 		run:   unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		goals: []goal{higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)},
 	},
-	cluster("P4", "produce, 1 KiB values, 128 KiB batches, 6 partitions", nil,
+	cluster("replicated-produce", "produce, 1 KiB values, 128 KiB batches, 6 partitions", nil,
 		produceRun(1024, 128<<10, acksAll), higher("MB/s", 2, 5), lower("CPU s/GB", 0, 0.12), lower("PSS MiB", 0.5, 0.2)),
-	cluster("P5", "P4 with an idempotent producer", nil,
+	cluster("replicated-idempotent", "replicated-produce with an idempotent producer", nil,
 		produceRun(1024, 128<<10, idempotent), higher("MB/s", 2, 5)),
-	cluster("P8b", "P8", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
+	cluster("replicated-fsync", "fsync-produce", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)),
-	cluster("L1", "end to end at 1,000 records/s", nil, endToEnd(1000, -1),
+	cluster("replicated-latency-low", "end to end at 1,000 records/s", nil, endToEnd(1000, -1),
 		lower("p50 ms", 0.8, 0.5).atMost(0.6), lower("p99 ms", 0.8, 0.4), lower("p99.9 ms", 0, 0.3)),
-	cluster("L2", "end to end at 28 MB/s, 50% of Kafka's P4 throughput on two CPUs", nil,
+	cluster("replicated-latency-medium",
+		"end to end at 28 MB/s, 50% of Kafka's replicated-produce throughput on two CPUs", nil,
 		paced{perSecond: 28_000, topics: 1, parts: partitions, valueSize: 1000}.run,
 		lower("p99 ms", 0.8, 0.4), lower("p99.9 ms", 0, 0.25)),
-	cluster("L3", "end to end at 45 MB/s, 80% of Kafka's P4 throughput", nil,
+	cluster("replicated-latency-high", "end to end at 45 MB/s, 80% of Kafka's replicated-produce throughput", nil,
 		paced{perSecond: 45_000, topics: 1, parts: partitions, valueSize: 1000}.run, lower("p99 ms", 0.6, 0.2)),
-	cluster("P16", "replica catch-up after a broker restart", defaultSessionTimeout, replicaCatchUp,
+	cluster("replica-catchup", "replica catch-up after a broker restart", defaultSessionTimeout, replicaCatchUp,
 		higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)),
-	cluster("F12b", "create 1,000 topics of three partitions", nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
+	cluster("create-topics", "create 1,000 topics of three partitions",
+		nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
 	{
-		id: "P9", title: "unbatched: 64 clients, 1 record, 1 in flight", placement: pinned,
+		name: "unbatched-produce", title: "unbatched: 64 clients, 1 record, 1 in flight", placement: pinned,
 		run:   unbatched(64, 16, 1, nil),
 		goals: []goal{higher("records/s", 1.2, 2.5), lower("CPU us/record", 0, 0.35)},
 	},
 	{
-		id: "P10", title: "1,000 producers of 10 records/s, 200 partitions (and F2: memory under load)", placement: free,
+		name:  "many-producers",
+		title: "1,000 producers of 10 records/s, 200 partitions; also memory under load", placement: free,
 		run: smallProducers(1000, 200, 10),
 		goals: []goal{
 			lower("CPU us/record", 0.6, 0.3), lower("p99 ms", 1, 0.4),
@@ -98,71 +109,75 @@ var workloads = []*workload{
 		},
 	},
 	{
-		id: "P11", title: "tail consume at 100 MB/s; CPU relative to a producer-only run",
+		name: "tail-consume", title: "tail consume at 100 MB/s; CPU relative to a producer-only run",
 		placement: pinned,
 		run:       tail(100), goals: []goal{lower("consume CPU s/GB", 1, 0.6)},
 	},
-	catchUpRow("P12a", 1, higher("MB/s", 1, 0)),
-	catchUpRow("P12b", 4, higher("MB/s", 1, 0)),
-	catchUpRow("P12c", 16, higher("MB/s", 1, 1.2)),
+	catchUpRow("consumer-catchup-1", 1, higher("MB/s", 1, 0)),
+	catchUpRow("consumer-catchup-4", 4, higher("MB/s", 1, 0)),
+	catchUpRow("consumer-catchup-16", 16, higher("MB/s", 1, 1.2)),
 	{
-		id: "P14a", title: "fan-out 1 to 20 at 20 MB/s in", placement: pinned, run: fanOut(20, 20),
+		name: "fanout-20", title: "fan-out 1 to 20 at 20 MB/s in", placement: pinned, run: fanOut(20, 20),
 		goals: []goal{lower("CPU s/GB out", 0.8, 0.5)},
 	},
 	{
-		id: "P14b", title: "fan-out 1 to 100 at 5 MB/s in", placement: pinned, run: fanOut(100, 5),
+		name: "fanout-100", title: "fan-out 1 to 100 at 5 MB/s in", placement: pinned, run: fanOut(100, 5),
 		goals: []goal{lower("CPU s/GB out", 0.8, 0.5)},
 	},
-	transactionsRow("P6a", 1),
-	transactionsRow("P6b", 8),
+	transactionsRow("transactions-1", 1),
+	transactionsRow("transactions-8", 8),
 	{
-		id: "P18", title: "100 groups committing offsets for 10 partitions in a closed loop", placement: pinned,
+		name:  "offset-commits",
+		title: "100 groups committing offsets for 10 partitions in a closed loop", placement: pinned,
 		config: coordinatorConfig, run: offsetCommits(100, 10),
 		goals: []goal{higher("commits/s", 1.5, 3)},
 	},
 	{
-		id: "L4", title: "end to end at 10,000 records/s, acks=1", placement: free,
+		name: "latency-end-to-end", title: "end to end at 10,000 records/s, acks=1", placement: free,
 		run:   endToEnd(10_000, 1),
 		goals: []goal{lower("p50 ms", 0.8, 0.4).atMost(0.15)},
 	},
 	{
-		id: "L5", title: "maximum acknowledgement latency during segment rolls, retention, compaction and topic churn", placement: free,
-		config: map[string]string{"log.retention.check.interval.ms": "5000"},
-		run:    stalls(5 * time.Minute), goals: []goal{lower("max ms", 1, 0).atMost(20)},
+		name:      "latency-max",
+		title:     "maximum acknowledgement latency during segment rolls, retention, compaction and topic churn",
+		placement: free,
+		config:    map[string]string{"log.retention.check.interval.ms": "5000"},
+		run:       stalls(5 * time.Minute), goals: []goal{lower("max ms", 1, 0).atMost(20)},
 	},
 	{
-		id: "L6", title: "one record after 60 s idle, 10,000 idle partitions", placement: free,
+		name: "latency-after-idle", title: "one record after 60 s idle, 10,000 idle partitions", placement: free,
 		ownBrokers: true,
 		run:        wakeUp(10_000, 60*time.Second, 5), goals: []goal{lower("p50 ms", 0.8, 0.3)},
 	},
 	{
-		id: "F1", title: "idle memory with 10 topics", placement: free, ownBrokers: true, run: idleMemory,
+		name: "idle-memory", title: "idle memory with 10 topics", placement: free, ownBrokers: true, run: idleMemory,
 		goals: []goal{lower("PSS MiB", 0.3, 0.1).atMost(40)},
 	},
 	{
-		id: "F4", title: "start of an empty node to the first acknowledgement", placement: free,
+		name: "startup-standalone", title: "start of an empty node to the first acknowledgement", placement: free,
 		ownBrokers: true, run: firstAck,
 		goals: []goal{lower("start ms", 0.4, 0.06).atMost(250)},
 	},
 	{
-		id: "F5", title: "start of three empty nodes to the first acknowledgement by all", placement: free,
+		name:  "startup-cluster",
+		title: "start of three empty nodes to the first acknowledgement by all", placement: free,
 		ownBrokers: true, brokers: 3, run: firstAckInCluster,
 		goals: []goal{lower("start ms", 0.5, 0.25).atMost(2000)},
 	},
 	{
-		id: "F6", title: "clean restart, 10 GB in 1,000 partitions", placement: free, ownBrokers: true,
+		name: "restart-clean", title: "clean restart, 10 GB in 1,000 partitions", placement: free, ownBrokers: true,
 		run:   restart(false, shape{topics: 10, parts: 100, bytes: 10_000_000}),
 		goals: []goal{lower("restart s", 0.5, 0.2).atMost(1)},
 	},
 	{
-		id: "F7", title: "restart after kill -9, 50 x 100 MB and 5 x 1 GB", placement: free,
+		name: "restart-unclean", title: "restart after kill -9, 50 x 100 MB and 5 x 1 GB", placement: free,
 		ownBrokers: true,
 		run: restart(true, shape{topics: 1, parts: 50, bytes: 100_000_000},
 			shape{topics: 1, parts: 5, bytes: 1_000_000_000}),
 		goals: []goal{lower("restart s", 0.5, 0.15).atMost(2)},
 	},
 	{
-		id: "F12", title: "create 10,000 partitions, 100 topics of 100 (and F13: idle)",
+		name: "create-partitions", title: "create 10,000 partitions, 100 topics of 100; also their idle cost",
 		placement: free, ownBrokers: true,
 		run: manyPartitions(10_000),
 		goals: []goal{
@@ -172,28 +187,29 @@ var workloads = []*workload{
 		},
 	},
 	{
-		id: "F14", title: "10,000 partitions with 10 records/s of 100 B each, one group", placement: free,
+		name: "many-partitions", title: "10,000 partitions with 10 records/s of 100 B each, one group", placement: free,
 		run:   paced{perSecond: 100_000, topics: 100, parts: 100, valueSize: 100}.run,
 		goals: []goal{higher("records/s", 1, 0), lower("CPU us/record", 0.8, 0.4), lower("p99 ms", 0, 0.3)},
 	},
 	{
-		id: "F17", title: "10,000 idle connections", placement: free, ownBrokers: true,
+		name: "idle-connections", title: "10,000 idle connections", placement: free, ownBrokers: true,
 		run:   idleConnections(10_000),
 		goals: []goal{lower("KiB/connection", 0.5, 0).atMost(8)},
 	},
-	rebalanceRow("F19a", "classic, range", classic(kgo.RangeBalancer()), 20),
-	rebalanceRow("F19b", "classic, cooperative-sticky", classic(kgo.CooperativeStickyBalancer()),
+	rebalanceRow("rebalance-range", "classic, range", classic(kgo.RangeBalancer()), 20),
+	rebalanceRow("rebalance-cooperative", "classic, cooperative-sticky", classic(kgo.CooperativeStickyBalancer()),
 		11),
-	rebalanceRow("F19c", "consumer, uniform", consumer(), 11),
-	withoutAssignmentInterval(rebalanceRow("F19d", "consumer, uniform, group.consumer.assignment.interval.ms=0",
+	rebalanceRow("rebalance-consumer", "consumer, uniform", consumer(), 11),
+	withoutAssignmentInterval(rebalanceRow("rebalance-no-interval",
+		"consumer, uniform, group.consumer.assignment.interval.ms=0",
 		consumer(), 11)),
-	idleGroupsRow("G1a", "classic protocol, a heartbeat each 3 s", classic(kgo.RangeBalancer()),
+	idleGroupsRow("idle-groups-classic", "classic protocol, a heartbeat each 3 s", classic(kgo.RangeBalancer()),
 		3*time.Second),
-	idleGroupsRow("G1b", "consumer protocol, a heartbeat each 5 s", consumer(), 5*time.Second),
-	loadingRow("G2a", 1),
-	loadingRow("G2b", 50),
+	idleGroupsRow("idle-groups-consumer", "consumer protocol, a heartbeat each 5 s", consumer(), 5*time.Second),
+	loadingRow("load-offsets-1", 1),
+	loadingRow("load-offsets-50", 50),
 	{
-		id: "F21", title: "size of the binary, or of the jars", placement: free, ownBrokers: true,
+		name: "binary-size", title: "size of the binary, or of the jars", placement: free, ownBrokers: true,
 		run:   binarySize,
 		goals: []goal{lower("MiB", 0, 0).atMost(40)},
 	},
@@ -204,26 +220,27 @@ var workloads = []*workload{
 var defaultSessionTimeout = map[string]string{"broker.session.timeout.ms": "9000"}
 
 // cluster returns a workload with three brokers, replication factor 3, acks=all and min.insync.replicas=2.
-func cluster(id, title string, config map[string]string,
+func cluster(name, title string, config map[string]string,
 	run func(context.Context, *env) (values, error), goals ...goal,
 ) *workload {
 	return &workload{
-		id: id, title: title + "; three brokers, three replicas, acks=all", placement: free, brokers: 3, config: config,
+		name:  name,
+		title: title + "; three brokers, three replicas, acks=all", placement: free, brokers: 3, config: config,
 		run: run, goals: goals,
 	}
 }
 
-func compressed(id, codec string, number int8) *workload {
+func compressed(name, codec string, number int8) *workload {
 	return &workload{
-		id: id, title: "produce of " + codec +
+		name: name, title: "produce of " + codec +
 			" batches as franz-go makes them, in advance, sizes uncompressed", placement: pinned,
 		run: prebuiltRun(number, 1), goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)},
 	}
 }
 
-func sentBy(id, codec, client string, send sender) *workload {
+func sentBy(name, codec, client string, send sender) *workload {
 	return &workload{
-		id: id, title: "produce of " + codec + " batches that " + client +
+		name: name, title: "produce of " + codec + " batches that " + client +
 			" made, sizes uncompressed", placement: pinned,
 		run: externalClientRun(send, codec), goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.7)},
 	}
@@ -231,11 +248,11 @@ func sentBy(id, codec, client string, send sender) *workload {
 
 // steady returns a variant of a workload that writes -steady-bytes, enough to fill the page cache so that the disk
 // limits throughput.
-func steady(id, base string, run func(context.Context, *env) (values, error),
+func steady(name, base string, run func(context.Context, *env) (values, error),
 	goals ...goal,
 ) *workload {
 	return &workload{
-		id: id, title: base + " in the steady state, 20 GB", placement: pinned, long: true,
+		name: name, title: base + " in the steady state, 20 GB", placement: pinned, long: true,
 		goals: goals,
 		run: func(ctx context.Context, e *env) (values, error) {
 			if !e.warming {
@@ -246,17 +263,17 @@ func steady(id, base string, run func(context.Context, *env) (values, error),
 	}
 }
 
-func catchUpRow(id string, consumers int, throughput goal) *workload {
+func catchUpRow(name string, consumers int, throughput goal) *workload {
 	return &workload{
-		id: id, title: "catch-up from the page cache, " + itoa(consumers) + " consumers",
+		name: name, title: "catch-up from the page cache, " + itoa(consumers) + " consumers",
 		placement: pinned,
 		run:       catchUp(consumers), goals: []goal{throughput, lower("CPU s/GB", 0, 0.65)},
 	}
 }
 
-func transactionsRow(id string, producers int) *workload {
+func transactionsRow(name string, producers int) *workload {
 	return &workload{
-		id: id, title: "transactions of 100 records of 1 KiB to each of 4 partitions, " +
+		name: name, title: "transactions of 100 records of 1 KiB to each of 4 partitions, " +
 			itoa(producers) + " producers", placement: pinned,
 		config: coordinatorConfig, run: transactions(producers),
 		goals: []goal{higher("txn/s", 1, 2), lower("commit p99 ms", 0, 0.4)},
@@ -266,10 +283,12 @@ func transactionsRow(id string, producers int) *workload {
 // rebalanceRow returns a workload with 200 members that subscribe to 10 topics of 200 partitions. With 20 topics of
 // 100, the range assignor would leave half of the members idle. maxPerMember is the largest allowed assignment after
 // one member has left.
-func rebalanceRow(id, protocol string, r memberFactory, maxPerMember int) *workload {
+func rebalanceRow(name, protocol string, r memberFactory, maxPerMember int) *workload {
 	return &workload{
-		id: id, title: "a group of 200 members and 2,000 partitions from join to stable, and after one leaves: " + protocol, placement: pinned,
-		config: coordinatorConfig, run: rebalance(r, 10, 200, stableStates{
+		name:      name,
+		title:     "a group of 200 members and 2,000 partitions from join to stable, and after one leaves: " + protocol,
+		placement: pinned,
+		config:    coordinatorConfig, run: rebalance(r, 10, 200, stableStates{
 			stableState{200, 2000, 10},
 			stableState{199, 2000, maxPerMember},
 		}),
@@ -285,17 +304,19 @@ func withoutAssignmentInterval(w *workload) *workload {
 	return w
 }
 
-func idleGroupsRow(id, protocol string, r memberFactory, interval time.Duration) *workload {
+func idleGroupsRow(name, protocol string, r memberFactory, interval time.Duration) *workload {
 	return &workload{
-		id: id, title: "1,000 idle groups of 3 members: " + protocol, placement: free, ownBrokers: true,
+		name: name, title: "1,000 idle groups of 3 members: " + protocol, placement: free, ownBrokers: true,
 		config: coordinatorConfig, run: idleGroups(1000, r, interval),
 		goals: []goal{lower("idle CPU %", 0, 0.3), lower("RSS MiB", 0, 0.2)},
 	}
 }
 
-func loadingRow(id string, parts int32) *workload {
+func loadingRow(name string, parts int32) *workload {
 	return &workload{
-		id: id, title: "start over 5 GB of committed offsets (500 MB in the short form), 100,000 keys, in " + itoa(int(parts)) + " partitions", placement: free, ownBrokers: true,
+		name:      name,
+		title:     "start over 5 GB of committed offsets (500 MB in the short form), 100,000 keys, in " + itoa(int(parts)) + " partitions",
+		placement: free, ownBrokers: true,
 		config: loadingConfig(parts), run: loadOffsets(parts),
 		goals: []goal{lower("all groups s", 0, 0).atMost(15), lower("peak RSS MiB", 0,
 			0).atMost(256)},
