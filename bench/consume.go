@@ -45,7 +45,7 @@ func prebuiltRun(codec int8, acks int16) func(context.Context, *env) (values, er
 // without the consumer.
 func tail(mbPerSecond float64) func(context.Context, *env) (values, error) {
 	return func(ctx context.Context, e *env) (values, error) {
-		producerOnly, _, err := tailPhase(ctx, e, e.topic+"-alone", mbPerSecond*mb, 0)
+		producerOnly, _, err := tailPhase(ctx, e, e.topic+"-baseline", mbPerSecond*mb, 0)
 		if err != nil {
 			return nil, err
 		}

@@ -20,7 +20,7 @@ import (
 
 // BenchmarkQuietPass measures the disk monitor pass that a broker runs every three seconds, with 10,000 partitions
 // and nothing to delete. The goals are 20 ms of CPU time and no acknowledgement delayed by more than 5 ms.
-// Acknowledgements wait for appends, so worst-append-ms reports the slowest append during passes, and worst-alone-ms
+// Acknowledgements wait for appends, so worst-append-ms reports the slowest append during passes, and worst-baseline-ms
 // the slowest without them.
 //
 //	go test -run '^$' -bench QuietPass .
@@ -36,7 +36,7 @@ func BenchmarkQuietPass(b *testing.B) {
 	for b.Loop() {
 		monitor.Pass(context.Background())
 	}
-	b.ReportMetric(baseline.Seconds()*1e3, "worst-alone-ms")
+	b.ReportMetric(baseline.Seconds()*1e3, "worst-baseline-ms")
 	b.ReportMetric(stopAppends().Seconds()*1e3, "worst-append-ms")
 	before := cpuTime()
 	const passes = 20

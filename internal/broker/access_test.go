@@ -101,10 +101,10 @@ func (g *authorizingBroker) setCurrentAPI(key protocol.Key) {
 
 func (g *authorizingBroker) Allows(c auth.Client, op auth.Operation, r auth.Resource) bool {
 	if c.Principal != auth.Anonymous || c.Host != "127.0.0.1" {
-		panic("asked for " + c.Principal.String() + " at " + c.Host)
+		panic("unexpected authorization for " + c.Principal.String() + " at " + c.Host)
 	}
 	if (r.Type == auth.Cluster) != (r.Name == auth.ClusterName) {
-		panic("asked for the " + r.Type.String() + " " + r.Name)
+		panic("unexpected authorization of " + r.Type.String() + " " + r.Name)
 	}
 	return g.AllowsAny(c, op, r.Type)
 }

@@ -94,9 +94,9 @@ func checkUntouched(t *testing.T, l *Log, want []byte) {
 		t.Errorf("log contents differ: got %d bytes, want %d", len(got), len(want))
 	}
 	l.mu.Lock()
-	s, folder := l.segments.active(), l.path
+	s, logDir := l.segments.active(), l.path
 	l.mu.Unlock()
-	if info, err := l.env.fs.Stat(s.file(folder, logSuffix)); err != nil || info.Size != s.size {
+	if info, err := l.env.fs.Stat(s.file(logDir, logSuffix)); err != nil || info.Size != s.size {
 		t.Errorf("got file size %d, want segment size %d: %v", info.Size, s.size, err)
 	}
 }
@@ -149,7 +149,7 @@ func TestAppendFollower(t *testing.T) {
 	big := at(3, 0, batch(3, 2000, 1))
 	tests := map[string]struct {
 		buf     []byte
-		refused error
+		wantErr error
 		end     record.Offset
 	}{
 		"at the end":  {at(3, 0, batch(2, 10, 1)), nil, 5},
@@ -194,11 +194,11 @@ func TestAppendFollower(t *testing.T) {
 			mustAppend(t, l, batch(3, 10, 1))
 			before, sent := readAll(t, l), bytes.Clone(test.buf)
 			a, err := l.AppendFollower(test.buf)
-			if !errors.Is(err, test.refused) || l.End() != test.end {
+			if !errors.Is(err, test.wantErr) || l.End() != test.end {
 				t.Fatalf("append returned %+v, %v; got log end offset %d, want %d", a, err, l.End(), test.end)
 			}
 			want := slices.Concat(before, sent)
-			if test.refused != nil {
+			if test.wantErr != nil {
 				want = before
 			}
 			if got := readAll(t, l); !bytes.Equal(got, want) {

@@ -42,9 +42,9 @@ func TestCloseWithSyncAll(t *testing.T) {
 				case vfs.OpSyncAll:
 					return tc.all
 				case vfs.OpSync, vfs.OpDatasync, vfs.OpSyncDir:
-					if folder := filepath.Base(filepath.Dir(op.Path)); strings.HasPrefix(folder, "many") {
-						synced[folder] = true
-						if folder == "many7-0" {
+					if dirName := filepath.Base(filepath.Dir(op.Path)); strings.HasPrefix(dirName, "many") {
+						synced[dirName] = true
+						if dirName == "many7-0" {
 							return tc.one
 						}
 					}

@@ -16,7 +16,7 @@ import (
 // TestReadStopsAtCorruption corrupts one of a segment's ten batches and reads them all. The earlier batches are
 // served, and the corrupt one is rejected with its position.
 func TestReadStopsAtCorruption(t *testing.T) {
-	const size, damagedAt = 400, 6
+	const size, corruptAt = 400, 6
 	add := func(at, by int) func([]byte) {
 		return func(b []byte) {
 			binary.BigEndian.PutUint32(b[at:], binary.BigEndian.Uint32(b[at:])+uint32(by))
@@ -35,7 +35,7 @@ func TestReadStopsAtCorruption(t *testing.T) {
 		{"an earlier offset", add(4, -3)},
 		{"zeros", func(b []byte) { clear(b) }},
 	} {
-		for _, from := range []record.Offset{0, 4, damagedAt} {
+		for _, from := range []record.Offset{0, 4, corruptAt} {
 			t.Run(fmt.Sprintf("%s, from %d", tt.name, from), func(t *testing.T) {
 				fs, opt := vfs.NewVolatile(), testOptions("/data")
 				d := openDirs(t, fs, opt)
@@ -56,30 +56,30 @@ func TestReadStopsAtCorruption(t *testing.T) {
 					t.Fatal(err)
 				}
 				n := len(want[0])
-				tt.corrupt(b[damagedAt*n : (damagedAt+1)*n])
+				tt.corrupt(b[corruptAt*n : (corruptAt+1)*n])
 				if err := vfs.WriteAtomic(fs, name, b); err != nil {
 					t.Fatal(err)
 				}
 
 				l = openDirs(t, fs, opt).Get(TP{"orders", 0})
-				if from < damagedAt {
+				if from < corruptAt {
 					got, next, err := l.ReadBytes(nil, from, 1<<20, l.End(), true)
-					if err != nil || next != damagedAt || !bytes.Equal(got, bytes.Join(want[from:damagedAt], nil)) {
+					if err != nil || next != corruptAt || !bytes.Equal(got, bytes.Join(want[from:corruptAt], nil)) {
 						t.Fatalf("got %d bytes, next offset %d, error %v; want everything before the corrupt batch", len(got), next, err)
 					}
 					if l.Corruption() == nil {
 						t.Error("log is not marked corrupt")
 					}
 				}
-				for o := record.Offset(damagedAt); o < 10; o++ {
+				for o := record.Offset(corruptAt); o < 10; o++ {
 					got, _, err := l.ReadBytes(nil, o, 1<<20, l.End(), true)
-					if err == nil && o > damagedAt && bytes.HasPrefix(got, want[o]) {
+					if err == nil && o > corruptAt && bytes.HasPrefix(got, want[o]) {
 						continue // the index points at the corrupt batch
 					}
 					if !errors.Is(err, protocol.ErrCorruptMessage) ||
-						!strings.Contains(err.Error(), fmt.Sprintf("at position %d", damagedAt*n)) ||
+						!strings.Contains(err.Error(), fmt.Sprintf("at position %d", corruptAt*n)) ||
 						strings.Count(err.Error(), "position") > 1 {
-						t.Errorf("offset %d: %v, want position %d", o, err, damagedAt*n)
+						t.Errorf("offset %d: %v, want position %d", o, err, corruptAt*n)
 					}
 				}
 				if l.Corruption() == nil {

@@ -147,15 +147,15 @@ func corruptFile(t *testing.T, fs *vfs.Mem, file string, mutate func([]byte, *ra
 	if len(b) == 0 {
 		return false
 	}
-	spoilt := mutate(bytes.Clone(b), rand.New(rand.NewPCG(seed, uint64(len(file)))))
-	if bytes.Equal(spoilt, b) {
+	corrupted := mutate(bytes.Clone(b), rand.New(rand.NewPCG(seed, uint64(len(file)))))
+	if bytes.Equal(corrupted, b) {
 		return false
 	}
 	f, err := fs.Create(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.WriteAt(spoilt, 0); err != nil {
+	if _, err := f.WriteAt(corrupted, 0); err != nil {
 		t.Fatal(err)
 	}
 	return f.Close() == nil

@@ -245,19 +245,19 @@ func TestMoveCrashResolvedByAssignment(t *testing.T) {
 				ops int
 				dir protocol.UUID
 			}
-			said := []assignment{{}}
+			assignments := []assignment{{}}
 			opt.Assign = func(_ context.Context, _ TP, _, dir protocol.UUID) error {
-				said = append(said, assignment{fs.Ops(), dir})
+				assignments = append(assignments, assignment{fs.Ops(), dir})
 				return nil
 			}
 			from := moveWorkload(t, fs, opt, seed, m)
-			if len(said) != 3 {
-				t.Fatalf("%d assignments", len(said)-1)
+			if len(assignments) != 3 {
+				t.Fatalf("%d assignments", len(assignments)-1)
 			}
 			settled := 0
 			for op := from; op <= fs.Ops(); op++ {
 				var then protocol.UUID
-				for _, a := range said {
+				for _, a := range assignments {
 					if a.ops <= op {
 						then = a.dir
 					}

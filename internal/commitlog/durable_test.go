@@ -116,6 +116,6 @@ func (w *workload) checkSurvives(o record.Offset) {
 	w.m.start, w.m.end = w.log.Start(), w.log.End()
 	l.UpdateHighWatermark(l.End())
 	if err := w.m.checkPrefix(l, batchesOf(w.t, l)); err != nil {
-		w.t.Fatal(fmt.Errorf("after the power cut: %w", err))
+		w.t.Fatal(fmt.Errorf("after the power loss: %w", err))
 	}
 }

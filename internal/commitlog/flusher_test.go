@@ -84,8 +84,8 @@ func TestGroupFlush(t *testing.T) {
 		cfg := d.opt.Config
 		cfg.FlushMessages = 1
 		l := createLog(t, d, "t", cfg)
-		var told atomic.Int64
-		l.SetOwner(Owner{Flushed: func(o record.Offset) { told.Store(int64(o)) }})
+		var notified atomic.Int64
+		l.SetOwner(Owner{Flushed: func(o record.Offset) { notified.Store(int64(o)) }})
 		for i := range 200 {
 			mustAppend(t, l, batch(1, 10, int64(i)))
 			if i%50 == 0 {
@@ -98,8 +98,8 @@ func TestGroupFlush(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait()
-		if l.FlushedOffset() != 200 || told.Load() != 200 {
-			t.Errorf("flushed to %d, owner notified of %d", l.FlushedOffset(), told.Load())
+		if l.FlushedOffset() != 200 || notified.Load() != 200 {
+			t.Errorf("flushed to %d, owner notified of %d", l.FlushedOffset(), notified.Load())
 		}
 		if n := syncs.Load(); n > 20 {
 			t.Errorf("got %d syncs for 200 consecutive appends, want at most 20", n)

@@ -218,7 +218,7 @@ func checkMoveCrash(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger, g
 	d = openDirs(t, fs, opt)
 	defer d.unlock()
 	if err := m.check(d.Get(TP{"moved", 0}), guaranteed); err != nil {
-		return fmt.Errorf("power cut after the start: %w", err)
+		return fmt.Errorf("power loss after the start: %w", err)
 	}
 	if resume {
 		return resumeMove(t, fs.Crash(vfs.Written, 0), opt, m, guaranteed)

@@ -230,9 +230,9 @@ func TestMoveWithFullDestination(t *testing.T) {
 	if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0-future" || d.nextMove() != m {
 		t.Fatalf("full disk: got %s, want /a/t-0 /b/t-0-future and the move pending", got)
 	}
-	for name, cut := range map[string]error{"partially": l.Truncate(1), "fully": l.TruncateFully(1)} {
-		if !errors.Is(cut, protocol.ErrKafkaStorageError) {
-			t.Errorf("%s: truncated while the source still holds the removed records: %v", name, cut)
+	for name, truncateErr := range map[string]error{"partially": l.Truncate(1), "fully": l.TruncateFully(1)} {
+		if !errors.Is(truncateErr, protocol.ErrKafkaStorageError) {
+			t.Errorf("%s: truncated while the source still holds the removed records: %v", name, truncateErr)
 		}
 	}
 	if o := l.FlushedOffset(); o != 0 {

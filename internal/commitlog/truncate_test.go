@@ -34,11 +34,11 @@ func TestTruncateWithConcurrentAppends(t *testing.T) {
 	for name, truncate := range truncations {
 		for _, opName := range []string{"leader", "follower", "roll"} {
 			t.Run(name+"/"+opName, func(t *testing.T) {
-				refused, n := 0, 0
-				for ; truncateWithConcurrentOp(t, truncate, opName, n, &refused); n++ {
+				rejected, n := 0, 0
+				for ; truncateWithConcurrentOp(t, truncate, opName, n, &rejected); n++ {
 				}
-				if n < 3 || refused == 0 {
-					t.Errorf("%d operations, %d appends rejected", n, refused)
+				if n < 3 || rejected == 0 {
+					t.Errorf("%d operations, %d appends rejected", n, rejected)
 				}
 			})
 		}
@@ -48,7 +48,7 @@ func TestTruncateWithConcurrentAppends(t *testing.T) {
 // truncateWithConcurrentOp runs an operation before the nth step of a truncation. It reports whether there was such
 // a step.
 func truncateWithConcurrentOp(t *testing.T, truncate func(*Log, []record.Offset) error, opName string, n int,
-	refused *int,
+	rejected *int,
 ) bool {
 	remaining := -1
 	var l *Log
@@ -83,7 +83,7 @@ func truncateWithConcurrentOp(t *testing.T, truncate func(*Log, []record.Offset)
 	remaining = -1
 	switch {
 	case errors.Is(err, protocol.ErrNotLeaderOrFollower):
-		*refused++
+		*rejected++
 	case err != nil:
 		t.Errorf("append during a truncation: %v", err)
 	}

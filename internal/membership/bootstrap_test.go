@@ -54,7 +54,7 @@ func TestSharedAddressPreventsBootstrap(t *testing.T) {
 // TestCompetingBootstrapNodes hides nodes 1 and 2 from each other, so that both need nodes 3 and 4.
 func TestCompetingBootstrapNodes(t *testing.T) {
 	withSimulation(t, 1, func(w *simulation) {
-		w.sees = func(a, b *machine) bool { return a.self.Directory[0]+b.self.Directory[0] != 3 }
+		w.canReach = func(a, b *machine) bool { return a.self.Directory[0]+b.self.Directory[0] != 3 }
 		for n := range 4 {
 			w.add(n+1, 3).start()
 		}
@@ -72,7 +72,7 @@ func TestBootstrapNodeDies(t *testing.T) {
 	for _, bootstraps := range []bool{false, true} {
 		withSimulation(t, 1, func(w *simulation) {
 			bootstrapNode, two, three := w.add(1, 3), w.add(2, 3), w.add(3, 3)
-			w.travel = func(from, to *machine) (time.Duration, bool) {
+			w.linkDelay = func(from, to *machine) (time.Duration, bool) {
 				return time.Millisecond, bootstraps || to != bootstrapNode // drop the promises sent to it
 			}
 			two.start()
@@ -213,8 +213,8 @@ func TestRandomBootstrap(t *testing.T) {
 // injectFaults starts, kills and restarts nodes on an unreliable network.
 func (w *simulation) injectFaults() {
 	hidden := make(map[[2]*machine]bool)
-	w.sees = func(a, b *machine) bool { return !hidden[[2]*machine{a, b}] }
-	w.travel = func(_, _ *machine) (time.Duration, bool) {
+	w.canReach = func(a, b *machine) bool { return !hidden[[2]*machine{a, b}] }
+	w.linkDelay = func(_, _ *machine) (time.Duration, bool) {
 		d := time.Duration(w.rand.IntN(20)) * time.Millisecond
 		if w.rand.IntN(5) == 0 {
 			d = time.Duration(w.rand.IntN(8000)) * time.Millisecond
@@ -257,7 +257,7 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		other.start()
 		time.Sleep(time.Second) // it has bootstrapped a cluster
 		w.change(func() {
-			w.sees = func(_, o *machine) bool { return o.self.Directory[0] == 2 }
+			w.canReach = func(_, o *machine) bool { return o.self.Directory[0] == 2 }
 		})
 		bootstrapNode, promised := w.add(1, 2), w.add(2, 2)
 		promised.start()
@@ -280,7 +280,7 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		}
 
 		w.change(func() {
-			w.travel = func(_, to *machine) (time.Duration, bool) {
+			w.linkDelay = func(_, to *machine) (time.Duration, bool) {
 				return time.Millisecond, to != w.machines[3]
 			}
 		})
@@ -356,7 +356,7 @@ func TestSlowSeedPreventsBootstrap(t *testing.T) {
 	for slow := range 3 {
 		withSimulation(t, 1, func(w *simulation) {
 			member, start := w.add(9, 1), time.Now()
-			w.sees = func(_, to *machine) bool { return to != member || time.Since(start) > 9*time.Second }
+			w.canReach = func(_, to *machine) bool { return to != member || time.Since(start) > 9*time.Second }
 			member.start()
 			empty := []*machine{w.add(1, 3), w.add(2, 3), w.add(3, 3)}
 			empty[slow].seedDelay = 10 * time.Second

@@ -29,11 +29,11 @@ type simulation struct {
 	machines []*machine
 	clusters []*quorumModel
 
-	// travel returns a message's latency and whether it is delivered. A request is delivered even after its sender
+	// linkDelay returns a message's latency and whether it is delivered. A request is delivered even after its sender
 	// has given up.
-	travel func(from, to *machine) (time.Duration, bool)
-	// sees reports whether one machine sees another in gossip.
-	sees func(from, to *machine) bool
+	linkDelay func(from, to *machine) (time.Duration, bool)
+	// canReach reports whether one machine sees another in gossip.
+	canReach func(from, to *machine) bool
 }
 
 // machine has a persistent disk and runs one node process at a time.
@@ -74,8 +74,8 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 // healNetwork delivers all messages and makes all machines visible.
 func (w *simulation) healNetwork() {
 	w.change(func() {
-		w.travel = func(_, _ *machine) (time.Duration, bool) { return time.Millisecond, true }
-		w.sees = func(_, _ *machine) bool { return true }
+		w.linkDelay = func(_, _ *machine) (time.Duration, bool) { return time.Millisecond, true }
+		w.canReach = func(_, _ *machine) bool { return true }
 	})
 }
 
@@ -184,8 +184,8 @@ func (m *machine) CallAddress(ctx context.Context, address string, request proto
 		return rpc.Response{}, rpc.ErrUnreachable
 	}
 	there := m.machines[i]
-	took, arrives := m.travel(m, there)
-	back, returns := m.travel(there, m)
+	took, arrives := m.linkDelay(m, there)
+	back, returns := m.linkDelay(there, m)
 	m.mu.Unlock()
 	respCh := make(chan protocol.Message, 1)
 	go func() {
@@ -215,7 +215,7 @@ func (m *machine) Nodes() (out []serf.Node) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, o := range m.machines {
-		if o.node != nil && (o == m || m.sees(m, o)) {
+		if o.node != nil && (o == m || m.canReach(m, o)) {
 			out = append(out, serf.Node{
 				Directory: o.self.Directory, Address: o.self.Address, Cluster: o.diskClusterID,
 				Expect: o.expect, Alive: true, ID: -1,

@@ -20,16 +20,16 @@ func TestPoisonBytes(t *testing.T) {
 }
 
 func TestPoolPoisonsReleasedValues(t *testing.T) {
-	made, spoiled := 0, 0
+	made, poisoned := 0, 0
 	p := pool.NewPool(func() *[]byte {
 		made++
 		b := []byte("mine")
 		return &b
-	}, func(b *[]byte) { spoiled++; pool.PoisonBytes(*b) })
+	}, func(b *[]byte) { poisoned++; pool.PoisonBytes(*b) })
 	b := p.Get()
 	p.Put(b)
-	if want := map[bool]int{true: 1}[pool.On]; made != 1 || spoiled != want {
-		t.Errorf("made %d, spoiled %d", made, spoiled)
+	if want := map[bool]int{true: 1}[pool.On]; made != 1 || poisoned != want {
+		t.Errorf("made %d, poisoned %d", made, poisoned)
 	}
 	if mine := string(*b) == "mine"; mine == pool.On {
 		t.Errorf("released value contains %q, want it poisoned only if poisoning is enabled", *b)
@@ -62,9 +62,9 @@ func TestPoisonFieldsCoversSliceCapacity(t *testing.T) {
 	if name != "kept" || string(bytes) != "kept" || m.hidden != 5 || len(m.Inner) != 1 {
 		t.Error("poisoning overwrote memory the value does not own")
 	}
-	spoiled := m.N != 1 && m.Set && m.Name != "mine" && m.Nullable == nil && m.Bytes == nil &&
+	poisoned := m.N != 1 && m.Set && m.Name != "mine" && m.Nullable == nil && m.Bytes == nil &&
 		list[0].Offset != 0 && list[1].Offset != 0
-	if spoiled != pool.On {
-		t.Errorf("spoiled: %+v, %v", m, list)
+	if poisoned != pool.On {
+		t.Errorf("poisoned: %+v, %v", m, list)
 	}
 }

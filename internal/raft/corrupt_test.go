@@ -153,15 +153,15 @@ func TestTruncatedLog(t *testing.T) {
 	m := memory(t)
 	writeLog(t, options(m, testDir), m, -1)
 	name, b := file(t, m, ".wal")
-	for cut := 1; cut < 200; cut += 7 {
+	for removed := 1; removed < 200; removed += 7 {
 		got, err := openCorrupted(t, m, name, func(f vfs.File) error {
-			return f.Truncate(int64(len(b) - cut))
+			return f.Truncate(int64(len(b) - removed))
 		})
 		ok(t, err)
 		all := settings(got)
 		last, _ := strconv.Atoi(all["last"])
 		if len(all) != last+2 {
-			t.Fatalf("truncated by %d: %d settings after proposal %d", cut, len(all), last)
+			t.Fatalf("truncated by %d: %d settings after proposal %d", removed, len(all), last)
 		}
 	}
 }

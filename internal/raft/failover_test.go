@@ -60,14 +60,14 @@ func TestPartitionedLeaderIsReplacedByUpToDateVoter(t *testing.T) {
 }
 
 // partitionFollower isolates a follower while the log grows. It must catch up within a second of reconnecting.
-func (q *quorum) partitionFollower(away, leader *member, duration time.Duration) {
+func (q *quorum) partitionFollower(isolated, leader *member, duration time.Duration) {
 	q.t.Helper()
-	q.net.isolate(away.addr)
+	q.net.isolate(isolated.addr)
 	q.propose(leader, fmt.Sprint("meanwhile ", time.Now()), leader)
 	time.Sleep(duration)
 	q.net.setDrop(nil)
 	began := time.Now()
-	ok(q.t, away.node.opt.Store.WaitApplied(q.t.Context(), leader.node.Applied()))
+	ok(q.t, isolated.node.opt.Store.WaitApplied(q.t.Context(), leader.node.Applied()))
 	if took := time.Since(began); took > time.Second {
 		q.t.Errorf("partitioned for %v, caught up after %v", duration, took)
 	}
@@ -79,9 +79,9 @@ func TestCatchUpAfterLongPartition(t *testing.T) {
 		q := newQuorum(t, 3, nil)
 		q.start()
 		leader := q.leader()
-		away := q.followers(leader)[0]
+		isolated := q.followers(leader)[0]
 		for n := range 10 {
-			q.partitionFollower(away, leader, 5*time.Minute+time.Duration(n)*70*time.Millisecond)
+			q.partitionFollower(isolated, leader, 5*time.Minute+time.Duration(n)*70*time.Millisecond)
 		}
 		if !leader.node.IsLeader() {
 			t.Error("rejoining server caused a leader change")
@@ -96,9 +96,9 @@ func TestCatchUpAfterShortPartition(t *testing.T) {
 		q := newQuorum(t, 3, nil)
 		q.start()
 		leader := q.leader()
-		away := q.followers(leader)[0]
+		isolated := q.followers(leader)[0]
 		for n := range 20 {
-			q.partitionFollower(away, leader, time.Duration(n)*20*time.Millisecond)
+			q.partitionFollower(isolated, leader, time.Duration(n)*20*time.Millisecond)
 			time.Sleep(5 * time.Second)
 		}
 	})

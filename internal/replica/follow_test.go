@@ -18,10 +18,10 @@ import (
 // log end, with no appends before that.
 func TestLeadershipWaitsForTruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cutting, goOn := make(chan struct{}), make(chan struct{})
+		truncating, goOn := make(chan struct{}), make(chan struct{})
 		fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
 			if op.Kind == vfs.OpRemove && strings.HasSuffix(op.Path, "6.log") {
-				cutting <- struct{}{}
+				truncating <- struct{}{}
 				<-goOn
 			}
 			return nil
@@ -35,9 +35,9 @@ func TestLeadershipWaitsForTruncation(t *testing.T) {
 			p.Log().Roll(),
 			p.AppendAsFollower(0, FetchedData{Records: fetchedBatch(p, 3, 0), HighWatermark: 3}))
 		f.lead(p, 3)
-		cut, led := make(chan error, 1), make(chan struct{})
-		go func() { cut <- p.TruncateDiverging(1, isr.EpochEnd{Epoch: 0, End: 3}) }()
-		<-cutting
+		truncated, led := make(chan error, 1), make(chan struct{})
+		go func() { truncated <- p.TruncateDiverging(1, isr.EpochEnd{Epoch: 0, End: 3}) }()
+		<-truncating
 		if err := p.AppendAsFollower(1, FetchedData{Records: fetchedBatch(p, 1, 1)}); err == nil {
 			t.Error("append succeeded during truncation")
 		}
@@ -53,7 +53,7 @@ func TestLeadershipWaitsForTruncation(t *testing.T) {
 			t.Error("became leader before truncation finished")
 		}
 		close(goOn)
-		mustDo(t, <-cut)
+		mustDo(t, <-truncated)
 		<-led
 		if start, ok := p.Log().EpochStart(2); start != 3 || !ok {
 			t.Errorf("epoch starts at %d (%t), want the truncation offset", start, ok)

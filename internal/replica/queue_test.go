@@ -489,15 +489,15 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	for i := range found {
 		found[i] = g.partition("t", int32(i)).Log() != nil
 	}
-	for i, there := range found {
+	for i, exists := range found {
 		p := g.partition("t", int32(i))
 		g.lead(p, self)
 		g.config(metadata.TopicResource, "t", "retention.ms", fmt.Sprint(i))
 		_, err := g.append(p, 1, 10, false)
 		g.awaitReconciled()
-		if there && err != nil || !there && (!errors.Is(err, protocol.ErrKafkaStorageError) ||
+		if exists && err != nil || !exists && (!errors.Is(err, protocol.ErrKafkaStorageError) ||
 			p.Log() != nil) {
-			t.Errorf("partition %d (log exists: %t): unexpected state, error %v", i, there, err)
+			t.Errorf("partition %d (log exists: %t): unexpected state, error %v", i, exists, err)
 		}
 	}
 }

@@ -22,9 +22,9 @@ func TestTopicMissingFromSnapshotIsQuarantined(t *testing.T) {
 	if _, err := f.replicas.ByName("t", 0); err == nil {
 		t.Error("deleted topic still exists")
 	}
-	folders := (&script{f}).partitionDirs()
-	if !strings.HasPrefix(folders, "t-0.") || !strings.HasSuffix(folders, "-stray") {
-		t.Errorf("directories: %s", folders)
+	dirNames := (&script{f}).partitionDirs()
+	if !strings.HasPrefix(dirNames, "t-0.") || !strings.HasSuffix(dirNames, "-stray") {
+		t.Errorf("directories: %s", dirNames)
 	}
 	f.create("t", 1)
 	if end := f.partition("t", 0).Log().End(); end != 0 {

@@ -333,8 +333,8 @@ func (w *testCluster) check(h *history) {
 			} else if fmt.Sprint(one) != fmt.Sprint(all) {
 				w.Errorf("partition %d: records on broker %d differ from the first replica", i, b.id)
 			}
-			for what, told := range map[string]map[int64]string{"acknowledged": h.acked[i], "read": h.read[i]} {
-				for o, v := range told {
+			for what, observed := range map[string]map[int64]string{"acknowledged": h.acked[i], "read": h.read[i]} {
+				for o, v := range observed {
 					if all[o] != v {
 						w.Errorf("partition %d, broker %d: %s was %s at offset %d, but the log has %q", i, b.id, v,
 							what, o, all[o])

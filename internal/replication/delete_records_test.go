@@ -99,13 +99,13 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 		w := newTestCluster(t, 1)
 		leader := w.startThreeBrokers()
 		leader.write(10)
-		remove := func(to record.Offset, patience time.Duration) (record.Offset, error) {
+		remove := func(to record.Offset, timeout time.Duration) (record.Offset, error) {
 			t.Helper()
 			p := leader.replica()
 			if _, err := p.DeleteRecords(to); err != nil {
 				t.Fatal(err)
 			}
-			return p.AwaitDeleted(t.Context(), to, time.Now().Add(patience))
+			return p.AwaitDeleted(t.Context(), to, time.Now().Add(timeout))
 		}
 		starts := func(want record.Offset, of ...*broker) {
 			t.Helper()

@@ -13,7 +13,7 @@ const mb = 1 << 20
 func TestRandomStates(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var deletions [2]int
-	paused, unrelieved := 0, 0
+	paused, stillOverCeiling := 0, 0
 	for n := range 100_000 {
 		s := randomState(r)
 		p := Decide(s)
@@ -30,11 +30,11 @@ func TestRandomStates(t *testing.T) {
 		}
 		paused += len(p.Paused)
 		if p.Disks[0].Excess > 0 {
-			unrelieved++
+			stillOverCeiling++
 		}
 	}
-	if min(deletions[Share], deletions[Pressure], paused, unrelieved) < 10_000 {
-		t.Errorf("too little coverage: %v deletions, %d pauses, %d unrelieved disks", deletions, paused, unrelieved)
+	if min(deletions[Share], deletions[Pressure], paused, stillOverCeiling) < 10_000 {
+		t.Errorf("too little coverage: %v deletions, %d pauses, %d unrelieved disks", deletions, paused, stillOverCeiling)
 	}
 }
 

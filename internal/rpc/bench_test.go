@@ -22,22 +22,22 @@ func loopback(tb testing.TB, n int) []*rpc.Transport {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	planes := make([]*rpc.Transport, n)
-	for i := range planes {
+	transports := make([]*rpc.Transport, n)
+	for i := range transports {
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			tb.Fatal(err)
 		}
 		store := metadata.NewStore()
 		store.SetSelf(metadata.BrokerID(i))
-		planes[i] = rpc.New(rpc.Options{
+		transports[i] = rpc.New(rpc.Options{
 			Listener: l, Dial: new(net.Dialer).DialContext, Credentials: secret, Store: store,
-			Address: func(id metadata.BrokerID) string { return planes[id].Addr().String() },
+			Address: func(id metadata.BrokerID) string { return transports[id].Addr().String() },
 			Logger:  slog.New(slog.DiscardHandler), Metrics: new(metrics.RPC),
 		})
-		planes[i].Handle(protocol.Heartbeat, echo)
+		transports[i].Handle(protocol.Heartbeat, echo)
 	}
-	for _, p := range planes {
+	for _, p := range transports {
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)
 		go func() { ended <- p.Run(ctx) }()
@@ -48,14 +48,14 @@ func loopback(tb testing.TB, n int) []*rpc.Transport {
 			}
 		})
 	}
-	return planes
+	return transports
 }
 
 func BenchmarkCall(b *testing.B) {
-	planes := loopback(b, 2)
+	transports := loopback(b, 2)
 	b.ReportAllocs()
 	for b.Loop() {
-		if _, err := planes[0].Call(b.Context(), 1, heartbeat(1)); err != nil {
+		if _, err := transports[0].Call(b.Context(), 1, heartbeat(1)); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -65,9 +65,9 @@ func BenchmarkCall(b *testing.B) {
 func BenchmarkRecords(b *testing.B) {
 	for _, size := range []int{16 << 10, 128 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("%dKiB", size>>10), func(b *testing.B) {
-			planes := loopback(b, 2)
+			transports := loopback(b, 2)
 			records := make([]byte, size)
-			planes[1].Handle(protocol.Fetch, func(context.Context, metadata.BrokerID, protocol.Message,
+			transports[1].Handle(protocol.Fetch, func(context.Context, metadata.BrokerID, protocol.Message,
 			) (protocol.Message, error) {
 				resp := protocol.NewFetchResponse()
 				resp.Responses = []protocol.FetchResponseFetchableTopicResponse{{
@@ -81,11 +81,11 @@ func BenchmarkRecords(b *testing.B) {
 			var before, after syscall.Rusage
 			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
 			for b.Loop() {
-				answer, err := planes[0].Call(b.Context(), 1, protocol.NewFetchRequest())
+				reply, err := transports[0].Call(b.Context(), 1, protocol.NewFetchRequest())
 				if err != nil {
 					b.Fatal(err)
 				}
-				answer.Frame.Release()
+				reply.Frame.Release()
 			}
 			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)
 			spent := after.Utime.Nano() + after.Stime.Nano() - before.Utime.Nano() - before.Stime.Nano()
@@ -95,9 +95,9 @@ func BenchmarkRecords(b *testing.B) {
 }
 
 func BenchmarkHandshake(b *testing.B) {
-	planes := loopback(b, 2)
+	transports := loopback(b, 2)
 	for b.Loop() {
-		if err := planes[0].Probe(b.Context(), planes[1].Addr().String()); err != nil {
+		if err := transports[0].Probe(b.Context(), transports[1].Addr().String()); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -313,10 +313,10 @@ func TestNodeAddressChange(t *testing.T) {
 		slow := newGate()
 		ps.handlers[protocol.JoinGroup] = slow.handle
 		one, two, _ := ps.start(1, "secret"), ps.start(2, "secret"), ps.start(3, "secret")
-		answered := make(chan error, 1)
+		responded := make(chan error, 1)
 		go func() {
 			_, err := one.Call(t.Context(), 2, &protocol.JoinGroupRequest{})
-			answered <- err
+			responded <- err
 		}()
 		<-slow.begun
 		ps.move(2, ip(3)+":9093")
@@ -327,7 +327,7 @@ func TestNodeAddressChange(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		close(slow.open)
-		if err := <-answered; err != nil {
+		if err := <-responded; err != nil {
 			t.Errorf("in-flight call: %v", err)
 		}
 		time.Sleep(2 * time.Second)

@@ -14,7 +14,7 @@ import (
 func TestCallFromAnotherClusterIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
-		refused  bool
+		rejected bool
 	}{{"old", "new", true}, {"old", "old", false}, {"", "old", false}, {"old", "", false}} {
 		inBubble(t, func(t *testing.T, ps *testNetwork) {
 			one, two := ps.start(1, "secret"), ps.start(2, "secret")
@@ -29,10 +29,10 @@ func TestCallFromAnotherClusterIsRejected(t *testing.T) {
 				n.store.Load(img, 1)
 			}
 			_, err := one.Bulk().Call(t.Context(), 2, heartbeat(1))
-			if c.refused && !errors.Is(err, rpc.ErrUnreachable) || !c.refused && err != nil {
+			if c.rejected && !errors.Is(err, rpc.ErrUnreachable) || !c.rejected && err != nil {
 				t.Errorf("%+v: %v", c, err)
 			}
-			if n := two.log.count("peer belongs to cluster old"); (n == 1) != c.refused {
+			if n := two.log.count("peer belongs to cluster old"); (n == 1) != c.rejected {
 				t.Errorf("%+v: cluster mismatch was logged %d times, want once only if rejected", c, n)
 			}
 			if _, err := one.CallAddress(t.Context(), ps.address(2), heartbeat(1)); err != nil {

@@ -7,20 +7,20 @@ import (
 
 // TestThousandsOfHalfOpenSockets checks over real sockets that a node still connects on its first attempt.
 func TestThousandsOfHalfOpenSockets(t *testing.T) {
-	strangers := 5000
+	untrustedPeers := 5000
 	if testing.Short() {
-		strangers = 700
+		untrustedPeers = 700
 	}
-	planes := loopback(t, 2)
-	addr := planes[0].Addr().String()
-	for i := range strangers {
+	transports := loopback(t, 2)
+	addr := transports[0].Addr().String()
+	for i := range untrustedPeers {
 		nc, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Skipf("could open only %d connections: %v", i, err)
 		}
 		defer nc.Close()
 		if i%500 == 499 {
-			if err := planes[1].Probe(t.Context(), addr); err != nil {
+			if err := transports[1].Probe(t.Context(), addr); err != nil {
 				t.Errorf("with %d half-open connections: %v", i+1, err)
 			}
 		}

@@ -35,12 +35,12 @@ func TestRequestMemoryLimit(t *testing.T) {
 			n := ps.start(metadata.BrokerID(i+2), "secret")
 			want := bytes.Repeat([]byte{byte(i)}, 600<<10*(1+i%2*2))
 			calls.Go(func() {
-				answer, err := n.Call(t.Context(), 1, &protocol.SyncGroupRequest{
+				reply, err := n.Call(t.Context(), 1, &protocol.SyncGroupRequest{
 					Assignments: []protocol.SyncGroupRequestAssignment{{Assignment: want}},
 				})
 				if err != nil {
 					t.Error(err)
-				} else if !bytes.Equal(answer.Message.(*protocol.SyncGroupResponse).Assignment, want) {
+				} else if !bytes.Equal(reply.Message.(*protocol.SyncGroupResponse).Assignment, want) {
 					t.Error("assignment in the response differs from the expected bytes")
 				}
 			})
@@ -94,11 +94,11 @@ func TestRecordsFromFiles(t *testing.T) {
 		}
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
 		fetch := func() ([]byte, error) {
-			answer, err := two.Call(t.Context(), 1, &protocol.FetchRequest{})
+			reply, err := two.Call(t.Context(), 1, &protocol.FetchRequest{})
 			if err != nil {
 				return nil, err
 			}
-			r := answer.Message.(*protocol.FetchResponse).Responses[0].Partitions[0].Records
+			r := reply.Message.(*protocol.FetchResponse).Responses[0].Partitions[0].Records
 			return r[0].Bytes, nil
 		}
 		if got, err := fetch(); err != nil || !bytes.Equal(got, want[5:len(want)-5]) {

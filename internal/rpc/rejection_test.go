@@ -197,8 +197,8 @@ func TestRejectionLoggingIsBounded(t *testing.T) {
 	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one := ps.start(1, "secret")
 		for i := range 3000 {
-			stranger := ps.net.Host(fmt.Sprintf("10.1.%d.%d", i/250, i%250))
-			nc, err := stranger.Dial(t.Context(), "tcp", "10.0.0.1:9093")
+			untrustedPeer := ps.net.Host(fmt.Sprintf("10.1.%d.%d", i/250, i%250))
+			nc, err := untrustedPeer.Dial(t.Context(), "tcp", "10.0.0.1:9093")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -217,9 +217,9 @@ func TestHalfOpenConnections(t *testing.T) {
 	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one := ps.start(1, "secret", func(opt *rpc.Options) { opt.Limits.Handshakes = 50 })
 		two := ps.start(2, "secret")
-		stranger := ps.net.Host("10.0.0.9")
+		untrustedPeer := ps.net.Host("10.0.0.9")
 		for i := range 1000 {
-			nc, err := stranger.Dial(t.Context(), "tcp", "10.0.0.1:9093")
+			nc, err := untrustedPeer.Dial(t.Context(), "tcp", "10.0.0.1:9093")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -14,14 +14,14 @@ import (
 
 func TestStandaloneNodeCallsItself(t *testing.T) {
 	store := metadata.NewStore()
-	plane := rpc.NewLocal(store)
-	plane.Handle(protocol.Heartbeat, func(_ context.Context, from metadata.BrokerID,
+	transport := rpc.NewLocal(store)
+	transport.Handle(protocol.Heartbeat, func(_ context.Context, from metadata.BrokerID,
 		_ protocol.Message,
 	) (protocol.Message, error) {
 		return &protocol.HeartbeatResponse{ErrorCode: int16(from)}, nil
 	})
 	call := func(to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
-		return plane.Call(t.Context(), to, m)
+		return transport.Call(t.Context(), to, m)
 	}
 	if _, err := call(-1, &protocol.HeartbeatRequest{}); !errors.Is(err, rpc.ErrUnreachable) {
 		t.Errorf("self-call from a node without an ID: got %v, want ErrUnreachable", err)

@@ -179,13 +179,13 @@ func TestNodesCallEachOther(t *testing.T) {
 				}
 			}
 		}
-		nobody := tn.start(3, "secret")
-		nobody.store.SetSelf(metadata.Unknown)
-		response, err = nobody.CallAddress(t.Context(), "10.0.0.1:9093", heartbeat(1))
+		unidentified := tn.start(3, "secret")
+		unidentified.store.SetSelf(metadata.Unknown)
+		response, err = unidentified.CallAddress(t.Context(), "10.0.0.1:9093", heartbeat(1))
 		if err != nil || response.Message.(*protocol.HeartbeatResponse).ErrorCode != -1 {
 			t.Errorf("call from a node without an ID: got %+v, %v, want error code -1", response, err)
 		}
-		if _, err := nobody.Call(t.Context(), -1, heartbeat(1)); !errors.Is(err, rpc.ErrUnreachable) {
+		if _, err := unidentified.Call(t.Context(), -1, heartbeat(1)); !errors.Is(err, rpc.ErrUnreachable) {
 			t.Errorf("self-call from a node without an ID: got %v, want ErrUnreachable", err)
 		}
 	})

@@ -14,8 +14,8 @@ const twoBlocks = `# A comment.
 setup x
 
 # Of the next line.
-say a
-say b
+echo a
+echo b
 quiet
 ----
 a
@@ -43,7 +43,7 @@ func TestParse(t *testing.T) {
 	if n := len(blocks[0].Lines); n != 0 {
 		t.Errorf("got %d commands in a comment block, want 0", n)
 	}
-	if got := strings.Join(blocks[2].Lines, "|"); got != "say a|say b|quiet" {
+	if got := strings.Join(blocks[2].Lines, "|"); got != "echo a|echo b|quiet" {
 		t.Errorf("commands %q", got)
 	}
 	if got := blocks[2].Want; got != "a\nb" {
@@ -60,8 +60,8 @@ type failureCounter struct {
 func (f *failureCounter) Helper()               {}
 func (f *failureCounter) Errorf(string, ...any) { f.n++ }
 
-func say(line string) string {
-	if c := ParseCommand(line); c.Name == "say" {
+func echo(line string) string {
+	if c := ParseCommand(line); c.Name == "echo" {
 		return c.Arg(0)
 	}
 	return ""
@@ -70,17 +70,17 @@ func say(line string) string {
 // TestRunComparesOutput checks that different, missing and extra output each fail.
 func TestRunComparesOutput(t *testing.T) {
 	for text, want := range map[string]int{
-		twoBlocks:             0,
-		"say a\n----\nb":      1,
-		"say a":               1,
-		"quiet\n----\na":      1,
-		"# say a":             0,
-		"say a\n\nsay b\n":    2,
-		"say a\n----\na\n\n#": 0,
+		twoBlocks:              0,
+		"echo a\n----\nb":      1,
+		"echo a":               1,
+		"quiet\n----\na":       1,
+		"# echo a":             0,
+		"echo a\n\necho b\n":    2,
+		"echo a\n----\na\n\n#": 0,
 	} {
 		f := &failureCounter{TB: t}
 		s := &Script{Blocks: Parse(text)}
-		s.Run(f, EachLine(say))
+		s.Run(f, EachLine(echo))
 		if f.n != want {
 			t.Errorf("%q: %d failures, want %d", text, f.n, want)
 		}
@@ -96,7 +96,7 @@ func TestRunRewritesOutput(t *testing.T) {
 	if err := os.WriteFile(path, []byte(before), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	Load(t, path).Run(t, EachLine(say))
+	Load(t, path).Run(t, EachLine(echo))
 	after, err := os.ReadFile(path)
 	if err != nil || string(after) != twoBlocks {
 		t.Errorf("%v, wrote\n%s", err, after)

@@ -85,12 +85,12 @@ func (s *stored) check(w *writer, codec string) error {
 	for i, n := range s.batches {
 		small := i == 0 && w.maySkipCompression && s.largestUncompressed <= maxUncompressedBatch
 		if n > 0 && i != want && !small {
-			return fmt.Errorf("%s was asked for, stored: %s; the largest plain batch has %d bytes",
+			return fmt.Errorf("requested %s, stored: %s; the largest plain batch has %d bytes",
 				codec, s.codecs(), s.largestUncompressed)
 		}
 	}
 	if s.batches[want] == 0 {
-		return fmt.Errorf("%s was asked for, stored: %s", codec, s.codecs())
+		return fmt.Errorf("requested %s, stored: %s", codec, s.codecs())
 	}
 	return nil
 }

@@ -155,14 +155,14 @@ func TestRecordHistoryAcceptsValidHistories(t *testing.T) {
 	for seed := range uint64(60) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
 		l, v := validHistory(20, rnd)
-		cut := 1 + rnd.IntN(len(v.Records)-1)
+		split := 1 + rnd.IntN(len(v.Records)-1)
 		t.Run(fmt.Sprint("power loss truncates the tail/", seed), func(t *testing.T) {
-			short := PartitionView{High: int64(cut), Records: v.Records[:cut]}
+			short := PartitionView{High: int64(split), Records: v.Records[:split]}
 			good(t, l, short, Expectation{At: EndOfTime, Lossy: true})
 			bad(t, l, short, Expectation{At: EndOfTime}, Lost)
 		})
 		t.Run(fmt.Sprint("a crash in the past/", seed), func(t *testing.T) {
-			at := l.byPartition[tp0].acks[cut].at
+			at := l.byPartition[tp0].acks[split].at
 			n := int(at)
 			for n < len(v.Records) && l.byPartition[tp0].acks[n].at <= at {
 				n++
@@ -171,9 +171,9 @@ func TestRecordHistoryAcceptsValidHistories(t *testing.T) {
 			bad(t, l, v, Expectation{At: at - 1}, Phantom)
 		})
 		t.Run(fmt.Sprint("records were deleted/", seed), func(t *testing.T) {
-			l.RequestLogStart(tp0, int64(cut))
+			l.RequestLogStart(tp0, int64(split))
 			v := v
-			v.Start = int64(cut)
+			v.Start = int64(split)
 			good(t, l, v, Expectation{At: EndOfTime})
 		})
 		t.Run(fmt.Sprint("sent and never acknowledged/", seed), func(t *testing.T) {

@@ -41,12 +41,12 @@ type requestFault struct {
 type RequestFaults struct {
 	mu     sync.Mutex
 	rnd    *rand.Rand
-	odds   map[protocol.Key]faultOdds
+	rates  map[protocol.Key]faultRates
 	counts map[protocol.Key]*[faultKinds]int
 }
 
-// faultOdds holds the probability of each fault per 10,000 requests.
-type faultOdds [faultKinds]int
+// faultRates holds the probability of each fault per 10,000 requests.
+type faultRates [faultKinds]int
 
 // transactionalKeys are the APIs of a transaction other than Produce.
 var transactionalKeys = []protocol.Key{
@@ -59,30 +59,30 @@ var transactionalKeys = []protocol.Key{
 // producer's next transaction (the gap that KIP-890 closes), so they break exactly-once on Apache Kafka too.
 func NewRequestFaults(seed uint64, replayTxnRequests bool) *RequestFaults {
 	m := &RequestFaults{
-		rnd: rand.New(rand.NewPCG(seed, 5)), odds: map[protocol.Key]faultOdds{},
+		rnd: rand.New(rand.NewPCG(seed, 5)), rates: map[protocol.Key]faultRates{},
 		counts: map[protocol.Key]*[faultKinds]int{},
 	}
 	for _, k := range transactionalKeys {
-		m.odds[k] = faultOdds{
+		m.rates[k] = faultRates{
 			faultDelay: 400, faultReorder: 200, faultDuplicate: 600, faultReplay: 600,
 			faultDropRequest:  40,
 			faultDropResponse: 80,
 		}
 	}
-	m.odds[protocol.Produce] = faultOdds{
+	m.rates[protocol.Produce] = faultRates{
 		faultDelay: 200, faultReorder: 200, faultDuplicate: 400, faultReplay: 400,
 		faultDropRequest:  20,
 		faultDropResponse: 40,
 	}
 	if !replayTxnRequests {
 		for _, k := range []protocol.Key{protocol.TxnOffsetCommit, protocol.EndTxn} {
-			o := m.odds[k]
+			o := m.rates[k]
 			o[faultReplay] = 0
-			m.odds[k] = o
+			m.rates[k] = o
 		}
 	}
 	// A repeated InitProducerId fences the producer. That is correct but slow, so keep it rare.
-	m.odds[protocol.InitProducerId] = faultOdds{
+	m.rates[protocol.InitProducerId] = faultRates{
 		faultDelay: 400, faultDuplicate: 300, faultReplay: 100, faultDropRequest: 40,
 		faultDropResponse: 80,
 	}
@@ -95,7 +95,7 @@ func (m *RequestFaults) draw(k protocol.Key) requestFault {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	o, ok := m.odds[k]
+	o, ok := m.rates[k]
 	if !ok {
 		return requestFault{}
 	}

@@ -82,11 +82,11 @@ type faultyCaller struct {
 
 // Call implements rpc.Caller.
 func (c *faultyCaller) Call(ctx context.Context, to metadata.BrokerID, request protocol.Message) (rpc.Response, error) {
-	odds := 100
+	rates := 100
 	if request.Key() == protocol.Fetch {
-		odds = 1000 // followers back off after each lost Fetch
+		rates = 1000 // followers back off after each lost Fetch
 	}
-	fault, delay := c.faults.draw(odds), time.Duration(c.faults.draw(1000))*time.Millisecond
+	fault, delay := c.faults.draw(rates), time.Duration(c.faults.draw(1000))*time.Millisecond
 	switch fault {
 	case 0: // later calls overtake it
 		time.Sleep(delay / 10)

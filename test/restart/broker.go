@@ -19,7 +19,7 @@ const (
 	powerLost                 // what was not synced may be gone
 )
 
-func (e StopMode) String() string { return [...]string{"stop", "kill", "power cut"}[e] }
+func (e StopMode) String() string { return [...]string{"stop", "kill", "power loss"}[e] }
 
 // restartBroker is a broker that can be restarted.
 type restartBroker interface {

@@ -222,7 +222,7 @@ func (o *observer) handleFetched(tp chaos.Partition, p *kmsg.FetchResponseTopicP
 ) error {
 	l := o.parts[tp]
 	if p.HighWatermark != l.high || p.LastStableOffset != l.stable || p.LogStartOffset != l.start {
-		o.problem("%v: a fetch says start %d, end %d, stable %d", tp, p.LogStartOffset,
+		o.problem("%v: fetch returned start %d, end %d, stable %d", tp, p.LogStartOffset,
 			p.HighWatermark, p.LastStableOffset)
 	}
 	es, next, err := decodeEntries(p.RecordBatches)

@@ -259,6 +259,6 @@ func (o *observer) offset(group string, tp chaos.Partition, p kmsg.OffsetFetchRe
 	case !stable:
 		o.d.lines[name] = c.String()
 	case p.Offset >= 0 && o.d.lines[name] != c.String():
-		o.problem("%s: %v with stable offsets asked for", name, c)
+		o.problem("%s: %v with RequireStable", name, c)
 	}
 }

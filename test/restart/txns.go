@@ -154,7 +154,7 @@ func (w *Workload) endTxn() error {
 	w.end(x, commit)
 	if !x.v1 {
 		if rs.ProducerID != x.id || rs.ProducerEpoch <= x.epoch {
-			return fmt.Errorf("end the transaction of %s: it was told to go on as %d/%d after %d/%d", name, rs.ProducerID, rs.ProducerEpoch, x.id, x.epoch)
+			return fmt.Errorf("end the transaction of %s: the coordinator returned %d/%d after %d/%d", name, rs.ProducerID, rs.ProducerEpoch, x.id, x.epoch)
 		}
 		x.epoch, x.seq = rs.ProducerEpoch, map[chaos.Partition]int32{}
 	}

@@ -300,7 +300,7 @@ func (w *Workload) write(tp chaos.Partition, t *topicModel, l *logModel, es []lo
 		return fmt.Errorf("produce to %v: %w", tp, err)
 	}
 	if p.BaseOffset != l.end {
-		return fmt.Errorf("produce to %v: was told offset %d, the log ended at %d", tp,
+		return fmt.Errorf("produce to %v: got offset %d, the log ended at %d", tp,
 			p.BaseOffset, l.end)
 	}
 	for i := range es {
@@ -416,7 +416,7 @@ func (w *Workload) resendOne(b lastSent) error {
 			err)
 	}
 	if got.BaseOffset != b.base {
-		return fmt.Errorf("producer %d's last batch in %v again: was told offset %d, the first time %d", b.p.id, b.tp, got.BaseOffset, b.base)
+		return fmt.Errorf("producer %d's last batch in %v again: got offset %d, the first time %d", b.p.id, b.tp, got.BaseOffset, b.base)
 	}
 	return nil
 }

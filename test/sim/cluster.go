@@ -230,8 +230,8 @@ func (m *Machine) SlowDisk(d time.Duration) { m.syncLatency.Store(int64(d)) }
 // Kill simulates kill -9: all written data survives, synced or not.
 func (m *Machine) Kill() { m.crash(vfs.Written, 0) }
 
-// CutPower simulates power loss: unsynced data is lost.
-func (m *Machine) CutPower() { m.crash(vfs.Synced, 0) }
+// LosePower simulates power loss: unsynced data is lost.
+func (m *Machine) LosePower() { m.crash(vfs.Synced, 0) }
 
 func (m *Machine) crash(policy vfs.Policy, seed uint64) {
 	if m.process == nil {

@@ -23,8 +23,8 @@ import (
 // corruptibleFiles are the files that a partition depends on: those in its directory and the log directory's
 // checkpoints.
 var corruptibleFiles = []string{
-	"damaged-0/*.log", "damaged-0/*.index", "damaged-0/*.timeindex", "damaged-0/*.snapshot", "damaged-0/leader-epoch-checkpoint",
-	"damaged-0/partition.metadata", "recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint",
+	"corrupt-0/*.log", "corrupt-0/*.index", "corrupt-0/*.timeindex", "corrupt-0/*.snapshot", "corrupt-0/leader-epoch-checkpoint",
+	"corrupt-0/partition.metadata", "recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint",
 }
 
 // roles lists the roles of the broker whose file is corrupted.
@@ -97,8 +97,8 @@ func corruptOnlyISRMember(t *testing.T, r *rand.Rand, file string, corruption ch
 	d.c.awaitServing(t)
 	time.Sleep(20 * time.Second)
 	read := d.readSome(120)
-	ends, err := kadm.NewClient(d.client).ListEndOffsets(context.Background(), "damaged")
-	if end, _ := ends.Lookup("damaged", 0); read < 120 && err == nil && end.Err == nil && end.Offset < 120 {
+	ends, err := kadm.NewClient(d.client).ListEndOffsets(context.Background(), "corrupt")
+	if end, _ := ends.Lookup("corrupt", 0); read < 120 && err == nil && end.Err == nil && end.Offset < 120 {
 		t.Errorf("%d of 120 records served, and the log was silently truncated to %d\n%s", read, end.Offset, d.c.Log())
 	}
 }
@@ -106,7 +106,7 @@ func corruptOnlyISRMember(t *testing.T, r *rand.Rand, file string, corruption ch
 // readSome reads up to n records for a while, and returns how many there were.
 func (d partitionFixture) readSome(n int) (read int) {
 	d.t.Helper()
-	client := d.c.Client(d.c.Machines, kgo.ConsumeTopics("damaged"), kgo.FetchMaxWait(time.Second),
+	client := d.c.Client(d.c.Machines, kgo.ConsumeTopics("corrupt"), kgo.FetchMaxWait(time.Second),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)

@@ -20,7 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/test/tier"
 )
 
-const testLogDir = "/data/damaged-0"
+const testLogDir = "/data/corrupt-0"
 
 // TestCorruptReplicaIsRebuilt corrupts a replica while its broker is down and then makes it the leader. Consumers
 // must get exactly the records written within a minute, and all replicas must be identical after another minute.
@@ -119,12 +119,12 @@ func TestBrokerLeadsAfterOriginalDiskReturns(t *testing.T) {
 		time.Sleep(time.Second)
 		for _, m := range c.Machines {
 			client := c.Client([]*Machine{m})
-			topics, err := kadm.NewClient(client).ListTopics(context.Background(), "damaged")
+			topics, err := kadm.NewClient(client).ListTopics(context.Background(), "corrupt")
 			client.Close()
 			if err != nil {
 				t.Fatal(err)
 			}
-			if p := topics["damaged"].Partitions[0]; p.Leader != int32(first.Number) || p.Err != nil {
+			if p := topics["corrupt"].Partitions[0]; p.Leader != int32(first.Number) || p.Err != nil {
 				t.Errorf("machine %d reports unexpected leader %d or error %v\n%s", m.Number, p.Leader, p.Err, c.Log())
 			}
 		}
@@ -162,7 +162,7 @@ func (m *Machine) log(t *testing.T) string {
 	return all.String()
 }
 
-// partitionFixture is a cluster with a single-partition topic named "damaged".
+// partitionFixture is a cluster with a single-partition topic named "corrupt".
 type partitionFixture struct {
 	t      *testing.T
 	c      *Cluster
@@ -181,7 +181,7 @@ func newPartitionFixture(t *testing.T, n int, configs config.Map, records int) (
 	t.Cleanup(d.client.Close)
 	small := "1048576"
 	resp, err := kadm.NewClient(d.client).CreateTopic(context.Background(), 1, 3,
-		map[string]*string{"segment.bytes": &small}, "damaged")
+		map[string]*string{"segment.bytes": &small}, "corrupt")
 	if err != nil || resp.Err != nil {
 		t.Fatal(err, resp.Err)
 	}
@@ -198,9 +198,9 @@ func (d partitionFixture) partition() kadm.PartitionDetail {
 func (d partitionFixture) topic() kadm.TopicDetail {
 	d.t.Helper()
 	for range 100 {
-		topics, err := kadm.NewClient(d.client).ListTopics(context.Background(), "damaged")
-		if err == nil && len(topics["damaged"].Partitions) == 1 {
-			return topics["damaged"]
+		topics, err := kadm.NewClient(d.client).ListTopics(context.Background(), "corrupt")
+		if err == nil && len(topics["corrupt"].Partitions) == 1 {
+			return topics["corrupt"]
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -211,7 +211,7 @@ func (d partitionFixture) topic() kadm.TopicDetail {
 func (d partitionFixture) produce(from, to int) {
 	d.t.Helper()
 	for n := from; n < to; n++ {
-		r := &kgo.Record{Topic: "damaged", Value: fmt.Appendf(nil, "%06d%20000d", n, n)}
+		r := &kgo.Record{Topic: "corrupt", Value: fmt.Appendf(nil, "%06d%20000d", n, n)}
 		if err := d.client.ProduceSync(context.Background(), r).FirstErr(); err != nil {
 			d.t.Fatalf("record %d: %v\n%s", n, err, d.c.Log())
 		}
@@ -231,7 +231,7 @@ func (d partitionFixture) awaitFullISR() {
 func (d partitionFixture) elect(how kadm.ElectLeadersHow) {
 	d.t.Helper()
 	var s kadm.TopicsSet
-	s.Add("damaged", 0)
+	s.Add("corrupt", 0)
 	if _, err := kadm.NewClient(d.client).ElectLeaders(context.Background(), how, s); err != nil {
 		d.t.Fatal(err)
 	}
@@ -265,7 +265,7 @@ func (d partitionFixture) fetch(m *Machine, n int64) {
 // consume reads all records once, in order.
 func (d partitionFixture) consume(n int) {
 	d.t.Helper()
-	client := d.c.Client(d.c.Machines, kgo.ConsumeTopics("damaged"), kgo.FetchMaxWait(time.Second),
+	client := d.c.Client(d.c.Machines, kgo.ConsumeTopics("corrupt"), kgo.FetchMaxWait(time.Second),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)

@@ -37,7 +37,7 @@ func TestELRDisabled(t *testing.T) {
 			if m != leader && m != d.c.Controller() {
 				m.Stop()
 				time.Sleep(time.Second)
-				if p := leader.process.node.Image().Topic("damaged").Partitions[0]; len(p.ELR) > 0 {
+				if p := leader.process.node.Image().Topic("corrupt").Partitions[0]; len(p.ELR) > 0 {
 					t.Fatal(describe(p))
 				}
 				d.produce(1, 2)

@@ -77,7 +77,7 @@ func TestLogDirFails(t *testing.T) {
 				t.Fatal(err)
 			}
 			for range 2 { // force a segment roll
-				d.client.ProduceSync(t.Context(), &kgo.Record{Topic: "damaged", Value: make([]byte, 900_000)})
+				d.client.ProduceSync(t.Context(), &kgo.Record{Topic: "corrupt", Value: make([]byte, 900_000)})
 			}
 			for end := time.Now().Add(time.Minute); d.partition().Leader >= 0; time.Sleep(time.Second) {
 				if time.Now().After(end) {
@@ -191,7 +191,7 @@ func TestProducersDoNotWaitForFailedFollowerLogDir(t *testing.T) {
 		}
 		began := time.Now()
 		for range 3 { // its next segment can't be made
-			if err := d.client.ProduceSync(t.Context(), &kgo.Record{Topic: "damaged", Value: make([]byte, 900_000)}).FirstErr(); err != nil {
+			if err := d.client.ProduceSync(t.Context(), &kgo.Record{Topic: "corrupt", Value: make([]byte, 900_000)}).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)

@@ -33,7 +33,7 @@ func TestMinISRIsClusterWide(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got, err := conn.Config("damaged", "min.insync.replicas")
+				got, err := conn.Config("corrupt", "min.insync.replicas")
 				conn.Close()
 				if got != step.want {
 					t.Errorf("after a start with %q, broker %d has %q, want %s: %v", step.static, m.Number, got, step.want, err)
@@ -64,7 +64,7 @@ func TestFailoverTimeAndLagAreReported(t *testing.T) {
 		d.c.Net.Rejoin(lost.IP)
 		time.Sleep(10 * time.Second)
 		dirs, err := kadm.NewClient(d.client).DescribeBrokerLogDirs(t.Context(), int32(lost.Number), nil)
-		if p, _ := dirs.LookupPartition("damaged", 0); err != nil || p.OffsetLag < 40 || p.OffsetLag > 99 {
+		if p, _ := dirs.LookupPartition("corrupt", 0); err != nil || p.OffsetLag < 40 || p.OffsetLag > 99 {
 			t.Errorf("follower lag: got %d records, %v, want 40 to 99", p.OffsetLag, err)
 		}
 	})

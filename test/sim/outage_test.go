@@ -38,7 +38,7 @@ func crashAll(t *testing.T, back []int, delay time.Duration, silent bool) {
 	d.produce(0, 20)
 	c.Machines[0].Kill()
 	c.Machines[1].Kill()
-	c.Machines[2].CutPower()
+	c.Machines[2].LosePower()
 	for i, m := range c.Machines {
 		if silent && !slices.Contains(back, i) {
 			c.Net.Isolate(m.IP)
@@ -63,12 +63,12 @@ func TestSinglePowerLossLosesNoRecords(t *testing.T) {
 	for name, scenario := range map[string]func(leader, follower, behind *Machine){
 		"the follower was stopped": func(leader, follower, _ *Machine) {
 			follower.Stop()
-			leader.CutPower()
+			leader.LosePower()
 			leader.Start()
 		},
 		"the follower was killed twice": func(leader, follower, _ *Machine) {
 			follower.Kill()
-			leader.CutPower()
+			leader.LosePower()
 			sleep()
 			follower.Start()
 			sleep()
@@ -85,7 +85,7 @@ func TestSinglePowerLossLosesNoRecords(t *testing.T) {
 			leader.c.Net.Rejoin(leader.IP)
 			leader.c.Net.Cut(behind.IP, leader.IP)
 			sleep()
-			leader.CutPower()
+			leader.LosePower()
 			leader.Start()
 		},
 	} {

@@ -153,7 +153,7 @@ func (c *Cluster) corruptMetadataLog(t *testing.T, r *rand.Rand, m *Machine) str
 	}
 	c.Note("machine %d: %v", m.Number, m.process.err)
 	m.process = nil
-	if err := m.disk.Rename(metadataLog, metadataLog+"-damaged"+fmt.Sprint(m.starts)); err != nil {
+	if err := m.disk.Rename(metadataLog, metadataLog+"-corrupt"+fmt.Sprint(m.starts)); err != nil {
 		t.Fatal(err)
 	}
 	m.Start()

@@ -104,7 +104,7 @@ func TestRollingRestartKeepsMinISR(t *testing.T) {
 			delay(m, 100*time.Millisecond) // ten records per second
 			m.Start()
 			m.awaitReadyz(t)
-			if p := m.process.node.Image().Topic("damaged").Partitions[0]; len(p.ISR) < 3 {
+			if p := m.process.node.Image().Topic("corrupt").Partitions[0]; len(p.ISR) < 3 {
 				t.Fatalf("broker %d is ready, but stopping the next one would go below min ISR: %s", m.Number, describe(p))
 			}
 			delay(m, 0)
@@ -131,7 +131,7 @@ func TestColdStartBecomesReady(t *testing.T) {
 		first[0].Stop()
 		time.Sleep(5 * time.Second)
 		for _, m := range d.c.Machines {
-			m.CutPower()
+			m.LosePower()
 		}
 		for _, m := range first {
 			m.Start()
