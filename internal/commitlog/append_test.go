@@ -94,9 +94,9 @@ func checkUntouched(t *testing.T, l *Log, want []byte) {
 		t.Errorf("log contents differ: got %d bytes, want %d", len(got), len(want))
 	}
 	l.mu.Lock()
-	s, folder := l.segments.active(), l.path
+	s, logDir := l.segments.active(), l.path
 	l.mu.Unlock()
-	if info, err := l.env.fs.Stat(s.file(folder, logSuffix)); err != nil || info.Size != s.size {
+	if info, err := l.env.fs.Stat(s.file(logDir, logSuffix)); err != nil || info.Size != s.size {
 		t.Errorf("got file size %d, want segment size %d: %v", info.Size, s.size, err)
 	}
 }
@@ -149,17 +149,17 @@ func TestAppendFollower(t *testing.T) {
 	big := at(3, 0, batch(3, 2000, 1))
 	tests := map[string]struct {
 		buf     []byte
-		refused error
+		wantErr error
 		end     record.Offset
 	}{
-		"at the end":   {at(3, 0, batch(2, 10, 1)), nil, 5},
-		"behind a gap": {at(10, 2, batch(2, 10, 1)), nil, 12},
+		"at the end":  {at(3, 0, batch(2, 10, 1)), nil, 5},
+		"after a gap": {at(10, 2, batch(2, 10, 1)), nil, 12},
 		"two with a gap": {
 			append(at(3, 0, batch(2, 10, 1)), at(9, 1, batch(1, 10, 1))...),
 			nil, 10,
 		},
 		"larger than a segment": {big, nil, 6},
-		"far behind a gap":      {at(1<<40, 0, batch(1, 10, 1)), nil, 1<<40 + 1},
+		"after a large gap":     {at(1<<40, 0, batch(1, 10, 1)), nil, 1<<40 + 1},
 		"two too far apart for a segment": {
 			append(at(3, 0, batch(2, 10, 1)), at(5+1<<31, 1, batch(1, 10, 1))...), nil, 6 + 1<<31,
 		},
@@ -167,8 +167,8 @@ func TestAppendFollower(t *testing.T) {
 			slices.Concat(at(3, 0, batch(1, 10, 1)), at(4+1<<31, 0, batch(1, 10, 1)),
 				at(5+1<<32, 0, batch(1, 10, 1))), nil, 6 + 1<<32,
 		},
-		"below the end": {at(2, 0, batch(2, 10, 1)), protocol.ErrCorruptMessage, 3},
-		"what is there": {at(0, 0, batch(3, 10, 1)), protocol.ErrCorruptMessage, 3},
+		"below the end":     {at(2, 0, batch(2, 10, 1)), protocol.ErrCorruptMessage, 3},
+		"duplicate offsets": {at(0, 0, batch(3, 10, 1)), protocol.ErrCorruptMessage, 3},
 		"out of order": {
 			append(at(5, 0, batch(2, 10, 1)), at(3, 0, batch(2, 10, 1))...),
 			protocol.ErrCorruptMessage, 3,
@@ -178,10 +178,10 @@ func TestAppendFollower(t *testing.T) {
 			protocol.ErrCorruptMessage, 3,
 		},
 		"wrong CRC": {flip(at(3, 0, batch(2, 10, 1))), protocol.ErrCorruptMessage, 3},
-		"wrong CRC behind": {append(at(3, 0, batch(2, 10, 1)),
+		"wrong CRC in second batch": {append(at(3, 0, batch(2, 10, 1)),
 			flip(at(5, 0, batch(2, 10, 1)))...), protocol.ErrCorruptMessage, 3},
-		"half a batch": {at(3, 0, batch(2, 10, 1))[:70], protocol.ErrCorruptMessage, 3},
-		"half a batch behind": {append(at(3, 0, batch(2, 10, 1)),
+		"truncated batch": {at(3, 0, batch(2, 10, 1))[:70], protocol.ErrCorruptMessage, 3},
+		"truncated second batch": {append(at(3, 0, batch(2, 10, 1)),
 			at(5, 0, batch(2, 10, 1))[:70]...), protocol.ErrCorruptMessage, 3},
 		"nothing": {nil, protocol.ErrCorruptMessage, 3},
 	}
@@ -194,11 +194,11 @@ func TestAppendFollower(t *testing.T) {
 			mustAppend(t, l, batch(3, 10, 1))
 			before, sent := readAll(t, l), bytes.Clone(test.buf)
 			a, err := l.AppendFollower(test.buf)
-			if !errors.Is(err, test.refused) || l.End() != test.end {
+			if !errors.Is(err, test.wantErr) || l.End() != test.end {
 				t.Fatalf("append returned %+v, %v; got log end offset %d, want %d", a, err, l.End(), test.end)
 			}
 			want := slices.Concat(before, sent)
-			if test.refused != nil {
+			if test.wantErr != nil {
 				want = before
 			}
 			if got := readAll(t, l); !bytes.Equal(got, want) {

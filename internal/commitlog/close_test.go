@@ -22,10 +22,10 @@ func TestCloseWithSyncAll(t *testing.T) {
 		syncs bool  // each log is synced individually
 		clean bool
 	}{
-		"works":         {clean: true},
-		"not supported": {all: errors.ErrUnsupported, syncs: true, clean: true},
-		"another's":     {all: syscall.EIO, syncs: true, clean: true},
-		"one of ours":   {all: syscall.EIO, one: syscall.EIO, syncs: true},
+		"works":                        {clean: true},
+		"not supported":                {all: errors.ErrUnsupported, syncs: true, clean: true},
+		"sync error in unrelated file": {all: syscall.EIO, syncs: true, clean: true},
+		"sync error in own log":        {all: syscall.EIO, one: syscall.EIO, syncs: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk, opt := vfs.NewMem(), testOptions("/a")
@@ -42,9 +42,9 @@ func TestCloseWithSyncAll(t *testing.T) {
 				case vfs.OpSyncAll:
 					return tc.all
 				case vfs.OpSync, vfs.OpDatasync, vfs.OpSyncDir:
-					if folder := filepath.Base(filepath.Dir(op.Path)); strings.HasPrefix(folder, "many") {
-						synced[folder] = true
-						if folder == "many7-0" {
+					if dirName := filepath.Base(filepath.Dir(op.Path)); strings.HasPrefix(dirName, "many") {
+						synced[dirName] = true
+						if dirName == "many7-0" {
 							return tc.one
 						}
 					}

@@ -54,7 +54,7 @@ func TestSharedAddressPreventsBootstrap(t *testing.T) {
 // TestCompetingBootstrapNodes hides nodes 1 and 2 from each other, so that both need nodes 3 and 4.
 func TestCompetingBootstrapNodes(t *testing.T) {
 	withSimulation(t, 1, func(w *simulation) {
-		w.sees = func(a, b *machine) bool { return a.self.Directory[0]+b.self.Directory[0] != 3 }
+		w.canReach = func(a, b *machine) bool { return a.self.Directory[0]+b.self.Directory[0] != 3 }
 		for n := range 4 {
 			w.add(n+1, 3).start()
 		}
@@ -72,7 +72,7 @@ func TestBootstrapNodeDies(t *testing.T) {
 	for _, bootstraps := range []bool{false, true} {
 		withSimulation(t, 1, func(w *simulation) {
 			bootstrapNode, two, three := w.add(1, 3), w.add(2, 3), w.add(3, 3)
-			w.travel = func(from, to *machine) (time.Duration, bool) {
+			w.linkDelay = func(from, to *machine) (time.Duration, bool) {
 				return time.Millisecond, bootstraps || to != bootstrapNode // drop the promises sent to it
 			}
 			two.start()
@@ -111,11 +111,11 @@ func TestReorderedBootstrapMessages(t *testing.T) {
 		bootstrapNode := w.add(1, 2)
 		first, second := protocol.UUID{1, 1}, protocol.UUID{1, 2}
 		send := func(op int8, attempt protocol.UUID) error {
-			r := &protocol.FoundClusterRequest{
-				Question: op, Founder: bootstrapNode.self.Directory, Attempt: attempt,
+			r := &protocol.BootstrapClusterRequest{
+				Operation: op, BootstrapNode: bootstrapNode.self.Directory, Attempt: attempt,
 			}
 			for _, o := range w.machines {
-				r.Members = append(r.Members, protocol.FoundClusterRequestMember{
+				r.Members = append(r.Members, protocol.BootstrapClusterRequestMember{
 					DirectoryId: o.self.Directory, Address: o.self.Address,
 				})
 			}
@@ -123,7 +123,7 @@ func TestReorderedBootstrapMessages(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if result := resp.(*protocol.FoundClusterResponse); result.ErrorCode != 0 {
+			if result := resp.(*protocol.BootstrapClusterResponse); result.ErrorCode != 0 {
 				return errors.New(*result.ErrorMessage)
 			}
 			return nil
@@ -168,10 +168,10 @@ func TestBootstrapFailureIsLogged(t *testing.T) {
 	withSimulation(t, 1, func(w *simulation) {
 		bootstrapNode, other, promised := w.add(1, 3), w.add(2, 3), w.add(3, 3)
 		promised.start()
-		gone := protocol.FoundClusterRequestMember{DirectoryId: protocol.UUID{9}, Address: "host9:9093"}
-		err := promised.node.grantPromise(&protocol.FoundClusterRequest{
-			Founder: gone.DirectoryId, Attempt: protocol.UUID{1},
-			Members: []protocol.FoundClusterRequestMember{
+		gone := protocol.BootstrapClusterRequestMember{DirectoryId: protocol.UUID{9}, Address: "host9:9093"}
+		err := promised.node.grantPromise(&protocol.BootstrapClusterRequest{
+			BootstrapNode: gone.DirectoryId, Attempt: protocol.UUID{1},
+			Members: []protocol.BootstrapClusterRequestMember{
 				gone, {DirectoryId: promised.self.Directory, Address: promised.self.Address}, {DirectoryId: protocol.UUID{8}},
 			},
 		})
@@ -213,8 +213,8 @@ func TestRandomBootstrap(t *testing.T) {
 // injectFaults starts, kills and restarts nodes on an unreliable network.
 func (w *simulation) injectFaults() {
 	hidden := make(map[[2]*machine]bool)
-	w.sees = func(a, b *machine) bool { return !hidden[[2]*machine{a, b}] }
-	w.travel = func(_, _ *machine) (time.Duration, bool) {
+	w.canReach = func(a, b *machine) bool { return !hidden[[2]*machine{a, b}] }
+	w.linkDelay = func(_, _ *machine) (time.Duration, bool) {
 		d := time.Duration(w.rand.IntN(20)) * time.Millisecond
 		if w.rand.IntN(5) == 0 {
 			d = time.Duration(w.rand.IntN(8000)) * time.Millisecond
@@ -257,14 +257,14 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		other.start()
 		time.Sleep(time.Second) // it has bootstrapped a cluster
 		w.change(func() {
-			w.sees = func(_, o *machine) bool { return o.self.Directory[0] == 2 }
+			w.canReach = func(_, o *machine) bool { return o.self.Directory[0] == 2 }
 		})
 		bootstrapNode, promised := w.add(1, 2), w.add(2, 2)
 		promised.start()
 		send := func(m *machine) error {
-			return m.node.grantPromise(&protocol.FoundClusterRequest{
-				Founder: bootstrapNode.self.Directory, Attempt: protocol.UUID{1},
-				Members: []protocol.FoundClusterRequestMember{
+			return m.node.grantPromise(&protocol.BootstrapClusterRequest{
+				BootstrapNode: bootstrapNode.self.Directory, Attempt: protocol.UUID{1},
+				Members: []protocol.BootstrapClusterRequestMember{
 					{DirectoryId: bootstrapNode.self.Directory, Address: bootstrapNode.self.Address},
 					{DirectoryId: m.self.Directory, Address: m.self.Address},
 				},
@@ -280,7 +280,7 @@ func TestPromiseAndJoinAreExclusive(t *testing.T) {
 		}
 
 		w.change(func() {
-			w.travel = func(_, to *machine) (time.Duration, bool) {
+			w.linkDelay = func(_, to *machine) (time.Duration, bool) {
 				return time.Millisecond, to != w.machines[3]
 			}
 		})
@@ -356,7 +356,7 @@ func TestSlowSeedPreventsBootstrap(t *testing.T) {
 	for slow := range 3 {
 		withSimulation(t, 1, func(w *simulation) {
 			member, start := w.add(9, 1), time.Now()
-			w.sees = func(_, to *machine) bool { return to != member || time.Since(start) > 9*time.Second }
+			w.canReach = func(_, to *machine) bool { return to != member || time.Since(start) > 9*time.Second }
 			member.start()
 			empty := []*machine{w.add(1, 3), w.add(2, 3), w.add(3, 3)}
 			empty[slow].seedDelay = 10 * time.Second

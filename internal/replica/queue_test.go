@@ -138,7 +138,7 @@ func TestStalledDiskBlocksOnlyItsPartitions(t *testing.T) {
 		}
 	})
 	id := f.createOnly("new", 4)
-	within(t, "a wait that has its patience", func() {
+	within(t, "a wait with a timeout", func() {
 		f.replicas.Wait(t.Context(), id, time.Millisecond)
 	})
 	within(t, "a new log on the other disk", func() {
@@ -230,7 +230,7 @@ func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 		p.Watch(session.NewWatch(nil))
 		for i := range 3 { // also one that was never opened
 			f.applyOnly(&protocol.RemoveTopicRecord{TopicId: f.image.Topic("t").ID})
-			if i == 0 && (!p.Gone() || len(session.Drain(nil)) != 1) {
+			if i == 0 && (!p.Removed() || len(session.Drain(nil)) != 1) {
 				t.Error("fetch session does not see the deletion when Apply returns")
 			}
 			if _, err := f.replicas.ByName("t", 0); !errors.Is(err,
@@ -251,7 +251,7 @@ func TestTopicRecreatedWhileDeletionIsBlocked(t *testing.T) {
 		}
 		g.open()
 		f.replicas.Wait(t.Context(), again.TopicID, time.Minute)
-		if a := f.mustAppend(again, 1, 10); a.First != 0 || !p.Gone() || again.Gone() {
+		if a := f.mustAppend(again, 1, 10); a.First != 0 || !p.Removed() || again.Removed() {
 			t.Errorf("first append to the recreated topic: got %+v, want offset 0 with only the old partition gone", a)
 		}
 		f.awaitReconciled()
@@ -297,7 +297,7 @@ func TestReassignmentDeletesLog(t *testing.T) {
 	c := f.change(p)
 	c.Replicas, c.Isr, c.Leader = []int32{2}, []int32{2}, 2
 	f.apply(c)
-	if !p.Gone() {
+	if !p.Removed() {
 		t.Error("replica is still active after being reassigned away")
 	}
 	err := p.AwaitCommitted(t.Context(), waiting, time.Now().Add(time.Minute))
@@ -494,15 +494,15 @@ func TestMissingDirKeepsPartitionsOffline(t *testing.T) {
 	for i := range found {
 		found[i] = g.partition("t", int32(i)).Log() != nil
 	}
-	for i, there := range found {
+	for i, exists := range found {
 		p := g.partition("t", int32(i))
 		g.lead(p, self)
 		g.config(metadata.TopicResource, "t", "retention.ms", fmt.Sprint(i))
 		_, err := g.append(p, 1, 10, false)
 		g.awaitReconciled()
-		if there && err != nil || !there && (!errors.Is(err, protocol.ErrKafkaStorageError) ||
+		if exists && err != nil || !exists && (!errors.Is(err, protocol.ErrKafkaStorageError) ||
 			p.Log() != nil) {
-			t.Errorf("partition %d (log exists: %t): unexpected state, error %v", i, there, err)
+			t.Errorf("partition %d (log exists: %t): unexpected state, error %v", i, exists, err)
 		}
 	}
 }

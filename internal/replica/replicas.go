@@ -123,7 +123,7 @@ func (r *Replicas) FinishStartup(ctx context.Context) error {
 		case r.store.Image().TopicByID(log.TopicID()) != nil:
 			msg = "unknown partition; ignoring its directory"
 		}
-		r.logger.Warn(msg, "partition", tp, "dir", log.Dir(), "id", log.TopicID())
+		r.logger.Warn(msg, "topic", tp.Topic, "partition", tp.Partition, "dir", log.Dir(), "id", log.TopicID())
 	}
 	return nil
 }
@@ -240,7 +240,7 @@ func (r *Replicas) remove(mt *metadata.Topic, absentFromSnapshot bool) {
 // end permanently stops a partition. The log is closed asynchronously, but fetch sessions, which cache the partition,
 // are notified now, so that they agree with ByName and ByID.
 func (r *Replicas) end(p *Partition, action removalAction) {
-	p.gone.Store(true)
+	p.removed.Store(true)
 	p.markWatches()
 	r.queue.push(p, &target{end: action})
 }

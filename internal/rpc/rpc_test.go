@@ -14,14 +14,14 @@ import (
 
 func TestStandaloneNodeCallsItself(t *testing.T) {
 	store := metadata.NewStore()
-	plane := rpc.NewLocal(store)
-	plane.Handle(protocol.Heartbeat, func(_ context.Context, from metadata.BrokerID,
+	transport := rpc.NewLocal(store)
+	transport.Handle(protocol.Heartbeat, func(_ context.Context, from metadata.BrokerID,
 		_ protocol.Message,
 	) (protocol.Message, error) {
 		return &protocol.HeartbeatResponse{ErrorCode: int16(from)}, nil
 	})
 	call := func(to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
-		return plane.Call(t.Context(), to, m)
+		return transport.Call(t.Context(), to, m)
 	}
 	if _, err := call(-1, &protocol.HeartbeatRequest{}); !errors.Is(err, rpc.ErrUnreachable) {
 		t.Errorf("self-call from a node without an ID: got %v, want ErrUnreachable", err)
@@ -49,10 +49,10 @@ func TestRetry(t *testing.T) {
 		timeout, took        time.Duration
 		err, want            error
 	}{
-		"at once":      {attempts: 1, succeedsAt: 1, timeout: time.Minute},
-		"at once, bad": {attempts: 1, succeedsAt: 1, timeout: time.Minute, err: failed, want: failed},
-		"later":        {attempts: 4, succeedsAt: 4, timeout: time.Minute, took: 140 * time.Millisecond},
-		"never": {
+		"immediate success":     {attempts: 1, succeedsAt: 1, timeout: time.Minute},
+		"immediate error":       {attempts: 1, succeedsAt: 1, timeout: time.Minute, err: failed, want: failed},
+		"success after retries": {attempts: 4, succeedsAt: 4, timeout: time.Minute, took: 140 * time.Millisecond},
+		"timeout": {
 			attempts: 22, timeout: 2 * time.Second, took: 2 * time.Second, err: failed,
 			want: protocol.ErrRequestTimedOut,
 		},
