@@ -13,6 +13,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/throttle"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
@@ -71,7 +72,7 @@ type CleanerCounters struct {
 // its latest offset. It then rewrites all segments below the bound without the superseded records.
 type cleaner struct {
 	dirs     *Dirs
-	throttle cleanerThrottle
+	throttle throttle.Rate // combined I/O of all threads
 	counters CleanerCounters
 	wake     chan struct{} // ends the backoff of one thread
 
@@ -94,10 +95,12 @@ const cleanRetryBackoff = time.Minute
 
 func newCleaner(d *Dirs, opt CleanerOptions) *cleaner {
 	opt.setDefaults()
-	return &cleaner{
+	c := &cleaner{
 		dirs: d, opt: opt, changed: make(chan struct{}), busy: make(map[*Log]bool),
 		blocked: make(map[*Log]blockedLog), wake: make(chan struct{}, 1),
 	}
+	c.resetThrottle(opt.MaxBytesPerSecond)
+	return c
 }
 
 // SetCleaner changes the cleaner's options. Compactions in progress are restarted.
@@ -108,6 +111,7 @@ func (d *Dirs) SetCleaner(opt CleanerOptions) {
 	defer c.mu.Unlock()
 	if c.opt != opt {
 		c.opt = opt
+		c.resetThrottle(opt.MaxBytesPerSecond)
 		close(c.changed)
 		c.changed = make(chan struct{})
 	}
@@ -151,7 +155,6 @@ func (c *cleaner) run(ctx context.Context) {
 		}
 		stop()
 		wg.Wait()
-		c.throttle.reset()
 	}
 }
 

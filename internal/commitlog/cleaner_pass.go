@@ -249,7 +249,7 @@ func (j *cleanJob) throttleIO(n int64) error {
 		return nil
 	}
 	n, j.unthrottled = j.unthrottled, 0
-	return j.c.throttle.wait(j.ctx, n, j.opt.MaxBytesPerSecond)
+	return j.c.awaitThrottle(j.ctx, n)
 }
 
 // groupSize returns how many leading segments can be merged into one, assuming that no record is removed.

@@ -1,5 +1,5 @@
-// Package throttle limits the byte rate of background work, such as follower catch-up and moves between log
-// directories.
+// Package throttle limits the byte rate of background work, such as follower catch-up, log compaction and moves
+// between log directories.
 //
 // The main type is Rate. Recorded bytes are repaid with a delay before more work proceeds, so the limit holds on
 // average regardless of chunk size.
@@ -20,6 +20,9 @@ const maxDelay = time.Second
 // exemptWindow caps the debt from exempt traffic. It is roughly Kafka's quota window.
 const exemptWindow = 10 * time.Second
 
+// unlimitedDebt caps all other debt, to prevent overflow.
+const unlimitedDebt = math.MaxInt64 / 2
+
 // Rate is a limit in bytes per second. The zero value is unlimited.
 type Rate struct {
 	mu        sync.Mutex
@@ -37,23 +40,41 @@ func (r *Rate) Set(bytes int64) {
 	}
 }
 
+// Reset sets the limit in bytes per second, which may be fractional, and clears the debt even if the limit is
+// unchanged. A limit of Unbounded or more disables it.
+func (r *Rate) Reset(bytes float64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.bounded, r.bytes, r.debtUntil = bytes < Unbounded, bytes, time.Time{}
+}
+
+// Reserve charges bytes to the limit and returns how long the caller must wait for them, or 0. Idle time earns up to
+// burst of credit. Unlike Delay, the result does not include bytes charged later, is not capped at one second, and is 0
+// at a limit of 0.
+func (r *Rate) Reserve(bytes int, burst time.Duration) time.Duration {
+	return max(r.addDebt(bytes, -burst, unlimitedDebt), 0)
+}
+
 // Record charges bytes to the limit.
-func (r *Rate) Record(bytes int) { r.addDebt(bytes, math.MaxInt64/2) }
+func (r *Rate) Record(bytes int) { r.addDebt(bytes, 0, unlimitedDebt) }
 
 // RecordExempt charges bytes from a caller that is never delayed. They delay other callers by at most exemptWindow.
-func (r *Rate) RecordExempt(bytes int) { r.addDebt(bytes, exemptWindow) }
+func (r *Rate) RecordExempt(bytes int) { r.addDebt(bytes, 0, exemptWindow) }
 
-// addDebt adds the time that bytes take at the current rate to the debt, up to maxDebt.
-func (r *Rate) addDebt(bytes int, maxDebt time.Duration) {
+// addDebt adds the time that bytes take at the current rate to the debt, up to maxDebt, and returns the new debt. Idle
+// time reduces the debt to no less than minDebt; a negative debt is credit.
+func (r *Rate) addDebt(bytes int, minDebt, maxDebt time.Duration) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.bounded || r.bytes == 0 {
-		return
+		return 0
 	}
 	now := time.Now()
-	debt := max(r.debtUntil.Sub(now), 0)
+	debt := max(r.debtUntil.Sub(now), minDebt)
 	seconds := min(float64(bytes)/r.bytes, max(maxDebt-debt, 0).Seconds())
-	r.debtUntil = now.Add(debt + time.Duration(seconds*float64(time.Second)))
+	debt += time.Duration(seconds * float64(time.Second))
+	r.debtUntil = now.Add(debt)
+	return debt
 }
 
 // Delay returns how long to wait before calling Delay again, or 0 if work may proceed.

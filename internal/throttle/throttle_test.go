@@ -43,3 +43,26 @@ func TestRate(t *testing.T) {
 		}
 	})
 }
+
+func TestReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var r Rate
+		check := func(name string, bytes int, want time.Duration) {
+			t.Helper()
+			if got := r.Reserve(bytes, time.Second); got != want {
+				t.Errorf("%s: got a delay of %v, want %v", name, got, want)
+			}
+		}
+		r.Reset(1000)
+		check("within the burst", 1000, 0)
+		check("beyond the burst", 5000, 5*time.Second)
+		time.Sleep(time.Hour)
+		check("after idle time", 3000, 2*time.Second)
+		r.Reset(1000)
+		check("after a reset to the same limit", 1000, 0)
+		r.Reset(0.5)
+		check("fractional limit", 2, 3*time.Second)
+		r.Reset(Unbounded)
+		check("no limit", 1<<30, 0)
+	})
+}
