@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 func newExplain() *cobra.Command {
@@ -147,7 +148,7 @@ func printForecasts(w io.Writer, topics []topicForecast) error {
 	for i := range topics {
 		t := &topics[i]
 		rows = append(rows, []string{
-			t.Topic, humanBytes(t.Bytes), humanBytes(int64(t.BytesPerDay)), t.retentionText(), t.LimitedBy,
+			t.Topic, config.HumanBytes(t.Bytes), config.HumanBytes(int64(t.BytesPerDay)), t.retentionText(), t.LimitedBy,
 		})
 	}
 	return writeTable(w, []string{"TOPIC", "SIZE", "PER DAY", "RETENTION", "LIMITED BY"}, rows)

@@ -44,7 +44,7 @@ func describePressure(d *forecast.Disk) string {
 	case s.Cause == retention.Inodes:
 		effect = "rejects writes"
 	case s.Rejecting:
-		effect = fmt.Sprintf("rejects writes: its disk is down to the reserve of %s", humanBytes(d.Reserve))
+		effect = fmt.Sprintf("rejects writes: its disk is down to the reserve of %s", config.HumanBytes(d.Reserve))
 	case s.Throttle > 0:
 		effect = "throttles producers"
 	case s.Cause != "":
@@ -56,7 +56,7 @@ func describePressure(d *forecast.Disk) string {
 }
 
 func describeCause(s *retention.DiskStatus) string {
-	size := humanBytes(s.CauseBytes)
+	size := config.HumanBytes(s.CauseBytes)
 	switch s.Cause {
 	case retention.OtherFiles:
 		return fmt.Sprintf("other files use %s, and records are never deleted to free space for them", size)
@@ -89,7 +89,7 @@ func describePaused(paused []retention.PausedReplica) (lines []string) {
 			break
 		}
 		lines = append(lines, fmt.Sprintf("Replica %s-%d on broker %d is paused: it needs %s, and %s are available.",
-			p.Topic, p.Partition, p.Broker, humanBytes(p.Needed), humanBytes(p.Available)))
+			p.Topic, p.Partition, p.Broker, config.HumanBytes(p.Needed), config.HumanBytes(p.Available)))
 	}
 	if len(paused) > 0 {
 		lines = append(lines, "Add space, move the replica, or accept shorter retention with the broker config "+
@@ -105,7 +105,7 @@ func describeDeletions(deletions []retention.TopicDeletions) (lines []string) {
 			reason = "retention.percent or retention.topic.bytes"
 		}
 		lines = append(lines, fmt.Sprintf("Deleted early: %s of topic %s, because of %s on broker %d, between %s and %s.",
-			humanBytes(d.Bytes), d.Topic, reason, d.Broker, d.First.Format(time.RFC3339), d.Last.Format(time.RFC3339)))
+			config.HumanBytes(d.Bytes), d.Topic, reason, d.Broker, d.First.Format(time.RFC3339), d.Last.Format(time.RFC3339)))
 		var ranges []string
 		for i, partition := range slices.Sorted(maps.Keys(d.Partitions)) {
 			if i == maxListed {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
@@ -83,14 +84,14 @@ func (t *topicForecast) describe() string {
 }
 
 func (t *topicForecast) describeForecast() string {
-	held := fmt.Sprintf("%s holds %s in %s", t.Topic, humanBytes(t.Bytes), partitionCount(t.Partitions))
+	held := fmt.Sprintf("%s holds %s in %s", t.Topic, config.HumanBytes(t.Bytes), partitionCount(t.Partitions))
 	switch {
 	case t.source.Kept:
 		return held + ".\nIt is compacted: the last record of each key is retained indefinitely."
 	case t.BytesPerDay == 0:
 		return held + ".\nNo records are arriving, so retention cannot be forecast."
 	}
-	return fmt.Sprintf("%s, and receives %s per day.\n%s", held, humanBytes(int64(t.BytesPerDay)), t.describeLimit())
+	return fmt.Sprintf("%s, and receives %s per day.\n%s", held, config.HumanBytes(int64(t.BytesPerDay)), t.describeLimit())
 }
 
 // describeLimit explains which retention limit is reached first.
@@ -105,7 +106,7 @@ func (t *topicForecast) describeLimit() string {
 		return "Records are retained for " + t.retentionText() + ": then retention.ms deletes them."
 	case forecast.Size:
 		return last + fmt.Sprintf("retention.bytes limits a partition to %s, which partition %d receives in that time.",
-			humanBytes(t.source.Bytes), *t.Partition)
+			config.HumanBytes(t.source.Bytes), *t.Partition)
 	case forecast.Share:
 		return last + fmt.Sprintf("%s limits its size on %s.", t.quotaConfigs(), where) + t.describeTimeRetention()
 	case forecast.Full:
@@ -178,9 +179,9 @@ func describeDisks(c *forecast.Cluster) []diskForecast {
 func (d *diskForecast) describe() string {
 	lines := []string{
 		fmt.Sprintf("Broker %d has %s on a disk of %s. %s are in use, %s of them by files other than logs.",
-			d.Broker, strings.Join(d.Dirs, " and "), humanBytes(d.Total), humanBytes(d.Used), humanBytes(d.Others)),
-		fmt.Sprintf("It is %.0f%% full, with %s free.", d.UsedPercent, humanBytes(d.Free)),
-		fmt.Sprintf("Logs may fill it up to %s (log.retention.disk.usage.percent=%d).", humanBytes(d.Ceiling), d.source.Ceiling),
+			d.Broker, strings.Join(d.Dirs, " and "), config.HumanBytes(d.Total), config.HumanBytes(d.Used), config.HumanBytes(d.Others)),
+		fmt.Sprintf("It is %.0f%% full, with %s free.", d.UsedPercent, config.HumanBytes(d.Free)),
+		fmt.Sprintf("Logs may fill it up to %s (log.retention.disk.usage.percent=%d).", config.HumanBytes(d.Ceiling), d.source.Ceiling),
 		cmp.Or(describePressure(d.source), d.describeForecast()),
 	}
 	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")
@@ -193,7 +194,7 @@ func (d *diskForecast) describeForecast() string {
 	}
 	switch {
 	case d.FullIn == nil:
-		return fmt.Sprintf("It will not reach that limit: at most %s will be in use.", humanBytes(max(d.Holds, d.Used)))
+		return fmt.Sprintf("It will not reach that limit: at most %s will be in use.", config.HumanBytes(max(d.Holds, d.Used)))
 	case d.source.Ceiling >= 100:
 		return when + ". Early deletion is off, so further writes are rejected."
 	case d.Missing > 0:

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 type logDirs struct {
@@ -87,7 +88,7 @@ func (c *logDirs) print(out io.Writer, dirs []client.LogDir) error {
 		}
 		broker := strconv.Itoa(int(d.Broker))
 		rows = append(rows, []string{
-			broker, oneLine(d.Dir), state, strconv.Itoa(len(d.Partitions)), humanBytes(d.Size()),
+			broker, oneLine(d.Dir), state, strconv.Itoa(len(d.Partitions)), config.HumanBytes(d.Size()),
 			bytesOrDash(d.Usable), bytesOrDash(d.Total),
 		})
 		for _, p := range d.Partitions {
@@ -114,5 +115,5 @@ func bytesOrDash(n *int64) string {
 	if n == nil {
 		return "-"
 	}
-	return humanBytes(*n)
+	return config.HumanBytes(*n)
 }

@@ -80,16 +80,3 @@ func oneLine(s string) string {
 	}
 	return s
 }
-
-// humanBytes formats a byte count with a decimal (SI) unit.
-func humanBytes(n int64) string {
-	const units = "kMGTPE"
-	if n < 1000 {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	v, unit := float64(n)/1000, 0
-	for v >= 999.95 && unit < len(units)-1 {
-		v, unit = v/1000, unit+1
-	}
-	return fmt.Sprintf("%.1f %cB", v, units[unit])
-}

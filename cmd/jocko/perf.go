@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 func newPerf() *cobra.Command {
@@ -62,8 +63,8 @@ func (r *perfResult) print(w io.Writer, format outputFormat) error {
 		return writeJSON(w, r)
 	}
 	_, err := fmt.Fprintf(w, "%s %s: %s, %s in %.3f s (%s/s, %.0f records/s)\n", r.Test, r.Topic,
-		client.Plural(r.Records, "record"), humanBytes(r.Bytes),
-		r.Seconds, humanBytes(int64(r.BytesPerSecond)), r.RecordsPerSecond)
+		client.Plural(r.Records, "record"), config.HumanBytes(r.Bytes),
+		r.Seconds, config.HumanBytes(int64(r.BytesPerSecond)), r.RecordsPerSecond)
 	if r.Latency != nil && err == nil {
 		_, err = fmt.Fprintf(w, "latency  %s\n", r.Latency)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 const perfConsumeLong = `Consume a topic, validate and decode every record, and print the throughput.
@@ -74,7 +75,7 @@ func (c *perfConsume) run(cmd *cobra.Command, args []string) error {
 	began := time.Now()
 	stop := showProgress(cmd.ErrOrStderr(), func() string {
 		return fmt.Sprintf("%s, %s (%s)", client.Plural(records.Load(), "record"),
-			humanBytes(bytes.Load()), formatRate(records.Load(), bytes.Load(), time.Since(began)))
+			config.HumanBytes(bytes.Load()), formatRate(records.Load(), bytes.Load(), time.Since(began)))
 	})
 	err = c.count(cmd.Context(), f, &records, &bytes)
 	took := time.Since(began)

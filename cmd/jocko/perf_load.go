@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 // idempotentInFlight is the number of in-flight requests per broker of an idempotent kgo producer. It cannot be
@@ -218,7 +219,7 @@ func (r *loadRun) progress(started time.Time) func() string {
 		defer r.mu.Unlock()
 		bytes := r.acked * int64(r.load.size)
 		return fmt.Sprintf("%s, %s (%s), p99 %.2f ms", client.Plural(r.acked, "record"),
-			humanBytes(bytes), formatRate(r.acked, bytes, time.Since(started)),
+			config.HumanBytes(bytes), formatRate(r.acked, bytes, time.Since(started)),
 			float64(r.latency.quantile(0.99))/1e6)
 	}
 }

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 // progress returns the progress line of a running pipeline.
 func progress(p *client.Pipeline, started time.Time) string {
 	records, bytes := p.Sent.Load(), p.Bytes.Load()
-	return fmt.Sprintf("sent %s, %s (%s)", client.Plural(records, "record"), humanBytes(bytes),
+	return fmt.Sprintf("sent %s, %s (%s)", client.Plural(records, "record"), config.HumanBytes(bytes),
 		formatRate(records, bytes, time.Since(started)))
 }
 
@@ -20,7 +21,7 @@ func summary(p *client.Pipeline, started time.Time) string {
 	return fmt.Sprintf(
 		"sent %s, %s, to %s in %v (%s)",
 		client.Plural(records, "record"),
-		humanBytes(bytes),
+		config.HumanBytes(bytes),
 		p.Target.Topic,
 		took.Round(time.Millisecond),
 		formatRate(records, bytes, took),

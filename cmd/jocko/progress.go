@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 // progressPeriod is how often the progress line is redrawn.
@@ -49,6 +51,6 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 // formatRate formats throughput in bytes and records per second.
 func formatRate(records, bytes int64, d time.Duration) string {
 	seconds := max(d.Seconds(), 1e-9)
-	return fmt.Sprintf("%s/s, %.0f records/s", humanBytes(int64(float64(bytes)/seconds)),
+	return fmt.Sprintf("%s/s, %.0f records/s", config.HumanBytes(int64(float64(bytes)/seconds)),
 		float64(records)/seconds)
 }

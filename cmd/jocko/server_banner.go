@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 )
 
@@ -71,10 +72,10 @@ func describeLogs(r node.Report) string {
 		return "no partitions yet"
 	case r.Clean:
 		return fmt.Sprintf("%s, %s, loaded after a clean shutdown", partitionCount(r.Partitions),
-			humanBytes(r.Bytes))
+			config.HumanBytes(r.Bytes))
 	}
 	return fmt.Sprintf("%s, %s, recovered after an unclean shutdown",
-		partitionCount(r.Partitions), humanBytes(r.Bytes))
+		partitionCount(r.Partitions), config.HumanBytes(r.Bytes))
 }
 
 func partitionCount(n int) string {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
@@ -174,7 +175,7 @@ func (c *simulate) compare(w io.Writer, now, then *client.ClusterModel) error {
 			continue
 		}
 		rows = append(rows, []string{
-			t.Topic, retentionNow, t.Then.retentionText(), t.Then.LimitedBy, humanBytes(t.Lost),
+			t.Topic, retentionNow, t.Then.retentionText(), t.Then.LimitedBy, config.HumanBytes(t.Lost),
 		})
 	}
 	if err := writeTable(w, []string{"TOPIC", "RETENTION", "SIMULATED", "LIMITED BY", "DELETED SOON"}, rows); err != nil {
@@ -193,8 +194,8 @@ func printDisks(w io.Writer, disks []diskForecast) error {
 			full = humanDuration(d.fill.FullIn)
 		}
 		rows = append(rows, []string{
-			strconv.Itoa(int(d.Broker)), strings.Join(d.Dirs, ","), humanBytes(d.Used), humanBytes(d.Ceiling),
-			full, humanBytes(d.Missing),
+			strconv.Itoa(int(d.Broker)), strings.Join(d.Dirs, ","), config.HumanBytes(d.Used), config.HumanBytes(d.Ceiling),
+			full, config.HumanBytes(d.Missing),
 		})
 	}
 	return writeTable(w, []string{"BROKER", "DIRS", "USED", "CEILING", "REACHED IN", "SHORTFALL"}, rows)

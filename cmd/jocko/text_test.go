@@ -154,17 +154,6 @@ func TestParseAssignment(t *testing.T) {
 	}
 }
 
-func TestHumanBytes(t *testing.T) {
-	for n, want := range map[int64]string{
-		0: "0 B", 999: "999 B", 1000: "1.0 kB", 999_949: "999.9 kB", 999_950: "1.0 MB",
-		1_500_000_000: "1.5 GB", 1 << 62: "4.6 EB",
-	} {
-		if got := humanBytes(n); got != want {
-			t.Errorf("humanBytes(%d) = %q; want %q", n, got, want)
-		}
-	}
-}
-
 func TestWriteTable(t *testing.T) {
 	var b strings.Builder
 	if err := writeTable(&b, []string{"A", "LONG"}, [][]string{

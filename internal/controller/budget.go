@@ -142,9 +142,9 @@ func (b *diskBudget) admit(name string, records []metadata.Record) (text string,
 		if missing := others + newBytes - float64(space); space >= 0 && newBytes > oldBytes && missing > worst {
 			worst = missing
 			text = fmt.Sprintf("Topic '%s' requests %s on broker %d, which has a log capacity of %s", name,
-				bytesText(newBytes), id, bytesText(float64(space)))
+				config.HumanBytes(newBytes), id, config.HumanBytes(space))
 			if others > 0 {
-				text += ", of which other topics request " + bytesText(others)
+				text += ", of which other topics request " + config.HumanBytes(others)
 			}
 			text += "."
 		}
@@ -178,23 +178,11 @@ func (b *diskBudget) shrinkWarning(name string, records []metadata.Record) (text
 		if oldBytes-newBytes > maxLoss {
 			maxLoss = oldBytes - newBytes
 			text = fmt.Sprintf("The share of topic '%s' on broker %d shrinks from %s to %s within %g minutes; the oldest records beyond it are deleted.",
-				name, id, bytesText(float64(oldBytes)), bytesText(float64(newBytes)), config.RetentionResizeGraceMs.In(own).Minutes())
+				name, id, config.HumanBytes(oldBytes), config.HumanBytes(newBytes), config.RetentionResizeGraceMs.In(own).Minutes())
 		}
 	}
 	if others > 0 {
 		text += fmt.Sprintf(" It also shrinks on %d other broker(s), by at most that much.", others)
 	}
 	return text
-}
-
-// bytesText formats a byte count with a decimal unit.
-func bytesText(n float64) string {
-	unit := 0
-	for n >= 999.95 && unit < 6 {
-		n, unit = n/1000, unit+1
-	}
-	if unit == 0 {
-		return fmt.Sprintf("%.0f B", n)
-	}
-	return fmt.Sprintf("%.1f %cB", n, " kMGTPE"[unit])
 }
