@@ -43,7 +43,7 @@ func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 			err := error(protocol.ErrInvalidRequest)
 			if authErr != nil {
 				err = authErr
-			} else if !duplicate[topicPartition{t.Name, p.PartitionIndex}] &&
+			} else if !duplicate[protocol.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}] &&
 				validIsolationLevel(m.IsolationLevel) {
 				err = b.listOffset(rq, m, t.Name, p, &result)
 			}
@@ -126,17 +126,12 @@ func (b *Broker) listOffset(rq *Request, m *protocol.ListOffsetsRequest, topic s
 	return nil
 }
 
-type topicPartition struct {
-	topic string
-	index int32
-}
-
 // duplicates maps each partition of the request to whether it appears more than once.
-func duplicates(m *protocol.ListOffsetsRequest) map[topicPartition]bool {
-	seen := make(map[topicPartition]bool)
+func duplicates(m *protocol.ListOffsetsRequest) map[protocol.TopicPartition]bool {
+	seen := make(map[protocol.TopicPartition]bool)
 	for i := range m.Topics {
 		for j := range m.Topics[i].Partitions {
-			tp := topicPartition{m.Topics[i].Name, m.Topics[i].Partitions[j].PartitionIndex}
+			tp := protocol.TopicPartition{Topic: m.Topics[i].Name, Partition: m.Topics[i].Partitions[j].PartitionIndex}
 			_, repeated := seen[tp]
 			seen[tp] = repeated
 		}

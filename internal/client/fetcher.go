@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -151,7 +152,7 @@ func (f *Fetcher) fetchRound(ctx context.Context, todo []*Position) error {
 	}
 	byLeader := map[int32][]*Position{}
 	for _, p := range todo {
-		leader, ok := leaders[TopicPartition{p.topic.Name, p.partition}]
+		leader, ok := leaders[protocol.TopicPartition{Topic: p.topic.Name, Partition: p.partition}]
 		if !ok || leader < 0 {
 			return fmt.Errorf("%s: %w", p, kerr.LeaderNotAvailable)
 		}
@@ -165,7 +166,7 @@ func (f *Fetcher) fetchRound(ctx context.Context, todo []*Position) error {
 }
 
 // leaders returns the leader of each partition of the topics in todo.
-func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[TopicPartition]int32, error) {
+func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[protocol.TopicPartition]int32, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.timeout)
 	defer cancel()
 	var names []string
@@ -182,10 +183,10 @@ func (f *Fetcher) leaders(ctx context.Context, todo []*Position) (map[TopicParti
 		return nil, err
 	}
 	f.unresponsive = false
-	leaders := map[TopicPartition]int32{}
+	leaders := map[protocol.TopicPartition]int32{}
 	for i, t := range topics {
 		for _, p := range t.Partitions {
-			leaders[TopicPartition{names[i], p.Partition}] = p.Leader
+			leaders[protocol.TopicPartition{Topic: names[i], Partition: p.Partition}] = p.Leader
 		}
 	}
 	return leaders, nil

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 const (
@@ -31,8 +33,8 @@ type Member struct {
 	fetch     FetchOptions
 	isolation int8
 	sink      MemberSink
-	starts    map[TopicPartition]int64 // log start offsets; set only together with ends
-	ends      map[TopicPartition]int64 // stop offsets; nil if unbounded
+	starts    map[protocol.TopicPartition]int64 // log start offsets; set only together with ends
+	ends      map[protocol.TopicPartition]int64 // stop offsets; nil if unbounded
 
 	changed chan struct{} // capacity 1; a read task ended or the assignment changed
 	result  chan error    // capacity 1; the final result
@@ -43,9 +45,9 @@ type Member struct {
 	joined     bool        // an assignment was received
 	reading    *readTask   // nil if not reading
 
-	sinkMu    sync.Mutex                         // held during sink calls; guards the following fields
-	ended     bool                               // nothing more is written to the sink
-	positions map[TopicPartition]*memberPosition // for the assigned partitions
+	sinkMu    sync.Mutex                                  // held during sink calls; guards the following fields
+	ended     bool                                        // nothing more is written to the sink
+	positions map[protocol.TopicPartition]*memberPosition // for the assigned partitions
 }
 
 // MemberSink receives the batches that a member reads.
@@ -78,7 +80,7 @@ func NewMember(client *kgo.Client, group GroupOptions, topics []ReadTopic, reset
 		client: client, group: group, topics: map[string]*TopicRef{}, reset: reset, fetch: fetch,
 		isolation: fetch.isolation(), sink: sink,
 		changed: make(chan struct{}, 1), result: make(chan error, 1),
-		positions: map[TopicPartition]*memberPosition{},
+		positions: map[protocol.TopicPartition]*memberPosition{},
 	}
 	for i := range topics {
 		m.topics[topics[i].Name] = &topics[i].TopicRef
@@ -233,11 +235,11 @@ func (m *Member) onRevoked(ctx context.Context, membership *kgo.Client, lost map
 }
 
 // partitionsOf flattens a map of partitions by topic.
-func partitionsOf(byTopic map[string][]int32) []TopicPartition {
-	list := []TopicPartition{}
+func partitionsOf(byTopic map[string][]int32) []protocol.TopicPartition {
+	list := []protocol.TopicPartition{}
 	for topic, ids := range byTopic {
 		for _, id := range ids {
-			list = append(list, TopicPartition{topic, id})
+			list = append(list, protocol.TopicPartition{Topic: topic, Partition: id})
 		}
 	}
 	return list
@@ -265,7 +267,7 @@ func (m *Member) startReading(ctx context.Context) {
 	m.sinkMu.Lock()
 	for id, p := range m.positions {
 		f.positions = append(f.positions,
-			&Position{m.topics[id.topic], id.partition, p.next, m.endOf(id)})
+			&Position{m.topics[id.Topic], id.Partition, p.next, m.endOf(id)})
 	}
 	ended := m.ended
 	m.sinkMu.Unlock()
@@ -292,7 +294,7 @@ func (m *Member) closeSink() {
 }
 
 // endOf returns a partition's stop offset, or -1 if unbounded. It is 0 for partitions added to the topic later.
-func (m *Member) endOf(partition TopicPartition) int64 {
+func (m *Member) endOf(partition protocol.TopicPartition) int64 {
 	if m.ends == nil {
 		return -1
 	}
@@ -324,7 +326,7 @@ func (m *Member) deliverBatches(in Batches, last bool) error {
 	next, err := m.sink.Write(in, last)
 	m.ended = err != nil
 	if err == nil || errors.Is(err, ErrStop) {
-		m.positions[TopicPartition{in.topic, in.partition}].next = next
+		m.positions[protocol.TopicPartition{Topic: in.topic, Partition: in.partition}].next = next
 	}
 	return err
 }

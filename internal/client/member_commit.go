@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // commitNow commits all positions. It ignores rebalance errors and timeouts, because a later commit retries.
@@ -28,7 +30,7 @@ func (m *Member) commitNow(ctx context.Context) error {
 
 // commit commits the uncommitted positions of the given partitions, or of all if only is nil. The caller must hold
 // assignMu.
-func (m *Member) commit(ctx context.Context, only []TopicPartition) error {
+func (m *Member) commit(ctx context.Context, only []protocol.TopicPartition) error {
 	offsets, err := m.uncommitted(only)
 	if err != nil || len(offsets) == 0 {
 		return err
@@ -52,7 +54,7 @@ func (m *Member) commit(ctx context.Context, only []TopicPartition) error {
 	defer m.sinkMu.Unlock()
 	for topic, partitions := range offsets {
 		for id, o := range partitions {
-			if p := m.positions[TopicPartition{topic, id}]; p != nil {
+			if p := m.positions[protocol.TopicPartition{Topic: topic, Partition: id}]; p != nil {
 				p.committed = o.Offset
 			}
 		}
@@ -62,7 +64,7 @@ func (m *Member) commit(ctx context.Context, only []TopicPartition) error {
 
 // uncommitted flushes the sink and returns the offsets to commit for the given partitions, or for all if only is
 // nil.
-func (m *Member) uncommitted(only []TopicPartition) (map[string]map[int32]kgo.EpochOffset, error) {
+func (m *Member) uncommitted(only []protocol.TopicPartition) (map[string]map[int32]kgo.EpochOffset, error) {
 	m.sinkMu.Lock()
 	defer m.sinkMu.Unlock()
 	if err := m.sink.Flush(); err != nil {
@@ -77,10 +79,10 @@ func (m *Member) uncommitted(only []TopicPartition) (map[string]map[int32]kgo.Ep
 		if p == nil || p.next == p.committed {
 			continue
 		}
-		if offsets[id.topic] == nil {
-			offsets[id.topic] = map[int32]kgo.EpochOffset{}
+		if offsets[id.Topic] == nil {
+			offsets[id.Topic] = map[int32]kgo.EpochOffset{}
 		}
-		offsets[id.topic][id.partition] = kgo.EpochOffset{Epoch: -1, Offset: p.next}
+		offsets[id.Topic][id.Partition] = kgo.EpochOffset{Epoch: -1, Offset: p.next}
 	}
 	return offsets, nil
 }
@@ -110,7 +112,7 @@ func (m *Member) initPositions(ctx context.Context, added map[string][]int32) er
 				p.committed = o.At
 			}
 			p.next = startOffset(p.committed, starts[id], ends[id], resets[id])
-			m.positions[TopicPartition{topic, id}] = p
+			m.positions[protocol.TopicPartition{Topic: topic, Partition: id}] = p
 		}
 		m.sinkMu.Unlock()
 	}
@@ -153,7 +155,7 @@ func (m *Member) fetchCommitted(ctx context.Context) (kadm.OffsetResponses, erro
 
 // StopAt resolves end to offsets now and makes the member stop at them.
 func (m *Member) StopAt(ctx context.Context, topics []ReadTopic, end End) error {
-	m.starts, m.ends = map[TopicPartition]int64{}, map[TopicPartition]int64{}
+	m.starts, m.ends = map[protocol.TopicPartition]int64{}, map[protocol.TopicPartition]int64{}
 	for _, t := range topics {
 		l := offsetLister{m.client, t.Name, t.Partitions, m.isolation}
 		starts, ends, err := l.bounds(ctx)
@@ -165,8 +167,8 @@ func (m *Member) StopAt(ctx context.Context, topics []ReadTopic, end End) error 
 			return err
 		}
 		for _, id := range t.Partitions {
-			m.starts[TopicPartition{t.Name, id}] = starts[id]
-			m.ends[TopicPartition{t.Name, id}] = stops[id]
+			m.starts[protocol.TopicPartition{Topic: t.Name, Partition: id}] = starts[id]
+			m.ends[protocol.TopicPartition{Topic: t.Name, Partition: id}] = stops[id]
 		}
 	}
 	return nil
@@ -190,7 +192,7 @@ func (m *Member) groupDone(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	for _, id := range remaining {
-		if o, ok := committed.Lookup(id.topic, id.partition); !ok || o.At < m.ends[id] {
+		if o, ok := committed.Lookup(id.Topic, id.Partition); !ok || o.At < m.ends[id] {
 			return false, nil
 		}
 	}
@@ -199,7 +201,7 @@ func (m *Member) groupDone(ctx context.Context) (bool, error) {
 
 // remainingPartitions returns the non-empty partitions that are not assigned to this member, and whether it has an
 // assignment and has read all of it.
-func (m *Member) remainingPartitions() (others []TopicPartition, ownDone bool) {
+func (m *Member) remainingPartitions() (others []protocol.TopicPartition, ownDone bool) {
 	m.assignMu.Lock()
 	defer m.assignMu.Unlock()
 	m.sinkMu.Lock()

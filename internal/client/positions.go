@@ -27,12 +27,6 @@ type TopicRef struct {
 	id   [16]byte
 }
 
-// TopicPartition names a partition.
-type TopicPartition struct {
-	topic     string
-	partition int32
-}
-
 // Position is the read position in a partition.
 type Position struct {
 	topic     *TopicRef

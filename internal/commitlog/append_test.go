@@ -105,7 +105,7 @@ func checkUntouched(t *testing.T, l *Log, want []byte) {
 func retryAppend(t *testing.T, d *Dirs, partly bool) {
 	t.Helper()
 	defer d.unlock()
-	l := d.Get(TP{"t", 0})
+	l := d.Get(TP{Topic: "t", Partition: 0})
 	left := batchesOf(t, l)
 	if len(left) != 1 && !partly {
 		t.Fatalf("got %d remaining batches, want 1", len(left))

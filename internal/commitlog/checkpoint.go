@@ -42,7 +42,7 @@ type tpOffset struct {
 }
 
 func encodeOffsets(lines []tpOffset) []byte {
-	slices.SortFunc(lines, func(a, b tpOffset) int { return a.tp.compare(b.tp) })
+	slices.SortFunc(lines, func(a, b tpOffset) int { return a.tp.Compare(b.tp) })
 	b := fmt.Appendf(nil, "0\n%d\n", len(lines))
 	for _, l := range lines {
 		b = append(b, l.tp.Topic...)
@@ -71,7 +71,7 @@ func decodeOffsets(b []byte) (map[TP]record.Offset, error) {
 		if err != nil || err2 != nil {
 			return nil, fmt.Errorf("%w: %q", errCheckpoint, l)
 		}
-		out[TP{string(f[0]), int32(p)}] = record.Offset(o)
+		out[TP{Topic: string(f[0]), Partition: int32(p)}] = record.Offset(o)
 	}
 	return out, nil
 }

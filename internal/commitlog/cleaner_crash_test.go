@@ -155,7 +155,7 @@ func TestCleanerCrash(t *testing.T) {
 // open reopens the script's log and advances the high watermark to its end.
 func (s *cleanerScript) open() {
 	s.dirs = openDirs(s.t, s.fs, s.opt)
-	if s.log = s.dirs.Get(TP{cleanerTopic, 0}); s.log != nil && s.log.Err() == nil {
+	if s.log = s.dirs.Get(TP{Topic: cleanerTopic, Partition: 0}); s.log != nil && s.log.Err() == nil {
 		s.log.UpdateHighWatermark(s.log.End())
 	}
 }
@@ -193,7 +193,7 @@ func cleanWithFault(t *testing.T, n int, reason error) bool {
 		}
 		return nil
 	}), s.opt)
-	s.log = s.dirs.Get(TP{cleanerTopic, 0})
+	s.log = s.dirs.Get(TP{Topic: cleanerTopic, Partition: 0})
 	armed = true
 	err := s.dirs.CleanNow(context.Background(), s.log)
 	armed = false

@@ -309,7 +309,7 @@ func (m *cleanModel) reopen(t *testing.T) {
 	}
 	hw := m.log.HighWatermark()
 	m.dirs = openDirs(t, m.fs, m.opt)
-	m.log = m.dirs.Get(TP{cleanerTopic, 0})
+	m.log = m.dirs.Get(TP{Topic: cleanerTopic, Partition: 0})
 	if err := m.log.Err(); err != nil {
 		m.fatal(t, err)
 	}

@@ -327,7 +327,7 @@ func TestCleanerWithConcurrentOperations(t *testing.T) {
 		t.Fatal(err)
 	}
 	d = openDirs(t, fs, opt)
-	l = d.Get(TP{"busy", 0})
+	l = d.Get(TP{Topic: "busy", Partition: 0})
 	_, all := committedState(t, l)
 	for _, i := range last {
 		if _, ok := all[record.Offset(i)]; !ok {

@@ -245,7 +245,7 @@ func (s *cleanerScript) reopen(crash bool) string {
 		return s.check(err)
 	}
 	s.dirs = openDirs(s.t, s.fs, s.opt)
-	if s.log = s.dirs.Get(TP{cleanerTopic, 0}); s.log == nil {
+	if s.log = s.dirs.Get(TP{Topic: cleanerTopic, Partition: 0}); s.log == nil {
 		s.t.Fatal("log is missing")
 	}
 	if !s.fixedHW {

@@ -64,7 +64,7 @@ func TestCloseWithSyncAll(t *testing.T) {
 				t.Errorf("clean shutdown: %v", clean)
 			}
 			for i := range logs {
-				if l := after.Get(TP{fmt.Sprint("many", i), 0}); tc.clean && (l == nil || l.Err() != nil || l.End() != 1) {
+				if l := after.Get(TP{Topic: fmt.Sprint("many", i), Partition: 0}); tc.clean && (l == nil || l.Err() != nil || l.End() != 1) {
 					t.Errorf("many%d: %v", i, l)
 				}
 			}

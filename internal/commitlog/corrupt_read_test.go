@@ -61,7 +61,7 @@ func TestReadStopsAtCorruption(t *testing.T) {
 					t.Fatal(err)
 				}
 
-				l = openDirs(t, fs, opt).Get(TP{"orders", 0})
+				l = openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
 				if from < damagedAt {
 					got, next, err := l.ReadBytes(nil, from, 1<<20, l.End(), true)
 					if err != nil || next != damagedAt || !bytes.Equal(got, bytes.Join(want[from:damagedAt], nil)) {

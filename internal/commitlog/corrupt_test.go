@@ -171,7 +171,7 @@ func checkCorrupted(t *testing.T, fs *vfs.Mem, opt DirsOptions, file string, wan
 		}
 		return // the directory appears to be foreign, so it is not touched
 	}
-	l := d.Get(TP{"crash", 0})
+	l := d.Get(TP{Topic: "crash", Partition: 0})
 	if l == nil {
 		t.Fatal("log is missing")
 	}

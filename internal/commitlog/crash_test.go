@@ -192,7 +192,7 @@ func (w *workload) reopen() {
 	w.m.durable = w.log.End()
 	w.saveModel()
 	w.dirs = openDirs(w.t, w.fs, w.opt)
-	w.log = w.dirs.Get(TP{"crash", 0})
+	w.log = w.dirs.Get(TP{Topic: "crash", Partition: 0})
 	w.ok(w.log.Corruption())
 	w.retries = nil
 }
@@ -406,7 +406,7 @@ func (h *history) checkCrash(t *testing.T, fs *vfs.Mem, op int, opt DirsOptions)
 	if err != nil {
 		t.Fatalf("open after the crash: %v", err)
 	}
-	l := d.Get(TP{"crash", 0})
+	l := d.Get(TP{Topic: "crash", Partition: 0})
 	durable := max(candidates[0].durable, candidates[0].reportedDurable)
 	if len(candidates) == 2 {
 		durable = min(durable, max(candidates[1].durable, candidates[1].reportedDurable))
@@ -448,7 +448,7 @@ func checkReopened(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem, opt DirsOptions) 
 	d.unlock()
 	for range 2 { // after an unclean and then a clean shutdown
 		d = openDirs(t, fs, opt)
-		if l = d.Get(TP{"crash", 0}); l.Err() != nil {
+		if l = d.Get(TP{Topic: "crash", Partition: 0}); l.Err() != nil {
 			t.Fatalf("second recovery: %v", l.Err())
 		}
 		if l.Start() != start || l.End() != end ||
@@ -469,7 +469,7 @@ func checkReopened(t *testing.T, d *Dirs, l *Log, fs *vfs.Mem, opt DirsOptions) 
 		}
 	}
 	d = openDirs(t, fs, opt)
-	l = d.Get(TP{"crash", 0})
+	l = d.Get(TP{Topic: "crash", Partition: 0})
 	if a := mustAppend(t, l, batch(1, 10, 5)); a.First != end {
 		t.Fatalf("append after recovery: got offset %d, want %d", a.First, end)
 	}
@@ -634,7 +634,7 @@ func TestCrashWhileRecreatingPartitions(t *testing.T) {
 	d := openDirs(t, fs, opt)
 	const partitions = 8
 	for i := range int32(partitions) {
-		l, err := d.Create(TP{"again", i}, protocol.UUID{1}, opt.Config)
+		l, err := d.Create(TP{Topic: "again", Partition: i}, protocol.UUID{1}, opt.Config)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -652,7 +652,7 @@ func TestCrashWhileRecreatingPartitions(t *testing.T) {
 	var making sync.WaitGroup
 	for i := range int32(partitions) {
 		making.Go(func() {
-			if _, err := d.Create(TP{"again", i}, protocol.UUID{2}, opt.Config); err != nil {
+			if _, err := d.Create(TP{Topic: "again", Partition: i}, protocol.UUID{2}, opt.Config); err != nil {
 				t.Error(err)
 			}
 		})

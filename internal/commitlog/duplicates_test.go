@@ -81,8 +81,8 @@ func TestResolveDuplicates(t *testing.T) {
 			if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0" {
 				t.Fatalf("before resolution: %s", got)
 			}
-			l, err := d.ResolveDuplicates(TP{"t", 0}, id)
-			if err != nil || l != d.Get(TP{"t", 0}) {
+			l, err := d.ResolveDuplicates(TP{Topic: "t", Partition: 0}, id)
+			if err != nil || l != d.Get(TP{Topic: "t", Partition: 0}) {
 				t.Fatal(l, err)
 			}
 			if readable := l.Err() == nil; readable != (test.end >= 0) ||
@@ -92,12 +92,12 @@ func TestResolveDuplicates(t *testing.T) {
 			if got := listPartitionDirs(t, fs); got != test.want {
 				t.Errorf("afterwards: %s", got)
 			}
-			if again, err := d.ResolveDuplicates(TP{"t", 0}, id); again != l || err != nil {
+			if again, err := d.ResolveDuplicates(TP{Topic: "t", Partition: 0}, id); again != l || err != nil {
 				t.Errorf("second call: %v, %v", again, err)
 			}
 			d.unlock()
 			d = openDirs(t, fs.Crash(vfs.Synced, 0), opt)
-			if after := d.Get(TP{"t", 0}); after == nil || after.Dir() != l.Dir() {
+			if after := d.Get(TP{Topic: "t", Partition: 0}); after == nil || after.Dir() != l.Dir() {
 				t.Errorf("after power loss: got log %v, want it in the same directory", after)
 			}
 		})
@@ -109,7 +109,7 @@ func TestResolveDuplicates(t *testing.T) {
 func TestResolveDuplicatesNoOp(t *testing.T) {
 	fs, opt, ids := duplicateLogs(t)
 	d := openDirs(t, fs, opt)
-	if l, err := d.ResolveDuplicates(TP{"other", 0}, ids["/a"]); l != nil || err != nil {
+	if l, err := d.ResolveDuplicates(TP{Topic: "other", Partition: 0}, ids["/a"]); l != nil || err != nil {
 		t.Errorf("%v, %v", l, err)
 	}
 	for range 2 {
@@ -117,8 +117,8 @@ func TestResolveDuplicatesNoOp(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = openDirs(t, fs, opt)
-		if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0" || d.Get(TP{"t", 0}).End() != 10 {
-			t.Errorf("got directories %s, log end offset %d, want /a/t-0 /b/t-0 and 10", got, d.Get(TP{"t", 0}).End())
+		if got := listPartitionDirs(t, fs); got != "/a/t-0 /b/t-0" || d.Get(TP{Topic: "t", Partition: 0}).End() != 10 {
+			t.Errorf("got directories %s, log end offset %d, want /a/t-0 /b/t-0 and 10", got, d.Get(TP{Topic: "t", Partition: 0}).End())
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestMoveWaitsForItsAssignment(t *testing.T) {
 		var requests []protocol.UUID
 		responses := make(chan error)
 		opt.Assign = func(ctx context.Context, tp TP, topic, dir protocol.UUID) error {
-			if tp != (TP{"t", 0}) || topic == (protocol.UUID{}) {
+			if tp != (TP{Topic: "t", Partition: 0}) || topic == (protocol.UUID{}) {
 				t.Errorf("unexpected assignment request %v, %v", tp, topic)
 			}
 			requests = append(requests, dir)
@@ -269,7 +269,7 @@ func TestMoveCrashResolvedByAssignment(t *testing.T) {
 					crashed := fs.CrashAt(op, p, seed)
 					d := openDirs(t, crashed, opt)
 					before := listPartitionDirs(t, crashed)
-					l, err := d.ResolveDuplicates(TP{"moved", 0}, then)
+					l, err := d.ResolveDuplicates(TP{Topic: "moved", Partition: 0}, then)
 					if before == "/a/moved-0 /b/moved-0" {
 						settled++
 						if l.DirID() != then {

@@ -99,7 +99,7 @@ func runScript(t *testing.T, kind vfs.OpKind, n int, cause error) bool {
 
 func (s *script) run(cause error) {
 	var err error
-	if s.log, err = s.dirs.Create(TP{"crash", 0}, protocol.UUID{1}, s.dirs.opt.Config); err != nil {
+	if s.log, err = s.dirs.Create(TP{Topic: "crash", Partition: 0}, protocol.UUID{1}, s.dirs.opt.Config); err != nil {
 		s.checkStorageError(err)
 		return
 	}
@@ -203,7 +203,7 @@ func (s *script) check(fs *vfs.Mem, opt DirsOptions) {
 		return
 	}
 	defer d.unlock()
-	l := d.Get(TP{"crash", 0})
+	l := d.Get(TP{Topic: "crash", Partition: 0})
 	if l == nil {
 		if s.durable > 0 {
 			s.t.Errorf("log is missing, but was durable up to offset %d", s.durable)

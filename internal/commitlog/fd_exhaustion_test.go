@@ -35,7 +35,7 @@ func TestFileDescriptorExhaustion(t *testing.T) {
 			"roll":       l.Roll,
 			"truncate":   func() error { return l.Truncate(l.End() - 1) },
 			"create": func() error {
-				_, err := d.Create(TP{"more", 0}, protocol.UUID{1}, opt.Config)
+				_, err := d.Create(TP{Topic: "more", Partition: 0}, protocol.UUID{1}, opt.Config)
 				return err
 			},
 		} {

@@ -106,7 +106,7 @@ func TestKafka16541(t *testing.T) {
 	for op := begin; op <= mem.Ops(); op++ {
 		for _, p := range vfs.Policies() {
 			after := openDirs(t, mem.CrashAt(op, p, uint64(op)), opt)
-			l := after.Get(TP{"t", 0})
+			l := after.Get(TP{Topic: "t", Partition: 0})
 			if l.Err() != nil {
 				t.Fatalf("operation %d, %v: %v", op, p, l.Err())
 			}

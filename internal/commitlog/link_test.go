@@ -61,7 +61,7 @@ func (f *linkFixture) moveAndLink() {
 func (f *linkFixture) openAndCheck() (*Dirs, *Log) {
 	f.Helper()
 	d := openDirs(f, vfs.OS(), f.opt)
-	l := d.Get(TP{"t", 0})
+	l := d.Get(TP{Topic: "t", Partition: 0})
 	if l == nil || l.Err() != nil || l.Start() != 3 || !bytes.Equal(readAll(f, l), f.want) {
 		f.Fatalf("log is missing, offline or changed: %+v", l)
 	}
@@ -136,12 +136,12 @@ func TestDanglingSymlink(t *testing.T) {
 			f.ok(put(f, f.disk+"/moved"))
 			for range 2 {
 				d := openDirs(t, vfs.OS(), f.opt)
-				l := d.Get(TP{"t", 0})
+				l := d.Get(TP{Topic: "t", Partition: 0})
 				if l == nil || !errors.Is(l.Err(), protocol.ErrKafkaStorageError) ||
 					d.dirs[0].Err() != nil {
 					t.Fatalf("got log %+v, directory error %v, want an offline log in an online directory", l, d.dirs[0].Err())
 				}
-				if _, err := d.Create(TP{"t", 0}, protocol.UUID{1}, f.opt.Config); err == nil {
+				if _, err := d.Create(TP{Topic: "t", Partition: 0}, protocol.UUID{1}, f.opt.Config); err == nil {
 					t.Error("Create replaced the offline log, want an error")
 				}
 				f.ok(d.Close())
@@ -170,7 +170,7 @@ func TestOfflineLogKeepsItsStart(t *testing.T) {
 	f.ok(os.Symlink(f.disk+"/moved", first))
 	for range 2 {
 		d := openDirs(t, vfs.OS(), f.opt)
-		if l := d.Get(TP{"t", 0}); l == nil || l.Err() == nil {
+		if l := d.Get(TP{Topic: "t", Partition: 0}); l == nil || l.Err() == nil {
 			t.Fatalf("first segment missing: got log %+v, want it offline", l)
 		}
 		f.ok(d.Close())
@@ -186,10 +186,10 @@ func TestPartitionDirLinkedTwice(t *testing.T) {
 	f.ok(os.Symlink(f.a+"/t-0", f.b+"/t-0")) // the same partition in another directory
 	f.ok(os.Symlink(f.a+"/t-0", f.b+"/u-0")) // another partition
 	d, _ := f.openAndCheck()
-	if len(d.duplicates[TP{"t", 0}]) > 0 {
+	if len(d.duplicates[TP{Topic: "t", Partition: 0}]) > 0 {
 		t.Error("symlink was treated as a duplicate log of the partition")
 	}
-	if u := d.Get(TP{"u", 0}); u == nil || u.Err() == nil {
+	if u := d.Get(TP{Topic: "u", Partition: 0}); u == nil || u.Err() == nil {
 		t.Errorf("two partitions use one directory: %+v", u)
 	}
 	f.ok(d.Close())
@@ -198,7 +198,7 @@ func TestPartitionDirLinkedTwice(t *testing.T) {
 	f.moveAndLink()
 	f.ok(os.Symlink(f.disk+"/moved", f.b+"/u-0"))
 	d = openDirs(t, vfs.OS(), f.opt)
-	if t0, u := d.Get(TP{"t", 0}), d.Get(TP{"u", 0}); t0 == nil || u == nil ||
+	if t0, u := d.Get(TP{Topic: "t", Partition: 0}), d.Get(TP{Topic: "u", Partition: 0}); t0 == nil || u == nil ||
 		(t0.Err() == nil) == (u.Err() == nil) {
 		t.Errorf("two symlinks to one directory: %+v, %+v", t0, u)
 	}
@@ -226,7 +226,7 @@ func TestForeignFilesAreNotOverwritten(t *testing.T) {
 			return appendOne(l)
 		}},
 		{"create", "/a/u-0/00000000000000000000.log", func(d *Dirs, _ *Log) error {
-			_, err := d.CreateIn(d.dirs[0].id, TP{"u", 0}, protocol.UUID{1}, d.opt.Config)
+			_, err := d.CreateIn(d.dirs[0].id, TP{Topic: "u", Partition: 0}, protocol.UUID{1}, d.opt.Config)
 			return err
 		}},
 		{"roll", "/a/t-0/00000000000000000001.log", func(_ *Dirs, l *Log) error {

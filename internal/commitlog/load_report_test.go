@@ -26,7 +26,7 @@ func TestLongLoadIsReported(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i := range 4 {
-			if _, err := d.Create(TP{"t", int32(i)}, protocol.UUID{9}, opt.Config); err != nil {
+			if _, err := d.Create(TP{Topic: "t", Partition: int32(i)}, protocol.UUID{9}, opt.Config); err != nil {
 				t.Fatal(err)
 			}
 		}

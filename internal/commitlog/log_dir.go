@@ -181,5 +181,5 @@ func (d *logDir) markCleanShutdown(brokerEpoch int64) error {
 }
 
 func sortLogs(logs []*Log) {
-	slices.SortFunc(logs, func(a, b *Log) int { return a.tp.compare(b.tp) })
+	slices.SortFunc(logs, func(a, b *Log) int { return a.tp.Compare(b.tp) })
 }

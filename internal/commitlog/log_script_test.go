@@ -316,7 +316,7 @@ func (s *logScript) reopen(crash bool) string {
 		return err.Error()
 	}
 	s.dirs = openDirs(s.t, s.fs, s.opt)
-	if s.log = s.dirs.Get(TP{"t", 0}); s.log == nil {
+	if s.log = s.dirs.Get(TP{Topic: "t", Partition: 0}); s.log == nil {
 		return "the log is gone"
 	}
 	return s.bounds(s.log.Err())

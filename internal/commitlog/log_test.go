@@ -36,7 +36,7 @@ func openDirs(t testing.TB, fs vfs.FS, opt DirsOptions) *Dirs {
 
 func createLog(t testing.TB, d *Dirs, topic string, cfg LogConfig) *Log {
 	t.Helper()
-	l, err := d.Create(TP{topic, 0}, protocol.UUID{
+	l, err := d.Create(TP{Topic: topic, Partition: 0}, protocol.UUID{
 		1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14,
 		15, 16,
 	}, cfg)
@@ -117,7 +117,7 @@ func TestAppendReadReopen(t *testing.T) {
 			if _, ok := d.CleanShutdown(); ok != clean {
 				t.Fatalf("clean shutdown = %v", ok)
 			}
-			l = d.Get(TP{"orders", 0})
+			l = d.Get(TP{Topic: "orders", Partition: 0})
 			if l == nil || l.Err() != nil {
 				t.Fatalf("log after reopen: %v", l.Err())
 			}

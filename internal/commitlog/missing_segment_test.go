@@ -49,7 +49,7 @@ func TestMissingOldestSegmentIsDetected(t *testing.T) {
 			}
 			for range 2 { // the next startup detects it too
 				fs = fs.Crash(vfs.Written, 0)
-				l := openDirs(t, fs, opt).Get(TP{"orders", 0})
+				l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
 				if err := l.Err(); !errors.Is(err, protocol.ErrKafkaStorageError) ||
 					!strings.Contains(err.Error(), "00000000000000000000.log is missing") || l.Corruption() == nil {
 					t.Fatalf("log starting at %d: got %v, want a missing segment error", l.Start(), err)
@@ -74,7 +74,7 @@ func TestInterruptedSegmentDeletion(t *testing.T) {
 					}
 				}
 			} else {
-				l := openDirs(t, fs, opt).Get(TP{"orders", 0})
+				l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
 				l.SetConfig(opt.Config)
 				begun = fs.Ops()
 				err := l.SetStart(l.Segments()[1].Base)
@@ -98,7 +98,7 @@ func TestInterruptedSegmentDeletion(t *testing.T) {
 // operation count.
 func opensAfterDeletion(t *testing.T, fs *vfs.Mem, opt DirsOptions, killed ...int) int {
 	t.Helper()
-	l := openDirs(t, fs, opt).Get(TP{"orders", 0})
+	l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
 	if l.Err() != nil {
 		t.Fatalf("killed after %d: %v", killed, l.Err())
 	}
@@ -143,7 +143,7 @@ func TestMissingMiddleSegmentIsDetected(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			l := openDirs(t, fs, opt).Get(TP{"orders", 0})
+			l := openDirs(t, fs, opt).Get(TP{Topic: "orders", Partition: 0})
 			if err := l.Corruption(); (err != nil) != tt.known || l.Err() != nil {
 				t.Errorf("corruption: %v, log error: %v", err, l.Err())
 			}
@@ -175,7 +175,7 @@ func TestCompactionGapsAreNotCorruption(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = openDirs(t, fs, opt)
-		if l = d.Get(TP{"orders", 0}); l.Corruption() != nil {
+		if l = d.Get(TP{Topic: "orders", Partition: 0}); l.Corruption() != nil {
 			t.Fatal(l.Corruption())
 		}
 		l.SetConfig(cfg)

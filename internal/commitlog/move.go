@@ -253,7 +253,7 @@ func (d *Dirs) nextMove() *move {
 	}
 	// A move that does not fit must not block the others, which may free the space it needs.
 	return slices.MinFunc(slices.Collect(maps.Values(d.moves)), func(a, b *move) int {
-		return cmp.Or(cmp.Compare(a.failures, b.failures), a.log.tp.compare(b.log.tp))
+		return cmp.Or(cmp.Compare(a.failures, b.failures), a.log.tp.Compare(b.log.tp))
 	})
 }
 

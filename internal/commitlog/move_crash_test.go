@@ -197,14 +197,14 @@ func checkMoveCrash(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger, g
 	resume bool,
 ) error {
 	d := openDirs(t, fs, opt)
-	l := d.Get(TP{"moved", 0})
+	l := d.Get(TP{Topic: "moved", Partition: 0})
 	if err := m.check(l, guaranteed); err != nil {
 		return err
 	}
 	first, end, dir := listLogFiles(t, fs), l.End(), l.Dir()
 	d.unlock() // simulate a crash
 	d = openDirs(t, fs, opt)
-	l = d.Get(TP{"moved", 0})
+	l = d.Get(TP{Topic: "moved", Partition: 0})
 	if err := m.check(l, guaranteed); err != nil {
 		return fmt.Errorf("second recovery: %w", err)
 	}
@@ -217,7 +217,7 @@ func checkMoveCrash(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger, g
 	fs = fs.Crash(vfs.Synced, 0)
 	d = openDirs(t, fs, opt)
 	defer d.unlock()
-	if err := m.check(d.Get(TP{"moved", 0}), guaranteed); err != nil {
+	if err := m.check(d.Get(TP{Topic: "moved", Partition: 0}), guaranteed); err != nil {
 		return fmt.Errorf("power cut after the start: %w", err)
 	}
 	if resume {
@@ -233,7 +233,7 @@ func resumeMove(t *testing.T, fs *vfs.Mem, opt DirsOptions, m *moveLedger,
 	synctest.Test(t, func(t *testing.T) {
 		d := openDirs(t, fs, opt)
 		defer d.unlock()
-		l := d.Get(TP{"moved", 0})
+		l := d.Get(TP{Topic: "moved", Partition: 0})
 		guaranteed.durable = max(guaranteed.durable, l.End())
 		runFor(t, d, 0)
 		err = m.check(l, guaranteed)
@@ -296,7 +296,7 @@ func TestMoveCrashKeepsLogStartOffset(t *testing.T) {
 		for _, p := range vfs.Policies() {
 			for seed := range uint64(5) {
 				d := openDirs(t, fs.CrashAt(op, p, seed), opt)
-				if l := d.Get(TP{"t", 0}); l == nil || l.Err() != nil || l.Start() != 7 ||
+				if l := d.Get(TP{Topic: "t", Partition: 0}); l == nil || l.Err() != nil || l.Start() != 7 ||
 					l.End() < 10 {
 					t.Fatalf("crash after operation %d of %d to %d, %v, seed %d: got error %v, offsets %d to %d",
 						op, from, fs.Ops(), p, seed, l.Err(), l.Start(), l.End())
@@ -326,7 +326,7 @@ func TestMoveCrashKeepsLogStartInsideBatch(t *testing.T) {
 	for op := from; op <= fs.Ops(); op++ {
 		for _, p := range vfs.Policies() {
 			d := openDirs(t, fs.CrashAt(op, p, 1), opt)
-			if l := d.Get(TP{"t", 0}); l == nil || l.Err() != nil || l.Start() != 4 ||
+			if l := d.Get(TP{Topic: "t", Partition: 0}); l == nil || l.Err() != nil || l.Start() != 4 ||
 				l.End() != 9 {
 				t.Fatalf("crash after operation %d of %d to %d, %v: unexpected log offsets %d to %d", op,
 					from, fs.Ops(), p, l.Start(), l.End())

@@ -64,7 +64,7 @@ func TestMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = openDirs(t, fs, opt)
-		l = d.Get(TP{"t", 0})
+		l = d.Get(TP{Topic: "t", Partition: 0})
 		if l == nil || l.Dir() != "/b" || !bytes.Equal(readAll(t, l), want) {
 			t.Fatal("moved log differs after a restart")
 		}
@@ -288,7 +288,7 @@ func TestOrphanedFutureLogIsKept(t *testing.T) {
 	if got := listPartitionDirs(t, mem); got != "/b/t-0-future" {
 		t.Errorf("source log missing: got %s, want /b/t-0-future", got)
 	}
-	if _, err := d.Create(TP{"t", 0}, protocol.UUID{9}, opt.Config); err != nil {
+	if _, err := d.Create(TP{Topic: "t", Partition: 0}, protocol.UUID{9}, opt.Config); err != nil {
 		t.Fatal(err)
 	}
 	d.unlock()
@@ -310,7 +310,7 @@ func TestDuplicateLogsWithDifferentTopicIDs(t *testing.T) {
 		for i, dir := range opt.Paths {
 			o := testOptions(dir)
 			d := openDirs(t, fs, o)
-			l, err := d.Create(TP{"t", 0}, ids[i], o.Config)
+			l, err := d.Create(TP{Topic: "t", Partition: 0}, ids[i], o.Config)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -331,12 +331,12 @@ func TestDuplicateLogsWithDifferentTopicIDs(t *testing.T) {
 			}
 		}
 		d := openDirs(t, fs, opt)
-		for d.Get(TP{"t", 0}).TopicID() != (protocol.UUID{1}) {
-			if err := d.Quarantine(d.Get(TP{"t", 0})); err != nil {
+		for d.Get(TP{Topic: "t", Partition: 0}).TopicID() != (protocol.UUID{1}) {
+			if err := d.Quarantine(d.Get(TP{Topic: "t", Partition: 0})); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if l := d.Get(TP{"t", 0}); l.End() != 6 || l.Err() != nil {
+		if l := d.Get(TP{Topic: "t", Partition: 0}); l.End() != 6 || l.Err() != nil {
 			t.Errorf("got log end offset %d, want 6 and the log online", l.End())
 		}
 	}
@@ -376,7 +376,7 @@ func TestMoveStartsWithinABatch(t *testing.T) {
 		t.Fatal(err)
 	}
 	d = openDirs(t, fs, opt)
-	l = d.Get(TP{"t", 0})
+	l = d.Get(TP{Topic: "t", Partition: 0})
 	check()
 }
 

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
@@ -22,21 +23,8 @@ import (
 //
 // Segment files are named by their base offset, padded to 20 digits.
 
-// TP identifies a partition by topic name and index.
-type TP struct {
-	Topic     string
-	Partition int32
-}
-
-// String returns "topic-partition", which is also the name of the partition directory.
-func (tp TP) String() string { return tp.Topic + "-" + strconv.Itoa(int(tp.Partition)) }
-
-func (tp TP) compare(o TP) int {
-	if c := strings.Compare(tp.Topic, o.Topic); c != 0 {
-		return c
-	}
-	return int(tp.Partition) - int(o.Partition)
-}
+// TP identifies a partition by topic name and index. Its String method returns the name of the partition directory.
+type TP = protocol.TopicPartition
 
 type dirKind uint8
 
@@ -119,7 +107,7 @@ func parsePartition(s string) (TP, bool) {
 	if err != nil || n < 0 || strconv.FormatInt(n, 10) != s[dash+1:] {
 		return TP{}, false
 	}
-	return TP{s[:dash], int32(n)}, true
+	return TP{Topic: s[:dash], Partition: int32(n)}, true
 }
 
 // Suffixes of segment files and of their transitional states.

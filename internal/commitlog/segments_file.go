@@ -64,7 +64,7 @@ func (d *logDir) readSegments() map[TP][]record.Offset {
 	for line := range bytes.Lines(lines) {
 		fields := bytes.Fields(line)
 		partition, err := parseNumber(fields[1], math.MaxInt32)
-		tp := TP{string(fields[0]), int32(partition)}
+		tp := TP{Topic: string(fields[0]), Partition: int32(partition)}
 		for _, f := range fields[2:] {
 			base, err2 := parseNumber(f, math.MaxInt64)
 			if err != nil || err2 != nil {

@@ -58,7 +58,7 @@ func TestDiskFull(t *testing.T) {
 			t.Fatal(err)
 		}
 		d = openDirs(t, fs, opt)
-		if got := readAll(t, d.Get(TP{"t", 0})); !bytes.HasSuffix(want, got) || len(got) == 0 {
+		if got := readAll(t, d.Get(TP{Topic: "t", Partition: 0})); !bytes.HasSuffix(want, got) || len(got) == 0 {
 			t.Fatalf("after restart: the %d bytes read are not a suffix of the %d written", len(got),
 				len(want))
 		}
@@ -144,7 +144,7 @@ func TestCreatePicksDirectoryWithSpace(t *testing.T) {
 	d := openDirs(t, fs, testOptions("/a", "/b", "/c"))
 	create := func(topic, want string) {
 		t.Helper()
-		l, err := d.Create(TP{topic, 0}, protocol.UUID{1}, DefaultLogConfig())
+		l, err := d.Create(TP{Topic: topic, Partition: 0}, protocol.UUID{1}, DefaultLogConfig())
 		if want == "" {
 			if !errors.Is(err, protocol.ErrKafkaStorageError) {
 				t.Errorf("%s is made: %v", topic, err)

@@ -90,7 +90,7 @@ func TestReplaceSegments(t *testing.T) {
 func checkReplaced(t *testing.T, fs *vfs.Mem, opt DirsOptions, candidates ...[]byte) {
 	t.Helper()
 	d := openDirs(t, fs, opt)
-	l := d.Get(TP{"crash", 0})
+	l := d.Get(TP{Topic: "crash", Partition: 0})
 	if l.Err() != nil {
 		t.Fatal(l.Err())
 	}

@@ -175,7 +175,7 @@ func TestTimestampLookupsMatchModel(t *testing.T) {
 					trail += ", " + corruptIndex(t, fs, "/a/t-0", rnd)
 				}
 				d = openDirs(t, fs, opt)
-				l = d.Get(TP{"t", 0})
+				l = d.Get(TP{Topic: "t", Partition: 0})
 				l.UpdateHighWatermark(l.End())
 				if l.Err() != nil || int(l.End()) != len(m.times) || int(l.Start()) != m.start {
 					t.Fatalf("seed %d%s: %v, %d to %d, want %d to %d", seed, trail, l.Err(),

@@ -224,7 +224,7 @@ func TestDeletedLogsAreRemovedAtStartup(t *testing.T) {
 		opt := testOptions("/a")
 		d := openDirs(t, fs, opt)
 		for _, topic := range []string{"short", strings.Repeat("n", 249)} {
-			l, err := d.Create(TP{topic, 0}, protocol.UUID{1}, opt.Config)
+			l, err := d.Create(TP{Topic: topic, Partition: 0}, protocol.UUID{1}, opt.Config)
 			if err != nil {
 				t.Fatal(err)
 			}

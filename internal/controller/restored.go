@@ -43,23 +43,21 @@ func restoreRecords(img *metadata.Image, m *protocol.BrokerRegistrationRequest) 
 
 // raiseEpochs bumps the leader epoch of all partitions if any log has a higher epoch than the metadata.
 func raiseEpochs(img *metadata.Image, later []LaterEpoch) (records []metadata.Record) {
-	type partition struct {
-		topic metadata.TopicID
-		index int32
-	}
-	known := make(map[partition]int32)
+	known := make(map[protocol.TopicIDPartition]int32)
 	for _, l := range later {
 		t := img.TopicByID(l.TopicId)
 		if t != nil && l.PartitionIndex >= 0 && int(l.PartitionIndex) < len(t.Partitions) &&
 			l.LeaderEpoch > int32(t.Partitions[l.PartitionIndex].LeaderEpoch) &&
 			l.LeaderEpoch < math.MaxInt32/2 { // a higher value indicates corruption
-			known[partition{l.TopicId, l.PartitionIndex}] = l.LeaderEpoch
+			known[protocol.TopicIDPartition{TopicID: l.TopicId, Partition: l.PartitionIndex}] = l.LeaderEpoch
 		}
 	}
 	if len(known) == 0 { // the normal case, or another broker has already reported it
 		return nil
 	}
-	return bumpAllEpochs(img, func(t *metadata.Topic, p *metadata.Partition) int32 { return known[partition{t.ID, p.ID}] })
+	return bumpAllEpochs(img, func(t *metadata.Topic, p *metadata.Partition) int32 {
+		return known[protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID}]
+	})
 }
 
 // bumpAllEpochs raises every partition's leader epoch to epochGap above the highest known one.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // isrRejoin tracks the replicas of this broker that have not been in the ISR since the broker started or was last
@@ -16,12 +17,7 @@ import (
 type isrRejoin struct {
 	// pending is nil while the broker is fenced, when all replicas outside the ISR are pending. The slice
 	// is immutable.
-	pending atomic.Pointer[[]replicaKey]
-}
-
-type replicaKey struct {
-	topic     metadata.TopicID
-	partition int32
+	pending atomic.Pointer[[]protocol.TopicIDPartition]
 }
 
 // apply updates the pending replicas for a new image.
@@ -34,12 +30,12 @@ func (r *isrRejoin) apply(img *metadata.Image, self metadata.BrokerID) {
 }
 
 // remaining returns the pending replicas that exist in img and are still outside the ISR.
-func (r *isrRejoin) remaining(img *metadata.Image, self metadata.BrokerID) []replicaKey {
-	var keys []replicaKey
+func (r *isrRejoin) remaining(img *metadata.Image, self metadata.BrokerID) []protocol.TopicIDPartition {
+	var keys []protocol.TopicIDPartition
 	add := func(t *metadata.Topic, p *metadata.Partition) {
 		// The target of a reassignment adds to the replicas that the partition already has.
 		if p.HasReplica(self) && !slices.Contains(p.ISR, self) && !slices.Contains(p.Adding, self) {
-			keys = append(keys, replicaKey{t.ID, p.ID})
+			keys = append(keys, protocol.TopicIDPartition{TopicID: t.ID, Partition: p.ID})
 		}
 	}
 	pending := r.pending.Load()
@@ -52,8 +48,8 @@ func (r *isrRejoin) remaining(img *metadata.Image, self metadata.BrokerID) []rep
 		return keys
 	}
 	for _, k := range *pending {
-		if t := img.TopicByID(k.topic); t != nil && int(k.partition) < len(t.Partitions) {
-			add(t, t.Partitions[k.partition])
+		if t := img.TopicByID(k.TopicID); t != nil && int(k.Partition) < len(t.Partitions) {
+			add(t, t.Partitions[k.Partition])
 		}
 	}
 	return keys
@@ -65,8 +61,8 @@ func (r *isrRejoin) remaining(img *metadata.Image, self metadata.BrokerID) []rep
 func (r *isrRejoin) check(img *metadata.Image, self metadata.BrokerID, cfg config.Lookup) error {
 	count, example := 0, ""
 	for _, k := range r.remaining(img, self) {
-		t := img.TopicByID(k.topic)
-		p := t.Partitions[k.partition]
+		t := img.TopicByID(k.TopicID)
+		p := t.Partitions[k.Partition]
 		own := img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name})
 		minISR := config.MinISR(config.ConfiguredMinISR(config.Inherited{Overrides: own, Broker: cfg}), p.EstablishedReplicas())
 		if p.Leader == metadata.NoLeader || len(p.ISR) > minISR {

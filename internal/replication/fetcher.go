@@ -49,7 +49,7 @@ type fetcher struct {
 	mu          sync.Mutex
 	assignments []assignment
 
-	partitions    map[partitionKey]*fetchState
+	partitions    map[protocol.TopicIDPartition]*fetchState
 	dirty         []*fetchState // partitions whose position goes into the next Fetch, without duplicates
 	session       int32         // fetch session ID, incremented for each new session
 	epoch         int32         // session epoch: fetches sent in this session
@@ -67,12 +67,9 @@ type assignment struct {
 	epoch     record.LeaderEpoch
 }
 
-type partitionKey struct {
-	topic metadata.TopicID
-	index int32
+func keyOf(p *replica.Partition) protocol.TopicIDPartition {
+	return protocol.TopicIDPartition{TopicID: p.TopicID, Partition: p.Index}
 }
-
-func keyOf(p *replica.Partition) partitionKey { return partitionKey{p.TopicID, p.Index} }
 
 // fetchState is a fetcher's state for one partition.
 type fetchState struct {
@@ -99,7 +96,7 @@ type call struct {
 func newFetcher(r *Replication, leader metadata.BrokerID, tasks *sync.WaitGroup) *fetcher {
 	f := &fetcher{
 		Replication: r, tasks: tasks, leader: leader, log: r.Logger.With("leader", leader),
-		watcher: replica.NewWatcher(), partitions: make(map[partitionKey]*fetchState),
+		watcher: replica.NewWatcher(), partitions: make(map[protocol.TopicIDPartition]*fetchState),
 		disks: commitlog.Isolator{Timeout: diskTimeout},
 	}
 	f.inbox = f.watcher.NewWatch(nil)
@@ -348,7 +345,7 @@ func (f *fetcher) handleResponse(ctx context.Context, c *call) {
 	for i := range c.response.Responses {
 		t := &c.response.Responses[i]
 		for j := range t.Partitions {
-			fs := f.partitions[partitionKey{t.TopicId, t.Partitions[j].PartitionIndex}]
+			fs := f.partitions[protocol.TopicIDPartition{TopicID: t.TopicId, Partition: t.Partitions[j].PartitionIndex}]
 			if fs != nil && fs.reported && int32(fs.epoch) == t.Partitions[j].CurrentLeader.LeaderEpoch {
 				fs.reported = false
 				f.handlePartition(fs, &t.Partitions[j], c.frame)

@@ -78,7 +78,7 @@ func newFetcherFixture(t *testing.T) *fetcherFixture {
 }
 
 func (s *fetcherFixture) stateOf(index int32) *fetchState {
-	return s.partitions[partitionKey{protocol.UUID{1}, index}]
+	return s.partitions[protocol.TopicIDPartition{TopicID: protocol.UUID{1}, Partition: index}]
 }
 
 // deliver passes the fetcher a response with the given partitions.

@@ -69,7 +69,7 @@ func (a *responseBuilder) flushOffsetUpdates() {
 func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly bool) {
 	p := protocol.FetchResponsePartitionData{}
 	p.Default()
-	p.PartitionIndex, p.CurrentLeader.LeaderEpoch = sp.key.index, int32(sp.Epoch)
+	p.PartitionIndex, p.CurrentLeader.LeaderEpoch = sp.key.Partition, int32(sp.Epoch)
 	err := a.recordPosition(sp, &p)
 	switch {
 	case errors.Is(err, errDiskBlocked):
@@ -91,7 +91,7 @@ func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly boo
 // recordPosition passes a new fetch position to the partition, and fills in p if it is out of range or diverges.
 func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.FetchResponsePartitionData) error {
 	if sp.partition == nil {
-		found, err := a.session.replicas.ByID(sp.key.topic, sp.key.index)
+		found, err := a.session.replicas.ByID(sp.key.TopicID, sp.key.Partition)
 		if err != nil {
 			return err
 		}
@@ -273,11 +273,11 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 // add appends a partition to the response. It is not sent again until the follower reports a new position.
 func (a *responseBuilder) add(sp *sessionPartition, p protocol.FetchResponsePartitionData) {
 	sp.awaitingResponse = false
-	if n := len(a.out.Responses); n > 0 && a.out.Responses[n-1].TopicId == sp.key.topic {
+	if n := len(a.out.Responses); n > 0 && a.out.Responses[n-1].TopicId == sp.key.TopicID {
 		a.out.Responses[n-1].Partitions = append(a.out.Responses[n-1].Partitions, p)
 		return
 	}
 	a.out.Responses = append(a.out.Responses, protocol.FetchResponseFetchableTopicResponse{
-		TopicId: sp.key.topic, Partitions: []protocol.FetchResponsePartitionData{p},
+		TopicId: sp.key.TopicID, Partitions: []protocol.FetchResponsePartitionData{p},
 	})
 }

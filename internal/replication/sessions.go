@@ -71,7 +71,7 @@ func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*sess
 		id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
 		replicas: s.replicas, watcher: replica.NewWatcher(),
 		owner: make(chan struct{}, 1), closed: make(chan struct{}),
-		partitions: make(map[partitionKey]*sessionPartition),
+		partitions: make(map[protocol.TopicIDPartition]*sessionPartition),
 	}
 	if next.disks = (&commitlog.Isolator{Timeout: diskTimeout}); old != nil {
 		next.disks = old.disks
@@ -136,14 +136,14 @@ type session struct {
 	// accepted for the next of each.
 	nextPoll, nextUpdate int32
 
-	partitions map[partitionKey]*sessionPartition // guarded by owner
+	partitions map[protocol.TopicIDPartition]*sessionPartition // guarded by owner
 	// offsetUpdates holds the partitions whose only change is the high watermark or log start offset.
 	offsetUpdates []*sessionPartition
 }
 
 // report is one partition's entry in a follower's fetch.
 type report struct {
-	key partitionKey
+	key protocol.TopicIDPartition
 	isr.FollowerFetch
 	maxBytes int
 }
@@ -195,7 +195,7 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 	p *protocol.FetchRequestFetchPartition,
 ) report {
 	return report{
-		key: partitionKey{topic, p.Partition}, maxBytes: int(p.PartitionMaxBytes),
+		key: protocol.TopicIDPartition{TopicID: topic, Partition: p.Partition}, maxBytes: int(p.PartitionMaxBytes),
 		FollowerFetch: isr.FollowerFetch{
 			Follower:    metadata.BrokerID(m.ReplicaState.ReplicaId),
 			BrokerEpoch: m.ReplicaState.ReplicaEpoch,

@@ -31,8 +31,8 @@ func (m *StateMachine) deleteOffsets(a *coordinator.Response[[]error], id string
 	errs := make([]error, len(partitions))
 	var records []coordinator.Record
 	for i, fp := range partitions {
-		p := partition{fp.Topic, fp.Partition}
-		if g.subscribed(p.topic) {
+		p := protocol.TopicPartition{Topic: fp.Topic, Partition: fp.Partition}
+		if g.subscribed(p.Topic) {
 			errs[i] = protocol.ErrGroupSubscribedToTopic
 		} else if m.offsets.exists(id, p) {
 			records = append(records, offsetTombstone(id, p))

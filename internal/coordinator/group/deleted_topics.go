@@ -47,13 +47,13 @@ func (d *deletions) remove(shard int32, topics deletedTopics) {
 }
 
 // matches reports whether an offset was committed for one of the deleted topics.
-func (d deletedTopics) matches(p partition, o *offset) bool {
+func (d deletedTopics) matches(p protocol.TopicPartition, o *offset) bool {
 	if o.topicID != (protocol.UUID{}) {
 		_, ok := d[o.topicID]
 		return ok
 	}
 	for _, name := range d { // the offset's record predates topic IDs
-		if name == p.topic {
+		if name == p.Topic {
 			return true
 		}
 	}
@@ -100,7 +100,7 @@ func (m *StateMachine) purgeDeletedTopics() ([]coordinator.Record, error) {
 func (m *StateMachine) purgeGroup(deleted deletedTopics, id string,
 	limit int,
 ) (records []coordinator.Record, scanned int) {
-	found := make(map[partition]struct{})
+	found := make(map[protocol.TopicPartition]struct{})
 	scan := func(offsets groupOffsets) {
 		for p, o := range offsets {
 			if scanned++; len(found) < limit && deleted.matches(p, &o) {
@@ -112,7 +112,7 @@ func (m *StateMachine) purgeGroup(deleted deletedTopics, id string,
 	for producer := range m.offsets.producers[id] {
 		scan(m.offsets.pending[producer][id])
 	}
-	for _, p := range slices.SortedFunc(maps.Keys(found), comparePartitions) {
+	for _, p := range slices.SortedFunc(maps.Keys(found), protocol.TopicPartition.Compare) {
 		records = append(records, offsetTombstone(id, p))
 	}
 	return records, scanned

@@ -5,6 +5,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // expiryTimer triggers the next offset expiry sweep, or the next step of a running one.
@@ -50,11 +51,11 @@ func (m *StateMachine) expireOffsets(id string, limit int) (records []coordinato
 	return records, scanned
 }
 
-func (m *StateMachine) expired(g group, p partition, o *offset, now int64,
+func (m *StateMachine) expired(g group, p protocol.TopicPartition, o *offset, now int64,
 	retention time.Duration,
 ) bool {
 	since, expires := g.expiry(o)
-	if !expires || g.subscribed(p.topic) || m.offsets.hasPending(g.id(), p) {
+	if !expires || g.subscribed(p.Topic) || m.offsets.hasPending(g.id(), p) {
 		return false
 	}
 	if o.expires >= 0 {

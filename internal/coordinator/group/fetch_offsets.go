@@ -69,7 +69,7 @@ func (m *StateMachine) fetchOffsets(r *FetchRequest) ([]FetchedOffset, error) {
 
 func (m *StateMachine) fetchOffset(g group, r *FetchRequest, p FetchPartition) FetchedOffset {
 	out := FetchedOffset{Topic: p.Topic, Partition: p.Partition, Offset: -1, LeaderEpoch: -1}
-	key := partition{p.Topic, p.Partition}
+	key := protocol.TopicPartition{Topic: p.Topic, Partition: p.Partition}
 	if r.Stable && m.offsets.hasPending(r.Group, key) {
 		out.Err = protocol.ErrUnstableOffsetCommit
 		return out
@@ -95,13 +95,13 @@ func (m *StateMachine) fetchAll(g group, r *FetchRequest) []FetchedOffset {
 	image := m.options.Store.Image()
 	for p, o := range m.offsets.byGroup[r.Group] {
 		var id protocol.UUID
-		if t := image.Topic(p.topic); t != nil {
+		if t := image.Topic(p.Topic); t != nil {
 			id = t.ID
 		}
 		if isStaleTopicID(o.topicID, id) {
 			continue
 		}
-		out = append(out, m.fetchOffset(g, r, FetchPartition{Topic: p.topic, Partition: p.index}))
+		out = append(out, m.fetchOffset(g, r, FetchPartition{Topic: p.Topic, Partition: p.Partition}))
 	}
 	slices.SortFunc(out, func(a, b FetchedOffset) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))

@@ -37,7 +37,7 @@ func (m *StateMachine) committed() []CommittedOffset {
 	out := make([]CommittedOffset, 0, m.offsets.count)
 	for group, offsets := range m.offsets.byGroup {
 		for p, o := range offsets {
-			out = append(out, CommittedOffset{group, p.topic, p.index, o.offset})
+			out = append(out, CommittedOffset{group, p.Topic, p.Partition, o.offset})
 		}
 	}
 	return out

@@ -1,21 +1,13 @@
 package group
 
 import (
-	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
 )
-
-// partition identifies a topic partition within one group.
-type partition struct {
-	topic string
-	index int32
-}
 
 // offset is a committed offset.
 type offset struct {
@@ -29,7 +21,7 @@ type offset struct {
 }
 
 // groupOffsets are the offsets of one group.
-type groupOffsets map[partition]offset
+type groupOffsets map[protocol.TopicPartition]offset
 
 // offsets holds the committed offsets of all groups and the pending offsets of open transactions.
 type offsets struct {
@@ -49,7 +41,7 @@ func newOffsets() offsets {
 }
 
 // put stores a committed offset.
-func (o *offsets) put(group string, p partition, v offset) {
+func (o *offsets) put(group string, p protocol.TopicPartition, v offset) {
 	g := o.byGroup[group]
 	if g == nil {
 		g = make(groupOffsets)
@@ -61,7 +53,7 @@ func (o *offsets) put(group string, p partition, v offset) {
 }
 
 // putPending stores an offset that takes effect when its transaction commits.
-func (o *offsets) putPending(id record.ProducerID, group string, p partition, v offset) {
+func (o *offsets) putPending(id record.ProducerID, group string, p protocol.TopicPartition, v offset) {
 	groups := o.pending[id]
 	if groups == nil {
 		groups = make(map[string]groupOffsets)
@@ -78,7 +70,7 @@ func (o *offsets) putPending(id record.ProducerID, group string, p partition, v 
 }
 
 // remove deletes a partition's committed offset and its pending transactional offsets.
-func (o *offsets) remove(group string, p partition) {
+func (o *offsets) remove(group string, p protocol.TopicPartition) {
 	if g := o.byGroup[group]; g != nil {
 		before := len(g)
 		delete(g, p)
@@ -114,7 +106,7 @@ func (o *offsets) endTxn(id record.ProducerID, commit bool) {
 }
 
 // hasPending reports whether an open transaction has a pending offset for the partition.
-func (o *offsets) hasPending(group string, p partition) bool {
+func (o *offsets) hasPending(group string, p protocol.TopicPartition) bool {
 	for id := range o.producers[group] {
 		if _, ok := o.pending[id][group][p]; ok {
 			return true
@@ -124,30 +116,26 @@ func (o *offsets) hasPending(group string, p partition) bool {
 }
 
 // exists reports whether the partition has a committed or pending offset.
-func (o *offsets) exists(group string, p partition) bool {
+func (o *offsets) exists(group string, p protocol.TopicPartition) bool {
 	_, ok := o.byGroup[group][p]
 	return ok || o.hasPending(group, p)
 }
 
 // all returns the sorted partitions for which a group has a committed or pending offset.
-func (o *offsets) all(group string) []partition {
+func (o *offsets) all(group string) []protocol.TopicPartition {
 	all := slices.Collect(maps.Keys(o.byGroup[group]))
 	for id := range o.producers[group] {
 		all = slices.AppendSeq(all, maps.Keys(o.pending[id][group]))
 	}
-	slices.SortFunc(all, comparePartitions)
+	slices.SortFunc(all, protocol.TopicPartition.Compare)
 	return slices.Compact(all)
-}
-
-func comparePartitions(a, b partition) int {
-	return cmp.Or(strings.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index))
 }
 
 // replayOffset applies an offset record, creating a simple group if the group does not exist.
 func (m *StateMachine) replayOffset(at coordinator.Position, k *protocol.OffsetCommitKey,
 	v *protocol.OffsetCommitValue,
 ) {
-	p := partition{k.Topic, k.Partition}
+	p := protocol.TopicPartition{Topic: k.Topic, Partition: k.Partition}
 	if v == nil {
 		m.offsets.remove(k.Group, p)
 		return
@@ -168,9 +156,9 @@ func (m *StateMachine) replayOffset(at coordinator.Position, k *protocol.OffsetC
 }
 
 // offsetTombstone returns the record that deletes an offset.
-func offsetTombstone(group string, p partition) coordinator.Record {
+func offsetTombstone(group string, p protocol.TopicPartition) coordinator.Record {
 	return coordinator.Tombstone(&protocol.OffsetCommitKey{
-		Group: group, Topic: p.topic,
-		Partition: p.index,
+		Group: group, Topic: p.Topic,
+		Partition: p.Partition,
 	})
 }

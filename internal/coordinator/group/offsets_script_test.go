@@ -146,8 +146,8 @@ func (r *rig) offsets(c script.Command) string {
 func showOffsets(m *StateMachine, id string) (out []string) {
 	show := func(what string, offsets groupOffsets) {
 		for p, o := range offsets {
-			out = append(out, fmt.Sprintf("  %s %s:%d=%d %q committed at %d", what, p.topic,
-				p.index, o.offset, o.metadata, o.committed))
+			out = append(out, fmt.Sprintf("  %s %s:%d=%d %q committed at %d", what, p.Topic,
+				p.Partition, o.offset, o.metadata, o.committed))
 		}
 	}
 	show("offset", m.offsets.byGroup[id])
