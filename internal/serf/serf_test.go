@@ -4,20 +4,61 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/memberlist"
+
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // testCluster is a set of gossiping nodes on an in-memory network.
 type testCluster struct {
-	t   *testing.T
-	net network
+	t     *testing.T
+	net   *virtualnet.Network
+	dials atomic.Int64 // by all started nodes
+}
+
+// maxNodeID is the highest node ID in a testCluster. IDs start at 1.
+const maxNodeID = 5
+
+func newTestCluster(t *testing.T) *testCluster {
+	v := &testCluster{t: t, net: virtualnet.New()}
+	for id := 1; id <= maxNodeID; id++ {
+		v.net.Host(host(id)) // a dial to a node that has not started is refused instead of timing out
+	}
+	return v
+}
+
+func host(id int) string    { return fmt.Sprintf("10.0.0.%d", id) }
+func address(id int) string { return host(id) + ":7946" }
+
+// openTransport opens the gossip port of node id.
+func (v *testCluster) openTransport(id int) memberlist.Transport {
+	v.t.Helper()
+	transport, err := v.net.Host(host(id)).Gossip(address(id))
+	if err != nil {
+		v.t.Fatal(err)
+	}
+	return transport
+}
+
+// dialCounter is a transport that counts its dials.
+type dialCounter struct {
+	memberlist.Transport
+	dials *atomic.Int64
+}
+
+func (c dialCounter) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
+	c.dials.Add(1)
+	return c.Transport.DialTimeout(addr, timeout)
 }
 
 type testNode struct {
@@ -58,11 +99,11 @@ func (l *logRecorder) count(text string) (n int) {
 	return n
 }
 
-// start starts node id on port id, with the given seeds.
+// start starts node id on its own host, with the given seeds.
 func (v *testCluster) start(id int32, o Options, join ...int) *testNode {
 	v.t.Helper()
 	n := &testNode{log: &logRecorder{Handler: slog.DiscardHandler}}
-	o.Transport = v.net.open(int(id))
+	o.Transport = dialCounter{v.openTransport(int(id)), &v.dials}
 	o.Self.ID, o.Self.Directory = id, protocol.UUID{byte(id)}
 	o.Self.Address = fmt.Sprintf("host%d:9093", id)
 	for _, j := range join {
@@ -113,7 +154,7 @@ var secret = []byte("0123456789abcdef0123456789abcdef")
 // TestNodesFindEachOther starts the seed last. The other nodes must retry until it is up.
 func TestNodesFindEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &testCluster{t: t}
+		v := newTestCluster(t)
 		o := Options{Key: secret, Self: Node{Rack: "r", Expect: 3}}
 		two := v.start(2, o, 1)
 		three := v.start(3, o, 1)
@@ -167,7 +208,7 @@ func TestNodesFindEachOther(t *testing.T) {
 // seconds, opens connections.
 func TestKnownSeedsAreNotRejoined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &testCluster{t: t}
+		v := newTestCluster(t)
 		var all []*testNode
 		for id := range int32(5) {
 			all = append(all, v.start(id+1, Options{Key: secret}, 1, 2, 3, 4, 5))
@@ -176,8 +217,8 @@ func TestKnownSeedsAreNotRejoined(t *testing.T) {
 		for _, n := range all {
 			n.want(t, 1, 2, 3, 4, 5)
 		}
-		if v.net.dials > 50 {
-			t.Errorf("got %d dials in a minute, want at most 50", v.net.dials)
+		if dials := v.dials.Load(); dials > 50 {
+			t.Errorf("got %d dials in a minute, want at most 50", dials)
 		}
 		for _, n := range all {
 			n.stop()
@@ -189,7 +230,7 @@ func TestKnownSeedsAreNotRejoined(t *testing.T) {
 // TestForeignNodesAreRejected covers nodes with no key, a different key or a different cluster ID.
 func TestForeignNodesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &testCluster{t: t}
+		v := newTestCluster(t)
 		one := v.start(1, Options{Key: secret, Self: Node{Cluster: "a"}})
 		foreign := []*testNode{
 			v.start(2, Options{Self: Node{Cluster: "a"}}, 1),

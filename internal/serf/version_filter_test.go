@@ -11,12 +11,13 @@ import (
 // encryption version changed to 0. Without the filter, memberlist panics on some of them.
 func TestDowngradedMessagesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := &testCluster{t: t}
+		v := newTestCluster(t)
 		victim := v.start(1, Options{Key: secret})
 		peer := v.start(2, Options{Key: secret}, 1, 3)
-		attacker := v.net.open(3)
+		attacker := v.openTransport(3)
+		defer attacker.Shutdown()
 
-		captured := <-attacker.streams
+		captured := <-attacker.StreamCh()
 		stream := make([]byte, 4096)
 		n, err := captured.Read(stream)
 		if err != nil {
@@ -35,8 +36,10 @@ func TestDowngradedMessagesAreRejected(t *testing.T) {
 			t.Errorf("stream was not rejected: %q", victim.log.text)
 		}
 
-		intercepted := v.net.open(2) // receives what the victim sends to its peer
-		packet := (<-intercepted.packets).Buf
+		v.net.Host(host(2)).Kill()
+		intercepted := v.openTransport(2) // receives what the victim sends to its peer
+		defer intercepted.Shutdown()
+		packet := (<-intercepted.PacketCh()).Buf
 		packet[0] = paddedVersion
 		_, _ = attacker.WriteTo(packet, address(1))
 		synctest.Wait()
