@@ -119,7 +119,7 @@ var mayImport = map[string][]string{
 	"internal/script": {},
 	"test/chaos": {
 		"internal/rpc", "internal/config", "internal/controller", "internal/metadata", "internal/node",
-		"internal/protocol", "internal/record", "internal/vfs",
+		"internal/protocol", "internal/record", "internal/vfs", "internal/virtualnet",
 	},
 	"test/modelcheck": {
 		"internal/config", "internal/controller", "internal/commitlog/epochs", "internal/replica/isr",

@@ -13,10 +13,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/vfs"
+	"github.com/travisjeffery/jocko/internal/virtualnet"
 )
 
 // DataDir is the log dir of brokers in memory.
 const DataDir = "/data"
+
+// The address of a Broker on its own network.
+const (
+	brokerHost    = "127.0.0.1"
+	brokerAddress = brokerHost + ":9092"
+)
 
 // LogBuffer keeps a broker's log for when a test fails.
 type LogBuffer struct {
@@ -38,7 +45,7 @@ func (l *LogBuffer) String() string {
 
 // Broker is an in-process broker with its own in-memory network.
 type Broker struct {
-	net  *MemoryNetwork
+	host *virtualnet.Host
 	Log  *LogBuffer
 	stop context.CancelFunc
 	done chan error
@@ -50,15 +57,15 @@ var errNotStarted = errors.New("the broker did not start")
 // StartBroker starts a broker and waits until it serves.
 func StartBroker(fs vfs.FS, configs config.Map) (*Broker, error) {
 	cfg := config.Map{
-		"listeners": "PLAINTEXT://127.0.0.1:9092", "admin.listener": "", "log.dirs": DataDir,
+		"listeners": "PLAINTEXT://" + brokerAddress, "admin.listener": "", "log.dirs": DataDir,
 		"auto.create.topics.enable": "false", "log.retention.check.interval.ms": "3600000",
 	}
 	for k, v := range configs {
 		cfg[k] = v
 	}
-	b := &Broker{net: NewMemoryNetwork(), Log: new(LogBuffer), done: make(chan error, 1)}
+	b := &Broker{host: virtualnet.New().Host(brokerHost), Log: new(LogBuffer), done: make(chan error, 1)}
 	n, err := node.New(cfg, node.Env{
-		FS: fs, Listen: b.net.Listen,
+		FS: fs, Listen: b.host.Listen,
 		Logger: slog.New(slog.NewTextHandler(b.Log, nil)),
 	})
 	if err != nil {
@@ -77,7 +84,9 @@ func StartBroker(fs vfs.FS, configs config.Map) (*Broker, error) {
 }
 
 // Dial opens a connection to the broker.
-func (b *Broker) Dial() (net.Conn, error) { return b.net.Dial() }
+func (b *Broker) Dial() (net.Conn, error) {
+	return b.host.Dial(context.Background(), "tcp", brokerAddress)
+}
 
 // Stop shuts the broker down cleanly and returns the result of Run.
 func (b *Broker) Stop() error {
