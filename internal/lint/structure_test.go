@@ -30,6 +30,7 @@ var mayImport = map[string][]string{
 	"internal/config/gen":          {"internal/config"},
 	"internal/metrics":             {},
 	"internal/auth":                {},
+	"internal/auth/sasl":           {},
 	"internal/throttle":            {},
 	"internal/timing":              {},
 
