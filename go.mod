@@ -3,6 +3,7 @@ module github.com/travisjeffery/jocko
 go 1.26.0
 
 require (
+	github.com/DeRuina/timberjack v1.4.10
 	github.com/benbjohnson/immutable v0.4.0
 	github.com/hashicorp/go-hclog v1.6.3
 	github.com/hashicorp/memberlist v0.7.0

@@ -8,6 +8,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math/rand/v2"
@@ -49,6 +50,9 @@ type Options struct {
 	NewID        func() protocol.UUID
 	Rand         *rand.Rand // generates fetch session IDs; must be safe for concurrent use
 	Telemetry    *Forwarder // nil disables client telemetry
+	// Audit receives logins and denials, and AuditChanges administrative changes. Both are nil if the audit log is
+	// disabled, in which case Logger receives the changes to topics, configs and nodes.
+	Audit, AuditChanges *slog.Logger
 	// Derived returns the sizes derived from a topic's configs on this broker. It may be nil.
 	Derived func(topic string) []config.Entry
 	// DiskStatus returns the DescribeLogDirs field of that name for a log directory. It may be nil.
@@ -68,6 +72,10 @@ type Broker struct {
 	deletions deletions
 	telemetry *telemetry // nil without a receiver
 
+	// audit records logins and denials; it is never nil. It does not block, and aggregates identical events. Identify
+	// the client with the fields "principal" and "address" (host:port).
+	audit *slog.Logger
+
 	// rackAware redirects consumers to replicas in their rack (replica.selector.class).
 	rackAware bool
 
@@ -84,6 +92,7 @@ func New(o Options) *Broker {
 			fetchSessionEviction, o.Rand),
 		rackAware: config.ReplicaSelectorClass.In(cfg) == config.RackAware,
 	}
+	b.audit = cmp.Or(o.Audit, slog.New(slog.DiscardHandler))
 	b.configure(cfg)
 	if o.Telemetry != nil {
 		b.telemetry = &telemetry{

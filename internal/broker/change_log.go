@@ -10,8 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// logChange logs each metadata change that a request made, with the client that sent it. The logger rate-limits
-// these lines.
+// logChange logs each metadata change that a request made, with the client that sent it.
 func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
 	switch m := request.(type) {
 	case *protocol.CreateTopicsRequest:
@@ -34,29 +33,37 @@ func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
 		}
 	case *protocol.UnregisterBrokerRequest:
 		if response.(*protocol.UnregisterBrokerResponse).ErrorCode == 0 {
-			b.clientLogger(rq).Warn("broker unregistered; it will lead no partitions until it restarts",
+			b.changeLogger(rq).Warn("broker unregistered; it will lead no partitions until it restarts",
 				"broker", m.BrokerId)
 		}
 	case *protocol.AddRaftVoterRequest:
 		if response.(*protocol.AddRaftVoterResponse).ErrorCode == 0 {
-			b.clientLogger(rq).Warn("metadata quorum voter added", "node", m.VoterId, "directory",
+			b.changeLogger(rq).Warn("metadata quorum voter added", "node", m.VoterId, "directory",
 				m.VoterDirectoryId)
 		}
 	case *protocol.RemoveRaftVoterRequest:
 		if response.(*protocol.RemoveRaftVoterResponse).ErrorCode == 0 {
-			b.clientLogger(rq).Warn("metadata quorum voter removed", "node", m.VoterId, "directory",
+			b.changeLogger(rq).Warn("metadata quorum voter removed", "node", m.VoterId, "directory",
 				m.VoterDirectoryId)
 		}
 	case *protocol.UnregisterControllerRequest:
 		if response.(*protocol.UnregisterControllerResponse).ErrorCode == 0 {
-			b.clientLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
+			b.changeLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
+		}
+	default:
+		if b.AuditChanges != nil {
+			b.logAuditedChange(rq, request, response)
 		}
 	}
 }
 
-// clientLogger returns a logger with the client ID and address of the request.
-func (b *Broker) clientLogger(rq *Request) *slog.Logger {
-	return b.Logger.With("client", rq.ClientID(), "address", rq.Conn.RemoteAddr().String())
+// changeLogger returns the logger for the changes that a request makes, with fields that identify its sender.
+func (b *Broker) changeLogger(rq *Request) *slog.Logger {
+	logger := b.Logger
+	if b.AuditChanges != nil {
+		logger = b.AuditChanges.With("principal", rq.connection().principal.String())
+	}
+	return logger.With("client", rq.ClientID(), "address", rq.Conn.RemoteAddr().String())
 }
 
 func (b *Broker) logCreated(rq *Request, resp *protocol.CreateTopicsResponse) {
@@ -70,20 +77,20 @@ func (b *Broker) logCreated(rq *Request, resp *protocol.CreateTopicsResponse) {
 			fields = append(fields, "partitions", len(topic.Partitions), "replication_factor",
 				len(topic.Partitions[0].Replicas))
 		}
-		b.clientLogger(rq).Info("topic created", fields...)
+		b.changeLogger(rq).Info("topic created", fields...)
 	}
 }
 
 // logAutoCreated logs a topic that a Metadata request created.
 func (b *Broker) logAutoCreated(rq *Request, t *metadata.Topic) {
-	b.clientLogger(rq).Info("topic created automatically", "topic", t.Name, "id", t.ID,
+	b.changeLogger(rq).Info("topic created automatically", "topic", t.Name, "id", t.ID,
 		"partitions", len(t.Partitions))
 }
 
 func (b *Broker) logDeleted(rq *Request, resp *protocol.DeleteTopicsResponse) {
 	for i := range resp.Responses {
 		if t := &resp.Responses[i]; t.ErrorCode == 0 && t.Name != nil {
-			b.clientLogger(rq).Info("topic deleted", "topic", *t.Name, "id", t.TopicId)
+			b.changeLogger(rq).Info("topic deleted", "topic", *t.Name, "id", t.TopicId)
 		}
 	}
 }
@@ -97,7 +104,7 @@ func (b *Broker) logPartitionsAdded(rq *Request, m *protocol.CreatePartitionsReq
 	}
 	for i := range resp.Results {
 		if r := &resp.Results[i]; r.ErrorCode == 0 {
-			b.clientLogger(rq).Info("topic altered", "topic", r.Name, "partitions", counts[r.Name])
+			b.changeLogger(rq).Info("topic altered", "topic", r.Name, "partitions", counts[r.Name])
 		}
 	}
 }
@@ -175,7 +182,12 @@ var resourceLogKeys = map[int8]string{
 }
 
 func (b *Broker) logConfigs(rq *Request, kind int8, name, changesKey string, set []string) {
-	slices.Sort(set)
 	resourceKey := resourceLogKeys[kind]
-	b.clientLogger(rq).Info("configs altered", resourceKey, name, changesKey, strings.Join(set, " "))
+	b.changeLogger(rq).Info("configs altered", resourceKey, name, changesKey, joinSorted(set))
+}
+
+// joinSorted sorts items in place and joins them with spaces.
+func joinSorted(items []string) string {
+	slices.Sort(items)
+	return strings.Join(items, " ")
 }

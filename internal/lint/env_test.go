@@ -37,7 +37,7 @@ var envBypassAllowed = map[string][]string{
 		"internal/replica/lead.go", "internal/replica/lease.go", "internal/replica/queue.go",
 		"internal/replication", "internal/throttle",
 		"internal/raft", "internal/diskmonitor", "internal/serf", "internal/server",
-		"internal/vfs",
+		"internal/vfs", "internal/audit",
 	},
 }
 

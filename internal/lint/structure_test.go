@@ -31,6 +31,7 @@ var mayImport = map[string][]string{
 	"internal/metrics":             {},
 	"internal/auth":                {},
 	"internal/auth/sasl":           {},
+	"internal/audit":               {},
 	"internal/throttle":            {},
 	"internal/timing":              {},
 
@@ -107,6 +108,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/ops": {},
 	"internal/node": {
+		"internal/audit",
 		"internal/auth",
 		"internal/rpc",
 		"internal/ops", "internal/broker", "internal/commitlog", "internal/config",

@@ -69,6 +69,7 @@ type Node struct {
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server
 	ops              *ops.Server
+	audit            auditLoggers
 
 	resolved       configCache
 	current        atomic.Pointer[config.Broker]    // effective config under the latest image

@@ -27,6 +27,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.serveOps(comps); err != nil {
 		return err
 	}
+	if err := n.openAuditLog(comps); err != nil {
+		return err
+	}
 	if err := n.bind(comps); err != nil {
 		return err
 	}
@@ -185,6 +188,7 @@ func (n *Node) build(comps *components) {
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
+		Audit: n.audit.events, AuditChanges: n.audit.changes,
 		DiskStatus: n.disks.DiskStatus, AwaitCordon: n.awaitCordon, Outdated: n.metadataOutdated,
 	})
 	n.broker.Register(n.transport)

@@ -1,0 +1,214 @@
+package broker
+
+import (
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// logAuditedChange logs the changes that are recorded only if the audit log is enabled.
+func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Message) {
+	switch m := request.(type) {
+	case *protocol.DeleteRecordsRequest:
+		b.logRecordsDeleted(rq, response.(*protocol.DeleteRecordsResponse))
+	case *protocol.DeleteGroupsRequest:
+		for _, r := range response.(*protocol.DeleteGroupsResponse).Results {
+			if r.ErrorCode == 0 {
+				b.changeLogger(rq).Info("group deleted", "group", r.GroupId)
+			}
+		}
+	case *protocol.OffsetDeleteRequest:
+		b.logOffsetsDeleted(rq, m.GroupId, response.(*protocol.OffsetDeleteResponse))
+	case *protocol.AlterPartitionReassignmentsRequest:
+		b.logReassignments(rq, m, response.(*protocol.AlterPartitionReassignmentsResponse))
+	case *protocol.AlterReplicaLogDirsRequest:
+		b.logReplicaMoves(rq, m, response.(*protocol.AlterReplicaLogDirsResponse))
+	case *protocol.ElectLeadersRequest:
+		b.logElections(rq, m, response.(*protocol.ElectLeadersResponse))
+	case *protocol.WriteTxnMarkersRequest:
+		b.logMarkers(rq, m, response.(*protocol.WriteTxnMarkersResponse))
+	case *protocol.UpdateFeaturesRequest:
+		if !m.ValidateOnly && response.(*protocol.UpdateFeaturesResponse).ErrorCode == 0 {
+			for _, f := range m.FeatureUpdates {
+				b.changeLogger(rq).Info("feature updated", "feature", f.Feature, "feature_level", f.MaxVersionLevel)
+			}
+		}
+	case *protocol.AlterClientQuotasRequest:
+		if !m.ValidateOnly {
+			b.logQuotas(rq, m, response.(*protocol.AlterClientQuotasResponse))
+		}
+	case *protocol.AlterUserScramCredentialsRequest:
+		b.logCredentials(rq, m, response.(*protocol.AlterUserScramCredentialsResponse))
+	case *protocol.CreateDelegationTokenRequest:
+		if r := response.(*protocol.CreateDelegationTokenResponse); r.ErrorCode == 0 {
+			b.changeLogger(rq).Info("delegation token created", "token", r.TokenId,
+				"owner", r.PrincipalType+":"+r.PrincipalName, "expiry_ms", r.ExpiryTimestampMs)
+		}
+	case *protocol.RenewDelegationTokenRequest:
+		if r := response.(*protocol.RenewDelegationTokenResponse); r.ErrorCode == 0 {
+			b.changeLogger(rq).Info("delegation token renewed", "expiry_ms", r.ExpiryTimestampMs)
+		}
+	case *protocol.ExpireDelegationTokenRequest:
+		if r := response.(*protocol.ExpireDelegationTokenResponse); r.ErrorCode == 0 {
+			b.changeLogger(rq).Info("delegation token expiry changed", "expiry_ms", r.ExpiryTimestampMs)
+		}
+	}
+}
+
+func (b *Broker) logRecordsDeleted(rq *Request, resp *protocol.DeleteRecordsResponse) {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				b.changeLogger(rq).Info("records deleted", "topic", t.Name, "partition", p.PartitionIndex,
+					"log_start_offset", p.LowWatermark)
+			}
+		}
+	}
+}
+
+func (b *Broker) logOffsetsDeleted(rq *Request, group string, resp *protocol.OffsetDeleteResponse) {
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			if resp.ErrorCode == 0 && p.ErrorCode == 0 {
+				b.changeLogger(rq).Info("committed offset deleted", "group", group, "topic", t.Name,
+					"partition", p.PartitionIndex)
+			}
+		}
+	}
+}
+
+// namedPartition identifies a partition in a request.
+type namedPartition struct {
+	topic string
+	index int32
+}
+
+func (b *Broker) logReassignments(rq *Request, m *protocol.AlterPartitionReassignmentsRequest,
+	resp *protocol.AlterPartitionReassignmentsResponse,
+) {
+	targets := make(map[namedPartition][]int32)
+	for _, t := range m.Topics {
+		for _, p := range t.Partitions {
+			targets[namedPartition{t.Name, p.PartitionIndex}] = p.Replicas
+		}
+	}
+	for _, t := range resp.Responses {
+		for _, p := range t.Partitions {
+			switch replicas := targets[namedPartition{t.Name, p.PartitionIndex}]; {
+			case resp.ErrorCode != 0 || p.ErrorCode != 0:
+			case replicas == nil:
+				b.changeLogger(rq).Info("reassignment canceled", "topic", t.Name, "partition", p.PartitionIndex)
+			default:
+				b.changeLogger(rq).Info("reassignment requested", "topic", t.Name, "partition", p.PartitionIndex,
+					"replicas", replicas)
+			}
+		}
+	}
+}
+
+func (b *Broker) logReplicaMoves(rq *Request, m *protocol.AlterReplicaLogDirsRequest,
+	resp *protocol.AlterReplicaLogDirsResponse,
+) {
+	dirs := make(map[namedPartition]string)
+	for _, d := range m.Dirs {
+		for _, t := range d.Topics {
+			for _, index := range t.Partitions {
+				dirs[namedPartition{t.Name, index}] = d.Path
+			}
+		}
+	}
+	for _, t := range resp.Results {
+		for _, p := range t.Partitions {
+			if p.ErrorCode == 0 {
+				b.changeLogger(rq).Info("replica move requested", "topic", t.TopicName, "partition", p.PartitionIndex,
+					"dir", dirs[namedPartition{t.TopicName, p.PartitionIndex}])
+			}
+		}
+	}
+}
+
+func (b *Broker) logElections(rq *Request, m *protocol.ElectLeadersRequest, resp *protocol.ElectLeadersResponse) {
+	for _, t := range resp.ReplicaElectionResults {
+		for _, p := range t.PartitionResult {
+			if resp.ErrorCode == 0 && p.ErrorCode == 0 {
+				b.changeLogger(rq).Info("leader elected on request", "topic", t.Topic, "partition", p.PartitionId,
+					"unclean", m.ElectionType == 1)
+			}
+		}
+	}
+}
+
+func (b *Broker) logMarkers(rq *Request, m *protocol.WriteTxnMarkersRequest, resp *protocol.WriteTxnMarkersResponse) {
+	commits := make(map[int64]bool)
+	for _, marker := range m.Markers {
+		commits[marker.ProducerId] = marker.TransactionResult
+	}
+	for _, marker := range resp.Markers {
+		for _, t := range marker.Topics {
+			for _, p := range t.Partitions {
+				if p.ErrorCode == 0 {
+					b.changeLogger(rq).Info("transaction marker written on request", "topic", t.Name,
+						"partition", p.PartitionIndex, "producer", marker.ProducerId, "commit", commits[marker.ProducerId])
+				}
+			}
+		}
+	}
+}
+
+func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest, resp *protocol.AlterClientQuotasResponse) {
+	altered := make(map[string]bool)
+	for _, e := range resp.Entries {
+		var entity []string
+		for _, part := range e.Entity {
+			entity = append(entity, formatQuotaEntity(part.EntityType, part.EntityName))
+		}
+		if e.ErrorCode == 0 {
+			altered[joinSorted(entity)] = true
+		}
+	}
+	for _, e := range m.Entries {
+		var entity, changes []string
+		for _, part := range e.Entity {
+			entity = append(entity, formatQuotaEntity(part.EntityType, part.EntityName))
+		}
+		for _, op := range e.Ops {
+			if op.Remove {
+				changes = append(changes, op.Key+" deleted")
+			} else {
+				changes = append(changes, fmt.Sprintf("%s=%.15g", op.Key, op.Value))
+			}
+		}
+		if name := joinSorted(entity); altered[name] {
+			b.changeLogger(rq).Info("quotas altered", "entity", name, "changes", joinSorted(changes))
+		}
+	}
+}
+
+func formatQuotaEntity(kind string, name *string) string {
+	if name == nil {
+		return kind + "=<default>"
+	}
+	return kind + "=" + *name
+}
+
+// scramMechanismNames maps the mechanism codes of the SCRAM APIs to their names (KIP-554).
+var scramMechanismNames = map[int8]string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
+
+func (b *Broker) logCredentials(rq *Request, m *protocol.AlterUserScramCredentialsRequest,
+	resp *protocol.AlterUserScramCredentialsResponse,
+) {
+	altered := make(map[string]bool)
+	for _, r := range resp.Results {
+		altered[r.User] = r.ErrorCode == 0
+	}
+	for _, d := range m.Deletions {
+		if altered[d.Name] {
+			b.changeLogger(rq).Info("SCRAM credential deleted", "user", d.Name, "mechanism", scramMechanismNames[d.Mechanism])
+		}
+	}
+	for _, u := range m.Upsertions {
+		if altered[u.Name] {
+			b.changeLogger(rq).Info("SCRAM credential set", "user", u.Name, "mechanism", scramMechanismNames[u.Mechanism])
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package node
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/travisjeffery/jocko/internal/audit"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// auditLoggers are the two inputs of the audit log. Both are nil if it is disabled.
+type auditLoggers struct {
+	events  *slog.Logger // logins and denials
+	changes *slog.Logger // administrative changes, which always reach the main log too
+}
+
+// openAuditLog starts the audit log. It must start before the server, so that it stops after the last request.
+func (n *Node) openAuditLog(comps *components) error {
+	cfg, main := n.static, n.env.Logger
+	path := config.AuditLogFile.In(cfg)
+	if !config.AuditLogEnable.In(cfg) || path == "" && !n.usesSecurity() {
+		return nil
+	}
+	if path == "" {
+		tagged := main.With("log", "audit")
+		log := audit.New(tagged.Handler(), main)
+		n.audit = auditLoggers{events: log.Events(), changes: tagged}
+		comps.add("audit log", log.Run, nil)
+		return nil
+	}
+	file, err := audit.OpenFile(path, config.AuditLogFileMaxBytes.In(cfg), config.AuditLogFileBackups.In(cfg))
+	if err != nil {
+		return fmt.Errorf("%s: %w", config.AuditLogFile.Name, err)
+	}
+	log := audit.New(slog.NewJSONHandler(file, nil), main)
+	n.audit = auditLoggers{
+		events:  log.Events(),
+		changes: slog.New(slog.NewMultiHandler(main.Handler(), log.Changes().Handler())),
+	}
+	comps.add("audit log", log.Run, file.Close)
+	return nil
+}
+
+// usesSecurity reports whether the node authenticates or authorizes any client.
+func (n *Node) usesSecurity() bool {
+	return n.env.Authorizer != nil
+}
