@@ -213,6 +213,9 @@ func (rq *Request) connection() *connection {
 	c, _ := rq.Conn.State.(*connection)
 	if c == nil {
 		c = &connection{principal: auth.Anonymous}
+		if name, ok := rq.Conn.CertificatePrincipal(); ok {
+			c.principal.Name = name
+		}
 		rq.Conn.State = c
 	}
 	return c

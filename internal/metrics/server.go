@@ -10,24 +10,29 @@ type CloseReason int
 
 // The reasons, in the same order as closeNames.
 const (
-	ClosedByPeer     CloseReason = iota // closed by the client or the network
-	ClosedIdle                          // idle for connections.max.idle.ms
-	ClosedSlow                          // timed out reading a request
-	ClosedStalled                       // timed out writing a response
-	ClosedBadFrame                      // the frame size is negative, too small or above the limit
-	ClosedBadRequest                    // the handler rejected the request
-	ClosedByHandler                     // the handler requested the close with its response
-	ClosedPanic                         // a handler panicked
-	ClosedShort                         // a file was truncated while a response was being sent from it
-	ClosedShutdown                      // the broker is shutting down
-	ClosedDiskStall                     // a request was pending while a log directory stalled
-	RejectedIP                          // max.connections.per.ip exceeded
+	ClosedByPeer        CloseReason = iota // closed by the client or the network
+	ClosedIdle                             // idle for connections.max.idle.ms
+	ClosedSlow                             // timed out reading a request
+	ClosedStalled                          // timed out writing a response
+	ClosedBadFrame                         // the frame size is negative, too small or above the limit
+	ClosedBadRequest                       // the handler rejected the request
+	ClosedByHandler                        // the handler requested the close with its response
+	ClosedPanic                            // a handler panicked
+	ClosedShort                            // a file was truncated while a response was being sent from it
+	ClosedShutdown                         // the broker is shutting down
+	ClosedDiskStall                        // a request was pending while a log directory stalled
+	RejectedIP                             // max.connections.per.ip exceeded
+	ClosedHandshake                        // the TLS handshake failed
+	ClosedWrongProtocol                    // plaintext on a TLS listener, or the reverse
+	ClosedAuthTimeout                      // not authenticated in time
+	ClosedEvicted                          // unauthenticated, and closed in favor of a new connection
 	closeReasons
 )
 
 var closeNames = [closeReasons]string{
 	"peer", "idle", "slow_request", "stalled_response", "bad_frame", "bad_request",
 	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
+	"tls_handshake", "wrong_protocol", "authentication_timeout", "unauthenticated_evicted",
 }
 
 // String returns the name used in metric labels and logs.

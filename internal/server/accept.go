@@ -42,18 +42,22 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 			continue
 		}
 		s.setBuffers(nc)
-		go s.serveAccepted(l, nc)
+		ip := addrOf(nc)
+		c, err := s.add(l, nc)
+		if err != nil {
+			_ = nc.Close()
+			s.releaseSlot(l, ip)
+			continue
+		}
+		go func() {
+			c.serve()
+			s.releaseSlot(l, ip)
+		}()
 	}
 }
 
-// serveAccepted serves a connection and then releases its slot.
-func (s *Server) serveAccepted(l *listener, nc net.Conn) {
-	ip := addrOf(nc)
-	if c, err := s.add(l, nc); err == nil {
-		c.serve()
-	} else {
-		_ = nc.Close()
-	}
+// releaseSlot releases the slot that admit reserved.
+func (s *Server) releaseSlot(l *listener, ip netip.Addr) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	l.open--
@@ -63,8 +67,8 @@ func (s *Server) serveAccepted(l *listener, nc net.Conn) {
 	s.signalLocked()
 }
 
-// admit reserves a slot for a connection, waiting if the broker or listener is at its limit. It returns false if the
-// per-IP limit is reached or ctx ends.
+// admit reserves a slot for a connection, taking that of the oldest unauthenticated connection or else waiting if the
+// broker or listener is at its limit. It returns false if the per-IP limit is reached or ctx ends.
 func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
 	ip := addrOf(nc)
 	blocked := false
@@ -77,10 +81,13 @@ func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
 				"address", ip)
 			return false
 		}
-		if !s.fullLocked(l) {
+		if evicted, ok := s.findSlotLocked(l); ok {
 			l.open++
 			s.perIP[ip]++
 			s.mu.Unlock()
+			if evicted != nil {
+				evicted.evict()
+			}
 			return true
 		}
 		changed := s.changed
@@ -99,13 +106,21 @@ func (s *Server) admit(ctx context.Context, l *listener, nc net.Conn) bool {
 	}
 }
 
-func (s *Server) fullLocked(l *listener) bool {
+// findSlotLocked reports whether l can take another connection. If evicted is set, the caller must evict it.
+func (s *Server) findSlotLocked(l *listener) (evicted *Conn, ok bool) {
 	total := 0
 	for _, other := range s.listeners {
 		total += other.open
 	}
-	return s.limits.MaxConnections > 0 && total >= s.limits.MaxConnections ||
-		l.MaxConnections > 0 && l.open >= l.MaxConnections
+	switch {
+	case l.MaxConnections > 0 && l.open >= l.MaxConnections:
+		evicted = s.takeOldestLocked(l)
+	case s.limits.MaxConnections > 0 && total >= s.limits.MaxConnections:
+		evicted = s.takeOldestLocked(s.listeners...)
+	default:
+		return nil, true
+	}
+	return evicted, evicted != nil
 }
 
 const unlimited = int(^uint(0) >> 1)

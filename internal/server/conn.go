@@ -2,6 +2,7 @@ package server
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -29,11 +30,16 @@ type Conn struct {
 
 	srv      *Server
 	listener *listener
-	nc       net.Conn
+	nc       net.Conn        // carries ciphertext if tls is set
+	tls      *tlsSession     // nil without TLS
 	raw      syscall.RawConn // nil if nc is not a socket
 	id       uint64
 	ctx      context.Context
 	cancel   context.CancelFunc
+
+	unauthenticated atomic.Bool
+	acceptedAt      int64         // clock time; set only if the connection starts unauthenticated
+	listed          *list.Element // in listener.unauthenticated, or nil; guarded by Server.mu
 
 	in     input
 	reads  transferMonitor
@@ -69,6 +75,13 @@ func newConn(s *Server, l *listener, nc net.Conn) *Conn {
 		if raw, err := sc.SyscallConn(); err == nil {
 			c.raw = raw
 		}
+	}
+	if l.TLS != nil {
+		c.tls = newTLSSession(c)
+	}
+	if l.TLS != nil || l.RequireAuth {
+		c.unauthenticated.Store(true)
+		c.acceptedAt = int64(time.Since(s.clock.origin))
 	}
 	c.in.init(c)
 	c.active.Store(s.clock.now())
@@ -121,7 +134,7 @@ func (c *Conn) WaitFor(ready <-chan struct{}) error {
 // Charge claims n bytes of the request memory budget until Start returns, to cover allocations made by decoding. It
 // never blocks, and fails if a large charge does not fit.
 func (c *Conn) Charge(n int) error {
-	if n < 0 || !c.in.claim.charge(&c.srv.budget, int64(n)) {
+	if n < 0 || !c.in.claim.charge(c.in.budget, int64(n)) {
 		return errBudget
 	}
 	return nil
@@ -133,7 +146,10 @@ func (c *Conn) serve() {
 	c.reads.end()
 	c.stop(reason, err)
 	c.in.releaseScratch()
-	c.in.claim.release(&c.srv.budget)
+	if c.tls != nil {
+		c.tls.releaseInput()
+	}
+	c.in.claim.release(c.in.budget)
 	c.waitPending(0, nil, nil)
 	c.close(reason, nil)
 	c.listener.stats.CountClose(c.reason)
@@ -153,6 +169,11 @@ func (c *Conn) stop(reason metrics.CloseReason, err error) {
 
 // read is the reader loop. It returns the reason it stopped.
 func (c *Conn) read() (metrics.CloseReason, error) {
+	if c.tls != nil {
+		if reason, err := c.tls.handshake(); err != nil {
+			return reason, err
+		}
+	}
 	for {
 		if err := c.waitToRead(); err != nil {
 			return readCloseReason(err), err
@@ -165,7 +186,7 @@ func (c *Conn) read() (metrics.CloseReason, error) {
 		c.active.Store(c.srv.clock.now())
 		finish, err := c.callStart(f)
 		f.Release()
-		c.in.claim.release(&c.srv.budget)
+		c.in.claim.release(c.in.budget)
 		if err != nil {
 			c.completeRequest()
 			if errors.As(err, new(panicError)) {
@@ -220,6 +241,8 @@ func readCloseReason(err error) metrics.CloseReason {
 		return metrics.ClosedShutdown
 	case errors.As(err, new(frameError)):
 		return metrics.ClosedBadFrame
+	case errors.Is(err, errUnexpectedTLS):
+		return metrics.ClosedWrongProtocol
 	}
 	return metrics.ClosedByPeer
 }

@@ -54,8 +54,12 @@ func TestBadLengths(t *testing.T) {
 				send(t, healthy, framed(first))
 				expect(t, healthy, first)
 				s.stop()
-				if s.closed(metrics.ClosedBadFrame) != 1 {
-					t.Error("closed connection was not counted as a bad frame")
+				reason := metrics.ClosedBadFrame
+				if tc.name == "TLS" && !before {
+					reason = metrics.ClosedWrongProtocol
+				}
+				if s.closed(reason) != 1 {
+					t.Errorf("closed connection was not counted as %s", reason)
 				}
 				if n := s.stats.InFlightBytes.Load(); n != 0 {
 					t.Errorf("got %d bytes in flight, want 0", n)

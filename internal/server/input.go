@@ -2,6 +2,7 @@ package server
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/travisjeffery/jocko/internal/pool"
@@ -27,12 +28,17 @@ const (
 var scratchPool = pool.NewPool(nil, func(b *[scratchSize]byte) { pool.PoisonBytes(b[:]) })
 
 // frameError reports an invalid request length.
-type frameError struct{ size, limit int32 }
+type frameError struct {
+	size, least, limit int32
+	key                string // the config that sets limit
+}
 
 func (e frameError) Error() string {
-	return fmt.Sprintf("invalid request size %d: must be between %d and socket.request.max.bytes=%d",
-		e.size, minRequest, e.limit)
+	return fmt.Sprintf("invalid request size %d: must be between %d and %s=%d", e.size, e.least, e.key, e.limit)
 }
+
+// errUnexpectedTLS reports a ClientHello where the first request was expected.
+var errUnexpectedTLS = errors.New("TLS handshake on a plaintext listener")
 
 // input splits a connection's byte stream into frames. Small frames are copied out of a scratch buffer that may hold
 // several; larger ones are read directly into their final buffer. Only the reader accesses it.
@@ -42,6 +48,7 @@ type input struct {
 	r, w     int                // the unread bytes are scratch[r:w]
 	prealloc int                // largest complete frame received, up to maxPrealloc
 	claim    claim
+	budget   *budget  // that claim belongs to; changes only between frames
 	first    [16]byte // see readConn
 
 	// Arguments and results of onReadable.
@@ -52,7 +59,7 @@ type input struct {
 }
 
 func (in *input) init(c *Conn) {
-	in.c = c
+	in.c, in.budget = c, &c.srv.budget
 	in.readable = in.onReadable
 }
 
@@ -64,8 +71,8 @@ func (in *input) next() (*protocol.Frame, error) {
 		}
 	}
 	size := int32(binary.BigEndian.Uint32(in.scratch[in.r:]))
-	if limit := in.c.srv.limits.MaxRequestBytes; size < minRequest || size > limit {
-		return nil, frameError{size, limit}
+	if err := in.admit(size); err != nil {
+		return nil, err
 	}
 	f, err := in.frame(int(size))
 	if err != nil {
@@ -75,6 +82,28 @@ func (in *input) next() (*protocol.Frame, error) {
 	in.prealloc = max(in.prealloc, min(int(size), maxPrealloc))
 	in.c.listener.stats.BytesIn.Add(sizePrefix + int(size))
 	return f, nil
+}
+
+// admit checks the size of the next frame and selects its memory budget.
+func (in *input) admit(size int32) error {
+	c, l := in.c, in.c.listener
+	bounds := frameError{size, minRequest, c.srv.limits.MaxRequestBytes, "socket.request.max.bytes"}
+	in.budget = &c.srv.budget
+	if c.unauthenticated.Load() {
+		bounds = frameError{size, 0, l.MaxUnauthenticatedBytes, "sasl.server.max.receive.size"}
+		in.budget = &c.srv.unauthenticatedBudget
+	}
+	if size >= bounds.least && size <= bounds.limit {
+		return nil
+	}
+	if size>>16 != helloPrefix || c.tls != nil || in.prealloc > 0 {
+		return bounds
+	}
+	if suppressed, ok := l.protocolLog.allow(); ok {
+		c.srv.opt.Log.Warn("TLS handshake on a plaintext listener; set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT",
+			"listener", l.Name, "address", c.nc.RemoteAddr(), "suppressed", suppressed)
+	}
+	return errUnexpectedTLS
 }
 
 // frame returns the frame whose length prefix is next in scratch.
@@ -87,7 +116,7 @@ func (in *input) frame(size int) (*protocol.Frame, error) {
 	if sizePrefix+size > scratchSize {
 		return in.readLargeFrame(size)
 	}
-	in.claim.addSmall(&in.c.srv.budget, int64(size))
+	in.claim.addSmall(in.budget, int64(size))
 	f := protocol.GetFrame(size)
 	copy(f.Bytes(), in.scratch[in.r+sizePrefix:])
 	in.consume(sizePrefix + size)
@@ -163,7 +192,7 @@ func (in *input) grow(f *protocol.Frame, n, size int) (*protocol.Frame, error) {
 
 // claimMemory claims n more bytes of the budget. Time spent waiting does not count toward the read timeout.
 func (in *input) claimMemory(n int64) error {
-	budget, clock := &in.c.srv.budget, &in.c.srv.clock
+	budget, clock := in.budget, &in.c.srv.clock
 	if in.claim.tryAcquire(budget, n) {
 		return nil
 	}

@@ -25,7 +25,12 @@ func (c *Conn) send(ranges []protocol.Range, size int64) error {
 		return errResponseTooLarge
 	}
 	binary.BigEndian.PutUint32(ranges[0].Bytes, uint32(size))
-	err := c.sendRanges(ranges)
+	var err error
+	if c.tls != nil {
+		err = c.tls.send(ranges)
+	} else {
+		err = c.sendRanges(ranges)
+	}
 	c.writes.end()
 	if err == nil {
 		c.listener.stats.BytesOut.Add(int(size) + sizePrefix)
@@ -61,13 +66,17 @@ var copyPool = pool.NewPool(nil, func(b *[copySize]byte) { pool.PoisonBytes(b[:]
 // copier writes ranges to a connection without sendfile support: TLS, in-memory, or a socket on another OS. It
 // buffers them to minimize writes.
 type copier struct {
-	c   *Conn
+	dst io.Writer
 	buf *[copySize]byte
 	n   int
 }
 
 func (c *Conn) sendCopied(ranges []protocol.Range) error {
-	w := copier{c: c, buf: copyPool.Get()}
+	return copyRanges(monitoredWriter{c}, ranges)
+}
+
+func copyRanges(dst io.Writer, ranges []protocol.Range) error {
+	w := copier{dst: dst, buf: copyPool.Get()}
 	defer copyPool.Put(w.buf)
 	for _, r := range ranges {
 		var err error
@@ -84,6 +93,13 @@ func (c *Conn) sendCopied(ranges []protocol.Range) error {
 }
 
 func (w *copier) bytes(p []byte) error {
+	if len(p) >= copySize/2 { // large enough to be written without a copy
+		if err := w.flush(); err != nil {
+			return err
+		}
+		_, err := w.dst.Write(p)
+		return err
+	}
 	for len(p) > 0 {
 		n := copy(w.buf[w.n:], p)
 		w.n += n
@@ -117,20 +133,30 @@ func (w *copier) flushFull() error {
 	return w.flush()
 }
 
-// maxWrite limits each write, because progress is only visible when a write returns.
-const maxWrite = 32 << 10
-
 func (w *copier) flush() error {
 	p := w.buf[:w.n]
 	w.n = 0
-	for len(p) > 0 {
+	if len(p) == 0 {
+		return nil
+	}
+	_, err := w.dst.Write(p)
+	return err
+}
+
+// maxWrite limits each write, because progress is only visible when a write returns.
+const maxWrite = 32 << 10
+
+// monitoredWriter writes to a connection and reports progress to its stall monitor.
+type monitoredWriter struct{ c *Conn }
+
+func (w monitoredWriter) Write(p []byte) (written int, err error) {
+	for written < len(p) {
 		w.c.writes.wait(w.c.srv.clock.now())
-		n, err := w.c.nc.Write(p[:min(len(p), maxWrite)])
-		if err != nil {
-			return err
+		n, err := w.c.nc.Write(p[written:min(len(p), written+maxWrite)])
+		if written += n; err != nil {
+			return written, err
 		}
 		w.c.writes.progress(w.c.srv.clock.now(), n)
-		p = p[n:]
 	}
-	return nil
+	return written, nil
 }

@@ -10,15 +10,21 @@
 //   - Request memory is claimed from a shared budget before it is allocated, and is allocated as the bytes arrive.
 //     An idle connection holds no buffer.
 //   - A misbehaving client or a handler panic closes only that connection.
+//   - Unauthenticated connections are limited in number, lifetime, frame size and CPU, have their own memory budget,
+//     and yield their slots to new connections.
 package server
 
 import (
+	"container/list"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,6 +56,18 @@ type Listener struct {
 	Name           string // "PLAINTEXT", as in listeners=PLAINTEXT://...
 	Addr           string // host:port; an empty host is all interfaces, port 0 any free one
 	MaxConnections int    // listener.name.<name>.max.connections; 0 means no per-listener limit
+
+	// TLS enables TLS. The handshake completes before the first Handler.Start; until then the connection is
+	// unauthenticated.
+	TLS *tls.Config
+	// PrincipalName, if set, maps a verified client certificate to Conn.CertificatePrincipal. An error closes the
+	// connection.
+	PrincipalName func(*x509.Certificate) (string, error)
+
+	// RequireAuth keeps a connection unauthenticated until the handler calls Conn.SetAuthenticated. Until then its
+	// frames may have from 0 (raw SASL tokens have no header) to MaxUnauthenticatedBytes bytes.
+	RequireAuth             bool
+	MaxUnauthenticatedBytes int32 // sasl.server.max.receive.size; default 512 KiB
 }
 
 // Options configures a Server.
@@ -87,6 +105,10 @@ type Limits struct {
 	StallTimeout time.Duration
 	// time for started requests to finish at shutdown; default 5 s
 	ShutdownTimeout time.Duration
+	// time from accept to authentication; default 10 s
+	AuthTimeout time.Duration
+	// unauthenticated connections on all listeners, beyond which the oldest is closed; default 4096
+	MaxUnauthenticated int
 }
 
 // MinRate is the minimum rate, in bytes per second, at which a transfer may outlast its timeout. It keeps a
@@ -101,6 +123,8 @@ func (l Limits) withDefaults() Limits {
 	orDefault(&l.ReadTimeout, 25*time.Second)
 	orDefault(&l.StallTimeout, 50*time.Second)
 	orDefault(&l.ShutdownTimeout, 5*time.Second)
+	orDefault(&l.AuthTimeout, 10*time.Second)
+	orDefault(&l.MaxUnauthenticated, 4096)
 	return l
 }
 
@@ -119,6 +143,10 @@ type Server struct {
 	budget    budget
 	clock     clock
 
+	unauthenticatedBudget budget
+	// Semaphores for the TLS handshakes that are computing their first and their later flights.
+	helloSlots, finishSlots chan struct{}
+
 	base     context.Context // parent of all connection contexts; canceled after draining
 	stopAll  context.CancelFunc
 	draining atomic.Bool
@@ -129,6 +157,8 @@ type Server struct {
 	conns   map[*Conn]struct{} // nil once draining has finished
 	perIP   map[netip.Addr]int // open connections by address
 	changed chan struct{}      // closed and replaced when a connection closes
+
+	unauthenticated int // total length of the listeners' lists
 }
 
 // listener is a bound Listener.
@@ -139,6 +169,10 @@ type listener struct {
 	net    net.Listener // nil while connections are refused
 	stats  *metrics.Listener
 	open   int // guarded by Server.mu
+
+	unauthenticated list.List // of *Conn, oldest first; guarded by Server.mu
+
+	protocolLog, handshakeLog, evictionLog logLimiter
 }
 
 // Listen binds all listeners, so that their ports are known before anything is served. Open starts
@@ -153,9 +187,13 @@ func Listen(opt Options) (*Server, error) {
 		stopping: make(chan struct{}),
 	}
 	s.budget.init(s.limits.MaxInFlightBytes, &opt.Metrics.InFlightBytes)
+	s.unauthenticatedBudget.init(unauthenticatedMemory, new(atomic.Int64))
+	slots := max(runtime.GOMAXPROCS(0)/4, 1)
+	s.helloSlots, s.finishSlots = make(chan struct{}, slots), make(chan struct{}, slots)
 	s.clock.start()
 	s.base, s.stopAll = context.WithCancel(context.Background())
 	for _, l := range opt.Listeners {
+		orDefault(&l.MaxUnauthenticatedBytes, 512<<10)
 		bound := &listener{Listener: l, stats: opt.Metrics.Listener(l.Name)}
 		if err := bound.bind(&opt); err != nil {
 			s.Close()
@@ -329,7 +367,18 @@ func (s *Server) add(l *listener, nc net.Conn) (*Conn, error) {
 		return nil, errStopped
 	}
 	s.conns[c] = struct{}{}
+	var evicted *Conn
+	if c.unauthenticated.Load() {
+		if s.unauthenticated >= s.limits.MaxUnauthenticated {
+			evicted = s.takeOldestLocked(s.listeners...)
+		}
+		c.listed = l.unauthenticated.PushBack(c)
+		s.unauthenticated++
+	}
 	s.mu.Unlock()
+	if evicted != nil {
+		evicted.evict()
+	}
 	l.stats.Open.Add(1)
 	return c, nil
 }
@@ -340,6 +389,7 @@ func (s *Server) remove(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c)
+	s.unlistLocked(c)
 	s.signalLocked()
 }
 

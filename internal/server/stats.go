@@ -2,10 +2,11 @@ package server
 
 // Stats holds metrics aggregated over all connections.
 type Stats struct {
-	Pending       int   // requests read but not yet responded to
-	Queued        int   // pending requests queued behind an earlier response
-	MemoryLimit   int64 // budget for in-flight requests, in bytes
-	MemoryWaiting int   // connections waiting for that budget
+	Pending         int   // requests read but not yet responded to
+	Queued          int   // pending requests queued behind an earlier response
+	MemoryLimit     int64 // budget for in-flight requests, in bytes
+	MemoryWaiting   int   // connections waiting for that budget
+	Unauthenticated int   // connections that have not completed TLS and SASL
 }
 
 // Stats scans all connections, so that the request path needs no shared counters.
@@ -13,6 +14,7 @@ func (s *Server) Stats() Stats {
 	out := Stats{MemoryLimit: s.budget.limit, MemoryWaiting: int(s.budget.waiting.Load())}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	out.Unauthenticated = s.unauthenticated
 	for c := range s.conns {
 		out.Pending += int(c.pending.Load())
 		out.Queued += c.queued()

@@ -126,7 +126,7 @@ func (s *Server) sweep(ctx context.Context) {
 // memoryPressureTimeout caps the read timeout while other requests wait for memory that slow clients may hold.
 const memoryPressureTimeout = 5 * time.Second
 
-// timedOut reports whether a connection exceeded its read, stall or idle timeout, and which one.
+// timedOut reports whether a connection exceeded its authentication, read, stall or idle timeout, and which one.
 func (c *Conn) timedOut(now int64) (metrics.CloseReason, bool) {
 	l := &c.srv.limits
 	readTimeout := l.ReadTimeout
@@ -134,6 +134,8 @@ func (c *Conn) timedOut(now int64) (metrics.CloseReason, bool) {
 		readTimeout = min(readTimeout, memoryPressureTimeout)
 	}
 	switch {
+	case c.unauthenticated.Load() && now-c.acceptedAt > int64(l.AuthTimeout):
+		return metrics.ClosedAuthTimeout, true
 	case c.reads.tooSlow(now, readTimeout):
 		return metrics.ClosedSlow, true
 	case c.writes.tooSlow(now, l.StallTimeout):
