@@ -27,12 +27,15 @@ const (
 	DescribeConfigs Operation = 10
 	AlterConfigs    Operation = 11
 	IdempotentWrite Operation = 12
+	CreateTokens    Operation = 13
+	DescribeTokens  Operation = 14
 )
 
 var operations = map[Operation]string{
 	Read: "READ", Write: "WRITE", Create: "CREATE", Delete: "DELETE", Alter: "ALTER",
 	Describe: "DESCRIBE", ClusterAction: "CLUSTER_ACTION", DescribeConfigs: "DESCRIBE_CONFIGS",
-	AlterConfigs: "ALTER_CONFIGS", IdempotentWrite: "IDEMPOTENT_WRITE",
+	AlterConfigs: "ALTER_CONFIGS", IdempotentWrite: "IDEMPOTENT_WRITE", CreateTokens: "CREATE_TOKENS",
+	DescribeTokens: "DESCRIBE_TOKENS",
 }
 
 // String returns Kafka's name for the operation.
@@ -47,10 +50,13 @@ const (
 	Group           ResourceType = 3
 	Cluster         ResourceType = 4
 	TransactionalID ResourceType = 5
+	DelegationToken ResourceType = 6
+	User            ResourceType = 7
 )
 
 var resourceTypes = map[ResourceType]string{
 	Topic: "TOPIC", Group: "GROUP", Cluster: "CLUSTER", TransactionalID: "TRANSACTIONAL_ID",
+	DelegationToken: "DELEGATION_TOKEN", User: "USER",
 }
 
 // String returns Kafka's name for the resource type.

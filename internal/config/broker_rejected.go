@@ -9,11 +9,6 @@ var _ = []*Key{
 		Doc: "Java class that validates config changes.",
 	}),
 	declare(Brokers, Key{
-		Name: "authorizer.class.name", Type: TypeString,
-		Status: Rejected, Reason: "There is no authorizer in this version, so every client would have full access.",
-		Doc: "Java class that authorizes requests.",
-	}),
-	declare(Brokers, Key{
 		Name: "config.providers", Type: TypeList, Mode: ClusterWide,
 		Status: Rejected, Reason: "Config providers cannot be loaded, so their ${...} references would be treated as literal values.",
 		Doc: "Names of the config providers that values may refer to.",

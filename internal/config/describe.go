@@ -204,22 +204,29 @@ func DescribeClusterDefault(cluster map[string]string) []Entry {
 	return append(entries, unknownEntries(l)...)
 }
 
-// unknownEntries describes unknown keys. Their values are hidden, because they might be secrets. The layers are in
-// order of precedence. Each key has one entry, with a synonym for every layer that sets it.
+// unknownEntries describes unknown keys and keys with a listener prefix. The values of unknown keys are hidden,
+// because they might be secrets. The layers are in order of precedence. Each key has one entry, with a synonym for every layer that sets it.
 func unknownEntries(layers ...layer) []Entry {
 	synonyms := make(map[string][]Value)
 	for _, l := range layers {
-		for name := range l.values {
-			if Brokers.Get(name) == nil {
-				synonyms[name] = append(synonyms[name], Value{Name: name, Source: l.source})
+		for name, value := range l.values {
+			if Brokers.Get(name) != nil {
+				continue
 			}
+			v := Value{Name: name, Source: l.source}
+			if k := listenerKey(name); k != nil {
+				v.Value = k.displayValue(value)
+			}
+			synonyms[name] = append(synonyms[name], v)
 		}
 	}
 	var entries []Entry
 	for _, name := range slices.Sorted(maps.Keys(synonyms)) {
-		entries = append(entries, Entry{
-			Name: name, Source: synonyms[name][0].Source, ReadOnly: true, Synonyms: synonyms[name],
-		})
+		e := Entry{Name: name, Source: synonyms[name][0].Source, ReadOnly: true, Synonyms: synonyms[name]}
+		if e.Key = listenerKey(name); e.Key != nil {
+			e.Value, e.ReadOnly = e.Synonyms[0].Value, e.Key.Mode == ReadOnly
+		}
+		entries = append(entries, e)
 	}
 	return entries
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"fmt"
 	"net"
 	"regexp"
 	"slices"
@@ -14,6 +13,8 @@ type Endpoint struct {
 	Name string // in upper case
 	Host string // empty means all interfaces or, if advertised, the host name
 	Port int    // 0 means any free port
+
+	Protocol SecurityProtocol
 }
 
 // Addr returns the endpoint as host:port.
@@ -35,7 +36,7 @@ func (e *Endpoints) InterBrokerIndex() int {
 	return max(0, slices.IndexFunc(e.Listen, func(l Endpoint) bool { return l.Name == e.InterBroker }))
 }
 
-// plaintext is the only security protocol of this version.
+// plaintext is the name of the default listener.
 const plaintext = "PLAINTEXT"
 
 var endpointPattern = regexp.MustCompile(`^([^/]*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$`)
@@ -56,7 +57,7 @@ func ParseEndpoints(l Lookup) (*Endpoints, error) {
 	if err := checkDistinctListeners(listen); err != nil {
 		return nil, err
 	}
-	if err := checkProtocols(l, listen); err != nil {
+	if err := setProtocols(l, listen); err != nil {
 		return nil, err
 	}
 	advertised, err := advertisedEndpoints(l, listen)
@@ -123,8 +124,8 @@ func differentIPFamily(a, b string) bool {
 	return x != nil && y != nil && (x.To4() == nil) != (y.To4() == nil)
 }
 
-// checkProtocols rejects listeners whose security protocol is undefined or unsupported.
-func checkProtocols(l Lookup, listen []Endpoint) error {
+// setProtocols sets the security protocol of each listener from listener.security.protocol.map.
+func setProtocols(l Lookup, listen []Endpoint) error {
 	protocols := make(map[string]string)
 	for _, pair := range splitList(ListenerSecurityProtocolMap.In(l)) {
 		name, protocol, ok := strings.Cut(pair, ":")
@@ -137,25 +138,24 @@ func checkProtocols(l Lookup, listen []Endpoint) error {
 		protocols[strings.ToUpper(strings.TrimSpace(name))] = strings.ToUpper(
 			strings.TrimSpace(protocol))
 	}
-	for _, e := range listen {
-		switch p := protocols[e.Name]; p {
-		case plaintext:
-		case "":
+	for i, e := range listen {
+		name, ok := protocols[e.Name], false
+		if name == "" {
 			return &Error{
 				Key:    ListenerSecurityProtocolMap.Name,
 				Value:  ListenerSecurityProtocolMap.In(l),
 				Reason: "No security protocol defined for listener " + e.Name,
 			}
-		case "SSL", "SASL_PLAINTEXT", "SASL_SSL":
-			return &Error{
-				Key: Listeners.Name, Value: e.Name + "://" + e.Addr(),
-				Reason: fmt.Sprintf("Its security protocol is %s, but this version supports only %s", p, plaintext),
-			}
-		default:
-			return &Error{
-				Key: ListenerSecurityProtocolMap.Name, Value: p,
-				Reason: "No such security protocol",
-			}
+		}
+		if listen[i].Protocol, ok = ParseSecurityProtocol(name); !ok {
+			return &Error{Key: ListenerSecurityProtocolMap.Name, Value: name, Reason: "No such security protocol"}
+		}
+		if p := listen[i].Protocol; p.UsesTLS() {
+			return &Error{Key: Listeners.Name, Value: e.Name + "://" + e.Addr(), Reason: "Its security protocol is " + name + ", but this version supports only PLAINTEXT"}
+		}
+
+		if p := listen[i].Protocol; p.UsesSASL() {
+			return &Error{Key: Listeners.Name, Value: e.Name + "://" + e.Addr(), Reason: "Its security protocol is " + name + ", but this version supports only PLAINTEXT"}
 		}
 	}
 	return nil
@@ -191,7 +191,7 @@ func advertisedEndpoints(l Lookup, listen []Endpoint) ([]Endpoint, error) {
 				Reason: "Cannot use a nonroutable meta-address. Use a routable IP address",
 			}
 		}
-		out[at] = a
+		out[at].Host, out[at].Port = a.Host, a.Port
 	}
 	return out, nil
 }

@@ -173,7 +173,7 @@ func checkValue(name, value string) error {
 	if reason := rejectionReason(name); reason != "" {
 		return fmt.Errorf("%s is set, but is not supported: %s", name, reason)
 	}
-	k := Brokers.Get(name)
+	k := BrokerKey(name)
 	if k == nil {
 		return nil
 	}
@@ -190,7 +190,7 @@ func checkOne(name, value string) (notice string, err error) {
 	if err := checkValue(name, value); err != nil {
 		return "", err
 	}
-	k := Brokers.Get(name)
+	k := BrokerKey(name)
 	if k == nil {
 		return unknownKeyText(name) + didYouMean(name), nil
 	}
@@ -213,7 +213,7 @@ func JockoOnlyKeys(m Map) (keys []string) {
 // isKnown reports whether name is a recognized broker key, including rejected ones.
 func isKnown(name string) bool {
 	return Brokers.Get(name) != nil || rejectionReason(name) != "" ||
-		strings.HasPrefix(name, "listener.name.")
+		strings.HasPrefix(name, listenerPrefix)
 }
 
 // rejectionReason returns why an undeclared key is rejected, or "" if it is not.
@@ -221,10 +221,8 @@ func rejectionReason(name string) string {
 	switch {
 	case name == "super.users", name == "allow.everyone.if.no.acl.found":
 		return "There is no authorizer in this version, so every client would have full access."
-	case strings.HasPrefix(name, "listener.name.") && (strings.Contains(name, ".sasl.") ||
-		strings.Contains(name, ".ssl.") ||
-		strings.HasSuffix(name, ".principal.builder.class")):
-		return noSecurity
+	case isUnknownSecurityKey(name):
+		return "There is no such TLS or SASL config, and ignoring it could leave the listener unprotected."
 	case name == "zookeeper.connect":
 		return "Jocko cannot join an Apache Kafka cluster. See the guide to migrating from Apache Kafka."
 	}
@@ -286,7 +284,7 @@ func editDistance(a, b string) int {
 
 // unknownKeyText explains why an undeclared key has no effect.
 func unknownKeyText(name string) string {
-	if strings.HasPrefix(name, "listener.name.") {
+	if strings.HasPrefix(name, listenerPrefix) {
 		return "Per-listener configs are not supported in this version."
 	}
 	if Topics.Get(name) != nil {

@@ -203,7 +203,7 @@ func submitTo[R any](ctx context.Context, t *activeController, queue chan<- *ope
 	err := t.submit(ctx, queue, func(img *metadata.Image) []metadata.Record {
 		records, a := decide(img)
 		result = a
-		return records
+		return withRequiredLevel(img, records)
 	})
 	if err != nil { // the operation may still write result, so do not read it
 		var zero R

@@ -28,6 +28,7 @@ type Feature struct {
 var Features = []Feature{
 	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
+	{JockoVersion, 0, securityLevel, securityLevel},
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
 	{"share.version", 0, 0, 0},
@@ -180,6 +181,8 @@ func invalidLevelReason(f *Feature, current int16,
 		return invalid("Can't downgrade to a newer version.")
 	case level < current && u.Feature == MetadataVersion:
 		return fmt.Sprintf("Unsupported metadata.version downgrade from %d to %d. It might delete metadata that the lower version has no record for.", current, level)
+	case level < current && u.Feature == JockoVersion:
+		return invalid("The metadata log may hold records that the lower version cannot apply.")
 	}
 	return ""
 }
@@ -203,6 +206,9 @@ func unsupportedByBrokerReason(img *metadata.Image, u *protocol.UpdateFeaturesRe
 			detail = "does not support this feature."
 		}
 		return fmt.Sprintf("Invalid update version %d for feature %s. Broker %d %s", level, u.Feature, b.ID, detail)
+	}
+	if id, found := nodeWithoutLevel(img, level); found && u.Feature == JockoVersion && level > img.Feature(u.Feature) {
+		return fmt.Sprintf("Invalid update version %d for feature %s. Node %d has not registered.", level, u.Feature, id)
 	}
 	return ""
 }

@@ -86,7 +86,7 @@ func (b *builder) apply(r Record) error {
 		b.image.nextProducerID = max(b.image.nextProducerID, r.NextProducerId)
 		return nil
 	}
-	return ErrUnknownRecord
+	return b.applySecurity(r)
 }
 
 // edit returns a mutable copy of a topic.

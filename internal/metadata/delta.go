@@ -22,21 +22,23 @@ type Delta struct {
 	ChangedConfigs []Resource
 	Features       bool
 	Nodes          bool // cluster members or their addresses changed
+	SecurityDelta
 }
 
 // Empty reports whether nothing changed.
 func (d *Delta) Empty() bool {
 	return len(d.DeletedTopics) == 0 && len(d.ChangedTopics) == 0 && len(d.ChangedBrokers) == 0 &&
-		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes
+		len(d.ChangedConfigs) == 0 && !d.Features && !d.Nodes && d.SecurityDelta == SecurityDelta{}
 }
 
 // touched collects what an Apply changed.
 type touched struct {
-	topics  map[TopicID]*Topic // previous state; nil for new topics
-	brokers map[BrokerID]bool
-	configs map[Resource]bool
-	feature bool
-	nodes   bool
+	topics   map[TopicID]*Topic // previous state; nil for new topics
+	brokers  map[BrokerID]bool
+	configs  map[Resource]bool
+	feature  bool
+	nodes    bool
+	security SecurityDelta
 }
 
 func newTouched() *touched {
@@ -54,7 +56,7 @@ func (t *touched) topic(id TopicID, before *Topic) {
 
 // delta builds the Delta that leads to next, in a deterministic order.
 func (t *touched) delta(next *Image) *Delta {
-	d := &Delta{Features: t.feature, Nodes: t.nodes}
+	d := &Delta{Features: t.feature, Nodes: t.nodes, SecurityDelta: t.security}
 	for id, before := range t.topics {
 		after := next.TopicByID(id)
 		switch {
@@ -111,6 +113,7 @@ func Diff(a, b *Image) *Delta {
 	}
 	diffBrokers(t, a, b)
 	diffConfigs(t, a, b)
+	t.security = diffSecurity(a, b)
 	t.feature = a.featuresEpoch != b.featuresEpoch ||
 		!maps.Equal(maps.Collect(a.Features()), maps.Collect(b.Features()))
 	t.nodes = !slices.EqualFunc(slices.Collect(a.Nodes()), slices.Collect(b.Nodes()),

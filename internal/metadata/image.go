@@ -1,7 +1,7 @@
 // Package metadata represents the cluster state as one immutable value.
 //
-// The main type is Image, which holds topics, partitions, brokers, configs, features and producer IDs. Records
-// change it in metadata log order, and all nodes that applied the same records have the same image. Invariant: an
+// The main type is Image, which holds topics, partitions, brokers, configs, features, producer IDs and security
+// metadata. Records change it in metadata log order, and all nodes that applied the same records have the same image. Invariant: an
 // Image and everything it returns is immutable; Apply returns the next image and a delta.
 package metadata
 
@@ -161,6 +161,7 @@ type Image struct {
 	brokerEpoch    int64 // highest epoch assigned to a broker
 	partitions     int
 	loads          map[BrokerID]Load // immutable
+	security
 }
 
 // Load counts the partitions assigned to a broker.
@@ -188,6 +189,7 @@ func Empty() *Image {
 		configs:       immutable.NewSortedMap[string, map[string]string](nil),
 		features:      immutable.NewSortedMap[string, int16](nil),
 		featuresEpoch: -1,
+		security:      emptySecurity(),
 	}
 }
 
@@ -218,15 +220,7 @@ func (i *Image) TopicByID(id TopicID) *Topic {
 }
 
 // Topics yields the topics in name order.
-func (i *Image) Topics() iter.Seq[*Topic] {
-	return func(yield func(*Topic) bool) {
-		for it := i.topics.Iterator(); !it.Done(); {
-			if _, t, _ := it.Next(); !yield(t) {
-				return
-			}
-		}
-	}
-}
+func (i *Image) Topics() iter.Seq[*Topic] { return values(i.topics) }
 
 // TopicCount and PartitionCount return the cluster-wide totals.
 func (i *Image) TopicCount() int     { return i.topics.Len() }

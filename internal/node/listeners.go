@@ -40,7 +40,7 @@ func (n *Node) advertised() ([]metadata.Listener, error) {
 			}
 			e.Host = host
 		}
-		out[i] = metadata.Listener{Name: e.Name, Host: e.Host, Port: int32(e.Port)}
+		out[i] = metadata.Listener{Name: e.Name, Host: e.Host, Port: int32(e.Port), Protocol: int16(e.Protocol)}
 	}
 	return out, nil
 }

@@ -21,8 +21,8 @@ import (
 // futureEntries are entry bodies, in hex, that a later version might write.
 var futureEntries = map[string]string{
 	"unknown record type": "01 ff7f 00",
-	// an ACL was removed
-	"record type unsupported in images":  "01 13 00" + strings.Repeat("00", 16) + "00",
+	// ClearElrRecord
+	"record type unsupported in images":  "01 1c 00 0274 00",
 	"unknown record version":             "01 02 01 0274" + strings.Repeat("00", 16) + "00",
 	"unknown tagged field":               "01 02 00 0274" + strings.Repeat("00", 16) + "01 00 01 00",
 	"unknown record after known records": "02 02 00 0274" + strings.Repeat("00", 16) + "00 ff7f 00",

@@ -1,0 +1,107 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// SecurityProtocol is a listener's security protocol, numbered as in the Kafka protocol.
+type SecurityProtocol int16
+
+// The security protocols.
+const (
+	ProtocolPlaintext SecurityProtocol = iota
+	ProtocolSSL
+	ProtocolSASLPlaintext
+	ProtocolSASLSSL
+)
+
+var securityProtocols = []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}
+
+// ParseSecurityProtocol returns the protocol with the given Kafka name, in any case. ok is false if there is none.
+func ParseSecurityProtocol(name string) (p SecurityProtocol, ok bool) {
+	i := slices.Index(securityProtocols, strings.ToUpper(name))
+	return SecurityProtocol(max(i, 0)), i >= 0
+}
+
+// String returns Kafka's name for the protocol.
+func (p SecurityProtocol) String() string { return securityProtocols[p] }
+
+// UsesTLS reports whether connections are encrypted.
+func (p SecurityProtocol) UsesTLS() bool { return p == ProtocolSSL || p == ProtocolSASLSSL }
+
+// UsesSASL reports whether clients must authenticate with SASL.
+func (p SecurityProtocol) UsesSASL() bool { return p == ProtocolSASLPlaintext || p == ProtocolSASLSSL }
+
+// listenerPrefix begins the name of a config that applies to one listener (KIP-103).
+const listenerPrefix = "listener.name."
+
+// Scoped is the configuration of a listener or of one of its SASL mechanisms. It implements Lookup.
+type Scoped struct {
+	broker   Lookup
+	prefixes []string // most specific first; the last is ""
+}
+
+// ForListener returns the configuration of a listener: listener.name.<listener>.<key> overrides <key>.
+func ForListener(broker Lookup, listener string) Scoped {
+	return Scoped{broker, []string{listenerPrefix + strings.ToLower(listener) + ".", ""}}
+}
+
+// ForMechanism returns the configuration of a SASL mechanism on a listener:
+// listener.name.<listener>.<mechanism>.<key> overrides the listener's configuration.
+func ForMechanism(broker Lookup, listener, mechanism string) Scoped {
+	s := ForListener(broker, listener)
+	s.prefixes = slices.Insert(s.prefixes, 0, s.prefixes[0]+strings.ToLower(mechanism)+".")
+	return s
+}
+
+// Lookup returns the value of the most specific form of a key that is set.
+func (s Scoped) Lookup(k *Key) (string, bool) { return s.broker.Lookup(&Key{Name: s.NameOf(k)}) }
+
+// NameOf returns the name under which a key is set, for error messages. It is the key's own name if it is not set.
+func (s Scoped) NameOf(k *Key) string {
+	for _, prefix := range s.prefixes {
+		if _, ok := s.broker.Lookup(&Key{Name: prefix + k.Name}); ok {
+			return prefix + k.Name
+		}
+	}
+	return k.Name
+}
+
+// listenerKey returns the declaration of a security key that has a listener prefix, optionally followed by a SASL
+// mechanism, under its full name. It returns nil for any other name.
+func listenerKey(name string) *Key {
+	rest, ok := strings.CutPrefix(name, listenerPrefix)
+	if !ok {
+		return nil
+	}
+	for range 2 {
+		_, rest, _ = strings.Cut(rest, ".")
+		if k := Brokers.Get(rest); k != nil && appliesPerListener(rest) {
+			prefixed := *k
+			prefixed.Name = name
+			return &prefixed
+		}
+	}
+	return nil
+}
+
+// appliesPerListener reports whether a broker key may have a listener prefix.
+func appliesPerListener(name string) bool {
+	return strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.") ||
+		slices.Contains([]string{"principal.builder.class", "connections.max.reauth.ms"}, name)
+}
+
+// BrokerKey returns the declaration of a broker key, which may have a listener prefix, or nil if it is unknown.
+func BrokerKey(name string) *Key {
+	if k := Brokers.Get(name); k != nil {
+		return k
+	}
+	return listenerKey(name)
+}
+
+// isUnknownSecurityKey reports whether name has a listener prefix and resembles a TLS or SASL key, but is none.
+func isUnknownSecurityKey(name string) bool {
+	rest, ok := strings.CutPrefix(name, listenerPrefix)
+	return ok && (strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.")) && listenerKey(name) == nil
+}

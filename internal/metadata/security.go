@@ -1,0 +1,175 @@
+package metadata
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"reflect"
+	"slices"
+
+	"github.com/benbjohnson/immutable"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// security holds the ACLs, SCRAM credentials, delegation tokens and client quotas of an image, each as the record
+// that last set it.
+type security struct {
+	acls        *immutable.SortedMap[string, *protocol.AccessControlEntryRecord]  // by idKey
+	credentials *immutable.SortedMap[string, *protocol.UserScramCredentialRecord] // by credentialKey
+	tokens      *immutable.SortedMap[string, *protocol.DelegationTokenRecord]     // by token ID
+	quotas      *immutable.SortedMap[string, *protocol.ClientQuotaRecord]         // by quotaKey
+}
+
+func emptySecurity() security {
+	return security{
+		acls:        immutable.NewSortedMap[string, *protocol.AccessControlEntryRecord](nil),
+		credentials: immutable.NewSortedMap[string, *protocol.UserScramCredentialRecord](nil),
+		tokens:      immutable.NewSortedMap[string, *protocol.DelegationTokenRecord](nil),
+		quotas:      immutable.NewSortedMap[string, *protocol.ClientQuotaRecord](nil),
+	}
+}
+
+// ACLs yields the ACLs in ID order.
+func (i *Image) ACLs() iter.Seq[*protocol.AccessControlEntryRecord] { return values(i.acls) }
+
+// ACL returns the ACL with the given ID, or nil.
+func (i *Image) ACL(id protocol.UUID) *protocol.AccessControlEntryRecord {
+	r, _ := i.acls.Get(idKey(id))
+	return r
+}
+
+// ACLCount returns the number of ACLs.
+func (i *Image) ACLCount() int { return i.acls.Len() }
+
+// SCRAMCredentials yields the SCRAM credentials, ordered by mechanism and then by user.
+func (i *Image) SCRAMCredentials() iter.Seq[*protocol.UserScramCredentialRecord] {
+	return values(i.credentials)
+}
+
+// SCRAMCredential returns a user's credential, or nil. mechanism is 1 for SCRAM-SHA-256 and 2 for SCRAM-SHA-512
+// (KIP-554).
+func (i *Image) SCRAMCredential(user string, mechanism int8) *protocol.UserScramCredentialRecord {
+	r, _ := i.credentials.Get(credentialKey(user, mechanism))
+	return r
+}
+
+// DelegationTokens yields the delegation tokens in ID order, including expired ones that have not been removed yet.
+func (i *Image) DelegationTokens() iter.Seq[*protocol.DelegationTokenRecord] { return values(i.tokens) }
+
+// DelegationToken returns the token with the given ID, or nil.
+func (i *Image) DelegationToken(id string) *protocol.DelegationTokenRecord {
+	r, _ := i.tokens.Get(id)
+	return r
+}
+
+// Quotas yields one record per entity and quota key. The records of an entity are adjacent, and its components are
+// sorted by type.
+func (i *Image) Quotas() iter.Seq[*protocol.ClientQuotaRecord] { return values(i.quotas) }
+
+// Quota returns the value of one quota of an entity, whose components must be sorted by type. ok reports whether it
+// is set.
+func (i *Image) Quota(entity []protocol.ClientQuotaRecordEntityData, key string) (value float64, ok bool) {
+	r, ok := i.quotas.Get(quotaKey(entity, key))
+	if !ok {
+		return 0, false
+	}
+	return r.Value, true
+}
+
+func credentialKey(user string, mechanism int8) string { return string([]byte{byte(mechanism)}) + user }
+
+func quotaKey(entity []protocol.ClientQuotaRecordEntityData, key string) string {
+	var b []byte
+	for _, e := range entity {
+		if b = fmt.Appendf(b, "%q", e.EntityType); e.EntityName != nil {
+			b = fmt.Appendf(b, "=%q", *e.EntityName)
+		}
+	}
+	return string(b) + "\x00" + key
+}
+
+// IsSecurityRecord reports whether r changes an ACL, SCRAM credential, delegation token or client quota.
+func IsSecurityRecord(r Record) bool {
+	switch r.(type) {
+	case *protocol.AccessControlEntryRecord, *protocol.RemoveAccessControlEntryRecord,
+		*protocol.UserScramCredentialRecord, *protocol.RemoveUserScramCredentialRecord,
+		*protocol.DelegationTokenRecord, *protocol.RemoveDelegationTokenRecord, *protocol.ClientQuotaRecord:
+		return true
+	}
+	return false
+}
+
+// applySecurity applies a security record. It stores a copy, because the record may alias a pooled buffer.
+func (b *builder) applySecurity(r Record) error {
+	s, changed := &b.image.security, &b.touched.security
+	switch r := r.(type) {
+	case *protocol.AccessControlEntryRecord:
+		s.acls, changed.ACLs = s.acls.Set(idKey(r.Id), new(*r)), true
+	case *protocol.RemoveAccessControlEntryRecord:
+		s.acls, changed.ACLs = s.acls.Delete(idKey(r.Id)), true
+	case *protocol.UserScramCredentialRecord:
+		c := *r
+		c.Salt, c.StoredKey, c.ServerKey = bytes.Clone(r.Salt), bytes.Clone(r.StoredKey), bytes.Clone(r.ServerKey)
+		s.credentials, changed.Credentials = s.credentials.Set(credentialKey(r.Name, r.Mechanism), &c), true
+	case *protocol.RemoveUserScramCredentialRecord:
+		s.credentials, changed.Credentials = s.credentials.Delete(credentialKey(r.Name, r.Mechanism)), true
+	case *protocol.DelegationTokenRecord:
+		c := *r
+		c.Renewers = append([]string{}, r.Renewers...)
+		s.tokens, changed.Tokens = s.tokens.Set(r.TokenId, &c), true
+	case *protocol.RemoveDelegationTokenRecord:
+		s.tokens, changed.Tokens = s.tokens.Delete(r.TokenId), true
+	case *protocol.ClientQuotaRecord:
+		c := *r
+		c.Entity = slices.Clone(r.Entity)
+		if key := quotaKey(c.Entity, c.Key); c.Remove {
+			s.quotas = s.quotas.Delete(key)
+		} else {
+			s.quotas = s.quotas.Set(key, &c)
+		}
+		changed.Quotas = true
+	default:
+		return ErrUnknownRecord
+	}
+	return nil
+}
+
+// SecurityDelta reports which kinds of security metadata changed.
+type SecurityDelta struct{ ACLs, Credentials, Tokens, Quotas bool }
+
+func diffSecurity(a, b *Image) SecurityDelta {
+	return SecurityDelta{
+		ACLs: !sameValues(a.acls, b.acls), Credentials: !sameValues(a.credentials, b.credentials),
+		Tokens: !sameValues(a.tokens, b.tokens), Quotas: !sameValues(a.quotas, b.quotas),
+	}
+}
+
+func sameValues[V any](a, b *immutable.SortedMap[string, V]) bool {
+	return a == b || reflect.DeepEqual(slices.Collect(values(a)), slices.Collect(values(b)))
+}
+
+func (i *Image) yieldSecurity(yield func(Record) bool) bool {
+	return yieldValues(i.acls, yield) && yieldValues(i.credentials, yield) && yieldValues(i.tokens, yield) &&
+		yieldValues(i.quotas, yield)
+}
+
+func yieldValues[R Record](m *immutable.SortedMap[string, R], yield func(Record) bool) bool {
+	for r := range values(m) {
+		if !yield(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// values yields the values of m in key order.
+func values[V any](m *immutable.SortedMap[string, V]) iter.Seq[V] {
+	return func(yield func(V) bool) {
+		for it := m.Iterator(); !it.Done(); {
+			if _, v, _ := it.Next(); !yield(v) {
+				return
+			}
+		}
+	}
+}
