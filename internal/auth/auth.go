@@ -17,6 +17,7 @@ type Operation int8
 
 // The operations.
 const (
+	All             Operation = 2 // only in ACLs
 	Read            Operation = 3
 	Write           Operation = 4
 	Create          Operation = 5
@@ -32,7 +33,7 @@ const (
 )
 
 var operations = map[Operation]string{
-	Read: "READ", Write: "WRITE", Create: "CREATE", Delete: "DELETE", Alter: "ALTER",
+	All: "ALL", Read: "READ", Write: "WRITE", Create: "CREATE", Delete: "DELETE", Alter: "ALTER",
 	Describe: "DESCRIBE", ClusterAction: "CLUSTER_ACTION", DescribeConfigs: "DESCRIBE_CONFIGS",
 	AlterConfigs: "ALTER_CONFIGS", IdempotentWrite: "IDEMPOTENT_WRITE", CreateTokens: "CREATE_TOKENS",
 	DescribeTokens: "DESCRIBE_TOKENS",

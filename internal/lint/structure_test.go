@@ -31,6 +31,7 @@ var mayImport = map[string][]string{
 	"internal/metrics":             {},
 	"internal/auth":                {},
 	"internal/auth/sasl":           {},
+	"internal/auth/acl":            {"internal/auth"},
 	"internal/audit":               {},
 	"internal/throttle":            {},
 	"internal/timing":              {},
