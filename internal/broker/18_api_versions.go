@@ -38,6 +38,9 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 		return resp
 	}
 	rq.connection().software = software{m.ClientSoftwareName, m.ClientSoftwareVersion}
+	if s := b.session(rq); s != nil && s.state == awaitingVersions {
+		s.state = awaitingHandshake
+	}
 	resp.ApiKeys = b.versions()
 	img := rq.Image
 	for _, f := range controller.Features {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -11,14 +12,32 @@ const alreadyAuthenticated = "SaslAuthenticate request received after successful
 
 // SaslAuthenticate (key 36, KIP-152)
 //
-//   - Always returns ILLEGAL_SASL_STATE on a listener without SASL.
+//   - Carries one message of the mechanism that SaslHandshake selected.
+//   - A failure is SASL_AUTHENTICATION_FAILED, after connection.failed.authentication.delay.ms, and closes the
+//     connection.
+//   - Returns ILLEGAL_SASL_STATE after authentication and on a listener without SASL.
 //
-// v1 session lifetime.
-func (b *Broker) saslAuthenticate(context.Context, *Request,
-	*protocol.SaslAuthenticateRequest,
+// v1 session lifetime (KIP-368).
+func (b *Broker) saslAuthenticate(ctx context.Context, rq *Request,
+	m *protocol.SaslAuthenticateRequest,
 ) *protocol.SaslAuthenticateResponse {
-	text := alreadyAuthenticated
-	return &protocol.SaslAuthenticateResponse{
-		ErrorCode: int16(protocol.ErrIllegalSaslState), ErrorMessage: &text, AuthBytes: []byte{},
+	resp := &protocol.SaslAuthenticateResponse{ErrorMessage: new(""), AuthBytes: []byte{}}
+	s := b.session(rq)
+	if s == nil || s.state == authenticated {
+		resp.ErrorCode, *resp.ErrorMessage = int16(protocol.ErrIllegalSaslState), alreadyAuthenticated
+		return resp
 	}
+	challenge, lifetime, err := b.continueExchange(ctx, rq, s, m.AuthBytes)
+	if err != nil {
+		phase := "authentication"
+		if s.established {
+			phase = "re-authentication"
+		}
+		resp.ErrorCode = int16(protocol.ErrSaslAuthenticationFailed)
+		*resp.ErrorMessage = cmp.Or(err.Message,
+			"Authentication failed during "+phase+" due to invalid credentials with SASL mechanism "+s.mechanism.Name)
+		return resp
+	}
+	resp.AuthBytes, resp.SessionLifetimeMs = append(resp.AuthBytes, challenge...), lifetime.Milliseconds()
+	return resp
 }

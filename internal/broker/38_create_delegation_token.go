@@ -3,41 +3,85 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// The principal of every client, since no listener authenticates.
-const (
-	userPrincipal = "User"
-	anonymous     = "ANONYMOUS"
-)
-
-// tokenRequestNotAllowed is the error for all delegation token requests, which require an authenticated client.
-const tokenRequestNotAllowed = int16(protocol.ErrDelegationTokenRequestNotAllowed)
-
 // CreateDelegationToken (key 38, KIP-48)
 //
-//   - Returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to an unauthenticated client. The response still names the owner
-//     and the requester.
+//   - Returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to a client that is unauthenticated or logged in with a token.
+//     The response still names the owner and the requester.
+//   - A token for another owner needs CREATE_TOKENS on that user. Renewers must be of type User.
 //   - As in Kafka, an owner name without a type fails with UNKNOWN_SERVER_ERROR.
 //
 // v3 tokens for another owner (KIP-373).
-func (b *Broker) createDelegationToken(_ context.Context, _ *Request,
+func (b *Broker) createDelegationToken(ctx context.Context, rq *Request,
 	m *protocol.CreateDelegationTokenRequest,
 ) *protocol.CreateDelegationTokenResponse {
+	requester := rq.connection().principal
+	owner := requester
 	resp := &protocol.CreateDelegationTokenResponse{
-		ErrorCode:     tokenRequestNotAllowed,
-		PrincipalType: userPrincipal, PrincipalName: anonymous,
-		TokenRequesterPrincipalType: userPrincipal, TokenRequesterPrincipalName: anonymous,
+		PrincipalType: owner.Type, PrincipalName: owner.Name,
+		TokenRequesterPrincipalType: requester.Type, TokenRequesterPrincipalName: requester.Name,
 		IssueTimestampMs: -1, ExpiryTimestampMs: -1, MaxTimestampMs: -1,
 		Hmac: []byte{},
 	}
-	if owner := m.OwnerPrincipalName; owner != nil && *owner != "" {
+	fail := func(code protocol.Error) *protocol.CreateDelegationTokenResponse {
+		resp.ErrorCode = int16(code)
+		return resp
+	}
+	if name := m.OwnerPrincipalName; name != nil && *name != "" {
 		if m.OwnerPrincipalType == nil {
-			resp.ErrorCode = int16(protocol.ErrUnknownServerError)
-			return resp
+			return fail(protocol.ErrUnknownServerError)
 		}
-		resp.PrincipalType, resp.PrincipalName = *m.OwnerPrincipalType, *owner
+		owner = auth.Principal{Type: *m.OwnerPrincipalType, Name: *name}
+		resp.PrincipalType, resp.PrincipalName = owner.Type, owner.Name
+	}
+	switch {
+	case !b.mayUseTokenAPIs(rq):
+		return fail(protocol.ErrDelegationTokenRequestNotAllowed)
+	case owner != requester && !rq.authorized(toCreateTokens, owner.String()):
+		return fail(protocol.ErrDelegationTokenAuthorizationFailed)
+	}
+	cfg := b.config(rq)
+	request := &protocol.AlterDelegationTokenRequest{
+		Operation: controller.CreateToken, TokenId: b.NewID().String(), Requester: requester.String(),
+		Owner: owner.String(), PeriodMs: config.TokenExpiryTimeMs.In(cfg),
+		MaxLifetimeMs: capPeriod(m.MaxLifetimeMs, config.TokenMaxLifetimeMs.In(cfg)),
+	}
+	for _, r := range m.Renewers {
+		if r.PrincipalType != auth.Anonymous.Type {
+			return fail(protocol.ErrInvalidPrincipalType)
+		}
+		request.Renewers = append(request.Renewers, r.PrincipalType+":"+r.PrincipalName)
+	}
+	result := &protocol.AlterDelegationTokenResponse{ErrorCode: int16(protocol.ErrDelegationTokenAuthDisabled)}
+	if b.Tokens != nil {
+		result = b.Controller.AlterDelegationToken(ctx, request)
+	}
+	resp.ErrorCode, resp.IssueTimestampMs = result.ErrorCode, result.IssueTimestampMs
+	resp.ExpiryTimestampMs, resp.MaxTimestampMs = result.ExpiryTimestampMs, result.MaxTimestampMs
+	if result.ErrorCode == 0 {
+		resp.TokenId, resp.Hmac = request.TokenId, b.Tokens.HMAC(request.TokenId)
 	}
 	return resp
+}
+
+// mayUseTokenAPIs reports whether the client authenticated with SASL or a certificate. A token does not count, so
+// that its holder cannot obtain or extend one.
+func (b *Broker) mayUseTokenAPIs(rq *Request) bool {
+	if s := b.session(rq); s != nil {
+		return s.tokenID == ""
+	}
+	return rq.connection().principal != auth.Anonymous
+}
+
+// capPeriod returns the requested period if it is positive and below limit, and otherwise limit.
+func capPeriod(requested, limit int64) int64 {
+	if requested > 0 {
+		return min(requested, limit)
+	}
+	return limit
 }

@@ -3,12 +3,17 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ExpireDelegationToken (key 40, KIP-48) returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to an unauthenticated client.
-func (b *Broker) expireDelegationToken(context.Context, *Request,
-	*protocol.ExpireDelegationTokenRequest,
+// ExpireDelegationToken (key 40, KIP-48)
+//
+//   - Sets a token's expiry within its maximum lifetime. A negative period removes the token.
+//   - Only the owner and the renewers may expire a token. Others get DELEGATION_TOKEN_OWNER_MISMATCH.
+func (b *Broker) expireDelegationToken(ctx context.Context, rq *Request,
+	m *protocol.ExpireDelegationTokenRequest,
 ) *protocol.ExpireDelegationTokenResponse {
-	return &protocol.ExpireDelegationTokenResponse{ErrorCode: tokenRequestNotAllowed, ExpiryTimestampMs: -1}
+	code, expiry := b.setTokenExpiry(ctx, rq, controller.ExpireToken, m.Hmac, m.ExpiryTimePeriodMs)
+	return &protocol.ExpireDelegationTokenResponse{ErrorCode: code, ExpiryTimestampMs: expiry}
 }

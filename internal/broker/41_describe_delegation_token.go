@@ -2,19 +2,61 @@ package broker
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DescribeDelegationToken (key 41, KIP-48) returns DELEGATION_TOKEN_REQUEST_NOT_ALLOWED to an unauthenticated
-// client.
+type describedToken = protocol.DescribeDelegationTokenResponseDescribedDelegationToken
+
+// DescribeDelegationToken (key 41, KIP-48)
+//
+//   - Lists tokens with their secrets: those that the client owns, requested or may renew, and those for which it has
+//     DESCRIBE on the token or DESCRIBE_TOKENS on the owner.
+//   - Owners, unless it is null, selects the tokens that one of the principals owns, requested or may renew.
 //
 // v3 token requester (KIP-373).
-func (b *Broker) describeDelegationToken(context.Context, *Request,
-	*protocol.DescribeDelegationTokenRequest,
+func (b *Broker) describeDelegationToken(_ context.Context, rq *Request,
+	m *protocol.DescribeDelegationTokenRequest,
 ) *protocol.DescribeDelegationTokenResponse {
-	return &protocol.DescribeDelegationTokenResponse{
-		ErrorCode: tokenRequestNotAllowed,
-		Tokens:    []protocol.DescribeDelegationTokenResponseDescribedDelegationToken{},
+	resp := &protocol.DescribeDelegationTokenResponse{Tokens: []describedToken{}}
+	switch {
+	case !b.mayUseTokenAPIs(rq):
+		resp.ErrorCode = int16(protocol.ErrDelegationTokenRequestNotAllowed)
+		return resp
+	case b.Tokens == nil:
+		resp.ErrorCode = int16(protocol.ErrDelegationTokenAuthDisabled)
+		return resp
 	}
+	selected := make(map[string]bool)
+	for _, o := range m.Owners {
+		selected[o.PrincipalType+":"+o.PrincipalName] = true
+	}
+	client := rq.connection().principal.String()
+	for t := range rq.Image.DelegationTokens() {
+		holders := append([]string{t.Owner, t.Requester}, t.Renewers...)
+		if m.Owners != nil && !slices.ContainsFunc(holders, func(p string) bool { return selected[p] }) {
+			continue
+		}
+		if slices.Contains(holders, client) || rq.authorized(toDescribeToken, t.TokenId) ||
+			rq.authorized(toDescribeUserTokens, t.Owner) {
+			resp.Tokens = append(resp.Tokens, describeToken(t, b.Tokens.HMAC(t.TokenId)))
+		}
+	}
+	return resp
+}
+
+func describeToken(t *protocol.DelegationTokenRecord, secret []byte) describedToken {
+	d := describedToken{
+		TokenId: t.TokenId, Hmac: secret,
+		IssueTimestamp: t.IssueTimestamp, ExpiryTimestamp: t.ExpirationTimestamp, MaxTimestamp: t.MaxTimestamp,
+		Renewers: make([]protocol.DescribeDelegationTokenResponseDescribedDelegationTokenRenewer, len(t.Renewers)),
+	}
+	d.PrincipalType, d.PrincipalName, _ = strings.Cut(t.Owner, ":")
+	d.TokenRequesterPrincipalType, d.TokenRequesterPrincipalName, _ = strings.Cut(t.Requester, ":")
+	for i, r := range t.Renewers {
+		d.Renewers[i].PrincipalType, d.Renewers[i].PrincipalName, _ = strings.Cut(r, ":")
+	}
+	return d
 }

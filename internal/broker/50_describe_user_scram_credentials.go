@@ -3,45 +3,59 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // DescribeUserScramCredentials (key 50, KIP-554)
 //
-//   - Returns no credentials, because this version does not support SCRAM.
-//   - A named user gets RESOURCE_NOT_FOUND. A user named more than once gets a single DUPLICATE_RESOURCE.
+//   - Lists the mechanisms and iteration counts of the named users, or of all users if none is named.
+//   - An unknown user gets RESOURCE_NOT_FOUND. A user named more than once gets a single DUPLICATE_RESOURCE.
 func (b *Broker) describeUserScramCredentials(_ context.Context, rq *Request,
 	m *protocol.DescribeUserScramCredentialsRequest,
 ) *protocol.DescribeUserScramCredentialsResponse {
 	if code, text := rq.authError(toDescribeCluster); code != 0 {
 		return &protocol.DescribeUserScramCredentialsResponse{ErrorCode: code, ErrorMessage: text}
 	}
-	resp := &protocol.DescribeUserScramCredentialsResponse{ErrorMessage: new("")}
+	var users []string
 	counts := make(map[string]int)
 	for _, user := range m.Users {
-		counts[user.Name]++
-	}
-	for _, user := range m.Users {
-		n := counts[user.Name]
-		if n == 0 {
-			continue
+		if counts[user.Name]++; counts[user.Name] == 1 {
+			users = append(users, user.Name)
 		}
-		delete(counts, user.Name)
-		resp.Results = append(resp.Results, noCredentials(user.Name, n > 1))
+	}
+	if len(m.Users) == 0 {
+		for c := range rq.Image.SCRAMCredentials() {
+			if counts[c.Name] == 0 {
+				users, counts[c.Name] = append(users, c.Name), 1
+			}
+		}
+	}
+	resp := &protocol.DescribeUserScramCredentialsResponse{ErrorMessage: new("")}
+	for _, user := range users {
+		resp.Results = append(resp.Results, describeUser(rq.Image, user, counts[user] > 1))
 	}
 	return resp
 }
 
-func noCredentials(user string, duplicate bool,
-) protocol.DescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult {
-	code := protocol.ErrResourceNotFound
-	text := "Attempt to describe a user credential that does not exist: " + user
+func describeUser(img *metadata.Image, user string, duplicate bool,
+) (r protocol.DescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult) {
+	r.User, r.ErrorMessage = user, new("")
 	if duplicate {
-		code = protocol.ErrDuplicateResource
-		text = "Cannot describe SCRAM credentials for the same user twice in a single request: " +
-			user
+		r.ErrorCode = int16(protocol.ErrDuplicateResource)
+		*r.ErrorMessage = "Cannot describe SCRAM credentials for the same user twice in a single request: " + user
+		return r
 	}
-	return protocol.DescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult{
-		User: user, ErrorCode: int16(code), ErrorMessage: &text,
+	for _, mechanism := range sasl.SCRAMTypes {
+		if c := img.SCRAMCredential(user, mechanism); c != nil {
+			r.CredentialInfos = append(r.CredentialInfos,
+				protocol.DescribeUserScramCredentialsResponseCredentialInfo{Mechanism: mechanism, Iterations: c.Iterations})
+		}
 	}
+	if len(r.CredentialInfos) == 0 {
+		r.ErrorCode = int16(protocol.ErrResourceNotFound)
+		*r.ErrorMessage = "Attempt to describe a user credential that does not exist: " + user
+	}
+	return r
 }

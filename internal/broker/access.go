@@ -55,6 +55,10 @@ var (
 	toDescribeClusterConfigs = permission{auth.DescribeConfigs, auth.Cluster}
 	toAlterClusterConfigs    = permission{auth.AlterConfigs, auth.Cluster}
 	toIdempotentWrite        = permission{auth.IdempotentWrite, auth.Cluster}
+
+	toDescribeToken      = permission{auth.Describe, auth.DelegationToken}
+	toCreateTokens       = permission{auth.CreateTokens, auth.User}
+	toDescribeUserTokens = permission{auth.DescribeTokens, auth.User}
 )
 
 // requires declares the permissions that a handler checks.
@@ -206,7 +210,13 @@ func (rq *Request) authError(a permission) (int16, *string) {
 type connection struct {
 	principal auth.Principal
 	software  software // as reported in ApiVersions
+
+	sasl            *saslSession // see Broker.session
+	listenerChecked bool         // sasl is initialized
 }
+
+// setPrincipal records the result of a SASL authentication.
+func (c *connection) setPrincipal(p auth.Principal) { c.principal = p }
 
 // connection returns the state of the request's connection.
 func (rq *Request) connection() *connection {

@@ -30,6 +30,9 @@ func TestAccess(t *testing.T) {
 		runScript(t, file, func(...jockotest.Option) server { return g.start(t) })
 	})
 	for _, row := range broker.Rows() {
+		if row.Key == protocol.CreateDelegationToken || row.Key == protocol.DescribeDelegationToken {
+			continue // they need an authenticated client: see TestDelegationTokenAuthorization
+		}
 		for _, perm := range row.Permissions {
 			if !slices.Contains(checked[row.Key], perm) {
 				t.Errorf("%v never checked %s", row.Key, perm)

@@ -197,22 +197,23 @@ func table() []api {
 		{
 			key: protocol.CreateDelegationToken, min: 1, minServed: 1, max: 3,
 			handle: handlerFor((*Broker).createDelegationToken),
-			auth:   public("always rejected for unauthenticated clients"),
+			auth:   requires(toCreateTokens),
 		},
 		{
 			key: protocol.RenewDelegationToken, min: 1, minServed: 1, max: 2,
 			handle: handlerFor((*Broker).renewDelegationToken),
-			auth:   public("always rejected for unauthenticated clients"),
+			auth:   public("only the token's owner and renewers may renew it"),
 		},
 		{
 			key: protocol.ExpireDelegationToken, min: 1, minServed: 1, max: 2,
 			handle: handlerFor((*Broker).expireDelegationToken),
-			auth:   public("always rejected for unauthenticated clients"),
+			auth:   public("only the token's owner and renewers may expire it"),
 		},
 		{
 			key: protocol.DescribeDelegationToken, min: 1, minServed: 1, max: 3,
 			handle: handlerFor((*Broker).describeDelegationToken),
-			auth:   public("always rejected for unauthenticated clients"),
+			auth: requires(toDescribeToken, toDescribeUserTokens).
+				filtered("lists only authorized tokens and the client's own"),
 		},
 		{
 			key: protocol.DeleteGroups, min: 0, minServed: 0, max: 3,
@@ -253,6 +254,11 @@ func table() []api {
 			key: protocol.DescribeUserScramCredentials, min: 0, minServed: 0, max: 0,
 			handle: handlerFor((*Broker).describeUserScramCredentials),
 			auth:   requires(toDescribeCluster),
+		},
+		{
+			key: protocol.AlterUserScramCredentials, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).alterUserScramCredentials),
+			auth:   requires(toAlterCluster),
 		},
 		{
 			key: protocol.DescribeQuorum, min: 0, minServed: 0, max: 2,

@@ -35,13 +35,11 @@ func init() {
 		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
 	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)
-	exclude("not supported: requires SASL authentication",
-		protocol.AlterUserScramCredentials)
 	exclude("not supported: requires client quotas", protocol.AlterClientQuotas)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
-		protocol.CountUnreadOffsets)
+		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

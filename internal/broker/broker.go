@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -42,7 +43,9 @@ type Options struct {
 	Transactions *txn.Coordinator
 	TxnClient    *txn.Client // sends requests to any transaction coordinator
 	Dirs         *commitlog.Dirs
-	Authorizer   auth.Authorizer // nil allows everything
+	Authorizer   auth.Authorizer         // nil allows everything
+	SASL         map[string]*sasl.Server // by name, for the listeners that require SASL
+	Tokens       *sasl.Tokens            // nil disables delegation tokens
 	Metrics      *metrics.Metrics
 	Logger       *slog.Logger
 	LogLevel     func() string    // Kafka's name for the root logger's level

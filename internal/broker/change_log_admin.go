@@ -44,14 +44,6 @@ func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Messag
 			b.changeLogger(rq).Info("delegation token created", "token", r.TokenId,
 				"owner", r.PrincipalType+":"+r.PrincipalName, "expiry_ms", r.ExpiryTimestampMs)
 		}
-	case *protocol.RenewDelegationTokenRequest:
-		if r := response.(*protocol.RenewDelegationTokenResponse); r.ErrorCode == 0 {
-			b.changeLogger(rq).Info("delegation token renewed", "expiry_ms", r.ExpiryTimestampMs)
-		}
-	case *protocol.ExpireDelegationTokenRequest:
-		if r := response.(*protocol.ExpireDelegationTokenResponse); r.ErrorCode == 0 {
-			b.changeLogger(rq).Info("delegation token expiry changed", "expiry_ms", r.ExpiryTimestampMs)
-		}
 	}
 }
 

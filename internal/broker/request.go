@@ -66,8 +66,17 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()
 	rq.decoder.Reset(f.Bytes())
+	session := b.session(rq)
+	if session != nil && session.state == awaitingRawToken {
+		return b.handleRawToken(rq, session)
+	}
 	if err := rq.Header.Decode(&rq.decoder); err != nil {
 		return nil, err
+	}
+	if session != nil {
+		if err := b.admit(rq, session); err != nil {
+			return nil, err
+		}
 	}
 	a := b.lookup(rq.Header.Key)
 	if a == nil {
@@ -102,6 +111,9 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 		return nil, err
 	}
 	c.NoWait()
+	if session != nil && session.state == failed {
+		return b.respondAndClose(rq, m), nil
+	}
 	return b.respond(rq, m), nil
 }
 

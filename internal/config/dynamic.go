@@ -88,6 +88,9 @@ func checkDynamicValue(name, value string) error {
 	if err := checkValue(name, value); err != nil {
 		return err
 	}
+	if err := checkDynamicSASL(name); err != nil {
+		return err
+	}
 	if rest, ok := strings.CutPrefix(name, "listener.name."); ok {
 		_, name, _ = strings.Cut(rest, ".")
 	}

@@ -153,10 +153,6 @@ func setProtocols(l Lookup, listen []Endpoint) error {
 		if p := listen[i].Protocol; p.UsesTLS() {
 			return &Error{Key: Listeners.Name, Value: e.Name + "://" + e.Addr(), Reason: "Its security protocol is " + name + ", but this version supports only PLAINTEXT"}
 		}
-
-		if p := listen[i].Protocol; p.UsesSASL() {
-			return &Error{Key: Listeners.Name, Value: e.Name + "://" + e.Addr(), Reason: "Its security protocol is " + name + ", but this version supports only PLAINTEXT"}
-		}
 	}
 	return nil
 }

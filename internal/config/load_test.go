@@ -85,15 +85,12 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 // broker.
 func TestLoadRejectsSecurityConfigs(t *testing.T) {
 	for _, in := range []string{
-		"sasl.enabled.mechanisms=PLAIN", "sasl.jaas.config=x", "ssl.keystore.location=/x",
+		"ssl.keystore.location=/x",
 		"ssl.client.auth=required",
 		"ssl.truststore.certificates=x", "security.inter.broker.protocol=SSL",
 		"principal.builder.class=x", "super.users=User:a",
 		"authorizer.class.name=x", "allow.everyone.if.no.acl.found=false",
-		"delegation.token.secret.key=x",
-		"listener.name.plaintext.sasl.enabled.mechanisms=PLAIN",
 		"listener.name.x.ssl.keystore.location=/x",
-		"listener.name.plaintext.plain.sasl.jaas.config=x",
 		"listener.name.x.principal.builder.class=x",
 	} {
 		if _, _, err := Load(Input{File: []byte(in), FileName: "f"}); err == nil ||

@@ -10,7 +10,6 @@ import (
 var startupExceptions = map[string]string{
 	"authorizer.class.name":                           "the broker would be unsecured",
 	"config.providers":                                "${...} references would be used literally",
-	"delegation.token.secret.key":                     "the broker would be unsecured",
 	"security.providers":                              "the broker would be unsecured",
 	"client.quota.callback.class":                     "classes are never loaded; the key is reported as having no effect",
 	"group.streams.topology.description.plugin.class": "as before",

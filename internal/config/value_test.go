@@ -63,6 +63,9 @@ func TestBrokerKeysPerListener(t *testing.T) {
 			!strings.HasPrefix(k.Name, "sasl.") {
 			continue
 		}
+		if checkDynamicSASL(k.Name) != nil { // see TestSASLKeysAreStatic
+			continue
+		}
 		err := CheckBroker(map[string]string{k.Name: k.Default}, true)
 		store := strings.HasPrefix(k.Name, "ssl.key.") ||
 			strings.HasPrefix(k.Name, "ssl.keystore.") ||

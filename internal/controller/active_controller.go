@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -66,6 +67,8 @@ func (t *activeController) run(ctx context.Context) {
 	if !t.c.Standalone {
 		wg.Go(func() { t.monitor(ctx) })
 	}
+	sweepInterval := config.TokenExpiryCheckIntervalMs.In(t.c.Broker(t.c.Log.Image()))
+	wg.Go(func() { t.sweepTokens(ctx, sweepInterval) })
 	for {
 		first := t.awaitOperation(ctx)
 		if first == nil {

@@ -75,6 +75,7 @@ type Options struct {
 	Log    Proposer
 	Broker func(*metadata.Image) *config.Broker // effective broker config under an image
 	Logger *slog.Logger
+	Now    func() time.Time     // wall clock, for delegation tokens; the default is time.Now
 	NewID  func() protocol.UUID // random IDs, never zero
 	Rand   *rand.Rand           // start position for replica placement; used by one goroutine
 }
@@ -94,6 +95,9 @@ type Controller struct {
 
 // New returns a Controller. It processes nothing until Run is called.
 func New(o Options) *Controller {
+	if o.Now == nil {
+		o.Now = time.Now
+	}
 	return &Controller{Options: o, changed: make(chan struct{})}
 }
 
@@ -222,6 +226,9 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideReassignments)
 	handle(c, h, c.decideUpdateFeatures)
 	handle(c, h, decideUnregisterBroker)
+	handle(c, h, alterCredentials)
+	handle(c, h, createFirstUsers)
+	handle(c, h, c.decideAlterToken)
 	handle(c, h, allocateProducerIDs)
 	handle(c, h, c.decideAssignReplicasToDirs)
 	handle(c, h, alterPartitions)

@@ -54,6 +54,8 @@ func checkRequestSize(request protocol.Message) error {
 		err = CheckLimit(len(m.Topics), MaxRecordsPerRequest, "topics")
 	case *protocol.UpdateFeaturesRequest:
 		err = CheckLimit(len(m.FeatureUpdates), MaxRecordsPerRequest, "features")
+	case *protocol.AlterUserScramCredentialsRequest:
+		err = CheckLimit(len(m.Deletions)+len(m.Upsertions), MaxRecordsPerRequest, "credentials")
 	case *protocol.AlterConfigsRequest, *protocol.IncrementalAlterConfigsRequest:
 		err = checkChangesSize(configChanges(m))
 	case *protocol.ElectLeadersRequest:

@@ -30,7 +30,7 @@ var mayImport = map[string][]string{
 	"internal/config/gen":          {"internal/config"},
 	"internal/metrics":             {},
 	"internal/auth":                {},
-	"internal/auth/sasl":           {},
+	"internal/auth/sasl":           {"internal/auth", "internal/config", "internal/protocol"},
 	"internal/auth/acl":            {"internal/auth"},
 	"internal/audit":               {},
 	"internal/throttle":            {},
@@ -71,6 +71,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/controller": {
+		"internal/auth/sasl",
 		"internal/rpc",
 		"internal/config", "internal/metadata", "internal/protocol", "internal/timing",
 		"internal/retention",
@@ -101,6 +102,7 @@ var mayImport = map[string][]string{
 
 	"internal/server": {"internal/metrics", "internal/pool", "internal/protocol", "internal/timing"},
 	"internal/broker": {
+		"internal/auth/sasl",
 		"internal/auth", "internal/rpc",
 		"internal/commitlog", "internal/config", "internal/controller", "internal/coordinator",
 		"internal/coordinator/group",
@@ -109,6 +111,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/ops": {},
 	"internal/node": {
+		"internal/auth/sasl",
 		"internal/audit",
 		"internal/auth",
 		"internal/rpc",

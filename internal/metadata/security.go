@@ -57,6 +57,9 @@ func (i *Image) SCRAMCredential(user string, mechanism int8) *protocol.UserScram
 // DelegationTokens yields the delegation tokens in ID order, including expired ones that have not been removed yet.
 func (i *Image) DelegationTokens() iter.Seq[*protocol.DelegationTokenRecord] { return values(i.tokens) }
 
+// DelegationTokenCount returns the number of delegation tokens.
+func (i *Image) DelegationTokenCount() int { return i.tokens.Len() }
+
 // DelegationToken returns the token with the given ID, or nil.
 func (i *Image) DelegationToken(id string) *protocol.DelegationTokenRecord {
 	r, _ := i.tokens.Get(id)

@@ -178,6 +178,16 @@ var (
 	ConnectionsClosed = requests.counter("jocko_connections_closed_total",
 		"kafka.server:type=socket-server-metrics,connection-close-total",
 		"Connections closed or rejected, by reason.", "listener", "reason")
+	Authentications = requests.counter("jocko_sasl_authentications_total",
+		"kafka.server:type=socket-server-metrics,successful-authentication-total and failed-authentication-total",
+		"SASL authentications, by result: success or failure. The mechanism is none if the client selected no enabled one.",
+		"listener", "mechanism", "result")
+	Reauthentications = requests.counter("jocko_sasl_reauthentications_total",
+		"kafka.server:type=socket-server-metrics,successful-reauthentication-total and failed-reauthentication-total",
+		"SASL re-authentications, by result: success or failure.", "listener", "mechanism", "result")
+	SessionsExpired = requests.counter("jocko_sasl_sessions_expired_total",
+		"kafka.server:type=socket-server-metrics,expired-connections-killed-count",
+		"Connections closed because their SASL session expired without re-authentication.", "listener")
 	AcceptBlocked = requests.counter("jocko_accept_blocked_total",
 		"kafka.network:type=Acceptor,name=AcceptorBlockedPercent",
 		"Times a connection limit stopped a listener from accepting.", "listener")

@@ -45,6 +45,25 @@ type Server struct {
 
 	mu        sync.Mutex
 	listeners map[string]*Listener
+	logins    map[Login]uint64
+}
+
+// Login holds the labels of a SASL authentication attempt. Mechanism must not come from the client.
+type Login struct {
+	Listener, Mechanism       string
+	Reauthentication, Success bool
+}
+
+// CountLogin counts an authentication attempt.
+func (s *Server) CountLogin(l Login) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.logins == nil {
+		s.logins = make(map[Login]uint64)
+	}
+	s.logins[l]++
+	l.Success = !l.Success
+	s.logins[l] += 0 // a series that starts at 0 shows its first increase
 }
 
 // Listener holds the connection metrics of one listener.
@@ -54,6 +73,8 @@ type Listener struct {
 	Open     atomic.Int64
 	BytesIn  Counter
 	BytesOut Counter
+
+	SessionsExpired Counter // connections closed because their SASL session had expired
 
 	name   string
 	closed [closeReasons]Counter
@@ -83,7 +104,18 @@ func (s *Server) collect(emit Emit) {
 	emit(RequestMemory, float64(s.InFlightBytes.Load()))
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for l, n := range s.logins {
+		metric, result := Authentications, "failure"
+		if l.Reauthentication {
+			metric = Reauthentications
+		}
+		if l.Success {
+			result = "success"
+		}
+		emit(metric, float64(n), l.Listener, l.Mechanism, result)
+	}
 	for _, l := range s.listeners {
+		emit(SessionsExpired, l.SessionsExpired.value(), l.name)
 		emit(Connections, float64(l.Open.Load()), l.name)
 		emit(ConnectionsAccepted, l.Accepted.value(), l.name)
 		emit(AcceptBlocked, l.Blocked.value(), l.name)

@@ -43,5 +43,5 @@ func (n *Node) openAuditLog(comps *components) error {
 
 // usesSecurity reports whether the node authenticates or authorizes any client.
 func (n *Node) usesSecurity() bool {
-	return n.env.Authorizer != nil
+	return len(n.sasl.servers) > 0 || n.env.Authorizer != nil
 }

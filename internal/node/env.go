@@ -34,7 +34,7 @@ type Env struct {
 	Calls func(rpc.Caller) rpc.Caller
 	// Gossip opens the gossip transport on a host:port.
 	Gossip func(addr string) (memberlist.Transport, error)
-	Now    func() time.Time // wall clock, for record timestamps and retention only
+	Now    func() time.Time // wall clock, for record timestamps, retention and the expiry of credentials
 	// Rand seeds all of the node's random IDs and choices: nodes with the same seed generate the same IDs. The
 	// default is cryptographically unpredictable, so IDs may be exposed. Never derive a secret from a seed that a
 	// test chose.
@@ -42,6 +42,8 @@ type Env struct {
 	Logger *slog.Logger
 	// Authorizer authorizes requests. If nil, everything is allowed.
 	Authorizer auth.Authorizer
+	// FirstUsers maps names to passwords. These SCRAM users are created together with sasl.bootstrap.user.
+	FirstUsers map[string]string
 	// Level is the level of Logger. Broker logger configs change it.
 	Level *slog.LevelVar
 	// Memory is the process's memory limit in bytes, used to size buffers. If 0, it is detected.

@@ -11,10 +11,12 @@ import (
 )
 
 // serverListeners returns the addresses to bind.
-func serverListeners(listen []config.Endpoint) []server.Listener {
+func serverListeners(cfg config.Lookup, listen []config.Endpoint) []server.Listener {
 	out := make([]server.Listener, len(listen))
 	for i, e := range listen {
 		out[i] = server.Listener{Name: e.Name, Addr: e.Addr()}
+		out[i].RequireAuth = e.Protocol.UsesSASL()
+		out[i].MaxUnauthenticatedBytes = int32(max(config.SASLServerMaxReceiveSize.In(config.ForListener(cfg, e.Name)), 0))
 	}
 	return out
 }

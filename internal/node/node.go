@@ -69,6 +69,7 @@ type Node struct {
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server
 	ops              *ops.Server
+	sasl             authentication
 	audit            auditLoggers
 
 	resolved       configCache

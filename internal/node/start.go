@@ -27,6 +27,9 @@ func (n *Node) start(ctx context.Context, comps *components) error {
 	if err := n.serveOps(comps); err != nil {
 		return err
 	}
+	if err := n.loadSASL(ctx, comps); err != nil {
+		return err
+	}
 	if err := n.openAuditLog(comps); err != nil {
 		return err
 	}
@@ -88,7 +91,7 @@ func cancelOnRaftFailure(ctx context.Context, log *raft.Node) (context.Context, 
 func (n *Node) bind(comps *components) (err error) {
 	cfg := n.static
 	n.server, err = server.Listen(server.Options{
-		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: serverListeners(n.endpoints.Listen),
+		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: serverListeners(cfg, n.endpoints.Listen),
 		Metrics: &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{
 			MaxConnections:      maxConnections(n.env.Files, cfg),
@@ -162,7 +165,7 @@ func (n *Node) build(comps *components) {
 	n.controller = controller.New(controller.Options{
 		Standalone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.transport,
 		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, OnFailover: n.metadata.failover.Observe,
-		Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
+		Now: n.env.Now, Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
 	})
 	n.raft.OnLeadership(n.controller.SetLeadership)
 	if n.peers == nil {
@@ -185,6 +188,7 @@ func (n *Node) build(comps *components) {
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
 		Replicas: n.replicas, Dirs: n.dirs,
 		Groups: n.groups, Transactions: n.txns,
+		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
@@ -255,6 +259,9 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	}
 	if len(n.dirs.List()) > 1 {
 		comps.add("assignments", n.runDirAssignments, nil)
+	}
+	if err := n.ensureFirstUsers(ctx, comps); err != nil {
+		return err
 	}
 	if err := n.server.Open(); err != nil {
 		return err

@@ -24,6 +24,8 @@ const (
 	BootstrapCluster                      Key = 201
 	GetReplicaLogInfo                     Key = 202
 	CountUnreadOffsets                    Key = 203
+	CreateFirstUsers                      Key = 204
+	AlterDelegationToken                  Key = 205
 	DeleteTopics                          Key = 20
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
@@ -135,6 +137,10 @@ var keys = [...]keyInfo{
 		func() Message { return NewGetReplicaLogInfoRequest() }, func() Message { return NewGetReplicaLogInfoResponse() }},
 	CountUnreadOffsets: {"CountUnreadOffsets", 0, 0, 0,
 		func() Message { return NewCountUnreadOffsetsRequest() }, func() Message { return NewCountUnreadOffsetsResponse() }},
+	CreateFirstUsers: {"CreateFirstUsers", 0, 0, 0,
+		func() Message { return NewCreateFirstUsersRequest() }, func() Message { return NewCreateFirstUsersResponse() }},
+	AlterDelegationToken: {"AlterDelegationToken", 0, 0, 0,
+		func() Message { return NewAlterDelegationTokenRequest() }, func() Message { return NewAlterDelegationTokenResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,

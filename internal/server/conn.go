@@ -377,7 +377,7 @@ func (c *Conn) respond(finish Finish) {
 	case !after.PauseUntil.IsZero():
 		c.throttledUntil.Store(after.PauseUntil.UnixNano())
 	}
-	if size := out.Size() - sizePrefix; size > 0 {
+	if size := out.Size() - sizePrefix; size > 0 || after.SendEmpty {
 		if err := c.send(ranges, size); err != nil {
 			c.close(sendCloseReason(err), err)
 			return

@@ -48,6 +48,7 @@ type Finish func(ctx context.Context, out *protocol.Encoder) After
 // After specifies what happens to the connection after the response is sent.
 type After struct {
 	Close      bool      // close the connection
+	SendEmpty  bool      // send a response even if it is empty: a raw SASL token may be
 	PauseUntil time.Time // quota throttling: start no request before this time
 }
 

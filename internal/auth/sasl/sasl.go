@@ -1,2 +1,236 @@
-// Package sasl implements the server side of the SASL mechanisms, and parses Kafka's JAAS configs.
+// Package sasl implements the server side of the PLAIN, SCRAM and OAUTHBEARER mechanisms, and parses Kafka's JAAS
+// configs. It knows nothing about connections or requests: package broker carries the messages.
+//
+// The main type is Server. Invariants:
+//
+//   - A client can only become the principal whose credential it proved: an authorization ID must name that principal.
+//   - Responses do not reveal whether a user or token exists.
+//   - An Error never contains a password, proof or token.
+//   - The work for one message is bounded. Key derivation and JWKS downloads are cached, and run one at a time.
 package sasl
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// The names of the supported mechanisms.
+const (
+	Plain       = "PLAIN"
+	SCRAMSHA256 = "SCRAM-SHA-256"
+	SCRAMSHA512 = "SCRAM-SHA-512"
+	OAuthBearer = "OAUTHBEARER"
+)
+
+// Credentials is the cluster metadata that SCRAM reads. *metadata.Image implements it.
+type Credentials interface {
+	ClusterID() string
+	SCRAMCredential(user string, mechanism int8) *protocol.UserScramCredentialRecord
+	SCRAMCredentials() iter.Seq[*protocol.UserScramCredentialRecord]
+	DelegationToken(id string) *protocol.DelegationTokenRecord
+}
+
+// Identity is the result of a successful exchange.
+type Identity struct {
+	Principal auth.Principal
+	TokenID   string    // the delegation token that the client used, or ""
+	Expires   time.Time // when the credential expires; zero if it does not
+}
+
+// Error is a failed authentication.
+type Error struct {
+	User    string // the unverified name that the client sent, or ""
+	Reason  string // for the audit log only: it may reveal whether the user exists
+	Message string // for the client; "" stands for Kafka's generic message
+}
+
+func (e *Error) Error() string { return e.Reason }
+
+// Step is the outcome of one client message. If Identity and Err are both nil, the exchange continues.
+type Step struct {
+	// Challenge is the message for the client. Together with Err it describes the error, and the client acknowledges
+	// it with one more message (RFC 7628, section 3.2.2).
+	Challenge []byte
+	Identity  *Identity
+	Err       *Error
+}
+
+// Exchange is one authentication attempt. It must not be used after a Step with an Identity or an Err.
+type Exchange interface {
+	// Next processes a client message, which it does not retain. It may block until ctx is done.
+	Next(ctx context.Context, creds Credentials, message []byte) Step
+}
+
+// Options holds a Server's dependencies.
+type Options struct {
+	Tokens   *Tokens // nil if delegation tokens are disabled
+	Now      func() time.Time
+	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
+	ReadFile func(path string) ([]byte, error)
+	Logger   *slog.Logger
+}
+
+// Mechanism is a mechanism that is enabled on a listener.
+type Mechanism struct {
+	Name string
+	// MaxSession is connections.max.reauth.ms. If it is not positive, sessions last as long as their credential.
+	MaxSession time.Duration
+	// NewExchange begins an authentication attempt.
+	NewExchange func() Exchange
+}
+
+// Server holds the mechanisms of one listener. It is safe for concurrent use.
+type Server struct {
+	mechanisms []*Mechanism
+	keys       *keySet // nil without OAUTHBEARER
+}
+
+// NewServer validates the SASL configuration of a listener and, for OAUTHBEARER, downloads the JWKS. An error names
+// the config key. The caller must call Run.
+func NewServer(ctx context.Context, broker config.Lookup, listener string, o Options) (*Server, error) {
+	cfg := config.ForListener(broker, listener)
+	key, names := cfg.NameOf(config.SASLEnabledMechanisms.Key), config.SASLEnabledMechanisms.In(cfg)
+	const supported = "one or more of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER"
+	switch {
+	case !config.SASLEnabledMechanisms.IsSet(cfg):
+		return nil, fmt.Errorf("%s is not set, and its default GSSAPI (Kerberos) is not supported: set it to %s",
+			key, supported)
+	case slices.Contains(names, "GSSAPI"):
+		return nil, fmt.Errorf("%s: GSSAPI (Kerberos) is not supported: use %s", key, supported)
+	case len(names) == 0:
+		return nil, fmt.Errorf("%s is empty: set it to %s", key, supported)
+	}
+	s := &Server{}
+	for _, name := range names {
+		if _, ok := javaClasses[name]; !ok {
+			return nil, fmt.Errorf("%s: unknown mechanism %q: use %s", key, name, supported)
+		}
+		if err := s.addMechanism(ctx, config.ForMechanism(broker, listener, name), listener, name, o); err != nil {
+			return nil, err
+		}
+	}
+	return s, nil
+}
+
+func (s *Server) addMechanism(ctx context.Context, cfg config.Scoped, listener, name string, o Options) error {
+	options, err := loadModuleOptions(cfg, name)
+	if err != nil {
+		return err
+	}
+	m := &Mechanism{Name: name, MaxSession: config.ConnectionsMaxReauthMs.In(cfg)}
+	switch name {
+	case Plain:
+		users, err := newPlainUsers(options)
+		if err != nil {
+			return fmt.Errorf("listener.name.%s.plain.%s: %w", strings.ToLower(listener), config.SASLJAASConfig.Name, err)
+		}
+		m.NewExchange = func() Exchange { return users }
+	case OAuthBearer:
+		v, err := newJWTValidator(ctx, cfg, options, o)
+		if err != nil {
+			return err
+		}
+		s.keys, m.NewExchange = v.keys, func() Exchange { return v }
+	default:
+		hash := SCRAMSHA256Type
+		if name == SCRAMSHA512 {
+			hash = SCRAMSHA512Type
+		}
+		m.NewExchange = func() Exchange { return &scramExchange{mechanism: hash, tokens: o.Tokens, now: o.Now} }
+	}
+	s.mechanisms = append(s.mechanisms, m)
+	return nil
+}
+
+const kafkaSecurity = "org.apache.kafka.common.security."
+
+// javaClasses holds, for each mechanism, the Kafka classes whose behavior is built in.
+var javaClasses = map[string]struct {
+	module   string
+	handlers []string
+}{
+	Plain:       {PlainLoginModule, []string{kafkaSecurity + "plain.internals.PlainServerCallbackHandler"}},
+	SCRAMSHA256: {SCRAMLoginModule, []string{kafkaSecurity + "scram.internals.ScramServerCallbackHandler"}},
+	SCRAMSHA512: {SCRAMLoginModule, []string{kafkaSecurity + "scram.internals.ScramServerCallbackHandler"}},
+	OAuthBearer: {OAuthBearerLoginModule, []string{
+		kafkaSecurity + "oauthbearer.OAuthBearerValidatorCallbackHandler",
+		kafkaSecurity + "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+	}},
+}
+
+// loadModuleOptions returns the options of a mechanism's login module, which is optional. It rejects classes whose
+// behavior is not built in, because they may apply stricter rules.
+func loadModuleOptions(cfg config.Scoped, mechanism string) (map[string]string, error) {
+	classes := javaClasses[mechanism]
+	if h := config.SASLServerCallbackHandlerClass.In(cfg); h != "" && !slices.Contains(classes.handlers, h) {
+		return nil, fmt.Errorf("%s: Java classes cannot be loaded: for %s, remove the key or set it to %s",
+			cfg.NameOf(config.SASLServerCallbackHandlerClass.Key), mechanism, classes.handlers[0])
+	}
+	text, key := config.SASLJAASConfig.In(cfg), cfg.NameOf(config.SASLJAASConfig.Key)
+	if text == "" {
+		return nil, nil
+	}
+	j, err := ParseJAAS(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", key, err)
+	}
+	if j.Module == classes.module {
+		return j.Options, nil
+	}
+	for _, other := range javaClasses {
+		if j.Module == other.module && !strings.Contains(key, "."+strings.ToLower(mechanism)+".sasl.") {
+			return nil, nil // a key without a mechanism prefix applies only to the mechanism of its module
+		}
+	}
+	return nil, fmt.Errorf("%s: the login module for %s must be %s", key, mechanism, classes.module)
+}
+
+// Mechanism returns the enabled mechanism with the given name, or nil.
+func (s *Server) Mechanism(name string) *Mechanism {
+	if i := slices.IndexFunc(s.mechanisms, func(m *Mechanism) bool { return m.Name == name }); i >= 0 {
+		return s.mechanisms[i]
+	}
+	return nil
+}
+
+// Names returns the names of the enabled mechanisms.
+func (s *Server) Names() []string {
+	names := make([]string, len(s.mechanisms))
+	for i, m := range s.mechanisms {
+		names[i] = m.Name
+	}
+	return names
+}
+
+// Run refreshes the JWKS, if there is one, until ctx is done. It returns nil.
+func (s *Server) Run(ctx context.Context) error {
+	if s.keys != nil {
+		s.keys.run(ctx)
+	}
+	return nil
+}
+
+// maxMessageBytes limits a client message. It leaves room for JWTs with hundreds of groups.
+const maxMessageBytes = 64 << 10
+
+func reject(user, reason, message string) Step {
+	return Step{Err: &Error{User: user, Reason: reason, Message: message}}
+}
+
+// rejectAuthorizationID rejects a client that requests to act as another user.
+func rejectAuthorizationID(user string) Step {
+	return reject(user, "authorization ID differs from the user name",
+		"Authentication failed: Client requested an authorization id that is different from username")
+}
+
+func userPrincipal(name string) auth.Principal { return auth.Principal{Type: "User", Name: name} }

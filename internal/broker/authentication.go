@@ -1,0 +1,229 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/server"
+)
+
+// saslState is what a connection on a SASL listener may send next.
+type saslState int8
+
+const (
+	awaitingVersions  saslState = iota // ApiVersions or SaslHandshake
+	awaitingHandshake                  // SaslHandshake
+	awaitingMessage                    // SaslAuthenticate
+	awaitingRawToken                   // a SASL message without a request header, after SaslHandshake v0
+	authenticated                      // any request until the session expires; SaslHandshake re-authenticates
+	failed                             // nothing: the connection closes after the current response
+)
+
+// minReauthInterval limits how often a connection may re-authenticate, as in Kafka.
+const minReauthInterval = time.Second
+
+// saslSession is the authentication state of a connection on a SASL listener (KIP-43, KIP-152, KIP-368). Only Start
+// accesses it.
+type saslSession struct {
+	server *sasl.Server
+	state  saslState
+
+	mechanism *sasl.Mechanism // nil before the first handshake
+	exchange  sasl.Exchange   // nil unless an exchange is in progress
+	rejection *sasl.Error     // an error that the client has yet to acknowledge
+
+	established bool      // the first authentication has succeeded
+	tokenID     string    // the delegation token that the client logged in with, or ""
+	expires     time.Time // zero if the session does not expire
+	lastReauth  time.Time
+}
+
+// session returns the SASL state of the request's connection, or nil if its listener does not use SASL.
+func (b *Broker) session(rq *Request) *saslSession {
+	if len(b.SASL) == 0 {
+		return nil
+	}
+	c := rq.connection()
+	if !c.listenerChecked {
+		if s := b.SASL[rq.Conn.Listener()]; s != nil {
+			c.sasl = &saslSession{server: s}
+		}
+		c.listenerChecked = true
+	}
+	return c.sasl
+}
+
+var (
+	errSessionExpired       = errors.New("SASL session has expired")
+	errAuthenticationFailed = errors.New("SASL authentication failed")
+)
+
+// admit returns an error if the state of a session does not allow a request, of which only the header is decoded.
+func (b *Broker) admit(rq *Request, s *saslSession) error {
+	key := rq.Header.Key
+	switch s.state {
+	case authenticated:
+		if s.expires.IsZero() || rq.Started.Before(s.expires) || key == protocol.SaslHandshake && s.mayReauthenticate(rq) {
+			return nil
+		}
+		b.Metrics.Server.Listener(rq.Conn.Listener()).SessionsExpired.Inc()
+		b.audit.Info("session expired without re-authentication", b.loginFields(rq, s)...)
+		return errSessionExpired
+	case awaitingVersions, awaitingHandshake:
+		if key == protocol.SaslHandshake || key == protocol.ApiVersions && s.state == awaitingVersions {
+			return nil
+		}
+		b.failLogin(rq, s, &sasl.Error{Reason: fmt.Sprintf(
+			"%v request before the SASL handshake; check the client's security.protocol", key)})
+	case awaitingMessage:
+		if key == protocol.SaslAuthenticate && s.exchange != nil || key == protocol.SaslHandshake {
+			return nil
+		}
+		b.failLogin(rq, s, &sasl.Error{Reason: fmt.Sprintf("%v request during the SASL exchange", key)})
+	}
+	return errAuthenticationFailed
+}
+
+// mayReauthenticate reports whether a SaslHandshake on an authenticated connection begins a re-authentication.
+func (s *saslSession) mayReauthenticate(rq *Request) bool {
+	return !s.expires.IsZero() && rq.Started.Sub(s.lastReauth) >= minReauthInterval
+}
+
+// handleRawToken processes a SASL message that has no request header. The protocol cannot carry an error, so a
+// failure only closes the connection.
+func (b *Broker) handleRawToken(rq *Request, s *saslSession) (server.Finish, error) {
+	if s.exchange == nil {
+		return nil, errAuthenticationFailed
+	}
+	challenge, _, err := b.continueExchange(rq.Conn.Context(), rq, s, rq.Frame.Bytes())
+	if err != nil {
+		return nil, err
+	}
+	rq.Conn.NoWait()
+	return func(_ context.Context, out *protocol.Encoder) server.After {
+		_, _ = out.Write(challenge) // never fails
+		return server.After{SendEmpty: true}
+	}, nil
+}
+
+// continueExchange passes a client message to the mechanism. lifetime is that of a new session, or 0.
+func (b *Broker) continueExchange(ctx context.Context, rq *Request, s *saslSession, message []byte,
+) (challenge []byte, lifetime time.Duration, _ *sasl.Error) {
+	step := sasl.Step{Err: s.rejection}
+	if s.rejection == nil {
+		step = s.exchange.Next(ctx, b.image(), message)
+	}
+	c, id := rq.connection(), step.Identity
+	switch {
+	case step.Err != nil && step.Challenge != nil: // recorded now, because some clients do not acknowledge it
+		b.recordFailure(rq, s, step.Err)
+		s.rejection = step.Err
+		return step.Challenge, 0, nil
+	case id != nil && s.established && id.Principal != c.principal:
+		step.Err = &sasl.Error{
+			User: id.Principal.Name, Reason: "re-authentication as another principal",
+			Message: fmt.Sprintf("Cannot change principals during re-authentication from %s.%s: %s.%s",
+				c.principal.Type, c.principal.Name, id.Principal.Type, id.Principal.Name),
+		}
+	}
+	if step.Err != nil {
+		b.failLogin(rq, s, step.Err)
+		return nil, 0, step.Err
+	}
+	if id != nil {
+		lifetime = b.establishSession(rq, s, id)
+	}
+	return step.Challenge, lifetime, nil
+}
+
+// establishSession completes an authentication and returns the session's lifetime, or 0 if it is unlimited.
+func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity) time.Duration {
+	lifetime := max(s.mechanism.MaxSession, 0)
+	if !id.Expires.IsZero() {
+		// A token may have expired within the allowed clock skew.
+		if left := max(id.Expires.Sub(b.Now()), time.Millisecond); lifetime == 0 || left < lifetime {
+			lifetime = left
+		}
+	}
+	if s.expires = (time.Time{}); lifetime > 0 {
+		s.expires = time.Now().Add(lifetime)
+	}
+	rq.connection().setPrincipal(id.Principal)
+	b.countLogin(rq, s, true)
+	reauth := s.established
+	s.state, s.exchange, s.established, s.tokenID = authenticated, nil, true, id.TokenID
+	if reauth {
+		b.audit.Info("re-authentication succeeded", b.loginFields(rq, s)...)
+	} else {
+		b.audit.Info("authentication succeeded", b.loginFields(rq, s)...)
+		rq.Conn.SetAuthenticated()
+	}
+	return lifetime
+}
+
+// failLogin ends an authentication attempt. The connection is closed after the current response.
+func (b *Broker) failLogin(rq *Request, s *saslSession, err *sasl.Error) {
+	if s.rejection == nil {
+		b.recordFailure(rq, s, err)
+	}
+	s.state, s.exchange = failed, nil
+}
+
+// recordFailure logs and counts a failure, and then blocks for connection.failed.authentication.delay.ms (KIP-306).
+func (b *Broker) recordFailure(rq *Request, s *saslSession, err *sasl.Error) {
+	b.countLogin(rq, s, false)
+	fields := b.loginFields(rq, s)
+	if err.User != "" {
+		fields = append(fields, "user", fmt.Sprintf("%.256s", err.User))
+	}
+	b.audit.Warn("authentication failed", append(fields, "reason", err.Reason)...)
+	delay := time.NewTimer(config.FailedAuthenticationDelayMs.In(b.Config(b.image())))
+	defer delay.Stop()
+	select {
+	case <-delay.C:
+	case <-rq.Conn.Stopping():
+	case <-rq.Conn.Context().Done():
+	}
+}
+
+// mechanismName returns the name of the session's mechanism, or "none".
+func (s *saslSession) mechanismName() string {
+	if s.mechanism == nil {
+		return "none"
+	}
+	return s.mechanism.Name
+}
+
+func (b *Broker) countLogin(rq *Request, s *saslSession, success bool) {
+	b.Metrics.Server.CountLogin(metrics.Login{
+		Listener: rq.Conn.Listener(), Mechanism: s.mechanismName(), Reauthentication: s.established, Success: success,
+	})
+}
+
+// loginFields returns the audit fields that identify a connection.
+func (b *Broker) loginFields(rq *Request, s *saslSession) []any {
+	var fields []any
+	if s.established {
+		fields = append(fields, "principal", rq.connection().principal.String())
+	}
+	if s.tokenID != "" {
+		fields = append(fields, "token", s.tokenID)
+	}
+	return append(fields, "address", rq.Conn.RemoteAddr().String(), "listener", rq.Conn.Listener(),
+		"mechanism", s.mechanismName())
+}
+
+// respondAndClose is like respond, but closes the connection after the response.
+func (b *Broker) respondAndClose(rq *Request, m protocol.Message) server.Finish {
+	finish := b.respond(rq, m)
+	return func(ctx context.Context, out *protocol.Encoder) server.After {
+		finish(ctx, out)
+		return server.After{Close: true}
+	}
+}

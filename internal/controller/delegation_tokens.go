@@ -1,0 +1,118 @@
+package controller
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// The operations of AlterDelegationToken.
+const (
+	CreateToken int8 = iota
+	RenewToken
+	ExpireToken
+)
+
+// Any authenticated client may create tokens, so the metadata that they occupy is limited.
+const (
+	maxTokens     = 100_000
+	maxTokenBytes = 4 << 10 // of a token's principals, each with its length prefix
+)
+
+// AlterDelegationToken creates, renews or expires a delegation token (KIP-48). The caller has authorized a creation;
+// the controller checks that only the owner or a renewer changes a token. After it returns, the local image has all
+// tokens that existed when it was called.
+func (c *Client) AlterDelegationToken(ctx context.Context, m *protocol.AlterDelegationTokenRequest,
+) *protocol.AlterDelegationTokenResponse {
+	size := len(m.Owner) + len(m.Requester)
+	for _, r := range m.Renewers {
+		size += len(r) + 2
+	}
+	if size > maxTokenBytes {
+		return tokenError(protocol.ErrPolicyViolation)
+	}
+	resp, err := send[*protocol.AlterDelegationTokenResponse](ctx, c, m, defaultTimeoutMs)
+	if err != nil {
+		return tokenError(err)
+	}
+	return resp
+}
+
+func tokenError(err error) *protocol.AlterDelegationTokenResponse {
+	return &protocol.AlterDelegationTokenResponse{ErrorCode: protocol.CodeOf(err)}
+}
+
+func (c *Controller) decideAlterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest,
+) ([]metadata.Record, *protocol.AlterDelegationTokenResponse) {
+	return alterToken(img, m, c.Now())
+}
+
+// alterToken processes an AlterDelegationToken request.
+func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at time.Time,
+) ([]metadata.Record, *protocol.AlterDelegationTokenResponse) {
+	if err := requireSecurityRecords(img); err != nil {
+		return nil, tokenError(err)
+	}
+	now, t := at.UnixMilli(), img.DelegationToken(m.TokenId)
+	after := func(ms int64) int64 { return now + min(ms, math.MaxInt64-now) }
+	if m.Operation == CreateToken {
+		if img.DelegationTokenCount() >= maxTokens {
+			return nil, tokenError(protocol.ErrPolicyViolation)
+		}
+		t = &protocol.DelegationTokenRecord{
+			TokenId: m.TokenId, Owner: m.Owner, Requester: m.Requester, Renewers: m.Renewers,
+			IssueTimestamp: now, MaxTimestamp: after(m.MaxLifetimeMs),
+		}
+	} else {
+		switch {
+		case t == nil:
+			return nil, tokenError(protocol.ErrDelegationTokenNotFound)
+		case m.Operation == RenewToken && sasl.TokenExpired(t, at): // Kafka's order of checks differs by operation
+			return nil, tokenError(protocol.ErrDelegationTokenExpired)
+		case t.Owner != m.Requester && !slices.Contains(t.Renewers, m.Requester):
+			return nil, tokenError(protocol.ErrDelegationTokenOwnerMismatch)
+		case m.PeriodMs < 0:
+			return []metadata.Record{&protocol.RemoveDelegationTokenRecord{TokenId: t.TokenId}},
+				&protocol.AlterDelegationTokenResponse{ExpiryTimestampMs: now}
+		case sasl.TokenExpired(t, at):
+			return nil, tokenError(protocol.ErrDelegationTokenExpired)
+		}
+		t = new(*t)
+	}
+	t.ExpirationTimestamp = min(t.MaxTimestamp, after(m.PeriodMs))
+	return []metadata.Record{t}, &protocol.AlterDelegationTokenResponse{
+		IssueTimestampMs: t.IssueTimestamp, ExpiryTimestampMs: t.ExpirationTimestamp, MaxTimestampMs: t.MaxTimestamp,
+	}
+}
+
+// removeExpiredTokens returns the records that remove expired tokens.
+func (c *Controller) removeExpiredTokens(img *metadata.Image) (records []metadata.Record) {
+	for t := range img.DelegationTokens() {
+		if sasl.TokenExpired(t, c.Now()) {
+			records = append(records, &protocol.RemoveDelegationTokenRecord{TokenId: t.TokenId})
+		}
+	}
+	return records
+}
+
+// sweepTokens removes expired tokens at the start of the term and then at every interval, until ctx is done. Logins do
+// not depend on it: they check the expiry themselves.
+func (t *activeController) sweepTokens(ctx context.Context, interval time.Duration) {
+	ticker := time.NewTicker(max(interval, minCheckInterval))
+	defer ticker.Stop()
+	for {
+		if len(t.c.removeExpiredTokens(t.c.Log.Image())) > 0 {
+			_ = t.submit(ctx, t.queue, t.c.removeExpiredTokens) // the next sweep retries
+		}
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,146 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// authentication is a node's SASL configuration.
+type authentication struct {
+	servers    map[string]*sasl.Server // by listener
+	tokens     *sasl.Tokens            // nil if delegation tokens are disabled
+	firstUsers []sasl.Upsertion
+}
+
+// loadSASL validates the configuration of the SASL listeners and reads their secrets and keys.
+func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
+	n.sasl.servers = make(map[string]*sasl.Server)
+	n.sasl.tokens = sasl.NewTokens(config.TokenSecretKey.In(n.static))
+	for _, e := range n.endpoints.Listen {
+		if !e.Protocol.UsesSASL() {
+			continue
+		}
+		s, err := sasl.NewServer(ctx, n.static, e.Name, sasl.Options{
+			Tokens: n.sasl.tokens, Now: n.env.Now, Dial: n.env.Dial, ReadFile: os.ReadFile, Logger: n.env.Logger,
+		})
+		if err != nil {
+			return fmt.Errorf("listener %s: %w", e.Name, err)
+		}
+		n.sasl.servers[e.Name] = s
+		comps.add("SASL on listener "+e.Name, s.Run, nil)
+	}
+	if len(n.sasl.servers) == 0 && config.SASLEnabledMechanisms.IsSet(n.static) {
+		n.env.Logger.Warn("SASL is configured but no listener uses it; use SASL_SSL or SASL_PLAINTEXT in listeners")
+	}
+	n.sasl.firstUsers, err = loadFirstUsers(n.static, n.env.FirstUsers)
+	return err
+}
+
+// loadFirstUsers returns the salted passwords of the bootstrap user and of others, for both SCRAM mechanisms.
+func loadFirstUsers(cfg config.Lookup, others map[string]string) (credentials []sasl.Upsertion, err error) {
+	passwords := make(map[string]string)
+	maps.Copy(passwords, others)
+	user, path := config.SASLBootstrapUser.In(cfg), config.SASLBootstrapPasswordFile.In(cfg)
+	switch {
+	case user == "":
+		return nil, fmt.Errorf("%s is empty", config.SASLBootstrapUser.Name)
+	case path == "" && user != config.SASLBootstrapUser.Default:
+		return nil, fmt.Errorf("%s is set, but %s is not", config.SASLBootstrapUser.Name,
+			config.SASLBootstrapPasswordFile.Name)
+	case path != "":
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", config.SASLBootstrapPasswordFile.Name, err)
+		}
+		password := strings.TrimRight(string(text), "\r\n")
+		if password == "" || strings.Contains(password, "\n") {
+			return nil, fmt.Errorf("%s: %s must contain one line with the password",
+				config.SASLBootstrapPasswordFile.Name, path)
+		}
+		passwords[user] = password
+	}
+	for _, user := range slices.Sorted(maps.Keys(passwords)) {
+		for _, mechanism := range sasl.SCRAMTypes {
+			u, err := sasl.SaltPassword(user, passwords[user], mechanism)
+			if err != nil {
+				return nil, err
+			}
+			credentials = append(credentials, u)
+		}
+	}
+	return credentials, nil
+}
+
+// firstUsersRetryInterval is the interval between attempts to create the first users during a rolling upgrade.
+const firstUsersRetryInterval = 2 * time.Second
+
+// ensureFirstUsers creates the first SCRAM users if the cluster has none. If it has a node that cannot store them
+// yet, startup continues and they are created in the background.
+func (n *Node) ensureFirstUsers(ctx context.Context, comps *components) error {
+	if len(n.sasl.firstUsers) == 0 {
+		if n.hasSCRAMListener() && !n.hasSCRAMUsers() {
+			n.env.Logger.Warn("SCRAM is enabled but the cluster has no SCRAM user; set sasl.bootstrap.password.file")
+		}
+		return nil
+	}
+	err := n.peers.retryStartupStep(ctx, n.createFirstUsers)
+	if !errors.Is(err, protocol.ErrUnsupportedVersion) {
+		return err
+	}
+	n.env.Logger.Warn("first SCRAM user will be created when all nodes are upgraded", "error", err)
+	comps.add("first SCRAM user", func(ctx context.Context) error {
+		for {
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(firstUsersRetryInterval):
+			}
+			if n.createFirstUsers(ctx) == nil {
+				return nil
+			}
+		}
+	}, nil)
+	return nil
+}
+
+func (n *Node) createFirstUsers(ctx context.Context) error {
+	if n.hasSCRAMUsers() {
+		return nil
+	}
+	created, err := n.controllerClient.CreateFirstUsers(ctx, n.sasl.firstUsers)
+	if err != nil {
+		return fmt.Errorf("creating the first SCRAM user: %w", err)
+	}
+	for _, u := range n.sasl.firstUsers {
+		if created && u.Mechanism == sasl.SCRAMSHA256Type {
+			n.env.Logger.Info("first SCRAM user created", "user", u.Name)
+		}
+	}
+	return nil
+}
+
+func (n *Node) hasSCRAMUsers() bool {
+	for range n.store.Image().SCRAMCredentials() {
+		return true
+	}
+	return false
+}
+
+func (n *Node) hasSCRAMListener() bool {
+	for _, s := range n.sasl.servers {
+		if s.Mechanism(sasl.SCRAMSHA256) != nil || s.Mechanism(sasl.SCRAMSHA512) != nil {
+			return true
+		}
+	}
+	return false
+}
