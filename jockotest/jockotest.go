@@ -42,8 +42,9 @@ type Broker struct {
 	tb     testing.TB
 	config config.Map
 	logger *slog.Logger
-	memory vfs.FS      // nil if the data is in a directory
-	host   *brokerHost // nil for a standalone broker
+	users  map[string]string // passwords by name
+	memory vfs.FS            // nil if the data is in a directory
+	host   *brokerHost       // nil for a standalone broker
 
 	mu         sync.Mutex
 	addr       string // set by the first start
@@ -60,6 +61,7 @@ type options struct {
 	overrides []string
 	dir       string
 	logger    *slog.Logger
+	users     map[string]string // passwords by name
 }
 
 // Dir stores the data in a directory, which outlives the broker, instead of in memory.
@@ -93,7 +95,7 @@ func newBroker(tb testing.TB, opts []Option) *Broker {
 	for _, opt := range opts {
 		opt(&o)
 	}
-	b := &Broker{tb: tb, logger: o.logger}
+	b := &Broker{tb: tb, logger: o.logger, users: o.users}
 	dir := o.dir
 	if dir == "" {
 		dir = "/jocko"
@@ -105,6 +107,10 @@ func newBroker(tb testing.TB, opts []Option) *Broker {
 		"log.dirs":       dir,
 		// A test starts its consumers together or waits for them itself.
 		"group.initial.rebalance.delay.ms": "0",
+	}
+	if len(o.users) > 0 {
+		b.config["listeners"] = "SASL_PLAINTEXT://127.0.0.1:0"
+		enableSASL(b.config, o.users)
 	}
 	for _, kv := range o.overrides {
 		key, value, _ := strings.Cut(kv, "=")
@@ -142,6 +148,7 @@ func (b *Broker) start() error {
 	_ = b.awaitExit() // a killed run exits with a disk error
 	ctx, stop := context.WithCancel(context.Background())
 	env, ks := b.env()
+	env.FirstUsers = b.users
 	n, err := node.New(maps.Clone(b.config), env) // b.config is modified while the node runs
 	if err != nil {
 		stop()
@@ -163,7 +170,8 @@ func (b *Broker) start() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.node, b.killSwitch, b.stop, b.done, b.addr = n, ks, stop, done, n.Addr()
-	b.config["listeners"] = "PLAINTEXT://" + b.addr
+	name, _, _ := strings.Cut(b.config["listeners"], "://")
+	b.config["listeners"] = name + "://" + b.addr
 	return nil
 }
 

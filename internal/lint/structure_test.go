@@ -144,6 +144,7 @@ var mayImport = map[string][]string{
 	"examples/transactions": {},
 
 	"jockotest": {
+		"internal/auth/sasl",
 		"internal/config", "internal/node", "internal/server", "internal/virtualnet", "internal/vfs",
 	},
 	"cmd/jocko": {
