@@ -79,6 +79,8 @@ func (b *Broker) produce(rq *Request) (server.Finish, error) {
 	for i := range topics {
 		p.topic(&topics[i], &p.response.Responses[i], now)
 	}
+	rq.quotas.usage.Charge(len(rq.Frame.Bytes()))
+	rq.chargeTime(rq.Started)
 	if len(p.pending) == 0 {
 		rq.Conn.NoWait()
 	}
@@ -290,10 +292,12 @@ func (p *produce) respond(ctx context.Context, out *protocol.Encoder) server.Aft
 			p.fail(w.response, err)
 		}
 	}
-	var after server.After
-	if ms := p.response.ThrottleTimeMs; ms > 0 && !p.failed { // enforced for clients that ignore it (KIP-219)
-		after.PauseUntil = time.Now().Add(time.Duration(ms) * time.Millisecond)
+	// The response may already have a throttle time because of disk pressure. It is not enforced after an error.
+	pause := p.b.throttleMs(p.rq)
+	if p.response.ThrottleTimeMs = max(p.response.ThrottleTimeMs, pause); !p.failed {
+		pause = p.response.ThrottleTimeMs
 	}
+	after := pauseFor(pause)
 	if p.request.Acks == 0 {
 		p.b.end(p.rq)
 		after.Close = p.failed

@@ -25,6 +25,8 @@ import (
 //     back, so that none starves.
 //   - A consumer that sends its rack is redirected to a replica in that rack, if replica.selector.class is set
 //     (KIP-392). A follower serves any consumer, up to its own high watermark.
+//   - A client that exceeds a quota gets a throttle time with the response that did so, and empty responses until
+//     that time has passed.
 //   - The log is read only when the request is next to respond, so a delayed response never holds stale file ranges.
 //
 // v7 sessions. v9 leader epochs. v11 rack and preferred replica. v12 flexible, diverging epoch. v13 topic IDs. v15
@@ -38,6 +40,7 @@ type fetch struct {
 	temporary  bool // the session lasts only for this request
 	full       bool // the response includes unchanged partitions
 	polled     bool // Start's poll already produced the results
+	throttled  bool // the client is over a quota, so nothing is read
 	sessionErr error
 
 	watches    []*replica.Watch
@@ -81,7 +84,9 @@ func (b *Broker) fetch(rq *Request) (server.Finish, error) {
 		f.release()
 		return nil, err
 	}
+	f.throttled = rq.quotas.exceeded()
 	f.openSession()
+	rq.chargeTime(rq.Started)
 	if rq.Conn.Idle() && f.tryImmediate() {
 		rq.Conn.NoWait()
 	}
@@ -114,7 +119,8 @@ func (f *fetch) openSession() {
 		s := newFetchSession(usesIDs)
 		f.session, f.temporary, f.full = s, true, true
 		f.addPartitions(s)
-		if epoch == initialFetchEpoch && f.b.sessions.add(s, f.rq.Started) {
+		// A client cannot start a session from an empty response.
+		if epoch == initialFetchEpoch && !f.throttled && f.b.sessions.add(s, f.rq.Started) {
 			f.temporary, s.epoch = false, 1
 		}
 		return
@@ -206,8 +212,25 @@ func (f *fetch) respond(ctx context.Context, out *protocol.Encoder) server.After
 	f.session.mu.Lock()
 	f.buildResponse()
 	f.session.mu.Unlock()
+	f.chargeBytes()
+	f.response.ThrottleTimeMs = f.b.throttleMs(f.rq)
+	if f.throttled { // clients accept an empty full response only with a throttle time
+		f.response.ThrottleTimeMs = max(f.response.ThrottleTimeMs, 1)
+	}
 	f.b.write(f.rq, &f.response, out)
-	return server.After{}
+	return pauseFor(f.response.ThrottleTimeMs)
+}
+
+// chargeBytes charges the response's records to the client's fetch quota.
+func (f *fetch) chargeBytes() {
+	if f.rq.quotas.usage == nil {
+		return
+	}
+	var bytes int64
+	for i := range f.candidates {
+		bytes += f.results[i].Bytes
+	}
+	f.rq.quotas.usage.Charge(int(bytes))
 }
 
 // awaitData polls until there is enough data or the wait ends, leaving the outcome in candidates and results.
@@ -239,6 +262,12 @@ func (f *fetch) awaitData(ctx context.Context) {
 
 // poll reads all partitions that may have data and reports whether the fetch can complete.
 func (f *fetch) poll() bool {
+	if f.throttled {
+		return true
+	}
+	if f.rq.quotas.time != nil {
+		defer f.rq.chargeTime(time.Now())
+	}
 	s := f.session
 	select {
 	case <-s.watcher.C: // this poll covers any pending notification
@@ -268,6 +297,7 @@ func (f *fetch) read() (enough bool) {
 	f.results = grow(f.results, len(f.candidates))
 	near := f.clientLocation()
 	budget := int(min(int64(f.request.MaxBytes), f.b.fetchMaxBytes.Load()))
+	budget = min(budget, f.rq.quotas.usage.Capacity())
 	var total int64
 	enough = f.request.MinBytes <= 0 || len(f.candidates) == 0 && f.session.partitions == 0
 	for i, p := range f.candidates {

@@ -12,6 +12,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
 )
 
 // Metadata (key 3)
@@ -256,6 +257,10 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	if ctx.Err() != nil || b.Controller.Active() == metadata.NoLeader {
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
+	budget := mutations{bucket: b.Quotas.Find(quota.Mutation, rq.connection().principal.Name, rq.ClientID()), strict: true}
+	if !budget.admit(name, config.NumPartitions.In(b.config(rq))) {
+		return nil, protocol.ErrUnknownTopicOrPartition // the client retries
+	}
 	ctx, stop := b.Controller.WhileActive(ctx)
 	defer stop()
 	deleted := b.deletions.recent(name)
@@ -266,6 +271,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 		},
 	}
 	resp := b.Controller.CreateTopics(ctx, req)
+	budget.refundRejected(name, resp.Topics[0].ErrorCode)
 	switch code := protocol.Error(resp.Topics[0].ErrorCode); code {
 	case 0, protocol.ErrTopicAlreadyExists:
 	case protocol.ErrRequestTimedOut:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -20,11 +21,14 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	m *protocol.CreateTopicsRequest,
 ) *protocol.CreateTopicsResponse {
 	denied := filterUnauthorizedCreates(rq, m)
+	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 6}
+	denied = append(denied, b.filterThrottledCreates(rq, m, &budget)...)
 	resp := &protocol.CreateTopicsResponse{}
 	if len(m.Topics) > 0 || len(denied) == 0 {
 		resp = b.Controller.CreateTopics(ctx, m)
 	}
 	for i := range resp.Topics {
+		budget.refundRejected(resp.Topics[i].Name, resp.Topics[i].ErrorCode)
 		b.Replicas.Wait(ctx, resp.Topics[i].TopicId, time.Duration(m.TimeoutMs)*time.Millisecond)
 	}
 	resp.Topics = append(resp.Topics, denied...)
@@ -61,6 +65,28 @@ func filterUnauthorizedCreates(rq *Request, m *protocol.CreateTopicsRequest,
 		return true
 	})
 	return denied
+}
+
+// filterThrottledCreates removes the topics that exceed the client's mutation quota from the request and returns
+// their results.
+func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsRequest, budget *mutations,
+) (throttled []protocol.CreateTopicsResponseCreatableTopicResult) {
+	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreateTopicsRequestCreatableTopic) bool {
+		partitions := max(int(t.NumPartitions), len(t.Assignments))
+		if partitions == 0 && t.NumPartitions == -1 {
+			partitions = config.NumPartitions.In(b.config(rq))
+		}
+		if m.ValidateOnly || rq.Image.Topic(t.Name) != nil || budget.admit(t.Name, partitions) {
+			return false
+		}
+		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)
+		throttled = append(throttled, protocol.CreateTopicsResponseCreatableTopicResult{
+			Name: t.Name, ErrorCode: code, ErrorMessage: text, NumPartitions: -1, ReplicationFactor: -1,
+			Configs: []protocol.CreateTopicsResponseCreatableTopicConfigs{},
+		})
+		return true
+	})
+	return throttled
 }
 
 // hideConfigs removes the configs that the client may not describe from the response (KIP-525).

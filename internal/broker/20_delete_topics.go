@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -18,9 +19,16 @@ func (b *Broker) deleteTopics(ctx context.Context, rq *Request,
 		return deletionDisabled(rq, m)
 	}
 	denied := filterUnauthorizedDeletes(rq, m)
+	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 5}
+	denied = append(denied, filterThrottledDeletes(rq, m, &budget)...)
 	resp := &protocol.DeleteTopicsResponse{}
 	if len(m.Topics)+len(m.TopicNames) > 0 || len(denied) == 0 {
 		resp = b.Controller.DeleteTopics(ctx, m)
+	}
+	for _, r := range resp.Responses {
+		if r.Name != nil {
+			budget.refundRejected(*r.Name, r.ErrorCode)
+		}
 	}
 	resp.Responses = append(resp.Responses, denied...)
 	return resp
@@ -83,4 +91,28 @@ func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 			return !rq.authorized(toDeleteTopic, topic.Name) && deny(&topic.Name, t.TopicId)
 		})
 	return denied
+}
+
+// filterThrottledDeletes removes the topics that exceed the client's mutation quota from the request and returns
+// their results.
+func filterThrottledDeletes(rq *Request, m *protocol.DeleteTopicsRequest, budget *mutations,
+) (throttled []protocol.DeleteTopicsResponseDeletableTopicResult) {
+	exceeds := func(t *metadata.Topic) bool {
+		if t == nil || budget.admit(t.Name, len(t.Partitions)) {
+			return false
+		}
+		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)
+		throttled = append(throttled, protocol.DeleteTopicsResponseDeletableTopicResult{
+			Name: &t.Name, TopicId: t.ID, ErrorCode: code, ErrorMessage: text,
+		})
+		return true
+	}
+	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool { return exceeds(rq.Image.Topic(name)) })
+	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.DeleteTopicsRequestDeleteTopicState) bool {
+		if t.Name != nil {
+			return exceeds(rq.Image.Topic(*t.Name))
+		}
+		return exceeds(rq.Image.TopicByID(t.TopicId))
+	})
+	return throttled
 }

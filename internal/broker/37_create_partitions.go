@@ -31,11 +31,24 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 			})
 			return true
 		})
+	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 3}
+	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreatePartitionsRequestCreatePartitionsTopic) bool {
+		topic := rq.Image.Topic(t.Name)
+		if m.ValidateOnly || topic == nil || budget.admit(t.Name, int(t.Count)-len(topic.Partitions)) {
+			return false
+		}
+		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)
+		denied = append(denied, protocol.CreatePartitionsResponseCreatePartitionsTopicResult{
+			Name: t.Name, ErrorCode: code, ErrorMessage: text,
+		})
+		return true
+	})
 	if len(denied) > 0 && len(m.Topics) == 0 {
 		return &protocol.CreatePartitionsResponse{Results: denied}
 	}
 	resp := b.Controller.CreatePartitions(ctx, m)
 	for i := range resp.Results {
+		budget.refundRejected(resp.Results[i].Name, resp.Results[i].ErrorCode)
 		if t := b.Store.Image().Topic(resp.Results[i].Name); t != nil {
 			b.Replicas.Wait(ctx, t.ID, time.Duration(m.TimeoutMs)*time.Millisecond)
 		}

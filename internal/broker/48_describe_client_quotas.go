@@ -3,15 +3,11 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
-)
-
-// Quota entity types.
-const (
-	userQuotas   = "user"
-	clientQuotas = "client-id"
-	ipQuotas     = "ip"
+	"github.com/travisjeffery/jocko/internal/quota"
 )
 
 // Match types of a filter component (KIP-546).
@@ -23,8 +19,9 @@ const (
 
 // DescribeClientQuotas (key 48, KIP-546)
 //
-//   - Returns no entries, because this version does not support quotas.
-//   - Still validates the filter's components in order, and returns the first error.
+//   - Returns the entities that match every component of the filter. A strict filter excludes entities with other
+//     components.
+//   - Validates the filter's components in order, and returns the first error.
 //
 // v1 flexible.
 func (b *Broker) describeClientQuotas(_ context.Context, rq *Request,
@@ -38,10 +35,37 @@ func (b *Broker) describeClientQuotas(_ context.Context, rq *Request,
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 		return resp
 	}
-	return &protocol.DescribeClientQuotasResponse{
-		ErrorMessage: new(""),
-		Entries:      []protocol.DescribeClientQuotasResponseEntryData{},
+	entries := []protocol.DescribeClientQuotasResponseEntryData{}
+	last := ""
+	for r := range rq.Image.Quotas() {
+		if !matchesQuotaFilter(r.Entity, m) {
+			continue
+		}
+		if name := metadata.QuotaEntityName(r.Entity); name != last {
+			var entry protocol.DescribeClientQuotasResponseEntryData
+			for _, c := range r.Entity {
+				entry.Entity = append(entry.Entity, protocol.DescribeClientQuotasResponseEntityData(c))
+			}
+			entries, last = append(entries, entry), name
+		}
+		entry := &entries[len(entries)-1]
+		entry.Values = append(entry.Values, protocol.DescribeClientQuotasResponseValueData{Key: r.Key, Value: r.Value})
 	}
+	return &protocol.DescribeClientQuotasResponse{ErrorMessage: new(""), Entries: entries}
+}
+
+// matchesQuotaFilter reports whether an entity matches a valid filter. As in Kafka, matchSpecified includes defaults.
+func matchesQuotaFilter(e quota.Entity, m *protocol.DescribeClientQuotasRequest) bool {
+	for _, want := range m.Components {
+		if !slices.ContainsFunc(e, func(c protocol.ClientQuotaRecordEntityData) bool {
+			return c.EntityType == want.EntityType && (want.MatchType == matchSpecified ||
+				want.MatchType == matchDefault && c.EntityName == nil ||
+				want.MatchType == matchExact && c.EntityName != nil && *c.EntityName == *want.Match)
+		}) {
+			return false
+		}
+	}
+	return !m.Strict || len(e) == len(m.Components)
 }
 
 // checkQuotaFilter validates the components of a filter.
@@ -55,8 +79,8 @@ func checkQuotaFilter(components []protocol.DescribeClientQuotasRequestComponent
 		case seen[component.EntityType]:
 			return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf(
 				"Entity type %s cannot appear more than once in the filter.", component.EntityType))
-		case component.EntityType != userQuotas && component.EntityType != clientQuotas &&
-			component.EntityType != ipQuotas:
+		case component.EntityType != quota.UserType && component.EntityType != quota.ClientIDType &&
+			component.EntityType != quota.IPType:
 			return protocol.Reject(protocol.ErrUnsupportedVersion,
 				"Unsupported entity type "+component.EntityType)
 		}
@@ -65,7 +89,7 @@ func checkQuotaFilter(components []protocol.DescribeClientQuotasRequestComponent
 		}
 		seen[component.EntityType] = true
 	}
-	if seen[ipQuotas] && len(seen) > 1 {
+	if seen[quota.IPType] && len(seen) > 1 {
 		return protocol.Reject(protocol.ErrInvalidRequest,
 			"Invalid entity filter component combination. IP filter component should not be used "+
 				"with user or clientId filter component.")

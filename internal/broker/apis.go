@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -251,6 +252,11 @@ func table() []api {
 			auth:   requires(toDescribeClusterConfigs),
 		},
 		{
+			key: protocol.AlterClientQuotas, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).alterClientQuotas),
+			auth:   requires(toAlterClusterConfigs),
+		},
+		{
 			key: protocol.DescribeUserScramCredentials, min: 0, minServed: 0, max: 0,
 			handle: handlerFor((*Broker).describeUserScramCredentials),
 			auth:   requires(toDescribeCluster),
@@ -353,6 +359,7 @@ type message[T any] interface {
 // handlerFor adapts a method that takes a decoded request to api.handle.
 func handlerFor[T any, M message[T], R protocol.Message](h func(*Broker, context.Context, *Request, M) R) func(context.Context, *Broker, *Request) (protocol.Message, error) {
 	return func(ctx context.Context, b *Broker, rq *Request) (protocol.Message, error) {
+		defer rq.chargeTime(time.Now())
 		m := M(new(T))
 		if err := rq.decode(m); err != nil {
 			return nil, err

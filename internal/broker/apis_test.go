@@ -35,7 +35,6 @@ func init() {
 		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
 	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)
-	exclude("not supported: requires client quotas", protocol.AlterClientQuotas)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,

@@ -26,6 +26,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/replica"
 )
 
@@ -46,6 +47,7 @@ type Options struct {
 	Authorizer   auth.Authorizer         // nil allows everything
 	SASL         map[string]*sasl.Server // by name, for the listeners that require SASL
 	Tokens       *sasl.Tokens            // nil disables delegation tokens
+	Quotas       *quota.Manager
 	Metrics      *metrics.Metrics
 	Logger       *slog.Logger
 	LogLevel     func() string    // Kafka's name for the root logger's level
@@ -81,6 +83,8 @@ type Broker struct {
 
 	// rackAware redirects consumers to replicas in their rack (replica.selector.class).
 	rackAware bool
+
+	throttled [quota.Connection]throttleStats // by quota.Kind
 
 	fetchMaxBytes  atomic.Int64 // effective fetch.max.bytes, read by every fetch
 	waitingFetches atomic.Int64 // fetches currently waiting for records

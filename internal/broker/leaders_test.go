@@ -19,6 +19,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -68,7 +69,8 @@ func newTestBroker(t *testing.T, records ...metadata.Record) *testBroker {
 	transport := rpc.NewLocal(store)
 	active := func() metadata.BrokerID { return 1 }
 	o.b = New(Options{
-		Store: store, Config: cfg, Controller: controller.NewClient(transport, store, active, nil),
+		Quotas: quota.NewManager(time.Second, time.Second),
+		Store:  store, Config: cfg, Controller: controller.NewClient(transport, store, active, nil),
 		Replicas: replicas, Dirs: dirs, Metrics: m, Logger: logger, Now: time.Now,
 	})
 	o.serve(m, logger)

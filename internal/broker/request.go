@@ -28,6 +28,7 @@ type Request struct {
 	authorizer auth.Authorizer // nil allows everything
 	identity   auth.Client     // for the authorizer
 
+	quotas  requestQuotas
 	decoder protocol.Decoder
 }
 
@@ -97,6 +98,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	if b.Authorizer != nil {
 		rq.identity = rq.authClient()
 	}
+	b.findQuotas(rq)
 	if a.overlapping != nil {
 		return a.overlapping(b, rq)
 	}
@@ -125,8 +127,9 @@ var errOutdated = errors.New("broker is fenced and its metadata is out of date")
 func (b *Broker) respond(rq *Request, m protocol.Message) server.Finish {
 	return func(_ context.Context, out *protocol.Encoder) server.After {
 		countErrors(b.byKey[rq.Header.Key].metrics, m)
+		after := b.setThrottleTime(rq, m)
 		b.write(rq, m, out)
-		return server.After{}
+		return after
 	}
 }
 
@@ -141,6 +144,7 @@ func (b *Broker) write(rq *Request, m protocol.Message, out *protocol.Encoder) {
 func (b *Broker) end(rq *Request) {
 	b.byKey[rq.Header.Key].metrics.Observe(time.Since(rq.Started))
 	rq.Conn, rq.Frame, rq.Image, rq.authorizer = nil, nil, nil, nil
+	rq.quotas = requestQuotas{}
 	requests.Put(rq)
 }
 

@@ -3,12 +3,10 @@ package config
 const (
 	noCheckpointIntervals = "Recovery points and log start offsets are written with the high watermarks, every replica.high.watermark.checkpoint.interval.ms."
 	noTaskDelay           = "Background tasks start without a delay."
-	noConnectionRate      = "The number of connections is limited, but not their creation rate."
 	noAddressLimits       = "max.connections.per.ip is the same for all addresses in this version."
 	noSnapshotInterval    = "Snapshots are triggered by record count or size, not by time."
 
 	noTieredStorage = "Tiered storage is not supported in this version."
-	noQuotas        = "Quotas are not supported in this version."
 	noSamples       = "Throttles do not use sampling windows: after each transfer, they wait in proportion to its size."
 	notConfigurable = "It is not configurable in this version."
 )
@@ -233,26 +231,6 @@ var _ = []*Key{
 		Doc: "Length of a sample window for throttling moves between log directories.",
 	}),
 	declare(Brokers, Key{
-		Name: "controller.quota.window.num", Type: TypeInt, Default: "11", Rule: atLeast(1),
-		Status: Unsupported, Reason: noQuotas,
-		Doc: "Number of sample windows of the quota on changes of the metadata.",
-	}),
-	declare(Brokers, Key{
-		Name: "controller.quota.window.size.seconds", Type: TypeInt, Default: "1", Rule: atLeast(1),
-		Status: Unsupported, Reason: noQuotas,
-		Doc: "Length of a sample window of the quota on changes of the metadata.",
-	}),
-	declare(Brokers, Key{
-		Name: "quota.window.num", Type: TypeInt, Default: "11", Rule: atLeast(1),
-		Status: Unsupported, Reason: noQuotas,
-		Doc: "Number of sample windows of client quotas.",
-	}),
-	declare(Brokers, Key{
-		Name: "quota.window.size.seconds", Type: TypeInt, Default: "1", Rule: atLeast(1),
-		Status: Unsupported, Reason: noQuotas,
-		Doc: "Length of a sample window of client quotas.",
-	}),
-	declare(Brokers, Key{
 		Name: "replication.quota.window.num", Type: TypeInt, Default: "11", Rule: atLeast(1),
 		Status: Unsupported, Reason: noSamples,
 		Doc: "Number of sample windows for throttling replication.",
@@ -329,12 +307,6 @@ var _ = []*Key{
 		Internal: true,
 		Status:   Unsupported, Reason: noTaskDelay,
 		Doc: "Delay after startup before retention, flushing and compaction begin.",
-	}),
-	declare(Brokers, Key{
-		Name: "max.connection.creation.rate", Type: TypeInt, Default: "2147483647",
-		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Status: Unsupported, Reason: noConnectionRate,
-		Doc: "Maximum number of new connections per second, per listener or per broker.",
 	}),
 	declare(Brokers, Key{
 		Name: "max.connections.per.ip.overrides", Type: TypeString, Rule: addressLimits,

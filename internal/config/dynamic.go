@@ -99,7 +99,7 @@ func checkDynamicValue(name, value string) error {
 		return nil
 	}
 	// Kafka accepts 0 for these two at startup only: no client could connect to revert the change.
-	if name == MaxConnections.Name || name == "max.connection.creation.rate" {
+	if name == MaxConnections.Name || name == MaxConnectionCreationRate.Name {
 		k = &Key{Name: name, Type: k.Type, Rule: atLeast(1)}
 	}
 	return k.Check(value)

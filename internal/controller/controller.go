@@ -232,6 +232,7 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, allocateProducerIDs)
 	handle(c, h, c.decideAssignReplicasToDirs)
 	handle(c, h, alterPartitions)
+	handle(c, h, alterClientQuotas)
 	h.Handle(protocol.ElectLeaders, c.handleElectLeaders)
 	h.Handle((*protocol.BrokerRegistrationRequest)(nil).Key(), c.handleRegistration)
 	if c.Standalone {

@@ -58,6 +58,8 @@ func checkRequestSize(request protocol.Message) error {
 		err = CheckLimit(len(m.Deletions)+len(m.Upsertions), MaxRecordsPerRequest, "credentials")
 	case *protocol.AlterConfigsRequest, *protocol.IncrementalAlterConfigsRequest:
 		err = checkChangesSize(configChanges(m))
+	case *protocol.AlterClientQuotasRequest:
+		err = CheckLimit(len(m.Entries), MaxRecordsPerRequest, "entities")
 	case *protocol.ElectLeadersRequest:
 		for i := range m.TopicPartitions {
 			n += max(len(m.TopicPartitions[i].Partitions), 1)

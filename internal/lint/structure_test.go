@@ -53,6 +53,7 @@ var mayImport = map[string][]string{
 		"internal/commitlog/epochs", "internal/pool", "internal/protocol", "internal/timing", "internal/record",
 		"internal/config", "internal/retention", "internal/throttle", "internal/vfs",
 	},
+	"internal/quota":    {"internal/protocol", "internal/throttle"},
 	"internal/metadata": {"internal/protocol", "internal/record"},
 
 	"internal/replica/isr": {"internal/metadata", "internal/protocol", "internal/record"},
@@ -72,6 +73,7 @@ var mayImport = map[string][]string{
 
 	"internal/controller": {
 		"internal/auth/sasl",
+		"internal/quota",
 		"internal/rpc",
 		"internal/config", "internal/metadata", "internal/protocol", "internal/timing",
 		"internal/retention",
@@ -103,6 +105,7 @@ var mayImport = map[string][]string{
 	"internal/server": {"internal/metrics", "internal/pool", "internal/protocol", "internal/timing"},
 	"internal/broker": {
 		"internal/auth/sasl",
+		"internal/quota",
 		"internal/auth", "internal/rpc",
 		"internal/commitlog", "internal/config", "internal/controller", "internal/coordinator",
 		"internal/coordinator/group",
@@ -112,6 +115,7 @@ var mayImport = map[string][]string{
 	"internal/ops": {},
 	"internal/node": {
 		"internal/auth/sasl",
+		"internal/quota",
 		"internal/audit",
 		"internal/auth",
 		"internal/rpc",

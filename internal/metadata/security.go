@@ -6,6 +6,7 @@ import (
 	"iter"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/benbjohnson/immutable"
 
@@ -83,13 +84,18 @@ func (i *Image) Quota(entity []protocol.ClientQuotaRecordEntityData, key string)
 func credentialKey(user string, mechanism int8) string { return string([]byte{byte(mechanism)}) + user }
 
 func quotaKey(entity []protocol.ClientQuotaRecordEntityData, key string) string {
-	var b []byte
-	for _, e := range entity {
-		if b = fmt.Appendf(b, "%q", e.EntityType); e.EntityName != nil {
-			b = fmt.Appendf(b, "=%q", *e.EntityName)
+	return QuotaEntityName(entity) + "\x00" + key
+}
+
+// QuotaEntityName returns a string that identifies an entity, such as `client-id=<default>,user="alice"`.
+func QuotaEntityName(entity []protocol.ClientQuotaRecordEntityData) string {
+	parts := make([]string, len(entity))
+	for i, e := range entity {
+		if parts[i] = e.EntityType + "=<default>"; e.EntityName != nil {
+			parts[i] = fmt.Sprintf("%s=%q", e.EntityType, *e.EntityName)
 		}
 	}
-	return string(b) + "\x00" + key
+	return strings.Join(parts, ",")
 }
 
 // IsSecurityRecord reports whether r changes an ACL, SCRAM credential, delegation token or client quota.

@@ -22,6 +22,7 @@ const (
 	ClosedShutdown                         // the broker is shutting down
 	ClosedDiskStall                        // a request was pending while a log directory stalled
 	RejectedIP                             // max.connections.per.ip exceeded
+	RejectedRate                           // connection_creation_rate exceeded
 	ClosedHandshake                        // the TLS handshake failed
 	ClosedWrongProtocol                    // plaintext on a TLS listener, or the reverse
 	ClosedAuthTimeout                      // not authenticated in time
@@ -32,6 +33,7 @@ const (
 var closeNames = [closeReasons]string{
 	"peer", "idle", "slow_request", "stalled_response", "bad_frame", "bad_request",
 	"handler", "panic", "short_file", "shutdown", "disk_stall", "max_connections_per_ip",
+	"connection_creation_rate",
 	"tls_handshake", "wrong_protocol", "authentication_timeout", "unauthenticated_evicted",
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
 	"github.com/travisjeffery/jocko/internal/ops"
+	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replication"
@@ -68,6 +69,7 @@ type Node struct {
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server
+	quotas           *quota.Manager
 	ops              *ops.Server
 	sasl             authentication
 	audit            auditLoggers
@@ -218,6 +220,9 @@ func (n *Node) startTelemetryForwarder(comps *components) *broker.Forwarder {
 
 // configure applies changes to the broker's dynamic configs.
 func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
+	if delta == nil || delta.Quotas {
+		n.quotas.Load(next.Quotas())
+	}
 	if delta != nil && len(delta.ChangedConfigs) == 0 {
 		return
 	}
@@ -227,6 +232,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	n.dirs.SetProducerExpiry(config.ProducerIDExpirationMs.In(cfg))
 	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
 		zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)))
+	n.quotas.SetConnectionRate(config.MaxConnectionCreationRate.In(cfg))
 	n.setLogLevel(next)
 	n.dirs.Moves.Set(config.ReplicaAlterLogDirsIoMaxBytesPerSecond.In(cfg))
 	if n.replicating != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
@@ -90,9 +91,11 @@ func cancelOnRaftFailure(ctx context.Context, log *raft.Node) (context.Context, 
 // bind reserves the addresses of the client listeners. They refuse connections until serve opens them.
 func (n *Node) bind(comps *components) (err error) {
 	cfg := n.static
+	n.quotas = quota.NewManager(config.QuotaBursts(cfg))
 	n.server, err = server.Listen(server.Options{
 		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: serverListeners(cfg, n.endpoints.Listen),
-		Metrics: &n.metrics.Server, Log: n.env.Logger,
+		ChargeConnection: n.quotas.ChargeConnection,
+		Metrics:          &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{
 			MaxConnections:      maxConnections(n.env.Files, cfg),
 			MaxConnectionsPerIP: zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)),
@@ -187,8 +190,8 @@ func (n *Node) build(comps *components) {
 		Store: n.store, Config: n.brokerConfig, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
 		Replicas: n.replicas, Dirs: n.dirs,
-		Groups: n.groups, Transactions: n.txns,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
+		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
 		Authorizer: n.env.Authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,

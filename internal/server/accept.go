@@ -37,7 +37,7 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 		}
 		backoff = 0
 		l.stats.Accepted.Inc()
-		if !s.admit(ctx, l, nc) {
+		if !s.limitRate(ctx, l, nc) || !s.admit(ctx, l, nc) {
 			_ = nc.Close()
 			continue
 		}
@@ -53,6 +53,29 @@ func (s *Server) accept(ctx context.Context, l *listener) error {
 			c.serve()
 			s.releaseSlot(l, ip)
 		}()
+	}
+}
+
+// limitRate applies the connection rate limits (KIP-612). It returns false if the client's address has exceeded its
+// quota or ctx ends.
+func (s *Server) limitRate(ctx context.Context, l *listener, nc net.Conn) bool {
+	if s.opt.ChargeConnection == nil {
+		return true
+	}
+	delay, ok := s.opt.ChargeConnection(addrOf(nc))
+	if !ok {
+		l.stats.CountClose(metrics.RejectedRate)
+		s.opt.Log.Debug("connection rejected: connection_creation_rate exceeded", "listener", l.Name,
+			"address", nc.RemoteAddr())
+	}
+	if delay == 0 {
+		return ok
+	}
+	select {
+	case <-time.After(delay):
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 

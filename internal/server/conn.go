@@ -230,6 +230,8 @@ func (c *Conn) waitThrottle() error {
 	select {
 	case <-t.C:
 		return nil
+	case <-c.srv.stopping:
+		return errDraining
 	case <-c.ctx.Done():
 		return c.ctx.Err()
 	}
@@ -259,9 +261,12 @@ func (c *Conn) callStart(f *protocol.Frame) (finish Finish, err error) {
 			finish, err = nil, c.panicked(v)
 		}
 	}()
-	// A throttling response may have been sent while this request was being read.
-	if err := c.waitThrottle(); err != nil {
-		return nil, err
+	// A throttling response may have been sent while this request was being read. A large request proceeds anyway,
+	// because it holds memory that other clients need.
+	if len(f.Bytes()) <= scratchSize || c.throttledUntil.Load() == math.MaxInt64 {
+		if err := c.waitThrottle(); err != nil {
+			return nil, err
+		}
 	}
 	c.noWait = false
 	return c.srv.opt.Handler.Start(c, f)

@@ -74,6 +74,12 @@ func (in *input) next() (*protocol.Frame, error) {
 	if err := in.admit(size); err != nil {
 		return nil, err
 	}
+	if size > scratchSize && in.c.throttledUntil.Load() != 0 { // wait before claiming memory
+		in.c.reads.end()
+		if err := in.c.waitThrottle(); err != nil {
+			return nil, err
+		}
+	}
 	f, err := in.frame(int(size))
 	if err != nil {
 		return nil, err

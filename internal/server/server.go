@@ -80,8 +80,11 @@ type Options struct {
 	Listeners []Listener
 	Handler   Handler
 	Limits    Limits
-	Metrics   *metrics.Server
-	Log       *slog.Logger
+	// ChargeConnection, if not nil, applies connection rate limits. If ok is false, the connection is closed.
+	// Otherwise the listener waits for delay before it serves the connection.
+	ChargeConnection func(netip.Addr) (delay time.Duration, ok bool)
+	Metrics          *metrics.Server
+	Log              *slog.Logger
 
 	// Socket buffer sizes in bytes (socket.send.buffer.bytes and socket.receive.buffer.bytes). With 0 or less, the
 	// OS tunes them automatically.

@@ -1,5 +1,5 @@
 // Package throttle limits the byte rate of background work, such as follower catch-up, log compaction and moves
-// between log directories.
+// between log directories, and of clients that have a quota.
 //
 // The main type is Rate. Recorded bytes are repaid with a delay before more work proceeds, so the limit holds on
 // average regardless of chunk size.
@@ -53,6 +53,13 @@ func (r *Rate) Reset(bytes float64) {
 // at a limit of 0.
 func (r *Rate) Reserve(bytes int, burst time.Duration) time.Duration {
 	return max(r.addDebt(bytes, -burst, unlimitedDebt), 0)
+}
+
+// Credit returns the time since the debt was paid off. It is negative while there is debt.
+func (r *Rate) Credit() time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.debtUntil)
 }
 
 // Record charges bytes to the limit.

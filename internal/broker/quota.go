@@ -1,0 +1,147 @@
+package broker
+
+import (
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/quota"
+	"github.com/travisjeffery/jocko/internal/server"
+)
+
+// requestQuotas holds the quotas that a request is charged to. A nil bucket is unlimited.
+type requestQuotas struct {
+	time *quota.Bucket // request_percentage
+	// usage is the quota that is specific to the API, and kind its kind.
+	usage *quota.Bucket
+	kind  quota.Kind
+}
+
+// findQuotas sets the quotas of a request. It runs in Start.
+func (b *Broker) findQuotas(rq *Request) {
+	if !b.Quotas.Active() {
+		return
+	}
+	q, user := &rq.quotas, rq.connection().principal.Name
+	switch rq.Header.Key {
+	case protocol.SaslHandshake, protocol.SaslAuthenticate, protocol.WriteTxnMarkers:
+		return // exempt, as in Kafka
+	case protocol.Produce:
+		q.usage, q.kind = b.Quotas.Find(quota.Produce, user, rq.ClientID()), quota.Produce
+	case protocol.Fetch:
+		q.usage, q.kind = b.Quotas.Find(quota.Fetch, user, rq.ClientID()), quota.Fetch
+	case protocol.CreateTopics, protocol.CreatePartitions, protocol.DeleteTopics:
+		q.usage, q.kind = b.Quotas.Find(quota.Mutation, user, rq.ClientID()), quota.Mutation
+	}
+	q.time = b.Quotas.Find(quota.Request, user, rq.ClientID())
+}
+
+// Bounds on the time that one step of a request is charged. Go cannot measure a goroutine's CPU time, so the charge is
+// elapsed time, which must not include a rebalance, a commit or a disk stall.
+const (
+	maxLocalCharge   = 100 * time.Millisecond // APIs that this broker computes
+	maxWaitingCharge = time.Millisecond       // APIs that wait for a coordinator, the controller or other replicas
+)
+
+// chargeTime charges the time since start to the client's request quota.
+func (rq *Request) chargeTime(start time.Time) {
+	if rq.quotas.time == nil {
+		return
+	}
+	limit := maxWaitingCharge
+	switch rq.Header.Key {
+	case protocol.Produce, protocol.Fetch, protocol.ListOffsets, protocol.Metadata, protocol.DescribeAcls,
+		protocol.DescribeConfigs, protocol.DescribeLogDirs, protocol.DescribeProducers,
+		protocol.DescribeTopicPartitions:
+		limit = maxLocalCharge
+	}
+	rq.quotas.time.Charge(int(min(time.Since(start), limit)))
+}
+
+// exceeded reports whether the client is over one of the quotas.
+func (q *requestQuotas) exceeded() bool { return q.usage.Throttle() > 0 || q.time.Throttle() > 0 }
+
+// throttleMs returns the throttle time for a request's response, in milliseconds, and counts it in the metrics. It
+// rounds up, so that a client that waits is within its quota again.
+func (b *Broker) throttleMs(rq *Request) int32 {
+	q := &rq.quotas
+	d, kind := q.usage.Throttle(), q.kind
+	if t := q.time.Throttle(); t > d {
+		d, kind = t, quota.Request
+	}
+	if d == 0 {
+		return 0
+	}
+	ms := (d + time.Millisecond - 1).Milliseconds()
+	b.throttled[kind].requests.Add(1)
+	b.throttled[kind].ms.Add(ms)
+	return int32(ms)
+}
+
+// setThrottleTime sets the ThrottleTimeMs field of a response, which not all versions encode, and returns the pause.
+func (b *Broker) setThrottleTime(rq *Request, response protocol.Message) server.After {
+	ms := b.throttleMs(rq)
+	if ms == 0 {
+		return server.After{}
+	}
+	if field := reflect.ValueOf(response).Elem().FieldByName("ThrottleTimeMs"); field.IsValid() {
+		field.SetInt(int64(ms))
+	}
+	return pauseFor(ms)
+}
+
+// pauseFor enforces a throttle time on clients that ignore it (KIP-219).
+func pauseFor(ms int32) server.After {
+	if ms <= 0 {
+		return server.After{}
+	}
+	return server.After{PauseUntil: time.Now().Add(time.Duration(ms) * time.Millisecond)}
+}
+
+// throttleStats counts the throttled responses for one kind of quota, and their total throttle time.
+type throttleStats struct{ requests, ms atomic.Int64 }
+
+func (b *Broker) collectQuotas(emit metrics.Emit) {
+	for kind := range b.throttled {
+		s := &b.throttled[kind]
+		emit(metrics.QuotaThrottledRequests, float64(s.requests.Load()), quota.Keys[kind])
+		emit(metrics.QuotaThrottleTime, float64(s.ms.Load())/1000, quota.Keys[kind])
+	}
+}
+
+// mutations charges the partitions that one request creates or deletes to controller_mutation_rate (KIP-599).
+type mutations struct {
+	bucket  *quota.Bucket
+	strict  bool           // the client understands THROTTLING_QUOTA_EXCEEDED; older ones are only throttled
+	charged map[string]int // by topic
+}
+
+// admit charges a topic's partitions and reports whether the operation may proceed. A client without debt may
+// exceed its quota by any amount.
+func (m *mutations) admit(topic string, partitions int) bool {
+	if m.bucket == nil || partitions <= 0 {
+		return true
+	}
+	if m.strict && m.bucket.Throttle() > 0 {
+		return false
+	}
+	if m.charged == nil {
+		m.charged = make(map[string]int)
+	}
+	partitions = min(partitions, controller.MaxRecordsPerRequest) // the controller rejects more
+	m.charged[topic] += partitions
+	m.bucket.Charge(partitions)
+	return true
+}
+
+// refundRejected refunds the charge for a topic if the controller rejected the operation. After a timeout it may still
+// take effect.
+func (m *mutations) refundRejected(topic string, code int16) {
+	if code != 0 && code != int16(protocol.ErrRequestTimedOut) {
+		m.bucket.Charge(-m.charged[topic])
+		delete(m.charged, topic)
+	}
+}
