@@ -39,12 +39,13 @@ import (
 
 // A Broker is a running broker.
 type Broker struct {
-	tb     testing.TB
-	config config.Map
-	logger *slog.Logger
-	users  map[string]string // passwords by name
-	memory vfs.FS            // nil if the data is in a directory
-	host   *brokerHost       // nil for a standalone broker
+	tb        testing.TB
+	config    config.Map
+	logger    *slog.Logger
+	users     map[string]string // passwords by name
+	memory    vfs.FS            // nil if the data is in a directory
+	host      *brokerHost       // nil for a standalone broker
+	authority *authority        // nil without TLS
 
 	mu         sync.Mutex
 	addr       string // set by the first start
@@ -62,6 +63,7 @@ type options struct {
 	dir       string
 	logger    *slog.Logger
 	users     map[string]string // passwords by name
+	authority *authority        // nil without TLS
 }
 
 // Dir stores the data in a directory, which outlives the broker, instead of in memory.
@@ -111,6 +113,9 @@ func newBroker(tb testing.TB, opts []Option) *Broker {
 	if len(o.users) > 0 {
 		b.config["listeners"] = "SASL_PLAINTEXT://127.0.0.1:0"
 		enableSASL(b.config, o.users)
+	}
+	if o.authority != nil {
+		b.enableTLS(o.authority)
 	}
 	for _, kv := range o.overrides {
 		key, value, _ := strings.Cut(kv, "=")
@@ -170,8 +175,9 @@ func (b *Broker) start() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.node, b.killSwitch, b.stop, b.done, b.addr = n, ks, stop, done, n.Addr()
-	name, _, _ := strings.Cut(b.config["listeners"], "://")
-	b.config["listeners"] = name + "://" + b.addr
+	first, others, _ := strings.Cut(b.config["listeners"], ",")
+	name, _, _ := strings.Cut(first, "://")
+	b.config["listeners"] = strings.TrimSuffix(name+"://"+b.addr+","+others, ",")
 	return nil
 }
 

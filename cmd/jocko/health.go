@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -31,7 +32,10 @@ the response. Exit codes: 0 healthy, 1 unhealthy or no response, 2 usage error.
 
 A broker is live as long as its process responds, including during log recovery. It is ready when
 it serves clients and has caught up after a restart. Restart a broker that is not live. In a
-rolling update, wait until a broker is ready before stopping the next one.`,
+rolling update, wait until a broker is ready before stopping the next one.
+
+If the endpoint uses TLS, so does this command, without verifying the certificate. Health checks
+need no credentials.`,
 		Example: `  jocko health
   jocko health --live --admin kafka-1:8080`,
 		Args: maxArgs(0),
@@ -75,11 +79,25 @@ const maxHealthResponse = 4 << 10
 
 // probeHealth returns the body of a 200 response. Any other status is an error.
 func probeHealth(ctx context.Context, addr, path string) (string, error) {
-	rq, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+addr+path, nil)
+	status, err := probeURL(ctx, "http", addr, path)
+	if errors.Is(err, errRequiresTLS) {
+		return probeURL(ctx, "https", addr, path)
+	}
+	return status, err
+}
+
+var errRequiresTLS = errors.New("the admin endpoint requires TLS")
+
+func probeURL(ctx context.Context, scheme, addr, path string) (string, error) {
+	rq, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+"://"+addr+path, nil)
 	if err != nil {
 		return "", usagef("--admin %s: invalid address", addr)
 	}
-	rsp, err := http.DefaultClient.Do(rq)
+	// Like a Kubernetes probe, this does not verify the certificate: it sends no secret, and usually connects to an
+	// address that the certificate does not name.
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig, transport.DisableKeepAlives = &tls.Config{InsecureSkipVerify: true}, true
+	rsp, err := transport.RoundTrip(rq)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "", fmt.Errorf("timed out waiting for %s", addr)
 	}
@@ -87,6 +105,9 @@ func probeHealth(ctx context.Context, addr, path string) (string, error) {
 		return "", fmt.Errorf("cannot connect to %s: no broker has its admin.listener there", addr)
 	}
 	defer rsp.Body.Close()
+	if rsp.StatusCode == http.StatusBadRequest && scheme == "http" { // before the body: the server resets the connection
+		return "", errRequiresTLS
+	}
 	body, err := io.ReadAll(io.LimitReader(rsp.Body, maxHealthResponse))
 	if err != nil {
 		return "", err

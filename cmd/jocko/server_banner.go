@@ -18,7 +18,11 @@ func (s *serverRun) reportReady(n *node.Node) {
 	s.logger.Info("broker ready", "seconds", inSeconds(took), "listeners", advertisedAddrs(r.Listeners),
 		"admin", n.AdminAddr(), "dirs", strings.Join(r.Dirs, ","), "partitions", r.Partitions,
 		"bytes", r.Bytes, "clean_shutdown", r.Clean, "disk_usage_percent", r.Ceiling, "cluster", n.ClusterID(), "node", r.Node, "nodes", r.Nodes)
-	exposed := exposedAddrs(r.Listeners)
+	exposed := exposedAddrs(r.Listeners, func(l node.ListenerReport) bool { return l.Open })
+	unencrypted := exposedAddrs(r.Listeners, func(l node.ListenerReport) bool { return !l.Open && !l.Protocol.UsesTLS() })
+	if unencrypted != "" {
+		s.logger.Warn("plaintext listener is exposed; records and credentials are not encrypted", "listeners", unencrypted)
+	}
 	if exposed != "" {
 		s.logger.Warn("unauthenticated listener is exposed; any client can read, write and delete all data",
 			"listeners", exposed)
@@ -32,7 +36,11 @@ func (s *serverRun) reportReady(n *node.Node) {
 	}
 	fmt.Fprintf(&b, "  disk     %s\n", describeDiskPolicy(r.Ceiling))
 	if admin := n.AdminAddr(); admin != "" {
-		fmt.Fprintf(&b, "  admin    http://%s/metrics\n", admin)
+		scheme := "http"
+		if r.AdminTLS {
+			scheme = "https"
+		}
+		fmt.Fprintf(&b, "  admin    %s://%s/metrics\n", scheme, admin)
 	}
 	fmt.Fprintf(&b, "  cluster  %s\n", n.ClusterID())
 	if r.Cluster != "" {
@@ -40,8 +48,11 @@ func (s *serverRun) reportReady(n *node.Node) {
 			r.Cluster)
 	}
 	if exposed != "" {
-		fmt.Fprintf(&b, "Warning: any client that can reach %s can read, write and delete all data. This version "+
-			"supports neither TLS nor authentication.\n", exposed)
+		fmt.Fprintf(&b, "Warning: any client that can reach %s can read, write and delete all data. "+
+			"Enable TLS and authentication before production use.\n", exposed)
+	}
+	if unencrypted != "" {
+		fmt.Fprintf(&b, "Warning: traffic to %s is not encrypted.\n", unencrypted)
 	}
 	fmt.Fprintf(&b, "Next: %s\n", nextCommand(r))
 	fmt.Fprint(s.out, b.String())
@@ -94,12 +105,12 @@ func advertisedAddrs(listeners []node.ListenerReport) string {
 	return strings.Join(all, ", ")
 }
 
-// exposedAddrs lists the listeners that are not bound to loopback, or returns "" if there are none.
-func exposedAddrs(listeners []node.ListenerReport) string {
+// exposedAddrs lists the selected listeners that are not bound to loopback, or returns "" if there are none.
+func exposedAddrs(listeners []node.ListenerReport, selected func(node.ListenerReport) bool) string {
 	var exposed []string
 	for _, l := range listeners {
 		ip := net.ParseIP(l.Host)
-		if l.Host != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		if selected(l) && l.Host != "localhost" && (ip == nil || !ip.IsLoopback()) {
 			exposed = append(exposed, fmt.Sprintf("%s (bound to %s)", l.Advertised,
 				cmp.Or(l.Host, "all interfaces")))
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -16,7 +17,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 ) *protocol.AlterConfigsResponse {
 	type resource = protocol.AlterConfigsRequestAlterConfigsResource
 	type result = protocol.AlterConfigsResponseAlterConfigsResourceResponse
-	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+	invalid, next := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
@@ -25,6 +26,9 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 		}
 		if err == nil {
 			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
+		}
+		if err == nil {
+			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)
@@ -49,6 +53,18 @@ func (b *Broker) alterConfigs(ctx context.Context, rq *Request,
 func (b *Broker) checkTargetBroker(resourceType int8, name string) error {
 	if resourceType == metadata.BrokerLoggerResource || resourceType == metadata.BrokerResource && name != "" {
 		return b.checkSelf(name)
+	}
+	return nil
+}
+
+// checkTLSChange rejects a change of this broker's own configs that would break a TLS listener. It reads the files
+// that the request names, so it must run only after authorization (CVE-2026-112375).
+func (b *Broker) checkTLSChange(rq *Request, resourceType int8, name string, next *config.Broker) error {
+	if b.CheckTLS == nil || next == nil || resourceType != metadata.BrokerResource || name == "" {
+		return nil
+	}
+	if err := b.CheckTLS(b.config(rq), next); err != nil {
+		return protocol.Reject(protocol.ErrInvalidRequest, "Invalid TLS configuration: "+err.Error())
 	}
 	return nil
 }

@@ -16,7 +16,7 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 ) *protocol.IncrementalAlterConfigsResponse {
 	type resource = protocol.IncrementalAlterConfigsRequestAlterConfigsResource
 	type result = protocol.IncrementalAlterConfigsResponseAlterConfigsResourceResponse
-	invalid := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
+	invalid, next := controller.ValidateBrokerConfigs(rq.Image, m, b.Store.Self(), b.config(rq))
 	var denied []result
 	m.Resources = slices.DeleteFunc(m.Resources, func(r resource) bool {
 		err := rq.checkConfigs(r.ResourceType, r.ResourceName, alterConfigPermissions)
@@ -25,6 +25,9 @@ func (b *Broker) incrementalAlterConfigs(ctx context.Context, rq *Request,
 		}
 		if err == nil {
 			err = invalid[metadata.Resource{Type: r.ResourceType, Name: r.ResourceName}]
+		}
+		if err == nil {
+			err = b.checkTLSChange(rq, r.ResourceType, r.ResourceName, next)
 		}
 		if err != nil {
 			code, text := protocol.CodeAndText(err)

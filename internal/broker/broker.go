@@ -32,10 +32,12 @@ import (
 
 // Options configures a Broker.
 type Options struct {
-	Store      *metadata.Store
-	Config     func(*metadata.Image) *config.Broker // effective broker config under an image
-	Quorum     func() metadata.Quorum               // status of the metadata quorum
-	Controller *controller.Client                   // sends requests to the active controller
+	Store  *metadata.Store
+	Config func(*metadata.Image) *config.Broker // effective broker config under an image
+	// CheckTLS, if set, validates a change of this broker's configs against the TLS listeners. It reads files.
+	CheckTLS   func(before, after *config.Broker) error
+	Quorum     func() metadata.Quorum // status of the metadata quorum
+	Controller *controller.Client     // sends requests to the active controller
 	// ProducerIDs allocates IDs for producers without a transactional ID.
 	ProducerIDs *controller.ProducerIDs
 	Replicas    *replica.Replicas

@@ -7,6 +7,14 @@ var (
 		JockoOnly: true,
 		Doc:       "Address of the admin HTTP endpoint, which serves metrics, health checks and pprof. An empty value disables it.",
 	})}
+	AdminSSLEnable = Bool{declare(Brokers, Key{
+		Name: "admin.ssl.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,
+		Doc: "Whether the admin endpoint uses TLS, configured by listener.name.admin.ssl.* or else ssl.*. ssl.client.auth applies only with that prefix, and never to health checks.",
+	})}
+	AdminCredentialsFile = Text{declare(Brokers, Key{
+		Name: "admin.credentials.file", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "File with the credentials that the admin endpoint requires, except for health checks. Each line is a bearer token or user:password. It is reloaded when it changes.",
+	})}
 	AdminPprofEnable = Bool{declare(Brokers, Key{
 		Name: "admin.pprof.enable", Type: TypeBoolean, Default: "false", JockoOnly: true,
 		Doc: "Whether the admin endpoint serves Go's profiles under /debug/pprof.",

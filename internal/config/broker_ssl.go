@@ -1,156 +1,160 @@
 package config
 
-const noTLS = "TLS is not supported in this version."
+// Kafka's broker keys for TLS. Each may have a listener prefix; see ForListener.
+var (
+	SSLAllowDNChanges = Bool{declare(Brokers, Key{
+		Name: "ssl.allow.dn.changes", Type: TypeBoolean, Default: "false",
+		Doc: "Whether a dynamic config change may select a certificate with a different distinguished name. Replacing the contents of a file is not restricted.",
+	})}
+	SSLAllowSANChanges = Bool{declare(Brokers, Key{
+		Name: "ssl.allow.san.changes", Type: TypeBoolean, Default: "false",
+		Doc: "Whether a dynamic config change may select a certificate that lacks some of the current subject alternative names. Replacing the contents of a file is not restricted.",
+	})}
+	SSLCipherSuites = List{declare(Brokers, Key{
+		Name: "ssl.cipher.suites", Type: TypeList, Importance: Medium, Mode: PerBroker,
+		Doc: "Enabled cipher suites, by their Java names. If empty, Go's secure defaults apply. The TLS 1.3 suites can only be enabled together.",
+	})}
+	SSLClientAuth = Text{declare(Brokers, Key{
+		Name: "ssl.client.auth", Type: TypeString, Default: "none", Rule: oneOf("required",
+			"requested", "none"), Importance: Medium, Mode: PerBroker,
+		Doc: "Whether clients must present a certificate that the truststore trusts. On a SASL_SSL listener it applies only with the listener's prefix.",
+	})}
+	SSLEnabledProtocols = List{declare(Brokers, Key{
+		Name: "ssl.enabled.protocols", Type: TypeList, Default: "TLSv1.2,TLSv1.3",
+		Importance: Medium, Mode: PerBroker,
+		Doc: "Enabled TLS versions. Versions before TLSv1.2 are never enabled.",
+	})}
+	SSLKeyPassword = Text{declare(Brokers, Key{
+		Name: "ssl.key.password", Type: TypePassword, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "Password of an encrypted PEM key, or of the key in a JKS keystore if it differs from ssl.keystore.password.",
+	})}
+	SSLKeystoreCertificateChain = Text{declare(Brokers, Key{
+		Name: "ssl.keystore.certificate.chain", Type: TypePassword, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "Certificate chain as PEM, instead of ssl.keystore.location.",
+	})}
+	SSLKeystoreKey = Text{declare(Brokers, Key{
+		Name: "ssl.keystore.key", Type: TypePassword, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "Private key as PEM, for ssl.keystore.certificate.chain.",
+	})}
+	SSLKeystoreLocation = Text{declare(Brokers, Key{
+		Name: "ssl.keystore.location", Type: TypeString, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "PEM, PKCS12 or JKS file with the private key and its certificate chain. It is reloaded when it changes.",
+	})}
+	SSLKeystorePassword = Text{declare(Brokers, Key{
+		Name: "ssl.keystore.password", Type: TypePassword, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "Password of a PKCS12 or JKS keystore.",
+	})}
+	SSLPrincipalMappingRules = Text{declare(Brokers, Key{
+		Name: "ssl.principal.mapping.rules", Type: TypeString, Default: "DEFAULT",
+		Doc: "Rules that map a client certificate's distinguished name to a principal: DEFAULT or RULE:pattern/replacement/[LU], separated by commas. Patterns use RE2 syntax.",
+	})}
+	SSLTruststoreCertificates = Text{declare(Brokers, Key{
+		Name: "ssl.truststore.certificates", Type: TypePassword, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "Trusted certificates as PEM, instead of ssl.truststore.location.",
+	})}
+	SSLTruststoreLocation = Text{declare(Brokers, Key{
+		Name: "ssl.truststore.location", Type: TypeString, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "PEM, PKCS12 or JKS file with the certificates that client certificates are verified against. It is reloaded when it changes.",
+	})}
+	SSLTruststorePassword = Text{declare(Brokers, Key{
+		Name: "ssl.truststore.password", Type: TypePassword, Null: true, Importance: Medium,
+		Mode: PerBroker,
+		Doc:  "Password of a PKCS12 or JKS truststore.",
+	})}
+)
 
-// Kafka's broker keys for TLS.
+// Jocko's own keys for TLS and for connections that have not authenticated yet.
+var (
+	SSLKeyLocation = Text{declare(Brokers, Key{
+		Name: "ssl.key.location", Type: TypeString, Null: true, Importance: Medium, Mode: PerBroker, JockoOnly: true,
+		Doc: "PEM file with the private key, if ssl.keystore.location holds only the certificate chain. It is reloaded when it changes.",
+	})}
+	ConnectionAuthenticationTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "connection.authentication.timeout.ms", Type: TypeInt, Default: "10000", Rule: atLeast(1), JockoOnly: true,
+		Doc: "Time that a new connection has to complete the TLS handshake and SASL authentication.",
+	})}
+	MaxUnauthenticatedConnections = Int{declare(Brokers, Key{
+		Name: "max.unauthenticated.connections", Type: TypeInt, Default: "4096", Rule: atLeast(1), JockoOnly: true,
+		Doc: "Maximum number of connections that are in the TLS handshake or SASL authentication. At the limit, each new connection closes the oldest of them.",
+	})}
+)
+
+// Kafka's TLS keys that have no effect.
 var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "principal.builder.class", Type: TypeClass,
 		Default:    "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
 		Importance: Medium, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring it would change the principals that ACLs refer to. Use ssl.principal.mapping.rules.",
 		Doc: "Java class that derives a principal from a connection.",
 	}),
 	declare(Brokers, Key{
 		Name: "security.inter.broker.protocol", Type: TypeString, Default: "PLAINTEXT",
 		Rule: oneOf("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"), Importance: Medium,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "Nodes connect to each other on cluster.listener, which always uses TLS.",
 		Doc: "Security protocol between brokers, if inter.broker.listener.name is not set.",
 	}),
 	declare(Brokers, Key{
 		Name: "security.providers", Type: TypeString, Null: true,
-		Status: Rejected, Reason: noTLS,
+		Status: Rejected, Reason: "Java security providers cannot be loaded, and ignoring them could change which clients are trusted.",
 		Doc: "Java security providers.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.allow.dn.changes", Type: TypeBoolean, Default: "false",
-		Status: Rejected, Reason: noTLS,
-		Doc: "Whether a replacement certificate may have a different distinguished name.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.allow.san.changes", Type: TypeBoolean, Default: "false",
-		Status: Rejected, Reason: noTLS,
-		Doc: "Whether a replacement certificate may have different subject alternative names.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.cipher.suites", Type: TypeList, Importance: Medium, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Enabled cipher suites.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.client.auth", Type: TypeString, Default: "none", Rule: oneOf("required",
-			"requested", "none"), Importance: Medium, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Whether clients must present a certificate.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.enabled.protocols", Type: TypeList, Default: "TLSv1.2,TLSv1.3",
-		Importance: Medium, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Enabled TLS versions.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.endpoint.identification.algorithm", Type: TypeString, Default: "https",
 		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "It applies to the connections that Kafka's brokers open. Nodes connect to each other on cluster.listener, which always uses TLS.",
 		Doc: "How a server's name is checked against its certificate.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.engine.factory.class", Type: TypeClass, Null: true, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: Rejected, Reason: "Java classes cannot be loaded, and ignoring it could change which clients are trusted.",
 		Doc: "Java class that creates TLS engines.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.key.password", Type: TypePassword, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Password of the private key.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.keymanager.algorithm", Type: TypeString, Default: "SunX509", Importance: Medium,
 		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
 		Doc: "Algorithm of Java's key manager.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.keystore.certificate.chain", Type: TypePassword, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Certificate chain, as PEM.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.keystore.key", Type: TypePassword, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Private key, as PEM.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.keystore.location", Type: TypeString, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "File with the private key and its certificate.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.keystore.password", Type: TypePassword, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Password of the keystore file.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.keystore.type", Type: TypeString, Default: "JKS", Importance: Medium,
 		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "The format is detected from the content.",
 		Doc: "Format of the keystore file.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.principal.mapping.rules", Type: TypeString, Default: "DEFAULT",
-		Status: Rejected, Reason: noTLS,
-		Doc: "Rules that map a certificate's distinguished name to a principal.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.protocol", Type: TypeString, Default: "TLSv1.3", Importance: Medium,
 		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "ssl.enabled.protocols selects the TLS versions.",
 		Doc: "TLS version used to create SSL contexts.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.provider", Type: TypeString, Null: true, Importance: Medium, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
 		Doc: "Java security provider of TLS.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.secure.random.implementation", Type: TypeString, Null: true, Mode: PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
 		Doc: "Java's random number generator of TLS.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.trustmanager.algorithm", Type: TypeString, Default: "PKIX", Importance: Medium,
 		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
 		Doc: "Algorithm of Java's trust manager.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.truststore.certificates", Type: TypePassword, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Trusted certificates, as PEM.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.truststore.location", Type: TypeString, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "File with the trusted certificates.",
-	}),
-	declare(Brokers, Key{
-		Name: "ssl.truststore.password", Type: TypePassword, Null: true, Importance: Medium,
-		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
-		Doc: "Password of the truststore file.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.truststore.type", Type: TypeString, Default: "JKS", Importance: Medium,
 		Mode:   PerBroker,
-		Status: Rejected, Reason: noTLS,
+		Status: NotNeeded, Reason: "The format is detected from the content.",
 		Doc: "Format of the truststore file.",
 	}),
 }

@@ -36,9 +36,6 @@ func (e *Endpoints) InterBrokerIndex() int {
 	return max(0, slices.IndexFunc(e.Listen, func(l Endpoint) bool { return l.Name == e.InterBroker }))
 }
 
-// plaintext is the name of the default listener.
-const plaintext = "PLAINTEXT"
-
 var endpointPattern = regexp.MustCompile(`^([^/]*)://\[?([0-9a-zA-Z\-%._:]*)\]?:(-?[0-9]+)$`)
 
 // ParseEndpoints parses listeners, advertised.listeners, listener.security.protocol.map and
@@ -150,9 +147,6 @@ func setProtocols(l Lookup, listen []Endpoint) error {
 		if listen[i].Protocol, ok = ParseSecurityProtocol(name); !ok {
 			return &Error{Key: ListenerSecurityProtocolMap.Name, Value: name, Reason: "No such security protocol"}
 		}
-		if p := listen[i].Protocol; p.UsesTLS() {
-			return &Error{Key: Listeners.Name, Value: e.Name + "://" + e.Addr(), Reason: "Its security protocol is " + name + ", but this version supports only PLAINTEXT"}
-		}
 	}
 	return nil
 }
@@ -192,8 +186,8 @@ func advertisedEndpoints(l Lookup, listen []Endpoint) ([]Endpoint, error) {
 	return out, nil
 }
 
-// interBrokerName returns inter.broker.listener.name if it is set, otherwise the listener named PLAINTEXT, otherwise
-// the first listener.
+// interBrokerName returns inter.broker.listener.name if it is set, otherwise the listener named after
+// security.inter.broker.protocol, otherwise the first listener.
 func interBrokerName(l Lookup, listen []Endpoint) (string, error) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(listen, func(e Endpoint) bool { return e.Name == name })
@@ -208,8 +202,8 @@ func interBrokerName(l Lookup, listen []Endpoint) (string, error) {
 		}
 		return name, nil
 	}
-	if has(plaintext) {
-		return plaintext, nil
+	if name := (Text{Brokers.Get("security.inter.broker.protocol")}).In(l); has(name) {
+		return name, nil
 	}
 	return listen[0].Name, nil
 }

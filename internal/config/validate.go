@@ -47,7 +47,7 @@ func checkAll(s *Set, values map[string]string, kind string) error {
 
 // perListener lists the keys that Kafka updates dynamically only with a listener.name.NAME prefix.
 var perListener = []string{
-	"ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key",
+	"ssl.key.location", "ssl.key.password", "ssl.keystore.certificate.chain", "ssl.keystore.key",
 	"ssl.keystore.location", "ssl.keystore.password",
 	"ssl.keystore.type", "ssl.truststore.certificates", "ssl.truststore.location",
 	"ssl.truststore.password", "ssl.truststore.type",

@@ -15,9 +15,11 @@ import (
 // As in Kafka, the broker that receives the request calls it before forwarding, because the
 // controller does not know its static config. Errors that do not depend on the static config are
 // left to the controller.
+//
+// next is the configuration that results if the request changes this broker's own configs, and otherwise nil.
 func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self metadata.BrokerID,
 	cfg *config.Broker,
-) map[metadata.Resource]error {
+) (errs map[metadata.Resource]error, next *config.Broker) {
 	cluster := metadata.Resource{Type: metadata.BrokerResource}
 	own := metadata.Resource{Type: metadata.BrokerResource, Name: strconv.Itoa(int(self))}
 	changes := make(map[metadata.Resource][]resourceChange)
@@ -26,7 +28,7 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 			changes[ch.resource] = append(changes[ch.resource], ch)
 		}
 	}
-	errs := make(map[metadata.Resource]error)
+	errs = make(map[metadata.Resource]error)
 	defaults := img.Config(cluster)
 	for _, r := range []metadata.Resource{cluster, own} {
 		if len(changes[r]) != 1 || checkChangesSize(changes[r]) != nil {
@@ -39,7 +41,8 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 		}
 		set := ch.set(after)
 		if r == own {
-			err = config.CheckBrokerChange(cfg, cfg.Resolve(after, defaults), config.SourceDynamicBroker, set)
+			next = cfg.Resolve(after, defaults)
+			err = config.CheckBrokerChange(cfg, next, config.SourceDynamicBroker, set)
 		} else if err = config.CheckClusterDefaults(cfg, defaults, after, set); err == nil {
 			err = config.CheckBrokerChange(cfg, cfg.Resolve(img.Config(own), after), config.SourceDynamicDefaultBroker, set)
 		}
@@ -49,7 +52,7 @@ func ValidateBrokerConfigs(img *metadata.Image, request protocol.Message, self m
 			defaults = after
 		}
 	}
-	return errs
+	return errs, next
 }
 
 // configChanges returns the changes in an AlterConfigs or IncrementalAlterConfigs request.

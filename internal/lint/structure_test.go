@@ -33,6 +33,7 @@ var mayImport = map[string][]string{
 	"internal/auth/sasl":           {"internal/auth", "internal/config", "internal/protocol"},
 	"internal/auth/acl":            {"internal/auth"},
 	"internal/audit":               {},
+	"internal/auth/certs":          {"internal/config"},
 	"internal/throttle":            {},
 	"internal/timing":              {},
 
@@ -116,6 +117,7 @@ var mayImport = map[string][]string{
 	"internal/node": {
 		"internal/auth/sasl",
 		"internal/quota",
+		"internal/auth/certs",
 		"internal/audit",
 		"internal/auth",
 		"internal/rpc",
@@ -149,6 +151,7 @@ var mayImport = map[string][]string{
 
 	"jockotest": {
 		"internal/auth/sasl",
+		"internal/auth/certs",
 		"internal/config", "internal/node", "internal/server", "internal/virtualnet", "internal/vfs",
 	},
 	"cmd/jocko": {

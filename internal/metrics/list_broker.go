@@ -193,6 +193,13 @@ var (
 	SessionsExpired = requests.counter("jocko_sasl_sessions_expired_total",
 		"kafka.server:type=socket-server-metrics,expired-connections-killed-count",
 		"Connections closed because their SASL session expired without re-authentication.", "listener")
+	UnauthenticatedConnections = requests.gauge("jocko_connections_unauthenticated", "",
+		"Connections that have not completed the TLS handshake or SASL authentication.")
+	CertificateExpiry = requests.gauge("jocko_tls_certificate_expiry_timestamp_seconds", "",
+		"Unix time at which the first certificate of a listener's keystore, or the last of its truststore, expires.",
+		"listener", "store")
+	CertificateReloadFailing = requests.gauge("jocko_tls_reload_failing", "",
+		"1 if a listener's TLS files or configs are invalid, so that it still uses the previous ones.", "listener")
 	AcceptBlocked = requests.counter("jocko_accept_blocked_total",
 		"kafka.network:type=Acceptor,name=AcceptorBlockedPercent",
 		"Times a connection limit stopped a listener from accepting.", "listener")

@@ -70,6 +70,7 @@ type Node struct {
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server
 	quotas           *quota.Manager
+	certs            listenerCerts
 	ops              *ops.Server
 	sasl             authentication
 	audit            auditLoggers
@@ -233,6 +234,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
 		zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)))
 	n.quotas.SetConnectionRate(config.MaxConnectionCreationRate.In(cfg))
+	n.certs.notify()
 	n.setLogLevel(next)
 	n.dirs.Moves.Set(config.ReplicaAlterLogDirsIoMaxBytesPerSecond.In(cfg))
 	if n.replicating != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"strconv"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -18,12 +19,17 @@ func (n *Node) serveOps(comps *components) error {
 	if addr == "" {
 		return nil
 	}
+	opt := ops.Options{
+		Listen: n.env.Listen, Metrics: n.metrics.Handler(), Ready: n.checkReady,
+		Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger,
+	}
+	if err := n.secureOps(comps, &opt); err != nil {
+		return err
+	}
 	for retries := adminPortRetries(n); ; retries-- {
 		var err error
-		n.ops, err = ops.Listen(ops.Options{
-			Addr: addr, Listen: n.env.Listen, Metrics: n.metrics.Handler(), Ready: n.checkReady,
-			Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger,
-		})
+		opt.Addr = addr
+		n.ops, err = ops.Listen(opt)
 		if err == nil {
 			break
 		}
@@ -37,6 +43,32 @@ func (n *Node) serveOps(comps *components) error {
 			"default", config.AdminListener.In(n.static), "admin", addr)
 	}
 	comps.add("admin", n.ops.Run, nil)
+	return nil
+}
+
+// secureOps sets the TLS and authentication options of the admin endpoint.
+func (n *Node) secureOps(comps *components, opt *ops.Options) error {
+	if s := n.certs.admin; s != nil {
+		opt.TLS, opt.RequireCertificate = s.TLSConfig(), s.RequiresClientCertificate
+	}
+	path := config.AdminCredentialsFile.In(n.static)
+	if path == "" {
+		return nil
+	}
+	var current atomic.Pointer[ops.Credentials]
+	file := &secretFile{key: config.AdminCredentialsFile.Name, path: path, fs: n.env.FS, log: n.env.Logger}
+	file.apply = func(contents []byte) error {
+		credentials, err := ops.ParseCredentials(contents)
+		if err == nil {
+			current.Store(credentials)
+		}
+		return err
+	}
+	if err := file.load(); err != nil {
+		return err
+	}
+	opt.Credentials = current.Load
+	comps.add("admin credentials", poll(nil, file.reload), nil)
 	return nil
 }
 

@@ -15,6 +15,7 @@ type Report struct {
 	Bytes      int64    // total size of their segments
 	Clean      bool     // the previous run shut down cleanly
 	Listeners  []ListenerReport
+	AdminTLS   bool // the admin endpoint uses TLS
 	// Ceiling is the effective log.retention.disk.usage.percent; 100 disables deletion for disk space.
 	Ceiling int
 
@@ -29,6 +30,9 @@ type ListenerReport struct {
 	Name       string
 	Host       string // bound host; "" means all interfaces
 	Advertised string // host:port advertised to clients
+	Protocol   config.SecurityProtocol
+	// Open is set if the listener does not authenticate clients and no authorizer restricts them.
+	Open bool
 }
 
 // Report returns the startup summary. It is valid once Ready is closed.
@@ -50,9 +54,13 @@ func (n *Node) Report() Report {
 	if n.peers != nil {
 		r.Cluster, r.Nodes = n.peers.self.Address, n.peers.nodeCount()
 	}
+	r.AdminTLS = n.certs.admin != nil
+	authorizes := config.Text{Key: config.Brokers.Get("authorizer.class.name")}.In(n.static) != ""
 	advertised, err := n.advertised()
 	for i, e := range n.endpoints.Listen {
-		l := ListenerReport{Name: e.Name, Host: e.Host}
+		l := ListenerReport{Name: e.Name, Host: e.Host, Protocol: e.Protocol}
+		s := n.certs.byName[e.Name]
+		l.Open = !authorizes && !e.Protocol.UsesSASL() && (s == nil || !s.RequiresClientCertificate())
 		if err == nil { // otherwise registration would have failed
 			at := advertised[i]
 			l.Advertised = net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port)))

@@ -55,6 +55,7 @@ func (n *Node) registerNodeMetrics(start time.Duration) {
 		emit(metrics.StartDuration, start.Seconds())
 		s := n.server.Stats()
 		emit(metrics.RequestsPending, float64(s.Pending))
+		emit(metrics.UnauthenticatedConnections, float64(s.Unauthenticated))
 		emit(metrics.ResponsesQueued, float64(s.Queued))
 		emit(metrics.RequestMemoryLimit, float64(s.MemoryLimit))
 		emit(metrics.RequestMemoryWaiting, float64(s.MemoryWaiting))

@@ -25,6 +25,9 @@ import (
 //   - Nothing acts on stale metadata from an earlier run. Logs open without roles, and no partition is led until the
 //     node has caught up with the cluster and registered.
 func (n *Node) start(ctx context.Context, comps *components) error {
+	if err := n.loadCertificates(comps); err != nil {
+		return err
+	}
 	if err := n.serveOps(comps); err != nil {
 		return err
 	}
@@ -93,7 +96,7 @@ func (n *Node) bind(comps *components) (err error) {
 	cfg := n.static
 	n.quotas = quota.NewManager(config.QuotaBursts(cfg))
 	n.server, err = server.Listen(server.Options{
-		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: serverListeners(cfg, n.endpoints.Listen),
+		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: n.enableTLS(serverListeners(cfg, n.endpoints.Listen)),
 		ChargeConnection: n.quotas.ChargeConnection,
 		Metrics:          &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{
@@ -102,6 +105,8 @@ func (n *Node) bind(comps *components) (err error) {
 			MaxRequestBytes:     int32(config.SocketRequestMaxBytes.In(cfg)),
 			MaxInFlightBytes:    requestMemory(n.env.Memory, n.static),
 			IdleTimeout:         config.ConnectionsMaxIdleMs.In(cfg),
+			AuthTimeout:         config.ConnectionAuthenticationTimeoutMs.In(cfg),
+			MaxUnauthenticated:  config.MaxUnauthenticatedConnections.In(cfg),
 		},
 		SendBuffer:    socketBuffer(config.SocketSendBufferBytes, cfg),
 		ReceiveBuffer: socketBuffer(config.SocketReceiveBufferBytes, cfg),
@@ -187,7 +192,7 @@ func (n *Node) build(comps *components) {
 	n.disks.Register(n.transport)
 	registerDiskMetrics(n.metrics, n.disks)
 	n.broker = broker.New(broker.Options{
-		Store: n.store, Config: n.brokerConfig, Quorum: quorum{n}.Status, Controller: n.controllerClient,
+		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
 		Replicas: n.replicas, Dirs: n.dirs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
@@ -264,6 +269,9 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		comps.add("assignments", n.runDirAssignments, nil)
 	}
 	if err := n.ensureFirstUsers(ctx, comps); err != nil {
+		return err
+	}
+	if err := n.loadDynamicCertificates(); err != nil {
 		return err
 	}
 	if err := n.server.Open(); err != nil {

@@ -5,6 +5,7 @@ package ops
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -38,6 +39,12 @@ type Options struct {
 	Pprof bool // serve /debug/pprof
 	Log   *slog.Logger
 	Mount map[string]http.Handler // additional http.ServeMux patterns, such as the console's
+
+	TLS *tls.Config // nil serves plain HTTP
+	// RequireCertificate and Credentials, if set, protect every path except /healthz and /readyz. They are called for
+	// each request. TLS must verify the client certificates that it receives.
+	RequireCertificate func() bool
+	Credentials        func() *Credentials
 }
 
 // Server is the bound endpoint.
@@ -52,8 +59,12 @@ func Listen(opt Options) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("admin.listener %s: %w", opt.Addr, err)
 	}
+	l = newLimitListener(l, maxConnections)
+	if opt.TLS != nil {
+		l = tls.NewListener(l, opt.TLS)
+	}
 	return &Server{
-		listener: newLimitListener(l, maxConnections),
+		listener: l,
 		http: &http.Server{
 			Handler:           handler(opt),
 			ReadTimeout:       readTimeout,
@@ -111,7 +122,19 @@ func handler(opt Options) http.Handler {
 	for pattern, h := range opt.Mount {
 		mux.Handle(pattern, h)
 	}
-	return mux
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.EscapedPath() == "/healthz" || r.URL.EscapedPath() == "/readyz": // probes have no credentials
+		case opt.RequireCertificate != nil && opt.RequireCertificate() && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0):
+			writeText(w, http.StatusForbidden, "a client certificate is required")
+			return
+		case opt.Credentials != nil && !opt.Credentials().Match(r):
+			w.Header()["Www-Authenticate"] = []string{`Basic realm="jocko"`, `Bearer realm="jocko"`}
+			writeText(w, http.StatusUnauthorized, "missing or invalid credentials")
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
 }
 
 // serveReady responds with 503 and the reason until the broker is ready.

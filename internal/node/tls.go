@@ -1,0 +1,168 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/server"
+)
+
+// reloadInterval is how often certificates and secret files are read. Comparing contents works with every way of
+// replacing a file, including the symbolic link swaps of Kubernetes.
+const reloadInterval = time.Second
+
+// adminListener is the name of the admin endpoint in listener.name.<name>.ssl.* configs, logs and metrics.
+const adminListener = "ADMIN"
+
+// listenerCerts holds the TLS configurations of a node.
+type listenerCerts struct {
+	byName  map[string]*certs.Server // of the Kafka listeners that use TLS
+	admin   *certs.Server            // nil unless admin.ssl.enable is set
+	changed chan struct{}            // capacity 1: the dynamic configs changed
+
+	reloading sync.Mutex // held from selecting a configuration until it is loaded
+	dynamic   bool       // the dynamic configs apply; guarded by reloading
+}
+
+// all yields every configuration with its listener's name.
+func (c *listenerCerts) all(yield func(string, *certs.Server) bool) {
+	for name, s := range c.byName {
+		if !yield(name, s) {
+			return
+		}
+	}
+	if c.admin != nil {
+		yield(adminListener, c.admin)
+	}
+}
+
+// loadCertificates loads the static TLS configuration of every listener and starts watching it.
+func (n *Node) loadCertificates(comps *components) (err error) {
+	c := &n.certs
+	c.byName = make(map[string]*certs.Server)
+	for _, e := range n.endpoints.Listen {
+		if !e.Protocol.UsesTLS() {
+			continue
+		}
+		opt := certs.ServerOptions{Listener: e.Name, PrefixedClientAuth: e.Protocol.UsesSASL(), Log: n.env.Logger}
+		if c.byName[e.Name], err = certs.NewServer(opt, n.static); err != nil {
+			return err
+		}
+	}
+	if config.AdminSSLEnable.In(n.static) && config.AdminListener.In(n.static) != "" {
+		if c.byName[adminListener] != nil {
+			return fmt.Errorf("%s: the name %s is reserved for the admin endpoint; rename the listener",
+				config.AdminSSLEnable.Name, adminListener)
+		}
+		opt := certs.ServerOptions{Listener: adminListener, PrefixedClientAuth: true, DeferClientAuth: true, Log: n.env.Logger}
+		if c.admin, err = certs.NewServer(opt, n.static); err != nil {
+			return fmt.Errorf("%s: %w", config.AdminSSLEnable.Name, err)
+		}
+	}
+	if len(c.byName) == 0 && c.admin == nil {
+		return nil
+	}
+	c.changed = make(chan struct{}, 1)
+	comps.add("certificates", poll(c.changed, n.reloadCertificates), nil)
+	n.metrics.Collect(c.collect)
+	return nil
+}
+
+// enableTLS sets the TLS configuration of the listeners that have one, and returns listeners, which must be in
+// the order of the endpoints.
+func (n *Node) enableTLS(listeners []server.Listener) []server.Listener {
+	for i, l := range listeners {
+		if s := n.certs.byName[l.Name]; s != nil {
+			listeners[i].TLS = s.TLSConfig()
+			if !n.endpoints.Listen[i].Protocol.UsesSASL() { // otherwise SASL determines the principal
+				listeners[i].PrincipalName = s.PrincipalName
+			}
+		}
+	}
+	return listeners
+}
+
+// poll returns a component that calls reload every reloadInterval and whenever wake, which may be nil, is signaled.
+func poll(wake <-chan struct{}, reload func()) func(context.Context) error {
+	return func(ctx context.Context) error {
+		ticker := time.NewTicker(reloadInterval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ticker.C:
+			case <-wake:
+			case <-ctx.Done():
+				return nil
+			}
+			reload()
+		}
+	}
+}
+
+// tlsConfigLocked returns the static configuration until the listeners open, and then includes the dynamic configs. Stale
+// metadata from an earlier run must not select a truststore.
+func (n *Node) tlsConfigLocked() *config.Broker {
+	if n.certs.dynamic {
+		return n.brokerConfig(n.store.Image())
+	}
+	return n.static
+}
+
+func (n *Node) reloadCertificates() {
+	n.certs.reloading.Lock()
+	defer n.certs.reloading.Unlock()
+	for _, s := range n.certs.all {
+		s.Reload(n.tlsConfigLocked())
+	}
+}
+
+// loadDynamicCertificates applies the dynamic ssl.* configs before the listeners open. An error stops startup, because
+// the static configs may be less strict.
+func (n *Node) loadDynamicCertificates() error {
+	n.certs.reloading.Lock()
+	defer n.certs.reloading.Unlock()
+	n.certs.dynamic = true
+	for _, s := range n.certs.all {
+		if err := s.Load(n.tlsConfigLocked()); err != nil {
+			return fmt.Errorf("applying this broker's dynamic configs: %w", err)
+		}
+	}
+	return nil
+}
+
+// notify starts a reload without blocking, so that applying metadata never waits for a file.
+func (c *listenerCerts) notify() {
+	select {
+	case c.changed <- struct{}{}:
+	default:
+	}
+}
+
+// check validates a change of this broker's dynamic configs, reading the files that it names.
+func (c *listenerCerts) check(before, after *config.Broker) error {
+	for _, s := range c.all {
+		if err := s.Check(before, after); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *listenerCerts) collect(emit metrics.Emit) {
+	for name, s := range c.all {
+		expiry, failing := s.Expiry(), 0.0
+		emit(metrics.CertificateExpiry, float64(expiry.Keystore.Unix()), name, "keystore")
+		if !expiry.Truststore.IsZero() {
+			emit(metrics.CertificateExpiry, float64(expiry.Truststore.Unix()), name, "truststore")
+		}
+		if s.ReloadFailing() {
+			failing = 1
+		}
+		emit(metrics.CertificateReloadFailing, failing, name)
+	}
+}
