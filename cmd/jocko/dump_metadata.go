@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/raft"
@@ -38,7 +39,7 @@ one per line, with index and term.
 
 DIR is metadata.log.dir, or the first log directory (default ./jocko-data). Nothing is locked or
 changed, so the broker may be running. The last entries may be uncommitted: a single node's disk
-does not show whether they are.`,
+does not show whether they are. SCRAM keys and passwords are omitted.`,
 		Example: `  jocko dump-metadata /var/lib/jocko
   jocko dump-metadata --format json | jq 'select(.type == "TopicRecord").record.Name'`,
 		Args: maxArgs(1),
@@ -74,13 +75,32 @@ func dumpMetadata(w io.Writer, format outputFormat, fs vfs.FS, dir string) error
 		for _, r := range records {
 			if err := dumpRecord(w, format, dumpedRecord{
 				index, term,
-				reflect.TypeOf(r).Elem().Name(), r,
+				reflect.TypeOf(r).Elem().Name(), redact(r),
 			}); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// redact returns r, or a copy without its secrets.
+func redact(r metadata.Record) metadata.Record {
+	switch r := r.(type) {
+	case *protocol.UserScramCredentialRecord:
+		redacted := *r
+		redacted.Salt, redacted.StoredKey, redacted.ServerKey = nil, nil, nil
+		return &redacted
+	case *protocol.ConfigRecord:
+		// An unknown broker key may be a secret too, so DescribeConfigs hides both kinds.
+		k := config.BrokerKey(r.Name)
+		if r.ResourceType == metadata.BrokerResource && r.Value != nil && (k == nil || k.Sensitive()) {
+			redacted := *r
+			redacted.Value = new("[hidden]")
+			return &redacted
+		}
+	}
+	return r
 }
 
 func dumpRecord(w io.Writer, format outputFormat, d dumpedRecord) error {

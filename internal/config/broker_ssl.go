@@ -1,5 +1,11 @@
 package config
 
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
 // Kafka's broker keys for TLS. Each may have a listener prefix; see ForListener.
 var (
 	SSLAllowDNChanges = Bool{declare(Brokers, Key{
@@ -157,4 +163,29 @@ var _ = []*Key{
 		Status: NotNeeded, Reason: "The format is detected from the content.",
 		Doc: "Format of the truststore file.",
 	}),
+}
+
+// unusedTLSKeys returns a notice for each ssl.* key that applies to no TLS listener. Kafka ignores such keys, but their
+// author expects encryption.
+func unusedTLSKeys(values Map, from map[string]string, e *Endpoints) (notices []Notice) {
+	var prefixes []string
+	for _, l := range e.Listen {
+		if l.Protocol.UsesTLS() {
+			prefixes = append(prefixes, ForListener(values, l.Name).prefixes...)
+		}
+	}
+	if AdminSSLEnable.In(values) {
+		prefixes = append(prefixes, ForListener(values, "admin").prefixes...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		k := BrokerKey(name)
+		isTLS := strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, listenerPrefix) && strings.Contains(name, ".ssl.")
+		if k == nil || k.Status != Supported || !isTLS || strings.TrimSpace(values[name]) == k.Default {
+			continue
+		}
+		if !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p+"ssl.") }) {
+			notices = append(notices, Notice{name, from[name], "It applies to no client listener that uses SSL or SASL_SSL."})
+		}
+	}
+	return notices
 }

@@ -202,8 +202,13 @@ func interBrokerName(l Lookup, listen []Endpoint) (string, error) {
 		}
 		return name, nil
 	}
-	if name := (Text{Brokers.Get("security.inter.broker.protocol")}).In(l); has(name) {
+	protocol := Text{Brokers.Get("security.inter.broker.protocol")}
+	name := protocol.In(l)
+	if has(name) {
 		return name, nil
+	}
+	if protocol.IsSet(l) && !slices.ContainsFunc(listen, func(e Endpoint) bool { return e.Protocol.String() == name }) {
+		return "", &Error{Key: protocol.Name, Value: name, Reason: "There is no listener with that security protocol"}
 	}
 	return listen[0].Name, nil
 }

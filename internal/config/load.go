@@ -152,7 +152,10 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 		}
 	}
 	if len(errs) == 0 {
-		_, err := ParseEndpoints(values)
+		endpoints, err := ParseEndpoints(values)
+		if err == nil {
+			notices = append(notices, unusedTLSKeys(values, from, endpoints)...)
+		}
 		errs = append(errs, err, checkNodeID(values), checkLogDirs(values),
 			checkInterBroker(values), checkRelations(values), checkCluster(values))
 	}

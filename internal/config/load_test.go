@@ -67,7 +67,7 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 		"node.id=1\nbroker.id=2":                     "node.id is 1 and broker.id is 2",
 		"log.dirs=/a,,/b":                            "Configuration 'log.dirs' values must not be empty.",
 		"a=\\u12":                                    `f: malformed \uxxxx escape`,
-		"listeners=SSL://:9092":                      "Its security protocol is SSL, but this version supports only PLAINTEXT",
+		"security.inter.broker.protocol=SSL":         "There is no listener with that security protocol",
 		"listeners=PLAINTEXT://:9092\nnode.id=-1":    "Invalid value -1 for configuration node.id: Value must be at least 0",
 		"ssl.keystore.password=a\nnum.partitions=":   "Invalid value  for configuration num.partitions",
 	} {
@@ -85,12 +85,9 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 // broker.
 func TestLoadRejectsSecurityConfigs(t *testing.T) {
 	for _, in := range []string{
-		"ssl.keystore.location=/x",
-		"ssl.client.auth=required",
-		"ssl.truststore.certificates=x", "security.inter.broker.protocol=SSL",
+		"ssl.engine.factory.class=x", "listener.name.x.ssl.keystore.path=/x",
 		"principal.builder.class=x", "super.users=User:a",
 		"authorizer.class.name=x", "allow.everyone.if.no.acl.found=false",
-		"listener.name.x.ssl.keystore.location=/x",
 		"listener.name.x.principal.builder.class=x",
 	} {
 		if _, _, err := Load(Input{File: []byte(in), FileName: "f"}); err == nil ||

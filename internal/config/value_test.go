@@ -77,7 +77,7 @@ func TestBrokerKeysPerListener(t *testing.T) {
 			rejected++
 		}
 	}
-	if rejected != 10 {
-		t.Errorf("%d keys are rejected, want 10", rejected)
+	if rejected != 11 {
+		t.Errorf("%d keys are rejected, want 11", rejected)
 	}
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -26,15 +25,17 @@ import (
 
 // peers holds the state of a clustered node. Its fields are in order of initialization.
 type peers struct {
-	n        *Node
-	conf     *config.Cluster
-	secret   []byte
-	listener net.Listener
-	gossip   memberlist.Transport
+	n          *Node
+	conf       *config.Cluster
+	secrets    []string    // the first is in use; owned by secretFile once it is watched
+	secretFile *secretFile // nil without cluster.secret.file
+	listener   net.Listener
+	gossip     memberlist.Transport
 
 	formerClusterID string // cluster ID stored in the directories, or ""
 	noStoredID      bool   // no directory had a node ID at startup
 	self            membership.Member
+	derived         *rpc.Secrets // nil with cluster.certificate.file
 	transport       *rpc.Transport
 	serf            *serf.Serf
 	member          *membership.Membership
@@ -49,7 +50,7 @@ func (p *peers) bind(comps *components) (err error) {
 	if p.n.peers == nil {
 		return nil
 	}
-	if p.secret, err = p.readSecret(); err != nil {
+	if err := p.loadSecrets(); err != nil {
 		return err
 	}
 	if p.listener, err = p.n.env.Listen("tcp", p.conf.Listen.Addr()); err != nil {
@@ -73,22 +74,6 @@ func (p *peers) bind(comps *components) (err error) {
 	return nil
 }
 
-// readSecret returns the cluster's shared secret. It is empty if unset, which is allowed only on loopback addresses.
-func (p *peers) readSecret() ([]byte, error) {
-	if path := config.ClusterSecretFile.In(p.n.static); path != "" {
-		b, err := vfs.ReadFile(p.n.env.FS, path)
-		if err != nil {
-			return nil, fmt.Errorf("cluster.secret.file: %w", err)
-		}
-		s := strings.TrimSpace(string(b))
-		if s == "" {
-			return nil, fmt.Errorf("cluster.secret.file: %s is empty", path)
-		}
-		return []byte(s), nil
-	}
-	return []byte(config.ClusterSecret.In(p.n.static)), nil
-}
-
 // credentials returns the credentials for mutual authentication with other nodes.
 func (p *peers) credentials() (rpc.Credentials, error) {
 	files := rpc.Files{
@@ -97,7 +82,11 @@ func (p *peers) credentials() (rpc.Credentials, error) {
 		Authorities: config.ClusterAuthoritiesFile.In(p.n.static),
 	}
 	if files.Certificate == "" {
-		return rpc.FromSecret(p.secret, p.self.Directory.String(), p.n.env.Now)
+		var err error
+		if p.derived, err = rpc.FromSecret([]byte(p.secrets[0]), p.self.Directory.String(), p.n.env.Now); err != nil {
+			return nil, err
+		}
+		return p.derived, p.derived.Set(p.secrets...)
 	}
 	read := func(path string) ([]byte, error) { return vfs.ReadFile(p.n.env.FS, path) }
 	return rpc.FromFiles(files, read, p.n.env.Now, p.n.env.Logger)
@@ -220,7 +209,7 @@ func (p *peers) startMembership(comps *components) error {
 	}
 	ip := serf.AdvertiseIP(host, p.gossip, p.n.env.Logger)
 	p.serf, err = serf.Start(serf.Options{
-		Transport: p.gossip, AdvertiseIP: ip, Key: serf.Key(p.secret),
+		Transport: p.gossip, AdvertiseIP: ip, Keys: gossipKeys(p.secrets),
 		Join: p.conf.Join,
 		Self: serf.Node{
 			Directory: p.self.Directory, ID: int32(p.n.store.Self()),
@@ -237,7 +226,7 @@ func (p *peers) startMembership(comps *components) error {
 	}
 	_, session := config.BrokerSession(p.n.static)
 	p.member, err = membership.New(membership.Options{
-		FS: p.n.env.FS, Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.formerClusterID,
+		FS: vfs.Private(p.n.env.FS), Dir: p.n.raftDir(), Self: p.self, Expect: p.conf.Expect, ClusterID: p.formerClusterID,
 		Store: p.n.store, Quorum: quorum{p.n}, Transport: p.transport, Gossip: p.serf,
 		Controller: p.n.controller, Session: session, NewID: p.n.newID, Logger: p.n.env.Logger,
 		BootstrapDelay: p.bootstrapDelay(ip),
@@ -249,6 +238,7 @@ func (p *peers) startMembership(comps *components) error {
 	p.n.env.Logger.Info("inter-node listeners started", "serf", p.serf.Addr(), "cluster_listener",
 		p.self.Address)
 	comps.add("serf", p.serf.Run, nil)
+	p.watchSecrets(comps)
 	return nil
 }
 

@@ -58,7 +58,7 @@ type storageOptions struct {
 
 // openStorage opens or creates the directory and repairs incomplete writes left by a crash.
 func openStorage(o storageOptions) (_ *storage, err error) {
-	o.fs = vfs.NewRetrying(o.fs, o.log)
+	o.fs = vfs.NewRetrying(vfs.Private(o.fs), o.log)
 	s := &storage{fs: o.fs, dir: o.dir, log: o.log, failed: make(chan error, 1)}
 	if err := s.makeDir(); err != nil {
 		return nil, err
@@ -71,6 +71,10 @@ func openStorage(o storageOptions) (_ *storage, err error) {
 			s.close()
 		}
 	}()
+	// The log and its snapshots hold credentials and password configs.
+	if err := vfs.RestrictTree(s.fs, s.dir); err != nil {
+		o.log.Warn("failed to make the metadata log directory private", "dir", s.dir, "error", err)
+	}
 	if err := s.openVotes(); err != nil {
 		return nil, err
 	}

@@ -74,6 +74,9 @@ func (p *Transport) handshake(conn *tls.Conn) error {
 	ctx, cancel := context.WithTimeout(p.base, p.limits.HandshakeTimeout)
 	defer cancel()
 	err := conn.HandshakeContext(ctx)
+	if err == nil {
+		err = p.admitPeer(conn)
+	}
 	if err != nil {
 		err = classifyHandshakeError(err)
 		drainForAlert(conn.NetConn(), err)

@@ -10,6 +10,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"math/big"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -72,17 +73,17 @@ func (a authority) issue(node string, key ed25519.PrivateKey, now time.Time) (*t
 	return &tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, nil
 }
 
-// secret implements Credentials derived from cluster.secret.
-type secret struct {
-	authority authority
-	noSecret  authority // the CA of nodes without a secret
-	node      string
-	key       ed25519.PrivateKey
-	now       func() time.Time
+// Secrets implements Credentials derived from cluster.secret.
+type Secrets struct {
+	noSecret authority // the CA of nodes without a secret
+	node     string
+	key      ed25519.PrivateKey
+	now      func() time.Time
 
-	mu      sync.Mutex
-	current *tls.Certificate // nil before the first
-	issued  time.Time        // when current was made
+	mu       sync.Mutex
+	accepted []authority      // the first issues this node's certificates
+	current  *tls.Certificate // nil before the first
+	issued   time.Time        // when current was made
 }
 
 // FromSecret returns credentials derived from a shared secret. The secret must be long and random, because anyone
@@ -91,10 +92,10 @@ type secret struct {
 //
 // node is the name in this node's certificates. now is the wall clock: certificates are valid for a day and tolerate
 // an hour of clock skew.
-func FromSecret(clusterSecret []byte, node string, now func() time.Time) (Credentials, error) {
-	s := &secret{node: node, now: now}
-	var err error
-	if s.authority, err = newAuthority(clusterSecret); err != nil {
+func FromSecret(clusterSecret []byte, node string, now func() time.Time) (*Secrets, error) {
+	s := &Secrets{node: node, now: now}
+	err := s.Set(string(clusterSecret))
+	if err != nil {
 		return nil, err
 	}
 	if s.noSecret, err = newAuthority(nil); err != nil {
@@ -107,25 +108,52 @@ func FromSecret(clusterSecret []byte, node string, now func() time.Time) (Creden
 	return s, nil
 }
 
+// Set replaces the secrets, of which there must be at least one. This node presents a certificate derived from the
+// first and accepts peers with any of them. Open connections are not affected; see Transport.CloseUntrusted.
+func (s *Secrets) Set(secrets ...string) error {
+	accepted := make([]authority, len(secrets))
+	for i, secret := range secrets {
+		var err error
+		if accepted[i], err = newAuthority([]byte(secret)); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.accepted, s.current = accepted, nil
+	return nil
+}
+
+func (s *Secrets) authorities() []authority {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.accepted
+}
+
+// Issued reports whether a certificate is derived from one of the secrets, even if it has expired.
+func (s *Secrets) Issued(c *x509.Certificate) bool {
+	return slices.ContainsFunc(s.authorities(), func(a authority) bool { return a.signed(c) })
+}
+
 // certificate returns a certificate at most certificateRenewal old, even after the clock was set backward or
 // forward.
-func (s *secret) certificate() (*tls.Certificate, error) {
+func (s *Secrets) certificate() (*tls.Certificate, error) {
 	now := s.now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if age := now.Sub(s.issued); s.current != nil && age >= 0 && age < certificateRenewal {
 		return s.current, nil
 	}
-	c, err := s.authority.issue(s.node, s.key, now)
+	c, err := s.accepted[0].issue(s.node, s.key, now)
 	if err == nil {
 		s.current, s.issued = c, now
 	}
 	return c, err
 }
 
-func (s *secret) verify(chain []*x509.Certificate) error {
+func (s *Secrets) verify(chain []*x509.Certificate) error {
 	c := chain[0]
-	if !s.authority.signed(c) {
+	if !s.Issued(c) {
 		return s.rejectUntrusted(c)
 	}
 	now := s.now()
@@ -142,11 +170,11 @@ func (s *secret) verify(chain []*x509.Certificate) error {
 }
 
 // rejectUntrusted returns the rejection for a certificate that this CA did not sign.
-func (s *secret) rejectUntrusted(c *x509.Certificate) error {
+func (s *Secrets) rejectUntrusted(c *x509.Certificate) error {
 	switch name := c.Issuer.CommonName; {
 	case !strings.HasPrefix(name, authorityPrefix):
 		return reject(metrics.RejectedCertificate, "peer certificate is not derived from a cluster.secret; issued by %q", name)
-	case s.authority.name == s.noSecret.name:
+	case s.authorities()[0].name == s.noSecret.name:
 		return reject(metrics.RejectedSecret, "peer has a cluster.secret but this node has none")
 	case name == s.noSecret.name:
 		return reject(metrics.RejectedSecret, "peer has no cluster.secret but this node has one")

@@ -58,7 +58,7 @@ func (p *Transport) clientConfig(proto string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		NextProtos:         []string{proto},
-		InsecureSkipVerify: true, // connect calls verifyPeer
+		InsecureSkipVerify: true, // connect calls admitPeer
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return p.opt.Credentials.certificate()
 		},
@@ -82,7 +82,7 @@ func (p *Transport) connect(ctx context.Context, addr, proto string) (*tls.Conn,
 		return nil, net.ErrClosed
 	}
 	if err = conn.HandshakeContext(ctx); err == nil {
-		err = p.verifyPeer(conn.ConnectionState())
+		err = p.admitPeer(conn)
 	}
 	if got := conn.ConnectionState().NegotiatedProtocol; err == nil && got != proto {
 		err = reject(metrics.RejectedProtocol, "peer does not support %s", proto)

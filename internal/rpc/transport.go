@@ -3,9 +3,11 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"runtime/debug"
 	"sync"
@@ -39,7 +41,7 @@ type Transport struct {
 
 	mu      sync.Mutex
 	closed  bool
-	conns   map[net.Conn]struct{} // all open connections, accepted and dialed
+	conns   map[net.Conn]*x509.Certificate // all open connections, with the peer's certificate after the handshake
 	links   map[route]*link
 	nodes   map[metadata.BrokerID]string // the address at which each node was last called
 	streams *Streams                     // the newest; nil before the first
@@ -56,7 +58,7 @@ func New(opt Options) *Transport {
 	p := &Transport{
 		opt: opt, limits: opt.Limits.withDefaults(), log: opt.Logger, stats: opt.Metrics,
 		handlers: make(map[protocol.Key]apiHandler),
-		conns:    make(map[net.Conn]struct{}),
+		conns:    make(map[net.Conn]*x509.Certificate),
 		links:    make(map[route]*link),
 		nodes:    make(map[metadata.BrokerID]string),
 	}
@@ -134,13 +136,37 @@ func (p *Transport) trackConn(nc net.Conn) bool {
 	p.mu.Lock()
 	closed := p.closed
 	if !closed {
-		p.conns[nc] = struct{}{}
+		p.conns[nc] = nil
 	}
 	p.mu.Unlock()
 	if closed {
 		_ = nc.Close()
 	}
 	return !closed
+}
+
+// admitPeer records and verifies the certificate of a completed handshake. In that order, either this check or a
+// concurrent CloseUntrusted sees a change of credentials.
+func (p *Transport) admitPeer(conn *tls.Conn) error {
+	state := conn.ConnectionState()
+	p.mu.Lock()
+	if _, open := p.conns[conn.NetConn()]; open && len(state.PeerCertificates) > 0 {
+		p.conns[conn.NetConn()] = state.PeerCertificates[0]
+	}
+	p.mu.Unlock()
+	return p.verifyPeer(state)
+}
+
+// CloseUntrusted closes the connections whose peer's certificate is no longer trusted. Legitimate peers reconnect.
+func (p *Transport) CloseUntrusted(trusted func(*x509.Certificate) bool) {
+	p.mu.Lock()
+	conns := maps.Clone(p.conns)
+	p.mu.Unlock()
+	for nc, c := range conns {
+		if c != nil && !trusted(c) {
+			_ = nc.Close()
+		}
+	}
 }
 
 // closeConn unregisters and closes a connection.

@@ -9,6 +9,7 @@ import (
 	"context"
 	"crypto/hkdf"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"log"
 	"log/slog"
@@ -34,8 +35,9 @@ type Options struct {
 	// AdvertiseIP is the address at which peers reach this node. If nil, it is Transport's listen address or the
 	// host's private address.
 	AdvertiseIP net.IP
-	// Key is the 32-byte AES-256 key for all gossip. If nil, gossip is unencrypted and any node can join.
-	Key []byte
+	// Keys are 32-byte AES-256 keys. The first encrypts all gossip, and each decrypts it. Without keys, gossip is
+	// unencrypted and any node can join.
+	Keys [][]byte
 	// Self is the state published for this node.
 	Self Node
 	// Join lists the seeds, as host or host:port. A name may resolve to several addresses.
@@ -49,11 +51,12 @@ type Options struct {
 
 // Serf is this node's gossip agent.
 type Serf struct {
-	opt    Options
-	serf   *hserf.Serf
-	addr   string // cached: memberlist's LocalNode is not safe to read while tags change
-	events chan hserf.Event
-	wake   chan struct{} // capacity 1: starts the next join round early
+	opt     Options
+	serf    *hserf.Serf
+	keyring *memberlist.Keyring // nil if gossip is unencrypted
+	addr    string              // cached: memberlist's LocalNode is not safe to read while tags change
+	events  chan hserf.Event
+	wake    chan struct{} // capacity 1: starts the next join round early
 
 	mu        sync.Mutex
 	self      Node
@@ -103,8 +106,13 @@ func Start(o Options) (*Serf, error) {
 	c.Merge = s
 	c.LogOutput, c.Logger = nil, log.New(newLogWriter(o.Log), "", 0)
 	m := memberlist.DefaultLANConfig()
-	m.Transport, m.SecretKey = o.Transport, o.Key
-	if o.Key != nil {
+	m.Transport = o.Transport
+	var err error
+	if len(o.Keys) > 0 {
+		if s.keyring, err = memberlist.NewKeyring(o.Keys, o.Keys[0]); err != nil {
+			return nil, errors.Join(fmt.Errorf("gossip: %w", err), o.Transport.Shutdown())
+		}
+		m.Keyring = s.keyring
 		m.Transport = filterVersions(o.Transport, c.Logger)
 	}
 	m.TCPTimeout = streamTimeout
@@ -118,7 +126,6 @@ func Start(o Options) (*Serf, error) {
 		m.AdvertisePort = t.GetAutoBindPort() // NetTransport needs an explicit port with an advertised IP
 	}
 	c.MemberlistConfig = m
-	var err error
 	if s.serf, err = hserf.Create(c); err != nil {
 		m.Transport.Shutdown()
 		return nil, fmt.Errorf("gossip: %w", err)
@@ -157,7 +164,32 @@ func (s *Serf) Run(ctx context.Context) error {
 // Close shuts down a Serf whose Run was never called.
 func (s *Serf) Close() error { return s.serf.Shutdown() }
 
-// Key derives Options.Key from a shared secret. It returns nil for an empty secret.
+// SetKeys replaces Options.Keys, which must not have been empty. It is not safe for concurrent use.
+func (s *Serf) SetKeys(keys [][]byte) error {
+	for _, key := range keys {
+		if err := s.keyring.AddKey(key); err != nil {
+			return err
+		}
+	}
+	// RemoveKey moves the keys after the removed one while other goroutines read them. UseKey copies the list, so it
+	// puts the keys to keep in front, and the others are then removed from the end.
+	for _, key := range slices.Backward(keys) {
+		if err := s.keyring.UseKey(key); err != nil {
+			return err
+		}
+	}
+	for _, installed := range slices.Backward(s.keyring.GetKeys()) {
+		if slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(key, installed) }) {
+			break
+		}
+		if err := s.keyring.RemoveKey(installed); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Key derives one of Options.Keys from a shared secret. It returns nil for an empty secret.
 func Key(secret []byte) []byte {
 	if len(secret) == 0 {
 		return nil

@@ -155,7 +155,7 @@ var secret = []byte("0123456789abcdef0123456789abcdef")
 func TestNodesFindEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newTestCluster(t)
-		o := Options{Key: secret, Self: Node{Rack: "r", Expect: 3}}
+		o := Options{Keys: [][]byte{secret}, Self: Node{Rack: "r", Expect: 3}}
 		two := v.start(2, o, 1)
 		three := v.start(3, o, 1)
 		time.Sleep(time.Minute)
@@ -211,7 +211,7 @@ func TestKnownSeedsAreNotRejoined(t *testing.T) {
 		v := newTestCluster(t)
 		var all []*testNode
 		for id := range int32(5) {
-			all = append(all, v.start(id+1, Options{Key: secret}, 1, 2, 3, 4, 5))
+			all = append(all, v.start(id+1, Options{Keys: [][]byte{secret}}, 1, 2, 3, 4, 5))
 		}
 		time.Sleep(time.Minute)
 		for _, n := range all {
@@ -231,11 +231,11 @@ func TestKnownSeedsAreNotRejoined(t *testing.T) {
 func TestForeignNodesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newTestCluster(t)
-		one := v.start(1, Options{Key: secret, Self: Node{Cluster: "a"}})
+		one := v.start(1, Options{Keys: [][]byte{secret}, Self: Node{Cluster: "a"}})
 		foreign := []*testNode{
 			v.start(2, Options{Self: Node{Cluster: "a"}}, 1),
-			v.start(3, Options{Key: []byte(strings.Repeat("x", 32))}, 1),
-			v.start(4, Options{Key: secret, Self: Node{Cluster: "b"}}, 1),
+			v.start(3, Options{Keys: [][]byte{[]byte(strings.Repeat("x", 32))}}, 1),
+			v.start(4, Options{Keys: [][]byte{secret}, Self: Node{Cluster: "b"}}, 1),
 		}
 		time.Sleep(time.Minute)
 		for _, s := range foreign {

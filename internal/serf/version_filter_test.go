@@ -12,8 +12,8 @@ import (
 func TestDowngradedMessagesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := newTestCluster(t)
-		victim := v.start(1, Options{Key: secret})
-		peer := v.start(2, Options{Key: secret}, 1, 3)
+		victim := v.start(1, Options{Keys: [][]byte{secret}})
+		peer := v.start(2, Options{Keys: [][]byte{secret}}, 1, 3)
 		attacker := v.openTransport(3)
 		defer attacker.Shutdown()
 

@@ -114,6 +114,8 @@ func (f *faultFS) MkdirAll(name string) error  { return f.do(OpMkdirAll, name, f
 func (f *faultFS) Mkdir(name string) error     { return f.do(OpMkdirAll, name, f.fs.Mkdir) }
 func (f *faultFS) SyncDir(name string) error   { return f.do(OpSyncDir, name, f.fs.SyncDir) }
 
+func (f *faultFS) Restrict(name string) error { return f.fs.Restrict(name) }
+
 func (f *faultFS) Rename(oldName, newName string) error {
 	if err := f.check(Op{Kind: OpRename, Path: oldName, To: newName}); err != nil {
 		return pathError("rename", oldName, err)

@@ -429,3 +429,6 @@ func sortedNames(children map[string]*node) []string {
 	slices.Sort(names)
 	return names
 }
+
+// Restrict does nothing: Mem has no permissions.
+func (m *Mem) Restrict(string) error { return nil }

@@ -44,6 +44,14 @@ func (osFS) MkdirAll(name string) error { return os.MkdirAll(name, 0o755) }
 
 func (osFS) Mkdir(name string) error { return os.Mkdir(name, 0o755) }
 
+func (osFS) Restrict(name string) error {
+	st, err := os.Stat(name)
+	if err != nil || st.Mode()&0o077 == 0 {
+		return err
+	}
+	return os.Chmod(name, st.Mode()&^0o077)
+}
+
 func (osFS) Resolve(name string) (string, error) { return filepath.EvalSymlinks(name) }
 
 func (osFS) ReadDir(name string) ([]DirEntry, error) {

@@ -39,6 +39,8 @@ type FS interface {
 	MkdirAll(name string) error
 	// Mkdir creates a directory in an existing parent. It returns an error wrapping fs.ErrExist if the name exists.
 	Mkdir(name string) error
+	// Restrict removes all permissions of group and others from a file or directory.
+	Restrict(name string) error
 	// ReadDir lists a directory, sorted by name.
 	ReadDir(name string) ([]DirEntry, error)
 	// Stat describes a file or directory.
