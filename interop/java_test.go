@@ -27,6 +27,12 @@ var compiled struct {
 
 func javaClient(t *testing.T, addr string) *process {
 	t.Helper()
+	return startProcess(t, addr, brokers.Java(context.Background(), javaClassPath(t), "Client"))
+}
+
+// javaClassPath returns the class path of the programs in the java directory.
+func javaClassPath(t *testing.T) string {
+	t.Helper()
 	jars, err := brokers.ServerJars.ClassPath(t.Context())
 	if err != nil {
 		t.Fatal(err)
@@ -35,11 +41,11 @@ func javaClient(t *testing.T, addr string) *process {
 		if compiled.dir, compiled.err = os.MkdirTemp("",
 			"jocko-interop-java-"); compiled.err == nil {
 			_, compiled.err = tryOutput(exec.Command("javac", "-cp", jars, "-d", compiled.dir,
-				"java/Client.java", "java/Members.java", "java/Transactions.java"), "")
+				"java/Client.java", "java/Members.java", "java/Transactions.java", "java/SaslClient.java"), "")
 		}
 	})
 	if compiled.err != nil {
 		t.Fatal(compiled.err)
 	}
-	return startProcess(t, addr, brokers.Java(context.Background(), compiled.dir+":"+jars, "Client"))
+	return compiled.dir + ":" + jars
 }

@@ -27,15 +27,22 @@ var npm sync.Mutex
 // kafkaJS starts the client, installing its packages first if necessary.
 func kafkaJS(t *testing.T) *process {
 	t.Helper()
+	dir := installNPM(t, "js", "kafkajs")
+	return startProcess(t, target(t).Addr, exec.Command("node", "js/kafkajs_client.js", dir))
+}
+
+// installNPM installs the packages that the directory source lists into the named cache, and returns its path.
+func installNPM(t *testing.T, source, cache string) string {
+	t.Helper()
 	npm.Lock()
 	defer npm.Unlock()
 	if _, err := exec.LookPath("npm"); err != nil {
 		t.Skip("npm is not installed")
 	}
-	dir := cacheDir(t, "kafkajs")
-	installOnce(t, dir, "js/package-lock.json", func() {
+	dir := cacheDir(t, cache)
+	installOnce(t, dir, filepath.Join(source, "package-lock.json"), func() {
 		for _, name := range []string{"package.json", "package-lock.json"} {
-			data, err := os.ReadFile(filepath.Join("js", name))
+			data, err := os.ReadFile(filepath.Join(source, name))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -47,5 +54,5 @@ func kafkaJS(t *testing.T) *process {
 		cmd.Dir = dir
 		output(t, cmd, "")
 	})
-	return startProcess(t, target(t).Addr, exec.Command("node", "js/kafkajs_client.js", dir))
+	return dir
 }

@@ -138,6 +138,7 @@ func (j Jars) Jar(ctx context.Context, prefix string) (string, error) {
 var tools = map[string]string{
 	"topics":              "org.apache.kafka.tools.TopicCommand",
 	"configs":             "kafka.admin.ConfigCommand",
+	"delegation-tokens":   "org.apache.kafka.tools.DelegationTokenCommand",
 	"features":            "org.apache.kafka.tools.FeatureCommand",
 	"log-dirs":            "org.apache.kafka.tools.LogDirsCommand",
 	"delete-records":      "org.apache.kafka.tools.DeleteRecordsCommand",
