@@ -14,6 +14,7 @@ import (
 	"time"
 
 	kscram "github.com/twmb/franz-go/pkg/sasl/scram"
+	"github.com/xdg-go/scram"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -185,6 +186,21 @@ func TestSCRAM(t *testing.T) {
 			c.reason != "" && (step.Identity != nil || !strings.Contains(step.Err.Reason, c.reason)) {
 			t.Errorf("%s: got %+v, want %q", c.name, step, c.reason)
 		}
+	}
+}
+
+// Unlike franz-go, this client includes its authorization ID in the channel binding, as RFC 5802 requires.
+func TestSCRAMWithBoundAuthorizationID(t *testing.T) {
+	_, m := newMechanism(t, SCRAMSHA512, nil, testOptions())
+	client, _ := scram.SHA512.NewClient("alice", "alice-secret", "alice")
+	conversation, x, creds := client.NewConversation(), m.NewExchange(), newCredentials(t)
+	var step Step
+	for range 2 {
+		message, _ := conversation.Step(string(step.Challenge))
+		step = x.Next(t.Context(), creds, []byte(message))
+	}
+	if nameOf(step) != "alice" {
+		t.Errorf("got %+v", step)
 	}
 }
 

@@ -82,9 +82,13 @@ type scramExchange struct {
 	now       func() time.Time
 
 	conversation *scram.ServerConversation // nil before the first message
-	tokenAuth    bool
-	nonce        string // the client's and the server's, concatenated
-	storedKey    []byte // of the credential in the first challenge
+	// withoutAuthzID is the same conversation for a client that sends an authorization ID but omits it from the
+	// channel binding, as franz-go does and Kafka allows. It is nil if there is no authorization ID.
+	withoutAuthzID *scram.ServerConversation
+
+	tokenAuth bool
+	nonce     string // the client's and the server's, concatenated
+	storedKey []byte // of the credential in the first challenge
 }
 
 // maxSCRAMBytes limits a SCRAM message, which holds little more than a name and a nonce.
@@ -117,14 +121,19 @@ func (x *scramExchange) challenge(creds Credentials, message string) Step {
 			StoredKey:  c.StoredKey, ServerKey: c.ServerKey,
 		}, nil
 	})
-	x.conversation = server.NewConversation()
+	serverNonce := rand.Text()
+	x.conversation = server.WithNonceGenerator(func() string { return serverNonce }).NewConversation()
 	challenge, err := x.conversation.Step(message)
 	user := x.conversation.Username()
 	if err != nil { // the library's errors quote the message
 		return reject(user, "malformed client-first message", "")
 	}
-	if id := x.conversation.AuthzID(); id != "" && id != user {
-		return rejectAuthorizationID(user)
+	if id := x.conversation.AuthzID(); id != "" {
+		if id != user {
+			return rejectAuthorizationID(user)
+		}
+		x.withoutAuthzID = server.NewConversation()
+		_, _ = x.withoutAuthzID.Step("n,," + strings.Join(fields[2:], ",")) // verify detects a failure
 	}
 	x.nonce, _, _ = strings.Cut(strings.TrimPrefix(challenge, "r="), ",")
 	return Step{Challenge: []byte(challenge)}
@@ -168,6 +177,9 @@ const repeatedNonce = "the client repeated its nonce, as librdkafka does before 
 // the challenge.
 func (x *scramExchange) verify(creds Credentials, message string) Step {
 	name := x.conversation.Username()
+	if x.withoutAuthzID != nil && strings.HasPrefix(message, "c=biws,") { // the base64 encoding of "n,,"
+		x.conversation = x.withoutAuthzID
+	}
 	signature, err := x.conversation.Step(message)
 	if fields := strings.Split(message, ","); len(fields) > 1 && fields[1] != "r="+x.nonce {
 		if strings.HasSuffix(fields[1], x.nonce) {
