@@ -85,8 +85,8 @@ type mappingRule struct {
 	letterCase  string         // "L", "U" or ""
 }
 
-// ruleSyntax matches the first rule of a list. As in Kafka, a rule may end in a slash or other text, which is ignored.
-var ruleSyntax = regexp.MustCompile(`^(?:DEFAULT\s*|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?)[^,]*)(?:,|$)`)
+// ruleSyntax matches the first rule of a list.
+var ruleSyntax = regexp.MustCompile(`^(?:DEFAULT|RULE:((?:\\.|[^\\/])*)/((?:\\.|[^\\/])*)/([LU]?))\s*(?:,|$)`)
 
 // parseMappingRules rejects a malformed rule, which Kafka skips: the rules after it would map clients to unintended
 // principals.

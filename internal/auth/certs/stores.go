@@ -198,6 +198,9 @@ func parsePKCS12Keystore(data []byte, password string) (tls.Certificate, error) 
 	return newKeyPair(key, append([]*x509.Certificate{first}, others...))
 }
 
+// javaTrustedAttribute is the OID with which Java marks the trusted certificate entries of a PKCS12 file.
+const javaTrustedAttribute = "2.16.840.1.113894.746875.1.1"
+
 // parsePKCS12Truststore also accepts a keystore. As in Java, the key's own certificate is then trusted, but its
 // issuers only if they are also stored as separate entries.
 func parsePKCS12Truststore(data []byte, password string) ([]*x509.Certificate, error) {
@@ -214,9 +217,15 @@ func parsePKCS12Truststore(data []byte, password string) ([]*x509.Certificate, e
 	if err != nil {
 		return nil, err
 	}
+	last := trusted[len(trusted)-1]
 	for _, issuer := range chain[1:] {
 		i := slices.IndexFunc(trusted, issuer.Equal)
 		trusted = slices.Delete(trusted, i, i+1)
+	}
+	// Package pkcs12 does not report which certificates are entries. If there are any, Java wrote them last.
+	_, err = pkcs12.ToPEM(data, password) //lint:ignore SA1019 only its error is used
+	if err != nil && strings.Contains(err.Error(), javaTrustedAttribute) && !slices.Contains(trusted, last) {
+		trusted = append(trusted, last)
 	}
 	return trusted, nil
 }
