@@ -74,6 +74,15 @@ func Config(key, value string) Option {
 	return func(o *options) { o.overrides = append(o.overrides, key+"="+value) }
 }
 
+// Authorizer enables authorization with ACLs. Everything is denied until an ACL allows it, except to the super users,
+// which are principals such as "User:admin". A client that does not authenticate is "User:ANONYMOUS".
+func Authorizer(superUsers ...string) Option {
+	return func(o *options) {
+		Config(config.AuthorizerClassName.Name, config.StandardAuthorizer)(o)
+		Config(config.SuperUsers.Name, strings.Join(superUsers, ";"))(o)
+	}
+}
+
 // Logger sets the broker's logger. By default logs are discarded.
 func Logger(l *slog.Logger) Option { return func(o *options) { o.logger = l } }
 

@@ -1,6 +1,5 @@
-// Package auth defines principals, operations and resources with Kafka's names and codes, and the Authorizer
-// interface. It knows nothing about requests: the API table of package broker declares the permissions that each one
-// needs.
+// Package auth defines principals, operations and resources with Kafka's names and codes. It knows nothing about
+// requests: the API table of package broker declares the permissions that each one needs.
 package auth
 
 // Principal is the identity of a connection.
@@ -30,13 +29,14 @@ const (
 	IdempotentWrite Operation = 12
 	CreateTokens    Operation = 13
 	DescribeTokens  Operation = 14
+	TwoPhaseCommit  Operation = 15
 )
 
 var operations = map[Operation]string{
 	All: "ALL", Read: "READ", Write: "WRITE", Create: "CREATE", Delete: "DELETE", Alter: "ALTER",
 	Describe: "DESCRIBE", ClusterAction: "CLUSTER_ACTION", DescribeConfigs: "DESCRIBE_CONFIGS",
 	AlterConfigs: "ALTER_CONFIGS", IdempotentWrite: "IDEMPOTENT_WRITE", CreateTokens: "CREATE_TOKENS",
-	DescribeTokens: "DESCRIBE_TOKENS",
+	DescribeTokens: "DESCRIBE_TOKENS", TwoPhaseCommit: "TWO_PHASE_COMMIT",
 }
 
 // String returns Kafka's name for the operation.
@@ -70,19 +70,4 @@ const ClusterName = "kafka-cluster"
 type Resource struct {
 	Type ResourceType
 	Name string
-}
-
-// Client is the principal and address that a request comes from.
-type Client struct {
-	Principal Principal
-	Host      string // an IP address
-}
-
-// Authorizer makes authorization decisions. Its methods are called for every resource of every request and must be
-// fast.
-type Authorizer interface {
-	// Allows reports whether c may perform op on r.
-	Allows(c Client, op Operation, r Resource) bool
-	// AllowsAny reports whether c may perform op on at least one resource of type t (KIP-679).
-	AllowsAny(c Client, op Operation, t ResourceType) bool
 }

@@ -61,7 +61,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	all := m.Topics == nil || rq.Version() == 0 && len(m.Topics) == 0
 	if all {
 		for t := range img.Topics() {
-			if rq.authorized(toDescribeTopic, t.Name) {
+			if rq.holds(toDescribeTopic, t.Name) {
 				resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
 			}
 		}
@@ -90,7 +90,7 @@ const (
 // authorizedClusterOperations returns the client's operations on the cluster, or none if it may not describe the
 // cluster.
 func authorizedClusterOperations(rq *Request) int32 {
-	if !rq.authorized(toDescribeCluster, "") {
+	if !rq.holds(toDescribeCluster, "") {
 		return 0
 	}
 	return rq.operations(clusterOperations, auth.Cluster, "")
@@ -251,7 +251,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 		// Coordinators create their own topics, with their own settings.
 		return nil, protocol.ErrUnknownTopicOrPartition
 	}
-	if !rq.authorized(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
+	if !rq.holds(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
 	if ctx.Err() != nil || b.Controller.Active() == metadata.NoLeader {

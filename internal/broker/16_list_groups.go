@@ -20,9 +20,9 @@ func (b *Broker) listGroups(ctx context.Context, rq *Request,
 		ErrorCode: b.code(err),
 		Groups:    make([]protocol.ListGroupsResponseListedGroup, 0, len(groups)),
 	}
-	all := rq.authorized(toDescribeCluster, "")
+	all := rq.holds(toDescribeCluster, "")
 	for _, g := range groups {
-		if !all && !rq.authorized(toDescribeGroup, g.ID) {
+		if !all && !rq.holds(toDescribeGroup, g.ID) {
 			continue
 		}
 		resp.Groups = append(resp.Groups, protocol.ListGroupsResponseListedGroup{

@@ -63,7 +63,7 @@ func deletionDisabled(rq *Request, m *protocol.DeleteTopicsRequest) *protocol.De
 // results. The name of a topic given by ID is revealed only to a client that may describe it.
 func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 ) (denied []protocol.DeleteTopicsResponseDeletableTopicResult) {
-	if rq.authorized(toDeleteInCluster, "") {
+	if rq.holds(toDeleteInCluster, "") {
 		return nil
 	}
 	deny := func(name *string, id protocol.UUID) bool {

@@ -1,30 +1,72 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// noAuthorizer is Kafka's message for ACL requests when no authorizer is configured.
-const noAuthorizer = "No Authorizer is configured."
-
-// DescribeAcls (key 29): SECURITY_DISABLED without an authorizer.
+// DescribeAcls (key 29)
+//
+//   - Returns this broker's ACLs that match the filter, grouped by resource pattern and sorted.
+//   - Errors: SECURITY_DISABLED without an authorizer, INVALID_REQUEST for an unknown code in the filter.
+//
+// v1 pattern types (KIP-290). v2 flexible. v3 the USER resource type (KIP-373).
 func (b *Broker) describeACLs(_ context.Context, rq *Request,
-	_ *protocol.DescribeAclsRequest,
+	m *protocol.DescribeAclsRequest,
 ) *protocol.DescribeAclsResponse {
-	code, text := aclError(rq, toDescribeCluster)
-	return &protocol.DescribeAclsResponse{
-		ErrorCode: code, ErrorMessage: text,
-		Resources: []protocol.DescribeAclsResponseDescribeAclsResource{},
+	resp := &protocol.DescribeAclsResponse{}
+	if err := checkACLRequest(rq, toDescribeCluster); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+		return resp
 	}
+	filter := acl.Filter{
+		Type: auth.ResourceType(m.ResourceTypeFilter), Name: m.ResourceNameFilter,
+		Pattern: acl.PatternType(m.PatternTypeFilter), Principal: m.PrincipalFilter, Host: m.HostFilter,
+		Operation: auth.Operation(m.Operation), Permission: acl.Permission(m.PermissionType),
+	}
+	if err := filter.Validate(); err != nil {
+		resp.ErrorCode, resp.ErrorMessage = int16(protocol.ErrInvalidRequest), new(err.Error())
+		return resp
+	}
+	var matches []acl.ACL
+	for r := range rq.Image.ACLs() {
+		if a := metadata.ACLOf(r); filter.Matches(a) {
+			matches = append(matches, a)
+		}
+	}
+	slices.SortFunc(matches, func(a, b acl.ACL) int {
+		return cmp.Or(comparePatterns(a, b), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),
+			cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
+	})
+	resp.ErrorMessage = new("") // as in Kafka
+	for i, a := range matches {
+		if i == 0 || comparePatterns(matches[i-1], a) != 0 {
+			resp.Resources = append(resp.Resources, protocol.DescribeAclsResponseDescribeAclsResource{
+				ResourceType: int8(a.Type), ResourceName: a.Name, PatternType: int8(a.Pattern),
+			})
+		}
+		last := &resp.Resources[len(resp.Resources)-1]
+		last.Acls = append(last.Acls, protocol.DescribeAclsResponseAclDescription{
+			Principal: a.Principal, Host: a.Host, Operation: int8(a.Operation), PermissionType: int8(a.Permission),
+		})
+	}
+	return resp
 }
 
-// aclError returns the error for an ACL request: an authorization failure, or else SECURITY_DISABLED.
-func aclError(rq *Request, a permission) (int16, *string) {
-	if code, text := rq.authError(a); code != 0 {
-		return code, text
+func comparePatterns(a, b acl.ACL) int {
+	return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
+}
+
+// checkACLRequest returns an error if there is no authorizer or the client lacks a permission on the cluster.
+func checkACLRequest(rq *Request, a permission) error {
+	if rq.authorizer == nil {
+		return protocol.Reject(protocol.ErrSecurityDisabled, "No Authorizer is configured.")
 	}
-	text := noAuthorizer
-	return int16(protocol.ErrSecurityDisabled), &text
+	return rq.check(a, "")
 }

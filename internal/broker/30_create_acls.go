@@ -3,19 +3,21 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// CreateAcls (key 30): SECURITY_DISABLED for each without an authorizer.
-func (b *Broker) createACLs(_ context.Context, rq *Request,
+// CreateAcls (key 30) is forwarded to the controller; see controller.decideCreateACLs.
+//
+//   - The ACLs are in force on this broker when it responds, and on the others shortly afterwards.
+//   - Returns SECURITY_DISABLED without an authorizer.
+//
+// v1 pattern types (KIP-290). v2 flexible. v3 the USER resource type (KIP-373).
+func (b *Broker) createACLs(ctx context.Context, rq *Request,
 	m *protocol.CreateAclsRequest,
 ) *protocol.CreateAclsResponse {
-	resp := &protocol.CreateAclsResponse{Results: []protocol.CreateAclsResponseAclCreationResult{}}
-	code, text := aclError(rq, toAlterCluster)
-	for range m.Creations {
-		resp.Results = append(resp.Results, protocol.CreateAclsResponseAclCreationResult{
-			ErrorCode: code, ErrorMessage: text,
-		})
+	if err := checkACLRequest(rq, toAlterCluster); err != nil {
+		return controller.CreateACLsError(m, err)
 	}
-	return resp
+	return b.Controller.CreateACLs(ctx, m)
 }

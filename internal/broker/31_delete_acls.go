@@ -3,21 +3,21 @@ package broker
 import (
 	"context"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// DeleteAcls (key 31): SECURITY_DISABLED for each filter without an authorizer.
-func (b *Broker) deleteACLs(_ context.Context, rq *Request,
+// DeleteAcls (key 31) is forwarded to the controller; see controller.decideDeleteACLs.
+//
+//   - The deletion is in force on this broker when it responds, and on the others shortly afterwards.
+//   - Returns SECURITY_DISABLED without an authorizer.
+//
+// v1 pattern types (KIP-290). v2 flexible. v3 the USER resource type (KIP-373).
+func (b *Broker) deleteACLs(ctx context.Context, rq *Request,
 	m *protocol.DeleteAclsRequest,
 ) *protocol.DeleteAclsResponse {
-	resp := &protocol.DeleteAclsResponse{FilterResults: []protocol.DeleteAclsResponseDeleteAclsFilterResult{}}
-	code, text := aclError(rq, toAlterCluster)
-	for range m.Filters {
-		resp.FilterResults = append(resp.FilterResults,
-			protocol.DeleteAclsResponseDeleteAclsFilterResult{
-				ErrorCode: code, ErrorMessage: text,
-				MatchingAcls: []protocol.DeleteAclsResponseDeleteAclsMatchingAcl{},
-			})
+	if err := checkACLRequest(rq, toAlterCluster); err != nil {
+		return controller.DeleteACLsError(m, err)
 	}
-	return resp
+	return b.Controller.DeleteACLs(ctx, m)
 }

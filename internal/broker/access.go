@@ -2,11 +2,12 @@ package broker
 
 import (
 	"fmt"
-	"net"
+	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -92,22 +93,39 @@ func (a access) String() string {
 	return list
 }
 
-// authorized reports whether the client has a permission on the named resource. name is ignored for the cluster. All
-// authorization goes through here. It panics if the API does not declare the permission, which keeps the table
+// authorized reports whether the client has a permission on the named resource, and records a denial in the audit
+// log. name is ignored for the cluster. It panics if the API does not declare the permission, which keeps the table
 // accurate.
 func (rq *Request) authorized(a permission, name string) bool {
+	rq.checkDeclared(a)
+	if rq.authorizer == nil {
+		return true
+	}
+	r := a.on(name)
+	d := rq.authorizer.Explain(rq.Image.ACLIndex(), rq.subject, a.op, r)
+	if !d.Allowed {
+		rq.auditDenial(a, r.Name, d.ACL)
+	}
+	return d.Allowed
+}
+
+// holds is like authorized, but records nothing. It is for checks whose failure does not fail the request: filtering
+// a list, or trying the first of two sufficient permissions.
+func (rq *Request) holds(a permission, name string) bool {
 	rq.checkDeclared(a)
 	return rq.allows(a, name)
 }
 
 func (rq *Request) allows(a permission, name string) bool {
-	if rq.authorizer == nil {
-		return true
-	}
+	return rq.authorizer == nil || rq.authorizer.Allows(rq.Image.ACLIndex(), rq.subject, a.op, a.on(name))
+}
+
+// on returns the resource of the permission's type with the given name, which is ignored for the cluster.
+func (a permission) on(name string) auth.Resource {
 	if a.resource == auth.Cluster {
 		name = auth.ClusterName
 	}
-	return rq.authorizer.Allows(rq.identity, a.op, auth.Resource{Type: a.resource, Name: name})
+	return auth.Resource{Type: a.resource, Name: name}
 }
 
 // operations returns the subset of the bit set all that the client may perform on a resource. The result is only
@@ -128,7 +146,11 @@ func (rq *Request) operations(all int32, t auth.ResourceType, name string) int32
 // authorizedForAny reports whether the client has a permission on any resource of its type.
 func (rq *Request) authorizedForAny(a permission) bool {
 	rq.checkDeclared(a)
-	return rq.authorizer == nil || rq.authorizer.AllowsAny(rq.identity, a.op, a.resource)
+	if rq.authorizer == nil || rq.authorizer.AllowsAny(rq.Image.ACLIndex(), rq.subject, a.op, a.resource) {
+		return true
+	}
+	rq.auditDenial(a, "<any>", nil)
+	return false
 }
 
 func (rq *Request) checkDeclared(a permission) {
@@ -137,13 +159,15 @@ func (rq *Request) checkDeclared(a permission) {
 	}
 }
 
-// authClient returns the client's identity for the authorizer.
-func (rq *Request) authClient() auth.Client {
-	host, _, err := net.SplitHostPort(rq.Conn.RemoteAddr().String())
-	if err != nil {
-		host = rq.Conn.RemoteAddr().String()
+// currentSubject returns the connection's principal and address for the authorizer. It allocates only when the
+// principal has changed.
+func (rq *Request) currentSubject() acl.Subject {
+	c := rq.connection()
+	if c.subject.Principal() != c.principal {
+		addr, _ := netip.ParseAddrPort(rq.Conn.RemoteAddr().String()) // without an IP address, only host * matches
+		c.subject = acl.NewSubject(c.principal, addr.Addr())
 	}
-	return auth.Client{Principal: rq.connection().principal, Host: host}
+	return c.subject
 }
 
 // deniedCode maps a resource type to its authorization error.
@@ -209,7 +233,8 @@ func (rq *Request) authError(a permission) (int16, *string) {
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
 	principal auth.Principal
-	software  software // as reported in ApiVersions
+	subject   acl.Subject // cached by currentSubject
+	software  software    // as reported in ApiVersions
 
 	sasl            *saslSession // see Broker.session
 	listenerChecked bool         // sasl is initialized

@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -46,7 +46,7 @@ type Options struct {
 	Transactions *txn.Coordinator
 	TxnClient    *txn.Client // sends requests to any transaction coordinator
 	Dirs         *commitlog.Dirs
-	Authorizer   auth.Authorizer         // nil allows everything
+	Authorizer   *acl.Authorizer         // nil allows everything
 	SASL         map[string]*sasl.Server // by name, for the listeners that require SASL
 	Tokens       *sasl.Tokens            // nil disables delegation tokens
 	Quotas       *quota.Manager

@@ -3,12 +3,23 @@ package broker
 import (
 	"fmt"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 // logAuditedChange logs the changes that are recorded only if the audit log is enabled.
 func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Message) {
 	switch m := request.(type) {
+	case *protocol.CreateAclsRequest:
+		for i, r := range response.(*protocol.CreateAclsResponse).Results {
+			if r.ErrorCode == 0 {
+				b.changeLogger(rq).Info("ACL created", "acl", controller.ACLOfCreation(&m.Creations[i]).String())
+			}
+		}
+	case *protocol.DeleteAclsRequest:
+		b.logACLsDeleted(rq, response.(*protocol.DeleteAclsResponse))
 	case *protocol.DeleteRecordsRequest:
 		b.logRecordsDeleted(rq, response.(*protocol.DeleteRecordsResponse))
 	case *protocol.DeleteGroupsRequest:
@@ -43,6 +54,23 @@ func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Messag
 		if r := response.(*protocol.CreateDelegationTokenResponse); r.ErrorCode == 0 {
 			b.changeLogger(rq).Info("delegation token created", "token", r.TokenId,
 				"owner", r.PrincipalType+":"+r.PrincipalName, "expiry_ms", r.ExpiryTimestampMs)
+		}
+	}
+}
+
+func (b *Broker) logACLsDeleted(rq *Request, resp *protocol.DeleteAclsResponse) {
+	logged := make(map[acl.ACL]bool)
+	for _, result := range resp.FilterResults {
+		for _, m := range result.MatchingAcls {
+			a := acl.ACL{
+				Type: auth.ResourceType(m.ResourceType), Name: m.ResourceName, Pattern: acl.PatternType(m.PatternType),
+				Principal: m.Principal, Host: m.Host, Operation: auth.Operation(m.Operation),
+				Permission: acl.Permission(m.PermissionType),
+			}
+			if !logged[a] {
+				logged[a] = true
+				b.changeLogger(rq).Info("ACL deleted", "acl", a.String())
+			}
 		}
 	}
 }

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/pool"
@@ -25,8 +26,9 @@ type Request struct {
 	Started time.Time
 
 	api        *api
-	authorizer auth.Authorizer // nil allows everything
-	identity   auth.Client     // for the authorizer
+	authorizer *acl.Authorizer // nil allows everything; the ACLs are those of Image
+	subject    acl.Subject     // the client; set only with an authorizer
+	audit      *slog.Logger    // receives denials; set only with an authorizer
 
 	quotas  requestQuotas
 	decoder protocol.Decoder
@@ -66,6 +68,10 @@ var errUnsupportedRequest = errors.New("unknown API or unsupported version")
 func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error) {
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()
+	if c.State == nil {
+		rq.connection()
+		b.auditCertificateLogin(rq)
+	}
 	rq.decoder.Reset(f.Bytes())
 	session := b.session(rq)
 	if session != nil && session.state == awaitingRawToken {
@@ -96,7 +102,7 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	}
 	rq.Image, rq.api, rq.authorizer = b.image(), a, b.Authorizer
 	if b.Authorizer != nil {
-		rq.identity = rq.authClient()
+		rq.subject, rq.audit = rq.currentSubject(), b.audit
 	}
 	b.findQuotas(rq)
 	if a.overlapping != nil {

@@ -17,7 +17,8 @@ func TestKeysMatchKafka(t *testing.T) {
 		t.Fatal(err)
 	}
 	sets := map[string]*Set{"broker": Brokers, "topic": Topics, "group": Groups, "client": Clients}
-	seen := make(map[*Key]bool)
+	// Kafka's authorizer reads these two without declaring them.
+	seen := map[*Key]bool{SuperUsers.Key: true, AllowEveryoneIfNoACLFound.Key: true}
 	for _, line := range strings.Split(strings.TrimSpace(string(file)), "\n")[1:] {
 		f := strings.Split(line, "\t")
 		kind, name, typ, def, valid, importance, internal, mode := f[0], f[1], f[2], f[3], f[4],

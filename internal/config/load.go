@@ -222,8 +222,6 @@ func isKnown(name string) bool {
 // rejectionReason returns why an undeclared key is rejected, or "" if it is not.
 func rejectionReason(name string) string {
 	switch {
-	case name == "super.users", name == "allow.everyone.if.no.acl.found":
-		return "There is no authorizer in this version, so every client would have full access."
 	case isUnknownSecurityKey(name):
 		return "There is no such TLS or SASL config, and ignoring it could leave the listener unprotected."
 	case name == "zookeeper.connect":

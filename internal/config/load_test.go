@@ -63,7 +63,10 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 		"log.dir.capacity.bytes=500":                 "Value must be at least 1048576 or equal to -1",
 		"num.partitions=x":                           "Invalid value x for configuration num.partitions: Not a number of type INT",
 		"config.providers=a":                         "config.providers is set, but is not supported: Config providers",
-		"authorizer.class.name=x":                    "every client would have full access",
+		"authorizer.class.name=x":                    "Invalid value x for configuration authorizer.class.name: Java classes cannot be loaded",
+		"super.users=User:a":                         "super.users is set, but authorizer.class.name is not",
+		"super.users=User:a;b":                       "b is not a principal",
+		"allow.everyone.if.no.acl.found=false":       "allow.everyone.if.no.acl.found is set, but authorizer.class.name is not",
 		"node.id=1\nbroker.id=2":                     "node.id is 1 and broker.id is 2",
 		"log.dirs=/a,,/b":                            "Configuration 'log.dirs' values must not be empty.",
 		"a=\\u12":                                    `f: malformed \uxxxx escape`,
@@ -86,8 +89,7 @@ func TestLoadRejectsInvalidConfigs(t *testing.T) {
 func TestLoadRejectsSecurityConfigs(t *testing.T) {
 	for _, in := range []string{
 		"ssl.engine.factory.class=x", "listener.name.x.ssl.keystore.path=/x",
-		"principal.builder.class=x", "super.users=User:a",
-		"authorizer.class.name=x", "allow.everyone.if.no.acl.found=false",
+		"principal.builder.class=x",
 		"listener.name.x.principal.builder.class=x",
 	} {
 		if _, _, err := Load(Input{File: []byte(in), FileName: "f"}); err == nil ||

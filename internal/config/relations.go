@@ -78,6 +78,7 @@ var constraints = append(relationConstraints(), []constraint{
 	{checkRequestMemory, nil},
 	{checkConnections, []string{"max.connections.per.ip", "max.connections.per.ip.overrides"}},
 	{checkCodecs, nil},
+	{CheckAuthorizer, nil},
 	{checkLists, nil},
 	{checkCordoned, []string{"cordoned.log.dirs"}},
 	{checkEarlyListeners, nil},

@@ -229,6 +229,8 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, alterCredentials)
 	handle(c, h, createFirstUsers)
 	handle(c, h, c.decideAlterToken)
+	handle(c, h, c.decideCreateACLs)
+	handle(c, h, decideDeleteACLs)
 	handle(c, h, allocateProducerIDs)
 	handle(c, h, c.decideAssignReplicasToDirs)
 	handle(c, h, alterPartitions)

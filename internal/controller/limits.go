@@ -60,6 +60,10 @@ func checkRequestSize(request protocol.Message) error {
 		err = checkChangesSize(configChanges(m))
 	case *protocol.AlterClientQuotasRequest:
 		err = CheckLimit(len(m.Entries), MaxRecordsPerRequest, "entities")
+	case *protocol.CreateAclsRequest:
+		err = CheckLimit(len(m.Creations), maxEntriesPerRequest, "ACLs")
+	case *protocol.DeleteAclsRequest:
+		err = CheckLimit(len(m.Filters), maxEntriesPerRequest, "filters")
 	case *protocol.ElectLeadersRequest:
 		for i := range m.TopicPartitions {
 			n += max(len(m.TopicPartitions[i].Partitions), 1)

@@ -55,7 +55,7 @@ var mayImport = map[string][]string{
 		"internal/config", "internal/retention", "internal/throttle", "internal/vfs",
 	},
 	"internal/quota":    {"internal/protocol", "internal/throttle"},
-	"internal/metadata": {"internal/protocol", "internal/record"},
+	"internal/metadata": {"internal/auth", "internal/auth/acl", "internal/protocol", "internal/record"},
 
 	"internal/replica/isr": {"internal/metadata", "internal/protocol", "internal/record"},
 
@@ -75,6 +75,7 @@ var mayImport = map[string][]string{
 	"internal/controller": {
 		"internal/auth/sasl",
 		"internal/quota",
+		"internal/auth", "internal/auth/acl",
 		"internal/rpc",
 		"internal/config", "internal/metadata", "internal/protocol", "internal/timing",
 		"internal/retention",
@@ -107,6 +108,7 @@ var mayImport = map[string][]string{
 	"internal/broker": {
 		"internal/auth/sasl",
 		"internal/quota",
+		"internal/auth/acl",
 		"internal/auth", "internal/rpc",
 		"internal/commitlog", "internal/config", "internal/controller", "internal/coordinator",
 		"internal/coordinator/group",
@@ -118,7 +120,7 @@ var mayImport = map[string][]string{
 		"internal/auth/sasl",
 		"internal/quota",
 		"internal/auth/certs",
-		"internal/audit",
+		"internal/audit", "internal/auth/acl",
 		"internal/auth",
 		"internal/rpc",
 		"internal/ops", "internal/broker", "internal/commitlog", "internal/config",

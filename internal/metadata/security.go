@@ -10,6 +10,7 @@ import (
 
 	"github.com/benbjohnson/immutable"
 
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -17,6 +18,7 @@ import (
 // that last set it.
 type security struct {
 	acls        *immutable.SortedMap[string, *protocol.AccessControlEntryRecord]  // by idKey
+	aclIndex    *acl.Index                                                        // the same ACLs
 	credentials *immutable.SortedMap[string, *protocol.UserScramCredentialRecord] // by credentialKey
 	tokens      *immutable.SortedMap[string, *protocol.DelegationTokenRecord]     // by token ID
 	quotas      *immutable.SortedMap[string, *protocol.ClientQuotaRecord]         // by quotaKey
@@ -114,9 +116,11 @@ func (b *builder) applySecurity(r Record) error {
 	s, changed := &b.image.security, &b.touched.security
 	switch r := r.(type) {
 	case *protocol.AccessControlEntryRecord:
-		s.acls, changed.ACLs = s.acls.Set(idKey(r.Id), new(*r)), true
+		s.addACL(new(*r))
+		changed.ACLs = true
 	case *protocol.RemoveAccessControlEntryRecord:
-		s.acls, changed.ACLs = s.acls.Delete(idKey(r.Id)), true
+		s.removeACL(r.Id)
+		changed.ACLs = true
 	case *protocol.UserScramCredentialRecord:
 		c := *r
 		c.Salt, c.StoredKey, c.ServerKey = bytes.Clone(r.Salt), bytes.Clone(r.StoredKey), bytes.Clone(r.ServerKey)

@@ -3,6 +3,7 @@ package node
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/audit"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -43,5 +44,7 @@ func (n *Node) openAuditLog(comps *components) error {
 
 // usesSecurity reports whether the node authenticates or authorizes any client.
 func (n *Node) usesSecurity() bool {
-	return len(n.sasl.servers) > 0 || n.env.Authorizer != nil
+	return n.authorizer != nil || slices.ContainsFunc(n.endpoints.Listen, func(e config.Endpoint) bool {
+		return e.Protocol.UsesTLS() || e.Protocol.UsesSASL()
+	})
 }

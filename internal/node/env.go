@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -40,8 +39,6 @@ type Env struct {
 	// test chose.
 	Rand   *rand.Rand
 	Logger *slog.Logger
-	// Authorizer authorizes requests. If nil, everything is allowed.
-	Authorizer auth.Authorizer
 	// FirstUsers maps names to passwords. These SCRAM users are created together with sasl.bootstrap.user.
 	FirstUsers map[string]string
 	// Level is the level of Logger. Broker logger configs change it.

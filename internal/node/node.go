@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/broker"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
@@ -44,11 +45,12 @@ type transport interface {
 
 // Node is a broker together with its member of the metadata quorum.
 type Node struct {
-	static    *config.Broker // as started, without dynamic configs
-	endpoints *config.Endpoints
-	env       Env
-	random    random
-	store     *metadata.Store
+	static     *config.Broker // as started, without dynamic configs
+	endpoints  *config.Endpoints
+	authorizer *acl.Authorizer // nil allows everything
+	env        Env
+	random     random
+	store      *metadata.Store
 
 	metrics          *metrics.Metrics
 	metadata         metadataCounts
@@ -93,6 +95,9 @@ func New(static config.Map, env Env) (*Node, error) {
 	n.setNotReady("broker is starting: checking directories")
 	var err error
 	if n.endpoints, err = config.ParseEndpoints(n.static); err != nil {
+		return nil, err
+	}
+	if n.authorizer, err = newAuthorizer(n.static); err != nil {
 		return nil, err
 	}
 	conf, err := config.ParseCluster(n.static, n.endpoints)

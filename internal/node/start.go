@@ -197,7 +197,7 @@ func (n *Node) build(comps *components) {
 		Replicas: n.replicas, Dirs: n.dirs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
-		Authorizer: n.env.Authorizer,
+		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
 		Audit: n.audit.events, AuditChanges: n.audit.changes,
@@ -274,6 +274,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if err := n.loadDynamicCertificates(); err != nil {
 		return err
 	}
+	n.logAuthorizerProblems()
 	if err := n.server.Open(); err != nil {
 		return err
 	}

@@ -1,0 +1,35 @@
+package broker
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+)
+
+// auditDenial records a denial, with the DENY that matched or else an ACL that would allow the operation.
+func (rq *Request) auditDenial(a permission, name string, deny *acl.ACL) {
+	if !rq.audit.Enabled(context.Background(), slog.LevelInfo) {
+		return
+	}
+	principal := rq.subject.Principal().String()
+	key, rule := "denied_by", deny
+	if deny == nil {
+		key, rule = "missing_acl", &acl.ACL{
+			Type: a.resource, Name: name, Pattern: acl.Literal, Principal: principal, Host: acl.Wildcard,
+			Operation: a.op, Permission: acl.Allow,
+		}
+	}
+	rq.audit.Info("authorization denied", "principal", principal, "client", rq.ClientID(),
+		"address", rq.Conn.RemoteAddr().String(), "api", rq.api.key.String(), "operation", a.op.String(),
+		"resource", a.resource.String()+":"+name, key, rule.String())
+}
+
+// auditCertificateLogin records the login of a connection that a client certificate authenticated.
+func (b *Broker) auditCertificateLogin(rq *Request) {
+	if name, ok := rq.Conn.CertificatePrincipal(); ok {
+		b.audit.Info("authentication succeeded", "principal", auth.Principal{Type: "User", Name: name}.String(),
+			"address", rq.Conn.RemoteAddr().String(), "listener", rq.Conn.Listener(), "mechanism", "mTLS")
+	}
+}

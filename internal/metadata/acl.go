@@ -1,0 +1,30 @@
+package metadata
+
+import (
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// ACLIndex returns the ACLs in the form that authorization needs.
+func (i *Image) ACLIndex() *acl.Index { return i.aclIndex }
+
+// ACLOf returns the ACL that a record stores.
+func ACLOf(r *protocol.AccessControlEntryRecord) acl.ACL {
+	return acl.ACL{
+		Type: auth.ResourceType(r.ResourceType), Name: r.ResourceName, Pattern: acl.PatternType(r.PatternType),
+		Principal: r.Principal, Host: r.Host, Operation: auth.Operation(r.Operation),
+		Permission: acl.Permission(r.PermissionType),
+	}
+}
+
+func (s *security) addACL(r *protocol.AccessControlEntryRecord) {
+	s.removeACL(r.Id)
+	s.acls, s.aclIndex = s.acls.Set(idKey(r.Id), r), s.aclIndex.With(ACLOf(r))
+}
+
+func (s *security) removeACL(id protocol.UUID) {
+	if r, ok := s.acls.Get(idKey(id)); ok {
+		s.acls, s.aclIndex = s.acls.Delete(idKey(id)), s.aclIndex.Without(ACLOf(r))
+	}
+}

@@ -1,0 +1,33 @@
+package node
+
+import (
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// newAuthorizer returns the configured authorizer, or nil if there is none. The ACLs are part of the metadata image,
+// so a broker has them as soon as it has caught up, which is before its listeners open.
+func newAuthorizer(cfg config.Lookup) (*acl.Authorizer, error) {
+	if err := config.CheckAuthorizer(cfg); err != nil || !config.HasAuthorizer(cfg) {
+		return nil, err
+	}
+	a := &acl.Authorizer{AllowIfNoACL: config.AllowEveryoneIfNoACLFound.In(cfg)}
+	for _, principal := range config.SuperUserList(cfg) {
+		kind, name, _ := strings.Cut(principal, ":")
+		a.SuperUsers = append(a.SuperUsers, auth.Principal{Type: kind, Name: name})
+	}
+	return a, nil
+}
+
+// logAuthorizerProblems warns about a configuration that is valid but probably unintended.
+func (n *Node) logAuthorizerProblems() {
+	switch acls := n.store.Image().ACLCount(); {
+	case n.authorizer == nil && acls > 0:
+		n.env.Logger.Warn("cluster has ACLs, but this broker has no authorizer and allows everything", "acls", acls)
+	case n.authorizer != nil && acls == 0 && len(n.authorizer.SuperUsers) == 0 && !n.authorizer.AllowIfNoACL:
+		n.env.Logger.Warn("authorizer has no super users and no ACLs; every request will be denied")
+	}
+}
