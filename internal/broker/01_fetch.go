@@ -27,6 +27,8 @@ import (
 //     (KIP-392). A follower serves any consumer, up to its own high watermark.
 //   - A client that exceeds a quota gets a throttle time with the response that did so, and empty responses until
 //     that time has passed.
+//   - With an authorizer, a session belongs to the principal that created it, and every read is authorized with the
+//     latest ACLs, also after a wait.
 //   - The log is read only when the request is next to respond, so a delayed response never holds stale file ranges.
 //
 // v7 sessions. v9 leader epochs. v11 rack and preferred replica. v12 flexible, diverging epoch. v13 topic IDs. v15
@@ -111,12 +113,13 @@ func (f *fetch) openSession() {
 		f.request.SessionId, f.request.SessionEpoch = 0, finalFetchEpoch
 	}
 	id, epoch := f.request.SessionId, f.request.SessionEpoch
-	usesIDs := f.rq.Version() >= 13
+	usesIDs, owner := f.rq.Version() >= 13, f.rq.subject.Principal()
 	if epoch == initialFetchEpoch || epoch == finalFetchEpoch {
 		if id != 0 {
-			f.b.sessions.remove(id)
+			f.b.sessions.remove(id, owner)
 		}
 		s := newFetchSession(usesIDs)
+		s.owner, s.acls = owner, f.rq.Image.ACLIndex()
 		f.session, f.temporary, f.full = s, true, true
 		f.addPartitions(s)
 		// A client cannot start a session from an empty response.
@@ -125,7 +128,7 @@ func (f *fetch) openSession() {
 		}
 		return
 	}
-	s := f.b.sessions.touch(id, f.rq.Started)
+	s := f.b.sessions.touch(id, owner, f.rq.Started)
 	if s == nil {
 		f.sessionErr = protocol.ErrFetchSessionIdNotFound
 		return
@@ -275,6 +278,10 @@ func (f *fetch) poll() bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if f.rq.authorizer != nil {
+		f.rq.Image = f.b.image()
+		s.markIfACLsChanged(f.rq.Image.ACLIndex())
+	}
 	f.collectCandidates()
 	return f.read()
 }
@@ -357,6 +364,9 @@ func (f *fetch) available() (total int64) {
 // again.
 func (f *fetch) find(p *fetchPartition) (*replica.Partition, error) {
 	if f.isFromReplica() {
+		if !f.rq.authorized(toClusterAction, "") {
+			return nil, protocol.ErrTopicAuthorizationFailed
+		}
 		return nil, protocol.ErrNotLeaderOrFollower // followers fetch over inter-node RPC
 	}
 	if !validIsolationLevel(f.request.IsolationLevel) {

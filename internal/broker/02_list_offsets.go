@@ -32,7 +32,7 @@ func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 ) *protocol.ListOffsetsResponse {
 	resp := &protocol.ListOffsetsResponse{}
 	duplicate := duplicates(m)
-	unconfirmed := b.confirmLeaders(ctx, m)
+	unconfirmed := b.confirmLeaders(ctx, rq, m)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.ListOffsetsResponseListOffsetsTopicResponse{Name: t.Name}
@@ -64,7 +64,7 @@ func (b *Broker) listOffsets(ctx context.Context, rq *Request,
 
 // confirmLeaders checks the leadership of the partitions whose result may depend on the log end, all at
 // once, and returns the errors. It returns immediately while the broker holds the controller's lease.
-func (b *Broker) confirmLeaders(ctx context.Context, m *protocol.ListOffsetsRequest,
+func (b *Broker) confirmLeaders(ctx context.Context, rq *Request, m *protocol.ListOffsetsRequest,
 ) map[*protocol.ListOffsetsRequestListOffsetsPartition]error {
 	if m.ReplicaId == debuggingReplica {
 		return nil
@@ -72,6 +72,9 @@ func (b *Broker) confirmLeaders(ctx context.Context, m *protocol.ListOffsetsRequ
 	checks := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]replica.LeadershipCheck)
 	for i := range m.Topics {
 		t := &m.Topics[i]
+		if !rq.holds(toDescribeTopic, t.Name) {
+			continue
+		}
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			part, err := b.Replicas.ByName(t.Name, p.PartitionIndex)

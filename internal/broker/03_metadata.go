@@ -243,16 +243,16 @@ func omitUnreachableReplicas(rq *Request, p *protocol.MetadataResponsePartition)
 func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	allowed bool,
 ) (*metadata.Topic, error) {
+	allowed = allowed && config.AutoCreateTopicsEnable.In(b.config(rq))
+	if allowed && !rq.holds(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
+		return nil, protocol.ErrTopicAuthorizationFailed
+	}
 	if err := metadata.CheckTopicName(name); err != nil {
 		return nil, protocol.ErrInvalidTopicException
 	}
-	if metadata.IsInternal(name) || !allowed ||
-		!config.AutoCreateTopicsEnable.In(b.config(rq)) {
+	if metadata.IsInternal(name) || !allowed {
 		// Coordinators create their own topics, with their own settings.
 		return nil, protocol.ErrUnknownTopicOrPartition
-	}
-	if !rq.holds(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
-		return nil, protocol.ErrTopicAuthorizationFailed
 	}
 	if ctx.Err() != nil || b.Controller.Active() == metadata.NoLeader {
 		return nil, protocol.ErrUnknownTopicOrPartition

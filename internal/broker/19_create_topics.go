@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -14,7 +15,8 @@ import (
 //   - Responds when the topics are in the metadata and their local partitions are open, so a client can produce
 //     immediately. A slow disk delays the response by at most timeout.ms; the topic is created regardless.
 //   - Depending on disk.budget.check, a topic that needs more space than a broker has left is either created with a
-//     message and error code 0, which clients ignore, or rejected with POLICY_VIOLATION.
+//     message and error code 0, which clients ignore, or rejected with POLICY_VIOLATION. The message gives
+//     sizes only to a client that may describe the cluster.
 //
 // v2 to v7. v5 returns the effective configs (KIP-525), v7 topic IDs.
 func (b *Broker) createTopics(ctx context.Context, rq *Request,
@@ -33,6 +35,11 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	}
 	resp.Topics = append(resp.Topics, denied...)
 	hideConfigs(rq, resp)
+	if !rq.holds(toDescribeCluster, "") {
+		for i, t := range resp.Topics {
+			resp.Topics[i].ErrorMessage = controller.HideCapacity(t.Name, t.ErrorMessage)
+		}
+	}
 	if rq.Version() < 5 {
 		for i := range resp.Topics {
 			resp.Topics[i].Configs = nil

@@ -66,30 +66,40 @@ func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 	if rq.holds(toDeleteInCluster, "") {
 		return nil
 	}
-	deny := func(name *string, id protocol.UUID) bool {
-		code, text := protocol.CodeAndText(protocol.ErrTopicAuthorizationFailed)
+	reject := func(name *string, id protocol.UUID, err protocol.Error) bool {
+		code, text := protocol.CodeAndText(err)
 		denied = append(denied, protocol.DeleteTopicsResponseDeletableTopicResult{
 			Name: name, TopicId: id, ErrorCode: code, ErrorMessage: text,
 		})
 		return true
 	}
-	m.TopicNames = slices.DeleteFunc(m.TopicNames, func(name string) bool {
-		return !rq.authorized(toDeleteTopic, name) && deny(&name, protocol.UUID{})
+	rejectByName := func(name string) bool {
+		deletable := rq.authorized(toDeleteTopic, name)
+		switch {
+		case deletable && rq.authorized(toDescribeTopic, name):
+			return false
+		case rq.holds(toDescribeTopic, name) && rq.Image.Topic(name) == nil:
+			return reject(&name, protocol.UUID{}, protocol.ErrUnknownTopicOrPartition)
+		}
+		return reject(&name, protocol.UUID{}, protocol.ErrTopicAuthorizationFailed)
+	}
+	m.TopicNames = slices.DeleteFunc(m.TopicNames, rejectByName)
+	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.DeleteTopicsRequestDeleteTopicState) bool {
+		topic := rq.Image.TopicByID(t.TopicId)
+		switch byID := t.TopicId != (protocol.UUID{}); {
+		case byID == (t.Name != nil):
+			return false // the controller rejects an entry with both or neither
+		case !byID:
+			return rejectByName(*t.Name)
+		case topic == nil: // must not be forwarded: the controller's image may be newer
+			return reject(nil, t.TopicId, protocol.ErrUnknownTopicId)
+		case rq.authorized(toDeleteTopic, topic.Name):
+			return false
+		case rq.holds(toDescribeTopic, topic.Name):
+			return reject(&topic.Name, t.TopicId, protocol.ErrTopicAuthorizationFailed)
+		}
+		return reject(nil, t.TopicId, protocol.ErrTopicAuthorizationFailed)
 	})
-	m.Topics = slices.DeleteFunc(m.Topics,
-		func(t protocol.DeleteTopicsRequestDeleteTopicState) bool {
-			if t.Name != nil {
-				return !rq.authorized(toDeleteTopic, *t.Name) && deny(t.Name, t.TopicId)
-			}
-			topic := rq.Image.TopicByID(t.TopicId)
-			switch {
-			case topic == nil:
-				return false
-			case !rq.authorized(toDescribeTopic, topic.Name):
-				return deny(nil, t.TopicId)
-			}
-			return !rq.authorized(toDeleteTopic, topic.Name) && deny(&topic.Name, t.TopicId)
-		})
 	return denied
 }
 

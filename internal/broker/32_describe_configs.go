@@ -25,8 +25,7 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 	m *protocol.DescribeConfigsRequest,
 ) *protocol.DescribeConfigsResponse {
 	resp := &protocol.DescribeConfigsResponse{Results: []protocol.DescribeConfigsResponseDescribeConfigsResult{}}
-	// Every group name has configs, so only the number of topics is limited by the cluster's size.
-	tooMany := controller.CheckLimit(len(m.Resources), rq.Image.TopicCount()+controller.MaxRecordsPerRequest, "resources")
+	tooMany := checkDescribedResources(rq, len(m.Resources))
 	for i := range m.Resources {
 		r := &m.Resources[i]
 		out := protocol.DescribeConfigsResponseDescribeConfigsResult{
@@ -53,6 +52,21 @@ func (b *Broker) describeConfigs(_ context.Context, rq *Request,
 		resp.Results = append(resp.Results, out)
 	}
 	return resp
+}
+
+// checkDescribedResources limits the resources of a request. Every group name has configs, so only the number of
+// topics is limited by the cluster's size. The limit does not reveal topics that the client may not describe.
+func checkDescribedResources(rq *Request, n int) error {
+	limit := controller.MaxRecordsPerRequest
+	if n <= limit {
+		return nil
+	}
+	for t := range rq.Image.Topics() {
+		if rq.holds(toDescribeTopicConfigs, t.Name) {
+			limit++
+		}
+	}
+	return controller.CheckLimit(n, limit, "resources")
 }
 
 // configEntries lists the configs of one resource.

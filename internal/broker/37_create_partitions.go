@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -51,6 +52,11 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 		budget.refundRejected(resp.Results[i].Name, resp.Results[i].ErrorCode)
 		if t := b.Store.Image().Topic(resp.Results[i].Name); t != nil {
 			b.Replicas.Wait(ctx, t.ID, time.Duration(m.TimeoutMs)*time.Millisecond)
+		}
+	}
+	if !rq.holds(toDescribeCluster, "") {
+		for i, t := range resp.Results {
+			resp.Results[i].ErrorMessage = controller.HideCapacity(t.Name, t.ErrorMessage)
 		}
 	}
 	resp.Results = append(resp.Results, denied...)

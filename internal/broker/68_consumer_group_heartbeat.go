@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
@@ -15,6 +16,7 @@ import (
 //   - On FENCED_MEMBER_EPOCH or UNKNOWN_MEMBER_ID, the member releases its partitions and rejoins.
 //     UNRELEASED_INSTANCE_ID and FENCED_INSTANCE_ID mean that another member holds its instance ID. Other errors:
 //     UNSUPPORTED_ASSIGNOR, GROUP_MAX_SIZE_REACHED, INVALID_REGULAR_EXPRESSION.
+//   - A regular expression matches only the topics that the member whose heartbeat starts the resolution may describe.
 //   - Returns UNSUPPORTED_VERSION if group.version is 0 or group.coordinator.rebalance.protocols does not include
 //     consumer.
 //
@@ -35,7 +37,13 @@ func (b *Broker) consumerGroupHeartbeat(ctx context.Context, rq *Request,
 	if err != nil {
 		return &protocol.ConsumerGroupHeartbeatResponse{ErrorCode: b.code(err)}
 	}
-	return b.Groups.ConsumerGroupHeartbeat(ctx, rq.client(), m)
+	client := rq.client()
+	if authorizer, subject := rq.authorizer, rq.subject; authorizer != nil {
+		client.CanDescribe = func(img *metadata.Image, topic string) bool {
+			return authorizer.Allows(img.ACLIndex(), subject, toDescribeTopic.op, toDescribeTopic.on(topic))
+		}
+	}
+	return b.Groups.ConsumerGroupHeartbeat(ctx, client, m)
 }
 
 // consumerProtocolEnabled reports whether groups may use the consumer protocol.

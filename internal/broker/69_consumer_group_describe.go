@@ -47,14 +47,15 @@ func (b *Broker) consumerGroupDescribe(ctx context.Context, rq *Request,
 	return resp
 }
 
-// hideMembers replaces the members with an error unless the client may describe all of their topics.
+// hideMembers replaces the description with an error unless the client may describe all assigned topics.
 func hideMembers(rq *Request, d *protocol.ConsumerGroupDescribeResponseDescribedGroup) {
 	for i := range d.Members {
 		m := &d.Members[i]
 		if !canDescribeAssignment(rq, &m.Assignment) || !canDescribeAssignment(rq, &m.TargetAssignment) {
 			text := "The group has described topic(s) that the client is not authorized to describe."
-			d.ErrorCode, d.ErrorMessage = int16(protocol.ErrTopicAuthorizationFailed), &text
-			d.Members = nil
+			*d = protocol.ConsumerGroupDescribeResponseDescribedGroup{
+				GroupId: d.GroupId, ErrorCode: int16(protocol.ErrTopicAuthorizationFailed), ErrorMessage: &text,
+			}
 			return
 		}
 	}

@@ -186,7 +186,8 @@ func (rq *Request) check(a permission, name string) error {
 	return deniedCode[a.resource]
 }
 
-// checkTopicID is like check for a topic ID. It returns nil for an unknown ID.
+// checkTopicID is like check for a topic ID. An ID that is not in the request's image fails with
+// UNKNOWN_TOPIC_ID: a later lookup might find the topic, which would then be used without authorization.
 func (rq *Request) checkTopicID(a permission, id metadata.TopicID) error {
 	if rq.authorizer == nil {
 		return nil
@@ -194,7 +195,7 @@ func (rq *Request) checkTopicID(a permission, id metadata.TopicID) error {
 	if t := rq.Image.TopicByID(id); t != nil {
 		return rq.check(a, t.Name)
 	}
-	return nil
+	return protocol.ErrUnknownTopicId
 }
 
 // configPermissions holds the permission needed for the configs of each resource type.

@@ -42,7 +42,7 @@ func table() []api {
 		},
 		{
 			key: protocol.Fetch, min: 4, minServed: 4, max: 18, overlapping: (*Broker).fetch,
-			auth: requires(toReadTopic),
+			auth: requires(toReadTopic, toClusterAction),
 		},
 		{
 			key: protocol.ListOffsets, min: 1, minServed: 1, max: 11,
@@ -106,7 +106,7 @@ func table() []api {
 		{
 			key: protocol.CreateTopics, min: 2, minServed: 2, max: 7,
 			handle: handlerFor((*Broker).createTopics),
-			auth:   requires(toCreateInCluster, toCreateTopic, toDescribeTopicConfigs),
+			auth:   requires(toCreateInCluster, toCreateTopic, toDescribeTopicConfigs, toDescribeCluster),
 		},
 		{
 			key: protocol.DeleteTopics, min: 1, minServed: 1, max: 6,
@@ -193,7 +193,7 @@ func table() []api {
 		{
 			key: protocol.CreatePartitions, min: 0, minServed: 0, max: 3,
 			handle: handlerFor((*Broker).createPartitions),
-			auth:   requires(toAlterTopic),
+			auth:   requires(toAlterTopic, toDescribeCluster),
 		},
 		{
 			key: protocol.CreateDelegationToken, min: 1, minServed: 1, max: 3,

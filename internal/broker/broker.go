@@ -3,8 +3,8 @@
 // declares.
 //
 // Two invariants hold. A request sees a single metadata image: the latest when it arrived, or a later one with a
-// topic that it created. All state that outlives a request is in fetchSessions, deletions and telemetry, which have
-// their own locks; handlers have none.
+// topic that it created; only a fetch moves on to later images, for their ACLs. All state that outlives a request is
+// in fetchSessions, deletions and telemetry, which have their own locks; handlers have none.
 package broker
 
 import (

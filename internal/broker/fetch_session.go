@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/replica"
 )
@@ -16,7 +18,8 @@ import (
 // A sessionless fetch uses a temporary session and closes it afterwards.
 type fetchSession struct {
 	id      int32
-	usesIDs bool // topics are identified by ID (v13) instead of by name; fixed per session
+	usesIDs bool           // topics are identified by ID (v13) instead of by name; fixed per session
+	owner   auth.Principal // the only principal that may use or close it; zero without an authorizer
 
 	mu         sync.Mutex // guards the fields below; held while a fetch polls, not while it waits
 	epoch      int32      // the epoch the next request must carry
@@ -24,6 +27,7 @@ type fetchSession struct {
 	partitions int
 	watcher    *replica.Watcher
 	closed     bool
+	acls       *acl.Index // as of the last poll
 
 	// Guarded by fetchSessions.mu.
 	element  *list.Element
@@ -100,6 +104,19 @@ func (s *fetchSession) forget(key topicKey, index int32) {
 	s.partitions--
 	if len(t.partitions) == 0 {
 		delete(s.topics, key)
+	}
+}
+
+// markIfACLsChanged marks every partition to be read, and so authorized again, if the ACLs have changed.
+func (s *fetchSession) markIfACLsChanged(acls *acl.Index) {
+	if s.acls == acls {
+		return
+	}
+	s.acls = acls
+	for _, t := range s.topics {
+		for _, p := range t.partitions {
+			p.watch.Mark()
+		}
 	}
 }
 
@@ -186,16 +203,23 @@ func (c *fetchSessions) evictForLocked(s *fetchSession, now time.Time) bool {
 	return true
 }
 
-// touch returns the session with the given ID, or nil, and marks it as recently used.
-func (c *fetchSessions) touch(id int32, now time.Time) *fetchSession {
+// touch returns owner's session with the given ID, or nil, and marks it as recently used.
+func (c *fetchSessions) touch(id int32, owner auth.Principal, now time.Time) *fetchSession {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	s := c.byID[id]
+	s := c.findLocked(id, owner)
 	if s != nil {
 		s.lastUsed = now
 		c.lru.MoveToBack(s.element)
 	}
 	return s
+}
+
+func (c *fetchSessions) findLocked(id int32, owner auth.Principal) *fetchSession {
+	if s := c.byID[id]; s != nil && s.owner == owner {
+		return s
+	}
+	return nil
 }
 
 // resize records how many partitions a session has after a request.
@@ -205,10 +229,10 @@ func (c *fetchSessions) resize(s *fetchSession, partitions int) {
 	s.size = partitions
 }
 
-// remove removes a session from the cache and closes it.
-func (c *fetchSessions) remove(id int32) {
+// remove removes owner's session from the cache and closes it.
+func (c *fetchSessions) remove(id int32, owner auth.Principal) {
 	c.mu.Lock()
-	s := c.byID[id]
+	s := c.findLocked(id, owner)
 	if s != nil {
 		c.removeLocked(s)
 	}

@@ -63,11 +63,12 @@ func newRepeatFilter[K comparable]() func(K) bool {
 }
 
 // checkAutoCreation applies the partition limit of CreateTopics to the topics that a Metadata
-// request would create.
+// request would create. Topics that the client may not describe do not count, or the error would reveal whether they
+// exist.
 func checkAutoCreation(b *Broker, rq *Request, m *protocol.MetadataRequest) error {
 	missing := 0
 	for _, t := range m.Topics {
-		if t.Name != nil && rq.Image.Topic(*t.Name) == nil {
+		if t.Name != nil && rq.Image.Topic(*t.Name) == nil && rq.holds(toDescribeTopic, *t.Name) {
 			missing++
 		}
 	}

@@ -57,8 +57,8 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 	for i := range m.Creations {
 		r := creationRecord(&m.Creations[i])
 		a := metadata.ACLOf(r)
-		if err := a.Validate(); err != nil {
-			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = int16(protocol.ErrInvalidRequest), new(err.Error())
+		if err := checkNewACL(img, a); err != nil {
+			resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage = protocol.CodeAndText(err)
 		} else if !created[a] && !img.ACLIndex().Contains(a) {
 			r.Id, created[a] = c.NewID(), true
 			records = append(records, r)
@@ -68,6 +68,20 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 		return nil, CreateACLsError(m, err)
 	}
 	return records, resp
+}
+
+// cidrLevel is the level of MetadataVersion that allows CIDR hosts: 4.4-IV1 (KIP-1276).
+const cidrLevel = 32
+
+func checkNewACL(img *metadata.Image, a acl.ACL) error {
+	if err := a.Validate(); err != nil {
+		return protocol.Reject(protocol.ErrInvalidRequest, err.Error())
+	}
+	if a.HasCIDR() && img.Feature(MetadataVersion) < cidrLevel {
+		return protocol.Reject(protocol.ErrUnsupportedVersion,
+			"CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
+	}
+	return nil
 }
 
 // DeleteACLs deletes the ACLs that match any filter, atomically, and returns when they are gone from this node's

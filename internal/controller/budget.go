@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -141,8 +142,8 @@ func (b *diskBudget) admit(name string, records []metadata.Record) (text string,
 		others := b.reserved[id] - oldBytes
 		if missing := others + newBytes - float64(space); space >= 0 && newBytes > oldBytes && missing > worst {
 			worst = missing
-			text = fmt.Sprintf("Topic '%s' requests %s on broker %d, which has a log capacity of %s", name,
-				config.HumanBytes(newBytes), id, config.HumanBytes(space))
+			text = fmt.Sprintf("Topic '%s' requests %s on broker %d%s%s", name,
+				config.HumanBytes(newBytes), id, capacityClause, config.HumanBytes(space))
 			if others > 0 {
 				text += ", of which other topics request " + config.HumanBytes(others)
 			}
@@ -156,6 +157,18 @@ func (b *diskBudget) admit(name string, records []metadata.Record) (text string,
 		b.reserved[id] += bytes
 	}
 	return text, nil
+}
+
+// capacityClause identifies the messages of admit.
+const capacityClause = ", which has a log capacity of "
+
+// HideCapacity returns the message of a CreateTopics or CreatePartitions result without the brokers' capacity and the
+// space that other topics request. Other messages, and nil, are returned unchanged.
+func HideCapacity(topic string, message *string) *string {
+	if message == nil || !strings.Contains(*message, capacityClause) {
+		return message
+	}
+	return new(fmt.Sprintf("Topic '%s' requests more disk space than a broker has left.", topic))
 }
 
 // shrinkWarning describes how new partitions reduce the per-broker share of a topic with a topic-wide size limit

@@ -140,6 +140,7 @@ var mayImport = map[string][]string{
 		"internal/config", "internal/controller", "internal/commitlog/epochs", "internal/replica/isr",
 		"internal/metadata", "internal/protocol", "internal/record",
 	},
+	"test/authz":              {"internal/auth", "internal/auth/acl", "internal/protocol", "internal/record", "internal/script"},
 	"test/tier":               {},
 	"test/sim/replay":         {},
 	"test/sim/replay/overlay": {},

@@ -102,6 +102,8 @@ type heartbeat struct {
 	g   *consumerGroup
 	req *protocol.ConsumerGroupHeartbeatRequest
 	img *metadata.Image
+	// canDescribe is the sender's Client.CanDescribe.
+	canDescribe func(*metadata.Image, string) bool
 
 	member  *consumerMember // before the heartbeat, or newly created
 	updated *consumerMember // after the heartbeat
@@ -120,7 +122,7 @@ type heartbeat struct {
 func (m *StateMachine) heartbeatConsumer(cl Client, req *protocol.ConsumerGroupHeartbeatRequest,
 	a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse],
 ) ([]coordinator.Record, error) {
-	h := &heartbeat{m: m, req: req, img: m.options.Store.Image()}
+	h := &heartbeat{m: m, req: req, img: m.options.Store.Image(), canDescribe: cl.CanDescribe}
 	if err := h.findGroup(); err != nil {
 		return nil, err
 	}

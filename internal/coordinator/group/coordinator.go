@@ -49,6 +49,9 @@ type Client struct {
 	ID      string // client ID
 	Host    string // address in Kafka's format, with a leading slash
 	Version int16  // API version of the request
+	// CanDescribe reports whether the client may describe a topic. nil allows every topic. It is needed only by
+	// ConsumerGroupHeartbeat, and may be called after the request has completed.
+	CanDescribe func(img *metadata.Image, topic string) bool
 }
 
 // Coordinator coordinates the groups in the partitions of Topic that this broker leads.
@@ -74,8 +77,11 @@ func New(o Options) *Coordinator {
 	return c
 }
 
-// updateTopicsVersion advances topicsVersion if delta creates a topic.
+// updateTopicsVersion advances topicsVersion if delta creates a topic or may change which topics a member can describe.
 func (c *Coordinator) updateTopicsVersion(prev, next *metadata.Image, delta *metadata.Delta) {
+	if delta.ACLs {
+		c.options.topicsVersion.Store(int64(next.Index()))
+	}
 	for _, t := range delta.ChangedTopics {
 		if prev.TopicByID(t.ID) == nil {
 			c.options.topicsVersion.Store(int64(next.Index()))

@@ -88,7 +88,8 @@ func (h *heartbeat) updateRegex() error {
 // interval has passed.
 func (m *StateMachine) resolveRegexes(h *heartbeat) {
 	g := h.g
-	if h.regexes.added == "" && len(g.regexes) == 0 || m.resolving[g.groupID] {
+	// A classic member's request has no permissions to resolve with; the member with the regex sends heartbeats too.
+	if h.regexes.added == "" && len(g.regexes) == 0 || m.resolving[g.groupID] || h.classic != nil {
 		return
 	}
 	last, version := g.lastResolved()
@@ -106,7 +107,7 @@ func (m *StateMachine) resolveRegexes(h *heartbeat) {
 		m.resolving[g.groupID] = true
 		m.sh.After(coordinator.TimerKey{Kind: regexTimer, ID: g.groupID},
 			0, func() ([]coordinator.Record, error) {
-				return m.beginResolution(h.req.GroupId)
+				return m.beginResolution(h.req.GroupId, h.canDescribe)
 			})
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
 )
 
 const regexTimer = "consumer regex"
@@ -22,6 +23,9 @@ type resolution struct {
 	names   []string // topics not yet matched
 	version int64
 	at      int64 // ms
+
+	image       *metadata.Image
+	canDescribe func(*metadata.Image, string) bool // nil allows every topic
 }
 
 type resolvingExpr struct {
@@ -30,8 +34,9 @@ type resolvingExpr struct {
 	topics  []string
 }
 
-// beginResolution compiles the group's regexes and runs the first step.
-func (m *StateMachine) beginResolution(group string) ([]coordinator.Record, error) {
+// beginResolution compiles the group's regexes and runs the first step. As in Kafka, the regexes of the whole group
+// match only the topics that one member may describe; canDescribe is its Client.CanDescribe.
+func (m *StateMachine) beginResolution(group string, canDescribe func(*metadata.Image, string) bool) ([]coordinator.Record, error) {
 	g, ok := m.groups[group].(*consumerGroup)
 	if !ok {
 		delete(m.resolving, group)
@@ -39,9 +44,9 @@ func (m *StateMachine) beginResolution(group string) ([]coordinator.Record, erro
 	}
 	r := &resolution{
 		group: group, version: m.options.topicsVersion.Load(),
-		at: m.sh.Now().UnixMilli(),
+		at: m.sh.Now().UnixMilli(), image: m.options.Store.Image(), canDescribe: canDescribe,
 	}
-	for t := range m.options.Store.Image().Topics() {
+	for t := range r.image.Topics() {
 		r.names = append(r.names, t.Name)
 	}
 	for _, expr := range slices.Sorted(maps.Keys(g.regexes)) {
@@ -58,7 +63,7 @@ func (m *StateMachine) continueResolution(r *resolution) ([]coordinator.Record, 
 	for cost := 0; len(r.names) > 0 && cost < resolutionStep; r.names = r.names[1:] {
 		for i := range r.exprs {
 			e := &r.exprs[i]
-			if e.pattern.Matches(r.names[0]) {
+			if e.pattern.Matches(r.names[0]) && (r.canDescribe == nil || r.canDescribe(r.image, r.names[0])) {
 				e.topics = append(e.topics, r.names[0])
 			}
 			cost += 64 + len(e.expr)
