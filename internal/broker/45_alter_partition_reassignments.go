@@ -12,11 +12,19 @@ func (b *Broker) alterPartitionReassignments(ctx context.Context, rq *Request,
 	m *protocol.AlterPartitionReassignmentsRequest,
 ) *protocol.AlterPartitionReassignmentsResponse {
 	if code, text := rq.authError(toAlterCluster); code != 0 {
-		return &protocol.AlterPartitionReassignmentsResponse{
-			AllowReplicationFactorChange: m.AllowReplicationFactorChange, ErrorCode: code,
-			ErrorMessage: text,
-			Responses:    []protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{},
+		resp := &protocol.AlterPartitionReassignmentsResponse{
+			AllowReplicationFactorChange: m.AllowReplicationFactorChange, ErrorCode: code, ErrorMessage: text,
 		}
+		for _, t := range m.Topics {
+			out := protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{Name: t.Name}
+			for _, p := range t.Partitions {
+				out.Partitions = append(out.Partitions, protocol.AlterPartitionReassignmentsResponseReassignablePartitionResponse{
+					PartitionIndex: p.PartitionIndex, ErrorCode: code, ErrorMessage: text,
+				})
+			}
+			resp.Responses = append(resp.Responses, out)
+		}
+		return resp
 	}
 	return b.Controller.AlterPartitionReassignments(ctx, m)
 }

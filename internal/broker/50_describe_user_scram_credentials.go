@@ -16,7 +16,13 @@ func (b *Broker) describeUserScramCredentials(_ context.Context, rq *Request,
 	m *protocol.DescribeUserScramCredentialsRequest,
 ) *protocol.DescribeUserScramCredentialsResponse {
 	if code, text := rq.authError(toDescribeCluster); code != 0 {
-		return &protocol.DescribeUserScramCredentialsResponse{ErrorCode: code, ErrorMessage: text}
+		resp := &protocol.DescribeUserScramCredentialsResponse{ErrorCode: code, ErrorMessage: text}
+		for range m.Users { // Kafka omits the names
+			resp.Results = append(resp.Results, protocol.DescribeUserScramCredentialsResponseDescribeUserScramCredentialsResult{
+				ErrorCode: code, ErrorMessage: text,
+			})
+		}
+		return resp
 	}
 	var users []string
 	counts := make(map[string]int)

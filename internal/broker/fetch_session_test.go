@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth"
 )
 
 // Replacing an idle session counts as an eviction. Rejecting or closing a session does not.
@@ -29,6 +31,6 @@ func TestSessionsAreCounted(t *testing.T) {
 	}
 	c.resize(second, 7)
 	check(1, 7, 1)
-	c.remove(second.id)
+	c.remove(second.id, auth.Principal{})
 	check(0, 0, 1)
 }

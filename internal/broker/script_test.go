@@ -20,6 +20,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/script"
 	"github.com/travisjeffery/jocko/jockotest"
+	"github.com/travisjeffery/jocko/test/authz"
 )
 
 // TestScripts runs the scripts in testdata. A script is a list of requests and expected responses, run against its
@@ -88,9 +89,9 @@ func (s *scriptState) run(input string) string {
 		s.broker.Restart()
 		return "ok"
 	}
-	authz, _ := s.broker.(*authorizingBroker)
+	secured, _ := s.broker.(*authorizingBroker)
 	if args, ok := strings.CutPrefix(first, "deny "); ok {
-		authz.deny(strings.Fields(args))
+		secured.deny(strings.Fields(args))
 		return "ok"
 	}
 	m := requestLine.FindStringSubmatch(first)
@@ -108,9 +109,6 @@ func (s *scriptState) run(input string) string {
 		return "error: " + err.Error()
 	}
 	s.client = m[3]
-	if authz != nil {
-		authz.setCurrentAPI(key)
-	}
 	resp, err := s.send(key, int16(version), req)
 	if err != nil {
 		s.disconnect()
@@ -118,8 +116,8 @@ func (s *scriptState) run(input string) string {
 	}
 	s.nameVariables(reflect.ValueOf(resp))
 	text := render(reflect.ValueOf(resp).Elem(), reflect.ValueOf(defaultOf(resp)).Elem())
-	if authz != nil && strings.Contains(text, "AUTHORIZATION_FAILED") {
-		authz.rejected[key] = true
+	if secured != nil && strings.Contains(text, "AUTHORIZATION_FAILED") {
+		secured.rejected[key] = true
 	}
 	for value, name := range s.names {
 		text = strings.ReplaceAll(text, value, name)
@@ -163,11 +161,18 @@ func (s *scriptState) send(key protocol.Key, version int16,
 	req protocol.Message,
 ) (protocol.Message, error) {
 	if s.conn == nil {
-		conn, err := net.Dial("tcp", s.broker.Addr())
+		user := ""
+		if _, secured := s.broker.(*authorizingBroker); secured {
+			user = "alice"
+		}
+		conn, err := authz.Dial(s.broker.Addr(), user)
 		if err != nil {
 			return nil, err
 		}
 		s.conn = conn
+		if err := conn.SetDeadline(time.Time{}); err != nil {
+			return nil, err
+		}
 	}
 	client := cmp.Or(s.client, "script")
 	e := protocol.NewEncoder()
