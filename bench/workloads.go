@@ -46,6 +46,8 @@ var workloads = []*workload{
 		title: "produce-1kib with 1 MiB values", placement: pinned, run: produceRun(1<<20, 2<<20, acksLeader),
 		goals: []goal{higher("MB/s", 1, 1.2), lower("CPU s/GB", 0, 0.6)},
 	},
+	withACLs("preencoded-produce", prebuiltRun(0, 1), higher("MB/s", 1.2, 1.5)),
+	withACLs("unbatched-produce", unbatched(64, 16, 1, nil), higher("records/s", 1.2, 2.5)),
 	compressed("compressed-franzgo-gzip", "gzip", 1),
 	compressed("compressed-franzgo-snappy", "snappy", 2),
 	compressed("compressed-franzgo-lz4", "lz4", 3),

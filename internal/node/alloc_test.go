@@ -4,11 +4,14 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"runtime"
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/pool"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -144,12 +147,11 @@ func fetchRequest(id protocol.UUID, offset int64) *protocol.FetchRequest {
 
 // runAllocNode starts a node on a real disk. Its tail cache is small, so it fills up and starts releasing frames
 // quickly.
-func runAllocNode(t testing.TB) (*runningNode, protocol.UUID) {
+func runAllocNode(t testing.TB, extra config.Map) (*runningNode, protocol.UUID) {
 	t.Helper()
-	n := run(t, Env{FS: vfs.OS()}, config.Map{
-		"log.dirs":             t.TempDir(),
-		"log.tail.cache.bytes": "65536",
-	})
+	cfg := config.Map{"log.dirs": t.TempDir(), "log.tail.cache.bytes": "65536"}
+	maps.Copy(cfg, extra)
+	n := run(t, Env{FS: vfs.OS()}, cfg)
 	produce(t, client(t, n.Addr()), "t", 0, 1)
 	return n, n.store.Image().Topic("t").ID
 }
@@ -170,7 +172,28 @@ func TestAllocationsPerRequest(t *testing.T) {
 	if raceEnabled || pool.On {
 		t.Skip("the race detector and poisoning both distort allocation counts")
 	}
-	n, id := runAllocNode(t)
+	t.Run("without authorizer", func(t *testing.T) {
+		n, id := runAllocNode(t, nil)
+		checkHotPathAllocs(t, n, id)
+	})
+	t.Run("with ACL", func(t *testing.T) {
+		n, id := runAllocNode(t, config.Map{
+			"authorizer.class.name": config.StandardAuthorizer, "allow.everyone.if.no.acl.found": "true",
+		})
+		newRequestLoop(t, n.Addr(), protocol.CreateAcls, 3, &protocol.CreateAclsRequest{
+			Creations: []protocol.CreateAclsRequestAclCreation{{
+				ResourceType: int8(auth.Topic), ResourceName: "t", ResourcePatternType: int8(acl.Prefixed),
+				Principal: "User:ANONYMOUS", Host: "127.0.0.0/8", Operation: int8(auth.All), PermissionType: int8(acl.Allow),
+			}},
+		}).check()
+		if n.store.Image().ACLCount() != 1 {
+			t.Fatal("ACL not created")
+		}
+		checkHotPathAllocs(t, n, id)
+	})
+}
+
+func checkHotPathAllocs(t *testing.T, n *runningNode, id protocol.UUID) {
 	p := newRequestLoop(t, n.Addr(), protocol.Produce, 13, produceRequest(id))
 	p.check()
 	checkAllocs(t, p, "produce", maxProduceAllocs, maxProduceBytes)
@@ -204,7 +227,7 @@ func checkAllocs(t *testing.T, x *requestLoop, name string, maxAllocs, maxBytes 
 }
 
 func BenchmarkProduce(b *testing.B) {
-	n, id := runAllocNode(b)
+	n, id := runAllocNode(b, nil)
 	x := newRequestLoop(b, n.Addr(), protocol.Produce, 13, produceRequest(id))
 	b.ReportAllocs()
 	for b.Loop() {
@@ -213,7 +236,7 @@ func BenchmarkProduce(b *testing.B) {
 }
 
 func BenchmarkFetch(b *testing.B) {
-	n, id := runAllocNode(b)
+	n, id := runAllocNode(b, nil)
 	for _, session := range []bool{true, false} {
 		b.Run(fmt.Sprintf("session=%t", session), func(b *testing.B) {
 			x := newRequestLoop(b, n.Addr(), protocol.Fetch, 17, fetchRequest(id, 0))

@@ -24,7 +24,8 @@ public class WordCount {
         p.put("commit.interval.ms", "100");
         p.put("statestore.cache.max.bytes", "0"); // no two counts of a word become one
         for (String setting : Arrays.asList(args).subList(5, args.length)) {
-            p.put(setting.split("=")[0], setting.split("=")[1]);
+            String[] pair = setting.split("=", 2);
+            p.put(pair[0], pair[1]);
         }
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream(args[3], Consumed.with(Serdes.String(), Serdes.String()))

@@ -38,17 +38,28 @@ func Dial(addr, user string) (Conn, error) {
 
 // Do sends a request and returns its response.
 func (c Conn) Do(request protocol.Message, version int16) (protocol.Message, error) {
-	key, e := request.Key(), protocol.NewEncoder()
+	if err := c.Send(request, version); err != nil {
+		return nil, err
+	}
+	return c.Receive(request.Key(), version)
+}
+
+// Send sends a request.
+func (c Conn) Send(request protocol.Message, version int16) error {
+	e := protocol.NewEncoder()
 	at := e.Reserve(4)
-	(&protocol.RequestHeader{Key: key, Version: version, ClientID: new("authz")}).Encode(e)
+	(&protocol.RequestHeader{Key: request.Key(), Version: version, ClientID: new("authz")}).Encode(e)
 	request.Encode(e, version)
 	e.PatchInt32(at, int32(e.Size()-4))
 	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
-		return nil, err
+		return err
 	}
-	if _, err := c.Write(e.Bytes()); err != nil {
-		return nil, err
-	}
+	_, err := c.Write(e.Bytes())
+	return err
+}
+
+// Receive reads the next response.
+func (c Conn) Receive(key protocol.Key, version int16) (protocol.Message, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(c, size[:]); err != nil {
 		return nil, err
