@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/server"
 )
 
 var rewriteDocs = flag.Bool("rewrite-docs", false, "rewrite docs/reference/apis.md")
@@ -125,7 +126,7 @@ func TestAPIWithoutDeclaredAccessIsNotServed(t *testing.T) {
 	row := &api{key: protocol.Heartbeat, max: 4, handle: handlerFor((*Broker).heartbeat)}
 	b := &Broker{byKey: make([]*api, protocol.Heartbeat+1)}
 	b.byKey[protocol.Heartbeat] = row
-	if _, err := b.Start(nil, frame); !errors.Is(err, errUnsupportedRequest) {
+	if _, err := b.Start(new(server.Conn), frame); !errors.Is(err, errUnsupportedRequest) {
 		t.Errorf("request was not rejected: %v", err)
 	}
 }

@@ -90,6 +90,7 @@ func TestFetchSessionAuthorization(t *testing.T) {
 	}
 	admin.revoke("alice")
 	wantSummary(t, "an idle partition after revocation", fetch(alice, 2), "TOPIC_AUTHORIZATION_FAILED")
+	admin.produce("t")
 	admin.grant(allow("alice", auth.Read, auth.Topic, "t"))
 	wantSummary(t, "after a new grant", fetch(alice, 3), "{Topic:t Partitions:[{}]}")
 }

@@ -20,11 +20,11 @@ func ACLOf(r *protocol.AccessControlEntryRecord) acl.ACL {
 
 func (s *security) addACL(r *protocol.AccessControlEntryRecord) {
 	s.removeACL(r.Id)
-	s.acls, s.aclIndex = s.acls.Set(idKey(r.Id), r), s.aclIndex.With(ACLOf(r))
+	s.acls, s.aclIndex = s.acls.Set(r.Id, r), s.aclIndex.With(ACLOf(r))
 }
 
 func (s *security) removeACL(id protocol.UUID) {
-	if r, ok := s.acls.Get(idKey(id)); ok {
-		s.acls, s.aclIndex = s.acls.Delete(idKey(id)), s.aclIndex.Without(ACLOf(r))
+	if r, ok := s.acls.Get(id); ok {
+		s.acls, s.aclIndex = s.acls.Delete(id), s.aclIndex.Without(ACLOf(r))
 	}
 }

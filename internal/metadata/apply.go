@@ -108,7 +108,7 @@ func (b *builder) edit(id TopicID) (*Topic, error) {
 func (b *builder) flush() {
 	for id, t := range b.topics {
 		b.image.topics = b.image.topics.Set(t.Name, t)
-		b.image.byID = b.image.byID.Set(idKey(id), t)
+		b.image.byID = b.image.byID.Set(id, t)
 	}
 }
 
@@ -138,7 +138,7 @@ func (b *builder) removeTopic(r *protocol.RemoveTopicRecord) error {
 		b.load(p, -1)
 	}
 	b.image.topics = b.image.topics.Delete(t.Name)
-	b.image.byID = b.image.byID.Delete(idKey(t.ID))
+	b.image.byID = b.image.byID.Delete(t.ID)
 	if res := (Resource{TopicResource, t.Name}); b.image.Config(res) != nil {
 		b.image.configs = b.image.configs.Delete(resourceKey(res))
 		b.touched.configs[res] = true

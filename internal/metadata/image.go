@@ -6,6 +6,7 @@
 package metadata
 
 import (
+	"bytes"
 	"iter"
 	"slices"
 
@@ -151,7 +152,7 @@ type Image struct {
 	index          uint64
 	clusterID      string
 	topics         *immutable.SortedMap[string, *Topic]
-	byID           *immutable.SortedMap[string, *Topic] // by idKey
+	byID           *immutable.SortedMap[TopicID, *Topic]
 	brokers        *immutable.SortedMap[int32, *Broker]
 	nodes          *immutable.SortedMap[int32, *Node]
 	configs        *immutable.SortedMap[string, map[string]string] // by resourceKey
@@ -183,7 +184,7 @@ func (l Load) With(position int) Load {
 func Empty() *Image {
 	return &Image{
 		topics:        immutable.NewSortedMap[string, *Topic](nil),
-		byID:          immutable.NewSortedMap[string, *Topic](nil),
+		byID:          immutable.NewSortedMap[TopicID, *Topic](idComparer{}),
 		brokers:       immutable.NewSortedMap[int32, *Broker](nil),
 		nodes:         immutable.NewSortedMap[int32, *Node](nil),
 		configs:       immutable.NewSortedMap[string, map[string]string](nil),
@@ -215,7 +216,7 @@ func (i *Image) Topic(name string) *Topic {
 
 // TopicByID returns the topic with the given ID, or nil.
 func (i *Image) TopicByID(id TopicID) *Topic {
-	t, _ := i.byID.Get(idKey(id))
+	t, _ := i.byID.Get(id)
 	return t
 }
 
@@ -292,8 +293,10 @@ func (i *Image) NextProducerID() int64 { return i.nextProducerID }
 // LastBrokerEpoch returns the highest epoch ever assigned to a broker, including unregistered ones, or 0.
 func (i *Image) LastBrokerEpoch() int64 { return i.brokerEpoch }
 
-// idKey and resourceKey build map keys, because the map library supports only strings and numbers.
-func idKey(id TopicID) string { return string(id[:]) }
+// idComparer orders the keys of maps by ID. Unlike string keys, they need no allocation for a lookup.
+type idComparer struct{}
+
+func (idComparer) Compare(a, b protocol.UUID) int { return bytes.Compare(a[:], b[:]) }
 
 func resourceKey(r Resource) string { return string(byte(r.Type)) + r.Name }
 

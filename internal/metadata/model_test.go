@@ -375,7 +375,7 @@ func TestDiffSeesEveryField(t *testing.T) {
 		img := *Empty()
 		img.brokers = img.brokers.Set(1, &b)
 		topic := &Topic{Name: "t", ID: id, Partitions: []*Partition{&p}}
-		img.topics, img.byID = img.topics.Set("t", topic), img.byID.Set(idKey(id), topic)
+		img.topics, img.byID = img.topics.Set("t", topic), img.byID.Set(id, topic)
 		return &img
 	}
 	broker, partition := Broker{ID: 1}, Partition{}

@@ -17,7 +17,7 @@ import (
 // security holds the ACLs, SCRAM credentials, delegation tokens and client quotas of an image, each as the record
 // that last set it.
 type security struct {
-	acls        *immutable.SortedMap[string, *protocol.AccessControlEntryRecord]  // by idKey
+	acls        *immutable.SortedMap[protocol.UUID, *protocol.AccessControlEntryRecord]
 	aclIndex    *acl.Index                                                        // the same ACLs
 	credentials *immutable.SortedMap[string, *protocol.UserScramCredentialRecord] // by credentialKey
 	tokens      *immutable.SortedMap[string, *protocol.DelegationTokenRecord]     // by token ID
@@ -26,7 +26,7 @@ type security struct {
 
 func emptySecurity() security {
 	return security{
-		acls:        immutable.NewSortedMap[string, *protocol.AccessControlEntryRecord](nil),
+		acls:        immutable.NewSortedMap[protocol.UUID, *protocol.AccessControlEntryRecord](idComparer{}),
 		credentials: immutable.NewSortedMap[string, *protocol.UserScramCredentialRecord](nil),
 		tokens:      immutable.NewSortedMap[string, *protocol.DelegationTokenRecord](nil),
 		quotas:      immutable.NewSortedMap[string, *protocol.ClientQuotaRecord](nil),
@@ -38,7 +38,7 @@ func (i *Image) ACLs() iter.Seq[*protocol.AccessControlEntryRecord] { return val
 
 // ACL returns the ACL with the given ID, or nil.
 func (i *Image) ACL(id protocol.UUID) *protocol.AccessControlEntryRecord {
-	r, _ := i.acls.Get(idKey(id))
+	r, _ := i.acls.Get(id)
 	return r
 }
 
@@ -158,7 +158,7 @@ func diffSecurity(a, b *Image) SecurityDelta {
 	}
 }
 
-func sameValues[V any](a, b *immutable.SortedMap[string, V]) bool {
+func sameValues[K, V any](a, b *immutable.SortedMap[K, V]) bool {
 	return a == b || reflect.DeepEqual(slices.Collect(values(a)), slices.Collect(values(b)))
 }
 
@@ -167,7 +167,7 @@ func (i *Image) yieldSecurity(yield func(Record) bool) bool {
 		yieldValues(i.quotas, yield)
 }
 
-func yieldValues[R Record](m *immutable.SortedMap[string, R], yield func(Record) bool) bool {
+func yieldValues[K any, R Record](m *immutable.SortedMap[K, R], yield func(Record) bool) bool {
 	for r := range values(m) {
 		if !yield(r) {
 			return false
@@ -177,7 +177,7 @@ func yieldValues[R Record](m *immutable.SortedMap[string, R], yield func(Record)
 }
 
 // values yields the values of m in key order.
-func values[V any](m *immutable.SortedMap[string, V]) iter.Seq[V] {
+func values[K, V any](m *immutable.SortedMap[K, V]) iter.Seq[V] {
 	return func(yield func(V) bool) {
 		for it := m.Iterator(); !it.Done(); {
 			if _, v, _ := it.Next(); !yield(v) {
