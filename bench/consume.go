@@ -25,7 +25,7 @@ func prebuiltRun(codec int8, acks int16) func(context.Context, *env) (values, er
 			return nil, err
 		}
 		client := selfCPU()
-		if err := load.send(ctx, addr, n, 5); err != nil {
+		if err := load.send(ctx, dataAddr(e.broker), n, 5); err != nil {
 			return nil, err
 		}
 		v, err := perSize(m, int64(n)*load.plain, int64(n)*partitions*load.records)
@@ -222,7 +222,7 @@ func catchUp(n int) func(context.Context, *env) (values, error) {
 		client := selfCPU()
 		errs := make(chan error)
 		for range n {
-			go func() { errs <- load.verify(ctx, addr, e.topic, partitions, requests) }()
+			go func() { errs <- load.verify(ctx, dataAddr(e.broker), e.topic, partitions, requests) }()
 		}
 		for range n {
 			err = errors.Join(err, <-errs)

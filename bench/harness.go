@@ -161,7 +161,7 @@ func (r *runner) cluster(ctx context.Context, dir string) ([]*brokers.Broker, er
 }
 
 func (r *runner) options(dir string) brokers.Options {
-	opt := brokers.Options{Dir: dir, Heap: r.h.opt.heap, Config: map[string]string{
+	opt := brokers.Options{Dir: dir, Heap: r.h.opt.heap, TLS: r.w.tls, Config: map[string]string{
 		"auto.create.topics.enable":            "false",
 		"log.segment.delete.delay.ms":          "1000",
 		"log.retention.check.interval.ms":      "30000",

@@ -126,6 +126,21 @@ var workloads = []*workload{
 		name: "fanout-100", title: "fan-out 1 to 100 at 5 MB/s in", placement: pinned, run: fanOut(100, 5),
 		goals: []goal{lower("CPU s/GB out", 0.8, 0.5)},
 	},
+	{
+		name: "tls-produce", title: "preencoded-produce over TLS 1.3 with AES-128-GCM", placement: pinned,
+		tls: true, config: tlsConfig, run: prebuiltRun(0, 1),
+		goals: []goal{higher("MB/s", 1, 1.3), lower("CPU s/GB", 1, 0.75)},
+	},
+	{
+		name: "tls-consume", title: "consumer-catchup-4 over TLS 1.3 with AES-128-GCM", placement: pinned,
+		tls: true, config: tlsConfig, run: catchUp(4),
+		goals: []goal{higher("MB/s", 1, 1.3), lower("CPU s/GB", 1, 0.75)},
+	},
+	{
+		name: "stalled-handshakes", title: "5,000 TLS handshakes that stall after the ClientHello, beside a producer",
+		placement: free, ownBrokers: true, tls: true, config: tlsConfig, run: stalledHandshakes(5000),
+		goals: []goal{lower("RSS MiB", 0, 0).atMost(200), lower("p99 ms", 0, 0)},
+	},
 	transactionsRow("transactions-1", 1),
 	transactionsRow("transactions-8", 8),
 	{

@@ -7,6 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+
 	"github.com/travisjeffery/jocko/jockotest"
 )
 
@@ -56,5 +60,33 @@ func TestDumpMetadata(t *testing.T) {
 	_, wait = startCommand(t, nil, io.Discard, "dump-metadata", dir+"/none")
 	if _, err := wait(); err == nil {
 		t.Error("want an error for a missing directory")
+	}
+}
+
+func TestDumpMetadataRedactsSecrets(t *testing.T) {
+	dir := t.TempDir()
+	b := jockotest.Start(t, jockotest.Dir(dir), jockotest.User("alice", "secret"), jockotest.Config("node.id", "1"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.SASL(plain.Auth{User: "alice", Pass: "secret"}.AsMechanism()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	rs, err := kadm.NewClient(client).AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{
+		{Name: "listener.name.ssl.ssl.key.password", Value: new("hunter2")},
+		{Name: "plugin.password", Value: new("hunter2")},
+		{Name: "listener.name.ssl.ssl.keystore.location", Value: new("/visible")},
+	}, 1)
+	if err != nil || rs[0].Err != nil {
+		t.Fatal(rs, err)
+	}
+	var out bytes.Buffer
+	_, wait := startCommand(t, nil, &out, "dump-metadata", dir)
+	if _, err := wait(); err != nil {
+		t.Fatal(err)
+	}
+	dump := out.String()
+	if strings.Contains(dump, "hunter2") || !strings.Contains(dump, "/visible") ||
+		strings.Count(dump, `"Salt":null,"StoredKey":null,"ServerKey":null`) != 2 {
+		t.Errorf("want two users without keys, and no password:\n%s", dump)
 	}
 }

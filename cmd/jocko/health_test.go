@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +24,10 @@ func TestHealth(t *testing.T) {
 	defer s.Close()
 	addr := strings.TrimPrefix(s.URL, "http://")
 	_, port, _ := net.SplitHostPort(addr)
+	secure := httptest.NewUnstartedServer(mux)
+	secure.Config.ErrorLog = log.New(io.Discard, "", 0)
+	secure.StartTLS()
+	defer secure.Close()
 	unresponsive, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -41,6 +47,8 @@ func TestHealth(t *testing.T) {
 	}{
 		{[]string{"--live", "--admin", addr}, "", exitOK, "ok"},
 		{[]string{"--admin", addr}, "", exitError, "not ready: broker is starting: opening logs"},
+		{[]string{"--live"}, secure.Listener.Addr().String(), exitOK, "ok"},
+		{nil, secure.Listener.Addr().String(), exitError, "not ready: broker is starting"},
 		{[]string{"--live"}, addr, exitOK, "ok"},
 		{[]string{"--live"}, ":" + port, exitOK, "ok"},
 		{[]string{"--live"}, "0.0.0.0:" + port, exitOK, "ok"},

@@ -201,6 +201,21 @@ groups:
           summary: "Quarantined logs use {{ $value | humanize1024 }}B on {{ $labels.instance }}"
           description: "Retention does not delete the -stray directories in {{ $labels.dir }}."
           runbook_url: docs/operations/runbook.md#jockoquarantinedlogs
+      - alert: JockoCertificateExpiresSoon
+        expr: jocko_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: ticket}
+        annotations:
+          summary: "The {{ $labels.store }} of listener {{ $labels.listener }} on {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
+          description: "New connections fail once the certificate has expired."
+          runbook_url: docs/operations/runbook.md#jockocertificateexpiressoon
+      - alert: JockoCertificateReloadFailing
+        expr: jocko_tls_reload_failing > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Listener {{ $labels.listener }} on {{ $labels.instance }} cannot load its TLS files"
+          description: "It still uses the previous certificates, but the broker would fail to restart."
+          runbook_url: docs/operations/runbook.md#jockocertificatereloadfailing
       - alert: JockoPanics
         expr: increase(jocko_handler_panics_total[1h]) > 0
         labels: {severity: ticket}

@@ -250,6 +250,28 @@ func TestForeignNodesAreRejected(t *testing.T) {
 	})
 }
 
+func TestKeyRotation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v, next := newTestCluster(t), Key([]byte("next"))
+		nodes := []*testNode{v.start(1, Options{Keys: [][]byte{secret}}), v.start(2, Options{Keys: [][]byte{secret}}, 1)}
+		for _, keys := range [][][]byte{{secret, next}, {next, secret}, {next}} {
+			for _, n := range nodes {
+				if err := n.SetKeys(keys); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(30 * time.Second)
+				nodes[0].want(t, 1, 2)
+			}
+		}
+		nodes = append(nodes, v.start(3, Options{Keys: [][]byte{secret, next}}, 1), v.start(4, Options{Keys: [][]byte{next}}, 1))
+		time.Sleep(time.Minute)
+		nodes[0].want(t, 1, 2, 4)
+		for _, n := range nodes {
+			n.stop()
+		}
+	})
+}
+
 func TestLibraryLogIsDeduplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &logRecorder{Handler: slog.DiscardHandler}

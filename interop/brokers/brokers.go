@@ -20,6 +20,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 )
 
 // Kind selects the broker implementation.
@@ -41,6 +43,7 @@ type Options struct {
 	Binary string            // Jocko's binary; empty builds it from this repository
 	Java   []string          // additional flags for Kafka's JVM
 	Env    []string          // additional environment variables
+	TLS    bool              // add a listener named SSL, with a certificate from a generated CA
 }
 
 // Broker is one running broker process.
@@ -50,6 +53,9 @@ type Broker struct {
 	Dir     string    // Options.Dir
 	DataDir string    // the only log directory
 	Started time.Time // when the process was last started
+
+	TLSAddr string           // host:port of the TLS listener; "" without Options.TLS
+	CA      *certs.Authority // issued its certificate, and is trusted for client certificates
 
 	opt   Options
 	child *Child // nil until the first start
@@ -77,6 +83,11 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 	b := &Broker{
 		Kind: kind, Dir: opt.Dir, DataDir: filepath.Join(opt.Dir, "data"),
 		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), opt: opt,
+	}
+	if opt.TLS {
+		if err := b.setUpTLS(); err != nil {
+			return nil, err
+		}
 	}
 	return b, b.start(ctx)
 }
@@ -210,7 +221,7 @@ func (b *Broker) writeProperties(defaults [][2]string) (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	for _, kv := range defaults {
+	for _, kv := range b.withTLS(defaults) {
 		if _, overridden := b.opt.Config[kv[0]]; overridden {
 			continue
 		}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,9 +34,13 @@ type Conn struct {
 	buffered  *bufio.Reader // wraps Conn, so that a small response costs one system call
 }
 
-// Dial opens a connection to a broker.
+// Dial opens a connection to a broker, with TLS if addr starts with TLSScheme.
 func Dial(addr string) (*Conn, error) {
+	addr, useTLS := strings.CutPrefix(addr, TLSScheme)
 	nc, err := net.DialTimeout("tcp", addr, 10*time.Second)
+	if err == nil && useTLS {
+		nc, err = startTLS(nc)
+	}
 	if err != nil {
 		return nil, err
 	}

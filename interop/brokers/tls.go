@@ -1,0 +1,51 @@
+package brokers
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+)
+
+// setUpTLS selects TLSAddr and writes the PEM files that both kinds of broker read.
+func (b *Broker) setUpTLS() error {
+	const validity = 48 * time.Hour
+	port, err := FreePort()
+	if err != nil {
+		return err
+	}
+	b.TLSAddr = fmt.Sprintf("127.0.0.1:%d", port)
+	if b.CA, err = certs.NewAuthority("ca", validity); err != nil {
+		return err
+	}
+	pair, err := b.CA.Issue("broker", validity, "127.0.0.1", "localhost")
+	return errors.Join(err, os.WriteFile(b.Keystore(), pair.Keystore(), 0o600),
+		os.WriteFile(b.Truststore(), b.CA.Certificate, 0o600))
+}
+
+// Keystore returns the path of the TLS listener's PEM keystore.
+func (b *Broker) Keystore() string { return filepath.Join(b.Dir, "keystore.pem") }
+
+// Truststore returns the path of the PEM file with the CA's certificate.
+func (b *Broker) Truststore() string { return filepath.Join(b.Dir, "ca.pem") }
+
+// withTLS adds the TLS listener, if there is one, to a broker's default properties.
+func (b *Broker) withTLS(defaults [][2]string) [][2]string {
+	if b.TLSAddr == "" {
+		return defaults
+	}
+	for i, kv := range defaults {
+		if kv[0] == "listeners" || kv[0] == "advertised.listeners" {
+			defaults[i][1] += ",SSL://" + b.TLSAddr
+		}
+	}
+	return append(defaults, [][2]string{
+		{"ssl.keystore.type", "PEM"},
+		{"ssl.keystore.location", b.Keystore()},
+		{"ssl.truststore.type", "PEM"},
+		{"ssl.truststore.location", b.Truststore()},
+	}...)
+}
