@@ -87,8 +87,8 @@ var (
 		Doc: "Time that a new connection has to complete the TLS handshake and SASL authentication.",
 	})}
 	MaxUnauthenticatedConnections = Int{declare(Brokers, Key{
-		Name: "max.unauthenticated.connections", Type: TypeInt, Default: "4096", Rule: atLeast(1), JockoOnly: true,
-		Doc: "Maximum number of connections that are in the TLS handshake or SASL authentication. At the limit, each new connection closes the oldest of them.",
+		Name: "max.unauthenticated.connections", Type: TypeInt, Default: "2048", Rule: atLeast(1), JockoOnly: true,
+		Doc: "Maximum number of connections that are in the TLS handshake or SASL authentication. At the limit, each new connection closes the oldest of them. A stalled TLS handshake takes about 45 KiB.",
 	})}
 )
 

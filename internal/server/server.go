@@ -111,7 +111,7 @@ type Limits struct {
 	ShutdownTimeout time.Duration
 	// time from accept to authentication; default 10 s
 	AuthTimeout time.Duration
-	// unauthenticated connections on all listeners, beyond which the oldest is closed; default 4096
+	// unauthenticated connections on all listeners, beyond which the oldest is closed; default 2048
 	MaxUnauthenticated int
 }
 
@@ -128,7 +128,7 @@ func (l Limits) withDefaults() Limits {
 	orDefault(&l.StallTimeout, 50*time.Second)
 	orDefault(&l.ShutdownTimeout, 5*time.Second)
 	orDefault(&l.AuthTimeout, 10*time.Second)
-	orDefault(&l.MaxUnauthenticated, 4096)
+	orDefault(&l.MaxUnauthenticated, 2048)
 	return l
 }
 
@@ -148,8 +148,7 @@ type Server struct {
 	clock     clock
 
 	unauthenticatedBudget budget
-	// Semaphores for the TLS handshakes that are computing their first and their later flights.
-	helloSlots, finishSlots chan struct{}
+	handshakes            handshakeSlots
 
 	base     context.Context // parent of all connection contexts; canceled after draining
 	stopAll  context.CancelFunc
@@ -192,8 +191,7 @@ func Listen(opt Options) (*Server, error) {
 	}
 	s.budget.init(s.limits.MaxInFlightBytes, &opt.Metrics.InFlightBytes)
 	s.unauthenticatedBudget.init(unauthenticatedMemory, new(atomic.Int64))
-	slots := max(runtime.GOMAXPROCS(0)/4, 1)
-	s.helloSlots, s.finishSlots = make(chan struct{}, slots), make(chan struct{}, slots)
+	s.handshakes.free = max(runtime.GOMAXPROCS(0)/2, 1)
 	s.clock.start()
 	s.base, s.stopAll = context.WithCancel(context.Background())
 	for _, l := range opt.Listeners {

@@ -63,9 +63,9 @@ type tlsSession struct {
 
 	// Owned by the reader.
 	handshaking bool
-	received    int           // bytes read during the handshake
-	replied     bool          // the server has sent its first flight
-	slot        chan struct{} // the semaphore of which the handshake holds a slot, or nil
+	received    int  // bytes read during the handshake
+	replied     bool // the server has sent its first flight
+	hasSlot     bool // of Server.handshakes
 	records     recordScanner
 	in          *[ciphertextSize]byte // read ahead; nil when nothing is unread
 	r, w        int                   // the unread bytes are in[r:w]
@@ -133,26 +133,10 @@ func (t *tlsSession) handshakeFailed(err error) metrics.CloseReason {
 	return metrics.ClosedHandshake
 }
 
-// acquireSlot blocks until the handshake may use the CPU. Handshakes past the first flight have their own queue, so a
-// flood of new ones delays each only once.
-func (t *tlsSession) acquireSlot() error {
-	slots := t.c.srv.helloSlots
-	if t.replied {
-		slots = t.c.srv.finishSlots
-	}
-	select {
-	case slots <- struct{}{}:
-		t.slot = slots
-		return nil
-	case <-t.c.ctx.Done():
-		return t.c.ctx.Err()
-	}
-}
-
 func (t *tlsSession) releaseSlot() {
-	if t.slot != nil {
-		<-t.slot
-		t.slot = nil
+	if t.hasSlot {
+		t.hasSlot = false
+		t.c.srv.handshakes.release()
 	}
 }
 
@@ -188,9 +172,10 @@ func (t *tlsSession) readHandshake(p []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	if err := t.acquireSlot(); err != nil {
+	if err := t.c.srv.handshakes.acquire(t.c.ctx, t.replied); err != nil {
 		return 0, err
 	}
+	t.hasSlot = true
 	return n, nil
 }
 
