@@ -53,7 +53,8 @@ func startSASLBroker(t *testing.T, protocol string, overrides map[string]string)
 	}
 	maps.Copy(config, overrides)
 	b, err := brokers.Start(t.Context(), kind(), brokers.Options{
-		Dir: t.TempDir(), Port: port, Heap: "512m", Config: config, Java: []string{allowOAuthURLs},
+		Dir: t.TempDir(), Port: port, Heap: "512m", Config: config,
+		Java: []string{allowOAuthURL + config["sasl.oauthbearer.jwks.endpoint.url"]},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -69,7 +70,8 @@ func startSASLBroker(t *testing.T, protocol string, overrides map[string]string)
 	return b, addr
 }
 
-const allowOAuthURLs = "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=*"
+// allowOAuthURL, followed by a URL, lets Kafka's broker or client use it.
+const allowOAuthURL = "-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls="
 
 func freePort(t *testing.T) int {
 	t.Helper()

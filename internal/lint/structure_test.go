@@ -30,7 +30,7 @@ var mayImport = map[string][]string{
 	"internal/config/gen":          {"internal/config"},
 	"internal/metrics":             {},
 	"internal/auth":                {},
-	"internal/auth/sasl":           {"internal/auth", "internal/config", "internal/protocol"},
+	"internal/auth/sasl":           {"internal/auth", "internal/auth/certs", "internal/config", "internal/protocol"},
 	"internal/auth/acl":            {"internal/auth"},
 	"internal/audit":               {},
 	"internal/auth/certs":          {"internal/config"},

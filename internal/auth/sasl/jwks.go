@@ -3,6 +3,7 @@ package sasl
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ type keySet struct {
 
 // loadKeySet downloads the JWKS. As in Kafka, it retries with exponential backoff until the backoffs add up to
 // their configured maximum.
-func loadKeySet(ctx context.Context, cfg config.Scoped, o Options) (*keySet, error) {
+func loadKeySet(ctx context.Context, cfg config.Scoped, tlsConfig *tls.Config, o Options) (*keySet, error) {
 	u, err := url.Parse(config.OAuthJWKSEndpointURL.In(cfg))
 	if err != nil || !slices.Contains([]string{"https", "http", "file"}, u.Scheme) || u.User != nil {
 		return nil, errors.New("must be an https, http or file URL without credentials")
@@ -49,8 +50,10 @@ func loadKeySet(ctx context.Context, cfg config.Scoped, o Options) (*keySet, err
 		Options: o, url: u, interval: max(config.OAuthJWKSRefreshMs.In(cfg), time.Second),
 		requests: make(chan chan struct{}),
 		client: &http.Client{
-			Transport: &http.Transport{DialContext: o.Dial, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
-			Timeout:   jwksTimeout,
+			Transport: &http.Transport{
+				DialContext: o.Dial, Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true,
+			},
+			Timeout: jwksTimeout,
 			CheckRedirect: func(next *http.Request, via []*http.Request) error {
 				if len(via) > maxRedirects || via[len(via)-1].URL.Scheme == "https" && next.URL.Scheme != "https" {
 					return errors.New("too many redirects, or a redirect from https to http")

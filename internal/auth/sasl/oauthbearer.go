@@ -11,6 +11,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -46,14 +47,12 @@ func newJWTValidator(ctx context.Context, cfg config.Scoped, options map[string]
 		return nil, fmt.Errorf("%s: Java classes cannot be loaded: remove the key to validate tokens against the JWKS",
 			cfg.NameOf(config.OAuthJWTValidatorClass.Key))
 	}
-	for option := range options {
-		if strings.HasPrefix(option, "ssl.") {
-			return nil, fmt.Errorf("%s: ssl.* options for the JWKS endpoint are not supported: remove them, and name a "+
-				"private CA in the environment variable SSL_CERT_FILE", cfg.NameOf(config.SASLJAASConfig.Key))
-		}
+	// As in Kafka, the login module's ssl.* options configure the connection to the JWKS endpoint.
+	tlsConfig, err := certs.ClientConfig(config.Map(options))
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.SASLJAASConfig.Key), err)
 	}
-	var err error
-	if v.keys, err = loadKeySet(ctx, cfg, o); err != nil {
+	if v.keys, err = loadKeySet(ctx, cfg, tlsConfig, o); err != nil {
 		return nil, fmt.Errorf("%s: %w", cfg.NameOf(config.OAuthJWKSEndpointURL.Key), err)
 	}
 	return v, nil

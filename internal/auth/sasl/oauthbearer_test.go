@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -235,5 +236,10 @@ func TestJWKSOverHTTP(t *testing.T) {
 	cfg["sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"] = "0"
 	if _, err := NewServer(t.Context(), cfg, "L", o); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("with an untrusted certificate: %v", err)
+	}
+	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: untrusted.Certificate().Raw})
+	cfg["sasl.jaas.config"] = OAuthBearerLoginModule + " required ssl.truststore.certificates=" + QuoteJAAS(string(ca)) + ";"
+	if _, err := NewServer(t.Context(), cfg, "L", o); err != nil {
+		t.Errorf("with a truststore: %v", err)
 	}
 }
