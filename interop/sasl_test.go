@@ -104,7 +104,8 @@ func TestSASLClients(t *testing.T) {
 		if m == nil {
 			t.Fatalf("no token in:\n%s", created)
 		}
-		contains(t, tool(t, "", "delegation-tokens", slices.Concat(admin, []string{"--describe"})...), m[1], m[2], "[User:bob]")
+		contains(t, tool(t, "", "delegation-tokens", slices.Concat(admin, []string{"--describe", "--owner-principal", "User:alice"})...),
+			m[1], m[2], "[User:bob]")
 		b.roundTripJava(t, append(all, login{"token", m[1], m[2]}))
 		for _, args := range [][]string{{"--renew", "--renew-time-period", "-1"}, {"--expire", "--expiry-time-period", "-1"}} {
 			contains(t, tool(t, "", "delegation-tokens", slices.Concat(admin, args, []string{"--hmac", m[2]})...), "Completed")
