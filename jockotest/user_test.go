@@ -35,19 +35,38 @@ func ping(t *testing.T, addr string, opts ...kgo.Opt) error {
 func TestUser(t *testing.T) {
 	t.Parallel()
 	const name, password = "a,b=c@d", `"; \ é`
-	c := jockotest.StartCluster(t, 3, jockotest.User("alice", "secret"), jockotest.User(name, password),
+	c := jockotest.StartCluster(t, 3, jockotest.User("alice", "secret"), jockotest.User(name, password), jockotest.TLS(),
 		jockotest.Config("connection.failed.authentication.delay.ms", "0"))
 	c.Brokers[2].Restart()
 	for _, addr := range c.Addrs() {
 		for _, m := range append(mechanisms("alice", "secret"), mechanisms(name, password)...) {
-			if err := ping(t, addr, kgo.SASL(m)); err != nil {
+			if err := ping(t, addr, kgo.SASL(m), kgo.DialTLSConfig(c.TLSConfig())); err != nil {
 				t.Errorf("%s: %v", m.Name(), err)
 			}
 		}
 	}
 	for _, m := range mechanisms("alice", password) {
-		if err := ping(t, c.Addrs()[0], kgo.SASL(m)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		if err := ping(t, c.Addrs()[0], kgo.SASL(m), kgo.DialTLSConfig(c.TLSConfig())); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.Errorf("%s with a wrong password: %v", m.Name(), err)
+		}
+	}
+}
+
+// On a SASL_SSL listener, ssl.client.auth needs the listener's prefix, and a certificate does not replace the login.
+func TestUserWithClientCertificate(t *testing.T) {
+	t.Parallel()
+	login := kgo.SASL(mechanisms("alice", "secret")[0])
+	for key, required := range map[string]bool{"ssl.client.auth": false, "listener.name.sasl_ssl.ssl.client.auth": true} {
+		b := jockotest.Start(t, jockotest.TLS(), jockotest.User("alice", "secret"), jockotest.Config(key, "required"))
+		certificate := kgo.DialTLSConfig(b.MutualTLSConfig("bob"))
+		if err := ping(t, b.Addr(), login, certificate); err != nil {
+			t.Errorf("%s: with a login and a certificate: %v", key, err)
+		}
+		if err := ping(t, b.Addr(), login, kgo.DialTLSConfig(b.TLSConfig())); (err != nil) != required {
+			t.Errorf("%s: without a certificate: %v", key, err)
+		}
+		if ping(t, b.Addr(), certificate) == nil {
+			t.Errorf("%s: served without a login", key)
 		}
 	}
 }

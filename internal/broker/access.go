@@ -241,9 +241,6 @@ type connection struct {
 	listenerChecked bool         // sasl is initialized
 }
 
-// setPrincipal records the result of a SASL authentication.
-func (c *connection) setPrincipal(p auth.Principal) { c.principal = p }
-
 // connection returns the state of the request's connection.
 func (rq *Request) connection() *connection {
 	c, _ := rq.Conn.State.(*connection)

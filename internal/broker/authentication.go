@@ -154,7 +154,7 @@ func (b *Broker) establishSession(rq *Request, s *saslSession, id *sasl.Identity
 	if s.expires = (time.Time{}); lifetime > 0 {
 		s.expires = time.Now().Add(lifetime)
 	}
-	rq.connection().setPrincipal(id.Principal)
+	rq.connection().principal = id.Principal
 	b.countLogin(rq, s, true)
 	reauth := s.established
 	s.state, s.exchange, s.established, s.tokenID = authenticated, nil, true, id.TokenID

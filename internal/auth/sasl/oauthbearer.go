@@ -64,6 +64,9 @@ var (
 	saslName        = strings.NewReplacer("=2C", ",", "=3D", "=")
 )
 
+// maxMessageBytes limits an OAUTHBEARER message. It leaves room for JWTs with hundreds of groups.
+const maxMessageBytes = 64 << 10
+
 // invalidToken is the error challenge for every rejected token.
 const invalidToken = `{"status":"invalid_token"}`
 

@@ -220,9 +220,6 @@ func (s *Server) Run(ctx context.Context) error {
 	return nil
 }
 
-// maxMessageBytes limits a client message. It leaves room for JWTs with hundreds of groups.
-const maxMessageBytes = 64 << 10
-
 func reject(user, reason, message string) Step {
 	return Step{Err: &Error{User: user, Reason: reason, Message: message}}
 }
