@@ -35,7 +35,7 @@ var accepted = []acceptedDifference{
 	},
 	{
 		api: "ApiVersions", path: `\.ApiKeys\.\d+`, ours: `absent`,
-		reason: "only implemented APIs are advertised: no share groups, streams groups, SASL or quotas yet",
+		reason: "only implemented APIs are advertised: no share groups or streams groups yet",
 	},
 	{
 		api: "ApiVersions", path: `\.(Finalized|Supported)Features.*`,
