@@ -29,7 +29,7 @@ func completeTopics(c *connection, limit int) cobra.CompletionFunc {
 // topicNames returns the cluster's topics, or nil if it does not respond within completionTimeout.
 func (c *connection) topicNames(ctx context.Context) []string {
 	var names []string
-	quick := connection{bootstrap: c.bootstrap, timeout: completionTimeout}
+	quick := c.forCompletion()
 	_ = quick.admin(ctx, func(ctx context.Context, adm client.Client) error {
 		topics, err := adm.ListTopics(ctx)
 		names = topics.Names()

@@ -81,7 +81,7 @@ func (c *connection) configKeys(
 	suffix string,
 ) []string {
 	var keys []string
-	quick := connection{bootstrap: c.bootstrap, timeout: completionTimeout}
+	quick := c.forCompletion()
 	_ = quick.admin(ctx, func(ctx context.Context, adm client.Client) error {
 		found, err := client.DescribeConfigs(ctx, adm, []client.ConfigResource{r}, nil, false)
 		for _, d := range found {

@@ -2,10 +2,10 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"time"
 
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
 )
 
 const (
@@ -24,10 +25,12 @@ const (
 
 // connection holds the connection flags of a command and opens its clients.
 type connection struct {
-	// bootstrap is a comma-separated list of host:port. If empty, $JOCKO_BOOTSTRAP is used, then defaultBootstrap.
-	bootstrap string
-	timeout   time.Duration  // per request, including dialing and retries
-	cmd       *cobra.Command // its stderr receives warnings; nil disables them
+	// bootstrap is a comma-separated list of host:port. See newConnectionHelp for its default.
+	bootstrap  string
+	timeout    time.Duration  // per request, including dialing and retries
+	cmd        *cobra.Command // its stderr receives warnings; nil disables them
+	security   securityFlags
+	properties config.Map // the resolved client properties; nil before the first call of options
 }
 
 func (c *connection) addFlags(cmd *cobra.Command) {
@@ -38,17 +41,35 @@ func (c *connection) addFlags(cmd *cobra.Command) {
 	addFlagAliases(cmd, "bootstrap", "bootstrap-server", "brokers")
 	cmd.Flags().DurationVar(&c.timeout, "timeout", defaultTimeout, "request timeout")
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
+	c.security.addFlags(cmd)
+}
+
+// forCompletion returns a connection with the same flags that fails quickly and never prompts or warns.
+func (c *connection) forCompletion() *connection {
+	return &connection{bootstrap: c.bootstrap, security: c.security, timeout: completionTimeout}
+}
+
+// options returns the TLS and SASL options. The first call loads the properties, and may prompt for a password.
+func (c *connection) options() ([]kgo.Opt, error) {
+	if c.properties == nil {
+		p, err := c.loadProperties()
+		if err != nil {
+			return nil, err
+		}
+		if ignored := client.IgnoredProperties(p); len(ignored) > 0 && c.cmd != nil {
+			fmt.Fprintf(c.cmd.ErrOrStderr(), "Warning: ignoring client properties: %s\n", strings.Join(ignored, ", "))
+		}
+		c.properties = p
+	}
+	return client.ConnectionOptions(c.properties)
 }
 
 // addresses returns the bootstrap addresses in the order they are tried.
 func (c *connection) addresses() []string {
-	s := c.bootstrap
-	if s == "" {
-		s = os.Getenv(bootstrapEnv)
-	}
-	if s == "" {
-		s = defaultBootstrap
-	}
+	return splitAddresses(c.properties[client.BootstrapServers])
+}
+
+func splitAddresses(s string) []string {
 	var addrs []string
 	for addr := range strings.SplitSeq(s, ",") {
 		if addr = strings.TrimSpace(addr); addr != "" {
@@ -63,11 +84,15 @@ func (c *connection) open(ctx context.Context, opts ...kgo.Opt) (*kgo.Client, er
 	if c.timeout <= 0 {
 		return nil, usagef("--timeout %v: must be positive", c.timeout)
 	}
+	security, err := c.options()
+	if err != nil {
+		return nil, err
+	}
 	o := client.Options{
 		Seeds: c.addresses(), Timeout: c.timeout, Name: "jocko-cli", Version: kafkaVersion,
 		OnNoResponse: c.warnNoResponse,
 	}
-	cl, err := client.Open(ctx, o, opts...)
+	cl, err := client.Open(ctx, o, append(security, opts...)...)
 	var seeds *client.SeedError
 	switch {
 	case errors.As(err, &seeds):
@@ -121,6 +146,8 @@ func (c *connection) admin(
 // timeoutMillis returns the value for the timeout field of requests.
 func (c *connection) timeoutMillis() int32 { return int32(min(c.timeout.Milliseconds(), 1<<30)) }
 
+const missingACLHint = "The broker's audit log names the missing ACL. An administrator can use `jocko acl check`."
+
 // hints maps broker error codes to suggested next steps.
 var hints = map[*kerr.Error]string{
 	kerr.UnknownTopicOrPartition: "List topics with `jocko topic list`, or create it with `jocko topic create`.",
@@ -136,18 +163,32 @@ var hints = map[*kerr.Error]string{
 	kerr.UnsupportedVersion: "The cluster is too old, or too new, for this request.",
 	kerr.OffsetOutOfRange: "List each partition's offsets with `jocko partition offsets TOPIC`; --partition reads a " +
 		"single partition.",
-	kerr.KafkaStorageError:       "The broker's disk is full or has failed: see its log.",
-	kerr.GroupIDNotFound:         "List groups with `jocko group list`.",
-	kerr.NonEmptyGroup:           "Stop the group's members first: `jocko group describe GROUP` lists them.",
-	kerr.GroupSubscribedToTopic:  "The group's members are still subscribed to that topic: stop them first.",
-	kerr.TransactionalIDNotFound: "List transactional IDs with `jocko txn list`.",
-	kerr.InvalidConfig:           "List valid keys with `jocko config describe TYPE NAME --all`.",
+	kerr.KafkaStorageError:                  "The broker's disk is full or has failed: see its log.",
+	kerr.GroupIDNotFound:                    "List groups with `jocko group list`.",
+	kerr.NonEmptyGroup:                      "Stop the group's members first: `jocko group describe GROUP` lists them.",
+	kerr.GroupSubscribedToTopic:             "The group's members are still subscribed to that topic: stop them first.",
+	kerr.TransactionalIDNotFound:            "List transactional IDs with `jocko txn list`.",
+	kerr.SaslAuthenticationFailed:           "Check the user, password and mechanism: see `jocko help connection`.",
+	kerr.UnsupportedSaslMechanism:           "The listener's sasl.enabled.mechanisms does not include it: choose another with --sasl-mechanism.",
+	kerr.IllegalSaslState:                   "The listener does not use SASL: connect without a user.",
+	kerr.SecurityDisabled:                   "Set authorizer.class.name on the brokers to use ACLs.",
+	kerr.TopicAuthorizationFailed:           missingACLHint,
+	kerr.GroupAuthorizationFailed:           missingACLHint,
+	kerr.ClusterAuthorizationFailed:         missingACLHint,
+	kerr.TransactionalIDAuthorizationFailed: missingACLHint,
+	kerr.InvalidConfig:                      "List valid keys with `jocko config describe TYPE NAME --all`.",
 }
 
 // hintFor returns a suggested next step for err, or "".
 func hintFor(err error) string {
 	var unreachable *client.UnreachableError
-	if errors.As(err, &unreachable) {
+	if errors.As(err, &unreachable) && unreachable.ProtocolMismatch() || errors.As(err, new(*kgo.ErrFirstReadEOF)) {
+		return "For TLS and SASL settings, see `jocko help connection`."
+	}
+	if errors.As(err, new(*tls.CertificateVerificationError)) {
+		return "Give the CA's certificate with --tls-ca, and connect to a host name that the broker's certificate lists."
+	}
+	if unreachable != nil {
 		return "Start a broker with `jocko server`, or select another with --bootstrap host:port or $" +
 			bootstrapEnv + "."
 	}

@@ -15,6 +15,7 @@ import (
 	"syscall"
 
 	"github.com/spf13/pflag"
+	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -42,6 +43,7 @@ var phraseReplacer = strings.NewReplacer(
 	context.DeadlineExceeded.Error(), "timed out waiting for a response",
 	os.ErrDeadlineExceeded.Error(), "timed out waiting for a response",
 	"unable to dial: ", "",
+	"SASL Authentication failed.: ", "",
 	"broker replied that the controller broker is not available", "the cluster has no controller: "+noMajority,
 	"unknown broker", "broker is down or does not exist",
 	"json: unknown field", "unknown field",
@@ -86,7 +88,7 @@ func simplifyError(err error) string {
 	case *csv.ParseError:
 		return fmt.Sprintf("line %d: invalid CSV: %v", e.Line, e.Err)
 	case *kgo.ErrFirstReadEOF:
-		return "the broker closed the connection: check that it is a Kafka listener without TLS or SASL"
+		return "the broker closed the connection: " + client.CheckProtocol
 	case *kgo.ErrGroupSession:
 		return errorText(e.Err)
 	}

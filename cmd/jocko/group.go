@@ -91,7 +91,7 @@ func completeGroups(c *connection, limit int) cobra.CompletionFunc {
 // groupNames returns the cluster's groups, or nil if it does not respond within completionTimeout.
 func (c *connection) groupNames(ctx context.Context) []string {
 	var names []string
-	quick := connection{bootstrap: c.bootstrap, timeout: completionTimeout}
+	quick := c.forCompletion()
 	_ = quick.admin(ctx, func(ctx context.Context, adm client.Client) error {
 		groups, err := client.ListGroups(ctx, adm, nil, nil)
 		for _, g := range groups {

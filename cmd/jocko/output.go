@@ -49,6 +49,14 @@ func addJSONFlag(cmd *cobra.Command, format *string) {
 	})
 }
 
+// print prints v as JSON, or else a table.
+func (f outputFormat) print(cmd *cobra.Command, v any, header []string, rows [][]string) error {
+	if f.json() {
+		return writeJSON(cmd.OutOrStdout(), v)
+	}
+	return writeTable(cmd.OutOrStdout(), header, rows)
+}
+
 func writeJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)

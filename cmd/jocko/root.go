@@ -24,9 +24,10 @@ error.`
 	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
 	addSection(root, "Manage a cluster", newTopic(), newPartition(), newRecords(), newGroup(), newTxn(), newConfig(),
 		newCluster())
+	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
 	addSection(root, "Troubleshoot", newAPIVersions(), newDumpLog(), newDumpMetadata())
-	root.AddCommand(newVersion(), newTimes(), newUnits(), newMan())
+	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newMan())
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true
 	root.CompletionOptions.HiddenDefaultCmd = false

@@ -31,7 +31,7 @@ func completeTransactions(c *connection, limit int) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		var names []string
-		quick := connection{bootstrap: c.bootstrap, timeout: completionTimeout}
+		quick := c.forCompletion()
 		_ = quick.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 			found, err := client.ListTransactions(ctx, adm,
 				client.TransactionFilter{LongerThan: -1})

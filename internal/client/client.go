@@ -8,6 +8,7 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -95,6 +97,8 @@ func (o *Options) awaitBroker(ctx context.Context, wire *kgo.Client) error {
 			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case isRejected(err):
+			return err
 		case attemptCtx.Err() == nil:
 			last = err // Keep the underlying cause rather than the deadline error.
 		}
@@ -156,17 +160,32 @@ func (e *UnreachableError) Error() string {
 	case errors.Is(e.Err, context.DeadlineExceeded), errors.Is(e.Err, os.ErrDeadlineExceeded):
 		return noResponse + ": is it a Kafka port?"
 	case isNotKafka(e.Err):
-		return at + " did not send a Kafka response: check that it is a Kafka listener without TLS or SASL"
+		return at + " did not send a Kafka response: " + CheckProtocol
 	case closedByPeer(e.Err):
-		return at + " closed the connection: check that it is a Kafka listener without TLS or SASL"
+		return at + " closed the connection: " + CheckProtocol
 	}
 	return fmt.Sprintf("%s: %v", noResponse, e.Err)
+}
+
+// CheckProtocol is the advice for a connection that the peer closed or did not understand.
+const CheckProtocol = "check that it is a Kafka listener, and whether it requires TLS or SASL"
+
+// ProtocolMismatch reports whether the peer accepted the connection but did not respond as a Kafka listener with the
+// client's security protocol.
+func (e *UnreachableError) ProtocolMismatch() bool { return closedByPeer(e.Err) || isNotKafka(e.Err) }
+
+// isRejected reports whether the TLS handshake or the SASL login failed. Retrying does not help.
+func isRejected(err error) bool {
+	var op *net.OpError
+	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, &op) && op.Op == "remote error" ||
+		errors.Is(err, kerr.SaslAuthenticationFailed) || errors.Is(err, kerr.UnsupportedSaslMechanism) ||
+		errors.Is(err, kerr.IllegalSaslState)
 }
 
 // isNotKafka reports whether the peer responded in another protocol, such as HTTP, whose first bytes are not a valid
 // size. kgo does not export this error.
 func isNotKafka(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "response size")
+	return errors.As(err, new(tls.RecordHeaderError)) || err != nil && strings.Contains(err.Error(), "response size")
 }
 
 // closedByPeer reports whether the peer accepted the connection and then closed it. Retrying does not help.

@@ -72,7 +72,7 @@ func TestOpenFailsFastOnNonKafkaPeer(t *testing.T) {
 			return conn, nil
 		}))
 		want := "web:80 did not send a Kafka response: " +
-			"check that it is a Kafka listener without TLS or SASL"
+			"check that it is a Kafka listener, and whether it requires TLS or SASL"
 		if err == nil || err.Error() != want || time.Since(began) != 0 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}

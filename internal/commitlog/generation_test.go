@@ -42,6 +42,14 @@ func TestGeneration(t *testing.T) {
 		{"truncation in the last segment", func(_ *Dirs, l *Log) error {
 			return l.Truncate(l.End() - 1)
 		}, true},
+		{"first step of a truncation", func(_ *Dirs, l *Log) error { // before any file changes
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			end := l.End()
+			l.setEndLocked(end - 1)
+			l.setEndLocked(end)
+			return nil
+		}, true},
 		{"truncation of segments", func(_ *Dirs, l *Log) error {
 			return l.Truncate(l.Segments()[1].Base)
 		}, true},

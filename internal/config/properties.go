@@ -2,6 +2,9 @@ package config
 
 import (
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -143,4 +146,34 @@ func escaped(c byte) byte {
 		return "\t\n\r\f"[i]
 	}
 	return c
+}
+
+// FormatProperties returns m as a Java properties file, sorted by key. ParseProperties and Java read it back unchanged.
+func FormatProperties(m Map) (file []byte) {
+	for _, key := range slices.Sorted(maps.Keys(m)) {
+		file = append(appendEscaped(file, key, " =:#!"), '=')
+		value := m[key]
+		if strings.HasPrefix(value, " ") {
+			file = append(file, '\\')
+		}
+		file = append(appendEscaped(file, value, ""), '\n')
+	}
+	return file
+}
+
+// appendEscaped appends s in ASCII, with a backslash before each character in special.
+func appendEscaped(b []byte, s, special string) []byte {
+	for _, c := range utf16.Encode([]rune(s)) {
+		switch {
+		case c == '\n':
+			b = append(b, `\n`...)
+		case c < ' ' || c > '~':
+			b = fmt.Appendf(b, `\u%04x`, c)
+		case c == '\\' || strings.ContainsRune(special, rune(c)):
+			b = append(b, '\\', byte(c))
+		default:
+			b = append(b, byte(c))
+		}
+	}
+	return b
 }

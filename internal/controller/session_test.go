@@ -104,6 +104,27 @@ func TestUnfencedBrokerWaitsForRoles(t *testing.T) {
 	})
 }
 
+// TestLeaseExpiresWhileMetadataLags checks that a broker does not renew its lease before it has applied the metadata
+// that the controller had, which may move its leaderships.
+func TestLeaseExpiresWhileMetadataLags(t *testing.T) {
+	withSession(t, func() *protocol.BrokerHeartbeatResponse {
+		return &protocol.BrokerHeartbeatResponse{IsCaughtUp: true}
+	}, nil, func(t *testing.T, n *twoNodes, s *Session) {
+		time.Sleep(time.Minute)
+		if !s.Serving() {
+			t.Fatal("broker is not serving")
+		}
+		n.applied.Store(7)
+		time.Sleep(testSession + time.Millisecond)
+		for range 1000 {
+			if s.Serving() {
+				t.Fatal("broker renewed its lease without applying the metadata")
+			}
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
+}
+
 // TestHungDiskDoesNotBlockLease has a partition whose role change never completes.
 func TestHungDiskDoesNotBlockLease(t *testing.T) {
 	withSession(t, func() *protocol.BrokerHeartbeatResponse {

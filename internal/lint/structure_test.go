@@ -39,6 +39,7 @@ var mayImport = map[string][]string{
 
 	"internal/metrics/gen": {"internal/metrics"},
 	"internal/client": {
+		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl",
 		"internal/config", "internal/pool", "internal/protocol", "internal/record", "internal/retention",
 		"internal/retention/forecast",
 	},
@@ -158,6 +159,7 @@ var mayImport = map[string][]string{
 		"internal/config", "internal/node", "internal/server", "internal/virtualnet", "internal/vfs",
 	},
 	"cmd/jocko": {
+		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl", "internal/quota",
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",

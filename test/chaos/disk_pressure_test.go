@@ -47,7 +47,7 @@ func (f *flood) diskStatus() (status retention.DiskStatus) {
 
 func TestOtherFilesNeverShrinkLogs(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 64<<20, config.Map{})
 		defer func() { f.stop() }()
 		tp := TP("orders", 0)
@@ -80,7 +80,7 @@ func TestOtherFilesNeverShrinkLogs(t *testing.T) {
 
 // TestLostDiskStateDeletesNothing also covers the first start after an upgrade.
 func TestLostDiskStateDeletesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		cfg := config.Map{"log.retention.disk.usage.percent": "50"}
 		f := startFlood(t, 64<<20, cfg)
 		defer func() { f.stop() }()
@@ -103,7 +103,7 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 		"delete topic":      func(f *flood) error { return f.c.DeleteTopic("flood") },
 		"remove protection": func(f *flood) error { return f.c.SetConfig("flood", "retention.ms", "86400000") },
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		inBubble(t, func(t *testing.T) {
 			f := startFlood(t, 48<<20, config.Map{})
 			defer func() { f.stop() }()
 			f.create("orders", 1, map[string]string{})
@@ -131,7 +131,7 @@ func TestProtectedFloodSparesOtherTopics(t *testing.T) {
 // deletions survives a restart.
 func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{"log.retention.disk.usage.percent": "100"})
 		defer func() { f.stop() }()
 		f.create("t", 1, map[string]string{})
@@ -154,7 +154,7 @@ func TestEnablingCeilingFreesFullDisk(t *testing.T) {
 // TestBurstWaitsForDeletion writes without any pause, so that the monitor runs only when a write waits.
 func TestBurstWaitsForDeletion(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 32<<20, config.Map{})
 		defer f.stop()
 		Must(t, f.c.CreateTopic("wide", 20, nil))
@@ -174,7 +174,7 @@ func TestBurstWaitsForDeletion(t *testing.T) {
 
 func TestPressureTriggersCompaction(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 32<<20, config.Map{"log.cleaner.backoff.ms": "3600000"})
 		defer f.stop()
 		Must(t, f.c.CreateTopic("state", 20, map[string]string{"cleanup.policy": "compact"}))
@@ -190,7 +190,7 @@ func TestPressureTriggersCompaction(t *testing.T) {
 }
 
 func TestDeleteRecordsWithoutFreeBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 32<<20, config.Map{})
 		defer f.stop()
 		f.create("t", 1, map[string]string{})
@@ -217,7 +217,7 @@ func (l *limitedInodes) Inodes(string) (total, free int64, err error) {
 }
 
 func TestInodeExhaustion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 32<<20, config.Map{})
 		defer func() { f.stop() }()
 		f.create("t", 1, map[string]string{})

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -77,7 +76,7 @@ func (f *flood) check(tp Partition) int {
 // regardless of producer timestamps, no write is rejected, and explicitly retained data survives.
 func TestDiskNeverFills(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{})
 		defer f.stop()
 		f.create("loud", 2, map[string]string{})
@@ -129,7 +128,7 @@ func TestDiskNeverFills(t *testing.T) {
 // must shrink in small steps, even though segment.bytes exceeds the disk size.
 func TestFastProducerIsNotRejected(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{})
 		defer f.stop()
 		Must(t, f.c.CreateTopic("fast", 1, map[string]string{}))
@@ -166,7 +165,7 @@ func (f *flood) retainedBytes(topic string, partitions int32) (bytes []int) {
 // partitions does not raise it, and that a reduction is spread over the grace period.
 func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
 	tier.Integration(t)
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 1<<30, config.Map{"log.retention.disk.usage.percent": "100"})
 		defer f.stop()
 		f.create("sized", 2, map[string]string{"retention.topic.bytes": "20000000", "retention.resize.grace.ms": "60000"})
@@ -203,7 +202,7 @@ func TestTopicSizeLimitIsSharedByPartitions(t *testing.T) {
 // TestProducersAreThrottledBeforeDiskFills checks that, when nothing may be deleted, producers are throttled as the
 // disk fills and rejected before it is full. They resume without a restart once space is freed.
 func TestProducersAreThrottledBeforeDiskFills(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		f := startFlood(t, 48<<20, config.Map{"log.retention.ms": "-1", "disk.reserve.percent": "4"})
 		defer f.stop()
 		f.create("kept", 1, map[string]string{})

@@ -3,6 +3,7 @@ package chaos
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -57,7 +58,7 @@ var fillers = []struct {
 }
 
 func fullDisk(t *testing.T, seed uint64, cycles int) {
-	synctest.Test(t, func(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		m := vfs.NewVolatile() // recording every write would use too much memory
 		cfg := config.Map{
 			"replica.high.watermark.checkpoint.interval.ms": "1000",
@@ -207,4 +208,12 @@ func (s *DiskWorkload) emptyTopics(t *testing.T) {
 		s.RecordState(s.Now(), next)
 	}
 	time.Sleep(time.Minute) // retention removes the segments
+}
+
+// inBubble is synctest.Test for a test that compresses with zstd. Pooled zstd coders hold channels, which must not be
+// used outside the bubble that created them, so it empties the pools afterwards.
+func inBubble(t *testing.T, f func(*testing.T)) {
+	defer runtime.GC() // the second collection frees what the first one left in the pools' victim caches
+	defer runtime.GC()
+	synctest.Test(t, f)
 }

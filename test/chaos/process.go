@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,7 @@ type Process struct {
 	t                 *testing.T
 	Addr              string
 	DowngradedFeature string // feature whose maximum level the next start lowers by one, or ""
+	Binary            string // jocko binary that the next start runs, or "" for this version
 	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
 	hostFaults        bool   // see hostFaultsVariable
 	network           string // network namespace, or "" for the test's own
@@ -134,9 +136,9 @@ func (p *Process) Start() time.Duration {
 	return took
 }
 
-// isBinary reports whether the process runs the -faults.jocko binary instead of the test binary.
+// isBinary reports whether the process runs a jocko binary instead of the test binary.
 func (p *Process) isBinary() bool {
-	return *jockoFlag != "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
+	return p.Binary != "" || *jockoFlag != "" && p.DowngradedFeature == "" && p.RPCFaultSeed == ""
 }
 
 // TryStart is like Start but returns an error if the broker fails to start.
@@ -162,7 +164,7 @@ func (p *Process) launch() <-chan time.Duration {
 		for k, v := range p.configs {
 			args = append(args, "--override", k+"="+v)
 		}
-		p.cmd = exec.Command(*jockoFlag, args...)
+		p.cmd = exec.Command(cmp.Or(p.Binary, *jockoFlag), args...)
 	} else {
 		self, err := os.Executable()
 		Must(p.t, err)

@@ -2,12 +2,14 @@ package chaos
 
 import (
 	"errors"
+	"flag"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/test/tier"
 )
@@ -70,6 +72,97 @@ func TestRollingUpgrade(t *testing.T) {
 	c.awaitInSync("t")
 	close(stop)
 	c.check(at[0], <-acked)
+}
+
+var previousFlag = flag.String("faults.previous", "",
+	"jocko `binary` without jocko.version to upgrade from; by default, this build with the feature disabled")
+
+// TestSecurityMetadataDuringUpgrade checks that no broker writes a security record while a node of the previous version
+// is registered, that a rollback is possible until the first one is written, and that no command is needed to enable
+// them.
+func TestSecurityMetadataDuringUpgrade(t *testing.T) {
+	tier.Integration(t)
+	c := newCluster(t, t.TempDir(), 3, config.Map{"default.replication.factor": "3", "min.insync.replicas": "2"})
+	install := func(p *Process, previous bool) {
+		p.Binary, p.DowngradedFeature = "", ""
+		if previous {
+			p.Binary, p.DowngradedFeature = *previousFlag, controller.JockoVersion
+		}
+	}
+	restart := func(p *Process, previous bool) {
+		c.awaitInSync("t")
+		p.Stop()
+		install(p, previous)
+		p.Start()
+		c.awaitInSync("t")
+	}
+	for _, p := range c.Brokers {
+		install(p, true)
+	}
+	c.StartAll()
+	at := c.createSpreadTopic("t")
+	stop := make(chan struct{})
+	acked := c.write(at[0], stop)
+
+	expectRejected := func(state string) {
+		for name, code := range c.writeSecurityMetadata(0) {
+			if code != protocol.ErrUnsupportedVersion {
+				t.Errorf("%s: %s returned %v, want UNSUPPORTED_VERSION", state, name, code)
+			}
+		}
+	}
+	for _, p := range c.Brokers[:2] {
+		restart(p, false)
+		expectRejected("during the upgrade")
+	}
+	last := c.Brokers[2]
+	restart(last, false)
+	restart(last, true)
+	expectRejected("after a rollback")
+	last.Stop()
+	expectRejected("while the old node is down")
+	install(last, false)
+	last.Start()
+	c.awaitInSync("t")
+	for name, code := range c.writeSecurityMetadata(2) {
+		if code != 0 {
+			t.Errorf("after the upgrade: %s returned %v", name, code)
+		}
+	}
+	c.awaitInSync("t")
+	close(stop)
+	c.check(at[0], <-acked)
+
+	last.Stop()
+	install(last, true)
+	if _, err := last.TryStart(); err == nil {
+		t.Error("the previous version started although the metadata has security records")
+	}
+	install(last, false)
+	last.Start()
+}
+
+// writeSecurityMetadata sets a quota and a SCRAM credential through a broker, and returns the error codes by API.
+func (c *Cluster) writeSecurityMetadata(at int) map[string]protocol.Error {
+	c.t.Helper()
+	client, err := c.Brokers[at].dial()
+	Must(c.t, err)
+	defer client.Close()
+	var quotas protocol.AlterClientQuotasResponse
+	Must(c.t, client.Call(&protocol.AlterClientQuotasRequest{Entries: []protocol.AlterClientQuotasRequestEntryData{{
+		Entity: []protocol.AlterClientQuotasRequestEntityData{{EntityType: "user", EntityName: new("alice")}},
+		Ops:    []protocol.AlterClientQuotasRequestOpData{{Key: "producer_byte_rate", Value: 1000}},
+	}}}, 1, &quotas))
+	var users protocol.AlterUserScramCredentialsResponse
+	Must(c.t, client.Call(&protocol.AlterUserScramCredentialsRequest{
+		Upsertions: []protocol.AlterUserScramCredentialsRequestScramCredentialUpsertion{{
+			Name: "alice", Mechanism: 1, Iterations: 4096, Salt: make([]byte, 16), SaltedPassword: make([]byte, 32),
+		}},
+	}, 0, &users))
+	return map[string]protocol.Error{
+		"AlterClientQuotas":         protocol.Error(quotas.Entries[0].ErrorCode),
+		"AlterUserScramCredentials": protocol.Error(users.Results[0].ErrorCode),
+	}
 }
 
 // finalize sends UpdateFeatures to set the cluster's groupVersion level.

@@ -16,15 +16,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/script"
 )
 
-var runDocs = flag.Bool("docs", false, "run the commands of README.md, docs/getting-started/tour.md and examples/cluster")
+var runDocs = flag.Bool("docs", false, "run the commands of the README, the tour and the other tutorials")
 
 // inNamespace is the environment variable set in the process that runs in its own network namespace.
 const inNamespace = "JOCKO_DOCS_NAMESPACE"
 
 // docPorts are the ports that the pages use: the defaults of a broker.
-var docPorts = []string{"9092", "9192", "9292", "8080"}
+var docPorts = []string{"9092", "9192", "9292", "9094", "9194", "9294", "8080", "8081", "8082"}
 
-// TestDocs runs the commands of the README, the tour and the cluster example in order, as a new user would: in a
+// TestDocs runs the commands of the README, the tour and the other tutorials in order, as a new user would: in a
 // home directory that contains only the checkout, and on the default ports. See docPage for the page format. It runs
 // in its own network namespace if the system supports that, and otherwise on the host's loopback interface if the
 // ports are free.
@@ -46,12 +46,14 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	home := newHome(t)
-	runPage(t, home, "README.md")
-	if !t.Failed() {
-		runPage(t, home, "docs/getting-started/tour.md")
-	}
-	if !t.Failed() {
-		runPage(t, home, "examples/cluster/README.md")
+	for _, page := range []string{
+		"README.md", "docs/getting-started/tour.md", "examples/cluster/README.md",
+		"docs/operations/securing-a-running-cluster.md",
+		"docs/getting-started/secure-cluster.md", // last, because it selects a profile
+	} {
+		if !t.Failed() {
+			runPage(t, home, page)
+		}
 	}
 }
 

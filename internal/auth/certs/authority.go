@@ -4,9 +4,11 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"errors"
 	"net"
 	"time"
 )
@@ -32,6 +34,19 @@ func NewAuthority(name string, validity time.Duration) (*Authority, error) {
 	template := newTemplate(name, validity)
 	template.IsCA, template.MaxPathLenZero, template.KeyUsage = true, true, x509.KeyUsageCertSign|x509.KeyUsageCRLSign
 	return generate(template, nil)
+}
+
+// ParseAuthority returns the CA with the certificate and key of an earlier NewAuthority.
+func ParseAuthority(p KeyPair) (*Authority, error) {
+	pair, err := tls.X509KeyPair(p.Certificate, p.Key)
+	if err != nil {
+		return nil, err
+	}
+	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
+	if !ok || !pair.Leaf.IsCA {
+		return nil, errors.New("not a CA certificate with an ECDSA key")
+	}
+	return &Authority{p, pair.Leaf, key}, nil
 }
 
 // Issue generates a P-256 key and a certificate with the subject CN=name. It is valid for clients and, if there are

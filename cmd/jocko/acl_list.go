@@ -1,0 +1,132 @@
+package main
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+// aclFilter holds the flags that select existing ACLs.
+type aclFilter struct {
+	aclFlags
+	principal, host, permission, pattern string
+}
+
+// addFlags adds the filter's flags. pattern is the default of --resource-pattern-type.
+func (f *aclFilter) addFlags(cmd *cobra.Command, pattern string) {
+	f.aclFlags.addFlags(cmd)
+	cmd.Flags().StringVar(&f.principal, "principal", "", "only the ACLs of `PRINCIPAL`")
+	cmd.Flags().StringVar(&f.host, "host", "", "only the ACLs whose host is `ADDRESS`")
+	cmd.Flags().StringVar(&f.permission, "permission", "any", "`TYPE`: allow, deny or any")
+	cmd.Flags().StringVar(&f.pattern, "resource-pattern-type", pattern,
+		"`TYPE`: literal, prefixed, any of the two, or match for every ACL that applies to the name")
+}
+
+// filters returns a filter for each combination of resource and operation. Without flags, it selects all ACLs.
+func (f *aclFilter) filters() (filters []acl.Filter, err error) {
+	permission, err := kmsg.ParseACLPermissionType(f.permission)
+	if err != nil {
+		return nil, usagef("--permission %s: want allow, deny or any", f.permission)
+	}
+	pattern, err := kmsg.ParseACLResourcePatternType(f.pattern)
+	if err != nil {
+		return nil, usagef("--resource-pattern-type %s: want literal, prefixed, any or match", f.pattern)
+	}
+	base := acl.Filter{Type: acl.Any, Pattern: acl.PatternType(pattern), Permission: acl.Permission(permission)}
+	if f.principal != "" {
+		base.Principal = new(parsePrincipal(f.principal).String())
+	}
+	if f.host != "" {
+		base.Host = &f.host
+	}
+	ops, err := f.parseOperations()
+	if ops == nil {
+		ops = []auth.Operation{acl.Any}
+	}
+	for _, base.Operation = range ops {
+		if f.resources() == nil {
+			filters = append(filters, base)
+		}
+		for _, r := range f.resources() {
+			filter := base
+			filter.Type, filter.Name = r.Type, &r.Name
+			filters = append(filters, filter)
+		}
+	}
+	return filters, err
+}
+
+func newACLList() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var filter aclFilter
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List ACLs",
+		Example: "  jocko acl list\n  jocko acl list --topic orders --principal alice",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			filters, err := filter.filters()
+			if err != nil {
+				return err
+			}
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				acls, err := client.DescribeACLs(ctx, adm, filters...)
+				if err != nil {
+					return err
+				}
+				return printACLs(cmd, format, acls)
+			})
+		},
+	}
+	filter.addFlags(cmd, "match")
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func newACLDelete() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var filter aclFilter
+	var all, dryRun bool
+	cmd := &cobra.Command{
+		Use:     "delete",
+		Aliases: []string{"remove"},
+		Short:   "Delete the ACLs that match a filter, and print them",
+		Example: "  jocko acl delete --principal alice --topic orders\n  jocko acl delete --principal alice --dry-run",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			filters, err := filter.filters()
+			if err != nil {
+				return err
+			}
+			if filter.principal == "" && filter.resources() == nil && !all {
+				return usagef("give --principal or a resource, or --all to select the ACLs of every principal and resource")
+			}
+			action := client.DeleteACLs
+			if dryRun {
+				action = client.DescribeACLs
+			}
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				acls, err := action(ctx, adm, filters...)
+				if err != nil && acls == nil {
+					return err
+				}
+				return errors.Join(printACLs(cmd, format, acls), err)
+			})
+		},
+	}
+	filter.addFlags(cmd, "any")
+	cmd.Flags().BoolVar(&all, "all", false, "allow a filter without a principal or resource")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only print the ACLs that would be deleted")
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}

@@ -1,0 +1,250 @@
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+const (
+	profileEnv       = "JOCKO_PROFILE"
+	commandConfigEnv = "JOCKO_COMMAND_CONFIG"
+	passwordEnv      = "JOCKO_SASL_PASSWORD"
+)
+
+func newConnectionHelp() *cobra.Command {
+	var s securityFlags
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	s.addDetailFlags(flags)
+	return &cobra.Command{
+		Use: "connection", Short: "TLS and SASL flags, client property files and profiles",
+		Long: `Every command that connects to a cluster accepts these flags:
+
+` + flags.FlagUsages() + `
+--command-config (or $` + commandConfigEnv + `) reads Kafka's client properties from a file, with
+the names of the Java client or of librdkafka: bootstrap.servers, client.id, security.protocol,
+ssl.* and sasl.*. --profile (or $` + profileEnv + `) reads the same from a saved profile; see
+jocko profile. Without either, the current profile applies. Flags override the properties.
+
+The address is the first of: --bootstrap, the bootstrap.servers of --command-config or --profile,
+$` + bootstrapEnv + `, the current profile's, and ` + defaultBootstrap + `. The current profile's
+credentials are sent only to its own address.`,
+	}
+}
+
+// securityFlags holds the flags that select a client's TLS and SASL settings.
+type securityFlags struct {
+	profile, commandConfig        string
+	tls                           bool
+	ca, cert, key                 string
+	user, passwordFile, mechanism string
+	delegationToken               bool
+	oauthTokenFile                string
+}
+
+func (s *securityFlags) addFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringVar(&s.profile, "profile", "", "connect with the saved profile `NAME`")
+	f.StringVar(&s.commandConfig, "command-config", "",
+		"`FILE` with Kafka client properties; for TLS and SASL flags, see jocko help connection")
+	cmd.MarkFlagsMutuallyExclusive("profile", "command-config")
+	_ = cmd.RegisterFlagCompletionFunc("profile", completeProfiles)
+	details := pflag.NewFlagSet("", pflag.ContinueOnError)
+	s.addDetailFlags(details)
+	details.VisitAll(func(flag *pflag.Flag) { flag.Hidden = true })
+	f.AddFlagSet(details)
+}
+
+// addDetailFlags adds the flags that are listed in the connection help topic instead of in every command's help.
+func (s *securityFlags) addDetailFlags(f *pflag.FlagSet) {
+	f.SortFlags = false
+	f.BoolVar(&s.tls, "tls", false, "use TLS; implied by the other --tls flags")
+	f.StringVar(&s.ca, "tls-ca", "", "`FILE` with the trusted CAs (default: the system's)")
+	f.StringVar(&s.cert, "tls-cert", "", "`FILE` with the client certificate, and optionally its key")
+	f.StringVar(&s.key, "tls-key", "", "`FILE` with the client's private key")
+	f.StringVar(&s.user, "sasl-user", "", "authenticate as `USER`")
+	f.StringVar(&s.passwordFile, "sasl-password-file", "", "`FILE` with the password (default: $"+passwordEnv+" or a prompt)")
+	f.StringVar(&s.mechanism, "sasl-mechanism", "", "`NAME`: SCRAM-SHA-256 (default), SCRAM-SHA-512 or PLAIN")
+	f.BoolVar(&s.delegationToken, "sasl-delegation-token", false, "the user and password are a delegation token's ID and HMAC")
+	f.StringVar(&s.oauthTokenFile, "sasl-oauth-token-file", "", "use OAUTHBEARER with the access token in `FILE`")
+}
+
+// loadProperties returns the client properties from the connection's file or profile, its flags and the environment.
+// bootstrap.servers is always set.
+func (c *connection) loadProperties() (config.Map, error) {
+	p, explicit, err := c.security.readFile()
+	if err != nil {
+		return nil, err
+	}
+	address := cmp.Or(c.bootstrap, os.Getenv(bootstrapEnv))
+	switch saved := p[client.BootstrapServers]; {
+	case explicit:
+		address = cmp.Or(c.bootstrap, saved, address)
+	case address == "":
+		address = saved
+	case !sharesAddress(address, saved):
+		p = make(config.Map) // the current profile is for another cluster
+	}
+	p[client.BootstrapServers] = cmp.Or(address, defaultBootstrap)
+	return p, c.security.apply(c.cmd, p)
+}
+
+func sharesAddress(a, b string) bool {
+	return !slices.ContainsFunc(splitAddresses(a), func(addr string) bool { return !slices.Contains(splitAddresses(b), addr) })
+}
+
+// readFile reads the selected properties file or profile. explicit is false if that is the current profile, or if
+// there is none.
+func (s *securityFlags) readFile() (p config.Map, explicit bool, err error) {
+	path, profile := s.commandConfig, s.profile
+	if path == "" && profile == "" {
+		path, profile = os.Getenv(commandConfigEnv), os.Getenv(profileEnv)
+	}
+	if path != "" {
+		p, err = client.ReadProperties(path)
+		return p, true, err
+	}
+	explicit = profile != ""
+	if profile = cmp.Or(profile, currentProfile()); profile == "" {
+		return make(config.Map), false, nil
+	}
+	p, err = readProfile(profile)
+	return p, explicit, err
+}
+
+// apply overrides p with the flags. cmd is used for a password prompt, and may be nil.
+func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
+	protocol, _ := config.ParseSecurityProtocol(strings.TrimSpace(p[client.SecurityProtocol]))
+	useTLS, useSASL := s.tls || s.ca+s.cert+s.key != "", s.user+s.oauthTokenFile != ""
+	if useTLS || useSASL {
+		p[client.SecurityProtocol] = securityProtocol(useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL()).String()
+	}
+	if s.ca != "" {
+		deleteProperties(p, "ssl.truststore.")
+		p["ssl.truststore.location"], p["ssl.truststore.type"] = s.ca, "PEM"
+	}
+	if s.cert != "" {
+		deleteProperties(p, "ssl.key")
+		p["ssl.keystore.location"], p["ssl.keystore.type"] = s.cert, "PEM"
+	}
+	if s.key != "" {
+		p["ssl.key.location"] = s.key
+	}
+	if s.mechanism != "" {
+		p[client.SASLMechanism] = strings.ToUpper(s.mechanism)
+	}
+	switch {
+	case s.user != "" && s.oauthTokenFile != "":
+		return usagef("--sasl-user and --sasl-oauth-token-file cannot be used together")
+	case s.user == "" && (s.passwordFile != "" || s.delegationToken):
+		return usagef("--sasl-user is missing")
+	case s.oauthTokenFile != "":
+		path, err := filepath.Abs(s.oauthTokenFile)
+		p[client.SASLMechanism], p[client.OAuthTokenEndpoint] = sasl.OAuthBearer, "file:"+path
+		return err
+	case s.user != "":
+		password, err := s.password(cmd)
+		p[client.SASLMechanism] = cmp.Or(p[client.SASLMechanism], client.DefaultMechanism)
+		client.SetPassword(p, s.user, password, s.delegationToken)
+		return err
+	case s.mechanism != "" && !protocol.UsesSASL():
+		return usagef("--sasl-user is missing")
+	}
+	return nil
+}
+
+func securityProtocol(useTLS, useSASL bool) config.SecurityProtocol {
+	switch {
+	case useTLS && useSASL:
+		return config.ProtocolSASLSSL
+	case useTLS:
+		return config.ProtocolSSL
+	}
+	return config.ProtocolSASLPlaintext
+}
+
+func deleteProperties(p config.Map, prefix string) {
+	maps.DeleteFunc(p, func(name, _ string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+func (s *securityFlags) password(cmd *cobra.Command) (string, error) {
+	switch {
+	case s.passwordFile != "":
+		return readPasswordFile(s.passwordFile, nil)
+	case os.Getenv(passwordEnv) != "":
+		return os.Getenv(passwordEnv), nil
+	case cmd == nil || !term.IsTerminal(int(os.Stdin.Fd())):
+		return "", usagef("--sasl-user needs --sasl-password-file or $%s", passwordEnv)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "Password for %s: ", s.user)
+	password, err := term.ReadPassword(int(os.Stdin.Fd()))
+	fmt.Fprintln(cmd.ErrOrStderr())
+	return string(password), err
+}
+
+// readPasswordFile returns a file's contents without the final line break. If stdin is not nil, the path "-" reads it.
+func readPasswordFile(path string, stdin io.Reader) (string, error) {
+	var text []byte
+	var err error
+	if path == "-" && stdin != nil {
+		text, err = io.ReadAll(stdin)
+	} else {
+		text, err = os.ReadFile(path)
+	}
+	password := strings.TrimRight(string(text), "\r\n")
+	if err == nil && password == "" {
+		err = errors.New("the password in " + path + " is empty")
+	}
+	return password, err
+}
+
+// writeSecretFile creates a file that only its owner can read. It fails if the file exists.
+func writeSecretFile(path string, data []byte) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Close())
+}
+
+// replaceSecretFile atomically creates or replaces a file that only its owner can read.
+func replaceSecretFile(path string, data []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), ".jocko-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// encodeClientProperties returns p as a properties file that works in any directory.
+func encodeClientProperties(p config.Map) (text []byte, err error) {
+	p = maps.Clone(p)
+	for name, path := range p {
+		if strings.HasSuffix(name, ".location") && path != "" {
+			if p[name], err = filepath.Abs(path); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return config.FormatProperties(p), nil
+}

@@ -1,0 +1,216 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+func newProfile() *cobra.Command {
+	cmd := commandGroup("profile", "Save and select connection settings",
+		newProfileSave(), newProfileUse(), newProfileList(), newProfileDelete())
+	cmd.Long = `A profile holds the address and the TLS and SASL settings for a cluster, as a file of Kafka client
+properties that only you can read. Profiles are stored in jocko/profiles in your configuration
+directory, such as ~/.config. Commands use the current profile, or the one that --profile names.`
+	return cmd
+}
+
+const (
+	profileSuffix      = ".properties"
+	currentProfileFile = "current"
+)
+
+var profileName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+
+// profileFile returns the path of a file in the profiles directory.
+func profileFile(name string) (string, error) {
+	dir, err := os.UserConfigDir()
+	return filepath.Join(dir, "jocko", "profiles", name), err
+}
+
+func profilePath(name string) (string, error) {
+	if !profileName.MatchString(name) {
+		return "", usagef("invalid profile name %q: use letters, digits, '.', '_' and '-'", name)
+	}
+	return profileFile(name + profileSuffix)
+}
+
+func readProfile(name string) (config.Map, error) {
+	path, err := profilePath(name)
+	if err != nil {
+		return nil, err
+	}
+	p, err := client.ReadProperties(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("profile %s does not exist: see `jocko profile list`", name)
+	}
+	return p, err
+}
+
+// saveProfile creates or replaces a profile.
+func saveProfile(name string, p config.Map) error {
+	path, err := profilePath(name)
+	if err != nil {
+		return err
+	}
+	text, err := encodeClientProperties(p)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	return replaceSecretFile(path, text)
+}
+
+// currentProfile returns the name of the current profile, or "".
+func currentProfile() string {
+	path, err := profileFile(currentProfileFile)
+	if err != nil {
+		return ""
+	}
+	name, _ := os.ReadFile(path)
+	return strings.TrimSpace(string(name))
+}
+
+// setCurrentProfile selects a profile, or none if name is "".
+func setCurrentProfile(name string) error {
+	path, err := profileFile(currentProfileFile)
+	if err != nil || name == currentProfile() {
+		return err
+	}
+	return replaceSecretFile(path, []byte(name+"\n"))
+}
+
+// profileNames returns the names of the profiles, sorted.
+func profileNames() (names []string) {
+	dir, err := profileFile("")
+	if err != nil {
+		return nil
+	}
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), profileSuffix); ok {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func completeProfiles(_ *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return filterByPrefix(prefix, nil, profileNames()), cobra.ShellCompDirectiveNoFileComp
+}
+
+func newProfileSave() *cobra.Command {
+	var conn connection
+	cmd := &cobra.Command{
+		Use:   "save NAME",
+		Short: "Save the given connection settings as a profile",
+		Example: `  jocko profile save prod --bootstrap kafka-1:9092 --tls-ca ca.pem --sasl-user alice
+  jocko profile save staging --command-config client.properties`,
+		Args: cobra.MatchAll(requireArgs("NAME"), maxArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if _, err := conn.options(); err != nil {
+				return err
+			}
+			if err := saveProfile(args[0], conn.properties); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(cmd.OutOrStdout(), "profile %s saved\n", args[0])
+			return err
+		},
+	}
+	conn.addFlags(cmd)
+	return cmd
+}
+
+func newProfileUse() *cobra.Command {
+	var none bool
+	cmd := &cobra.Command{
+		Use:               "use NAME",
+		Short:             "Select the profile that commands use by default",
+		Example:           "  jocko profile use prod\n  jocko profile use --none",
+		Args:              maxArgs(1),
+		ValidArgsFunction: completeProfiles,
+		RunE: func(_ *cobra.Command, args []string) error {
+			switch {
+			case none == (len(args) == 1):
+				return usagef("give either NAME or --none")
+			case none:
+				return setCurrentProfile("")
+			}
+			if _, err := readProfile(args[0]); err != nil {
+				return err
+			}
+			return setCurrentProfile(args[0])
+		},
+	}
+	cmd.Flags().BoolVar(&none, "none", false, "use no profile")
+	return cmd
+}
+
+// profileSummary is a profile as printed with --format json.
+type profileSummary struct {
+	Name      string `json:"name"`
+	Current   bool   `json:"current"`
+	Bootstrap string `json:"bootstrap"`
+	Protocol  string `json:"security_protocol"`
+}
+
+func newProfileList() *cobra.Command {
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List profiles",
+		Example: "  jocko profile list",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			list := []profileSummary{}
+			var rows [][]string
+			for _, name := range profileNames() {
+				p, err := readProfile(name)
+				if err != nil {
+					return err
+				}
+				protocol, _ := config.ParseSecurityProtocol(p[client.SecurityProtocol])
+				s := profileSummary{name, name == currentProfile(), p[client.BootstrapServers], protocol.String()}
+				if s.Current {
+					name += " (current)"
+				}
+				list, rows = append(list, s), append(rows, []string{name, s.Protocol, s.Bootstrap})
+			}
+			return format.print(cmd, list, []string{"PROFILE", "PROTOCOL", "BOOTSTRAP"}, rows)
+		},
+	}
+	format.addFlag(cmd)
+	return cmd
+}
+
+func newProfileDelete() *cobra.Command {
+	return &cobra.Command{
+		Use:               "delete NAME",
+		Short:             "Delete a profile",
+		Example:           "  jocko profile delete staging",
+		Args:              cobra.MatchAll(requireArgs("NAME"), maxArgs(1)),
+		ValidArgsFunction: completeProfiles,
+		RunE: func(_ *cobra.Command, args []string) error {
+			path, err := profilePath(args[0])
+			if err != nil {
+				return err
+			}
+			if err := os.Remove(path); err != nil || args[0] != currentProfile() {
+				return err
+			}
+			return setCurrentProfile("")
+		},
+	}
+}

@@ -1,0 +1,191 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/quota"
+)
+
+func newQuota() *cobra.Command {
+	return commandGroup("quota", "Set, list and remove client quotas", newQuotaSet(), newQuotaList(), newQuotaUnset())
+}
+
+var quotaEntityTypes = []string{quota.UserType, quota.ClientIDType, quota.IPType}
+
+// addQuotaEntityFlags adds --user, --client-id and --ip, each with a flag for its default.
+func addQuotaEntityFlags(cmd *cobra.Command) {
+	for _, kind := range quotaEntityTypes {
+		cmd.Flags().String(kind, "", "select the "+kind+" `NAME`")
+		cmd.Flags().Bool("default-"+kind, false, "select the default for each "+kind+" without a quota of its own")
+		cmd.MarkFlagsMutuallyExclusive(kind, "default-"+kind)
+	}
+}
+
+// quotaEntity returns the entity that the flags select.
+func quotaEntity(cmd *cobra.Command) (entity kadm.ClientQuotaEntity) {
+	for _, kind := range quotaEntityTypes {
+		if name, _ := cmd.Flags().GetString(kind); cmd.Flags().Changed(kind) {
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: &name})
+		} else if isDefault, _ := cmd.Flags().GetBool("default-" + kind); isDefault {
+			entity = append(entity, kadm.ClientQuotaEntityComponent{Type: kind})
+		}
+	}
+	return entity
+}
+
+func newQuotaSet() *cobra.Command {
+	return newQuotaAlter(&cobra.Command{
+		Use:   "set KEY=VALUE...",
+		Short: "Set quotas of a user, client ID or IP address",
+		Long: `Set quotas. Each applies per broker. The keys for a user, a client ID or both are:
+
+  producer_byte_rate        bytes per second, such as 10MB
+  consumer_byte_rate        bytes per second
+  request_percentage        percent of one core spent on the client's requests
+  controller_mutation_rate  partitions created or deleted per second
+
+The key for an IP address is connection_creation_rate, in connections per second.`,
+		Example: `  jocko quota set --user alice producer_byte_rate=10MB consumer_byte_rate=20MB
+  jocko quota set --default-ip connection_creation_rate=100`,
+		Args: requireArgs("KEY=VALUE"),
+	}, parseQuota)
+}
+
+func parseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
+	key, value, ok := strings.Cut(arg, "=")
+	op.Key = key
+	switch {
+	case !ok:
+		err = fmt.Errorf("%q is not of the form key=value", arg)
+	case strings.HasSuffix(key, "_byte_rate"):
+		var bytes int64
+		bytes, err = parseBytes(value)
+		op.Value = float64(bytes)
+	default:
+		op.Value, err = strconv.ParseFloat(value, 64)
+	}
+	return op, err
+}
+
+func newQuotaUnset() *cobra.Command {
+	return newQuotaAlter(&cobra.Command{
+		Use:     "unset KEY...",
+		Short:   "Remove quotas of a user, client ID or IP address",
+		Example: "  jocko quota unset --user alice producer_byte_rate",
+		Args:    requireArgs("KEY"),
+	}, func(key string) (kadm.AlterClientQuotaOp, error) {
+		return kadm.AlterClientQuotaOp{Key: key, Remove: true}, nil
+	})
+}
+
+// newQuotaAlter completes a command whose arguments parse turns into changes of one entity's quotas.
+func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuotaOp, error)) *cobra.Command {
+	var conn connection
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		entry := kadm.AlterClientQuotaEntry{Entity: quotaEntity(cmd)}
+		if entry.Entity == nil {
+			return usagef("select an entity with --user, --client-id, --ip or one of their defaults")
+		}
+		for _, arg := range args {
+			op, err := parse(arg)
+			if err != nil {
+				return &usageError{err}
+			}
+			if !slices.Contains(quota.Keys[:], op.Key) {
+				return usagef("unknown quota %q: want one of %s", op.Key, strings.Join(quota.Keys[:], ", "))
+			}
+			entry.Ops = append(entry.Ops, op)
+		}
+		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			altered, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+			for _, a := range altered {
+				err = cmp.Or(err, client.WithMessage(a.Err, a.ErrMessage))
+			}
+			if err == nil {
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "quotas of %s altered\n", formatQuotaEntity(entry.Entity))
+			}
+			return err
+		})
+	}
+	addQuotaEntityFlags(cmd)
+	conn.addFlags(cmd)
+	return cmd
+}
+
+func formatQuotaEntity(entity kadm.ClientQuotaEntity) string {
+	var parts []string
+	for _, kind := range quotaEntityTypes {
+		for _, c := range entity {
+			if c.Type == kind {
+				parts = append(parts, kind+"="+oneLine(*cmp.Or(c.Name, new("<default>"))))
+			}
+		}
+	}
+	return strings.Join(parts, ",")
+}
+
+// quotaSummary is an entity's quotas as printed with --format json.
+type quotaSummary struct {
+	Entity map[string]*string `json:"entity"` // by type; null is the default
+	Quotas map[string]float64 `json:"quotas"`
+}
+
+func newQuotaList() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List quotas",
+		Example: "  jocko quota list\n  jocko quota list --user alice",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var filter []kadm.DescribeClientQuotaComponent
+			for _, c := range quotaEntity(cmd) {
+				match := kmsg.QuotasMatchTypeExact
+				if c.Name == nil {
+					match = kmsg.QuotasMatchTypeDefault
+				}
+				filter = append(filter, kadm.DescribeClientQuotaComponent{Type: c.Type, MatchName: c.Name, MatchType: match})
+			}
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				described, err := adm.DescribeClientQuotas(ctx, false, filter)
+				if err != nil {
+					return err
+				}
+				return printQuotas(cmd, format, described)
+			})
+		},
+	}
+	addQuotaEntityFlags(cmd)
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func printQuotas(cmd *cobra.Command, format outputFormat, described kadm.DescribedClientQuotas) error {
+	list := []quotaSummary{}
+	var rows [][]string
+	for _, d := range described {
+		s := quotaSummary{make(map[string]*string), make(map[string]float64)}
+		for _, c := range d.Entity {
+			s.Entity[c.Type] = c.Name
+		}
+		for _, v := range d.Values {
+			s.Quotas[v.Key] = v.Value
+			rows = append(rows, []string{formatQuotaEntity(d.Entity), v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64)})
+		}
+		list = append(list, s)
+	}
+	slices.SortFunc(rows, slices.Compare)
+	return format.print(cmd, list, []string{"ENTITY", "QUOTA", "VALUE"}, rows)
+}

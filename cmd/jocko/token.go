@@ -1,0 +1,164 @@
+package main
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+func newToken() *cobra.Command {
+	cmd := commandGroup("token", "Create, list, renew and expire delegation tokens",
+		newTokenCreate(), newTokenList(), newTokenRenew(), newTokenExpire())
+	cmd.Long = `A delegation token is a short-lived credential with the permissions of its owner. The brokers need
+delegation.token.secret.key, and these commands need a connection that is authenticated by other
+means. To log in with a token, use --sasl-delegation-token with its ID and HMAC.`
+	return cmd
+}
+
+// tokenSummary is a delegation token as printed with --format json.
+type tokenSummary struct {
+	ID          string    `json:"id"`
+	HMAC        string    `json:"hmac,omitempty"` // base64; only from token create
+	Owner       string    `json:"owner"`
+	Renewers    []string  `json:"renewers"`
+	Expires     time.Time `json:"expires"`
+	MaxLifetime time.Time `json:"renewable_until"`
+}
+
+func summarizeToken(t kadm.DelegationToken) tokenSummary {
+	s := tokenSummary{
+		ID: t.TokenID, Owner: t.Owner.Type + ":" + t.Owner.Name, Renewers: []string{},
+		Expires: t.ExpiryTimestamp.UTC(), MaxLifetime: t.MaxTimestamp.UTC(),
+	}
+	for _, r := range t.Renewers {
+		s.Renewers = append(s.Renewers, r.Type+":"+r.Name)
+	}
+	return s
+}
+
+func newTokenCreate() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var owner string
+	var renewers []string
+	var token kadm.CreateDelegationToken
+	cmd := &cobra.Command{
+		Use:     "create",
+		Short:   "Create a token and print its ID and HMAC",
+		Example: "  jocko token create --max-lifetime 12h --renewer scheduler",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if owner != "" {
+				token.Owner = new(kadm.Principal(parsePrincipal(owner)))
+			}
+			for _, r := range renewers {
+				token.Renewers = append(token.Renewers, kadm.Principal(parsePrincipal(r)))
+			}
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				created, err := adm.CreateDelegationToken(ctx, token)
+				if err != nil {
+					return err
+				}
+				s := summarizeToken(created)
+				s.HMAC = base64.StdEncoding.EncodeToString(created.HMAC)
+				return format.print(cmd, s, []string{"id", s.ID},
+					[][]string{{"hmac", s.HMAC}, {"owner", s.Owner}, {"expires", s.Expires.Format(time.RFC3339)}})
+			})
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&owner, "owner", "", "create the token for another `PRINCIPAL`")
+	f.StringArrayVar(&renewers, "renewer", nil, "`PRINCIPAL` that may renew the token besides its owner; may be repeated")
+	f.DurationVar(&token.MaxLifetime, "max-lifetime", 0, "time after which the token cannot be renewed (default: the broker's)")
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func newTokenList() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List the tokens that you may describe",
+		Example: "  jocko token list",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				tokens, err := adm.DescribeDelegationTokens(ctx)
+				if err != nil {
+					return err
+				}
+				list := []tokenSummary{}
+				var rows [][]string
+				for _, t := range tokens {
+					s := summarizeToken(t)
+					list, rows = append(list, s), append(rows, []string{
+						s.ID, oneLine(s.Owner), orDash(oneLine(strings.Join(s.Renewers, ","))),
+						s.Expires.Format(time.RFC3339), s.MaxLifetime.Format(time.RFC3339),
+					})
+				}
+				return format.print(cmd, list, []string{"ID", "OWNER", "RENEWERS", "EXPIRES", "RENEWABLE-UNTIL"}, rows)
+			})
+		},
+	}
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+// defaultTokenPeriod selects the broker's default renewal period, or immediate expiry (KIP-48).
+const defaultTokenPeriod = -time.Millisecond
+
+func newTokenRenew() *cobra.Command {
+	return newTokenUpdate(&cobra.Command{
+		Use: "renew ID", Short: "Extend a token by the broker's renewal period", Example: "  jocko token renew Xq3k9TzWQ0a",
+	}, func(ctx context.Context, adm client.Client, hmac []byte) (string, error) {
+		expires, err := adm.RenewDelegationToken(ctx, hmac, defaultTokenPeriod)
+		return "renewed until " + expires.UTC().Format(time.RFC3339), err
+	})
+}
+
+func newTokenExpire() *cobra.Command {
+	return newTokenUpdate(&cobra.Command{
+		Use: "expire ID", Short: "Revoke a token", Example: "  jocko token expire Xq3k9TzWQ0a",
+	}, func(ctx context.Context, adm client.Client, hmac []byte) (string, error) {
+		_, err := adm.ExpireDelegationToken(ctx, hmac, defaultTokenPeriod)
+		return "expired", err
+	})
+}
+
+// newTokenUpdate completes a command that calls update for the token with a given ID. The protocol identifies a token
+// by its HMAC, which is a secret and does not belong on a command line.
+func newTokenUpdate(cmd *cobra.Command, update func(context.Context, client.Client, []byte) (string, error)) *cobra.Command {
+	var conn connection
+	cmd.Args = cobra.MatchAll(requireArgs("ID"), maxArgs(1))
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+			tokens, err := adm.DescribeDelegationTokens(ctx)
+			if err != nil {
+				return err
+			}
+			for _, t := range tokens {
+				if t.TokenID != args[0] {
+					continue
+				}
+				result, err := update(ctx, adm, t.HMAC)
+				if err == nil {
+					_, err = fmt.Fprintln(cmd.OutOrStdout(), t.TokenID, result)
+				}
+				return err
+			}
+			return fmt.Errorf("token %s does not exist, or you may not describe it: see `jocko token list`", args[0])
+		})
+	}
+	conn.addFlags(cmd)
+	return cmd
+}

@@ -1,0 +1,228 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+func newUser() *cobra.Command {
+	return commandGroup("user", "Create, list and delete SCRAM users",
+		newUserUpsert(true), newUserUpsert(false), newUserList(), newUserDelete())
+}
+
+// scramIterations is the iteration count of new credentials, which is kafka-configs' default and Kafka's minimum.
+const scramIterations = 4096
+
+// userChange is the outcome of a change to a user, as printed with --format json.
+type userChange struct {
+	User     string `json:"user"`
+	Result   string `json:"result"`             // created, altered, deleted
+	Password string `json:"password,omitempty"` // if it was generated and not written to a file
+}
+
+func (c userChange) print(cmd *cobra.Command, format outputFormat) error {
+	if format.json() {
+		return writeJSON(cmd.OutOrStdout(), c)
+	}
+	text := c.User + " " + c.Result + "\n"
+	if c.Password != "" {
+		text += "password: " + c.Password + "\n"
+	}
+	_, err := fmt.Fprint(cmd.OutOrStdout(), text)
+	return err
+}
+
+// userUpsert holds the flags of user create and user set-password.
+type userUpsert struct {
+	conn                     connection
+	format                   outputFormat
+	create                   bool
+	passwordFile, configFile string
+}
+
+func newUserUpsert(create bool) *cobra.Command {
+	u := userUpsert{create: create}
+	cmd := &cobra.Command{
+		Use:   "set-password USER",
+		Short: "Change a user's password",
+		Long: `Set a user's password for SCRAM-SHA-256 and SCRAM-SHA-512. Without --password-file, a random
+password is generated and printed once. Connections that are already authenticated stay open.`,
+		Example: "  jocko user set-password alice --password-file password.txt",
+		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
+		RunE:    func(cmd *cobra.Command, args []string) error { return u.run(cmd, args[0]) },
+	}
+	if create {
+		cmd.Use, cmd.Short = "create USER", "Create a user"
+		cmd.Long = `Create a user for SCRAM-SHA-256 and SCRAM-SHA-512. Without --password-file, a random password is
+generated and printed once. Grant the user access with jocko acl create.`
+		cmd.Example = "  jocko user create alice\n  jocko user create alice --write-config alice.properties"
+	}
+	cmd.Flags().StringVar(&u.passwordFile, "password-file", "", "read the password from `FILE`, or from standard input for -")
+	cmd.Flags().StringVar(&u.configFile, "write-config", "",
+		"write the user's Kafka client properties to a new `FILE` instead of printing the password")
+	u.conn.addFlags(cmd)
+	u.format.addFlag(cmd)
+	return cmd
+}
+
+func (u *userUpsert) run(cmd *cobra.Command, user string) (err error) {
+	change, password := userChange{User: user, Result: "altered"}, rand.Text()
+	if u.create {
+		change.Result = "created"
+	}
+	if u.passwordFile != "" {
+		if password, err = readPasswordFile(u.passwordFile, cmd.InOrStdin()); err != nil {
+			return err
+		}
+	} else if u.configFile == "" {
+		change.Password = password
+	}
+	err = u.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		switch existing, err := describeUser(ctx, adm, user); {
+		case err != nil:
+			return err
+		case u.create && existing != nil:
+			return fmt.Errorf("user %s already exists: see `jocko user set-password`", user)
+		case !u.create && existing == nil:
+			return fmt.Errorf("user %s does not exist: see `jocko user create`", user)
+		}
+		// The file is written first, so that a generated password cannot be lost.
+		if err := u.writeConfig(user, password); err != nil {
+			return err
+		}
+		// Kafka accepts only one change per user in a request.
+		for i, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+			err := alterUser(ctx, adm, user, nil, []kadm.UpsertSCRAM{
+				{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password},
+			})
+			if i == 0 && u.configFile != "" && errors.Is(err, kerr.ClusterAuthorizationFailed) {
+				_ = os.Remove(u.configFile)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return change.print(cmd, u.format)
+}
+
+// writeConfig writes the connection's address and trust settings with the user's credentials, if requested.
+func (u *userUpsert) writeConfig(user, password string) error {
+	if u.configFile == "" {
+		return nil
+	}
+	p := maps.Clone(u.conn.properties)
+	protocol, _ := config.ParseSecurityProtocol(p[client.SecurityProtocol])
+	for _, prefix := range []string{"sasl.", "ssl.key", "client.id"} {
+		deleteProperties(p, prefix)
+	}
+	p[client.SecurityProtocol] = securityProtocol(protocol.UsesTLS(), true).String()
+	p[client.SASLMechanism] = client.DefaultMechanism
+	client.SetPassword(p, user, password, false)
+	text, err := encodeClientProperties(p)
+	if err != nil {
+		return err
+	}
+	return writeSecretFile(u.configFile, text)
+}
+
+// describeUser returns a user's credentials, or nil if the user does not exist.
+func describeUser(ctx context.Context, adm client.Client, user string) ([]kadm.CredInfo, error) {
+	users, err := adm.DescribeUserSCRAMs(ctx, user)
+	if u := users[user]; err == nil && !errors.Is(u.Err, kerr.ResourceNotFound) {
+		return u.CredInfos, client.WithMessage(u.Err, u.ErrMessage)
+	}
+	return nil, err
+}
+
+func alterUser(ctx context.Context, adm client.Client, user string, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
+	altered, err := adm.AlterUserSCRAMs(ctx, remove, set)
+	return cmp.Or(err, client.WithMessage(altered[user].Err, altered[user].ErrMessage))
+}
+
+// userSummary is a user as printed with --format json.
+type userSummary struct {
+	User       string   `json:"user"`
+	Mechanisms []string `json:"mechanisms"`
+}
+
+func newUserList() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:     "list",
+		Short:   "List users",
+		Example: "  jocko user list",
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				users, err := adm.DescribeUserSCRAMs(ctx)
+				if err != nil {
+					return err
+				}
+				list := []userSummary{}
+				var rows [][]string
+				for _, u := range users.Sorted() {
+					s := userSummary{User: u.User}
+					for _, c := range u.CredInfos {
+						s.Mechanisms = append(s.Mechanisms, c.Mechanism.String())
+					}
+					list, rows = append(list, s), append(rows, []string{oneLine(s.User), strings.Join(s.Mechanisms, ",")})
+				}
+				return format.print(cmd, list, []string{"USER", "MECHANISMS"}, rows)
+			})
+		},
+	}
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func newUserDelete() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:   "delete USER",
+		Short: "Delete a user",
+		Long: `Delete a user's credentials. Its ACLs, quotas and delegation tokens remain, and connections that are
+already authenticated stay open. To revoke access at once, also delete its ACLs.`,
+		Example: "  jocko user delete alice",
+		Args:    cobra.MatchAll(requireArgs("USER"), maxArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			user := args[0]
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				credentials, err := describeUser(ctx, adm, user)
+				if err == nil && credentials == nil {
+					err = fmt.Errorf("user %s does not exist: see `jocko user list`", user)
+				}
+				for _, c := range credentials {
+					err = cmp.Or(err, alterUser(ctx, adm, user, []kadm.DeleteSCRAM{{User: user, Mechanism: c.Mechanism}}, nil))
+				}
+				if err != nil {
+					return err
+				}
+				return userChange{User: user, Result: "deleted"}.print(cmd, format)
+			})
+		},
+	}
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}

@@ -1,0 +1,148 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// responseError returns the error of a response, with the broker's message, or nil.
+func responseError(code int16, message *string) error {
+	if message == nil {
+		return kerr.ErrorForCode(code)
+	}
+	return WithMessage(kerr.ErrorForCode(code), *message)
+}
+
+// CreateACLs creates ACLs and returns those that succeeded, along with the errors of the others. Creating an existing
+// ACL succeeds.
+func CreateACLs(ctx context.Context, c Client, acls []acl.ACL) (created []acl.ACL, err error) {
+	req := kmsg.NewPtrCreateACLsRequest()
+	for _, a := range acls {
+		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+			ResourceType: kmsg.ACLResourceType(a.Type), ResourceName: a.Name,
+			ResourcePatternType: kmsg.ACLResourcePatternType(a.Pattern), Principal: a.Principal, Host: a.Host,
+			Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
+		})
+	}
+	resp, err := req.RequestWith(ctx, c.Wire)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Results) != len(acls) {
+		return nil, fmt.Errorf("the broker returned %d results for %d ACLs", len(resp.Results), len(acls))
+	}
+	for i, r := range resp.Results {
+		if r.ErrorCode == 0 {
+			created = append(created, acls[i])
+			continue
+		}
+		err = errors.Join(err, fmt.Errorf("%v: %w", acls[i], responseError(r.ErrorCode, r.ErrorMessage)))
+	}
+	return created, err
+}
+
+// DescribeACLs returns the ACLs that match any of the filters, sorted by resource and principal.
+func DescribeACLs(ctx context.Context, c Client, filters ...acl.Filter) (acls []acl.ACL, err error) {
+	for _, f := range filters {
+		req := kmsg.NewPtrDescribeACLsRequest()
+		req.ResourceType, req.ResourceName = kmsg.ACLResourceType(f.Type), f.Name
+		req.ResourcePatternType, req.Principal, req.Host = kmsg.ACLResourcePatternType(f.Pattern), f.Principal, f.Host
+		req.Operation, req.PermissionType = kmsg.ACLOperation(f.Operation), kmsg.ACLPermissionType(f.Permission)
+		resp, err := req.RequestWith(ctx, c.Wire)
+		if err == nil {
+			err = responseError(resp.ErrorCode, resp.ErrorMessage)
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range resp.Resources {
+			for _, a := range r.ACLs {
+				acls = append(acls, acl.ACL{
+					Type: auth.ResourceType(r.ResourceType), Name: r.ResourceName,
+					Pattern: acl.PatternType(r.ResourcePatternType), Principal: a.Principal, Host: a.Host,
+					Operation: auth.Operation(a.Operation), Permission: acl.Permission(a.PermissionType),
+				})
+			}
+		}
+	}
+	return sortACLs(acls), nil
+}
+
+// DeleteACLs deletes the ACLs that match any of the filters and returns them, along with any errors.
+func DeleteACLs(ctx context.Context, c Client, filters ...acl.Filter) (deleted []acl.ACL, err error) {
+	req := kmsg.NewPtrDeleteACLsRequest()
+	for _, f := range filters {
+		req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{
+			ResourceType: kmsg.ACLResourceType(f.Type), ResourceName: f.Name,
+			ResourcePatternType: kmsg.ACLResourcePatternType(f.Pattern), Principal: f.Principal, Host: f.Host,
+			Operation: kmsg.ACLOperation(f.Operation), PermissionType: kmsg.ACLPermissionType(f.Permission),
+		})
+	}
+	resp, err := req.RequestWith(ctx, c.Wire)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Results {
+		err = cmp.Or(err, responseError(r.ErrorCode, r.ErrorMessage))
+		for _, a := range r.MatchingACLs {
+			if a.ErrorCode != 0 {
+				err = cmp.Or(err, responseError(a.ErrorCode, a.ErrorMessage))
+				continue
+			}
+			deleted = append(deleted, acl.ACL{
+				Type: auth.ResourceType(a.ResourceType), Name: a.ResourceName,
+				Pattern: acl.PatternType(a.ResourcePatternType), Principal: a.Principal, Host: a.Host,
+				Operation: auth.Operation(a.Operation), Permission: acl.Permission(a.PermissionType),
+			})
+		}
+	}
+	return sortACLs(deleted), err
+}
+
+// sortACLs sorts ACLs and removes duplicates.
+func sortACLs(acls []acl.ACL) []acl.ACL {
+	slices.SortFunc(acls, func(a, b acl.ACL) int {
+		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern),
+			cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Operation, b.Operation),
+			cmp.Compare(a.Permission, b.Permission))
+	})
+	return slices.Compact(acls)
+}
+
+// DescribeAuthorizer returns a broker's super.users and allow.everyone.if.no.acl.found. known is false if the client
+// may not read them or the broker hides them, as Apache Kafka does.
+func DescribeAuthorizer(ctx context.Context, c Client) (a acl.Authorizer, known bool, err error) {
+	brokers, err := c.ListBrokers(ctx)
+	if err != nil || len(brokers) == 0 {
+		return a, false, err
+	}
+	described, err := c.DescribeBrokerConfigs(ctx, brokers[0].NodeID)
+	if errors.Is(err, kerr.ClusterAuthorizationFailed) || err == nil && (len(described) == 0 || described[0].Err != nil) {
+		return a, false, nil
+	} else if err != nil {
+		return a, false, err
+	}
+	settings, known := make(config.Map), true
+	for _, e := range described[0].Configs {
+		if e.Key == config.SuperUsers.Name || e.Key == config.AllowEveryoneIfNoACLFound.Name {
+			settings[e.Key], known = e.MaybeValue(), known && !e.Sensitive
+		}
+	}
+	a.AllowIfNoACL = config.AllowEveryoneIfNoACLFound.In(settings)
+	for _, user := range config.SuperUserList(settings) {
+		kind, name, _ := strings.Cut(user, ":")
+		a.SuperUsers = append(a.SuperUsers, auth.Principal{Type: kind, Name: name})
+	}
+	return a, known, nil
+}

@@ -1,0 +1,185 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	kgosasl "github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// Names of Kafka's client properties.
+const (
+	BootstrapServers   = "bootstrap.servers"
+	SecurityProtocol   = "security.protocol"
+	SASLMechanism      = "sasl.mechanism"
+	SASLJAASConfig     = "sasl.jaas.config"
+	OAuthTokenEndpoint = "sasl.oauthbearer.token.endpoint.url"
+	oauthClientID      = "sasl.oauthbearer.client.credentials.client.id"
+	oauthClientSecret  = "sasl.oauthbearer.client.credentials.client.secret"
+	oauthScope         = "sasl.oauthbearer.scope"
+	clientID           = "client.id"
+)
+
+// DefaultMechanism is the SASL mechanism if the properties name none.
+const DefaultMechanism = sasl.SCRAMSHA256
+
+// librdkafkaNames maps librdkafka's property names to the Java client's.
+var librdkafkaNames = map[string]string{
+	"metadata.broker.list":           BootstrapServers,
+	"sasl.mechanisms":                SASLMechanism,
+	"ssl.ca.location":                "ssl.truststore.location",
+	"ssl.certificate.location":       "ssl.keystore.location",
+	"sasl.oauthbearer.client.id":     oauthClientID,
+	"sasl.oauthbearer.client.secret": oauthClientSecret,
+}
+
+// ReadProperties reads a file of client properties, as Kafka's tools do for --command-config. It translates
+// librdkafka's names to the Java client's.
+func ReadProperties(path string) (config.Map, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	p, err := config.ParseProperties(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	for from, to := range librdkafkaNames {
+		if value, ok := p[from]; ok {
+			p[to] = cmp.Or(p[to], value)
+			delete(p, from)
+		}
+	}
+	if user, ok := p["sasl.username"]; ok {
+		SetPassword(p, user, p["sasl.password"], false)
+		delete(p, "sasl.username")
+		delete(p, "sasl.password")
+	}
+	return p, nil
+}
+
+// SetPassword sets sasl.jaas.config for the mechanism in p. If token is set, user and password are the ID and HMAC of
+// a delegation token.
+func SetPassword(p config.Map, user, password string, token bool) {
+	module := sasl.SCRAMLoginModule
+	if strings.EqualFold(p[SASLMechanism], sasl.Plain) {
+		module = sasl.PlainLoginModule
+	}
+	jaas := module + " required username=" + sasl.QuoteJAAS(user) + " password=" + sasl.QuoteJAAS(password)
+	if token {
+		jaas += ` tokenauth="true"`
+	}
+	p[SASLJAASConfig] = jaas + ";"
+}
+
+// IgnoredProperties returns the sorted names of the properties that have no effect on a connection, such as acks.
+func IgnoredProperties(p config.Map) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(name string) bool {
+		return strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
+			BootstrapServers, SecurityProtocol, SASLMechanism, SASLJAASConfig, OAuthTokenEndpoint, oauthClientID,
+			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class",
+		}, name)
+	})
+}
+
+// ConnectionOptions returns the client options for Kafka's client properties: TLS, SASL and client.id. Errors name the
+// property and contain no secret.
+func ConnectionOptions(p config.Map) (opts []kgo.Opt, err error) {
+	protocol, ok := config.ParseSecurityProtocol(cmp.Or(strings.TrimSpace(p[SecurityProtocol]), "PLAINTEXT"))
+	if !ok {
+		return nil, fmt.Errorf("%s=%s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", SecurityProtocol, p[SecurityProtocol])
+	}
+	if id := p[clientID]; id != "" {
+		opts = append(opts, kgo.ClientID(id))
+	}
+	if protocol.UsesTLS() {
+		tlsConfig, err := certs.ClientConfig(p)
+		if err != nil {
+			return nil, err
+		}
+		opts = append(opts, kgo.DialTLSConfig(tlsConfig))
+	}
+	if protocol.UsesSASL() {
+		mechanism, err := newMechanism(p)
+		if err != nil {
+			return nil, err
+		}
+		opts = append(opts, kgo.SASL(mechanism))
+	}
+	return opts, nil
+}
+
+func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
+	var jaas sasl.JAAS
+	if text := p[SASLJAASConfig]; text != "" {
+		var err error
+		if jaas, err = sasl.ParseJAAS(text); err != nil {
+			return nil, fmt.Errorf("%s: %w", SASLJAASConfig, err)
+		}
+	}
+	name := strings.ToUpper(cmp.Or(strings.TrimSpace(p[SASLMechanism]), DefaultMechanism))
+	user, password := jaas.Options["username"], jaas.Options["password"]
+	credentials := scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(jaas.Options["tokenauth"], "true")}
+	var mechanism kgosasl.Mechanism
+	switch name {
+	case sasl.OAuthBearer:
+		return newOAuthMechanism(p, jaas.Options)
+	case sasl.Plain:
+		mechanism = plain.Auth{User: user, Pass: password}.AsMechanism()
+	case sasl.SCRAMSHA256:
+		mechanism = credentials.AsSha256Mechanism()
+	case sasl.SCRAMSHA512:
+		mechanism = credentials.AsSha512Mechanism()
+	default:
+		return nil, fmt.Errorf("%s=%s: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", SASLMechanism, name)
+	}
+	if user == "" || password == "" {
+		return nil, fmt.Errorf("%s: %s needs a username and a password", SASLJAASConfig, name)
+	}
+	return mechanism, nil
+}
+
+// newOAuthMechanism returns OAUTHBEARER with tokens from a file: URL or from the client credentials grant (KIP-768).
+func newOAuthMechanism(p config.Map, jaas map[string]string) (kgosasl.Mechanism, error) {
+	endpoint := strings.TrimSpace(p[OAuthTokenEndpoint])
+	if endpoint == "" {
+		return nil, errors.New("OAUTHBEARER needs " + OAuthTokenEndpoint)
+	}
+	extensions := make(map[string]string)
+	for name, value := range jaas {
+		if name, ok := strings.CutPrefix(name, "extension_"); ok {
+			extensions[name] = value
+		}
+	}
+	grant := clientcredentials.Config{
+		TokenURL: endpoint, ClientID: cmp.Or(p[oauthClientID], jaas["clientId"]),
+		ClientSecret: cmp.Or(p[oauthClientSecret], jaas["clientSecret"]),
+		Scopes:       strings.Fields(cmp.Or(p[oauthScope], jaas["scope"])),
+	}
+	return oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
+		if path, ok := strings.CutPrefix(endpoint, "file:"); ok {
+			token, err := os.ReadFile(strings.TrimPrefix(path, "//"))
+			return oauth.Auth{Token: strings.TrimSpace(string(token)), Extensions: extensions}, err
+		}
+		token, err := grant.Token(ctx)
+		if err != nil {
+			return oauth.Auth{}, fmt.Errorf("requesting an access token: %w", err)
+		}
+		return oauth.Auth{Token: token.AccessToken, Extensions: extensions}, nil
+	}), nil
+}
