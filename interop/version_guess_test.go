@@ -15,8 +15,6 @@ import (
 var unsupportedKeys = []int16{
 	int16(kmsg.GetTelemetrySubscriptions), int16(kmsg.PushTelemetry),
 
-	int16(kmsg.AlterClientQuotas),
-
 	int16(kmsg.ShareGroupHeartbeat), int16(kmsg.ShareGroupDescribe), int16(kmsg.ShareFetch),
 	int16(kmsg.ShareAcknowledge), int16(kmsg.InitializeShareGroupState),
 	int16(kmsg.ReadShareGroupState), int16(kmsg.WriteShareGroupState),
