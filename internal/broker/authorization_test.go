@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"bytes"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"log/slog"
@@ -17,6 +18,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/jockotest"
 	"github.com/travisjeffery/jocko/test/authz"
+	"github.com/travisjeffery/jocko/test/tier"
 )
 
 // sendJSON sends a request whose fields, apart from the defaults, are given as JSON.
@@ -122,20 +124,26 @@ func TestRegexMatchesOnlyDescribableTopics(t *testing.T) {
 	admin.createTopic("t-hidden")
 	admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, "t-visible"))
 	alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
-	var assigned []protocol.UUID
-	poll(t, "the member has an assignment", func() bool {
+	assigned := func() (topics []protocol.UUID) {
 		response := alice.sendJSON(protocol.ConsumerGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m",
 			"RebalanceTimeoutMs": 60000, "SubscribedTopicRegex": "t-.*", "TopicPartitions": []}`)
 		if a := response.(*protocol.ConsumerGroupHeartbeatResponse).Assignment; a != nil {
 			for _, topic := range a.TopicPartitions {
-				assigned = append(assigned, topic.TopicId)
+				topics = append(topics, topic.TopicId)
 			}
 		}
-		return len(assigned) > 0
-	})
-	if !slices.Equal(assigned, []protocol.UUID{visible}) {
-		t.Errorf("assigned %v, want only %v", assigned, visible)
+		return topics
 	}
+	poll(t, "the member has an assignment", func() bool { return len(assigned()) > 0 })
+	if got := assigned(); !slices.Equal(got, []protocol.UUID{visible}) {
+		t.Errorf("assigned %v, want only %v", got, visible)
+	}
+	t.Run("after a grant", func(t *testing.T) {
+		tier.Integration(t) // resolutions are at least ten seconds apart
+		alice.t, admin.t = t, t
+		admin.grant(allow("alice", auth.Describe, auth.Topic, "t-hidden"))
+		poll(t, "both topics are assigned", func() bool { return len(assigned()) == 2 })
+	})
 }
 
 func TestDiskCapacityNeedsDescribeOnCluster(t *testing.T) {
@@ -310,5 +318,32 @@ func TestAuditEventsGoToTheMainLog(t *testing.T) {
 			strings.Contains(got, `"authorization denied" log=audit principal=User:alice`) != enabled {
 			t.Errorf("with audit.log.enable=%v:\n%s", enabled, got)
 		}
+	}
+}
+
+func TestCertificatePrincipalIsAuditedAndAuthorized(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "audit.log")
+	b := jockotest.Start(t, jockotest.TLS(), jockotest.Authorizer("User:CN=admin"),
+		jockotest.Config("ssl.client.auth", "required"), jockotest.Config("audit.log.file", path))
+	for name, want := range map[string]bool{"admin": true, "alice": false} {
+		conn, err := tls.Dial("tcp", b.Addr(), b.MutualTLSConfig(name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := userConn{authz.Conn{Conn: conn}, t}
+		if c.canDescribe("t") != want || c.canDescribe("u") != want {
+			t.Errorf("%s: want allowed = %v", name, want)
+		}
+		conn.Close()
+	}
+	b.Stop()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if bytes.Count(text, []byte(`"mechanism":"mTLS"`)) != 2 ||
+		!bytes.Contains(text, []byte(`"authentication succeeded","principal":"User:CN=alice"`)) {
+		t.Errorf("want one login per connection:\n%s", text)
 	}
 }
