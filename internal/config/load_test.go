@@ -213,7 +213,7 @@ func TestParseEndpoints(t *testing.T) {
 			"Invalid value A://b:1 for configuration listeners: Each listener must have a different port unless exactly one listener has an IPv4 address and the other IPv6 address",
 		},
 		{"A://h:1", "", "", "", "No security protocol defined for listener A"},
-		{"A://h:1", "", "A:SASL_SSL", "", "Its security protocol is SASL_SSL"},
+		{"A://h:1", "", "A:SASL_SSL", "", "A=h:1 advertised A=h:1 inter A"},
 		{
 			"A://h:1", "", "A:FOO", "",
 			"Invalid value FOO for configuration listener.security.protocol.map: No such security protocol",

@@ -13,7 +13,7 @@ import (
 // envBypassAllowed maps each import path or symbol that bypasses node.Env to the files or packages of internal/ that
 // may still use it. All other code must go through Env.
 var envBypassAllowed = map[string][]string{
-	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go"},
+	"crypto/rand":            {"internal/node/env.go", "internal/auth/sasl/scram.go", "internal/auth/certs"},
 	"math/rand/v2.Uint64":    {"internal/commitlog"},
 	"math/rand":              {},
 	"net.Dial":               {},
@@ -38,6 +38,7 @@ var envBypassAllowed = map[string][]string{
 		"internal/replication", "internal/throttle",
 		"internal/raft", "internal/diskmonitor", "internal/serf", "internal/server",
 		"internal/vfs", "internal/audit", "internal/auth/sasl/jwks.go",
+		"internal/auth/certs", // crypto/tls checks certificates against the system clock
 	},
 }
 

@@ -43,6 +43,7 @@ func (b *Broker) withTLS(defaults [][2]string) [][2]string {
 		}
 	}
 	return append(defaults, [][2]string{
+		{"listener.security.protocol.map", "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL"},
 		{"ssl.keystore.type", "PEM"},
 		{"ssl.keystore.location", b.Keystore()},
 		{"ssl.truststore.type", "PEM"},
