@@ -56,16 +56,24 @@ type Login struct {
 	Reauthentication, Success bool
 }
 
+// DeclareLogins exposes the series of a mechanism before its first attempt, so that their first increase is visible.
+func (s *Server) DeclareLogins(listener, mechanism string) {
+	for _, success := range []bool{false, true} {
+		s.addLogins(Login{listener, mechanism, false, success}, 0)
+		s.addLogins(Login{listener, mechanism, true, success}, 0)
+	}
+}
+
 // CountLogin counts an authentication attempt.
-func (s *Server) CountLogin(l Login) {
+func (s *Server) CountLogin(l Login) { s.addLogins(l, 1) }
+
+func (s *Server) addLogins(l Login, n uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.logins == nil {
 		s.logins = make(map[Login]uint64)
 	}
-	s.logins[l]++
-	l.Success = !l.Success
-	s.logins[l] += 0 // a series that starts at 0 shows its first increase
+	s.logins[l] += n
 }
 
 // Listener holds the connection metrics of one listener.

@@ -58,6 +58,8 @@ func expectedCode(k *config.Key, value string, kafka protocol.Error) protocol.Er
 	case k.Status == config.Rejected && value != k.Default,
 		k.Name == "log.flush.interval.ms" && strings.HasPrefix(value, "-"):
 		return protocol.ErrInvalidRequest // as at startup
+	case k == config.SASLEnabledMechanisms.Key, k == config.SASLJAASConfig.Key:
+		return protocol.ErrInvalidRequest // read only at startup
 	case k.Type == config.TypeClass && value == k.Default && k.Null && kafka != 0,
 		k.Name == "metric.reporters" && value != ",":
 		return 0 // no class is loaded

@@ -37,6 +37,9 @@ func (n *Node) loadSASL(ctx context.Context, comps *components) (err error) {
 			return fmt.Errorf("listener %s: %w", e.Name, err)
 		}
 		n.sasl.servers[e.Name] = s
+		for _, mechanism := range s.Names() {
+			n.metrics.Server.DeclareLogins(e.Name, mechanism)
+		}
 		comps.add("SASL on listener "+e.Name, s.Run, nil)
 	}
 	if len(n.sasl.servers) == 0 && config.SASLEnabledMechanisms.IsSet(n.static) {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -129,6 +130,23 @@ func partitionInDir(t *testing.T, n *runningNode, dir string) int32 {
 	return -1
 }
 
+// runWithSASLSSL starts a node that has the metrics of TLS and SASL.
+func runWithSASLSSL(t *testing.T) *runningNode {
+	t.Helper()
+	ca, err := certs.NewAuthority("CA", time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pair, err := ca.Issue("broker", time.Hour, "127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run(t, Env{}, config.Map{
+		"admin.listener": "127.0.0.1:0", "listeners": "SASL_SSL://127.0.0.1:0", "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+		"ssl.keystore.certificate.chain": string(pair.Certificate), "ssl.keystore.key": string(pair.Key),
+	})
+}
+
 // After some activity, exactly the declared (and thus documented) metrics are exposed.
 func TestScrapeHasEveryMetric(t *testing.T) {
 	n, broken := runWithFaultyDir(t)
@@ -153,6 +171,7 @@ func TestScrapeHasEveryMetric(t *testing.T) {
 	n.disks.Pass(t.Context())
 
 	exposed := scrape(t, n).names()
+	maps.Copy(exposed, scrape(t, runWithSASLSSL(t)).names())
 	for _, m := range metrics.All() {
 		if !exposed[m.Name] {
 			t.Errorf("%s is declared but not exposed", m.Name)
