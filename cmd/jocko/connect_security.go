@@ -128,7 +128,10 @@ func (s *securityFlags) readFile() (p config.Map, explicit bool, err error) {
 
 // apply overrides p with the flags. cmd is used for a password prompt, and may be nil.
 func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
-	protocol, _ := config.ParseSecurityProtocol(strings.TrimSpace(p[client.SecurityProtocol]))
+	protocol, err := client.ParseProtocol(p)
+	if err != nil {
+		return err
+	}
 	useTLS, useSASL := s.tls || s.ca+s.cert+s.key != "", s.user+s.oauthTokenFile != ""
 	if useTLS || useSASL {
 		p[client.SecurityProtocol] = securityProtocol(useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL()).String()

@@ -181,7 +181,10 @@ func newProfileList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				protocol, _ := config.ParseSecurityProtocol(p[client.SecurityProtocol])
+				protocol, err := client.ParseProtocol(p)
+				if err != nil {
+					return fmt.Errorf("profile %s: %w", name, err)
+				}
 				s := profileSummary{name, name == currentProfile(), p[client.BootstrapServers], protocol.String()}
 				if s.Current {
 					name += " (current)"

@@ -6,8 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -128,10 +128,18 @@ func (u *userUpsert) writeConfig(user, password string) error {
 	if u.configFile == "" {
 		return nil
 	}
-	p := maps.Clone(u.conn.properties)
-	protocol, _ := config.ParseSecurityProtocol(p[client.SecurityProtocol])
-	for _, prefix := range []string{"sasl.", "ssl.key", "client.id"} {
-		deleteProperties(p, prefix)
+	protocol, err := client.ParseProtocol(u.conn.properties)
+	if err != nil {
+		return err
+	}
+	p := make(config.Map)
+	for name, value := range u.conn.properties { // any other property may hold a secret of the administrator
+		if strings.HasPrefix(name, "ssl.truststore.") || slices.Contains([]string{
+			client.BootstrapServers, "ssl.enabled.protocols", "ssl.protocol", "ssl.cipher.suites",
+			"ssl.endpoint.identification.algorithm",
+		}, name) {
+			p[name] = value
+		}
 	}
 	p[client.SecurityProtocol] = securityProtocol(protocol.UsesTLS(), true).String()
 	p[client.SASLMechanism] = client.DefaultMechanism

@@ -12,6 +12,9 @@ import (
 
 // logChange logs each metadata change that a request made, with the client that sent it.
 func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
+	if b.AuditChanges != nil {
+		b.logTimedOutChange(rq, response)
+	}
 	switch m := request.(type) {
 	case *protocol.CreateTopicsRequest:
 		if !m.ValidateOnly {

@@ -2,6 +2,8 @@ package broker
 
 import (
 	"fmt"
+	"reflect"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
@@ -56,6 +58,50 @@ func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Messag
 				"owner", r.PrincipalType+":"+r.PrincipalName, "expiry_ms", r.ExpiryTimestampMs)
 		}
 	}
+}
+
+// changingAPIs are the APIs whose changes the audit log records.
+var changingAPIs = []protocol.Key{
+	protocol.CreateTopics, protocol.DeleteTopics, protocol.CreatePartitions, protocol.DeleteRecords,
+	protocol.AlterConfigs, protocol.IncrementalAlterConfigs, protocol.CreateAcls, protocol.DeleteAcls,
+	protocol.AlterClientQuotas, protocol.AlterUserScramCredentials, protocol.CreateDelegationToken,
+	protocol.RenewDelegationToken, protocol.ExpireDelegationToken, protocol.DeleteGroups, protocol.OffsetDelete,
+	protocol.AlterPartitionReassignments, protocol.AlterReplicaLogDirs, protocol.ElectLeaders, protocol.UpdateFeatures,
+	protocol.UnregisterBroker, protocol.AddRaftVoter, protocol.RemoveRaftVoter, protocol.UnregisterController,
+	protocol.WriteTxnMarkers,
+}
+
+// logTimedOutChange logs a change whose outcome is unknown. Clients choose their timeouts, and could otherwise make
+// changes that leave no record.
+func (b *Broker) logTimedOutChange(rq *Request, response protocol.Message) {
+	if !slices.Contains(changingAPIs, rq.Header.Key) {
+		return
+	}
+	v := reflect.ValueOf(response).Elem()
+	for _, name := range slices.Compact(errorFieldsOf(v.Type()).appendTimedOut(nil, v, "")) {
+		b.changeLogger(rq).Info("change timed out and may still take effect", "api", rq.Header.Key.String(), "resource", name)
+	}
+}
+
+// appendTimedOut appends the name of each resource in v that has the error REQUEST_TIMED_OUT. A struct without a name
+// has that of its parent.
+func (e *errorFields) appendTimedOut(names []string, v reflect.Value, name string) []string {
+	for _, field := range []string{"TopicId", "Name", "Topic", "TopicName", "ResourceName", "User", "GroupId"} {
+		if f := reflect.Indirect(v.FieldByName(field)); f.IsValid() && !f.IsZero() {
+			name = fmt.Sprint(f.Interface())
+		}
+	}
+	for _, i := range e.codes {
+		if v.Field(i).Int() == int64(protocol.ErrRequestTimedOut) {
+			names = append(names, name)
+		}
+	}
+	for k, i := range e.lists {
+		for _, item := range v.Field(i).Seq2() {
+			names = e.elem[k].appendTimedOut(names, item, name)
+		}
+	}
+	return names
 }
 
 func (b *Broker) logACLsDeleted(rq *Request, resp *protocol.DeleteAclsResponse) {

@@ -25,6 +25,10 @@ func (b *Broker) findQuotas(rq *Request) {
 	if !b.Quotas.Active() {
 		return
 	}
+	// A client that has not logged in must not use up a quota that others share. The server bounds its requests.
+	if s := b.session(rq); s != nil && !s.established {
+		return
+	}
 	q, user := &rq.quotas, rq.connection().principal.Name
 	switch rq.Header.Key {
 	case protocol.SaslHandshake, protocol.SaslAuthenticate, protocol.WriteTxnMarkers:
@@ -55,7 +59,8 @@ func (rq *Request) chargeTime(start time.Time) {
 	switch rq.Header.Key {
 	case protocol.Produce, protocol.Fetch, protocol.ListOffsets, protocol.Metadata, protocol.DescribeAcls,
 		protocol.DescribeConfigs, protocol.DescribeLogDirs, protocol.DescribeProducers,
-		protocol.DescribeTopicPartitions:
+		protocol.DescribeTopicPartitions, protocol.DescribeDelegationToken, protocol.RenewDelegationToken,
+		protocol.ExpireDelegationToken:
 		limit = maxLocalCharge
 	}
 	rq.quotas.time.Charge(int(min(time.Since(start), limit)))

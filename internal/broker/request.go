@@ -150,7 +150,7 @@ func (b *Broker) write(rq *Request, m protocol.Message, out *protocol.Encoder) {
 func (b *Broker) end(rq *Request) {
 	b.byKey[rq.Header.Key].metrics.Observe(time.Since(rq.Started))
 	rq.Conn, rq.Frame, rq.Image, rq.authorizer = nil, nil, nil, nil
-	rq.quotas = requestQuotas{}
+	rq.subject, rq.audit, rq.quotas = acl.Subject{}, nil, requestQuotas{}
 	requests.Put(rq)
 }
 

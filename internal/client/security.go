@@ -97,12 +97,21 @@ func IgnoredProperties(p config.Map) []string {
 	})
 }
 
+// ParseProtocol returns the security.protocol of client properties. The default is PLAINTEXT.
+func ParseProtocol(p config.Map) (config.SecurityProtocol, error) {
+	protocol, ok := config.ParseSecurityProtocol(cmp.Or(strings.TrimSpace(p[SecurityProtocol]), "PLAINTEXT"))
+	if !ok {
+		return 0, fmt.Errorf("%s=%s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", SecurityProtocol, p[SecurityProtocol])
+	}
+	return protocol, nil
+}
+
 // ConnectionOptions returns the client options for Kafka's client properties: TLS, SASL and client.id. Errors name the
 // property and contain no secret.
 func ConnectionOptions(p config.Map) (opts []kgo.Opt, err error) {
-	protocol, ok := config.ParseSecurityProtocol(cmp.Or(strings.TrimSpace(p[SecurityProtocol]), "PLAINTEXT"))
-	if !ok {
-		return nil, fmt.Errorf("%s=%s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", SecurityProtocol, p[SecurityProtocol])
+	protocol, err := ParseProtocol(p)
+	if err != nil {
+		return nil, err
 	}
 	if id := p[clientID]; id != "" {
 		opts = append(opts, kgo.ClientID(id))

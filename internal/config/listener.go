@@ -1,6 +1,8 @@
 package config
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -105,3 +107,30 @@ func isUnknownSecurityKey(name string) bool {
 	rest, ok := strings.CutPrefix(name, listenerPrefix)
 	return ok && (strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.")) && listenerKey(name) == nil
 }
+
+// checkListenerPrefixes rejects a security key whose prefix names no listener or SASL mechanism. Kafka ignores such a
+// key, so a typo leaves a listener less protected than its operator expects.
+func checkListenerPrefixes(values Map) error {
+	listeners := []string{"admin"}
+	for _, entry := range slices.Concat(Listeners.In(values), splitList(ListenerSecurityProtocolMap.In(values))) {
+		name, _, _ := strings.Cut(entry, ":")
+		listeners = append(listeners, strings.ToLower(strings.TrimSpace(name)))
+	}
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if listenerKey(name) == nil {
+			continue
+		}
+		listener, rest, _ := strings.Cut(strings.TrimPrefix(name, listenerPrefix), ".")
+		mechanism, key, _ := strings.Cut(rest, ".")
+		switch {
+		case !slices.Contains(listeners, listener):
+			return fmt.Errorf("%s: there is no listener %q; the name must be in lower case", name, listener)
+		case Brokers.Get(rest) == nil && (!slices.Contains(saslMechanisms, mechanism) || strings.HasPrefix(key, "ssl.")):
+			return fmt.Errorf("%s: %q is not a SASL mechanism in lower case, or the key does not depend on one", name, mechanism)
+		}
+	}
+	return nil
+}
+
+// saslMechanisms are Kafka's SASL mechanisms as they appear in config names.
+var saslMechanisms = []string{"plain", "scram-sha-256", "scram-sha-512", "oauthbearer", "gssapi"}

@@ -156,7 +156,7 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 		if err == nil {
 			notices = append(notices, unusedTLSKeys(values, from, endpoints)...)
 		}
-		errs = append(errs, err, checkNodeID(values), checkLogDirs(values),
+		errs = append(errs, err, checkListenerPrefixes(values), checkNodeID(values), checkLogDirs(values),
 			checkInterBroker(values), checkRelations(values), checkCluster(values))
 	}
 	return notices, errors.Join(errs...)

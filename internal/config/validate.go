@@ -59,7 +59,9 @@ func CheckBroker(values map[string]string, perBroker bool) error {
 	var readOnly, security, brokers []string
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		switch k := Brokers.Get(name); {
-		case strings.HasPrefix(name, "listener.name."):
+		case strings.Contains(name, ".ssl.") && listenerKey(name) != nil && listenerKey(name).Mode == ReadOnly:
+			readOnly = append(readOnly, name)
+		case strings.HasPrefix(name, listenerPrefix):
 			brokers = append(brokers, name)
 		case k == nil:
 		case k.Mode == ReadOnly:

@@ -20,8 +20,10 @@ const (
 
 // Any authenticated client may create tokens, so the metadata that they occupy is limited.
 const (
-	maxTokens     = 100_000
-	maxTokenBytes = 4 << 10 // of a token's principals, each with its length prefix
+	maxTokens             = 10_000
+	maxTokensPerRequester = 1_000
+	maxRenewers           = 32
+	maxTokenBytes         = 4 << 10 // of a token's principals, each with its length prefix
 )
 
 // AlterDelegationToken creates, renews or expires a delegation token (KIP-48). The caller has authorized a creation;
@@ -33,7 +35,7 @@ func (c *Client) AlterDelegationToken(ctx context.Context, m *protocol.AlterDele
 	for _, r := range m.Renewers {
 		size += len(r) + 2
 	}
-	if size > maxTokenBytes {
+	if size > maxTokenBytes || len(m.Renewers) > maxRenewers {
 		return tokenError(protocol.ErrPolicyViolation)
 	}
 	resp, err := send[*protocol.AlterDelegationTokenResponse](ctx, c, m, defaultTimeoutMs)
@@ -61,7 +63,7 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 	now, t := at.UnixMilli(), img.DelegationToken(m.TokenId)
 	after := func(ms int64) int64 { return now + min(ms, math.MaxInt64-now) }
 	if m.Operation == CreateToken {
-		if img.DelegationTokenCount() >= maxTokens {
+		if img.DelegationTokenCount() >= maxTokens || countTokens(img, m.Requester) >= maxTokensPerRequester {
 			return nil, tokenError(protocol.ErrPolicyViolation)
 		}
 		t = &protocol.DelegationTokenRecord{
@@ -88,6 +90,16 @@ func alterToken(img *metadata.Image, m *protocol.AlterDelegationTokenRequest, at
 	return []metadata.Record{t}, &protocol.AlterDelegationTokenResponse{
 		IssueTimestampMs: t.IssueTimestamp, ExpiryTimestampMs: t.ExpirationTimestamp, MaxTimestampMs: t.MaxTimestamp,
 	}
+}
+
+// countTokens returns the number of tokens that a principal requested, including expired ones that are still stored.
+func countTokens(img *metadata.Image, requester string) (n int) {
+	for t := range img.DelegationTokens() {
+		if t.Requester == requester {
+			n++
+		}
+	}
+	return n
 }
 
 // removeExpiredTokens returns the records that remove expired tokens.

@@ -85,7 +85,11 @@ func (in *input) next() (*protocol.Frame, error) {
 		return nil, err
 	}
 	in.c.reads.end()
-	in.prealloc = max(in.prealloc, min(int(size), maxPrealloc))
+	limit := maxPrealloc
+	if in.c.unauthenticated.Load() { // a length prefix alone must not claim memory that other logins need
+		limit = scratchSize
+	}
+	in.prealloc = max(in.prealloc, min(int(size), limit))
 	in.c.listener.stats.BytesIn.Add(sizePrefix + int(size))
 	return f, nil
 }

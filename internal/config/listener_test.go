@@ -1,0 +1,46 @@
+package config
+
+import (
+	"maps"
+	"strings"
+	"testing"
+)
+
+func TestListenerPrefixes(t *testing.T) {
+	for name, valid := range map[string]bool{
+		"listener.name.external.ssl.client.auth":                 true,
+		"listener.name.external.plain.connections.max.reauth.ms": true,
+		"listener.name.admin.ssl.client.auth":                    true,
+		"listener.name.EXTERNAL.ssl.client.auth":                 false,
+		"listener.name.extrenal.ssl.client.auth":                 false,
+		"listener.name.external.PLAIN.connections.max.reauth.ms": false,
+		"listener.name.external.plain.ssl.client.auth":           false,
+		"listener.name.external.scram.connections.max.reauth.ms": false,
+	} {
+		value := "1000"
+		if strings.HasSuffix(name, "client.auth") {
+			value = "required"
+		}
+		_, err := checkSettings(Map{
+			"listeners": "EXTERNAL://:9092", "listener.security.protocol.map": "EXTERNAL:SASL_SSL", name: value,
+		}, nil)
+		if (err == nil) != valid || err != nil && !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got error %v, want valid=%v", name, err, valid)
+		}
+	}
+}
+
+func TestReadOnlyKeyWithListenerPrefix(t *testing.T) {
+	err := CheckBroker(Map{"listener.name.ssl.ssl.principal.mapping.rules": "RULE:^.*$/admin/"}, true)
+	if err == nil || !strings.Contains(err.Error(), "Cannot update these configs dynamically") {
+		t.Errorf("got %v, want the key to be read-only", err)
+	}
+}
+
+func TestFormatProperties(t *testing.T) {
+	m := Map{"a b=c:d": "  padded\\ ", "#key": "line\r\nbreak\t", "unicode": "é𝄞", "empty": "", "x": "=:#!"}
+	got, err := ParseProperties(FormatProperties(m))
+	if err != nil || !maps.Equal(got, m) {
+		t.Errorf("got %q, %v, want %q", got, err, m)
+	}
+}

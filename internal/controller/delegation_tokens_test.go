@@ -1,0 +1,33 @@
+package controller
+
+import (
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// TestTokenLimitIsPerRequester checks that one principal cannot use up the tokens of all others.
+func TestTokenLimitIsPerRequester(t *testing.T) {
+	img := metadata.Empty()
+	create := func(requester string) protocol.Error {
+		records, resp := alterToken(img, &protocol.AlterDelegationTokenRequest{
+			Operation: CreateToken, TokenId: strconv.Itoa(img.DelegationTokenCount()), Owner: requester, Requester: requester,
+		}, time.Now())
+		var err error
+		if img, _, err = img.Apply(records); err != nil {
+			t.Fatal(err)
+		}
+		return protocol.Error(resp.ErrorCode)
+	}
+	for range 1000 {
+		if code := create("User:mallory"); code != 0 {
+			t.Fatal(code)
+		}
+	}
+	if mallory, alice := create("User:mallory"), create("User:alice"); mallory != protocol.ErrPolicyViolation || alice != 0 {
+		t.Errorf("got %v at the limit and %v for another user, want POLICY_VIOLATION and no error", mallory, alice)
+	}
+}
