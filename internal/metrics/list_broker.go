@@ -163,7 +163,7 @@ var (
 	QuotaThrottledRequests = requests.counter("jocko_quota_throttled_requests_total", "",
 		"Responses with a throttle time, by the quota that the client exceeded.", "quota")
 	QuotaThrottleTime = requests.counter("jocko_quota_throttle_seconds_total",
-		"kafka.server:type={Produce|Fetch|Request|ControllerMutation},name=throttle-time",
+		"kafka.server:type=Produce,name=throttle-time",
 		"Total throttle time in those responses.", "quota")
 	FetchSessions = requests.gauge("jocko_fetch_sessions",
 		"kafka.server:type=FetchSessionCache,name=NumIncrementalFetchSessions",

@@ -406,7 +406,7 @@ func TestNewerMetadataIsRejected(t *testing.T) {
 			FeatureLevel: 99,
 		}, "metadata.version at level 99, but this version supports levels up to"},
 		"an unsupported record": {
-			&protocol.RemoveAccessControlEntryRecord{},
+			&protocol.ClearElrRecord{},
 			"written by a newer version",
 		},
 	} {
@@ -440,7 +440,7 @@ func TestRunningNodeStopsAtUnsupportedRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := n.raft.Propose(ctx,
-		[]metadata.Record{&protocol.RemoveAccessControlEntryRecord{}}); err == nil {
+		[]metadata.Record{&protocol.ClearElrRecord{}}); err == nil {
 		t.Error("the record was accepted")
 	}
 	select {
