@@ -21,6 +21,8 @@ func call[R protocol.Message](t *testing.T, s *scriptState, key protocol.Key, ve
 	return resp.(R)
 }
 
+// TestClientMetricsReachTheReceiver pushes a payload that is not valid gzip. It arrives because the broker never
+// decompresses telemetry (CVE-2026-111073).
 func TestClientMetricsReachTheReceiver(t *testing.T) {
 	got := make(chan string, 1)
 	receiver := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {

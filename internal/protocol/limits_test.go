@@ -13,6 +13,7 @@ import (
 
 // TestTagBomb sends a section that claims 2^32-1 tagged fields: seven bytes that cost a naive
 // decoder minutes.
+// It covers CVE-2026-111115.
 func TestTagBomb(t *testing.T) {
 	claim := []byte{0xff, 0xff, 0xff, 0xff, 0x0f}
 	body := append([]byte{1, 1}, claim...) // two empty strings
@@ -32,6 +33,7 @@ func TestTagBomb(t *testing.T) {
 
 // TestArrayBomb sends arrays that claim one element per remaining byte. A decoder that allocated the claimed count
 // would use many times the body's size.
+// It covers CVE-2026-111108.
 func TestArrayBomb(t *testing.T) {
 	const size = 16 << 20
 	for _, c := range []struct {

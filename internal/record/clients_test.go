@@ -179,6 +179,7 @@ var rulesTime = testRules().Now
 
 // TestAllocationIgnoresDeclaredSize checks that allocation follows the actual decompressed size, not the declared
 // one.
+// It covers CVE-2023-34455 and CVE-2023-43642.
 func TestAllocationIgnoresDeclaredSize(t *testing.T) {
 	const declared = 20 << 20
 	literal := []byte{62 << 2, 0xff, 0xff, 0x0f} // declares 1 MiB but has no data

@@ -221,6 +221,7 @@ func TestLimits(t *testing.T) {
 }
 
 // TestBombsInParallel checks that memory use does not grow with the number of concurrent decompression bombs.
+// It covers CVE-2026-114349.
 func TestBombsInParallel(t *testing.T) {
 	if testing.Short() {
 		t.Skip()
