@@ -134,11 +134,3 @@ func explainDecision(p auth.Principal, op auth.Operation, r auth.Resource, d acl
 	return text + fmt.Sprintf("  to allow it: jocko acl create --allow-principal %s --operation %s %s\n",
 		shellQuote(p.String()), strings.ToLower(op.String()), resource)
 }
-
-// shellQuote returns s as one word of a POSIX shell command.
-func shellQuote(s string) string {
-	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/=,@-") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}

@@ -25,7 +25,7 @@ func (f *aclFilter) addFlags(cmd *cobra.Command, pattern string) {
 	cmd.Flags().StringVar(&f.host, "host", "", "only the ACLs whose host is `ADDRESS`")
 	cmd.Flags().StringVar(&f.permission, "permission", "any", "`TYPE`: allow, deny or any")
 	cmd.Flags().StringVar(&f.pattern, "resource-pattern-type", pattern,
-		"`TYPE`: literal, prefixed, any of the two, or match for every ACL that applies to the name")
+		"`TYPE`: literal, prefixed, any (both), or match (every ACL that applies to the name)")
 }
 
 // filters returns a filter for each combination of resource and operation. Without flags, it selects all ACLs.

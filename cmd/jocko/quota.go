@@ -88,7 +88,7 @@ func newQuotaUnset() *cobra.Command {
 	})
 }
 
-// newQuotaAlter completes a command whose arguments parse turns into changes of one entity's quotas.
+// newQuotaAlter sets up cmd to alter one entity's quotas; parse converts each argument to an operation.
 func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuotaOp, error)) *cobra.Command {
 	var conn connection
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

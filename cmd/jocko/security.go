@@ -225,7 +225,7 @@ func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir stri
 		"ssl.keystore.location":        filepath.Join(dir, "keystore.pem"),
 		"sasl.enabled.mechanisms":      "SCRAM-SHA-256,SCRAM-SHA-512",
 		"sasl.bootstrap.password.file": filepath.Join(dir, "admin.password"),
-		"authorizer.class.name":        "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"authorizer.class.name":        config.StandardAuthorizer,
 		"super.users":                  "User:" + adminUser,
 	}
 	if len(nodes) > 1 {

@@ -19,7 +19,7 @@ const (
 	// window is the period over which identical events are aggregated.
 	window = 10 * time.Second
 	// maxDistinct limits the distinct events of one message in a window. Further events are counted per principal,
-	// for as many principals, and then in total.
+	// for up to maxDistinct principals, and then in total.
 	maxDistinct = 500
 	// maxQueued limits the lines that wait for the destination.
 	maxQueued = 1 << 15

@@ -8,7 +8,7 @@ import (
 )
 
 // OpenFile opens path for appending, creating it with mode 0600. Its directory must exist. The file is rotated when
-// it reaches maxBytes, rounded up to whole MiB, and the newest backups rotated files are kept.
+// it reaches maxBytes, rounded up to whole MiB, and backups is the number of rotated files to keep.
 func OpenFile(path string, maxBytes int64, backups int) (io.WriteCloser, error) {
 	// The library opens the file on the first write, which is too late to stop startup.
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)

@@ -38,7 +38,7 @@ type produce struct {
 	next       int        // index into checks
 	requestErr error      // fails all partitions
 	failed     bool
-	finish     server.Finish // respond, bound once
+	finish     server.Finish // cached method value of respond
 }
 
 // pendingAppend is an append whose response waits for the high watermark or, with acks=1, for a flush or a

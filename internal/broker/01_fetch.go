@@ -49,7 +49,7 @@ type fetch struct {
 	candidates []*fetchPartition
 	results    []fetchResult
 	near       replica.ClientLocation // the client's location, for replica selection
-	finish     server.Finish          // respond, bound once
+	finish     server.Finish          // cached method value of respond
 }
 
 // fetchResult is the outcome of reading one candidate.

@@ -72,7 +72,7 @@ func (b *Broker) confirmLeaders(ctx context.Context, rq *Request, m *protocol.Li
 	checks := make(map[*protocol.ListOffsetsRequestListOffsetsPartition]replica.LeadershipCheck)
 	for i := range m.Topics {
 		t := &m.Topics[i]
-		if !rq.holds(toDescribeTopic, t.Name) {
+		if !rq.hasPermission(toDescribeTopic, t.Name) {
 			continue
 		}
 		for j := range t.Partitions {

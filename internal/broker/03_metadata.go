@@ -61,7 +61,7 @@ func (b *Broker) metadata(ctx context.Context, rq *Request,
 	all := m.Topics == nil || rq.Version() == 0 && len(m.Topics) == 0
 	if all {
 		for t := range img.Topics() {
-			if rq.holds(toDescribeTopic, t.Name) {
+			if rq.hasPermission(toDescribeTopic, t.Name) {
 				resp.Topics = append(resp.Topics, b.describeOpenTopic(ctx, rq, t))
 			}
 		}
@@ -90,7 +90,7 @@ const (
 // authorizedClusterOperations returns the client's operations on the cluster, or none if it may not describe the
 // cluster.
 func authorizedClusterOperations(rq *Request) int32 {
-	if !rq.holds(toDescribeCluster, "") {
+	if !rq.hasPermission(toDescribeCluster, "") {
 		return 0
 	}
 	return rq.operations(clusterOperations, auth.Cluster, "")
@@ -244,7 +244,7 @@ func (b *Broker) autoCreate(ctx context.Context, rq *Request, name string,
 	allowed bool,
 ) (*metadata.Topic, error) {
 	allowed = allowed && config.AutoCreateTopicsEnable.In(b.config(rq))
-	if allowed && !rq.holds(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
+	if allowed && !rq.hasPermission(toCreateInCluster, "") && !rq.authorized(toCreateTopic, name) {
 		return nil, protocol.ErrTopicAuthorizationFailed
 	}
 	if err := metadata.CheckTopicName(name); err != nil {

@@ -172,7 +172,7 @@ func (b *Broker) allOffsets(rq *Request,
 		o := &offsets[i]
 		if len(topics) == 0 || o.Topic != last {
 			topic := rq.Image.Topic(o.Topic)
-			if topic == nil && rq.Version() >= 10 || !rq.holds(toDescribeTopic, o.Topic) {
+			if topic == nil && rq.Version() >= 10 || !rq.hasPermission(toDescribeTopic, o.Topic) {
 				continue
 			}
 			t := protocol.OffsetFetchResponseTopics{Name: o.Topic}

@@ -20,9 +20,9 @@ func (b *Broker) listGroups(ctx context.Context, rq *Request,
 		ErrorCode: b.code(err),
 		Groups:    make([]protocol.ListGroupsResponseListedGroup, 0, len(groups)),
 	}
-	all := rq.holds(toDescribeCluster, "")
+	all := rq.hasPermission(toDescribeCluster, "")
 	for _, g := range groups {
-		if !all && !rq.holds(toDescribeGroup, g.ID) {
+		if !all && !rq.hasPermission(toDescribeGroup, g.ID) {
 			continue
 		}
 		resp.Groups = append(resp.Groups, protocol.ListGroupsResponseListedGroup{

@@ -35,7 +35,7 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	}
 	resp.Topics = append(resp.Topics, denied...)
 	hideConfigs(rq, resp)
-	if !rq.holds(toDescribeCluster, "") {
+	if !rq.hasPermission(toDescribeCluster, "") {
 		for i, t := range resp.Topics {
 			resp.Topics[i].ErrorMessage = controller.HideCapacity(t.Name, t.ErrorMessage)
 		}
@@ -52,7 +52,7 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 // results. Duplicates stay, to be rejected as such.
 func filterUnauthorizedCreates(rq *Request, m *protocol.CreateTopicsRequest,
 ) (denied []protocol.CreateTopicsResponseCreatableTopicResult) {
-	if rq.holds(toCreateInCluster, "") {
+	if rq.hasPermission(toCreateInCluster, "") {
 		return nil
 	}
 	counts := make(map[string]int)
@@ -99,7 +99,7 @@ func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsReq
 // hideConfigs removes the configs that the client may not describe from the response (KIP-525).
 func hideConfigs(rq *Request, resp *protocol.CreateTopicsResponse) {
 	for i := range resp.Topics {
-		if t := &resp.Topics[i]; t.ErrorCode == 0 && !rq.holds(toDescribeTopicConfigs, t.Name) {
+		if t := &resp.Topics[i]; t.ErrorCode == 0 && !rq.hasPermission(toDescribeTopicConfigs, t.Name) {
 			t.TopicConfigErrorCode = int16(protocol.ErrTopicAuthorizationFailed)
 			t.NumPartitions, t.ReplicationFactor = -1, -1
 			t.Configs = []protocol.CreateTopicsResponseCreatableTopicConfigs{}

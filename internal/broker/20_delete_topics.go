@@ -63,7 +63,7 @@ func deletionDisabled(rq *Request, m *protocol.DeleteTopicsRequest) *protocol.De
 // results. The name of a topic given by ID is revealed only to a client that may describe it.
 func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 ) (denied []protocol.DeleteTopicsResponseDeletableTopicResult) {
-	if rq.holds(toDeleteInCluster, "") {
+	if rq.hasPermission(toDeleteInCluster, "") {
 		return nil
 	}
 	reject := func(name *string, id protocol.UUID, err protocol.Error) bool {
@@ -78,7 +78,7 @@ func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 		switch {
 		case deletable && rq.authorized(toDescribeTopic, name):
 			return false
-		case rq.holds(toDescribeTopic, name) && rq.Image.Topic(name) == nil:
+		case rq.hasPermission(toDescribeTopic, name) && rq.Image.Topic(name) == nil:
 			return reject(&name, protocol.UUID{}, protocol.ErrUnknownTopicOrPartition)
 		}
 		return reject(&name, protocol.UUID{}, protocol.ErrTopicAuthorizationFailed)
@@ -95,7 +95,7 @@ func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 			return reject(nil, t.TopicId, protocol.ErrUnknownTopicId)
 		case rq.authorized(toDeleteTopic, topic.Name):
 			return false
-		case rq.holds(toDescribeTopic, topic.Name):
+		case rq.hasPermission(toDescribeTopic, topic.Name):
 			return reject(&topic.Name, t.TopicId, protocol.ErrTopicAuthorizationFailed)
 		}
 		return reject(nil, t.TopicId, protocol.ErrTopicAuthorizationFailed)

@@ -61,7 +61,7 @@ func authorizeInitProducerID(rq *Request, transactionalID *string) error {
 	switch {
 	case transactionalID != nil:
 		return rq.check(toWriteTxnID, *transactionalID)
-	case !rq.holds(toIdempotentWrite, "") && !rq.authorizedForAny(toWriteTopic):
+	case !rq.hasPermission(toIdempotentWrite, "") && !rq.authorizedForAny(toWriteTopic):
 		return protocol.ErrClusterAuthorizationFailed
 	}
 	return nil

@@ -19,7 +19,7 @@ func (b *Broker) offsetForLeaderEpoch(_ context.Context, rq *Request,
 	m *protocol.OffsetForLeaderEpochRequest,
 ) *protocol.OffsetForLeaderEpochResponse {
 	resp := &protocol.OffsetForLeaderEpochResponse{}
-	all := rq.holds(toClusterAction, "")
+	all := rq.hasPermission(toClusterAction, "")
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		denied := !all && !rq.authorized(toDescribeTopic, t.Topic)

@@ -25,7 +25,7 @@ import (
 func (b *Broker) writeTxnMarkers(ctx context.Context, rq *Request,
 	m *protocol.WriteTxnMarkersRequest,
 ) *protocol.WriteTxnMarkersResponse {
-	if rq.holds(toClusterAction, "") || rq.authorized(toAlterCluster, "") {
+	if rq.hasPermission(toClusterAction, "") || rq.authorized(toAlterCluster, "") {
 		return b.writeMarkers(ctx, m)
 	}
 	return b.markersResponse(ctx, allMarkers(m), rejectMarkers(protocol.ErrClusterAuthorizationFailed))

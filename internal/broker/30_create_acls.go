@@ -17,7 +17,7 @@ func (b *Broker) createACLs(ctx context.Context, rq *Request,
 	m *protocol.CreateAclsRequest,
 ) *protocol.CreateAclsResponse {
 	if err := checkACLRequest(rq, toAlterCluster); err != nil {
-		return controller.CreateACLsError(m, err)
+		return controller.RejectACLCreations(m, err)
 	}
 	return b.Controller.CreateACLs(ctx, m)
 }

@@ -17,7 +17,7 @@ func (b *Broker) deleteACLs(ctx context.Context, rq *Request,
 	m *protocol.DeleteAclsRequest,
 ) *protocol.DeleteAclsResponse {
 	if err := checkACLRequest(rq, toAlterCluster); err != nil {
-		return controller.DeleteACLsError(m, err)
+		return controller.RejectACLDeletions(m, err)
 	}
 	return b.Controller.DeleteACLs(ctx, m)
 }

@@ -62,7 +62,7 @@ func checkDescribedResources(rq *Request, n int) error {
 		return nil
 	}
 	for t := range rq.Image.Topics() {
-		if rq.holds(toDescribeTopicConfigs, t.Name) {
+		if rq.hasPermission(toDescribeTopicConfigs, t.Name) {
 			limit++
 		}
 	}

@@ -54,7 +54,7 @@ func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 			b.Replicas.Wait(ctx, t.ID, time.Duration(m.TimeoutMs)*time.Millisecond)
 		}
 	}
-	if !rq.holds(toDescribeCluster, "") {
+	if !rq.hasPermission(toDescribeCluster, "") {
 		for i, t := range resp.Results {
 			resp.Results[i].ErrorMessage = controller.HideCapacity(t.Name, t.ErrorMessage)
 		}

@@ -39,8 +39,8 @@ func (b *Broker) describeDelegationToken(_ context.Context, rq *Request,
 		if m.Owners != nil && !slices.ContainsFunc(holders, func(p string) bool { return selected[p] }) {
 			continue
 		}
-		if slices.Contains(holders, client) || rq.holds(toDescribeToken, t.TokenId) ||
-			rq.holds(toDescribeUserTokens, t.Owner) {
+		if slices.Contains(holders, client) || rq.hasPermission(toDescribeToken, t.TokenId) ||
+			rq.hasPermission(toDescribeUserTokens, t.Owner) {
 			resp.Tokens = append(resp.Tokens, describeToken(t, b.Tokens.HMAC(t.TokenId)))
 		}
 	}

@@ -44,7 +44,7 @@ func (b *Broker) describeTransaction(ctx context.Context, rq *Request,
 		d.TimeoutMs, d.StartMs
 	out.ProducerId, out.ProducerEpoch = int64(d.Producer.ID), int16(d.Producer.Epoch)
 	for _, p := range d.Partitions { // sorted
-		if !rq.holds(toDescribeTopic, p.Topic) {
+		if !rq.hasPermission(toDescribeTopic, p.Topic) {
 			continue
 		}
 		if n := len(out.Topics); n == 0 || out.Topics[n-1].Topic != p.Topic {

@@ -32,7 +32,7 @@ func (b *Broker) listTransactions(ctx context.Context, rq *Request,
 		TransactionStates: []protocol.ListTransactionsResponseTransactionState{},
 	}
 	for _, l := range ids {
-		if !rq.holds(toDescribeTxnID, l.TransactionalID) {
+		if !rq.hasPermission(toDescribeTxnID, l.TransactionalID) {
 			continue
 		}
 		resp.TransactionStates = append(resp.TransactionStates,

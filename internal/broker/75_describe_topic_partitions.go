@@ -43,7 +43,7 @@ func (b *Broker) describeTopicPartitions(_ context.Context, rq *Request,
 	left := min(max(m.ResponsePartitionLimit, 1),
 		int32(config.MaxRequestPartitionSizeLimit.In(b.config(rq))))
 	for _, name := range names {
-		t, denied := rq.Image.Topic(name), all && !rq.holds(toDescribeTopic, name) || !rq.authorized(toDescribeTopic, name)
+		t, denied := rq.Image.Topic(name), all && !rq.hasPermission(toDescribeTopic, name) || !rq.authorized(toDescribeTopic, name)
 		if t == nil || denied {
 			if !all {
 				resp.Topics = append(resp.Topics, topicErrorResult(rq, name, denied))

@@ -109,9 +109,9 @@ func (rq *Request) authorized(a permission, name string) bool {
 	return d.Allowed
 }
 
-// holds is like authorized, but records nothing. It is for checks whose failure does not fail the request: filtering
+// hasPermission is like authorized, but records nothing. It is for checks whose failure does not fail the request: filtering
 // a list, or trying the first of two sufficient permissions.
-func (rq *Request) holds(a permission, name string) bool {
+func (rq *Request) hasPermission(a permission, name string) bool {
 	rq.checkDeclared(a)
 	return rq.allows(a, name)
 }

@@ -82,7 +82,7 @@ func TestDocs(t *testing.T) {
 	b.WriteString("# Kafka APIs\n\nThis page lists the APIs of a Kafka 4.4 broker listener and the versions " +
 		"that Jocko supports. To query a running Jocko or Kafka broker, run:\n\n    jocko api-versions\n\n" +
 		"The Permissions column lists the ACL operations and resource types that each API checks. " +
-		"Jocko has no authorizer yet, so every request is allowed.\n\n" +
+		"Without an [authorizer](../operations/authorization.md), every request is allowed.\n\n" +
 		"The table is generated from `internal/broker/apis.go`.\n\n" +
 		"| Key | API | Versions | Permissions | Notes |\n|---|---|---|---|---|\n")
 	served := make(map[protocol.Key]api)

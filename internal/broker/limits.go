@@ -68,7 +68,7 @@ func newRepeatFilter[K comparable]() func(K) bool {
 func checkAutoCreation(b *Broker, rq *Request, m *protocol.MetadataRequest) error {
 	missing := 0
 	for _, t := range m.Topics {
-		if t.Name != nil && rq.Image.Topic(*t.Name) == nil && rq.holds(toDescribeTopic, *t.Name) {
+		if t.Name != nil && rq.Image.Topic(*t.Name) == nil && rq.hasPermission(toDescribeTopic, *t.Name) {
 			missing++
 		}
 	}

@@ -124,8 +124,8 @@ type mutations struct {
 	charged map[string]int // by topic
 }
 
-// admit charges a topic's partitions and reports whether the operation may proceed. A client without debt may
-// exceed its quota by any amount.
+// admit charges a topic's partitions and reports whether the operation may proceed. A client within its quota may
+// exceed it by any amount.
 func (m *mutations) admit(topic string, partitions int) bool {
 	if m.bucket == nil || partitions <= 0 {
 		return true

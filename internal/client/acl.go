@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,14 +14,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 )
-
-// responseError returns the error of a response, with the broker's message, or nil.
-func responseError(code int16, message *string) error {
-	if message == nil {
-		return kerr.ErrorForCode(code)
-	}
-	return WithMessage(kerr.ErrorForCode(code), *message)
-}
 
 // CreateACLs creates ACLs and returns those that succeeded, along with the errors of the others. Creating an existing
 // ACL succeeds.
@@ -47,7 +38,7 @@ func CreateACLs(ctx context.Context, c Client, acls []acl.ACL) (created []acl.AC
 			created = append(created, acls[i])
 			continue
 		}
-		err = errors.Join(err, fmt.Errorf("%v: %w", acls[i], responseError(r.ErrorCode, r.ErrorMessage)))
+		err = errors.Join(err, fmt.Errorf("%v: %w", acls[i], CodeError(r.ErrorCode, r.ErrorMessage)))
 	}
 	return created, err
 }
@@ -61,7 +52,7 @@ func DescribeACLs(ctx context.Context, c Client, filters ...acl.Filter) (acls []
 		req.Operation, req.PermissionType = kmsg.ACLOperation(f.Operation), kmsg.ACLPermissionType(f.Permission)
 		resp, err := req.RequestWith(ctx, c.Wire)
 		if err == nil {
-			err = responseError(resp.ErrorCode, resp.ErrorMessage)
+			err = CodeError(resp.ErrorCode, resp.ErrorMessage)
 		}
 		if err != nil {
 			return nil, err
@@ -94,10 +85,10 @@ func DeleteACLs(ctx context.Context, c Client, filters ...acl.Filter) (deleted [
 		return nil, err
 	}
 	for _, r := range resp.Results {
-		err = cmp.Or(err, responseError(r.ErrorCode, r.ErrorMessage))
+		err = cmp.Or(err, CodeError(r.ErrorCode, r.ErrorMessage))
 		for _, a := range r.MatchingACLs {
 			if a.ErrorCode != 0 {
-				err = cmp.Or(err, responseError(a.ErrorCode, a.ErrorMessage))
+				err = cmp.Or(err, CodeError(a.ErrorCode, a.ErrorMessage))
 				continue
 			}
 			deleted = append(deleted, acl.ACL{
@@ -139,10 +130,5 @@ func DescribeAuthorizer(ctx context.Context, c Client) (a acl.Authorizer, known 
 			settings[e.Key], known = e.MaybeValue(), known && !e.Sensitive
 		}
 	}
-	a.AllowIfNoACL = config.AllowEveryoneIfNoACLFound.In(settings)
-	for _, user := range config.SuperUserList(settings) {
-		kind, name, _ := strings.Cut(user, ":")
-		a.SuperUsers = append(a.SuperUsers, auth.Principal{Type: kind, Name: name})
-	}
-	return a, known, nil
+	return *acl.NewAuthorizer(config.SuperUserList(settings), config.AllowEveryoneIfNoACLFound.In(settings)), known, nil
 }

@@ -124,7 +124,7 @@ func TestChunkReaderErrors(t *testing.T) {
 	got, err := readAll(t, newChunkReader([]byte("\n"), 10),
 		io.MultiReader(strings.NewReader("a\nb"), iotest.ErrReader(broken)))
 	if !errors.Is(err, broken) || len(got) != 1 {
-		t.Errorf("a broken input: %q, %v", got, err)
+		t.Errorf("failing reader: got %q, %v", got, err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

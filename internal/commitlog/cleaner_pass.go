@@ -61,26 +61,26 @@ func (j *cleanJob) run() error {
 	p, err := j.log.findDirtyPart()
 	if err == nil && p.trimUnsynced() {
 		if err = j.log.Flush(); err == nil {
-			p, err = j.dirtyPart()
+			p, err = j.cleanableRange()
 		}
 	}
 	for until := p.to; err == nil && p.from < min(until, p.to); {
 		if err = j.pass(&p); err == nil {
-			p, err = j.dirtyPart()
+			p, err = j.cleanableRange()
 		}
 	}
 	return err
 }
 
-// dirtyPart returns the log's cleanable range, limited to synced segments.
-func (j *cleanJob) dirtyPart() (dirtyPart, error) {
+// cleanableRange returns the log's cleanable range, limited to synced segments.
+func (j *cleanJob) cleanableRange() (cleanableRange, error) {
 	p, err := j.log.findDirtyPart()
 	p.trimUnsynced()
 	return p, err
 }
 
 // pass compacts the log up to the offset at which the offset map fills up, and records its progress.
-func (j *cleanJob) pass(p *dirtyPart) error {
+func (j *cleanJob) pass(p *cleanableRange) error {
 	if len(p.sources) == 0 {
 		return errSegmentsChanged
 	}
@@ -132,7 +132,7 @@ func (j *cleanJob) recordProgress(to record.Offset) error {
 }
 
 // mapKeys maps each key in the dirty section to its latest offset, until the map is full.
-func (j *cleanJob) mapKeys(p *dirtyPart, txns *cleanTxns) (*offsetMap, error) {
+func (j *cleanJob) mapKeys(p *cleanableRange, txns *cleanTxns) (*offsetMap, error) {
 	m := newOffsetMap(j.opt.DedupeBytes/int64(max(j.opt.Threads, 1)), j.opt.LoadFactor,
 		int64(p.to-p.from))
 	for _, s := range p.sources {

@@ -10,8 +10,8 @@ import (
 
 // The search for the cleanable range holds Log.mu to inspect segments but not to read their files.
 
-// dirtyPart is the cleanable range of a log: complete sealed segments in which all transactions are decided.
-type dirtyPart struct {
+// cleanableRange is the cleanable range of a log: complete sealed segments in which all transactions are decided.
+type cleanableRange struct {
 	sources    []cleanSource // starting at the first segment
 	from, to   record.Offset // the dirty section; lower offsets are already compacted
 	cleanBytes int64
@@ -28,7 +28,7 @@ type cleanSource struct {
 	synced bool
 }
 
-func (p *dirtyPart) ratio() float64 {
+func (p *cleanableRange) ratio() float64 {
 	if p.dirtyBytes == 0 {
 		return 0
 	}
@@ -36,10 +36,10 @@ func (p *dirtyPart) ratio() float64 {
 }
 
 // due reports whether the log should be compacted.
-func (p *dirtyPart) due() bool { return p.dirtyBytes > 0 && (p.overdue || p.ratio() > p.minRatio) }
+func (p *cleanableRange) due() bool { return p.dirtyBytes > 0 && (p.overdue || p.ratio() > p.minRatio) }
 
 // trimUnsynced ends the range before the first segment that is not fully synced, and reports whether there was one.
-func (p *dirtyPart) trimUnsynced() bool {
+func (p *cleanableRange) trimUnsynced() bool {
 	for i, s := range p.sources {
 		if !s.synced {
 			p.sources = p.sources[:i]
@@ -56,9 +56,9 @@ func (p *dirtyPart) trimUnsynced() bool {
 // findDirtyPart returns the cleanable range. It ends at a segment boundary below the active segment, the high watermark, the
 // last stable offset, and the first segment with a record newer than min.compaction.lag.ms. The range is empty for
 // an unclaimed log.
-func (l *Log) findDirtyPart() (dirtyPart, error) {
+func (l *Log) findDirtyPart() (cleanableRange, error) {
 	if !l.claimed.Load() {
-		return dirtyPart{}, nil
+		return cleanableRange{}, nil
 	}
 	p, cfg := l.stableDirtyPart()
 	now := l.env.nowMs()
@@ -94,14 +94,14 @@ func (l *Log) findDirtyPart() (dirtyPart, error) {
 const urgentDirtyRatio = 0.1
 
 // stableDirtyPart lists the segments in which every offset is replicated and decided.
-func (l *Log) stableDirtyPart() (dirtyPart, LogConfig) {
+func (l *Log) stableDirtyPart() (cleanableRange, LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	stable := l.HighWatermark()
 	if first, open := l.producers.firstUnstable(); open {
 		stable = min(stable, first)
 	}
-	p := dirtyPart{from: record.Offset(l.cleanedTo.Load()), minRatio: l.cfg.MinCleanableRatio}
+	p := cleanableRange{from: record.Offset(l.cleanedTo.Load()), minRatio: l.cfg.MinCleanableRatio}
 	if l.dir.space.compact.Load() {
 		p.minRatio = min(p.minRatio, urgentDirtyRatio)
 	}

@@ -21,7 +21,7 @@ var (
 	})}
 	AllowEveryoneIfNoACLFound = Bool{declare(Brokers, Key{
 		Name: "allow.everyone.if.no.acl.found", Type: TypeBoolean, Default: "false", Internal: true,
-		Doc: "Whether every client has full access to a resource that no ACL matches. If false, only super users have. Setting it to false requires authorizer.class.name.",
+		Doc: "Whether every client has full access to a resource that no ACL matches. If false, only super users have access. Setting it to false requires authorizer.class.name.",
 	})}
 )
 

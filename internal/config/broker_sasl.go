@@ -38,12 +38,12 @@ var (
 	SASLEnabledMechanisms = List{declare(Brokers, Key{
 		Name: "sasl.enabled.mechanisms", Type: TypeList, Default: "GSSAPI", Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "Enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. A SASL listener needs this key, because the default, GSSAPI, is not supported.",
+		Doc:  "Enabled SASL mechanisms: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER. A SASL listener needs this key, because the default, GSSAPI, is not supported. It cannot be changed dynamically.",
 	})}
 	SASLJAASConfig = Text{declare(Brokers, Key{
 		Name: "sasl.jaas.config", Type: TypePassword, Null: true, Importance: Medium,
 		Mode: PerBroker,
-		Doc:  "JAAS login configuration of a SASL mechanism. PLAIN reads its users from the user_NAME options. Other mechanisms do not need it.",
+		Doc:  "JAAS login configuration of a SASL mechanism. PLAIN reads its users from the user_NAME options. Other mechanisms do not need it. It cannot be changed dynamically.",
 	})}
 	OAuthAllowUnverifiedAudience = Bool{declare(Brokers, Key{
 		Name: "sasl.oauthbearer.allow.unverified.audience", Type: TypeBoolean, Default: "false",

@@ -144,12 +144,12 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "ssl.provider", Type: TypeString, Null: true, Importance: Medium, Mode: PerBroker,
 		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
-		Doc: "Java security provider of TLS.",
+		Doc: "Java security provider for TLS.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.secure.random.implementation", Type: TypeString, Null: true, Mode: PerBroker,
 		Status: NotNeeded, Reason: "TLS is implemented by Go's standard library.",
-		Doc: "Java's random number generator of TLS.",
+		Doc: "Java's random number generator for TLS.",
 	}),
 	declare(Brokers, Key{
 		Name: "ssl.trustmanager.algorithm", Type: TypeString, Default: "PKIX", Importance: Medium,

@@ -11,7 +11,7 @@ const (
 	notConfigurable = "It is not configurable in this version."
 )
 
-// Kafka's broker keys that this version does not implement: quotas, tiered storage, and some replication settings
+// Kafka's broker keys that this version does not implement: tiered storage, and some replication settings
 // and limits.
 var _ = []*Key{
 	declare(Brokers, Key{

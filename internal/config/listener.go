@@ -102,7 +102,7 @@ func BrokerKey(name string) *Key {
 	return listenerKey(name)
 }
 
-// isUnknownSecurityKey reports whether name has a listener prefix and resembles a TLS or SASL key, but is none.
+// isUnknownSecurityKey reports whether name has a listener prefix and resembles a TLS or SASL key, but is unknown.
 func isUnknownSecurityKey(name string) bool {
 	rest, ok := strings.CutPrefix(name, listenerPrefix)
 	return ok && (strings.Contains(rest, ".ssl.") || strings.Contains(rest, ".sasl.")) && listenerKey(name) == nil

@@ -16,13 +16,13 @@ import (
 func (c *Client) CreateACLs(ctx context.Context, m *protocol.CreateAclsRequest) *protocol.CreateAclsResponse {
 	resp, err := send[*protocol.CreateAclsResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
-		return CreateACLsError(m, err)
+		return RejectACLCreations(m, err)
 	}
 	return resp
 }
 
-// CreateACLsError returns a response that fails every creation.
-func CreateACLsError(m *protocol.CreateAclsRequest, err error) *protocol.CreateAclsResponse {
+// RejectACLCreations returns a response that fails every creation.
+func RejectACLCreations(m *protocol.CreateAclsRequest, err error) *protocol.CreateAclsResponse {
 	resp := &protocol.CreateAclsResponse{Results: make([]protocol.CreateAclsResponseAclCreationResult, len(m.Creations))}
 	code, text := protocol.CodeAndText(err)
 	for i := range resp.Results {
@@ -31,8 +31,8 @@ func CreateACLsError(m *protocol.CreateAclsRequest, err error) *protocol.CreateA
 	return resp
 }
 
-// ACLOfCreation returns the ACL that a CreateAcls entry describes.
-func ACLOfCreation(c *protocol.CreateAclsRequestAclCreation) acl.ACL {
+// ACLFromCreation returns the ACL that a CreateAcls entry describes.
+func ACLFromCreation(c *protocol.CreateAclsRequestAclCreation) acl.ACL {
 	return metadata.ACLOf(creationRecord(c))
 }
 
@@ -49,9 +49,9 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 	m *protocol.CreateAclsRequest,
 ) ([]metadata.Record, *protocol.CreateAclsResponse) {
 	if err := requireSecurityRecords(img); err != nil {
-		return nil, CreateACLsError(m, err)
+		return nil, RejectACLCreations(m, err)
 	}
-	resp := CreateACLsError(m, nil)
+	resp := RejectACLCreations(m, nil)
 	var records []metadata.Record
 	created := make(map[acl.ACL]bool)
 	for i := range m.Creations {
@@ -65,7 +65,7 @@ func (c *Controller) decideCreateACLs(img *metadata.Image,
 		}
 	}
 	if err := CheckLimit(len(records), MaxRecordsPerRequest, "new ACLs"); err != nil {
-		return nil, CreateACLsError(m, err)
+		return nil, RejectACLCreations(m, err)
 	}
 	return records, resp
 }
@@ -89,13 +89,13 @@ func checkNewACL(img *metadata.Image, a acl.ACL) error {
 func (c *Client) DeleteACLs(ctx context.Context, m *protocol.DeleteAclsRequest) *protocol.DeleteAclsResponse {
 	resp, err := send[*protocol.DeleteAclsResponse](ctx, c, m, defaultTimeoutMs)
 	if err != nil {
-		return DeleteACLsError(m, err)
+		return RejectACLDeletions(m, err)
 	}
 	return resp
 }
 
-// DeleteACLsError returns a response that fails every filter.
-func DeleteACLsError(m *protocol.DeleteAclsRequest, err error) *protocol.DeleteAclsResponse {
+// RejectACLDeletions returns a response that fails every filter.
+func RejectACLDeletions(m *protocol.DeleteAclsRequest, err error) *protocol.DeleteAclsResponse {
 	resp := &protocol.DeleteAclsResponse{
 		FilterResults: make([]protocol.DeleteAclsResponseDeleteAclsFilterResult, len(m.Filters)),
 	}
@@ -112,7 +112,7 @@ const maxFilterComparisons = 20_000_000
 // decideDeleteACLs processes a DeleteAcls request in one pass over the ACLs. A filter for an exact name is compared
 // only with the ACLs of that name.
 func decideDeleteACLs(img *metadata.Image, m *protocol.DeleteAclsRequest) ([]metadata.Record, *protocol.DeleteAclsResponse) {
-	resp := DeleteACLsError(m, nil)
+	resp := RejectACLDeletions(m, nil)
 	filters := make([]acl.Filter, len(m.Filters))
 	byName := make(map[string][]int)
 	var anyName []int
@@ -149,7 +149,7 @@ func decideDeleteACLs(img *metadata.Image, m *protocol.DeleteAclsRequest) ([]met
 			records = append(records, &protocol.RemoveAccessControlEntryRecord{Id: r.Id})
 		}
 		if err := checkDeletionSize(len(records), comparisons, matches, bytes); err != nil {
-			return nil, DeleteACLsError(m, err)
+			return nil, RejectACLDeletions(m, err)
 		}
 	}
 	return records, resp

@@ -1,9 +1,6 @@
 package node
 
 import (
-	"strings"
-
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/config"
 )
@@ -14,12 +11,7 @@ func newAuthorizer(cfg config.Lookup) (*acl.Authorizer, error) {
 	if err := config.CheckAuthorizer(cfg); err != nil || !config.HasAuthorizer(cfg) {
 		return nil, err
 	}
-	a := &acl.Authorizer{AllowIfNoACL: config.AllowEveryoneIfNoACLFound.In(cfg)}
-	for _, principal := range config.SuperUserList(cfg) {
-		kind, name, _ := strings.Cut(principal, ":")
-		a.SuperUsers = append(a.SuperUsers, auth.Principal{Type: kind, Name: name})
-	}
-	return a, nil
+	return acl.NewAuthorizer(config.SuperUserList(cfg), config.AllowEveryoneIfNoACLFound.In(cfg)), nil
 }
 
 // logAuthorizerProblems warns about a configuration that is valid but probably unintended.

@@ -55,7 +55,7 @@ func (n *Node) Report() Report {
 		r.Cluster, r.Nodes = n.peers.self.Address, n.peers.nodeCount()
 	}
 	r.AdminTLS = n.certs.admin != nil
-	authorizes := config.Text{Key: config.Brokers.Get("authorizer.class.name")}.In(n.static) != ""
+	authorizes := n.authorizer != nil
 	advertised, err := n.advertised()
 	for i, e := range n.endpoints.Listen {
 		l := ListenerReport{Name: e.Name, Host: e.Host, Protocol: e.Protocol}

@@ -145,7 +145,7 @@ func (p *Transport) trackConn(nc net.Conn) bool {
 	return !closed
 }
 
-// admitPeer records and verifies the certificate of a completed handshake. In that order, either this check or a
+// admitPeer records and verifies the certificate of a completed handshake. Recording first ensures that either this check or a
 // concurrent CloseUntrusted sees a change of credentials.
 func (p *Transport) admitPeer(conn *tls.Conn) error {
 	state := conn.ConnectionState()

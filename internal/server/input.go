@@ -48,7 +48,7 @@ type input struct {
 	r, w     int                // the unread bytes are scratch[r:w]
 	prealloc int                // largest complete frame received, up to maxPrealloc
 	claim    claim
-	budget   *budget  // that claim belongs to; changes only between frames
+	budget   *budget  // the budget that claim is charged to; changes only between frames
 	first    [16]byte // see readConn
 
 	// Arguments and results of onReadable.

@@ -4,7 +4,7 @@ package timing
 
 import "time"
 
-// maxAlignedInterval is the interval from which timers are not aligned. Such wakeups are too rare to matter, and
+// maxAlignedInterval is the interval at or above which timers are not aligned. Such wakeups are too rare to matter, and
 // nodes should not run their heavy periodic work simultaneously.
 const maxAlignedInterval = time.Minute
 

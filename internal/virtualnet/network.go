@@ -77,7 +77,7 @@ func (n *Network) blockedLocked(w link) bool { return n.cut[w] || n.stalled[w.fr
 // Isolate cuts a host off from all others, both ways.
 func (n *Network) Isolate(address string) { n.eachLink(address, n.Cut) }
 
-// Rejoin heals both ways between a host and all others.
+// Rejoin restores a host's links to all other hosts, in both directions.
 func (n *Network) Rejoin(address string) { n.eachLink(address, n.Heal) }
 
 func (n *Network) eachLink(address string, do func(from, to string)) {
@@ -144,7 +144,7 @@ func (n *Network) notifyLocked() {
 type Host struct {
 	net       *Network
 	address   string
-	port      int // the last one given out
+	port      int // last assigned port
 	listeners map[int]*listener
 	gossip    *gossip // nil: no port is open for packets
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 )
 
-// TopicChanger creates, changes and deletes topics, and deletes records of others.
+// TopicChanger creates, changes and deletes topics, and deletes records from other topics.
 type TopicChanger struct {
 	l      *Load
 	rnd    *rand.Rand
@@ -99,7 +99,7 @@ func (a *TopicChanger) create(c *Client, name string, m *expectedTopic) error {
 	return nil
 }
 
-// deleteRecords moves the log start of a data partition a little up.
+// deleteRecords advances a data partition's log start offset slightly.
 func (a *TopicChanger) deleteRecords(c *Client) error {
 	tp := Partition{a.l.topics[a.rnd.IntN(2)], 0}
 	start, err := c.Offset(tp, -2)
@@ -130,7 +130,7 @@ func (l *Load) VerifyTopics(c *Client) {
 		info, ok := topics[name]
 		delete(topics, name)
 		if ok != m.exists && !m.mayChange {
-			t.Errorf("topic %s: it is there: %t, want %t", name, ok, m.exists)
+			t.Errorf("topic %s: exists = %t, want %t", name, ok, m.exists)
 		}
 		if !ok {
 			*m = expectedTopic{}

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 )
@@ -9,9 +10,19 @@ import (
 // Authorizer holds the settings that apply in addition to the ACLs. The zero value denies everything that no ACL
 // allows.
 type Authorizer struct {
-	SuperUsers []auth.Principal // super.users: allowed everything, even against a DENY
-	// AllowIfNoACL is allow.everyone.if.no.acl.found. It opens the resources that no ACL of any principal matches.
+	SuperUsers []auth.Principal // super.users: allowed everything, even if a DENY matches
+	// AllowIfNoACL is allow.everyone.if.no.acl.found. It allows access to the resources that no ACL of any principal matches.
 	AllowIfNoACL bool
+}
+
+// NewAuthorizer returns an Authorizer whose super users are given as type:name.
+func NewAuthorizer(superUsers []string, allowIfNoACL bool) *Authorizer {
+	a := &Authorizer{AllowIfNoACL: allowIfNoACL}
+	for _, principal := range superUsers {
+		kind, name, _ := strings.Cut(principal, ":")
+		a.SuperUsers = append(a.SuperUsers, auth.Principal{Type: kind, Name: name})
+	}
+	return a
 }
 
 // Reason is the rule that made a decision.

@@ -29,7 +29,7 @@ func decryptPKCS8(der []byte, password string, certificate *x509.Certificate) (a
 	}
 	key, _, _, err := pkcs12.DecodeChain(file, password)
 	if err != nil {
-		return nil, fmt.Errorf("ssl.key.password is wrong or, if the algorithm is not supported, %s (%w)", convertKeyHint, err)
+		return nil, fmt.Errorf("ssl.key.password is wrong or the algorithm is unsupported; in the latter case, %s (%w)", convertKeyHint, err)
 	}
 	return key, nil
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
-// ticketKeyLife is how long a key encrypts session tickets. Replacing it keeps forward secrecy.
-const ticketKeyLife = 24 * time.Hour
+// ticketKeyLifetime is how long a key encrypts session tickets. Replacing it keeps forward secrecy.
+const ticketKeyLifetime = 24 * time.Hour
 
 // ServerOptions configures a Server.
 type ServerOptions struct {
@@ -103,7 +103,7 @@ func (s *Server) Load(broker config.Lookup) error {
 	return s.loadLocked(broker)
 }
 
-// Reload is Load for periodic polling. It logs an error once, and only when two consecutive calls fail alike, because
+// Reload is Load for periodic polling. It logs an error once, and only when two consecutive calls fail with the same error, because
 // a certificate and its key are often replaced one after the other.
 func (s *Server) Reload(broker config.Lookup) {
 	s.mu.Lock()
@@ -126,7 +126,7 @@ func (s *Server) Reload(broker config.Lookup) {
 
 func (s *Server) loadLocked(broker config.Lookup) error {
 	previous := s.current.Load()
-	if previous != nil && time.Since(s.ticketsAt) > ticketKeyLife {
+	if previous != nil && time.Since(s.ticketsAt) > ticketKeyLifetime {
 		s.setTicketKeyLocked(previous.config)
 	}
 	next, err := s.build(broker, previous)
@@ -143,7 +143,7 @@ func (s *Server) loadLocked(broker config.Lookup) error {
 		log.Warn("TLS setting partly ignored", "reason", warning)
 	}
 	if err := next.checkValidity(); err != nil {
-		log.Warn("TLS certificate is not valid now; clients will reject it", "error", err)
+		log.Warn("TLS certificate is expired or not yet valid; clients will reject it", "error", err)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (s *Server) setTicketKeyLocked(c *tls.Config) {
 	s.ticketsAt = time.Now()
 }
 
-// Check validates a dynamic config change (KIP-226) without applying it. It reads the files that after names, so the
+// Check validates a dynamic config change (KIP-226) without applying it. It reads the files named in the new configuration, so the
 // caller must have authorized the request. A change that leaves this listener's configs as they are always passes.
 func (s *Server) Check(before, after config.Lookup) error {
 	if !s.affectedBy(before, after) {

@@ -54,7 +54,8 @@ func TokenExpired(t *protocol.DelegationTokenRecord, now time.Time) bool {
 
 // findCredential returns a token's SCRAM credential. For an unknown token it has a salt but no keys.
 func (t *Tokens) findCredential(creds Credentials, id string, mechanism int8) (*protocol.UserScramCredentialRecord, error) {
-	// The client chooses id, so the prefix must not occur in a token ID: the salt would be part of a token's secret.
+	// The client chooses id, so a prefix that no token ID contains separates the HMAC inputs. Otherwise the salt could
+	// reveal part of a token's secret.
 	salt := t.HMAC("\x00salt" + string(rune(mechanism)) + id)[:saltBytes]
 	if creds.DelegationToken(id) == nil {
 		return &protocol.UserScramCredentialRecord{Salt: salt, Iterations: MinIterations}, nil

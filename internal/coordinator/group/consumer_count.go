@@ -23,8 +23,8 @@ func (m *StateMachine) updateGroupMetrics(g *consumerGroup, current counted) {
 
 func (g *consumerGroup) count() counted { return counted{g.state(), len(g.members)} }
 
-// countConsumer updates a group's metrics after a replayed record. before is the previous group, or nil.
-func (m *StateMachine) countConsumer(before *consumerGroup, id string) {
+// updateConsumerGroupMetrics updates a group's metrics after a replayed record. before is the previous group, or nil.
+func (m *StateMachine) updateConsumerGroupMetrics(before *consumerGroup, id string) {
 	current, _ := m.groups[id].(*consumerGroup)
 	if before != nil && before != current {
 		m.updateGroupMetrics(before, counted{})

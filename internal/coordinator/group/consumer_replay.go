@@ -12,7 +12,7 @@ import (
 func (m *StateMachine) replayConsumer(key, value protocol.Record) {
 	if m.loaded {
 		before, _ := m.groups[consumerGroupOf(key)].(*consumerGroup)
-		defer func() { m.countConsumer(before, consumerGroupOf(key)) }()
+		defer func() { m.updateConsumerGroupMetrics(before, consumerGroupOf(key)) }()
 	}
 	switch k := key.(type) {
 	case *protocol.ConsumerGroupMetadataKey:

@@ -88,7 +88,7 @@ func (h *heartbeat) updateRegex() error {
 // interval has passed.
 func (m *StateMachine) resolveRegexes(h *heartbeat) {
 	g := h.g
-	// A classic member's request has no permissions to resolve with; the member with the regex sends heartbeats too.
+	// Classic requests carry no CanDescribe, so resolution waits for a heartbeat from a consumer-protocol member.
 	if h.regexes.added == "" && len(g.regexes) == 0 || m.resolving[g.groupID] || h.classic != nil {
 		return
 	}

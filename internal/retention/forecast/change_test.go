@@ -36,7 +36,7 @@ func TestChangesAffectOnlyTheClone(t *testing.T) {
 		t.Error("the original cluster was modified")
 	}
 	if sub := c.ForBroker(2); len(sub.Disks) != 1 || len(sub.Topics) != 2 || sub.Topics[0].Partitions[1].Replicas[0].Disk != 0 {
-		t.Errorf("of broker 2: %+v", sub)
+		t.Errorf("unexpected result for broker 2: %+v", sub)
 	}
 }
 

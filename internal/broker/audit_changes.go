@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -17,7 +18,7 @@ func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Messag
 	case *protocol.CreateAclsRequest:
 		for i, r := range response.(*protocol.CreateAclsResponse).Results {
 			if r.ErrorCode == 0 {
-				b.changeLogger(rq).Info("ACL created", "acl", controller.ACLOfCreation(&m.Creations[i]).String())
+				b.changeLogger(rq).Info("ACL created", "acl", controller.ACLFromCreation(&m.Creations[i]).String())
 			}
 		}
 	case *protocol.DeleteAclsRequest:
@@ -258,7 +259,7 @@ func formatQuotaEntity(kind string, name *string) string {
 }
 
 // scramMechanismNames maps the mechanism codes of the SCRAM APIs to their names (KIP-554).
-var scramMechanismNames = map[int8]string{1: "SCRAM-SHA-256", 2: "SCRAM-SHA-512"}
+var scramMechanismNames = map[int8]string{sasl.SCRAMSHA256Type: sasl.SCRAMSHA256, sasl.SCRAMSHA512Type: sasl.SCRAMSHA512}
 
 func (b *Broker) logCredentials(rq *Request, m *protocol.AlterUserScramCredentialsRequest,
 	resp *protocol.AlterUserScramCredentialsResponse,
