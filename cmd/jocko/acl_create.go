@@ -3,7 +3,9 @@ package main
 import (
 	"context"
 	"errors"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -104,7 +106,32 @@ func (c *aclCreate) acls() (acls []acl.ACL, err error) {
 			acls = append(acls, c.forEachClient(a)...)
 		}
 	}
+	for _, a := range acls {
+		if err := checkCanMatch(a); err != nil {
+			return nil, err
+		}
+	}
 	return acls, nil
+}
+
+// checkCanMatch rejects an ACL that brokers accept but that cannot mean what its author intends. A DENY would fail
+// silently.
+func checkCanMatch(a acl.ACL) error {
+	_, addrErr := netip.ParseAddr(a.Host)
+	_, prefixErr := netip.ParsePrefix(a.Host)
+	switch {
+	case a.Host != acl.Wildcard && addrErr != nil && prefixErr != nil:
+		return usagef("--host %s: want an IP address or a CIDR block; host names never match", a.Host)
+	case strings.HasSuffix(a.Name, acl.Wildcard) && (a.Name != acl.Wildcard || a.Pattern == acl.Prefixed):
+		return usagef("%s: * is a wildcard only on its own; for a prefix, omit it and add --prefixed", a.Name)
+	case a.Type == auth.Topic && strings.Contains(a.Name, ","):
+		return usagef("--topic %s: repeat the flag for several topics", a.Name)
+	case strings.HasPrefix(a.Principal, "user:"):
+		return usagef("%s: the principal type is case-sensitive; use User:", a.Principal)
+	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
+		return usagef("%s: repeat the flag for several principals", a.Principal)
+	}
+	return nil
 }
 
 // forEachClient returns a copy of a for each principal and host.

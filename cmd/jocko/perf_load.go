@@ -165,11 +165,12 @@ type loadRun struct {
 	last    time.Time
 }
 
-// run sends all records, waits for their acknowledgements and returns the elapsed time. It stops early if ctx is
-// canceled.
+// run sends all records, waits for their acknowledgements and returns the elapsed time. If ctx is canceled, it stops
+// sending, and fails the records that are not acknowledged within the request timeout.
 func (r *loadRun) run(ctx context.Context) time.Duration {
 	sleep, done := preciseSleeper()
 	defer done()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(r.load.conn.timeout, r.client.Close) })()
 	p := pacer{start: time.Now(), rate: r.load.rate, sleep: sleep}
 	for i := int64(0); r.load.records == 0 || i < r.load.records; i++ {
 		due, err := p.wait(ctx, i)

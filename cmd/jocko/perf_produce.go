@@ -13,7 +13,9 @@ const perfProduceLong = `Produce random records and print the throughput and ack
 
 With --rate, latency is measured from a record's scheduled send time, even if the client could
 not accept it then; "late" is the delay until the client accepted it. Without --rate, latency is
-measured from the moment the record is submitted, and mostly reflects queueing in the client.`
+measured from the moment the record is submitted, and mostly reflects queueing in the client.
+
+At the end, it waits for all buffered records. For a client with a quota, set --rate.`
 
 func newPerfProduce() *cobra.Command {
 	var load perfLoad

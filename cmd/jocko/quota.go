@@ -96,6 +96,9 @@ func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuota
 		if entry.Entity == nil {
 			return usagef("select an entity with --user, --client-id, --ip or one of their defaults")
 		}
+		if user, _ := cmd.Flags().GetString(quota.UserType); strings.HasPrefix(user, "User:") {
+			return usagef("--user %s: give the name without the principal type", user)
+		}
 		for _, arg := range args {
 			op, err := parse(arg)
 			if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -169,11 +170,7 @@ func (s *securityInit) generate(nodes []nodeAddress) (files map[string][]byte, a
 	files = map[string][]byte{caCertificateFile: ca.Certificate, caKeyFile: ca.Key}
 	var bootstrap []string
 	for i, n := range nodes {
-		hosts := []string{n.host}
-		if n.isLoopback() {
-			hosts = append(hosts, "localhost", "127.0.0.1", "::1")
-		}
-		pair, err := ca.Issue(nodeName(i), certificateValidity, hosts...)
+		pair, err := ca.Issue(nodeName(i), certificateValidity, withLoopbackNames(n.host)...)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -201,6 +198,14 @@ func (s *securityInit) generate(nodes []nodeAddress) (files map[string][]byte, a
 	return files, admin, nil
 }
 
+// withLoopbackNames returns the hosts, with all usual names of the loopback interface if they include one.
+func withLoopbackNames(hosts ...string) []string {
+	if slices.ContainsFunc(hosts, func(host string) bool { return nodeAddress{host: host}.isLoopback() }) {
+		hosts = append(hosts, "localhost", "127.0.0.1", "::1")
+	}
+	return slices.Compact(slices.Sorted(slices.Values(hosts)))
+}
+
 // serverProperties returns the configuration of a node whose files are in dir.
 func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir string) config.Map {
 	n := nodes[index]
@@ -221,7 +226,6 @@ func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir stri
 		"advertised.listeners":         "SASL_SSL://" + n.withOffset(0),
 		"admin.listener":               "127.0.0.1:" + strconv.Itoa(adminPort),
 		"log.dirs":                     cmp.Or(s.data, filepath.Join(dir, "data")),
-		"ssl.keystore.type":            "PEM",
 		"ssl.keystore.location":        filepath.Join(dir, "keystore.pem"),
 		"sasl.enabled.mechanisms":      "SCRAM-SHA-256,SCRAM-SHA-512",
 		"sasl.bootstrap.password.file": filepath.Join(dir, "admin.password"),
@@ -258,9 +262,9 @@ func newSecurityIssue() *cobra.Command {
 		Use:   "issue NAME [HOST...]",
 		Short: "Issue or renew a certificate with the generated CA",
 		Long: `Write a PEM keystore with a new key and a certificate for CN=NAME, valid for two years. With hosts it
-is for a broker, which reloads its keystore when the file is replaced. Without hosts it is for a
-client of an mTLS listener.`,
-		Example: `  jocko security issue node-1 kafka-1 --out jocko-security/node-1/keystore.pem
+is for a broker, which reloads its keystore when the file is replaced. Without hosts it keeps
+those of the keystore that it replaces; a new one is for a client of an mTLS listener.`,
+		Example: `  jocko security issue node-1 --out jocko-security/node-1/keystore.pem
   jocko security issue alice --out alice.pem`,
 		Args: requireArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -273,7 +277,14 @@ client of an mTLS listener.`,
 			if err != nil {
 				return fmt.Errorf("%s: %w", dir, err)
 			}
-			pair, err := ca.Issue(args[0], certificateValidity, args[1:]...)
+			hosts, err := replacedHosts(out)
+			if err != nil {
+				return err
+			}
+			if len(args) > 1 {
+				hosts = withLoopbackNames(args[1:]...)
+			}
+			pair, err := ca.Issue(args[0], certificateValidity, hosts...)
 			if err != nil {
 				return err
 			}
@@ -288,6 +299,25 @@ client of an mTLS listener.`,
 	cmd.Flags().StringVar(&out, "out", "", "write the keystore to `FILE`, replacing it")
 	_ = cmd.MarkFlagRequired("out")
 	return cmd
+}
+
+// replacedHosts returns the hosts in the certificate of an existing keystore. It fails if the file is something else,
+// such as the CA's key, which must not be overwritten.
+func replacedHosts(path string) (hosts []string, err error) {
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	pair, err := tls.X509KeyPair(data, data)
+	if err != nil || pair.Leaf.IsCA {
+		return nil, fmt.Errorf("%s exists and is not the PEM keystore of a broker or client", path)
+	}
+	for _, ip := range pair.Leaf.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return append(hosts, pair.Leaf.DNSNames...), nil
 }
 
 var hostName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)

@@ -50,8 +50,11 @@ func checkAuthorizerClass(_ string, _ any, text string) (shown, reason string) {
 
 func checkSuperUsers(_ string, _ any, text string) (shown, reason string) {
 	for _, p := range splitPrincipals(text) {
-		if !strings.Contains(p, ":") {
+		switch {
+		case !strings.Contains(p, ":") || strings.HasPrefix(p, "user:"):
 			return text, p + " is not a principal of the form User:name"
+		case strings.Contains(strings.ReplaceAll(p, " ", ""), ",User:"):
+			return text, "Principals are separated by semicolons, not commas"
 		}
 	}
 	return "", ""

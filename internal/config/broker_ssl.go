@@ -177,6 +177,15 @@ func unusedTLSKeys(values Map, from map[string]string, e *Endpoints) (notices []
 	if AdminSSLEnable.In(values) {
 		prefixes = append(prefixes, ForListener(values, "admin").prefixes...)
 	}
+	for _, l := range e.Listen {
+		if cfg := ForListener(values, l.Name); l.Protocol == ProtocolSASLSSL && SSLClientAuth.In(cfg) != "none" &&
+			cfg.NameOf(SSLClientAuth.Key) == SSLClientAuth.Name {
+			notices = append(notices, Notice{
+				SSLClientAuth.Name, from[SSLClientAuth.Name],
+				"It applies to the SASL_SSL listener " + l.Name + " only with the prefix " + cfg.prefixes[0] + " (KIP-684).",
+			})
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		k := BrokerKey(name)
 		isTLS := strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, listenerPrefix) && strings.Contains(name, ".ssl.")

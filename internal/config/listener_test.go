@@ -44,3 +44,15 @@ func TestFormatProperties(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", got, err, m)
 	}
 }
+
+func TestSecurityTyposStopStartup(t *testing.T) {
+	for name, value := range map[string]string{
+		"ssl.client.aut": "required", "admin.credential.file": "/x", "listener": "SSL://:9092",
+		"authoriser.class.name": StandardAuthorizer, "super.users": "User:admin,User:bob",
+	} {
+		_, err := checkSettings(Map{name: value, "authorizer.class.name": StandardAuthorizer}, nil)
+		if err == nil || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s=%s: got error %v, want one that names the key", name, value, err)
+		}
+	}
+}

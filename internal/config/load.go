@@ -195,6 +195,9 @@ func checkOne(name, value string) (notice string, err error) {
 	}
 	k := BrokerKey(name)
 	if k == nil {
+		if meant := misspelledSecurityKey(name); meant != "" {
+			return "", fmt.Errorf("%s is not a known key, and ignoring it could leave the broker unprotected. Did you mean %s?", name, meant)
+		}
 		return unknownKeyText(name) + didYouMean(name), nil
 	}
 	if k.Status == Unsupported || k.Status == NotNeeded {
@@ -260,6 +263,24 @@ func didYouMean(name string) string {
 		return ""
 	}
 	return " Did you mean " + best + "?"
+}
+
+// securityKeyPrefixes match the keys that restrict who can connect, or what they can do.
+var securityKeyPrefixes = []string{
+	"ssl.", "sasl.", "listeners", "listener.security.", "authorizer.", "super.users", "allow.everyone.", "admin.ssl.",
+	"admin.credentials.", "audit.", "cluster.secret", "connections.max.reauth.",
+}
+
+// misspelledSecurityKey returns the supported security key that is at most two edits from name, or "".
+func misspelledSecurityKey(name string) (meant string) {
+	best := 3
+	for k := range Brokers.All() {
+		protects := slices.ContainsFunc(securityKeyPrefixes, func(p string) bool { return strings.HasPrefix(k.Name, p) })
+		if d := editDistance(name, k.Name); protects && k.Status == Supported && d < best {
+			meant, best = k.Name, d
+		}
+	}
+	return meant
 }
 
 // editDistance returns the Levenshtein distance between a and b, in bytes.

@@ -122,7 +122,6 @@ var mayImport = map[string][]string{
 		"internal/quota",
 		"internal/auth/certs",
 		"internal/audit", "internal/auth/acl",
-		"internal/auth",
 		"internal/rpc",
 		"internal/ops", "internal/broker", "internal/commitlog", "internal/config",
 		"internal/controller",
