@@ -96,6 +96,7 @@ func TestKafkaTools(t *testing.T) {
 		entity := with("--entity-type", "clients", "--entity-name", topicName(t))
 		tool(t, "", "configs", append(entity, "--alter", "--add-config", "producer_byte_rate=1024")...)
 		contains(t, tool(t, "", "configs", append(entity, "--describe")...), "producer_byte_rate=1024.0")
+		tool(t, "", "configs", append(entity, "--alter", "--delete-config", "producer_byte_rate")...)
 	})
 	t.Run("features", func(t *testing.T) {
 		// 33 is the level of 4.4, for which the tool of 4.3 has no name.
