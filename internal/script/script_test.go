@@ -75,7 +75,7 @@ func TestRunComparesOutput(t *testing.T) {
 		"echo a":               1,
 		"quiet\n----\na":       1,
 		"# echo a":             0,
-		"echo a\n\necho b\n":    2,
+		"echo a\n\necho b\n":   2,
 		"echo a\n----\na\n\n#": 0,
 	} {
 		f := &failureCounter{TB: t}
