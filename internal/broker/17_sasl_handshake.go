@@ -22,7 +22,7 @@ func (b *Broker) saslHandshake(_ context.Context, rq *Request,
 	m *protocol.SaslHandshakeRequest,
 ) *protocol.SaslHandshakeResponse {
 	illegal := &protocol.SaslHandshakeResponse{ErrorCode: int16(protocol.ErrIllegalSaslState), Mechanisms: []string{}}
-	s := b.session(rq)
+	s := rq.connection().sasl
 	switch {
 	case s == nil || s.state == authenticated && !s.mayReauthenticate(rq):
 		return illegal

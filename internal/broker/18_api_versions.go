@@ -38,7 +38,7 @@ func (b *Broker) apiVersions(_ context.Context, rq *Request,
 		return resp
 	}
 	rq.connection().software = software{m.ClientSoftwareName, m.ClientSoftwareVersion}
-	if s := b.session(rq); s != nil && s.state == awaitingVersions {
+	if s := rq.connection().sasl; s != nil && s.state == awaitingVersions {
 		s.state = awaitingHandshake
 	}
 	resp.ApiKeys = b.versions()

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -40,13 +39,10 @@ func (b *Broker) describeACLs(_ context.Context, rq *Request,
 			matches = append(matches, a)
 		}
 	}
-	slices.SortFunc(matches, func(a, b acl.ACL) int {
-		return cmp.Or(comparePatterns(a, b), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),
-			cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
-	})
+	slices.SortFunc(matches, acl.Compare)
 	resp.ErrorMessage = new("") // as in Kafka
 	for i, a := range matches {
-		if i == 0 || comparePatterns(matches[i-1], a) != 0 {
+		if i == 0 || acl.ComparePatterns(matches[i-1], a) != 0 {
 			resp.Resources = append(resp.Resources, protocol.DescribeAclsResponseDescribeAclsResource{
 				ResourceType: int8(a.Type), ResourceName: a.Name, PatternType: int8(a.Pattern),
 			})
@@ -57,10 +53,6 @@ func (b *Broker) describeACLs(_ context.Context, rq *Request,
 		})
 	}
 	return resp
-}
-
-func comparePatterns(a, b acl.ACL) int {
-	return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
 }
 
 // checkACLRequest returns an error if there is no authorizer or the client lacks a permission on the cluster.

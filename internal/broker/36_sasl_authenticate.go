@@ -22,7 +22,7 @@ func (b *Broker) saslAuthenticate(ctx context.Context, rq *Request,
 	m *protocol.SaslAuthenticateRequest,
 ) *protocol.SaslAuthenticateResponse {
 	resp := &protocol.SaslAuthenticateResponse{ErrorMessage: new(""), AuthBytes: []byte{}}
-	s := b.session(rq)
+	s := rq.connection().sasl
 	if s == nil || s.state == authenticated {
 		resp.ErrorCode, *resp.ErrorMessage = int16(protocol.ErrIllegalSaslState), alreadyAuthenticated
 		return resp

@@ -72,7 +72,7 @@ func (b *Broker) createDelegationToken(ctx context.Context, rq *Request,
 // mayUseTokenAPIs reports whether the client authenticated with SASL or a certificate. A token does not count, so
 // that its holder cannot obtain or extend one.
 func (b *Broker) mayUseTokenAPIs(rq *Request) bool {
-	if s := b.session(rq); s != nil {
+	if s := rq.connection().sasl; s != nil {
 		return s.tokenID == ""
 	}
 	return rq.connection().principal != auth.Anonymous

@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/server"
 )
 
 // access declares an API's authorization: the permissions that its handler may check, or why it checks none. An API
@@ -234,22 +235,25 @@ func (rq *Request) authError(a permission) (int16, *string) {
 // connection is the broker's per-connection State. Only Start accesses it.
 type connection struct {
 	principal auth.Principal
-	subject   acl.Subject // cached by currentSubject
-	software  software    // as reported in ApiVersions
-
-	sasl            *saslSession // see Broker.session
-	listenerChecked bool         // sasl is initialized
+	subject   acl.Subject  // cached by currentSubject
+	software  software     // as reported in ApiVersions
+	sasl      *saslSession // nil if the listener does not use SASL
 }
 
-// connection returns the state of the request's connection.
-func (rq *Request) connection() *connection {
-	c, _ := rq.Conn.State.(*connection)
-	if c == nil {
-		c = &connection{principal: auth.Anonymous}
-		if name, ok := rq.Conn.CertificatePrincipal(); ok {
-			c.principal.Name = name
-		}
-		rq.Conn.State = c
+// newConnection returns the state of a connection at its first request. If a client certificate authenticated it, the
+// login is recorded in the audit log.
+func (b *Broker) newConnection(conn *server.Conn) *connection {
+	c := &connection{principal: auth.Anonymous}
+	if len(b.SASL) > 0 && b.SASL[conn.Listener()] != nil {
+		c.sasl = &saslSession{server: b.SASL[conn.Listener()]}
+	}
+	if name, ok := conn.CertificatePrincipal(); ok {
+		c.principal.Name = name
+		b.audit.Info("authentication succeeded", "principal", c.principal.String(),
+			"address", conn.RemoteAddr().String(), "listener", conn.Listener(), "mechanism", "mTLS")
 	}
 	return c
 }
+
+// connection returns the state of the request's connection.
+func (rq *Request) connection() *connection { return rq.Conn.State.(*connection) }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 
-	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
 )
 
@@ -24,12 +23,4 @@ func (rq *Request) auditDenial(a permission, name string, deny *acl.ACL) {
 	rq.audit.Info("authorization denied", "principal", principal, "client", rq.ClientID(),
 		"address", rq.Conn.RemoteAddr().String(), "api", rq.api.key.String(), "operation", a.op.String(),
 		"resource", a.resource.String()+":"+name, key, rule.String())
-}
-
-// auditCertificateLogin records the login of a connection that a client certificate authenticated.
-func (b *Broker) auditCertificateLogin(rq *Request) {
-	if name, ok := rq.Conn.CertificatePrincipal(); ok {
-		b.audit.Info("authentication succeeded", "principal", auth.Principal{Type: "User", Name: name}.String(),
-			"address", rq.Conn.RemoteAddr().String(), "listener", rq.Conn.Listener(), "mechanism", "mTLS")
-	}
 }

@@ -144,24 +144,18 @@ func (b *Broker) logOffsetsDeleted(rq *Request, group string, resp *protocol.Off
 	}
 }
 
-// namedPartition identifies a partition in a request.
-type namedPartition struct {
-	topic string
-	index int32
-}
-
 func (b *Broker) logReassignments(rq *Request, m *protocol.AlterPartitionReassignmentsRequest,
 	resp *protocol.AlterPartitionReassignmentsResponse,
 ) {
-	targets := make(map[namedPartition][]int32)
+	targets := make(map[protocol.TopicPartition][]int32)
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
-			targets[namedPartition{t.Name, p.PartitionIndex}] = p.Replicas
+			targets[protocol.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}] = p.Replicas
 		}
 	}
 	for _, t := range resp.Responses {
 		for _, p := range t.Partitions {
-			switch replicas := targets[namedPartition{t.Name, p.PartitionIndex}]; {
+			switch replicas := targets[protocol.TopicPartition{Topic: t.Name, Partition: p.PartitionIndex}]; {
 			case resp.ErrorCode != 0 || p.ErrorCode != 0:
 			case replicas == nil:
 				b.changeLogger(rq).Info("reassignment canceled", "topic", t.Name, "partition", p.PartitionIndex)
@@ -176,11 +170,11 @@ func (b *Broker) logReassignments(rq *Request, m *protocol.AlterPartitionReassig
 func (b *Broker) logReplicaMoves(rq *Request, m *protocol.AlterReplicaLogDirsRequest,
 	resp *protocol.AlterReplicaLogDirsResponse,
 ) {
-	dirs := make(map[namedPartition]string)
+	dirs := make(map[protocol.TopicPartition]string)
 	for _, d := range m.Dirs {
 		for _, t := range d.Topics {
 			for _, index := range t.Partitions {
-				dirs[namedPartition{t.Name, index}] = d.Path
+				dirs[protocol.TopicPartition{Topic: t.Name, Partition: index}] = d.Path
 			}
 		}
 	}
@@ -188,7 +182,7 @@ func (b *Broker) logReplicaMoves(rq *Request, m *protocol.AlterReplicaLogDirsReq
 		for _, p := range t.Partitions {
 			if p.ErrorCode == 0 {
 				b.changeLogger(rq).Info("replica move requested", "topic", t.TopicName, "partition", p.PartitionIndex,
-					"dir", dirs[namedPartition{t.TopicName, p.PartitionIndex}])
+					"dir", dirs[protocol.TopicPartition{Topic: t.TopicName, Partition: p.PartitionIndex}])
 			}
 		}
 	}
@@ -223,17 +217,10 @@ func (b *Broker) logMarkers(rq *Request, m *protocol.WriteTxnMarkersRequest, res
 }
 
 func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest, resp *protocol.AlterClientQuotasResponse) {
-	altered := make(map[string]bool)
-	for _, e := range resp.Entries {
-		var entity []string
-		for _, part := range e.Entity {
-			entity = append(entity, formatQuotaEntity(part.EntityType, part.EntityName))
+	for i, e := range m.Entries {
+		if resp.Entries[i].ErrorCode != 0 { // the results are in request order
+			continue
 		}
-		if e.ErrorCode == 0 {
-			altered[joinSorted(entity)] = true
-		}
-	}
-	for _, e := range m.Entries {
 		var entity, changes []string
 		for _, part := range e.Entity {
 			entity = append(entity, formatQuotaEntity(part.EntityType, part.EntityName))
@@ -245,9 +232,7 @@ func (b *Broker) logQuotas(rq *Request, m *protocol.AlterClientQuotasRequest, re
 				changes = append(changes, fmt.Sprintf("%s=%.15g", op.Key, op.Value))
 			}
 		}
-		if name := joinSorted(entity); altered[name] {
-			b.changeLogger(rq).Info("quotas altered", "entity", name, "changes", joinSorted(changes))
-		}
+		b.changeLogger(rq).Info("quotas altered", "entity", joinSorted(entity), "changes", joinSorted(changes))
 	}
 }
 

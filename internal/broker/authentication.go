@@ -44,21 +44,6 @@ type saslSession struct {
 	lastReauth  time.Time
 }
 
-// session returns the SASL state of the request's connection, or nil if its listener does not use SASL.
-func (b *Broker) session(rq *Request) *saslSession {
-	if len(b.SASL) == 0 {
-		return nil
-	}
-	c := rq.connection()
-	if !c.listenerChecked {
-		if s := b.SASL[rq.Conn.Listener()]; s != nil {
-			c.sasl = &saslSession{server: s}
-		}
-		c.listenerChecked = true
-	}
-	return c.sasl
-}
-
 var (
 	errSessionExpired       = errors.New("SASL session has expired")
 	errAuthenticationFailed = errors.New("SASL authentication failed")

@@ -26,7 +26,7 @@ func (b *Broker) findQuotas(rq *Request) {
 		return
 	}
 	// A client that has not logged in must not use up a quota that others share. The server bounds its requests.
-	if s := b.session(rq); s != nil && !s.established {
+	if s := rq.connection().sasl; s != nil && !s.established {
 		return
 	}
 	q, user := &rq.quotas, rq.connection().principal.Name

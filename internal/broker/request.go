@@ -69,11 +69,10 @@ func (b *Broker) Start(c *server.Conn, f *protocol.Frame) (server.Finish, error)
 	rq := requests.Get()
 	rq.Conn, rq.Frame, rq.Started = c, f, time.Now()
 	if c.State == nil {
-		rq.connection()
-		b.auditCertificateLogin(rq)
+		c.State = b.newConnection(c)
 	}
 	rq.decoder.Reset(f.Bytes())
-	session := b.session(rq)
+	session := rq.connection().sasl
 	if session != nil && session.state == awaitingRawToken {
 		return b.handleRawToken(rq, session)
 	}

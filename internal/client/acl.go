@@ -103,11 +103,7 @@ func DeleteACLs(ctx context.Context, c Client, filters ...acl.Filter) (deleted [
 
 // sortACLs sorts ACLs and removes duplicates.
 func sortACLs(acls []acl.ACL) []acl.ACL {
-	slices.SortFunc(acls, func(a, b acl.ACL) int {
-		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern),
-			cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host), cmp.Compare(a.Operation, b.Operation),
-			cmp.Compare(a.Permission, b.Permission))
-	})
+	slices.SortFunc(acls, acl.Compare)
 	return slices.Compact(acls)
 }
 

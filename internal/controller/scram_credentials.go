@@ -146,7 +146,7 @@ func (c *Client) CreateFirstUsers(ctx context.Context, credentials []sasl.Upsert
 func createFirstUsers(img *metadata.Image, m *protocol.CreateFirstUsersRequest,
 ) (records []metadata.Record, resp *protocol.CreateFirstUsersResponse) {
 	resp = &protocol.CreateFirstUsersResponse{}
-	for range img.SCRAMCredentials() {
+	if img.SCRAMCredentialCount() > 0 {
 		return nil, resp
 	}
 	err := requireSecurityRecords(img)

@@ -234,15 +234,7 @@ func (i *Image) Broker(id BrokerID) *Broker {
 }
 
 // Brokers yields the registered brokers in ID order, including fenced ones.
-func (i *Image) Brokers() iter.Seq[*Broker] {
-	return func(yield func(*Broker) bool) {
-		for it := i.brokers.Iterator(); !it.Done(); {
-			if _, b, _ := it.Next(); !yield(b) {
-				return
-			}
-		}
-	}
-}
+func (i *Image) Brokers() iter.Seq[*Broker] { return values(i.brokers) }
 
 // Load returns the load assigned to a broker, whether or not it is registered.
 func (i *Image) Load(id BrokerID) Load { return i.loads[id] }

@@ -29,15 +29,7 @@ func (i *Image) Node(id BrokerID) *Node {
 }
 
 // Nodes yields the cluster members in ID order.
-func (i *Image) Nodes() iter.Seq[*Node] {
-	return func(yield func(*Node) bool) {
-		for it := i.nodes.Iterator(); !it.Done(); {
-			if _, n, _ := it.Next(); !yield(n) {
-				return
-			}
-		}
-	}
-}
+func (i *Image) Nodes() iter.Seq[*Node] { return values(i.nodes) }
 
 // NodesAt returns the members whose last known cluster listener address is address (host:port).
 func (i *Image) NodesAt(address string) (nodes []*Node) {

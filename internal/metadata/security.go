@@ -36,12 +36,6 @@ func emptySecurity() security {
 // ACLs yields the ACLs in ID order.
 func (i *Image) ACLs() iter.Seq[*protocol.AccessControlEntryRecord] { return values(i.acls) }
 
-// ACL returns the ACL with the given ID, or nil.
-func (i *Image) ACL(id protocol.UUID) *protocol.AccessControlEntryRecord {
-	r, _ := i.acls.Get(id)
-	return r
-}
-
 // ACLCount returns the number of ACLs.
 func (i *Image) ACLCount() int { return i.acls.Len() }
 
@@ -49,6 +43,9 @@ func (i *Image) ACLCount() int { return i.acls.Len() }
 func (i *Image) SCRAMCredentials() iter.Seq[*protocol.UserScramCredentialRecord] {
 	return values(i.credentials)
 }
+
+// SCRAMCredentialCount returns the number of SCRAM credentials. A user has one per mechanism.
+func (i *Image) SCRAMCredentialCount() int { return i.credentials.Len() }
 
 // SCRAMCredential returns a user's credential, or nil. mechanism is 1 for SCRAM-SHA-256 and 2 for SCRAM-SHA-512
 // (KIP-554).

@@ -10,15 +10,22 @@ import (
 	"github.com/travisjeffery/jocko/internal/server"
 )
 
-// serverListeners returns the addresses to bind.
-func serverListeners(cfg config.Lookup, listen []config.Endpoint) []server.Listener {
-	out := make([]server.Listener, len(listen))
-	for i, e := range listen {
-		out[i] = server.Listener{Name: e.Name, Addr: e.Addr()}
-		out[i].RequireAuth = e.Protocol.UsesSASL()
-		out[i].MaxUnauthenticatedBytes = int32(max(config.SASLServerMaxReceiveSize.In(config.ForListener(cfg, e.Name)), 0))
+// serverListeners returns the addresses to bind, with their security settings.
+func (n *Node) serverListeners() (listeners []server.Listener) {
+	for _, e := range n.endpoints.Listen {
+		l := server.Listener{
+			Name: e.Name, Addr: e.Addr(), RequireAuth: e.Protocol.UsesSASL(),
+			MaxUnauthenticatedBytes: int32(max(config.SASLServerMaxReceiveSize.In(config.ForListener(n.static, e.Name)), 0)),
+		}
+		if s := n.certs.byName[e.Name]; s != nil {
+			l.TLS = s.TLSConfig()
+			if !l.RequireAuth { // otherwise SASL determines the principal
+				l.PrincipalName = s.PrincipalName
+			}
+		}
+		listeners = append(listeners, l)
 	}
-	return out
+	return listeners
 }
 
 // advertised returns the listeners advertised to clients. As in Kafka, port 0 becomes the bound port, and an empty

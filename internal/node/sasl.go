@@ -132,12 +132,7 @@ func (n *Node) createFirstUsers(ctx context.Context) error {
 	return nil
 }
 
-func (n *Node) hasSCRAMUsers() bool {
-	for range n.store.Image().SCRAMCredentials() {
-		return true
-	}
-	return false
-}
+func (n *Node) hasSCRAMUsers() bool { return n.store.Image().SCRAMCredentialCount() > 0 }
 
 func (n *Node) hasSCRAMListener() bool {
 	for _, s := range n.sasl.servers {

@@ -96,7 +96,7 @@ func (n *Node) bind(comps *components) (err error) {
 	cfg := n.static
 	n.quotas = quota.NewManager(config.QuotaBursts(cfg))
 	n.server, err = server.Listen(server.Options{
-		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: n.enableTLS(serverListeners(cfg, n.endpoints.Listen)),
+		Bind: n.env.Bind, Listen: n.env.Listen, Listeners: n.serverListeners(),
 		ChargeConnection: n.quotas.ChargeConnection,
 		Metrics:          &n.metrics.Server, Log: n.env.Logger,
 		Limits: server.Limits{

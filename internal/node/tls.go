@@ -9,7 +9,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metrics"
-	"github.com/travisjeffery/jocko/internal/server"
 )
 
 // reloadInterval is how often certificates and secret files are read. Comparing contents works with every way of
@@ -71,20 +70,6 @@ func (n *Node) loadCertificates(comps *components) (err error) {
 	comps.add("certificates", poll(c.changed, n.reloadCertificates), nil)
 	n.metrics.Collect(c.collect)
 	return nil
-}
-
-// enableTLS sets the TLS configuration of the listeners that have one, and returns listeners, which must be in
-// the order of the endpoints.
-func (n *Node) enableTLS(listeners []server.Listener) []server.Listener {
-	for i, l := range listeners {
-		if s := n.certs.byName[l.Name]; s != nil {
-			listeners[i].TLS = s.TLSConfig()
-			if !n.endpoints.Listen[i].Protocol.UsesSASL() { // otherwise SASL determines the principal
-				listeners[i].PrincipalName = s.PrincipalName
-			}
-		}
-	}
-	return listeners
 }
 
 // poll returns a component that calls reload every reloadInterval and whenever wake, which may be nil, is signaled.

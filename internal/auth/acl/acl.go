@@ -5,6 +5,7 @@
 package acl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -189,4 +190,15 @@ func (f Filter) matchesPattern(a ACL) bool {
 		return strings.HasPrefix(*f.Name, a.Name)
 	}
 	return a.Name == *f.Name || a.Name == Wildcard
+}
+
+// Compare orders ACLs by resource pattern, then by principal, host, operation and permission.
+func Compare(a, b ACL) int {
+	return cmp.Or(ComparePatterns(a, b), cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Host, b.Host),
+		cmp.Compare(a.Operation, b.Operation), cmp.Compare(a.Permission, b.Permission))
+}
+
+// ComparePatterns orders ACLs by resource type, name and pattern type.
+func ComparePatterns(a, b ACL) int {
+	return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Pattern, b.Pattern))
 }
