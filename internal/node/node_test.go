@@ -347,6 +347,16 @@ func TestPanicClosesOnlyOneConnection(t *testing.T) {
 	}
 }
 
+// awaitCondition polls done until it returns true, and fails the test after testTimeout.
+func awaitCondition(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for ctx := testContext(t); !done(); time.Sleep(10 * time.Millisecond) {
+		if ctx.Err() != nil {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
 // createTopic creates a topic up front, for clients that do not retry.
 func createTopic(t *testing.T, addr, topic string) {
 	t.Helper()

@@ -438,28 +438,20 @@ func TestScrapeOfWaitingFetches(t *testing.T) {
 	createTopic(t, n.Addr(), "t")
 	done := make(chan int16, 1)
 	go func() { done <- fetchOnce(t, n, "t", 0, testTimeout) }()
-	for ctx := testContext(t); ; runtime.Gosched() {
-		m := scrape(t, n)
-		if m[`jocko_purgatory_requests{api="Fetch"}`] == 1 {
-			m.expect(t, samples{"jocko_requests_pending": 1, "jocko_responses_queued": 0})
-			break
-		}
-		if ctx.Err() != nil {
-			t.Fatal("timed out waiting for a pending fetch")
-		}
-	}
+	// A client may receive a response before the server counts it as written, so earlier requests may still be pending.
+	var m samples
+	awaitCondition(t, "the waiting fetch is the only pending request", func() bool {
+		m = scrape(t, n)
+		return m[`jocko_purgatory_requests{api="Fetch"}`] == 1 && m["jocko_requests_pending"] == 1
+	})
+	m.expect(t, samples{"jocko_responses_queued": 0})
 	if err := send(t, n, "t", 0); err != nil {
 		t.Fatal(err)
 	}
 	if code := <-done; code != 0 {
 		t.Errorf("fetch returned error code %d", code)
 	}
-	// The client may receive the response before the server counts it as written.
-	for ctx := testContext(t); scrape(t, n)["jocko_requests_pending"] != 0; runtime.Gosched() {
-		if ctx.Err() != nil {
-			t.Fatal("completed fetch is still reported as pending")
-		}
-	}
+	awaitCondition(t, "no request is pending", func() bool { return scrape(t, n)["jocko_requests_pending"] == 0 })
 	scrape(t, n).expect(t, samples{`jocko_purgatory_requests{api="Fetch"}`: 0})
 }
 

@@ -85,15 +85,6 @@ func (p *testPKI) awaitCertificate(addr string, validity time.Duration) (expiry 
 	return expiry
 }
 
-func awaitCondition(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for ctx := testContext(t); !done(); time.Sleep(10 * time.Millisecond) {
-		if ctx.Err() != nil {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}
-
 func TestDynamicKeystore(t *testing.T) {
 	t.Parallel()
 	p := newTestPKI(t)
