@@ -12,8 +12,8 @@ import (
 )
 
 func newCluster() *cobra.Command {
-	return commandGroup("cluster", "Inspect and manage the cluster", newClusterDescribe(),
-		newClusterVoters(), newClusterRemove(), newClusterRecover())
+	return commandGroup("cluster", "Inspect and manage the cluster", newClusterDescribe(), newClusterHealth(),
+		newClusterRebalance(), newClusterMoves(), newClusterUpgrade(), newClusterVoters(), newClusterRemove(), newClusterRecover())
 }
 
 func newClusterDescribe() *cobra.Command {

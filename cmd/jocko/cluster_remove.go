@@ -20,8 +20,8 @@ func newClusterRemove() *cobra.Command {
 metadata to it. Stop the node first. If it restarts with its data, it rejoins the cluster.
 
 The removal is rejected while any partition has a replica on the node, and the error lists those
-partitions. Reassign them first. --force leaves them under-replicated, and loses any records that
-exist only on this node.`,
+partitions. jocko broker decommission moves them, and also removes the node. --force leaves them
+under-replicated, and loses any records that exist only on this node.`,
 		Example: `  jocko cluster remove 3`,
 		Args:    cobra.MatchAll(requireArgs("NODE"), maxArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {

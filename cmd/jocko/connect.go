@@ -129,11 +129,16 @@ func (c *connection) admin(
 		return err
 	}
 	defer cl.Close()
+	return c.call(ctx, cl, f)
+}
+
+// call is like admin for a client that is already open.
+func (c *connection) call(ctx context.Context, cl *kgo.Client, f func(context.Context, client.Client) error) error {
 	deadline, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	adm := client.Wrap(cl)
 	adm.SetTimeoutMillis(c.timeoutMillis())
-	err = client.FlattenShardErrors(f(deadline, adm))
+	err := client.FlattenShardErrors(f(deadline, adm))
 	if errors.Is(err, client.ErrNoController) {
 		return fmt.Errorf("%w: %s", err, noMajority)
 	}

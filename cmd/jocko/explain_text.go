@@ -6,7 +6,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -72,7 +71,7 @@ func (t *topicForecast) retentionText() string {
 	if t.Retention == nil {
 		return "forever"
 	}
-	return humanDuration(t.history.Retention)
+	return config.HumanDuration(t.history.Retention)
 }
 
 func (t *topicForecast) describe() string {
@@ -133,7 +132,7 @@ func (t *topicForecast) describeTimeRetention() string {
 	if t.source.Age < 0 {
 		return ""
 	}
-	return "\nretention.ms would keep them for " + humanDuration(t.source.Age) + "."
+	return "\nretention.ms would keep them for " + config.HumanDuration(t.source.Age) + "."
 }
 
 // diskForecast is a disk's usage forecast. It is also the JSON output.
@@ -190,7 +189,7 @@ func (d *diskForecast) describe() string {
 func (d *diskForecast) describeForecast() string {
 	when := "It is at that limit now"
 	if d.fill.FullIn > 0 {
-		when = "It will reach that limit in about " + humanDuration(d.fill.FullIn)
+		when = "It will reach that limit in about " + config.HumanDuration(d.fill.FullIn)
 	}
 	switch {
 	case d.FullIn == nil:
@@ -201,25 +200,4 @@ func (d *diskForecast) describeForecast() string {
 		return when + ". The protected records will not fit: producers will be throttled, then rejected."
 	}
 	return when + ". From that point, new records displace the oldest records of the largest topics."
-}
-
-// humanDuration formats d rounded to its largest suitable unit.
-func humanDuration(d time.Duration) string {
-	for _, u := range []struct {
-		size, from time.Duration
-		name       string
-	}{
-		{365 * 24 * time.Hour, 2 * 365 * 24 * time.Hour, "years"},
-		{24 * time.Hour, 48 * time.Hour, "days"},
-		{time.Hour, 2 * time.Hour, "hours"},
-		{time.Minute, 2 * time.Minute, "minutes"},
-	} {
-		if d >= u.from {
-			return fmt.Sprintf("%d %s", int64(math.Round(float64(d)/float64(u.size))), u.name)
-		}
-	}
-	if d.Round(time.Second) == time.Second {
-		return "1 second"
-	}
-	return fmt.Sprintf("%d seconds", int64(math.Round(d.Seconds())))
 }

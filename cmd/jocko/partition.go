@@ -16,7 +16,8 @@ import (
 )
 
 func newPartition() *cobra.Command {
-	return commandGroup("partition", "Inspect partitions", newPartitionOffsets())
+	return commandGroup("partition", "Inspect and move partitions", newPartitionList(), newPartitionOffsets(),
+		newPartitionMove(), newPartitionElect())
 }
 
 type partitionOffsets struct {

@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
+	"math"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,6 +48,20 @@ func showProgress(w io.Writer, line func() string) (stop func()) {
 		close(done)
 		drawing.Wait()
 	})
+}
+
+// printAboveProgress prints a line that the progress line does not overwrite.
+func printAboveProgress(w io.Writer, line string) {
+	if isTerminal(w) {
+		line = "\r\x1b[K" + line
+	}
+	fmt.Fprintln(w, line)
+}
+
+// formatBar formats a fraction between 0 and 1 as a progress bar with a percentage.
+func formatBar(done float64) string {
+	const width = 20
+	return fmt.Sprintf("[%-*s] %3.0f%%", width, strings.Repeat("=", int(done*width)), math.Floor(100*done))
 }
 
 // formatRate formats throughput in bytes and records per second.

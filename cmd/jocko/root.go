@@ -23,7 +23,7 @@ error.`
 	addSection(root, "Run a broker", newServer(), newHealth())
 	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
 	addSection(root, "Manage a cluster", newTopic(), newPartition(), newRecords(), newGroup(), newTxn(), newConfig(),
-		newCluster())
+		newCluster(), newBroker())
 	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
 	addSection(root, "Troubleshoot", newAPIVersions(), newDumpLog(), newDumpMetadata())

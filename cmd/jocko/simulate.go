@@ -191,7 +191,7 @@ func printDisks(w io.Writer, disks []diskForecast) error {
 		d := &disks[i]
 		full := "never"
 		if d.FullIn != nil {
-			full = humanDuration(d.fill.FullIn)
+			full = config.HumanDuration(d.fill.FullIn)
 		}
 		rows = append(rows, []string{
 			strconv.Itoa(int(d.Broker)), strings.Join(d.Dirs, ","), config.HumanBytes(d.Used), config.HumanBytes(d.Ceiling),

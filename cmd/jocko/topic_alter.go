@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/client"
 )
 
@@ -16,15 +18,22 @@ type topicAlter struct {
 	unset      []string
 	validate   bool
 	force      force
+	factor     operation // --replication-factor
 }
 
 func newTopicAlter() *cobra.Command {
 	var c topicAlter
 	cmd := &cobra.Command{
 		Use:   "alter TOPIC...",
-		Short: "Add partitions to topics, and change their configs",
+		Short: "Add partitions to topics, and change their configs or replication factor",
+		Long: `Add partitions to topics, and change their configs or replication factor.
+
+--replication-factor adds or removes replicas of one topic, and cannot be combined with other changes.
+Nothing moves if there are too few brokers or too little space. With -1, the topic follows the
+cluster's default as the cluster grows.`,
 		Example: `  jocko topic alter orders --partitions 24
-  jocko topic alter orders --config retention.ms=1h --unset cleanup.policy`,
+  jocko topic alter orders --config retention.ms=1h --unset cleanup.policy
+  jocko topic alter orders --replication-factor 3`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
@@ -36,7 +45,12 @@ func newTopicAlter() *cobra.Command {
 	f.StringArrayVar(&c.unset, "unset", nil,
 		"topic config `key` to reset to its default; may be repeated")
 	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
-	cmd.MarkFlagsOneRequired("partitions", "config", "unset")
+	addFlagAliases(cmd, "validate-only", "dry-run")
+	f.Int16VarP(&c.factor.Factor, "replicas", "r", 0, "change the replication factor to this number, or to the default with -1")
+	addFlagAliases(cmd, "replicas", "replication-factor")
+	c.factor.conn, c.factor.format = &c.conn, &c.format
+	c.factor.addFlags(cmd, balance.ReplicationFactor)
+	cmd.MarkFlagsOneRequired("partitions", "config", "unset", "replicas", "cancel")
 	c.force.addFlag(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
@@ -46,6 +60,9 @@ func newTopicAlter() *cobra.Command {
 func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	if err := c.force.check("alter", topics...); err != nil {
 		return err
+	}
+	if f := cmd.Flags(); f.Changed("replicas") || c.factor.cancel || c.factor.detach || c.factor.ShortenRetention {
+		return c.changeFactor(cmd, topics)
 	}
 	set, err := parseSettings(c.configs)
 	if err != nil {
@@ -78,6 +95,23 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 		}, failed[t])
 	}
 	return changes.print(cmd, c.format)
+}
+
+// changeFactor changes the replication factor, or cancels that change.
+func (c *topicAlter) changeFactor(cmd *cobra.Command, topics []string) error {
+	o := &c.factor
+	switch {
+	case len(topics) > 1 || cmd.Flags().Changed("partitions") || len(c.configs)+len(c.unset) > 0:
+		return usagef("a replication factor change applies to one topic, and cannot be combined with other changes")
+	case !o.cancel && o.Factor < 1 && o.Factor != -1:
+		return usagef("--replication-factor: want a number above 0, or -1")
+	}
+	o.Topic, o.DryRun = topics[0], c.validate
+	done := fmt.Sprintf("%s has %s", o.Topic, client.Plural(int64(o.Factor), "replica"))
+	if o.Factor == -1 {
+		done = o.Topic + " has the default replication factor"
+	}
+	return o.run(cmd, "the replication factor change of "+o.Topic, done)
 }
 
 // addPartitions increases the partition count of each topic that is not in failed, and adds the broker's errors to

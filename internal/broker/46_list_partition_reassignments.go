@@ -7,8 +7,9 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// ListPartitionReassignments (key 46, KIP-455) lists the reassignments in progress.
-func (b *Broker) listPartitionReassignments(_ context.Context, rq *Request,
+// ListPartitionReassignments (key 46, KIP-455) lists the reassignments in progress. A request with Jocko's
+// Operation field is forwarded to the controller; see balance.Operation.
+func (b *Broker) listPartitionReassignments(ctx context.Context, rq *Request,
 	m *protocol.ListPartitionReassignmentsRequest,
 ) *protocol.ListPartitionReassignmentsResponse {
 	if code, text := rq.authError(toDescribeCluster); code != 0 {
@@ -22,6 +23,9 @@ func (b *Broker) listPartitionReassignments(_ context.Context, rq *Request,
 			resp.Topics = append(resp.Topics, out)
 		}
 		return resp
+	}
+	if len(m.Operation) > 0 {
+		return b.Controller.DescribeOperation(ctx, m)
 	}
 	return controller.ListPartitionReassignments(rq.Image, m)
 }

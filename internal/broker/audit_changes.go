@@ -33,8 +33,6 @@ func (b *Broker) logAuditedChange(rq *Request, request, response protocol.Messag
 		}
 	case *protocol.OffsetDeleteRequest:
 		b.logOffsetsDeleted(rq, m.GroupId, response.(*protocol.OffsetDeleteResponse))
-	case *protocol.AlterPartitionReassignmentsRequest:
-		b.logReassignments(rq, m, response.(*protocol.AlterPartitionReassignmentsResponse))
 	case *protocol.AlterReplicaLogDirsRequest:
 		b.logReplicaMoves(rq, m, response.(*protocol.AlterReplicaLogDirsResponse))
 	case *protocol.ElectLeadersRequest:

@@ -1,10 +1,12 @@
 package broker
 
 import (
+	"encoding/json"
 	"log/slog"
 	"slices"
 	"strings"
 
+	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -53,6 +55,13 @@ func (b *Broker) logChange(rq *Request, request, response protocol.Message) {
 		if response.(*protocol.UnregisterControllerResponse).ErrorCode == 0 {
 			b.changeLogger(rq).Warn("node removed from cluster", "node", m.ControllerId)
 		}
+	case *protocol.AlterPartitionReassignmentsRequest:
+		resp := response.(*protocol.AlterPartitionReassignmentsResponse)
+		if len(resp.Status) > 0 {
+			b.logOperation(rq, m.Operation)
+		} else if b.AuditChanges != nil {
+			b.logReassignments(rq, m, resp)
+		}
 	default:
 		if b.AuditChanges != nil {
 			b.logAuditedChange(rq, request, response)
@@ -67,6 +76,24 @@ func (b *Broker) changeLogger(rq *Request) *slog.Logger {
 		logger = b.AuditChanges.With("principal", rq.connection().principal.String())
 	}
 	return logger.With("client", rq.ClientID(), "address", rq.Conn.RemoteAddr().String())
+}
+
+// logOperation logs a balance.Operation that the controller accepted.
+func (b *Broker) logOperation(rq *Request, request []byte) {
+	var op balance.Operation
+	_ = json.Unmarshal(request, &op) // the controller has parsed it
+	fields := []any{"operation", string(op.Kind), "action", string(op.Action), "shorten_retention", op.ShortenRetention}
+	switch op.Kind {
+	case balance.Decommission, balance.Maintenance:
+		fields = append(fields, "broker", op.Broker)
+	case balance.ReplicationFactor:
+		fields = append(fields, "topic", op.Topic, "replication_factor", op.Factor)
+	case balance.Assignment:
+		fields = append(fields, "topic", op.Topic, "partition", op.Partition, "replicas", op.Replicas)
+	case balance.Rebalance:
+		fields = append(fields, "unpin", op.Unpin)
+	}
+	b.changeLogger(rq).Info("cluster operation requested", fields...)
 }
 
 func (b *Broker) logCreated(rq *Request, resp *protocol.CreateTopicsResponse) {

@@ -62,7 +62,7 @@ func (b *Broker) createInternal(ctx context.Context, rq *Request,
 		TimeoutMs: internalTopicTimeout,
 		Topics: []protocol.CreateTopicsRequestCreatableTopic{{
 			Name: t.name, NumPartitions: int32(t.partitions),
-			ReplicationFactor: int16(max(1, min(t.replicationFactor, rq.Image.BrokerCount()))),
+			ReplicationFactor: int16(max(1, min(t.replicationFactor, rq.Image.RemainingBrokerCount()))),
 		}},
 	}
 	for _, kv := range t.configs {

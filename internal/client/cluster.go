@@ -41,6 +41,15 @@ type Quorum struct {
 
 // DescribeCluster returns the cluster's brokers, features and metadata quorum.
 func DescribeCluster(ctx context.Context, adm Client) (*Cluster, error) {
+	d, err := describeBrokers(ctx, adm)
+	if err == nil {
+		d.Quorum = describeQuorum(ctx, adm)
+	}
+	return d, err
+}
+
+// describeBrokers is DescribeCluster without the quorum, and so does not wait for a controller.
+func describeBrokers(ctx context.Context, adm Client) (*Cluster, error) {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
 	resp, err := req.RequestWith(ctx, adm.Wire)
@@ -65,7 +74,6 @@ func DescribeCluster(ctx context.Context, adm Client) (*Cluster, error) {
 	if err := d.addVersions(ctx, adm); err != nil {
 		return nil, err
 	}
-	d.Quorum = describeQuorum(ctx, adm)
 	return d, nil
 }
 

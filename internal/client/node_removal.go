@@ -66,7 +66,7 @@ func (i removalImpact) check(node int32) error {
 			"records. Run the node until they are in sync", node, Plural(int64(i.onlyEligible), "partition"))
 	case i.total > 0:
 		reason = fmt.Sprintf("removing node %d would leave %s under-replicated; below min.insync.replicas, "+
-			"acks=all writes fail. Reassign its replicas first (kafka-reassign-partitions.sh), or replace it "+
+			"acks=all writes fail. Use `jocko broker decommission %[1]d` instead, or replace it "+
 			"with an empty node that has node.id=%[1]d", node, Plural(int64(i.total), "partition"))
 	default:
 		return nil

@@ -188,9 +188,6 @@ func (s *modelBuilder) addDir(d *LogDir) {
 	disk.Others = max(disk.Others, 0)
 }
 
-// minRateWindow is the shortest period over which a produce rate is averaged.
-const minRateWindow = time.Minute
-
 func (s *modelBuilder) addTopic(t *kadm.TopicDetail, overrides config.Map, oldest kadm.ListedOffsets) {
 	out := forecast.Topic{Name: t.Topic, Internal: t.IsInternal}
 	for _, p := range t.Partitions.Sorted() {
@@ -203,8 +200,7 @@ func (s *modelBuilder) addTopic(t *kadm.TopicDetail, overrides config.Map, oldes
 			}
 		}
 		if o, ok := oldest.Lookup(t.Topic, p.Partition); ok && o.Err == nil && o.Timestamp > 0 {
-			age := max(s.now.Sub(time.UnixMilli(o.Timestamp)), minRateWindow)
-			part.Rate = float64(largest) / age.Seconds()
+			part.Rate = retention.WriteRate(largest, s.now.Sub(time.UnixMilli(o.Timestamp)))
 		}
 		out.Partitions = append(out.Partitions, part)
 	}

@@ -28,6 +28,7 @@ type activeController struct {
 	checkNow  chan struct{}              // wakes the monitor immediately
 	checkSoon chan struct{}              // wakes the monitor within minCheckInterval
 	disks     atomic.Pointer[diskStates] // reported in heartbeats; nil before the first
+	balancer  *balancer
 }
 
 // An operation is a queued request. decide runs at most once, on the active controller's goroutine.
@@ -50,12 +51,14 @@ const (
 )
 
 func newActiveController(c *Controller, raftTerm uint64) *activeController {
-	return &activeController{
+	t := &activeController{
 		c: c, raftTerm: raftTerm, resigned: make(chan struct{}),
 		queue: make(chan *operation, maxQueued), priority: make(chan *operation, maxQueued),
 		ready: make(chan struct{}), sessions: newSessions(c.Session + confirmationTTL),
 		checkNow: make(chan struct{}, 1), checkSoon: make(chan struct{}, 1),
 	}
+	t.balancer = newBalancer(t)
+	return t
 }
 
 // run processes operations and monitors the brokers until leadership is lost or ctx is done.
@@ -66,6 +69,7 @@ func (t *activeController) run(ctx context.Context) {
 	defer cancel()
 	if !t.c.Standalone {
 		wg.Go(func() { t.monitor(ctx) })
+		wg.Go(func() { t.balancer.run(ctx) })
 	}
 	sweepInterval := config.TokenExpiryCheckIntervalMs.In(t.c.Broker(t.c.Log.Image()))
 	wg.Go(func() { t.sweepTokens(ctx, sweepInterval) })

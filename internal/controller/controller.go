@@ -66,9 +66,11 @@ type Options struct {
 	// Probe checks whether a broker's process is running. Only rpc.ErrDead is acted on, and it must mean that the
 	// process has fully exited. Probe must return when ctx is done. It is not called when Standalone is set.
 	Probe func(ctx context.Context, id metadata.BrokerID) error
-	// Nodes is used to query replicas' log end offsets before an unclean election. If it is nil, the first live
-	// replica in preference order is elected.
+	// Nodes is used to query replicas' log end offsets before an unclean election, and their sizes before a
+	// reassignment. If it is nil, the first live replica in preference order is elected, and all replicas fit.
 	Nodes rpc.Caller
+	// Quorum, if not nil, returns the state of the metadata quorum.
+	Quorum func() metadata.Quorum
 	// OnFailover, if not nil, receives the time from a failed broker's last heartbeat to the commit of its fencing.
 	OnFailover func(time.Duration)
 
@@ -223,7 +225,6 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideCreatePartitions)
 	handle(c, h, c.decideAlterConfigs)
 	handle(c, h, c.decideIncrementalAlterConfigs)
-	handle(c, h, c.decideReassignments)
 	handle(c, h, c.decideUpdateFeatures)
 	handle(c, h, decideUnregisterBroker)
 	handle(c, h, alterCredentials)
@@ -235,6 +236,8 @@ func (c *Controller) Register(h rpc.Handlers) {
 	handle(c, h, c.decideAssignReplicasToDirs)
 	handle(c, h, alterPartitions)
 	handle(c, h, alterClientQuotas)
+	h.Handle(protocol.AlterPartitionReassignments, c.handleAlterReassignments)
+	h.Handle(protocol.ListPartitionReassignments, c.handleListReassignments)
 	h.Handle(protocol.ElectLeaders, c.handleElectLeaders)
 	h.Handle((*protocol.BrokerRegistrationRequest)(nil).Key(), c.handleRegistration)
 	if c.Standalone {

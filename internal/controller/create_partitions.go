@@ -135,10 +135,14 @@ func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePar
 		return nil, err
 	}
 	var records []metadata.Record
+	var assigned []int32
 	for i, replicas := range added {
 		records = append(records, newPartition(img, t.ID, int32(have+i), replicas))
+		if q.Assignments != nil {
+			assigned = append(assigned, int32(have+i))
+		}
 	}
-	return records, nil
+	return append(records, pin(img, t.ID, assigned)...), nil
 }
 
 // addedReplicas returns the replicas of the new partitions: the request's assignments or, without them, a placement
@@ -157,7 +161,7 @@ func addedReplicas(img *metadata.Image, t *metadata.Topic,
 	}
 	var out [][]metadata.BrokerID
 	for i := range q.Assignments {
-		replicas, err := checkReplicas(img, q.Assignments[i].BrokerIds)
+		replicas, err := checkReplicas(img, q.Assignments[i].BrokerIds, nil)
 		if err != nil {
 			return nil, err
 		}

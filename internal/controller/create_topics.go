@@ -208,6 +208,7 @@ func createTopic(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTo
 	for p, replicas := range assignment {
 		records = append(records, newPartition(img, id, int32(p), replicas))
 	}
+	records = append(records, newTopicIntent(img, id, t)...)
 	return records, createdTopic(t.Name, id, len(assignment), len(assignment[0]),
 		createdConfigs(values(configs), broker, len(assignment[0]))), nil
 }

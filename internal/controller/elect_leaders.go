@@ -151,6 +151,9 @@ func electLeader(img *metadata.Image, s *diskStates, topic string, index int32,
 	if !slices.Contains(p.ISR, preferred) || !alive(img, preferred) {
 		return nil, protocol.ErrPreferredLeaderNotAvailable
 	}
+	if inMaintenance(img, preferred) {
+		return nil, protocol.Reject(protocol.ErrPreferredLeaderNotAvailable, fmt.Sprintf("Broker %d is in maintenance.", preferred))
+	}
 	if s.rejectsWrites(img, p, preferred) {
 		return nil, protocol.Reject(protocol.ErrPreferredLeaderNotAvailable, fmt.Sprintf(
 			"The disk of broker %d is full, so it would reject produce requests.", preferred))

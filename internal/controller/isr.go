@@ -184,16 +184,22 @@ func inOnlineDirOf(b *metadata.Broker) func(*metadata.Partition) bool {
 	}
 }
 
-// firstAlive returns the first live member of isr in preference order, or NoLeader.
+// firstAlive returns the first live member of isr in preference order, or NoLeader. Brokers in maintenance come
+// last.
 func firstAlive(img *metadata.Image, p *metadata.Partition,
 	isr []metadata.BrokerID,
 ) metadata.BrokerID {
+	fallback := metadata.NoLeader
 	for _, b := range p.Replicas {
-		if slices.Contains(isr, b) && alive(img, b) {
+		switch {
+		case !slices.Contains(isr, b) || !alive(img, b):
+		case !inMaintenance(img, b):
 			return b
+		case fallback == metadata.NoLeader:
+			fallback = b
 		}
 	}
-	return metadata.NoLeader
+	return fallback
 }
 
 func alive(img *metadata.Image, id metadata.BrokerID) bool {

@@ -13,23 +13,34 @@ import (
 // an operation needs a higher one and every node supports it (decision 0034).
 const JockoVersion = "jocko.version"
 
-// securityLevel is the level of JockoVersion that adds records for ACLs, SCRAM credentials, delegation tokens and
-// client quotas.
-const securityLevel = 1
+// The levels of JockoVersion.
+const (
+	securityLevel = 1 // adds records for ACLs, SCRAM credentials, delegation tokens and client quotas
+	intentLevel   = 2 // adds the balancer's intents
+)
 
 // requireSecurityRecords returns UNSUPPORTED_VERSION if the cluster has a node that may be unable to apply security
 // records. An operation must call it before generating one.
 func requireSecurityRecords(img *metadata.Image) error {
-	if img.Feature(JockoVersion) >= securityLevel {
+	return requireLevel(img, securityLevel, "ACLs, SCRAM users, delegation tokens and quotas")
+}
+
+// requireIntentRecords is like requireSecurityRecords for intent records.
+func requireIntentRecords(img *metadata.Image) error {
+	return requireLevel(img, intentLevel, "Decommissioning, maintenance, rebalancing and replication factor changes")
+}
+
+func requireLevel(img *metadata.Image, level int16, features string) error {
+	if img.Feature(JockoVersion) >= level {
 		return nil
 	}
-	id, found := nodeWithoutLevel(img, securityLevel)
+	id, found := nodeWithoutLevel(img, level)
 	if !found {
 		return nil
 	}
 	return protocol.Reject(protocol.ErrUnsupportedVersion, fmt.Sprintf(
-		"ACLs, SCRAM users, delegation tokens and quotas need %s %d, which node %d does not support. "+
-			"Upgrade and start that node, or remove it from the cluster.", JockoVersion, securityLevel, id))
+		"%s need %s %d, which node %d does not support. Upgrade and start that node, or remove it from the cluster.",
+		features, JockoVersion, level, id))
 }
 
 // nodeWithoutLevel returns a node that is not known to support a level of JockoVersion. Offline nodes count, and so
@@ -52,9 +63,14 @@ func nodeWithoutLevel(img *metadata.Image, level int16) (id metadata.BrokerID, f
 
 // withRequiredLevel returns records, preceded by a record that raises JockoVersion if they need it.
 func withRequiredLevel(img *metadata.Image, records []metadata.Record) []metadata.Record {
-	if img.Feature(JockoVersion) >= securityLevel || !slices.ContainsFunc(records, metadata.IsSecurityRecord) {
+	var level int16
+	switch current := img.Feature(JockoVersion); {
+	case current < intentLevel && slices.ContainsFunc(records, metadata.IsIntentRecord):
+		level = intentLevel
+	case current < securityLevel && slices.ContainsFunc(records, metadata.IsSecurityRecord):
+		level = securityLevel
+	default:
 		return records
 	}
-	level := &protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: securityLevel}
-	return append([]metadata.Record{level}, records...)
+	return append([]metadata.Record{&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: level}}, records...)
 }

@@ -97,14 +97,14 @@ func allowsUnclean(img *metadata.Image, t *metadata.Topic, broker config.Lookup)
 const maxLeaderMoves = 500
 
 // electPreferredLeaders returns elections of the preferred replicas that are in the ISR, have free disk space and
-// are not already the leader.
+// are neither in maintenance nor already the leader.
 func electPreferredLeaders(img *metadata.Image, s *diskStates) (records []metadata.Record) {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			preferred := p.Replicas[0]
 			if p.Leader == metadata.NoLeader || p.Leader == preferred || len(records) == maxLeaderMoves ||
 				!slices.Contains(p.ISR, preferred) || !alive(img, preferred) ||
-				s.rejectsWrites(img, p, preferred) {
+				s.rejectsWrites(img, p, preferred) || inMaintenance(img, preferred) {
 				continue
 			}
 			records = append(records, &protocol.PartitionChangeRecord{
@@ -118,8 +118,7 @@ func electPreferredLeaders(img *metadata.Image, s *diskStates) (records []metada
 // missingDirTimeout is how long an offline partition waits for the missing log directory of a former ISR member.
 const missingDirTimeout = 30 * time.Second
 
-// maintenance runs the active controller's background work: elections and raising the replication factor of internal
-// topics. At most one operation is in flight.
+// maintenance runs the active controller's background elections. At most one operation is in flight.
 type maintenance struct {
 	waitingSince      time.Time   // when partitions began waiting for missing directories, or zero
 	checkedIndex      uint64      // index of the last image that needed no work
@@ -162,10 +161,8 @@ func (u *maintenance) check(ctx context.Context, t *activeController, img *metad
 			u.enqueue(t, t.moveLeadersOffBadDisks)
 			return
 		}
-		if len(lowRFTopics(img, broker, s)) > 0 {
-			u.enqueue(t, func(img *metadata.Image) []metadata.Record {
-				return raiseInternalTopicRF(img, t.c.Broker(img), newPlacer(img, t.c.Rand, t.disks.Load()))
-			})
+		if len(moveLeadersOffMaintenance(img, s)) > 0 {
+			u.enqueue(t, func(img *metadata.Image) []metadata.Record { return moveLeadersOffMaintenance(img, t.disks.Load()) })
 			return
 		}
 		u.checkedIndex, u.checkedDisks, u.rebalanceInterval = img.Index(), s, balanceInterval(broker)

@@ -101,8 +101,11 @@ func (t *activeController) suspect(id metadata.BrokerID) {
 
 func (t *activeController) triggerCheck() { signal(t.checkNow) }
 
-// scheduleCheck notifies the monitor that the image or the brokers' disk state changed.
-func (t *activeController) scheduleCheck() { signal(t.checkSoon) }
+// scheduleCheck notifies the monitor and the balancer that the image or the brokers' disk state changed.
+func (t *activeController) scheduleCheck() {
+	signal(t.checkSoon)
+	signal(t.balancer.changed)
+}
 
 func signal(c chan<- struct{}) {
 	select {

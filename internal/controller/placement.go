@@ -17,7 +17,7 @@ import (
 // the topic it prefers the one with the lowest cluster-wide load, so that a new broker fills up. Leaders and
 // followers alternate racks.
 type placer struct {
-	brokers []*candidate // usable brokers in rack-alternating order, then full, then fenced ones
+	brokers []*candidate // usable brokers in rack-alternating order, then full or in maintenance, then fenced
 	usable  int          // number of usable brokers
 	start   int          // start index for breaking ties
 	placed  int          // partitions placed so far
@@ -42,10 +42,10 @@ func newPlacer(img *metadata.Image, r *rand.Rand, s *diskStates) *placer {
 			c.rack = *b.Rack
 		}
 		switch {
-		case isCordoned(b):
+		case isCordoned(b), img.BrokerIntent(b.ID).Decommission:
 		case b.Fenced || b.InControlledShutdown:
 			fenced = append(fenced, c)
-		case s.isFull(b):
+		case s.isFull(b), inMaintenance(img, b.ID):
 			full = append(full, c)
 		default:
 			p.brokers = append(p.brokers, c)
@@ -109,31 +109,6 @@ func (p *placer) placePartition(n int) []metadata.BrokerID {
 		b.all = b.all.With(i)
 		b.topic = b.topic.With(i)
 	}
-	return out
-}
-
-// addReplicas extends a partition's replica list to n, as far as usable brokers allow.
-func (p *placer) addReplicas(replicas []metadata.BrokerID, n int) []metadata.BrokerID {
-	var chosen []*candidate
-	leaderIndex := 0
-	for _, id := range replicas {
-		if at := slices.IndexFunc(p.brokers, func(s *candidate) bool { return s.id == id }); at >= 0 {
-			chosen = append(chosen, p.brokers[at])
-			if id == replicas[0] && at < p.usable {
-				leaderIndex = at
-			}
-		}
-	}
-	out := slices.Clone(replicas)
-	for range min(n, p.usable) - len(replicas) {
-		b := p.chooseFollower(leaderIndex, chosen)
-		if slices.Contains(chosen, b) {
-			break // no usable broker is left
-		}
-		b.all, b.topic = b.all.With(len(out)), b.topic.With(len(out))
-		chosen, out = append(chosen, b), append(out, b.id)
-	}
-	p.placed++
 	return out
 }
 
@@ -209,7 +184,7 @@ func assign(img *metadata.Image, t *protocol.CreateTopicsRequestCreatableTopic,
 	}
 	switch {
 	case rf == -1:
-		rf = config.ReplicationFactor(broker, img.BrokerCount())
+		rf = config.ReplicationFactor(broker, img.RemainingBrokerCount())
 	case rf <= 0:
 		return nil, protocol.Reject(protocol.ErrInvalidReplicationFactor,
 			"Replication factor must be larger than 0, or -1 to use the default value.")
@@ -276,7 +251,7 @@ func manualAssignment(img *metadata.Image,
 				fmt.Sprintf("Found multiple manual partition assignments for partition %d",
 					a.PartitionIndex))
 		}
-		replicas, err := checkReplicas(img, a.BrokerIds)
+		replicas, err := checkReplicas(img, a.BrokerIds, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -298,8 +273,8 @@ func replicaCountError(n, others int) error {
 			others))
 }
 
-// checkReplicas validates a manually assigned replica list.
-func checkReplicas(img *metadata.Image, ids []int32) ([]metadata.BrokerID, error) {
+// checkReplicas validates a manually assigned replica list. current is the list that it replaces, or nil.
+func checkReplicas(img *metadata.Image, ids []int32, current []metadata.BrokerID) ([]metadata.BrokerID, error) {
 	if len(ids) == 0 {
 		return nil, protocol.Reject(protocol.ErrInvalidReplicaAssignment,
 			"The manual partition assignment includes an empty replica list.")
@@ -319,6 +294,10 @@ func checkReplicas(img *metadata.Image, ids []int32) ([]metadata.BrokerID, error
 		if isCordoned(known) {
 			return nil, protocol.Reject(protocol.ErrInvalidReplicaAssignment,
 				fmt.Sprintf("The manual partition assignment includes broker %d, but all its log directories are cordoned.", id))
+		}
+		if img.BrokerIntent(b).Decommission && !slices.Contains(current, b) {
+			return nil, protocol.Reject(protocol.ErrInvalidReplicaAssignment,
+				fmt.Sprintf("The manual partition assignment includes broker %d, but it is being decommissioned.", id))
 		}
 		out = append(out, b)
 	}

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
@@ -32,13 +33,8 @@ func rejectReassignments(m *protocol.AlterPartitionReassignmentsRequest,
 	}
 }
 
-func (c *Controller) decideReassignments(img *metadata.Image,
-	m *protocol.AlterPartitionReassignmentsRequest,
-) ([]metadata.Record, *protocol.AlterPartitionReassignmentsResponse) {
-	return alterPartitionReassignments(img, m, c.Broker(img))
-}
-
-// alterPartitionReassignments processes an AlterPartitionReassignments request.
+// alterPartitionReassignments processes an AlterPartitionReassignments request. The partitions that it assigns are
+// pinned.
 func alterPartitionReassignments(img *metadata.Image,
 	m *protocol.AlterPartitionReassignmentsRequest, broker config.Lookup) ([]metadata.Record,
 	*protocol.AlterPartitionReassignmentsResponse,
@@ -48,6 +44,7 @@ func alterPartitionReassignments(img *metadata.Image,
 		Responses:                    []protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{},
 	}
 	var records []metadata.Record
+	assigned := make(map[string][]int32)
 	for i := range m.Topics {
 		t := &m.Topics[i]
 		out := protocol.AlterPartitionReassignmentsResponseReassignableTopicResponse{Name: t.Name}
@@ -56,6 +53,9 @@ func alterPartitionReassignments(img *metadata.Image,
 			record, err := reassign(img, t.Name, q, m.AllowReplicationFactorChange, broker)
 			if record != nil {
 				records = append(records, record)
+			}
+			if err == nil {
+				assigned[t.Name] = append(assigned[t.Name], q.PartitionIndex)
 			}
 			code, text := protocol.CodeAndText(err)
 			out.Partitions = append(out.Partitions,
@@ -67,6 +67,9 @@ func alterPartitionReassignments(img *metadata.Image,
 	}
 	if err := checkRecords(len(records), encodedSize(records)); err != nil {
 		return nil, rejectReassignments(m, err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(assigned)) {
+		records = append(records, pin(img, img.Topic(name).ID, assigned[name])...)
 	}
 	return records, resp
 }
@@ -94,6 +97,13 @@ func reassign(img *metadata.Image, topic string,
 	if err != nil {
 		return nil, err
 	}
+	return startReassignment(img, t, p, target, broker)
+}
+
+// startReassignment is reassign for a validated target.
+func startReassignment(img *metadata.Image, t *metadata.Topic, p *metadata.Partition, target []metadata.BrokerID,
+	broker config.Lookup,
+) (metadata.Record, error) {
 	before := minus(p.Replicas, p.Adding)
 	adding, removing := minus(target, before), minus(before, target)
 	replicas := slices.Concat(target, removing)
@@ -137,7 +147,7 @@ func targetReplicas(img *metadata.Image, p *metadata.Partition, ids []int32,
 		}
 		return minus(p.Replicas, p.Adding), nil
 	}
-	target, err := checkReplicas(img, ids)
+	target, err := checkReplicas(img, ids, p.Replicas)
 	if current := len(p.Replicas) - len(p.Removing); err == nil && !allowChange && len(target) != current {
 		err = protocol.Reject(protocol.ErrInvalidReplicationFactor,
 			fmt.Sprintf("The replication factor is changed from %d to %d", current, len(target)))
@@ -146,6 +156,14 @@ func targetReplicas(img *metadata.Image, p *metadata.Partition, ids []int32,
 }
 
 func isReassigning(p *metadata.Partition) bool { return len(p.Adding)+len(p.Removing) > 0 }
+
+// targetOf returns the replicas that p has once its reassignment, if any, has finished. The caller must not modify them.
+func targetOf(p *metadata.Partition) []metadata.BrokerID {
+	if len(p.Removing) == 0 {
+		return p.Replicas
+	}
+	return minus(p.Replicas, p.Removing)
+}
 
 // completeReassignments returns the records that complete reassignments whose target replicas are all in the ISR. It
 // examines the partitions in changes; next is the image after those changes.
@@ -161,7 +179,7 @@ func completeReassignments(next *metadata.Image, changes []metadata.Record) (rec
 			continue
 		}
 		p := t.Partitions[r.PartitionId]
-		target := minus(p.Replicas, p.Removing)
+		target := targetOf(p)
 		if !isReassigning(p) || seen[p] || p.Leader == metadata.NoLeader || len(minus(target, p.ISR)) > 0 {
 			continue
 		}

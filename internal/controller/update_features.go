@@ -28,7 +28,7 @@ type Feature struct {
 var Features = []Feature{
 	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
-	{JockoVersion, 0, securityLevel, securityLevel},
+	{JockoVersion, 0, intentLevel, intentLevel},
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
 	{"share.version", 0, 0, 0},

@@ -45,6 +45,7 @@ type Monitor struct {
 	history  *history
 	report   atomic.Pointer[Report]
 	isolator commitlog.Isolator
+	usage    usageCache
 
 	// mu is held for a whole pass, including I/O, and guards the fields below.
 	mu       sync.Mutex
@@ -62,16 +63,18 @@ func New(o Options) *Monitor {
 		Options: o, history: newHistory(o.Logger), disks: make(map[string]*diskState),
 		logs: make(map[*commitlog.Log]*logState), ramps: make(map[metadata.TopicID]*retention.Ramp),
 	}
-	m.isolator.Timeout = diskTimeout
+	m.isolator.Timeout, m.usage.isolator.Timeout = diskTimeout, diskTimeout/4
+	m.usage.logs = make(map[*commitlog.Log]logUsage)
 	disks := o.Dirs.Disks()
 	m.restore(disks)
 	m.report.Store(newReport(disks))
 	return m
 }
 
-// Register installs the handlers for requests from other brokers' monitors.
+// Register installs the handlers for requests from other brokers' monitors and from the controller.
 func (m *Monitor) Register(h rpc.Handlers) {
 	h.Handle(protocol.DeleteRecords, m.handleDeleteRecords)
+	h.Handle(protocol.DescribeReplicaUsage, m.handleDescribeReplicaUsage)
 	h.Handle(protocol.CountUnreadOffsets, m.handleCountUnreadOffsets)
 }
 

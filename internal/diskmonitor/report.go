@@ -25,8 +25,10 @@ type Report struct {
 type Disk struct {
 	Dirs    []string
 	Ceiling int64 // as total usage, other files included
-	Others  int64
-	Excess  int64 // retention.Outcome.Excess
+	// LogLimit and CopyLimit are the sizes of the logs at the ceiling, and up to which new replicas are copied.
+	LogLimit, CopyLimit int64
+	Others              int64
+	Excess              int64 // retention.Outcome.Excess
 	// FullIn is the number of seconds until the ceiling is reached at the last hour's rate, or +Inf.
 	FullIn float64
 	Status retention.DiskStatus // without Deletions
@@ -129,6 +131,7 @@ func (s *snapshot) describeDisk(d *diskState, outcome *retention.Outcome) Disk {
 	}
 	out := Disk{
 		Dirs: d.Dirs, Ceiling: d.model.Limit(), Others: d.model.Others, Excess: outcome.Excess, FullIn: math.Inf(1),
+		LogLimit: d.model.LogLimit(), CopyLimit: d.model.Thresholds().NewReplica,
 		Status: retention.DiskStatus{
 			Overhead: d.model.Overhead, Baseline: d.model.Baseline, Throttle: outcome.Throttle,
 			Rejecting: d.rejecting, Cause: cause.Kind, CauseBytes: cause.Bytes,

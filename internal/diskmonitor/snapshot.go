@@ -13,6 +13,7 @@ import (
 
 // snapshot is the planner's input, with the objects that its indexes refer to.
 type snapshot struct {
+	image  *metadata.Image
 	state  retention.State
 	disks  []*diskState
 	logs   []*logState
@@ -96,7 +97,7 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	img := m.Store.Image()
 	broker := m.Broker(img)
 	logs := m.measureLogs(img, broker)
-	s := &snapshot{shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
+	s := &snapshot{image: img, shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
 	s.state.Now = m.Now().UnixMilli()
 	s.logs, s.state.Logs = make([]*logState, 0, len(logs)), make([]retention.Log, 0, len(logs))
 	disks, diskOfDir := m.Dirs.Disks(), make(map[string]int)
@@ -171,7 +172,7 @@ func (s *snapshot) addLog(l *logState, disk int, self metadata.BrokerID) retenti
 		l.isNew, log.Lag = false, 0
 	}
 	switch {
-	case s.shortenForCatchUp:
+	case s.shortenForCatchUp, slices.Contains(p.Adding, self) && s.image.MayShortenRetention(l.topicID, p):
 	case l.isNew || slices.Contains(p.Adding, self):
 		log.Role = retention.New
 	case !l.inISR && !s.disks[disk].boundsRetention():

@@ -41,11 +41,12 @@ var mayImport = map[string][]string{
 	"internal/client": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl",
 		"internal/config", "internal/pool", "internal/protocol", "internal/record", "internal/retention",
-		"internal/retention/forecast",
+		"internal/retention/forecast", "internal/balance",
 	},
 
 	"internal/retention":          {"internal/config"},
 	"internal/retention/forecast": {"internal/retention"},
+	"internal/balance":            {"internal/config", "internal/retention"},
 	"internal/diskmonitor": {
 		"internal/rpc", "internal/commitlog", "internal/config", "internal/coordinator/group", "internal/metadata",
 		"internal/protocol", "internal/record", "internal/replica", "internal/retention", "internal/vfs",
@@ -79,7 +80,7 @@ var mayImport = map[string][]string{
 		"internal/auth", "internal/auth/acl",
 		"internal/rpc",
 		"internal/config", "internal/metadata", "internal/protocol", "internal/timing",
-		"internal/retention",
+		"internal/retention", "internal/balance",
 	},
 
 	"internal/coordinator": {
@@ -114,7 +115,7 @@ var mayImport = map[string][]string{
 		"internal/commitlog", "internal/config", "internal/controller", "internal/coordinator",
 		"internal/coordinator/group",
 		"internal/coordinator/txn", "internal/metadata", "internal/metrics", "internal/pool",
-		"internal/protocol", "internal/record", "internal/replica", "internal/server",
+		"internal/protocol", "internal/record", "internal/replica", "internal/server", "internal/balance",
 	},
 	"internal/ops": {},
 	"internal/node": {
@@ -162,7 +163,7 @@ var mayImport = map[string][]string{
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",
-		"internal/retention", "internal/vfs",
+		"internal/retention", "internal/vfs", "internal/balance",
 	},
 }
 

@@ -86,6 +86,9 @@ func (b *builder) apply(r Record) error {
 		b.image.nextProducerID = max(b.image.nextProducerID, r.NextProducerId)
 		return nil
 	}
+	if IsIntentRecord(r) {
+		return b.applyIntent(r)
+	}
 	return b.applySecurity(r)
 }
 
@@ -96,13 +99,15 @@ func (b *builder) edit(id TopicID) (*Topic, error) {
 	}
 	before := b.image.TopicByID(id)
 	if before == nil {
-		return nil, fmt.Errorf("topic %v does not exist", id)
+		return nil, unknownTopicError(id)
 	}
 	t := &Topic{Name: before.Name, ID: id, Partitions: slices.Clone(before.Partitions)}
 	b.topics[id] = t
 	b.touched.topic(id, before)
 	return t, nil
 }
+
+func unknownTopicError(id TopicID) error { return fmt.Errorf("topic %v does not exist", id) }
 
 // flush inserts the edited topics into the image.
 func (b *builder) flush() {
@@ -139,6 +144,7 @@ func (b *builder) removeTopic(r *protocol.RemoveTopicRecord) error {
 	}
 	b.image.topics = b.image.topics.Delete(t.Name)
 	b.image.byID = b.image.byID.Delete(t.ID)
+	b.image.topicIntents = b.image.topicIntents.Delete(t.ID)
 	if res := (Resource{TopicResource, t.Name}); b.image.Config(res) != nil {
 		b.image.configs = b.image.configs.Delete(resourceKey(res))
 		b.touched.configs[res] = true
@@ -154,9 +160,9 @@ func (b *builder) partition(r *protocol.PartitionRecord) error {
 	p := &Partition{
 		ID: r.PartitionId, Leader: BrokerID(r.Leader),
 		LeaderEpoch: record.LeaderEpoch(r.LeaderEpoch), PartitionEpoch: r.PartitionEpoch,
-		Replicas: brokerIDs(r.Replicas), ISR: brokerIDs(r.Isr),
-		ELR: brokerIDs(r.EligibleLeaderReplicas), LastKnownELR: brokerIDs(r.LastKnownElr),
-		Adding: brokerIDs(r.AddingReplicas), Removing: brokerIDs(r.RemovingReplicas),
+		Replicas: BrokerIDs(r.Replicas), ISR: BrokerIDs(r.Isr),
+		ELR: BrokerIDs(r.EligibleLeaderReplicas), LastKnownELR: BrokerIDs(r.LastKnownElr),
+		Adding: BrokerIDs(r.AddingReplicas), Removing: BrokerIDs(r.RemovingReplicas),
 		Dirs:       slices.Clone(r.Directories),
 		Recovering: r.LeaderRecoveryState == 1,
 	}
@@ -211,7 +217,7 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 	}
 	if r.Replicas != nil {
 		b.load(t.Partitions[r.PartitionId], -1)
-		p.Replicas = brokerIDs(r.Replicas)
+		p.Replicas = BrokerIDs(r.Replicas)
 		b.load(&p, 1)
 	}
 	setIfPresent(&p.ISR, r.Isr)
@@ -228,7 +234,7 @@ func (b *builder) partitionChange(r *protocol.PartitionChangeRecord) error {
 
 func setIfPresent(field *[]BrokerID, ids []int32) {
 	if ids != nil {
-		*field = brokerIDs(ids)
+		*field = BrokerIDs(ids)
 	}
 }
 
@@ -321,7 +327,8 @@ func registeredBroker(r *protocol.RegisterBrokerRecord) *Broker {
 	return br
 }
 
-func brokerIDs(ids []int32) []BrokerID {
+// BrokerIDs converts broker IDs from their wire type. The result is never nil.
+func BrokerIDs(ids []int32) []BrokerID {
 	out := make([]BrokerID, len(ids))
 	for i, id := range ids {
 		out[i] = BrokerID(id)

@@ -163,6 +163,7 @@ type Image struct {
 	partitions     int
 	loads          map[BrokerID]Load // immutable
 	security
+	intents
 }
 
 // Load counts the partitions assigned to a broker.
@@ -191,6 +192,7 @@ func Empty() *Image {
 		features:      immutable.NewSortedMap[string, int16](nil),
 		featuresEpoch: -1,
 		security:      emptySecurity(),
+		intents:       emptyIntents(),
 	}
 }
 
@@ -238,6 +240,17 @@ func (i *Image) Brokers() iter.Seq[*Broker] { return values(i.brokers) }
 
 // Load returns the load assigned to a broker, whether or not it is registered.
 func (i *Image) Load(id BrokerID) Load { return i.loads[id] }
+
+// BrokersWithReplicas returns the IDs in all replica lists, in ascending order.
+func (i *Image) BrokersWithReplicas() (ids []BrokerID) {
+	for id, load := range i.loads {
+		if load.Replicas > 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
 
 // BrokerCount returns the number of registered brokers, including fenced ones.
 func (i *Image) BrokerCount() int { return i.brokers.Len() }

@@ -170,15 +170,16 @@ func (n *Node) build(comps *components) {
 	}
 	n.replicas = replica.New(options)
 	comps.add("replicas", nil, n.replicas.Close)
+	if n.peers == nil {
+		n.transport = rpc.NewLocal(n.store)
+	}
 	n.controller = controller.New(controller.Options{
 		Standalone: n.peers == nil, Session: session, Probe: n.peers.probe, Nodes: n.transport,
 		Log: n.raft, Broker: n.brokerConfig, Logger: logger, NewID: n.newID, OnFailover: n.metadata.failover.Observe,
 		Now: n.env.Now, Rand: n.random.placement, Space: func() controller.Space { return diskSpace(n) },
+		Quorum: quorum{n}.Status,
 	})
 	n.raft.OnLeadership(n.controller.SetLeadership)
-	if n.peers == nil {
-		n.transport = rpc.NewLocal(n.store)
-	}
 	n.controller.Register(n.transport)
 	n.controllerClient = controller.NewClient(n.transport, n.store, n.raft.LeaderID, n.newID)
 	ids := controller.NewProducerIDs(n.controllerClient)

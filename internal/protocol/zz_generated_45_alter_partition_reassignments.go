@@ -7,6 +7,8 @@ type AlterPartitionReassignmentsRequest struct {
 	TimeoutMs                    int32                                                 // v0+, default 60000
 	AllowReplicationFactorChange bool                                                  // v1+, default true
 	Topics                       []AlterPartitionReassignmentsRequestReassignableTopic // v0+
+	// Jocko extension: a balance.Operation that changes something, as JSON. Topics must then be empty.
+	Operation []byte // v0+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -48,7 +50,16 @@ func (m *AlterPartitionReassignmentsRequest) encode(e *Encoder, version int16) {
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Operation) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Operation) > 0 {
+		at := e.beginTag(1000)
+		e.bytes(true, false, m.Operation)
+		e.endTag(at)
+	}
 }
 
 func (m *AlterPartitionReassignmentsRequest) decode(d *Decoder, version int16) {
@@ -59,7 +70,17 @@ func (m *AlterPartitionReassignmentsRequest) decode(d *Decoder, version int16) {
 		m.AllowReplicationFactorChange = true
 	}
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 3), version)
-	d.skipTags()
+	m.Operation = nil
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Operation = d.bytes(true, false)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // AlterPartitionReassignmentsRequestReassignableTopic is part of AlterPartitionReassignmentsRequest.
@@ -119,6 +140,8 @@ type AlterPartitionReassignmentsResponse struct {
 	ErrorCode                    int16                                                          // v0+
 	ErrorMessage                 *string                                                        // v0+, nullable
 	Responses                    []AlterPartitionReassignmentsResponseReassignableTopicResponse // v0+
+	// Jocko extension: the balance.Status of Operation, as JSON.
+	Status []byte // v0+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -162,7 +185,16 @@ func (m *AlterPartitionReassignmentsResponse) encode(e *Encoder, version int16) 
 	for i := range m.Responses {
 		m.Responses[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Status) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Status) > 0 {
+		at := e.beginTag(1000)
+		e.bytes(true, false, m.Status)
+		e.endTag(at)
+	}
 }
 
 func (m *AlterPartitionReassignmentsResponse) decode(d *Decoder, version int16) {
@@ -175,7 +207,17 @@ func (m *AlterPartitionReassignmentsResponse) decode(d *Decoder, version int16) 
 	m.ErrorCode = d.Int16()
 	m.ErrorMessage = d.nullString(true, true, m.ErrorMessage)
 	m.Responses = decodeStructs(d, m.Responses, d.arrayLen(true, false, 3), version)
-	d.skipTags()
+	m.Status = nil
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Status = d.bytes(true, false)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // AlterPartitionReassignmentsResponseReassignableTopicResponse is part of AlterPartitionReassignmentsResponse.

@@ -6,6 +6,8 @@ package protocol
 type ListPartitionReassignmentsRequest struct {
 	TimeoutMs int32                                                               // v0+, default 60000
 	Topics    []ListPartitionReassignmentsRequestListPartitionReassignmentsTopics // v0+, nullable
+	// Jocko extension: a balance.Operation that changes nothing, as JSON. Topics is then ignored.
+	Operation []byte // v0+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -44,13 +46,32 @@ func (m *ListPartitionReassignmentsRequest) encode(e *Encoder, version int16) {
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Operation) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Operation) > 0 {
+		at := e.beginTag(1000)
+		e.bytes(true, false, m.Operation)
+		e.endTag(at)
+	}
 }
 
 func (m *ListPartitionReassignmentsRequest) decode(d *Decoder, version int16) {
 	m.TimeoutMs = d.Int32()
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, true, 3), version)
-	d.skipTags()
+	m.Operation = nil
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Operation = d.bytes(true, false)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ListPartitionReassignmentsRequestListPartitionReassignmentsTopics is part of ListPartitionReassignmentsRequest.
@@ -83,6 +104,8 @@ type ListPartitionReassignmentsResponse struct {
 	ErrorCode      int16                                                        // v0+
 	ErrorMessage   *string                                                      // v0+, nullable
 	Topics         []ListPartitionReassignmentsResponseOngoingTopicReassignment // v0+
+	// Jocko extension: the balance.Status of Operation, as JSON.
+	Status []byte // v0+, tag 1000
 }
 
 // Default sets every field to Kafka's default.
@@ -123,7 +146,16 @@ func (m *ListPartitionReassignmentsResponse) encode(e *Encoder, version int16) {
 	for i := range m.Topics {
 		m.Topics[i].encode(e, version)
 	}
-	e.UVarint(0)
+	tags := uint32(0)
+	if len(m.Status) > 0 {
+		tags++
+	}
+	e.UVarint(tags)
+	if len(m.Status) > 0 {
+		at := e.beginTag(1000)
+		e.bytes(true, false, m.Status)
+		e.endTag(at)
+	}
 }
 
 func (m *ListPartitionReassignmentsResponse) decode(d *Decoder, version int16) {
@@ -131,7 +163,17 @@ func (m *ListPartitionReassignmentsResponse) decode(d *Decoder, version int16) {
 	m.ErrorCode = d.Int16()
 	m.ErrorMessage = d.nullString(true, true, m.ErrorMessage)
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, false, 3), version)
-	d.skipTags()
+	m.Status = nil
+	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+		tag, rest := d.beginTag()
+		switch {
+		case tag == 1000:
+			m.Status = d.bytes(true, false)
+		default:
+			d.skipRest()
+		}
+		d.endTag(rest)
+	}
 }
 
 // ListPartitionReassignmentsResponseOngoingTopicReassignment is part of ListPartitionReassignmentsResponse.

@@ -26,6 +26,7 @@ const (
 	CountUnreadOffsets                    Key = 203
 	CreateFirstUsers                      Key = 204
 	AlterDelegationToken                  Key = 205
+	DescribeReplicaUsage                  Key = 206
 	DeleteTopics                          Key = 20
 	DeleteRecords                         Key = 21
 	InitProducerId                        Key = 22
@@ -141,6 +142,8 @@ var keys = [...]keyInfo{
 		func() Message { return NewCreateFirstUsersRequest() }, func() Message { return NewCreateFirstUsersResponse() }},
 	AlterDelegationToken: {"AlterDelegationToken", 0, 0, 0,
 		func() Message { return NewAlterDelegationTokenRequest() }, func() Message { return NewAlterDelegationTokenResponse() }},
+	DescribeReplicaUsage: {"DescribeReplicaUsage", 0, 0, 0,
+		func() Message { return NewDescribeReplicaUsageRequest() }, func() Message { return NewDescribeReplicaUsageResponse() }},
 	DeleteTopics: {"DeleteTopics", 1, 6, 4,
 		func() Message { return NewDeleteTopicsRequest() }, func() Message { return NewDeleteTopicsResponse() }},
 	DeleteRecords: {"DeleteRecords", 0, 2, 2,

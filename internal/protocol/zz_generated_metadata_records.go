@@ -31,6 +31,12 @@ func NewMetadataRecord(recordType int16) Record {
 		return NewRemoveDelegationTokenRecord()
 	case 12:
 		return NewFeatureLevelRecord()
+	case 103:
+		return NewBrokerIntentRecord()
+	case 104:
+		return NewTopicIntentRecord()
+	case 105:
+		return NewRebalanceRecord()
 	case 3:
 		return NewPartitionRecord()
 	case 5:

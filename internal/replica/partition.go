@@ -28,13 +28,14 @@ type Partition struct {
 	quarantined []quarantinedLog // accessed only by the queue worker
 
 	replicas  *Replicas
-	job       job                           // guarded by Replicas.queue
-	config    atomic.Pointer[topicConfig]   // effective config; replaced atomically
-	tail      tail                          // guarded by Replicas.ring
-	isOffline atomic.Bool                   // see Offline; written under mu
-	removed   atomic.Bool                   // see Removed
-	status    atomic.Pointer[status]        // written under mu; nil before the first role
-	sharedLog atomic.Pointer[commitlog.Log] // equals log, and can be read without mu
+	job       job                                 // guarded by Replicas.queue
+	config    atomic.Pointer[topicConfig]         // effective config; replaced atomically
+	adding    atomic.Pointer[[]metadata.BrokerID] // the replicas that a reassignment is adding, or nil
+	tail      tail                                // guarded by Replicas.ring
+	isOffline atomic.Bool                         // see Offline; written under mu
+	removed   atomic.Bool                         // see Removed
+	status    atomic.Pointer[status]              // written under mu; nil before the first role
+	sharedLog atomic.Pointer[commitlog.Log]       // equals log, and can be read without mu
 
 	// watchMu guards watches, so that a fetch can add and remove one while a write holds mu. It comes after mu.
 	watchMu sync.Mutex

@@ -40,6 +40,11 @@ func (p *Partition) applyMetadataLocked(mp *metadata.Partition) {
 	if !current {
 		return
 	}
+	if len(mp.Adding) > 0 {
+		p.adding.Store(&mp.Adding)
+	} else {
+		p.adding.Store(nil)
+	}
 	p.publishStatusLocked()
 	if roleChanged || p.roleOutdatedLocked() {
 		if next := p.desiredRoleLocked(); next != p.role {

@@ -36,19 +36,34 @@ func parseThrottled(list []string) (t throttledReplicas) {
 	return t
 }
 
-// ReplicationThrottle reports whether bytes replicated to a broker are charged to this broker's throttle, and
-// whether the throttle is enforced. It is never enforced for ISR members. to is either this broker, as follower, or
-// one of its followers.
-func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (charged, enforced bool) {
+// Throttle identifies the rate limit that replicated bytes are charged to.
+type Throttle int8
+
+// The throttles.
+const (
+	NoThrottle           Throttle = iota
+	ListedThrottle                // the replica is in the topic's throttled replicas (KIP-73)
+	ReassignmentThrottle          // a reassignment is adding the replica
+)
+
+// ReplicationThrottle returns this broker's throttle for the bytes replicated to a broker, and whether it is enforced. It
+// is never enforced for ISR members. to is either this broker, as follower, or one of its followers.
+func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (throttle Throttle, enforced bool) {
 	self, config := p.replicas.store.Self(), p.config.Load()
 	throttled := &config.leaderThrottled
 	if to == self {
 		throttled = &config.followerThrottled
 	}
-	if !throttled.all && !throttled.listed[throttledReplica{p.Index, self}] {
-		return false, false
+	adding := p.adding.Load()
+	switch {
+	case throttled.all || throttled.listed[throttledReplica{p.Index, self}]:
+		throttle = ListedThrottle
+	case adding != nil && slices.Contains(*adding, to):
+		throttle = ReassignmentThrottle
+	default:
+		return NoThrottle, false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return true, !slices.Contains(p.state.ISRState.ISR, to)
+	return throttle, !p.state.ISRState.InMaximalISR(to)
 }

@@ -251,7 +251,7 @@ func (f *fetcher) nextPosition(fs *fetchState) (isr.FetchPosition, bool) {
 	}
 	next, _, ok := commitlog.Isolate(&f.disks, fs.partition.Health(), fs.watch, readPosition,
 		localReplica{fs.partition, fs.epoch, f.Store.Self()})
-	if !ok || next.throttled && f.delayIfThrottled(fs) {
+	if !ok || next.throttled && f.delayIfThrottled(fs, next.throttle) {
 		return isr.FetchPosition{}, false
 	}
 	return next.at, next.ready
@@ -267,14 +267,15 @@ type localReplica struct {
 type position struct {
 	at        isr.FetchPosition
 	ready     bool // false until the role changes or the log is flushed
-	throttled bool // subject to the replication throttle
+	throttle  replica.Throttle
+	throttled bool // throttle is enforced
 }
 
 // readPosition may block on the replica's disk.
 func readPosition(r localReplica) position {
-	_, throttled := r.partition.ReplicationThrottle(r.broker)
+	throttle, throttled := r.partition.ReplicationThrottle(r.broker)
 	at, ready, err := r.partition.NextFetch(r.epoch)
-	return position{at, ready && err == nil, throttled}
+	return position{at, ready && err == nil, throttle, throttled}
 }
 
 // startFetch sends a Fetch request in the background.
@@ -464,8 +465,8 @@ func appendFetched(r appendRequest) appendResult {
 	}
 	if size > 0 {
 		p.Traffic.ReplicaBytesIn.Add(size)
-		if charged, enforced := p.ReplicationThrottle(r.broker); charged {
-			charge(&r.throttles.Follower, size, enforced)
+		if throttle, enforced := p.ReplicationThrottle(r.broker); throttle != replica.NoThrottle {
+			charge(r.throttles.fetched(throttle), size, enforced)
 		}
 	}
 	return appendResult{err: p.AppendAsFollower(r.epoch, r.fetched)}

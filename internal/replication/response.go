@@ -164,22 +164,24 @@ func (a *responseBuilder) updateIsolated(sp *sessionPartition, dir *commitlog.Di
 
 type readRequest struct {
 	followerPosition
-	maxBytes int
-	minOne   bool // return the first batch even if it exceeds maxBytes
-	throttle *throttle.Rate
+	maxBytes  int
+	minOne    bool // return the first batch even if it exceeds maxBytes
+	throttles *Throttles
 }
 
 type readResult struct {
 	replica.ReadResult
-	err               error
-	charged, enforced bool          // see replica.Partition.ReplicationThrottle
-	throttleDelay     time.Duration // until the throttle admits more records
+	err           error
+	throttle      *throttle.Rate // that the records are charged to, or nil
+	enforced      bool           // see replica.Partition.ReplicationThrottle
+	throttleDelay time.Duration  // until the throttle admits more records
 }
 
 // readForFollower reads the records that a follower lacks. It may block on the leader's disk.
 func readForFollower(r readRequest) (res readResult) {
-	if res.charged, res.enforced = r.partition.ReplicationThrottle(r.report.Follower); res.enforced {
-		if res.throttleDelay = r.throttle.Delay(); res.throttleDelay > 0 {
+	kind, enforced := r.partition.ReplicationThrottle(r.report.Follower)
+	if res.throttle, res.enforced = r.throttles.sent(kind), enforced; enforced {
+		if res.throttleDelay = res.throttle.Delay(); res.throttleDelay > 0 {
 			r.minOne, r.maxBytes = false, 0
 		}
 	}
@@ -214,7 +216,7 @@ func (a *responseBuilder) readIsolated(sp *sessionPartition) (res readResult, ok
 	first := len(a.out.Responses) == 0
 	if sp.late == nil {
 		res, sp.late, ok = commitlog.Isolate(a.session.disks, sp.partition.Health(), sp.watch, readForFollower,
-			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, min(sp.maxBytes, a.remainingBytes), first && !sp.Paused, &a.Leader})
+			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, min(sp.maxBytes, a.remainingBytes), first && !sp.Paused, &a.Throttles})
 		return res, ok
 	}
 	if !sp.late.Done() {
@@ -248,8 +250,8 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 	p.CompactedEpoch = int32(res.Compaction.Epoch)
 	p.LeaderLogBytes = res.LogBytes
 	a.remainingBytes -= int(res.Bytes)
-	if res.charged {
-		charge(&a.Leader, int(res.Bytes), res.enforced)
+	if res.throttle != nil {
+		charge(res.throttle, int(res.Bytes), res.enforced)
 	}
 	sp.partition.Traffic.ReplicaBytesOut.Add(int(res.Bytes))
 	sp.sentRound = res.Round

@@ -3,19 +3,32 @@ package replication
 import (
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/throttle"
 )
 
-// Throttles limits replication to throttled replicas outside the ISR (KIP-73). Other partitions are not delayed. ISR
-// members are never delayed either, but their traffic is charged.
+// Throttles limits replication to replicas outside the ISR that are listed as throttled (KIP-73) or are being added by a
+// reassignment. Other partitions are not delayed. ISR members are never delayed either, but their traffic is charged.
 type Throttles struct {
 	Leader   throttle.Rate // leader.replication.throttled.rate: bytes sent
 	Follower throttle.Rate // follower.replication.throttled.rate: bytes fetched
+
+	ReassignmentSent, ReassignmentFetched throttle.Rate // reassignment.throttled.rate
+}
+
+// sent returns the limit for bytes sent under a throttle, or nil for replica.NoThrottle.
+func (t *Throttles) sent(kind replica.Throttle) *throttle.Rate {
+	return [...]*throttle.Rate{replica.ListedThrottle: &t.Leader, replica.ReassignmentThrottle: &t.ReassignmentSent}[kind]
+}
+
+// fetched is like sent for bytes fetched.
+func (t *Throttles) fetched(kind replica.Throttle) *throttle.Rate {
+	return [...]*throttle.Rate{replica.ListedThrottle: &t.Follower, replica.ReassignmentThrottle: &t.ReassignmentFetched}[kind]
 }
 
 // delayIfThrottled suspends a partition and returns true if the follower throttle is exceeded.
-func (f *fetcher) delayIfThrottled(fs *fetchState) bool {
-	d := f.Follower.Delay()
+func (f *fetcher) delayIfThrottled(fs *fetchState, kind replica.Throttle) bool {
+	d := f.fetched(kind).Delay()
 	if d > 0 {
 		fs.busy.Store(true)
 		time.AfterFunc(d, fs.resume)

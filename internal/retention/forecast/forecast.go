@@ -185,17 +185,41 @@ func (c *Cluster) horizons() func(t *Topic, disk int) float64 {
 		total := c.Disks[d].Total
 		for sizes[d] = total/int64(len(c.Topics)+1) + 1; sizes[d] < 1<<56; sizes[d] *= 2 {
 			sum := int64(0)
-			c.forEachReplica(func(t *Topic, p *Partition, r *Replica) {
-				if r.Disk == d {
-					sum += t.projectSize(p, r, horizon(t, d))
-				}
-			})
+			for i := range c.Topics {
+				sum += c.projectTopic(&c.Topics[i], d, horizon(&c.Topics[i], d))
+			}
 			if sum > total+total/4 {
 				break
 			}
 		}
 	}
 	return horizon
+}
+
+// projectTopic returns a topic's size on a disk after the given number of seconds, up to its share of the broker.
+func (c *Cluster) projectTopic(t *Topic, disk int, seconds float64) (size int64) {
+	broker, replicas := c.Disks[disk].Broker, 0
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		for j, r := range p.Replicas {
+			if r.Disk == disk {
+				size += t.projectSize(p, &p.Replicas[j], seconds)
+			}
+			if c.Disks[r.Disk].Broker == broker {
+				replicas++
+			}
+		}
+	}
+	budget := int64(0)
+	for i := 0; i < len(c.Disks) && t.Rules.Percent >= 0; i++ {
+		if d := &c.Disks[i]; d.Broker == broker {
+			budget += d.Total - d.Reserve
+		}
+	}
+	if share := t.Rules.Share(budget, replicas, len(t.Partitions)); share >= 0 && !t.Kept {
+		return min(size, share)
+	}
+	return size
 }
 
 func (c *Cluster) forEachReplica(f func(*Topic, *Partition, *Replica)) {

@@ -2,11 +2,11 @@ package controller
 
 import (
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -31,7 +31,7 @@ func TestInternalTopicRFIsRaised(t *testing.T) {
 		img := imageWithRacks(t, make([]string, int(c.brokers[0]-'0'))...)
 		img = mustApply(t, img, records)
 		cfg := config.Map{"offsets.topic.replication.factor": c.factor}
-		changes := raiseInternalTopicRF(img, cfg, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil))
+		changes, _ := startMoves(img, cfg, balance.Decide(describeCluster(img, cfg, nil, &diskUsage{}, nil)).Moves)
 		if len(changes) > 0 {
 			img = mustApply(t, img, changes)
 		}
@@ -48,7 +48,7 @@ func TestInternalTopicRFIsRaised(t *testing.T) {
 		if counts := slices.Sorted(maps.Values(has)); len(counts) > 0 && counts[len(counts)-1]-counts[0] > 1 {
 			t.Errorf("%s brokers: replicas are unbalanced across the other brokers: %v", c.brokers, has)
 		}
-		if len(lowRFTopics(img, cfg, nil)) > 0 {
+		if internalTopicsNeedReplicas(img, cfg, nil) {
 			t.Errorf("%s brokers, replication factor %s: some topics still have too few replicas", c.brokers, c.factor)
 		}
 		if n := len(img.Topic("orders").Partitions[0].Replicas); n != 1 {

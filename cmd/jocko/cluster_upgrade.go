@@ -1,0 +1,63 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+func newClusterUpgrade() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var features []string
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Finish a rolling upgrade by enabling the new version's features",
+		Long: `Raise every feature to the highest level of the installed version. Run it after the last node has
+been upgraded. It changes nothing, and names the node, while any node runs a version without these
+levels, even one that is down.
+
+Afterwards, the previous version can no longer start. --feature raises only the given features.`,
+		Example: `  jocko cluster upgrade --dry-run
+  jocko cluster upgrade
+  jocko cluster upgrade --feature group.version=1`,
+		Args: maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			levels := make(map[string]int16)
+			for _, f := range features {
+				name, text, _ := strings.Cut(f, "=")
+				level, err := strconv.ParseUint(text, 10, 15)
+				if err != nil {
+					return usagef("--feature: want name=level, not %q", f)
+				}
+				levels[name] = int16(level)
+			}
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				upgrades, err := client.UpgradeFeatures(ctx, adm, levels, dryRun)
+				if err != nil {
+					return err
+				}
+				if len(upgrades) == 0 && !format.json() {
+					_, err = fmt.Fprintln(cmd.OutOrStdout(), "the features are up to date")
+					return err
+				}
+				var rows [][]string
+				for _, u := range upgrades {
+					rows = append(rows, []string{u.Feature, strconv.Itoa(int(u.From)), strconv.Itoa(int(u.To)), u.Result})
+				}
+				return format.print(cmd, upgrades, []string{"FEATURE", "FROM", "TO", "RESULT"}, rows)
+			})
+		},
+	}
+	cmd.Flags().StringArrayVar(&features, "feature", nil, "feature to raise, as `name=level`; may be repeated")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and show the changes without applying them")
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}

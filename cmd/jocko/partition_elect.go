@@ -1,0 +1,97 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+type partitionElect struct {
+	conn                 connection
+	format               outputFormat
+	all, unclean, dryRun bool
+}
+
+func newPartitionElect() *cobra.Command {
+	var c partitionElect
+	cmd := &cobra.Command{
+		Use:   "elect [TOPIC [PARTITION...]]",
+		Short: "Elect preferred leaders, or leaders for offline partitions",
+		Long: `Move leadership to each partition's first replica, if that is in sync.
+
+With --unclean, give each offline partition a leader that is not in sync. THIS LOSES RECORDS: those
+that only the unavailable replicas have, even if they were acknowledged. Start those brokers instead
+if you can.`,
+		Example: `  jocko partition elect --all
+  jocko partition elect orders 0 3
+  jocko partition elect orders --unclean --dry-run`,
+		ValidArgsFunction: completeTopics(&c.conn, 1),
+		RunE:              c.run,
+	}
+	f := cmd.Flags()
+	f.BoolVar(&c.all, "all", false, "select the partitions of all topics")
+	f.BoolVar(&c.unclean, "unclean", false, "elect out-of-sync replicas of offline partitions, which can lose records")
+	f.BoolVar(&c.dryRun, "dry-run", false, "list the partitions that need an election without changing anything")
+	c.conn.addFlags(cmd)
+	c.format.addFlag(cmd)
+	return cmd
+}
+
+func (c *partitionElect) run(cmd *cobra.Command, args []string) error {
+	if c.all == (len(args) > 0) {
+		return usagef("give either TOPIC or --all")
+	}
+	topics := args[:min(len(args), 1)]
+	only, err := parsePartitions(args[len(topics):])
+	if err != nil {
+		return &usageError{err}
+	}
+	var elections []client.Election
+	err = c.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		partitions, err := client.ListPartitions(ctx, adm, topics...)
+		if err != nil {
+			return err
+		}
+		if len(only) > 0 {
+			if last := only[len(only)-1]; int(last) >= len(partitions) {
+				return fmt.Errorf("topic %s has no partition %d", topics[0], last)
+			}
+			partitions = slices.DeleteFunc(partitions, func(p client.PartitionState) bool { return !slices.Contains(only, p.Partition) })
+		}
+		elections, err = client.ElectLeaders(ctx, adm, partitions, c.unclean, c.dryRun)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return c.print(cmd, elections)
+}
+
+func (c *partitionElect) print(cmd *cobra.Command, elections []client.Election) error {
+	if len(elections) == 0 && !c.format.json() {
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no partition needs an election")
+		return err
+	}
+	var rows [][]string
+	failed := int64(0)
+	for _, e := range elections {
+		if e.Error != "" {
+			failed++
+		}
+		rows = append(rows, []string{
+			e.Topic, strconv.Itoa(int(e.Partition)), strconv.Itoa(int(e.Leader)), strings.TrimSuffix(e.Result+": "+e.Error, ": "),
+		})
+	}
+	err := c.format.print(cmd, elections, []string{"TOPIC", "PARTITION", "PREVIOUS LEADER", "RESULT"}, rows)
+	if failed > 0 {
+		return errors.Join(err, fmt.Errorf("%s failed", client.Plural(failed, "election")))
+	}
+	return err
+}

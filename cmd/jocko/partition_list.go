@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+// partitionFilter is a flag of `partition list`, and a state in its table.
+type partitionFilter struct {
+	name, usage string
+	match       func(*client.PartitionState) bool
+	set         bool
+}
+
+func newPartitionList() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	var broker int32
+	filters := []partitionFilter{ // the most severe first
+		{name: "offline", usage: "without a leader", match: (*client.PartitionState).IsOffline},
+		{name: "under-min-isr", usage: "that reject acks=all writes", match: (*client.PartitionState).IsUnderMinISR},
+		{name: "under-replicated", usage: "with a replica that is out of sync", match: (*client.PartitionState).IsUnderReplicated},
+		{name: "reassigning", usage: "that are being moved", match: (*client.PartitionState).IsReassigning},
+	}
+	cmd := &cobra.Command{
+		Use:   "list [TOPIC...]",
+		Short: "List partitions with their leaders and replicas, or only the unhealthy ones",
+		Long:  "List the partitions of the given topics, or of all topics. With several filters, a partition must match one of them.",
+		Example: `  jocko partition list --under-replicated
+  jocko partition list --offline --json
+  jocko partition list orders --broker 3`,
+		ValidArgsFunction: completeTopics(&conn, 0),
+		RunE: func(cmd *cobra.Command, topics []string) error {
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				all, err := client.ListPartitions(ctx, adm, topics...)
+				if err != nil {
+					return err
+				}
+				filtered := slices.ContainsFunc(filters, func(f partitionFilter) bool { return f.set })
+				all = slices.DeleteFunc(all, func(p client.PartitionState) bool {
+					return filtered && !slices.ContainsFunc(filters, func(f partitionFilter) bool { return f.set && f.match(&p) }) ||
+						cmd.Flags().Changed("broker") && !slices.Contains(p.Replicas, broker)
+				})
+				return printPartitions(cmd, format, all, filters)
+			})
+		},
+	}
+	for i := range filters {
+		cmd.Flags().BoolVar(&filters[i].set, filters[i].name, false, "list the partitions "+filters[i].usage)
+	}
+	addFlagAliases(cmd, "offline", "unavailable-partitions")
+	addFlagAliases(cmd, "under-replicated", "under-replicated-partitions")
+	cmd.Flags().Int32Var(&broker, "broker", 0, "list only the partitions with a replica on the broker with this `ID`")
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func printPartitions(cmd *cobra.Command, format outputFormat, partitions []client.PartitionState, states []partitionFilter) error {
+	var rows [][]string
+	for _, p := range partitions {
+		state := "ok"
+		if i := slices.IndexFunc(states, func(f partitionFilter) bool { return f.match(&p) }); i >= 0 {
+			state = states[i].name
+		}
+		rows = append(rows, []string{
+			p.Topic, strconv.Itoa(int(p.Partition)), strconv.Itoa(int(p.Leader)), client.JoinIDs(p.Replicas), client.JoinIDs(p.ISR),
+			strconv.Itoa(p.MinISR), state,
+		})
+	}
+	return format.print(cmd, partitions, []string{"TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR", "MIN-ISR", "STATE"}, rows)
+}

@@ -1,0 +1,337 @@
+package balance
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// maxRounds bounds the repetition of the automatic goals. One goal can unblock another, but every move lowers the disk
+// pressure or leaves it unchanged and evens the counts, so a few rounds suffice.
+const maxRounds = 16
+
+// scope limits the automatic goals.
+type scope int
+
+const (
+	allMoves    scope = iota
+	noNewLoad         // no goal adds a significant amount of data to the cluster or to a rack
+	noDataMoves       // only leaders move
+)
+
+// Decide returns the moves that meet the cluster's goals. The result is deterministic. If the automatic goals would
+// shorten retention without consent, it plans the part that does not and reports the rest as blocked.
+func Decide(c *Cluster) Plan {
+	var shortened []Loss
+	for s := allMoves; ; s++ {
+		p := newPlanner(c, s)
+		initial := p.forecast()
+		p.meetRequestedGoals()
+		requested := p.forecast()
+		p.meetAutomaticGoals()
+		final := p.forecast()
+		if losses := p.compare(requested, final, lossTolerance); len(losses) > 0 && !c.ShortenRetention {
+			if s == allMoves {
+				shortened = losses
+			}
+			continue // noDataMoves has no losses
+		}
+		plan := Plan{Moves: p.listMoves(), Blocked: p.blocked}
+		if p.displaces {
+			plan.Losses = p.compare(initial, final, 0)
+		} else {
+			plan.Losses = p.compare(initial, final, lossTolerance)
+		}
+		if shortened != nil {
+			plan.Blocked = append(plan.Blocked, Blocked{
+				Partition: -1, Broker: -1, Reason: ReasonRebalance,
+				Cause: "the remaining moves would shorten retention: " + DescribeLosses(shortened),
+			})
+		}
+		return plan
+	}
+}
+
+// planner holds the cluster as it will be after the moves planned so far.
+type planner struct {
+	*Cluster
+	scope      scope
+	brokers    []*broker // the Available ones are also in available
+	available  []*broker
+	byID       map[int32]*broker
+	topics     []*topic
+	partitions []*partition
+	blocked    []Blocked
+	changes    int  // number of changes to replica lists
+	displaces  bool // a move fits only if its broker deletes records early
+}
+
+type broker struct {
+	Broker
+	index int // in planner.brokers
+	counts
+	bytes     int64 // current size of its replicas
+	protected int64 // the part of bytes that is never deleted early
+	load      int64 // sum of partition.load
+	held      candidates
+	obstacles obstacle // what prevented moves from or to it
+}
+
+// counts are the replicas on a broker, and those among them that are preferred leaders.
+type counts struct{ replicas, leaders int32 }
+
+type topic struct {
+	*Topic
+	partitions []partition
+	counts     []counts // by broker index; nil for a topic with one partition
+}
+
+type partition struct {
+	*Partition
+	topic    *topic
+	id       int32
+	replicas []*broker
+	demand   int64 // steady-state size of a replica without disk pressure
+	load     int64 // demand, or 0 if that is negligible
+	reason   Reason
+	urgent   bool
+}
+
+func newPlanner(c *Cluster, s scope) *planner {
+	p := &planner{Cluster: c, scope: s, byID: make(map[int32]*broker)}
+	for _, b := range c.Brokers {
+		p.addBroker(b)
+	}
+	for i := range c.Topics {
+		p.addTopic(&c.Topics[i])
+	}
+	// Moves prefer the partitions that come first. Spreading user topics matters most, and one partition cannot be spread.
+	slices.SortStableFunc(p.topics, func(a, b *topic) int {
+		return cmp.Or(compareBool(len(a.partitions) == 1, len(b.partitions) == 1), compareBool(a.Internal, b.Internal))
+	})
+	for _, t := range p.topics {
+		for i := range t.partitions {
+			p.partitions = append(p.partitions, &t.partitions[i])
+		}
+	}
+	p.assignLoads()
+	for _, t := range p.topics {
+		if len(t.partitions) > 1 {
+			t.counts = make([]counts, len(p.brokers))
+		}
+	}
+	for _, q := range p.partitions {
+		q.account(1)
+		for _, b := range q.replicas {
+			b.held.add(q)
+		}
+	}
+	return p
+}
+
+func (p *planner) addBroker(in Broker) *broker {
+	b := &broker{Broker: in, index: len(p.brokers)}
+	p.brokers, p.byID[b.ID] = append(p.brokers, b), b
+	if b.State == Available {
+		p.available = append(p.available, b)
+	}
+	return b
+}
+
+func (p *planner) addTopic(in *Topic) {
+	t := &topic{Topic: in, partitions: make([]partition, len(in.Partitions))}
+	for i := range in.Partitions {
+		q := &in.Partitions[i]
+		t.partitions[i] = partition{Partition: q, topic: t, id: int32(i), replicas: p.lookup(q.Replicas), demand: in.demand(q)}
+		p.lookup(q.Requested)
+	}
+	p.topics = append(p.topics, t)
+}
+
+// lookup returns the brokers with the given IDs, and adds the unknown ones.
+func (p *planner) lookup(ids []int32) []*broker {
+	out := make([]*broker, len(ids))
+	for i, id := range ids {
+		if out[i] = p.byID[id]; out[i] == nil {
+			out[i] = p.addBroker(Broker{ID: id, State: Unavailable})
+		}
+	}
+	return out
+}
+
+// account adds the partition n times to the totals of its brokers.
+func (q *partition) account(n int32) {
+	for i, b := range q.replicas {
+		b.counts.add(i, n)
+		if q.topic.counts != nil {
+			q.topic.counts[b.index].add(i, n)
+		}
+		b.bytes += int64(n) * q.Bytes
+		b.load += int64(n) * q.load
+		if q.topic.isProtected() {
+			b.protected += int64(n) * q.Bytes
+		}
+	}
+}
+
+func (c *counts) add(position int, n int32) {
+	c.replicas += n
+	if position == 0 {
+		c.leaders += n
+	}
+}
+
+// countsOn returns how many of a topic's partitions are on b. They are 0 for a topic that cannot be spread.
+func (t *topic) countsOn(b *broker) counts {
+	if t.counts == nil {
+		return counts{}
+	}
+	return t.counts[b.index]
+}
+
+// setReplicas plans a new replica list for q.
+func (p *planner) setReplicas(q *partition, replicas []*broker, reason Reason) {
+	for _, b := range replicas {
+		if !q.isOn(b) {
+			b.held.add(q)
+			p.displaces = p.displaces || !b.fits(q)
+		}
+	}
+	q.account(-1)
+	q.replicas = replicas
+	q.account(1)
+	if q.reason == "" || priority(reason) < priority(q.reason) {
+		q.reason = reason
+	}
+	p.changes++
+}
+
+// replace plans to move q's replica from one broker to another.
+func (p *planner) replace(q *partition, from, to *broker, reason Reason) {
+	replicas := slices.Clone(q.replicas)
+	replicas[slices.Index(replicas, from)] = to
+	p.setReplicas(q, replicas, reason)
+}
+
+func (q *partition) isOn(b *broker) bool { return slices.Contains(q.replicas, b) }
+
+// block records that a goal cannot be met for q. b may be nil.
+func (p *planner) block(q *partition, b *broker, reason Reason, cause string) {
+	blocked := Blocked{Topic: q.topic.Name, Partition: q.id, Broker: -1, Reason: reason, Cause: cause}
+	if b != nil {
+		blocked.Broker = b.ID
+	}
+	p.blocked = append(p.blocked, blocked)
+}
+
+func (p *planner) meetRequestedGoals() {
+	for _, q := range p.partitions {
+		if q.Requested != nil {
+			p.assign(q)
+		}
+	}
+	for _, q := range p.partitions {
+		if n := q.topic.ReplicationFactor; n > 0 && !q.Moving {
+			p.shrink(q, n) // first, so that no replica is copied only to be removed
+		}
+		p.drain(q, Decommissioning)
+		switch t := q.topic; {
+		case q.Moving:
+		case t.ReplicationFactor > 0:
+			p.grow(q, t.ReplicationFactor, t.ShortenRetention)
+		case t.Internal && p.grow(q, min(t.MinReplicas, len(p.available)), false):
+			q.urgent = true
+		}
+	}
+}
+
+func (p *planner) meetAutomaticGoals() {
+	blocked := len(p.blocked)
+	for round, before := 0, -1; p.changes != before && round < maxRounds && p.scope != noDataMoves; round++ {
+		before, p.blocked = p.changes, p.blocked[:blocked]
+		p.restoreRedundancy()
+		if p.Rebalance {
+			p.evenReplicas()
+			p.relieveDisks()
+		}
+	}
+	if p.Rebalance && p.scope != noDataMoves {
+		p.reportSkew(ReasonReplicaCount, "replicas", replicaCount)
+	}
+	if p.BalanceLeaders {
+		p.evenLeaders()
+		p.reportSkew(ReasonLeaderCount, "preferred leaders", leaderCount)
+	}
+}
+
+// restoreRedundancy meets the goals for dead brokers, the default replication factor and racks.
+func (p *planner) restoreRedundancy() {
+	racks := countRacks(p.available)
+	for _, q := range p.partitions {
+		if p.scope == noNewLoad && q.load > 0 {
+			continue
+		}
+		p.drain(q, Dead)
+		if !p.Rebalance || q.Pinned || q.Moving {
+			continue
+		}
+		if t := q.topic; t.ReplicationFactor == 0 && !t.Internal {
+			p.grow(q, min(t.MinReplicas, len(p.available)), p.ShortenRetention)
+		}
+		p.spreadOverRacks(q, racks)
+	}
+}
+
+var reasons = []Reason{
+	ReasonAssignment, ReasonDecommission, ReasonReplicationFactor, ReasonDeadBroker, ReasonRacks, ReasonDiskUsage,
+	ReasonReplicaCount, ReasonLeaderCount,
+}
+
+func priority(r Reason) int { return slices.Index(reasons, r) }
+
+// listMoves returns the net changes.
+func (p *planner) listMoves() (moves []Move) {
+	for _, q := range p.partitions {
+		if q.reason == "" {
+			continue
+		}
+		m := Move{Topic: q.topic.Name, Partition: q.id, From: q.Replicas, Reason: q.reason, Urgent: q.urgent}
+		for _, b := range q.replicas {
+			if m.To = append(m.To, b.ID); !slices.Contains(m.From, b.ID) {
+				m.Bytes += q.Bytes
+			}
+		}
+		if slices.Equal(m.From, m.To) {
+			continue
+		}
+		m.FewerRacks = countRacks(q.replicas) < min(countRacks(p.lookup(m.From)), len(m.To)) &&
+			!slices.ContainsFunc(p.lookup(m.From), func(b *broker) bool { return b.Rack == "" })
+		moves = append(moves, m)
+	}
+	slices.SortFunc(moves, func(a, b Move) int {
+		return cmp.Or(compareBool(b.Urgent, a.Urgent), cmp.Compare(priority(a.Reason), priority(b.Reason)),
+			strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return moves
+}
+
+// NewReplicas returns the brokers that the move copies the partition to.
+func (m *Move) NewReplicas() []int32 {
+	return slices.DeleteFunc(slices.Clone(m.To), func(id int32) bool { return slices.Contains(m.From, id) })
+}
+
+// Removes reports whether the move removes a broker's replica.
+func (m *Move) Removes(broker int32) bool {
+	return slices.Contains(m.From, broker) && !slices.Contains(m.To, broker)
+}
+
+// compareBool orders false before true.
+func compareBool(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}

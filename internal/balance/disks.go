@@ -1,0 +1,204 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+const (
+	// lossTolerance is the fraction by which retention may shrink without consent. Disks of the same size differ by
+	// their other files, and write rates are estimates.
+	lossTolerance = 0.1
+	// maxDemand caps a projected size, so that sums do not overflow.
+	maxDemand = 1 << 45
+)
+
+func (t *Topic) isProtected() bool { return t.Policy.Protection != "" }
+
+// demand returns the steady-state size of a replica of q if no disk is full. A log that grows without limit counts
+// with its current size.
+func (t *Topic) demand(q *Partition) int64 {
+	if t.Policy.Kept || t.MaxAge < 0 && t.MaxBytes < 0 || q.Rate == 0 {
+		return q.Bytes
+	}
+	size := float64(maxDemand)
+	if t.MaxAge >= 0 {
+		size = min(size, q.Rate*t.MaxAge.Seconds())
+	}
+	if t.MaxBytes >= 0 {
+		size = min(size, float64(t.MaxBytes))
+	}
+	return max(int64(size), q.Bytes)
+}
+
+// assignLoads sets each partition's load. Partitions below 1 % of the mean demand get none, so that they can even the
+// replica counts of brokers under disk pressure.
+func (p *planner) assignLoads() {
+	sum := 0.0
+	for _, q := range p.partitions {
+		q.load = q.demand
+		if t := q.topic; t.Rules.TopicBytes >= 0 && !t.Policy.Kept {
+			q.load = min(q.load, t.Rules.TopicBytes/int64(len(t.partitions)))
+		}
+		sum += float64(q.load)
+	}
+	for _, q := range p.partitions {
+		if float64(q.load) < sum/float64(len(p.partitions))/100 {
+			q.load = 0
+		}
+	}
+}
+
+// available returns the bytes that new replicas may use on b. With shorten, that includes the space that early
+// deletion can free.
+func (b *broker) available(shorten bool) int64 {
+	switch {
+	case b.CopyLimit == 0:
+		return math.MaxInt64
+	case shorten && b.DeletesEarly:
+		return max(b.CopyLimit-b.protected, 0)
+	}
+	return max(b.CopyLimit-b.bytes, 0)
+}
+
+// fits reports whether a replica of q fits on b without deleting records.
+func (b *broker) fits(q *partition) bool { return q.Bytes <= b.available(false) }
+
+// admits reports whether b can receive a replica of q. With shorten, b may delete records for it, including q's own.
+func (b *broker) admits(q *partition, shorten bool) bool {
+	return q.Bytes <= b.available(shorten) || shorten && b.DeletesEarly && !q.topic.isProtected() && b.available(true) > 0
+}
+
+// pressure returns b's load, changed by delta, as a fraction of its capacity. Above 1, b cannot keep the configured
+// retention. Unlike the disk usage, it distinguishes between brokers that are all at their ceiling.
+func (b *broker) pressure(delta int64) float64 {
+	if b.Capacity == 0 {
+		return 0
+	}
+	return float64(b.load+delta) / float64(b.Capacity)
+}
+
+// overload is a cost whose sum over the brokers is lowest when their pressures above 1 are equal.
+func (b *broker) overload(delta int64) float64 {
+	excess := max(b.pressure(delta)-1, 0)
+	return float64(b.Capacity) * excess * excess
+}
+
+// lifetime is how long a topic's records are retained, in seconds, on the broker that limits it most.
+type lifetime struct {
+	limited    float64 // +Inf if no disk or share limits the topic
+	configured float64 // on the same broker, without that limit
+	broker     int32
+}
+
+// usage is the part of a topic on one broker.
+type usage struct {
+	topic    int
+	replicas int
+	demand   float64
+	rate     float64
+	allowed  float64 // demand, capped at the topic's share
+}
+
+// forecast returns each topic's lifetime in the steady state.
+//
+// It is the closed form of what package forecast simulates segment by segment, which takes too long for a plan: early
+// deletion shortens the largest unprotected topic first, so these topics converge to one size on each broker.
+func (p *planner) forecast() []lifetime {
+	lifetimes, usages := make([]lifetime, len(p.topics)), make([][]usage, len(p.brokers))
+	for i, t := range p.topics {
+		lifetimes[i].limited = math.Inf(1)
+		for j := range t.partitions {
+			q := &t.partitions[j]
+			for _, b := range q.replicas {
+				list := &usages[b.index]
+				if n := len(*list); n == 0 || (*list)[n-1].topic != i {
+					*list = append(*list, usage{topic: i})
+				}
+				u := &(*list)[len(*list)-1]
+				u.replicas, u.demand, u.rate = u.replicas+1, u.demand+float64(q.demand), u.rate+q.Rate
+			}
+		}
+	}
+	for _, b := range p.brokers {
+		if b.Capacity == 0 {
+			continue
+		}
+		level := p.applyLimits(b, usages[b.index])
+		for _, u := range usages[b.index] {
+			if !p.topics[u.topic].isProtected() {
+				u.allowed = min(u.allowed, level)
+			}
+			if l := &lifetimes[u.topic]; u.allowed < u.demand && u.allowed/u.rate < l.limited {
+				*l = lifetime{u.allowed / u.rate, u.demand / u.rate, b.ID}
+			}
+		}
+	}
+	return lifetimes
+}
+
+// applyLimits sets the allowed size of each topic on b, and returns the size to which disk pressure reduces the
+// unprotected ones, or +Inf.
+func (p *planner) applyLimits(b *broker, usages []usage) float64 {
+	free, sizes := float64(b.Capacity), make([]float64, 0, len(usages))
+	for i := range usages {
+		u, t := &usages[i], p.topics[usages[i].topic]
+		u.allowed = u.demand
+		if share := t.Rules.Share(b.Budget, u.replicas, len(t.partitions)); share >= 0 && !t.Policy.Kept {
+			u.allowed = min(u.allowed, float64(share))
+		}
+		if t.isProtected() {
+			free -= u.allowed
+		} else {
+			sizes = append(sizes, u.allowed)
+		}
+	}
+	if !b.DeletesEarly {
+		return math.Inf(1)
+	}
+	slices.Sort(sizes)
+	for i, size := range sizes {
+		if level := max(free, 0) / float64(len(sizes)-i); size > level {
+			return level
+		}
+		free -= size
+	}
+	return math.Inf(1)
+}
+
+// compare returns the topics whose lifetime shrinks by more than the given fraction, the largest reduction first.
+func (p *planner) compare(before, after []lifetime, tolerance float64) (losses []Loss) {
+	for i, l := range after {
+		if old := min(before[i].limited, l.configured); l.limited < old*(1-tolerance) {
+			losses = append(losses, Loss{p.topics[i].Name, l.broker, toMillis(old), toMillis(l.limited)})
+		}
+	}
+	slices.SortStableFunc(losses, func(a, b Loss) int {
+		return cmp.Compare(float64(a.AfterMs)/float64(a.BeforeMs), float64(b.AfterMs)/float64(b.BeforeMs))
+	})
+	return losses
+}
+
+// toMillis converts seconds to milliseconds, up to 100 years.
+func toMillis(seconds float64) int64 { return int64(min(seconds, 100*365*24*3600) * 1000) }
+
+// DescribeLosses summarizes losses in one line, such as "orders from 7 days to 4 days".
+func DescribeLosses(losses []Loss) string {
+	const maxListed = 3
+	var parts []string
+	for _, l := range losses[:min(len(losses), maxListed)] {
+		parts = append(parts, fmt.Sprintf("%s from %s to %s", l.Topic,
+			config.HumanDuration(time.Duration(l.BeforeMs)*time.Millisecond),
+			config.HumanDuration(time.Duration(l.AfterMs)*time.Millisecond)))
+	}
+	if n := len(losses) - maxListed; n > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", n))
+	}
+	return strings.Join(parts, ", ")
+}

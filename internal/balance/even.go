@@ -1,0 +1,216 @@
+package balance
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+const (
+	// skewThreshold is the deviation from the mean count, as a fraction, at which counts are evened. It keeps small
+	// changes, such as a new topic, from causing moves.
+	skewThreshold = 0.05
+	// pressureRatio is how much higher one broker's disk pressure must be than another's to move replicas between them.
+	pressureRatio = 1.25
+	// minFill is the fraction of its capacity that a broker must use before disk pressure, which is a projection, moves
+	// replicas off it.
+	minFill = 0.7
+	// sampleBudget, divided by the number of partitions, limits each search for a move that also spreads its topic.
+	sampleBudget = 500_000
+)
+
+// obstacle is a set of causes that prevent a move.
+type obstacle uint8
+
+const (
+	pinned obstacle = 1 << iota
+	offline
+	racks
+	noSpace
+	diskPressure
+	moving
+)
+
+func (o obstacle) String() string {
+	var causes []string
+	for i, text := range []string{
+		"are pinned", "have no leader", "would span fewer racks", "do not fit on the disks", "would shorten retention",
+	} {
+		if o&(1<<i) != 0 {
+			causes = append(causes, text)
+		}
+	}
+	return strings.Join(causes, " or ")
+}
+
+// immobility returns what prevents the automatic goals from changing q, or 0.
+func (q *partition) immobility() obstacle {
+	switch {
+	case q.Moving:
+		return moving
+	case q.Pinned || q.Requested != nil:
+		return pinned
+	case q.Leader < 0:
+		return offline
+	}
+	return 0
+}
+
+// candidates is a list of partitions that is searched round-robin. Entries are dropped once they are found stale.
+type candidates struct {
+	list []*partition
+	next int
+}
+
+func (c *candidates) add(q *partition) { c.list = append(c.list, q) }
+
+// pick returns a partition that is valid and accepted, or nil. It takes the first one whose topic's count on the source
+// exceeds that on the destination by at least 2, as reported by spread, or else the best of a sample.
+func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, spread func(*topic) int32) (best *partition) {
+	samples, maxSamples, bestSpread := 0, max(sampleBudget/len(p.partitions), 4), int32(math.MinInt32)
+	for left := len(c.list); left > 0 && samples < maxSamples && bestSpread < 2; left-- {
+		c.next %= len(c.list)
+		q := c.list[c.next]
+		if !valid(q) {
+			c.list[c.next] = c.list[0] // the entries after it keep their order
+			c.list = c.list[1:]
+			continue
+		}
+		if c.next++; !accept(q) {
+			continue
+		}
+		if q.topic.counts == nil {
+			return q
+		}
+		if samples++; spread(q.topic) > bestSpread {
+			best, bestSpread = q, spread(q.topic)
+		}
+	}
+	return best
+}
+
+func replicaCount(b *broker) int32 { return b.replicas }
+func leaderCount(b *broker) int32  { return b.leaders }
+
+// mean returns the mean count of the available brokers.
+func (p *planner) mean(count func(*broker) int32) (mean float64) {
+	for _, b := range p.available {
+		mean += float64(count(b))
+	}
+	return mean / float64(len(p.available))
+}
+
+// findSkewed returns the available brokers whose count deviates from the mean by more than the given fraction and by at
+// least one.
+func (p *planner) findSkewed(count func(*broker) int32, fraction float64) []*broker {
+	mean := p.mean(count)
+	return slices.DeleteFunc(slices.Clone(p.available), func(b *broker) bool {
+		deviation := math.Abs(float64(count(b)) - mean)
+		return deviation < 1 || deviation <= fraction*mean
+	})
+}
+
+// reportSkew records the brokers whose count stays more than 10 % from the mean, unless moves in progress explain it.
+func (p *planner) reportSkew(reason Reason, noun string, count func(*broker) int32) {
+	for _, b := range p.findSkewed(count, 2*skewThreshold) {
+		if b.obstacles&moving != 0 {
+			continue
+		}
+		cause := "no partition can move"
+		if b.obstacles != 0 {
+			cause = "the partitions that could move " + b.obstacles.String()
+		}
+		p.blocked = append(p.blocked, Blocked{
+			Partition: -1, Broker: b.ID, Reason: reason,
+			Cause: fmt.Sprintf("it has %d %s and the mean is %.0f, but %s", count(b), noun, p.mean(count), cause),
+		})
+	}
+}
+
+// evenReplicas moves replicas until the counts differ by at most one, as far as that raises no disk pressure.
+func (p *planner) evenReplicas() {
+	if len(p.findSkewed(replicaCount, skewThreshold)) == 0 {
+		return
+	}
+	p.shiftReplicas(ReasonReplicaCount, func(b *broker) float64 { return float64(b.replicas) },
+		func(from, to *broker) bool { return from.replicas-to.replicas >= 2 },
+		func(q *partition, from, to *broker) bool {
+			return from.overload(-q.load)+to.overload(q.load) <= from.overload(0)+to.overload(0)
+		})
+}
+
+// relieveDisks moves replicas off brokers that cannot keep their topics' configured retention.
+func (p *planner) relieveDisks() {
+	p.shiftReplicas(ReasonDiskUsage, func(b *broker) float64 { return b.pressure(0) },
+		func(from, to *broker) bool {
+			return from.pressure(0) > max(1, pressureRatio*to.pressure(0)) &&
+				float64(from.bytes) >= minFill*float64(from.Capacity)
+		},
+		func(q *partition, from, to *broker) bool {
+			return q.load > 0 && to.Capacity > 0 && to.pressure(q.load) <= from.pressure(-q.load)
+		})
+}
+
+// shiftReplicas repeatedly moves a replica from the broker with the highest level to the one with the lowest, among the
+// pairs that differ enough and have a replica whose move keeps the disks balanced.
+func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, differ func(from, to *broker) bool,
+	keepsDisksBalanced func(q *partition, from, to *broker) bool,
+) {
+	order, n := slices.Clone(p.available), len(p.brokers)
+	exhausted := make([]bool, n*n)
+	nextPair := func() (from, to *broker) {
+		for i := 1; i < len(order); i++ { // an insertion sort, because a move displaces only two brokers
+			for j := i; j > 0 && level(order[j]) < level(order[j-1]); j-- {
+				order[j], order[j-1] = order[j-1], order[j]
+			}
+		}
+		for _, from := range slices.Backward(order) {
+			for i := 0; i < len(order) && differ(from, order[i]); i++ {
+				if !exhausted[from.index*n+order[i].index] {
+					return from, order[i]
+				}
+			}
+		}
+		return nil, nil
+	}
+	for from, to := nextPair(); from != nil; from, to = nextPair() {
+		var obstacles obstacle
+		otherBrokerMayFit := false // in the same rack
+		q := p.pick(&from.held, func(q *partition) bool { return q.isOn(from) }, func(q *partition) bool {
+			o := q.checkMove(from, to.Rack)
+			otherBrokerMayFit = otherBrokerMayFit || o == 0
+			switch {
+			case q.isOn(to):
+				return false
+			case o != 0:
+			case !to.fits(q):
+				o = noSpace
+			case !keepsDisksBalanced(q, from, to):
+				o = diskPressure
+			}
+			obstacles |= o
+			return o == 0
+		}, func(t *topic) int32 { return t.countsOn(from).replicas - t.countsOn(to).replicas })
+		if q != nil {
+			p.replace(q, from, to, reason)
+			continue
+		}
+		for _, b := range order {
+			if b == to || !otherBrokerMayFit && b.Rack == to.Rack {
+				exhausted[from.index*n+b.index] = true
+			}
+			if exhausted[from.index*n+b.index] && b.Rack == to.Rack && differ(from, b) {
+				from.obstacles, b.obstacles = from.obstacles|obstacles, b.obstacles|obstacles
+			}
+		}
+	}
+}
+
+// checkMove returns what prevents moving q's replica from a broker to any broker in a rack, or 0.
+func (q *partition) checkMove(from *broker, rack string) obstacle {
+	if o := q.immobility(); o != 0 || from.Rack == rack || q.countInRack(rack, from) <= q.countInRack(from.Rack, from) {
+		return o
+	}
+	return racks
+}

@@ -1,0 +1,164 @@
+package balance
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+const causeOffline = "the partition has no leader to copy from"
+
+// assign plans the replica list that an operator requested for q, if the new replicas fit.
+func (p *planner) assign(q *partition) {
+	replicas := p.lookup(q.Requested)
+	for _, b := range replicas {
+		if !q.isOn(b) && !b.admits(q, q.topic.ShortenRetention) {
+			p.block(q, b, ReasonAssignment, fmt.Sprintf("it needs %s, but broker %d has %s available",
+				config.HumanBytes(q.Bytes), b.ID, config.HumanBytes(b.available(q.topic.ShortenRetention))))
+			return
+		}
+	}
+	p.setReplicas(q, replicas, ReasonAssignment)
+}
+
+// drain replaces q's replicas on the brokers in the given state. It also redirects a move in progress, which would
+// never finish on a dead broker.
+func (p *planner) drain(q *partition, state BrokerState) {
+	for _, from := range q.replicas {
+		if from.State != state {
+			continue
+		}
+		reason, shorten := ReasonDecommission, from.ShortenRetention
+		if state == Dead {
+			reason, shorten = ReasonDeadBroker, p.ShortenRetention
+		}
+		to, cause := p.chooseBroker(q, from, shorten)
+		if to == nil {
+			p.block(q, from, reason, cause)
+			continue
+		}
+		p.replace(q, from, to, reason)
+		q.urgent = q.urgent || !slices.Contains(q.ISR, from.ID)
+	}
+}
+
+// grow adds replicas until q has n, and reports whether it added any.
+func (p *planner) grow(q *partition, n int, shorten bool) (grown bool) {
+	for len(q.replicas) < n {
+		to, cause := p.chooseBroker(q, nil, shorten)
+		if to == nil {
+			p.block(q, nil, ReasonReplicationFactor, cause)
+			break
+		}
+		p.setReplicas(q, append(slices.Clone(q.replicas), to), ReasonReplicationFactor)
+		grown = true
+	}
+	return grown
+}
+
+// shrink removes replicas until q has n. It keeps those that are in sync, staying, on different racks and leading, in
+// this order.
+func (p *planner) shrink(q *partition, n int) {
+	if len(q.replicas) > n && q.Leader < 0 {
+		p.block(q, nil, ReasonReplicationFactor, "the partition has no leader")
+		return
+	}
+	for len(q.replicas) > n {
+		drop := slices.MinFunc(q.replicas, func(a, b *broker) int {
+			return cmp.Or(
+				compareBool(slices.Contains(q.ISR, a.ID), slices.Contains(q.ISR, b.ID)),
+				compareBool(a.State != Decommissioning, b.State != Decommissioning),
+				cmp.Compare(q.countInRack(b.Rack, nil), q.countInRack(a.Rack, nil)),
+				compareBool(a.ID == q.Leader, b.ID == q.Leader),
+				cmp.Compare(b.replicas, a.replicas))
+		})
+		p.setReplicas(q, slices.DeleteFunc(slices.Clone(q.replicas), func(b *broker) bool { return b == drop }),
+			ReasonReplicationFactor)
+	}
+}
+
+// spreadOverRacks moves replicas out of shared racks until q spans as many of the available racks as it can.
+func (p *planner) spreadOverRacks(q *partition, racks int) {
+	for countRacks(q.replicas) < min(racks, len(q.replicas)) {
+		from := slices.MaxFunc(q.replicas, func(a, b *broker) int {
+			return cmp.Or(cmp.Compare(q.countInRack(a.Rack, nil), q.countInRack(b.Rack, nil)),
+				cmp.Compare(a.replicas, b.replicas))
+		})
+		to, cause := p.chooseBroker(q, from, p.ShortenRetention)
+		if to != nil && q.countInRack(to.Rack, nil) > 0 {
+			to, cause = nil, "no broker in another rack has "+config.HumanBytes(q.Bytes)+" available"
+		}
+		if to == nil {
+			p.block(q, from, ReasonRacks, cause)
+			return
+		}
+		p.replace(q, from, to, ReasonRacks)
+	}
+}
+
+// chooseBroker returns the best broker for a new replica of q, or nil and the cause. leaving, if not nil, is the replica
+// that it replaces. shorten allows brokers that would have to delete records early.
+func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (best *broker, cause string) {
+	if q.Leader < 0 {
+		return nil, causeOffline
+	}
+	others, most := 0, int64(0)
+	for _, b := range p.available {
+		if q.isOn(b) {
+			continue
+		}
+		others, most = others+1, max(most, b.available(shorten))
+		if b.admits(q, shorten) && (best == nil || q.isBetterOn(b, best, leaving)) {
+			best = b
+		}
+	}
+	switch {
+	case best != nil:
+		return best, ""
+	case others == 0:
+		return nil, fmt.Sprintf("too few brokers: all %d that can receive replicas already have one", len(p.available))
+	}
+	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s available",
+		config.HumanBytes(q.Bytes), config.HumanBytes(most))
+}
+
+// isBetterOn reports whether a is a better broker than b for a new replica of q.
+func (q *partition) isBetterOn(a, b, leaving *broker) bool {
+	if a.Rack != b.Rack {
+		if x, y := q.countInRack(a.Rack, leaving), q.countInRack(b.Rack, leaving); x != y {
+			return x < y
+		}
+	}
+	if a.fits(q) != b.fits(q) {
+		return a.fits(q)
+	}
+	if x, y := max(a.pressure(q.load), 1), max(b.pressure(q.load), 1); x != y && q.load > 0 {
+		return x < y
+	}
+	if x, y := q.topic.countsOn(a).replicas, q.topic.countsOn(b).replicas; x != y {
+		return x < y
+	}
+	return a.replicas < b.replicas
+}
+
+// countInRack counts q's replicas in a rack, except the one on the given broker, which may be nil.
+func (q *partition) countInRack(rack string, except *broker) (n int) {
+	for _, b := range q.replicas {
+		if b.Rack == rack && b != except {
+			n++
+		}
+	}
+	return n
+}
+
+// countRacks counts the distinct racks of brokers. Brokers without a rack count as one.
+func countRacks(brokers []*broker) (n int) {
+	for i, b := range brokers {
+		if !slices.ContainsFunc(brokers[:i], func(other *broker) bool { return other.Rack == b.Rack }) {
+			n++
+		}
+	}
+	return n
+}

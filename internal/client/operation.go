@@ -1,0 +1,131 @@
+package client
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+)
+
+// ErrNoBalancer means that the cluster ignored an operation.
+var ErrNoBalancer = errors.New("the cluster has no balancer: it is Apache Kafka, or has nodes of an older Jocko version")
+
+// operationTag is the tagged field that holds a balance.Operation in a request, and its balance.Status in the response.
+const operationTag = 1000
+
+// Operate sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
+// which it then performs with Kafka's requests.
+func Operate(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
+	tags, err := sendOperation(ctx, adm, &op)
+	if err != nil {
+		return nil, err
+	}
+	var status *balance.Status
+	tags.Each(func(tag uint32, value []byte) {
+		if _, n := binary.Uvarint(value); tag == operationTag && n > 0 {
+			err = json.Unmarshal(value[n:], &status)
+		}
+	})
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("malformed status: %w", err)
+	case status != nil:
+		return status, nil
+	case op.Kind == balance.Assignment:
+		return assignWithoutBalancer(ctx, adm, &op)
+	}
+	return nil, ErrNoBalancer
+}
+
+// sendOperation returns the tagged fields of the response. The request lists no topics, so it has no effect on a broker
+// that ignores the operation.
+func sendOperation(ctx context.Context, adm Client, op *balance.Operation) (*kmsg.Tags, error) {
+	body, err := json.Marshal(op)
+	if err != nil {
+		return nil, err
+	}
+	field, timeoutMs := append(binary.AppendUvarint(nil, uint64(len(body)+1)), body...), int32(30_000)
+	if deadline, ok := ctx.Deadline(); ok {
+		timeoutMs = int32(min(time.Until(deadline).Milliseconds(), math.MaxInt32))
+	}
+	if op.IsChange() {
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		req.TimeoutMillis = timeoutMs
+		req.UnknownTags.Set(operationTag, field)
+		resp, err := req.RequestWith(ctx, adm.Wire)
+		if err != nil {
+			return nil, err
+		}
+		return &resp.UnknownTags, CodeError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	req.TimeoutMillis, req.Topics = timeoutMs, []kmsg.ListPartitionReassignmentsRequestTopic{}
+	req.UnknownTags.Set(operationTag, field)
+	resp, err := req.RequestWith(ctx, adm.Wire)
+	if err != nil {
+		return nil, err
+	}
+	if resp.ErrorCode == kerr.UnsupportedVersion.Code && resp.ErrorMessage == nil {
+		return &resp.UnknownTags, nil // the controller is older than the broker
+	}
+	return &resp.UnknownTags, CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// assignWithoutBalancer performs an assignment with KIP-455 alone. Disk space is not checked, and sizes are unknown.
+func assignWithoutBalancer(ctx context.Context, adm Client, op *balance.Operation) (*balance.Status, error) {
+	all, err := ListPartitions(ctx, adm, op.Topic)
+	if err != nil {
+		return nil, err
+	}
+	if op.Partition < 0 || int(op.Partition) >= len(all) {
+		return nil, fmt.Errorf("partition %d of topic %s: %w", op.Partition, op.Topic, kerr.UnknownTopicOrPartition)
+	}
+	p := &all[op.Partition]
+	m := balance.Move{
+		Topic: op.Topic, Partition: op.Partition, From: without(p.Replicas, p.Adding), To: without(p.Replicas, p.Removing),
+		Reason: balance.ReasonAssignment, Running: p.IsReassigning(),
+	}
+	s := &balance.Status{State: balance.StateDone, Moves: []balance.Move{}, Blocked: []balance.Blocked{}, Losses: []balance.Loss{}}
+	switch {
+	case op.Action == balance.Start:
+		m.To, m.Running = op.Replicas, false
+		s.State, s.Moves, s.PendingMoves = balance.StatePlanned, append(s.Moves, m), 1
+	case m.Running:
+		s.State, s.Moves, s.RunningMoves = balance.StateRunning, append(s.Moves, m), 1
+	case op.Action == balance.Cancel:
+		return s, nil
+	case !slices.Equal(m.To, op.Replicas):
+		s.State = balance.StateCanceled
+	}
+	if !op.IsChange() {
+		return s, nil
+	}
+	var req kadm.AlterPartitionAssignmentsReq
+	if s.State = balance.StateRunning; op.Action == balance.Start {
+		req.Assign(op.Topic, op.Partition, op.Replicas)
+	} else {
+		req.CancelAssign(op.Topic, op.Partition)
+		s.State = balance.StateCanceled
+	}
+	resp, err := adm.AlterPartitionAssignments(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	result := resp[op.Topic][op.Partition]
+	return s, WithMessage(result.Err, result.ErrMessage)
+}
+
+// without returns the IDs that are not in others, in their original order.
+func without(ids, others []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(others, id) })
+}

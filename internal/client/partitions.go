@@ -1,0 +1,169 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// PartitionState is one partition of `partition list --format json`.
+type PartitionState struct {
+	Topic     string  `json:"topic"`
+	Partition int32   `json:"partition"`
+	Leader    int32   `json:"leader"` // -1: none
+	Replicas  []int32 `json:"replicas"`
+	ISR       []int32 `json:"isr"`
+	Adding    []int32 `json:"adding"` // by a reassignment in progress
+	Removing  []int32 `json:"removing"`
+	MinISR    int     `json:"min_isr"` // effective min.insync.replicas
+}
+
+// Name returns the partition's name, such as "orders-3".
+func (p *PartitionState) Name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition) }
+
+// IsOffline reports whether the partition has no leader.
+func (p *PartitionState) IsOffline() bool { return p.Leader < 0 }
+
+// IsUnderReplicated reports whether a replica is out of sync, apart from those that a reassignment is adding.
+func (p *PartitionState) IsUnderReplicated() bool {
+	return len(without(without(p.Replicas, p.Adding), p.ISR)) > 0
+}
+
+// IsUnderMinISR reports whether the partition rejects acks=all writes.
+func (p *PartitionState) IsUnderMinISR() bool { return len(p.ISR) < p.MinISR }
+
+// IsReassigning reports whether a reassignment is in progress.
+func (p *PartitionState) IsReassigning() bool { return len(p.Adding)+len(p.Removing) > 0 }
+
+// ListPartitions returns the partitions of the named topics, or of all topics, ordered by topic and partition.
+func ListPartitions(ctx context.Context, adm Client, names ...string) ([]PartitionState, error) {
+	req := kmsg.NewPtrMetadataRequest() // kadm's metadata may come from a cache
+	for _, name := range names {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	shard := adm.Wire.RequestSharded(ctx, req)[0]
+	if shard.Err != nil {
+		return nil, shard.Err
+	}
+	meta := shard.Resp.(*kmsg.MetadataResponse)
+	names = nil
+	for _, t := range meta.Topics {
+		if err := kerr.ErrorForCode(t.ErrorCode); err != nil {
+			return nil, fmt.Errorf("topic %s: %w", *t.Topic, err)
+		}
+		names = append(names, *t.Topic)
+	}
+	minISRs, err := describeMinISRs(ctx, adm, names)
+	if err != nil {
+		return nil, err
+	}
+	moves, err := listReassignments(ctx, adm, shard.Meta.NodeID)
+	if err != nil {
+		return nil, err
+	}
+	all := []PartitionState{}
+	for _, t := range meta.Topics {
+		for _, p := range t.Partitions {
+			s := PartitionState{Topic: *t.Topic, Partition: p.Partition, Leader: p.Leader, Replicas: orEmpty(p.Replicas), ISR: orEmpty(p.ISR)}
+			move := moves[s.Topic][s.Partition]
+			s.Adding, s.Removing = orEmpty(move.AddingReplicas), orEmpty(move.RemovingReplicas)
+			s.MinISR = config.MinISR(minISRs[s.Topic], len(without(s.Replicas, s.Adding)))
+			all = append(all, s)
+		}
+	}
+	slices.SortFunc(all, func(a, b PartitionState) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return all, nil
+}
+
+// describeMinISRs returns each topic's min.insync.replicas.
+func describeMinISRs(ctx context.Context, adm Client, topics []string) (map[string]int, error) {
+	values := make(map[string]int, len(topics))
+	for batch := range slices.Chunk(topics, 1000) {
+		found, err := DescribeConfigs(ctx, adm, topicResources(batch), []string{config.MinInsyncReplicas.Name}, false)
+		if err != nil {
+			return nil, err
+		}
+		for i := range found {
+			for _, e := range found[i].Configs {
+				values[batch[i]], _ = strconv.Atoi(e.ValueText()) // 0 selects Jocko's default
+			}
+		}
+	}
+	return values, nil
+}
+
+// listReassignments returns the reassignments in progress by topic and partition. It sends the request to the given broker,
+// because kgo would wait for a controller.
+func listReassignments(ctx context.Context, adm Client, broker int32) (map[string]map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition, error) {
+	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(broker)))
+	if err != nil {
+		return nil, err
+	}
+	moves := make(map[string]map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition)
+	for _, t := range resp.Topics {
+		moves[t.Topic] = make(map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition)
+		for _, p := range t.Partitions {
+			moves[t.Topic][p.Partition] = p
+		}
+	}
+	return moves, CodeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// Election is one partition of `partition elect --format json`.
+type Election struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Leader    int32  `json:"previous_leader"` // -1: none
+	Result    string `json:"result"`          // planned, elected, not needed or failed
+	Error     string `json:"error,omitempty"`
+}
+
+// ElectLeaders elects the preferred leader of the partitions that have another one or, with unclean, any replica of
+// those that have none (KIP-460). It returns one result for each such partition.
+func ElectLeaders(ctx context.Context, adm Client, partitions []PartitionState, unclean, dryRun bool) ([]Election, error) {
+	elections, how := []Election{}, kadm.ElectPreferredReplica
+	if unclean {
+		how = kadm.ElectLiveReplica
+	}
+	for _, p := range partitions {
+		if p.IsOffline() || !unclean && p.Leader != p.Replicas[0] {
+			elections = append(elections, Election{Topic: p.Topic, Partition: p.Partition, Leader: p.Leader, Result: "planned"})
+		}
+	}
+	for batch := range slices.Chunk(elections, 500) {
+		if dryRun {
+			break
+		}
+		var set kadm.TopicsSet
+		for _, e := range batch {
+			set.Add(e.Topic, e.Partition)
+		}
+		results, err := adm.ElectLeaders(ctx, how, set)
+		if err != nil {
+			return nil, err
+		}
+		for i := range batch {
+			switch e, r := &batch[i], results[batch[i].Topic][batch[i].Partition]; {
+			case r.Err == nil:
+				e.Result = "elected"
+			case errors.Is(r.Err, kerr.ElectionNotNeeded):
+				e.Result = "not needed"
+			default:
+				e.Result, e.Error = "failed", WithMessage(r.Err, r.ErrMessage).Error()
+			}
+		}
+	}
+	return elections, nil
+}

@@ -1,0 +1,187 @@
+package controller
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/retention"
+)
+
+// usageTimeout limits how long the controller waits for the brokers to report their disk usage.
+const usageTimeout = 2 * time.Second
+
+// diskUsage holds the responses to DescribeReplicaUsage. The zero value is empty.
+type diskUsage struct {
+	measured time.Time
+	brokers  map[metadata.BrokerID]*protocol.DescribeReplicaUsageResponse
+	replicas map[replicaLog]*protocol.DescribeReplicaUsageResponseReplicaUsage
+	missing  []metadata.BrokerID // live brokers that did not respond, in ascending order
+}
+
+// queryUsage requests the disk usage of all live brokers.
+func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUsage {
+	u := diskUsage{
+		brokers:  make(map[metadata.BrokerID]*protocol.DescribeReplicaUsageResponse),
+		replicas: make(map[replicaLog]*protocol.DescribeReplicaUsageResponseReplicaUsage),
+	}
+	ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	var mu sync.Mutex
+	for b := range img.Brokers() {
+		if c.Nodes == nil || !alive(img, b.ID) {
+			continue
+		}
+		calls.Go(func() {
+			resp, err := c.Nodes.Call(ctx, b.ID, &protocol.DescribeReplicaUsageRequest{})
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				u.missing = append(u.missing, b.ID)
+				return
+			}
+			m := resp.Message.(*protocol.DescribeReplicaUsageResponse)
+			u.brokers[b.ID] = m
+			for i := range m.Replicas {
+				u.replicas[replicaLog{m.Replicas[i].TopicId, m.Replicas[i].Partition, b.ID}] = &m.Replicas[i]
+			}
+		})
+	}
+	calls.Wait()
+	slices.Sort(u.missing)
+	u.measured = time.Now()
+	return u
+}
+
+// of returns the usage of one replica, which is zero if the replica is empty or unknown.
+func (u *diskUsage) of(t *metadata.Topic, p *metadata.Partition, id metadata.BrokerID) protocol.DescribeReplicaUsageResponseReplicaUsage {
+	if r := u.replicas[replicaLog{t.ID, p.ID, id}]; r != nil {
+		return *r
+	}
+	return protocol.DescribeReplicaUsageResponseReplicaUsage{}
+}
+
+// describeCluster returns the planner's input, without automatic goals. dead lists the brokers that have been down for
+// auto.balance.dead.broker.timeout.ms.
+func describeCluster(img *metadata.Image, cfg config.Lookup, s *diskStates, u *diskUsage, dead []metadata.BrokerID) *balance.Cluster {
+	c := &balance.Cluster{Topics: make([]balance.Topic, 0, img.TopicCount())}
+	for _, id := range knownBrokers(img) {
+		intent := img.BrokerIntent(id)
+		out := balance.Broker{ID: int32(id), ShortenRetention: intent.ShortenRetention}
+		if b := img.Broker(id); b != nil && b.Rack != nil {
+			out.Rack = *b.Rack
+		}
+		switch {
+		case intent.Decommission:
+			out.State = balance.Decommissioning
+		case slices.Contains(dead, id):
+			out.State = balance.Dead
+		case !acceptsReplicas(img, s, id):
+			out.State = balance.Unavailable
+		}
+		if m := u.brokers[id]; m != nil {
+			out.Capacity, out.CopyLimit, out.Budget, out.DeletesEarly = m.CapacityBytes, m.CopyLimitBytes, m.BudgetBytes, m.DeletesEarly
+		}
+		c.Brokers = append(c.Brokers, out)
+	}
+	for t := range img.Topics() {
+		c.Topics = append(c.Topics, describeTopic(img, t, cfg, u))
+	}
+	return c
+}
+
+// knownBrokers returns the IDs of the brokers that are registered or have replicas, in ascending order.
+func knownBrokers(img *metadata.Image) []metadata.BrokerID {
+	ids := img.BrokersWithReplicas()
+	for b := range img.Brokers() {
+		ids = append(ids, b.ID)
+	}
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// acceptsReplicas reports whether the balancer may move replicas to a broker.
+func acceptsReplicas(img *metadata.Image, s *diskStates, id metadata.BrokerID) bool {
+	b, intent := img.Broker(id), img.BrokerIntent(id)
+	return alive(img, id) && !isCordoned(b) && !s.isFull(b) && !intent.Decommission && !intent.Maintenance
+}
+
+func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u *diskUsage) balance.Topic {
+	intent, internal := img.TopicIntent(t.ID), metadata.IsInternal(t.Name)
+	configs := config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: cfg}
+	out := balance.Topic{
+		Name: t.Name, Internal: internal, ShortenRetention: intent.ShortenRetention, MinReplicas: minReplicas(img, t, cfg),
+		Policy: retention.TopicOf(internal, configs, cfg), Rules: retention.RulesOf(configs),
+		MaxAge: config.RetentionMs.In(configs), MaxBytes: config.RetentionBytes.In(configs),
+		Partitions: make([]balance.Partition, len(t.Partitions)),
+	}
+	if intent.Changing {
+		out.ReplicationFactor = resolveFactor(img, t, cfg, intent.ReplicationFactor)
+	}
+	for i, p := range t.Partitions {
+		leader := u.of(t, p, p.Leader)
+		out.Partitions[i] = balance.Partition{
+			Replicas: metadata.WireIDs(targetOf(p)), ISR: metadata.WireIDs(p.ISR), Leader: int32(p.Leader),
+			Moving: isReassigning(p), Pinned: isPinned(&intent, p.ID), Bytes: leader.Bytes, Rate: float64(leader.BytesPerSecond),
+		}
+	}
+	return out
+}
+
+func isPinned(intent *protocol.TopicIntentRecord, partition int32) bool {
+	_, listed := slices.BinarySearch(intent.PinnedPartitions, partition)
+	return listed || !intent.Managed
+}
+
+// internalFactors maps the internal topics to the keys of their replication factors.
+var internalFactors = map[string]config.Int{
+	"__consumer_offsets":  config.OffsetsTopicReplicationFactor,
+	"__transaction_state": config.TransactionStateLogReplicationFactor,
+}
+
+// resolveFactor returns a requested replication factor, with -1 replaced by the topic's default.
+func resolveFactor(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, requested int16) int {
+	if requested > 0 {
+		return int(requested)
+	}
+	if key, internal := internalFactors[t.Name]; internal {
+		return min(key.In(cfg), max(img.RemainingBrokerCount(), 1))
+	}
+	return config.ReplicationFactor(cfg, img.RemainingBrokerCount())
+}
+
+// minReplicas returns the replication factor to which a topic grows with the cluster, or 0. An internal topic is created
+// with fewer replicas than configured if the cluster is smaller. Kafka never corrects such a topic, so its groups and
+// transactions keep depending on one broker.
+func minReplicas(img *metadata.Image, t *metadata.Topic, cfg config.Lookup) int {
+	_, internal := internalFactors[t.Name]
+	if requested := img.TopicIntent(t.ID).ReplicationFactor; requested > 0 || requested == 0 && !internal {
+		return 0
+	}
+	return resolveFactor(img, t, cfg, -1)
+}
+
+// internalTopicsNeedReplicas reports whether an internal topic can gain replicas.
+func internalTopicsNeedReplicas(img *metadata.Image, cfg config.Lookup, s *diskStates) bool {
+	available := 0
+	for b := range img.Brokers() {
+		if acceptsReplicas(img, s, b.ID) {
+			available++
+		}
+	}
+	for name := range internalFactors {
+		if t := img.Topic(name); t != nil {
+			want := min(minReplicas(img, t, cfg), available)
+			if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(targetOf(p)) < want }) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,245 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// newTopicIntent returns the record that lets the balancer manage a new topic. It returns nil for an explicit
+// assignment, and in a cluster that an older version may still have to read.
+func newTopicIntent(img *metadata.Image, id metadata.TopicID, t *protocol.CreateTopicsRequestCreatableTopic) []metadata.Record {
+	if len(t.Assignments) > 0 || img.Feature(JockoVersion) < intentLevel {
+		return nil
+	}
+	return []metadata.Record{&protocol.TopicIntentRecord{TopicId: id, Managed: true, ReplicationFactor: min(t.ReplicationFactor, 0)}}
+}
+
+// pin returns the record that excludes explicitly assigned partitions from balancing, or nil if they already are.
+func pin(img *metadata.Image, topic metadata.TopicID, partitions []int32) []metadata.Record {
+	intent := img.TopicIntent(topic)
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(intent.PinnedPartitions, partitions))))
+	if !intent.Managed || len(all) == len(intent.PinnedPartitions) {
+		return nil
+	}
+	intent.PinnedPartitions = all
+	return []metadata.Record{&intent}
+}
+
+// startOperation validates an operation and returns the records that start it. It does not check that its moves are
+// possible.
+func startOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operation) ([]metadata.Record, error) {
+	switch op.Kind {
+	case balance.Decommission, balance.Maintenance:
+		return startBrokerOperation(img, op)
+	case balance.ReplicationFactor:
+		return startFactorChange(img, cfg, op)
+	case balance.Assignment:
+		return startAssignment(img, cfg, op)
+	}
+	records := []metadata.Record{&protocol.RebalanceRecord{Running: true, ShortenRetention: op.ShortenRetention}}
+	for t := range img.Topics() {
+		if intent := img.TopicIntent(t.ID); op.Unpin && (!intent.Managed || len(intent.PinnedPartitions) > 0) {
+			intent.Managed, intent.PinnedPartitions = true, nil
+			records = append(records, &intent)
+		}
+	}
+	return records, nil
+}
+
+func startBrokerOperation(img *metadata.Image, op *balance.Operation) ([]metadata.Record, error) {
+	id := metadata.BrokerID(op.Broker)
+	intent := img.BrokerIntent(id)
+	if op.Kind == balance.Maintenance {
+		if intent.Decommission {
+			return nil, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("Broker %d is being decommissioned.", id))
+		}
+		intent.Maintenance = true
+		return []metadata.Record{&intent}, nil
+	}
+	if !intent.Decommission && img.Broker(id) != nil && img.RemainingBrokerCount() == 1 {
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("Broker %d is the last broker of the cluster.", id))
+	}
+	// Maintenance ends, because it would pause the moves.
+	intent.Decommission, intent.Maintenance, intent.ShortenRetention = true, false, op.ShortenRetention
+	return []metadata.Record{&intent}, nil
+}
+
+func startFactorChange(img *metadata.Image, cfg config.Lookup, op *balance.Operation) ([]metadata.Record, error) {
+	t := img.Topic(op.Topic)
+	if op.Factor < 1 && op.Factor != -1 {
+		return nil, protocol.Reject(protocol.ErrInvalidReplicationFactor, "The replication factor must be at least 1, or -1 for the default.")
+	}
+	factor := resolveFactor(img, t, cfg, op.Factor)
+	if n := img.RemainingBrokerCount(); factor > n {
+		return nil, protocol.Reject(protocol.ErrInvalidReplicationFactor, fmt.Sprintf(
+			"A replication factor of %d needs as many brokers, but the cluster has %d.", factor, n))
+	}
+	own := config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: cfg}
+	lowers := slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(targetOf(p)) > factor })
+	if minISR := config.ConfiguredMinISR(own); lowers && factor < minISR {
+		return nil, protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
+			"A replication factor of %d is below the topic's min.insync.replicas of %d. Lower that config first.", factor, minISR))
+	}
+	intent := img.TopicIntent(t.ID)
+	intent.ReplicationFactor, intent.Changing, intent.ShortenRetention = op.Factor, !hasFactor(t, factor), op.ShortenRetention
+	return []metadata.Record{&intent}, nil
+}
+
+// hasFactor reports whether every partition of t has n replicas and is not being reassigned.
+func hasFactor(t *metadata.Topic, n int) bool {
+	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) != n || isReassigning(p) })
+}
+
+func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (records []metadata.Record, err error) {
+	t := img.Topic(op.Topic)
+	change, err := reassign(img, t.Name, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{
+		PartitionIndex: op.Partition, Replicas: append([]int32{}, op.Replicas...),
+	}, true, cfg)
+	if err != nil {
+		return nil, err
+	}
+	intent := img.TopicIntent(t.ID)
+	if pinned := pin(img, t.ID, []int32{op.Partition}); pinned != nil {
+		intent, records = *pinned[0].(*protocol.TopicIntentRecord), pinned
+	}
+	if op.ShortenRetention {
+		intent.ShortenRetention = true
+		records = []metadata.Record{&intent}
+	}
+	if change != nil {
+		records = append(records, change)
+	}
+	return records, nil
+}
+
+// cancelOperation returns the records that end an operation and revert its running moves. Finished moves stay.
+func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operation, running []balance.Move) (records []metadata.Record, err error) {
+	id := metadata.BrokerID(op.Broker)
+	switch intent := img.BrokerIntent(id); {
+	case op.Kind == balance.Decommission && intent.Decommission:
+		records = append(records, &protocol.BrokerIntentRecord{BrokerId: op.Broker})
+		if node := img.Node(id); node != nil && node.NoVote && img.Load(id).Replicas == 0 {
+			eligible := *node
+			eligible.NoVote = false
+			records = append(records, eligible.Record())
+		}
+	case op.Kind == balance.Maintenance && intent.Maintenance:
+		records = append(records, &protocol.BrokerIntentRecord{BrokerId: op.Broker})
+	case op.Kind == balance.Rebalance && img.Rebalance().Running:
+		records = append(records, &protocol.RebalanceRecord{Canceled: true})
+	case op.Kind == balance.ReplicationFactor && img.TopicIntent(img.Topic(op.Topic).ID).Changing:
+		intent := img.TopicIntent(img.Topic(op.Topic).ID)
+		intent.ReplicationFactor, intent.Changing, intent.ShortenRetention = 0, false, false
+		records = append(records, &intent)
+	}
+	for _, m := range running {
+		r, err := reassign(img, m.Topic, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{PartitionIndex: m.Partition}, true, cfg)
+		if err != nil && op.Kind == balance.Assignment {
+			return nil, err
+		}
+		if r != nil { // otherwise it has finished, or must finish because the new replica is needed for min.insync.replicas
+			records = append(records, r)
+		}
+	}
+	return records, nil
+}
+
+// updateIntents returns the records that follow from finished moves. rebalanced means that no move is left.
+func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalanced bool) (records []metadata.Record) {
+	if rebalanced && img.Rebalance().Running {
+		records = append(records, &protocol.RebalanceRecord{})
+	}
+	for r := range img.TopicIntents() {
+		if !r.Changing && !r.ShortenRetention {
+			continue
+		}
+		t := img.TopicByID(r.TopicId)
+		if r.Changing && hasFactor(t, resolveFactor(img, t, cfg, r.ReplicationFactor)) ||
+			!r.Changing && !slices.ContainsFunc(t.Partitions, isReassigning) {
+			done := *r
+			done.Changing, done.ShortenRetention = false, false
+			records = append(records, &done)
+		}
+	}
+	for r := range img.BrokerIntents() {
+		records = append(records, b.retireBroker(img, r)...)
+	}
+	return records
+}
+
+// retireBroker returns the next step for a decommissioned broker that has no replicas left: it loses its vote, and is
+// removed once it has stopped. The intent stays, so that the node receives no replicas if a supervisor restarts it.
+func (b *balancer) retireBroker(img *metadata.Image, intent *protocol.BrokerIntentRecord) (records []metadata.Record) {
+	id := metadata.BrokerID(intent.BrokerId)
+	node := img.Node(id)
+	switch since, isDown := b.downSince[id]; {
+	case !intent.Decommission || img.Load(id).Replicas > 0:
+		return nil
+	case node != nil && intent.RemovedDirectoryId != (protocol.UUID{}) && intent.RemovedDirectoryId != node.Directory:
+		return []metadata.Record{&protocol.BrokerIntentRecord{BrokerId: intent.BrokerId}} // a new node has the ID
+	case node != nil && !node.NoVote:
+		barred := *node
+		barred.NoVote = true
+		return []metadata.Record{barred.Record()}
+	case !isDown || time.Since(since) < removalDelay || b.t.c.isVoter(id) || img.Broker(id) == nil || !img.Broker(id).Fenced:
+		return nil
+	}
+	records, _ = unregisterBroker(img, id) // it is registered
+	if node != nil {
+		removed := *intent
+		removed.RemovedDirectoryId = node.Directory
+		records = append(records, &protocol.RemoveNodeRecord{NodeId: intent.BrokerId}, &removed)
+	}
+	return records
+}
+
+// isVoter reports whether a node is a voter of the metadata quorum.
+func (c *Controller) isVoter(id metadata.BrokerID) bool {
+	return c.Quorum != nil && slices.ContainsFunc(c.Quorum().Voters, func(m metadata.QuorumMember) bool { return m.ID == id })
+}
+
+// inMaintenance reports whether a broker leads only the partitions that no other broker can lead.
+func inMaintenance(img *metadata.Image, id metadata.BrokerID) bool {
+	return img.BrokerIntent(id).Maintenance
+}
+
+// maintenanceSuccessor returns the ISR member that takes over p if its leader is in maintenance, or NoLeader.
+func maintenanceSuccessor(img *metadata.Image, s *diskStates, p *metadata.Partition) metadata.BrokerID {
+	return firstAlive(img, p, slices.DeleteFunc(slices.Clone(p.ISR), func(id metadata.BrokerID) bool {
+		return inMaintenance(img, id) || s.rejectsWrites(img, p, id)
+	}))
+}
+
+// moveLeadersOffMaintenance returns up to maxLeaderMoves elections that relieve the brokers in maintenance.
+func moveLeadersOffMaintenance(img *metadata.Image, s *diskStates) []metadata.Record {
+	if len(listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance })) == 0 {
+		return nil
+	}
+	return collectChangesUpTo(img, maxLeaderMoves, func(p *metadata.Partition) *protocol.PartitionChangeRecord {
+		if !inMaintenance(img, p.Leader) {
+			return nil
+		}
+		next := maintenanceSuccessor(img, s, p)
+		if next == metadata.NoLeader {
+			return nil
+		}
+		return &protocol.PartitionChangeRecord{PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1}
+	})
+}
+
+// listBrokers returns the IDs of the registered brokers whose intent matches. The result is not nil.
+func listBrokers(img *metadata.Image, match func(*protocol.BrokerIntentRecord) bool) []int32 {
+	ids := []int32{}
+	for r := range img.BrokerIntents() {
+		if match(r) && img.Broker(metadata.BrokerID(r.BrokerId)) != nil {
+			ids = append(ids, r.BrokerId)
+		}
+	}
+	return ids
+}

@@ -1,0 +1,407 @@
+package controller
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// DescribeOperation forwards a ListPartitionReassignments request that carries a balance.Operation.
+func (c *Client) DescribeOperation(ctx context.Context,
+	m *protocol.ListPartitionReassignmentsRequest,
+) *protocol.ListPartitionReassignmentsResponse {
+	resp, err := send[*protocol.ListPartitionReassignmentsResponse](ctx, c, m, m.TimeoutMs)
+	if err != nil {
+		resp = &protocol.ListPartitionReassignmentsResponse{}
+		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+	}
+	return resp
+}
+
+// handleListReassignments handles the requests of DescribeOperation.
+func (c *Controller) handleListReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+	status, rejection, err := c.serveOperation(ctx, request.(*protocol.ListPartitionReassignmentsRequest).Operation, false)
+	resp := &protocol.ListPartitionReassignmentsResponse{Status: status}
+	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(rejection)
+	return resp, err
+}
+
+// handleAlterReassignments handles an AlterPartitionReassignments request, which may carry a balance.Operation.
+func (c *Controller) handleAlterReassignments(ctx context.Context, _ metadata.BrokerID, request protocol.Message) (protocol.Message, error) {
+	m := request.(*protocol.AlterPartitionReassignmentsRequest)
+	if err := checkRequestSize(m); err != nil { // an older broker forwards it unchecked
+		return nil, err
+	}
+	if len(m.Operation) == 0 {
+		return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, protocol.Message) {
+			return alterPartitionReassignments(img, m, c.Broker(img))
+		})
+	}
+	if len(m.Topics) > 0 {
+		return rejectReassignments(m, protocol.Reject(protocol.ErrInvalidRequest, "A request with an operation must list no topics.")), nil
+	}
+	status, rejection, err := c.serveOperation(ctx, m.Operation, true)
+	resp := rejectReassignments(m, rejection)
+	resp.Status = status
+	return resp, err
+}
+
+// serveOperation performs a balance.Operation and returns its balance.Status, both as JSON. mayChange means that the
+// client is authorized to alter the cluster. rejection is for the client, and err for the forwarding broker.
+func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChange bool) (status []byte, rejection, err error) {
+	var op balance.Operation
+	if err := json.Unmarshal(request, &op); err != nil {
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Malformed operation."), nil
+	}
+	if op.IsChange() != mayChange {
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Only AlterPartitionReassignments can carry a change, and nothing else."), nil
+	}
+	t, err := c.requireActive(ctx)
+	if err == nil {
+		_, err = submitTo(ctx, t, t.queue, func(*metadata.Image) ([]metadata.Record, bool) { return nil, true }) // a barrier
+	}
+	if err == nil {
+		err = t.balancer.acquire(ctx)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	defer t.balancer.release()
+	result, rejection, err := t.balancer.perform(ctx, &op)
+	if rejection != nil || err != nil {
+		return nil, rejection, err
+	}
+	status, err = json.Marshal(result)
+	return status, nil, err
+}
+
+// perform performs an operation. The caller holds the lock, so that each plan takes all earlier operations into account.
+func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *balance.Status, rejection, err error) {
+	img := b.t.c.Log.Image()
+	cfg := b.t.c.Broker(img)
+	if err := checkOperation(img, op); err != nil {
+		return nil, err, nil
+	}
+	b.observe(img, time.Now())
+	if op.Action == balance.Start {
+		b.usage.measured = time.Time{}
+		keepConsent(img, op)
+	}
+	b.refreshUsage(ctx, img)
+	var change func(*metadata.Image) ([]metadata.Record, error)
+	switch op.Action {
+	case balance.Describe:
+		return b.describe(img, cfg, op), nil, nil
+	case balance.Start:
+		status, rejection = b.preview(img, cfg, op)
+		change = func(img *metadata.Image) ([]metadata.Record, error) { return startOperation(img, cfg, op) }
+	case balance.Cancel:
+		status = b.describe(img, cfg, op)
+		running := slices.DeleteFunc(b.trackMoves(img), func(m balance.Move) bool { return !includesMove(op, &m) })
+		change = func(img *metadata.Image) ([]metadata.Record, error) { return cancelOperation(img, cfg, op, running) }
+	}
+	if op.DryRun || rejection != nil {
+		return status, rejection, nil
+	}
+	rejection, err = submitTo(ctx, b.t, b.t.queue, func(img *metadata.Image) ([]metadata.Record, error) {
+		if err := checkOperation(img, op); err != nil {
+			return nil, err
+		}
+		records, err := change(img)
+		if err == nil && slices.ContainsFunc(records, metadata.IsIntentRecord) {
+			err = requireIntentRecords(img)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if b.t.c.Standalone && op.Kind == balance.Rebalance {
+			records = records[min(1, len(records)):] // there is nothing to move, and no balancer to end it
+		}
+		return records, nil
+	})
+	if rejection == nil && err == nil {
+		b.finishChange(op, status)
+	}
+	return status, rejection, err
+}
+
+// keepConsent carries an active operation's consent over to a repeated Start, which only resumes waiting for it.
+func keepConsent(img *metadata.Image, op *balance.Operation) {
+	switch op.Kind {
+	case balance.Decommission:
+		intent := img.BrokerIntent(metadata.BrokerID(op.Broker))
+		op.ShortenRetention = op.ShortenRetention || intent.ShortenRetention
+		op.AllowFewerRacks = op.AllowFewerRacks || intent.Decommission
+	case balance.ReplicationFactor:
+		intent := img.TopicIntent(img.Topic(op.Topic).ID)
+		op.ShortenRetention = op.ShortenRetention || intent.ShortenRetention && intent.ReplicationFactor == op.Factor
+	case balance.Rebalance:
+		op.ShortenRetention = op.ShortenRetention || img.Rebalance().ShortenRetention
+	}
+}
+
+// finishChange updates the balancer and the status after an operation was started or canceled.
+func (b *balancer) finishChange(op *balance.Operation, status *balance.Status) {
+	if op.Action == balance.Start {
+		status.State = balance.StateRunning
+		b.electionDue = b.electionDue || op.Kind == balance.Rebalance
+		return
+	}
+	if status.State != balance.StateDone || op.Kind == balance.Decommission || op.Kind == balance.Maintenance {
+		status.State = balance.StateCanceled
+	}
+	b.electionDue = b.electionDue || op.Kind == balance.Maintenance
+	b.lastChange = time.Now() // the automatic goals wait, so that there is time to turn them off
+}
+
+// checkOperation checks that an operation is known and that its subject exists.
+func checkOperation(img *metadata.Image, op *balance.Operation) error {
+	if op.Action != balance.Start && op.Action != balance.Cancel && op.Action != balance.Describe {
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("Unknown action %.40q.", op.Action))
+	}
+	switch id := metadata.BrokerID(op.Broker); {
+	case op.Kind == balance.Rebalance, op.Kind == balance.All && op.Action == balance.Describe:
+	case op.Kind == balance.Decommission, op.Kind == balance.Maintenance:
+		if intent := img.BrokerIntent(id); !slices.Contains(knownBrokers(img), id) && !intent.Decommission && !intent.Maintenance {
+			return protocol.Reject(protocol.ErrBrokerIdNotRegistered, fmt.Sprintf("The cluster has no broker %d.", id))
+		}
+	case op.Kind == balance.ReplicationFactor, op.Kind == balance.Assignment:
+		t := img.Topic(op.Topic)
+		if t == nil {
+			return protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Unable to find a topic named %.255s.", op.Topic))
+		}
+		if op.Partition < 0 || int(op.Partition) >= len(t.Partitions) {
+			return protocol.Reject(protocol.ErrUnknownTopicOrPartition, fmt.Sprintf("Unable to find partition %s:%d.", t.Name, op.Partition))
+		}
+	default:
+		return protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("Unknown operation %.40q.", op.Kind))
+	}
+	return nil
+}
+
+// preview returns the plan of an operation that has not started. Unless it is a dry run, it is rejected if a move is
+// impossible or needs consent. A rebalance is never rejected: it makes the moves that it can.
+func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (*balance.Status, error) {
+	// Consent is assumed, in order to find out what it would be needed for.
+	assumed := *op
+	assumed.ShortenRetention = op.ShortenRetention || op.Kind != balance.Rebalance
+	records, err := startOperation(img, cfg, &assumed)
+	if err == nil && op.Kind != balance.Assignment {
+		err = requireIntentRecords(img)
+	}
+	if err == nil && len(b.usage.missing) > 0 && op.Kind != balance.Maintenance && op.Kind != balance.Rebalance &&
+		(op.Kind != balance.Decommission || !slices.Equal(b.usage.missing, []metadata.BrokerID{metadata.BrokerID(op.Broker)})) {
+		err = protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf("The moves cannot be checked because broker %d does not "+
+			"report its disk usage. It may be stopping, overloaded or of an older version.", b.usage.missing[0]))
+	}
+	if err != nil {
+		return nil, err
+	}
+	next, _, err := img.Apply(slices.DeleteFunc(records, func(r metadata.Record) bool { return !metadata.IsIntentRecord(r) }))
+	if err != nil {
+		return nil, err
+	}
+	c := b.describeCluster(next, cfg, op.Kind == balance.Rebalance)
+	if op.Kind == balance.Assignment {
+		t := slices.IndexFunc(c.Topics, func(t balance.Topic) bool { return t.Name == op.Topic })
+		c.Topics[t].Partitions[op.Partition].Requested = op.Replicas
+	}
+	status := b.summarize(next, cfg, op, balance.Decide(c))
+	status.State = balance.StatePlanned
+	if op.DryRun || op.Kind == balance.Rebalance || op.Kind == balance.Maintenance {
+		return status, nil
+	}
+	return status, checkPlan(op, status)
+}
+
+// checkPlan returns an error if an operation has a blocked move, or shortens retention without consent.
+func checkPlan(op *balance.Operation, status *balance.Status) error {
+	if status.BlockedMoves > 0 {
+		first := status.Blocked[0]
+		return protocol.Reject(protocol.ErrInvalidReplicaAssignment, fmt.Sprintf(
+			"Nothing was moved because %d partition(s) cannot move, including %s-%d: %s.",
+			status.BlockedMoves, first.Topic, first.Partition, first.Cause))
+	}
+	if len(status.Losses) > 0 && !op.ShortenRetention {
+		return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
+			"Nothing was moved because, at the current write rates, retention would shrink: %s. Add --shorten-retention to accept this.",
+			balance.DescribeLosses(status.Losses)))
+	}
+	return nil
+}
+
+// describe returns the progress of an operation.
+func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.Operation) *balance.Status {
+	requested := img.Rebalance().Running
+	rebalance := requested || config.AutoBalance(cfg) && op.Kind == balance.All
+	plan := balance.Decide(b.describeCluster(img, cfg, rebalance && b.findDegradation(img) == ""))
+	if op.Kind == balance.Rebalance && !requested { // report what the finished rebalance could not do
+		plan = balance.Plan{Blocked: balance.Decide(b.describeCluster(img, cfg, true)).Blocked}
+	}
+	status := b.summarize(img, cfg, op, plan)
+	if op.Kind == balance.All && !requested && status.Paused == "" && status.PendingMoves > 0 && time.Now().Before(b.settleTime(cfg)) &&
+		!slices.ContainsFunc(plan.Moves, func(m balance.Move) bool { return m.Reason == balance.ReasonDecommission }) {
+		status.Paused = "the cluster changed recently; waiting for auto.balance.delay.ms"
+	}
+	switch active, done := b.checkProgress(img, cfg, op, status); {
+	case done:
+		status.State, status.Paused = balance.StateDone, ""
+	case !active:
+		status.State = balance.StateCanceled
+	case status.RunningMoves > 0:
+		status.State = balance.StateRunning
+	case status.Paused != "" && !slices.ContainsFunc(status.Moves, func(m balance.Move) bool { return m.Urgent }):
+		status.State = balance.StatePaused
+	case status.PendingMoves == 0 && status.BlockedMoves > 0 && op.Kind != balance.Rebalance:
+		status.State = balance.StateBlocked
+	default:
+		status.State = balance.StateRunning
+	}
+	return status
+}
+
+// checkProgress reports whether an operation is in effect, and whether it has reached its goal.
+func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *balance.Operation, s *balance.Status) (active, done bool) {
+	id := metadata.BrokerID(op.Broker)
+	switch op.Kind {
+	case balance.Decommission:
+		active = img.BrokerIntent(id).Decommission
+		// An only voter transfers its vote when it stops.
+		return active, active && img.Load(id).Replicas == 0 && (!b.t.c.isVoter(id) || len(b.t.c.Quorum().Voters) == 1)
+	case balance.Maintenance:
+		return inMaintenance(img, id), inMaintenance(img, id) && s.PendingMoves == 0
+	case balance.Rebalance:
+		r := img.Rebalance()
+		return r.Running, !r.Running && !r.Canceled && (op.Action != balance.Cancel || s.RunningMoves == 0)
+	case balance.ReplicationFactor:
+		t := img.Topic(op.Topic)
+		intent := img.TopicIntent(t.ID)
+		if op.Action == balance.Cancel {
+			return intent.Changing, !intent.Changing
+		}
+		return intent.Changing && intent.ReplicationFactor == op.Factor, hasFactor(t, resolveFactor(img, t, cfg, op.Factor))
+	case balance.Assignment:
+		p := img.Topic(op.Topic).Partitions[op.Partition]
+		matches := len(op.Replicas) == 0 || slices.Equal(metadata.WireIDs(targetOf(p)), op.Replicas)
+		return matches, matches && !isReassigning(p)
+	}
+	return true, s.RunningMoves+s.PendingMoves+s.BlockedMoves == 0
+}
+
+// summarize returns the part of a plan and of the running moves that belongs to an operation. It leaves State unset.
+func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance.Operation, plan balance.Plan) *balance.Status {
+	s := &balance.Status{
+		Paused: b.findPause(img, cfg), Moves: []balance.Move{}, Blocked: []balance.Blocked{}, Losses: truncate(plan.Losses),
+		Automatic: config.AutoBalance(cfg), Rate: config.ReassignmentThrottledRate.In(cfg), Pinned: countPinned(img),
+		Decommissioning: listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Decommission }),
+		Maintenance:     listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance }),
+	}
+	if op.Kind == balance.Maintenance {
+		plan, s.Losses = planMaintenance(img, b.t.c.diskStates(img), metadata.BrokerID(op.Broker)), truncate[balance.Loss](nil)
+	}
+	if op.Kind == balance.Maintenance || op.Kind == balance.Assignment {
+		s.Paused = "" // these start at once
+	}
+	copied := make(map[int32]int64) // by receiving broker, and by the complement of the sending one
+	for _, m := range slices.Concat(b.trackMoves(img), plan.Moves) {
+		if !includesMove(op, &m) {
+			continue
+		}
+		if m.FewerRacks && op.Kind == balance.Decommission && op.Action == balance.Start && !op.AllowFewerRacks {
+			plan.Blocked = append(plan.Blocked, balance.Blocked{
+				Topic: m.Topic, Partition: m.Partition, Broker: op.Broker, Reason: m.Reason,
+				Cause: "too few racks: its replicas would span fewer racks, which needs --allow-fewer-racks",
+			})
+			continue
+		}
+		if m.Running {
+			s.RunningMoves++
+		} else {
+			s.PendingMoves++
+		}
+		s.Moves, s.Bytes = append(s.Moves, m), s.Bytes+m.Bytes
+		copied[^int32(img.Topic(m.Topic).Partitions[m.Partition].Leader)] += m.Bytes
+		for _, id := range m.NewReplicas() {
+			copied[id] += m.Bytes / int64(len(m.NewReplicas()))
+		}
+	}
+	for _, bytes := range copied {
+		s.EstimateMs = max(s.EstimateMs, int64(float64(bytes)/float64(s.Rate)*1000))
+	}
+	blocked := slices.DeleteFunc(plan.Blocked, func(m balance.Blocked) bool { return !includesBlocked(op, &m) })
+	s.Moves, s.Blocked, s.BlockedMoves = truncate(s.Moves), truncate(blocked), len(blocked)
+	return s
+}
+
+// truncate returns the first balance.MaxListed items. The result is not nil.
+func truncate[T any](items []T) []T {
+	return append([]T{}, items[:min(len(items), balance.MaxListed)]...)
+}
+
+func includesMove(op *balance.Operation, m *balance.Move) bool {
+	switch op.Kind {
+	case balance.Decommission:
+		return m.Removes(op.Broker)
+	case balance.Maintenance:
+		return m.Reason == balance.ReasonMaintenance
+	case balance.ReplicationFactor:
+		return m.Topic == op.Topic && len(m.From) != len(m.To)
+	case balance.Assignment:
+		return m.Topic == op.Topic && m.Partition == op.Partition
+	case balance.Rebalance:
+		return op.Action != balance.Cancel || m.Reason == balance.ReasonRebalance
+	}
+	return true
+}
+
+func includesBlocked(op *balance.Operation, m *balance.Blocked) bool {
+	switch op.Kind {
+	case balance.Decommission:
+		return m.Reason == balance.ReasonDecommission && m.Broker == op.Broker
+	case balance.ReplicationFactor:
+		return m.Reason == balance.ReasonReplicationFactor && m.Topic == op.Topic
+	case balance.Assignment:
+		return m.Reason == balance.ReasonAssignment
+	}
+	return true
+}
+
+// planMaintenance describes the leadership transfers off a broker in maintenance. From and To are the leaders.
+func planMaintenance(img *metadata.Image, s *diskStates, id metadata.BrokerID) (plan balance.Plan) {
+	for t := range img.Topics() {
+		for _, p := range t.Partitions {
+			if p.Leader != id {
+				continue
+			}
+			if next := maintenanceSuccessor(img, s, p); next != metadata.NoLeader {
+				plan.Moves = append(plan.Moves, balance.Move{
+					Topic: t.Name, Partition: p.ID, From: []int32{int32(id)}, To: []int32{int32(next)}, Reason: balance.ReasonMaintenance,
+				})
+				continue
+			}
+			plan.Blocked = append(plan.Blocked, balance.Blocked{
+				Topic: t.Name, Partition: p.ID, Broker: int32(id), Reason: balance.ReasonMaintenance,
+				Cause: "no other in-sync replica can lead it",
+			})
+		}
+	}
+	return plan
+}
+
+func countPinned(img *metadata.Image) (n int) {
+	for t := range img.Topics() {
+		if intent := img.TopicIntent(t.ID); intent.Managed {
+			n += len(intent.PinnedPartitions)
+		} else {
+			n += len(t.Partitions)
+		}
+	}
+	return n
+}

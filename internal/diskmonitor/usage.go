@@ -1,0 +1,92 @@
+package diskmonitor
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/retention"
+)
+
+// usageCache holds the state of DescribeReplicaUsage, apart from that of the passes so that neither waits for the other.
+type usageCache struct {
+	mu       sync.Mutex
+	isolator commitlog.Isolator
+	logs     map[*commitlog.Log]logUsage
+}
+
+// logUsage is a measurement of one log.
+type logUsage struct {
+	topicID metadata.TopicID
+	bytes   int64
+	start   record.Offset
+	oldest  int64 // timestamp of the record at start in ms, or 0 if it has not been read
+}
+
+// measureUsage measures a log, and may block on its disk. It reads the oldest record of a leader's log unless previous
+// has its timestamp.
+func measureUsage(l *commitlog.Log, previous logUsage, isLeader bool) logUsage {
+	u := logUsage{topicID: l.TopicID(), bytes: l.Size(), start: l.Start()}
+	if u.start == previous.start {
+		u.oldest = previous.oldest
+	}
+	if isLeader && u.bytes > 0 && u.oldest == 0 {
+		if found, ok, _ := l.OffsetForTimestamp(0); ok { // after an error, the rate stays unknown
+			u.oldest = found.Timestamp
+		}
+	}
+	return u
+}
+
+// handleDescribeReplicaUsage serves DescribeReplicaUsage. A log on a blocked disk keeps its previous measurement.
+func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.BrokerID, _ protocol.Message) (
+	protocol.Message, error,
+) {
+	if len(m.Report().Disks) == 0 {
+		m.Pass(ctx) // the first one may not have run yet
+	}
+	img, report := m.Store.Image(), m.Report()
+	resp := &protocol.DescribeReplicaUsageResponse{
+		BudgetBytes: max(report.Budget, 0), DeletesEarly: config.DiskUsagePercent(m.Broker(img)) < 100,
+	}
+	paused := make(map[commitlog.TP]bool)
+	for _, d := range report.Disks {
+		resp.CapacityBytes += max(d.LogLimit, 1) // 0 would mean unknown
+		resp.CopyLimitBytes += max(d.CopyLimit, 1)
+		for _, p := range d.Status.Paused {
+			paused[commitlog.TP{Topic: p.Topic, Partition: p.Partition}] = true
+		}
+	}
+	c := &m.usage
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.logs, func(l *commitlog.Log, _ logUsage) bool { return m.Dirs.Get(l.TP()) != l })
+	for _, l := range m.Dirs.Logs() {
+		if ctx.Err() != nil {
+			return nil, protocol.ErrRequestTimedOut // a retry finds the timestamps read so far
+		}
+		tp, u := l.TP(), c.logs[l]
+		t := img.Topic(tp.Topic)
+		isLeader := t != nil && int(tp.Partition) < len(t.Partitions) && t.Partitions[tp.Partition].Leader == m.Store.Self()
+		measure := func(previous logUsage) logUsage { return measureUsage(l, previous, isLeader) }
+		if now, _, ok := commitlog.Isolate(&c.isolator, l.Health(), nil, measure, u); ok {
+			u, c.logs[l] = now, now
+		}
+		r := protocol.DescribeReplicaUsageResponseReplicaUsage{
+			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp],
+		}
+		if isLeader && u.oldest > 0 {
+			r.BytesPerSecond = int64(retention.WriteRate(u.bytes, m.Now().Sub(time.UnixMilli(u.oldest))))
+		}
+		if r.Bytes > 0 || r.Paused {
+			resp.Replicas = append(resp.Replicas, r)
+		}
+	}
+	return resp, nil
+}
