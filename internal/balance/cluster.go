@@ -131,9 +131,11 @@ type Move struct {
 	// FewerRacks reports whether To spans fewer racks than From although it is no shorter.
 	FewerRacks bool `json:"-"`
 
-	// Running and Problem are set by the controller. Problem says why a running move makes no progress.
+	// The controller sets the remaining fields. Problem says why a running move makes no progress, and Stuck reports
+	// whether it waits for a broker or for space, and so uses no bandwidth.
 	Running bool   `json:"running"`
 	Problem string `json:"problem,omitempty"`
+	Stuck   bool   `json:"-"`
 }
 
 // Blocked is a goal that cannot be met.

@@ -18,15 +18,22 @@ type FeatureUpgrade struct {
 }
 
 // UpgradeFeatures atomically raises features to the levels given or, if there are none, all features to the highest
-// level that any live broker supports (KIP-584). The controller rejects a level that another broker does not support. It
+// level of the brokers' version (KIP-584). It fails if any broker, live or not, does not support a level. It
 // returns the features that change, sorted by name.
 func UpgradeFeatures(ctx context.Context, adm Client, levels map[string]int16, dryRun bool) ([]FeatureUpgrade, error) {
-	current, highest, err := describeFeatures(ctx, adm)
+	cluster, err := describeBrokers(ctx, adm)
+	if err != nil {
+		return nil, err
+	}
+	current := cluster.Features
+	supported, err := describeSupportedFeatures(ctx, adm, cluster.Brokers)
 	if err != nil {
 		return nil, err
 	}
 	if len(levels) == 0 {
-		levels = highest
+		if levels, err = findCommonLevels(supported); err != nil {
+			return nil, err
+		}
 		maps.DeleteFunc(levels, func(name string, level int16) bool { return level < current[name] })
 	}
 	req, upgrades := kmsg.NewPtrUpdateFeaturesRequest(), []FeatureUpgrade{}
@@ -58,14 +65,10 @@ func UpgradeFeatures(ctx context.Context, adm Client, levels map[string]int16, d
 	return upgrades, CodeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// describeFeatures returns the finalized feature levels, and the highest levels that a live broker supports.
-func describeFeatures(ctx context.Context, adm Client) (current, highest map[string]int16, err error) {
-	cluster, err := describeBrokers(ctx, adm)
-	if err != nil {
-		return nil, nil, err
-	}
-	current, highest = cluster.Features, make(map[string]int16)
-	for _, b := range cluster.Brokers {
+// describeSupportedFeatures returns the highest level of each feature, by live broker.
+func describeSupportedFeatures(ctx context.Context, adm Client, brokers []Broker) (map[int32]map[string]int16, error) {
+	supported := make(map[int32]map[string]int16)
+	for _, b := range brokers {
 		if b.Fenced {
 			continue
 		}
@@ -73,11 +76,31 @@ func describeFeatures(ctx context.Context, adm Client) (current, highest map[str
 		req.ClientSoftwareName, req.ClientSoftwareVersion = softwareName, KafkaRelease
 		resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(b.ID)))
 		if err != nil {
-			return nil, nil, fmt.Errorf("broker %d: %w", b.ID, err)
+			return nil, fmt.Errorf("broker %d: %w", b.ID, err)
 		}
+		supported[b.ID] = make(map[string]int16)
 		for _, f := range resp.SupportedFeatures {
-			highest[f.Name] = max(highest[f.Name], f.MaxVersion)
+			supported[b.ID][f.Name] = f.MaxVersion
 		}
 	}
-	return current, highest, nil
+	return supported, nil
+}
+
+// findCommonLevels returns the highest levels of the brokers, or an error that names a broker with a lower one.
+func findCommonLevels(supported map[int32]map[string]int16) (map[string]int16, error) {
+	highest := make(map[string]int16)
+	for _, levels := range supported {
+		for name, level := range levels {
+			highest[name] = max(highest[name], level)
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(supported)) {
+		for _, name := range slices.Sorted(maps.Keys(highest)) {
+			if level := supported[id][name]; level < highest[name] {
+				return nil, fmt.Errorf("broker %d has not been upgraded: it supports %s up to level %d, and other brokers up to %d",
+					id, name, level, highest[name])
+			}
+		}
+	}
+	return highest, nil
 }

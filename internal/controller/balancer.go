@@ -23,8 +23,9 @@ const (
 	// planningShare limits planning to this fraction of the time, in a cluster so large that it takes long.
 	planningShare = 10
 
-	// maxMovesPerBroker limits the partitions that one broker copies at a time. It starts no more than it can copy
-	// within batchDuration at the rate limit, so that moves finish steadily and a pause takes effect soon.
+	// A broker copies between minMovesPerBroker and maxMovesPerBroker partitions at a time: as many as take
+	// batchDuration at the rate limit, so that moves finish steadily and a pause takes effect soon.
+	minMovesPerBroker = 2
 	maxMovesPerBroker = 64
 	batchDuration     = 10 * time.Second
 
@@ -267,18 +268,19 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 	idle := pause == "" && len(plan.Moves)+len(running) == 0
 	var started []balance.Move
 	electionDue := b.electionDue
+	elect := electionDue && len(batch)+len(running) == 0
 	decide := func(now *metadata.Image) (records []metadata.Record) {
 		if now.LastBrokerEpoch() != img.LastBrokerEpoch() {
 			return nil // a broker restarted since the plan was made
 		}
 		records, started = startMoves(now, cfg, batch)
-		if idle && electionDue {
+		if elect {
 			records = electPreferredLeaders(now, b.t.disks.Load())
 			electionDue = len(records) == maxLeaderMoves
 		}
 		return append(records, b.updateIntents(now, cfg, idle && !electionDue)...)
 	}
-	if len(batch) == 0 && !(idle && electionDue) && len(b.updateIntents(img, cfg, idle)) == 0 {
+	if len(batch) == 0 && !elect && len(b.updateIntents(img, cfg, idle)) == 0 {
 		return
 	}
 	if b.t.submit(ctx, b.t.queue, decide) != nil {
@@ -313,10 +315,12 @@ func selectBatch(planned, running []balance.Move, paused bool, rate int64) (batc
 		}
 	}
 	isBusy := func(id int32) bool {
-		return moves[id] >= maxMovesPerBroker || moves[id] > 0 && float64(bytes[id]) >= float64(rate)*batchDuration.Seconds()
+		return moves[id] >= maxMovesPerBroker || moves[id] >= minMovesPerBroker && float64(bytes[id]) >= float64(rate)*batchDuration.Seconds()
 	}
 	for i := range running {
-		reserve(&running[i])
+		if !running[i].Stuck {
+			reserve(&running[i])
+		}
 	}
 	for i := range planned {
 		m := &planned[i]
@@ -387,7 +391,7 @@ func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metad
 	for _, id := range minus(targetOf(p), p.ISR) {
 		usage := b.usage.of(t, p, id)
 		m.Bytes += max(b.usage.of(t, p, p.Leader).Bytes-usage.Bytes, 0)
-		if !alive(img, id) {
+		if m.Stuck = m.Stuck || !alive(img, id) || usage.Paused; !alive(img, id) {
 			m.Problem = fmt.Sprintf("broker %d is down", id)
 		} else if usage.Paused {
 			m.Problem = fmt.Sprintf("the replica does not fit on broker %d without shortening retention", id)

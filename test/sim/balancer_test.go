@@ -36,6 +36,9 @@ func withBrokers(t *testing.T, n int, configs config.Map, configure func(*Machin
 				configure(m)
 			}
 		}
+		if n == 1 {
+			c.Machines[0].Configs = config.Map{"cluster.join": "", "cluster.listener": c.Machines[0].IP + ":9093"}
+		}
 		c.startNumbered(t)
 		test(t, c)
 		if t.Failed() {
@@ -379,9 +382,12 @@ func TestMovesPauseDuringRollingRestart(t *testing.T) {
 func TestDeadBrokerIsReplacedOnlyOnRequest(t *testing.T) {
 	withBrokers(t, 5, nil, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 20, 3, 1)
+		before := c.assignments()
 		c.Machines[4].Kill()
 		time.Sleep(3 * time.Minute)
-		c.expectCounts("t", map[int32]int{1: 12, 2: 12, 3: 12, 4: 12, 5: 12}, nil)
+		if after := c.assignments(); !reflect.DeepEqual(before, after) {
+			t.Errorf("replicas moved from %v to %v", before, after)
+		}
 		c.setClusterConfig("auto.balance.dead.broker.timeout.ms", "120000")
 		time.Sleep(3 * time.Minute)
 		c.expectCounts("t", map[int32]int{1: 15, 2: 15, 3: 15, 4: 15}, nil)
