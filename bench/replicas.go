@@ -4,11 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
+	"slices"
+	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/travisjeffery/jocko/interop/brokers"
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
@@ -47,6 +53,91 @@ func replicaCatchUp(ctx context.Context, e *env) (values, error) {
 	during.fill(v, "ack ")
 	v["ack p99 over usual"] = float64(during.quantile(0.99)) / float64(before.quantile(0.99))
 	return v, err
+}
+
+// decommission measures the latency of one client while all replicas move off one of four brokers: with Jocko's command
+// at its default rate limit, and with a reassignment, which has none, on Kafka.
+func decommission(ctx context.Context, e *env) (values, error) {
+	addr, probe := e.broker.Addr, e.topic+"-probe"
+	for topic, n := range map[string]int32{e.topic: 12, probe: 1} {
+		if err := wire.CreateReplicated(ctx, addr, topic, n, 3, map[string]string{"min.insync.replicas": "2"}); err != nil {
+			return nil, err
+		}
+		defer wire.DeleteTopic(context.WithoutCancel(ctx), addr, topic) //nolint:errcheck // the next run has its own topics
+	}
+	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
+	if err != nil {
+		return nil, err
+	}
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+	topics, err := adm.ListTopics(ctx, e.topic, probe)
+	if err != nil {
+		return nil, err
+	}
+	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: acksAll}
+	if _, err := b.produce(ctx, e.size()); err != nil {
+		return nil, err
+	}
+	syscall.Sync() // otherwise the usual latency includes the writeback of these records
+	before, err := measureAcksDuring(ctx, addr, probe, func() error { sleepUntil(ctx, time.Now().Add(10*time.Second)); return nil })
+	if err != nil {
+		return nil, err
+	}
+	leaving, began := missingBroker(topics[probe].Partitions[0].Replicas), time.Now()
+	during, err := measureAcksDuring(ctx, addr, probe, func() error {
+		if e.kind == brokers.Jocko {
+			return runJocko(ctx, addr, "broker", "decommission", itoa(int(leaving)), "--shorten-retention")
+		}
+		return reassignOff(ctx, adm, topics[e.topic], leaving)
+	})
+	if err != nil {
+		return nil, err
+	}
+	v := values{"move s": time.Since(began).Seconds()}
+	before.fill(v, "usual ")
+	during.fill(v, "ack ")
+	v["ack p99 over usual"] = float64(during.quantile(0.99)) / float64(before.quantile(0.99))
+	if e.kind == brokers.Jocko {
+		err = runJocko(ctx, addr, "broker", "decommission", itoa(int(leaving)), "--cancel")
+	}
+	return v, err
+}
+
+// missingBroker returns the one of brokers 1 to 4 that is not among three replicas.
+func missingBroker(replicas []int32) int32 {
+	return 1 + 2 + 3 + 4 - replicas[0] - replicas[1] - replicas[2]
+}
+
+func runJocko(ctx context.Context, addr string, args ...string) error {
+	binary, err := brokers.BuildJocko(ctx)
+	if err != nil {
+		return err
+	}
+	if out, err := exec.CommandContext(ctx, binary, append(args, "--bootstrap", addr)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+// reassignOff moves a topic's replicas off a broker and waits for the reassignments.
+func reassignOff(ctx context.Context, adm *kadm.Client, t kadm.TopicDetail, broker int32) error {
+	var req kadm.AlterPartitionAssignmentsReq
+	for _, p := range t.Partitions {
+		if i := slices.Index(p.Replicas, broker); i >= 0 {
+			req.Assign(t.Topic, p.Partition, slices.Replace(slices.Clone(p.Replicas), i, i+1, missingBroker(p.Replicas)))
+		}
+	}
+	if _, err := adm.AlterPartitionAssignments(ctx, req); err != nil {
+		return err
+	}
+	for {
+		sleepUntil(ctx, time.Now().Add(200*time.Millisecond))
+		running, err := adm.ListPartitionReassignments(ctx, kadm.TopicDetails{t.Topic: t}.TopicsSet())
+		if err != nil || len(running[t.Topic]) == 0 {
+			return err
+		}
+	}
 }
 
 // measureAcksDuring writes a record every 10 ms with acks=all while do runs, and returns the acknowledgement

@@ -94,6 +94,11 @@ var workloads = []*workload{
 		paced{perSecond: 45_000, topics: 1, parts: partitions, valueSize: 1000}.run, lower("p99 ms", 0.6, 0.2)),
 	cluster("replica-catchup", "replica catch-up after a broker restart", defaultSessionTimeout, replicaCatchUp,
 		higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)),
+	{
+		name: "decommission", title: "produce latency while one of four brokers is drained; three replicas, acks=all",
+		placement: free, brokers: 4, config: map[string]string{"auto.balance.enable": "false", "auto.balance.delay.ms": "0"},
+		run: decommission, goals: []goal{lower("ack p99 over usual", 0, 0).atMost(2)},
+	},
 	cluster("create-topics", "create 1,000 topics of three partitions",
 		nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
 	{

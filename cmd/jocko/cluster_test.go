@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +50,12 @@ func TestCluster(t *testing.T) {
 			// that handled it, and the next command may connect to another.
 			"converge": func(s *testscript.TestScript, _ bool, _ []string) {
 				s.Check(await(clusterOf(s), brokersAgree))
+			},
+			// await TEXT ARG... repeats a jocko command until its output contains TEXT.
+			"await": func(s *testscript.TestScript, _ bool, args []string) {
+				s.Check(await(clusterOf(s), func(ctx context.Context, _ client.Client) (bool, error) {
+					return s.Exec("jocko", args[1:]...) == nil && strings.Contains(s.ReadFile("stdout"), args[0]), ctx.Err()
+				}))
 			},
 			// halt N stops a broker without waiting, for when the rest may have no quorum.
 			"halt": func(s *testscript.TestScript, _ bool, args []string) {

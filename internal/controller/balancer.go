@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/balance"
@@ -39,8 +40,9 @@ const (
 // failover is in the metadata: the intents and the reassignments in progress. See decision 0035.
 type balancer struct {
 	t       *activeController
-	changed chan struct{} // signals a change of the image or of the brokers' disk state
-	lock    chan struct{} // held for a round or a request; guards the fields below
+	changed chan struct{}             // signals a change of the image or of the brokers' disk state
+	stats   atomic.Pointer[MoveStats] // of the last round, or nil
+	lock    chan struct{}             // held for a round or a request; guards the fields below
 
 	usage      diskUsage
 	epochs     map[metadata.BrokerID]int64     // of each broker when it was last observed; nil before that
@@ -51,6 +53,33 @@ type balancer struct {
 	// electionDue means that the preferred leaders must be elected once the moves have finished.
 	electionDue bool
 	loggedPause string
+}
+
+// MoveStats summarizes the balancer's work.
+type MoveStats struct {
+	Pending, Blocked int
+	Stalled          int   // running moves that make no progress
+	Bytes            int64 // left to copy
+}
+
+// MoveStats returns the result of the balancer's last round. It is zero unless this node is the active controller.
+func (c *Controller) MoveStats() MoveStats {
+	if t, _ := c.current(); t != nil {
+		if s := t.balancer.stats.Load(); s != nil {
+			return *s
+		}
+	}
+	return MoveStats{}
+}
+
+func countMoves(plan *balance.Plan, running []balance.Move) *MoveStats {
+	s := &MoveStats{Pending: len(plan.Moves), Blocked: len(plan.Blocked)}
+	for _, m := range slices.Concat(running, plan.Moves) {
+		if s.Bytes += m.Bytes; m.Problem != "" {
+			s.Stalled++
+		}
+	}
+	return s
 }
 
 // moveProgress is the lowest number of bytes that a running move had left, and when.
@@ -96,6 +125,7 @@ func (b *balancer) run(ctx context.Context) {
 		case b.hasWork(img, cfg):
 			due = start
 		case !config.AutoBalance(cfg) || img.Feature(JockoVersion) < intentLevel || len(b.epochs) < 2:
+			b.stats.Store(nil)
 		case img != lastImage || len(b.downSince) > 0 || lastRound.Before(b.settleTime(cfg)):
 			due = lastRound.Add(idleInterval)
 		default:
@@ -263,6 +293,7 @@ func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg co
 	automatic := config.AutoBalance(cfg) && !time.Now().Before(b.settleTime(cfg))
 	plan := balance.Decide(b.describeCluster(img, cfg, pause == "" && (automatic || img.Rebalance().Running)))
 	running := b.trackMoves(img)
+	b.stats.Store(countMoves(&plan, running))
 	b.logPause(pause, len(plan.Moves) > 0 || img.Rebalance().Running)
 	batch := selectBatch(plan.Moves, running, pause != "", config.ReassignmentThrottledRate.In(cfg))
 	idle := pause == "" && len(plan.Moves)+len(running) == 0

@@ -1,7 +1,9 @@
 package controller
 
 import (
+	"errors"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -72,4 +74,38 @@ func TestControllerRaisesInternalTopicRFPromptly(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestIntentsNeedUpgradedNodes checks that no record which the previous version cannot apply is written on its own, or
+// while a broker of that version is registered.
+func TestIntentsNeedUpgradedNodes(t *testing.T) {
+	register := func(id int32, level int16) metadata.Record {
+		return &protocol.RegisterBrokerRecord{BrokerId: id, Features: []protocol.RegisterBrokerRecordBrokerFeature{
+			{Name: JockoVersion, MaxSupportedVersion: level},
+		}}
+	}
+	img := mustApply(t, metadata.Empty(), []metadata.Record{
+		&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: securityLevel}, register(1, intentLevel), register(2, securityLevel),
+	})
+	if err := requireIntentRecords(img); !errors.Is(err, protocol.ErrUnsupportedVersion) {
+		t.Errorf("with an old broker: got %v, want UNSUPPORTED_VERSION", err)
+	}
+	img = mustApply(t, img, []metadata.Record{register(2, intentLevel)})
+	records, _ := createTopics(img, &protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{
+		{Name: "t", NumPartitions: 1, ReplicationFactor: -1, TopicId: protocol.UUID{1}},
+	}}, config.NewBroker(nil), nil, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil))
+	img = mustApply(t, img, withRequiredLevel(img, records))
+	records, _ = alterPartitionReassignments(img, &protocol.AlterPartitionReassignmentsRequest{
+		AllowReplicationFactorChange: true,
+		Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
+			Name: "t", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: []int32{1}}},
+		}},
+	}, config.Map{})
+	if img = mustApply(t, img, withRequiredLevel(img, records)); len(records) == 0 || img.Feature(JockoVersion) != securityLevel {
+		t.Errorf("Kafka's requests raised the level to %d, or changed nothing", img.Feature(JockoVersion))
+	}
+	records, err := startOperation(img, config.Map{}, &balance.Operation{Kind: balance.Maintenance, Broker: 1})
+	if img = mustApply(t, img, withRequiredLevel(img, records)); err != nil || img.Feature(JockoVersion) != intentLevel {
+		t.Errorf("after the first operation: got level %d and %v, want %d", img.Feature(JockoVersion), err, intentLevel)
+	}
 }

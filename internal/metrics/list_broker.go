@@ -73,6 +73,10 @@ var (
 	ISRExpands = replication.counter("jocko_isr_expands_total",
 		"kafka.server:type=ReplicaManager,name=IsrExpandsPerSec",
 		"ISR expansions for partitions led by this broker.")
+	BalancerMoves = replication.gauge("jocko_balancer_moves", "",
+		"Replica moves by state: pending, blocked, or stalled (running without progress). Zero except on the controller.", "state")
+	BalancerBytes = replication.gauge("jocko_balancer_remaining_bytes", "",
+		"Bytes that running and pending replica moves still have to copy. Zero except on the controller.")
 	UncleanElections = replication.counter("jocko_unclean_leader_elections_total",
 		"kafka.controller:type=ControllerStats,name=UncleanLeaderElectionsPerSec",
 		"Unclean leader elections while this node was the controller. The new leader may lack acknowledged records.")

@@ -123,6 +123,11 @@ func (n *Node) scrapePartitions(emit metrics.Emit) {
 	leaderless, reassigning, imbalance := countPartitions(image)
 	emit(metrics.PartitionsOffline, float64(leaderless+own.ledOffline))
 	emit(metrics.PartitionsReassigning, float64(reassigning))
+	moves := n.controller.MoveStats()
+	emit(metrics.BalancerMoves, float64(moves.Pending), "pending")
+	emit(metrics.BalancerMoves, float64(moves.Blocked), "blocked")
+	emit(metrics.BalancerMoves, float64(moves.Stalled), "stalled")
+	emit(metrics.BalancerBytes, float64(moves.Bytes))
 	emit(metrics.PreferredImbalance, float64(imbalance))
 	emit(metrics.ReplicaLagMax, float64(own.lag))
 	counts := new(replication.Counters) // all zero on a standalone node
