@@ -39,7 +39,7 @@ func init() {
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,
-		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken)
+		protocol.CountUnreadOffsets, protocol.CreateFirstUsers, protocol.AlterDelegationToken, protocol.DescribeReplicaUsage)
 }
 
 func TestEveryAPIIsServedOrExcluded(t *testing.T) {

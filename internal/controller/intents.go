@@ -96,6 +96,12 @@ func hasFactor(t *metadata.Topic, n int) bool {
 	return !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) != n || isReassigning(p) })
 }
 
+// isChangingFactor reports whether a requested change of t's replication factor is unfinished.
+func isChangingFactor(img *metadata.Image, cfg config.Lookup, t *metadata.Topic) bool {
+	intent := img.TopicIntent(t.ID)
+	return intent.Changing && !hasFactor(t, resolveFactor(img, t, cfg, intent.ReplicationFactor))
+}
+
 func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (records []metadata.Record, err error) {
 	t := img.Topic(op.Topic)
 	change, err := reassign(img, t.Name, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{
@@ -133,7 +139,7 @@ func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 		records = append(records, &protocol.BrokerIntentRecord{BrokerId: op.Broker})
 	case op.Kind == balance.Rebalance && img.Rebalance().Running:
 		records = append(records, &protocol.RebalanceRecord{Canceled: true})
-	case op.Kind == balance.ReplicationFactor && img.TopicIntent(img.Topic(op.Topic).ID).Changing:
+	case op.Kind == balance.ReplicationFactor && isChangingFactor(img, cfg, img.Topic(op.Topic)):
 		intent := img.TopicIntent(img.Topic(op.Topic).ID)
 		intent.ReplicationFactor, intent.Changing, intent.ShortenRetention = 0, false, false
 		records = append(records, &intent)
@@ -160,8 +166,7 @@ func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalan
 			continue
 		}
 		t := img.TopicByID(r.TopicId)
-		if r.Changing && hasFactor(t, resolveFactor(img, t, cfg, r.ReplicationFactor)) ||
-			!r.Changing && !slices.ContainsFunc(t.Partitions, isReassigning) {
+		if r.Changing && !isChangingFactor(img, cfg, t) || !r.Changing && !slices.ContainsFunc(t.Partitions, isReassigning) {
 			done := *r
 			done.Changing, done.ShortenRetention = false, false
 			records = append(records, &done)

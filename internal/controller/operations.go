@@ -284,7 +284,7 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 		t := img.Topic(op.Topic)
 		intent := img.TopicIntent(t.ID)
 		if op.Action == balance.Cancel {
-			return intent.Changing, !intent.Changing
+			return isChangingFactor(img, cfg, t), !isChangingFactor(img, cfg, t)
 		}
 		return intent.Changing && intent.ReplicationFactor == op.Factor, hasFactor(t, resolveFactor(img, t, cfg, op.Factor))
 	case balance.Assignment:

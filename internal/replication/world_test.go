@@ -325,6 +325,9 @@ func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Mess
 		}
 		handle, store = other.handlers[m.Key()], other.store
 	}
+	if handle == nil {
+		return rpc.Response{}, protocol.ErrUnsupportedVersion
+	}
 	resp, err := handle(ctx, b.id, m)
 	if b.trace != io.Discard {
 		fmt.Fprintln(b.trace, time.Now().UnixNano(), b.id, to, m.Key(), lose, err)
