@@ -48,7 +48,7 @@ func newBrokerMaintenance() *cobra.Command {
 		Short: "Move leadership off a broker until its maintenance ends",
 		Long: `Put a broker into maintenance. It keeps its replicas, but leads only the partitions that no other
 broker can lead, even after a restart. Meanwhile no reassignments start, and the broker is not treated
-as dead however long it is down. --end returns its leaderships.`,
+as dead however long it is down. --end returns partition leadership.`,
 		Example: `  jocko broker maintenance 2
   jocko broker maintenance 2 --end`,
 		Args: cobra.MatchAll(requireArgs("ID"), maxArgs(1)),

@@ -91,7 +91,7 @@ func (o *operation) perform(cmd *cobra.Command) (status *balance.Status, err err
 	defer wire.Close()
 	send := func(op balance.Operation) (s *balance.Status, err error) {
 		err = o.conn.call(cmd.Context(), wire, func(ctx context.Context, adm client.Client) error {
-			s, err = client.Operate(ctx, adm, op)
+			s, err = client.SendOperation(ctx, adm, op)
 			return err
 		})
 		return s, err
@@ -282,7 +282,7 @@ func printBlocked(w io.Writer, s *balance.Status) error {
 		if b.Broker >= 0 {
 			row[2] = strconv.Itoa(int(b.Broker))
 		}
-		rows, hasPinned = append(rows, row), hasPinned || strings.Contains(b.Cause, "pinned")
+		rows, hasPinned = append(rows, row), hasPinned || b.Pinned
 	}
 	if len(rows) > 0 {
 		fmt.Fprintln(w, "\nBlocked:")

@@ -48,9 +48,16 @@ func TestOperationsAreAuthorized(t *testing.T) {
 		{reader, cancel, kerr.ClusterAuthorizationFailed},
 		{stranger, dryRun, kerr.ClusterAuthorizationFailed},
 	} {
-		if _, err := client.Operate(t.Context(), test.user, test.op); !errors.Is(err, test.want) {
+		if _, err := client.SendOperation(t.Context(), test.user, test.op); !errors.Is(err, test.want) {
 			t.Errorf("case %d: got %v, want %v", i, err, test.want)
 		}
+	}
+
+	if _, err := admin.CreateTopic(t.Context(), 1, 1, nil, "hidden"); err != nil {
+		t.Fatal(err)
+	}
+	if h, err := client.CheckHealth(t.Context(), reader); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("health check with a hidden topic: got %+v and %v, want TOPIC_AUTHORIZATION_FAILED", h, err)
 	}
 
 	// A change inside the request that needs only DESCRIBE.

@@ -46,7 +46,7 @@ cluster's default as the cluster grows.`,
 		"topic config `key` to reset to its default; may be repeated")
 	f.BoolVar(&c.validate, "validate-only", false, "validate the request without applying it")
 	addFlagAliases(cmd, "validate-only", "dry-run")
-	f.Int16VarP(&c.factor.Factor, "replicas", "r", 0, "change the replication factor to this number, or to the default with -1")
+	f.Int16VarP(&c.factor.ReplicationFactor, "replicas", "r", 0, "change the replication factor to this number, or to the default with -1")
 	addFlagAliases(cmd, "replicas", "replication-factor")
 	c.factor.conn, c.factor.format = &c.conn, &c.format
 	c.factor.addFlags(cmd, balance.ReplicationFactor)
@@ -103,12 +103,12 @@ func (c *topicAlter) changeFactor(cmd *cobra.Command, topics []string) error {
 	switch {
 	case len(topics) > 1 || cmd.Flags().Changed("partitions") || len(c.configs)+len(c.unset) > 0:
 		return usagef("a replication factor change applies to one topic, and cannot be combined with other changes")
-	case !o.cancel && o.Factor < 1 && o.Factor != -1:
+	case !o.cancel && o.ReplicationFactor < 1 && o.ReplicationFactor != -1:
 		return usagef("--replication-factor: want a number above 0, or -1")
 	}
 	o.Topic, o.DryRun = topics[0], c.validate
-	done := fmt.Sprintf("%s has %s", o.Topic, client.Plural(int64(o.Factor), "replica"))
-	if o.Factor == -1 {
+	done := fmt.Sprintf("%s has %s", o.Topic, client.Plural(int64(o.ReplicationFactor), "replica"))
+	if o.ReplicationFactor == -1 {
 		done = o.Topic + " has the default replication factor"
 	}
 	return o.run(cmd, "the replication factor change of "+o.Topic, done)

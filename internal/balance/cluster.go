@@ -38,7 +38,7 @@ type BrokerState int8
 // The broker states.
 const (
 	Available       BrokerState = iota
-	Unavailable                 // keeps its replicas and gains none: down, cordoned, full or in maintenance
+	Unavailable                 // keeps its replicas and gains none: down, cordoned or in maintenance
 	Decommissioning             // loses its replicas on request
 	Dead                        // loses its replicas because it has been down for too long
 )
@@ -52,6 +52,8 @@ type Broker struct {
 	Capacity, CopyLimit int64
 	// Budget is the size that retention.percent refers to.
 	Budget int64
+	// Full reports whether the broker rejects writes. Nothing fits on it, but it can lose replicas.
+	Full bool
 	// DeletesEarly reports whether the broker deletes records to stay below Capacity.
 	DeletesEarly bool
 	// ShortenRetention lets a Decommissioning broker's replicas displace records on their new brokers.
@@ -63,10 +65,10 @@ type Topic struct {
 	Name string
 	// ReplicationFactor is the requested number of replicas, or 0.
 	ReplicationFactor int
-	// MinReplicas is the replication factor to grow to as brokers become available, or 0. It is a requested goal if
+	// DefaultReplicationFactor is the replication factor to grow to as brokers become available, or 0. It is a requested goal if
 	// Internal is set, and otherwise an automatic one.
-	MinReplicas int
-	Internal    bool
+	DefaultReplicationFactor int
+	Internal                 bool
 	// ShortenRetention lets the topic's requested moves displace records on their new brokers.
 	ShortenRetention bool
 
@@ -94,7 +96,7 @@ type Partition struct {
 // Reason is the goal that a move serves.
 type Reason string
 
-// The reasons, in order of priority.
+// The reasons.
 const (
 	ReasonAssignment        Reason = "assignment"
 	ReasonDecommission      Reason = "decommission"
@@ -126,16 +128,17 @@ type Move struct {
 	Reason    Reason  `json:"reason"` // the highest-priority goal that it serves
 	// Bytes is the amount still to copy, summed over the new replicas.
 	Bytes int64 `json:"bytes"`
-	// Urgent reports whether the move restores redundancy, so that it also starts in a degraded cluster.
+	// Urgent reports whether the move replaces or drops a failed replica, or replicates an internal topic, and so also
+	// starts in a degraded cluster.
 	Urgent bool `json:"-"`
 	// FewerRacks reports whether To spans fewer racks than From although it is no shorter.
 	FewerRacks bool `json:"-"`
 
-	// The controller sets the remaining fields. Problem says why a running move makes no progress, and Stuck reports
+	// The controller sets the remaining fields. Problem says why a running move makes no progress, and Waiting reports
 	// whether it waits for a broker or for space, and so uses no bandwidth.
 	Running bool   `json:"running"`
 	Problem string `json:"problem,omitempty"`
-	Stuck   bool   `json:"-"`
+	Waiting bool   `json:"-"`
 }
 
 // Blocked is a goal that cannot be met.
@@ -145,6 +148,8 @@ type Blocked struct {
 	Broker    int32  `json:"broker"`    // the broker that should lose or gain replicas, or -1
 	Reason    Reason `json:"reason"`
 	Cause     string `json:"cause"`
+	// Pinned reports whether pinned partitions are among the causes.
+	Pinned bool `json:"pinned,omitempty"`
 }
 
 // Loss is a reduction of the time for which a topic's records are retained, at the current write rates.

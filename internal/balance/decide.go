@@ -7,7 +7,7 @@ import (
 )
 
 // maxRounds bounds the repetition of the automatic goals. One goal can unblock another, but every move lowers the disk
-// pressure or leaves it unchanged and evens the counts, so a few rounds suffice.
+// pressure or leaves it unchanged and balances the counts, so a few rounds suffice.
 const maxRounds = 16
 
 // scope limits the automatic goals.
@@ -30,17 +30,17 @@ func Decide(c *Cluster) Plan {
 		requested := p.forecast()
 		p.meetAutomaticGoals()
 		final := p.forecast()
-		if losses := p.compare(requested, final, lossTolerance); len(losses) > 0 && !c.ShortenRetention {
+		if losses := p.findLosses(requested, final, lossTolerance); len(losses) > 0 && !c.ShortenRetention {
 			if s == allMoves {
 				shortened = losses
 			}
 			continue // noDataMoves has no losses
 		}
 		plan := Plan{Moves: p.listMoves(), Blocked: p.blocked}
-		if p.displaces {
-			plan.Losses = p.compare(initial, final, 0)
+		if p.requiresEarlyDeletion {
+			plan.Losses = p.findLosses(initial, final, 0)
 		} else {
-			plan.Losses = p.compare(initial, final, lossTolerance)
+			plan.Losses = p.findLosses(initial, final, lossTolerance)
 		}
 		if shortened != nil {
 			plan.Blocked = append(plan.Blocked, Blocked{
@@ -55,15 +55,15 @@ func Decide(c *Cluster) Plan {
 // planner holds the cluster as it will be after the moves planned so far.
 type planner struct {
 	*Cluster
-	scope      scope
-	brokers    []*broker // the Available ones are also in available
-	available  []*broker
-	byID       map[int32]*broker
-	topics     []*topic
-	partitions []*partition
-	blocked    []Blocked
-	changes    int  // number of changes to replica lists
-	displaces  bool // a move fits only if its broker deletes records early
+	scope                 scope
+	brokers               []*broker // the Available ones are also in available
+	available             []*broker
+	byID                  map[int32]*broker
+	topics                []*topic
+	partitions            []*partition
+	blocked               []Blocked
+	changes               int  // number of changes to replica lists
+	requiresEarlyDeletion bool // a move fits only if its broker deletes records early
 }
 
 type broker struct {
@@ -73,7 +73,7 @@ type broker struct {
 	bytes     int64 // current size of its replicas
 	protected int64 // the part of bytes that is never deleted early
 	load      int64 // sum of partition.load
-	held      candidates
+	hosted    candidates
 	obstacles obstacle // what prevented moves from or to it
 }
 
@@ -121,9 +121,9 @@ func newPlanner(c *Cluster, s scope) *planner {
 		}
 	}
 	for _, q := range p.partitions {
-		q.account(1)
+		q.addToTotals(1)
 		for _, b := range q.replicas {
-			b.held.add(q)
+			b.hosted.add(q)
 		}
 	}
 	return p
@@ -159,8 +159,8 @@ func (p *planner) lookup(ids []int32) []*broker {
 	return out
 }
 
-// account adds the partition n times to the totals of its brokers.
-func (q *partition) account(n int32) {
+// addToTotals adds the partition n times to the totals of its brokers.
+func (q *partition) addToTotals(n int32) {
 	for i, b := range q.replicas {
 		b.counts.add(i, n)
 		if q.topic.counts != nil {
@@ -193,13 +193,13 @@ func (t *topic) countsOn(b *broker) counts {
 func (p *planner) setReplicas(q *partition, replicas []*broker, reason Reason) {
 	for _, b := range replicas {
 		if !q.isOn(b) {
-			b.held.add(q)
-			p.displaces = p.displaces || !b.fits(q)
+			b.hosted.add(q)
+			p.requiresEarlyDeletion = p.requiresEarlyDeletion || !b.fits(q)
 		}
 	}
-	q.account(-1)
+	q.addToTotals(-1)
 	q.replicas = replicas
-	q.account(1)
+	q.addToTotals(1)
 	if q.reason == "" || priority(reason) < priority(q.reason) {
 		q.reason = reason
 	}
@@ -232,14 +232,14 @@ func (p *planner) meetRequestedGoals() {
 	}
 	for _, q := range p.partitions {
 		if n := q.topic.ReplicationFactor; n > 0 && !q.Moving {
-			p.shrink(q, n) // first, so that no replica is copied only to be removed
+			p.removeReplicas(q, n) // first, so that no replica is copied only to be removed
 		}
 		p.drain(q, Decommissioning)
 		switch t := q.topic; {
 		case q.Moving:
 		case t.ReplicationFactor > 0:
-			p.grow(q, t.ReplicationFactor, t.ShortenRetention)
-		case t.Internal && p.grow(q, min(t.MinReplicas, len(p.available)), false):
+			p.addReplicas(q, t.ReplicationFactor, t.ShortenRetention)
+		case t.Internal && p.addReplicas(q, min(t.DefaultReplicationFactor, len(p.available)), false):
 			q.urgent = true
 		}
 	}
@@ -251,15 +251,15 @@ func (p *planner) meetAutomaticGoals() {
 		before, p.blocked = p.changes, p.blocked[:blocked]
 		p.restoreRedundancy()
 		if p.Rebalance {
-			p.evenReplicas()
-			p.relieveDisks()
+			p.balanceReplicas()
+			p.balanceDiskUsage()
 		}
 	}
 	if p.Rebalance && p.scope != noDataMoves {
 		p.reportSkew(ReasonReplicaCount, "replicas", replicaCount)
 	}
 	if p.BalanceLeaders {
-		p.evenLeaders()
+		p.balanceLeaders()
 		p.reportSkew(ReasonLeaderCount, "preferred leaders", leaderCount)
 	}
 }
@@ -276,12 +276,13 @@ func (p *planner) restoreRedundancy() {
 			continue
 		}
 		if t := q.topic; t.ReplicationFactor == 0 && !t.Internal {
-			p.grow(q, min(t.MinReplicas, len(p.available)), p.ShortenRetention)
+			p.addReplicas(q, min(t.DefaultReplicationFactor, len(p.available)), p.ShortenRetention)
 		}
 		p.spreadOverRacks(q, racks)
 	}
 }
 
+// reasons lists the reasons that the planner gives, in order of priority.
 var reasons = []Reason{
 	ReasonAssignment, ReasonDecommission, ReasonReplicationFactor, ReasonDeadBroker, ReasonRacks, ReasonDiskUsage,
 	ReasonReplicaCount, ReasonLeaderCount,

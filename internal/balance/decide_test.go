@@ -133,7 +133,7 @@ func TestGrowth(t *testing.T) {
 	c.addTopic("__consumer_offsets", 50, 1, 1).Internal = true
 	c.addTopic("orders", 10, 1, 1)
 	c.addTopic("single", 10, 1, 1)
-	c.Topics[0].MinReplicas, c.Topics[1].MinReplicas = 3, 3
+	c.Topics[0].DefaultReplicationFactor, c.Topics[1].DefaultReplicationFactor = 3, 3
 	for _, up := range []int{2, 3, 5} {
 		for i := range c.Brokers {
 			if c.Brokers[i].State = Available; i >= up {
@@ -205,7 +205,7 @@ func randomCluster(r *rand.Rand) *Cluster {
 	for i := range 1 + r.IntN(8) {
 		t := c.addTopic(fmt.Sprint(i), 1+r.IntN(12), 1+r.IntN(3), 3+r.IntN(n-2))
 		t.fill(int64(r.IntN(3))*int64(r.IntN(2*gb)), time.Duration(1+r.IntN(7*24))*time.Hour)
-		t.MinReplicas, t.ReplicationFactor = 3*r.IntN(2), max(r.IntN(12)-7, 0)
+		t.DefaultReplicationFactor, t.ReplicationFactor = 3*r.IntN(2), max(r.IntN(12)-7, 0)
 		for j := range t.Partitions {
 			p := &t.Partitions[j]
 			if p.Pinned, p.Moving = r.IntN(6) == 0, r.IntN(20) == 0; r.IntN(30) == 0 {
@@ -361,7 +361,7 @@ func TestDefaultFactorDoesNotShortenRetention(t *testing.T) {
 	c.setDisks(100 * gb)
 	c.addTopic("large", 3, 1, 3).fill(10*gb, 24*time.Hour) // 70 GB each in a week
 	c.addTopic("small", 3, 1, 3).fill(1000, week)
-	c.Topics[0].MinReplicas, c.Topics[1].MinReplicas = 3, 3
+	c.Topics[0].DefaultReplicationFactor, c.Topics[1].DefaultReplicationFactor = 3, 3
 	plan := Decide(c)
 	c.apply(t, plan)
 	if large, small := c.Topics[0].Partitions[0].Replicas, c.Topics[1].Partitions[0].Replicas; len(large) != 1 || len(small) != 3 {
@@ -382,7 +382,7 @@ func TestFullStandaloneNodeGrows(t *testing.T) {
 	c.setDisks(100 * gb)
 	c.Brokers[2].setDisk(98 * gb)
 	c.addTopic("t", 10, 1, 1).fill(10*gb, time.Hour)
-	c.Topics[0].MinReplicas = 3
+	c.Topics[0].DefaultReplicationFactor = 3
 	c.apply(t, Decide(c))
 	if replicas, _ := c.count(""); replicas[2] != 10 || replicas[3] != 10 {
 		t.Errorf("got replicas %v, want 10 on each broker", replicas)
@@ -466,7 +466,7 @@ func BenchmarkDecide(b *testing.B) {
 			for i := range 100_000 / test.partitions {
 				topic := c.addTopic(fmt.Sprint(i), test.partitions, test.replicas, test.used)
 				topic.fill(test.bytes, 24*time.Hour)
-				topic.MinReplicas = 3
+				topic.DefaultReplicationFactor = 3
 			}
 			var plan Plan
 			for b.Loop() {

@@ -37,7 +37,7 @@ func (t *Topic) demand(q *Partition) int64 {
 	return max(int64(size), q.Bytes)
 }
 
-// assignLoads sets each partition's load. Partitions below 1 % of the mean demand get none, so that they can even the
+// assignLoads sets each partition's load. Partitions below 1 % of the mean demand get none, so that they can balance the
 // replica counts of brokers under disk pressure.
 func (p *planner) assignLoads() {
 	sum := 0.0
@@ -59,6 +59,8 @@ func (p *planner) assignLoads() {
 // deletion can free.
 func (b *broker) available(shorten bool) int64 {
 	switch {
+	case b.Full:
+		return 0
 	case b.CopyLimit == 0:
 		return math.MaxInt64
 	case shorten && b.DeletesEarly:
@@ -68,11 +70,11 @@ func (b *broker) available(shorten bool) int64 {
 }
 
 // fits reports whether a replica of q fits on b without deleting records.
-func (b *broker) fits(q *partition) bool { return q.Bytes <= b.available(false) }
+func (b *broker) fits(q *partition) bool { return !b.Full && q.Bytes <= b.available(false) }
 
-// admits reports whether b can receive a replica of q. With shorten, b may delete records for it, including q's own.
-func (b *broker) admits(q *partition, shorten bool) bool {
-	return q.Bytes <= b.available(shorten) || shorten && b.DeletesEarly && !q.topic.isProtected() && b.available(true) > 0
+// canHost reports whether b can receive a replica of q. With shorten, b may delete records for it, including q's own.
+func (b *broker) canHost(q *partition, shorten bool) bool {
+	return b.fits(q) || shorten && b.DeletesEarly && b.available(true) > 0 && (!q.topic.isProtected() || q.Bytes <= b.available(true))
 }
 
 // pressure returns b's load, changed by delta, as a fraction of its capacity. Above 1, b cannot keep the configured
@@ -172,8 +174,8 @@ func (p *planner) applyLimits(b *broker, usages []usage) float64 {
 	return math.Inf(1)
 }
 
-// compare returns the topics whose lifetime shrinks by more than the given fraction, the largest reduction first.
-func (p *planner) compare(before, after []lifetime, tolerance float64) (losses []Loss) {
+// findLosses returns the topics whose lifetime shrinks by more than the given fraction, the largest reduction first.
+func (p *planner) findLosses(before, after []lifetime, tolerance float64) (losses []Loss) {
 	for i, l := range after {
 		if old := min(before[i].limited, l.configured); l.limited < old*(1-tolerance) {
 			losses = append(losses, Loss{p.topics[i].Name, l.broker, toMillis(old), toMillis(l.limited)})

@@ -13,9 +13,9 @@ type leaderGraph struct {
 	edges   []candidates // indexed by from*size + to
 }
 
-// evenLeaders reorders replica lists until the counts of preferred leaders differ by at most one. Two brokers that
+// balanceLeaders reorders replica lists until the counts of preferred leaders differ by at most one. Two brokers that
 // share no partition exchange leaderships through a chain of others.
-func (p *planner) evenLeaders() {
+func (p *planner) balanceLeaders() {
 	if len(p.findSkewed(leaderCount, skewThreshold)) == 0 {
 		return
 	}
@@ -24,7 +24,7 @@ func (p *planner) evenLeaders() {
 		b.obstacles = 0
 	}
 	for _, q := range p.partitions {
-		o := q.immobility()
+		o := q.findObstacle()
 		for _, b := range q.replicas {
 			b.obstacles |= o
 		}

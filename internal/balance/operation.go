@@ -32,11 +32,11 @@ type Operation struct {
 	// DryRun returns the plan of a Start, or the moves that a Cancel would stop, and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
 
-	Broker    int32   `json:"broker"`             // for Decommission and Maintenance
-	Topic     string  `json:"topic,omitempty"`    // for ReplicationFactor and Assignment
-	Factor    int16   `json:"factor,omitempty"`   // for ReplicationFactor; -1 is the cluster's default
-	Partition int32   `json:"partition"`          // for Assignment
-	Replicas  []int32 `json:"replicas,omitempty"` // for Assignment
+	Broker            int32   `json:"broker"`                       // for Decommission and Maintenance
+	Topic             string  `json:"topic,omitempty"`              // for ReplicationFactor and Assignment
+	ReplicationFactor int16   `json:"replication_factor,omitempty"` // for ReplicationFactor; -1 is the cluster's default
+	Partition         int32   `json:"partition"`                    // for Assignment
+	Replicas          []int32 `json:"replicas,omitempty"`           // for Assignment
 
 	// ShortenRetention and AllowFewerRacks consent to a plan that has these effects.
 	ShortenRetention bool `json:"shorten_retention,omitempty"`

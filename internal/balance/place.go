@@ -14,7 +14,7 @@ const causeOffline = "the partition has no leader to copy from"
 func (p *planner) assign(q *partition) {
 	replicas := p.lookup(q.Requested)
 	for _, b := range replicas {
-		if !q.isOn(b) && !b.admits(q, q.topic.ShortenRetention) {
+		if !q.isOn(b) && !b.canHost(q, q.topic.ShortenRetention) {
 			p.block(q, b, ReasonAssignment, fmt.Sprintf("it needs %s, but broker %d has %s available",
 				config.HumanBytes(q.Bytes), b.ID, config.HumanBytes(b.available(q.topic.ShortenRetention))))
 			return
@@ -44,8 +44,8 @@ func (p *planner) drain(q *partition, state BrokerState) {
 	}
 }
 
-// grow adds replicas until q has n, and reports whether it added any.
-func (p *planner) grow(q *partition, n int, shorten bool) (grown bool) {
+// addReplicas adds replicas until q has n, and reports whether it added any.
+func (p *planner) addReplicas(q *partition, n int, shorten bool) (grown bool) {
 	for len(q.replicas) < n {
 		to, cause := p.chooseBroker(q, nil, shorten)
 		if to == nil {
@@ -58,9 +58,9 @@ func (p *planner) grow(q *partition, n int, shorten bool) (grown bool) {
 	return grown
 }
 
-// shrink removes replicas until q has n. It keeps those that are in sync, staying, on different racks and leading, in
+// removeReplicas removes replicas until q has n. It keeps those that are in sync, staying, on different racks and leading, in
 // this order.
-func (p *planner) shrink(q *partition, n int) {
+func (p *planner) removeReplicas(q *partition, n int) {
 	if len(q.replicas) > n && q.Leader < 0 {
 		p.block(q, nil, ReasonReplicationFactor, "the partition has no leader")
 		return
@@ -76,6 +76,7 @@ func (p *planner) shrink(q *partition, n int) {
 		})
 		p.setReplicas(q, slices.DeleteFunc(slices.Clone(q.replicas), func(b *broker) bool { return b == drop }),
 			ReasonReplicationFactor)
+		q.urgent = q.urgent || !slices.Contains(q.ISR, drop.ID)
 	}
 }
 
@@ -110,7 +111,7 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 			continue
 		}
 		others, most = others+1, max(most, b.available(shorten))
-		if b.admits(q, shorten) && (best == nil || q.isBetterOn(b, best, leaving)) {
+		if b.canHost(q, shorten) && (best == nil || q.isBetterOn(b, best, leaving)) {
 			best = b
 		}
 	}

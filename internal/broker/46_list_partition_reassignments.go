@@ -24,6 +24,16 @@ func (b *Broker) listPartitionReassignments(ctx context.Context, rq *Request,
 		}
 		return resp
 	}
+	if m.RequireAllTopics { // for health checks, which Metadata would mislead by omitting topics
+		for t := range rq.Image.Topics() {
+			if !rq.hasPermission(toDescribeTopic, t.Name) {
+				return &protocol.ListPartitionReassignmentsResponse{
+					ErrorCode:    int16(protocol.ErrTopicAuthorizationFailed),
+					ErrorMessage: new("This check needs DESCRIBE on every topic."),
+				}
+			}
+		}
+	}
 	if len(m.Operation) > 0 {
 		return b.Controller.DescribeOperation(ctx, m)
 	}

@@ -239,7 +239,7 @@ func table() []api {
 		{
 			key: protocol.ListPartitionReassignments, min: 0, minServed: 0, max: 0,
 			handle: handlerFor((*Broker).listPartitionReassignments),
-			auth:   requires(toDescribeCluster),
+			auth:   requires(toDescribeCluster, toDescribeTopic),
 		},
 		{
 			key: protocol.OffsetDelete, min: 0, minServed: 0, max: 0,

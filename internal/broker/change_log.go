@@ -87,7 +87,7 @@ func (b *Broker) logOperation(rq *Request, request []byte) {
 	case balance.Decommission, balance.Maintenance:
 		fields = append(fields, "broker", op.Broker)
 	case balance.ReplicationFactor:
-		fields = append(fields, "topic", op.Topic, "replication_factor", op.Factor)
+		fields = append(fields, "topic", op.Topic, "replication_factor", op.ReplicationFactor)
 	case balance.Assignment:
 		fields = append(fields, "topic", op.Topic, "partition", op.Partition, "replicas", op.Replicas)
 	case balance.Rebalance:

@@ -40,7 +40,7 @@ func describeState(ctx context.Context, adm Client) (s clusterState, err error) 
 	if s.Cluster, err = describeBrokers(ctx, adm); err != nil {
 		return s, err
 	}
-	if s.partitions, err = ListPartitions(ctx, adm); err != nil || s.Controller < 0 {
+	if s.partitions, err = listPartitions(ctx, adm, nil, true); err != nil || s.Controller < 0 {
 		return s, err
 	}
 	s.nodes, err = DescribeVoters(ctx, adm)
@@ -103,7 +103,7 @@ func CheckHealth(ctx context.Context, adm Client) (*Health, error) {
 	var retired []int32
 	if s.Controller < 0 {
 		h.Problems = append(h.Problems, ErrNoController.Error())
-	} else if h.Balancer, err = Operate(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe}); err == nil {
+	} else if h.Balancer, err = SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe}); err == nil {
 		h.Balancer.Moves, retired = []balance.Move{}, h.Balancer.Decommissioning
 	} else if !errors.Is(err, ErrNoBalancer) {
 		return nil, err
@@ -193,7 +193,7 @@ func (s *clusterState) checkQuorumWithout(stopping []int32) string {
 	voters, down := s.listNodes(true)
 	remaining := without(without(voters, down), stopping)
 	observers, observersDown := s.listNodes(false)
-	_, transfersVote := s.Features["jocko.version"] // an only voter does so when it shuts down cleanly
+	_, transfersVote := s.Features["jocko.version"] // the sole voter does so when it shuts down cleanly
 	transfersVote = transfersVote && len(voters) == 1 && len(without(without(observers, observersDown), stopping)) > 0
 	if 2*len(remaining) > len(voters) || transfersVote || len(without(stopping, down)) == 0 {
 		return ""

@@ -23,10 +23,10 @@ var ErrNoBalancer = errors.New("the cluster has no balancer: it is Apache Kafka,
 // operationTag is the tagged field that holds a balance.Operation in a request, and its balance.Status in the response.
 const operationTag = 1000
 
-// Operate sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
+// SendOperation sends an operation to the controller. Without a balancer it returns ErrNoBalancer, except for an assignment,
 // which it then performs with Kafka's requests.
-func Operate(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
-	tags, err := sendOperation(ctx, adm, &op)
+func SendOperation(ctx context.Context, adm Client, op balance.Operation) (*balance.Status, error) {
+	tags, err := requestOperation(ctx, adm, &op)
 	if err != nil {
 		return nil, err
 	}
@@ -47,9 +47,9 @@ func Operate(ctx context.Context, adm Client, op balance.Operation) (*balance.St
 	return nil, ErrNoBalancer
 }
 
-// sendOperation returns the tagged fields of the response. The request lists no topics, so it has no effect on a broker
+// requestOperation returns the tagged fields of the response. The request lists no topics, so it has no effect on a broker
 // that ignores the operation.
-func sendOperation(ctx context.Context, adm Client, op *balance.Operation) (*kmsg.Tags, error) {
+func requestOperation(ctx context.Context, adm Client, op *balance.Operation) (*kmsg.Tags, error) {
 	body, err := json.Marshal(op)
 	if err != nil {
 		return nil, err

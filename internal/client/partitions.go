@@ -46,6 +46,11 @@ func (p *PartitionState) IsReassigning() bool { return len(p.Adding)+len(p.Remov
 
 // ListPartitions returns the partitions of the named topics, or of all topics, ordered by topic and partition.
 func ListPartitions(ctx context.Context, adm Client, names ...string) ([]PartitionState, error) {
+	return listPartitions(ctx, adm, names, false)
+}
+
+// listPartitions implements ListPartitions. With requireAll, a Jocko broker fails if ACLs hide a topic from the client.
+func listPartitions(ctx context.Context, adm Client, names []string, requireAll bool) ([]PartitionState, error) {
 	req := kmsg.NewPtrMetadataRequest() // kadm's metadata may come from a cache
 	for _, name := range names {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
@@ -66,7 +71,7 @@ func ListPartitions(ctx context.Context, adm Client, names ...string) ([]Partiti
 	if err != nil {
 		return nil, err
 	}
-	moves, err := listReassignments(ctx, adm, shard.Meta.NodeID)
+	moves, err := listReassignments(ctx, adm, shard.Meta.NodeID, requireAll)
 	if err != nil {
 		return nil, err
 	}
@@ -105,8 +110,11 @@ func describeMinISRs(ctx context.Context, adm Client, topics []string) (map[stri
 
 // listReassignments returns the reassignments in progress by topic and partition. It sends the request to the given broker,
 // because kgo would wait for a controller.
-func listReassignments(ctx context.Context, adm Client, broker int32) (map[string]map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition, error) {
+func listReassignments(ctx context.Context, adm Client, broker int32, requireAll bool) (map[string]map[int32]kmsg.ListPartitionReassignmentsResponseTopicPartition, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
+	if requireAll {
+		req.UnknownTags.Set(1001, []byte{1}) // RequireAllTopics
+	}
 	resp, err := req.RequestWith(ctx, adm.Wire.Broker(int(broker)))
 	if err != nil {
 		return nil, err

@@ -39,10 +39,11 @@ const (
 // balancer plans reassignments with package balance and starts them in batches. Everything that must survive a
 // failover is in the metadata: the intents and the reassignments in progress. See decision 0035.
 type balancer struct {
-	t       *activeController
-	changed chan struct{}             // signals a change of the image or of the brokers' disk state
-	stats   atomic.Pointer[MoveStats] // of the last round, or nil
-	lock    chan struct{}             // held for a round or a request; guards the fields below
+	t         *activeController
+	changed   chan struct{}             // signals a change of the image or of the brokers' disk state
+	stats     atomic.Pointer[MoveStats] // of the last round, or nil
+	lock      chan struct{}             // held for a round or a request; guards the fields below
+	queryLock chan struct{}             // limits the rate of queries; acquired before lock
 
 	usage      diskUsage
 	epochs     map[metadata.BrokerID]int64     // of each broker when it was last observed; nil before that
@@ -91,14 +92,15 @@ type moveProgress struct {
 
 func newBalancer(t *activeController) *balancer {
 	return &balancer{
-		t: t, changed: make(chan struct{}, 1), lock: make(chan struct{}, 1), downSince: make(map[metadata.BrokerID]time.Time),
+		t: t, changed: make(chan struct{}, 1), lock: make(chan struct{}, 1), queryLock: make(chan struct{}, 1),
+		downSince: make(map[metadata.BrokerID]time.Time),
 	}
 }
 
-// acquire takes the lock, unless ctx is done or leadership is lost first.
-func (b *balancer) acquire(ctx context.Context) error {
+// acquire takes one of the locks, unless ctx is done or leadership is lost first.
+func (b *balancer) acquire(ctx context.Context, lock chan<- struct{}) error {
 	select {
-	case b.lock <- struct{}{}:
+	case lock <- struct{}{}:
 		return nil
 	case <-b.t.resigned:
 		return protocol.ErrNotController
@@ -107,7 +109,10 @@ func (b *balancer) acquire(ctx context.Context) error {
 	}
 }
 
-func (b *balancer) release() { <-b.lock }
+// timePlanning returns the time since start, without the wait for the brokers' disk usage.
+func (b *balancer) timePlanning(start time.Time) time.Duration {
+	return time.Since(later(start, b.usage.measured))
+}
 
 // run performs rounds until ctx is done. Without work and with automation off, it waits only for changes.
 func (b *balancer) run(ctx context.Context) {
@@ -116,7 +121,7 @@ func (b *balancer) run(ctx context.Context) {
 	}
 	var lastRound time.Time
 	var lastImage *metadata.Image
-	for b.acquire(ctx) == nil {
+	for b.acquire(ctx, b.lock) == nil {
 		img, start := b.t.c.Log.Image(), time.Now()
 		cfg := b.t.c.Broker(img)
 		b.observe(img, start)
@@ -135,8 +140,9 @@ func (b *balancer) run(ctx context.Context) {
 			b.performRound(ctx, img, cfg)
 			lastRound, lastImage, due = start, img, time.Now().Add(activeInterval)
 		}
-		b.release()
-		if !b.sleep(ctx, max(minCheckInterval, planningShare*time.Since(later(start, b.usage.measured))), due) {
+		minimum := max(minCheckInterval, planningShare*b.timePlanning(start))
+		<-b.lock
+		if !b.sleep(ctx, minimum, due) {
 			return
 		}
 	}
@@ -187,7 +193,7 @@ func (b *balancer) observe(img *metadata.Image, now time.Time) {
 			b.downSince[id] = now
 		}
 		previous, known := b.epochs[id]
-		if img.Load(id).Replicas > 0 && (isDown || wasDown || known && previous != epochs[id] || img.BrokerIntent(id).Maintenance) {
+		if img.Load(id).Replicas > 0 && (isDown || wasDown || known && previous != epochs[id] || inMaintenance(img, id)) {
 			b.lastOutage, b.lastChange = now, now
 		}
 		if !known || wasDown && !isDown {
@@ -216,7 +222,7 @@ func (b *balancer) hasWork(img *metadata.Image, cfg config.Lookup) bool {
 		}
 	}
 	for r := range img.TopicIntents() {
-		if r.Changing || r.ShortenRetention {
+		if hasRequestedMoves(r) {
 			return true
 		}
 	}
@@ -239,7 +245,7 @@ func (b *balancer) refreshUsage(ctx context.Context, img *metadata.Image) {
 func (b *balancer) findDegradation(img *metadata.Image) string {
 	for _, id := range img.BrokersWithReplicas() {
 		switch {
-		case img.BrokerIntent(id).Maintenance:
+		case inMaintenance(img, id):
 			return fmt.Sprintf("broker %d is in maintenance", id)
 		case !alive(img, id):
 			return fmt.Sprintf("broker %d is down", id)
@@ -248,7 +254,11 @@ func (b *balancer) findDegradation(img *metadata.Image) string {
 	for t := range img.Topics() {
 		for _, p := range t.Partitions {
 			for _, id := range p.Replicas {
-				if !slices.Contains(p.ISR, id) && !slices.Contains(p.Adding, id) {
+				if slices.Contains(p.ISR, id) || slices.Contains(p.Adding, id) {
+					continue
+				}
+				// A replica that lacks space recovers only if replicas move.
+				if !b.usage.lookupReplica(t, p, id).Paused && !b.t.disks.Load().rejectsWrites(img, p, id) {
 					return fmt.Sprintf("the replica of %s-%d on broker %d is not in sync", t.Name, p.ID, id)
 				}
 			}
@@ -260,9 +270,9 @@ func (b *balancer) findDegradation(img *metadata.Image) string {
 	return ""
 }
 
-// findPause returns why requested moves cannot start now, or "". Between two steps of a rolling restart the cluster
+// findPauseReason returns why requested moves cannot start now, or "". Between two steps of a rolling restart the cluster
 // appears healthy, so they also wait after an outage.
-func (b *balancer) findPause(img *metadata.Image, cfg config.Lookup) string {
+func (b *balancer) findPauseReason(img *metadata.Image, cfg config.Lookup) string {
 	reason := b.findDegradation(img)
 	if reason == "" && time.Since(b.lastOutage) < config.AutoBalanceDelayMs.In(cfg) {
 		return "a broker was down recently; waiting for auto.balance.delay.ms"
@@ -270,12 +280,12 @@ func (b *balancer) findPause(img *metadata.Image, cfg config.Lookup) string {
 	return reason
 }
 
-// describeCluster returns the planner's input. rebalance enables the automatic goals.
-func (b *balancer) describeCluster(img *metadata.Image, cfg config.Lookup, rebalance bool) *balance.Cluster {
+// buildInput returns the planner's input. rebalance enables the automatic goals.
+func (b *balancer) buildInput(img *metadata.Image, cfg config.Lookup, rebalance bool) *balance.Cluster {
 	var dead []metadata.BrokerID
 	if timeout := config.AutoBalanceDeadBrokerTimeoutMs.In(cfg); timeout >= 0 && config.AutoBalance(cfg) {
 		for id, since := range b.downSince {
-			if time.Since(since) >= timeout && !img.BrokerIntent(id).Maintenance {
+			if time.Since(since) >= timeout && !inMaintenance(img, id) {
 				dead = append(dead, id)
 			}
 		}
@@ -289,14 +299,17 @@ func (b *balancer) describeCluster(img *metadata.Image, cfg config.Lookup, rebal
 // performRound plans, starts the next batch of moves, and updates the intents that are fulfilled.
 func (b *balancer) performRound(ctx context.Context, img *metadata.Image, cfg config.Lookup) {
 	b.refreshUsage(ctx, img)
-	pause := b.findPause(img, cfg)
+	pause := b.findPauseReason(img, cfg)
 	automatic := config.AutoBalance(cfg) && !time.Now().Before(b.settleTime(cfg))
-	plan := balance.Decide(b.describeCluster(img, cfg, pause == "" && (automatic || img.Rebalance().Running)))
+	plan := balance.Decide(b.buildInput(img, cfg, pause == "" && (automatic || img.Rebalance().Running)))
 	running := b.trackMoves(img)
 	b.stats.Store(countMoves(&plan, running))
 	b.logPause(pause, len(plan.Moves) > 0 || img.Rebalance().Running)
+	idle := pause == "" && len(plan.Moves) == 0 && !slices.ContainsFunc(running, func(m balance.Move) bool {
+		return !m.Waiting || m.Reason != balance.ReasonAssignment
+	})
+	running = slices.DeleteFunc(running, func(m balance.Move) bool { return m.Waiting }) // these hold nothing up
 	batch := selectBatch(plan.Moves, running, pause != "", config.ReassignmentThrottledRate.In(cfg))
-	idle := pause == "" && len(plan.Moves)+len(running) == 0
 	var started []balance.Move
 	electionDue := b.electionDue
 	elect := electionDue && len(batch)+len(running) == 0
@@ -349,9 +362,7 @@ func selectBatch(planned, running []balance.Move, paused bool, rate int64) (batc
 		return moves[id] >= maxMovesPerBroker || moves[id] >= minMovesPerBroker && float64(bytes[id]) >= float64(rate)*batchDuration.Seconds()
 	}
 	for i := range running {
-		if !running[i].Stuck {
-			reserve(&running[i])
-		}
+		reserve(&running[i])
 	}
 	for i := range planned {
 		m := &planned[i]
@@ -419,10 +430,11 @@ func (b *balancer) describeMove(img *metadata.Image, t *metadata.Topic, p *metad
 		Topic: t.Name, Partition: p.ID, From: metadata.WireIDs(minus(p.Replicas, p.Adding)), To: metadata.WireIDs(targetOf(p)),
 		Reason: inferReason(img, t, p), Running: true,
 	}
+	bytes, _ := b.usage.measurePartition(t, p)
 	for _, id := range minus(targetOf(p), p.ISR) {
-		usage := b.usage.of(t, p, id)
-		m.Bytes += max(b.usage.of(t, p, p.Leader).Bytes-usage.Bytes, 0)
-		if m.Stuck = m.Stuck || !alive(img, id) || usage.Paused; !alive(img, id) {
+		usage := b.usage.lookupReplica(t, p, id)
+		m.Bytes += max(bytes-usage.Bytes, 0)
+		if m.Waiting = m.Waiting || !alive(img, id) || usage.Paused; !alive(img, id) {
 			m.Problem = fmt.Sprintf("broker %d is down", id)
 		} else if usage.Paused {
 			m.Problem = fmt.Sprintf("the replica does not fit on broker %d without shortening retention", id)
@@ -440,10 +452,12 @@ func inferReason(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) 
 	switch {
 	case slices.ContainsFunc(p.Removing, func(id metadata.BrokerID) bool { return img.BrokerIntent(id).Decommission }):
 		return balance.ReasonDecommission
-	case len(p.Adding) != len(p.Removing) && (intent.Changing || metadata.IsInternal(t.Name)):
+	case len(p.Adding) != len(p.Removing) && (intent.ChangingReplicationFactor || metadata.IsInternal(t.Name)):
 		return balance.ReasonReplicationFactor
-	case isPinned(&intent, p.ID):
+	case metadata.IsPinned(&intent, p.ID):
 		return balance.ReasonAssignment
+	case slices.ContainsFunc(p.Removing, func(id metadata.BrokerID) bool { return !alive(img, id) }):
+		return balance.ReasonDeadBroker
 	}
 	return balance.ReasonRebalance
 }

@@ -59,12 +59,23 @@ func (c *Controller) queryUsage(ctx context.Context, img *metadata.Image) diskUs
 	return u
 }
 
-// of returns the usage of one replica, which is zero if the replica is empty or unknown.
-func (u *diskUsage) of(t *metadata.Topic, p *metadata.Partition, id metadata.BrokerID) protocol.DescribeReplicaUsageResponseReplicaUsage {
+// lookupReplica returns the usage of one replica, which is zero if the replica is empty or unknown.
+func (u *diskUsage) lookupReplica(t *metadata.Topic, p *metadata.Partition, id metadata.BrokerID) protocol.DescribeReplicaUsageResponseReplicaUsage {
 	if r := u.replicas[replicaLog{t.ID, p.ID, id}]; r != nil {
 		return *r
 	}
 	return protocol.DescribeReplicaUsageResponseReplicaUsage{}
+}
+
+// measurePartition returns the size and write rate of p's largest replica. The leader may have changed since they were
+// reported.
+func (u *diskUsage) measurePartition(t *metadata.Topic, p *metadata.Partition) (bytes, bytesPerSecond int64) {
+	for _, id := range p.Replicas {
+		if r := u.lookupReplica(t, p, id); r.Bytes > bytes {
+			bytes, bytesPerSecond = r.Bytes, r.BytesPerSecond
+		}
+	}
+	return bytes, bytesPerSecond
 }
 
 // describeCluster returns the planner's input, without automatic goals. dead lists the brokers that have been down for
@@ -82,11 +93,18 @@ func describeCluster(img *metadata.Image, cfg config.Lookup, s *diskStates, u *d
 			out.State = balance.Decommissioning
 		case slices.Contains(dead, id):
 			out.State = balance.Dead
-		case !acceptsReplicas(img, s, id):
+		case !isInService(img, id):
 			out.State = balance.Unavailable
 		}
 		if m := u.brokers[id]; m != nil {
 			out.Capacity, out.CopyLimit, out.Budget, out.DeletesEarly = m.CapacityBytes, m.CopyLimitBytes, m.BudgetBytes, m.DeletesEarly
+		}
+		if out.Full = out.State == balance.Available && s.isFull(img.Broker(id)); out.Full && u.brokers[id] != nil {
+			used := int64(0)
+			for _, r := range u.brokers[id].Replicas {
+				used += r.Bytes
+			}
+			out.Capacity = min(out.Capacity, used/10*9) // so that it is under disk pressure even without new writes
 		}
 		c.Brokers = append(c.Brokers, out)
 	}
@@ -106,37 +124,32 @@ func knownBrokers(img *metadata.Image) []metadata.BrokerID {
 	return slices.Compact(ids)
 }
 
-// acceptsReplicas reports whether the balancer may move replicas to a broker.
-func acceptsReplicas(img *metadata.Image, s *diskStates, id metadata.BrokerID) bool {
+// isInService reports whether a broker takes part in balancing.
+func isInService(img *metadata.Image, id metadata.BrokerID) bool {
 	b, intent := img.Broker(id), img.BrokerIntent(id)
-	return alive(img, id) && !isCordoned(b) && !s.isFull(b) && !intent.Decommission && !intent.Maintenance
+	return alive(img, id) && !isCordoned(b) && !intent.Decommission && !intent.Maintenance
 }
 
 func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u *diskUsage) balance.Topic {
 	intent, internal := img.TopicIntent(t.ID), metadata.IsInternal(t.Name)
 	configs := config.Inherited{Overrides: img.Config(metadata.Resource{Type: metadata.TopicResource, Name: t.Name}), Broker: cfg}
 	out := balance.Topic{
-		Name: t.Name, Internal: internal, ShortenRetention: intent.ShortenRetention, MinReplicas: minReplicas(img, t, cfg),
+		Name: t.Name, Internal: internal, ShortenRetention: intent.ShortenRetention, DefaultReplicationFactor: defaultFactor(img, t, cfg),
 		Policy: retention.TopicOf(internal, configs, cfg), Rules: retention.RulesOf(configs),
 		MaxAge: config.RetentionMs.In(configs), MaxBytes: config.RetentionBytes.In(configs),
 		Partitions: make([]balance.Partition, len(t.Partitions)),
 	}
-	if intent.Changing {
+	if intent.ChangingReplicationFactor {
 		out.ReplicationFactor = resolveFactor(img, t, cfg, intent.ReplicationFactor)
 	}
 	for i, p := range t.Partitions {
-		leader := u.of(t, p, p.Leader)
+		bytes, rate := u.measurePartition(t, p)
 		out.Partitions[i] = balance.Partition{
 			Replicas: metadata.WireIDs(targetOf(p)), ISR: metadata.WireIDs(p.ISR), Leader: int32(p.Leader),
-			Moving: isReassigning(p), Pinned: isPinned(&intent, p.ID), Bytes: leader.Bytes, Rate: float64(leader.BytesPerSecond),
+			Moving: isReassigning(p), Pinned: metadata.IsPinned(&intent, p.ID), Bytes: bytes, Rate: float64(rate),
 		}
 	}
 	return out
-}
-
-func isPinned(intent *protocol.TopicIntentRecord, partition int32) bool {
-	_, listed := slices.BinarySearch(intent.PinnedPartitions, partition)
-	return listed || !intent.Managed
 }
 
 // internalFactors maps the internal topics to the keys of their replication factors.
@@ -156,10 +169,10 @@ func resolveFactor(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, re
 	return config.ReplicationFactor(cfg, img.RemainingBrokerCount())
 }
 
-// minReplicas returns the replication factor to which a topic grows with the cluster, or 0. An internal topic is created
+// defaultFactor returns the replication factor to which a topic grows with the cluster, or 0. An internal topic is created
 // with fewer replicas than configured if the cluster is smaller. Kafka never corrects such a topic, so its groups and
 // transactions keep depending on one broker.
-func minReplicas(img *metadata.Image, t *metadata.Topic, cfg config.Lookup) int {
+func defaultFactor(img *metadata.Image, t *metadata.Topic, cfg config.Lookup) int {
 	_, internal := internalFactors[t.Name]
 	if requested := img.TopicIntent(t.ID).ReplicationFactor; requested > 0 || requested == 0 && !internal {
 		return 0
@@ -171,13 +184,13 @@ func minReplicas(img *metadata.Image, t *metadata.Topic, cfg config.Lookup) int 
 func internalTopicsNeedReplicas(img *metadata.Image, cfg config.Lookup, s *diskStates) bool {
 	available := 0
 	for b := range img.Brokers() {
-		if acceptsReplicas(img, s, b.ID) {
+		if isInService(img, b.ID) && !s.isFull(b) {
 			available++
 		}
 	}
 	for name := range internalFactors {
 		if t := img.Topic(name); t != nil {
-			want := min(minReplicas(img, t, cfg), available)
+			want := min(defaultFactor(img, t, cfg), available)
 			if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(targetOf(p)) < want }) {
 				return true
 			}

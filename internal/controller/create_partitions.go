@@ -142,7 +142,7 @@ func growTopic(img *metadata.Image, q *protocol.CreatePartitionsRequestCreatePar
 			assigned = append(assigned, int32(have+i))
 		}
 	}
-	return append(records, pin(img, t.ID, assigned)...), nil
+	return append(records, pinPartitions(img, t.ID, assigned)...), nil
 }
 
 // addedReplicas returns the replicas of the new partitions: the request's assignments or, without them, a placement

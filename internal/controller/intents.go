@@ -20,8 +20,8 @@ func newTopicIntent(img *metadata.Image, id metadata.TopicID, t *protocol.Create
 	return []metadata.Record{&protocol.TopicIntentRecord{TopicId: id, Managed: true, ReplicationFactor: min(t.ReplicationFactor, 0)}}
 }
 
-// pin returns the record that excludes explicitly assigned partitions from balancing, or nil if they already are.
-func pin(img *metadata.Image, topic metadata.TopicID, partitions []int32) []metadata.Record {
+// pinPartitions returns the record that excludes explicitly assigned partitions from balancing, or nil if they already are.
+func pinPartitions(img *metadata.Image, topic metadata.TopicID, partitions []int32) []metadata.Record {
 	intent := img.TopicIntent(topic)
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(intent.PinnedPartitions, partitions))))
 	if !intent.Managed || len(all) == len(intent.PinnedPartitions) {
@@ -67,15 +67,18 @@ func startBrokerOperation(img *metadata.Image, op *balance.Operation) ([]metadat
 	}
 	// Maintenance ends, because it would pause the moves.
 	intent.Decommission, intent.Maintenance, intent.ShortenRetention = true, false, op.ShortenRetention
+	if node := img.Node(id); node != nil {
+		intent.DirectoryId = node.Directory
+	}
 	return []metadata.Record{&intent}, nil
 }
 
 func startFactorChange(img *metadata.Image, cfg config.Lookup, op *balance.Operation) ([]metadata.Record, error) {
 	t := img.Topic(op.Topic)
-	if op.Factor < 1 && op.Factor != -1 {
+	if op.ReplicationFactor < 1 && op.ReplicationFactor != -1 {
 		return nil, protocol.Reject(protocol.ErrInvalidReplicationFactor, "The replication factor must be at least 1, or -1 for the default.")
 	}
-	factor := resolveFactor(img, t, cfg, op.Factor)
+	factor := resolveFactor(img, t, cfg, op.ReplicationFactor)
 	if n := img.RemainingBrokerCount(); factor > n {
 		return nil, protocol.Reject(protocol.ErrInvalidReplicationFactor, fmt.Sprintf(
 			"A replication factor of %d needs as many brokers, but the cluster has %d.", factor, n))
@@ -87,7 +90,8 @@ func startFactorChange(img *metadata.Image, cfg config.Lookup, op *balance.Opera
 			"A replication factor of %d is below the topic's min.insync.replicas of %d. Lower that config first.", factor, minISR))
 	}
 	intent := img.TopicIntent(t.ID)
-	intent.ReplicationFactor, intent.Changing, intent.ShortenRetention = op.Factor, !hasFactor(t, factor), op.ShortenRetention
+	intent.ReplicationFactor, intent.ChangingReplicationFactor = op.ReplicationFactor, !hasFactor(t, factor)
+	intent.ShortenRetention = op.ShortenRetention && intent.ChangingReplicationFactor
 	return []metadata.Record{&intent}, nil
 }
 
@@ -99,7 +103,7 @@ func hasFactor(t *metadata.Topic, n int) bool {
 // isChangingFactor reports whether a requested change of t's replication factor is unfinished.
 func isChangingFactor(img *metadata.Image, cfg config.Lookup, t *metadata.Topic) bool {
 	intent := img.TopicIntent(t.ID)
-	return intent.Changing && !hasFactor(t, resolveFactor(img, t, cfg, intent.ReplicationFactor))
+	return intent.ChangingReplicationFactor && !hasFactor(t, resolveFactor(img, t, cfg, intent.ReplicationFactor))
 }
 
 func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (records []metadata.Record, err error) {
@@ -111,11 +115,11 @@ func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 		return nil, err
 	}
 	intent := img.TopicIntent(t.ID)
-	if pinned := pin(img, t.ID, []int32{op.Partition}); pinned != nil {
+	if pinned := pinPartitions(img, t.ID, []int32{op.Partition}); pinned != nil {
 		intent, records = *pinned[0].(*protocol.TopicIntentRecord), pinned
 	}
-	if op.ShortenRetention {
-		intent.ShortenRetention = true
+	if op.ShortenRetention && !slices.Contains(intent.ShortenRetentionPartitions, op.Partition) {
+		intent.ShortenRetentionPartitions = append(slices.Clone(intent.ShortenRetentionPartitions), op.Partition)
 		records = []metadata.Record{&intent}
 	}
 	if change != nil {
@@ -141,8 +145,10 @@ func cancelOperation(img *metadata.Image, cfg config.Lookup, op *balance.Operati
 		records = append(records, &protocol.RebalanceRecord{Canceled: true})
 	case op.Kind == balance.ReplicationFactor && isChangingFactor(img, cfg, img.Topic(op.Topic)):
 		intent := img.TopicIntent(img.Topic(op.Topic).ID)
-		intent.ReplicationFactor, intent.Changing, intent.ShortenRetention = 0, false, false
+		intent.ReplicationFactor, intent.ChangingReplicationFactor, intent.ShortenRetention = 0, false, false
 		records = append(records, &intent)
+	case op.Kind != balance.Rebalance && op.Kind != balance.Assignment:
+		return nil, nil // it is not active, so the running moves belong to something else
 	}
 	for _, m := range running {
 		r, err := reassign(img, m.Topic, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{PartitionIndex: m.Partition}, true, cfg)
@@ -162,14 +168,17 @@ func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalan
 		records = append(records, &protocol.RebalanceRecord{})
 	}
 	for r := range img.TopicIntents() {
-		if !r.Changing && !r.ShortenRetention {
+		if !hasRequestedMoves(r) {
 			continue
 		}
-		t := img.TopicByID(r.TopicId)
-		if r.Changing && !isChangingFactor(img, cfg, t) || !r.Changing && !slices.ContainsFunc(t.Partitions, isReassigning) {
-			done := *r
-			done.Changing, done.ShortenRetention = false, false
-			records = append(records, &done)
+		t, next := img.TopicByID(r.TopicId), *r
+		next.ChangingReplicationFactor = isChangingFactor(img, cfg, t)
+		next.ShortenRetention = r.ShortenRetention && next.ChangingReplicationFactor
+		next.ShortenRetentionPartitions = slices.DeleteFunc(slices.Clone(r.ShortenRetentionPartitions), func(id int32) bool {
+			return !isReassigning(t.Partitions[id])
+		})
+		if next.ChangingReplicationFactor != r.ChangingReplicationFactor || len(next.ShortenRetentionPartitions) < len(r.ShortenRetentionPartitions) {
+			records = append(records, &next)
 		}
 	}
 	for r := range img.BrokerIntents() {
@@ -178,16 +187,28 @@ func (b *balancer) updateIntents(img *metadata.Image, cfg config.Lookup, rebalan
 	return records
 }
 
+// hasRequestedMoves reports whether an intent has state that must be cleared when its moves have finished.
+func hasRequestedMoves(r *protocol.TopicIntentRecord) bool {
+	return r.ChangingReplicationFactor || len(r.ShortenRetentionPartitions) > 0
+}
+
 // retireBroker returns the next step for a decommissioned broker that has no replicas left: it loses its vote, and is
 // removed once it has stopped. The intent stays, so that the node receives no replicas if a supervisor restarts it.
 func (b *balancer) retireBroker(img *metadata.Image, intent *protocol.BrokerIntentRecord) (records []metadata.Record) {
 	id := metadata.BrokerID(intent.BrokerId)
 	node := img.Node(id)
+	drained, isOtherNode := img.Load(id).Replicas == 0, node != nil && node.Directory != intent.DirectoryId
 	switch since, isDown := b.downSince[id]; {
-	case !intent.Decommission || img.Load(id).Replicas > 0:
+	case !intent.Decommission:
 		return nil
-	case node != nil && intent.RemovedDirectoryId != (protocol.UUID{}) && intent.RemovedDirectoryId != node.Directory:
-		return []metadata.Record{&protocol.BrokerIntentRecord{BrokerId: intent.BrokerId}} // a new node has the ID
+	case isOtherNode && drained:
+		return []metadata.Record{&protocol.BrokerIntentRecord{BrokerId: intent.BrokerId}}
+	case isOtherNode: // its disk was replaced in the meantime
+		replaced := *intent
+		replaced.DirectoryId = node.Directory
+		return []metadata.Record{&replaced}
+	case !drained:
+		return nil
 	case node != nil && !node.NoVote:
 		barred := *node
 		barred.NoVote = true
@@ -197,9 +218,7 @@ func (b *balancer) retireBroker(img *metadata.Image, intent *protocol.BrokerInte
 	}
 	records, _ = unregisterBroker(img, id) // it is registered
 	if node != nil {
-		removed := *intent
-		removed.RemovedDirectoryId = node.Directory
-		records = append(records, &protocol.RemoveNodeRecord{NodeId: intent.BrokerId}, &removed)
+		records = append(records, &protocol.RemoveNodeRecord{NodeId: intent.BrokerId})
 	}
 	return records
 }
@@ -207,35 +226,6 @@ func (b *balancer) retireBroker(img *metadata.Image, intent *protocol.BrokerInte
 // isVoter reports whether a node is a voter of the metadata quorum.
 func (c *Controller) isVoter(id metadata.BrokerID) bool {
 	return c.Quorum != nil && slices.ContainsFunc(c.Quorum().Voters, func(m metadata.QuorumMember) bool { return m.ID == id })
-}
-
-// inMaintenance reports whether a broker leads only the partitions that no other broker can lead.
-func inMaintenance(img *metadata.Image, id metadata.BrokerID) bool {
-	return img.BrokerIntent(id).Maintenance
-}
-
-// maintenanceSuccessor returns the ISR member that takes over p if its leader is in maintenance, or NoLeader.
-func maintenanceSuccessor(img *metadata.Image, s *diskStates, p *metadata.Partition) metadata.BrokerID {
-	return firstAlive(img, p, slices.DeleteFunc(slices.Clone(p.ISR), func(id metadata.BrokerID) bool {
-		return inMaintenance(img, id) || s.rejectsWrites(img, p, id)
-	}))
-}
-
-// moveLeadersOffMaintenance returns up to maxLeaderMoves elections that relieve the brokers in maintenance.
-func moveLeadersOffMaintenance(img *metadata.Image, s *diskStates) []metadata.Record {
-	if len(listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance })) == 0 {
-		return nil
-	}
-	return collectChangesUpTo(img, maxLeaderMoves, func(p *metadata.Partition) *protocol.PartitionChangeRecord {
-		if !inMaintenance(img, p.Leader) {
-			return nil
-		}
-		next := maintenanceSuccessor(img, s, p)
-		if next == metadata.NoLeader {
-			return nil
-		}
-		return &protocol.PartitionChangeRecord{PartitionId: p.ID, Leader: int32(next), LeaderRecoveryState: -1}
-	})
 }
 
 // listBrokers returns the IDs of the registered brokers whose intent matches. The result is not nil.

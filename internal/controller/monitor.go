@@ -18,7 +18,7 @@ const (
 	probeTimeout = time.Second
 )
 
-// monitor fences failed brokers and runs maintenance until ctx is done or leadership is lost.
+// monitor fences failed brokers and runs the background elections until ctx is done or leadership is lost.
 func (t *activeController) monitor(ctx context.Context) {
 	if !t.initSessions(ctx) {
 		return
@@ -26,8 +26,8 @@ func (t *activeController) monitor(ctx context.Context) {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	fencing := make(map[metadata.BrokerID]*operation)
-	var maint maintenance
-	defer maint.queries.Wait()
+	var elections backgroundElections
+	defer elections.queries.Wait()
 	for {
 		img := t.c.Log.Image()
 		suspects, next := t.sessions.check(img, time.Now())
@@ -37,7 +37,7 @@ func (t *activeController) monitor(ctx context.Context) {
 		for b := range img.Brokers() {
 			t.fenceIfFailed(img, b, fencing)
 		}
-		maint.check(ctx, t, img, time.Now())
+		elections.check(ctx, t, img, time.Now())
 		if !t.awaitNextCheck(ctx, next) {
 			return
 		}

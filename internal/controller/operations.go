@@ -61,20 +61,30 @@ func (c *Controller) serveOperation(ctx context.Context, request []byte, mayChan
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Malformed operation."), nil
 	}
 	if op.IsChange() != mayChange {
-		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Only AlterPartitionReassignments can carry a change, and nothing else."), nil
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, "Send changes with AlterPartitionReassignments, and queries with ListPartitionReassignments."), nil
 	}
 	t, err := c.requireActive(ctx)
 	if err == nil {
 		_, err = submitTo(ctx, t, t.queue, func(*metadata.Image) ([]metadata.Record, bool) { return nil, true }) // a barrier
 	}
-	if err == nil {
-		err = t.balancer.acquire(ctx)
-	}
 	if err != nil {
 		return nil, nil, err
 	}
-	defer t.balancer.release()
-	result, rejection, err := t.balancer.perform(ctx, &op)
+	b, spent := t.balancer, time.Duration(0)
+	if !mayChange { // each query plans the whole cluster, so they may use only half of the time
+		if err := b.acquire(ctx, b.queryLock); err != nil {
+			return nil, nil, err
+		}
+		defer func() { time.AfterFunc(spent, func() { <-b.queryLock }) }()
+	}
+	if err := b.acquire(ctx, b.lock); err != nil {
+		return nil, nil, err
+	}
+	defer func(start time.Time) {
+		spent = b.timePlanning(start)
+		<-b.lock
+	}(time.Now())
+	result, rejection, err := b.perform(ctx, &op)
 	if rejection != nil || err != nil {
 		return nil, rejection, err
 	}
@@ -91,8 +101,10 @@ func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *
 	}
 	b.observe(img, time.Now())
 	if op.Action == balance.Start {
+		inheritConsent(img, op)
+	}
+	if op.IsChange() {
 		b.usage.measured = time.Time{}
-		keepConsent(img, op)
 	}
 	b.refreshUsage(ctx, img)
 	var change func(*metadata.Image) ([]metadata.Record, error)
@@ -132,8 +144,8 @@ func (b *balancer) perform(ctx context.Context, op *balance.Operation) (status *
 	return status, rejection, err
 }
 
-// keepConsent carries an active operation's consent over to a repeated Start, which only resumes waiting for it.
-func keepConsent(img *metadata.Image, op *balance.Operation) {
+// inheritConsent carries an active operation's consent over to a repeated Start, which only resumes waiting for it.
+func inheritConsent(img *metadata.Image, op *balance.Operation) {
 	switch op.Kind {
 	case balance.Decommission:
 		intent := img.BrokerIntent(metadata.BrokerID(op.Broker))
@@ -141,7 +153,7 @@ func keepConsent(img *metadata.Image, op *balance.Operation) {
 		op.AllowFewerRacks = op.AllowFewerRacks || intent.Decommission
 	case balance.ReplicationFactor:
 		intent := img.TopicIntent(img.Topic(op.Topic).ID)
-		op.ShortenRetention = op.ShortenRetention || intent.ShortenRetention && intent.ReplicationFactor == op.Factor
+		op.ShortenRetention = op.ShortenRetention || intent.ShortenRetention && intent.ReplicationFactor == op.ReplicationFactor
 	case balance.Rebalance:
 		op.ShortenRetention = op.ShortenRetention || img.Rebalance().ShortenRetention
 	}
@@ -208,12 +220,23 @@ func (b *balancer) preview(img *metadata.Image, cfg config.Lookup, op *balance.O
 	if err != nil {
 		return nil, err
 	}
-	c := b.describeCluster(next, cfg, op.Kind == balance.Rebalance)
+	c := b.buildInput(next, cfg, op.Kind == balance.Rebalance)
 	if op.Kind == balance.Assignment {
 		t := slices.IndexFunc(c.Topics, func(t balance.Topic) bool { return t.Name == op.Topic })
-		c.Topics[t].Partitions[op.Partition].Requested = op.Replicas
+		c.Topics[t].Partitions[op.Partition].Requested, c.Topics[t].ShortenRetention = op.Replicas, true
 	}
-	status := b.summarize(next, cfg, op, balance.Decide(c))
+	plan := balance.Decide(c)
+	if len(plan.Losses) > 0 { // omit those of the operations that are already active
+		accepted := make(map[string]int64)
+		for _, l := range balance.Decide(b.buildInput(img, cfg, false)).Losses {
+			accepted[l.Topic] = l.AfterMs
+		}
+		plan.Losses = slices.DeleteFunc(plan.Losses, func(l balance.Loss) bool {
+			afterMs, found := accepted[l.Topic]
+			return found && l.AfterMs >= afterMs
+		})
+	}
+	status := b.summarize(next, cfg, op, plan)
 	status.State = balance.StatePlanned
 	if op.DryRun || op.Kind == balance.Rebalance || op.Kind == balance.Maintenance {
 		return status, nil
@@ -241,9 +264,9 @@ func checkPlan(op *balance.Operation, status *balance.Status) error {
 func (b *balancer) describe(img *metadata.Image, cfg config.Lookup, op *balance.Operation) *balance.Status {
 	requested := img.Rebalance().Running
 	rebalance := requested || config.AutoBalance(cfg) && op.Kind == balance.All
-	plan := balance.Decide(b.describeCluster(img, cfg, rebalance && b.findDegradation(img) == ""))
+	plan := balance.Decide(b.buildInput(img, cfg, rebalance && b.findDegradation(img) == ""))
 	if op.Kind == balance.Rebalance && !requested { // report what the finished rebalance could not do
-		plan = balance.Plan{Blocked: balance.Decide(b.describeCluster(img, cfg, true)).Blocked}
+		plan = balance.Plan{Blocked: balance.Decide(b.buildInput(img, cfg, true)).Blocked}
 	}
 	status := b.summarize(img, cfg, op, plan)
 	if op.Kind == balance.All && !requested && status.Paused == "" && status.PendingMoves > 0 && time.Now().Before(b.settleTime(cfg)) &&
@@ -273,7 +296,7 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 	switch op.Kind {
 	case balance.Decommission:
 		active = img.BrokerIntent(id).Decommission
-		// An only voter transfers its vote when it stops.
+		// The sole voter transfers its vote when it stops.
 		return active, active && img.Load(id).Replicas == 0 && (!b.t.c.isVoter(id) || len(b.t.c.Quorum().Voters) == 1)
 	case balance.Maintenance:
 		return inMaintenance(img, id), inMaintenance(img, id) && s.PendingMoves == 0
@@ -286,7 +309,7 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 		if op.Action == balance.Cancel {
 			return isChangingFactor(img, cfg, t), !isChangingFactor(img, cfg, t)
 		}
-		return intent.Changing && intent.ReplicationFactor == op.Factor, hasFactor(t, resolveFactor(img, t, cfg, op.Factor))
+		return intent.ChangingReplicationFactor && intent.ReplicationFactor == op.ReplicationFactor, hasFactor(t, resolveFactor(img, t, cfg, op.ReplicationFactor))
 	case balance.Assignment:
 		p := img.Topic(op.Topic).Partitions[op.Partition]
 		matches := len(op.Replicas) == 0 || slices.Equal(metadata.WireIDs(targetOf(p)), op.Replicas)
@@ -298,7 +321,7 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 // summarize returns the part of a plan and of the running moves that belongs to an operation. It leaves State unset.
 func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance.Operation, plan balance.Plan) *balance.Status {
 	s := &balance.Status{
-		Paused: b.findPause(img, cfg), Moves: []balance.Move{}, Blocked: []balance.Blocked{}, Losses: truncate(plan.Losses),
+		Paused: b.findPauseReason(img, cfg), Moves: []balance.Move{}, Blocked: []balance.Blocked{}, Losses: truncate(plan.Losses),
 		Automatic: config.AutoBalance(cfg), Rate: config.ReassignmentThrottledRate.In(cfg), Pinned: countPinned(img),
 		Decommissioning: listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Decommission }),
 		Maintenance:     listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance }),
@@ -371,28 +394,6 @@ func includesBlocked(op *balance.Operation, m *balance.Blocked) bool {
 		return m.Reason == balance.ReasonAssignment
 	}
 	return true
-}
-
-// planMaintenance describes the leadership transfers off a broker in maintenance. From and To are the leaders.
-func planMaintenance(img *metadata.Image, s *diskStates, id metadata.BrokerID) (plan balance.Plan) {
-	for t := range img.Topics() {
-		for _, p := range t.Partitions {
-			if p.Leader != id {
-				continue
-			}
-			if next := maintenanceSuccessor(img, s, p); next != metadata.NoLeader {
-				plan.Moves = append(plan.Moves, balance.Move{
-					Topic: t.Name, Partition: p.ID, From: []int32{int32(id)}, To: []int32{int32(next)}, Reason: balance.ReasonMaintenance,
-				})
-				continue
-			}
-			plan.Blocked = append(plan.Blocked, balance.Blocked{
-				Topic: t.Name, Partition: p.ID, Broker: int32(id), Reason: balance.ReasonMaintenance,
-				Cause: "no other in-sync replica can lead it",
-			})
-		}
-	}
-	return plan
 }
 
 func countPinned(img *metadata.Image) (n int) {

@@ -69,7 +69,7 @@ func alterPartitionReassignments(img *metadata.Image,
 		return nil, rejectReassignments(m, err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(assigned)) {
-		records = append(records, pin(img, img.Topic(name).ID, assigned[name])...)
+		records = append(records, pinPartitions(img, img.Topic(name).ID, assigned[name])...)
 	}
 	return records, resp
 }

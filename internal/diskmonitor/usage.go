@@ -29,14 +29,13 @@ type logUsage struct {
 	oldest  int64 // timestamp of the record at start in ms, or 0 if it has not been read
 }
 
-// measureUsage measures a log, and may block on its disk. It reads the oldest record of a leader's log unless previous
-// has its timestamp.
-func measureUsage(l *commitlog.Log, previous logUsage, isLeader bool) logUsage {
+// measureUsage measures a log, and may block on its disk. It reads the oldest record unless previous has its timestamp.
+func measureUsage(l *commitlog.Log, previous logUsage) logUsage {
 	u := logUsage{topicID: l.TopicID(), bytes: l.Size(), start: l.Start()}
 	if u.start == previous.start {
 		u.oldest = previous.oldest
 	}
-	if isLeader && u.bytes > 0 && u.oldest == 0 {
+	if u.bytes > 0 && u.oldest == 0 {
 		if found, ok, _ := l.OffsetForTimestamp(0); ok { // after an error, the rate stays unknown
 			u.oldest = found.Timestamp
 		}
@@ -72,16 +71,14 @@ func (m *Monitor) handleDescribeReplicaUsage(ctx context.Context, _ metadata.Bro
 			return nil, protocol.ErrRequestTimedOut // a retry finds the timestamps read so far
 		}
 		tp, u := l.TP(), c.logs[l]
-		t := img.Topic(tp.Topic)
-		isLeader := t != nil && int(tp.Partition) < len(t.Partitions) && t.Partitions[tp.Partition].Leader == m.Store.Self()
-		measure := func(previous logUsage) logUsage { return measureUsage(l, previous, isLeader) }
+		measure := func(previous logUsage) logUsage { return measureUsage(l, previous) }
 		if now, _, ok := commitlog.Isolate(&c.isolator, l.Health(), nil, measure, u); ok {
 			u, c.logs[l] = now, now
 		}
 		r := protocol.DescribeReplicaUsageResponseReplicaUsage{
 			TopicId: u.topicID, Partition: tp.Partition, Bytes: u.bytes, Paused: paused[tp],
 		}
-		if isLeader && u.oldest > 0 {
+		if u.oldest > 0 {
 			r.BytesPerSecond = int64(retention.WriteRate(u.bytes, m.Now().Sub(time.UnixMilli(u.oldest))))
 		}
 		if r.Bytes > 0 || r.Paused {

@@ -65,8 +65,16 @@ func (i *Image) RemainingBrokerCount() int {
 // MayShortenRetention reports whether an operator consented that the replicas being added to p displace records on
 // their disks.
 func (i *Image) MayShortenRetention(topic TopicID, p *Partition) bool {
-	return len(p.Adding) > 0 && (i.rebalance.ShortenRetention || i.TopicIntent(topic).ShortenRetention ||
-		slices.ContainsFunc(p.Removing, func(id BrokerID) bool { return i.BrokerIntent(id).ShortenRetention }))
+	intent := i.TopicIntent(topic)
+	return intent.ShortenRetention && len(p.Adding) > len(p.Removing) || slices.Contains(intent.ShortenRetentionPartitions, p.ID) ||
+		i.rebalance.ShortenRetention && !IsPinned(&intent, p.ID) ||
+		slices.ContainsFunc(p.Removing, func(id BrokerID) bool { return i.BrokerIntent(id).ShortenRetention })
+}
+
+// IsPinned reports whether a partition of the intent's topic was assigned explicitly.
+func IsPinned(intent *protocol.TopicIntentRecord, partition int32) bool {
+	_, listed := slices.BinarySearch(intent.PinnedPartitions, partition)
+	return listed || !intent.Managed
 }
 
 // IsIntentRecord reports whether r changes an intent.
@@ -94,6 +102,7 @@ func (b *builder) applyIntent(r Record) error {
 		}
 		c := *r
 		c.PinnedPartitions = append([]int32{}, r.PinnedPartitions...)
+		c.ShortenRetentionPartitions = append([]int32{}, r.ShortenRetentionPartitions...)
 		s.topicIntents = s.topicIntents.Set(r.TopicId, &c)
 	case *protocol.RebalanceRecord:
 		s.rebalance = *r

@@ -10,7 +10,7 @@ import (
 
 func TestIntentsSurviveSnapshots(t *testing.T) {
 	kept, deleted := TopicID{1}, TopicID{2}
-	topic := protocol.TopicIntentRecord{TopicId: kept, Managed: true, PinnedPartitions: []int32{4}, ReplicationFactor: 2, Changing: true}
+	topic := protocol.TopicIntentRecord{TopicId: kept, Managed: true, PinnedPartitions: []int32{4}, ReplicationFactor: 2, ChangingReplicationFactor: true, ShortenRetentionPartitions: []int32{4}}
 	broker := protocol.BrokerIntentRecord{BrokerId: 3, Decommission: true, ShortenRetention: true}
 	img, _, err := Empty().Apply([]Record{
 		&protocol.TopicRecord{Name: "kept", TopicId: kept}, &topic,

@@ -111,7 +111,7 @@ type DescribeReplicaUsageResponseReplicaUsage struct {
 	TopicId   UUID  // v0+
 	Partition int32 // v0+
 	Bytes     int64 // v0+
-	// The average write rate since the oldest record. Only the leader reports it.
+	// The average write rate since the oldest record.
 	BytesPerSecond int64 // v0+
 	// The replica does not catch up because it does not fit on its disk.
 	Paused bool // v0+

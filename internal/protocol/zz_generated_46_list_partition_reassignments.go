@@ -8,6 +8,8 @@ type ListPartitionReassignmentsRequest struct {
 	Topics    []ListPartitionReassignmentsRequestListPartitionReassignmentsTopics // v0+, nullable
 	// Jocko extension: a balance.Operation that changes nothing, as JSON. Topics is then ignored.
 	Operation []byte // v0+, tag 1000
+	// Jocko extension: fail with TOPIC_AUTHORIZATION_FAILED unless the client may describe every topic.
+	RequireAllTopics bool // v0+, tag 1001
 }
 
 // Default sets every field to Kafka's default.
@@ -50,10 +52,18 @@ func (m *ListPartitionReassignmentsRequest) encode(e *Encoder, version int16) {
 	if len(m.Operation) > 0 {
 		tags++
 	}
+	if m.RequireAllTopics {
+		tags++
+	}
 	e.UVarint(tags)
 	if len(m.Operation) > 0 {
 		at := e.beginTag(1000)
 		e.bytes(true, false, m.Operation)
+		e.endTag(at)
+	}
+	if m.RequireAllTopics {
+		at := e.beginTag(1001)
+		e.Bool(m.RequireAllTopics)
 		e.endTag(at)
 	}
 }
@@ -62,11 +72,14 @@ func (m *ListPartitionReassignmentsRequest) decode(d *Decoder, version int16) {
 	m.TimeoutMs = d.Int32()
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(true, true, 3), version)
 	m.Operation = nil
+	m.RequireAllTopics = false
 	for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 		tag, rest := d.beginTag()
 		switch {
 		case tag == 1000:
 			m.Operation = d.bytes(true, false)
+		case tag == 1001:
+			m.RequireAllTopics = d.Bool()
 		default:
 			d.skipRest()
 		}

@@ -10,8 +10,8 @@ type BrokerIntentRecord struct {
 	Maintenance  bool  // v0+
 	// The operator consented to shorter retention.
 	ShortenRetention bool // v0+
-	// The directory ID with which the decommissioned node was removed, or zero. Another node may reuse the broker ID.
-	RemovedDirectoryId UUID // v0+
+	// The directory ID of the decommissioned node, or zero. Once it is drained, another node may reuse the broker ID.
+	DirectoryId UUID // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -49,7 +49,7 @@ func (m *BrokerIntentRecord) encode(e *Encoder, _ int16) {
 	e.Bool(m.Decommission)
 	e.Bool(m.Maintenance)
 	e.Bool(m.ShortenRetention)
-	e.UUID(m.RemovedDirectoryId)
+	e.UUID(m.DirectoryId)
 	e.UVarint(0)
 }
 
@@ -58,7 +58,7 @@ func (m *BrokerIntentRecord) decode(d *Decoder, _ int16) {
 	m.Decommission = d.Bool()
 	m.Maintenance = d.Bool()
 	m.ShortenRetention = d.Bool()
-	m.RemovedDirectoryId = d.UUID()
+	m.DirectoryId = d.UUID()
 	d.skipTags()
 }
 
@@ -73,8 +73,10 @@ type TopicIntentRecord struct {
 	// The replication factor last requested: -1 for the cluster's default, or 0 for none.
 	ReplicationFactor int16 // v0+
 	// The partitions are being changed to ReplicationFactor.
-	Changing         bool // v0+
-	ShortenRetention bool // v0+
+	ChangingReplicationFactor bool // v0+
+	// The operator consented to shorter retention: for that change, or for the explicit moves of these partitions.
+	ShortenRetention           bool    // v0+
+	ShortenRetentionPartitions []int32 // v0+
 }
 
 // Default sets every field to Kafka's default.
@@ -113,8 +115,10 @@ func (m *TopicIntentRecord) encode(e *Encoder, _ int16) {
 	e.arrayLen(true, len(m.PinnedPartitions), false)
 	e.int32s(m.PinnedPartitions)
 	e.Int16(m.ReplicationFactor)
-	e.Bool(m.Changing)
+	e.Bool(m.ChangingReplicationFactor)
 	e.Bool(m.ShortenRetention)
+	e.arrayLen(true, len(m.ShortenRetentionPartitions), false)
+	e.int32s(m.ShortenRetentionPartitions)
 	e.UVarint(0)
 }
 
@@ -123,8 +127,9 @@ func (m *TopicIntentRecord) decode(d *Decoder, _ int16) {
 	m.Managed = d.Bool()
 	m.PinnedPartitions = d.int32s(m.PinnedPartitions, d.arrayLen(true, false, 4))
 	m.ReplicationFactor = d.Int16()
-	m.Changing = d.Bool()
+	m.ChangingReplicationFactor = d.Bool()
 	m.ShortenRetention = d.Bool()
+	m.ShortenRetentionPartitions = d.int32s(m.ShortenRetentionPartitions, d.arrayLen(true, false, 4))
 	d.skipTags()
 }
 

@@ -42,7 +42,7 @@ type Throttle int8
 // The throttles.
 const (
 	NoThrottle           Throttle = iota
-	ListedThrottle                // the replica is in the topic's throttled replicas (KIP-73)
+	ConfiguredThrottle            // the replica is in the topic's throttled replicas (KIP-73)
 	ReassignmentThrottle          // a reassignment is adding the replica
 )
 
@@ -57,7 +57,7 @@ func (p *Partition) ReplicationThrottle(to metadata.BrokerID) (throttle Throttle
 	adding := p.adding.Load()
 	switch {
 	case throttled.all || throttled.listed[throttledReplica{p.Index, self}]:
-		throttle = ListedThrottle
+		throttle = ConfiguredThrottle
 	case adding != nil && slices.Contains(*adding, to):
 		throttle = ReassignmentThrottle
 	default:

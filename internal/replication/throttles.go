@@ -18,12 +18,12 @@ type Throttles struct {
 
 // sent returns the limit for bytes sent under a throttle, or nil for replica.NoThrottle.
 func (t *Throttles) sent(kind replica.Throttle) *throttle.Rate {
-	return [...]*throttle.Rate{replica.ListedThrottle: &t.Leader, replica.ReassignmentThrottle: &t.ReassignmentSent}[kind]
+	return [...]*throttle.Rate{replica.ConfiguredThrottle: &t.Leader, replica.ReassignmentThrottle: &t.ReassignmentSent}[kind]
 }
 
 // fetched is like sent for bytes fetched.
 func (t *Throttles) fetched(kind replica.Throttle) *throttle.Rate {
-	return [...]*throttle.Rate{replica.ListedThrottle: &t.Follower, replica.ReassignmentThrottle: &t.ReassignmentFetched}[kind]
+	return [...]*throttle.Rate{replica.ConfiguredThrottle: &t.Follower, replica.ReassignmentThrottle: &t.ReassignmentFetched}[kind]
 }
 
 // delayIfThrottled suspends a partition and returns true if the follower throttle is exceeded.

@@ -64,9 +64,3 @@ func (r *Ramp) value(now int64, grace time.Duration) int64 {
 	}
 	return r.to + int64(float64(r.from-r.to)*float64(graceMs-max(elapsed, 0))/float64(graceMs))
 }
-
-// WriteRate estimates a log's write rate in bytes per second from its size and the age of its oldest record. It averages
-// over at least a minute.
-func WriteRate(bytes int64, age time.Duration) float64 {
-	return float64(bytes) / max(age, time.Minute).Seconds()
-}

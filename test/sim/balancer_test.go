@@ -132,7 +132,7 @@ func (c *Cluster) expectCounts(topic string, replicas, leaders map[int32]int) {
 func (c *Cluster) tryOperation(action balance.Action, op balance.Operation) (s *balance.Status, err error) {
 	op.Action = action
 	err = c.command(func(ctx context.Context, adm client.Client) (err error) {
-		s, err = client.Operate(ctx, adm, op)
+		s, err = client.SendOperation(ctx, adm, op)
 		return err
 	})
 	return s, err
@@ -314,12 +314,12 @@ func TestDecommissioningSurvivesFailover(t *testing.T) {
 func TestMovesShareTheRateLimit(t *testing.T) {
 	withBrokers(t, 2, config.Map{"reassignment.throttled.rate": "200000", "auto.balance.enable": "false"}, nil, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 8, 1, 200) // each broker sends and receives 8 MB
-		grow := balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", Factor: 2, ShortenRetention: true}
+		grow := balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 2, ShortenRetention: true}
 		estimate := time.Duration(c.operate(balance.Start, grow).EstimateMs) * time.Millisecond
 		if took := c.awaitState(grow, balance.StateDone); took < 30*time.Second || took > 60*time.Second || estimate.Round(10*time.Second) != 40*time.Second {
 			t.Errorf("took %v with an estimate of %v, want about 40s", took, estimate)
 		}
-		c.complete(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", Factor: 1})
+		c.complete(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 1})
 		c.expectCounts("t", map[int32]int{1: 4, 2: 4}, nil)
 
 		c.operate(balance.Start, grow)
@@ -409,14 +409,51 @@ func TestDeadBrokerIsReplacedOnlyOnRequest(t *testing.T) {
 	})
 }
 
+// TestShrinkingAroundDeadBroker follows the documented way from three brokers to two when one is permanently lost.
+func TestShrinkingAroundDeadBroker(t *testing.T) {
+	withBrokers(t, 3, nil, nil, func(t *testing.T, c *Cluster) {
+		c.createFilled("t", 3, 3, 1)
+		c.Machines[2].Kill()
+		time.Sleep(10 * time.Second)
+		c.expectRejection(decommission(3), "too few brokers")
+		c.complete(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 2})
+		c.complete(decommission(3))
+		chaos.Must(t, c.remove(c.Machines[2], false)) // before the controller does
+		c.expectCounts("t", map[int32]int{1: 3, 2: 3}, nil)
+
+		c.Machines[2].Wipe()
+		c.Machines[2].Start()
+		time.Sleep(time.Minute)
+		c.expectCounts("t", map[int32]int{1: 2, 2: 2, 3: 2}, nil)
+	})
+}
+
+// TestFullBrokerLosesReplicas fills a broker that may not delete records, and then adds another.
+func TestFullBrokerLosesReplicas(t *testing.T) {
+	withBrokers(t, 1, config.Map{"log.retention.disk.usage.percent": "100"}, nil, func(t *testing.T, c *Cluster) {
+		c.createFilled("t", 4, 1, 250)
+		m := c.Machines[0]
+		m.Stop()
+		m.Configs["log.dir.capacity.bytes"] = "10000000"
+		m.Start()
+		c.awaitServing(t)
+		c.addBroker(nil)
+		time.Sleep(2 * time.Minute)
+		moved := slices.DeleteFunc(c.assignments("t"), func(ids []int32) bool { return ids[0] == 1 })
+		if n := c.countRecords("t"); len(moved) < 2 || n != 1000 {
+			t.Errorf("got replicas %v and %d records, want at least two moved and 1000", c.assignments("t"), n)
+		}
+	})
+}
+
 func TestImpossibleOperationsAreRejected(t *testing.T) {
 	racks := func(m *Machine) { m.Configs["broker.rack"] = fmt.Sprint(min(m.Number, 3)) }
 	withBrokers(t, 4, config.Map{"min.insync.replicas": "2", "auto.balance.enable": "false"}, racks, func(t *testing.T, c *Cluster) {
 		c.createFilled("t", 4, 3, 1)
 		c.expectRejection(decommission(9), "no broker 9")
 		c.expectRejection(decommission(1), "too few racks")
-		c.expectRejection(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", Factor: 5}, "the cluster has 4")
-		c.expectRejection(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", Factor: 1}, "min.insync.replicas of 2")
+		c.expectRejection(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 5}, "the cluster has 4")
+		c.expectRejection(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 1}, "min.insync.replicas of 2")
 		c.expectRejection(balance.Operation{Kind: balance.Assignment, Topic: "t", Replicas: []int32{1, 9}}, "no such broker")
 		c.expectRejection(balance.Operation{Kind: balance.Assignment, Topic: "t"}, "empty replica list")
 		c.expectRejection(balance.Operation{Kind: balance.Assignment, Topic: "t", Partition: -1}, "Unable to find partition")
@@ -439,7 +476,7 @@ func TestMoveToSmallDiskNeedsConsent(t *testing.T) {
 		if s := c.operate(balance.Describe, allMoves); s.State != balance.StateBlocked || !strings.Contains(fmt.Sprint(s.Blocked), "no space") {
 			t.Errorf("got %+v, want the default replication factor blocked for lack of space", s)
 		}
-		op := balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", Factor: 2}
+		op := balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 2}
 		c.expectRejection(op, "retention would shrink: t from")
 		if n := c.countRecords("t"); n != 2000 {
 			t.Fatalf("got %d records without consent, want 2000", n)

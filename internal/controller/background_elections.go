@@ -118,8 +118,8 @@ func electPreferredLeaders(img *metadata.Image, s *diskStates) (records []metada
 // missingDirTimeout is how long an offline partition waits for the missing log directory of a former ISR member.
 const missingDirTimeout = 30 * time.Second
 
-// maintenance runs the active controller's background elections. At most one operation is in flight.
-type maintenance struct {
+// backgroundElections runs the active controller's background elections. At most one operation is in flight.
+type backgroundElections struct {
 	waitingSince      time.Time   // when partitions began waiting for missing directories, or zero
 	checkedIndex      uint64      // index of the last image that needed no work
 	checkedDisks      *diskStates // disk state at that check
@@ -130,7 +130,7 @@ type maintenance struct {
 }
 
 // check queues the next background operation that img requires, if any.
-func (u *maintenance) check(ctx context.Context, t *activeController, img *metadata.Image, now time.Time) {
+func (u *backgroundElections) check(ctx context.Context, t *activeController, img *metadata.Image, now time.Time) {
 	if u.pending != nil {
 		select {
 		case <-u.pending.done:
@@ -191,7 +191,7 @@ func balanceInterval(broker config.Lookup) time.Duration {
 }
 
 // enqueue queues an operation. If the queue is full, the next check retries.
-func (u *maintenance) enqueue(t *activeController, fn func(*metadata.Image) []metadata.Record) {
+func (u *backgroundElections) enqueue(t *activeController, fn func(*metadata.Image) []metadata.Record) {
 	d := &operation{decide: fn, done: make(chan struct{})}
 	select {
 	case t.queue <- d:
@@ -201,7 +201,7 @@ func (u *maintenance) enqueue(t *activeController, fn func(*metadata.Image) []me
 }
 
 // enqueueUnclean queries the replicas' log end offsets in the background and then queues the unclean elections.
-func (u *maintenance) enqueueUnclean(ctx context.Context, t *activeController, img *metadata.Image, waitExpired bool) {
+func (u *backgroundElections) enqueueUnclean(ctx context.Context, t *activeController, img *metadata.Image, waitExpired bool) {
 	d := &operation{done: make(chan struct{})}
 	u.pending = d
 	u.queries.Go(func() {

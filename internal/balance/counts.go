@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// skewThreshold is the deviation from the mean count, as a fraction, at which counts are evened. It keeps small
+	// skewThreshold is the deviation from the mean count, as a fraction, at which counts are balanced. It keeps small
 	// changes, such as a new topic, from causing moves.
 	skewThreshold = 0.05
 	// pressureRatio is how much higher one broker's disk pressure must be than another's to move replicas between them.
@@ -44,8 +44,8 @@ func (o obstacle) String() string {
 	return strings.Join(causes, " or ")
 }
 
-// immobility returns what prevents the automatic goals from changing q, or 0.
-func (q *partition) immobility() obstacle {
+// findObstacle returns what prevents the automatic goals from changing q, or 0.
+func (q *partition) findObstacle() obstacle {
 	switch {
 	case q.Moving:
 		return moving
@@ -69,12 +69,12 @@ func (c *candidates) add(q *partition) { c.list = append(c.list, q) }
 // exceeds that on the destination by at least 2, as reported by spread, or else the best of a sample.
 func (p *planner) pick(c *candidates, valid, accept func(*partition) bool, spread func(*topic) int32) (best *partition) {
 	samples, maxSamples, bestSpread := 0, max(sampleBudget/len(p.partitions), 4), int32(math.MinInt32)
-	for left := len(c.list); left > 0 && samples < maxSamples && bestSpread < 2; left-- {
+	for visited := 0; visited < len(c.list) && samples < maxSamples && bestSpread < 2; visited++ {
 		c.next %= len(c.list)
 		q := c.list[c.next]
 		if !valid(q) {
-			c.list[c.next] = c.list[0] // the entries after it keep their order
-			c.list = c.list[1:]
+			c.list[c.next] = c.list[0]       // the entries after it keep their order
+			c.list, visited = c.list[1:], -1 // that entry may not have been visited
 			continue
 		}
 		if c.next++; !accept(q) {
@@ -122,14 +122,14 @@ func (p *planner) reportSkew(reason Reason, noun string, count func(*broker) int
 			cause = "the partitions that could move " + b.obstacles.String()
 		}
 		p.blocked = append(p.blocked, Blocked{
-			Partition: -1, Broker: b.ID, Reason: reason,
+			Partition: -1, Broker: b.ID, Reason: reason, Pinned: b.obstacles&pinned != 0,
 			Cause: fmt.Sprintf("it has %d %s and the mean is %.0f, but %s", count(b), noun, p.mean(count), cause),
 		})
 	}
 }
 
-// evenReplicas moves replicas until the counts differ by at most one, as far as that raises no disk pressure.
-func (p *planner) evenReplicas() {
+// balanceReplicas moves replicas until the counts differ by at most one, as far as that raises no disk pressure.
+func (p *planner) balanceReplicas() {
 	if len(p.findSkewed(replicaCount, skewThreshold)) == 0 {
 		return
 	}
@@ -140,8 +140,8 @@ func (p *planner) evenReplicas() {
 		})
 }
 
-// relieveDisks moves replicas off brokers that cannot keep their topics' configured retention.
-func (p *planner) relieveDisks() {
+// balanceDiskUsage moves replicas off brokers that cannot keep their topics' configured retention.
+func (p *planner) balanceDiskUsage() {
 	p.shiftReplicas(ReasonDiskUsage, func(b *broker) float64 { return b.pressure(0) },
 		func(from, to *broker) bool {
 			return from.pressure(0) > max(1, pressureRatio*to.pressure(0)) &&
@@ -160,7 +160,7 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 	order, n := slices.Clone(p.available), len(p.brokers)
 	exhausted := make([]bool, n*n)
 	nextPair := func() (from, to *broker) {
-		for i := 1; i < len(order); i++ { // an insertion sort, because a move displaces only two brokers
+		for i := 1; i < len(order); i++ { // an insertion sort, because a move requiresEarlyDeletion only two brokers
 			for j := i; j > 0 && level(order[j]) < level(order[j-1]); j-- {
 				order[j], order[j-1] = order[j-1], order[j]
 			}
@@ -177,7 +177,7 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 	for from, to := nextPair(); from != nil; from, to = nextPair() {
 		var obstacles obstacle
 		otherBrokerMayFit := false // in the same rack
-		q := p.pick(&from.held, func(q *partition) bool { return q.isOn(from) }, func(q *partition) bool {
+		q := p.pick(&from.hosted, func(q *partition) bool { return q.isOn(from) }, func(q *partition) bool {
 			o := q.checkMove(from, to.Rack)
 			otherBrokerMayFit = otherBrokerMayFit || o == 0
 			switch {
@@ -209,7 +209,7 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 
 // checkMove returns what prevents moving q's replica from a broker to any broker in a rack, or 0.
 func (q *partition) checkMove(from *broker, rack string) obstacle {
-	if o := q.immobility(); o != 0 || from.Rack == rack || q.countInRack(rack, from) <= q.countInRack(from.Rack, from) {
+	if o := q.findObstacle(); o != 0 || from.Rack == rack || q.countInRack(rack, from) <= q.countInRack(from.Rack, from) {
 		return o
 	}
 	return racks

@@ -1,0 +1,42 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+func newClusterMoves() *cobra.Command {
+	var conn connection
+	var format outputFormat
+	cmd := &cobra.Command{
+		Use:   "moves",
+		Short: "Show the running, pending and blocked replica moves, with their reasons",
+		Long: `Show the running, pending and blocked replica moves, with their reasons.
+
+All moves share the rate limit reassignment.throttled.rate. A change takes effect at once:
+
+  jocko config set cluster reassignment.throttled.rate=200MB`,
+		Example: `  jocko cluster moves`,
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				status, err := client.SendOperation(ctx, adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+				if err != nil {
+					return err
+				}
+				if format.json() {
+					return writeJSON(cmd.OutOrStdout(), status)
+				}
+				status.Losses = nil // already accepted
+				return printPlan(cmd.OutOrStdout(), status)
+			})
+		},
+	}
+	conn.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
