@@ -177,7 +177,7 @@ groups:
           description: "It holds back the last stable offset, which blocks read_committed consumers."
           runbook_url: docs/operations/runbook.md#jockotransactionhangs
       - alert: JockoLogCorruption
-        expr: increase(jocko_log_corrupt_reads_total[1h]) > 0 or jocko_log_corrupt_recoveries_total > 0
+        expr: increase(jocko_log_corrupt_reads_total[1h]) > 0 or increase(jocko_log_scrub_corruptions_total[1h]) > 0 or jocko_log_corrupt_recoveries_total > 0
         labels: {severity: ticket}
         annotations:
           summary: "Log corruption on {{ $labels.instance }}"

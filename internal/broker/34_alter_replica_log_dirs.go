@@ -19,9 +19,10 @@ import (
 //     INVALID_TOPIC_EXCEPTION if the copy's directory name would be too long.
 //   - A partition without a local replica returns REPLICA_NOT_AVAILABLE. A reassignment may be about to create one,
 //     so Kafka's tool retries.
+//   - Jocko-specific tagged fields remove quarantined directories and salvage corrupt replicas; see repair.go.
 //
 // v2 flexible.
-func (b *Broker) alterReplicaLogDirs(_ context.Context, rq *Request,
+func (b *Broker) alterReplicaLogDirs(ctx context.Context, rq *Request,
 	m *protocol.AlterReplicaLogDirsRequest,
 ) *protocol.AlterReplicaLogDirsResponse {
 	resp := &protocol.AlterReplicaLogDirsResponse{}
@@ -49,6 +50,14 @@ func (b *Broker) alterReplicaLogDirs(_ context.Context, rq *Request,
 					})
 			}
 		}
+	}
+	for i := range m.Repairs {
+		result, err := repairResult{}, authErr
+		if err == nil {
+			result, err = b.repair(ctx, rq, &m.Repairs[i])
+		}
+		result.ErrorCode, result.ErrorMessage = protocol.CodeAndText(err)
+		resp.RepairResults = append(resp.RepairResults, result)
 	}
 	return resp
 }

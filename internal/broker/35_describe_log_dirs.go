@@ -16,7 +16,7 @@ import (
 //     being moved also appears in its new dir as a future replica, with its offset lag.
 //   - A follower's lag is the number of committed records that it lacks.
 //   - A failed dir returns KAFKA_STORAGE_ERROR and no replicas.
-//   - Jocko-specific tagged fields report the disk monitor's status.
+//   - Jocko-specific tagged fields report the disk monitor's status, corrupt logs and quarantined directories.
 //
 // v2 flexible. v3 top-level error. v4 file system size (KIP-827). v5 cordoned dirs (KIP-1066).
 func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
@@ -26,7 +26,7 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 		return &protocol.DescribeLogDirsResponse{ErrorCode: code}
 	}
 	wanted := wantedPartitions(m)
-	resp := &protocol.DescribeLogDirsResponse{}
+	resp := &protocol.DescribeLogDirsResponse{HasRepairStatus: m.IncludeRepairStatus}
 	logs, disks := b.Dirs.Logs(), b.Dirs.Disks()
 	cfg := b.config(rq)
 	ceiling := int32(config.DiskUsagePercent(cfg))
@@ -49,6 +49,9 @@ func (b *Broker) describeLogDirs(_ context.Context, rq *Request,
 				-1, -1
 		} else {
 			out.Topics = logDirTopics(b.Dirs, b.Replicas, &dir, logs, wanted)
+		}
+		if dir.Err == nil && m.IncludeRepairStatus {
+			out.CorruptLogs, out.QuarantinedDirs = b.corruptLogs(&dir, logs), b.quarantinedDirs(rq.Image, dir.Path, logs)
 		}
 		resp.Results = append(resp.Results, out)
 	}

@@ -166,15 +166,8 @@ func (d *Dirs) unregister(l *Log) {
 
 // renameDirFlushLocked renames the partition directory to the given kind. All later operations on the log fail.
 func (l *Log) renameDirFlushLocked(kind dirKind) error {
-	l.mu.Lock()
-	l.err = errDeleted
-	segments, dir, logPath := l.segments, l.dir, l.path
-	l.watch.wake()
-	l.mu.Unlock()
-	for _, s := range segments {
-		l.env.fds.drop(s)
-		l.env.indexes.drop(s)
-	}
+	quarantined := errors.Is(l.Err(), errDeleted)
+	dir, logPath := l.retireFlushLocked()
 	l.retireMoveSourceFlushLocked(kind)
 	if dir.Err() != nil {
 		return nil // the log is loaded again when the directory is back online
@@ -182,6 +175,9 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	name, err := dir.newPartitionPath(l.tp, kind)
 	if err == nil {
 		err = l.env.fs.Rename(logPath, name)
+	}
+	if quarantined && errors.Is(err, fs.ErrNotExist) {
+		return nil // an operator has removed the quarantined directory
 	}
 	if kind == dirDeleted && vfs.IsNoSpace(err) {
 		// The longer name needs another directory block. The oldest segments are removed first, so a crash leaves a
@@ -206,6 +202,20 @@ func (l *Log) renameDirFlushLocked(kind dirKind) error {
 	defer l.mu.Unlock()
 	l.path = name
 	return nil
+}
+
+// retireFlushLocked makes all later operations on the log fail, closes its files and returns their location.
+func (l *Log) retireFlushLocked() (dir *logDir, logPath string) {
+	l.mu.Lock()
+	l.err = errDeleted
+	segments, dir, logPath := l.segments, l.dir, l.path
+	l.watch.wake()
+	l.mu.Unlock()
+	for _, s := range segments {
+		l.env.fds.drop(s)
+		l.env.indexes.drop(s)
+	}
+	return dir, logPath
 }
 
 // retireMoveSourceFlushLocked renames the old directory of a moved log to the given kind.

@@ -116,6 +116,7 @@ type Dirs struct {
 	dirs []*logDir
 
 	cleaner *cleaner
+	scrub   scrubControl
 	metaMu  diskLock // held while writing meta.properties; acquired before mu
 
 	mu   sync.RWMutex
@@ -154,6 +155,7 @@ func OpenDirs(fsys vfs.FS, opt DirsOptions) (*Dirs, error) {
 		indexes: newIndexCache(opt.IndexCacheBytes), spaceChecks: make(chan struct{}, 1), health: health,
 	}
 	d.SetProducerExpiry(opt.ProducerExpiry)
+	d.scrub.changed = make(chan struct{})
 	d.cleaner = newCleaner(d, opt.Cleaner)
 	if err := d.open(); err != nil {
 		d.unlock()
@@ -192,7 +194,7 @@ func (d *Dirs) openDir(dir *logDir) (err error) {
 	if err := makeDir(d.env.fs, dir.path); err != nil {
 		return err
 	}
-	if dir.lock, err = d.env.fs.Lock(filepath.Join(dir.path, lockFile)); err != nil {
+	if dir.lock, err = LockDir(d.env.fs, dir.path); err != nil {
 		return fmt.Errorf("lock log directory %s: %w", dir.path, err)
 	}
 	if err := d.openMeta(dir); err != nil {
@@ -406,7 +408,7 @@ func (d *Dirs) SetBrokerEpoch(epoch int64) {
 	d.brokerEpoch = epoch
 }
 
-// Run flushes, writes checkpoints, enforces retention, compacts, removes deleted files and moves
+// Run flushes, writes checkpoints, enforces retention, compacts, scrubs, removes deleted files and moves
 // logs between directories until ctx ends.
 func (d *Dirs) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
@@ -424,6 +426,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 			})
 		})
 		wg.Go(func() { dir.watchStalls(ctx) })
+		wg.Go(func() { (&scrubber{dirs: d, dir: dir}).run(ctx) })
 		if d.opt.Probe {
 			wg.Go(func() { dir.runProbe(ctx) })
 		}

@@ -50,6 +50,8 @@ func (c *Contents) inspectEntry(fsys vfs.FS, e vfs.DirEntry) error {
 	switch e.Name {
 	case "__cluster_metadata-0", "bootstrap.checkpoint":
 		c.Kafka = e.Name
+	case RestoreMarker:
+		return fmt.Errorf("%s is incomplete: run `jocko backup restore` again", c.Path)
 	case metaPropertiesFile:
 		return c.read(fsys, e.Name, c.parseMeta)
 	case recoveryPointFile, highWatermarkFile, logStartFile, cleanerFile:

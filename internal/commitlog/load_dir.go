@@ -121,9 +121,9 @@ func (d *Dirs) checkLink(l *Log) error {
 func isTempFile(name string) bool {
 	plain, ok := strings.CutSuffix(name, tmpSuffix)
 	return ok && (plain == metaPropertiesFile || plain == cleanShutdownFile || plain == segmentsFile ||
-		slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
-			return f.file == plain
-		}))
+		plain == scrubFile || slices.ContainsFunc(checkpointFiles[:], func(f checkpointFile) bool {
+		return f.file == plain
+	}))
 }
 
 // checkpoints holds the checkpoints written by the previous run.

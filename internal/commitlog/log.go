@@ -116,6 +116,9 @@ type Counters struct {
 	RebuiltIndexes    atomic.Int64
 	DeletedSegments   atomic.Int64
 	Stalls            atomic.Int64 // times a log directory stalled
+	ScrubbedBytes     atomic.Int64 // bytes read by the scrubber
+	ScrubCorruptions  atomic.Int64 // logs in which the scrubber found corruption
+	ScrubPasses       atomic.Int64 // completed scrubs of a log directory
 }
 
 // TP returns the log's partition.
@@ -156,6 +159,9 @@ func (l *Log) SetConfig(c LogConfig) {
 		l.scheduleFlushesLocked()
 	}
 }
+
+// Claimed reports whether a topic has claimed the log; see SetConfig.
+func (l *Log) Claimed() bool { return l.claimed.Load() }
 
 // Err returns the reason why the log is offline, or nil.
 func (l *Log) Err() error {

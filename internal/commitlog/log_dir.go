@@ -21,6 +21,14 @@ const (
 	cleanShutdownFile = ".kafka_cleanshutdown"
 )
 
+// RestoreMarker is a file that exists in a log directory while a backup is restored into it.
+const RestoreMarker = "jocko-restore-incomplete"
+
+// LockDir takes the lock that a running broker holds on a log directory. It returns vfs.ErrLocked if it is held.
+func LockDir(fsys vfs.FS, path string) (vfs.Lock, error) {
+	return fsys.Lock(filepath.Join(path, lockFile))
+}
+
 // logDir is one log directory. It is online until an error leaves its state on disk unknown.
 type logDir struct {
 	env          *env

@@ -10,6 +10,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/commitlog/epochs"
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
 // recovery validates every batch from the recovery point on, and rebuilds the indexes and leader epochs. It
@@ -279,14 +280,21 @@ func (r *recovery) findLaterBatch(s *segment) (pos, size int64, err error) {
 	if size, err = h.file.Size(); err != nil {
 		return -1, 0, err
 	}
-	probe, check := newCheckedScan(h.file, size), newCheckedScan(h.file, size)
+	pos, err = s.findBatch(h.file, s.size+1, size)
+	return pos, size, err
+}
+
+// findBatch returns the first position at or after pos of a valid batch that could follow s.next, or -1. The file
+// has size bytes.
+func (s *segment) findBatch(file vfs.File, pos, size int64) (int64, error) {
+	probe, check := newCheckedScan(file, size), newCheckedScan(file, size)
 	defer probe.close()
 	defer check.close()
-	for pos = s.size + 1; pos+record.HeaderSize <= size; {
+	for pos+record.HeaderSize <= size {
 		n := int(min(size-pos, checkBufferSize))
 		b, err := probe.bytes(pos, n)
 		if err != nil {
-			return -1, size, err
+			return -1, err
 		}
 		for i := 0; i+record.HeaderSize <= n; i++ {
 			if !s.isPlausibleBatch(b[i:], size-pos-int64(i)) {
@@ -297,12 +305,12 @@ func (r *recovery) findLaterBatch(s *segment) (pos, size int64, err error) {
 				continue
 			}
 			if ok, err := check.check(pos+int64(i), bsize, h.CRC()); ok && err == nil {
-				return pos + int64(i), size, nil
+				return pos + int64(i), nil
 			}
 		}
 		pos += int64(max(n-record.HeaderSize+1, 1))
 	}
-	return -1, size, nil
+	return -1, nil
 }
 
 // isPlausibleBatch is a cheap test of whether b could start a later batch of the segment.
@@ -357,7 +365,12 @@ func (r *recovery) quarantineName(s *segment, pos int64) string {
 }
 
 func (r *recovery) copyToQuarantine(h *handle, s *segment, from, to int64) error {
-	f, err := r.log.env.fs.CreateNew(r.quarantineName(s, from))
+	return r.log.env.copyRange(r.quarantineName(s, from), h.file, from, to)
+}
+
+// copyRange copies the bytes [from, to) of src to a new file and syncs it.
+func (e *env) copyRange(name string, src vfs.File, from, to int64) error {
+	f, err := e.fs.CreateNew(name)
 	if err != nil {
 		return err
 	}
@@ -365,7 +378,7 @@ func (r *recovery) copyToQuarantine(h *handle, s *segment, from, to int64) error
 	defer checkBuffers.Put(buf)
 	for pos := from; pos < to && err == nil; {
 		n := int(min(to-pos, int64(len(*buf))))
-		if n, err = h.file.ReadAt((*buf)[:n], pos); n == 0 {
+		if n, err = src.ReadAt((*buf)[:n], pos); n == 0 {
 			break
 		}
 		_, err = f.WriteAt((*buf)[:n], pos-from)

@@ -1,13 +1,5 @@
 package commitlog
 
-import (
-	"errors"
-	"io/fs"
-	"path/filepath"
-
-	"github.com/travisjeffery/jocko/internal/vfs"
-)
-
 // LogStats holds the metrics of a log.
 type LogStats struct {
 	Bytes     int64 // total size of all segments
@@ -44,7 +36,10 @@ func (d *Dirs) Stats() []DirStats {
 	for i, dir := range d.dirs {
 		logs := dir.list()
 		out[i] = DirStats{Dir: list[i], Logs: len(logs)}
-		out[i].Quarantined, out[i].QuarantinedBytes = dir.measureQuarantine()
+		for _, q := range dir.listQuarantined() {
+			out[i].Quarantined++
+			out[i].QuarantinedBytes += q.Bytes
+		}
 		for _, l := range logs {
 			s := l.Stats()
 			out[i].Bytes += s.Bytes
@@ -53,37 +48,6 @@ func (d *Dirs) Stats() []DirStats {
 		}
 	}
 	return out
-}
-
-// measureQuarantine returns the number and size of the quarantined directories that still exist. Operators
-// remove them at any time; until then they do not change, so each is measured once.
-func (d *logDir) measureQuarantine() (n int, bytes int64) {
-	d.quarantined.Range(func(key, size any) bool {
-		path := key.(string)
-		if _, err := d.env.failFastFS.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			d.quarantined.Delete(path)
-			return true
-		}
-		n++
-		if size == nil {
-			var err error
-			if size, err = sumFileSizes(d.env.failFastFS, path); err == nil {
-				d.quarantined.Store(path, size)
-			}
-		}
-		bytes += size.(int64)
-		return true
-	})
-	return n, bytes
-}
-
-func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
-	entries, err := fsys.ReadDir(dir)
-	for _, e := range entries {
-		info, statErr := fsys.Stat(filepath.Join(dir, e.Name))
-		bytes, err = bytes+info.Size, errors.Join(err, statErr)
-	}
-	return bytes, err
 }
 
 // Online returns the number of online log directories. It does not block.

@@ -29,6 +29,16 @@ var (
 		Name: "log.dir.stall.timeout.ms", Type: TypeInt, Default: "8000", Rule: atLeast(100), JockoOnly: true,
 		Doc: "Time without I/O progress after which a log directory counts as stalled. Its replicas then give up leadership and leave the ISR until I/O resumes.",
 	})}
+	LogScrubIntervalMs = Millis{declare(Brokers, Key{
+		Name: "log.scrub.interval.ms", Type: TypeLong, Default: "604800000", Rule: atLeast(0), Mode: ClusterWide,
+		JockoOnly: true,
+		Doc:       "Time between the starts of two scrubs, which verify the checksums of all records on a disk. 0 disables scrubbing.",
+	})}
+	LogScrubBytesPerSecond = Bytes{declare(Brokers, Key{
+		Name: "log.scrub.bytes.per.second", Type: TypeLong, Default: "8388608", Rule: atLeast(65536), Mode: ClusterWide,
+		JockoOnly: true,
+		Doc:       "Maximum rate at which the scrubber reads each log directory. It slows down further to stay below 5 percent of one CPU core.",
+	})}
 
 	RetentionPercent = Double{declare(Topics, Key{
 		Name: "retention.percent", Type: TypeDouble, Default: "-1.0", Rule: between(-1, 100),

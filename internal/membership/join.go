@@ -332,8 +332,8 @@ func (m *Membership) waitReason() string {
 	case m.Quorum.Status().HasVoters():
 		return "no metadata leader: a majority of the voters must be running to elect one"
 	case p != nil:
-		return fmt.Sprintf("waiting for bootstrap node %s to return. If it is permanently lost, empty the "+
-			"directories of the waiting nodes", p.address(p.bootstrapNode))
+		return fmt.Sprintf("waiting for bootstrap node %s to return. If it is permanently lost, give the "+
+			"waiting nodes new log directories", p.address(p.bootstrapNode))
 	case m.clusterID() != "":
 		return "no node of cluster " + m.clusterID() + " is reachable"
 	case slices.ContainsFunc(m.Gossip.Nodes(), isMember):

@@ -47,6 +47,12 @@ var (
 		"Appends that failed with a file system error.")
 	LogCorruptReads = storage.counter("jocko_log_corrupt_reads_total", "",
 		"Reads that found a corrupt batch (checksum mismatch).")
+	LogScrubCorruptions = storage.counter("jocko_log_scrub_corruptions_total", "",
+		"Logs in which the scrubber found corruption.")
+	LogScrubbedBytes = storage.counter("jocko_log_scrub_bytes_total", "",
+		"Bytes that the scrubber has read.")
+	LogScrubPasses = storage.counter("jocko_log_scrub_passes_total", "",
+		"Completed scrubs of a log directory.")
 	LogDeletedSegments = storage.counter("jocko_log_deleted_segments_total", "",
 		"Segments deleted by retention.")
 	ProducerIDs = storage.gauge("jocko_producer_ids",

@@ -235,6 +235,9 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	cfg := n.brokerConfig(next)
 	logConfigProblems(&n.env, n.current.Swap(cfg), cfg)
 	n.dirs.SetCleaner(capCleaner(cleanerOptions(cfg, n.env.Memory), n.env.Memory))
+	n.dirs.SetScrub(commitlog.ScrubOptions{
+		Interval: config.LogScrubIntervalMs.In(cfg), BytesPerSecond: config.LogScrubBytesPerSecond.In(cfg),
+	})
 	n.dirs.SetProducerExpiry(config.ProducerIDExpirationMs.In(cfg))
 	n.server.SetConnectionLimits(maxConnections(n.env.Files, cfg),
 		zeroIfUnlimited(config.MaxConnectionsPerIP.In(cfg)))

@@ -53,8 +53,8 @@ func metadataCorruptionError(cause error, dir string, standalone bool) error {
 	if standalone {
 		return fmt.Errorf("metadata log in %s: %w", dir, cause)
 	}
-	return fmt.Errorf("metadata log: %w. If the other nodes of the cluster are running, move %s away and restart: "+
-		"the node will fetch the metadata from them and keep its partitions", cause, dir)
+	return fmt.Errorf("metadata log: %w. If the other nodes of the cluster are running, quarantine %s with "+
+		"`jocko quarantine metadata` and restart: the node will fetch the metadata from them and keep its partitions", cause, dir)
 }
 
 // metadataLogError describes why the metadata log stopped while the node was running.
@@ -153,11 +153,11 @@ func (n *Node) checkUnowned(dirs []commitlog.Contents) error {
 		case d.Partitions > 0:
 			return fmt.Errorf("there is no metadata log in %s, but %s holds %d partitions, such as %s, which cannot "+
 				"be used without it. Restore %s, or set metadata.log.dir to its location; to create a new cluster, "+
-				"empty the log dirs. If the partitions belong to Apache Kafka, see docs/getting-started/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
+				"set log.dirs to new directories. If the partitions belong to Apache Kafka, see docs/getting-started/migrating.md. %s", n.raftDir(), d.Path, d.Partitions,
 				d.Example, n.raftDir(), unchangedHint)
 		case d.ClusterID != "":
 			return fmt.Errorf("there is no metadata log in %s, but %s belongs to cluster %s. Restore %s, or set "+
-				"metadata.log.dir to its location; to create a new cluster, empty the log dirs. If the directory "+
+				"metadata.log.dir to its location; to create a new cluster, set log.dirs to new directories. If the directory "+
 				"belongs to Apache Kafka, see docs/getting-started/migrating.md. %s",
 				n.raftDir(), d.Path, d.ClusterID, n.raftDir(), unchangedHint)
 		}
@@ -190,7 +190,7 @@ func (n *Node) checkOwned(d commitlog.Contents, cluster string) error {
 			d.Path, d.NodeID, n.store.Self(), unchangedHint)
 	case d.Partitions > 0 && !d.Meta:
 		return fmt.Errorf("%s holds %d partitions, such as %s, but has no meta.properties. Restore that file, or "+
-			"move the partitions elsewhere. %s", d.Path, d.Partitions, d.Example, unchangedHint)
+			"remove the directory from log.dirs. %s", d.Path, d.Partitions, d.Example, unchangedHint)
 	}
 	return nil
 }

@@ -1,12 +1,40 @@
 package node
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 
+	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/controller"
+	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/raft"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
+
+// QuarantineMetadata renames the metadata log in raftDir, so that the node fetches the metadata from its cluster at
+// the next start, and returns the new path. It rejects a running node, which has locked logDir, and a log that no
+// other node has. If commit is false, it only runs these checks.
+func QuarantineMetadata(fsys vfs.FS, logDir, raftDir string, commit bool) (string, error) {
+	if _, err := fsys.Stat(raftDir); err != nil {
+		return "", fmt.Errorf("no metadata log in %s", raftDir)
+	}
+	lock, err := commitlog.LockDir(fsys, logDir)
+	if errors.Is(err, vfs.ErrLocked) {
+		return "", fmt.Errorf("%s is in use: stop the node first", raftDir)
+	}
+	if err != nil {
+		return "", err
+	}
+	defer lock.Close()
+	if found, _ := raft.Inspect(fsys, raftDir); found.Initialized && found.Server == (protocol.UUID{}) && found.Directory != (protocol.UUID{}) {
+		return "", fmt.Errorf("%s belongs to a standalone node and is the only copy of its metadata: restore a backup instead", raftDir)
+	}
+	if !commit {
+		return "", nil
+	}
+	return commitlog.QuarantinePath(fsys, raftDir)
+}
 
 // Recover makes the node whose metadata log is in raftDir the only voter of a cluster that has lost its majority. If
 // commit is false, it only reports what it found. The node must be stopped.

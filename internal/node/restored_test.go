@@ -61,13 +61,13 @@ func TestMetadataRestoredFromAnOlderCopy(t *testing.T) {
 	consume(t, s.nodes[s.indexOf(after.Leader)].Addr(), "t", 20)
 }
 
-// The error names the directory to move away if the other nodes can restore it.
+// The error names the directory to quarantine if the other nodes can restore it.
 func TestMetadataLogErrorSuggestsRecovery(t *testing.T) {
 	for err, wantHint := range map[error]bool{
 		raft.ErrAppliedConflict: true, raft.ErrCorrupt: true, raft.ErrUnsupportedFormat: false,
 	} {
 		got := metadataLogError(fmt.Errorf("entry 7: %w", err), "/data/__raft", false)
-		if !errors.Is(got, err) || strings.Contains(got.Error(), "move /data/__raft away") != wantHint {
+		if !errors.Is(got, err) || strings.Contains(got.Error(), "quarantine /data/__raft with") != wantHint {
 			t.Errorf("%v", got)
 		}
 	}

@@ -5,6 +5,8 @@ package protocol
 // AlterReplicaLogDirsRequest is the request of API key 34, versions 1-2, flexible 2+.
 type AlterReplicaLogDirsRequest struct {
 	Dirs []AlterReplicaLogDirsRequestAlterReplicaLogDir // v0+
+	// Jocko extension: repairs, which run in order. Other brokers ignore them and return no RepairResults.
+	Repairs []AlterReplicaLogDirsRequestRepair // v2+, tag 1020
 }
 
 // Default sets every field to Kafka's default.
@@ -44,15 +46,37 @@ func (m *AlterReplicaLogDirsRequest) encode(e *Encoder, version int16) {
 		m.Dirs[i].encode(e, version)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if len(m.Repairs) > 0 {
+			tags++
+		}
+		e.UVarint(tags)
+		if len(m.Repairs) > 0 {
+			at := e.beginTag(1020)
+			e.arrayLen(true, len(m.Repairs), false)
+			for i := range m.Repairs {
+				m.Repairs[i].encode(e, version)
+			}
+			e.endTag(at)
+		}
 	}
 }
 
 func (m *AlterReplicaLogDirsRequest) decode(d *Decoder, version int16) {
 	flex := version >= 2
 	m.Dirs = decodeStructs(d, m.Dirs, d.arrayLen(flex, false, 3), version)
+	m.Repairs = m.Repairs[:0]
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1020:
+				m.Repairs = decodeStructs(d, m.Repairs, d.arrayLen(true, false, 19), version)
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 
@@ -118,10 +142,56 @@ func (m *AlterReplicaLogDirsRequestAlterReplicaLogDirTopic) decode(d *Decoder, v
 	}
 }
 
+// AlterReplicaLogDirsRequestRepair is part of AlterReplicaLogDirsRequest.
+type AlterReplicaLogDirsRequestRepair struct {
+	// 1 removes a quarantined directory, 2 salvages a replica.
+	Action       int8 // v2+
+	ValidateOnly bool // v2+
+	// For removal: the log directory and the name in it. Force removes it despite a KeepReason.
+	LogDir string // v2+
+	Name   string // v2+
+	Force  bool   // v2+
+	// For salvage: the partition, and the number of offsets that the client agrees to lose.
+	Topic          string // v2+
+	Partition      int32  // v2+
+	MaxLostOffsets int64  // v2+
+}
+
+// Default sets every field to Kafka's default.
+func (m *AlterReplicaLogDirsRequestRepair) Default() {
+	*m = AlterReplicaLogDirsRequestRepair{}
+}
+
+func (m *AlterReplicaLogDirsRequestRepair) encode(e *Encoder, _ int16) {
+	e.Int8(m.Action)
+	e.Bool(m.ValidateOnly)
+	e.string(true, m.LogDir)
+	e.string(true, m.Name)
+	e.Bool(m.Force)
+	e.string(true, m.Topic)
+	e.Int32(m.Partition)
+	e.Int64(m.MaxLostOffsets)
+	e.UVarint(0)
+}
+
+func (m *AlterReplicaLogDirsRequestRepair) decode(d *Decoder, _ int16) {
+	m.Action = d.Int8()
+	m.ValidateOnly = d.Bool()
+	m.LogDir = d.string(true, m.LogDir)
+	m.Name = d.string(true, m.Name)
+	m.Force = d.Bool()
+	m.Topic = d.string(true, m.Topic)
+	m.Partition = d.Int32()
+	m.MaxLostOffsets = d.Int64()
+	d.skipTags()
+}
+
 // AlterReplicaLogDirsResponse is the response of API key 34, versions 1-2, flexible 2+.
 type AlterReplicaLogDirsResponse struct {
 	ThrottleTimeMs int32                                                      // v0+
 	Results        []AlterReplicaLogDirsResponseAlterReplicaLogDirTopicResult // v0+
+	// Jocko extension: one result for each of Repairs.
+	RepairResults []AlterReplicaLogDirsResponseRepairResult // v2+, tag 1020
 }
 
 // Default sets every field to Kafka's default.
@@ -162,7 +232,19 @@ func (m *AlterReplicaLogDirsResponse) encode(e *Encoder, version int16) {
 		m.Results[i].encode(e, version)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if len(m.RepairResults) > 0 {
+			tags++
+		}
+		e.UVarint(tags)
+		if len(m.RepairResults) > 0 {
+			at := e.beginTag(1020)
+			e.arrayLen(true, len(m.RepairResults), false)
+			for i := range m.RepairResults {
+				m.RepairResults[i].encode(e, version)
+			}
+			e.endTag(at)
+		}
 	}
 }
 
@@ -170,8 +252,18 @@ func (m *AlterReplicaLogDirsResponse) decode(d *Decoder, version int16) {
 	flex := version >= 2
 	m.ThrottleTimeMs = d.Int32()
 	m.Results = decodeStructs(d, m.Results, d.arrayLen(flex, false, 3), version)
+	m.RepairResults = m.RepairResults[:0]
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1020:
+				m.RepairResults = decodeStructs(d, m.RepairResults, d.arrayLen(true, false, 23), version)
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 
@@ -234,4 +326,81 @@ func (m *AlterReplicaLogDirsResponseAlterReplicaLogDirPartitionResult) decode(d 
 	if flex {
 		d.skipTags()
 	}
+}
+
+// AlterReplicaLogDirsResponseRepairResult is part of AlterReplicaLogDirsResponse.
+type AlterReplicaLogDirsResponseRepairResult struct {
+	ErrorCode    int16   // v2+
+	ErrorMessage *string // v2+, nullable
+	// For salvage: the corruption that the broker knew of, and the offsets of the log.
+	Corruption     string // v2+
+	LogStartOffset int64  // v2+
+	LogEndOffset   int64  // v2+
+	// The path of the directory with the original segments, if any were replaced.
+	QuarantinedDir string                            // v2+
+	Losses         []AlterReplicaLogDirsResponseLoss // v2+
+}
+
+// Default sets every field to Kafka's default.
+func (m *AlterReplicaLogDirsResponseRepairResult) Default() {
+	*m = AlterReplicaLogDirsResponseRepairResult{ErrorMessage: new(string)}
+}
+
+func (m *AlterReplicaLogDirsResponseRepairResult) encode(e *Encoder, version int16) {
+	e.Int16(m.ErrorCode)
+	e.nullString(true, true, m.ErrorMessage)
+	e.string(true, m.Corruption)
+	e.Int64(m.LogStartOffset)
+	e.Int64(m.LogEndOffset)
+	e.string(true, m.QuarantinedDir)
+	e.arrayLen(true, len(m.Losses), false)
+	for i := range m.Losses {
+		m.Losses[i].encode(e, version)
+	}
+	e.UVarint(0)
+}
+
+func (m *AlterReplicaLogDirsResponseRepairResult) decode(d *Decoder, version int16) {
+	m.ErrorCode = d.Int16()
+	m.ErrorMessage = d.nullString(true, true, m.ErrorMessage)
+	m.Corruption = d.string(true, m.Corruption)
+	m.LogStartOffset = d.Int64()
+	m.LogEndOffset = d.Int64()
+	m.QuarantinedDir = d.string(true, m.QuarantinedDir)
+	m.Losses = decodeStructs(d, m.Losses, d.arrayLen(true, false, 41), version)
+	d.skipTags()
+}
+
+// AlterReplicaLogDirsResponseLoss is part of AlterReplicaLogDirsResponse.
+type AlterReplicaLogDirsResponseLoss struct {
+	// The offsets [FirstOffset, EndOffset) and the size of the corrupt data.
+	FirstOffset int64 // v2+
+	EndOffset   int64 // v2+
+	Bytes       int64 // v2+
+	// The maximum timestamps of the valid batches before and after it, or -1.
+	PreviousTimestamp int64 // v2+
+	NextTimestamp     int64 // v2+
+}
+
+// Default sets every field to Kafka's default.
+func (m *AlterReplicaLogDirsResponseLoss) Default() {
+	*m = AlterReplicaLogDirsResponseLoss{}
+}
+
+func (m *AlterReplicaLogDirsResponseLoss) encode(e *Encoder, _ int16) {
+	e.Int64(m.FirstOffset)
+	e.Int64(m.EndOffset)
+	e.Int64(m.Bytes)
+	e.Int64(m.PreviousTimestamp)
+	e.Int64(m.NextTimestamp)
+	e.UVarint(0)
+}
+
+func (m *AlterReplicaLogDirsResponseLoss) decode(d *Decoder, _ int16) {
+	m.FirstOffset = d.Int64()
+	m.EndOffset = d.Int64()
+	m.Bytes = d.Int64()
+	m.PreviousTimestamp = d.Int64()
+	m.NextTimestamp = d.Int64()
+	d.skipTags()
 }

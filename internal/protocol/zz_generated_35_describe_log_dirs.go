@@ -7,6 +7,8 @@ type DescribeLogDirsRequest struct {
 	Topics []DescribeLogDirsRequestDescribableLogDirTopic // v0+, nullable
 	// Jocko extension: requests DiskStatus.
 	IncludeDiskStatus bool // v2+, tag 1000
+	// Jocko extension: requests CorruptLogs and QuarantinedDirs.
+	IncludeRepairStatus bool // v2+, tag 1020
 }
 
 // Default sets every field to Kafka's default.
@@ -50,10 +52,18 @@ func (m *DescribeLogDirsRequest) encode(e *Encoder, version int16) {
 		if m.IncludeDiskStatus {
 			tags++
 		}
+		if m.IncludeRepairStatus {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.IncludeDiskStatus {
 			at := e.beginTag(1000)
 			e.Bool(m.IncludeDiskStatus)
+			e.endTag(at)
+		}
+		if m.IncludeRepairStatus {
+			at := e.beginTag(1020)
+			e.Bool(m.IncludeRepairStatus)
 			e.endTag(at)
 		}
 	}
@@ -63,12 +73,15 @@ func (m *DescribeLogDirsRequest) decode(d *Decoder, version int16) {
 	flex := version >= 2
 	m.Topics = decodeStructs(d, m.Topics, d.arrayLen(flex, true, 3), version)
 	m.IncludeDiskStatus = false
+	m.IncludeRepairStatus = false
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
 			switch {
 			case tag == 1000:
 				m.IncludeDiskStatus = d.Bool()
+			case tag == 1020:
+				m.IncludeRepairStatus = d.Bool()
 			default:
 				d.skipRest()
 			}
@@ -112,6 +125,8 @@ type DescribeLogDirsResponse struct {
 	ThrottleTimeMs int32                                          // v0+
 	ErrorCode      int16                                          // v3+
 	Results        []DescribeLogDirsResponseDescribeLogDirsResult // v0+
+	// Jocko extension: confirms that IncludeRepairStatus was understood.
+	HasRepairStatus bool // v2+, tag 1020
 }
 
 // Default sets every field to Kafka's default.
@@ -155,7 +170,16 @@ func (m *DescribeLogDirsResponse) encode(e *Encoder, version int16) {
 		m.Results[i].encode(e, version)
 	}
 	if flex {
-		e.UVarint(0)
+		tags := uint32(0)
+		if m.HasRepairStatus {
+			tags++
+		}
+		e.UVarint(tags)
+		if m.HasRepairStatus {
+			at := e.beginTag(1020)
+			e.Bool(m.HasRepairStatus)
+			e.endTag(at)
+		}
 	}
 }
 
@@ -168,8 +192,18 @@ func (m *DescribeLogDirsResponse) decode(d *Decoder, version int16) {
 		m.ErrorCode = 0
 	}
 	m.Results = decodeStructs(d, m.Results, d.arrayLen(flex, false, 5), version)
+	m.HasRepairStatus = false
 	if flex {
-		d.skipTags()
+		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
+			tag, rest := d.beginTag()
+			switch {
+			case tag == 1020:
+				m.HasRepairStatus = d.Bool()
+			default:
+				d.skipRest()
+			}
+			d.endTag(rest)
+		}
 	}
 }
 
@@ -191,6 +225,10 @@ type DescribeLogDirsResponseDescribeLogDirsResult struct {
 	CeilingPercent int32 // v2+, tag 1003, default 100
 	// retention.DiskStatus as JSON, for the first directory of each disk.
 	DiskStatus []byte // v2+, tag 1004
+	// The replicas in which corruption was found.
+	CorruptLogs []DescribeLogDirsResponseCorruptLog // v2+, tag 1020
+	// The partition directories that the broker does not serve.
+	QuarantinedDirs []DescribeLogDirsResponseQuarantinedDir // v2+, tag 1021
 }
 
 // Default sets every field to Kafka's default.
@@ -232,6 +270,12 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) encode(e *Encoder, versio
 		if len(m.DiskStatus) > 0 {
 			tags++
 		}
+		if len(m.CorruptLogs) > 0 {
+			tags++
+		}
+		if len(m.QuarantinedDirs) > 0 {
+			tags++
+		}
 		e.UVarint(tags)
 		if m.Disk != -1 {
 			at := e.beginTag(1000)
@@ -256,6 +300,22 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) encode(e *Encoder, versio
 		if len(m.DiskStatus) > 0 {
 			at := e.beginTag(1004)
 			e.bytes(true, false, m.DiskStatus)
+			e.endTag(at)
+		}
+		if len(m.CorruptLogs) > 0 {
+			at := e.beginTag(1020)
+			e.arrayLen(true, len(m.CorruptLogs), false)
+			for i := range m.CorruptLogs {
+				m.CorruptLogs[i].encode(e, version)
+			}
+			e.endTag(at)
+		}
+		if len(m.QuarantinedDirs) > 0 {
+			at := e.beginTag(1021)
+			e.arrayLen(true, len(m.QuarantinedDirs), false)
+			for i := range m.QuarantinedDirs {
+				m.QuarantinedDirs[i].encode(e, version)
+			}
 			e.endTag(at)
 		}
 	}
@@ -286,6 +346,8 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) decode(d *Decoder, versio
 	m.ReserveBytes = -1
 	m.CeilingPercent = 100
 	m.DiskStatus = nil
+	m.CorruptLogs = m.CorruptLogs[:0]
+	m.QuarantinedDirs = m.QuarantinedDirs[:0]
 	if flex {
 		for n := d.tagCount(); n > 0 && d.err == nil; n-- {
 			tag, rest := d.beginTag()
@@ -300,6 +362,10 @@ func (m *DescribeLogDirsResponseDescribeLogDirsResult) decode(d *Decoder, versio
 				m.CeilingPercent = d.Int32()
 			case tag == 1004:
 				m.DiskStatus = d.bytes(true, false)
+			case tag == 1020:
+				m.CorruptLogs = decodeStructs(d, m.CorruptLogs, d.arrayLen(true, false, 7), version)
+			case tag == 1021:
+				m.QuarantinedDirs = decodeStructs(d, m.QuarantinedDirs, d.arrayLen(true, false, 17), version)
 			default:
 				d.skipRest()
 			}
@@ -373,4 +439,67 @@ func (m *DescribeLogDirsResponseDescribeLogDirsPartition) decode(d *Decoder, ver
 	if flex {
 		d.skipTags()
 	}
+}
+
+// DescribeLogDirsResponseCorruptLog is part of DescribeLogDirsResponse.
+type DescribeLogDirsResponseCorruptLog struct {
+	Topic     string // v2+
+	Partition int32  // v2+
+	Reason    string // v2+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeLogDirsResponseCorruptLog) Default() {
+	*m = DescribeLogDirsResponseCorruptLog{}
+}
+
+func (m *DescribeLogDirsResponseCorruptLog) encode(e *Encoder, _ int16) {
+	e.string(true, m.Topic)
+	e.Int32(m.Partition)
+	e.string(true, m.Reason)
+	e.UVarint(0)
+}
+
+func (m *DescribeLogDirsResponseCorruptLog) decode(d *Decoder, _ int16) {
+	m.Topic = d.string(true, m.Topic)
+	m.Partition = d.Int32()
+	m.Reason = d.string(true, m.Reason)
+	d.skipTags()
+}
+
+// DescribeLogDirsResponseQuarantinedDir is part of DescribeLogDirsResponse.
+type DescribeLogDirsResponseQuarantinedDir struct {
+	Name      string // v2+
+	Topic     string // v2+
+	Partition int32  // v2+
+	Bytes     int64  // v2+
+	// Set for a directory that belongs to no replica, but was not renamed.
+	Unclaimed bool // v2+
+	// Why the directory may hold the only copy of some records; empty if the partition is healthy.
+	KeepReason string // v2+
+}
+
+// Default sets every field to Kafka's default.
+func (m *DescribeLogDirsResponseQuarantinedDir) Default() {
+	*m = DescribeLogDirsResponseQuarantinedDir{}
+}
+
+func (m *DescribeLogDirsResponseQuarantinedDir) encode(e *Encoder, _ int16) {
+	e.string(true, m.Name)
+	e.string(true, m.Topic)
+	e.Int32(m.Partition)
+	e.Int64(m.Bytes)
+	e.Bool(m.Unclaimed)
+	e.string(true, m.KeepReason)
+	e.UVarint(0)
+}
+
+func (m *DescribeLogDirsResponseQuarantinedDir) decode(d *Decoder, _ int16) {
+	m.Name = d.string(true, m.Name)
+	m.Topic = d.string(true, m.Topic)
+	m.Partition = d.Int32()
+	m.Bytes = d.Int64()
+	m.Unclaimed = d.Bool()
+	m.KeepReason = d.string(true, m.KeepReason)
+	d.skipTags()
 }

@@ -104,7 +104,7 @@ func (l *link) receive() {
 			if l.isFromEvictedVoter(rpc.Command) {
 				if !logged {
 					logged = true
-					l.log.Warn("rejecting node evicted by cluster recovery: stop it and move its stale metadata log away", "server", string(rpc.Command.(hraft.WithRPCHeader).GetRPCHeader().ID))
+					l.log.Warn("rejecting node evicted by cluster recovery: stop it and run jocko quarantine metadata", "server", string(rpc.Command.(hraft.WithRPCHeader).GetRPCHeader().ID))
 				}
 				rpc.Respond(nil, errEvicted)
 				continue

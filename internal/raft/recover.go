@@ -149,7 +149,7 @@ func (l *link) isFromEvictedVoter(message any) bool {
 }
 
 // errEvicted is the response to a voter that Recover removed.
-var errEvicted = errors.New("this server was evicted by cluster recovery: stop it and move its metadata log away")
+var errEvicted = errors.New("this server was evicted by cluster recovery: stop it and run `jocko quarantine metadata`")
 
 // lastEntry returns the index and term of the last entry, which may exist only in a snapshot.
 func (s *storage) lastEntry() (index, term uint64, err error) {

@@ -116,6 +116,16 @@ func (f *Filter) empty(b Batch, res Filtered) Filtered {
 	return res
 }
 
+// EmptyBatch returns a batch without records, producer or timestamp that covers the offsets first to last, which
+// must be less than 2^31 apart. Consumers skip it, as they do a batch that compaction has emptied.
+func EmptyBatch(first, last Offset) Batch {
+	h := NewBuilder(None, 0).header()
+	h.SetBaseOffset(first)
+	h.put32(posLastDelta, int32(last-first))
+	h.put64(posMaxTimestamp, NoTimestamp)
+	return headerOnly(h)
+}
+
 // headerOnly returns b's header as an empty batch, without a delete horizon.
 func headerOnly(b Batch) Batch {
 	h := make(Batch, HeaderSize)

@@ -103,6 +103,9 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 		record.Batch(data.Records).BaseOffset() < data.LogStart && p.log.Size() > 0 {
 		return ErrLogDiverged
 	}
+	if trimmed := trimSalvagedRange(data.Records, p.log.End()); trimmed != nil {
+		data.Records, data.Frame = trimmed, nil
+	}
 	if len(data.Records) > 0 {
 		if err := p.appendFetchedLocked(data.Records, data.Frame); err != nil {
 			p.checkLogFailureLocked()

@@ -15,6 +15,9 @@ var errNoLog = fmt.Errorf("%w: partition log is not available",
 
 // reconcile brings a partition to its target state; see queue.reconcile. It blocks on disk I/O.
 func (r *Replicas) reconcile(p *Partition, t *target, dir protocol.UUID) (protocol.UUID, bool) {
+	if s := p.salvage.Swap(nil); s != nil {
+		s.run(p, t)
+	}
 	if t.end != endNone {
 		r.endPartition(p, t.end)
 		return dir, false

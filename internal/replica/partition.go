@@ -27,6 +27,8 @@ type Partition struct {
 
 	quarantined []quarantinedLog // accessed only by the queue worker
 
+	salvage atomic.Pointer[salvageRequest] // waits for the queue worker
+
 	replicas  *Replicas
 	job       job                                 // guarded by Replicas.queue
 	config    atomic.Pointer[topicConfig]         // effective config; replaced atomically

@@ -286,3 +286,35 @@ func (d partitionFixture) consume(n int) {
 		})
 	}
 }
+
+// TestScrubberRepairsReplica corrupts a running leader or follower. No client reads the records, so only the
+// scrubber can find it. With two corrupt replicas, the good copy of each record must survive.
+func TestScrubberRepairsReplica(t *testing.T) {
+	tier.Integration(t)
+	for name, replicas := range map[string][]int{"leader": {0}, "follower": {1}, "both": {0, 1}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				d, first := newPartitionFixture(t, 3, config.Map{"log.scrub.interval.ms": "20000"}, 100)
+				want := first.log(t)
+				for _, i := range replicas {
+					f, err := d.c.Machines[d.partition().Replicas[i]-1].disk.OpenWrite(testLogDir + "/00000000000000000000.log")
+					if err == nil {
+						_, err = f.WriteAt([]byte{'!'}, int64(1000+i*100_000))
+					}
+					if err != nil || f.Close() != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(time.Minute)
+				d.awaitFullISR()
+				for _, m := range d.c.Machines {
+					if m.log(t) != want {
+						t.Fatalf("the replica on machine %d was not repaired\n%s", m.Number, d.c.Log())
+					}
+				}
+				d.produce(100, 110)
+				d.consume(110)
+			})
+		})
+	}
+}

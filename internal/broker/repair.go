@@ -1,0 +1,160 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// This file has the Jocko extensions of DescribeLogDirs and AlterReplicaLogDirs that report and repair corruption.
+
+type (
+	repair         = protocol.AlterReplicaLogDirsRequestRepair
+	repairResult   = protocol.AlterReplicaLogDirsResponseRepairResult
+	quarantinedDir = protocol.DescribeLogDirsResponseQuarantinedDir
+)
+
+// metadataLogDir is the name of the metadata log's directory; see commitlog.QuarantinePath.
+const metadataLogDir = "__raft"
+
+// corruptLogs lists the corrupt replicas among the logs of one directory.
+func (b *Broker) corruptLogs(dir *commitlog.Dir, logs []*commitlog.Log) (found []protocol.DescribeLogDirsResponseCorruptLog) {
+	for _, l := range logs {
+		if l.DirID() != dir.ID || b.isUnclaimed(l) {
+			continue
+		}
+		if err := l.Corruption(); err != nil {
+			found = append(found, protocol.DescribeLogDirsResponseCorruptLog{
+				Topic: l.TP().Topic, Partition: l.TP().Partition, Reason: errorDetail(err),
+			})
+		}
+	}
+	return found
+}
+
+// errorDetail returns the text of err without the generic description of its error code.
+func errorDetail(err error) string {
+	return strings.TrimPrefix(err.Error(), protocol.Error(protocol.CodeOf(err)).Error()+": ")
+}
+
+// isUnclaimed reports whether a log belongs to no replica and was left in place; see replica.Replicas.FinishStartup.
+func (b *Broker) isUnclaimed(l *commitlog.Log) bool {
+	_, err := b.Replicas.ByName(l.TP().Topic, l.TP().Partition)
+	return err != nil && !l.Claimed()
+}
+
+// quarantinedDirs lists the partition directories of a log directory that this broker does not serve.
+func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commitlog.Log) (found []quarantinedDir) {
+	for _, q := range b.Dirs.Quarantined(path) {
+		found = append(found, quarantinedDir{
+			Name: q.Name, Topic: q.TP.Topic, Partition: q.TP.Partition, Bytes: q.Bytes, KeepReason: b.keepReason(img, q.TP),
+		})
+	}
+	for _, l := range logs {
+		if tp := l.TP(); b.isUnclaimed(l) && filepath.Clean(l.Dir()) == filepath.Clean(path) {
+			found = append(found, quarantinedDir{
+				Name: tp.String(), Topic: tp.Topic, Partition: tp.Partition, Bytes: l.Size(), Unclaimed: true,
+				KeepReason: "the metadata does not know this replica, and may be older than it",
+			})
+		}
+	}
+	return found
+}
+
+// keepReason explains why a quarantined copy of a partition may still be needed. It is empty if the partition is
+// healthy, and for a metadata log, which the running node has replaced.
+func (b *Broker) keepReason(img *metadata.Image, tp commitlog.TP) string {
+	t := img.Topic(tp.Topic)
+	if t == nil && tp.Topic == metadataLogDir {
+		return ""
+	}
+	if t == nil || int(tp.Partition) >= len(t.Partitions) {
+		return "the partition does not exist"
+	}
+	switch p, log := t.Partitions[tp.Partition], b.Dirs.Get(tp); {
+	case p.Leader == metadata.NoLeader:
+		return "the partition has no leader"
+	case len(p.ISR) < p.EstablishedReplicas():
+		return "the partition is under-replicated"
+	case log != nil && log.Corruption() != nil:
+		return "the replica is corrupt"
+	}
+	return ""
+}
+
+// repair runs one repair for an authorized client and logs it. Changes are logged here rather than from the response,
+// because they are recorded even without an audit log.
+func (b *Broker) repair(ctx context.Context, rq *Request, m *repair) (result repairResult, err error) {
+	switch m.Action {
+	case protocol.RepairRemoveQuarantined:
+		return result, b.removeQuarantined(rq, m)
+	case protocol.RepairSalvage:
+		return b.salvage(ctx, rq, m)
+	}
+	return result, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf("unknown repair action %d", m.Action))
+}
+
+func (b *Broker) removeQuarantined(rq *Request, m *repair) (err error) {
+	dirs := b.quarantinedDirs(rq.Image, m.LogDir, b.Dirs.Logs())
+	i := slices.IndexFunc(dirs, func(q quarantinedDir) bool { return q.Name == m.Name })
+	switch {
+	case i < 0:
+		return protocol.Reject(protocol.ErrResourceNotFound, "no such quarantined directory")
+	case dirs[i].KeepReason != "" && !m.Force:
+		return protocol.Reject(protocol.ErrPolicyViolation, "it may hold the only copy of some records: "+dirs[i].KeepReason)
+	case m.ValidateOnly:
+		return nil
+	case !dirs[i].Unclaimed:
+		err = b.Dirs.RemoveQuarantined(m.LogDir, m.Name)
+	default:
+		if l := b.Dirs.Get(commitlog.TP{Topic: dirs[i].Topic, Partition: dirs[i].Partition}); l != nil && b.isUnclaimed(l) {
+			err = b.Dirs.Delete(l)
+		}
+	}
+	if err == nil {
+		b.changeLogger(rq).Info("quarantined directory removed", "dir", m.LogDir, "name", m.Name, "bytes", dirs[i].Bytes,
+			"forced", m.Force)
+	}
+	return err
+}
+
+func (b *Broker) salvage(ctx context.Context, rq *Request, m *repair) (result repairResult, err error) {
+	p, err := b.Replicas.ByName(m.Topic, m.Partition)
+	if errors.Is(err, protocol.ErrNotLeaderOrFollower) {
+		err = protocol.Reject(protocol.ErrReplicaNotAvailable, "this broker has no replica of the partition")
+	}
+	if err != nil {
+		return result, err
+	}
+	var report commitlog.SalvageReport
+	if m.ValidateOnly {
+		report, err = b.Replicas.PlanSalvage(ctx, p)
+	} else {
+		report, err = b.Replicas.Salvage(ctx, p, m.MaxLostOffsets)
+		b.changeLogger(rq).Info("salvage requested", "topic", m.Topic, "partition", m.Partition,
+			"lost_offsets", report.LostOffsets(), "error", err)
+	}
+	if _, hasText := protocol.TextOf(err); err != nil && !hasText {
+		err = protocol.Reject(protocol.Error(protocol.CodeOf(err)), errorDetail(err))
+	}
+	result = repairResult{
+		LogStartOffset: int64(report.Start), LogEndOffset: int64(report.End), QuarantinedDir: report.Quarantined,
+	}
+	if report.Corruption != nil {
+		result.Corruption = errorDetail(report.Corruption)
+	}
+	for _, l := range report.Losses {
+		result.Losses = append(result.Losses, protocol.AlterReplicaLogDirsResponseLoss{
+			FirstOffset: int64(l.From), EndOffset: int64(l.To), Bytes: l.Bytes, PreviousTimestamp: l.Previous,
+			NextTimestamp: l.Next,
+		})
+	}
+	return result, err
+}

@@ -1,0 +1,100 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// QuarantinedDir is a directory with the suffix -stray.
+type QuarantinedDir struct {
+	Name  string // in its log directory
+	TP    TP     // a very long topic name is truncated
+	Bytes int64
+}
+
+// Quarantined lists the quarantined directories of the log directory with the given path, sorted by name.
+func (d *Dirs) Quarantined(path string) []QuarantinedDir {
+	if dir := d.dirByPath(path); dir != nil {
+		return dir.listQuarantined()
+	}
+	return nil
+}
+
+func (d *Dirs) dirByPath(path string) *logDir {
+	for _, dir := range d.dirs {
+		if filepath.Clean(dir.path) == filepath.Clean(path) {
+			return dir
+		}
+	}
+	return nil
+}
+
+// listQuarantined returns the quarantined directories that still exist. They do not change until they are removed,
+// so each is measured once.
+func (d *logDir) listQuarantined() (found []QuarantinedDir) {
+	d.quarantined.Range(func(key, size any) bool {
+		path := key.(string)
+		if _, err := d.env.failFastFS.Stat(path); errors.Is(err, fs.ErrNotExist) {
+			d.quarantined.Delete(path)
+			return true
+		}
+		if size == nil {
+			var err error
+			if size, err = sumFileSizes(d.env.failFastFS, path); err == nil {
+				d.quarantined.Store(path, size)
+			}
+		}
+		tp, _, _ := parsePartitionDir(filepath.Base(path))
+		found = append(found, QuarantinedDir{filepath.Base(path), tp, size.(int64)})
+		return true
+	})
+	slices.SortFunc(found, func(a, b QuarantinedDir) int { return strings.Compare(a.Name, b.Name) })
+	return found
+}
+
+func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
+	entries, err := fsys.ReadDir(dir)
+	for _, e := range entries {
+		info, statErr := fsys.Stat(filepath.Join(dir, e.Name))
+		bytes, err = bytes+info.Size, errors.Join(err, statErr)
+	}
+	return bytes, err
+}
+
+// RemoveQuarantined deletes a directory that Quarantined lists, which needs no free space. It returns
+// RESOURCE_NOT_FOUND for any other name.
+func (d *Dirs) RemoveQuarantined(path, name string) error {
+	dir := d.dirByPath(path)
+	if dir == nil || !slices.ContainsFunc(dir.listQuarantined(), func(q QuarantinedDir) bool { return q.Name == name }) {
+		return protocol.Reject(protocol.ErrResourceNotFound, fmt.Sprintf("%s has no quarantined directory %s", path, name))
+	}
+	// Until the checkpoints are rewritten, the directory shows that the log did not vanish; see HadRecords. On a full
+	// disk the removal proceeds anyway, and the replica is at worst rebuilt.
+	tp, _, _ := parsePartitionDir(name)
+	_ = dir.checkpointer.purgeStale(tp)
+	err := removePartitionDir(d.env.fs, filepath.Join(dir.path, name))
+	dir.quarantined.Store(filepath.Join(dir.path, name), nil) // if some files remain, measure them again
+	signal(d.env.spaceChecks)
+	if err != nil {
+		return protocol.Reject(protocol.ErrKafkaStorageError, err.Error())
+	}
+	return nil
+}
+
+// QuarantinePath renames a directory that is not a log, so that a broker ignores it and lists it as partition 0 of
+// a quarantined topic with the directory's name. It returns the new path.
+func QuarantinePath(fsys vfs.FS, path string) (string, error) {
+	parent := filepath.Dir(path)
+	renamed := filepath.Join(parent, partitionDirName(TP{Topic: filepath.Base(path)}, dirStray, newRuntimeRand()))
+	if err := fsys.Rename(path, renamed); err != nil {
+		return "", err
+	}
+	return renamed, fsys.SyncDir(parent)
+}

@@ -1,0 +1,368 @@
+package commitlog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// Salvage makes a corrupt log usable again. Every valid batch keeps its offsets, and an empty batch takes the place
+// of each loss, so no offset is reused. Only segments with a loss are rewritten, and their originals are copied to a
+// quarantined directory first. They are swapped in like compacted segments, so a crash leaves each of them old
+// or new (decision 0041).
+
+// PlanSalvage reads all of l and reports what Salvage would lose. It changes nothing, and l may be in use.
+func (d *Dirs) PlanSalvage(ctx context.Context, l *Log) (SalvageReport, error) {
+	if err := d.acquireForSalvage(ctx, l); err != nil {
+		return SalvageReport{}, err
+	}
+	defer d.cleaner.release(l)
+	s := salvager{ctx: ctx, log: l, report: SalvageReport{Corruption: l.Corruption()}}
+	err := s.scan()
+	return s.report, salvageError(err)
+}
+
+// Salvage rewrites the corrupt segments of l and loads the log again. Nothing may append to l meanwhile. It returns
+// INVALID_REQUEST without changing anything if more than maxLost offsets would be lost.
+//
+// It returns the log to use from now on, even with an error. That is l if nothing was changed.
+func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, SalvageReport, error) {
+	if err := d.acquireForSalvage(ctx, l); err != nil {
+		return l, SalvageReport{}, err
+	}
+	defer d.cleaner.release(l)
+	s := salvager{ctx: ctx, log: l, report: SalvageReport{Corruption: l.Corruption()}}
+	if l.Err() == nil {
+		if err := l.Flush(); err != nil { // the producer state and transaction indexes must be on disk
+			return l, s.report, err
+		}
+	}
+	l.flushMu.Lock()
+	defer l.flushMu.Unlock()
+	if err := s.scan(); err != nil || len(s.report.Losses) == 0 && s.report.Corruption == nil {
+		return l, s.report, salvageError(err)
+	}
+	if lost := s.report.LostOffsets(); lost > maxLost {
+		return l, s.report, protocol.Reject(protocol.ErrInvalidRequest,
+			fmt.Sprintf("%d offsets would be lost, but the loss of only %d was accepted", lost, maxLost))
+	}
+	writers, err := s.rewrite()
+	if err != nil {
+		return l, s.report, salvageError(err)
+	}
+	dir, _ := l.retireFlushLocked()
+	l.generation.Add(1)
+	if err := s.swap(writers); err != nil { // the next startup completes or discards the swap
+		dir.markOffline(fmt.Errorf("salvage %s: %w", l.tp, err))
+		return l, s.report, dir.Err()
+	}
+	reloaded := d.reload(l)
+	return reloaded, s.report, reloaded.Err()
+}
+
+// salvageError converts a file system error to KAFKA_STORAGE_ERROR. The log is unchanged, so its directory stays
+// online.
+func salvageError(err error) error {
+	if err == nil {
+		return nil
+	}
+	return protocol.Reject(protocol.ErrKafkaStorageError, err.Error())
+}
+
+// acquireForSalvage waits until the cleaner is not compacting l, and keeps it from doing so until l is released.
+func (d *Dirs) acquireForSalvage(ctx context.Context, l *Log) error {
+	d.mu.RLock()
+	moving := d.moves[l.tp] != nil
+	d.mu.RUnlock()
+	if err := l.logDir().Err(); err != nil {
+		return err
+	}
+	if moving {
+		return protocol.Reject(protocol.ErrInvalidRequest, "the replica is being moved to another log directory: cancel the move first")
+	}
+	for !d.cleaner.tryAcquire(l) {
+		if err := sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rewrite quarantines copies of the segments that have holes, and writes their replacements. After an error, the
+// log directory is as before.
+func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
+	l, dir := s.log, s.log.logDir()
+	defer func() {
+		if err == nil {
+			return
+		}
+		for _, w := range writers {
+			w.abort()
+		}
+		if s.report.Quarantined != "" {
+			_ = l.env.fs.RemoveAll(s.report.Quarantined) // it holds only copies
+			s.report.Quarantined = ""
+		}
+	}()
+	if err := s.checkSpace(); err != nil {
+		return nil, err
+	}
+	b, _ := readIndexFile(l.env.fs, filepath.Join(s.logPath, epochFile))
+	if entries, err := decodeEpochs(b); err == nil { // otherwise a loss continues the epoch before it
+		s.epochs.Entries = entries
+	}
+	for _, seg := range s.segments {
+		if len(seg.holes) == 0 {
+			continue
+		}
+		w, err := newSegmentWriter(l, seg.base)
+		if err != nil {
+			return writers, err
+		}
+		writers = append(writers, w)
+		if err := s.rewriteSegment(seg, w); err != nil {
+			return writers, err
+		}
+	}
+	if s.report.Quarantined != "" {
+		dir.markEntryChanged()
+		if err := errors.Join(l.env.fs.SyncDir(s.report.Quarantined), dir.syncRoot()); err != nil {
+			return writers, err
+		}
+		dir.quarantined.Store(s.report.Quarantined, nil)
+	}
+	return writers, l.env.fs.SyncDir(s.logPath)
+}
+
+// checkSpace returns an error unless the disk has space for the copies and replacements, beyond its reserve.
+func (s *salvager) checkSpace() error {
+	var needed int64
+	for _, seg := range s.segments {
+		if len(seg.holes) > 0 {
+			needed += 2 * seg.size
+		}
+	}
+	total, free, err := s.log.env.fs.Usage(s.logPath)
+	if free -= s.log.env.opt.Reserve(total); err == nil && needed > max(free, 0) {
+		err = fmt.Errorf("the salvage needs %d bytes of free space, but the disk has %d", needed, max(free, 0))
+	}
+	return err
+}
+
+// rewriteSegment quarantines a copy of a segment, and writes its valid batches and the fillers of its holes to w.
+func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error {
+	file, err := s.open(seg)
+	if err != nil {
+		return err
+	}
+	if file != nil {
+		defer file.Close()
+		if err := s.quarantineCopy(seg, file); err != nil {
+			return err
+		}
+	}
+	aborted, corruptIndex, err := s.readAborted(seg)
+	if err != nil {
+		return err
+	}
+	sc := newCheckedScan(file, seg.size)
+	defer sc.close()
+	var pos int64
+	for _, h := range seg.holes {
+		loss := s.report.Losses[h.loss]
+		if err := copyBatches(w, &sc, pos, h.pos); err != nil {
+			return err
+		}
+		if err := w.append(s.fill(loss, h.epoch, aborted)); err != nil {
+			return err
+		}
+		pos = h.pos + loss.Bytes
+	}
+	if err := copyBatches(w, &sc, pos, seg.size); err != nil {
+		return err
+	}
+	if corruptIndex != nil { // keep it, so that it is rebuilt on first use
+		return errors.Join(w.finish(), s.log.env.writeFile(w.name(txnIndexSuffix), corruptIndex, true))
+	}
+	w.seg.txns.entries = aborted
+	return w.finish()
+}
+
+func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
+	l := s.log
+	if s.report.Quarantined == "" {
+		path, err := l.logDir().newPartitionPath(l.tp, dirStray)
+		if err == nil {
+			err = l.env.fs.Mkdir(path)
+		}
+		if err != nil {
+			return err
+		}
+		s.report.Quarantined = path
+	}
+	return l.env.copyRange(filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.size)
+}
+
+// readAborted returns the aborted transactions whose markers were in a segment or in missing segments after it. If
+// one of the indexes is corrupt, it also returns that file's contents.
+func (s *salvager) readAborted(seg *salvagedSegment) (aborted []AbortedTxn, corrupt []byte, err error) {
+	bases := []record.Offset{seg.base}
+	for _, name := range s.orphans {
+		if base, suffix, _ := parseOffsetFile(name); suffix == txnIndexSuffix && seg.base < base && base < seg.limit {
+			bases = append(bases, base)
+		}
+	}
+	for _, base := range bases {
+		b, err := readIndexFile(s.log.env.fs, filepath.Join(s.logPath, offsetFile(base, txnIndexSuffix)))
+		if err != nil {
+			return nil, nil, err
+		}
+		txns, intact := decodeTxnEntries(b, base, seg.limit)
+		if aborted = append(aborted, txns...); !intact {
+			corrupt = b
+		}
+	}
+	return aborted, corrupt, nil
+}
+
+// fill returns the batches that take the place of a loss. They are empty, except for the abort markers that the
+// transaction index lists: without one, consumers would also skip the producer's next transaction.
+//
+// They keep the leader epochs of the lost batches, so that other replicas do not appear to diverge. previous is the
+// epoch before the loss.
+func (s *salvager) fill(loss Loss, previous record.LeaderEpoch, aborted []AbortedTxn) (batches []byte) {
+	next := loss.From
+	add := func(b record.Batch) {
+		b.SetLeaderEpoch(max(s.epochs.At(next), previous))
+		batches, next = append(batches, b...), b.NextOffset()
+	}
+	skipTo := func(end record.Offset) {
+		for _, e := range s.epochs.Entries {
+			if next < e.Start && e.Start < end {
+				add(record.EmptyBatch(next, e.Start-1))
+			}
+		}
+		if next < end {
+			add(record.EmptyBatch(next, end-1))
+		}
+	}
+	for _, t := range aborted {
+		if t.LastOffset < next || t.LastOffset >= loss.To {
+			continue
+		}
+		skipTo(t.LastOffset)
+		marker := record.Marker{
+			Type: record.Abort, ProducerID: t.ProducerID, ProducerEpoch: s.producers[t.ProducerID],
+			Timestamp: loss.Previous,
+		}.Batch()
+		marker.SetBaseOffset(t.LastOffset)
+		add(marker)
+	}
+	skipTo(loss.To)
+	return batches
+}
+
+// copyBatches appends the batches in [from, to) of a file to w. It verifies each again, because a failing disk may
+// return different bytes on each read.
+func copyBatches(w *segmentWriter, sc *scan, from, to int64) error {
+	var buf []byte
+	for next := w.seg.next; from < to; {
+		b, size, err := validBatch(sc, from, next, w.seg.base+math.MaxInt32+1)
+		if err != nil {
+			return fmt.Errorf("segment %d changed at position %d: %w", w.seg.base, from, err)
+		}
+		for end := from + size; from < end; {
+			part, err := sc.bytes(from, int(min(end-from, checkBufferSize)))
+			if err != nil {
+				return err
+			}
+			buf, from = append(buf, part...), from+int64(len(part))
+		}
+		if next = b.NextOffset(); len(buf) >= checkBufferSize || from >= to {
+			if err := w.append(buf); err != nil {
+				return err
+			}
+			buf = buf[:0]
+		}
+	}
+	return nil
+}
+
+// swap replaces the old segments, one at a time, and removes the orphaned indexes.
+func (s *salvager) swap(writers []*segmentWriter) error {
+	e := s.log.env
+	e.indexes.rebuild.Lock() // a reader's index rebuild would write to the same file names
+	defer e.indexes.rebuild.Unlock()
+	for _, seg := range s.log.segmentsSnapshot() {
+		seg.replaced.Store(true)
+	}
+	// Oldest first, because startup ignores .swap files at or above the lowest .cleaned file. It would remove every
+	// segment between two .swap files, so only one exists at a time.
+	for _, w := range writers {
+		for _, suffix := range segmentSuffixes {
+			if err := renameIfExists(e.fs, w.name(suffix), w.seg.file(s.logPath, suffix+swapSuffix)); err != nil {
+				return err
+			}
+		}
+		if err := e.fs.SyncDir(s.logPath); err != nil {
+			return err
+		}
+		if err := s.finishSwap(); err != nil {
+			return err
+		}
+	}
+	for _, name := range s.orphans {
+		base, _, _ := parseOffsetFile(name)
+		if slices.ContainsFunc(writers, func(w *segmentWriter) bool { return w.seg.base == base }) {
+			continue
+		}
+		if err := e.fs.Remove(filepath.Join(s.logPath, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return e.fs.SyncDir(s.logPath)
+}
+
+// finishSwap completes the replacement of a segment as startup would, but keeps the other .cleaned files.
+func (s *salvager) finishSwap() error {
+	entries, err := s.log.env.fs.ReadDir(s.logPath)
+	if err != nil {
+		return err
+	}
+	t := dirCleanup{env: s.log.env, logPath: s.logPath, files: make(map[string]bool)}
+	for _, e := range entries {
+		t.files[e.Name] = true
+	}
+	return t.finishSwaps()
+}
+
+// reload loads the files of a retired log as after an unclean shutdown, and puts the new log in its place. The new
+// log is offline if that fails.
+func (d *Dirs) reload(old *Log) *Log {
+	old.mu.Lock()
+	dir, path, cfg := old.dir, old.path, *old.cfg
+	old.mu.Unlock()
+	l := newLog(d.env, dir, old.tp, path, cfg)
+	l.claimed.Store(true)
+	l.cleanedTo.Store(old.cleanedTo.Load())
+	dir.trash.dropUnder(path) // loading removes the files that await deletion
+	o := logLoader{log: l, points: openPoints{recovery: old.RecoveryPoint(), high: old.HighWatermark(), start: old.Start()}}
+	if err := o.run(); err != nil {
+		o.markOffline(dir.ioError("load "+l.tp.String(), err))
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.logs[l.tp] = l
+	d.sorted.Store(nil)
+	dir.addLog(l)
+	return l
+}

@@ -1,0 +1,120 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+// salvageRequest is a salvage that waits for the partition's turn in the queue, which serializes it with role changes
+// and deletion.
+type salvageRequest struct {
+	ctx     context.Context
+	maxLost int64
+
+	done   chan struct{} // closed when the result is set
+	report commitlog.SalvageReport
+	err    error
+}
+
+// PlanSalvage reports what Salvage would lose, while the partition keeps serving. It fails in the same cases.
+func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition) (commitlog.SalvageReport, error) {
+	t := r.store.Image().TopicByID(p.TopicID)
+	if t == nil || int(p.Index) >= len(t.Partitions) {
+		return commitlog.SalvageReport{}, protocol.ErrUnknownTopicOrPartition
+	}
+	log, err := salvageableLog(p, t.Partitions[p.Index])
+	if err != nil {
+		return commitlog.SalvageReport{}, err
+	}
+	return r.dirs.PlanSalvage(ctx, log)
+}
+
+// Salvage takes a partition offline, removes the corrupt parts of its log and brings it back; see
+// commitlog.Dirs.Salvage. It returns INVALID_REQUEST if another replica has all committed records, because the log
+// is then rebuilt without a loss.
+func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64) (commitlog.SalvageReport, error) {
+	s := &salvageRequest{ctx: ctx, maxLost: maxLost, done: make(chan struct{})}
+	if !p.salvage.CompareAndSwap(nil, s) {
+		return commitlog.SalvageReport{}, protocol.Reject(protocol.ErrInvalidRequest, "the replica is already being salvaged")
+	}
+	r.queue.requeue(p)
+	if p.Removed() && p.salvage.CompareAndSwap(s, nil) {
+		return commitlog.SalvageReport{}, protocol.ErrUnknownTopicOrPartition
+	}
+	select {
+	case <-s.done:
+	case <-ctx.Done():
+		if p.salvage.CompareAndSwap(s, nil) {
+			return commitlog.SalvageReport{}, ctx.Err()
+		}
+		<-s.done // the caller must learn whether the log was changed
+	}
+	return s.report, s.err
+}
+
+// run performs the salvage. It leaves the partition without a role, which reconcile then assigns.
+func (s *salvageRequest) run(p *Partition, t *target) {
+	defer close(s.done)
+	if t.end != endNone {
+		s.err = protocol.ErrUnknownTopicOrPartition
+		return
+	}
+	old, err := salvageableLog(p, t.partition)
+	if s.err = err; err != nil {
+		return
+	}
+	p.lockAfterTruncation()
+	p.setRoleLocked(p.state.Epoch, &offline{reason: opening})
+	p.mu.Unlock()
+	r := p.replicas
+	var log *commitlog.Log
+	if log, s.report, s.err = r.dirs.Salvage(s.ctx, old, s.maxLost); log == old {
+		return
+	}
+	r.prepareRecoveredLog(p, log, t.config)
+	p.mu.Lock()
+	p.log = log
+	p.sharedLog.Store(log)
+	p.mu.Unlock()
+	r.logger.Warn("corrupt replica salvaged", "topic", p.Topic, "partition", p.Index, "lost_offsets",
+		s.report.LostOffsets(), "quarantined", s.report.Quarantined, "error", s.err)
+}
+
+// salvageableLog returns the log of p if no other replica is known to have all committed records.
+func salvageableLog(p *Partition, mp *metadata.Partition) (*commitlog.Log, error) {
+	others := slices.DeleteFunc(slices.Concat(mp.ISR, mp.ELR), func(id metadata.BrokerID) bool {
+		return id == p.replicas.store.Self()
+	})
+	log := p.Log()
+	switch {
+	case len(others) > 0:
+		return nil, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf(
+			"broker %d has all committed records, so a corrupt replica is rebuilt from it automatically while it is running",
+			others[0]))
+	case log == nil:
+		return nil, protocol.Reject(protocol.ErrKafkaStorageError, "this broker has no log of the partition")
+	}
+	return log, nil
+}
+
+// trimSalvagedRange handles a follower whose log ends inside a range that its leader has lost in a salvage. If
+// records starts with the empty batch of such a range, it returns a copy in which that batch starts at end. Otherwise
+// it returns nil. The follower keeps the records that it has.
+func trimSalvagedRange(records []byte, end record.Offset) []byte {
+	if len(records) < record.HeaderSize || record.Batch(records).BaseOffset() >= end {
+		return nil
+	}
+	b, rest, err := record.Next(records)
+	if err != nil || b.Count() > 0 || b.HasProducerID() || b.LastOffset() < end || b.CheckCRC() != nil {
+		return nil
+	}
+	trimmed := record.EmptyBatch(end, b.LastOffset())
+	trimmed.SetLeaderEpoch(b.LeaderEpoch())
+	return append(trimmed, rest...)
+}
