@@ -128,9 +128,9 @@ func explainDecision(p auth.Principal, op auth.Operation, r auth.Resource, d acl
 	resource := "--cluster"
 	for _, f := range resourceFlags {
 		if f.kind == r.Type {
-			resource = "--" + f.name + " " + shellQuote(r.Name)
+			resource = "--" + f.name + " " + client.ShellQuote(r.Name)
 		}
 	}
 	return text + fmt.Sprintf("  to allow it: jocko acl create --allow-principal %s --operation %s %s\n",
-		shellQuote(p.String()), strings.ToLower(op.String()), resource)
+		client.ShellQuote(p.String()), strings.ToLower(op.String()), resource)
 }

@@ -88,11 +88,3 @@ func oneLine(s string) string {
 	}
 	return s
 }
-
-// shellQuote returns s as one word of a POSIX shell command.
-func shellQuote(s string) string {
-	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/=,@-") == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}

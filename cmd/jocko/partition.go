@@ -16,8 +16,8 @@ import (
 )
 
 func newPartition() *cobra.Command {
-	return commandGroup("partition", "Inspect and move partitions", newPartitionList(), newPartitionOffsets(),
-		newPartitionMove(), newPartitionElect())
+	return commandGroup("partition", "Inspect, move and repair partitions", newPartitionList(), newPartitionOffsets(),
+		newPartitionMove(), newPartitionMoveDir(), newPartitionElect(), newPartitionRecover())
 }
 
 type partitionOffsets struct {

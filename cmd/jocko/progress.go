@@ -7,6 +7,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/term"
@@ -69,4 +70,24 @@ func formatRate(records, bytes int64, d time.Duration) string {
 	seconds := max(d.Seconds(), 1e-9)
 	return fmt.Sprintf("%s/s, %.0f records/s", config.HumanBytes(int64(float64(bytes)/seconds)),
 		float64(records)/seconds)
+}
+
+// showByteProgress shows the progress of a copy and its remaining time on a terminal until stop is called.
+func showByteProgress(w io.Writer, done *atomic.Int64, total func() int64) (stop func()) {
+	began := time.Now()
+	return showProgress(w, func() string {
+		n, all := done.Load(), total()
+		fraction := min(float64(n)/float64(max(all, 1)), 1)
+		line := fmt.Sprintf("%s %s of %s", formatBar(fraction), config.HumanBytes(n), config.HumanBytes(all))
+		if n > 0 {
+			line += ", ETA " + time.Duration(float64(time.Since(began))*(1-fraction)/fraction).Round(time.Second).String()
+		}
+		return line
+	})
+}
+
+// showElapsed shows an activity and its duration on a terminal until stop is called.
+func showElapsed(w io.Writer, activity string) (stop func()) {
+	began := time.Now()
+	return showProgress(w, func() string { return fmt.Sprintf("%s, %v", activity, time.Since(began).Round(time.Second)) })
 }

@@ -26,7 +26,8 @@ error.`
 		newCluster(), newBroker())
 	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())
-	addSection(root, "Troubleshoot", newAPIVersions(), newDumpLog(), newDumpMetadata())
+	addSection(root, "Troubleshoot and repair", newDoctor(), newQuarantine(), newBackup(), newAPIVersions(), newDumpLog(),
+		newDumpMetadata())
 	root.AddCommand(newVersion(), newTimes(), newUnits(), newConnectionHelp(), newMan())
 	root.Version = buildVersion().Version
 	root.SilenceErrors, root.SilenceUsage = true, true

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/doctor"
 )
 
 const schemasFile = "testdata/schemas.golden"
@@ -34,6 +35,16 @@ func TestSchemas(t *testing.T) {
 			{"t", "id", 3, 1, "created", "", "why it may not be enough"},
 			{Topic: "u", Result: "failed", Error: "why"},
 		}},
+		{"doctor", doctor.Report{
+			Findings: []doctor.Finding{{Evidence: []string{"e"}, Commands: []string{"c"}}}, Passed: []string{"p"},
+			Skipped: []doctor.Skipped{{}},
+		}},
+		{"partition recover", client.Salvage{Losses: []client.Loss{{}}}},
+		{"partition move-dir", []client.LogDirMove{{}}},
+		{"quarantine list", []client.QuarantinedDir{{}}},
+		{"quarantine remove", []quarantineRemoval{{Error: "why"}}},
+		{"quarantine metadata", metadataQuarantine{}},
+		{"backup create, verify, restore", []backupResult{{}}},
 		{"topic list", []client.TopicSummary{{
 			Topic: "t", ID: "id", Partitions: 3, Replicas: 1,
 			Internal: false,

@@ -135,7 +135,7 @@ func (s *securityInit) run(cmd *cobra.Command, args []string) error {
 	if err := writeSecurityDir(s.dir, files); err != nil {
 		return err
 	}
-	connect := " --command-config " + shellQuote(filepath.Join(s.dir, "admin.properties"))
+	connect := " --command-config " + client.ShellQuote(filepath.Join(s.dir, "admin.properties"))
 	if s.profile != "" {
 		if err := saveProfile(s.profile, admin); err != nil {
 			return err
@@ -151,7 +151,7 @@ func (s *securityInit) run(cmd *cobra.Command, args []string) error {
 		if s.installDir != "" {
 			fmt.Fprintf(&text, "  copy %s to %s:%s, then there:", dir, n.host, s.installDir)
 		}
-		fmt.Fprintf(&text, "  jocko server %s\n", shellQuote(filepath.Join(cmp.Or(s.installDir, dir), "server.properties")))
+		fmt.Fprintf(&text, "  jocko server %s\n", client.ShellQuote(filepath.Join(cmp.Or(s.installDir, dir), "server.properties")))
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "Wrote %s. Start the nodes:\n%sThen connect as %s:\n  jocko cluster describe%s\n",
 		s.dir, text.String(), adminUser, connect)

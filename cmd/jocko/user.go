@@ -227,7 +227,7 @@ already authenticated stay open. To revoke access at once, also delete its ACLs.
 					return err
 				}
 				fmt.Fprintf(cmd.ErrOrStderr(), "Its open connections, tokens and ACLs remain. To revoke all access: "+
-					"jocko acl delete --principal %s\n", shellQuote("User:"+user))
+					"jocko acl delete --principal %s\n", client.ShellQuote("User:"+user))
 				return userChange{User: user, Result: "deleted"}.print(cmd, format)
 			})
 		},

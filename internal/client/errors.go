@@ -81,3 +81,11 @@ func JoinIDs(ids []int32) string {
 	}
 	return b.String()
 }
+
+// ShellQuote returns s as one word of a POSIX shell command.
+func ShellQuote(s string) string {
+	if s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._:/=,@-") == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+}

@@ -70,7 +70,14 @@ func FindHanging(ctx context.Context, adm Client, scope PartitionScope,
 	if err != nil {
 		return nil, err
 	}
-	responses, err := DescribeProducers(ctx, adm, partitions, scope.Broker)
+	return FindHangingIn(ctx, adm, partitions, scope.Broker, before)
+}
+
+// FindHangingIn is like FindHanging for the given partitions. It queries their replicas on broker, or their leaders
+// if broker is negative.
+func FindHangingIn(ctx context.Context, adm Client, partitions map[string][]int32, broker int32, before int64,
+) ([]HangingTransaction, error) {
+	responses, err := DescribeProducers(ctx, adm, partitions, broker)
 	if err != nil {
 		return nil, err
 	}

@@ -50,20 +50,22 @@ func describeState(ctx context.Context, adm Client) (s clusterState, err error) 
 // maxQuorumLagMs is how long a node may be behind the leader of the metadata log and still count as up.
 const maxQuorumLagMs = 5000
 
+// IsDown reports whether n, one of the quorum's nodes, is fenced or lags behind the leader of the metadata log.
+func (n *QuorumNode) IsDown(quorum []QuorumNode, fenced bool) bool {
+	return n.Role != RoleLeader && (fenced || slices.ContainsFunc(quorum, func(other QuorumNode) bool {
+		return other.CaughtUp-n.CaughtUp > maxQuorumLagMs // by the controller's clock
+	}))
+}
+
 // listNodes returns the voters or the observers of the metadata quorum, and those among them that are down.
 func (s *clusterState) listNodes(voters bool) (all, down []int32) {
 	all, down = []int32{}, []int32{}
-	latest := int64(0) // by the controller's clock
-	for _, n := range s.nodes {
-		latest = max(latest, n.CaughtUp)
-	}
 	for _, n := range s.nodes {
 		if isVoter := n.Role != RoleObserver; isVoter != voters {
 			continue
 		}
 		all = append(all, n.Node)
-		fenced := slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.ID == n.Node && b.Fenced })
-		if n.Role != RoleLeader && (fenced || n.CaughtUp < latest-maxQuorumLagMs) {
+		if n.IsDown(s.nodes, slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.ID == n.Node && b.Fenced })) {
 			down = append(down, n.Node)
 		}
 	}

@@ -22,6 +22,7 @@ type LogDir struct {
 	Partitions []DirPartition `json:"partitions"`
 	Error      string         `json:"error,omitempty"` // why it is offline
 	disk       diskTags
+	cordoned   bool
 }
 
 // diskTags holds the disk information that Jocko brokers add to DescribeLogDirs as tagged fields.
@@ -113,7 +114,7 @@ func DescribeLogDirs(ctx context.Context, adm Client, brokers []int32,
 }
 
 func newLogDir(broker int32, r *kmsg.DescribeLogDirsResponseDir) LogDir {
-	d := LogDir{Broker: broker, Dir: r.Dir, Partitions: []DirPartition{}, disk: newDiskTags(&r.UnknownTags)}
+	d := LogDir{Broker: broker, Dir: r.Dir, Partitions: []DirPartition{}, disk: newDiskTags(&r.UnknownTags), cordoned: r.IsCordoned}
 	if err := kerr.ErrorForCode(r.ErrorCode); err != nil {
 		d.Error = err.Error()
 	}

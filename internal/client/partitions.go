@@ -62,7 +62,7 @@ func ListPartitions(ctx context.Context, adm Client, names ...string) ([]Partiti
 		}
 		names = append(names, *t.Topic)
 	}
-	minISRs, err := describeMinISRs(ctx, adm, names)
+	minISRs, err := DescribeMinISRs(ctx, adm, names)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +86,8 @@ func ListPartitions(ctx context.Context, adm Client, names ...string) ([]Partiti
 	return all, nil
 }
 
-// describeMinISRs returns each topic's min.insync.replicas.
-func describeMinISRs(ctx context.Context, adm Client, topics []string) (map[string]int, error) {
+// DescribeMinISRs returns each topic's min.insync.replicas.
+func DescribeMinISRs(ctx context.Context, adm Client, topics []string) (map[string]int, error) {
 	values := make(map[string]int, len(topics))
 	for batch := range slices.Chunk(topics, 1000) {
 		found, err := DescribeConfigs(ctx, adm, topicResources(batch), []string{config.MinInsyncReplicas.Name}, false)

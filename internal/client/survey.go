@@ -146,6 +146,13 @@ type diskKey struct {
 	dir            string
 }
 
+func (d *LogDir) diskKey() diskKey {
+	if d.disk.number < 0 {
+		return diskKey{broker: d.Broker, number: -1, dir: d.Dir}
+	}
+	return diskKey{broker: d.Broker, number: d.disk.number}
+}
+
 type replicaKey struct {
 	broker    int32
 	topic     string
@@ -157,10 +164,7 @@ func (s *modelBuilder) addDir(d *LogDir) {
 	if d.Total == nil {
 		return
 	}
-	key := diskKey{broker: d.Broker, number: d.disk.number}
-	if key.number < 0 {
-		key.dir = d.Dir
-	}
+	key := d.diskKey()
 	i, known := s.disks[key]
 	if !known {
 		i = len(s.Disks)

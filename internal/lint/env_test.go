@@ -42,13 +42,16 @@ var envBypassAllowed = map[string][]string{
 	},
 }
 
+// outsideNode lists the packages that only tools use.
+var outsideNode = []string{"internal/client", "internal/doctor", "internal/backup"}
+
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
 func TestNothingBypassesEnv(t *testing.T) {
 	used := make(map[string]bool)
 	eachFile(t, parser.SkipObjectResolution, func(path string, f *ast.File) {
 		path = filepath.ToSlash(path)
 		if !strings.HasPrefix(path, "internal/") || isTestOnly(filepath.ToSlash(filepath.Dir(path))) ||
-			strings.HasPrefix(path, "internal/client/") { // the client runs outside any node
+			slices.Contains(outsideNode, filepath.ToSlash(filepath.Dir(path))) {
 			return
 		}
 		for _, name := range envBypasses(t, f) {

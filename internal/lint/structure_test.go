@@ -44,6 +44,9 @@ var mayImport = map[string][]string{
 		"internal/retention/forecast", "internal/balance",
 	},
 
+	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
+	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
+
 	"internal/retention":          {"internal/config"},
 	"internal/retention/forecast": {"internal/retention"},
 	"internal/balance":            {"internal/config", "internal/retention"},
@@ -160,6 +163,7 @@ var mayImport = map[string][]string{
 	},
 	"cmd/jocko": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl", "internal/quota",
+		"internal/backup", "internal/doctor",
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",

@@ -1,0 +1,210 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/backup"
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+func newBackup() *cobra.Command {
+	return commandGroup("backup", "Back up and restore a node's data", newBackupCreate(), newBackupVerify(), newBackupRestore())
+}
+
+// nodeFlags selects the directories of a node on this host in the same way as `jocko server`.
+type nodeFlags struct {
+	server serverFlags
+	file   string
+}
+
+const nodeFlagsHelp = `Run the command on the node's host, as the broker's user. It finds the node's directories like
+jocko server: from --config, the JOCKO_ environment variables and --data (default ./jocko-data).`
+
+func (f *nodeFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.file, "config", "", "the node's properties `file`")
+	cmd.Flags().Var(&f.server.data, "data", "the node's only log directory, `DIR`")
+}
+
+// layout returns the node's directories as absolute paths.
+func (f *nodeFlags) layout() (l backup.Layout, err error) {
+	var args []string
+	if f.file != "" {
+		args = append(args, f.file)
+	}
+	static, _, err := f.server.load(args)
+	if err != nil {
+		return l, err
+	}
+	cfg := config.NewBroker(static)
+	dirs := slices.Clone(config.Dirs(cfg))
+	if dir := config.MetadataLogDir.In(cfg); dir != "" {
+		dirs = append(dirs, dir)
+	} else {
+		dirs = append(dirs, dirs[0])
+	}
+	for _, dir := range dirs { // the last one holds the metadata log
+		if dir, err = filepath.Abs(dir); err != nil {
+			return l, err
+		}
+		if l.Metadata = slices.Index(l.Dirs, dir); l.Metadata < 0 {
+			l.Metadata, l.Dirs = len(l.Dirs), append(l.Dirs, dir)
+		}
+	}
+	return l, nil
+}
+
+// backupResult is one element of the JSON output of the backup commands.
+type backupResult struct {
+	Backup  string    `json:"backup"`
+	Cluster string    `json:"cluster_id"`
+	Node    int32     `json:"node"`
+	Created time.Time `json:"created"`
+	Size    int64     `json:"size"`   // bytes
+	Result  string    `json:"result"` // prepared, created, verified, restorable or restored
+}
+
+func printBackups(cmd *cobra.Command, format outputFormat, dirs []string, set []*backup.Manifest, result string) error {
+	var results []backupResult
+	var rows [][]string
+	for i, m := range set {
+		results = append(results, backupResult{dirs[i], m.Cluster, m.Node, m.Created, m.Size(), result})
+		rows = append(rows, []string{
+			oneLine(dirs[i]), m.Cluster, strconv.Itoa(int(m.Node)), m.Created.Format(time.RFC3339), config.HumanBytes(m.Size()), result,
+		})
+	}
+	return format.print(cmd, results, []string{"BACKUP", "CLUSTER", "NODE", "CREATED", "SIZE", "RESULT"}, rows)
+}
+
+func newBackupCreate() *cobra.Command {
+	var node nodeFlags
+	var format outputFormat
+	var prepare bool
+	cmd := &cobra.Command{
+		Use:   "create BACKUP",
+		Short: "Copy a stopped node's data to a new directory",
+		Long: `Copy all data of a stopped node to the new directory BACKUP: its records, transactions, group
+offsets, topics, configs, users, ACLs and quotas. In a cluster, stop all nodes before you back up
+any, and back up each to its own directory.
+
+To shorten the downtime, first run the command with --prepare while the node is running. The next
+run then copies only the files that have changed. An interrupted run resumes in the same way.
+
+` + nodeFlagsHelp,
+		Example: `  jocko backup create /backups/monday --data /var/lib/jocko
+  jocko backup create /backups/monday/node-1 --config server.properties --prepare`,
+		Args: cobra.MatchAll(requireArgs("BACKUP"), maxArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			layout, err := node.layout()
+			if err != nil {
+				return err
+			}
+			create, result := backup.Create, "created"
+			if prepare {
+				create, result = backup.Prepare, "prepared"
+			}
+			var p backup.Progress
+			stop := showByteProgress(cmd.ErrOrStderr(), &p.Done, p.Total.Load)
+			m, err := create(cmd.Context(), layout, args[0], &p)
+			if stop(); err != nil {
+				return err
+			}
+			return printBackups(cmd, format, args, []*backup.Manifest{m}, result)
+		},
+	}
+	cmd.Flags().BoolVar(&prepare, "prepare", false, "copy a running node's files in advance; the result cannot be restored yet")
+	node.add(cmd)
+	format.addFlag(cmd)
+	return cmd
+}
+
+func newBackupVerify() *cobra.Command {
+	var format outputFormat
+	var partial bool
+	cmd := &cobra.Command{
+		Use:   "verify BACKUP...",
+		Short: "Check that backups are intact and form a consistent set",
+		Long: `Check the size and checksum of every file in the backups, that they cover all brokers of one
+cluster, and that no node restarted between its own backup and another's.`,
+		Example: `  jocko backup verify /backups/monday/node-1 /backups/monday/node-2 /backups/monday/node-3
+  jocko backup verify /backups/monday/node-1 --partial`,
+		Args: requireArgs("BACKUP"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var set []*backup.Manifest
+			var p backup.Progress
+			for _, dir := range args {
+				m, err := backup.Read(dir)
+				if err != nil {
+					return err
+				}
+				set = append(set, m)
+				p.Total.Add(m.Size())
+			}
+			missing, err := backup.CheckSet(set)
+			if len(missing) > 0 && !partial {
+				return fmt.Errorf("no backup of broker %s was given: add it, or use --partial", client.JoinIDs(missing))
+			}
+			stop := showByteProgress(cmd.ErrOrStderr(), &p.Done, p.Total.Load)
+			for i := 0; i < len(set) && err == nil; i++ {
+				err = set[i].Verify(cmd.Context(), args[i], &p)
+			}
+			if stop(); err != nil {
+				return err
+			}
+			return printBackups(cmd, format, args, set, "verified")
+		},
+	}
+	cmd.Flags().BoolVar(&partial, "partial", false, "accept backups of only some of the cluster's brokers")
+	format.addFlag(cmd)
+	return cmd
+}
+
+func newBackupRestore() *cobra.Command {
+	var node nodeFlags
+	var format outputFormat
+	var dryRun bool
+	cmd := &cobra.Command{
+		Use:   "restore BACKUP",
+		Short: "Copy a backup to a node's empty directories",
+		Long: `Copy a backup to the directories of a stopped node, and verify every file. The directories must be
+missing or empty. Their paths may differ from the original ones, but not their number. If the
+command is interrupted, the node does not start until it is run again.
+
+In a cluster, restore all nodes before you start any. Do not restore a node into a running cluster:
+start it with empty directories instead.
+
+` + nodeFlagsHelp,
+		Example: `  jocko backup restore /backups/monday --data /var/lib/jocko
+  jocko backup restore /backups/monday/node-1 --config server.properties --dry-run`,
+		Args: cobra.MatchAll(requireArgs("BACKUP"), maxArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			layout, err := node.layout()
+			if err != nil {
+				return err
+			}
+			m, err := backup.Read(args[0])
+			if err != nil {
+				return err
+			}
+			var p backup.Progress
+			stop, result := showByteProgress(cmd.ErrOrStderr(), &p.Done, m.Size), "restorable"
+			if err = m.CheckTarget(args[0], layout); err == nil && !dryRun {
+				err, result = m.Restore(cmd.Context(), args[0], layout, &p), "restored"
+			}
+			if stop(); err != nil {
+				return err
+			}
+			return printBackups(cmd, format, args, []*backup.Manifest{m}, result)
+		},
+	}
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check the manifest and the directories without copying anything")
+	node.add(cmd)
+	format.addFlag(cmd)
+	return cmd
+}

@@ -1,0 +1,135 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+type partitionMoveDir struct {
+	conn           connection
+	format         outputFormat
+	broker         int32
+	from, to       string
+	dryRun, cancel bool
+}
+
+func newPartitionMoveDir() *cobra.Command {
+	var c partitionMoveDir
+	cmd := &cobra.Command{
+		Use:   "move-dir [TOPIC[:PARTITION,...]...]",
+		Short: "Move replicas between the log directories of a broker",
+		Long: `Move replicas between the log directories of one broker. They stay available meanwhile.
+
+Without TOPIC, all replicas in --from move. Without --to, each goes to the uncordoned directory with
+the most free space. Nothing moves unless all of them fit. The broker config
+replica.alter.log.dirs.io.max.bytes.per.second limits the rate.
+
+The command waits for the moves. They continue if it is interrupted; --cancel stops them.`,
+		Example: `  jocko partition move-dir --broker 1 --from /mnt/disk2
+  jocko partition move-dir orders:0,3 --broker 1 --to /mnt/disk3 --dry-run
+  jocko partition move-dir --broker 1 --cancel`,
+		ValidArgsFunction: completeTopics(&c.conn, 0),
+		RunE:              c.run,
+	}
+	f := cmd.Flags()
+	f.Int32Var(&c.broker, "broker", -1, "`id` of the broker")
+	f.StringVar(&c.from, "from", "", "move the replicas in this log `directory`")
+	f.StringVar(&c.to, "to", "", "move the replicas to this log `directory`")
+	f.BoolVar(&c.cancel, "cancel", false, "cancel the moves in progress")
+	f.BoolVar(&c.dryRun, "dry-run", false, "print the plan without moving anything")
+	_ = cmd.MarkFlagRequired("broker")
+	cmd.MarkFlagsOneRequired("from", "to", "cancel")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "from")
+	cmd.MarkFlagsMutuallyExclusive("cancel", "to")
+	c.conn.addFlags(cmd)
+	c.format.addFlag(cmd)
+	return cmd
+}
+
+func (c *partitionMoveDir) run(cmd *cobra.Command, args []string) error {
+	scopes, err := parseTopicScopes(args)
+	if err != nil {
+		return &usageError{err}
+	}
+	if len(scopes) == 0 && c.from == "" && !c.cancel {
+		return usagef("give TOPIC or --from")
+	}
+	return c.conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+		topics, err := client.LookupScopes(ctx, adm, scopes)
+		if err != nil {
+			return err
+		}
+		describe := func() ([]client.LogDir, error) { return client.DescribeLogDirs(ctx, adm, []int32{c.broker}, nil) }
+		dirs, err := describe()
+		if err != nil {
+			return err
+		}
+		moves := client.CancelLogDirMoves(dirs, topics)
+		if !c.cancel {
+			moves, err = client.PlanLogDirMoves(dirs, topics, c.from, c.to)
+		}
+		if err == nil && !c.dryRun && len(moves) > 0 {
+			if err = client.StartLogDirMoves(ctx, adm, c.broker, moves); err == nil && !c.cancel {
+				err = awaitLogDirMoves(cmd, moves, describe)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return c.print(cmd, moves)
+	})
+}
+
+// awaitLogDirMoves shows the progress of moves until they are finished.
+func awaitLogDirMoves(cmd *cobra.Command, moves []client.LogDirMove, describe func() ([]client.LogDir, error)) error {
+	var total int64
+	for _, m := range moves {
+		total += m.Size
+	}
+	var copied atomic.Int64
+	defer showByteProgress(cmd.ErrOrStderr(), &copied, func() int64 { return total })()
+	// A response can miss a move's completion between the two directories, so a failure must be seen twice.
+	for delay, failed := 10*time.Millisecond, false; ; delay = min(2*delay, progressPeriod) {
+		dirs, err := describe()
+		if err != nil {
+			return err
+		}
+		pending, left, err := client.LogDirMoveProgress(dirs, moves)
+		if err != nil && failed || err == nil && pending == 0 {
+			return err
+		}
+		failed = err != nil
+		copied.Store(max(total-left, 0))
+		select {
+		case <-cmd.Context().Done():
+			fmt.Fprintln(cmd.ErrOrStderr(), "\nThe moves continue; `jocko log-dirs --long` shows them, and --cancel stops them.")
+			return cmd.Context().Err()
+		case <-time.After(delay):
+		}
+	}
+}
+
+func (c *partitionMoveDir) print(cmd *cobra.Command, moves []client.LogDirMove) error {
+	result := "moved"
+	switch {
+	case c.dryRun:
+		result = "planned"
+	case c.cancel:
+		result = "canceled"
+	}
+	var rows [][]string
+	for _, m := range moves {
+		rows = append(rows, []string{
+			m.Topic, strconv.Itoa(int(m.Partition)), oneLine(m.From), oneLine(m.To), config.HumanBytes(m.Size), result,
+		})
+	}
+	return c.format.print(cmd, moves, []string{"TOPIC", "PARTITION", "FROM", "TO", "SIZE", "RESULT"}, rows)
+}

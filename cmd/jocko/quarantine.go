@@ -1,0 +1,222 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/node"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+func newQuarantine() *cobra.Command {
+	return commandGroup("quarantine", "List and remove quarantined directories",
+		newQuarantineList(), newQuarantineRemove(), newQuarantineMetadata())
+}
+
+// quarantineFlags holds the flags that `quarantine list` and `quarantine remove` share.
+type quarantineFlags struct {
+	conn   connection
+	format outputFormat
+	broker int32
+}
+
+func (f *quarantineFlags) add(cmd *cobra.Command) {
+	cmd.Flags().Int32Var(&f.broker, "broker", -1, "only the broker with this `id`")
+	f.conn.addFlags(cmd)
+	f.format.addFlag(cmd)
+}
+
+// list returns the quarantined directories of the selected brokers.
+func (f *quarantineFlags) list(ctx context.Context, adm client.Client) ([]client.QuarantinedDir, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.conn.timeout)
+	defer cancel()
+	ids := []int32{f.broker}
+	if f.broker < 0 {
+		live, err := adm.ListBrokers(ctx)
+		if err != nil {
+			return nil, err
+		}
+		ids = live.NodeIDs()
+	}
+	all := []client.QuarantinedDir{}
+	for _, id := range ids {
+		_, dirs, err := client.DescribeRepairs(ctx, adm, id)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, dirs...)
+	}
+	return all, nil
+}
+
+func printQuarantined(out io.Writer, dirs []client.QuarantinedDir) error {
+	var rows [][]string
+	for _, q := range dirs {
+		rows = append(rows, []string{
+			strconv.Itoa(int(q.Broker)), oneLine(q.Dir), oneLine(q.Name), config.HumanBytes(q.Size), orDash(q.KeepReason),
+		})
+	}
+	return writeTable(out, []string{"BROKER", "DIR", "NAME", "SIZE", "KEEP BECAUSE"}, rows)
+}
+
+func newQuarantineList() *cobra.Command {
+	var f quarantineFlags
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "List the partition directories that brokers keep but do not serve",
+		Long: `List the partition directories that the running brokers keep but do not serve: corrupt, stale or
+reassigned replicas, whose names end in -stray, and directories of unknown topics. Retention does
+not free their space. The last column shows why one may hold the only copy of some records.`,
+		Example: `  jocko quarantine list
+  jocko quarantine list --broker 2 --json`,
+		Args: maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				dirs, err := f.list(ctx, adm)
+				switch {
+				case err != nil:
+					return err
+				case f.format.json():
+					return writeJSON(cmd.OutOrStdout(), dirs)
+				}
+				return printQuarantined(cmd.OutOrStdout(), dirs)
+			})
+		},
+	}
+	f.add(cmd)
+	return cmd
+}
+
+type quarantineRemove struct {
+	quarantineFlags
+	consent    consent
+	all, force bool
+}
+
+// quarantineRemoval is one element of `quarantine remove --format json`.
+type quarantineRemoval struct {
+	client.QuarantinedDir
+	Result string `json:"result"` // removed, would be removed or kept
+	Error  string `json:"error,omitempty"`
+}
+
+func newQuarantineRemove() *cobra.Command {
+	var c quarantineRemove
+	cmd := &cobra.Command{
+		Use:   "remove [NAME...]",
+		Short: "Permanently delete quarantined directories",
+		Long: `Permanently delete quarantined directories, after a prompt. The brokers keep running.
+
+A directory is kept, and the command fails, if its partition is offline, under-replicated, corrupt
+or unknown, because it may hold the only copy of some records. --force deletes it anyway. The
+command requires ALTER on the cluster.`,
+		Example: `  jocko quarantine remove --all --dry-run
+  jocko quarantine remove orders-3.5f1c0d9be2a34477a1b06c1d0e9f8a72-stray
+  jocko quarantine remove --all --broker 2 --yes`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if c.all == (len(args) > 0) {
+				return usagef("give either NAME or --all")
+			}
+			return c.conn.adminWithoutDeadline(cmd.Context(), func(ctx context.Context, adm client.Client) error {
+				return c.run(ctx, cmd, adm, args)
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&c.all, "all", false, "remove all quarantined directories")
+	cmd.Flags().BoolVar(&c.force, "force", false, "also remove directories that may hold the only copy of some records")
+	c.consent.addFlags(cmd)
+	c.add(cmd)
+	return cmd
+}
+
+func (c *quarantineRemove) run(ctx context.Context, cmd *cobra.Command, adm client.Client, names []string) error {
+	dirs, err := c.list(ctx, adm)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if !slices.ContainsFunc(dirs, func(q client.QuarantinedDir) bool { return q.Name == name }) {
+			return fmt.Errorf("no quarantined directory is named %s: see `jocko quarantine list`", name)
+		}
+	}
+	dirs = slices.DeleteFunc(dirs, func(q client.QuarantinedDir) bool { return !c.all && !slices.Contains(names, q.Name) })
+	if len(dirs) > 0 && !c.consent.dryRun && !c.consent.yes {
+		_ = printQuarantined(cmd.ErrOrStderr(), dirs)
+		if err := c.consent.require(cmd, "Permanently delete these directories?"); err != nil {
+			return err
+		}
+	}
+	results, rows := []quarantineRemoval{}, [][]string{}
+	var errs []error
+	for _, q := range dirs {
+		r := quarantineRemoval{QuarantinedDir: q, Result: "removed"}
+		if err := client.RemoveQuarantined(ctx, adm, &q, c.force, c.consent.dryRun); err != nil {
+			r.Result, r.Error = "kept", err.Error()
+			errs = append(errs, fmt.Errorf("%s: %w", q.Name, err))
+		} else if c.consent.dryRun {
+			r.Result = "would be removed"
+		}
+		results = append(results, r)
+		rows = append(rows, []string{strconv.Itoa(int(q.Broker)), oneLine(q.Name), config.HumanBytes(q.Size), r.Result})
+	}
+	return errors.Join(append(errs, c.format.print(cmd, results, []string{"BROKER", "NAME", "SIZE", "RESULT"}, rows))...)
+}
+
+// metadataQuarantine is the output of `quarantine metadata --format json`.
+type metadataQuarantine struct {
+	Directory   string `json:"directory"`
+	Quarantined string `json:"quarantined"` // the new path; empty in a dry run
+}
+
+func newQuarantineMetadata() *cobra.Command {
+	var format outputFormat
+	var consent consent
+	var flags nodeFlags
+	cmd := &cobra.Command{
+		Use:   "metadata",
+		Short: "Quarantine a stopped node's metadata log, so that it fetches a new one",
+		Long: `Quarantine the metadata log of a stopped node. At its next start, the node fetches the metadata from
+the other nodes and keeps its partitions. Use this if the log is corrupt, or is from before a quorum
+recovery. The rest of the cluster must be running and have a controller.
+
+` + nodeFlagsHelp,
+		Example: `  jocko quarantine metadata --data /var/lib/jocko`,
+		Args:    maxArgs(0),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			layout, err := flags.layout()
+			if err != nil {
+				return err
+			}
+			r := metadataQuarantine{Directory: filepath.Join(layout.Dirs[layout.Metadata], raftDirectory)}
+			_, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, false)
+			text := r.Directory + " would be quarantined"
+			if err == nil && !consent.dryRun {
+				if err = consent.require(cmd, "Quarantine "+r.Directory+"?"); err == nil {
+					r.Quarantined, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, true)
+					text = "The metadata log is now " + r.Quarantined + ". Start the node."
+				}
+			}
+			switch {
+			case err != nil:
+				return err
+			case format.json():
+				return writeJSON(cmd.OutOrStdout(), r)
+			}
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
+			return err
+		},
+	}
+	flags.add(cmd)
+	consent.addFlags(cmd)
+	format.addFlag(cmd)
+	return cmd
+}

@@ -1,0 +1,225 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/raft"
+	"github.com/travisjeffery/jocko/internal/vfs"
+)
+
+// settleTime exceeds the resolution of modification times on all file systems.
+const settleTime = 3 * time.Second
+
+// Create backs up a stopped node to dest, which must be missing, empty or an incomplete backup of the same node. It
+// copies only the files that have changed since Prepare or an interrupted call. The node cannot start meanwhile.
+func Create(ctx context.Context, node Layout, dest string, p *Progress) (*Manifest, error) {
+	return create(ctx, node, dest, true, p)
+}
+
+// Prepare copies the files of a running node to dest, so that Create has little left to do. The result is not a
+// usable backup.
+func Prepare(ctx context.Context, node Layout, dest string, p *Progress) (*Manifest, error) {
+	return create(ctx, node, dest, false, p)
+}
+
+func create(ctx context.Context, node Layout, dest string, stopped bool, p *Progress) (*Manifest, error) {
+	if err := node.checkOutside(dest); err != nil {
+		return nil, err
+	}
+	m := &Manifest{Created: time.Now().UTC(), Layout: node, Files: make(map[string]File)}
+	if err := m.identify(); err != nil {
+		return nil, err
+	}
+	if stopped {
+		unlock, err := node.lock()
+		if err != nil {
+			return nil, err
+		}
+		defer unlock()
+		if err := m.readBrokerEpochs(); err != nil {
+			return nil, err
+		}
+	}
+	c := copier{m: m, dest: dest, running: !stopped, progress: p}
+	lock, err := c.openDest()
+	if err != nil {
+		return nil, err
+	}
+	defer lock.Close()
+	err = c.run(ctx)
+	m.Complete = stopped && err == nil
+	return m, errors.Join(err, m.write(dest))
+}
+
+// identify sets the cluster and node IDs. It rejects a directory without them, such as a disk that is not mounted.
+func (m *Manifest) identify() error {
+	for i, dir := range m.Dirs {
+		c, err := commitlog.InspectDir(vfs.OS(), dir)
+		switch err = errors.Join(err, c.Err); {
+		case err != nil:
+			return err
+		case !c.Meta || c.Kafka != "":
+			return fmt.Errorf("%s is not a directory of a Jocko node", dir)
+		case i == 0:
+			m.Cluster, m.Node = c.ClusterID, c.NodeID
+		case c.ClusterID != "" && c.ClusterID != m.Cluster || c.NodeID >= 0 && c.NodeID != m.Node:
+			return fmt.Errorf("%s and %s belong to different nodes", m.Dirs[0], dir)
+		}
+	}
+	return nil
+}
+
+// readBrokerEpochs reads the metadata log. It also rejects a layout that lacks one of the broker's log directories.
+func (m *Manifest) readBrokerEpochs() error {
+	dir := filepath.Join(m.Dirs[m.Metadata], "__raft")
+	found, err := raft.Inspect(vfs.OS(), dir)
+	if err = errors.Join(err, found.Corruption); err != nil {
+		return err
+	}
+	if !found.Initialized {
+		return fmt.Errorf("no metadata log in %s", dir)
+	}
+	m.BrokerEpochs = make(map[int32]int64)
+	logDirs := len(m.Dirs)
+	if c, _ := commitlog.InspectDir(vfs.OS(), m.Dirs[m.Metadata]); c.ClusterID == "" {
+		logDirs-- // it holds only the metadata log
+	}
+	for b := range found.Image.Brokers() {
+		if m.BrokerEpochs[int32(b.ID)] = b.Epoch; int32(b.ID) == m.Node && len(b.Dirs) > logDirs {
+			return fmt.Errorf("node %d has %d log directories, but only %d were given: use the node's own configuration",
+				m.Node, len(b.Dirs), logDirs)
+		}
+	}
+	return nil
+}
+
+// copier brings a backup directory up to date with a node. m.Files lists the files that are durable in it.
+type copier struct {
+	m        *Manifest
+	dest     string
+	running  bool // files may change or vanish
+	progress *Progress
+	previous map[string]File // of an incomplete backup
+}
+
+// openDest creates or locks the backup's directory, and reads what it already holds.
+func (c *copier) openDest() (vfs.Lock, error) {
+	old, err := readManifest(c.dest)
+	switch names, _ := listData(c.dest); {
+	case errors.Is(err, fs.ErrNotExist) && len(names) > 0:
+		return nil, fmt.Errorf("%s is not empty", c.dest)
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return nil, err
+	case old.Complete:
+		return nil, fmt.Errorf("%s already holds a backup, which is never overwritten: use a new directory", c.dest)
+	case old.Cluster != c.m.Cluster || old.Node != c.m.Node || !slices.Equal(old.Dirs, c.m.Dirs):
+		return nil, fmt.Errorf("%s was prepared for another node or other directories", c.dest)
+	default:
+		c.previous = old.Files
+	}
+	if err := os.MkdirAll(c.dest, 0o700); err != nil {
+		return nil, err
+	}
+	lock, err := commitlog.LockDir(vfs.OS(), c.dest)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.dest, err)
+	}
+	return lock, nil
+}
+
+func (c *copier) run(ctx context.Context) error {
+	changed := make(map[string]File)
+	for i, dir := range c.m.Dirs {
+		if err := c.list(strconv.Itoa(i), dir, changed); err != nil {
+			return err
+		}
+	}
+	// The manifest must not list a file while it is overwritten.
+	if err := errors.Join(c.m.write(c.dest), c.removeUnlisted()); err != nil {
+		return err
+	}
+	if err := eachDir(c.m.Files, func(path string, _ File) error { return os.MkdirAll(c.pathOf(path), 0o700) }); err != nil {
+		return err
+	}
+	var mu sync.Mutex
+	err := eachFile(ctx, changed, func(ctx context.Context, path string, f File) error {
+		from, _ := c.m.locate(path)
+		f.Settled = time.Since(f.Modified) > settleTime
+		f, err := copyFile(ctx, c.pathOf(path), from, f, c.progress)
+		if err != nil {
+			return c.ignoreVanished(err)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		c.m.Files[path] = f
+		return nil
+	})
+	syncErr := eachDir(c.m.Files, func(path string, _ File) error { return vfs.OS().SyncDir(c.pathOf(path)) })
+	return errors.Join(err, syncErr, vfs.OS().SyncDir(filepath.Dir(resolve(c.dest))))
+}
+
+func (c *copier) pathOf(path string) string { return filepath.Join(c.dest, filepath.FromSlash(path)) }
+
+func (c *copier) ignoreVanished(err error) error {
+	if c.running && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// list adds the file or tree at name, whose path in the backup is path, to changed, or to the manifest if it needs no
+// copy. It follows symlinks, because a partition may be on another disk.
+func (c *copier) list(path, name string, changed map[string]File) error {
+	info, err := os.Stat(name)
+	switch {
+	case err != nil:
+		return c.ignoreVanished(err)
+	case info.Mode().IsRegular():
+		old := c.previous[path]
+		copied, err := os.Stat(c.pathOf(path))
+		if old.Settled && old.Size == info.Size() && old.Modified.Equal(info.ModTime()) && err == nil && copied.Size() == old.Size {
+			c.m.Files[path] = old
+		} else {
+			changed[path] = File{Mode: info.Mode(), Modified: info.ModTime().UTC()}
+			c.progress.Total.Add(info.Size())
+		}
+		return nil
+	case !info.IsDir():
+		return fmt.Errorf("%s is neither a file nor a directory", name)
+	}
+	c.m.Files[path] = File{Mode: info.Mode()}
+	names, err := listData(name)
+	for _, child := range names {
+		if name := filepath.Join(name, child); err == nil && !slices.Contains(c.m.Dirs, name) { // copied separately
+			err = c.list(path+"/"+child, name, changed)
+		}
+	}
+	return c.ignoreVanished(err)
+}
+
+// removeUnlisted removes the copies of files that have since been deleted or changed.
+func (c *copier) removeUnlisted() error {
+	return eachDir(c.m.Files, func(path string, _ File) error {
+		names, err := listData(c.pathOf(path))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		for _, name := range names {
+			if _, listed := c.m.Files[path+"/"+name]; !listed && err == nil {
+				err = os.RemoveAll(c.pathOf(path + "/" + name))
+			}
+		}
+		return err
+	})
+}

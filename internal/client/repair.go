@@ -1,0 +1,185 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// ErrRepairUnsupported means that a broker does not implement Jocko's repair extensions.
+var ErrRepairUnsupported = errors.New("repairs are not supported: it is Apache Kafka or an older version of Jocko")
+
+// CorruptLog is a replica in which its broker has found corruption.
+type CorruptLog struct {
+	Broker    int32  `json:"broker"`
+	Dir       string `json:"dir"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Reason    string `json:"reason"`
+}
+
+// QuarantinedDir is a partition directory that its broker does not serve. It is one element of
+// `quarantine list --format json`.
+type QuarantinedDir struct {
+	Broker    int32  `json:"broker"`
+	Dir       string `json:"dir"`  // the log directory
+	Name      string `json:"name"` // in Dir
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Size      int64  `json:"size"` // bytes
+	// KeepReason explains why it may hold the only copy of some records. It is empty if the partition is healthy.
+	KeepReason string `json:"keep_reason"`
+}
+
+// DescribeRepairs returns the corrupt replicas and the quarantined directories of a broker.
+func DescribeRepairs(ctx context.Context, adm Client, broker int32) (corrupt []CorruptLog, dirs []QuarantinedDir, err error) {
+	req := &protocol.DescribeLogDirsRequest{
+		Topics: []protocol.DescribeLogDirsRequestDescribableLogDirTopic{}, IncludeRepairStatus: true,
+	}
+	var resp protocol.DescribeLogDirsResponse
+	if err = sendExtended(ctx, adm, broker, req, &resp); err == nil {
+		err = kerr.ErrorForCode(resp.ErrorCode)
+	}
+	if err == nil && !resp.HasRepairStatus {
+		err = ErrRepairUnsupported
+	}
+	if err != nil {
+		return nil, nil, wrapBrokerError(broker, err)
+	}
+	for i := range resp.Results {
+		d := &resp.Results[i]
+		for _, l := range d.CorruptLogs {
+			corrupt = append(corrupt, CorruptLog{broker, d.LogDir, l.Topic, l.Partition, l.Reason})
+		}
+		for _, q := range d.QuarantinedDirs {
+			dirs = append(dirs, QuarantinedDir{broker, d.LogDir, q.Name, q.Topic, q.Partition, q.Bytes, q.KeepReason})
+		}
+	}
+	return corrupt, dirs, nil
+}
+
+// RemoveQuarantined deletes a quarantined directory. Unless force is set, the broker returns POLICY_VIOLATION if the
+// directory has a KeepReason. With validate, it only runs its checks.
+func RemoveQuarantined(ctx context.Context, adm Client, q *QuarantinedDir, force, validate bool) error {
+	_, err := sendRepair(ctx, adm, q.Broker, protocol.AlterReplicaLogDirsRequestRepair{
+		Action: protocol.RepairRemoveQuarantined, LogDir: q.Dir, Name: q.Name, Force: force, ValidateOnly: validate,
+	})
+	return err
+}
+
+// Salvage is the output of `partition recover --format json`.
+type Salvage struct {
+	Topic       string `json:"topic"`
+	Partition   int32  `json:"partition"`
+	Broker      int32  `json:"broker"`
+	Corruption  string `json:"corruption"` // what the broker had found before; empty if nothing
+	Start       int64  `json:"start"`
+	End         int64  `json:"end"`
+	LostOffsets int64  `json:"lost_offsets"` // at most one record each
+	Losses      []Loss `json:"losses"`
+	Recovered   bool   `json:"recovered"`
+	Quarantined string `json:"quarantined"` // path of the original segments; empty if none was replaced
+}
+
+// Loss is a range of offsets that cannot be salvaged.
+type Loss struct {
+	From  int64 `json:"from"`
+	To    int64 `json:"to"`    // exclusive
+	Bytes int64 `json:"bytes"` // of corrupt data; 0 if the data is missing
+	// The maximum timestamps of the valid batches around it, in Unix milliseconds, or -1.
+	Previous int64 `json:"previous_timestamp"`
+	Next     int64 `json:"next_timestamp"`
+}
+
+// IsNeeded reports whether the replica is corrupt.
+func (s *Salvage) IsNeeded() bool { return len(s.Losses) > 0 || s.Corruption != "" }
+
+// PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose.
+func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32) (*Salvage, error) {
+	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker}, true)
+}
+
+// ExecuteSalvage carries out a plan. It fails without changing anything if more offsets would be lost by now.
+func ExecuteSalvage(ctx context.Context, adm Client, plan *Salvage) (*Salvage, error) {
+	return salvage(ctx, adm, plan, false)
+}
+
+func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Salvage, error) {
+	r, err := sendRepair(ctx, adm, plan.Broker, protocol.AlterReplicaLogDirsRequestRepair{
+		Action: protocol.RepairSalvage, Topic: plan.Topic, Partition: plan.Partition, MaxLostOffsets: plan.LostOffsets,
+		ValidateOnly: validate,
+	})
+	if err != nil {
+		return nil, err
+	}
+	s := &Salvage{
+		Topic: plan.Topic, Partition: plan.Partition, Broker: plan.Broker, Corruption: r.Corruption,
+		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: []Loss{}, Recovered: !validate, Quarantined: r.QuarantinedDir,
+	}
+	for _, l := range r.Losses {
+		s.LostOffsets += l.EndOffset - l.FirstOffset
+		s.Losses = append(s.Losses, Loss{l.FirstOffset, l.EndOffset, l.Bytes, l.PreviousTimestamp, l.NextTimestamp})
+	}
+	return s, nil
+}
+
+func sendRepair(ctx context.Context, adm Client, broker int32, r protocol.AlterReplicaLogDirsRequestRepair,
+) (*protocol.AlterReplicaLogDirsResponseRepairResult, error) {
+	var resp protocol.AlterReplicaLogDirsResponse
+	req := &protocol.AlterReplicaLogDirsRequest{Repairs: []protocol.AlterReplicaLogDirsRequestRepair{r}}
+	err := sendExtended(ctx, adm, broker, req, &resp)
+	if err == nil && len(resp.RepairResults) != 1 {
+		err = ErrRepairUnsupported
+	}
+	if err != nil {
+		return nil, wrapBrokerError(broker, err)
+	}
+	result := &resp.RepairResults[0]
+	return result, CodeError(result.ErrorCode, result.ErrorMessage)
+}
+
+// sendExtended sends a Kafka request that has Jocko's tagged fields, which kmsg does not know, to one broker. Only
+// ctx limits the wait for the response.
+func sendExtended(ctx context.Context, adm Client, broker int32, req, resp protocol.Message) error {
+	r := &extendedRequest{Request: kmsg.RequestForKey(int16(req.Key())), req: req, resp: resp}
+	_, err := adm.Wire.Broker(int(broker)).Request(ctx, r)
+	return err
+}
+
+// extendedRequest adapts a protocol.Message to kmsg.Request.
+type extendedRequest struct {
+	kmsg.Request
+	req, resp protocol.Message
+}
+
+func (r *extendedRequest) MaxVersion() int16 { return r.req.Key().MaxVersion() }
+func (r *extendedRequest) Timeout() int32    { return math.MaxInt32 }
+func (r *extendedRequest) SetTimeout(int32)  {}
+
+func (r *extendedRequest) AppendTo(dst []byte) []byte {
+	e := protocol.NewEncoder()
+	r.req.Encode(e, r.GetVersion())
+	return append(dst, e.Bytes()...)
+}
+
+func (r *extendedRequest) ResponseKind() kmsg.Response {
+	return &extendedResponse{r.Request.ResponseKind(), r.resp}
+}
+
+type extendedResponse struct {
+	kmsg.Response
+	message protocol.Message
+}
+
+func (r *extendedResponse) ReadFrom(b []byte) error {
+	if err := r.message.Decode(protocol.NewDecoder(b), r.GetVersion()); err != nil {
+		return fmt.Errorf("%v response: %w", r.message.Key(), err)
+	}
+	return nil
+}

@@ -1,0 +1,176 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// cluster is the state that several checks read. They do not modify it.
+type cluster struct {
+	adm client.Client
+	opt Options
+	now time.Time
+
+	controller int32    // -1 if there is none
+	brokers    []broker // the unfenced ones, sorted by ID
+	fenced     []int32
+	partitions []partition // of the topics that the user may describe, sorted
+	// limited is non-nil if the user may not describe the cluster. Topics, groups and transactions that the user may
+	// not describe are then likely to exist, and brokers omit them without an error.
+	limited error
+
+	// These send their requests on the first call.
+	reassignments func() map[protocol.TopicPartition][]int32 // the replicas being added
+	balancer      func() *balance.Status                     // empty if it is unavailable
+	model         func() (*client.ClusterModel, error)
+}
+
+type broker struct {
+	id            int32
+	address, rack string
+}
+
+type partition struct {
+	protocol.TopicPartition
+	internal      bool
+	leader        int32 // -1 if there is none
+	replicas, isr []int32
+}
+
+func (p *partition) String() string { return fmt.Sprintf("%s:%d", p.Topic, p.Partition) }
+
+// loadCluster reads the metadata from the first seed broker that responds, because the advertised addresses may be
+// wrong.
+func loadCluster(ctx context.Context, adm client.Client, opt Options) (c *cluster, err error) {
+	seeds := adm.Wire.SeedBrokers()
+	for _, seed := range seeds {
+		attempt, cancel := context.WithTimeout(ctx, opt.Timeout/time.Duration(len(seeds)))
+		c = &cluster{adm: adm, opt: opt, now: time.Now()}
+		err = c.load(attempt, seed)
+		if cancel(); err == nil {
+			return c, nil
+		}
+	}
+	return nil, err
+}
+
+// describeBit is the DESCRIBE operation in a set of authorized operations (KIP-430).
+const describeBit = 1 << kmsg.ACLOperationDescribe
+
+func (c *cluster) load(ctx context.Context, seed *kgo.Broker) error {
+	meta, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, seed)
+	if err != nil {
+		return err
+	}
+	c.controller = meta.ControllerID
+	for _, b := range meta.Brokers {
+		c.brokers = append(c.brokers, broker{
+			b.NodeID, net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), *cmp.Or(b.Rack, new("")),
+		})
+	}
+	slices.SortFunc(c.brokers, func(a, b broker) int { return cmp.Compare(a.id, b.id) })
+	for _, t := range meta.Topics {
+		for _, p := range t.Partitions {
+			if slices.Contains(p.OfflineReplicas, p.Leader) {
+				p.Leader = -1
+			}
+			tp := protocol.TopicPartition{Topic: *cmp.Or(t.Topic, new("")), Partition: p.Partition}
+			c.partitions = append(c.partitions, partition{tp, t.IsInternal, p.Leader, p.Replicas, p.ISR})
+		}
+	}
+	slices.SortFunc(c.partitions, func(a, b partition) int { return a.Compare(b.TopicPartition) })
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeFencedBrokers, req.IncludeClusterAuthorizedOperations = true, true
+	described, err := req.RequestWith(ctx, seed)
+	if err != nil && client.IsUnsupported(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, b := range described.Brokers {
+		if b.IsFenced {
+			c.fenced = append(c.fenced, b.NodeID)
+		}
+	}
+	if described.ClusterAuthorizedOperations&describeBit == 0 {
+		c.limited = client.WithMessage(kerr.ClusterAuthorizationFailed, "examined only what this user may describe")
+	}
+	return nil
+}
+
+// shareRequests sets up the requests whose responses several checks need.
+func (c *cluster) shareRequests(ctx context.Context) {
+	c.model = sync.OnceValues(func() (*client.ClusterModel, error) { return client.Survey(ctx, c.adm) })
+	c.balancer = sync.OnceValue(func() (status *balance.Status) {
+		if c.controller >= 0 {
+			status, _ = client.Operate(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+		}
+		return cmp.Or(status, new(balance.Status))
+	})
+	c.reassignments = sync.OnceValue(func() map[protocol.TopicPartition][]int32 {
+		adding := make(map[protocol.TopicPartition][]int32)
+		if c.controller < 0 {
+			return adding
+		}
+		resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, c.adm.Wire)
+		if err != nil {
+			return adding // new replicas then count as missing from the ISR, as in Kafka's metrics
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				adding[protocol.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.AddingReplicas
+			}
+		}
+		return adding
+	})
+}
+
+func (c *cluster) isLive(id int32) bool {
+	_, found := slices.BinarySearchFunc(c.brokers, id, func(b broker, id int32) int { return cmp.Compare(b.id, id) })
+	return found
+}
+
+// online returns the partitions that have a leader, by topic.
+func (c *cluster) online() kadm.TopicsSet {
+	var set kadm.TopicsSet
+	for i := range c.partitions {
+		if p := &c.partitions[i]; p.leader >= 0 {
+			set.Add(p.Topic, p.Partition)
+		}
+	}
+	return set
+}
+
+// queryBrokers calls query for all unfenced brokers concurrently. The results and errors are parallel to c.brokers.
+func queryBrokers[T any](c *cluster, query func(broker) (T, error)) (results []T, errs []error) {
+	results, errs = make([]T, len(c.brokers)), make([]error, len(c.brokers))
+	var wg sync.WaitGroup
+	for i, b := range c.brokers {
+		wg.Go(func() { results[i], errs[i] = query(b) })
+	}
+	wg.Wait()
+	return results, errs
+}
+
+// skipAll records each of errs.
+func (r *result) skipAll(errs []error) {
+	for _, err := range errs {
+		r.skip(err)
+	}
+}
