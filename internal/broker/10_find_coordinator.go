@@ -19,11 +19,9 @@ const (
 
 // FindCoordinator (key 10)
 //
-//   - Returns the leader of the internal topic partition that a group or transactional ID maps to.
+//   - Returns the leader of the internal topic partition that a group ID, transactional ID or share partition maps to.
 //   - The topic is created on first use, before the response. Kafka instead returns COORDINATOR_NOT_AVAILABLE and
 //     lets the client retry.
-//   - There is no share coordinator: a valid share key (group, topic ID and partition) returns
-//     COORDINATOR_NOT_AVAILABLE.
 //
 // v1 key types, error message. v4 multiple keys (KIP-699). v6 share groups.
 func (b *Broker) findCoordinator(ctx context.Context, rq *Request,
@@ -70,7 +68,7 @@ func (b *Broker) coordinatorOf(ctx context.Context, rq *Request, keyType int8,
 		if !isShareKey(key) {
 			return -1, none, protocol.ErrInvalidRequest
 		}
-		return -1, none, protocol.ErrCoordinatorNotAvailable
+		spec = shareStateTopic(cfg)
 	default:
 		return -1, none, protocol.ErrInvalidRequest
 	}

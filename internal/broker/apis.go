@@ -343,6 +343,31 @@ func table() []api {
 			auth:   requires(toAlterCluster),
 		},
 		{
+			key: protocol.InitializeShareGroupState, min: 0, minServed: 0, max: 0,
+			handle: shareStateHandler((*Broker).initializeShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.ReadShareGroupState, min: 0, minServed: 0, max: 0,
+			handle: shareStateHandler((*Broker).readShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.WriteShareGroupState, min: 0, minServed: 0, max: 1,
+			handle: shareStateHandler((*Broker).writeShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.DeleteShareGroupState, min: 0, minServed: 0, max: 0,
+			handle: shareStateHandler((*Broker).deleteShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.ReadShareGroupStateSummary, min: 0, minServed: 0, max: 1,
+			handle: shareStateHandler((*Broker).readShareGroupStateSummary),
+			auth:   requires(toClusterAction),
+		},
+		{
 			key: protocol.UnregisterController, min: 0, minServed: 0, max: 0,
 			handle: handlerFor(unregisterController),
 			auth:   requires(toAlterCluster),

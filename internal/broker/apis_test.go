@@ -30,9 +30,7 @@ func init() {
 	}
 	exclude("not supported: requires share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
 		protocol.ShareFetch, protocol.ShareAcknowledge,
-		protocol.InitializeShareGroupState, protocol.ReadShareGroupState,
-		protocol.WriteShareGroupState, protocol.DeleteShareGroupState,
-		protocol.ReadShareGroupStateSummary, protocol.DescribeShareGroupOffsets,
+		protocol.DescribeShareGroupOffsets,
 		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
 	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)

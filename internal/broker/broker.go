@@ -22,6 +22,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/metrics"
@@ -45,18 +46,21 @@ type Options struct {
 	// Transactions is the local transaction coordinator.
 	Transactions *txn.Coordinator
 	TxnClient    *txn.Client // sends requests to any transaction coordinator
-	Dirs         *commitlog.Dirs
-	Authorizer   *acl.Authorizer         // nil allows everything
-	SASL         map[string]*sasl.Server // by name, for the listeners that require SASL
-	Tokens       *sasl.Tokens            // nil disables delegation tokens
-	Quotas       *quota.Manager
-	Metrics      *metrics.Metrics
-	Logger       *slog.Logger
-	LogLevel     func() string    // Kafka's name for the root logger's level
-	Now          func() time.Time // wall clock
-	NewID        func() protocol.UUID
-	Rand         *rand.Rand // generates fetch session IDs; must be safe for concurrent use
-	Telemetry    *Forwarder // nil disables client telemetry
+	// ShareCoordinator is the local share coordinator, and ShareState sends requests to any.
+	ShareCoordinator *share.Coordinator
+	ShareState       *share.Client
+	Dirs             *commitlog.Dirs
+	Authorizer       *acl.Authorizer         // nil allows everything
+	SASL             map[string]*sasl.Server // by name, for the listeners that require SASL
+	Tokens           *sasl.Tokens            // nil disables delegation tokens
+	Quotas           *quota.Manager
+	Metrics          *metrics.Metrics
+	Logger           *slog.Logger
+	LogLevel         func() string    // Kafka's name for the root logger's level
+	Now              func() time.Time // wall clock
+	NewID            func() protocol.UUID
+	Rand             *rand.Rand // generates fetch session IDs; must be safe for concurrent use
+	Telemetry        *Forwarder // nil disables client telemetry
 	// Audit receives logins and denials, and AuditChanges administrative changes. Both are nil if the audit log is
 	// disabled, in which case Logger receives the changes to topics, configs and nodes.
 	Audit, AuditChanges *slog.Logger

@@ -7,6 +7,7 @@ import (
 
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -46,6 +47,23 @@ func transactionTopic(cfg config.Lookup) internalTopic {
 			{"segment.bytes", strconv.FormatInt(config.TransactionStateLogSegmentBytes.In(cfg),
 				10)},
 			{"unclean.leader.election.enable", "false"},
+		},
+	}
+}
+
+// shareStateTopic is pruned by its coordinator. Unlike in Kafka, the broker's log.retention.bytes does not apply to it.
+func shareStateTopic(cfg config.Lookup) internalTopic {
+	return internalTopic{
+		name:              share.Topic,
+		partitions:        config.ShareCoordinatorStateTopicNumPartitions.In(cfg),
+		replicationFactor: config.ShareCoordinatorStateTopicReplicationFactor.In(cfg),
+		configs: [][2]string{
+			{"cleanup.policy", "delete"},
+			{"compression.type", "producer"},
+			{"min.insync.replicas", strconv.Itoa(config.ShareCoordinatorStateTopicMinISR.In(cfg))},
+			{"retention.bytes", "-1"},
+			{"retention.ms", "-1"},
+			{"segment.bytes", strconv.FormatInt(config.ShareCoordinatorStateTopicSegmentBytes.In(cfg), 10)},
 		},
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
-// Register registers the broker's inter-node RPC handlers: WriteTxnMarkers, AddPartitionsToTxn and DescribeQuorum.
+// Register registers the broker's inter-node RPC handlers.
 func (b *Broker) Register(h rpc.Handlers) {
 	h.Handle(protocol.DescribeQuorum, func(context.Context, metadata.BrokerID, protocol.Message) (
 		protocol.Message, error,
@@ -17,6 +17,11 @@ func (b *Broker) Register(h rpc.Handlers) {
 	})
 	handle(h, b.writeMarkers)
 	handle(h, b.addPartitionsFromBroker)
+	handleShareState(h, b.initializeShareGroupState)
+	handleShareState(h, b.readShareGroupState)
+	handleShareState(h, b.writeShareGroupState)
+	handleShareState(h, b.deleteShareGroupState)
+	handleShareState(h, b.readShareGroupStateSummary)
 }
 
 // handle registers f as the handler for inter-node requests of type M.

@@ -26,12 +26,11 @@ var (
 	})}
 	GroupErrorsDeadletterqueueCopyRecordEnable = Bool{declare(Groups, Key{
 		Name: "errors.deadletterqueue.copy.record.enable", Type: TypeBoolean, Default: "false",
-		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
-		Doc: "Whether a share group copies the whole record to its dead letter queue, rather than only its position.",
+		Importance: Medium,
+		Doc:        "Whether a share group copies the whole record to its dead letter queue, rather than only its position.",
 	})}
 	GroupErrorsDeadletterqueueTopicName = Text{declare(Groups, Key{
 		Name: "errors.deadletterqueue.topic.name", Type: TypeString, Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Dead letter queue topic for the records that a share group could not deliver.",
 	})}
 	GroupShareAssignmentIntervalMs = Millis{declare(Groups, Key{
@@ -49,13 +48,12 @@ var (
 	})}
 	GroupShareAutoOffsetReset = Text{declare(Groups, Key{
 		Name: "share.auto.offset.reset", Type: TypeString, Default: "latest", Rule: offsetReset,
-		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
-		Doc: "Initial position of a share group: latest, earliest, or by_duration: followed by an ISO 8601 duration.",
+		Importance: Medium,
+		Doc:        "Initial position of a share group: latest, earliest, or by_duration: followed by an ISO 8601 duration.",
 	})}
 	GroupShareDeliveryCountLimit = Int{declare(Groups, Key{
 		Name: "share.delivery.count.limit", Type: TypeInt, Default: "5", Rule: atLeast(2),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.delivery.count.limit"}},
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Maximum number of delivery attempts for a record in a share group.",
 	})}
 	GroupShareHeartbeatIntervalMs = Millis{declare(Groups, Key{
@@ -67,26 +65,23 @@ var (
 	GroupShareIsolationLevel = Text{declare(Groups, Key{
 		Name: "share.isolation.level", Type: TypeString, Default: "read_uncommitted",
 		Rule: oneOf("read_committed", "read_uncommitted"), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Whether a share group sees records of open and aborted transactions.",
 	})}
 	GroupSharePartitionMaxRecordLocks = Int{declare(Groups, Key{
 		Name: "share.partition.max.record.locks", Type: TypeInt, Default: "2000",
 		Rule: atLeast(100), Importance: Medium,
 		Synonyms: []Synonym{{Name: "group.share.partition.max.record.locks"}},
-		Status:   Unsupported, Reason: noShareGroups,
-		Doc: "Maximum number of record locks per share-partition.",
+		Doc:      "Maximum number of record locks per share-partition.",
 	})}
 	GroupShareRecordLockDurationMs = Millis{declare(Groups, Key{
 		Name: "share.record.lock.duration.ms", Type: TypeInt, Default: "30000", Rule: atLeast(1000),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.record.lock.duration.ms"}},
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Duration of a share group member's acquisition lock on a record.",
 	})}
 	GroupShareRenewAcknowledgeEnable = Bool{declare(Groups, Key{
 		Name: "share.renew.acknowledge.enable", Type: TypeBoolean, Default: "true",
-		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
-		Doc: "Whether members of a share group may renew a record's acquisition lock.",
+		Importance: Medium,
+		Doc:        "Whether members of a share group may renew a record's acquisition lock.",
 	})}
 	GroupShareSessionTimeoutMs = Millis{declare(Groups, Key{
 		Name: "share.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),

@@ -35,8 +35,8 @@ var (
 	})}
 	ErrorsDeadletterqueueGroupEnable = Bool{declare(Topics, Key{
 		Name: "errors.deadletterqueue.group.enable", Type: TypeBoolean, Default: "false",
-		Importance: Medium, Status: Unsupported, Reason: noShareGroups,
-		Doc: "Whether share groups may use this topic as their dead letter queue.",
+		Importance: Medium,
+		Doc:        "Whether share groups may use this topic as their dead letter queue.",
 	})}
 	FileDeleteDelayMs = Millis{declare(Topics, Key{
 		Name: "file.delete.delay.ms", Type: TypeLong, Default: "60000", Rule: atLeast(0),

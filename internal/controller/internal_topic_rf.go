@@ -29,6 +29,7 @@ func lowRFTopics(img *metadata.Image, broker config.Lookup, s *diskStates) (foun
 	for _, n := range []lowRFTopic{
 		{img.Topic("__consumer_offsets"), config.OffsetsTopicReplicationFactor.In(broker)},
 		{img.Topic("__transaction_state"), config.TransactionStateLogReplicationFactor.In(broker)},
+		{img.Topic("__share_group_state"), config.ShareCoordinatorStateTopicReplicationFactor.In(broker)},
 	} {
 		if n.factor = min(n.factor, up); n.topic == nil {
 			continue

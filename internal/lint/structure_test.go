@@ -94,6 +94,10 @@ var mayImport = map[string][]string{
 		"internal/config", "internal/coordinator", "internal/metadata", "internal/metrics",
 		"internal/protocol", "internal/record",
 	},
+	"internal/coordinator/share": {
+		"internal/config", "internal/coordinator", "internal/metadata", "internal/protocol", "internal/record",
+		"internal/rpc",
+	},
 	"internal/coordinator/txn": {
 		"internal/rpc", "internal/timing",
 		"internal/config", "internal/coordinator", "internal/metadata", "internal/metrics",
@@ -107,6 +111,7 @@ var mayImport = map[string][]string{
 
 	"internal/server": {"internal/metrics", "internal/pool", "internal/protocol", "internal/timing"},
 	"internal/broker": {
+		"internal/coordinator/share",
 		"internal/auth/sasl",
 		"internal/quota",
 		"internal/auth/acl",
@@ -118,6 +123,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/ops": {},
 	"internal/node": {
+		"internal/coordinator/share", "internal/record",
 		"internal/auth/sasl",
 		"internal/quota",
 		"internal/auth/certs",

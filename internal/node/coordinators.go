@@ -7,8 +7,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/metrics"
+	"github.com/travisjeffery/jocko/internal/record"
 )
 
 // newGroups creates the group coordinator.
@@ -36,6 +38,25 @@ func (n *Node) newTransactions(ids *controller.ProducerIDs) *txn.Coordinator {
 	})
 	n.registerLoadMetrics("transaction", c.Runtime)
 	return c
+}
+
+// newShareCoordinator creates the share coordinator and the client for all share coordinators.
+func (n *Node) newShareCoordinator() (*share.Coordinator, *share.Client) {
+	c := share.New(share.Options{
+		Store: n.store, Config: n.current.Load, Now: n.env.Now, Logger: n.env.Logger,
+		Log: n.internalLog(share.Topic),
+		Prune: func(index int32, offset record.Offset) error {
+			p, err := n.replicas.ByName(share.Topic, index)
+			if err == nil {
+				_, err = p.DeleteRecords(offset)
+			}
+			return err
+		},
+	})
+	n.registerLoadMetrics("share", c.Runtime)
+	return c, share.NewClient(n.store, n.transport, func(ctx context.Context) error {
+		return n.broker.CreateShareStateTopic(ctx)
+	})
 }
 
 // internalLog returns a function that looks up the local replicas of a coordinator's topic.

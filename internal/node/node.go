@@ -21,6 +21,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/controller"
 	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
 	"github.com/travisjeffery/jocko/internal/coordinator/txn"
 	"github.com/travisjeffery/jocko/internal/diskmonitor"
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -68,6 +69,8 @@ type Node struct {
 	replicating      *replication.Replication // nil on a standalone node
 	groups           *group.Coordinator
 	txns             *txn.Coordinator
+	shares           *share.Coordinator
+	shareState       *share.Client // sends requests to any share coordinator
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server

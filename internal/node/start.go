@@ -183,6 +183,7 @@ func (n *Node) build(comps *components) {
 	n.controllerClient = controller.NewClient(n.transport, n.store, n.raft.LeaderID, n.newID)
 	ids := controller.NewProducerIDs(n.controllerClient)
 	n.configure(nil, n.store.Image(), nil) // the coordinators read their configs from the result
+	n.shares, n.shareState = n.newShareCoordinator()
 	n.groups = n.newGroups()
 	n.txns = n.newTransactions(ids)
 	n.disks = diskmonitor.New(diskmonitor.Options{
@@ -197,6 +198,7 @@ func (n *Node) build(comps *components) {
 		Replicas: n.replicas, Dirs: n.dirs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
+		ShareCoordinator: n.shares, ShareState: n.shareState,
 		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
@@ -217,6 +219,7 @@ func (n *Node) build(comps *components) {
 	n.store.Subscribe(n.groups.Apply)
 	n.store.Subscribe(n.broker.Apply)
 	n.store.Subscribe(n.txns.Apply)
+	n.store.Subscribe(n.shares.Apply)
 	if n.peers != nil {
 		n.store.Subscribe(func(_, next *metadata.Image, _ *metadata.Delta) { n.rejoin.apply(next, n.store.Self()) })
 	}
@@ -278,6 +281,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 	if err := n.server.Open(); err != nil {
 		return err
 	}
+	comps.add("share coordinator", n.shares.Run, nil) // commits acknowledgements until the server has stopped
 	comps.add("server", n.server.Run, nil)
 	// The coordinators stop before the server, so that requests waiting for other members complete and do not delay
 	// its shutdown.

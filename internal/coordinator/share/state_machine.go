@@ -1,0 +1,225 @@
+package share
+
+import (
+	"math"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+)
+
+// stateMachine is the state in one partition of Topic. Each key has a snapshot record followed by update records.
+type stateMachine struct {
+	shard   *coordinator.Shard
+	options *Options
+	states  map[Key]*storedState
+	end     record.Offset // after the last replayed record
+	pruned  record.Offset
+}
+
+// storedState is a key's latest snapshot with the later updates applied. Batches is replaced, never modified, so
+// responses may share it.
+type storedState struct {
+	State
+	snapshotEpoch  int32
+	snapshotOffset record.Offset
+	createdMs      int64 // when the snapshot's contents were created
+	writtenMs      int64 // when the snapshot was written; later than createdMs if it was rewritten for pruning
+	updates        int   // since the snapshot
+}
+
+// RecordFor implements coordinator.StateMachine.
+func (m *stateMachine) RecordFor(keyType int16) (key, value protocol.Record) {
+	switch keyType {
+	case (*protocol.ShareSnapshotKey)(nil).RecordType():
+		return new(protocol.ShareSnapshotKey), new(protocol.ShareSnapshotValue)
+	case (*protocol.ShareUpdateKey)(nil).RecordType():
+		return new(protocol.ShareUpdateKey), new(protocol.ShareUpdateValue)
+	}
+	return nil, nil
+}
+
+// Replay implements coordinator.StateMachine.
+func (m *stateMachine) Replay(at coordinator.Position, key, value protocol.Record) {
+	m.end = at.Offset + 1
+	switch k := key.(type) {
+	case *protocol.ShareSnapshotKey:
+		key := Key{k.GroupId, k.TopicId, k.Partition}
+		v, ok := value.(*protocol.ShareSnapshotValue)
+		if !ok {
+			delete(m.states, key)
+			return
+		}
+		m.states[key] = &storedState{
+			State: State{
+				StateEpoch: v.StateEpoch, LeaderEpoch: v.LeaderEpoch, StartOffset: v.StartOffset,
+				DeliveryCompleteCount: v.DeliveryCompleteCount, Batches: ConvertBatches[Batch](v.StateBatches),
+			},
+			snapshotEpoch: v.SnapshotEpoch, snapshotOffset: at.Offset,
+			createdMs: v.CreateTimestamp, writtenMs: v.WriteTimestamp,
+		}
+	case *protocol.ShareUpdateKey:
+		s := m.states[Key{k.GroupId, k.TopicId, k.Partition}]
+		v, ok := value.(*protocol.ShareUpdateValue)
+		if s == nil || !ok { // its snapshot was pruned, so a later snapshot or a tombstone follows
+			return
+		}
+		s.StartOffset, s.LeaderEpoch = max(s.StartOffset, v.StartOffset), max(s.LeaderEpoch, v.LeaderEpoch)
+		s.DeliveryCompleteCount = v.DeliveryCompleteCount
+		s.Batches = mergeBatches(s.Batches, ConvertBatches[Batch](v.StateBatches), s.StartOffset)
+		s.updates++
+	}
+}
+
+// EndTxn implements coordinator.StateMachine. Topic has no transactions.
+func (m *stateMachine) EndTxn(coordinator.Position, bool) {}
+
+// Loaded implements coordinator.StateMachine.
+func (m *stateMachine) Loaded() {
+	m.repeat("snapshot", config.ShareCoordinatorColdPartitionSnapshotIntervalMs, m.snapshotIdleKeys)
+	m.repeat("prune", config.ShareCoordinatorStateTopicPruneIntervalMs, m.prune)
+}
+
+// Unloaded implements coordinator.StateMachine.
+func (m *stateMachine) Unloaded() {}
+
+var (
+	errNegativePartition   = protocol.Reject(protocol.ErrInvalidRequest, "The partition id cannot be a negative number.")
+	errNegativeLeaderEpoch = protocol.Reject(protocol.ErrInvalidRequest, "The leader epoch cannot be a negative number.")
+	errNegativeStateEpoch  = protocol.Reject(protocol.ErrInvalidRequest, "The state epoch cannot be a negative number.")
+	errInvalidBatch        = protocol.Reject(protocol.ErrInvalidRequest, "A state batch has an invalid range or state.")
+	errReadUninitialized   = protocol.Reject(protocol.ErrInvalidRequest,
+		"Read operation on uninitialized share partition not allowed.")
+	errWriteUninitialized = protocol.Reject(protocol.ErrInvalidRequest,
+		"Write operation on uninitialized share partition not allowed.")
+)
+
+func (m *stateMachine) initialize(key Key, args State) (State, []coordinator.Record, error) {
+	old := m.states[key]
+	switch {
+	case args.StateEpoch < 0:
+		return State{}, nil, errNegativeStateEpoch
+	case old != nil && old.StateEpoch > args.StateEpoch:
+		return State{}, nil, protocol.ErrFencedStateEpoch
+	case !m.exists(key):
+		return State{}, nil, protocol.ErrUnknownTopicOrPartition
+	}
+	state := State{StateEpoch: args.StateEpoch, StartOffset: args.StartOffset}
+	if args.StartOffset == UninitializedOffset {
+		state.DeliveryCompleteCount = -1
+	}
+	return State{}, []coordinator.Record{m.newSnapshot(key, state, m.shard.Now().UnixMilli())}, nil
+}
+
+func (m *stateMachine) read(key Key, args State) (State, []coordinator.Record, error) {
+	s := m.states[key]
+	switch {
+	case args.LeaderEpoch < 0:
+		return State{}, nil, errNegativeLeaderEpoch
+	case s == nil:
+		return State{}, nil, errReadUninitialized
+	case s.LeaderEpoch > args.LeaderEpoch:
+		return State{}, nil, protocol.ErrFencedLeaderEpoch
+	case !m.exists(key):
+		return State{}, nil, protocol.ErrUnknownTopicOrPartition
+	case s.LeaderEpoch == args.LeaderEpoch:
+		return s.State, nil, nil
+	}
+	fence := s.State
+	fence.LeaderEpoch, fence.Batches = args.LeaderEpoch, nil
+	return s.State, m.newUpdate(key, s, fence), nil
+}
+
+func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, error) {
+	s := m.states[key]
+	switch {
+	case args.LeaderEpoch < 0:
+		return State{}, nil, errNegativeLeaderEpoch
+	case args.StateEpoch < 0:
+		return State{}, nil, errNegativeStateEpoch
+	case s == nil:
+		return State{}, nil, errWriteUninitialized
+	case s.LeaderEpoch > args.LeaderEpoch:
+		return State{}, nil, protocol.ErrFencedLeaderEpoch
+	case s.StateEpoch > args.StateEpoch:
+		return State{}, nil, protocol.ErrFencedStateEpoch
+	case !m.exists(key):
+		return State{}, nil, protocol.ErrUnknownTopicOrPartition
+	case slices.ContainsFunc(args.Batches, isInvalid):
+		return State{}, nil, errInvalidBatch
+	}
+	switch { // writes may arrive out of order
+	case args.StartOffset < s.StartOffset:
+		args.StartOffset, args.DeliveryCompleteCount = s.StartOffset, s.DeliveryCompleteCount
+	case args.StartOffset == s.StartOffset:
+		args.DeliveryCompleteCount = max(args.DeliveryCompleteCount, s.DeliveryCompleteCount)
+	}
+	args.StateEpoch, args.LeaderEpoch = s.StateEpoch, s.LeaderEpoch // only Initialize and Read change them
+	return State{}, m.newUpdate(key, s, args), nil
+}
+
+func isInvalid(b Batch) bool {
+	return b.FirstOffset < 0 || b.FirstOffset > b.LastOffset || b.LastOffset == math.MaxInt64 ||
+		b.DeliveryState < Available || b.DeliveryState > Archived
+}
+
+func (m *stateMachine) delete(key Key, _ State) (State, []coordinator.Record, error) {
+	switch {
+	case !m.exists(key):
+		return State{}, nil, protocol.ErrUnknownTopicOrPartition
+	case m.states[key] == nil:
+		return State{}, nil, nil
+	}
+	return State{}, []coordinator.Record{coordinator.Tombstone(snapshotKey(key))}, nil
+}
+
+func (m *stateMachine) readSummary(key Key, _ State) (State, []coordinator.Record, error) {
+	s := m.states[key]
+	switch {
+	case !m.exists(key):
+		return State{}, nil, protocol.ErrUnknownTopicOrPartition
+	case s == nil:
+		return State{StartOffset: UninitializedOffset, DeliveryCompleteCount: -1}, nil, nil
+	}
+	summary := s.State
+	summary.Batches = nil
+	return summary, nil, nil
+}
+
+func (m *stateMachine) exists(key Key) bool { return partitionExists(m.options.Store.Image(), key) }
+
+func snapshotKey(key Key) *protocol.ShareSnapshotKey {
+	return &protocol.ShareSnapshotKey{GroupId: key.Group, TopicId: key.TopicID, Partition: key.Partition}
+}
+
+// newSnapshot returns the key's next snapshot record.
+func (m *stateMachine) newSnapshot(key Key, s State, createdMs int64) coordinator.Record {
+	v := &protocol.ShareSnapshotValue{
+		StateEpoch: s.StateEpoch, LeaderEpoch: s.LeaderEpoch, StartOffset: s.StartOffset,
+		DeliveryCompleteCount: s.DeliveryCompleteCount,
+		CreateTimestamp:       createdMs, WriteTimestamp: m.shard.Now().UnixMilli(),
+		StateBatches: ConvertBatches[protocol.ShareSnapshotValueStateBatch](s.Batches),
+	}
+	if old := m.states[key]; old != nil {
+		v.SnapshotEpoch = old.snapshotEpoch + 1
+	}
+	return coordinator.New(snapshotKey(key), v)
+}
+
+// newUpdate returns the record that applies change to s: an update, or a snapshot if one is due.
+func (m *stateMachine) newUpdate(key Key, s *storedState, change State) []coordinator.Record {
+	if s.updates >= config.ShareCoordinatorSnapshotUpdateRecordsPerSnapshot.In(m.options.Config()) {
+		change.Batches = mergeBatches(s.Batches, change.Batches, change.StartOffset)
+		return []coordinator.Record{m.newSnapshot(key, change, m.shard.Now().UnixMilli())}
+	}
+	return []coordinator.Record{coordinator.New(
+		&protocol.ShareUpdateKey{GroupId: key.Group, TopicId: key.TopicID, Partition: key.Partition},
+		&protocol.ShareUpdateValue{
+			SnapshotEpoch: s.snapshotEpoch, LeaderEpoch: change.LeaderEpoch, StartOffset: change.StartOffset,
+			DeliveryCompleteCount: change.DeliveryCompleteCount,
+			StateBatches: ConvertBatches[protocol.ShareUpdateValueStateBatch](
+				mergeBatches(nil, change.Batches, change.StartOffset)),
+		})}
+}
