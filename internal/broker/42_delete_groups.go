@@ -8,7 +8,7 @@ import (
 
 // DeleteGroups (key 42)
 //
-//   - Deletes empty groups and their offsets. Per-group errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND. A duplicate
+//   - Deletes empty groups and their offsets or share state. Per-group errors: NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND. A duplicate
 //     group gets one result.
 //
 // v2 flexible. v3 error message (KIP-1331).

@@ -29,10 +29,8 @@ func (b *Broker) consumerGroupHeartbeat(ctx context.Context, rq *Request,
 			protocol.ErrUnsupportedVersion)}
 	}
 	err := rq.check(toReadGroup, m.GroupId)
-	for _, name := range m.SubscribedTopicNames {
-		if err == nil {
-			err = rq.check(toDescribeTopic, name)
-		}
+	if err == nil {
+		err = rq.checkAll(toDescribeTopic, m.SubscribedTopicNames)
 	}
 	if err != nil {
 		return &protocol.ConsumerGroupHeartbeatResponse{ErrorCode: b.code(err)}

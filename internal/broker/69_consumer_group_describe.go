@@ -47,14 +47,17 @@ func (b *Broker) consumerGroupDescribe(ctx context.Context, rq *Request,
 	return resp
 }
 
+var errHiddenTopics = protocol.Reject(protocol.ErrTopicAuthorizationFailed,
+	"The group has described topic(s) that the client is not authorized to describe.")
+
 // hideMembers replaces the description with an error unless the client may describe all assigned topics.
 func hideMembers(rq *Request, d *protocol.ConsumerGroupDescribeResponseDescribedGroup) {
 	for i := range d.Members {
 		m := &d.Members[i]
 		if !canDescribeAssignment(rq, &m.Assignment) || !canDescribeAssignment(rq, &m.TargetAssignment) {
-			text := "The group has described topic(s) that the client is not authorized to describe."
+			code, text := protocol.CodeAndText(errHiddenTopics)
 			*d = protocol.ConsumerGroupDescribeResponseDescribedGroup{
-				GroupId: d.GroupId, ErrorCode: int16(protocol.ErrTopicAuthorizationFailed), ErrorMessage: &text,
+				GroupId: d.GroupId, ErrorCode: code, ErrorMessage: text,
 			}
 			return
 		}

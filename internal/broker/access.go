@@ -187,6 +187,16 @@ func (rq *Request) check(a permission, name string) error {
 	return deniedCode[a.resource]
 }
 
+// checkAll is like check for several resources. It stops at the first denial.
+func (rq *Request) checkAll(a permission, names []string) error {
+	for _, name := range names {
+		if err := rq.check(a, name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // checkTopicID is like check for a topic ID. An ID that is not in the request's image fails with
 // UNKNOWN_TOPIC_ID: a later lookup might find the topic, which would then be used without authorization.
 func (rq *Request) checkTopicID(a permission, id metadata.TopicID) error {

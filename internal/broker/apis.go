@@ -333,6 +333,16 @@ func table() []api {
 			auth:   requires(toDescribeTopic),
 		},
 		{
+			key: protocol.ShareGroupHeartbeat, min: 1, minServed: 1, max: 1,
+			handle: handlerFor((*Broker).shareGroupHeartbeat),
+			auth:   requires(toReadGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.ShareGroupDescribe, min: 1, minServed: 1, max: 1,
+			handle: handlerFor((*Broker).shareGroupDescribe),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
 			key: protocol.AddRaftVoter, min: 0, minServed: 0, max: 1,
 			handle: handlerFor(addRaftVoter),
 			auth:   requires(toAlterCluster),
@@ -366,6 +376,21 @@ func table() []api {
 			key: protocol.ReadShareGroupStateSummary, min: 0, minServed: 0, max: 1,
 			handle: shareStateHandler((*Broker).readShareGroupStateSummary),
 			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.DescribeShareGroupOffsets, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).describeShareGroupOffsets),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.AlterShareGroupOffsets, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).alterShareGroupOffsets),
+			auth:   requires(toReadGroup, toReadTopic),
+		},
+		{
+			key: protocol.DeleteShareGroupOffsets, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).deleteShareGroupOffsets),
+			auth:   requires(toDeleteGroup, toReadTopic),
 		},
 		{
 			key: protocol.UnregisterController, min: 0, minServed: 0, max: 0,

@@ -28,10 +28,7 @@ func init() {
 			unserved[k] = reason
 		}
 	}
-	exclude("not supported: requires share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
-		protocol.ShareFetch, protocol.ShareAcknowledge,
-		protocol.DescribeShareGroupOffsets,
-		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
+	exclude("not supported: requires share groups", protocol.ShareFetch, protocol.ShareAcknowledge)
 	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,

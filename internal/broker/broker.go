@@ -29,6 +29,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/replica"
+	"github.com/travisjeffery/jocko/internal/rpc"
 )
 
 // Options configures a Broker.
@@ -49,6 +50,7 @@ type Options struct {
 	// ShareCoordinator is the local share coordinator, and ShareState sends requests to any.
 	ShareCoordinator *share.Coordinator
 	ShareState       *share.Client
+	Nodes            rpc.Caller // sends requests to other brokers
 	Dirs             *commitlog.Dirs
 	Authorizer       *acl.Authorizer         // nil allows everything
 	SASL             map[string]*sasl.Server // by name, for the listeners that require SASL

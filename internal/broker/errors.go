@@ -40,3 +40,11 @@ func (b *Broker) code(err error) int16 {
 	b.Logger.Error("request failed with unexpected error", "error", err)
 	return int16(protocol.ErrUnknownServerError)
 }
+
+// codeAndDetail is like code, but also returns err's message if it has one of its own.
+func (b *Broker) codeAndDetail(err error) (int16, *string) {
+	if text, ok := protocol.TextOf(err); ok {
+		return b.code(err), &text
+	}
+	return b.code(err), nil
+}

@@ -23,6 +23,15 @@ func limitDuplicates(request protocol.Message) {
 		m.Groups = slices.DeleteFunc(m.Groups, newRepeatFilter[string]())
 	case *protocol.ConsumerGroupDescribeRequest:
 		m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
+	case *protocol.ShareGroupDescribeRequest:
+		m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
+	case *protocol.StreamsGroupDescribeRequest:
+		m.GroupIds = slices.DeleteFunc(m.GroupIds, newRepeatFilter[string]())
+	case *protocol.DescribeShareGroupOffsetsRequest:
+		excess := newRepeatFilter[string]()
+		m.Groups = slices.DeleteFunc(m.Groups, func(g protocol.DescribeShareGroupOffsetsRequestGroup) bool {
+			return g.Topics == nil && excess(g.GroupId)
+		})
 	case *protocol.DescribeTransactionsRequest:
 		m.TransactionalIds = slices.DeleteFunc(m.TransactionalIds, newRepeatFilter[string]())
 	case *protocol.OffsetFetchRequest:

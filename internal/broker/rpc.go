@@ -17,6 +17,7 @@ func (b *Broker) Register(h rpc.Handlers) {
 	})
 	handle(h, b.writeMarkers)
 	handle(h, b.addPartitionsFromBroker)
+	handle(h, b.listHighWatermarks)
 	handleShareState(h, b.initializeShareGroupState)
 	handleShareState(h, b.readShareGroupState)
 	handleShareState(h, b.writeShareGroupState)

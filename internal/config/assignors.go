@@ -1,29 +1,38 @@
 package config
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// assignorNames maps the accepted elements of group.consumer.assignors to the names that clients use.
+// assignorNames maps the accepted elements of the group.*.assignors keys to the names that clients use.
 var assignorNames = map[string]string{
 	"uniform": "uniform",
 	"range":   "range",
+	"simple":  "simple",
+	"sticky":  "sticky",
 
-	"org.apache.kafka.coordinator.group.assignor.UniformAssignor": "uniform",
-	"org.apache.kafka.coordinator.group.assignor.RangeAssignor":   "range",
+	"org.apache.kafka.coordinator.group.assignor.UniformAssignor":            "uniform",
+	"org.apache.kafka.coordinator.group.assignor.RangeAssignor":              "range",
+	"org.apache.kafka.coordinator.group.assignor.SimpleAssignor":             "simple",
+	"org.apache.kafka.coordinator.group.streams.assignor.StickyTaskAssignor": "sticky",
 }
 
-var consumerAssignors = Rule{"uniform, range, or the class names of these assignors in Kafka", checkConsumerAssignors}
-
-func checkConsumerAssignors(_ string, v any, text string) (shown, reason string) {
-	names := v.([]string)
-	if len(names) == 0 {
-		return strings.TrimSpace(text), "The list must not be empty"
-	}
-	for _, name := range names {
-		if assignorNames[name] == "" {
-			return name, "Custom assignors cannot be loaded. Use uniform or range"
+// assignorList accepts non-empty lists of the given assignors.
+func assignorList(allowed ...string) Rule {
+	text := strings.Join(allowed, ", ") + ", or the class names of these assignors in Kafka"
+	return Rule{text, func(_ string, v any, text string) (shown, reason string) {
+		names := v.([]string)
+		if len(names) == 0 {
+			return strings.TrimSpace(text), "The list must not be empty"
 		}
-	}
-	return "", ""
+		for _, name := range names {
+			if !slices.Contains(allowed, assignorNames[name]) {
+				return name, "Custom assignors cannot be loaded. Use " + strings.Join(allowed, " or ")
+			}
+		}
+		return "", ""
+	}}
 }
 
 // ConsumerAssignors returns group.consumer.assignors as distinct short names ("uniform", "range"), the default
@@ -35,3 +44,6 @@ func ConsumerAssignors(l Lookup) []string {
 	}
 	return distinctStrings(names)
 }
+
+// ShareAssignor returns the short name of the assignor in group.share.assignors.
+func ShareAssignor(l Lookup) string { return assignorNames[GroupShareAssignors.In(l)[0]] }

@@ -12,81 +12,10 @@ const (
 // Kafka's coordinator keys that are unsupported in this version or have no equivalent in Jocko.
 var _ = []*Key{
 	declare(Brokers, Key{
-		Name: "group.share.assignment.interval.ms", Type: TypeInt, Default: "1000",
-		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Minimum interval between assignment updates of a share group.",
-	}),
-	declare(Brokers, Key{
 		Name: "group.share.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Mode: ClusterWide, Internal: true,
-		Status: Unsupported, Reason: noShareGroups,
+		Status: NotNeeded, Reason: noOffload,
 		Doc: "Whether share group assignments are computed in the background.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.assignors", Type: TypeList, Default: "simple", Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Assignors of share groups.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noShareGroups,
-		Doc: "Heartbeat interval given to members of share groups.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.initialize.retry.interval.ms", Type: TypeInt, Default: "30000",
-		Rule: atLeast(1), Internal: true,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Backoff before retrying the initialization of a share group's state.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.max.assignment.interval.ms", Type: TypeInt, Default: "15000",
-		Rule: atLeast(0), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Upper bound of share.assignment.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.max.heartbeat.interval.ms", Type: TypeInt, Default: "15000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Upper bound of share.heartbeat.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.max.session.timeout.ms", Type: TypeInt, Default: "60000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Upper bound of share.session.timeout.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.max.size", Type: TypeInt, Default: "200", Rule: between(1, 1000),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noShareGroups,
-		Doc: "Maximum number of members of a share group.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.min.assignment.interval.ms", Type: TypeInt, Default: "0",
-		Rule: atLeast(0), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Lower bound of share.assignment.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.min.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Lower bound of share.heartbeat.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.min.session.timeout.ms", Type: TypeInt, Default: "45000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noShareGroups,
-		Doc: "Lower bound of share.session.timeout.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.share.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noShareGroups,
-		Doc: "Time without a heartbeat after which a member of a share group is removed.",
 	}),
 	declare(Brokers, Key{
 		Name: "group.streams.acceptable.recovery.lag", Type: TypeLong, Default: "10000",

@@ -9,7 +9,7 @@ var (
 	})}
 	GroupConsumerAssignors = List{declare(Brokers, Key{
 		Name: "group.consumer.assignors", Type: TypeList, Default: "uniform,range",
-		Rule: consumerAssignors, Importance: Medium,
+		Rule: assignorList("uniform", "range"), Importance: Medium,
 		Doc: "Server-side assignors for consumer groups. The first is the default. Custom assignors cannot be loaded.",
 	})}
 	DefaultGroupConsumerHeartbeatIntervalMs = Millis{declare(Brokers, Key{
@@ -129,5 +129,69 @@ var (
 		Name: "offsets.topic.segment.bytes", Type: TypeInt, Default: "104857600", Rule: atLeast(1),
 		Importance: High,
 		Doc:        "Segment size of __consumer_offsets.",
+	})}
+)
+
+// The broker keys of share group membership.
+var (
+	DefaultGroupShareAssignmentIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.assignment.interval.ms", Type: TypeInt, Default: "1000",
+		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
+		Doc: "Minimum interval between assignment updates of a share group.",
+	})}
+	GroupShareAssignors = List{declare(Brokers, Key{
+		Name: "group.share.assignors", Type: TypeList, Default: "simple", Importance: Medium,
+		Rule: assignorList("simple"),
+		Doc:  "Assignor of share groups. Custom assignors cannot be loaded.",
+	})}
+	DefaultGroupShareHeartbeatIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
+		Importance: Medium,
+		Doc:        "Heartbeat interval given to members of share groups.",
+	})}
+	GroupShareInitializeRetryIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.initialize.retry.interval.ms", Type: TypeInt, Default: "30000",
+		Rule: atLeast(1), Internal: true,
+		Doc: "Time after which an unfinished initialization of a share group's state is retried.",
+	})}
+	GroupShareMaxAssignmentIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.max.assignment.interval.ms", Type: TypeInt, Default: "15000",
+		Rule: atLeast(0), Importance: Medium,
+		Doc: "Upper bound of share.assignment.interval.ms.",
+	})}
+	GroupShareMaxHeartbeatIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.max.heartbeat.interval.ms", Type: TypeInt, Default: "15000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Upper bound of share.heartbeat.interval.ms.",
+	})}
+	GroupShareMaxSessionTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "group.share.max.session.timeout.ms", Type: TypeInt, Default: "60000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Upper bound of share.session.timeout.ms.",
+	})}
+	GroupShareMaxSize = Int{declare(Brokers, Key{
+		Name: "group.share.max.size", Type: TypeInt, Default: "200", Rule: between(1, 1000),
+		Importance: Medium,
+		Doc:        "Maximum number of members of a share group.",
+	})}
+	GroupShareMinAssignmentIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.min.assignment.interval.ms", Type: TypeInt, Default: "0",
+		Rule: atLeast(0), Importance: Medium,
+		Doc: "Lower bound of share.assignment.interval.ms.",
+	})}
+	GroupShareMinHeartbeatIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.share.min.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Lower bound of share.heartbeat.interval.ms.",
+	})}
+	GroupShareMinSessionTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "group.share.min.session.timeout.ms", Type: TypeInt, Default: "45000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Lower bound of share.session.timeout.ms.",
+	})}
+	DefaultGroupShareSessionTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "group.share.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
+		Importance: Medium,
+		Doc:        "Time without a heartbeat after which a member of a share group is removed.",
 	})}
 )

@@ -36,15 +36,13 @@ var (
 	GroupShareAssignmentIntervalMs = Millis{declare(Groups, Key{
 		Name: "share.assignment.interval.ms", Type: TypeInt, Default: "1000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.assignment.interval.ms"}},
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Minimum interval between assignment updates of a share group.",
 	})}
 	GroupShareAssignorOffloadEnable = Bool{declare(Groups, Key{
 		Name: "share.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Internal: true,
-		Synonyms: []Synonym{{Name: "group.share.assignor.offload.enable"}}, Status: Unsupported,
-		Reason: noShareGroups,
-		Doc:    "Whether a share group's assignment is computed in the background.",
+		Synonyms: []Synonym{{Name: "group.share.assignor.offload.enable"}}, Status: NotNeeded, Reason: noOffload,
+		Doc: "Whether a share group's assignment is computed in the background.",
 	})}
 	GroupShareAutoOffsetReset = Text{declare(Groups, Key{
 		Name: "share.auto.offset.reset", Type: TypeString, Default: "latest", Rule: offsetReset,
@@ -59,7 +57,6 @@ var (
 	GroupShareHeartbeatIntervalMs = Millis{declare(Groups, Key{
 		Name: "share.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.heartbeat.interval.ms"}},
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Heartbeat interval that the coordinator gives to the members of a share group.",
 	})}
 	GroupShareIsolationLevel = Text{declare(Groups, Key{
@@ -86,7 +83,6 @@ var (
 	GroupShareSessionTimeoutMs = Millis{declare(Groups, Key{
 		Name: "share.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.share.session.timeout.ms"}},
-		Status: Unsupported, Reason: noShareGroups,
 		Doc: "Time without a heartbeat after which a member of a share group is removed.",
 	})}
 	GroupStreamsAcceptableRecoveryLag = Long{declare(Groups, Key{

@@ -32,7 +32,7 @@ listeners=PLAINTEXT://:9092,CONTROLLER://:9093
 node.id=1
 retention.ms=5
 flush.me=1
-group.share.max.size=100
+transaction.two.phase.commit.enable=false
 listener.name.plaintext.max.connections=5
 `)})
 	if err != nil {
@@ -42,7 +42,7 @@ listener.name.plaintext.max.connections=5
 		"process.roles": "embeds Raft", "controller.quorum.voters": "embeds Raft",
 		"controller.listener.names": "embeds Raft",
 		"retention.ms":              "log.retention.ms", "flush.me": "Unknown key",
-		"group.share.max.size":                    "Share groups",
+		"transaction.two.phase.commit.enable":     "Two-phase commit",
 		"listener.name.plaintext.max.connections": "Per-listener configs",
 	}
 	for _, n := range notices {

@@ -180,7 +180,6 @@ func checkCodecs(l Lookup) error {
 // nonEmptyLists are the list keys that must not be empty if they are set.
 var nonEmptyLists = []string{
 	"advertised.listeners", "group.coordinator.rebalance.protocols",
-	"group.share.assignors",
 	"group.streams.assignors", "log.dirs", "process.roles",
 }
 

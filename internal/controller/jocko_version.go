@@ -35,16 +35,24 @@ func requireSecurityRecords(img *metadata.Image) error {
 // nodeWithoutLevel returns a node that is not known to support a level of JockoVersion. Offline nodes count, and so
 // do nodes that replicate the metadata log but have not registered a broker.
 func nodeWithoutLevel(img *metadata.Image, level int16) (id metadata.BrokerID, found bool) {
-	for n := range img.Nodes() {
-		if img.Broker(n.ID) == nil {
-			return n.ID, true
-		}
+	if id, found := unregisteredNode(img); found {
+		return id, true
 	}
 	for b := range img.Brokers() {
 		if !slices.ContainsFunc(b.Features, func(f metadata.SupportedFeature) bool {
 			return f.Name == JockoVersion && f.Max >= level
 		}) {
 			return b.ID, true
+		}
+	}
+	return 0, false
+}
+
+// unregisteredNode returns a node that replicates the metadata log but has not registered a broker.
+func unregisteredNode(img *metadata.Image) (id metadata.BrokerID, found bool) {
+	for n := range img.Nodes() {
+		if img.Broker(n.ID) == nil {
+			return n.ID, true
 		}
 	}
 	return 0, false

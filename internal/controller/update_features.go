@@ -16,6 +16,13 @@ const MetadataVersion = "metadata.version"
 // elrFeature enables eligible leader replicas (KIP-966) at level 1.
 const elrFeature = "eligible.leader.replicas.version"
 
+// These features enable share groups (level 2 adds dead-letter queues) and streams groups. A node that does not
+// support them would skip these groups' records.
+const (
+	shareFeature   = "share.version"
+	streamsFeature = "streams.version"
+)
+
 // A Feature is a supported feature, with its range of levels and the level for a new cluster.
 type Feature struct {
 	Name     string
@@ -23,16 +30,15 @@ type Feature struct {
 	New      int16
 }
 
-// Features lists the supported features, sorted by name. Those of unimplemented coordinators are at level 0
-// (disabled).
+// Features lists the supported features, sorted by name.
 var Features = []Feature{
 	{elrFeature, 0, 1, 1},
 	{"group.version", 0, 1, 1},
 	{JockoVersion, 0, securityLevel, securityLevel},
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
-	{"share.version", 0, 0, 0},
-	{"streams.version", 0, 0, 0},
+	{shareFeature, 0, 2, 2},
+	{streamsFeature, 0, 0, 0},
 	{"transaction.version", 0, 2, 2},
 }
 
@@ -207,7 +213,8 @@ func unsupportedByBrokerReason(img *metadata.Image, u *protocol.UpdateFeaturesRe
 		}
 		return fmt.Sprintf("Invalid update version %d for feature %s. Broker %d %s", level, u.Feature, b.ID, detail)
 	}
-	if id, found := nodeWithoutLevel(img, level); found && u.Feature == JockoVersion && level > img.Feature(u.Feature) {
+	needsAllNodes := u.Feature == JockoVersion || u.Feature == shareFeature || u.Feature == streamsFeature
+	if id, found := unregisteredNode(img); found && needsAllNodes && level > img.Feature(u.Feature) {
 		return fmt.Sprintf("Invalid update version %d for feature %s. Node %d has not registered.", level, u.Feature, id)
 	}
 	return ""

@@ -91,6 +91,7 @@ var mayImport = map[string][]string{
 		"internal/record", "internal/replica",
 	},
 	"internal/coordinator/group": {
+		"internal/coordinator/share",
 		"internal/config", "internal/coordinator", "internal/metadata", "internal/metrics",
 		"internal/protocol", "internal/record",
 	},

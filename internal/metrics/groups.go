@@ -6,6 +6,8 @@ import "sync"
 type Groups struct {
 	Rebalances         Histogram // classic groups: time from the start of a rebalance to the assignment
 	ConsumerRebalances Counter   // consumer groups: group epoch bumps
+	ShareRebalances    Counter   // share groups: group epoch bumps
+	StreamsRebalances  Counter   // streams groups: group epoch bumps
 	HeartbeatsExpired  Counter   // members whose session timed out
 
 	mu      sync.Mutex
@@ -44,6 +46,8 @@ func (m *Metrics) GroupCoordinator(g *Groups, kinds ...GroupKind) {
 	}
 	m.Histogram(GroupRebalance, &g.Rebalances)
 	m.Value(ConsumerRebalances, g.ConsumerRebalances.value)
+	m.Value(ShareRebalances, g.ShareRebalances.value)
+	m.Value(StreamsRebalances, g.StreamsRebalances.value)
 	m.Value(HeartbeatsExpired, g.HeartbeatsExpired.value)
 	m.Collect(g.collect)
 }

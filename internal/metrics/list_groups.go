@@ -15,6 +15,12 @@ var (
 	ConsumerRebalances = groups.counter("jocko_consumer_group_rebalances_total",
 		"kafka.server:type=group-coordinator-metrics,name=consumer-group-rebalance-rate",
 		"Group epoch bumps of consumer groups. Each triggers a new assignment.")
+	ShareRebalances = groups.counter("jocko_share_group_rebalances_total",
+		"kafka.server:type=group-coordinator-metrics,name=share-group-rebalance-rate",
+		"Group epoch bumps of share groups. Each triggers a new assignment.")
+	StreamsRebalances = groups.counter("jocko_streams_group_rebalances_total",
+		"kafka.server:type=group-coordinator-metrics,name=streams-group-rebalance-rate",
+		"Group epoch bumps of streams groups. Each triggers a new assignment.")
 	HeartbeatsExpired = groups.counter("jocko_group_heartbeats_expired_total", "",
 		"Members removed because their session timed out.")
 	OffsetCommits = groups.counter("jocko_offset_commits_total",

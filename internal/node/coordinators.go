@@ -21,7 +21,7 @@ func (n *Node) newGroups() *group.Coordinator {
 		Store: n.store, NewID: n.newID, Now: n.env.Now, Logger: n.env.Logger,
 		Log:     n.internalLog(group.Topic),
 		Config:  n.current.Load,
-		Metrics: counts, Offsets: n.metrics.Offsets(n.lags),
+		Metrics: counts, Offsets: n.metrics.Offsets(n.lags), ShareState: n.shareState,
 	})
 	n.registerLoadMetrics("group", c.Runtime)
 	return c

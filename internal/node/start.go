@@ -198,7 +198,7 @@ func (n *Node) build(comps *components) {
 		Replicas: n.replicas, Dirs: n.dirs,
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
-		ShareCoordinator: n.shares, ShareState: n.shareState,
+		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
 		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,

@@ -35,6 +35,30 @@ func assignorByName(name string) (assignor, bool) {
 // are immutable once published, so an unchanged assignment can be shared.
 type assignment map[protocol.UUID][]int32
 
+// topicPartitions is the layout of all messages and records that list a topic's partitions.
+type topicPartitions = struct {
+	TopicId    protocol.UUID
+	Partitions []int32
+}
+
+func encodeAssignment[P ~topicPartitions](a assignment) []P {
+	out := make([]P, 0, len(a))
+	for _, topic := range sortedTopics(a) {
+		out = append(out, P{topic, a[topic]})
+	}
+	return out
+}
+
+func decodeAssignment[P ~topicPartitions](topics []P) assignment {
+	a := make(assignment, len(topics))
+	for _, t := range topics {
+		if tp := topicPartitions(t); len(tp.Partitions) > 0 {
+			a[tp.TopicId] = sortedPartitions(tp.Partitions)
+		}
+	}
+	return a
+}
+
 // assignorInput is an assignor's view of a group.
 type assignorInput struct {
 	Members []assignorMember // sorted by ID
@@ -53,11 +77,8 @@ type assignorMember struct {
 	Assigned assignment // previous target assignment
 }
 
-// assignorTarget is a member's target assignment. If Changed is false, Assignment is the map from the input.
-type assignorTarget struct {
-	Assignment assignment
-	Changed    bool
-}
+// assignorTarget is a member's target partitions.
+type assignorTarget = memberTarget[assignment]
 
 // assignorTopics numbers a group's subscribed topics so that assignors can use slices instead of maps.
 type assignorTopics struct {

@@ -96,7 +96,7 @@ func (m *StateMachine) joinReplacingGroup(old group, j join) ([]coordinator.Reco
 	if err := m.sh.Check(tombstones); err != nil {
 		return nil, err
 	}
-	if g, ok := old.(*consumerGroup); ok {
+	if g, ok := old.(epochGroup); ok {
 		m.updateGroupMetrics(g, counted{})
 	}
 	records, err := m.joinNewGroup(j)

@@ -139,7 +139,7 @@ func heartbeatUntilStable(b *testing.B, c *Coordinator, group string,
 		wg.Wait()
 		rounds++
 		d := c.ConsumerGroupDescribe(context.Background(), group)
-		if d.GroupState == consumerStable && len(d.Members) == len(members) {
+		if d.GroupState == stateStable && len(d.Members) == len(members) {
 			return rounds
 		}
 	}

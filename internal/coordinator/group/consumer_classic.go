@@ -56,7 +56,7 @@ func (h *heartbeat) downgrades() bool {
 
 // checkClassicJoin returns an error if a classic member cannot join.
 func (m *StateMachine) checkClassicJoin(g *consumerGroup, j join, id string) error {
-	if err := m.checkSize(g, id, orEmpty(j.GroupInstanceId)); err != nil {
+	if err := g.checkSize(m.options, id, orEmpty(j.GroupInstanceId)); err != nil {
 		return err
 	}
 	supported := slices.ContainsFunc(j.Protocols, func(p protocol.JoinGroupRequestProtocol) bool {
@@ -93,7 +93,8 @@ func (m *StateMachine) classicHeartbeat(g *consumerGroup, j join, id string) (*h
 				})
 		}
 	}
-	h := &heartbeat{m: m, g: g, req: rq, img: img, epoch: g.epoch}
+	h := &heartbeat{m: m, g: g, req: rq, img: img}
+	h.epoch = g.epoch
 	h.classic = classicMetadataOf(j.SessionTimeoutMs, j.Protocols)
 	return h, nil
 }
@@ -104,11 +105,9 @@ func (h *heartbeat) joinClassic(unknown bool) error {
 	known := h.g.static(instance)
 	switch {
 	case instance == "" || unknown && known == nil:
-		if h.member = h.g.members[id]; h.member == nil {
-			h.member = newConsumerMember(id)
-		}
+		h.member = h.g.copyOf(id)
 	case unknown:
-		h.replace(known, id)
+		h.g.replace(&h.memberChange, known.id, id)
 	case known == nil:
 		return protocol.ErrUnknownMemberId
 	case known.id != id:
@@ -225,7 +224,7 @@ func (m *StateMachine) syncConsumer(g *consumerGroup, rq *protocol.SyncGroupRequ
 // exists, or the JoinGroup would compute it. A higher group epoch is not enough. While the assignment
 // interval (KIP-1263) delays the next assignment, the member would rejoin in a tight loop.
 func (m *StateMachine) hasNewAssignment(g *consumerGroup, mb *consumerMember) bool {
-	return mb.epoch < g.assignmentEpoch || g.assignmentEpoch < g.epoch && m.mayAssign(g)
+	return mb.epoch < g.assignmentEpoch || g.assignmentEpoch < g.epoch && m.mayAssign(&g.groupEpochs)
 }
 
 func (m *StateMachine) touchClassic(g *consumerGroup, mb *consumerMember) {

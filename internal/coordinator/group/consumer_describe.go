@@ -2,7 +2,6 @@ package group
 
 import (
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/metadata"
@@ -21,7 +20,7 @@ func (c *Coordinator) ConsumerGroupDescribe(ctx context.Context,
 ) protocol.ConsumerGroupDescribeResponseDescribedGroup {
 	d, err := view(ctx, c, group,
 		func(m *StateMachine) (protocol.ConsumerGroupDescribeResponseDescribedGroup, error) {
-			g, err := m.consumer(group)
+			g, err := lookUp[*consumerGroup](m, group, consumerKind)
 			if err != nil {
 				return protocol.ConsumerGroupDescribeResponseDescribedGroup{}, err
 			}
@@ -29,10 +28,7 @@ func (c *Coordinator) ConsumerGroupDescribe(ctx context.Context,
 		})
 	if err != nil {
 		d = newDescribedGroup(group)
-		d.ErrorCode = protocol.CodeOf(err)
-		if text, ok := protocol.TextOf(err); ok {
-			d.ErrorMessage = &text
-		}
+		d.ErrorCode, d.ErrorMessage = errorFields(err)
 	}
 	return d
 }
@@ -49,7 +45,7 @@ func (g *consumerGroup) describe(m *StateMachine) protocol.ConsumerGroupDescribe
 	d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
 	d.AssignorName = g.preferredAssignor(g.votes, m.options.Config())
 	img := m.options.Store.Image()
-	for _, id := range slices.Sorted(maps.Keys(g.members)) {
+	for _, id := range g.memberIDs() {
 		d.Members = append(d.Members, g.members[id].describe(g.target[id], img))
 	}
 	return d

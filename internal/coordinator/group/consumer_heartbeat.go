@@ -33,12 +33,8 @@ func (c *Coordinator) ConsumerGroupHeartbeat(ctx context.Context, cl Client,
 }
 
 func heartbeatError(err error) *protocol.ConsumerGroupHeartbeatResponse {
-	resp := protocol.NewConsumerGroupHeartbeatResponse()
-	resp.ErrorCode, resp.ErrorMessage, resp.MemberId, resp.Assignment = protocol.CodeOf(err), nil,
-		nil, nil
-	if text, ok := protocol.TextOf(err); ok {
-		resp.ErrorMessage = &text
-	}
+	resp := &protocol.ConsumerGroupHeartbeatResponse{}
+	resp.ErrorCode, resp.ErrorMessage = errorFields(err)
 	return resp
 }
 
@@ -105,15 +101,10 @@ type heartbeat struct {
 	// canDescribe is the sender's Client.CanDescribe.
 	canDescribe func(*metadata.Image, string) bool
 
-	member  *consumerMember // before the heartbeat, or newly created
-	updated *consumerMember // after the heartbeat
-	// replaced is the ID of the member whose instance ID, target and partitions are taken over, or "".
-	replaced string
+	memberChange[*consumerMember]
 	upgraded *classicGroup    // classic group being upgraded, or nil
 	classic  *classicMetadata // set if the member uses the classic protocol
-	epoch    int32            // group epoch after this heartbeat
 	regexes  regexUpdate
-	records  []coordinator.Record
 }
 
 // heartbeatConsumer processes a heartbeat. It creates or updates the member, which may bump the group epoch,
@@ -154,73 +145,33 @@ func (h *heartbeat) findGroup() (err error) {
 		h.upgraded = g
 		h.g, h.records, err = h.m.upgrade(g)
 	} else {
-		h.g, h.records, err = h.m.consumerToJoin(h.req.GroupId, h.req.MemberEpoch == 0)
+		h.g, h.records, err = groupToJoin(h.m, h.req.GroupId, consumerKind, h.req.MemberEpoch == 0, newConsumerGroup)
 	}
 	if err != nil {
 		return err
 	}
-	h.epoch = h.g.epoch
-	return h.m.checkSize(h.g, h.req.MemberId, orEmpty(h.req.InstanceId))
-}
-
-// checkSize rejects a new member if the group is full.
-func (m *StateMachine) checkSize(g *consumerGroup, member, instance string) error {
-	limit := config.GroupConsumerMaxSize.In(m.options.Config())
-	if len(g.members) < limit || g.members[member] != nil || instance != "" &&
-		g.static(instance) != nil {
-		return nil
-	}
-	return protocol.Reject(protocol.ErrGroupMaxSizeReached,
-		fmt.Sprintf("The consumer group has reached its maximum capacity of %d members.", limit))
+	return h.g.checkSize(h.m.options, h.req.MemberId, orEmpty(h.req.InstanceId))
 }
 
 // join finds or creates the member.
-func (h *heartbeat) join() (err error) {
+func (h *heartbeat) join() error {
 	id := h.req.MemberId
 	if id == "" {
 		id = h.m.options.NewID().String()
 	}
-	switch {
-	case h.req.InstanceId != nil:
-		return h.joinStatic(id, *h.req.InstanceId)
-	case h.req.MemberEpoch == 0 && h.g.members[id] == nil:
-		h.member = newConsumerMember(id)
-		return nil
-	}
-	if h.member, err = h.g.member(id); err != nil {
-		return err
-	}
-	return h.checkEpoch()
+	return h.g.admit(&h.memberChange, sender{id, h.req.InstanceId, h.req.MemberEpoch}, h.ownsSubset)
 }
 
-// checkEpoch accepts the member's current epoch and epoch 0, which rejoins. It also accepts the previous epoch if
-// the client owns a subset of its assigned partitions, which means the last response was lost.
-func (h *heartbeat) checkEpoch() error {
-	got, known := h.req.MemberEpoch, h.member.epoch
-	word := "smaller"
-	switch {
-	case got == 0 || got == known:
-		return nil
-	case got > known:
-		word = "greater"
-	case got == h.member.previous && h.ownsSubset():
-		return nil
-	}
-	return protocol.Reject(protocol.ErrFencedMemberEpoch,
-		fmt.Sprintf("The consumer group member has a %s member epoch (%d) "+
-			"than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", word, got, known))
-}
-
-func (h *heartbeat) ownsSubset() bool {
+func (h *heartbeat) ownsSubset(m *consumerMember) bool {
 	if h.req.TopicPartitions == nil {
 		return false
 	}
 	for _, tp := range h.req.TopicPartitions {
-		if h.member.assigned[tp.TopicId] == nil {
+		if m.assigned[tp.TopicId] == nil {
 			return false
 		}
 		for _, index := range tp.Partitions {
-			if !h.member.assigned.has(tp.TopicId, index) {
+			if !m.assigned.has(tp.TopicId, index) {
 				return false
 			}
 		}
@@ -228,57 +179,11 @@ func (h *heartbeat) ownsSubset() bool {
 	return true
 }
 
-// joinStatic finds the member for an instance ID. A join with a new member ID replaces a member that left
-// temporarily.
-func (h *heartbeat) joinStatic(id, instance string) error {
-	known := h.g.static(instance)
-	switch {
-	case h.req.MemberEpoch != 0 && known == nil:
-		return protocol.Reject(protocol.ErrUnknownMemberId, "Instance id "+instance+" is unknown.")
-	case h.req.MemberEpoch != 0 && known.id != id:
-		return fencedInstance(id, instance, known)
-	case h.req.MemberEpoch != 0:
-		h.member = known
-		return h.checkEpoch()
-	case known == nil:
-		if h.member = h.g.members[id]; h.member == nil {
-			h.member = newConsumerMember(id)
-		}
-		return nil
-	case known.epoch != leaveStaticEpoch && known.classic == nil:
-		return protocol.Reject(protocol.ErrUnreleasedInstanceId, fmt.Sprintf(
-			"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", id, instance, known.id))
-	}
-	h.replace(known, id)
-	return nil
-}
-
-// replace transfers the state of known to the new member ID.
-func (h *heartbeat) replace(known *consumerMember, id string) {
-	next := *known
-	next.id, next.epoch, next.previous = id, 0, 0
-	h.member, h.replaced = &next, known.id
-	h.records = append(h.records, memberTombstones(h.g.groupID, known.id)...)
-	h.records = append(h.records, memberRecord(h.g.groupID, &next),
-		targetRecord(h.g.groupID, id, h.g.target[known.id]), currentRecord(h.g.groupID, &next))
-}
-
-func fencedInstance(id, instance string, known *consumerMember) error {
-	return protocol.Reject(protocol.ErrFencedInstanceId,
-		fmt.Sprintf("Static member %s with instance id %s was fenced by member %s.", id, instance,
-			known.id))
-}
-
 // reconcile moves the member toward its target assignment, first computing a new target if one is due.
 func (h *heartbeat) reconcile() error {
-	epoch, target := h.g.assignmentEpoch, h.g.targetOf(h.updated)
-	if h.epoch > epoch && h.m.mayAssign(h.g) {
-		own, records, err := h.m.assign(h.g, h.epoch, h.updated, h.replaced, h.img)
-		if err != nil {
-			return err
-		}
-		epoch, target = h.epoch, own
-		h.records = append(h.records, records...)
+	epoch, target, err := h.g.resolveTarget(h.m, &h.memberChange, h.assign)
+	if err != nil {
+		return err
 	}
 	changed := h.regexes.changed || h.namesChanged()
 	if !changed && h.updated.reconciledTo(epoch) {
@@ -302,13 +207,26 @@ func (h *heartbeat) reconcile() error {
 	return nil
 }
 
+// updateSoftState updates timers and other soft state once the heartbeat can no longer be rejected. before is the
+// member prior to reconciliation.
+func (h *heartbeat) updateSoftState(before *consumerMember) {
+	h.g.checkedImage = h.img
+	if h.upgraded != nil {
+		h.m.retireClassic(h.upgraded)
+	}
+	h.m.touch(h.g.groupID, h.updated.id, h.m.sessionTimeout(h.g))
+	if h.updated != before {
+		h.m.scheduleRevocationTimeout(h.g.groupID, &h.updated.baseMember)
+	}
+	h.m.resolveRegexes(h)
+}
+
 // response builds the response. It includes the assignment if that changed, or if the member joined or sent a full
 // request.
 func (h *heartbeat) response() *protocol.ConsumerGroupHeartbeatResponse {
 	resp := &protocol.ConsumerGroupHeartbeatResponse{
 		MemberId: &h.updated.id, MemberEpoch: h.updated.epoch, // safe to alias: members are immutable
-		HeartbeatIntervalMs: int32(config.GroupConsumerHeartbeatIntervalMs.In(
-			h.m.options.groupConfig(h.g.groupID)).Milliseconds()),
+		HeartbeatIntervalMs: h.m.heartbeatIntervalMs(&h.g.groupEpochs),
 	}
 	full := h.req.RebalanceTimeoutMs != -1 && h.req.TopicPartitions != nil &&
 		(h.req.SubscribedTopicNames != nil || h.req.SubscribedTopicRegex != nil)

@@ -13,11 +13,11 @@ import (
 func (m *StateMachine) leaveConsumer(req *protocol.ConsumerGroupHeartbeatRequest,
 	a *coordinator.Response[*protocol.ConsumerGroupHeartbeatResponse],
 ) ([]coordinator.Record, error) {
-	g, err := m.consumer(req.GroupId)
+	g, err := lookUp[*consumerGroup](m, req.GroupId, consumerKind)
 	if err != nil {
 		return nil, err
 	}
-	member, err := g.leaving(req)
+	member, err := g.identify(sender{req.MemberId, req.InstanceId, req.MemberEpoch})
 	if err != nil {
 		return nil, err
 	}
@@ -32,20 +32,8 @@ func (m *StateMachine) leaveConsumer(req *protocol.ConsumerGroupHeartbeatRequest
 	return m.fence(g, member)
 }
 
-// leaving returns the member that is leaving.
-func (g *consumerGroup) leaving(req *protocol.ConsumerGroupHeartbeatRequest) (*consumerMember, error) {
-	if req.InstanceId == nil {
-		return g.member(req.MemberId)
-	}
-	known := g.static(*req.InstanceId)
-	switch {
-	case known == nil:
-		return nil, protocol.Reject(protocol.ErrUnknownMemberId, "Instance id "+*req.InstanceId+
-			" is unknown.")
-	case known.id != req.MemberId:
-		return nil, fencedInstance(req.MemberId, *req.InstanceId, known)
-	}
-	return known, nil
+func (g *consumerGroup) fence(m *StateMachine, member string) ([]coordinator.Record, error) {
+	return m.fence(g, g.members[member])
 }
 
 // fence removes members from the group, downgrading it if all others use the classic protocol. The returned records
@@ -68,14 +56,12 @@ func (m *StateMachine) fence(g *consumerGroup,
 	return records, nil
 }
 
-// removeMembers returns the records that remove members and bump the group epoch, so the next assignment
-// redistributes their partitions. If the group becomes empty, the assignment epoch advances immediately.
+// removeMembers returns the records that remove members and the regexes that only they subscribe to.
 func (m *StateMachine) removeMembers(g *consumerGroup, members []*consumerMember) []coordinator.Record {
 	var records []coordinator.Record
 	regexCounts := maps.Clone(g.regexes)
 	removedRegexes := make(map[string]*resolvedRegex)
 	for _, mb := range members {
-		records = append(records, memberTombstones(g.groupID, mb.id)...)
 		if mb.regex != "" {
 			count(regexCounts, []string{mb.regex}, -1)
 		}
@@ -87,9 +73,5 @@ func (m *StateMachine) removeMembers(g *consumerGroup, members []*consumerMember
 		}
 	}
 	hash := m.topicHashes.hash(g.topicsWith(members, nil, removedRegexes), m.options.Store.Image())
-	records = append(records, consumerGroupRecord(g.groupID, g.epoch+1, hash))
-	if len(members) == len(g.members) {
-		records = append(records, assignmentEpochRecord(g.groupID, g.epoch+1, 0))
-	}
-	return records
+	return g.removalRecords(members, append(records, consumerGroupRecord(g.groupID, g.epoch+1, hash))...)
 }

@@ -9,71 +9,15 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
-// memberState is a member's reconciliation state. The values are persisted.
-type memberState int8
-
-const (
-	stable              memberState = 0 // fully reconciled for its epoch
-	unrevokedPartitions memberState = 1 // must revoke partitions
-	unreleasedPartition memberState = 2 // waits for other members to revoke partitions
-	unknownState        memberState = 127
-)
-
-func (s memberState) String() string {
-	switch s {
-	case stable:
-		return "STABLE"
-	case unrevokedPartitions:
-		return "UNREVOKED_PARTITIONS"
-	case unreleasedPartition:
-		return "UNRELEASED_PARTITIONS"
-	}
-	return "UNKNOWN"
-}
-
-// Member epochs that indicate a member is leaving.
-const (
-	leaveEpoch       = -1
-	leaveStaticEpoch = -2 // will rejoin with the same instance ID
-)
-
-type classicMetadata = protocol.ConsumerGroupMemberMetadataValueClassicMemberMetadata
-
 // consumerMember is a member of a consumer group. It is immutable; updates create a copy.
 type consumerMember struct {
-	id                 string
-	instance           string // "" for a dynamic member
-	rack               string // "" for none
-	clientID           string
-	clientHost         string
-	rebalanceTimeoutMs int32
-	topics             []string // subscribed by name: sorted
-	regex              string   // subscribed regex, "" for none
-	assignor           string   // preferred server assignor, "" for none
-	classic            *classicMetadata
+	baseMember
+	topics   []string // subscribed by name: sorted
+	regex    string   // subscribed regex, "" for none
+	assignor string   // preferred server assignor, "" for none
 
-	epoch    int32
-	previous int32 // previous member epoch
-	state    memberState
 	assigned owned
 	revoking owned // pending revocation
-}
-
-func newConsumerMember(id string) *consumerMember {
-	return &consumerMember{id: id, rebalanceTimeoutMs: -1}
-}
-
-func (m *consumerMember) reconciledTo(epoch int32) bool {
-	return m.state == stable && m.epoch == epoch
-}
-
-// staleEpochError returns the error for a mismatched epoch. The first verb of format receives the epoch's name.
-func (m *consumerMember) staleEpochError(format string, args ...any) error {
-	name, code := "member epoch", protocol.ErrStaleMemberEpoch
-	if m.classic != nil {
-		name, code = "generation id", protocol.ErrIllegalGeneration
-	}
-	return protocol.Reject(code, fmt.Sprintf(format, append([]any{name}, args...)...))
 }
 
 // checkAssigned returns an error unless the member has owned the partition since the given earlier epoch.
@@ -101,14 +45,14 @@ func (m *consumerMember) checkAssigned(topic protocol.UUID, name string, index, 
 // transition returns a copy of the member in the given epoch and state, with its current epoch as the previous one.
 func (m *consumerMember) transition(epoch int32, s memberState, assigned, revoking owned) *consumerMember {
 	next := *m
-	next.previous, next.epoch = m.epoch, epoch
-	next.state, next.assigned, next.revoking = s, assigned, revoking
+	next.advance(epoch, s)
+	next.assigned, next.revoking = assigned, revoking
 	return &next
 }
 
 // sameState reports whether m and o have the same epochs, state and current assignment.
 func (m *consumerMember) sameState(o *consumerMember) bool {
-	return m == o || m.epoch == o.epoch && m.previous == o.previous && m.state == o.state &&
+	return m == o || m.sameEpochs(&o.baseMember) &&
 		m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }
 

@@ -326,7 +326,7 @@ func (g *groupModel) converge() {
 			return true
 		}
 		state := strings.Join(stateOf(s.StateMachine().(*StateMachine), "g"), "\n")
-		if st := cg.state(); st != consumerStable && st != consumerEmpty {
+		if st := cg.state(); st != stateStable && st != stateEmpty {
 			g.fail("the group is not stable in the end:\n%s", state)
 		}
 		g.checkComplete(cg, state)

@@ -32,7 +32,7 @@ func oldMetadataTombstone(g string) coordinator.Record {
 
 func memberRecord(g string, m *consumerMember) coordinator.Record {
 	regex := m.regex
-	return coordinator.New(&protocol.ConsumerGroupMemberMetadataKey{GroupId: g, MemberId: m.id},
+	return coordinator.New(consumerMemberKey(g, m.id),
 		&protocol.ConsumerGroupMemberMetadataValue{
 			InstanceId: orNil(m.instance), RackId: orNil(m.rack), ClientId: m.clientID,
 			ClientHost:           m.clientHost,
@@ -42,11 +42,8 @@ func memberRecord(g string, m *consumerMember) coordinator.Record {
 		})
 }
 
-func memberTombstone(g, member string) coordinator.Record {
-	return coordinator.Tombstone(&protocol.ConsumerGroupMemberMetadataKey{
-		GroupId:  g,
-		MemberId: member,
-	})
+func consumerMemberKey(g, member string) protocol.Record {
+	return &protocol.ConsumerGroupMemberMetadataKey{GroupId: g, MemberId: member}
 }
 
 func assignmentEpochRecord(g string, epoch int32, at int64) coordinator.Record {
@@ -57,47 +54,25 @@ func assignmentEpochRecord(g string, epoch int32, at int64) coordinator.Record {
 		})
 }
 
-func assignmentEpochTombstone(g string) coordinator.Record {
-	return coordinator.Tombstone(&protocol.ConsumerGroupTargetAssignmentMetadataKey{GroupId: g})
-}
-
 func targetRecord(g, member string, a assignment) coordinator.Record {
-	v := &protocol.ConsumerGroupTargetAssignmentMemberValue{}
-	for _, topic := range sortedTopics(a) {
-		v.TopicPartitions = append(v.TopicPartitions,
-			protocol.ConsumerGroupTargetAssignmentMemberValueTopicPartition{
-				TopicId:    topic,
-				Partitions: a[topic],
-			})
-	}
-	return coordinator.New(&protocol.ConsumerGroupTargetAssignmentMemberKey{
-		GroupId:  g,
-		MemberId: member,
-	}, v)
-}
-
-func targetTombstone(g, member string) coordinator.Record {
-	return coordinator.Tombstone(&protocol.ConsumerGroupTargetAssignmentMemberKey{
-		GroupId:  g,
-		MemberId: member,
+	return coordinator.New(consumerTargetKey(g, member), &protocol.ConsumerGroupTargetAssignmentMemberValue{
+		TopicPartitions: encodeAssignment[protocol.ConsumerGroupTargetAssignmentMemberValueTopicPartition](a),
 	})
 }
 
+func consumerTargetKey(g, member string) protocol.Record {
+	return &protocol.ConsumerGroupTargetAssignmentMemberKey{GroupId: g, MemberId: member}
+}
+
 func currentRecord(g string, m *consumerMember) coordinator.Record {
-	return coordinator.New(&protocol.ConsumerGroupCurrentMemberAssignmentKey{
-		GroupId:  g,
-		MemberId: m.id,
-	}, &protocol.ConsumerGroupCurrentMemberAssignmentValue{
+	return coordinator.New(consumerCurrentKey(g, m.id), &protocol.ConsumerGroupCurrentMemberAssignmentValue{
 		MemberEpoch: m.epoch, PreviousMemberEpoch: m.previous, State: int8(m.state),
 		AssignedPartitions: m.assigned.record(), PartitionsPendingRevocation: m.revoking.record(),
 	})
 }
 
-func currentTombstone(g, member string) coordinator.Record {
-	return coordinator.Tombstone(&protocol.ConsumerGroupCurrentMemberAssignmentKey{
-		GroupId:  g,
-		MemberId: member,
-	})
+func consumerCurrentKey(g, member string) protocol.Record {
+	return &protocol.ConsumerGroupCurrentMemberAssignmentKey{GroupId: g, MemberId: member}
 }
 
 func regexRecord(g, expr string, r *resolvedRegex) coordinator.Record {
@@ -116,14 +91,6 @@ func regexTombstone(g, expr string) coordinator.Record {
 		GroupId:           g,
 		RegularExpression: expr,
 	})
-}
-
-// memberTombstones returns a member's tombstones in the order Kafka expects.
-func memberTombstones(g, member string) []coordinator.Record {
-	return []coordinator.Record{
-		currentTombstone(g, member), targetTombstone(g, member),
-		memberTombstone(g, member),
-	}
 }
 
 func (o owned) record() []protocol.ConsumerGroupCurrentMemberAssignmentValueTopicPartitions {

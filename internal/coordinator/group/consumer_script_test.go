@@ -269,10 +269,10 @@ func printCurrent(k, v protocol.Record) string {
 		return fmt.Sprintf("%s current %s none", key.GroupId, key.MemberId)
 	}
 	c := v.(*protocol.ConsumerGroupCurrentMemberAssignmentValue)
-	m := &consumerMember{
+	m := &consumerMember{baseMember: baseMember{
 		epoch: c.MemberEpoch, previous: c.PreviousMemberEpoch,
 		state: memberState(c.State),
-	}
+	}}
 	m.assigned, m.revoking = ownedOf(c.AssignedPartitions, c.MemberEpoch),
 		ownedOf(c.PartitionsPendingRevocation, c.MemberEpoch)
 	return fmt.Sprintf("%s current %s %s", key.GroupId, key.MemberId, showCurrent(m))

@@ -4,58 +4,16 @@ import (
 	"bytes"
 	"slices"
 
-	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
-
-// consumerToJoin returns the group that a member joins and any records that must be written first. A new group is
-// not registered until its first record is replayed.
-func (m *StateMachine) consumerToJoin(id string,
-	create bool,
-) (*consumerGroup, []coordinator.Record, error) {
-	g := m.groups[id]
-	switch {
-	case g == nil && create:
-		return newConsumerGroup(id), nil, nil
-	case g == nil:
-		return nil, nil, protocol.Reject(protocol.ErrGroupIdNotFound, "Consumer group "+id+
-			" not found.")
-	case create && g.kind() == classicKind && g.empty():
-		return newConsumerGroup(id), g.tombstones(), nil
-	}
-	if g, ok := g.(*consumerGroup); ok {
-		return g, nil, nil
-	}
-	return nil, nil, notConsumer(id)
-}
-
-func notConsumer(id string) error {
-	return protocol.Reject(protocol.ErrGroupIdNotFound, "Group "+id+" is not a consumer group.")
-}
-
-// consumer returns a consumer group, or GROUP_ID_NOT_FOUND.
-func (m *StateMachine) consumer(id string) (*consumerGroup, error) {
-	g, err := m.group(id)
-	if err != nil {
-		return nil, err
-	}
-	if g, ok := g.(*consumerGroup); ok {
-		return g, nil
-	}
-	return nil, notConsumer(id)
-}
 
 // update applies the request to the member. Omitted fields keep their values.
 func (h *heartbeat) update(cl Client) error {
 	next := *h.member
-	next.clientID, next.clientHost, next.classic = cl.ID, cl.Host, h.classic
-	setIfPresent(&next.instance, h.req.InstanceId)
-	setIfPresent(&next.rack, h.req.RackId)
+	next.update(cl, h.req.InstanceId, h.req.RackId, h.req.RebalanceTimeoutMs)
+	next.classic = h.classic
 	setIfPresent(&next.assignor, h.req.ServerAssignor)
 	setIfPresent(&next.regex, h.req.SubscribedTopicRegex)
-	if h.req.RebalanceTimeoutMs != -1 {
-		next.rebalanceTimeoutMs = h.req.RebalanceTimeoutMs
-	}
 	if h.req.SubscribedTopicNames != nil {
 		next.topics = sortedNames(h.req.SubscribedTopicNames)
 	}
@@ -81,10 +39,7 @@ func setIfPresent(s *string, v *string) {
 
 // sameMetadata reports whether m and o have the same metadata.
 func (m *consumerMember) sameMetadata(o *consumerMember) bool {
-	return m.instance == o.instance && m.rack == o.rack && m.clientID == o.clientID &&
-		m.clientHost == o.clientHost &&
-		m.rebalanceTimeoutMs == o.rebalanceTimeoutMs && slices.Equal(m.topics, o.topics) &&
-		m.regex == o.regex &&
+	return m.sameClient(&o.baseMember) && slices.Equal(m.topics, o.topics) && m.regex == o.regex &&
 		m.assignor == o.assignor && sameClassic(m.classic, o.classic)
 }
 
@@ -136,11 +91,7 @@ func (h *heartbeat) assignorChanged() bool {
 
 // previousMember returns the group's entry that the updated member replaces, if any.
 func (h *heartbeat) previousMember() []*consumerMember {
-	id := h.member.id
-	if h.replaced != "" {
-		id = h.replaced
-	}
-	if m := h.g.members[id]; m != nil {
+	if m := h.g.members[h.g.storedID(&h.memberChange)]; m != nil {
 		return []*consumerMember{m}
 	}
 	return nil

@@ -93,7 +93,7 @@ func (g *classicGroup) upgradeMember(mb *classicMember,
 		return nil, cannotUpgrade(g.name, "an unsupported custom assignor is in use. "+
 			"Please refer to the documentation or switch to a default assignor before re-attempting the upgrade.")
 	}
-	member := newConsumerMember(mb.id)
+	member := &consumerMember{baseMember: newBaseMember(mb.id)}
 	member.instance, member.rack = orEmpty(mb.instance), orEmpty(s.RackId)
 	member.clientID, member.clientHost, member.rebalanceTimeoutMs = mb.clientID, mb.host,
 		mb.rebalanceMs

@@ -3,6 +3,7 @@ package group
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,6 +32,9 @@ type Options struct {
 	// Offsets counts committed, deleted and expired offsets.
 	Offsets *metrics.Offsets
 
+	// ShareState reaches the share coordinators.
+	ShareState ShareState
+
 	// topicsVersion is the metadata log index of the last known topic creation; when it advances, regexes are
 	// resolved again. It is comparable across brokers, so a group's next coordinator can detect stale regexes. At
 	// startup the creation indexes are unknown, so it starts at the current image's index.
@@ -58,6 +62,11 @@ type Client struct {
 type Coordinator struct {
 	*coordinator.Runtime
 	options *Options
+
+	shareLocks groupLocks
+	// ctx is Run's context. It ends the tasks in background, which only shards start.
+	ctx        context.Context
+	background sync.WaitGroup
 }
 
 // New returns a Coordinator without groups; Run loads them.
@@ -75,6 +84,13 @@ func New(o Options) *Coordinator {
 		Codec:         record.Codec(config.OffsetsTopicCompressionCodec.In(o.Config())),
 	})
 	return c
+}
+
+// Run serves the groups until ctx ends. It returns after all shards and their background tasks have stopped.
+func (c *Coordinator) Run(ctx context.Context) error {
+	c.ctx = ctx
+	defer c.background.Wait()
+	return c.Runtime.Run(ctx)
 }
 
 // updateTopicsVersion advances topicsVersion if delta creates a topic or may change which topics a member can describe.
@@ -117,4 +133,27 @@ func view[T any](ctx context.Context, c *Coordinator, group string, read func(*S
 		}
 		return nil, err
 	})
+}
+
+// update runs an operation whose only result is its error.
+func update(ctx context.Context, c *Coordinator, group string,
+	decide func(*StateMachine) ([]coordinator.Record, error),
+) error {
+	_, err := execute(ctx, c, group,
+		func(m *StateMachine, a *coordinator.Response[struct{}]) ([]coordinator.Record, error) {
+			records, err := decide(m)
+			if err == nil {
+				a.Set(struct{}{})
+			}
+			return records, err
+		})
+	return err
+}
+
+// errorFields returns the error code of a response, and its message if err has one.
+func errorFields(err error) (code int16, message *string) {
+	if text, ok := protocol.TextOf(err); ok {
+		message = &text
+	}
+	return protocol.CodeOf(err), message
 }

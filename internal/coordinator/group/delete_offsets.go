@@ -43,10 +43,10 @@ func (m *StateMachine) deleteOffsets(a *coordinator.Response[[]error], id string
 	return records, nil
 }
 
-// DeleteGroup deletes an empty group and its offsets.
+// DeleteGroup deletes an empty group and its offsets or, for a share group, its state.
 func (c *Coordinator) DeleteGroup(ctx context.Context, id string) error {
-	_, err := execute(ctx, c, id,
-		func(m *StateMachine, a *coordinator.Response[struct{}]) ([]coordinator.Record, error) {
+	isShare, err := execute(ctx, c, id,
+		func(m *StateMachine, a *coordinator.Response[bool]) ([]coordinator.Record, error) {
 			g, err := m.group(id)
 			if err == nil {
 				err = g.checkDelete()
@@ -54,9 +54,15 @@ func (c *Coordinator) DeleteGroup(ctx context.Context, id string) error {
 			if err != nil {
 				return nil, err
 			}
-			a.Set(struct{}{})
+			a.Set(g.kind() == shareKind)
+			if g.kind() == shareKind {
+				return nil, nil
+			}
 			return m.deleteGroup(g), nil
 		})
+	if isShare {
+		return c.deleteShareGroup(ctx, id)
+	}
 	return err
 }
 

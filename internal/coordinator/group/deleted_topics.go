@@ -97,9 +97,13 @@ func (m *StateMachine) purgeDeletedTopics() ([]coordinator.Record, error) {
 }
 
 // purgeGroup returns tombstones for a group's offsets of deleted topics, including pending transactional offsets.
+// For a share group it returns the record that drops these topics.
 func (m *StateMachine) purgeGroup(deleted deletedTopics, id string,
 	limit int,
 ) (records []coordinator.Record, scanned int) {
+	if g, ok := m.groups[id].(*shareGroup); ok {
+		return g.purge(deleted), 1
+	}
 	found := make(map[protocol.TopicPartition]struct{})
 	scan := func(offsets groupOffsets) {
 		for p, o := range offsets {

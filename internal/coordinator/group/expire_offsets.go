@@ -26,7 +26,7 @@ func (m *StateMachine) scheduleExpiry() {
 // scanned.
 func (m *StateMachine) expireOffsets(id string, limit int) (records []coordinator.Record, scanned int) {
 	g := m.groups[id]
-	if g == nil {
+	if g == nil || g.kind() == shareKind { // as in Kafka, share groups do not expire
 		return nil, 0
 	}
 	retention := time.Duration(config.OffsetsRetentionMinutes.In(m.options.Config())) * time.Minute

@@ -5,15 +5,14 @@ import "github.com/travisjeffery/jocko/internal/metrics"
 // Kinds returns every combination of group type and state.
 func Kinds() []metrics.GroupKind {
 	var out []metrics.GroupKind
-	for _, s := range []classicState{
-		classicEmpty, classicPreparing, classicCompleting, classicStable,
-	} {
-		out = append(out, metrics.GroupKind{Type: string(classicKind), State: string(s)})
+	add := func(k kind, states ...string) {
+		for _, s := range states {
+			out = append(out, metrics.GroupKind{Type: string(k), State: s})
+		}
 	}
-	for _, s := range []string{
-		consumerEmpty, consumerAssigning, consumerReconciling, consumerStable,
-	} {
-		out = append(out, metrics.GroupKind{Type: string(consumerKind), State: s})
-	}
+	add(classicKind, string(classicEmpty), string(classicPreparing), string(classicCompleting), string(classicStable))
+	add(consumerKind, stateEmpty, stateAssigning, stateReconciling, stateStable)
+	add(shareKind, stateEmpty, stateStable)
+	add(streamsKind, stateEmpty, stateNotReady, stateAssigning, stateReconciling, stateStable)
 	return out
 }

@@ -79,6 +79,7 @@ type rig struct {
 	stop   func()
 	gather prometheus.Gatherer // of c's metrics
 	store  *metadata.Store
+	shares shareStore
 
 	mu      sync.Mutex
 	output  []string
@@ -94,6 +95,7 @@ func newRig(t *testing.T) *rig {
 		t: t, log: &coordtest.Log{}, config: make(map[string]string),
 		ackedGenerations: make(map[string]int32), epochs: make(map[string]int32),
 	}
+	r.shares.r = r
 	r.store = coordtest.Store(1, metadata.Empty())
 	r.apply(
 		&protocol.TopicRecord{Name: Topic, TopicId: protocol.UUID{1}},
@@ -128,7 +130,7 @@ func (r *rig) coordinator() (*Coordinator, func(), prometheus.Gatherer) {
 		Log:    r.openLog,
 		Config: func() *config.Broker { return config.NewBroker(r.config) },
 		NewID:  r.newID, Now: time.Now, Logger: slog.New(slog.DiscardHandler), Metrics: counts,
-		Offsets: new(metrics.Offsets),
+		Offsets: new(metrics.Offsets), ShareState: &r.shares,
 	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -245,22 +247,26 @@ func (r *rig) noteTombstone(rec *record.Record) {
 }
 
 func printRecord(rec *record.Record) string {
-	typ := int16(binary.BigEndian.Uint16(rec.Key))
-	key, value := new(StateMachine).RecordFor(typ)
+	key, value, err := decodeRecord(rec)
+	if p := printers[key.RecordType()]; p != nil && err == nil {
+		return p(key, value)
+	}
+	return fmt.Sprintf("of type %d (%v)", key.RecordType(), err)
+}
+
+func decodeRecord(rec *record.Record) (key, value protocol.Record, err error) {
+	key, value = new(StateMachine).RecordFor(int16(binary.BigEndian.Uint16(rec.Key)))
 	var d protocol.Decoder
 	d.Reset(rec.Key[2:])
 	_, version := key.Versions()
-	err := key.Decode(&d, version)
+	err = key.Decode(&d, version)
 	if rec.Value == nil {
 		value = nil
 	} else {
 		d.Reset(rec.Value[2:])
 		err = errors.Join(err, value.Decode(&d, int16(binary.BigEndian.Uint16(rec.Value))))
 	}
-	if p := printers[typ]; p != nil && err == nil {
-		return p(key, value)
-	}
-	return fmt.Sprintf("of type %d (%v)", typ, err)
+	return key, value, err
 }
 
 // shard returns the only shard.

@@ -14,7 +14,7 @@ type StateMachine struct {
 	offsets offsets
 	loaded  bool // loading is done; further records come from its own operations
 
-	// Soft state of consumer groups.
+	// Soft state of consumer, share and streams groups.
 	sessions    map[memberKey]*session
 	resolving   map[string]bool // groups whose regular expressions are being resolved
 	topicHashes topicHashes
@@ -31,9 +31,11 @@ type kind string
 const (
 	classicKind  kind = "classic"
 	consumerKind kind = "consumer"
+	shareKind    kind = "share"
+	streamsKind  kind = "streams"
 )
 
-// group is the view of a classic or consumer group used by the offset code and the APIs common to both. Its methods
+// group is the view of a group of any kind used by the offset code and the APIs common to all. Its methods
 // do not modify persisted state.
 type group interface {
 	id() string
@@ -103,7 +105,7 @@ func (m *StateMachine) RecordFor(keyType int16) (key, value protocol.Record) {
 		return new(protocol.ConsumerGroupRegularExpressionKey),
 			new(protocol.ConsumerGroupRegularExpressionValue)
 	}
-	return nil, nil
+	return shareRecordFor(keyType)
 }
 
 // Replay implements coordinator.StateMachine.
@@ -116,7 +118,7 @@ func (m *StateMachine) Replay(at coordinator.Position, key, value protocol.Recor
 		v, _ := value.(*protocol.GroupMetadataValue)
 		m.replayClassic(k, v)
 	default:
-		m.replayConsumer(key, value)
+		m.replayEpochGroup(key, value)
 	}
 }
 
@@ -129,7 +131,7 @@ func (m *StateMachine) EndTxn(at coordinator.Position, commit bool) {
 func (m *StateMachine) Loaded() {
 	m.loaded = true
 	m.onClassicLoaded()
-	m.onConsumerLoaded()
+	m.onEpochGroupsLoaded()
 	m.scheduleExpiry()
 	// Topics may have been deleted during loading, or before the previous state machine was discarded.
 	if len(m.options.deleted.pending(m.sh.Index)) > 0 {
@@ -140,7 +142,7 @@ func (m *StateMachine) Loaded() {
 // Unloaded implements coordinator.StateMachine.
 func (m *StateMachine) Unloaded() {
 	m.onClassicUnloaded()
-	m.onConsumerUnloaded()
+	m.onEpochGroupsUnloaded()
 }
 
 // group returns a group, or GROUP_ID_NOT_FOUND.

@@ -3,14 +3,13 @@ package group
 import (
 	"time"
 
-	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/coordinator"
 )
 
-// Per-member timer kinds of consumer groups.
+// Per-member timer kinds of consumer, share and streams groups.
 const (
-	consumerSessionTimer   = "consumer session"
-	consumerRebalanceTimer = "consumer rebalance"
+	memberSessionTimer   = "member session"
+	memberRebalanceTimer = "member rebalance"
 )
 
 // memberKey identifies a member of a group.
@@ -23,22 +22,8 @@ type session struct {
 	firesAt  time.Time
 }
 
-// updateSoftState updates timers and other soft state once the heartbeat can no longer be rejected. before is the
-// member prior to reconciliation.
-func (h *heartbeat) updateSoftState(before *consumerMember) {
-	h.g.checkedImage = h.img
-	if h.upgraded != nil {
-		h.m.retireClassic(h.upgraded)
-	}
-	h.m.touch(h.g.groupID, h.updated.id, h.m.sessionTimeout(h.g.groupID))
-	if h.updated != before {
-		h.m.scheduleRevocationTimeout(h.g.groupID, h.updated)
-	}
-	h.m.resolveRegexes(h)
-}
-
-func (m *StateMachine) sessionTimeout(group string) time.Duration {
-	return config.GroupConsumerSessionTimeoutMs.In(m.options.groupConfig(group))
+func (m *StateMachine) sessionTimeout(g epochGroup) time.Duration {
+	return g.epochs().typ.sessionTimeout.In(m.options.groupConfig(g.id()))
 }
 
 // touch renews a member's session.
@@ -57,7 +42,7 @@ func (m *StateMachine) touch(group, member string, timeout time.Duration) {
 
 func (m *StateMachine) armSession(key memberKey, s *session, d time.Duration) {
 	s.firesAt = time.Now().Add(d)
-	m.sh.After(coordinator.TimerKey{Kind: consumerSessionTimer, ID: key.group, Sub: key.member},
+	m.sh.After(coordinator.TimerKey{Kind: memberSessionTimer, ID: key.group, Sub: key.member},
 		d, func() ([]coordinator.Record, error) {
 			if remaining := time.Until(s.deadline); remaining > 0 {
 				m.armSession(key, s, remaining)
@@ -70,40 +55,40 @@ func (m *StateMachine) armSession(key memberKey, s *session, d time.Duration) {
 // expire fences a member whose session timed out.
 func (m *StateMachine) expire(key memberKey) ([]coordinator.Record, error) {
 	delete(m.sessions, key)
-	g, ok := m.groups[key.group].(*consumerGroup)
-	if !ok || g.members[key.member] == nil {
+	g, ok := m.groups[key.group].(epochGroup)
+	if !ok || g.baseMember(key.member) == nil {
 		return nil, nil
 	}
-	records, err := m.fence(g, g.members[key.member])
+	records, err := g.fence(m, key.member)
 	if err == nil {
 		m.options.Metrics.HeartbeatsExpired.Add(1)
 	}
 	if err != nil { // retry later
-		m.touch(key.group, key.member, m.sessionTimeout(key.group))
+		m.touch(key.group, key.member, m.sessionTimeout(g))
 	}
 	return records, err
 }
 
 // scheduleRevocationTimeout fences a member that does not revoke its partitions within its rebalance timeout. It
 // cancels the timer if there is nothing to revoke.
-func (m *StateMachine) scheduleRevocationTimeout(group string, mb *consumerMember) {
-	key := coordinator.TimerKey{Kind: consumerRebalanceTimer, ID: group, Sub: mb.id}
+func (m *StateMachine) scheduleRevocationTimeout(group string, mb *baseMember) {
+	key := coordinator.TimerKey{Kind: memberRebalanceTimer, ID: group, Sub: mb.id}
 	if mb.state != unrevokedPartitions {
 		m.sh.Cancel(key)
 		return
 	}
 	m.sh.After(key, time.Duration(mb.rebalanceTimeoutMs)*time.Millisecond,
 		func() ([]coordinator.Record, error) {
-			g, ok := m.groups[group].(*consumerGroup)
+			g, ok := m.groups[group].(epochGroup)
 			if !ok {
 				return nil, nil
 			}
-			if current := g.members[mb.id]; current == nil || current.epoch != mb.epoch {
+			if current := g.baseMember(mb.id); current == nil || current.epoch != mb.epoch {
 				return nil, nil
 			}
-			records, err := m.fence(g, g.members[mb.id])
+			records, err := g.fence(m, mb.id)
 			if err != nil { // retry later
-				m.scheduleRevocationTimeout(group, g.members[mb.id])
+				m.scheduleRevocationTimeout(group, g.baseMember(mb.id))
 			}
 			return records, err
 		})
@@ -114,23 +99,23 @@ func (m *StateMachine) endSession(group, member string) {
 	key := memberKey{group, member}
 	if m.sessions[key] != nil {
 		delete(m.sessions, key)
-		m.sh.Cancel(coordinator.TimerKey{Kind: consumerSessionTimer, ID: group, Sub: member})
+		m.sh.Cancel(coordinator.TimerKey{Kind: memberSessionTimer, ID: group, Sub: member})
 	}
-	for _, kind := range [...]string{consumerRebalanceTimer, consumerJoinTimer, consumerSyncTimer} {
+	for _, kind := range [...]string{memberRebalanceTimer, consumerJoinTimer, consumerSyncTimer} {
 		m.sh.Cancel(coordinator.TimerKey{Kind: kind, ID: group, Sub: member})
 	}
 }
 
-// onConsumerLoaded starts a new session for every member.
-func (m *StateMachine) onConsumerLoaded() {
+// onEpochGroupsLoaded starts a new session for every member.
+func (m *StateMachine) onEpochGroupsLoaded() {
 	for id, g := range m.groups {
-		g, ok := g.(*consumerGroup)
+		g, ok := g.(epochGroup)
 		if !ok {
 			continue
 		}
-		m.updateGroupMetrics(g, g.count())
-		for _, mb := range g.members {
-			timeout := m.sessionTimeout(id)
+		m.updateGroupMetrics(g, counted{g.state(), g.size()})
+		for mb := range g.baseMembers() {
+			timeout := m.sessionTimeout(g)
 			if mb.classic != nil {
 				timeout = time.Duration(mb.classic.SessionTimeoutMs) * time.Millisecond
 			}

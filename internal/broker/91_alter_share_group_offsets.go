@@ -1,0 +1,62 @@
+package broker
+
+import (
+	"context"
+
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// AlterShareGroupOffsets (key 91, KIP-932)
+//
+//   - Sets the start offsets of an empty share group, which is created if necessary, and discards the delivery state
+//     of these partitions. A group with members returns NON_EMPTY_GROUP.
+//   - Returns UNSUPPORTED_VERSION if share.version is 0.
+func (b *Broker) alterShareGroupOffsets(ctx context.Context, rq *Request,
+	m *protocol.AlterShareGroupOffsetsRequest,
+) *protocol.AlterShareGroupOffsetsResponse {
+	resp := &protocol.AlterShareGroupOffsetsResponse{}
+	err := checkShareGroup(rq, toReadGroup, m.GroupId)
+	if err == nil && m.GroupId == "" {
+		err = protocol.ErrInvalidGroupId
+	}
+	if err == nil {
+		resp.Responses, err = b.alterShareOffsets(ctx, rq, m)
+	}
+	resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
+	return resp
+}
+
+func (b *Broker) alterShareOffsets(ctx context.Context, rq *Request,
+	m *protocol.AlterShareGroupOffsetsRequest,
+) ([]protocol.AlterShareGroupOffsetsResponseTopic, error) {
+	out := make([]protocol.AlterShareGroupOffsetsResponseTopic, len(m.Topics))
+	var offsets []*group.ShareOffset
+	var results []*protocol.AlterShareGroupOffsetsResponsePartition // by offset
+	for i, t := range m.Topics {
+		out[i].TopicName = t.TopicName
+		out[i].Partitions = make([]protocol.AlterShareGroupOffsetsResponsePartition, len(t.Partitions))
+		denied, topic := rq.check(toReadTopic, t.TopicName), rq.Image.Topic(t.TopicName)
+		if denied == nil && topic != nil {
+			out[i].TopicId = topic.ID
+		}
+		for j, p := range t.Partitions {
+			result, err := &out[i].Partitions[j], denied
+			if err == nil && (topic == nil || p.PartitionIndex < 0 || int(p.PartitionIndex) >= len(topic.Partitions)) {
+				err = protocol.ErrUnknownTopicOrPartition
+			}
+			result.PartitionIndex = p.PartitionIndex
+			if result.ErrorCode, result.ErrorMessage = protocol.CodeAndText(err); err == nil {
+				offsets = append(offsets, &group.ShareOffset{TopicID: topic.ID, Partition: p.PartitionIndex, Offset: p.StartOffset})
+				results = append(results, result)
+			}
+		}
+	}
+	if err := b.Groups.AlterShareOffsets(ctx, m.GroupId, offsets); err != nil {
+		return nil, err
+	}
+	for i, o := range offsets {
+		results[i].ErrorCode, results[i].ErrorMessage = protocol.CodeAndText(o.Err)
+	}
+	return out, nil
+}

@@ -1,0 +1,98 @@
+package group
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// shareGroup is the membership of a share group (KIP-932). Several members may be assigned the same partition, so
+// nothing is revoked before it is reassigned. The share coordinator stores the group's progress; it has no committed
+// offsets.
+type shareGroup struct {
+	membership[shareMember, *shareMember, assignment]
+	topics     map[string]int // number of members subscribed to each topic
+	partitions sharePartitions
+}
+
+// shareMember is a member of a share group. It is immutable; updates create a copy.
+type shareMember struct {
+	baseMember
+	topics   []string // sorted
+	assigned assignment
+}
+
+var shareGroupType = groupType{
+	kind:           shareKind,
+	sessionTimeout: config.GroupShareSessionTimeoutMs, heartbeatInterval: config.GroupShareHeartbeatIntervalMs,
+	assignmentInterval: config.GroupShareAssignmentIntervalMs, maxSize: config.GroupShareMaxSize,
+	memberKey: shareMemberKey, targetKey: shareTargetKey, currentKey: shareCurrentKey,
+	assignmentEpochRecord: shareAssignmentEpochRecord,
+}
+
+var shareEncoder = memberEncoder[*shareMember, assignment]{shareMemberRecord, shareCurrentRecord, shareTargetRecord}
+
+func newShareGroup(id string) *shareGroup {
+	g := &shareGroup{topics: make(map[string]int)}
+	g.init(id, &shareGroupType, &shareEncoder, func(m *shareMember, delta int) { count(g.topics, m.topics, delta) })
+	return g
+}
+
+func (g *shareGroup) state() string {
+	if g.empty() {
+		return stateEmpty
+	}
+	return stateStable
+}
+
+func (g *shareGroup) checkCommit(committer) (partitionCheck, error) { return nil, g.noOffsetsError() }
+func (g *shareGroup) checkFetch(*string, int32) error               { return g.noOffsetsError() }
+func (g *shareGroup) checkOffsetDelete() error                      { return g.noOffsetsError() }
+func (g *shareGroup) subscribed(topic string) bool                  { return g.topics[topic] > 0 }
+
+func (g *shareGroup) noOffsetsError() error {
+	return protocol.Reject(protocol.ErrGroupIdNotFound, fmt.Sprintf("Group %s is not a consumer group.", g.groupID))
+}
+
+func (g *shareGroup) tombstones() []coordinator.Record {
+	return append(g.membershipTombstones(g.memberIDs()),
+		coordinator.Tombstone(&protocol.ShareGroupStatePartitionMetadataKey{GroupId: g.groupID}),
+		coordinator.Tombstone(&protocol.ShareGroupMetadataKey{GroupId: g.groupID}))
+}
+
+func (g *shareGroup) fence(m *StateMachine, member string) ([]coordinator.Record, error) {
+	leaving := g.members[member]
+	hash := m.topicHashes.hash(g.topicsWith(leaving.topics, nil), m.options.Store.Image())
+	records := g.removalRecords([]*shareMember{leaving}, shareGroupRecord(g.groupID, g.epoch+1, hash))
+	return records, m.sh.Check(records)
+}
+
+// ShareGroupDescribe describes a share group.
+func (c *Coordinator) ShareGroupDescribe(ctx context.Context,
+	id string,
+) (protocol.ShareGroupDescribeResponseDescribedGroup, error) {
+	return view(ctx, c, id, func(m *StateMachine) (d protocol.ShareGroupDescribeResponseDescribedGroup, err error) {
+		g, err := lookUp[*shareGroup](m, id, shareKind)
+		if err != nil {
+			return d, err
+		}
+		d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
+		d.AssignorName = config.ShareAssignor(m.options.Config())
+		for _, id := range g.memberIDs() {
+			mb := g.members[id]
+			out := protocol.ShareGroupDescribeResponseMember{
+				MemberId: id, RackId: orNil(mb.rack), MemberEpoch: mb.epoch, ClientId: mb.clientID,
+				ClientHost: mb.clientHost, SubscribedTopicNames: mb.topics,
+			}
+			for _, tp := range describeAssignment(mb.assigned, m.options.Store.Image()).TopicPartitions {
+				out.Assignment.TopicPartitions = append(out.Assignment.TopicPartitions,
+					protocol.ShareGroupDescribeResponseTopicPartitions(tp))
+			}
+			d.Members = append(d.Members, out)
+		}
+		return d, nil
+	})
+}

@@ -1,0 +1,159 @@
+package group
+
+import (
+	"context"
+
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// SharePartitions returns the initialized partitions of a share group by topic ID, in ascending order. The caller
+// must not modify the result. An unknown group, or one of another kind, has none.
+func (c *Coordinator) SharePartitions(ctx context.Context, id string) (map[protocol.UUID][]int32, error) {
+	return view(ctx, c, id, func(m *StateMachine) (map[protocol.UUID][]int32, error) {
+		if g, ok := m.groups[id].(*shareGroup); ok {
+			return g.partitions.initialized, nil
+		}
+		return nil, nil
+	})
+}
+
+// ShareOffset is a new start offset for a share group's partition, and the result of setting it.
+type ShareOffset struct {
+	TopicID   protocol.UUID
+	Partition int32
+	Offset    int64
+	Err       error
+}
+
+// AlterShareOffsets sets start offsets of an empty share group, which it creates if necessary, and discards the
+// delivery state of these partitions. It sets each offset's Err. The result is an error that fails the whole request.
+func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets []*ShareOffset) error {
+	if err := c.shareLocks.lock(ctx, id); err != nil {
+		return err
+	}
+	defer c.shareLocks.unlock(id)
+	entries, err := c.changeSharePartitions(ctx, id, true,
+		func(g *shareGroup, next sharePartitions, img *metadata.Image) (entries []share.Entry, _ error) {
+			if err := g.checkDelete(); err != nil {
+				return nil, err
+			}
+			partitions := make(map[*metadata.Topic][]int32)
+			for _, o := range offsets {
+				entries = g.appendEntries(entries, o.TopicID, []int32{o.Partition}, o.Offset)
+				if t := img.TopicByID(o.TopicID); t != nil && o.Partition >= 0 && int(o.Partition) < len(t.Partitions) {
+					partitions[t] = append(partitions[t], o.Partition)
+				}
+			}
+			for t, indexes := range partitions {
+				next.beginInitialization(t, indexes)
+			}
+			return entries, nil
+		})
+	if err != nil || len(entries) == 0 {
+		return err
+	}
+	c.options.ShareState.Initialize(ctx, entries)
+	for i, o := range offsets {
+		o.Err = entries[i].Err
+	}
+	return c.completeInitialization(ctx, id, entries)
+}
+
+// DeleteShareOffsets deletes an empty share group's state for the given topics and returns the errors by topic. The
+// second result is an error that fails the whole request.
+func (c *Coordinator) DeleteShareOffsets(ctx context.Context, id string,
+	topics []protocol.UUID,
+) (map[protocol.UUID]error, error) {
+	if err := c.shareLocks.lock(ctx, id); err != nil {
+		return nil, err
+	}
+	defer c.shareLocks.unlock(id)
+	errs, err := c.deleteShareState(ctx, id, func(sharePartitions) []protocol.UUID { return topics })
+	if err != nil {
+		return nil, err
+	}
+	_, err = c.changeSharePartitions(ctx, id, false,
+		func(_ *shareGroup, next sharePartitions, _ *metadata.Image) ([]share.Entry, error) {
+			for topic, err := range errs {
+				if err == nil {
+					next.drop(topic)
+				}
+			}
+			return nil, nil
+		})
+	if err != nil {
+		return nil, err
+	}
+	out := make(map[protocol.UUID]error)
+	for _, topic := range topics {
+		var found bool
+		if out[topic], found = errs[topic]; !found {
+			out[topic] = protocol.Reject(protocol.ErrUnknownTopicOrPartition, "There is no offset information to delete.")
+		}
+	}
+	return out, nil
+}
+
+// deleteShareState marks the selected topics of an empty share group as deleting and deletes their state. The result
+// has an entry, nil on success, for each of them that the group knew. The caller must hold the group's lock.
+func (c *Coordinator) deleteShareState(ctx context.Context, id string,
+	selectTopics func(sharePartitions) []protocol.UUID,
+) (map[protocol.UUID]error, error) {
+	entries, err := c.changeSharePartitions(ctx, id, false,
+		func(g *shareGroup, next sharePartitions, img *metadata.Image) (entries []share.Entry, _ error) {
+			if err := g.checkDelete(); err != nil {
+				return nil, err
+			}
+			seen := make(map[protocol.UUID]bool)
+			for _, topic := range selectTopics(next) {
+				if next.has(topic) && !seen[topic] {
+					seen[topic] = true
+					next.beginDeletion(topic)
+					entries = g.appendEntries(entries, topic, allPartitions(img.TopicByID(topic)), 0)
+				}
+			}
+			return entries, nil
+		})
+	if err != nil || len(entries) == 0 {
+		return nil, err
+	}
+	c.options.ShareState.Delete(ctx, entries)
+	errs := make(map[protocol.UUID]error)
+	for _, e := range entries {
+		if errs[e.TopicID] == nil {
+			errs[e.TopicID] = e.Err
+		}
+	}
+	return errs, nil
+}
+
+// deleteShareGroup deletes an empty share group's state and then the group. After a failure the group remains, and a
+// retry continues the deletion.
+func (c *Coordinator) deleteShareGroup(ctx context.Context, id string) error {
+	if err := c.shareLocks.lock(ctx, id); err != nil {
+		return err
+	}
+	defer c.shareLocks.unlock(id)
+	errs, err := c.deleteShareState(ctx, id, func(s sharePartitions) []protocol.UUID { return sortedTopics(s.names) })
+	if err != nil {
+		return err
+	}
+	for _, topic := range sortedTopics(errs) {
+		if errs[topic] != nil {
+			return errs[topic]
+		}
+	}
+	return update(ctx, c, id, func(m *StateMachine) ([]coordinator.Record, error) {
+		g, err := lookUp[*shareGroup](m, id, shareKind)
+		if err == nil {
+			err = g.checkDelete()
+		}
+		if err != nil {
+			return nil, err
+		}
+		return g.tombstones(), nil
+	})
+}

@@ -1,0 +1,148 @@
+package group
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// sharePartitions tracks the partitions for which the share coordinator may hold state of a group. A partition is
+// recorded before its state is created and until that is deleted, so an interrupted operation leaves no orphaned
+// state. Modify only a clone.
+type sharePartitions struct {
+	initializing assignment
+	initialized  assignment               // these may be assigned
+	deleting     map[protocol.UUID]bool   // topics
+	names        map[protocol.UUID]string // of the topics above
+}
+
+func decodeSharePartitions(v *protocol.ShareGroupStatePartitionMetadataValue) sharePartitions {
+	s := sharePartitions{}.clone()
+	if v == nil {
+		return s
+	}
+	for _, t := range v.InitializingTopics {
+		s.initializing.add(t.TopicId, t.Partitions)
+		s.names[t.TopicId] = t.TopicName
+	}
+	for _, t := range v.InitializedTopics {
+		s.initialized.add(t.TopicId, t.Partitions)
+		s.names[t.TopicId] = t.TopicName
+	}
+	for _, t := range v.DeletingTopics {
+		s.deleting[t.TopicId], s.names[t.TopicId] = true, t.TopicName
+	}
+	return s
+}
+
+func (s sharePartitions) record(group string) coordinator.Record {
+	encode := func(a assignment) (out []protocol.ShareGroupStatePartitionMetadataValueTopicPartitionsInfo) {
+		for _, id := range sortedTopics(a) {
+			out = append(out, protocol.ShareGroupStatePartitionMetadataValueTopicPartitionsInfo{
+				TopicId: id, TopicName: s.names[id], Partitions: a[id],
+			})
+		}
+		return out
+	}
+	v := &protocol.ShareGroupStatePartitionMetadataValue{
+		InitializingTopics: encode(s.initializing), InitializedTopics: encode(s.initialized),
+	}
+	for _, id := range sortedTopics(s.deleting) {
+		v.DeletingTopics = append(v.DeletingTopics,
+			protocol.ShareGroupStatePartitionMetadataValueTopicInfo{TopicId: id, TopicName: s.names[id]})
+	}
+	return coordinator.New(&protocol.ShareGroupStatePartitionMetadataKey{GroupId: group}, v)
+}
+
+func (s sharePartitions) clone() sharePartitions {
+	next := sharePartitions{
+		make(assignment), make(assignment), make(map[protocol.UUID]bool), make(map[protocol.UUID]string),
+	}
+	maps.Copy(next.initializing, s.initializing)
+	maps.Copy(next.initialized, s.initialized)
+	maps.Copy(next.deleting, s.deleting)
+	maps.Copy(next.names, s.names)
+	return next
+}
+
+func (s sharePartitions) has(topic protocol.UUID) bool {
+	_, ok := s.names[topic]
+	return ok
+}
+
+func (s sharePartitions) beginInitialization(t *metadata.Topic, partitions []int32) {
+	s.initializing.add(t.ID, partitions)
+	s.names[t.ID] = t.Name
+	delete(s.deleting, t.ID)
+}
+
+// completeInitialization ignores a topic that was deleted in the meantime.
+func (s sharePartitions) completeInitialization(topic protocol.UUID, partitions []int32) {
+	if !s.has(topic) {
+		return
+	}
+	s.initialized.add(topic, partitions)
+	rest := without(s.initializing[topic], s.initialized[topic])
+	delete(s.initializing, topic)
+	s.initializing.add(topic, rest)
+}
+
+func (s sharePartitions) beginDeletion(topic protocol.UUID) {
+	delete(s.initializing, topic)
+	delete(s.initialized, topic)
+	s.deleting[topic] = true
+}
+
+func (s sharePartitions) drop(topic protocol.UUID) {
+	delete(s.initializing, topic)
+	delete(s.initialized, topic)
+	delete(s.deleting, topic)
+	delete(s.names, topic)
+}
+
+// add adds partitions, in any order, to a topic. It does not modify the topic's previous slice.
+func (a assignment) add(topic protocol.UUID, partitions []int32) {
+	if len(partitions) > 0 {
+		all := slices.Concat(a[topic], partitions)
+		slices.Sort(all)
+		a[topic] = slices.Compact(all)
+	}
+}
+
+// without returns the partitions that are not in sorted.
+func without(partitions, sorted []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(partitions), func(p int32) bool {
+		_, found := slices.BinarySearch(sorted, p)
+		return found
+	})
+}
+
+// allPartitions returns the indexes of a topic's partitions.
+func allPartitions(t *metadata.Topic) []int32 {
+	out := make([]int32, len(t.Partitions))
+	for i := range out {
+		out[i] = int32(i)
+	}
+	return out
+}
+
+// purge returns the record that drops deleted topics, if the group has any. The share coordinator deletes their
+// state on its own.
+func (g *shareGroup) purge(deleted deletedTopics) []coordinator.Record {
+	next := g.partitions.clone()
+	for id := range deleted {
+		next.drop(id)
+	}
+	if len(next.names) == len(g.partitions.names) {
+		return nil
+	}
+	return []coordinator.Record{next.record(g.groupID)}
+}
+
+func (s sharePartitions) equal(o sharePartitions) bool {
+	return sameAssignment(s.initializing, o.initializing) && sameAssignment(s.initialized, o.initialized) &&
+		maps.Equal(s.deleting, o.deleting)
+}
