@@ -74,6 +74,8 @@ func startCoordinators(t *testing.T, name string, kind brokers.Kind) *side {
 		"offsets.topic.num.partitions":                                "3",
 		"transaction.state.log.num.partitions":                        "3",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
+		"group.share.min.record.lock.duration.ms":                     "1000",
+		"share.coordinator.state.topic.num.partitions":                "3",
 		"auto.create.topics.enable":                                   "false",
 	})
 }
@@ -85,11 +87,11 @@ func (d *differential) findCoordinators() {
 			s: s, apis: d.apis, name: "first", rnd: rand.New(rand.NewPCG(0, 0)),
 			aliases: newIDAliases(),
 		}
-		for kind := range int8(2) {
+		for kind := range int8(3) {
 			req := kmsg.NewPtrFindCoordinatorRequest()
-			req.SetVersion(3)
-			req.CoordinatorKey, req.CoordinatorType = "first", kind
-			for tries := 0; request[*kmsg.FindCoordinatorResponse](p, req).ErrorCode != 0 &&
+			req.SetVersion(6)
+			req.CoordinatorKeys, req.CoordinatorType = []string{"first:AAAAAAAAAAAAAAAAAAAAAQ:0"}, kind
+			for tries := 0; request[*kmsg.FindCoordinatorResponse](p, req).Coordinators[0].ErrorCode != 0 &&
 				tries < 5; tries++ {
 				continue
 			}
@@ -122,11 +124,11 @@ func (s scenario) isSerial() bool { return strings.HasPrefix(s.name, "txn-") }
 
 func (c *coordinatorTest) scenarios() []scenario {
 	all := slices.Concat(classicScenarios, offsetScenarios, consumerScenarios, transactionScenarios,
-		groupScenarios, randomScenarios)
+		groupScenarios, randomScenarios, shareDeliveryScenarios)
 	if *differentialOnly == "" {
 		return all
 	}
-	all = slices.DeleteFunc(all, func(s scenario) bool { return s.name != *differentialOnly })
+	all = slices.DeleteFunc(all, func(s scenario) bool { return !strings.Contains(s.name, *differentialOnly) })
 	if len(all) == 0 {
 		c.t.Skipf("unknown scenario %q", *differentialOnly)
 	}
@@ -255,7 +257,7 @@ func (c *coordinatorTest) checkCoverage() {
 	if *differentialOnly != "" {
 		return
 	}
-	for _, key := range coordinatorAPIs {
+	for _, key := range slices.Concat(coordinatorAPIs, shareDeliveryAPIs) {
 		total := 0
 		for v := c.apis[key][0]; v <= c.apis[key][1]; v++ {
 			if c.sentByVersion[version{key, v}] == 0 {

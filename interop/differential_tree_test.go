@@ -191,7 +191,7 @@ func (n normalizer) id(id [16]byte) any {
 }
 
 func (n normalizer) bytes(p []byte, name string) any {
-	if name != "RecordBatches" {
+	if name != "RecordBatches" && name != "Records" {
 		if n.aliases != nil && name == "MemberAssignment" {
 			p = sortedAssignment(p)
 		}

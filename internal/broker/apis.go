@@ -21,8 +21,8 @@ type api struct {
 	// handle serves a request after all earlier requests on the connection have completed. An error closes the
 	// connection.
 	handle func(context.Context, *Broker, *Request) (protocol.Message, error)
-	// overlapping starts a request that may wait concurrently with later requests. Only Produce and Fetch use it
-	// (decision 0001).
+	// overlapping starts a request that may wait concurrently with later requests. Only Produce, Fetch and
+	// ShareFetch use it (decision 0001).
 	overlapping func(*Broker, *Request) (server.Finish, error)
 
 	auth access // permissions that the handler checks; the API is not served without it
@@ -341,6 +341,15 @@ func table() []api {
 			key: protocol.ShareGroupDescribe, min: 1, minServed: 1, max: 1,
 			handle: handlerFor((*Broker).shareGroupDescribe),
 			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.ShareFetch, min: 1, minServed: 1, max: 2, overlapping: (*Broker).shareFetch,
+			auth: requires(toReadGroup, toReadTopic),
+		},
+		{
+			key: protocol.ShareAcknowledge, min: 1, minServed: 1, max: 2,
+			handle: handlerFor((*Broker).shareAcknowledge),
+			auth:   requires(toReadGroup, toReadTopic),
 		},
 		{
 			key: protocol.AddRaftVoter, min: 0, minServed: 0, max: 1,

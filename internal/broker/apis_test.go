@@ -28,7 +28,6 @@ func init() {
 			unserved[k] = reason
 		}
 	}
-	exclude("not supported: requires share groups", protocol.ShareFetch, protocol.ShareAcknowledge)
 	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
 		protocol.StreamsGroupTopologyDescriptionUpdate)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,

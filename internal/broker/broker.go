@@ -30,6 +30,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/quota"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
+	"github.com/travisjeffery/jocko/internal/sharepartition"
 )
 
 // Options configures a Broker.
@@ -50,7 +51,8 @@ type Options struct {
 	// ShareCoordinator is the local share coordinator, and ShareState sends requests to any.
 	ShareCoordinator *share.Coordinator
 	ShareState       *share.Client
-	Nodes            rpc.Caller // sends requests to other brokers
+	Nodes            rpc.Caller              // sends requests to other brokers
+	Shares           *sharepartition.Manager // share sessions and share partitions
 	Dirs             *commitlog.Dirs
 	Authorizer       *acl.Authorizer         // nil allows everything
 	SASL             map[string]*sasl.Server // by name, for the listeners that require SASL

@@ -35,7 +35,7 @@ func (b *Broker) findQuotas(rq *Request) {
 		return // exempt, as in Kafka
 	case protocol.Produce:
 		q.usage, q.kind = b.Quotas.Find(quota.Produce, user, rq.ClientID()), quota.Produce
-	case protocol.Fetch:
+	case protocol.Fetch, protocol.ShareFetch:
 		q.usage, q.kind = b.Quotas.Find(quota.Fetch, user, rq.ClientID()), quota.Fetch
 	case protocol.CreateTopics, protocol.CreatePartitions, protocol.DeleteTopics:
 		q.usage, q.kind = b.Quotas.Find(quota.Mutation, user, rq.ClientID()), quota.Mutation
@@ -60,7 +60,7 @@ func (rq *Request) chargeTime(start time.Time) {
 	case protocol.Produce, protocol.Fetch, protocol.ListOffsets, protocol.Metadata, protocol.DescribeAcls,
 		protocol.DescribeConfigs, protocol.DescribeLogDirs, protocol.DescribeProducers,
 		protocol.DescribeTopicPartitions, protocol.DescribeDelegationToken, protocol.RenewDelegationToken,
-		protocol.ExpireDelegationToken:
+		protocol.ExpireDelegationToken, protocol.ShareFetch:
 		limit = maxLocalCharge
 	}
 	rq.quotas.time.Charge(int(min(time.Since(start), limit)))

@@ -18,6 +18,7 @@ func (b *Broker) Register(h rpc.Handlers) {
 	handle(h, b.writeMarkers)
 	handle(h, b.addPartitionsFromBroker)
 	handle(h, b.listHighWatermarks)
+	handle(h, b.produceFromBroker)
 	handleShareState(h, b.initializeShareGroupState)
 	handleShareState(h, b.readShareGroupState)
 	handleShareState(h, b.writeShareGroupState)

@@ -1,8 +1,11 @@
 package config
 
 import (
+	"math"
 	"regexp"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // isoDuration matches the syntax of Java's Duration.parse: days, hours, minutes and seconds, each with an optional
@@ -16,11 +19,29 @@ func checkOffsetReset(key string, v any, _ string) (string, string) {
 	if s == "earliest" || s == "latest" {
 		return "", ""
 	}
-	if d, ok := strings.CutPrefix(s, "by_duration:"); ok && validDuration(d) {
+	if _, ok := ParseByDuration(s); ok {
 		return "", ""
 	}
 	return s, "Invalid value `" + s + "` for configuration " + key +
 		". The value must be either 'earliest', 'latest' or of the format 'by_duration:<PnDTnHnMn.nS>'."
+}
+
+// ParseByDuration returns the duration in a share.auto.offset.reset of the form by_duration:PnDTnHnMn.nS, capped at
+// about 146 years. ok is false for any other value.
+func ParseByDuration(reset string) (d time.Duration, ok bool) {
+	text, ok := strings.CutPrefix(reset, "by_duration:")
+	if !ok || !validDuration(text) {
+		return 0, false
+	}
+	m := isoDuration.FindStringSubmatch(text)
+	var total float64
+	for unit, digits := range map[time.Duration]string{
+		24 * time.Hour: m[2], time.Hour: m[4], time.Minute: m[5], time.Second: m[6] + "." + m[7],
+	} {
+		n, _ := strconv.ParseFloat(digits, 64) // 0 if absent
+		total += n * float64(unit)
+	}
+	return time.Duration(min(total, math.MaxInt64/2)), true
 }
 
 // validDuration reports whether d is a valid, non-negative ISO 8601 duration.

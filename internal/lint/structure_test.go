@@ -105,6 +105,11 @@ var mayImport = map[string][]string{
 		"internal/protocol", "internal/record",
 	},
 
+	"internal/sharepartition": {
+		"internal/commitlog", "internal/config", "internal/coordinator/share", "internal/metadata", "internal/metrics",
+		"internal/pool", "internal/protocol", "internal/record", "internal/replica", "internal/rpc",
+	},
+
 	"internal/replication": {
 		"internal/commitlog", "internal/rpc", "internal/replica/isr", "internal/metadata", "internal/protocol",
 		"internal/timing", "internal/record", "internal/replica", "internal/throttle",
@@ -112,6 +117,7 @@ var mayImport = map[string][]string{
 
 	"internal/server": {"internal/metrics", "internal/pool", "internal/protocol", "internal/timing"},
 	"internal/broker": {
+		"internal/sharepartition",
 		"internal/coordinator/share",
 		"internal/auth/sasl",
 		"internal/quota",
@@ -124,6 +130,7 @@ var mayImport = map[string][]string{
 	},
 	"internal/ops": {},
 	"internal/node": {
+		"internal/sharepartition",
 		"internal/coordinator/share", "internal/record",
 		"internal/auth/sasl",
 		"internal/quota",

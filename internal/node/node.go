@@ -33,6 +33,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replication"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/sharepartition"
 )
 
 // Version is the version of the binary. It is set at build time.
@@ -71,6 +72,7 @@ type Node struct {
 	txns             *txn.Coordinator
 	shares           *share.Coordinator
 	shareState       *share.Client // sends requests to any share coordinator
+	sharePartitions  *sharepartition.Manager
 	broker           *broker.Broker
 	disks            *diskmonitor.Monitor // keeps the log dirs from filling up
 	server           *server.Server

@@ -16,6 +16,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/server"
+	"github.com/travisjeffery/jocko/internal/sharepartition"
 )
 
 // start starts the components in an order that guarantees the following:
@@ -192,6 +193,11 @@ func (n *Node) build(comps *components) {
 	})
 	n.disks.Register(n.transport)
 	registerDiskMetrics(n.metrics, n.disks)
+	n.sharePartitions = sharepartition.NewManager(sharepartition.Options{
+		Store: n.store, Config: n.current.Load, Replicas: n.replicas, State: n.shareState, Nodes: n.transport,
+		CreateTopics: n.controllerClient.CreateTopics, Now: n.env.Now, Logger: logger,
+	})
+	n.metrics.Collect(n.sharePartitions.Collect)
 	n.broker = broker.New(broker.Options{
 		Store: n.store, Config: n.brokerConfig, CheckTLS: n.certs.check, Quorum: quorum{n}.Status, Controller: n.controllerClient,
 		ProducerIDs: ids, TxnClient: txn.NewClient(n.store, n.transport),
@@ -199,6 +205,7 @@ func (n *Node) build(comps *components) {
 		SASL: n.sasl.servers, Tokens: n.sasl.tokens,
 		Groups: n.groups, Transactions: n.txns, Quotas: n.quotas,
 		ShareCoordinator: n.shares, ShareState: n.shareState, Nodes: n.transport,
+		Shares:     n.sharePartitions,
 		Authorizer: n.authorizer,
 		Metrics:    n.metrics, Logger: logger, LogLevel: n.logLevel, Now: n.env.Now,
 		NewID: n.newID, Rand: n.random.sessions, Telemetry: n.startTelemetryForwarder(comps), Derived: n.disks.Derived,
@@ -282,6 +289,7 @@ func (n *Node) serve(ctx context.Context, comps *components) error {
 		return err
 	}
 	comps.add("share coordinator", n.shares.Run, nil) // commits acknowledgements until the server has stopped
+	comps.add("share partitions", n.sharePartitions.Run, nil)
 	comps.add("server", n.server.Run, nil)
 	// The coordinators stop before the server, so that requests waiting for other members complete and do not delay
 	// its shutdown.

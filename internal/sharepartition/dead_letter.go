@@ -1,0 +1,256 @@
+package sharepartition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/rpc"
+)
+
+// deadLetterTimeout is how long a write to a dead-letter queue is retried before a warning is logged.
+const deadLetterTimeout = 30 * time.Second
+
+// writeDeadLetters writes the records in state Archiving to the group's dead-letter queue (KIP-1191) and then
+// archives them. That state is committed first, so the next leader finishes an interrupted write, possibly with
+// duplicates.
+func (p *partition) writeDeadLetters() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.checkLocked() == nil {
+		spans := p.window.archiving()
+		if len(spans) == 0 {
+			break
+		}
+		commit := p.commitLocked()
+		p.mu.Unlock()
+		err := commit.Wait(p.manager.ctx.Done())
+		if err == nil {
+			err = (&deadLetterWriter{partition: p}).write(spans)
+		}
+		p.mu.Lock()
+		if err != nil {
+			p.closeLocked(errReload)
+		} else if p.closed == nil {
+			p.window.archive(spans)
+			p.publishLocked()
+		}
+	}
+	p.deadLettering = false
+}
+
+// A deadLetterWriter writes one set of records to a dead-letter queue.
+type deadLetterWriter struct {
+	partition *partition
+	config    *groupConfig
+	builder   *record.Builder
+	maxBytes  int // of a batch
+}
+
+// write returns nil once every record is in the queue or was dropped because the queue is misconfigured. It retries
+// while the queue is unavailable, and fails only if the partition is closed.
+func (w *deadLetterWriter) write(spans []span) error {
+	p := w.partition
+	w.config, w.builder = p.manager.configOf(p.key.Group, nil), record.NewBuilder(record.None, 0)
+	w.maxBytes = int(config.MaxMessageBytes.In(w.topicConfig()))
+	source := sourceReader{partition: p}
+	for _, s := range spans {
+		for offset := s.first; offset <= s.last; offset++ {
+			var key, value []byte
+			if config.GroupErrorsDeadletterqueueCopyRecordEnable.In(w.config.lookup) {
+				key, value = source.read(record.Offset(offset))
+			}
+			if err := w.add(key, value, w.headers(offset, s)); err != nil {
+				source.close()
+				return err
+			}
+		}
+	}
+	source.close()
+	return w.flush()
+}
+
+func (w *deadLetterWriter) topicConfig() config.Lookup {
+	return config.Inherited{
+		Overrides: w.config.image.Config(metadata.Resource{Type: metadata.TopicResource, Name: w.config.deadLetterTopic}),
+		Broker:    w.config.broker,
+	}
+}
+
+// headers returns the headers that identify a record, with the names and values that Kafka uses.
+func (w *deadLetterWriter) headers(offset int64, s span) (headers []record.Header) {
+	p, cause := w.partition, "Offset delivery count exceeded the threshold."
+	if s.rejected {
+		cause = "Offset rejected by client."
+	}
+	for _, h := range [...][2]string{
+		{"topic", p.log.Topic},
+		{"partition", strconv.Itoa(int(p.key.Partition))},
+		{"offset", strconv.FormatInt(offset, 10)},
+		{"group", p.key.Group},
+		{"delivery.count", strconv.Itoa(int(s.count))},
+		{"message", cause},
+	} {
+		headers = append(headers, record.Header{Key: []byte("__dlq.errors." + h[0]), Value: []byte(h[1])})
+	}
+	return headers
+}
+
+// add adds a record to the batch, after sending that if it is full. A record that is too large for the queue keeps
+// only its headers.
+func (w *deadLetterWriter) add(key, value []byte, headers []record.Header) error {
+	if w.builder.SizeWith(key, value, headers...) > w.maxBytes {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	if w.builder.SizeWith(key, value, headers...) > w.maxBytes {
+		key, value = nil, nil
+	}
+	w.builder.Append(w.partition.manager.options.Now().UnixMilli(), key, value, headers...)
+	return nil
+}
+
+func (w *deadLetterWriter) flush() error {
+	count := int64(w.builder.Count())
+	if count == 0 {
+		return nil
+	}
+	p, m, batch := w.partition, w.partition.manager, w.builder.Build()
+	w.builder.Reset()
+	for !p.isClosed() && m.ctx.Err() == nil {
+		ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
+		var err error
+		timedOut := rpc.Retry(ctx, func() (bool, error) {
+			err = w.produce(ctx, batch)
+			return isTransient(err) && !p.isClosed(), nil
+		}) != nil
+		cancel()
+		switch {
+		case err == nil:
+			m.stats.deadLettered.Add(count)
+			return nil
+		case !isTransient(err):
+			m.stats.deadLettersDropped.Add(count)
+			m.options.Logger.Error("cannot write to dead-letter queue; archiving records without it", "group", p.key.Group,
+				"topic", p.log.Topic, "partition", p.key.Partition, "records", count, "error", err)
+			return nil
+		case timedOut && m.ctx.Err() == nil:
+			m.options.Logger.Warn("dead-letter queue is unavailable; retrying", "group", p.key.Group,
+				"topic", p.log.Topic, "partition", p.key.Partition, "error", err)
+		}
+	}
+	return errReload
+}
+
+func isTransient(err error) bool {
+	var code protocol.Error
+	return errors.As(err, &code) && code.Retriable()
+}
+
+// produce appends a batch to the queue's partition that corresponds to the source partition.
+func (w *deadLetterWriter) produce(ctx context.Context, batch record.Batch) error {
+	p := w.partition
+	w.config = p.manager.configOf(p.key.Group, w.config)
+	topic, err := w.findTopic(ctx)
+	if err != nil {
+		return err
+	}
+	target := topic.Partitions[int(p.key.Partition)%len(topic.Partitions)]
+	resp, err := p.manager.options.Nodes.Call(ctx, target.Leader, &protocol.ProduceRequest{
+		Acks: -1, TimeoutMs: int32(deadLetterTimeout.Milliseconds()),
+		TopicData: []protocol.ProduceRequestTopicProduceData{{
+			TopicId: topic.ID, PartitionData: []protocol.ProduceRequestPartitionProduceData{{Index: target.ID, Records: batch}},
+		}},
+	})
+	if err != nil {
+		return err
+	}
+	if code := resp.Message.(*protocol.ProduceResponse).Responses[0].PartitionResponses[0].ErrorCode; code != 0 {
+		return protocol.Error(code)
+	}
+	return nil
+}
+
+// findTopic returns the group's dead-letter queue, or starts creating it. The broker writes with no principal's
+// rights, so the prefix and the topic's opt-in are all that keeps a group config from granting writes to any topic.
+func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, error) {
+	name, prefix := w.config.deadLetterTopic, config.ErrorsDeadletterqueueTopicNamePrefix.In(w.config.broker)
+	topic := w.config.image.Topic(name)
+	switch {
+	case name == "":
+		return nil, errors.New("the group no longer has a dead-letter queue")
+	case !strings.HasPrefix(name, prefix) || strings.HasPrefix(name, "__"):
+		return nil, fmt.Errorf("topic %s does not have the prefix %q", name, prefix)
+	case topic != nil && !config.ErrorsDeadletterqueueGroupEnable.In(w.topicConfig()):
+		return nil, fmt.Errorf("topic %s does not have %s=true", name, config.ErrorsDeadletterqueueGroupEnable.Name)
+	case topic != nil:
+		return topic, nil
+	case !config.ErrorsDeadletterqueueAutoCreateTopicsEnable.In(w.config.broker):
+		return nil, fmt.Errorf("topic %s does not exist", name)
+	}
+	enabled := "true"
+	created := w.partition.manager.options.CreateTopics(ctx, &protocol.CreateTopicsRequest{
+		TimeoutMs: int32(deadLetterTimeout.Milliseconds()),
+		Topics: []protocol.CreateTopicsRequestCreatableTopic{{
+			Name: name, NumPartitions: -1, ReplicationFactor: -1,
+			Configs: []protocol.CreateTopicsRequestCreatableTopicConfig{
+				{Name: config.ErrorsDeadletterqueueGroupEnable.Name, Value: &enabled},
+			},
+		}},
+	})
+	if code := protocol.Error(created.Topics[0].ErrorCode); code != 0 && code != protocol.ErrTopicAlreadyExists {
+		return nil, fmt.Errorf("create topic %s: %w", name, code)
+	}
+	return nil, protocol.ErrUnknownTopicOrPartition // retry with the next image
+}
+
+// A sourceReader reads the original records of dead letters, in offset order.
+type sourceReader struct {
+	partition *partition
+	records   *record.Reader // nil if no batch is open
+	current   *record.Record // nil before the first record
+	end       record.Offset  // of the open batch, exclusive
+}
+
+// read returns a record's key and value, which are valid until the next call. They are nil if the record was deleted
+// or cannot be read.
+func (r *sourceReader) read(offset record.Offset) (key, value []byte) {
+	if offset >= r.end {
+		r.close()
+		data, _, err := r.partition.log.ReadInternal(nil, offset) // one batch
+		if err != nil {
+			return nil, nil
+		}
+		b, _, err := record.Next(data)
+		if err != nil || b.IsControl() {
+			return nil, nil
+		}
+		r.records, r.end = record.Read(b, record.Limits{}), b.NextOffset()
+	}
+	for r.current == nil || r.current.Offset < offset {
+		if !r.records.Next() {
+			r.current = nil
+			return nil, nil
+		}
+		r.current = r.records.Record()
+	}
+	if r.current.Offset != offset {
+		return nil, nil
+	}
+	return r.current.Key, r.current.Value
+}
+
+func (r *sourceReader) close() {
+	if r.records != nil {
+		r.records.Close()
+	}
+	r.records, r.current = nil, nil
+}

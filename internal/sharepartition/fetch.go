@@ -1,0 +1,190 @@
+package sharepartition
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/replica"
+)
+
+// FetchParams holds the limits of a fetch.
+type FetchParams struct {
+	MaxRecords int64
+	Strict     bool  // never exceed MaxRecords (KIP-1206); otherwise the last batch is acquired whole
+	BatchSize  int64 // preferred number of records per acquired range
+	MinBytes   int64
+	MaxBytes   int64 // the first batch may exceed it
+	Deadline   time.Time
+	Stopping   <-chan struct{} // ends the wait
+	// Authorize is called before every attempt to acquire from a topic. An error becomes the partition's result.
+	Authorize func(topic protocol.UUID) error
+	// Charge is called after every poll with the time at which it started.
+	Charge func(start time.Time)
+}
+
+// Fetched is the result of a fetch for one partition.
+type Fetched struct {
+	protocol.TopicIDPartition
+	// Records has the batches that contain the acquired records. The caller must send or unpin them.
+	Records  protocol.Records
+	Acquired []protocol.ShareFetchResponseAcquiredRecords
+	Err      error
+
+	partition *partition     // the partition in whose queue the fetch is, or nil
+	watch     *replica.Watch // the fetch's place in that queue
+	watching  bool           // watch is attached to the log
+	available int64          // bytes found while waiting for MinBytes
+	limited   bool           // the fetch has waited for record locks
+}
+
+// fetch is a fetch in progress.
+type fetch struct {
+	FetchParams
+	session   *Session
+	records   int64 // acquired so far
+	bytes     int64 // in the results
+	available int64 // sum of Fetched.available
+	done      bool  // there is something to respond with
+}
+
+// Fetch acquires records from the session's partitions and returns a result for each partition. It waits until it
+// has acquired records, a partition has an error, or the deadline passes. Fetches that wait for the same partition
+// are served in arrival order, and each fetch of a session starts with a different partition.
+func (s *Session) Fetch(ctx context.Context, params FetchParams) []Fetched {
+	f := fetch{FetchParams: params, session: s}
+	results := s.startFetch()
+	watcher := replica.NewWatcher()
+	watches := make([]*replica.Watch, len(results))
+	for i := range results {
+		results[i].watch = watcher.NewWatch(&results[i])
+		watches[i] = results[i].watch
+	}
+	defer s.endFetch(results)
+	var timeout <-chan time.Time
+	for last := !time.Now().Before(f.Deadline); ctx.Err() == nil; {
+		if last {
+			f.MinBytes = 0
+		}
+		if f.poll(watches); f.done || last {
+			break
+		}
+		if timeout == nil {
+			timer := time.NewTimer(time.Until(f.Deadline))
+			defer timer.Stop()
+			timeout = timer.C
+		}
+		s.manager.stats.waitingFetches.Add(1)
+		select {
+		case <-watcher.C:
+		case <-timeout:
+			last = true
+		case <-f.Stopping:
+			last = true
+		case <-ctx.Done():
+		}
+		s.manager.stats.waitingFetches.Add(-1)
+		if f.available > 0 { // these partitions count toward MinBytes, so they belong in the response
+			markAvailable(results)
+		}
+		select {
+		case <-watcher.C: // covered by this Drain
+		default:
+		}
+		watches = watcher.Drain(watches[:0])
+	}
+	return results
+}
+
+func markAvailable(results []Fetched) {
+	for i := range results {
+		if results[i].available > 0 {
+			results[i].watch.Mark()
+		}
+	}
+}
+
+// startFetch returns an empty result for each partition, in the order in which to read them.
+func (s *Session) startFetch() []Fetched {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	results := make([]Fetched, len(s.fetched))
+	for i := range results {
+		results[i].TopicIDPartition = s.fetched[(s.rotation+i)%len(results)]
+	}
+	s.rotation = (s.rotation + 1) % max(len(results), 1)
+	return results
+}
+
+// endFetch leaves all queues. If the session was closed meanwhile, it releases the new locks too.
+func (s *Session) endFetch(results []Fetched) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range results {
+		r := &results[i]
+		if p := r.partition; s.closed && len(r.Acquired) > 0 {
+			p.mu.Lock()
+			p.releaseLocked(s.key.member)
+			p.mu.Unlock()
+			r.Records.Unpin()
+			r.Records, r.Acquired = nil, nil
+		}
+		r.dequeue()
+	}
+}
+
+// poll tries to acquire from the partitions of watches.
+func (f *fetch) poll(watches []*replica.Watch) {
+	defer f.Charge(time.Now())
+	for _, w := range watches {
+		if f.records > 0 && (f.records >= f.MaxRecords || f.bytes >= f.MaxBytes) {
+			return
+		}
+		r := w.Tag.(*Fetched)
+		if r.Err = f.Authorize(r.TopicID); r.Err == nil {
+			r.Err = f.pollPartition(r)
+		}
+		if len(r.Acquired) > 0 {
+			r.Err, f.MinBytes = nil, 0 // a persistent error is reported by the next fetch
+		}
+		f.done = f.done || r.Err != nil || len(r.Acquired) > 0
+	}
+}
+
+func (f *fetch) pollPartition(r *Fetched) (err error) {
+	if r.partition == nil {
+		if r.partition, err = f.session.partition(r.TopicIDPartition, true); err != nil {
+			return err
+		}
+		r.partition.mu.Lock()
+		r.partition.queue = append(r.partition.queue, r.watch)
+		r.partition.mu.Unlock()
+	}
+	err = r.partition.acquire(f, r)
+	if errors.Is(err, errReload) && len(r.Acquired) == 0 {
+		r.dequeue()
+		r.watch.Mark()
+		return nil
+	}
+	return err
+}
+
+// dequeue removes the fetch from the partition's queue and, if it was first, wakes the next one.
+func (r *Fetched) dequeue() {
+	p := r.partition
+	if p == nil {
+		return
+	}
+	if r.watching {
+		p.log.Unwatch(r.watch)
+	}
+	r.partition, r.watching = nil, false
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	i := slices.Index(p.queue, r.watch)
+	if p.queue = slices.Delete(p.queue, i, i+1); i == 0 {
+		p.wakeLocked()
+	}
+}

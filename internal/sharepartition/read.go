@@ -1,0 +1,257 @@
+package sharepartition
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/commitlog"
+	"github.com/travisjeffery/jocko/internal/pool"
+	"github.com/travisjeffery/jocko/internal/protocol"
+	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/replica"
+)
+
+const (
+	// minReadBytes and maxReadBytes bound one read of the log.
+	minReadBytes, maxReadBytes = 4 << 10, 4 << 20
+	// maxReads bounds the reads of one poll, for example in a long run of aborted transactions.
+	maxReads = 64
+)
+
+// A reader acquires records from one partition for one poll of a fetch.
+type reader struct {
+	acquisition
+	partition *partition
+	fetch     *fetch
+	result    *Fetched
+	cursor    int64 // earlier offsets have been considered
+	growth    int64 // factor on the estimated size of the next read
+	batches   []batch
+	buffer    [16 << 10]byte // for batch headers in files
+}
+
+var readers = pool.NewPool(nil, func(r *reader) { pool.PoisonBytes(r.buffer[:]) })
+
+// batch locates a log batch in the result of a read.
+type batch struct {
+	first, last int64
+	aborted     bool
+	index       int   // of its range
+	position    int64 // in that range
+	size        int64
+}
+
+// acquire acquires records for f, if it is first in the queue. Otherwise, or if there are none, f's watch is marked
+// when it should try again.
+func (p *partition) acquire(f *fetch, result *Fetched) error {
+	p.mu.Lock()
+	err := p.checkLocked()
+	ready := err == nil && p.window != nil && p.verifying == 0 && p.queue[0] == result.watch
+	p.mu.Unlock()
+	if !ready || f.MaxRecords <= 0 {
+		return err
+	}
+	if !result.watching {
+		p.log.Watch(result.watch)
+		result.watching = true
+	}
+	r := readers.Get()
+	defer readers.Put(r)
+	r.partition, r.fetch, r.result, r.cursor, r.growth = p, f, result, 0, 1
+	r.acquisition = acquisition{
+		member: f.session.key.member, strict: f.Strict, batchSize: f.BatchSize, remaining: f.MaxRecords - f.records,
+	}
+	more := true
+	for i := 0; more && err == nil && r.remaining > 0 && i < maxReads; i++ {
+		more, err = r.readNext()
+	}
+	if more && len(r.ranges) == 0 {
+		result.watch.Mark()
+	}
+	var acquired int64
+	for _, a := range r.ranges {
+		acquired += a.LastOffset - a.FirstOffset + 1
+	}
+	if acquired > 0 {
+		f.records += acquired
+		p.manager.stats.acquired.Add(acquired)
+		p.log.Traffic.BytesOut.Add(int(result.Records.Size()))
+	}
+	result.Acquired = r.ranges
+	r.partition, r.fetch, r.result, r.ranges = nil, nil, nil, nil
+	return err
+}
+
+// plan returns the next read. ok is false if nothing can be acquired.
+func (r *reader) plan() (params replica.ReadParams, ok bool, err error) {
+	p, f := r.partition, r.fetch
+	logStart, _ := p.log.Bounds()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.checkLocked(); err != nil {
+		return params, false, err
+	}
+	if int64(logStart) > p.window.start {
+		p.manager.stats.lost.Add(p.window.truncate(int64(logStart)))
+		p.commitLocked()
+	}
+	from, ok := p.window.nextAvailable(r.cursor, p.config)
+	if !ok && len(r.ranges) == 0 && !r.result.limited {
+		r.result.limited = true
+		p.manager.stats.lockLimitWaits.Add(1)
+	}
+	estimate := min(r.remaining, p.config.maxLocks)*p.bytesPerOffset + p.batchBytes
+	size := min(max(estimate, minReadBytes)*r.growth, maxReadBytes)
+	return replica.ReadParams{
+		Offset: record.Offset(from), MaxBytes: int(max(min(max(size, f.MinBytes), f.MaxBytes-f.bytes), 0)),
+		MinOne: f.bytes == 0, ReadCommitted: p.config.readCommitted, CurrentEpoch: p.epoch, LastFetchedEpoch: -1,
+	}, ok, nil
+}
+
+// readNext reads the log once and acquires from the result. more reports whether another read may acquire more.
+func (r *reader) readNext() (more bool, err error) {
+	params, ok, err := r.plan()
+	if !ok {
+		return false, err
+	}
+	res, err := r.partition.log.Read(nil, params)
+	if errors.Is(err, protocol.ErrOffsetOutOfRange) { // a start offset beyond the log end waits for the log to grow
+		return params.Offset < res.LogStart, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	defer res.Records.Unpin() // those that keep does not take
+	if r.awaitsMinBytes(&res) {
+		return false, nil
+	}
+	if err := r.scan(&res); err != nil {
+		return false, err
+	}
+	end := res.HighWatermark
+	if params.ReadCommitted {
+		end = res.LastStable
+	}
+	if res.Bytes == 0 && (res.More || params.Offset >= end) {
+		r.growth *= 4 // the next batch may be larger than estimated
+		return res.More && !params.MinOne && int64(params.MaxBytes) < min(r.fetch.MaxBytes-r.fetch.bytes, maxReadBytes), nil
+	}
+	r.growth = min(2*r.growth, maxReadBytes/minReadBytes)
+	acquired, err := r.acquireBatches(int64(params.Offset), int64(end))
+	r.keep(res.Records, acquired)
+	return res.More, err
+}
+
+// awaitsMinBytes reports whether the fetch should wait for more data before it acquires any.
+func (r *reader) awaitsMinBytes(res *replica.ReadResult) bool {
+	f := r.fetch
+	if f.MinBytes <= 1 || res.More || len(r.ranges) > 0 {
+		return false
+	}
+	f.available += res.Bytes - r.result.available
+	r.result.available = res.Bytes
+	return f.available < f.MinBytes
+}
+
+// scan lists the batches of a read.
+func (r *reader) scan(res *replica.ReadResult) error {
+	r.batches = r.batches[:0]
+	for i := range res.Records {
+		rg := &res.Records[i]
+		buffered, bufferedAt, size := rg.Bytes, int64(0), r.partition.batchBytes // only the first in the queue uses it
+		for at := int64(0); at < rg.Size(); at += size {
+			if rg.File != nil && at+record.HeaderSize > bufferedAt+int64(len(buffered)) {
+				n := int64(len(r.buffer))
+				if size > n/8 { // too few headers per buffer to pay for the copy
+					n = record.HeaderSize
+				}
+				buffered, bufferedAt = r.buffer[:min(n, rg.Len-at)], at
+				if n, err := rg.File.ReadAt(buffered, rg.Pos+at); n < len(buffered) {
+					return fmt.Errorf("%w: read batch header: %w", protocol.ErrKafkaStorageError, err)
+				}
+			}
+			header := record.Batch(buffered[at-bufferedAt:])
+			var err error
+			if size, err = record.PeekSize(header); err != nil || len(header) < record.HeaderSize || at+size > rg.Size() {
+				return fmt.Errorf("%w: invalid batch header", protocol.ErrCorruptMessage)
+			}
+			r.batches = append(r.batches, batch{
+				first: int64(header.BaseOffset()), last: int64(header.LastOffset()),
+				aborted: isAborted(header, res.Aborted), index: i, position: at, size: size,
+			})
+		}
+	}
+	return nil
+}
+
+// isAborted reports whether a batch has records of one of the aborted transactions. The client cannot filter them,
+// because ShareFetch has no list of aborted transactions.
+func isAborted(b record.Batch, aborted []commitlog.AbortedTxn) bool {
+	return b.IsTransactional() && !b.IsControl() && slices.ContainsFunc(aborted, func(t commitlog.AbortedTxn) bool {
+		return t.ProducerID == b.ProducerID() && t.FirstOffset <= b.BaseOffset() && b.BaseOffset() < t.LastOffset
+	})
+}
+
+// acquireBatches acquires from the batches that were read at offset from, and returns the shortest run of them that
+// contains all acquired records. Offsets without a batch, up to end if there is no batch at all, were removed by
+// compaction and are archived.
+func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
+	p := r.partition
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed != nil {
+		return nil, p.closed
+	}
+	defer p.commitLocked()
+	if len(r.batches) == 0 {
+		p.window.skip(from, end-1)
+		return nil, nil
+	}
+	r.deadline = time.Now().Add(p.config.lockDuration)
+	first := -1
+	for i, b := range r.batches {
+		if r.remaining <= 0 || from > p.window.end {
+			break
+		}
+		if from < b.first {
+			p.window.skip(from, b.first-1)
+		}
+		if b.aborted {
+			p.window.skip(b.first, b.last)
+		} else if p.window.acquire(&r.acquisition, b.first, b.last, p.config) {
+			if first < 0 {
+				first = i
+			}
+			run = r.batches[first : i+1]
+		}
+		from, r.cursor = b.last+1, b.last+1
+		p.bytesPerOffset, p.batchBytes = b.size/(b.last-b.first+1)+1, b.size
+	}
+	if len(run) > 0 {
+		p.armExpiryLocked(r.deadline)
+	}
+	return run, nil
+}
+
+// keep moves the parts of ranges that hold the run of batches to the result, without copying records.
+func (r *reader) keep(ranges protocol.Records, run []batch) {
+	for len(run) > 0 {
+		n := 1
+		for n < len(run) && run[n].index == run[0].index {
+			n++
+		}
+		rg := ranges[run[0].index]
+		ranges[run[0].index].Pin = nil
+		from, to := run[0].position, run[n-1].position+run[n-1].size
+		if rg.File != nil {
+			rg.Pos, rg.Len = rg.Pos+from, to-from
+		} else {
+			rg.Bytes = rg.Bytes[from:to]
+		}
+		r.result.Records = append(r.result.Records, rg)
+		r.fetch.bytes += to - from
+		run = run[n:]
+	}
+}

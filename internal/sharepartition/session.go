@@ -1,0 +1,220 @@
+package sharepartition
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator/share"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// The session epochs that open and close a session.
+const (
+	InitialEpoch = 0
+	FinalEpoch   = -1
+)
+
+type sessionKey struct{ group, member string }
+
+// A Session is one member's share session: the partitions it fetches from and holds locks in. Closing it releases the
+// locks.
+type Session struct {
+	manager *Manager
+	key     sessionKey
+
+	mu         sync.Mutex
+	closed     bool
+	epoch      int32       // expected in the next request
+	generation int         // incremented when the member opens the session again
+	stop       func() bool // detaches the session from its connection
+	config     *groupConfig
+	// partitions holds the open share partitions. They outlast their place in fetched, because the member may still
+	// hold locks.
+	partitions map[protocol.TopicIDPartition]*partition
+	fetched    []protocol.TopicIDPartition
+	// unverified has the elements of fetched as keys. The value is true until the first fetch; see partition.verify.
+	unverified map[protocol.TopicIDPartition]bool
+	rotation   int // index into fetched at which the next fetch starts
+}
+
+// OpenSession starts a member's session, which lasts until Close or until connection ends. If the member has a
+// session already, it starts over without partitions, but keeps its locks. OpenSession fails with
+// SHARE_SESSION_LIMIT_REACHED.
+func (m *Manager) OpenSession(connection context.Context, group, member string) (*Session, error) {
+	key := sessionKey{group, member}
+	for {
+		m.mu.Lock()
+		s := m.sessions[key]
+		if s == nil && len(m.sessions) < config.GroupShareMaxShareSessions.In(m.options.Config()) {
+			s = &Session{manager: m, key: key, partitions: make(map[protocol.TopicIDPartition]*partition)}
+			m.sessions[key] = s
+		}
+		m.mu.Unlock()
+		if s == nil {
+			return nil, protocol.ErrShareSessionLimitReached
+		}
+		if s.restart(connection) {
+			return s, nil
+		}
+	}
+}
+
+// restart attaches the session to a connection and reports whether it is still open.
+func (s *Session) restart(connection context.Context) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return false
+	}
+	if s.stop != nil {
+		s.stop()
+	}
+	s.generation++
+	s.epoch, s.fetched, s.unverified = 1, nil, make(map[protocol.TopicIDPartition]bool)
+	generation := s.generation
+	s.stop = context.AfterFunc(connection, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.generation == generation {
+			s.closeLocked()
+		}
+	})
+	return true
+}
+
+// ContinueSession returns a member's session and advances its epoch. It fails with SHARE_SESSION_NOT_FOUND, or with
+// INVALID_SHARE_SESSION_EPOCH unless epoch is the expected one or FinalEpoch.
+func (m *Manager) ContinueSession(group, member string, epoch int32) (*Session, error) {
+	if epoch == InitialEpoch {
+		return nil, protocol.ErrInvalidShareSessionEpoch
+	}
+	m.mu.Lock()
+	s := m.sessions[sessionKey{group, member}]
+	m.mu.Unlock()
+	if s == nil {
+		return nil, protocol.ErrShareSessionNotFound
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.closed || s.generation == 0:
+		return nil, protocol.ErrShareSessionNotFound
+	case epoch == FinalEpoch:
+	case epoch != s.epoch:
+		return nil, protocol.ErrInvalidShareSessionEpoch
+	default:
+		s.epoch = s.epoch%math.MaxInt32 + 1
+	}
+	return s, nil
+}
+
+// Close ends the session and releases the member's locks.
+func (s *Session) Close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closeLocked()
+}
+
+func (s *Session) closeLocked() {
+	if s.closed {
+		return
+	}
+	s.closed = true
+	s.stop()
+	for _, p := range s.partitions {
+		p.drop(s.key.member)
+	}
+	s.partitions, s.fetched = nil, nil
+	s.manager.mu.Lock()
+	defer s.manager.mu.Unlock()
+	delete(s.manager.sessions, s.key)
+}
+
+// maxUnknownPartitions is by how many partitions a session may exceed those in the cluster. Partitions that this
+// broker does not know stay in the session, because its metadata may be behind the client's.
+const maxUnknownPartitions = 1000
+
+// Update adds and then removes partitions to fetch from. If there are too many, it closes the session and fails with
+// SHARE_SESSION_LIMIT_REACHED.
+func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return protocol.ErrShareSessionNotFound
+	}
+	for _, tp := range add {
+		if _, found := s.unverified[tp]; !found {
+			s.unverified[tp], s.fetched = true, append(s.fetched, tp)
+		}
+	}
+	if len(remove) > 0 {
+		s.removeLocked(remove)
+	}
+	if len(s.fetched) > s.manager.options.Store.Image().PartitionCount()+maxUnknownPartitions {
+		s.closeLocked()
+		return protocol.ErrShareSessionLimitReached
+	}
+	return nil
+}
+
+func (s *Session) removeLocked(remove []protocol.TopicIDPartition) {
+	for _, tp := range remove {
+		delete(s.unverified, tp)
+	}
+	s.fetched = slices.DeleteFunc(s.fetched, func(tp protocol.TopicIDPartition) bool {
+		_, found := s.unverified[tp]
+		return !found
+	})
+	for tp, p := range s.partitions {
+		if p.isClosed() {
+			delete(s.partitions, tp)
+		}
+	}
+}
+
+// LockDuration returns the group's share.record.lock.duration.ms.
+func (s *Session) LockDuration() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.config = s.manager.configOf(s.key.group, s.config)
+	return s.config.lockDuration
+}
+
+// Acknowledge applies acknowledgements that have passed CheckAcknowledgements, and returns the write that makes them
+// durable. On error it changes nothing. It fails with INVALID_RECORD_STATE if the member does not hold a lock, with
+// INVALID_REQUEST for offsets that were never acquired, or because this broker does not lead the partition.
+func (s *Session) Acknowledge(tp protocol.TopicIDPartition, acks []Acknowledgement) (*Commit, error) {
+	p, err := s.partition(tp, false)
+	if err != nil {
+		return nil, err
+	}
+	return p.acknowledge(s.key.member, acks)
+}
+
+// partition returns an open share partition. Only a fetch loads one.
+func (s *Session) partition(tp protocol.TopicIDPartition, fetch bool) (*partition, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return nil, protocol.ErrShareSessionNotFound
+	}
+	p := s.partitions[tp]
+	if p == nil || p.isClosed() {
+		delete(s.partitions, tp)
+		var err error
+		p, err = s.manager.open(share.Key{Group: s.key.group, TopicID: tp.TopicID, Partition: tp.Partition}, fetch)
+		if err != nil {
+			return nil, err
+		}
+		s.partitions[tp] = p
+	}
+	if fetch && s.unverified[tp] {
+		s.unverified[tp] = false
+		p.verify()
+	}
+	return p, nil
+}
