@@ -150,6 +150,14 @@ var workloads = []*workload{
 		goals: []goal{higher("commits/s", 1.5, 3)},
 	},
 	{
+		name: "share-1", title: "16 share consumers on one partition", placement: pinned,
+		run: shareConsume(1), goals: shareGoals,
+	},
+	{
+		name: "share-6", title: "16 share consumers on six partitions", placement: pinned,
+		run: shareConsume(6), goals: shareGoals,
+	},
+	{
 		name: "latency-end-to-end", title: "end to end at 10,000 records/s, acks=1", placement: free,
 		run:   endToEnd(10_000, 1),
 		goals: []goal{lower("p50 ms", 0.8, 0.4).atMost(0.15)},

@@ -30,6 +30,10 @@ var accepted = []acceptedDifference{
 		reason: "Kafka fills the size limit with a partial batch, which clients drop; Jocko sends only whole batches",
 	},
 	{
+		api: "Metadata", path: `.*__share_group_state\.retention\.bytes`, theirs: `absent`,
+		reason: "the broker's log.retention.bytes must not delete share group state",
+	},
+	{
 		api: "CreateTopics", path: `.*\.Configs\.retention\.(min|percent|resize|topic)`, theirs: `absent`,
 		reason: "topics have retention configs that Kafka lacks",
 	},

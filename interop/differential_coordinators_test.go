@@ -76,6 +76,7 @@ func startCoordinators(t *testing.T, name string, kind brokers.Kind) *side {
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
 		"group.share.min.record.lock.duration.ms":                     "1000",
 		"share.coordinator.state.topic.num.partitions":                "3",
+		"share.coordinator.state.topic.min.isr":                       "1",
 		"auto.create.topics.enable":                                   "false",
 	})
 }

@@ -206,6 +206,9 @@ func (p *runner) record(req kmsg.Request, resp kmsg.Response, status string,
 	got := outcome{status: status}
 	if resp != nil {
 		p.filterListings(resp)
+		if fetched, ok := resp.(*kmsg.ShareFetchResponse); ok {
+			joinAcquired(fetched)
+		}
 		p.aliases.learn(resp)
 		got.tree = flattenWithAliases(p.s, p.aliases, resp)
 	} else {

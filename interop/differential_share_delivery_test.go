@@ -5,6 +5,7 @@ package interop
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -100,14 +101,44 @@ func (s sharePartition) write(stateEpoch, leaderEpoch int32, start int64, batche
 	}))
 }
 
-func (s sharePartition) readSummary() {
-	s.p.send(anyVersion(s.p, &kmsg.ReadShareGroupStateSummaryRequest{
+func (s sharePartition) readSummary() { s.p.send(anyVersion(s.p, s.summaryRequest())) }
+
+// readProgress records only the number of complete offsets, which determines the lag. Kafka's stored start offset is
+// one write behind.
+func (s sharePartition) readProgress() {
+	req := s.summaryRequest()
+	req.Version = 1
+	resp := request[*kmsg.ReadShareGroupStateSummaryResponse](s.p, req)
+	tree := map[string]string{}
+	for _, t := range resp.Topics {
+		tree[".Complete"] = fmt.Sprint(t.Partitions[0].StartOffset + int64(t.Partitions[0].DeliveryCompleteCount))
+	}
+	s.p.steps[len(s.p.steps)-1].got.tree = tree
+}
+
+// joinAcquired joins adjacent ranges with the same delivery count. Kafka keeps the boundaries of earlier acquisitions.
+func joinAcquired(resp *kmsg.ShareFetchResponse) {
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			ranges := t.Partitions[i].AcquiredRecords
+			for j := len(ranges) - 1; j > 0; j-- {
+				if a, b := &ranges[j-1], ranges[j]; a.LastOffset+1 == b.FirstOffset && a.DeliveryCount == b.DeliveryCount {
+					a.LastOffset, ranges = b.LastOffset, slices.Delete(ranges, j, j+1)
+				}
+			}
+			t.Partitions[i].AcquiredRecords = ranges
+		}
+	}
+}
+
+func (s sharePartition) summaryRequest() *kmsg.ReadShareGroupStateSummaryRequest {
+	return &kmsg.ReadShareGroupStateSummaryRequest{
 		GroupID: s.group,
 		Topics: []kmsg.ReadShareGroupStateSummaryRequestTopic{{
 			TopicID:    s.topicID,
 			Partitions: []kmsg.ReadShareGroupStateSummaryRequestTopicPartition{{Partition: s.partition}},
 		}},
-	}))
+	}
 }
 
 func (s sharePartition) delete() {
@@ -264,7 +295,7 @@ func shareSessions(p *runner) {
 	b.epoch = -1
 	b.fetch(100, ack(1, 2, ackAccept))
 	sleep(200 * time.Millisecond)
-	s.readSummary()
+	s.readProgress()
 	for i, unknown := range []sharePartition{
 		{p, s.group, s.topicID, 1000}, {p, s.group, [16]byte{1}, 0}, {p, p.scoped("uninitialized"), s.topicID, s.partition},
 	} {
@@ -282,16 +313,16 @@ func shareAcknowledgements(p *runner) {
 	a.fetch(3)
 	b.fetch(5)
 	a.acknowledge(ack(0, 4, ackAccept, ackRelease, ackReject, ackGap, ackRelease))
-	s.readSummary()
+	s.readProgress()
 	b.renew(ack(5, 6, ackRenew), ack(7, 9, ackAccept))
-	s.read(0)
+	s.readProgress()
 	b.fetchStrict(1)
 	a.fetchStrict(1)
 	a.fetch(5)
 	a.fetch(5, ack(4, 4, ackAccept), ack(10, 14, ackAccept))
 	b.acknowledge(ack(1, 1, ackAccept), ack(5, 6, ackAccept))
 	b.acknowledge(ack(0, 3, ackAccept)) // below the start offset
-	s.readSummary()
+	s.readProgress()
 }
 
 func shareInvalidAcknowledgements(p *runner) {
@@ -319,7 +350,7 @@ func shareInvalidAcknowledgements(p *runner) {
 	a.renew(ack(0, 4, ackRenew))
 	a.acknowledge(ack(1, 4, ackAccept)) // none of the above changed anything
 	a.acknowledge(ack(1, 4, ackAccept))
-	s.read(0)
+	s.readProgress()
 }
 
 func shareLimits(p *runner) {
@@ -328,6 +359,7 @@ func shareLimits(p *runner) {
 	a := s.newSession("a")
 	a.fetchStrict(10)
 	a.fetch(50)
+	a.fetch(500)
 	a.fetchStrict(500)
 	a.fetch(500) // all locks are taken
 	a.acknowledge(ack(0, 39, ackAccept))
@@ -339,7 +371,7 @@ func shareLimits(p *runner) {
 		a.acknowledge(ack(160, last, ackRelease))
 	}
 	a.fetch(500)
-	s.readSummary()
+	s.readProgress()
 }
 
 func shareExpiry(p *runner) {
@@ -355,7 +387,7 @@ func shareExpiry(p *runner) {
 	}}})
 	requestUntilAcquired(b)
 	b.close(ack(4, 5, ackAccept))
-	s.readSummary()
+	s.readProgress()
 }
 
 // requestUntilAcquired records only the last of up to three fetches, because Kafka responds without records when it
@@ -387,7 +419,7 @@ func shareReadCommitted(p *runner) {
 	a := s.newSession("a")
 	a.fetch(100)
 	a.acknowledge(ack(0, 2, ackAccept, ackAccept, ackGap), ack(5, 8, ackGap, ackAccept, ackAccept, ackGap))
-	s.readSummary()
+	s.readProgress()
 	x.end(false)
 	x.awaitMarkers()
 }
@@ -416,5 +448,5 @@ func shareDeadLetters(p *runner) {
 	}
 	p.steps = append(p.steps, step{req: kmsg.NewPtrFetchRequest(), got: outcome{status: "response", tree: letters}})
 	sleep(200 * time.Millisecond) // for the records to be archived
-	s.readSummary()
+	s.readProgress()
 }

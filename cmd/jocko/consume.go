@@ -15,7 +15,7 @@ import (
 )
 
 const consumeLong = `Consume records from topics and print them, either from given partitions and
-offsets or as a member of a consumer group.
+offsets or as a member of a consumer group or share group.
 
 A topic written as /EXPRESSION/, or every topic with --regex, is a regular expression (RE2). It
 must match the whole name, is evaluated once at startup, and never matches internal topics.
@@ -33,6 +33,10 @@ printed records every five seconds, when partitions are revoked, and on exit. --
 applies only to partitions without a committed offset. With --exit or --until, the command exits
 when the whole group has reached the end: it has printed its own partitions, and the other
 members have committed theirs.
+
+With --share-group, the command acquires records from a share group and accepts each one after
+printing it. The group's configs decide where it starts and whether it reads uncommitted records;
+by default a new group receives only records produced after it first fetches.
 
 --format json prints one object per line and is lossless: data that is not UTF-8 is base64-encoded,
 for example in key_base64 instead of key. Other formats do not escape bytes, so a record may itself
@@ -58,6 +62,7 @@ type consume struct {
 	committed    bool
 	maxWait      time.Duration
 	group        groupFlags
+	shareGroup   string
 }
 
 func newConsume() *cobra.Command {
@@ -72,7 +77,8 @@ func newConsume() *cobra.Command {
   jocko consume orders refunds '/audit-.*/' --offset 2h --until 1h --format '%t %o %s\n'
   jocko consume orders --format '%p/%o %k: %s\n'
   jocko consume orders --exit --format json | jq .value
-  jocko consume orders --group payments --group-protocol consumer`,
+  jocko consume orders --group payments --group-protocol consumer
+  jocko consume jobs --share-group workers --count 10`,
 		Args:              requireArgs("TOPIC"),
 		ValidArgsFunction: completeTopics(&c.conn, 0),
 		RunE:              c.run,
@@ -109,6 +115,7 @@ func newConsume() *cobra.Command {
 	cmd.MarkFlagsMutuallyExclusive("format", "json")
 	cmd.MarkFlagsMutuallyExclusive("raw", "key-delimiter")
 	c.group.addFlags(cmd, &c.conn)
+	c.addShareGroupFlag(cmd)
 	completeValues(cmd, "format", "json")
 	completeValues(cmd, "offset", "beginning", "end")
 	completeValues(cmd, "until", "end", "now")
@@ -158,6 +165,9 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	wanted, err := parseTopics(args, c.regex)
 	if err != nil {
 		return &usageError{err}
+	}
+	if cmd.Flags().Changed("share-group") {
+		return c.runShareMember(cmd, wanted, format)
 	}
 	if c.group.ID != "" || cmd.Flags().Changed("group") {
 		if err := c.group.check(start); err != nil {
@@ -261,28 +271,31 @@ type printer struct {
 
 // print prints a partition's batches up to their end offset. It returns client.ErrStop when --count is reached.
 func (p *printer) print(in client.Batches, flush bool) error {
-	err := p.decoder.Decode(in, func(r *client.Record) (err error) {
-		if p.text, err = p.format(p.text, r); err != nil {
-			return err
-		}
-		if len(p.text) >= printBytes {
-			if err := p.flush(); err != nil {
-				return err
-			}
-		}
-		if p.remaining > 0 {
-			if p.remaining--; p.remaining == 0 {
-				return client.ErrStop
-			}
-		}
-		return nil
-	})
+	err := p.decoder.Decode(in, p.printRecord)
 	if err != nil || flush {
 		if flushErr := p.flush(); flushErr != nil {
 			return flushErr
 		}
 	}
 	return err
+}
+
+// printRecord buffers one formatted record. It returns client.ErrStop when --count is reached.
+func (p *printer) printRecord(r *client.Record) (err error) {
+	if p.text, err = p.format(p.text, r); err != nil {
+		return err
+	}
+	if len(p.text) >= printBytes {
+		if err := p.flush(); err != nil {
+			return err
+		}
+	}
+	if p.remaining > 0 {
+		if p.remaining--; p.remaining == 0 {
+			return client.ErrStop
+		}
+	}
+	return nil
 }
 
 func (p *printer) flush() error {

@@ -43,14 +43,19 @@ func (b *Broker) shareAcknowledge(ctx context.Context, rq *Request,
 	var endpoints shareEndpoints
 	for _, t := range m.Topics {
 		topic := protocol.ShareAcknowledgeResponseShareAcknowledgeTopicResponse{TopicId: t.TopicId}
-		for _, r := range results[:len(t.Partitions)] {
+		for i, r := range results[:len(t.Partitions)] {
 			err := r.wait(ctx)
+			if err == nil && len(t.Partitions[i].AcknowledgementBatches) == 0 {
+				continue
+			}
 			p := protocol.ShareAcknowledgeResponsePartitionData{PartitionIndex: r.Partition}
 			p.ErrorCode, p.ErrorMessage = protocol.CodeAndText(err)
 			p.CurrentLeader = protocol.ShareAcknowledgeResponseLeaderIdAndEpoch(endpoints.addLeader(b, rq, r.TopicIDPartition, err))
 			topic.Partitions = append(topic.Partitions, p)
 		}
-		resp.Responses, results = append(resp.Responses, topic), results[len(t.Partitions):]
+		if results = results[len(t.Partitions):]; len(topic.Partitions) > 0 {
+			resp.Responses = append(resp.Responses, topic)
+		}
 	}
 	for _, e := range endpoints {
 		resp.NodeEndpoints = append(resp.NodeEndpoints, protocol.ShareAcknowledgeResponseNodeEndpoint(e))

@@ -22,6 +22,22 @@ type Record struct {
 	rawHeaders  []byte // encoded; see eachHeader
 }
 
+// Set replaces the record with one that franz-go decoded.
+func (r *Record) Set(from *kgo.Record) {
+	*r = Record{
+		topic: from.Topic, partition: from.Partition, Offset: from.Offset, Key: from.Key, Value: from.Value,
+		timestamp: from.Timestamp.UnixMilli(), appendTime: from.Attrs.TimestampType() == 1, headerCount: len(from.Headers),
+	}
+	for _, h := range from.Headers {
+		r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Key))), h.Key...)
+		if h.Value == nil {
+			r.rawHeaders = record.AppendVarint(r.rawHeaders, -1)
+		} else {
+			r.rawHeaders = append(record.AppendVarint(r.rawHeaders, int64(len(h.Value))), h.Value...)
+		}
+	}
+}
+
 var errMalformed = errors.New("malformed record in batch")
 
 // ErrStop stops decoding early. It does not indicate a failure.

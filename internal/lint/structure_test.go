@@ -165,6 +165,7 @@ var mayImport = map[string][]string{
 	},
 
 	"examples/transactions": {},
+	"examples/work-queue":   {},
 
 	"jockotest": {
 		"internal/auth/sasl",

@@ -138,7 +138,7 @@ func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
 
 // open returns the share partition for key, with a reference that the caller must drop. It fails unless this broker
 // leads the partition. If the share partition is not loaded, open starts loading it, or, unless load is set, fails
-// with INVALID_RECORD_STATE.
+// with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
 func (m *Manager) open(key share.Key, load bool) (*partition, error) {
 	log, err := m.options.Replicas.ByID(key.TopicID, key.Partition)
 	if err != nil {
@@ -154,7 +154,7 @@ func (m *Manager) open(key share.Key, load bool) (*partition, error) {
 			return nil, protocol.ErrNotLeaderOrFollower
 		case p == nil && !load:
 			m.mu.Unlock()
-			return nil, errNotAcquired
+			return nil, protocol.ErrUnknownTopicOrPartition
 		case p == nil:
 			p = &partition{manager: m, key: key, log: log, epoch: epoch, references: 1, tasks: 1}
 			m.partitions[key] = p
