@@ -30,6 +30,10 @@ var accepted = []acceptedDifference{
 		reason: "Kafka fills the size limit with a partial batch, which clients drop; Jocko sends only whole batches",
 	},
 	{
+		path: `.*\.CurrentLeader\.Leader(ID|Epoch)`, theirs: `0`, ours: `-1`,
+		reason: "a failed share partition without a leader hint: Kafka leaves 0, which franz-go takes for a broker ID",
+	},
+	{
 		api: "Metadata", path: `.*__share_group_state\.retention\.bytes`, theirs: `absent`,
 		reason: "the broker's log.retention.bytes must not delete share group state",
 	},

@@ -41,7 +41,8 @@ func javaClassPath(t *testing.T) string {
 		if compiled.dir, compiled.err = os.MkdirTemp("",
 			"jocko-interop-java-"); compiled.err == nil {
 			_, compiled.err = tryOutput(exec.Command("javac", "-cp", jars, "-d", compiled.dir,
-				"java/Client.java", "java/Members.java", "java/Transactions.java", "java/SaslClient.java"), "")
+				"java/Client.java", "java/Members.java", "java/Transactions.java", "java/SaslClient.java",
+				"java/ShareWorker.java"), "")
 		}
 	})
 	if compiled.err != nil {

@@ -36,7 +36,8 @@ func testCluster(t *testing.T) string {
 	if addr := os.Getenv(bootstrapTestEnv); addr != "" {
 		return addr
 	}
-	return jockotest.Start(t).Addr()
+	return jockotest.Start(t, jockotest.Config("group.share.min.heartbeat.interval.ms", "100"),
+		jockotest.Config("group.share.heartbeat.interval.ms", "100")).Addr()
 }
 
 // TestBroker runs the scripts that talk to a cluster. Each uses topics whose names begin with $T.

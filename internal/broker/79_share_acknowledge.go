@@ -128,8 +128,8 @@ func (e *shareEndpoints) addLeader(b *Broker, rq *Request, tp protocol.TopicIDPa
 	}
 	part, _ := b.Replicas.ByID(tp.TopicID, tp.Partition)
 	at, moved := rq.currentLeader(err, topicKey{id: tp.TopicID}, true, tp.Partition, part)
-	if !moved {
-		return protocol.ShareFetchResponseLeaderIdAndEpoch{}
+	if !moved { // Kafka leaves 0, which franz-go takes for a broker ID, and stops fetching
+		return protocol.ShareFetchResponseLeaderIdAndEpoch{LeaderId: -1, LeaderEpoch: -1}
 	}
 	known := slices.ContainsFunc(*e, func(n protocol.ShareFetchResponseNodeEndpoint) bool { return n.NodeId == int32(at.leader) })
 	if at.address.Port != 0 && !known {

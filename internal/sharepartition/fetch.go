@@ -68,7 +68,7 @@ func (s *Session) Fetch(ctx context.Context, params FetchParams) []Fetched {
 		if last {
 			f.MinBytes = 0
 		}
-		if f.poll(watches); f.done || last {
+		if f.poll(ctx, watches); f.done || last {
 			break
 		}
 		if timeout == nil {
@@ -136,7 +136,7 @@ func (s *Session) endFetch(results []Fetched) {
 }
 
 // poll tries to acquire from the partitions of watches.
-func (f *fetch) poll(watches []*replica.Watch) {
+func (f *fetch) poll(ctx context.Context, watches []*replica.Watch) {
 	defer f.Charge(time.Now())
 	for _, w := range watches {
 		if f.records > 0 && (f.records >= f.MaxRecords || f.bytes >= f.MaxBytes) {
@@ -144,7 +144,7 @@ func (f *fetch) poll(watches []*replica.Watch) {
 		}
 		r := w.Tag.(*Fetched)
 		if r.Err = f.Authorize(r.TopicID); r.Err == nil {
-			r.Err = f.pollPartition(r)
+			r.Err = f.pollPartition(ctx, r)
 		}
 		if len(r.Acquired) > 0 {
 			r.Err, f.MinBytes = nil, 0 // a persistent error is reported by the next fetch
@@ -153,7 +153,7 @@ func (f *fetch) poll(watches []*replica.Watch) {
 	}
 }
 
-func (f *fetch) pollPartition(r *Fetched) (err error) {
+func (f *fetch) pollPartition(ctx context.Context, r *Fetched) (err error) {
 	if r.partition == nil {
 		if r.partition, err = f.session.partition(r.TopicIDPartition, true); err != nil {
 			return err
@@ -162,7 +162,7 @@ func (f *fetch) pollPartition(r *Fetched) (err error) {
 		r.partition.queue = append(r.partition.queue, r.watch)
 		r.partition.mu.Unlock()
 	}
-	err = r.partition.acquire(f, r)
+	err = r.partition.acquire(ctx, f, r)
 	if errors.Is(err, errReload) && len(r.Acquired) == 0 {
 		r.dequeue()
 		r.watch.Mark()

@@ -1,6 +1,7 @@
 package sharepartition
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -45,12 +46,16 @@ type batch struct {
 
 // acquire acquires records for f, if it is first in the queue. Otherwise, or if there are none, f's watch is marked
 // when it should try again.
-func (p *partition) acquire(f *fetch, result *Fetched) error {
+func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) error {
 	p.mu.Lock()
 	err := p.checkLocked()
 	ready := err == nil && p.window != nil && p.verifying == 0 && p.queue[0] == result.watch
 	p.mu.Unlock()
 	if !ready || f.MaxRecords <= 0 {
+		return err
+	}
+	// A deposed leader would deliver records that were accepted at its successor.
+	if err := p.log.CheckLeadership(p.epoch).Await(ctx); err != nil {
 		return err
 	}
 	if !result.watching {
