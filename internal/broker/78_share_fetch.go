@@ -17,7 +17,7 @@ import (
 //   - Responds when it has acquired records, a partition has an error, or max.wait.ms expires. Members that wait for
 //     the same partition are served in arrival order.
 //   - Session epoch 0 opens the session, and -1 closes it. It is also closed with the connection that opened it.
-//   - The response lists the partitions of the request and those with records or an error.
+//   - A session's first response lists all partitions; later ones, those with acknowledgements, records or an error.
 //   - A client that exceeds a quota acquires nothing, but its acknowledgements are applied.
 //
 // v2 strict record limits (KIP-1206), lock renewal (KIP-1222).
@@ -135,13 +135,13 @@ func (f *shareFetch) respond(ctx context.Context, out *protocol.Encoder) server.
 			p.CurrentLeader = f.endpoints.addLeader(f.b, f.rq, a.TopicIDPartition, err)
 		}
 	}
-	if f.request.ShareSessionEpoch != sharepartition.FinalEpoch && !f.request.IsRenewAck {
+	if f.request.ShareSessionEpoch == sharepartition.InitialEpoch {
 		for _, tp := range f.requested {
 			f.partition(tp)
 		}
-		if !f.rq.quotas.exceeded() {
-			f.fetch(ctx)
-		}
+	}
+	if f.request.ShareSessionEpoch != sharepartition.FinalEpoch && !f.request.IsRenewAck && !f.rq.quotas.exceeded() {
+		f.fetch(ctx)
 	}
 	f.response.AcquisitionLockTimeoutMs = int32(f.session.LockDuration().Milliseconds())
 	f.response.NodeEndpoints = f.endpoints

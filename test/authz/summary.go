@@ -52,6 +52,8 @@ func summarizeField(name string, f reflect.Value, denied bool) string {
 		return ""
 	case strings.HasSuffix(name, "ErrorCode"):
 		return codeName(f)
+	case name == "CurrentLeader" && fmt.Sprint(f.Interface()) == "{-1 -1}": // no leader; Kafka's share APIs leave 0
+		return ""
 	case opaque.MatchString(name), denied && (name == "Records" || name == "TopicId"):
 		return "some"
 	case f.Kind() == reflect.Slice && f.Type().Elem().Kind() == reflect.Struct && name != "Records":

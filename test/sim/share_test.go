@@ -132,7 +132,7 @@ func (m *shareMember) fetch(ackType int8, ranges acquiredRanges) (acquiredRanges
 	if err := m.conn.Call(&m.request, 2, &resp); err != nil {
 		return nil, err
 	}
-	if m.request.ShareSessionEpoch++; resp.ErrorCode != 0 {
+	if m.request.ShareSessionEpoch++; resp.ErrorCode != 0 || len(resp.Responses) == 0 {
 		return nil, chaos.CodeError(resp.ErrorCode)
 	}
 	got := resp.Responses[0].Partitions[0]
@@ -315,5 +315,25 @@ func TestDeposedLeaderDeliversNothing(t *testing.T) {
 		if got, _ := a.fetch(0, nil); len(got) > 0 {
 			t.Errorf("the deposed leader delivered %v", got)
 		}
+	})
+}
+
+// While the share coordinator cannot commit, an acceptance fails, and its record is delivered again later.
+func TestAcknowledgementWaitsForCommit(t *testing.T) {
+	withShareGroup(t, 1, 3, config.Map{"share.coordinator.state.topic.min.isr": "3"}, func(t *testing.T, f shareFixture) {
+		topic := f.createTopic("jobs", 1, 3, nil)
+		f.initialize(topic, 1, 0)
+		f.produce("jobs", 1)
+		leader := f.leader("jobs")
+		a := f.newMember("a", leader, topic)
+		held := a.expect("[{0 0 1}]", 0, nil)
+		f.Machines[leader.Number%3].Stop()
+		time.Sleep(5 * time.Second)
+		if _, err := a.fetch(ackAccept, held); err != protocol.ErrCoordinatorNotAvailable {
+			t.Errorf("accepting without a share coordinator: %v", err)
+		}
+		f.heal()
+		a.request.MaxWaitMs = 60_000
+		a.expect("[{0 0 1}]", 0, nil)
 	})
 }

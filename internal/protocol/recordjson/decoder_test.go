@@ -13,12 +13,13 @@ import (
 
 // The golden files are the output of Apache Kafka 4.3.1's kafka-dump-log with --offsets-decoder and
 // --transaction-log-decoder. The logs were written by members of both group protocols, a static classic member of a
-// consumer group, and a transactional producer. They also contain undecodable records.
+// consumer group, and a transactional producer. They also contain undecodable records. share.golden is
+// the output of --share-group-state-decoder.
 func TestMatchesKafkaDumpLog(t *testing.T) {
 	details := regexp.MustCompile(` due to: .*`) // details of Java's buffers
 	for file, topic := range map[string]string{
 		"offsets": "__consumer_offsets", "transactions": "__transaction_state",
-		"odd": "__consumer_offsets",
+		"odd": "__consumer_offsets", "share": "__share_group_state",
 	} {
 		d, ok := For(topic)
 		if !ok {
