@@ -35,7 +35,7 @@ var envBypassAllowed = map[string][]string{
 		"internal/coordinator/group", "internal/coordinator/txn", "internal/node/env.go",
 		"internal/membership", "internal/node/node.go", "internal/timing", "internal/replica/followers.go",
 		"internal/replica/lead.go", "internal/replica/lease.go", "internal/replica/queue.go",
-		"internal/replication", "internal/throttle",
+		"internal/replication", "internal/sharepartition", "internal/throttle",
 		"internal/raft", "internal/diskmonitor", "internal/serf", "internal/server",
 		"internal/vfs", "internal/audit", "internal/auth/sasl/jwks.go",
 		"internal/auth/certs", // crypto/tls checks certificates against the system clock

@@ -33,8 +33,9 @@ type Fetched struct {
 	Acquired []protocol.ShareFetchResponseAcquiredRecords
 	Err      error
 
-	partition *partition     // the partition in whose queue the fetch is, or nil
-	watch     *replica.Watch // the fetch's place in that queue
+	partition *partition     // nil until the first poll
+	watch     *replica.Watch // marked when the fetch should poll the partition again
+	queued    bool           // watch is in the partition's queue
 	watching  bool           // watch is attached to the log
 	available int64          // bytes found while waiting for MinBytes
 	limited   bool           // the fetch has waited for record locks
@@ -131,7 +132,7 @@ func (s *Session) endFetch(results []Fetched) {
 			r.Records.Unpin()
 			r.Records, r.Acquired = nil, nil
 		}
-		r.dequeue()
+		r.detach()
 	}
 }
 
@@ -158,33 +159,54 @@ func (f *fetch) pollPartition(ctx context.Context, r *Fetched) (err error) {
 		if r.partition, err = f.session.partition(r.TopicIDPartition, true); err != nil {
 			return err
 		}
-		r.partition.mu.Lock()
-		r.partition.queue = append(r.partition.queue, r.watch)
-		r.partition.mu.Unlock()
 	}
-	err = r.partition.acquire(ctx, f, r)
-	if errors.Is(err, errReload) && len(r.Acquired) == 0 {
-		r.dequeue()
+	if f.MaxRecords <= 0 {
+		return nil
+	}
+	r.enqueue()
+	switch err = r.partition.acquire(ctx, f, r); {
+	case len(r.Acquired) > 0:
+	case errors.Is(err, errReload):
+		r.detach()
 		r.watch.Mark()
 		return nil
+	case r.available > 0: // others may want fewer bytes; the next append marks the watch
+		r.dequeue()
 	}
 	return err
 }
 
-// dequeue removes the fetch from the partition's queue and, if it was first, wakes the next one.
-func (r *Fetched) dequeue() {
-	p := r.partition
-	if p == nil {
+// enqueue adds the fetch to the partition's queue, unless it is there.
+func (r *Fetched) enqueue() {
+	if r.queued {
 		return
 	}
-	if r.watching {
-		p.log.Unwatch(r.watch)
+	r.queued = true
+	r.partition.mu.Lock()
+	defer r.partition.mu.Unlock()
+	r.partition.queue = append(r.partition.queue, r.watch)
+}
+
+// dequeue removes the fetch from the partition's queue and, if it was first, wakes the next one.
+func (r *Fetched) dequeue() {
+	if !r.queued {
+		return
 	}
-	r.partition, r.watching = nil, false
+	r.queued = false
+	p := r.partition
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.Index(p.queue, r.watch)
 	if p.queue = slices.Delete(p.queue, i, i+1); i == 0 {
 		p.wakeLocked()
 	}
+}
+
+// detach ends the fetch's use of the partition.
+func (r *Fetched) detach() {
+	if r.watching {
+		r.partition.log.Unwatch(r.watch)
+	}
+	r.dequeue()
+	r.partition, r.watching = nil, false
 }

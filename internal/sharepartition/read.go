@@ -51,7 +51,7 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 	err := p.checkLocked()
 	ready := err == nil && p.window != nil && p.verifying == 0 && p.queue[0] == result.watch
 	p.mu.Unlock()
-	if !ready || f.MaxRecords <= 0 {
+	if !ready {
 		return err
 	}
 	// A deposed leader would deliver records that were accepted at its successor.
@@ -152,12 +152,12 @@ func (r *reader) readNext() (more bool, err error) {
 // awaitsMinBytes reports whether the fetch should wait for more data before it acquires any.
 func (r *reader) awaitsMinBytes(res *replica.ReadResult) bool {
 	f := r.fetch
-	if f.MinBytes <= 1 || res.More || len(r.ranges) > 0 {
+	f.available, r.result.available = f.available-r.result.available, 0
+	if res.Bytes == 0 || res.More || len(r.ranges) > 0 || f.available+res.Bytes >= f.MinBytes {
 		return false
 	}
-	f.available += res.Bytes - r.result.available
-	r.result.available = res.Bytes
-	return f.available < f.MinBytes
+	f.available, r.result.available = f.available+res.Bytes, res.Bytes
+	return true
 }
 
 // scan lists the batches of a read.

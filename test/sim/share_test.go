@@ -337,3 +337,22 @@ func TestAcknowledgementWaitsForCommit(t *testing.T) {
 		a.expect("[{0 0 1}]", 0, nil)
 	})
 }
+
+// A fetch that wants no records, or more bytes than there are, must not hold up the queue.
+func TestShareFetchThatCannotAcquireBlocksNobody(t *testing.T) {
+	withShareGroup(t, 1, 1, nil, func(t *testing.T, f shareFixture) {
+		topic, m := f.createTopic("jobs", 1, 1, nil), f.Machines[0]
+		f.initialize(topic, 1, 0)
+		a, b := f.newMember("a", m, topic), f.newMember("b", m, topic)
+		a.request.MaxWaitMs, a.request.MaxRecords = 10_000, 0
+		b.request.MaxWaitMs, b.request.MinBytes = 10_000, 1<<20
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(func() { a.expect("[]", 0, nil) })
+		wg.Go(func() { b.expect("[{1 1 1}]", 0, nil) }) // at its deadline
+		time.Sleep(time.Second)
+		f.produce("jobs", 1)
+		f.newMember("c", m, topic).expect("[{0 0 1}]", 0, nil)
+		f.produce("jobs", 1)
+	})
+}
