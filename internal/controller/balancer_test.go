@@ -1,12 +1,14 @@
 package controller
 
 import (
+	"errors"
 	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/travisjeffery/jocko/internal/balance"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -31,7 +33,7 @@ func TestInternalTopicRFIsRaised(t *testing.T) {
 		img := imageWithRacks(t, make([]string, int(c.brokers[0]-'0'))...)
 		img = mustApply(t, img, records)
 		cfg := config.Map{"offsets.topic.replication.factor": c.factor}
-		changes := raiseInternalTopicRF(img, cfg, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil))
+		changes, _ := startMoves(img, cfg, balance.Decide(describeCluster(img, cfg, nil, &diskUsage{}, nil)).Moves)
 		if len(changes) > 0 {
 			img = mustApply(t, img, changes)
 		}
@@ -48,7 +50,7 @@ func TestInternalTopicRFIsRaised(t *testing.T) {
 		if counts := slices.Sorted(maps.Values(has)); len(counts) > 0 && counts[len(counts)-1]-counts[0] > 1 {
 			t.Errorf("%s brokers: replicas are unbalanced across the other brokers: %v", c.brokers, has)
 		}
-		if len(lowRFTopics(img, cfg, nil)) > 0 {
+		if internalTopicsNeedReplicas(img, cfg, nil) {
 			t.Errorf("%s brokers, replication factor %s: some topics still have too few replicas", c.brokers, c.factor)
 		}
 		if n := len(img.Topic("orders").Partitions[0].Replicas); n != 1 {
@@ -72,4 +74,38 @@ func TestControllerRaisesInternalTopicRFPromptly(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestIntentsNeedUpgradedNodes checks that no record which the previous version cannot apply is written on its own, or
+// while a broker of that version is registered.
+func TestIntentsNeedUpgradedNodes(t *testing.T) {
+	register := func(id int32, level int16) metadata.Record {
+		return &protocol.RegisterBrokerRecord{BrokerId: id, Features: []protocol.RegisterBrokerRecordBrokerFeature{
+			{Name: JockoVersion, MaxSupportedVersion: level},
+		}}
+	}
+	img := mustApply(t, metadata.Empty(), []metadata.Record{
+		&protocol.FeatureLevelRecord{Name: JockoVersion, FeatureLevel: securityLevel}, register(1, intentLevel), register(2, securityLevel),
+	})
+	if err := requireIntentRecords(img); !errors.Is(err, protocol.ErrUnsupportedVersion) {
+		t.Errorf("with an old broker: got %v, want UNSUPPORTED_VERSION", err)
+	}
+	img = mustApply(t, img, []metadata.Record{register(2, intentLevel)})
+	records, _ := createTopics(img, &protocol.CreateTopicsRequest{Topics: []protocol.CreateTopicsRequestCreatableTopic{
+		{Name: "t", NumPartitions: 1, ReplicationFactor: -1, TopicId: protocol.UUID{1}},
+	}}, config.NewBroker(nil), nil, newPlacer(img, rand.New(rand.NewPCG(1, 2)), nil))
+	img = mustApply(t, img, withRequiredLevel(img, records))
+	records, _ = alterPartitionReassignments(img, &protocol.AlterPartitionReassignmentsRequest{
+		AllowReplicationFactorChange: true,
+		Topics: []protocol.AlterPartitionReassignmentsRequestReassignableTopic{{
+			Name: "t", Partitions: []protocol.AlterPartitionReassignmentsRequestReassignablePartition{{Replicas: []int32{1}}},
+		}},
+	}, config.Map{})
+	if img = mustApply(t, img, withRequiredLevel(img, records)); len(records) == 0 || img.Feature(JockoVersion) != securityLevel {
+		t.Errorf("Kafka's requests raised the level to %d, or changed nothing", img.Feature(JockoVersion))
+	}
+	records, err := startOperation(img, config.Map{}, &balance.Operation{Kind: balance.Maintenance, Broker: 1})
+	if img = mustApply(t, img, withRequiredLevel(img, records)); err != nil || img.Feature(JockoVersion) != intentLevel {
+		t.Errorf("after the first operation: got level %d and %v, want %d", img.Feature(JockoVersion), err, intentLevel)
+	}
 }
