@@ -22,8 +22,23 @@ import (
 func (b *Broker) createTopics(ctx context.Context, rq *Request,
 	m *protocol.CreateTopicsRequest,
 ) *protocol.CreateTopicsResponse {
+	resp := b.createPermittedTopics(ctx, rq, m, rq.Version() >= 6)
+	hideConfigs(rq, resp)
+	if rq.Version() < 5 {
+		for i := range resp.Topics {
+			resp.Topics[i].Configs = nil
+		}
+	}
+	return resp
+}
+
+// createPermittedTopics creates the topics that the client's permissions and mutation quota allow. If strictQuota is
+// set, topics beyond the quota are rejected instead of only throttling the client.
+func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *protocol.CreateTopicsRequest,
+	strictQuota bool,
+) *protocol.CreateTopicsResponse {
 	denied := filterUnauthorizedCreates(rq, m)
-	budget := mutations{bucket: rq.quotas.usage, strict: rq.Version() >= 6}
+	budget := mutations{bucket: rq.quotas.usage, strict: strictQuota}
 	denied = append(denied, b.filterThrottledCreates(rq, m, &budget)...)
 	resp := &protocol.CreateTopicsResponse{}
 	if len(m.Topics) > 0 || len(denied) == 0 {
@@ -34,15 +49,9 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 		b.Replicas.Wait(ctx, resp.Topics[i].TopicId, time.Duration(m.TimeoutMs)*time.Millisecond)
 	}
 	resp.Topics = append(resp.Topics, denied...)
-	hideConfigs(rq, resp)
 	if !rq.hasPermission(toDescribeCluster, "") {
 		for i, t := range resp.Topics {
 			resp.Topics[i].ErrorMessage = controller.HideCapacity(t.Name, t.ErrorMessage)
-		}
-	}
-	if rq.Version() < 5 {
-		for i := range resp.Topics {
-			resp.Topics[i].Configs = nil
 		}
 	}
 	return resp

@@ -387,6 +387,16 @@ func table() []api {
 			auth:   requires(toClusterAction),
 		},
 		{
+			key: protocol.StreamsGroupHeartbeat, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).streamsGroupHeartbeat),
+			auth:   requires(toReadGroup, toDescribeTopic, toCreateInCluster, toCreateTopic, toDescribeCluster),
+		},
+		{
+			key: protocol.StreamsGroupDescribe, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).streamsGroupDescribe),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
 			key: protocol.DescribeShareGroupOffsets, min: 0, minServed: 0, max: 1,
 			handle: handlerFor((*Broker).describeShareGroupOffsets),
 			auth:   requires(toDescribeGroup, toDescribeTopic),
@@ -400,6 +410,11 @@ func table() []api {
 			key: protocol.DeleteShareGroupOffsets, min: 0, minServed: 0, max: 0,
 			handle: handlerFor((*Broker).deleteShareGroupOffsets),
 			auth:   requires(toDeleteGroup, toReadTopic),
+		},
+		{
+			key: protocol.StreamsGroupTopologyDescriptionUpdate, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).streamsGroupTopologyDescriptionUpdate),
+			auth:   requires(toReadGroup),
 		},
 		{
 			key: protocol.UnregisterController, min: 0, minServed: 0, max: 0,

@@ -28,8 +28,6 @@ func init() {
 			unserved[k] = reason
 		}
 	}
-	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
-		protocol.StreamsGroupTopologyDescriptionUpdate)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -47,3 +48,9 @@ func ConsumerAssignors(l Lookup) []string {
 
 // ShareAssignor returns the short name of the assignor in group.share.assignors.
 func ShareAssignor(l Lookup) string { return assignorNames[GroupShareAssignors.In(l)[0]] }
+
+// StreamsAssignor returns the short name of a streams group's assignor, given the group's config.
+func StreamsAssignor(group Lookup) string {
+	name, _, _ := strings.Cut(GroupStreamsAssignorName.In(group), ",") // the broker's list, unless the group has one
+	return cmp.Or(assignorNames[strings.TrimSpace(name)], GroupStreamsAssignors.Default)
+}

@@ -1,12 +1,12 @@
 package config
 
 const (
-	noShareGroups   = "Share groups are not supported in this version."
-	noStreamsGroups = "Streams groups are not supported in this version."
-	noTwoPhase      = "Two-phase commit (KIP-939) is not supported. Kafka also disables it by default."
-	noLinger        = "Coordinators batch the records that arrive during the previous write, and never wait for more."
-	noSweep         = "Each transaction has its own timer."
-	noBackoff       = "A partition waits for the transaction instead of retrying."
+	noShareGroups = "Share groups are not supported in this version."
+	noWarmups     = "The sticky assignor assigns no warm-up tasks, as in Kafka 4.4."
+	noTwoPhase    = "Two-phase commit (KIP-939) is not supported. Kafka also disables it by default."
+	noLinger      = "Coordinators batch the records that arrive during the previous write, and never wait for more."
+	noSweep       = "Each transaction has its own timer."
+	noBackoff     = "A partition waits for the transaction instead of retrying."
 )
 
 // Kafka's coordinator keys that are unsupported in this version or have no equivalent in Jocko.
@@ -18,133 +18,27 @@ var _ = []*Key{
 		Doc: "Whether share group assignments are computed in the background.",
 	}),
 	declare(Brokers, Key{
-		Name: "group.streams.acceptable.recovery.lag", Type: TypeLong, Default: "10000",
-		Rule: atLeast(0), Importance: Medium, Internal: true,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Lag below which a streams client counts as caught up with a task.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.assignment.interval.ms", Type: TypeInt, Default: "1000",
-		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Minimum interval between assignment updates of a streams group.",
-	}),
-	declare(Brokers, Key{
 		Name: "group.streams.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Mode: ClusterWide, Internal: true,
-		Status: Unsupported, Reason: noStreamsGroups,
+		Status: NotNeeded, Reason: noOffload,
 		Doc: "Whether streams group assignments are computed in the background.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.assignors", Type: TypeList, Default: "sticky", Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Assignors of streams groups.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Heartbeat interval given to members of streams groups.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.initial.rebalance.delay.ms", Type: TypeInt, Default: "3000",
-		Rule: atLeast(0), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "How long the coordinator waits for more members before the first assignment of a streams group.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.max.assignment.interval.ms", Type: TypeInt, Default: "15000",
-		Rule: atLeast(0), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Upper bound of streams.assignment.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.max.heartbeat.interval.ms", Type: TypeInt, Default: "15000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Upper bound of streams.heartbeat.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.max.session.timeout.ms", Type: TypeInt, Default: "60000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Upper bound of streams.session.timeout.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.max.size", Type: TypeInt, Default: "2147483647", Rule: atLeast(1),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noStreamsGroups,
-		Doc: "Maximum number of members of a streams group.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.max.standby.replicas", Type: TypeInt, Default: "2", Rule: atLeast(0),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noStreamsGroups,
-		Doc: "Upper bound of streams.num.standby.replicas.",
 	}),
 	declare(Brokers, Key{
 		Name: "group.streams.max.warmup.replicas", Type: TypeInt, Default: "20", Rule: atLeast(0),
 		Importance: Medium, Internal: true,
-		Status: Unsupported, Reason: noStreamsGroups,
+		Status: NotNeeded, Reason: noWarmups,
 		Doc: "Upper bound of streams.num.warmup.replicas.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.min.assignment.interval.ms", Type: TypeInt, Default: "0",
-		Rule: atLeast(0), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Lower bound of streams.assignment.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.min.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Lower bound of streams.heartbeat.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.min.session.timeout.ms", Type: TypeInt, Default: "45000",
-		Rule: atLeast(1), Importance: Medium,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Lower bound of streams.session.timeout.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.min.task.offset.interval.ms", Type: TypeInt, Default: "15000",
-		Rule: atLeast(1), Importance: Medium, Internal: true,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Lower bound of streams.task.offset.interval.ms.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.num.standby.replicas", Type: TypeInt, Default: "0", Rule: atLeast(0),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noStreamsGroups,
-		Doc: "Number of standby replicas of each task of a streams group.",
 	}),
 	declare(Brokers, Key{
 		Name: "group.streams.num.warmup.replicas", Type: TypeInt, Default: "2", Rule: atLeast(0),
 		Importance: Medium, Internal: true,
-		Status: Unsupported, Reason: noStreamsGroups,
+		Status: NotNeeded, Reason: noWarmups,
 		Doc: "Maximum number of warm-up replicas that a streams group uses at a time.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.rack.aware.assignment.tags", Type: TypeList,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "Client tags used for rack-aware assignment of standby tasks.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
-		Importance: Medium,
-		Status:     Unsupported, Reason: noStreamsGroups,
-		Doc: "Time without a heartbeat after which a member of a streams group is removed.",
-	}),
-	declare(Brokers, Key{
-		Name: "group.streams.task.offset.interval.ms", Type: TypeInt, Default: "60000",
-		Rule: atLeast(1), Importance: Medium, Internal: true,
-		Status: Unsupported, Reason: noStreamsGroups,
-		Doc: "How often members of a streams group report the offsets of their tasks.",
 	}),
 	declare(Brokers, Key{
 		Name: "group.streams.topology.description.plugin.class", Type: TypeClass, Null: true,
 		Importance: Medium,
-		Status:     Unsupported, Reason: noStreamsGroups,
+		Status:     Unsupported, Reason: "Java plugins cannot be loaded, so topology descriptions are not stored.",
 		Doc: "Java class that receives the topology descriptions of streams groups.",
 	}),
 	declare(Brokers, Key{

@@ -195,3 +195,96 @@ var (
 		Doc:        "Time without a heartbeat after which a member of a share group is removed.",
 	})}
 )
+
+// The broker keys of streams groups.
+var (
+	DefaultGroupStreamsAcceptableRecoveryLag = Long{declare(Brokers, Key{
+		Name: "group.streams.acceptable.recovery.lag", Type: TypeLong, Default: "10000",
+		Rule: atLeast(0), Importance: Medium, Internal: true,
+		Doc: "Lag below which a streams client counts as caught up with a task.",
+	})}
+	DefaultGroupStreamsAssignmentIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.assignment.interval.ms", Type: TypeInt, Default: "1000",
+		Rule: atLeast(0), Importance: Medium, Mode: ClusterWide,
+		Doc: "Minimum interval between assignment updates of a streams group.",
+	})}
+	GroupStreamsAssignors = List{declare(Brokers, Key{
+		Name: "group.streams.assignors", Type: TypeList, Default: "sticky", Importance: Medium,
+		Rule: assignorList("sticky"),
+		Doc:  "Assignors of streams groups. Custom assignors cannot be loaded.",
+	})}
+	DefaultGroupStreamsHeartbeatIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Heartbeat interval given to members of streams groups.",
+	})}
+	DefaultGroupStreamsInitialRebalanceDelayMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.initial.rebalance.delay.ms", Type: TypeInt, Default: "3000",
+		Rule: atLeast(0), Importance: Medium,
+		Doc: "How long the coordinator waits for more members before the first assignment of a streams group.",
+	})}
+	GroupStreamsMaxAssignmentIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.max.assignment.interval.ms", Type: TypeInt, Default: "15000",
+		Rule: atLeast(0), Importance: Medium,
+		Doc: "Upper bound of streams.assignment.interval.ms.",
+	})}
+	GroupStreamsMaxHeartbeatIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.max.heartbeat.interval.ms", Type: TypeInt, Default: "15000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Upper bound of streams.heartbeat.interval.ms.",
+	})}
+	GroupStreamsMaxSessionTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.max.session.timeout.ms", Type: TypeInt, Default: "60000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Upper bound of streams.session.timeout.ms.",
+	})}
+	GroupStreamsMaxSize = Int{declare(Brokers, Key{
+		Name: "group.streams.max.size", Type: TypeInt, Default: "2147483647", Rule: atLeast(1),
+		Importance: Medium,
+		Doc:        "Maximum number of members of a streams group.",
+	})}
+	GroupStreamsMaxStandbyReplicas = Int{declare(Brokers, Key{
+		Name: "group.streams.max.standby.replicas", Type: TypeInt, Default: "2", Rule: atLeast(0),
+		Importance: Medium,
+		Doc:        "Upper bound of streams.num.standby.replicas.",
+	})}
+	GroupStreamsMinAssignmentIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.min.assignment.interval.ms", Type: TypeInt, Default: "0",
+		Rule: atLeast(0), Importance: Medium,
+		Doc: "Lower bound of streams.assignment.interval.ms.",
+	})}
+	GroupStreamsMinHeartbeatIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.min.heartbeat.interval.ms", Type: TypeInt, Default: "5000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Lower bound of streams.heartbeat.interval.ms.",
+	})}
+	GroupStreamsMinSessionTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.min.session.timeout.ms", Type: TypeInt, Default: "45000",
+		Rule: atLeast(1), Importance: Medium,
+		Doc: "Lower bound of streams.session.timeout.ms.",
+	})}
+	GroupStreamsMinTaskOffsetIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.min.task.offset.interval.ms", Type: TypeInt, Default: "15000",
+		Rule: atLeast(1), Importance: Medium, Internal: true,
+		Doc: "Lower bound of streams.task.offset.interval.ms.",
+	})}
+	DefaultGroupStreamsNumStandbyReplicas = Int{declare(Brokers, Key{
+		Name: "group.streams.num.standby.replicas", Type: TypeInt, Default: "0", Rule: atLeast(0),
+		Importance: Medium,
+		Doc:        "Number of standby replicas of each task of a streams group.",
+	})}
+	DefaultGroupStreamsRackAwareAssignmentTags = List{declare(Brokers, Key{
+		Name: "group.streams.rack.aware.assignment.tags", Type: TypeList,
+		Doc: "Client tags that members of streams groups should set. As in Kafka 4.4, missing tags are reported to the member, and the sticky assignor ignores them.",
+	})}
+	DefaultGroupStreamsSessionTimeoutMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
+		Importance: Medium,
+		Doc:        "Time without a heartbeat after which a member of a streams group is removed.",
+	})}
+	DefaultGroupStreamsTaskOffsetIntervalMs = Millis{declare(Brokers, Key{
+		Name: "group.streams.task.offset.interval.ms", Type: TypeInt, Default: "60000",
+		Rule: atLeast(1), Importance: Medium, Internal: true,
+		Doc: "How often members of a streams group report the offsets of their tasks.",
+	})}
+)

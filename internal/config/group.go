@@ -89,71 +89,62 @@ var (
 		Name: "streams.acceptable.recovery.lag", Type: TypeLong, Default: "10000", Rule: atLeast(0),
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.acceptable.recovery.lag"}},
-		Status:   Unsupported, Reason: noStreamsGroups,
-		Doc: "Lag below which a streams client counts as caught up with a task.",
+		Doc:      "Lag below which a streams client counts as caught up with a task.",
 	})}
 	GroupStreamsAssignmentIntervalMs = Millis{declare(Groups, Key{
 		Name: "streams.assignment.interval.ms", Type: TypeInt, Default: "1000", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.assignment.interval.ms"}},
-		Status: Unsupported, Reason: noStreamsGroups,
 		Doc: "Minimum interval between assignment updates of a streams group.",
 	})}
 	GroupStreamsAssignorName = Text{declare(Groups, Key{
 		Name: "streams.assignor.name", Type: TypeString, Null: true, Importance: Medium,
-		Synonyms: []Synonym{{Name: "group.streams.assignors"}}, Status: Unsupported,
-		Reason: noStreamsGroups,
-		Doc:    "The assignor of a streams group.",
+		Synonyms: []Synonym{{Name: "group.streams.assignors"}},
+		Doc:      "The assignor of a streams group.",
 	})}
 	GroupStreamsAssignorOffloadEnable = Bool{declare(Groups, Key{
 		Name: "streams.assignor.offload.enable", Type: TypeBoolean, Default: "true",
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.assignor.offload.enable"}},
-		Status:   Unsupported, Reason: noStreamsGroups,
+		Status:   NotNeeded, Reason: noOffload,
 		Doc: "Whether a streams group's assignment is computed in the background.",
 	})}
 	GroupStreamsHeartbeatIntervalMs = Millis{declare(Groups, Key{
 		Name: "streams.heartbeat.interval.ms", Type: TypeInt, Default: "5000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.heartbeat.interval.ms"}},
-		Status: Unsupported, Reason: noStreamsGroups,
 		Doc: "Heartbeat interval that the coordinator gives to the members of a streams group.",
 	})}
 	GroupStreamsInitialRebalanceDelayMs = Millis{declare(Groups, Key{
 		Name: "streams.initial.rebalance.delay.ms", Type: TypeInt, Default: "3000",
 		Rule: atLeast(0), Importance: Medium,
 		Synonyms: []Synonym{{Name: "group.streams.initial.rebalance.delay.ms"}},
-		Status:   Unsupported, Reason: noStreamsGroups,
-		Doc: "How long the coordinator waits for more members before the first assignment of a streams group.",
+		Doc:      "How long the coordinator waits for more members before the first assignment of a streams group.",
 	})}
 	GroupStreamsNumStandbyReplicas = Int{declare(Groups, Key{
 		Name: "streams.num.standby.replicas", Type: TypeInt, Default: "0", Rule: atLeast(0),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.num.standby.replicas"}},
-		Status: Unsupported, Reason: noStreamsGroups,
 		Doc: "Number of standby replicas of each task of a streams group.",
 	})}
 	GroupStreamsNumWarmupReplicas = Int{declare(Groups, Key{
 		Name: "streams.num.warmup.replicas", Type: TypeInt, Default: "2", Rule: atLeast(0),
 		Importance: Medium, Internal: true,
-		Synonyms: []Synonym{{Name: "group.streams.num.warmup.replicas"}}, Status: Unsupported,
-		Reason: noStreamsGroups,
+		Synonyms: []Synonym{{Name: "group.streams.num.warmup.replicas"}}, Status: NotNeeded,
+		Reason: noWarmups,
 		Doc:    "Maximum number of warm-up replicas that a streams group uses at a time.",
 	})}
 	GroupStreamsRackAwareAssignmentTags = List{declare(Groups, Key{
 		Name: "streams.rack.aware.assignment.tags", Type: TypeList,
 		Synonyms: []Synonym{{Name: "group.streams.rack.aware.assignment.tags"}},
-		Status:   Unsupported, Reason: noStreamsGroups,
-		Doc: "Client tags used for rack-aware assignment of standby tasks.",
+		Doc:      "Client tags used for rack-aware assignment of standby tasks.",
 	})}
 	GroupStreamsSessionTimeoutMs = Millis{declare(Groups, Key{
 		Name: "streams.session.timeout.ms", Type: TypeInt, Default: "45000", Rule: atLeast(1),
 		Importance: Medium, Synonyms: []Synonym{{Name: "group.streams.session.timeout.ms"}},
-		Status: Unsupported, Reason: noStreamsGroups,
 		Doc: "Time without a heartbeat after which a member of a streams group is removed.",
 	})}
 	GroupStreamsTaskOffsetIntervalMs = Millis{declare(Groups, Key{
 		Name: "streams.task.offset.interval.ms", Type: TypeInt, Default: "60000", Rule: atLeast(1),
 		Importance: Medium, Internal: true,
 		Synonyms: []Synonym{{Name: "group.streams.task.offset.interval.ms"}},
-		Status:   Unsupported, Reason: noStreamsGroups,
-		Doc: "How often members of a streams group report the offsets of their tasks.",
+		Doc:      "How often members of a streams group report the offsets of their tasks.",
 	})}
 )

@@ -180,7 +180,7 @@ func checkCodecs(l Lookup) error {
 // nonEmptyLists are the list keys that must not be empty if they are set.
 var nonEmptyLists = []string{
 	"advertised.listeners", "group.coordinator.rebalance.protocols",
-	"group.streams.assignors", "log.dirs", "process.roles",
+	"log.dirs", "process.roles",
 }
 
 func checkLists(l Lookup) error {

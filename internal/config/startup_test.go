@@ -13,7 +13,6 @@ var startupExceptions = map[string]string{
 	"security.providers":                              "the broker would be unsecured",
 	"client.quota.callback.class":                     "classes are never loaded; the key is reported as having no effect",
 	"group.streams.topology.description.plugin.class": "as before",
-	"group.streams.assignors":                         "as before",
 	"log.cleaner.io.buffer.load.factor":               "NaN is within no bounds",
 	"log.cleaner.io.max.bytes.per.second":             "NaN is within no bounds",
 	"log.cleaner.min.cleanable.ratio":                 "NaN is within no bounds",

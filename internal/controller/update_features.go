@@ -38,7 +38,7 @@ var Features = []Feature{
 	{"kraft.version", 0, 1, 1},
 	{MetadataVersion, 7, 33, 33},
 	{shareFeature, 0, 2, 2},
-	{streamsFeature, 0, 0, 0},
+	{streamsFeature, 0, 1, 1},
 	{"transaction.version", 0, 2, 2},
 }
 

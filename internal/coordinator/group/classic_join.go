@@ -78,9 +78,12 @@ func (m *StateMachine) join(j join) ([]coordinator.Record, error) {
 			return j.reject(j.MemberId, protocol.ErrUnknownMemberId)
 		}
 		return m.joinNewGroup(j)
-	case *consumerGroup:
+	case *consumerGroup, *streamsGroup:
+		if consumers, ok := g.(*consumerGroup); ok && !g.empty() {
+			return m.joinConsumer(consumers, j)
+		}
 		if !g.empty() {
-			return m.joinConsumer(g, j)
+			break // streams groups migrate only offline
 		}
 		if j.MemberId != "" {
 			return j.reject(j.MemberId, protocol.ErrUnknownMemberId)

@@ -8,6 +8,8 @@ func (m *StateMachine) replayEpochGroup(key, value protocol.Record) {
 	switch t := key.RecordType(); {
 	case t >= firstShareRecord && t <= lastShareRecord:
 		m.replayShare(key, value)
+	case t >= firstStreamsRecord:
+		m.replayStreams(key, value)
 	default:
 		m.replayConsumer(key, value)
 	}

@@ -105,6 +105,9 @@ func (m *StateMachine) RecordFor(keyType int16) (key, value protocol.Record) {
 		return new(protocol.ConsumerGroupRegularExpressionKey),
 			new(protocol.ConsumerGroupRegularExpressionValue)
 	}
+	if keyType >= firstStreamsRecord {
+		return streamsRecordFor(keyType)
+	}
 	return shareRecordFor(keyType)
 }
 

@@ -1,0 +1,308 @@
+package group
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// streamsHeartbeat holds the state of one heartbeat while it is processed.
+type streamsHeartbeat struct {
+	m      *StateMachine
+	g      *streamsGroup
+	req    *protocol.StreamsGroupHeartbeatRequest
+	client Client
+	img    *metadata.Image
+	config config.Lookup // of the group
+	memberChange[*streamsMember]
+
+	owned    tasks     // reported by the client, or nil
+	topology *topology // the request's, if any, until selectTopology replaces it with the group's
+	layout   *layout
+	hash     int64 // of the topology's topics
+	progress taskOffsets
+	status   []streamsStatus
+}
+
+// run updates the member, which may bump the group epoch, computes a new target assignment if one is due, and
+// reconciles the member with its target.
+func (h *streamsHeartbeat) run() (err error) {
+	req := h.req
+	if h.g, h.records, err = groupToJoin(h.m, req.GroupId, streamsKind, req.MemberEpoch == 0, newStreamsGroup); err != nil {
+		return err
+	}
+	h.config = h.m.options.groupConfig(req.GroupId)
+	if req.MemberEpoch == 0 {
+		if err := h.g.checkSize(h.m.options, req.MemberId, orEmpty(req.InstanceId)); err != nil {
+			return err
+		}
+	}
+	if err := h.g.admit(&h.memberChange, sender{req.MemberId, req.InstanceId, req.MemberEpoch}, h.ownsSubset); err != nil {
+		return err
+	}
+	reassign := h.updateMember()
+	for _, step := range []func() error{h.selectTopology, h.layOut, h.checkOwnedTasks, h.updateProgress} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	h.maybeBumpEpoch(reassign)
+	before := h.updated
+	if err := h.reconcile(); err != nil {
+		return err
+	}
+	if err := h.m.sh.Check(h.records); err != nil {
+		return err
+	}
+	h.updateSoftState(before)
+	return nil
+}
+
+func (h *streamsHeartbeat) ownsSubset(m *streamsMember) bool {
+	for task, r := range h.owned {
+		if m.assigned[task].role != r {
+			return false
+		}
+	}
+	return h.owned != nil
+}
+
+// updateMember applies the request to the member and reports whether the change calls for a new assignment. A static
+// member may restart with another client ID or endpoint without causing one.
+func (h *streamsHeartbeat) updateMember() (reassign bool) {
+	req, old, next := h.req, h.member, *h.member
+	next.update(h.client, req.InstanceId, req.RackId, req.RebalanceTimeoutMs)
+	setIfPresent(&next.process, req.ProcessId)
+	if req.Topology != nil {
+		next.topologyEpoch = req.Topology.Epoch
+	}
+	if req.UserEndpoint != nil || req.MemberEpoch == 0 {
+		next.endpoint = (*protocol.StreamsGroupMemberMetadataValueEndpoint)(req.UserEndpoint)
+	}
+	if req.ClientTags != nil {
+		next.tags = sortedTags(req.ClientTags)
+	}
+	h.updated = &next
+	reassign = h.g.members[h.g.storedID(&h.memberChange)] == nil || next.topologyEpoch != old.topologyEpoch ||
+		next.rack != old.rack || next.process != old.process || !slices.Equal(next.tags, old.tags)
+	if !reassign && next.sameClient(&old.baseMember) && next.sameEndpoint(old) {
+		return false
+	}
+	h.records = append(h.records, streamsMemberRecord(h.g.groupID, h.updated))
+	return reassign || req.InstanceId == nil
+}
+
+func (m *streamsMember) sameEndpoint(o *streamsMember) bool {
+	return m.endpoint == o.endpoint || m.endpoint != nil && o.endpoint != nil && *m.endpoint == *o.endpoint
+}
+
+type clientTag = protocol.StreamsGroupMemberMetadataValueKeyValue
+
+func sortedTags[T ~struct{ Key, Value string }](in []T) []clientTag {
+	out := make([]clientTag, len(in))
+	for i, tag := range in {
+		out[i] = clientTag(tag)
+	}
+	slices.SortStableFunc(out, func(a, b clientTag) int { return cmp.Compare(a.Key, b.Key) })
+	return out
+}
+
+// selectTopology stores the first member's topology. Later members must have the same one, or an older epoch.
+func (h *streamsHeartbeat) selectTopology() error {
+	stored := h.g.topology
+	switch {
+	case stored == nil && h.topology == nil: // a crash tore the first member's records
+		return protocol.Reject(protocol.ErrFencedMemberEpoch, "The group has no topology. The member must rejoin.")
+	case stored == nil:
+		h.records = append(h.records, topologyRecord(h.g.groupID, h.topology))
+		return nil
+	case h.topology != nil && h.topology.Epoch >= stored.Epoch && !h.topology.equal(stored):
+		return invalid("Topology updates are not supported yet.")
+	}
+	if h.topology = stored; h.updated.topologyEpoch < stored.Epoch {
+		h.addStatus(statusStaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
+			h.updated.topologyEpoch, stored.Epoch)
+	}
+	return nil
+}
+
+func (h *streamsHeartbeat) addStatus(code int8, format string, args ...any) {
+	h.status = append(h.status, *newStatus(code, format, args...))
+}
+
+// layOut reuses the group's layout unless the topology's topics have changed.
+func (h *streamsHeartbeat) layOut() (err error) {
+	h.layout, h.hash = h.g.layout, h.g.metadataHash
+	if h.g.checkedImage != h.img {
+		h.hash = h.m.topicHashes.hash(h.topology.required, h.img)
+	}
+	if h.layout == nil || h.hash != h.g.metadataHash {
+		h.layout, err = h.topology.layOut(partitionCounts(h.img))
+	}
+	return err
+}
+
+func partitionCounts(img *metadata.Image) func(topic string) int32 {
+	return func(name string) int32 {
+		if t := img.Topic(name); t != nil {
+			return int32(len(t.Partitions))
+		}
+		return 0
+	}
+}
+
+func (h *streamsHeartbeat) checkOwnedTasks() error {
+	if h.layout.problem != nil {
+		return nil
+	}
+	for _, task := range sortedTasks(h.owned) {
+		switch n, ok := h.layout.tasks[task.subtopology]; {
+		case !ok:
+			return invalid(fmt.Sprintf("Subtopology %s does not exist in the topology.", task.subtopology))
+		case !h.layout.has(task):
+			return invalid(fmt.Sprintf("Task %d for subtopology %s is invalid. Number of tasks for this subtopology: %d",
+				task.partition, task.subtopology, n))
+		}
+	}
+	return nil
+}
+
+// updateProgress applies the reported task offsets. It keeps only those of existing tasks, which bounds their memory:
+// a client also reports what earlier topologies left in its state directory.
+func (h *streamsHeartbeat) updateProgress() error {
+	h.progress = h.g.progress[h.updated.id]
+	decode := func(into *map[taskID]int64, reported []protocol.StreamsGroupHeartbeatRequestTaskOffset) error {
+		if reported == nil {
+			return nil
+		}
+		*into = make(map[taskID]int64)
+		for _, o := range reported {
+			task := taskID{o.SubtopologyId, o.Partition}
+			if _, repeated := (*into)[task]; repeated {
+				return invalid(fmt.Sprintf("Task offsets contain a duplicate entry for subtopology %s and partition %d.",
+					task.subtopology, task.partition))
+			}
+			if h.layout.has(task) {
+				(*into)[task] = o.Offset
+			}
+		}
+		return nil
+	}
+	return cmp.Or(decode(&h.progress.current, h.req.TaskOffsets), decode(&h.progress.end, h.req.TaskEndOffsets))
+}
+
+// maybeBumpEpoch increments the group epoch if reassign is set, or if the topics or the assignment configs changed.
+func (h *streamsHeartbeat) maybeBumpEpoch(reassign bool) {
+	last, next := &h.g.metadata, h.g.metadata
+	next.MetadataHash, next.ValidatedTopologyEpoch = h.hash, -1
+	if h.layout.problem == nil {
+		next.ValidatedTopologyEpoch = h.topology.Epoch
+	}
+	next.LastAssignmentConfigs = []protocol.StreamsGroupMetadataValueLastAssignmentConfig{
+		{Key: "num.standby.replicas", Value: strconv.Itoa(config.GroupStreamsNumStandbyReplicas.In(h.config))},
+	}
+	if tags := config.GroupStreamsRackAwareAssignmentTags.In(h.config); len(tags) > 0 {
+		next.LastAssignmentConfigs = append(next.LastAssignmentConfigs, protocol.StreamsGroupMetadataValueLastAssignmentConfig{
+			Key: "rack.aware.assignment.tags", Value: strings.Join(tags, ","),
+		})
+	}
+	if reassign || next.MetadataHash != last.MetadataHash || next.ValidatedTopologyEpoch != last.ValidatedTopologyEpoch ||
+		!slices.Equal(next.LastAssignmentConfigs, last.LastAssignmentConfigs) {
+		h.epoch++
+		next.Epoch = h.epoch
+		h.records = append(h.records, streamsGroupRecord(h.g.groupID, next))
+	}
+}
+
+// initialDelayTimer is armed while a group that was empty waits for more members before its first assignment.
+func initialDelayTimer(group string) coordinator.TimerKey {
+	return coordinator.TimerKey{Kind: "streams initial delay", ID: group}
+}
+
+func (h *streamsHeartbeat) startsInitialDelay() bool {
+	return h.g.empty() && config.GroupStreamsInitialRebalanceDelayMs.In(h.config) > 0
+}
+
+// reconcile moves the member toward its target assignment, first computing a new target if one is due.
+func (h *streamsHeartbeat) reconcile() (err error) {
+	r := taskReconciliation{member: h.updated, storedID: h.g.storedID(&h.memberChange), holders: h.g.holders, owned: h.owned}
+	if h.startsInitialDelay() || h.m.sh.Armed(initialDelayTimer(h.g.groupID)) {
+		r.epoch = h.g.assignmentEpoch
+		h.addStatus(statusAssignmentDelayed, "Assignment delayed due to the configured initial rebalance delay.")
+	} else if r.epoch, r.target, err = h.g.resolveTarget(h.m, &h.memberChange, h.assign); err != nil {
+		return err
+	} else if r.epoch < h.epoch {
+		h.addStatus(statusAssignmentDelayed, "Assignment delayed due to the configured assignment interval.")
+	}
+	next, err := r.next()
+	if err == nil && !next.sameState(h.updated) {
+		h.updated = next
+		h.records = append(h.records, streamsCurrentRecord(h.g.groupID, next))
+	}
+	return err
+}
+
+// assign computes the target assignment. It is empty while the topics are not ready.
+func (h *streamsHeartbeat) assign(members []*streamsMember, previous []tasks) ([]memberTarget[tasks], error) {
+	in := taskAssignorInput{standbys: config.GroupStreamsNumStandbyReplicas.In(h.config)}
+	for i, m := range members {
+		progress := h.g.progress[m.id]
+		if m == h.updated {
+			progress = h.progress
+		}
+		in.members = append(in.members, taskAssignorMember{m.process, previous[i], progress.current})
+	}
+	for _, s := range h.topology.Subtopologies {
+		list := &in.stateless
+		if len(s.StateChangelogTopics) > 0 {
+			list = &in.stateful
+		}
+		for p := range h.layout.tasks[s.SubtopologyId] {
+			*list = append(*list, taskID{s.SubtopologyId, p})
+		}
+	}
+	return assignSticky(&in), nil
+}
+
+// updateSoftState updates timers and other soft state once the heartbeat can no longer be rejected. before is the
+// member prior to reconciliation.
+func (h *streamsHeartbeat) updateSoftState(before *streamsMember) {
+	g, m := h.g, h.m
+	g.checkedImage, g.layout, g.progress[h.updated.id] = h.img, h.layout, h.progress
+	g.noteShutdownRequest(h.req)
+	if !h.updated.sameEndpoint(h.member) || h.updated.endpoint != nil && h.tasksChanged() {
+		g.endpointEpoch++
+	}
+	m.touch(g.groupID, h.updated.id, m.sessionTimeout(g))
+	if h.updated != before {
+		m.scheduleRevocationTimeout(g.groupID, &h.updated.baseMember)
+	}
+	if id := g.groupID; h.startsInitialDelay() && !m.sh.Armed(initialDelayTimer(id)) {
+		m.sh.After(initialDelayTimer(id), config.GroupStreamsInitialRebalanceDelayMs.In(h.config),
+			func() ([]coordinator.Record, error) { return m.assignAfterInitialDelay(id) })
+	}
+}
+
+// assignAfterInitialDelay computes a group's first target assignment. If the topics have changed since the last
+// heartbeat, it leaves that to the next one.
+func (m *StateMachine) assignAfterInitialDelay(id string) ([]coordinator.Record, error) {
+	g, ok := m.groups[id].(*streamsGroup)
+	if !ok || g.empty() || g.topology == nil {
+		return nil, nil
+	}
+	h := streamsHeartbeat{m: m, g: g, img: m.options.Store.Image(), config: m.options.groupConfig(id), topology: g.topology}
+	if err := h.layOut(); err != nil || h.hash != g.metadataHash {
+		return nil, err
+	}
+	member := g.members[g.memberIDs()[0]] // any member, unchanged
+	h.member, h.updated, h.epoch, h.progress = member, member, g.epoch, g.progress[member.id]
+	_, _, err := g.resolveTarget(m, &h.memberChange, h.assign)
+	return h.records, err
+}

@@ -1,0 +1,103 @@
+package group
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// taskReconciliation moves one member of a streams group toward its target assignment. The member first revokes
+// tasks in its old epoch. It acquires a task only when that leaves the task with at most one active member, and with
+// at most one member in each process, whose members share a state directory.
+type taskReconciliation struct {
+	member   *streamsMember
+	storedID string // under which holders lists the member
+	epoch    int32  // of the target assignment
+	target   tasks
+	holders  map[taskID][]taskHolder
+	owned    tasks // reported by the client, or nil if it sent none
+}
+
+// next returns the member's next state, which may be its current one.
+func (r *taskReconciliation) next() (*streamsMember, error) {
+	switch m := r.member; {
+	case m.reconciledTo(r.epoch), m.state == unrevokedPartitions && r.owns(m.revoking):
+		return m, nil
+	case m.state == unrevokedPartitions:
+		return r.compute(m.epoch + 1), nil
+	case m.state == stable, m.state == unreleasedPartition, r.owned != nil && len(r.owned) == 0:
+		return r.compute(m.epoch), nil
+	}
+	return nil, protocol.Reject(protocol.ErrFencedMemberEpoch,
+		"The streams group member is in a unknown state. The member must abandon all its tasks and rejoin.")
+}
+
+// owns reports whether the client may still have any of the given tasks in the given role.
+func (r *taskReconciliation) owns(revoking heldTasks) bool {
+	for task, held := range revoking {
+		if r.owned == nil || r.owned[task] == held.role {
+			return true
+		}
+	}
+	return false
+}
+
+// available reports whether no other member prevents this one from having a task in a role.
+func (r *taskReconciliation) available(task taskID, want role) bool {
+	return !slices.ContainsFunc(r.holders[task], func(h taskHolder) bool {
+		return h.member.id != r.storedID && (want == active && h.role == active || h.member.process == r.member.process)
+	})
+}
+
+// compute derives the member's next state from its current and target assignments. The member moves to the target's
+// epoch, or to revocationEpoch if it must revoke tasks first.
+func (r *taskReconciliation) compute(revocationEpoch int32) *streamsMember {
+	next := *r.member
+	next.assigned, next.revoking = r.release()
+	if r.owns(next.revoking) {
+		next.advance(revocationEpoch, unrevokedPartitions)
+		return &next
+	}
+	state := stable
+	for task, want := range r.target {
+		switch {
+		case next.assigned[task].role == want:
+		case !r.available(task, want):
+			state = unreleasedPartition
+		case want == active:
+			next.assigned[task] = heldTask{active, r.epoch}
+		default:
+			next.assigned[task] = heldTask{role: want}
+		}
+	}
+	next.revoking = nil
+	next.advance(r.epoch, state)
+	return &next
+}
+
+// release splits the member's tasks into those it keeps and those it revokes. A task that only changes its role stays
+// with the member, which would otherwise discard the task's in-memory state.
+func (r *taskReconciliation) release() (kept, revoking heldTasks) {
+	kept, revoking = make(heldTasks, len(r.target)), make(heldTasks)
+	for task, held := range r.member.assigned {
+		switch want := r.target[task]; {
+		case want == held.role, want == active: // a replica remains one until it can be promoted
+			kept[task] = held
+		case want != 0 && r.available(task, want):
+			kept[task] = heldTask{role: want}
+			if held.role == active {
+				revoking[task] = held
+			}
+		default:
+			revoking[task] = held
+		}
+	}
+	return kept, revoking
+}
+
+// sameState reports whether m and o have the same epoch, state and current assignment.
+func (m *streamsMember) sameState(o *streamsMember) bool {
+	return m == o || m.sameEpochs(&o.baseMember) && maps.Equal(m.assigned, o.assigned) &&
+		maps.Equal(m.revoking, o.revoking)
+}

@@ -1,0 +1,191 @@
+package group
+
+import (
+	"github.com/travisjeffery/jocko/internal/coordinator"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
+
+// firstStreamsRecord is the lowest record type of streams groups. All higher ones are theirs too.
+const firstStreamsRecord = 17
+
+// streamsRecordFor is StateMachine.RecordFor for the records of streams groups.
+func streamsRecordFor(keyType int16) (key, value protocol.Record) {
+	switch keyType {
+	case 17:
+		return new(protocol.StreamsGroupMetadataKey), new(protocol.StreamsGroupMetadataValue)
+	case 19:
+		return new(protocol.StreamsGroupMemberMetadataKey), new(protocol.StreamsGroupMemberMetadataValue)
+	case 20:
+		return new(protocol.StreamsGroupTargetAssignmentMetadataKey), new(protocol.StreamsGroupTargetAssignmentMetadataValue)
+	case 21:
+		return new(protocol.StreamsGroupTargetAssignmentMemberKey), new(protocol.StreamsGroupTargetAssignmentMemberValue)
+	case 22:
+		return new(protocol.StreamsGroupCurrentMemberAssignmentKey), new(protocol.StreamsGroupCurrentMemberAssignmentValue)
+	case 23:
+		return new(protocol.StreamsGroupTopologyKey), new(protocol.StreamsGroupTopologyValue)
+	}
+	return nil, nil
+}
+
+func streamsMemberKey(g, member string) protocol.Record {
+	return &protocol.StreamsGroupMemberMetadataKey{GroupId: g, MemberId: member}
+}
+
+func streamsTargetKey(g, member string) protocol.Record {
+	return &protocol.StreamsGroupTargetAssignmentMemberKey{GroupId: g, MemberId: member}
+}
+
+func streamsCurrentKey(g, member string) protocol.Record {
+	return &protocol.StreamsGroupCurrentMemberAssignmentKey{GroupId: g, MemberId: member}
+}
+
+func streamsGroupRecord(g string, v protocol.StreamsGroupMetadataValue) coordinator.Record {
+	return coordinator.New(&protocol.StreamsGroupMetadataKey{GroupId: g}, &v)
+}
+
+func topologyRecord(g string, t *topology) coordinator.Record {
+	return coordinator.New(&protocol.StreamsGroupTopologyKey{GroupId: g}, &t.StreamsGroupTopologyValue)
+}
+
+func streamsMemberRecord(g string, m *streamsMember) coordinator.Record {
+	return coordinator.New(streamsMemberKey(g, m.id), &protocol.StreamsGroupMemberMetadataValue{
+		InstanceId: orNil(m.instance), RackId: orNil(m.rack), ClientId: m.clientID, ClientHost: m.clientHost,
+		RebalanceTimeoutMs: m.rebalanceTimeoutMs, TopologyEpoch: m.topologyEpoch, ProcessId: m.process,
+		UserEndpoint: m.endpoint, ClientTags: m.tags,
+	})
+}
+
+func streamsAssignmentEpochRecord(g string, epoch int32, at int64) coordinator.Record {
+	return coordinator.New(&protocol.StreamsGroupTargetAssignmentMetadataKey{GroupId: g},
+		&protocol.StreamsGroupTargetAssignmentMetadataValue{AssignmentEpoch: epoch, AssignmentTimestamp: at})
+}
+
+func streamsTargetRecord(g, member string, t tasks) coordinator.Record {
+	encode := encodeTasks[protocol.StreamsGroupTargetAssignmentMemberValueTaskIds]
+	return coordinator.New(streamsTargetKey(g, member), &protocol.StreamsGroupTargetAssignmentMemberValue{
+		ActiveTasks: encode(t, active), StandbyTasks: encode(t, standby), WarmupTasks: encode(t, warmup),
+	})
+}
+
+// streamsStateOffset is added to a memberState in the records of streams groups, whose states start at 1.
+const streamsStateOffset = 1
+
+func streamsCurrentRecord(g string, m *streamsMember) coordinator.Record {
+	return coordinator.New(streamsCurrentKey(g, m.id), &protocol.StreamsGroupCurrentMemberAssignmentValue{
+		MemberEpoch: m.epoch, PreviousMemberEpoch: m.previous, State: int8(m.state) + streamsStateOffset,
+		ActiveTasks: m.assigned.record(active), ActiveTasksPendingRevocation: m.revoking.record(active),
+		StandbyTasks: m.assigned.record(standby), StandbyTasksPendingRevocation: m.revoking.record(standby),
+		WarmupTasks: m.assigned.record(warmup), WarmupTasksPendingRevocation: m.revoking.record(warmup),
+	})
+}
+
+type heldTaskList = protocol.StreamsGroupCurrentMemberAssignmentValueTaskIds
+
+func (h heldTasks) record(r role) (out []heldTaskList) {
+	for _, l := range encodeTasks[taskList](h.roles(), r) {
+		list := heldTaskList{SubtopologyId: l.SubtopologyId, Partitions: l.Partitions}
+		for _, p := range l.Partitions {
+			if r == active {
+				list.AssignmentEpochs = append(list.AssignmentEpochs, h[taskID{l.SubtopologyId, p}].epoch)
+			}
+		}
+		out = append(out, list)
+	}
+	return out
+}
+
+// decodeHeldTasks decodes a record's tasks. Those from older versions of Kafka have no assignment epochs; these
+// default to the member epoch.
+func decodeHeldTasks(epoch int32, actives, standbys, warmups []heldTaskList) heldTasks {
+	out := make(heldTasks)
+	for i, lists := range [][]heldTaskList{actives, standbys, warmups} {
+		for _, l := range lists {
+			for j, p := range l.Partitions {
+				held := heldTask{role: active + role(i)}
+				if held.role == active {
+					if held.epoch = epoch; len(l.AssignmentEpochs) == len(l.Partitions) {
+						held.epoch = l.AssignmentEpochs[j]
+					}
+				}
+				out[taskID{l.SubtopologyId, p}] = held
+			}
+		}
+	}
+	return out
+}
+
+// replayStreams applies a streams group record.
+func (m *StateMachine) replayStreams(key, value protocol.Record) {
+	into := func(id string, apply func(*streamsGroup)) { replayInto(m, id, value, newStreamsGroup, apply) }
+	switch k := key.(type) {
+	case *protocol.StreamsGroupMetadataKey:
+		into(k.GroupId, func(g *streamsGroup) {
+			if v, ok := value.(*protocol.StreamsGroupMetadataValue); ok {
+				m.replayGroupEpoch(&g.groupEpochs, v.Epoch, v.MetadataHash)
+				g.metadata = *v
+			} else {
+				m.sh.Cancel(initialDelayTimer(k.GroupId))
+				m.replayGroupTombstone(g)
+			}
+		})
+	case *protocol.StreamsGroupTopologyKey:
+		into(k.GroupId, func(g *streamsGroup) {
+			g.topology, g.layout, g.checkedImage = nil, nil, nil
+			if v, ok := value.(*protocol.StreamsGroupTopologyValue); ok {
+				g.topology = newTopology(*v)
+			}
+		})
+	case *protocol.StreamsGroupMemberMetadataKey:
+		into(k.GroupId, func(g *streamsGroup) { g.replayMember(m, k.MemberId, value) })
+	case *protocol.StreamsGroupTargetAssignmentMetadataKey:
+		into(k.GroupId, func(g *streamsGroup) {
+			if v, ok := value.(*protocol.StreamsGroupTargetAssignmentMetadataValue); ok {
+				g.assignmentEpoch, g.assignedAt = v.AssignmentEpoch, v.AssignmentTimestamp
+			} else {
+				g.replayAssignmentEpochTombstone()
+			}
+		})
+	case *protocol.StreamsGroupTargetAssignmentMemberKey:
+		into(k.GroupId, func(g *streamsGroup) {
+			if v, ok := value.(*protocol.StreamsGroupTargetAssignmentMemberValue); ok {
+				g.target[k.MemberId] = decodeTasks(v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
+			} else {
+				delete(g.target, k.MemberId)
+			}
+		})
+	case *protocol.StreamsGroupCurrentMemberAssignmentKey:
+		into(k.GroupId, func(g *streamsGroup) { g.replayCurrent(k.MemberId, value) })
+	}
+}
+
+func (g *streamsGroup) replayMember(m *StateMachine, id string, value protocol.Record) {
+	v, ok := value.(*protocol.StreamsGroupMemberMetadataValue)
+	if !ok {
+		g.replayMemberTombstone(m, id)
+		delete(g.progress, id)
+		if g.empty() {
+			g.shutdownBy = ""
+		}
+		return
+	}
+	next := g.copyOf(id)
+	next.instance, next.rack = orEmpty(v.InstanceId), orEmpty(v.RackId)
+	next.clientID, next.clientHost, next.rebalanceTimeoutMs = v.ClientId, v.ClientHost, v.RebalanceTimeoutMs
+	next.topologyEpoch, next.process, next.endpoint = v.TopologyEpoch, v.ProcessId, v.UserEndpoint
+	next.tags = sortedTags(v.ClientTags)
+	g.put(next)
+}
+
+func (g *streamsGroup) replayCurrent(id string, value protocol.Record) {
+	v, ok := value.(*protocol.StreamsGroupCurrentMemberAssignmentValue)
+	if !ok {
+		g.replayCurrentTombstone(id, func(m *streamsMember) { m.assigned, m.revoking = nil, nil })
+		return
+	}
+	next := g.copyOf(id)
+	next.epoch, next.previous, next.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State-streamsStateOffset)
+	next.assigned = decodeHeldTasks(v.MemberEpoch, v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
+	next.revoking = decodeHeldTasks(v.MemberEpoch, v.ActiveTasksPendingRevocation, v.StandbyTasksPendingRevocation,
+		v.WarmupTasksPendingRevocation)
+	g.put(next)
+}
