@@ -42,12 +42,13 @@ var accepted = []acceptedDifference{
 		reason: "topics have retention configs that Kafka lacks",
 	},
 	{
-		api: "ApiVersions", path: `\.ApiKeys\.\d+`, ours: `absent`,
-		reason: "only implemented APIs are advertised: no share groups or streams groups yet",
+		api: "ApiVersions", path: `\.(Finalized|Supported)Features\.jocko.*`, theirs: `absent`,
+		reason: "jocko.version gates Jocko's own metadata records",
 	},
 	{
-		api: "ApiVersions", path: `\.(Finalized|Supported)Features.*`,
-		reason: "features are at level 0 until they are built",
+		api: "StreamsGroupHeartbeat", path: `.*\.StatusDetail`,
+		theirs: `Internal topics are missing: .*`, ours: `Internal topics are missing: .*`,
+		reason: "Kafka lists the topics in hash table order",
 	},
 	{
 		api: "Produce", path: ``, theirs: `no answer`,

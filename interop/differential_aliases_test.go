@@ -105,7 +105,7 @@ func (n normalizer) aliasScalar(v reflect.Value, name string) (any, bool) {
 		n.aliases.isUnseenMember(v.String()):
 		return "a member not met yet", true // it gets an alias with its own response
 	case v.Kind() == reflect.String:
-		return n.aliases.text(v.String()), name != "Host"
+		return n.aliases.text(v.String()), name != "Host" && name != "ClusterID"
 	case name == "ProducerID":
 		return n.aliases.producerName(v.Int()), true
 	case (name == "StartTimestamp" || name == "LogAppendTime" || name == "LastTimestamp") &&

@@ -70,6 +70,9 @@ func startCoordinators(t *testing.T, name string, kind brokers.Kind) *side {
 		"group.consumer.min.heartbeat.interval.ms":                    "100",
 		"group.consumer.assignment.interval.ms":                       "0",
 		"group.consumer.assignor.offload.enable":                      "false",
+		"group.share.assignment.interval.ms":                          "0",
+		"group.streams.assignment.interval.ms":                        "0",
+		"group.streams.initial.rebalance.delay.ms":                    "0",
 		"transaction.state.log.min.isr":                               "1",
 		"offsets.topic.num.partitions":                                "3",
 		"transaction.state.log.num.partitions":                        "3",
@@ -125,7 +128,7 @@ func (s scenario) isSerial() bool { return strings.HasPrefix(s.name, "txn-") }
 
 func (c *coordinatorTest) scenarios() []scenario {
 	all := slices.Concat(classicScenarios, offsetScenarios, consumerScenarios, transactionScenarios,
-		groupScenarios, randomScenarios, shareDeliveryScenarios)
+		groupScenarios, randomScenarios, shareDeliveryScenarios, shareMembershipScenarios, streamsScenarios)
 	if *differentialOnly == "" {
 		return all
 	}
@@ -280,5 +283,7 @@ var coordinatorAPIs = keysOf(
 	kmsg.ConsumerGroupDescribe, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn,
 	kmsg.TxnOffsetCommit,
 	kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.DescribeTransactions, kmsg.ListTransactions,
-	kmsg.DescribeProducers,
+	kmsg.DescribeProducers, kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
+	kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets, kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe,
+	kmsg.StreamsGroupTopologyDescriptionUpdate,
 )

@@ -228,7 +228,7 @@ func (n normalizer) scalar(v reflect.Value, name string) any {
 	switch {
 	case name == "Host" && v.Kind() == reflect.String && v.String() != "":
 		return "host"
-	case name == "Port" && v.Int() > 0:
+	case name == "Port" && v.CanInt() && v.Int() > 0:
 		return "port"
 	case name == "ClusterID":
 		return "cluster id"

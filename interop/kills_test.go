@@ -30,6 +30,7 @@ var workloads = map[string]workload{
 	"franz-go-transactions": transactions(franzContinuous{}, franzTransactionsOf),
 	"sarama-transactions":   transactions(saramaContinuous{}, saramaTransactionsOf),
 	"streams":               countWords,
+	"streams-protocol":      countWordsWithStreamsProtocol,
 }
 
 // longWorkloads run only if -kills is above 3.
@@ -49,7 +50,12 @@ func TestKills(t *testing.T) {
 	}
 	all, err := brokers.StartCluster(t.Context(), kind(), 3, brokers.Options{
 		Dir: dir, Heap: "512m",
-		Config: map[string]string{"default.replication.factor": "3", "min.insync.replicas": "2"},
+		Config: map[string]string{
+			"default.replication.factor": "3", "min.insync.replicas": "2",
+			"group.streams.min.heartbeat.interval.ms": "500", "group.streams.heartbeat.interval.ms": "500",
+			"group.streams.min.session.timeout.ms": "6000", "group.streams.session.timeout.ms": "6000",
+			"group.streams.num.standby.replicas": "1",
+		},
 	})
 	if err != nil {
 		t.Fatal(err)

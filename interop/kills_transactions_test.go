@@ -76,6 +76,27 @@ func countWords(ctx context.Context, t *testing.T, addrs string, started func())
 	return fmt.Sprintf("%d words", w.words)
 }
 
+// countWordsWithStreamsProtocol is like countWords for two instances in a streams group. It kills and restarts them
+// in turn, each time that the counts have advanced for fifteen seconds.
+func countWordsWithStreamsProtocol(ctx context.Context, t *testing.T, addrs string, started func()) string {
+	w := newWordCount(t, addrs, newReplicatedTopic(t, addrs, 4), newReplicatedTopic(t, addrs, 2))
+	instances := [2]*daemon{w.startInStreamsGroup(0), w.startInStreamsGroup(1)}
+	killed := 0
+	for due := time.Now(); ctx.Err() == nil; time.Sleep(20 * sendInterval) {
+		w.write(10)
+		w.read(w.words / 2)
+		started()
+		if i := killed % 2; time.Now().After(due) {
+			instances[i].Kill()
+			instances[i] = w.startInStreamsGroup(i)
+			killed, due = killed+1, time.Now().Add(15*time.Second)
+		}
+	}
+	w.read(w.words)
+	w.checkCounts()
+	return fmt.Sprintf("%d words, %d instances killed", w.words, killed)
+}
+
 // connectAndMirror copies lines from a file to a topic, from there to another with MirrorMaker's connector, both
 // exactly once, and from there to a file.
 func connectAndMirror(ctx context.Context, t *testing.T, addrs string, started func()) string {

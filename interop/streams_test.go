@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/interop/brokers"
 )
@@ -35,6 +36,50 @@ func TestStreams(t *testing.T) {
 	w.reset()
 }
 
+// TestStreamsGroup migrates a word count from a classic group to a streams group (KIP-1071), kills one of its two
+// instances, and manages the group with Kafka's tool.
+func TestStreamsGroup(t *testing.T) {
+	t.Parallel()
+	w := newWordCount(t, target(t).Addr, newTopic(t, 4), newTopic(t, 2))
+	groups := func(args ...string) string {
+		t.Helper()
+		return tool(t, "", "streams-groups", append([]string{"--bootstrap-server", target(t).Addr}, args...)...)
+	}
+	classic := w.start("classic", "session.timeout.ms=3000", "heartbeat.interval.ms=500")
+	w.write(100)
+	w.read(w.words)
+	classic.Kill()
+	w.awaitEmptyGroup()
+
+	first, second := w.startInStreamsGroup(0), w.startInStreamsGroup(1)
+	w.awaitStandbys()
+	expectRow(t, groups("--list", "--state"), w.id, "Stable")
+	contains(t, groups("--describe", "--group", w.id, "--members", "--verbose"), "STANDBY: 1:[")
+	w.write(300)
+	w.read(w.words - 1000)
+	w.write(300)
+	first.Kill()
+	w.write(100)
+	w.read(w.words)
+	w.checkCounts()
+	if err := second.Stop(); err != nil {
+		t.Error(err)
+	}
+	w.awaitEmptyGroup()
+
+	out := groups("--describe", "--group", w.id)
+	for p := range 4 {
+		expectRow(t, out, w.id, w.input, strconv.Itoa(p), "0") // no lag
+	}
+	groups("--reset-offsets", "--group", w.id, "--input-topic", w.input, "--to-earliest", "--execute")
+	if n := groupOffsets(t, w.id, w.input); n != 0 {
+		t.Errorf("got committed offsets for %d input records after the reset, want 0", n)
+	}
+	contains(t, groups("--delete-offsets", "--group", w.id, "--input-topic", w.input), "Successful")
+	contains(t, groups("--delete", "--group", w.id, "--delete-all-internal-topics"), "was successful")
+	w.awaitNoInternalTopics()
+}
+
 // wordCount is the Streams application and its results.
 type wordCount struct {
 	t             *testing.T
@@ -57,7 +102,7 @@ func newWordCount(t *testing.T, addr, in, out string) *wordCount {
 		want:    map[string]int{}, got: map[string][]int{},
 	}
 	var err error
-	if w.jars, err = brokers.ToolsJars.ClassPath(t.Context()); err != nil {
+	if w.jars, err = brokers.StreamsJars.ClassPath(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	output(t, exec.Command("javac", "-cp", w.jars, "-d", w.classes, "java/WordCount.java"), "")
@@ -78,6 +123,49 @@ func (w *wordCount) start(name string, settings ...string) *daemon {
 		w.addr, w.id, w.state, w.input, w.output,
 	}, settings...)...)
 	return startDaemon(w.t, name, cmd)
+}
+
+// startInStreamsGroup starts or restarts instance i with the streams group protocol.
+func (w *wordCount) startInStreamsGroup(i int) *daemon {
+	w.t.Helper()
+	settings := []string{
+		"group.protocol=streams", fmt.Sprintf("state.dir=%s/%d", w.state, i),
+		fmt.Sprintf("application.server=localhost:%d", 1+i), // only advertised
+	}
+	return w.start(fmt.Sprint("instance-", i), settings...)
+}
+
+// awaitStandbys waits until the streams group is stable with two instances and a standby of each stateful task.
+func (w *wordCount) awaitStandbys() {
+	w.t.Helper()
+	retryFor(w.t, connectTimeout, func() error {
+		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: []string{w.id}}).RequestWith(w.t.Context(), w.cl)
+		if err != nil {
+			return err
+		}
+		g, standbys := resp.Groups[0], 0
+		for _, m := range g.Members {
+			for _, tasks := range m.Assignment.StandbyTasks {
+				standbys += len(tasks.Partitions)
+			}
+		}
+		if g.State != "Stable" || len(g.Members) != 4 || standbys != 4 {
+			return fmt.Errorf("group is %q with %d members and %d standbys", g.State, len(g.Members), standbys)
+		}
+		return nil
+	})
+}
+
+// awaitEmptyGroup waits for the members' sessions to expire, because Streams threads do not leave on shutdown.
+func (w *wordCount) awaitEmptyGroup() {
+	w.t.Helper()
+	retryFor(w.t, groupTimeout, func() error {
+		groups, err := kadm.NewClient(w.cl).ListGroups(w.t.Context())
+		if err == nil && groups[w.id].State != "Empty" {
+			err = fmt.Errorf("the group is %s", groups[w.id].State)
+		}
+		return err
+	})
 }
 
 // write adds n lines of five words out of twenty.
@@ -147,21 +235,18 @@ func (w *wordCount) reset() {
 	if before == 0 {
 		t.Error("application committed no offsets")
 	}
-	// Streams threads do not leave the group on shutdown, so wait for their sessions to expire.
-	admin(t, func(adm *kadm.Client) {
-		retryFor(t, groupTimeout, func() error {
-			groups, err := adm.DescribeGroups(t.Context(), w.id)
-			if err == nil && groups[w.id].State != "Empty" {
-				err = fmt.Errorf("the group is %s", groups[w.id].State)
-			}
-			return err
-		})
-	})
+	w.awaitEmptyGroup()
 	tool(t, "", "streams-reset", "--bootstrap-server", target(t).Addr, "--application-id", w.id,
 		"--input-topics", w.input)
 	if after := groupOffsets(t, w.id, w.input); after != 0 {
 		t.Errorf("got committed offsets for %d input records after the reset, want 0", after)
 	}
+	w.awaitNoInternalTopics()
+}
+
+func (w *wordCount) awaitNoInternalTopics() {
+	t := w.t
+	t.Helper()
 	admin(t, func(adm *kadm.Client) {
 		retryFor(t, groupTimeout, func() error {
 			topics, err := adm.ListTopics(t.Context())

@@ -10,23 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 )
 
-// unsupportedKeys are the API keys of a Kafka 4.4 broker that Jocko does not serve. Kafka also omits the first two
-// unless it has a client metrics receiver.
-var unsupportedKeys = []int16{
-	int16(kmsg.GetTelemetrySubscriptions), int16(kmsg.PushTelemetry),
-
-	int16(kmsg.ShareGroupHeartbeat), int16(kmsg.ShareGroupDescribe), int16(kmsg.ShareFetch),
-	int16(kmsg.ShareAcknowledge), int16(kmsg.InitializeShareGroupState),
-	int16(kmsg.ReadShareGroupState), int16(kmsg.WriteShareGroupState),
-	int16(kmsg.DeleteShareGroupState), int16(kmsg.ReadShareGroupStateSummary),
-	int16(kmsg.DescribeShareGroupOffsets), int16(kmsg.AlterShareGroupOffsets),
-	int16(kmsg.DeleteShareGroupOffsets),
-
-	int16(kmsg.StreamsGroupHeartbeat), int16(kmsg.StreamsGroupDescribe),
-	int16(kmsg.StreamsGroupTopologyDescriptionUpdate),
-
-	int16(kmsg.AddRaftVoter), int16(kmsg.RemoveRaftVoter), int16(kmsg.UnregisterController),
-}
+// telemetryKeys are advertised only by a broker that has a client metrics receiver, as in Kafka.
+var telemetryKeys = []int16{int16(kmsg.GetTelemetrySubscriptions), int16(kmsg.PushTelemetry)}
 
 // TestVersionGuess tests the clients that infer a broker's version from ApiVersions.
 func TestVersionGuess(t *testing.T) {
@@ -39,7 +24,7 @@ func TestVersionGuess(t *testing.T) {
 			t.Fatal(err)
 		}
 		versions := kversion.FromApiVersionsResponse(resp.(*kmsg.ApiVersionsResponse))
-		if got := versions.VersionGuess(kversion.SkipKeys(unsupportedKeys...)); got != "v4.4" {
+		if got := versions.VersionGuess(kversion.SkipKeys(telemetryKeys...)); got != "v4.4" {
 			t.Errorf("guesses %s", got)
 		}
 		t.Log("version guess with all API keys:", versions.VersionGuess())

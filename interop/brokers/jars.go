@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 )
@@ -18,11 +19,12 @@ type Jars string
 // The sets. Each has its own POM in this directory.
 const (
 	ServerJars Jars = "server" // Apache Kafka 4.4.0: broker and Java clients
-	// Apache Kafka 4.3.1: command-line tools, Streams, Connect, MirrorMaker 2
-	ToolsJars Jars = "tools"
+	// Apache Kafka 4.3.1: command-line tools, Connect, MirrorMaker 2
+	ToolsJars   Jars = "tools"
+	StreamsJars Jars = "streams" // Apache Kafka 4.4.0: Streams and its tools
 )
 
-//go:embed server.pom.xml tools.pom.xml
+//go:embed server.pom.xml streams.pom.xml tools.pom.xml
 var poms embed.FS
 
 var fetching sync.Mutex
@@ -156,6 +158,7 @@ var tools = map[string]string{
 	"console-share-consumer": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
 	"groups":                 "org.apache.kafka.tools.GroupsCommand",
 	"transactions":           "org.apache.kafka.tools.TransactionsCommand",
+	"streams-groups":         "org.apache.kafka.tools.streams.StreamsGroupCommand",
 	"streams-reset":          "org.apache.kafka.tools.StreamsResetter",
 	"connect-distributed":    "org.apache.kafka.connect.cli.ConnectDistributed",
 	"connect-mirror":         "org.apache.kafka.connect.mirror.MirrorMaker",
@@ -172,7 +175,11 @@ func Tool(ctx context.Context, name string, args ...string) (*exec.Cmd, error) {
 	if !ok {
 		return nil, fmt.Errorf("unknown Kafka tool %q", name)
 	}
-	cp, err := ToolsJars.ClassPath(ctx)
+	jars := ToolsJars
+	if strings.HasPrefix(name, "streams-") {
+		jars = StreamsJars
+	}
+	cp, err := jars.ClassPath(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -182,6 +182,10 @@ func Config(extraUsers ...string) map[string]string {
 		"transaction.state.log.num.partitions":                "1",
 		"group.initial.rebalance.delay.ms":                    "0",
 		// Members must outlive the cases, however slow the machine.
+		"group.share.session.timeout.ms":        "1800000",
+		"group.share.max.session.timeout.ms":    "1800000",
+		"group.streams.session.timeout.ms":      "1800000",
+		"group.streams.max.session.timeout.ms":  "1800000",
 		"group.consumer.session.timeout.ms":     "1800000",
 		"group.consumer.max.session.timeout.ms": "1800000",
 	}
