@@ -46,6 +46,10 @@ var accepted = []acceptedDifference{
 		reason: "jocko.version gates Jocko's own metadata records",
 	},
 	{
+		api: "ApiVersions", path: `\.FinalizedFeatures\.kraft.*`, theirs: `absent`,
+		reason: "Jocko's quorum is always dynamic; this Kafka broker is formatted with a static one",
+	},
+	{
 		api: "StreamsGroupHeartbeat", path: `.*\.StatusDetail`,
 		theirs: `Internal topics are missing: .*`, ours: `Internal topics are missing: .*`,
 		reason: "Kafka lists the topics in hash table order",

@@ -62,15 +62,15 @@ func TestStreamsGroup(t *testing.T) {
 	w.write(100)
 	w.read(w.words)
 	w.checkCounts()
+	out := groups("--describe", "--group", w.id)
+	for p := range 4 {
+		expectRow(t, out, w.id, w.input, strconv.Itoa(p), "0") // no lag
+	}
 	if err := second.Stop(); err != nil {
 		t.Error(err)
 	}
 	w.awaitEmptyGroup()
 
-	out := groups("--describe", "--group", w.id)
-	for p := range 4 {
-		expectRow(t, out, w.id, w.input, strconv.Itoa(p), "0") // no lag
-	}
 	groups("--reset-offsets", "--group", w.id, "--input-topic", w.input, "--to-earliest", "--execute")
 	if n := groupOffsets(t, w.id, w.input); n != 0 {
 		t.Errorf("got committed offsets for %d input records after the reset, want 0", n)
@@ -179,7 +179,7 @@ func (w *wordCount) write(n int) {
 			w.want[line[i]]++
 			w.words++
 		}
-		recs = append(recs, &kgo.Record{Topic: w.input, Value: []byte(strings.Join(line, " "))})
+		recs = append(recs, &kgo.Record{Topic: w.input, Key: []byte(key(w.words)), Value: []byte(strings.Join(line, " "))})
 	}
 	if err := w.cl.ProduceSync(w.t.Context(), recs...).FirstErr(); err != nil {
 		w.t.Fatal(err)

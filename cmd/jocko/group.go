@@ -22,7 +22,7 @@ type groupSelector struct{ all bool }
 
 func (g *groupSelector) addFlag(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&g.all, "all-groups", false,
-		"select all classic and consumer groups")
+		"select all groups that consume topics")
 }
 
 // args requires either group names or --all-groups, but not both.

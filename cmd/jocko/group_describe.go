@@ -77,10 +77,11 @@ func printGroup(w io.Writer, d *client.Group) error {
 	}
 	fmt.Fprintf(w, "members      %d\n", len(d.Members))
 	if len(d.Members) > 0 {
-		if err := writeTable(w, []string{
-			"MEMBER", "INSTANCE", "CLIENT", "HOST", "PROTOCOL",
-			"EPOCH", "SUBSCRIBED", "ASSIGNED",
-		}, memberRows(d)); err != nil {
+		header := []string{"MEMBER", "INSTANCE", "CLIENT", "HOST", "PROTOCOL", "EPOCH", "SUBSCRIBED", "ASSIGNED"}
+		if d.Type == client.GroupStreams {
+			header = append(header[:4], "PROCESS", "ENDPOINT", "EPOCH", "ACTIVE", "STANDBY")
+		}
+		if err := writeTable(w, header, memberRows(d)); err != nil {
 			return err
 		}
 	}
@@ -89,7 +90,7 @@ func printGroup(w io.Writer, d *client.Group) error {
 	}
 	var rows [][]string
 	for _, p := range d.Partitions {
-		rows = append(rows, append(offsetCells(&p), orDash(p.Member)))
+		rows = append(rows, append(offsetCells(&p), orDash(oneLine(p.Member))))
 	}
 	return writeTable(w, []string{"TOPIC", "PARTITION", "CURRENT", "END", "LAG", "MEMBER"}, rows)
 }
@@ -104,10 +105,16 @@ func memberRows(d *client.Group) [][]string {
 		if m.Instance != nil {
 			instance = oneLine(*m.Instance)
 		}
-		rows = append(rows, []string{
-			oneLine(m.Member), instance, orDash(oneLine(m.Client)), m.Host, m.Protocol, epoch,
-			subscription(&m), assignmentText(&m),
-		})
+		row := []string{oneLine(m.Member), instance, orDash(oneLine(m.Client)), m.Host}
+		if s := m.Streams; s != nil {
+			row = append(row, orDash(oneLine(s.Process)), orDash(oneLine(s.Endpoint)), epoch,
+				withTarget(tasksText(s.Active), tasksText(s.TargetActive)),
+				withTarget(tasksText(s.Standby), tasksText(s.TargetStandby)))
+		} else {
+			row = append(row, m.Protocol, epoch, subscription(&m),
+				withTarget(partitionsText(m.Assignment), partitionsText(m.Target)))
+		}
+		rows = append(rows, row)
 	}
 	return rows
 }
@@ -120,9 +127,10 @@ func subscription(m *client.GroupMember) string {
 	return orDash(strings.Join(words, ","))
 }
 
-// assignmentText formats the member's current assignment, followed by its target assignment if they differ.
-func assignmentText(m *client.GroupMember) string {
-	have, target := partitionsText(m.Assignment), partitionsText(m.Target)
+func tasksText(tasks []string) string { return orDash(oneLine(strings.Join(tasks, ","))) }
+
+// withTarget returns a member's current assignment, followed by its target assignment if they differ.
+func withTarget(have, target string) string {
 	if have == target {
 		return have
 	}

@@ -19,7 +19,7 @@ var (
 		"Assigning", "CompletingRebalance", "Dead", "Empty", "NotReady",
 		"PreparingRebalance", "Reconciling", "Stable",
 	}
-	groupTypes = []string{client.GroupClassic, client.GroupConsumer, "share", "streams"}
+	groupTypes = []string{client.GroupClassic, client.GroupConsumer, client.GroupShare, client.GroupStreams}
 )
 
 type groupList struct {

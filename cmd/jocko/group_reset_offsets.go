@@ -17,7 +17,10 @@ const groupResetLong = `Change the committed offsets of groups that have no memb
 Without --execute, the command only prints the plan. --export prints it as CSV for --from-file:
 topic,partition,offset for one group, or group,topic,partition,offset for several. An offset
 outside the log is clamped to the log start or end offset. If no record is at or after the
-requested time, the end offset is used. A group that does not exist is created.`
+requested time, the end offset is used. A group that does not exist is created.
+
+For a share group, the command sets the start offsets and discards the record of what was
+delivered and acknowledged.`
 
 type groupReset struct {
 	conn      connection
@@ -28,6 +31,7 @@ type groupReset struct {
 	allTopics bool
 	execute   bool
 	export    bool
+	share     bool
 	applyHint string // how to apply the plan after a dry run
 }
 
@@ -51,6 +55,7 @@ func newGroupResetOffsets() *cobra.Command {
 	f.StringArrayVar(&c.topics, "topic", nil, topicScopeHelp)
 	f.BoolVar(&c.allTopics, "all-topics", false, "select every partition with a committed offset")
 	f.BoolVar(&c.execute, "execute", false, "commit the new offsets")
+	f.BoolVar(&c.share, "share", false, "create a group that does not exist as a share group")
 	f.Bool("dry-run", false, "print the plan without applying it (default)")
 	f.BoolVar(&c.export, "export", false, "print the plan as CSV, for --from-file")
 	cmd.MarkFlagsMutuallyExclusive("execute", "dry-run")
@@ -105,6 +110,7 @@ func (c *groupReset) reset(cmd *cobra.Command, args []string, target client.Rese
 				Target: target,
 				Scopes: scopes,
 				File:   file[name],
+				Share:  c.share,
 			}
 			list, err := r.Run(ctx, members[name], missing[name], c.execute)
 			resets = append(resets, list...)

@@ -69,6 +69,11 @@ func DeleteOffsets(ctx context.Context, adm Client, group string,
 		set.Add(s.Topic, partitions...)
 	}
 	responses, err := adm.DeleteOffsets(ctx, group, set)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		if _, notShare := describeShareGroup(ctx, adm, group, -1); notShare == nil {
+			responses, err = deleteShareOffsets(ctx, adm, group, scopes, set)
+		}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("group %s: %w", group, err)
 	}

@@ -12,13 +12,13 @@ import (
 // Group is one group of `group describe --format json`.
 type Group struct {
 	Group        string `json:"group"`
-	Type         string `json:"type"` // classic or consumer
+	Type         string `json:"type"` // classic, consumer, share or streams
 	State        string `json:"state"`
 	Coordinator  int32  `json:"coordinator"`
 	ProtocolType string `json:"protocol_type"`
 	Assignor     string `json:"assignor"`
-	Epoch        *int32 `json:"epoch"` // null unless it is a consumer group
-	// AssignmentEpoch is the epoch of the target assignment, or null unless it is a consumer group.
+	Epoch        *int32 `json:"epoch"` // null for a classic group
+	// AssignmentEpoch is the epoch of the target assignment, or null for a classic group.
 	AssignmentEpoch *int32        `json:"assignment_epoch"`
 	Members         []GroupMember `json:"members"`
 	Partitions      []GroupOffset `json:"partitions"`
@@ -30,14 +30,15 @@ type GroupMember struct {
 	Instance *string `json:"instance"` // group.instance.id; null for a dynamic member
 	Client   string  `json:"client"`
 	Host     string  `json:"host"`
-	// Protocol is classic or consumer. A consumer group can have members of both.
+	// Protocol is the group's type, except that a consumer group can also have classic members.
 	Protocol   string            `json:"protocol"`
-	Epoch      *int32            `json:"epoch"`  // null unless in a consumer group
+	Epoch      *int32            `json:"epoch"`  // null in a classic group
 	Topics     []string          `json:"topics"` // subscribed
 	TopicRegex *string           `json:"topic_regex"`
 	Assignment []TopicPartitions `json:"assignment"`
-	// Target is the target assignment. In a classic group it equals Assignment.
-	Target []TopicPartitions `json:"target"`
+	// Target is the target assignment. In a classic or share group it equals Assignment.
+	Target  []TopicPartitions `json:"target"`
+	Streams *StreamsMember    `json:"streams,omitempty"` // only in a streams group
 }
 
 // TopicPartitions are partitions of one topic.

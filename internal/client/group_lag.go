@@ -12,12 +12,12 @@ import (
 type GroupOffset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Current   *int64 `json:"current"` // committed offset; null if none
+	Current   *int64 `json:"current"` // committed offset, or a share group's start offset; null if none
 	// End is the high watermark, or null if the leader did not return it or the topic was deleted.
 	End      *int64 `json:"end"`
 	Lag      *int64 `json:"lag"` // null if Current or End is null
 	Metadata string `json:"metadata"`
-	Member   string `json:"member"` // assigned member; empty if none
+	Member   string `json:"member"` // assigned members, separated by commas; empty if none
 	Error    string `json:"error,omitempty"`
 }
 
@@ -36,21 +36,30 @@ func AddGroupOffsets(ctx context.Context, adm Client, groups []Group) error {
 	if len(groups) == 0 {
 		return nil
 	}
-	names := make([]string, len(groups))
+	var names []string
 	for i := range groups {
-		names[i] = groups[i].Group
+		if groups[i].Type != GroupShare {
+			names = append(names, groups[i].Group)
+		}
 	}
 	committed := adm.FetchManyOffsets(ctx, names...)
 	topics := kadm.TopicsSet{}
 	for i := range groups {
 		g := &groups[i]
 		fetched := committed[g.Group]
+		var lags map[string]map[int32]int64
+		if g.Type == GroupShare {
+			fetched.Fetched, lags, fetched.Err = fetchShareOffsets(ctx, adm, g.Group)
+		}
 		if fetched.Err != nil {
 			return fmt.Errorf("group %s: %w", g.Group, fetched.Err)
 		}
 		g.Partitions = groupOffsets(fetched.Fetched, g.Members)
-		for _, p := range g.Partitions {
+		for j, p := range g.Partitions {
 			topics.Add(p.Topic, p.Partition)
+			if lag, ok := lags[p.Topic][p.Partition]; ok {
+				g.Partitions[j].Lag = &lag
+			}
 		}
 	}
 	if len(topics) == 0 {
@@ -77,7 +86,10 @@ func groupOffsets(committed kadm.OffsetResponses, members []GroupMember) []Group
 				owners[t.Topic] = map[int32]string{}
 			}
 			for _, p := range t.Partitions {
-				owners[t.Topic][p] = m.Member
+				if owners[t.Topic][p] != "" { // in a share group
+					owners[t.Topic][p] += ","
+				}
+				owners[t.Topic][p] += m.Member
 			}
 		}
 	}
@@ -113,7 +125,7 @@ func (p *GroupOffset) addEnd(ends kadm.ListedOffsets) {
 		return
 	}
 	p.End = new(end.Offset)
-	if p.Current != nil {
+	if p.Current != nil && p.Lag == nil {
 		p.Lag = new(end.Offset - *p.Current)
 	}
 }

@@ -30,6 +30,7 @@ type Resetter struct {
 	Target ResetTarget
 	Scopes []TopicScope // if nil and File is nil, all committed partitions
 	File   map[string]map[int32]int64
+	Share  bool // the group must be a share group, and is created as one if it does not exist
 }
 
 // Run plans the reset and, if execute is set, commits it. found is the group, or nil if the lookup failed with
@@ -40,12 +41,9 @@ func (r *Resetter) Run(ctx context.Context, found *Group, lookupErr error,
 	if err := r.checkAllowed(found, lookupErr); err != nil {
 		return nil, err
 	}
-	committed := kadm.OffsetResponses{}
-	if found != nil {
-		var err error
-		if committed, err = r.Adm.FetchOffsets(ctx, r.Group); err != nil {
-			return nil, fmt.Errorf("group %s: %w", r.Group, err)
-		}
+	committed, err := r.currentOffsets(ctx, found)
+	if err != nil {
+		return nil, fmt.Errorf("group %s: %w", r.Group, err)
 	}
 	partitions, err := r.partitions(ctx, committed)
 	if err != nil {
@@ -60,9 +58,21 @@ func (r *Resetter) Run(ctx context.Context, found *Group, lookupErr error,
 		plan = append(plan, list...)
 	}
 	if execute {
-		err = r.commit(ctx, plan)
+		err = r.commit(ctx, plan, found != nil && found.Type == GroupShare || found == nil && r.Share)
 	}
 	return plan, err
+}
+
+// currentOffsets returns the group's committed offsets, or a share group's start offsets.
+func (r *Resetter) currentOffsets(ctx context.Context, found *Group) (kadm.OffsetResponses, error) {
+	switch {
+	case found == nil:
+		return nil, nil
+	case found.Type == GroupShare:
+		offsets, _, err := fetchShareOffsets(ctx, r.Adm, r.Group)
+		return offsets, err
+	}
+	return r.Adm.FetchOffsets(ctx, r.Group)
 }
 
 // checkAllowed rejects a group that has members, and a missing group unless the partitions are given explicitly.
@@ -73,6 +83,8 @@ func (r *Resetter) checkAllowed(found *Group, lookupErr error) error {
 	case found == nil && (!errors.Is(lookupErr, kerr.GroupIDNotFound) || r.Scopes == nil &&
 		r.File == nil):
 		return lookupErr
+	case found != nil && r.Share && found.Type != GroupShare:
+		return fmt.Errorf("group %s is a %s group, not a share group", r.Group, found.Type)
 	case found != nil && found.State != "Empty" && found.State != "Dead":
 		return fmt.Errorf("group %s is in state %s and has %s: %w",
 			r.Group, found.State, Plural(int64(len(found.Members)), "member"), kerr.NonEmptyGroup)
@@ -134,7 +146,7 @@ func (r *Resetter) planTopic(ctx context.Context, topic string, partitions []int
 }
 
 // commit commits the plan and records each entry's result in it.
-func (r *Resetter) commit(ctx context.Context, plan []OffsetReset) error {
+func (r *Resetter) commit(ctx context.Context, plan []OffsetReset, share bool) (err error) {
 	if len(plan) == 0 {
 		return nil
 	}
@@ -142,7 +154,12 @@ func (r *Resetter) commit(ctx context.Context, plan []OffsetReset) error {
 	for _, line := range plan {
 		offsets.AddOffset(line.Topic, line.Partition, line.Offset, -1)
 	}
-	done, err := r.Adm.CommitOffsets(ctx, r.Group, offsets)
+	var done kadm.OffsetResponses
+	if share {
+		done, err = alterShareOffsets(ctx, r.Adm, r.Group, offsets)
+	} else {
+		done, err = r.Adm.CommitOffsets(ctx, r.Group, offsets)
+	}
 	if err != nil {
 		return fmt.Errorf("group %s: %w", r.Group, err)
 	}

@@ -91,16 +91,16 @@ func TestResetPlan(t *testing.T) {
 	}
 }
 
-func TestCommitsOffsets(t *testing.T) {
+func TestGroupConsumes(t *testing.T) {
 	for g, want := range map[GroupSummary]bool{
 		{Type: "classic", ProtocolType: "consumer"}:  true,
 		{Type: "consumer", ProtocolType: "consumer"}: true,
 		{Type: "classic"}: true, {ProtocolType: "consumer"}: true,
 		{Type: "classic", ProtocolType: "connect"}: false,
-		{Type: "share", ProtocolType: "share"}:     false, {Type: "streams"}: false,
+		{Type: "share", ProtocolType: "share"}:     true, {Type: "streams", ProtocolType: "streams"}: true,
 	} {
-		if got := g.commitsOffsets(); got != want {
-			t.Errorf("%+v holds offsets: %v", g, got)
+		if got := g.consumes(); got != want {
+			t.Errorf("%+v consumes: %v", g, got)
 		}
 	}
 }

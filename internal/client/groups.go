@@ -12,30 +12,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Group types that have committed offsets, as named by ListGroups.
+// Group types, as named by ListGroups.
 const (
 	GroupClassic  = "classic"
 	GroupConsumer = "consumer" // KIP-848
+	GroupShare    = "share"    // KIP-932
+	GroupStreams  = "streams"  // KIP-1071
 )
 
-// ConsumerGroups returns the sorted names of the groups that commit consumer offsets, including groups without a
-// protocol type, which have only ever committed. It omits Connect, share and Streams groups.
+// ConsumerGroups returns the sorted names of the groups that consume topics, including groups without a protocol
+// type, which have only ever committed. It omits others, such as those of Connect workers.
 func ConsumerGroups(ctx context.Context, adm Client) ([]string, error) {
 	groups, err := ListGroups(ctx, adm, nil, nil)
 	var names []string
 	for _, g := range groups {
-		if g.commitsOffsets() {
+		if g.consumes() {
 			names = append(names, g.Group)
 		}
 	}
 	return names, err
 }
 
-// LookupGroups describes classic and consumer groups in request order, without their offsets. failed holds per-group
+// LookupGroups describes groups of any type in request order, without their offsets. failed holds per-group
 // errors by name.
 //
-// Like Kafka's admin client, it first describes each group as a consumer group, and falls back to the classic API if
-// the group is not found or has the other type.
+// Like Kafka's admin client, it first describes each group as a consumer group, and falls back to the APIs of the
+// other types while the group is not found.
 func LookupGroups(ctx context.Context, adm Client,
 	names []string,
 ) (found []Group, failed map[string]error, err error) {
@@ -63,6 +65,9 @@ func LookupGroups(ctx context.Context, adm Client,
 	failed = map[string]error{}
 	for _, name := range names {
 		d, err := groupFromResponses(name, consumer, classic)
+		if errors.Is(err, kerr.GroupIDNotFound) {
+			d, err = lookupShareOrStreamsGroup(ctx, adm, name, err)
+		}
 		if err != nil {
 			failed[name] = fmt.Errorf("group %s: %w", name, err)
 			continue
@@ -70,6 +75,23 @@ func LookupGroups(ctx context.Context, adm Client,
 		found = append(found, d)
 	}
 	return found, failed, nil
+}
+
+// lookupShareOrStreamsGroup returns notFound if the group has neither type, or the cluster supports neither.
+func lookupShareOrStreamsGroup(ctx context.Context, adm Client, name string, notFound error) (Group, error) {
+	coordinator := adm.FindGroupCoordinators(ctx, name)[name]
+	if coordinator.Err != nil {
+		return Group{}, coordinator.Err
+	}
+	for _, describe := range []func(context.Context, Client, string, int32) (Group, error){
+		describeShareGroup, describeStreamsGroup,
+	} {
+		g, err := describe(ctx, adm, name, coordinator.NodeID)
+		if err == nil || !errors.Is(err, kerr.GroupIDNotFound) && !errors.Is(err, kerr.UnsupportedVersion) && !IsUnsupported(err) {
+			return g, err
+		}
+	}
+	return Group{}, notFound
 }
 
 func groupFromResponses(name string, consumer kadm.DescribedConsumerGroups,
@@ -167,8 +189,7 @@ type GroupSummary struct {
 	Coordinator  int32  `json:"coordinator"`
 }
 
-// commitsOffsets reports whether the group's members are consumers that commit offsets.
-func (g *GroupSummary) commitsOffsets() bool {
-	return (g.Type == "" || g.Type == GroupClassic || g.Type == GroupConsumer) &&
-		(g.ProtocolType == "" || g.ProtocolType == "consumer")
+// consumes reports whether the group's members consume topics.
+func (g *GroupSummary) consumes() bool {
+	return g.Type == GroupShare || g.Type == GroupStreams || g.ProtocolType == "" || g.ProtocolType == "consumer"
 }
