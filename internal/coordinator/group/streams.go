@@ -121,10 +121,12 @@ func (g *streamsGroup) checkCommit(c committer) (partitionCheck, error) {
 	}, nil
 }
 
+// tombstones ends with the group's own, unlike Kafka: if compaction removed that first, the topology record would
+// recreate the group.
 func (g *streamsGroup) tombstones() []coordinator.Record {
 	return append(g.membershipTombstones(g.memberIDs()),
-		coordinator.Tombstone(&protocol.StreamsGroupMetadataKey{GroupId: g.groupID}),
-		coordinator.Tombstone(&protocol.StreamsGroupTopologyKey{GroupId: g.groupID}))
+		coordinator.Tombstone(&protocol.StreamsGroupTopologyKey{GroupId: g.groupID}),
+		coordinator.Tombstone(&protocol.StreamsGroupMetadataKey{GroupId: g.groupID}))
 }
 
 func (g *streamsGroup) fence(m *StateMachine, member string) ([]coordinator.Record, error) {

@@ -112,7 +112,7 @@ func (a *stickyAssignor) assignActive(all []taskID) {
 		func(task taskID) *worker { return firstWorker(owner(task), belowQuota) },
 		func(task taskID) *worker { return firstWorker(owner(task), hasRoom) },
 		func(task taskID) *worker { return firstWorker(a.copies[task], hasRoom) },
-		func(task taskID) *worker { return a.leastLoaded(task, hasRoom) },
+		func(taskID) *worker { return a.leastLoaded(hasRoom) },
 	} {
 		remaining = slices.DeleteFunc(remaining, func(task taskID) bool {
 			w := choose(task)
@@ -143,7 +143,11 @@ func (a *stickyAssignor) assignStandbys(all []taskID, n int) {
 		}
 	}
 	for _, task := range remaining {
-		a.give(a.leastLoaded(task, func(w *worker) bool { return !w.host.tasks[task] }), task, standby)
+		eligible := func(w *worker) bool { return !w.host.tasks[task] }
+		least := a.leastLoaded(eligible)
+		// Moving a copy of the state is worthwhile only if it improves the balance.
+		w := firstWorker(a.copies[task], func(w *worker) bool { return eligible(w) && len(w.next) <= len(least.next) })
+		a.give(cmp.Or(w, least), task, standby)
 	}
 }
 
@@ -156,19 +160,12 @@ func firstWorker(workers []*worker, eligible func(*worker) bool) *worker {
 	return nil
 }
 
-// leastLoaded returns the eligible member with the fewest tasks in the process with the fewest tasks per member. Of
-// equal ones, it prefers a member that had the task.
-func (a *stickyAssignor) leastLoaded(task taskID, eligible func(*worker) bool) (best *worker) {
+// leastLoaded returns the eligible member with the fewest tasks in the process with the fewest tasks per member.
+func (a *stickyAssignor) leastLoaded(eligible func(*worker) bool) (best *worker) {
 	for _, w := range a.workers {
-		if !eligible(w) {
-			continue
-		}
-		if best == nil {
-			best = w
-		}
-		order := cmp.Or(cmp.Compare(len(w.host.tasks)*best.host.members, len(best.host.tasks)*w.host.members),
-			cmp.Compare(len(w.next), len(best.next)))
-		if order < 0 || order == 0 && w.previous[task] != 0 && best.previous[task] == 0 {
+		if eligible(w) && (best == nil || cmp.Or(
+			cmp.Compare(len(w.host.tasks)*best.host.members, len(best.host.tasks)*w.host.members),
+			cmp.Compare(len(w.next), len(best.next))) < 0) {
 			best = w
 		}
 	}
