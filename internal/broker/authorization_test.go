@@ -146,6 +146,27 @@ func TestRegexMatchesOnlyDescribableTopics(t *testing.T) {
 	})
 }
 
+func TestStreamsTopicsAreCreatedWithTheMembersPermissions(t *testing.T) {
+	t.Parallel()
+	b := startSecured(t)
+	admin, alice := login(t, b, "admin"), login(t, b, "alice")
+	admin.createTopic("in")
+	admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, acl.Wildcard),
+		allow("alice", auth.Create, auth.Topic, "allowed"))
+	alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+	hasStatus := func(detail string) bool {
+		response := alice.sendJSON(protocol.StreamsGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": "m",
+			"RebalanceTimeoutMs": 60000, "ActiveTasks": [], "StandbyTasks": [], "WarmupTasks": [], "Topology": {"Subtopologies":
+			[{"SourceTopics": ["in"], "StateChangelogTopics": [{"Name": "allowed"}, {"Name": "denied"}]}]}}`)
+		return strings.Contains(fmt.Sprint(response.(*protocol.StreamsGroupHeartbeatResponse).Status), detail)
+	}
+	poll(t, "only the permitted topic is created", func() bool {
+		return hasStatus("Internal topics are missing: denied; Unauthorized to CREATE on topics denied.")
+	})
+	admin.grant(allow("alice", auth.Create, auth.Cluster, auth.ClusterName))
+	poll(t, "both topics are created", func() bool { return !hasStatus("missing") })
+}
+
 func TestDiskCapacityNeedsDescribeOnCluster(t *testing.T) {
 	t.Parallel()
 	b := startSecured(t, jockotest.Config("log.dir.capacity.bytes", "1073741824"))
