@@ -77,19 +77,19 @@ func countWords(ctx context.Context, t *testing.T, addrs string, started func())
 }
 
 // countWordsWithStreamsProtocol is like countWords for two instances in a streams group. It kills and restarts them
-// in turn, each time that the counts have advanced for fifteen seconds.
+// in turn, at intervals measured in words, so that a slow machine makes progress between kills.
 func countWordsWithStreamsProtocol(ctx context.Context, t *testing.T, addrs string, started func()) string {
 	w := newWordCount(t, addrs, newReplicatedTopic(t, addrs, 4), newReplicatedTopic(t, addrs, 2))
 	instances := [2]*daemon{w.startInStreamsGroup(0), w.startInStreamsGroup(1)}
 	killed := 0
-	for due := time.Now(); ctx.Err() == nil; time.Sleep(20 * sendInterval) {
+	for ; ctx.Err() == nil || killed < 2; time.Sleep(20 * sendInterval) {
 		w.write(10)
 		w.read(w.words / 2)
 		started()
-		if i := killed % 2; time.Now().After(due) {
+		if i := killed % 2; w.records > 500+2000*killed {
 			instances[i].Kill()
 			instances[i] = w.startInStreamsGroup(i)
-			killed, due = killed+1, time.Now().Add(15*time.Second)
+			killed++
 		}
 	}
 	w.read(w.words)
