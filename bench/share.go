@@ -22,9 +22,11 @@ const (
 	shareValueSize    = 1024
 	shareBatchRecords = 15
 	shareFetchRecords = 500
+	// shareFetchBytes suffices for a fetch. Kafka is much slower with the Java consumer's default of 50 MiB.
+	shareFetchBytes = mib
 )
 
-var shareGoals = []goal{higher("records/s", 1.5, 1.5), lower("CPU us/record", 0.5, 0.5), higher("min share %", 0, 1)}
+var shareGoals = []goal{higher("records/s", 1.5, 1.5), lower("CPU us/record", 0.5, 0.5), higher("min share %", 0.9, 0.9)}
 
 // shareConsume measures share consumers that drain a backlog from the page cache, repeatedly with a new group. Each
 // consumer has one partition and accepts the records of one fetch in its next. "min share %" is the smallest
@@ -48,6 +50,7 @@ func shareConsume(parts int32) func(context.Context, *env) (values, error) {
 		}
 		var cpu, wall float64
 		for pass := 0; pass == 0 || wall < e.length().Seconds(); pass++ {
+			run.deadline = time.Now().Add(e.length() - time.Duration(wall*float64(time.Second)))
 			c, w, err := run.drain(ctx, e, fmt.Sprintf("%s-share-%d", e.topic, pass))
 			if err != nil {
 				return nil, err
@@ -67,6 +70,7 @@ type shareRun struct {
 	topicID  [16]byte
 	parts    int32
 	load     *prebuilt
+	deadline time.Time             // ends a pass early
 	stopAt   int64                 // records per partition and pass
 	accepted [shareConsumers]int64 // by consumer, in all passes
 }
@@ -188,15 +192,15 @@ type shareConsumer struct {
 
 func (c *shareConsumer) consume(ctx context.Context) error {
 	req := &kmsg.ShareFetchRequest{
-		Version: 2, GroupID: &c.group, MemberID: &c.member, MaxWaitMillis: int32((500 * time.Millisecond).Milliseconds()),
-		MinBytes: 1, MaxBytes: 50 * mib, MaxRecords: shareFetchRecords, BatchSize: shareFetchRecords,
+		Version: 2, GroupID: &c.group, MemberID: &c.member, MaxWaitMillis: 500,
+		MinBytes: 1, MaxBytes: shareFetchBytes, MaxRecords: shareFetchRecords, BatchSize: shareFetchRecords,
 		Topics: []kmsg.ShareFetchRequestTopic{{
 			TopicID: c.run.topicID, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: c.partition}},
 		}},
 	}
 	acks := &req.Topics[0].Partitions[0].AcknowledgementBatches
 	for ; ctx.Err() == nil; req.ShareSessionEpoch++ {
-		if req.ShareSessionEpoch > 0 && c.total.Load() >= c.run.stopAt {
+		if req.ShareSessionEpoch > 0 && (c.total.Load() >= c.run.stopAt || time.Now().After(c.run.deadline)) {
 			req.ShareSessionEpoch = -1
 		}
 		ranges, err := c.fetch(req)
