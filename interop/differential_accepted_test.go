@@ -55,7 +55,7 @@ var accepted = []acceptedDifference{
 		reason: "Kafka lists the topics in hash table order",
 	},
 	{
-		api: "Produce", path: ``, theirs: `no answer`,
+		api: "Produce", path: ``, theirs: `no response`,
 		reason: "Kafka never responds to a Produce request with null records",
 	},
 	{
@@ -67,11 +67,11 @@ var accepted = []acceptedDifference{
 		reason: "the broker compresses this topic's batches itself, and compressors differ",
 	},
 	{
-		api: "GetTelemetrySubscriptions", theirs: `answer`, ours: `closed`,
+		api: "GetTelemetrySubscriptions", theirs: `response`, ours: `closed`,
 		reason: "neither advertises it without a receiver; Kafka responds anyway, Jocko treats it as an unknown key",
 	},
 	{
-		api: "PushTelemetry", theirs: `answer`, ours: `closed`,
+		api: "PushTelemetry", theirs: `response`, ours: `closed`,
 		reason: "neither advertises it without a receiver; Kafka responds anyway, Jocko treats it as an unknown key",
 	},
 	{
@@ -80,11 +80,11 @@ var accepted = []acceptedDifference{
 			"COORDINATOR_NOT_AVAILABLE",
 	},
 	{
-		api: "AddPartitionsToTxn", theirs: `no answer`, ours: `answer`,
+		api: "AddPartitionsToTxn", theirs: `no response`, ours: `response`,
 		reason: "Kafka never responds to an inter-broker request without transactions; Jocko returns an empty result",
 	},
 	{
-		api: "WriteTxnMarkers", theirs: `no answer`, ours: `answer`,
+		api: "WriteTxnMarkers", theirs: `no response`, ours: `response`,
 		reason: "Kafka miscounts markers for which it has nothing to write, and then never responds; Jocko responds " +
 			"for each marker",
 	},
@@ -130,15 +130,15 @@ var accepted = []acceptedDifference{
 		reason: "with validateOnly no topic is created, so it has no ID; Kafka generates one",
 	},
 	{
-		api: "CreateACLs", theirs: `closed`, ours: `answer`,
+		api: "CreateACLs", theirs: `closed`, ours: `response`,
 		reason: "an enumeration value that doesn't exist: SECURITY_DISABLED comes first, Kafka fails to decode it",
 	},
 	{
-		api: "DescribeACLs", theirs: `closed`, ours: `answer`,
+		api: "DescribeACLs", theirs: `closed`, ours: `response`,
 		reason: "an enumeration value that doesn't exist: SECURITY_DISABLED comes first, Kafka fails to decode it",
 	},
 	{
-		api: "DeleteACLs", theirs: `closed`, ours: `answer`,
+		api: "DeleteACLs", theirs: `closed`, ours: `response`,
 		reason: "an enumeration value that doesn't exist: SECURITY_DISABLED comes first, Kafka fails to decode it",
 	},
 	{
