@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	coordinatorRequests = flag.Int("differential.coordinator-requests", 3200,
+	coordinatorRequests = flag.Int("differential.coordinator-requests", 6000,
 		"minimum number of requests that TestDifferentialCoordinators sends")
 	differentialTrace = flag.Bool("differential.trace", false,
 		"log every request with both responses")
@@ -261,7 +261,7 @@ func (c *coordinatorTest) checkCoverage() {
 	if *differentialOnly != "" {
 		return
 	}
-	for _, key := range slices.Concat(coordinatorAPIs, shareDeliveryAPIs) {
+	for _, key := range slices.Concat(coordinatorAPIs, scenarioOnlyAPIs, shareDeliveryAPIs) {
 		total := 0
 		for v := c.apis[key][0]; v <= c.apis[key][1]; v++ {
 			if c.sentByVersion[version{key, v}] == 0 {
@@ -283,7 +283,12 @@ var coordinatorAPIs = keysOf(
 	kmsg.ConsumerGroupDescribe, kmsg.InitProducerID, kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn,
 	kmsg.TxnOffsetCommit,
 	kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.DescribeTransactions, kmsg.ListTransactions,
-	kmsg.DescribeProducers, kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
+	kmsg.DescribeProducers,
+)
+
+// scenarioOnlyAPIs are like coordinatorAPIs, but the random scenarios do not generate requests for them.
+var scenarioOnlyAPIs = keysOf(
+	kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
 	kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets, kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe,
 	kmsg.StreamsGroupTopologyDescriptionUpdate,
 )
