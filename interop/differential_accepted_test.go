@@ -30,19 +30,32 @@ var accepted = []acceptedDifference{
 		reason: "Kafka fills the size limit with a partial batch, which clients drop; Jocko sends only whole batches",
 	},
 	{
+		path: `.*\.CurrentLeader\.Leader(ID|Epoch)`, theirs: `0`, ours: `-1`,
+		reason: "a failed share partition without a leader hint: Kafka leaves 0, which franz-go takes for a broker ID",
+	},
+	{
+		api: "Metadata", path: `.*__share_group_state\.retention\.bytes`, theirs: `absent`,
+		reason: "the broker's log.retention.bytes must not delete share group state",
+	},
+	{
 		api: "CreateTopics", path: `.*\.Configs\.retention\.(min|percent|resize|topic)`, theirs: `absent`,
 		reason: "topics have retention configs that Kafka lacks",
 	},
 	{
-		api: "ApiVersions", path: `\.ApiKeys\.\d+`, ours: `absent`,
-		reason: "only implemented APIs are advertised: no share groups or streams groups yet",
+		api: "ApiVersions", path: `\.(Finalized|Supported)Features\.jocko.*`, theirs: `absent`,
+		reason: "jocko.version gates Jocko's own metadata records",
 	},
 	{
-		api: "ApiVersions", path: `\.(Finalized|Supported)Features.*`,
-		reason: "features are at level 0 until they are built",
+		api: "ApiVersions", path: `\.FinalizedFeatures\.kraft.*`, theirs: `absent`,
+		reason: "Jocko's quorum is always dynamic; this Kafka broker is formatted with a static one",
 	},
 	{
-		api: "Produce", path: ``, theirs: `no answer`,
+		api: "StreamsGroupHeartbeat", path: `.*\.StatusDetail`,
+		theirs: `Internal topics are missing: .*`, ours: `Internal topics are missing: .*`,
+		reason: "Kafka lists the topics in hash table order",
+	},
+	{
+		api: "Produce", path: ``, theirs: `no response`,
 		reason: "Kafka never responds to a Produce request with null records",
 	},
 	{
@@ -54,11 +67,11 @@ var accepted = []acceptedDifference{
 		reason: "the broker compresses this topic's batches itself, and compressors differ",
 	},
 	{
-		api: "GetTelemetrySubscriptions", theirs: `answer`, ours: `closed`,
+		api: "GetTelemetrySubscriptions", theirs: `response`, ours: `closed`,
 		reason: "neither advertises it without a receiver; Kafka responds anyway, Jocko treats it as an unknown key",
 	},
 	{
-		api: "PushTelemetry", theirs: `answer`, ours: `closed`,
+		api: "PushTelemetry", theirs: `response`, ours: `closed`,
 		reason: "neither advertises it without a receiver; Kafka responds anyway, Jocko treats it as an unknown key",
 	},
 	{
@@ -67,11 +80,11 @@ var accepted = []acceptedDifference{
 			"COORDINATOR_NOT_AVAILABLE",
 	},
 	{
-		api: "AddPartitionsToTxn", theirs: `no answer`, ours: `answer`,
+		api: "AddPartitionsToTxn", theirs: `no response`, ours: `response`,
 		reason: "Kafka never responds to an inter-broker request without transactions; Jocko returns an empty result",
 	},
 	{
-		api: "WriteTxnMarkers", theirs: `no answer`, ours: `answer`,
+		api: "WriteTxnMarkers", theirs: `no response`, ours: `response`,
 		reason: "Kafka miscounts markers for which it has nothing to write, and then never responds; Jocko responds " +
 			"for each marker",
 	},
@@ -117,15 +130,15 @@ var accepted = []acceptedDifference{
 		reason: "with validateOnly no topic is created, so it has no ID; Kafka generates one",
 	},
 	{
-		api: "CreateACLs", theirs: `closed`, ours: `answer`,
+		api: "CreateACLs", theirs: `closed`, ours: `response`,
 		reason: "an enumeration value that doesn't exist: SECURITY_DISABLED comes first, Kafka fails to decode it",
 	},
 	{
-		api: "DescribeACLs", theirs: `closed`, ours: `answer`,
+		api: "DescribeACLs", theirs: `closed`, ours: `response`,
 		reason: "an enumeration value that doesn't exist: SECURITY_DISABLED comes first, Kafka fails to decode it",
 	},
 	{
-		api: "DeleteACLs", theirs: `closed`, ours: `answer`,
+		api: "DeleteACLs", theirs: `closed`, ours: `response`,
 		reason: "an enumeration value that doesn't exist: SECURITY_DISABLED comes first, Kafka fails to decode it",
 	},
 	{

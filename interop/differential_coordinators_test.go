@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	coordinatorRequests = flag.Int("differential.coordinator-requests", 3200,
+	coordinatorRequests = flag.Int("differential.coordinator-requests", 6000,
 		"minimum number of requests that TestDifferentialCoordinators sends")
 	differentialTrace = flag.Bool("differential.trace", false,
 		"log every request with both responses")
@@ -70,10 +70,16 @@ func startCoordinators(t *testing.T, name string, kind brokers.Kind) *side {
 		"group.consumer.min.heartbeat.interval.ms":                    "100",
 		"group.consumer.assignment.interval.ms":                       "0",
 		"group.consumer.assignor.offload.enable":                      "false",
+		"group.share.assignment.interval.ms":                          "0",
+		"group.streams.assignment.interval.ms":                        "0",
+		"group.streams.initial.rebalance.delay.ms":                    "0",
 		"transaction.state.log.min.isr":                               "1",
 		"offsets.topic.num.partitions":                                "3",
 		"transaction.state.log.num.partitions":                        "3",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "200",
+		"group.share.min.record.lock.duration.ms":                     "1000",
+		"share.coordinator.state.topic.num.partitions":                "3",
+		"share.coordinator.state.topic.min.isr":                       "1",
 		"auto.create.topics.enable":                                   "false",
 	})
 }
@@ -85,11 +91,11 @@ func (d *differential) findCoordinators() {
 			s: s, apis: d.apis, name: "first", rnd: rand.New(rand.NewPCG(0, 0)),
 			aliases: newIDAliases(),
 		}
-		for kind := range int8(2) {
+		for kind := range int8(3) {
 			req := kmsg.NewPtrFindCoordinatorRequest()
-			req.SetVersion(3)
-			req.CoordinatorKey, req.CoordinatorType = "first", kind
-			for tries := 0; request[*kmsg.FindCoordinatorResponse](p, req).ErrorCode != 0 &&
+			req.SetVersion(6)
+			req.CoordinatorKeys, req.CoordinatorType = []string{"first:AAAAAAAAAAAAAAAAAAAAAQ:0"}, kind
+			for tries := 0; request[*kmsg.FindCoordinatorResponse](p, req).Coordinators[0].ErrorCode != 0 &&
 				tries < 5; tries++ {
 				continue
 			}
@@ -122,11 +128,11 @@ func (s scenario) isSerial() bool { return strings.HasPrefix(s.name, "txn-") }
 
 func (c *coordinatorTest) scenarios() []scenario {
 	all := slices.Concat(classicScenarios, offsetScenarios, consumerScenarios, transactionScenarios,
-		groupScenarios, randomScenarios)
+		groupScenarios, randomScenarios, shareDeliveryScenarios, shareMembershipScenarios, streamsScenarios)
 	if *differentialOnly == "" {
 		return all
 	}
-	all = slices.DeleteFunc(all, func(s scenario) bool { return s.name != *differentialOnly })
+	all = slices.DeleteFunc(all, func(s scenario) bool { return !strings.Contains(s.name, *differentialOnly) })
 	if len(all) == 0 {
 		c.t.Skipf("unknown scenario %q", *differentialOnly)
 	}
@@ -255,7 +261,7 @@ func (c *coordinatorTest) checkCoverage() {
 	if *differentialOnly != "" {
 		return
 	}
-	for _, key := range coordinatorAPIs {
+	for _, key := range slices.Concat(coordinatorAPIs, scenarioOnlyAPIs, shareDeliveryAPIs) {
 		total := 0
 		for v := c.apis[key][0]; v <= c.apis[key][1]; v++ {
 			if c.sentByVersion[version{key, v}] == 0 {
@@ -278,4 +284,11 @@ var coordinatorAPIs = keysOf(
 	kmsg.TxnOffsetCommit,
 	kmsg.EndTxn, kmsg.WriteTxnMarkers, kmsg.DescribeTransactions, kmsg.ListTransactions,
 	kmsg.DescribeProducers,
+)
+
+// scenarioOnlyAPIs are like coordinatorAPIs, but the random scenarios do not generate requests for them.
+var scenarioOnlyAPIs = keysOf(
+	kmsg.ShareGroupHeartbeat, kmsg.ShareGroupDescribe, kmsg.DescribeShareGroupOffsets,
+	kmsg.AlterShareGroupOffsets, kmsg.DeleteShareGroupOffsets, kmsg.StreamsGroupHeartbeat, kmsg.StreamsGroupDescribe,
+	kmsg.StreamsGroupTopologyDescriptionUpdate,
 )

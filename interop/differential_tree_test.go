@@ -191,7 +191,7 @@ func (n normalizer) id(id [16]byte) any {
 }
 
 func (n normalizer) bytes(p []byte, name string) any {
-	if name != "RecordBatches" {
+	if name != "RecordBatches" && name != "Records" {
 		if n.aliases != nil && name == "MemberAssignment" {
 			p = sortedAssignment(p)
 		}
@@ -228,7 +228,7 @@ func (n normalizer) scalar(v reflect.Value, name string) any {
 	switch {
 	case name == "Host" && v.Kind() == reflect.String && v.String() != "":
 		return "host"
-	case name == "Port" && v.Int() > 0:
+	case name == "Port" && v.CanInt() && v.Int() > 0:
 		return "port"
 	case name == "ClusterID":
 		return "cluster id"

@@ -21,8 +21,8 @@ type api struct {
 	// handle serves a request after all earlier requests on the connection have completed. An error closes the
 	// connection.
 	handle func(context.Context, *Broker, *Request) (protocol.Message, error)
-	// overlapping starts a request that may wait concurrently with later requests. Only Produce and Fetch use it
-	// (decision 0001).
+	// overlapping starts a request that may wait concurrently with later requests. Only Produce, Fetch and
+	// ShareFetch use it (decision 0001).
 	overlapping func(*Broker, *Request) (server.Finish, error)
 
 	auth access // permissions that the handler checks; the API is not served without it
@@ -333,6 +333,25 @@ func table() []api {
 			auth:   requires(toDescribeTopic),
 		},
 		{
+			key: protocol.ShareGroupHeartbeat, min: 1, minServed: 1, max: 1,
+			handle: handlerFor((*Broker).shareGroupHeartbeat),
+			auth:   requires(toReadGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.ShareGroupDescribe, min: 1, minServed: 1, max: 1,
+			handle: handlerFor((*Broker).shareGroupDescribe),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.ShareFetch, min: 1, minServed: 1, max: 2, overlapping: (*Broker).shareFetch,
+			auth: requires(toReadGroup, toReadTopic),
+		},
+		{
+			key: protocol.ShareAcknowledge, min: 1, minServed: 1, max: 2,
+			handle: handlerFor((*Broker).shareAcknowledge),
+			auth:   requires(toReadGroup, toReadTopic),
+		},
+		{
 			key: protocol.AddRaftVoter, min: 0, minServed: 0, max: 1,
 			handle: handlerFor(addRaftVoter),
 			auth:   requires(toAlterCluster),
@@ -341,6 +360,61 @@ func table() []api {
 			key: protocol.RemoveRaftVoter, min: 0, minServed: 0, max: 0,
 			handle: handlerFor(removeRaftVoter),
 			auth:   requires(toAlterCluster),
+		},
+		{
+			key: protocol.InitializeShareGroupState, min: 0, minServed: 0, max: 0,
+			handle: shareStateHandler((*Broker).initializeShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.ReadShareGroupState, min: 0, minServed: 0, max: 0,
+			handle: shareStateHandler((*Broker).readShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.WriteShareGroupState, min: 0, minServed: 0, max: 1,
+			handle: shareStateHandler((*Broker).writeShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.DeleteShareGroupState, min: 0, minServed: 0, max: 0,
+			handle: shareStateHandler((*Broker).deleteShareGroupState),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.ReadShareGroupStateSummary, min: 0, minServed: 0, max: 1,
+			handle: shareStateHandler((*Broker).readShareGroupStateSummary),
+			auth:   requires(toClusterAction),
+		},
+		{
+			key: protocol.StreamsGroupHeartbeat, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).streamsGroupHeartbeat),
+			auth:   requires(toReadGroup, toDescribeTopic, toCreateInCluster, toCreateTopic, toDescribeCluster),
+		},
+		{
+			key: protocol.StreamsGroupDescribe, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).streamsGroupDescribe),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.DescribeShareGroupOffsets, min: 0, minServed: 0, max: 1,
+			handle: handlerFor((*Broker).describeShareGroupOffsets),
+			auth:   requires(toDescribeGroup, toDescribeTopic),
+		},
+		{
+			key: protocol.AlterShareGroupOffsets, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).alterShareGroupOffsets),
+			auth:   requires(toReadGroup, toReadTopic),
+		},
+		{
+			key: protocol.DeleteShareGroupOffsets, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).deleteShareGroupOffsets),
+			auth:   requires(toDeleteGroup, toReadTopic),
+		},
+		{
+			key: protocol.StreamsGroupTopologyDescriptionUpdate, min: 0, minServed: 0, max: 0,
+			handle: handlerFor((*Broker).streamsGroupTopologyDescriptionUpdate),
+			auth:   requires(toReadGroup),
 		},
 		{
 			key: protocol.UnregisterController, min: 0, minServed: 0, max: 0,

@@ -28,14 +28,6 @@ func init() {
 			unserved[k] = reason
 		}
 	}
-	exclude("not supported: requires share groups", protocol.ShareGroupHeartbeat, protocol.ShareGroupDescribe,
-		protocol.ShareFetch, protocol.ShareAcknowledge,
-		protocol.InitializeShareGroupState, protocol.ReadShareGroupState,
-		protocol.WriteShareGroupState, protocol.DeleteShareGroupState,
-		protocol.ReadShareGroupStateSummary, protocol.DescribeShareGroupOffsets,
-		protocol.AlterShareGroupOffsets, protocol.DeleteShareGroupOffsets)
-	exclude("not supported: requires streams groups", protocol.StreamsGroupHeartbeat, protocol.StreamsGroupDescribe,
-		protocol.StreamsGroupTopologyDescriptionUpdate)
 	exclude(interNodeOnly, protocol.BrokerRegistration, protocol.BrokerHeartbeat,
 		protocol.JoinCluster, protocol.BootstrapCluster, protocol.AllocateProducerIds,
 		protocol.AssignReplicasToDirs, protocol.AlterPartition, protocol.GetReplicaLogInfo,

@@ -156,6 +156,7 @@ func describeTopic(img *metadata.Image, t *metadata.Topic, cfg config.Lookup, u 
 var internalFactors = map[string]config.Int{
 	"__consumer_offsets":  config.OffsetsTopicReplicationFactor,
 	"__transaction_state": config.TransactionStateLogReplicationFactor,
+	"__share_group_state": config.ShareCoordinatorStateTopicReplicationFactor,
 }
 
 // resolveFactor returns a requested replication factor, with -1 replaced by the topic's default.

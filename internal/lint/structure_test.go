@@ -95,13 +95,23 @@ var mayImport = map[string][]string{
 		"internal/record", "internal/replica",
 	},
 	"internal/coordinator/group": {
+		"internal/coordinator/share",
 		"internal/config", "internal/coordinator", "internal/metadata", "internal/metrics",
 		"internal/protocol", "internal/record",
+	},
+	"internal/coordinator/share": {
+		"internal/config", "internal/coordinator", "internal/metadata", "internal/protocol", "internal/record",
+		"internal/rpc",
 	},
 	"internal/coordinator/txn": {
 		"internal/rpc", "internal/timing",
 		"internal/config", "internal/coordinator", "internal/metadata", "internal/metrics",
 		"internal/protocol", "internal/record",
+	},
+
+	"internal/sharepartition": {
+		"internal/commitlog", "internal/config", "internal/coordinator/share", "internal/metadata", "internal/metrics",
+		"internal/pool", "internal/protocol", "internal/record", "internal/replica", "internal/rpc",
 	},
 
 	"internal/replication": {
@@ -111,6 +121,8 @@ var mayImport = map[string][]string{
 
 	"internal/server": {"internal/metrics", "internal/pool", "internal/protocol", "internal/timing"},
 	"internal/broker": {
+		"internal/sharepartition",
+		"internal/coordinator/share",
 		"internal/auth/sasl",
 		"internal/quota",
 		"internal/auth/acl",
@@ -122,6 +134,8 @@ var mayImport = map[string][]string{
 	},
 	"internal/ops": {},
 	"internal/node": {
+		"internal/sharepartition",
+		"internal/coordinator/share", "internal/record",
 		"internal/auth/sasl",
 		"internal/quota",
 		"internal/auth/certs",
@@ -155,6 +169,7 @@ var mayImport = map[string][]string{
 	},
 
 	"examples/transactions": {},
+	"examples/work-queue":   {},
 
 	"jockotest": {
 		"internal/auth/sasl",

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 )
@@ -18,11 +19,12 @@ type Jars string
 // The sets. Each has its own POM in this directory.
 const (
 	ServerJars Jars = "server" // Apache Kafka 4.4.0: broker and Java clients
-	// Apache Kafka 4.3.1: command-line tools, Streams, Connect, MirrorMaker 2
-	ToolsJars Jars = "tools"
+	// Apache Kafka 4.3.1: command-line tools, Connect, MirrorMaker 2
+	ToolsJars   Jars = "tools"
+	StreamsJars Jars = "streams" // Apache Kafka 4.4.0: Streams and its tools
 )
 
-//go:embed server.pom.xml tools.pom.xml
+//go:embed server.pom.xml streams.pom.xml tools.pom.xml
 var poms embed.FS
 
 var fetching sync.Mutex
@@ -136,31 +138,34 @@ func (j Jars) Jar(ctx context.Context, prefix string) (string, error) {
 }
 
 var tools = map[string]string{
-	"topics":              "org.apache.kafka.tools.TopicCommand",
-	"configs":             "kafka.admin.ConfigCommand",
-	"delegation-tokens":   "org.apache.kafka.tools.DelegationTokenCommand",
-	"features":            "org.apache.kafka.tools.FeatureCommand",
-	"log-dirs":            "org.apache.kafka.tools.LogDirsCommand",
-	"delete-records":      "org.apache.kafka.tools.DeleteRecordsCommand",
-	"offsets":             "org.apache.kafka.tools.GetOffsetShell",
-	"metadata-quorum":     "org.apache.kafka.tools.MetadataQuorumCommand",
-	"cluster":             "org.apache.kafka.tools.ClusterTool",
-	"api-versions":        "org.apache.kafka.tools.BrokerApiVersionsCommand",
-	"console-producer":    "org.apache.kafka.tools.ConsoleProducer",
-	"console-consumer":    "org.apache.kafka.tools.consumer.ConsoleConsumer",
-	"perf-producer":       "org.apache.kafka.tools.ProducerPerformance",
-	"verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
-	"verifiable-consumer": "org.apache.kafka.tools.VerifiableConsumer",
-	"consumer-groups":     "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
-	"groups":              "org.apache.kafka.tools.GroupsCommand",
-	"transactions":        "org.apache.kafka.tools.TransactionsCommand",
-	"streams-reset":       "org.apache.kafka.tools.StreamsResetter",
-	"connect-distributed": "org.apache.kafka.connect.cli.ConnectDistributed",
-	"connect-mirror":      "org.apache.kafka.connect.mirror.MirrorMaker",
-	"dump-log":            "org.apache.kafka.tools.DumpLogSegments",
-	"reassign":            "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
-	"leader-election":     "org.apache.kafka.tools.LeaderElectionCommand",
-	"acls":                "org.apache.kafka.tools.AclCommand",
+	"topics":                 "org.apache.kafka.tools.TopicCommand",
+	"configs":                "kafka.admin.ConfigCommand",
+	"delegation-tokens":      "org.apache.kafka.tools.DelegationTokenCommand",
+	"features":               "org.apache.kafka.tools.FeatureCommand",
+	"log-dirs":               "org.apache.kafka.tools.LogDirsCommand",
+	"delete-records":         "org.apache.kafka.tools.DeleteRecordsCommand",
+	"offsets":                "org.apache.kafka.tools.GetOffsetShell",
+	"metadata-quorum":        "org.apache.kafka.tools.MetadataQuorumCommand",
+	"cluster":                "org.apache.kafka.tools.ClusterTool",
+	"api-versions":           "org.apache.kafka.tools.BrokerApiVersionsCommand",
+	"console-producer":       "org.apache.kafka.tools.ConsoleProducer",
+	"console-consumer":       "org.apache.kafka.tools.consumer.ConsoleConsumer",
+	"perf-producer":          "org.apache.kafka.tools.ProducerPerformance",
+	"verifiable-producer":    "org.apache.kafka.tools.VerifiableProducer",
+	"verifiable-consumer":    "org.apache.kafka.tools.VerifiableConsumer",
+	"consumer-groups":        "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+	"share-groups":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+	"console-share-consumer": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+	"groups":                 "org.apache.kafka.tools.GroupsCommand",
+	"transactions":           "org.apache.kafka.tools.TransactionsCommand",
+	"streams-groups":         "org.apache.kafka.tools.streams.StreamsGroupCommand",
+	"streams-reset":          "org.apache.kafka.tools.StreamsResetter",
+	"connect-distributed":    "org.apache.kafka.connect.cli.ConnectDistributed",
+	"connect-mirror":         "org.apache.kafka.connect.mirror.MirrorMaker",
+	"dump-log":               "org.apache.kafka.tools.DumpLogSegments",
+	"reassign":               "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
+	"leader-election":        "org.apache.kafka.tools.LeaderElectionCommand",
+	"acls":                   "org.apache.kafka.tools.AclCommand",
 }
 
 // Tool returns a command that runs one of Kafka's command-line tools, by its short name ("topics",
@@ -170,7 +175,11 @@ func Tool(ctx context.Context, name string, args ...string) (*exec.Cmd, error) {
 	if !ok {
 		return nil, fmt.Errorf("unknown Kafka tool %q", name)
 	}
-	cp, err := ToolsJars.ClassPath(ctx)
+	jars := ToolsJars
+	if strings.HasPrefix(name, "streams-") {
+		jars = StreamsJars
+	}
+	cp, err := jars.ClassPath(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -78,9 +78,12 @@ func (m *StateMachine) join(j join) ([]coordinator.Record, error) {
 			return j.reject(j.MemberId, protocol.ErrUnknownMemberId)
 		}
 		return m.joinNewGroup(j)
-	case *consumerGroup:
+	case *consumerGroup, *streamsGroup:
+		if consumers, ok := g.(*consumerGroup); ok && !g.empty() {
+			return m.joinConsumer(consumers, j)
+		}
 		if !g.empty() {
-			return m.joinConsumer(g, j)
+			break // streams groups migrate only offline
 		}
 		if j.MemberId != "" {
 			return j.reject(j.MemberId, protocol.ErrUnknownMemberId)
@@ -96,7 +99,7 @@ func (m *StateMachine) joinReplacingGroup(old group, j join) ([]coordinator.Reco
 	if err := m.sh.Check(tombstones); err != nil {
 		return nil, err
 	}
-	if g, ok := old.(*consumerGroup); ok {
+	if g, ok := old.(epochGroup); ok {
 		m.updateGroupMetrics(g, counted{})
 	}
 	records, err := m.joinNewGroup(j)
