@@ -100,7 +100,7 @@ func (o *operation) perform(cmd *cobra.Command) (status *balance.Status, err err
 		return status, err
 	}
 	if len(status.Losses) > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: retention shrinks: %s\n", balance.DescribeLosses(status.Losses))
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: retention shrinks: %s\n", status.DescribeLosses())
 	}
 	describe := o.Operation
 	describe.Action = balance.Describe
@@ -173,7 +173,7 @@ type operationProgress struct {
 func (p *operationProgress) update(s *balance.Status) {
 	left := s.RunningMoves + s.PendingMoves
 	p.totalMoves, p.totalBytes = max(p.totalMoves, left), max(p.totalBytes, s.Bytes)
-	done := 1 - float64(left)/float64(max(p.totalMoves, 1))
+	done := float64(p.totalMoves-left) / float64(max(p.totalMoves, 1))
 	if p.totalBytes > 0 {
 		done = 1 - float64(s.Bytes)/float64(p.totalBytes)
 	}
@@ -266,7 +266,10 @@ func printPlan(w io.Writer, s *balance.Status) error {
 		})
 	}
 	if len(rows) > 0 {
-		fmt.Fprintln(w, "\nAt the current write rates, retention shrinks. This needs --shorten-retention:")
+		if fmt.Fprintln(w); s.DeletedBytes > 0 {
+			fmt.Fprintf(w, "About %s of existing records would be deleted at once.\n", config.HumanBytes(s.DeletedBytes))
+		}
+		fmt.Fprintln(w, "At the current write rates, retention shrinks. This needs --shorten-retention:")
 	}
 	return errors.Join(err, printRows(w, []string{"TOPIC", "RETENTION NOW", "AFTERWARDS", "LIMITED BY BROKER"}, rows, len(rows)), printBlocked(w, s))
 }

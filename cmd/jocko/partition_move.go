@@ -16,8 +16,8 @@ func newPartitionMove() *cobra.Command {
 		Long: `Assign a partition's replicas to the given brokers. The first is the preferred leader: see jocko
 partition elect. The move starts at once, even in a degraded cluster.
 
-The partition is then pinned: the balancer moves it only off a decommissioned or dead broker. jocko
-cluster rebalance --unpin releases it.`,
+The partition is then pinned, even if you cancel the move: the balancer moves it only off a
+decommissioned or dead broker. jocko cluster rebalance --unpin releases it.`,
 		Example: `  jocko partition move orders 3 --to 4,1,2
   jocko partition move orders 3 --cancel`,
 		Args: cobra.MatchAll(requireArgs("TOPIC", "PARTITION"), maxArgs(2)),

@@ -117,6 +117,8 @@ type Plan struct {
 	Blocked []Blocked
 	// Losses lists the topics whose retention the moves shorten.
 	Losses []Loss
+	// DeletedBytes estimates the records that brokers must delete to make space for their new replicas.
+	DeletedBytes int64
 }
 
 // Move changes a partition's replica list. If it only reorders the list, it changes the preferred leader.

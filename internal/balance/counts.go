@@ -186,7 +186,7 @@ func (p *planner) shiftReplicas(reason Reason, level func(*broker) float64, diff
 			case o != 0:
 			case !to.fits(q):
 				o = noSpace
-			case !keepsDisksBalanced(q, from, to):
+			case p.scope&noShiftedLoad != 0 && q.load > 0, !keepsDisksBalanced(q, from, to):
 				o = diskPressure
 			}
 			obstacles |= o

@@ -10,13 +10,16 @@ import (
 // pressure or leaves it unchanged and balances the counts, so a few rounds suffice.
 const maxRounds = 16
 
-// scope limits the automatic goals.
+// scope is a set of restrictions on the automatic goals.
 type scope int
 
 const (
-	allMoves    scope = iota
-	noNewLoad         // no goal adds a significant amount of data to the cluster or to a rack
-	noDataMoves       // only leaders move
+	allMoves scope = 0
+	// noShiftedLoad and noNewLoad exclude the partitions with a significant load: from the goals for disks and replica
+	// counts, and from those that restore redundancy.
+	noShiftedLoad scope = 1
+	noNewLoad     scope = 2
+	noDataMoves   scope = 4 // only leaders move; follows the combination of the two above
 )
 
 // Decide returns the moves that meet the cluster's goals. The result is deterministic. If the automatic goals would
@@ -37,15 +40,15 @@ func Decide(c *Cluster) Plan {
 			continue // noDataMoves has no losses
 		}
 		plan := Plan{Moves: p.listMoves(), Blocked: p.blocked}
-		if p.requiresEarlyDeletion {
-			plan.Losses = p.findLosses(initial, final, 0)
+		if slices.ContainsFunc(p.brokers, func(b *broker) bool { return b.overflows }) {
+			plan.Losses, plan.DeletedBytes = p.findLosses(initial, final, 0), p.sumExcess()
 		} else {
 			plan.Losses = p.findLosses(initial, final, lossTolerance)
 		}
 		if shortened != nil {
 			plan.Blocked = append(plan.Blocked, Blocked{
 				Partition: -1, Broker: -1, Reason: ReasonRebalance,
-				Cause: "the remaining moves would shorten retention: " + DescribeLosses(shortened),
+				Cause: "the remaining moves would shorten retention: " + describeLosses(shortened),
 			})
 		}
 		return plan
@@ -55,15 +58,14 @@ func Decide(c *Cluster) Plan {
 // planner holds the cluster as it will be after the moves planned so far.
 type planner struct {
 	*Cluster
-	scope                 scope
-	brokers               []*broker // the Available ones are also in available
-	available             []*broker
-	byID                  map[int32]*broker
-	topics                []*topic
-	partitions            []*partition
-	blocked               []Blocked
-	changes               int  // number of changes to replica lists
-	requiresEarlyDeletion bool // a move fits only if its broker deletes records early
+	scope      scope
+	brokers    []*broker // the Available ones are also in available
+	available  []*broker
+	byID       map[int32]*broker
+	topics     []*topic
+	partitions []*partition
+	blocked    []Blocked
+	changes    int // number of changes to replica lists
 }
 
 type broker struct {
@@ -74,6 +76,7 @@ type broker struct {
 	protected int64 // the part of bytes that is never deleted early
 	load      int64 // sum of partition.load
 	hosted    candidates
+	overflows bool     // it received a replica that did not fit
 	obstacles obstacle // what prevented moves from or to it
 }
 
@@ -194,7 +197,7 @@ func (p *planner) setReplicas(q *partition, replicas []*broker, reason Reason) {
 	for _, b := range replicas {
 		if !q.isOn(b) {
 			b.hosted.add(q)
-			p.requiresEarlyDeletion = p.requiresEarlyDeletion || !b.fits(q)
+			b.overflows = b.overflows || !b.fits(q)
 		}
 	}
 	q.addToTotals(-1)
@@ -268,7 +271,10 @@ func (p *planner) meetAutomaticGoals() {
 func (p *planner) restoreRedundancy() {
 	racks := countRacks(p.available)
 	for _, q := range p.partitions {
-		if p.scope == noNewLoad && q.load > 0 {
+		if p.scope&noNewLoad != 0 && q.load > 0 {
+			if i := slices.IndexFunc(q.replicas, func(b *broker) bool { return b.State == Dead }); i >= 0 {
+				p.block(q, q.replicas[i], ReasonDeadBroker, "it would shorten retention; to accept that, decommission the broker")
+			}
 			continue
 		}
 		p.drain(q, Dead)

@@ -347,7 +347,7 @@ func TestDecommissioningOnFullDisksNeedsConsent(t *testing.T) {
 	c.Brokers[4].ShortenRetention = true
 	plan := Decide(c)
 	want := []Loss{{"large", 1, (48 * time.Hour).Milliseconds(), (48 * time.Hour * 4 / 5).Milliseconds()}}
-	if len(plan.Blocked) != 0 || DescribeLosses(plan.Losses) != DescribeLosses(want) {
+	if len(plan.Blocked) != 0 || plan.DeletedBytes != 120*gb || describeLosses(plan.Losses) != describeLosses(want) {
 		t.Errorf("with consent: got %+v and %+v, want %+v", plan.Blocked, plan.Losses, want)
 	}
 	c.Topics[0].Policy.Protection = retention.Compacted
@@ -373,6 +373,25 @@ func TestDefaultFactorDoesNotShortenRetention(t *testing.T) {
 	c.ShortenRetention = true
 	if plan := Decide(c); len(plan.Moves) != 3 || len(plan.Losses) != 1 {
 		t.Errorf("with consent: got %+v", plan)
+	}
+}
+
+// TestSmallBrokerDoesNotBlockReplication adds a broker that is too small for its share, and one that is not.
+func TestSmallBrokerDoesNotBlockReplication(t *testing.T) {
+	c := newCluster("a", "b", "c", "a")
+	c.setDisks(255 * gb)
+	c.Brokers[3].setDisk(25 * gb)
+	topic := c.addTopic("t", 6, 2, 2)
+	topic.fill(10*gb, time.Hour)
+	topic.DefaultReplicationFactor = 3
+	other := c.addTopic("compacted", 1, 1, 1)
+	other.fill(40*gb, time.Hour)
+	other.Policy = retention.Topic{Kept: true, Protection: retention.Compacted}
+	other.Partitions[0].Pinned = true
+	plan := Decide(c)
+	c.apply(t, plan)
+	if replicas, _ := c.count("t"); replicas[3] != 6 || len(plan.Losses) > 0 {
+		t.Errorf("got replicas %v and losses %v, want all partitions on broker 3 and no loss", replicas, plan.Losses)
 	}
 }
 

@@ -187,11 +187,21 @@ func (p *planner) findLosses(before, after []lifetime, tolerance float64) (losse
 	return losses
 }
 
+// sumExcess returns the bytes above the capacity of the brokers that received more than fits.
+func (p *planner) sumExcess() (bytes int64) {
+	for _, b := range p.brokers {
+		if b.overflows {
+			bytes += max(b.bytes-b.Capacity, 0)
+		}
+	}
+	return bytes
+}
+
 // toMillis converts seconds to milliseconds, up to 100 years.
 func toMillis(seconds float64) int64 { return int64(min(seconds, 100*365*24*3600) * 1000) }
 
-// DescribeLosses summarizes losses in one line, such as "orders from 7 days to 4 days".
-func DescribeLosses(losses []Loss) string {
+// describeLosses summarizes losses in one line, such as "orders from 7 days to 4 days".
+func describeLosses(losses []Loss) string {
 	const maxListed = 3
 	var parts []string
 	for _, l := range losses[:min(len(losses), maxListed)] {

@@ -1,5 +1,7 @@
 package balance
 
+import "github.com/travisjeffery/jocko/internal/config"
+
 // Kind identifies an operation.
 type Kind string
 
@@ -79,6 +81,8 @@ type Status struct {
 	Moves      []Move    `json:"moves"` // running moves first
 	Blocked    []Blocked `json:"blocked"`
 	Losses     []Loss    `json:"retention_losses"`
+	// DeletedBytes is Plan.DeletedBytes.
+	DeletedBytes int64 `json:"deleted_bytes"`
 
 	// The remaining fields describe the cluster.
 	Automatic       bool    `json:"automatic"` // the effective auto.balance.enable
@@ -86,4 +90,13 @@ type Status struct {
 	Decommissioning []int32 `json:"decommissioning"`
 	Maintenance     []int32 `json:"maintenance"`
 	Pinned          int     `json:"pinned_partitions"`
+}
+
+// DescribeLosses summarizes the effect on retention in one line.
+func (s *Status) DescribeLosses() string {
+	text := describeLosses(s.Losses)
+	if s.DeletedBytes > 0 {
+		text += "; about " + config.HumanBytes(s.DeletedBytes) + " of existing records would be deleted at once"
+	}
+	return text
 }

@@ -119,7 +119,8 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	case best != nil:
 		return best, ""
 	case others == 0:
-		return nil, fmt.Sprintf("too few brokers: all %d that can receive replicas already have one", len(p.available))
+		return nil, fmt.Sprintf("too few brokers: all %d that are up and not cordoned, decommissioned or in maintenance "+
+			"already have a replica", len(p.available))
 	}
 	return nil, fmt.Sprintf("no space: it needs %s, but no other broker has more than %s available",
 		config.HumanBytes(q.Bytes), config.HumanBytes(most))

@@ -452,7 +452,7 @@ func inferReason(img *metadata.Image, t *metadata.Topic, p *metadata.Partition) 
 	switch {
 	case slices.ContainsFunc(p.Removing, func(id metadata.BrokerID) bool { return img.BrokerIntent(id).Decommission }):
 		return balance.ReasonDecommission
-	case len(p.Adding) != len(p.Removing) && (intent.ChangingReplicationFactor || metadata.IsInternal(t.Name)):
+	case len(p.Adding) != len(p.Removing) && (intent.ChangingReplicationFactor || metadata.IsInternal(t.Name) || !metadata.IsPinned(&intent, p.ID)):
 		return balance.ReasonReplicationFactor
 	case metadata.IsPinned(&intent, p.ID):
 		return balance.ReasonAssignment

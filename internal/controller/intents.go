@@ -108,6 +108,10 @@ func isChangingFactor(img *metadata.Image, cfg config.Lookup, t *metadata.Topic)
 
 func startAssignment(img *metadata.Image, cfg config.Lookup, op *balance.Operation) (records []metadata.Record, err error) {
 	t := img.Topic(op.Topic)
+	if n := defaultFactor(img, t, cfg); metadata.IsInternal(t.Name) && len(op.Replicas) < n {
+		return nil, protocol.Reject(protocol.ErrInvalidReplicationFactor, fmt.Sprintf(
+			"The partition would grow back to %d replicas. Lower the replication factor of %s first.", n, t.Name))
+	}
 	change, err := reassign(img, t.Name, &protocol.AlterPartitionReassignmentsRequestReassignablePartition{
 		PartitionIndex: op.Partition, Replicas: append([]int32{}, op.Replicas...),
 	}, true, cfg)

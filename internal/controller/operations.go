@@ -166,7 +166,10 @@ func (b *balancer) finishChange(op *balance.Operation, status *balance.Status) {
 		b.electionDue = b.electionDue || op.Kind == balance.Rebalance
 		return
 	}
-	if status.State != balance.StateDone || op.Kind == balance.Decommission || op.Kind == balance.Maintenance {
+	switch {
+	case status.State == balance.StateCanceled && status.RunningMoves == 0:
+		status.State = balance.StateDone // there was nothing to cancel
+	case status.State != balance.StateDone, op.Kind == balance.Decommission, op.Kind == balance.Maintenance:
 		status.State = balance.StateCanceled
 	}
 	b.electionDue = b.electionDue || op.Kind == balance.Maintenance
@@ -255,7 +258,7 @@ func checkPlan(op *balance.Operation, status *balance.Status) error {
 	if len(status.Losses) > 0 && !op.ShortenRetention {
 		return protocol.Reject(protocol.ErrPolicyViolation, fmt.Sprintf(
 			"Nothing was moved because, at the current write rates, retention would shrink: %s. Add --shorten-retention to accept this.",
-			balance.DescribeLosses(status.Losses)))
+			status.DescribeLosses()))
 	}
 	return nil
 }
@@ -296,8 +299,7 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 	switch op.Kind {
 	case balance.Decommission:
 		active = img.BrokerIntent(id).Decommission
-		// The sole voter transfers its vote when it stops.
-		return active, active && img.Load(id).Replicas == 0 && (!b.t.c.isVoter(id) || len(b.t.c.Quorum().Voters) == 1)
+		return active, active && img.Load(id).Replicas == 0 && !b.t.c.isVoter(id)
 	case balance.Maintenance:
 		return inMaintenance(img, id), inMaintenance(img, id) && s.PendingMoves == 0
 	case balance.Rebalance:
@@ -322,7 +324,8 @@ func (b *balancer) checkProgress(img *metadata.Image, cfg config.Lookup, op *bal
 func (b *balancer) summarize(img *metadata.Image, cfg config.Lookup, op *balance.Operation, plan balance.Plan) *balance.Status {
 	s := &balance.Status{
 		Paused: b.findPauseReason(img, cfg), Moves: []balance.Move{}, Blocked: []balance.Blocked{}, Losses: truncate(plan.Losses),
-		Automatic: config.AutoBalance(cfg), Rate: config.ReassignmentThrottledRate.In(cfg), Pinned: countPinned(img),
+		DeletedBytes: plan.DeletedBytes,
+		Automatic:    config.AutoBalance(cfg), Rate: config.ReassignmentThrottledRate.In(cfg), Pinned: countPinned(img),
 		Decommissioning: listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Decommission }),
 		Maintenance:     listBrokers(img, func(r *protocol.BrokerIntentRecord) bool { return r.Maintenance }),
 	}

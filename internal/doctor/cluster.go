@@ -119,7 +119,7 @@ func (c *cluster) shareRequests(ctx context.Context) {
 	c.model = sync.OnceValues(func() (*client.ClusterModel, error) { return client.Survey(ctx, c.adm) })
 	c.balancer = sync.OnceValue(func() (status *balance.Status) {
 		if c.controller >= 0 {
-			status, _ = client.Operate(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+			status, _ = client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
 		}
 		return cmp.Or(status, new(balance.Status))
 	})

@@ -60,9 +60,12 @@ func (v *view) nextForShutdown() (c change, ok bool) {
 	return change{}, v.stopping // the successor keeps its vote
 }
 
-// successor returns the server that is to take over the vote, if the leader is the only voter and is stopping.
+// successor returns the server that is to take over the vote, if the leader is the only voter and is stopping
+// or has been decommissioned.
 func (v *view) successor() (s metadata.QuorumMember, ok bool) {
-	if !v.stopping || len(v.quorum.Voters) != 1 {
+	self := v.image.NodeOf(v.self)
+	decommissioned := self != nil && self.NoVote && v.image.BrokerIntent(self.ID).Decommission
+	if !v.stopping && !decommissioned || len(v.quorum.Voters) != 1 {
 		return s, false
 	}
 	i := slices.IndexFunc(v.quorum.Observers, func(s metadata.QuorumMember) bool {

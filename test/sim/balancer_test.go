@@ -418,13 +418,25 @@ func TestShrinkingAroundDeadBroker(t *testing.T) {
 		c.expectRejection(decommission(3), "too few brokers")
 		c.complete(balance.Operation{Kind: balance.ReplicationFactor, Topic: "t", ReplicationFactor: 2})
 		c.complete(decommission(3))
-		chaos.Must(t, c.remove(c.Machines[2], false)) // before the controller does
+		time.Sleep(20 * time.Second)
 		c.expectCounts("t", map[int32]int{1: 3, 2: 3}, nil)
 
 		c.Machines[2].Wipe()
 		c.Machines[2].Start()
 		time.Sleep(time.Minute)
 		c.expectCounts("t", map[int32]int{1: 2, 2: 2, 3: 2}, nil)
+	})
+}
+
+func TestDecommissionedSoleVoterTransfersItsVote(t *testing.T) {
+	withBrokers(t, 2, nil, nil, func(t *testing.T, c *Cluster) {
+		c.createFilled("t", 2, 1, 1)
+		time.Sleep(20 * time.Second)
+		voter := c.Controller()
+		c.complete(decommission(int32(voter.Number)))
+		voter.Kill()
+		time.Sleep(10 * time.Second)
+		c.createFilled("later", 1, 1, 1)
 	})
 }
 
