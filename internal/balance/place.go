@@ -105,20 +105,21 @@ func (p *planner) chooseBroker(q *partition, leaving *broker, shorten bool) (bes
 	if q.Leader < 0 {
 		return nil, causeOffline
 	}
-	others, most := 0, int64(0)
 	for _, b := range p.available {
-		if q.isOn(b) {
-			continue
-		}
-		others, most = others+1, max(most, b.available(shorten))
-		if b.canHost(q, shorten) && (best == nil || q.isBetterOn(b, best, leaving)) {
+		if (best == nil || q.isBetterOn(b, best, leaving)) && !q.isOn(b) && b.canHost(q, shorten) {
 			best = b
 		}
 	}
-	switch {
-	case best != nil:
+	if best != nil {
 		return best, ""
-	case others == 0:
+	}
+	others, most := 0, int64(0)
+	for _, b := range p.available {
+		if !q.isOn(b) {
+			others, most = others+1, max(most, b.available(shorten))
+		}
+	}
+	if others == 0 {
 		return nil, fmt.Sprintf("too few brokers: all %d that are up and not cordoned, decommissioned or in maintenance "+
 			"already have a replica", len(p.available))
 	}
@@ -136,8 +137,10 @@ func (q *partition) isBetterOn(a, b, leaving *broker) bool {
 	if a.fits(q) != b.fits(q) {
 		return a.fits(q)
 	}
-	if x, y := max(a.pressure(q.load), 1), max(b.pressure(q.load), 1); x != y && q.load > 0 {
-		return x < y
+	if q.load > 0 && (a.load+q.load > a.Capacity || b.load+q.load > b.Capacity) {
+		if x, y := max(a.pressure(q.load), 1), max(b.pressure(q.load), 1); x != y {
+			return x < y
+		}
 	}
 	if x, y := q.topic.countsOn(a).replicas, q.topic.countsOn(b).replicas; x != y {
 		return x < y

@@ -253,8 +253,7 @@ func (n *Node) configure(_, next *metadata.Image, delta *metadata.Delta) {
 	if n.replicating != nil {
 		n.replicating.Leader.Set(config.LeaderReplicationThrottledRate.In(cfg))
 		n.replicating.Follower.Set(config.FollowerReplicationThrottledRate.In(cfg))
-		n.replicating.ReassignmentSent.Set(config.ReassignmentThrottledRate.In(cfg))
-		n.replicating.ReassignmentFetched.Set(config.ReassignmentThrottledRate.In(cfg))
+		n.replicating.SetReassignmentRate(config.ReassignmentThrottledRate.In(cfg))
 	}
 }
 

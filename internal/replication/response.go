@@ -183,6 +183,8 @@ func readForFollower(r readRequest) (res readResult) {
 	if res.throttle, res.enforced = r.throttles.sent(kind), enforced; enforced {
 		if res.throttleDelay = res.throttle.Delay(); res.throttleDelay > 0 {
 			r.minOne, r.maxBytes = false, 0
+		} else if kind == replica.ReassignmentThrottle {
+			r.maxBytes = min(r.maxBytes, r.throttles.reassignmentChunk())
 		}
 	}
 	res.ReadResult, res.err = r.partition.ReadForFollower(nil, r.report, r.maxBytes, r.minOne)

@@ -1,6 +1,8 @@
 package replication
 
 import (
+	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/replica"
@@ -13,17 +15,31 @@ type Throttles struct {
 	Leader   throttle.Rate // leader.replication.throttled.rate: bytes sent
 	Follower throttle.Rate // follower.replication.throttled.rate: bytes fetched
 
-	ReassignmentSent, ReassignmentFetched throttle.Rate // reassignment.throttled.rate
+	reassignmentSent, reassignmentFetched throttle.Rate
+	reassignmentRate                      atomic.Int64 // of both, in bytes per second
+}
+
+// SetReassignmentRate sets reassignment.throttled.rate, in bytes per second.
+func (t *Throttles) SetReassignmentRate(rate int64) {
+	t.reassignmentRate.Store(rate)
+	t.reassignmentSent.Set(rate)
+	t.reassignmentFetched.Set(rate)
+}
+
+// reassignmentChunk returns the most bytes to read at once for a replica that is being added: 2.5 ms at the rate limit,
+// and at least 128 KiB. The other partitions of the same follower wait while it receives and appends them.
+func (t *Throttles) reassignmentChunk() int {
+	return int(min(max(t.reassignmentRate.Load()/400, 128<<10), math.MaxInt32))
 }
 
 // sent returns the limit for bytes sent under a throttle, or nil for replica.NoThrottle.
 func (t *Throttles) sent(kind replica.Throttle) *throttle.Rate {
-	return [...]*throttle.Rate{replica.ConfiguredThrottle: &t.Leader, replica.ReassignmentThrottle: &t.ReassignmentSent}[kind]
+	return [...]*throttle.Rate{replica.ConfiguredThrottle: &t.Leader, replica.ReassignmentThrottle: &t.reassignmentSent}[kind]
 }
 
 // fetched is like sent for bytes fetched.
 func (t *Throttles) fetched(kind replica.Throttle) *throttle.Rate {
-	return [...]*throttle.Rate{replica.ConfiguredThrottle: &t.Follower, replica.ReassignmentThrottle: &t.ReassignmentFetched}[kind]
+	return [...]*throttle.Rate{replica.ConfiguredThrottle: &t.Follower, replica.ReassignmentThrottle: &t.reassignmentFetched}[kind]
 }
 
 // delayIfThrottled suspends a partition and returns true if the follower throttle is exceeded.
