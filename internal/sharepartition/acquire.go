@@ -7,6 +7,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
+// maxLockOvershoot is by how many records a window may exceed the limit on record locks to acquire a whole batch. It
+// keeps the durable state, up to 20 bytes per offset, within one record batch of the share coordinator.
+const maxLockOvershoot = 10_000
+
 // An acquisition collects the records that one fetch acquires from one window, in offset order.
 type acquisition struct {
 	member    string
@@ -31,6 +35,8 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 			s.last, s.count = min(last, available.last), available.count
 		} else if a.strict {
 			s.last = min(last, at+w.room(cfg)-1)
+		} else {
+			s.last = min(last, at+w.room(cfg)+maxLockOvershoot-1)
 		}
 		if a.strict {
 			s.last = min(s.last, at+a.remaining-1)

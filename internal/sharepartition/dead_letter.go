@@ -55,26 +55,46 @@ type deadLetterWriter struct {
 }
 
 // write returns nil once every record is in the queue or was dropped because the queue is misconfigured. It retries
-// while the queue is unavailable, and fails only if the partition is closed.
+// while the queue or the original records are unavailable, and fails only if the partition is closed.
 func (w *deadLetterWriter) write(spans []span) error {
 	p := w.partition
 	w.config, w.builder = p.manager.configOf(p.key.Group, nil), record.NewBuilder(record.None, 0)
 	w.maxBytes = int(config.MaxMessageBytes.In(w.topicConfig()))
-	source := sourceReader{partition: p}
+	source := sourceReader{readLog: p.log.ReadInternal}
+	defer source.close()
 	for _, s := range spans {
 		for offset := s.first; offset <= s.last; offset++ {
-			var key, value []byte
-			if config.GroupErrorsDeadletterqueueCopyRecordEnable.In(w.config.lookup) {
-				key, value = source.read(record.Offset(offset))
+			key, value, err := w.readOriginal(&source, record.Offset(offset))
+			if err != nil {
+				return err
 			}
 			if err := w.add(key, value, w.headers(offset, s)); err != nil {
-				source.close()
 				return err
 			}
 		}
 	}
-	source.close()
 	return w.flush()
+}
+
+// readOriginal returns the key and value for a dead letter. It retries a failed read until the partition is closed or
+// the group no longer copies records.
+func (w *deadLetterWriter) readOriginal(source *sourceReader, offset record.Offset) (key, value []byte, err error) {
+	p, m, logged := w.partition, w.partition.manager, false
+	err = rpc.Retry(m.ctx, func() (retry bool, err error) {
+		if w.config = m.configOf(p.key.Group, w.config); !config.GroupErrorsDeadletterqueueCopyRecordEnable.In(w.config.lookup) {
+			return false, nil
+		}
+		if key, value, err = source.read(offset); err == nil || p.isClosed() {
+			return false, err
+		}
+		if !logged {
+			logged = true
+			m.options.Logger.Warn("failed to read record for dead-letter queue; retrying", "group", p.key.Group,
+				"topic", p.log.Topic, "partition", p.key.Partition, "offset", offset, "error", err)
+		}
+		return true, err
+	})
+	return key, value, err
 }
 
 func (w *deadLetterWriter) topicConfig() config.Lookup {
@@ -214,43 +234,47 @@ func (w *deadLetterWriter) findTopic(ctx context.Context) (*metadata.Topic, erro
 
 // A sourceReader reads the original records of dead letters, in offset order.
 type sourceReader struct {
-	partition *partition
-	records   *record.Reader // nil if no batch is open
-	current   *record.Record // nil before the first record
-	end       record.Offset  // of the open batch, exclusive
+	readLog func(buf []byte, from record.Offset) ([]byte, record.Offset, error) // replica.Partition.ReadInternal
+	records *record.Reader                                                      // nil if no batch is open
+	current *record.Record                                                      // nil before the first record
+	end     record.Offset                                                       // of the open batch, exclusive
 }
 
-// read returns a record's key and value, which are valid until the next call. They are nil if the record was deleted
-// or cannot be read.
-func (r *sourceReader) read(offset record.Offset) (key, value []byte) {
+// read returns a record's key and value, which are valid until the next call. They are nil if the record was deleted.
+// A failed read may be retried.
+func (r *sourceReader) read(offset record.Offset) (key, value []byte, err error) {
 	if offset >= r.end {
 		r.close()
-		data, _, err := r.partition.log.ReadInternal(nil, offset) // one batch
-		if err != nil {
-			return nil, nil
+		data, _, err := r.readLog(nil, offset) // one batch
+		if errors.Is(err, protocol.ErrOffsetOutOfRange) {
+			return nil, nil, nil
+		}
+		if err != nil || len(data) == 0 {
+			return nil, nil, err
 		}
 		b, _, err := record.Next(data)
 		if err != nil || b.IsControl() {
-			return nil, nil
+			return nil, nil, err
 		}
-		r.records, r.end = record.Read(b, record.Limits{}), b.NextOffset()
+		r.records, r.end = record.Read(b, record.NoLimits), b.NextOffset()
 	}
 	for r.current == nil || r.current.Offset < offset {
 		if !r.records.Next() {
-			r.current = nil
-			return nil, nil
+			err := r.records.Err()
+			r.close()
+			return nil, nil, err
 		}
 		r.current = r.records.Record()
 	}
 	if r.current.Offset != offset {
-		return nil, nil
+		return nil, nil, nil
 	}
-	return r.current.Key, r.current.Value
+	return r.current.Key, r.current.Value, nil
 }
 
 func (r *sourceReader) close() {
 	if r.records != nil {
 		r.records.Close()
 	}
-	r.records, r.current = nil, nil
+	r.records, r.current, r.end = nil, nil, 0
 }

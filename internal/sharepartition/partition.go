@@ -235,7 +235,9 @@ func (p *partition) verify() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.verifying--
-		if e := &entries[0]; e.Err != nil || e.StateEpoch != p.stateEpoch || e.StartOffset < 0 {
+		// A recreated group can repeat a state epoch, but initialization also resets the leader epoch.
+		e := &entries[0]
+		if e.Err != nil || e.StateEpoch != p.stateEpoch || e.LeaderEpoch != int32(p.epoch) || e.StartOffset < 0 {
 			p.closeLocked(errReload)
 		}
 		p.wakeLocked()
@@ -292,6 +294,10 @@ func (p *partition) writeChanges() {
 			p.logWriteFailure(err)
 		}
 		p.mu.Lock()
+		if c.err == nil && errors.Is(p.closed, errReload) {
+			// The replacement has the same epochs, so it does not fence this write and may have loaded without it.
+			c.err = errReload
+		}
 		p.writing = nil
 		close(c.done)
 		if c.err != nil {

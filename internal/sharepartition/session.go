@@ -146,15 +146,21 @@ func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	if s.closed {
 		return protocol.ErrShareSessionNotFound
 	}
+	limit := s.manager.options.Store.Image().PartitionCount() + maxUnknownPartitions
 	for _, tp := range add {
 		if _, found := s.unverified[tp]; !found {
 			s.unverified[tp], s.fetched = true, append(s.fetched, tp)
+		}
+		// Removals do not free memory, so bound the peak too. One request may replace every partition.
+		if len(s.fetched) > 2*limit {
+			s.closeLocked()
+			return protocol.ErrShareSessionLimitReached
 		}
 	}
 	if len(remove) > 0 {
 		s.removeLocked(remove)
 	}
-	if len(s.fetched) > s.manager.options.Store.Image().PartitionCount()+maxUnknownPartitions {
+	if len(s.fetched) > limit {
 		s.closeLocked()
 		return protocol.ErrShareSessionLimitReached
 	}

@@ -245,3 +245,17 @@ func (m *model) compare() {
 		}
 	}
 }
+
+func TestLargeBatchIsAcquiredInParts(t *testing.T) {
+	w, cfg := newWindow(0, nil, 0), &groupConfig{deliveryLimit: 5, maxLocks: 2000}
+	for _, want := range []int64{12_000, 24_000} {
+		w.acquire(&acquisition{member: "a", remaining: 500}, 0, 99_999, cfg)
+		if w.end != want {
+			t.Fatalf("acquired up to offset %d, want %d", w.end, want)
+		}
+		accept := []Acknowledgement{{FirstOffset: w.start, LastOffset: w.end - 1, AcknowledgeTypes: []int8{Accept}}}
+		if _, err := w.acknowledge("a", accept, time.Time{}, cfg); err != nil {
+			t.Fatal(err)
+		}
+	}
+}

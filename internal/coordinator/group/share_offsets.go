@@ -2,6 +2,7 @@ package group
 
 import (
 	"context"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/coordinator"
 	"github.com/travisjeffery/jocko/internal/coordinator/share"
@@ -45,6 +46,11 @@ func (c *Coordinator) AlterShareOffsets(ctx context.Context, id string, offsets 
 				entries = g.appendEntries(entries, o.TopicID, []int32{o.Partition}, o.Offset)
 				if t := img.TopicByID(o.TopicID); t != nil && o.Partition >= 0 && int(o.Partition) < len(t.Partitions) {
 					partitions[t] = append(partitions[t], o.Partition)
+				}
+			}
+			if slices.ContainsFunc(entries, func(e share.Entry) bool { return next.mayHaveState(e.TopicID, e.Partition) }) {
+				for i := range entries {
+					entries[i].StateEpoch++ // fences a leader that has loaded the previous state
 				}
 			}
 			for t, indexes := range partitions {

@@ -73,6 +73,13 @@ func (s sharePartitions) has(topic protocol.UUID) bool {
 	return ok
 }
 
+// mayHaveState reports whether the share coordinator may hold state for a partition.
+func (s sharePartitions) mayHaveState(topic protocol.UUID, partition int32) bool {
+	_, initialized := slices.BinarySearch(s.initialized[topic], partition)
+	_, initializing := slices.BinarySearch(s.initializing[topic], partition)
+	return initialized || initializing || s.deleting[topic]
+}
+
 func (s sharePartitions) beginInitialization(t *metadata.Topic, partitions []int32) {
 	s.initializing.add(t.ID, partitions)
 	s.names[t.ID] = t.Name

@@ -59,7 +59,8 @@ func (l *groupLocks) unlock(group string) {
 }
 
 // changeSharePartitions lets change modify a clone of a share group's partitions, writes the result and returns
-// change's entries. If create is set, a missing group is created. Topics that no longer exist are dropped.
+// change's entries. If create is set, a missing group is created. Topics that no longer exist are dropped. If the
+// entries have a state epoch above the group's epoch, which requires an empty group, the group advances to it.
 func (c *Coordinator) changeSharePartitions(ctx context.Context, id string, create bool,
 	change func(g *shareGroup, next sharePartitions, img *metadata.Image) ([]share.Entry, error),
 ) ([]share.Entry, error) {
@@ -82,10 +83,15 @@ func (c *Coordinator) changeSharePartitions(ctx context.Context, id string, crea
 			return nil, err
 		}
 		a.Set(entries)
-		if m.groups[id] != nil && next.equal(g.partitions) {
-			return nil, nil
+		var records []coordinator.Record
+		if len(entries) > 0 && entries[0].StateEpoch > g.epoch {
+			epoch := entries[0].StateEpoch
+			records = append(records, shareGroupRecord(id, epoch, g.metadataHash), shareAssignmentEpochRecord(id, epoch, 0))
 		}
-		return []coordinator.Record{next.record(id)}, nil
+		if m.groups[id] == nil || !next.equal(g.partitions) {
+			records = append(records, next.record(id))
+		}
+		return records, nil
 	})
 }
 

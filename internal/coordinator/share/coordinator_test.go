@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -125,6 +126,7 @@ func TestStateMatchesModel(t *testing.T) {
 				f.restart()
 			case n < 18:
 				f.expect(f.do(f.Write, group, State{StateEpoch: m.stateEpoch - 1, LeaderEpoch: m.leaderEpoch}), protocol.ErrFencedStateEpoch)
+				f.expect(f.do(f.Write, group, State{StateEpoch: m.stateEpoch + 1, LeaderEpoch: m.leaderEpoch}), protocol.ErrFencedStateEpoch)
 				f.expect(f.do(f.Initialize, group, State{StateEpoch: m.stateEpoch - 1}), protocol.ErrFencedStateEpoch)
 			case n < 22:
 				m.leaderEpoch++
@@ -199,4 +201,17 @@ func TestStateOfDeletedTopicIsPruned(t *testing.T) {
 			t.Errorf("the log still has the offsets %d to %d", start, end)
 		}
 	})
+}
+
+// A quadratic merge of this input takes minutes.
+func TestMergeManyDescendingBatches(t *testing.T) {
+	want := make([]Batch, 100_000)
+	for i := range want {
+		want[i] = Batch{int64(2 * i), int64(2 * i), Acknowledged, 1}
+	}
+	updates := slices.Clone(want)
+	slices.Reverse(updates)
+	if got := mergeBatches(nil, updates, 0); !slices.Equal(got, want) {
+		t.Errorf("got %d batches, want the %d updates in ascending order", len(got), len(want))
+	}
 }

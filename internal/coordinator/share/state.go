@@ -95,16 +95,14 @@ func ConvertBatches[To, From wireBatch](batches []From) []To {
 // It modifies neither slice. Where batches overlap, the more advanced state wins, so a delayed or repeated write
 // cannot undo a later one.
 func mergeBatches(batches, updates []Batch, start int64) []Batch {
-	for {
-		n := min(1, len(updates))
-		for n < len(updates) && updates[n].FirstOffset > updates[n-1].LastOffset {
-			n++
-		}
-		batches, updates = mergeSorted(batches, updates[:n], start), updates[n:]
-		if len(updates) == 0 {
-			return batches
+	for i := 1; i < len(updates); i++ {
+		if updates[i].FirstOffset <= updates[i-1].LastOffset { // merge sort
+			half := len(updates) / 2
+			updates = mergeBatches(mergeBatches(nil, updates[:half], start), mergeBatches(nil, updates[half:], start), start)
+			break
 		}
 	}
+	return mergeSorted(batches, updates, start)
 }
 
 // mergeSorted merges two sorted lists, each without overlaps, from offset next on.

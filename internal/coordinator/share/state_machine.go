@@ -143,7 +143,7 @@ func (m *stateMachine) write(key Key, args State) (State, []coordinator.Record, 
 		return State{}, nil, errWriteUninitialized
 	case s.LeaderEpoch > args.LeaderEpoch:
 		return State{}, nil, protocol.ErrFencedLeaderEpoch
-	case s.StateEpoch > args.StateEpoch:
+	case s.StateEpoch != args.StateEpoch: // Kafka accepts a higher one, but a recreated group restarts its epoch
 		return State{}, nil, protocol.ErrFencedStateEpoch
 	case !m.exists(key):
 		return State{}, nil, protocol.ErrUnknownTopicOrPartition
