@@ -28,7 +28,7 @@ type shareFetch struct {
 	response  protocol.ShareFetchResponse
 	session   *sharepartition.Session
 	requested []protocol.TopicIDPartition
-	acks      []acknowledged
+	acks      []acknowledgeResult
 	endpoints shareEndpoints
 
 	topics     map[protocol.UUID]int             // index into response.Responses

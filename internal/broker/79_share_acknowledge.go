@@ -29,7 +29,7 @@ func (b *Broker) shareAcknowledge(ctx context.Context, rq *Request,
 		resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
 		return resp
 	}
-	var results []acknowledged
+	var results []acknowledgeResult
 	for _, t := range m.Topics {
 		for _, p := range t.Partitions {
 			tp := protocol.TopicIDPartition{TopicID: t.TopicId, Partition: p.PartitionIndex}
@@ -78,15 +78,15 @@ func (rq *Request) checkShareMember(group, member *string) error {
 	return nil
 }
 
-// acknowledged is the outcome of one partition's acknowledgements.
-type acknowledged struct {
+// acknowledgeResult is the outcome of one partition's acknowledgements.
+type acknowledgeResult struct {
 	protocol.TopicIDPartition
 	commit *sharepartition.Commit
 	err    error
 }
 
 // wait returns the result once the acknowledgements are durable.
-func (a *acknowledged) wait(ctx context.Context) error {
+func (a *acknowledgeResult) wait(ctx context.Context) error {
 	if a.err != nil {
 		return a.err
 	}
@@ -96,8 +96,8 @@ func (a *acknowledged) wait(ctx context.Context) error {
 // acknowledge validates and applies one partition's acknowledgements.
 func (rq *Request) acknowledge(s *sharepartition.Session, tp protocol.TopicIDPartition,
 	acks []sharepartition.Acknowledgement, renew bool,
-) acknowledged {
-	a := acknowledged{TopicIDPartition: tp}
+) acknowledgeResult {
+	a := acknowledgeResult{TopicIDPartition: tp}
 	topic := rq.Image.TopicByID(tp.TopicID)
 	if topic == nil {
 		a.err = protocol.ErrUnknownTopicId

@@ -71,7 +71,7 @@ func (w *window) acknowledge(member string, acks []Acknowledgement, now time.Tim
 				}
 				last = a.FirstOffset + int64(i)
 			}
-			spans := w.isolate(first, last)
+			spans := w.splitRange(first, last)
 			for j := range spans {
 				counts[t] += spans[j].size()
 				w.apply(&spans[j], t, now, cfg)
@@ -118,7 +118,7 @@ func (w *window) apply(s *span, ackType int8, now time.Time, cfg *groupConfig) {
 	case Release:
 		w.release(s, cfg)
 	case Reject:
-		w.abandon(s, cfg, true)
+		w.archiveOrDeadLetter(s, cfg, true)
 	case Renew:
 		s.deadline = now.Add(cfg.lockDuration)
 	}

@@ -47,7 +47,7 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 			break
 		}
 		s.last = min(s.last, at+limit-1)
-		w.lock(a, s, !acquired)
+		w.acquireSpan(a, s, !acquired)
 		acquired, next = true, s.last+1
 		if suspect {
 			a.remaining = 0
@@ -71,13 +71,13 @@ func redeliveryLimit(count int16, batchSize int64, cfg *groupConfig) (limit int6
 	return max(1, batchSize>>(count-threshold+1)), true
 }
 
-// lock acquires the available offsets of s. newBatch reports that they are the first of their log batch.
-func (w *window) lock(a *acquisition, s span, newBatch bool) {
+// acquireSpan acquires the available offsets of s. newBatch reports that they are the first of their log batch.
+func (w *window) acquireSpan(a *acquisition, s span, newBatch bool) {
 	d := delivery{state: share.Acquired, count: s.count + 1, member: a.member, deadline: a.deadline}
 	if s.first == w.end {
 		w.extend(s.last+1, d)
 	} else {
-		w.isolate(s.first, s.last)[0].delivery = d
+		w.splitRange(s.first, s.last)[0].delivery = d
 	}
 	a.remaining -= s.size()
 	if n := len(a.ranges); n > 0 {

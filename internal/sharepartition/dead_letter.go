@@ -25,7 +25,7 @@ func (p *partition) writeDeadLetters() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.checkLocked() == nil {
-		spans := p.window.archiving()
+		spans := p.window.listArchivingSpans()
 		if len(spans) == 0 {
 			break
 		}
@@ -40,7 +40,7 @@ func (p *partition) writeDeadLetters() {
 			p.closeLocked(errReload)
 		} else if p.closed == nil {
 			p.window.archive(spans)
-			p.publishLocked()
+			p.handleStateChangeLocked()
 		}
 	}
 	p.deadLettering = false

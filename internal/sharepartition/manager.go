@@ -136,7 +136,7 @@ func (m *Manager) configOf(group string, cached *groupConfig) *groupConfig {
 	return cfg
 }
 
-// open returns the share partition for key, with a reference that the caller must drop. It fails unless this broker
+// open returns the share partition for key, with a reference that the caller must release. It fails unless this broker
 // leads the partition. If the share partition is not loaded, open starts loading it, or, unless load is set, fails
 // with UNKNOWN_TOPIC_OR_PARTITION, as in Kafka.
 func (m *Manager) open(key share.Key, load bool) (*partition, error) {
@@ -163,7 +163,7 @@ func (m *Manager) open(key share.Key, load bool) (*partition, error) {
 			return p, nil
 		}
 		m.mu.Unlock()
-		if p.reopen() {
+		if p.addReference() {
 			return p, nil
 		}
 	}

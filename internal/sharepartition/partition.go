@@ -143,8 +143,8 @@ func (p *partition) isClosed() bool {
 	return p.checkLocked() != nil
 }
 
-// reopen adds a reference and reports whether the partition is still open.
-func (p *partition) reopen() bool {
+// addReference adds a reference and reports whether the partition is still open.
+func (p *partition) addReference() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.checkLocked() != nil {
@@ -154,8 +154,8 @@ func (p *partition) reopen() bool {
 	return true
 }
 
-// drop releases a member's locks and drops a reference.
-func (p *partition) drop(member string) {
+// releaseReference releases a member's locks and drops a reference.
+func (p *partition) releaseReference(member string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.releaseLocked(member)
@@ -166,7 +166,7 @@ func (p *partition) drop(member string) {
 func (p *partition) releaseLocked(member string) {
 	if p.checkLocked() == nil && p.window != nil {
 		p.window.releaseIf(p.config, func(s *span) bool { return s.member == member })
-		p.publishLocked()
+		p.handleStateChangeLocked()
 	}
 }
 
@@ -195,7 +195,7 @@ func (p *partition) load() {
 	}
 	if p.checkLocked() == nil {
 		p.window, p.stateEpoch = newWindow(e.StartOffset, e.Batches, p.config.deliveryLimit), e.StateEpoch
-		p.publishLocked()
+		p.handleStateChangeLocked()
 	}
 }
 
@@ -220,9 +220,9 @@ func (p *partition) initialOffset() (int64, error) {
 	return int64(at.Offset), err
 }
 
-// verify starts checking that the stored state has not been reset or deleted since it was loaded. That requires an
-// empty group, but the session of a former member may have kept the partition loaded.
-func (p *partition) verify() {
+// verifyStateEpoch starts checking that the stored state has not been reset or deleted since it was loaded. That
+// requires an empty group, but the session of a former member may have kept the partition loaded.
+func (p *partition) verifyStateEpoch() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.window == nil {
@@ -244,8 +244,8 @@ func (p *partition) verify() {
 	})
 }
 
-// publishLocked starts the work that follows from a change of the window.
-func (p *partition) publishLocked() {
+// handleStateChangeLocked starts the work that follows from a change of the window.
+func (p *partition) handleStateChangeLocked() {
 	p.commitLocked()
 	if !p.deadLettering && slices.ContainsFunc(p.window.spans, func(s span) bool { return s.state == share.Archiving }) {
 		p.deadLettering = true
@@ -338,7 +338,7 @@ func (p *partition) acknowledge(member string, acks []Acknowledgement) (*Commit,
 	if counts[Renew] > 0 {
 		p.armExpiryLocked(now.Add(p.config.lockDuration))
 	}
-	p.publishLocked()
+	p.handleStateChangeLocked()
 	return p.commitLocked(), nil
 }
 
@@ -364,5 +364,5 @@ func (p *partition) expireLocks() {
 	p.manager.stats.expired.Add(p.window.releaseIf(p.config, func(s *span) bool { return !s.deadline.After(now) }))
 	p.expiryAt = time.Time{}
 	p.armExpiryLocked(p.window.nextExpiry())
-	p.publishLocked()
+	p.handleStateChangeLocked()
 }

@@ -89,8 +89,8 @@ func (p *partition) acquire(ctx context.Context, f *fetch, result *Fetched) erro
 	return err
 }
 
-// plan returns the next read. ok is false if nothing can be acquired.
-func (r *reader) plan() (params replica.ReadParams, ok bool, err error) {
+// planRead returns the next read. ok is false if nothing can be acquired.
+func (r *reader) planRead() (params replica.ReadParams, ok bool, err error) {
 	p, f := r.partition, r.fetch
 	logStart, _ := p.log.Bounds()
 	p.mu.Lock()
@@ -99,7 +99,7 @@ func (r *reader) plan() (params replica.ReadParams, ok bool, err error) {
 		return params, false, err
 	}
 	if int64(logStart) > p.window.start {
-		p.manager.stats.lost.Add(p.window.truncate(int64(logStart)))
+		p.manager.stats.lost.Add(p.window.advanceToLogStart(int64(logStart)))
 		p.commitLocked()
 	}
 	from, ok := p.window.nextAvailable(r.cursor, p.config)
@@ -117,7 +117,7 @@ func (r *reader) plan() (params replica.ReadParams, ok bool, err error) {
 
 // readNext reads the log once and acquires from the result. more reports whether another read may acquire more.
 func (r *reader) readNext() (more bool, err error) {
-	params, ok, err := r.plan()
+	params, ok, err := r.planRead()
 	if !ok {
 		return false, err
 	}
@@ -128,7 +128,7 @@ func (r *reader) readNext() (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer res.Records.Unpin() // those that keep does not take
+	defer res.Records.Unpin() // those that appendRecords does not take
 	if r.awaitsMinBytes(&res) {
 		return false, nil
 	}
@@ -145,7 +145,7 @@ func (r *reader) readNext() (more bool, err error) {
 	}
 	r.growth = min(2*r.growth, maxReadBytes/minReadBytes)
 	acquired, err := r.acquireBatches(int64(params.Offset), int64(end))
-	r.keep(res.Records, acquired)
+	r.appendRecords(res.Records, acquired)
 	return res.More, err
 }
 
@@ -240,8 +240,8 @@ func (r *reader) acquireBatches(from, end int64) (run []batch, err error) {
 	return run, nil
 }
 
-// keep moves the parts of ranges that hold the run of batches to the result, without copying records.
-func (r *reader) keep(ranges protocol.Records, run []batch) {
+// appendRecords moves the parts of ranges that hold the run of batches to the result, without copying records.
+func (r *reader) appendRecords(ranges protocol.Records, run []batch) {
 	for len(run) > 0 {
 		n := 1
 		for n < len(run) && run[n].index == run[0].index {

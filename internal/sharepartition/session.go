@@ -36,7 +36,8 @@ type Session struct {
 	// hold locks.
 	partitions map[protocol.TopicIDPartition]*partition
 	fetched    []protocol.TopicIDPartition
-	// unverified has the elements of fetched as keys. The value is true until the first fetch; see partition.verify.
+	// unverified has the elements of fetched as keys. The value is true until the first fetch; see
+	// partition.verifyStateEpoch.
 	unverified map[protocol.TopicIDPartition]bool
 	rotation   int // index into fetched at which the next fetch starts
 }
@@ -126,7 +127,7 @@ func (s *Session) closeLocked() {
 	s.closed = true
 	s.stop()
 	for _, p := range s.partitions {
-		p.drop(s.key.member)
+		p.releaseReference(s.key.member)
 	}
 	s.partitions, s.fetched = nil, nil
 	s.manager.mu.Lock()
@@ -220,7 +221,7 @@ func (s *Session) partition(tp protocol.TopicIDPartition, fetch bool) (*partitio
 	}
 	if fetch && s.unverified[tp] {
 		s.unverified[tp] = false
-		p.verify()
+		p.verifyStateEpoch()
 	}
 	return p, nil
 }

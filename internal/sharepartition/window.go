@@ -94,9 +94,9 @@ func (w *window) split(offset int64) int {
 	return i + 1
 }
 
-// isolate returns spans that cover exactly the window's offsets from first to last. They are valid until the next
+// splitRange returns spans that cover exactly the window's offsets from first to last. They are valid until the next
 // split.
-func (w *window) isolate(first, last int64) []span {
+func (w *window) splitRange(first, last int64) []span {
 	i := w.split(first)
 	j := w.split(last + 1)
 	return w.spans[i:j]
@@ -161,7 +161,7 @@ func (w *window) nextAvailable(offset int64, cfg *groupConfig) (next int64, ok b
 // the window's end.
 func (w *window) skip(first, last int64) {
 	w.extend(last+1, delivery{state: share.Available})
-	spans := w.isolate(first, last)
+	spans := w.splitRange(first, last)
 	for i := range spans {
 		if spans[i].state == share.Available {
 			w.set(&spans[i], share.Archived)
@@ -170,14 +170,14 @@ func (w *window) skip(first, last int64) {
 	w.normalize()
 }
 
-// truncate archives the offsets below the log start offset, even acquired ones, and returns how many of them were
-// available. Records that await the dead-letter queue keep their state.
-func (w *window) truncate(logStart int64) (lost int64) {
+// advanceToLogStart archives the offsets below the log start offset, even acquired ones, and returns how many of them
+// were available. Records that await the dead-letter queue keep their state.
+func (w *window) advanceToLogStart(logStart int64) (lost int64) {
 	if logStart <= w.start {
 		return 0
 	}
 	w.extend(logStart, delivery{state: share.Available})
-	spans := w.isolate(w.start, logStart-1)
+	spans := w.splitRange(w.start, logStart-1)
 	for i := range spans {
 		switch s := &spans[i]; s.state {
 		case share.Available:
@@ -197,11 +197,11 @@ func (w *window) release(s *span, cfg *groupConfig) {
 		w.set(s, share.Available)
 		return
 	}
-	w.abandon(s, cfg, false)
+	w.archiveOrDeadLetter(s, cfg, false)
 }
 
-// abandon ends the delivery of records that could not be processed.
-func (w *window) abandon(s *span, cfg *groupConfig, rejected bool) {
+// archiveOrDeadLetter ends the delivery of records that could not be processed.
+func (w *window) archiveOrDeadLetter(s *span, cfg *groupConfig, rejected bool) {
 	if cfg.deadLetterTopic == "" {
 		w.set(s, share.Archived)
 		return
@@ -232,8 +232,8 @@ func (w *window) nextExpiry() (next time.Time) {
 	return next
 }
 
-// archiving returns a copy of the spans that await the dead-letter queue.
-func (w *window) archiving() (spans []span) {
+// listArchivingSpans returns a copy of the spans that await the dead-letter queue.
+func (w *window) listArchivingSpans() (spans []span) {
 	for i := range w.spans {
 		if w.spans[i].state == share.Archiving {
 			spans = append(spans, w.spans[i])
@@ -242,10 +242,10 @@ func (w *window) archiving() (spans []span) {
 	return spans
 }
 
-// archive completes spans that archiving returned.
+// archive completes spans that listArchivingSpans returned.
 func (w *window) archive(done []span) {
 	for _, d := range done {
-		spans := w.isolate(d.first, d.last)
+		spans := w.splitRange(d.first, d.last)
 		for i := range spans {
 			w.set(&spans[i], share.Archived)
 		}

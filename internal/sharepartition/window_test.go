@@ -51,11 +51,11 @@ func TestWindowMatchesModel(t *testing.T) {
 				m.window.releaseIf(&m.config, func(s *span) bool { return s.member == member })
 				m.releaseIf(func(o modelOffset) bool { return o.member == member })
 			case n < 96:
-				m.window.archive(m.window.archiving())
+				m.window.archive(m.window.listArchivingSpans())
 				m.archiveIf(0, int64(len(m.offsets)), share.Archiving)
 			case n < 97:
 				logStart := min(m.window.start+m.rand.Int64N(30), int64(len(m.offsets)))
-				m.window.truncate(logStart)
+				m.window.advanceToLogStart(logStart)
 				m.archiveIf(0, logStart, share.Available, share.Acquired)
 			default:
 				m.reload()

@@ -34,12 +34,12 @@ func (a assignment) all() iter.Seq[topicPartition] {
 // If all members have the same subscription, all partitions are balanced together. Otherwise each topic is balanced
 // among its subscribers.
 func assignShared(members []assignorMember, assignable assignment) []assignorTarget {
-	all := make([]*sharer, len(members))
-	subscribers := make(map[protocol.UUID][]*sharer)
+	all := make([]*shareMemberAssignment, len(members))
+	subscribers := make(map[protocol.UUID][]*shareMemberAssignment)
 	subscribed := make(assignment)
 	homogeneous := true
 	for i, m := range members {
-		all[i] = &sharer{previous: m.Assigned, next: make(assignment)}
+		all[i] = &shareMemberAssignment{previous: m.Assigned, next: make(assignment)}
 		homogeneous = homogeneous && sameTopics(m.Topics, members[0].Topics)
 		for _, topic := range m.Topics {
 			if len(assignable[topic]) > 0 {
@@ -48,10 +48,10 @@ func assignShared(members []assignorMember, assignable assignment) []assignorTar
 		}
 	}
 	if homogeneous && len(subscribed) > 0 {
-		sharePool(slices.Clone(all), subscribed)
+		assignPartitions(slices.Clone(all), subscribed)
 	} else {
 		for _, topic := range sortedTopics(subscribed) {
-			sharePool(subscribers[topic], assignment{topic: subscribed[topic]})
+			assignPartitions(subscribers[topic], assignment{topic: subscribed[topic]})
 		}
 	}
 	targets := make([]assignorTarget, len(members))
@@ -64,8 +64,8 @@ func assignShared(members []assignorMember, assignable assignment) []assignorTar
 	return targets
 }
 
-// A sharer is a member during assignShared.
-type sharer struct {
+// A shareMemberAssignment is a member during assignShared.
+type shareMemberAssignment struct {
 	previous, next assignment
 	load           int // partitions in next
 	inPool         int // of these, the ones from the current pool
@@ -73,16 +73,16 @@ type sharer struct {
 
 // partitionPool distributes partitions among members that subscribe to all of them.
 type partitionPool struct {
-	members []*sharer
+	members []*shareMemberAssignment
 	topics  []protocol.UUID
 	open    map[topicPartition]int // number of further members that each partition takes
 	quota   int                    // partitions per member
 	extra   int                    // number of members that may still exceed quota by one
 }
 
-// sharePool gives each partition to the same number of members, the smallest that leaves no member without one. It
-// reorders members.
-func sharePool(members []*sharer, partitions assignment) {
+// assignPartitions gives each partition to the same number of members, the smallest that leaves no member without one.
+// It reorders members.
+func assignPartitions(members []*shareMemberAssignment, partitions assignment) {
 	order := slices.Collect(partitions.all())
 	sharing := (len(members) + len(order) - 1) / len(order)
 	slots := sharing * len(order)
@@ -96,7 +96,7 @@ func sharePool(members []*sharer, partitions assignment) {
 	for _, m := range members {
 		m.inPool = 0
 	}
-	slices.SortStableFunc(members, func(a, b *sharer) int { return cmp.Compare(a.load, b.load) })
+	slices.SortStableFunc(members, func(a, b *shareMemberAssignment) int { return cmp.Compare(a.load, b.load) })
 	p.keepPrevious(p.quota)
 	p.keepPrevious(p.quota + 1)
 	p.fill(order, p.quota)
@@ -126,7 +126,7 @@ func (p *partitionPool) fill(order []topicPartition, limit int) {
 }
 
 // offer assigns tp to m if the partition is open and the member has fewer than limit.
-func (p *partitionPool) offer(m *sharer, tp topicPartition, limit int) {
+func (p *partitionPool) offer(m *shareMemberAssignment, tp topicPartition, limit int) {
 	exceeds := m.inPool >= p.quota
 	if m.inPool >= limit || exceeds && p.extra == 0 || p.open[tp] == 0 || slices.Contains(m.next[tp.topic], tp.index) {
 		return
