@@ -7,6 +7,10 @@ import (
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
+// maxLockOvershoot is by how many records a window may exceed the limit on record locks to acquire a whole batch. It
+// keeps the durable state, up to 20 bytes per offset, within one record batch of the share coordinator.
+const maxLockOvershoot = 10_000
+
 // An acquisition collects the records that one fetch acquires from one window, in offset order.
 type acquisition struct {
 	member    string
@@ -31,6 +35,8 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 			s.last, s.count = min(last, available.last), available.count
 		} else if a.strict {
 			s.last = min(last, at+w.room(cfg)-1)
+		} else {
+			s.last = min(last, at+w.room(cfg)+maxLockOvershoot-1)
 		}
 		if a.strict {
 			s.last = min(s.last, at+a.remaining-1)
@@ -41,7 +47,7 @@ func (w *window) acquire(a *acquisition, first, last int64, cfg *groupConfig) (a
 			break
 		}
 		s.last = min(s.last, at+limit-1)
-		w.lock(a, s, !acquired)
+		w.acquireSpan(a, s, !acquired)
 		acquired, next = true, s.last+1
 		if suspect {
 			a.remaining = 0
@@ -65,13 +71,13 @@ func redeliveryLimit(count int16, batchSize int64, cfg *groupConfig) (limit int6
 	return max(1, batchSize>>(count-threshold+1)), true
 }
 
-// lock acquires the available offsets of s. newBatch reports that they are the first of their log batch.
-func (w *window) lock(a *acquisition, s span, newBatch bool) {
+// acquireSpan acquires the available offsets of s. newBatch reports that they are the first of their log batch.
+func (w *window) acquireSpan(a *acquisition, s span, newBatch bool) {
 	d := delivery{state: share.Acquired, count: s.count + 1, member: a.member, deadline: a.deadline}
 	if s.first == w.end {
 		w.extend(s.last+1, d)
 	} else {
-		w.isolate(s.first, s.last)[0].delivery = d
+		w.splitRange(s.first, s.last)[0].delivery = d
 	}
 	a.remaining -= s.size()
 	if n := len(a.ranges); n > 0 {

@@ -36,7 +36,8 @@ type Session struct {
 	// hold locks.
 	partitions map[protocol.TopicIDPartition]*partition
 	fetched    []protocol.TopicIDPartition
-	// unverified has the elements of fetched as keys. The value is true until the first fetch; see partition.verify.
+	// unverified has the elements of fetched as keys. The value is true until the first fetch; see
+	// partition.verifyStateEpoch.
 	unverified map[protocol.TopicIDPartition]bool
 	rotation   int // index into fetched at which the next fetch starts
 }
@@ -126,7 +127,7 @@ func (s *Session) closeLocked() {
 	s.closed = true
 	s.stop()
 	for _, p := range s.partitions {
-		p.drop(s.key.member)
+		p.releaseReference(s.key.member)
 	}
 	s.partitions, s.fetched = nil, nil
 	s.manager.mu.Lock()
@@ -146,15 +147,21 @@ func (s *Session) Update(add, remove []protocol.TopicIDPartition) error {
 	if s.closed {
 		return protocol.ErrShareSessionNotFound
 	}
+	limit := s.manager.options.Store.Image().PartitionCount() + maxUnknownPartitions
 	for _, tp := range add {
 		if _, found := s.unverified[tp]; !found {
 			s.unverified[tp], s.fetched = true, append(s.fetched, tp)
+		}
+		// Removals do not free memory, so bound the peak too. One request may replace every partition.
+		if len(s.fetched) > 2*limit {
+			s.closeLocked()
+			return protocol.ErrShareSessionLimitReached
 		}
 	}
 	if len(remove) > 0 {
 		s.removeLocked(remove)
 	}
-	if len(s.fetched) > s.manager.options.Store.Image().PartitionCount()+maxUnknownPartitions {
+	if len(s.fetched) > limit {
 		s.closeLocked()
 		return protocol.ErrShareSessionLimitReached
 	}
@@ -214,7 +221,7 @@ func (s *Session) partition(tp protocol.TopicIDPartition, fetch bool) (*partitio
 	}
 	if fetch && s.unverified[tp] {
 		s.unverified[tp] = false
-		p.verify()
+		p.verifyStateEpoch()
 	}
 	return p, nil
 }

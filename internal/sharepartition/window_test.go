@@ -51,11 +51,11 @@ func TestWindowMatchesModel(t *testing.T) {
 				m.window.releaseIf(&m.config, func(s *span) bool { return s.member == member })
 				m.releaseIf(func(o modelOffset) bool { return o.member == member })
 			case n < 96:
-				m.window.archive(m.window.archiving())
+				m.window.archive(m.window.listArchivingSpans())
 				m.archiveIf(0, int64(len(m.offsets)), share.Archiving)
 			case n < 97:
 				logStart := min(m.window.start+m.rand.Int64N(30), int64(len(m.offsets)))
-				m.window.truncate(logStart)
+				m.window.advanceToLogStart(logStart)
 				m.archiveIf(0, logStart, share.Available, share.Acquired)
 			default:
 				m.reload()
@@ -242,6 +242,20 @@ func (m *model) compare() {
 	for i := start; i < len(got); i++ {
 		if got[i] != m.offsets[i] {
 			m.t.Errorf("offset %d is %+v, want %+v", i, got[i], m.offsets[i])
+		}
+	}
+}
+
+func TestLargeBatchIsAcquiredInParts(t *testing.T) {
+	w, cfg := newWindow(0, nil, 0), &groupConfig{deliveryLimit: 5, maxLocks: 2000}
+	for _, want := range []int64{12_000, 24_000} {
+		w.acquire(&acquisition{member: "a", remaining: 500}, 0, 99_999, cfg)
+		if w.end != want {
+			t.Fatalf("acquired up to offset %d, want %d", w.end, want)
+		}
+		accept := []Acknowledgement{{FirstOffset: w.start, LastOffset: w.end - 1, AcknowledgeTypes: []int8{Accept}}}
+		if _, err := w.acknowledge("a", accept, time.Time{}, cfg); err != nil {
+			t.Fatal(err)
 		}
 	}
 }
