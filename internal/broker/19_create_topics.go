@@ -37,7 +37,12 @@ func (b *Broker) createTopics(ctx context.Context, rq *Request,
 func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *protocol.CreateTopicsRequest,
 	strictQuota bool,
 ) *protocol.CreateTopicsResponse {
-	denied := filterUnauthorizedCreates(rq, m)
+	var denied []protocol.CreateTopicsResponseCreatableTopicResult
+	for _, name := range removeDuplicateTopics(&m.Topics,
+		func(t protocol.CreateTopicsRequestCreatableTopic) string { return t.Name }) {
+		denied = append(denied, failedCreate(name, errDuplicateTopic))
+	}
+	denied = append(denied, filterUnauthorizedCreates(rq, m)...)
 	budget := mutations{bucket: rq.quotas.usage, strict: strictQuota}
 	denied = append(denied, b.filterThrottledCreates(rq, m, &budget)...)
 	resp := &protocol.CreateTopicsResponse{}
@@ -57,27 +62,42 @@ func (b *Broker) createPermittedTopics(ctx context.Context, rq *Request, m *prot
 	return resp
 }
 
+var errDuplicateTopic = protocol.Reject(protocol.ErrInvalidRequest, "Duplicate topic name.")
+
+// removeDuplicateTopics removes all entries of each topic that is listed more than once, and returns those names. It
+// must run before any filter that could remove only some of a topic's entries.
+func removeDuplicateTopics[T any](topics *[]T, name func(T) string) (duplicates []string) {
+	counts := make(map[string]int)
+	for _, t := range *topics {
+		if counts[name(t)]++; counts[name(t)] == 2 {
+			duplicates = append(duplicates, name(t))
+		}
+	}
+	*topics = slices.DeleteFunc(*topics, func(t T) bool { return counts[name(t)] > 1 })
+	return duplicates
+}
+
+func failedCreate(name string, err error) protocol.CreateTopicsResponseCreatableTopicResult {
+	code, text := protocol.CodeAndText(err)
+	return protocol.CreateTopicsResponseCreatableTopicResult{
+		Name: name, ErrorCode: code, ErrorMessage: text, NumPartitions: -1, ReplicationFactor: -1,
+		Configs: []protocol.CreateTopicsResponseCreatableTopicConfigs{},
+	}
+}
+
 // filterUnauthorizedCreates removes the topics that the client may not create from the request and returns their
-// results. Duplicates stay, to be rejected as such.
+// results.
 func filterUnauthorizedCreates(rq *Request, m *protocol.CreateTopicsRequest,
 ) (denied []protocol.CreateTopicsResponseCreatableTopicResult) {
 	if rq.hasPermission(toCreateInCluster, "") {
 		return nil
 	}
-	counts := make(map[string]int)
-	for i := range m.Topics {
-		counts[m.Topics[i].Name]++
-	}
 	m.Topics = slices.DeleteFunc(m.Topics, func(t protocol.CreateTopicsRequestCreatableTopic) bool {
-		if counts[t.Name] > 1 || rq.authorized(toCreateTopic, t.Name) {
+		if rq.authorized(toCreateTopic, t.Name) {
 			return false
 		}
-		text := "Authorization failed."
-		denied = append(denied, protocol.CreateTopicsResponseCreatableTopicResult{
-			Name: t.Name, ErrorCode: int16(protocol.ErrTopicAuthorizationFailed),
-			ErrorMessage: &text, NumPartitions: -1, ReplicationFactor: -1,
-			Configs: []protocol.CreateTopicsResponseCreatableTopicConfigs{},
-		})
+		denied = append(denied,
+			failedCreate(t.Name, protocol.Reject(protocol.ErrTopicAuthorizationFailed, "Authorization failed.")))
 		return true
 	})
 	return denied
@@ -95,11 +115,7 @@ func (b *Broker) filterThrottledCreates(rq *Request, m *protocol.CreateTopicsReq
 		if m.ValidateOnly || rq.Image.Topic(t.Name) != nil || budget.admit(t.Name, partitions) {
 			return false
 		}
-		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)
-		throttled = append(throttled, protocol.CreateTopicsResponseCreatableTopicResult{
-			Name: t.Name, ErrorCode: code, ErrorMessage: text, NumPartitions: -1, ReplicationFactor: -1,
-			Configs: []protocol.CreateTopicsResponseCreatableTopicConfigs{},
-		})
+		throttled = append(throttled, failedCreate(t.Name, protocol.ErrThrottlingQuotaExceeded))
 		return true
 	})
 	return throttled

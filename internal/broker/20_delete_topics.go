@@ -104,11 +104,18 @@ func filterUnauthorizedDeletes(rq *Request, m *protocol.DeleteTopicsRequest,
 }
 
 // filterThrottledDeletes removes the topics that exceed the client's mutation quota from the request and returns
-// their results.
+// their results. All entries of a topic are kept or removed together, so that the controller still sees duplicates.
 func filterThrottledDeletes(rq *Request, m *protocol.DeleteTopicsRequest, budget *mutations,
 ) (throttled []protocol.DeleteTopicsResponseDeletableTopicResult) {
+	admitted := make(map[*metadata.Topic]bool)
 	exceeds := func(t *metadata.Topic) bool {
-		if t == nil || budget.admit(t.Name, len(t.Partitions)) {
+		if t == nil {
+			return false
+		}
+		if _, decided := admitted[t]; !decided {
+			admitted[t] = budget.admit(t.Name, len(t.Partitions))
+		}
+		if admitted[t] {
 			return false
 		}
 		code, text := protocol.CodeAndText(protocol.ErrThrottlingQuotaExceeded)

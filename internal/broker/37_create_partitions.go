@@ -17,14 +17,17 @@ import (
 func (b *Broker) createPartitions(ctx context.Context, rq *Request,
 	m *protocol.CreatePartitionsRequest,
 ) *protocol.CreatePartitionsResponse {
-	counts := make(map[string]int)
-	for i := range m.Topics {
-		counts[m.Topics[i].Name]++
-	}
 	var denied []protocol.CreatePartitionsResponseCreatePartitionsTopicResult
+	for _, name := range removeDuplicateTopics(&m.Topics,
+		func(t protocol.CreatePartitionsRequestCreatePartitionsTopic) string { return t.Name }) {
+		code, text := protocol.CodeAndText(errDuplicateTopic)
+		denied = append(denied, protocol.CreatePartitionsResponseCreatePartitionsTopicResult{
+			Name: name, ErrorCode: code, ErrorMessage: text,
+		})
+	}
 	m.Topics = slices.DeleteFunc(m.Topics,
 		func(t protocol.CreatePartitionsRequestCreatePartitionsTopic) bool {
-			if counts[t.Name] > 1 || rq.authorized(toAlterTopic, t.Name) {
+			if rq.authorized(toAlterTopic, t.Name) {
 				return false
 			}
 			denied = append(denied, protocol.CreatePartitionsResponseCreatePartitionsTopicResult{

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/coordinator/group"
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
@@ -35,13 +36,18 @@ func (b *Broker) consumerGroupHeartbeat(ctx context.Context, rq *Request,
 	if err != nil {
 		return &protocol.ConsumerGroupHeartbeatResponse{ErrorCode: b.code(err)}
 	}
+	return b.Groups.ConsumerGroupHeartbeat(ctx, rq.clientWithPermissions(), m)
+}
+
+// clientWithPermissions is like client, but also sets CanDescribe.
+func (rq *Request) clientWithPermissions() group.Client {
 	client := rq.client()
 	if authorizer, subject := rq.authorizer, rq.subject; authorizer != nil {
 		client.CanDescribe = func(img *metadata.Image, topic string) bool {
 			return authorizer.Allows(img.ACLIndex(), subject, toDescribeTopic.op, toDescribeTopic.on(topic))
 		}
 	}
-	return b.Groups.ConsumerGroupHeartbeat(ctx, client, m)
+	return client
 }
 
 // consumerProtocolEnabled reports whether groups may use the consumer protocol.

@@ -34,7 +34,7 @@ func (b *Broker) streamsGroupHeartbeat(ctx context.Context, rq *Request,
 	}
 	var result group.StreamsHeartbeatResult
 	if err == nil {
-		result, err = b.Groups.StreamsGroupHeartbeat(ctx, rq.client(), m)
+		result, err = b.Groups.StreamsGroupHeartbeat(ctx, rq.clientWithPermissions(), m)
 	}
 	if err != nil {
 		resp := &protocol.StreamsGroupHeartbeatResponse{AcceptableRecoveryLag: -1, Status: []protocol.StreamsGroupHeartbeatResponseStatus{}}
@@ -43,7 +43,7 @@ func (b *Broker) streamsGroupHeartbeat(ctx context.Context, rq *Request,
 	}
 	resp := result.Response
 	for i := range resp.Status {
-		if s := &resp.Status[i]; s.StatusCode == group.StatusMissingInternalTopics {
+		if s := &resp.Status[i]; s.StatusCode == group.StatusMissingInternalTopics && len(result.MissingTopics) > 0 {
 			s.StatusDetail += b.createStreamsTopics(ctx, rq, result.MissingTopics, resp.HeartbeatIntervalMs)
 		}
 	}

@@ -167,6 +167,53 @@ func TestStreamsTopicsAreCreatedWithTheMembersPermissions(t *testing.T) {
 	poll(t, "both topics are created", func() bool { return !hasStatus("missing") })
 }
 
+func TestStaleStreamsMemberAuthorization(t *testing.T) {
+	t.Parallel()
+	b := startSecured(t)
+	admin, alice, bob := login(t, b, "admin"), login(t, b, "alice"), login(t, b, "bob")
+	admin.createTopic("in")
+	admin.grant(allow("alice", auth.Read, auth.Group, "g"), allow("alice", auth.Describe, auth.Topic, acl.Wildcard),
+		allow("bob", auth.Read, auth.Group, "g"), allow("bob", auth.Describe, auth.Topic, "in"))
+	alice.sendJSON(protocol.FindCoordinator, 6, `{"CoordinatorKeys": ["g"]}`)
+	join := func(c userConn, member string, epoch int, changelogs string) protocol.Message {
+		return c.sendJSON(protocol.StreamsGroupHeartbeat, 1, `{"GroupId": "g", "MemberId": %q, "RebalanceTimeoutMs": 60000,
+			"ActiveTasks": [], "StandbyTasks": [], "WarmupTasks": [], "Topology": {"Epoch": %d, "Subtopologies":
+			[{"SourceTopics": ["in"], "StateChangelogTopics": [%s]}]}}`, member, epoch, changelogs)
+	}
+	poll(t, "the first member has joined", func() bool {
+		return join(alice, "a", 9, `{"Name": "hidden"}`).(*protocol.StreamsGroupHeartbeatResponse).ErrorCode == 0
+	})
+	wantSummary(t, "negative epoch", join(bob, "b", -1, ""), "STREAMS_INVALID_TOPOLOGY")
+	wantSummary(t, "no DESCRIBE on the stored topology", join(bob, "b", 0, ""), "TOPIC_AUTHORIZATION_FAILED")
+	wantSummary(t, "a stale member that may create topics", join(admin, "c", 0, ""), "Status:")
+	admin.createTopic("hidden") // fails if the heartbeat created it
+}
+
+// The first entry of each request exhausts the mutation quota. Throttling only the second would leave a valid request.
+func TestDuplicateTopicsWithMutationQuota(t *testing.T) {
+	t.Parallel()
+	const create, grow = `{"Name": "new", "NumPartitions": 3, "ReplicationFactor": 1}`, `{"Name": "t", "Count": 4}`
+	for _, test := range []struct {
+		key     protocol.Key
+		version int16
+		entry   string
+	}{{protocol.CreateTopics, 7, create}, {protocol.CreatePartitions, 3, grow}, {protocol.DeleteTopics, 6, `{"Name": "t"}`}} {
+		t.Run(test.key.String(), func(t *testing.T) {
+			t.Parallel()
+			b := startSecured(t)
+			admin, alice := login(t, b, "admin"), login(t, b, "alice")
+			admin.createTopic("t")
+			admin.sendJSON(protocol.AlterClientQuotas, 1, `{"Entries": [{"Entity": [{"EntityType": "user", "EntityName": "alice"}],
+				"Ops": [{"Key": "controller_mutation_rate", "Value": 0.05}]}]}`)
+			admin.grant(allow("alice", auth.Delete, auth.Topic, "t"))
+			response := alice.sendJSON(test.key, test.version, `{"TimeoutMs": 60000, "Topics": [%s, %[1]s]}`, test.entry)
+			if got := authz.Summarize(response); !strings.Contains(got, "INVALID_REQUEST") || strings.Contains(got, "THROTTLING") {
+				t.Errorf("got %s, want only INVALID_REQUEST", got)
+			}
+		})
+	}
+}
+
 func TestDiskCapacityNeedsDescribeOnCluster(t *testing.T) {
 	t.Parallel()
 	b := startSecured(t, jockotest.Config("log.dir.capacity.bytes", "1073741824"))

@@ -54,7 +54,7 @@ type Client struct {
 	Host    string // address in Kafka's format, with a leading slash
 	Version int16  // API version of the request
 	// CanDescribe reports whether the client may describe a topic. nil allows every topic. It is needed only by
-	// ConsumerGroupHeartbeat, and may be called after the request has completed.
+	// ConsumerGroupHeartbeat and StreamsGroupHeartbeat, and may be called after the request has completed.
 	CanDescribe func(img *metadata.Image, topic string) bool
 }
 

@@ -119,13 +119,15 @@ func (g *membership[V, M, T]) checkEpoch(member M, got int32, ownsSubset func(M)
 			"The member must abandon all its partitions and rejoin.", g.typ.kind, word, got, m.epoch, detail))
 }
 
-// replace transfers the state of the member old to the new member ID.
+// replace transfers the state of the member old to the member ID id, which may be the same.
 func (g *membership[V, M, T]) replace(c *memberChange[M], old, id string) {
 	next := g.copyOf(old)
 	b := next.base()
 	b.id, b.epoch, b.previous = id, 0, 0
 	c.member, c.replaced = next, old
-	c.records = append(c.records, g.typ.memberTombstones(g.groupID, old)...)
+	if old != id { // replaying the tombstones would end the session that this heartbeat starts
+		c.records = append(c.records, g.typ.memberTombstones(g.groupID, old)...)
+	}
 	c.records = append(c.records, g.encode.member(g.groupID, next),
 		g.encode.target(g.groupID, id, g.target[old]), g.encode.current(g.groupID, next))
 }

@@ -114,7 +114,8 @@ func sortedTags[T ~struct{ Key, Value string }](in []T) []clientTag {
 	return out
 }
 
-// selectTopology stores the first member's topology. Later members must have the same one, or an older epoch.
+// selectTopology stores the first member's topology. Later members must have the same one, or an older epoch and
+// permission to describe the topics of the stored one, whose names the responses contain.
 func (h *streamsHeartbeat) selectTopology() error {
 	stored := h.g.topology
 	switch {
@@ -125,12 +126,20 @@ func (h *streamsHeartbeat) selectTopology() error {
 		return nil
 	case h.topology != nil && h.topology.Epoch >= stored.Epoch && !h.topology.equal(stored):
 		return invalid("Topology updates are not supported yet.")
+	case h.topology != nil && h.topology.Epoch < stored.Epoch && !h.canDescribeAll(stored.required):
+		return protocol.Reject(protocol.ErrTopicAuthorizationFailed,
+			"The group's topology uses topics that the client is not authorized to describe.")
 	}
 	if h.topology = stored; h.updated.topologyEpoch < stored.Epoch {
 		h.addStatus(statusStaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
 			h.updated.topologyEpoch, stored.Epoch)
 	}
 	return nil
+}
+
+func (h *streamsHeartbeat) canDescribeAll(topics []string) bool {
+	return h.client.CanDescribe == nil ||
+		!slices.ContainsFunc(topics, func(topic string) bool { return !h.client.CanDescribe(h.img, topic) })
 }
 
 func (h *streamsHeartbeat) addStatus(code int8, format string, args ...any) {

@@ -276,3 +276,21 @@ func TestTopologyLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestReportedTaskLimit(t *testing.T) {
+	type request = protocol.StreamsGroupHeartbeatRequest
+	half := []protocol.StreamsGroupHeartbeatRequestTaskIds{{Partitions: make([]int32, maxReportedTasks/2)}}
+	offsets := make([]protocol.StreamsGroupHeartbeatRequestTaskOffset, maxReportedTasks+1)
+	if err := checkReportedTaskCount(&request{ActiveTasks: half, StandbyTasks: half, TaskOffsets: offsets[1:]}); err != nil {
+		t.Errorf("at the limit: %v", err)
+	}
+	for i, req := range []*request{
+		{ActiveTasks: half, StandbyTasks: half, WarmupTasks: half}, {TaskOffsets: offsets}, {TaskEndOffsets: offsets},
+	} {
+		req.GroupId, req.MemberId, req.MemberEpoch = "g", "m", 1
+		var c Coordinator // the request must be rejected before it reaches a shard
+		if _, err := c.StreamsGroupHeartbeat(t.Context(), Client{}, req); !errors.Is(err, protocol.ErrInvalidRequest) {
+			t.Errorf("request %d: got %v, want INVALID_REQUEST", i, err)
+		}
+	}
+}

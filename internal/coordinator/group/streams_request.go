@@ -12,7 +12,8 @@ import (
 type StreamsHeartbeatResult struct {
 	Response *protocol.StreamsGroupHeartbeatResponse
 	// MissingTopics are the internal topics that the caller should create with the client's permissions. If there are
-	// any, Response has the status StatusMissingInternalTopics.
+	// any, Response has the status StatusMissingInternalTopics. There are none for a member with an older topology
+	// epoch: the group's topology is another client's, which must not borrow this member's permissions.
 	MissingTopics []protocol.CreateTopicsRequestCreatableTopic
 }
 
@@ -24,6 +25,9 @@ func (c *Coordinator) StreamsGroupHeartbeat(ctx context.Context, cl Client,
 	req *protocol.StreamsGroupHeartbeatRequest,
 ) (_ StreamsHeartbeatResult, err error) {
 	if err := checkStreamsHeartbeat(req); err != nil {
+		return StreamsHeartbeatResult{}, err
+	}
+	if err := checkReportedTaskCount(req); err != nil {
 		return StreamsHeartbeatResult{}, err
 	}
 	h := &streamsHeartbeat{req: req, client: cl}
@@ -43,7 +47,11 @@ func (c *Coordinator) StreamsGroupHeartbeat(ctx context.Context, cl Client,
 		if err := h.run(); err != nil {
 			return nil, err
 		}
-		a.Set(StreamsHeartbeatResult{h.response(), h.layout.topicsToCreate()})
+		result := StreamsHeartbeatResult{Response: h.response()}
+		if h.updated.topologyEpoch == h.topology.Epoch {
+			result.MissingTopics = h.layout.topicsToCreate()
+		}
+		a.Set(result)
 		return h.records, nil
 	})
 }
@@ -77,6 +85,23 @@ func checkStreamsHeartbeat(req *protocol.StreamsGroupHeartbeatRequest) error {
 		return invalid("If one task-type is non-null, all must be non-null.")
 	case req.Topology != nil:
 		return invalid("Topology can only be provided when (re-)joining.")
+	}
+	return nil
+}
+
+// maxReportedTasks limits the owned tasks of a heartbeat, in all roles together, and each of its lists of task offsets.
+// It bounds the heartbeat's memory and its work on the shard's goroutine.
+const maxReportedTasks = 100_000
+
+func checkReportedTaskCount(req *protocol.StreamsGroupHeartbeatRequest) error {
+	owned := 0
+	for _, lists := range [][]protocol.StreamsGroupHeartbeatRequestTaskIds{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks} {
+		for _, l := range lists {
+			owned += len(l.Partitions)
+		}
+	}
+	if n := max(owned, len(req.TaskOffsets), len(req.TaskEndOffsets)); n > maxReportedTasks {
+		return invalid(fmt.Sprintf("The heartbeat reports %d tasks, but at most %d are allowed.", n, maxReportedTasks))
 	}
 	return nil
 }

@@ -70,6 +70,9 @@ func invalidTopology(format string, args ...any) error {
 // parseTopology converts and validates the topology of a heartbeat. It returns STREAMS_INVALID_TOPOLOGY unless the
 // topology has a layout for any source topics.
 func parseTopology(in *protocol.StreamsGroupHeartbeatRequestTopology) (*topology, error) {
+	if in.Epoch < 0 {
+		return nil, invalidTopology("The topology epoch is %d, but must not be negative.", in.Epoch)
+	}
 	if len(in.Subtopologies) > maxSubtopologies {
 		return nil, invalidTopology("The topology has %d subtopologies, but at most %d are allowed.",
 			len(in.Subtopologies), maxSubtopologies)
