@@ -170,5 +170,5 @@ func persistentState(m *StateMachine) string {
 			indexes[id] = fmt.Sprint(g.metadata, g.assignedAt, g.instances, g.target)
 		}
 	}
-	return fmt.Sprint(strings.Join(stateOf(m, ""), "\n"), "\n", indexes, checkOwners(nil, m), checkTaskHolders(nil, m))
+	return fmt.Sprint(strings.Join(stateOf(m, ""), "\n"), "\n", indexes, checkOwners(nil, m), checkTaskOwners(nil, m))
 }

@@ -15,14 +15,14 @@ type streamsGroup struct {
 	membership[streamsMember, *streamsMember, tasks]
 	topology *topology // nil only until the record of a new group is replayed
 	// metadata is the last epoch record. Its ValidatedTopologyEpoch is -1 while the topology's topics are not ready.
-	metadata protocol.StreamsGroupMetadataValue
-	holders  map[taskID][]taskHolder
+	metadata   protocol.StreamsGroupMetadataValue
+	taskOwners map[taskID][]taskOwner
 
 	// Soft state.
-	layout        *layout                // of the topology under checkedImage
-	progress      map[string]taskOffsets // by member
-	endpointEpoch int32                  // advances when the partitions of an endpoint change
-	shutdownBy    string                 // member that requested the application's shutdown, or ""
+	configuredTopology *configuredTopology    // of the topology under checkedImage
+	taskOffsets        map[string]taskOffsets // by member
+	endpointEpoch      int32                  // advances when the partitions of an endpoint change
+	shutdownBy         string                 // member that requested the application's shutdown, or ""
 }
 
 // streamsMember is a member of a streams group. It is immutable; updates create a copy.
@@ -33,16 +33,16 @@ type streamsMember struct {
 	endpoint      *protocol.StreamsGroupMemberMetadataValueEndpoint
 	tags          []protocol.StreamsGroupMemberMetadataValueKeyValue // sorted by key
 
-	assigned heldTasks
-	revoking heldTasks // pending revocation
+	assigned assignedTasks
+	revoking assignedTasks // pending revocation
 }
 
 // taskOffsets holds the sums of changelog offsets that a member last reported: of its local state, and of the
 // changelogs' ends.
 type taskOffsets struct{ current, end map[taskID]int64 }
 
-// taskHolder is a member that is assigned a task or has yet to revoke it.
-type taskHolder struct {
+// taskOwner is a member that is assigned a task or has yet to revoke it.
+type taskOwner struct {
 	member *streamsMember
 	role   role
 }
@@ -58,23 +58,23 @@ var streamsGroupType = groupType{
 var streamsEncoder = memberEncoder[*streamsMember, tasks]{streamsMemberRecord, streamsCurrentRecord, streamsTargetRecord}
 
 func newStreamsGroup(id string) *streamsGroup {
-	g := &streamsGroup{holders: make(map[taskID][]taskHolder), progress: make(map[string]taskOffsets)}
+	g := &streamsGroup{taskOwners: make(map[taskID][]taskOwner), taskOffsets: make(map[string]taskOffsets)}
 	g.metadata.Default()
 	g.init(id, &streamsGroupType, &streamsEncoder, g.indexTasks)
 	return g
 }
 
-// indexTasks adds a member to the holders of its tasks (delta 1) or removes it (delta -1).
+// indexTasks adds a member to the owners of its tasks (delta 1) or removes it (delta -1).
 func (g *streamsGroup) indexTasks(m *streamsMember, delta int) {
-	for _, held := range [...]heldTasks{m.assigned, m.revoking} {
+	for _, held := range [...]assignedTasks{m.assigned, m.revoking} {
 		for task, h := range held {
 			if delta > 0 {
-				g.holders[task] = append(g.holders[task], taskHolder{m, h.role})
+				g.taskOwners[task] = append(g.taskOwners[task], taskOwner{m, h.role})
 				continue
 			}
-			g.holders[task] = slices.DeleteFunc(g.holders[task], func(h taskHolder) bool { return h.member == m })
-			if len(g.holders[task]) == 0 {
-				delete(g.holders, task)
+			g.taskOwners[task] = slices.DeleteFunc(g.taskOwners[task], func(h taskOwner) bool { return h.member == m })
+			if len(g.taskOwners[task]) == 0 {
+				delete(g.taskOwners, task)
 			}
 		}
 	}

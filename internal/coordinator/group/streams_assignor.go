@@ -31,14 +31,14 @@ func assignSticky(in *taskAssignorInput) []memberTarget[tasks] {
 	a.assignActive(in.stateless)
 	a.assignStandbys(in.stateful, min(in.standbys, a.processes-1))
 	targets := make([]memberTarget[tasks], len(in.members))
-	for i, w := range a.workers {
+	for i, w := range a.members {
 		targets[i] = memberTarget[tasks]{Assignment: w.next, Changed: !maps.Equal(w.next, w.previous)}
 	}
 	return targets
 }
 
-// A worker is a member during assignSticky.
-type worker struct {
+// A memberAssignment is a member's assignment while assignSticky builds it.
+type memberAssignment struct {
 	taskAssignorMember
 	host *process
 	next tasks
@@ -51,23 +51,23 @@ type process struct {
 }
 
 type stickyAssignor struct {
-	workers   []*worker
+	members   []*memberAssignment
 	processes int
-	assigned  int                  // tasks, in all roles
-	owner     map[taskID]*worker   // previous active member
-	copies    map[taskID][]*worker // members that have the task's state, best first
+	assigned  int                            // tasks, in all roles
+	owner     map[taskID]*memberAssignment   // previous active member
+	copies    map[taskID][]*memberAssignment // members that have the task's state, best first
 }
 
 func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
-	a := &stickyAssignor{owner: make(map[taskID]*worker), copies: make(map[taskID][]*worker)}
+	a := &stickyAssignor{owner: make(map[taskID]*memberAssignment), copies: make(map[taskID][]*memberAssignment)}
 	processes := make(map[string]*process)
 	for _, m := range members {
 		if processes[m.process] == nil {
 			processes[m.process] = &process{tasks: make(map[taskID]bool)}
 		}
-		w := &worker{taskAssignorMember: m, host: processes[m.process], next: make(tasks)}
+		w := &memberAssignment{taskAssignorMember: m, host: processes[m.process], next: make(tasks)}
 		w.host.members++
-		a.workers = append(a.workers, w)
+		a.members = append(a.members, w)
 		for task, r := range m.previous {
 			if a.copies[task] = append(a.copies[task], w); r == active {
 				a.owner[task] = w
@@ -79,8 +79,8 @@ func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
 			}
 		}
 	}
-	for task, workers := range a.copies {
-		slices.SortStableFunc(workers, func(x, y *worker) int {
+	for task, members := range a.copies {
+		slices.SortStableFunc(members, func(x, y *memberAssignment) int {
 			// A running replica is more recent than state that was left on disk.
 			return cmp.Or(cmp.Compare(min(y.previous[task], 1), min(x.previous[task], 1)),
 				cmp.Compare(y.offsets[task], x.offsets[task]))
@@ -90,7 +90,7 @@ func newStickyAssignor(members []taskAssignorMember) *stickyAssignor {
 	return a
 }
 
-func (a *stickyAssignor) give(w *worker, task taskID, r role) {
+func (a *stickyAssignor) give(w *memberAssignment, task taskID, r role) {
 	w.next[task], w.host.tasks[task] = r, true
 	a.assigned++
 }
@@ -98,21 +98,21 @@ func (a *stickyAssignor) give(w *worker, task taskID, r role) {
 // assignActive assigns active tasks such that the members' totals still differ by at most one.
 func (a *stickyAssignor) assignActive(all []taskID) {
 	total := a.assigned + len(all)
-	quota, extra := total/len(a.workers), total%len(a.workers) // extra members get quota+1
-	for _, w := range a.workers {
+	quota, extra := total/len(a.members), total%len(a.members) // extra members get quota+1
+	for _, w := range a.members {
 		if len(w.next) > quota {
 			extra--
 		}
 	}
-	belowQuota := func(w *worker) bool { return len(w.next) < quota }
-	hasRoom := func(w *worker) bool { return belowQuota(w) || len(w.next) == quota && extra > 0 }
-	owner := func(task taskID) []*worker { return []*worker{a.owner[task]} }
+	belowQuota := func(w *memberAssignment) bool { return len(w.next) < quota }
+	hasRoom := func(w *memberAssignment) bool { return belowQuota(w) || len(w.next) == quota && extra > 0 }
+	owner := func(task taskID) []*memberAssignment { return []*memberAssignment{a.owner[task]} }
 	remaining := slices.Clone(all)
-	for _, choose := range []func(taskID) *worker{
-		func(task taskID) *worker { return firstWorker(owner(task), belowQuota) },
-		func(task taskID) *worker { return firstWorker(owner(task), hasRoom) },
-		func(task taskID) *worker { return firstWorker(a.copies[task], hasRoom) },
-		func(taskID) *worker { return a.leastLoaded(hasRoom) },
+	for _, choose := range []func(taskID) *memberAssignment{
+		func(task taskID) *memberAssignment { return firstEligible(owner(task), belowQuota) },
+		func(task taskID) *memberAssignment { return firstEligible(owner(task), hasRoom) },
+		func(task taskID) *memberAssignment { return firstEligible(a.copies[task], hasRoom) },
+		func(taskID) *memberAssignment { return a.leastLoaded(hasRoom) },
 	} {
 		remaining = slices.DeleteFunc(remaining, func(task taskID) bool {
 			w := choose(task)
@@ -130,11 +130,12 @@ func (a *stickyAssignor) assignActive(all []taskID) {
 
 // assignStandbys assigns n standbys of each task. There must be more than n processes.
 func (a *stickyAssignor) assignStandbys(all []taskID, n int) {
-	limit := (a.assigned + n*len(all) + len(a.workers) - 1) / len(a.workers)
+	limit := (a.assigned + n*len(all) + len(a.members) - 1) / len(a.members)
 	var remaining []taskID
 	for _, task := range all {
 		for range n {
-			w := firstWorker(a.copies[task], func(w *worker) bool { return !w.host.tasks[task] && len(w.next) < limit })
+			w := firstEligible(a.copies[task],
+				func(w *memberAssignment) bool { return !w.host.tasks[task] && len(w.next) < limit })
 			if w == nil {
 				remaining = append(remaining, task)
 			} else {
@@ -143,16 +144,17 @@ func (a *stickyAssignor) assignStandbys(all []taskID, n int) {
 		}
 	}
 	for _, task := range remaining {
-		eligible := func(w *worker) bool { return !w.host.tasks[task] }
+		eligible := func(w *memberAssignment) bool { return !w.host.tasks[task] }
 		least := a.leastLoaded(eligible)
 		// Moving a copy of the state is worthwhile only if it improves the balance.
-		w := firstWorker(a.copies[task], func(w *worker) bool { return eligible(w) && len(w.next) <= len(least.next) })
+		w := firstEligible(a.copies[task],
+			func(w *memberAssignment) bool { return eligible(w) && len(w.next) <= len(least.next) })
 		a.give(cmp.Or(w, least), task, standby)
 	}
 }
 
-func firstWorker(workers []*worker, eligible func(*worker) bool) *worker {
-	for _, w := range workers {
+func firstEligible(members []*memberAssignment, eligible func(*memberAssignment) bool) *memberAssignment {
+	for _, w := range members {
 		if w != nil && eligible(w) {
 			return w
 		}
@@ -161,8 +163,8 @@ func firstWorker(workers []*worker, eligible func(*worker) bool) *worker {
 }
 
 // leastLoaded returns the eligible member with the fewest tasks in the process with the fewest tasks per member.
-func (a *stickyAssignor) leastLoaded(eligible func(*worker) bool) (best *worker) {
-	for _, w := range a.workers {
+func (a *stickyAssignor) leastLoaded(eligible func(*memberAssignment) bool) (best *memberAssignment) {
+	for _, w := range a.members {
 		if eligible(w) && (best == nil || cmp.Or(
 			cmp.Compare(len(w.host.tasks)*best.host.members, len(best.host.tasks)*w.host.members),
 			cmp.Compare(len(w.next), len(best.next))) < 0) {

@@ -22,26 +22,26 @@ func (c *Coordinator) StreamsGroupDescribe(ctx context.Context,
 		d.GroupState, d.GroupEpoch, d.AssignmentEpoch = g.state(), g.epoch, g.assignmentEpoch
 		d.AssignorName = orNil(config.StreamsAssignor(m.options.groupConfig(id)))
 		if g.topology != nil {
-			l := g.layout
+			l := g.configuredTopology
 			if l == nil { // no heartbeat since the group was loaded
-				l, _ = g.topology.layOut(partitionCounts(m.options.Store.Image()))
+				l, _ = g.topology.configureTopics(partitionCounts(m.options.Store.Image()))
 			}
 			d.Topology = g.topology.describe(l)
 		}
 		for _, id := range g.memberIDs() {
-			d.Members = append(d.Members, g.members[id].describe(g.target[id], g.progress[id]))
+			d.Members = append(d.Members, g.members[id].describe(g.target[id], g.taskOffsets[id]))
 		}
 		return d, nil
 	})
 }
 
 // describe describes the topology. l may be nil.
-func (t *topology) describe(l *layout) *protocol.StreamsGroupDescribeResponseTopology {
+func (t *topology) describe(l *configuredTopology) *protocol.StreamsGroupDescribeResponseTopology {
 	type topicInfo = protocol.StreamsGroupDescribeResponseTopicInfo
 	describeTopics := func(topics []internalTopic) (out []topicInfo) {
 		for _, topic := range topics {
 			info := topicInfo{Name: topic.Name, Partitions: topic.Partitions, ReplicationFactor: topic.ReplicationFactor}
-			if l != nil && l.problem == nil {
+			if l != nil && l.notReadyStatus == nil {
 				info.Partitions = l.partitions[topic.Name]
 			}
 			for _, c := range topic.TopicConfigs {
@@ -66,12 +66,12 @@ func (t *topology) describe(l *layout) *protocol.StreamsGroupDescribeResponseTop
 	return d
 }
 
-func (m *streamsMember) describe(target tasks, progress taskOffsets) protocol.StreamsGroupDescribeResponseMember {
+func (m *streamsMember) describe(target tasks, offsets taskOffsets) protocol.StreamsGroupDescribeResponseMember {
 	d := protocol.StreamsGroupDescribeResponseMember{
 		MemberId: m.id, MemberEpoch: m.epoch, InstanceId: orNil(m.instance), RackId: orNil(m.rack),
 		ClientId: m.clientID, ClientHost: m.clientHost, TopologyEpoch: m.topologyEpoch, ProcessId: m.process,
 		UserEndpoint: (*protocol.StreamsGroupDescribeResponseEndpoint)(m.endpoint),
-		TaskOffsets:  describeTaskOffsets(progress.current), TaskEndOffsets: describeTaskOffsets(progress.end),
+		TaskOffsets:  describeTaskOffsets(offsets.current), TaskEndOffsets: describeTaskOffsets(offsets.end),
 		Assignment: describeTasks(m.assigned.roles()), TargetAssignment: describeTasks(target),
 	}
 	for _, tag := range m.tags {

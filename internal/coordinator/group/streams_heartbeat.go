@@ -23,12 +23,12 @@ type streamsHeartbeat struct {
 	config config.Lookup // of the group
 	memberChange[*streamsMember]
 
-	owned    tasks     // reported by the client, or nil
-	topology *topology // the request's, if any, until selectTopology replaces it with the group's
-	layout   *layout
-	hash     int64 // of the topology's topics
-	progress taskOffsets
-	status   []streamsStatus
+	owned              tasks     // reported by the client, or nil
+	topology           *topology // the request's, if any, until selectTopology replaces it with the group's
+	configuredTopology *configuredTopology
+	hash               int64 // of the topology's topics
+	taskOffsets        taskOffsets
+	status             []streamsStatus
 }
 
 // run updates the member, which may bump the group epoch, computes a new target assignment if one is due, and
@@ -48,7 +48,7 @@ func (h *streamsHeartbeat) run() (err error) {
 		return err
 	}
 	reassign := h.updateMember()
-	for _, step := range []func() error{h.selectTopology, h.layOut, h.checkOwnedTasks, h.updateProgress} {
+	for _, step := range []func() error{h.selectTopology, h.configureTopics, h.checkOwnedTasks, h.updateTaskOffsets} {
 		if err := step(); err != nil {
 			return err
 		}
@@ -119,7 +119,7 @@ func sortedTags[T ~struct{ Key, Value string }](in []T) []clientTag {
 func (h *streamsHeartbeat) selectTopology() error {
 	stored := h.g.topology
 	switch {
-	case stored == nil && h.topology == nil: // a crash tore the first member's records
+	case stored == nil && h.topology == nil: // the first member's records were partially written
 		return protocol.Reject(protocol.ErrFencedMemberEpoch, "The group has no topology. The member must rejoin.")
 	case stored == nil:
 		h.records = append(h.records, topologyRecord(h.g.groupID, h.topology))
@@ -146,14 +146,14 @@ func (h *streamsHeartbeat) addStatus(code int8, format string, args ...any) {
 	h.status = append(h.status, *newStatus(code, format, args...))
 }
 
-// layOut reuses the group's layout unless the topology's topics have changed.
-func (h *streamsHeartbeat) layOut() (err error) {
-	h.layout, h.hash = h.g.layout, h.g.metadataHash
+// configureTopics reuses the group's configured topology unless the topology's topics have changed.
+func (h *streamsHeartbeat) configureTopics() (err error) {
+	h.configuredTopology, h.hash = h.g.configuredTopology, h.g.metadataHash
 	if h.g.checkedImage != h.img {
 		h.hash = h.m.topicHashes.hash(h.topology.required, h.img)
 	}
-	if h.layout == nil || h.hash != h.g.metadataHash {
-		h.layout, err = h.topology.layOut(partitionCounts(h.img))
+	if h.configuredTopology == nil || h.hash != h.g.metadataHash {
+		h.configuredTopology, err = h.topology.configureTopics(partitionCounts(h.img))
 	}
 	return err
 }
@@ -168,14 +168,14 @@ func partitionCounts(img *metadata.Image) func(topic string) int32 {
 }
 
 func (h *streamsHeartbeat) checkOwnedTasks() error {
-	if h.layout.problem != nil {
+	if h.configuredTopology.notReadyStatus != nil {
 		return nil
 	}
 	for _, task := range sortedTasks(h.owned) {
-		switch n, ok := h.layout.tasks[task.subtopology]; {
+		switch n, ok := h.configuredTopology.tasks[task.subtopology]; {
 		case !ok:
 			return invalid(fmt.Sprintf("Subtopology %s does not exist in the topology.", task.subtopology))
-		case !h.layout.has(task):
+		case !h.configuredTopology.has(task):
 			return invalid(fmt.Sprintf("Task %d for subtopology %s is invalid. Number of tasks for this subtopology: %d",
 				task.partition, task.subtopology, n))
 		}
@@ -183,10 +183,10 @@ func (h *streamsHeartbeat) checkOwnedTasks() error {
 	return nil
 }
 
-// updateProgress applies the reported task offsets. It keeps only those of existing tasks, which bounds their memory:
+// updateTaskOffsets applies the reported task offsets. It keeps only those of existing tasks, which bounds their memory:
 // a client also reports what earlier topologies left in its state directory.
-func (h *streamsHeartbeat) updateProgress() error {
-	h.progress = h.g.progress[h.updated.id]
+func (h *streamsHeartbeat) updateTaskOffsets() error {
+	h.taskOffsets = h.g.taskOffsets[h.updated.id]
 	decode := func(into *map[taskID]int64, reported []protocol.StreamsGroupHeartbeatRequestTaskOffset) error {
 		if reported == nil {
 			return nil
@@ -198,20 +198,20 @@ func (h *streamsHeartbeat) updateProgress() error {
 				return invalid(fmt.Sprintf("Task offsets contain a duplicate entry for subtopology %s and partition %d.",
 					task.subtopology, task.partition))
 			}
-			if h.layout.has(task) {
+			if h.configuredTopology.has(task) {
 				(*into)[task] = o.Offset
 			}
 		}
 		return nil
 	}
-	return cmp.Or(decode(&h.progress.current, h.req.TaskOffsets), decode(&h.progress.end, h.req.TaskEndOffsets))
+	return cmp.Or(decode(&h.taskOffsets.current, h.req.TaskOffsets), decode(&h.taskOffsets.end, h.req.TaskEndOffsets))
 }
 
 // maybeBumpEpoch increments the group epoch if reassign is set, or if the topics or the assignment configs changed.
 func (h *streamsHeartbeat) maybeBumpEpoch(reassign bool) {
 	last, next := &h.g.metadata, h.g.metadata
 	next.MetadataHash, next.ValidatedTopologyEpoch = h.hash, -1
-	if h.layout.problem == nil {
+	if h.configuredTopology.notReadyStatus == nil {
 		next.ValidatedTopologyEpoch = h.topology.Epoch
 	}
 	next.LastAssignmentConfigs = []protocol.StreamsGroupMetadataValueLastAssignmentConfig{
@@ -241,7 +241,9 @@ func (h *streamsHeartbeat) startsInitialDelay() bool {
 
 // reconcile moves the member toward its target assignment, first computing a new target if one is due.
 func (h *streamsHeartbeat) reconcile() (err error) {
-	r := taskReconciliation{member: h.updated, storedID: h.g.storedID(&h.memberChange), holders: h.g.holders, owned: h.owned}
+	r := taskReconciliation{
+		member: h.updated, storedID: h.g.storedID(&h.memberChange), taskOwners: h.g.taskOwners, owned: h.owned,
+	}
 	if h.startsInitialDelay() || h.m.sh.Armed(initialDelayTimer(h.g.groupID)) {
 		r.epoch = h.g.assignmentEpoch
 		h.addStatus(statusAssignmentDelayed, "Assignment delayed due to the configured initial rebalance delay.")
@@ -262,18 +264,18 @@ func (h *streamsHeartbeat) reconcile() (err error) {
 func (h *streamsHeartbeat) assign(members []*streamsMember, previous []tasks) ([]memberTarget[tasks], error) {
 	in := taskAssignorInput{standbys: config.GroupStreamsNumStandbyReplicas.In(h.config)}
 	for i, m := range members {
-		progress := h.g.progress[m.id]
+		offsets := h.g.taskOffsets[m.id]
 		if m == h.updated {
-			progress = h.progress
+			offsets = h.taskOffsets
 		}
-		in.members = append(in.members, taskAssignorMember{m.process, previous[i], progress.current})
+		in.members = append(in.members, taskAssignorMember{m.process, previous[i], offsets.current})
 	}
 	for _, s := range h.topology.Subtopologies {
 		list := &in.stateless
 		if len(s.StateChangelogTopics) > 0 {
 			list = &in.stateful
 		}
-		for p := range h.layout.tasks[s.SubtopologyId] {
+		for p := range h.configuredTopology.tasks[s.SubtopologyId] {
 			*list = append(*list, taskID{s.SubtopologyId, p})
 		}
 	}
@@ -284,7 +286,7 @@ func (h *streamsHeartbeat) assign(members []*streamsMember, previous []tasks) ([
 // member prior to reconciliation.
 func (h *streamsHeartbeat) updateSoftState(before *streamsMember) {
 	g, m := h.g, h.m
-	g.checkedImage, g.layout, g.progress[h.updated.id] = h.img, h.layout, h.progress
+	g.checkedImage, g.configuredTopology, g.taskOffsets[h.updated.id] = h.img, h.configuredTopology, h.taskOffsets
 	g.noteShutdownRequest(h.req)
 	if !h.updated.sameEndpoint(h.member) || h.updated.endpoint != nil && h.tasksChanged() {
 		g.endpointEpoch++
@@ -307,11 +309,11 @@ func (m *StateMachine) assignAfterInitialDelay(id string) ([]coordinator.Record,
 		return nil, nil
 	}
 	h := streamsHeartbeat{m: m, g: g, img: m.options.Store.Image(), config: m.options.groupConfig(id), topology: g.topology}
-	if err := h.layOut(); err != nil || h.hash != g.metadataHash {
+	if err := h.configureTopics(); err != nil || h.hash != g.metadataHash {
 		return nil, err
 	}
 	member := g.members[g.memberIDs()[0]] // any member, unchanged
-	h.member, h.updated, h.epoch, h.progress = member, member, g.epoch, g.progress[member.id]
+	h.member, h.updated, h.epoch, h.taskOffsets = member, member, g.epoch, g.taskOffsets[member.id]
 	_, _, err := g.resolveTarget(m, &h.memberChange, h.assign)
 	return h.records, err
 }

@@ -11,12 +11,12 @@ import (
 // tasks in its old epoch. It acquires a task only when that leaves the task with at most one active member, and with
 // at most one member in each process, whose members share a state directory.
 type taskReconciliation struct {
-	member   *streamsMember
-	storedID string // under which holders lists the member
-	epoch    int32  // of the target assignment
-	target   tasks
-	holders  map[taskID][]taskHolder
-	owned    tasks // reported by the client, or nil if it sent none
+	member     *streamsMember
+	storedID   string // under which taskOwners lists the member
+	epoch      int32  // of the target assignment
+	target     tasks
+	taskOwners map[taskID][]taskOwner
+	owned      tasks // reported by the client, or nil if it sent none
 }
 
 // next returns the member's next state, which may be its current one.
@@ -34,7 +34,7 @@ func (r *taskReconciliation) next() (*streamsMember, error) {
 }
 
 // owns reports whether the client may still have any of the given tasks in the given role.
-func (r *taskReconciliation) owns(revoking heldTasks) bool {
+func (r *taskReconciliation) owns(revoking assignedTasks) bool {
 	for task, held := range revoking {
 		if r.owned == nil || r.owned[task] == held.role {
 			return true
@@ -45,7 +45,7 @@ func (r *taskReconciliation) owns(revoking heldTasks) bool {
 
 // available reports whether no other member prevents this one from having a task in a role.
 func (r *taskReconciliation) available(task taskID, want role) bool {
-	return !slices.ContainsFunc(r.holders[task], func(h taskHolder) bool {
+	return !slices.ContainsFunc(r.taskOwners[task], func(h taskOwner) bool {
 		return h.member.id != r.storedID && (want == active && h.role == active || h.member.process == r.member.process)
 	})
 }
@@ -66,9 +66,9 @@ func (r *taskReconciliation) compute(revocationEpoch int32) *streamsMember {
 		case !r.available(task, want):
 			state = unreleasedPartition
 		case want == active:
-			next.assigned[task] = heldTask{active, r.epoch}
+			next.assigned[task] = assignedTask{active, r.epoch}
 		default:
-			next.assigned[task] = heldTask{role: want}
+			next.assigned[task] = assignedTask{role: want}
 		}
 	}
 	next.revoking = nil
@@ -78,14 +78,14 @@ func (r *taskReconciliation) compute(revocationEpoch int32) *streamsMember {
 
 // release splits the member's tasks into those it keeps and those it revokes. A task that only changes its role stays
 // with the member, which would otherwise discard the task's in-memory state.
-func (r *taskReconciliation) release() (kept, revoking heldTasks) {
-	kept, revoking = make(heldTasks, len(r.target)), make(heldTasks)
+func (r *taskReconciliation) release() (kept, revoking assignedTasks) {
+	kept, revoking = make(assignedTasks, len(r.target)), make(assignedTasks)
 	for task, held := range r.member.assigned {
 		switch want := r.target[task]; {
 		case want == held.role, want == active: // a replica remains one until it can be promoted
 			kept[task] = held
 		case want != 0 && r.available(task, want):
-			kept[task] = heldTask{role: want}
+			kept[task] = assignedTask{role: want}
 			if held.role == active {
 				revoking[task] = held
 			}

@@ -73,17 +73,17 @@ const streamsStateOffset = 1
 func streamsCurrentRecord(g string, m *streamsMember) coordinator.Record {
 	return coordinator.New(streamsCurrentKey(g, m.id), &protocol.StreamsGroupCurrentMemberAssignmentValue{
 		MemberEpoch: m.epoch, PreviousMemberEpoch: m.previous, State: int8(m.state) + streamsStateOffset,
-		ActiveTasks: m.assigned.record(active), ActiveTasksPendingRevocation: m.revoking.record(active),
-		StandbyTasks: m.assigned.record(standby), StandbyTasksPendingRevocation: m.revoking.record(standby),
-		WarmupTasks: m.assigned.record(warmup), WarmupTasksPendingRevocation: m.revoking.record(warmup),
+		ActiveTasks: m.assigned.encodeRole(active), ActiveTasksPendingRevocation: m.revoking.encodeRole(active),
+		StandbyTasks: m.assigned.encodeRole(standby), StandbyTasksPendingRevocation: m.revoking.encodeRole(standby),
+		WarmupTasks: m.assigned.encodeRole(warmup), WarmupTasksPendingRevocation: m.revoking.encodeRole(warmup),
 	})
 }
 
-type heldTaskList = protocol.StreamsGroupCurrentMemberAssignmentValueTaskIds
+type assignedTaskList = protocol.StreamsGroupCurrentMemberAssignmentValueTaskIds
 
-func (h heldTasks) record(r role) (out []heldTaskList) {
+func (h assignedTasks) encodeRole(r role) (out []assignedTaskList) {
 	for _, l := range encodeTasks[taskList](h.roles(), r) {
-		list := heldTaskList{SubtopologyId: l.SubtopologyId, Partitions: l.Partitions}
+		list := assignedTaskList{SubtopologyId: l.SubtopologyId, Partitions: l.Partitions}
 		for _, p := range l.Partitions {
 			if r == active {
 				list.AssignmentEpochs = append(list.AssignmentEpochs, h[taskID{l.SubtopologyId, p}].epoch)
@@ -94,14 +94,14 @@ func (h heldTasks) record(r role) (out []heldTaskList) {
 	return out
 }
 
-// decodeHeldTasks decodes a record's tasks. Those from older versions of Kafka have no assignment epochs; these
+// decodeAssignedTasks decodes a record's tasks. Those from older versions of Kafka have no assignment epochs; these
 // default to the member epoch.
-func decodeHeldTasks(epoch int32, actives, standbys, warmups []heldTaskList) heldTasks {
-	out := make(heldTasks)
-	for i, lists := range [][]heldTaskList{actives, standbys, warmups} {
+func decodeAssignedTasks(epoch int32, actives, standbys, warmups []assignedTaskList) assignedTasks {
+	out := make(assignedTasks)
+	for i, lists := range [][]assignedTaskList{actives, standbys, warmups} {
 		for _, l := range lists {
 			for j, p := range l.Partitions {
-				held := heldTask{role: active + role(i)}
+				held := assignedTask{role: active + role(i)}
 				if held.role == active {
 					if held.epoch = epoch; len(l.AssignmentEpochs) == len(l.Partitions) {
 						held.epoch = l.AssignmentEpochs[j]
@@ -130,7 +130,7 @@ func (m *StateMachine) replayStreams(key, value protocol.Record) {
 		})
 	case *protocol.StreamsGroupTopologyKey:
 		into(k.GroupId, func(g *streamsGroup) {
-			g.topology, g.layout, g.checkedImage = nil, nil, nil
+			g.topology, g.configuredTopology, g.checkedImage = nil, nil, nil
 			if v, ok := value.(*protocol.StreamsGroupTopologyValue); ok {
 				g.topology = newTopology(*v)
 			}
@@ -162,7 +162,7 @@ func (g *streamsGroup) replayMember(m *StateMachine, id string, value protocol.R
 	v, ok := value.(*protocol.StreamsGroupMemberMetadataValue)
 	if !ok {
 		g.replayMemberTombstone(m, id)
-		delete(g.progress, id)
+		delete(g.taskOffsets, id)
 		if g.empty() {
 			g.shutdownBy = ""
 		}
@@ -184,8 +184,8 @@ func (g *streamsGroup) replayCurrent(id string, value protocol.Record) {
 	}
 	next := g.copyOf(id)
 	next.epoch, next.previous, next.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State-streamsStateOffset)
-	next.assigned = decodeHeldTasks(v.MemberEpoch, v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
-	next.revoking = decodeHeldTasks(v.MemberEpoch, v.ActiveTasksPendingRevocation, v.StandbyTasksPendingRevocation,
+	next.assigned = decodeAssignedTasks(v.MemberEpoch, v.ActiveTasks, v.StandbyTasks, v.WarmupTasks)
+	next.revoking = decodeAssignedTasks(v.MemberEpoch, v.ActiveTasksPendingRevocation, v.StandbyTasksPendingRevocation,
 		v.WarmupTasksPendingRevocation)
 	g.put(next)
 }

@@ -49,7 +49,7 @@ func (c *Coordinator) StreamsGroupHeartbeat(ctx context.Context, cl Client,
 		}
 		result := StreamsHeartbeatResult{Response: h.response()}
 		if h.updated.topologyEpoch == h.topology.Epoch {
-			result.MissingTopics = h.layout.topicsToCreate()
+			result.MissingTopics = h.configuredTopology.topicsToCreate()
 		}
 		a.Set(result)
 		return h.records, nil
@@ -137,9 +137,9 @@ func (m *StateMachine) leaveStreams(req *protocol.StreamsGroupHeartbeatRequest,
 	}
 	if req.MemberEpoch == leaveStaticEpoch {
 		next := *member
-		next.epoch, next.assigned, next.revoking = leaveStaticEpoch, make(heldTasks, len(member.assigned)), nil
+		next.epoch, next.assigned, next.revoking = leaveStaticEpoch, make(assignedTasks, len(member.assigned)), nil
 		for task, held := range member.assigned {
-			next.assigned[task] = heldTask{role: held.role}
+			next.assigned[task] = assignedTask{role: held.role}
 		}
 		records = []coordinator.Record{streamsCurrentRecord(g.groupID, &next)}
 	} else if records, err = g.fence(m, member.id); err != nil {

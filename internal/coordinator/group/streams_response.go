@@ -38,8 +38,8 @@ func (h *streamsHeartbeat) response() *protocol.StreamsGroupHeartbeatResponse {
 
 // statuses returns all statuses. The result is not nil, which would mean unchanged.
 func (h *streamsHeartbeat) statuses() []streamsStatus {
-	if h.layout.problem != nil {
-		h.status = append(h.status, *h.layout.problem)
+	if h.configuredTopology.notReadyStatus != nil {
+		h.status = append(h.status, *h.configuredTopology.notReadyStatus)
 	}
 	if h.g.shutdownBy != "" {
 		h.addStatus(statusShutdownApplication, "Streams group member %s encountered a fatal error and "+

@@ -28,7 +28,7 @@ func init() {
 		printers[firstStreamsRecord+typ] = printStreamsRecord
 	}
 	states = append(states, showStreams)
-	checks = append(checks, checkTaskHolders)
+	checks = append(checks, checkTaskOwners)
 }
 
 func parseTopologyText(text string) *protocol.StreamsGroupHeartbeatRequestTopology {
@@ -121,15 +121,15 @@ func (r *rig) streamsHeartbeat(c script.Command) string {
 }
 
 func printTasks(t tasks) string {
-	held := make(heldTasks)
+	held := make(assignedTasks)
 	for task, r := range t {
-		held[task] = heldTask{role: r}
+		held[task] = assignedTask{role: r}
 	}
-	return printHeld(held)
+	return printAssigned(held)
 }
 
-// printHeld prints each task, followed by s for a standby or by the epoch of an active task if that is not 0.
-func printHeld(h heldTasks) string {
+// printAssigned prints each task, followed by s for a standby or by the epoch of an active task if that is not 0.
+func printAssigned(h assignedTasks) string {
 	var out []string
 	for _, task := range sortedTasks(h) {
 		text := task.String() + [...]string{active: "", standby: "s", warmup: "w"}[h[task].role]
@@ -142,9 +142,9 @@ func printHeld(h heldTasks) string {
 }
 
 func showStreamsMember(m *streamsMember) string {
-	out := fmt.Sprintf("epoch %d<-%d %v has %s", m.epoch, m.previous, m.state, printHeld(m.assigned))
+	out := fmt.Sprintf("epoch %d<-%d %v has %s", m.epoch, m.previous, m.state, printAssigned(m.assigned))
 	if len(m.revoking) > 0 {
-		out += " revokes " + printHeld(m.revoking)
+		out += " revokes " + printAssigned(m.revoking)
 	}
 	return out
 }
@@ -205,17 +205,17 @@ func (r *rig) describeStreams(c script.Command) string {
 	return strings.Join(lines, "\n")
 }
 
-// checkTaskHolders checks that no task is active twice and that holders matches the members.
-func checkTaskHolders(_ *rig, m *StateMachine) string {
+// checkTaskOwners checks that no task is active twice and that taskOwners matches the members.
+func checkTaskOwners(_ *rig, m *StateMachine) string {
 	for id, g := range m.groups {
 		g, ok := g.(*streamsGroup)
 		if !ok {
 			continue
 		}
-		actives, holders := make(map[taskID]int), 0
+		actives, owners := make(map[taskID]int), 0
 		for _, mb := range g.members {
-			for _, held := range []heldTasks{mb.assigned, mb.revoking} {
-				holders += len(held)
+			for _, held := range []assignedTasks{mb.assigned, mb.revoking} {
+				owners += len(held)
 				for task, h := range held {
 					if h.role == active {
 						actives[task]++
@@ -226,11 +226,11 @@ func checkTaskHolders(_ *rig, m *StateMachine) string {
 				}
 			}
 		}
-		for _, list := range g.holders {
-			holders -= len(list)
+		for _, list := range g.taskOwners {
+			owners -= len(list)
 		}
-		if holders != 0 {
-			return fmt.Sprintf("group %s has %d more tasks than holders", id, holders)
+		if owners != 0 {
+			return fmt.Sprintf("group %s has %d more tasks than owners", id, owners)
 		}
 	}
 	return ""

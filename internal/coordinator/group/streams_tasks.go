@@ -35,15 +35,15 @@ const (
 // tasks is a member's target assignment. It is immutable once published.
 type tasks map[taskID]role
 
-// heldTasks is a member's current assignment. It is immutable once published.
-type heldTasks map[taskID]heldTask
+// assignedTasks is a member's current assignment. It is immutable once published.
+type assignedTasks map[taskID]assignedTask
 
-type heldTask struct {
+type assignedTask struct {
 	role  role
 	epoch int32 // in which an active task was assigned; 0 for other roles
 }
 
-func (h heldTasks) roles() tasks {
+func (h assignedTasks) roles() tasks {
 	out := make(tasks, len(h))
 	for task, held := range h {
 		out[task] = held.role
@@ -51,7 +51,7 @@ func (h heldTasks) roles() tasks {
 	return out
 }
 
-// taskList is the layout of the messages and records that list a subtopology's tasks.
+// taskList is the structure of the messages and records that list a subtopology's tasks.
 type taskList = struct {
 	SubtopologyId string
 	Partitions    []int32

@@ -15,7 +15,7 @@ type (
 	internalTopic = protocol.StreamsGroupTopologyValueTopicInfo
 )
 
-// Limits of a topology. They bound the work of each layout on the shard's goroutine.
+// Limits of a topology. They bound the work of configureTopics on the shard's goroutine.
 const (
 	maxSubtopologies = 1000
 	// maxTopologyEntries counts each mention of a topic, including those in copartition groups.
@@ -68,7 +68,7 @@ func invalidTopology(format string, args ...any) error {
 }
 
 // parseTopology converts and validates the topology of a heartbeat. It returns STREAMS_INVALID_TOPOLOGY unless the
-// topology has a layout for any source topics.
+// topology can be configured for any source topics.
 func parseTopology(in *protocol.StreamsGroupHeartbeatRequestTopology) (*topology, error) {
 	if in.Epoch < 0 {
 		return nil, invalidTopology("The topology epoch is %d, but must not be negative.", in.Epoch)

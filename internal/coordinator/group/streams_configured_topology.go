@@ -28,20 +28,22 @@ func newStatus(code int8, format string, args ...any) *streamsStatus {
 	return &streamsStatus{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
 }
 
-// layout is a topology applied to the existing topics. It is immutable.
-type layout struct {
-	problem    *streamsStatus   // why tasks cannot be assigned, or nil
-	missing    []internalTopic  // topics to create, with their partition counts
-	partitions map[string]int32 // count by internal topic
-	tasks      map[string]int32 // count by subtopology; nil if there is a problem
+// configuredTopology is a topology applied to the existing topics. It is immutable.
+type configuredTopology struct {
+	notReadyStatus *streamsStatus   // why tasks cannot be assigned, or nil
+	missing        []internalTopic  // topics to create, with their partition counts
+	partitions     map[string]int32 // count by internal topic
+	tasks          map[string]int32 // count by subtopology; nil if notReadyStatus is set
 }
 
 // has reports whether the task exists.
-func (l *layout) has(t taskID) bool { return t.partition >= 0 && t.partition < l.tasks[t.subtopology] }
+func (c *configuredTopology) has(t taskID) bool {
+	return t.partition >= 0 && t.partition < c.tasks[t.subtopology]
+}
 
-// layOut derives the partition counts of the internal topics and the number of tasks. existing returns a topic's
+// configureTopics derives the partition counts of the internal topics and the number of tasks. existing returns a topic's
 // partition count, or 0 if it does not exist.
-func (t *topology) layOut(existing func(topic string) int32) (*layout, error) {
+func (t *topology) configureTopics(existing func(topic string) int32) (*configuredTopology, error) {
 	var missing []string
 	for _, s := range t.Subtopologies {
 		missing = append(missing, slices.DeleteFunc(slices.Clone(s.SourceTopics), func(name string) bool {
@@ -49,18 +51,19 @@ func (t *topology) layOut(existing func(topic string) int32) (*layout, error) {
 		})...)
 	}
 	if len(missing) > 0 {
-		return &layout{problem: newStatus(statusMissingSourceTopics, "Source topics %s are missing.", summarize(missing))}, nil
+		status := newStatus(statusMissingSourceTopics, "Source topics %s are missing.", summarize(missing))
+		return &configuredTopology{notReadyStatus: status}, nil
 	}
 	counts, err := t.repartitionCounts(existing)
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{partitions: counts}
+	c := &configuredTopology{partitions: counts}
 	count := func(topic string) int32 { return cmp.Or(existing(topic), counts[topic]) }
 	for i := range t.Subtopologies {
 		for _, g := range t.Subtopologies[i].CopartitionGroups {
-			if l.problem = l.copartition(&t.Subtopologies[i], g, count); l.problem != nil {
-				return l, nil
+			if c.notReadyStatus = c.copartition(&t.Subtopologies[i], g, count); c.notReadyStatus != nil {
+				return c, nil
 			}
 		}
 	}
@@ -74,35 +77,35 @@ func (t *topology) layOut(existing func(topic string) int32) (*layout, error) {
 			counts[topic.Name] = tasks[s.SubtopologyId]
 		}
 	}
-	if l.missing, l.problem = l.checkInternalTopics(t, existing); l.problem == nil {
-		l.tasks = tasks
+	if c.missing, c.notReadyStatus = c.checkInternalTopics(t, existing); c.notReadyStatus == nil {
+		c.tasks = tasks
 	}
-	return l, nil
+	return c, nil
 }
 
 // copartition gives the repartition topics of a copartition group the count of its source topics. Without source
 // topics, the count is the one that the topology fixes, or else the largest.
-func (l *layout) copartition(s *subtopology, g protocol.StreamsGroupTopologyValueCopartitionGroup,
+func (c *configuredTopology) copartition(s *subtopology, g protocol.StreamsGroupTopologyValueCopartitionGroup,
 	count func(string) int32,
 ) *streamsStatus {
-	binding := make(map[string]int32) // the topics that determine the count
+	fixedPartitionCounts := make(map[string]int32) // the topics that determine the count
 	for _, i := range g.SourceTopics {
-		binding[s.SourceTopics[i]] = count(s.SourceTopics[i])
+		fixedPartitionCounts[s.SourceTopics[i]] = count(s.SourceTopics[i])
 	}
 	var n int32
 	for _, i := range g.RepartitionSourceTopics {
 		topic := &s.RepartitionSourceTopics[i]
 		n = max(n, count(topic.Name))
 		if topic.Partitions != 0 && len(g.SourceTopics) == 0 {
-			binding[topic.Name] = count(topic.Name)
+			fixedPartitionCounts[topic.Name] = count(topic.Name)
 		}
 	}
-	if counts := slices.Compact(slices.Sorted(maps.Values(binding))); len(counts) == 1 {
+	if counts := slices.Compact(slices.Sorted(maps.Values(fixedPartitionCounts))); len(counts) == 1 {
 		n = counts[0]
 	} else if len(counts) > 1 {
 		var list []string
-		for _, name := range slices.Sorted(maps.Keys(binding)) {
-			list = append(list, fmt.Sprintf("%s=%d", name, binding[name]))
+		for _, name := range slices.Sorted(maps.Keys(fixedPartitionCounts)) {
+			list = append(list, fmt.Sprintf("%s=%d", name, fixedPartitionCounts[name]))
 		}
 		return newStatus(statusIncorrectlyPartitioned, "Following topics do not have the same number of partitions: [{%s}]",
 			strings.Join(list, ", "))
@@ -113,17 +116,18 @@ func (l *layout) copartition(s *subtopology, g protocol.StreamsGroupTopologyValu
 			return newStatus(statusIncorrectlyPartitioned, "Number of partitions [%d] of repartition topic [%s] "+
 				"doesn't match number of partitions [%d] of the source topic.", count(topic.Name), topic.Name, n)
 		}
-		l.partitions[topic.Name] = cmp.Or(topic.Partitions, n)
+		c.partitions[topic.Name] = cmp.Or(topic.Partitions, n)
 	}
 	return nil
 }
 
 // checkInternalTopics compares the internal topics with the existing ones.
-func (l *layout) checkInternalTopics(t *topology, existing func(string) int32) (missing []internalTopic, _ *streamsStatus) {
+func (c *configuredTopology) checkInternalTopics(t *topology, existing func(string) int32,
+) (missing []internalTopic, _ *streamsStatus) {
 	seen := make(map[string]bool)
 	for _, s := range t.Subtopologies {
 		for _, topic := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
-			topic.Partitions = l.partitions[topic.Name]
+			topic.Partitions = c.partitions[topic.Name]
 			switch found := existing(topic.Name); {
 			case found == 0 && !seen[topic.Name]:
 				missing, seen[topic.Name] = append(missing, topic), true
@@ -150,13 +154,14 @@ func summarize(names []string) string {
 }
 
 // topicsToCreate returns the missing internal topics in the form of a CreateTopics request.
-func (l *layout) topicsToCreate() (out []protocol.CreateTopicsRequestCreatableTopic) {
-	for _, t := range l.missing {
+func (c *configuredTopology) topicsToCreate() (out []protocol.CreateTopicsRequestCreatableTopic) {
+	for _, t := range c.missing {
 		topic := protocol.CreateTopicsRequestCreatableTopic{
 			Name: t.Name, NumPartitions: t.Partitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1),
 		}
-		for _, c := range t.TopicConfigs {
-			topic.Configs = append(topic.Configs, protocol.CreateTopicsRequestCreatableTopicConfig{Name: c.Key, Value: &c.Value})
+		for _, kv := range t.TopicConfigs {
+			topic.Configs = append(topic.Configs,
+				protocol.CreateTopicsRequestCreatableTopicConfig{Name: kv.Key, Value: &kv.Value})
 		}
 		out = append(out, topic)
 	}
