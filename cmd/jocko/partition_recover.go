@@ -18,6 +18,7 @@ type partitionRecover struct {
 	format  outputFormat
 	consent consent
 	broker  int32
+	force   bool
 }
 
 func newPartitionRecover() *cobra.Command {
@@ -31,10 +32,12 @@ confirmation.
 
 The broker then takes the partition offline, reads the log again and rewrites the corrupt segments.
 Every valid record keeps its offset, consumers skip the lost offsets, and none is reused. Copies of
-the original segments are quarantined. An interrupt before the rewrite ends changes nothing.
+the original segments are quarantined, with zeros in place of unreadable blocks: image a failing
+disk first. An interrupt before the rewrite ends changes nothing.
 
 The command is rejected if another replica has all committed records, because the broker then
-rebuilds the corrupt one without a loss. It requires Jocko and ALTER on the cluster.`,
+rebuilds the corrupt one without a loss. If that replica is permanently lost or also corrupt, stop
+its broker and add --force. The command requires Jocko and ALTER on the cluster.`,
 		Example: `  jocko partition recover orders:3 --dry-run
   jocko partition recover orders:3
   jocko partition recover orders:3 --broker 2 --yes --json`,
@@ -43,6 +46,7 @@ rebuilds the corrupt one without a loss. It requires Jocko and ALTER on the clus
 		RunE:              c.run,
 	}
 	cmd.Flags().Int32Var(&c.broker, "broker", -1, "`id` of the replica's broker; needed only without a leader or a sole replica")
+	cmd.Flags().BoolVar(&c.force, "force", false, "salvage even if a stopped broker has all committed records")
 	c.consent.addFlags(cmd)
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
@@ -61,7 +65,7 @@ func (c *partitionRecover) run(cmd *cobra.Command, args []string) error {
 			return err
 		}
 		stop := showElapsed(cmd.ErrOrStderr(), "reading the log")
-		plan, err := client.PlanSalvage(ctx, adm, broker, topic, partition)
+		plan, err := client.PlanSalvage(ctx, adm, broker, topic, partition, c.force)
 		if stop(); err != nil {
 			return err
 		}

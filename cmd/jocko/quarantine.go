@@ -116,9 +116,9 @@ func newQuarantineRemove() *cobra.Command {
 		Short: "Permanently delete quarantined directories",
 		Long: `Permanently delete quarantined directories, after a prompt. The brokers keep running.
 
-A directory is kept, and the command fails, if its partition is offline, under-replicated, corrupt
-or unknown, because it may hold the only copy of some records. --force deletes it anyway. The
-command requires ALTER on the cluster.`,
+Only corrupt or stale copies of a partition that is now healthy are deleted. Any other directory is
+kept, and the command fails, because it may hold the only copy of some records. --force deletes it
+anyway. The command requires ALTER on the cluster.`,
 		Example: `  jocko quarantine remove --all --dry-run
   jocko quarantine remove orders-3.5f1c0d9be2a34477a1b06c1d0e9f8a72-stray
   jocko quarantine remove --all --broker 2 --yes`,
@@ -181,12 +181,20 @@ func newQuarantineMetadata() *cobra.Command {
 	var format outputFormat
 	var consent consent
 	var flags nodeFlags
+	var force bool
 	cmd := &cobra.Command{
 		Use:   "metadata",
 		Short: "Quarantine a stopped node's metadata log, so that it fetches a new one",
 		Long: `Quarantine the metadata log of a stopped node. At its next start, the node fetches the metadata from
 the other nodes and keeps its partitions. Use this if the log is corrupt, or is from before a quorum
 recovery. The rest of the cluster must be running and have a controller.
+
+The command is rejected if the log lists no other node, because it may be the only copy. --force
+overrides this for a log that is too corrupt to list them. To undo the command, rename the
+directory back before you start the node.
+
+If metadata.log.dir is not one of log.dirs, "jocko quarantine list" does not show the quarantined
+log. Delete it yourself once the node has rejoined.
 
 ` + nodeFlagsHelp,
 		Example: `  jocko quarantine metadata --data /var/lib/jocko`,
@@ -197,12 +205,13 @@ recovery. The rest of the cluster must be running and have a controller.
 				return err
 			}
 			r := metadataQuarantine{Directory: filepath.Join(layout.Dirs[layout.Metadata], raftDirectory)}
-			_, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, false)
+			_, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, false)
 			text := r.Directory + " would be quarantined"
 			if err == nil && !consent.dryRun {
 				if err = consent.require(cmd, "Quarantine "+r.Directory+"?"); err == nil {
-					r.Quarantined, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, true)
-					text = "The metadata log is now " + r.Quarantined + ". Start the node."
+					r.Quarantined, err = node.QuarantineMetadata(vfs.OS(), layout.Dirs[0], r.Directory, force, true)
+					text = "The metadata log is now " + r.Quarantined + ". Start the node.\n" +
+						"To undo this, rename it to " + r.Directory + " before you start the node."
 				}
 			}
 			switch {
@@ -215,6 +224,7 @@ recovery. The rest of the cluster must be running and have a controller.
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&force, "force", false, "quarantine the log even if it lists no other node")
 	flags.add(cmd)
 	consent.addFlags(cmd)
 	format.addFlag(cmd)

@@ -158,3 +158,24 @@ func TestManifestCannotEscape(t *testing.T) {
 		wantError(t, err, "invalid path")
 	}
 }
+
+// TestRestoreInterruptedBetweenMarkers also checks that a missing directory is created with its recorded mode.
+func TestRestoreInterruptedBetweenMarkers(t *testing.T) {
+	_, node := stoppedNode(t)
+	dest, target, p := t.TempDir(), layoutIn(t.TempDir()), new(backup.Progress)
+	must(t, os.Chmod(node.Dirs[1], 0o700))
+	m, err := backup.Create(t.Context(), node, dest, p)
+	must(t, err)
+	must(t, m.Restore(t.Context(), dest, target, p))
+	if info, err := os.Stat(target.Dirs[1]); err != nil || info.Mode().Perm() != 0o700 {
+		t.Fatalf("got %v and error %v, want mode 0700", info, err)
+	}
+	must(t, backup.RestoreFiles(m, t.Context(), dest, target, p))
+	must(t, os.Remove(filepath.Join(target.Dirs[0], commitlog.RestoreMarker)))
+	must(t, m.Restore(t.Context(), dest, target, p))
+	for _, dir := range target.Dirs {
+		_, err = commitlog.InspectDir(vfs.OS(), dir)
+		must(t, err)
+	}
+	wantError(t, m.Restore(t.Context(), dest, target, p), "is not empty")
+}

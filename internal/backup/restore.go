@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/vfs"
@@ -59,6 +60,9 @@ func (m *Manifest) CheckTarget(dir string, node Layout) error {
 		return fmt.Errorf("the backup is of the directories %v with the metadata log in %s: configure the same number, in the same roles",
 			m.Dirs, m.Dirs[m.Metadata])
 	}
+	if m.isCopied(node) {
+		return node.checkOutside(dir)
+	}
 	for _, target := range node.Dirs {
 		names, err := node.listOwn(target)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -69,6 +73,24 @@ func (m *Manifest) CheckTarget(dir string, node Layout) error {
 		}
 	}
 	return node.checkOutside(dir)
+}
+
+// copiedText returns the contents of the restore markers once all files are durable in a node's directories.
+func (m *Manifest) copiedText(node Layout) string {
+	return fmt.Sprintf("copied %s %d %d %q\n", m.Cluster, m.Node, m.Created.UnixNano(), node.Dirs)
+}
+
+// isCopied reports whether a restore of this backup was interrupted while it removed its markers.
+func (m *Manifest) isCopied(node Layout) (copied bool) {
+	for _, target := range node.Dirs {
+		text, err := os.ReadFile(filepath.Join(target, commitlog.RestoreMarker))
+		if err == nil && string(text) == m.copiedText(node) {
+			copied = true
+		} else if names, _ := node.listOwn(target); !errors.Is(err, fs.ErrNotExist) || len(names) == 0 {
+			return false
+		}
+	}
+	return copied
 }
 
 // listOwn lists the data in one of the node's directories, except for others of them that are nested in it.
@@ -83,8 +105,9 @@ func (m *Manifest) Restore(ctx context.Context, dir string, node Layout, p *Prog
 	if err := m.CheckTarget(dir, node); err != nil {
 		return err
 	}
-	for _, target := range node.Dirs {
-		if err := os.MkdirAll(target, 0o755); err != nil {
+	for _, target := range slices.Sorted(slices.Values(node.Dirs)) { // parents first
+		mode := m.Files[strconv.Itoa(slices.Index(node.Dirs, target))].Mode.Perm() | 0o700
+		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Clean(target)), 0o755), os.MkdirAll(target, mode)); err != nil {
 			return err
 		}
 	}
@@ -96,6 +119,25 @@ func (m *Manifest) Restore(ctx context.Context, dir string, node Layout, p *Prog
 	if err := errors.Join(m.CheckTarget(dir, node), ctx.Err()); err != nil { // a node may have run before the lock
 		return err
 	}
+	if !m.isCopied(node) {
+		if err := m.restoreFiles(ctx, dir, node, p); err != nil {
+			return err
+		}
+	}
+	for _, target := range node.Dirs {
+		if err := os.Remove(filepath.Join(target, commitlog.RestoreMarker)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := errors.Join(vfs.OS().SyncDir(target), vfs.OS().SyncDir(filepath.Dir(target))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// restoreFiles copies all files, and then records that in the markers. They cannot be removed atomically, so those
+// that remain after a crash must show that only their removal is left.
+func (m *Manifest) restoreFiles(ctx context.Context, dir string, node Layout, p *Progress) error {
 	for _, target := range node.Dirs {
 		if err := node.beginRestore(target); err != nil {
 			return err
@@ -105,8 +147,7 @@ func (m *Manifest) Restore(ctx context.Context, dir string, node Layout, p *Prog
 		return err
 	}
 	for _, target := range node.Dirs {
-		if err := errors.Join(os.Remove(filepath.Join(target, commitlog.RestoreMarker)), vfs.OS().SyncDir(target),
-			vfs.OS().SyncDir(filepath.Dir(target))); err != nil {
+		if err := vfs.WriteAtomic(vfs.OS(), filepath.Join(target, commitlog.RestoreMarker), []byte(m.copiedText(node))); err != nil {
 			return err
 		}
 	}

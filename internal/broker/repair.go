@@ -54,7 +54,7 @@ func (b *Broker) isUnclaimed(l *commitlog.Log) bool {
 func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commitlog.Log) (found []quarantinedDir) {
 	for _, q := range b.Dirs.Quarantined(path) {
 		found = append(found, quarantinedDir{
-			Name: q.Name, Topic: q.TP.Topic, Partition: q.TP.Partition, Bytes: q.Bytes, KeepReason: b.keepReason(img, q.TP),
+			Name: q.Name, Topic: q.TP.Topic, Partition: q.TP.Partition, Bytes: q.Bytes, KeepReason: b.keepReason(img, path, q),
 		})
 	}
 	for _, l := range logs {
@@ -68,11 +68,15 @@ func (b *Broker) quarantinedDirs(img *metadata.Image, path string, logs []*commi
 	return found
 }
 
-// keepReason explains why a quarantined copy of a partition may still be needed. It is empty if the partition is
-// healthy, and for a metadata log, which the running node has replaced.
-func (b *Broker) keepReason(img *metadata.Image, tp commitlog.TP) string {
+// keepReason explains why a quarantined copy of a partition may still be needed. It is empty for a corrupt or stale
+// copy of a partition that is now healthy, and for a metadata log that the node has fetched again from its cluster.
+func (b *Broker) keepReason(img *metadata.Image, path string, q commitlog.QuarantinedDir) string {
+	tp := q.TP
 	t := img.Topic(tp.Topic)
 	if t == nil && tp.Topic == metadataLogDir {
+		if len(slices.Collect(img.Nodes())) < 2 {
+			return "no other node can have replaced this metadata log"
+		}
 		return ""
 	}
 	if t == nil || int(tp.Partition) >= len(t.Partitions) {
@@ -85,6 +89,8 @@ func (b *Broker) keepReason(img *metadata.Image, tp commitlog.TP) string {
 		return "the partition is under-replicated"
 	case log != nil && log.Corruption() != nil:
 		return "the replica is corrupt"
+	case !b.Dirs.IsReplaceable(path, q.Name, t.ID):
+		return "it is not known to be a corrupt or stale copy of the current topic"
 	}
 	return ""
 }
@@ -135,9 +141,9 @@ func (b *Broker) salvage(ctx context.Context, rq *Request, m *repair) (result re
 	}
 	var report commitlog.SalvageReport
 	if m.ValidateOnly {
-		report, err = b.Replicas.PlanSalvage(ctx, p)
+		report, err = b.Replicas.PlanSalvage(ctx, p, m.Force)
 	} else {
-		report, err = b.Replicas.Salvage(ctx, p, m.MaxLostOffsets)
+		report, err = b.Replicas.Salvage(ctx, p, m.MaxLostOffsets, m.Force)
 		b.changeLogger(rq).Info("salvage requested", "topic", m.Topic, "partition", m.Partition,
 			"lost_offsets", report.LostOffsets(), "error", err)
 	}

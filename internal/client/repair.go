@@ -85,6 +85,8 @@ type Salvage struct {
 	Losses      []Loss `json:"losses"`
 	Recovered   bool   `json:"recovered"`
 	Quarantined string `json:"quarantined"` // path of the original segments; empty if none was replaced
+
+	force bool
 }
 
 // Loss is a range of offsets that cannot be salvaged.
@@ -100,9 +102,10 @@ type Loss struct {
 // IsNeeded reports whether the replica is corrupt.
 func (s *Salvage) IsNeeded() bool { return len(s.Losses) > 0 || s.Corruption != "" }
 
-// PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose.
-func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32) (*Salvage, error) {
-	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker}, true)
+// PlanSalvage makes a broker read its whole replica of a partition and report what a salvage would lose. With force,
+// the plan and its execution disregard the replicas in the ELR.
+func PlanSalvage(ctx context.Context, adm Client, broker int32, topic string, partition int32, force bool) (*Salvage, error) {
+	return salvage(ctx, adm, &Salvage{Topic: topic, Partition: partition, Broker: broker, force: force}, true)
 }
 
 // ExecuteSalvage carries out a plan. It fails without changing anything if more offsets would be lost by now.
@@ -113,7 +116,7 @@ func ExecuteSalvage(ctx context.Context, adm Client, plan *Salvage) (*Salvage, e
 func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Salvage, error) {
 	r, err := sendRepair(ctx, adm, plan.Broker, protocol.AlterReplicaLogDirsRequestRepair{
 		Action: protocol.RepairSalvage, Topic: plan.Topic, Partition: plan.Partition, MaxLostOffsets: plan.LostOffsets,
-		ValidateOnly: validate,
+		ValidateOnly: validate, Force: plan.force,
 	})
 	if err != nil {
 		return nil, err
@@ -121,6 +124,7 @@ func salvage(ctx context.Context, adm Client, plan *Salvage, validate bool) (*Sa
 	s := &Salvage{
 		Topic: plan.Topic, Partition: plan.Partition, Broker: plan.Broker, Corruption: r.Corruption,
 		Start: r.LogStartOffset, End: r.LogEndOffset, Losses: []Loss{}, Recovered: !validate, Quarantined: r.QuarantinedDir,
+		force: plan.force,
 	}
 	for _, l := range r.Losses {
 		s.LostOffsets += l.EndOffset - l.FirstOffset

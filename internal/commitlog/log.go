@@ -53,6 +53,7 @@ type Log struct {
 	generation                                        atomic.Int64 // see Generation
 
 	claimed     atomic.Bool  // a topic owns the log
+	salvaging   atomic.Bool  // a salvage holds flushMu, possibly for a long time
 	truncations atomic.Int64 // number of truncations
 	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
 	startSaved  atomic.Int64 // the log start offset when its checkpoint was last written

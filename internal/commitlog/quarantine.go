@@ -68,6 +68,40 @@ func sumFileSizes(fsys vfs.FS, dir string) (bytes int64, err error) {
 	return bytes, err
 }
 
+// MarkReplaceable records that a log was quarantined because it is corrupt or stale, so that a healthy partition of
+// the same topic replaces it.
+func (d *Dirs) MarkReplaceable(l *Log) {
+	l.mu.Lock()
+	path, topicID := l.path, l.topicID
+	l.mu.Unlock()
+	d.env.markReplaceable(path, topicID)
+}
+
+// IsReplaceable reports whether a directory that Quarantined lists holds a corrupt or stale copy of a log of the
+// given topic.
+func (d *Dirs) IsReplaceable(path, name string, topicID protocol.UUID) bool {
+	marker, ok := replaceableMarker(filepath.Join(path, name), topicID)
+	if !ok {
+		return false
+	}
+	_, err := d.env.failFastFS.Stat(marker)
+	return err == nil
+}
+
+func (e *env) markReplaceable(path string, topicID protocol.UUID) {
+	if marker, ok := replaceableMarker(path, topicID); ok {
+		_ = e.writeFile(marker, nil, false) // without it, the directory is only harder to remove
+	}
+}
+
+// replaceableMarker returns the path of the empty file that marks a quarantined directory as replaceable. Its name
+// repeats the random part of the directory's, so it does not apply if the log is restored and quarantined again. ok
+// is false if the directory is not quarantined.
+func replaceableMarker(path string, topicID protocol.UUID) (marker string, ok bool) {
+	_, kind, ok := parsePartitionDir(filepath.Base(path))
+	return filepath.Join(path, "replaceable."+topicID.String()+filepath.Ext(path)), ok && kind == dirStray
+}
+
 // RemoveQuarantined deletes a directory that Quarantined lists, which needs no free space. It returns
 // RESOURCE_NOT_FOUND for any other name.
 func (d *Dirs) RemoveQuarantined(path, name string) error {

@@ -136,6 +136,9 @@ func (l *Log) exceedsRetentionAge() expiry {
 // removeWhile removes segments, oldest first, while they are expired. An expired active segment is rolled first, and
 // never removed if it is empty.
 func (l *Log) removeWhile(expired expiry) (int, error) {
+	if l.salvaging.Load() { // waiting for flushMu would delay retention of the directory's other logs
+		return 0, nil
+	}
 	for _, s := range l.segmentsSnapshot() {
 		if _, err := l.maxTimestampOf(s); err != nil {
 			return 0, l.readError(err)

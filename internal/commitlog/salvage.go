@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
@@ -41,6 +42,8 @@ func (d *Dirs) Salvage(ctx context.Context, l *Log, maxLost int64) (*Log, Salvag
 	}
 	defer d.cleaner.release(l)
 	s := salvager{ctx: ctx, log: l, report: SalvageReport{Corruption: l.Corruption()}}
+	l.salvaging.Store(true)
+	defer l.salvaging.Store(false)
 	if l.Err() == nil {
 		if err := l.Flush(); err != nil { // the producer state and transaction indexes must be on disk
 			return l, s.report, err
@@ -120,6 +123,7 @@ func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 	if entries, err := decodeEpochs(b); err == nil { // otherwise a loss continues the epoch before it
 		s.epochs.Entries = entries
 	}
+	s.planCommitMarkers()
 	for _, seg := range s.segments {
 		if len(seg.holes) == 0 {
 			continue
@@ -197,6 +201,7 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 	return w.finish()
 }
 
+// quarantineCopy copies a segment to the quarantined directory. Unreadable blocks become zeros.
 func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
 	l := s.log
 	if s.report.Quarantined == "" {
@@ -208,6 +213,7 @@ func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
 			return err
 		}
 		s.report.Quarantined = path
+		l.env.markReplaceable(path, l.TopicID())
 	}
 	return l.env.copyRange(filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.size)
 }
@@ -235,7 +241,8 @@ func (s *salvager) readAborted(seg *salvagedSegment) (aborted []AbortedTxn, corr
 }
 
 // fill returns the batches that take the place of a loss. They are empty, except for the abort markers that the
-// transaction index lists: without one, consumers would also skip the producer's next transaction.
+// transaction index lists: without one, consumers would also skip the producer's next transaction. They also
+// include the commit markers from planCommitMarkers.
 //
 // They keep the leader epochs of the lost batches, so that other replicas do not appear to diverge. previous is the
 // epoch before the loss.
@@ -255,17 +262,21 @@ func (s *salvager) fill(loss Loss, previous record.LeaderEpoch, aborted []Aborte
 			add(record.EmptyBatch(next, end-1))
 		}
 	}
+	markers := make(map[record.Offset]record.Marker)
+	maps.Copy(markers, s.commits)
 	for _, t := range aborted {
-		if t.LastOffset < next || t.LastOffset >= loss.To {
+		markers[t.LastOffset] = record.Marker{Type: record.Abort, ProducerID: t.ProducerID, ProducerEpoch: s.producers[t.ProducerID]}
+	}
+	for _, at := range slices.Sorted(maps.Keys(markers)) {
+		if at < next || at >= loss.To {
 			continue
 		}
-		skipTo(t.LastOffset)
-		marker := record.Marker{
-			Type: record.Abort, ProducerID: t.ProducerID, ProducerEpoch: s.producers[t.ProducerID],
-			Timestamp: loss.Previous,
-		}.Batch()
-		marker.SetBaseOffset(t.LastOffset)
-		add(marker)
+		skipTo(at)
+		marker := markers[at]
+		marker.Timestamp = loss.Previous
+		b := marker.Batch()
+		b.SetBaseOffset(at)
+		add(b)
 	}
 	skipTo(loss.To)
 	return batches

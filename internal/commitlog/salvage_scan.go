@@ -56,6 +56,10 @@ type salvager struct {
 	timestamp int64
 	epoch     record.LeaderEpoch
 	producers map[record.ProducerID]record.ProducerEpoch
+	openTxns  map[record.ProducerID]record.Offset // the last batch of each transaction without a marker
+
+	gaps    []txnGap
+	commits map[record.Offset]record.Marker // the commit markers to recreate
 }
 
 // salvagedSegment is a .log file and the parts of it that must be replaced.
@@ -76,6 +80,7 @@ type hole struct {
 // scan finds the losses of the log without modifying it.
 func (s *salvager) scan() error {
 	s.timestamp, s.producers = record.NoTimestamp, make(map[record.ProducerID]record.ProducerEpoch)
+	s.openTxns = make(map[record.ProducerID]record.Offset)
 	if err := s.listFiles(); err != nil {
 		return err
 	}
@@ -186,6 +191,9 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 		}
 		if pos > at.size {
 			s.addHole(seg, &at, pos, b.BaseOffset())
+		}
+		if err := s.observeTxn(&sc, b, pos, size); err != nil {
+			return err
 		}
 		s.observe(b)
 		pos += size

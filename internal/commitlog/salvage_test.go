@@ -137,12 +137,35 @@ func (f *repairFixture) check(t *testing.T, l *Log, lost []record.Batch) {
 				!slices.ContainsFunc(aborted, func(a AbortedTxn) bool { return a.LastOffset == at }) {
 				t.Fatalf("the abort at offset %d is missing", at)
 			}
+		case isLost && got[at] != nil && got[at].IsControl(): // see checkOutcomes
 		case isLost != (got[at] == nil), !isLost && !bytes.Equal(got[at], b.Batch):
 			t.Fatalf("batch at offset %d: lost = %v, got %d bytes", at, isLost, len(got[at]))
 		}
 	}
 	if _, open := l.FirstUnstable(); open {
 		t.Fatal("a transaction is open")
+	}
+	checkOutcomes(t, splitBatches(t, readAll(t, l)))
+}
+
+// checkOutcomes verifies that the markers alone give each transaction its outcome, as a new replica requires.
+func checkOutcomes(t *testing.T, batches []record.Batch) {
+	t.Helper()
+	var open []record.Batch
+	for _, b := range batches {
+		if m, ok, _ := record.ReadMarker(b); ok {
+			for _, data := range open {
+				if want := record.ControlType(data.BaseSequence() / 2 % 2); m.Type != want {
+					t.Fatalf("the transaction at offset %d ends with marker %v, want %v", data.BaseOffset(), m.Type, want)
+				}
+			}
+			open = nil
+		} else if b.IsTransactional() {
+			open = append(open, b)
+		}
+	}
+	if len(open) > 0 {
+		t.Fatalf("the transaction at offset %d has no marker", open[0].BaseOffset())
 	}
 }
 
@@ -310,6 +333,42 @@ func TestSalvageKeepsCompactionGaps(t *testing.T) {
 	}
 	if salvaged, report, err := d.Salvage(t.Context(), l, 0); err != nil || len(report.Losses) > 0 || salvaged != l {
 		t.Fatalf("got %+v and error %v", report, err)
+	}
+}
+
+// Retention of the other logs in a directory must not wait for a salvage.
+func TestRetentionSkipsSalvage(t *testing.T) {
+	f := newRepairFixture(t)
+	var salvaged atomic.Pointer[Log]
+	d := openDirs(t, vfs.NewFault(f.fs, func(op vfs.Op) error {
+		if op.Kind == vfs.OpReadAt && op.Path == f.files[1] {
+			if l := salvaged.Swap(nil); l != nil {
+				_, err := l.EnforceRetention() // deadlocks if it waits
+				return err
+			}
+		}
+		return nil
+	}), f.opt)
+	l := d.Get(repairTP)
+	l.claimed.Store(true)
+	salvaged.Store(l)
+	if _, _, err := d.Salvage(t.Context(), l, 0); err != nil || salvaged.Load() != nil {
+		t.Fatalf("retention did not run during the salvage, error: %v", err)
+	}
+}
+
+func TestReplaceableQuarantinedLog(t *testing.T) {
+	d, id := openDirs(t, vfs.NewMem(), testOptions("/d")), protocol.UUID{1}
+	l, err := d.Create(repairTP, id, DefaultLogConfig())
+	must(t, err)
+	must(t, d.Quarantine(l))
+	name := d.Quarantined("/d")[0].Name
+	if d.IsReplaceable("/d", name, id) {
+		t.Fatal("an unmarked log is replaceable")
+	}
+	d.MarkReplaceable(l)
+	if !d.IsReplaceable("/d", name, id) || d.IsReplaceable("/d", name, protocol.UUID{2}) {
+		t.Fatal("a marked log must be replaceable by its own topic only")
 	}
 }
 

@@ -285,7 +285,7 @@ func TestCorruptSoleReplica(t *testing.T) {
 	p.produce("t", 3, 100, 0)
 	p.corrupt(dir)
 	p.expect("replica-corrupt", "checksum mismatch", "jocko partition recover t:0 --broker 1")
-	plan, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0)
+	plan, err := client.PlanSalvage(t.Context(), p.adm, 1, "t", 0, false)
 	p.must(err)
 	_, err = client.ExecuteSalvage(t.Context(), p.adm, plan)
 	p.must(err)

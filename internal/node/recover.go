@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/travisjeffery/jocko/internal/commitlog"
 	"github.com/travisjeffery/jocko/internal/controller"
@@ -13,9 +14,9 @@ import (
 )
 
 // QuarantineMetadata renames the metadata log in raftDir, so that the node fetches the metadata from its cluster at
-// the next start, and returns the new path. It rejects a running node, which has locked logDir, and a log that no
-// other node has. If commit is false, it only runs these checks.
-func QuarantineMetadata(fsys vfs.FS, logDir, raftDir string, commit bool) (string, error) {
+// the next start, and returns the new path. It rejects a running node, which has locked logDir, and the log of a
+// standalone node. Unless force is set, it also rejects a log that lists no other node. If commit is false, it only runs these checks.
+func QuarantineMetadata(fsys vfs.FS, logDir, raftDir string, force, commit bool) (string, error) {
 	if _, err := fsys.Stat(raftDir); err != nil {
 		return "", fmt.Errorf("no metadata log in %s", raftDir)
 	}
@@ -27,8 +28,13 @@ func QuarantineMetadata(fsys vfs.FS, logDir, raftDir string, commit bool) (strin
 		return "", err
 	}
 	defer lock.Close()
-	if found, _ := raft.Inspect(fsys, raftDir); found.Initialized && found.Server == (protocol.UUID{}) && found.Directory != (protocol.UUID{}) {
+	found, _ := raft.Inspect(fsys, raftDir) // an unreadable log lists no nodes
+	if found.Initialized && found.Server == (protocol.UUID{}) && found.Directory != (protocol.UUID{}) {
 		return "", fmt.Errorf("%s belongs to a standalone node and is the only copy of its metadata: restore a backup instead", raftDir)
+	}
+	if !force && (found.Directory != (protocol.UUID{}) || len(slices.Collect(found.Image.Nodes())) < 2) {
+		return "", fmt.Errorf("%s lists no other node and may be the only copy of the metadata: restore a backup, "+
+			"or add --force if other nodes of the cluster are running", raftDir)
 	}
 	if !commit {
 		return "", nil

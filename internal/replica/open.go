@@ -69,6 +69,7 @@ func (r *Replicas) quarantineCorruptLog(p *Partition, log *commitlog.Log) bool {
 			"error", err)
 		return false
 	}
+	r.dirs.MarkReplaceable(log)
 	return true
 }
 

@@ -16,6 +16,7 @@ import (
 type salvageRequest struct {
 	ctx     context.Context
 	maxLost int64
+	force   bool
 
 	done   chan struct{} // closed when the result is set
 	report commitlog.SalvageReport
@@ -23,12 +24,12 @@ type salvageRequest struct {
 }
 
 // PlanSalvage reports what Salvage would lose, while the partition keeps serving. It fails in the same cases.
-func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition) (commitlog.SalvageReport, error) {
+func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition, force bool) (commitlog.SalvageReport, error) {
 	t := r.store.Image().TopicByID(p.TopicID)
 	if t == nil || int(p.Index) >= len(t.Partitions) {
 		return commitlog.SalvageReport{}, protocol.ErrUnknownTopicOrPartition
 	}
-	log, err := salvageableLog(p, t.Partitions[p.Index])
+	log, err := salvageableLog(p, t.Partitions[p.Index], force)
 	if err != nil {
 		return commitlog.SalvageReport{}, err
 	}
@@ -37,9 +38,9 @@ func (r *Replicas) PlanSalvage(ctx context.Context, p *Partition) (commitlog.Sal
 
 // Salvage takes a partition offline, removes the corrupt parts of its log and brings it back; see
 // commitlog.Dirs.Salvage. It returns INVALID_REQUEST if another replica has all committed records, because the log
-// is then rebuilt without a loss.
-func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64) (commitlog.SalvageReport, error) {
-	s := &salvageRequest{ctx: ctx, maxLost: maxLost, done: make(chan struct{})}
+// is then rebuilt without a loss. With force, replicas in the ELR do not count.
+func (r *Replicas) Salvage(ctx context.Context, p *Partition, maxLost int64, force bool) (commitlog.SalvageReport, error) {
+	s := &salvageRequest{ctx: ctx, maxLost: maxLost, force: force, done: make(chan struct{})}
 	if !p.salvage.CompareAndSwap(nil, s) {
 		return commitlog.SalvageReport{}, protocol.Reject(protocol.ErrInvalidRequest, "the replica is already being salvaged")
 	}
@@ -65,7 +66,7 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 		s.err = protocol.ErrUnknownTopicOrPartition
 		return
 	}
-	old, err := salvageableLog(p, t.partition)
+	old, err := salvageableLog(p, t.partition, s.force)
 	if s.err = err; err != nil {
 		return
 	}
@@ -86,16 +87,22 @@ func (s *salvageRequest) run(p *Partition, t *target) {
 		s.report.LostOffsets(), "quarantined", s.report.Quarantined, "error", s.err)
 }
 
-// salvageableLog returns the log of p if no other replica is known to have all committed records.
-func salvageableLog(p *Partition, mp *metadata.Partition) (*commitlog.Log, error) {
-	others := slices.DeleteFunc(slices.Concat(mp.ISR, mp.ELR), func(id metadata.BrokerID) bool {
+// salvageableLog returns the log of p if no other replica is known to have all committed records. force
+// disregards the ELR, whose members may never return. It does not disregard the ISR, whose members must stay identical.
+func salvageableLog(p *Partition, mp *metadata.Partition, force bool) (*commitlog.Log, error) {
+	complete := slices.Clone(mp.ISR)
+	if !force {
+		complete = append(complete, mp.ELR...)
+	}
+	others := slices.DeleteFunc(complete, func(id metadata.BrokerID) bool {
 		return id == p.replicas.store.Self()
 	})
 	log := p.Log()
 	switch {
 	case len(others) > 0:
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, fmt.Sprintf(
-			"broker %d has all committed records, so a corrupt replica is rebuilt from it automatically while it is running",
+			"broker %d has all committed records, so a corrupt replica is rebuilt from it automatically while it is running; "+
+				"if that broker is permanently lost or also corrupt, make sure that it is stopped and add --force",
 			others[0]))
 	case log == nil:
 		return nil, protocol.Reject(protocol.ErrKafkaStorageError, "this broker has no log of the partition")
