@@ -72,7 +72,7 @@ func (c *partitionMoveDir) run(cmd *cobra.Command, args []string) error {
 		if err != nil {
 			return err
 		}
-		moves := client.CancelLogDirMoves(dirs, topics)
+		moves := client.PlanLogDirMoveCancellations(dirs, topics)
 		if !c.cancel {
 			moves, err = client.PlanLogDirMoves(dirs, topics, c.from, c.to)
 		}

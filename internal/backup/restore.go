@@ -64,7 +64,7 @@ func (m *Manifest) CheckTarget(dir string, node Layout) error {
 		return node.checkOutside(dir)
 	}
 	for _, target := range node.Dirs {
-		names, err := node.listOwn(target)
+		names, err := node.listDataExcludingNested(target)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
@@ -86,15 +86,15 @@ func (m *Manifest) isCopied(node Layout) (copied bool) {
 		text, err := os.ReadFile(filepath.Join(target, commitlog.RestoreMarker))
 		if err == nil && string(text) == m.copiedText(node) {
 			copied = true
-		} else if names, _ := node.listOwn(target); !errors.Is(err, fs.ErrNotExist) || len(names) == 0 {
+		} else if names, _ := node.listDataExcludingNested(target); !errors.Is(err, fs.ErrNotExist) || len(names) == 0 {
 			return false
 		}
 	}
 	return copied
 }
 
-// listOwn lists the data in one of the node's directories, except for others of them that are nested in it.
-func (l *Layout) listOwn(dir string) ([]string, error) {
+// listDataExcludingNested lists the data in one of the node's directories, except for others of them that are nested in it.
+func (l *Layout) listDataExcludingNested(dir string) ([]string, error) {
 	names, err := listData(dir)
 	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(l.Dirs, filepath.Join(dir, name)) }), err
 }
@@ -159,7 +159,7 @@ func (l *Layout) beginRestore(dir string) error {
 	if err := errors.Join(os.WriteFile(filepath.Join(dir, commitlog.RestoreMarker), nil, 0o644), vfs.OS().SyncDir(dir)); err != nil {
 		return err
 	}
-	names, err := l.listOwn(dir)
+	names, err := l.listDataExcludingNested(dir)
 	for _, name := range names {
 		if name != commitlog.RestoreMarker && err == nil {
 			err = os.RemoveAll(filepath.Join(dir, name))

@@ -74,9 +74,9 @@ func (d *LogDir) availableBytes() int64 {
 	return *d.Usable - max(d.disk.reserve, (*d.Usable+d.Size())/100*int64(100-d.disk.ceiling), 0)
 }
 
-// CancelLogDirMoves returns the requests that cancel the moves in progress of topics, or of all topics if that is empty.
-// Each names the replica's current directory.
-func CancelLogDirMoves(dirs []LogDir, topics map[string][]int32) []LogDirMove {
+// PlanLogDirMoveCancellations returns the requests that cancel the moves in progress of topics, or of all topics
+// if that is empty. Each names the replica's current directory.
+func PlanLogDirMoveCancellations(dirs []LogDir, topics map[string][]int32) []LogDirMove {
 	moves := []LogDirMove{}
 	places := locateReplicas(dirs)
 	for i := range dirs {

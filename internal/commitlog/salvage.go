@@ -100,7 +100,7 @@ func (d *Dirs) acquireForSalvage(ctx context.Context, l *Log) error {
 	return nil
 }
 
-// rewrite quarantines copies of the segments that have holes, and writes their replacements. After an error, the
+// rewrite quarantines copies of the segments that have corrupt ranges, and writes their replacements. After an error, the
 // log directory is as before.
 func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 	l, dir := s.log, s.log.logDir()
@@ -125,7 +125,7 @@ func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 	}
 	s.planCommitMarkers()
 	for _, seg := range s.segments {
-		if len(seg.holes) == 0 {
+		if len(seg.corruptRanges) == 0 {
 			continue
 		}
 		w, err := newSegmentWriter(l, seg.base)
@@ -151,7 +151,7 @@ func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 func (s *salvager) checkSpace() error {
 	var needed int64
 	for _, seg := range s.segments {
-		if len(seg.holes) > 0 {
+		if len(seg.corruptRanges) > 0 {
 			needed += 2 * seg.size
 		}
 	}
@@ -162,7 +162,7 @@ func (s *salvager) checkSpace() error {
 	return err
 }
 
-// rewriteSegment quarantines a copy of a segment, and writes its valid batches and the fillers of its holes to w.
+// rewriteSegment quarantines a copy of a segment, and writes its valid batches and its placeholder batches to w.
 func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error {
 	file, err := s.open(seg)
 	if err != nil {
@@ -181,15 +181,15 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 	sc := newCheckedScan(file, seg.size)
 	defer sc.close()
 	var pos int64
-	for _, h := range seg.holes {
-		loss := s.report.Losses[h.loss]
-		if err := copyBatches(w, &sc, pos, h.pos); err != nil {
+	for _, r := range seg.corruptRanges {
+		loss := s.report.Losses[r.loss]
+		if err := copyBatches(w, &sc, pos, r.pos); err != nil {
 			return err
 		}
-		if err := w.append(s.fill(loss, h.epoch, aborted)); err != nil {
+		if err := w.append(s.buildPlaceholderBatches(loss, r.epoch, aborted)); err != nil {
 			return err
 		}
-		pos = h.pos + loss.Bytes
+		pos = r.pos + loss.Bytes
 	}
 	if err := copyBatches(w, &sc, pos, seg.size); err != nil {
 		return err
@@ -240,13 +240,13 @@ func (s *salvager) readAborted(seg *salvagedSegment) (aborted []AbortedTxn, corr
 	return aborted, corrupt, nil
 }
 
-// fill returns the batches that take the place of a loss. They are empty, except for the abort markers that the
+// buildPlaceholderBatches returns the batches that replace a loss. They are empty, except for the abort markers that the
 // transaction index lists: without one, consumers would also skip the producer's next transaction. They also
 // include the commit markers from planCommitMarkers.
 //
 // They keep the leader epochs of the lost batches, so that other replicas do not appear to diverge. previous is the
 // epoch before the loss.
-func (s *salvager) fill(loss Loss, previous record.LeaderEpoch, aborted []AbortedTxn) (batches []byte) {
+func (s *salvager) buildPlaceholderBatches(loss Loss, previous record.LeaderEpoch, aborted []AbortedTxn) (batches []byte) {
 	next := loss.From
 	add := func(b record.Batch) {
 		b.SetLeaderEpoch(max(s.epochs.At(next), previous))
@@ -287,7 +287,7 @@ func (s *salvager) fill(loss Loss, previous record.LeaderEpoch, aborted []Aborte
 func copyBatches(w *segmentWriter, sc *scan, from, to int64) error {
 	var buf []byte
 	for next := w.seg.next; from < to; {
-		b, size, err := validBatch(sc, from, next, w.seg.base+math.MaxInt32+1)
+		b, size, err := readValidBatch(sc, from, next, w.seg.base+math.MaxInt32+1)
 		if err != nil {
 			return fmt.Errorf("segment %d changed at position %d: %w", w.seg.base, from, err)
 		}

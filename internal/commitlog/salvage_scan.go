@@ -64,14 +64,14 @@ type salvager struct {
 
 // salvagedSegment is a .log file and the parts of it that must be replaced.
 type salvagedSegment struct {
-	base  record.Offset
-	limit record.Offset // exclusive bound of its offsets
-	size  int64
-	holes []hole
+	base          record.Offset
+	limit         record.Offset // exclusive bound of its offsets
+	size          int64
+	corruptRanges []corruptRange
 }
 
-// A hole is a loss and its place in a segment.
-type hole struct {
+// A corruptRange is a loss and its place in a segment.
+type corruptRange struct {
 	loss  int   // index in SalvageReport.Losses
 	pos   int64 // of the first corrupt byte
 	epoch record.LeaderEpoch
@@ -163,10 +163,10 @@ func (s *salvager) open(seg *salvagedSegment) (vfs.File, error) {
 		return nil, errors.Join(err, f.Close())
 	}
 	seg.size = min(seg.size, size)
-	return &lenientFile{s.buffer.Wrap(f), s.ctx}, nil
+	return &zeroFillFile{s.buffer.Wrap(f), s.ctx}, nil
 }
 
-// scanSegment finds the holes of a segment.
+// scanSegment finds the corrupt ranges of a segment.
 func (s *salvager) scanSegment(seg *salvagedSegment) error {
 	file, err := s.open(seg)
 	if err != nil {
@@ -179,7 +179,7 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 	defer sc.close()
 	at := segment{base: seg.base, next: seg.base} // size is the position after the last valid batch
 	for pos := int64(0); pos < seg.size; {
-		b, size, err := validBatch(&sc, pos, at.next, seg.limit)
+		b, size, err := readValidBatch(&sc, pos, at.next, seg.limit)
 		if errors.Is(err, errTorn) {
 			if pos, err = skipCorruption(&sc, &at, pos, seg.limit); err != nil {
 				return err
@@ -190,7 +190,7 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 			return err
 		}
 		if pos > at.size {
-			s.addHole(seg, &at, pos, b.BaseOffset())
+			s.addCorruptRange(seg, &at, pos, b.BaseOffset())
 		}
 		if err := s.observeTxn(&sc, b, pos, size); err != nil {
 			return err
@@ -206,7 +206,7 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 	}
 	if seg.limit > s.log.Start() && // otherwise retention removed the file during a dry run
 		(at.size < seg.size || at.next < end && (last || !s.compacted || s.isIndexed(seg.base, at.next, end))) {
-		s.addHole(seg, &at, seg.size, min(end, seg.base+math.MaxInt32))
+		s.addCorruptRange(seg, &at, seg.size, min(end, seg.base+math.MaxInt32))
 	}
 	return nil
 }
@@ -222,9 +222,9 @@ func (s *salvager) observe(b record.Batch) {
 	}
 }
 
-// addHole records the loss between the last valid batch and the given position and offset.
-func (s *salvager) addHole(seg *salvagedSegment, at *segment, pos int64, to record.Offset) {
-	seg.holes = append(seg.holes, hole{loss: len(s.report.Losses), pos: at.size, epoch: s.epoch})
+// addCorruptRange records the loss between the last valid batch and the given position and offset.
+func (s *salvager) addCorruptRange(seg *salvagedSegment, at *segment, pos int64, to record.Offset) {
+	seg.corruptRanges = append(seg.corruptRanges, corruptRange{loss: len(s.report.Losses), pos: at.size, epoch: s.epoch})
 	s.report.Losses = append(s.report.Losses, Loss{
 		From: at.next, To: to, Bytes: pos - at.size, Previous: s.timestamp, Next: record.NoTimestamp,
 	})
@@ -244,9 +244,9 @@ func (s *salvager) isIndexed(base, from, to record.Offset) bool {
 	})
 }
 
-// validBatch returns a copy of the header, and the size, of the batch at pos. It returns errTorn unless the checksum
+// readValidBatch returns a copy of the header, and the size, of the batch at pos. It returns errTorn unless the checksum
 // matches and the offsets are within [next, limit).
-func validBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batch, int64, error) {
+func readValidBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batch, int64, error) {
 	h, size, err := sc.header(pos)
 	if errors.Is(err, io.EOF) || err == nil && (h.BaseOffset() < next || h.BaseOffset() >= limit || h.LastOffset() >= limit) {
 		err = errTorn
@@ -272,7 +272,7 @@ func validBatch(sc *scan, pos int64, next, limit record.Offset) (record.Batch, i
 // prefers the position that the corrupt batch's length gives, because a record's value may itself contain a batch.
 func skipCorruption(sc *scan, at *segment, pos int64, limit record.Offset) (int64, error) {
 	if _, size, err := sc.header(pos); err == nil {
-		if _, _, err := validBatch(sc, pos+size, at.next, limit); err == nil || pos+size == sc.limit {
+		if _, _, err := readValidBatch(sc, pos+size, at.next, limit); err == nil || pos+size == sc.limit {
 			return pos + size, nil
 		}
 	}
@@ -283,13 +283,13 @@ func skipCorruption(sc *scan, at *segment, pos int64, limit record.Offset) (int6
 	return pos, err
 }
 
-// lenientFile reads unreadable blocks as zeros, so that only their batches are lost. Its reads fail once ctx ends.
-type lenientFile struct {
+// zeroFillFile reads unreadable blocks as zeros, so that only their batches are lost. Its reads fail once ctx ends.
+type zeroFillFile struct {
 	vfs.File
 	ctx context.Context
 }
 
-func (f *lenientFile) ReadAt(p []byte, off int64) (int, error) {
+func (f *zeroFillFile) ReadAt(p []byte, off int64) (int, error) {
 	const blockSize = 4096
 	if err := f.ctx.Err(); err != nil {
 		return 0, err

@@ -198,7 +198,7 @@ func (s *scrubber) scrubLog(ctx context.Context, l *Log, from record.Offset, pro
 		if err == nil {
 			valid, err = s.scrubSegment(ctx, &v, file, min(valid, v.size))
 		}
-		if s.pace(ctx, scrubFileCost, 0) != nil {
+		if s.throttle(ctx, scrubFileCost, 0) != nil {
 			return ctx.Err()
 		}
 		if err != nil && !s.handleError(&v, err) {
@@ -236,7 +236,7 @@ func (s *scrubber) scrubSegment(ctx context.Context, v *view, file vfs.File, fro
 	}
 	defer file.Close()
 	r := fileRange{from: from, to: v.size}
-	err = v.verifyBatches(&pacedFile{s.buffer.Wrap(file), ctx, s}, &r)
+	err = v.verifyBatches(&throttledFile{s.buffer.Wrap(file), ctx, s}, &r)
 	if err == nil && v.sealed && v.entries == nil {
 		_, err = v.readOffsetIndex() // it detects a file that lost whole batches, and rebuilds a corrupt index
 	}
@@ -273,8 +273,8 @@ func (s *scrubber) handleError(v *view, err error) (done bool) {
 	return !changed
 }
 
-// pace sleeps long enough to pay for the given bytes, and for readCPU and the CPU time since s.resumed.
-func (s *scrubber) pace(ctx context.Context, bytes int, readCPU time.Duration) error {
+// throttle sleeps long enough to pay for the given bytes, and for readCPU and the CPU time since s.resumed.
+func (s *scrubber) throttle(ctx context.Context, bytes int, readCPU time.Duration) error {
 	cpu := min(time.Since(s.resumed)+readCPU, time.Second) // more than that was a wait for a lock or the disk
 	err := sleep(ctx, max(cpu*scrubIdleFactor*time.Duration(len(s.dirs.dirs)),
 		time.Duration(bytes)*time.Second/time.Duration(s.opt.BytesPerSecond)))
@@ -282,20 +282,20 @@ func (s *scrubber) pace(ctx context.Context, bytes int, readCPU time.Duration) e
 	return err
 }
 
-// pacedFile sleeps after each read, to hold the scrubber to its limits.
-type pacedFile struct {
+// throttledFile sleeps after each read, to hold the scrubber to its limits.
+type throttledFile struct {
 	vfs.File
 	ctx      context.Context
 	scrubber *scrubber
 }
 
-func (f *pacedFile) ReadAt(p []byte, off int64) (int, error) {
+func (f *throttledFile) ReadAt(p []byte, off int64) (int, error) {
 	s, begin := f.scrubber, time.Now()
 	n, err := f.File.ReadAt(p, off)
 	took := time.Since(begin)
 	s.resumed = s.resumed.Add(took)
 	s.dir.env.counters.ScrubbedBytes.Add(int64(n))
-	if err := s.pace(f.ctx, n, min(took, time.Duration(n>>10)*maxReadCPUPerKiB)); err != nil {
+	if err := s.throttle(f.ctx, n, min(took, time.Duration(n>>10)*maxReadCPUPerKiB)); err != nil {
 		return 0, err
 	}
 	return n, err
