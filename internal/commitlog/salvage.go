@@ -124,7 +124,7 @@ func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 		s.epochs.Entries = entries
 	}
 	s.planCommitMarkers()
-	for _, seg := range s.segments {
+	for _, seg := range s.sources {
 		if len(seg.corruptRanges) == 0 {
 			continue
 		}
@@ -150,9 +150,9 @@ func (s *salvager) rewrite() (writers []*segmentWriter, err error) {
 // checkSpace returns an error unless the disk has space for the copies and replacements, beyond its reserve.
 func (s *salvager) checkSpace() error {
 	var needed int64
-	for _, seg := range s.segments {
+	for _, seg := range s.sources {
 		if len(seg.corruptRanges) > 0 {
-			needed += 2 * seg.size
+			needed += 2 * seg.fileSize
 		}
 	}
 	total, free, err := s.log.env.fs.Usage(s.logPath)
@@ -178,7 +178,7 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 	if err != nil {
 		return err
 	}
-	sc := newCheckedScan(file, seg.size)
+	sc := newCheckedScan(file, seg.fileSize)
 	defer sc.close()
 	var pos int64
 	for _, r := range seg.corruptRanges {
@@ -191,7 +191,7 @@ func (s *salvager) rewriteSegment(seg *salvagedSegment, w *segmentWriter) error 
 		}
 		pos = r.pos + loss.Bytes
 	}
-	if err := copyBatches(w, &sc, pos, seg.size); err != nil {
+	if err := copyBatches(w, &sc, pos, seg.fileSize); err != nil {
 		return err
 	}
 	if corruptIndex != nil { // keep it, so that it is rebuilt on first use
@@ -215,7 +215,7 @@ func (s *salvager) quarantineCopy(seg *salvagedSegment, file vfs.File) error {
 		s.report.Quarantined = path
 		l.env.markReplaceable(path, l.TopicID())
 	}
-	return l.env.copyRange(filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.size)
+	return l.env.copyRange(filepath.Join(s.report.Quarantined, offsetFile(seg.base, logSuffix)), file, 0, seg.fileSize)
 }
 
 // readAborted returns the aborted transactions whose markers were in a segment or in missing segments after it. If

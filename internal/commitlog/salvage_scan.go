@@ -46,7 +46,7 @@ type salvager struct {
 	logPath string
 	buffer  vfs.DirectBuffer
 
-	segments  []*salvagedSegment
+	sources   []*salvagedSegment
 	orphans   []string     // indexes without a .log file
 	compacted bool         // gaps between offsets are normal
 	epochs    epochs.Cache // from the checkpoint
@@ -66,7 +66,7 @@ type salvager struct {
 type salvagedSegment struct {
 	base          record.Offset
 	limit         record.Offset // exclusive bound of its offsets
-	size          int64
+	fileSize      int64
 	corruptRanges []corruptRange
 }
 
@@ -84,7 +84,7 @@ func (s *salvager) scan() error {
 	if err := s.listFiles(); err != nil {
 		return err
 	}
-	start, first := s.report.Start, s.segments[0].base
+	start, first := s.report.Start, s.sources[0].base
 	s.report.Start = max(start, first)
 	if len(s.orphans) > 0 { // the first segments may be missing
 		if base, _, _ := parseOffsetFile(s.orphans[0]); max(base, start) < first {
@@ -92,7 +92,7 @@ func (s *salvager) scan() error {
 			s.report.Losses = []Loss{{From: s.report.Start, To: first, Previous: -1, Next: -1}}
 		}
 	}
-	for _, seg := range s.segments {
+	for _, seg := range s.sources {
 		if seg.limit <= s.log.Start() {
 			continue // retention removes it
 		}
@@ -113,7 +113,7 @@ func (s *salvager) listFiles() error {
 	s.report.Start, s.report.End = l.Start(), max(l.End(), l.RecoveryPoint(), l.HighWatermark(), l.Start())
 	for _, seg := range l.segments {
 		if online {
-			s.segments = append(s.segments, &salvagedSegment{base: seg.base, size: seg.size})
+			s.sources = append(s.sources, &salvagedSegment{base: seg.base, fileSize: seg.size})
 		}
 	}
 	l.mu.Unlock()
@@ -130,19 +130,19 @@ func (s *salvager) listFiles() error {
 		base, suffix, ok := parseOffsetFile(e.Name)
 		switch {
 		case ok && suffix == logSuffix && !online:
-			s.segments = append(s.segments, &salvagedSegment{base: base, size: math.MaxInt64})
+			s.sources = append(s.sources, &salvagedSegment{base: base, fileSize: math.MaxInt64})
 		case ok && slices.Contains(segmentSuffixes, suffix) && !files[offsetFile(base, logSuffix)]:
 			s.orphans = append(s.orphans, e.Name)
 		}
 	}
-	if len(s.segments) == 0 {
-		s.segments = []*salvagedSegment{{base: s.report.Start}}
+	if len(s.sources) == 0 {
+		s.sources = []*salvagedSegment{{base: s.report.Start}}
 	}
-	limit := s.segments[len(s.segments)-1].base + math.MaxInt32
+	limit := s.sources[len(s.sources)-1].base + math.MaxInt32
 	if online {
 		limit = s.report.End
 	}
-	for _, seg := range slices.Backward(s.segments) {
+	for _, seg := range slices.Backward(s.sources) {
 		seg.limit, limit = limit, seg.base
 	}
 	return nil
@@ -152,7 +152,7 @@ func (s *salvager) listFiles() error {
 func (s *salvager) open(seg *salvagedSegment) (vfs.File, error) {
 	f, err := s.log.env.fs.Open(filepath.Join(s.logPath, offsetFile(seg.base, logSuffix)))
 	if errors.Is(err, fs.ErrNotExist) {
-		seg.size = 0
+		seg.fileSize = 0
 		return nil, nil
 	}
 	if err != nil {
@@ -162,7 +162,7 @@ func (s *salvager) open(seg *salvagedSegment) (vfs.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	seg.size = min(seg.size, size)
+	seg.fileSize = min(seg.fileSize, size)
 	return &zeroFillFile{s.buffer.Wrap(f), s.ctx}, nil
 }
 
@@ -175,10 +175,10 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 	if file != nil {
 		defer file.Close()
 	}
-	sc := newCheckedScan(file, seg.size)
+	sc := newCheckedScan(file, seg.fileSize)
 	defer sc.close()
 	at := segment{base: seg.base, next: seg.base} // size is the position after the last valid batch
-	for pos := int64(0); pos < seg.size; {
+	for pos := int64(0); pos < seg.fileSize; {
 		b, size, err := readValidBatch(&sc, pos, at.next, seg.limit)
 		if errors.Is(err, errTorn) {
 			if pos, err = skipCorruption(&sc, &at, pos, seg.limit); err != nil {
@@ -197,16 +197,16 @@ func (s *salvager) scanSegment(seg *salvagedSegment) error {
 		}
 		s.observe(b)
 		pos += size
-		at.size, at.next = pos, b.NextOffset()
+		at = segment{base: seg.base, next: b.NextOffset(), size: pos}
 	}
-	end, last := seg.limit, seg == s.segments[len(s.segments)-1]
+	end, last := seg.limit, seg == s.sources[len(s.sources)-1]
 	if last {
 		s.report.End = max(s.report.End, at.next)
 		end = s.report.End
 	}
 	if seg.limit > s.log.Start() && // otherwise retention removed the file during a dry run
-		(at.size < seg.size || at.next < end && (last || !s.compacted || s.isIndexed(seg.base, at.next, end))) {
-		s.addCorruptRange(seg, &at, seg.size, min(end, seg.base+math.MaxInt32))
+		(at.size < seg.fileSize || at.next < end && (last || !s.compacted || s.isIndexed(seg.base, at.next, end))) {
+		s.addCorruptRange(seg, &at, seg.fileSize, min(end, seg.base+math.MaxInt32))
 	}
 	return nil
 }

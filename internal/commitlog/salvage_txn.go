@@ -62,7 +62,7 @@ func (s *salvager) planCommitMarkers() {
 		return
 	}
 	aborted, taken := make(map[record.ProducerID][]AbortedTxn), make(map[record.Offset]bool)
-	for _, seg := range s.segments {
+	for _, seg := range s.sources {
 		txns, corrupt, err := s.readAborted(seg)
 		if err != nil || corrupt != nil {
 			return
