@@ -26,7 +26,7 @@ import (
 // childVariable is the environment variable that holds a child's configuration, one key=value per line.
 const childVariable = "JOCKO_SIM_SERVE"
 
-// downgradeVariable names a feature whose maximum level the child lowers by one, to simulate the previous release.
+// downgradeVariable names a feature that the child does not support, to simulate an earlier release.
 const downgradeVariable = "JOCKO_SIM_LACKS"
 
 // hostFaultsVariable is set if the parent controls the child's disk and clock. Such a child does not use sendfile.
@@ -43,8 +43,7 @@ func serveAsChild() int {
 	}
 	for i := range controller.Features {
 		if f := &controller.Features[i]; f.Name == os.Getenv(downgradeVariable) {
-			f.Max--
-			f.New = min(f.New, f.Max)
+			f.Max, f.New = 0, 0
 		}
 	}
 	node.TuneRuntime()
@@ -78,7 +77,7 @@ func serveAsChild() int {
 type Process struct {
 	t                 *testing.T
 	Addr              string
-	DowngradedFeature string // feature whose maximum level the next start lowers by one, or ""
+	DowngradedFeature string // feature that the next start does not support, or ""
 	Binary            string // jocko binary that the next start runs, or "" for this version
 	RPCFaultSeed      string // seed for inter-node RPC faults, or "" for none
 	hostFaults        bool   // see hostFaultsVariable
