@@ -28,7 +28,7 @@ var ledgerTopics = []string{"compacted", "expiring", "transactional"}
 // TestShareLedger runs franz-go share consumers on three brokers while brokers and consumers are killed, and while
 // compaction, retention and the pruning of the share state run. Every retained record must be processed, no record
 // may be delivered after its acceptance or rejection was confirmed, no aborted record may be delivered, and every
-// confirmed rejection must reach the dead-letter queue.
+// confirmed rejection of a retained record must reach the dead-letter queue.
 func TestShareLedger(t *testing.T) {
 	tier.Integration(t)
 	for seed := range *shareSeeds {
@@ -261,9 +261,10 @@ func (l *shareLedger) check(f shareFixture) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	retained, deadLetters := make(map[string]int64), make(map[string]bool)
+	retained, deadLetters, isRetained := make(map[string]int64), make(map[string]bool), make(map[string]bool)
 	for _, r := range records {
 		retained[r.Topic]++
+		isRetained[ledgerKey(r)] = true
 		if r.Topic == "dlq.ledger" {
 			deadLetters[fmt.Sprintf("%s/%s/%s", r.Headers[0].Value, r.Headers[1].Value, r.Headers[2].Value)] = true
 		} else if e := l.records[ledgerKey(r)]; e == nil || !e.processed {
@@ -271,7 +272,9 @@ func (l *shareLedger) check(f shareFixture) {
 		}
 	}
 	for key, e := range l.records {
-		if !e.confirmedAt.IsZero() && !e.accepted && !deadLetters[key] {
+		// Once its lock is lost, a record that compaction has removed is archived. A late rejection of it succeeds without
+		// effect, like any acknowledgement below the start offset.
+		if !e.confirmedAt.IsZero() && !e.accepted && !deadLetters[key] && isRetained[key] {
 			l.t.Errorf("%s was rejected, but is not in the dead-letter queue", key)
 		}
 	}
