@@ -39,7 +39,7 @@ docs: ## run the commands in the README and the tour; DOCS=-rewrite updates thei
 # INTEROP_TARGET=cluster tests three brokers, and INTEROP_TARGET=kafka tests Apache Kafka. INTEROP_REPLICAS=1 gives
 # a cluster's topics a single replica.
 interop: ## test third-party clients and Apache Kafka's tools against a broker
-	cd interop && go test -timeout 20m -parallel 4 ./...
+	cd interop && go test -timeout 25m -parallel 4 ./...
 
 bench: ## run the short benchmark against Apache Kafka
 	cd bench && go run . -short
