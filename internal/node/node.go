@@ -9,9 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"path/filepath"
-	"runtime/debug"
 	"sync/atomic"
 	"time"
 
@@ -293,12 +291,4 @@ func socketBuffer(k config.Bytes, cfg config.Lookup) int {
 		return 0
 	}
 	return int(k.In(cfg))
-}
-
-// TuneRuntime tunes the garbage collector for a broker process, whose heap is small and whose buffers are pooled, so
-// it can afford to grow between collections. Unless GOMEMLIMIT is set, it also derives the runtime's soft memory
-// limit from the memory of the cgroup or machine.
-func TuneRuntime() {
-	debug.SetGCPercent(200)
-	setMemoryLimit(memorySize(os.DirFS("/")))
 }
