@@ -39,6 +39,10 @@ var (
 		Name: "cluster.secret.file", Type: TypeString, Null: true, Importance: High, JockoOnly: true,
 		Doc: "File that contains cluster.secret. Leading and trailing whitespace is ignored. It is reloaded when it changes.",
 	})}
+	ClusterReplicationEncryption = Bool{declare(Brokers, Key{
+		Name: "cluster.replication.encryption", Type: TypeBoolean, Default: "true", Importance: Low, JockoOnly: true,
+		Doc: "Whether replicated records are encrypted. If two brokers both set it to false, they authenticate each other with TLS and then replicate in plaintext, which anyone on the network path can read and modify. All other inter-node traffic stays encrypted.",
+	})}
 	ClusterCertificateFile = Text{declare(Brokers, Key{
 		Name: "cluster.certificate.file", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
 		Doc: "PEM file with this node's certificate for cluster.listener, used instead of one derived from cluster.secret. It is reloaded when it changes, as are the key and authorities files.",

@@ -35,7 +35,7 @@ var (
 	LogTailCacheBytes = Bytes{declare(Brokers, Key{
 		Name: "log.tail.cache.bytes", Type: TypeLong, Default: "33554432", Rule: atLeast(0),
 		JockoOnly: true,
-		Doc:       "Size of the cache of recent batches, shared by all partitions. It serves caught-up consumers without file reads. If not set, the default is capped at 1/32 of the host's or container's memory.",
+		Doc:       "Size of the cache of recent batches, shared by all partitions. It serves caught-up followers and consumers without file reads, and keeps a batch for up to four seconds. If not set, the default is capped at 1/32 of the host's or container's memory.",
 	})}
 	LogMaxOpenFiles = Int{declare(Brokers, Key{
 		Name: "log.max.open.files", Type: TypeInt, Default: "4096", Rule: atLeast(64), JockoOnly: true,

@@ -31,6 +31,8 @@ type Env struct {
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Calls wraps the caller that components use for inter-node RPCs.
 	Calls func(rpc.Caller) rpc.Caller
+	// Fetches wraps the fetcher that followers use.
+	Fetches func(rpc.Fetcher) rpc.Fetcher
 	// Gossip opens the gossip transport on a host:port.
 	Gossip func(addr string) (memberlist.Transport, error)
 	Now    func() time.Time // wall clock, for record timestamps, retention and the expiry of credentials
@@ -70,6 +72,9 @@ func (e Env) withDefaults() Env {
 	}
 	if e.Calls == nil {
 		e.Calls = func(caller rpc.Caller) rpc.Caller { return caller }
+	}
+	if e.Fetches == nil {
+		e.Fetches = func(fetcher rpc.Fetcher) rpc.Fetcher { return fetcher }
 	}
 	if e.Now == nil {
 		e.Now = time.Now

@@ -114,6 +114,7 @@ func (p *peers) open(comps *components, directory protocol.UUID) error {
 	p.transport = rpc.New(rpc.Options{
 		Listener: p.listener, Dial: p.n.env.Dial, Credentials: credentials, Store: p.n.store,
 		Address: p.addressOfNode, OnPeerLost: p.suspect, Logger: p.n.env.Logger, Metrics: &p.n.metrics.RPC,
+		UnencryptedFetch: !config.ClusterReplicationEncryption.In(p.n.static),
 	})
 	p.n.transport = struct {
 		rpc.Caller

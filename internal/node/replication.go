@@ -12,7 +12,7 @@ import (
 // newReplication creates the component that replicates records between this broker and others.
 func newReplication(n *Node) *replication.Replication {
 	return replication.New(replication.Options{
-		Store: n.store, Nodes: n.env.Calls(n.peers.transport.Bulk()), Logger: n.env.Logger,
+		Store: n.store, Nodes: n.env.Fetches(n.peers.transport), Logger: n.env.Logger,
 		Epoch: func() int64 { return n.controllerClient.BrokerEpoch() },
 		AlterPartition: func(ctx context.Context, m *protocol.AlterPartitionRequest) (
 			*protocol.AlterPartitionResponse, error,
@@ -31,5 +31,6 @@ func replicationLimits(memory int64, l config.Lookup) replication.Limits {
 		Backoff:        config.ReplicaFetchBackoffMs.In(l),
 		PartitionBytes: int32(max(config.ReplicaFetchMaxBytes.In(l), 1)),
 		Bytes:          int32(bufferSize(memory, 32, config.ReplicaFetchResponseMaxBytes, l)),
+		FollowerReads:  config.ReplicaSelectorClass.In(l) == config.RackAware,
 	}
 }

@@ -215,7 +215,7 @@ func (n *Node) build(comps *components) {
 	})
 	n.broker.Register(n.transport)
 	if n.replicating != nil {
-		n.replicating.Register(n.transport)
+		n.replicating.Register(n.peers.transport)
 	}
 	n.server.Handle(n.broker)
 	n.images = newDeferredPublisher(n.store.Image())

@@ -87,6 +87,11 @@ func (p *Partition) AwaitCommitted(ctx context.Context, a Appended, deadline tim
 
 // await blocks until w completes and returns its error, or REQUEST_TIMED_OUT.
 func (p *Partition) await(ctx context.Context, w *wait, deadline time.Time) error {
+	select {
+	case <-w.done:
+		return w.err
+	default:
+	}
 	timer := time.NewTimer(time.Until(deadline))
 	defer timer.Stop()
 	select {

@@ -71,9 +71,8 @@ func (p *Partition) NextFetch(epoch record.LeaderEpoch) (at isr.FetchPosition, r
 // FetchedData is the partition data in a leader's response to a follower fetch.
 type FetchedData struct {
 	// Records holds zero or more whole batches, as stored by the leader, starting at the follower's log end offset.
-	// It aliases Frame; if Frame is nil, the slice is retained.
+	// It is not retained.
 	Records       []byte
-	Frame         *protocol.Frame
 	HighWatermark record.Offset // the leader's
 	LogStart      record.Offset // the leader's log start offset
 	// Compaction is the leader's state if it extends beyond the fetch offset, and zero otherwise.
@@ -104,10 +103,10 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 		return ErrLogDiverged
 	}
 	if trimmed := trimSalvagedRange(data.Records, p.log.End()); trimmed != nil {
-		data.Records, data.Frame = trimmed, nil
+		data.Records = trimmed
 	}
 	if len(data.Records) > 0 {
-		if err := p.appendFetchedLocked(data.Records, data.Frame); err != nil {
+		if _, err := p.log.AppendFollower(data.Records); err != nil {
 			p.checkLogFailureLocked()
 			return err
 		}
@@ -121,24 +120,6 @@ func (p *Partition) AppendAsFollower(epoch record.LeaderEpoch, data FetchedData)
 	}
 	if moved {
 		p.markWatchesLocked()
-	}
-	return nil
-}
-
-// appendFetchedLocked appends batches unmodified in a single write. It also adds them to the tail ring, because this
-// replica may become leader soon.
-func (p *Partition) appendFetchedLocked(records []byte, frame *protocol.Frame) error {
-	a, err := p.log.AppendFollower(records)
-	if err != nil || metadata.IsInternal(p.Topic) {
-		return err
-	}
-	for rest := records; len(rest) > 0; {
-		b, tail, err := record.Next(rest)
-		if err != nil {
-			panic("BUG: validated and appended batch is malformed: " + err.Error())
-		}
-		p.replicas.ring.push(&p.tail, a.Generation, b.BaseOffset(), b.LastOffset(), b, frame)
-		rest = tail
 	}
 	return nil
 }

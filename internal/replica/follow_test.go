@@ -115,9 +115,9 @@ func TestDurableFollowerFetchesAfterFlush(t *testing.T) {
 	})
 }
 
-// TestFollowerKeepsFrames checks that fetched batches are written unmodified, and served from their frame once the
-// replica leads.
-func TestFollowerKeepsFrames(t *testing.T) {
+// TestFollowerDoesNotRetainRecords checks that fetched batches are written unmodified, and that their buffer can be
+// reused at once.
+func TestFollowerDoesNotRetainRecords(t *testing.T) {
 	f := newFixture(t, fixtureOptions{})
 	f.createOn("t", 1, []int32{1, 2}, 2)
 	p := f.partition("t", 0)
@@ -130,18 +130,14 @@ func TestFollowerKeepsFrames(t *testing.T) {
 		}
 		two = append(two, b...)
 	}
-	frame := frameOf(two)
-	mustDo(t, p.AppendAsFollower(0,
-		FetchedData{Records: frame.Bytes(), Frame: frame, HighWatermark: 20}))
-	if n := references(frame); n != 3 {
-		t.Errorf("got %d references to a frame with two batches, want 3", n)
-	}
-	frame.Release()
+	buffer := bytes.Clone(two)
+	mustDo(t, p.AppendAsFollower(0, FetchedData{Records: buffer, HighWatermark: 20}))
+	clear(buffer)
 	f.lead(p, self)
 	res, err := p.Read(nil, ReadParams{
 		Offset: 12, MaxBytes: 1 << 20, CurrentEpoch: -1, LastFetchedEpoch: -1,
 	})
-	if err != nil || len(res.Records) != 1 || res.Records[0].File != nil {
+	if err != nil || len(res.Records) != 1 {
 		t.Fatalf("%d ranges, %v", len(res.Records), err)
 	}
 	if got := bytesOf(t, res.Records); !bytes.Equal(got, two[len(two)/2:]) {

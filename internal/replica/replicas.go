@@ -80,7 +80,7 @@ type Options struct {
 func New(o Options) *Replicas {
 	r := &Replicas{
 		store: o.Store, dirs: o.Dirs, broker: o.Broker, metrics: o.Metrics, logger: o.Logger,
-		ring: newTailRing(o.TailRing), lease: o.Lease, session: o.Session,
+		ring: &tailRing{budget: o.TailRing, expiryInterval: tailExpiryInterval}, lease: o.Lease, session: o.Session,
 		onRoleChange: o.OnRoleChange, maxLag: o.MaxLag,
 		byName: make(map[string]*topic), byID: make(map[metadata.TopicID]*topic),
 	}

@@ -2,22 +2,26 @@ package replica
 
 import (
 	"sync"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
+	"github.com/travisjeffery/jocko/internal/timing"
 )
 
-// tailRing caches the most recent batches of all partitions, so that consumers at the log end are served from
-// memory. A batch stays in the request frame in which it arrived; a small batch that would pin a much larger frame
+// tailRing caches the batches that this broker has just appended as leader, so that followers and consumers at the log
+// end are served from memory. A batch stays in the request frame in which it arrived; a small batch that would pin a much larger frame
 // is copied into a shared chunk.
 //
 // All partitions share one byte budget, and the oldest batch is evicted first. The ring is charged for the memory
-// that it retains: the capacity of each frame or chunk, counted once however many batches it holds.
+// that it retains: the capacity of each frame or chunk, counted once however many batches it holds. A batch
+// expires within twice expiryInterval, so an idle broker retains nothing.
 //
 // One mutex guards the ring and every partition's tail. It is held for tens of nanoseconds or a copy of at most
 // tailCopyMax bytes, and never while blocking. Lock order: Partition.mu, then tailRing.mu.
 type tailRing struct {
-	budget int64
+	budget         int64
+	expiryInterval time.Duration // 0 if batches do not expire
 
 	mu         sync.Mutex
 	used       int64
@@ -27,6 +31,9 @@ type tailRing struct {
 
 	chunk  *protocol.Frame // destination for copies of small batches, or nil
 	filled int             // bytes used in chunk
+
+	period   uint32 // number of expiry runs so far
+	expiring bool   // an expiry run is scheduled or in progress
 }
 
 // tail is one partition's part of the ring: its newest batches, with contiguous offsets. Guarded by tailRing.mu.
@@ -44,6 +51,7 @@ type tailBatch struct {
 	first, last record.Offset
 	bytes       []byte
 	frame       *protocol.Frame // the frame that bytes aliases, or nil
+	period      uint32          // tailRing.period when it was added
 }
 
 const (
@@ -60,9 +68,13 @@ const (
 	// tailChunk is the chunk size unless the budget is small. Chunks smaller than tailChunkMin are not used.
 	tailChunk    = 64 << 10
 	tailChunkMin = 1 << 10
-)
 
-func newTailRing(budget int64) *tailRing { return &tailRing{budget: budget} }
+	tailExpiryInterval = 2 * time.Second
+	// tailExpiryStep is the number of batches that expire under one acquisition of the lock.
+	tailExpiryStep = 256
+	// maxIdleTailCap is the largest array, in batches, that a partition without cached batches keeps.
+	maxIdleTailCap = 4
+)
 
 // push adds a batch that was appended at offsets [first, last]. generation must not be lower than in the previous
 // push. A batch that would retain more than a quarter of the budget is left to the page cache, because it would
@@ -77,7 +89,7 @@ func (r *tailRing) push(t *tail, generation int64, first, last record.Offset, b 
 		r.dropLocked(t)
 	}
 	t.generation = generation
-	batch := tailBatch{first, last, b, frame}
+	batch := tailBatch{first, last, b, frame, r.period}
 	if copied := r.copyLocked(&batch); !copied && batch.retainedBytes() > r.budget/4 {
 		r.dropLocked(t)
 		return
@@ -88,6 +100,37 @@ func (r *tailRing) push(t *tail, generation int64, first, last record.Offset, b 
 	for r.used > r.budget {
 		r.evictOldestLocked()
 	}
+	if !r.expiring && r.expiryInterval > 0 {
+		r.expiring = true
+		time.AfterFunc(timing.UntilNextTick(r.expiryInterval), r.expire)
+	}
+}
+
+// expire evicts the batches that were added before its previous run, and schedules the next run if any remain.
+func (r *tailRing) expire() {
+	for r.expireStep() {
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.period++
+	if r.expiring = r.oldestLocked() != nil; r.expiring {
+		time.AfterFunc(timing.UntilNextTick(r.expiryInterval), r.expire)
+	} else {
+		r.slots, r.head = nil, 0
+	}
+}
+
+// expireStep evicts up to tailExpiryStep expired batches and reports whether there may be more.
+func (r *tailRing) expireStep() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for range tailExpiryStep {
+		if t := r.oldestLocked(); t == nil || t.batches[t.head].period == r.period {
+			return false
+		}
+		r.evictOldestLocked()
+	}
+	return true
 }
 
 // retainedBytes returns the memory that the batch keeps alive on its own.
@@ -147,8 +190,12 @@ func (r *tailRing) reserveChunkLocked(n int) bool {
 }
 
 // compact moves the elements from head onward to the front once half of a full s is consumed, so that a long-lived
-// queue stays in one array.
+// queue stays in one array. A queue that has shrunk moves to a smaller array.
 func compact[T any](s []T, head *int) []T {
+	if live := s[*head:]; cap(s) > 64 && len(live) < cap(s)/8 && *head > 0 {
+		*head = 0
+		return append(make([]T, 0, 4*len(live)), live...)
+	}
 	if *head == 0 || *head < len(s)/2 || len(s) < cap(s) {
 		return s
 	}
@@ -158,16 +205,22 @@ func compact[T any](s []T, head *int) []T {
 	return s[:n]
 }
 
-func (r *tailRing) evictOldestLocked() {
-	for {
-		t := r.slots[r.head]
-		r.slots[r.head] = nil
-		r.head++
-		if !r.skipStaleSlotLocked(t) {
-			r.dropHeadLocked(t)
-			return
+// oldestLocked returns the owner of the oldest batch, whose slot is then at head, or nil if the ring is empty.
+func (r *tailRing) oldestLocked() *tail {
+	for ; r.head < len(r.slots); r.head++ {
+		if t := r.slots[r.head]; !r.skipStaleSlotLocked(t) {
+			return t
 		}
+		r.slots[r.head] = nil
 	}
+	return nil
+}
+
+func (r *tailRing) evictOldestLocked() {
+	t := r.oldestLocked()
+	r.slots[r.head] = nil
+	r.head++
+	r.dropHeadLocked(t)
 }
 
 // skipStaleSlotLocked reports whether the partition's oldest slot, which is being removed, belongs to a dropped
@@ -185,7 +238,12 @@ func (r *tailRing) dropHeadLocked(t *tail) {
 	b := &t.batches[t.head]
 	r.refundLocked(b)
 	*b = tailBatch{}
-	t.head++
+	if t.head++; t.head < len(t.batches) {
+		return
+	}
+	if t.batches, t.head = t.batches[:0], 0; cap(t.batches) > maxIdleTailCap {
+		t.batches = nil // otherwise every partition would keep the array of its busiest moment
+	}
 }
 
 // drop removes all of t's batches from the ring, freeing the memory for other partitions.
@@ -203,7 +261,6 @@ func (r *tailRing) dropLocked(t *tail) {
 	for t.head < len(t.batches) {
 		r.dropHeadLocked(t)
 	}
-	t.batches, t.head = t.batches[:0], 0
 	// The slots are only counted here. Removing them takes a scan of the whole ring under the lock, which would be
 	// repeated for thousands of partitions when their leader fails.
 	t.staleSlots += remaining

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
@@ -23,6 +24,8 @@ func push(r *tailRing, t *tail, at record.Offset, n int) *protocol.Frame {
 	r.push(t, 0, at, at, f.Bytes(), f)
 	return f
 }
+
+func newTailRing(budget int64) *tailRing { return &tailRing{budget: budget} }
 
 func TestRingEvictsOldestAcrossPartitions(t *testing.T) {
 	const size = 1000
@@ -131,6 +134,38 @@ func TestRingReusesItsArrays(t *testing.T) {
 	if cap(a.batches) > 1000 || cap(r.slots) > 1000 {
 		t.Errorf("capacity is %d batches and %d slots with 100 in use, want at most 1000 each", cap(a.batches), cap(r.slots))
 	}
+}
+
+// TestRingExpires checks that a burst leaves neither frames nor arrays behind, while a slow partition stays cached.
+func TestRingExpires(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &tailRing{budget: 32 << 20, expiryInterval: time.Second}
+		var burst, slow tail
+		var frames []*protocol.Frame
+		for i := range record.Offset(3 * tailExpiryStep) {
+			frames = append(frames, push(r, &burst, i, 1000))
+		}
+		for i := range record.Offset(10) {
+			push(r, &slow, i, 1000).Release()
+			time.Sleep(900 * time.Millisecond)
+			cached, _, ok := r.read(nil, &slow, slow.generation, i, i+1, 1<<20, true)
+			if cached.Unpin(); !ok {
+				t.Errorf("batch %d expired within the interval", i)
+			}
+		}
+		time.Sleep(2 * time.Second)
+		synctest.Wait()
+		r.check(t, &burst, &slow)
+		if r.used != 0 || cap(burst.batches) > maxIdleTailCap || cap(r.slots) > 0 || r.expiring {
+			t.Errorf("idle ring has %d bytes, capacity for %d batches and %d slots, timer %v",
+				r.used, cap(burst.batches), cap(r.slots), r.expiring)
+		}
+		for _, f := range frames {
+			if n := references(f); n != 1 {
+				t.Fatalf("got %d references to an expired frame, want 1", n)
+			}
+		}
+	})
 }
 
 // TestRingMatchesLog appends, truncates, changes leaders and reads at random, and compares each fetch with the log's

@@ -13,6 +13,7 @@ type Watcher struct {
 
 	mu     sync.Mutex
 	marked []*Watch // in the order marked, without duplicates
+	muted  bool
 }
 
 // A Watch subscribes a Watcher to one partition.
@@ -36,7 +37,7 @@ func NewWatcher() *Watcher { return &Watcher{C: make(chan struct{}, 1)} }
 // partitions that have errors.
 func (w *Watcher) NewWatch(tag any) *Watch { return &Watch{Tag: tag, watcher: w} }
 
-// Mark queues the watch for the next Drain and signals C.
+// Mark queues the watch for the next Drain and signals C, unless the watcher is muted.
 func (wt *Watch) Mark() {
 	w := wt.watcher
 	w.mu.Lock()
@@ -44,10 +45,36 @@ func (wt *Watch) Mark() {
 		wt.queued = true
 		w.marked = append(w.marked, wt)
 	}
+	muted := w.muted
 	w.mu.Unlock()
+	if !muted {
+		w.Signal()
+	}
+}
+
+// Signal signals C, even if the watcher is muted. It does not block.
+func (w *Watcher) Signal() {
 	select {
 	case w.C <- struct{}{}:
 	default:
+	}
+}
+
+// Mute stops marks from signaling C, for an owner that will call Drain anyway. They are still queued.
+func (w *Watcher) Mute() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.muted = true
+}
+
+// Unmute undoes Mute, and signals C if any watch is marked.
+func (w *Watcher) Unmute() {
+	w.mu.Lock()
+	w.muted = false
+	marked := len(w.marked) > 0
+	w.mu.Unlock()
+	if marked {
+		w.Signal()
 	}
 }
 

@@ -17,15 +17,11 @@ import (
 	"github.com/travisjeffery/jocko/internal/record"
 	"github.com/travisjeffery/jocko/internal/replica"
 	"github.com/travisjeffery/jocko/internal/replica/isr"
-	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/timing"
 )
 
 // initialBackoff is the backoff after the first error. It doubles up to Limits.Backoff.
 const initialBackoff = 20 * time.Millisecond
-
-// fetchTimeout is how long a fetch may go without progress, in addition to its MaxWaitMs.
-const fetchTimeout = 10 * time.Second
 
 // diskTimeout is how long replication waits for one log directory before it continues with the others.
 const diskTimeout = 100 * time.Millisecond
@@ -33,8 +29,9 @@ const diskTimeout = 100 * time.Millisecond
 // maxIdleDoublings bounds how often MaxWaitMs doubles, starting at Limits.Wait, while the leader is idle.
 const maxIdleDoublings = 3
 
-// fetcher replicates all local partitions that one broker leads, like Kafka's ReplicaFetcherThread. It runs on one
-// goroutine; RPCs and truncations run in the background and signal it when they finish.
+// fetcher replicates all local partitions that one broker leads, like Kafka's ReplicaFetcherThread. The connection's
+// reader applies each response and sends the next long poll. The fetcher's own goroutine handles all other events:
+// assignments, backoffs, flushes and truncations.
 type fetcher struct {
 	*Replication
 	tasks   *sync.WaitGroup // goroutines that Run waits for
@@ -49,11 +46,14 @@ type fetcher struct {
 	mu          sync.Mutex
 	assignments []assignment
 
+	// owner is a semaphore that guards the remaining fields. It is held during disk writes.
+	owner         chan struct{}
+	marked        []*replica.Watch // reused by collectDirty
 	partitions    map[protocol.TopicIDPartition]*fetchState
 	dirty         []*fetchState // partitions whose position goes into the next Fetch, without duplicates
 	session       int32         // fetch session ID, incremented for each new session
 	epoch         int32         // session epoch: fetches sent in this session
-	poll          *call         // in-flight long-poll Fetch, or nil
+	poll          *call         // the running sequence of long polls, or nil
 	update        *call         // in-flight Fetch with MaxWaitMs=0, or nil
 	backoff       time.Duration
 	backoffUntil  time.Time // no fetch is sent before this time
@@ -83,21 +83,14 @@ type fetchState struct {
 	busy      atomic.Bool   // truncating, backing off or throttled
 }
 
-// call is an in-flight Fetch request.
-type call struct {
-	session  int32
-	cancel   context.CancelFunc
-	done     chan struct{}
-	response *protocol.FetchResponse
-	frame    *protocol.Frame // the frame that response aliases, or nil
-	err      error
-}
+// call is a running rpc.Fetcher.Fetch.
+type call struct{ cancel context.CancelFunc }
 
 func newFetcher(r *Replication, leader metadata.BrokerID, tasks *sync.WaitGroup) *fetcher {
 	f := &fetcher{
 		Replication: r, tasks: tasks, leader: leader, log: r.Logger.With("leader", leader),
 		watcher: replica.NewWatcher(), partitions: make(map[protocol.TopicIDPartition]*fetchState),
-		disks: commitlog.Isolator{Timeout: diskTimeout},
+		disks: commitlog.Isolator{Timeout: diskTimeout}, owner: make(chan struct{}, 1),
 	}
 	f.inbox = f.watcher.NewWatch(nil)
 	return f
@@ -111,25 +104,45 @@ func (f *fetcher) submit(a assignment) {
 	f.inbox.Mark()
 }
 
+func (f *fetcher) lock()   { f.owner <- struct{}{} }
+func (f *fetcher) unlock() { <-f.owner }
+
 // run fetches until ctx ends.
 func (f *fetcher) run(ctx context.Context) {
-	defer func() {
-		for _, fs := range f.partitions {
-			fs.partition.Unwatch(fs.watch)
-		}
-	}()
-	var marked []*replica.Watch
 	for ctx.Err() == nil {
-		f.applyAssignments()
-		marked = f.watcher.Drain(marked[:0])
-		for _, wt := range marked {
-			if fs, ok := wt.Tag.(*fetchState); ok {
-				f.markDirty(fs)
-			}
-		}
+		f.lock()
+		f.collectDirty()
 		f.send(ctx)
-		f.wait(ctx)
+		var retry <-chan time.Time
+		if d := time.Until(f.backoffUntil); d > 0 {
+			retry = time.After(d)
+		} else if f.poll == nil && len(f.partitions) > 0 {
+			f.watcher.Signal() // the backoff has just expired
+		}
+		f.unlock()
+		select {
+		case <-ctx.Done():
+		case <-f.watcher.C:
+		case <-retry:
+		}
 	}
+	f.lock()
+	defer f.unlock()
+	for _, fs := range f.partitions {
+		fs.partition.Unwatch(fs.watch)
+	}
+}
+
+// collectDirty applies new assignments and schedules the partitions that have changed.
+func (f *fetcher) collectDirty() {
+	f.marked = f.watcher.Drain(f.marked[:0])
+	f.applyAssignments() // after Drain, which clears the mark of inbox
+	for _, wt := range f.marked {
+		if fs, ok := wt.Tag.(*fetchState); ok {
+			f.markDirty(fs)
+		}
+	}
+	clear(f.marked)
 }
 
 // applyAssignments applies the submitted assignments.
@@ -173,37 +186,42 @@ func (f *fetcher) markDirty(fs *fetchState) {
 	}
 }
 
-// send starts a Fetch if possible. At most one long poll and one position update (MaxWaitMs=0) are in flight.
+// send starts the long polls, or reports the dirty partitions during one. At most one long poll and one position
+// update (MaxWaitMs=0) are in flight.
 func (f *fetcher) send(ctx context.Context) {
 	if f.epoch == math.MaxInt32 { // a busy follower reaches this within days
 		f.restartSession(protocol.ErrFetchSessionIdNotFound)
 	}
-	if len(f.partitions) == 0 || time.Now().Before(f.backoffUntil) {
-		return
+	switch {
+	case len(f.partitions) == 0 || time.Now().Before(f.backoffUntil):
+	case f.poll == nil:
+		f.start(ctx, &f.poll, f.buildRequest(true))
+	case f.update == nil && len(f.dirty) > 0:
+		if m := f.buildRequest(false); m != nil {
+			f.start(ctx, &f.update, m)
+		}
 	}
-	if f.poll != nil && (f.update != nil || len(f.dirty) == 0) {
-		return
-	}
+}
+
+// buildRequest returns the next long poll or position update, or nil for an update without positions.
+func (f *fetcher) buildRequest(longPoll bool) *protocol.FetchRequest {
 	m := protocol.NewFetchRequest()
 	m.ReplicaState = protocol.FetchRequestReplicaState{
 		ReplicaId: int32(f.Store.Self()), ReplicaEpoch: f.Epoch(),
 	}
 	m.MaxBytes = clampResponseBytes(f.Limits.Bytes)
 	f.addDirtyPartitions(m)
-	if f.poll != nil && len(m.Topics) == 0 {
-		return
+	if longPoll {
+		m.MinBytes, m.MaxWaitMs = 1, int32(f.Limits.Wait<<f.idleResponses/time.Millisecond)
+	} else if len(m.Topics) == 0 {
+		return nil
 	}
 	if f.epoch == 0 {
 		f.session++
 	}
 	m.SessionId, m.SessionEpoch = f.session, f.epoch
 	f.epoch++
-	if f.poll == nil {
-		m.MinBytes, m.MaxWaitMs = 1, int32(f.Limits.Wait<<f.idleResponses/time.Millisecond)
-		f.poll = f.startFetch(ctx, m)
-	} else {
-		f.update = f.startFetch(ctx, m)
-	}
+	return m
 }
 
 // addDirtyPartitions adds the positions of the dirty partitions to m.
@@ -278,61 +296,56 @@ func readPosition(r localReplica) position {
 	return position{at, ready && err == nil, throttle, throttled}
 }
 
-// startFetch sends a Fetch request in the background.
-func (f *fetcher) startFetch(ctx context.Context, m *protocol.FetchRequest) *call {
-	ctx, cancel := rpc.WithProgressTimeout(ctx, time.Duration(m.MaxWaitMs)*time.Millisecond+fetchTimeout)
-	c := &call{session: f.session, cancel: cancel, done: make(chan struct{})}
+// start sends m and its successors in the background. The call is stored in slot, which is f.poll or f.update, until
+// it ends or the session restarts.
+func (f *fetcher) start(ctx context.Context, slot **call, m *protocol.FetchRequest) {
+	ctx, cancel := context.WithCancel(ctx)
+	c := &call{cancel: cancel}
+	*slot = c
+	next := func(response *protocol.FetchResponse, frame *protocol.Frame) *protocol.FetchRequest {
+		f.lock()
+		defer f.unlock()
+		if *slot != c || ctx.Err() != nil {
+			return nil
+		}
+		f.watcher.Mute() // the appends mark their own partitions
+		defer f.watcher.Unmute()
+		f.handleResponse(response, frame)
+		return f.continueCall(slot, c)
+	}
 	f.tasks.Go(func() {
-		defer close(c.done)
 		defer cancel()
-		response, err := f.Nodes.Call(ctx, f.leader, m)
-		if c.err = err; err == nil {
-			c.response, c.frame = response.Message.(*protocol.FetchResponse), response.Frame
+		err := f.Nodes.Fetch(ctx, f.leader, m, next)
+		f.lock()
+		defer f.unlock()
+		if *slot == c && ctx.Err() == nil {
+			f.restartSession(err)
 		}
 	})
-	return c
 }
 
-// wait blocks until there is work, and handles a completed Fetch.
-func (f *fetcher) wait(ctx context.Context) {
-	var retry <-chan time.Time
-	if d := time.Until(f.backoffUntil); d > 0 {
-		retry = time.After(d)
-	}
-	select {
-	case <-ctx.Done():
-	case <-f.watcher.C:
-	case <-retry:
-	case <-doneChan(f.poll):
-		c := f.poll
-		f.poll = nil
-		f.handleResponse(ctx, c)
-	case <-doneChan(f.update):
-		c := f.update
-		f.update = nil
-		f.handleResponse(ctx, c)
-	}
-}
-
-func doneChan(c *call) <-chan struct{} {
-	if c == nil {
+// continueCall returns the request that follows a response, or ends the call and returns nil.
+func (f *fetcher) continueCall(slot **call, c *call) (m *protocol.FetchRequest) {
+	if *slot != c { // the session has restarted
 		return nil
 	}
-	return c.done
+	f.collectDirty()
+	if len(f.partitions) > 0 && f.epoch < math.MaxInt32 {
+		m = f.buildRequest(slot == &f.poll)
+	}
+	if m == nil {
+		*slot = nil
+	}
+	if f.poll == nil {
+		f.watcher.Signal() // run starts the next long poll
+	}
+	return m
 }
 
-// handleResponse processes a completed Fetch. After an error it is unknown which positions the leader received, so
-// it starts a new session.
-func (f *fetcher) handleResponse(ctx context.Context, c *call) {
-	err := c.err
-	if err == nil && c.response.ErrorCode != 0 {
-		err = protocol.Error(c.response.ErrorCode)
-	}
-	if c.session != f.session || ctx.Err() != nil {
-		return
-	}
-	if err != nil {
-		f.restartSession(err)
+// handleResponse applies a response of the current session. response aliases frame.
+func (f *fetcher) handleResponse(response *protocol.FetchResponse, frame *protocol.Frame) {
+	if response.ErrorCode != 0 {
+		f.restartSession(protocol.Error(response.ErrorCode))
 		return
 	}
 	f.backoff = 0
@@ -340,26 +353,24 @@ func (f *fetcher) handleResponse(ctx context.Context, c *call) {
 		f.failing = false
 		f.log.Info("fetch from leader recovered")
 	}
-	if f.idleResponses = min(f.idleResponses+1, maxIdleDoublings); len(c.response.Responses) > 0 {
+	if f.idleResponses = min(f.idleResponses+1, maxIdleDoublings); len(response.Responses) > 0 {
 		f.idleResponses = 0
 	}
-	for i := range c.response.Responses {
-		t := &c.response.Responses[i]
+	for i := range response.Responses {
+		t := &response.Responses[i]
 		for j := range t.Partitions {
 			fs := f.partitions[protocol.TopicIDPartition{TopicID: t.TopicId, Partition: t.Partitions[j].PartitionIndex}]
 			if fs != nil && fs.reported && int32(fs.epoch) == t.Partitions[j].CurrentLeader.LeaderEpoch {
 				fs.reported = false
-				f.handlePartition(fs, &t.Partitions[j], c.frame)
+				f.handlePartition(fs, &t.Partitions[j], frame)
 				f.markDirty(fs)
 			}
 		}
 	}
-	if c.frame != nil {
-		c.frame.Release()
-	}
 }
 
-// restartSession starts a new fetch session, after a backoff unless the leader only lost the session.
+// restartSession starts a new fetch session, after a backoff unless the leader only lost the session. It
+// follows every error, because it is then unknown which positions the leader received.
 func (f *fetcher) restartSession(err error) {
 	f.log.Debug("restarting fetch session", "session", f.session, "error", err)
 	if !errors.Is(err, protocol.ErrFetchSessionIdNotFound) {
@@ -381,6 +392,7 @@ func (f *fetcher) restartSession(err error) {
 		fs.reported = false
 		f.markDirty(fs)
 	}
+	f.watcher.Signal()
 }
 
 // handlePartition applies one partition of a fetch response. data aliases frame.
@@ -408,17 +420,17 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 		Compaction: compactionOf(data),
 	}
 	if len(data.Records) > 0 {
-		fetched.Records, fetched.Frame = data.Records[0].Bytes, frame
+		fetched.Records = data.Records[0].Bytes
 	}
-	if fetched.Frame != nil {
+	if frame != nil {
 		frame.Retain() // for appendFetched
 	}
 	// If the disk is blocked, the result is dropped. The next fetch starts wherever the log then ends.
 	res, late, ok := commitlog.Isolate(&f.disks, p.Health(), fs.watch, appendFetched, appendRequest{
-		localReplica{p, epoch, f.Store.Self()}, fetched, data.LeaderLogBytes, fs.noSpace, &f.Throttles,
+		localReplica{p, epoch, f.Store.Self()}, fetched, frame, data.LeaderLogBytes, fs.noSpace, &f.Throttles,
 	})
 	if !ok {
-		if late == nil && fetched.Frame != nil {
+		if late == nil && frame != nil {
 			frame.Release()
 		}
 		return
@@ -441,9 +453,10 @@ func (f *fetcher) handlePartition(fs *fetchState, data *protocol.FetchResponsePa
 // appendRequest is one partition's part of a fetch response.
 type appendRequest struct {
 	localReplica
-	fetched     replica.FetchedData // holds a reference to its Frame
-	leaderBytes int64               // FetchResponsePartitionData.LeaderLogBytes
-	paused      bool                // fetchState.noSpace
+	fetched     replica.FetchedData
+	frame       *protocol.Frame // a reference to the frame that fetched aliases, or nil
+	leaderBytes int64           // FetchResponsePartitionData.LeaderLogBytes
+	paused      bool            // fetchState.noSpace
 	throttles   *Throttles
 }
 
@@ -456,11 +469,11 @@ type appendResult struct {
 // appendFetched writes fetched records if there is space. It may block on the replica's disk.
 func appendFetched(r appendRequest) appendResult {
 	p, size := r.partition, len(r.fetched.Records)
-	if r.fetched.Frame != nil {
-		defer r.fetched.Frame.Release()
+	if r.frame != nil {
+		defer r.frame.Release()
 	}
 	if paused, err := checkSpace(p, int64(size), r.leaderBytes, r.paused); err != nil {
-		r.fetched.Records, r.fetched.Frame = nil, nil // apply only the offsets
+		r.fetched.Records = nil // apply only the offsets
 		return appendResult{cmp.Or(p.AppendAsFollower(r.epoch, r.fetched), err), true, paused}
 	}
 	if size > 0 {
@@ -490,7 +503,7 @@ func compactionOf(data *protocol.FetchResponsePartitionData) replica.CompactionS
 // It keeps the records because the state may have changed again by the next fetch.
 func (f *fetcher) inheritAndAppend(fs *fetchState, fetched replica.FetchedData) {
 	p, epoch := fs.partition, fs.epoch
-	fetched.Records, fetched.Frame = bytes.Clone(fetched.Records), nil
+	fetched.Records = bytes.Clone(fetched.Records)
 	fs.busy.Store(true)
 	f.tasks.Go(func() {
 		if err := replica.InheritCompaction(p, epoch, fetched.Compaction); err != nil {

@@ -90,7 +90,7 @@ func (s *fetcherFixture) deliver(partitions ...protocol.FetchResponsePartitionDa
 	resp.Responses = []protocol.FetchResponseFetchableTopicResponse{{
 		TopicId: protocol.UUID{1}, Partitions: partitions,
 	}}
-	s.handleResponse(s.Context(), &call{session: s.session, response: resp})
+	s.handleResponse(resp, nil)
 	synctest.Wait()
 }
 

@@ -36,7 +36,7 @@ import (
 type Options struct {
 	Store *metadata.Store
 	// Nodes sends Fetch requests to leaders.
-	Nodes rpc.Caller
+	Nodes rpc.Fetcher
 	// Epoch returns this broker's current broker epoch.
 	Epoch func() int64
 	// AlterPartition sends one request to the active controller, without retries. After an error other than
@@ -47,12 +47,15 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Limits holds the follower's fetch settings.
+// Limits holds the settings of replica fetching.
 type Limits struct {
 	Wait           time.Duration // replica.fetch.wait.max.ms
 	Backoff        time.Duration // replica.fetch.backoff.ms: the maximum backoff after an error
 	PartitionBytes int32         // replica.fetch.max.bytes
 	Bytes          int32         // replica.fetch.response.max.bytes
+	// FollowerReads reports that consumers are directed to followers (replica.selector.class), which then need the
+	// high watermark promptly.
+	FollowerReads bool
 }
 
 // Replication moves records between brokers.
@@ -80,13 +83,15 @@ func New(o Options) *Replication {
 	}
 }
 
+// Handlers is a registry that also accepts a handler for Fetch requests.
+type Handlers interface {
+	rpc.Handlers
+	HandleFetch(rpc.FetchHandler)
+}
+
 // Register adds the handlers for follower Fetch and GetReplicaLogInfo requests.
-func (r *Replication) Register(h rpc.Handlers) {
-	h.Handle(protocol.Fetch, func(ctx context.Context, from metadata.BrokerID,
-		m protocol.Message,
-	) (protocol.Message, error) {
-		return r.handleFetch(ctx, from, m.(*protocol.FetchRequest))
-	})
+func (r *Replication) Register(h Handlers) {
+	h.HandleFetch(r.handleFetch)
 	h.Handle(protocol.GetReplicaLogInfo, r.handleGetReplicaLogInfo)
 }
 

@@ -14,10 +14,11 @@ import (
 
 // responseBuilder builds the response to a follower's fetch.
 type responseBuilder struct {
-	*Replication
-	session        *session
-	out            *protocol.FetchResponse
+	*session
+	topics         []protocol.FetchResponseFetchableTopicResponse
 	remainingBytes int // remaining byte budget for records
+	catchUpBytes   int // the part of it that partitions that are catching up may use; see catchUpLimit
+	now            time.Time
 }
 
 // collect applies the follower's new fetch positions and adds the changed partitions to the response.
@@ -41,11 +42,15 @@ func (a *responseBuilder) collect() {
 		sp.report, sp.awaitingResponse, sp.positionRecorded = pos, true, false
 		sp.watch.Mark()
 	}
-	for _, wt := range s.watcher.Drain(nil) {
-		sp, ok := wt.Tag.(*sessionPartition)
-		switch {
-		case !ok || !sp.awaitingResponse:
-		case a.remainingBytes <= 0:
+	s.marked = s.watcher.Drain(s.marked[:0])
+	defer clear(s.marked)
+	for _, wt := range s.marked {
+		switch sp := wt.Tag.(*sessionPartition); {
+		case !sp.awaitingResponse:
+			if sp.partition != nil && sp.partition.Removed() {
+				s.remove(sp) // the follower may never report it again
+			}
+		case a.remainingBytes <= 0, a.catchUpBytes <= 0 && sp.catchingUp && sp.positionRecorded:
 			wt.Mark() // defer to the next fetch
 		default:
 			a.collectPartition(sp, false)
@@ -55,13 +60,13 @@ func (a *responseBuilder) collect() {
 
 // flushOffsetUpdates adds the partitions whose only change is the high watermark or log start offset.
 func (a *responseBuilder) flushOffsetUpdates() {
-	for _, sp := range a.session.offsetUpdates {
+	for _, sp := range a.offsetUpdates {
 		if sp.offsetUpdateQueued = false; sp.awaitingResponse {
 			a.collectPartition(sp, true)
 		}
 	}
-	clear(a.session.offsetUpdates)
-	a.session.offsetUpdates = a.session.offsetUpdates[:0]
+	clear(a.offsetUpdates)
+	a.offsetUpdates = a.offsetUpdates[:0]
 }
 
 // collectPartition adds a partition to the response if there is anything to report. If offsetsOnly is set, it is
@@ -77,7 +82,6 @@ func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly boo
 	case errors.Is(err, protocol.ErrUnknownLeaderEpoch) && !sp.partition.Removed(): // no epoch will begin for a removed replica
 		return // the metadata for this epoch will arrive soon
 	case err != nil:
-		sp.detach() // look the partition up again on the next fetch
 		p.ErrorCode = protocol.CodeOf(err)
 	case p.DivergingEpoch.EndOffset >= 0:
 	default:
@@ -86,12 +90,15 @@ func (a *responseBuilder) collectPartition(sp *sessionPartition, offsetsOnly boo
 		}
 	}
 	a.add(sp, p)
+	if p.ErrorCode != 0 {
+		a.remove(sp) // look the partition up again on the next fetch
+	}
 }
 
 // recordPosition passes a new fetch position to the partition, and fills in p if it is out of range or diverges.
 func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.FetchResponsePartitionData) error {
 	if sp.partition == nil {
-		found, err := a.session.replicas.ByID(sp.key.TopicID, sp.key.Partition)
+		found, err := a.replicas.ByID(sp.key.TopicID, sp.key.Partition)
 		if err != nil {
 			return err
 		}
@@ -123,7 +130,7 @@ func (a *responseBuilder) recordPosition(sp *sessionPartition, p *protocol.Fetch
 		p.DivergingEpoch.EndOffset = int64(diverging.End)
 		return nil
 	}
-	sp.positionRecorded = true
+	sp.positionRecorded, sp.catchingUp = true, res.catchingUp
 	if pr := a.proposers[dir]; res.changesISR && pr != nil {
 		pr.enqueue(sp.partition)
 	}
@@ -140,6 +147,7 @@ type followerPosition struct {
 
 type updateResult struct {
 	changesISR bool
+	catchingUp bool
 	diverging  *isr.EpochEnd
 	err        error
 }
@@ -147,6 +155,7 @@ type updateResult struct {
 // updateFollower records a follower's position. It may block on the leader's disk.
 func updateFollower(f followerPosition) (res updateResult) {
 	res.changesISR, res.diverging, res.err = f.partition.UpdateFollowerState(f.report)
+	res.catchingUp = f.report.Position.Offset < f.partition.HighWatermark()
 	return res
 }
 
@@ -154,7 +163,7 @@ func updateFollower(f followerPosition) (res updateResult) {
 // result is used by the next attempt, because on a slow disk every attempt is late.
 func (a *responseBuilder) updateIsolated(sp *sessionPartition, dir *commitlog.DirHealth) (res updateResult, ok bool) {
 	if sp.lateUpdate == nil {
-		res, sp.lateUpdate, ok = commitlog.Isolate(a.session.disks, dir, sp.watch, updateFollower,
+		res, sp.lateUpdate, ok = commitlog.Isolate(a.disks, dir, sp.watch, updateFollower,
 			followerPosition{sp.partition, sp.FollowerFetch})
 	} else if ok = sp.lateUpdate.Done(); ok {
 		res, sp.lateUpdate = sp.lateUpdate.Wait(), nil
@@ -215,10 +224,10 @@ func loadFileRanges(records protocol.Records) error {
 // readIsolated returns the result of a read and reports whether there is one yet. A late result is
 // kept for a later response, so that replication makes progress on a slow disk.
 func (a *responseBuilder) readIsolated(sp *sessionPartition) (res readResult, ok bool) {
-	first := len(a.out.Responses) == 0
+	first := len(a.topics) == 0
 	if sp.late == nil {
-		res, sp.late, ok = commitlog.Isolate(a.session.disks, sp.partition.Health(), sp.watch, readForFollower,
-			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, min(sp.maxBytes, a.remainingBytes), first && !sp.Paused, &a.Throttles})
+		res, sp.late, ok = commitlog.Isolate(a.disks, sp.partition.Health(), sp.watch, readForFollower,
+			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, a.maxBytesFor(sp), first && !sp.Paused, &a.Throttles})
 		return res, ok
 	}
 	if !sp.late.Done() {
@@ -242,7 +251,6 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 		if errors.Is(err, protocol.ErrUnknownLeaderEpoch) {
 			return false
 		}
-		sp.detach()
 		p.ErrorCode = protocol.CodeOf(err)
 		return true
 	}
@@ -251,7 +259,7 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 	p.CompactedTo, p.PurgedTo = int64(res.Compaction.CompactedTo), int64(res.Compaction.PurgedTo)
 	p.CompactedEpoch = int32(res.Compaction.Epoch)
 	p.LeaderLogBytes = res.LogBytes
-	a.remainingBytes -= int(res.Bytes)
+	a.chargeRead(sp, &res)
 	if res.throttle != nil {
 		charge(res.throttle, int(res.Bytes), res.enforced)
 	}
@@ -264,24 +272,36 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 		return sp.throttleFor(res.throttleDelay) // send the high watermark and log start offset once per throttle delay
 	case res.More: // the next batch did not fit
 		sp.watch.Mark()
-	case min(res.HighWatermark, at.Offset) > at.HighWatermark ||
-		min(res.LogStart, at.Offset) > at.LogStart:
-		if !sp.offsetUpdateQueued {
-			sp.offsetUpdateQueued = true
-			a.session.offsetUpdates = append(a.session.offsetUpdates, sp)
-		}
+	case min(res.LogStart, at.Offset) > at.LogStart:
+		a.queueOffsetUpdate(sp, promptUpdateDelay)
+	case min(res.HighWatermark, at.Offset) <= at.HighWatermark:
+	case a.Limits.FollowerReads:
+		a.queueOffsetUpdate(sp, promptUpdateDelay)
+	default:
+		a.queueOffsetUpdate(sp, lazyUpdateDelay)
 	}
 	return false
+}
+
+// queueOffsetUpdate sends a partition's high watermark and log start offset after at most delay.
+func (a *responseBuilder) queueOffsetUpdate(sp *sessionPartition, delay time.Duration) {
+	if due := time.Now().Add(delay); len(a.offsetUpdates) == 0 || due.Before(a.offsetsDue) {
+		a.offsetsDue = due
+	}
+	if !sp.offsetUpdateQueued {
+		sp.offsetUpdateQueued = true
+		a.offsetUpdates = append(a.offsetUpdates, sp)
+	}
 }
 
 // add appends a partition to the response. It is not sent again until the follower reports a new position.
 func (a *responseBuilder) add(sp *sessionPartition, p protocol.FetchResponsePartitionData) {
 	sp.awaitingResponse = false
-	if n := len(a.out.Responses); n > 0 && a.out.Responses[n-1].TopicId == sp.key.TopicID {
-		a.out.Responses[n-1].Partitions = append(a.out.Responses[n-1].Partitions, p)
+	if n := len(a.topics); n > 0 && a.topics[n-1].TopicId == sp.key.TopicID {
+		a.topics[n-1].Partitions = append(a.topics[n-1].Partitions, p)
 		return
 	}
-	a.out.Responses = append(a.out.Responses, protocol.FetchResponseFetchableTopicResponse{
+	a.topics = append(a.topics, protocol.FetchResponseFetchableTopicResponse{
 		TopicId: sp.key.TopicID, Partitions: []protocol.FetchResponsePartitionData{p},
 	})
 }

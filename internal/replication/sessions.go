@@ -2,7 +2,6 @@ package replication
 
 import (
 	"cmp"
-	"context"
 	"sync"
 	"time"
 
@@ -14,9 +13,17 @@ import (
 	"github.com/travisjeffery/jocko/internal/replica/isr"
 )
 
-// offsetUpdateDelay is how long the leader delays a response that only advances the high watermark, so that it can
-// be combined with the next records.
-const offsetUpdateDelay = 5 * time.Millisecond
+// The leader delays a response without records, so that it can be combined with the next records.
+const (
+	// promptUpdateDelay applies if a client may be waiting: for a log start offset (DeleteRecords), and for a high
+	// watermark with Limits.FollowerReads.
+	promptUpdateDelay = 5 * time.Millisecond
+	// lazyUpdateDelay applies to a high watermark otherwise. Kafka waits for replica.fetch.wait.max.ms.
+	lazyUpdateDelay = 100 * time.Millisecond
+)
+
+// sessionIdleTimeout is how long a session outlives its last fetch.
+const sessionIdleTimeout = time.Minute
 
 // maxResponseBytes caps the records in a response, except for its first batch. The follower buffers the
 // whole response, and older nodes reject frames above 100 MiB.
@@ -48,97 +55,121 @@ func (s *sessions) close() {
 	s.mu.Unlock()
 	for _, ss := range by {
 		ss.close()
+		ss.owner <- struct{}{} // wait until it no longer uses the replicas
+		<-ss.owner
 	}
 }
 
-// find returns a follower's session. A fetch with session epoch 0 creates a session and closes the previous one,
-// unless it is delayed or duplicated.
-func (s *sessions) find(from metadata.BrokerID, m *protocol.FetchRequest) (*session, error) {
+// findSession returns a follower's session. A fetch with session epoch 0 creates a session and closes the previous
+// one, unless it is delayed or duplicated.
+func (r *Replication) findSession(from metadata.BrokerID, m *protocol.FetchRequest) (*session, error) {
+	s := &r.sessions
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	old := s.byFollower[from]
 	switch {
 	case s.replicas == nil:
-		s.mu.Unlock()
 		return nil, protocol.ErrNotLeaderOrFollower
 	case m.SessionEpoch != 0, old != nil && !old.startedBefore(m):
-		s.mu.Unlock()
 		if old == nil || old.id != m.SessionId || old.brokerEpoch != m.ReplicaState.ReplicaEpoch {
 			return nil, protocol.ErrFetchSessionIdNotFound
 		}
 		return old, nil
 	}
 	next := &session{
-		id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
-		replicas: s.replicas, watcher: replica.NewWatcher(),
-		owner: make(chan struct{}, 1), closed: make(chan struct{}),
+		Replication: r, id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
+		replicas: s.replicas, watcher: replica.NewWatcher(), timer: time.NewTimer(sessionIdleTimeout),
+		closed: make(chan struct{}), lastResponse: time.Now(),
 		partitions: make(map[protocol.TopicIDPartition]*sessionPartition),
 	}
-	if next.disks = (&commitlog.Isolator{Timeout: diskTimeout}); old != nil {
-		next.disks = old.disks
-	}
-	next.inbox = next.watcher.NewWatch(nil)
-	s.byFollower[from] = next
-	s.mu.Unlock()
-	if old != nil {
+	if old == nil {
+		next.owner, next.disks = make(chan struct{}, 1), &commitlog.Isolator{Timeout: diskTimeout}
+	} else {
+		next.owner, next.disks = old.owner, old.disks
 		old.close()
 	}
+	s.byFollower[from] = next
+	go next.run()
 	return next, nil
 }
 
-// handleFetch serves a follower's Fetch request.
-func (r *Replication) handleFetch(ctx context.Context, from metadata.BrokerID,
-	m *protocol.FetchRequest,
-) (*protocol.FetchResponse, error) {
+// handleFetch serves a follower's Fetch request. It implements rpc.FetchHandler.
+func (r *Replication) handleFetch(from metadata.BrokerID, m *protocol.FetchRequest, respond func(*protocol.FetchResponse)) {
 	if from < 0 || int32(from) != m.ReplicaState.ReplicaId {
-		return nil, protocol.ErrInvalidRequest
+		respond(errorResponse(protocol.ErrInvalidRequest))
+		return
 	}
-	resp := protocol.NewFetchResponse()
-	s, err := r.sessions.find(from, m)
+	s, err := r.findSession(from, m)
+	if err == nil {
+		s.replicas.RecordFetch(from)
+		err = s.enqueueFetch(m, respond)
+	}
 	if err != nil {
-		resp.ErrorCode = protocol.CodeOf(err)
-		return resp, nil
-	}
-	s.replicas.RecordFetch(from)
-	if !s.enqueueFetch(m) {
-		resp.ErrorCode = int16(protocol.ErrInvalidFetchSessionEpoch)
-		return resp, nil
+		respond(errorResponse(err))
+		return
 	}
 	if m.MaxWaitMs == 0 {
-		return resp, nil
+		respond(protocol.NewFetchResponse())
 	}
-	if !s.longPoll(ctx, r, m, resp) {
-		resp.ErrorCode = int16(protocol.ErrFetchSessionIdNotFound)
+	select {
+	case s.owner <- struct{}{}:
+		s.serveAndUnlock()
+	default:
+		s.watcher.Signal()
 	}
-	return resp, nil
 }
 
-// session is the leader's state for one follower's fetches. The goroutine serving the long poll holds owner and does
-// all the processing; other requests only add to pending.
+func errorResponse(err error) *protocol.FetchResponse {
+	resp := protocol.NewFetchResponse()
+	resp.ErrorCode = protocol.CodeOf(err)
+	return resp
+}
+
+// session is the leader's state for one follower's fetches. It is processed by the goroutine that holds owner: the
+// connection's reader when a fetch arrives, and the session's own goroutine when a partition changes or a delay ends.
 type session struct {
+	*Replication
 	id int32
 	// brokerEpoch is the follower's broker epoch. Session IDs start over when it changes.
 	brokerEpoch int64
 
-	// disks is passed on to the follower's next session, so that a blocked call cannot overwrite a
-	// newer fetch position.
+	// owner and disks are passed on to the follower's next session, so that a blocked call cannot overwrite a newer
+	// fetch position.
+	owner chan struct{} // semaphore held by the goroutine that processes the session
 	disks *commitlog.Isolator
 
 	replicas *replica.Replicas
-	watcher  *replica.Watcher
-	inbox    *replica.Watch // marked when pending has new positions
-	owner    chan struct{}  // semaphore held by the goroutine that processes the session
-	once     sync.Once
-	closed   chan struct{} // closed when the session ends
+	watcher  *replica.Watcher // muted unless a long poll is waiting
+	timer    *time.Timer      // wakes the session's goroutine
+	closed   chan struct{}    // closed, under mu, when the session ends
 
 	mu      sync.Mutex
 	pending []report
 	// The follower has at most one long poll and one position update in flight. These are the lowest session epochs
 	// accepted for the next of each.
 	nextPoll, nextUpdate int32
+	poll                 *longPoll // waiting and not being processed, or nil
+	served               bool      // a long poll has been processed, so partitions may have watches
 
-	partitions map[protocol.TopicIDPartition]*sessionPartition // guarded by owner
-	// offsetUpdates holds the partitions whose only change is the high watermark or log start offset.
+	// The remaining fields are guarded by owner.
+	partitions map[protocol.TopicIDPartition]*sessionPartition
+	// offsetUpdates holds the partitions whose only change is the high watermark or log start offset. They are sent
+	// at offsetsDue, or earlier with records.
 	offsetUpdates []*sessionPartition
+	offsetsDue    time.Time
+	timerDue      time.Time
+	lastResponse  time.Time // or the start of the session
+	responded     bool
+	catchUp       catchUpLimit
+	reports       []report         // reused by drainPending
+	marked        []*replica.Watch // reused by responseBuilder.collect
+}
+
+// longPoll is a fetch that waits for something to send.
+type longPoll struct {
+	respond  func(*protocol.FetchResponse)
+	maxBytes int
+	deadline time.Time
 }
 
 // report is one partition's entry in a follower's fetch.
@@ -159,6 +190,10 @@ type sessionPartition struct {
 	throttledUntil     time.Time // end of the current throttle delay
 	sentRound          isr.Round // of the last response; the follower's next fetch acknowledges it
 
+	catchingUp bool  // the fetch position was below the high watermark
+	logBytes   int64 // size of the log at the last read while catching up, or 0
+	growth     int64 // bytes that the next read may exceed catchUpLimit by
+
 	late       *commitlog.LateCall[readResult]   // a read that exceeded diskTimeout, or nil
 	lateUpdate *commitlog.LateCall[updateResult] // likewise for recording the fetch position
 }
@@ -168,17 +203,25 @@ func (s *session) startedBefore(m *protocol.FetchRequest) bool {
 	return cmp.Or(cmp.Compare(s.brokerEpoch, m.ReplicaState.ReplicaEpoch), cmp.Compare(s.id, m.SessionId)) < 0
 }
 
-// enqueueFetch queues the positions in a fetch and reports whether the fetch is new. A duplicate must not be served:
-// the follower would ignore the response and wait for those records forever.
-func (s *session) enqueueFetch(m *protocol.FetchRequest) bool {
+// enqueueFetch queues a fetch and its positions. It rejects a duplicate: the follower would ignore the response and
+// wait for those records forever.
+func (s *session) enqueueFetch(m *protocol.FetchRequest, respond func(*protocol.FetchResponse)) error {
 	next := &s.nextPoll
 	if m.MaxWaitMs == 0 {
 		next = &s.nextUpdate
 	}
 	s.mu.Lock()
-	if m.SessionEpoch < *next {
-		s.mu.Unlock()
-		return false
+	defer s.mu.Unlock()
+	switch {
+	case s.isClosed():
+		return protocol.ErrFetchSessionIdNotFound
+	case m.SessionEpoch < *next, m.MaxWaitMs != 0 && s.poll != nil:
+		return protocol.ErrInvalidFetchSessionEpoch
+	case m.MaxWaitMs != 0:
+		s.poll = &longPoll{
+			respond: respond, maxBytes: int(clampResponseBytes(m.MaxBytes)),
+			deadline: time.Now().Add(time.Duration(m.MaxWaitMs) * time.Millisecond),
+		}
 	}
 	*next = m.SessionEpoch + 1
 	for i := range m.Topics {
@@ -186,9 +229,7 @@ func (s *session) enqueueFetch(m *protocol.FetchRequest) bool {
 			s.pending = append(s.pending, reportOf(m, m.Topics[i].TopicId, &m.Topics[i].Partitions[j]))
 		}
 	}
-	s.mu.Unlock()
-	s.inbox.Mark()
-	return true
+	return nil
 }
 
 func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
@@ -211,15 +252,22 @@ func reportOf(m *protocol.FetchRequest, topic metadata.TopicID,
 	}
 }
 
-// close ends the session and releases a pending long poll.
+// close ends the session. It does not block; the session's goroutine cleans up.
 func (s *session) close() {
-	s.once.Do(func() { close(s.closed) })
-	s.owner <- struct{}{}
-	defer func() { <-s.owner }()
-	for _, sp := range s.partitions {
-		sp.detach()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.isClosed() {
+		close(s.closed)
 	}
-	s.partitions = nil
+}
+
+func (s *session) isClosed() bool {
+	select {
+	case <-s.closed:
+		return true
+	default:
+		return false
+	}
 }
 
 // dropLateCalls releases the records of a late read, once it has returned.
@@ -239,55 +287,142 @@ func (sp *sessionPartition) detach() {
 	}
 }
 
-// longPoll fills in resp once there is something to send or MaxWaitMs expires. It returns false if the session was
-// closed.
-func (s *session) longPoll(ctx context.Context, r *Replication, m *protocol.FetchRequest,
-	resp *protocol.FetchResponse,
-) bool {
-	select {
-	case s.owner <- struct{}{}:
-		defer func() { <-s.owner }()
-	case <-s.closed:
-		return false
-	case <-ctx.Done():
-		return true
-	}
-	if s.partitions == nil {
-		return false
-	}
-	b := &responseBuilder{Replication: r, session: s, out: resp, remainingBytes: int(clampResponseBytes(m.MaxBytes))}
-	deadline := time.NewTimer(time.Duration(m.MaxWaitMs) * time.Millisecond)
-	defer deadline.Stop()
+// remove forgets a partition. Its next fetch position adds it again.
+func (s *session) remove(sp *sessionPartition) {
+	sp.detach()
+	sp.awaitingResponse = false
+	delete(s.partitions, sp.key)
+}
+
+// run processes the session whenever a partition changes or the timer fires, until the session is closed.
+func (s *session) run() {
+	defer s.cleanUp()
 	for {
-		if b.collect(); len(resp.Responses) > 0 {
-			b.flushOffsetUpdates()
-			return true
-		}
-		var flush <-chan time.Time
-		if len(s.offsetUpdates) > 0 {
-			flush = time.After(offsetUpdateDelay)
-		}
 		select {
 		case <-s.watcher.C:
-		case <-flush:
-			b.flushOffsetUpdates()
-			return true
-		case <-deadline.C:
-			b.flushOffsetUpdates()
-			return true
+		case <-s.timer.C:
 		case <-s.closed:
-			return false
-		case <-ctx.Done():
-			return true
+			return
+		}
+		select {
+		case s.owner <- struct{}{}:
+			s.serveAndUnlock()
+		case <-s.closed:
+			return
 		}
 	}
 }
 
-// drainPending returns the positions received since the last call.
+// cleanUp fails the waiting long poll of a closed session and removes its watches.
+func (s *session) cleanUp() {
+	s.mu.Lock()
+	poll, served := s.poll, s.served
+	s.poll, s.pending = nil, nil
+	s.mu.Unlock()
+	if poll != nil {
+		poll.respond(errorResponse(protocol.ErrFetchSessionIdNotFound))
+	}
+	s.timer.Stop()
+	if !served { // otherwise a stalled disk would accumulate a goroutine per retry of the follower
+		return
+	}
+	s.owner <- struct{}{}
+	defer func() { <-s.owner }()
+	for _, sp := range s.partitions {
+		sp.detach()
+	}
+	s.watcher.Drain(nil)
+	s.partitions, s.offsetUpdates, s.reports, s.marked = nil, nil, nil, nil
+}
+
+// serveAndUnlock processes the session, releases owner, and then sends the response if there is one.
+func (s *session) serveAndUnlock() {
+	var poll *longPoll
+	var resp *protocol.FetchResponse
+	func() {
+		defer func() { <-s.owner }()
+		poll, resp = s.serveLocked()
+	}()
+	if resp != nil {
+		poll.respond(resp)
+	}
+}
+
+// serveLocked returns the waiting long poll and its response, or a nil response if there is nothing to send yet.
+func (s *session) serveLocked() (*longPoll, *protocol.FetchResponse) {
+	s.watcher.Mute()
+	poll, now := s.takePoll(), time.Now()
+	if poll == nil {
+		if now.Sub(s.lastResponse) >= sessionIdleTimeout {
+			s.close()
+		}
+		s.wakeBy(now, s.lastResponse.Add(sessionIdleTimeout))
+		return nil, nil
+	}
+	if s.responded {
+		s.catchUp.recordRoundTrip(now.Sub(s.lastResponse))
+	}
+	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: s.catchUp.bytes(now, poll.maxBytes), now: now}
+	b.collect()
+	due := poll.deadline
+	if len(s.offsetUpdates) > 0 && s.offsetsDue.Before(due) {
+		due = s.offsetsDue
+	}
+	if len(b.topics) > 0 || !now.Before(due) {
+		// A busy partition's high watermark travels with its own records, so recent updates can wait.
+		if len(b.topics) == 0 || s.offsetsDue.Sub(now) <= lazyUpdateDelay/2 {
+			b.flushOffsetUpdates()
+		}
+		s.lastResponse, s.responded = now, true
+		s.wakeBy(now, now.Add(sessionIdleTimeout))
+		resp := protocol.NewFetchResponse()
+		resp.Responses = b.topics
+		return poll, resp
+	}
+	if !s.returnPoll(poll) {
+		return poll, errorResponse(protocol.ErrFetchSessionIdNotFound)
+	}
+	s.wakeBy(now, due)
+	s.watcher.Unmute()
+	return nil, nil
+}
+
+// wakeBy makes the timer fire no later than due. A timer that fires earlier is left alone, because setting it for
+// every fetch costs more than an occasional early wakeup.
+func (s *session) wakeBy(now, due time.Time) {
+	if !s.timerDue.After(now) || due.Before(s.timerDue) {
+		s.timerDue = due
+		s.timer.Reset(time.Until(due))
+	}
+}
+
+// takePoll removes and returns the waiting long poll. It returns nil if there is none or the session is closed.
+func (s *session) takePoll() *longPoll {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	poll := s.poll
+	if poll == nil || s.isClosed() {
+		return nil
+	}
+	s.poll, s.served = nil, true
+	return poll
+}
+
+// returnPoll undoes takePoll. It reports false if the session was closed or another long poll arrived meanwhile.
+func (s *session) returnPoll(poll *longPoll) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.poll != nil || s.isClosed() {
+		return false
+	}
+	s.poll = poll
+	return true
+}
+
+// drainPending returns the positions received since the last call. The result is valid until the next call.
 func (s *session) drainPending() []report {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	pending := s.pending
-	s.pending = nil
-	return pending
+	s.pending, s.reports = s.reports[:0], s.pending
+	return s.reports
 }

@@ -29,7 +29,7 @@ func (t *Throttles) SetReassignmentRate(rate int64) {
 // reassignmentChunk returns the most bytes to read at once for a replica that is being added: 2.5 ms at the rate limit,
 // and at least 128 KiB. The other partitions of the same follower wait while it receives and appends them.
 func (t *Throttles) reassignmentChunk() int {
-	return int(min(max(t.reassignmentRate.Load()/400, 128<<10), math.MaxInt32))
+	return int(min(max(t.reassignmentRate.Load()/400, minCatchUpBytes), math.MaxInt32))
 }
 
 // sent returns the limit for bytes sent under a throttle, or nil for replica.NoThrottle.

@@ -113,6 +113,26 @@ type handlers map[protocol.Key]rpc.Handler
 
 func (h handlers) Handle(key protocol.Key, f rpc.Handler) { h[key] = f }
 
+// HandleFetch adapts f to a handler that waits for the response.
+func (h handlers) HandleFetch(f rpc.FetchHandler) {
+	h[protocol.Fetch] = func(ctx context.Context, from metadata.BrokerID, m protocol.Message) (protocol.Message, error) {
+		response := make(chan *protocol.FetchResponse, 1)
+		f(from, m.(*protocol.FetchRequest), func(r *protocol.FetchResponse) {
+			select {
+			case response <- r:
+			default:
+				panic("second response to a fetch")
+			}
+		})
+		select {
+		case r := <-response:
+			return r, nil
+		case <-ctx.Done():
+			return nil, protocol.ErrRequestTimedOut
+		}
+	}
+}
+
 func (w *testCluster) newID() (id protocol.UUID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -339,6 +359,18 @@ func (b *broker) Call(ctx context.Context, to metadata.BrokerID, m protocol.Mess
 		return b.lost(ctx)
 	}
 	return rpc.Response{Message: resp, Applied: store.Applied()}, err
+}
+
+// Fetch implements rpc.Fetcher.
+func (b *broker) Fetch(ctx context.Context, to metadata.BrokerID, m *protocol.FetchRequest, next rpc.NextFetch) error {
+	for m != nil {
+		response, err := b.Call(ctx, to, m)
+		if err != nil {
+			return err
+		}
+		m = next(response.Message.(*protocol.FetchResponse), nil)
+	}
+	return nil
 }
 
 // roundTripEncoding encodes and decodes a response, as a connection would.

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"net"
 	"os"
@@ -51,20 +52,48 @@ func (w *bufferedConn) flush() error {
 	return err
 }
 
-// flushLocked writes the buffered bytes. It times out only if none is accepted for stallTimeout.
+// flushLocked writes the buffered bytes.
 func (w *bufferedConn) flushLocked() error {
-	b := w.out.Bytes()[:w.n]
+	b := net.Buffers{w.out.Bytes()[:w.n]}
+	if w.n == 0 {
+		return nil
+	}
 	w.n = 0
+	return w.writeBuffers(b)
+}
+
+// writeBuffers writes to the socket. It times out only if no byte is accepted for stallTimeout.
+func (w *bufferedConn) writeBuffers(b net.Buffers) error {
 	for len(b) > 0 {
-		_ = w.SetWriteDeadline(time.Now().Add(stallTimeout)) // Write reports a closed connection
-		n, err := w.Conn.Write(b)
-		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
+		_ = w.SetWriteDeadline(time.Now().Add(stallTimeout)) // WriteTo reports a closed connection
+		if n, err := b.WriteTo(w.Conn); err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
 			return err
 		}
-		b = b[n:]
 	}
 	return nil
 }
+
+// writeRanges writes an unencrypted frame. Ranges in memory are not copied.
+func (w *bufferedConn) writeRanges(ctx context.Context, ranges []protocol.Range) error {
+	pending := make(net.Buffers, 0, len(ranges))
+	flushWith := writerFunc(func(chunk []byte) (int, error) {
+		err := w.writeBuffers(append(pending, chunk))
+		pending = pending[:0]
+		return len(chunk), err
+	})
+	for i := range ranges {
+		if r := &ranges[i]; r.File == nil {
+			pending = append(pending, r.Bytes)
+		} else if err := sendRange(ctx, flushWith, r); err != nil {
+			return err
+		}
+	}
+	return w.writeBuffers(pending)
+}
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 func (w *bufferedConn) Write(b []byte) (int, error) {
 	w.mu.Lock()

@@ -28,20 +28,13 @@ func (o *outgoing) roundTrip(ctx context.Context, to metadata.BrokerID,
 	if err := o.acquireSlot(ctx, c); err != nil {
 		return Response{}, err
 	}
-	id, err := o.add(c)
-	if err != nil {
-		return Response{}, err
-	}
 	timeout := o.transport.limits.CallTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		timeout = max(time.Until(deadline), time.Millisecond)
 	}
-	c.out = newFrame()
-	o.transport.header(key, version, id, to, timeout).Encode(c.out)
-	request.Encode(c.out, version)
-	if size := c.out.Size(); size > int64(o.transport.limits.FrameBytes) {
-		o.cancelUnsent(c, id)
-		return Response{}, fmt.Errorf("request of %d bytes: %w", size, protocol.ErrMessageTooLarge)
+	id, err := o.prepare(c, to, request, version, timeout)
+	if err != nil {
+		return Response{}, err
 	}
 	frame, err := o.exchange(ctx, c, id)
 	if err != nil {
@@ -50,6 +43,24 @@ func (o *outgoing) roundTrip(ctx context.Context, to metadata.BrokerID,
 	response, err := decodeResponse(frame.Bytes(), key, version)
 	response.Frame = frame
 	return response, err
+}
+
+// prepare registers a pending call, encodes its request and returns its correlation ID.
+func (o *outgoing) prepare(c *call, to metadata.BrokerID, request protocol.Message, version int16,
+	timeout time.Duration,
+) (int32, error) {
+	id, err := o.add(c)
+	if err != nil {
+		return 0, err
+	}
+	c.out = newFrame()
+	o.transport.header(request.Key(), version, id, to, timeout).Encode(c.out)
+	request.Encode(c.out, version)
+	if size := c.out.Size(); size > int64(o.transport.limits.FrameBytes) {
+		o.cancelUnsent(c, id)
+		return 0, fmt.Errorf("request of %d bytes: %w", size, protocol.ErrMessageTooLarge)
+	}
+	return id, nil
 }
 
 // acquireSlot waits for an in-flight slot, unless the call is urgent.

@@ -411,25 +411,3 @@ func TestProbe(t *testing.T) {
 		}
 	})
 }
-
-// TestBulkCalls checks that bulk calls use their own connection, so that heartbeats do not queue behind records.
-func TestBulkCalls(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *testNetwork) {
-		slow := newGate()
-		ps.handlers[protocol.JoinGroup] = slow.handle
-		limit := func(opt *rpc.Options) { opt.Limits.Requests = 1 }
-		one, _ := ps.start(1, "secret", limit), ps.start(2, "secret", limit)
-		var calls sync.WaitGroup
-		calls.Go(func() {
-			if _, err := one.Bulk().Call(t.Context(), 2, &protocol.JoinGroupRequest{}); err != nil {
-				t.Error(err)
-			}
-		})
-		<-slow.begun
-		if err := checkCall(t, one, 2, 1); err != nil {
-			t.Errorf("call concurrent with a large call: %v", err)
-		}
-		close(slow.open)
-		calls.Wait()
-	})
-}

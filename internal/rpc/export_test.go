@@ -1,10 +1,24 @@
 package rpc
 
-import "github.com/travisjeffery/jocko/internal/protocol"
+import (
+	"context"
+
+	"github.com/travisjeffery/jocko/internal/metadata"
+	"github.com/travisjeffery/jocko/internal/protocol"
+)
 
 // LimitVersion caps the supported version of an API, to simulate an older release.
 func (p *Transport) LimitVersion(key protocol.Key, maxVersion int16) {
 	s := p.handlers[key]
 	s.max = maxVersion
 	p.handlers[key] = s
+}
+
+// CallOnFetchConnection is Call on the connection that Fetch uses.
+func (p *Transport) CallOnFetchConnection(ctx context.Context, to metadata.BrokerID, request protocol.Message) (Response, error) {
+	l, err := p.linkToNode(to, true)
+	if err != nil {
+		return Response{}, err
+	}
+	return p.callLink(ctx, l, to, request)
 }

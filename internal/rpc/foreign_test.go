@@ -28,7 +28,10 @@ func TestCallFromAnotherClusterIsRejected(t *testing.T) {
 				}
 				n.store.Load(img, 1)
 			}
-			_, err := one.Bulk().Call(t.Context(), 2, heartbeat(1))
+			_, err := one.Call(t.Context(), 2, heartbeat(1))
+			if fetchErr := fetchOnce(t.Context(), one, 2); errors.Is(fetchErr, rpc.ErrUnreachable) != c.rejected {
+				t.Errorf("%+v, fetch: %v", c, fetchErr)
+			}
 			if c.rejected && !errors.Is(err, rpc.ErrUnreachable) || !c.rejected && err != nil {
 				t.Errorf("%+v: %v", c, err)
 			}

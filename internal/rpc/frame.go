@@ -2,22 +2,23 @@ package rpc
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 )
 
 const (
-	minFrame        = 8        // size of the shortest header
-	initialReadSize = 1 << 20  // bytes allocated for a request before any of it arrives
-	sendChunkSize   = 64 << 10 // bytes read from a file at a time
-	maxRecord       = 16 << 10 // maximum TLS record payload
+	minFrame        = 8             // size of the shortest header
+	initialReadSize = 1 << 20       // bytes allocated for a request before any of it arrives
+	sendChunkSize   = 128 << 10     // bytes read from a file at a time
+	maxRecord       = 16 << 10      // maximum TLS record payload
+	minUncopied     = maxRecord / 4 // smallest range of a large frame that is not combined with its neighbors
 
 	// maxFetchFrame replaces Limits.FrameBytes for Fetch responses. The request bounds their size, except
 	// that the first batch is always returned whole (KIP-74), whatever limits applied when it was written.
@@ -60,28 +61,40 @@ func newFrame() *protocol.Encoder {
 	return e
 }
 
+// frameConn is an authenticated connection that carries RPC frames.
+type frameConn struct {
+	net.Conn // a *tls.Conn, or socket if the connection is unencrypted
+	socket   *bufferedConn
+}
+
+// unencrypted reports whether frames bypass TLS.
+func (c *frameConn) unencrypted() bool { return c.Conn == net.Conn(c.socket) }
+
 // send writes a frame created by newFrame and releases its encoder. After an error the connection is unusable.
-func send(ctx context.Context, conn *tls.Conn, e *protocol.Encoder) error {
+func (c *frameConn) send(ctx context.Context, e *protocol.Encoder) error {
 	defer e.Put()
 	size := e.Size() - 4
 	e.PatchInt32(0, int32(size))
-	_ = conn.SetWriteDeadline(time.Now().Add(stallTimeout)) // Write reports a closed connection
+	_ = c.SetWriteDeadline(time.Now().Add(stallTimeout)) // Write reports a closed connection
 	ranges := e.Ranges()
 	defer protocol.Records(ranges).Unpin()
-	if size < maxRecord {
-		return sendRanges(ctx, conn, ranges)
+	switch {
+	case size < maxRecord:
+		return sendRanges(ctx, c.Conn, ranges, maxRecord)
+	case c.unencrypted():
+		return c.socket.writeRanges(ctx, ranges)
 	}
-	w := conn.NetConn().(*bufferedConn)
-	w.bufferWrites()
-	err := sendRanges(ctx, conn, ranges)
-	return errors.Join(err, w.flush())
+	c.socket.bufferWrites()
+	err := sendRanges(ctx, c.Conn, ranges, minUncopied)
+	return errors.Join(err, c.socket.flush())
 }
 
-func sendRanges(ctx context.Context, conn *tls.Conn, ranges []protocol.Range) error {
+// sendRanges writes ranges to w, combining those below threshold bytes.
+func sendRanges(ctx context.Context, w io.Writer, ranges []protocol.Range, threshold int) error {
 	if len(ranges) == 1 {
-		return sendRange(ctx, conn, &ranges[0])
+		return sendRange(ctx, w, &ranges[0])
 	}
-	g := coalescingWriter{w: conn, frame: protocol.GetFrame(sendChunkSize)}
+	g := coalescingWriter{w: w, frame: protocol.GetFrame(maxRecord), threshold: threshold}
 	defer g.frame.Release()
 	for i := range ranges {
 		if err := sendRange(ctx, &g, &ranges[i]); err != nil {
@@ -93,9 +106,10 @@ func sendRanges(ctx context.Context, conn *tls.Conn, ranges []protocol.Range) er
 
 // coalescingWriter combines small writes, each of which would cost a system call and TLS record overhead.
 type coalescingWriter struct {
-	w     io.Writer
-	frame *protocol.Frame
-	n     int // bytes buffered in frame
+	w         io.Writer
+	frame     *protocol.Frame
+	n         int // bytes buffered in frame
+	threshold int // writes of this size are passed through; at most the size of frame
 }
 
 func (g *coalescingWriter) Write(b []byte) (int, error) {
@@ -104,7 +118,7 @@ func (g *coalescingWriter) Write(b []byte) (int, error) {
 			return 0, err
 		}
 	}
-	if len(b) >= len(g.frame.Bytes())/2 {
+	if len(b) >= g.threshold {
 		if err := g.flush(); err != nil {
 			return 0, err
 		}
@@ -128,7 +142,9 @@ func sendRange(ctx context.Context, w io.Writer, r *protocol.Range) error {
 		_, err := w.Write(r.Bytes)
 		return err
 	}
-	chunk := make([]byte, min(r.Len, sendChunkSize))
+	buf := protocol.GetFrame(int(min(r.Len, sendChunkSize)))
+	defer buf.Release()
+	chunk := buf.Bytes()
 	for at := int64(0); at < r.Len; at += int64(len(chunk)) {
 		chunk = chunk[:min(r.Len-at, sendChunkSize)]
 		if err := readFile(ctx, r, chunk, at); err != nil {

@@ -55,7 +55,7 @@ func TestLargeFrame(t *testing.T) {
 func TestCoalescingWriter(t *testing.T) {
 	var out bytes.Buffer
 	writes := 0
-	g := coalescingWriter{frame: protocol.GetFrame(sendChunkSize), w: writerFunc(func(b []byte) (int, error) {
+	g := coalescingWriter{frame: protocol.GetFrame(sendChunkSize), threshold: sendChunkSize / 2, w: writerFunc(func(b []byte) (int, error) {
 		writes++
 		return out.Write(b)
 	})}
@@ -75,7 +75,3 @@ func TestCoalescingWriter(t *testing.T) {
 		t.Errorf("%d writes", writes)
 	}
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(b []byte) (int, error) { return f(b) }

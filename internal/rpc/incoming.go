@@ -27,7 +27,7 @@ const (
 // incoming is the server side of an RPC connection. Responses are sent in completion order.
 type incoming struct {
 	transport *Transport
-	conn      *tls.Conn
+	conn      *frameConn
 	ctx       context.Context // ends with the connection
 	slots     chan struct{}   // one per in-flight request
 	writeLock chan struct{}   // serializes responses
@@ -38,19 +38,46 @@ type incoming struct {
 func (p *Transport) serve(conn *tls.Conn) {
 	ctx, cancel := context.WithCancel(p.base)
 	in := &incoming{
-		transport: p, conn: conn, ctx: ctx,
+		transport: p, conn: &frameConn{conn, conn.NetConn().(*bufferedConn)}, ctx: ctx,
 		slots:     make(chan struct{}, p.limits.Requests+urgentRequests),
 		writeLock: make(chan struct{}, 1),
 	}
 	in.from.Store(int32(metadata.Unknown))
-	conn.NetConn().(*bufferedConn).enableReadBuffer()
 	var requests sync.WaitGroup
-	err := in.read(&requests)
+	var err error
+	if conn.ConnectionState().NegotiatedProtocol == unencryptedProtocol {
+		err = in.stopEncrypting()
+	}
+	if err == nil {
+		err = in.read(&requests)
+	}
 	cancel()
 	_ = conn.NetConn().Close() // also aborts a response being written
 	requests.Wait()
 	in.logIfMalformed(err)
 	p.notifyLost(metadata.BrokerID(in.from.Load()))
+}
+
+// stopEncrypting serves the first request, which is ApiVersions, and then bypasses TLS. The peer waits for the
+// response, so TLS has not read ahead.
+func (in *incoming) stopEncrypting() error {
+	r, err := in.next()
+	if err != nil {
+		return err
+	}
+	defer in.release(r)
+	if r.Key != protocol.ApiVersions {
+		return protocol.Malformed("first request is not ApiVersions")
+	}
+	err = in.handleRequest(r)
+	in.conn.Conn = in.conn.socket
+	return err
+}
+
+// abort closes the connection after an error, which unblocks read.
+func (in *incoming) abort(err error) {
+	in.logIfMalformed(err)
+	_ = in.conn.socket.Close()
 }
 
 // logIfMalformed logs protocol errors, which indicate a bug in one of the two nodes.
@@ -62,81 +89,106 @@ func (in *incoming) logIfMalformed(err error) {
 	}
 }
 
+// request is a request whose header has been decoded.
+type request struct {
+	protocol.CallHeader
+	from      metadata.BrokerID // metadata.Unknown if the caller has no ID yet
+	body      *protocol.Decoder
+	claim     int64 // bytes of Limits.InFlightBytes that it holds
+	wrongNode error // why it is meant for another node, or nil
+}
+
+// read serves Fetch requests itself, and every other request on a new goroutine.
 func (in *incoming) read(requests *sync.WaitGroup) error {
 	for {
-		frame, release, err := in.next()
+		r, err := in.next()
 		if err != nil {
 			return err
+		}
+		if r.Key == protocol.Fetch && in.transport.handleFetch != nil {
+			err = in.serveFetch(r)
+			if in.release(r); err != nil {
+				return err
+			}
+			continue
 		}
 		select {
 		case in.slots <- struct{}{}:
 		case <-in.ctx.Done():
-			release()
+			in.release(r)
 			return context.Cause(in.ctx)
 		}
 		requests.Go(func() {
 			defer func() {
-				release()
+				in.release(r)
 				<-in.slots
 			}()
-			if err := in.handleRequest(frame); err != nil {
-				in.logIfMalformed(err)
-				_ = in.conn.NetConn().Close() // unblocks read
+			if err := in.handleRequest(r); err != nil {
+				in.abort(err)
 			}
 		})
 	}
 }
 
-// next reads a request. release returns its share of the memory budget.
-func (in *incoming) next() (frame []byte, release func(), err error) {
+// next reads a request and decodes its header. The caller must release it.
+func (in *incoming) next() (*request, error) {
 	p := in.transport
 	n, err := readSize(in.conn, p.limits.FrameBytes)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	release = func() {}
+	r := &request{from: metadata.Unknown}
 	if n > smallRequest {
 		claim := min(int64(n), p.limits.InFlightBytes)
 		if err = p.memory.Acquire(in.ctx, claim); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
+		r.claim = claim
 		p.stats.InFlightBytes.Add(claim)
-		release = func() {
-			p.stats.InFlightBytes.Add(-claim)
-			p.memory.Release(claim)
-		}
 	}
-	if frame, err = readBody(stallReader{in.conn}, n); err != nil {
-		release()
-		return nil, nil, err
+	frame, err := readBody(stallReader{in.conn}, n)
+	if err == nil {
+		_ = in.conn.SetReadDeadline(time.Time{})
+		err = in.decodeHeader(r, frame)
 	}
-	_ = in.conn.SetReadDeadline(time.Time{})
-	return frame, release, nil
+	if err != nil {
+		in.release(r)
+		return nil, err
+	}
+	return r, nil
+}
+
+// release returns a request's share of the memory budget.
+func (in *incoming) release(r *request) {
+	r.body = nil
+	if r.claim > 0 {
+		in.transport.stats.InFlightBytes.Add(-r.claim)
+		in.transport.memory.Release(r.claim)
+	}
+}
+
+// decodeHeader fills in r from its frame. An error closes the connection.
+func (in *incoming) decodeHeader(r *request, frame []byte) error {
+	clusterID := in.transport.opt.Store.Image().ClusterID()
+	r.body, r.Cluster = protocol.NewDecoder(frame), clusterID
+	if err := r.Decode(r.body); err != nil {
+		return err
+	}
+	if in.conn.unencrypted() && r.Key != protocol.Fetch && r.Key != protocol.ApiVersions {
+		return protocol.Malformed(fmt.Sprintf("%v request on an unencrypted connection", r.Key))
+	}
+	if id, err := strconv.ParseInt(r.From, 10, 32); err == nil {
+		r.from = metadata.BrokerID(id)
+		in.from.Store(int32(id))
+	}
+	r.wrongNode = in.checkDestination(&r.CallHeader, clusterID)
+	return nil
 }
 
 // handleRequest processes a request and sends the response. An error closes the connection.
-func (in *incoming) handleRequest(frame []byte) error {
-	d := protocol.NewDecoder(frame)
-	clusterID := in.transport.opt.Store.Image().ClusterID()
-	h := protocol.CallHeader{Cluster: clusterID}
-	if err := h.Decode(d); err != nil {
-		return err
-	}
-	from := metadata.Unknown
-	if id, err := strconv.ParseInt(h.From, 10, 32); err == nil {
-		from = metadata.BrokerID(id)
-		in.from.Store(int32(id))
-	}
-	head := protocol.CallResponseHeader{CorrelationID: h.CorrelationID}
-	var resp protocol.Message
-	err := in.checkDestination(&h, clusterID)
-	if err != nil {
-		head.WrongNode = true
-	} else {
-		resp, err = in.dispatch(&h, from, d)
-	}
-	head.Applied = in.transport.opt.Store.Applied()
-	return in.respond(in.encode(head, &h, resp, err))
+func (in *incoming) handleRequest(r *request) error {
+	resp, err := in.dispatch(r)
+	return in.respond(r, resp, err)
 }
 
 // checkDestination rejects a call meant for another node. Node IDs are unique only within a cluster, so the cluster
@@ -154,29 +206,38 @@ func (in *incoming) checkDestination(h *protocol.CallHeader, clusterID string) e
 	return nil
 }
 
-// dispatch decodes a request and calls its handler.
-func (in *incoming) dispatch(h *protocol.CallHeader, from metadata.BrokerID,
-	d *protocol.Decoder,
-) (protocol.Message, error) {
-	p := in.transport
-	if h.Key == protocol.ApiVersions {
-		return p.apiVersions(), nil
+// decode returns the body of a request, or the error to respond with.
+func (in *incoming) decode(r *request) (protocol.Message, error) {
+	if r.wrongNode != nil {
+		return nil, r.wrongNode
 	}
-	s, found := p.handlers[h.Key]
-	if !found || h.Version < s.min || h.Version > s.max {
+	if s, found := in.transport.handlers[r.Key]; !found || r.Version < s.min || r.Version > s.max {
 		return nil, protocol.ErrUnsupportedVersion
 	}
-	request := h.Key.NewRequest()
-	if err := request.Decode(d, h.Version); err != nil {
+	m := r.Key.NewRequest()
+	if err := m.Decode(r.body, r.Version); err != nil {
 		return nil, protocol.Reject(protocol.ErrInvalidRequest, err.Error())
 	}
+	return m, nil
+}
+
+// dispatch decodes a request and calls its handler.
+func (in *incoming) dispatch(r *request) (protocol.Message, error) {
+	p := in.transport
+	if r.Key == protocol.ApiVersions && r.wrongNode == nil {
+		return p.apiVersions(), nil
+	}
+	m, err := in.decode(r)
+	if err != nil {
+		return nil, err
+	}
 	timeout := p.limits.CallTimeout
-	if h.TimeoutMs > 0 {
-		timeout = min(timeout, time.Duration(h.TimeoutMs)*time.Millisecond)
+	if r.TimeoutMs > 0 {
+		timeout = min(timeout, time.Duration(r.TimeoutMs)*time.Millisecond)
 	}
 	ctx, cancel := context.WithTimeout(in.ctx, timeout)
 	defer cancel()
-	return p.handle(ctx, s.handle, from, request)
+	return p.handle(ctx, p.handlers[r.Key].handle, r.from, m)
 }
 
 // encode returns the response frame.
@@ -222,12 +283,15 @@ func (in *incoming) encodeResponse(e *protocol.Encoder, head *protocol.CallRespo
 	return nil
 }
 
-// respond sends a response, one at a time per connection.
-func (in *incoming) respond(e *protocol.Encoder) error {
+// respond sends resp, or err if it is not nil. Responses are sent one at a time per connection.
+func (in *incoming) respond(r *request, resp protocol.Message, err error) error {
+	e := in.encode(protocol.CallResponseHeader{
+		CorrelationID: r.CorrelationID, WrongNode: r.wrongNode != nil, Applied: in.transport.opt.Store.Applied(),
+	}, &r.CallHeader, resp, err)
 	select {
 	case in.writeLock <- struct{}{}:
 		defer func() { <-in.writeLock }()
-		return send(in.ctx, in.conn, e)
+		return in.conn.send(in.ctx, e)
 	case <-in.ctx.Done():
 		e.Put()
 		return context.Cause(in.ctx)

@@ -23,7 +23,7 @@ const unknownPeerIdleIntervals = 60
 // route identifies one of the two RPC connections to an address.
 type route struct {
 	address string
-	bulk    bool // the connection for record traffic
+	bulk    bool // the connection for Fetch requests
 }
 
 // link manages the connection for one route, which is dialed on demand and shared by all callers. A failed dial
@@ -209,28 +209,31 @@ func (l *link) clearConn(o *outgoing) {
 func (p *Transport) callLink(ctx context.Context, l *link, to metadata.BrokerID,
 	request protocol.Message,
 ) (Response, error) {
-	tracker, _ := ctx.Value(progressKey{}).(*progress)
-	if tracker == nil {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, p.limits.CallTimeout)
-		defer cancel()
-	}
-	p.stats.Calls.Inc()
-	p.stats.InFlight.Add(1)
-	defer p.stats.InFlight.Add(-1)
+	ctx, cancel := context.WithTimeout(ctx, p.limits.CallTimeout)
+	defer cancel()
+	p.beginCall()
 	conn, err := l.get(ctx)
 	var response Response
 	if err == nil {
-		if tracker != nil {
-			tracker.conn.Store(conn)
-		}
 		response, err = conn.roundTrip(ctx, to, request)
 	}
+	p.endCall(err)
+	return response, err
+}
+
+// beginCall counts a call in the metrics.
+func (p *Transport) beginCall() {
+	p.stats.Calls.Inc()
+	p.stats.InFlight.Add(1)
+}
+
+// endCall counts a call's result in the metrics.
+func (p *Transport) endCall(err error) {
+	p.stats.InFlight.Add(-1)
 	switch {
 	case errors.Is(err, ErrUnreachable):
 		p.stats.Unreachable.Inc()
 	case errors.Is(err, errNoResponse):
 		p.stats.NoResponse.Inc()
 	}
-	return response, err
 }

@@ -77,29 +77,27 @@ func TestRecordsFromFiles(t *testing.T) {
 	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		want := bytes.Repeat([]byte("0123456789abcdef!"), 30000)
 		f := &file{slots: make(chan struct{}, 1)}
-		late := false
+		late, callerGone := false, make(chan struct{})
 		f.Reset(want)
 		length := int64(len(want) - 10)
-		ps.handlers[protocol.Fetch] = func(ctx context.Context, _ metadata.BrokerID,
-			_ protocol.Message,
-		) (protocol.Message, error) {
+		ps.fetch = func(from metadata.BrokerID, m *protocol.FetchRequest, respond func(*protocol.FetchResponse)) {
+			handle := respondWith(protocol.Records{{File: f, Pos: 5, Len: length, Pin: f}})
 			if late {
-				<-ctx.Done()
+				go func() {
+					<-callerGone
+					handle(from, m, respond)
+				}()
+				return
 			}
-			return &protocol.FetchResponse{Responses: []protocol.FetchResponseFetchableTopicResponse{{
-				Partitions: []protocol.FetchResponsePartitionData{{
-					Records: protocol.Records{{File: f, Pos: 5, Len: length, Pin: f}},
-				}},
-			}}}, nil
+			handle(from, m, respond)
 		}
 		one, two := ps.start(1, "secret"), ps.start(2, "secret")
-		fetch := func() ([]byte, error) {
-			reply, err := two.Call(t.Context(), 1, &protocol.FetchRequest{})
-			if err != nil {
-				return nil, err
-			}
-			r := reply.Message.(*protocol.FetchResponse).Responses[0].Partitions[0].Records
-			return r[0].Bytes, nil
+		fetch := func() (records []byte, err error) {
+			err = two.Fetch(t.Context(), 1, &protocol.FetchRequest{}, func(r *protocol.FetchResponse, _ *protocol.Frame) *protocol.FetchRequest {
+				records = bytes.Clone(r.Responses[0].Partitions[0].Records[0].Bytes)
+				return nil
+			})
+			return records, err
 		}
 		if got, err := fetch(); err != nil || !bytes.Equal(got, want[5:len(want)-5]) {
 			t.Errorf("%d bytes, %v", len(got), err)
@@ -110,10 +108,12 @@ func TestRecordsFromFiles(t *testing.T) {
 		}
 		late = true
 		three := ps.start(3, "secret")
-		go three.Call(t.Context(), 1, &protocol.FetchRequest{})
+		go fetchOnce(t.Context(), three, 1)
 		synctest.Wait()
 		three.host.Kill() // before it receives the response
 		three.stopDead()
+		synctest.Wait()
+		close(callerGone)
 		synctest.Wait()
 		late, length = false, 100
 		f.slots <- struct{}{} // the disk hangs

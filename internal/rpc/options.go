@@ -24,6 +24,9 @@ type Options struct {
 	Logger     *slog.Logger
 	Metrics    *metrics.RPC
 	Limits     Limits
+	// UnencryptedFetch lets Fetch requests and responses bypass TLS once the connection is authenticated. It applies
+	// only between two nodes that both set it.
+	UnencryptedFetch bool
 }
 
 // Limits bounds the resources that peers, authenticated or not, can use. A zero field means the default.

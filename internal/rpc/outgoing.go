@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -31,16 +30,18 @@ var errIdle = errors.New("idle connection closed")
 // outgoing is the client side of an RPC connection.
 type outgoing struct {
 	transport *Transport
-	conn      *tls.Conn
+	conn      *frameConn
 	versions  versions      // API versions that the peer supports
 	slots     chan struct{} // one per pending call, except urgent ones
 	queue     chan *call    // to be sent
+	writeLock chan struct{} // serializes requests
 	done      chan struct{} // closed when the connection has ended
 	link      *link
 	reads     atomic.Uint64 // number of reads that returned data
 
 	opened       time.Time
-	lastTransfer atomic.Int64 // when part of a large response last arrived, in nanoseconds since opened
+	lastTransfer atomic.Int64 // when part of a large response last arrived or a Fetch response was delivered; see now
+	delivering   atomic.Bool  // the reader is processing a Fetch response, so silence says nothing about the peer
 
 	mu      sync.Mutex
 	pending map[int32]*call // by correlation id; nil when the connection has ended
@@ -53,7 +54,8 @@ type call struct {
 	out      *protocol.Encoder // owned by the sender once state is sent
 	state    atomic.Int32
 	urgent   bool
-	response chan *protocol.Frame // capacity 1
+	response chan *protocol.Frame // capacity 1; nil if loop is set
+	loop     *fetchLoop
 }
 
 // The states of a call.
@@ -66,19 +68,24 @@ const (
 // open dials the link's address and negotiates API versions.
 func (l *link) open() (*outgoing, error) {
 	p := l.transport
-	conn, versions, err := p.connectCalls(p.base, l.route.address)
+	conn, versions, err := p.connectCalls(p.base, l.route)
 	if err != nil {
 		return nil, err
 	}
-	conn.NetConn().(*bufferedConn).enableReadBuffer()
+	if l.route.bulk {
+		conn.socket.enableReadBuffer()
+	}
 	return &outgoing{
 		transport: p, link: l, conn: conn, versions: versions, opened: time.Now(),
 		pending: make(map[int32]*call),
 		slots:   make(chan struct{}, p.limits.Requests),
 		queue:   make(chan *call, p.limits.Requests+urgentRequests),
-		done:    make(chan struct{}),
+		done:    make(chan struct{}), writeLock: make(chan struct{}, 1),
 	}, nil
 }
+
+// now returns the nanoseconds since the connection was opened.
+func (o *outgoing) now() int64 { return int64(time.Since(o.opened)) }
 
 // run serves the connection until it closes, and returns the cause.
 func (o *outgoing) run() error {
@@ -90,7 +97,7 @@ func (o *outgoing) run() error {
 	})
 	o.closeWithError(o.read())
 	sender.Wait()
-	o.transport.closeDialed(o.conn)
+	o.transport.closeDialed(o.conn.socket)
 	return o.err
 }
 
@@ -106,7 +113,7 @@ func (o *outgoing) closeWithError(err error) {
 	}
 	o.mu.Unlock()
 	if first {
-		_ = o.conn.NetConn().Close()
+		_ = o.conn.socket.Close()
 	}
 }
 
@@ -138,10 +145,16 @@ func (o *outgoing) read() error {
 			return fmt.Errorf("read frame body: %w", err)
 		}
 		id := int32(binary.BigEndian.Uint32(frame.Bytes()))
-		if c := o.removePending(id); c != nil {
-			c.response <- frame
-		} else {
+		switch c := o.removePending(id); {
+		case c == nil:
 			frame.Release() // keepalive response
+		case c.loop != nil:
+			o.delivering.Store(true)
+			c.loop.deliver(frame)
+			o.lastTransfer.Store(o.now())
+			o.delivering.Store(false)
+		default:
+			c.response <- frame
 		}
 	}
 }
@@ -169,7 +182,7 @@ func (o *outgoing) send() error {
 			if !c.state.CompareAndSwap(queued, sent) {
 				continue
 			}
-			if err := send(o.transport.base, o.conn, c.out); err != nil {
+			if err := o.write(c.out); err != nil {
 				return err
 			}
 		case <-tick.C:
@@ -180,6 +193,34 @@ func (o *outgoing) send() error {
 		case <-o.done:
 			return nil
 		}
+	}
+}
+
+// write sends a frame and releases its encoder.
+func (o *outgoing) write(e *protocol.Encoder) error {
+	o.writeLock <- struct{}{}
+	defer func() { <-o.writeLock }()
+	return o.conn.send(o.transport.base, e)
+}
+
+// sendOrQueue writes a small call directly if the connection is free, and otherwise leaves it to the sender. The
+// reader must not write a large one: the peer may be blocked in a write of its own. An error closes the connection.
+func (o *outgoing) sendOrQueue(c *call) {
+	if c.out.Size() < maxRecord {
+		select {
+		case o.writeLock <- struct{}{}:
+			c.state.Store(sent)
+			err := o.conn.send(o.transport.base, c.out)
+			if <-o.writeLock; err != nil {
+				o.closeWithError(err)
+			}
+			return
+		default:
+		}
+	}
+	select {
+	case o.queue <- c:
+	case <-o.done:
 	}
 }
 
@@ -200,7 +241,7 @@ func (o *outgoing) checkKeepalive(w *keepaliveState) error {
 			return errIdle
 		}
 		return nil
-	case reads != w.reads:
+	case reads != w.reads || o.delivering.Load():
 		w.idle, w.silent, w.reads = 0, 0, reads
 		return nil
 	}
@@ -208,7 +249,7 @@ func (o *outgoing) checkKeepalive(w *keepaliveState) error {
 	if w.silent >= maxSilentIntervals {
 		return fmt.Errorf("keepalive timeout: no data from peer for %v", maxSilentIntervals*keepaliveInterval)
 	}
-	return send(o.transport.base, o.conn, o.transport.versionsRequest())
+	return o.write(o.transport.versionsRequest())
 }
 
 // hasPending reports whether any call is pending.

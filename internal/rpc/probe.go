@@ -12,9 +12,9 @@ import (
 // connection is refused. Any other error is inconclusive: the process may be paused or busy, or the network
 // partitioned.
 func (p *Transport) Probe(ctx context.Context, addr string) error {
-	conn, _, err := p.connectCalls(ctx, addr)
+	conn, _, err := p.connectCalls(ctx, route{address: addr})
 	if err == nil {
-		p.closeDialed(conn)
+		p.closeDialed(conn.socket)
 		return nil
 	}
 	if isConnClosed(err) {

@@ -41,25 +41,6 @@ func slowLink(o *rpc.Options) {
 	}
 }
 
-// TestLargeFetchOnSlowLink transfers a response that exceeds FrameBytes and outlasts CallTimeout.
-func TestLargeFetchOnSlowLink(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *testNetwork) {
-		ps.handlers[protocol.Fetch] = func(context.Context, metadata.BrokerID, protocol.Message) (protocol.Message, error) {
-			return &protocol.FetchResponse{Responses: []protocol.FetchResponseFetchableTopicResponse{{
-				Partitions: []protocol.FetchResponsePartitionData{{Records: protocol.Records{{Bytes: make([]byte, 2<<20)}}}},
-			}}}, nil
-		}
-		limit := func(o *rpc.Options) { o.Limits.FrameBytes = 1 << 20 }
-		one, _ := ps.start(1, "secret", limit, slowLink), ps.start(2, "secret", limit)
-		ctx, cancel := rpc.WithProgressTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		start := time.Now()
-		if _, err := one.Bulk().Call(ctx, 2, &protocol.FetchRequest{}); err != nil || time.Since(start) < time.Minute {
-			t.Errorf("after %v: %v", time.Since(start), err)
-		}
-	})
-}
-
 func TestLargeRequestOnSlowLink(t *testing.T) {
 	inBubble(t, func(t *testing.T, ps *testNetwork) {
 		one := ps.start(1, "secret", slowLink)
@@ -71,20 +52,6 @@ func TestLargeRequestOnSlowLink(t *testing.T) {
 			Assignments: []protocol.SyncGroupRequestAssignment{{Assignment: make([]byte, 400_000)}},
 		}); err != nil {
 			t.Error(err)
-		}
-	})
-}
-
-func TestProgressTimeoutIgnoresKeepalives(t *testing.T) {
-	inBubble(t, func(t *testing.T, ps *testNetwork) {
-		ps.handlers[protocol.JoinGroup] = newGate().handle
-		one, _ := ps.start(1, "secret"), ps.start(2, "secret")
-		ctx, cancel := rpc.WithProgressTimeout(t.Context(), 10*time.Second)
-		defer cancel()
-		start := time.Now()
-		_, err := one.Bulk().Call(ctx, 2, &protocol.JoinGroupRequest{})
-		if took := time.Since(start); !errors.Is(err, protocol.ErrRequestTimedOut) || took.Round(time.Second) != 10*time.Second {
-			t.Errorf("after %v: %v", took, err)
 		}
 	})
 }

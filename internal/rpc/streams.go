@@ -102,9 +102,9 @@ func (s *Streams) Dial(addr string, timeout time.Duration) (net.Conn, error) {
 	c := s.add(conn)
 	if c == nil || !s.transport.spawn(func() {
 		<-c.closed
-		s.transport.closeDialed(conn)
+		s.transport.closeDialed(conn.NetConn())
 	}) {
-		s.transport.closeDialed(conn)
+		s.transport.closeDialed(conn.NetConn())
 		return nil, net.ErrClosed
 	}
 	return c, nil

@@ -18,12 +18,17 @@ import (
 const (
 	raftProtocol = "jocko-raft/1"
 	callProtocol = "jocko-call/1"
+	// unencryptedProtocol is callProtocol for Fetch requests only, without TLS after the ApiVersions exchange.
+	unencryptedProtocol = "jocko-fetch-unencrypted/1"
 )
 
 // serverConfig returns the TLS config for incoming connections. TLS verifies that the peer holds the certificate's
 // key, and Credentials verifies the certificate.
 func (p *Transport) serverConfig() *tls.Config {
 	protocols := []string{raftProtocol, callProtocol}
+	if p.opt.UnencryptedFetch {
+		protocols = slices.Insert(protocols, 0, unencryptedProtocol) // the server's order decides
+	}
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
 		NextProtos:             protocols,
@@ -54,10 +59,10 @@ func (p *Transport) verifyPeer(state tls.ConnectionState) error {
 
 // clientConfig returns the TLS config for outgoing connections. The server's certificate is verified after the
 // handshake but before any data is sent, so that the server has seen our certificate and can log the mismatch too.
-func (p *Transport) clientConfig(proto string) *tls.Config {
+func (p *Transport) clientConfig(protocols []string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
-		NextProtos:         []string{proto},
+		NextProtos:         protocols,
 		InsecureSkipVerify: true, // connect calls admitPeer
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return p.opt.Credentials.certificate()
@@ -65,8 +70,8 @@ func (p *Transport) clientConfig(proto string) *tls.Config {
 	}
 }
 
-// connect opens an authenticated connection for the given ALPN protocol. Close it with closeDialed.
-func (p *Transport) connect(ctx context.Context, addr, proto string) (*tls.Conn, error) {
+// connect opens an authenticated connection for one of the given ALPN protocols. Close it with closeDialed.
+func (p *Transport) connect(ctx context.Context, addr string, protocols ...string) (*tls.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.limits.HandshakeTimeout)
 	defer cancel()
 	nc, err := p.opt.Dial(ctx, "tcp", addr)
@@ -77,15 +82,15 @@ func (p *Transport) connect(ctx context.Context, addr, proto string) (*tls.Conn,
 		return nil, err
 	}
 	nc = &bufferedConn{Conn: nc}
-	conn := tls.Client(nc, p.clientConfig(proto))
+	conn := tls.Client(nc, p.clientConfig(protocols))
 	if !p.trackConn(nc) {
 		return nil, net.ErrClosed
 	}
 	if err = conn.HandshakeContext(ctx); err == nil {
 		err = p.admitPeer(conn)
 	}
-	if got := conn.ConnectionState().NegotiatedProtocol; err == nil && got != proto {
-		err = reject(metrics.RejectedProtocol, "peer does not support %s", proto)
+	if got := conn.ConnectionState().NegotiatedProtocol; err == nil && !slices.Contains(protocols, got) {
+		err = reject(metrics.RejectedProtocol, "peer does not support %s", strings.Join(protocols, " or "))
 	}
 	if err != nil {
 		err = classifyHandshakeError(err)
@@ -97,10 +102,10 @@ func (p *Transport) connect(ctx context.Context, addr, proto string) (*tls.Conn,
 	return conn, nil
 }
 
-// closeDialed closes a connection that connect returned.
-func (p *Transport) closeDialed(conn *tls.Conn) {
+// closeDialed closes the socket of a connection that connect returned.
+func (p *Transport) closeDialed(socket net.Conn) {
 	p.stats.Dialled.Add(-1)
-	p.closeConn(conn.NetConn())
+	p.closeConn(socket)
 }
 
 // classifyHandshakeError converts an error from a handshake, or from the first read after it, to a rejection where

@@ -21,19 +21,20 @@ import (
 
 // Transport connects this node to its peers over TLS on a single port.
 //
-// For each direction in use, a pair of nodes has one connection for calls and one for record traffic (Bulk), in
+// For each direction in use, a pair of nodes has one connection for calls and one for Fetch requests, in
 // addition to those that Raft opens. Handshakes, memory and connections have their own limits, so neither clients
 // nor unauthenticated peers can starve inter-node traffic.
 type Transport struct {
-	opt        Options
-	limits     Limits
-	log        *slog.Logger
-	stats      *metrics.RPC
-	handlers   map[protocol.Key]apiHandler // fixed before Run and the first call
-	server     *tls.Config
-	memory     *semaphore.Weighted // limits.InFlightBytes
-	handshakes pendingHandshakes
-	rejections rejectionLog
+	opt         Options
+	limits      Limits
+	log         *slog.Logger
+	stats       *metrics.RPC
+	handlers    map[protocol.Key]apiHandler // fixed before Run and the first call
+	handleFetch FetchHandler                // likewise
+	server      *tls.Config
+	memory      *semaphore.Weighted // limits.InFlightBytes
+	handshakes  pendingHandshakes
+	rejections  rejectionLog
 
 	base  context.Context // canceled when the transport closes
 	stop  context.CancelFunc
@@ -181,40 +182,30 @@ func (p *Transport) closeConn(nc net.Conn) {
 func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 	request protocol.Message,
 ) (Response, error) {
-	return p.call(ctx, to, request, false)
-}
-
-// Bulk returns a Caller that uses a separate connection to each node, so that large responses do not delay
-// heartbeats.
-func (p *Transport) Bulk() Caller { return bulk{p} }
-
-type bulk struct{ transport *Transport }
-
-// Call implements Caller.
-func (b bulk) Call(ctx context.Context, to metadata.BrokerID,
-	request protocol.Message,
-) (Response, error) {
-	return b.transport.call(ctx, to, request, true)
-}
-
-func (p *Transport) call(ctx context.Context, to metadata.BrokerID, request protocol.Message,
-	bulk bool,
-) (Response, error) {
-	if to < 0 {
-		return Response{}, fmt.Errorf("node %d: %w", to, ErrUnreachable)
-	}
-	if to == p.opt.Store.Self() {
+	if to >= 0 && to == p.opt.Store.Self() {
 		return p.callSelf(ctx, request)
 	}
-	addr := p.opt.Address(to)
-	if addr == "" {
-		return Response{}, fmt.Errorf("node %d has no known address: %w", to, ErrUnreachable)
+	l, err := p.linkToNode(to, false)
+	if err != nil {
+		return Response{}, err
 	}
-	response, err := p.callLink(ctx, p.linkTo(to, route{addr, bulk}), to, request)
+	response, err := p.callLink(ctx, l, to, request)
 	if err != nil {
 		err = fmt.Errorf("node %d: %w", to, err)
 	}
 	return response, err
+}
+
+// linkToNode returns a link to a node, or an error wrapping ErrUnreachable if its address is unknown.
+func (p *Transport) linkToNode(to metadata.BrokerID, bulk bool) (*link, error) {
+	if to < 0 {
+		return nil, fmt.Errorf("node %d: %w", to, ErrUnreachable)
+	}
+	addr := p.opt.Address(to)
+	if addr == "" {
+		return nil, fmt.Errorf("node %d has no known address: %w", to, ErrUnreachable)
+	}
+	return p.linkTo(to, route{addr, bulk}), nil
 }
 
 // CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known.

@@ -25,6 +25,7 @@ type testNetwork struct {
 	net *virtualnet.Network
 	// handlers of the nodes that are started from now on, besides echo for Heartbeat
 	handlers map[protocol.Key]rpc.Handler
+	fetch    rpc.FetchHandler       // likewise; nil responds without records
 	older    map[protocol.Key]int16 // their newest versions, where they are an older release
 
 	mu   sync.Mutex
@@ -100,6 +101,11 @@ func (tn *testNetwork) start(id metadata.BrokerID, secret string, change ...func
 	n.Handle(protocol.Heartbeat, echo)
 	for key, h := range tn.handlers {
 		n.Handle(key, h)
+	}
+	if tn.fetch != nil {
+		n.HandleFetch(tn.fetch)
+	} else {
+		n.HandleFetch(respondWith(nil))
 	}
 	for key, most := range tn.older {
 		n.LimitVersion(key, most)

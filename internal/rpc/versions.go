@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"strconv"
@@ -35,30 +34,38 @@ func (vs versions) negotiate(key protocol.Key) (int16, error) {
 }
 
 // connectCalls opens an RPC connection and fetches the peer's API versions. Close it with closeDialed.
-func (p *Transport) connectCalls(ctx context.Context, addr string) (*tls.Conn, versions, error) {
-	conn, err := p.connect(ctx, addr, callProtocol)
+func (p *Transport) connectCalls(ctx context.Context, to route) (*frameConn, versions, error) {
+	protocols := []string{callProtocol}
+	if to.bulk && p.opt.UnencryptedFetch {
+		protocols = []string{unencryptedProtocol, callProtocol}
+	}
+	secure, err := p.connect(ctx, to.address, protocols...)
 	if err != nil {
 		return nil, nil, err
 	}
-	stop := context.AfterFunc(ctx, func() { _ = conn.NetConn().Close() })
+	conn := &frameConn{secure, secure.NetConn().(*bufferedConn)}
+	stop := context.AfterFunc(ctx, func() { _ = conn.socket.Close() })
 	vs, err := p.fetchVersions(conn)
 	if !stop() && err == nil {
 		err = context.Cause(ctx)
 	}
 	if err != nil {
 		err = classifyHandshakeError(err)
-		p.recordRejection(addr, err)
-		p.closeDialed(conn)
+		p.recordRejection(to.address, err)
+		p.closeDialed(conn.socket)
 		return nil, nil, err
+	}
+	if secure.ConnectionState().NegotiatedProtocol == unencryptedProtocol {
+		conn.Conn = conn.socket
 	}
 	return conn, vs, nil
 }
 
 // fetchVersions performs the first exchange. Only its response proves that the peer accepted this node.
-func (p *Transport) fetchVersions(conn *tls.Conn) (versions, error) {
+func (p *Transport) fetchVersions(conn *frameConn) (versions, error) {
 	// Read reports a closed connection.
 	_ = conn.SetReadDeadline(time.Now().Add(p.limits.HandshakeTimeout))
-	sendErr := send(p.base, conn, p.versionsRequest())
+	sendErr := conn.send(p.base, p.versionsRequest())
 	n, err := readSize(conn, p.limits.FrameBytes) // after a failed send, the read returns the cause
 	if err != nil {
 		return nil, errors.Join(err, sendErr)

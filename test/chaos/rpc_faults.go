@@ -33,12 +33,15 @@ func injectRPCFaults(env *node.Env) {
 		}
 		return &faultyConn{conn, faults}, nil
 	}
-	env.Calls = func(transport rpc.Caller) rpc.Caller { return &faultyCaller{transport, faults} }
+	faults.inject(env)
 }
 
-// NewFaultyCaller returns a caller that delays, duplicates or reorders some calls. It takes ownership of r.
-func NewFaultyCaller(transport rpc.Caller, r *rand.Rand) rpc.Caller {
-	return &faultyCaller{transport, &rpcFaults{rnd: r}}
+// InjectCallFaults makes a node delay, duplicate or reorder some of its calls and fetches. It takes ownership of r.
+func InjectCallFaults(env *node.Env, r *rand.Rand) { (&rpcFaults{rnd: r}).inject(env) }
+
+func (f *rpcFaults) inject(env *node.Env) {
+	env.Calls = func(transport rpc.Caller) rpc.Caller { return &faultyCaller{transport, f} }
+	env.Fetches = func(transport rpc.Fetcher) rpc.Fetcher { return &faultyFetcher{transport, f} }
 }
 
 type rpcFaults struct {
@@ -82,25 +85,72 @@ type faultyCaller struct {
 
 // Call implements rpc.Caller.
 func (c *faultyCaller) Call(ctx context.Context, to metadata.BrokerID, request protocol.Message) (rpc.Response, error) {
-	rates := 100
-	if request.Key() == protocol.Fetch {
-		rates = 1000 // followers back off after each lost Fetch
-	}
-	fault, delay := c.faults.draw(rates), time.Duration(c.faults.draw(1000))*time.Millisecond
-	switch fault {
-	case 0: // later calls overtake it
-		time.Sleep(delay / 10)
-	case 1: // duplicated after later calls
-		c.callLate(to, request, delay)
-	case 2: // delivered only after the caller has timed out
-		c.callLate(to, request, delay)
-		return rpc.Response{}, fmt.Errorf("no response yet: %w", protocol.ErrRequestTimedOut)
+	fault := c.faults.beforeSend(100, request, func(ctx context.Context, duplicate protocol.Message) {
+		_, _ = c.transport.Call(ctx, to, duplicate)
+	})
+	if time.Sleep(fault.delay); fault.err != nil {
+		return rpc.Response{}, fault.err
 	}
 	return c.transport.Call(ctx, to, request)
 }
 
-// callLate sends a copy of request after delay and discards the response.
-func (c *faultyCaller) callLate(to metadata.BrokerID, request protocol.Message, delay time.Duration) {
+// faultyFetcher is faultyCaller for Fetch requests.
+type faultyFetcher struct {
+	transport rpc.Fetcher
+	faults    *rpcFaults
+}
+
+// Fetch implements rpc.Fetcher. It interrupts the transport's loop for a fault, so that other responses can overtake.
+func (c *faultyFetcher) Fetch(ctx context.Context, to metadata.BrokerID, request *protocol.FetchRequest, next rpc.NextFetch) error {
+	drawFault := func() sendFault { // rarely, because followers back off after each lost Fetch
+		return c.faults.beforeSend(1000, request, func(ctx context.Context, duplicate protocol.Message) {
+			_ = c.transport.Fetch(ctx, to, duplicate.(*protocol.FetchRequest),
+				func(*protocol.FetchResponse, *protocol.Frame) *protocol.FetchRequest { return nil })
+		})
+	}
+	for fault := drawFault(); request != nil; {
+		if time.Sleep(fault.delay); fault.err != nil {
+			return fault.err
+		}
+		err := c.transport.Fetch(ctx, to, request, func(r *protocol.FetchResponse, f *protocol.Frame) *protocol.FetchRequest {
+			if request = next(r, f); request == nil {
+				return nil
+			}
+			if fault = drawFault(); fault != (sendFault{}) {
+				return nil
+			}
+			return request
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// sendFault delays a request, or fails it instead of sending it.
+type sendFault struct {
+	delay time.Duration
+	err   error
+}
+
+// beforeSend injects each fault into one of n requests. It passes late copies of request to send.
+func (f *rpcFaults) beforeSend(n int, request protocol.Message, send func(context.Context, protocol.Message)) sendFault {
+	fault, delay := f.draw(n), time.Duration(f.draw(1000))*time.Millisecond
+	switch fault {
+	case 0: // later calls overtake it
+		return sendFault{delay: delay / 10}
+	case 1: // duplicated after later calls
+		sendLate(request, delay, send)
+	case 2: // delivered only after the caller has timed out
+		sendLate(request, delay, send)
+		return sendFault{err: fmt.Errorf("no response yet: %w", protocol.ErrRequestTimedOut)}
+	}
+	return sendFault{}
+}
+
+// sendLate passes a copy of request to send after delay.
+func sendLate(request protocol.Message, delay time.Duration, send func(context.Context, protocol.Message)) {
 	key := request.Key()
 	e := protocol.NewEncoder()
 	request.Encode(e, key.MaxVersion())
@@ -111,6 +161,6 @@ func (c *faultyCaller) callLate(to metadata.BrokerID, request protocol.Message, 
 	time.AfterFunc(delay, func() {
 		ctx, cancel := context.WithTimeout(context.Background(), CallTimeout)
 		defer cancel()
-		_, _ = c.transport.Call(ctx, to, duplicate)
+		send(ctx, duplicate)
 	})
 }

@@ -69,7 +69,8 @@ func newLogChecker(images *imageChecker) *logChecker {
 
 // attach connects the checker to a process.
 func (j *logChecker) attach(r *nodeProcess, env *node.Env) {
-	calls := env.Calls
+	calls, fetches := env.Calls, env.Fetches
+	env.Fetches = func(transport rpc.Fetcher) rpc.Fetcher { return watchedFetches{fetches(transport), j} }
 	env.Calls = func(transport rpc.Caller) rpc.Caller { return watchedCalls{calls(transport), j} }
 	env.Observe = func(store *metadata.Store, replicas *replica.Replicas) {
 		j.images.follow(r, store)
@@ -88,6 +89,19 @@ type watchedCalls struct {
 func (w watchedCalls) Call(ctx context.Context, to metadata.BrokerID, m protocol.Message) (rpc.Response, error) {
 	defer w.checker.event()
 	return w.transport.Call(ctx, to, m)
+}
+
+type watchedFetches struct {
+	transport rpc.Fetcher
+	checker   *logChecker
+}
+
+func (w watchedFetches) Fetch(ctx context.Context, to metadata.BrokerID, m *protocol.FetchRequest, next rpc.NextFetch) error {
+	defer w.checker.event()
+	return w.transport.Fetch(ctx, to, m, func(r *protocol.FetchResponse, f *protocol.Frame) *protocol.FetchRequest {
+		defer w.checker.event()
+		return next(r, f)
+	})
 }
 
 func (j *logChecker) event() {

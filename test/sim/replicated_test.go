@@ -17,7 +17,6 @@ import (
 	"github.com/travisjeffery/jocko/internal/metadata"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/protocol"
-	"github.com/travisjeffery/jocko/internal/rpc"
 	"github.com/travisjeffery/jocko/internal/vfs"
 	"github.com/travisjeffery/jocko/test/chaos"
 	"github.com/travisjeffery/jocko/test/tier"
@@ -155,7 +154,7 @@ func (h *replicated) injectProcessFaults(r *nodeProcess, env *node.Env) {
 	calls, began := h.newRand(), time.Now()
 	off, percent := time.Duration(h.r.IntN(121)-60)*time.Second, time.Duration(h.r.IntN(21)-10)
 	env.Now = func() time.Time { return time.Now().Add(off + time.Since(began)*percent/100) }
-	env.Calls = func(transport rpc.Caller) rpc.Caller { return chaos.NewFaultyCaller(transport, calls) }
+	chaos.InjectCallFaults(env, calls)
 	h.checker.attach(r, env)
 }
 
