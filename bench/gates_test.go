@@ -15,11 +15,12 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// costs holds a broker's counters since startup, or the limits per request.
+// costs holds the brokers' counters since startup, or the limits per request.
 type costs struct {
 	syscalls float64 // reads and writes
 	mallocs  float64 // heap objects
 	bytes    float64 // heap bytes
+	rpcs     float64 // requests to other nodes
 }
 
 // gates lists the requests whose cost is bounded. Timings on a shared machine cannot detect a small regression, but
@@ -30,28 +31,20 @@ var gates = []struct {
 	limit costs
 }{
 	// The frame counts as heap bytes until the tail ring is full and starts recycling frames.
-	{"produce", gateProduce, costs{5, 6, 4096}},
+	{"produce", gateProduce, costs{5, 6, 4096, 0}},
 	// Measured: 2.9 to 3.2 calls (read, append, write), 26.3 objects, 1.3 KB. A third of the objects are for the
 	// round trip to the coordinator's goroutine. The rest are the request's strings and the response.
-	{"OffsetCommit", gateOffsetCommit, costs{4, 28, 1600}},
+	{"OffsetCommit", gateOffsetCommit, costs{4, 28, 1600, 0}},
 	// Measured: 1.9 to 2.1 calls (read, write), 13.3 objects, 0.55 KB. Resetting the member's session timer accounts
 	// for four objects.
-	{"Heartbeat", gateHeartbeat, costs{3, 15, 700}},
+	{"Heartbeat", gateHeartbeat, costs{3, 15, 700, 0}},
 }
 
 // TestCostPerRequest counts system calls and allocations over requests, one at a time, on one
 // connection.
 func TestCostPerRequest(t *testing.T) {
-	port, err := brokers.FreePort()
-	if err != nil {
-		t.Fatal(err)
-	}
-	admin := fmt.Sprintf("127.0.0.1:%d", port)
 	b, err := brokers.Start(t.Context(), brokers.Jocko, brokers.Options{
-		Dir: t.TempDir(), Config: map[string]string{
-			"admin.listener":                   admin,
-			"group.initial.rebalance.delay.ms": "0",
-		},
+		Dir: t.TempDir(), Admin: true, Config: map[string]string{"group.initial.rebalance.delay.ms": "0"},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -61,27 +54,51 @@ func TestCostPerRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, g := range gates {
-		t.Run(g.name, func(t *testing.T) {
-			request := g.open(t, b.Addr)
-			repeat := func(n int) {
-				t.Helper()
-				for range n {
-					if err := request(); err != nil {
-						t.Fatal(err)
-					}
-				}
-			}
-			repeat(1000) // warm up pools and create files
-			const n = 20_000
-			before := countCosts(t, b, admin)
-			repeat(n)
-			compareCosts(t, n, before, countCosts(t, b, admin), g.limit)
-		})
+		t.Run(g.name, func(t *testing.T) { checkCosts(t, g.open(t, b.Addr), 20_000, g.limit, b) })
 	}
 }
 
-func gateProduce(t *testing.T, addr string) func() error {
-	s, err := newSingleProducer(addr, "gate", 0, 1, 1024, 0)
+// TestCostPerReplicatedProduce counts the work of three brokers for records that are produced one at a time with
+// acks=all. Each needs one Fetch per follower; the high watermark travels with the next record.
+func TestCostPerReplicatedProduce(t *testing.T) {
+	all, err := brokers.StartCluster(t.Context(), brokers.Jocko, 3, brokers.Options{Dir: t.TempDir(), Admin: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range all {
+		defer b.Kill()
+	}
+	if err := wire.CreateReplicated(t.Context(), all[0].Addr, "gate", 1, 3, nil); err != nil {
+		t.Fatal(err)
+	}
+	leaders, err := wire.Leaders(t.Context(), all[0].Addr, "gate", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// Measured: 17 calls, 66 objects, 7.3 KB.
+	checkCosts(t, produceOne(t, leaders[0], -1), 10_000, costs{21, 75, 9000, 2.2}, all...)
+}
+
+// checkCosts calls request n times and fails if the brokers' mean cost per call exceeds limit.
+func checkCosts(t *testing.T, request func() error, n int, limit costs, all ...*brokers.Broker) {
+	t.Helper()
+	var before costs
+	for i := -1000; i < n; i++ { // the first calls warm up pools and create files
+		if i == 0 {
+			before = countCosts(t, all)
+		}
+		if err := request(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	compareCosts(t, float64(n), before, countCosts(t, all), limit)
+}
+
+func gateProduce(t *testing.T, addr string) func() error { return produceOne(t, addr, 1) }
+
+// produceOne returns a function that produces one record of 1 KiB and waits for its acknowledgement.
+func produceOne(t *testing.T, addr string, acks int16) func() error {
+	s, err := newSingleProducer(addr, "gate", 0, acks, 1024, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -132,25 +149,35 @@ func compareCosts(t *testing.T, n float64, before, after, limit costs) {
 		{"system calls", before.syscalls, after.syscalls, limit.syscalls},
 		{"heap objects", before.mallocs, after.mallocs, limit.mallocs},
 		{"heap bytes", before.bytes, after.bytes, limit.bytes},
+		{"inter-node requests", before.rpcs, after.rpcs, limit.rpcs},
 	} {
 		per := (c.to - c.from) / n
 		t.Logf("%s per request: %.2f", c.name, per)
 		if per > c.limit {
-			t.Errorf("got %.2f %s per request, want at most %.0f", per, c.name, c.limit)
+			t.Errorf("got %.2f %s per request, want at most %g", per, c.name, c.limit)
 		}
-		if per <= 0 {
+		if per <= 0 && c.limit > 0 {
 			t.Errorf("%s did not change: the count is wrong", c.name)
 		}
 	}
 }
 
-func countCosts(t *testing.T, b *brokers.Broker, admin string) costs {
+func countCosts(t *testing.T, all []*brokers.Broker) (sum costs) {
+	t.Helper()
+	for _, b := range all {
+		c := countBrokerCosts(t, b)
+		sum = costs{sum.syscalls + c.syscalls, sum.mallocs + c.mallocs, sum.bytes + c.bytes, sum.rpcs + c.rpcs}
+	}
+	return sum
+}
+
+func countBrokerCosts(t *testing.T, b *brokers.Broker) costs {
 	t.Helper()
 	io, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", b.PID()))
 	if err != nil {
 		t.Skip("system call counts are unavailable on this kernel:", err)
 	}
-	resp, err := http.Get("http://" + admin + "/metrics")
+	resp, err := http.Get("http://" + b.AdminAddr + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,6 +199,6 @@ func countCosts(t *testing.T, b *brokers.Broker, admin string) costs {
 	}
 	return costs{
 		syscalls: calls, mallocs: metrics["go_memstats_mallocs_total"],
-		bytes: metrics["go_memstats_alloc_bytes_total"],
+		bytes: metrics["go_memstats_alloc_bytes_total"], rpcs: metrics["jocko_cluster_calls_total"],
 	}
 }

@@ -38,6 +38,7 @@ type Options struct {
 	Dir    string            // holds all of the broker's files; not removed by Stop
 	Port   int               // 0 picks a free one below 32768
 	Config map[string]string // server.properties entries that override this package's defaults
+	Admin  bool              // serve Jocko's admin endpoint at Broker.AdminAddr
 	CPUs   string            // CPU list for taskset; empty means no affinity
 	Heap   string            // Kafka's -Xmx and -Xms; default 1g, as in its start script
 	Binary string            // Jocko's binary; empty builds it from this repository
@@ -53,6 +54,8 @@ type Broker struct {
 	Dir     string    // Options.Dir
 	DataDir string    // the only log directory
 	Started time.Time // when the process was last started
+
+	AdminAddr string // host:port of the admin endpoint; "" without Options.Admin
 
 	TLSAddr string           // host:port of the TLS listener; "" without Options.TLS
 	CA      *certs.Authority // issued its certificate, and is trusted for client certificates
@@ -83,6 +86,13 @@ func Start(ctx context.Context, kind Kind, opt Options) (*Broker, error) {
 	b := &Broker{
 		Kind: kind, Dir: opt.Dir, DataDir: filepath.Join(opt.Dir, "data"),
 		Addr: net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), opt: opt,
+	}
+	if opt.Admin {
+		port, err := FreePort()
+		if err != nil {
+			return nil, err
+		}
+		b.AdminAddr = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	}
 	if opt.TLS {
 		if err := b.setUpTLS(); err != nil {

@@ -30,7 +30,7 @@ func (b *Broker) jockoArgs(ctx context.Context) ([]string, error) {
 	props, err := b.writeProperties([][2]string{
 		{"listeners", "PLAINTEXT://" + b.Addr},
 		{"log.dirs", b.DataDir},
-		{"admin.listener", ""},
+		{"admin.listener", b.AdminAddr},
 	})
 	if err != nil {
 		return nil, err
