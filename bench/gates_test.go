@@ -59,7 +59,7 @@ func TestCostPerRequest(t *testing.T) {
 }
 
 // TestCostPerReplicatedProduce counts the work of three brokers for records that are produced one at a time with
-// acks=all. Each needs one Fetch per follower; the high watermark travels with the next record.
+// acks=all. Each needs one Fetch per follower; the high watermark is sent with the next record.
 func TestCostPerReplicatedProduce(t *testing.T) {
 	all, err := brokers.StartCluster(t.Context(), brokers.Jocko, 3, brokers.Options{Dir: t.TempDir(), Admin: true})
 	if err != nil {

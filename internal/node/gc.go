@@ -12,21 +12,21 @@ import (
 
 const (
 	// The heap may grow between collections by twice its scannable size or by minHeadroom bytes, whichever is more.
-	// Most of a busy broker's heap is record buffers, which cost the collector nothing and so earn no headroom.
+	// Most of a busy broker's heap is record buffers, which are not scanned and are therefore excluded.
 	minHeadroom  = 16 << 20
 	minGCPercent = 10
 	maxGCPercent = 200
 
-	// The process is idle after idleChecks consecutive intervals with fewer than idleAllocation bytes allocated. By
-	// then the tail cache has expired.
+	// The process is idle after idleChecks consecutive intervals with fewer than idleAllocation bytes allocated. That
+	// is longer than the tail cache keeps a batch.
 	idleCheckInterval = 4 * time.Second
 	idleChecks        = 2
 	idleAllocation    = 1 << 20
 
 	// minReleaseGrowth is the growth in bytes that is worth a release.
 	minReleaseGrowth = 8 << 20
-	// releaseBackoff is the pause after a release, as a multiple of its duration.
-	releaseBackoff = 200
+	// releaseBackoffFactor is the pause after a release, as a multiple of its duration.
+	releaseBackoffFactor = 200
 )
 
 // TuneRuntime tunes the garbage collector for the lifetime of a broker process. It sizes the heap by the cost of a
@@ -93,7 +93,7 @@ func releaseWhenIdle() {
 		runtime.GC() // a sync.Pool survives one collection
 		debug.FreeOSMemory()
 		d.floor = readHeapStats().retained
-		time.Sleep(releaseBackoff * time.Since(began))
+		time.Sleep(releaseBackoffFactor * time.Since(began))
 	}
 }
 

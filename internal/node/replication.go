@@ -12,7 +12,7 @@ import (
 // newReplication creates the component that replicates records between this broker and others.
 func newReplication(n *Node) *replication.Replication {
 	return replication.New(replication.Options{
-		Store: n.store, Nodes: n.env.Fetches(n.peers.transport), Logger: n.env.Logger,
+		Store: n.store, Transport: n.env.Fetches(n.peers.transport), Logger: n.env.Logger,
 		Epoch: func() int64 { return n.controllerClient.BrokerEpoch() },
 		AlterPartition: func(ctx context.Context, m *protocol.AlterPartitionRequest) (
 			*protocol.AlterPartitionResponse, error,

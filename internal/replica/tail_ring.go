@@ -15,7 +15,7 @@ import (
 //
 // All partitions share one byte budget, and the oldest batch is evicted first. The ring is charged for the memory
 // that it retains: the capacity of each frame or chunk, counted once however many batches it holds. A batch
-// expires within twice expiryInterval, so an idle broker retains nothing.
+// expires within twice expiryInterval, so an idle broker retains only one chunk.
 //
 // One mutex guards the ring and every partition's tail. It is held for tens of nanoseconds or a copy of at most
 // tailCopyMax bytes, and never while blocking. Lock order: Partition.mu, then tailRing.mu.

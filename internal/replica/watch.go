@@ -78,6 +78,13 @@ func (w *Watcher) Unmute() {
 	}
 }
 
+// Marked returns the number of watches that Drain would return.
+func (w *Watcher) Marked() int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.marked)
+}
+
 // Drain appends the watches marked since the last call to buf, oldest first, and clears their marks.
 func (w *Watcher) Drain(buf []*Watch) []*Watch {
 	w.mu.Lock()

@@ -86,15 +86,38 @@ func TestCatchUpLimit(t *testing.T) {
 			want("after the log has grown", f.bytesFrom(0), limit+300<<10)
 			want("once it has stopped growing", f.bytesFrom(0), limit)
 
-			time.Sleep(liveTrafficWindow)
+			time.Sleep(catchUpLimitDuration)
 			want("after the producer has stopped", f.bytesFrom(0), 1<<20)
 		})
 	}
 }
 
-// TestHighWatermarkDelay checks how long a high watermark waits for records to travel with.
+// TestCatchUpWithLargeBatches checks that a batch above the limit is sent although another partition always comes first.
+func TestCatchUpWithLargeBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newScriptedFollower(t, 0)
+		f.commit(batch(30_000, 0, 0))
+		f.commit(batch(30_000, 0, 0))
+		f.bytesFrom(0)
+		synctest.Wait()
+		s := f.moves.sessions.byFollower[2]
+		b := responseBuilder{
+			session: s, remainingBytes: 10 << 20, catchUpBytes: minCatchUpBytes,
+			topics: make([]protocol.FetchResponseFetchableTopicResponse, 1),
+		}
+		for _, sp := range s.partitions {
+			var p protocol.FetchResponsePartitionData
+			if b.read(sp, &p, false); p.Records.Size() <= minCatchUpBytes || p.Records.Size() > 3*minCatchUpBytes {
+				t.Errorf("got %d bytes, want one batch", p.Records.Size())
+			}
+			p.Records.Unpin()
+		}
+	})
+}
+
+// TestHighWatermarkDelay checks how long a high watermark waits for records to be sent with.
 func TestHighWatermarkDelay(t *testing.T) {
-	for followerReads, want := range map[bool]time.Duration{false: lazyUpdateDelay, true: promptUpdateDelay} {
+	for followerReads, want := range map[bool]time.Duration{false: maxOffsetDelay, true: minOffsetDelay} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newScriptedFollower(t, 0)
 			f.write(3)

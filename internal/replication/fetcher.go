@@ -315,7 +315,7 @@ func (f *fetcher) start(ctx context.Context, slot **call, m *protocol.FetchReque
 	}
 	f.tasks.Go(func() {
 		defer cancel()
-		err := f.Nodes.Fetch(ctx, f.leader, m, next)
+		err := f.Transport.Fetch(ctx, f.leader, m, next)
 		f.lock()
 		defer f.unlock()
 		if *slot == c && ctx.Err() == nil {

@@ -35,8 +35,8 @@ import (
 // Options configures New.
 type Options struct {
 	Store *metadata.Store
-	// Nodes sends Fetch requests to leaders.
-	Nodes rpc.Fetcher
+	// Transport sends Fetch requests to leaders.
+	Transport rpc.Fetcher
 	// Epoch returns this broker's current broker epoch.
 	Epoch func() int64
 	// AlterPartition sends one request to the active controller, without retries. After an error other than

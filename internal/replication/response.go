@@ -16,8 +16,9 @@ import (
 type responseBuilder struct {
 	*session
 	topics         []protocol.FetchResponseFetchableTopicResponse
-	remainingBytes int // remaining byte budget for records
-	catchUpBytes   int // the part of it that partitions that are catching up may use; see catchUpLimit
+	remainingBytes int  // remaining byte budget for records
+	catchUpBytes   int  // the part of it that partitions that are catching up may use; see catchUpLimit
+	sentCatchUp    bool // it has records of such a partition
 	now            time.Time
 }
 
@@ -226,8 +227,9 @@ func loadFileRanges(records protocol.Records) error {
 func (a *responseBuilder) readIsolated(sp *sessionPartition) (res readResult, ok bool) {
 	first := len(a.topics) == 0
 	if sp.late == nil {
+		minOne := (first || sp.catchingUp && !a.sentCatchUp) && !sp.Paused // a batch may exceed either limit
 		res, sp.late, ok = commitlog.Isolate(a.disks, sp.partition.Health(), sp.watch, readForFollower,
-			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, a.maxBytesFor(sp), first && !sp.Paused, &a.Throttles})
+			readRequest{followerPosition{sp.partition, sp.FollowerFetch}, a.maxBytesFor(sp), minOne, &a.Throttles})
 		return res, ok
 	}
 	if !sp.late.Done() {
@@ -273,12 +275,12 @@ func (a *responseBuilder) read(sp *sessionPartition, p *protocol.FetchResponsePa
 	case res.More: // the next batch did not fit
 		sp.watch.Mark()
 	case min(res.LogStart, at.Offset) > at.LogStart:
-		a.queueOffsetUpdate(sp, promptUpdateDelay)
+		a.queueOffsetUpdate(sp, minOffsetDelay)
 	case min(res.HighWatermark, at.Offset) <= at.HighWatermark:
 	case a.Limits.FollowerReads:
-		a.queueOffsetUpdate(sp, promptUpdateDelay)
+		a.queueOffsetUpdate(sp, minOffsetDelay)
 	default:
-		a.queueOffsetUpdate(sp, lazyUpdateDelay)
+		a.queueOffsetUpdate(sp, maxOffsetDelay)
 	}
 	return false
 }

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"cmp"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -15,14 +16,14 @@ import (
 
 // The leader delays a response without records, so that it can be combined with the next records.
 const (
-	// promptUpdateDelay applies if a client may be waiting: for a log start offset (DeleteRecords), and for a high
+	// minOffsetDelay applies if a client may be waiting: for a log start offset (DeleteRecords), and for a high
 	// watermark with Limits.FollowerReads.
-	promptUpdateDelay = 5 * time.Millisecond
-	// lazyUpdateDelay applies to a high watermark otherwise. Kafka waits for replica.fetch.wait.max.ms.
-	lazyUpdateDelay = 100 * time.Millisecond
+	minOffsetDelay = 5 * time.Millisecond
+	// maxOffsetDelay applies to a high watermark otherwise. Kafka waits for replica.fetch.wait.max.ms.
+	maxOffsetDelay = 100 * time.Millisecond
 )
 
-// sessionIdleTimeout is how long a session outlives its last fetch.
+// sessionIdleTimeout is how long a session lasts after its last response.
 const sessionIdleTimeout = time.Minute
 
 // maxResponseBytes caps the records in a response, except for its first batch. The follower buffers the
@@ -60,6 +61,16 @@ func (s *sessions) close() {
 	}
 }
 
+// remove closes a session and forgets it, unless a newer one has replaced it.
+func (s *sessions) remove(ss *session) {
+	ss.close()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byFollower[ss.follower] == ss {
+		delete(s.byFollower, ss.follower)
+	}
+}
+
 // findSession returns a follower's session. A fetch with session epoch 0 creates a session and closes the previous
 // one, unless it is delayed or duplicated.
 func (r *Replication) findSession(from metadata.BrokerID, m *protocol.FetchRequest) (*session, error) {
@@ -77,7 +88,7 @@ func (r *Replication) findSession(from metadata.BrokerID, m *protocol.FetchReque
 		return old, nil
 	}
 	next := &session{
-		Replication: r, id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
+		Replication: r, follower: from, id: m.SessionId, brokerEpoch: m.ReplicaState.ReplicaEpoch,
 		replicas: s.replicas, watcher: replica.NewWatcher(), timer: time.NewTimer(sessionIdleTimeout),
 		closed: make(chan struct{}), lastResponse: time.Now(),
 		partitions: make(map[protocol.TopicIDPartition]*sessionPartition),
@@ -111,12 +122,24 @@ func (r *Replication) handleFetch(from metadata.BrokerID, m *protocol.FetchReque
 	if m.MaxWaitMs == 0 {
 		respond(protocol.NewFetchResponse())
 	}
-	select {
-	case s.owner <- struct{}{}:
-		s.serveAndUnlock()
-	default:
-		s.watcher.Signal()
+	if s.hasLittleWork() {
+		select {
+		case s.owner <- struct{}{}:
+			s.serveAndUnlock()
+			return
+		default:
+		}
 	}
+	s.watcher.Signal()
+}
+
+// hasLittleWork reports whether the connection's reader may process the session. It cannot respond to keepalives
+// meanwhile, and each partition may need a disk read.
+func (s *session) hasLittleWork() bool {
+	const maxPartitions = 16
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.pending)+s.watcher.Marked() <= maxPartitions
 }
 
 func errorResponse(err error) *protocol.FetchResponse {
@@ -129,7 +152,8 @@ func errorResponse(err error) *protocol.FetchResponse {
 // connection's reader when a fetch arrives, and the session's own goroutine when a partition changes or a delay ends.
 type session struct {
 	*Replication
-	id int32
+	follower metadata.BrokerID
+	id       int32
 	// brokerEpoch is the follower's broker epoch. Session IDs start over when it changes.
 	brokerEpoch int64
 
@@ -192,7 +216,7 @@ type sessionPartition struct {
 
 	catchingUp bool  // the fetch position was below the high watermark
 	logBytes   int64 // size of the log at the last read while catching up, or 0
-	growth     int64 // bytes that the next read may exceed catchUpLimit by
+	extraBytes int64 // bytes that the next read may exceed catchUpLimit by
 
 	late       *commitlog.LateCall[readResult]   // a read that exceeded diskTimeout, or nil
 	lateUpdate *commitlog.LateCall[updateResult] // likewise for recording the fetch position
@@ -337,59 +361,64 @@ func (s *session) cleanUp() {
 
 // serveAndUnlock processes the session, releases owner, and then sends the response if there is one.
 func (s *session) serveAndUnlock() {
-	var poll *longPoll
+	s.watcher.Mute()
+	poll, now := s.takePoll(), time.Now()
 	var resp *protocol.FetchResponse
-	func() {
-		defer func() { <-s.owner }()
-		poll, resp = s.serveLocked()
-	}()
-	if resp != nil {
+	switch expiry := s.lastResponse.Add(sessionIdleTimeout); {
+	case poll != nil:
+		resp = s.serveLocked(poll, now)
+	case now.Before(expiry):
+		s.scheduleWakeup(now, expiry)
+	default:
+		s.sessions.remove(s)
+	}
+	if <-s.owner; resp != nil {
 		poll.respond(resp)
 	}
 }
 
-// serveLocked returns the waiting long poll and its response, or a nil response if there is nothing to send yet.
-func (s *session) serveLocked() (*longPoll, *protocol.FetchResponse) {
-	s.watcher.Mute()
-	poll, now := s.takePoll(), time.Now()
-	if poll == nil {
-		if now.Sub(s.lastResponse) >= sessionIdleTimeout {
+// serveLocked returns the response to poll, or requeues poll and returns nil if there is nothing to send yet. A panic
+// ends only the session.
+func (s *session) serveLocked(poll *longPoll, now time.Time) (resp *protocol.FetchResponse) {
+	defer func() {
+		if v := recover(); v != nil {
+			s.Logger.Error("panic while serving follower fetch; closing session", "follower", s.follower, "panic", v,
+				"stack", string(debug.Stack()))
 			s.close()
+			resp = errorResponse(protocol.ErrUnknownServerError)
 		}
-		s.wakeBy(now, s.lastResponse.Add(sessionIdleTimeout))
-		return nil, nil
-	}
+	}()
 	if s.responded {
 		s.catchUp.recordRoundTrip(now.Sub(s.lastResponse))
 	}
-	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: s.catchUp.bytes(now, poll.maxBytes), now: now}
+	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: s.catchUp.computeLimit(now, poll.maxBytes), now: now}
 	b.collect()
 	due := poll.deadline
 	if len(s.offsetUpdates) > 0 && s.offsetsDue.Before(due) {
 		due = s.offsetsDue
 	}
 	if len(b.topics) > 0 || !now.Before(due) {
-		// A busy partition's high watermark travels with its own records, so recent updates can wait.
-		if len(b.topics) == 0 || s.offsetsDue.Sub(now) <= lazyUpdateDelay/2 {
+		// A busy partition's high watermark is sent with its own records, so recent updates can wait.
+		if len(b.topics) == 0 || s.offsetsDue.Sub(now) <= maxOffsetDelay/2 {
 			b.flushOffsetUpdates()
 		}
 		s.lastResponse, s.responded = now, true
-		s.wakeBy(now, now.Add(sessionIdleTimeout))
-		resp := protocol.NewFetchResponse()
+		s.scheduleWakeup(now, now.Add(sessionIdleTimeout))
+		resp = protocol.NewFetchResponse()
 		resp.Responses = b.topics
-		return poll, resp
+		return resp
 	}
-	if !s.returnPoll(poll) {
-		return poll, errorResponse(protocol.ErrFetchSessionIdNotFound)
+	if !s.requeuePoll(poll) {
+		return errorResponse(protocol.ErrFetchSessionIdNotFound)
 	}
-	s.wakeBy(now, due)
+	s.scheduleWakeup(now, due)
 	s.watcher.Unmute()
-	return nil, nil
+	return nil
 }
 
-// wakeBy makes the timer fire no later than due. A timer that fires earlier is left alone, because setting it for
+// scheduleWakeup makes the timer fire no later than due. A timer that fires earlier is left alone, because setting it for
 // every fetch costs more than an occasional early wakeup.
-func (s *session) wakeBy(now, due time.Time) {
+func (s *session) scheduleWakeup(now, due time.Time) {
 	if !s.timerDue.After(now) || due.Before(s.timerDue) {
 		s.timerDue = due
 		s.timer.Reset(time.Until(due))
@@ -408,8 +437,8 @@ func (s *session) takePoll() *longPoll {
 	return poll
 }
 
-// returnPoll undoes takePoll. It reports false if the session was closed or another long poll arrived meanwhile.
-func (s *session) returnPoll(poll *longPoll) bool {
+// requeuePoll undoes takePoll. It reports false if the session was closed or another long poll arrived meanwhile.
+func (s *session) requeuePoll(poll *longPoll) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.poll != nil || s.isClosed() {

@@ -214,7 +214,7 @@ func (w *testCluster) start(id metadata.BrokerID, fs *vfs.Mem) *broker {
 		AwaitRoles: func(ctx context.Context) error { return b.replicas.AwaitReconciled(ctx) },
 	})
 	b.moves = New(Options{
-		Store: b.store, Nodes: b, Epoch: b.client.BrokerEpoch, AlterPartition: b.client.AlterPartition,
+		Store: b.store, Transport: b, Epoch: b.client.BrokerEpoch, AlterPartition: b.client.AlterPartition,
 		Logger: w.logger.With("broker", id), Limits: Limits{
 			Wait: 500 * time.Millisecond, Backoff: time.Second, PartitionBytes: 1 << 20, Bytes: 10 << 20,
 		},

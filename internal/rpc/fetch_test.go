@@ -233,7 +233,15 @@ func TestUnencryptedFetchIsAuthenticated(t *testing.T) {
 		if err := fetchOnce(t.Context(), stranger, 2); !errors.Is(err, rpc.ErrUnreachable) {
 			t.Errorf("fetch with another secret: %v", err)
 		}
-		// Anyone on the network path can inject requests, so the connection must serve nothing but Fetch.
+		// Anyone on the network path can inject requests, so the connection must serve nothing but one node's Fetch.
+		four := ps.start(4, "secret", unencrypted)
+		if err := fetchOnce(t.Context(), four, 2); err != nil {
+			t.Fatal(err)
+		}
+		four.store.SetSelf(5)
+		if err := fetchOnce(t.Context(), four, 2); err == nil {
+			t.Error("fetch as another node succeeded")
+		}
 		_, err := one.CallOnFetchConnection(t.Context(), 2, heartbeat(1))
 		if synctest.Wait(); err == nil || two.log.count("request on an unencrypted connection") != 1 {
 			t.Errorf("another request on the unencrypted connection: %v", err)

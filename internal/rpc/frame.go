@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	minFrame        = 8             // size of the shortest header
-	initialReadSize = 1 << 20       // bytes allocated for a request before any of it arrives
-	sendChunkSize   = 128 << 10     // bytes read from a file at a time
-	maxRecord       = 16 << 10      // maximum TLS record payload
-	minUncopied     = maxRecord / 4 // smallest range of a large frame that is not combined with its neighbors
+	minFrame          = 8             // size of the shortest header
+	initialReadSize   = 1 << 20       // bytes allocated for a request before any of it arrives
+	sendChunkSize     = 128 << 10     // bytes read from a file at a time
+	maxRecord         = 16 << 10      // maximum TLS record payload
+	coalesceThreshold = maxRecord / 4 // smallest range of a large frame that is not combined with its neighbors
 
 	// maxFetchFrame replaces Limits.FrameBytes for Fetch responses. The request bounds their size, except
 	// that the first batch is always returned whole (KIP-74), whatever limits applied when it was written.
@@ -85,7 +85,7 @@ func (c *frameConn) send(ctx context.Context, e *protocol.Encoder) error {
 		return c.socket.writeRanges(ctx, ranges)
 	}
 	c.socket.bufferWrites()
-	err := sendRanges(ctx, c.Conn, ranges, minUncopied)
+	err := sendRanges(ctx, c.Conn, ranges, coalesceThreshold)
 	return errors.Join(err, c.socket.flush())
 }
 

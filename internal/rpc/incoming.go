@@ -179,7 +179,12 @@ func (in *incoming) decodeHeader(r *request, frame []byte) error {
 	}
 	if id, err := strconv.ParseInt(r.From, 10, 32); err == nil {
 		r.from = metadata.BrokerID(id)
-		in.from.Store(int32(id))
+	}
+	if known := metadata.BrokerID(in.from.Load()); in.conn.unencrypted() && r.from != known {
+		return protocol.Malformed(fmt.Sprintf("request from node %d on the unencrypted connection of node %d", r.from, known))
+	}
+	if r.from != metadata.Unknown {
+		in.from.Store(int32(r.from))
 	}
 	r.wrongNode = in.checkDestination(&r.CallHeader, clusterID)
 	return nil

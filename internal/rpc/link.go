@@ -23,7 +23,7 @@ const unknownPeerIdleIntervals = 60
 // route identifies one of the two RPC connections to an address.
 type route struct {
 	address string
-	bulk    bool // the connection for Fetch requests
+	fetch   bool // the connection for Fetch requests
 }
 
 // link manages the connection for one route, which is dialed on demand and shared by all callers. A failed dial

@@ -41,7 +41,7 @@ type outgoing struct {
 
 	opened       time.Time
 	lastTransfer atomic.Int64 // when part of a large response last arrived or a Fetch response was delivered; see now
-	delivering   atomic.Bool  // the reader is processing a Fetch response, so silence says nothing about the peer
+	delivering   atomic.Bool  // the reader is processing a Fetch response, so keepalive timeouts are suspended
 
 	mu      sync.Mutex
 	pending map[int32]*call // by correlation id; nil when the connection has ended
@@ -72,7 +72,7 @@ func (l *link) open() (*outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
-	if l.route.bulk {
+	if l.route.fetch {
 		conn.socket.enableReadBuffer()
 	}
 	return &outgoing{
@@ -128,7 +128,7 @@ func (o *outgoing) Read(b []byte) (int, error) {
 
 func (o *outgoing) read() error {
 	limit := o.transport.limits.FrameBytes
-	if o.link.route.bulk {
+	if o.link.route.fetch {
 		limit = maxFetchFrame
 	}
 	for {

@@ -197,7 +197,7 @@ func (p *Transport) Call(ctx context.Context, to metadata.BrokerID,
 }
 
 // linkToNode returns a link to a node, or an error wrapping ErrUnreachable if its address is unknown.
-func (p *Transport) linkToNode(to metadata.BrokerID, bulk bool) (*link, error) {
+func (p *Transport) linkToNode(to metadata.BrokerID, fetch bool) (*link, error) {
 	if to < 0 {
 		return nil, fmt.Errorf("node %d: %w", to, ErrUnreachable)
 	}
@@ -205,7 +205,7 @@ func (p *Transport) linkToNode(to metadata.BrokerID, bulk bool) (*link, error) {
 	if addr == "" {
 		return nil, fmt.Errorf("node %d has no known address: %w", to, ErrUnreachable)
 	}
-	return p.linkTo(to, route{addr, bulk}), nil
+	return p.linkTo(to, route{addr, fetch}), nil
 }
 
 // CallAddress is like Call but sends to whichever node is at addr, for use before node IDs are known.
