@@ -109,12 +109,13 @@ func (e *env) create(ctx context.Context, partitions int32, config map[string]st
 type meter struct {
 	brokers []*brokers.Broker
 	cpu     time.Duration
+	client  time.Duration
 	began   time.Time
 }
 
 func (e *env) meter() (*meter, error) {
 	cpu, err := totalCPU(e.brokers)
-	return &meter{brokers: e.brokers, cpu: cpu, began: time.Now()}, err
+	return &meter{brokers: e.brokers, cpu: cpu, client: selfCPU(), began: time.Now()}, err
 }
 
 func totalCPU(all []*brokers.Broker) (sum time.Duration, err error) {
@@ -147,7 +148,7 @@ func perSize(m *meter, n int64, records int64) (values, error) {
 	return values{
 		"MB/s": float64(n) / wall / mb, "CPU s/GB": cpu / (float64(n) / gb),
 		"records/s": float64(records) / wall, "CPU us/record": cpu * 1e6 / float64(records),
-		"broker CPU %": cpu / wall * 100,
+		"broker CPU %": cpu / wall * 100, "client CPU %": (selfCPU() - m.client).Seconds() / wall * 100,
 	}, nil
 }
 

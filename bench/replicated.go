@@ -1,0 +1,238 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/interop/wire"
+)
+
+// newEagerProducer returns an idempotent franz-go producer without linger.
+func newEagerProducer(addr, topic string) (*kgo.Client, error) {
+	return kgo.NewClient(append(idempotent.options(),
+		kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(128<<10),
+		kgo.MaxBufferedRecords(1<<17),
+	)...)
+}
+
+// recordSource creates the stamped 1 KiB records of one producer.
+type recordSource struct {
+	producer uint32
+	body     []byte
+	sent     [partitions]int64
+}
+
+func newRecordSource(producer int) *recordSource {
+	return &recordSource{producer: uint32(producer), body: randomBody(1024, uint64(producer))}
+}
+
+func (s *recordSource) next(partition int) *kgo.Record {
+	value := append([]byte(nil), s.body...)
+	stamp(value, s.producer, uint64(s.sent[partition]))
+	s.sent[partition]++
+	return &kgo.Record{Partition: int32(partition), Value: value}
+}
+
+// verifySources reads the run's topic back and checks that it holds exactly the records of the sources.
+func verifySources(ctx context.Context, e *env, sources ...*recordSource) error {
+	if e.warming {
+		return nil
+	}
+	sent := make([]int64, partitions)
+	for _, s := range sources {
+		for p, n := range s.sent {
+			sent[p] += n
+		}
+	}
+	_, err := readBack(ctx, e.broker.Addr, e.topic, partitions, sent)
+	return err
+}
+
+// syncProducers measures n franz-go clients that each have one record in flight.
+func syncProducers(n int) func(context.Context, *env) (values, error) {
+	return func(ctx context.Context, e *env) (values, error) {
+		if err := e.create(ctx, partitions, nil); err != nil {
+			return nil, err
+		}
+		defer wire.DeleteTopic(context.WithoutCancel(ctx), e.broker.Addr, e.topic) //nolint:errcheck // the next run has its own topic
+		clients, sources := make([]*kgo.Client, n), make([]*recordSource, n)
+		for i := range n {
+			cl, err := newEagerProducer(e.broker.Addr, e.topic)
+			if err != nil {
+				return nil, err
+			}
+			defer cl.Close()
+			clients[i], sources[i] = cl, newRecordSource(i)
+		}
+		hists, errs := make([]histogram, n), make([]error, n)
+		produceUntil := func(end time.Time) error {
+			clear(hists)
+			var wg sync.WaitGroup
+			for i, cl := range clients {
+				wg.Go(func() {
+					for more := true; more; more = errs[i] == nil && time.Now().Before(end) {
+						began := time.Now()
+						errs[i] = cl.ProduceSync(ctx, sources[i].next(i%partitions)).FirstErr()
+						hists[i].add(int64(time.Since(began)))
+					}
+				})
+			}
+			wg.Wait()
+			return errors.Join(errs...)
+		}
+		if err := produceUntil(time.Now()); err != nil { // connects and gets the producer IDs
+			return nil, err
+		}
+		m, err := e.meter()
+		if err != nil {
+			return nil, err
+		}
+		if err := produceUntil(time.Now().Add(e.length())); err != nil {
+			return nil, err
+		}
+		var h histogram
+		for i := range hists {
+			h.merge(&hists[i])
+		}
+		v, err := perSize(m, h.n*1024, h.n)
+		if err != nil {
+			return nil, err
+		}
+		h.fill(v, "")
+		return v, verifySources(ctx, e, sources...)
+	}
+}
+
+// fixedRates measures one franz-go producer at each of the rates, in records/s. With several rates, the values of each
+// are named by atRate, and "broker CPU %" is their mean.
+func fixedRates(rates ...int) func(context.Context, *env) (values, error) {
+	return func(ctx context.Context, e *env) (values, error) {
+		if err := e.create(ctx, partitions, nil); err != nil {
+			return nil, err
+		}
+		defer wire.DeleteTopic(context.WithoutCancel(ctx), e.broker.Addr, e.topic) //nolint:errcheck // the next run has its own topic
+		cl, err := newEagerProducer(e.broker.Addr, e.topic)
+		if err != nil {
+			return nil, err
+		}
+		defer cl.Close()
+		source := newRecordSource(0)
+		for p := range partitions { // connects and gets the producer ID
+			if err := cl.ProduceSync(ctx, source.next(p)).FirstErr(); err != nil {
+				return nil, err
+			}
+		}
+		all := values{}
+		for _, rate := range rates {
+			v, err := produceAtRate(ctx, e, cl, source, rate)
+			if err != nil {
+				return nil, err
+			}
+			if len(rates) == 1 {
+				maps.Copy(all, v)
+				break
+			}
+			for _, name := range []string{"p50 ms", "p99 ms", "records/s", "broker CPU %", "client CPU %"} {
+				all[atRate(name, rate)] = v[name]
+			}
+			all["broker CPU %"] += v["broker CPU %"] / float64(len(rates))
+		}
+		return all, verifySources(ctx, e, source)
+	}
+}
+
+// offeredRates are the rates, in records/s, at which latency is measured against load.
+var offeredRates = []int{1000, 5000, 20_000, 40_000, 80_000}
+
+func atRate(value string, rate int) string { return fmt.Sprintf("%s at %d/s", value, rate) }
+
+// produceAtRate sends records round-robin to the partitions, and measures the latency from each record's scheduled
+// send time to its acknowledgement. It wakes up at most once per millisecond.
+func produceAtRate(ctx context.Context, e *env, cl *kgo.Client, source *recordSource, rate int) (values, error) {
+	defer preciseSleep()()
+	m, err := e.meter()
+	if err != nil {
+		return nil, err
+	}
+	var h histogram // h and failed are accessed only by promises, which run serially
+	var failed error
+	ticks, perTick := int(e.length().Milliseconds()), rate/1000
+	start := time.Now()
+	for tick := 0; tick < ticks && ctx.Err() == nil; tick++ {
+		due := start.Add(time.Duration(tick) * time.Millisecond)
+		if d := time.Until(due); d > 0 {
+			sleepPrecisely(d)
+		}
+		acked := func(_ *kgo.Record, err error) {
+			if err != nil {
+				failed = err
+			}
+			h.add(int64(time.Since(due)))
+		}
+		for i := range perTick {
+			cl.Produce(ctx, source.next((tick*perTick+i)%partitions), acked)
+		}
+	}
+	if err := cl.Flush(ctx); err != nil {
+		return nil, err
+	}
+	v, err := perSize(m, h.n*1024, h.n)
+	if err := errors.Join(err, failed); err != nil {
+		return nil, err
+	}
+	h.fill(v, "")
+	return v, nil
+}
+
+// replicatedCatchUp measures a franz-go consumer that reads a replicated topic from the page cache. It reads the topic
+// several times, because CPU time has a resolution of 10 ms.
+func replicatedCatchUp(ctx context.Context, e *env) (values, error) {
+	const passes = 4
+	addr := e.broker.Addr
+	if err := e.create(ctx, partitions, nil); err != nil {
+		return nil, err
+	}
+	defer wire.DeleteTopic(context.WithoutCancel(ctx), addr, e.topic) //nolint:errcheck // the next run has its own topic
+	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: idempotent}
+	sent, err := b.produce(ctx, e.size())
+	if err != nil {
+		return nil, err
+	}
+	syscall.Sync() // otherwise the measurement includes the writeback of these records
+	m, err := e.meter()
+	if err != nil {
+		return nil, err
+	}
+	var bytes, records int64
+	for range passes {
+		c, err := readBack(ctx, addr, e.topic, partitions, sent)
+		if err != nil {
+			return nil, err
+		}
+		bytes, records = bytes+c.bytes, records+c.count
+	}
+	return perSize(m, bytes, records)
+}
+
+// residentMemory measures the largest broker's resident memory after an idle period, and its peak since it started.
+func residentMemory(ctx context.Context, e *env) (values, error) {
+	sleepUntil(ctx, time.Now().Add(e.length()))
+	v := values{}
+	for _, b := range e.brokers {
+		u, err := b.Usage()
+		if err != nil {
+			return nil, err
+		}
+		v["RSS MiB"] = max(v["RSS MiB"], float64(u.RSS)/mib)
+		v["peak RSS MiB"] = max(v["peak RSS MiB"], float64(u.Peak)/mib)
+	}
+	return v, nil
+}
