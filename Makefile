@@ -2,7 +2,7 @@
 
 GOBIN := $(CURDIR)/bin
 
-.PHONY: help build test integration race fuzz lint gen rewrite docs interop bench campaign release ci
+.PHONY: help build test integration race fuzz lint gen rewrite docs interop bench benchmarks campaign release ci
 
 help:
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -43,6 +43,10 @@ interop: ## test third-party clients and Apache Kafka's tools against a broker
 
 bench: ## run the short benchmark against Apache Kafka
 	cd bench && go run . -short
+
+# Unlike go run, exec lets make's signals reach the harness, which then stops its brokers and removes their data.
+benchmarks: ## measure and regenerate docs/benchmarks.md (about 40 minutes); BENCH passes flags
+	cd bench && go build -o bench . && exec ./bench -publish $(BENCH)
 
 # Variables given on the command line, such as SEED=7, reach the script through the environment.
 campaign: ## run the long-running test NAME=...; without NAME, list them

@@ -50,7 +50,7 @@ func idleMemory(ctx context.Context, e *env) (values, error) {
 			return nil, err
 		}
 	}
-	return measureIdle(ctx, b, 10*time.Second, 20*time.Second)
+	return measureIdle(ctx, b, e.length()/2, e.length())
 }
 
 // measureIdle waits for settle and then measures the idle broker's resource usage for length.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,95 +20,119 @@ import (
 type harness struct {
 	opt     options
 	machine machine
-	results []result
+	results []*result
 	topics  int
+	runners map[string]*runner // the running clusters, by job.clusterKey
 }
 
-// result is one workload in one placement.
-type result struct {
+// job is one workload with the settings of its runs.
+type job struct {
 	w         *workload
 	placement string
-	pairs     []pair
+	variants  []string
+	pairs     int
+	seconds   time.Duration
+	bytes     int64
 }
 
-// pair is one run of each broker, with the machine probes taken before and after.
-type pair struct {
-	jocko, kafka  values
-	before, after probes
+// clusterKey is equal for jobs that can share a variant's brokers.
+func (j job) clusterKey(variant string) string {
+	if j.w.ownBrokers {
+		return variant + " " + j.w.name
+	}
+	return fmt.Sprint(variant, " ", j.placement, j.w.brokers, j.w.tls, j.w.config)
 }
 
-func (p pair) noisy() bool { return p.before.maxDifference(p.after) > 0.15 }
+// maxFailures is the number of failed runs after which a variant is left out of a workload's remaining pairs.
+const maxFailures = 2
 
-// runWorkload runs the configured number of pairs of one workload in one placement.
-func (h *harness) runWorkload(ctx context.Context, w *workload, placement string) error {
-	fmt.Printf("== %s %s (%s)\n", w.name, w.title, placement)
-	restore, err := place(placement)
+// runJob runs the pairs of one job. A variant that fails does not stop the others; its errors are in the result.
+func (h *harness) runJob(ctx context.Context, j job) (*result, error) {
+	fmt.Printf("== %s %s (%s)\n", j.w.name, j.w.title, j.placement)
+	res := &result{
+		Workload: j.w.name, Placement: j.placement, Machine: h.machine, Heap: h.opt.heap, Config: h.opt.config,
+		Seconds: j.seconds.Seconds(), Bytes: j.bytes, Short: h.opt.short, WarmUps: map[string][]warmUp{},
+	}
+	restore, err := place(j.placement)
 	if err != nil {
-		return err
+		return res, err
 	}
 	defer restore()
-	runners := map[brokers.Kind]*runner{}
-	defer func() {
-		for _, r := range runners {
-			r.close()
-		}
-	}()
-	for _, kind := range h.opt.kinds {
-		r := &runner{h: h, w: w, kind: kind, placement: placement, dir: filepath.Join(h.opt.dir,
-			w.name+"-"+string(kind))}
-		runners[kind] = r
+	var runners []*runner
+	for _, name := range j.variants {
+		r := h.runnerFor(j, name)
 		if err := r.open(ctx); err != nil {
-			return err
-		}
-	}
-	res := result{w: w, placement: placement}
-	for i := range h.opt.pairs {
-		p, err := h.runPair(ctx, runners, i)
-		if err != nil {
-			return errors.Join(err, h.addResult(res))
-		}
-		if h.opt.strict && p.noisy() {
-			fmt.Printf("   pair %d dropped: the machine's probes differ by %.0f %%\n", i+1,
-				100*p.before.maxDifference(p.after))
+			res.addError(name, err)
+			r.close()
 			continue
 		}
-		res.pairs = append(res.pairs, p)
+		runners, res.WarmUps[name] = append(runners, r), slices.Clone(r.warmUps)
 	}
-	return h.addResult(res)
+	last, err := probe(h.opt.dir)
+	for i := 0; i < j.pairs && err == nil && len(runners) > 0; i++ {
+		p := pair{Before: last}
+		err = h.runPair(ctx, j, runners, res, &p)
+		last = p.After
+		if h.opt.strict && p.noisy() {
+			fmt.Printf("   pair dropped: the machine's probes differ by %.0f %%\n", 100*p.Before.maxDifference(p.After))
+		} else if err == nil && len(p.Runs) > 0 {
+			res.Pairs = append(res.Pairs, p)
+		}
+		runners = slices.DeleteFunc(runners, func(r *runner) bool { return len(res.Errors[r.variant]) >= maxFailures })
+		slices.Reverse(runners)
+	}
+	return res, err
 }
 
-func (h *harness) addResult(res result) error {
-	if len(res.pairs) > 0 {
-		h.results = append(h.results, res)
+// runPair runs each variant once.
+func (h *harness) runPair(ctx context.Context, j job, runners []*runner, res *result, p *pair) (err error) {
+	if j.w.diskLimit {
+		if p.Disk, err = probeDiskLimit(h.opt.dir, j.w.brokers, j.bytes); err != nil {
+			return err
+		}
+		fmt.Printf("   %d %-15s %s\n", len(res.Pairs)+1, "disk limit", p.Disk)
 	}
-	return nil
-}
-
-// runPair runs each broker once, alternating which goes first.
-func (h *harness) runPair(ctx context.Context, runners map[brokers.Kind]*runner, i int) (pair, error) {
-	var p pair
-	var err error
-	if p.before, err = probe(h.opt.dir); err != nil {
-		return p, err
-	}
-	order := slices.Clone(h.opt.kinds)
-	if i%2 == 1 {
-		slices.Reverse(order)
-	}
-	for _, kind := range order {
-		v, err := runners[kind].runOnce(ctx, false)
+	p.Runs = map[string]values{}
+	for _, r := range runners {
+		v, err := r.runOnce(ctx)
 		if err != nil {
-			return p, fmt.Errorf("%s: %w", kind, err)
+			res.addError(r.variant, err)
+			continue
 		}
-		fmt.Printf("   %d %-5s %s\n", i+1, kind, v)
-		if kind == brokers.Jocko {
-			p.jocko = v
-		} else {
-			p.kafka = v
+		if p.Disk != nil {
+			v[ofDiskLimit] = 100 * v["MB/s"] / p.Disk["MB/s"]
+		}
+		maps.DeleteFunc(v, func(_ string, x float64) bool { return math.IsNaN(x) || math.IsInf(x, 0) })
+		fmt.Printf("   %d %-15s %s\n", len(res.Pairs)+1, r.variant, v)
+		p.Runs[r.variant] = v
+	}
+	p.After, err = probe(h.opt.dir)
+	return errors.Join(err, ctx.Err())
+}
+
+// runnerFor returns the runner of a variant, which keeps the brokers of an earlier job if they match.
+func (h *harness) runnerFor(j job, variant string) *runner {
+	key := j.clusterKey(variant)
+	if h.runners[key] == nil {
+		h.runners[key] = &runner{
+			h: h, variant: variant, kind: brokerVariants[variant].kind,
+			dir: filepath.Join(h.opt.dir, j.w.name+"-"+j.placement+"-"+variant),
 		}
 	}
-	p.after, err = probe(h.opt.dir)
-	return p, err
+	h.runners[key].job = j
+	return h.runners[key]
+}
+
+// closeUnused stops the brokers that none of the remaining jobs needs.
+func (h *harness) closeUnused(remaining []job) {
+	for key, r := range h.runners {
+		if !slices.ContainsFunc(remaining, func(j job) bool {
+			return slices.Contains(j.variants, r.variant) && j.clusterKey(r.variant) == key
+		}) {
+			r.close()
+			delete(h.runners, key)
+		}
+	}
 }
 
 // String lists the values by name.
@@ -119,37 +144,40 @@ func (v values) String() string {
 	return strings.Join(parts, "  ")
 }
 
-// runner runs one workload on one broker.
+// runner runs jobs on the brokers of one variant. The brokers are suspended between its calls.
 type runner struct {
-	h         *harness
-	w         *workload
-	kind      brokers.Kind
-	placement string
-	dir       string
-	brokers   []*brokers.Broker // nil if the workload starts its own
-	runs      int
+	job     // the current one
+	h       *harness
+	variant string
+	kind    brokers.Kind
+	dir     string
+	brokers []*brokers.Broker // nil if the workload starts its own
+	warmUps []warmUp          // since the brokers started
+	runs    int
 }
 
-// open starts the broker, unless the workload starts its own, and warms it up.
+// open starts the brokers, unless they are running or the workload starts its own, and warms them up.
 func (r *runner) open(ctx context.Context) error {
 	if r.w.ownBrokers {
 		return nil
 	}
-	var err error
-	if r.w.brokers > 1 {
-		r.brokers, err = r.cluster(ctx, r.dir)
-	} else {
-		r.brokers = make([]*brokers.Broker, 1)
-		r.brokers[0], err = r.start(ctx, r.dir)
+	if r.brokers == nil {
+		var err error
+		if r.w.brokers > 1 {
+			r.brokers, err = r.cluster(ctx, r.dir)
+		} else {
+			r.brokers = make([]*brokers.Broker, 1)
+			r.brokers[0], err = r.start(ctx, r.dir)
+		}
+		if err != nil {
+			r.brokers = nil
+			return err
+		}
+		if err := checkConfig(ctx, r.brokers[0].Addr, brokerVariants[r.variant].config); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		r.brokers = nil
-		return err
-	}
-	if err := awaitReady(ctx, r.brokers); err != nil {
-		return err
-	}
-	return r.warmUp(ctx)
+	return r.whileResumed(ctx, func() error { return r.warmUp(ctx) })
 }
 
 func (r *runner) start(ctx context.Context, dir string) (*brokers.Broker, error) {
@@ -173,6 +201,9 @@ func (r *runner) options(dir string) brokers.Options {
 		"offsets.topic.num.partitions":         "1",
 		"transaction.state.log.num.partitions": "1",
 	}}
+	if !r.w.ownBrokers {
+		opt.Config["log.segment.delete.delay.ms"] = "200" // each run waits for the removal of its topics
+	}
 	switch {
 	case r.kind == brokers.Jocko:
 		maps.Copy(opt.Config, r.h.opt.config)
@@ -182,44 +213,47 @@ func (r *runner) options(dir string) brokers.Options {
 		opt.Config["broker.session.timeout.ms"] = "3600000"
 	}
 	maps.Copy(opt.Config, r.w.config)
+	maps.Copy(opt.Config, brokerVariants[r.variant].config)
+	opt.TLS = opt.TLS || brokerVariants[r.variant].tls
 	if r.placement == pinned {
 		opt.CPUs = "0"
 	}
 	return opt
 }
 
-// warmUp repeats the workload for the warm-up period, so that the JVM can JIT-compile.
-func (r *runner) warmUp(ctx context.Context) error {
-	length := r.h.opt.warm
-	if r.kind == brokers.Jocko {
-		length /= 10
-	}
-	if length <= 0 {
-		return r.pause()
-	}
-	began := time.Now()
-	for time.Since(began) < length {
-		if _, err := r.measure(ctx, true); err != nil {
-			return fmt.Errorf("warm up %s: %w", r.kind, err)
-		}
-	}
-	fmt.Printf("   warmed %s for %.0f s\n", r.kind, time.Since(began).Seconds())
-	return r.pause()
-}
-
-// runOnce runs the workload once while the other broker is suspended.
-func (r *runner) runOnce(ctx context.Context, warming bool) (values, error) {
+// runOnce measures the workload once.
+func (r *runner) runOnce(ctx context.Context) (v values, err error) {
 	if r.brokers == nil {
-		return r.measure(ctx, warming)
+		defer syscall.Sync()
+		return r.measure(ctx, r.w, false)
 	}
-	if err := r.resume(ctx); err != nil {
-		return nil, err
+	if r.w.restartsBroker {
+		r.warmUps = nil
 	}
-	v, err := r.measure(ctx, warming)
-	return v, errors.Join(err, r.pause())
+	err = r.whileResumed(ctx, func() (err error) {
+		v, err = r.measure(ctx, r.w, false)
+		return err
+	})
+	return v, err
 }
 
-func (r *runner) measure(ctx context.Context, warming bool) (values, error) {
+// whileResumed calls f once the brokers have recovered from their suspension. It then removes f's topics and suspends
+// the brokers again, so that their background work does not affect the other variants.
+func (r *runner) whileResumed(ctx context.Context, f func() error) (err error) {
+	if err := r.signal(syscall.SIGCONT); err != nil {
+		return err
+	}
+	defer func() {
+		err = errors.Join(err, r.signal(syscall.SIGSTOP))
+		syscall.Sync()
+	}()
+	if err := awaitRecovery(ctx, r.brokers); err != nil {
+		return fmt.Errorf("recover from suspension: %w", err)
+	}
+	return errors.Join(f(), removeRunTopics(ctx, r.brokers))
+}
+
+func (r *runner) measure(ctx context.Context, w *workload, warming bool) (values, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Minute)
 	defer cancel()
 	r.runs++
@@ -227,41 +261,33 @@ func (r *runner) measure(ctx context.Context, warming bool) (values, error) {
 	e := &env{
 		kind: r.kind, brokers: r.brokers, start: r.start, cluster: r.cluster, placement: r.placement, warming: warming,
 		dir:   filepath.Join(r.dir, fmt.Sprintf("run-%d", r.runs)),
-		topic: fmt.Sprintf("bench-%d", r.h.topics),
-		short: r.h.opt.short, seconds: r.h.opt.seconds, bytes: r.h.opt.bytes,
+		topic: runTopicPrefix + itoa(r.h.topics),
+		short: r.h.opt.short, seconds: r.seconds, bytes: r.bytes,
 		steady: r.h.opt.steady, logBytes: r.h.opt.logBytes,
 	}
 	if r.brokers != nil {
 		e.broker = r.brokers[0]
 	}
 	defer os.RemoveAll(e.dir)
-	return r.w.run(ctx, e)
-}
-
-// pause suspends the broker processes, so that their background work does not affect the other broker.
-func (r *runner) pause() error { return r.signal(syscall.SIGSTOP) }
-
-// resume continues the broker processes and waits until they are ready. A suspended broker's controller session may
-// have expired, in which case it registers again.
-func (r *runner) resume(ctx context.Context) error {
-	if err := r.signal(syscall.SIGCONT); err != nil {
-		return err
-	}
-	return awaitReady(ctx, r.brokers)
+	return w.run(ctx, e)
 }
 
 func (r *runner) signal(s syscall.Signal) error {
 	var errs []error
 	for _, b := range r.brokers {
-		errs = append(errs, syscall.Kill(b.PID(), s))
+		if b.Running() {
+			errs = append(errs, syscall.Kill(b.PID(), s))
+		} else {
+			errs = append(errs, fmt.Errorf("the broker at %s has exited", b.Addr))
+		}
 	}
 	return errors.Join(errs...)
 }
 
 func (r *runner) close() {
-	_ = r.signal(syscall.SIGCONT) // they may have exited
 	for _, b := range r.brokers {
 		b.Kill()
 	}
+	r.brokers, r.warmUps = nil, nil
 	_ = os.RemoveAll(r.dir)
 }

@@ -13,18 +13,21 @@ import (
 
 // machine describes the host on which the results were measured.
 type machine struct {
-	when                                     time.Time
-	cpu, cores, memory, kernel, java, commit string
+	When                                     time.Time
+	CPU, Cores, Memory, Kernel, Java, Commit string
 }
 
 func describeMachine(ctx context.Context) machine {
-	m := machine{when: time.Now(), cores: itoa(runtime.NumCPU())}
-	m.cpu = lineValue("/proc/cpuinfo", "model name")
-	m.memory = lineValue("/proc/meminfo", "MemTotal")
-	m.kernel = output(ctx, "", "uname", "-sr")
-	m.java, _, _ = strings.Cut(output(ctx, "", "java", "-version"), "\n")
+	m := machine{When: time.Now().UTC().Truncate(time.Second), Cores: itoa(runtime.NumCPU())}
+	m.CPU = lineValue("/proc/cpuinfo", "model name")
+	m.Memory = lineValue("/proc/meminfo", "MemTotal")
+	m.Kernel = output(ctx, "", "uname", "-sr")
+	m.Java, _, _ = strings.Cut(output(ctx, "", "java", "-version"), "\n")
 	if root, err := brokers.Root(); err == nil {
-		m.commit = output(ctx, root, "git", "describe", "--always", "--dirty")
+		m.Commit = output(ctx, root, "git", "rev-parse", "--short", "HEAD")
+		if output(ctx, root, "git", "status", "--porcelain", "--", "*.go") != "" { // new results do not count
+			m.Commit += "-dirty"
+		}
 	}
 	return m
 }

@@ -2,12 +2,13 @@
 // their 95% confidence intervals, along with the machine's baseline performance.
 //
 //	go run . -list
+//	go run . -publish                                # the published set; updates the results and the documentation
 //	go run . -only produce-1kib,unbatched-produce -pairs 3 -short
 //	go run . -only produce-1kib -brokers jocko -config admin.listener=127.0.0.1:8080   # to take a profile
 //
 // Both brokers run on the same machine and file system, with a new topic for each run. The machine is probed before
-// and after every pair of runs, and Kafka is warmed up first. Every run reads back its records and verifies count,
-// order and checksums. Any mismatch invalidates the run.
+// and after every pair of runs, and the brokers are warmed up until their runs agree. Every run reads back its records
+// and verifies count, order and checksums. Any mismatch invalidates the run.
 package main
 
 import (
@@ -19,7 +20,9 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -31,7 +34,7 @@ type options struct {
 	pairs     int
 	short     bool
 	placement string
-	kinds     []brokers.Kind
+	variants  []string
 	warm      time.Duration
 	seconds   time.Duration
 	bytes     int64
@@ -42,6 +45,9 @@ type options struct {
 	heap      string
 	config    map[string]string
 	strict    bool
+	publish   bool
+	generate  bool
+	set       map[string]bool // the flags given on the command line
 }
 
 func main() {
@@ -62,27 +68,41 @@ func run() error {
 		}
 		return nil
 	}
-	picked, err := selectWorkloads(opt.only, opt.short)
+	root, err := brokers.Root()
 	if err != nil {
 		return err
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
+	if opt.generate {
+		return publish(root)
+	}
+	jobs, err := planJobs(opt)
+	if err != nil {
+		return err
+	}
 	if opt.dir, err = os.MkdirTemp(opt.dir, "jocko-bench-"); err != nil {
 		return err
 	}
 	defer os.RemoveAll(opt.dir)
-	h := &harness{opt: opt, machine: describeMachine(ctx)}
+	ctx := exitOnSignal(opt.dir)
+	h := &harness{opt: opt, machine: describeMachine(ctx), runners: map[string]*runner{}}
+	began := time.Now()
 	var errs []error
-	for _, w := range picked {
-		for _, p := range placements(w, opt.placement) {
-			if err := h.runWorkload(ctx, w, p); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", w.name, err))
-			}
-			if ctx.Err() != nil {
-				return errors.Join(append(errs, ctx.Err())...)
+	for i, j := range jobs {
+		res, err := h.runJob(ctx, j)
+		if ctx.Err() != nil {
+			select {} // until exitOnSignal has cleaned up
+		}
+		h.closeUnused(jobs[i+1:])
+		if len(res.Pairs) > 0 {
+			h.results = append(h.results, res)
+			if opt.publish {
+				err = errors.Join(err, publish(root, res))
 			}
 		}
+		if err := errors.Join(err, res.err()); err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", j.w.name, err))
+		}
+		fmt.Printf("   %s since the start\n", time.Since(began).Round(time.Second))
 	}
 	h.print(os.Stdout)
 	if opt.out != "" {
@@ -91,19 +111,80 @@ func run() error {
 	return errors.Join(errs...)
 }
 
+// exitOnSignal makes SIGINT, SIGTERM and SIGHUP kill the child processes, remove dir and exit. It does not wait for the
+// current run, whose requests may be blocked on a suspended broker. The returned context ends first.
+func exitOnSignal(dir string) context.Context {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	if !signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(signals, syscall.SIGHUP)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		s := <-signals
+		exiting.Lock()
+		cancel()
+		for range 50 { // a broker may create files until it has exited
+			if killed := killChildren(); os.RemoveAll(dir) == nil && killed == 0 {
+				break
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		fmt.Fprintln(os.Stderr, "bench:", s)
+		os.Exit(1)
+	}()
+	return ctx
+}
+
+// exiting is held while results are written, and from a signal until the process exits.
+var exiting sync.Mutex
+
+// killChildren sends SIGKILL to the children of this process and returns their number.
+func killChildren() (n int) {
+	files, _ := filepath.Glob("/proc/[0-9]*/status") // the pattern is valid
+	for _, name := range files {
+		pid, err := strconv.Atoi(filepath.Base(filepath.Dir(name)))
+		if err == nil && lineValue(name, "PPid") == itoa(os.Getpid()) && syscall.Kill(pid, syscall.SIGKILL) == nil {
+			n++
+		}
+	}
+	return n
+}
+
+// planJobs returns the jobs that the options select, in order.
+func planJobs(opt options) ([]job, error) {
+	picked, err := selectWorkloads(opt.only, opt.short)
+	if err != nil {
+		return nil, err
+	}
+	if opt.publish {
+		return publishedJobs(opt, picked)
+	}
+	var jobs []job
+	for _, w := range picked {
+		for _, p := range placements(w, opt.placement) {
+			jobs = append(jobs, job{w: w, placement: p, variants: opt.variants, pairs: opt.pairs, seconds: opt.seconds, bytes: opt.bytes})
+		}
+	}
+	return jobs, nil
+}
+
 func parse() (opt options, list bool, err error) {
 	opt.config = map[string]string{}
-	var kinds string
+	var variantList string
+	flag.BoolVar(&opt.publish, "publish", false,
+		"run the published set, and update "+resultsFile+" and the documentation after each workload")
+	flag.BoolVar(&opt.generate, "generate", false, "only regenerate the documentation from "+resultsFile)
 	flag.BoolVar(&list, "list", false, "list the workloads")
 	flag.StringVar(&opt.only, "only", "", "run these comma-separated workloads or name prefixes, such as produce-1kib,fanout")
 	flag.IntVar(&opt.pairs, "pairs", 7, "pairs of runs")
 	flag.BoolVar(&opt.short, "short", false, "3 pairs, less data, a short warm-up, one placement")
 	flag.StringVar(&opt.placement, "placement", "",
 		"pinned (broker on CPU 0, client on CPU 1), free, or both; each workload has its own default")
-	flag.StringVar(&kinds, "brokers", "kafka,jocko",
-		"which brokers to run; with one there are no ratios")
-	flag.DurationVar(&opt.warm, "warm", 60*time.Second,
-		"warm-up time for Kafka; Jocko gets a tenth of it")
+	flag.StringVar(&variantList, "brokers", "kafka,jocko",
+		"which of kafka, jocko, kafka-ssl and jocko-plaintext to run; with one there are no ratios")
+	flag.DurationVar(&opt.warm, "warm", 3*time.Minute,
+		"minimum warm-up of a Kafka cluster; the other warm-up limits are fractions of it, and 0 disables them")
 	flag.DurationVar(&opt.seconds, "time", 20*time.Second, "duration of a time-based run")
 	flag.Int64Var(&opt.bytes, "bytes", 2<<30, "bytes written by a size-based run")
 	flag.Int64Var(&opt.steady, "steady-bytes", 20e9,
@@ -126,16 +207,19 @@ func parse() (opt options, list bool, err error) {
 			return nil
 		})
 	flag.Parse()
-	set := map[string]bool{}
-	flag.Visit(func(f *flag.Flag) { set[f.Name] = true })
+	opt.set = map[string]bool{}
+	flag.Visit(func(f *flag.Flag) { opt.set[f.Name] = true })
 	if opt.short {
-		applyShortDefaults(&opt, set)
+		applyShortDefaults(&opt, opt.set)
 	}
-	for k := range strings.SplitSeq(kinds, ",") {
-		opt.kinds = append(opt.kinds, brokers.Kind(k))
+	opt.variants = strings.Split(variantList, ",")
+	for _, name := range opt.variants {
+		if _, ok := brokerVariants[name]; !ok {
+			return opt, list, fmt.Errorf("unknown broker variant %q", name)
+		}
 	}
 	switch {
-	case opt.out == "-" || (opt.out == "" && len(opt.kinds) < 2):
+	case opt.out == "-" || (opt.out == "" && (opt.publish || len(opt.variants) < 2)):
 		opt.out = ""
 	case opt.out == "":
 		root, err := brokers.Root()
@@ -177,18 +261,32 @@ func selectWorkloads(only string, short bool) ([]*workload, error) {
 	}
 	var picked []*workload
 	for name := range strings.SplitSeq(strings.ToLower(only), ",") {
-		n := len(picked)
+		found := false
 		for _, w := range workloads {
 			// A prefix selects a family: "fanout" selects fanout-20 and fanout-100.
-			if w.name == name || strings.HasPrefix(w.name, name+"-") {
-				picked = append(picked, w)
+			if w.name != name && !strings.HasPrefix(w.name, name+"-") {
+				continue
+			}
+			found = true
+			for _, needed := range append(slices.Clone(w.after), w.name) {
+				if w := findWorkload(needed); !slices.Contains(picked, w) {
+					picked = append(picked, w)
+				}
 			}
 		}
-		if len(picked) == n {
+		if !found {
 			return nil, fmt.Errorf("unknown workload %q; see -list", name)
 		}
 	}
 	return picked, nil
+}
+
+// findWorkload returns the named workload, or nil.
+func findWorkload(name string) *workload {
+	if i := slices.IndexFunc(workloads, func(w *workload) bool { return w.name == name }); i >= 0 {
+		return workloads[i]
+	}
+	return nil
 }
 
 func placements(w *workload, requested string) []string {

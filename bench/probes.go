@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -10,36 +11,38 @@ import (
 	"path/filepath"
 	"runtime"
 	"strconv"
+	"sync"
+	"syscall"
 	"time"
 )
 
 // probes measure the machine's current performance without a broker. The first three determine whether the machine
 // was stable during a pair. The disk measurements vary too much for that.
 type probes struct {
-	memcpy   float64 // GB/s, 64 MiB
-	crc      float64 // GB/s, CRC32C of 64 KiB
-	loopback float64 // GB/s, one stream, both ends in this process
-	append   float64 // GB/s, 64 KiB writes to the page cache
-	fsync    float64 // ms, median of fdatasync after 4 KiB
+	Memcpy   float64 // GB/s, 64 MiB
+	CRC      float64 // GB/s, CRC32C of 64 KiB
+	Loopback float64 // GB/s, one stream, both ends in this process
+	Append   float64 // GB/s, 64 KiB writes to the page cache
+	Fsync    float64 // ms, median of fdatasync after 4 KiB
 }
 
 // probe measures the machine. It takes about a second.
 func probe(dir string) (probes, error) {
 	var p probes
 	var err error
-	p.memcpy = probeMemcpy()
-	p.crc = probeCRC()
-	if p.loopback, err = probeLoopback(); err != nil {
+	p.Memcpy = probeMemcpy()
+	p.CRC = probeCRC()
+	if p.Loopback, err = probeLoopback(); err != nil {
 		return p, err
 	}
-	p.append, p.fsync, err = probeDisk(dir)
+	p.Append, p.Fsync, err = probeDisk(dir)
 	return p, err
 }
 
 // maxDifference returns the largest relative difference between the CPU and network probes of p and q.
 func (p probes) maxDifference(q probes) float64 {
 	d := 0.0
-	for _, v := range [][2]float64{{p.memcpy, q.memcpy}, {p.crc, q.crc}, {p.loopback, q.loopback}} {
+	for _, v := range [][2]float64{{p.Memcpy, q.Memcpy}, {p.CRC, q.CRC}, {p.Loopback, q.Loopback}} {
 		d = max(d, math.Abs(v[0]-v[1])/max(v[0], v[1]))
 	}
 	return d
@@ -154,9 +157,44 @@ func probeDisk(dir string) (appendRate, fsyncMs float64, err error) {
 	return appendRate, median(took), nil
 }
 
+// probeDiskLimit measures n parallel writers that each write size bytes to a file and then sync it. Like the values of
+// a replicated produce, "MB/s" is that of one copy and "CPU s/GB" is the cost of all copies.
+func probeDiskLimit(dir string, n int, size int64) (values, error) {
+	files, errs := make([]*os.File, n), make([]error, n)
+	defer syscall.Sync() // completes the removal
+	for i := range files {
+		f, err := os.Create(filepath.Join(dir, "probe-"+itoa(i)))
+		if err != nil {
+			return nil, err
+		}
+		defer os.Remove(f.Name())
+		defer f.Close()
+		files[i] = f
+	}
+	buf := randomBody(mib, 1)
+	blocks := max(1, size/mib)
+	began, cpu := time.Now(), selfCPU()
+	var wg sync.WaitGroup
+	for i, f := range files {
+		wg.Go(func() {
+			for range blocks {
+				if _, errs[i] = f.Write(buf); errs[i] != nil {
+					return
+				}
+			}
+			errs[i] = datasync(f)
+		})
+	}
+	wg.Wait()
+	written := float64(blocks * mib)
+	return values{
+		"MB/s": written / mb / time.Since(began).Seconds(), "CPU s/GB": (selfCPU() - cpu).Seconds() / (written / gb),
+	}, errors.Join(errs...)
+}
+
 func (p probes) String() string {
 	return fmt.Sprintf("memcpy %s GB/s, CRC32C %s GB/s, loopback %s GB/s, append %s GB/s, fdatasync %s ms",
-		formatNumber(p.memcpy), formatNumber(p.crc), formatNumber(p.loopback), formatNumber(p.append), formatNumber(p.fsync))
+		formatNumber(p.Memcpy), formatNumber(p.CRC), formatNumber(p.Loopback), formatNumber(p.Append), formatNumber(p.Fsync))
 }
 
 func itoa(n int) string { return strconv.Itoa(n) }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -18,41 +20,84 @@ import (
 	"github.com/travisjeffery/jocko/interop/wire"
 )
 
-// replicaCatchUp measures how fast a restarted broker catches up on records written while it was stopped. Meanwhile,
-// one client writes a record every 10 ms.
+// replicaCatchUp measures how fast a restarted broker catches up on records written while it was stopped, from its
+// first fetched byte until it is in every ISR. It also measures the acknowledgement latency of another topic, whose
+// leader stays up: before the shutdown, and during the catch-up.
 func replicaCatchUp(ctx context.Context, e *env) (values, error) {
+	addr, last := e.broker.Addr, e.brokers[len(e.brokers)-1]
+	probe, err := createLedElsewhere(ctx, e, last)
+	if err != nil {
+		return nil, err
+	}
 	if err := e.create(ctx, partitions, nil); err != nil {
 		return nil, err
 	}
-	addr := e.broker.Addr
-	defer wire.DeleteTopic(context.WithoutCancel(ctx), addr, e.topic) //nolint:errcheck // the next run has its own topic
-	last := e.brokers[len(e.brokers)-1]
-	if err := last.Stop(); err != nil {
+	before, err := measureAcksDuring(ctx, addr, probe, func() error { sleepUntil(ctx, time.Now().Add(e.length())); return nil })
+	if err != nil {
 		return nil, err
 	}
+	if err := last.Stop(); err != nil {
+		return nil, errors.Join(err, last.Restart(ctx))
+	}
 	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: acksAll}
-	if _, err := b.produce(ctx, e.size()); err != nil {
-		return nil, errors.Join(err, last.Restart(ctx))
+	_, err = b.produce(ctx, e.size())
+	syscall.Sync() // otherwise the latency includes the writeback of these records
+	if err := errors.Join(err, last.Restart(ctx)); err != nil {
+		return nil, err
 	}
-	before, err := measureAcksDuring(ctx, addr, e.topic, func() error { sleepUntil(ctx, time.Now().Add(3*time.Second)); return nil })
-	if err != nil {
-		return nil, errors.Join(err, last.Restart(ctx))
-	}
-	if err := last.Restart(ctx); err != nil {
+	var fetched int64 // before the measurement starts
+	if err := poll(ctx, 5*time.Millisecond, func() error {
+		if fetched = logBytes(last, e.topic); fetched == 0 {
+			return errors.New("the restarted broker has fetched nothing")
+		}
+		return nil
+	}); err != nil {
 		return nil, err
 	}
 	m, err := e.meter()
 	if err != nil {
 		return nil, err
 	}
-	during, err := measureAcksDuring(ctx, addr, e.topic, func() error { return awaitInSync(ctx, addr, e.topic, len(e.brokers)) })
+	during, err := measureAcksDuring(ctx, addr, probe, func() error { return awaitInSync(ctx, addr, e.topic, len(e.brokers)) })
 	if err != nil {
 		return nil, err
 	}
-	v, err := perSize(m, e.size(), e.size()/1024)
+	remaining := logBytes(last, e.topic) - fetched
+	v, err := perSize(m, remaining, remaining/1024)
+	if err != nil {
+		return nil, err
+	}
+	before.fill(v, "usual ")
 	during.fill(v, "ack ")
+	v["ack samples"] = float64(during.n)
 	v["ack p99 over usual"] = float64(during.quantile(0.99)) / float64(before.quantile(0.99))
-	return v, err
+	return v, nil
+}
+
+// createLedElsewhere creates a topic with one partition that b does not lead, and returns its name.
+func createLedElsewhere(ctx context.Context, e *env, b *brokers.Broker) (string, error) {
+	own := *e
+	for i := range 20 {
+		own.topic = fmt.Sprintf("%s-probe%d", e.topic, i)
+		if err := own.create(ctx, 1, nil); err != nil {
+			return "", err
+		}
+		if leaders, err := wire.Leaders(ctx, e.broker.Addr, own.topic, 1); err != nil || leaders[0] != b.Addr {
+			return own.topic, err
+		}
+	}
+	return "", fmt.Errorf("the broker at %s leads every new topic", b.Addr)
+}
+
+// logBytes returns the size of a broker's segments of a topic.
+func logBytes(b *brokers.Broker, topic string) (n int64) {
+	names, _ := filepath.Glob(filepath.Join(b.DataDir, topic+"-[0-9]*", "*.log")) // the pattern is valid
+	for _, name := range names {
+		if info, err := os.Stat(name); err == nil {
+			n += info.Size()
+		}
+	}
+	return n
 }
 
 // decommission measures the latency of one client while all replicas move off one of four brokers: with Jocko's command
@@ -140,25 +185,26 @@ func reassignOff(ctx context.Context, adm *kadm.Client, t kadm.TopicDetail, brok
 	}
 }
 
-// measureAcksDuring writes a record every 10 ms with acks=all while do runs, and returns the acknowledgement
-// latencies.
+// measureAcksDuring writes 500 records/s to partition 0 with acks=all while do runs, and returns the acknowledgement
+// latencies. It uses several connections, so that one slow acknowledgement does not delay the next record.
 func measureAcksDuring(ctx context.Context, addr, topic string, do func() error) (*histogram, error) {
-	leaders, err := wire.Leaders(ctx, addr, topic, 1)
+	const connections, interval = 10, 2 * time.Millisecond
+	f, err := newFleet(ctx, addr, topic, 1, connections, -1, 1024)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newSingleProducer(leaders[0], topic, 0, -1, 1024, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer s.close()
+	defer f.close()
 	writing, stop := context.WithCancel(ctx)
 	defer stop()
-	h, written := new(histogram), make(chan error, 1)
-	go func() { written <- s.openLoop(writing, time.Now(), time.Now().Add(time.Hour), 10*time.Millisecond, h) }()
-	err = do()
-	stop()
-	return h, errors.Join(err, <-written)
+	start, done := time.Now(), make(chan error, 1)
+	go func() {
+		done <- do()
+		stop()
+	}()
+	h, err := f.run(func(i int, s *singleProducer, h *histogram) error {
+		return s.openLoop(writing, start.Add(time.Duration(i)*interval), start.Add(time.Hour), connections*interval, h)
+	})
+	return h, errors.Join(err, <-done)
 }
 
 // awaitInSync waits until every partition of a topic has at least the given ISR size.
@@ -179,6 +225,7 @@ func awaitInSync(ctx context.Context, addr, topic string, replicas int) error {
 			}
 			for _, p := range t.Partitions {
 				if len(p.ISR) < replicas {
+					time.Sleep(20 * time.Millisecond) // Retry's own backoff would add noticeable load
 					return true, fmt.Errorf("partition %d has %d replicas in sync", p.Partition, len(p.ISR))
 				}
 			}

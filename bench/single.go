@@ -85,7 +85,9 @@ func (s *singleProducer) openLoop(ctx context.Context, start, end time.Time, int
 	h *histogram,
 ) error {
 	for due := start; due.Before(end) && ctx.Err() == nil; due = due.Add(interval) {
-		sleepUntil(ctx, due)
+		if sleepUntil(ctx, due); ctx.Err() != nil {
+			break
+		}
 		if err := s.send(); err != nil {
 			return err
 		}

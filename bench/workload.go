@@ -31,7 +31,12 @@ type workload struct {
 	long        bool              // skipped by -short unless selected explicitly
 	ownBrokers  bool              // run starts and stops its own brokers
 	run         func(ctx context.Context, e *env) (values, error)
-	goals       []goal
+	goals       []goal // the warm-up waits for the first goal's value to converge
+
+	after          []string // workloads that must run first on the same brokers
+	noWarmUp       bool     // needs warmed brokers, but no warm-up runs of its own
+	restartsBroker bool     // leaves a broker that is not warmed up
+	diskLimit      bool     // "MB/s" is also reported as ofDiskLimit
 }
 
 // goal is a target for a value, either as a ratio to Kafka's or absolute.
@@ -41,7 +46,11 @@ type goal struct {
 	floor         float64 // ratio, 0 for none
 	goal          float64 // ratio, 0 for none
 	abs           float64 // upper bound on Jocko's value, 0 for none
+	ofDisk        float64 // ofDiskLimit at which the goal is met regardless of the ratio, 0 for none
 }
+
+// ofDiskLimit names a run's throughput relative to probeDiskLimit.
+const ofDiskLimit = "% of disk limit"
 
 func higher(value string, floor, target float64) goal {
 	return goal{value: value, floor: floor, goal: target}
@@ -52,6 +61,8 @@ func lower(value string, floor, target float64) goal {
 }
 
 func (g goal) atMost(abs float64) goal { g.abs = abs; return g }
+
+func (g goal) orOfDisk(percent float64) goal { g.ofDisk = percent; return g }
 
 // env is the environment of one run.
 type env struct {

@@ -78,30 +78,40 @@ var workloads = []*workload{
 		run:   unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		goals: []goal{higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)},
 	},
-	cluster("replicated-produce", "idempotent produce, 1 KiB values, 128 KiB batches, 6 partitions", nil,
-		produceRun(1024, 128<<10, idempotent), higher("MB/s", 0, 2), lower("CPU s/GB", 0, 0.35)),
+	replicatedProduce,
 	cluster("replicated-unbatched", "32 idempotent producers with one record in flight each", nil,
 		syncProducers(32), higher("records/s", 0, 4)),
 	cluster("replicated-low-rate", "1,000 records/s without linger", nil, fixedRates(1000),
 		lower("broker CPU %", 0, 0.3), lower("p50 ms", 0, 1), lower("p99 ms", 0, 1)),
 	cluster("replicated-consume", "catch-up from the page cache", nil, replicatedCatchUp, lower("CPU s/GB", 0, 0.7)),
-	cluster("replicated-memory", "resident memory of the largest broker after the four workloads above", nil,
-		residentMemory, lower("RSS MiB", 0, 0).atMost(100)),
+	{
+		name: "replicated-memory", title: "resident memory of the largest broker after the four workloads above",
+		placement: free, brokers: 3, noWarmUp: true, run: residentMemory,
+		after: []string{"replicated-produce", "replicated-unbatched", "replicated-low-rate", "replicated-consume"},
+		goals: []goal{lower("RSS MiB", 0, 0).atMost(100)},
+	},
+	{
+		name: "replicated-perf-tools", title: "kafka-producer-perf-test and kafka-consumer-perf-test; three replicas, acks=all",
+		placement: free, brokers: 3, noWarmUp: true, run: perfTools,
+	},
 	cluster("replicated-load", "acknowledgement latency at 1,000 to 80,000 records/s without linger", nil,
 		fixedRates(offeredRates...), lower("broker CPU %", 0, 0)),
 	cluster("replicated-fsync", "fsync-produce", nil, unbatched(64, 16, -1, map[string]string{"flush.messages": "1"}),
 		higher("records/s", 2, 5), lower("p99 ms", 0.5, 0.2)),
 	cluster("replicated-end-to-end", "end to end at 28 MB/s with a consumer group", nil,
 		paced{perSecond: 28_000, topics: 1, parts: partitions, valueSize: 1000}.run, lower("p99 ms", 0.8, 0.4)),
-	cluster("replica-catchup", "replica catch-up after a broker restart", defaultSessionTimeout, replicaCatchUp,
-		higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)),
+	cluster("create-topics", "create 1,000 topics of three partitions",
+		nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
+	{
+		name: "replica-catchup", title: "replica catch-up after a broker restart; three replicas, acks=all",
+		placement: free, brokers: 3, noWarmUp: true, restartsBroker: true, run: replicaCatchUp,
+		goals: []goal{higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)},
+	},
 	{
 		name: "decommission", title: "produce latency while one of four brokers is drained; three replicas, acks=all",
 		placement: free, brokers: 4, config: map[string]string{"auto.balance.enable": "false", "auto.balance.delay.ms": "0"},
-		run: decommission, goals: []goal{lower("ack p99 over usual", 0, 0).atMost(2)},
+		noWarmUp: true, run: decommission, goals: []goal{lower("ack p99 over usual", 0, 0).atMost(2)},
 	},
-	cluster("create-topics", "create 1,000 topics of three partitions",
-		nil, manyTopics(1000), lower("create s", 0.5, 0.2)),
 	{
 		name: "unbatched-produce", title: "unbatched: 64 clients, 1 record, 1 in flight", placement: pinned,
 		run:   unbatched(64, 16, 1, nil),
@@ -246,9 +256,13 @@ var workloads = []*workload{
 	},
 }
 
-// defaultSessionTimeout restores Kafka's default, because a restarted Kafka broker waits for its previous session to
-// expire.
-var defaultSessionTimeout = map[string]string{"broker.session.timeout.ms": "9000"}
+// replicatedProduce is also the workload that warms up a new cluster.
+var replicatedProduce = &workload{
+	name:      "replicated-produce",
+	title:     "idempotent produce, 1 KiB values, 128 KiB batches, 6 partitions; three replicas, acks=all",
+	placement: free, brokers: 3, diskLimit: true, run: produceRun(1024, 128<<10, idempotent),
+	goals: []goal{higher("MB/s", 0, 2).orOfDisk(80), lower("CPU s/GB", 0, 0.35)},
+}
 
 // cluster returns a workload with three brokers, replication factor 3, acks=all and min.insync.replicas=2.
 func cluster(name, title string, config map[string]string,

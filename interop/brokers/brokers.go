@@ -45,6 +45,10 @@ type Options struct {
 	Java   []string          // additional flags for Kafka's JVM
 	Env    []string          // additional environment variables
 	TLS    bool              // add a listener named SSL, with a certificate from a generated CA
+
+	// StartCluster sets these, so that the brokers can connect to each other's TLS listeners.
+	ca      *certs.Authority
+	tlsPort int
 }
 
 // Broker is one running broker process.

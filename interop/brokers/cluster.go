@@ -25,6 +25,12 @@ func StartCluster(ctx context.Context, kind Kind, n int, opt Options) ([]*Broker
 	for i := range opts {
 		opts[i] = opt
 		opts[i].Dir, opts[i].Config = filepath.Join(opt.Dir, strconv.Itoa(i+1)), map[string]string{}
+		if opt.TLS {
+			if err := opts[i].prepareTLS(); err != nil {
+				return nil, err
+			}
+			opt.ca = opts[i].ca
+		}
 	}
 	if err := configure(opts); err != nil {
 		return nil, err
@@ -117,6 +123,9 @@ func configureKafkaCluster(opts []Options) error {
 			"transaction.state.log.min.isr":                    "2",
 			"share.coordinator.state.topic.replication.factor": factor,
 		})
+		if opts[i].TLS {
+			opts[i].Config["listeners"] += fmt.Sprintf(",SSL://127.0.0.1:%d", opts[i].tlsPort)
+		}
 	}
 	for _, o := range opts {
 		o.Config["controller.quorum.voters"] = strings.Join(voters, ",")

@@ -151,6 +151,7 @@ var tools = map[string]string{
 	"console-producer":       "org.apache.kafka.tools.ConsoleProducer",
 	"console-consumer":       "org.apache.kafka.tools.consumer.ConsoleConsumer",
 	"perf-producer":          "org.apache.kafka.tools.ProducerPerformance",
+	"perf-consumer":          "org.apache.kafka.tools.ConsumerPerformance",
 	"verifiable-producer":    "org.apache.kafka.tools.VerifiableProducer",
 	"verifiable-consumer":    "org.apache.kafka.tools.VerifiableConsumer",
 	"consumer-groups":        "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",

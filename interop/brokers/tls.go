@@ -10,18 +10,26 @@ import (
 	"github.com/travisjeffery/jocko/internal/auth/certs"
 )
 
+const certificateValidity = 48 * time.Hour
+
+// prepareTLS selects the TLS listener's port and generates a CA, unless they are set.
+func (o *Options) prepareTLS() (err error) {
+	if o.tlsPort == 0 {
+		o.tlsPort, err = FreePort()
+	}
+	if o.ca == nil && err == nil {
+		o.ca, err = certs.NewAuthority("ca", certificateValidity)
+	}
+	return err
+}
+
 // setUpTLS selects TLSAddr and writes the PEM files that both kinds of broker read.
 func (b *Broker) setUpTLS() error {
-	const validity = 48 * time.Hour
-	port, err := FreePort()
-	if err != nil {
+	if err := b.opt.prepareTLS(); err != nil {
 		return err
 	}
-	b.TLSAddr = fmt.Sprintf("127.0.0.1:%d", port)
-	if b.CA, err = certs.NewAuthority("ca", validity); err != nil {
-		return err
-	}
-	pair, err := b.CA.Issue("broker", validity, "127.0.0.1", "localhost")
+	b.TLSAddr, b.CA = fmt.Sprintf("127.0.0.1:%d", b.opt.tlsPort), b.opt.ca
+	pair, err := b.CA.Issue("broker", certificateValidity, "127.0.0.1", "localhost")
 	return errors.Join(err, os.WriteFile(b.Keystore(), pair.Keystore(), 0o600),
 		os.WriteFile(b.Truststore(), b.CA.Certificate, 0o600))
 }

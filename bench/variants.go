@@ -1,0 +1,42 @@
+package main
+
+import "github.com/travisjeffery/jocko/interop/brokers"
+
+// brokerVariant is a broker implementation with a configuration.
+type brokerVariant struct {
+	title  string
+	kind   brokers.Kind
+	config map[string]string
+	tls    bool // needs a TLS listener
+}
+
+// The names of the variants.
+const (
+	jocko          = "jocko"
+	kafka          = "kafka"
+	kafkaSSL       = "kafka-ssl"
+	jockoPlaintext = "jocko-plaintext"
+)
+
+// brokerVariants includes both brokers with the other's default: Jocko encrypts replication and Kafka does not.
+var brokerVariants = map[string]brokerVariant{
+	jocko: {title: "Jocko", kind: brokers.Jocko},
+	kafka: {title: "Kafka", kind: brokers.Kafka},
+	kafkaSSL: {title: "Kafka with SSL replication", kind: brokers.Kafka, tls: true, config: map[string]string{
+		"inter.broker.listener.name": "SSL",
+		"ssl.enabled.protocols":      "TLSv1.3",
+		"ssl.cipher.suites":          "TLS_AES_128_GCM_SHA256",
+		"ssl.client.auth":            "required",
+	}},
+	jockoPlaintext: {title: "Jocko with unencrypted replication", kind: brokers.Jocko, config: map[string]string{
+		"cluster.replication.encryption": "false",
+	}},
+}
+
+// comparison names the two variants of a table row.
+type comparison struct {
+	jocko, kafka string
+	extra        string // the one that is not a default, or ""
+}
+
+var comparisons = []comparison{{jocko, kafka, ""}, {jocko, kafkaSSL, kafkaSSL}, {jockoPlaintext, kafka, jockoPlaintext}}
