@@ -27,12 +27,13 @@ type harness struct {
 
 // job is one workload with the settings of its runs.
 type job struct {
-	w         *workload
-	placement string
-	variants  []string
-	pairs     int
-	seconds   time.Duration
-	bytes     int64
+	w          *workload
+	placement  string
+	variants   []string
+	pairs      int
+	extraPairs int // limits the pairs of the variants other than Kafka and Jocko; 0 for no limit
+	seconds    time.Duration
+	bytes      int64
 }
 
 // clusterKey is equal for jobs that can share a variant's brokers.
@@ -61,7 +62,12 @@ func (h *harness) runJob(ctx context.Context, j job) (*result, error) {
 	var runners []*runner
 	for _, name := range j.variants {
 		r := h.runnerFor(j, name)
-		if err := r.open(ctx); err != nil {
+		err := r.open(ctx)
+		if err != nil { // retry with the same brokers, whose warm-up is expensive
+			res.addError(name, err)
+			err = r.open(ctx)
+		}
+		if err != nil {
 			res.addError(name, err)
 			r.close()
 			continue
@@ -78,7 +84,10 @@ func (h *harness) runJob(ctx context.Context, j job) (*result, error) {
 		} else if err == nil && len(p.Runs) > 0 {
 			res.Pairs = append(res.Pairs, p)
 		}
-		runners = slices.DeleteFunc(runners, func(r *runner) bool { return len(res.Errors[r.variant]) >= maxFailures })
+		runners = slices.DeleteFunc(runners, func(r *runner) bool {
+			extra := r.variant != kafka && r.variant != jocko
+			return len(res.Errors[r.variant]) >= maxFailures || extra && i+1 == j.extraPairs
+		})
 		slices.Reverse(runners)
 	}
 	return res, err
@@ -171,9 +180,11 @@ func (r *runner) open(ctx context.Context) error {
 		}
 		if err != nil {
 			r.brokers = nil
-			return err
+		} else {
+			err = checkConfig(ctx, r.brokers[0].Addr, brokerVariants[r.variant].config)
 		}
-		if err := checkConfig(ctx, r.brokers[0].Addr, brokerVariants[r.variant].config); err != nil {
+		if err != nil {
+			r.close()
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,7 +21,8 @@ type machine struct {
 func describeMachine(ctx context.Context) machine {
 	m := machine{When: time.Now().UTC().Truncate(time.Second), Cores: itoa(runtime.NumCPU())}
 	m.CPU = lineValue("/proc/cpuinfo", "model name")
-	m.Memory = lineValue("/proc/meminfo", "MemTotal")
+	kib, _ := strconv.ParseFloat(strings.TrimSuffix(lineValue("/proc/meminfo", "MemTotal"), " kB"), 64) // 0 if unknown
+	m.Memory = formatNumber(kib/mib) + " GiB"
 	m.Kernel = output(ctx, "", "uname", "-sr")
 	m.Java, _, _ = strings.Cut(output(ctx, "", "java", "-version"), "\n")
 	if root, err := brokers.Root(); err == nil {

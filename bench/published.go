@@ -20,7 +20,7 @@ type publication struct {
 	values          []string // shown on the page; nil shows all
 	variants        []string // nil means Kafka and Jocko
 	pairs           int
-	seconds         time.Duration // 0 means 4 s
+	seconds         time.Duration // 0 means 3 s
 	bytes           int64         // 0 means 512 MiB
 }
 
@@ -43,20 +43,20 @@ var published = []publication{
 		values: []string{"broker CPU %", "p50 ms", "p99 ms", "client CPU %"},
 	},
 	{
-		workload: "replicated-consume", title: "RF 3: catch-up consume", pairs: 6,
+		workload: "replicated-consume", title: "RF 3: catch-up consume", pairs: 6, bytes: 384 * mib,
 		values: []string{"MB/s", "CPU s/GB", "client CPU %"},
 	},
-	{workload: "replicated-memory", title: "RF 3: largest broker after the workloads above", pairs: 1, seconds: 5 * time.Second},
+	{workload: "replicated-memory", title: "RF 3: largest broker after the workloads above", pairs: 1, seconds: 15 * time.Second},
 	{
-		workload: "replicated-load", title: "RF 3: latency against load", pairs: 3, seconds: 2 * time.Second,
+		workload: "replicated-load", title: "RF 3: latency against load", pairs: 3, seconds: 1500 * time.Millisecond,
 		values: []string{atRate("p99 ms", 5000), atRate("p99 ms", 20_000), atRate("p99 ms", 40_000), atRate("p99 ms", 80_000)},
 	},
 	{
-		workload: "replicated-perf-tools", title: "RF 3: Kafka's perf tools", pairs: 3,
+		workload: "replicated-perf-tools", title: "RF 3: Kafka's perf tools", pairs: 3, bytes: 384 * mib,
 		values: []string{"produce MB/s", "produce CPU s/GB", "produce client CPU s/GB", "consume MB/s", "consume CPU s/GB"},
 	},
 	{
-		workload: "replica-catchup", title: "RF 3: follower catch-up", pairs: 3, bytes: 1 << 30, seconds: 3 * time.Second,
+		workload: "replica-catchup", title: "RF 3: follower catch-up", pairs: 3,
 		values: []string{"MB/s", "usual p99 ms", "ack p99 ms", "ack p99 over usual", "ack samples"},
 	},
 	{workload: "scale-partitions-1000", title: "1,000 partitions", pairs: 1},
@@ -68,11 +68,11 @@ var published = []publication{
 	},
 	{workload: "unbatched-produce", title: "64 unbatched producers", pairs: 3, values: []string{"records/s", "CPU us/record"}},
 	{
-		workload: "consumer-catchup-4", title: "Catch-up consume, 4 consumers", pairs: 3, bytes: 2 << 30,
+		workload: "consumer-catchup-4", title: "Catch-up consume, 4 consumers", pairs: 3, bytes: 1 << 30,
 		values: []string{"MB/s", "CPU s/GB"},
 	},
 	{workload: "startup-standalone", title: "Startup to first acknowledgement", pairs: 3},
-	{workload: "idle-memory", title: "Idle broker, 10 topics", pairs: 3, seconds: 6 * time.Second, values: []string{"PSS MiB"}},
+	{workload: "idle-memory", title: "Idle broker, 10 topics", pairs: 3, seconds: 4 * time.Second, values: []string{"PSS MiB"}},
 	{workload: "scale-connections", title: "10,000 connections", pairs: 1, variants: jockoOnly},
 	{workload: "scale-brokers-3", title: "3 brokers", pairs: 1, variants: jockoOnly},
 	{workload: "scale-brokers-9", title: "9 brokers", pairs: 1, variants: jockoOnly},
@@ -94,7 +94,8 @@ func publishedJobs(opt options, picked []*workload) ([]job, error) {
 		}
 		j := job{
 			w: w, placement: w.placement, variants: slices.Clone(p.variants), pairs: p.pairs,
-			seconds: cmp.Or(p.seconds, 4*time.Second), bytes: cmp.Or(p.bytes, 512*mib),
+			seconds: cmp.Or(p.seconds, 3*time.Second), bytes: cmp.Or(p.bytes, 512*mib),
+			extraPairs: 3,
 		}
 		if j.variants == nil {
 			j.variants = []string{kafka, jocko}

@@ -222,17 +222,23 @@ func replicatedCatchUp(ctx context.Context, e *env) (values, error) {
 	return perSize(m, bytes, records)
 }
 
-// residentMemory measures the largest broker's resident memory after an idle period, and its peak since it started.
+// residentMemory measures the largest broker's resident memory: at once, after an idle period, and at its peak.
 func residentMemory(ctx context.Context, e *env) (values, error) {
-	sleepUntil(ctx, time.Now().Add(e.length()))
 	v := values{}
-	for _, b := range e.brokers {
-		u, err := b.Usage()
-		if err != nil {
-			return nil, err
+	measure := func(name string) error {
+		for _, b := range e.brokers {
+			u, err := b.Usage()
+			if err != nil {
+				return err
+			}
+			v[name] = max(v[name], float64(u.RSS)/mib)
+			v["peak RSS MiB"] = max(v["peak RSS MiB"], float64(u.Peak)/mib)
 		}
-		v["RSS MiB"] = max(v["RSS MiB"], float64(u.RSS)/mib)
-		v["peak RSS MiB"] = max(v["peak RSS MiB"], float64(u.Peak)/mib)
+		return nil
 	}
-	return v, nil
+	if err := measure("RSS MiB"); err != nil {
+		return nil, err
+	}
+	sleepUntil(ctx, time.Now().Add(e.length()))
+	return v, measure("idle RSS MiB")
 }

@@ -41,7 +41,8 @@ func (res *result) addError(variant string, err error) {
 	if res.Errors == nil {
 		res.Errors = map[string][]string{}
 	}
-	res.Errors[variant] = append(res.Errors[variant], err.Error())
+	message, _, _ := strings.Cut(err.Error(), "\n") // without the broker's log
+	res.Errors[variant] = append(res.Errors[variant], message)
 }
 
 func (res *result) err() error {
@@ -111,6 +112,9 @@ func (res *result) names() []string {
 
 // row compares one value. Goals apply only to the default comparison.
 func (res *result) row(c comparison, name string) row {
+	if c.extra != "" { // the medians are those of the pairs in which the extra variant ran
+		res = &result{Pairs: slices.DeleteFunc(slices.Clone(res.Pairs), func(p pair) bool { return p.Runs[c.extra] == nil })}
+	}
 	r := row{jocko: res.median(c.jocko, name), kafka: res.median(c.kafka, name), ofDisk: res.median(c.jocko, ofDiskLimit)}
 	var ratios []float64
 	for _, p := range res.Pairs {
