@@ -21,7 +21,7 @@ import (
 )
 
 // replicaCatchUp measures how fast a restarted broker catches up on records written while it was stopped, from its
-// first fetched byte until it is in every ISR. It also measures the acknowledgement latency of another topic, whose
+// first fetched byte to its last. It also measures the acknowledgement latency of another topic, whose
 // leader stays up: before the shutdown, and during the catch-up.
 func replicaCatchUp(ctx context.Context, e *env) (values, error) {
 	addr, last := e.broker.Addr, e.brokers[len(e.brokers)-1]
@@ -42,35 +42,46 @@ func replicaCatchUp(ctx context.Context, e *env) (values, error) {
 	b := bulk{addr: addr, topic: e.topic, valueSize: 1024, batchBytes: 128 << 10, ackMode: acksAll}
 	_, err = b.produce(ctx, e.size())
 	syscall.Sync() // otherwise the latency includes the writeback of these records
-	if err := errors.Join(err, last.Restart(ctx)); err != nil {
-		return nil, err
+	restarted := make(chan error, 1)
+	go func() { restarted <- last.Restart(ctx) }() // Kafka starts to fetch before it listens
+	var v values
+	if err == nil {
+		v, err = measureCatchUp(ctx, e, last, probe)
 	}
-	var fetched int64 // before the measurement starts
-	if err := poll(ctx, 5*time.Millisecond, func() error {
-		if fetched = logBytes(last, e.topic); fetched == 0 {
-			return errors.New("the restarted broker has fetched nothing")
-		}
-		return nil
-	}); err != nil {
-		return nil, err
-	}
-	m, err := e.meter()
-	if err != nil {
-		return nil, err
-	}
-	during, err := measureAcksDuring(ctx, addr, probe, func() error { return awaitInSync(ctx, addr, e.topic, len(e.brokers)) })
-	if err != nil {
-		return nil, err
-	}
-	remaining := logBytes(last, e.topic) - fetched
-	v, err := perSize(m, remaining, remaining/1024)
-	if err != nil {
+	if err := errors.Join(err, <-restarted); err != nil {
 		return nil, err
 	}
 	before.fill(v, "usual ")
+	v["ack p99 over usual"] = v["ack p99 ms"] / v["usual p99 ms"]
+	return v, awaitInSync(ctx, addr, e.topic, len(e.brokers))
+}
+
+// measureCatchUp watches a follower's segments of the run's topic grow to the size of the first broker's.
+func measureCatchUp(ctx context.Context, e *env, follower *brokers.Broker, probe string) (values, error) {
+	var fetched int64
+	awaitBytes := func(n int64) error {
+		return poll(ctx, 10*time.Millisecond, func() error {
+			if fetched = logBytes(follower, e.topic); fetched < n {
+				return fmt.Errorf("the restarted broker has %d bytes, want at least %d", fetched, n)
+			}
+			return nil
+		})
+	}
+	total := logBytes(e.broker, e.topic)
+	if err := awaitBytes(1); err != nil {
+		return nil, err
+	}
+	v, began, first := values{}, time.Now(), fetched
+	during, err := measureAcksDuring(ctx, e.broker.Addr, probe, func() error {
+		err := awaitBytes(total)
+		v["MB/s"] = float64(total-first) / mb / time.Since(began).Seconds()
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
 	during.fill(v, "ack ")
 	v["ack samples"] = float64(during.n)
-	v["ack p99 over usual"] = float64(during.quantile(0.99)) / float64(before.quantile(0.99))
 	return v, nil
 }
 
