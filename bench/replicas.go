@@ -205,17 +205,28 @@ func measureAcksDuring(ctx context.Context, addr, topic string, do func() error)
 		return nil, err
 	}
 	defer f.close()
-	writing, stop := context.WithCancel(ctx)
-	defer stop()
-	start, done := time.Now(), make(chan error, 1)
+	running, stop := context.WithCancel(context.Background())
+	start := time.Now()
+	var end time.Time // set before running ends
+	var failure error
 	go func() {
-		done <- do()
+		failure, end = do(), time.Now()
 		stop()
 	}()
 	h, err := f.run(func(i int, s *singleProducer, h *histogram) error {
-		return s.openLoop(writing, start.Add(time.Duration(i)*interval), start.Add(time.Hour), connections*interval, h)
+		for due := start.Add(time.Duration(i) * interval); ; due = due.Add(connections * interval) {
+			// Overdue records are still sent after the end, because they have the highest latency.
+			if sleepUntil(running, due); running.Err() != nil && due.After(end) {
+				return nil
+			}
+			if err := errors.Join(s.send(), s.ack()); err != nil {
+				return err
+			}
+			h.add(int64(time.Since(due)))
+		}
 	})
-	return h, errors.Join(err, <-done)
+	<-running.Done()
+	return h, errors.Join(err, failure)
 }
 
 // awaitInSync waits until every partition of a topic has at least the given ISR size.
