@@ -6,24 +6,40 @@ const (
 	// minCatchUpBytes takes a follower about half a millisecond to receive and append.
 	minCatchUpBytes = 128 << 10
 	// catchUpRate, in bytes per second, converts a round-trip time to the bytes that take about as long.
-	catchUpRate = 256 << 20
+	catchUpRate = 128 << 20
 	// catchUpLimitDuration is how long catch-up stays limited after the last uncommitted records.
 	catchUpLimitDuration = 10 * time.Second
 )
 
 // catchUpLimit limits the already committed records in the responses of one session. All partitions share the
 // follower's connection, so producers of its in-sync partitions wait while it receives and appends those records.
-// The limit adds about one round trip to their latency, and does not apply without such producers.
+// The limit at most doubles their wait, unless that is below a millisecond, and does not apply without such producers.
 type catchUpLimit struct {
-	lastUncommittedSend time.Time     // when uncommitted records were last sent
-	roundTrip           time.Duration // shortest time from a response to the next long poll; 0 if unknown
+	lastUncommittedSend time.Time
+	uncommittedBytes    int           // in the last response that had any
+	smallResponseSent   time.Time     // zero unless the last response was small enough to measure the round trip
+	roundTrip           time.Duration // shortest time from a small response to the next long poll; 0 if unknown
 }
 
-// recordRoundTrip records the time from a response to the next long poll.
-func (c *catchUpLimit) recordRoundTrip(d time.Duration) {
-	if c.roundTrip == 0 || d < c.roundTrip {
-		c.roundTrip = max(d, 1)
+// recordResponse records a response with the given bytes of records, of which uncommitted were not committed yet.
+func (c *catchUpLimit) recordResponse(now time.Time, bytes, uncommitted int) {
+	if uncommitted > 0 {
+		c.lastUncommittedSend, c.uncommittedBytes = now, uncommitted
 	}
+	if bytes <= 2*minCatchUpBytes {
+		c.smallResponseSent = now
+	}
+}
+
+// recordPoll records that a long poll is being processed.
+func (c *catchUpLimit) recordPoll(now time.Time) {
+	if c.smallResponseSent.IsZero() {
+		return
+	}
+	if d := max(now.Sub(c.smallResponseSent), 1); c.roundTrip == 0 || d < c.roundTrip {
+		c.roundTrip = d
+	}
+	c.smallResponseSent = time.Time{}
 }
 
 // computeLimit returns the limit for a response of at most maxBytes.
@@ -31,7 +47,8 @@ func (c *catchUpLimit) computeLimit(now time.Time, maxBytes int) int {
 	if now.Sub(c.lastUncommittedSend) > catchUpLimitDuration {
 		return maxBytes
 	}
-	return min(max(minCatchUpBytes, int(min(c.roundTrip, time.Second).Seconds()*catchUpRate)), maxBytes)
+	perRoundTrip := int(min(c.roundTrip, time.Second).Seconds() * catchUpRate)
+	return min(max(minCatchUpBytes, perRoundTrip, c.uncommittedBytes), maxBytes)
 }
 
 // maxBytesFor returns the most bytes to read for a partition. One that is catching up also gets as much as its log
@@ -48,9 +65,8 @@ func (a *responseBuilder) maxBytesFor(sp *sessionPartition) int {
 func (a *responseBuilder) chargeRead(sp *sessionPartition, res *readResult) {
 	a.remainingBytes -= int(res.Bytes)
 	if !sp.catchingUp {
-		if sp.logBytes, sp.extraBytes = 0, 0; res.Bytes > 0 {
-			a.catchUp.lastUncommittedSend = a.now
-		}
+		sp.logBytes, sp.extraBytes = 0, 0
+		a.uncommittedBytes += int(res.Bytes)
 		return
 	}
 	a.catchUpBytes -= int(max(res.Bytes-sp.extraBytes, 0))

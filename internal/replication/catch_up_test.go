@@ -63,7 +63,7 @@ func (f *scriptedFollower) commitBytes(n int) {
 }
 
 func TestCatchUpLimit(t *testing.T) {
-	for roundTrip, limit := range map[time.Duration]int{100 * time.Microsecond: 128 << 10, 2 * time.Millisecond: 524 << 10} {
+	for roundTrip, limit := range map[time.Duration]int{100 * time.Microsecond: 128 << 10, 4 * time.Millisecond: 524 << 10} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newScriptedFollower(t, roundTrip)
 			f.commitBytes(2 << 20)
@@ -89,6 +89,23 @@ func TestCatchUpLimit(t *testing.T) {
 			time.Sleep(catchUpLimitDuration)
 			want("after the producer has stopped", f.bytesFrom(0), 1<<20)
 		})
+	}
+}
+
+// TestCatchUpLimitIgnoresTransferTime checks that large responses, which are slow, do not justify more of them.
+func TestCatchUpLimitIgnoresTransferTime(t *testing.T) {
+	var c catchUpLimit
+	now, limit := time.Now(), 10<<20
+	for range 5 {
+		c.recordResponse(now, limit, 1000)
+		now = now.Add(100*time.Microsecond + time.Duration(limit)*4) // 250 MB/s
+		c.recordPoll(now)
+		if limit = c.computeLimit(now, 10<<20); limit != minCatchUpBytes {
+			t.Fatalf("got a limit of %d bytes, want %d", limit, minCatchUpBytes)
+		}
+	}
+	if c.recordResponse(now, 3<<20, 3<<20); c.computeLimit(now, 10<<20) != 3<<20 {
+		t.Errorf("got a limit of %d bytes beside 3 MiB of new records, want as much", c.computeLimit(now, 10<<20))
 	}
 }
 

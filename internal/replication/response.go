@@ -15,11 +15,11 @@ import (
 // responseBuilder builds the response to a follower's fetch.
 type responseBuilder struct {
 	*session
-	topics         []protocol.FetchResponseFetchableTopicResponse
-	remainingBytes int  // remaining byte budget for records
-	catchUpBytes   int  // the part of it that partitions that are catching up may use; see catchUpLimit
-	sentCatchUp    bool // it has records of such a partition
-	now            time.Time
+	topics           []protocol.FetchResponseFetchableTopicResponse
+	remainingBytes   int  // remaining byte budget for records
+	catchUpBytes     int  // the part of it that partitions that are catching up may use; see catchUpLimit
+	sentCatchUp      bool // it has records of such a partition
+	uncommittedBytes int  // of the records of all other partitions
 }
 
 // collect applies the follower's new fetch positions and adds the changed partitions to the response.

@@ -183,7 +183,6 @@ type session struct {
 	offsetsDue    time.Time
 	timerDue      time.Time
 	lastResponse  time.Time // or the start of the session
-	responded     bool
 	catchUp       catchUpLimit
 	reports       []report         // reused by drainPending
 	marked        []*replica.Watch // reused by responseBuilder.collect
@@ -388,10 +387,8 @@ func (s *session) serveLocked(poll *longPoll, now time.Time) (resp *protocol.Fet
 			resp = errorResponse(protocol.ErrUnknownServerError)
 		}
 	}()
-	if s.responded {
-		s.catchUp.recordRoundTrip(now.Sub(s.lastResponse))
-	}
-	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: s.catchUp.computeLimit(now, poll.maxBytes), now: now}
+	s.catchUp.recordPoll(now)
+	b := responseBuilder{session: s, remainingBytes: poll.maxBytes, catchUpBytes: s.catchUp.computeLimit(now, poll.maxBytes)}
 	b.collect()
 	due := poll.deadline
 	if len(s.offsetUpdates) > 0 && s.offsetsDue.Before(due) {
@@ -402,7 +399,8 @@ func (s *session) serveLocked(poll *longPoll, now time.Time) (resp *protocol.Fet
 		if len(b.topics) == 0 || s.offsetsDue.Sub(now) <= maxOffsetDelay/2 {
 			b.flushOffsetUpdates()
 		}
-		s.lastResponse, s.responded = now, true
+		s.lastResponse = now
+		s.catchUp.recordResponse(now, poll.maxBytes-b.remainingBytes, b.uncommittedBytes)
 		s.scheduleWakeup(now, now.Add(sessionIdleTimeout))
 		resp = protocol.NewFetchResponse()
 		resp.Responses = b.topics
