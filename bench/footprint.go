@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -234,93 +233,6 @@ func loadShapes(ctx context.Context, e *env, addr string, shapes []shape) ([]loa
 
 // batchFor returns the number of 1 KiB records per batch for filling a partition with the given bytes.
 func batchFor(bytes int64) int { return int(min(124, max(1, bytes/1024))) }
-
-// manyPartitions measures the time to create n partitions and their idle resource usage.
-func manyPartitions(n int) func(context.Context, *env) (values, error) {
-	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startDedicated(ctx, e)
-		if err != nil {
-			return nil, err
-		}
-		defer b.Kill()
-		began := time.Now()
-		if _, err := createTopics(ctx, b.Addr, e.scaled(n), 100); err != nil {
-			return nil, err
-		}
-		took := time.Since(began)
-		length := 30 * time.Second
-		if e.short {
-			length /= 3
-		}
-		v, err := measureIdle(ctx, b, length/2, length)
-		if err != nil {
-			return nil, err
-		}
-		v["create s"] = took.Seconds()
-		return v, nil
-	}
-}
-
-// idleConnections measures the memory used by n connections that are idle after an ApiVersions request.
-func idleConnections(n int) func(context.Context, *env) (values, error) {
-	return func(ctx context.Context, e *env) (values, error) {
-		b, err := startDedicated(ctx, e)
-		if err != nil {
-			return nil, err
-		}
-		defer b.Kill()
-		// Warm up, so that one-time allocations are not counted.
-		if err := holdConnections(b.Addr, 100, func() error { return nil }); err != nil {
-			return nil, err
-		}
-		before, err := measureIdle(ctx, b, 3*time.Second, time.Second)
-		if err != nil {
-			return nil, err
-		}
-		var with values
-		err = holdConnections(b.Addr, n, func() error {
-			var err error
-			with, err = measureIdle(ctx, b, 3*time.Second, time.Second)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		return values{
-			// The heap may shrink between the two measurements.
-			"KiB/connection": max(0.01, (with["PSS MiB"]-before["PSS MiB"])*1024/float64(n)),
-			"PSS MiB":        with["PSS MiB"],
-		}, nil
-	}
-}
-
-// holdConnections opens n connections, sends ApiVersions on each, and calls f while they are open.
-func holdConnections(addr string, n int, f func() error) error {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.SetVersion(0)
-	frame := wire.Frame(req, 0)
-	buf := make([]byte, 64<<10)
-	var conns []net.Conn
-	defer func() {
-		for _, c := range conns {
-			c.Close()
-		}
-	}()
-	for range n {
-		c, err := net.DialTimeout("tcp", addr, 10*time.Second)
-		if err != nil {
-			return err
-		}
-		conns = append(conns, c)
-		if _, err := c.Write(frame); err != nil {
-			return err
-		}
-		if _, err := c.Read(buf); err != nil {
-			return err
-		}
-	}
-	return f()
-}
 
 // binarySize measures the size of Jocko's stripped, static binary.
 func binarySize(ctx context.Context, e *env) (values, error) {

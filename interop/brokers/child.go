@@ -47,7 +47,7 @@ func (c *Child) Wait() error {
 	return c.err
 }
 
-// Stop sends SIGTERM and waits for the process to exit. After 30 s it kills the process and returns an error.
+// Stop sends SIGTERM and waits for the process to exit. After two minutes it kills the process and returns an error.
 func (c *Child) Stop() error {
 	if c.exited() {
 		return nil
@@ -59,9 +59,9 @@ func (c *Child) Stop() error {
 	select {
 	case <-c.done:
 		return nil
-	case <-time.After(30 * time.Second):
+	case <-time.After(2 * time.Minute):
 		c.Kill()
-		return fmt.Errorf("process %d did not stop within 30 s", c.PID())
+		return fmt.Errorf("process %d did not stop within two minutes", c.PID())
 	}
 }
 
