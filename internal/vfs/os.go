@@ -28,7 +28,7 @@ func (osFS) Open(name string) (File, error) { return openOS(name, os.O_RDONLY) }
 func (osFS) OpenWrite(name string) (File, error) { return openOS(name, os.O_RDWR|os.O_CREATE) }
 
 func openOS(name string, flag int) (File, error) {
-	f, err := os.OpenFile(name, flag, 0o644)
+	f, err := openFile(name, flag)
 	if err != nil {
 		return nil, err
 	}

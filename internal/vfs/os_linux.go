@@ -8,6 +8,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// openFile is os.OpenFile without the attempt to register the file with the poller, which costs four system calls.
+func openFile(name string, flag int) (*os.File, error) {
+	for {
+		fd, err := unix.Open(name, flag|unix.O_CLOEXEC, 0o644)
+		if err == nil {
+			return os.NewFile(uintptr(fd), name), nil
+		}
+		if err != unix.EINTR {
+			return nil, pathError("open", name, err)
+		}
+	}
+}
+
 func datasync(f *os.File) error {
 	return onDescriptor(f, "fdatasync", unix.Fdatasync)
 }

@@ -9,6 +9,8 @@ import (
 
 func datasync(f *os.File) error { return f.Sync() }
 
+func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name, flag, 0o644) }
+
 func preallocate(*os.File, int64, int64) error { return nil }
 
 func syncAll(f *os.File) error { return pathError("syncfs", f.Name(), errors.ErrUnsupported) }
