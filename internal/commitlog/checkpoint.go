@@ -61,17 +61,19 @@ func decodeOffsets(b []byte) (map[TP]record.Offset, error) {
 		return nil, err
 	}
 	out := make(map[TP]record.Offset, len(lines))
+	var topic string // shared by consecutive lines
 	for _, l := range lines {
-		f := bytes.Split(l, []byte{' '})
-		if len(f) != 3 || len(f[0]) == 0 {
+		name, rest, _ := bytes.Cut(l, []byte{' '})
+		partition, offset, _ := bytes.Cut(rest, []byte{' '})
+		p, err := parseNumber(partition, math.MaxInt32)
+		o, err2 := parseNumber(offset, math.MaxInt64)
+		if len(name) == 0 || err != nil || err2 != nil {
 			return nil, fmt.Errorf("%w: %q", errCheckpoint, l)
 		}
-		p, err := parseNumber(f[1], math.MaxInt32)
-		o, err2 := parseNumber(f[2], math.MaxInt64)
-		if err != nil || err2 != nil {
-			return nil, fmt.Errorf("%w: %q", errCheckpoint, l)
+		if topic != string(name) {
+			topic = string(name)
 		}
-		out[TP{Topic: string(f[0]), Partition: int32(p)}] = record.Offset(o)
+		out[TP{Topic: topic, Partition: int32(p)}] = record.Offset(o)
 	}
 	return out, nil
 }

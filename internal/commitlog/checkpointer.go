@@ -1,10 +1,11 @@
 package commitlog
 
 import (
-	"bytes"
 	"context"
+	"crypto/sha256"
 	"maps"
 	"path/filepath"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -42,6 +43,9 @@ var checkpointFiles = [...]checkpointFile{
 // name is not sufficient for an offline log, whose segments may not all be known, or for an empty log, whose first
 // batch may start below the log start offset and rename the segment.
 func startCheckpoint(l *Log) record.Offset {
+	if l.Start() == 0 {
+		return -1
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if start := l.Start(); start > l.segments[0].base || start > 0 && (l.err != nil || start == l.End()) {
@@ -50,9 +54,12 @@ func startCheckpoint(l *Log) record.Offset {
 	return -1
 }
 
-// minCheckpointInterval is the minimum time between two background writes of the recovery points or log start
-// offsets.
-const minCheckpointInterval = 100 * time.Millisecond
+// Two background writes of the recovery points or log start offsets are at least minCheckpointInterval apart. A file
+// has a line per log, so a directory with many logs waits checkpointIntervalPerLog for each.
+const (
+	minCheckpointInterval    = 100 * time.Millisecond
+	checkpointIntervalPerLog = 10 * time.Microsecond
+)
 
 // checkpointer writes a log directory's offset checkpoints. Recovery points and log start offsets are written soon
 // after they change, the others periodically. Unchanged files are not rewritten.
@@ -65,16 +72,27 @@ type checkpointer struct {
 
 	purgeMu diskLock // held during purgeStale, so that concurrent callers wait for the write
 	mu      diskLock // held while files are written
-	written map[checkpointKind][]byte
+	written map[checkpointKind]writtenCheckpoint
+	// offsets and starts are buffers of writeLocked, with an element per log.
+	offsets, starts []record.Offset
 
 	requested atomic.Int64             // number of writeNow calls
 	completed map[checkpointKind]int64 // per file, the number of calls that its last write covered; guarded by mu
 }
 
+// writtenCheckpoint describes a checkpoint file as it is on disk.
+type writtenCheckpoint struct {
+	digest [sha256.Size]byte
+	// offsets holds the file's offset for each log of that version of logDir.list, or is nil if it is unknown or the
+	// file has other entries too. Comparing it is much cheaper than encoding the file.
+	offsets []record.Offset
+	version int
+}
+
 func newCheckpointer(d *logDir) *checkpointer {
 	return &checkpointer{
 		dir: d, wake: make(chan struct{}, 1), purgeMu: newDiskLock(), mu: newDiskLock(),
-		written: make(map[checkpointKind][]byte), completed: make(map[checkpointKind]int64),
+		written: make(map[checkpointKind]writtenCheckpoint), completed: make(map[checkpointKind]int64),
 	}
 }
 
@@ -103,7 +121,7 @@ func (c *checkpointer) run(ctx context.Context, interval time.Duration) {
 				kinds |= logStarts
 			}
 			_ = c.writeNow(kinds)
-			backoff := time.NewTimer(minCheckpointInterval)
+			backoff := time.NewTimer(max(minCheckpointInterval, time.Duration(c.dir.logCount.Load())*checkpointIntervalPerLog))
 			select {
 			case <-ctx.Done():
 			case <-backoff.C:
@@ -153,44 +171,68 @@ func (c *checkpointer) writeNow(kinds checkpointKind) error {
 
 func (c *checkpointer) writeLocked(kinds checkpointKind) error {
 	startChanges := c.startChanges.Load()
-	logs := c.dir.list()
-	var starts []record.Offset // per log, a lower bound on the value written below
+	logs, version := c.dir.versionedList()
+	c.starts = c.starts[:0] // per log, a lower bound on the value written below
 	if kinds&logStarts != 0 {
 		for _, l := range logs {
-			starts = append(starts, l.Start())
+			c.starts = append(c.starts, l.Start())
 		}
 	}
 	for _, f := range checkpointFiles {
 		if kinds&f.kind == 0 {
 			continue
 		}
-		lines := make([]tpOffset, 0, len(logs))
-		for _, l := range logs {
-			if f.kind != logStarts && l.logDir() != c.dir {
-				continue // moving to another directory: its offsets describe the new files
-			}
-			if o := f.offsetOf(l); o >= 0 {
-				lines = append(lines, tpOffset{l.tp, o})
-			}
+		if err := c.writeFileLocked(f, logs, version); err != nil {
+			return err
 		}
-		if f.kind == logStarts { // a future log's entry must be durable before it replaces the log
-			lines = c.appendFutures(lines)
-		}
-		b := encodeOffsets(lines)
-		if bytes.Equal(b, c.written[f.kind]) {
-			continue
-		}
-		if err := vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), b); err != nil {
-			return c.dir.ioError("write "+f.file, err)
-		}
-		c.written[f.kind] = b
 	}
 	if kinds&logStarts != 0 {
-		for i, start := range starts {
-			logs[i].startSaved.Store(int64(start))
+		for i, start := range c.starts {
+			if saved := &logs[i].startSaved; saved.Load() != int64(start) {
+				saved.Store(int64(start))
+			}
 		}
 		c.savedStartChanges.Store(startChanges)
 	}
+	return nil
+}
+
+// writeFileLocked writes one checkpoint if it has changed. It does not allocate otherwise.
+func (c *checkpointer) writeFileLocked(f checkpointFile, logs []*Log, version int) error {
+	c.offsets = c.offsets[:0]
+	for _, l := range logs {
+		o := record.Offset(-1)
+		if f.kind == logStarts || l.logDir() == c.dir { // the offsets of a moving log describe its new files
+			o = f.offsetOf(l)
+		}
+		c.offsets = append(c.offsets, o)
+	}
+	var futures []tpOffset
+	if f.kind == logStarts { // a future log's entry must be durable before it replaces the log
+		futures = c.appendFutures(nil)
+	}
+	last, hasFutures := c.written[f.kind], len(futures) > 0
+	if !hasFutures && last.offsets != nil && last.version == version && slices.Equal(last.offsets, c.offsets) {
+		return nil
+	}
+	lines := make([]tpOffset, 0, len(logs))
+	for i, o := range c.offsets {
+		if o >= 0 {
+			lines = append(lines, tpOffset{logs[i].tp, o})
+		}
+	}
+	b := encodeOffsets(append(lines, futures...))
+	next := writtenCheckpoint{digest: sha256.Sum256(b), version: version}
+	if next.digest != last.digest {
+		delete(c.written, f.kind) // after an error, the file may have either contents
+		if err := vfs.WriteAtomic(c.dir.env.fs, filepath.Join(c.dir.path, f.file), b); err != nil {
+			return c.dir.ioError("write "+f.file, err)
+		}
+	}
+	if !hasFutures {
+		next.offsets, c.offsets = c.offsets, last.offsets
+	}
+	c.written[f.kind] = next
 	return nil
 }
 
@@ -239,7 +281,7 @@ func (c *checkpointer) load(k checkpointKind) map[TP]record.Offset {
 		if err != nil || b == nil {
 			return nil
 		}
-		c.written[k] = b
+		c.written[k] = writtenCheckpoint{digest: sha256.Sum256(b)}
 		offsets, err := decodeOffsets(b)
 		if err != nil {
 			c.dir.env.opt.Logger.Warn("ignoring corrupt checkpoint", "dir", c.dir.path, "file", f.file,

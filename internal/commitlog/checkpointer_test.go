@@ -1,7 +1,7 @@
 package commitlog
 
 import (
-	"fmt"
+	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
@@ -9,37 +9,56 @@ import (
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
 
-// TestCheckpointWritesAreCoalesced measures allocations rather than disk writes, because an unchanged file is
-// encoded but not written.
 func TestCheckpointWritesAreCoalesced(t *testing.T) {
+	var l *Log
+	writes := 0
+	fs := vfs.NewFault(vfs.NewVolatile(), func(op vfs.Op) error {
+		if op.Kind == vfs.OpRename && filepath.Base(op.To) == highWatermarkFile {
+			writes++
+			l.highWatermark.Add(1) // so that the file is never up to date
+		}
+		return nil
+	})
 	opt := testOptions("/data")
-	d := openDirs(t, vfs.NewVolatile(), opt)
-	for i := range 200 {
-		createLog(t, d, fmt.Sprint("t", i), opt.Config)
-	}
+	d := openDirs(t, fs, opt)
+	l = createLog(t, d, "t", opt.Config)
 	c := d.dirs[0].checkpointer
-	cost := func(callers int64) uint64 {
-		var before, after runtime.MemStats
-		var all sync.WaitGroup
-		c.mu.Lock()
-		waiting := c.requested.Load() + callers
-		for range callers {
-			all.Go(func() {
-				if err := c.writeNow(allCheckpoints); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-		for c.requested.Load() < waiting {
-			runtime.Gosched()
-		}
-		runtime.ReadMemStats(&before)
-		c.mu.Unlock()
-		all.Wait()
-		runtime.ReadMemStats(&after)
-		return after.TotalAlloc - before.TotalAlloc
+	const callers = 200
+	var all sync.WaitGroup
+	c.mu.Lock()
+	waiting := c.requested.Load() + callers
+	for range callers {
+		all.Go(func() {
+			if err := c.writeNow(allCheckpoints); err != nil {
+				t.Error(err)
+			}
+		})
 	}
-	if one, many := cost(1), cost(200); many > 20*one {
-		t.Errorf("1 caller cost %d bytes and 200 callers cost %d, want at most 20x", one, many)
+	for c.requested.Load() < waiting {
+		runtime.Gosched()
+	}
+	c.mu.Unlock()
+	all.Wait()
+	if writes != 1 {
+		t.Errorf("%d callers caused %d writes, want 1", callers, writes)
+	}
+}
+
+// A log that replaces another one may have the same offsets at the same position in the list.
+func TestCheckpointFollowsReplacedLog(t *testing.T) {
+	fs, opt := vfs.NewVolatile(), testOptions("/data")
+	d := openDirs(t, fs, opt)
+	for _, topic := range []string{"a", "b"} {
+		l := createLog(t, d, topic, opt.Config)
+		if err := d.dirs[0].checkpointer.writeNow(allCheckpoints); err != nil {
+			t.Fatal(err)
+		}
+		got, err := vfs.ReadFile(fs, filepath.Join("/data", highWatermarkFile))
+		if want := "0\n1\n" + topic + " 0 0\n"; err != nil || string(got) != want {
+			t.Errorf("checkpoint is %q, %v; want %q", got, err, want)
+		}
+		if err := d.Delete(l); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -1,12 +1,14 @@
 package commitlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,6 +83,13 @@ type cleaner struct {
 	changed chan struct{} // closed when opt changes
 	busy    map[*Log]bool
 	blocked map[*Log]blockedLog
+	// candidates holds the remaining logs that the last scan selected, dirtiest first.
+	candidates []cleanCandidate
+}
+
+type cleanCandidate struct {
+	log   *Log
+	ratio float64
 }
 
 // blockedLog is a log whose compaction failed.
@@ -174,34 +183,67 @@ func (c *cleaner) work(ctx context.Context, backoff time.Duration) {
 	}
 }
 
-// next acquires and returns the log with the highest dirty ratio among those due for compaction, or nil if there is
-// none.
+// logsPerCandidate bounds the cost of scans: one scan selects a log to compact for every so many logs that it visits.
+const logsPerCandidate = 1000
+
+// next acquires and returns a log that is due for compaction, or nil if there is none. It prefers high dirty ratios.
 func (c *cleaner) next() *Log {
-	logs := c.dirs.Logs()
+	if l := c.nextCandidate(); l != nil {
+		return l
+	}
+	c.scan()
+	return c.nextCandidate()
+}
+
+// nextCandidate acquires and returns the next log from the last scan that is still due, or nil.
+func (c *cleaner) nextCandidate() *Log {
+	for {
+		c.mu.Lock()
+		if len(c.candidates) == 0 {
+			c.candidates = nil
+			c.mu.Unlock()
+			return nil
+		}
+		l := c.candidates[0].log
+		c.candidates = c.candidates[1:]
+		c.mu.Unlock()
+		if _, due := c.checkDue(l); due && c.tryAcquire(l) {
+			return l
+		}
+	}
+}
+
+// scan replaces the candidates with the dirtiest logs that are due.
+func (c *cleaner) scan() {
+	logs := c.dirs.list()
 	c.pruneBlocked(logs)
-	var best *Log
-	var ratio, dirtiest float64
+	var found []cleanCandidate
+	var dirtiest float64
 	for _, l := range logs {
-		if l.Health().Stall() != 0 || !l.Config().Compact || l.Err() != nil || !c.available(l) {
-			continue
-		}
-		p, err := l.findDirtyPart()
-		if err != nil {
-			c.handleError(l, err)
-			continue
-		}
-		r := p.ratio()
-		dirtiest = max(dirtiest, r)
-		if p.due() && (best == nil || r > ratio) {
-			best, ratio = l, r
+		ratio, due := c.checkDue(l)
+		if dirtiest = max(dirtiest, ratio); due {
+			found = append(found, cleanCandidate{l, ratio})
 		}
 	}
 	c.counters.MaxDirty.Store(int64(dirtiest * 100))
 	c.counters.LastScan.Store(c.dirs.env.nowMs())
-	if best == nil || !c.tryAcquire(best) {
-		return nil
+	slices.SortStableFunc(found, func(a, b cleanCandidate) int { return cmp.Compare(b.ratio, a.ratio) })
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.candidates = found[:min(len(found), 1+len(logs)/logsPerCandidate)]
+}
+
+// checkDue returns a log's dirty ratio and whether it is due for compaction, or 0 and false if it cannot be compacted.
+func (c *cleaner) checkDue(l *Log) (ratio float64, due bool) {
+	if !l.compact.Load() || l.Health().Stall() != 0 || l.Err() != nil || !c.available(l) {
+		return 0, false
 	}
-	return best
+	p, err := l.findDirtyPart()
+	if err != nil {
+		c.handleError(l, err)
+		return 0, false
+	}
+	return p.ratio(), p.due()
 }
 
 // pruneBlocked drops the blocked state of logs that no longer exist.

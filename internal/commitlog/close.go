@@ -28,10 +28,19 @@ func (d *logDir) close(brokerEpoch int64) error {
 func (d *logDir) flushAll() (ok bool) {
 	logs := d.list()
 	device, err := d.env.fs.Device(d.path)
+	all := make([]*flushOp, len(logs))
+	for i, l := range logs {
+		all[i] = &flushOp{log: l, closing: true}
+	}
+	if len(logs) >= d.env.opt.SyncAllFrom && err == nil {
+		d.forEachParallel(all, func(s *flushOp) error {
+			s.deferSync = s.isOnDevice(device)
+			return nil
+		})
+	}
 	var individual, grouped []*flushOp
-	for _, l := range logs {
-		s := &flushOp{log: l, closing: true}
-		if len(logs) >= d.env.opt.SyncAllFrom && err == nil && s.isOnDevice(device) {
+	for _, s := range all {
+		if s.deferSync {
 			grouped = append(grouped, s)
 		} else {
 			individual = append(individual, s)
@@ -63,7 +72,6 @@ func (d *logDir) flushWithSyncAll(saves []*flushOp) int {
 	}
 	all := saves
 	for _, s := range all {
-		s.deferSync = true
 		s.log.flushMu.Lock()
 	}
 	saves = d.forEachParallel(saves, (*flushOp).writeUnsynced)

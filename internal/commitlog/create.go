@@ -92,7 +92,7 @@ func (d *Dirs) create(dir *logDir, tp TP, topicID protocol.UUID, cfg LogConfig) 
 		return nil, dir.ioError("create "+tp.String(), err)
 	}
 	d.logs[tp] = l
-	d.sorted.Store(nil)
+	d.sorted.markChanged(tp)
 	dir.addLog(l)
 	return l, nil
 }
@@ -147,7 +147,7 @@ func (d *Dirs) Quarantine(l *Log) error {
 func (d *Dirs) unregister(l *Log) {
 	d.mu.Lock()
 	if d.logs[l.tp] == l {
-		d.sorted.Store(nil)
+		d.sorted.markChanged(l.tp)
 		delete(d.logs, l.tp)
 		if others := d.duplicates[l.tp]; len(others) > 0 {
 			d.logs[l.tp], d.duplicates[l.tp] = others[0], others[1:]

@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
@@ -31,7 +30,7 @@ type DirsOptions struct {
 
 	Cleaner CleanerOptions // compaction: DefaultCleanerOptions()
 
-	RecoveryThreads    int           // num.recovery.threads.per.data.dir: 2
+	RecoveryThreads    int           // num.recovery.threads.per.data.dir (see loadWorkers): 2
 	SyncAllFrom        int           // logs per directory from which a clean shutdown syncs the whole file system: 1,000
 	MaxOpenFiles       int           // limit on open .log files, exceeded only by pinned ones: 3,000
 	IndexCacheBytes    int64         // memory for the indexes of sealed segments: 64 MiB
@@ -119,10 +118,9 @@ type Dirs struct {
 	scrub   scrubControl
 	metaMu  diskLock // held while writing meta.properties; acquired before mu
 
-	mu   sync.RWMutex
-	logs map[TP]*Log
-	// sorted caches the logs in sorted order, or is nil after a change. It is set with mu held.
-	sorted atomic.Pointer[[]*Log]
+	mu     sync.RWMutex
+	logs   map[TP]*Log
+	sorted sortedLogs // of logs
 	// duplicates holds additional logs found for a partition in logs. A topic may claim one of them instead.
 	duplicates  map[TP][]*Log
 	linked      map[string]string // resolved symlink target to the symlink's path
@@ -328,19 +326,21 @@ func (d *Dirs) HadRecords(tp TP) bool {
 }
 
 // Logs returns all logs, sorted by topic and partition.
-func (d *Dirs) Logs() []*Log {
+func (d *Dirs) Logs() []*Log { return slices.Clone(d.list()) }
+
+// LogCount returns the number of logs.
+func (d *Dirs) LogCount() int {
 	d.mu.RLock()
 	defer d.mu.RUnlock()
-	if sorted := d.sorted.Load(); sorted != nil {
-		return slices.Clone(*sorted)
-	}
-	out := make([]*Log, 0, len(d.logs))
-	for _, l := range d.logs {
-		out = append(out, l)
-	}
-	sortLogs(out)
-	d.sorted.Store(&out)
-	return slices.Clone(out)
+	return len(d.logs)
+}
+
+// list is like Logs, but the result is shared and must not be modified.
+func (d *Dirs) list() []*Log {
+	d.mu.RLock()
+	defer d.mu.RUnlock()
+	logs, _ := d.sorted.list(d.logs)
+	return logs
 }
 
 // Counters returns the statistics of all logs since startup.
@@ -418,13 +418,7 @@ func (d *Dirs) Run(ctx context.Context) error {
 		wg.Go(func() { dir.trash.run(ctx, d.env.fs, d.opt.Logger) })
 		wg.Go(func() { every(ctx, d.opt.RetentionInterval, dir.enforceRetention) })
 		wg.Go(func() { every(ctx, d.opt.ExpiryInterval, dir.expireProducers) })
-		wg.Go(func() {
-			every(ctx, time.Second, func(context.Context) {
-				if dir.Err() == nil {
-					dir.pollSpace()
-				}
-			})
-		})
+		wg.Go(func() { dir.watchSpace(ctx) })
 		wg.Go(func() { dir.watchStalls(ctx) })
 		wg.Go(func() { (&scrubber{dirs: d, dir: dir}).run(ctx) })
 		if d.opt.Probe {
@@ -453,9 +447,7 @@ func every(ctx context.Context, interval time.Duration, fn func(context.Context)
 
 // enforceRetention runs one retention pass over all claimed logs and logs any failures.
 func (d *logDir) enforceRetention(ctx context.Context) {
-	logs := d.list()
-	sortLogs(logs)
-	for _, l := range logs {
+	for _, l := range d.list() {
 		if ctx.Err() != nil {
 			return
 		}

@@ -70,7 +70,7 @@ func (d *Dirs) chooseDuplicate(tp TP, assigned protocol.UUID) (kept *Log, reject
 		}
 	}
 	d.logs[tp] = kept
-	d.sorted.Store(nil)
+	d.sorted.markChanged(tp)
 	if len(d.duplicates[tp]) == 0 {
 		delete(d.duplicates, tp)
 	}

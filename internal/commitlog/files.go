@@ -152,8 +152,10 @@ func (e *env) loadIndexesLocked(s *segment, logPath string) error {
 		return nil
 	}
 	s.indexCorrupt = !s.decodeIndexes(offsets, times)
-	if s.txns.entries, _, err = e.readTxnIndex(s, logPath); err != nil {
-		return err
+	if s.txns.onDisk {
+		if s.txns.entries, _, err = e.readTxnIndex(s, logPath); err != nil {
+			return err
+		}
 	}
 	s.txns.saved = len(s.txns.entries)
 	s.loaded = true

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/travisjeffery/jocko/internal/protocol"
 	"github.com/travisjeffery/jocko/internal/record"
@@ -27,7 +28,7 @@ func (d *Dirs) loadDir(dir *logDir) error {
 	if err != nil {
 		return err
 	}
-	var partitions []foundLog
+	partitions := make([]foundLog, 0, len(entries))
 	retired := make(map[TP]bool) // deleted or quarantined by the broker
 	for _, e := range entries {
 		tp, kind, ok := parsePartitionDir(e.Name)
@@ -44,6 +45,10 @@ func (d *Dirs) loadDir(dir *logDir) error {
 		case (e.IsDir || e.Link) && ok && kind != dirStray && !d.linksToOtherLogDir(dir, e):
 			partitions = append(partitions, foundLog{e.Name, tp, kind == dirFuture, e.Link})
 		}
+	}
+	dir.logs = make(map[TP]*Log, len(partitions))
+	if len(d.logs) == 0 {
+		d.logs = make(map[TP]*Log, len(partitions))
 	}
 	points := &checkpoints{
 		recovery: dir.checkpointer.load(recoveryPoints),
@@ -76,8 +81,11 @@ func (d *Dirs) loadDir(dir *logDir) error {
 // linksToOtherLogDir reports whether e is a symlink to the partition directory of the same name in another log
 // directory, from which it is loaded instead.
 func (d *Dirs) linksToOtherLogDir(dir *logDir, e vfs.DirEntry) bool {
+	if !e.Link {
+		return false
+	}
 	target, err := d.env.fs.Resolve(filepath.Join(dir.path, e.Name))
-	if !e.Link || err != nil || filepath.Base(target) != e.Name || !d.overlapsLogDir(target) {
+	if err != nil || filepath.Base(target) != e.Name || !d.overlapsLogDir(target) {
 		return false
 	}
 	d.opt.Logger.Warn("ignoring symlink to a partition in another log directory", "dir",
@@ -132,17 +140,30 @@ type checkpoints struct {
 	segments                       map[TP][]record.Offset
 }
 
+const (
+	// A directory with at least manyLogs logs is loaded by loadWorkers goroutines. Loading a log takes a few small
+	// reads, which a disk serves much faster if they are concurrent.
+	manyLogs    = 1000
+	loadWorkers = 32
+	// smallRecoveryBytes is the segment data that a log may recover regardless of DirsOptions.RecoveryThreads.
+	smallRecoveryBytes = 256 << 10
+)
+
 func (d *Dirs) loadLogs(dir *logDir, partitions []foundLog, points *checkpoints) error {
 	report := reportLoad(dir, len(partitions))
 	defer report.end()
-	work := make(chan foundLog)
+	var next atomic.Int64
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var first error
-	for range d.opt.RecoveryThreads {
+	workers, recoveries := d.opt.RecoveryThreads, make(chan struct{}, d.opt.RecoveryThreads)
+	if len(partitions) >= manyLogs {
+		workers = max(workers, loadWorkers)
+	}
+	for range workers {
 		wg.Go(func() {
-			for f := range work {
-				if err := d.loadLog(dir, f, points); err != nil {
+			for i := next.Add(1) - 1; i < int64(len(partitions)); i = next.Add(1) - 1 {
+				if err := d.loadLog(dir, partitions[i], points, recoveries); err != nil {
 					mu.Lock()
 					if first == nil {
 						first = err
@@ -153,21 +174,17 @@ func (d *Dirs) loadLogs(dir *logDir, partitions []foundLog, points *checkpoints)
 			}
 		})
 	}
-	for _, f := range partitions {
-		work <- f
-	}
-	close(work)
 	wg.Wait()
 	return first
 }
 
 // loadLog loads one log. It returns only file system errors; a corrupt log is registered as offline.
-func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints) error {
+func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints, recoveries chan struct{}) error {
 	l := newLog(d.env, dir, f.tp, filepath.Join(dir.path, f.name), d.opt.Config)
 	if d.opt.ConfigFor != nil {
 		l.SetConfig(d.opt.ConfigFor(f.tp))
 	}
-	o := logLoader{log: l}
+	o := logLoader{log: l, recoveries: recoveries}
 	if !f.future {
 		o.points = openPoints{
 			clean: dir.clean, recovery: points.recovery[f.tp], high: points.high[f.tp],
@@ -200,7 +217,7 @@ func (d *Dirs) loadLog(dir *logDir, f foundLog, points *checkpoints) error {
 func (d *Dirs) register(l *Log) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.sorted.Store(nil)
+	d.sorted.markChanged(l.tp)
 	first := d.logs[l.tp]
 	if first == nil {
 		d.logs[l.tp] = l

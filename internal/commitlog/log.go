@@ -53,6 +53,7 @@ type Log struct {
 	generation                                        atomic.Int64 // see Generation
 
 	claimed     atomic.Bool  // a topic owns the log
+	compact     atomic.Bool  // equals cfg.Compact
 	salvaging   atomic.Bool  // a salvage holds flushMu, possibly for a long time
 	truncations atomic.Int64 // number of truncations
 	cleanedTo   atomic.Int64 // cleaner checkpoint offset, or -1 if never compacted
@@ -93,7 +94,8 @@ type env struct {
 	counters   Counters
 	flusherMu  sync.Mutex // shared by all flushers
 
-	producerExpiryMs atomic.Int64 // see Dirs.SetProducerExpiry
+	producerExpiryMs atomic.Int64              // see Dirs.SetProducerExpiry
+	lastConfig       atomic.Pointer[LogConfig] // see shareConfig
 
 	spaceChecks chan struct{}         // see Dirs.SpaceChecks
 	health      map[string]*DirHealth // by path of the log directory
@@ -154,11 +156,23 @@ func (l *Log) SetConfig(c LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if *l.cfg != c {
-		l.cfg = &c
+		l.cfg = l.env.shareConfig(c)
+		l.compact.Store(c.Compact)
 	}
 	if l.unflushed() > 0 {
 		l.scheduleFlushesLocked()
 	}
+}
+
+// shareConfig returns a pointer to c, which is the previous result if that is equal. The partitions of a topic are
+// configured consecutively, so most of them share one copy.
+func (e *env) shareConfig(c LogConfig) *LogConfig {
+	shared := e.lastConfig.Load()
+	if shared == nil || *shared != c {
+		shared = new(c)
+		e.lastConfig.Store(shared)
+	}
+	return shared
 }
 
 // Claimed reports whether a topic has claimed the log; see SetConfig.

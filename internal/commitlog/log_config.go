@@ -12,7 +12,7 @@ const Unlimited = -1
 const Never = math.MaxInt64
 
 // LogConfig is the part of a topic's configuration that applies to its logs. The field comments name the config
-// keys. Each Log keeps its own copy, which SetConfig replaces.
+// keys. Log.SetConfig replaces a log's configuration.
 type LogConfig struct {
 	SegmentBytes int64         // segment.bytes: maximum segment size
 	SegmentAge   time.Duration // segment.ms: measured in record time from the segment's first batch

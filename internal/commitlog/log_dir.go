@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -54,6 +53,7 @@ type logDir struct {
 
 	mu            sync.Mutex
 	logs          map[TP]*Log
+	sorted        sortedLogs  // of logs
 	staleEntries  map[TP]bool // partitions that have no log but may still have checkpoint entries
 	future        map[TP]*Log // future logs of moves into this directory
 	err           error
@@ -68,7 +68,7 @@ func newLogDir(e *env, path string) *logDir {
 	}
 	d.flusher, d.checkpointer = newFlusher(d), newCheckpointer(d)
 	d.space.copyBudget.Store(math.MaxInt64)
-	d.trash.wake = make(chan struct{}, 1)
+	d.trash.wake, d.trash.groups = make(chan struct{}, 1), make(map[string]*trashGroup)
 	return d
 }
 
@@ -101,20 +101,24 @@ func (d *logDir) markOffline(cause error) {
 	}
 }
 
+// list returns the directory's logs, sorted by topic and partition. The result is shared and must not be modified.
 func (d *logDir) list() []*Log {
+	logs, _ := d.versionedList()
+	return logs
+}
+
+// versionedList is like list, and also returns a number that changes whenever the list does.
+func (d *logDir) versionedList() (logs []*Log, version int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	out := make([]*Log, 0, len(d.logs))
-	for _, l := range d.logs {
-		out = append(out, l)
-	}
-	return out
+	return d.sorted.list(d.logs)
 }
 
 func (d *logDir) addLog(l *Log) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.logs[l.tp] = l
+	d.sorted.markChanged(l.tp)
 	d.logCount.Store(int64(len(d.logs)))
 }
 
@@ -124,8 +128,9 @@ func (d *logDir) removeLog(l *Log) {
 	if d.logs[l.tp] == l {
 		delete(d.logs, l.tp)
 		d.staleEntries[l.tp] = true
+		d.sorted.markChanged(l.tp)
+		d.logCount.Store(int64(len(d.logs)))
 	}
-	d.logCount.Store(int64(len(d.logs)))
 }
 
 // markEntryChanged records that a partition directory was created or renamed.
@@ -186,8 +191,4 @@ func (d *logDir) markCleanShutdown(brokerEpoch int64) error {
 		panic("BUG: " + err.Error())
 	}
 	return vfs.WriteAtomic(d.env.fs, filepath.Join(d.path, cleanShutdownFile), b)
-}
-
-func sortLogs(logs []*Log) {
-	slices.SortFunc(logs, func(a, b *Log) int { return a.tp.Compare(b.tp) })
 }

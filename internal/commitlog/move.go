@@ -541,6 +541,6 @@ func (d *logDir) futures() []*Log {
 	for _, l := range d.future {
 		out = append(out, l)
 	}
-	sortLogs(out)
+	slices.SortFunc(out, func(a, b *Log) int { return a.tp.Compare(b.tp) })
 	return out
 }

@@ -131,7 +131,9 @@ const (
 )
 
 func offsetFile(base record.Offset, suffix string) string {
-	return fmt.Sprintf("%020d%s", int64(base), suffix)
+	const zeros = "00000000000000000000"
+	digits := strconv.FormatInt(int64(base), 10)
+	return zeros[len(digits):] + digits + suffix
 }
 
 // parseOffsetFile splits a file name into its base offset and suffix.

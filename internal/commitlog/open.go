@@ -12,7 +12,8 @@ import (
 )
 
 func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
-	l := &Log{env: e, tp: tp, dir: dir, path: logPath, cfg: &cfg, flushMu: newDiskLock()}
+	l := &Log{env: e, tp: tp, dir: dir, path: logPath, cfg: e.shareConfig(cfg), flushMu: newDiskLock()}
+	l.compact.Store(cfg.Compact)
 	l.currentDir.Store(dir)
 	l.cleanedTo.Store(-1)
 	l.space.log = l
@@ -31,6 +32,8 @@ type openPoints struct {
 type logLoader struct {
 	log    *Log
 	points openPoints
+	// recoveries is a semaphore that limits the concurrent recoveries of more than smallRecoveryBytes. It may be nil.
+	recoveries chan struct{}
 }
 
 func (o *logLoader) run() (err error) {
@@ -47,8 +50,10 @@ func (o *logLoader) run() (err error) {
 		return err
 	}
 	o.detectMissingSegment()
-	if err := o.loadEpochs(); err != nil {
-		return err
+	if t.files[epochFile] {
+		if err := o.loadEpochs(); err != nil {
+			return err
+		}
 	}
 	scanned, err := o.loadSegments()
 	if err != nil {
@@ -266,8 +271,14 @@ func (o *logLoader) loadSegments() (scanned bool, err error) {
 			"topic", l.tp.Topic, "partition", l.tp.Partition)
 		active.size = size
 	}
+	var bytes int64
 	for _, s := range l.segments[max(l.segments.floor(p.recovery), 0):] {
 		s.synced = false
+		bytes += s.size
+	}
+	if o.recoveries != nil && bytes > smallRecoveryBytes {
+		o.recoveries <- struct{}{}
+		defer func() { <-o.recoveries }()
 	}
 	r := recovery{log: l, point: p.recovery}
 	return true, r.run()

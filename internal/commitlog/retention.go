@@ -80,11 +80,30 @@ func (l *Log) EnforceRetention() (int, error) {
 	if !l.claimed.Load() {
 		return 0, nil
 	}
+	if !l.mayHaveDueSegments() {
+		return 0, nil
+	}
 	n, err := l.removeDueSegments()
 	if errors.Is(err, errDeleted) {
 		return n, nil // the log was deleted after the caller listed it
 	}
 	return n, err
+}
+
+// mayHaveDueSegments is a cheap check that spares most logs a retention pass. Segments are removed oldest first, so
+// it examines only the first one.
+func (l *Log) mayHaveDueSegments() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s, c := l.segments[0], l.cfg
+	switch {
+	case l.checkLocked() != nil: // the pass returns the error
+		return true
+	case len(l.segments) == 1 && s.size == 0:
+		return false
+	}
+	return l.Start() > s.base || s.size == 0 || c.RetentionBytes >= 0 || !s.loaded && s.maxTimestamp < 0 ||
+		c.RetentionAge >= 0 && l.env.nowMs()-s.largestTimestamp() > c.RetentionAge.Milliseconds()
 }
 
 // removeDueSegments removes segments by each rule of retention in turn.

@@ -373,7 +373,7 @@ func (d *Dirs) reload(old *Log) *Log {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.logs[l.tp] = l
-	d.sorted.Store(nil)
+	d.sorted.markChanged(l.tp)
 	dir.addLog(l)
 	return l
 }

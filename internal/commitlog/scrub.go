@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -137,7 +136,6 @@ func (s *scrubber) runPass(ctx context.Context) error {
 		s.state = scrubState{Started: s.dir.env.nowMs()}
 	}
 	logs := s.dir.list()
-	sortLogs(logs)
 	for _, l := range logs {
 		switch order := l.tp.Compare(s.state.Log); {
 		case order < 0:
@@ -178,7 +176,6 @@ func (s *scrubber) save() {
 			s.state.Corrupt = append(s.state.Corrupt, l.tp)
 		}
 	}
-	slices.SortFunc(s.state.Corrupt, TP.Compare)
 	if b, err := json.Marshal(s.state); err == nil && s.dir.Err() == nil {
 		_ = vfs.WriteAtomic(s.dir.env.fs, filepath.Join(s.dir.path, scrubFile), b)
 	}

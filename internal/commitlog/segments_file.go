@@ -26,9 +26,7 @@ const segmentsFile = "jocko-segments"
 
 func (d *logDir) writeSegments(brokerEpoch int64) error {
 	var lines []byte
-	logs := d.list()
-	sortLogs(logs)
-	for _, l := range logs {
+	for _, l := range d.list() {
 		if bases := nonEmptySegments(l); len(bases) > 2 {
 			lines = fmt.Appendf(lines, "%s %d", l.tp.Topic, l.tp.Partition)
 			for _, base := range bases {

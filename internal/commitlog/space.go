@@ -195,6 +195,25 @@ func (d *logDir) recordAppend(n int64) {
 	}
 }
 
+// logsPerSpacePoll is the number of logs that watchSpace sums up per second, on average.
+const logsPerSpacePoll = 10_000
+
+// watchSpace measures the free space every second until ctx ends. Between two sums of the log sizes, it counts
+// appends but not deletions, and so underestimates the space below DirsOptions.Capacity.
+func (d *logDir) watchSpace(ctx context.Context) {
+	var budget int64
+	every(ctx, time.Second, func(context.Context) {
+		switch budget += logsPerSpacePoll; {
+		case d.Err() != nil:
+		case budget >= d.logCount.Load() || d.full.Load():
+			budget = 0
+			d.pollSpace()
+		default:
+			d.measureSpace()
+		}
+	})
+}
+
 // pollSpace is measureSpace with exact log sizes. The caller must not hold any log's lock.
 func (d *logDir) pollSpace() {
 	if d.env.opt.Capacity > 0 {

@@ -17,45 +17,63 @@ import (
 // trash removes files and directories after a grace period for readers and operators. Their suffixes ensure that the
 // next startup removes any that remain.
 type trash struct {
-	mu    sync.Mutex
-	items trashHeap
-	wake  chan struct{}
+	mu     sync.Mutex
+	items  trashHeap
+	groups map[string]*trashGroup // by parent directory
+	wake   chan struct{}
 }
 
 type trashItem struct {
 	at    time.Time
 	name  string
 	isDir bool
+	group *trashGroup
+}
+
+// trashGroup represents the items in one directory, so that they can be dropped without a search.
+type trashGroup struct {
+	items   int
+	dropped bool
 }
 
 func (t *trash) add(name string, delay time.Duration) {
-	t.push(trashItem{time.Now().Add(delay), name, false})
+	t.push(trashItem{at: time.Now().Add(delay), name: name})
 }
 
 func (t *trash) addDir(name string, delay time.Duration) {
-	t.push(trashItem{time.Now().Add(delay), name, true})
+	t.push(trashItem{at: time.Now().Add(delay), name: name, isDir: true})
 }
 
 func (t *trash) push(i trashItem) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	parent := filepath.Dir(i.name)
+	if i.group = t.groups[parent]; i.group == nil {
+		i.group = new(trashGroup)
+		t.groups[parent] = i.group
+	}
+	i.group.items++
 	heap.Push(&t.items, i)
 	signal(t.wake)
 }
 
-// dropUnder drops the pending removals inside dir, which has been renamed.
+// dropUnder drops the pending removals of the entries of dir, which has been renamed.
 func (t *trash) dropUnder(dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	kept := t.items[:0]
-	for _, i := range t.items {
-		if len(i.name) <= len(dir) || i.name[:len(dir)] != dir ||
-			i.name[len(dir)] != '/' {
-			kept = append(kept, i)
-		}
+	if g := t.groups[dir]; g != nil {
+		g.dropped = true
+		delete(t.groups, dir)
 	}
-	t.items = kept
-	heap.Init(&t.items)
+}
+
+// popLocked takes the next item and reports whether it is still to be removed.
+func (t *trash) popLocked() (i trashItem, ok bool) {
+	i = heap.Pop(&t.items).(trashItem)
+	if i.group.items--; i.group.items == 0 && !i.group.dropped {
+		delete(t.groups, filepath.Dir(i.name))
+	}
+	return i, !i.group.dropped
 }
 
 // run removes items as they become due, until ctx ends.
@@ -87,8 +105,11 @@ func (t *trash) removeDue(ctx context.Context, fsys vfs.FS, log *slog.Logger,
 			t.mu.Unlock()
 			return wait
 		}
-		i := heap.Pop(&t.items).(trashItem)
+		i, ok := t.popLocked()
 		t.mu.Unlock()
+		if !ok {
+			continue
+		}
 		if err := i.remove(fsys); err != nil {
 			log.Warn("failed to remove deleted file; will retry at next startup", "name", i.name, "error", err)
 		}

@@ -269,7 +269,7 @@ var (
 	NumRecoveryThreadsPerDataDir = Int{declare(Brokers, Key{
 		Name: "num.recovery.threads.per.data.dir", Type: TypeInt, Default: "2", Rule: atLeast(1),
 		Importance: High, Mode: ClusterWide,
-		Doc: "Number of logs per log directory that are recovered concurrently at startup. A dynamic value is accepted but has no effect, because logs are recovered before the metadata is read.",
+		Doc: "Number of logs per log directory that are recovered concurrently at startup. In a directory with 1,000 logs or more, small logs and logs that need no recovery do not count. A dynamic value is accepted but has no effect, because logs are recovered before the metadata is read.",
 	})}
 	ProducerIDExpirationCheckIntervalMs = Millis{declare(Brokers, Key{
 		Name: "producer.id.expiration.check.interval.ms", Type: TypeInt, Default: "600000",

@@ -11,7 +11,7 @@ import (
 
 // registerLogMetrics exports the metrics of the log dirs, log recovery and the cleaner.
 func (n *Node) registerLogMetrics(recovery time.Duration) {
-	logs, c := len(n.dirs.Logs()), n.dirs.Counters()
+	logs, c := n.dirs.LogCount(), n.dirs.Counters()
 	_, clean := n.dirs.CleanShutdown()
 	n.metrics.Collect(func(emit metrics.Emit) {
 		emit(metrics.RecoveryDuration, recovery.Seconds())
