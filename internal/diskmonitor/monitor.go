@@ -54,6 +54,9 @@ type Monitor struct {
 	ramps    map[metadata.TopicID]*retention.Ramp
 	image    *metadata.Image // the source of policies
 	policies map[string]*topicPolicy
+	// plannerLogs is the buffer of each snapshot's state.Logs, which would be most of an idle broker's garbage.
+	plannerLogs []retention.Log
+	quiet       quietPeriod
 }
 
 // New returns a Monitor with the state that the previous run saved. Call it before replication
@@ -101,8 +104,10 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.saveCheckpoints()
 			return nil
 		case <-tick.C:
-			m.Pass(ctx)
-			m.saveCheckpoints()
+			if !m.canSkipPass() {
+				m.Pass(ctx)
+				m.saveCheckpoints()
+			}
 		case <-m.Dirs.SpaceChecks():
 			m.Pass(ctx)
 		}
@@ -135,6 +140,7 @@ func (m *Monitor) Pass(ctx context.Context) {
 		m.applyDirPolicy(s, d, &plan.Disks[i])
 	}
 	m.publishReport(s, &plan)
+	m.quiet = newQuietPeriod(s)
 	m.history.logPending(logInterval)
 }
 

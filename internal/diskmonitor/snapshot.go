@@ -13,11 +13,12 @@ import (
 
 // snapshot is the planner's input, with the objects that its indexes refer to.
 type snapshot struct {
-	image  *metadata.Image
-	state  retention.State
-	disks  []*diskState
-	logs   []*logState
-	topics []*topicPolicy
+	image   *metadata.Image
+	state   retention.State
+	disks   []*diskState
+	logs    []*logState
+	topics  []*topicPolicy
+	allLogs int // number of logs, including those that belong to no topic
 	// shareSegments holds the segment size that each topic's share requires, or 0.
 	shareSegments     []int64
 	shortenForCatchUp bool // log.retention.disk.shorten.for.catchup
@@ -92,14 +93,16 @@ type logState struct {
 func (l *logState) partition() *metadata.Partition { return l.topic.Partitions[l.TP().Partition] }
 
 // takeSnapshot measures the logs and then the disks. In this order, concurrent appends make other
-// files seem larger rather than smaller, which never raises a baseline.
+// files seem larger rather than smaller, which never raises a baseline. It invalidates the previous snapshot.
 func (m *Monitor) takeSnapshot() *snapshot {
 	img := m.Store.Image()
 	broker := m.Broker(img)
-	logs := m.measureLogs(img, broker)
-	s := &snapshot{image: img, shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
+	all := m.Dirs.Logs()
+	logs := m.measureLogs(all, img, broker)
+	s := &snapshot{image: img, allLogs: len(all), shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
 	s.state.Now = m.Now().UnixMilli()
-	s.logs, s.state.Logs = make([]*logState, 0, len(logs)), make([]retention.Log, 0, len(logs))
+	m.plannerLogs = slices.Grow(m.plannerLogs[:0], len(logs))
+	s.logs, s.state.Logs = logs[:0], m.plannerLogs // s.logs filters logs in place
 	disks, diskOfDir := m.Dirs.Disks(), make(map[string]int)
 	for i, d := range disks {
 		s.disks = append(s.disks, m.trackDisk(d))
@@ -129,8 +132,7 @@ type measurement struct {
 
 // measureLogs returns the logs that belong to a topic, ordered by partition. Any other log counts
 // as other files.
-func (m *Monitor) measureLogs(img *metadata.Image, broker *config.Broker) []*logState {
-	all := m.Dirs.Logs()
+func (m *Monitor) measureLogs(all []*commitlog.Log, img *metadata.Image, broker *config.Broker) []*logState {
 	logs := make([]*logState, 0, len(all))
 	for _, log := range all {
 		l := m.logs[log]
