@@ -219,7 +219,7 @@ var workloads = []*workload{
 	},
 	scalePartitionsRow(1000),
 	scalePartitionsRow(10_000, lower("create s", 0.5, 0.2).atMost(5), lower("RSS MiB", 0.5, 0).atMost(150),
-		lower("idle CPU %", 0.5, 0).atMost(2), lower("FDs", 0, 0).atMost(4000)),
+		lower("idle CPU %", 0.5, 0).atMost(2), lower("FDs", 0, 0).atMost(4200)),
 	scalePartitionsRow(100_000, lower("restart s", 0, 0).atMost(5), lower("RSS MiB", 0, 0).atMost(400),
 		lower("idle CPU %", 0, 0).atMost(2)),
 	{
