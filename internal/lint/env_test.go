@@ -33,7 +33,7 @@ var envBypassAllowed = map[string][]string{
 		"internal/broker", "internal/rpc", "internal/commitlog", "internal/controller",
 		"internal/coordinator",
 		"internal/coordinator/group", "internal/coordinator/txn", "internal/node/env.go",
-		"internal/membership", "internal/node/node.go", "internal/timing", "internal/replica/followers.go",
+		"internal/membership", "internal/node/gc.go", "internal/node/node.go", "internal/timing", "internal/replica/followers.go",
 		"internal/replica/lead.go", "internal/replica/lease.go", "internal/replica/queue.go",
 		"internal/replication", "internal/sharepartition", "internal/throttle",
 		"internal/raft", "internal/diskmonitor", "internal/serf", "internal/server",

@@ -67,7 +67,7 @@ var mayImport = map[string][]string{
 	"internal/raft": {"internal/metadata", "internal/protocol", "internal/timing", "internal/vfs"},
 	"internal/replica": {
 		"internal/commitlog", "internal/config", "internal/replica/isr", "internal/metadata",
-		"internal/metrics", "internal/protocol", "internal/record",
+		"internal/metrics", "internal/protocol", "internal/record", "internal/timing",
 	},
 
 	"internal/rpc":  {"internal/metadata", "internal/metrics", "internal/protocol", "internal/timing"},
