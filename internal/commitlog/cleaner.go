@@ -183,7 +183,7 @@ func (c *cleaner) work(ctx context.Context, backoff time.Duration) {
 	}
 }
 
-// logsPerCandidate bounds the cost of scans: one scan selects a log to compact for every so many logs that it visits.
+// logsPerCandidate bounds the cost of scans: one scan selects one log to compact per logsPerCandidate logs.
 const logsPerCandidate = 1000
 
 // next acquires and returns a log that is due for compaction, or nil if there is none. It prefers high dirty ratios.

@@ -95,7 +95,7 @@ type env struct {
 	flusherMu  sync.Mutex // shared by all flushers
 
 	producerExpiryMs atomic.Int64              // see Dirs.SetProducerExpiry
-	lastConfig       atomic.Pointer[LogConfig] // see shareConfig
+	lastConfig       atomic.Pointer[LogConfig] // see internConfig
 
 	spaceChecks chan struct{}         // see Dirs.SpaceChecks
 	health      map[string]*DirHealth // by path of the log directory
@@ -156,7 +156,7 @@ func (l *Log) SetConfig(c LogConfig) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if *l.cfg != c {
-		l.cfg = l.env.shareConfig(c)
+		l.cfg = l.env.internConfig(c)
 		l.compact.Store(c.Compact)
 	}
 	if l.unflushed() > 0 {
@@ -164,9 +164,9 @@ func (l *Log) SetConfig(c LogConfig) {
 	}
 }
 
-// shareConfig returns a pointer to c, which is the previous result if that is equal. The partitions of a topic are
+// internConfig returns a pointer to c, which is the previous result if that is equal. The partitions of a topic are
 // configured consecutively, so most of them share one copy.
-func (e *env) shareConfig(c LogConfig) *LogConfig {
+func (e *env) internConfig(c LogConfig) *LogConfig {
 	shared := e.lastConfig.Load()
 	if shared == nil || *shared != c {
 		shared = new(c)

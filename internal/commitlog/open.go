@@ -12,7 +12,7 @@ import (
 )
 
 func newLog(e *env, dir *logDir, tp TP, logPath string, cfg LogConfig) *Log {
-	l := &Log{env: e, tp: tp, dir: dir, path: logPath, cfg: e.shareConfig(cfg), flushMu: newDiskLock()}
+	l := &Log{env: e, tp: tp, dir: dir, path: logPath, cfg: e.internConfig(cfg), flushMu: newDiskLock()}
 	l.compact.Store(cfg.Compact)
 	l.currentDir.Store(dir)
 	l.cleanedTo.Store(-1)

@@ -80,7 +80,7 @@ func (l *Log) EnforceRetention() (int, error) {
 	if !l.claimed.Load() {
 		return 0, nil
 	}
-	if !l.mayHaveDueSegments() {
+	if !l.mayHaveDeletableSegments() {
 		return 0, nil
 	}
 	n, err := l.removeDueSegments()
@@ -90,9 +90,9 @@ func (l *Log) EnforceRetention() (int, error) {
 	return n, err
 }
 
-// mayHaveDueSegments is a cheap check that spares most logs a retention pass. Segments are removed oldest first, so
-// it examines only the first one.
-func (l *Log) mayHaveDueSegments() bool {
+// mayHaveDeletableSegments is a cheap check that spares most logs a retention pass. Segments are removed oldest first, so
+// it examines only the first one, unless a timestamp is unknown: the pass loads them all, and ListDeletable needs them.
+func (l *Log) mayHaveDeletableSegments() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s, c := l.segments[0], l.cfg
@@ -102,7 +102,8 @@ func (l *Log) mayHaveDueSegments() bool {
 	case len(l.segments) == 1 && s.size == 0:
 		return false
 	}
-	return l.Start() > s.base || s.size == 0 || c.RetentionBytes >= 0 || !s.loaded && s.maxTimestamp < 0 ||
+	return l.Start() > s.base || s.size == 0 || c.RetentionBytes >= 0 ||
+		slices.ContainsFunc(l.segments, func(s *segment) bool { return !s.loaded && s.maxTimestamp < 0 }) ||
 		c.RetentionAge >= 0 && l.env.nowMs()-s.largestTimestamp() > c.RetentionAge.Milliseconds()
 }
 

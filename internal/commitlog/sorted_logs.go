@@ -6,7 +6,7 @@ import (
 )
 
 // sortedLogs maintains the values of a map[TP]*Log in order. It merges changes into the previous list, because
-// sorting 100,000 logs again after each topic creation would be much slower. The zero value suits an empty map.
+// sorting 100,000 logs again after each topic creation would be much slower. The zero value is an empty list.
 type sortedLogs struct {
 	mu      sync.Mutex // a leaf lock
 	logs    []*Log     // replaced, never modified

@@ -199,7 +199,7 @@ func (d *logDir) recordAppend(n int64) {
 const logsPerSpacePoll = 10_000
 
 // watchSpace measures the free space every second until ctx ends. Between two sums of the log sizes, it counts
-// appends but not deletions, and so underestimates the space below DirsOptions.Capacity.
+// appends but not deletions, and so underestimates free space if DirsOptions.Capacity is set.
 func (d *logDir) watchSpace(ctx context.Context) {
 	var budget int64
 	every(ctx, time.Second, func(context.Context) {

@@ -61,6 +61,7 @@ func (t *trash) push(i trashItem) {
 func (t *trash) dropUnder(dir string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	dir = filepath.Clean(dir)
 	if g := t.groups[dir]; g != nil {
 		g.dropped = true
 		delete(t.groups, dir)

@@ -97,6 +97,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 	wg.Go(func() { m.trackUnreadOffsets(ctx) })
 	tick := time.NewTicker(passInterval)
 	defer tick.Stop()
+	unsaved := false // a pass has run since the last checkpoint
 	for {
 		select {
 		case <-ctx.Done():
@@ -106,10 +107,15 @@ func (m *Monitor) Run(ctx context.Context) error {
 		case <-tick.C:
 			if !m.canSkipPass() {
 				m.Pass(ctx)
+				unsaved = true
+			}
+			if unsaved {
 				m.saveCheckpoints()
+				unsaved = false
 			}
 		case <-m.Dirs.SpaceChecks():
 			m.Pass(ctx)
+			unsaved = true
 		}
 		sleep(ctx, minPassInterval)
 	}

@@ -13,9 +13,11 @@ import (
 // the monitor to 0.5% of a core. There are none with 10,000 logs or fewer.
 const quietTimePerLog = 300 * time.Microsecond
 
+const maxQuietTime = 30 * time.Second
+
 // quietPeriod is a time after a pass in which periodic passes are skipped, because they would have nothing to do. It
 // ends early if the metadata, the number of logs or a disk's free space changes. Passes that appends trigger are
-// never skipped. The zero value has ended.
+// never skipped. The zero value skips no passes.
 type quietPeriod struct {
 	until time.Time
 	image *metadata.Image
@@ -27,13 +29,13 @@ type quietPeriod struct {
 // newQuietPeriod returns the quiet period after a pass. There is none if a disk is at its ceiling, a topic has a size
 // limit or a replica is catching up.
 func newQuietPeriod(s *snapshot) quietPeriod {
-	length := time.Duration(len(s.logs)) * quietTimePerLog
+	length := min(time.Duration(len(s.logs))*quietTimePerLog, maxQuietTime)
 	if length <= passInterval || slices.ContainsFunc(s.disks, (*diskState).underPressure) ||
 		slices.ContainsFunc(s.state.Topics, func(t retention.Topic) bool { return t.Limit >= 0 }) ||
 		slices.ContainsFunc(s.logs, func(l *logState) bool { return !l.inISR || l.policyPending }) {
 		return quietPeriod{}
 	}
-	q := quietPeriod{until: time.Now().Add(length), image: s.image, logs: s.allLogs}
+	q := quietPeriod{until: time.Now().Add(length), image: s.image, logs: s.logCount}
 	for _, d := range s.disks {
 		q.minFree = append(q.minFree, d.Free-(d.model.Thresholds().Ceiling-d.size-d.expired)/2)
 	}
@@ -44,11 +46,11 @@ func newQuietPeriod(s *snapshot) quietPeriod {
 func (m *Monitor) canSkipPass() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return time.Now().Before(m.quiet.until) && m.quiet.covers(m.Store.Image(), m.Dirs.LogCount(), m.Dirs.Disks())
+	return time.Now().Before(m.quiet.until) && m.quiet.isUnchanged(m.Store.Image(), m.Dirs.LogCount(), m.Dirs.Disks())
 }
 
-// covers reports whether nothing has changed that ends the period early.
-func (q *quietPeriod) covers(image *metadata.Image, logs int, disks []commitlog.Disk) bool {
+// isUnchanged reports whether nothing has changed that ends the period early.
+func (q *quietPeriod) isUnchanged(image *metadata.Image, logs int, disks []commitlog.Disk) bool {
 	return image == q.image && logs == q.logs &&
 		slices.EqualFunc(disks, q.minFree, func(d commitlog.Disk, minFree int64) bool { return d.Free > minFree && !d.NoInodes })
 }

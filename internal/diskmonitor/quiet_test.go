@@ -35,7 +35,7 @@ func TestQuietPeriod(t *testing.T) {
 	} {
 		disk := commitlog.Disk{Free: 900}
 		s := &snapshot{
-			image: metadata.Empty(), allLogs: logs, logs: slices.Repeat([]*logState{{inISR: true}}, logs),
+			image: metadata.Empty(), logCount: logs, logs: slices.Repeat([]*logState{{inISR: true}}, logs),
 			disks: []*diskState{{Disk: disk, size: 100, model: retention.Disk{Total: 1000, Ceiling: 80}}},
 			state: retention.State{Topics: []retention.Topic{{Limit: -1}}},
 		}
@@ -43,7 +43,7 @@ func TestQuietPeriod(t *testing.T) {
 		test.change(s, &o)
 		began := time.Now()
 		q := newQuietPeriod(s)
-		if skip := q.until.After(began.Add(passInterval)) && q.covers(o.image, o.logs, o.disks); skip != test.skip {
+		if skip := q.until.After(began.Add(passInterval)) && q.isUnchanged(o.image, o.logs, o.disks); skip != test.skip {
 			t.Errorf("%s: next pass skipped: %v, want %v", name, skip, test.skip)
 		}
 	}

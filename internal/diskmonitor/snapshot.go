@@ -13,12 +13,12 @@ import (
 
 // snapshot is the planner's input, with the objects that its indexes refer to.
 type snapshot struct {
-	image   *metadata.Image
-	state   retention.State
-	disks   []*diskState
-	logs    []*logState
-	topics  []*topicPolicy
-	allLogs int // number of logs, including those that belong to no topic
+	image    *metadata.Image
+	state    retention.State
+	disks    []*diskState
+	logs     []*logState
+	topics   []*topicPolicy
+	logCount int // number of logs, including those that belong to no topic
 	// shareSegments holds the segment size that each topic's share requires, or 0.
 	shareSegments     []int64
 	shortenForCatchUp bool // log.retention.disk.shorten.for.catchup
@@ -99,7 +99,7 @@ func (m *Monitor) takeSnapshot() *snapshot {
 	broker := m.Broker(img)
 	all := m.Dirs.Logs()
 	logs := m.measureLogs(all, img, broker)
-	s := &snapshot{image: img, allLogs: len(all), shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
+	s := &snapshot{image: img, logCount: len(all), shortenForCatchUp: config.LogRetentionDiskShortenForCatchup.In(broker)}
 	s.state.Now = m.Now().UnixMilli()
 	m.plannerLogs = slices.Grow(m.plannerLogs[:0], len(logs))
 	s.logs, s.state.Logs = logs[:0], m.plannerLogs // s.logs filters logs in place

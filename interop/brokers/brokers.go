@@ -173,7 +173,7 @@ func (b *Broker) logTail() string {
 	return string(data[max(0, len(data)-maxBytes):])
 }
 
-// Stop shuts the broker down cleanly and waits for it to exit. After two minutes it kills the broker and returns an error.
+// Stop shuts the broker down cleanly and waits for it to exit. After StopTimeout it kills the broker and returns an error.
 func (b *Broker) Stop() error {
 	if err := b.child.Stop(); err != nil {
 		return fmt.Errorf("stop %s broker: %w", b.Kind, err)

@@ -47,7 +47,10 @@ func (c *Child) Wait() error {
 	return c.err
 }
 
-// Stop sends SIGTERM and waits for the process to exit. After two minutes it kills the process and returns an error.
+// StopTimeout bounds a clean shutdown. A program with very large brokers may raise it before it starts any.
+var StopTimeout = 30 * time.Second
+
+// Stop sends SIGTERM and waits for the process to exit. After StopTimeout it kills the process and returns an error.
 func (c *Child) Stop() error {
 	if c.exited() {
 		return nil
@@ -59,9 +62,9 @@ func (c *Child) Stop() error {
 	select {
 	case <-c.done:
 		return nil
-	case <-time.After(2 * time.Minute):
+	case <-time.After(StopTimeout):
 		c.Kill()
-		return fmt.Errorf("process %d did not stop within two minutes", c.PID())
+		return fmt.Errorf("process %d did not stop within %v", c.PID(), StopTimeout)
 	}
 }
 
