@@ -32,6 +32,7 @@ type Network struct {
 
 	wakeups map[string]int       // by host; see Wakeups
 	latest  map[string]time.Time // time of each host's last wakeup
+	traffic map[string]Traffic   // by host, without Connections
 
 	// Trace receives the time, source, destination and bytes of everything sent. Set it before first use.
 	Trace io.Writer
@@ -47,6 +48,7 @@ func New() *Network {
 		loss: make(map[link]int), sent: make(map[link]uint64), stalled: make(map[string]bool),
 		conns: make(map[*conn]struct{}), changed: make(chan struct{}),
 		wakeups: make(map[string]int), latest: make(map[string]time.Time), Trace: io.Discard,
+		traffic: make(map[string]Traffic),
 	}
 }
 
@@ -109,6 +111,26 @@ func (n *Network) Wakeups(address string) int {
 	return n.wakeups[address]
 }
 
+// Traffic is the network usage of one host.
+type Traffic struct {
+	Messages    int // writes and gossip packets, sent and received
+	Bytes       int // sent and received
+	Connections int // open
+}
+
+// Traffic returns the usage of a host since the network was created.
+func (n *Network) Traffic(address string) Traffic {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	t := n.traffic[address]
+	for c := range n.conns {
+		if c.host == address {
+			t.Connections++
+		}
+	}
+	return t
+}
+
 func (n *Network) countLocked(w link, sent []byte) {
 	now := time.Now()
 	if n.Trace != io.Discard {
@@ -116,6 +138,8 @@ func (n *Network) countLocked(w link, sent []byte) {
 		n.Trace.Write(sent)
 	}
 	for _, address := range [...]string{w.from, w.to} {
+		t := n.traffic[address]
+		n.traffic[address] = Traffic{Messages: t.Messages + 1, Bytes: t.Bytes + len(sent)}
 		if !now.Equal(n.latest[address]) {
 			n.latest[address] = now
 			n.wakeups[address]++
