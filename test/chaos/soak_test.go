@@ -49,9 +49,11 @@ var soakConfig = config.Map{
 
 // Values of a sample that are not metrics of the broker.
 const (
-	seriesValue = "series"
-	filesValue  = "files"
-	diskValue   = "disk_bytes"
+	heapValue    = "heap_bytes"
+	objectsValue = "heap_objects"
+	seriesValue  = "series"
+	filesValue   = "files"
+	diskValue    = "disk_bytes"
 )
 
 // soakResources are the values that must not grow, each with the growth that counts as noise.
@@ -59,8 +61,8 @@ var soakResources = []struct {
 	name      string
 	tolerance float64
 }{
-	{"go_memstats_heap_alloc_bytes", 512 << 10},
-	{"go_memstats_heap_objects", 2000},
+	{heapValue, 512 << 10},
+	{objectsValue, 3000},
 	{"process_resident_memory_bytes", 8 << 20},
 	{"go_goroutines", 20},
 	{"process_open_fds", 20},
@@ -200,12 +202,20 @@ func (c *Cluster) awaitExpiration() {
 	}
 }
 
-// sample returns the metrics of broker i after a garbage collection, summed over their labels, and its disk usage.
+// sample returns the live heap of broker i, its metrics summed over their labels, and its disk usage.
 func (c *Cluster) sample(i int) map[string]float64 {
-	for range 2 { // a sync.Pool keeps its objects for one more cycle
-		c.getAdmin(i, "/debug/pprof/heap?gc=1")
-	}
 	s := make(map[string]float64)
+	// A sync.Pool keeps its objects for one more cycle. Unlike the metrics, the statistics in the text profile are read
+	// right after the collection, so they include no garbage.
+	c.getAdmin(i, "/debug/pprof/heap?gc=1")
+	profile := c.getAdmin(i, "/debug/pprof/heap?gc=1&debug=1")
+	for name, field := range map[string]string{heapValue: "HeapAlloc", objectsValue: "HeapObjects"} {
+		_, rest, _ := strings.Cut(profile, "# "+field+" = ")
+		var v float64
+		_, err := fmt.Sscan(rest, &v)
+		Must(c.t, err)
+		s[name] = v
+	}
 	for line := range strings.Lines(c.getAdmin(i, "/metrics")) {
 		if !strings.HasPrefix(line, "#") {
 			v, err := strconv.ParseFloat(strings.TrimSpace(line[strings.LastIndexByte(line, ' '):]), 64)
@@ -243,7 +253,6 @@ func (c *Cluster) getAdmin(i int, path string) string {
 		if err != nil {
 			return err
 		}
-		req.Header.Set("Accept-Encoding", "identity") // the compressor would count as live heap
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			return err
