@@ -177,6 +177,9 @@ func (r *Replicas) Dirs() (dirs []*commitlog.DirHealth) {
 	return dirs
 }
 
+// MaxLag returns replica.lag.time.max.ms.
+func (r *Replicas) MaxLag() time.Duration { return r.maxLag }
+
 // All calls f for every partition until it returns false.
 func (r *Replicas) All(f func(*Partition) bool) {
 	r.mu.RLock()

@@ -18,6 +18,8 @@ const (
 	// isrCheckInterval is how often all partitions are checked. No event signals that a follower has started lagging
 	// or that its broker has become eligible again.
 	isrCheckInterval = 500 * time.Millisecond
+	// replicasPerISRCheck limits the cost of those checks on a large broker; see isrScan.
+	replicasPerISRCheck = 2000
 	// proposalBackoff is the delay after a proposal that was not accepted.
 	proposalBackoff = 100 * time.Millisecond
 	// proposalTimeout bounds one AlterPartition request.
@@ -53,13 +55,35 @@ func (p *proposer) drain() map[*replica.Partition]bool {
 	return out
 }
 
+// isrScan schedules the periodic check of all partitions. While the metadata is unchanged, a broker skips one
+// isrCheckInterval per replicasPerISRCheck replicas, so that its idle CPU usage does not grow with their number.
+type isrScan struct {
+	applied uint64 // metadata index at the last scan
+	skips   int    // intervals left to skip
+}
+
+// due reports whether to scan in this interval.
+func (s *isrScan) due(applied uint64) bool {
+	s.skips--
+	return s.skips < 0 || applied != s.applied
+}
+
+// record notes a scan of n replicas. Scans are at most half of maxLag apart, as in Kafka, unless that is less than
+// isrCheckInterval.
+func (s *isrScan) record(applied uint64, n int, maxLag time.Duration) {
+	s.applied, s.skips = applied, min(n/replicasPerISRCheck, int(maxLag/2/isrCheckInterval)-1)
+}
+
 // runProposer sends ISR changes to the controller until ctx is done.
 func (r *Replication) runProposer(ctx context.Context, replicas *replica.Replicas, pr *proposer) {
 	tick := time.NewTimer(timing.UntilNextTick(isrCheckInterval))
 	defer tick.Stop()
+	var scan isrScan
 	for {
 		var changes []replica.ISRChange
+		checked := 0
 		check := func(p *replica.Partition) bool {
+			checked++
 			if p.Health() != pr.dir {
 				return true
 			}
@@ -73,7 +97,10 @@ func (r *Replication) runProposer(ctx context.Context, replicas *replica.Replica
 			return
 		case <-tick.C:
 			tick.Reset(timing.UntilNextTick(isrCheckInterval))
-			replicas.All(check)
+			if applied := r.Store.Applied(); scan.due(applied) {
+				replicas.All(check)
+				scan.record(applied, checked, replicas.MaxLag())
+			}
 		case <-pr.wake:
 			for p := range pr.drain() {
 				check(p)
