@@ -155,7 +155,7 @@ func (c *scaleCluster) measureSteadyState(ctx context.Context) error {
 
 // measureIdle measures the active controller and the mean of the other brokers. It returns the cores that all use.
 func (c *scaleCluster) measureIdle(ctx context.Context) (cores float64, err error) {
-	const settle, length = 15 * time.Second, 15 * time.Second // voters are promoted after 10 s
+	const settle, length = 12 * time.Second, 10 * time.Second // voters are promoted after 10 s
 	sleepUntil(ctx, time.Now().Add(settle))
 	controller, _, err := c.findController(ctx)
 	if err != nil {
