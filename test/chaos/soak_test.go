@@ -61,7 +61,7 @@ var soakResources = []struct {
 	name      string
 	tolerance float64
 }{
-	{heapValue, 512 << 10},
+	{heapValue, 3 << 20}, // a new controller opens Raft connections, each with 512 KiB of buffers
 	{objectsValue, 3000},
 	{"process_resident_memory_bytes", 8 << 20},
 	{"go_goroutines", 20},
