@@ -115,7 +115,7 @@ func (c *checkpointer) run(ctx context.Context, interval time.Duration) {
 			return
 		case <-tick.C:
 			_ = c.writeNow(allCheckpoints)
-			_ = c.purgeIf(func(stale map[TP]bool) bool { return len(stale) >= maxStaleEntries })
+			_ = c.purgeStaleIf(func(stale map[TP]bool) bool { return len(stale) >= maxStaleEntries })
 		case <-c.wake:
 			kinds := recoveryPoints
 			if c.savedStartChanges.Load() < c.startChanges.Load() {
@@ -252,15 +252,15 @@ func (c *checkpointer) appendFutures(lines []tpOffset) []tpOffset {
 // would inherit them after a crash. One write covers all earlier deletions, and concurrent callers wait for it,
 // because a topic's partitions are created in parallel.
 func (c *checkpointer) purgeStale(tp TP) error {
-	return c.purgeIf(func(stale map[TP]bool) bool { return stale[tp] })
+	return c.purgeStaleIf(func(stale map[TP]bool) bool { return stale[tp] })
 }
 
-// maxStaleEntries is the number of deleted partitions at which their entries are purged although none of them is
-// created again, so that the set does not grow with every deleted name.
+// maxStaleEntries is the number of deleted partitions at which staleEntries is cleared although none of them is
+// created again, so that it does not grow with every deleted name.
 const maxStaleEntries = 64
 
-// purgeIf removes the checkpoint entries of all deleted partitions if needed reports true for their set.
-func (c *checkpointer) purgeIf(needed func(stale map[TP]bool) bool) error {
+// purgeStaleIf removes the checkpoint entries of all deleted partitions if needed reports true for their set.
+func (c *checkpointer) purgeStaleIf(needed func(stale map[TP]bool) bool) error {
 	c.purgeMu.Lock()
 	defer c.purgeMu.Unlock()
 	d := c.dir

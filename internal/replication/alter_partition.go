@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// isrCheckInterval is how often all partitions are checked. No event signals that a follower has started lagging
+	// isrCheckInterval is the minimum interval between checks of all partitions. No event signals that a follower has started lagging
 	// or that its broker has become eligible again.
 	isrCheckInterval = 500 * time.Millisecond
-	// replicasPerISRCheck limits the cost of those checks on a large broker; see isrScan.
-	replicasPerISRCheck = 2000
+	// replicasPerSkippedScan limits the cost of those checks on a large broker; see isrScan.
+	replicasPerSkippedScan = 2000
 	// proposalBackoff is the delay after a proposal that was not accepted.
 	proposalBackoff = 100 * time.Millisecond
 	// proposalTimeout bounds one AlterPartition request.
@@ -56,22 +56,22 @@ func (p *proposer) drain() map[*replica.Partition]bool {
 }
 
 // isrScan schedules the periodic check of all partitions. While the metadata is unchanged, a broker skips one
-// isrCheckInterval per replicasPerISRCheck replicas, so that its idle CPU usage does not grow with their number.
+// isrCheckInterval per replicasPerSkippedScan replicas, which reduces its idle CPU usage.
 type isrScan struct {
 	applied uint64 // metadata index at the last scan
 	skips   int    // intervals left to skip
 }
 
-// due reports whether to scan in this interval.
-func (s *isrScan) due(applied uint64) bool {
+// advance starts the next interval and reports whether to scan in it.
+func (s *isrScan) advance(applied uint64) bool {
 	s.skips--
 	return s.skips < 0 || applied != s.applied
 }
 
-// record notes a scan of n replicas. Scans are at most half of maxLag apart, as in Kafka, unless that is less than
-// isrCheckInterval.
+// record notes a scan of n replicas. Scans are at most a tenth of maxLag apart (half in Kafka), unless that is
+// less than isrCheckInterval.
 func (s *isrScan) record(applied uint64, n int, maxLag time.Duration) {
-	s.applied, s.skips = applied, min(n/replicasPerISRCheck, int(maxLag/2/isrCheckInterval)-1)
+	s.applied, s.skips = applied, min(n/replicasPerSkippedScan, int(maxLag/10/isrCheckInterval)-1)
 }
 
 // runProposer sends ISR changes to the controller until ctx is done.
@@ -97,7 +97,7 @@ func (r *Replication) runProposer(ctx context.Context, replicas *replica.Replica
 			return
 		case <-tick.C:
 			tick.Reset(timing.UntilNextTick(isrCheckInterval))
-			if applied := r.Store.Applied(); scan.due(applied) {
+			if applied := r.Store.Applied(); scan.advance(applied) {
 				replicas.All(check)
 				scan.record(applied, checked, replicas.MaxLag())
 			}

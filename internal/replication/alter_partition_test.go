@@ -14,8 +14,8 @@ func TestISRScanInterval(t *testing.T) {
 		want            time.Duration
 	}{
 		{"small broker", 1999, 30 * time.Second, false, 500 * time.Millisecond},
-		{"large broker", 30_000, 30 * time.Second, false, 8 * time.Second},
-		{"half of the maximum lag", 100_000, 30 * time.Second, false, 15 * time.Second},
+		{"large broker", 6000, 30 * time.Second, false, 2 * time.Second},
+		{"a tenth of the maximum lag", 100_000, 30 * time.Second, false, 3 * time.Second},
 		{"short maximum lag", 30_000, 500 * time.Millisecond, false, 500 * time.Millisecond},
 		{"metadata change", 30_000, 30 * time.Second, true, 500 * time.Millisecond},
 	} {
@@ -26,7 +26,7 @@ func TestISRScanInterval(t *testing.T) {
 			applied++
 		}
 		got := isrCheckInterval
-		for !scan.due(applied) {
+		for !scan.advance(applied) {
 			got += isrCheckInterval
 		}
 		if got != test.want {

@@ -20,8 +20,8 @@ type topicHashes struct {
 	image *metadata.Image
 	racks string // of all brokers
 	known map[string]topicHash
-	// sweepAt is the size of known at which the entries of deleted and changed topics are dropped.
-	sweepAt int
+	// pruneThreshold is the size of known at which the entries of deleted and changed topics are dropped.
+	pruneThreshold int
 }
 
 type topicHash struct {
@@ -47,9 +47,9 @@ func (h *topicHashes) setImage(img *metadata.Image) {
 	if racks.String() != h.racks || h.known == nil {
 		h.racks, h.known = racks.String(), make(map[string]topicHash)
 	}
-	if len(h.known) >= h.sweepAt {
+	if len(h.known) >= h.pruneThreshold {
 		maps.DeleteFunc(h.known, func(name string, k topicHash) bool { return img.Topic(name) != k.topic })
-		h.sweepAt = max(2*len(h.known), 16)
+		h.pruneThreshold = max(2*len(h.known), 16)
 	}
 }
 
