@@ -7,6 +7,8 @@ const (
 	minCatchUpBytes = 128 << 10
 	// catchUpRate, in bytes per second, converts a round-trip time to the bytes that take about as long.
 	catchUpRate = 128 << 20
+	// maxLargeResponses is the number of consecutive large responses after which the round trip is measured again.
+	maxLargeResponses = 8
 	// catchUpLimitDuration is how long catch-up stays limited after the last uncommitted records.
 	catchUpLimitDuration = 10 * time.Second
 )
@@ -19,6 +21,7 @@ type catchUpLimit struct {
 	uncommittedBytes    int           // in the last response that had any
 	smallResponseSent   time.Time     // zero unless the last response was small enough to measure the round trip
 	roundTrip           time.Duration // shortest time from a small response to the next long poll; 0 if unknown
+	largeResponses      int           // since the last small one
 }
 
 // recordResponse records a response with the given bytes of records, of which uncommitted were not committed yet.
@@ -26,8 +29,8 @@ func (c *catchUpLimit) recordResponse(now time.Time, bytes, uncommitted int) {
 	if uncommitted > 0 {
 		c.lastUncommittedSend, c.uncommittedBytes = now, uncommitted
 	}
-	if bytes <= 2*minCatchUpBytes {
-		c.smallResponseSent = now
+	if c.largeResponses++; bytes <= 2*minCatchUpBytes {
+		c.smallResponseSent, c.largeResponses = now, 0
 	}
 }
 
@@ -48,6 +51,9 @@ func (c *catchUpLimit) computeLimit(now time.Time, maxBytes int) int {
 		return maxBytes
 	}
 	perRoundTrip := int(min(c.roundTrip, time.Second).Seconds() * catchUpRate)
+	if c.largeResponses >= maxLargeResponses {
+		perRoundTrip = 0
+	}
 	return min(max(minCatchUpBytes, perRoundTrip, c.uncommittedBytes), maxBytes)
 }
 

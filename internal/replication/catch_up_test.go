@@ -96,11 +96,14 @@ func TestCatchUpLimit(t *testing.T) {
 func TestCatchUpLimitIgnoresTransferTime(t *testing.T) {
 	var c catchUpLimit
 	now, limit := time.Now(), 10<<20
-	for range 5 {
+	c.recordResponse(now, 0, 0)
+	now = now.Add(50 * time.Millisecond) // the follower is starting
+	c.recordPoll(now)
+	for i := range 20 {
 		c.recordResponse(now, limit, 1000)
 		now = now.Add(100*time.Microsecond + time.Duration(limit)*4) // 250 MB/s
 		c.recordPoll(now)
-		if limit = c.computeLimit(now, 10<<20); limit != minCatchUpBytes {
+		if limit = c.computeLimit(now, 10<<20); i >= maxLargeResponses && limit != minCatchUpBytes {
 			t.Fatalf("got a limit of %d bytes, want %d", limit, minCatchUpBytes)
 		}
 	}
