@@ -47,6 +47,10 @@ func (j job) clusterKey(variant string) string {
 // maxFailures is the number of failed runs after which a variant is left out of a workload's remaining pairs.
 const maxFailures = 2
 
+// maxSuspension is how long brokers may wait for the warm-up of other variants without being warmed up again. After
+// five minutes, Kafka's first two runs were up to 40% slower than its later ones.
+const maxSuspension = 2 * time.Minute
+
 // runJob runs the pairs of one job. A variant that fails does not stop the others; its errors are in the result.
 func (h *harness) runJob(ctx context.Context, j job) (*result, error) {
 	fmt.Printf("== %s %s (%s)\n", j.w.name, j.w.title, j.placement)
@@ -72,7 +76,15 @@ func (h *harness) runJob(ctx context.Context, j job) (*result, error) {
 			r.close()
 			continue
 		}
-		runners, res.WarmUps[name] = append(runners, r), slices.Clone(r.warmUps)
+		runners = append(runners, r)
+	}
+	for _, r := range slices.Backward(runners) {
+		if time.Since(r.suspended) > maxSuspension {
+			if err := r.open(ctx); err != nil {
+				res.addError(r.variant, err)
+			}
+		}
+		res.WarmUps[r.variant] = slices.Clone(r.warmUps)
 	}
 	last, err := probe(h.opt.dir)
 	for i := 0; i < j.pairs && err == nil && len(runners) > 0; i++ {
@@ -163,6 +175,8 @@ type runner struct {
 	brokers []*brokers.Broker // nil if the workload starts its own
 	warmUps []warmUp          // since the brokers started
 	runs    int
+
+	suspended time.Time // when the brokers were last suspended
 }
 
 // open starts the brokers, unless they are running or the workload starts its own, and warms them up.
@@ -256,6 +270,7 @@ func (r *runner) whileResumed(ctx context.Context, f func() error) (err error) {
 	}
 	defer func() {
 		err = errors.Join(err, r.signal(syscall.SIGSTOP))
+		r.suspended = time.Now()
 		syscall.Sync()
 	}()
 	if err := awaitRecovery(ctx, r.brokers); err != nil {

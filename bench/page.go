@@ -90,6 +90,9 @@ func writeConditions(b *strings.Builder, results []*result) {
 		if len(res.Errors) > 0 {
 			add(&notes, fmt.Sprintf("- **Some runs of `%s` failed.** The raw results have the errors.\n", res.Workload))
 		}
+		if res.Note != "" {
+			add(&notes, "- "+res.Note+"\n")
+		}
 		if res.Short || len(res.Config) > 0 {
 			add(&notes, fmt.Sprintf("- **`%s` was run with `-short` or `-config`.**\n", res.Workload))
 		}

@@ -27,7 +27,7 @@ type publication struct {
 var jockoOnly = []string{jocko}
 
 // published lists the workloads of the benchmarks page in the order in which they run. Those that share brokers are
-// adjacent, and replica-catchup is the last of its cluster because it restarts a broker.
+// adjacent.
 var published = []publication{
 	{
 		workload: "replicated-produce", title: "RF 3: idempotent produce", pairs: 6,
@@ -56,7 +56,7 @@ var published = []publication{
 		values: []string{"produce MB/s", "produce CPU s/GB", "produce client CPU s/GB", "consume MB/s", "consume CPU s/GB"},
 	},
 	{
-		workload: "replica-catchup", title: "RF 3: follower catch-up", pairs: 3,
+		workload: "replica-catchup", title: "RF 3: follower catch-up", pairs: 3, variants: jockoOnly,
 		values: []string{"MB/s", "usual p99 ms", "ack p99 ms", "ack p99 over usual", "ack samples"},
 	},
 	{workload: "scale-partitions-1000", title: "1,000 partitions", pairs: 1},

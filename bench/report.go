@@ -21,6 +21,7 @@ type result struct {
 	Seconds             float64           // length of a time-based run
 	Bytes               int64             // size of a size-based run
 	Short               bool              `json:",omitempty"`
+	Note                string            `json:",omitempty"` // a caveat that was added by hand; the next measurement removes it
 	// WarmUps lists, by variant, the warm-ups since its brokers started, including those of earlier workloads.
 	WarmUps map[string][]warmUp
 	Pairs   []pair

@@ -105,7 +105,9 @@ var workloads = []*workload{
 	{
 		name: "replica-catchup", title: "replica catch-up after a broker restart; three replicas, acks=all",
 		placement: free, brokers: 3, noWarmUp: true, restartsBroker: true, run: replicaCatchUp,
-		goals: []goal{higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)},
+		// A restarted Kafka broker waits for its previous session to expire.
+		config: map[string]string{"broker.session.timeout.ms": "9000"},
+		goals:  []goal{higher("MB/s", 1, 1.5), lower("ack p99 over usual", 0, 0).atMost(2)},
 	},
 	{
 		name: "decommission", title: "produce latency while one of four brokers is drained; three replicas, acks=all",
