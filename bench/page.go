@@ -186,14 +186,18 @@ var summary = []struct{ title, workload, value, unit string }{
 // renderSummary returns the README's table.
 func (set resultSet) renderSummary() string {
 	var b strings.Builder
+	var notes []string
 	for _, s := range summary {
 		j, k := set[s.workload].median(jocko, s.value), set[s.workload].median(kafka, s.value)
 		if !math.IsNaN(j + k) {
 			fmt.Fprintf(&b, "| %s | %s %s | %s %s |\n", s.title, formatFigure(j), s.unit, formatFigure(k), s.unit)
+			if note := set[s.workload].Note; note != "" {
+				notes = append(notes, "\n"+note+"\n")
+			}
 		}
 	}
 	if b.Len() == 0 {
 		return noResults
 	}
-	return "| | Jocko | Kafka 4.4 |\n|---|---|---|\n" + b.String()
+	return "| | Jocko | Kafka 4.4 |\n|---|---|---|\n" + b.String() + strings.Join(slices.Compact(notes), "")
 }
