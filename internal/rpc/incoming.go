@@ -71,6 +71,7 @@ func (in *incoming) stopEncrypting() error {
 	}
 	err = in.handleRequest(r)
 	in.conn.Conn = in.conn.socket
+	in.transport.log.Info("replicating to follower without encryption", "follower", r.from, "address", in.conn.RemoteAddr())
 	return err
 }
 
