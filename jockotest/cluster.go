@@ -117,7 +117,8 @@ func (b *Broker) Isolate() {
 	b.clusterHost().isolate(true)
 }
 
-// Rejoin undoes Isolate. Data that the brokers sent each other in the meantime is delivered.
+// Rejoin undoes Isolate. Data that the brokers sent each other in the meantime is delivered. Until the broker has
+// caught up, it may close connections that request metadata.
 func (b *Broker) Rejoin() {
 	b.tb.Helper()
 	b.clusterHost().isolate(false)

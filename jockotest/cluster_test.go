@@ -2,6 +2,7 @@ package jockotest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -74,13 +75,16 @@ func createSpreadTopic(t *testing.T, c *jockotest.Cluster) {
 	}
 }
 
-// awaitLeaders waits until the broker at addr reports want partitions with a leader.
+// awaitLeaders waits until the broker at addr reports want partitions with a leader. A fenced broker closes the
+// connection instead of returning outdated metadata, and may still do so just after a fault has ended.
 func awaitLeaders(t *testing.T, addr string, want int) {
 	t.Helper()
 	adm := kadm.NewClient(client(t, addr))
 	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		topics, err := adm.ListTopics(ctx, "t")
-		if err != nil {
+		if errors.As(err, new(*kgo.ErrFirstReadEOF)) && ctx.Err() == nil {
+			continue
+		} else if err != nil {
 			t.Fatal(err)
 		}
 		have := 0
