@@ -2,26 +2,18 @@ package main
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/auth"
 	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/client"
 )
 
 func newACL() *cobra.Command {
 	return commandGroup("acl", "Create, list, delete and check ACLs",
 		newACLCreate(), newACLList(), newACLDelete(), newACLCheck())
-}
-
-// parsePrincipal parses TYPE:NAME, or the name of a user. A name that contains a colon needs its type.
-func parsePrincipal(s string) auth.Principal {
-	if kind, name, ok := strings.Cut(s, ":"); ok {
-		return auth.Principal{Type: kind, Name: name}
-	}
-	return auth.Principal{Type: "User", Name: s}
 }
 
 // aclFlags holds the flags that select resources and operations.
@@ -59,7 +51,7 @@ func (f *aclFlags) resources() (resources []auth.Resource) {
 	for _, r := range resourceFlags {
 		for _, name := range *f.names[r.kind] {
 			if r.kind == auth.User && name != acl.Wildcard {
-				name = parsePrincipal(name).String()
+				name = client.ParsePrincipal(name).String()
 			}
 			resources = append(resources, auth.Resource{Type: r.kind, Name: name})
 		}
@@ -81,26 +73,11 @@ func (f *aclFlags) parseOperations() (ops []auth.Operation, err error) {
 	return ops, nil
 }
 
-// aclEntry is an ACL as printed with --format json.
-type aclEntry struct {
-	Principal    string `json:"principal"`
-	Permission   string `json:"permission"`
-	Operation    string `json:"operation"`
-	ResourceType string `json:"resource_type"`
-	ResourceName string `json:"resource_name"`
-	PatternType  string `json:"pattern_type"`
-	Host         string `json:"host"`
-}
-
-func newACLEntry(a acl.ACL) aclEntry {
-	return aclEntry{a.Principal, a.Permission.String(), a.Operation.String(), a.Type.String(), a.Name, a.Pattern.String(), a.Host}
-}
-
 func printACLs(cmd *cobra.Command, format outputFormat, acls []acl.ACL) error {
-	list := []aclEntry{}
+	list := []client.ACLEntry{}
 	var rows [][]string
 	for _, a := range acls {
-		e := newACLEntry(a)
+		e := client.NewACLEntry(a)
 		list, rows = append(list, e), append(rows, []string{
 			oneLine(e.Principal), e.Permission, e.Operation, e.ResourceType, oneLine(e.ResourceName), e.PatternType, oneLine(e.Host),
 		})

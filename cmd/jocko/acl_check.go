@@ -17,12 +17,12 @@ import (
 
 // aclDecision is one result of acl check, as printed with --format json.
 type aclDecision struct {
-	Allowed      bool      `json:"allowed"`
-	Operation    string    `json:"operation"`
-	ResourceType string    `json:"resource_type"`
-	ResourceName string    `json:"resource_name"`
-	Reason       string    `json:"reason"`
-	ACL          *aclEntry `json:"acl,omitempty"` // the ACL that decided
+	Allowed      bool             `json:"allowed"`
+	Operation    string           `json:"operation"`
+	ResourceType string           `json:"resource_type"`
+	ResourceName string           `json:"resource_name"`
+	Reason       string           `json:"reason"`
+	ACL          *client.ACLEntry `json:"acl,omitempty"` // the ACL that decided
 }
 
 // aclCheck holds the flags of acl check.
@@ -56,7 +56,7 @@ decides. The exit code is 0 if every operation is allowed, and 1 otherwise.`,
 				return usagef("--host %s: want an IP address", c.host)
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				return c.run(ctx, cmd, adm, acl.NewSubject(parsePrincipal(c.principal), addr), ops)
+				return c.run(ctx, cmd, adm, acl.NewSubject(client.ParsePrincipal(c.principal), addr), ops)
 			})
 		},
 	}
@@ -94,7 +94,7 @@ func (c *aclCheck) run(ctx context.Context, cmd *cobra.Command, adm client.Clien
 			d := authorizer.Explain(index, s, op, r)
 			decision := aclDecision{d.Allowed, op.String(), r.Type.String(), r.Name, d.Reason.String(), nil}
 			if d.ACL != nil {
-				decision.ACL = new(newACLEntry(*d.ACL))
+				decision.ACL = new(client.NewACLEntry(*d.ACL))
 			}
 			if !d.Allowed {
 				err = errDenied

@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"errors"
-	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -107,37 +105,17 @@ func (c *aclCreate) acls() (acls []acl.ACL, err error) {
 		}
 	}
 	for _, a := range acls {
-		if err := checkCanMatch(a); err != nil {
-			return nil, err
+		if err := client.CheckCanMatch(a); err != nil {
+			return nil, &usageError{err}
 		}
 	}
 	return acls, nil
 }
 
-// checkCanMatch rejects an ACL that brokers accept but that cannot mean what its author intends. A DENY would fail
-// silently.
-func checkCanMatch(a acl.ACL) error {
-	_, addrErr := netip.ParseAddr(a.Host)
-	_, prefixErr := netip.ParsePrefix(a.Host)
-	switch {
-	case a.Host != acl.Wildcard && addrErr != nil && prefixErr != nil:
-		return usagef("--host %s: want an IP address or a CIDR block; host names never match", a.Host)
-	case strings.HasSuffix(a.Name, acl.Wildcard) && (a.Name != acl.Wildcard || a.Pattern == acl.Prefixed):
-		return usagef("%s: * is a wildcard only on its own; for a prefix, omit it and add --prefixed", a.Name)
-	case a.Type == auth.Topic && strings.Contains(a.Name, ","):
-		return usagef("--topic %s: repeat the flag for several topics", a.Name)
-	case strings.HasPrefix(a.Principal, "user:"):
-		return usagef("%s: the principal type is case-sensitive; use User:", a.Principal)
-	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
-		return usagef("%s: repeat the flag for several principals", a.Principal)
-	}
-	return nil
-}
-
 // forEachClient returns a copy of a for each principal and host.
 func (c *aclCreate) forEachClient(a acl.ACL) (acls []acl.ACL) {
 	for i, principal := range slices.Concat(c.allow, c.deny) {
-		a.Principal, a.Permission = parsePrincipal(principal).String(), acl.Allow
+		a.Principal, a.Permission = client.ParsePrincipal(principal).String(), acl.Allow
 		if i >= len(c.allow) {
 			a.Permission = acl.Deny
 		}

@@ -40,7 +40,7 @@ func (f *aclFilter) filters() (filters []acl.Filter, err error) {
 	}
 	base := acl.Filter{Type: acl.Any, Pattern: acl.PatternType(pattern), Permission: acl.Permission(permission)}
 	if f.principal != "" {
-		base.Principal = new(parsePrincipal(f.principal).String())
+		base.Principal = new(client.ParsePrincipal(f.principal).String())
 	}
 	if f.host != "" {
 		base.Host = &f.host

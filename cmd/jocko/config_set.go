@@ -67,7 +67,7 @@ func parseChanges(set, appends, removes []string) ([]client.ConfigChange, error)
 		{kmsg.IncrementalAlterConfigOpAppend, appends},
 		{kmsg.IncrementalAlterConfigOpSubtract, removes},
 	} {
-		settings, err := parseSettings(part.words)
+		settings, err := client.ParseSettings(part.words)
 		if err != nil {
 			return nil, err
 		}

@@ -8,9 +8,11 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/explain"
 )
 
 func newExplain() *cobra.Command {
@@ -23,19 +25,19 @@ based on timestamps. Use jocko simulate to see the effect of another topic, rate
 	return cmd
 }
 
-// explain holds the flags shared by the explain subcommands.
-type explain struct {
+// explainFlags holds the flags shared by the explain subcommands.
+type explainFlags struct {
 	conn   connection
 	format outputFormat
 }
 
-func (c *explain) addFlags(cmd *cobra.Command) {
+func (c *explainFlags) addFlags(cmd *cobra.Command) {
 	c.conn.addFlags(cmd)
 	c.format.addFlag(cmd)
 }
 
 // survey collects the cluster state that forecasts are based on.
-func (c *explain) survey(ctx context.Context) (found *client.ClusterModel, err error) {
+func (c *explainFlags) survey(ctx context.Context) (found *client.ClusterModel, err error) {
 	err = c.conn.admin(ctx, func(ctx context.Context, adm client.Client) error {
 		found, err = client.Survey(ctx, adm)
 		return err
@@ -44,23 +46,23 @@ func (c *explain) survey(ctx context.Context) (found *client.ClusterModel, err e
 }
 
 // print writes the topic and disk forecasts.
-func (c *explain) print(w io.Writer, topics []topicForecast, disks []diskForecast) error {
+func (c *explainFlags) print(w io.Writer, topics []explain.Topic, disks []explain.Disk) error {
 	if c.format.json() {
 		return writeJSON(w, map[string]any{"topics": topics, "disks": disks})
 	}
 	var paragraphs []string
 	for i := range topics {
-		paragraphs = append(paragraphs, topics[i].describe())
+		paragraphs = append(paragraphs, topics[i].Describe())
 	}
 	for i := range disks {
-		paragraphs = append(paragraphs, disks[i].describe())
+		paragraphs = append(paragraphs, disks[i].Describe())
 	}
 	_, err := fmt.Fprintln(w, strings.Join(paragraphs, "\n\n"))
 	return err
 }
 
 func newExplainTopic() *cobra.Command {
-	var c explain
+	var c explainFlags
 	cmd := &cobra.Command{
 		Use:               "topic TOPIC...",
 		Short:             "Explain how long topics retain records, and why",
@@ -72,8 +74,8 @@ func newExplainTopic() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all := describeTopics(found.Cluster)
-			var topics []topicForecast
+			all := explain.ForecastTopics(found.Cluster)
+			var topics []explain.Topic
 			for _, name := range names {
 				at := found.Find(name)
 				if at < 0 {
@@ -81,7 +83,7 @@ func newExplainTopic() *cobra.Command {
 				}
 				topics = append(topics, all[at])
 			}
-			return c.print(cmd.OutOrStdout(), topics, []diskForecast{})
+			return c.print(cmd.OutOrStdout(), topics, []explain.Disk{})
 		},
 	}
 	c.addFlags(cmd)
@@ -89,7 +91,7 @@ func newExplainTopic() *cobra.Command {
 }
 
 func newExplainDisk() *cobra.Command {
-	var c explain
+	var c explainFlags
 	cmd := &cobra.Command{
 		Use:     "disk",
 		Short:   "Explain how full the brokers' disks are, when they will fill up, and what happens then",
@@ -100,7 +102,7 @@ func newExplainDisk() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.print(cmd.OutOrStdout(), []topicForecast{}, describeDisks(found.Cluster))
+			return c.print(cmd.OutOrStdout(), []explain.Topic{}, explain.ForecastDisks(found.Cluster))
 		},
 	}
 	c.addFlags(cmd)
@@ -108,7 +110,7 @@ func newExplainDisk() *cobra.Command {
 }
 
 func newExplainBroker() *cobra.Command {
-	var c explain
+	var c explainFlags
 	cmd := &cobra.Command{
 		Use:     "broker ID",
 		Short:   "Explain a broker's disk usage and the retention of its topics",
@@ -128,7 +130,7 @@ func newExplainBroker() *cobra.Command {
 				return fmt.Errorf("broker %d does not exist or has no usable disk: see `jocko cluster describe` and "+
 					"`jocko log-dirs`", id)
 			}
-			topics, disks := describeTopics(brokerView), describeDisks(brokerView)
+			topics, disks := explain.ForecastTopics(brokerView), explain.ForecastDisks(brokerView)
 			if c.format.json() {
 				return c.print(cmd.OutOrStdout(), topics, disks)
 			}
@@ -143,13 +145,17 @@ func newExplainBroker() *cobra.Command {
 	return cmd
 }
 
-func printForecasts(w io.Writer, topics []topicForecast) error {
+func printForecasts(w io.Writer, topics []explain.Topic) error {
 	var rows [][]string
 	for i := range topics {
 		t := &topics[i]
 		rows = append(rows, []string{
-			t.Topic, config.HumanBytes(t.Bytes), config.HumanBytes(int64(t.BytesPerDay)), t.retentionText(), t.LimitedBy,
+			t.Topic, config.HumanBytes(t.Bytes), config.HumanBytes(int64(t.BytesPerDay)), t.RetentionText(), t.LimitedBy,
 		})
 	}
 	return writeTable(w, []string{"TOPIC", "SIZE", "PER DAY", "RETENTION", "LIMITED BY"}, rows)
+}
+
+func unknownTopicError(name string) error {
+	return client.FlattenShardErrors(fmt.Errorf("topic %s: %w", name, kerr.UnknownTopicOrPartition))
 }

@@ -1,16 +1,11 @@
 package main
 
 import (
-	"slices"
-
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/travisjeffery/jocko/internal/client"
 )
-
-// internalTopics store group offsets, transaction state and share group state.
-var internalTopics = []string{"__consumer_offsets", "__transaction_state", "__share_group_state"}
 
 // force is the --force flag, which commands require before they modify an internal topic.
 type force bool
@@ -22,7 +17,7 @@ func (f *force) addFlag(cmd *cobra.Command) {
 // check returns an error if a topic is internal and --force is not set. action is the verb for the error message.
 func (f force) check(action string, topics ...string) error {
 	for _, topic := range topics {
-		if !bool(f) && slices.Contains(internalTopics, topic) {
+		if !bool(f) && client.IsInternalTopic(topic) {
 			return usagef("%s is an internal topic: --force is required to %s it", topic, action)
 		}
 	}

@@ -58,23 +58,7 @@ The key for an IP address is connection_creation_rate, in connections per second
 		Example: `  jocko quota set --user alice producer_byte_rate=10MB consumer_byte_rate=20MB
   jocko quota set --default-ip connection_creation_rate=100`,
 		Args: requireArgs("KEY=VALUE"),
-	}, parseQuota)
-}
-
-func parseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
-	key, value, ok := strings.Cut(arg, "=")
-	op.Key = key
-	switch {
-	case !ok:
-		err = fmt.Errorf("%q is not of the form key=value", arg)
-	case strings.HasSuffix(key, "_byte_rate"):
-		var bytes int64
-		bytes, err = parseBytes(value)
-		op.Value = float64(bytes)
-	default:
-		op.Value, err = strconv.ParseFloat(value, 64)
-	}
-	return op, err
+	}, client.ParseQuota)
 }
 
 func newQuotaUnset() *cobra.Command {
@@ -110,10 +94,7 @@ func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuota
 			entry.Ops = append(entry.Ops, op)
 		}
 		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-			altered, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
-			for _, a := range altered {
-				err = cmp.Or(err, client.WithMessage(a.Err, a.ErrMessage))
-			}
+			err := client.AlterQuotas(ctx, adm, entry)
 			if err == nil {
 				_, err = fmt.Fprintf(cmd.OutOrStdout(), "quotas of %s altered\n", formatQuotaEntity(entry.Entity))
 			}
@@ -135,12 +116,6 @@ func formatQuotaEntity(entity kadm.ClientQuotaEntity) string {
 		}
 	}
 	return strings.Join(parts, ",")
-}
-
-// quotaSummary is an entity's quotas as printed with --format json.
-type quotaSummary struct {
-	Entity map[string]*string `json:"entity"` // by type; null is the default
-	Quotas map[string]float64 `json:"quotas"`
 }
 
 func newQuotaList() *cobra.Command {
@@ -176,19 +151,12 @@ func newQuotaList() *cobra.Command {
 }
 
 func printQuotas(cmd *cobra.Command, format outputFormat, described kadm.DescribedClientQuotas) error {
-	list := []quotaSummary{}
 	var rows [][]string
 	for _, d := range described {
-		s := quotaSummary{make(map[string]*string), make(map[string]float64)}
-		for _, c := range d.Entity {
-			s.Entity[c.Type] = c.Name
-		}
 		for _, v := range d.Values {
-			s.Quotas[v.Key] = v.Value
 			rows = append(rows, []string{formatQuotaEntity(d.Entity), v.Key, strconv.FormatFloat(v.Value, 'f', -1, 64)})
 		}
-		list = append(list, s)
 	}
 	slices.SortFunc(rows, slices.Compare)
-	return format.print(cmd, list, []string{"ENTITY", "QUOTA", "VALUE"}, rows)
+	return format.print(cmd, client.SummarizeQuotas(described), []string{"ENTITY", "QUOTA", "VALUE"}, rows)
 }

@@ -129,18 +129,6 @@ func TestParseStart(t *testing.T) {
 	}
 }
 
-func TestParseSettings(t *testing.T) {
-	got, err := parseSettings([]string{"a=1", "b=x=y", "c="})
-	if err != nil || len(got) != 3 || got["a"] != "1" || got["b"] != "x=y" || got["c"] != "" {
-		t.Errorf("got %v, %v", got, err)
-	}
-	for _, in := range [][]string{{"a"}, {"=1"}, {"a=1", "a=2"}} {
-		if got, err := parseSettings(in); err == nil {
-			t.Errorf("parseSettings(%q) = %v; want an error", in, got)
-		}
-	}
-}
-
 func TestParseAssignment(t *testing.T) {
 	got, err := parseAssignment("1,2:2, 3")
 	if err != nil || len(got) != 2 || got[1].Partition != 1 || got[1].Replicas[0] != 2 ||

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -62,7 +61,7 @@ func parseTime(s string, now time.Time) (int64, error) {
 	if ms, err := strconv.ParseInt(s, 10, 64); err == nil && ms >= 0 {
 		return ms, nil
 	}
-	if age, ok := parseAge(strings.TrimPrefix(s, "-")); ok {
+	if age, ok := client.ParseAge(strings.TrimPrefix(s, "-")); ok {
 		return now.Add(-age).UnixMilli(), nil
 	}
 	for _, layout := range timeLayouts {
@@ -75,50 +74,11 @@ func parseTime(s string, now time.Time) (int64, error) {
 
 // parseDuration parses a duration flag, which may be negative.
 func parseDuration(s string) (time.Duration, error) {
-	if age, ok := parseAge(strings.TrimPrefix(s, "-")); ok {
+	if age, ok := client.ParseAge(strings.TrimPrefix(s, "-")); ok {
 		if strings.HasPrefix(s, "-") {
 			age = -age
 		}
 		return age, nil
 	}
 	return 0, fmt.Errorf("%q is not a duration: want PnDTnHnMnS like PT1H30M, or 90m, or 7d", s)
-}
-
-var (
-	dayAge      = regexp.MustCompile(`^([0-9]+)d(.*)$`)
-	isoDuration = regexp.MustCompile(`(?i)^P(?:([-+]?[0-9]+)D)?(T(?:([-+]?[0-9]+)H)?` +
-		`(?:([-+]?[0-9]+)M)?(?:([-+]?[0-9]+(?:\.[0-9]{0,9})?)S)?)?$`)
-)
-
-// parseAge parses a Go duration with an optional days prefix, or Java's PnDTnHnMn.nS. It rejects durations above 31
-// years.
-func parseAge(s string) (time.Duration, bool) {
-	days, rest := 0.0, s
-	if m := dayAge.FindStringSubmatch(s); m != nil {
-		days, _ = strconv.ParseFloat(m[1], 64) // digits only
-		rest = m[2]
-	}
-	if rest == "" && s != "" {
-		return secondsToDuration(days * 24 * 60 * 60)
-	}
-	if d, err := time.ParseDuration(rest); err == nil && !strings.HasPrefix(rest, "-") {
-		return secondsToDuration(days*24*60*60 + d.Seconds())
-	}
-	m := isoDuration.FindStringSubmatch(s)
-	if m == nil || m[1]+m[3]+m[4]+m[5] == "" || strings.EqualFold(m[2], "T") {
-		return 0, false
-	}
-	var sum float64
-	for i, unit := range map[int]float64{1: 24 * 60 * 60, 3: 60 * 60, 4: 60, 5: 1} {
-		if n, err := strconv.ParseFloat(m[i], 64); err == nil {
-			sum += n * unit
-		}
-	}
-	return secondsToDuration(sum)
-}
-
-// secondsToDuration converts n seconds and reports whether the result is within 31 years, well below the 292 years
-// at which time.Duration overflows.
-func secondsToDuration(n float64) (time.Duration, bool) {
-	return time.Duration(n * float64(time.Second)), n <= 1e9 && n >= -1e9
 }

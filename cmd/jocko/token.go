@@ -56,10 +56,10 @@ func newTokenCreate() *cobra.Command {
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if owner != "" {
-				token.Owner = new(kadm.Principal(parsePrincipal(owner)))
+				token.Owner = new(kadm.Principal(client.ParsePrincipal(owner)))
 			}
 			for _, r := range renewers {
-				token.Renewers = append(token.Renewers, kadm.Principal(parsePrincipal(r)))
+				token.Renewers = append(token.Renewers, kadm.Principal(client.ParsePrincipal(r)))
 			}
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 				created, err := adm.CreateDelegationToken(ctx, token)

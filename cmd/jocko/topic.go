@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -67,25 +66,4 @@ func (t *topicChanges) print(cmd *cobra.Command, format outputFormat) error {
 		}
 	}
 	return errors.Join(t.errs...)
-}
-
-// parseSettings parses key=value arguments, converts values that have a unit, and rejects duplicate keys.
-func parseSettings(args []string) (map[string]string, error) {
-	settings := make(map[string]string, len(args))
-	for _, w := range args {
-		key, value, ok := strings.Cut(w, "=")
-		key = strings.TrimSpace(key)
-		if !ok || key == "" {
-			return nil, fmt.Errorf("%q is not of the form key=value", w)
-		}
-		if _, duplicate := settings[key]; duplicate {
-			return nil, fmt.Errorf("%s is set twice", key)
-		}
-		value, err := convertUnit(key, value)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
-		}
-		settings[key] = value
-	}
-	return settings, nil
 }

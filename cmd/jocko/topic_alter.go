@@ -64,7 +64,7 @@ func (c *topicAlter) run(cmd *cobra.Command, topics []string) error {
 	if f := cmd.Flags(); f.Changed("replicas") || c.factor.cancel || c.factor.detach || c.factor.ShortenRetention {
 		return c.changeFactor(cmd, topics)
 	}
-	set, err := parseSettings(c.configs)
+	set, err := client.ParseSettings(c.configs)
 	if err != nil {
 		return usagef("--config: %w", err)
 	}

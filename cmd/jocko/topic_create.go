@@ -87,7 +87,7 @@ func (c *topicCreate) run(cmd *cobra.Command, topics []string) error {
 }
 
 func (c *topicCreate) request(topics []string) (*kmsg.CreateTopicsRequest, error) {
-	configs, err := parseSettings(c.configs)
+	configs, err := client.ParseSettings(c.configs)
 	if err != nil {
 		return nil, fmt.Errorf("--config: %w", err)
 	}

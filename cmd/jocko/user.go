@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/travisjeffery/jocko/internal/client"
@@ -22,9 +20,6 @@ func newUser() *cobra.Command {
 	return commandGroup("user", "Create, list and delete SCRAM users",
 		newUserUpsert(true), newUserUpsert(false), newUserList(), newUserDelete())
 }
-
-// scramIterations is the iteration count of new credentials, which is kafka-configs' default and Kafka's minimum.
-const scramIterations = 4096
 
 // userChange is the outcome of a change to a user, as printed with --format json.
 type userChange struct {
@@ -91,31 +86,18 @@ func (u *userUpsert) run(cmd *cobra.Command, user string) (err error) {
 		change.Password = password
 	}
 	err = u.conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-		switch existing, err := describeUser(ctx, adm, user); {
-		case err != nil:
+		if err := client.CheckUser(ctx, adm, user, !u.create); err != nil {
 			return err
-		case u.create && existing != nil:
-			return fmt.Errorf("user %s already exists: see `jocko user set-password`", user)
-		case !u.create && existing == nil:
-			return fmt.Errorf("user %s does not exist: see `jocko user create`", user)
 		}
 		// The file is written first, so that a generated password cannot be lost.
 		if err := u.writeConfig(user, password); err != nil {
 			return err
 		}
-		// Kafka accepts only one change per user in a request.
-		for i, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
-			err := alterUser(ctx, adm, user, nil, []kadm.UpsertSCRAM{
-				{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password},
-			})
-			if i == 0 && u.configFile != "" && errors.Is(err, kerr.ClusterAuthorizationFailed) {
-				_ = os.Remove(u.configFile)
-			}
-			if err != nil {
-				return err
-			}
+		changed, err := client.SetUserPassword(ctx, adm, user, password)
+		if !changed && u.configFile != "" && errors.Is(err, kerr.ClusterAuthorizationFailed) {
+			_ = os.Remove(u.configFile)
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return err
@@ -151,26 +133,6 @@ func (u *userUpsert) writeConfig(user, password string) error {
 	return writeSecretFile(u.configFile, text)
 }
 
-// describeUser returns a user's credentials, or nil if the user does not exist.
-func describeUser(ctx context.Context, adm client.Client, user string) ([]kadm.CredInfo, error) {
-	users, err := adm.DescribeUserSCRAMs(ctx, user)
-	if u := users[user]; err == nil && !errors.Is(u.Err, kerr.ResourceNotFound) {
-		return u.CredInfos, client.WithMessage(u.Err, u.ErrMessage)
-	}
-	return nil, err
-}
-
-func alterUser(ctx context.Context, adm client.Client, user string, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
-	altered, err := adm.AlterUserSCRAMs(ctx, remove, set)
-	return cmp.Or(err, client.WithMessage(altered[user].Err, altered[user].ErrMessage))
-}
-
-// userSummary is a user as printed with --format json.
-type userSummary struct {
-	User       string   `json:"user"`
-	Mechanisms []string `json:"mechanisms"`
-}
-
 func newUserList() *cobra.Command {
 	var conn connection
 	var format outputFormat
@@ -181,18 +143,13 @@ func newUserList() *cobra.Command {
 		Args:    maxArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				users, err := adm.DescribeUserSCRAMs(ctx)
+				list, err := client.ListUsers(ctx, adm)
 				if err != nil {
 					return err
 				}
-				list := []userSummary{}
 				var rows [][]string
-				for _, u := range users.Sorted() {
-					s := userSummary{User: u.User}
-					for _, c := range u.CredInfos {
-						s.Mechanisms = append(s.Mechanisms, c.Mechanism.String())
-					}
-					list, rows = append(list, s), append(rows, []string{oneLine(s.User), strings.Join(s.Mechanisms, ",")})
+				for _, u := range list {
+					rows = append(rows, []string{oneLine(u.User), strings.Join(u.Mechanisms, ",")})
 				}
 				return format.print(cmd, list, []string{"USER", "MECHANISMS"}, rows)
 			})
@@ -216,14 +173,7 @@ already authenticated stay open. To revoke access at once, also delete its ACLs.
 		RunE: func(cmd *cobra.Command, args []string) error {
 			user := args[0]
 			return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
-				credentials, err := describeUser(ctx, adm, user)
-				if err == nil && credentials == nil {
-					err = fmt.Errorf("user %s does not exist: see `jocko user list`", user)
-				}
-				for _, c := range credentials {
-					err = cmp.Or(err, alterUser(ctx, adm, user, []kadm.DeleteSCRAM{{User: user, Mechanism: c.Mechanism}}, nil))
-				}
-				if err != nil {
+				if err := client.DeleteUser(ctx, adm, user); err != nil {
 					return err
 				}
 				fmt.Fprintf(cmd.ErrOrStderr(), "Its open connections, tokens and ACLs remain. To revoke all access: "+

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -127,4 +129,48 @@ func DescribeAuthorizer(ctx context.Context, c Client) (a acl.Authorizer, known 
 		}
 	}
 	return *acl.NewAuthorizer(config.SuperUserList(settings), config.AllowEveryoneIfNoACLFound.In(settings)), known, nil
+}
+
+// ParsePrincipal parses TYPE:NAME, or the name of a user. A name that contains a colon needs its type.
+func ParsePrincipal(s string) auth.Principal {
+	if kind, name, ok := strings.Cut(s, ":"); ok {
+		return auth.Principal{Type: kind, Name: name}
+	}
+	return auth.Principal{Type: "User", Name: s}
+}
+
+// ACLEntry is an ACL as printed with --format json.
+type ACLEntry struct {
+	Principal    string `json:"principal"`
+	Permission   string `json:"permission"`
+	Operation    string `json:"operation"`
+	ResourceType string `json:"resource_type"`
+	ResourceName string `json:"resource_name"`
+	PatternType  string `json:"pattern_type"`
+	Host         string `json:"host"`
+}
+
+// NewACLEntry returns the entry for a.
+func NewACLEntry(a acl.ACL) ACLEntry {
+	return ACLEntry{a.Principal, a.Permission.String(), a.Operation.String(), a.Type.String(), a.Name, a.Pattern.String(), a.Host}
+}
+
+// CheckCanMatch rejects an ACL that brokers accept but that cannot mean what its author intends. A DENY would fail
+// silently. Errors name the flags of `acl create`.
+func CheckCanMatch(a acl.ACL) error {
+	_, addrErr := netip.ParseAddr(a.Host)
+	_, prefixErr := netip.ParsePrefix(a.Host)
+	switch {
+	case a.Host != acl.Wildcard && addrErr != nil && prefixErr != nil:
+		return fmt.Errorf("--host %s: want an IP address or a CIDR block; host names never match", a.Host)
+	case strings.HasSuffix(a.Name, acl.Wildcard) && (a.Name != acl.Wildcard || a.Pattern == acl.Prefixed):
+		return fmt.Errorf("%s: * is a wildcard only on its own; for a prefix, omit it and add --prefixed", a.Name)
+	case a.Type == auth.Topic && strings.Contains(a.Name, ","):
+		return fmt.Errorf("--topic %s: repeat the flag for several topics", a.Name)
+	case strings.HasPrefix(a.Principal, "user:"):
+		return fmt.Errorf("%s: the principal type is case-sensitive; use User:", a.Principal)
+	case strings.Contains(a.Principal, ",") && !strings.Contains(a.Principal, "="): // not a distinguished name
+		return fmt.Errorf("%s: repeat the flag for several principals", a.Principal)
+	}
+	return nil
 }

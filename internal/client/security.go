@@ -142,12 +142,19 @@ func newMechanism(p config.Map) (kgosasl.Mechanism, error) {
 		}
 	}
 	name := strings.ToUpper(cmp.Or(strings.TrimSpace(p[SASLMechanism]), DefaultMechanism))
-	user, password := jaas.Options["username"], jaas.Options["password"]
-	credentials := scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(jaas.Options["tokenauth"], "true")}
+	if name == sasl.OAuthBearer {
+		return newOAuthMechanism(p, jaas.Options)
+	}
+	token := strings.EqualFold(jaas.Options["tokenauth"], "true")
+	return NewPasswordMechanism(name, jaas.Options["username"], jaas.Options["password"], token)
+}
+
+// NewPasswordMechanism returns the PLAIN or SCRAM mechanism with the given name. If token is set, user and password
+// are the ID and HMAC of a delegation token.
+func NewPasswordMechanism(name, user, password string, token bool) (kgosasl.Mechanism, error) {
+	credentials := scram.Auth{User: user, Pass: password, IsToken: token}
 	var mechanism kgosasl.Mechanism
 	switch name {
-	case sasl.OAuthBearer:
-		return newOAuthMechanism(p, jaas.Options)
 	case sasl.Plain:
 		mechanism = plain.Auth{User: user, Pass: password}.AsMechanism()
 	case sasl.SCRAMSHA256:

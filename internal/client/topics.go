@@ -72,3 +72,8 @@ func ListTopics(ctx context.Context, adm Client, pattern string,
 	}
 	return topics, nil
 }
+
+// IsInternalTopic reports whether a topic stores group offsets, transaction state or share group state.
+func IsInternalTopic(name string) bool {
+	return name == "__consumer_offsets" || name == "__transaction_state" || name == "__share_group_state"
+}

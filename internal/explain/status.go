@@ -1,4 +1,4 @@
-package main
+package explain
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 )
 
 // addDiskStatus collects what the brokers report about the topic and the disks of its replicas.
-func (t *topicForecast) addDiskStatus(disks []forecast.Disk) {
+func (t *Topic) addDiskStatus(disks []forecast.Disk) {
 	hasReplica := make([]bool, len(disks))
 	for _, p := range t.source.Partitions {
 		for _, r := range p.Replicas {

@@ -1,4 +1,8 @@
-package main
+// Package explain turns retention forecasts into the reports of `jocko explain`, `jocko simulate` and the console.
+//
+// ForecastTopics and ForecastDisks describe a cluster as it is, and Simulate describes it after a Scenario. The
+// package does no I/O: client.Survey collects its input.
+package explain
 
 import (
 	"cmp"
@@ -7,16 +11,14 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/travisjeffery/jocko/internal/client"
 	"github.com/travisjeffery/jocko/internal/config"
 	"github.com/travisjeffery/jocko/internal/retention"
 	"github.com/travisjeffery/jocko/internal/retention/forecast"
 )
 
-// topicForecast is a topic's retention forecast. It is also the JSON output.
-type topicForecast struct {
+// Topic is a topic's retention forecast. It is also the JSON output.
+type Topic struct {
 	Topic       string   `json:"topic"`
 	Partitions  int      `json:"partitions"`
 	Bytes       int64    `json:"bytes"` // across all replicas
@@ -37,12 +39,13 @@ type topicForecast struct {
 	pressure []string
 }
 
-func describeTopics(c *forecast.Cluster) []topicForecast {
-	all := []topicForecast{}
+// ForecastTopics returns a forecast for each of c.Topics, in the same order.
+func ForecastTopics(c *forecast.Cluster) []Topic {
+	all := []Topic{}
 	predicted := c.Forecast()
 	for i := range c.Topics {
 		t, h := &c.Topics[i], predicted.Topics[i]
-		out := topicForecast{
+		out := Topic{
 			Topic: t.Name, Partitions: len(t.Partitions), LimitedBy: h.Limit.String(), source: t, history: h,
 			Protection: t.Protection,
 		}
@@ -63,18 +66,19 @@ func describeTopics(c *forecast.Cluster) []topicForecast {
 	return all
 }
 
-func unknownTopicError(name string) error {
-	return client.FlattenShardErrors(fmt.Errorf("topic %s: %w", name, kerr.UnknownTopicOrPartition))
-}
+// IsGrowing reports whether the topic receives records that are not compacted, so that its forecast is meaningful.
+func (t *Topic) IsGrowing() bool { return !t.source.Kept && t.BytesPerDay > 0 }
 
-func (t *topicForecast) retentionText() string {
+// RetentionText returns the retention as a rounded duration, or "forever".
+func (t *Topic) RetentionText() string {
 	if t.Retention == nil {
 		return "forever"
 	}
 	return config.HumanDuration(t.history.Retention)
 }
 
-func (t *topicForecast) describe() string {
+// Describe explains the forecast in a few lines of text.
+func (t *Topic) Describe() string {
 	lines := []string{t.describeForecast()}
 	if t.Protection != "" {
 		lines = append(lines, fmt.Sprintf("Disk pressure never shortens it (%s).", t.Protection))
@@ -82,8 +86,8 @@ func (t *topicForecast) describe() string {
 	return strings.Join(slices.Concat(lines, t.pressure, describePaused(t.Paused), describeDeletions(t.Deletions)), "\n")
 }
 
-func (t *topicForecast) describeForecast() string {
-	held := fmt.Sprintf("%s holds %s in %s", t.Topic, config.HumanBytes(t.Bytes), partitionCount(t.Partitions))
+func (t *Topic) describeForecast() string {
+	held := fmt.Sprintf("%s holds %s in %s", t.Topic, config.HumanBytes(t.Bytes), client.Plural(int64(t.Partitions), "partition"))
 	switch {
 	case t.source.Kept:
 		return held + ".\nIt is compacted: the last record of each key is retained indefinitely."
@@ -94,15 +98,15 @@ func (t *topicForecast) describeForecast() string {
 }
 
 // describeLimit explains which retention limit is reached first.
-func (t *topicForecast) describeLimit() string {
+func (t *Topic) describeLimit() string {
 	where := ""
 	if t.Broker != nil {
 		where = fmt.Sprintf("broker %d", *t.Broker)
 	}
-	last := "Records are retained for about " + t.retentionText() + ": "
+	last := "Records are retained for about " + t.RetentionText() + ": "
 	switch t.history.Limit {
 	case forecast.Time:
-		return "Records are retained for " + t.retentionText() + ": then retention.ms deletes them."
+		return "Records are retained for " + t.RetentionText() + ": then retention.ms deletes them."
 	case forecast.Size:
 		return last + fmt.Sprintf("retention.bytes limits a partition to %s, which partition %d receives in that time.",
 			config.HumanBytes(t.source.Bytes), *t.Partition)
@@ -116,7 +120,7 @@ func (t *topicForecast) describeLimit() string {
 }
 
 // quotaConfigs lists the configs that set the topic's disk quota.
-func (t *topicForecast) quotaConfigs() string {
+func (t *Topic) quotaConfigs() string {
 	var keys []string
 	if t.source.Rules.TopicBytes >= 0 {
 		keys = append(keys, "retention.topic.bytes="+fmt.Sprint(t.source.Rules.TopicBytes))
@@ -128,15 +132,15 @@ func (t *topicForecast) quotaConfigs() string {
 }
 
 // describeTimeRetention states how long retention.ms alone would keep the records.
-func (t *topicForecast) describeTimeRetention() string {
+func (t *Topic) describeTimeRetention() string {
 	if t.source.Age < 0 {
 		return ""
 	}
 	return "\nretention.ms would keep them for " + config.HumanDuration(t.source.Age) + "."
 }
 
-// diskForecast is a disk's usage forecast. It is also the JSON output.
-type diskForecast struct {
+// Disk is a disk's usage forecast. It is also the JSON output.
+type Disk struct {
 	Broker  int32    `json:"broker"`
 	Dirs    []string `json:"dirs"`
 	Total   int64    `json:"total"`           // bytes
@@ -155,12 +159,13 @@ type diskForecast struct {
 	fill   forecast.DiskForecast
 }
 
-func describeDisks(c *forecast.Cluster) []diskForecast {
-	all := []diskForecast{}
+// ForecastDisks returns a forecast for each of c.Disks, in the same order.
+func ForecastDisks(c *forecast.Cluster) []Disk {
+	all := []Disk{}
 	predicted := c.Forecast()
 	for i := range c.Disks {
 		d, f := &c.Disks[i], predicted.Disks[i]
-		out := diskForecast{
+		out := Disk{
 			Broker: d.Broker, Dirs: d.Dirs, Total: d.Total, Used: f.Used, Others: d.Others,
 			Ceiling: d.Limit(), Holds: f.FinalSize, Missing: f.Shortfall, source: d, fill: f,
 			Free: max(d.Total-f.Used, 0), UsedPercent: math.Round(100 * float64(f.Used) / float64(max(d.Total, 1))),
@@ -175,7 +180,16 @@ func describeDisks(c *forecast.Cluster) []diskForecast {
 	return all
 }
 
-func (d *diskForecast) describe() string {
+// FullInText returns the time until the disk reaches its ceiling as a rounded duration, or "never".
+func (d *Disk) FullInText() string {
+	if d.FullIn == nil {
+		return "never"
+	}
+	return config.HumanDuration(d.fill.FullIn)
+}
+
+// Describe explains the forecast in a few lines of text.
+func (d *Disk) Describe() string {
 	lines := []string{
 		fmt.Sprintf("Broker %d has %s on a disk of %s. %s are in use, %s of them by files other than logs.",
 			d.Broker, strings.Join(d.Dirs, " and "), config.HumanBytes(d.Total), config.HumanBytes(d.Used), config.HumanBytes(d.Others)),
@@ -186,7 +200,7 @@ func (d *diskForecast) describe() string {
 	return strings.Join(slices.Concat(lines, describePaused(d.Paused), describeDeletions(d.Deletions)), "\n")
 }
 
-func (d *diskForecast) describeForecast() string {
+func (d *Disk) describeForecast() string {
 	when := "It is at that limit now"
 	if d.fill.FullIn > 0 {
 		when = "It will reach that limit in about " + config.HumanDuration(d.fill.FullIn)

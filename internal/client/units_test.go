@@ -1,4 +1,4 @@
-package main
+package client
 
 import (
 	"strings"
@@ -70,13 +70,25 @@ func TestParseBytes(t *testing.T) {
 	for s, want := range map[string]int64{
 		"": 0, "17": 17, "500kB": 500_000, "1.5 MB": 1_500_000, "5MB/s": 5_000_000, "2GiB": 2 << 30, "1K": 1000,
 	} {
-		if got, err := parseBytes(s); got != want || err != nil {
+		if got, err := ParseBytes(s); got != want || err != nil {
 			t.Errorf("%q: %d, %v", s, got, err)
 		}
 	}
 	for _, s := range []string{"fast", "MB", "-1", "1EB", "1 MMB", "9999999999TB", "NaN"} {
-		if got, err := parseBytes(s); err == nil {
+		if got, err := ParseBytes(s); err == nil {
 			t.Errorf("%q: %d", s, got)
+		}
+	}
+}
+
+func TestParseSettings(t *testing.T) {
+	got, err := ParseSettings([]string{"a=1", "b=x=y", "c="})
+	if err != nil || len(got) != 3 || got["a"] != "1" || got["b"] != "x=y" || got["c"] != "" {
+		t.Errorf("got %v, %v", got, err)
+	}
+	for _, in := range [][]string{{"a"}, {"=1"}, {"a=1", "a=2"}} {
+		if got, err := ParseSettings(in); err == nil {
+			t.Errorf("ParseSettings(%q) = %v; want an error", in, got)
 		}
 	}
 }

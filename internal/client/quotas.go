@@ -1,0 +1,59 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// Quotas is one entity of `quota list --format json`.
+type Quotas struct {
+	Entity map[string]*string `json:"entity"` // names by entity type; null is the default
+	Quotas map[string]float64 `json:"quotas"`
+}
+
+// SummarizeQuotas converts a DescribeClientQuotas result. The result is not nil.
+func SummarizeQuotas(described kadm.DescribedClientQuotas) []Quotas {
+	list := []Quotas{}
+	for _, d := range described {
+		s := Quotas{make(map[string]*string), make(map[string]float64)}
+		for _, c := range d.Entity {
+			s.Entity[c.Type] = c.Name
+		}
+		for _, v := range d.Values {
+			s.Quotas[v.Key] = v.Value
+		}
+		list = append(list, s)
+	}
+	return list
+}
+
+// ParseQuota parses key=value. A byte rate may have a unit.
+func ParseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
+	key, value, ok := strings.Cut(arg, "=")
+	op.Key = key
+	switch {
+	case !ok:
+		err = fmt.Errorf("%q is not of the form key=value", arg)
+	case strings.HasSuffix(key, "_byte_rate"):
+		var bytes int64
+		bytes, err = ParseBytes(value)
+		op.Value = float64(bytes)
+	default:
+		op.Value, err = strconv.ParseFloat(value, 64)
+	}
+	return op, err
+}
+
+// AlterQuotas changes the quotas of one entity.
+func AlterQuotas(ctx context.Context, adm Client, entry kadm.AlterClientQuotaEntry) error {
+	altered, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+	for _, a := range altered {
+		err = cmp.Or(err, WithMessage(a.Err, a.ErrMessage))
+	}
+	return err
+}

@@ -1,0 +1,135 @@
+package client
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// durationUnits maps the last element of a config key's name to the unit of its value.
+var durationUnits = map[string]time.Duration{
+	"ms": time.Millisecond, "seconds": time.Second, "minutes": time.Minute, "hours": time.Hour,
+}
+
+var (
+	// sizeKey matches the config keys whose unit is bytes or bytes per second.
+	sizeKey = regexp.MustCompile(`(^|\.)bytes($|\.)|\.buffer\.size$|\.throttled\.rate$`)
+	// numberWithUnit matches a value that starts with a digit and ends with a letter.
+	numberWithUnit = regexp.MustCompile(`^[0-9].*[A-Za-z]$`)
+	byteCount      = regexp.MustCompile(`^([0-9]*\.?[0-9]+(?:e[0-9]+)?) *(?:([kmgt])(i?))?b?$`)
+)
+
+// convertUnit converts a config value such as 64MB or 7d to a plain number in the key's unit. Values without a unit,
+// and the values of keys that are neither sizes nor durations, are returned unchanged for the broker to validate.
+func convertUnit(key, value string) (string, error) {
+	trimmed := strings.TrimSpace(value)
+	if !numberWithUnit.MatchString(trimmed) {
+		return value, nil
+	}
+	unitName := key[strings.LastIndex(key, ".")+1:]
+	if unit, ok := durationUnits[unitName]; ok {
+		d, ok := ParseAge(trimmed)
+		if !ok {
+			return "", fmt.Errorf("invalid duration %q: want 500ms, 90s, 1h30m or 7d, up to 31 years", value)
+		}
+		if d = d.Round(time.Microsecond); d%unit != 0 { // ParseAge computes in floating point
+			return "", fmt.Errorf("%s is not a whole number of %s", value, unitName)
+		}
+		return strconv.FormatInt(int64(d/unit), 10), nil
+	}
+	if sizeKey.MatchString(key) {
+		n, err := ParseBytes(trimmed)
+		if err != nil {
+			return "", err
+		}
+		return strconv.FormatInt(n, 10), nil
+	}
+	return value, nil
+}
+
+// ParseBytes parses a byte count with an optional decimal (MB) or binary (MiB) unit, rounded to the nearest byte. It
+// returns 0 for an empty string.
+func ParseBytes(s string) (int64, error) {
+	s = strings.TrimSuffix(strings.TrimSpace(s), "/s")
+	if s == "" {
+		return 0, nil
+	}
+	m := byteCount.FindStringSubmatch(strings.ToLower(s))
+	if m == nil {
+		return 0, fmt.Errorf("invalid byte count %q: want 1500000, 1500kB or 1.5MB", s)
+	}
+	base := 1000.0
+	if m[3] == "i" {
+		base = 1024
+	}
+	n, err := strconv.ParseFloat(m[1], 64)
+	n *= math.Pow(base, float64(slices.Index([]string{"", "k", "m", "g", "t"}, m[2])))
+	if err != nil || n > 1<<60 {
+		return 0, fmt.Errorf("%q is too large", s)
+	}
+	return int64(math.Round(n)), nil
+}
+
+var (
+	dayAge      = regexp.MustCompile(`^([0-9]+)d(.*)$`)
+	isoDuration = regexp.MustCompile(`(?i)^P(?:([-+]?[0-9]+)D)?(T(?:([-+]?[0-9]+)H)?` +
+		`(?:([-+]?[0-9]+)M)?(?:([-+]?[0-9]+(?:\.[0-9]{0,9})?)S)?)?$`)
+)
+
+// ParseAge parses a Go duration with an optional days prefix, or Java's PnDTnHnMn.nS. It rejects durations above 31
+// years.
+func ParseAge(s string) (time.Duration, bool) {
+	days, rest := 0.0, s
+	if m := dayAge.FindStringSubmatch(s); m != nil {
+		days, _ = strconv.ParseFloat(m[1], 64) // digits only
+		rest = m[2]
+	}
+	if rest == "" && s != "" {
+		return secondsToDuration(days * 24 * 60 * 60)
+	}
+	if d, err := time.ParseDuration(rest); err == nil && !strings.HasPrefix(rest, "-") {
+		return secondsToDuration(days*24*60*60 + d.Seconds())
+	}
+	m := isoDuration.FindStringSubmatch(s)
+	if m == nil || m[1]+m[3]+m[4]+m[5] == "" || strings.EqualFold(m[2], "T") {
+		return 0, false
+	}
+	var sum float64
+	for i, unit := range map[int]float64{1: 24 * 60 * 60, 3: 60 * 60, 4: 60, 5: 1} {
+		if n, err := strconv.ParseFloat(m[i], 64); err == nil {
+			sum += n * unit
+		}
+	}
+	return secondsToDuration(sum)
+}
+
+// secondsToDuration converts n seconds and reports whether the result is within 31 years, well below the 292 years
+// at which time.Duration overflows.
+func secondsToDuration(n float64) (time.Duration, bool) {
+	return time.Duration(n * float64(time.Second)), n <= 1e9 && n >= -1e9
+}
+
+// ParseSettings parses key=value arguments, converts values that have a unit, and rejects duplicate keys.
+func ParseSettings(args []string) (map[string]string, error) {
+	settings := make(map[string]string, len(args))
+	for _, w := range args {
+		key, value, ok := strings.Cut(w, "=")
+		key = strings.TrimSpace(key)
+		if !ok || key == "" {
+			return nil, fmt.Errorf("%q is not of the form key=value", w)
+		}
+		if _, duplicate := settings[key]; duplicate {
+			return nil, fmt.Errorf("%s is set twice", key)
+		}
+		value, err := convertUnit(key, value)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		settings[key] = value
+	}
+	return settings, nil
+}

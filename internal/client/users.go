@@ -1,0 +1,90 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// scramIterations is the iteration count of new credentials, which is kafka-configs' default and Kafka's minimum.
+const scramIterations = 4096
+
+// User is one SCRAM user of `user list --format json`.
+type User struct {
+	User       string   `json:"user"`
+	Mechanisms []string `json:"mechanisms"`
+}
+
+// ListUsers returns the SCRAM users, sorted by name. On success the result is not nil.
+func ListUsers(ctx context.Context, adm Client) ([]User, error) {
+	described, err := adm.DescribeUserSCRAMs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	users := []User{}
+	for _, d := range described.Sorted() {
+		u := User{User: d.User}
+		for _, c := range d.CredInfos {
+			u.Mechanisms = append(u.Mechanisms, c.Mechanism.String())
+		}
+		users = append(users, u)
+	}
+	return users, nil
+}
+
+// CheckUser returns an error unless the user's existence is as given.
+func CheckUser(ctx context.Context, adm Client, user string, exists bool) error {
+	switch credentials, err := describeUser(ctx, adm, user); {
+	case err != nil:
+		return err
+	case !exists && credentials != nil:
+		return fmt.Errorf("user %s already exists: see `jocko user set-password`", user)
+	case exists && credentials == nil:
+		return fmt.Errorf("user %s does not exist: see `jocko user create`", user)
+	}
+	return nil
+}
+
+// SetUserPassword creates or replaces a user's SCRAM-SHA-256 and SCRAM-SHA-512 credentials. changed reports whether
+// either was set, which is possible despite an error.
+func SetUserPassword(ctx context.Context, adm Client, user, password string) (changed bool, err error) {
+	// Kafka accepts only one change per user in a request.
+	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+		set := []kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password}}
+		if err := alterUser(ctx, adm, user, nil, set); err != nil {
+			return changed, err
+		}
+		changed = true
+	}
+	return true, nil
+}
+
+// DeleteUser deletes all of a user's SCRAM credentials. It fails if there are none.
+func DeleteUser(ctx context.Context, adm Client, user string) error {
+	credentials, err := describeUser(ctx, adm, user)
+	if err == nil && credentials == nil {
+		err = fmt.Errorf("user %s does not exist: see `jocko user list`", user)
+	}
+	for _, c := range credentials {
+		err = cmp.Or(err, alterUser(ctx, adm, user, []kadm.DeleteSCRAM{{User: user, Mechanism: c.Mechanism}}, nil))
+	}
+	return err
+}
+
+// describeUser returns a user's credentials, or nil if the user does not exist.
+func describeUser(ctx context.Context, adm Client, user string) ([]kadm.CredInfo, error) {
+	users, err := adm.DescribeUserSCRAMs(ctx, user)
+	if u := users[user]; err == nil && !errors.Is(u.Err, kerr.ResourceNotFound) {
+		return u.CredInfos, WithMessage(u.Err, u.ErrMessage)
+	}
+	return nil, err
+}
+
+func alterUser(ctx context.Context, adm Client, user string, remove []kadm.DeleteSCRAM, set []kadm.UpsertSCRAM) error {
+	altered, err := adm.AlterUserSCRAMs(ctx, remove, set)
+	return cmp.Or(err, WithMessage(altered[user].Err, altered[user].ErrMessage))
+}
