@@ -30,6 +30,8 @@ func newConnectionHelp() *cobra.Command {
 	var s securityFlags
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.addDetailFlags(flags)
+	registryFlags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	new(schemaRegistryFlags).addDetailFlags(registryFlags)
 	return &cobra.Command{
 		Use: "connection", Short: "TLS and SASL flags, client property files and profiles",
 		Long: `Every command that connects to a cluster accepts these flags:
@@ -42,7 +44,14 @@ jocko profile. Without either, the current profile applies. Flags override the p
 
 The address is the first of: --bootstrap, the bootstrap.servers of --command-config or --profile,
 $` + bootstrapEnv + `, the current profile's, and ` + defaultBootstrap + `. The current profile's
-credentials are sent only to its own address.`,
+credentials are sent only to its own address.
+
+Commands with --schema-registry (or $` + registryEnv + `) also accept:
+
+` + registryFlags.FlagUsages() + `
+Without a file, the password is $` + registryPasswordEnv + ` or is prompted for. The
+properties are schema.registry.url, basic.auth.user.info and schema.registry.ssl.*. The URL has
+the same precedence as the address, and saved credentials are sent only to the saved URL.`,
 	}
 }
 
@@ -86,9 +95,17 @@ func (s *securityFlags) addDetailFlags(f *pflag.FlagSet) {
 // loadProperties returns the client properties from the connection's file or profile, its flags and the environment.
 // bootstrap.servers is always set.
 func (c *connection) loadProperties() (config.Map, error) {
-	p, explicit, err := c.security.readFile()
+	p, _, err := c.loadSavedProperties()
 	if err != nil {
 		return nil, err
+	}
+	return p, c.security.apply(c.cmd, p)
+}
+
+// loadSavedProperties is like loadProperties, but does not apply the TLS and SASL flags. For explicit, see readFile.
+func (c *connection) loadSavedProperties() (p config.Map, explicit bool, err error) {
+	if p, explicit, err = c.security.readFile(); err != nil {
+		return nil, false, err
 	}
 	address := cmp.Or(c.bootstrap, os.Getenv(bootstrapEnv))
 	switch saved := p[client.BootstrapServers]; {
@@ -100,7 +117,7 @@ func (c *connection) loadProperties() (config.Map, error) {
 		p = make(config.Map) // the current profile is for another cluster
 	}
 	p[client.BootstrapServers] = cmp.Or(address, defaultBootstrap)
-	return p, c.security.apply(c.cmd, p)
+	return p, explicit, nil
 }
 
 func sharesAddress(a, b string) bool {
@@ -136,17 +153,7 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 	if useTLS || useSASL {
 		p[client.SecurityProtocol] = securityProtocol(useTLS || protocol.UsesTLS(), useSASL || protocol.UsesSASL()).String()
 	}
-	if s.ca != "" {
-		deleteProperties(p, "ssl.truststore.")
-		p["ssl.truststore.location"], p["ssl.truststore.type"] = s.ca, "PEM"
-	}
-	if s.cert != "" {
-		deleteProperties(p, "ssl.key")
-		p["ssl.keystore.location"], p["ssl.keystore.type"] = s.cert, "PEM"
-	}
-	if s.key != "" {
-		p["ssl.key.location"] = s.key
-	}
+	applyTLSFiles(p, "ssl.", s.ca, s.cert, s.key)
 	if s.mechanism != "" {
 		p[client.SASLMechanism] = strings.ToUpper(s.mechanism)
 	}
@@ -160,7 +167,7 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 		p[client.SASLMechanism], p[client.OAuthTokenEndpoint] = sasl.OAuthBearer, "file:"+path
 		return err
 	case s.user != "":
-		password, err := s.password(cmd)
+		password, err := readPassword(cmd, "sasl", s.user, s.passwordFile, passwordEnv)
 		p[client.SASLMechanism] = cmp.Or(p[client.SASLMechanism], client.DefaultMechanism)
 		client.SetPassword(p, s.user, password, s.delegationToken)
 		return err
@@ -168,6 +175,21 @@ func (s *securityFlags) apply(cmd *cobra.Command, p config.Map) error {
 		return usagef("--sasl-user is missing")
 	}
 	return nil
+}
+
+// applyTLSFiles replaces the TLS properties that start with prefix with the given PEM files, which may be "".
+func applyTLSFiles(p config.Map, prefix, ca, cert, key string) {
+	if ca != "" {
+		deleteProperties(p, prefix+"truststore.")
+		p[prefix+"truststore.location"], p[prefix+"truststore.type"] = ca, "PEM"
+	}
+	if cert != "" {
+		deleteProperties(p, prefix+"key")
+		p[prefix+"keystore.location"], p[prefix+"keystore.type"] = cert, "PEM"
+	}
+	if key != "" {
+		p[prefix+"key.location"] = key
+	}
 }
 
 func securityProtocol(useTLS, useSASL bool) config.SecurityProtocol {
@@ -184,16 +206,17 @@ func deleteProperties(p config.Map, prefix string) {
 	maps.DeleteFunc(p, func(name, _ string) bool { return strings.HasPrefix(name, prefix) })
 }
 
-func (s *securityFlags) password(cmd *cobra.Command) (string, error) {
+// readPassword returns the password for the flag --PREFIX-user from a file, a variable or a prompt. cmd may be nil.
+func readPassword(cmd *cobra.Command, prefix, user, file, variable string) (string, error) {
 	switch {
-	case s.passwordFile != "":
-		return readPasswordFile(s.passwordFile, nil)
-	case os.Getenv(passwordEnv) != "":
-		return os.Getenv(passwordEnv), nil
+	case file != "":
+		return readPasswordFile(file, nil)
+	case os.Getenv(variable) != "":
+		return os.Getenv(variable), nil
 	case cmd == nil || !term.IsTerminal(int(os.Stdin.Fd())):
-		return "", usagef("--sasl-user needs --sasl-password-file or $%s", passwordEnv)
+		return "", usagef("--%[1]s-user needs --%[1]s-password-file or $%[2]s", prefix, variable)
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "Password for %s: ", s.user)
+	fmt.Fprintf(cmd.ErrOrStderr(), "Password for %s: ", user)
 	password, err := term.ReadPassword(int(os.Stdin.Fd()))
 	fmt.Fprintln(cmd.ErrOrStderr())
 	return string(password), err

@@ -38,6 +38,10 @@ With --share-group, the command acquires records from a share group and accepts 
 printing it. The group's configs decide where it starts and whether it reads uncommitted records;
 by default a new group receives only records produced after it first fetches.
 
+With a schema registry, keys and values in Confluent's wire format (Avro, Protobuf or JSON Schema)
+are printed as JSON, except with --raw. Data that fails to decode is printed unchanged, with a
+warning, and the exit status is 1. --schema-registry "" overrides a profile's registry.
+
 --format json prints one object per line and is lossless: data that is not UTF-8 is base64-encoded,
 for example in key_base64 instead of key. Other formats do not escape bytes, so a record may itself
 contain a delimiter, a comma or the null text. Any other --format value is a template:
@@ -63,6 +67,7 @@ type consume struct {
 	maxWait      time.Duration
 	group        groupFlags
 	shareGroup   string
+	registry     schemaRegistryFlags
 }
 
 func newConsume() *cobra.Command {
@@ -77,6 +82,7 @@ func newConsume() *cobra.Command {
   jocko consume orders refunds '/audit-.*/' --offset 2h --until 1h --format '%t %o %s\n'
   jocko consume orders --format '%p/%o %k: %s\n'
   jocko consume orders --exit --format json | jq .value
+  jocko consume orders --schema-registry http://localhost:8081
   jocko consume orders --group payments --group-protocol consumer
   jocko consume jobs --share-group workers --count 10`,
 		Args:              requireArgs("TOPIC"),
@@ -120,6 +126,8 @@ func newConsume() *cobra.Command {
 	completeValues(cmd, "offset", "beginning", "end")
 	completeValues(cmd, "until", "end", "now")
 	c.conn.addFlags(cmd)
+	c.registry.register(cmd)
+	cmd.MarkFlagsMutuallyExclusive("raw", "schema-registry")
 	return cmd
 }
 
@@ -158,6 +166,24 @@ func (c *consume) run(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return &usageError{err}
 	}
+	if c.raw {
+		return c.runConsumer(cmd, args, format)
+	}
+	decoder, err := c.registry.decoder()
+	switch {
+	case err != nil:
+		return err
+	case decoder == nil:
+		return c.runConsumer(cmd, args, format)
+	}
+	f := schemaFormatter{decoder: decoder, next: format, stderr: cmd.ErrOrStderr()}
+	if err := c.runConsumer(cmd, args, f.format); err != nil {
+		return err
+	}
+	return f.err()
+}
+
+func (c *consume) runConsumer(cmd *cobra.Command, args []string, format client.Formatter) error {
 	start, end, err := c.parseRange(time.Now())
 	if err != nil {
 		return err

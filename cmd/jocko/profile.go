@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -112,6 +113,7 @@ func completeProfiles(_ *cobra.Command, _ []string, prefix string) ([]string, co
 
 func newProfileSave() *cobra.Command {
 	var conn connection
+	var registry schemaRegistryFlags
 	cmd := &cobra.Command{
 		Use:   "save NAME",
 		Short: "Save the given connection settings as a profile",
@@ -122,14 +124,24 @@ func newProfileSave() *cobra.Command {
 			if _, err := conn.options(); err != nil {
 				return err
 			}
+			p, err := registry.loadProperties()
+			if err == nil {
+				_, err = newSchemaDecoder(p)
+			}
+			if err != nil {
+				return err
+			}
+			deleteProperties(conn.properties, client.SchemaRegistryPrefix)
+			maps.Copy(conn.properties, p)
 			if err := saveProfile(args[0], conn.properties); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(cmd.OutOrStdout(), "profile %s saved\n", args[0])
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "profile %s saved\n", args[0])
 			return err
 		},
 	}
 	conn.addFlags(cmd)
+	registry.register(cmd)
 	return cmd
 }
 

@@ -20,6 +20,21 @@ type Record struct {
 	Key, Value  []byte
 	headerCount int
 	rawHeaders  []byte // encoded; see eachHeader
+
+	// KeySchema and ValueSchema are set by callers that decode Key and Value with a schema registry.
+	KeySchema, ValueSchema SchemaResult
+}
+
+// SchemaResult is the result of decoding a key or value with a schema registry. It is zero for data without a schema.
+type SchemaResult struct {
+	Format string // if not empty, the data was replaced with one compact JSON value
+	ID     int
+	Err    error // why the data was not replaced
+}
+
+// Position returns the record's topic, partition and offset, for messages.
+func (r *Record) Position() string {
+	return fmt.Sprintf("%s/%d, offset %d", r.topic, r.partition, r.Offset)
 }
 
 // Set replaces the record with one that franz-go decoded.
@@ -143,7 +158,7 @@ func (r *Record) eachHeader(f func(key, value []byte)) error {
 		key, after, ok := cutBytes(b)
 		value, after, ok2 := cutBytes(after)
 		if !ok || !ok2 {
-			return fmt.Errorf("%s/%d, offset %d: %w", r.topic, r.partition, r.Offset, errMalformed)
+			return fmt.Errorf("%s: %w", r.Position(), errMalformed)
 		}
 		f(key, value)
 		b = after

@@ -162,9 +162,9 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 		dst = append(dst, "create"...)
 	}
 	dst = append(dst, `",`...)
-	dst = appendJSONField(dst, "key", r.Key)
+	dst = appendJSONData(dst, "key", r.Key, &r.KeySchema)
 	dst = append(dst, ',')
-	dst = appendJSONField(dst, "value", r.Value)
+	dst = appendJSONData(dst, "value", r.Value, &r.ValueSchema)
 	dst = append(dst, `,"headers":[`...)
 	first := true
 	err := r.eachHeader(func(key, value []byte) {
@@ -179,6 +179,18 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 		dst = append(dst, '}')
 	})
 	return append(dst, "]}\n"...), err
+}
+
+// appendJSONData appends a key or value. Decoded data is embedded as JSON and followed by its format and schema ID.
+func appendJSONData(dst []byte, name string, b []byte, schema *SchemaResult) []byte {
+	if schema.Format != "" {
+		return fmt.Appendf(dst, `"%[1]s":%[2]s,"%[1]s_format":%[3]q,"%[1]s_schema_id":%[4]d`, name, b, schema.Format, schema.ID)
+	}
+	dst = appendJSONField(dst, name, b)
+	if schema.Err != nil {
+		dst = appendJSONField(append(dst, ','), name+"_error", []byte(strings.ToValidUTF8(schema.Err.Error(), "?")))
+	}
+	return dst
 }
 
 func appendJSONField(dst []byte, name string, b []byte) []byte {

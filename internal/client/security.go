@@ -35,6 +35,9 @@ const (
 	clientID           = "client.id"
 )
 
+// SchemaRegistryPrefix starts the names of the properties that configure a schema registry client.
+const SchemaRegistryPrefix = "schema.registry."
+
 // DefaultMechanism is the SASL mechanism if the properties name none.
 const DefaultMechanism = sasl.SCRAMSHA256
 
@@ -46,6 +49,7 @@ var librdkafkaNames = map[string]string{
 	"ssl.certificate.location":       "ssl.keystore.location",
 	"sasl.oauthbearer.client.id":     oauthClientID,
 	"sasl.oauthbearer.client.secret": oauthClientSecret,
+	"basic.auth.user.info":           SchemaRegistryPrefix + "basic.auth.user.info",
 }
 
 // ReadProperties reads a file of client properties, as Kafka's tools do for --command-config. It translates
@@ -90,9 +94,12 @@ func SetPassword(p config.Map, user, password string, token bool) {
 // IgnoredProperties returns the sorted names of the properties that have no effect on a connection, such as acks.
 func IgnoredProperties(p config.Map) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(name string) bool {
+		if name, ok := strings.CutPrefix(name, SchemaRegistryPrefix); ok {
+			return name == "url" || strings.HasPrefix(name, "basic.auth.") || strings.HasPrefix(name, "ssl.")
+		}
 		return strings.HasPrefix(name, "ssl.") && config.Brokers.Get(name) != nil || slices.Contains([]string{
 			BootstrapServers, SecurityProtocol, SASLMechanism, SASLJAASConfig, OAuthTokenEndpoint, oauthClientID,
-			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class",
+			oauthClientSecret, oauthScope, clientID, "sasl.login.callback.handler.class", "basic.auth.credentials.source",
 		}, name)
 	})
 }

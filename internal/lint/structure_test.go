@@ -44,6 +44,8 @@ var mayImport = map[string][]string{
 		"internal/retention/forecast", "internal/balance",
 	},
 
+	"internal/schemaregistry": {},
+
 	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
 	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
 
@@ -183,6 +185,7 @@ var mayImport = map[string][]string{
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",
 		"internal/retention", "internal/vfs", "internal/balance",
+		"internal/schemaregistry",
 	},
 }
 

@@ -1,0 +1,37 @@
+package main
+
+import (
+	"encoding/pem"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/twmb/franz-go/pkg/sr"
+	"github.com/twmb/franz-go/pkg/sr/srfake"
+)
+
+// TestSchemaRegistry runs scripts against a broker and a registry at $REGISTRY, which requires TLS and alice's password.
+func TestSchemaRegistry(t *testing.T) {
+	registry := srfake.NewRegistry(srfake.WithAuth("Basic YWxpY2U6c2VjcmV0"))
+	registry.SeedSchema("orders-key", 1, 1, sr.Schema{
+		Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message Key { string id = 1; }`,
+	})
+	registry.SeedSchema("orders-value", 1, 2, sr.Schema{
+		Schema: `{"type":"record","name":"Order","fields":[{"name":"total","type":"long"}]}`,
+	})
+	server := httptest.NewTLSServer(registry.Handler())
+	t.Cleanup(server.Close)
+	addr := testCluster(t)
+	testscript.Run(t, testscript.Params{
+		Dir: "testdata/registry",
+		Setup: func(e *testscript.Env) error {
+			e.Setenv(bootstrapEnv, addr)
+			e.Setenv("REGISTRY", server.URL)
+			e.Setenv("HOME", e.WorkDir)
+			ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+			return os.WriteFile(filepath.Join(e.WorkDir, "ca.pem"), ca, 0o600)
+		},
+	})
+}

@@ -1,0 +1,141 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/travisjeffery/jocko/internal/auth/certs"
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/schemaregistry"
+)
+
+const (
+	registryEnv         = "JOCKO_SCHEMA_REGISTRY"
+	registryPasswordEnv = "JOCKO_SCHEMA_REGISTRY_PASSWORD"
+
+	// The client properties of Confluent's serializers.
+	registryURL      = client.SchemaRegistryPrefix + "url"
+	registryUserInfo = client.SchemaRegistryPrefix + "basic.auth.user.info"
+	registrySSL      = client.SchemaRegistryPrefix + "ssl."
+)
+
+// schemaRegistryFlags holds the flags that select a schema registry.
+type schemaRegistryFlags struct {
+	cmd                *cobra.Command
+	url                string
+	user, passwordFile string
+	ca, cert, key      string
+}
+
+// register adds the flags to cmd. If cmd also has the connection flags, their profile or properties file applies.
+func (s *schemaRegistryFlags) register(cmd *cobra.Command) {
+	s.cmd = cmd
+	cmd.Flags().StringVar(&s.url, "schema-registry", "",
+		"decode Avro, Protobuf and JSON Schema records with the registry at `URL`; see jocko help connection")
+	_ = cmd.RegisterFlagCompletionFunc("schema-registry", cobra.NoFileCompletions)
+	details := pflag.NewFlagSet("", pflag.ContinueOnError)
+	s.addDetailFlags(details)
+	details.VisitAll(func(flag *pflag.Flag) { flag.Hidden = true })
+	cmd.Flags().AddFlagSet(details)
+}
+
+// addDetailFlags adds the flags that are listed in the connection help topic.
+func (s *schemaRegistryFlags) addDetailFlags(f *pflag.FlagSet) {
+	f.SortFlags = false
+	f.StringVar(&s.user, "schema-registry-user", "", "authenticate as `USER`")
+	f.StringVar(&s.passwordFile, "schema-registry-password-file", "", "`FILE` with the password")
+	f.StringVar(&s.ca, "schema-registry-ca", "", "`FILE` with the trusted CAs (default: the system's)")
+	f.StringVar(&s.cert, "schema-registry-cert", "", "`FILE` with the client certificate")
+	f.StringVar(&s.key, "schema-registry-key", "", "`FILE` with the client's private key")
+}
+
+// decoder returns a decoder for the selected registry, or nil if there is none.
+func (s *schemaRegistryFlags) decoder() (*schemaregistry.Decoder, error) {
+	p, err := s.loadProperties()
+	if err != nil {
+		return nil, err
+	}
+	return newSchemaDecoder(p)
+}
+
+// newSchemaDecoder returns a decoder for schema.registry.* properties, or nil if they have no URL.
+func newSchemaDecoder(p config.Map) (_ *schemaregistry.Decoder, err error) {
+	if p[registryURL] == "" {
+		return nil, nil
+	}
+	c := schemaregistry.Config{URL: p[registryURL]}
+	c.Username, c.Password, _ = strings.Cut(p[registryUserInfo], ":")
+	ssl := make(config.Map)
+	for name, value := range p {
+		if name, ok := strings.CutPrefix(name, registrySSL); ok {
+			ssl["ssl."+name] = value
+		}
+	}
+	if c.TLS, err = certs.ClientConfig(ssl); err != nil {
+		return nil, fmt.Errorf("schema registry: %w", err)
+	}
+	d, err := schemaregistry.New(c)
+	if err != nil {
+		return nil, &usageError{err}
+	}
+	return d, nil
+}
+
+// loadProperties returns the schema.registry.* properties. The URL has the same precedence as the bootstrap address,
+// and saved credentials apply only to the URL that they were saved with.
+func (s *schemaRegistryFlags) loadProperties() (config.Map, error) {
+	flag := func(name string) string {
+		value, _ := s.cmd.Flags().GetString(name)
+		return value
+	}
+	conn := connection{
+		bootstrap: flag("bootstrap"), security: securityFlags{profile: flag("profile"), commandConfig: flag("command-config")},
+	}
+	saved, explicit, err := conn.loadSavedProperties()
+	if err != nil {
+		return nil, err
+	}
+	address := cmp.Or(os.Getenv(registryEnv), saved[registryURL])
+	switch {
+	case s.cmd.Flags().Changed("schema-registry"):
+		address = s.url
+	case explicit:
+		address = cmp.Or(saved[registryURL], address)
+	}
+	p := make(config.Map)
+	if address == "" {
+		if s.user+s.passwordFile+s.ca+s.cert+s.key != "" {
+			return nil, usagef("--schema-registry is missing")
+		}
+		return p, nil
+	}
+	if sharesAddress(address, saved[registryURL]) || explicit && saved[registryURL] == "" {
+		for name, value := range saved {
+			if strings.HasPrefix(name, client.SchemaRegistryPrefix) {
+				p[name] = value
+			}
+		}
+	}
+	p[registryURL] = address
+	return p, s.apply(p)
+}
+
+// apply overrides p with the credentials and TLS flags.
+func (s *schemaRegistryFlags) apply(p config.Map) error {
+	applyTLSFiles(p, registrySSL, s.ca, s.cert, s.key)
+	if s.user == "" {
+		if s.passwordFile != "" {
+			return usagef("--schema-registry-user is missing")
+		}
+		return nil
+	}
+	password, err := readPassword(s.cmd, "schema-registry", s.user, s.passwordFile, registryPasswordEnv)
+	p[registryUserInfo] = s.user + ":" + password
+	return err
+}

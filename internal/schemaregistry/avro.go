@@ -1,0 +1,301 @@
+package schemaregistry
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"math/big"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/twmb/avro"
+)
+
+// maxDecimalDigits bounds the size in bytes and the scale of a decimal, since printing one takes superlinear time.
+const maxDecimalDigits = 1000
+
+// avroSchema is a parsed Avro schema.
+//
+// The library parses schemas, but payloads are transcoded here. Its generic decoder loses the order of fields, and
+// cannot bound the memory of a whole value: each nested array of nulls turns three bytes into thousands of elements.
+type avroSchema struct {
+	root *avro.SchemaNode
+	// definitions maps each reference to a named type to the node that defines the type.
+	definitions map[*avro.SchemaNode]*avro.SchemaNode
+}
+
+func compileAvro(text string, refs []source) (func([]byte) ([]byte, error), error) {
+	var types avro.SchemaCache
+	lax := avro.WithLaxNames(nil) // Registries accept names that the specification does not, such as with hyphens.
+	parsed := make(map[string]bool)
+	for _, ref := range refs {
+		if parsed[ref.text] {
+			continue
+		}
+		parsed[ref.text] = true
+		if _, err := types.Parse(ref.text, lax); err != nil {
+			return nil, fmt.Errorf("reference %.200q: %w", ref.name, err)
+		}
+	}
+	root, err := types.Parse(text, lax)
+	if err != nil {
+		return nil, err
+	}
+	s := &avroSchema{root: root.Root(), definitions: make(map[*avro.SchemaNode]*avro.SchemaNode)}
+	s.resolveNames(s.root, "", make(map[string]*avro.SchemaNode))
+	return s.decode, nil
+}
+
+// resolveNames fills s.definitions for the tree at n. named holds the types defined so far, by full name.
+func (s *avroSchema) resolveNames(n *avro.SchemaNode, namespace string, named map[string]*avro.SchemaNode) {
+	switch n.Type {
+	case "record", "error", "enum", "fixed":
+		name := qualifyName(n.Namespace, n.Name)
+		named[name] = n
+		for i := range n.Fields {
+			s.resolveNames(&n.Fields[i].Type, name[:strings.LastIndexByte(name, '.')], named)
+		}
+	case "array":
+		s.resolveNames(n.Items, namespace, named)
+	case "map":
+		s.resolveNames(n.Values, namespace, named)
+	case "null", "boolean", "int", "long", "float", "double", "bytes", "string":
+	default:
+		for i := range n.Branches {
+			s.resolveNames(&n.Branches[i], namespace, named)
+		}
+		for _, name := range []string{qualifyName("", n.Type), qualifyName(namespace, n.Type)} {
+			if definition := named[name]; definition != nil && n.Branches == nil {
+				s.definitions[n] = definition
+			}
+		}
+	}
+}
+
+// qualifyName returns a full name, which starts with a dot in the null namespace.
+func qualifyName(namespace, name string) string {
+	if strings.Contains(name, ".") {
+		return name
+	}
+	return namespace + "." + name
+}
+
+func (s *avroSchema) decode(payload []byte) ([]byte, error) {
+	t := avroTranscoder{schema: s, in: payload}
+	if s.root.Type == "bytes" { // Confluent's serializers omit the length of a top-level bytes value.
+		t.writeBytes(s.root, t.read(int64(len(payload))))
+	} else {
+		t.transcode(s.root, 0)
+	}
+	if len(t.in) > 0 {
+		t.fail(fmt.Errorf("%d trailing bytes", len(t.in)))
+	}
+	return t.out, t.err
+}
+
+// avroTranscoder converts Avro's binary encoding to JSON. Every value adds to the output, so the limit on its size also
+// bounds the time. After the first error, reads return zero values.
+type avroTranscoder struct {
+	schema  *avroSchema
+	in, out []byte
+	err     error
+}
+
+func (t *avroTranscoder) fail(err error) {
+	if t.err == nil {
+		t.in, t.err = nil, err
+	}
+}
+
+func (t *avroTranscoder) transcode(n *avro.SchemaNode, depth int) {
+	switch {
+	case depth > maxDepth:
+		t.fail(errTooDeep)
+	case len(t.out) > maxDecodedBytes:
+		t.fail(errTooLarge)
+	}
+	if t.err != nil {
+		return
+	}
+	switch n.Type {
+	case "null":
+		t.out = append(t.out, "null"...)
+	case "boolean":
+		if b := t.read(1); b != nil && b[0] <= 1 {
+			t.out = strconv.AppendBool(t.out, b[0] == 1)
+		} else {
+			t.fail(errors.New("invalid boolean"))
+		}
+	case "int", "long":
+		v := t.readLong()
+		if n.Type == "int" && v != int64(int32(v)) {
+			t.fail(errors.New("int overflows 32 bits"))
+		}
+		t.out = strconv.AppendInt(t.out, v, 10)
+	case "float":
+		if b := t.read(4); b != nil {
+			t.writeFloat(float64(math.Float32frombits(binary.LittleEndian.Uint32(b))), 32)
+		}
+	case "double":
+		if b := t.read(8); b != nil {
+			t.writeFloat(math.Float64frombits(binary.LittleEndian.Uint64(b)), 64)
+		}
+	case "string":
+		t.writeString(string(t.read(t.readLong())))
+	case "bytes":
+		t.writeBytes(n, t.read(t.readLong()))
+	case "fixed":
+		t.writeBytes(n, t.read(int64(n.Size)))
+	case "enum":
+		if i, ok := t.readIndex(len(n.Symbols)); ok {
+			t.writeString(n.Symbols[i])
+		}
+	case "array":
+		t.transcodeBlocks("[]", n.Items, depth)
+	case "map":
+		t.transcodeBlocks("{}", n.Values, depth)
+	case "record", "error":
+		t.transcodeRecord(n, depth)
+	default:
+		if definition := t.schema.definitions[n]; definition != nil {
+			t.transcode(definition, depth)
+		} else if n.Type != "union" {
+			t.fail(fmt.Errorf("undefined type %.200q", n.Type))
+		} else if i, ok := t.readIndex(len(n.Branches)); ok {
+			t.transcode(&n.Branches[i], depth)
+		}
+	}
+}
+
+func (t *avroTranscoder) transcodeRecord(n *avro.SchemaNode, depth int) {
+	t.out = append(t.out, '{')
+	for i := 0; i < len(n.Fields) && t.err == nil; i++ {
+		if i > 0 {
+			t.out = append(t.out, ',')
+		}
+		t.writeString(n.Fields[i].Name)
+		t.out = append(t.out, ':')
+		t.transcode(&n.Fields[i].Type, depth+1)
+	}
+	t.out = append(t.out, '}')
+}
+
+// transcodeBlocks converts an array or a map, depending on brackets.
+func (t *avroTranscoder) transcodeBlocks(brackets string, element *avro.SchemaNode, depth int) {
+	t.out = append(t.out, brackets[0])
+	start := len(t.out)
+	for count := t.readLong(); count != 0; count = t.readLong() {
+		if count < 0 {
+			count = -count
+			t.readLong() // the block's size in bytes
+		}
+		if count < 0 || count > maxDecodedBytes {
+			t.fail(errTooLarge)
+		}
+		for ; count > 0 && t.err == nil; count-- {
+			if len(t.out) > start {
+				t.out = append(t.out, ',')
+			}
+			if brackets == "{}" {
+				t.writeString(string(t.read(t.readLong())))
+				t.out = append(t.out, ':')
+			}
+			t.transcode(element, depth+1)
+		}
+	}
+	t.out = append(t.out, brackets[1])
+}
+
+func (t *avroTranscoder) read(n int64) (b []byte) {
+	if n < 0 || n > int64(len(t.in)) {
+		t.fail(io.ErrUnexpectedEOF)
+		return nil
+	}
+	b, t.in = t.in[:n], t.in[n:]
+	return b
+}
+
+func (t *avroTranscoder) readLong() int64 {
+	v, n := binary.Varint(t.in)
+	if n <= 0 {
+		t.fail(errors.New("truncated or invalid varint"))
+		return 0
+	}
+	t.in = t.in[n:]
+	return v
+}
+
+func (t *avroTranscoder) readIndex(count int) (int, bool) {
+	i := t.readLong()
+	if i < 0 || i >= int64(count) {
+		t.fail(fmt.Errorf("enum or union index %d is out of range", i))
+	}
+	return int(i), t.err == nil
+}
+
+func (t *avroTranscoder) writeString(s string) {
+	switch {
+	case len(s) > maxDecodedBytes:
+		t.fail(errTooLarge)
+	case !utf8.ValidString(s):
+		t.fail(errors.New("string is not UTF-8"))
+	case !strings.ContainsFunc(s, func(r rune) bool { return r < ' ' || r == '"' || r == '\\' }):
+		t.out = append(append(append(t.out, '"'), s...), '"')
+	default:
+		out := bytes.NewBuffer(t.out)
+		e := json.NewEncoder(out)
+		e.SetEscapeHTML(false)
+		_ = e.Encode(s) // A string can always be encoded.
+		t.out = bytes.TrimSuffix(out.Bytes(), []byte("\n"))
+	}
+}
+
+// writeFloat writes values that JSON cannot represent as strings, as Protobuf's JSON mapping does.
+func (t *avroTranscoder) writeFloat(v float64, bits int) {
+	switch abs := math.Abs(v); {
+	case math.IsNaN(v):
+		t.writeString("NaN")
+	case math.IsInf(v, 1):
+		t.writeString("Infinity")
+	case math.IsInf(v, -1):
+		t.writeString("-Infinity")
+	case abs != 0 && (abs < 1e-6 || abs >= 1e21):
+		t.out = strconv.AppendFloat(t.out, v, 'e', -1, bits)
+	default:
+		t.out = strconv.AppendFloat(t.out, v, 'f', -1, bits)
+	}
+}
+
+// writeBytes writes a decimal as a number, a UUID as text, and other bytes in base64.
+func (t *avroTranscoder) writeBytes(n *avro.SchemaNode, b []byte) {
+	switch {
+	case n.LogicalType == "decimal" && n.Precision > 0 && n.Scale >= 0:
+		if len(b) > maxDecimalDigits || n.Scale > maxDecimalDigits {
+			t.fail(errors.New("decimal is too large"))
+			return
+		}
+		unscaled := new(big.Int).SetBytes(b)
+		if len(b) > 0 && b[0] >= 0x80 { // two's complement
+			unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
+			t.out = append(t.out, '-')
+		}
+		digits := unscaled.Abs(unscaled).String()
+		digits = strings.Repeat("0", max(0, n.Scale+1-len(digits))) + digits
+		point := len(digits) - n.Scale
+		if t.out = append(t.out, digits[:point]...); n.Scale > 0 {
+			t.out = append(append(t.out, '.'), digits[point:]...)
+		}
+	case n.LogicalType == "uuid" && n.Type == "fixed" && len(b) == 16:
+		t.out = fmt.Appendf(t.out, `"%x-%x-%x-%x-%x"`, b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	case len(b) > maxDecodedBytes:
+		t.fail(errTooLarge)
+	default:
+		t.out = append(base64.StdEncoding.AppendEncode(append(t.out, '"'), b), '"')
+	}
+}

@@ -1,0 +1,138 @@
+// Package schemaregistry converts records in Confluent's wire format to JSON, with schemas from an external registry
+// that implements Confluent's REST API.
+//
+// The wire format is a zero byte, a big-endian 32-bit schema ID, for Protobuf a list of message indexes, and the
+// payload. Schemas come only from the registry: an import or $ref is never resolved from a file or a URL.
+package schemaregistry
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/sr"
+	"golang.org/x/sync/singleflight"
+)
+
+// Limits on one Avro or Protobuf record. A few bytes can describe a far larger value in both formats.
+const (
+	maxDepth        = 200
+	maxDecodedBytes = 64 << 20
+)
+
+var (
+	// ErrNotEncoded means that data has no Confluent header, or that the registry has no such schema ID.
+	ErrNotEncoded = errors.New("not encoded with a registered schema")
+
+	// ErrUnknownSchema is the case of ErrNotEncoded, which it wraps, in which data has what may be a header.
+	ErrUnknownSchema = fmt.Errorf("%w", ErrNotEncoded)
+
+	errTooDeep  = fmt.Errorf("value is nested more than %d levels deep", maxDepth)
+	errTooLarge = fmt.Errorf("decoded value exceeds %d MiB", maxDecodedBytes>>20)
+)
+
+// Config describes the connection to a registry.
+type Config struct {
+	// URL is the registry's http or https address, or several separated by commas, which are tried in order.
+	// Username and Password are for HTTP basic authentication, and optional.
+	URL, Username, Password string
+
+	// TLS applies to https addresses. Nil trusts the system's CAs.
+	TLS *tls.Config
+}
+
+// Value is a decoded key or value.
+type Value struct {
+	Format   string // "avro", "protobuf" or "json"
+	SchemaID int
+
+	// JSON is one compact JSON value in UTF-8, owned by the caller. It is exact, so it may hold numbers that a float64
+	// cannot represent.
+	JSON []byte
+}
+
+// Decoder decodes records and caches their schemas. It is safe for concurrent use and needs no cleanup.
+type Decoder struct {
+	registry *sr.Client
+	cache    *cache
+	loads    singleflight.Group
+}
+
+// schema is a compiled schema.
+type schema struct {
+	format string
+	size   int // bytes of source text, including references
+	decode func(payload []byte) ([]byte, error)
+}
+
+// New returns a Decoder, or an error if the URL is invalid. It does no I/O and starts no goroutine.
+func New(c Config) (*Decoder, error) {
+	registry, err := newClient(c)
+	if err != nil {
+		return nil, err
+	}
+	return &Decoder{registry: registry, cache: newCache()}, nil
+}
+
+// Decode converts a record's key or value to JSON.
+//
+// The error wraps ErrNotEncoded if data is null, is empty, has no header, or has a schema ID that the registry does not
+// know. Any other error means that the schema is unavailable or that the payload does not match it.
+//
+// The first use of a schema ID waits for the registry, for at most 10 seconds. Failures are cached; see cache.
+func (d *Decoder) Decode(ctx context.Context, data []byte) (Value, error) {
+	id, payload, err := new(sr.ConfluentHeader).DecodeID(data)
+	if err != nil || id < 0 || id > math.MaxInt32 {
+		return Value{}, ErrNotEncoded
+	}
+	s, err := d.findSchema(ctx, id)
+	if err != nil {
+		return Value{}, fmt.Errorf("schema %d: %w", id, err)
+	}
+	text, err := s.decode(payload)
+	if err != nil {
+		return Value{}, fmt.Errorf("schema %d: invalid %s payload: %w", id, s.format, err)
+	}
+	return Value{Format: s.format, SchemaID: id, JSON: text}, nil
+}
+
+// findSchema returns a schema from the cache or the registry. Concurrent callers share one load, which continues if ctx
+// is canceled so that its result is cached.
+func (d *Decoder) findSchema(ctx context.Context, id int) (*schema, error) {
+	if s, err := d.cache.get(id); s != nil || err != nil {
+		return s, err
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	loaded := d.loads.DoChan(strconv.Itoa(id), func() (any, error) {
+		if s, err := d.cache.get(id); s != nil || err != nil {
+			return s, err
+		}
+		s, err := d.loadSchema(context.WithoutCancel(ctx), id)
+		d.cache.put(id, s, err)
+		return s, err
+	})
+	select {
+	case r := <-loaded:
+		return r.Val.(*schema), r.Err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// compactJSON validates JSON text and removes its whitespace. Numbers keep their digits.
+func compactJSON(text []byte) ([]byte, error) {
+	if !utf8.Valid(text) {
+		return nil, errors.New("text is not UTF-8")
+	}
+	var out bytes.Buffer
+	err := json.Compact(&out, text)
+	return out.Bytes(), err
+}

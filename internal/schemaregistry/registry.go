@@ -1,0 +1,145 @@
+package schemaregistry
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/sr"
+)
+
+const (
+	requestTimeout = 5 * time.Second
+	loadTimeout    = 10 * time.Second // for a schema and its references
+	maxSchemaBytes = 4 << 20          // of a response, and of a schema with its references
+	maxReferences  = 500
+)
+
+// errUnavailable marks a failure that would affect any schema ID.
+var errUnavailable = errors.New("schema registry request failed")
+
+func newClient(c Config) (*sr.Client, error) {
+	var urls []string
+	for address := range strings.SplitSeq(c.URL, ",") {
+		u, err := url.Parse(strings.TrimSpace(address))
+		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
+			// The address is not quoted, because it may contain a password.
+			return nil, errors.New("invalid schema registry URL: want http://host:port or https://host:port")
+		}
+		urls = append(urls, u.String())
+	}
+	// Requests are rare, and without idle connections a Decoder needs no Close method.
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, DisableKeepAlives: true}
+	opts := []sr.ClientOpt{
+		sr.URLs(urls...), sr.UserAgent("jocko"),
+		sr.HTTPClient(&http.Client{Transport: limitedTransport{transport}, Timeout: requestTimeout}),
+	}
+	if c.Username != "" || c.Password != "" {
+		opts = append(opts, sr.BasicAuth(c.Username, c.Password))
+	}
+	return sr.NewClient(opts...)
+}
+
+// limitedTransport limits response bodies to maxSchemaBytes.
+type limitedTransport struct{ http.RoundTripper }
+
+func (t limitedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil {
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxSchemaBytes)
+	}
+	return resp, err
+}
+
+// source is the text of a referenced schema, and the name by which it is imported.
+type source struct{ name, text string }
+
+// loadSchema requests a schema and its references, and compiles them.
+func (d *Decoder) loadSchema(ctx context.Context, id int) (*schema, error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
+	root, err := d.registry.SchemaByID(ctx, id)
+	var response *sr.ResponseError
+	switch {
+	case errors.As(err, &response) && isNotFound(response):
+		return nil, ErrUnknownSchema
+	case err != nil:
+		return nil, describeRequestError(err)
+	case root.Type == sr.TypeJSON:
+		// JSON describes itself. It is not validated against the schema, so references are not needed.
+		return &schema{format: "json", decode: compactJSON}, nil
+	}
+	refs := references{registry: d.registry, seen: make(map[sr.SchemaReference]bool), size: len(root.Schema)}
+	if err := refs.load(ctx, root); err != nil {
+		return nil, err
+	}
+	s := &schema{size: refs.size}
+	if root.Type == sr.TypeProtobuf {
+		s.format = "protobuf"
+		s.decode, err = compileProtobuf(ctx, root.Schema, refs.sources)
+	} else {
+		s.format = "avro"
+		s.decode, err = compileAvro(root.Schema, refs.sources)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("invalid %s schema: %w", s.format, err)
+	}
+	return s, nil
+}
+
+// isNotFound distinguishes a missing schema, subject or version from the 404 for a wrong URL.
+func isNotFound(r *sr.ResponseError) bool {
+	return r.StatusCode == http.StatusNotFound && r.ErrorCode/100 == http.StatusNotFound
+}
+
+// describeRequestError returns a short error, which wraps errUnavailable unless it is specific to one schema.
+func describeRequestError(err error) error {
+	var r *sr.ResponseError
+	switch {
+	case errors.As(err, new(*http.MaxBytesError)):
+		return fmt.Errorf("response exceeds %d MiB", maxSchemaBytes>>20)
+	case !errors.As(err, &r):
+		return fmt.Errorf("%w: %s", errUnavailable, err.Error()) // A timeout here is not the caller's.
+	}
+	err = fmt.Errorf("GET %s: HTTP %d: %.200q", r.URL, r.StatusCode, r.Error())
+	if isNotFound(r) || r.StatusCode == http.StatusForbidden {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errUnavailable, err)
+}
+
+// references collects the schemas that a schema refers to, directly or indirectly.
+type references struct {
+	registry *sr.Client
+	seen     map[sr.SchemaReference]bool
+	sources  []source // each follows those that it refers to
+	size     int
+}
+
+func (r *references) load(ctx context.Context, s sr.Schema) error {
+	for _, ref := range s.References {
+		if r.seen[ref] {
+			continue
+		}
+		if r.seen[ref] = true; len(r.seen) > maxReferences {
+			return fmt.Errorf("more than %d references", maxReferences)
+		}
+		// Records outlive the soft deletion of their schemas.
+		found, err := r.registry.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), ref.Subject, ref.Version)
+		if err != nil {
+			return fmt.Errorf("reference %.200q: %w", ref.Name, describeRequestError(err))
+		}
+		if r.size += len(found.Schema.Schema); r.size > maxSchemaBytes {
+			return fmt.Errorf("schema and references exceed %d MiB", maxSchemaBytes>>20)
+		}
+		if err := r.load(ctx, found.Schema); err != nil {
+			return err
+		}
+		r.sources = append(r.sources, source{ref.Name, found.Schema.Schema})
+	}
+	return nil
+}
