@@ -47,7 +47,7 @@ func newClusterDescribe() *cobra.Command {
 func printCluster(w io.Writer, d *client.Cluster) error {
 	controller := strconv.Itoa(int(d.Controller))
 	if d.Controller < 0 {
-		controller = "none: " + noMajority
+		controller = "none: " + client.NoMajority
 	}
 	fmt.Fprintf(w, "cluster     %s\nprotocol    Kafka %s\ncontroller  %s\n", d.ClusterID,
 		d.Protocol, controller)

@@ -55,7 +55,7 @@ To check a single node, use jocko health. To find causes and fixes, use jocko do
 }
 
 func printHealth(w io.Writer, h *client.Health) {
-	state, controller := "healthy", "none: "+noMajority
+	state, controller := "healthy", "none: "+client.NoMajority
 	if !h.Healthy {
 		state = "unhealthy"
 	}

@@ -140,7 +140,7 @@ func (c *connection) call(ctx context.Context, cl *kgo.Client, f func(context.Co
 	adm.SetTimeoutMillis(c.timeoutMillis())
 	err := client.FlattenShardErrors(f(deadline, adm))
 	if errors.Is(err, client.ErrNoController) {
-		return fmt.Errorf("%w: %s", err, noMajority)
+		return fmt.Errorf("%w: %s", err, client.NoMajority)
 	}
 	if err != nil && deadline.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("timed out after %v (see --timeout): %w", c.timeout, err)

@@ -73,7 +73,7 @@ func printDiagnosis(out io.Writer, r *doctor.Report) {
 	for _, f := range r.Findings {
 		fmt.Fprintf(out, "%s: %s [%s]\n", strings.ToUpper(string(f.Severity)), printable(f.Summary), f.ID)
 		for _, line := range f.Evidence {
-			fmt.Fprintf(out, "  - %s\n", printable(phraseReplacer.Replace(line)))
+			fmt.Fprintf(out, "  - %s\n", printable(client.SimplifyText(line)))
 		}
 		fmt.Fprintf(out, "  %s\n", f.Fix)
 		for _, command := range f.Commands {
@@ -82,7 +82,7 @@ func printDiagnosis(out io.Writer, r *doctor.Report) {
 		fmt.Fprintln(out)
 	}
 	for _, s := range r.Skipped {
-		fmt.Fprintf(out, "Not checked: %s (%s): %s\n", s.Check, s.Reason, printable(phraseReplacer.Replace(s.Detail)))
+		fmt.Fprintf(out, "Not checked: %s (%s): %s\n", s.Check, s.Reason, printable(client.SimplifyText(s.Detail)))
 	}
 	fmt.Fprintf(out, "Passed: %s\n", orDash(strings.Join(r.Passed, ", ")))
 	if r.Healthy {

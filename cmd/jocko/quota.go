@@ -80,18 +80,15 @@ func newQuotaAlter(cmd *cobra.Command, parse func(string) (kadm.AlterClientQuota
 		if entry.Entity == nil {
 			return usagef("select an entity with --user, --client-id, --ip or one of their defaults")
 		}
-		if user, _ := cmd.Flags().GetString(quota.UserType); strings.HasPrefix(user, "User:") {
-			return usagef("--user %s: give the name without the principal type", user)
-		}
 		for _, arg := range args {
 			op, err := parse(arg)
 			if err != nil {
 				return &usageError{err}
 			}
-			if !slices.Contains(quota.Keys[:], op.Key) {
-				return usagef("unknown quota %q: want one of %s", op.Key, strings.Join(quota.Keys[:], ", "))
-			}
 			entry.Ops = append(entry.Ops, op)
+		}
+		if err := client.CheckQuotaChange(entry); err != nil {
+			return &usageError{err}
 		}
 		return conn.admin(cmd.Context(), func(ctx context.Context, adm client.Client) error {
 			err := client.AlterQuotas(ctx, adm, entry)

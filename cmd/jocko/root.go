@@ -22,7 +22,7 @@ error.`
   jocko consume orders --exit`
 	addSection(root, "Run a broker", newServer(), newHealth())
 	addSection(root, "Produce and consume", newProduce(), newConsume(), newPerf())
-	addSection(root, "Manage a cluster", newTopic(), newPartition(), newRecords(), newGroup(), newTxn(), newConfig(),
+	addSection(root, "Manage a cluster", newConsole(), newTopic(), newPartition(), newRecords(), newGroup(), newTxn(), newConfig(),
 		newCluster(), newBroker())
 	addSection(root, "Secure a cluster", newSecurity(), newUser(), newACL(), newQuota(), newToken(), newProfile())
 	addSection(root, "Plan disk usage", newLogDirs(), newExplain(), newSimulate())

@@ -182,7 +182,7 @@ func (s *securityInit) generate(nodes []nodeAddress) (files map[string][]byte, a
 		server[config.TokenSecretKey.Name] = tokenKey
 		for name, data := range map[string][]byte{
 			"server.properties": config.FormatProperties(server), "keystore.pem": pair.Keystore(),
-			"cluster.secret": []byte(secret + "\n"), "admin.password": []byte(password + "\n"),
+			"ca.pem": ca.Certificate, "cluster.secret": []byte(secret + "\n"), "admin.password": []byte(password + "\n"),
 		} {
 			files[filepath.Join(nodeName(i), name)] = data
 		}
@@ -227,6 +227,7 @@ func (s *securityInit) serverProperties(nodes []nodeAddress, index int, dir stri
 		"admin.listener":               "127.0.0.1:" + strconv.Itoa(adminPort),
 		"log.dirs":                     cmp.Or(s.data, filepath.Join(dir, "data")),
 		"ssl.keystore.location":        filepath.Join(dir, "keystore.pem"),
+		"ssl.truststore.location":      filepath.Join(dir, "ca.pem"), // the console connects to the other brokers
 		"sasl.enabled.mechanisms":      "SCRAM-SHA-256,SCRAM-SHA-512",
 		"sasl.bootstrap.password.file": filepath.Join(dir, "admin.password"),
 		"authorizer.class.name":        config.StandardAuthorizer,

@@ -23,7 +23,7 @@ func newServer() *cobra.Command {
 		Use:   "server [FILE]",
 		Short: "Run a broker",
 		Long: `Run a broker until it is interrupted. By default it serves Kafka on 127.0.0.1:9092 and
-the admin endpoint on 127.0.0.1:8080, and stores data in ./jocko-data.
+the web console and metrics on 127.0.0.1:8080, and stores data in ./jocko-data.
 
 FILE is a Kafka server.properties file. In increasing order of precedence, configs come from FILE,
 environment variables (JOCKO_LOG_DIRS for log.dirs), --override key=value, and these flags: --port
@@ -95,6 +95,7 @@ type serverRun struct {
 	logger  *slog.Logger
 	out     io.Writer // banner output; discarded if the log format is JSON
 	started time.Time
+	console *serverConsole
 }
 
 func newServerRun(static config.Map, out, log io.Writer) *serverRun {
@@ -121,7 +122,12 @@ func (s *serverRun) run(ctx context.Context, notices []config.Notice) error {
 		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
 	node.TuneRuntime()
-	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level})
+	var err error
+	if s.console, err = newServerConsole(config.NewBroker(s.static), s.logger); err != nil {
+		return err
+	}
+	defer s.console.close()
+	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level, Mount: mountConsole(s.console)})
 	if err != nil {
 		return err
 	}

@@ -114,7 +114,7 @@ func checkConsumer(t *testing.T, b *batch, list []Message) {
 		func(r *Record) error {
 			m := list[i]
 			var headers []Header
-			if err := r.eachHeader(func(key, value []byte) {
+			if err := r.EachHeader(func(key, value []byte) {
 				headers = append(headers, Header{string(key), value})
 			}); err != nil {
 				t.Fatal(err)

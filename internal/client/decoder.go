@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 
@@ -19,7 +20,7 @@ type Record struct {
 	appendTime  bool  // the timestamp type is LogAppendTime
 	Key, Value  []byte
 	headerCount int
-	rawHeaders  []byte // encoded; see eachHeader
+	rawHeaders  []byte // encoded; see EachHeader
 
 	// KeySchema and ValueSchema are set by callers that decode Key and Value with a schema registry.
 	KeySchema, ValueSchema SchemaResult
@@ -53,6 +54,19 @@ func (r *Record) Set(from *kgo.Record) {
 	}
 }
 
+// clone returns a copy that does not alias the fetch response. Null keys and values stay nil.
+func (r *Record) clone() *Record {
+	c := *r
+	c.Key, c.Value, c.rawHeaders = bytes.Clone(r.Key), bytes.Clone(r.Value), bytes.Clone(r.rawHeaders)
+	return &c
+}
+
+// Partition returns the partition that the record was read from.
+func (r *Record) Partition() int32 { return r.partition }
+
+// Timestamp returns the record's timestamp in Unix milliseconds, and whether its type is LogAppendTime.
+func (r *Record) Timestamp() (millis int64, appendTime bool) { return r.timestamp, r.appendTime }
+
 var errMalformed = errors.New("malformed record in batch")
 
 // ErrStop stops decoding early. It does not indicate a failure.
@@ -70,6 +84,9 @@ func (d *Decoder) Decode(in Batches, f func(*Record) error) error {
 	transactions := abortedTransactions{list: in.aborted, open: map[int64]bool{}}
 	for rest := in.records; len(rest) > 0; {
 		b, after, err := record.Next(rest)
+		if err == nil && in.End >= 0 && int64(b.BaseOffset()) >= in.End {
+			break
+		}
 		if err == nil {
 			err = b.CheckCRC()
 		}
@@ -151,8 +168,8 @@ func (d *Decoder) next(b []byte, base, timestamp int64) ([]byte, error) {
 	return rest, nil
 }
 
-// eachHeader calls f with the record's headers, in order. A nil value is null.
-func (r *Record) eachHeader(f func(key, value []byte)) error {
+// EachHeader calls f with the record's headers, in order. A nil value is null.
+func (r *Record) EachHeader(f func(key, value []byte)) error {
 	b := r.rawHeaders
 	for range r.headerCount {
 		key, after, ok := cutBytes(b)

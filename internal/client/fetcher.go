@@ -46,6 +46,8 @@ type Fetcher struct {
 	positions []*Position
 	Out       chan Batches
 
+	partitionMaxBytes int32
+
 	onNoResponse func()
 	unresponsive bool // onNoResponse was called and no broker has responded since
 }
@@ -79,7 +81,7 @@ func NewFetcher(ctx context.Context, wire *kgo.Client, topics []ReadTopic, start
 func newFetcher(wire *kgo.Client, o FetchOptions) *Fetcher {
 	return &Fetcher{
 		client: wire, isolation: o.isolation(), maxWait: o.MaxWait, timeout: o.Timeout,
-		Out: make(chan Batches, fetchQueueBatches), onNoResponse: o.OnNoResponse,
+		Out: make(chan Batches, fetchQueueBatches), onNoResponse: o.OnNoResponse, partitionMaxBytes: fetchPartitionMaxBytes,
 	}
 }
 
@@ -234,7 +236,7 @@ func (f *Fetcher) request(positions []*Position) *kmsg.FetchRequest {
 		}
 		t := &req.Topics[i]
 		rp := kmsg.NewFetchRequestTopicPartition()
-		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.partition, p.offset, fetchPartitionMaxBytes
+		rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = p.partition, p.offset, f.partitionMaxBytes
 		t.Partitions = append(t.Partitions, rp)
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(f.maxWait.Milliseconds()), 1,

@@ -122,7 +122,7 @@ func length(b []byte) int64 {
 // appendHeaders appends headers as key=value,key=value without escaping, so commas are ambiguous. AppendJSON is not.
 func appendHeaders(dst []byte, r *Record, null []byte) ([]byte, error) {
 	first := true
-	err := r.eachHeader(func(key, value []byte) {
+	err := r.EachHeader(func(key, value []byte) {
 		if !first {
 			dst = append(dst, ',')
 		}
@@ -167,7 +167,7 @@ func AppendJSON(dst []byte, r *Record) ([]byte, error) {
 	dst = appendJSONData(dst, "value", r.Value, &r.ValueSchema)
 	dst = append(dst, `,"headers":[`...)
 	first := true
-	err := r.eachHeader(func(key, value []byte) {
+	err := r.EachHeader(func(key, value []byte) {
 		if !first {
 			dst = append(dst, ',')
 		}

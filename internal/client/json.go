@@ -9,7 +9,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // `produce --format json` reads the format that `consume --format json` writes. Data that is not UTF-8 goes in the
@@ -22,6 +25,19 @@ var (
 	}
 	jsonPairFields = jsonRecordFields[6:] // fields of a header
 )
+
+// ParseRecord parses one record in the JSON format of `produce`. Its timestamp defaults to the current time.
+func ParseRecord(text []byte) (*kgo.Record, error) {
+	var m Message
+	if err := (&LineParser{now: time.Now().UnixMilli()}).parseJSON(text, &m); err != nil {
+		return nil, err
+	}
+	r := &kgo.Record{Key: m.key, Value: m.value, Timestamp: time.UnixMilli(m.timestamp)}
+	for _, h := range m.headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.key, Value: h.value})
+	}
+	return r, nil
+}
 
 // parseJSON reads the key, value, headers and timestamp. It validates but ignores topic, partition, offset and
 // timestamp_type, which describe where the record was consumed.

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/travisjeffery/jocko/internal/quota"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 )
@@ -47,6 +50,21 @@ func ParseQuota(arg string) (op kadm.AlterClientQuotaOp, err error) {
 		op.Value, err = strconv.ParseFloat(value, 64)
 	}
 	return op, err
+}
+
+// CheckQuotaChange rejects an unknown key, and a user name with a principal type, which brokers accept but never match.
+func CheckQuotaChange(entry kadm.AlterClientQuotaEntry) error {
+	for _, c := range entry.Entity {
+		if c.Type == quota.UserType && c.Name != nil && strings.HasPrefix(*c.Name, "User:") {
+			return fmt.Errorf("--user %s: give the name without the principal type", *c.Name)
+		}
+	}
+	for _, op := range entry.Ops {
+		if !slices.Contains(quota.Keys[:], op.Key) {
+			return fmt.Errorf("unknown quota %q: want one of %s", op.Key, strings.Join(quota.Keys[:], ", "))
+		}
+	}
+	return nil
 }
 
 // AlterQuotas changes the quotas of one entity.

@@ -33,7 +33,31 @@ type Partition struct {
 }
 
 // DescribeTopics describes the named topics. failed joins the per-topic errors.
-func DescribeTopics(ctx context.Context, adm Client,
+func DescribeTopics(ctx context.Context, adm Client, names []string) (found []Topic, failed, err error) {
+	if found, failed, err = DescribeTopicPartitions(ctx, adm, names); len(found) == 0 {
+		return found, failed, err
+	}
+	exist := make([]string, len(found))
+	for i := range found {
+		exist[i] = found[i].Topic
+	}
+	configs, err := DescribeConfigs(ctx, adm, topicResources(exist), nil, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	for i := range found {
+		found[i].Configs = map[string]string{}
+		for _, e := range configs[i].Configs {
+			if e.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {
+				found[i].Configs[e.Key] = e.ValueText()
+			}
+		}
+	}
+	return found, failed, nil
+}
+
+// DescribeTopicPartitions is like DescribeTopics without the configs, and so needs only the DESCRIBE permission.
+func DescribeTopicPartitions(ctx context.Context, adm Client,
 	names []string,
 ) (found []Topic, failed, err error) {
 	meta, err := adm.Metadata(ctx, names...)
@@ -58,20 +82,10 @@ func DescribeTopics(ctx context.Context, adm Client,
 	if len(exist) == 0 {
 		return found, errors.Join(errs...), nil
 	}
-	configs, err := DescribeConfigs(ctx, adm, topicResources(exist), nil, false)
-	if err != nil {
-		return nil, nil, err
-	}
 	starts, _ := adm.ListStartOffsets(ctx, exist...)
 	ends, _ := adm.ListEndOffsets(ctx, exist...)
 	for i := range found {
 		found[i].addOffsets(starts, ends)
-		found[i].Configs = map[string]string{}
-		for _, e := range configs[i].Configs {
-			if e.Source == kmsg.ConfigSourceDynamicTopicConfig.String() {
-				found[i].Configs[e.Key] = e.ValueText()
-			}
-		}
 	}
 	return found, errors.Join(errs...), nil
 }

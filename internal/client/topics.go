@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -65,12 +66,17 @@ func ListTopics(ctx context.Context, adm Client, pattern string,
 		if t.Err != nil {
 			return nil, fmt.Errorf("topic %s: %w", t.Topic, t.Err)
 		}
-		topics = append(topics, TopicSummary{
-			Topic: t.Topic, ID: TopicID(t.ID), Partitions: len(t.Partitions),
-			Replicas: t.Partitions.NumReplicas(), Internal: t.IsInternal,
-		})
+		topics = append(topics, SummarizeTopic(t))
 	}
 	return topics, nil
+}
+
+// SummarizeTopic converts a topic's metadata.
+func SummarizeTopic(t kadm.TopicDetail) TopicSummary {
+	return TopicSummary{
+		Topic: t.Topic, ID: TopicID(t.ID), Partitions: len(t.Partitions),
+		Replicas: t.Partitions.NumReplicas(), Internal: t.IsInternal,
+	}
 }
 
 // IsInternalTopic reports whether a topic stores group offsets, transaction state or share group state.

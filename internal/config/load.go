@@ -268,7 +268,7 @@ func didYouMean(name string) string {
 // securityKeyPrefixes match the keys that restrict who can connect, or what they can do.
 var securityKeyPrefixes = []string{
 	"ssl.", "sasl.", "listeners", "listener.security.", "authorizer.", "super.users", "allow.everyone.", "admin.ssl.",
-	"admin.credentials.", "audit.", "cluster.secret", "connections.max.reauth.",
+	"admin.credentials.", "console.enable", "console.read.only", "audit.", "cluster.secret", "connections.max.reauth.",
 }
 
 // misspelledSecurityKey returns the supported security key that is at most two edits from name, or "".

@@ -42,8 +42,8 @@ var envBypassAllowed = map[string][]string{
 	},
 }
 
-// outsideNode lists the packages that only tools use.
-var outsideNode = []string{"internal/client", "internal/doctor", "internal/backup", "internal/schemaregistry"}
+// outsideNode lists the packages that only tools and the console use.
+var outsideNode = []string{"internal/console", "internal/client", "internal/doctor", "internal/backup", "internal/schemaregistry"}
 
 // A node's behavior must depend only on its configuration, its Env and its requests, not on the rest of the process.
 func TestNothingBypassesEnv(t *testing.T) {

@@ -41,7 +41,14 @@ var mayImport = map[string][]string{
 	"internal/client": {
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl",
 		"internal/config", "internal/pool", "internal/protocol", "internal/record", "internal/retention",
-		"internal/retention/forecast", "internal/balance",
+		"internal/retention/forecast", "internal/balance", "internal/quota",
+	},
+	"internal/explain": {
+		"internal/client", "internal/config", "internal/metadata", "internal/retention", "internal/retention/forecast",
+	},
+	"internal/console": {
+		"internal/auth", "internal/auth/acl", "internal/auth/sasl", "internal/balance", "internal/client", "internal/doctor",
+		"internal/explain", "internal/schemaregistry", "internal/throttle",
 	},
 
 	"internal/schemaregistry": {},
@@ -182,9 +189,9 @@ var mayImport = map[string][]string{
 		"internal/auth", "internal/auth/acl", "internal/auth/certs", "internal/auth/sasl", "internal/quota",
 		"internal/backup", "internal/doctor",
 		"internal/client", "internal/commitlog", "internal/config", "internal/metadata",
-		"internal/node", "internal/protocol",
-		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",
-		"internal/retention", "internal/vfs", "internal/balance",
+		"internal/node", "internal/protocol", "internal/console", "internal/explain", "internal/ops",
+		"internal/protocol/recordjson", "internal/raft", "internal/record",
+		"internal/vfs", "internal/balance",
 		"internal/schemaregistry",
 	},
 }
@@ -326,7 +333,7 @@ func skipDir(path string, d fs.DirEntry) error {
 	if path == "." {
 		return nil
 	}
-	if strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "jocko-data" {
+	if strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata" || d.Name() == "jocko-data" || d.Name() == "node_modules" {
 		return filepath.SkipDir
 	}
 	if _, err := os.Stat(filepath.Join(path, "go.mod")); err == nil {

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"os"
 	"sync"
 	"time"
@@ -41,6 +42,8 @@ type Env struct {
 	// test chose.
 	Rand   *rand.Rand
 	Logger *slog.Logger
+	// Mount holds additional handlers of the admin endpoint, by http.ServeMux pattern.
+	Mount map[string]http.Handler
 	// FirstUsers maps names to passwords. These SCRAM users are created together with sasl.bootstrap.user.
 	FirstUsers map[string]string
 	// Level is the level of Logger. Broker logger configs change it.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -21,7 +22,7 @@ func (n *Node) serveOps(comps *components) error {
 	}
 	opt := ops.Options{
 		Listen: n.env.Listen, Metrics: n.metrics.Handler(), Ready: n.checkReady,
-		Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger,
+		Pprof: config.AdminPprofEnable.In(n.static), Log: n.env.Logger, Mount: n.env.Mount,
 	}
 	if err := n.secureOps(comps, &opt); err != nil {
 		return err
@@ -34,7 +35,7 @@ func (n *Node) serveOps(comps *components) error {
 			break
 		}
 		if retries == 0 || !errors.Is(err, syscall.EADDRINUSE) {
-			return err
+			return fmt.Errorf("%s %s: %w", config.AdminListener.Name, addr, err)
 		}
 		addr = withNextPort(addr)
 	}

@@ -4,6 +4,7 @@ import (
 	"net"
 	"strconv"
 
+	"github.com/travisjeffery/jocko/internal/auth/certs"
 	"github.com/travisjeffery/jocko/internal/config"
 )
 
@@ -31,6 +32,9 @@ type ListenerReport struct {
 	Host       string // bound host; "" means all interfaces
 	Advertised string // host:port advertised to clients
 	Protocol   config.SecurityProtocol
+	Addr       string        // bound host:port
+	Mechanisms []string      // enabled SASL mechanisms
+	TLS        *certs.Server // nil unless the listener uses TLS
 	// Open is set if the listener does not authenticate clients and no authorizer restricts them.
 	Open bool
 }
@@ -60,6 +64,10 @@ func (n *Node) Report() Report {
 	for i, e := range n.endpoints.Listen {
 		l := ListenerReport{Name: e.Name, Host: e.Host, Protocol: e.Protocol}
 		s := n.certs.byName[e.Name]
+		l.Addr, l.TLS = n.server.Addr(e.Name).String(), s
+		if e.Protocol.UsesSASL() {
+			l.Mechanisms = n.sasl.servers[e.Name].Names()
+		}
 		l.Open = !authorizes && !e.Protocol.UsesSASL() && (s == nil || !s.RequiresClientCertificate())
 		if err == nil { // otherwise registration would have failed
 			at := advertised[i]

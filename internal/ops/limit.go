@@ -2,6 +2,7 @@ package ops
 
 import (
 	"net"
+	"net/http"
 	"sync"
 )
 
@@ -29,6 +30,17 @@ func (l *limitListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	return &limitedConn{Conn: conn, slots: l.slots}, nil
+}
+
+// limitKeepAlive closes a connection after its response if more than half of the slots are taken. Browsers keep
+// several idle connections each, which would otherwise leave none for health checks.
+func (l *limitListener) limitKeepAlive(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if 2*len(l.slots) > cap(l.slots) {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 func (l *limitListener) Close() error {

@@ -1,6 +1,6 @@
-// Package ops implements the admin HTTP endpoint: metrics, health checks and profiles.
+// Package ops implements the admin HTTP endpoint: metrics, health checks, profiles and mounted handlers.
 //
-// No request changes the broker's state. The number of connections is bounded, and stalled connections time out.
+// Only a mounted handler may change state. The number of connections is bounded, and stalled connections time out.
 package ops
 
 import (
@@ -33,7 +33,7 @@ const (
 type Options struct {
 	Addr    string                                           // host:port of admin.listener
 	Listen  func(network, addr string) (net.Listener, error) // net.Listen, except in tests
-	Metrics http.Handler                                     // served at /metrics
+	Metrics http.Handler                                     // served at /metrics, unless nil
 	// Ready returns nil if the broker is ready, and otherwise the reason.
 	Ready func() error
 	Pprof bool // serve /debug/pprof
@@ -57,16 +57,17 @@ type Server struct {
 func Listen(opt Options) (*Server, error) {
 	l, err := opt.Listen("tcp", opt.Addr)
 	if err != nil {
-		return nil, fmt.Errorf("admin.listener %s: %w", opt.Addr, err)
+		return nil, err
 	}
-	l = newLimitListener(l, maxConnections)
+	limited := newLimitListener(l, maxConnections)
+	l = limited
 	if opt.TLS != nil {
 		l = tls.NewListener(l, opt.TLS)
 	}
 	return &Server{
 		listener: l,
 		http: &http.Server{
-			Handler:           handler(opt),
+			Handler:           limited.limitKeepAlive(handler(opt)),
 			ReadTimeout:       readTimeout,
 			ReadHeaderTimeout: readTimeout,
 			WriteTimeout:      writeTimeout,
@@ -105,7 +106,9 @@ func (s *Server) Close() error { return s.listener.Close() }
 
 func handler(opt Options) http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", opt.Metrics)
+	if opt.Metrics != nil {
+		mux.Handle("GET /metrics", opt.Metrics)
+	}
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusOK, "ok")
 	})

@@ -52,6 +52,7 @@ type serverState struct {
 	required bool // ssl.client.auth=required
 	warnings []string
 	leaves   []*x509.Certificate
+	known    []*x509.Certificate // of the keystore and the truststore
 	expiry   Expiry
 }
 
@@ -87,6 +88,19 @@ func (s *Server) PrincipalName(c *x509.Certificate) (string, error) {
 // RequiresClientCertificate reports whether ssl.client.auth is required.
 func (s *Server) RequiresClientCertificate() bool {
 	return s.current.Load().required
+}
+
+// PeerRoots returns the roots with which a client in the same process verifies this listener on any broker: the
+// system's CAs, the truststore and the listener's own certificate chain.
+func (s *Server) PeerRoots() *x509.CertPool {
+	pool, err := x509.SystemCertPool()
+	if err != nil {
+		pool = x509.NewCertPool()
+	}
+	for _, c := range s.current.Load().known {
+		pool.AddCert(c)
+	}
+	return pool
 }
 
 // Expiry returns the expiry of the certificates in use.
@@ -240,6 +254,7 @@ func (s *Server) loadKeystore(src *source, state *serverState) error {
 			if err != nil {
 				return err
 			}
+			state.known = append(state.known, c)
 			if state.expiry.Keystore.IsZero() || c.NotAfter.Before(state.expiry.Keystore) {
 				state.expiry.Keystore = c.NotAfter
 			}
@@ -253,6 +268,7 @@ func (s *Server) loadTruststore(src *source, state *serverState) error {
 	if err != nil {
 		return err
 	}
+	state.known = append(state.known, trusted...)
 	mode, key := config.SSLClientAuth.In(src.cfg), src.name(config.SSLClientAuth.Key)
 	switch {
 	case mode == "none" || s.opt.PrefixedClientAuth && key == config.SSLClientAuth.Name:

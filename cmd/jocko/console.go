@@ -1,0 +1,153 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/console"
+	"github.com/travisjeffery/jocko/internal/ops"
+)
+
+// consoleCommand holds the flags of jocko console.
+type consoleCommand struct {
+	conn                     connection
+	registry                 schemaRegistryFlags
+	listen, cert, key        string
+	hosts                    []string
+	readOnly, login, noLogin bool
+}
+
+func newConsole() *cobra.Command {
+	var c consoleCommand
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Serve the web console for any Kafka cluster",
+		Long: `Serve the web console for any Kafka cluster until interrupted. A Jocko broker already serves it on
+its admin port.
+
+By default, everyone who can reach --listen acts with this command's credentials. With --login,
+each user logs in with their own SASL credentials, and only the TLS settings are shared. An address
+other than loopback requires --login or --no-login.`,
+		Example: `  jocko console --bootstrap kafka-1:9092
+  jocko console --profile production --read-only
+  jocko console --bootstrap kafka-1:9093 --tls-ca ca.pem --login --listen :8090 --listen-cert console.pem`,
+		Args: maxArgs(0),
+		RunE: c.run,
+	}
+	f := cmd.Flags()
+	f.StringVar(&c.listen, "listen", "127.0.0.1:8090", "`host:port` to serve on")
+	f.StringVar(&c.cert, "listen-cert", "", "serve HTTPS with the certificate, and optionally its key, in the PEM `FILE`")
+	f.StringVar(&c.key, "listen-key", "", "PEM `FILE` with the private key of --listen-cert")
+	f.StringSliceVar(&c.hosts, "allowed-hosts", nil, "host `names` that browsers may use, besides localhost and IP addresses")
+	f.BoolVar(&c.readOnly, "read-only", false, "reject every change")
+	f.BoolVar(&c.login, "login", false, "require users to log in with SASL")
+	f.BoolVar(&c.noLogin, "no-login", false, "serve other hosts without login")
+	cmd.MarkFlagsMutuallyExclusive("login", "no-login")
+	c.registry.register(cmd)
+	c.conn.addFlags(cmd)
+	_ = f.MarkHidden("timeout") // applies only to the first connection
+	return cmd
+}
+
+func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
+	if !console.IsLoopback(c.listen) && !c.login && !c.noLogin {
+		return usagef("--listen %s is reachable from other hosts: add --login, or --no-login to give them this "+
+			"command's access", c.listen)
+	}
+	opt, err := c.options(cmd)
+	if err != nil {
+		return err
+	}
+	handler := console.New(opt)
+	defer handler.Close()
+	scheme, serve := "http", ops.Options{
+		Addr: c.listen, Listen: net.Listen, Ready: func() error { return nil }, Log: opt.Log, Mount: mountConsole(handler),
+	}
+	if c.cert+c.key != "" {
+		pair, err := tls.LoadX509KeyPair(c.cert, cmp.Or(c.key, c.cert))
+		if err != nil {
+			return fmt.Errorf("--listen-cert: %w", err)
+		}
+		scheme, serve.TLS = "https", &tls.Config{Certificates: []tls.Certificate{pair}}
+	}
+	server, err := ops.Listen(serve)
+	if err != nil {
+		return fmt.Errorf("--listen %s: %v", c.listen, err)
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "The console for %s is at %s\n", strings.Join(opt.Seeds(), ", "),
+		consoleURL(scheme, server.Addr().String()))
+	return server.Run(cmd.Context())
+}
+
+// options returns the console's options. Without --login, it checks that the cluster accepts the credentials.
+func (c *consoleCommand) options(cmd *cobra.Command) (opt console.Options, err error) {
+	opt = console.Options{
+		Seeds: c.conn.addresses, ReadOnly: c.readOnly, Hosts: append(c.hosts, c.listen), HostsSetting: "--allowed-hosts",
+		Version: buildVersion().Version, Log: newServerLog(cmd.ErrOrStderr(), false, new(slog.LevelVar)),
+	}
+	if c.login {
+		if opt.Mechanisms, err = c.removeCredentials(); err != nil {
+			return opt, err
+		}
+	} else if err := c.conn.admin(cmd.Context(), func(context.Context, client.Client) error { return nil }); err != nil {
+		return opt, err
+	}
+	if opt.Client, err = c.conn.options(); err != nil {
+		return opt, err
+	}
+	opt.Registry, err = c.registry.decoder()
+	return opt, err
+}
+
+// removeCredentials loads the connection's properties without SASL, and returns the mechanisms to offer instead.
+func (c *consoleCommand) removeCredentials() (mechanisms []string, err error) {
+	if c.conn.security.user+c.conn.security.oauthTokenFile != "" {
+		return nil, usagef("--login cannot be combined with SASL credentials")
+	}
+	mechanism := c.conn.security.mechanism
+	c.conn.security.mechanism = ""
+	p, err := c.conn.loadProperties()
+	if err != nil {
+		return nil, err
+	}
+	protocol, err := client.ParseProtocol(p)
+	if p[client.SecurityProtocol] = config.ProtocolPlaintext.String(); protocol.UsesTLS() {
+		p[client.SecurityProtocol] = config.ProtocolSSL.String()
+	}
+	c.conn.properties, mechanisms = p, []string{sasl.SCRAMSHA256, sasl.SCRAMSHA512, sasl.Plain, sasl.OAuthBearer}
+	if mechanism = strings.ToUpper(cmp.Or(mechanism, p[client.SASLMechanism])); slices.Contains(mechanisms, mechanism) {
+		mechanisms = []string{mechanism}
+	} else if mechanism != "" {
+		err = usagef("SASL mechanism %s: want one of %s", mechanism, strings.Join(mechanisms, ", "))
+	}
+	return mechanisms, err
+}
+
+// mountConsole returns the value of ops.Options.Mount that serves a console.
+func mountConsole(h http.Handler) map[string]http.Handler {
+	mount := make(map[string]http.Handler)
+	for _, pattern := range console.Patterns {
+		mount[pattern] = h
+	}
+	return mount
+}
+
+// consoleURL returns the URL that a browser on this host can open.
+func consoleURL(scheme, bound string) string {
+	if host, port, _ := net.SplitHostPort(bound); net.ParseIP(host).IsUnspecified() {
+		bound = net.JoinHostPort("localhost", port)
+	}
+	return scheme + "://" + bound + "/"
+}

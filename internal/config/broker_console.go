@@ -1,0 +1,30 @@
+package config
+
+// Keys of the web console, which the admin endpoint serves.
+var (
+	ConsoleEnable = Text{declare(Brokers, Key{
+		Name: "console.enable", Type: TypeString, Default: "auto", Rule: oneOf("auto", "true", "false"), Importance: Medium,
+		JockoOnly: true,
+		Doc:       "Whether the admin endpoint serves the web console. With auto, it does if admin.listener is on loopback or if users must log in.",
+	})}
+	ConsoleReadOnly = Bool{declare(Brokers, Key{
+		Name: "console.read.only", Type: TypeBoolean, Default: "false", JockoOnly: true,
+		Doc: "Whether the console rejects every change, regardless of the user's ACLs.",
+	})}
+	ConsoleListenerName = Text{declare(Brokers, Key{
+		Name: "console.listener.name", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "Listener through which the console connects to the cluster. Users must log in if it uses SASL. The default is the first SASL listener or, if there is none, the inter-broker listener.",
+	})}
+	ConsoleClientConfig = Text{declare(Brokers, Key{
+		Name: "console.client.config", Type: TypeString, Null: true, JockoOnly: true,
+		Doc: "File with the ssl.* and schema.registry.* client properties of the console. Without a truststore, it trusts the system's CAs and the listener's truststore and certificate chain.",
+	})}
+	ConsoleAllowedHosts = List{declare(Brokers, Key{
+		Name: "console.allowed.hosts", Type: TypeList, JockoOnly: true,
+		Doc: "Host names that browsers may use for the console, besides localhost, IP addresses and the hosts in admin.listener and advertised.listeners. * allows any, which permits DNS rebinding attacks.",
+	})}
+	ConsoleSchemaRegistryURL = Text{declare(Brokers, Key{
+		Name: "console.schema.registry.url", Type: TypeString, Null: true, Rule: httpURL, JockoOnly: true,
+		Doc: "URL of a Confluent-compatible schema registry, with which the console decodes Avro, Protobuf and JSON Schema records.",
+	})}
+)

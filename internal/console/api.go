@@ -1,0 +1,289 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"mime"
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+const (
+	// brokerTimeout bounds one Kafka request with its retries, and callTimeout all the work of an API call.
+	brokerTimeout = 5 * time.Second
+	callTimeout   = 20 * time.Second
+	queueTimeout  = 10 * time.Second
+	maxBodyBytes  = 2 << 20
+)
+
+// addRoutes registers the API. Names are passed in the query or the body, never in the path, where a group ID such as
+// ".." would be misread.
+func (c *Console) addRoutes() {
+	c.mux.HandleFunc("GET /api/session", c.describeSession)
+	c.mux.HandleFunc("POST /api/login", c.logIn)
+	c.mux.HandleFunc("POST /api/logout", c.logOut)
+	for pattern, handle := range map[string]handler{
+		"GET /api/cluster": describeCluster, "GET /api/health": checkHealth, "GET /api/doctor": runDoctor,
+		"GET /api/reassignments": listReassignments, "GET /api/offsets": sumEndOffsets,
+		"GET /api/disks": describeDisks, "POST /api/disks/simulate": simulate,
+		"GET /api/topics": listTopics, "GET /api/topics/partitions": describePartitions,
+		"GET /api/topics/configs": describeTopicConfigs,
+		"GET /api/groups":         listGroups, "GET /api/groups/describe": describeGroup, "POST /api/groups/plan-reset": planReset,
+		"GET /api/transactions": listTransactions,
+		"GET /api/users":        listUsers, "GET /api/acls": listACLs, "GET /api/quotas": listQuotas,
+	} {
+		c.mux.Handle(pattern, c.serve(c.adminLane, handle))
+	}
+	for pattern, handle := range map[string]handler{
+		"POST /api/records/read": c.readRecords, "POST /api/records/export": c.exportRecords,
+		"GET /api/records/describe": c.describeRecord, "GET /api/records/download": c.downloadRecord,
+	} {
+		c.mux.Handle(pattern, c.serve(c.scanLane, handle))
+	}
+	for path, handle := range changes {
+		if c.opt.ReadOnly {
+			handle = rejectChange
+		}
+		c.mux.Handle("POST "+path, c.serve(c.adminLane, handle))
+	}
+}
+
+// changes are the API calls that change the cluster, by path.
+var changes = map[string]handler{
+	"/api/topics/create": createTopic, "/api/topics/alter": alterTopic, "/api/topics/delete": deleteTopic,
+	"/api/records/produce": produceRecord,
+	"/api/groups/reset":    resetOffsets, "/api/groups/delete": deleteGroup,
+	"/api/transactions/terminate": terminateTransaction,
+	"/api/users/set":              setUser, "/api/users/delete": deleteUser,
+	"/api/acls/create": createACLs, "/api/acls/delete": deleteACL,
+	"/api/quotas/alter": alterQuotas,
+}
+
+func rejectChange(context.Context, *call) (any, error) {
+	return nil, statusErrorf(http.StatusForbidden, "the console is read-only")
+}
+
+// A handler executes an API call. Its result is sent as JSON, unless it is an attachment.
+type handler func(ctx context.Context, call *call) (any, error)
+
+// call is an API request together with its user's client.
+type call struct {
+	adm     client.Client
+	session *session
+	request *http.Request
+	body    json.RawMessage
+}
+
+// param returns a query parameter.
+func (c *call) param(name string) string { return c.request.URL.Query().Get(name) }
+
+// decode parses the request's body into v.
+func (c *call) decode(v any) error { return decodeJSON(c.body, v) }
+
+// attachment is a result that the browser saves as a file.
+type attachment struct {
+	name       string
+	data       []byte
+	incomplete bool // a limit ended the export early
+}
+
+// serve returns an http.Handler that authenticates a request and executes it in a lane.
+func (c *Console) serve(l lane, handle handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s := c.sessions.find(r)
+		if s == nil {
+			writeError(w, errNotLoggedIn)
+			return
+		}
+		result, err := execute(l, s, handle, w, r)
+		if errors.Is(err, kerr.SaslAuthenticationFailed) && c.sessions.remove(r) {
+			err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
+		}
+		switch file, isFile := result.(attachment); {
+		case err != nil:
+			writeError(w, err)
+		case isFile:
+			w.Header().Set("Content-Type", "application/octet-stream")
+			w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": file.name}))
+			w.Header().Set("Jocko-Incomplete", strconv.FormatBool(file.incomplete))
+			writeBody(w, http.StatusOK, file.data)
+		default:
+			writeJSON(w, http.StatusOK, result)
+		}
+	})
+}
+
+// execute runs handle. It holds a place in the lane neither while it reads the request nor while the response is
+// written, so a slow browser delays no other.
+func execute(l lane, s *session, handle handler, w http.ResponseWriter, r *http.Request) (any, error) {
+	body, err := readBody(w, r)
+	if err != nil {
+		return nil, err
+	}
+	if err := l.enter(r.Context()); err != nil {
+		return nil, err
+	}
+	defer l.leave()
+	// A browser that navigates away must not interrupt a change. Canceling would also close the connection that the
+	// session's other requests use.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTimeout)
+	defer cancel()
+	adm, err := s.acquire(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer s.release()
+	result, err := handle(ctx, &call{adm, s, r, body})
+	return result, client.FlattenShardErrors(err)
+}
+
+// A lane bounds the number of concurrent calls of one kind, so that slow scans do not delay other pages.
+type lane chan struct{}
+
+// enter waits for a place. It returns errBusy after queueTimeout.
+func (l lane) enter(ctx context.Context) error {
+	select {
+	case l <- struct{}{}:
+		return nil
+	case <-time.After(queueTimeout):
+		return errBusy
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (l lane) leave() { <-l }
+
+// readBody returns the body of a POST request. Requiring JSON also stops forms in browsers that send no origin.
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	if r.Method != http.MethodPost {
+		return nil, nil
+	}
+	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
+		return nil, statusErrorf(http.StatusUnsupportedMediaType, "the content type must be application/json")
+	}
+	var body bytes.Buffer
+	if _, err := body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBodyBytes)); errors.As(err, new(*http.MaxBytesError)) {
+		return nil, statusErrorf(http.StatusRequestEntityTooLarge, "the request is larger than %d MiB", maxBodyBytes>>20)
+	} else if err != nil {
+		return nil, invalidf("reading the request: %v", err)
+	}
+	return body.Bytes(), nil
+}
+
+func decodeJSON(body []byte, v any) error {
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.DisallowUnknownFields()
+	if err := d.Decode(v); err != nil {
+		return invalidf("invalid request: %v", err)
+	}
+	return nil
+}
+
+// statusError is an error with an HTTP status code.
+type statusError struct {
+	status  int
+	message string
+}
+
+func (e *statusError) Error() string { return e.message }
+
+func statusErrorf(status int, format string, args ...any) error {
+	return &statusError{status, fmt.Sprintf(format, args...)}
+}
+
+func invalidf(format string, args ...any) error {
+	return statusErrorf(http.StatusBadRequest, format, args...)
+}
+
+var (
+	errBusy        = statusErrorf(http.StatusServiceUnavailable, "the console is busy; try again")
+	errNotLoggedIn = statusErrorf(http.StatusUnauthorized, "you are not logged in")
+)
+
+// errorResponse is the body of every failed API call.
+type errorResponse struct {
+	Error string `json:"error"`
+	Code  string `json:"code,omitempty"` // Kafka's name of the error, if a broker returned it
+}
+
+func writeError(w http.ResponseWriter, err error) {
+	status, response := http.StatusBadGateway, errorResponse{Error: client.ErrorText(err)}
+	if own, ok := errors.AsType[*statusError](err); ok {
+		status = own.status
+	} else if code, ok := errors.AsType[*kerr.Error](err); ok {
+		status, response.Code = statusOf(code), code.Message
+	} else if errors.As(err, new(*tls.CertificateVerificationError)) {
+		response.Error += ". The console needs a truststore with the CA of the brokers' certificates"
+	}
+	writeJSON(w, status, response)
+}
+
+func statusOf(code *kerr.Error) int {
+	switch code {
+	case kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+		kerr.TransactionalIDAuthorizationFailed:
+		return http.StatusForbidden
+	case kerr.UnknownTopicOrPartition, kerr.GroupIDNotFound, kerr.TransactionalIDNotFound:
+		return http.StatusNotFound
+	}
+	if code.Retriable {
+		return http.StatusBadGateway
+	}
+	return http.StatusBadRequest
+}
+
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	body, err := json.Marshal(v)
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	writeBody(w, status, quoteLargeIntegers(body))
+}
+
+func writeBody(w http.ResponseWriter, status int, body []byte) {
+	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	w.WriteHeader(status)
+	_, _ = w.Write(body) // fails only if the browser has disconnected
+}
+
+// maxExactDigits is the number of digits up to which JavaScript's numbers hold every integer exactly.
+const maxExactDigits = 15
+
+// quoteLargeIntegers turns the integers in valid JSON that JavaScript might round into strings.
+func quoteLargeIntegers(in []byte) []byte {
+	var out []byte
+	copied := 0
+	for i := 0; i < len(in); i++ {
+		switch c := in[i]; {
+		case c == '"':
+			for i++; in[i] != '"'; i++ {
+				if in[i] == '\\' {
+					i++
+				}
+			}
+		case c == '-' || '0' <= c && c <= '9':
+			number := in[i : len(in)-len(bytes.TrimLeft(in[i:], "0123456789+-.eE"))]
+			if len(bytes.TrimPrefix(number, []byte("-"))) > maxExactDigits && !bytes.ContainsAny(number, ".eE") {
+				out = fmt.Appendf(append(out, in[copied:i]...), `"%s"`, number)
+				copied = i + len(number)
+			}
+			i += len(number) - 1
+		}
+	}
+	if out == nil {
+		return in
+	}
+	return append(out, in[copied:]...)
+}

@@ -1,0 +1,91 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/balance"
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/doctor"
+)
+
+func describeCluster(ctx context.Context, c *call) (any, error) {
+	cluster, err := client.DescribeCluster(ctx, c.adm)
+	if err != nil {
+		return nil, err
+	}
+	type node struct {
+		client.QuorumNode
+		Down bool `json:"down"`
+	}
+	nodes := []node{}
+	if cluster.Quorum != nil { // otherwise there is no controller, or the user may not describe it
+		quorum, err := client.DescribeVoters(ctx, c.adm)
+		if err != nil {
+			return nil, err
+		}
+		for _, n := range quorum {
+			fenced := slices.ContainsFunc(cluster.Brokers, func(b client.Broker) bool { return b.ID == n.Node && b.Fenced })
+			nodes = append(nodes, node{n, n.IsDown(quorum, fenced)})
+		}
+	}
+	return map[string]any{"cluster": cluster, "nodes": nodes}, nil
+}
+
+func checkHealth(ctx context.Context, c *call) (any, error) { return client.CheckHealth(ctx, c.adm) }
+
+func runDoctor(ctx context.Context, c *call) (any, error) {
+	return doctor.Run(ctx, c.adm, doctor.Options{Timeout: 3 * brokerTimeout})
+}
+
+// listReassignments returns the balancer's moves or, for Apache Kafka, the reassignments in the same form.
+func listReassignments(ctx context.Context, c *call) (any, error) {
+	status, err := client.SendOperation(ctx, c.adm, balance.Operation{Kind: balance.All, Action: balance.Describe})
+	if !errors.Is(err, client.ErrNoBalancer) {
+		return status, err
+	}
+	partitions, err := client.ListPartitions(ctx, c.adm)
+	status = new(balance.Status)
+	for _, p := range partitions {
+		if p.IsReassigning() {
+			status.Moves = append(status.Moves, balance.Move{
+				Topic: p.Topic, Partition: p.Partition, From: exclude(p.Replicas, p.Adding), To: exclude(p.Replicas, p.Removing),
+				Running: true,
+			})
+		}
+	}
+	status.RunningMoves = len(status.Moves)
+	return status, err
+}
+
+func exclude(ids, excluded []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(excluded, id) })
+}
+
+// sumEndOffsets returns the sum of each topic's end offsets, from which the application derives throughput. It omits
+// internal topics and those with an unavailable partition.
+func sumEndOffsets(ctx context.Context, c *call) (any, error) {
+	ends, err := c.adm.ListEndOffsets(ctx)
+	if err != nil && len(ends) == 0 {
+		return nil, err
+	}
+	topics, err := c.adm.ListTopics(ctx) // a failed broker's partitions are missing from ends
+	type sum struct {
+		Topic string `json:"topic"`
+		End   int64  `json:"end"`
+	}
+	sums := []sum{}
+	for name, t := range topics {
+		total, known := int64(0), 0
+		for _, o := range ends[name] {
+			if o.Err == nil && o.Offset >= 0 {
+				total, known = total+o.Offset, known+1
+			}
+		}
+		if known == len(t.Partitions) {
+			sums = append(sums, sum{name, total})
+		}
+	}
+	return sums, err
+}

@@ -1,0 +1,154 @@
+// Package console serves the web console: a single-page application and the JSON API behind it.
+//
+// The console is an ordinary Kafka client. It sends each request with the credentials of the user who logged in, so
+// the cluster's ACLs, quotas and audit log apply, and it works with any Kafka cluster. It starts no goroutine and
+// opens no connection until a browser calls the API, and closes its connections when they are idle.
+//
+// The main type is Console, an http.Handler. The application's source is in the directory ui, and `make console`
+// builds it into assets.
+package console
+
+import (
+	"embed"
+	"io/fs"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/schemaregistry"
+	"github.com/travisjeffery/jocko/internal/throttle"
+)
+
+//go:embed assets
+var embedded embed.FS
+
+// Patterns are the http.ServeMux patterns that a Console serves.
+var Patterns = []string{"/{$}", "/assets/", "/api/"}
+
+// contentSecurityPolicy allows only the console's own files. Trusted Types make the browser reject any string that is
+// assigned to an HTML or script sink.
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; " +
+	"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types 'none'"
+
+// Options configures a Console.
+type Options struct {
+	// Seeds returns the host:port of brokers to bootstrap from. It is called for each new client.
+	Seeds func() []string
+	// Client holds the TLS and dialing options of every client and, if Mechanisms is empty, its SASL credentials.
+	Client []kgo.Opt
+	// Mechanisms, if not empty, requires users to log in with one of these SASL mechanisms.
+	Mechanisms []string
+	ReadOnly   bool // reject every request that changes the cluster
+	// Hosts are the names that the Host header may have, besides localhost and IP addresses. "*" allows any.
+	Hosts []string
+	// HostsSetting names the config or flag that sets Hosts, for error messages.
+	HostsSetting string
+	Registry     *schemaregistry.Decoder // nil shows encoded records as bytes
+	Version      string                  // of Jocko
+	Log          *slog.Logger
+}
+
+// Console is the console's http.Handler.
+type Console struct {
+	opt      Options
+	mux      *http.ServeMux
+	sessions *sessions
+	// requests bounds the requests in flight, including those that wait in a lane. The lanes bound concurrent work.
+	requests                      chan struct{}
+	adminLane, scanLane, authLane lane
+	scanRate                      throttle.Rate
+}
+
+// The limits keep a console that runs inside a broker from competing with its clients and health checks.
+const (
+	maxRequests     = 32
+	maxAdminCalls   = 6
+	maxScans        = 2
+	maxLogins       = 2
+	scanBytesPerSec = 64 << 20
+)
+
+// New returns a console. The caller must close it.
+func New(opt Options) *Console {
+	c := &Console{
+		opt: opt, mux: http.NewServeMux(), requests: make(chan struct{}, maxRequests),
+		adminLane: make(lane, maxAdminCalls), scanLane: make(lane, maxScans), authLane: make(lane, maxLogins),
+	}
+	c.sessions = newSessions(&c.opt)
+	c.scanRate.Set(scanBytesPerSec)
+	assets, _ := fs.Sub(embedded, "assets") // the name is valid
+	c.mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, assets, "index.html") })
+	c.mux.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) {
+		http.ServeFileFS(w, r, assets, r.PathValue("name"))
+	})
+	c.addRoutes()
+	return c
+}
+
+// Close ends all sessions and closes their connections.
+func (c *Console) Close() { c.sessions.close() }
+
+// ServeHTTP implements http.Handler.
+func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Cross-Origin-Resource-Policy", "same-origin")
+	h.Set("Referrer-Policy", "no-referrer")
+	h.Set("Cache-Control", "no-store")
+	if !c.allowsHost(r.Host) {
+		http.Error(w, "The console does not accept the host name "+hostName(r.Host)+". Add it to "+c.opt.HostsSetting+".",
+			http.StatusMisdirectedRequest)
+		return
+	}
+	if strings.HasPrefix(r.URL.Path, "/api/") && isCrossOrigin(r) {
+		writeError(w, statusErrorf(http.StatusForbidden, "cross-origin requests are not allowed"))
+		return
+	}
+	select {
+	case c.requests <- struct{}{}:
+		defer func() { <-c.requests }()
+		c.mux.ServeHTTP(w, r)
+	default:
+		h.Set("Connection", "close")
+		writeError(w, errBusy)
+	}
+}
+
+// allowsHost reports whether a Host header is acceptable. The check prevents DNS rebinding, which needs a name that
+// the attacker controls.
+func (c *Console) allowsHost(header string) bool {
+	host := hostName(header)
+	_, err := netip.ParseAddr(host)
+	return err == nil || host == "localhost" || slices.ContainsFunc(c.opt.Hosts, func(allowed string) bool {
+		return allowed == "*" || hostName(allowed) == host
+	})
+}
+
+// hostName returns the host of host[:port] in lower case, without brackets or a trailing dot.
+func hostName(hostPort string) string {
+	if host, _, err := net.SplitHostPort(hostPort); err == nil {
+		hostPort = host
+	}
+	return strings.ToLower(strings.TrimSuffix(strings.Trim(hostPort, "[]"), "."))
+}
+
+// isCrossOrigin reports whether another site caused the request. Reads are checked like writes, because they make
+// the cluster work.
+func isCrossOrigin(r *http.Request) bool {
+	asWrite := *r
+	asWrite.Method = http.MethodPost
+	return new(http.CrossOriginProtection).Check(&asWrite) != nil
+}
+
+// IsLoopback reports whether a host:port to listen on is reachable only from this host.
+func IsLoopback(addr string) bool {
+	ip, err := netip.ParseAddr(hostName(addr))
+	return hostName(addr) == "localhost" || err == nil && ip.IsLoopback()
+}

@@ -1,0 +1,89 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/explain"
+)
+
+// maxDiskTopics is the number of topics that a disk's picture names.
+const maxDiskTopics = 7
+
+// diskView is a disk's forecast with its usage by topic.
+type diskView struct {
+	explain.Disk
+	Reserve int64        `json:"reserve"` // bytes that producers cannot use
+	Topics  []topicUsage `json:"topics"`  // the largest, in descending order
+	Text    string       `json:"text"`
+}
+
+type topicUsage struct {
+	Topic string `json:"topic"`
+	Bytes int64  `json:"bytes"`
+}
+
+// retentionView is a topic's forecast with its explanation.
+type retentionView struct {
+	explain.Topic
+	Growing bool   `json:"growing"`
+	Text    string `json:"text"`
+}
+
+func describeDisks(ctx context.Context, c *call) (any, error) {
+	model, err := client.Survey(ctx, c.adm)
+	if err != nil {
+		return nil, err
+	}
+	disks, topics := []diskView{}, []retentionView{}
+	usage := usageByDisk(model)
+	for i, d := range explain.ForecastDisks(model.Cluster) {
+		disks = append(disks, diskView{d, model.Disks[i].Reserve, usage[i], d.Describe()})
+	}
+	for _, t := range explain.ForecastTopics(model.Cluster) {
+		topics = append(topics, retentionView{t, t.IsGrowing(), t.Describe()})
+	}
+	return map[string]any{"disks": disks, "topics": topics}, nil
+}
+
+// usageByDisk returns the largest topics on each of the model's disks.
+func usageByDisk(model *client.ClusterModel) [][]topicUsage {
+	usage, sizes := make([][]topicUsage, len(model.Disks)), make([]int64, len(model.Disks))
+	for _, t := range model.Topics {
+		clear(sizes)
+		for _, p := range t.Partitions {
+			for _, r := range p.Replicas {
+				sizes[r.Disk] += r.Size
+			}
+		}
+		for disk, size := range sizes {
+			if size > 0 {
+				usage[disk] = append(usage[disk], topicUsage{t.Name, size})
+			}
+		}
+	}
+	for disk, topics := range usage {
+		slices.SortStableFunc(topics, func(a, b topicUsage) int { return cmp.Compare(b.Bytes, a.Bytes) })
+		usage[disk] = append([]topicUsage{}, topics[:min(len(topics), maxDiskTopics)]...)
+	}
+	return usage
+}
+
+func simulate(ctx context.Context, c *call) (any, error) {
+	var scenario explain.Scenario
+	if err := c.decode(&scenario); err != nil {
+		return nil, err
+	}
+	model, err := client.Survey(ctx, c.adm)
+	if err != nil {
+		return nil, err
+	}
+	result, err := explain.Simulate(model, &scenario)
+	if err != nil {
+		return nil, invalidf("%v", err)
+	}
+	result.Topics = slices.DeleteFunc(result.Topics, func(t explain.Comparison) bool { return !t.Then.IsGrowing() })
+	return result, nil
+}

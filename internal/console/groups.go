@@ -1,0 +1,142 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+// groupView is a row of the group list.
+type groupView struct {
+	client.GroupSummary
+	Members int      `json:"members"`
+	Topics  []string `json:"topics"`
+	Lag     *int64   `json:"lag"` // null if unknown
+	Error   string   `json:"error,omitempty"`
+	// Unavailable reports that Error is not due to an ACL, so a total of the lags would be too low.
+	Unavailable bool `json:"unavailable,omitempty"`
+}
+
+func listGroups(ctx context.Context, c *call) (any, error) {
+	listed, err := client.ListGroups(ctx, c.adm, nil, nil)
+	if err != nil {
+		return nil, err
+	}
+	names := make([]string, len(listed))
+	for i := range listed {
+		names[i] = listed[i].Group
+	}
+	found, failed, err := client.LookupGroups(ctx, c.adm, names)
+	if err != nil {
+		return nil, err
+	}
+	offsetsErr := client.AddGroupOffsets(ctx, c.adm, found)
+	views := make([]groupView, len(listed))
+	for i := range listed {
+		v := &views[i]
+		v.GroupSummary, v.Topics = listed[i], []string{}
+		if err := cmp.Or(failed[v.Group], offsetsErr); err != nil {
+			v.Error, v.Unavailable = client.ErrorText(err), !errors.Is(err, kerr.GroupAuthorizationFailed)
+		}
+		if failed[v.Group] != nil {
+			continue
+		}
+		v.Members = len(found[0].Members) // found is in the order of names
+		for _, lag := range client.LagsBy("topic", found[:1]) {
+			v.Topics = append(v.Topics, lag.Topic)
+		}
+		for _, lag := range client.LagsBy("group", found[:1]) {
+			v.Lag = lag.Lag
+		}
+		found = found[1:]
+	}
+	return views, nil
+}
+
+func lookupGroup(ctx context.Context, adm client.Client, name string) ([]client.Group, error) {
+	found, failed, err := client.LookupGroups(ctx, adm, []string{name})
+	return found, cmp.Or(err, failed[name])
+}
+
+func describeGroup(ctx context.Context, c *call) (any, error) {
+	found, err := lookupGroup(ctx, c.adm, c.param("group"))
+	if err != nil {
+		return nil, err
+	}
+	err = client.AddGroupOffsets(ctx, c.adm, found)
+	return found[0], err
+}
+
+var resetTargets = map[string]client.ResetTarget{
+	"earliest": {Kind: client.ResetToEarliest}, "latest": {Kind: client.ResetToLatest},
+	"offset": {Kind: client.ResetToOffset}, "shift": {Kind: client.ResetShiftBy}, "time": {Kind: client.ResetToTime},
+}
+
+// planReset previews a reset.
+func planReset(ctx context.Context, c *call) (any, error) {
+	var in struct {
+		Group, To string
+		Topic     string // empty selects every partition with a committed offset
+		Value     int64  `json:",string"` // an offset, a shift or Unix milliseconds
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	target, ok := resetTargets[in.To]
+	if !ok {
+		return nil, invalidf("unknown reset target %q", in.To)
+	}
+	target.N = in.Value
+	r := client.Resetter{Adm: c.adm, Group: in.Group, Target: target}
+	if in.Topic != "" {
+		r.Scopes = []client.TopicScope{{Topic: in.Topic}}
+	}
+	return runReset(ctx, &r, false)
+}
+
+// resetOffsets commits the offsets of a preview, so that the user gets what they confirmed.
+func resetOffsets(ctx context.Context, c *call) (any, error) {
+	var in struct {
+		Group   string
+		Offsets []struct {
+			Topic     string
+			Partition int32
+			Offset    int64 `json:",string"`
+		}
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	r := client.Resetter{
+		Adm: c.adm, Group: in.Group, Target: client.ResetTarget{Kind: client.ResetFromFile}, File: map[string]map[int32]int64{},
+	}
+	for _, o := range in.Offsets {
+		if r.File[o.Topic] == nil {
+			r.File[o.Topic] = map[int32]int64{}
+		}
+		r.File[o.Topic][o.Partition] = o.Offset
+	}
+	return runReset(ctx, &r, true)
+}
+
+func runReset(ctx context.Context, r *client.Resetter, execute bool) ([]client.OffsetReset, error) {
+	found, err := lookupGroup(ctx, r.Adm, r.Group)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := r.Run(ctx, &found[0], nil, execute)
+	return append([]client.OffsetReset{}, plan...), err
+}
+
+func deleteGroup(ctx context.Context, c *call) (any, error) {
+	var in struct{ Group string }
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	_, failed, err := client.DeleteGroups(ctx, c.adm, []string{in.Group}, false)
+	return outcome{}, errors.Join(err, failed)
+}

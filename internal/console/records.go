@@ -1,0 +1,360 @@
+package console
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/internal/client"
+	"github.com/travisjeffery/jocko/internal/schemaregistry"
+)
+
+const (
+	// One call scans at most this much. The user continues from where it stopped.
+	maxScanBytes = 32 << 20
+	maxScanTime  = 5 * time.Second
+
+	pageRecords   = 50
+	exportRecords = 10_000
+	maxSearchSize = 256
+
+	// A key or value is truncated to previewBytes in a list, and to detailBytes on its own.
+	previewBytes = 256
+	detailBytes  = 64 << 10
+	headerBytes  = 1 << 10
+	maxHeaders   = 200
+)
+
+// recordQuery is the body of the calls that read or export records.
+type recordQuery struct {
+	Topic     string
+	Partition *int32 // null selects all
+	From      string // newest, oldest, offset or time
+	At        int64  `json:",string"` // the offset, or Unix milliseconds
+	Search    string // text that the key, the value or a header contains, in any case
+	Committed bool
+	Next      string // recordPage.Next of the previous page
+	After     string // recordPage.End of the previous poll of a live tail
+}
+
+// recordPage is one page of records.
+type recordPage struct {
+	Records []recordView `json:"records"`
+	// Next and End are opaque positions for recordQuery. Next is empty on the last page.
+	Next     string   `json:"next"`
+	End      string   `json:"end"`
+	Unread   int64    `json:"unread"` // offsets that later pages cover
+	Scanned  int64    `json:"scanned"`
+	Limited  bool     `json:"limited"` // the scan reached a limit
+	Problems []string `json:"problems"`
+}
+
+type recordView struct {
+	Partition   int32        `json:"partition"`
+	Offset      int64        `json:"offset"`
+	Timestamp   int64        `json:"timestamp"` // Unix milliseconds
+	AppendTime  bool         `json:"append_time"`
+	Key         *payload     `json:"key"`   // null for a null key
+	Value       *payload     `json:"value"` // null for a tombstone
+	HeaderCount int          `json:"header_count"`
+	Headers     []headerView `json:"headers,omitempty"` // only for a single record; at most maxHeaders
+}
+
+type headerView struct {
+	Key   *payload `json:"key"`
+	Value *payload `json:"value"`
+}
+
+// payload is a key or a value. Its contents are strings, so that the browser never parses them.
+type payload struct {
+	Size int `json:"size"` // bytes
+	// Format is text, json or binary or, if the schema registry decoded it, avro, protobuf or json-schema.
+	Format    string `json:"format"`
+	SchemaID  int    `json:"schema_id,omitempty"`
+	Text      string `json:"text"`      // the start of the text or of the decoded JSON; empty if binary
+	Raw       []byte `json:"raw"`       // the first bytes
+	Truncated bool   `json:"truncated"` // Text or Raw is incomplete
+	Error     string `json:"error,omitempty"`
+}
+
+// newPayload returns data truncated to limit bytes, or nil for nil. registry may be nil.
+func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []byte, limit int) *payload {
+	if data == nil {
+		return nil
+	}
+	p := &payload{Size: len(data), Format: "binary", Raw: data[:min(len(data), limit)], Truncated: len(data) > limit}
+	text := data
+	switch decoded, err := decode(ctx, registry, data); {
+	case err == nil:
+		p.Format, p.SchemaID, text = decoded.Format, decoded.SchemaID, decoded.JSON
+		if p.Format == "json" {
+			p.Format = "json-schema"
+		}
+	case !errors.Is(err, schemaregistry.ErrNotEncoded):
+		p.Error = client.ErrorText(err)
+		return p
+	case !isText(data):
+		return p
+	case json.Valid(data):
+		p.Format = "json"
+	default:
+		p.Format = "text"
+	}
+	p.Text = string(bytes.ToValidUTF8(text[:min(len(text), limit)], nil)) // drops a character that was cut in two
+	p.Truncated = p.Truncated || len(text) > limit
+	return p
+}
+
+func decode(ctx context.Context, registry *schemaregistry.Decoder, data []byte) (schemaregistry.Value, error) {
+	if registry == nil {
+		return schemaregistry.Value{}, schemaregistry.ErrNotEncoded
+	}
+	return registry.Decode(ctx, data)
+}
+
+// isText reports whether data is UTF-8 without control characters other than white space.
+func isText(data []byte) bool {
+	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) })
+}
+
+func (c *Console) newRecordView(ctx context.Context, r *client.Record, detailed bool) (recordView, error) {
+	limit := previewBytes
+	if detailed {
+		limit = detailBytes
+	}
+	v := recordView{
+		Partition: r.Partition(), Offset: r.Offset,
+		Key: newPayload(ctx, c.opt.Registry, r.Key, limit), Value: newPayload(ctx, c.opt.Registry, r.Value, limit),
+	}
+	v.Timestamp, v.AppendTime = r.Timestamp()
+	err := r.EachHeader(func(key, value []byte) {
+		if v.HeaderCount++; detailed && v.HeaderCount <= maxHeaders {
+			v.Headers = append(v.Headers, headerView{newPayload(ctx, nil, key, headerBytes), newPayload(ctx, nil, value, headerBytes)})
+		}
+	})
+	return v, err
+}
+
+// newMatcher returns a filter for the records that contain text in their key, their value or a header, as stored or
+// as decoded.
+func (c *Console) newMatcher(ctx context.Context, text string) func(*client.Record) bool {
+	lower := bytes.ToLower([]byte(text))
+	contains := func(data []byte) bool { return bytes.Contains(bytes.ToLower(data), lower) }
+	containsDecoded := func(data []byte) bool {
+		decoded, err := decode(ctx, c.opt.Registry, data)
+		return err == nil && contains(decoded.JSON)
+	}
+	return func(r *client.Record) bool {
+		found := contains(r.Key) || contains(r.Value) || containsDecoded(r.Key) || containsDecoded(r.Value)
+		_ = r.EachHeader(func(key, value []byte) { found = found || contains(key) || contains(value) }) // reported if shown
+		return found
+	}
+}
+
+// decodeQuery converts the body of a call.
+func (c *Console) decodeQuery(ctx context.Context, call *call, limit int) (q client.PageQuery, err error) {
+	var in recordQuery
+	if err := call.decode(&in); err != nil {
+		return q, err
+	}
+	start, ok := map[string]client.Start{
+		"newest": {At: client.AtLatest}, "oldest": {At: client.AtEarliest},
+		"offset": {At: in.At, Absolute: true}, "time": {At: in.At},
+	}[in.From]
+	switch {
+	case !ok:
+		return q, invalidf("unknown start position %q", in.From)
+	case in.At < 0:
+		return q, invalidf("the offset or time must not be negative")
+	case len(in.Search) > maxSearchSize:
+		return q, invalidf("the search text is longer than %d bytes", maxSearchSize)
+	}
+	q = client.PageQuery{Topic: in.Topic, Start: start, Committed: in.Committed, Limit: limit}
+	if in.Partition != nil {
+		q.Partitions = []int32{*in.Partition}
+	}
+	if in.Search != "" {
+		q.Match = c.newMatcher(ctx, in.Search)
+	}
+	err = errors.Join(decodePosition(in.Next, &q.Remaining), decodePosition(in.After, &q.After))
+	return q, err
+}
+
+func encodePosition(v any) string {
+	text, _ := json.Marshal(v) // maps of integers
+	return string(text)
+}
+
+func decodePosition(text string, v any) error {
+	if text == "" {
+		return nil
+	}
+	return decodeJSON([]byte(text), v)
+}
+
+// readPage reads records within the limits of one call. All calls together are limited to scanBytesPerSec.
+func (c *Console) readPage(ctx context.Context, call *call, q client.PageQuery) (*client.Page, error) {
+	for delay := c.scanRate.Delay(); delay > 0; delay = c.scanRate.Delay() {
+		select {
+		case <-time.After(delay):
+		case <-ctx.Done():
+			return nil, errBusy
+		}
+	}
+	q.MaxBytes, q.MaxTime = maxScanBytes, maxScanTime
+	page, err := client.ReadPage(ctx, call.adm, q)
+	if err == nil {
+		c.scanRate.Record(int(page.Bytes))
+	}
+	return page, err
+}
+
+func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
+	q, err := c.decodeQuery(ctx, call, pageRecords)
+	if err != nil {
+		return nil, err
+	}
+	page, err := c.readPage(ctx, call, q)
+	if err != nil {
+		return nil, err
+	}
+	out := recordPage{Records: []recordView{}, Scanned: page.Scanned, Limited: page.Limited, Problems: page.Problems}
+	for partition, end := range q.After {
+		if _, known := page.Ends[partition]; !known { // offline for now
+			page.Ends[partition] = end
+		}
+	}
+	out.End = encodePosition(page.Ends)
+	for _, r := range page.Remaining {
+		out.Unread += r.To - r.From
+	}
+	if out.Unread > 0 {
+		out.Next = encodePosition(page.Remaining)
+	}
+	for _, r := range page.Records {
+		view, err := c.newRecordView(ctx, r, false)
+		if out.Records = append(out.Records, view); err != nil {
+			out.Problems = append(out.Problems, err.Error())
+		}
+	}
+	return out, nil
+}
+
+// exportRecords returns records in the lossless format of `jocko consume --format json`.
+func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
+	q, err := c.decodeQuery(ctx, call, exportRecords)
+	if err != nil {
+		return nil, err
+	}
+	page, err := c.readPage(ctx, call, q)
+	if err != nil {
+		return nil, err
+	}
+	file := attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Problems) > 0}
+	if q.Start == (client.Start{At: client.AtLatest}) {
+		slices.Reverse(page.Records) // so that producing the file keeps the order
+	}
+	for _, r := range page.Records {
+		if file.data, err = client.AppendJSON(file.data, r); err != nil {
+			return nil, err
+		}
+	}
+	return file, nil
+}
+
+// readRecord returns the record that the parameters topic, partition and offset name.
+func (c *Console) readRecord(ctx context.Context, call *call) (*client.Record, error) {
+	partition, err1 := strconv.ParseInt(call.param("partition"), 10, 32)
+	offset, err2 := strconv.ParseInt(call.param("offset"), 10, 64)
+	if err1 != nil || err2 != nil {
+		return nil, invalidf("the partition and the offset must be numbers")
+	}
+	id := int32(partition)
+	page, err := c.readPage(ctx, call, client.PageQuery{
+		Topic: call.param("topic"), Partitions: []int32{id}, Limit: 1,
+		Remaining: map[int32]client.OffsetRange{id: {From: offset, To: offset + 1}},
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(page.Problems) > 0:
+		return nil, errors.New(page.Problems[0])
+	case len(page.Records) == 0:
+		return nil, statusErrorf(http.StatusNotFound, "partition %d has no record at offset %d", id, offset)
+	}
+	return page.Records[0], nil
+}
+
+func (c *Console) describeRecord(ctx context.Context, call *call) (any, error) {
+	r, err := c.readRecord(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	return c.newRecordView(ctx, r, true)
+}
+
+// downloadRecord returns a record's whole key or value, as the parameter part selects, or else the record as JSON.
+func (c *Console) downloadRecord(ctx context.Context, call *call) (any, error) {
+	r, err := c.readRecord(ctx, call)
+	if err != nil {
+		return nil, err
+	}
+	name := fmt.Sprintf("%s-%d-%d", call.param("topic"), r.Partition(), r.Offset)
+	switch call.param("part") {
+	case "key":
+		return attachment{name: name + "-key.bin", data: r.Key}, nil
+	case "value":
+		return attachment{name: name + "-value.bin", data: r.Value}, nil
+	}
+	data, err := client.AppendJSON(nil, r)
+	return attachment{name: name + ".json", data: data}, err
+}
+
+// produceRecord sends one record. It uses a client of its own, so that no record is still being retried afterwards.
+func produceRecord(ctx context.Context, c *call) (any, error) {
+	var in struct {
+		Topic     string
+		Partition *int32          // null selects one by key, as Kafka's producer does
+		Record    json.RawMessage // as for `jocko produce --format json`
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if err := checkNotInternal(in.Topic); err != nil {
+		return nil, err
+	}
+	r, err := client.ParseRecord(in.Record)
+	if err != nil {
+		return nil, invalidf("%v", err)
+	}
+	r.Topic = in.Topic
+	partitioner, only := kgo.StickyKeyPartitioner(nil), []int32(nil)
+	if in.Partition != nil {
+		r.Partition, partitioner, only = *in.Partition, kgo.ManualPartitioner(), []int32{*in.Partition}
+	}
+	if _, _, err := client.LookupTopic(ctx, c.adm, in.Topic, only); err != nil {
+		return nil, err
+	}
+	producer, err := c.session.connect(ctx, kgo.RecordPartitioner(partitioner), kgo.ProducerBatchMaxBytes(2*maxBodyBytes),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
+	if err != nil {
+		return nil, err
+	}
+	defer producer.Close()
+	if err := producer.Wire.ProduceSync(ctx, r).FirstErr(); err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("the record may or may not have been written: %w", err)
+	} else if err != nil {
+		return nil, err
+	}
+	return map[string]int64{"partition": int64(r.Partition), "offset": r.Offset}, nil
+}

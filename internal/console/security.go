@@ -1,0 +1,149 @@
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/auth"
+	"github.com/travisjeffery/jocko/internal/auth/acl"
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+func listUsers(ctx context.Context, c *call) (any, error) { return client.ListUsers(ctx, c.adm) }
+
+// setUser creates a user or changes its password. Without a password, it generates one and returns it.
+func setUser(ctx context.Context, c *call) (any, error) {
+	var in struct {
+		User, Password string
+		Create         bool
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	if err := client.CheckUser(ctx, c.adm, in.User, !in.Create); err != nil {
+		return nil, err
+	}
+	generated := ""
+	if in.Password == "" {
+		generated = rand.Text()
+	}
+	_, err := client.SetUserPassword(ctx, c.adm, in.User, in.Password+generated)
+	return map[string]string{"password": generated}, err
+}
+
+func deleteUser(ctx context.Context, c *call) (any, error) {
+	var in struct{ User string }
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	return outcome{}, client.DeleteUser(ctx, c.adm, in.User)
+}
+
+func listACLs(ctx context.Context, c *call) (any, error) {
+	acls, err := client.DescribeACLs(ctx, c.adm, acl.Filter{Type: acl.Any, Pattern: acl.Any, Operation: acl.Any, Permission: acl.Any})
+	entries := make([]client.ACLEntry, len(acls))
+	for i, a := range acls {
+		entries[i] = client.NewACLEntry(a)
+	}
+	return entries, err
+}
+
+// parseACL converts an entry to a single ACL. It rejects the codes that would make it a filter for several.
+func parseACL(e client.ACLEntry) (acl.ACL, error) {
+	kind, err1 := kmsg.ParseACLResourceType(e.ResourceType)
+	pattern, err2 := kmsg.ParseACLResourcePatternType(e.PatternType)
+	operation, err3 := kmsg.ParseACLOperation(e.Operation)
+	permission, err4 := kmsg.ParseACLPermissionType(e.Permission)
+	a := acl.ACL{
+		Type: auth.ResourceType(kind), Name: e.ResourceName, Pattern: acl.PatternType(pattern),
+		Principal: client.ParsePrincipal(e.Principal).String(), Host: e.Host,
+		Operation: auth.Operation(operation), Permission: acl.Permission(permission),
+	}
+	if err := errors.Join(err1, err2, err3, err4); err != nil {
+		return a, invalidf("%v", err)
+	}
+	if a.Type == acl.Any || a.Operation == acl.Any || a.Permission == acl.Any || a.Pattern < acl.Literal {
+		return a, invalidf("ANY and MATCH are not valid in an ACL")
+	}
+	return a, nil
+}
+
+func createACLs(ctx context.Context, c *call) (any, error) {
+	var entries []client.ACLEntry
+	if err := c.decode(&entries); err != nil {
+		return nil, err
+	}
+	if len(entries) == 0 {
+		return nil, invalidf("select at least one operation")
+	}
+	acls := make([]acl.ACL, len(entries))
+	for i, e := range entries {
+		var err error
+		if acls[i], err = parseACL(e); err != nil {
+			return nil, err
+		}
+		if err := client.CheckCanMatch(acls[i]); err != nil {
+			return nil, invalidf("%v", err)
+		}
+	}
+	_, err := client.CreateACLs(ctx, c.adm, acls)
+	return outcome{}, err
+}
+
+func deleteACL(ctx context.Context, c *call) (any, error) {
+	var entry client.ACLEntry
+	if err := c.decode(&entry); err != nil {
+		return nil, err
+	}
+	a, err := parseACL(entry)
+	if err != nil {
+		return nil, err
+	}
+	deleted, err := client.DeleteACLs(ctx, c.adm, acl.Filter{
+		Type: a.Type, Name: &a.Name, Pattern: a.Pattern, Principal: &a.Principal, Host: &a.Host,
+		Operation: a.Operation, Permission: a.Permission,
+	})
+	if err == nil && len(deleted) == 0 {
+		err = statusErrorf(http.StatusNotFound, "the ACL does not exist")
+	}
+	return outcome{}, err
+}
+
+func listQuotas(ctx context.Context, c *call) (any, error) {
+	described, err := c.adm.DescribeClientQuotas(ctx, false, nil)
+	return client.SummarizeQuotas(described), err
+}
+
+func alterQuotas(ctx context.Context, c *call) (any, error) {
+	var in struct {
+		Entity map[string]*string // names by entity type; null is the default
+		Set    []string           // key=value
+		Unset  []string
+	}
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	var entry kadm.AlterClientQuotaEntry
+	for kind, name := range in.Entity {
+		entry.Entity = append(entry.Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})
+	}
+	for _, setting := range in.Set {
+		op, err := client.ParseQuota(setting)
+		if err != nil {
+			return nil, invalidf("%s", client.ErrorText(err))
+		}
+		entry.Ops = append(entry.Ops, op)
+	}
+	for _, key := range in.Unset {
+		entry.Ops = append(entry.Ops, kadm.AlterClientQuotaOp{Key: key, Remove: true})
+	}
+	if err := client.CheckQuotaChange(entry); err != nil {
+		return nil, invalidf("%v", err)
+	}
+	return outcome{}, client.AlterQuotas(ctx, c.adm, entry)
+}

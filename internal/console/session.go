@@ -1,0 +1,314 @@
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	kgosasl "github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"github.com/travisjeffery/jocko/internal/auth/sasl"
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+const (
+	sessionLifetime = 12 * time.Hour
+	maxSessions     = 256
+	maxUserSessions = 16
+	// clientIdleTimeout is how long a session's connections stay open without a request.
+	clientIdleTimeout = 30 * time.Second
+	// maxBatchBytes bounds a decompressed batch, which the producer chose.
+	maxBatchBytes = 64 << 20
+)
+
+// session holds one user's credentials and, while they are in use, a client.
+type session struct {
+	opt       *Options
+	user      string            // empty without login, and for a token
+	mechanism kgosasl.Mechanism // nil without login
+	started   time.Time
+	expiry    *time.Timer // guarded by sessions.mu
+
+	mu     sync.Mutex
+	adm    client.Client // zero if closed
+	calls  int           // that use adm
+	idle   *time.Timer
+	closed bool
+}
+
+// connect returns a new client with the session's credentials. The caller must close it.
+func (s *session) connect(ctx context.Context, extra ...kgo.Opt) (client.Client, error) {
+	opts := slices.Concat(s.opt.Client, extra)
+	if s.mechanism != nil {
+		opts = append(opts, kgo.SASL(s.mechanism))
+	}
+	return client.Open(ctx, client.Options{
+		Seeds: s.opt.Seeds(), Timeout: brokerTimeout, Name: "jocko-console", Version: client.KafkaRelease,
+	}, opts...)
+}
+
+// acquire returns the session's client, connecting if necessary. Unless it fails, the caller must call release.
+func (s *session) acquire(ctx context.Context) (client.Client, error) {
+	if adm, ok := s.retain(client.Client{}); ok {
+		return adm, nil
+	}
+	opened, err := s.connect(ctx, kgo.MaxDecompressBatchBytes(maxBatchBytes))
+	if err != nil {
+		return opened, err
+	}
+	adm, _ := s.retain(opened)
+	if adm != opened { // a concurrent call connected first
+		opened.Close()
+	}
+	return adm, nil
+}
+
+// retain counts a call if the session has a client or candidate is one, and returns the client to use.
+func (s *session) retain(candidate client.Client) (client.Client, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.adm.Wire == nil {
+		s.adm = candidate
+	}
+	if s.adm.Wire != nil {
+		s.calls++
+	}
+	return s.adm, s.adm.Wire != nil
+}
+
+func (s *session) release() {
+	s.mu.Lock()
+	s.calls--
+	closed := s.closed
+	if s.idle == nil {
+		s.idle = time.AfterFunc(clientIdleTimeout, s.disconnect)
+	}
+	s.idle.Reset(clientIdleTimeout)
+	s.mu.Unlock()
+	if closed {
+		s.disconnect()
+	}
+}
+
+// disconnect closes the client unless a call is using it.
+func (s *session) disconnect() {
+	s.mu.Lock()
+	adm, unused := s.adm, s.calls == 0 && s.adm.Wire != nil
+	if unused {
+		s.adm = client.Client{}
+		s.idle.Stop()
+	}
+	s.mu.Unlock()
+	if unused {
+		adm.Close()
+	}
+}
+
+// close closes the client as soon as no call uses it.
+func (s *session) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.disconnect()
+}
+
+// sessionKey is the digest of a cookie's value, so that the time a lookup takes reveals nothing about the value.
+type sessionKey [sha256.Size]byte
+
+// sessions holds the sessions of a console. They exist only in memory.
+type sessions struct {
+	shared *session // used by all requests; nil if login is required
+
+	mu    sync.Mutex
+	byKey map[sessionKey]*session
+}
+
+func newSessions(opt *Options) *sessions {
+	all := &sessions{byKey: make(map[sessionKey]*session)}
+	if len(opt.Mechanisms) == 0 {
+		all.shared = &session{opt: opt}
+	}
+	return all
+}
+
+// cookieName includes the port, because browsers share a host's cookies among its ports.
+func cookieName(r *http.Request) string {
+	_, port, _ := net.SplitHostPort(r.Host)
+	return "jocko-session" + port
+}
+
+func keyOf(r *http.Request) (key sessionKey) {
+	if cookie, err := r.Cookie(cookieName(r)); err == nil {
+		key = sha256.Sum256([]byte(cookie.Value))
+	}
+	return key
+}
+
+// find returns the request's session, or nil if it must log in.
+func (all *sessions) find(r *http.Request) *session {
+	if all.shared != nil {
+		return all.shared
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.byKey[keyOf(r)]
+}
+
+// add registers s and returns the value of its cookie. At a limit, it ends the oldest session of the user or, failing
+// that, of any user.
+func (all *sessions) add(s *session) string {
+	value := rand.Text()
+	key := sha256.Sum256([]byte(value))
+	all.mu.Lock()
+	var keys, own []sessionKey
+	for k, other := range all.byKey {
+		if keys = append(keys, k); other.user == s.user && s.user != "" {
+			own = append(own, k)
+		}
+	}
+	var evicted sessionKey
+	byAge := func(a, b sessionKey) int { return all.byKey[a].started.Compare(all.byKey[b].started) }
+	if len(own) >= maxUserSessions {
+		evicted = slices.MinFunc(own, byAge)
+	} else if len(keys) >= maxSessions {
+		evicted = slices.MinFunc(keys, byAge)
+	}
+	all.byKey[key], s.expiry = s, time.AfterFunc(sessionLifetime, func() { all.end(key) })
+	all.mu.Unlock()
+	all.end(evicted)
+	return value
+}
+
+// remove ends the request's session and reports whether it had one.
+func (all *sessions) remove(r *http.Request) bool { return all.end(keyOf(r)) }
+
+func (all *sessions) end(key sessionKey) bool {
+	all.mu.Lock()
+	s := all.byKey[key]
+	if s != nil {
+		s.expiry.Stop()
+		delete(all.byKey, key)
+	}
+	all.mu.Unlock()
+	if s != nil {
+		s.close()
+	}
+	return s != nil
+}
+
+func (all *sessions) close() {
+	if all.shared != nil {
+		all.shared.close()
+	}
+	all.mu.Lock()
+	keys := slices.Collect(maps.Keys(all.byKey))
+	all.mu.Unlock()
+	for _, key := range keys {
+		all.end(key)
+	}
+}
+
+// sessionState is what the application needs to know before it shows a page.
+type sessionState struct {
+	Mechanisms []string `json:"mechanisms"` // empty if there is no login
+	Active     bool     `json:"active"`     // the API may be used
+	User       string   `json:"user"`
+	ReadOnly   bool     `json:"read_only"`
+	// Bootstrap and Version are set only if Active is.
+	Bootstrap string `json:"bootstrap"`
+	Version   string `json:"version"`
+}
+
+func (c *Console) describeSession(w http.ResponseWriter, r *http.Request) {
+	state := sessionState{Mechanisms: append([]string{}, c.opt.Mechanisms...), ReadOnly: c.opt.ReadOnly}
+	if s := c.sessions.find(r); s != nil {
+		state.Active, state.User, state.Bootstrap, state.Version = true, s.user, c.opt.Seeds()[0], c.opt.Version
+	}
+	writeJSON(w, http.StatusOK, state)
+}
+
+// logIn starts a session if the cluster accepts the credentials.
+func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
+	s, err := c.authenticate(w, r)
+	if err != nil {
+		writeError(w, err)
+		return
+	}
+	c.sessions.remove(r)
+	setCookie(w, r, c.sessions.add(s))
+	writeJSON(w, http.StatusOK, struct{}{})
+}
+
+func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session, error) {
+	var in struct{ Mechanism, User, Password string } // for OAUTHBEARER, Password is the access token
+	body, err := readBody(w, r)
+	if err == nil {
+		err = decodeJSON(body, &in)
+	}
+	s := &session{opt: &c.opt, started: time.Now()}
+	switch {
+	case err != nil:
+		return nil, err
+	case !slices.Contains(c.opt.Mechanisms, in.Mechanism):
+		return nil, invalidf("the mechanism %q is not enabled", in.Mechanism)
+	case len(in.User) > 1<<10 || len(in.Password) > 64<<10:
+		return nil, invalidf("the credentials are too long")
+	case in.Mechanism == sasl.OAuthBearer:
+		s.mechanism = oauth.Auth{Token: in.Password}.AsMechanism()
+	default:
+		s.user = in.User
+		if s.mechanism, err = client.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {
+			return nil, invalidf("enter a user name and a password")
+		}
+	}
+	if err := c.authLane.enter(r.Context()); err != nil {
+		return nil, err
+	}
+	defer c.authLane.leave()
+	// The broker sees only the console's address, so the browser's is logged here.
+	log := c.opt.Log.With("user", s.user, "mechanism", in.Mechanism, "remote", r.RemoteAddr)
+	if _, err := s.acquire(r.Context()); err != nil {
+		log.Info("console login failed", "error", err)
+		if errors.Is(err, kerr.SaslAuthenticationFailed) {
+			err = statusErrorf(http.StatusUnauthorized, "the cluster rejected these credentials")
+		}
+		return nil, err
+	}
+	s.release()
+	log.Info("console login succeeded")
+	return s, nil
+}
+
+func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
+	if _, err := readBody(w, r); err != nil {
+		writeError(w, err)
+		return
+	}
+	c.sessions.remove(r)
+	setCookie(w, r, "")
+	writeJSON(w, http.StatusOK, struct{}{})
+}
+
+// setCookie sets the session cookie, or deletes it if value is empty. It has no path, so it applies to the API's
+// directory even behind a proxy that adds a prefix.
+func setCookie(w http.ResponseWriter, r *http.Request, value string) {
+	cookie := &http.Cookie{
+		Name: cookieName(r), Value: value, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:"),
+	}
+	if value == "" {
+		cookie.MaxAge = -1
+	}
+	http.SetCookie(w, cookie)
+}

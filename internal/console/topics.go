@@ -1,0 +1,140 @@
+package console
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+// topicView is a row of the topic list.
+type topicView struct {
+	client.TopicSummary
+	Offline         int    `json:"offline"`          // partitions
+	UnderReplicated int    `json:"under_replicated"` // partitions
+	Bytes           *int64 `json:"bytes"`            // across all replicas; null if the log directories are unavailable
+}
+
+func listTopics(ctx context.Context, c *call) (any, error) {
+	details, err := c.adm.ListTopicsWithInternal(ctx)
+	if err != nil {
+		return nil, err
+	}
+	// Sizes need a cluster ACL and every live broker, so the list does without them rather than fail.
+	dirs, sizesErr := client.DescribeLogDirs(ctx, c.adm, nil, nil)
+	sizes := make(map[string]int64, len(details))
+	for i := range dirs {
+		for _, p := range dirs[i].Partitions {
+			sizes[p.Topic] += p.Size
+		}
+	}
+	topics := []topicView{}
+	for _, t := range details.Sorted() {
+		view := topicView{TopicSummary: client.SummarizeTopic(t)}
+		for _, p := range t.Partitions {
+			if p.Leader < 0 {
+				view.Offline++
+			} else if len(p.ISR) < len(p.Replicas) {
+				view.UnderReplicated++
+			}
+		}
+		if sizesErr == nil && len(dirs) > 0 {
+			view.Bytes = new(sizes[t.Topic])
+		}
+		topics = append(topics, view)
+	}
+	return topics, nil
+}
+
+func describePartitions(ctx context.Context, c *call) (any, error) {
+	found, failed, err := client.DescribeTopicPartitions(ctx, c.adm, []string{c.param("topic")})
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	return found[0], nil
+}
+
+func describeTopicConfigs(ctx context.Context, c *call) (any, error) {
+	resource := client.ConfigResource{Kind: kmsg.ConfigResourceTypeTopic, Name: c.param("topic")}
+	found, err := client.DescribeConfigs(ctx, c.adm, []client.ConfigResource{resource}, nil, true)
+	if err != nil {
+		return nil, err
+	}
+	return found[0].Configs, nil
+}
+
+// topicChange is the body of the calls that create, alter or delete a topic. Zero counts select the default, or no
+// change.
+type topicChange struct {
+	Topic      string
+	Partitions int32
+	Replicas   int16
+	Configs    []string // key=value
+	Unset      []string
+}
+
+// decodeTopicChange returns the request and its configs.
+func decodeTopicChange(c *call) (in topicChange, configs map[string]string, err error) {
+	if err := c.decode(&in); err != nil {
+		return in, nil, err
+	}
+	if configs, err = client.ParseSettings(in.Configs); err != nil {
+		return in, nil, invalidf("%v", err)
+	}
+	return in, configs, checkNotInternal(in.Topic)
+}
+
+func checkNotInternal(topic string) error {
+	if client.IsInternalTopic(topic) {
+		return invalidf("%s is an internal topic: changing it requires the command line and --force", topic)
+	}
+	return nil
+}
+
+// outcome is the result of a change. Warning is a broker's remark on a change that succeeded.
+type outcome struct {
+	Warning string `json:"warning,omitempty"`
+}
+
+func createTopic(ctx context.Context, c *call) (any, error) {
+	in, settings, err := decodeTopicChange(c)
+	if err != nil {
+		return nil, err
+	}
+	configs := make(map[string]*string)
+	for key, value := range settings {
+		configs[key] = &value
+	}
+	created, err := c.adm.CreateTopic(ctx, cmp.Or(in.Partitions, -1), cmp.Or(in.Replicas, -1), configs, in.Topic)
+	return outcome{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
+}
+
+func alterTopic(ctx context.Context, c *call) (any, error) {
+	in, configs, err := decodeTopicChange(c)
+	if err != nil {
+		return nil, err
+	}
+	if len(configs)+len(in.Unset) > 0 {
+		failed, err := client.AlterTopicConfigs(ctx, c.adm, []string{in.Topic}, configs, in.Unset, false)
+		if err = cmp.Or(err, failed[in.Topic]); err != nil {
+			return nil, err
+		}
+	}
+	if in.Partitions == 0 {
+		return outcome{}, nil
+	}
+	updated, err := c.adm.UpdatePartitions(ctx, int(in.Partitions), in.Topic)
+	r := updated[in.Topic]
+	return outcome{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
+}
+
+func deleteTopic(ctx context.Context, c *call) (any, error) {
+	in, _, err := decodeTopicChange(c)
+	if err != nil {
+		return nil, err
+	}
+	deleted, err := c.adm.DeleteTopic(ctx, in.Topic)
+	return outcome{}, client.WithMessage(err, deleted.ErrMessage)
+}

@@ -1,0 +1,48 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/client"
+)
+
+// maxTransactions bounds the transactional IDs that one call describes.
+const maxTransactions = 1000
+
+// listTransactions describes the transactional IDs that contain the parameter search, unfinished transactions first.
+func listTransactions(ctx context.Context, c *call) (any, error) {
+	listed, err := client.ListTransactions(ctx, c.adm, client.TransactionFilter{LongerThan: -1})
+	if err != nil {
+		return nil, err
+	}
+	search := strings.ToLower(c.param("search"))
+	var open, finished []string
+	for _, t := range listed {
+		switch {
+		case !strings.Contains(strings.ToLower(t.TransactionalID), search):
+		case t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare"):
+			open = append(open, t.TransactionalID)
+		default:
+			finished = append(finished, t.TransactionalID)
+		}
+	}
+	ids, found := append(open, finished...), []client.Transaction{}
+	if len(ids) > 0 {
+		var failed error // an ID may have expired since it was listed
+		if found, failed, err = client.DescribeTransactions(ctx, c.adm, ids[:min(len(ids), maxTransactions)]); len(found) == 0 {
+			err = cmp.Or(err, failed)
+		}
+	}
+	return map[string]any{"transactions": found, "total": len(ids)}, err
+}
+
+func terminateTransaction(ctx context.Context, c *call) (any, error) {
+	var in struct{ ID string }
+	if err := c.decode(&in); err != nil {
+		return nil, err
+	}
+	t := client.Terminated{TransactionalID: in.ID}
+	return outcome{}, t.Terminate(ctx, c.adm)
+}

@@ -1,0 +1,217 @@
+// The building blocks of every page.
+import { createContext, type ComponentChildren } from "preact";
+import { useContext, useEffect, useState } from "preact/hooks";
+import type { ApiError, Resource, Session } from "./api";
+import { escapeText, formatCount, shellQuote } from "./format";
+import { href, useParam } from "./route";
+
+export const SessionContext = createContext<Session>(null!);
+
+export type Children = { children?: ComponentChildren };
+
+/** Shows a name that a client chose. */
+export function Name({ text }: { text: string }) {
+  return text === "" ? <i class="muted">empty</i> : <bdi class="name">{escapeText(text)}</bdi>;
+}
+
+export function TopicLink({ topic }: { topic: string }) {
+  return <a href={href(["topics", topic])}><Name text={topic} /></a>;
+}
+
+export function GroupLink({ group }: { group: string }) {
+  return <a href={href(["groups", group])}><Name text={group} /></a>;
+}
+
+export type Tone = "good" | "warning" | "critical" | "info";
+
+export function Badge({ tone, children }: { tone?: Tone } & Children) {
+  return <span class={"badge " + (tone ?? "")}>{children}</span>;
+}
+
+export function Notice({ tone = "info", children }: { tone?: Tone } & Children) {
+  return <div class={"notice " + tone} role={tone === "critical" ? "alert" : "status"}>{children}</div>;
+}
+
+export function Page(props: { title: string; parent?: [name: string, path: string]; actions?: ComponentChildren } & Children) {
+  useEffect(() => {
+    document.title = escapeText(props.title) + " · Jocko";
+  }, [props.title]);
+  return (
+    <>
+      <div class="page-header">
+        <div>
+          {props.parent && <a class="parent" href={href([props.parent[1]])}>← {props.parent[0]}</a>}
+          <h1><Name text={props.title} /></h1>
+        </div>
+        <div class="actions">{props.actions}</div>
+      </div>
+      {props.children}
+    </>
+  );
+}
+
+export function Card({ title, actions, children }: { title?: string; actions?: ComponentChildren } & Children) {
+  return (
+    <section class="card">
+      {(title || actions) && (
+        <div class="card-header">
+          {title && <h2>{title}</h2>}
+          <div class="actions">{actions}</div>
+        </div>
+      )}
+      {children}
+    </section>
+  );
+}
+
+/** Shows labeled figures in a row. */
+export function Stats({ items }: { items: [label: string, value: ComponentChildren][] }) {
+  return <dl class="stats">{items.map(([label, value]) => <div><dt>{label}</dt><dd>{value}</dd></div>)}</dl>;
+}
+
+export function Tabs({ tabs, current, base }: { tabs: Record<string, string>; current: string; base: string[] }) {
+  return (
+    <nav class="tabs" aria-label="Sections">
+      {Object.entries(tabs).map(([id, title]) => (
+        <a href={href([...base, id])} aria-current={id === current ? "page" : undefined}>{title}</a>
+      ))}
+    </nav>
+  );
+}
+
+export function Empty({ title, children }: { title: string } & Children) {
+  return <div class="empty"><strong>{title}</strong>{children && <p>{children}</p>}</div>;
+}
+
+export function describeError(error: Error): string {
+  return escapeText(error.message.replace(/^(cannot|the|you|your) /, (word) => word[0].toUpperCase() + word.slice(1)), true);
+}
+
+function Failure({ error, retry }: { error: ApiError; retry(): void }) {
+  if (error.code === "SECURITY_DISABLED") {
+    return <Empty title="Authorization is not enabled">Set authorizer.class.name on the brokers to use ACLs.</Empty>;
+  }
+  if (error.status === 403) return <Empty title="You do not have access to this">{describeError(error)}</Empty>;
+  if (error.status === 404) return <Empty title="Not found">{describeError(error)}</Empty>;
+  return <Notice tone="critical"><span>{describeError(error)}</span><button onClick={retry}>Retry</button></Notice>;
+}
+
+/** Shows a resource, or that it is loading or has failed. After a failed refresh, it shows the last data and a warning. */
+export function Load<T>({ resource, children }: { resource: Resource<T>; children(data: T): ComponentChildren }) {
+  const { data, error, reload } = resource;
+  if (data === undefined) {
+    return error ? <Failure error={error} retry={reload} /> : <div class="loading" role="status">Loading…</div>;
+  }
+  return <>{error && <Notice tone="warning">Showing earlier data. {describeError(error)}</Notice>}{children(data)}</>;
+}
+
+/** Returns a search field, whose text is kept in the URL, and a filter for it. */
+export function useSearch(label: string): [field: ComponentChildren, matches: (...texts: string[]) => boolean, text: string] {
+  const [param, setParam] = useParam("q");
+  const [text, setText] = useState(param);
+  useEffect(() => setText(param), [param]);
+  useEffect(() => {
+    const timer = setTimeout(() => text !== param && setParam(text), 250); // browsers limit the rate of URL changes
+    return () => clearTimeout(timer);
+  }, [text]);
+  const field = (
+    <input type="search" class="search" placeholder={label} aria-label={label} value={text} onInput={(e) => setText(e.currentTarget.value)} />
+  );
+  return [field, (...texts) => texts.some((t) => t.toLowerCase().includes(text.trim().toLowerCase())), param];
+}
+
+export interface Column<T> {
+  title: string;
+  cell(row: T): ComponentChildren;
+  /** Makes the column sortable by the returned value. */
+  sort?(row: T): number | string;
+  /** number aligns right, actions also hides the title, and fill takes the remaining width. */
+  kind?: "number" | "actions" | "fill";
+}
+
+const pageRows = 50;
+
+/** A sortable table that renders one page of rows at a time. */
+export function Table<T>(props: { label: string; rows: T[]; columns: (Column<T> | false)[]; empty?: ComponentChildren; id?(row: T): string }) {
+  const [order, setOrder] = useState({ title: "", sign: 1 });
+  const [wanted, setPage] = useState(0);
+  if (props.rows.length === 0) return <>{props.empty}</>;
+  const columns = props.columns.filter((c) => c !== false);
+  const key = columns.find((c) => c.title === order.title)?.sort;
+  const rows = key ? props.rows.toSorted((a, b) => order.sign * (key(a) < key(b) ? -1 : key(a) > key(b) ? 1 : 0)) : props.rows;
+  const last = Math.ceil(rows.length / pageRows) - 1;
+  const page = Math.min(wanted, last);
+  const sortBy = (c: Column<T>) => {
+    setOrder({ title: c.title, sign: c.title === order.title ? -order.sign : c.kind === "number" ? -1 : 1 });
+    setPage(0);
+  };
+  return (
+    <>
+      <div class="table" role="region" aria-label={props.label + " table"} tabIndex={0}>
+        <table>
+          <thead>
+            <tr>
+              {columns.map((c) => (
+                <th scope="col" class={c.kind && "is-" + c.kind} aria-sort={c.title === order.title ? (order.sign > 0 ? "ascending" : "descending") : undefined}>
+                  {c.sort ? <button onClick={() => sortBy(c)}>{c.title}</button> : <span class={c.kind === "actions" ? "hidden" : ""}>{c.title}</span>}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {rows.slice(page * pageRows, (page + 1) * pageRows).map((row) => (
+              <tr key={props.id?.(row)}>{columns.map((c) => <td class={c.kind && "is-" + c.kind}>{c.cell(row)}</td>)}</tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {last > 0 && (
+        <div class="pager">
+          <span>{formatCount(page * pageRows + 1)}–{formatCount(Math.min((page + 1) * pageRows, rows.length))} of {formatCount(rows.length)}</span>
+          <button disabled={page === 0} onClick={() => setPage(page - 1)}>Previous</button>
+          <button disabled={page === last} onClick={() => setPage(page + 1)}>Next</button>
+        </div>
+      )}
+    </>
+  );
+}
+
+/** A jocko command. A flag is omitted if its value is empty or false, and repeated if its value is an array. */
+export interface CommandLine {
+  name: string;
+  args?: string[];
+  flags?: Record<string, string | boolean | string[] | undefined>;
+  /** A line to pipe into the command. */
+  input?: string;
+}
+
+function formatCommand({ name, args = [], flags, input }: CommandLine, session: Session): string {
+  const connection: CommandLine["flags"] = { bootstrap: session.bootstrap !== "127.0.0.1:9092" && session.bootstrap, "sasl-user": session.user };
+  const options = Object.entries({ ...flags, ...connection }).flatMap(([flag, value]) => {
+    if (!value) return [];
+    return value === true ? ["--" + flag] : [value].flat().map((v) => `--${flag} ${shellQuote(v)}`);
+  });
+  const words = args.map(shellQuote);
+  const rest = args.some((arg) => arg.startsWith("-")) ? [...options, "--", ...words] : [...words, ...options];
+  return (input === undefined ? "" : `printf '%s\\n' ${shellQuote(input)} | `) + ["jocko", name, ...rest].join(" ");
+}
+
+/** Shows the command that does the same as a view or an action. */
+export function Command(line: CommandLine) {
+  return <Snippet text={formatCommand(line, useContext(SessionContext))} />;
+}
+
+/** Shows a line of shell text that can be copied. */
+export function Snippet({ text }: { text: string }) {
+  const [copied, setCopied] = useState("");
+  return (
+    <div class="command">
+      <code>{escapeText(text)}</code>
+      {navigator.clipboard && ( // only in secure contexts
+        <button type="button" class="small" onClick={() => navigator.clipboard.writeText(escapeText(text)).then(() => setCopied(text))}>
+          {copied === text ? "Copied" : "Copy"}
+        </button>
+      )}
+    </div>
+  );
+}

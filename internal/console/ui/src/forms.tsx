@@ -1,0 +1,144 @@
+// Form fields, and the dialog through which every change is made.
+import type { ComponentChildren, JSX } from "preact";
+import { useContext, useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Command, describeError, Name, Notice, SessionContext, type Children, type CommandLine } from "./components";
+
+export interface Binding<T> {
+  value: T;
+  set(value: T): void;
+}
+
+/** Returns a form's values, and a function that binds a field to one of them. */
+export function useForm<T extends object>(initial: T): [T, <K extends keyof T>(name: K) => Binding<T[K]>] {
+  const [values, setValues] = useState(initial);
+  return [values, (name) => ({ value: values[name], set: (value) => setValues((old) => ({ ...old, [name]: value })) })];
+}
+
+interface FieldProps extends Binding<string> {
+  label: string;
+  hint?: string;
+  type?: "text" | "number" | "password" | "datetime-local" | "textarea";
+  /** Makes the field a selection among these values and their titles. */
+  options?: [value: string, title: string][];
+  placeholder?: string;
+  pattern?: string;
+  min?: number;
+  required?: boolean;
+  disabled?: boolean;
+  autocomplete?: string;
+}
+
+export function Field({ label, hint, type = "text", options, value, set, ...rest }: FieldProps) {
+  const id = useId();
+  const shared: object = {
+    autocomplete: "off", spellcheck: false, ...rest, id, value, "aria-describedby": hint && id + "-hint",
+    onInput: (e: Event) => set((e.currentTarget as HTMLInputElement).value),
+  };
+  let control = <input {...{ type, step: 1, ...shared } as object} />;
+  if (options) control = <select {...shared}>{options.map(([value, title]) => <option value={value}>{title}</option>)}</select>;
+  if (type === "textarea") control = <textarea rows={3} {...shared} />;
+  return <div class="field"><label for={id}>{label}</label>{control}{hint && <small id={id + "-hint"}>{hint}</small>}</div>;
+}
+
+export function Checkbox({ label, value, set }: { label: string } & Binding<boolean>) {
+  return <label class="checkbox"><input type="checkbox" checked={value} onInput={(e) => set(e.currentTarget.checked)} />{label}</label>;
+}
+
+/** Returns the state of an asynchronous action, and an event handler that starts it. */
+export function useAction(run: () => Promise<unknown>): { busy: boolean; error: ComponentChildren; start(e: Event): void } {
+  const [state, setState] = useState<{ busy?: boolean; error?: Error }>({});
+  return {
+    busy: !!state.busy,
+    error: state.error && <Notice tone="critical">{describeError(state.error)}</Notice>,
+    start(e) {
+      e.preventDefault();
+      if (state.busy) return;
+      setState({ busy: true });
+      run().then(() => setState({}), (error) => setState({ error }));
+    },
+  };
+}
+
+/** A modal dialog. The browser traps the focus, closes it on Escape and restores the focus. */
+export function Dialog({ title, wide, close, children }: { title: string; wide?: boolean; close(): void } & Children) {
+  const ref = useRef<HTMLDialogElement>(null);
+  const id = useId();
+  useLayoutEffect(() => {
+    const dialog = ref.current!;
+    const opener = document.activeElement as HTMLElement;
+    dialog.showModal();
+    dialog.querySelector<HTMLElement>("input, select, textarea")?.focus();
+    return () => void setTimeout(() => opener.isConnected && opener.focus());
+  }, []);
+  return (
+    <dialog ref={ref} class={wide ? "wide" : ""} aria-labelledby={id} onClose={close}>
+      <div class="card-header">
+        <h2 id={id}>{title}</h2>
+        <button type="button" class="small" onClick={close}>Close</button>
+      </div>
+      {children}
+    </dialog>
+  );
+}
+
+export interface ChangeProps {
+  /** Closes the dialog. */
+  close(): void;
+}
+
+interface ChangeFormProps extends ChangeProps, Children {
+  title: string;
+  command: CommandLine;
+  /** Makes the change. If it returns a message, the dialog stays open to show it. */
+  apply(): Promise<ComponentChildren | void>;
+  destructive?: boolean;
+  /** A name that the user must type first. */
+  confirm?: string;
+  disabled?: boolean;
+}
+
+/** A dialog that makes a change, with the equivalent command. */
+export function ChangeForm(props: ChangeFormProps) {
+  const [typed, setTyped] = useState("");
+  const [message, setMessage] = useState<ComponentChildren>();
+  const action = useAction(async () => {
+    const result = await props.apply();
+    if (result) setMessage(result);
+    else props.close();
+  });
+  const blocked = props.disabled || (props.confirm !== undefined && typed !== props.confirm);
+  return (
+    <Dialog title={props.title} close={props.close}>
+      {message ? <Notice>{message}</Notice> : (
+        <form class="stack" onSubmit={action.start}>
+          {props.children}
+          {props.confirm !== undefined && <Field label={`Type ${props.confirm} to confirm`} value={typed} set={setTyped} />}
+          <Command {...props.command} />
+          {action.error}
+          <div class="actions end">
+            <button class={props.destructive ? "danger" : "primary"} disabled={blocked} aria-busy={action.busy}>{props.title}</button>
+          </div>
+        </form>
+      )}
+    </Dialog>
+  );
+}
+
+/** A button that opens a dialog for a change. It is hidden in a read-only console. done is called when the dialog closes. */
+export function ChangeButton(props: { label: string; subject?: string; class?: string; done?(): void; children(close: () => void): JSX.Element }) {
+  const [open, setOpen] = useState(false);
+  if (useContext(SessionContext).read_only) return null;
+  const close = () => {
+    setOpen(false);
+    props.done?.();
+  };
+  return (
+    <>
+      <button type="button" class={props.class} onClick={() => setOpen(true)}>
+        {props.label}
+        {props.subject !== undefined && <span class="hidden"> <Name text={props.subject} /></span>}
+      </button>
+      {open && props.children(close)}
+    </>
+  );
+}

@@ -1,0 +1,210 @@
+import { useState } from "preact/hooks";
+import { call, useApi, type Int64 } from "../api";
+import { Badge, Card, Command, Empty, GroupLink, Load, Page, Table, TopicLink, useSearch } from "../components";
+import { escapeText, formatBytes, formatCount, formatDuration, formatTime, splitLines } from "../format";
+import { Field, useAction, useForm } from "../forms";
+
+interface Deletion {
+  broker: number;
+  topic: string;
+  reason: string;
+  bytes: Int64;
+  last: string;
+  unread_by_group?: Record<string, Int64>;
+}
+
+interface DiskForecast {
+  broker: number;
+  dirs: string[];
+  total: Int64;
+  used: Int64;
+  ceiling: Int64;
+  missing: Int64;
+  full_in_seconds: number | null;
+}
+
+interface Disk extends DiskForecast {
+  others: Int64;
+  reserve: Int64;
+  used_percent: number;
+  throttle: number;
+  rejecting: boolean;
+  cause?: string;
+  early_deletions?: Deletion[];
+  topics: { topic: string; bytes: Int64 }[];
+  text: string;
+}
+
+interface TopicForecast {
+  topic: string;
+  bytes: Int64;
+  bytes_per_day: Int64;
+  lasts_seconds: number | null;
+  limited_by: "none" | "time" | "size" | "share" | "disk";
+}
+
+type Retention = TopicForecast & { growing: boolean; text: string };
+
+interface Simulation {
+  disks: DiskForecast[];
+  topics: { topic: string; now: TopicForecast | null; then: TopicForecast; deleted_soon: Int64 }[];
+}
+
+const limits = { none: "–", time: "retention.ms", size: "retention.bytes", share: "disk share", disk: "disk space" };
+
+function formatRetention(t: TopicForecast | null): string {
+  return !t ? "–" : t.lasts_seconds === null ? "forever" : formatDuration(t.lasts_seconds);
+}
+
+export function Disks() {
+  return (
+    <Page title="Disks">
+      <Load resource={useApi<{ disks: Disk[]; topics: Retention[] }>("disks", 10_000)}>{({ disks, topics }) => {
+        const largest = topics.toSorted((a, b) => Number(b.bytes) - Number(a.bytes));
+        const colored = largest.slice(0, 7).map((t) => t.topic);
+        return (
+          <>
+            <Card title="Usage">
+              {disks.length === 0 && <Empty title="No disks are visible">Viewing disks needs the DESCRIBE permission on the cluster.</Empty>}
+              {disks.map((d) => <DiskUsage disk={d} colored={colored} />)}
+              <Command name="explain disk" />
+            </Card>
+            <RetentionTable topics={largest} />
+            <Deletions deletions={disks.flatMap((d) => d.early_deletions ?? [])} />
+            <WhatIf />
+          </>
+        );
+      }}</Load>
+    </Page>
+  );
+}
+
+/** colored lists the topics that have the same color on every disk. */
+function DiskUsage({ disk: d, colored }: { disk: Disk; colored: string[] }) {
+  const total = Number(d.total);
+  const logs = Math.max(Number(d.used) - Number(d.others), 0);
+  const unused = colored.map((_, i) => i).filter((i) => !d.topics.some((t) => t.topic === colored[i]));
+  const topics = d.topics.map((t) => ({
+    label: <TopicLink topic={t.topic} />, bytes: Number(t.bytes), color: "color-" + (colored.includes(t.topic) ? colored.indexOf(t.topic) : unused.pop()),
+  }));
+  const rest = { label: "Other topics and indexes", bytes: logs - topics.reduce((sum, t) => sum + t.bytes, 0), color: "color-rest" };
+  const logParts = [...topics, rest].filter((p) => p.bytes > 0);
+  const parts = [...logParts, { label: "Other files", bytes: Number(d.others), color: "color-files" }];
+  const percent = (bytes: number, of: number) => (100 * bytes) / Math.max(of, 1) + "%";
+  const hasCeiling = Number(d.ceiling) < total - Number(d.reserve);
+  return (
+    <div class="disk">
+      <div class="actions">
+        <h3>Broker {d.broker}</h3>
+        <code class="name muted">{d.dirs.join(", ")}</code>
+        {d.rejecting ? <Badge tone="critical">Rejecting writes</Badge> : d.throttle > 0 ? <Badge tone="warning">Throttling</Badge> : d.cause && <Badge tone="warning">Above ceiling</Badge>}
+        <span class="push">{formatBytes(d.used)} of {formatBytes(d.total)} ({d.used_percent}%)</span>
+      </div>
+      <div class="bars">
+        <span>Disk</span>
+        <div class="bar" role="img" aria-label={`The disk is ${d.used_percent}% full`}>
+          {parts.map((p) => <span class={p.color} style={{ width: percent(p.bytes, total) }} />)}
+          {hasCeiling && <i class="ceiling" style={{ left: percent(Number(d.ceiling), total) }} />}
+          <i class="reserve" style={{ width: percent(Number(d.reserve), total) }} />
+        </div>
+        <span>Logs</span>
+        <div class="bar thin" role="img" aria-label="Share of each topic in the logs">
+          {logParts.map((p) => <span class={p.color} style={{ width: percent(p.bytes, logs) }} />)}
+        </div>
+      </div>
+      <ul class="legend">
+        {parts.map((p) => <li><span class={"swatch " + p.color} />{p.label} <span class="muted">{formatBytes(p.bytes)}</span></li>)}
+        {hasCeiling && <li><span class="swatch ceiling" />Ceiling: early deletion <span class="muted">above {formatBytes(d.ceiling)}</span></li>}
+        {Number(d.reserve) > 0 && <li><span class="swatch reserve" />Reserve: writes rejected <span class="muted">last {formatBytes(d.reserve)}</span></li>}
+      </ul>
+      <details>
+        <summary>{d.full_in_seconds === null ? "Will not reach its ceiling" : d.full_in_seconds > 0 ? `Reaches its ceiling in about ${formatDuration(d.full_in_seconds)}` : "At its ceiling"}</summary>
+        <p class="lines">{escapeText(d.text, true)}</p>
+      </details>
+    </div>
+  );
+}
+
+function RetentionTable({ topics }: { topics: Retention[] }) {
+  const [search, matches] = useSearch("Search topics");
+  const rows = topics.filter((t) => matches(t.topic));
+  return (
+    <Card title="How long records last" actions={search}>
+      <Table label="Retention" rows={rows} empty={<Empty title="No topics to show" />} columns={[
+        { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
+        { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatBytes(t.bytes) },
+        { title: "Per day", kind: "number", sort: (t) => Number(t.bytes_per_day), cell: (t) => formatBytes(t.bytes_per_day) },
+        { title: "Lasts", sort: (t) => (t.growing && t.lasts_seconds) || Infinity, cell: (t) => (t.growing ? <strong>{formatRetention(t)}</strong> : "–") },
+        { title: "Why", kind: "fill", cell: (t) => <span class="lines">{escapeText(t.text.slice(t.text.indexOf("\n") + 1), true)}</span> },
+      ]} />
+      {rows.length > 0 && <Command name="explain topic" args={[rows[0].topic]} />}
+    </Card>
+  );
+}
+
+function Deletions({ deletions }: { deletions: Deletion[] }) {
+  return (
+    <Card title="Recent early deletions">
+      <Table label="Early deletions" rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
+        empty={<Empty title="No records were deleted before their retention time" />}
+        columns={[
+          { title: "Last (UTC)", cell: (d) => formatTime(Date.parse(d.last)) },
+          { title: "Topic", cell: (d) => <TopicLink topic={d.topic} /> },
+          { title: "Broker", kind: "number", cell: (d) => d.broker },
+          { title: "Deleted", kind: "number", cell: (d) => formatBytes(d.bytes) },
+          { title: "Reason", cell: (d) => (d.reason === "share" ? "disk share" : "disk pressure") },
+          { title: "Unread by", cell: (d) => Object.entries(d.unread_by_group ?? {}).map(([group, n]) => <div><GroupLink group={group} /> {formatCount(n)}</div>) },
+        ]} />
+    </Card>
+  );
+}
+
+function WhatIf() {
+  const [form, bind] = useForm({ topic: "", partitions: "", replicas: "", rate: "", configs: "", add: "", remove: "" });
+  const [result, setResult] = useState<Simulation>();
+  const { topic, partitions, replicas, rate } = form;
+  const configs = splitLines(form.configs.replaceAll(" ", "\n"));
+  const remove = form.remove.match(/\d+/g) ?? [];
+  const action = useAction(async () => {
+    setResult(undefined);
+    const scenario = { topic, rate, configs, partitions: +partitions, replicas: +replicas, add_brokers: +form.add, remove_brokers: remove.map(Number) };
+    setResult(await call<Simulation>("disks/simulate", scenario));
+  });
+  return (
+    <Card title="What if?">
+      <form class="stack" onSubmit={action.start}>
+        <p class="muted">Forecast retention after a change of a topic or of the brokers. Nothing is changed.</p>
+        <div class="fields">
+          <Field label="Topic" placeholder="New or existing" {...bind("topic")} />
+          <Field label="Produce rate per second" placeholder="5MB" {...bind("rate")} />
+          <Field label="Partitions" type="number" min={1} {...bind("partitions")} />
+          <Field label="Replicas of a new topic" type="number" min={1} {...bind("replicas")} />
+          <Field label="Configs" placeholder="retention.ms=30d" {...bind("configs")} />
+          <Field label="Brokers to add" type="number" min={1} {...bind("add")} />
+          <Field label="Broker IDs to remove" placeholder="2, 3" pattern="[\d, ]*" {...bind("remove")} />
+        </div>
+        <div class="actions"><button class="primary" disabled={!topic && !form.add && remove.length === 0} aria-busy={action.busy}>Simulate</button></div>
+        {action.error}
+      </form>
+      {result && (
+        <>
+          <Table label="Simulated retention" rows={result.topics} columns={[
+            { title: "Topic", sort: (t) => t.topic, cell: (t) => t.topic },
+            { title: "Lasts now", cell: (t) => formatRetention(t.now) },
+            { title: "Would last", sort: (t) => t.then.lasts_seconds ?? Infinity, cell: (t) => <strong>{formatRetention(t.then)}</strong> },
+            { title: "Limited by", cell: (t) => limits[t.then.limited_by] },
+            { title: "Deleted soon", kind: "number", sort: (t) => Number(t.deleted_soon), cell: (t) => formatBytes(t.deleted_soon) },
+          ]} />
+          <Table label="Simulated disks" rows={result.disks} columns={[
+            { title: "Broker", cell: (d) => d.broker },
+            { title: "Used", kind: "number", cell: (d) => formatBytes(d.used) },
+            { title: "Ceiling", kind: "number", cell: (d) => formatBytes(d.ceiling) },
+            { title: "Reached in", cell: (d) => (d.full_in_seconds === null ? "never" : formatDuration(d.full_in_seconds)) },
+            { title: "Shortfall", kind: "number", cell: (d) => formatBytes(d.missing) },
+          ]} />
+        </>
+      )}
+      <Command name="simulate" flags={{ topic, rate, partitions, replicas, config: configs, "add-brokers": form.add, "remove-brokers": remove.join(",") }} />
+    </Card>
+  );
+}

@@ -1,0 +1,257 @@
+package interop
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/travisjeffery/jocko/interop/brokers"
+)
+
+// hostileText attempts script injection, shell injection and a reversal of the text direction.
+const hostileText = "<img src=x onerror=alert(1)>\"'</code><script>alert(2)</script>$(false)\u202egnp.exe"
+
+// TestConsole runs the browser tests in js/console against the console of a three-node cluster with TLS, SCRAM and
+// ACLs. With CONSOLE_SCREENSHOTS set to a directory, they save a picture of every view.
+func TestConsole(t *testing.T) {
+	t.Parallel()
+	f := newConsoleFixture(t)
+	registry := httptest.NewServer(http.HandlerFunc(serveAvroSchema))
+	defer registry.Close()
+	cluster, err := brokers.StartCluster(t.Context(), brokers.Jocko, 3, brokers.Options{
+		Dir: t.TempDir(), Admin: true, TLS: true, Config: map[string]string{
+			"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SSL:SASL_SSL", "sasl.enabled.mechanisms": "SCRAM-SHA-256",
+			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+			"super.users":           "User:admin;User:ANONYMOUS", "console.schema.registry.url": registry.URL,
+			"default.replication.factor": "3", "offsets.topic.replication.factor": "3", "offsets.topic.num.partitions": "3",
+			"transaction.state.log.replication.factor": "3", "transaction.state.log.num.partitions": "3",
+			"share.coordinator.state.topic.replication.factor": "3", "share.coordinator.state.topic.num.partitions": "3",
+			"group.initial.rebalance.delay.ms": "0", "group.streams.initial.rebalance.delay.ms": "0",
+			"log.dir.capacity.bytes": "2000000000", "log.retention.check.interval.ms": "1000", "log.initial.task.delay.ms": "500",
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range cluster {
+		t.Cleanup(b.Kill)
+	}
+	first, victim := cluster[0], cluster[2]
+	f.connect(first.Addr)
+	f.addUsers()
+	f.addNumbers()
+	f.addRecords()
+	f.addClients()
+	f.jocko("topic create words counts")
+	streams := newWordCount(t, first.Addr, "words", "counts")
+	streams.startInStreamsGroup(0)
+
+	live, err := kadm.NewClient(f.client).ListBrokers(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range live {
+		if fmt.Sprintf("%s:%d", b.Host, b.Port) == victim.Addr {
+			f.env = append(f.env, fmt.Sprint("VICTIM_ID=", b.NodeID), fmt.Sprint("VICTIM_PID=", victim.PID()))
+		}
+	}
+	f.runBrowser("cluster.test.js", "CONSOLE_URL=http://"+first.AdminAddr+"/", "READ_ONLY_URL="+f.startConsole("--read-only"),
+		"HOSTILE="+hostileText, "STREAMS_GROUP="+streams.id,
+		"CLIENT_CONFIG="+writeTemp(t, "security.protocol=SSL\nssl.truststore.location="+first.Truststore()))
+}
+
+// TestConsoleAgainstKafka checks that `jocko console` needs nothing specific to Jocko.
+func TestConsoleAgainstKafka(t *testing.T) {
+	t.Parallel()
+	f := newConsoleFixture(t)
+	b, err := brokers.Start(t.Context(), brokers.Kafka, brokers.Options{
+		Dir: t.TempDir(), Heap: "256m", Config: map[string]string{"offsets.topic.num.partitions": "1"},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(b.Kill)
+	f.connect(b.Addr)
+	f.addNumbers()
+	f.runBrowser("kafka.test.js", "CONSOLE_URL="+f.startConsole())
+}
+
+// consoleFixture fills a cluster with the data that the browser tests expect.
+type consoleFixture struct {
+	t            *testing.T
+	binary, addr string
+	env          []string // of the browser tests
+	client       *kgo.Client
+}
+
+func newConsoleFixture(t *testing.T) *consoleFixture {
+	chromium, err := exec.LookPath("chromium")
+	if err != nil {
+		t.Skip("chromium is not installed")
+	}
+	f := &consoleFixture{t: t}
+	if f.binary, err = brokers.BuildJocko(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	bin := t.TempDir()
+	if err := os.Symlink(f.binary, filepath.Join(bin, "jocko")); err != nil {
+		t.Fatal(err)
+	}
+	f.env = append(os.Environ(), "CHROMIUM="+chromium, "PATH="+bin+":"+os.Getenv("PATH"),
+		"NODE_PATH="+filepath.Join(installNPM(t, "js/console", "console"), "node_modules"))
+	return f
+}
+
+func (f *consoleFixture) connect(addr string) {
+	f.addr, f.env = addr, append(f.env, "JOCKO_BOOTSTRAP="+addr)
+	f.client = f.newClient(kgo.ProducerBatchMaxBytes(20<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
+}
+
+func (f *consoleFixture) newClient(opts ...kgo.Opt) *kgo.Client {
+	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(f.addr))...)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	f.t.Cleanup(cl.Close)
+	return cl
+}
+
+func (f *consoleFixture) command(args string) *exec.Cmd {
+	return exec.Command(f.binary, append(strings.Fields(args), "--bootstrap", f.addr, "--timeout", "60s")...)
+}
+
+func (f *consoleFixture) jocko(args string) {
+	f.t.Helper()
+	output(f.t, f.command(args), "")
+}
+
+func (f *consoleFixture) produce(topic string, records ...*kgo.Record) {
+	f.t.Helper()
+	for _, r := range records {
+		r.Topic = topic
+	}
+	if err := f.client.ProduceSync(f.t.Context(), records...).FirstErr(); err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *consoleFixture) addUsers() {
+	for _, user := range []string{"admin", "reader"} {
+		output(f.t, f.command("user create --password-file - "+user), user+"-secret")
+	}
+	f.jocko("acl create --allow-principal reader --operation read --topic numbers")
+}
+
+// addNumbers adds a topic whose record N is N minutes into 2020, and a group that has read 20 of its 120 records.
+func (f *consoleFixture) addNumbers() {
+	f.jocko("topic create numbers --partitions 1 --config retention.ms=-1")
+	var records []*kgo.Record
+	for i := range 120 {
+		records = append(records, &kgo.Record{Value: fmt.Append(nil, "number ", i), Timestamp: time.Date(2020, 1, 1, 0, i, 0, 0, time.UTC)})
+	}
+	f.produce("numbers", records...)
+	f.jocko("group reset-offsets billing --topic numbers --to-offset 20 --execute")
+}
+
+func (f *consoleFixture) addRecords() {
+	f.jocko("topic create orders clicks --partitions 3")
+	f.jocko("topic create formats payments --partitions 1")
+	f.jocko("topic create archive --partitions 1 --replicas 1 --config max.message.bytes=20MB")
+	f.jocko("topic create logs --partitions 1 --config segment.bytes=1MiB --config retention.topic.bytes=3MB")
+	for i := range 200 {
+		f.produce("orders", &kgo.Record{
+			Key: fmt.Appendf(nil, "customer-%d", i%17), Timestamp: time.Now().Add(time.Duration(i-200) * time.Minute),
+			Value: fmt.Appendf(nil, `{"order":%d,"status":"paid","total":%d.90,"currency":"EUR"}`, 1000+i, i*7%90),
+		})
+	}
+	for range 12 {
+		f.produce("logs", &kgo.Record{Value: make([]byte, 600_000)})
+	}
+	f.produce("archive", &kgo.Record{Value: bytes.Repeat([]byte("0123456789"), 1_000_000)})
+	hostile := []byte(hostileText)
+	avro := append(binary.AppendVarint([]byte{0, 0, 0, 0, 1}, 1<<53+1), "\x06Ada"...)
+	f.produce("formats",
+		&kgo.Record{Value: []byte{}},
+		&kgo.Record{Key: []byte{}},
+		&kgo.Record{
+			Key: []byte("json"), Value: []byte(`{"id":9223372036854775807,"price":1.10,"tags":[]}`),
+			Headers: []kgo.RecordHeader{{Key: "trace", Value: []byte("4bf92f35")}, {Key: "null"}},
+		},
+		&kgo.Record{Key: []byte("binary"), Value: []byte{0xff, 0, 'A'}},
+		&kgo.Record{Key: []byte("avro"), Value: avro},
+		&kgo.Record{Key: hostile, Value: hostile, Headers: []kgo.RecordHeader{{Key: hostileText, Value: hostile}}},
+	)
+}
+
+// serveAvroSchema is a schema registry with the schema of the Avro record in addRecords.
+func serveAvroSchema(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != "/schemas/ids/1" {
+		http.NotFound(w, r)
+		return
+	}
+	_ = json.NewEncoder(w).Encode(map[string]string{
+		"schema": `{"type":"record","name":"User","fields":[{"name":"id","type":"long"},{"name":"name","type":"string"}]}`,
+	})
+}
+
+// addClients starts a slow producer, members of a classic, a consumer and a share group, and two open transactions.
+func (f *consoleFixture) addClients() {
+	ctx := f.t.Context()
+	go func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			for range 5 + i/8%5 + i%3 {
+				f.client.TryProduce(ctx, &kgo.Record{Topic: "clicks", Value: []byte(`{"page":"/pricing"}`)}, nil)
+			}
+			time.Sleep(400 * time.Millisecond)
+		}
+	}()
+	f.newClient(kgo.ConsumerGroup(hostileText), kgo.ClientID(hostileText), kgo.ConsumeTopics("orders"))
+	f.newClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"))
+	reader := f.command("consume clicks --group analytics --group-protocol consumer --command-config " + writeTemp(f.t, "client.id=clicks-reader"))
+	startDaemon(f.t, "analytics", reader)
+	for _, id := range []string{"via-console", "via-command"} {
+		cl := f.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(15*time.Minute))
+		if err := cl.BeginTransaction(); err != nil {
+			f.t.Fatal(err)
+		}
+		if err := cl.ProduceSync(ctx, &kgo.Record{Topic: "payments"}).FirstErr(); err != nil {
+			f.t.Fatal(err)
+		}
+	}
+}
+
+// startConsole runs `jocko console` and returns its URL.
+func (f *consoleFixture) startConsole(flags ...string) string {
+	d := startDaemon(f.t, "console", f.command("console --listen 127.0.0.1:0 "+strings.Join(flags, " ")))
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		if _, url, ok := strings.Cut(d.text(), " is at "); ok {
+			return strings.TrimSpace(url)
+		}
+	}
+	f.t.Fatal("jocko console did not start")
+	return ""
+}
+
+func (f *consoleFixture) runBrowser(script string, env ...string) {
+	ctx, cancel := context.WithTimeout(f.t.Context(), 14*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "node", "--test-reporter=spec", filepath.Join("js/console", script))
+	cmd.Env, cmd.Stdout, cmd.Stderr = append(f.env, env...), f.t.Output(), f.t.Output()
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) } // lets Playwright stop the browser
+	if err := cmd.Run(); err != nil {
+		f.t.Error(err)
+	}
+}
