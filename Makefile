@@ -2,7 +2,7 @@
 
 GOBIN := $(CURDIR)/bin
 
-.PHONY: help build test integration race fuzz lint gen rewrite docs interop bench benchmarks campaign release ci
+.PHONY: help build test integration race fuzz lint gen console rewrite docs interop bench benchmarks campaign release ci
 
 help:
 	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -29,6 +29,9 @@ lint: ## run gofumpt, go vet and staticcheck
 
 gen: ## regenerate the protocol codec and reference pages
 	go generate ./...
+
+console: ## rebuild the web console's embedded assets (needs Node.js)
+	cd internal/console/ui && npm ci --no-audit --no-fund && npm run build
 
 rewrite: ## update the golden files and script expectations; review the diff
 	TEST_INTEGRATION=1 go test $$(grep -rlE --include='*_test.go' 'internal/script"|flag.Bool\("rewrite"' . | grep -v '^./\(interop\|bench\)/' | xargs -r -n1 dirname | sort -u) -rewrite

@@ -119,13 +119,18 @@ func (c *scaleCluster) createTopics(ctx context.Context, topics, perTopic int) e
 	return nil
 }
 
-// measureSteadyState measures the idle cluster, and then 500 single-record requests per second with acks=all to 25 of
-// its partitions. The CPU time per record excludes the idle usage.
+// measureSteadyState measures the idle cluster, and then a light produce load.
 func (c *scaleCluster) measureSteadyState(ctx context.Context) error {
 	idleCores, err := c.measureIdle(ctx)
 	if err != nil {
 		return err
 	}
+	return c.measureProduce(ctx, idleCores)
+}
+
+// measureProduce measures 500 single-record requests per second with acks=all to 25 partitions. The CPU time per record
+// excludes idleCores.
+func (c *scaleCluster) measureProduce(ctx context.Context, idleCores float64) error {
 	f, err := newFleet(ctx, c.all[0].Addr, c.topics[0], scaleProducers, scaleProducers, -1, 1024)
 	if err != nil {
 		return err

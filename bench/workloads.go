@@ -246,7 +246,7 @@ var workloads = []*workload{
 	idleGroupsRow("idle-groups-consumer", "consumer protocol, a heartbeat each 5 s", consumer(), 5*time.Second),
 	loadingRow("load-offsets-1", 1),
 	loadingRow("load-offsets-50", 50),
-	scaleBrokersRow(3), scaleBrokersRow(9), scaleBrokersRow(25), scaleReplicasRow(30_000),
+	scaleBrokersRow(3), scaleBrokersRow(9), scaleBrokersRow(25), scaleReplicasRow(30_000), consoleRow(),
 	{
 		name: "binary-size", title: "size of the binary, or of the jars", placement: free, ownBrokers: true,
 		run:   binarySize,

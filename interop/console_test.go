@@ -24,9 +24,9 @@ import (
 // hostileText attempts script injection, shell injection and a reversal of the text direction.
 const hostileText = "<img src=x onerror=alert(1)>\"'</code><script>alert(2)</script>$(false)\u202egnp.exe"
 
-// TestConsole runs the browser tests in js/console against the console of a three-node cluster with TLS, SCRAM and
+// TestWebConsole runs the browser tests in js/console against the console of a three-node cluster with TLS, SCRAM and
 // ACLs. With CONSOLE_SCREENSHOTS set to a directory, they save a picture of every view.
-func TestConsole(t *testing.T) {
+func TestWebConsole(t *testing.T) {
 	t.Parallel()
 	f := newConsoleFixture(t)
 	registry := httptest.NewServer(http.HandlerFunc(serveAvroSchema))
@@ -73,8 +73,8 @@ func TestConsole(t *testing.T) {
 		"CLIENT_CONFIG="+writeTemp(t, "security.protocol=SSL\nssl.truststore.location="+first.Truststore()))
 }
 
-// TestConsoleAgainstKafka checks that `jocko console` needs nothing specific to Jocko.
-func TestConsoleAgainstKafka(t *testing.T) {
+// TestWebConsoleAgainstKafka checks that `jocko console` needs nothing specific to Jocko.
+func TestWebConsoleAgainstKafka(t *testing.T) {
 	t.Parallel()
 	f := newConsoleFixture(t)
 	b, err := brokers.Start(t.Context(), brokers.Kafka, brokers.Options{
@@ -163,7 +163,14 @@ func (f *consoleFixture) addNumbers() {
 		records = append(records, &kgo.Record{Value: fmt.Append(nil, "number ", i), Timestamp: time.Date(2020, 1, 1, 0, i, 0, 0, time.UTC)})
 	}
 	f.produce("numbers", records...)
-	f.jocko("group reset-offsets billing --topic numbers --to-offset 20 --execute")
+	offsets := kadm.Offsets{"numbers": {0: {Topic: "numbers", At: 20, LeaderEpoch: -1}}}
+	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) { // until the coordinator is loaded
+		if err := kadm.NewClient(f.client).CommitAllOffsets(f.t.Context(), "billing", offsets); err == nil {
+			return
+		} else if time.Now().After(deadline) {
+			f.t.Fatal(err)
+		}
+	}
 }
 
 func (f *consoleFixture) addRecords() {
@@ -220,7 +227,7 @@ func (f *consoleFixture) addClients() {
 	}()
 	f.newClient(kgo.ConsumerGroup(hostileText), kgo.ClientID(hostileText), kgo.ConsumeTopics("orders"))
 	f.newClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("orders"))
-	reader := f.command("consume clicks --group analytics --group-protocol consumer --command-config " + writeTemp(f.t, "client.id=clicks-reader"))
+	reader := f.command("consume clicks --group analytics --group-protocol consumer --format %k --command-config " + writeTemp(f.t, "client.id=clicks-reader"))
 	startDaemon(f.t, "analytics", reader)
 	for _, id := range []string{"via-console", "via-command"} {
 		cl := f.newClient(kgo.TransactionalID(id), kgo.TransactionTimeout(15*time.Minute))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -73,7 +74,8 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 	handler := console.New(opt)
 	defer handler.Close()
 	scheme, serve := "http", ops.Options{
-		Addr: c.listen, Listen: net.Listen, Ready: func() error { return nil }, Log: opt.Log, Mount: mountConsole(handler),
+		Addr: c.listen, AddrName: "--listen", Listen: net.Listen, Ready: func() error { return nil }, Log: opt.Log,
+		Mount: mountConsole(handler),
 	}
 	if c.cert+c.key != "" {
 		pair, err := tls.LoadX509KeyPair(c.cert, cmp.Or(c.key, c.cert))
@@ -84,7 +86,7 @@ func (c *consoleCommand) run(cmd *cobra.Command, _ []string) error {
 	}
 	server, err := ops.Listen(serve)
 	if err != nil {
-		return fmt.Errorf("--listen %s: %v", c.listen, err)
+		return errors.New(err.Error()) // unwrapped, it would be described as a failed connection to a broker
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "The console for %s is at %s\n", strings.Join(opt.Seeds(), ", "),
 		consoleURL(scheme, server.Addr().String()))

@@ -217,5 +217,8 @@ func (t *abortedTransactions) aborted(b record.Batch) bool {
 	return t.open[id]
 }
 
-// control ends the producer's transaction.
-func (t *abortedTransactions) control(b record.Batch) { delete(t.open, int64(b.ProducerID())) }
+// control ends the producer's transaction. A fetch may start at the marker, so the transaction may still be listed.
+func (t *abortedTransactions) control(b record.Batch) {
+	t.aborted(b)
+	delete(t.open, int64(b.ProducerID()))
+}

@@ -129,9 +129,6 @@ const certificateNotice = 14 * 24 * time.Hour
 
 // checkCertificates examines the certificate chains of this client's TLS connections to all brokers.
 func checkCertificates(ctx context.Context, c *cluster, r *result) error {
-	if cfg, _ := c.adm.Wire.OptValue(kgo.DialTLSConfig).(*tls.Config); cfg == nil {
-		return inapplicable("the connection does not use TLS")
-	}
 	dial := c.adm.Wire.OptValue(kgo.Dialer).(func(context.Context, string, string) (net.Conn, error))
 	chains, errs := queryBrokers(c, func(b broker) ([]*x509.Certificate, error) {
 		conn, err := dial(ctx, "tcp", b.address)
@@ -139,12 +136,19 @@ func checkCertificates(ctx context.Context, c *cluster, r *result) error {
 			return nil, fmt.Errorf("broker %d: %w", b.id, err)
 		}
 		defer conn.Close()
-		state := conn.(*tls.Conn).ConnectionState()
+		secure, ok := conn.(*tls.Conn) // the client may have a dialer of its own
+		if !ok {
+			return nil, nil
+		}
+		state := secure.ConnectionState()
 		if len(state.VerifiedChains) > 0 { // it includes the root
 			return state.VerifiedChains[0], nil
 		}
 		return state.PeerCertificates, nil
 	})
+	if cfg, _ := c.adm.Wire.OptValue(kgo.DialTLSConfig).(*tls.Config); cfg == nil && len(slices.Concat(chains...)) == 0 {
+		return inapplicable("the connection does not use TLS")
+	}
 	r.skipAll(errs)
 	f := Finding{
 		ID: "certificate-expiring", Severity: Warning, Summary: "TLS certificates expire within 14 days",

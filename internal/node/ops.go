@@ -2,7 +2,6 @@ package node
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"strconv"
 	"sync/atomic"
@@ -35,7 +34,7 @@ func (n *Node) serveOps(comps *components) error {
 			break
 		}
 		if retries == 0 || !errors.Is(err, syscall.EADDRINUSE) {
-			return fmt.Errorf("%s %s: %w", config.AdminListener.Name, addr, err)
+			return err
 		}
 		addr = withNextPort(addr)
 	}

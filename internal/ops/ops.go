@@ -4,6 +4,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -31,9 +32,10 @@ const (
 
 // Options configures the endpoint.
 type Options struct {
-	Addr    string                                           // host:port of admin.listener
-	Listen  func(network, addr string) (net.Listener, error) // net.Listen, except in tests
-	Metrics http.Handler                                     // served at /metrics, unless nil
+	Addr     string                                           // host:port
+	AddrName string                                           // the setting that errors name for Addr; admin.listener by default
+	Listen   func(network, addr string) (net.Listener, error) // net.Listen, except in tests
+	Metrics  http.Handler                                     // served at /metrics, unless nil
 	// Ready returns nil if the broker is ready, and otherwise the reason.
 	Ready func() error
 	Pprof bool // serve /debug/pprof
@@ -57,7 +59,7 @@ type Server struct {
 func Listen(opt Options) (*Server, error) {
 	l, err := opt.Listen("tcp", opt.Addr)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%s %s: %w", cmp.Or(opt.AddrName, "admin.listener"), opt.Addr, err)
 	}
 	limited := newLimitListener(l, maxConnections)
 	l = limited

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/travisjeffery/jocko/internal/ops"
 )
@@ -134,5 +135,20 @@ func TestRunFailsOnClosedListener(t *testing.T) {
 	}
 	if err := s.Run(context.Background()); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Run on a closed listener: got %v, want net.ErrClosed", err)
+	}
+}
+
+// Browsers keep idle connections. However many they open, a health check gets through.
+func TestIdleConnectionsLeaveRoomForHealthChecks(t *testing.T) {
+	url := start(t, ops.Options{})
+	for i := range 200 {
+		browser := &http.Client{Transport: new(http.Transport), Timeout: 30 * time.Second}
+		defer browser.CloseIdleConnections()
+		resp, err := browser.Get(url + "/healthz")
+		if err != nil {
+			t.Fatalf("connection %d: %v", i, err)
+		}
+		_, _ = io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
 	}
 }

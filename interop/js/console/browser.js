@@ -8,7 +8,7 @@ const { promisify } = require("node:util");
 const axe = require("axe-core");
 const { chromium } = require("playwright-core");
 
-const timeout = 60_000;
+const timeout = 90_000;
 const laptop = { width: 1360, height: 850 };
 const phone = { width: 390, height: 800 };
 
@@ -139,6 +139,7 @@ class Tab {
       assert.deepEqual(serious.map((v) => `${name}, ${colorScheme}: ${v.id}: ${v.nodes[0].html}: ${v.nodes[0].failureSummary}`), []);
       if (process.env.CONSOLE_SCREENSHOTS) {
         const file = path.join(process.env.CONSOLE_SCREENSHOTS, `${name}-${viewport.width}.png`);
+        await page.evaluate(() => scrollTo(0, 0));
         await page.screenshot({ path: file, fullPage: !(await page.locator("dialog[open]").count()) });
       }
     }

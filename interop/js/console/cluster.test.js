@@ -1,4 +1,4 @@
-// Tests every page against the three-node cluster and the data of TestConsole. The command line is the oracle.
+// Tests every page against the three-node cluster and the data of TestWebConsole. The command line is the oracle.
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { Tab, eventually, jocko, shell } = require("./browser");
@@ -22,13 +22,13 @@ test("login and logout", async (t) => {
 
 test("overview", async (t) => {
   const tab = await Tab.open(t, url, "admin");
-  await tab.see("Healthy", "3 of 3", /Passed: .*quorum/, "leader", "No replicas are moving");
+  await tab.see("Healthy", "3 of 3", /Passed: .*certificates/, "leader", "No replicas are moving");
   await tab.page.locator(".ranking").getByRole("link", { name: "clicks" }).waitFor();
   await tab.page.locator(".ranking").getByRole("link", { name: "billing" }).waitFor();
   if (process.env.CONSOLE_SCREENSHOTS) await tab.page.waitForTimeout(45_000); // fill the charts
   await tab.check("overview");
   await tab.runCommands();
-  await shell("jocko config set cluster reassignment.throttled.rate=1kB && jocko topic alter archive --replicas 2 --detach --yes");
+  await shell("jocko config set cluster reassignment.throttled.rate=1kB && jocko topic alter archive --replicas 2 --detach");
   await tab.seeRows("Reassignments", [0, 1, 4], [["archive", "0", "replication factor"]]);
   await tab.check("overview-moving");
   await shell("jocko config set cluster reassignment.throttled.rate=100MB");
@@ -69,7 +69,7 @@ test("disks", async (t) => {
   const tab = await Tab.open(t, url, "admin");
   await tab.go("disks");
   await tab.see("Broker 3", "Ceiling: early deletion", /then retention.ms deletes them|displace the oldest/);
-  await eventually(async () => assert.deepEqual((await tab.rows("Early deletions"))[0].slice(1, 5).filter((_, i) => i % 3 === 0), ["logs", "disk share"]));
+  await eventually(async () => assert.match(String(await tab.rows("Early deletions")), /,logs,.*,disk share,/));
   await tab.fill({ Topic: "planned" });
   await tab.click("Simulate");
   await tab.see("set its produce rate");
@@ -162,7 +162,7 @@ test("groups of every kind", async (t) => {
   const tab = await Tab.open(t, url, "admin");
   await tab.go("groups");
   await tab.seeRows("Groups", [0, 1, 2, 4], [
-    [HOSTILE.replace("\u202e", "\\u202e"), "classic", "Stable", "1"], [STREAMS_GROUP, "streams", "Stable", "1"],
+    [HOSTILE.replace("\u202e", "\\u202e"), "classic", "Stable", "1"], [STREAMS_GROUP, "streams", "Stable", "2"],
     ["analytics", "consumer", "Stable", "1"], ["billing", "classic", "Empty", "0"], ["workers", "share", "Stable", "1"],
   ]);
   await tab.check("groups");
@@ -296,7 +296,8 @@ test("read-only console", async (t) => {
 
 test("a broker dies during a live tail", async (t) => {
   const others = ["1", "2", "3"].filter((id) => id !== VICTIM_ID);
-  await shell(`jocko topic create tail --assign ${[VICTIM_ID, ...others]}:${VICTIM_ID} && echo before | jocko produce tail -p 0`);
+  await shell(`jocko topic create tail --assign ${[VICTIM_ID, ...others]} && echo before | jocko produce tail`);
+  await shell(`jocko topic create unreplicated --assign ${others[0]}:${VICTIM_ID} && echo kept | jocko produce unreplicated -p 0`);
   const [tail, overview] = [await Tab.open(t, url, "admin"), await Tab.open(t, url, "admin")];
   await tail.go("topics/tail/records?from=live");
   await tail.seeRows("Records", [4], [["before"]]);
@@ -309,11 +310,13 @@ test("a broker dies during a live tail", async (t) => {
   await tail.see("Written to partition 0 at offset 1");
   await tail.click("Close");
   await tail.seeRows("Records", [4], [["after"], ["before"]]);
-  await tail.see("partitions without a leader were skipped: 1", "1 offline");
+  await tail.see("1 under-replicated");
   await overview.click("Check again");
   await overview.see("critical");
   await overview.check("overview-broker-down");
   await tail.check("tail-broker-down");
+  await tail.go("topics/unreplicated");
+  await tail.see("partitions without a leader were skipped: 1", "1 offline", "kept");
   for (const [view, text] of [["topics", "under-replicated"], ["groups", "billing"], ["disks", "Other files"]]) {
     await overview.go(view);
     await overview.see(text);

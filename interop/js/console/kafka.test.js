@@ -1,4 +1,4 @@
-// A smoke test of `jocko console` against Apache Kafka, which TestConsoleAgainstKafka starts.
+// A smoke test of `jocko console` against Apache Kafka, which TestWebConsoleAgainstKafka starts.
 const { test } = require("node:test");
 const { Tab } = require("./browser");
 

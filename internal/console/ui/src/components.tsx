@@ -129,10 +129,19 @@ export interface Column<T> {
   kind?: "number" | "actions" | "fill";
 }
 
-const pageRows = 50;
+interface TableProps<T> {
+  label: string;
+  rows: T[];
+  columns: (Column<T> | false)[];
+  /** Shown instead of a table without rows. */
+  empty?: ComponentChildren;
+  /** Identifies a row across updates, so that its open dialog stays with it. */
+  id?(row: T): string;
+  pageRows?: number;
+}
 
 /** A sortable table that renders one page of rows at a time. */
-export function Table<T>(props: { label: string; rows: T[]; columns: (Column<T> | false)[]; empty?: ComponentChildren; id?(row: T): string }) {
+export function Table<T>({ pageRows = 50, ...props }: TableProps<T>) {
   const [order, setOrder] = useState({ title: "", sign: 1 });
   const [wanted, setPage] = useState(0);
   if (props.rows.length === 0) return <>{props.empty}</>;

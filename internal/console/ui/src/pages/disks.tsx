@@ -130,7 +130,7 @@ function RetentionTable({ topics }: { topics: Retention[] }) {
   const rows = topics.filter((t) => matches(t.topic));
   return (
     <Card title="How long records last" actions={search}>
-      <Table label="Retention" rows={rows} empty={<Empty title="No topics to show" />} columns={[
+      <Table label="Retention" pageRows={10} rows={rows} empty={<Empty title="No topics to show" />} columns={[
         { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
         { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatBytes(t.bytes) },
         { title: "Per day", kind: "number", sort: (t) => Number(t.bytes_per_day), cell: (t) => formatBytes(t.bytes_per_day) },
@@ -145,7 +145,7 @@ function RetentionTable({ topics }: { topics: Retention[] }) {
 function Deletions({ deletions }: { deletions: Deletion[] }) {
   return (
     <Card title="Recent early deletions">
-      <Table label="Early deletions" rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
+      <Table label="Early deletions" pageRows={10} rows={deletions.toSorted((a, b) => Date.parse(b.last) - Date.parse(a.last))}
         empty={<Empty title="No records were deleted before their retention time" />}
         columns={[
           { title: "Last (UTC)", cell: (d) => formatTime(Date.parse(d.last)) },

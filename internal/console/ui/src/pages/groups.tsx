@@ -161,7 +161,7 @@ function ResetOffsets({ group, detail, close }: { group: string; detail: GroupDe
       {form.to === "time" && <Field label="Time (UTC)" type="datetime-local" required {...bind("time")} />}
       {plan.error?.code === "NON_EMPTY_GROUP" ? <Notice tone="warning">The group has active members. Stop them first.</Notice> : (
         <Load resource={plan}>{(rows) => (
-          <Table label="Preview" rows={rows} empty={<p class="muted">There is nothing to preview yet.</p>} columns={[
+          <Table label="Preview" pageRows={10} rows={rows} empty={<p class="muted">There is nothing to preview yet.</p>} columns={[
             { title: "Partition", cell: (r) => <Name text={`${r.topic}-${r.partition}`} /> },
             { title: "Current", kind: "number", cell: (r) => formatCount(r.current) },
             { title: "New", kind: "number", cell: (r) => <strong>{formatCount(r.offset)}</strong> },

@@ -26,6 +26,7 @@ interface Cluster {
 }
 
 interface Diagnosis {
+  healthy: boolean;
   findings: { id: string; severity: Tone; summary: string; evidence: string[] | null; fix: string; commands: string[] | null }[];
   passed: string[];
   skipped: { check: string; reason: string; detail: string }[];
@@ -122,7 +123,7 @@ function Findings() {
     <Card title="Doctor" actions={<button class="small" onClick={diagnosis.reload}>Check again</button>}>
       <Load resource={diagnosis}>{(d) => (
         <>
-          {d.findings.length === 0 && <p><Badge tone="good">No problems found</Badge></p>}
+          {d.healthy && d.findings.length === 0 && <p><Badge tone="good">No problems found</Badge></p>}
           {d.findings.map((f, i) => (
             <details class="finding" key={f.id + i}>
               <summary><Badge tone={f.severity}>{f.severity}</Badge> {escapeText(f.summary)}</summary>
@@ -134,7 +135,7 @@ function Findings() {
             </details>
           ))}
           {d.passed.length > 0 && <p class="muted">Passed: {d.passed.join(", ")}.</p>}
-          {d.skipped.map((s) => <p class="muted">Not checked: {s.check} ({s.reason}). {escapeText(s.detail)}</p>)}
+          {d.skipped.map((s) => <p class="muted">Not checked: {s.check} ({escapeText(s.detail)}).</p>)}
         </>
       )}</Load>
       <Command name="doctor" />
@@ -179,7 +180,7 @@ function Moves() {
               {r.paused && ` Paused: ${r.paused}.`}
             </p>
           )}
-          <Table label="Reassignments" rows={r.moves ?? []} empty={<Empty title="No replicas are moving" />} columns={[
+          <Table label="Reassignments" pageRows={10} rows={r.moves ?? []} empty={<Empty title="No replicas are moving" />} columns={[
             { title: "Topic", cell: (m) => <TopicLink topic={m.topic} /> },
             { title: "Partition", kind: "number", cell: (m) => m.partition },
             { title: "Replicas", cell: (m) => `${formatIDs(m.from)} → ${formatIDs(m.to)}` },

@@ -1,0 +1,226 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"go.uber.org/goleak"
+
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+func newConsole(t *testing.T, addr string, opt Options) *Console {
+	opt.Seeds, opt.Log = func() []string { return []string{addr} }, slog.New(slog.DiscardHandler)
+	c := New(opt)
+	t.Cleanup(c.Close)
+	return c
+}
+
+// send executes "METHOD /path" with a JSON body and headers given as name, value, ...
+func send(c *Console, request, body string, headers ...string) *httptest.ResponseRecorder {
+	method, path, _ := strings.Cut(request, " ")
+	r := httptest.NewRequest(method, "http://localhost:8080"+path, strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/json")
+	for i := 0; i < len(headers); i += 2 {
+		if r.Header.Set(headers[i], headers[i+1]); headers[i] == "Host" {
+			r.Host = headers[i+1]
+		}
+	}
+	w := httptest.NewRecorder()
+	c.ServeHTTP(w, r)
+	return w
+}
+
+func expect(t *testing.T, w *httptest.ResponseRecorder, status int, text string) {
+	t.Helper()
+	if w.Code != status || !strings.Contains(w.Body.String(), text) {
+		t.Errorf("got %d %.300s, want %d with %q", w.Code, w.Body, status, text)
+	}
+}
+
+func TestHostCheck(t *testing.T) {
+	c := newConsole(t, "", Options{Hosts: []string{"Kafka.example.com:9092"}})
+	for host, allowed := range map[string]bool{
+		"localhost:8080": true, "127.0.0.1": true, "[::1]:8080": true, "10.1.2.3:80": true, "kafka.example.com.:443": true,
+		"attacker.example": false, "localhost.attacker.example": false, "127.0.0.1.attacker.example:8080": false, "": false,
+	} {
+		for _, request := range []string{"GET /", "GET /api/session"} {
+			if w := send(c, request, "", "Host", host); (w.Code == http.StatusOK) != allowed {
+				t.Errorf("%s with Host %q: status %d", request, host, w.Code)
+			}
+		}
+	}
+}
+
+func TestCrossOriginRequestsChangeNothing(t *testing.T) {
+	c := newConsole(t, jockotest.Start(t).Addr(), Options{})
+	const topic = `{"topic":"forged"}`
+	expect(t, send(c, "POST /api/topics/create", topic, "Sec-Fetch-Site", "cross-site"), 403, "cross-origin")
+	expect(t, send(c, "POST /api/topics/create", topic, "Sec-Fetch-Site", "same-site"), 403, "cross-origin")
+	expect(t, send(c, "POST /api/topics/create", topic, "Origin", "http://localhost:3000"), 403, "cross-origin")
+	expect(t, send(c, "POST /api/topics/create", topic, "Content-Type", "text/plain"), 415, "application/json")
+	expect(t, send(c, "GET /api/topics/create", topic), 405, "")
+	expect(t, send(c, "GET /api/topics", "", "Sec-Fetch-Site", "cross-site"), 403, "cross-origin")
+	expect(t, send(c, "GET /api/topics", ""), 200, "[]")
+	page := send(c, "GET /", "", "Sec-Fetch-Site", "cross-site") // a link to the console
+	if expect(t, page, 200, "console.js"); !strings.HasPrefix(page.Header().Get("Content-Security-Policy"), "default-src 'none'") {
+		t.Errorf("headers: %v", page.Header())
+	}
+}
+
+func TestBadRequests(t *testing.T) {
+	c := newConsole(t, jockotest.Start(t).Addr(), Options{})
+	expect(t, send(c, "POST /api/topics/create", `{"topic":"t"}`), 200, "")
+	for _, test := range []struct {
+		path, body string
+		status     int
+		text       string
+	}{
+		{"topics/create", `{"topic":"t"}`, 400, "TOPIC_ALREADY_EXISTS"},
+		{"topics/create", `{"topik":"t"}`, 400, "unknown field"},
+		{"topics/create", `{"topic":"` + strings.Repeat("x", maxBodyBytes) + `"}`, 413, "larger than"},
+		{"topics/alter", `{"topic":"t","configs":["retention.ms=soon"]}`, 400, "INVALID_CONFIG"},
+		{"topics/delete", `{"topic":"__consumer_offsets"}`, 400, "internal topic"},
+		{"records/produce", `{"topic":"__consumer_offsets","record":{"value":""}}`, 400, "internal topic"},
+		{"records/produce", `{"topic":"missing","record":{"value":""}}`, 404, "missing"},
+		{"records/produce", `{"topic":"t","partition":7,"record":{"value":""}}`, 404, "partition 7"},
+		{"records/produce", `{"topic":"t","record":{"value_base64":"!"}}`, 400, "base64"},
+		{"records/produce", `{"topic":"t","record":{"value":"` + strings.Repeat("x", 1500_000) + `"}}`, 400, "MESSAGE_TOO_LARGE"},
+		{"records/read", `{"topic":"t","from":"time","at":"-2"}`, 400, "negative"},
+		{"records/read", `{"topic":"t","from":"oldest","next":"{"}`, 400, "invalid request"},
+		{"records/read", `{"topic":"t","from":"oldest","next":"{\"0\":{\"From\":-5,\"To\":9223372036854775807}}"}`, 200, `"records":[]`},
+		{"acls/delete", `{"resource_type":"any","pattern_type":"literal","operation":"read","permission":"allow"}`, 400, "ANY"},
+		{"quotas/alter", `{"entity":{"user":"User:alice"},"set":["request_percentage=1"]}`, 400, "without the principal type"},
+		{"disks/simulate", `{"add_brokers":1000000}`, 400, "from 1 to 100"},
+	} {
+		expect(t, send(c, "POST /api/"+test.path, test.body), test.status, test.text)
+	}
+}
+
+func TestReadOnly(t *testing.T) {
+	c := newConsole(t, jockotest.Start(t).Addr(), Options{ReadOnly: true})
+	for path := range changes {
+		expect(t, send(c, "POST "+path, `{}`), 403, "read-only")
+	}
+	expect(t, send(c, "POST /api/disks/simulate", `{"add_brokers":1}`), 200, "disks")
+}
+
+func TestLogin(t *testing.T) {
+	addr := jockotest.Start(t, jockotest.User("alice", "secret"), jockotest.User("bob", "hidden")).Addr()
+	c := newConsole(t, addr, Options{Mechanisms: []string{"SCRAM-SHA-256"}})
+	logIn := func(user, password string) string {
+		body, _ := json.Marshal(map[string]string{"mechanism": "SCRAM-SHA-256", "user": user, "password": password})
+		cookie, _, _ := strings.Cut(send(c, "POST /api/login", string(body)).Header().Get("Set-Cookie"), ";")
+		return cookie
+	}
+	for _, cookie := range []string{"", "jocko-session8080=", "jocko-session8080=guess", logIn("alice", "wrong")} {
+		expect(t, send(c, "GET /api/topics", "", "Cookie", cookie), 401, "not logged in")
+		expect(t, send(c, "GET /api/session", "", "Cookie", cookie), 200, `"bootstrap":""`)
+	}
+	bob, first := logIn("bob", "hidden"), logIn("alice", "secret")
+	expect(t, send(c, "GET /api/users", "", "Cookie", first), 200, "alice")
+
+	// A user who logs in too often loses only their own oldest session.
+	var last string
+	for range maxUserSessions {
+		last = logIn("alice", "secret")
+	}
+	expect(t, send(c, "GET /api/topics", "", "Cookie", first), 401, "not logged in")
+	expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 200, "")
+
+	// A changed password ends a session when it next connects.
+	expect(t, send(c, "POST /api/users/set", `{"user":"bob"}`, "Cookie", last), 200, "password")
+	for _, s := range c.sessions.byKey {
+		s.disconnect()
+	}
+	for deadline := time.Now().Add(time.Minute); logIn("bob", "hidden") != "" && time.Now().Before(deadline); {
+	}
+	expect(t, send(c, "GET /api/topics", "", "Cookie", bob), 401, "no longer valid")
+}
+
+// A listener without SASL cannot verify a password, so nobody may log in.
+func TestLoginWithoutSASLFails(t *testing.T) {
+	c := newConsole(t, jockotest.Start(t).Addr(), Options{Mechanisms: []string{"PLAIN"}})
+	w := send(c, "POST /api/login", `{"mechanism":"PLAIN","user":"a","password":"b"}`)
+	if w.Code == http.StatusOK || w.Header().Get("Set-Cookie") != "" {
+		t.Errorf("got %d, %v", w.Code, w.Header())
+	}
+}
+
+// A console that is not in use has no goroutine, and therefore uses no CPU.
+func TestUnusedConsoleHasNoGoroutines(t *testing.T) {
+	addr := jockotest.Start(t).Addr()
+	hasClient := func() bool {
+		err := goleak.Find()
+		return err != nil && strings.Contains(err.Error(), "franz-go/pkg/kgo.")
+	}
+	c := newConsole(t, addr, Options{})
+	if expect(t, send(c, "GET /", ""), 200, ""); hasClient() {
+		t.Error("a client runs before the first call")
+	}
+	if expect(t, send(c, "GET /api/topics", ""), 200, ""); !hasClient() {
+		t.Fatal("the test cannot detect a client")
+	}
+	c.sessions.shared.idle.Reset(0)
+	for deadline := time.Now().Add(time.Minute); hasClient(); {
+		if time.Now().After(deadline) {
+			t.Fatal("the idle client was not closed")
+		}
+	}
+}
+
+// While the cluster does not respond, the console holds a bounded number of requests and rejects the others at once.
+func TestRequestsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		dials, busy := 0, 0
+		hang := kgo.Dialer(func(ctx context.Context, _, _ string) (net.Conn, error) {
+			mu.Lock()
+			dials++
+			mu.Unlock()
+			<-ctx.Done()
+			return nil, ctx.Err()
+		})
+		c := newConsole(t, "127.0.0.1:1", Options{Client: []kgo.Opt{hang}})
+		var requests sync.WaitGroup
+		for range 100 {
+			requests.Go(func() {
+				if send(c, "GET /api/topics", "").Code == http.StatusServiceUnavailable {
+					mu.Lock()
+					busy++
+					mu.Unlock()
+				}
+			})
+		}
+		synctest.Wait()
+		if dials != maxAdminCalls || busy != 100-maxRequests {
+			t.Errorf("%d calls run and %d were rejected", dials, busy)
+		}
+		requests.Wait()
+		expect(t, send(c, "GET /", ""), 200, "")
+	})
+}
+
+func TestQuoteLargeIntegers(t *testing.T) {
+	for in, want := range map[string]string{
+		`[1,-2,999999999999999]`:                       `[1,-2,999999999999999]`,
+		`{"a":9007199254740993,"b":-9007199254740993}`: `{"a":"9007199254740993","b":"-9007199254740993"}`,
+		`9223372036854775807`:                          `"9223372036854775807"`,
+		`[0.12345678901234567,1e+21,true]`:             `[0.12345678901234567,1e+21,true]`,
+		`["\\","\" 9007199254740993"]`:                 `["\\","\" 9007199254740993"]`,
+	} {
+		if got := string(quoteLargeIntegers([]byte(in))); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
