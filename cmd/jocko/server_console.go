@@ -53,6 +53,12 @@ func newServerConsole(cfg *config.Broker, log *slog.Logger) (*serverConsole, err
 		s.disabled.Store(new("admin.listener is not on loopback and there is no SASL listener to log in with; " +
 			"console.enable=true serves it without login"))
 		return s, nil
+	case enable == "auto" && s.exposed && console.IsLoopback(listener.Addr()):
+		s.disabled.Store(new("admin.listener is not on loopback, but listener " + listener.Name + " is; " +
+			"console.enable=true lets other hosts log in to it"))
+		return s, nil
+	case enable == "auto" && !listener.Protocol.UsesSASL(): // a proxy may already publish the port for its metrics
+		s.opt.RejectProxied = "The console has no login, so it rejects requests from a proxy unless console.enable is true."
 	}
 	if err := s.loadClientConfig(cfg); err != nil {
 		return nil, fmt.Errorf("%s: %v", config.ConsoleClientConfig.Name, errorText(err))

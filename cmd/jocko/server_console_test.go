@@ -24,6 +24,7 @@ func TestServerConsoleIsEnabledOnlyWhereSafe(t *testing.T) {
 		"admin.listener=:8080 console.enable=true":                        "PLAINTEXT",
 		withSASL + "admin.listener=:8080":                                 "SASL_PLAINTEXT",
 		withSASL + "admin.listener=:8080 console.listener.name=plaintext": "disabled",
+		"admin.listener=:8080 listeners=SASL_PLAINTEXT://127.0.0.1:9093":  "disabled",
 		"console.listener.name=other":                                     "error",
 		"console.client.config=/missing":                                  "error",
 	} {

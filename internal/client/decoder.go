@@ -61,6 +61,11 @@ func (r *Record) clone() *Record {
 	return &c
 }
 
+// MaxJSONSize returns an upper bound on the number of bytes that AppendJSON appends for the record.
+func (r *Record) MaxJSONSize() int {
+	return 6*(len(r.topic)+len(r.Key)+len(r.Value)+len(r.rawHeaders)) + 40*r.headerCount + 256
+}
+
 // Partition returns the partition that the record was read from.
 func (r *Record) Partition() int32 { return r.partition }
 
@@ -77,6 +82,9 @@ type Decoder struct {
 	Committed    bool // skip aborted transactions
 	Decompressor kgo.Decompressor
 	Record       Record
+	// OnError, if not nil, receives each error in a batch, including f's, with the offset after that batch. If it
+	// returns nil, decoding continues there.
+	OnError func(err error, next int64) error
 }
 
 // Decode calls f for each record in the offset range [in.from, in.End).
@@ -84,24 +92,27 @@ func (d *Decoder) Decode(in Batches, f func(*Record) error) error {
 	transactions := abortedTransactions{list: in.aborted, open: map[int64]bool{}}
 	for rest := in.records; len(rest) > 0; {
 		b, after, err := record.Next(rest)
-		if err == nil && in.End >= 0 && int64(b.BaseOffset()) >= in.End {
-			break
-		}
-		if err == nil {
-			err = b.CheckCRC()
-		}
-		if err == nil {
-			if rest = after; b.IsControl() {
-				transactions.control(b)
-				continue
-			}
-			if d.Committed && transactions.aborted(b) {
-				continue
-			}
-			err = d.batch(b, in, f)
-		}
 		if err != nil {
 			return fmt.Errorf("%s/%d: %w", in.topic, in.partition, err)
+		}
+		if rest = after; in.End >= 0 && int64(b.BaseOffset()) >= in.End {
+			break
+		}
+		switch err = b.CheckCRC(); {
+		case err != nil:
+		case b.IsControl():
+			transactions.control(b)
+		case !d.Committed || !transactions.aborted(b):
+			err = d.batch(b, in, f)
+		}
+		if err == nil {
+			continue
+		}
+		if err = fmt.Errorf("%s/%d: %w", in.topic, in.partition, err); d.OnError != nil {
+			err = d.OnError(err, int64(b.NextOffset()))
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 )
 
 // Group types, as named by ListGroups.
@@ -19,6 +20,9 @@ const (
 	GroupShare    = "share"    // KIP-932
 	GroupStreams  = "streams"  // KIP-1071
 )
+
+// maxGroupRequests is how many share or streams groups are described concurrently.
+const maxGroupRequests = 16
 
 // ConsumerGroups returns the sorted names of the groups that consume topics, including groups without a protocol
 // type, which have only ever committed. It omits others, such as those of Connect workers.
@@ -62,17 +66,25 @@ func LookupGroups(ctx context.Context, adm Client,
 			return nil, nil, err
 		}
 	}
+	groups, errs := make([]Group, len(names)), make([]error, len(names))
+	var lookups errgroup.Group
+	lookups.SetLimit(maxGroupRequests)
+	for i, name := range names {
+		if groups[i], errs[i] = groupFromResponses(name, consumer, classic); errors.Is(errs[i], kerr.GroupIDNotFound) {
+			lookups.Go(func() error {
+				groups[i], errs[i] = lookupShareOrStreamsGroup(ctx, adm, name, errs[i])
+				return nil
+			})
+		}
+	}
+	_ = lookups.Wait() // the errors are in errs
 	failed = map[string]error{}
-	for _, name := range names {
-		d, err := groupFromResponses(name, consumer, classic)
-		if errors.Is(err, kerr.GroupIDNotFound) {
-			d, err = lookupShareOrStreamsGroup(ctx, adm, name, err)
+	for i, name := range names {
+		if errs[i] != nil {
+			failed[name] = fmt.Errorf("group %s: %w", name, errs[i])
+		} else {
+			found = append(found, groups[i])
 		}
-		if err != nil {
-			failed[name] = fmt.Errorf("group %s: %w", name, err)
-			continue
-		}
-		found = append(found, d)
 	}
 	return found, failed, nil
 }

@@ -10,16 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/record"
 )
 
 const (
 	// A page is read in rounds. Each round fetches a window of offsets from every partition that may still contribute.
-	// The windows start small, because records may be huge, and grow until a round has about roundBytes.
-	firstWindow  = 8
+	// The first window is one batch, because batches may be huge. Windows grow until a round has about roundBytes.
 	windowGrowth = 8
 	roundBytes   = 8 << 20
 	// pageCandidates is roughly how many records are held before the partitions are merged.
-	pageCandidates = 5000
+	pageCandidates      = 5000
+	minPartitionMatches = 8
 )
 
 // OffsetRange is the half-open range [From, To).
@@ -40,7 +42,7 @@ type PageQuery struct {
 	Match     func(*Record) bool // nil matches every record
 	Limit     int                // maximum number of records; must be positive
 	// MaxBytes and MaxTime bound the scan. MaxBytes counts fetched and decompressed bytes, and may be exceeded by
-	// what it takes to make progress in one partition.
+	// one fetch response and one decompressed batch.
 	MaxBytes int64
 	MaxTime  time.Duration
 }
@@ -50,33 +52,33 @@ type Page struct {
 	// Records are in offset order within a partition, descending if read backward. Partitions are merged by timestamp.
 	Records []*Record
 	// Remaining holds the offsets that later pages must cover. It is empty on the last page.
-	Remaining map[int32]OffsetRange
-	Ends      map[int32]int64 // end offsets of the available partitions
-	Scanned   int64           // records examined
-	Bytes     int64           // as counted for MaxBytes
-	Limited   bool            // MaxBytes or MaxTime ended the scan
-	Problems  []string        // partitions that are unavailable or unreadable
+	Remaining    map[int32]OffsetRange
+	Ends         map[int32]int64 // end offsets of the available partitions
+	Scanned      int64           // records examined
+	Bytes        int64           // as counted for MaxBytes
+	LimitReached bool            // MaxBytes or MaxTime ended the scan
+	Warnings     []string        // about skipped partitions without a leader, and batches that cannot be decoded
 }
 
 // ReadPage reads a bounded number of records without joining a group. Following Remaining until it is empty returns
-// each matching record exactly once.
+// each matching record exactly once, except for those that Warnings reports as skipped.
 func ReadPage(ctx context.Context, adm Client, q PageQuery) (*Page, error) {
 	r := &pageReader{
 		PageQuery: q, wire: adm.Wire, backward: q.Start == Start{At: AtLatest},
-		page:    &Page{Remaining: map[int32]OffsetRange{}, Ends: map[int32]int64{}, Problems: []string{}},
+		page:    &Page{Remaining: map[int32]OffsetRange{}, Ends: map[int32]int64{}, Warnings: []string{}},
 		options: FetchOptions{Committed: q.Committed, MaxWait: 100 * time.Millisecond, Timeout: q.MaxTime},
 	}
 	r.decoder = Decoder{Committed: q.Committed, Decompressor: r}
 	if err := r.findRanges(ctx); err != nil {
 		return nil, err
 	}
-	r.quota = min(q.Limit, max(firstWindow, max(pageCandidates, 2*q.Limit)/max(len(r.scans), 1)))
+	r.maxMatches = min(q.Limit, max(minPartitionMatches, max(pageCandidates, 2*q.Limit)/max(len(r.scans), 1)))
 	scanCtx, cancel := context.WithTimeout(ctx, q.MaxTime)
 	defer cancel()
-	for !r.page.Limited {
+	for !r.page.LimitReached {
 		more, err := r.readRound(scanCtx)
 		if errors.Is(err, ErrStop) || err != nil && scanCtx.Err() != nil && ctx.Err() == nil && r.progressed {
-			r.page.Limited = true
+			r.page.LimitReached = true
 		} else if err != nil {
 			return nil, err
 		} else if !more {
@@ -95,7 +97,7 @@ type pageReader struct {
 	decoder    Decoder
 	topic      TopicRef
 	backward   bool
-	quota      int // maximum matches of one partition
+	maxMatches int // maximum matches of one partition
 	scans      []*partitionScan
 	progressed bool // some partition's unread range has shrunk
 	page       *Page
@@ -110,7 +112,6 @@ type partitionScan struct {
 	// pending holds the matches of the current window. Reading backward, they count only once it is complete.
 	pending     []*Record
 	windowBytes int64
-	failed      bool // a batch could not be decoded, so the partition ends there
 }
 
 // findRanges sets up a scan for each partition that has a leader.
@@ -147,7 +148,7 @@ func (r *pageReader) findRanges(ctx context.Context) error {
 		}
 		unread = OffsetRange{max(unread.From, starts[id], r.After[id]), min(unread.To, ends[id])}
 		if unread.From < unread.To {
-			r.scans = append(r.scans, &partitionScan{partition: id, unread: unread, window: firstWindow})
+			r.scans = append(r.scans, &partitionScan{partition: id, unread: unread, window: 1})
 		}
 	}
 	return nil
@@ -170,7 +171,7 @@ func (r *pageReader) onlinePartitions(all []kmsg.MetadataResponseTopicPartition)
 		}
 	}
 	if slices.Sort(offline); len(offline) > 0 {
-		r.page.Problems = append(r.page.Problems, "partitions without a leader were skipped: "+JoinIDs(offline))
+		r.page.Warnings = append(r.page.Warnings, "partitions without a leader were skipped: "+JoinIDs(offline))
 	}
 	slices.Sort(online)
 	return online
@@ -178,7 +179,7 @@ func (r *pageReader) onlinePartitions(all []kmsg.MetadataResponseTopicPartition)
 
 // isDone reports whether a partition needs no further records for this page.
 func (r *pageReader) isDone(s *partitionScan) bool {
-	return s.failed || s.unread.From >= s.unread.To || len(s.matches) >= r.quota
+	return s.unread.From >= s.unread.To || len(s.matches) >= r.maxMatches
 }
 
 // readRound reads the next window of each partition that needs one, and reports whether there was any. It returns
@@ -220,40 +221,57 @@ func (r *pageReader) readRound(ctx context.Context) (bool, error) {
 func (r *pageReader) decode(ctx context.Context, s *partitionScan, in Batches, share int64) error {
 	r.page.Bytes += int64(len(in.records))
 	if r.isDone(s) {
-		return nil
+		return r.checkLimits(ctx)
 	}
-	errFull := errors.New("enough matches")
-	err := r.decoder.Decode(in, func(record *Record) error {
-		if r.page.Bytes > r.MaxBytes && r.progressed {
-			return ErrStop
-		} else if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		if r.examine(s, record); len(s.matches) >= r.quota {
-			return errFull
-		}
-		return nil
-	})
-	switch {
-	case errors.Is(err, errFull):
-		return nil
-	case errors.Is(err, ErrStop) || err != nil && ctx.Err() != nil:
-		return err
+	// Whole batches were fetched, so the window is extended to cover them.
+	if first, _, _ := record.Next(in.records); r.backward && in.from == s.unread.To-s.window {
+		in.from = max(min(in.from, int64(first.BaseOffset())), s.unread.From)
+		s.window = s.unread.To - in.from
+	} else if !r.backward && in.Next >= in.End {
+		in.End = min(in.Next, s.unread.To)
+	}
+	switch err := r.decodeRecords(ctx, s, in); {
+	case errors.Is(err, errEnoughMatches):
+		return r.checkLimits(ctx)
 	case err != nil:
-		r.page.Problems = append(r.page.Problems, err.Error())
-		s.failed, r.progressed = true, true
-		return nil
-	}
-	if !r.backward {
+		return err
+	case !r.backward:
 		s.unread.From, r.progressed = min(in.Next, in.End), true
 	}
 	if in.Next >= in.End {
 		r.completeWindow(s, share)
 	}
+	return r.checkLimits(ctx)
+}
+
+var errEnoughMatches = errors.New("partition has enough matches")
+
+// decodeRecords examines each record, and skips the batches that cannot be decoded with a warning.
+func (r *pageReader) decodeRecords(ctx context.Context, s *partitionScan, in Batches) error {
+	r.decoder.OnError = func(err error, next int64) error {
+		if errors.Is(err, errEnoughMatches) || errors.Is(err, ErrStop) || ctx.Err() != nil {
+			return err
+		}
+		r.page.Warnings = append(r.page.Warnings, "skipped a batch: "+err.Error())
+		if !r.backward {
+			s.unread.From, r.progressed = next, true
+		}
+		return r.checkLimits(ctx)
+	}
+	return r.decoder.Decode(in, func(record *Record) error {
+		if r.examine(s, record); len(s.matches) >= r.maxMatches {
+			return errEnoughMatches
+		}
+		return r.checkLimits(ctx)
+	})
+}
+
+// checkLimits returns ErrStop if the byte limit is exceeded and the next page would not start where this one did.
+func (r *pageReader) checkLimits(ctx context.Context) error {
 	if r.page.Bytes > r.MaxBytes && r.progressed {
 		return ErrStop
 	}
-	return nil
+	return ctx.Err()
 }
 
 // examine keeps a copy of the record if it matches.
@@ -267,7 +285,7 @@ func (r *pageReader) examine(s *partitionScan, record *Record) {
 	case r.Match != nil && !r.Match(record):
 	case !r.backward:
 		s.matches = append(s.matches, record.clone())
-	case len(s.matches)+len(s.pending) >= r.quota:
+	case len(s.matches)+len(s.pending) >= r.maxMatches:
 		s.pending[0] = nil
 		s.pending = append(s.pending[1:], record.clone())
 	default:
@@ -280,7 +298,7 @@ func (r *pageReader) completeWindow(s *partitionScan, share int64) {
 	if r.backward {
 		slices.Reverse(s.pending)
 		s.matches, s.unread.To, r.progressed = append(s.matches, s.pending...), s.unread.To-s.window, true
-		if len(s.matches) >= r.quota { // older matches of the window may have been dropped
+		if len(s.matches) >= r.maxMatches { // older matches of the window may have been dropped
 			s.unread.To = s.matches[len(s.matches)-1].Offset
 		}
 	}
@@ -292,7 +310,9 @@ func (r *pageReader) completeWindow(s *partitionScan, share int64) {
 // Decompress implements kgo.Decompressor with the client's limit on a batch's size, and counts the result.
 func (r *pageReader) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
 	out, err := r.wire.OptValue(kgo.WithDecompressor).(kgo.Decompressor).Decompress(src, codec)
-	r.page.Bytes += int64(len(out))
+	if r.page.Bytes += int64(len(out)); errors.Is(err, kgo.ErrMaxDecompress) {
+		r.page.Bytes += int64(r.wire.OptValue(kgo.MaxDecompressBatchBytes).(int))
+	}
 	return out, err
 }
 
@@ -316,9 +336,9 @@ func (r *pageReader) merge() {
 		} else if len(s.matches) > 0 {
 			s.unread.From = s.matches[0].Offset
 		}
-		if s.unread.From < s.unread.To && (!s.failed || len(s.matches) > 0) {
+		if s.unread.From < s.unread.To {
 			r.page.Remaining[s.partition] = s.unread
 		}
 	}
-	r.page.Limited = r.page.Limited && len(r.page.Remaining) > 0
+	r.page.LimitReached = r.page.LimitReached && len(r.page.Remaining) > 0
 }

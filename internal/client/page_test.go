@@ -96,7 +96,7 @@ func TestReadPageMatchesLedger(t *testing.T) {
 		}
 		for pages := 0; pages == 0 || len(q.Remaining) > 0; pages++ {
 			page, err := client.ReadPage(t.Context(), adm, q)
-			if err != nil || len(page.Problems) > 0 || len(page.Records) > q.Limit || pages > 2*len(ledger) {
+			if err != nil || len(page.Warnings) > 0 || len(page.Records) > q.Limit || pages > 2*len(ledger) {
 				t.Fatalf("page %d of %+v: %+v, %v", pages, q, page, err)
 			}
 			for _, r := range page.Records {
@@ -128,7 +128,7 @@ func TestReadPageMatchesLedger(t *testing.T) {
 	}
 }
 
-// A search stops near its byte limit, and a batch above the client's decompression limit affects only its partition.
+// A search stops near its byte limit, and a batch above the client's decompression limit affects no other.
 func TestReadPageLimits(t *testing.T) {
 	adm := startTopic(t, 2, kgo.MaxDecompressBatchBytes(500_000), kgo.ProducerBatchCompression(kgo.GzipCompression()))
 	produce := func(partition int32, size int) {
@@ -139,16 +139,35 @@ func TestReadPageLimits(t *testing.T) {
 	for range 100 {
 		produce(0, 100_000)
 	}
-	produce(1, 900_000)
+	for _, size := range []int{1, 900_000, 1} {
+		produce(1, size)
+	}
 	for _, at := range []int64{client.AtEarliest, client.AtLatest} {
 		q := client.PageQuery{Topic: "t", Start: client.Start{At: at}, Limit: 200, MaxBytes: 1 << 30, MaxTime: time.Minute}
 		page, err := client.ReadPage(t.Context(), adm, q)
-		if err != nil || len(page.Records) != 100 || len(page.Problems) != 1 || len(page.Remaining) != 0 {
+		if err != nil || len(page.Records) != 102 || len(page.Warnings) != 1 || len(page.Remaining) != 0 {
 			t.Fatalf("got %+v, %v", page, err)
 		}
 		q.MaxBytes, q.Match = 1_000_000, func(*client.Record) bool { return false }
-		if page, err = client.ReadPage(t.Context(), adm, q); err != nil || !page.Limited || page.Scanned > 11 {
+		if page, err = client.ReadPage(t.Context(), adm, q); err != nil || !page.LimitReached || page.Scanned > 13 {
 			t.Errorf("got %+v, %v", page, err)
 		}
+	}
+}
+
+// The byte limit also holds if many partitions have large records.
+func TestReadPageOfLargeRecords(t *testing.T) {
+	const partitions, size = 20, 300_000
+	adm := startTopic(t, partitions, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	for i := range int32(5 * partitions) {
+		if err := adm.Wire.ProduceSync(t.Context(), &kgo.Record{Partition: i % partitions, Value: make([]byte, size)}).FirstErr(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	page, err := client.ReadPage(t.Context(), adm, client.PageQuery{
+		Topic: "t", Start: client.Start{At: client.AtLatest}, Limit: 50, MaxBytes: 5 * size, MaxTime: time.Minute,
+	})
+	if err != nil || page.Bytes > 7*size || len(page.Records) < 4 {
+		t.Fatalf("read %d records in %d bytes: %v", len(page.Records), page.Bytes, err)
 	}
 }

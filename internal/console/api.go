@@ -41,19 +41,17 @@ func (c *Console) addRoutes() {
 		"GET /api/transactions": listTransactions,
 		"GET /api/users":        listUsers, "GET /api/acls": listACLs, "GET /api/quotas": listQuotas,
 	} {
-		c.mux.Handle(pattern, c.serve(c.adminLane, handle))
+		c.mux.Handle(pattern, c.serve(c.reads, handle))
 	}
-	for pattern, handle := range map[string]handler{
-		"POST /api/records/read": c.readRecords, "POST /api/records/export": c.exportRecords,
-		"GET /api/records/describe": c.describeRecord, "GET /api/records/download": c.downloadRecord,
-	} {
-		c.mux.Handle(pattern, c.serve(c.scanLane, handle))
-	}
+	c.mux.Handle("POST /api/records/read", c.serve(c.scans, c.readRecords))
+	c.mux.Handle("GET /api/records/describe", c.serve(c.scans, c.describeRecord))
+	c.mux.Handle("POST /api/records/export", c.downloads.limit(c.serve(c.scans, c.exportRecords)))
+	c.mux.Handle("GET /api/records/download", c.downloads.limit(c.serve(c.scans, c.downloadRecord)))
 	for path, handle := range changes {
 		if c.opt.ReadOnly {
 			handle = rejectChange
 		}
-		c.mux.Handle("POST "+path, c.serve(c.adminLane, handle))
+		c.mux.Handle("POST "+path, c.serve(c.writes, handle))
 	}
 }
 
@@ -96,15 +94,15 @@ type attachment struct {
 	incomplete bool // a limit ended the export early
 }
 
-// serve returns an http.Handler that authenticates a request and executes it in a lane.
-func (c *Console) serve(l lane, handle handler) http.Handler {
+// serve returns an http.Handler that authenticates a request and executes it.
+func (c *Console) serve(slots semaphore, handle handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		s := c.sessions.find(r)
 		if s == nil {
 			writeError(w, errNotLoggedIn)
 			return
 		}
-		result, err := execute(l, s, handle, w, r)
+		result, err := execute(slots, s, handle, w, r)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) && c.sessions.remove(r) {
 			err = statusErrorf(http.StatusUnauthorized, "your credentials are no longer valid")
 		}
@@ -122,17 +120,17 @@ func (c *Console) serve(l lane, handle handler) http.Handler {
 	})
 }
 
-// execute runs handle. It holds a place in the lane neither while it reads the request nor while the response is
+// execute runs handle. It holds its slot neither while it reads the request nor while the response is
 // written, so a slow browser delays no other.
-func execute(l lane, s *session, handle handler, w http.ResponseWriter, r *http.Request) (any, error) {
+func execute(slots semaphore, s *session, handle handler, w http.ResponseWriter, r *http.Request) (any, error) {
 	body, err := readBody(w, r)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.enter(r.Context()); err != nil {
+	if err := slots.acquire(r.Context()); err != nil {
 		return nil, err
 	}
-	defer l.leave()
+	defer slots.release()
 	// A browser that navigates away must not interrupt a change. Canceling would also close the connection that the
 	// session's other requests use.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), callTimeout)
@@ -146,13 +144,13 @@ func execute(l lane, s *session, handle handler, w http.ResponseWriter, r *http.
 	return result, client.FlattenShardErrors(err)
 }
 
-// A lane bounds the number of concurrent calls of one kind, so that slow scans do not delay other pages.
-type lane chan struct{}
+// A semaphore bounds the number of concurrent calls of one kind, so that slow calls do not delay the other kinds.
+type semaphore chan struct{}
 
-// enter waits for a place. It returns errBusy after queueTimeout.
-func (l lane) enter(ctx context.Context) error {
+// acquire waits for a slot. It returns errBusy after queueTimeout.
+func (s semaphore) acquire(ctx context.Context) error {
 	select {
-	case l <- struct{}{}:
+	case s <- struct{}{}:
 		return nil
 	case <-time.After(queueTimeout):
 		return errBusy
@@ -161,7 +159,19 @@ func (l lane) enter(ctx context.Context) error {
 	}
 }
 
-func (l lane) leave() { <-l }
+func (s semaphore) release() { <-s }
+
+// limit returns a handler that holds a slot until its response is written.
+func (s semaphore) limit(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := s.acquire(r.Context()); err != nil {
+			writeError(w, err)
+			return
+		}
+		defer s.release()
+		next.ServeHTTP(w, r)
+	})
+}
 
 // readBody returns the body of a POST request. Requiring JSON also stops forms in browsers that send no origin.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {

@@ -49,9 +49,11 @@ type Options struct {
 	Hosts []string
 	// HostsSetting names the config or flag that sets Hosts, for error messages.
 	HostsSetting string
-	Registry     *schemaregistry.Decoder // nil shows encoded records as bytes
-	Version      string                  // of Jocko
-	Log          *slog.Logger
+	// RejectProxied, if not empty, is the response to requests that evidently came through a reverse proxy.
+	RejectProxied string
+	Registry      *schemaregistry.Decoder // nil shows encoded records as bytes
+	Version       string                  // of Jocko
+	Log           *slog.Logger
 }
 
 // Console is the console's http.Handler.
@@ -59,16 +61,17 @@ type Console struct {
 	opt      Options
 	mux      *http.ServeMux
 	sessions *sessions
-	// requests bounds the requests in flight, including those that wait in a lane. The lanes bound concurrent work.
-	requests                      chan struct{}
-	adminLane, scanLane, authLane lane
-	scanRate                      throttle.Rate
+	// requests bounds the requests in flight, including those that wait for another semaphore.
+	requests, reads, writes, scans, downloads, logins semaphore
+	scanRate                                          throttle.Rate
 }
 
 // The limits keep a console that runs inside a broker from competing with its clients and health checks.
 const (
 	maxRequests     = 32
-	maxAdminCalls   = 6
+	maxReads        = 6
+	maxWrites       = 2
+	maxDownloads    = 2
 	maxScans        = 2
 	maxLogins       = 2
 	scanBytesPerSec = 64 << 20
@@ -77,8 +80,9 @@ const (
 // New returns a console. The caller must close it.
 func New(opt Options) *Console {
 	c := &Console{
-		opt: opt, mux: http.NewServeMux(), requests: make(chan struct{}, maxRequests),
-		adminLane: make(lane, maxAdminCalls), scanLane: make(lane, maxScans), authLane: make(lane, maxLogins),
+		opt: opt, mux: http.NewServeMux(), requests: make(semaphore, maxRequests),
+		reads: make(semaphore, maxReads), writes: make(semaphore, maxWrites), scans: make(semaphore, maxScans),
+		downloads: make(semaphore, maxDownloads), logins: make(semaphore, maxLogins),
 	}
 	c.sessions = newSessions(&c.opt)
 	c.scanRate.Set(scanBytesPerSec)
@@ -105,6 +109,10 @@ func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !c.allowsHost(r.Host) {
 		http.Error(w, "The console does not accept the host name "+hostName(r.Host)+". Add it to "+c.opt.HostsSetting+".",
 			http.StatusMisdirectedRequest)
+		return
+	}
+	if c.opt.RejectProxied != "" && isProxied(r) {
+		http.Error(w, c.opt.RejectProxied, http.StatusForbidden)
 		return
 	}
 	if strings.HasPrefix(r.URL.Path, "/api/") && isCrossOrigin(r) {
@@ -137,6 +145,12 @@ func hostName(hostPort string) string {
 		hostPort = host
 	}
 	return strings.ToLower(strings.TrimSuffix(strings.Trim(hostPort, "[]"), "."))
+}
+
+// isProxied reports whether a request has a forwarding header or, as by default from nginx, uses HTTP/1.0.
+func isProxied(r *http.Request) bool {
+	return !r.ProtoAtLeast(1, 1) || slices.ContainsFunc([]string{"Forwarded", "Via", "X-Forwarded-For", "X-Real-Ip"},
+		func(name string) bool { return r.Header.Get(name) != "" })
 }
 
 // isCrossOrigin reports whether another site caused the request. Reads are checked like writes, because they make

@@ -62,6 +62,12 @@ func TestHostCheck(t *testing.T) {
 	}
 }
 
+func TestRejectProxied(t *testing.T) {
+	c := newConsole(t, "", Options{RejectProxied: "no proxies"})
+	expect(t, send(c, "GET /api/session", ""), 200, "")
+	expect(t, send(c, "GET /api/session", "", "X-Forwarded-For", "203.0.113.7"), 403, "no proxies")
+}
+
 func TestCrossOriginRequestsChangeNothing(t *testing.T) {
 	c := newConsole(t, jockotest.Start(t).Addr(), Options{})
 	const topic = `{"topic":"forged"}`
@@ -203,7 +209,7 @@ func TestRequestsAreBounded(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		if dials != maxAdminCalls || busy != 100-maxRequests {
+		if dials != maxReads || busy != 100-maxRequests {
 			t.Errorf("%d calls run and %d were rejected", dials, busy)
 		}
 		requests.Wait()

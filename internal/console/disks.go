@@ -9,7 +9,7 @@ import (
 	"github.com/travisjeffery/jocko/internal/explain"
 )
 
-// maxDiskTopics is the number of topics that a disk's picture names.
+// maxDiskTopics is the number of topics that a disk's usage chart names.
 const maxDiskTopics = 7
 
 // diskView is a disk's forecast with its usage by topic.

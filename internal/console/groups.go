@@ -138,5 +138,5 @@ func deleteGroup(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	}
 	_, failed, err := client.DeleteGroups(ctx, c.adm, []string{in.Group}, false)
-	return outcome{}, errors.Join(err, failed)
+	return changeResult{}, errors.Join(err, failed)
 }

@@ -25,8 +25,10 @@ const (
 	maxScanTime  = 5 * time.Second
 
 	pageRecords   = 50
-	exportRecords = 10_000
+	maxExported   = 10_000
 	maxSearchSize = 256
+	// maxFileBytes bounds a JSON download, which may be many times as large as its records.
+	maxFileBytes = 96 << 20
 
 	// A key or value is truncated to previewBytes in a list, and to detailBytes on its own.
 	previewBytes = 256
@@ -50,13 +52,13 @@ type recordQuery struct {
 // recordPage is one page of records.
 type recordPage struct {
 	Records []recordView `json:"records"`
-	// Next and End are opaque positions for recordQuery. Next is empty on the last page.
-	Next     string   `json:"next"`
-	End      string   `json:"end"`
-	Unread   int64    `json:"unread"` // offsets that later pages cover
-	Scanned  int64    `json:"scanned"`
-	Limited  bool     `json:"limited"` // the scan reached a limit
-	Problems []string `json:"problems"`
+	// Next and End are opaque cursors for recordQuery. Next is empty on the last page.
+	Next         string   `json:"next"`
+	End          string   `json:"end"`
+	Unread       int64    `json:"unread"` // offsets that later pages cover
+	Scanned      int64    `json:"scanned"`
+	LimitReached bool     `json:"limit_reached"` // the scan reached a limit
+	Warnings     []string `json:"warnings"`
 }
 
 type recordView struct {
@@ -116,8 +118,11 @@ func newPayload(ctx context.Context, registry *schemaregistry.Decoder, data []by
 }
 
 func decode(ctx context.Context, registry *schemaregistry.Decoder, data []byte) (schemaregistry.Value, error) {
-	if registry == nil {
+	if registry == nil || len(data) == 0 || data[0] != 0 {
 		return schemaregistry.Value{}, schemaregistry.ErrNotEncoded
+	}
+	if ctx.Err() != nil { // decoding with a cached schema does not check ctx
+		return schemaregistry.Value{}, errors.New("the time limit for decoding was reached")
 	}
 	return registry.Decode(ctx, data)
 }
@@ -186,16 +191,16 @@ func (c *Console) decodeQuery(ctx context.Context, call *call, limit int) (q cli
 	if in.Search != "" {
 		q.Match = c.newMatcher(ctx, in.Search)
 	}
-	err = errors.Join(decodePosition(in.Next, &q.Remaining), decodePosition(in.After, &q.After))
+	err = errors.Join(decodeCursor(in.Next, &q.Remaining), decodeCursor(in.After, &q.After))
 	return q, err
 }
 
-func encodePosition(v any) string {
+func encodeCursor(v any) string {
 	text, _ := json.Marshal(v) // maps of integers
 	return string(text)
 }
 
-func decodePosition(text string, v any) error {
+func decodeCursor(text string, v any) error {
 	if text == "" {
 		return nil
 	}
@@ -228,23 +233,25 @@ func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := recordPage{Records: []recordView{}, Scanned: page.Scanned, Limited: page.Limited, Problems: page.Problems}
+	out := recordPage{Records: []recordView{}, Scanned: page.Scanned, LimitReached: page.LimitReached, Warnings: page.Warnings}
 	for partition, end := range q.After {
 		if _, known := page.Ends[partition]; !known { // offline for now
 			page.Ends[partition] = end
 		}
 	}
-	out.End = encodePosition(page.Ends)
+	out.End = encodeCursor(page.Ends)
 	for _, r := range page.Remaining {
 		out.Unread += r.To - r.From
 	}
 	if out.Unread > 0 {
-		out.Next = encodePosition(page.Remaining)
+		out.Next = encodeCursor(page.Remaining)
 	}
+	ctx, cancel := context.WithTimeout(ctx, maxScanTime)
+	defer cancel()
 	for _, r := range page.Records {
 		view, err := c.newRecordView(ctx, r, false)
 		if out.Records = append(out.Records, view); err != nil {
-			out.Problems = append(out.Problems, err.Error())
+			out.Warnings = append(out.Warnings, err.Error())
 		}
 	}
 	return out, nil
@@ -252,7 +259,7 @@ func (c *Console) readRecords(ctx context.Context, call *call) (any, error) {
 
 // exportRecords returns records in the lossless format of `jocko consume --format json`.
 func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
-	q, err := c.decodeQuery(ctx, call, exportRecords)
+	q, err := c.decodeQuery(ctx, call, maxExported)
 	if err != nil {
 		return nil, err
 	}
@@ -260,7 +267,14 @@ func (c *Console) exportRecords(ctx context.Context, call *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	file := attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Problems) > 0}
+	file := attachment{name: q.Topic + ".jsonl", incomplete: len(page.Remaining)+len(page.Warnings) > 0}
+	size := 0
+	for i, r := range page.Records {
+		if size += r.MaxJSONSize(); size > maxFileBytes {
+			page.Records, file.incomplete = page.Records[:i], true
+			break
+		}
+	}
 	if q.Start == (client.Start{At: client.AtLatest}) {
 		slices.Reverse(page.Records) // so that producing the file keeps the order
 	}
@@ -287,8 +301,8 @@ func (c *Console) readRecord(ctx context.Context, call *call) (*client.Record, e
 	switch {
 	case err != nil:
 		return nil, err
-	case len(page.Problems) > 0:
-		return nil, errors.New(page.Problems[0])
+	case len(page.Warnings) > 0:
+		return nil, errors.New(page.Warnings[0])
 	case len(page.Records) == 0:
 		return nil, statusErrorf(http.StatusNotFound, "partition %d has no record at offset %d", id, offset)
 	}
@@ -315,6 +329,9 @@ func (c *Console) downloadRecord(ctx context.Context, call *call) (any, error) {
 		return attachment{name: name + "-key.bin", data: r.Key}, nil
 	case "value":
 		return attachment{name: name + "-value.bin", data: r.Value}, nil
+	}
+	if r.MaxJSONSize() > maxFileBytes {
+		return nil, invalidf("the record is too large for JSON: download its key and value, or use `jocko consume`")
 	}
 	data, err := client.AppendJSON(nil, r)
 	return attachment{name: name + ".json", data: data}, err

@@ -41,7 +41,7 @@ func deleteUser(ctx context.Context, c *call) (any, error) {
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
-	return outcome{}, client.DeleteUser(ctx, c.adm, in.User)
+	return changeResult{}, client.DeleteUser(ctx, c.adm, in.User)
 }
 
 func listACLs(ctx context.Context, c *call) (any, error) {
@@ -92,7 +92,7 @@ func createACLs(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	_, err := client.CreateACLs(ctx, c.adm, acls)
-	return outcome{}, err
+	return changeResult{}, err
 }
 
 func deleteACL(ctx context.Context, c *call) (any, error) {
@@ -111,7 +111,7 @@ func deleteACL(ctx context.Context, c *call) (any, error) {
 	if err == nil && len(deleted) == 0 {
 		err = statusErrorf(http.StatusNotFound, "the ACL does not exist")
 	}
-	return outcome{}, err
+	return changeResult{}, err
 }
 
 func listQuotas(ctx context.Context, c *call) (any, error) {
@@ -145,5 +145,5 @@ func alterQuotas(ctx context.Context, c *call) (any, error) {
 	if err := client.CheckQuotaChange(entry); err != nil {
 		return nil, invalidf("%v", err)
 	}
-	return outcome{}, client.AlterQuotas(ctx, c.adm, entry)
+	return changeResult{}, client.AlterQuotas(ctx, c.adm, entry)
 }

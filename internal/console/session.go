@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"maps"
 	"net"
@@ -36,6 +38,7 @@ const (
 type session struct {
 	opt       *Options
 	user      string            // empty without login, and for a token
+	owner     string            // the user or the token's subject, for maxUserSessions
 	mechanism kgosasl.Mechanism // nil without login
 	started   time.Time
 	expiry    *time.Timer // guarded by sessions.mu
@@ -173,7 +176,7 @@ func (all *sessions) add(s *session) string {
 	all.mu.Lock()
 	var keys, own []sessionKey
 	for k, other := range all.byKey {
-		if keys = append(keys, k); other.user == s.user && s.user != "" {
+		if keys = append(keys, k); other.owner == s.owner {
 			own = append(own, k)
 		}
 	}
@@ -265,19 +268,19 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 	case len(in.User) > 1<<10 || len(in.Password) > 64<<10:
 		return nil, invalidf("the credentials are too long")
 	case in.Mechanism == sasl.OAuthBearer:
-		s.mechanism = oauth.Auth{Token: in.Password}.AsMechanism()
+		s.mechanism, s.owner = oauth.Auth{Token: in.Password}.AsMechanism(), tokenSubject(in.Password)
 	default:
-		s.user = in.User
+		s.user, s.owner = in.User, in.User
 		if s.mechanism, err = client.NewPasswordMechanism(in.Mechanism, in.User, in.Password, false); err != nil {
 			return nil, invalidf("enter a user name and a password")
 		}
 	}
-	if err := c.authLane.enter(r.Context()); err != nil {
+	if err := c.logins.acquire(r.Context()); err != nil {
 		return nil, err
 	}
-	defer c.authLane.leave()
+	defer c.logins.release()
 	// The broker sees only the console's address, so the browser's is logged here.
-	log := c.opt.Log.With("user", s.user, "mechanism", in.Mechanism, "remote", r.RemoteAddr)
+	log := c.opt.Log.With("user", s.owner, "mechanism", in.Mechanism, "remote", r.RemoteAddr)
 	if _, err := s.acquire(r.Context()); err != nil {
 		log.Info("console login failed", "error", err)
 		if errors.Is(err, kerr.SaslAuthenticationFailed) {
@@ -288,6 +291,16 @@ func (c *Console) authenticate(w http.ResponseWriter, r *http.Request) (*session
 	s.release()
 	log.Info("console login succeeded")
 	return s, nil
+}
+
+// tokenSubject returns the sub claim of a JWT, or "". It does not verify the token; the broker does.
+func tokenSubject(token string) string {
+	var claims struct{ Sub string }
+	if parts := strings.Split(token, "."); len(parts) == 3 {
+		payload, _ := base64.RawURLEncoding.DecodeString(parts[1])
+		_ = json.Unmarshal(payload, &claims)
+	}
+	return claims.Sub
 }
 
 func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {

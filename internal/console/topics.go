@@ -22,7 +22,7 @@ func listTopics(ctx context.Context, c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Sizes need a cluster ACL and every live broker, so the list does without them rather than fail.
+	// Sizes need a cluster ACL and every live broker, so they are omitted on error.
 	dirs, sizesErr := client.DescribeLogDirs(ctx, c.adm, nil, nil)
 	sizes := make(map[string]int64, len(details))
 	for i := range dirs {
@@ -93,8 +93,8 @@ func checkNotInternal(topic string) error {
 	return nil
 }
 
-// outcome is the result of a change. Warning is a broker's remark on a change that succeeded.
-type outcome struct {
+// changeResult is the result of a change. A broker may return a warning although the change succeeded.
+type changeResult struct {
 	Warning string `json:"warning,omitempty"`
 }
 
@@ -108,7 +108,7 @@ func createTopic(ctx context.Context, c *call) (any, error) {
 		configs[key] = &value
 	}
 	created, err := c.adm.CreateTopic(ctx, cmp.Or(in.Partitions, -1), cmp.Or(in.Replicas, -1), configs, in.Topic)
-	return outcome{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
+	return changeResult{created.ErrMessage}, client.WithMessage(err, created.ErrMessage)
 }
 
 func alterTopic(ctx context.Context, c *call) (any, error) {
@@ -123,11 +123,11 @@ func alterTopic(ctx context.Context, c *call) (any, error) {
 		}
 	}
 	if in.Partitions == 0 {
-		return outcome{}, nil
+		return changeResult{}, nil
 	}
 	updated, err := c.adm.UpdatePartitions(ctx, int(in.Partitions), in.Topic)
 	r := updated[in.Topic]
-	return outcome{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
+	return changeResult{r.ErrMessage}, cmp.Or(err, client.WithMessage(r.Err, r.ErrMessage))
 }
 
 func deleteTopic(ctx context.Context, c *call) (any, error) {
@@ -136,5 +136,5 @@ func deleteTopic(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	}
 	deleted, err := c.adm.DeleteTopic(ctx, in.Topic)
-	return outcome{}, client.WithMessage(err, deleted.ErrMessage)
+	return changeResult{}, client.WithMessage(err, deleted.ErrMessage)
 }

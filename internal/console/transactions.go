@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"net/http"
 	"strings"
 
 	"github.com/travisjeffery/jocko/internal/client"
@@ -38,11 +39,22 @@ func listTransactions(ctx context.Context, c *call) (any, error) {
 	return map[string]any{"transactions": found, "total": len(ids)}, err
 }
 
+// terminateTransaction aborts a transaction, unless it is no longer the one that the user saw.
 func terminateTransaction(ctx context.Context, c *call) (any, error) {
-	var in struct{ ID string }
+	var in struct {
+		ID      string
+		Started int64 `json:",string"` // Unix milliseconds
+	}
 	if err := c.decode(&in); err != nil {
 		return nil, err
 	}
+	found, failed, err := client.DescribeTransactions(ctx, c.adm, []string{in.ID})
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	if found[0].State != "Ongoing" || found[0].Started != in.Started {
+		return nil, statusErrorf(http.StatusConflict, "the transaction has already ended")
+	}
 	t := client.Terminated{TransactionalID: in.ID}
-	return outcome{}, t.Terminate(ctx, c.adm)
+	return changeResult{}, t.Terminate(ctx, c.adm)
 }

@@ -66,7 +66,7 @@ func describeDrift(key string, values []brokerValue) (line string, commands []st
 		brokers[v.ValueText()] = append(brokers[v.ValueText()], v.broker)
 		switch v.Source {
 		case kmsg.ConfigSourceDynamicBrokerConfig.String():
-			commands = append(commands, fmt.Sprintf("jocko config unset broker %d %s", v.broker, client.ShellQuote(key)))
+			commands = append(commands, formatCommand("config unset broker", "", fmt.Sprint(v.broker), key))
 		case kmsg.ConfigSourceStaticBrokerConfig.String():
 			commands = append(commands, fmt.Sprintf("jocko config describe broker %d", v.broker))
 		}

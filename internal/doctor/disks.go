@@ -125,7 +125,8 @@ func reportCorruption(c *cluster, r *result, logs []client.CorruptLog) {
 		}) {
 			f = &rebuilt
 		} else {
-			f.Commands = append(f.Commands, fmt.Sprintf("jocko partition recover %s:%d --broker %d", l.Topic, l.Partition, l.Broker))
+			f.Commands = append(f.Commands,
+				formatCommand("partition recover", fmt.Sprint("--broker ", l.Broker), fmt.Sprintf("%s:%d", l.Topic, l.Partition)))
 		}
 		f.Evidence = append(f.Evidence, fmt.Sprintf("%s:%d in %s on broker %d: %s", l.Topic, l.Partition, l.Dir, l.Broker, l.Reason))
 	}

@@ -206,3 +206,17 @@ func (r *result) skip(err error) {
 
 // count returns "1 noun" or "N nouns" for the length of a list.
 func count[T any](list []T, noun string) string { return client.Plural(int64(len(list)), noun) }
+
+// formatCommand returns a jocko command line. Clients choose names, so it quotes args and, if one starts with a dash,
+// puts them after "--".
+func formatCommand(name, flags string, args ...string) string {
+	var quoted []string
+	for _, arg := range args {
+		quoted = append(quoted, client.ShellQuote(arg))
+	}
+	words := slices.Concat([]string{"jocko", name}, quoted, strings.Fields(flags))
+	if slices.ContainsFunc(args, func(arg string) bool { return strings.HasPrefix(arg, "-") }) {
+		words = slices.Concat([]string{"jocko", name}, strings.Fields(flags), []string{"--"}, quoted)
+	}
+	return strings.Join(words, " ")
+}

@@ -42,8 +42,8 @@ func checkGroups(ctx context.Context, c *cluster, r *result) error {
 		if p.committed < start {
 			lost.Evidence = append(lost.Evidence, fmt.Sprintf("group %q is at offset %d of %s:%d, which starts at %d",
 				p.group, p.committed, p.Topic, p.Partition, start))
-			lost.Commands = append(lost.Commands, fmt.Sprintf("jocko group reset-offsets %s --topic %s:%d --to-earliest --execute",
-				client.ShellQuote(p.group), p.Topic, p.Partition))
+			lost.Commands = append(lost.Commands, formatCommand("group reset-offsets",
+				fmt.Sprintf("--topic %s:%d --to-earliest --execute", p.Topic, p.Partition), p.group))
 		}
 		return !known || p.committed < start
 	})
@@ -111,13 +111,13 @@ func reportExpiring(ctx context.Context, c *cluster, r *result, positions []posi
 		switch capacity := part.Rate * predicted.Retention.Seconds(); {
 		case t.Age >= 0 && known && (firstRecent < 0 || firstRecent > p.committed+1):
 			limit = fmt.Sprintf("the retention time of %v", t.Age)
-			command = fmt.Sprintf("jocko config set topic %s retention.ms=%d", p.Topic, 2*t.Age.Milliseconds())
+			command = formatCommand("config set topic", "", p.Topic, fmt.Sprint("retention.ms=", 2*t.Age.Milliseconds()))
 		case t.Bytes >= 0 && unread > retentionNotice*float64(t.Bytes):
 			limit = "the retention size of " + config.HumanBytes(t.Bytes)
-			command = fmt.Sprintf("jocko config set topic %s retention.bytes=%d", p.Topic, 2*int64(max(unread, float64(t.Bytes))))
+			command = formatCommand("config set topic", "", p.Topic, fmt.Sprint("retention.bytes=", 2*int64(max(unread, float64(t.Bytes)))))
 		case predicted.Limit >= forecast.Share && capacity > 0 && unread > retentionNotice*capacity:
 			limit = fmt.Sprintf("the %s that its share of the disk holds", config.HumanBytes(int64(capacity)))
-			command = "jocko explain topic " + p.Topic
+			command = formatCommand("explain topic", "", p.Topic)
 		default:
 			continue
 		}

@@ -78,7 +78,7 @@ func checkReplicationFactor(_ context.Context, c *cluster, r *result) error {
 	brokers := len(c.brokers) + len(c.fenced)
 	for _, t := range topics {
 		f.Evidence = append(f.Evidence, "topic "+t)
-		f.Commands = append(f.Commands, fmt.Sprintf("jocko topic alter %s --replication-factor %d", t, min(brokers, 3)))
+		f.Commands = append(f.Commands, formatCommand("topic alter", fmt.Sprint("--replication-factor ", min(brokers, 3)), t))
 	}
 	if brokers == 1 {
 		f.Severity, f.Fix = Info, "With one broker, a disk failure loses all data. Take backups, or add brokers."
@@ -159,7 +159,8 @@ func checkTransactions(ctx context.Context, c *cluster, r *result) error {
 	for _, t := range hanging {
 		f.Evidence = append(f.Evidence, fmt.Sprintf("%s:%d has an open transaction of producer %d from offset %d that no coordinator knows",
 			t.Topic, t.Partition, t.ProducerID, t.StartOffset))
-		f.Commands = append(f.Commands, fmt.Sprintf("jocko txn abort %s %d --start-offset %d", t.Topic, t.Partition, t.StartOffset))
+		f.Commands = append(f.Commands,
+			formatCommand("txn abort", fmt.Sprint("--start-offset ", t.StartOffset), t.Topic, fmt.Sprint(t.Partition)))
 	}
 	r.add(f)
 	return err

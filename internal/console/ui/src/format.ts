@@ -68,7 +68,7 @@ export function shellQuote(text: string): string {
   if (/^[\w.:/=,@-]+$/.test(text)) return text;
   if (text.search(deceptive) < 0) return `'${text.replaceAll("'", "'\\''")}'`;
   const escapeBytes = (c: string) => Array.from(new TextEncoder().encode(c), (b) => "\\x" + toHex(b)).join("");
-  return `$'${text.replace(/['\\]/g, "\\$&").replace(deceptive, escapeBytes)}'`;
+  return `$'${text.replace(/['\\]/g, escapeBytes).replace(deceptive, escapeBytes)}'`; // also safe in a shell without $'...'
 }
 
 function toHex(byte: number): string {

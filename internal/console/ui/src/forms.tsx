@@ -59,8 +59,8 @@ export function useAction(run: () => Promise<unknown>): { busy: boolean; error: 
   };
 }
 
-/** A modal dialog. The browser traps the focus, closes it on Escape and restores the focus. */
-export function Dialog({ title, wide, close, children }: { title: string; wide?: boolean; close(): void } & Children) {
+/** A modal dialog. The browser traps the focus and closes it on Escape unless it is busy. */
+export function Dialog({ title, wide, busy, close, children }: { title: string; wide?: boolean; busy?: boolean; close(): void } & Children) {
   const ref = useRef<HTMLDialogElement>(null);
   const id = useId();
   useLayoutEffect(() => {
@@ -71,10 +71,10 @@ export function Dialog({ title, wide, close, children }: { title: string; wide?:
     return () => void setTimeout(() => opener.isConnected && opener.focus());
   }, []);
   return (
-    <dialog ref={ref} class={wide ? "wide" : ""} aria-labelledby={id} onClose={close}>
+    <dialog ref={ref} class={wide ? "wide" : ""} aria-labelledby={id} onClose={close} onCancel={(e) => busy && e.preventDefault()}>
       <div class="card-header">
         <h2 id={id}>{title}</h2>
-        <button type="button" class="small" onClick={close}>Close</button>
+        <button type="button" class="small" disabled={busy} onClick={close}>Close</button>
       </div>
       {children}
     </dialog>
@@ -108,7 +108,7 @@ export function ChangeForm(props: ChangeFormProps) {
   });
   const blocked = props.disabled || (props.confirm !== undefined && typed !== props.confirm);
   return (
-    <Dialog title={props.title} close={props.close}>
+    <Dialog title={props.title} busy={action.busy} close={props.close}>
       {message ? <Notice>{message}</Notice> : (
         <form class="stack" onSubmit={action.start}>
           {props.children}

@@ -129,12 +129,12 @@ function RetentionTable({ topics }: { topics: Retention[] }) {
   const [search, matches] = useSearch("Search topics");
   const rows = topics.filter((t) => matches(t.topic));
   return (
-    <Card title="How long records last" actions={search}>
+    <Card title="Effective retention" actions={search}>
       <Table label="Retention" pageRows={10} rows={rows} empty={<Empty title="No topics to show" />} columns={[
         { title: "Topic", sort: (t) => t.topic, cell: (t) => <TopicLink topic={t.topic} /> },
         { title: "Size", kind: "number", sort: (t) => Number(t.bytes), cell: (t) => formatBytes(t.bytes) },
         { title: "Per day", kind: "number", sort: (t) => Number(t.bytes_per_day), cell: (t) => formatBytes(t.bytes_per_day) },
-        { title: "Lasts", sort: (t) => (t.growing && t.lasts_seconds) || Infinity, cell: (t) => (t.growing ? <strong>{formatRetention(t)}</strong> : "–") },
+        { title: "Retention", sort: (t) => (t.growing && t.lasts_seconds) || Infinity, cell: (t) => (t.growing ? <strong>{formatRetention(t)}</strong> : "–") },
         { title: "Why", kind: "fill", cell: (t) => <span class="lines">{escapeText(t.text.slice(t.text.indexOf("\n") + 1), true)}</span> },
       ]} />
       {rows.length > 0 && <Command name="explain topic" args={[rows[0].topic]} />}
@@ -190,8 +190,8 @@ function WhatIf() {
         <>
           <Table label="Simulated retention" rows={result.topics} columns={[
             { title: "Topic", sort: (t) => t.topic, cell: (t) => t.topic },
-            { title: "Lasts now", cell: (t) => formatRetention(t.now) },
-            { title: "Would last", sort: (t) => t.then.lasts_seconds ?? Infinity, cell: (t) => <strong>{formatRetention(t.then)}</strong> },
+            { title: "Current retention", cell: (t) => formatRetention(t.now) },
+            { title: "Simulated retention", sort: (t) => t.then.lasts_seconds ?? Infinity, cell: (t) => <strong>{formatRetention(t.then)}</strong> },
             { title: "Limited by", cell: (t) => limits[t.then.limited_by] },
             { title: "Deleted soon", kind: "number", sort: (t) => Number(t.deleted_soon), cell: (t) => formatBytes(t.deleted_soon) },
           ]} />

@@ -143,7 +143,7 @@ function ResetOffsets({ group, detail, close }: { group: string; detail: GroupDe
   const [form, bind] = useForm({ topic: "", to: "earliest", offset: "", shift: "", time: "" });
   const value = { offset: form.offset, shift: form.shift, time: parseTime(form.time) }[form.to] ?? "0";
   const request = { group, topic: form.topic, to: form.to, value };
-  const plan = usePoll(JSON.stringify(request), 0, async (signal) => (/^-?\d+$/.test(value) ? call<OffsetReset[]>("groups/plan-reset", request, signal) : []));
+  const plan = usePoll(JSON.stringify([request, detail.state]), 0, async (signal) => (/^-?\d+$/.test(value) ? call<OffsetReset[]>("groups/plan-reset", request, signal) : []));
   const target = { offset: { "to-offset": form.offset }, shift: { "shift-by": form.shift }, time: { "to-datetime": form.time + "Z" } }[form.to] ?? { ["to-" + form.to]: true };
   const topics = [...new Set(detail.partitions.map((p) => p.topic))];
   async function apply() {

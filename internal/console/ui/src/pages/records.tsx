@@ -33,8 +33,8 @@ interface RecordPage {
   end: string;
   unread: Int64;
   scanned: number;
-  limited: boolean;
-  problems: string[];
+  limit_reached: boolean;
+  warnings: string[];
 }
 
 /** The selection of records, as it appears in the URL. An empty from is the newest records. */
@@ -91,7 +91,7 @@ function SelectionForm({ selection, submit }: { selection: Selection; submit(s: 
       {form.from === "time" && <Field label="Time (UTC)" type="datetime-local" required {...bind("at")} />}
       <Field label="Partition" type="number" min={0} placeholder="All" {...bind("partition")} />
       <Field label="Search" placeholder="Text in key, value or headers" {...bind("search")} />
-      <Checkbox label="Committed only" value={!!form.committed} set={(on) => bind("committed").set(on ? "1" : "")} />
+      <Checkbox label="Read committed" value={!!form.committed} set={(on) => bind("committed").set(on ? "1" : "")} />
       <button class="primary">Read</button>
     </form>
   );
@@ -100,25 +100,26 @@ function SelectionForm({ selection, submit }: { selection: Selection; submit(s: 
 type Query = ReturnType<typeof toQuery>;
 
 function Pages({ query }: { query: Query }) {
-  const [positions, setPositions] = useState([""]); // of each page up to the current one
-  const next = positions.at(-1)!;
-  const page = usePoll(positions.length + next, 0, (signal) => call<RecordPage>("records/read", { ...query, next }, signal));
+  // The cursor of each page up to the current one, with the warnings of the first page, which affect them all.
+  const [pages, setPages] = useState([{ next: "", warnings: [] as string[] }]);
+  const { next, warnings } = pages.at(-1)!;
+  const page = usePoll(pages.length + next, 0, (signal) => call<RecordPage>("records/read", { ...query, next }, signal));
   const [complete, setComplete] = useState(true);
   const exporting = useAction(() => download("records/export", { ...query, next }).then(setComplete));
   return (
     <Load resource={page}>{(p) => (
       <>
-        {p.problems.map((text) => <Notice tone="warning">{text}</Notice>)}
-        {p.limited && <Notice>The scan reached its limit after {plural(p.scanned, "record")}. {plural(p.unread, "offset")} remain for the next pages.</Notice>}
+        {[...new Set([...warnings, ...p.warnings])].map((text) => <Notice tone="warning">{text}</Notice>)}
+        {p.limit_reached && <Notice>The scan reached its limit after {plural(p.scanned, "record")}. Up to {plural(p.unread, "record")} remain for the next pages.</Notice>}
         <RecordTable records={p.records} empty={query.search ? <Empty title="No record matches">{plural(p.scanned, "record")} searched.</Empty> : <Empty title="No records here" />} />
         {exporting.error}
         {!complete && <Notice>The file does not hold all of the selected records. Use the command below to get them.</Notice>}
-        {(p.records.length > 0 || p.next || positions.length > 1) && (
+        {(p.records.length > 0 || p.next || pages.length > 1) && (
           <div class="pager">
             <button aria-busy={exporting.busy} onClick={exporting.start}>Download</button>
-            <span>Page {positions.length}</span>
-            <button disabled={positions.length === 1} onClick={() => setPositions(positions.slice(0, -1))}>Previous</button>
-            <button disabled={!p.next} onClick={() => setPositions([...positions, p.next])}>Next</button>
+            <span>Page {pages.length}</span>
+            <button disabled={pages.length === 1} onClick={() => setPages(pages.slice(0, -1))}>Previous</button>
+            <button disabled={!p.next} onClick={() => setPages([...pages, { next: p.next, warnings: pages.length === 1 ? p.warnings : warnings }])}>Next</button>
           </div>
         )}
       </>
@@ -128,13 +129,13 @@ function Pages({ query }: { query: Query }) {
 
 function Tail({ query }: { query: Query }) {
   const [paused, setPaused] = useState(false);
-  const state = useRef({ records: [] as KafkaRecord[], end: "", skipped: 0, problems: [] as string[] });
+  const state = useRef({ records: [] as KafkaRecord[], end: "", skipped: 0, warnings: [] as string[] });
   const tail = usePoll("", paused ? 0 : 1000, async (signal) => {
     const old = state.current;
     if (paused) return old;
     const page = await call<RecordPage>("records/read", { ...query, after: old.end }, signal);
     return (state.current = {
-      records: [...page.records, ...old.records].slice(0, 50), end: page.end, problems: page.problems,
+      records: [...page.records, ...old.records].slice(0, 50), end: page.end, warnings: page.warnings,
       skipped: old.end ? old.skipped + Number(page.unread) : 0,
     });
   });
@@ -144,9 +145,9 @@ function Tail({ query }: { query: Query }) {
         <div class="actions">
           {paused ? <Badge>Paused</Badge> : tail.error ? <Badge tone="warning">Reconnecting</Badge> : <Badge tone="good">Live</Badge>}
           <button class="small" onClick={() => setPaused(!paused)}>{paused ? "Resume" : "Pause"}</button>
-          {t.skipped > 0 && <span class="muted">{plural(t.skipped, "offset")} skipped to keep up</span>}
+          {t.skipped > 0 && <span class="muted">About {plural(t.skipped, "record")} skipped to keep up</span>}
         </div>
-        {t.problems.map((text) => <Notice tone="warning">{text}</Notice>)}
+        {t.warnings.map((text) => <Notice tone="warning">{text}</Notice>)}
         <RecordTable records={t.records} empty={<Empty title="Waiting for records" />} />
       </>
     )}</Load>

@@ -131,7 +131,7 @@ function TopicStats({ partitions }: { partitions: Partition[] }) {
       ["Status", <ReplicationStatus offline={offline} underReplicated={partitions.filter((p) => p.isr.length < p.replicas.length).length} />],
       ["Partitions", formatCount(partitions.length)],
       ["Replicas", partitions[0]?.replicas.length],
-      ["Retained offsets", formatCount(counts.includes(null) ? null : String(counts.reduce((sum, n) => sum! + n!, 0n)))],
+      ["Records (estimate)", formatCount(counts.includes(null) ? null : String(counts.reduce((sum, n) => sum! + n!, 0n)))],
     ]} />
   );
 }

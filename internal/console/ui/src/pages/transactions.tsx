@@ -18,10 +18,10 @@ interface Transaction {
 export function Transactions() {
   const [field, , search] = useSearch("Search transactional IDs");
   const list = useApi<{ transactions: Transaction[]; total: number }>(withParams("transactions", { search }), 5000);
-  const terminate = ({ transactional_id: id }: Transaction) => (
-    <ChangeButton label="Terminate" subject={id} class="small" done={list.reload}>{(close) => (
+  const terminate = ({ transactional_id: id, started }: Transaction) => (
+    <ChangeButton key={started} label="Terminate" subject={id} class="small" done={list.reload}>{(close) => (
       <ChangeForm title="Terminate transaction" close={close} destructive command={{ name: "txn force-terminate", args: [id] }}
-        apply={async () => void (await call("transactions/terminate", { id }))}>
+        apply={async () => void (await call("transactions/terminate", { id, started: String(started) }))}>
         <p>This aborts the open transaction of <strong><Name text={id} /></strong> and fences its producer.</p>
       </ChangeForm>
     )}</ChangeButton>
