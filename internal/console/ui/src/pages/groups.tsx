@@ -104,7 +104,7 @@ export function Group({ group }: { group: string }) {
           <Card>
             <Stats items={[
               ["State", <GroupState state={g.state} />], ["Type", g.type], ["Members", formatCount(g.members.length)], ["Lag", formatCount(lag)],
-              ["Assignor", g.assignor ? <Name text={g.assignor} /> : "–"], ["Coordinator", g.coordinator],
+              ["Assignor", g.assignor ? <Badge><Name text={g.assignor} /></Badge> : "–"], ["Coordinator", g.coordinator],
             ]} />
             <Chart label="lag" points={points} />
           </Card>

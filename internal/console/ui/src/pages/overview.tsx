@@ -26,7 +26,6 @@ interface Cluster {
 }
 
 interface Diagnosis {
-  healthy: boolean;
   findings: { id: string; severity: Tone; summary: string; evidence: string[] | null; fix: string; commands: string[] | null }[];
   passed: string[];
   skipped: { check: string; reason: string; detail: string }[];
@@ -123,7 +122,7 @@ function Findings() {
     <Card title="Doctor" actions={<button class="small" onClick={diagnosis.reload}>Check again</button>}>
       <Load resource={diagnosis}>{(d) => (
         <>
-          {d.healthy && d.findings.length === 0 && <p><Badge tone="good">No problems found</Badge></p>}
+          {d.findings.length === 0 && d.skipped.every((s) => s.reason === "inapplicable") && <p><Badge tone="good">No problems found</Badge></p>}
           {d.findings.map((f, i) => (
             <details class="finding" key={f.id + i}>
               <summary><Badge tone={f.severity}>{f.severity}</Badge> {escapeText(f.summary)}</summary>
