@@ -1,9 +1,8 @@
-# An image with one static binary and no shell. Build it from the repository root:
+# An image that can replace the apache/kafka, Confluent and Bitnami images; see docs/getting-started/containers.md.
+# Build it from the repository root:
 #
 #   docker build -f deploy/Dockerfile -t jocko .
-#   docker run -p 9092:9092 -v jocko:/var/lib/jocko -e JOCKO_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 jocko
-#
-# Clients connect to the advertised listener, so it must be reachable from them.
+#   docker run -p 9092:9092 -v jocko:/var/lib/jocko jocko
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -12,15 +11,17 @@ COPY . .
 ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath \
       -ldflags "-s -w ${VERSION:+-X github.com/travisjeffery/jocko/internal/node.Version=$VERSION}" \
-      -o /out/usr/bin/jocko ./cmd/jocko && \
-    mkdir -p /out/var/lib/jocko /out/tmp /out/etc/ssl/certs && \
-    cp /etc/ssl/certs/ca-certificates.crt /out/etc/ssl/certs/
+      -o /out/jocko ./cmd/jocko
 
-FROM scratch
-COPY --from=build --chown=65532:65532 /out/ /
-USER 65532:65532
-ENV JOCKO_LOG_DIRS=/var/lib/jocko \
-    JOCKO_LISTENERS=PLAINTEXT://:9092 \
+# Health checks in Compose files and Testcontainers' startup scripts need sh, bash and nc.
+FROM alpine:3.22
+RUN apk add --no-cache bash
+COPY deploy/image /usr/lib/jocko
+RUN sh /usr/lib/jocko/install
+COPY --from=build /out/jocko /usr/bin/jocko
+# The user ID of the apache/kafka and Confluent images, so that their mounted secrets stay readable.
+USER 1000:0
+ENV JOCKO_CONTAINER=true \
     JOCKO_ADMIN_LISTENER=:8080
 # 9092: Kafka clients. 8080: metrics and health checks. Neither is authenticated; expose 8080 only to monitoring.
 EXPOSE 9092 8080
@@ -28,5 +29,5 @@ VOLUME /var/lib/jocko
 # Log recovery at startup can take minutes, during which the broker is live but not ready.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=5m CMD ["/usr/bin/jocko", "health"]
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["/usr/bin/jocko"]
+ENTRYPOINT ["/usr/lib/jocko/entrypoint"]
 CMD ["server"]

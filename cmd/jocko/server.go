@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
 )
 
@@ -32,6 +34,10 @@ cluster.bootstrap.expect, --log-format sets logger.format, and --log-level sets 
 Setting a key with both a flag and --override is an error. The configuration reference lists all
 keys.
 
+The variables of Kafka's container images (KAFKA_*, KAFKA_CFG_* and CLUSTER_ID) override JOCKO_*.
+Outside Jocko's image, they apply only if one of them defines a broker, such as KAFKA_NODE_ID or
+KAFKA_LISTENERS.
+
 Nodes with the same --join and --bootstrap-expect discover each other and form one cluster. Nodes
 on the same host each need their own --port and --data.
 
@@ -49,12 +55,12 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
   jocko server --port 9192 --data /tmp/second --join 127.0.0.1 --bootstrap-expect 3`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			static, notices, err := flags.load(args)
+			loaded, err := flags.load(cmd.Context(), args)
 			if err != nil {
 				return err
 			}
-			s := newServerRun(static, cmd.OutOrStdout(), cmd.ErrOrStderr())
-			return explainStartError(s.run(cmd.Context(), notices))
+			s := newServerRun(loaded.Static, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			return explainStartError(s.run(cmd.Context(), loaded))
 		},
 	}
 	flags.add(cmd)
@@ -62,29 +68,42 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
 }
 
 // load reads the configuration from the optional file argument, the environment and the flags.
-func (f *serverFlags) load(args []string) (config.Map, []config.Notice, error) {
+func (f *serverFlags) load(ctx context.Context, args []string) (kafkaenv.Result, error) {
 	in := config.Input{Environ: serverEnviron(), Overrides: f.overrides, Flags: f.configs()}
 	if len(args) == 1 {
 		file, err := os.ReadFile(args[0])
 		if err != nil {
-			return nil, nil, err
+			return kafkaenv.Result{}, err
 		}
 		in.File, in.FileName = file, args[0]
 	}
-	static, notices, err := config.Load(in)
+	loaded, err := kafkaenv.Load(in, kafkaenv.Host{IsLocal: func(name string) bool { return isLocalHost(ctx, name) }})
 	var cmdLineErr *config.CommandLineError
 	if errors.As(err, &cmdLineErr) {
 		err = &usageError{err}
 	}
-	return static, notices, err
+	return loaded, err
 }
 
-// serverEnviron returns the environment without the bootstrap variables of the client commands and their tests,
+// isLocalHost reports whether a host name resolves to an address of this host.
+func isLocalHost(ctx context.Context, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
+	local, _ := net.InterfaceAddrs()
+	return slices.ContainsFunc(ips, net.IP.IsLoopback) || slices.ContainsFunc(local, func(a net.Addr) bool {
+		network, ok := a.(*net.IPNet)
+		return ok && slices.ContainsFunc(ips, network.IP.Equal)
+	})
+}
+
+// serverEnviron returns the environment without the bootstrap and registry variables of the client commands and their tests,
 // which are not broker configs.
 func serverEnviron() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
-		return strings.HasPrefix(name, "JOCKO_") && strings.HasSuffix(name, "BOOTSTRAP")
+		return strings.HasPrefix(name, "JOCKO_") && strings.HasSuffix(name, "BOOTSTRAP") ||
+			name == registryEnv || name == registryPasswordEnv
 	})
 }
 
@@ -111,17 +130,20 @@ func newServerRun(static config.Map, out, log io.Writer) *serverRun {
 }
 
 // run runs the broker until ctx ends.
-func (s *serverRun) run(ctx context.Context, notices []config.Notice) error {
+func (s *serverRun) run(ctx context.Context, loaded kafkaenv.Result) error {
 	s.logger.Info("broker starting", "version", buildVersion().Version, "commit",
 		buildVersion().Commit)
-	for _, notice := range notices {
+	for _, notice := range loaded.Notices {
 		s.logNotice(notice)
+	}
+	if len(loaded.Ignored) > 0 {
+		s.logger.Info("environment variables are not broker configs; skipped", "variables", strings.Join(loaded.Ignored, ","))
 	}
 	if jockoKeys := config.JockoOnlyKeys(s.static); len(jockoKeys) > 0 {
 		s.logger.Info("configs specific to Jocko are set", "keys", strings.Join(jockoKeys, ","))
 	}
 	node.TuneRuntime()
-	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level})
+	n, err := node.New(s.static, node.Env{Logger: s.logger, Level: s.level, FirstUsers: loaded.Users})
 	if err != nil {
 		return err
 	}

@@ -4,12 +4,19 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Keys for multi-node clusters.
 var (
+	ClusterID = Text{declare(Brokers, Key{
+		Name: "cluster.id", Type: TypeString, Null: true, Importance: Low, JockoOnly: true,
+		Rule: Rule{"up to 64 letters, digits and characters of `-_.+/=`", checkClusterID},
+		Doc:  "ID to give a new cluster instead of a random one, like the argument of kafka-storage.sh format. A node does not start in a cluster that has a different ID.",
+	})}
 	ClusterListener = Text{declare(Brokers, Key{
 		Name: "cluster.listener", Type: TypeString, Null: true, Importance: Medium, JockoOnly: true,
 		Doc: "Address (host:port) to listen on for inter-node RPC. Defaults to the host of the inter-broker listener and the next port that no client listener uses (9093).",
@@ -57,6 +64,15 @@ var (
 	})}
 )
 
+var clusterIDPattern = regexp.MustCompile(`^[\w.+/=-]{0,64}$`)
+
+func checkClusterID(_ string, _ any, text string) (shown, reason string) {
+	if !clusterIDPattern.MatchString(strings.TrimSpace(text)) {
+		return text, "Want up to 64 letters, digits and characters of -_.+/="
+	}
+	return "", ""
+}
+
 // Cluster holds a node's inter-node addresses and bootstrap settings.
 type Cluster struct {
 	Listen     Endpoint // inter-node RPC; Name is empty
@@ -67,8 +83,14 @@ type Cluster struct {
 	Expect int
 }
 
-// ParseCluster parses the cluster keys. It returns nil for a standalone node, which sets none of them.
+// ParseCluster parses the cluster keys. It returns nil for a standalone node, which sets none of them and lists no
+// other node in a KRaft quorum.
 func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
+	derived, err := deriveDiscovery(l)
+	if err != nil {
+		return nil, err
+	}
+	l = withDefaults{l, derived}
 	if !slices.ContainsFunc([]*Key{
 		ClusterListener.Key, SerfListener.Key, ClusterJoin.Key, ClusterBootstrapExpect.Key,
 		ClusterAdvertisedHost.Key,
@@ -87,12 +109,11 @@ func ParseCluster(l Lookup, clients *Endpoints) (*Cluster, error) {
 			return nil, &Error{Key: ClusterJoin.Name, Value: node, Reason: "Want host or host:port"}
 		}
 	}
-	var err error
 	inter := clients.Listen[clients.InterBrokerIndex()]
 	if c.Listen, err = parseAddress(l, ClusterListener, inter, 1); err != nil {
 		return nil, err
 	}
-	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, -1147); err != nil {
+	if c.Gossip, err = parseAddress(l, SerfListener, c.Listen, serfPortOffset); err != nil {
 		return nil, err
 	}
 	if ClusterListener.In(l) == "" {

@@ -12,7 +12,7 @@ var _ = []*Key{
 	declare(Brokers, Key{
 		Name: "controller.listener.names", Type: TypeList, Null: true, Importance: High,
 		Status: NotNeeded, Reason: noKRaft,
-		Doc: "Listeners of a KRaft controller.",
+		Doc: "Listeners of a KRaft controller. They do not serve clients. See controller.quorum.voters.",
 	}),
 	declare(Brokers, Key{
 		Name: "controller.performance.always.log.threshold.ms", Type: TypeLong, Default: "2000",
@@ -36,11 +36,6 @@ var _ = []*Key{
 		Name: "controller.quorum.auto.join.enable", Type: TypeBoolean, Default: "false",
 		Status: NotNeeded, Reason: noKRaft,
 		Doc: "Whether a KRaft controller automatically joins the voters.",
-	}),
-	declare(Brokers, Key{
-		Name: "controller.quorum.bootstrap.servers", Type: TypeList, Importance: High,
-		Status: NotNeeded, Reason: noKRaft,
-		Doc: "Endpoints from which a KRaft node discovers the controllers.",
 	}),
 	declare(Brokers, Key{
 		Name: "controller.quorum.election.backoff.max.ms", Type: TypeInt, Default: "1000",
@@ -82,11 +77,6 @@ var _ = []*Key{
 		Name: "controller.quorum.retry.backoff.ms", Type: TypeInt, Default: "20", Rule: atLeast(0),
 		Status: NotNeeded, Reason: noKRaft,
 		Doc: "Backoff before a KRaft node retries a request.",
-	}),
-	declare(Brokers, Key{
-		Name: "controller.quorum.voters", Type: TypeList, Importance: High,
-		Status: NotNeeded, Reason: noKRaft,
-		Doc: "The fixed voters of a KRaft quorum.",
 	}),
 	declare(Brokers, Key{
 		Name: "controller.socket.timeout.ms", Type: TypeInt, Default: "30000", Importance: Medium,

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,12 +12,20 @@ import (
 
 // Input holds the sources of a broker's static configuration, in increasing order of precedence.
 type Input struct {
-	File      []byte   // server.properties contents; nil if there is no file
-	FileName  string   // for messages
-	Environ   []string // NAME=value; JOCKO_LOG_DIRS sets log.dirs
-	Overrides []string // key=value, from --override
-	Flags     []Flag   // dedicated flags, such as --port
+	File      []byte    // server.properties contents; nil if there is no file
+	FileName  string    // for messages
+	Environ   []string  // NAME=value; JOCKO_LOG_DIRS sets log.dirs
+	Settings  []Setting // from the variables of Kafka's container images
+	Overrides []string  // key=value, from --override
+	Flags     []Flag    // dedicated flags, such as --port
+
+	// Complete, if not nil, receives the values from all sources before they are validated, and returns further
+	// settings. It must not modify values.
+	Complete func(values Map) ([]Setting, error)
 }
+
+// Setting is a value with the name of its source.
+type Setting struct{ Key, Value, From string }
 
 // Flag is a key set by a dedicated command-line flag.
 type Flag struct {
@@ -61,6 +70,12 @@ func Load(in Input) (Map, []Notice, error) {
 			s.set(envKey(name), value, name)
 		}
 	}
+	for _, v := range in.Settings {
+		if from, ok := s.from[v.Key]; ok && from != in.FileName && s.values[v.Key] != v.Value {
+			s.notices = append(s.notices, Notice{v.Key, from, v.From + " overrides it."})
+		}
+		s.set(v.Key, v.Value, v.From)
+	}
 	for _, o := range in.Overrides {
 		if err := s.override(o); err != nil {
 			return nil, nil, err
@@ -71,7 +86,20 @@ func Load(in Input) (Map, []Notice, error) {
 			return nil, nil, err
 		}
 	}
+	var derived []Setting
+	if in.Complete != nil {
+		var err error
+		if derived, err = in.Complete(s.values); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, v := range derived {
+		s.set(v.Key, v.Value, cmp.Or(v.From, s.from[v.Key]))
+	}
 	notices, err := checkSettings(s.values, s.from)
+	notices = slices.DeleteFunc(notices, func(n Notice) bool { // The user did not set these keys.
+		return slices.ContainsFunc(derived, func(v Setting) bool { return v.Key == n.Key })
+	})
 	return s.values, append(s.notices, notices...), err
 }
 
@@ -149,6 +177,11 @@ func checkSettings(values Map, from map[string]string) ([]Notice, error) {
 		}
 		if notice != "" {
 			notices = append(notices, Notice{Key: name, From: from[name], Text: notice})
+		}
+	}
+	for _, k := range []List{QuorumVoters, QuorumBootstrapServers} {
+		if k.IsSet(values) && ClusterJoin.IsSet(values) {
+			notices = append(notices, Notice{k.Name, from[k.Name], "cluster.join overrides it."})
 		}
 	}
 	if len(errs) == 0 {

@@ -39,7 +39,7 @@ listener.name.plaintext.max.connections=5
 		t.Fatal(err)
 	}
 	want := map[string]string{
-		"process.roles": "embeds Raft", "controller.quorum.voters": "embeds Raft",
+		"process.roles":             "embeds Raft",
 		"controller.listener.names": "embeds Raft",
 		"retention.ms":              "log.retention.ms", "flush.me": "Unknown key",
 		"transaction.two.phase.commit.enable":     "Two-phase commit",
@@ -138,21 +138,25 @@ func TestUnknownKeys(t *testing.T) {
 	}
 }
 
-// TestLoadRejectsExternalQuorum rejects the configuration of a node in a multi-node Kafka cluster.
+// TestLoadRejectsExternalQuorum rejects the KRaft topologies that Jocko cannot reproduce.
 func TestLoadRejectsExternalQuorum(t *testing.T) {
 	const base = "node.id=1\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\ncontroller.listener.names=CONTROLLER\n" +
 		"advertised.listeners=PLAINTEXT://kafka-1:9092\n"
 	for in, want := range map[string]string{
 		"process.roles=broker": "process.roles is broker: every Jocko node is both broker and controller",
-		"process.roles=broker,controller\ncontroller.quorum.voters=1@a:9093,2@b:9093": "lists node 2, but this is node 1",
-		"controller.quorum.voters=2@a:9093":                                           "lists node 2, but this is node 1",
+		"process.roles=broker,controller\ncontroller.quorum.voters=1@a:9093,2@b:9093": "",
+		"controller.quorum.voters=2@a:9093":                                           "does not list this node, 1",
+		"controller.quorum.voters=2@a:9093,3@b:9093":                                  "does not list this node, 1",
+		"controller.quorum.voters=1@a:9093,2@a:9093":                                  "lists a:9093 twice",
+		"controller.quorum.voters=1@a:9193,2@b:9193":                                  "its controller listener has port 9093",
+		"controller.quorum.voters=1@a:9093,2@b:1000":                                  "no default for serf.listener",
 		"controller.quorum.voters=1@a:9093":                                           "",
 		"controller.quorum.bootstrap.servers=kafka-1:9093":                            "",
 		"controller.quorum.bootstrap.servers=localhost:9093":                          "",
 		"controller.quorum.bootstrap.servers=127.0.0.1:9093":                          "",
 		"controller.quorum.bootstrap.servers=kafka-2:9093":                            "lists kafka-2:9093, which is not a listener of this node",
 		"controller.quorum.bootstrap.servers=localhost:9193":                          "which is not a listener of this node",
-		"controller.quorum.bootstrap.servers=localhost:9093,b:9093":                   "which is not a listener of this node",
+		"controller.quorum.bootstrap.servers=localhost:9093,b:9093":                   "",
 		"controller.quorum.bootstrap.servers=localhost":                               "want host:port",
 		"zookeeper.connect=z:2181":                                                    "cannot join an Apache Kafka cluster",
 	} {

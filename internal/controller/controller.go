@@ -74,6 +74,9 @@ type Options struct {
 	// OnFailover, if not nil, receives the time from a failed broker's last heartbeat to the commit of its fencing.
 	OnFailover func(time.Duration)
 
+	// ClusterID is the ID for a new cluster. If it is empty, the ID is random.
+	ClusterID string
+
 	Log    Proposer
 	Broker func(*metadata.Image) *config.Broker // effective broker config under an image
 	Logger *slog.Logger

@@ -16,7 +16,7 @@ func (c *Controller) JoinCluster(ctx context.Context, m *protocol.JoinClusterReq
 	*protocol.JoinClusterResponse, error,
 ) {
 	return submit(ctx, c, func(img *metadata.Image) ([]metadata.Record, *protocol.JoinClusterResponse) {
-		records, resp, err := joinCluster(img, m, local, c.NewID)
+		records, resp, err := joinCluster(img, m, local, c.newClusterID)
 		if err != nil {
 			resp = &protocol.JoinClusterResponse{NodeId: -1}
 			resp.ErrorCode, resp.ErrorMessage = protocol.CodeAndText(err)
@@ -25,16 +25,23 @@ func (c *Controller) JoinCluster(ctx context.Context, m *protocol.JoinClusterReq
 	})
 }
 
+func (c *Controller) newClusterID() string {
+	if c.ClusterID != "" {
+		return c.ClusterID
+	}
+	return c.NewID().String()
+}
+
 // joinCluster processes a JoinCluster request. The first request initializes a new cluster.
 func joinCluster(img *metadata.Image, m *protocol.JoinClusterRequest, local bool,
-	newID func() protocol.UUID,
+	newID func() string,
 ) ([]metadata.Record, *protocol.JoinClusterResponse, error) {
 	var records []metadata.Record
 	id := img.ClusterID()
 	switch {
 	case id == "" && (local || m.ClusterId == ""):
 		if id = m.ClusterId; id == "" {
-			id = newID().String()
+			id = newID()
 		}
 		records = newCluster(id)
 	case m.ClusterId != "" && m.ClusterId != id:

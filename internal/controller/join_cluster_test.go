@@ -97,12 +97,12 @@ func TestJoinCluster(t *testing.T) {
 func TestJoinNewCluster(t *testing.T) {
 	newID := func() protocol.UUID { return protocol.UUID{5} }
 	req := &protocol.JoinClusterRequest{DirectoryId: protocol.UUID{1}, NodeId: -1, ClusterId: "d"}
-	_, _, err := joinCluster(metadata.Empty(), req, false, newID)
+	_, _, err := joinCluster(metadata.Empty(), req, false, newID().String)
 	if !errors.Is(err, protocol.ErrInconsistentClusterId) {
 		t.Errorf("node from another cluster: got %v, want INCONSISTENT_CLUSTER_ID", err)
 	}
 	req.ClusterId = ""
-	_, resp, err := joinCluster(metadata.Empty(), req, false, newID)
+	_, resp, err := joinCluster(metadata.Empty(), req, false, newID().String)
 	if err != nil || resp.ClusterId != newID().String() || resp.NodeId != 1 {
 		t.Errorf("%+v, %v", resp, err)
 	}

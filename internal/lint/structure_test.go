@@ -45,6 +45,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/schemaregistry": {},
+	"internal/kafkaenv":       {"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/vfs"},
 
 	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
 	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
@@ -185,7 +186,7 @@ var mayImport = map[string][]string{
 		"internal/node", "internal/protocol",
 		"internal/protocol/recordjson", "internal/raft", "internal/record", "internal/retention/forecast",
 		"internal/retention", "internal/vfs", "internal/balance",
-		"internal/schemaregistry",
+		"internal/schemaregistry", "internal/kafkaenv",
 	},
 }
 

@@ -128,11 +128,22 @@ func (n *Node) inspectDirs() (dirs []commitlog.Contents, err error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w. %s", err, unchangedHint)
 		}
+		if err := n.checkClusterID(d.ClusterID); err != nil && d.Kafka == "" {
+			return nil, fmt.Errorf("%s: %w. %s", path, err, unchangedHint)
+		}
 		if d.Err == nil {
 			dirs = append(dirs, d)
 		}
 	}
 	return dirs, nil
+}
+
+// checkClusterID rejects an existing cluster's ID if a different one is configured. Either may be "".
+func (n *Node) checkClusterID(id string) error {
+	if want := config.ClusterID.In(n.static); want != "" && id != "" && id != want {
+		return fmt.Errorf("cluster.id (CLUSTER_ID) is %s, but the cluster's ID is %s", want, id)
+	}
+	return nil
 }
 
 const unchangedHint = "Nothing was changed. See docs/operations/troubleshooting.md"
@@ -171,8 +182,8 @@ func (n *Node) hasMetadataLog(raftDir string) bool {
 }
 
 func kafkaDirError(d commitlog.Contents) error {
-	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which this version cannot open. Use a "+
-		"different log.dirs and migrate the topics as described in docs/getting-started/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
+	return fmt.Errorf("%s is an Apache Kafka directory (it contains %s), which cannot be opened in place. Convert it "+
+		"with `jocko import kafka`, as described in docs/getting-started/migrating.md. %s", d.Path, d.Kafka, unchangedHint)
 }
 
 // checkOwned checks a directory against an existing metadata log. It rejects directories of another cluster or node,

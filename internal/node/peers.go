@@ -194,6 +194,9 @@ func (p *peers) join(ctx context.Context, comps *components) error {
 	if err != nil {
 		return fmt.Errorf("joining the cluster: %w", err)
 	}
+	if err := p.n.checkClusterID(joined.ClusterID); err != nil {
+		return err
+	}
 	p.n.store.SetSelf(joined.ID)
 	comps.add("membership", p.member.Run, nil)
 	if err := p.n.store.WaitApplied(ctx, joined.Applied); err != nil {

@@ -31,7 +31,7 @@ func (n *Node) register(ctx context.Context) error {
 	clusterID := n.store.Image().ClusterID()
 	if clusterID == "" {
 		if clusterID, _ = n.dirs.Identity(); clusterID == "" {
-			clusterID = n.newID().String()
+			clusterID = n.newClusterID()
 		}
 	}
 	if n.previousEpoch = n.epoch; n.epoch == 0 { // first registration of this run
@@ -194,4 +194,12 @@ func previousState(dirs *commitlog.Dirs, store *metadata.Store) controller.Previ
 		})
 	}
 	return b
+}
+
+// newClusterID returns the ID for a cluster that this node initializes.
+func (n *Node) newClusterID() string {
+	if id := config.ClusterID.In(n.static); id != "" {
+		return id
+	}
+	return n.newID().String()
 }

@@ -3,6 +3,8 @@ package sasl
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 )
 
@@ -28,6 +30,51 @@ type JAAS struct {
 // passwords.
 func ParseJAAS(text string) (JAAS, error) {
 	s := jaasScanner{text: text}
+	j, err := s.scanModule()
+	if s.skipSpace(); err == nil && s.pos < len(text) {
+		return JAAS{}, errors.New("invalid JAAS config: text follows the semicolon, but only one login module is allowed")
+	}
+	return j, err
+}
+
+// ParseJAASFile parses a file for Java's java.security.auth.login.config, which has entries of the form
+//
+//	name { module required option="value"; ... };
+//
+// It returns the login modules of each entry. Errors are as for ParseJAAS.
+func ParseJAASFile(text string) (map[string][]JAAS, error) {
+	s := jaasScanner{text: text}
+	entries := make(map[string][]JAAS)
+	for s.skipSpace(); s.pos < len(text); s.skipSpace() {
+		name, ok := s.scanValue()
+		if !ok || entries[name] != nil || !s.accept('{') {
+			return nil, s.expected("the unique name of an entry, followed by {")
+		}
+		for entries[name] = []JAAS{}; !s.accept('}'); {
+			j, err := s.scanModule()
+			if err != nil {
+				return nil, err
+			}
+			entries[name] = append(entries[name], j)
+		}
+		if !s.accept(';') {
+			return nil, s.expected("a semicolon after }")
+		}
+	}
+	return entries, nil
+}
+
+// Format returns j as a value of sasl.jaas.config.
+func (j JAAS) Format() string {
+	text := j.Module + " required"
+	for _, name := range slices.Sorted(maps.Keys(j.Options)) {
+		text += " " + QuoteJAAS(name) + "=" + QuoteJAAS(j.Options[name])
+	}
+	return text + ";"
+}
+
+// scanModule consumes a login module with its options and its semicolon.
+func (s *jaasScanner) scanModule() (JAAS, error) {
 	j := JAAS{Options: make(map[string]string)}
 	var ok bool
 	if j.Module, ok = s.scanValue(); !ok {
@@ -50,9 +97,6 @@ func ParseJAAS(text string) (JAAS, error) {
 		if j.Options[name], ok = s.scanValue(); !ok {
 			return JAAS{}, s.expected("a word or a quoted value")
 		}
-	}
-	if s.skipSpace(); s.pos < len(text) {
-		return JAAS{}, errors.New("invalid JAAS config: text follows the semicolon, but only one login module is allowed")
 	}
 	return j, nil
 }

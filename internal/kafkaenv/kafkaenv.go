@@ -1,0 +1,288 @@
+// Package kafkaenv loads a broker's configuration the way the apache/kafka, Confluent and Bitnami container images do:
+// from KAFKA_* and KAFKA_CFG_* variables, CLUSTER_ID, and files mounted at those images' paths.
+//
+// Clients and build tools use the KAFKA_ prefix too. Outside Jocko's image, the variables therefore apply only if one
+// of them defines a broker; see definesBroker.
+package kafkaenv
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/travisjeffery/jocko/internal/config"
+)
+
+// ImageVariable is set to "true" in Jocko's container image. It is not a config.
+const ImageVariable = "JOCKO_CONTAINER"
+
+const (
+	prefix        = "KAFKA_"
+	bitnamiPrefix = "KAFKA_CFG_"
+)
+
+// Host is the machine or container that the broker runs on.
+type Host struct {
+	Root    string                 // prefix of the images' fixed paths; "" except in tests
+	IsLocal func(name string) bool // reports whether a host name resolves to this host
+}
+
+// Result is a loaded configuration.
+type Result struct {
+	Static  config.Map
+	Notices []config.Notice
+	Ignored []string          // sorted names of the JVM, Kubernetes service and image variables that were skipped
+	Users   map[string]string // passwords of the SCRAM users to create in a cluster that has none
+}
+
+// Load is like config.Load, but also applies the Kafka images' variables in in.Environ. It returns an error for a
+// security setting that would not be enforced, and if a volume holds Apache Kafka's data. It writes nothing.
+func Load(in config.Input, host Host) (Result, error) {
+	l := loader{Host: host, vars: make(map[string]string)}
+	var others []string
+	for _, v := range in.Environ {
+		name, value, _ := strings.Cut(v, "=")
+		if l.vars[name] = value; name != ImageVariable {
+			others = append(others, v)
+		}
+	}
+	in.Environ, l.inImage = others, l.vars[ImageVariable] == "true"
+	if l.inImage || l.definesBroker() {
+		if err := errors.Join(l.readMountedFile(&in), l.translate()); err != nil {
+			return Result{}, err
+		}
+		in.Settings, in.Complete = l.settings, l.complete
+	} else {
+		l.reportUnused()
+	}
+	static, notices, err := config.Load(in)
+	l.Static, l.Notices = static, append(l.Notices, notices...)
+	return l.Result, err
+}
+
+type loader struct {
+	Host
+	Result
+	vars     map[string]string
+	inImage  bool
+	bitnami  bool // the environment was written for Bitnami's image
+	settings []config.Setting
+
+	values  config.Map       // from all sources; set by complete
+	derived []config.Setting // for keys that no source sets
+}
+
+func (l *loader) names() []string { return slices.Sorted(maps.Keys(l.vars)) }
+
+// brokerKeys are the keys that no client has, and one of which nearly every broker's environment sets.
+var brokerKeys = []string{
+	"node.id", "process.roles", "listeners", "advertised.listeners", "log.dirs", "controller.quorum.voters",
+	"controller.quorum.bootstrap.servers", "authorizer.class.name",
+}
+
+// definesBroker reports whether the environment was written for a Kafka broker.
+func (l *loader) definesBroker() bool {
+	for name, value := range l.vars {
+		if value != "" && strings.HasPrefix(name, prefix) && !isIgnored(name, value) &&
+			(strings.HasPrefix(name, bitnamiPrefix) || slices.Contains(brokerKeys, keyOf(name))) {
+			return true
+		}
+	}
+	return false
+}
+
+// reportUnused adds a notice for each variable that names a broker config, unless clients have that config too.
+func (l *loader) reportUnused() {
+	for _, name := range l.names() {
+		key := keyOf(name)
+		shared := key != config.SASLEnabledMechanisms.Name && key != "ssl.client.auth" &&
+			(strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl."))
+		if strings.HasPrefix(name, prefix) && l.vars[name] != "" && config.BrokerKey(key) != nil && !shared {
+			l.Notices = append(l.Notices, config.Notice{
+				Key: key, From: name, Text: "Outside the container image, KAFKA_ variables " +
+					"apply only together with one that defines a broker, such as KAFKA_NODE_ID. Or use the prefix JOCKO_.",
+			})
+		}
+	}
+}
+
+var (
+	// unescape maps the part of a name after its prefix to a key. Longer sequences come first.
+	unescape = strings.NewReplacer("___", "-", "__", "_", "_", ".")
+
+	// bitnamiListeners restores the underscores that Bitnami's image allows without escaping.
+	bitnamiListeners = strings.NewReplacer("name.sasl.ssl.", "name.sasl_ssl.", "name.sasl.plaintext.", "name.sasl_plaintext.")
+
+	// aliases maps the variables whose names are not those of their keys.
+	aliases = map[string]string{
+		"CLUSTER_ID": "cluster.id", "KAFKA_KRAFT_CLUSTER_ID": "cluster.id", "KAFKA_LOGS_DIRS": "log.dirs",
+		"KAFKA_SEGMENT_BYTES": "log.segment.bytes", "KAFKA_MAX_MESSAGE_BYTES": "message.max.bytes",
+	}
+)
+
+// keyOf returns the config key that a variable names.
+func keyOf(name string) string {
+	if key, ok := aliases[name]; ok {
+		return key
+	}
+	rest, bitnami := strings.CutPrefix(name, bitnamiPrefix)
+	key := unescape.Replace(strings.ToLower(strings.TrimPrefix(rest, prefix)))
+	if restored := bitnamiListeners.Replace(key); bitnami && config.BrokerKey(restored) != nil {
+		return restored
+	}
+	return key
+}
+
+var (
+	// ignored matches the variables for the JVM, for the images' own scripts and client files, and for Confluent's REST
+	// proxy, and those that Kubernetes sets for a Service whose name starts with "kafka".
+	ignored = regexp.MustCompile(`^KAFKA_((.*_)?OPTS|(JMX|LOG4J|TOOLS_LOG4J|REST)_.*|HOME|VERSION|DEBUG|DATA_DIRS|` +
+		`ENABLE_KRAFT|INITIAL_CONTROLLERS|SKIP_KRAFT_STORAGE_INIT|CLIENT_(LISTENER(_NAME)?|SASL_MECHANISM)|` +
+		`CONTROLLER_(USER|PASSWORD)(_FILE)?|PORT|(.*_)?(SERVICE_(HOST|PORT(_.*)?)|PORT_\d+_(TCP|UDP|SCTP)(_.*)?))$`)
+	serviceURL = regexp.MustCompile(`^(tcp|udp|sctp)://`)
+
+	// An unknown key is rejected if it matches securityKey, unless it is a common client setting.
+	securityKey = regexp.MustCompile(`(^|\.)(ssl|tls|sasl|jaas|kerberos|ldap|acls?|security|authorizer|auth|` +
+		`authentication|authorization|confluent\.metadata\.server)(\.|$)`)
+	clientKey = regexp.MustCompile(`^(security\.protocol|sasl\.(mechanisms?|user(name)?|password)|` +
+		`ssl\.(ca|certificate)\.location)$`)
+)
+
+func isIgnored(name, value string) bool {
+	return ignored.MatchString(name) || strings.HasSuffix(name, "_PORT") && serviceURL.MatchString(value)
+}
+
+// translate converts the variables that set keys directly to l.settings.
+func (l *loader) translate() error {
+	errs := []error{l.readFileVariables(), l.checkJavaOptions()}
+	var plain []config.Setting
+	for _, name := range l.names() {
+		value, key := l.vars[name], keyOf(name)
+		switch {
+		case !strings.HasPrefix(name, prefix) && aliases[name] == "", secretVariable.MatchString(name):
+		case bitnamiVariable.MatchString(name):
+			l.bitnami = true
+		case isIgnored(name, value):
+			l.Ignored = append(l.Ignored, name)
+		case value == "" && (key == config.ClusterID.Name || slices.Contains(brokerKeys, key)): // as if unset
+		case strings.HasSuffix(name, "_COMMAND"):
+			errs = append(errs, fmt.Errorf("%s is not supported: set the value itself", name))
+		case config.BrokerKey(key) == nil && securityKey.MatchString(key) && !clientKey.MatchString(key):
+			errs = append(errs, fmt.Errorf("%s is set, but %s is not supported, and ignoring it could leave the broker "+
+				"unprotected. In a variable's name, write __ for an underscore and ___ for a hyphen", name, key))
+		case strings.HasPrefix(name, bitnamiPrefix):
+			// Files for the other images often have a stray KAFKA_CFG_ variable, but not for these keys.
+			l.bitnami = l.bitnami || slices.Contains(brokerKeys, key) || key == "controller.listener.names"
+			l.settings = append(l.settings, config.Setting{Key: key, Value: unescapeValue(value), From: name})
+		default:
+			plain = append(plain, config.Setting{Key: key, Value: unescapeValue(value), From: name})
+		}
+	}
+	l.settings = append(l.settings, plain...) // As in Bitnami's image, KAFKA_X overrides KAFKA_CFG_X.
+	return errors.Join(errs...)
+}
+
+// unescapeValue interprets backslashes as in a properties file, because that is where the images write the value.
+func unescapeValue(value string) string {
+	if !strings.Contains(value, `\`) {
+		return value
+	}
+	if p, err := config.ParseProperties([]byte("k=" + value)); err == nil && len(p) == 1 {
+		return p["k"]
+	}
+	return value
+}
+
+// bitnamiDirs returns the directories in which Bitnami's image expects configuration files, by precedence.
+func (l *loader) bitnamiDirs() []string {
+	mounted := l.vars["KAFKA_MOUNTED_CONF_DIR"]
+	if mounted == "" {
+		mounted = l.Root + "/bitnami/kafka/config"
+	}
+	return []string{mounted, l.Root + "/opt/bitnami/kafka/config"}
+}
+
+// findFile returns the path of name in the first directory that has it or cannot be searched, or "".
+func findFile(dirs []string, name string) string {
+	for _, dir := range dirs {
+		if _, err := os.Stat(filepath.Join(dir, name)); !errors.Is(err, os.ErrNotExist) {
+			return filepath.Join(dir, name)
+		}
+	}
+	return ""
+}
+
+// readMountedFile reads the server.properties that a Kafka image would use, unless in already has a file.
+func (l *loader) readMountedFile(in *config.Input) (err error) {
+	if !l.inImage || in.FileName != "" {
+		return nil
+	}
+	if dir := l.Root + "/docker-entrypoint-initdb.d"; findFile([]string{dir}, ".") != "" {
+		l.Notices = append(l.Notices, config.Notice{Key: "init scripts", From: dir, Text: "They are not run."})
+	}
+	if in.FileName = findFile(append(l.bitnamiDirs(), l.Root+"/mnt/shared/config"), "server.properties"); in.FileName != "" {
+		in.File, err = os.ReadFile(in.FileName)
+	}
+	return err
+}
+
+// complete returns the settings that the images derive from the others. It implements config.Input.Complete.
+func (l *loader) complete(values config.Map) ([]config.Setting, error) {
+	l.values = maps.Clone(values)
+	l.deriveListeners()
+	if len(l.settings) > 0 {
+		// This selects Kafka's behavior where Jocko's defaults differ, such as early deletion.
+		l.setDefault("process.roles", "broker,controller", "the image's default")
+	}
+	if server := l.values["controller.quorum.bootstrap.servers"]; !strings.Contains(server, ",") {
+		// A single node often names itself by a host name that none of its listeners has.
+		if host, port, ok := strings.Cut(server, ":"); ok && l.IsLocal(host) {
+			l.derived = append(l.derived, config.Setting{Key: "controller.quorum.bootstrap.servers", Value: "localhost:" + port})
+		}
+	}
+	endpoints, err := config.ParseEndpoints(l.values)
+	if err != nil {
+		return l.derived, nil // config.Load reports it.
+	}
+	err = errors.Join(l.deriveTLS(endpoints.Listen), l.deriveSASL(endpoints.Listen), l.checkPlaintext(endpoints.Listen))
+	if err == nil && l.inImage {
+		err = l.selectLogDir()
+	}
+	return l.derived, err
+}
+
+// setDefault sets a key that has no value yet.
+func (l *loader) setDefault(key, value, from string) {
+	if _, ok := l.values[key]; !ok && value != "" {
+		l.values[key] = value
+		l.derived = append(l.derived, config.Setting{Key: key, Value: value, From: from})
+	}
+}
+
+var listenerHost = regexp.MustCompile(`://[^,]*:`)
+
+func (l *loader) deriveListeners() {
+	for _, s := range slices.Backward(l.settings) {
+		if s.Key == config.AdvertisedListeners.Name {
+			l.setDefault(config.Listeners.Name, listenerHost.ReplaceAllString(s.Value, "://:"), s.From)
+		}
+	}
+	if l.inImage && !config.Listeners.IsSet(l.values) {
+		l.setDefault(config.Listeners.Name, "PLAINTEXT://:9092", "the image's default")
+		if !config.ClusterJoin.IsSet(l.values) && !config.ClusterBootstrapExpect.IsSet(l.values) &&
+			!config.QuorumVoters.IsSet(l.values) && !config.QuorumBootstrapServers.IsSet(l.values) {
+			l.setDefault(config.AdvertisedListeners.Name, "PLAINTEXT://localhost:9092", "the image's default")
+		}
+	}
+	// Otherwise clients could connect to the controller listener, which is often not secured.
+	if len(l.settings) > 0 && slices.ContainsFunc(config.Listeners.In(l.values), func(e string) bool {
+		return strings.HasPrefix(e, "CONTROLLER://")
+	}) {
+		l.setDefault("controller.listener.names", "CONTROLLER", "the image's default")
+	}
+}
