@@ -38,11 +38,11 @@ func (f *nodeFlags) layout() (l backup.Layout, err error) {
 	if f.file != "" {
 		args = append(args, f.file)
 	}
-	static, _, err := f.server.load(args)
+	loaded, err := f.server.load(args)
 	if err != nil {
 		return l, err
 	}
-	cfg := config.NewBroker(static)
+	cfg := config.NewBroker(loaded.Static)
 	dirs := slices.Clone(config.Dirs(cfg))
 	if dir := config.MetadataLogDir.In(cfg); dir != "" {
 		dirs = append(dirs, dir)

@@ -55,7 +55,7 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
   jocko server --port 9192 --data /tmp/second --join 127.0.0.1 --bootstrap-expect 3`,
 		Args: maxArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			loaded, err := flags.load(cmd.Context(), args)
+			loaded, err := flags.load(args)
 			if err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ Exit codes: 0 clean shutdown, 1 failure, 2 usage error, 129 clean shutdown after
 }
 
 // load reads the configuration from the optional file argument, the environment and the flags.
-func (f *serverFlags) load(ctx context.Context, args []string) (kafkaenv.Result, error) {
+func (f *serverFlags) load(args []string) (kafkaenv.Result, error) {
 	in := config.Input{Environ: serverEnviron(), Overrides: f.overrides, Flags: f.configs()}
 	if len(args) == 1 {
 		file, err := os.ReadFile(args[0])
@@ -77,7 +77,7 @@ func (f *serverFlags) load(ctx context.Context, args []string) (kafkaenv.Result,
 		}
 		in.File, in.FileName = file, args[0]
 	}
-	loaded, err := kafkaenv.Load(in, kafkaenv.Host{IsLocal: func(name string) bool { return isLocalHost(ctx, name) }})
+	loaded, err := kafkaenv.Load(in, kafkaenv.Host{IsLocal: isLocalHost})
 	var cmdLineErr *config.CommandLineError
 	if errors.As(err, &cmdLineErr) {
 		err = &usageError{err}
@@ -86,8 +86,8 @@ func (f *serverFlags) load(ctx context.Context, args []string) (kafkaenv.Result,
 }
 
 // isLocalHost reports whether a host name resolves to an address of this host.
-func isLocalHost(ctx context.Context, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+func isLocalHost(name string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", name)
 	local, _ := net.InterfaceAddrs()

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/travisjeffery/jocko/internal/config"
+	"github.com/travisjeffery/jocko/internal/kafkaenv"
 	"github.com/travisjeffery/jocko/internal/node"
 	"github.com/travisjeffery/jocko/internal/vfs"
 )
@@ -76,12 +77,10 @@ func startBroker(t *testing.T, static config.Map) {
 // effective configs.
 func TestDeployedVariables(t *testing.T) {
 	image := variables(t, "deploy/Dockerfile", `JOCKO_([A-Z_]+)=(\S+)`)
-	image = slices.DeleteFunc(image, func(v string) bool {
-		return strings.Contains(v, "//localhost") // from the example in a comment
-	})
-	if len(image) != 3 {
-		t.Errorf("image sets variables %q, want 3", image)
+	if len(image) != 2 || image[0] != kafkaenv.ImageVariable+"=true" {
+		t.Fatalf("image sets variables %q, want %s and one config", image, kafkaenv.ImageVariable)
 	}
+	image = image[1:]
 	loadConfig(t, config.Input{Environ: image})
 	for _, overrides := range [][]string{
 		variables(t, "deploy/compose.yml", `JOCKO_([A-Z_]+): (\S+)`),
