@@ -52,6 +52,7 @@ var mayImport = map[string][]string{
 	},
 
 	"internal/schemaregistry": {},
+	"internal/kafkaenv":       {"internal/auth/sasl", "internal/commitlog", "internal/config", "internal/vfs"},
 
 	"internal/doctor": {"internal/balance", "internal/client", "internal/config", "internal/protocol", "internal/retention/forecast"},
 	"internal/backup": {"internal/commitlog", "internal/raft", "internal/vfs"},
@@ -192,7 +193,7 @@ var mayImport = map[string][]string{
 		"internal/node", "internal/protocol", "internal/console", "internal/explain", "internal/ops",
 		"internal/protocol/recordjson", "internal/raft", "internal/record",
 		"internal/vfs", "internal/balance",
-		"internal/schemaregistry",
+		"internal/schemaregistry", "internal/kafkaenv",
 	},
 }
 
