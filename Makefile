@@ -2,10 +2,10 @@
 
 GOBIN := $(CURDIR)/bin
 
-.PHONY: help build test integration race fuzz lint gen rewrite docs interop bench benchmarks campaign release ci
+.PHONY: help build test integration race fuzz lint gen rewrite docs interop bench benchmarks campaign release upgrade-fixture ci
 
 help:
-	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 build: ## build bin/jocko
 	CGO_ENABLED=0 go build -trimpath -o bin/jocko ./cmd/jocko
@@ -53,8 +53,11 @@ campaign: ## run the long-running test NAME=...; without NAME, list them
 	@bash .ci/campaign $(NAME)
 
 # See docs/internals/releasing.md.
-release: ## build archives and checksums for all platforms
-	deploy/release $(VERSION)
+release: ## build archives, packages and checksums in dist/; SNAPSHOT=1 allows an untagged commit
+	goreleaser release --clean $(if $(SNAPSHOT),--snapshot)
+
+upgrade-fixture: ## save a data directory of this version for the upgrade test; needs VERSION=0.3.0
+	go test -count=1 ./test/upgrade -run TestFixtures -add='$(or $(VERSION),$(error set VERSION))'
 
 ci: ## run everything that a change must pass
 	bash .ci/run

@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -51,63 +50,6 @@ func at(t *testing.T, doc any, path ...any) any {
 		}
 	}
 	return doc
-}
-
-// TestKubernetes checks the essential settings of the manifests.
-func TestKubernetes(t *testing.T) {
-	for name, replicas := range map[string]int{"jocko.yaml": 1, "jocko-cluster.yaml": 3} {
-		t.Run(name, func(t *testing.T) {
-			for _, doc := range documents(t, "kubernetes/"+name) {
-				if doc["kind"] == "StatefulSet" {
-					checkStatefulSet(t, doc, replicas)
-					return
-				}
-			}
-			t.Fatal("no StatefulSet")
-		})
-	}
-}
-
-// TestKubernetesColdStart checks that pods can resolve each other before they are ready, since none is ready until a
-// quorum exists.
-func TestKubernetesColdStart(t *testing.T) {
-	for _, doc := range documents(t, "kubernetes/jocko-cluster.yaml") {
-		if doc["kind"] == "Service" && at(t, doc, "metadata", "name") == "jocko-nodes" &&
-			at(t, doc, "spec", "publishNotReadyAddresses") == true {
-			return
-		}
-	}
-	t.Error("no headless Service publishes the addresses of pods that are not ready")
-}
-
-func checkStatefulSet(t *testing.T, set map[string]any, replicas int) {
-	if n := at(t, set, "spec", "replicas"); n != replicas {
-		t.Errorf("%v replicas, want %d", n, replicas)
-	}
-	if replicas > 1 && at(t, set, "spec", "podManagementPolicy") != "Parallel" {
-		t.Error("podManagementPolicy must be Parallel, or the first broker waits forever for its peers")
-	}
-	if at(t, set, "spec", "template", "spec", "enableServiceLinks") != false {
-		t.Error("enableServiceLinks must be false, or the Service's variables are read as configs")
-	}
-	c := at(t, set, "spec", "template", "spec", "containers", 0)
-	if at(t, c, "livenessProbe", "httpGet", "path") != "/healthz" ||
-		at(t, c, "readinessProbe", "httpGet", "path") != "/readyz" {
-		t.Error("the probes must use /healthz and /readyz")
-	}
-	if at(t, c, "image") != "localhost/jocko:dev" || at(t, c, "imagePullPolicy") != "IfNotPresent" {
-		t.Error("the image must be the locally built one, not one from a public registry")
-	}
-	if replicas > 1 && !slices.ContainsFunc(at(t, c, "env").([]any), func(v any) bool {
-		return at(t, v, "name") == "JOCKO_NODE_ID"
-	}) {
-		t.Error("pods have no stable node.id")
-	}
-	mount := at(t, c, "volumeMounts", 0)
-	claim := at(t, set, "spec", "volumeClaimTemplates", 0, "metadata", "name")
-	if at(t, mount, "name") != claim || at(t, mount, "mountPath") != "/var/lib/jocko" {
-		t.Error("the volume is not mounted at the broker's data directory")
-	}
 }
 
 // TestYAML checks that the otherwise untested files parse and that the files they mount exist.

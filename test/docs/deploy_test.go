@@ -72,7 +72,7 @@ func startBroker(t *testing.T, static config.Map) {
 	}
 }
 
-// TestDeployedVariables checks that the variables set by the image, Compose, Kubernetes and systemd files are
+// TestDeployedVariables checks that the variables set by the image, Compose and systemd files are
 // effective configs.
 func TestDeployedVariables(t *testing.T) {
 	image := variables(t, "deploy/Dockerfile", `JOCKO_([A-Z_]+)=(\S+)`)
@@ -85,11 +85,8 @@ func TestDeployedVariables(t *testing.T) {
 	loadConfig(t, config.Input{Environ: image})
 	for _, overrides := range [][]string{
 		variables(t, "deploy/compose.yml", `JOCKO_([A-Z_]+): (\S+)`),
-		variables(t, "deploy/kubernetes/jocko.yaml", `name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`),
 		variables(t, "deploy/systemd/cluster.env", `(?m)^JOCKO_([A-Z_]+)=(\S+)$`),
 		variables(t, "deploy/compose-cluster.yml", `JOCKO_([A-Z_]+): "?([^"\s]+)"?`),
-		append(variables(t, "deploy/kubernetes/jocko-cluster.yaml",
-			`name: JOCKO_([A-Z_]+), value: "?([^"}]+)"?}`), "JOCKO_CLUSTER_SECRET=of the cluster"),
 	} {
 		if len(overrides) < 3 {
 			t.Errorf("got overrides %q, want at least 3", overrides)
@@ -107,7 +104,7 @@ func variables(t *testing.T, name, pattern string) []string {
 	}
 	var out []string
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(string(file), -1) {
-		out = append(out, "JOCKO_"+m[1]+"="+strings.ReplaceAll(m[2], "$(POD)", "jocko-0"))
+		out = append(out, "JOCKO_"+m[1]+"="+m[2])
 	}
 	return out
 }

@@ -1,0 +1,120 @@
+{{- $name := include "jocko.name" . -}}
+{{- $scheme := eq (dig "admin.ssl.enable" false (.Values.config | default dict) | toString | lower) "true" | ternary "HTTPS" "HTTP" -}}
+{{- $restartOn := list (include "jocko.properties" .) .Values.clusterDomain -}}
+{{- if .Values.external.enabled -}}
+  {{- $restartOn = append $restartOn (pick .Values.external "type" "host" "hosts" "port" "firstNodePort") -}}
+{{- end -}}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "jocko.labels" . | nindent 4 }}
+spec:
+  serviceName: {{ $name }}-nodes
+  replicas: {{ int .Values.replicas }}
+  # Start all pods together, because none becomes ready until a quorum forms. Updates still replace one at a time.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: {{- include "jocko.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels:
+        {{- include "jocko.selector" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
+      annotations:
+        # A config change restarts the brokers. A change of replicas does not.
+        checksum/config: {{ toJson $restartOn | sha256sum | quote }}
+        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+    spec:
+      # Service links would set JOCKO_* environment variables, which the broker reads as configs.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      securityContext: {{ toJson .Values.podSecurityContext }}
+      {{- range $key := list "affinity" "imagePullSecrets" "nodeSelector" "priorityClassName" "tolerations" "topologySpreadConstraints" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
+      {{- end }}
+      {{- end }}
+      {{- if not .Values.affinity }}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "jocko.selector" . | nindent 20 }}
+      {{- end }}
+      containers:
+        - name: jocko
+          image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: [/usr/bin/jocko]
+          args: [server, /etc/jocko/config/$(POD_NAME).properties]
+          env:
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            # The image sets these variables, which would override the properties file.
+            - {name: JOCKO_LOG_DIRS, value: /var/lib/jocko}
+            - {name: JOCKO_LISTENERS, value: "INTERNAL://:9092{{ if .Values.external.enabled }},EXTERNAL://:9094{{ end }}"}
+            - {name: JOCKO_ADMIN_LISTENER, value: ":8080"}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
+          ports:
+            - {name: kafka, containerPort: 9092}
+            {{- if .Values.external.enabled }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
+            - {name: admin, containerPort: 8080}
+            - {name: cluster, containerPort: 9093}
+            - {name: serf, containerPort: 7946}
+            - {name: serf-udp, containerPort: 7946, protocol: UDP}
+          # Live: the process responds, including during log recovery.
+          livenessProbe:
+            httpGet: {path: /healthz, port: admin, scheme: {{ $scheme }}}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          # Ready: the broker serves clients, and its replicas have rejoined the ISR where min.insync.replicas depends
+          # on them. Rolling updates and the PodDisruptionBudget rely on this, so do not replace it with a TCP probe.
+          readinessProbe:
+            httpGet: {path: /readyz, port: admin, scheme: {{ $scheme }}}
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources: {{ toJson .Values.resources }}
+          securityContext: {{ toJson .Values.securityContext }}
+          # Without subPath, so that the broker sees rotated secrets and certificates.
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/jocko}
+            - {name: config, mountPath: /etc/jocko/config, readOnly: true}
+            - {name: cluster-secret, mountPath: /etc/jocko/cluster, readOnly: true}
+            {{- if .Values.tls.enabled }}
+            - {name: tls, mountPath: /etc/jocko/tls, readOnly: true}
+            {{- end }}
+            {{- if include "jocko.scram" . }}
+            - {name: admin-password, mountPath: /etc/jocko/admin, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
+      # Mode 288 is 0440: the broker reads Secrets through fsGroup.
+      volumes:
+        - {name: config, configMap: {name: {{ $name }}}}
+        - {name: cluster-secret, secret: {secretName: {{ include "jocko.clusterSecret" . | quote }}, defaultMode: 288}}
+        {{- if .Values.tls.enabled }}
+        - {name: tls, secret: {secretName: {{ .Values.tls.existingSecret | quote }}, defaultMode: 288}}
+        {{- end }}
+        {{- if include "jocko.scram" . }}
+        - {name: admin-password, secret: {secretName: {{ include "jocko.adminSecret" . | quote }}, defaultMode: 288}}
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ .Values.persistence.size }}}

@@ -1,0 +1,116 @@
+# See docs/operations/kubernetes.md.
+
+# Number of brokers. A broker's node.id is the ordinal of its pod. Change this with Helm, not with kubectl scale.
+replicas: 3
+# IDs of the brokers that jocko broker decommission has emptied. Lowering replicas fails unless this lists every
+# broker that it would remove.
+decommissioned: []
+
+image:
+  # No image is published: build one as deploy/README.md describes.
+  repository: localhost/jocko
+  tag: dev
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# Name of the StatefulSet and prefix of the other objects. Defaults to the release name, followed by "-jocko" unless
+# it contains "jocko".
+fullnameOverride: ""
+clusterDomain: cluster.local
+
+clusterSecret:
+  # Secret whose key "secret" authenticates and encrypts inter-node traffic. If empty, the chart generates one and
+  # keeps it across upgrades. Required with helm template and Argo CD.
+  existingSecret: ""
+
+# TLS on the client listeners.
+tls:
+  enabled: false
+  # Secret with the keys tls.crt and tls.key, and ca.crt if clientAuth is not none. Renewal needs no restart.
+  existingSecret: ""
+  # Whether clients must present a certificate: none, requested or required.
+  clientAuth: none
+
+# SASL authentication on the client listeners.
+sasl:
+  enabled: false
+  # PLAIN and OAUTHBEARER also need settings in config or extraEnv.
+  mechanisms: [SCRAM-SHA-256, SCRAM-SHA-512]
+  # The first SCRAM user, which is created if the cluster has none.
+  admin:
+    username: admin
+    # Secret with the key "password". If empty, the chart generates one. Required with helm template and Argo CD.
+    existingSecret: ""
+
+# Authorization with ACLs.
+authorization:
+  enabled: false
+  # Principals that ACLs do not restrict, such as User:ops. The first SCRAM user is added.
+  superUsers: []
+
+# A second listener for clients outside Kubernetes, with one Service per broker. It has the same TLS and SASL
+# settings as the internal listener. In host and annotations, {id} is replaced with the broker's ID.
+external:
+  enabled: false
+  # LoadBalancer or NodePort.
+  type: LoadBalancer
+  # Name or address at which clients reach a broker, such as kafka-{id}.example.com.
+  host: ""
+  # Instead of host: one name or address per broker, in order of ID.
+  hosts: []
+  # LoadBalancer: the port of each load balancer.
+  port: 9094
+  # NodePort: the port of broker 0. Broker N uses firstNodePort + N.
+  firstNodePort: 31090
+  annotations: {}
+  loadBalancerSourceRanges: []
+  # Allow external access without SASL or required client certificates.
+  allowUnauthenticated: false
+
+# Broker configs, such as "log.retention.hours: 72". They are stored in a ConfigMap, so pass passwords in extraEnv.
+config: {}
+# Additional environment variables. JOCKO_* variables set broker configs.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
+
+# Kubernetes does not allow changing these after installation.
+persistence:
+  size: 50Gi
+  # If empty, the default storage class.
+  storageClass: ""
+
+# The broker sizes its buffers and Go's memory limit from limits.memory.
+resources:
+  requests: {cpu: "1", memory: 2Gi}
+  limits: {memory: 2Gi}
+
+podDisruptionBudget:
+  enabled: true
+  maxUnavailable: 1
+
+# A clean shutdown flushes all logs. Killing the broker is safe, but the next startup runs log recovery.
+terminationGracePeriodSeconds: 300
+
+podAnnotations:
+  prometheus.io/scrape: "true"
+  prometheus.io/port: "8080"
+podLabels: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+# If empty, brokers prefer separate hosts.
+affinity: {}
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
