@@ -1,0 +1,457 @@
+// Package upgrade_test starts the current code on a data directory of each release.
+//
+// A fixture is a pair of files in testdata: VERSION.tar.gz has the log directory of a standalone broker, and
+// VERSION.txt what a client saw before that broker shut down. Never change a fixture after its release.
+package upgrade_test
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/travisjeffery/jocko/jockotest"
+)
+
+var addFlag = flag.String("add", "", "first create the fixture of this `version` with the current code")
+
+func TestFixtures(t *testing.T) {
+	if *addFlag != "" {
+		addFixture(t, *addFlag)
+	}
+	archives, _ := filepath.Glob("testdata/*.tar.gz")
+	if len(archives) == 0 {
+		t.Fatal("no fixtures")
+	}
+	for _, archive := range archives {
+		name := strings.TrimSuffix(archive, ".tar.gz")
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			dir := t.TempDir()
+			must(t, extract(archive, dir))
+			want, err := os.ReadFile(name + ".txt")
+			must(t, err)
+			b := startBroker(t, dir)
+			b.wantContents(string(want))
+			b.Restart() // on the files that the current code has written
+			b.wantContents(string(want))
+			b.checkWrites()
+		})
+	}
+}
+
+// TestReleasesHaveFixtures checks that each release since fixtures were introduced has one.
+func TestReleasesHaveFixtures(t *testing.T) {
+	changelog, err := os.ReadFile("../../CHANGELOG.md")
+	must(t, err)
+	newer, _, _ := strings.Cut(string(changelog), "## [0.2.0]")
+	for _, m := range regexp.MustCompile(`(?m)^## \[(.+)\] - \d`).FindAllStringSubmatch(newer, -1) {
+		if _, err := os.Stat("testdata/" + m[1] + ".tar.gz"); err != nil {
+			t.Errorf("%v: run make upgrade-fixture VERSION=%s", err, m[1])
+		}
+	}
+}
+
+// broker is a running broker with a client that is logged in as its super user.
+type broker struct {
+	*jockotest.Broker
+	t     *testing.T
+	ctx   context.Context
+	admin *kadm.Client
+}
+
+func startBroker(t *testing.T, dir string, opts ...jockotest.Option) *broker {
+	for key, value := range map[string]string{
+		// Nothing may expire, however old the fixture or full the disk.
+		"log.retention.ms":                                           "-1",
+		"log.retention.disk.usage.percent":                           "100",
+		"offsets.retention.minutes":                                  "2147483647",
+		"transaction.remove.expired.transaction.cleanup.interval.ms": "2147483647",
+		"producer.id.expiration.check.interval.ms":                   "2147483647",
+
+		"offsets.topic.num.partitions":                 "2",
+		"transaction.state.log.num.partitions":         "2",
+		"share.coordinator.state.topic.num.partitions": "2",
+	} {
+		opts = append(opts, jockotest.Config(key, value))
+	}
+	opts = append(opts, jockotest.Dir(dir), jockotest.User("admin", "admin-password"), jockotest.Authorizer("User:admin"))
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	b := &broker{Broker: jockotest.Start(t, opts...), t: t, ctx: ctx}
+	b.admin = kadm.NewClient(b.client("admin"))
+	return b
+}
+
+func (b *broker) client(user string, opts ...kgo.Opt) *kgo.Client {
+	cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(b.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.SASL(scram.Auth{User: user, Pass: user + "-password"}.AsSha512Mechanism()))...)
+	must(b.t, err)
+	b.t.Cleanup(cl.Close)
+	return cl
+}
+
+// eventually retries f until it succeeds.
+func (b *broker) eventually(f func() error) {
+	b.t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		if err := f(); err == nil {
+			return
+		} else if time.Now().After(deadline) {
+			b.t.Fatal(err)
+		}
+	}
+}
+
+func (b *broker) wantContents(want string) {
+	b.t.Helper()
+	b.eventually(func() error { // coordinators load in the background
+		got, err := b.describe()
+		if err == nil && got != want {
+			err = fmt.Errorf("got contents:\n%s\nwant:\n%s", got, want)
+		}
+		return err
+	})
+}
+
+// checkWrites checks that the users, ACLs, producers and groups of a fixture continue to work.
+func (b *broker) checkWrites() {
+	t := b.t
+	ends, err := b.admin.ListEndOffsets(b.ctx, "orders")
+	must(t, err)
+	alice := b.client("alice")
+	r, err := alice.ProduceSync(b.ctx, &kgo.Record{Topic: "orders", Value: []byte("upgraded")}).First()
+	if want := ends["orders"][0].Offset; err != nil || r.Offset != want {
+		t.Errorf("alice's record got offset %d, want %d: %v", r.Offset, want, err)
+	}
+	if err := alice.ProduceSync(b.ctx, &kgo.Record{Topic: "profiles", Key: []byte("k")}).FirstErr(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("producing without an ACL returned %v", err)
+	}
+
+	b.transact(b.client("admin", kgo.TransactionalID("payer")), "upgraded", kgo.TryCommit)
+	b.eventually(func() error {
+		records, err := b.read("payments", 0, kgo.ReadCommitted())
+		if err == nil && string(records[len(records)-1].Value) != "upgraded" {
+			err = errors.New("the new transaction is not visible")
+		}
+		return err
+	})
+
+	for _, group := range groups {
+		fetches := b.consumer(group).PollRecords(b.ctx, 1)
+		must(t, fetches.Err())
+		if r := fetches.Records()[0]; r.Offset != 2 {
+			t.Errorf("group %s resumed at offset %d, want 2", group, r.Offset)
+		}
+	}
+}
+
+// groups are the consumer groups of a fixture. Each has committed offset 2 in the topic events.
+var groups = []string{"classic", "consumer"}
+
+// consumer joins a group with the protocol that the group is named after.
+func (b *broker) consumer(group string) *kgo.Client {
+	opts := []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics("events"), kgo.DisableAutoCommit()}
+	if group == "consumer" {
+		opts = append(opts, kgo.ServerSideBalancer())
+	}
+	return b.client("admin", opts...)
+}
+
+func (b *broker) transact(cl *kgo.Client, value string, end kgo.TransactionEndTry) {
+	must(b.t, cl.BeginTransaction())
+	must(b.t, cl.ProduceSync(b.ctx, &kgo.Record{Topic: "payments", Value: []byte(value)}).FirstErr())
+	must(b.t, cl.EndTransaction(b.ctx, end))
+}
+
+// read returns the data records of a partition.
+func (b *broker) read(topic string, partition int32, level kgo.IsolationLevel) (records []*kgo.Record, err error) {
+	ends, err := b.admin.ListCommittedOffsets(b.ctx, topic)
+	if err = errors.Join(err, ends.Error()); err != nil {
+		return nil, err
+	}
+	cl := b.client("admin", kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {partition: kgo.NewOffset().AtStart()}}))
+	defer cl.Close()
+	for next := int64(0); next < ends[topic][partition].Offset; {
+		fetches := cl.PollFetches(b.ctx)
+		if err := fetches.Err(); err != nil {
+			return nil, err
+		}
+		for r := range fetches.RecordsAll() {
+			if next = r.Offset + 1; !r.Attrs.IsControl() {
+				records = append(records, r)
+			}
+		}
+	}
+	return records, nil
+}
+
+// describe returns the broker's contents as sorted lines. A line that is added here must not appear for older fixtures.
+func (b *broker) describe() (string, error) {
+	var lines []string
+	var errs []error
+	add := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)+"\n") }
+	check := func(err ...error) { errs = append(errs, err...) }
+	addConfigs := func(resources kadm.ResourceConfigs, err error) {
+		check(err)
+		for _, r := range resources {
+			check(r.Err)
+			for _, c := range r.Configs {
+				if source := c.Source.String(); strings.HasPrefix(source, "DYNAMIC") {
+					add("config %s %q %s=%s", source, r.Name, c.Key, c.MaybeValue())
+				}
+			}
+		}
+	}
+
+	cluster, err := b.admin.Metadata(b.ctx)
+	check(err)
+	add("cluster %s", cluster.Cluster)
+	cluster.Topics.FilterInternal()
+	for name, topic := range cluster.Topics {
+		add("topic %s id=%s partitions=%d", name, topic.ID, len(topic.Partitions))
+		addConfigs(b.admin.DescribeTopicConfigs(b.ctx, name))
+		for partition := range topic.Partitions {
+			committed, err := b.read(name, partition, kgo.ReadCommitted())
+			check(err)
+			all, err := b.read(name, partition, kgo.ReadUncommitted())
+			check(err)
+			for _, r := range all {
+				aborted := !slices.ContainsFunc(committed, func(c *kgo.Record) bool { return c.Offset == r.Offset })
+				add("record %s-%d@%02d time=%d key=%q value=%q headers=%q codec=%d aborted=%t", name, partition, r.Offset,
+					r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers, r.Attrs.CompressionType(), aborted)
+			}
+		}
+	}
+	addConfigs(b.admin.DescribeBrokerConfigs(b.ctx))
+
+	listed, err := b.admin.ListGroups(b.ctx)
+	check(err)
+	for name, g := range listed {
+		add("group %s protocol=%s state=%s", name, g.ProtocolType, g.State)
+	}
+	for _, group := range groups {
+		offsets, err := b.admin.FetchOffsets(b.ctx, group)
+		check(err, offsets.Error())
+		offsets.Each(func(o kadm.OffsetResponse) { add("offset %s %s-%d@%d", group, o.Topic, o.Partition, o.At) })
+	}
+	shares, err := b.admin.DescribeShareGroupOffsets(b.ctx, "workers")
+	check(err)
+	for topic, partitions := range shares["workers"].Offsets {
+		for _, o := range partitions {
+			check(o.Err)
+			add("offset workers %s-%d@%d", topic, o.Partition, o.StartOffset)
+		}
+	}
+
+	transactions, err := b.admin.DescribeTransactions(b.ctx, "payer")
+	check(err)
+	for id, txn := range transactions {
+		check(txn.Err)
+		add("transaction %s producer=%d epoch=%d state=%s", id, txn.ProducerID, txn.ProducerEpoch, txn.State)
+	}
+
+	acls, err := b.admin.DescribeACLs(b.ctx, kadm.NewACLs().AnyResource().ResourcePatternType(kadm.ACLPatternAny).
+		Allow().AllowHosts().Deny().DenyHosts().Operations(kadm.OpAny))
+	check(err)
+	for _, result := range acls {
+		check(result.Err)
+		for _, a := range result.Described {
+			add("acl %s %s %s %s %s %s host=%s", a.Principal, a.Permission, a.Operation, a.Type, a.Pattern, a.Name, a.Host)
+		}
+	}
+	users, err := b.admin.DescribeUserSCRAMs(b.ctx)
+	check(err)
+	for name, user := range users {
+		for _, c := range user.CredInfos {
+			add("user %s %s iterations=%d", name, c.Mechanism, c.Iterations)
+		}
+	}
+	quotas, err := b.admin.DescribeClientQuotas(b.ctx, false, nil)
+	check(err)
+	for _, q := range quotas {
+		for _, v := range q.Values {
+			add("quota %s %s=%.0f", q.Entity, v.Key, v.Value)
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, ""), errors.Join(errs...)
+}
+
+// addFixture fills a new broker and saves it.
+func addFixture(t *testing.T, version string) {
+	name := "testdata/" + version
+	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[\w.]+)?$`).MatchString(version) {
+		t.Fatalf("-add=%s: want a version such as 0.3.0", version)
+	}
+	if _, err := os.Stat(name + ".tar.gz"); err == nil {
+		t.Fatalf("%s.tar.gz exists; delete it first if the version is not released", name)
+	}
+	dir := t.TempDir()
+	b := startBroker(t, dir, jockotest.Config("log.cleaner.backoff.ms", "50"),
+		jockotest.Config("metadata.log.max.record.bytes.between.snapshots", "1000"))
+	b.fillTopics()
+	b.fillGroups()
+	b.fillSecurity()
+	var contents string
+	b.eventually(func() (err error) {
+		if contents, err = b.describe(); err == nil && !strings.Contains(contents, "state=CompleteCommit") {
+			err = errors.New("the last transaction is incomplete")
+		}
+		return err
+	})
+	b.Stop()
+	must(t, os.WriteFile(name+".txt", []byte(contents), 0o644))
+	must(t, compress(dir, name+".tar.gz"))
+}
+
+func (b *broker) fillTopics() {
+	t := b.t
+	create := func(name string, partitions int32, configs map[string]*string) {
+		_, err := b.admin.CreateTopic(b.ctx, partitions, 1, configs, name)
+		must(t, err)
+	}
+	create("orders", 3, map[string]*string{"max.message.bytes": new("500000")})
+	create("events", 1, nil)
+	create("payments", 1, nil)
+	create("profiles", 1, map[string]*string{
+		"cleanup.policy": new("compact"), "segment.ms": new("1000"), "min.cleanable.dirty.ratio": new("0.01"),
+	})
+	create("deleted", 1, nil)
+	_, err := b.admin.DeleteTopic(b.ctx, "deleted")
+	must(t, err)
+	_, err = b.admin.AlterBrokerConfigs(b.ctx, []kadm.AlterConfig{{Name: "max.connections.per.ip", Value: new("900")}})
+	must(t, err)
+
+	codecs := []kgo.CompressionCodec{
+		kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(),
+	}
+	for i, codec := range codecs {
+		must(t, b.client("admin", kgo.ProducerBatchCompression(codec)).ProduceSync(b.ctx,
+			&kgo.Record{
+				Topic: "orders", Partition: int32(i % 2), Key: fmt.Append(nil, "order-", i),
+				Value: []byte(strings.Repeat("ab", 40)), Headers: []kgo.RecordHeader{{Key: "source", Value: []byte("web")}},
+			},
+			&kgo.Record{Topic: "events", Value: fmt.Append(nil, "event-", i)}).FirstErr())
+	}
+	trimmed, err := b.admin.DeleteRecords(b.ctx, kadm.Offsets{"orders": {0: {Topic: "orders", At: 1}}})
+	must(t, errors.Join(err, trimmed.Error()))
+
+	payer := b.client("admin", kgo.TransactionalID("payer"))
+	b.transact(payer, "committed", kgo.TryCommit)
+	b.transact(payer, "aborted", kgo.TryAbort)
+	b.transact(payer, "committed after an abort", kgo.TryCommit)
+
+	// Each timestamp rolls a segment. The last record keeps the others out of the active one.
+	producer := b.client("admin")
+	for i, key := range []string{"a", "b", "a", "c", "b", "last"} {
+		must(t, producer.ProduceSync(b.ctx, &kgo.Record{
+			Topic: "profiles", Key: []byte(key), Value: fmt.Append(nil, "version-", i),
+			Timestamp: time.Now().Add(time.Duration(i-10) * time.Minute),
+		}).FirstErr())
+	}
+	b.eventually(func() error {
+		records, err := b.read("profiles", 0, kgo.ReadUncommitted())
+		if err == nil && len(records) != 4 {
+			err = fmt.Errorf("%d records remain after compaction, want 4", len(records))
+		}
+		return err
+	})
+}
+
+func (b *broker) fillGroups() {
+	for _, group := range groups {
+		cl := b.consumer(group)
+		for range 2 {
+			fetches := cl.PollRecords(b.ctx, 1)
+			must(b.t, fetches.Err())
+			must(b.t, cl.CommitRecords(b.ctx, fetches.Records()...))
+		}
+		cl.Close()
+	}
+	_, err := b.admin.AlterShareGroupOffsets(b.ctx, "workers", kadm.Offsets{"events": {0: {Topic: "events", At: 3}}})
+	must(b.t, err)
+}
+
+func (b *broker) fillSecurity() {
+	users, err := b.admin.AlterUserSCRAMs(b.ctx, nil, []kadm.UpsertSCRAM{
+		{User: "alice", Mechanism: kadm.ScramSha512, Iterations: 8192, Password: "alice-password"},
+	})
+	must(b.t, errors.Join(err, users.Error()))
+	for _, acl := range []*kadm.ACLBuilder{
+		kadm.NewACLs().Allow("User:alice").Topics("orders").Operations(kadm.OpWrite, kadm.OpRead),
+		kadm.NewACLs().Allow("User:alice").Groups("alice-").ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpRead),
+		kadm.NewACLs().Deny("User:bob").DenyHosts("192.0.2.1").Topics("*").Operations(kadm.OpAll),
+	} {
+		_, err := b.admin.CreateACLs(b.ctx, acl)
+		must(b.t, err)
+	}
+	_, err = b.admin.AlterClientQuotas(b.ctx, []kadm.AlterClientQuotaEntry{
+		{Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new("alice")}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}}},
+		{Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: 5e7}}},
+	})
+	must(b.t, err)
+}
+
+func compress(dir, archive string) error {
+	f, err := os.Create(archive)
+	if err != nil {
+		return err
+	}
+	z, _ := gzip.NewWriterLevel(f, gzip.BestCompression)
+	w := tar.NewWriter(z)
+	return errors.Join(w.AddFS(os.DirFS(dir)), w.Close(), z.Close(), f.Close())
+}
+
+func extract(archive, dir string) error {
+	f, err := os.Open(archive)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	if err != nil {
+		return err
+	}
+	for r := tar.NewReader(z); ; {
+		h, err := r.Next()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		name := filepath.Join(dir, h.Name)
+		if h.Typeflag == tar.TypeDir {
+			err = os.Mkdir(name, h.FileInfo().Mode().Perm())
+		} else if data, readErr := io.ReadAll(r); readErr != nil {
+			err = readErr
+		} else {
+			err = os.WriteFile(name, data, h.FileInfo().Mode().Perm())
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
