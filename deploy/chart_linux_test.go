@@ -1,0 +1,360 @@
+package deploy
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+const chart = "helm/jocko"
+
+// render runs helm template, which has no access to a cluster, with values in YAML.
+func render(t *testing.T, values ...string) (string, error) {
+	return output(exec.Command("helm", append([]string{"template", "jocko", chart}, valuesFlags(t, values)...)...))
+}
+
+func valuesFlags(t *testing.T, values []string) (flags []string) {
+	for _, text := range values {
+		file := t.TempDir() + "/values.yaml"
+		writeFile(t, file, text, 0o600)
+		flags = append(flags, "--values="+file)
+	}
+	return flags
+}
+
+const ownSecret = "clusterSecret: {existingSecret: own}"
+
+func TestChartRejectsBadValues(t *testing.T) {
+	requirePrograms(t, "helm")
+	const external = "external: {enabled: true, allowUnauthenticated: true, "
+	for _, c := range []struct{ values, want string }{
+		{"replicas: 0", "/replicas"},
+		{"replicaCount: 5", "replicaCount"},
+		{"tls: {enable: true}", "'enable'"},
+		{"sasl: {enabled: 'false'}", "/sasl/enabled"},
+		{"sasl: {mechanisms: [GSSAPI]}", "/sasl/mechanisms"},
+		{"persistence: {size: 50GB}", "/persistence/size"},
+		{"config: {log: {retention: 1}}", "/config/log"},
+		{"authorization: {enabled: true, superUsers: [ops]}", "/authorization/superUsers"},
+		{external + "host: 'kafka-{id}:9094'}", "/external/host"},
+		{"clusterSecret: {existingSecret: ''}", "set clusterSecret.existingSecret"},
+		{"sasl: {enabled: true}", "set sasl.admin.existingSecret"},
+		{"sasl: {admin: {existingSecret: admin}}", "requires sasl.enabled"},
+		{"tls: {enabled: true}", "requires tls.existingSecret"},
+		{"tls: {clientAuth: required}", "require tls.enabled"},
+		{"authorization: {enabled: true}", "no user could create ACLs"},
+		{"authorization: {superUsers: ['User:ops']}", "requires authorization.enabled"},
+		{"external: {enabled: true, host: 'kafka-{id}'}", "allowUnauthenticated"},
+		{external + "}", "exactly one of"},
+		{external + "host: kafka}", "its own external address"},
+		{external + "hosts: [a, b]}", "2 entries for 3 brokers"},
+		{external + "host: a, type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}", "requires external.type"},
+		{"config: {node.id: 7}", "the chart sets node.id"},
+		{"config: {broker.rack: zürich}", "not ASCII"},
+		{"podLabels: {app.kubernetes.io/name: kafka}", "the chart sets app.kubernetes.io/name"},
+	} {
+		_, err := render(t, ownSecret, c.values)
+		wantError(t, err, c.want)
+	}
+}
+
+// TestChartTemplate checks the output for tools such as Argo CD, which would apply any difference between renderings.
+func TestChartTemplate(t *testing.T) {
+	requirePrograms(t, "helm")
+	run(t, "helm", "lint", "--strict", chart, "--set=clusterSecret.existingSecret=own")
+	values := `
+sasl: {enabled: true, admin: {existingSecret: admin}}
+external: {enabled: true, port: 443, hosts: [a.example.com, 192.0.2.1, "2001:db8::1"]}
+config: {log.retention.bytes: 10737418240, auto.create.topics.enable: false, ssl.principal.mapping.rules: "a\\.b\nc"}`
+	first, err := render(t, ownSecret, values)
+	must(t, err)
+	if second, _ := render(t, ownSecret, values); first != second || strings.Contains(first, "kind: Secret") {
+		t.Errorf("the output is not deterministic, or contains a Secret:\n%s", first)
+	}
+	for _, line := range []string{
+		"log.retention.bytes=10737418240", "auto.create.topics.enable=false", `ssl.principal.mapping.rules=a\\.b\nc`,
+		",EXTERNAL://a.example.com:443", ",EXTERNAL://[2001:db8::1]:443",
+	} {
+		if !strings.Contains(first, line+"\n") {
+			t.Errorf("the configuration lacks %s", line)
+		}
+	}
+}
+
+// TestChart installs the chart with Helm on a real API server and runs the pods that the StatefulSet controller creates.
+func TestChart(t *testing.T) {
+	requirePrograms(t, "helm", "etcd", "kube-apiserver", "kube-controller-manager")
+	dir, ok := inNamespaces(t, func(dir string) {
+		build := inDir("..", "go", "build", "-trimpath", "-ldflags=-s -w", "-o", dir+"/jocko", "./cmd/jocko")
+		build.Env = append(os.Environ(), "CGO_ENABLED=0")
+		mustOutput(t, build)
+	})
+	if !ok {
+		return
+	}
+	k := startKubernetes(t, dir)
+	t.Run("objects", func(t *testing.T) { testObjects(t, k.newNamespace(t, "objects")) })
+	t.Run("secrets", func(t *testing.T) { testSecrets(t, k.newNamespace(t, "secrets")) })
+	t.Run("scaling", func(t *testing.T) { testScaling(t, k.newNamespace(t, "scaling")) })
+	t.Run("security", func(t *testing.T) { testSecurity(t, k.newNamespace(t, "security")) })
+}
+
+// upgrade installs or upgrades the release jocko.
+func (n *namespace) upgrade(values ...string) (string, error) {
+	return n.helm(append([]string{"upgrade", "--install", "jocko", chart}, valuesFlags(n.t, values)...)...)
+}
+
+// deploy installs or upgrades the release jocko, waits for the rollout, and runs the health check from Helm's notes.
+// It returns a client that connects as that command does.
+func (n *namespace) deploy(values ...string) cli {
+	n.t.Helper()
+	notes, err := n.upgrade(values...)
+	must(n.t, err)
+	n.awaitRollout()
+	m := regexp.MustCompile(`exec (\S+) -- jocko cluster health --wait 5m (.*)`).FindStringSubmatch(notes)
+	if m == nil {
+		n.t.Fatalf("the notes have no health check:\n%s", notes)
+	}
+	jocko := func(args ...string) *exec.Cmd {
+		return n.pods[m[1]].command(slices.Concat([]string{"jocko"}, args, strings.Fields(m[2]))...)
+	}
+	mustOutput(n.t, jocko("cluster", "health", "--wait=5m"))
+	for name, p := range n.pods {
+		if log := readFile(n.t, p.process.log); strings.Contains(log, "no effect") {
+			n.t.Errorf("%s ignores a config:\n%s", name, log)
+		}
+	}
+	return jocko
+}
+
+// wantBrokers waits until the cluster consists of the brokers 0 to count-1, each with the name of its pod.
+func (n *namespace) wantBrokers(jocko cli, count int) {
+	n.t.Helper()
+	eventually(n.t, func() error {
+		out, err := output(jocko("cluster", "describe", "--json"))
+		var cluster struct {
+			Brokers []struct {
+				ID   int
+				Host string
+			}
+		}
+		if err = errors.Join(err, json.Unmarshal([]byte(out), &cluster)); err != nil {
+			return err
+		}
+		ok := len(cluster.Brokers) == count
+		for i, b := range cluster.Brokers {
+			ok = ok && b.ID == i && strings.HasPrefix(b.Host, fmt.Sprintf("jocko-%d.", i))
+		}
+		if !ok {
+			return fmt.Errorf("want %d brokers, got %s", count, out)
+		}
+		return nil
+	})
+}
+
+// testObjects checks that the API server accepts the optional objects and fields, and the longest names.
+func testObjects(t *testing.T, n *namespace) {
+	_, err := n.helm(append([]string{"install", strings.Repeat("x", 53), chart}, valuesFlags(t, []string{`
+replicas: 11
+tls: {enabled: true, existingSecret: tls, clientAuth: required}
+external: {enabled: true, host: "kafka-{id}.example.com", annotations: {dns: "kafka-{id}"}, loadBalancerSourceRanges: [192.0.2.0/24]}
+config: {admin.ssl.enable: true}
+persistence: {size: 1Ti, storageClass: fast}
+imagePullSecrets: [{name: registry}]
+podLabels: {team: data}
+nodeSelector: {disk: ssd}
+tolerations: [{key: dedicated, operator: Exists}]
+topologySpreadConstraints: [{maxSkew: 1, topologyKey: zone, whenUnsatisfiable: DoNotSchedule}]
+extraEnv: [{name: GOGC, value: "50"}]
+extraVolumes: [{name: tmp, emptyDir: {}}]
+extraVolumeMounts: [{name: tmp, mountPath: /tmp}]`})...)...)
+	must(t, err)
+	var pods []*pod
+	eventually(t, func() error {
+		if pods = list[*pod](n, "pods"); len(pods) != 11 {
+			return fmt.Errorf("got %d pods, want 11", len(pods))
+		}
+		return nil
+	})
+	services := list[service](n, "services")
+	budget := list[struct {
+		Spec struct {
+			MaxUnavailable int
+			Selector       struct{ MatchLabels map[string]string }
+		}
+	}](n, "poddisruptionbudgets")[0].Spec
+	for _, p := range pods {
+		name := p.Metadata.Name
+		if !matchLabels(budget.Selector.MatchLabels, p) || budget.MaxUnavailable != 1 {
+			t.Errorf("%s is not protected by the budget %+v", name, budget)
+		}
+		if get := p.Spec.Containers[0].ReadinessProbe.HTTPGet; get.Scheme != "HTTPS" || get.Path != "/readyz" {
+			t.Errorf("%s has the readiness probe %+v", name, get)
+		}
+		balancers := slices.DeleteFunc(slices.Clone(services), func(s service) bool {
+			return s.Spec.Type != "LoadBalancer" || !s.selects(p)
+		})
+		if len(balancers) != 1 || balancers[0].Metadata.Annotations["dns"] != "kafka"+name[strings.LastIndex(name, "-"):] {
+			t.Errorf("%s has the load balancers %+v", name, balancers)
+		}
+	}
+}
+
+// testSecrets checks that generated secrets are never replaced.
+func testSecrets(t *testing.T, n *namespace) {
+	const sasl = "sasl: {enabled: true}"
+	secrets := func() [2]string {
+		return [2]string{n.secret("jocko-cluster", "secret"), n.secret("jocko-admin", "password")}
+	}
+	_, err := n.upgrade(sasl)
+	must(t, err)
+	first := secrets()
+	if len(first[0]) < 32 || len(first[1]) < 32 || first[0] == first[1] {
+		t.Errorf("generated the secrets %q", first)
+	}
+	upgrade := func(what string, values ...string) {
+		t.Helper()
+		_, err := n.upgrade(append(values, sasl)...)
+		must(t, err)
+		if got := secrets(); got != first {
+			t.Errorf("%s changed the secrets from %q to %q", what, first, got)
+		}
+	}
+	upgrade("an upgrade", "image: {tag: next}")
+
+	first[0] += "\naccept: next"
+	must(t, n.call("PATCH", n.path("secrets/jocko-cluster"), object{"stringData": object{"secret": first[0]}}, nil))
+	upgrade("an upgrade during a rotation")
+
+	_, err = n.helm("uninstall", "jocko")
+	must(t, err)
+	upgrade("a reinstallation")
+
+	must(t, n.call("DELETE", n.path("secrets/jocko-cluster"), nil, nil))
+	_, err = n.upgrade(sasl)
+	wantError(t, err, "Secret jocko-cluster is missing")
+}
+
+// testScaling grows a single broker into a cluster, restarts it and shrinks it.
+func testScaling(t *testing.T, n *namespace) {
+	const config = "config: {auto.balance.delay.ms: 1000, log.retention.disk.usage.percent: 100}"
+	jocko := n.deploy(config, "replicas: 1")
+	mustOutput(t, jocko("topic", "create", "orders", "--timeout=1m"))
+	jocko.produce(t, "orders", "one")
+
+	first := n.pods["jocko-0"]
+	n.deploy(config, "replicas: 4")
+	n.wantBrokers(jocko, 4)
+	if n.pods["jocko-0"] != first {
+		t.Error("scaling restarted a broker")
+	}
+
+	const changed = "config: {num.partitions: 7}"
+	n.deploy(config, changed, "replicas: 4")
+	n.wantBrokers(jocko, 4)
+	if out := mustOutput(t, jocko("topic", "create", "new", "--timeout=1m")); !strings.Contains(out, "7 partitions") {
+		t.Errorf("the brokers did not apply the changed config: %s", out)
+	}
+	jocko.produce(t, "orders", "four")
+
+	_, err := n.upgrade(config, changed, "replicas: 3")
+	wantError(t, err, "would remove broker 3")
+	mustOutput(t, jocko("broker", "decommission", "3", "--shorten-retention", "--timeout=1m"))
+	n.deploy(config, changed, "replicas: 3", "decommissioned: [3]")
+	n.wantBrokers(jocko, 3)
+	jocko.wantRecords(t, "orders", "one", "four")
+
+	// kubectl scale must not start a broker without a configuration.
+	must(t, n.call("PATCH", n.path("statefulsets/jocko/scale"), object{"spec": object{"replicas": 4}}, nil))
+	eventually(t, func() error {
+		n.syncPods()
+		if p := n.pods["jocko-3"]; p == nil || !p.process.exited() || !strings.Contains(readFile(t, p.process.log), "jocko-3.properties") {
+			return errors.New("jocko-3 has not exited for lack of a configuration")
+		}
+		return nil
+	})
+}
+
+// testSecurity bootstraps three brokers with TLS, SASL, ACLs and external access, and replaces a volume.
+func testSecurity(t *testing.T, n *namespace) {
+	cert, key := newCertificate(t, "*.jocko-nodes.security.svc.cluster.local")
+	must(t, n.call("POST", n.path("secrets"), object{
+		"metadata": object{"name": "tls"}, "type": "kubernetes.io/tls",
+		"stringData": object{"tls.crt": cert, "tls.key": key, "ca.crt": cert},
+	}, nil))
+	jocko := n.deploy(`
+tls: {enabled: true, existingSecret: tls, clientAuth: requested}
+sasl: {enabled: true}
+authorization: {enabled: true}
+external: {enabled: true, type: NodePort, host: ` + hostIP + `}
+config: {log.retention.disk.usage.percent: 100}`)
+	n.wantBrokers(jocko, 3)
+	mustOutput(t, jocko("topic", "create", "orders", "--timeout=1m"))
+	jocko.produce(t, "orders", "inside")
+
+	n.stopPod("jocko-1")
+	must(t, os.RemoveAll(n.roots+"/jocko-1"))
+	must(t, n.call("DELETE", n.path("pods/jocko-1"), nil, nil))
+	n.awaitRollout()
+	mustOutput(t, jocko("cluster", "health", "--wait=5m"))
+	n.wantBrokers(jocko, 3)
+
+	// The names of the pods do not resolve outside them, so these clients must use the external addresses.
+	n.forwardNodePorts()
+	files := t.TempDir()
+	writeFile(t, files+"/ca.crt", cert, 0o600)
+	writeFile(t, files+"/password", n.secret("jocko-admin", "password"), 0o600)
+	writeFile(t, files+"/wrong", "wrong password", 0o600)
+	external := func(flags string) cli {
+		return func(args ...string) *exec.Cmd {
+			return inDir(files, n.dir+"/jocko", append(args, strings.Fields(flags+" --bootstrap="+hostIP+":31092")...)...)
+		}
+	}
+	admin := external("--tls-ca=ca.crt --sasl-user=admin --sasl-password-file=password")
+	admin.produce(t, "orders", "outside")
+	admin.wantRecords(t, "orders", "inside", "outside")
+	mustOutput(t, admin("log-dirs", "--timeout=1m")) // connects to every broker
+	_, err := output(external("--tls-ca=ca.crt --sasl-user=admin --sasl-password-file=wrong")("topic", "list", "--timeout=1m"))
+	wantError(t, err, "SASL_AUTHENTICATION_FAILED")
+
+	mustOutput(t, admin("user", "create", "alice", "--password-file=wrong", "--timeout=1m"))
+	eventually(t, func() error {
+		_, err := output(external("--tls-ca=ca.crt --sasl-user=alice --sasl-password-file=wrong")("topic", "delete", "orders"))
+		if err == nil {
+			t.Fatal("a user without ACLs deleted a topic")
+		} else if strings.Contains(err.Error(), "AUTHORIZATION_FAILED") {
+			return nil
+		}
+		return err
+	})
+}
+
+// newCertificate returns a self-signed certificate for a DNS name and hostIP, and its key, as PEM.
+func newCertificate(t *testing.T, name string) (cert, key string) {
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	must(t, err)
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "jocko"}, DNSNames: []string{name}, IPAddresses: []net.IP{net.ParseIP(hostIP)},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
+	}
+	certDER, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
+	must(t, err)
+	keyDER, err := x509.MarshalECPrivateKey(private)
+	must(t, err)
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER})),
+		string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyDER}))
+}
