@@ -23,7 +23,7 @@ archives:
     wrap_in_directory: true
     builds_info: {owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}"}
     files:
-      - src: bin/release/**/*
+      - src: bin/release/**
         dst: .
         info: {owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}"}
 

@@ -40,7 +40,9 @@ func TestRelease(t *testing.T) {
 	t.Run("reproducible", func(t *testing.T) {
 		other := t.TempDir()
 		run(t, "sh", "-c", `umask 077 && git clone -q "$0" "$1"`, clone, other)
-		mustOutput(t, releaseCommand(t, other, "077"))
+		release := releaseCommand(t, other, "077")
+		release.Env = append(release.Environ(), "TZ=Asia/Tokyo")
+		mustOutput(t, release)
 		if a, b := readFile(t, dist+"/SHA256SUMS"), readFile(t, other+"/dist/SHA256SUMS"); a != b {
 			t.Errorf("two builds of one commit differ:\n%s\n%s", a, b)
 		}
