@@ -108,7 +108,7 @@ func TestChart(t *testing.T) {
 	}
 	k := startKubernetes(t, dir)
 	t.Run("objects", func(t *testing.T) { testObjects(t, k.newNamespace(t, "objects")) })
-	t.Run("secrets", func(t *testing.T) { testSecrets(t, k.newNamespace(t, "secrets")) })
+	t.Run("secrets", func(t *testing.T) { testSecrets(t, &namespace{kubernetes: k, t: t, name: "secrets"}) })
 	t.Run("scaling", func(t *testing.T) { testScaling(t, k.newNamespace(t, "scaling")) })
 	t.Run("security", func(t *testing.T) { testSecurity(t, k.newNamespace(t, "security")) })
 }
@@ -214,13 +214,15 @@ extraVolumeMounts: [{name: tmp, mountPath: /tmp}]`})...)...)
 	}
 }
 
-// testSecrets checks that generated secrets are never replaced.
+// testSecrets checks that generated secrets are never replaced. Helm creates the namespace.
 func testSecrets(t *testing.T, n *namespace) {
 	const sasl = "sasl: {enabled: true}"
 	secrets := func() [2]string {
 		return [2]string{n.secret("jocko-cluster", "secret"), n.secret("jocko-admin", "password")}
 	}
-	_, err := n.upgrade(sasl)
+	_, err := n.helm("install", "jocko", chart, "--dry-run=server")
+	must(t, err)
+	_, err = n.helm("install", "jocko", chart, "--create-namespace", "--set=sasl.enabled=true")
 	must(t, err)
 	first := secrets()
 	if len(first[0]) < 32 || len(first[1]) < 32 || first[0] == first[1] {
@@ -274,7 +276,9 @@ func testScaling(t *testing.T, n *namespace) {
 	_, err := n.upgrade(config, changed, "replicas: 3")
 	wantError(t, err, "would remove broker 3")
 	mustOutput(t, jocko("broker", "decommission", "3", "--shorten-retention", "--timeout=1m"))
-	n.deploy(config, changed, "replicas: 3", "decommissioned: [3]")
+	_, err = n.helm("upgrade", "jocko", chart, "--reuse-values", "--set=replicas=3", "--set=decommissioned={3}")
+	must(t, err)
+	n.awaitRollout()
 	n.wantBrokers(jocko, 3)
 	jocko.wantRecords(t, "orders", "one", "four")
 
