@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -89,7 +91,13 @@ func (p *patient) commit(group, topic string, offset int64) {
 	p.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(topic, 0, offset, -1)
-	p.must(p.adm.CommitAllOffsets(p.Context(), group, offsets))
+	err := p.adm.CommitAllOffsets(p.Context(), group, offsets)
+	// The coordinator may not have the metadata of a new topic yet.
+	for deadline := time.Now().Add(time.Minute); errors.Is(err, kerr.UnknownTopicOrPartition) && time.Now().Before(deadline); {
+		time.Sleep(10 * time.Millisecond)
+		err = p.adm.CommitAllOffsets(p.Context(), group, offsets)
+	}
+	p.must(err)
 }
 
 // await runs the doctor until its report satisfies ok.
