@@ -114,7 +114,8 @@ func (c *scaleCluster) measureAcks(ctx context.Context, name string) error {
 	return err
 }
 
-// measureFlood requests the most expensive views as fast as possible, while it measures /healthz and producers.
+// measureFlood requests the most expensive views as fast as possible, while it measures /healthz throughout and
+// producers in the steady state.
 func (c *scaleCluster) measureFlood(ctx context.Context, url string) error {
 	flood, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
@@ -137,6 +138,7 @@ func (c *scaleCluster) measureFlood(ctx context.Context, url string) error {
 			slowest = max(slowest, time.Since(began))
 		}
 	})
+	time.Sleep(5 * time.Second) // the console allows an initial burst
 	err := c.measureAcks(ctx, "flooded ack p99 ms")
 	stop()
 	clients.Wait()

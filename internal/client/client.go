@@ -81,6 +81,12 @@ func Open(ctx context.Context, o Options, extra ...kgo.Opt) (Client, error) {
 // Wrap returns a Client that uses an existing franz-go client.
 func Wrap(wire *kgo.Client) Client { return Client{kadm.NewClient(wire), wire} }
 
+// ListBrokers returns the live brokers. Unlike kadm's method, it does not request the metadata of every topic.
+func (c Client) ListBrokers(ctx context.Context) (kadm.BrokerDetails, error) {
+	meta, err := c.BrokerMetadata(ctx)
+	return meta.Brokers, err
+}
+
 // TimeoutMillis returns the value for the timeout field of requests.
 func (o *Options) TimeoutMillis() int32 { return int32(min(o.Timeout.Milliseconds(), 1<<30)) }
 

@@ -20,7 +20,7 @@ import (
 const (
 	// brokerTimeout bounds one Kafka request with its retries, and callTimeout all the work of an API call.
 	brokerTimeout = 5 * time.Second
-	callTimeout   = 20 * time.Second
+	callTimeout   = 30 * time.Second
 	queueTimeout  = 10 * time.Second
 	maxBodyBytes  = 2 << 20
 )
@@ -41,11 +41,11 @@ func (c *Console) addRoutes() {
 		"GET /api/transactions": listTransactions,
 		"GET /api/users":        listUsers, "GET /api/acls": listACLs, "GET /api/quotas": listQuotas,
 	} {
-		c.mux.Handle(pattern, c.serve(c.reads, handle))
+		c.mux.Handle(pattern, c.serve(c.reads, c.admin.delay(handle)))
 	}
-	c.mux.Handle("POST /api/records/read", c.serve(c.scans, c.readRecords))
+	c.mux.Handle("POST /api/records/read", c.serve(c.scans, c.admin.delay(c.readRecords)))
 	c.mux.Handle("GET /api/records/describe", c.serve(c.scans, c.describeRecord))
-	c.mux.Handle("POST /api/records/export", c.downloads.limit(c.serve(c.scans, c.exportRecords)))
+	c.mux.Handle("POST /api/records/export", c.downloads.limit(c.serve(c.scans, c.admin.delay(c.exportRecords))))
 	c.mux.Handle("GET /api/records/download", c.downloads.limit(c.serve(c.scans, c.downloadRecord)))
 	for path, handle := range changes {
 		if c.opt.ReadOnly {
@@ -142,35 +142,6 @@ func execute(slots semaphore, s *session, handle handler, w http.ResponseWriter,
 	defer s.release()
 	result, err := handle(ctx, &call{adm, s, r, body})
 	return result, client.FlattenShardErrors(err)
-}
-
-// A semaphore bounds the number of concurrent calls of one kind, so that slow calls do not delay the other kinds.
-type semaphore chan struct{}
-
-// acquire waits for a slot. It returns errBusy after queueTimeout.
-func (s semaphore) acquire(ctx context.Context) error {
-	select {
-	case s <- struct{}{}:
-		return nil
-	case <-time.After(queueTimeout):
-		return errBusy
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (s semaphore) release() { <-s }
-
-// limit returns a handler that holds a slot until its response is written.
-func (s semaphore) limit(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if err := s.acquire(r.Context()); err != nil {
-			writeError(w, err)
-			return
-		}
-		defer s.release()
-		next.ServeHTTP(w, r)
-	})
 }
 
 // readBody returns the body of a POST request. Requiring JSON also stops forms in browsers that send no origin.

@@ -63,19 +63,9 @@ type Console struct {
 	sessions *sessions
 	// requests bounds the requests in flight, including those that wait for another semaphore.
 	requests, reads, writes, scans, downloads, logins semaphore
+	admin                                             *adminThrottle
 	scanRate                                          throttle.Rate
 }
-
-// The limits keep a console that runs inside a broker from competing with its clients and health checks.
-const (
-	maxRequests     = 32
-	maxReads        = 6
-	maxWrites       = 2
-	maxDownloads    = 2
-	maxScans        = 2
-	maxLogins       = 2
-	scanBytesPerSec = 64 << 20
-)
 
 // New returns a console. The caller must close it.
 func New(opt Options) *Console {
@@ -84,6 +74,8 @@ func New(opt Options) *Console {
 		reads: make(semaphore, maxReads), writes: make(semaphore, maxWrites), scans: make(semaphore, maxScans),
 		downloads: make(semaphore, maxDownloads), logins: make(semaphore, maxLogins),
 	}
+	c.admin = newAdminThrottle()
+	c.opt.Client = append(slices.Clone(opt.Client), kgo.WithHooks(c.admin))
 	c.sessions = newSessions(&c.opt)
 	c.scanRate.Set(scanBytesPerSec)
 	assets, _ := fs.Sub(embedded, "assets") // the name is valid

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
 
 	"github.com/travisjeffery/jocko/jockotest"
@@ -214,6 +216,28 @@ func TestRequestsAreBounded(t *testing.T) {
 		}
 		requests.Wait()
 		expect(t, send(c, "GET /", ""), 200, "")
+	})
+}
+
+// Calls are delayed only after their traffic exceeds the burst, and then average the limit.
+func TestAdminThrottle(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		admin, perSecond := newAdminThrottle(), adminBytesPerCoreSec*runtime.GOMAXPROCS(0)
+		handle := admin.delay(func(context.Context, *call) (any, error) {
+			admin.OnBrokerE2E(kgo.BrokerMetadata{}, int16(kmsg.Metadata), kgo.BrokerE2E{BytesRead: perSecond})
+			admin.OnBrokerE2E(kgo.BrokerMetadata{}, int16(kmsg.Fetch), kgo.BrokerE2E{BytesRead: 100 * perSecond})
+			return nil, nil
+		})
+		time.Sleep(time.Hour)
+		began := time.Now()
+		for i := range 40 {
+			if _, err := handle(t.Context(), &call{request: httptest.NewRequest("GET", "/", nil)}); err != nil {
+				t.Fatal(err)
+			}
+			if took := time.Since(began); i < 8 && took > 0 || i == 39 && (took < 30*time.Second || took > time.Minute) {
+				t.Fatalf("%d calls took %v", i+1, took)
+			}
+		}
 	})
 }
 

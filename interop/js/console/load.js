@@ -1,5 +1,5 @@
 // Prints, as JSON, how long each page of the console at a URL takes to show all its data. The console workload in
-// bench runs it. Each figure is the median of five loads in a new tab, in milliseconds.
+// bench runs it. Each figure is the median of five loads in a new tab, three seconds apart, in milliseconds.
 const { chromium } = require("playwright-core");
 
 const pages = {
@@ -8,6 +8,7 @@ const pages = {
 
 async function measure(browser, url) {
   const page = await browser.newPage();
+  await page.waitForTimeout(3000); // the console throttles faster reloads of its most expensive pages
   await page.goto(url, { waitUntil: "commit" });
   const loaded = await page.waitForFunction(() => document.querySelector("h1") && !document.querySelector(".loading") && performance.now());
   const [millis, errors] = [await loaded.jsonValue(), await page.getByRole("button", { name: "Retry" }).count()];

@@ -1,0 +1,94 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"runtime"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/travisjeffery/jocko/internal/throttle"
+)
+
+// The limits keep a console that runs inside a broker from competing with its clients and health checks.
+const (
+	// Concurrent requests: in total, and of each kind.
+	maxRequests  = 32
+	maxReads     = 6
+	maxWrites    = 2
+	maxScans     = 2
+	maxDownloads = 2
+	maxLogins    = 2
+
+	scanBytesPerSec = 64 << 20
+
+	// A byte of admin traffic costs the console and the brokers roughly 100 ns, so this is a tenth of each core.
+	adminBytesPerCoreSec = 1 << 20
+	adminBurst           = 8 * time.Second
+	// While the traffic is above its limit, each call is charged this much in advance, so that calls start one at a time.
+	adminAdvanceBytes = 512 << 10
+)
+
+// adminThrottle limits the Kafka traffic other than fetches. Its size is a measure of the work that the console causes
+// which, unlike the duration of a call, does not grow while a broker is unresponsive.
+type adminThrottle struct{ rate throttle.Rate }
+
+func newAdminThrottle() *adminThrottle {
+	t := new(adminThrottle)
+	t.rate.Set(adminBytesPerCoreSec * int64(runtime.GOMAXPROCS(0)))
+	return t
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E.
+func (t *adminThrottle) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e2e kgo.BrokerE2E) {
+	if kmsg.Key(key) != kmsg.Fetch {
+		t.rate.Reserve(e2e.BytesWritten+e2e.BytesRead, adminBurst)
+	}
+}
+
+// delay returns a handler that first waits until the traffic is within its limit.
+func (t *adminThrottle) delay(handle handler) handler {
+	return func(ctx context.Context, c *call) (any, error) {
+		if debt := t.rate.Reserve(0, adminBurst); debt > queueTimeout {
+			return nil, errBusy
+		} else if debt > 0 {
+			select {
+			case <-time.After(t.rate.Reserve(adminAdvanceBytes, adminBurst)):
+			case <-c.request.Context().Done():
+				return nil, c.request.Context().Err()
+			}
+		}
+		return handle(ctx, c)
+	}
+}
+
+// A semaphore bounds the number of concurrent calls of one kind, so that slow calls do not delay the other kinds.
+type semaphore chan struct{}
+
+// acquire waits for a slot. It returns errBusy after queueTimeout.
+func (s semaphore) acquire(ctx context.Context) error {
+	select {
+	case s <- struct{}{}:
+		return nil
+	case <-time.After(queueTimeout):
+		return errBusy
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s semaphore) release() { <-s }
+
+// limit returns a handler that holds a slot until its response is written.
+func (s semaphore) limit(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := s.acquire(r.Context()); err != nil {
+			writeError(w, err)
+			return
+		}
+		defer s.release()
+		next.ServeHTTP(w, r)
+	})
+}
